@@ -39,6 +39,7 @@ this very file needs none: a @source without @contract takes its columns from th
 			if err != nil {
 				return err
 			}
+			t.WidenLists()
 			name, remarks := typeName(args[0]), contractRemarks(t)
 			if !standard {
 				_, err = io.WriteString(c.OutOrStdout(), t.Struct(name, remarks...))

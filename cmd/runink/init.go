@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -61,7 +62,11 @@ most pipelines need. An existing pipeline is never overwritten.`,
 			if err != nil {
 				return errs.Wrap(op, err)
 			}
-			_, err = f.WriteString(firstPipeline(name, stem, t))
+			said, err := readingOf(c)
+			if err == nil {
+				t.Reading.Types, t.Reading.XML = t.SuggestedTypes(), said.XML
+				_, err = f.WriteString(firstPipeline(name, stem, t))
+			}
 			if err = errors.Join(err, f.Close()); err != nil {
 				return errs.Wrap(op, err)
 			}
@@ -123,7 +128,7 @@ func firstPipeline(file, stem string, t *infer.Table) string {
 	}
 	var columns []string
 	for _, f := range t.Fields {
-		columns = append(columns, fmt.Sprintf("#   %s: %s", cell(f.Name), f.Type))
+		columns = append(columns, fmt.Sprintf("#   %s: %s", cell(f.Name), cmp.Or(t.Reading.Types[f.Name], f.Type)))
 	}
 	out := filepath.Dir(aside(file, "out/rejected.jsonl"))
 	if file == out {
@@ -142,6 +147,9 @@ func firstPipeline(file, stem string, t *infer.Table) string {
 # Steps stand between source and sink, for example:
 #   @step("aggregate", key=["COLUMN"], rows="count()")
 #   When rows are counted
+#
+# A sink can write a folder for each value, which pandas, Spark and DuckDB read as one table:
+#   @sink("file://out/table/COLUMN={COLUMN}/part.parquet", hive_partitioning=true)
 @nulls(sql)
 Feature: %s
 

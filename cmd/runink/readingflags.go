@@ -21,10 +21,32 @@ func addReadingFlags(c *cobra.Command) {
 	c.Flags().String("secret", "", "with the URI of a connector: @FILE, a file with its credentials")
 	c.Flags().Bool("hive-partitioning", false, "the names of folders, such as day=2024-05-01, give columns")
 	c.Flags().String("delimiter", "", "separator of a CSV file that is not found out, such as ~ or space")
-	c.Flags().String("member", "", "the file to read in a ZIP archive that has several")
+	c.Flags().String("member", "", "the file to read in a ZIP archive that has several, or a pattern such as *.csv")
 	c.Flags().String("sheet", "", "the sheet of a workbook")
 	c.Flags().String("element", "", "name of the XML elements that are rows")
 	c.Flags().String("widths", "", "characters of each column in a file of fixed width, such as 10,4,8")
+	for _, o := range compile.TableOptions {
+		c.Flags().String(flagOf(o), "", o.Usage)
+	}
+	c.Flags().Lookup("parents").NoOptDefVal = "true"
+}
+
+func flagOf(o compile.TableOption) string { return strings.ReplaceAll(o.Key, "_", "-") }
+
+// splitFlag cuts the value of a flag at the commas outside of brackets, so that decimal(38,2) stays whole.
+func splitFlag(value string) (parts []string) {
+	depth, from := 0, 0
+	for i, c := range value {
+		switch {
+		case c == '(':
+			depth++
+		case c == ')':
+			depth--
+		case c == ',' && depth == 0:
+			parts, from = append(parts, value[from:i]), i+1
+		}
+	}
+	return append(parts, value[from:])
 }
 
 // readingOf returns what the flags say of a file.
@@ -40,6 +62,11 @@ func readingOf(c *cobra.Command) (plan.Reading, error) {
 	}
 	if r.Partitions, err = c.Flags().GetBool("hive-partitioning"); err != nil {
 		return r, err
+	}
+	for _, o := range compile.TableOptions {
+		if flag := c.Flags().Lookup(flagOf(o)); flag.Changed && !o.Set(&r.TableOptions, splitFlag(flag.Value.String())) {
+			return r, errs.E(errs.Invalid, c.Name(), "%q is not valid", flag.Value).WithField("--"+flag.Name).WithHint("the flag takes: %s", o.Usage)
+		}
 	}
 	var widths string
 	for flag, to := range map[string]*string{"member": &r.Member, "sheet": &r.Sheet, "element": &r.Element, "widths": &widths} {
@@ -90,6 +117,7 @@ func credentialsOf(c *cobra.Command) (string, error) {
 func sourceWords(r *plan.Reading) string {
 	return readingWords(&plan.Reading{
 		Encoding: r.Encoding, Delimiter: r.Delimiter, Partitions: r.Partitions, Member: r.Member, Sheet: r.Sheet, Element: r.Element, Widths: r.Widths,
+		TableOptions: r.TableOptions,
 	})
 }
 
@@ -139,6 +167,11 @@ func readingWords(r *plan.Reading) string {
 	word("compression", r.Compression)
 	if r.Partitions {
 		b.WriteString(", hive_partitioning=true")
+	}
+	for _, o := range compile.TableOptions {
+		if text := o.Text(&r.TableOptions); text != "" {
+			fmt.Fprintf(&b, ", %s=%s", o.Key, text)
+		}
 	}
 	return b.String()
 }

@@ -84,7 +84,7 @@ func formatTable() string {
 	table := "| `format=` | names of files | content |\n|---|---|---|\n"
 	for _, f := range formats.All {
 		names := "`" + strings.Join(f.Suffixes, " ") + "`"
-		if f.Converted {
+		if len(f.Suffixes) == 0 {
 			names = "of a source only: `" + strings.Join(f.ReadSuffixes, " ") + "`"
 		} else if len(f.ReadSuffixes) > 0 {
 			names += ", of a source also `" + strings.Join(f.ReadSuffixes, " ") + "`"

@@ -72,14 +72,27 @@ s3://shop/may.csv is read by its connector, whose keys of @source are given by -
 	return c
 }
 
-// look infers what a file holds, "-" for standard input.
+// look infers what a file holds, "-" for standard input. No pipeline says what it does with the columns, so those that look like
+// identifiers are text.
 func look(c *cobra.Command, file string, rows int) (*infer.Table, error) {
+	t, err := inferFile(c, file, rows)
+	if err == nil {
+		t.PreferIdentifiers()
+	}
+	return t, err
+}
+
+func inferFile(c *cobra.Command, file string, rows int) (*infer.Table, error) {
 	how, err := readingOf(c)
 	if err != nil {
 		return nil, err
 	}
 	if file == "-" {
-		return infer.Read(c.InOrStdin(), "", how, rows)
+		t, err := infer.Read(c.InOrStdin(), "", how, rows)
+		if err != nil {
+			return nil, err
+		}
+		return t, t.Complete(nil, nil, how)
 	}
 	if plan.Scheme(file) != "" {
 		return lookOutside(c, file, how, rows)
@@ -91,6 +104,9 @@ func look(c *cobra.Command, file string, rows int) (*infer.Table, error) {
 	format, err := infer.FormatOfFiles(file, files, how.Member)
 	if err != nil {
 		return nil, err
+	}
+	if why, hint := compile.CheckTableOptions(&how, format); why != "" {
+		return nil, errs.E(errs.Invalid, c.Name(), "%s", why).WithHint("%s", hint)
 	}
 	t, err := infer.Files(files, format, how, rows)
 	if err != nil {

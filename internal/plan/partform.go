@@ -162,6 +162,11 @@ func (f *form) source(r *Reading) {
 	f.str(&r.Sheet)
 	f.str(&r.Element)
 	formList(f, &r.Widths, (*form).int)
+	if has := !r.isZero(); f.version >= 4 {
+		if f.bool(&has); has {
+			formJSON(f, &r.TableOptions)
+		}
+	}
 }
 
 func (f *form) strs(l *[]string) { formList(f, l, (*form).str) }
@@ -250,6 +255,11 @@ func (f *form) field(d *Field) {
 	f.str(&d.Doc)
 	if f.version >= 3 {
 		f.str(&d.Stored)
+	}
+	if f.version >= 4 {
+		f.bool(&d.TypedMembers)
+		f.bool(&d.AlwaysList)
+		f.bool(&d.NullElements)
 	}
 }
 
@@ -349,6 +359,12 @@ func (f *form) step(s *Step) {
 		formOpt(f, &s.Timed, formJSON)
 		f.int64((*int64)(&s.Refresh))
 		f.strs(&s.SpreadBy)
+	}
+	if f.version >= 4 {
+		f.bool(&s.Outer)
+		f.bool(&s.RowIfEmpty)
+		f.int64((*int64)(&s.Span))
+		f.bool(&s.OrNull)
 	}
 }
 

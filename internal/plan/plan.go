@@ -29,7 +29,7 @@ import (
 //	   and nested values in sources; the nulls of SQL; more steps, kinds of join and functions; GPUs;
 //	   windows, followed sources, and steps in several slices; programs for arm64
 //	4  sources that say where their table is; sinks that leave partition columns out of their files; workbook sinks;
-//	   more functions
+//	   lists with nulls, typed members of structs, conversions of numbers, aggregates of no rows; more functions
 const Version = 4
 
 // Plan is one compiled scenario.
@@ -128,6 +128,13 @@ type Field struct {
 	PII      string `json:"pii,omitempty"`
 	Mask     string `json:"mask,omitempty"`
 	Doc      string `json:"doc,omitempty"`
+
+	// TypedMembers is true of JSON whose parts have the types of its Shape in expressions, and are not text.
+	TypedMembers bool `json:"typed_members,omitempty"`
+	// AlwaysList is true of JSON of which a source reads any other value as a list of that one.
+	AlwaysList bool `json:"always_list,omitempty"`
+	// NullElements is true of a list whose elements can be null, and NaN or infinite, which are in quotes then.
+	NullElements bool `json:"null_elements,omitempty"`
 }
 
 // Rule is one contract rule of a field: required, min, max, pattern, enum.
@@ -180,6 +187,9 @@ const (
 	// StepCountKeys serves a quality rule. It counts as its output the rows whose Key an earlier row has or, with two inputs,
 	// the rows that have no partner by On. It leaves out keys with a null, and nothing reads it.
 	StepCountKeys StepKind = "count-keys"
+	// StepConvert gives columns of numbers the types of its output without changing a value. The compiler puts it before a
+	// union or a join.
+	StepConvert StepKind = "convert-numbers"
 )
 
 // Block is one node of the graph.
@@ -199,7 +209,7 @@ type Block struct {
 	// Outside is set where a connector reads or writes the URI.
 	Outside *Outside `json:"outside,omitempty"`
 	// Reading is what a source says about its file; nil: nothing. A sink has Delimiter,
-	// Compression and Partitions only.
+	// Compression, Sheet and Partitions only.
 	Reading *Reading `json:"reading,omitempty"`
 	// MaxRejected ends a run in which a source rejected more rows: a number, or a share of
 	// the rows read, as in "1%"; empty: any number, but not all.
@@ -272,11 +282,13 @@ type Reading struct {
 	Sheet   string `json:"sheet,omitempty"`   // xlsx
 	Element string `json:"element,omitempty"` // xml: the name of the elements that are rows
 	Widths  []int  `json:"widths,omitempty"`  // fixed: of the columns, in characters
+
+	TableOptions
 }
 
 // Said reports whether anything is not left to be found out.
 func (r *Reading) Said() bool {
-	return r.Inferred || r.NoHeader || r.Partitions || r.Delimiter+r.Encoding+r.Decimal+r.Thousands+r.Compression != "" || len(r.Null)+len(r.NullWords) > 0 || r.third()
+	return r.Inferred || r.NoHeader || r.Partitions || r.Delimiter+r.Encoding+r.Decimal+r.Thousands+r.Compression != "" || len(r.Null)+len(r.NullWords) > 0 || r.third() || !r.isZero()
 }
 
 // third reports whether it has a field of version 3.
@@ -311,7 +323,7 @@ type Step struct {
 	Pointers bool     `json:"pointers,omitempty"` // func(*In, *Out) error; join: func(In, *Right) (Out, error)
 	Context  bool     `json:"context,omitempty"`  // takes a leading *sdk.Context
 
-	Where  string   `json:"where,omitempty"`  // filter, join; see Named for what an expression is
+	Where  string   `json:"where,omitempty"`  // filter, join; pivot: the rows that are in no column; see Named for what an expression is
 	Fields []string `json:"fields,omitempty"` // select; explode: one; bytes: the key of each column
 	Exprs  []Named  `json:"exprs,omitempty"`  // derive: field = expression; aggregate: field = call; rename: new = old; cast: field = itself; join: field = that of the right side
 	Key    []string `json:"key,omitempty"`    // aggregate, distinct, count-keys
@@ -343,6 +355,15 @@ type Step struct {
 	Refresh time.Duration `json:"refresh,omitempty"`
 	// SpreadBy is key= of @parallel: rows that are equal in these columns go to one copy, and so stay in order.
 	SpreadBy []string `json:"spread_by,omitempty"`
+
+	// Outer is outer= of an explode whose list has NullElements. Of other lists, a nullable output says it.
+	Outer bool `json:"outer,omitempty"`
+	// RowIfEmpty has an aggregate without a key put out a row even if it gets none.
+	RowIfEmpty bool `json:"row_if_empty,omitempty"`
+	// Span is how far back in its order the aggregates of a window look.
+	Span time.Duration `json:"span,omitempty"`
+	// OrNull has a StepConvert make a null of a value that the new type cannot hold, and not reject its row.
+	OrNull bool `json:"or_null,omitempty"`
 }
 
 // Gathers reports whether the step must have seen every row before it puts out its first.

@@ -24,6 +24,9 @@ type Storage struct {
 
 const int96 = "int96"
 
+// Elapsed is Field.Stored of a duration that is written as a spreadsheet shows it, such as 108:00:00. It has no unit.
+const Elapsed = "elapsed"
+
 // Zones that are no names.
 const (
 	Local    = "local"     // a time without a zone
@@ -38,6 +41,9 @@ var (
 
 // ParseStorage reads Field.Stored of a field of a type, false if it does not fit.
 func ParseStorage(typ, stored string) (Storage, bool) {
+	if stored == Elapsed {
+		return Storage{}, typ == "duration"
+	}
 	if stored == int96 {
 		return Storage{Unit: time.Microsecond, Int96: true}, typ == "time"
 	}
@@ -108,4 +114,10 @@ func (f *Field) TextLayout() string {
 		return "2006-01-02T15:04:05.999999999"
 	}
 	return f.Layout
+}
+
+// HasOnlyDays reports whether the field has times whose layout has no time of day.
+func (f *Field) HasOnlyDays() bool {
+	afternoon := time.Date(2006, 1, 2, 15, 4, 5, 0, time.UTC)
+	return f.Type == "time" && f.Layout != "" && afternoon.Format(f.Layout) == afternoon.Truncate(24*time.Hour).Format(f.Layout)
 }

@@ -50,6 +50,11 @@ func (p *Plan) Stamp(minimum int) {
 	if slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.needsVersion4() }) {
 		p.Version = 4
 	}
+	for _, s := range p.Schemas {
+		if slices.ContainsFunc(s.Fields, func(f Field) bool { return f.TypedMembers || f.AlwaysList || f.NullElements || f.Stored == Elapsed }) {
+			p.Version = 4
+		}
+	}
 	p.Version = max(p.Version, minimum)
 }
 
@@ -59,5 +64,11 @@ func (f *Field) enumOfOthers() bool {
 	return (f.Type == "bool" || f.Type == "duration") && slices.ContainsFunc(f.Rules, func(r Rule) bool { return r.Name == "enum" })
 }
 
-// needsVersion4 reports whether a source or sink has a file option that older engines would ignore.
-func (b *Block) needsVersion4() bool { return b.OmitsPartitionColumns() }
+// needsVersion4 reports whether a block has an option that older engines would ignore.
+func (b *Block) needsVersion4() bool {
+	if st := b.Step; st != nil {
+		return st.Outer || st.RowIfEmpty || st.Span != 0 || st.Kind == StepConvert
+	}
+	how := b.How()
+	return b.OmitsPartitionColumns() || b.Kind == KindSink && b.Format == "xlsx" || how.SeveralMembers() || !how.isZero()
+}

@@ -68,6 +68,7 @@ func TestCopyWithTheInferredContractKeepsTypes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	table.WidenLists()
 	write(t, dir, "contracts/row.go", table.Struct("Row"))
 	run(t, dir, strings.Replace(through("in.parquet", "", "copy.parquet"), ")", `) @contract("contracts.Row")`, 1)).has(t)
 	want := leavesOf(t, dir, "in.parquet")

@@ -55,7 +55,7 @@ func (s *scenario) builtin(b *block, name lang.Value) {
 		s.diags.Add(lang.CodeKey, a.KeyPos, 3, "key= belongs to steps that group rows, and this is %s", name.Text).
 			WithHint("%s", orElse(columnOf(head, "key"), `remove it, or write @step("aggregate", key=[…], …)`))
 	}
-	c := &operator.Call{Compiler: &call{s, b}, Name: b.Name, Head: head, Diags: s.diags, Step: b.Step}
+	c := &operator.Call{Compiler: &call{s, b}, Name: b.Name, Head: head, Diags: s.diags, Step: b.Step, SQLNulls: s.nulls == plan.NullsSQL}
 	if c.Endless = b.Endless(); b.window != nil {
 		c.Window = new(b.window.Timed)
 	}

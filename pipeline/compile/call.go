@@ -20,6 +20,8 @@ func (c *call) Need(key, example string)            { c.s.need(c.b, key, example
 func (c *call) Params() []plan.Param                { return c.s.params.list }
 func (c *call) CanReject(can bool)                  { c.s.stepFails(c.b, can) }
 func (c *call) Third()                              { c.s.third = true }
+func (c *call) NeedsVersion4()                      { c.s.needsV4 = true }
+func (c *call) SeldomRejects()                      { c.b.seldomRejects() }
 func (c *call) MadeOf(field string, from ...string) { c.b.setLineage(field, from) }
 
 func (c *call) Column(pos plan.Pos, name string) *plan.Field {
@@ -72,6 +74,7 @@ func (s *scenario) widened(typ string) string {
 func (c *call) Join(kinds ...string) (name string, fields []plan.Field) {
 	b, with := c.b, c.b.ast.Head.Arg("with").Value
 	if b.right = c.s.reference(b, with); b.right != nil {
+		b.right = c.s.convertRightKeys(b)
 		b.right.readers = append(b.right.readers, b)
 	}
 	b.Step.With = with.Text
@@ -79,7 +82,7 @@ func (c *call) Join(kinds ...string) (name string, fields []plan.Field) {
 		return "", nil
 	}
 	b.rightIn = b.right.schema
-	return strings.NewReplacer("-", "_", ".", "_").Replace(snakeCase(b.right.block.Name)), plainFields(b.rightIn)
+	return strings.NewReplacer("-", "_", ".", "_").Replace(snakeCase(b.right.block.written().Name)), plainFields(b.rightIn)
 }
 
 func (c *call) MadeOfRight(field, from string) {
@@ -124,6 +127,7 @@ func (c *call) Passes() {
 func (c *call) Makes(fields []plan.Field) {
 	out := &schema{}
 	out.Name, out.Fields = c.b.Name, fields
+	c.b.passNullElements(fields)
 	if c.b.out = c.s.keep(out); c.b.isUnion() {
 		c.b.in = c.b.out // each stream is projected to it
 	}

@@ -90,14 +90,24 @@ func Source(ctx context.Context, dir, name string, src []byte) (*Result, error) 
 }
 
 func source(ctx context.Context, dir, name string, src []byte, bounded bool) (*Result, error) {
-	o := options{bounded: bounded}
+	return chooseAlternatives(src, func(alternatives map[ref]bool) (*Result, assumed, error) {
+		return attempts(ctx, dir, name, src, options{bounded: bounded, alternatives: alternatives})
+	})
+}
+
+// attempts compiles with the most permissive types, and then with those of earlier releases if that fails.
+func attempts(ctx context.Context, dir, name string, src []byte, o options) (*Result, assumed, error) {
 	r, met, err := attempt(ctx, dir, name, src, o)
+	if err == nil && r.Diags.HasErrors() && met.nullElements { // the lists of Go take no null
+		o.strictLists = true
+		r, met, err = attempt(ctx, dir, name, src, o)
+	}
 	if err == nil && r.Diags.HasErrors() && met.gaps { // a Go step or a contract may take no null
 		o.sampledNulls = true
 		r, met, err = attempt(ctx, dir, name, src, o)
 	}
 	if err != nil || !r.Diags.HasErrors() {
-		return r, err
+		return r, met, err
 	}
 	// Earlier releases typed a result such as sum(a * b) as never null and with 18 digits, and the blocks behind it may
 	// rely on that.
@@ -106,11 +116,11 @@ func source(ctx context.Context, dir, name string, src []byte, bounded bool) (*R
 		if o.resultsNeverNull && !met.derivedNulls || o.narrowResults && !met.wideResults {
 			continue
 		}
-		if again, _, err := attempt(ctx, dir, name, src, o); err != nil || !again.Diags.HasErrors() {
-			return again, err
+		if again, met, err := attempt(ctx, dir, name, src, o); err != nil || !again.Diags.HasErrors() {
+			return again, met, err
 		}
 	}
-	return r, nil
+	return r, met, nil
 }
 
 // options say how a scenario is compiled.
@@ -119,6 +129,9 @@ type options struct {
 	resultsNeverNull bool // an aggregate rejects a group whose result would be a derived null
 	sampledNulls     bool // a column of a source can be null only if its sample has a null
 	narrowResults    bool // sums and products of narrow decimals are narrow
+	strictLists      bool // a list of a file with a schema takes no null element
+	// alternatives has the columns of sources that get their second reading. Without a column, it is the header's.
+	alternatives map[ref]bool
 }
 
 // assumed says what a compilation has allowed that the options can forbid.
@@ -126,6 +139,8 @@ type assumed struct {
 	derivedNulls bool // an aggregate has a result that expr.Aggregate.DerivedNull can make null
 	gaps         bool // a source may have missing values behind its sample
 	wideResults  bool // a sum or a product of narrow decimals is wide
+	nullElements bool // a list of a source can have null elements
+	ambiguous    []*ambiguous
 }
 
 // attempt compiles once.
@@ -144,7 +159,7 @@ func attempt(ctx context.Context, dir, name string, src []byte, o options) (r *R
 		s := newScenario(r.File, sc, world, r.Diags)
 		s.options = o
 		s.resolve()
-		met = assumed{met.derivedNulls || s.derivedNulls, met.gaps || s.gaps, met.wideResults || s.wideResults}
+		met = assumed{met.derivedNulls || s.derivedNulls, met.gaps || s.gaps, met.wideResults || s.wideResults, met.nullElements || s.nullElements, append(met.ambiguous, s.ambiguous...)}
 		scenarios = append(scenarios, s)
 	}
 	world.reportErrors()

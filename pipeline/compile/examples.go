@@ -40,7 +40,7 @@ func (s *scenario) exampleBlock(t *lang.Examples) *block {
 	}
 	steps := func() (all []string) {
 		for _, b := range s.blocks {
-			if b.Kind == plan.KindStep && !b.counts && !b.isPort() {
+			if b.Kind == plan.KindStep && !b.counts && !b.isPort() && b.written() == b {
 				all = append(all, b.Name)
 			}
 		}

@@ -36,6 +36,7 @@ func (s *scenario) expr(v lang.Value, in *schema, stream, want string) *operator
 	if n == nil {
 		return nil
 	}
+	s.warnOfDateAsTime(v, n, in)
 	e := &operator.Expr{Text: text, Reads: n.Fields(), Copies: n.Op == expr.OpField && n.Nullable}
 	e.Field = plan.Field{Type: n.PlanType(), Layout: n.Layout(), Stored: storedOf(n, in), Nullable: want == "" && n.GivesNull()}
 	if n.Multiplies() {
@@ -68,7 +69,10 @@ func (s *scenario) parse(v lang.Value, at int, src string, in *schema, stream st
 		s.diags.Add(lang.CodeType, v.At(at), len(src), "parts of JSON are text, so the expression compares letters").Warn().
 			WithHint("write float(…) around each part for numbers, and string(…) for text")
 	}
-	s.third = s.third || n.Third()
+	e := parsedExpr{node: n, stream: stream, in: in, pos: v.At(at), width: len(src)}
+	s.expressions = append(s.expressions, e)
+	s.checkSuspects(e, src)
+	s.third, s.needsV4 = s.third || n.Third(), s.needsV4 || n.NeedsVersion4()
 	return n
 }
 
@@ -138,6 +142,7 @@ var otherFunctions = map[string]string{
 	"strftime": "format(time, layout)", "to_char": "format(time, layout)", "date_format": "format(time, layout)",
 	"strptime": "time(text, layout)", "to_date": "date(text)", "to_timestamp": "time(text, layout)", "timestamp": "time(text)",
 	"date_diff": "hours(a - b) / 24", "datediff": "hours(a - b) / 24", "dayofweek": "weekday(time)",
+	"weekofyear": "week(time)", "isoyear": "weekYear(time)", "from_unixtime": "fromUnix(seconds)", "epoch": "toUnix(time)", "unix_timestamp": "toUnix(time)",
 	"nvl": "coalesce(a, b)", "ifnull": "coalesce(a, b)", "nullif": "a == b ? nil : a", "try_cast": "tryInt, tryFloat, tryTime or tryDuration",
 	"ln": "log(x)", "pow": "a ** b", "power": "a ** b", "ceiling": "ceil(x)", "mod": "a % b",
 }

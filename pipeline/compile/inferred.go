@@ -21,6 +21,10 @@ func (s *scenario) inferred(b *block) *schema {
 		s.diags.Add(lang.CodeContract, pos, width, "source %q has no @contract, and %s", b.Name, why).WithHint(hint, args...)
 		return nil
 	}
+	if s.alternatives[ref{block: b.Name}] {
+		b.Reading = new(b.How())
+		b.Reading.SimpleHeader = true
+	}
 	if b.URI == "-" && b.Endless() {
 		return none("standard input cannot be looked at while it is followed", "write a contract: `runink contract infer FILE` makes one of a file like it")
 	}
@@ -91,6 +95,7 @@ func (s *scenario) columnsOf(b *block, t *infer.Table, err error, file string, n
 	if t.Guessed {
 		return none("its file is not UTF-8", "if a Windows program saved it, add encoding=%q to @source", t.Reading.Encoding)
 	}
+	s.chooseReadings(b, t)
 	for _, n := range t.Notes {
 		if strings.HasPrefix(n, "column ") {
 			s.diags.Add(lang.CodeContract, pos, width, "source %q: %s", b.Name, n).Warn()
@@ -124,4 +129,12 @@ func (s *scenario) sourcePath(b *block) (string, bool) {
 		file = filepath.Join(s.world.dir, file)
 	}
 	return file, true
+}
+
+// learnXMLShapes has a source with a contract take the shapes of its JSON columns and lists from each XML document.
+func (b *block) learnXMLShapes() {
+	nested := slices.ContainsFunc(b.out.Fields, func(f plan.Field) bool { return f.Type == "json" || strings.HasPrefix(f.Type, "[]") })
+	if how := b.How(); nested && how.Form == "xml" && how.XML == nil {
+		b.Reading.XML = &plan.XMLShapes{Learn: true}
+	}
 }

@@ -59,6 +59,11 @@ func (s *scenario) outside(b *block, v lang.Value, scheme, rest string, bad func
 			e.Options[key] = strings.Join(a.Value.Strings(), ",")
 		}
 	}
+	for _, o := range TableOptions {
+		if a := b.ast.Head.Arg(o.Key); a != nil && !o.fits(namedFormat(b)) {
+			e.Options[o.Key] = strings.Join(a.Value.Strings(), ",")
+		}
+	}
 	if a := b.ast.Head.Arg("member"); a != nil && !namesArchive(b) {
 		e.Options[a.Key] = a.Value.Text
 	}

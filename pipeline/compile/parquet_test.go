@@ -15,7 +15,7 @@ func TestParquetSource(t *testing.T) {
 	dir := folder(t, map[string]string{"a.csv": string(file)})
 	const rest = "\n\n@sink(\"file://o.parquet\")\n\n@dlq(\"file://r.jsonl\")\n"
 	p := mustPlan(t, dir, `@source("file://a.csv")`+rest)
-	if b := p.Find("a"); b.Format != "parquet" || p.Version != 3 || len(p.Schemas[b.Out].Fields) != 5 {
+	if b := p.Find("a"); b.Format != "parquet" || p.Version != 4 || len(p.Schemas[b.Out].Fields) != 5 {
 		t.Errorf("format %s with %d columns in a plan of version %d", b.Format, len(p.Schemas[b.Out].Fields), p.Version)
 	}
 	for _, key := range []string{`delimiter=";"`, "header=false", `encoding="cp850"`, "compression=gzip", `decimal=","`} {

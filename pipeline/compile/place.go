@@ -362,7 +362,7 @@ func (s *scenario) nameSlices() {
 		sl := &s.slices[i]
 		name := sl.Blocks[0]
 		for _, b := range sl.Blocks {
-			if x := s.byName[b]; x.Kind == plan.KindStep && !x.isPort() && x.Step.Kind != plan.StepSieve && (!x.counts || s.stream == nil) {
+			if x := s.byName[b]; x.Kind == plan.KindStep && !x.isPort() && x.written() == x && x.Step.Kind != plan.StepSieve && (!x.counts || s.stream == nil) {
 				name = b
 				break
 			}

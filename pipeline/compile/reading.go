@@ -136,6 +136,7 @@ func (s *scenario) reading(b *block) {
 		}
 		said = true
 	}
+	s.tableOptions(b, &r)
 	decimal := orElse(r.Decimal, ".")
 	if r.Thousands == decimal {
 		s.diags.Add(lang.CodeValue, b.Pos, b.ast.Head.Width(), "source %q has %q as decimal separator and between thousands", b.Name, decimal).
@@ -146,7 +147,7 @@ func (s *scenario) reading(b *block) {
 	} else if f != nil && f.Columns == nil {
 		r.Unpack = r.Member != "" || plaintext.IsExtra(r.Compression) || s.packed(b)
 	}
-	if said || r.Extra() {
+	if said || r.Said() {
 		b.Reading = &r
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -46,15 +48,18 @@ type scenario struct {
 	slices              []plan.Slice
 	regions             []plan.Region
 	examples            []engine.Example
+	expressions         []parsedExpr
+	listColumns         map[ref]bool // of sources: JSON with lists in the sample
 }
 
 // block is a block while it is compiled.
 type block struct {
 	plan.Block
-	usesGPUs bool // its own @requires, or that of its section, asks for some
-	ast      *lang.Block
-	index    int  // order in the file
-	own      bool // has placement annotations of its own
+	usesGPUs   bool // its own @requires, or that of its section, asks for some
+	ast        *lang.Block
+	index      int // order in the file
+	namedByURI bool
+	own        bool // has placement annotations of its own
 
 	copying
 
@@ -133,6 +138,7 @@ func (s *scenario) resolve() {
 		}
 	}
 	s.comparedLetters()
+	s.followAmbiguous()
 	s.files()
 	s.unreadSecrets()
 	s.unusedEgress()
@@ -271,17 +277,12 @@ func (s *scenario) name(b *block) {
 			b.Name = "rejected"
 		}
 	default:
-		b.Name = stem(arg.Value.Text)
-		if !isBlockName(b.Name) && b.broken() {
-			b.Name = fmt.Sprintf("%s-%d", b.Kind, b.index)
-		} else if !isBlockName(b.Name) {
-			s.diags.Add(lang.CodeValue, arg.Value.Pos, arg.Value.Width(), "%q gives no name for the block", arg.Value.Text).
-				WithHint(`add name="…"`)
-			b.Name = fmt.Sprintf("%s-%d", b.Kind, b.index)
-		}
+		b.Name, b.namedByURI = nameOfURI(arg.Value.Text, b.Kind), true
 	}
 	if old := s.byName[b.Name]; old != nil && unnamedStep(b) && unnamedStep(old) {
 		s.numbered(b)
+	} else if old != nil && b.namedByURI && b.Kind == plan.KindSink && s.byName[b.Name+"-out"] == nil && len(b.Name) < 60 {
+		b.Name += "-out" // nothing reads a sink, so its name may yield
 	} else if old != nil {
 		s.diags.Add(lang.CodeDuplicate, pos, max(width, 1), "two blocks are named %q", b.Name).
 			Note("the first is at %s", old.Pos).WithHint(`give one of them another name="…"`)
@@ -306,6 +307,26 @@ func (b *block) broken() bool {
 func (b *block) unbound() bool {
 	fn := b.ast.Head.Positional(0)
 	return b.Kind == plan.KindStep && b.binding == nil && fn != nil && isUpper(fn.Value.Text) && !b.asks()
+}
+
+// nameOfURI returns the name of a block without name=: the last part of the URI's path that gives one, without its suffixes.
+// So sales/*.xml is sales, and "May 2024.csv" is May_2024.
+func nameOfURI(uri string, kind plan.BlockKind) string {
+	if name := stem(uri); isBlockName(name) {
+		return name
+	}
+	_, rest, _ := strings.Cut(uri, "://")
+	for _, part := range slices.Backward(strings.Split(withoutParams(rest), "/")) {
+		if strings.ContainsAny(part, "{=") {
+			continue
+		}
+		part, _, _ = strings.Cut(part, ".")
+		words := strings.FieldsFunc(part, func(r rune) bool { return r >= utf8.RuneSelf || !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+		if name := strings.Join(words, "_"); isBlockName(name) {
+			return name
+		}
+	}
+	return string(kind)
 }
 
 // stem is the last part of a URI's path without its suffixes.

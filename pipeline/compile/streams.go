@@ -79,6 +79,7 @@ func (s *scenario) source(b *block) {
 	}
 	if b.out = s.contract(b, c[0]); b.out != nil {
 		b.Contract = b.out.Name
+		b.learnXMLShapes()
 	}
 	b.stream.schema = b.out
 }
@@ -282,6 +283,7 @@ func (b *block) reads() string {
 // step binds a step and types its edges.
 func (s *scenario) step(b *block) {
 	b.stream = &stream{block: b}
+	s.convertInputs(b)
 	for _, st := range b.inputs {
 		st.readers = append(st.readers, b)
 	}
@@ -483,7 +485,7 @@ func (s *scenario) fit(at lang.Value, step string, want, have *schema, stream st
 			missing = append(missing, f.Name)
 			continue
 		}
-		if h.Type != f.Type || h.Nullable != f.Nullable {
+		if h.Type != f.Type || h.Nullable != f.Nullable || h.NullElements {
 			d := s.diags.Add(lang.CodeType, at.At(0), len(at.Text), "step %s needs field %q as %s, and stream %q has it as %s", step, f.Name, goTypeName(f), stream, goTypeName(*h))
 			want.note(d)
 			have.note(d)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/formats"
+	"github.com/runink/runink/pipeline/format/xlsx"
 	"github.com/runink/runink/pipeline/lang"
 )
 
@@ -26,7 +27,7 @@ func (s *scenario) writing(b *block, v lang.Value, file string, bad func(string,
 			s.unknownFormat(a)
 			return
 		}
-		if f.Converted {
+		if len(f.Suffixes) == 0 {
 			s.diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "only a source has the format %s", f.Name).WithHint("a sink writes %s", strings.Join(formats.Suffixes(), ", "))
 			return
 		}
@@ -48,14 +49,21 @@ func (s *scenario) writing(b *block, v lang.Value, file string, bad func(string,
 	if r.Delimiter == "," {
 		r.Delimiter = ""
 	}
-	if r.Compression != "" && f.Columns != nil {
+	if r.Compression != "" && (f.Columns != nil || f == &xlsx.Def) {
 		bad("a %s file is compressed inside", f.Name).WithHint("end its name with %s", f.Suffixes[0])
 		return
 	}
 	if a := b.ast.Head.Arg("hive_partitioning"); a != nil {
 		r.Partitions = s.flag(a, "write hive_partitioning=true to leave the columns of folders such as day={day} out of the files")
 	}
-	if r.Delimiter != "" || r.Compression != "" || r.Partitions {
+	if a := b.ast.Head.Arg("sheet"); a != nil && f == &xlsx.Def {
+		if r.Sheet = a.Value.Text; !xlsx.IsSheetName(r.Sheet) {
+			s.diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "%q cannot be the name of a sheet", r.Sheet).WithHint(`write 1 to 31 characters, without [ ] : * ? / and \`)
+		}
+	} else if a != nil && b.Outside == nil {
+		s.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "sheet= belongs to workbooks, and %q is of format %s", b.URI, b.Format).WithHint("remove it")
+	}
+	if r.Delimiter+r.Compression+r.Sheet != "" || r.Partitions {
 		b.Reading = &r
 	}
 }

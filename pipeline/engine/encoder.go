@@ -45,6 +45,8 @@ func (r *Run) encoderOf(b *block) (enc encoder, _ error) {
 		return nil, errs.E(errs.Unimplemented, "write sink", "this program has no format %q", b.Format)
 	case f.Columns != nil:
 		enc = &columnEncoder{fields: fields, codec: vector.NewCodec(fields, nil), format: f.Columns}
+	case f.Lines.WriteTyped != nil:
+		enc = &lineEncoder{put: w.AppendJSON, file: func(out io.Writer) io.WriteCloser { return f.Lines.WriteTyped(out, fields, b.How()) }}
 	default:
 		enc = &lineEncoder{put: w.AppendJSON, file: f.Lines.Write}
 	}

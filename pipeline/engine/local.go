@@ -259,7 +259,7 @@ func (l *local) job(ctx context.Context, s *plan.Slice, paths map[string]string)
 	}
 	if l.opt.Note != nil {
 		job.Note = func(source, what string) {
-			if files := paths[source]; !plan.HasWildcard(files) {
+			if files := paths[source]; files != "" && !plan.HasWildcard(files) {
 				source = files
 			}
 			l.opt.Note(source, what)

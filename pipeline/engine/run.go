@@ -117,6 +117,7 @@ const askingWorkers = 4
 func New(job Job) (*Run, error) {
 	r := &Run{job: job, blockNumber: map[string]int{}, spools: map[*edge]*spool{}, borrowers: map[*edge]*borrower{}}
 	setup := setupOf(job.Plan, job.Env)
+	setup.Note = job.Note
 	if job.Stream != nil {
 		r.pause, setup.Pause = pause{r: r, turn: make(chan struct{}, 1)}, &r.pause
 	}

@@ -31,6 +31,8 @@ type Split struct {
 	Parts bool
 	// Of a part, the bytes from..to (exclusive) in which its records begin. To is 0 if all is read.
 	From, To int64
+
+	member func() (Reader, error) // set for a file in an archive, which the Source does not know
 }
 
 // Source is where a source block's bytes come from. Open pins the identity of what it

@@ -5,8 +5,11 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/plaintext"
 	"github.com/runink/runink/pipeline/format/records"
 )
@@ -20,6 +23,7 @@ type sourceRoot struct {
 	opened *opened
 	chunks *chunker
 	found  []string // see notes
+	later  *format.Later
 }
 
 // openSplit begins to read a split, whose first row gets the offset base.
@@ -32,7 +36,11 @@ func (r *Run) openSplit(ctx context.Context, b *block, split Split, base int64) 
 		}
 		return r.newColumnRoot(ctx, b, rd, split, base)
 	}
-	rd, err := r.job.Inputs[b.Name].Open(ctx, split, 0)
+	open, how := func() (Reader, error) { return r.job.Inputs[b.Name].Open(ctx, split, 0) }, b.How()
+	if split.member != nil {
+		open, how = split.member, plaintext.WithinArchive(how)
+	}
+	rd, err := open()
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +48,7 @@ func (r *Run) openSplit(ctx context.Context, b *block, split Split, base int64) 
 		return r.newColumnRoot(ctx, b, rd, split, base)
 	}
 	s := &sourceRoot{r: r, b: b, rd: rd}
-	if err := s.open(split.Path, base); err != nil {
+	if err := s.open(&how, split.Path, base); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
 	if split.To > 0 {
@@ -101,10 +109,9 @@ func skipLine(in *bufio.Reader) (int64, error) {
 	}
 }
 
-func (s *sourceRoot) open(path string, base int64) error {
+func (s *sourceRoot) open(how *plan.Reading, path string, base int64) error {
 	var err error
-	how := s.b.How()
-	if s.text, err = plaintext.Open(s.rd, &how); err != nil {
+	if s.text, err = plaintext.OpenFor(s.rd, how, s.b.Fields); err != nil {
 		return err
 	}
 	in := &Lookahead{rest: s.text, path: path}
@@ -115,11 +122,13 @@ func (s *sourceRoot) open(path string, base int64) error {
 		s.r.layouts.add(s.b.Name, fileLayout{base, s.opened.layout})
 	}
 	s.chunks = newChunker(in, s.opened.Text, base, s.text.Base)
-	s.found = append(s.text.Notes, s.opened.Notes...)
+	s.found, s.later = append(s.text.Notes, s.opened.Notes...), &s.text.Later
 	return nil
 }
 
-func (s *sourceRoot) notes() []string { return append(s.opened.Later.All(), s.found...) }
+func (s *sourceRoot) notes() []string {
+	return slices.Concat(s.opened.Later.All(), s.found, s.later.All())
+}
 
 func (s *sourceRoot) end() int64 { return s.chunks.off }
 

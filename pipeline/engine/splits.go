@@ -34,6 +34,8 @@ type splitsRoot struct {
 	noter
 	begun bool // some split was no empty file
 	apart bool // other slices read other splits
+
+	archive *openArchive
 }
 
 // openedSplit is closed when its last chunk was loaded: other workers can be at earlier chunks
@@ -76,7 +78,10 @@ func (r *Run) newSourceRoot(ctx context.Context, b *block) (root, error) {
 	if len(splits) < all && r.g.Copy == 0 {
 		s.note(Split{}, []string{fmt.Sprintf("%d of %d files are skipped, because a filter excludes their folders", all-len(splits), all)})
 	}
-	return s, s.open(ctx)
+	if err := s.open(ctx); err != nil {
+		return s, errors.Join(err, s.closeArchive())
+	}
+	return s, nil
 }
 
 // open begins the next split, if there is one. One of several files may be empty: programs that
@@ -85,8 +90,14 @@ func (s *splitsRoot) open(ctx context.Context) error {
 	for len(s.splits) > 0 {
 		split := s.splits[0]
 		s.split, s.splits = split, s.splits[1:]
-		if s.apart {
+		if s.apart && split.member == nil {
 			s.base = int64(split.Index) * splitOffset
+		}
+		if how := s.b.How(); how.SeveralMembers() && split.member == nil {
+			if err := s.expandArchive(ctx, split); err != nil {
+				return s.inFile(split, err)
+			}
+			continue
 		}
 		cur, err := s.r.openSplit(ctx, s.b, split, s.base)
 		if errors.Is(err, format.ErrEmpty) && (len(s.splits) > 0 || s.begun) {
@@ -155,9 +166,9 @@ func (s *splitsRoot) load(w *worker, c chunk) (err error) {
 
 func (s *splitsRoot) close() error {
 	if s.cur == nil {
-		return nil
+		return s.closeArchive()
 	}
-	return s.cur.done()
+	return errors.Join(s.cur.done(), s.closeArchive())
 }
 
 // inFile names the file of an error, where a source has several.

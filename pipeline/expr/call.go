@@ -73,6 +73,9 @@ func (p *builder) callOf(name string, args []*Node, list []ast.Node) (*Node, err
 	if name == "float" && len(args) == 1 && args[0].Op == OpFloat {
 		return args[0], nil // a conversion passes a null on, so aggregates can leave it out
 	}
+	if name == "duration" && strings.Contains(args[0].Text, "d") {
+		p.version4 = true
+	}
 	return constantCall(n)
 }
 

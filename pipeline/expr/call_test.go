@@ -29,7 +29,7 @@ func TestWrongCalls(t *testing.T) {
 		{`format(at, "YYYY-MM")`, 11, `format: the layout "YYYY-MM" has no part of a time; write the time 2006-01-02 15:04:05 in the form you need`},
 		{`at > date("31.1.2024")`, 5, `cannot convert "31.1.2024" to a time; write it as 2024-01-31 or 2024-01-31 18:30:00`},
 		{`duration("1 hour")`, 0, `cannot convert "1 hour" to a duration such as 1h30m`},
-		{`at > "2024-01-31"`, 3, `> does not fit time and string; make a time of the text with time(…)`},
+		{`at > string(1) + "a"`, 3, `> does not fit time and string; make a time of the text with time(…)`},
 		{`o ?? 1`, 2, `?? does not fit string and int; both sides need one type`},
 		{`coalesce(o)`, 0, `coalesce takes two or more values, not 1`},
 		{`coalesce(o, n)`, 0, `coalesce takes values of one type, not string and int`},

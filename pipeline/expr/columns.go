@@ -24,7 +24,7 @@ import (
 //
 // The quotes of word processors are quotes.
 func Tree(src string, fields []plan.Field) (*parser.Tree, error) {
-	src = plainQuotes(src)
+	src = keepBackslashes(plainQuotes(src))
 	var odd []string
 	for _, f := range fields {
 		if !identifier(f.Name) {
@@ -32,7 +32,7 @@ func Tree(src string, fields []plan.Field) (*parser.Tree, error) {
 		}
 	}
 	backquotes := strings.Contains(src, "`")
-	if len(odd) == 0 && !backquotes {
+	if len(odd) == 0 && !backquotes && !strings.ContainsRune(src, keptBackslash) {
 		return parse(src)
 	}
 	names := map[string]string{}
@@ -140,6 +140,60 @@ func (r renamer) Visit(node *ast.Node) {
 	if id, ok := (*node).(*ast.IdentifierNode); ok && r[id.Value] != "" {
 		id.Value = r[id.Value]
 	}
+	if s, ok := (*node).(*ast.StringNode); ok {
+		s.Value = strings.ReplaceAll(s.Value, string(keptBackslash), `\`)
+	}
+}
+
+// keptBackslash stands for a backslash while the parser reads a text. It is a noncharacter of Unicode.
+const keptBackslash = '\ufdd0'
+
+// keepBackslashes hides from the parser those that begin no escape, so that a pattern can have \d and \. as it is.
+func keepBackslashes(src string) string {
+	if !strings.Contains(src, `\`) {
+		return src
+	}
+	code := []rune(src)
+	var quote rune
+	for i := 0; i < len(code); i++ {
+		switch c := code[i]; {
+		case quote == 0 && strings.ContainsRune("\"'`", c):
+			quote = c
+		case c == quote:
+			quote = 0
+		case c == '\\' && quote != 0 && quote != '`' && i+1 < len(code):
+			if !strings.ContainsRune(`abfnrtvxuU01234567\'"`, code[i+1]) {
+				code[i] = keptBackslash
+			}
+			i++
+		}
+	}
+	return string(code)
+}
+
+// UnquotedColumn returns a column whose name stands in an expression without the backquotes that it needs, so that the
+// expression means something else: list-rebate subtracts. It returns "" if there is none.
+func UnquotedColumn(src string, fields []plan.Field) string {
+	code := []rune(plainQuotes(src))
+	for i := 0; i < len(code); i++ {
+		if c := code[i]; c == '"' || c == '\'' || c == '`' {
+			i = textEnd(code, i)
+			continue
+		}
+		if i > 0 && inWord(code[i-1]) {
+			continue
+		}
+		for _, f := range fields {
+			if identifier(f.Name) || bare(f.Name) || !strings.ContainsFunc(f.Name, unicode.IsLetter) {
+				continue
+			}
+			name := []rune(f.Name)
+			if end := i + len(name); end <= len(code) && slices.Equal(code[i:end], name) && (end == len(code) || !inWord(code[end])) {
+				return f.Name
+			}
+		}
+	}
+	return ""
 }
 
 // textEnd returns the place of the quote that ends the text at i.

@@ -132,7 +132,11 @@ type Node struct {
 	Text     string
 	Time     time.Time
 
-	fails bool // call: whether the form can reject a row
+	// Path has the keys of a member such as order.items[0].name, which is a call of get.
+	Path []string
+
+	fails    bool // call: whether the form can reject a row
+	version4 bool // older engines cannot parse it
 }
 
 // Parse reads an expression over the fields of a schema and the parameters of a plan,
@@ -147,6 +151,7 @@ func Parse(src string, fields []plan.Field, params []plan.Param) (*Node, error) 
 	if err != nil {
 		return nil, fmt.Errorf("%q: %w", src, err)
 	}
+	n.version4 = n.version4 || p.version4 || keepBackslashes(src) != src
 	return n, nil
 }
 
@@ -161,6 +166,9 @@ func (n *Node) Fields() []string {
 	return names
 }
 
+// Walk calls f for the node and all below it.
+func (n *Node) Walk(f func(*Node)) { n.walk(f) }
+
 func (n *Node) walk(f func(*Node)) {
 	f(n)
 	for _, a := range n.Args {
@@ -169,9 +177,10 @@ func (n *Node) walk(f func(*Node)) {
 }
 
 type builder struct {
-	src    string
-	fields []plan.Field
-	params []plan.Param
+	src      string
+	fields   []plan.Field
+	params   []plan.Param
+	version4 bool // as of a Node
 }
 
 func (p *builder) build(a ast.Node) (*Node, error) {
@@ -287,6 +296,23 @@ func (n *Node) Third() (third bool) {
 	return third
 }
 
+// NeedsVersion4 reports whether only engines that read plans of version 4 know the expression.
+func (n *Node) NeedsVersion4() (needs bool) {
+	n.walk(func(m *Node) {
+		needs = needs || m.version4 || m.Op == OpCall && slices.Contains([]string{"week", "weekYear", "fromUnix", "toUnix"}, m.Name)
+	})
+	return needs
+}
+
+// asKindOf reads a text in quotes as a time or a duration if that is what it is compared with, as SQL does.
+func (p *builder) asKindOf(n, other *Node) (*Node, error) {
+	if n.Op != OpConst || n.Kind != String || other.Kind != Time && other.Kind != Duration {
+		return n, nil
+	}
+	p.version4 = true
+	return p.callOf(other.Kind.String(), []*Node{n}, nil)
+}
+
 func numeric(k Kind) bool { return k == Int || k == Float || k == Decimal }
 
 func (p *builder) binary(a *ast.BinaryNode) (*Node, error) {
@@ -321,6 +347,12 @@ func (p *builder) binary(a *ast.BinaryNode) (*Node, error) {
 		}
 		return make(OpOr, Bool, l, r)
 	case "==", "!=", "<", "<=", ">", ">=":
+		if l, err = p.asKindOf(l, r); err != nil {
+			return nil, err
+		}
+		if r, err = p.asKindOf(r, l); err != nil {
+			return nil, err
+		}
 		l, r = unify(l, r)
 		if l, r = asSingle(l, r), asSingle(r, l); l.Kind != r.Kind || (l.Kind == Bool || l.Kind == JSON) && op != "==" && op != "!=" {
 			for _, k := range []Kind{l.Kind, r.Kind} {
@@ -427,6 +459,9 @@ func (p *builder) in(l *Node, right ast.Node) (*Node, error) {
 	n, scale := &Node{Op: OpIn, Kind: Bool, Args: []*Node{l}}, l.Scale
 	for _, e := range list.Nodes {
 		x, err := p.node(e)
+		if err == nil {
+			x, err = p.asKindOf(x, l)
+		}
 		if err != nil {
 			return nil, err
 		}

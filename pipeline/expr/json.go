@@ -86,10 +86,16 @@ func (p *builder) member(a *ast.MemberNode) (*Node, error) {
 		return nil, fmt.Errorf("only JSON values have parts, and this is of type %s", n.Kind)
 	}
 	get, err := p.callOf("get", []*Node{n, {Op: OpConst, Kind: String, Text: strings.Join(path, ".")}}, nil)
-	if err == nil && slices.ContainsFunc(path, func(key string) bool { return key == "" || strings.Contains(key, ".") }) {
+	if err != nil {
+		return nil, err
+	}
+	if get.Path = path; slices.ContainsFunc(path, func(key string) bool { return key == "" || strings.Contains(key, ".") }) {
 		get.Form = &Form{Call: ops.GetKeys(path)}
 	}
-	return get, err
+	if m, ok := get.Member(p.fields); ok && m.Column.TypedMembers && m.Unknown == "" {
+		return p.typed(get, &m.Shape.Field)
+	}
+	return get, nil
 }
 
 // IsPart reports whether n is a part of JSON, perhaps with a value for its absence.

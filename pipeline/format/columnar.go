@@ -34,6 +34,8 @@ type Table struct {
 	Fields []plan.Field
 	// Untyped names the fields that the file has with the type null. They are text unless another file says more.
 	Untyped []string
+	// ListsWithNulls names the lists whose first rows have an element that is null or not finite.
+	ListsWithNulls []string
 	// Reading is what a source has to say for the values to be read as the fields want them.
 	Reading plan.Reading
 	Notes   []string

@@ -37,8 +37,8 @@ type Def struct {
 	// difference. With a Delimiter, a sink writes that format with this separator.
 	Base      string
 	Delimiter string
-	// Converted is true for a format that only sources have, whose files become a text of Base while they are read. What
-	// converts them is registered in package extras, and a plan names it in plan.Reading.Form.
+	// Converted is true for a format whose files become a text of Base while they are read. What
+	// converts them is registered in package extras, and a plan names it in plan.Reading.Form. Only those with Suffixes are written.
 	Converted bool
 }
 
@@ -67,4 +67,6 @@ type Lines struct {
 	Read func(in *bufio.Reader) func() ([]byte, error)
 	// Write makes what writes a file. It is given whole lines, each with one object.
 	Write func(out io.Writer) io.WriteCloser
+	// WriteTyped takes the place of Write in a format that needs the types of the columns, and the options of the sink.
+	WriteTyped func(out io.Writer, fields []plan.Field, how plan.Reading) io.WriteCloser
 }

@@ -58,6 +58,7 @@ func SourceOf(p *plan.Plan, b *plan.Block) *Source {
 	s := &Source{Reading: b.How()}
 	for _, f := range p.Schemas[b.Out].Fields {
 		c := Column{Name: f.Name, Text: f.Type == "string", Null: f.Nullable, Optional: f.Nullable || f.Optional, Field: f}
+		c.Declared = s.Reading.Types[f.Name] != ""
 		switch {
 		case b.Contract == "":
 		case slices.ContainsFunc(f.Rules, func(r plan.Rule) bool { return r.Name == "required" }):

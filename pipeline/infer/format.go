@@ -93,6 +93,13 @@ func formatInArchive(file, member string) (string, error) {
 	if unpack.IsWorkbook(&z.Reader) {
 		return xlsx.Def.Name, nil
 	}
+	if how := (plan.Reading{Member: member}); how.SeveralMembers() {
+		matches, err := unpack.Matching(&z.Reader, member)
+		if err != nil {
+			return "", err
+		}
+		return FormatOf(matches[0].Name), nil
+	}
 	f, err := unpack.Member(&z.Reader, member)
 	if err != nil {
 		return "", err

@@ -26,6 +26,7 @@ import (
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/plaintext"
 	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/pipeline/format/xmlrows"
 	"github.com/runink/runink/sdk"
 )
 
@@ -62,13 +63,20 @@ type Table struct {
 	digits   []string                   // columns whose texts are all written as numbers
 	declared map[string]bool            // columns of which a connector has said whether they can be null
 	markers  map[string]map[string]bool // by column: the words in it that may stand for a missing value
+
+	listsWithNulls []string
+	spellings      map[string]*spelling
+	hasEmpty       map[string]bool // columns with a text without a letter
+	inFolders      map[string]bool // columns that the names of folders give
+	revisedHeader  bool            // as in plaintext.Findings
+	shapes         *plan.XMLShapes // that the sampled rows of an XML document have
 }
 
 // ForContract returns what a source with a contract has to say of the file. Its null= holds for all columns, so
 // that leaves out the words that one of text has as a value, such as the country NA. These are left.
 func (t *Table) ForContract() (how plan.Reading, left []string) {
 	how = t.Reading
-	how.Null, how.NullWords = slices.Clone(how.Null), nil
+	how.Null, how.NullWords, how.Types, how.XML = slices.Clone(how.Null), nil, nil, nil
 	for _, n := range t.Reading.NullWords {
 		if slices.ContainsFunc(t.Fields, func(f plan.Field) bool { return f.Type == "string" && !t.blank[f.Name] && t.markers[f.Name][n] }) {
 			left = append(left, n)
@@ -78,6 +86,15 @@ func (t *Table) ForContract() (how plan.Reading, left []string) {
 	}
 	slices.Sort(how.Null)
 	return how, left
+}
+
+// WidenLists makes JSON of the lists with null elements, which the lists of a contract do not take.
+func (t *Table) WidenLists() {
+	for _, name := range t.listsWithNulls {
+		if f := t.like(name); f != nil && strings.HasPrefix(f.Type, "[]") {
+			f.Type, f.Stored = "json", f.Shape().StoredAs("json")
+		}
+	}
 }
 
 // File looks at a file. how is what the source says of it already; rows bounds Table.Rows.
@@ -92,7 +109,7 @@ func file(name, formatName string, how plan.Reading, rows, size int) (*Table, er
 	}
 	t, err := read(f, formatName, how, rows, size)
 	if err = errors.Join(err, f.Close()); err != nil {
-		return nil, &errs.Error{Kind: errs.KindOf(err), Op: "read " + name, Hint: errs.HintOf(err), Err: err}
+		return nil, inFile(name, err)
 	}
 	return t, nil
 }
@@ -116,6 +133,9 @@ func read(r io.Reader, formatName string, how plan.Reading, rows, size int) (*Ta
 	}
 	if def != nil && def.Converted {
 		how.Form = def.Name
+	}
+	if how.Form == xmlrows.Def.Name && how.XML == nil {
+		how.XML = &plan.XMLShapes{Learn: true}
 	}
 	plain, err := plaintext.Open(inPlace(r, in), &how)
 	if err != nil {
@@ -141,7 +161,11 @@ func read(r io.Reader, formatName string, how plan.Reading, rows, size int) (*Ta
 		}
 	}
 	how.Unpack, how.Element = how.Unpack || plain.Unpacked, plain.Element
-	t := &Table{Format: NameOf(def), base: cmp.Or(def.Base, def.Name), Reading: how, Notes: plain.Notes, Whole: begin.Whole}
+	t := &Table{Format: NameOf(def), base: cmp.Or(def.Base, def.Name), Reading: how, Notes: slices.Concat(plain.Notes, plain.Later.All()), Whole: begin.Whole}
+	t.Reading.NeedsVersion4, t.revisedHeader = plain.NeedsVersion4, plain.RevisedHeader
+	if plain.Shapes != nil {
+		t.Reading.XML, t.shapes = plain.UsedShapes, plain.Shapes()
+	}
 	if t.Reading.Encoding == "" {
 		if enc, decoded := plaintext.Guess(begin.Data); enc != "" {
 			begin.Data, t.Reading.Encoding, t.Guessed = decoded, enc, true
@@ -180,6 +204,11 @@ func read(r io.Reader, formatName string, how plan.Reading, rows, size int) (*Ta
 		t.Notes = append(t.Notes, "column types are not known, because the file has no rows; a contract says them")
 	}
 	t.types(cols)
+	for _, name := range plain.Durations {
+		if f, s := t.like(name), t.spellings[name]; s != nil && s.clocks == s.values {
+			t.Retype(plan.Field{Name: name, Type: "duration", Nullable: f.Nullable, Stored: plan.Elapsed}, "")
+		}
+	}
 	for _, f := range t.Fields {
 		if t.Sampled == 1 && t.base != csv.Def.Name && f.Type == "json" {
 			t.Notes = append(t.Notes, fmt.Sprintf("the file is one row; if its column %q is a list of rows, the step explode takes them out", f.Name))
@@ -258,7 +287,7 @@ func columnar(def *format.Def, r, in io.Reader, how plan.Reading, rows int) (*Ta
 	}
 	t := &Table{
 		Format: def.Name, Fields: found.Fields, Notes: found.Notes, Rows: found.Rows, Sampled: int(found.Total), Whole: true,
-		Reading: how, typed: true, blank: map[string]bool{},
+		Reading: how, typed: true, blank: map[string]bool{}, listsWithNulls: found.ListsWithNulls,
 	}
 	t.Reading.Bytes, t.Reading.Nested = union(how.Bytes, found.Reading.Bytes), found.Reading.Nested
 	for _, name := range found.Untyped {
@@ -340,6 +369,7 @@ func (t *Table) json(head format.Head, how format.Format[*jsonl.Table], cols *co
 		}
 		for _, at := range keys {
 			cols.list[at].json(raw[at])
+			cols.list[at].spelling.addJSON(raw[at], t.Reading.Form == xmlrows.Def.Name)
 		}
 		t.Sampled++
 		if len(first) < rows {
@@ -369,6 +399,11 @@ func (t *Table) csv(head format.Head, cols *columns, rows int) error {
 	names, unnamed, noHeader, err := csv.Names(head, t.Reading)
 	if err != nil {
 		return err
+	}
+	simple := t.Reading
+	simple.SimpleHeader = true
+	if others, _, _, err := csv.Names(head, simple); err == nil {
+		t.revisedHeader = !slices.Equal(names, others)
 	}
 	t.Reading.NoHeader = t.Reading.NoHeader || noHeader
 	if noHeader {
@@ -424,6 +459,7 @@ func (t *Table) csv(head format.Head, cols *columns, rows int) error {
 		ok   bool
 	}
 	row := make([]cell, len(src.Columns))
+	var lastLabel []byte
 	for s.Next() {
 		for i := range row {
 			row[i].text, row[i].ok = s.Field(i)
@@ -432,7 +468,9 @@ func (t *Table) csv(head format.Head, cols *columns, rows int) error {
 			t.reject(err)
 			continue
 		}
-		t.Sampled++
+		if t.Sampled++; len(row) > 1 {
+			lastLabel = append(lastLabel[:0], row[0].text...)
+		}
 		for i, v := range row {
 			if v.ok {
 				cols.list[i].text(v.text)
@@ -450,5 +488,11 @@ func (t *Table) csv(head format.Head, cols *columns, rows int) error {
 			t.Rows = append(t.Rows, values)
 		}
 	}
+	if head.Whole && t.Sampled > 2 && t.Reading.SkipFooter == nil && slices.Contains(totalLabels, strings.ToLower(strings.Trim(string(lastLabel), " :"))) {
+		t.Notes = append(t.Notes, fmt.Sprintf("column %q has %q in the last row, which is read as a record; skip_footer=1 on @source leaves it out, and skip_footer=0 keeps it", src.Columns[0].Name, lastLabel))
+	}
 	return nil
 }
+
+// totalLabels begin a row of totals.
+var totalLabels = []string{"total", "totals", "grand total", "sum", "summe", "gesamt", "totale", "totaal"}

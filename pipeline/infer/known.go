@@ -17,6 +17,9 @@ func (t *Table) Complete(paths []string, known []plan.Field, said plan.Reading) 
 		t.Partitioned(paths, said)
 	}
 	t.Known(known, said)
+	if err := t.applyTypes(said.Types); err != nil {
+		return err
+	}
 	for _, f := range t.Fields {
 		if t.blank[f.Name] && !t.Whole && t.Sampled > 0 {
 			t.Notes = append(t.Notes, fmt.Sprintf("column %q has no value in the first %d rows, so its type, text, is a guess; the step cast or a contract gives it another", f.Name, t.Sampled))

@@ -31,6 +31,10 @@ func (t *Table) Partitioned(paths []string, said plan.Reading) {
 	t.Reading.Partitions = true
 	t.Reading.Null = union(t.Reading.Null, found.Reading.Null)
 	t.Reading.NullWords = union(t.Reading.NullWords, found.Reading.NullWords)
+	t.inFolders = map[string]bool{}
+	if t.spellings == nil {
+		t.spellings = map[string]*spelling{}
+	}
 	for at, f := range found.Fields {
 		if found.blank[f.Name] {
 			f.Nullable = true
@@ -42,6 +46,7 @@ func (t *Table) Partitioned(paths []string, said plan.Reading) {
 			i = len(t.Fields)
 			t.Fields = append(t.Fields, f)
 		}
+		t.spellings[t.Fields[i].Name], t.inFolders[t.Fields[i].Name] = found.spellings[f.Name], true
 		f.Name = t.Fields[i].Name
 		t.Fields[i] = f
 		delete(t.blank, f.Name)

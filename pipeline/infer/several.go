@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/csv"
+	"github.com/runink/runink/pipeline/format/plaintext"
+	"github.com/runink/runink/pipeline/format/xmlrows"
 )
 
 // Of several texts, all but the first are looked at only shortly, and no more than so many. Files that say their
@@ -24,9 +27,31 @@ const (
 // Files looks at the files of one source. The columns are those of all files, united by name, and each has a type
 // that holds the values of all. Words in a text file's column of numbers do not make it text: a run rejects their rows.
 func Files(files []string, formatName string, how plan.Reading, rows int) (*Table, error) {
-	t, err := file(files[0], formatName, how, rows, SampleSize)
+	inputs, closeAll, err := inputsOf(files, &how)
+	if err != nil {
+		return nil, errors.Join(err, closeAll())
+	}
+	each := how
+	if how.SeveralMembers() {
+		each = plaintext.WithinArchive(how)
+	}
+	t, err := unite(inputs, formatName, each, rows)
+	if err == nil && t.shapes != nil && (len(inputs) > 1 || !reflect.DeepEqual(t.shapes, t.Reading.XML)) {
+		// Later rows have shown shapes by which the first ones were not converted.
+		each.XML = t.shapes
+		t, err = unite(inputs, formatName, each, rows)
+	}
+	if err == nil && how.SeveralMembers() {
+		t.Reading.Member, t.Reading.Compression, t.Reading.Unpack = how.Member, how.Compression, true
+	}
+	return t, errors.Join(err, closeAll())
+}
+
+func unite(inputs []input, formatName string, how plan.Reading, rows int) (*Table, error) {
+	t, err := inputs[0].read(formatName, how, rows, SampleSize)
 	var rowless []*Table
-	for i, name := range files[1:] {
+	for i, in := range inputs[1:] {
+		name := in.name
 		if err != nil && !errors.Is(err, format.ErrEmpty) {
 			return nil, err
 		}
@@ -44,7 +69,7 @@ func Files(files []string, formatName string, how plan.Reading, rows int) (*Tabl
 		if size == otherSize {
 			said.Form, said.Element = t.Reading.Form, t.Reading.Element
 		}
-		other, bad := file(name, formatName, said, shown, size)
+		other, bad := in.read(formatName, said, shown, size)
 		switch {
 		case bad != nil || other.Guessed || size == otherSize && other.Format != t.Format: // a run says what is wrong with it
 			if t != nil && !errors.Is(bad, format.ErrEmpty) {
@@ -55,7 +80,7 @@ func Files(files []string, formatName string, how plan.Reading, rows int) (*Tabl
 				rowless = append(rowless, t)
 			}
 			t, err = other, nil
-			t.from = i + 1
+			t.from = in.file
 		case other.Sampled > 0:
 			t.adopt(other, filepath.Base(name))
 			if how.Decimal == "" && how.Thousands == "" && t.signs != nil {
@@ -170,7 +195,8 @@ func (t *Table) join(o *Table, name string) {
 	t.Reading.Null = union(t.Reading.Null, o.Reading.Null)
 	t.Reading.NullWords = union(t.Reading.NullWords, o.Reading.NullWords)
 	t.Reading.Bytes, t.Reading.Nested = union(t.Reading.Bytes, o.Reading.Bytes), t.Reading.Nested || o.Reading.Nested
-	t.Reading.Unpack = t.Reading.Unpack || o.Reading.Unpack
+	t.Reading.Unpack, t.listsWithNulls = t.Reading.Unpack || o.Reading.Unpack, union(t.listsWithNulls, o.listsWithNulls)
+	t.Reading.NeedsVersion4, t.shapes = t.Reading.NeedsVersion4 || o.Reading.NeedsVersion4, xmlrows.Unite(t.shapes, o.shapes)
 	t.lack(o)
 	for i := range t.Fields {
 		f, g := &t.Fields[i], o.like(t.Fields[i].Name)
@@ -181,6 +207,11 @@ func (t *Table) join(o *Table, name string) {
 		if mine := t.markers[f.Name]; mine != nil {
 			maps.Copy(mine, o.markers[g.Name])
 		}
+		if mine, theirs := t.spellings[f.Name], o.spellings[g.Name]; mine != nil && theirs != nil {
+			mine.merge(theirs)
+		} else if t.spellings != nil && theirs != nil {
+			t.spellings[f.Name] = theirs
+		}
 		long := t.long[f.Name] || o.long[g.Name]
 		if t.long != nil {
 			t.long[f.Name] = long
@@ -189,7 +220,7 @@ func (t *Table) join(o *Table, name string) {
 			f.ReadAsBytes()
 			g.ReadAsBytes()
 		}
-		number := numberOf(f, g)
+		number := plan.CommonNumber(f, g)
 		switch was := typeName(f); {
 		case o.blank[g.Name]:
 		case t.blank[f.Name]:
@@ -215,38 +246,6 @@ func (t *Table) join(o *Table, name string) {
 	}
 }
 
-// numberOf returns the type for the numbers of two columns, and how it is stored. The type is "" if there is none. Where it
-// cannot hold a value of a file that says its types, a run rejects the row.
-func numberOf(f, g *plan.Field) plan.Field {
-	a, aExact := plan.Scale(f.Type)
-	b, bExact := plan.Scale(g.Type)
-	switch {
-	case !isNumber(f) && !aExact || !isNumber(g) && !bExact:
-		return plan.Field{}
-	case strings.HasPrefix(f.Type, "float") || strings.HasPrefix(g.Type, "float"):
-		return plan.Field{Type: "float64"}
-	case aExact || bExact:
-		return plan.DecimalField(min(max(wholeDigits(f), wholeDigits(g))+max(a, b), plan.WideDigits), max(a, b))
-	case f.Type != "uint64" && g.Type != "uint64":
-		return plan.Field{Type: "int64"}
-	case f.Type[0] == 'u' && g.Type[0] == 'u':
-		return plan.Field{Type: "uint64"}
-	}
-	return plan.DecimalField(wholeDigits(&plan.Field{Type: "uint64"}), 0)
-}
-
-// wholeDigits is how many digits a decimal or an integer can have before the point.
-func wholeDigits(f *plan.Field) int {
-	if scale, ok := plan.Scale(f.Type); ok {
-		return f.Digits() - scale
-	}
-	if strings.HasSuffix(f.Type, "64") {
-		return 20
-	}
-	return 10
-}
-
 func typeName(f *plan.Field) string { return strings.TrimSpace(f.Type + " " + f.Layout) }
-func isNumber(f *plan.Field) bool   { return isWhole(f) || strings.HasPrefix(f.Type, "float") }
-func isWhole(f *plan.Field) bool    { return strings.HasPrefix(strings.TrimPrefix(f.Type, "u"), "int") }
+func isNumber(f *plan.Field) bool   { return plan.IsInteger(f.Type) || plan.IsFloat(f.Type) }
 func isNested(f *plan.Field) bool   { return f.Type == "json" || strings.HasPrefix(f.Type, "[]") }

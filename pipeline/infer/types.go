@@ -47,22 +47,23 @@ func (c *columns) at(name string) int {
 
 // column is what the values of a column have in common.
 type column struct {
-	name    string
-	missing int
-	values  int
-	empty   int    // texts without a letter: missing values, except in a column of texts
-	marked  int    // texts of JSON that are markers
-	nested  bool   // some value is a list or an object, or only JSON has all of them
-	truth   bool   // the values are true and false
-	number  bool   // JSON has a number in it
-	word    string // the first text that JSON has in it
-	can     []*typ
-	markers map[string]bool // words that usually stand for a missing value
-	written written
-	odd     odd
-	quoted  quoted
-	seen    map[string]meaning
-	points  points
+	name     string
+	missing  int
+	values   int
+	empty    int    // texts without a letter: missing values, except in a column of texts
+	marked   int    // texts of JSON that are markers
+	nested   bool   // some value is a list or an object, or only JSON has all of them
+	truth    bool   // the values are true and false
+	number   bool   // JSON has a number in it
+	word     string // the first text that JSON has in it
+	can      []*typ
+	markers  map[string]bool // words that usually stand for a missing value
+	written  written
+	odd      odd
+	quoted   quoted
+	seen     map[string]meaning
+	points   points
+	spelling spelling
 }
 
 // meaning is what a text of CSV was taken for.
@@ -80,6 +81,9 @@ const maxSeen = 4096
 
 // text takes a value as CSV has it. Most columns have few different ones, and a text that comes again tells nothing new.
 func (c *column) text(s []byte) {
+	if len(s) > 0 && (s[0]-'0' <= 9 || !slices.Contains(markers, string(s))) {
+		c.spelling.add(s)
+	}
 	if c.isKnown(s) {
 		c.values++
 		return
@@ -198,7 +202,7 @@ func listTypes(raw string) []string {
 // markers are words for a missing value that no number, date or truth value is written as.
 var markers = []string{
 	"NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "NaN", "nan", "-", "--", `\N`, "?",
-	"#DIV/0!", "#NAME?", "#NULL!", "#NUM!", "#REF!", "#VALUE!", // errors of spreadsheets
+	"#DIV/0!", "#NAME?", "#NULL!", "#NUM!", "#REF!", "#VALUE!", "#SPILL!", "#CALC!", // errors of spreadsheets
 }
 
 // look finds out what a text says about the column.
@@ -348,9 +352,11 @@ func (t *Table) types(cols *columns) {
 		t.Fields = append(t.Fields, f)
 	}
 	t.blank, t.codes, t.long = map[string]bool{}, map[string]bool{}, map[string]bool{}
+	t.hasEmpty, t.spellings = map[string]bool{}, map[string]*spelling{}
 	for i, c := range cols.list {
 		f := &t.Fields[i]
 		t.blank[c.name], t.codes[c.name] = c.values == 0, c.odd.code
+		t.hasEmpty[c.name], t.spellings[c.name] = c.empty > 0, &c.spelling
 		t.long[c.name] = c.isPlain() && !slices.ContainsFunc(c.can, func(t *typ) bool { return t.name == "float64" })
 		marked := false
 		for _, m := range slices.Sorted(maps.Keys(c.markers)) {

@@ -133,6 +133,16 @@ func (d *Diagnostics) HasErrors() bool {
 	return slices.ContainsFunc(d.list, func(x Diagnostic) bool { return x.Severity == Error })
 }
 
+// Errors returns how many findings are errors, and the place of the first that was added.
+func (d *Diagnostics) Errors() (count int, first plan.Pos) {
+	for _, x := range slices.Backward(d.list) {
+		if x.Severity == Error {
+			count, first = count+1, x.Pos
+		}
+	}
+	return count, first
+}
+
 // MaxShown is how many findings of a file are shown; of the others, their number is told.
 const MaxShown = 100
 

@@ -28,6 +28,8 @@ type Call struct {
 	Window *plan.Timed
 	// Endless says that the rows of the input never end.
 	Endless bool
+	// SQLNulls says that the pipeline has @nulls(sql).
+	SQLNulls bool
 }
 
 // Compiler is what a Call asks of the compiler. Its methods report what is wrong.
@@ -68,6 +70,10 @@ type Compiler interface {
 	CanReject(bool)
 	// Third says that only engines that read plans of version 3 run the step.
 	Third()
+	// NeedsVersion4 says the same of version 4.
+	NeedsVersion4()
+	// SeldomRejects says that the step can reject a row, but that a pipeline need not say what becomes of it: the run fails then.
+	SeldomRejects()
 }
 
 // Expr is a checked expression.

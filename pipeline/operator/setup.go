@@ -21,6 +21,9 @@ type Setup struct {
 	// Original says that a dead letter may need the content of the records of the first input.
 	Original bool
 
+	// Note tells the user something about the rows of a block; nil where nobody listens.
+	Note func(block, text string)
+
 	Env    Env
 	Ctx    *sdk.Context
 	Models llm.Models // nil in a program that asks none

@@ -8,6 +8,9 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/runink/runink/internal/pii"
+	"github.com/runink/runink/internal/plan"
 )
 
 // A sink with a file for each value writes a tar archive. A file can be in it in several pieces of the same name.
@@ -98,6 +101,7 @@ func (c *copying) archive(in *io.SectionReader, out io.Writer) error {
 			break
 		}
 		w, before := &pieceWriter{to: t, name: c.nameOf(f.name, i+1)}, c.Kept
+		c.dropsAll = c.folderHasSubject(f.name)
 		if err := c.file(io.NewSectionReader(f, 0, f.size), w); err != nil {
 			return err
 		}
@@ -111,9 +115,22 @@ func (c *copying) archive(in *io.SectionReader, out io.Writer) error {
 	return t.Close()
 }
 
+// folderHasSubject reports whether a searched column that only the name of a file has is a subject there.
+func (c *copying) folderHasSubject(name string) bool {
+	for _, folder := range plan.Partitions(c.Sink.URI) {
+		if !slices.Contains(c.inFolders, strings.Trim(folder.Value, "{}")) {
+			continue
+		}
+		if slices.ContainsFunc(plan.Partitions(name), func(p plan.Partition) bool { return p.Name == folder.Name && c.subjects[pii.Subject(p.Value)] }) {
+			return true
+		}
+	}
+	return false
+}
+
 // nameOf returns the name of the nth file. Where a masked column names the files, a number stands for every value.
 func (c *copying) nameOf(name string, n int) string {
-	if !slices.ContainsFunc(c.masked, func(i int) bool { return slices.Contains(c.Sink.Files, c.Fields[i].Name) }) {
+	if !c.maskedNames {
 		return name
 	}
 	_, name, _ = strings.Cut(c.Sink.URI, "://")

@@ -21,6 +21,7 @@ import (
 	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/pipeline/format/xlsx"
 )
 
 // copying is one request at work.
@@ -30,6 +31,10 @@ type copying struct {
 	subjects map[string]bool
 	searched []int // the columns in which subjects are looked for
 	masked   []int
+
+	maskedNames bool     // a masked column names the files
+	inFolders   []string // the searched columns that only the names of folders have
+	dropsAll    bool     // the name of the present file has a subject
 }
 
 // Rewrite writes the copy of a part to out.
@@ -38,13 +43,24 @@ func Rewrite(req rewrite.Request, part *io.SectionReader, out io.Writer) (rewrit
 	for _, s := range req.Subjects {
 		c.subjects[s] = true
 	}
-	for i, f := range req.Fields {
-		if len(req.Subjects) > 0 && (f.PII != "" || slices.Contains(req.Columns, f.Name) || slices.Contains(req.Quotes, f.Name)) {
-			c.searched = append(c.searched, i)
+	c.Fields = nil
+	for _, f := range req.Fields {
+		searched := len(req.Subjects) > 0 && (f.PII != "" || slices.Contains(req.Columns, f.Name) || slices.Contains(req.Quotes, f.Name))
+		masked := req.Mask && f.PII != ""
+		c.maskedNames = c.maskedNames || masked && slices.Contains(req.Sink.Files, f.Name)
+		if !req.State && req.Sink.OmitsPartitionColumns() && slices.Contains(req.Sink.PartitionColumns(), f.Name) {
+			if searched {
+				c.inFolders = append(c.inFolders, f.Name)
+			}
+			continue
 		}
-		if req.Mask && f.PII != "" {
-			c.masked = append(c.masked, i)
+		if searched {
+			c.searched = append(c.searched, len(c.Fields))
 		}
+		if masked {
+			c.masked = append(c.masked, len(c.Fields))
+		}
+		c.Fields = append(c.Fields, f)
 	}
 	w, copyPart := bufio.NewWriterSize(out, 256<<10), c.file
 	if req.State {
@@ -71,6 +87,10 @@ type cells interface {
 
 // judge counts a record, masks it, and reports whether it stays.
 func (c *copying) judge(record cells) (keep bool, err error) {
+	if c.dropsAll {
+		c.Dropped++
+		return false, nil
+	}
 	for _, i := range c.searched {
 		text, ok, err := record.text(i)
 		if err != nil {
@@ -113,6 +133,11 @@ func (c *copying) file(in *io.SectionReader, out io.Writer) error {
 		copyText = c.lines
 	case def == &jsonl.Array:
 		copyText = c.array
+	case def == &xlsx.Def:
+		return xlsx.Rewrite(in, out, c.Fields, func(r *xlsx.Record) (keep, more bool, err error) {
+			keep, err = c.judge(sheetRecord{r})
+			return keep, !c.enough(), err
+		})
 	case def != nil && def.Columns != nil:
 		return c.columns(def.Columns, in, out)
 	default:
@@ -132,6 +157,15 @@ func (c *copying) file(in *io.SectionReader, out io.Writer) error {
 	}
 	return errors.Join(copyText(bufio.NewReader(text), packed), packed.Close(), text.Close())
 }
+
+type sheetRecord struct{ *xlsx.Record }
+
+func (r sheetRecord) text(i int) (string, bool, error) {
+	text, ok := r.Text(i)
+	return text, ok, nil
+}
+
+func (r sheetRecord) set(i int, text string) { r.SetText(i, text) }
 
 func decompress(how string, in io.Reader) (io.ReadCloser, error) {
 	if how == "gzip" {

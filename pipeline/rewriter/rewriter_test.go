@@ -81,7 +81,7 @@ func part(t *testing.T, file, contract string, rows []person) ([]byte, rewrite.R
 			t.Fatal(err)
 		}
 	}
-	dsl := fmt.Sprintf("@source(\"file://in.jsonl\", on_error=fail) @contract(\"c.yaml#%s\")\n\n@sink(\"file://%s\", name=out, on_error=fail)\n", contract, file)
+	dsl := fmt.Sprintf("@source(\"file://in.jsonl\", on_error=fail) @contract(\"c.yaml#%s\")\n\n@sink(\"file://%s\", name=out, on_error=fail, hive_partitioning=%t)\n", contract, file, strings.Contains(file, "="))
 	r, err := compile.Source(t.Context(), dir, "p.dsl", []byte(dsl))
 	if err != nil || r.Diags.HasErrors() {
 		t.Fatal(err, r.Diags.Render())
@@ -125,7 +125,7 @@ func TestCopyEqualsWhatASinkWrites(t *testing.T) {
 		}
 		masked = append(masked, p)
 	}
-	for _, file := range []string{"o.csv", "o.tsv", "o.csv.gz", "o.jsonl", "o.jsonl.zst", "o.json", "o.parquet", "o.avro", "o.arrow", "{day}.csv", "{id}.parquet", "{day}.json.gz"} {
+	for _, file := range []string{"o.csv", "o.tsv", "o.csv.gz", "o.jsonl", "o.jsonl.zst", "o.json", "o.parquet", "o.avro", "o.arrow", "o.xlsx", "day={day}/o.parquet", "id={id}/o.csv", "{day}.csv", "{id}.parquet", "{day}.json.gz"} {
 		t.Run(file, func(t *testing.T) {
 			whole, base := part(t, file, "Person", people)
 			for name, c := range map[string]struct {

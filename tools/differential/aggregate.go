@@ -175,6 +175,8 @@ func (g *grouping) finish(t *trial, step string) stream {
 	groups := "HAVING count(*) > 0"
 	if len(g.key) > 0 {
 		groups = "GROUP BY " + list(g.key)
+	} else if t.sqlNulls && step == "aggregate" {
+		groups = ""
 	}
 	rows := t.checked(name, g.in.name, g.arguments, g.rejects, g.ofRows)
 	t.table(name+"_groups", "SELECT min(_order) AS _order, %s FROM %s %s", list(slices.Concat(g.key, g.results)), rows, groups)

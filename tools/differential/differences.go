@@ -28,7 +28,7 @@ var differences = []difference{
 	// aggregate
 	{expressions, "the run fails and publishes nothing", ""},
 	{expressions, "An overflow in the argument of another function rejects the row, which then counts in no result of its group.", ""},
-	{reference, "`key=[]` makes one row of all rows, and none if there are no rows", ""},
+	{reference, "that row has counts of 0 and null results with `@nulls(sql)`, and is left out otherwise", ""},
 	{language, "`list(x)` of no values is the empty list", ""},
 	{language, "`corr` is null, not NaN, if one side has only one value", ""},
 	// orderBy

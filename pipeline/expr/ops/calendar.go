@@ -2,6 +2,7 @@ package ops
 
 import (
 	"fmt"
+	"math"
 	"time"
 	_ "time/tzdata" // a slice has no files of zones
 )
@@ -51,3 +52,39 @@ func MonthsBetween(from, to time.Time) int64 {
 func DaysBetween(from, to time.Time) int64 {
 	return (Date(to).Unix() - Date(from).Unix()) / (24 * 60 * 60)
 }
+
+// Week returns the number of the week as ISO 8601 counts it.
+func Week(t time.Time) int64 {
+	_, week := t.UTC().ISOWeek()
+	return int64(week)
+}
+
+// WeekYear returns the year to which the Week belongs.
+func WeekYear(t time.Time) int64 {
+	year, _ := t.UTC().ISOWeek()
+	return int64(year)
+}
+
+// The seconds since 1970 at which the year 1 begins and the year 9999 ends.
+const firstSecond, lastSecond = -62135596800, 253402300799
+
+// FromUnix returns the time that many seconds after the beginning of 1970.
+func FromUnix(e *error, seconds int64) time.Time {
+	if seconds < firstSecond || seconds > lastSecond {
+		fail(e, fmt.Errorf("%w: the time is not within the years 1 to 9999; divide milliseconds by 1000", ErrOverflow))
+		return time.Time{}
+	}
+	return time.Unix(seconds, 0).UTC()
+}
+
+// FromUnixFloat is FromUnix to the microsecond, which is what a float keeps of today's times.
+func FromUnixFloat(e *error, seconds float64) time.Time {
+	whole := math.Floor(seconds)
+	if !(whole >= firstSecond && whole <= lastSecond) {
+		return FromUnix(e, math.MaxInt64)
+	}
+	return FromUnix(e, int64(whole)).Add(time.Duration(math.Round((seconds-whole)*1e6)) * time.Microsecond)
+}
+
+// Unix returns the whole seconds since the beginning of 1970.
+func Unix(t time.Time) int64 { return t.Unix() }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/sdk"
 )
 
@@ -18,8 +19,11 @@ func GetKeys(keys []string) func(sdk.JSON, string) (string, bool) {
 	return func(v sdk.JSON, _ string) (string, bool) { return jsonl.FindKeys(string(v), keys) }
 }
 
-// Count returns the number of elements of a list, or of keys of an object.
+// Count returns the number of elements of a list, or of keys of an object. Any other value but null is one.
 func Count(v sdk.JSON) int64 {
+	if isScalar(v) {
+		return 1
+	}
 	n := int64(0)
 	jsonl.Each(string(v), func(string) bool {
 		n++
@@ -54,10 +58,13 @@ func Element(x any) string {
 
 // JoinList writes the elements of a list with a separator between them.
 func JoinList(v sdk.JSON, sep string) string {
+	if isScalar(v) {
+		v = "[" + v + "]"
+	}
 	var parts []string
 	jsonl.Each(string(v), func(e string) bool {
-		text, _ := jsonl.Find(e, "")
-		parts = append(parts, text)
+		part, _ := jsonl.Find(e, "")
+		parts = append(parts, part)
 		return true
 	})
 	return strings.Join(parts, sep)
@@ -90,12 +97,13 @@ func JSONOfString(e *error, s string) sdk.JSON {
 // FormatJSON returns the text of v.
 func FormatJSON(v sdk.JSON) string { return string(v) }
 
-// Parts returns the elements of a list, or the values of an object.
-func Parts(v sdk.JSON) []sdk.JSON {
-	var parts []sdk.JSON
-	jsonl.Each(string(v), func(text string) bool {
-		parts = append(parts, sdk.JSON(text))
-		return true
-	})
-	return parts
+func isScalar(v sdk.JSON) bool { return v != "" && v[0] != '[' && v[0] != '{' && v != "null" }
+
+// FloatMember reads a float of a list or a struct.
+func FloatMember(s string) (float64, bool) {
+	f, err := text.FloatOrNonFinite([]byte(s), 64)
+	return f, err == nil
 }
+
+// BoolMember reads a truth value of a list or a struct.
+func BoolMember(s string) (value, ok bool) { return s == "true", s == "true" || s == "false" }

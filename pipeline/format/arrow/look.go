@@ -41,7 +41,7 @@ func (f Format) Look(in io.ReaderAt, size int64, rows int) (t *format.Table, err
 	if len(t.Fields) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the file has no column that this version can read")
 	}
-	columns.WidenLists(f, t.Fields, in, size)
+	t.ListsWithNulls = columns.ListsWithNulls(f, t.Fields, in, size)
 	if rows > 0 {
 		t.Rows, err = columns.First(f, t.Fields, in, size, rows)
 	}

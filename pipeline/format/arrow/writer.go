@@ -208,10 +208,9 @@ func (w *fileWriter) appender(to array.Builder, f *plan.Field, v *columns.Values
 	case *array.Time64Builder:
 		return func(k int) { b.Append(arrow.Time64(v.Duration(k, unit))) }
 	case *array.ListBuilder:
-		elem := columns.FormOf(f.Type).Elem
 		return func(k int) {
 			b.Append(true)
-			w.err = cmp.Or(w.err, w.lists.Each(v.Text(int32(k)), elem, func(n uint64, text string) { appendElement(b.ValueBuilder(), n, text) }))
+			w.err = cmp.Or(w.err, w.lists.Each(v.Text(int32(k)), f, func(e columns.Element) { appendElement(b.ValueBuilder(), e) }))
 		}
 	}
 	b := to.(*array.StringBuilder)
@@ -221,7 +220,12 @@ func (w *fileWriter) appender(to array.Builder, f *plan.Field, v *columns.Values
 	return func(k int) { b.BinaryBuilder.Append(v.Text(int32(k))) }
 }
 
-func appendElement(to array.Builder, n uint64, text string) {
+func appendElement(to array.Builder, e columns.Element) {
+	if e.Null {
+		to.AppendNull()
+		return
+	}
+	n, text := e.N, e.Text
 	switch b := to.(type) {
 	case *array.Int64Builder:
 		b.Append(int64(n))

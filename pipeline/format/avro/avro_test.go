@@ -66,7 +66,7 @@ var want = []formattest.Column{
 	{Name: "raw", Type: "string", Cell: func(i int) string { return fmt.Sprintf(`\x00ff%02x`, i) }},
 	{Name: "tags", Type: "[]string", Cell: func(i int) string { return []string{"[]", `["a"]`, `["a","b\"c"]`}[i%3] }},
 	{Name: "counts", Type: "*[]int64", Cell: func(i int) string { return every(i%5 == 0, []string{"[]", "[0]", "[0,1]", "[0,1,2]"}[i%4]) }},
-	{Name: "gaps", Type: "json", Cell: func(i int) string { return []string{"[]", "[0.5]", "[0.5,null]"}[i%3] }},
+	{Name: "gaps", Type: "[]float64", Cell: func(i int) string { return []string{"[]", "[0.5]", "[0.5,null]"}[i%3] }},
 	{Name: "attrs", Type: "json", Cell: func(i int) string { return fmt.Sprintf(`{"x":%d}`, i) }},
 	{Name: "buyer", Type: "json", Cell: func(int) string { return `{"name":"A","born":"2000-01-02","friends":[` + friend + `]}` }},
 	{Name: "any", Type: "*json", Cell: func(i int) string { return []string{"-", strconv.Itoa(i), `"x"`, friend}[i%4] }},

@@ -32,7 +32,7 @@ func (Format) Look(in io.ReaderAt, size int64, rows int) (*format.Table, error) 
 	if len(t.Fields) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the records of the file have no field")
 	}
-	columns.WidenLists(Format{}, t.Fields, in, size)
+	t.ListsWithNulls = columns.ListsWithNulls(Format{}, t.Fields, in, size)
 	for at := f.start; err == nil; {
 		var b block
 		b, at, err = f.next(at)

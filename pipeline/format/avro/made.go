@@ -121,6 +121,9 @@ func typeOf(f *plan.Field) any {
 		}
 	case "list":
 		items := map[string]string{"int64": "long", "float64": "double", "bool": "boolean", "string": "string"}
+		if f.NullElements {
+			return map[string]any{"type": "array", "items": []string{"null", items[form.Elem]}}
+		}
 		return map[string]any{"type": "array", "items": items[form.Elem]}
 	case "json":
 		return logical("string", jsonType)

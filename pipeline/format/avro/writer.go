@@ -137,7 +137,7 @@ func (w *fileWriter) encoder(f *plan.Field, v *columns.Values) func(dst []byte, 
 			return appendBytes(dst, textual.AppendDuration(nil, time.Duration(v.N[k]), f.Stored))
 		}
 	case "list":
-		return func(dst []byte, k int) []byte { return w.appendList(dst, v.Text(int32(k)), form.Elem) }
+		return func(dst []byte, k int) []byte { return w.appendList(dst, v.Text(int32(k)), f) }
 	case "json":
 		return func(dst []byte, k int) []byte { return appendBytes(dst, v.JSON(k)) }
 	}
@@ -158,11 +158,20 @@ func twos(n *big.Int) []byte {
 }
 
 // appendList writes an array as one block of items.
-func (w *fileWriter) appendList(dst, list []byte, elem string) []byte {
+func (w *fileWriter) appendList(dst, list []byte, f *plan.Field) []byte {
+	elem, _ := plan.Element(f.Type)
 	var items []byte
 	n := int64(0)
-	w.err = cmp.Or(w.err, w.lists.Each(list, elem, func(x uint64, text string) {
+	w.err = cmp.Or(w.err, w.lists.Each(list, f, func(e columns.Element) {
 		n++
+		if e.Null {
+			items = append(items, 0)
+			return
+		}
+		if f.NullElements {
+			items = binary.AppendVarint(items, 1) // the second type of the union
+		}
+		x, text := e.N, e.Text
 		switch elem {
 		case "string":
 			items = appendBytes(items, text)

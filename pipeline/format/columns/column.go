@@ -136,7 +136,7 @@ type wrongType struct{ from, to string }
 func (w wrongType) Error() string { return "the " + w.from + " of the file is no valid " + w.to }
 
 // errGap is the error of a list that a pipeline cannot hold.
-var errGap = errors.New("the list of the file has an element that is null or does not convert; a column of type json takes nulls")
+var errGap = errors.New("the list of the file has an element that is null, NaN or infinite, or does not convert; the list of a contract or a Go step takes none, but their type JSON does")
 
 // missing reports whether a text of the file stands for a missing value.
 func (c *Column) missing(b []byte) bool {

@@ -30,7 +30,7 @@ func conversion(k *Kind, f *plan.Field) (convert, bool) {
 		return nil, true
 	}
 	if k.Nested {
-		return fromNested(k, to)
+		return fromNested(k, to, f.NullElements)
 	}
 	if to.Wide || from.Wide && slices.Contains(numbers, to.Family) {
 		return wideConversion(k, to)
@@ -235,6 +235,11 @@ func (k *Kind) AppendText(dst []byte, v *Values, i int32) ([]byte, error) {
 func (k *Kind) AppendJSON(dst []byte, v *Values, i int32) (out []byte, has byte) {
 	switch k.Form.Family {
 	case "bool", "int", "uint", "float", "decimal": // their texts are JSON
+		if k.Form.Family == "float" {
+			if word := text.NonFinite(math.Float64frombits(v.N[i])); word != "" {
+				return jsonl.AppendString(dst, word), HoldsGap
+			}
+		}
 		out, err := k.AppendText(dst, v, i)
 		if err != nil {
 			return append(dst, "null"...), HoldsBad
@@ -252,14 +257,14 @@ func (k *Kind) AppendJSON(dst []byte, v *Values, i int32) (out []byte, has byte)
 }
 
 // fromNested is conversion for a column of nested values.
-func fromNested(k *Kind, to Form) (convert, bool) {
+func fromNested(k *Kind, to Form, nullElements bool) (convert, bool) {
 	if to.Width() > 0 || to.Family == "time" {
 		return nil, false
 	}
 	parse, _ := nested(k, to.Elem)
 	return func(v *Values, i int32) (datum, bool) {
 		switch {
-		case to.Family != "list":
+		case to.Family != "list" || nullElements && k.Form.Elem == to.Elem:
 			return datum{s: string(v.Text(i))}, v.Has[i] != HoldsBad
 		case v.Has[i] != Holds:
 			return datum{}, false

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/sdk"
 )
@@ -29,36 +30,52 @@ func (r *ListReader) parse(b []byte, elem string) (string, error) {
 	return r.scanner.Parse(b, &r.slab, elem)
 }
 
-// Each calls f for each element of a list: with its text, or with the number that Values.N would have for it.
-// No bytes are an empty list, of a Go step that set nothing.
-func (r *ListReader) Each(b []byte, elem string, f func(n uint64, text string)) error {
+// Element is one of a list: a text, or the number that Values.N would have for it.
+type Element struct {
+	N    uint64
+	Text string
+	Null bool
+}
+
+// Each calls do for each element of a list of a field. No bytes are an empty list, of a Go step that set nothing.
+func (r *ListReader) Each(b []byte, f *plan.Field, do func(Element)) error {
 	if len(b) == 0 {
 		return nil
 	}
-	list, err := r.parse(b, elem)
+	elem, _ := plan.Element(f.Type)
+	checked := elem
+	if f.NullElements {
+		checked = ""
+	}
+	list, err := r.parse(b, checked)
 	for rest := strings.TrimPrefix(list, "["); len(rest) > 1 && err == nil; {
 		end := elementEnd(rest)
-		switch element := rest[:end]; elem {
-		case "int64":
-			var n int64
-			n, err = strconv.ParseInt(element, 10, 64)
-			f(uint64(n), "")
-		case "float64":
-			var x float64
-			x, err = strconv.ParseFloat(element, 64)
-			f(math.Float64bits(x), "")
-		case "bool":
-			f(datumOf(element == "true").n, "")
-		default:
-			text := element[1 : end-1]
-			if strings.Contains(text, `\`) {
-				text, err = Unquoted([]byte(element))
-			}
-			f(0, text)
+		var e Element
+		if e, err = parseElement(rest[:end], elem); err == nil {
+			do(e)
 		}
 		rest = rest[end+1:]
 	}
 	return err
+}
+
+func parseElement(element, typ string) (Element, error) {
+	switch {
+	case element == "null":
+		return Element{Null: true}, nil
+	case typ == "int64":
+		n, err := strconv.ParseInt(element, 10, 64)
+		return Element{N: uint64(n)}, err
+	case typ == "float64":
+		x, err := strconv.ParseFloat(strings.Trim(element, `"`), 64)
+		return Element{N: math.Float64bits(x)}, err
+	case typ == "bool":
+		return Element{N: datumOf(element == "true").n}, nil
+	case element[0] == '"' && !strings.Contains(element, `\`):
+		return Element{Text: element[1 : len(element)-1]}, nil
+	}
+	text, err := Unquoted([]byte(element))
+	return Element{Text: text}, err
 }
 
 // Unquoted returns the text of a string of JSON.

@@ -16,11 +16,11 @@ const (
 	smallFileRows = 2_000_000
 )
 
-// WidenLists makes JSON columns of those lists in which an element of the first rows is null: the types of lists take none.
-func WidenLists(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int64) {
+// ListsWithNulls names the lists of which an element in the first rows is null or not finite. The list of a contract takes none.
+func ListsWithNulls(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int64) (names []string) {
 	lists := slices.DeleteFunc(slices.Clone(fields), func(f plan.Field) bool { return FormOf(f.Type).Family != "list" })
 	if len(lists) == 0 {
-		return
+		return nil
 	}
 	rows := listRows
 	if size <= smallFile {
@@ -33,9 +33,9 @@ func WidenLists(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int
 		}
 		for i, pages := range r.Pages {
 			if slices.ContainsFunc(pages, func(p *Page) bool { return p.Values != nil && slices.Contains(p.Values.Has, HoldsGap) }) {
-				f := &fields[plan.FieldIndex(fields, lists[i].Name)]
-				f.Type, f.Stored = "json", lists[i].Shape().StoredAs("json")
+				names = append(names, lists[i].Name)
 			}
 		}
 	})
+	return slices.Compact(slices.Sorted(slices.Values(names)))
 }

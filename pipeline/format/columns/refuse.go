@@ -40,6 +40,9 @@ func Refuse(columns []byte, rows int, fields []plan.Field) ([]error, error) {
 			c.Strings()
 		case "json", "list":
 			lens, data := c.Strings()
+			if r.field.NullElements {
+				form.Elem = "" // no Go step has made it
+			}
 			r.nested(lens, data, form.Elem)
 		case "time":
 			sec, nsec := c.Fixed(8), c.Fixed(4)

@@ -99,7 +99,7 @@ type Values struct {
 // What a nested value has that the type of its column may not take.
 const (
 	Holds    = byte(iota) // nothing
-	HoldsGap              // an element is null
+	HoldsGap              // an element is null, NaN or infinite
 	HoldsBad              // an element that JSON has no value for
 )
 

@@ -82,7 +82,7 @@ func Names(head format.Head, how plan.Reading) (names []string, unnamed []int, n
 		return nil, nil, false, errs.E(errs.Invalid, op, "%w", err).WithHint("a CSV file begins with a line that names its columns")
 	}
 	names = best.records[best.header]
-	if noHeader = best.isRecord(best.header); noHeader || how.NoHeader {
+	if noHeader = how.HeaderHeight() == 0 && best.isRecord(best.header); noHeader || how.NoHeader {
 		made := make([]string, len(names))
 		for i := range made {
 			made[i] = "c" + strconv.Itoa(i+1)
@@ -119,6 +119,8 @@ type sample struct {
 	width   int        // the number of fields that most records have, 1 if the separator cuts none evenly
 	alike   float64    // the share of records with so many
 	header  int        // the place of the record that names the columns
+	// afterBlank says of each record whether a blank line is above it. It is nil where that is not to count.
+	afterBlank []bool
 }
 
 // sample returns the first records under a separator, and the error of the first one that cannot
@@ -126,22 +128,36 @@ type sample struct {
 func (t *Table) sample(head format.Head, from int, sep byte) (s sample, err error) {
 	s = sample{sep: sep, width: 1}
 	all, spaced := 0, true // spaced is true where a space follows every separator, as in a sentence
+	placed, blank := t.Reading.HeaderHeight() > 0, false
 	for p := from; p < len(head.Data) && all < maxHeaderLine; {
-		c, bad := t.read(head, p, sep)
+		read := t.read
+		if placed && p == from {
+			read = t.readHeader
+		}
+		c, bad := read(head, p, sep)
 		if c.end <= p {
 			break
 		}
 		p = c.end
 		if bad == nil && strings.Join(c.names, "") == "" {
+			blank = true
 			continue
 		}
 		all++
 		if bad == nil {
+			if !t.Reading.SimpleHeader {
+				s.afterBlank, blank = append(s.afterBlank, blank), false
+			}
 			s.records = append(s.records, c.names)
 			spaced = spaced && (len(c.names) == 1 || c.spaced)
 		} else if err == nil {
 			err = bad
 		}
+	}
+	if placed && len(s.records) > 0 {
+		s.width = len(s.records[0])
+		s.alike = float64(s.count(s.width)) / float64(all)
+		return s, err
 	}
 	most := 0
 	for _, r := range s.records {
@@ -163,7 +179,7 @@ func (t *Table) sample(head format.Head, from int, sep byte) (s sample, err erro
 // unlike returns the place of a header whose records all have more or fewer fields, -1 if there is none. A
 // run says so of each record. A title has fewer fields than the names below it.
 func (s *sample) unlike() int {
-	if s.header == 0 || s.names(s.header) {
+	if s.header == 0 || s.names(s.header) || len(s.records[s.header-1]) == s.width && s.followsPreamble(s.header-1, s.header) {
 		return -1
 	}
 	above := s.records[s.header-1]
@@ -265,7 +281,7 @@ func (s *sample) findHeader() int {
 		case !fits(r, s.width) || filled(r)*2 <= most:
 		case first < 0:
 			first = i
-		case (filled(r) > filled(s.records[first]) || strings.HasPrefix(s.records[first][0], "# ")) && !s.names(first) && s.names(i):
+		case (filled(r) > filled(s.records[first]) || strings.HasPrefix(s.records[first][0], "# ")) && !s.names(first) && s.names(i), s.followsPreamble(first, i):
 			return i
 		}
 	}
@@ -324,22 +340,4 @@ func filled(names []string) (n int) {
 		n++
 	}
 	return n
-}
-
-// Header returns which of the first records of a table names its columns, and whether that one holds values instead. There is
-// at least one record.
-func Header(records [][]string) (at int, isRecord bool) {
-	s := &sample{}
-	for _, r := range records {
-		s.width = max(s.width, len(r))
-	}
-	for _, r := range records {
-		s.records = append(s.records, slices.Concat(r, make([]string, s.width-len(r))))
-	}
-	at = s.findHeader()
-	// A header may lack many names. Then the record that was found holds values, and the one above it names them.
-	if at > 0 && s.isRecord(at) && s.names(at-1) && filled(s.records[at-1]) > 1 {
-		at--
-	}
-	return at, s.isRecord(at)
 }

@@ -149,9 +149,13 @@ type candidate struct {
 func (t *Table) byHeader(head format.Head, from int, seps string) error {
 	var best, first candidate
 	line := 1 + bytes.Count(head.Data[:from], []byte("\n"))
-	for p := from; p < len(head.Data) && line <= maxHeaderLine; line++ {
+	read, lastLine := t.read, maxHeaderLine
+	if t.Reading.HeaderHeight() > 0 {
+		read, lastLine = t.readHeader, line
+	}
+	for p := from; p < len(head.Data) && line <= lastLine; line++ {
 		for i := range len(seps) {
-			c, err := t.read(head, p, seps[i])
+			c, err := read(head, p, seps[i])
 			if err != nil {
 				if errors.Is(err, format.ErrShort) && best.found == 0 {
 					return err
@@ -204,7 +208,6 @@ func (t *Table) read(head format.Head, p int, sep byte) (candidate, error) {
 		return c, s.err
 	}
 	spaces, others := 0, 0 // before unquoted names
-	have := map[string]bool{}
 	for i, f := range s.fields {
 		switch {
 		case i == 0 || s.quotes && s.quoted[i] || len(f) == 0:
@@ -214,18 +217,27 @@ func (t *Table) read(head format.Head, p int, sep byte) (candidate, error) {
 			others++
 		}
 		c.names = append(c.names, strings.TrimSpace(string(f)))
-		have[plan.NameWords(string(f))] = true
 	}
 	c.spaced = spaces > 0 && others == 0
 	if c.names[0] == "" && len(c.names) == 1 {
 		c.names = nil
 	}
+	c.found = t.countWanted(c.names)
+	return c, nil
+}
+
+// countWanted returns how many of the source's columns are among some names.
+func (t *Table) countWanted(names []string) (n int) {
+	have := map[string]bool{}
+	for _, name := range names {
+		have[plan.NameWords(name)] = true
+	}
 	for _, w := range t.Columns {
 		if !w.InFolder() && have[plan.NameWords(w.Name)] {
-			c.found++
+			n++
 		}
 	}
-	return c, nil
+	return n
 }
 
 // noHeader is the error of a file in which no line names a wanted column. It does not quote the
@@ -244,6 +256,9 @@ func (t *Table) noHeader(first candidate) error {
 			return errs.E(errs.Invalid, op, "the whole first line stands in quotes, so it is one field").
 				WithHint("a program that took %q for no separator has saved the file: save it again with its columns, or take off the outer quotes", sep)
 		}
+	}
+	if t.Reading.HeaderHeight() > 0 {
+		return errs.E(errs.Invalid, op, "the header has none of the columns %s", format.Quote(t.Names())).WithHint("check header_row= and range= of @source: they count all lines of the file, from 1")
 	}
 	return errs.E(errs.Invalid, op, "the first line has none of the contract's columns %s", format.Quote(t.Names())).
 		WithHint("if the file has no header, add header=false to @source: the columns are then the contract's, in its order; `runink show FILE` shows what the file has")

@@ -14,6 +14,7 @@ func init() {
 	plaintext.Register("bzip2", unpack.Bzip2)
 	plaintext.Register("xz", unpack.XZ)
 	plaintext.Register("zip", unpack.ZIP)
+	plaintext.RegisterMemberLister(unpack.ListMembers)
 	plaintext.Register(fixed.Def.Name, fixed.Convert)
 	plaintext.Register(xlsx.Def.Name, xlsx.Convert)
 	plaintext.Register(xmlrows.Def.Name, xmlrows.Convert)

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"unicode/utf8"
@@ -38,13 +39,14 @@ func Convert(t *plaintext.Text, file plaintext.File, how *plan.Reading) (io.Read
 		c.end += w
 		c.cuts = append(c.cuts, c.end)
 	}
-	if len(c.cuts) > 0 {
-		c.cuts = c.cuts[:len(c.cuts)-1]
-		return plaintext.Records(c.next), nil
-	}
 	head, err := in.Peek(headSize)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
+	}
+	if len(c.cuts) > 0 {
+		c.cuts = c.cuts[:len(c.cuts)-1]
+		c.chooseUnit(t, head, how)
+		return plaintext.Records(c.next), nil
 	}
 	if len(bytes.TrimSpace(head)) == 0 {
 		return nil, errs.E(errs.Invalid, op, "%w", format.ErrEmpty).WithHint("the first line names the columns")
@@ -69,6 +71,11 @@ type converter struct {
 	cuts   []int // the characters before each column but the first
 	end    int   // of the last column; 0 where the widths were found out
 	fields []string
+
+	// bytesOf returns the size of a character in the file. inBytes says that the widths count those.
+	bytesOf func(rune) int
+	inBytes bool
+	later   *format.Later // takes a note on the unit; nil where the source names it or it was detected
 }
 
 func (c *converter) next(dst []byte) ([]byte, error) {
@@ -79,6 +86,10 @@ func (c *converter) next(dst []byte) ([]byte, error) {
 		}
 		if c.lines.Err() != nil { // the line may be cut off
 			break
+		}
+		if c.later != nil && c.countsBytes(c.lines.Text()) {
+			c.later.Add(fmt.Sprintf("line %d fills the widths only if they count bytes, and they are read as characters; say width_unit=bytes or width_unit=characters on @source", c.number))
+			c.later = nil
 		}
 		if !c.cut(line) {
 			c.fields = append(c.fields[:0], line)
@@ -104,15 +115,20 @@ func (c *converter) next(dst []byte) ([]byte, error) {
 }
 
 // cut makes the fields of a line. It returns false if the line goes on behind its last column, or if a value lies across a
-// cut that was found out.
+// cut that was found out, or a character across one that counts bytes.
 func (c *converter) cut(line string) bool {
 	c.fields = c.fields[:0]
 	at := 0
 	take := func(to int) string {
 		n := 0
-		for ; at < to && n < len(line); at++ {
-			_, size := utf8.DecodeRuneInString(line[n:])
+		for at < to && n < len(line) {
+			r, size := utf8.DecodeRuneInString(line[n:])
 			n += size
+			if c.inBytes {
+				at += c.bytesOf(r)
+			} else {
+				at++
+			}
 		}
 		field := line[:n]
 		line = line[n:]
@@ -120,7 +136,7 @@ func (c *converter) cut(line string) bool {
 	}
 	for _, to := range c.cuts {
 		field := take(to)
-		if c.end == 0 && line != "" && line[0] != ' ' && !strings.HasSuffix(field, " ") {
+		if at > to || c.end == 0 && line != "" && line[0] != ' ' && !strings.HasSuffix(field, " ") {
 			return false
 		}
 		c.fields = append(c.fields, strings.Trim(field, " "))

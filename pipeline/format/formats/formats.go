@@ -105,7 +105,7 @@ func Names() []string {
 func Suffixes() []string {
 	var list []string
 	for _, d := range All {
-		if !d.Converted {
+		if len(d.Suffixes) > 0 {
 			list = append(list, d.Suffixes[0])
 		}
 	}

@@ -190,6 +190,9 @@ func partOf(v, step string) (part string) {
 		}
 		return part == ""
 	})
+	if part == "" && step == "0" && v != "" && v[0] != '[' {
+		return v // as in the lax mode of SQL/JSON, any other value is a list of one
+	}
 	return part
 }
 

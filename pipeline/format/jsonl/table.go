@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/spell"
@@ -71,7 +72,11 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 	}
 	for _, c := range t.Columns {
 		if c.Given != nil {
-			value, err := json.Marshal(c.Given)
+			given := *c.Given
+			if n, err := strconv.ParseInt(given, 10, 64); err == nil && plan.IsInteger(c.Field.Type) {
+				given = strconv.FormatInt(n, 10) // JSON has no 09
+			}
+			value, err := json.Marshal(given)
 			if err != nil {
 				return nil, err
 			}

@@ -67,8 +67,7 @@ func (Format) Look(in io.ReaderAt, size int64, rows int) (*format.Table, error) 
 		t.Fields[plan.FieldIndex(t.Fields, name)].ReadAsBytes()
 	}
 	said := withBytes{names: t.Reading.Bytes}
-	columns.WidenLists(said, t.Fields, in, size)
-	if rows == 0 {
+	if t.ListsWithNulls = columns.ListsWithNulls(said, t.Fields, in, size); rows == 0 {
 		return t, nil
 	}
 	t.Rows, err = columns.First(said, t.Fields, in, size, rows)

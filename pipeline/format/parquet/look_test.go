@@ -77,7 +77,7 @@ func TestLists(t *testing.T) {
 		for _, f := range found.Fields {
 			types = append(types, f.Type)
 		}
-		if got := strings.Join(types, " "); got != "int64 []int64 []string json []int64" || len(found.Rows) != 500 {
+		if got := strings.Join(types, " "); got != "int64 []int64 []string []float64 []int64" || len(found.ListsWithNulls) != 1 || len(found.Rows) != 500 {
 			t.Fatalf("%s: %s, %d rows", name, got, len(found.Rows))
 		}
 		for i, row := range found.Rows {

@@ -194,7 +194,7 @@ func word64(form columns.Form, value []byte) (uint64, error) {
 		d, err := text.Duration(value)
 		return uint64(d), err
 	case "float":
-		f, err := text.Float(value, form.Bits)
+		f, err := text.FloatOrNonFinite(value, form.Bits)
 		if form.Bits == 32 {
 			return uint64(math.Float32bits(float32(f))), err
 		}

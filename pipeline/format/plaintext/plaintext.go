@@ -19,6 +19,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
 )
 
 // Text is the text of a file.
@@ -35,9 +36,29 @@ type Text struct {
 	Unpacked bool
 	// Element is the name of the elements that are the rows of an XML document.
 	Element string
+	// Wanted are the columns of the source that reads the text; nil while they are inferred.
+	Wanted []plan.Field
+	// Later has the notes about what was found after Open returned.
+	Later format.Later
+	// Findings grow while the text is read. Only the goroutine that reads may use them.
+	Findings
 
 	live    bool
 	closers []func() error
+}
+
+// Findings are what a converted format knows about its columns that the converted text does not show.
+type Findings struct {
+	// NeedsVersion4 is as in plan.TableOptions.
+	NeedsVersion4 bool
+	// RevisedHeader is true where plan.TableOptions.SimpleHeader would give other columns.
+	RevisedHeader bool
+	// Durations names the columns with cells that are formatted as elapsed time.
+	Durations []string
+	// Shapes returns those that the rows of an XML document have had so far; nil for other formats.
+	Shapes func() *plan.XMLShapes
+	// UsedShapes are those by which the rows are converted.
+	UsedShapes *plan.XMLShapes
 }
 
 // Close releases what decompresses the file. It does not close the file.
@@ -65,21 +86,22 @@ const headSize = 16 << 10
 // Size, an archive is read in place.
 func Open(r io.Reader, how *plan.Reading) (*Text, error) { return begin(&Text{}, r, how) }
 
+// OpenFor is Open for a source whose columns are known.
+func OpenFor(r io.Reader, how *plan.Reading, wanted []plan.Field) (*Text, error) {
+	return begin(&Text{Wanted: wanted}, r, how)
+}
+
 // OpenLive is Open for a text that comes line by line. It waits only for the first line.
 func OpenLive(r io.Reader, how *plan.Reading) (*Text, error) { return begin(&Text{live: true}, r, how) }
 
 func begin(t *Text, r io.Reader, how *plan.Reading) (*Text, error) {
 	in := bufio.NewReaderSize(r, headSize)
-	file := File{Reader: in}
-	if f, ok := r.(interface {
-		io.ReaderAt
-		Size() int64
-	}); ok {
-		file.At = io.NewSectionReader(f, 0, f.Size())
-	}
+	file := File{Reader: in, At: readerAt(r)}
 	var err error
 	if how.Form != "xlsx" { // which is no text before it is converted
-		err = t.open(in, file, how)
+		if err = t.open(in, file, how); err == nil && how.Crops() {
+			err = t.crop(&how.TableOptions)
+		}
 		file = File{Reader: t.Reader}
 	}
 	if err == nil && how.Form != "" {
@@ -90,6 +112,17 @@ func begin(t *Text, r io.Reader, how *plan.Reading) (*Text, error) {
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil
+}
+
+// readerAt returns nil unless r can be read at any place.
+func readerAt(r io.Reader) *io.SectionReader {
+	if f, ok := r.(interface {
+		io.ReaderAt
+		Size() int64
+	}); ok {
+		return io.NewSectionReader(f, 0, f.Size())
+	}
+	return nil
 }
 
 // open decompresses and decodes the file, which plain reads.

@@ -351,6 +351,9 @@ func (f *field) fromJSON(sc *jsonl.Scanner, v *vector.Vector, row int) (ok bool)
 	default:
 		var text string
 		if ok = jsonl.Nested(sc, &text, f.elem); ok {
+			if f.AlwaysList && text[0] != '[' {
+				text = "[" + text + "]"
+			}
 			v.SetString(row, text)
 		}
 	}

@@ -2,6 +2,7 @@ package text
 
 import (
 	"errors"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -17,6 +18,7 @@ var errDuration = errors.New("not a duration such as 1h30m, 01:30:00 or PT1H30M"
 // first use: every slice starts with this package.
 var (
 	clockDuration = pattern(`^(-?[0-9]+):([0-5][0-9]):([0-5][0-9](?:\.[0-9]+)?)$`)
+	daysDuration  = pattern(`^(-?)([0-9]{1,6}(?:\.[0-9]+)?)d([0-9].*)?$`)
 	isoDuration   = pattern(`^(-?)P(?:([0-9]{1,6})D)?(?:T((?:[0-9]+H)?(?:[0-9]+M)?(?:[0-9]+(?:\.[0-9]+)?S)?))?$`)
 )
 
@@ -24,7 +26,7 @@ func pattern(s string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(s) })
 }
 
-// Duration parses "1h30m", "01:30:00" and "PT1H30M".
+// Duration parses "1h30m", "30d", "01:30:00" and "PT1H30M".
 func Duration(b []byte) (time.Duration, error) {
 	s := string(b)
 	if d, err := time.ParseDuration(s); err == nil {
@@ -32,6 +34,12 @@ func Duration(b []byte) (time.Duration, error) {
 	}
 	if m := clockDuration().FindStringSubmatch(s); m != nil {
 		s = m[1] + "h" + m[2] + "m" + m[3] + "s"
+	} else if m := daysDuration().FindStringSubmatch(s); m != nil {
+		days, err := strconv.ParseFloat(m[2], 64)
+		if err != nil {
+			return 0, errDuration
+		}
+		s = m[1] + strconv.FormatFloat(24*days, 'f', -1, 64) + "h" + m[3]
 	} else if m := isoDuration().FindStringSubmatch(s); m != nil {
 		s = m[1]
 		if days, err := strconv.Atoi(m[2]); err == nil {
@@ -46,10 +54,13 @@ func Duration(b []byte) (time.Duration, error) {
 	return d, nil
 }
 
-// AppendDuration appends a duration as in 1h30m0s, or as in 17:00:00 if it is a time of day. stored is that of its plan.Field.
+// AppendDuration appends a duration as in 1h30m0s, or as in 17:00:00 if it is a time of day or elapsed time. stored is that of its plan.Field.
 func AppendDuration(dst []byte, d time.Duration, stored string) []byte {
-	if f := (plan.Field{Type: "duration", Stored: stored}); !f.Storage().IsClock() || d < 0 {
+	if f := (plan.Field{Type: "duration", Stored: stored}); stored != plan.Elapsed && (!f.Storage().IsClock() || d < 0) || d == math.MinInt64 {
 		return append(dst, d.String()...)
+	}
+	if d < 0 {
+		dst, d = append(dst, '-'), -d
 	}
 	if d < 10*time.Hour {
 		dst = append(dst, '0')

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path"
 	"slices"
 	"strings"
 
@@ -70,11 +71,13 @@ func IsWorkbook(z *zip.Reader) bool {
 // Member returns the file of an archive that has a name. Without a name it returns the only one, beside hidden files and
 // those that macOS adds.
 func Member(z *zip.Reader, name string) (*zip.File, error) {
+	if name == "" && isOpenDocument(z) {
+		return nil, errs.E(errs.Invalid, op, "the file is an OpenDocument file, which a source does not read").WithHint("save it as .xlsx, or the sheet as CSV")
+	}
 	var names []string
 	var found []*zip.File
 	for _, f := range z.File {
-		aside := strings.HasSuffix(f.Name, "/") || strings.HasPrefix(f.Name, "__MACOSX/") || f.Name[strings.LastIndexByte(f.Name, '/')+1:] == "_SUCCESS" ||
-			strings.Contains("/"+strings.TrimPrefix(f.Name, "./"), "/.")
+		aside := isAside(f)
 		if !aside && len(names) < maxNamed {
 			names = append(names, f.Name)
 		}
@@ -87,11 +90,70 @@ func Member(z *zip.Reader, name string) (*zip.File, error) {
 		return found[0], nil
 	case len(found) > 1:
 		return nil, errs.E(errs.Invalid, op, "the ZIP archive has %d files, among them %s", len(found), format.Quote(names)).
-			WithHint("name one, with member= on @source or --member here; to read all, unpack them into a folder")
+			WithHint("name one, with member= on @source or --member here; a pattern such as \"*.csv\" reads several")
 	case name == "":
 		return nil, errs.E(errs.Invalid, op, "the ZIP archive has no file").WithHint("make the archive again")
 	}
 	return nil, errs.E(errs.NotFound, op, "the ZIP archive has no file %q", name).WithHint("among its files are %s", format.Quote(names))
+}
+
+// isAside reports whether an entry is a folder, a hidden file, or one that macOS or Spark adds.
+func isAside(f *zip.File) bool {
+	return strings.HasSuffix(f.Name, "/") || strings.HasPrefix(f.Name, "__MACOSX/") || path.Base(f.Name) == "_SUCCESS" ||
+		strings.Contains("/"+strings.TrimPrefix(f.Name, "./"), "/.")
+}
+
+// isOpenDocument reports whether an archive is a spreadsheet or another document of LibreOffice.
+func isOpenDocument(z *zip.Reader) bool {
+	has := func(name string) bool {
+		return slices.ContainsFunc(z.File, func(f *zip.File) bool { return f.Name == name })
+	}
+	return has("mimetype") && has("content.xml")
+}
+
+// Matching returns the files of an archive whose name matches a pattern, in the order of their names. A pattern without a
+// slash matches in every folder.
+func Matching(z *zip.Reader, pattern string) ([]*zip.File, error) {
+	var found []*zip.File
+	for _, f := range z.File {
+		name := f.Name
+		if !strings.Contains(pattern, "/") {
+			name = path.Base(name)
+		}
+		matches, err := path.Match(pattern, name)
+		if err != nil {
+			return nil, errs.E(errs.Invalid, op, "member=%q: %w", pattern, err).WithHint("write [[] for a bracket in a name")
+		}
+		if matches && !isAside(f) {
+			found = append(found, f)
+		}
+	}
+	if len(found) == 0 {
+		f, err := Member(z, pattern) // a file may have that very name; otherwise the error lists the files
+		return []*zip.File{f}, err
+	}
+	slices.SortStableFunc(found, func(a, b *zip.File) int { return strings.Compare(a.Name, b.Name) })
+	return found, nil
+}
+
+// ListMembers is a plaintext.MemberLister.
+func ListMembers(t *plaintext.Text, in plaintext.File, how *plan.Reading) ([]plaintext.Member, error) {
+	z, err := OpenArchive(t, in)
+	if err != nil {
+		return nil, err
+	}
+	files, err := Matching(z, how.Member)
+	if err != nil {
+		return nil, err
+	}
+	members := make([]plaintext.Member, len(files))
+	for i, f := range files {
+		if e := Endless(f); e != nil && how.Compression == "" {
+			return nil, e.WithHint(trustHint, "zip")
+		}
+		members[i] = plaintext.Member{Name: f.Name, Open: func() (io.Reader, error) { return Open(f) }}
+	}
+	return members, nil
 }
 
 // maxNamed is how many files of an archive a message names.

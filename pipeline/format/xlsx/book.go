@@ -26,12 +26,13 @@ const (
 
 // book is what all sheets of a workbook share.
 type book struct {
-	zip      *zip.Reader
-	sheets   []sheet
-	from1904 bool   // dates count from 1904-01-01
-	looks    []look // by style
-	texts    []byte
-	ends     []uint32 // of each shared text
+	zip          *zip.Reader
+	sheets       []sheet
+	from1904     bool   // dates count from 1904-01-01
+	recalculates bool   // the writer asks for all formulas to be calculated when the workbook is opened
+	looks        []look // by style
+	texts        []byte
+	ends         []uint32 // of each shared text
 }
 
 type sheet struct {
@@ -47,17 +48,7 @@ func openBook(z *zip.Reader) (*book, error) {
 	if b.find(main) == nil {
 		return nil, errs.E(errs.Invalid, op, "the file is a ZIP archive without %s", main).WithHint("save the workbook as .xlsx")
 	}
-	relations := map[string]relation{}
-	err := b.each("xl/_rels/workbook.xml.rels", func(_ *xmlrows.Tokens, e xml.StartElement) error {
-		to := attribute(e, "Target")
-		if !path.IsAbs(to) {
-			to = path.Join("xl", to)
-		}
-		if len(relations) < maxParts {
-			relations[attribute(e, "Id")] = relation{path.Base(attribute(e, "Type")), strings.TrimPrefix(to, "/")}
-		}
-		return nil
-	})
+	relations, err := b.relationsOf(main)
 	if err != nil {
 		return nil, err
 	}
@@ -65,6 +56,8 @@ func openBook(z *zip.Reader) (*book, error) {
 		switch r := relations[attribute(e, "id")]; {
 		case e.Name.Local == "workbookPr":
 			b.from1904 = b.from1904 || isTrue(attribute(e, "date1904"))
+		case e.Name.Local == "calcPr":
+			b.recalculates = isTrue(attribute(e, "fullCalcOnLoad"))
 		case e.Name.Local == "sheet" && r.kind == "worksheet" && len(b.sheets) < maxParts:
 			b.sheets = append(b.sheets, sheet{attribute(e, "name"), r.part, cmp.Or(attribute(e, "state"), "visible") != "visible"})
 		}
@@ -81,6 +74,26 @@ func openBook(z *zip.Reader) (*book, error) {
 		err = b.readTexts(part)
 	}
 	return b, err
+}
+
+// relationsPart returns the name of the part that lists what another one refers to.
+func relationsPart(part string) string {
+	return path.Join(path.Dir(part), "_rels", path.Base(part)+".rels")
+}
+
+// relationsOf returns what a part refers to, by id.
+func (b *book) relationsOf(part string) (map[string]relation, error) {
+	relations := map[string]relation{}
+	return relations, b.each(relationsPart(part), func(_ *xmlrows.Tokens, e xml.StartElement) error {
+		to := attribute(e, "Target")
+		if !path.IsAbs(to) {
+			to = path.Join(path.Dir(part), to)
+		}
+		if len(relations) < maxParts {
+			relations[attribute(e, "Id")] = relation{path.Base(attribute(e, "Type")), strings.TrimPrefix(to, "/")}
+		}
+		return nil
+	})
 }
 
 func isTrue(s string) bool { return s == "1" || s == "true" }
@@ -102,6 +115,14 @@ func (b *book) find(part string) *zip.File {
 }
 
 func (b *book) open(part string) (*xmlrows.Tokens, error) {
+	r, err := b.read(part)
+	if err != nil {
+		return nil, err
+	}
+	return xmlrows.NewTokens(r, "the workbook's part "+part), nil
+}
+
+func (b *book) read(part string) (io.Reader, error) {
 	f := b.find(part)
 	if f == nil {
 		return nil, errs.E(errs.Corrupt, op, "the workbook lacks its part %s", part).WithHint("save the workbook again")
@@ -109,11 +130,7 @@ func (b *book) open(part string) (*xmlrows.Tokens, error) {
 	if e := unpack.Endless(f); e != nil {
 		return nil, e.WithHint("save the sheet as CSV")
 	}
-	r, err := unpack.Open(f)
-	if err != nil {
-		return nil, err
-	}
-	return xmlrows.NewTokens(r, "the workbook's part "+part), nil
+	return unpack.Open(f)
 }
 
 // each calls f with every start tag of a part that f itself does not read.
@@ -181,14 +198,17 @@ func (b *book) shared(number string) (string, bool) {
 
 // held is what a cell or a shared text has in it.
 type held struct {
-	text    string
-	formula bool
+	text       string
+	inline     bool // text is that of a <t>
+	hasFormula bool
+	formula    string // empty where the cell shares that of another
 }
 
-// content reads the rest of a cell or a shared text. The pronunciation that Japanese texts carry is no part of them.
+// content reads the rest of a cell or a shared text. The pronunciation that Japanese texts carry is no part of them. Some
+// libraries write an inline text as the cell's value too, and then the inline text counts.
 func content(tokens *xmlrows.Tokens) (held, error) {
 	var h held
-	var text []byte
+	var stored, inline []byte
 	var open []string
 	for {
 		token, err := tokens.Next()
@@ -197,14 +217,20 @@ func content(tokens *xmlrows.Tokens) (held, error) {
 		}
 		switch token := token.(type) {
 		case xml.StartElement:
-			open, h.formula = append(open, token.Name.Local), h.formula || token.Name.Local == "f"
+			open, h.hasFormula = append(open, token.Name.Local), h.hasFormula || token.Name.Local == "f"
 		case xml.CharData:
-			if n := len(open); n > 0 && (open[n-1] == "v" || open[n-1] == "t" && !slices.Contains(open, "rPh")) {
-				text = append(text, token...)
+			switch n := len(open); {
+			case n == 0:
+			case open[n-1] == "v":
+				stored = append(stored, token...)
+			case open[n-1] == "t" && !slices.Contains(open, "rPh"):
+				inline = append(inline, token...)
+			case open[n-1] == "f":
+				h.formula += string(token)
 			}
 		case xml.EndElement:
 			if len(open) == 0 {
-				h.text = unescape(string(text))
+				h.text, h.inline = unescape(cmp.Or(string(inline), string(stored))), len(inline) > 0
 				return h, nil
 			}
 			open = open[:len(open)-1]

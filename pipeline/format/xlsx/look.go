@@ -11,7 +11,10 @@ import (
 // look is what the format of a cell says of its number. A workbook has dates and times only as numbers of days.
 type look struct {
 	date, clock bool
-	digits      int // of a code such as 00000, which is filled up with zeros
+	elapsed     bool // the clock goes on beyond 24 hours
+	// mask is that of a code such as 00000 or 00000-0000, whose digits are padded with zeros. shortMask replaces it for
+	// numbers that fit, as in the format for American ZIP codes of both lengths.
+	mask, shortMask string
 }
 
 // lookOf takes the number of a format, and its code unless it is built in (ECMA-376, part 1, 18.8.30).
@@ -21,23 +24,58 @@ func lookOf(id, code string) look {
 		case n == 22:
 			return look{date: true, clock: true}
 		case 18 <= n && n <= 21, 45 <= n && n <= 47, n == 32, n == 33:
-			return look{clock: true}
+			return look{clock: true, elapsed: n == 46}
 		case 14 <= n && n <= 17, 27 <= n && n <= 36, 50 <= n && n <= 58:
 			return look{date: true}
 		}
 		return look{}
 	}
-	if len(code) > 1 && len(code) <= 20 && strings.Trim(code, "0") == "" {
-		return look{digits: len(code)}
+	first, rest, _ := strings.Cut(code, ";")
+	if short, conditional := strings.CutPrefix(first, "[<="); conditional {
+		_, short, _ = strings.Cut(short, "]")
+		if l := (look{mask: maskOf(rest), shortMask: maskOf(short)}); l.mask != "" && l.shortMask != "" {
+			return l
+		}
+	} else if mask := maskOf(first); mask != "" {
+		return look{mask: mask}
 	}
-	letters := lettersOf(strings.ToLower(code))
-	l := look{clock: strings.ContainsAny(letters, "hs")}
-	l.date = strings.ContainsAny(letters, "yd") || !l.clock && strings.Contains(letters, "m")
+	letters, elapsed := lettersOf(strings.ToLower(code))
+	// A format with places for digits is that of a number, whatever letters its unit has. Only seconds have such places, too.
+	for _, fraction := range []string{"s.000", "s.00", "s.0"} {
+		letters = strings.ReplaceAll(letters, fraction, "s")
+	}
+	if letters, _, _ = strings.Cut(letters, ";"); strings.ContainsAny(letters, "0#?") || strings.Contains(letters, "general") {
+		return look{}
+	}
+	l := look{clock: elapsed || strings.ContainsAny(letters, "hs"), elapsed: elapsed}
+	l.date = !elapsed && (strings.ContainsAny(letters, "yd") || !l.clock && strings.Contains(letters, "m"))
 	return l
 }
 
-// lettersOf returns the code of a format without its literal texts, colours and conditions.
-func lettersOf(code string) string {
+// maskOf returns a format as zeros and the signs between them, or "" unless it is that of a code.
+func maskOf(code string) string {
+	mask := strings.NewReplacer(`\`, "", `"`, "").Replace(code)
+	between := strings.Trim(mask, "0")
+	if len(mask) > 30 || !strings.HasPrefix(strings.TrimPrefix(mask, "("), "00") || !strings.HasSuffix(mask, "0") || strings.Trim(between, "0-() /") != "" {
+		return ""
+	}
+	return mask
+}
+
+// masked writes a number into a mask. Digits that have no place stand before the first one.
+func masked(mask string, n int64) string {
+	digits := fmt.Sprintf("%0*d", strings.Count(mask, "0"), n)
+	out, first := []byte(mask), strings.IndexByte(mask, '0')
+	for i := len(out) - 1; i >= first; i-- {
+		if out[i] == '0' {
+			out[i], digits = digits[len(digits)-1], digits[:len(digits)-1]
+		}
+	}
+	return mask[:first] + digits + string(out[first:])
+}
+
+// lettersOf returns the code of a format without its literal texts, colours and conditions, and whether it shows elapsed time.
+func lettersOf(code string) (letters string, elapsed bool) {
 	var out strings.Builder
 	for code != "" {
 		c := code[0]
@@ -49,13 +87,14 @@ func lettersOf(code string) string {
 		case '[':
 			var within string
 			if within, code, _ = strings.Cut(code, "]"); within != "" && strings.Trim(within, "hms") == "" {
-				out.WriteByte('h') // elapsed time
+				out.WriteString(within)
+				elapsed = true
 			}
 		default:
 			out.WriteByte(c)
 		}
 	}
-	return out.String()
+	return out.String(), elapsed
 }
 
 // lastDay is beyond the year 9999, where the dates of a workbook end.
@@ -77,9 +116,17 @@ func (l look) value(stored string, from1904 bool) (value, bool) {
 		if n < 0 {
 			s = "-" + s
 		}
-		return value{text: strings.TrimSuffix(s, ".000"), quoted: true}, true
-	case err == nil && whole >= 0 && l.digits > 0:
-		return value{text: fmt.Sprintf("%0*d", l.digits, whole), quoted: true}, true
+		v := value{text: strings.TrimSuffix(s, ".000"), kind: clock}
+		if l.elapsed || n < 0 || n > 1 {
+			v.kind = elapsed
+		}
+		return v, true
+	case err == nil && whole >= 0 && l.mask != "":
+		mask := l.mask
+		if len(stored) <= strings.Count(l.shortMask, "0") {
+			mask = l.shortMask
+		}
+		return value{text: masked(mask, whole), kind: code, number: strconv.FormatInt(whole, 10)}, true
 	case err == nil:
 		return value{text: strconv.FormatInt(whole, 10)}, true
 	case math.Abs(n) < 1<<53:
@@ -95,7 +142,7 @@ func (l look) day(ms int64, from1904 bool) value {
 	case from1904:
 		begin = time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
 	case ms/day == 60: // Excel counts a day that did not exist
-		return value{text: "1900-02-29", quoted: true}
+		return value{text: "1900-02-29", kind: date}
 	case ms/day < 60:
 		begin = begin.AddDate(0, 0, 1)
 	}
@@ -103,5 +150,5 @@ func (l look) day(ms int64, from1904 bool) value {
 	if !l.clock && ms%day == 0 {
 		layout = time.DateOnly
 	}
-	return value{text: time.UnixMilli(begin.UnixMilli() + ms).UTC().Format(layout), quoted: true}
+	return value{text: time.UnixMilli(begin.UnixMilli() + ms).UTC().Format(layout), kind: date}
 }

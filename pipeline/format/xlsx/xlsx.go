@@ -1,5 +1,5 @@
 // Package xlsx reads a sheet of an Excel workbook (ECMA-376), and converts its rows to JSON lines. So a cell keeps its type:
-// the text 80331 is no number, and a number that is shown as a date is one.
+// the text 80331 is no number, and a number that is shown as a date is one. It also writes the workbooks of sinks.
 //
 // The texts that the cells of a workbook share are in memory, and one row at a time. No formula is calculated.
 package xlsx
@@ -7,13 +7,12 @@ package xlsx
 import (
 	"errors"
 	"io"
-	"strconv"
+	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/plaintext"
 	"github.com/runink/runink/pipeline/format/unpack"
@@ -22,13 +21,10 @@ import (
 // Def is the format.
 var Def = format.Def{
 	Name: "xlsx", Doc: "A sheet of an Excel workbook. See [files.md](../pipelines/files.md#excel-workbooks)",
-	ReadSuffixes: []string{".xlsx", ".xlsm"}, Base: "jsonl", Converted: true,
+	Suffixes: []string{".xlsx"}, ReadSuffixes: []string{".xlsm"}, Base: "jsonl", Converted: true, Lines: &format.Lines{WriteTyped: newLineWriter},
 }
 
 const op = "read source"
-
-// headRows is among how many rows the header is looked for.
-const headRows = 20
 
 // Convert is a plaintext.Extra.
 func Convert(t *plaintext.Text, in plaintext.File, how *plan.Reading) (io.Reader, error) {
@@ -50,12 +46,26 @@ func Convert(t *plaintext.Text, in plaintext.File, how *plan.Reading) (io.Reader
 	if how.Sheet == "" && len(others) > 0 {
 		t.Note("the sheet %q is read, and not %s; sheet= on @source names another", s.name, format.Quote(others))
 	}
-	c := &converter{rows: rows{book: b, sheet: s.name}, taken: map[string]bool{}}
+	c := &converter{taken: namer{}, table: table{rows: rows{book: b, sheet: s.name}, text: t, options: &how.TableOptions, told: map[string]bool{}}}
+	c.merges.mode = how.Merged
+	if c.merges.waiting, err = b.merges(s.part); err != nil {
+		return nil, err
+	}
+	if c.totals, err = b.totals(s.part); err != nil {
+		return nil, err
+	}
 	if c.tokens, err = b.open(s.part); err != nil {
 		return nil, err
 	}
-	if err := c.begin(t, how.NoHeader); err != nil {
+	names, err := c.readHeader(how)
+	if err != nil {
 		return nil, err
+	}
+	c.columns = make([]column, len(names))
+	for i, name := range names {
+		if name != "" {
+			c.name(i, name)
+		}
 	}
 	return plaintext.Records(c.line), nil
 }
@@ -78,94 +88,73 @@ func isArchive(in *plaintext.File) error {
 	return nil
 }
 
-// converter writes the rows below the header.
+// converter writes the records of a table.
 type converter struct {
-	rows
-	first []row    // were read to find the header
-	keys  [][]byte // by column: its name as in JSON; nil while it has neither a name nor a value
-	taken map[string]bool
+	table
+	columns []column
+	taken   namer
 }
 
-// begin finds the header as that of a CSV file is found.
-func (c *converter) begin(t *plaintext.Text, noHeader bool) error {
-	var records [][]string
-	for len(c.first) < headRows {
-		r, err := c.next()
-		if errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			return err
-		}
-		record := make([]string, len(r.values))
-		for i, v := range r.values {
-			record[i] = strings.TrimSpace(v.text)
-		}
-		c.first, records = append(c.first, r), append(records, record)
-	}
-	if len(records) == 0 {
-		return errs.E(errs.Invalid, op, "%w: the sheet %q has no value", format.ErrEmpty, c.sheet).WithHint("sheet= on @source names another")
-	}
-	if noHeader {
-		return nil
-	}
-	at, isRecord := csv.Header(records)
-	if isRecord {
-		t.Note("the first row is a record already, so the columns are named c1, c2 and so on")
-		return nil
-	}
-	if n := c.first[at].number; at > 0 {
-		t.Note("the header is in row %d", n)
-	}
-	c.first, c.keys = c.first[at+1:], make([][]byte, len(records[at]))
-	for i, name := range records[at] {
-		if name != "" {
-			c.name(i, name)
-		}
-	}
-	return nil
+// column has no key while it has neither a name nor a value.
+type column struct {
+	name string
+	key  []byte // the name as in JSON
+	// wantsNumber is true where the source reads a number, whatever zeros the format of a cell adds.
+	wantsNumber bool
 }
 
 // name gives a column a name that no other has.
-func (c *converter) name(column int, name string) {
-	free := name
-	for n := 2; c.taken[plan.FoldName(free)]; n++ {
-		free = name + "_" + strconv.Itoa(n)
-	}
-	c.taken[plan.FoldName(free)] = true
-	c.keys[column] = append(jsonl.AppendString(nil, free), ':')
+func (c *converter) name(at int, name string) {
+	name = c.taken.unique(name)
+	wantsNumber := slices.ContainsFunc(c.text.Wanted, func(f plan.Field) bool { return f.Type != "string" && plan.NameWords(f.Name) == plan.NameWords(name) })
+	c.columns[at] = column{name, append(jsonl.AppendString(nil, name), ':'), wantsNumber}
 }
 
 // line appends the next row. Empty cells are null, so that the columns keep their order.
 func (c *converter) line(dst []byte) ([]byte, error) {
-	var r row
-	var err error
-	if len(c.first) > 0 {
-		r, c.first = c.first[0], c.first[1:]
-	} else if r, err = c.next(); err != nil {
+	r, err := c.next()
+	if err != nil {
 		return nil, err
 	}
-	c.keys = append(c.keys, make([][]byte, max(len(r.values)-len(c.keys), 0))...)
+	c.columns = append(c.columns, make([]column, max(len(r.values)-len(c.columns), 0))...)
 	before := byte('{')
-	for i := range c.keys {
-		var v value
-		if i < len(r.values) {
-			v = r.values[i]
+	for i := range c.columns {
+		v, col := r.at(i), &c.columns[i]
+		if col.key == nil && v.text != "" {
+			c.name(i, byPlace(i-max(c.options.Range.Left-1, 0)))
 		}
-		if c.keys[i] == nil && v.text != "" {
-			c.name(i, "c"+strconv.Itoa(i+1))
-		}
-		if c.keys[i] == nil {
+		if col.key == nil {
 			continue
 		}
-		dst, before = append(append(dst, before), c.keys[i]...), ','
+		c.observe(v, i, r.number)
+		dst, before = append(append(dst, before), col.key...), ','
 		switch {
 		case v.text == "":
 			dst = append(dst, "null"...)
-		case v.quoted:
-			dst = jsonl.AppendString(dst, v.text)
-		default:
+		case v.kind == code && col.wantsNumber:
+			dst = append(dst, v.number...)
+		case v.kind == number:
 			dst = append(dst, v.text...)
+		default:
+			dst = jsonl.AppendString(dst, v.text)
 		}
 	}
 	return append(dst, "}\n"...), nil
+}
+
+// observe reports what the JSON of a cell does not show.
+func (c *converter) observe(v value, column, row int) {
+	switch name := c.columns[column].name; {
+	case v.doubt == uncalculated:
+		c.note("uncalculated "+name, "column %q has formulas that were probably never calculated: %s stores 0, and the workbook asks to be recalculated; open it in a spreadsheet and save it",
+			name, cellName(column, row))
+	case v.doubt == sumsRowsAbove:
+		c.note("sum", "column %q has a sum of the rows above in %s, which is read as a record; leave it out with skip_footer= or range= on @source, or with a filter", name, cellName(column, row))
+	case v.kind == failure:
+		c.note("error "+name, "column %q has error cells such as %s in %s, which are missing values unless the column is text", name, v.text, cellName(column, row))
+	case v.kind == elapsed && !slices.Contains(c.text.Durations, name):
+		c.text.Durations = append(c.text.Durations, name)
+	case v.kind == code && strings.Trim(v.text, "0123456789") != "":
+		c.text.NeedsVersion4 = true
+	}
 }

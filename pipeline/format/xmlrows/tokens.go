@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/runink/runink/internal/errs"
 )
@@ -22,6 +23,8 @@ type Tokens struct {
 	in    *bounded
 	what  string
 	depth int
+	// prefixes has the first prefix that was declared for each namespace, "" for a default one.
+	prefixes map[string]string
 }
 
 // NewTokens reads a document, which errors call what.
@@ -29,7 +32,7 @@ func NewTokens(r io.Reader, what string) *Tokens {
 	in := &bounded{r: bufio.NewReaderSize(r, 32<<10), left: maxRow}
 	d := xml.NewDecoder(in)
 	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // it was decoded before
-	return &Tokens{d: d, in: in, what: what}
+	return &Tokens{d: d, in: in, what: what, prefixes: map[string]string{"http://www.w3.org/XML/1998/namespace": "xml"}}
 }
 
 // Mark says that the caller holds nothing of what was read. At most 16 MiB may stand between two marks.
@@ -41,8 +44,9 @@ func (t *Tokens) Depth() int { return t.depth }
 // Next returns the next token, valid until the next call, and io.EOF at the end of a whole document.
 func (t *Tokens) Next() (xml.Token, error) {
 	token, err := t.d.Token()
-	switch token.(type) {
+	switch token := token.(type) {
 	case xml.StartElement:
+		t.notePrefixes(token)
 		if t.depth++; t.depth > maxDepth {
 			return nil, t.Errorf("elements are nested more than %d deep", maxDepth)
 		}
@@ -59,6 +63,17 @@ func (t *Tokens) Next() (xml.Token, error) {
 		return nil, t.Errorf("%.200s", syntax.Msg)
 	}
 	return nil, t.Errorf("%w", err)
+}
+
+func (t *Tokens) notePrefixes(start xml.StartElement) {
+	for _, a := range start.Attr {
+		if a.Name.Space != "xmlns" && a.Name.Local != "xmlns" {
+			continue
+		}
+		if _, known := t.prefixes[a.Value]; !known && len(t.prefixes) < maxObserved {
+			t.prefixes[a.Value] = strings.TrimPrefix(a.Name.Local, "xmlns")
+		}
+	}
 }
 
 // Errorf returns an error at the place up to which the document was read.

@@ -1,5 +1,8 @@
 // Package xmlrows reads the elements of one name in an XML document as rows, and converts them to JSON lines. Attributes and
-// child elements are the columns. One row at a time is in memory.
+// child elements are the columns.
+//
+// XML does not say whether an element may repeat or have attributes, so a single row cannot tell a value from a list of one.
+// The shapes come from a sample of rows (plan.XMLShapes), and hold for all.
 package xmlrows
 
 import (
@@ -36,7 +39,8 @@ func Convert(t *plaintext.Text, file plaintext.File, how *plan.Reading) (io.Read
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	root, err := beginning(head)
+	first := NewTokens(bytes.NewReader(head), what)
+	root, err := beginning(first, head)
 	if err != nil {
 		return nil, err
 	}
@@ -44,19 +48,28 @@ func Convert(t *plaintext.Text, file plaintext.File, how *plan.Reading) (io.Read
 		t.Element = rowsOf(root)
 	}
 	t.Note("each element <%s> is a row", t.Element)
-	if left := outside(root, t.Element, nil); len(left) > 0 {
-		t.Note("the elements %s stand outside of the rows and are left out; element= on @source names other rows", format.Quote(left))
+	if left := outside(root, t.Element, nil); len(left) > 0 && !how.Parents {
+		t.Note("the elements %s stand outside of the rows and are left out; parents=true on @source adds their values to each row, and element= names other rows", format.Quote(left))
 	}
-	r := &rows{tokens: NewTokens(in, what), name: t.Element, wrapped: root.wraps()}
+	if t.UsedShapes = how.XML; how.XML != nil && how.XML.Learn {
+		var o observer
+		observeRows(&o, root, t.Element, true)
+		t.UsedShapes = Unite(how.XML, o.shapes(first.prefixes))
+	}
+	r := &rows{tokens: NewTokens(in, what), name: t.Element, wrapped: root.wraps(), parents: how.Parents, encoder: newEncoder(t.UsedShapes, t.Wanted, &t.Later)}
+	if t.Wanted == nil {
+		r.observer = &observer{}
+		t.Shapes = func() *plan.XMLShapes { return Unite(t.UsedShapes, r.observer.shapes(r.tokens.prefixes)) }
+	}
 	return plaintext.Records(r.next), nil
 }
 
 // beginning returns as much of the root element as head has.
-func beginning(head []byte) (*element, error) {
+func beginning(tokens *Tokens, head []byte) (*element, error) {
 	if len(bytes.TrimSpace(head)) == 0 {
 		return nil, errs.E(errs.Invalid, op, "%w", format.ErrEmpty).WithHint("an XML document has at least one element")
 	}
-	for tokens := NewTokens(bytes.NewReader(head), what); ; {
+	for {
 		token, err := tokens.Next()
 		if errors.Is(err, io.EOF) {
 			return nil, errs.E(errs.Invalid, op, "the file has no XML element").WithHint("say its format on @source, such as format=csv")
@@ -124,39 +137,13 @@ func outside(e *element, row string, names []string) []string {
 	return names
 }
 
-// rows finds the rows of a document.
-type rows struct {
-	tokens *Tokens
-	name   string
-	// wrapped is true where the root has the name of the rows in it.
-	wrapped bool
-	found   bool
-}
-
-func (r *rows) next(dst []byte) ([]byte, error) {
-	for {
-		r.tokens.Mark()
-		token, err := r.tokens.Next()
-		if errors.Is(err, io.EOF) && !r.found {
-			return nil, errs.E(errs.Invalid, op, "%w: it has no element <%s>", format.ErrEmpty, r.name).WithHint("name the elements that are rows with element= on @source")
-		} else if err != nil {
-			return nil, err
-		}
-		switch token := token.(type) {
-		case xml.CharData:
-			if r.tokens.Depth() == 0 && len(bytes.Trim(token, " \t\r\n\ufeff")) > 0 {
-				return nil, r.tokens.Errorf("text stands outside of all elements")
-			}
-		case xml.StartElement:
-			if token.Name.Local != r.name || r.tokens.Depth() == 1 && r.wrapped {
-				continue
-			}
-			e, err := readElement(r.tokens, token)
-			if err != nil {
-				return nil, err
-			}
-			r.found = true
-			return append(e.appendRow(dst), '\n'), nil
-		}
+// observeRows adds the rows at and below an element.
+func observeRows(o *observer, e *element, name string, isRoot bool) {
+	if e.name == name && !(isRoot && e.wraps()) {
+		o.add(asRow(e))
+		return
+	}
+	for _, c := range e.children {
+		observeRows(o, c, name, false)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/operator"
@@ -25,6 +26,15 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 		calls = append(calls, call)
 	}
 	g := NewGrouping(s, keys)
+	if where := s.Block.Step.Where; where != "" {
+		if g.unpivoted, err = s.Condition("where", where, s.In(0)); err != nil {
+			return nil, err
+		}
+		operator.Mark(g.reads, s.In(0), g.unpivoted)
+	}
+	if s.Block.Step.RowIfEmpty && len(calls) == len(s.Out()) {
+		g.ifEmpty = resultsOfNoRows(calls, s.Out())
+	}
 	var op operator.Operator = g
 	if s.Block.Step.Timed != nil {
 		if op, err = newTimed(g, calls); err != nil {
@@ -39,6 +49,20 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 		return nil, errs.E(errs.Invalid, "read results", "the output has %d fields, and the step makes %d", len(s.Out()), len(g.outputs))
 	}
 	return op, nil
+}
+
+// resultsOfNoRows returns the row of an aggregate without a key and without input, and its position.
+func resultsOfNoRows(calls []expr.Aggregate, fields []plan.Field) *vector.Batch {
+	row := &vector.Batch{Len: 1}
+	for i := range fields {
+		v := vector.Zero(&fields[i]) // a count is not nullable
+		if calls[i].Func == "list" {
+			v.SetString(0, "[]")
+		}
+		row.Cols = append(row.Cols, v)
+	}
+	row.Cols = append(row.Cols, &vector.Vector{Kind: vector.Int, N: []int64{1}})
+	return row
 }
 
 // NewGrouping returns a step whose output begins with some columns of the input as keys.

@@ -16,7 +16,7 @@ import (
 // Def is the step.
 var Def = operator.Def{
 	Name: "aggregate", Usage: `aggregate(key=[a], n="count()", m="mean(x)")`, Others: []string{"group", "group_by"}, Shared: []string{"key"}, Check: check, Bind: bind,
-	Doc: "One row for each key: the key columns, then the results. `count()` counts rows, and `count(x)` values. `sum mean min max first last count_distinct median stddev` take an expression, `percentile(x, 0.9)` also a part from 0 to 1. `corr(x, y)` is the correlation of the rows that have both. `list(x)` makes a list of text, numbers or truth values in the order of the stream. All of them leave nulls out. `first` and `last` follow the order of the stream. `stddev` is the sample standard deviation, null for a single value. `percentile` interpolates between two values. Sums are exact, and one of floats is rounded once. `key=[]` makes one row of all rows, and none if there are no rows. With [`@window`](../pipelines/streams.md#windows) there is a row for each key and window, and `ttl=1d` updates the results of rows that never end",
+	Doc: "One row for each key: the key columns, then the results. `count()` counts rows, and `count(x)` values. `sum mean min max first last count_distinct median stddev` take an expression, `percentile(x, 0.9)` also a part from 0 to 1. `corr(x, y)` is the correlation of the rows that have both. `list(x)` makes a list of text, numbers or truth values in the order of the stream. All of them leave nulls out. `first` and `last` follow the order of the stream. `stddev` is the sample standard deviation, null for a single value. `percentile` interpolates between two values. Sums are exact, and one of floats is rounded once. `key=[]` makes one row of all rows. If there are no rows, that row has counts of 0 and null results with `@nulls(sql)`, and is left out otherwise. With [`@window`](../pipelines/streams.md#windows) there is a row for each key and window, and `ttl=1d` updates the results of rows that never end",
 }
 
 func check(c *operator.Call) {
@@ -65,12 +65,39 @@ func check(c *operator.Call) {
 		}
 	}
 	if ok && len(out) > 0 {
+		if c.SQLNulls && len(c.Step.Key) == 0 && !c.Endless && c.Window == nil {
+			c.Step.RowIfEmpty = allowEmptyInput(c, args, out)
+		}
 		c.Makes(out)
 	}
 }
 
+// allowEmptyInput lets the results be null that SQL has no value for without rows, and reports whether the later blocks take that.
+func allowEmptyInput(c *operator.Call, args []*lang.Arg, out []plan.Field) bool {
+	for i, a := range args {
+		name, _, _, _, _ := operator.Function(a.Value.Text)
+		if out[i].Nullable || (expr.Aggregate{Func: name}).NeverNull() {
+			continue
+		}
+		if !c.AllowsNull(a, "%s is null if there are no rows, and a later block takes no null, so the step puts out no row then") {
+			return false
+		}
+		out[i].Nullable = true
+	}
+	return true
+}
+
 // CheckKeys reads key=, and returns the first columns of the output.
 func CheckKeys(c *operator.Call) (out []plan.Field, ok bool) {
+	if key := c.Head.Arg("key"); key != nil {
+		for _, v := range key.Value.Elems() {
+			if n, err := expr.Parse(v.Text, c.In, c.Params()); plan.FieldIndex(c.In, v.Text) < 0 && (strings.Contains(v.Text, "(") || err == nil && len(n.Args) > 0) {
+				c.Wrong(lang.CodeField, v, "key= takes names of columns, and %q is an expression", v.Text).
+					WithHint(`make a column of it first: @step("derive", NAME=%q), and then write key=[NAME]`, v.Text)
+				return nil, false
+			}
+		}
+	}
 	out, ok = c.Keys()
 	for _, f := range out {
 		if c.MadeOf(f.Name, f.Name); strings.HasPrefix(f.Type, "float") {

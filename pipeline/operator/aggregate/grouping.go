@@ -30,6 +30,12 @@ type Grouping struct {
 	shared  int      // the first state that the next call may share
 	outputs []output // nil for a column that nobody reads
 
+	ifEmpty   *vector.Batch // is put out if there is no group; nil: nothing is
+	hasGroups atomic.Bool
+	// unpivoted holds for the rows that count in no column of a pivot, and unpivotedRows counts them.
+	unpivoted     *expr.Node
+	unpivotedRows atomic.Int64
+
 	account    *spill.Account
 	partitions spill.Partitions
 	divided    atomic.Bool
@@ -121,7 +127,15 @@ func (g *Grouping) Defers(int) bool { return true }
 func (g *Grouping) Worker(number, _ int) operator.Push {
 	t, a := g.tableOf(number), g.newArguments()
 	var pace pace
+	var scope eval.Scope
+	var unpivoted eval.Test
+	if g.unpivoted != nil {
+		unpivoted = g.Compiler(g.In(0)).Test(g.unpivoted)
+	}
 	return func(in *vector.Batch, out operator.Output) error {
+		if unpivoted != nil {
+			g.unpivotedRows.Add(int64(len(unpivoted(&scope, scope.Begin(in)))))
+		}
 		b, rows, err := a.of(in, out)
 		if err != nil || len(rows) == 0 {
 			return err
@@ -262,6 +276,7 @@ func (g *Grouping) finish(t *table, w *spill.SortWriter) error {
 	if t.keys.Len() == 0 {
 		return nil
 	}
+	g.hasGroups.Store(true)
 	rows, err := g.rowsOf(t)
 	if err != nil {
 		return err
@@ -290,6 +305,14 @@ func (g *Grouping) Drain(ctx context.Context, _ bool) (operator.Results, error) 
 		return nil, nil
 	}
 	g.drained = true
+	if n := g.unpivotedRows.Load(); n > 0 && g.Note != nil {
+		g.Note(g.Block.Name, fmt.Sprintf("%d of the rows count in no column, because values= lacks their value of %q; letter case and spaces matter", n, g.unpivoted.Fields()[0]))
+	}
+	if g.ifEmpty != nil && !g.hasGroups.Load() {
+		if err := g.results.Writer().Add(g.ifEmpty); err != nil {
+			return nil, err
+		}
+	}
 	return operator.Sorted(ctx, g.results, len(g.outputs), g.emit)
 }
 

@@ -37,6 +37,9 @@ func whileFewer(combine func(*vector.Batch) *vector.Batch) func(*vector.Batch) *
 
 // Combine implements operator.Combiner. A partial result is a saved table, in which positions count from 1.
 func (g *Grouping) Combine() func(*vector.Batch) *vector.Batch {
+	if g.unpivoted != nil { // the step has to see the rows to count them
+		return nil
+	}
 	t, a := g.newTable(), g.newArguments()
 	for _, s := range t.states {
 		if b, ok := s.(*bag); ok && b.keeps != distinctValues { // it is no smaller than the rows

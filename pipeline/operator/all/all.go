@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/pipeline/operator/aggregate"
 	"github.com/runink/runink/pipeline/operator/ask"
 	"github.com/runink/runink/pipeline/operator/cast"
+	"github.com/runink/runink/pipeline/operator/convert"
 	"github.com/runink/runink/pipeline/operator/countkeys"
 	"github.com/runink/runink/pipeline/operator/derive"
 	"github.com/runink/runink/pipeline/operator/distinct"
@@ -47,7 +48,7 @@ var Steps = []*operator.Def{
 	&pivot.Def,
 	&unpivot.Def,
 	&ask.Def,
-	&countkeys.Def, &sieve.Def,
+	&countkeys.Def, &sieve.Def, &convert.Def,
 }
 
 // Bind makes the operator of a built-in step.

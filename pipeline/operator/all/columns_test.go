@@ -116,7 +116,7 @@ func TestColumnsOfEveryType(t *testing.T) {
 `,
 		"of_tags.csv":   "id,tags\n1,a\n1,b!\n4,b!\n8,c\n",
 		"of_sizes.csv":  "id,sum\n1,3\n4,3\n",
-		"of_parts.csv":  "id,extra\n1,\"{\"\"name\"\":\"\"Ada\"\"}\"\n",
+		"of_parts.csv":  "id,extra\n1,\"{\"\"who\"\":{\"\"name\"\":\"\"Ada\"\"}}\"\n2,7\n",
 		"of_joined.csv": "price\n12.50\n0.07\n100.00\n1.50\n",
 		"of_whole.jsonl": `{"id":4,"price":100,"rate":0.0755,"tags":["b!"],"sizes":[3],"extra":null,"day":"2024-05-01T00:00:00Z"}
 `,

@@ -26,8 +26,8 @@ var columnTypes = []string{
 	"uint", "uint8", "uint16", "uint32", "uint64", "float32", "float64", "date", "json",
 }
 
-// columnType reports whether a column can have a type.
-func columnType(typ string) bool {
+// IsColumnType reports whether a column can have a type.
+func IsColumnType(typ string) bool {
 	_, decimal := plan.Scale(typ)
 	return decimal || slices.Contains(columnTypes, typ)
 }
@@ -51,7 +51,7 @@ func check(c *operator.Call) {
 			continue
 		}
 		f, to := &out[plan.FieldIndex(out, a.Key)], a.Value.Text
-		if !columnType(to) {
+		if !IsColumnType(to) {
 			hint := cmp.Or(lang.DidYouMean(to, columnTypes), "the types are "+strings.Join(columnTypes, ", ")+" and decimal(2), with two digits behind the point")
 			if other := map[string]string{"float": "float64", "text": "string", "integer": "int64", "boolean": "bool", "timestamp": "time", "datetime": "time", "decimal": "decimal(2), with the number of digits behind the point", "numeric": "decimal(2), with the number of digits behind the point"}[to]; other != "" {
 				hint = "write " + other

@@ -12,7 +12,7 @@ import (
 // Def is the step.
 var Def = operator.Def{
 	Name: "explode", Usage: `explode(field="tags")`, Others: []string{"unnest", "flatten"}, Check: check, Bind: bind,
-	Doc: "One row for each element of the column's list, which is then a column of elements. A row whose list is empty or null gives none, or with `outer=true` one with a null",
+	Doc: "One row for each element of the column's list, which is then a column of elements. A row whose list is empty or null gives none, or with `outer=true` one with a null. JSON that is not a list counts as a list of that one value; a map of a file with a schema gives its values",
 }
 
 func check(c *operator.Call) {
@@ -38,9 +38,14 @@ func check(c *operator.Call) {
 		return
 	}
 	f.Stored = elementStored(f.Shape(), cmp.Or(element, "json"))
-	if f.Type, f.Nullable = cmp.Or(element, "json"), outer != nil && outer.Value.Text == "true"; f.Nullable {
+	keeps := outer != nil && outer.Value.Text == "true"
+	if f.Type, f.Nullable = cmp.Or(element, "json"), keeps; keeps {
 		c.Third()
 	}
+	if f.NullElements {
+		f.Nullable, c.Step.Outer = true, keeps
+	}
+	f.NullElements, f.AlwaysList = false, false
 	c.Step.Fields = []string{f.Name}
 	c.Makes(out)
 }

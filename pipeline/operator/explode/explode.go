@@ -5,6 +5,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
@@ -25,17 +26,24 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 	if err != nil || len(at) != 1 {
 		return nil, errs.E(errs.Invalid, "read field", "explode has fields %q", s.Block.Step.Fields)
 	}
-	f := &s.Out()[at[0]]
-	e := &explode{column: at[0], kind: vector.TypeOf(f.Type).Kind, outer: f.Nullable, elements: parts}
-	switch element, _ := plan.Element(s.In(0)[at[0]].Type); element {
-	case "string":
+	list, f := &s.In(0)[at[0]], &s.Out()[at[0]]
+	e := &explode{column: at[0], kind: vector.TypeOf(f.Type).Kind, outer: f.Nullable, elements: jsonElements}
+	if list.NullElements {
+		e.outer = s.Block.Step.Outer
+	}
+	switch element, _ := plan.Element(list.Type); {
+	case element != "" && list.NullElements:
+		e.elements = func(v *vector.Vector, list string) { nullableElements(v, list, element) }
+	case element == "string":
 		e.elements = elements[string]
-	case "int64":
+	case element == "int64":
 		e.elements = elements[int64]
-	case "float64":
+	case element == "float64":
 		e.elements = elements[float64]
-	case "bool":
+	case element == "bool":
 		e.elements = elements[bool]
+	case list.Shape().Type == plan.Map:
+		e.elements = parts
 	}
 	return e, nil
 }
@@ -47,11 +55,45 @@ func elements[T sdk.Element](v *vector.Vector, list string) {
 	}
 }
 
-func parts(v *vector.Vector, list string) {
-	for _, x := range ops.Parts(sdk.JSON(list)) {
-		v.Resize(v.Len() + 1)
-		v.SetString(v.Len()-1, string(x))
+// nullableElements takes a list that the reader of a file has written, so its elements are of its type.
+func nullableElements(v *vector.Vector, list, typ string) {
+	jsonl.Each(list, func(element string) bool {
+		at := v.Len()
+		v.Resize(at + 1)
+		text, ok := jsonl.Find(element, "")
+		switch {
+		case !ok:
+		case typ == "string":
+			v.SetString(at, text)
+		case typ == "int64":
+			v.N[at], ok = ops.TryInt(text)
+		case typ == "float64":
+			v.Floats()[at], ok = ops.FloatMember(text)
+		default:
+			v.N[at] = int64(vector.Bit(text == "true"))
+		}
+		if !ok {
+			v.SetNull(at)
+		}
+		return true
+	})
+}
+
+// jsonElements takes any value but a list or null for a list of that one.
+func jsonElements(v *vector.Vector, value string) {
+	if value != "" && value[0] != '[' && value != "null" {
+		value = "[" + value + "]"
 	}
+	parts(v, value)
+}
+
+// parts appends the elements of a list, or the values of an object.
+func parts(v *vector.Vector, value string) {
+	jsonl.Each(value, func(part string) bool {
+		v.Resize(v.Len() + 1)
+		v.SetString(v.Len()-1, part)
+		return true
+	})
 }
 
 // Use implements operator.Operator.

@@ -3,11 +3,9 @@ package join
 import (
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
@@ -114,9 +112,8 @@ func checkKeys(c *operator.Call, out, right []plan.Field) {
 		if l < 0 || r < 0 || !expr.Comparable(out[l].Type, right[r].Type) {
 			continue
 		}
-		if strings.HasPrefix(out[l].Type, "float") {
-			c.Wrong(lang.CodeType, c.Head.Arg("on").Value.Elems()[i], "%q is %s, and floats are no keys", on.Left, rule.Article(out[l].Type)).
-				WithHint("two floats that print alike may differ; derive an integer or text first")
+		if plan.IsFloat(out[l].Type) {
+			c.NeedsVersion4()
 		}
 		if f := &out[l]; outer && !expr.Unitable(f.Type, right[r].Type) {
 			c.Wrong(lang.CodeType, c.Head.Arg("on").Value.Elems()[i], "%q gets the keys of both sides, and no type holds all values of %s and %s", on.Left, f.Type, right[r].Type).

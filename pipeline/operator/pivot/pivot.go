@@ -18,7 +18,7 @@ import (
 // Def is the step.
 var Def = operator.Def{
 	Name: "pivot", Usage: `pivot(key=[shop], column=month, values=[jan, feb], value="sum(amount)")`, Shared: []string{"key"}, Check: check,
-	Doc: "One row for each key: the key columns, then a column for each of `values`. It has the result of a call of `aggregate` for the rows whose `column` has that value. Rows with another value count in no column",
+	Doc: "One row for each key: the key columns, then a column for each of `values`. It has the result of a call of `aggregate` for the rows whose `column` has that value. Rows with another value count in no column, and the run says how many there were",
 }
 
 const example = `@step("pivot", key=[shop], column=month, values=[jan, feb], value="sum(amount)")`
@@ -44,8 +44,10 @@ func check(c *operator.Call) {
 		first, rest = expr.SplitPart(first)
 		rest = ", " + rest
 	}
+	var literals []string
 	for _, v := range values.Value.Elems() {
-		equal := equals(by, v.Text)
+		literals = append(literals, literal(by, v.Text))
+		equal := quoted(by) + " == " + literal(by, v.Text)
 		if n, err := expr.Parse(equal, c.In, nil); err != nil || len(n.Fields()) != 1 || by.Type != "string" && !scalar(by, v.Text) {
 			c.Wrong(lang.CodeType, v, "%q is no value of %q, which is %s", v.Text, by.Name, rule.Article(by.Type)).
 				WithHint("pivot takes text, numbers and truth values; derive makes them of other columns")
@@ -62,6 +64,11 @@ func check(c *operator.Call) {
 		text := fmt.Sprintf("%s(%s ? (%s) : nil%s)", name, equal, cmp.Or(first, "1"), rest)
 		c.Step.Exprs = append(c.Step.Exprs, plan.Named{Name: f.Name, Expr: text, Type: f.Type})
 	}
+	// An expression has a size limit, so the rows are not counted for thousands of values.
+	where := fmt.Sprintf("%s == nil or %[1]s not in [%s]", quoted(by), strings.Join(literals, ", "))
+	if _, err := expr.Parse(where, c.In, nil); err == nil && !c.Endless {
+		c.Step.Where = where
+	}
 	c.Step.Kind = plan.StepAggregate
 	c.Third()
 	c.Makes(out)
@@ -72,10 +79,12 @@ func scalar(f *plan.Field, text string) bool {
 	return err == nil
 }
 
-// equals returns the condition that a column has a value.
-func equals(f *plan.Field, value string) string {
+func quoted(f *plan.Field) string { return "`" + strings.ReplaceAll(f.Name, "`", "``") + "`" }
+
+// literal returns a value of a column as an expression has it.
+func literal(f *plan.Field, value string) string {
 	if f.Type == "string" {
-		value = strconv.Quote(value)
+		return strconv.Quote(value)
 	}
-	return "`" + strings.ReplaceAll(f.Name, "`", "``") + "` == " + value
+	return value
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/vector"
@@ -14,7 +15,7 @@ import (
 // Def is the step.
 var Def = operator.Def{
 	Name: "unpivot", Usage: `unpivot(fields=[jan, feb], column="month", value="amount")`, Others: []string{"melt"}, Check: check, Bind: bind,
-	Doc: "One row for each of those columns that is not null: the other columns, then the column's name and its value. The columns need one type",
+	Doc: "One row for each of those columns that is not null: the other columns, then the column's name and its value. The columns need one type, or must all [hold numbers](../pipelines/expressions.md#numbers-of-different-types)",
 }
 
 func check(c *operator.Call) {
@@ -33,11 +34,19 @@ func check(c *operator.Call) {
 	}
 	values := plan.Field{Name: value.Value.Text, Type: turned[0].Type, Layout: turned[0].Layout, Stored: turned[0].Stored}
 	for _, f := range turned {
-		if values.Type = expr.Common(values.Type, f.Type); values.Type == "" || f.Layout != values.Layout {
+		common := expr.Common(values.Type, f.Type)
+		if number := plan.CommonNumber(&values, &f); common == "" && number.Type != "" {
+			common, values.Stored = number.Type, number.Stored
+			c.NeedsVersion4()
+			c.SeldomRejects()
+		}
+		if values.Type = common; common == "" || f.Layout != values.Layout {
 			c.Wrong(lang.CodeType, fields.Value, "%q and %q have different types", turned[0].Name, f.Name).WithHint("give them one type with the step cast")
 			return
 		}
-		c.Step.Fields, values.Stored = append(c.Step.Fields, f.Name), values.StoredWith(&f)
+		if c.Step.Fields = append(c.Step.Fields, f.Name); expr.Unitable(values.Type, f.Type) {
+			values.Stored = values.StoredWith(&f)
+		}
 	}
 	out := slices.DeleteFunc(c.Keeps(), func(f plan.Field) bool { return slices.Contains(c.Step.Fields, f.Name) })
 	for _, a := range []*lang.Arg{column, value} {
@@ -55,6 +64,7 @@ func check(c *operator.Call) {
 }
 
 type unpivot struct {
+	*operator.Setup
 	others *operator.Projection
 	names  []string
 	turned []int
@@ -63,7 +73,7 @@ type unpivot struct {
 func bind(s *operator.Setup) (operator.Operator, error) {
 	out, names := s.Out(), s.Block.Step.Fields
 	turned, err := operator.Columns(s.In(0), names...)
-	return &unpivot{operator.Project(s.In(0), out[:len(out)-2]), names, turned}, err
+	return &unpivot{s, operator.Project(s.In(0), out[:len(out)-2]), names, turned}, err
 }
 
 // Use implements operator.Operator.
@@ -77,19 +87,40 @@ func (u *unpivot) Worker(int, int) operator.Push {
 		others, made  vector.Batch
 		names, values vector.Vector
 		rows          []int32
+		scope         eval.Scope
 	)
+	result := &u.Out()[len(u.Out())-1]
+	converters := make([]*operator.NumberConverter, len(u.turned))
+	for i, column := range u.turned {
+		if from := &u.In(0)[column]; expr.Common(from.Type, result.Type) != result.Type {
+			converters[i] = operator.NewNumberConverter(from, result)
+		}
+	}
 	return func(in *vector.Batch, out operator.Output) error {
 		rows = rows[:0]
+		scope.Begin(in)
 		names.Reset(vector.Text, in.Len*len(u.turned))
-		values.Reset(in.Cols[u.turned[0]].Kind, names.Len())
+		values.Reset(vector.TypeOf(result.Type).Kind, names.Len())
 		for row := range in.Len {
+			first := len(rows)
 			for i, column := range u.turned {
-				if v := in.Cols[column]; !v.IsNull(row) {
-					names.SetString(len(rows), u.names[i])
-					values.Set(len(rows), v, row)
-					rows = append(rows, int32(row))
+				v := in.Cols[column]
+				if v.IsNull(row) {
+					continue
 				}
+				if converters[i] == nil {
+					values.Set(len(rows), v, row)
+				} else if !converters[i].Set(&values, len(rows), v, row) {
+					scope.Fail(int32(row), converters[i].Changes())
+					rows = rows[:first]
+					break
+				}
+				names.SetString(len(rows), u.names[i])
+				rows = append(rows, int32(row))
 			}
+		}
+		if err := operator.RejectEach(out, in, scope.Errors()); err != nil {
+			return err
 		}
 		names.Resize(len(rows))
 		values.Resize(len(rows))

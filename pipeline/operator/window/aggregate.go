@@ -3,6 +3,7 @@ package window
 import (
 	"cmp"
 	"math"
+	"time"
 
 	"github.com/runink/runink/pipeline/vector"
 )
@@ -91,6 +92,34 @@ func (a *accumulator) aggregate(at frame, moving int) {
 			p = a.join(a.tails[first], p)
 		}
 		a.set(at.from+i, p)
+	}
+}
+
+// aggregateOverSpan sets the results of one key, each over the rows whose time is less than span before its own. A row without a
+// time has only its like. The rows in the frame are two stacks: tails of those before middle, and one partial of the others.
+// So each row is joined twice, and no float is ever subtracted.
+func (a *accumulator) aggregateOverSpan(at frame, times *vector.Vector, span time.Duration) {
+	a.tails = vector.Sized(a.tails, at.to-at.from)
+	first, middle, head := at.from, at.from, partial{}
+	for row := at.from; row < at.to; {
+		end := int(at.lastPeer[row]) + 1
+		for i := row; i < end; i++ {
+			head = a.join(head, a.of(i))
+		}
+		for first < row && (times.IsNull(first) || times.IsNull(row) || !times.Time(first).After(times.Time(row).Add(-span))) {
+			first++
+		}
+		if first >= middle {
+			tail := partial{}
+			for i := end - 1; i >= first; i-- {
+				tail = a.join(a.of(i), tail)
+				a.tails[i-at.from] = tail
+			}
+			middle, head = end, partial{}
+		}
+		for result := a.join(a.tails[first-at.from], head); row < end; row++ {
+			a.set(row, result)
+		}
 	}
 }
 

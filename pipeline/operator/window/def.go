@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
@@ -21,7 +22,7 @@ var Def = operator.Def{
 	Doc: "The rows sorted by `key=` and then by `by=`, with these further columns, which look at the rows of the same key. " +
 		"`row_number()`, `rank()` and `dense_rank()` count from 1. `lag(x)` and `lead(x)` are the value of the row before and after, `lag(x, 7)` that of seven rows before. " +
 		"`count sum mean min max first last` take a column and leave nulls out. They run from the key's first row up to this one and those that are equal to it in `by=`; " +
-		"with `rows=7`, over this row and the six before it. The rows of one key must fit the memory",
+		"with `rows=7`, over this row and the six before it; with `span=7d` and a time in `by=`, over the rows that are less than seven days before this one. The rows of one key must fit the memory",
 }
 
 var (
@@ -80,7 +81,7 @@ func parse(src string, fields []plan.Field) (f function, err error) {
 }
 
 func check(c *operator.Call) {
-	args := slices.DeleteFunc(c.Args(), func(a *lang.Arg) bool { return !a.Column && (a.Key == "by" || a.Key == "rows") })
+	args := slices.DeleteFunc(c.Args(), func(a *lang.Arg) bool { return !a.Column && (a.Key == "by" || a.Key == "rows" || isSpan(a)) })
 	if len(args) == 0 {
 		c.Need("a call", `@step("window", key=[shop], by=[day], total="sum(amount)")`)
 	}
@@ -92,7 +93,14 @@ func check(c *operator.Call) {
 		c.Order(by)
 	}
 	if rows := c.Head.Arg("rows"); rows != nil {
-		c.Step.N = c.Rows(rows)
+		if strings.ContainsAny(rows.Value.Text, "dhms") {
+			c.Wrong(lang.CodeValue, rows.Value, "rows= is a number of rows, not %q", rows.Value.Text).WithHint("write span=%s for a length of time", rows.Value.Text)
+		} else {
+			c.Step.N = c.Rows(rows)
+		}
+	}
+	if span := c.Head.Arg("span"); span != nil && isSpan(span) {
+		checkSpan(c, span)
 	}
 	out := c.Keeps()
 	for _, a := range args {
@@ -113,5 +121,22 @@ func check(c *operator.Call) {
 	if c.Step.Blocking = true; ok && len(out) == len(c.In)+len(args) {
 		c.Third()
 		c.Makes(out)
+	}
+}
+
+// isSpan tells span=7d from a result of that name.
+func isSpan(a *lang.Arg) bool { return a.Key == "span" && !strings.Contains(a.Value.Text, "(") }
+
+func checkSpan(c *operator.Call, span *lang.Arg) {
+	c.Step.Span = operator.Span(c.Diags, span.Key, span.Value, time.Microsecond)
+	by := -1
+	if len(c.Step.By) == 1 {
+		by = plan.FieldIndex(c.In, c.Step.By[0])
+	}
+	switch {
+	case c.Step.N > 0:
+		c.Wrong(lang.CodeValue, span.Value, "span= and rows= exclude each other").WithHint("remove one of them")
+	case by < 0 || c.In[by].Type != "time":
+		c.Wrong(lang.CodeType, span.Value, "span= needs one ascending column of times or dates in by=").WithHint("write by=[day], or count rows with rows=")
 	}
 }

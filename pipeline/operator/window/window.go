@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -14,8 +15,9 @@ import (
 
 type window struct {
 	operator.Ordering
-	groups    int // of the keys
-	rows      int // of a moving aggregate; 0 for a running one
+	groups    int           // of the keys
+	rows      int           // of a moving aggregate; 0 for a running one
+	span      time.Duration // of a moving aggregate that goes by time, in place of rows
 	functions []function
 }
 
@@ -25,7 +27,7 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &window{Ordering: operator.Ordering{Fields: s.In(0), Keys: keys}, groups: len(st.Key), rows: int(min(st.N, math.MaxInt32))}
+	w := &window{Ordering: operator.Ordering{Fields: s.In(0), Keys: keys}, groups: len(st.Key), rows: int(min(st.N, math.MaxInt32)), span: st.Span}
 	for _, e := range st.Exprs {
 		f, err := parse(e.Expr, s.In(0))
 		if err != nil {
@@ -96,6 +98,8 @@ func (w *window) column(f function, rows *vector.Batch, ends, lastPeer []int32) 
 			rank(out.N, f.name, at)
 		case slices.Contains(shifts, f.name):
 			shift(out.N, f, at)
+		case w.span > 0:
+			a.aggregateOverSpan(at, rows.Cols[w.Keys[len(w.Keys)-1].Column], w.span)
 		default:
 			a.aggregate(at, w.rows)
 		}

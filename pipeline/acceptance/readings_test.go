@@ -1,0 +1,163 @@
+package acceptance
+
+import (
+	"bytes"
+	"math"
+	"strings"
+	"testing"
+
+	"github.com/parquet-go/parquet-go"
+)
+
+func TestIdentifiersAndPrices(t *testing.T) {
+	byKey := steps(`"aggregate", key=[k], n="count()"`)
+	checkAll(t, []fileCase{
+		{"sections", "in.csv", "k\n1.1\n1.10\n", "", byKey, `{"k":"1.1","n":1} {"k":"1.10","n":1}`, "read as text"},
+		{"versions", "in.csv", "k\n3.9\n3.10\n3.11\n", "", nil, `{"k":"3.9"} {"k":"3.10"} {"k":"3.11"}`, "read as text"},
+		{"keys that collide", "in.csv", "j\n1.2\n1.20\n", "", steps(`"rename", k=j`, `"distinct"`), `{"k":"1.2"} {"k":"1.20"}`, "read as text"},
+		{"cast to text", "in.csv", "k\n1.1\n1.10\n", "", steps(`"cast", k=string`), `{"k":"1.1"} {"k":"1.10"}`, "read as text"},
+		{"in XML", "in.xml", `<r><p k="1.1"/><p k="1.10"/></r>`, "", nil, `{"k":"1.1"} {"k":"1.10"}`, "read as text"},
+		{"numbers of JSON", "in.jsonl", `{"k":1.1}` + "\n" + `{"k":1.10}`, "", byKey, `{"k":1.1,"n":2}`, ""},
+		{"references", "in.csv", "k\n3200134\n32E0134\n", "", nil, `{"k":"3200134"} {"k":"32E0134"}`, "read as text"},
+		{"a short code", "in.csv", "k\n17\n1E5\n", "", nil, `{"k":17} {"k":100000}`, "do not keep the spelling of 1E5"},
+		{"scientific notation", "in.csv", "k\n1.5e3\n2e-05\n3E+06\n", "", nil, `{"k":1500} {"k":0.00002} {"k":3000000}`, ""},
+		{"prices", "in.csv", "k\n1.10\n2.50\n", "", steps(`"aggregate", key=[], k="sum(k)"`), `{"k":3.6}`, ""},
+		{"a copy of prices", "in.csv", "k\n1.10\n2.50\n", "", nil, `{"k":1.1} {"k":2.5}`, ""},
+		{"untidy prices", "in.csv", "k\n1.5\n1.50\n", "", steps(`"aggregate", key=[], k="sum(k)"`), `{"k":3}`, ""},
+		{"sorted", "in.csv", "k\n10.1\n1.10\n1.9\n", "", steps(`"sort", by=[k]`), `{"k":1.1} {"k":1.9} {"k":10.1}`, "do not keep the spelling of 1.10"},
+		{"clocks in order", "in.csv", "k\n09:00:00\n108:00:00\n36:00:00\n", "", steps(`"aggregate", key=[], k="max(k)"`), `{"k":"108:00:00"}`, ""},
+	})
+}
+
+func TestTypesOfSingleColumns(t *testing.T) {
+	checkAll(t, []fileCase{
+		{"text", "in.csv", "k,n\n1.50,1\n2,2\n", `, types=["k=string"]`, nil, `{"k":"1.50","n":1} {"k":"2","n":2}`, ""},
+		{"numbers with zeros", "in.csv", "k,n\n007,1\nNA,2\n", `, types=["k=int32"]`, nil, `{"k":7,"n":1} {"k":null,"n":2}`, ""},
+		{"exact prices", "in.csv", "p\n0.1\n0.2\n", `, types=["p=decimal(2)"]`, steps(`"aggregate", key=[], p="sum(p)"`), `{"p":0.30}`, ""},
+		{"a layout", "in.csv", "d\n01/02/2024\n", `, types=["d=time 02/01/2006"]`, steps(`"derive", d="month(d)"`), `{"d":2}`, ""},
+		{"JSON", "in.jsonl", `{"k":1.10}`, `, types=["k=string"]`, nil, `{"k":"1.10"}`, ""},
+		{"a wrong name", "in.csv", "price\n1\n", `, types=["prize=string"]`, nil, "", `did you mean "price"`},
+		{"a wrong type", "in.csv", "k\n1\n", `, types=["k=word"]`, nil, "", "types= is not valid"},
+	})
+}
+
+func TestFolderNumbersWithZeros(t *testing.T) {
+	for _, ext := range []string{"csv", "jsonl", "parquet"} {
+		dir := t.TempDir()
+		if got := partitionedCopy(t, dir, "n,month\n1,09\n2,10\n", "in/month={month}/part."+ext, ", hive_partitioning=true"); got.err != nil {
+			t.Fatal(got.err)
+		}
+		run(t, dir, reading("in/", ", hive_partitioning=true", `"filter", where="month == '09'"`)).has(t, `{"n":1,"month":"09"}`)
+		run(t, dir, reading("in/", ", hive_partitioning=true", `"filter", where="month < 10"`)).has(t, `{"n":1,"month":9}`)
+	}
+}
+
+func parquetOf[T any](t *testing.T, rows ...T) string {
+	t.Helper()
+	var out bytes.Buffer
+	if err := parquet.Write(&out, rows); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+func TestMembersOfStructs(t *testing.T) {
+	type line struct {
+		Price float64 `parquet:"price"`
+	}
+	type bill struct {
+		Total int64  `parquet:"total"`
+		Tax   int32  `parquet:"tax"`
+		Paid  bool   `parquet:"paid"`
+		Lines []line `parquet:"lines,list"`
+	}
+	type row struct {
+		Bill bill `parquet:"bill"`
+	}
+	file := parquetOf(t, row{bill{9, 10, true, []line{{1.5}}}}, row{bill{100, 20, false, []line{{2}, {3}}}})
+	x := func(expression string) []string { return steps(`"derive", x="`+expression+`"`, `"select", fields=[x]`) }
+	checkAll(t, []fileCase{
+		{"compared with a number", "in.parquet", file, "", x("bill.total > 10"), `{"x":false} {"x":true}`, ""},
+		{"compared with each other", "in.parquet", file, "", x("bill.total > bill.tax"), `{"x":false} {"x":true}`, ""},
+		{"added", "in.parquet", file, "", x("bill.total + bill.tax"), `{"x":19} {"x":120}`, ""},
+		{"a truth value and an element", "in.parquet", file, "", x("bill.paid ? bill.lines[0].price : 0"), `{"x":1.5} {"x":0}`, ""},
+		{"the greatest", "in.parquet", file, "", steps(`"aggregate", key=[], x="max(bill.total)"`), `{"x":100}`, ""},
+		{"sorted", "in.parquet", file, "", append(x("bill.total"), `"sort", by=[x]`), `{"x":9} {"x":100}`, ""},
+		{"copied", "in.parquet", file, "", x("bill.total"), `{"x":"9"} {"x":"100"}`, `types=["bill=struct"]`},
+		{"copied with types", "in.parquet", file, `, types=["bill=struct"]`, x("bill.total"), `{"x":9} {"x":100}`, ""},
+		{"used as text", "in.parquet", file, "", x("bill.total == '9'"), `{"x":true} {"x":false}`, ""},
+		{"misspelt", "in.parquet", file, "", x("bill.totl"), "", `did you mean "total"`},
+		{"misspelt further down", "in.parquet", file, "", x("bill.lines[0].prise"), "", `did you mean "price"`},
+		{"of later files", "in.parquet", file, "", x("bill.customer"), `{"x":null} {"x":null}`, `no member "customer"`},
+	})
+}
+
+// The type of a list does not depend on its values, and null, NaN and infinity survive a copy to each format.
+func TestListsWithNullsAndNaN(t *testing.T) {
+	type row struct {
+		V []*float64 `parquet:"v,list"`
+	}
+	sum := steps(`"explode", field=v`, `"aggregate", key=[], v="sum(v)", n="count()"`)
+	checkAll(t, []fileCase{
+		{"without a null", "in.parquet", parquetOf(t, row{[]*float64{new(1.5), new(2.5)}}), "", sum, `{"v":4,"n":2}`, ""},
+		{"with a null", "in.parquet", parquetOf(t, row{[]*float64{new(1.5), new(2.5)}}, row{[]*float64{new(3.0), nil}}, row{}), "", sum, `{"v":7,"n":4}`, ""},
+	})
+	for _, ext := range []string{"parquet", "avro", "arrow"} {
+		dir := t.TempDir()
+		write(t, dir, "in.parquet", parquetOf(t, row{[]*float64{new(1.5), nil, new(math.NaN()), new(math.Inf(-1))}}))
+		run(t, dir, through("in.parquet", `@step("derive", w="v")`+"\n\n"+`@step("select", fields=[w])`, "copy."+ext)).has(t)
+		run(t, dir, reading("copy."+ext, "")).has(t, `{"w":[1.5,null,"NaN","-Infinity"]}`)
+	}
+}
+
+func TestWideDecimalsUsedAsText(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "ids.csv", "id\n7\n8\n")
+	write(t, dir, "names.jsonl", `{"id":"7","name":"Ada"}`)
+	run(t, dir, through("ids.csv", `@step("cast", id="decimal(38,0)")`, "in.parquet")).has(t)
+	run(t, dir, reading("in.parquet", "", `"filter", where="id == '7'"`)).has(t, `{"id":"7"}`)
+	if !strings.Contains(warnings(t, dir), "uses it as text") {
+		t.Errorf("warnings: %s", warnings(t, dir))
+	}
+	run(t, dir, reading("in.parquet", "", `"derive", id="tryFloat(id)"`)).has(t, `{"id":7}`, `{"id":8}`)
+	run(t, dir, withSecondSource("names.jsonl", reading("in.parquet", "", `"join", from=in, with=other, on=id, kind=semi`))).has(t, `{"id":"7"}`)
+}
+
+// withSecondSource adds the source "other" to a pipeline.
+func withSecondSource(file, dsl string) string {
+	return strings.Replace(dsl, "@source(", `@source("file://`+file+`", name="other")`+"\n\n@source(", 1)
+}
+
+func TestLikelyMistakesInExpressions(t *testing.T) {
+	x := func(expression string) []string { return steps(`"derive", x="`+expression+`"`, `"select", fields=[x]`) }
+	const names, days = "a,b,a-b,a/b\n4,2,7,8\n", "day\n2024-01-31\n"
+	checkAll(t, []fileCase{
+		{"a dash in a name", "in.csv", names, "", x("a-b"), `{"x":2}`, "`a-b` in backquotes"},
+		{"a slash in a name", "in.csv", names, "", x("1 + a/b"), `{"x":3}`, "`a/b` in backquotes"},
+		{"spaces around the operator", "in.csv", names, "", x("a - b + `a-b`"), `{"x":9}`, ""},
+		{"a month of a date", "in.csv", days, "", x("truncate(day, 'month')"), `{"x":"2024-01-01T00:00:00Z"}`, "write date("},
+		{"as a date", "in.csv", days, "", x("date(addMonths(day, 1))"), `{"x":"2024-02-29"}`, ""},
+		{"a date in quotes", "in.csv", days, "", x("day >= '2024-01-01' and '2024-01-31' in ['2024-01-31'] and day in ['2024-01-31']"), `{"x":true}`, ""},
+		{"no date in quotes", "in.csv", days, "", x("day >= '1.1.2024'"), "", "write it as 2024-01-31"},
+		{"days", "in.csv", days, "", x("day + duration('1d12h')"), `{"x":"2024-02-01T12:00:00Z"}`, ""},
+		{"escapes of a pattern", "in.csv", "s\na1.2\n", "", x(`replacePattern(s, '\\D', '') + replacePattern(s, '\\\\d\\.', '')`), `{"x":"12a2"}`, ""},
+		{"an expression as a key", "in.csv", days, "", steps(`"aggregate", key=["year(day)"], n="count()"`), "", `@step("derive"`},
+		{"other letter case in a pivot", "in.csv", "k,q,n\na,Q1,1\na,q1,2\na,,4\n", "", steps(`"pivot", key=[k], column=q, values=[q1], value="sum(n)"`), `{"k":"a","q1":2}`, "2 of the rows count in no column"},
+	})
+}
+
+func TestZoneOfAFileIsNotIgnoredSilently(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "c.yaml", "apiVersion: v3.1.0\nkind: DataContract\nschema:\n  - name: P\n    properties:\n"+
+		"      - {name: at, logicalType: timestamp, customProperties: [{property: runinkStored, value: us Europe/Berlin}]}\n")
+	write(t, dir, "in.csv", "at\n2023-12-31T23:30:00Z\n")
+	for expression, warns := range map[string]bool{
+		"truncate(at, 'month')": true, "year(at + duration('1h'))": true, "date(at)": true,
+		"year(local(at, 'Europe/Berlin'))": false, "truncate(at, 'second')": false,
+	} {
+		got := run(t, dir, strings.Replace(reading("in.csv", "", `"derive", x="`+expression+`"`), `"in")`, `"in") @contract("c.yaml")`, 1))
+		if warned := warnings(t, dir); got.err != nil || strings.Contains(warned, "local(…, 'Europe/Berlin')") != warns {
+			t.Errorf("%s: %v, %s", expression, got.err, warned)
+		}
+	}
+}

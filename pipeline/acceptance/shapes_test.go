@@ -1,0 +1,47 @@
+package acceptance
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestOneShapeInAllRows(t *testing.T) {
+	const orders = `<orders shop="s"><order id="1"><by>Ada</by><item><sku>A</sku></item><item><sku>B</sku></item><paid>1</paid></order>` +
+		`<order id="2"><by>Bo</by><item><sku>C</sku></item><paid>0</paid></order><order id="3"><by>Cy</by></order></orders>`
+	const mixed = `{"id":1,"item":[{"a":1,"b":2},{"a":3}]}` + "\n" + `{"id":2,"item":{"a":4,"b":5}}` + "\n" + `{"id":3,"item":"x"}` + "\n"
+	late := "<r>" + strings.Repeat("<p><t>a</t></p>", 80_000) + "<p><t>b</t><t>c</t></p></r>"
+	checkAll(t, []fileCase{
+		{"one element", "in.xml", orders, "", steps(`"explode", field=item`, `"derive", sku="item.sku"`, `"select", fields=[id, sku]`), `{"id":1,"sku":"A"} {"id":1,"sku":"B"} {"id":2,"sku":"C"}`, ""},
+		{"count and index", "in.xml", orders, "", steps(`"derive", n="count(item)", sku="item[0].sku"`, `"select", fields=[n, sku]`), `{"n":2,"sku":"A"} {"n":1,"sku":"C"} {"n":null,"sku":null}`, ""},
+		{"a member of a list", "in.xml", orders, "", steps(`"derive", sku="item.sku"`, `"distinct", key=[sku]`, `"select", fields=[sku]`), `{"sku":null}`, "item is a list"},
+		{"further down", "in.xml", `<r><p><l><t>a</t><t>b</t></l></p><p><l><t>c</t></l></p></r>`, "", nil, `{"l":{"t":["a","b"]}} {"l":{"t":["c"]}}`, ""},
+		{"beyond the first MiB", "in.xml", late, "", steps(`"explode", field=t`, `"aggregate", key=[t], n="count()"`), `{"t":"a","n":80000} {"t":"b","n":1} {"t":"c","n":1}`, ""},
+		{"lists=", "in.xml", `<r><p><t>a</t></p><p><t>b</t></p></r>`, ", lists=[t]", nil, `{"t":["a"]} {"t":["b"]}`, ""},
+		{"an optional attribute", "in.xml", `<r><p><v of="m">9</v></p><p><v>2</v></p><p><v/></p></r>`, "", nil, `{"v":{"of":"m","text":9}} {"v":{"text":2}} {"v":null}`, ""},
+		{"in a list", "in.xml", `<r><p><v of="m">9</v><v>1</v></p><p><v>2</v></p></r>`, "", nil, `{"v":[{"of":"m","text":9},{"text":1}]} {"v":[{"text":2}]}`, ""},
+		{"namespaces", "in.xml", `<r xmlns:a="u"><p><a:link h="x"/><link>y</link><a:id>1</a:id></p><p><link>z</link></p></r>`, "", nil, `{"a:link":{"h":"x"},"link":"y","id":1} {"a:link":null,"link":"z","id":null}`, ""},
+		{"attributes of two namespaces", "in.xml", `<r xmlns:x="u"><p id="1" x:id="a"/><p x:id="b"/></r>`, "", nil, `{"id":1,"x:id":"a"} {"id":null,"x:id":"b"}`, ""},
+		{
+			"marked text", "in.xml", `<r><p><t>Turn <b>it <i>left</i></b>, now</t></p><p><t><b>Stop</b></t></p><p><t>Done</t></p></r>`, "", steps(`"derive", t="t.text"`),
+			`{"t":"Turn it left, now"} {"t":"Stop"} {"t":"Done"}`, "",
+		},
+		{
+			"parents", "in.xml", orders, ", element=item, parents=true", steps(`"filter", where="sku != 'B'"`),
+			`{"sku":"A","orders_shop":"s","order_id":1,"order_by":"Ada","order_paid":1} {"sku":"C","orders_shop":"s","order_id":2,"order_by":"Bo","order_paid":0}`, "",
+		},
+		{"JSON: explode", "in.jsonl", mixed, "", steps(`"explode", field=item`), `{"id":1,"item":{"a":1,"b":2}} {"id":1,"item":{"a":3}} {"id":2,"item":{"a":4,"b":5}} {"id":3,"item":"x"}`, ""},
+		{"JSON: count", "in.jsonl", mixed, "", steps(`"derive", item="count(item)"`), `{"id":1,"item":2} {"id":2,"item":1} {"id":3,"item":1}`, ""},
+		{"JSON: index", "in.jsonl", mixed, "", steps(`"derive", item="item[0].a"`), `{"id":1,"item":"1"} {"id":2,"item":"4"} {"id":3,"item":null}`, ""},
+		{"JSON: a copy", "in.jsonl", mixed, "", nil, strings.ReplaceAll(strings.TrimSpace(mixed), "\n", " "), ""},
+	})
+}
+
+// A contract's list takes a single element, and its JSON gets one shape from each document.
+func TestShapesWithAContract(t *testing.T) {
+	dir := module(t)
+	write(t, dir, "c.yaml", "apiVersion: v3.1.0\nkind: DataContract\nschema:\n  - name: P\n    properties:\n"+
+		"      - {name: tag, logicalType: array, items: {logicalType: string}}\n      - {name: price, logicalType: object}\n")
+	write(t, dir, "in.xml", `<r><p><tag>a</tag><price of="USD">1</price></p><p><tag>b</tag><price>2</price></p></r>`)
+	run(t, dir, strings.Replace(reading("in.xml", ""), `"in")`, `"in") @contract("c.yaml")`, 1)).has(t,
+		`{"tag":["a"],"price":{"of":"USD","text":1}}`, `{"tag":["b"],"price":{"text":2}}`)
+}

@@ -1,0 +1,123 @@
+package acceptance
+
+import (
+	"archive/zip"
+	"bytes"
+	"io"
+	"strings"
+	"testing"
+)
+
+// fileCase is a file, what a pipeline does with it, and what must come of that.
+type fileCase struct {
+	name, file, text, keys string
+	steps                  []string
+	want                   string // rows, with spaces between them
+	// told is a part of the warnings and notes, or of the error if no rows are wanted. With "" there must be no warning.
+	told string
+}
+
+func (c fileCase) check(t *testing.T) {
+	t.Run(c.name, func(t *testing.T) {
+		dir := t.TempDir()
+		write(t, dir, c.file, c.text)
+		got := run(t, dir, reading(c.file, c.keys, c.steps...))
+		if c.want == "" {
+			got.fails(t, c.told)
+			return
+		}
+		if rows := strings.Join(got.rows, " "); got.err != nil || rows != c.want || strings.Join(got.bad, "") != "" {
+			t.Fatalf("got  %s\nwant %s\nrejected %s, %v", rows, c.want, got.bad, got.err)
+		}
+		if warned := warnings(t, dir); c.told == "" && warned != "" || !strings.Contains(warned+got.notes, c.told) {
+			t.Errorf("want to be told %q, got:\n%s%s", c.told, warned, got.notes)
+		}
+	})
+}
+
+func checkAll(t *testing.T, cases []fileCase) {
+	t.Helper()
+	for _, c := range cases {
+		c.check(t)
+	}
+}
+
+func steps(all ...string) []string { return all }
+
+// archiveOf takes names and texts in turn.
+func archiveOf(t *testing.T, files ...string) string {
+	t.Helper()
+	var out bytes.Buffer
+	w := zip.NewWriter(&out)
+	for ; len(files) > 0; files = files[2:] {
+		f, err := w.Create(files[0])
+		if err == nil {
+			_, err = io.WriteString(f, files[1])
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+func TestWhereTheTableOfATextIs(t *testing.T) {
+	const days, want = "day,amount\n2024-05-01,9\n2024-05-02,1\n", `{"day":"2024-05-01","amount":9} {"day":"2024-05-02","amount":1}`
+	const years = `{"shop":"a","2023 n":1,"2023 sum":2,"2024 n":3,"2024 sum":4}`
+	checkAll(t, []fileCase{
+		{"labels and a blank line", "in.csv", "Account:,A-17\nPeriod:,May\n\n" + days, "", nil, want, "header is in line 4"},
+		{"labels alone", "in.csv", "Account:,A-17\nPeriod:,May\n" + days, "", nil, want, "header is in line 3"},
+		{"a blank row of a spreadsheet", "in.csv", "Account;A-17\r\nOwner;Ada\r\n;\r\n" + strings.ReplaceAll(days, ",", ";"), "", nil, want, "header is in line 4"},
+		{"labels above texts", "in.csv", "List:,Staff\n\nname,city\nAda,Oslo\nBo,Rome\n", "", nil, `{"name":"Ada","city":"Oslo"} {"name":"Bo","city":"Rome"}`, "line 3"},
+		{"a blank line among records", "in.csv", "name,city\nAda,Oslo\n\nBo,Rome\nCy,Lima\n", "", steps(`"limit", n=1`), `{"name":"Ada","city":"Oslo"}`, ""},
+		{"names that a pipeline relies on", "in.csv", "Account:,A17\nPeriod:,May\n\n" + days, "", steps(`"select", fields=[A17]`, `"limit", n=1`), `{"A17":"May"}`, ""},
+		{"header_row", "in.csv", "a,b\n1,2\n" + days, ", header_row=3", nil, want, ""},
+		{"header_row beyond the search", "in.csv", strings.Repeat("x,y\n", 30) + days, ", header_row=31", nil, want, ""},
+		{"a header of numbers", "in.csv", "10,20\n1,2\n", ", header_row=1", nil, `{"10":1,"20":2}`, ""},
+		{"a header of two lines", "in.csv", "shop,2023,,2024,\n,n,sum,n,sum\na,1,2,3,4\n", ", header_row=[1, 2]", nil, years, ""},
+		{"a line of units", "in.csv", "day,amount\ndate,EUR\n2024-05-01,9\n2024-05-02,1\n", `, header_row=1, range="3:"`, nil, want, ""},
+		{"range", "in.csv", "x\n" + days + "other,table\n1,2\n", `, range="2:4"`, nil, want, ""},
+		{"range without a header", "in.csv", "x,y\n1,2\n", `, range="2:", header=false`, nil, `{"c1":1,"c2":2}`, ""},
+		{"skip_footer", "in.csv", days + "\nTotal,10\nSource: us\n,\n\n", ", skip_footer=2", nil, want, ""},
+		{"skip_footer in fixed width", "in.txt", "day         amount\n2024-05-01       9\n2024-05-02       1\nend", ", skip_footer=1, format=fixed", nil, want, ""},
+		{"totals are told", "in.csv", "a,n\nx,1\ny,2\nTotal,3\n", "", steps(`"aggregate", key=[], n="sum(n)"`), `{"n":6}`, "skip_footer=1"},
+		{"header_row below the end", "in.csv", days, ", header_row=9", nil, "", "ends after line 3"},
+		{"columns of a text", "in.csv", days, `, range="B1:C9"`, nil, "", "only a workbook has"},
+		{"no header and a header", "in.csv", days, ", header=false, header_row=1", nil, "", "exclude each other"},
+		{"another format", "in.jsonl", "{}\n", ", skip_footer=1", nil, "", "skip_footer= belongs to the formats"},
+	})
+}
+
+func TestWidthsInBytes(t *testing.T) {
+	const keys, want = ", widths=[8, 2], header=false", `{"c1":"Zürich","c2":12} {"c1":"Basel","c2":34}`
+	checkAll(t, []fileCase{
+		{"detected", "in.txt", "Zürich 12\nBasel   34\n", keys, nil, want, "the widths count bytes"},
+		{"characters", "in.txt", "Zürich  12\nBasel   34\n", keys, nil, want, ""},
+		{"named", "in.txt", "Zürich 12\nBasel   3\n", keys + ", width_unit=bytes", nil, strings.Replace(want, "34", "3", 1), ""},
+		{"in doubt", "in.txt", "Zürich 12\nBasel   3\n", keys, steps(`"select", fields=[c2]`), `{"c2":2} {"c2":3}`, "width_unit=bytes"},
+		{"two bytes in another encoding", "in.txt", "\x93\x8c\x8b\x9e    12\nOsaka   34\n", keys + ", encoding=shift-jis", nil, `{"c1":"東京","c2":12} {"c1":"Osaka","c2":34}`, "bytes"},
+	})
+}
+
+func TestSeveralMembersOfAnArchive(t *testing.T) {
+	months := archiveOf(t, "2.csv", "b;a\n4;3\n", "export/1.csv", "a,b,c\n1,2,x\n", "0.csv", "", "readme.txt", "hello", "__MACOSX/._2.csv", "x")
+	checkAll(t, []fileCase{
+		{"files that differ", "in.zip", months, `, member="*.csv"`, nil, `{"b":4,"a":3,"c":null} {"b":2,"a":1,"c":"x"}`, "2.csv: "},
+		{"a folder", "in.zip", months, `, member="export/*"`, nil, `{"a":1,"b":2,"c":"x"}`, ""},
+		{"documents", "in.zip", archiveOf(t, "a.xml", "<r><p><t>a</t></p><p><t>b</t></p></r>", "b.xml", "<r><p><t>c</t><t>d</t></p></r>"), `, member="?.xml"`, nil, `{"t":["a"]} {"t":["b"]} {"t":["c","d"]}`, ""},
+		{"no match", "in.zip", months, `, member="*.tsv"`, nil, "", `no file "*.tsv"`},
+		{"OpenDocument", "in.ods", archiveOf(t, "mimetype", "x", "content.xml", "x"), "", nil, "", "OpenDocument"},
+	})
+}
+
+func TestNamesOfBlocksFromURIs(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "in/out.csv", "a\n1\n")
+	write(t, dir, "in/2024 May.csv", "a\n1\n")
+	for _, file := range []string{"in/out.csv", "in/o*.csv", "in/2024 May.csv"} {
+		run(t, dir, strings.Replace(reading(file, ""), `, name="in"`, "", 1)).has(t, `{"a":1}`)
+	}
+}

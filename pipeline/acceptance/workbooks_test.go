@@ -1,0 +1,124 @@
+package acceptance
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// workbook makes one of rows with bars between their cells. A cell is a text, a number, a number and its format as in
+// 0.5@[h]:mm, a formula and its result as in =A1+1=3, or an error. more is XML behind the cells, and table that of a table.
+func workbook(t *testing.T, rows, more, table string) string {
+	t.Helper()
+	var sheet, formats, styles strings.Builder
+	count := 0
+	for r, row := range strings.Split(rows, "\n") {
+		fmt.Fprintf(&sheet, `<row r="%d">`, r+1)
+		for c, cell := range strings.Split(row, "|") {
+			name := fmt.Sprintf("%c%d", 'A'+c, r+1)
+			switch number, format, formatted := strings.Cut(cell, "@"); {
+			case cell == "":
+			case cell[0] == '=':
+				formula, result, _ := strings.Cut(cell[1:], "=")
+				fmt.Fprintf(&sheet, `<c r="%s"><f>%s</f><v>%s</v></c>`, name, formula, result)
+			case cell[0] == '#':
+				fmt.Fprintf(&sheet, `<c r="%s" t="e"><v>%s</v></c>`, name, cell)
+			case formatted:
+				count++
+				fmt.Fprintf(&formats, `<numFmt numFmtId="%d" formatCode='%s'/>`, 200+count, strings.ReplaceAll(format, "<", "&lt;"))
+				fmt.Fprintf(&styles, `<xf numFmtId="%d"/>`, 200+count)
+				fmt.Fprintf(&sheet, `<c r="%s" s="%d"><v>%s</v></c>`, name, count, number)
+			case strings.Trim(cell, "-.0123456789") == "":
+				fmt.Fprintf(&sheet, `<c r="%s"><v>%s</v></c>`, name, cell)
+			default: // as some libraries write it: twice
+				fmt.Fprintf(&sheet, `<c r="%s" t="inlineStr"><v>%s</v><is><t>%[2]s</t></is></c>`, name, cell)
+			}
+		}
+		sheet.WriteString("</row>")
+	}
+	return archiveOf(t,
+		"xl/workbook.xml", `<workbook><sheets><sheet name="S" id="s"/></sheets><calcPr fullCalcOnLoad="1"/></workbook>`,
+		"xl/_rels/workbook.xml.rels", `<r><r Id="s" Type="worksheet" Target="sheets/s.xml"/><r Id="y" Type="styles" Target="styles.xml"/></r>`,
+		"xl/styles.xml", "<s><numFmts>"+formats.String()+`</numFmts><cellXfs><xf numFmtId="0"/>`+styles.String()+"</cellXfs></s>",
+		"xl/sheets/s.xml", "<w><sheetData>"+sheet.String()+"</sheetData>"+more+"</w>",
+		"xl/sheets/_rels/s.xml.rels", `<r><r Id="t" Type="table" Target="../table.xml"/></r>`,
+		"xl/table.xml", "<table "+table+"/>")
+}
+
+func merged(areas ...string) string {
+	return `<mergeCells><mergeCell ref="` + strings.Join(areas, `"/><mergeCell ref="`) + `"/></mergeCells>`
+}
+
+func TestWhereTheTableOfASheetIs(t *testing.T) {
+	plain := func(rows string) string { return workbook(t, rows, "", "") }
+	const shops, want = "shop|n\na|1\nb|2", `{"shop":"a","n":1} {"shop":"b","n":2}`
+	const years, ofYears = "shop|2023||2024\n|n|sum|n|sum\na|1|2|3|4", `{"shop":"a","2023 n":1,"2023 sum":2,"2024 n":3,"2024 sum":4}`
+	twoRows, totals := workbook(t, years, merged("A1:A2", "B1:C1", "D1:E1"), ""), workbook(t, shops+"\nTotal|3", "", `ref="A1:B4" totalsRowCount="1"`)
+	checkAll(t, []fileCase{
+		{"a title and a date", "in.xlsx", plain("Shops||45413@yyyy-mm-dd\n\nshop|city|by\na|Oslo|Ada"), "", nil, `{"shop":"a","city":"Oslo","by":"Ada"}`, "row 3"},
+		{"labels", "in.xlsx", plain("Report:|Sales\nBy:|Ada\n\n" + shops), "", nil, want, "row 4"},
+		{"two merged rows", "in.xlsx", twoRows, "", nil, ofYears, "rows 1 to 2"},
+		{"two rows that are named", "in.xlsx", plain(years), ", header_row=[1, 2]", nil, ofYears, ""},
+		{"the upper row is the fuller one", "in.xlsx", workbook(t, "id|who|score\n||low|high\n1|a|2|3", merged("A1:A2", "B1:B2", "C1:D1"), ""), "", nil, `{"id":1,"who":"a","score low":2,"score high":3}`, "rows 1 to 2"},
+		{"labels above names that differ", "in.xlsx", workbook(t, "|Q1\nshop|jan|feb\na|1|2", merged("B1:C1"), ""), "", nil, `{"shop":"a","jan":1,"feb":2}`, ""},
+		{"names that a pipeline relies on", "in.xlsx", twoRows, "", steps(`"select", fields=[c1, sum_2]`), `{"c1":"a","sum_2":4}`, ""},
+		{"range", "in.xlsx", plain("x|y|z|w\nx|shop|n|w\nx|a|1|w\nx|b|2|w\nx|c|3|w"), `, range="B2:C4"`, nil, want, ""},
+		{"range without a header", "in.xlsx", plain("x|y\n1|2"), `, range="B2:", header=false`, nil, `{"c1":2}`, ""},
+		{"an empty header", "in.xlsx", plain("\n" + shops), ", header_row=1", nil, "", "header in row 1"},
+		{"the totals of a table", "in.xlsx", totals, "", nil, want, "totals of a table in A4:B4"},
+		{"totals that are kept", "in.xlsx", totals, ", skip_footer=0", nil, want + ` {"shop":"Total","n":3}`, ""},
+		{"totals that are counted", "in.xlsx", totals, ", skip_footer=1", nil, want, ""},
+		{"a sum by hand", "in.xlsx", plain(shops + "\nall|=SUM(B2:B3)=3"), "", nil, want + ` {"shop":"all","n":3}`, "sum of the rows above in B4"},
+		{"footnotes", "in.xlsx", plain(shops + "\n\nSource: us\nAll rights"), "", nil, want, "from row 5 on"},
+		{"a last record with gaps", "in.xlsx", plain(shops + "\n\nc"), "", nil, want + ` {"shop":"c","n":null}`, ""},
+		{"a remark among records", "in.xlsx", plain("shop|n\na|1\n\nNote: x\nb|2"), "", steps(`"aggregate", key=[], n="count()"`), `{"n":3}`, ""},
+	})
+}
+
+func TestCellsOfASheet(t *testing.T) {
+	plain := func(rows string) string { return workbook(t, rows, "", "") }
+	regions := workbook(t, "region|year|n\nNorth|2024|1\n||2", merged("A2:A3", "B2:B3"), "")
+	hours := plain("id|worked\n1|0.375@[h]:mm\n2|4.5@[h]:mm:ss\n3|-1.5@[mm]:ss")
+	const first = `{"region":"North","year":2024,"n":1} `
+	checkAll(t, []fileCase{
+		{"merged labels", "in.xlsx", regions, "", nil, first + `{"region":"North","year":null,"n":2}`, "numbers in merged cells such as B2:B3"},
+		{"merged=fill", "in.xlsx", regions, ", merged=fill", nil, first + `{"region":"North","year":2024,"n":2}`, ""},
+		{"merged=blank", "in.xlsx", regions, ", merged=blank", nil, first + `{"region":null,"year":null,"n":2}`, ""},
+		{"not calculated", "in.xlsx", plain("a|b\n2|=A2*2=0"), "", nil, `{"a":2,"b":0}`, "never calculated: B2"},
+		{"calculated", "in.xlsx", plain("a|b\n2|=A2*2=4"), "", nil, `{"a":2,"b":4}`, ""},
+		{"errors", "in.xlsx", plain("a|b\n1|#DIV/0!\n2|#SPILL!\n3|4"), "", steps(`"aggregate", key=[], b="sum(b)"`), `{"b":4}`, "#DIV/0! in B2"},
+		{"durations", "in.xlsx", hours, "", steps(`"aggregate", key=[], most="max(worked)", least="min(worked)", all="sum(hours(worked))"`), `{"most":"108:00:00","least":"-36:00:00","all":81}`, ""},
+		{"durations as texts", "in.xlsx", hours, "", steps(`"filter", where="worked startsWith '1'"`), `{"id":2,"worked":"108:00:00"}`, ""},
+		{
+			"codes", "in.xlsx", plain(`a|b|c|d` + "\n" + `10671234@00000\-0000|1234567@000-00-0000|1067@[<=99999]00000;00000\-0000|301234567@\(000\)" "000-0000`), "", nil,
+			`{"a":"01067-1234","b":"001-23-4567","c":"01067","d":"(030) 123-4567"}`, "",
+		},
+		{"a code as a number", "in.xlsx", plain("a|b\n1067@00000|1"), `, types=["a=int64"]`, nil, `{"a":1067,"b":1}`, ""},
+		{
+			"units", "in.xlsx", plain("a|b|c|d|e\n12.5@#,##0.00 USD|99.5@0.0 CHF|3@0 m|4@General days|0.5@h:mm:ss.00"), "", nil,
+			`{"a":12.5,"b":99.5,"c":3,"d":4,"e":"12:00:00"}`, "",
+		},
+	})
+}
+
+// What a sink writes is read back with the same values, and no text becomes a number, a date or a formula.
+func TestWorkbookSink(t *testing.T) {
+	dir := t.TempDir()
+	rows := []string{
+		`{"text":"007","n":1,"x":1.5,"ok":true,"day":"2024-02-29","at":"2024-05-01T13:14:15.25Z","long":"1234567890123456789"}`,
+		`{"text":"=1+1","n":null,"x":-1e-7,"ok":false,"day":"1850-01-01","at":"2024-05-01T13:14:15.000001Z","long":"2"}`,
+		`{"text":" a\r\n\u0001<&>_x0041_ ","n":3,"x":0.1,"ok":null,"day":null,"at":null,"long":"3"}`,
+	}
+	write(t, dir, "in.jsonl", strings.Join(rows, "\n"))
+	toWorkbook := func(uri, keys string) outcome {
+		return run(t, dir, strings.Replace(reading("in.jsonl", `, types=["long=int64"]`), `out.jsonl"`, uri+`"`+keys, 1))
+	}
+	toWorkbook("copy.xlsx", `, sheet="R&D"`).has(t)
+	run(t, dir, reading("copy.xlsx", `, sheet="R&D"`)).has(t, rows...)
+	toWorkbook("by/ok={ok}/part.xlsx", ", hive_partitioning=true").has(t)
+	run(t, dir, reading("by/", ", hive_partitioning=true", `"select", fields=[ok, n]`)).has(t, `{"ok":null,"n":3}`, `{"ok":false,"n":null}`, `{"ok":true,"n":1}`)
+	toWorkbook("copy.xlsx", `, sheet="a/b"`).fails(t, "cannot be the name of a sheet")
+	toWorkbook("copy.xlsx.gz", "").fails(t, "compressed inside")
+	write(t, dir, "in.jsonl", `{"long":1,"text":"`+strings.Repeat("x", 40_000)+`"}`)
+	toWorkbook("copy.xlsx", "").fails(t, "more than 32767 characters for cell B2")
+}

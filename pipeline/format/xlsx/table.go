@@ -1,0 +1,189 @@
+package xlsx
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/format/plaintext"
+)
+
+// maxFootnotes is the most rows below a table that are taken for footnotes.
+const maxFootnotes = 20
+
+// table returns the records of a sheet: the rows below its header, within its range, without totals and footer.
+type table struct {
+	rows
+	text    *plaintext.Text
+	options *plan.TableOptions
+	merges  filler
+	totals  []plan.Range
+
+	ahead     []row // were read and not yet returned
+	ended     bool
+	previous  int    // the number of the last row that was returned
+	hasValues []bool // by column: whether a record has had something else than a label there
+	told      map[string]bool
+}
+
+// readAhead reads until n rows are ahead, and reports whether the sheet has so many.
+func (t *table) readAhead(n int) (bool, error) {
+	for len(t.ahead) < n && !t.ended {
+		r, err := t.rows.next()
+		area := t.options.Range
+		if t.ended = errors.Is(err, io.EOF) || err == nil && area.Bottom > 0 && r.number > area.Bottom; t.ended {
+			break
+		} else if err != nil {
+			return false, err
+		}
+		r.clear(0, max(area.Left-1, 0))
+		if area.Right > 0 {
+			r.clear(area.Right, maxColumns)
+		}
+		if len(r.values) > 0 && t.options.HasRow(r.number) {
+			t.ahead = append(t.ahead, r)
+		}
+	}
+	return len(t.ahead) >= n, nil
+}
+
+// readHeader returns the names of the columns, and moves to the first record.
+func (t *table) readHeader(how *plan.Reading) ([]string, error) {
+	if _, err := t.readAhead(max(headRows, how.HeaderHeight()+1)); err != nil {
+		return nil, err
+	}
+	if len(t.ahead) == 0 {
+		return nil, errs.E(errs.Invalid, op, "%w: the sheet %q has no value", format.ErrEmpty, t.sheet).WithHint("check sheet=, header_row= and range= of @source")
+	}
+	h := &head{rows: t.ahead, merges: t.merges.waiting}
+	var found header
+	switch top := cmp.Or(how.HeaderRows[0], how.Range.Top); {
+	case how.NoHeader:
+		return nil, nil
+	case how.HeaderHeight() > 0:
+		if found = h.placed(top, top+how.HeaderHeight()-1); strings.Join(found.names, "") == "" {
+			return nil, errs.E(errs.Invalid, op, "the header in row %d of sheet %q is empty", top, t.sheet).WithHint("check header_row= and range= of @source, or add header=false")
+		}
+	default:
+		found = t.findHeader(h, how)
+	}
+	t.ahead = slices.DeleteFunc(t.ahead, func(r row) bool { return r.number <= found.bottom })
+	t.previous = found.bottom
+	return found.names, nil
+}
+
+func (t *table) findHeader(h *head, how *plan.Reading) header {
+	simple := h.simple(false)
+	found := simple
+	if t.text.Wanted != nil {
+		found = h.forColumns(t.text.Wanted)
+	} else if !how.SimpleHeader {
+		found = h.detected()
+	}
+	if found.bottom != simple.bottom || !slices.Equal(found.names, simple.names) {
+		t.text.RevisedHeader, t.text.NeedsVersion4 = true, true
+	}
+	switch {
+	case found.top == 0:
+		t.text.Note("the first row is a record already, so the columns are named c1, c2 and so on")
+	case found.top < found.bottom:
+		t.text.Note("the header is in rows %d to %d", found.top, found.bottom)
+	case found.top > h.rows[0].number:
+		t.text.Note("the header is in row %d", found.top)
+	}
+	return found
+}
+
+// note tells of the first place where something was found.
+func (t *table) note(topic, format string, args ...any) {
+	if !t.told[topic] {
+		t.told[topic] = true
+		t.text.Later.Add(fmt.Sprintf(format, args...))
+	}
+}
+
+// next returns io.EOF after the last record.
+func (t *table) next() (row, error) {
+	for {
+		atEnd, err := t.atFooter()
+		if err != nil {
+			return row{}, err
+		} else if atEnd {
+			return row{}, io.EOF
+		}
+		r := t.ahead[0]
+		t.ahead, t.previous = t.ahead[1:], r.number
+		if t.clearTotals(&r); len(r.values) == 0 {
+			continue
+		}
+		t.fillMerged(&r)
+		t.hasValues = append(t.hasValues, make([]bool, max(len(r.values)-len(t.hasValues), 0))...)
+		for i, v := range r.values {
+			t.hasValues[i] = t.hasValues[i] || v.text != "" && v.kind != label
+		}
+		return r, nil
+	}
+}
+
+// atFooter reports whether the rows that remain are no records.
+func (t *table) atFooter() (bool, error) {
+	if n := t.options.SkipFooter; n != nil {
+		more, err := t.readAhead(*n + 1)
+		return !more, err
+	}
+	for n := 1; n <= maxFootnotes; n++ {
+		more, err := t.readAhead(n)
+		switch {
+		case err != nil:
+			return false, err
+		case !more && n > 1:
+			t.note("footnotes", "the text from row %d on is left out as a footnote; skip_footer=0 on @source keeps it", t.ahead[0].number)
+			t.text.NeedsVersion4 = true
+			return true, nil
+		case !more:
+			return true, nil
+		case !t.mayBeFootnote(t.ahead[n-1], n == 1):
+			return false, nil
+		}
+	}
+	return false, nil
+}
+
+// mayBeFootnote reports whether a row has one label and nothing else. The first footnote also follows a blank row, and either
+// stands in a column of numbers or dates, or looks like a remark.
+func (t *table) mayBeFootnote(r row, first bool) bool {
+	column := len(r.values) - 1
+	if len(t.hasValues) < 2 || r.values[column].kind != label || slices.ContainsFunc(r.values[:column], func(v value) bool { return v.text != "" }) {
+		return false
+	}
+	text := r.values[column].text
+	return !first || r.number > t.previous+1 && (column < len(t.hasValues) && t.hasValues[column] || strings.Contains(text, ": ") || strings.HasPrefix(text, "*"))
+}
+
+func (t *table) clearTotals(r *row) {
+	for _, area := range t.totals {
+		if area.Top == r.number && t.options.SkipFooter == nil {
+			r.clear(area.Left-1, area.Right)
+			t.note("totals", "the totals of a table in %s are left out; skip_footer=0 on @source keeps them", FormatRange(area))
+			t.text.NeedsVersion4 = true
+		}
+	}
+}
+
+func (t *table) fillMerged(r *row) {
+	filled, left := t.merges.fill(r, t.options.Range)
+	if filled.Top > 0 && t.merges.mode == "" {
+		t.note("filled", "labels in merged cells such as %s are repeated in each of their rows; merged=blank on @source leaves the other rows empty", FormatRange(filled))
+		t.text.NeedsVersion4 = true
+	}
+	if left.Top > 0 {
+		t.note("left", "column %s has numbers in merged cells such as %s, which count in their first row only; say merged=fill or merged=blank on @source",
+			strings.TrimRight(cellName(left.Left-1, 0), "0"), FormatRange(left))
+	}
+}

@@ -1,0 +1,241 @@
+package infer
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/runink/runink/internal/plan"
+)
+
+// Alternative is a second reading of a column whose values allow two. The values cannot decide between them, but what a
+// pipeline does with the column can, so the compiler chooses.
+type Alternative struct {
+	Kind AlternativeKind
+	// Field replaces the column of its name. It is empty for SimpleHeader.
+	Field plan.Field
+	// Example is a value that shows the doubt.
+	Example string
+	// Likely says that the values speak for the alternative.
+	Likely bool
+	// Conflicts says that the first reading gives a wrong result for these very values if they are identifiers, or are ordered.
+	Conflicts bool
+	// Uneven says that numbers have fractions of different lengths or an exponent, unlike amounts in a fixed format.
+	Uneven bool
+}
+
+// AlternativeKind says what the two readings are.
+type AlternativeKind uint8
+
+// The kinds. Each comment has the first reading, and then the alternative.
+const (
+	Identifier    AlternativeKind = iota + 1 // floats; text, as for 1.10 and 32E0134
+	PaddedNumber                             // text; integers, as for the folder month=09
+	ClockDuration                            // text; durations, as for 108:00:00
+	DurationText                             // durations of a workbook; text
+	DecimalText                              // decimals of over 18 digits; text
+	NoValues                                 // text, because there is no value; integers
+	TypedMembers                             // a struct whose members are text; members with the types of the file
+	AlwaysList                               // JSON that is a list in some rows; a list in all
+	ListAsJSON                               // a list of a file with a schema; JSON
+	SimpleHeader                             // the detected header; that of plan.TableOptions.SimpleHeader
+)
+
+// maxFractions is how many different numbers with a fraction are remembered of a column.
+const maxFractions = 2048
+
+// spelling is what the way in which a column's values are written says about its type.
+type spelling struct {
+	fractions map[string]bool // short numbers with a point, as they are written
+	lengths   uint32          // a bit for each number of digits behind a point
+	padded    string          // a number with a fraction of several digits that ends with 0
+	exponent  string          // a number such as 32E0134, with neither a point nor a sign in its exponent
+
+	values, digits, clocks int // how many values there are, how many have only digits, and how many are like 26:30:00
+	unevenClock            string
+	lists, singles         bool // JSON has lists, and other values
+}
+
+var clockPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-?[0-9]+:[0-5][0-9]:[0-5][0-9](\.[0-9]+)?$`) })
+
+// add takes the text of a value.
+func (s *spelling) add(b []byte) {
+	if len(b) == 0 {
+		return
+	}
+	s.values++
+	at := bytes.IndexFunc(b, func(c rune) bool { return c < '0' || c > '9' })
+	switch {
+	case at < 0:
+		s.digits++
+	case b[at] == '.' && len(b)-at < 32:
+		s.addFraction(b, len(b)-at-1)
+	case b[at]|0x20 == 'e' && at > 0 && at+1 < len(b) && b[at+1]-'0' <= 9 && !isExponentOfCode(s.exponent):
+		s.exponent = string(b)
+	case s.clocks == s.values-1 && clockPattern().Match(b):
+		if s.clocks++; b[2] != ':' || b[0] == '-' {
+			s.unevenClock = string(b)
+		}
+	}
+}
+
+func (s *spelling) addFraction(b []byte, digits int) {
+	if s.lengths |= 1 << digits; digits > 1 && b[len(b)-1] == '0' && s.padded == "" {
+		s.padded = string(b)
+	}
+	if digits <= 3 && len(s.fractions) < maxFractions && !s.fractions[string(b)] {
+		if s.fractions == nil {
+			s.fractions = map[string]bool{}
+		}
+		s.fractions[string(b)] = true
+	}
+}
+
+// addJSON takes a value as JSON has it. Its numbers count only where they were text in the file.
+func (s *spelling) addJSON(raw []byte, numbersWereText bool) {
+	s.lists, s.singles = s.lists || raw[0] == '[', s.singles || raw[0] != '['
+	if raw[0] == '"' {
+		if text := raw[1 : len(raw)-1]; !slices.Contains(markers, string(text)) {
+			s.add(text)
+		}
+	} else if numbersWereText {
+		s.add(raw)
+	} else {
+		s.values++
+	}
+}
+
+// merge adds the values of another file.
+func (s *spelling) merge(o *spelling) {
+	if s.fractions == nil {
+		s.fractions = map[string]bool{}
+	}
+	maps.Copy(s.fractions, o.fractions)
+	s.lengths, s.padded, s.exponent = s.lengths|o.lengths, cmp.Or(s.padded, o.padded), cmp.Or(s.exponent, o.exponent)
+	s.values, s.digits, s.clocks, s.unevenClock = s.values+o.values, s.digits+o.digits, s.clocks+o.clocks, cmp.Or(s.unevenClock, o.unevenClock)
+	s.lists, s.singles = s.lists || o.lists, s.singles || o.singles
+}
+
+// isExponentOfCode reports whether no program writes a number so: with several digits before the E, or a zero behind it.
+func isExponentOfCode(number string) bool {
+	at := strings.IndexAny(number, "eE")
+	return at > 1 || at > 0 && (number[at+1] == '0' || len(number)-at > 3)
+}
+
+// asIdentifier returns the alternative for a column of floats, false if no value would lose anything as a number.
+func (s *spelling) asIdentifier() (a Alternative, ok bool) {
+	a = Alternative{Kind: Identifier, Example: cmp.Or(s.exponent, s.padded), Likely: isExponentOfCode(s.exponent)}
+	for _, written := range slices.Sorted(maps.Keys(s.fractions)) {
+		whole, fraction, _ := strings.Cut(written, ".")
+		if len(fraction) < 2 || !strings.HasSuffix(fraction, "0") || fraction[0] == '0' {
+			continue
+		}
+		conflicts := s.fractions[strings.TrimSuffix(written, "0")]
+		// Sections and versions count on from 1.9 to 1.10, and prices have no reason to.
+		n, err := strconv.Atoi(fraction)
+		counts := err == nil && n == 10 && (conflicts || s.fractions[whole+".9"])
+		if conflicts || counts {
+			a.Example, a.Conflicts, a.Likely = written, a.Conflicts || conflicts, a.Likely || counts
+		}
+	}
+	a.Uneven = s.exponent != "" || s.lengths&(s.lengths-1) != 0
+	return a, a.Example != ""
+}
+
+// looksLikeMoney reports whether the whole of a column of floats has no value with more than two digits behind the point, and
+// some with two.
+func (t *Table) looksLikeMoney(f *plan.Field) bool {
+	s := t.spellings[f.Name]
+	if s == nil || !t.Whole || t.Reading.Decimal+t.Reading.Thousands != "" || f.Type != "float64" || s.exponent != "" || s.lengths>>2 != 1 {
+		return false
+	}
+	a, _ := s.asIdentifier()
+	return !a.Likely
+}
+
+// PreferIdentifiers makes text of the columns whose values look like identifiers, and says so.
+func (t *Table) PreferIdentifiers() {
+	for _, a := range t.Alternatives() {
+		if a.Kind == Identifier && a.Likely {
+			t.Retype(a.Field, "string")
+			t.Notes = append(t.Notes, fmt.Sprintf("column %q is text, because %s looks like an identifier; types= on @source can make numbers of it", a.Field.Name, a.Example))
+		}
+	}
+}
+
+// SuggestedTypes returns types= for a new pipeline: those that the source names, decimals for amounts of money, whose sums are then
+// exact, and typed members for structs.
+func (t *Table) SuggestedTypes() map[string]string {
+	types := map[string]string{}
+	for i := range t.Fields {
+		if f := &t.Fields[i]; t.looksLikeMoney(f) {
+			types[f.Name] = plan.Decimal(2)
+		} else if f.Type == "json" && f.Stored != "" {
+			types[f.Name] = Typed
+		}
+	}
+	maps.Copy(types, t.Reading.Types)
+	return types
+}
+
+// HasSchema reports whether the file says the types of its columns.
+func (t *Table) HasSchema() bool { return t.typed }
+
+// HasLists reports whether some sampled value of a column is a list.
+func (t *Table) HasLists(column string) bool {
+	return t.spellings[column] != nil && t.spellings[column].lists
+}
+
+// Alternatives returns the second readings of the columns whose type the source does not name.
+func (t *Table) Alternatives() (all []Alternative) {
+	if t.revisedHeader {
+		all = append(all, Alternative{Kind: SimpleHeader})
+	}
+	for _, f := range t.Fields {
+		if a, ok := t.alternativeOf(f); ok && t.Reading.Types[f.Name] == "" {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+func (t *Table) alternativeOf(f plan.Field) (a Alternative, ok bool) {
+	s := cmp.Or(t.spellings[f.Name], &spelling{})
+	as := func(typ string) plan.Field { return plan.Field{Name: f.Name, Type: typ, Nullable: f.Nullable} }
+	switch {
+	case plan.IsWide(f.Type):
+		return Alternative{Kind: DecimalText, Field: as("string")}, true
+	case t.declared[f.Name] && f.Type != "json": // a database has said what it is
+	case f.Type == "float64" && t.Reading.Decimal == "":
+		a, ok = s.asIdentifier()
+		a.Field = as("string")
+		return a, ok
+	case f.Type == "duration" && !t.typed:
+		return Alternative{Kind: DurationText, Field: as("string")}, true
+	case f.Type == "string" && t.blank[f.Name]:
+		return Alternative{Kind: NoValues, Field: as("int64")}, true
+	case f.Type == "string" && s.values > 0 && s.digits == s.values && t.inFolders[f.Name]:
+		return Alternative{Kind: PaddedNumber, Field: as("int64")}, true
+	case f.Type == "string" && s.values > 0 && s.clocks == s.values:
+		a = Alternative{Kind: ClockDuration, Field: as("duration"), Example: s.unevenClock, Conflicts: s.unevenClock != ""}
+		a.Field.Stored = plan.Elapsed
+		return a, true
+	case strings.HasPrefix(f.Type, "[]") && t.typed:
+		a = Alternative{Kind: ListAsJSON, Field: as("json")}
+		a.Field.Stored = f.Shape().StoredAs("json")
+		return a, true
+	case f.Type == "json" && s.lists && s.singles:
+		f.AlwaysList = true
+		return Alternative{Kind: AlwaysList, Field: f}, true
+	case f.Type == "json" && f.Stored != "" && !f.TypedMembers:
+		f.TypedMembers = true
+		return Alternative{Kind: TypedMembers, Field: f}, true
+	}
+	return a, false
+}

@@ -1,0 +1,79 @@
+package infer
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/spell"
+	"github.com/runink/runink/pipeline/format"
+)
+
+// Typed is what types= says of a struct whose members are to have the types of the file.
+const Typed = "struct"
+
+// applyTypes gives columns the types that the source names.
+func (t *Table) applyTypes(types map[string]string) error {
+	t.Reading.Types = nil
+	for _, name := range slices.Sorted(maps.Keys(types)) {
+		f := t.like(name)
+		if f == nil {
+			var names []string
+			for _, f := range t.Fields {
+				names = append(names, f.Name)
+			}
+			hint := "the columns are " + format.Quote(names)
+			if near := spell.Nearest(name, names); near != "" {
+				hint = fmt.Sprintf("did you mean %q?", near)
+			}
+			return errs.E(errs.Invalid, "apply types=", "the file has no column %q", name).WithHint("%s", hint)
+		}
+		if types[name] == Typed && (f.Type != "json" || f.Stored == "") {
+			return errs.E(errs.Invalid, "apply types=", "column %q is not a struct, map or list of a file with a schema", name).WithHint("convert the parts of JSON with int(…) or float(…)")
+		}
+		t.Retype(fieldOfType(*f, types[name]), types[name])
+	}
+	return nil
+}
+
+// fieldOfType returns a column with a type as types= has it: that of a plan, date, or time and a layout.
+func fieldOfType(f plan.Field, typ string) plan.Field {
+	typ, layout, _ := strings.Cut(typ, " ")
+	switch {
+	case typ == Typed:
+		f.TypedMembers = true
+	case layout != "":
+		f.Type, f.Layout, f.Stored = "time", layout, ""
+	case typ == "date" && (f.Type != "time" || f.Layout == ""):
+		f.Type, f.Layout, f.Stored = "time", time.DateOnly, ""
+	case typ != "date" && typ != f.Type:
+		f = plan.Field{Name: f.Name, Type: typ, Nullable: f.Nullable}
+	}
+	return f
+}
+
+// Retype replaces the column of a name. declared is what plan.TableOptions.Types is to say of it, or "" for nothing.
+func (t *Table) Retype(to plan.Field, declared string) {
+	f := t.like(to.Name)
+	if f.Type == "string" && to.Type != "string" { // words and blanks that were texts are missing values now
+		for word := range t.markers[f.Name] {
+			t.Reading.NullWords, to.Nullable = union(t.Reading.NullWords, []string{word}), true
+		}
+		to.Nullable = to.Nullable || t.hasEmpty[f.Name]
+	}
+	*f = to
+	if declared != "" {
+		t.Reading.Types = maps.Clone(t.Reading.Types)
+		if t.Reading.Types == nil {
+			t.Reading.Types = map[string]string{}
+		}
+		t.Reading.Types[f.Name] = declared
+	}
+	delete(t.blank, f.Name)
+	t.digits = slices.DeleteFunc(t.digits, func(name string) bool { return name == f.Name })
+	t.Notes = slices.DeleteFunc(t.Notes, func(n string) bool { return strings.HasPrefix(n, fmt.Sprintf("column %q is text", f.Name)) })
+}

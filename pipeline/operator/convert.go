@@ -1,0 +1,81 @@
+package operator
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// NumberConverter gives numbers another type where that changes no value. A float counts as the shortest decimal number that
+// reads as it, so the float 0.1 equals the decimal 0.10. One worker uses it.
+type NumberConverter struct {
+	from, to           *plan.Field
+	fromType, toType   vector.Type
+	fromScale, toScale int
+	toDigits           int // of a decimal; 0 for other types
+	digits             []byte
+}
+
+// NewNumberConverter converts the values of one column to the type of another.
+func NewNumberConverter(from, to *plan.Field) *NumberConverter {
+	c := &NumberConverter{from: from, to: to, fromType: vector.TypeOf(from.Type), toType: vector.TypeOf(to.Type)}
+	c.fromScale, _ = plan.Scale(from.Type)
+	if scale, decimal := plan.Scale(to.Type); decimal {
+		c.toScale, c.toDigits = scale, plan.Digits(to.Type)
+	}
+	return c
+}
+
+// exactIntegers is the magnitude up to which a float holds every integer.
+const exactIntegers = 1 << 53
+
+// Set sets a row of dst to a value of src that is not null, and reports whether the new type holds it.
+func (c *NumberConverter) Set(dst *vector.Vector, at int, src *vector.Vector, row int) bool {
+	toFloat := c.toType.Kind == vector.Float
+	if c.fromType.Kind == vector.Float {
+		f := src.Float(row)
+		if text.NonFinite(f) != "" || toFloat && c.fromType.Width == c.toType.Width {
+			dst.N[at] = src.N[row]
+			return toFloat
+		}
+		c.digits = strconv.AppendFloat(c.digits[:0], f, 'f', -1, 8*c.fromType.Width)
+	} else if n := src.N[row]; toFloat && c.toType.Width == 8 && c.fromScale == 0 && src.High(row) == 0 && -exactIntegers <= n && n <= exactIntegers {
+		dst.N[at] = vector.FloatWord(float64(n))
+		return true
+	} else {
+		c.digits = text.AppendWide(c.digits[:0], src.Wide(row), c.fromScale)
+	}
+	if toFloat {
+		return c.setFloat(dst, at)
+	}
+	w, err := text.WideDecimal(c.digits, c.toScale)
+	if err != nil || c.toDigits > 0 && !w.Fits(c.toDigits) {
+		return false
+	}
+	dst.SetWide(at, w)
+	return c.toDigits > 0 || w.High == 0 && (w.Low >= 0 || !c.toType.Unsigned) || c.toType.Unsigned && w.High == 1 && w.Low < 0
+}
+
+func (c *NumberConverter) setFloat(dst *vector.Vector, at int) bool {
+	bits := 8 * c.toType.Width
+	f, err := strconv.ParseFloat(string(c.digits), bits)
+	if err != nil || math.IsInf(f, 0) {
+		return false
+	}
+	dst.N[at] = vector.FloatWord(f)
+	digits := string(c.digits)
+	if strings.Contains(digits, ".") {
+		digits = strings.TrimSuffix(strings.TrimRight(digits, "0"), ".")
+	}
+	return digits == strconv.FormatFloat(f, 'f', -1, bits)
+}
+
+// Changes is the error of a row for which Set has failed.
+func (c *NumberConverter) Changes() error {
+	return fmt.Errorf("%s: the %s value would change as %s; cast the columns to one type first", c.from.Name, c.from.Type, c.to.Type)
+}

@@ -1,0 +1,63 @@
+// Package convert is the step that lets integers, floats and decimals meet in a union or a join. Unlike cast, it never rounds.
+package convert
+
+import (
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr/eval"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// Def is the step. Only the compiler adds it.
+var Def = operator.Def{Name: string(plan.StepConvert), Bind: bind}
+
+type convert struct {
+	*operator.Setup
+	columns []int
+	use     []bool
+}
+
+func bind(s *operator.Setup) (operator.Operator, error) {
+	columns, err := operator.Columns(s.In(0), s.Block.Step.Fields...)
+	return &convert{Setup: s, columns: columns}, err
+}
+
+// Use implements operator.Operator.
+func (c *convert) Use(out []bool) [][]bool {
+	c.use = out
+	return [][]bool{operator.With(out, c.columns...)}
+}
+
+// Worker implements operator.Operator.
+func (c *convert) Worker(int, int) operator.Push {
+	var (
+		scope      eval.Scope
+		made, kept vector.Batch
+		converters []*operator.NumberConverter
+	)
+	for _, column := range c.columns {
+		converters = append(converters, operator.NewNumberConverter(&c.In(0)[column], &c.Out()[column]))
+	}
+	return func(in *vector.Batch, out operator.Output) error {
+		rows := scope.Begin(in)
+		made.Like(in, len(in.Cols))
+		copy(made.Cols, in.Cols)
+		for i, column := range c.columns {
+			src, dst := in.Cols[column], made.Own(column)
+			dst.Reset(vector.TypeOf(c.Out()[column].Type).Kind, in.Len)
+			for row := range in.Len {
+				switch {
+				case !src.IsNull(row) && converters[i].Set(dst, row, src, row):
+				case src.IsNull(row) || c.Block.Step.OrNull:
+					dst.SetNull(row)
+				default:
+					scope.Fail(int32(row), converters[i].Changes())
+				}
+			}
+		}
+		if err := operator.RejectEach(out, in, scope.Errors()); err != nil {
+			return err
+		}
+		return out.Emit(kept.Keep(&made, scope.Good(rows), c.use))
+	}
+}
