@@ -678,7 +678,7 @@ type ClusterStatusResponse struct {
 	AnsweredBy    string                 `protobuf:"bytes,6,opt,name=answered_by,json=answeredBy,proto3" json:"answered_by,omitempty"`           // node name of the control node that answered
 	Voters        int32                  `protobuf:"varint,7,opt,name=voters,proto3" json:"voters,omitempty"`                                    // control nodes that count for a majority
 	Nodes         int32                  `protobuf:"varint,8,opt,name=nodes,proto3" json:"nodes,omitempty"`                                      // that were admitted
-	NodesReady    int32                  `protobuf:"varint,9,opt,name=nodes_ready,json=nodesReady,proto3" json:"nodes_ready,omitempty"`          // that hold a session and run slices
+	NodesReady    int32                  `protobuf:"varint,9,opt,name=nodes_ready,json=nodesReady,proto3" json:"nodes_ready,omitempty"`          // workers that take slices, and nodes with only the role control that vote and answer
 	KekProtection string                 `protobuf:"bytes,10,opt,name=kek_protection,json=kekProtection,proto3" json:"kek_protection,omitempty"` // "not protected against disk theft" until a TPM holds it
 	// Of the answering control node: its program, the Go that built it, and the image it was
 	// booted from.

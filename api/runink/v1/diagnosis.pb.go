@@ -391,6 +391,103 @@ func (x *SupportArchive) GetData() []byte {
 	return nil
 }
 
+type ResealRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The same id makes no second audit record.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Node          string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"` // its name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResealRequest) Reset() {
+	*x = ResealRequest{}
+	mi := &file_runink_v1_diagnosis_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResealRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResealRequest) ProtoMessage() {}
+
+func (x *ResealRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_diagnosis_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResealRequest.ProtoReflect.Descriptor instead.
+func (*ResealRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_diagnosis_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ResealRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *ResealRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+type ResealAnnouncement struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Hours         int32                  `protobuf:"varint,1,opt,name=hours,proto3" json:"hours,omitempty"` // how long the machine may be on before that boot
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResealAnnouncement) Reset() {
+	*x = ResealAnnouncement{}
+	mi := &file_runink_v1_diagnosis_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResealAnnouncement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResealAnnouncement) ProtoMessage() {}
+
+func (x *ResealAnnouncement) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_diagnosis_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResealAnnouncement.ProtoReflect.Descriptor instead.
+func (*ResealAnnouncement) Descriptor() ([]byte, []int) {
+	return file_runink_v1_diagnosis_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ResealAnnouncement) GetHours() int32 {
+	if x != nil {
+		return x.Hours
+	}
+	return 0
+}
+
 type OwnReportRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Report        string                 `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"` // the name of the message, such as KernelLog
@@ -400,7 +497,7 @@ type OwnReportRequest struct {
 
 func (x *OwnReportRequest) Reset() {
 	*x = OwnReportRequest{}
-	mi := &file_runink_v1_diagnosis_proto_msgTypes[6]
+	mi := &file_runink_v1_diagnosis_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -412,7 +509,7 @@ func (x *OwnReportRequest) String() string {
 func (*OwnReportRequest) ProtoMessage() {}
 
 func (x *OwnReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_diagnosis_proto_msgTypes[6]
+	mi := &file_runink_v1_diagnosis_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -425,7 +522,7 @@ func (x *OwnReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnReportRequest.ProtoReflect.Descriptor instead.
 func (*OwnReportRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_diagnosis_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_diagnosis_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *OwnReportRequest) GetReport() string {
@@ -444,7 +541,7 @@ type OwnReport struct {
 
 func (x *OwnReport) Reset() {
 	*x = OwnReport{}
-	mi := &file_runink_v1_diagnosis_proto_msgTypes[7]
+	mi := &file_runink_v1_diagnosis_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -456,7 +553,7 @@ func (x *OwnReport) String() string {
 func (*OwnReport) ProtoMessage() {}
 
 func (x *OwnReport) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_diagnosis_proto_msgTypes[7]
+	mi := &file_runink_v1_diagnosis_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -469,7 +566,7 @@ func (x *OwnReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnReport.ProtoReflect.Descriptor instead.
 func (*OwnReport) Descriptor() ([]byte, []int) {
-	return file_runink_v1_diagnosis_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_diagnosis_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *OwnReport) GetData() []byte {
@@ -514,17 +611,24 @@ const file_runink_v1_diagnosis_proto_rawDesc = "" +
 	"\anoticed\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\anoticed\x12\x14\n" +
 	"\x05lines\x18\x03 \x03(\tR\x05lines\"$\n" +
 	"\x0eSupportArchive\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"*\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"V\n" +
+	"\rResealRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1d\n" +
+	"\x04node\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18?R\x04node\"*\n" +
+	"\x12ResealAnnouncement\x12\x14\n" +
+	"\x05hours\x18\x01 \x01(\x05R\x05hours\"*\n" +
 	"\x10OwnReportRequest\x12\x16\n" +
 	"\x06report\x18\x01 \x01(\tR\x06report\"\x1f\n" +
 	"\tOwnReport\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xd6\x02\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\x99\x03\n" +
 	"\x10DiagnosisService\x12@\n" +
 	"\fGetKernelLog\x12\x1a.runink.v1.DiagnoseRequest\x1a\x14.runink.v1.KernelLog\x12>\n" +
 	"\vGetHardware\x12\x1a.runink.v1.DiagnoseRequest\x1a\x13.runink.v1.Hardware\x128\n" +
 	"\bGetCrash\x12\x1a.runink.v1.DiagnoseRequest\x1a\x10.runink.v1.Crash\x12C\n" +
 	"\n" +
 	"GetSupport\x12\x1a.runink.v1.DiagnoseRequest\x1a\x19.runink.v1.SupportArchive\x12A\n" +
+	"\x06Reseal\x12\x18.runink.v1.ResealRequest\x1a\x1d.runink.v1.ResealAnnouncement\x12A\n" +
 	"\fGetOwnReport\x12\x1b.runink.v1.OwnReportRequest\x1a\x14.runink.v1.OwnReportB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
@@ -539,7 +643,7 @@ func file_runink_v1_diagnosis_proto_rawDescGZIP() []byte {
 	return file_runink_v1_diagnosis_proto_rawDescData
 }
 
-var file_runink_v1_diagnosis_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_runink_v1_diagnosis_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_runink_v1_diagnosis_proto_goTypes = []any{
 	(*DiagnoseRequest)(nil),       // 0: runink.v1.DiagnoseRequest
 	(*KernelLog)(nil),             // 1: runink.v1.KernelLog
@@ -547,30 +651,34 @@ var file_runink_v1_diagnosis_proto_goTypes = []any{
 	(*HardwareDevice)(nil),        // 3: runink.v1.HardwareDevice
 	(*Crash)(nil),                 // 4: runink.v1.Crash
 	(*SupportArchive)(nil),        // 5: runink.v1.SupportArchive
-	(*OwnReportRequest)(nil),      // 6: runink.v1.OwnReportRequest
-	(*OwnReport)(nil),             // 7: runink.v1.OwnReport
-	nil,                           // 8: runink.v1.HardwareDevice.FactsEntry
-	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(*ResealRequest)(nil),         // 6: runink.v1.ResealRequest
+	(*ResealAnnouncement)(nil),    // 7: runink.v1.ResealAnnouncement
+	(*OwnReportRequest)(nil),      // 8: runink.v1.OwnReportRequest
+	(*OwnReport)(nil),             // 9: runink.v1.OwnReport
+	nil,                           // 10: runink.v1.HardwareDevice.FactsEntry
+	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
 }
 var file_runink_v1_diagnosis_proto_depIdxs = []int32{
-	3, // 0: runink.v1.Hardware.devices:type_name -> runink.v1.HardwareDevice
-	8, // 1: runink.v1.HardwareDevice.facts:type_name -> runink.v1.HardwareDevice.FactsEntry
-	9, // 2: runink.v1.Crash.noticed:type_name -> google.protobuf.Timestamp
-	0, // 3: runink.v1.DiagnosisService.GetKernelLog:input_type -> runink.v1.DiagnoseRequest
-	0, // 4: runink.v1.DiagnosisService.GetHardware:input_type -> runink.v1.DiagnoseRequest
-	0, // 5: runink.v1.DiagnosisService.GetCrash:input_type -> runink.v1.DiagnoseRequest
-	0, // 6: runink.v1.DiagnosisService.GetSupport:input_type -> runink.v1.DiagnoseRequest
-	6, // 7: runink.v1.DiagnosisService.GetOwnReport:input_type -> runink.v1.OwnReportRequest
-	1, // 8: runink.v1.DiagnosisService.GetKernelLog:output_type -> runink.v1.KernelLog
-	2, // 9: runink.v1.DiagnosisService.GetHardware:output_type -> runink.v1.Hardware
-	4, // 10: runink.v1.DiagnosisService.GetCrash:output_type -> runink.v1.Crash
-	5, // 11: runink.v1.DiagnosisService.GetSupport:output_type -> runink.v1.SupportArchive
-	7, // 12: runink.v1.DiagnosisService.GetOwnReport:output_type -> runink.v1.OwnReport
-	8, // [8:13] is the sub-list for method output_type
-	3, // [3:8] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	3,  // 0: runink.v1.Hardware.devices:type_name -> runink.v1.HardwareDevice
+	10, // 1: runink.v1.HardwareDevice.facts:type_name -> runink.v1.HardwareDevice.FactsEntry
+	11, // 2: runink.v1.Crash.noticed:type_name -> google.protobuf.Timestamp
+	0,  // 3: runink.v1.DiagnosisService.GetKernelLog:input_type -> runink.v1.DiagnoseRequest
+	0,  // 4: runink.v1.DiagnosisService.GetHardware:input_type -> runink.v1.DiagnoseRequest
+	0,  // 5: runink.v1.DiagnosisService.GetCrash:input_type -> runink.v1.DiagnoseRequest
+	0,  // 6: runink.v1.DiagnosisService.GetSupport:input_type -> runink.v1.DiagnoseRequest
+	6,  // 7: runink.v1.DiagnosisService.Reseal:input_type -> runink.v1.ResealRequest
+	8,  // 8: runink.v1.DiagnosisService.GetOwnReport:input_type -> runink.v1.OwnReportRequest
+	1,  // 9: runink.v1.DiagnosisService.GetKernelLog:output_type -> runink.v1.KernelLog
+	2,  // 10: runink.v1.DiagnosisService.GetHardware:output_type -> runink.v1.Hardware
+	4,  // 11: runink.v1.DiagnosisService.GetCrash:output_type -> runink.v1.Crash
+	5,  // 12: runink.v1.DiagnosisService.GetSupport:output_type -> runink.v1.SupportArchive
+	7,  // 13: runink.v1.DiagnosisService.Reseal:output_type -> runink.v1.ResealAnnouncement
+	9,  // 14: runink.v1.DiagnosisService.GetOwnReport:output_type -> runink.v1.OwnReport
+	9,  // [9:15] is the sub-list for method output_type
+	3,  // [3:9] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_diagnosis_proto_init() }
@@ -584,7 +692,7 @@ func file_runink_v1_diagnosis_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_diagnosis_proto_rawDesc), len(file_runink_v1_diagnosis_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const (
 	DiagnosisService_GetHardware_FullMethodName  = "/runink.v1.DiagnosisService/GetHardware"
 	DiagnosisService_GetCrash_FullMethodName     = "/runink.v1.DiagnosisService/GetCrash"
 	DiagnosisService_GetSupport_FullMethodName   = "/runink.v1.DiagnosisService/GetSupport"
+	DiagnosisService_Reseal_FullMethodName       = "/runink.v1.DiagnosisService/Reseal"
 	DiagnosisService_GetOwnReport_FullMethodName = "/runink.v1.DiagnosisService/GetOwnReport"
 )
 
@@ -40,6 +41,9 @@ type DiagnosisServiceClient interface {
 	GetCrash(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (*Crash, error)
 	// GetSupport returns an archive with the node's logs and settings, and without its secrets.
 	GetSupport(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (*SupportArchive, error)
+	// Reseal has the next boot of a node open its encrypted disk although the firmware's measurements have changed, and seal it
+	// again. It needs state version 4.
+	Reseal(ctx context.Context, in *ResealRequest, opts ...grpc.CallOption) (*ResealAnnouncement, error)
 	// GetOwnReport returns a report of the control node that is called, for the leader.
 	GetOwnReport(ctx context.Context, in *OwnReportRequest, opts ...grpc.CallOption) (*OwnReport, error)
 }
@@ -92,6 +96,16 @@ func (c *diagnosisServiceClient) GetSupport(ctx context.Context, in *DiagnoseReq
 	return out, nil
 }
 
+func (c *diagnosisServiceClient) Reseal(ctx context.Context, in *ResealRequest, opts ...grpc.CallOption) (*ResealAnnouncement, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResealAnnouncement)
+	err := c.cc.Invoke(ctx, DiagnosisService_Reseal_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *diagnosisServiceClient) GetOwnReport(ctx context.Context, in *OwnReportRequest, opts ...grpc.CallOption) (*OwnReport, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(OwnReport)
@@ -116,6 +130,9 @@ type DiagnosisServiceServer interface {
 	GetCrash(context.Context, *DiagnoseRequest) (*Crash, error)
 	// GetSupport returns an archive with the node's logs and settings, and without its secrets.
 	GetSupport(context.Context, *DiagnoseRequest) (*SupportArchive, error)
+	// Reseal has the next boot of a node open its encrypted disk although the firmware's measurements have changed, and seal it
+	// again. It needs state version 4.
+	Reseal(context.Context, *ResealRequest) (*ResealAnnouncement, error)
 	// GetOwnReport returns a report of the control node that is called, for the leader.
 	GetOwnReport(context.Context, *OwnReportRequest) (*OwnReport, error)
 	mustEmbedUnimplementedDiagnosisServiceServer()
@@ -139,6 +156,9 @@ func (UnimplementedDiagnosisServiceServer) GetCrash(context.Context, *DiagnoseRe
 }
 func (UnimplementedDiagnosisServiceServer) GetSupport(context.Context, *DiagnoseRequest) (*SupportArchive, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetSupport not implemented")
+}
+func (UnimplementedDiagnosisServiceServer) Reseal(context.Context, *ResealRequest) (*ResealAnnouncement, error) {
+	return nil, status.Error(codes.Unimplemented, "method Reseal not implemented")
 }
 func (UnimplementedDiagnosisServiceServer) GetOwnReport(context.Context, *OwnReportRequest) (*OwnReport, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetOwnReport not implemented")
@@ -236,6 +256,24 @@ func _DiagnosisService_GetSupport_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _DiagnosisService_Reseal_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResealRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DiagnosisServiceServer).Reseal(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DiagnosisService_Reseal_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DiagnosisServiceServer).Reseal(ctx, req.(*ResealRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _DiagnosisService_GetOwnReport_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(OwnReportRequest)
 	if err := dec(in); err != nil {
@@ -276,6 +314,10 @@ var DiagnosisService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetSupport",
 			Handler:    _DiagnosisService_GetSupport_Handler,
+		},
+		{
+			MethodName: "Reseal",
+			Handler:    _DiagnosisService_Reseal_Handler,
 		},
 		{
 			MethodName: "GetOwnReport",

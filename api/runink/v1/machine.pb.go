@@ -39,6 +39,7 @@ type Machine struct {
 	Wipe          string                 `protobuf:"bytes,12,opt,name=wipe,proto3" json:"wipe,omitempty"`                           // what names that disk, if something may be on it (runink.wipe)
 	Problem       string                 `protobuf:"bytes,13,opt,name=problem,proto3" json:"problem,omitempty"`                     // why its last attestation was refused, or why its state disk is locked
 	NextStep      string                 `protobuf:"bytes,14,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`   // what to do about the problem
+	Disks         []string               `protobuf:"bytes,15,rep,name=disks,proto3" json:"disks,omitempty"`                         // of a pending machine that attests, as it describes them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -171,6 +172,13 @@ func (x *Machine) GetNextStep() string {
 	return ""
 }
 
+func (x *Machine) GetDisks() []string {
+	if x != nil {
+		return x.Disks
+	}
+	return nil
+}
+
 type ListMachinesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -211,6 +219,7 @@ type ListMachinesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Machines      []*Machine             `protobuf:"bytes,1,rep,name=machines,proto3" json:"machines,omitempty"` // pending ones first, each by id
 	Programs      []*BootProgram         `protobuf:"bytes,2,rep,name=programs,proto3" json:"programs,omitempty"` // what machines that attest may boot
+	Revoked       []*BootProgram         `protobuf:"bytes,3,rep,name=revoked,proto3" json:"revoked,omitempty"`   // what no node may be given again
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -255,6 +264,13 @@ func (x *ListMachinesResponse) GetMachines() []*Machine {
 func (x *ListMachinesResponse) GetPrograms() []*BootProgram {
 	if x != nil {
 		return x.Programs
+	}
+	return nil
+}
+
+func (x *ListMachinesResponse) GetRevoked() []*BootProgram {
+	if x != nil {
+		return x.Revoked
 	}
 	return nil
 }
@@ -626,8 +642,9 @@ func (x *BootMachineResponse) GetCommandLine() string {
 // BootProgram is an EFI program: a unified kernel image, or iPXE.
 type BootProgram struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"` // its Authenticode hash, which the firmware measures into PCR 4
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`     // for people
+	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`    // its Authenticode hash, which the firmware measures into PCR 4
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`        // for people
+	Revoked       bool                   `protobuf:"varint,3,opt,name=revoked,proto3" json:"revoked,omitempty"` // it can never be allowed again
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -674,6 +691,13 @@ func (x *BootProgram) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *BootProgram) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
 }
 
 type AllowProgramRequest struct {
@@ -741,7 +765,8 @@ type ForbidProgramRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The same id has the same answer, and no second effect.
 	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Digest        string `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"` // its Authenticode hash
+	Digest        string `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`  // its Authenticode hash
+	Revoke        bool   `protobuf:"varint,3,opt,name=revoke,proto3" json:"revoke,omitempty"` // for good, and also if it was not allowed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -790,6 +815,13 @@ func (x *ForbidProgramRequest) GetDigest() string {
 	return ""
 }
 
+func (x *ForbidProgramRequest) GetRevoke() bool {
+	if x != nil {
+		return x.Revoke
+	}
+	return false
+}
+
 // The structures are those of the TPM 2.0 Library, part 2.
 type ChallengeRequest struct {
 	state               protoimpl.MessageState `protogen:"open.v1"`
@@ -800,7 +832,9 @@ type ChallengeRequest struct {
 	CreationSignature   []byte                 `protobuf:"bytes,5,opt,name=creation_signature,json=creationSignature,proto3" json:"creation_signature,omitempty"`       // TPMT_SIGNATURE
 	Mac                 string                 `protobuf:"bytes,6,opt,name=mac,proto3" json:"mac,omitempty"`                                                            // of a network card, for people
 	// Why the state disk is locked; empty: it is not.
-	Locked        string `protobuf:"bytes,7,opt,name=locked,proto3" json:"locked,omitempty"`
+	Locked string `protobuf:"bytes,7,opt,name=locked,proto3" json:"locked,omitempty"`
+	// The machine's disks, for the operator who admits it.
+	Disks         []string `protobuf:"bytes,8,rep,name=disks,proto3" json:"disks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -882,6 +916,13 @@ func (x *ChallengeRequest) GetLocked() string {
 		return x.Locked
 	}
 	return ""
+}
+
+func (x *ChallengeRequest) GetDisks() []string {
+	if x != nil {
+		return x.Disks
+	}
+	return nil
 }
 
 type ChallengeResponse struct {
@@ -1093,7 +1134,7 @@ var File_runink_v1_machine_proto protoreflect.FileDescriptor
 
 const file_runink_v1_machine_proto_rawDesc = "" +
 	"\n" +
-	"\x17runink/v1/machine.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaa\x03\n" +
+	"\x17runink/v1/machine.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc0\x03\n" +
 	"\aMachine\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
@@ -1110,11 +1151,13 @@ const file_runink_v1_machine_proto_rawDesc = "" +
 	"\ainstall\x18\v \x01(\tR\ainstall\x12\x12\n" +
 	"\x04wipe\x18\f \x01(\tR\x04wipe\x12\x18\n" +
 	"\aproblem\x18\r \x01(\tR\aproblem\x12\x1b\n" +
-	"\tnext_step\x18\x0e \x01(\tR\bnextStep\"\x15\n" +
-	"\x13ListMachinesRequest\"z\n" +
+	"\tnext_step\x18\x0e \x01(\tR\bnextStep\x12\x14\n" +
+	"\x05disks\x18\x0f \x03(\tR\x05disks\"\x15\n" +
+	"\x13ListMachinesRequest\"\xac\x01\n" +
 	"\x14ListMachinesResponse\x12.\n" +
 	"\bmachines\x18\x01 \x03(\v2\x12.runink.v1.MachineR\bmachines\x122\n" +
-	"\bprograms\x18\x02 \x03(\v2\x16.runink.v1.BootProgramR\bprograms\"\x97\x02\n" +
+	"\bprograms\x18\x02 \x03(\v2\x16.runink.v1.BootProgramR\bprograms\x120\n" +
+	"\arevoked\x18\x03 \x03(\v2\x16.runink.v1.BootProgramR\arevoked\"\x97\x02\n" +
 	"\x13AdmitMachineRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x19\n" +
@@ -1143,19 +1186,21 @@ const file_runink_v1_machine_proto_rawDesc = "" +
 	"\x04role\x18\x04 \x01(\tR\x04role\x12\x18\n" +
 	"\acluster\x18\x05 \x01(\tR\acluster\x12\x19\n" +
 	"\btoken_id\x18\x06 \x01(\tR\atokenId\x12!\n" +
-	"\fcommand_line\x18\a \x01(\tR\vcommandLine\"9\n" +
+	"\fcommand_line\x18\a \x01(\tR\vcommandLine\"S\n" +
 	"\vBootProgram\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x91\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
+	"\arevoked\x18\x03 \x01(\bR\arevoked\"\x91\x01\n" +
 	"\x13AllowProgramRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x124\n" +
 	"\x06digest\x18\x02 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x06digest\x12\x1c\n" +
-	"\x04name\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\x04name\"t\n" +
+	"\x04name\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\x04name\"\x8c\x01\n" +
 	"\x14ForbidProgramRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x124\n" +
-	"\x06digest\x18\x02 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x06digest\"\xfb\x02\n" +
+	"\x06digest\x18\x02 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x06digest\x12\x16\n" +
+	"\x06revoke\x18\x03 \x01(\bR\x06revoke\"\xaf\x03\n" +
 	"\x10ChallengeRequest\x121\n" +
 	"\x0fendorsement_key\x18\x01 \x01(\fB\b\xbaH\x05z\x03\x18\x80\x10R\x0eendorsementKey\x121\n" +
 	"\x0fattestation_key\x18\x02 \x01(\fB\b\xbaH\x05z\x03\x18\x80\bR\x0eattestationKey\x12-\n" +
@@ -1163,7 +1208,8 @@ const file_runink_v1_machine_proto_rawDesc = "" +
 	"\x14creation_attestation\x18\x04 \x01(\fB\b\xbaH\x05z\x03\x18\x80\bR\x13creationAttestation\x127\n" +
 	"\x12creation_signature\x18\x05 \x01(\fB\b\xbaH\x05z\x03\x18\x80\bR\x11creationSignature\x12\x19\n" +
 	"\x03mac\x18\x06 \x01(\tB\a\xbaH\x04r\x02\x18$R\x03mac\x12A\n" +
-	"\x06locked\x18\a \x01(\tB)\xbaH&r$R\x00R\x05movedR\aclearedR\bfirmwareR\x06failedR\x06locked\"G\n" +
+	"\x06locked\x18\a \x01(\tB)\xbaH&r$R\x00R\x05movedR\aclearedR\bfirmwareR\x06failedR\x06locked\x122\n" +
+	"\x05disks\x18\b \x03(\tB\x1c\xbaH\x19\x92\x01\x16\x10@\"\x12r\x102\x0e^[ -~]{0,200}$R\x05disks\"G\n" +
 	"\x11ChallengeResponse\x12\x1e\n" +
 	"\n" +
 	"credential\x18\x01 \x01(\fR\n" +
@@ -1228,27 +1274,28 @@ var file_runink_v1_machine_proto_depIdxs = []int32{
 	15, // 2: runink.v1.Machine.admitted:type_name -> google.protobuf.Timestamp
 	0,  // 3: runink.v1.ListMachinesResponse.machines:type_name -> runink.v1.Machine
 	8,  // 4: runink.v1.ListMachinesResponse.programs:type_name -> runink.v1.BootProgram
-	1,  // 5: runink.v1.MachineService.List:input_type -> runink.v1.ListMachinesRequest
-	3,  // 6: runink.v1.MachineService.Admit:input_type -> runink.v1.AdmitMachineRequest
-	4,  // 7: runink.v1.MachineService.Forget:input_type -> runink.v1.ForgetMachineRequest
-	6,  // 8: runink.v1.MachineService.Boot:input_type -> runink.v1.BootMachineRequest
-	11, // 9: runink.v1.MachineService.Challenge:input_type -> runink.v1.ChallengeRequest
-	13, // 10: runink.v1.MachineService.Attest:input_type -> runink.v1.AttestRequest
-	9,  // 11: runink.v1.MachineService.AllowProgram:input_type -> runink.v1.AllowProgramRequest
-	10, // 12: runink.v1.MachineService.ForbidProgram:input_type -> runink.v1.ForbidProgramRequest
-	2,  // 13: runink.v1.MachineService.List:output_type -> runink.v1.ListMachinesResponse
-	0,  // 14: runink.v1.MachineService.Admit:output_type -> runink.v1.Machine
-	5,  // 15: runink.v1.MachineService.Forget:output_type -> runink.v1.ForgetMachineResponse
-	7,  // 16: runink.v1.MachineService.Boot:output_type -> runink.v1.BootMachineResponse
-	12, // 17: runink.v1.MachineService.Challenge:output_type -> runink.v1.ChallengeResponse
-	14, // 18: runink.v1.MachineService.Attest:output_type -> runink.v1.AttestResponse
-	8,  // 19: runink.v1.MachineService.AllowProgram:output_type -> runink.v1.BootProgram
-	8,  // 20: runink.v1.MachineService.ForbidProgram:output_type -> runink.v1.BootProgram
-	13, // [13:21] is the sub-list for method output_type
-	5,  // [5:13] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	8,  // 5: runink.v1.ListMachinesResponse.revoked:type_name -> runink.v1.BootProgram
+	1,  // 6: runink.v1.MachineService.List:input_type -> runink.v1.ListMachinesRequest
+	3,  // 7: runink.v1.MachineService.Admit:input_type -> runink.v1.AdmitMachineRequest
+	4,  // 8: runink.v1.MachineService.Forget:input_type -> runink.v1.ForgetMachineRequest
+	6,  // 9: runink.v1.MachineService.Boot:input_type -> runink.v1.BootMachineRequest
+	11, // 10: runink.v1.MachineService.Challenge:input_type -> runink.v1.ChallengeRequest
+	13, // 11: runink.v1.MachineService.Attest:input_type -> runink.v1.AttestRequest
+	9,  // 12: runink.v1.MachineService.AllowProgram:input_type -> runink.v1.AllowProgramRequest
+	10, // 13: runink.v1.MachineService.ForbidProgram:input_type -> runink.v1.ForbidProgramRequest
+	2,  // 14: runink.v1.MachineService.List:output_type -> runink.v1.ListMachinesResponse
+	0,  // 15: runink.v1.MachineService.Admit:output_type -> runink.v1.Machine
+	5,  // 16: runink.v1.MachineService.Forget:output_type -> runink.v1.ForgetMachineResponse
+	7,  // 17: runink.v1.MachineService.Boot:output_type -> runink.v1.BootMachineResponse
+	12, // 18: runink.v1.MachineService.Challenge:output_type -> runink.v1.ChallengeResponse
+	14, // 19: runink.v1.MachineService.Attest:output_type -> runink.v1.AttestResponse
+	8,  // 20: runink.v1.MachineService.AllowProgram:output_type -> runink.v1.BootProgram
+	8,  // 21: runink.v1.MachineService.ForbidProgram:output_type -> runink.v1.BootProgram
+	14, // [14:22] is the sub-list for method output_type
+	6,  // [6:14] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_machine_proto_init() }

@@ -54,7 +54,7 @@ type MachineServiceClient interface {
 	Attest(ctx context.Context, in *AttestRequest, opts ...grpc.CallOption) (*AttestResponse, error)
 	// AllowProgram lets machines that have booted a program join by attestation.
 	AllowProgram(ctx context.Context, in *AllowProgramRequest, opts ...grpc.CallOption) (*BootProgram, error)
-	// ForbidProgram undoes AllowProgram. Nodes that have joined stay.
+	// ForbidProgram undoes AllowProgram. Nodes that have joined stay. Revoking needs state version 4.
 	ForbidProgram(ctx context.Context, in *ForbidProgramRequest, opts ...grpc.CallOption) (*BootProgram, error)
 }
 
@@ -171,7 +171,7 @@ type MachineServiceServer interface {
 	Attest(context.Context, *AttestRequest) (*AttestResponse, error)
 	// AllowProgram lets machines that have booted a program join by attestation.
 	AllowProgram(context.Context, *AllowProgramRequest) (*BootProgram, error)
-	// ForbidProgram undoes AllowProgram. Nodes that have joined stay.
+	// ForbidProgram undoes AllowProgram. Nodes that have joined stay. Revoking needs state version 4.
 	ForbidProgram(context.Context, *ForbidProgramRequest) (*BootProgram, error)
 	mustEmbedUnimplementedMachineServiceServer()
 }

@@ -37,7 +37,8 @@ type PowerServiceClient interface {
 	DeleteBMC(ctx context.Context, in *DeleteBMCRequest, opts ...grpc.CallOption) (*DeleteBMCResponse, error)
 	// List asks the BMCs whether their machines are on.
 	List(ctx context.Context, in *ListPowerRequest, opts ...grpc.CallOption) (*ListPowerResponse, error)
-	// Switch gives a BMC an order. If the BMC fails, the answer has the problem.
+	// Switch gives a BMC an order. If the BMC fails, the answer has the problem. If the BMC has accepted the order and not
+	// reported its result within 15 s, the state is "changing", and List shows the result later.
 	Switch(ctx context.Context, in *SwitchPowerRequest, opts ...grpc.CallOption) (*Power, error)
 }
 
@@ -101,7 +102,8 @@ type PowerServiceServer interface {
 	DeleteBMC(context.Context, *DeleteBMCRequest) (*DeleteBMCResponse, error)
 	// List asks the BMCs whether their machines are on.
 	List(context.Context, *ListPowerRequest) (*ListPowerResponse, error)
-	// Switch gives a BMC an order. If the BMC fails, the answer has the problem.
+	// Switch gives a BMC an order. If the BMC fails, the answer has the problem. If the BMC has accepted the order and not
+	// reported its result within 15 s, the state is "changing", and List shows the result later.
 	Switch(context.Context, *SwitchPowerRequest) (*Power, error)
 	mustEmbedUnimplementedPowerServiceServer()
 }

@@ -8,3 +8,6 @@ http:
       get: /v1/nodes/{node}/crash
     - selector: runink.v1.DiagnosisService.GetSupport
       get: /v1/nodes/{node}/support
+    - selector: runink.v1.DiagnosisService.Reseal
+      post: /v1/nodes/{node}/reseal
+      body: "*"
