@@ -1,8 +1,11 @@
 package main
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -74,7 +77,12 @@ func newSwitchCmd(action, short string) *cobra.Command {
 		Use: action + " NAME", Short: short, Args: exactArgs(1, "a node"), Example: "  runink node power " + action + " n7",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			req.Node = args[0]
-			p, err := v1.NewPowerServiceClient(api).Switch(c.Context(), req)
+			power := v1.NewPowerServiceClient(api)
+			p, err := power.Switch(c.Context(), req)
+			if err == nil && p.State == "changing" && p.Problem == "" {
+				fmt.Fprintf(c.ErrOrStderr(), "the BMC has accepted the order; waiting up to %s for its result\n", powerTimeout)
+				p, err = awaitPower(c.Context(), power, req)
+			}
 			if err != nil {
 				return err
 			}
@@ -82,13 +90,46 @@ func newSwitchCmd(action, short string) *cobra.Command {
 		}),
 	}
 	if action != "off" {
-		c.Flags().StringVar(&req.Boot, "boot", "", "boot once from this device: network, disk or cd")
+		c.Flags().StringVar(&req.Boot, "boot", "", "boot once from this device: network (PXE), http (UEFI HTTP boot, by Redfish), disk or cd")
 	}
 	if action != "on" {
 		c.Flags().BoolVar(&req.Force, "force", false, "do it although the node is up")
 	}
 	addOutputFlag(c)
 	return c
+}
+
+const powerTimeout = 2 * time.Minute
+
+// awaitPower waits for the result of an order that the BMC has accepted.
+func awaitPower(ctx context.Context, power v1.PowerServiceClient, req *v1.SwitchPowerRequest) (*v1.Power, error) {
+	want := "on"
+	if req.Action == "off" {
+		want = "off"
+	}
+	for deadline := time.Now().Add(powerTimeout); ; {
+		resp, err := power.List(ctx, &v1.ListPowerRequest{Node: req.Node})
+		if err != nil {
+			return nil, err
+		}
+		p := resp.Nodes[0]
+		if p.State == want {
+			p.Problem, p.Hint = "", "" // The session of a node outlasts its power by some seconds.
+			return p, nil
+		}
+		if time.Now().After(deadline) {
+			if p.Problem == "" {
+				p.Problem = fmt.Sprintf("the BMC has accepted the order, but the machine is %s after %s", p.State, powerTimeout)
+				p.Hint = "read the BMC's log; if it shows nothing, reset the BMC"
+			}
+			return p, nil
+		}
+		select {
+		case <-time.After(2 * time.Second):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 }
 
 // printPower returns the problems of the BMCs as its error.

@@ -1,9 +1,15 @@
 package main
 
 import (
+	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"google.golang.org/grpc"
+
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/tools/servers"
 )
 
@@ -19,6 +25,7 @@ func TestNodePower(t *testing.T) {
 		{b.Password + "\n", "node bmc put n7 " + b.URL, "n7 off " + b.URL + "?cipher=", false},
 		{b.Password, "node bmc put n8 " + b.URL, "that is the BMC of node n7", true},
 		{"", "node power on n7 --boot floppy", "boot", true},
+		{"", "node power on n7 --boot http", "IPMI cannot ask for HTTP boot", true},
 		{"", "node power on n7 --boot network", "n7 on", false},
 		{"", "node power cycle n7", "n7 on", false},
 		{"", "node power off n7", "n7 off", false},
@@ -35,4 +42,28 @@ func TestNodePower(t *testing.T) {
 	if got := b.Orders(t); got != "boot pxe, power 1, power 0, power 1, power 0" {
 		t.Errorf("the machine was told: %s", got)
 	}
+}
+
+// slowPower is a machine that is on from a certain time.
+type slowPower struct {
+	v1.PowerServiceClient
+	on time.Time
+}
+
+func (s slowPower) List(context.Context, *v1.ListPowerRequest, ...grpc.CallOption) (*v1.ListPowerResponse, error) {
+	if time.Now().Before(s.on) {
+		return &v1.ListPowerResponse{Nodes: []*v1.Power{{State: "off"}}}, nil
+	}
+	return &v1.ListPowerResponse{Nodes: []*v1.Power{{State: "on"}}}, nil
+}
+
+func TestAwaitPower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for needs, want := range map[time.Duration]string{46 * time.Second: "on", time.Hour: "off"} {
+			p, err := awaitPower(t.Context(), slowPower{on: time.Now().Add(needs)}, &v1.SwitchPowerRequest{Action: "cycle"})
+			if err != nil || p.State != want || (p.Problem == "") != (want == "on") {
+				t.Errorf("a machine that needs %s: %v, %v", needs, p, err)
+			}
+		}
+	})
 }

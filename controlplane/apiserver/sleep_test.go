@@ -89,30 +89,55 @@ func TestTimeLimitsOfSleep(t *testing.T) {
 	t.Parallel()
 	q := newJobQueue(t, withImpatientPower)
 	var off atomic.Bool
-	b := servers.StartRedfishOf(t, func() bool { return !off.Load() }, func(order string) error {
+	b := servers.Redfish{On: func() bool { return !off.Load() }, Obey: func(order string) error {
 		off.Store(order == "power 0") // The power button does not end this machine.
 		return nil
-	})
+	}}.Start(t)
 	q.must(second(v1.NewPowerServiceClient(q.operator()).PutBMC(q.ctx(), &v1.PutBMCRequest{Node: "w1", Url: b.URL, Password: b.Password, Fingerprint: b.Fingerprint})))
-	is := func(state, reason string) {
-		t.Helper()
-		q.eventually("the node is "+state, func() error {
-			n, err := v1.NewNodeServiceClient(q.operator()).Get(q.ctx(), &v1.GetNodeRequest{Name: "w1"})
-			if q.must(err); n.State != state || !strings.Contains(fmt.Sprint(n.Failing, n.DrainReason), reason) {
-				return fmt.Errorf("it is %v", n)
-			}
-			return nil
-		})
-	}
 	q.put(&v1.Site{Partitions: []*v1.Partition{{Name: "batch", Selector: "runs-jobs", IsDefault: true, MemoryPerCpu: 64 << 20, MilliCpu: 1000, SleepAfterSeconds: 1}}})
-	if is("ready", "has not shut down"); off.Load() {
+	if q.nodeIs("ready", "has not shut down"); off.Load() {
 		t.Fatal("a node that answers has lost its power")
 	}
-	is("stopping", "")
+	q.nodeIs("stopping", "")
 	q.worker.stop()
-	if is("asleep", ""); !off.Load() {
+	if q.nodeIs("asleep", ""); !off.Load() {
 		t.Fatal("a node that hangs in its shutdown still has power")
 	}
 	q.sbatch(&v1.JobSpec{})
-	is("lost", "has not reported within")
+	q.nodeIs("lost", "has not reported within")
+}
+
+// A BMC that has accepted the order gets no second one, and its machine is drained only if it stays off.
+func TestWakingAMachineThatStaysOff(t *testing.T) {
+	t.Parallel()
+	q := newJobQueue(t, withImpatientPower)
+	var off atomic.Bool
+	var starts atomic.Int32
+	b := servers.Redfish{On: func() bool { return !off.Load() }, Obey: func(order string) error {
+		if off.Store(true); order == "power 1" {
+			starts.Add(1)
+		}
+		return nil
+	}}.Start(t)
+	q.must(second(v1.NewPowerServiceClient(q.operator()).PutBMC(q.ctx(), &v1.PutBMCRequest{Node: "w1", Url: b.URL, Password: b.Password, Fingerprint: b.Fingerprint})))
+	q.put(&v1.Site{Partitions: []*v1.Partition{{Name: "batch", Selector: "runs-jobs", IsDefault: true, MemoryPerCpu: 64 << 20, MilliCpu: 1000, SleepAfterSeconds: 1}}})
+	q.nodeIs("stopping", "")
+	q.worker.stop()
+	q.nodeIs("asleep", "")
+	q.sbatch(&v1.JobSpec{})
+	if q.nodeIs("lost", "has accepted the order, but the machine is still off"); starts.Load() != 1 {
+		t.Errorf("the BMC got the order %d times", starts.Load())
+	}
+}
+
+// nodeIs waits until w1 has a state, and a problem or a reason for its drain that contains reason.
+func (q *jobQueue) nodeIs(state, reason string) {
+	q.t.Helper()
+	q.eventually("the node is "+state, func() error {
+		n, err := v1.NewNodeServiceClient(q.operator()).Get(q.ctx(), &v1.GetNodeRequest{Name: "w1"})
+		if q.must(err); n.State != state || !strings.Contains(fmt.Sprint(n.Failing, n.DrainReason), reason) {
+			return fmt.Errorf("it is %v", n)
+		}
+		return nil
+	})
 }

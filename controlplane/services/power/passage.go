@@ -14,6 +14,8 @@ const (
 	stopWithin = 5 * time.Minute
 	wakeWithin = 15 * time.Minute
 	wakeTries  = 3
+	// powerWithin is how long a BMC may say "off" after it has accepted the order. Real ones need up to 46 s.
+	powerWithin = 3 * time.Minute
 )
 
 // passage is a node on its way into sleep or out of it.
@@ -74,15 +76,26 @@ func (p passage) stop() step {
 	}
 }
 
+// wake gives the order until the BMC accepts it, and then only watches: some BMCs refuse a repetition.
 func (p passage) wake() step {
-	tries, on := 0, false
+	tries, accepted, on := 0, time.Time{}, false
 	return func(ctx context.Context, v barn.View) *phaseChange {
-		if !on {
-			answer := p.askRecorded(ctx, v, p.record, order{Action: string(bmc.On)})
-			if tries, on = tries+1, answer.Problem == ""; !on && tries == wakeTries {
+		if accepted.IsZero() {
+			answer := p.askRecorded(ctx, v, p.record, order{Action: string(bmc.On), noWait: true})
+			// A BMC that is still changing the state may have had the order from the previous leader.
+			if tries++; answer.Problem == "" || bmc.State(answer.State) == bmc.Changing {
+				accepted, on = time.Now(), bmc.State(answer.State) == bmc.IsOn
+			} else if tries == wakeTries {
 				return &phaseChange{Drain: "it could not be woken: " + answer.Problem}
 			}
-		} else if within := p.h.Scaled(wakeWithin); time.Since(p.Since) > within {
+			return nil
+		}
+		if within := p.h.Scaled(powerWithin); !on && time.Since(accepted) > within {
+			if on = bmc.State(p.askRecorded(ctx, v, p.record, order{}).State) != bmc.IsOff; !on {
+				return &phaseChange{Drain: "it could not be woken: the BMC has accepted the order, but the machine is still off after " + within.String()}
+			}
+		}
+		if within := p.h.Scaled(wakeWithin); time.Since(p.Since) > within {
 			return &phaseChange{Drain: "it was switched on, and has not reported within " + within.String() + "; look at its console"}
 		}
 		return nil

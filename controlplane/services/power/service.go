@@ -55,7 +55,9 @@ func (s *server) ask(ctx context.Context, rec *record, password string, o order)
 		return bmc.Unknown, err
 	}
 	defer session.Close()
-	if rec.Address = session.Address; o.Action != "" {
+	if rec.Address = session.Address; o.noWait {
+		return session.Order(ctx, bmc.Action(o.Action), o.Boot)
+	} else if o.Action != "" {
 		return session.Switch(ctx, bmc.Action(o.Action), o.Boot)
 	}
 	state, err := session.State(ctx)
@@ -155,7 +157,7 @@ func (s *server) Switch(ctx context.Context, req *v1.SwitchPowerRequest) (*v1.Po
 	if err != nil {
 		return nil, err
 	}
-	o := order{rec.Node, req.GetAction(), req.GetBoot(), req.GetForce(), rand.Text()}
+	o := order{Node: rec.Node, Action: req.GetAction(), Boot: req.GetBoot(), Force: req.GetForce(), Call: rand.Text()}
 	if bmc.Action(o.Action) != bmc.On && !o.Force && s.runs.Alive(rec.Node) {
 		return nil, errs.E(errs.Conflict, "", "node %s is up, and cutting its power ends all that runs there", rec.Node).WithHint("drain it, and add --force")
 	}

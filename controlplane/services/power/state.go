@@ -78,6 +78,8 @@ type order struct {
 	Boot   string `json:"boot,omitempty"`
 	Force  bool   `json:"force,omitempty"`
 	Call   string `json:"call"` // random
+
+	noWait bool // the caller watches for the result itself
 }
 
 // recordOrder writes only the audit record. A repeated request gets the Call of the first.

@@ -6,6 +6,7 @@ package bmc
 
 import (
 	"context"
+	"errors"
 	"net/url"
 	"time"
 
@@ -25,6 +26,10 @@ const (
 	Changing State = "changing"
 	Unknown  State = "unknown"
 
+	// A protocol tells the two kinds of Changing apart.
+	poweringOn  State = "powering on"
+	poweringOff State = "powering off"
+
 	On    Action = "on"
 	Off   Action = "off"
 	Cycle Action = "cycle"
@@ -40,11 +45,14 @@ type Address struct {
 
 type protocol interface {
 	state(ctx context.Context) (State, error)
+	// order fails with errNoCycle, or with errs.Conflict if the BMC may be carrying out an earlier order.
 	order(ctx context.Context, a Action) error
-	// bootOnce takes "network", "disk" or "cd".
+	// bootOnce takes "network", "http", "disk" or "cd".
 	bootOnce(ctx context.Context, device string) error
 	close()
 }
+
+var errNoCycle = errors.New("the BMC has no order for a power cycle")
 
 // Session is a connection to a BMC, for one goroutine.
 type Session struct {
@@ -81,41 +89,92 @@ func Open(ctx context.Context, a Address, password string) (*Session, error) {
 func (s *Session) Close() { s.close() }
 
 // State asks whether the machine is on.
-func (s *Session) State(ctx context.Context) (State, error) { return s.state(ctx) }
+func (s *Session) State(ctx context.Context) (State, error) {
+	state, err := s.state(ctx)
+	if state == poweringOn || state == poweringOff {
+		state = Changing
+	}
+	return state, err
+}
 
-// Switch gives an order, and waits until the BMC reports its result or ctx ends. boot may be empty.
+// Switch gives an order, and waits until the BMC reports its result. If ctx ends first, the results are those of Order:
+// some machines need a minute.
 func (s *Session) Switch(ctx context.Context, a Action, boot string) (State, error) {
+	state, err := s.Order(ctx, a, boot)
+	if state == Changing && a != Shutdown && s.await(ctx, a.result()) {
+		return a.result(), nil
+	}
+	return state, err
+}
+
+func (a Action) result() State {
+	if a == Off || a == Shutdown {
+		return IsOff
+	}
+	return IsOn
+}
+
+// Order gives an order unless the machine is in that state already. boot may be empty. The state is Changing if the BMC has
+// accepted the order, and also, with an error, if the BMC has refused it because an earlier order may be under way.
+func (s *Session) Order(ctx context.Context, a Action, boot string) (State, error) {
 	now, err := s.state(ctx)
 	if err == nil && boot != "" {
 		err = s.bootOnce(ctx, boot)
 	}
-	want := IsOn
-	if a == Off || a == Shutdown {
-		want = IsOff
-	} else if now == IsOff {
+	if err != nil {
+		return Unknown, err
+	}
+	if a == Cycle && now == IsOff {
 		a = On
 	}
-	if err != nil || now == want && a != Cycle { // Some BMCs refuse an order that changes nothing.
-		return now, err
-	}
-	if err := s.order(ctx, a); err != nil {
-		return Unknown, err
-	} else if a == Shutdown {
+	switch { // Some BMCs refuse an order that changes nothing.
+	case a != Cycle && now == a.result():
+		return now, nil
+	case a == On && now == poweringOn:
 		return Changing, nil
+	case a == On && now == poweringOff:
+		return s.startWhenOff(ctx)
 	}
-	for now = Unknown; ; {
-		if seen, err := s.state(ctx); err == nil { // A BMC may be busy while the power changes.
-			now = seen
+	switch err := s.order(ctx, a); {
+	case errors.Is(err, errNoCycle):
+		if err := s.order(ctx, Off); err != nil {
+			return Unknown, err
 		}
-		if now == want {
-			return now, nil
+		return s.startWhenOff(ctx)
+	case err == nil, errors.Is(err, errs.Conflict) && (a == On || a == Off):
+		return Changing, err
+	default:
+		return Unknown, err
+	}
+}
+
+func (s *Session) startWhenOff(ctx context.Context) (State, error) {
+	if !s.await(ctx, IsOff) {
+		return Unknown, errs.E(errs.Timeout, "", "the machine is still switching off, so it was not switched on").
+			WithHint("repeat the command when `runink node power status` says off")
+	}
+	return s.Order(ctx, On, "")
+}
+
+// await reports whether the machine reaches a state before ctx ends.
+func (s *Session) await(ctx context.Context, want State) bool {
+	for {
+		if now, err := s.state(ctx); err == nil && now == want { // A BMC may fail to answer while the power changes.
+			return true
 		}
-		select {
-		case <-time.After(500 * time.Millisecond):
-		case <-ctx.Done():
-			return now, errs.E(errs.Timeout, "", "the BMC has taken the order, but the machine's state is %s", now).
-				WithHint("look again with `runink node power status`; if it stays so, reset the BMC")
+		if !pause(ctx) {
+			return false
 		}
+	}
+}
+
+// pause waits between two requests to a BMC. It returns false if ctx ends first.
+func pause(ctx context.Context) bool {
+	select {
+	case <-time.After(500 * time.Millisecond):
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 

@@ -50,8 +50,9 @@ func TestSwitching(t *testing.T) {
 				t.Errorf("the machine at %v was told: %s", s.Address, got)
 			}
 			b.Stick(t)
-			_, err = s.Switch(briefly(t), On, "")
-			wantProblem(t, err, "has taken the order, but")
+			if got, err := s.Switch(briefly(t), On, ""); got != Changing || err != nil {
+				t.Errorf("a machine that stays off is %s: %v", got, err)
+			}
 			b.Hang(t)
 			_, err = Open(briefly(t), address, b.Password)
 			wantProblem(t, err, "does not answer")

@@ -85,6 +85,9 @@ func (i *ipmi) order(ctx context.Context, a Action) error {
 }
 
 func (i *ipmi) bootOnce(ctx context.Context, device string) error {
+	if device == "http" {
+		return errs.E(errs.Invalid, "", "IPMI cannot ask for HTTP boot").WithField("boot").WithHint("use --boot network, or record the BMC with redfish://")
+	}
 	devices := map[string]types.BootDeviceSelector{"network": types.BootDeviceSelectorForcePXE, "disk": types.BootDeviceSelectorForceHardDrive, "cd": types.BootDeviceSelectorForceCDROM}
 	return failed(i.client.SetBootDevice(ctx, devices[device], types.BIOSBootType(i.uefi), false))
 }

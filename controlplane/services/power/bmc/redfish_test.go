@@ -1,0 +1,114 @@
+package bmc
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/tools/servers"
+)
+
+func openStandIn(t *testing.T, quirks servers.Redfish, query string) (*servers.BMC, *Session) {
+	t.Helper()
+	b := quirks.Start(t)
+	s, err := Open(t.Context(), Address{b.URL + query, b.Fingerprint}, b.Password)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Close)
+	return b, s
+}
+
+// A machine that is on is cycled with a boot device, whatever its BMC's vendor does differently.
+func TestQuirksOfRedfish(t *testing.T) {
+	const usual = "boot pxe, power 0, power 1"
+	noCycle := []string{"On", "ForceOff"}
+	for name, tc := range map[string]struct {
+		quirks            servers.Redfish
+		query, boot, want string
+	}{
+		"boot in the settings":       {servers.Redfish{BootInSettings: true}, "", "network", usual},
+		"the system ignores boot":    {servers.Redfish{BootInSettings: true, IgnoresBoot: true}, "", "network", usual},
+		"omitted mode is reset":      {servers.Redfish{ResetsMode: true}, "", "network", usual},
+		"mode is read-only":          {servers.Redfish{FixedMode: true}, "", "network", usual},
+		"legacy mode stays":          {servers.Redfish{Mode: "Legacy"}, "", "disk", "boot default-legacy, power 0, power 1"},
+		"the address demands UEFI":   {servers.Redfish{Mode: "Legacy"}, "?firmware=uefi", "network", usual},
+		"weak ETag":                  {servers.Redfish{WeakETag: true}, "", "network", usual},
+		"ETag in the body":           {servers.Redfish{ETagInBody: true}, "", "network", usual},
+		"no ETag matches":            {servers.Redfish{StaleETag: true}, "", "network", usual},
+		"final slash":                {servers.Redfish{FinalSlash: true}, "", "network", usual},
+		"busy":                       {servers.Redfish{Busy: 1}, "", "network", usual},
+		"RSA key exchange":           {servers.Redfish{OnlyRSA: true}, "", "network", usual},
+		"no cycle":                   {servers.Redfish{ResetTypes: noCycle}, "", "network", usual},
+		"no cycle, and no list":      {servers.Redfish{ResetTypes: noCycle, HidesTypes: true}, "", "network", usual},
+		"no cycle, and a slow start": {servers.Redfish{ResetTypes: noCycle, SlowPolls: 1}, "", "network", usual},
+		"types in ActionInfo":        {servers.Redfish{ResetTypes: []string{"ForceOn", "ForceOff"}, ActionInfo: true}, "", "network", usual},
+		"only a button":              {servers.Redfish{ResetTypes: []string{"PushPowerButton", "ForceOff"}}, "", "network", usual},
+		"only a restart":             {servers.Redfish{ResetTypes: []string{"ForceRestart"}}, "", "network", "boot pxe, reset 1"},
+		"HTTP boot":                  {servers.Redfish{Mode: "Legacy"}, "", "http", "boot http, power 0, power 1"},
+		"no PXE":                     {servers.Redfish{BootTargets: []string{"UefiHttp"}}, "", "network", "boot http, power 0, power 1"},
+		"several at once": {
+			servers.Redfish{BootInSettings: true, FixedMode: true, WeakETag: true, ETagInBody: true, FinalSlash: true, OnlyRSA: true}, "", "network", usual,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, s := openStandIn(t, tc.quirks, tc.query)
+			b.SwitchOn(t)
+			if state, err := s.Switch(t.Context(), Cycle, tc.boot); err != nil || state != IsOn || b.Orders(t) != tc.want {
+				t.Errorf("the machine is %s, and was told %q: %v", state, b.Orders(t), err)
+			}
+		})
+	}
+}
+
+// A machine does not start if it would boot something else than was asked.
+func TestBootOverrideThatDoesNotHold(t *testing.T) {
+	for want, quirks := range map[string]servers.Redfish{
+		"but shows {Disabled None UEFI}": {IgnoresBoot: true},
+		"but shows {Once Pxe Legacy}":    {FixedMode: true, ResetsMode: true},
+		`it offers ["Hdd"]`:              {BootTargets: []string{"Hdd"}},
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			_, s := openStandIn(t, quirks, "")
+			_, err := s.Switch(t.Context(), On, "network")
+			wantProblem(t, err, want)
+			if state, err := s.State(t.Context()); state != IsOff {
+				t.Errorf("the machine is %s: %v", state, err)
+			}
+		})
+	}
+}
+
+func TestSlowStart(t *testing.T) {
+	for _, shown := range []string{"Off", "PoweringOn"} {
+		t.Run(shown, func(t *testing.T) {
+			t.Parallel()
+			b, s := openStandIn(t, servers.Redfish{SlowPolls: 3, SlowState: shown}, "")
+			if state, err := s.Order(t.Context(), On, ""); state != Changing || err != nil {
+				t.Fatalf("an accepted order gives %s, %v", state, err)
+			}
+			if shown == "Off" {
+				if state, err := s.Order(t.Context(), On, ""); state != Changing || !errors.Is(err, errs.Conflict) {
+					t.Fatalf("a refused repetition gives %s, %v", state, err)
+				}
+			}
+			if state, err := s.Switch(t.Context(), On, ""); state != IsOn || err != nil || b.Orders(t) != "power 1" {
+				t.Errorf("the machine is %s, and was told %q: %v", state, b.Orders(t), err)
+			}
+		})
+	}
+}
+
+func TestUnusableRedfishServers(t *testing.T) {
+	for want, quirks := range map[string]servers.Redfish{
+		"TLS handshake":         {OldTLS: true},
+		`to "https://localhost`: {RedirectTo: "https://localhost:1/redfish/v1/Systems"},
+		`to "/loop"`:            {RedirectTo: "/loop"},
+	} {
+		b := quirks.Start(t)
+		_, err := Open(t.Context(), Address{b.URL, b.Fingerprint}, b.Password)
+		wantProblem(t, err, want)
+	}
+}
