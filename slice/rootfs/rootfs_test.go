@@ -14,6 +14,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
@@ -26,7 +27,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// tarOf makes a tar file of entries such as "dir/", "file=text", "link->target", "hard=>target" and "device!".
+// tarOf makes a tar file of entries such as "dir/", "private/:700", "file=text", "link->target", "hard=>target" and "device!".
 func tarOf(t testing.TB, entries ...string) []byte {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
@@ -38,6 +39,10 @@ func tarOf(t testing.TB, entries ...string) []byte {
 			h.Name, h.Linkname, h.Typeflag = name, to, tar.TypeLink
 		} else if name, content, ok := strings.Cut(e, "="); ok {
 			h.Name, text, h.Size, h.Typeflag = name, content, int64(len(content)), tar.TypeReg
+		} else if name, mode, ok := strings.Cut(e, ":"); ok {
+			h.Name = name
+			_, err := fmt.Sscanf(mode, "%o", &h.Mode)
+			must(t, err)
 		} else if strings.HasSuffix(e, "!") {
 			h.Typeflag = tar.TypeChar
 		}
@@ -152,6 +157,36 @@ func TestImage(t *testing.T) {
 	}
 	if digests[0] != digests[1] {
 		t.Errorf("folder and archive of one image have the digests %q", digests)
+	}
+}
+
+func TestLastModeOfAFolderHolds(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0o077)) // which must not matter
+	for _, c := range []struct {
+		name, layers string
+		want         fs.FileMode
+	}{
+		{"a later layer closes it", "d/:755 d/f=1 | d/:700", 0o700},
+		{"a later layer opens it", "d/:700 d/f=1 | d/:755", 0o755},
+		{"it has no entry", "d/e/f=1", 0o755},
+		{"its entry follows its files", "d/f=1 d/:750", 0o750},
+		{"it is named through a link", "d/:755 up->. | up/d/:700", 0o700},
+		{"it is emptied too", "d/:755 d/f=1 | d/.wh..wh..opq= d/:700", 0o700},
+		{"a later layer only adds a file", "d/:700 | d/f=1", 0o700},
+	} {
+		var layers [][]byte
+		for layer := range strings.SplitSeq(c.layers, "|") {
+			layers = append(layers, tarOf(t, strings.Fields(layer)...))
+		}
+		s, err := Open(imageOf(t, runtime.GOARCH, layers...))
+		must(t, err)
+		root, err := os.OpenRoot(t.TempDir())
+		must(t, err)
+		must(t, s.Unpack(root, func(int64) error { return nil }))
+		info, err := root.Stat("d")
+		if must(t, errors.Join(err, s.Close(), root.Close())); info.Mode().Perm() != c.want {
+			t.Errorf("%s: the mode is %v, want %v", c.name, info.Mode().Perm(), c.want)
+		}
 	}
 }
 

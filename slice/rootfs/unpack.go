@@ -127,11 +127,11 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	}
 	switch old, err := u.to.Lstat(name); {
 	case err != nil:
-		if err := u.to.MkdirAll(dir, 0o755); err != nil {
+		if err := u.makeParents(dir); err != nil {
 			return err
 		}
-	case old.IsDir() && h.Typeflag == tar.TypeDir:
-		return nil
+	case old.IsDir() && h.Typeflag == tar.TypeDir: // The last entry's mode holds, as for files.
+		return u.to.Chmod(name, modeOf(h))
 	default:
 		u.named = ""
 		if err := u.to.RemoveAll(name); err != nil {
@@ -141,11 +141,33 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	return u.create(name, h, content)
 }
 
+// modeOf lets the caller read a file and fill a folder, and nobody else write. It is set by chmod, so the umask plays no part.
+func modeOf(h *tar.Header) fs.FileMode {
+	mode := fs.FileMode(h.Mode).Perm() &^ 0o022
+	if h.Typeflag == tar.TypeDir {
+		return mode | 0o700
+	}
+	return mode | 0o400
+}
+
+// makeParents makes a folder and those above it, as far as the archive has no entries for them.
+func (u *unpacker) makeParents(dir string) error {
+	if _, err := u.to.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := u.makeParents(path.Dir(dir)); err != nil {
+		return err
+	}
+	return u.create(dir, &tar.Header{Typeflag: tar.TypeDir, Mode: 0o755}, nil)
+}
+
 func (u *unpacker) create(name string, h *tar.Header, content io.Reader) error {
-	mode := fs.FileMode(h.Mode).Perm()
 	switch h.Typeflag {
 	case tar.TypeDir:
-		return u.to.Mkdir(name, mode|0o700)
+		if err := u.to.Mkdir(name, 0o700); err != nil {
+			return err
+		}
+		return u.to.Chmod(name, modeOf(h))
 	case tar.TypeSymlink:
 		return u.to.Symlink(h.Linkname, name)
 	case tar.TypeLink:
@@ -155,13 +177,13 @@ func (u *unpacker) create(name string, h *tar.Header, content io.Reader) error {
 		}
 		return u.to.Link(target, name)
 	}
-	f, err := u.to.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode|0o400)
+	f, err := u.to.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
 	_, err = io.CopyN(f, content, h.Size)
 	// Python compares the times of sources with those in its compiled files.
-	return errors.Join(err, f.Close(), u.to.Chtimes(name, h.ModTime, h.ModTime))
+	return errors.Join(err, f.Chmod(modeOf(h)), f.Close(), u.to.Chtimes(name, h.ModTime, h.ModTime))
 }
 
 // resolve returns the path of an entry with the links among its folders followed as the job would follow them: / and
