@@ -35,13 +35,15 @@ func slots() []int64 { return []int64{slotSize, 2 * slotSize} }
 
 // Header is what a disk says of its key. Nothing in it is secret.
 type Header struct {
-	State    uuid.UUID  `json:"state"` // as in the labels
-	Node     string     `json:"node"`
-	Control  bool       `json:"control,omitempty"`
-	Check    []byte     `json:"check"` // SHA-256 of the key
-	Sealed   tpm.Sealed `json:"sealed"`
-	Root     string     `json:"root,omitempty"` // fingerprint of the root that opens Recovery; empty until the node has joined
-	Recovery []byte     `json:"recovery,omitempty"`
+	State   uuid.UUID  `json:"state"` // as in the labels
+	Node    string     `json:"node"`
+	Control bool       `json:"control,omitempty"`
+	Check   []byte     `json:"check"` // SHA-256 of the key
+	Sealed  tpm.Sealed `json:"sealed"`
+	// Announced opens the disk at the next boot although PCR 7 has changed. An operator asks for it, or new revocations need it.
+	Announced *tpm.Sealed `json:"announced,omitempty"`
+	Root      string      `json:"root,omitempty"` // fingerprint of the root that opens Recovery; empty until the node has joined
+	Recovery  []byte      `json:"recovery,omitempty"`
 }
 
 // NewKey draws the disk's key.

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/google/go-tpm/tpm2"
 	"github.com/google/go-tpm/tpm2/transport"
+	"github.com/google/go-tpm/tpmutil"
 
 	"github.com/runink/runink/internal/errs"
 )
@@ -16,7 +18,12 @@ type Sealed struct {
 	TPM     string `json:"tpm"` // its fingerprint
 	Public  []byte `json:"public"`
 	Private []byte `json:"private"`
+	// Until replaces the condition on PCR 7: the key opens while the TPM's clock shows fewer milliseconds.
+	Until uint64 `json:"until,omitempty"`
 }
+
+// ChangeWithin is how long a key of SealForChange opens. The TPM's clock runs only while the machine is on.
+const ChangeWithin = 24 * time.Hour
 
 // Locked is the reason why a sealed key does not open.
 type Locked string
@@ -37,12 +44,12 @@ func (l Locked) Cause() string {
 	return map[Locked]string{
 		Moved:    "it is sealed to the TPM of another machine",
 		Cleared:  "the TPM was cleared",
-		Firmware: "the firmware's Secure Boot keys or settings have changed",
+		Firmware: "the firmware's Secure Boot keys or settings have changed, or the cards whose ROMs it starts",
 		Failed:   "the TPM is missing or has failed",
 	}[l]
 }
 
-// storage is the TPM's storage root key, with a session that has the present PCR 7 as its policy.
+// storage is the TPM's storage root key, with a session that has the present PCR 7 as its policy, or else a time limit.
 type storage struct {
 	tpm    transport.TPM
 	root   tpm2.NamedHandle
@@ -52,13 +59,13 @@ type storage struct {
 
 const nonceSize = 16
 
-func (t *TPM) withStorage(do func(storage) error) (err error) {
+func (t *TPM) withStorage(until uint64, do func(storage) error) (err error) {
 	s := storage{tpm: transport.FromReadWriter(t.conn)}
 	root, err := tpm2.CreatePrimary{PrimaryHandle: tpm2.TPMRHOwner, InPublic: tpm2.New2B(tpm2.ECCSRKTemplate)}.Execute(s.tpm)
 	if err != nil {
 		return fmt.Errorf("make the TPM's storage key: %w", err)
 	}
-	defer s.flush(root.ObjectHandle, &err)
+	defer flush(s.tpm, root.ObjectHandle, &err)
 	public, err := root.OutPublic.Contents()
 	if err != nil {
 		return err
@@ -67,21 +74,37 @@ func (t *TPM) withStorage(do func(storage) error) (err error) {
 	if s.policy, _, err = tpm2.PolicySession(s.tpm, tpm2.TPMAlgSHA256, nonceSize, s.salted, tpm2.AESEncryption(128, tpm2.EncryptOut)); err != nil {
 		return err
 	}
-	defer s.flush(s.policy.Handle(), &err)
-	if _, err := (tpm2.PolicyPCR{PolicySession: s.policy.Handle(), Pcrs: selection(PCRSecureBoot)}).Execute(s.tpm); err != nil {
+	defer flush(s.tpm, s.policy.Handle(), &err)
+	if until != 0 {
+		err = t.policyUntil(s.policy.Handle(), until)
+	} else {
+		_, err = tpm2.PolicyPCR{PolicySession: s.policy.Handle(), Pcrs: selection(PCRSecureBoot)}.Execute(s.tpm)
+	}
+	if err != nil {
 		return err
 	}
 	return do(s)
 }
 
-func (s storage) flush(h tpm2.TPMHandle, first *error) {
-	if _, err := (tpm2.FlushContext{FlushHandle: h}).Execute(s.tpm); *first == nil {
+// policyUntil is TPM2_PolicyCounterTimer on the clock (TPM 2.0 Library, part 3, 23.10), which go-tpm lacks.
+func (t *TPM) policyUntil(session tpm2.TPMHandle, until uint64) error {
+	const clockOffset, unsignedLess = uint16(8), uint16(5)
+	_, code, err := tpmutil.RunCommand(t.conn, tpmutil.Tag(tpm2.TPMSTNoSessions), tpmutil.Command(tpm2.TPMCCPolicyCounterTimer),
+		session, uint16(8), until, clockOffset, unsignedLess)
+	if err == nil && code != 0 {
+		return tpm2.TPMRC(code)
+	}
+	return err
+}
+
+func flush(tpm transport.TPM, h tpm2.TPMHandle, first *error) {
+	if _, err := (tpm2.FlushContext{FlushHandle: h}).Execute(tpm); *first == nil {
 		*first = err
 	}
 }
 
-func selection(pcr uint) tpm2.TPMLPCRSelection {
-	return tpm2.TPMLPCRSelection{PCRSelections: []tpm2.TPMSPCRSelection{{Hash: tpm2.TPMAlgSHA256, PCRSelect: tpm2.PCClientCompatible.PCRs(pcr)}}}
+func selection(pcrs ...uint) tpm2.TPMLPCRSelection {
+	return tpm2.TPMLPCRSelection{PCRSelections: []tpm2.TPMSPCRSelection{{Hash: tpm2.TPMAlgSHA256, PCRSelect: tpm2.PCClientCompatible.PCRs(pcrs...)}}}
 }
 
 // Measured returns the value of a register that the firmware has extended.
@@ -102,11 +125,25 @@ func (t *TPM) Seal(key []byte) (sealed Sealed, err error) {
 	if _, err := t.Measured(PCRSecureBoot); err != nil { // a seal to an empty register opens for every program
 		return sealed, err
 	}
+	return t.seal(key, 0)
+}
+
+// SealForChange seals a key to this TPM alone, for ChangeWithin. Nobody can foresee PCR 7 after a card was added, so any
+// program that the machine boots in that time can open the key.
+func (t *TPM) SealForChange(key []byte) (Sealed, error) {
+	now, err := tpm2.ReadClock{}.Execute(transport.FromReadWriter(t.conn))
+	if err != nil {
+		return Sealed{}, fmt.Errorf("read the TPM's clock: %w", err)
+	}
+	return t.seal(key, now.CurrentTime.ClockInfo.Clock+uint64(ChangeWithin.Milliseconds()))
+}
+
+func (t *TPM) seal(key []byte, until uint64) (sealed Sealed, err error) {
 	ek, err := t.EndorsementKey()
 	if err != nil {
 		return sealed, err
 	}
-	err = t.withStorage(func(s storage) error {
+	err = t.withStorage(until, func(s storage) error {
 		policy, err := tpm2.PolicyGetDigest{PolicySession: s.policy.Handle()}.Execute(s.tpm)
 		if err != nil {
 			return err
@@ -126,7 +163,7 @@ func (t *TPM) Seal(key []byte) (sealed Sealed, err error) {
 		if err != nil {
 			return fmt.Errorf("seal a key: %w", err)
 		}
-		sealed = Sealed{TPM: Fingerprint(ek), Public: made.OutPublic.Bytes(), Private: made.OutPrivate.Buffer}
+		sealed = Sealed{TPM: Fingerprint(ek), Public: made.OutPublic.Bytes(), Private: made.OutPrivate.Buffer, Until: until}
 		return nil
 	})
 	return sealed, err
@@ -134,21 +171,21 @@ func (t *TPM) Seal(key []byte) (sealed Sealed, err error) {
 
 // Unseal returns the key. Errors: Moved, Cleared, Firmware, or those of a TPM that fails.
 func (t *TPM) Unseal(sealed Sealed) (key []byte, err error) {
-	err = t.withStorage(func(s storage) (err error) {
+	err = t.withStorage(sealed.Until, func(s storage) (err error) {
 		loaded, err := tpm2.Load{
 			ParentHandle: s.root, InPublic: tpm2.BytesAs2B[tpm2.TPMTPublic](sealed.Public), InPrivate: tpm2.TPM2BPrivate{Buffer: sealed.Private},
 		}.Execute(s.tpm)
 		if err != nil {
 			return err
 		}
-		defer s.flush(loaded.ObjectHandle, &err)
+		defer flush(s.tpm, loaded.ObjectHandle, &err)
 		opened, err := tpm2.Unseal{ItemHandle: tpm2.AuthHandle{Handle: loaded.ObjectHandle, Name: loaded.Name, Auth: s.policy}}.Execute(s.tpm)
 		if err == nil {
 			key = opened.OutData.Buffer
 		}
 		return err
 	})
-	if errors.Is(err, tpm2.TPMRCPolicyFail) {
+	if errors.Is(err, tpm2.TPMRCPolicyFail) || errors.Is(err, tpm2.TPMRCPolicy) {
 		return nil, Firmware
 	}
 	if !errors.Is(err, tpm2.TPMRCIntegrity) {

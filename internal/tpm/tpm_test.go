@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-tpm/tpm2"
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -106,6 +107,59 @@ func TestVerify(t *testing.T) {
 	for _, p := range []*evidence.Prover{p, other} {
 		if _, err := p.Answer(challenge, ""); err == nil {
 			t.Error("a TPM with only one of the two keys has opened the challenge")
+		}
+	}
+}
+
+// What vendors put into the firmware does not matter, unless it switches Secure Boot or its protection off.
+func TestVerifyFirmwareOfVendors(t *testing.T) {
+	const x509SHA256 = "\x92\xa4\xd2\x3b\xc0\x96\x79\x40\xb4\x20\xfc\xf9\x8e\xf1\x03\xed"
+	dir := t.TempDir()
+	for name, tt := range map[string]struct {
+		machine *tpmtest.Machine
+		want    string
+	}{
+		"a certificate that Go refuses": {&tpmtest.Machine{Certificate: []byte("\x30\x05\x30\x03\x02\x01\xff")}, ""},
+		"X509-SHA256 in dbx":            {&tpmtest.Machine{Dbx: append([]byte(x509SHA256+"\x5c\x00\x00\x00\x00\x00\x00\x00\x40\x00\x00\x00"), make([]byte, 64)...)}, ""},
+		"texts of the vendor":           {&tpmtest.Machine{Actions: []string{"DMA Protection Disabled\x00", "Security Level is Downgraded to 0"}}, ""},
+		"ROMs of cards":                 {&tpmtest.Machine{ROMs: 2}, ""},
+		"a debugger":                    {&tpmtest.Machine{Actions: []string{"UEFI Debug Mode\x00"}}, "debugger"},
+		"Secure Boot is off":            {&tpmtest.Machine{Insecure: true}, "Secure Boot is off"},
+	} {
+		tt.machine.Dir = dir
+		p := prover(t, tt.machine, "image")
+		if _, err := evidence.Verify(p.Request.AttestationKey, answer(t, p)); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s: %v", name, err)
+		}
+		tt.machine.Off()
+	}
+}
+
+func TestSecureBootThatIsClaimedAfterTheBoot(t *testing.T) {
+	m := &tpmtest.Machine{Dir: t.TempDir(), Insecure: true}
+	p := prover(t, m, "image")
+	m.ClaimSecureBoot(t)
+	a := answer(t, p)
+	for _, want := range []string{"Secure Boot is off", "does not match its digest"} {
+		if _, err := evidence.Verify(p.Request.AttestationKey, a); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		a.EventLog = bytes.Replace(a.EventLog, []byte("S\x00e\x00c\x00"), []byte("X\x00e\x00c\x00"), 1) // which hides the firmware's event
+	}
+}
+
+func TestKeysAtPersistentHandles(t *testing.T) {
+	m := &tpmtest.Machine{Dir: t.TempDir()}
+	first := prover(t, m, "image").Request.EndorsementKey
+	for _, persist := range []func(){
+		func() { m.Persist(t, 0x81010001, tpm2.TPMRHEndorsement, tpm2.ECCEKTemplate) },
+		func() { m.Persist(t, 0x81007460, tpm2.TPMRHEndorsement, tpm2.ECCEKTemplate) },
+		func() { m.Persist(t, 0x81010003, tpm2.TPMRHEndorsement, tpm2.RSAEKTemplate) },
+	} {
+		persist()
+		p := prover(t, m, "image")
+		if _, err := evidence.Verify(p.Request.AttestationKey, answer(t, p)); err != nil || !bytes.Equal(p.Request.EndorsementKey, first) {
+			t.Errorf("the TPM is refused, or has another name: %v", err)
 		}
 	}
 }

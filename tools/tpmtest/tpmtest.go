@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"time"
 	"unicode/utf16"
 
 	"github.com/google/go-tpm/tpm2"
@@ -22,9 +23,12 @@ import (
 // Machine keeps its TPM's state in Dir from boot to boot.
 type Machine struct {
 	Dir         string
-	Insecure    bool   // Secure Boot is off
-	BIOS        bool   // the firmware measures nothing
-	Certificate []byte // the firmware's key; Boot makes one if it is nil
+	Insecure    bool     // Secure Boot is off
+	BIOS        bool     // the firmware measures nothing
+	Certificate []byte   // the firmware's key; Boot makes one if it is nil
+	Dbx         []byte   // the content of that variable
+	ROMs        int      // how many certificates have verified the ROMs of cards
+	Actions     []string // texts that the firmware measures before the separator of PCR 7
 
 	net.Conn
 	cut func()
@@ -39,6 +43,7 @@ const (
 	noAction    uint32 = 3
 	separator   uint32 = 4
 	variable    uint32 = 0x80000001
+	action      uint32 = 0x80000007
 	application uint32 = 0x80000003
 	authority   uint32 = 0x800000e0
 )
@@ -97,6 +102,32 @@ func (m *Machine) Clear(t servers.Owner) {
 	must(t, err)
 }
 
+// AdvanceClock sets the TPM's clock forward, and a minute further for what power cuts have lost.
+func (m *Machine) AdvanceClock(t servers.Owner, by time.Duration) {
+	now, err := tpm2.ReadClock{}.Execute(transport.FromReadWriter(m))
+	must(t, err)
+	_, code, err := tpmutil.RunCommand(m, tpmutil.Tag(tpm2.TPMSTSessions), tpmutil.Command(tpm2.TPMCCClockSet),
+		tpm2.TPMRHOwner, uint32(9), tpm2.TPMRSPW, [5]byte{}, now.CurrentTime.ClockInfo.Clock+uint64((by+time.Minute).Milliseconds()))
+	if err != nil || code != 0 {
+		t.Fatalf("TPM2_ClockSet: code %#x, %v", code, err)
+	}
+}
+
+// Persist makes a primary key, and leaves it at a persistent handle, as another operating system would.
+func (m *Machine) Persist(t servers.Owner, handle tpm2.TPMHandle, hierarchy tpm2.TPMHandle, template tpm2.TPMTPublic) {
+	chip := transport.FromReadWriter(m)
+	made, err := tpm2.CreatePrimary{PrimaryHandle: hierarchy, InPublic: tpm2.New2B(template)}.Execute(chip)
+	must(t, err)
+	_, err = tpm2.EvictControl{Auth: tpm2.TPMRHOwner, ObjectHandle: tpm2.NamedHandle{Handle: made.ObjectHandle, Name: made.Name}, PersistentHandle: handle}.Execute(chip)
+	must(t, err)
+}
+
+// ClaimSecureBoot measures what firmware with Secure Boot would, as a program could after the boot.
+func (m *Machine) ClaimSecureBoot(t servers.Owner) {
+	m.variable(t, variable, "SecureBoot", []byte{1})
+	m.secureBootKeys(t)
+}
+
 // MeasurementLog returns the event log of this boot.
 func (m *Machine) MeasurementLog() ([]byte, error) { return bytes.Clone(m.log.Bytes()), nil }
 
@@ -114,7 +145,14 @@ func (m *Machine) secureBootKeys(t servers.Owner) {
 	for _, name := range []string{"PK", "KEK", "db"} {
 		m.variable(t, variable, name, pack(t, []byte(x509GUID), uint32(28+len(entry)), uint32(0), uint32(len(entry)), entry))
 	}
+	m.variable(t, variable, "dbx", m.Dbx)
+	for _, text := range m.Actions {
+		m.measure(t, 7, action, []byte(text))
+	}
 	m.measure(t, 7, separator, make([]byte, 4))
+	for i := range m.ROMs {
+		m.variable(t, authority, "db", pack(t, [16]byte{}, byte(i)))
+	}
 	m.variable(t, authority, "db", entry)
 }
 

@@ -55,11 +55,11 @@ func Verify(attestationKey []byte, a *v1.AttestRequest) (programs []string, err 
 	if err != nil {
 		return nil, errs.E(errs.Denied, opAttest, "the quote does not confirm the event log: %w", err).WithHint(distrust)
 	}
-	state, err := attest.ParseSecurebootState(events)
+	on, err := secureBoot(events)
 	if err != nil {
-		return nil, errs.E(errs.Denied, opAttest, "the event log does not prove Secure Boot: %w", err).WithHint("update the firmware")
+		return nil, errs.E(errs.Denied, opAttest, "the event log does not prove Secure Boot: %w", err).WithHint("check the firmware's setup, and update the firmware; or join the machine with a token")
 	}
-	if !state.Enabled {
+	if !on {
 		return nil, errs.E(errs.Denied, opAttest, "Secure Boot is off").WithHint("enrol the site's keys, and switch it on in the firmware's setup")
 	}
 	for _, e := range events {
@@ -85,7 +85,7 @@ func replay(attestationKey []byte, a *v1.AttestRequest) ([]attest.Event, error) 
 	}
 	var pcrs []attest.PCR
 	for i, index := range quoted() {
-		pcrs = append(pcrs, attest.PCR{Index: index, Digest: a.GetPcrs()[i], DigestAlg: crypto.SHA256})
+		pcrs = append(pcrs, attest.PCR{Index: int(index), Digest: a.GetPcrs()[i], DigestAlg: crypto.SHA256})
 	}
 	if err := key.VerifyAll([]attest.Quote{{Quote: a.GetQuote(), Signature: a.GetSignature()}}, pcrs, nonce(a)); err != nil {
 		return nil, err
@@ -99,6 +99,5 @@ func replay(attestationKey []byte, a *v1.AttestRequest) ([]attest.Event, error) 
 
 // isMarker reports whether a digest is of the fixed texts that firmware measures between programs.
 func isMarker(digest []byte) bool {
-	markers := []string{"\x00\x00\x00\x00", "Calling EFI Application from Boot Option", "Returning from EFI Application from Boot Option"}
-	return slices.ContainsFunc(markers, func(text string) bool { return sha256.Sum256([]byte(text)) == [sha256.Size]byte(digest) })
+	return isDigestOf(digest, "\x00\x00\x00\x00", "\xff\xff\xff\xff", "Calling EFI Application from Boot Option", "Returning from EFI Application from Boot Option")
 }
