@@ -50,7 +50,8 @@ func usable(f *os.File) error {
 	}
 	sector, err := unix.IoctlGetInt(int(f.Fd()), unix.BLKSSZGET)
 	if err == nil && sector != nodedisk.Sector {
-		err = errs.E(errs.Invalid, "", "%s has sectors of %d bytes, and GRUB boots from those of %d", f.Name(), sector, nodedisk.Sector).WithHint("name another disk")
+		err = errs.E(errs.Invalid, "", "%s has sectors of %d bytes, and a boot disk is written for those of %d", f.Name(), sector, nodedisk.Sector).
+			WithHint("name another disk; or format this one with 512-byte sectors (nvme format --lbaf); or boot from the network, and name it in runink.state")
 	}
 	return err
 }

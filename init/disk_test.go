@@ -115,10 +115,39 @@ func tablesAreWhole(t *testing.T, f *os.File) {
 	super := make([]byte, 1024)
 	_, err := f.ReadAt(super, 1024)
 	check(t, err)
-	_, block := extSize(super)
+	block := int64(1024) << binary.LittleEndian.Uint32(super[0x18:])
 	perGroup, each := int64(binary.LittleEndian.Uint32(super[0x28:])), int64(binary.LittleEndian.Uint16(super[0x58:]))
 	if perGroup*each%block != 0 {
 		t.Errorf("%d inodes of %d bytes in a group do not fill blocks of %d", perGroup, each, block)
+	}
+}
+
+// A file system that Linux refuses is made again only if it is of more than 8 TiB, by go-diskfs alone, and was never mounted.
+func TestOnlyAnUnmountableStateIsDropped(t *testing.T) {
+	const tenTB, oneTB = 10e12 / 4096, 1e12 / 4096
+	for name, tc := range map[string]struct {
+		blocks           uint32
+		mounts, features byte
+		want             verdict
+	}{
+		"10 TB of an earlier release": {tenTB, 0, 0, unmade},
+		"1 TB":                        {oneTB, 0, 0, ours},
+		"grown to 10 TB":              {tenTB, 1, 0, ours},
+		"10 TB of this release":       {tenTB, 0, 0x10, ours},
+	} {
+		f := diskFile(t, minDisk)
+		check(t, prepareDisk(f, "disk", quiet))
+		super := make([]byte, 1024)
+		_, err := f.ReadAt(super, 1024)
+		check(t, err)
+		binary.LittleEndian.PutUint32(super[0x4:], tc.blocks)
+		super[0x18], super[0x34], super[0x60] = 2, tc.mounts, super[0x60]|tc.features
+		_, err = f.WriteAt(super, 1024)
+		check(t, err)
+		dropped, err := dropUnmountable(f.Name(), f.Name())
+		if got, _ := verdictOf(t, f); err != nil || got != tc.want || dropped != (got == unmade) {
+			t.Errorf("%s: the verdict is %d, want %d: %v", name, got, tc.want, err)
+		}
 	}
 }
 

@@ -1,7 +1,6 @@
 package pid1
 
 import (
-	"encoding/binary"
 	"errors"
 	"io"
 	"os"
@@ -71,15 +70,15 @@ func growFileSystem(dev, dir string) (from, to int64, err error) {
 		return 0, 0, errs.E(errs.Internal, op, "%w", err)
 	}
 	defer f.Close()
-	super := make([]byte, 1024)
-	if _, err := f.ReadAt(super, 1024); err != nil {
+	super, err := nodedisk.ReadExt4(f)
+	if err != nil {
 		return 0, 0, errs.E(errs.Internal, op, "%w", err)
 	}
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
 		return 0, 0, errs.E(errs.Internal, op, "%w", err)
 	}
-	blocks, each := extSize(super)
+	blocks, each := super.Blocks, super.BlockSize
 	if size-blocks*each < worthGrowing {
 		return blocks * each, blocks * each, nil
 	}
@@ -93,16 +92,6 @@ func growFileSystem(dev, dir string) (from, to int64, err error) {
 		return blocks * each, blocks * each, errs.E(errs.Internal, op, "from %d to %d blocks: %w", blocks, want, errno)
 	}
 	return blocks * each, size, nil
-}
-
-// extSize reads s_blocks_count and the size of a block from a superblock.
-func extSize(super []byte) (blocks, each int64) {
-	low, high := binary.LittleEndian.Uint32(super[0x4:]), binary.LittleEndian.Uint32(super[0x150:])
-	const has64bit = 0x80
-	if binary.LittleEndian.Uint32(super[0x60:])&has64bit == 0 {
-		high = 0
-	}
-	return int64(high)<<32 | int64(low), 1024 << binary.LittleEndian.Uint32(super[0x18:])
 }
 
 // growState makes the mounted state as large as its device; where that fails the node goes

@@ -46,6 +46,11 @@ func (m *machine) mountState(ctx context.Context) error {
 		return err
 	}
 	if err := unix.Mount(device, nodecfg.StateDir, "ext4", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOATIME, "errors=remount-ro"); err != nil {
+		if dropped, err := dropUnmountable(d.path(), device); err != nil {
+			return errs.Wrap(op, err)
+		} else if dropped {
+			m.end(request{reboot, "an earlier release made a file system on " + d.path() + " that Linux has never mounted; the next boot makes a new one"})
+		}
 		return errs.E(errs.Corrupt, op, "mount %s: %w", d.path(), err).
 			WithHint("the file system of %s is damaged: take an image of it, check it with e2fsck on another machine, or zero its first and last MiB to start with an empty one", d.path())
 	}
@@ -56,6 +61,23 @@ func (m *machine) mountState(ctx context.Context) error {
 	}
 	m.growState(device, nodecfg.StateDir)
 	return stateFolders(nodecfg.StateDir, nodecfg.NodeDir, nodecfg.GenerationFile)
+}
+
+// dropUnmountable leaves a disk unmade if the file system on device, which is the disk or its decrypted view, could never be used.
+func dropUnmountable(path, device string) (dropped bool, err error) {
+	content, err := os.Open(device)
+	if err != nil {
+		return false, err
+	}
+	defer content.Close()
+	if super, err := nodedisk.ReadExt4(content); err != nil || !super.NeverMountable() {
+		return false, err
+	}
+	raw, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return false, err
+	}
+	return true, errors.Join(writeSector(raw, madeOffset, make([]byte, sectorSize)), raw.Close())
 }
 
 // chooseState finds the disk of the node's state; or memory says why it is kept in memory.
@@ -249,15 +271,19 @@ func makeDisk(dev *os.File, size int64) error {
 	if err != nil {
 		return err
 	}
-	if err := makeFileSystem(dev, size, id, 0); err != nil {
+	var sectorsPerBlock uint8
+	if sector, err := unix.IoctlGetInt(int(dev.Fd()), unix.BLKSSZGET); err == nil && sector > 1024 { // A plain file has no sectors.
+		sectorsPerBlock = uint8(sector / sectorSize) // Linux mounts no blocks that are smaller than the disk's sectors.
+	}
+	if err := makeFileSystem(dev, size, id, sectorsPerBlock); err != nil {
 		return err
 	}
 	return writeSector(dev, madeOffset, nodedisk.Label(nodedisk.StateMade, id))
 }
 
-// makeFileSystem chooses the size of a block itself if sectorsPerBlock is 0.
+// makeFileSystem leaves the end of a large disk to growState. It chooses the size of a block itself if sectorsPerBlock is 0.
 func makeFileSystem(dev *os.File, size int64, id uuid.UUID, sectorsPerBlock uint8) error {
-	if err := nodedisk.MakeExt4(dev, size, ext4.Params{UUID: &id, VolumeName: "runink-state", SectorsPerBlock: sectorsPerBlock}); err != nil {
+	if err := nodedisk.MakeGrowingExt4(dev, size, ext4.Params{UUID: &id, VolumeName: "runink-state", SectorsPerBlock: sectorsPerBlock}); err != nil {
 		return errs.E(errs.Internal, "make ext4", "%w", err)
 	}
 	if err := fault.Hit("init.disk.file-system-written"); err != nil {
