@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
@@ -34,8 +35,8 @@ A node that is not ready with the new release within minutes goes back to the on
 The command then stops with an error that names the node. Typed again, it goes on: nodes that have the
 release are left alone.
 
-Nothing is changed if a node is not well, or if one of the nodes cannot be upgraded this way. Nodes that
-boot from the network or a medium get a new image there.`,
+Nothing is changed if a node is lost, or if one of the nodes cannot be upgraded this way. An unhealthy
+node is upgraded too. Nodes that boot from the network or a medium get a new image there.`,
 		Example: "  runink node upgrade\n  runink node upgrade n4 n5 --binary ./runink\n  runink node upgrade --image build/metal",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			if timeout <= 0 {
@@ -216,8 +217,8 @@ func (u *nodeUpgrade) well(ctx context.Context) ([]*v1.Node, error) {
 			WithHint("it rises when no control node holds it back with runink.stateversion (docs/operate/upgrade.md)")
 	}
 	for _, n := range list.GetNodes() {
-		if runsSlices(n) && !sleeps(n) && !slices.Contains([]string{"ready", "draining", "drained"}, n.GetState()) {
-			return nil, errs.E(errs.Unavailable, opUpgrade, "node %s is %s, and a cluster is upgraded while all its nodes are well", n.GetName(), n.GetState()).
+		if runsSlices(n) && !sleeps(n) && !slices.Contains([]string{"ready", "draining", "drained", "unhealthy"}, n.GetState()) {
+			return nil, errs.E(errs.Unavailable, opUpgrade, "node %s is %s, and a cluster is upgraded only while all its nodes answer", n.GetName(), n.GetState()).
 				WithHint("`runink doctor` says what it lacks; `runink node remove %s` if it does not come back", n.GetName())
 		}
 	}
@@ -322,8 +323,11 @@ func (u *nodeUpgrade) one(ctx context.Context, n *v1.Node) error {
 	if err != nil {
 		return err
 	}
-	ready := before.GetNodesReady()
-	if n.GetCordoned() && ours {
+	ready, err := u.readyWorkers(ctx)
+	if err != nil {
+		return err
+	}
+	if n.GetCordoned() && ours && !unhealthy(n) {
 		ready++
 	}
 	if !u.has(n) {
@@ -363,10 +367,14 @@ func (u *nodeUpgrade) one(ctx context.Context, n *v1.Node) error {
 		if slices.Contains(st.GetUpgradeFirst(), name) && time.Since(kept) < min(askAgain, u.timeout/2) {
 			return "the leader has not seen the end of its trial", nil
 		}
-		if err != nil || voting(st) >= voting(before) && st.GetNodesReady() >= ready {
+		if err != nil {
 			return "", err
 		}
-		return fmt.Sprintf("%d of %d control nodes vote, %d of %d nodes are ready", voting(st), voting(before), st.GetNodesReady(), ready), nil
+		now, err := u.readyWorkers(ctx)
+		if err != nil || voting(st) >= voting(before) && now >= ready {
+			return "", err
+		}
+		return fmt.Sprintf("%d of %d control nodes vote, %d of %d nodes are ready", voting(st), voting(before), now, ready), nil
 	})
 	if err != nil {
 		return err
@@ -375,8 +383,32 @@ func (u *nodeUpgrade) one(ctx context.Context, n *v1.Node) error {
 		return errs.E(errs.Timeout, opUpgrade, "node %s is upgraded, and the cluster is not as it was before within %s: %s", name, u.timeout, last).
 			WithHint("`runink node list` and `runink doctor` show who is missing; then type the command again")
 	}
-	u.say("%s: ready", name)
+	if n, err = u.nodes.Get(ctx, &v1.GetNodeRequest{Name: name}); err != nil {
+		return err
+	} else if unhealthy(n) {
+		u.say("%s: upgraded, and unhealthy as before; `runink node list` says why", name)
+	} else {
+		u.say("%s: ready", name)
+	}
 	return nil
+}
+
+// readyWorkers counts from the list of nodes, because leaders of different releases count differently in their status.
+func (u *nodeUpgrade) readyWorkers(ctx context.Context) (ready int, err error) {
+	list, err := u.nodes.List(ctx, &v1.ListNodesRequest{})
+	for _, n := range list.GetNodes() {
+		if n.GetState() == "ready" {
+			ready++
+		}
+	}
+	return ready, err
+}
+
+func unhealthy(n *v1.Node) bool { return n.GetState() == "unhealthy" }
+
+// isDrained also recognizes an unhealthy node without slices, whose state does not show the drain.
+func isDrained(n *v1.Node) bool {
+	return n.GetState() == "drained" || unhealthy(n) && n.GetCordoned() && proto.Size(n.GetAllocated()) == 0
 }
 
 // voting counts the control nodes that vote and answer.
@@ -386,7 +418,7 @@ func voting(st *v1.ClusterStatusResponse) int { return int(st.GetVoters()) - len
 func (u *nodeUpgrade) drained(ctx context.Context, name string, ours bool) error {
 	last, err := u.until(ctx, func() (string, error) {
 		n, err := u.nodes.Get(ctx, &v1.GetNodeRequest{Name: name})
-		if err != nil || n.GetState() == "drained" {
+		if err != nil || isDrained(n) {
 			return "", err
 		}
 		return "it is " + n.GetState(), nil
@@ -413,7 +445,7 @@ func (u *nodeUpgrade) replace(ctx context.Context, n *v1.Node, ours bool) (*v1.N
 	if err != nil {
 		return nil, err
 	}
-	name, sent := n.GetName(), u.offer.outdated(n)
+	name, sent, wasUnhealthy := n.GetName(), u.offer.outdated(n), unhealthy(n)
 	arrived := func() bool {
 		return u.hasRunink(n) && !slices.ContainsFunc(u.offer.outdated(n), func(other string) bool { return slices.Contains(sent, other) })
 	}
@@ -431,7 +463,7 @@ func (u *nodeUpgrade) replace(ctx context.Context, n *v1.Node, ours bool) (*v1.N
 		switch {
 		case p == nil:
 			return "it is " + n.GetState() + ", without a session", nil
-		case p.GetFailed() == req.GetRequestId(), arrived() && n.GetState() == "drained":
+		case p.GetFailed() == req.GetRequestId(), arrived() && isDrained(n) && (wasUnhealthy || !unhealthy(n)):
 			return "", nil
 		case p.GetDigest() == "": // a new agent that is still hashing its program would refuse the request
 			return "it has not said what it runs", nil

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
@@ -26,8 +27,9 @@ type hosts struct {
 	did    []string
 	// What goes wrong, by node.
 	busy, back, gone string
-	deaf             int               // upgrades that get lost on the way
-	others           map[string]string // the programs beside each engine, which only new agents name
+	deaf             int                 // upgrades that get lost on the way
+	others           map[string]string   // the programs beside each engine, which only new agents name
+	fails            map[string][]string // the programs with which a node is unhealthy
 }
 
 const oldProgram, newProgram = "sha256:0000000000001111", "sha256:2222222222223333"
@@ -48,21 +50,31 @@ func (h *hosts) node(name string) *v1.Node {
 }
 
 func (h *hosts) Status(context.Context, *v1.ClusterStatusRequest, ...grpc.CallOption) (*v1.ClusterStatusResponse, error) {
-	h.status.NodesReady = 0
-	for _, n := range h.all {
-		if n.GetState() == "ready" {
-			h.status.NodesReady++
-		}
-	}
 	return h.status, nil
 }
 
 func (h *hosts) List(context.Context, *v1.ListNodesRequest, ...grpc.CallOption) (*v1.ListNodesResponse, error) {
-	return &v1.ListNodesResponse{Nodes: h.all}, nil
+	out := &v1.ListNodesResponse{}
+	for _, n := range h.all {
+		out.Nodes = append(out.Nodes, h.shown(n))
+	}
+	return out, nil
 }
 
 func (h *hosts) Get(_ context.Context, req *v1.GetNodeRequest, _ ...grpc.CallOption) (*v1.Node, error) {
-	return h.node(req.GetName()), nil
+	return h.shown(h.node(req.GetName())), nil
+}
+
+// shown hides the drain of a node that fails its checks, as the leader does.
+func (h *hosts) shown(n *v1.Node) *v1.Node {
+	if fails := h.fails[n.GetName()]; n.GetProgram() == nil || !slices.Contains(fails, n.GetProgram().GetDigest()) {
+		return n
+	}
+	shown := proto.CloneOf(n)
+	if shown.State = "unhealthy"; n.GetState() == "draining" {
+		shown.Allocated = &v1.Resources{MilliCpu: 100}
+	}
+	return shown
 }
 
 func (h *hosts) Drain(_ context.Context, req *v1.DrainNodeRequest, _ ...grpc.CallOption) (*v1.Node, error) {
@@ -168,6 +180,29 @@ func TestNodeUpgrade(t *testing.T) {
 			t.Errorf("a second time it did %q: %+v, %v", h.did, out, err)
 		}
 	})
+}
+
+func TestNodeUpgradeOfUnhealthyNodes(t *testing.T) {
+	const all = "upload, drain n2, upgrade n2, resume n2, drain n3, upgrade n3, resume n3"
+	for _, tc := range []struct {
+		name       string
+		fails      []string
+		busy       string
+		did, error string
+	}{
+		{"the old release is the cause", []string{oldProgram}, "", all, "<nil>"},
+		{"the hardware is the cause", []string{oldProgram, newProgram}, "", all, "<nil>"},
+		{"a job still runs there", []string{oldProgram}, "n2", "upload, drain n2, resume n2", "was not moved away"},
+		{"the new release is the cause", []string{newProgram}, "", "upload, drain n2, upgrade n2", "it is unhealthy"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHosts("n2", "n3")
+			h.fails, h.busy = map[string][]string{"n2": tc.fails}, tc.busy
+			if _, err := h.upgrade(t); strings.Join(h.did, ", ") != tc.did || !strings.Contains(fmt.Sprint(err), tc.error) {
+				t.Errorf("%s: it did %q: %v", tc.name, h.did, err)
+			}
+		})
+	}
 }
 
 // A node of the first release says nothing of its program: whether its disk can take an image is known after it

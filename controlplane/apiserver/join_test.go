@@ -585,3 +585,22 @@ func TestNodeWithoutAnAgentIsNotJoining(t *testing.T) {
 		}
 	}
 }
+
+func TestControlOnlyNodesCountAsReady(t *testing.T) {
+	t.Parallel()
+	c := oneNode(t)
+	c.joinAs("n2", nodecfg.RoleControl)
+	last := c.joinAs("n3", nodecfg.RoleControl)
+	ready := func(want int32) {
+		c.eventually(fmt.Sprint(want, " nodes are ready"), func() error {
+			st, err := v1.NewClusterServiceClient(c.operator()).Status(c.ctx(), &v1.ClusterStatusRequest{})
+			if err == nil && (st.Voters != 3 || st.NodesReady != want) {
+				err = fmt.Errorf("%d vote, and %d are ready", st.Voters, st.NodesReady)
+			}
+			return err
+		})
+	}
+	ready(2) // n1 has no agent
+	last.stop(t)
+	ready(1)
+}

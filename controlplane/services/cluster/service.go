@@ -5,6 +5,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/buildinfo"
@@ -119,9 +121,11 @@ func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.
 	if l, ok := h.Peers.LeaderNode(); ok {
 		out.Leader = l.Name
 	}
+	votes := map[string]bool{}
 	for _, m := range h.Barn.Members() {
 		if m.Voter {
 			out.Voters++
+			votes[s.memberName(m.ID)] = true
 		}
 	}
 	if req.GetConsistency() != v1.Consistency_CONSISTENCY_STALE {
@@ -132,7 +136,7 @@ func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.
 		return nil, err
 	}
 	for _, n := range list {
-		if n.GetState() == "ready" {
+		if n.GetState() == model.NodeReady || n.GetState() == model.NodeControl && votes[n.GetName()] && !slices.Contains(out.VotersAway, n.GetName()) {
 			out.NodesReady++
 		}
 	}
