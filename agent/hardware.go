@@ -21,11 +21,13 @@ type hardware struct {
 	machine fs.FS // the host's file system
 
 	// Only the goroutine that checks uses these.
+	guest  *bool
 	gpus   int
 	memory int64
 	ports  map[string]bool // of RDMA, which have been active
 
 	latestCheck
+	blind atomic.Bool // the check of memory errors has no source
 }
 
 // latestCheck holds the result of a repeated check, for heartbeats to read.
@@ -76,12 +78,25 @@ func (h *hardware) checkMemory() error {
 }
 
 func (h *hardware) checkMemoryErrors() error {
+	found := false
+	defer func() { h.blind.Store(!found && !h.virtual()) }()
 	return h.each("sys/devices/system/edac/mc/mc*/ue_count", func(file, count string) error {
+		found = true
 		if n, err := strconv.Atoi(count); err != nil || n == 0 {
 			return err
 		}
 		return fmt.Errorf("the memory controller %s has counted uncorrected errors: %s", path.Base(path.Dir(file)), count)
 	})
+}
+
+// virtual recognizes a guest, whose host checks the memory. Only x86 has a flag for that, so other guests are known by their maker.
+func (h *hardware) virtual() bool {
+	if h.guest == nil {
+		cpu, _ := fs.ReadFile(h.machine, "proc/cpuinfo") // A machine that does not tell counts as real.
+		maker, _ := fs.ReadFile(h.machine, "sys/class/dmi/id/sys_vendor")
+		h.guest = new(bytes.Contains(cpu, []byte(" hypervisor")) || bytes.HasPrefix(maker, []byte("QEMU")))
+	}
+	return *h.guest
 }
 
 func (h *hardware) checkGPUs() error {

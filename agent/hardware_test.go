@@ -47,3 +47,19 @@ func TestBuiltInHealthChecks(t *testing.T) {
 		})
 	}
 }
+
+func TestCheckOfMemoryErrorsWithoutASource(t *testing.T) {
+	for file, tt := range map[string]struct {
+		text  string
+		blind bool
+	}{
+		"sys/devices/system/edac/mc/power/control": {"auto\n", true},
+		"sys/devices/system/edac/mc/mc0/ue_count":  {"0\n", false},
+		"proc/cpuinfo": {"flags\t: fpu hypervisor lahf_lm\n", false},
+	} {
+		h := &hardware{machine: fstest.MapFS{file: {Data: []byte(tt.text)}}}
+		if err := h.checkMemoryErrors(); err != nil || h.blind.Load() != tt.blind {
+			t.Errorf("with %s the check is blind: %v, %v", file, h.blind.Load(), err)
+		}
+	}
+}

@@ -9,13 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/runink/runink/agent/systems"
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/kmod"
 	"github.com/runink/runink/internal/system"
 	"github.com/runink/runink/slice/volume"
 )
@@ -38,22 +37,15 @@ func (a *Agent) newSystems() (*systems.Cache, error) {
 			return a.fetch(ctx, a.cfg.Log, &apiv1.DownloadBlobRequest{Digest: digest, Offset: offset}, w, func(error) {})
 		},
 		Peers: &http.Client{Transport: &http.Transport{TLSClientConfig: a.cfg.Peers, DisableKeepAlives: true}},
-		Rate:  fetchRate, Room: a.roots.room, Mount: a.mountSystem, Verifies: volume.Verifies(), InUse: a.systemsInUse,
+		Rate:  a.fetchRate, Room: a.roots.room, Mount: a.mountSystem, Verifies: volume.Verifies(), InUse: a.systemsInUse,
 		Signer: a.cfg.Signer, Kernel: a.cfg.Kernel, TimeScale: a.cfg.TimeScale, Log: a.cfg.Log,
 	}), nil
 }
 
-// fetchRate is an eighth of the fastest link, so that the four nodes that a source serves leave half of its link to
-// heartbeats and jobs. It is 0 if no network card tells its speed.
-func fetchRate() (bytes int64) {
-	cards, _ := filepath.Glob("/sys/class/net/*/device") // it fails only for a bad pattern
-	for _, card := range cards {
-		text, err := os.ReadFile(filepath.Join(filepath.Dir(card), "speed"))
-		if megabits, parseErr := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 32); err == nil && parseErr == nil {
-			bytes = max(bytes, megabits*1e6/8/8)
-		}
-	}
-	return bytes
+// fetchRate is an eighth of the link that peers use, so that the four nodes that a source serves leave half of its link to
+// heartbeats and jobs. It is 0 if that link does not tell its speed.
+func (a *Agent) fetchRate() (bytes int64) {
+	return linkMegabits(firstAddress(a.cfg.Addresses())) * 1e6 / 8 / 8
 }
 
 func (a *Agent) systemsInUse() (all []*apiv1.SystemVersion) {
@@ -87,6 +79,14 @@ func (m *mountedSystem) Close() error {
 
 // mountSystem uses a new folder each time, so that no parked sandbox with a damaged mount is taken for one of its successor.
 func (a *Agent) mountSystem(file string, v *apiv1.SystemVersion) (systems.Mount, error) {
+	if err := kmod.Load(kmod.Volumes); err != nil {
+		return nil, err
+	}
+	if v.Kernel == "" { // On the image no job runs without a system.
+		if err := kmod.Load(kmod.Jobs); err != nil {
+			return nil, err
+		}
+	}
 	if err := publicFolder(a.cfg.Systems); err != nil {
 		return nil, err
 	}

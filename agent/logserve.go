@@ -94,7 +94,7 @@ func (a *Agent) readLogs(ctx context.Context, req *apiv1.LogRequest, send func(*
 		return err
 	}
 	if req.Report != "" {
-		return sendReport(req, send)
+		return sendReport(ctx, req, send)
 	}
 	logs := make([]*logStream, len(names))
 	for i, name := range names {
@@ -116,8 +116,8 @@ func (a *Agent) readLogs(ctx context.Context, req *apiv1.LogRequest, send func(*
 	return errors.Join(out...)
 }
 
-func sendReport(req *apiv1.LogRequest, send func(*apiv1.LogChunk) error) error {
-	data, err := diagnose.Report(req.Report)
+func sendReport(ctx context.Context, req *apiv1.LogRequest, send func(*apiv1.LogChunk) error) error {
+	data, err := diagnose.Report(ctx, req.Report)
 	if err != nil {
 		return err
 	}

@@ -4,9 +4,14 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/vishvananda/netlink"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
@@ -177,4 +182,31 @@ func (n *NodeNetwork) SetPeers(peers []*apiv1.Peer) error {
 	}
 	n.peers, n.peersSet = out, time.Now()
 	return nil
+}
+
+// firstAddress returns the one that peers use, or "".
+func firstAddress(all []string) string {
+	if len(all) == 0 {
+		return ""
+	}
+	return all[0]
+}
+
+// linkMegabits returns the speed of the interface that has an address, or 0 if it is not known. Bonds and VLANs tell theirs too.
+func linkMegabits(address string) int64 {
+	all, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	at := slices.IndexFunc(all, func(a netlink.Addr) bool { return a.IP.String() == address })
+	if err != nil || at < 0 {
+		return 0
+	}
+	link, err := netlink.LinkByIndex(all[at].LinkIndex)
+	if err != nil {
+		return 0
+	}
+	text, err := os.ReadFile("/sys/class/net/" + link.Attrs().Name + "/speed")
+	megabits, parseErr := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 32)
+	if err != nil || parseErr != nil {
+		return 0
+	}
+	return max(megabits, 0)
 }

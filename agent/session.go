@@ -17,6 +17,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/nodeclock"
 	"github.com/runink/runink/slice/keeper"
 	"github.com/runink/runink/slice/volume"
@@ -105,6 +106,7 @@ func (a *Agent) session(ctx context.Context, within time.Duration, welcomed func
 	hello.Capacity.Memory = max(0, hello.Capacity.Memory-inMemory)
 	s := &session{
 		a: a, stream: stream, notEnforced: hello.NotEnforced, failing: hello.Failing, program: hello.Program, inMemory: inMemory, gpus: hello.Gpus,
+		address: firstAddress(hello.Addresses),
 		desired: make(chan *apiv1.DesiredState, 1), dead: make(chan *apiv1.DesiredState, 1),
 		recorded: make(chan uint64, 1), logs: map[string]context.CancelFunc{},
 	}
@@ -177,6 +179,7 @@ type session struct {
 	// notEnforced is what the leader was told of this node.
 	notEnforced []string
 	failing     []string
+	address     string // the one that peers use
 	program     *apiv1.Program
 	gpus        []string
 	inMemory    int64                    // what it was not offered, for systems
@@ -208,6 +211,8 @@ func (s *session) change(caps *keeper.Capabilities) nodeChange {
 		return nodeChange(fmt.Sprintf("what this node does not enforce has changed, from %q to %q", s.notEnforced, notEnforced))
 	case !slices.Equal(failing, s.failing):
 		return nodeChange(fmt.Sprintf("what this node does not do has changed, from %q to %q", s.failing, failing))
+	case firstAddress(s.a.cfg.Addresses()) != s.address:
+		return "the address of this node has changed"
 	case s.a.systemsInMemory() != s.inMemory:
 		return "the memory that systems take has changed"
 	case !slices.Equal(s.a.gpuKinds(), s.gpus):
@@ -308,6 +313,9 @@ func (a *Agent) notEnforced(caps *keeper.Capabilities) []string {
 	all := slices.Concat(caps.NotEnforced, a.cfg.Network.NotEnforced(), a.cfg.NotEnforced())
 	if a.systems != nil && a.systems.Room() > 0 && !volume.Verifies() {
 		all = append(all, unverified)
+	}
+	if a.hardware.blind.Load() {
+		all = append(all, nodecfg.NoMemoryErrors+"the kernel has no EDAC driver for this machine's memory controller")
 	}
 	if caps.Unconfined && a.cfg.RunsJobs() {
 		all = append(all, unconfined)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -119,7 +120,7 @@ func TestListing(t *testing.T) {
 	if records[0].Name != "." {
 		t.Errorf("the first record is %q, want the root folder", records[0].Name)
 	}
-	for _, index := range []string{"modules.dep", "modules.builtin", "modules.load"} {
+	for _, index := range []string{"modules.dep", "modules.builtin", "modules.load", "modules.groups"} {
 		if !seen["lib/modules/"+k.Release+"/"+index] {
 			t.Errorf("%s is missing", index)
 		}
@@ -154,6 +155,10 @@ func TestModules(t *testing.T) {
 				}
 			}
 		}
+	}
+	index := regexp.MustCompile(`(?s)bonding.ko max_bonds=0\nnfs .*/sunrpc.ko\n.*/nfs.ko\n.*nfs \S*/nfsv4.ko\n`)
+	if got := groupIndex(mods); !index.Match(got) || slices.Contains(load, "nfsv4") {
+		t.Errorf("a boot loads %q, and the groups are\n%s", load, got)
 	}
 	var dep bytes.Buffer
 	check(t, writeModulesDep(&dep, mods))

@@ -97,7 +97,8 @@ func BaseInitramfs(k *Kernel, level int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := t.addModules(k, mods, load); err != nil {
+	_, grouped := groupedModules(mods) // Tests use them without the agent, which would load them.
+	if err := t.addModules(k, mods, append(load, grouped...)); err != nil {
 		return nil, err
 	}
 	return t.pack(level)

@@ -124,7 +124,7 @@ func newContents(o MediaOptions, kind string) (*contents, error) {
 }
 
 func plainContents(o MediaOptions) (_ *contents, err error) {
-	c := &contents{cmdline: strings.Join(append([]string{nodecfg.ConsoleWords(arch.Named(arch.AMD64).Serial)}, o.Words...), " ")}
+	c := &contents{cmdline: nodecfg.KernelLine(arch.Named(arch.AMD64).Serial, o.Words)}
 	if c.cfg, err = checkWords(o.Words); err != nil {
 		return nil, err
 	}

@@ -25,6 +25,7 @@ var metalFolders = []struct {
 	{"disks", []string{
 		"drivers/ata", "drivers/nvme/host", "drivers/scsi", "drivers/message/fusion", "drivers/mmc/core",
 		"drivers/mmc/host", "drivers/ufs", "drivers/block/virtio_blk.ko", "drivers/block/xen-blkfront.ko", "drivers/cdrom",
+		"drivers/pci/controller", "drivers/block/mtip32xx",
 	}},
 	{"network", []string{
 		"drivers/net/ethernet", "drivers/net/phy", "drivers/net/mdio", "drivers/net/pcs", "drivers/net/usb",
@@ -36,7 +37,7 @@ var metalFolders = []struct {
 	}},
 	{"machine", []string{
 		"drivers/watchdog", "drivers/char/hw_random", "drivers/char/ipmi", "drivers/char/tpm", "drivers/char/virtio_console.ko",
-		"drivers/mfd", "drivers/i2c/busses", "drivers/acpi", "drivers/cpufreq", "drivers/thermal", "drivers/virtio", "drivers/hv",
+		"drivers/edac", "drivers/mfd", "drivers/i2c/busses", "drivers/acpi", "drivers/cpufreq", "drivers/thermal", "drivers/virtio", "drivers/hv",
 		"drivers/firmware/qemu_fw_cfg.ko", "drivers/input/evdev.ko", "drivers/input/keyboard/atkbd.ko", "drivers/input/serio",
 		"net/vmw_vsock", "net/9p", "arch/x86/crypto", "arch/arm64/crypto",
 	}},

@@ -43,7 +43,7 @@ func TestMetalModules(t *testing.T) {
 	for _, name := range []string{
 		"e1000e", "igb", "ixgbe", "i40e", "ice", "r8169", "tg3", "bnxt_en", "mlx5_core", "virtio_net", "vmxnet3",
 		"ahci", "nvme", "megaraid_sas", "mpt3sas", "virtio_blk", "sd_mod", "sr_mod", "xhci_pci", "usb_storage", "uas", "sdhci_pci",
-		"iTCO_wdt", "sp5100_tco", "i6300esb", "ipmi_si", "tpm_crb", "9pnet_virtio", "softdog", "udf", "qemu_fw_cfg",
+		"vmd", "skx_edac", "i10nm_edac", "amd64_edac", "iTCO_wdt", "sp5100_tco", "i6300esb", "ipmi_si", "tpm_crb", "9pnet_virtio", "softdog", "udf", "qemu_fw_cfg",
 	} {
 		if _, ok := byName[name]; !ok && !builtin[name] {
 			t.Errorf("%s is missing", name)
@@ -54,7 +54,7 @@ func TestMetalModules(t *testing.T) {
 			t.Errorf("%s has no business in the image", name)
 		}
 	}
-	if !slices.Contains(load, "bonding max_bonds=0") || slices.ContainsFunc(load, func(l string) bool { return strings.HasPrefix(l, "virtio") }) {
+	if !slices.Contains(load, "wireguard") || slices.ContainsFunc(load, func(l string) bool { return strings.HasPrefix(l, "virtio") }) {
 		t.Errorf("loaded on every machine: %q", load)
 	}
 	if !slices.Contains(byName["libcrc32c"].Depends, "crc32c_generic") {
@@ -104,6 +104,30 @@ func TestModuleGroup(t *testing.T) {
 	} {
 		if got := moduleGroup(file); got != want {
 			t.Errorf("%s is in %s, want %s", file, got, want)
+		}
+	}
+}
+
+// Each of Debian's drivers for a PCI device that has disks behind it is in the image, or was left out on purpose.
+func TestMetalHasEveryDiskController(t *testing.T) {
+	k := metalKernel(t)
+	set, err := k.moduleSet()
+	check(t, err)
+	mods, _, err := k.Modules()
+	check(t, err)
+	packed := modulesByName(mods)
+	for name, file := range set.files {
+		folder := strings.TrimPrefix(file, "kernel/")
+		in := func(p string) bool { return strings.HasPrefix(folder, p) }
+		if _, ok := packed[name]; ok || slices.ContainsFunc(metalWithout, in) || !slices.ContainsFunc([]string{
+			"drivers/ata/", "drivers/block/", "drivers/message/", "drivers/mmc/", "drivers/nvme/", "drivers/pci/controller/", "drivers/scsi/", "drivers/ufs/",
+		}, in) {
+			continue
+		}
+		m, err := readModule(k.ModDir, file, k.Release)
+		check(t, err)
+		if slices.ContainsFunc(m.Aliases, func(a string) bool { return strings.HasPrefix(a, "pci:") }) {
+			t.Errorf("%s is missing", file)
 		}
 	}
 }

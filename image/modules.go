@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/kmod"
 	"github.com/runink/runink/internal/nodecfg"
 )
 
@@ -23,16 +24,12 @@ import (
 var wantedModules = []string{
 	// Slices: their network and their root.
 	"veth", "dummy", "overlay", "wireguard",
-	// Jobs: their systems, shared folders and scratch disks. The kernel would ask a program for the ciphers.
-	"loop", "dm_verity", "squashfs", "nfsv4", "vxlan", "xts", "cts", "ecb", "cbc", "sha512_generic",
-	// Their connections to submit hosts, and Apptainer's images.
-	"nfnetlink_queue", "nft_compat", "xt_NFQUEUE", "nft_redir", "tcp_diag", "fuse",
+	// The agent sees by the loop device that it can have systems. The kernel would ask a program for the ciphers.
+	"loop", "ecb", "cbc", "sha512_generic",
 	// Network policy.
 	"nf_tables", "nf_conntrack", "nf_conntrack_netlink", "nft_ct", "nft_nat", "nft_masq", "nft_chain_nat",
 	"nft_reject", "nft_reject_inet", "nft_fib_inet", "nft_limit", "nft_log", "nf_log_syslog",
 	"nft_quota", "nft_socket",
-	// The node's own network. Without the parameter, bonding makes an interface nobody asked for.
-	"8021q", "bonding max_bonds=0",
 	// Firmware variables.
 	"efivarfs",
 	// The log of a panic, which the firmware keeps for the next boot.
@@ -44,7 +41,46 @@ var wantedModules = []string{
 	"ext4", "vfat", "isofs", "nls_cp437", "nls_ascii",
 }
 
-// cloudModules are loaded before them in the cloud image, whatever the machine has: its
+// moduleGroups are loaded when a node first needs them (package kmod).
+var moduleGroups = map[kmod.Group][]string{
+	kmod.Links:   {"8021q", "bonding max_bonds=0"}, // Without the parameter, bonding makes an interface nobody asked for.
+	kmod.Volumes: {"dm_verity", "squashfs"},
+	// Their network, their scratch disks, their connections to submit hosts, and Apptainer's images.
+	kmod.Jobs: {"vxlan", "xts", "cts", "nfnetlink_queue", "nft_compat", "xt_NFQUEUE", "nft_redir", "tcp_diag", "fuse"},
+	kmod.NFS:  {"nfsv4"},
+}
+
+// groupedModules returns the lines of all groups whose modules are among mods, and so not built in.
+func groupedModules(mods []Module) (groups []kmod.Group, lines []string) {
+	byName := modulesByName(mods)
+	for _, g := range slices.Sorted(maps.Keys(moduleGroups)) {
+		for _, line := range moduleGroups[g] {
+			if _, ok := byName[strings.Fields(line)[0]]; ok {
+				groups, lines = append(groups, g), append(lines, line)
+			}
+		}
+	}
+	return groups, lines
+}
+
+// groupIndex returns the content of kmod.Index.
+func groupIndex(mods []Module) []byte {
+	var index []string
+	byName := modulesByName(mods)
+	groups, lines := groupedModules(mods)
+	for i, line := range lines {
+		name, parameters, _ := strings.Cut(line, " ")
+		for _, d := range needs(byName[name], byName) {
+			if entry := fmt.Sprintln(groups[i], d.Path); !slices.Contains(index, entry) {
+				index = append(index, entry)
+			}
+		}
+		index = append(index, fmt.Sprintln(groups[i], strings.TrimSpace(byName[name].Path+" "+parameters)))
+	}
+	return []byte(strings.Join(index, ""))
+}
+
+// cloudModules are loaded before wantedModules in the cloud image, whatever the machine has: its
 // buses, disks, network card, console channel, random numbers, host channel.
 var cloudModules = []string{
 	"virtio_pci", "virtio_blk", "virtio_net", "virtio_console", "virtio_rng",
@@ -89,6 +125,11 @@ func (k *Kernel) Modules() ([]Module, []string, error) {
 		}
 		if !set.builtin[name] {
 			load = append(load, line)
+		}
+	}
+	for _, line := range slices.Concat(slices.Collect(maps.Values(moduleGroups))...) {
+		if err := set.add(strings.Fields(line)[0], "the image"); err != nil {
+			return nil, nil, err
 		}
 	}
 	for _, name := range nodecfg.CryptModules("amd64", "arm64") {
@@ -326,6 +367,7 @@ func (t *Tree) addModules(k *Kernel, mods []Module, load []string) error {
 		devices,
 		t.File(root+"modules.dep", 0o644, dep.Bytes()),
 		t.File(root+"modules.builtin", 0o644, builtin),
+		t.File(root+kmod.Index, 0o644, groupIndex(mods)),
 		t.File(root+"modules.load", 0o644, []byte(strings.Join(load, "\n")+"\n")),
 	)
 }

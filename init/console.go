@@ -2,6 +2,7 @@ package pid1
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -15,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/nodecfg"
 )
 
 // consoleQueue is how many lines may wait for a slow serial line.
@@ -101,7 +104,38 @@ func (m *machine) findConsoles(context.Context) error {
 		}
 		m.con.add(f) // for as long as the machine runs
 	}
+	line, err := os.ReadFile("/proc/cmdline")
+	if err != nil {
+		return err
+	}
+	// The kernel uses only the first serial port. A second one comes from an edited boot menu, or from a disk that an earlier
+	// release has installed.
+	for _, port := range nodecfg.SerialConsoles(string(line)) {
+		name := fmt.Sprint("ttyS", port.Unit)
+		if slices.Contains(names, name) {
+			continue
+		}
+		names = append(names, name)
+		if f, err := openSerial(filepath.Join("/dev", name), port.Baud); err != nil {
+			m.log.Warn("a console is not written to", "name", name, "err", err)
+		} else {
+			m.con.add(f)
+		}
+	}
 	return nil
+}
+
+// openSerial opens a port for writing with 8 bits, no parity and no flow control, whether or not a cable is plugged in.
+func openSerial(path string, baud int) (*os.File, error) {
+	fd, err := unix.Open(path, unix.O_WRONLY|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	mode := &unix.Termios{Cflag: unix.BOTHER | unix.CS8 | unix.CLOCAL, Oflag: unix.OPOST | unix.ONLCR, Ispeed: uint32(baud), Ospeed: uint32(baud)}
+	if err := unix.IoctlSetTermios(fd, unix.TCSETS2, mode); err != nil {
+		return nil, errors.Join(err, unix.Close(fd))
+	}
+	return os.NewFile(uintptr(fd), path), nil
 }
 
 // line queues one line as it is. Control characters are made visible: what a child prints

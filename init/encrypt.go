@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -28,6 +29,7 @@ type cryptDisk struct {
 	*diskkey.Header
 	raw *os.File // not exclusive, because dm-crypt claims the disk
 	key []byte
+	mu  sync.Mutex // guards Header once the node runs
 }
 
 func withTPM(do func(*tpm.TPM) error) error {
@@ -66,8 +68,47 @@ func (c *cryptDisk) seal() error {
 	if err != nil {
 		return err
 	}
-	c.Sealed = sealed
+	c.Sealed, c.Announced = sealed, nil
 	return c.Write(c.raw)
+}
+
+// change writes a changed header, and uses it only if that succeeds.
+func (c *cryptDisk) change(edit func(*diskkey.Header) error) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	next := *c.Header
+	if err := edit(&next); err != nil {
+		return err
+	}
+	if err := next.Write(c.raw); err != nil {
+		return err
+	}
+	c.Header = &next
+	return nil
+}
+
+func (c *cryptDisk) root() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.Root
+}
+
+// announce lets the next boot open the disk although PCR 7 has changed.
+func (c *cryptDisk) announce() error {
+	return c.change(func(h *diskkey.Header) error {
+		return withTPM(func(t *tpm.TPM) error {
+			sealed, err := t.SealForChange(c.key)
+			h.Announced = &sealed
+			return err
+		})
+	})
+}
+
+func (c *cryptDisk) withdraw() error {
+	return c.change(func(h *diskkey.Header) error {
+		h.Announced = nil
+		return nil
+	})
 }
 
 // mapState returns the device that shows the disk's content.
@@ -134,11 +175,14 @@ func (m *machine) openEncrypted(ctx context.Context, raw *os.File, id uuid.UUID,
 		return "", err
 	}
 	err = withTPM(func(t *tpm.TPM) (err error) {
-		c.key, err = t.Unseal(c.Sealed)
+		var resealed bool
+		if c.key, resealed, err = c.Unseal(t, maySeal); resealed {
+			m.log.Info("the announced change has come: the state disk is sealed again")
+		}
 		return err
 	})
 	if err == nil {
-		if err := c.Write(raw); err != nil { // repairs a copy that a power cut has torn
+		if err := c.Write(raw); err != nil { // also repairs a copy that a power cut has torn
 			return "", err
 		}
 		return m.mapState(c)
@@ -194,7 +238,7 @@ func (m *machine) awaitKey(ctx context.Context, d diskkey.LockedDisk) ([]byte, e
 func (m *machine) keepRecoverable(ctx context.Context) {
 	for m.crypt != nil && ctx.Err() == nil {
 		pause := 10 * time.Second
-		if m.crypt.Root == "" {
+		if m.crypt.root() == "" {
 			pause = time.Second
 		}
 		select {
@@ -204,7 +248,7 @@ func (m *machine) keepRecoverable(ctx context.Context) {
 		if changed, err := m.crypt.escrow(nodecfg.NodeDir); err != nil {
 			m.log.Error("the state disk's key is not stored for recovery", "err", err)
 		} else if changed {
-			m.log.Info("the operator can recover the state disk", "root", m.crypt.Root)
+			m.log.Info("the operator can recover the state disk", "root", m.crypt.root())
 		}
 	}
 }
@@ -214,18 +258,24 @@ func (c *cryptDisk) escrow(dir pki.NodeDir) (changed bool, err error) {
 	if errors.Is(err, errs.NotFound) {
 		return false, nil
 	}
-	if err != nil || pki.CertFingerprint(roots[0]) == c.Root {
+	if err != nil || pki.CertFingerprint(roots[0]) == c.root() {
 		return false, err
 	}
-	next := *c.Header
-	if err := next.Escrow(c.key, roots[0]); err != nil {
-		return false, err
+	err = c.change(func(h *diskkey.Header) error { return h.Escrow(c.key, roots[0]) })
+	return err == nil, err
+}
+
+// serveAnnouncements answers `runink node reseal` until ctx ends.
+func (m *machine) serveAnnouncements(ctx context.Context) {
+	for m.crypt != nil && ctx.Err() == nil {
+		if err := diskkey.ServeAnnouncement(nodecfg.RunDir, m.crypt.announce); err != nil {
+			m.log.Error("an announcement was not answered", "err", err)
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+		}
 	}
-	if err := next.Write(c.raw); err != nil {
-		return false, err
-	}
-	c.Header = &next
-	return true, nil
 }
 
 // encryptionStatus says whether the state disk is encrypted. lacks is what cannotSeal said.

@@ -109,10 +109,12 @@ func phases() []phase {
 		{"configuration", (*machine).configure},
 		{"trial", (*machine).limitTrial},
 		{"enrol", (*machine).enrol},
+		{"links", (*machine).loadLinkModules},
 		{"cgroups", (*machine).makeCgroups},
 		{"name", (*machine).learnName},
 		{"install", (*machine).install},
 		{"state disk", (*machine).mountState},
+		{"revocations", (*machine).revokeAtBoot},
 		{"clock", (*machine).setClock},
 		{"last crash", (*machine).findCrash},
 	}

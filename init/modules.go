@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/kmod"
 )
 
 // loadModules loads what the image's list names (lib/modules/RELEASE/modules.load, one
@@ -62,4 +63,12 @@ func (m *machine) loadModules(ctx context.Context) error {
 		return err
 	}
 	return m.loadDevices(ctx, dir)
+}
+
+// loadLinkModules is for netd, which may load none itself.
+func (m *machine) loadLinkModules(context.Context) error {
+	if len(m.cfg.Bonds)+len(m.cfg.VLANs) == 0 {
+		return nil
+	}
+	return kmod.Load(kmod.Links)
 }

@@ -44,6 +44,7 @@ func (m *machine) run(ctx context.Context) request {
 	m.spawn("page", func() { m.showPage(helpers) })
 	m.spawn("clock", func() { m.keepTime(helpers) })
 	m.spawn("disk key", func() { m.keepRecoverable(helpers) })
+	m.spawn("announcements", func() { m.serveAnnouncements(helpers) })
 	m.spawn("watchdog", func() { m.feedWatchdog(helpers) })
 	m.spawn("upgrade", func() { m.tryImage(helpers, nodecfg.UpgradeFile, nodecfg.StatusDir) })
 	m.log.Info("booted", "node", m.cfg.Node, "role", m.cfg.Role, "state", m.state)

@@ -73,6 +73,23 @@ func TestImageIsNotKept(t *testing.T) {
 	}
 }
 
+// The trial of a node that was unhealthy before gets as far as keeping the image, which fails here for want of a boot disk.
+func TestTrialOfAnUnhealthyNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		file := filepath.Join(dir, "upgrade.json")
+		if err := errors.Join(bootdisk.Upgrade{Image: "new", Unhealthy: true}.Save(file), nodecfg.WriteStatus(dir, "agent", nodecfg.Status{State: nodecfg.StateReady}),
+			nodecfg.WriteStatus(dir, nodecfg.HealthStatus, nodecfg.Status{State: nodecfg.StateFailed})); err != nil {
+			t.Fatal(err)
+		}
+		m := &machine{log: slog.New(slog.DiscardHandler), power: make(chan request, 1), cfg: nodecfg.Config{Role: nodecfg.RoleWorker}, image: nodecfg.ImageInfo{Version: "new"}}
+		m.tryImage(t.Context(), file, dir)
+		if u, err := bootdisk.Read(file); err != nil || !strings.Contains(u.Failure, "find the node's boot disk") {
+			t.Errorf("%+v, %v", u, err)
+		}
+	})
+}
+
 func TestTrialThatHangsInItsBootEnds(t *testing.T) {
 	for _, tc := range []struct {
 		path            string

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -18,11 +19,12 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// Disk is a raw disk of a machine.
+// Disk is a disk of a machine.
 type Disk struct {
 	Path   string // made sparse if absent
 	Serial string // what the guest sees; "runink-state" is a node's state disk
 	Bytes  int64  // size when it is made
+	QCOW2  bool   // in the place of a raw file, for more bytes than a file of the host can have
 }
 
 // MachineConfig describes a machine.
@@ -63,6 +65,10 @@ type MachineConfig struct {
 	Port *Port
 	MAC  net.HardwareAddr
 	NIC  string
+	// DeadEndNIC adds a card before that one. It gets an address of 192.168.99.0/24 by DHCP, and reaches nothing.
+	DeadEndNIC bool
+	// SecondSerial makes Console the second serial port, as many BMCs have it. Cmdline must name that port.
+	SecondSerial bool
 
 	// Devices are further ones, as QEMU's -device takes them.
 	Devices []string
@@ -208,11 +214,10 @@ func makeDisk(d Disk) error {
 	if err != nil {
 		return err
 	}
-	if err := f.Truncate(d.Bytes); err != nil {
-		f.Close()
-		return err
+	if d.QCOW2 {
+		return errors.Join(writeQCOW2(f, d.Bytes), f.Close())
 	}
-	return f.Close()
+	return errors.Join(f.Truncate(d.Bytes), f.Close())
 }
 
 // start runs QEMU. QEMU connects to our sockets for control and channels, which therefore
@@ -432,10 +437,13 @@ func (c *MachineConfig) args(dir string) []string {
 	a := []string{
 		"-name", c.Name, "-nodefaults", "-no-user-config", "-display", "none",
 		"-machine", c.board(), "-accel", accel, "-cpu", cpu, "-smp", fmt.Sprint(c.CPUs), "-m", fmt.Sprintf("%dM", c.Memory>>20),
-		"-serial", "stdio",
 		"-chardev", "socket,id=qmp,path=" + filepath.Join(dir, "qmp"), "-mon", "chardev=qmp,mode=control",
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci",
 	}
+	if c.SecondSerial {
+		a, words = append(a, "-serial", "null"), strings.TrimPrefix(words, "console=ttyS0")
+	}
+	a = append(a, "-serial", "stdio")
 	if c.startsKernel() {
 		a = append(a, "-kernel", c.Kernel, "-initrd", c.Initrd, "-append", words+" "+c.Cmdline)
 	}
@@ -447,8 +455,15 @@ func (c *MachineConfig) args(dir string) []string {
 		a = append(a, "-no-reboot")
 	}
 	for i, d := range c.Disks {
-		a = append(a, "-drive", fmt.Sprintf("if=none,id=d%d,format=raw,file=%s,cache=writeback", i, strings.ReplaceAll(d.Path, ",", ",,")),
+		format := "raw"
+		if d.QCOW2 {
+			format = "qcow2"
+		}
+		a = append(a, "-drive", fmt.Sprintf("if=none,id=d%d,format=%s,file=%s,cache=writeback", i, format, strings.ReplaceAll(d.Path, ",", ",,")),
 			"-device", fmt.Sprintf("virtio-blk-pci,drive=d%d,serial=%s", i, d.Serial))
+	}
+	if c.DeadEndNIC {
+		a = append(a, "-netdev", "user,id=deadend,restrict=on,ipv6=off,net=192.168.99.0/24", "-device", "virtio-net-pci,netdev=deadend")
 	}
 	if c.Port != nil {
 		a = append(a, "-netdev", "stream,id=n0,server=on,addr.type=unix,addr.path="+filepath.Join(dir, "net"),

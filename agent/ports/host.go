@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/runink/runink/internal/kmod"
 	"github.com/runink/runink/netpol"
 )
 
@@ -51,7 +52,10 @@ func (r *Router) ServeHost(ctx context.Context, report func(error)) {
 		}
 		var err error
 		if g == nil {
-			if g, err = netpol.OpenGate(); err != nil {
+			if err = kmod.Load(kmod.Jobs); err == nil {
+				g, err = netpol.OpenGate()
+			}
+			if err != nil {
 				report(err)
 				continue
 			}

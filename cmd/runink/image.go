@@ -16,7 +16,7 @@ import (
 func newImageCmd() *cobra.Command {
 	keys := newImageKeysCmd()
 	c := &cobra.Command{Use: "image", Short: "Sign the image of nodes for Secure Boot", Example: keys.Example}
-	for _, verb := range []*cobra.Command{keys, newImageSignCmd(), newImageVerifyCmd()} {
+	for _, verb := range []*cobra.Command{keys, newImageSignCmd(), newImageVerifyCmd(), newImageRevokeCmd()} {
 		addOutputFlag(verb)
 		c.AddCommand(verb)
 	}
@@ -93,6 +93,45 @@ source. Show the kernel arguments that were signed with it. This needs no key an
 	}
 	c.Flags().StringVar(&image, "image", "build/metal", "folder of the image that you built")
 	c.Flags().StringVar(&pin, "signer", "", "fingerprint of the manifest key that must have signed; default: any, and it is shown")
+	return c
+}
+
+func newImageRevokeCmd() *cobra.Command {
+	var keys string
+	c := &cobra.Command{
+		Use: "revoke --keys DIR FILE-or-DIGEST…", Short: "Have the firmware of your machines refuse a signed image", Args: cobra.MinimumNArgs(1),
+		Long: `Add EFI programs to the site's revocations, which are dbx.auth in the folder of keys. This needs KEK.key.
+Every image that you sign afterwards carries the revocations, and a machine that boots it writes
+them to its firmware, for good. So sign a new image next, and upgrade all nodes to it.
+
+To have the cluster refuse the program at once, also type: runink node forbid --revoke FILE`,
+		Example: "  runink image revoke --keys site-keys old/runink.efi",
+		RunE: func(c *cobra.Command, args []string) error {
+			const op = "revoke image"
+			if keys == "" {
+				return errs.E(errs.Invalid, op, "--keys is required").WithHint("name the folder that `runink image keys` wrote")
+			}
+			var digests []string
+			for _, arg := range args {
+				p, err := bootProgram(arg)
+				if err != nil {
+					return errs.E(errs.Invalid, op, "%w", err).At(arg).WithHint(bootProgramHint)
+				}
+				digests = append(digests, p.GetDigest())
+			}
+			all, err := secureboot.Revoke(keys, digests)
+			if err != nil {
+				return err
+			}
+			return emitJSON(c, map[string][]string{"revoked": all}, func(w io.Writer) {
+				for _, digest := range all {
+					row(w, "revoked", digest)
+				}
+				row(w, "next", "sign a new image, and upgrade all nodes to it")
+			})
+		},
+	}
+	c.Flags().StringVar(&keys, "keys", "", "folder of the site's keys")
 	return c
 }
 

@@ -21,8 +21,8 @@ func newNodeMachinesCmd() *cobra.Command {
 those that are admitted, with the node that each is. One that waits is forgotten an hour
 after it last asked.
 
-Machines that join by their TPM are listed as tpm:…. If one was refused, or its state disk is locked,
-the reason and the next step follow the table.`,
+Machines that join by their TPM are listed as tpm:…. The disks of those that wait follow the table,
+and so do the reason and the next step if one was refused, or its state disk is locked.`,
 		Example: "  runink node machines",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			resp, err := v1.NewMachineServiceClient(api).List(c.Context(), &v1.ListMachinesRequest{})
@@ -35,6 +35,9 @@ the reason and the next step follow the table.`,
 					row(w, m.GetId(), m.GetState(), m.GetNode(), m.GetRole(), m.GetMac(), m.GetUuid(), m.GetFirmware(), when(m.GetLastSeen()))
 				}
 				for _, m := range resp.GetMachines() {
+					if len(m.GetDisks()) > 0 {
+						fmt.Fprintf(w, "\ndisks of %s, for --install:\n  %s\n", m.GetId(), strings.Join(m.GetDisks(), "\n  "))
+					}
 					if m.GetProblem() != "" {
 						fmt.Fprintf(w, "\n%s: %s\n  what to do: %s\n", cmp.Or(m.GetNode(), m.GetId()), m.GetProblem(), m.GetNextStep())
 					}

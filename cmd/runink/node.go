@@ -25,7 +25,7 @@ func newNodeCmd() *cobra.Command {
 	addClientFlags(c)
 	c.AddCommand(newNodeReportCmds()...)
 	c.AddCommand(newNodeListCmd(), newNodeGetCmd(), newNodeDrainCmd(), newNodeResumeCmd(), newNodeLabelCmd(), newNodeUpgradeCmd(), newNodeRemoveCmd(),
-		newNodeMachinesCmd(), newNodeAdmitCmd(), newNodeForgetCmd(), newNodeAllowCmd(), newNodeForbidCmd(), newNodeUnlockCmd(), newNodeBMCCmd(), newNodePowerCmd())
+		newNodeMachinesCmd(), newNodeAdmitCmd(), newNodeForgetCmd(), newNodeAllowCmd(), newNodeForbidCmd(), newNodeUnlockCmd(), newNodeResealCmd(), newNodeBMCCmd(), newNodePowerCmd())
 	return c
 }
 

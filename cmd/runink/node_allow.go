@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -31,14 +32,21 @@ that its firmware has started is allowed: the signed image, and iPXE if it boots
 }
 
 func newNodeForbidCmd() *cobra.Command {
+	var revoke bool
 	c := &cobra.Command{
 		Use: "forbid FILE-or-DIGEST…", Short: "Take a program off those that attesting machines may boot", Args: cobra.MinimumNArgs(1),
 		Long:    "Undo `runink node allow`, and list the programs that remain. Nodes that have joined stay.",
 		Example: "  runink node forbid old/runink.efi",
 		RunE: changePrograms(func(c *cobra.Command, api v1.MachineServiceClient, p *v1.BootProgram) (*v1.BootProgram, error) {
-			return api.ForbidProgram(c.Context(), &v1.ForbidProgramRequest{Digest: p.GetDigest()})
+			p, err := api.ForbidProgram(c.Context(), &v1.ForbidProgramRequest{Digest: p.GetDigest(), Revoke: revoke})
+			if err == nil && revoke && !p.GetRevoked() {
+				err = errs.E(errs.Unimplemented, "node forbid", "the leader's release has forbidden the program, but cannot revoke it").
+					WithHint("upgrade the control nodes, and repeat the command")
+			}
+			return p, err
 		}),
 	}
+	c.Flags().BoolVar(&revoke, "revoke", false, "for good: the program cannot be allowed again, and no node is upgraded to it")
 	addOutputFlag(c)
 	return c
 }
@@ -49,7 +57,7 @@ func changePrograms(change func(*cobra.Command, v1.MachineServiceClient, *v1.Boo
 		machines, programs := v1.NewMachineServiceClient(api), make([]*v1.BootProgram, len(args))
 		for i, arg := range args {
 			if programs[i], err = bootProgram(arg); err != nil {
-				return errs.E(errs.Invalid, "node "+c.Name(), "%w", err).At(arg).WithHint("name an .efi file of `runink image sign`, or sha256: and 64 hexadecimal digits")
+				return errs.E(errs.Invalid, "node "+c.Name(), "%w", err).At(arg).WithHint(bootProgramHint)
 			}
 		}
 		for _, p := range programs {
@@ -67,13 +75,24 @@ func changePrograms(change func(*cobra.Command, v1.MachineServiceClient, *v1.Boo
 			for _, p := range resp.GetPrograms() {
 				row(w, p.GetDigest(), p.GetName())
 			}
+			for i, p := range resp.GetRevoked() {
+				if i == 0 {
+					row(w, "REVOKED", "NAME")
+				}
+				row(w, p.GetDigest(), p.GetName())
+			}
 		})
 	})
 }
 
+const bootProgramHint = "name an .efi file of `runink image sign`, or sha256: and 64 hexadecimal digits"
+
 func bootProgram(arg string) (*v1.BootProgram, error) {
 	if nodecfg.IsPin(arg) {
 		return &v1.BootProgram{Digest: arg}, nil
+	}
+	if uki.In(arg) {
+		arg = filepath.Join(arg, uki.File)
 	}
 	content, err := os.ReadFile(arg)
 	if err != nil {
@@ -83,14 +102,25 @@ func bootProgram(arg string) (*v1.BootProgram, error) {
 	return &v1.BootProgram{Digest: digest, Name: filepath.Join(filepath.Base(filepath.Dir(arg)), filepath.Base(arg))}, err
 }
 
-// allowOffer allows the image of an upgrade if it attests, so that its nodes can join again.
+// allowOffer refuses the image of an upgrade if it is revoked. It allows one that attests, so that its nodes can join again.
 func allowOffer(ctx context.Context, api *apiclient.Client, o offer, dir string) error {
-	if o.signed == nil || o.signed.Value("attest") == "" {
+	if o.signed == nil {
 		return nil
 	}
 	p, err := bootProgram(filepath.Join(dir, uki.File))
-	if err == nil {
-		_, err = v1.NewMachineServiceClient(api).AllowProgram(ctx, &v1.AllowProgramRequest{Digest: p.GetDigest(), Name: p.GetName()})
+	if err != nil {
+		return err
+	}
+	machines := v1.NewMachineServiceClient(api)
+	known, err := machines.List(ctx, &v1.ListMachinesRequest{})
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(known.GetRevoked(), func(r *v1.BootProgram) bool { return r.GetDigest() == p.GetDigest() }) {
+		return errs.E(errs.Denied, opUpgrade, "the image is revoked").WithField("--image").WithHint("sign a newer image")
+	}
+	if o.signed.Value("attest") != "" {
+		_, err = machines.AllowProgram(ctx, &v1.AllowProgramRequest{Digest: p.GetDigest(), Name: p.GetName()})
 	}
 	return err
 }

@@ -67,10 +67,12 @@ func TestAttestedJoin(t *testing.T) {
 
 	boot("image")
 	id := tpm.Fingerprint(prover.Request.EndorsementKey)
-	prover.Request.Locked = string(tpm.Moved)
+	prover.Request.Locked, prover.Request.Disks = string(tpm.Moved), []string{"serial:S1 /dev/sda 1.0 GB"}
 	_, err := stranger.Challenge(c.ctx(), prover.Request)
 	refused(err, errs.NotFound, "not admitted")
-	listed("pending", "another machine")
+	if listed("pending", "another machine"); !slices.Equal(c.machines()[0].Disks, prover.Request.Disks) {
+		t.Errorf("the machine is %v", c.machines()[0])
+	}
 	_, err = op.Admit(c.ctx(), &v1.AdmitMachineRequest{Id: id[:30], Node: "w9", Role: "worker"})
 	refused(err, errs.Invalid, "32 hexadecimal")
 
@@ -88,6 +90,11 @@ func TestAttestedJoin(t *testing.T) {
 	must(op.AllowProgram(c.ctx(), &v1.AllowProgramRequest{Digest: tpmtest.Digest("image")}))
 	boot("loader", "image")
 	denied(answer("", "worker"), "not allowed: "+tpmtest.Digest("loader"))
+	must(op.AllowProgram(c.ctx(), &v1.AllowProgramRequest{Digest: tpmtest.Digest("loader")}))
+	must(op.ForbidProgram(c.ctx(), &v1.ForbidProgramRequest{Digest: tpmtest.Digest("loader"), Revoke: true}))
+	denied(answer("", "worker"), "not allowed: "+tpmtest.Digest("loader"))
+	_, err = op.AllowProgram(c.ctx(), &v1.AllowProgramRequest{Digest: tpmtest.Digest("loader")})
+	refused(err, errs.Denied, "is revoked")
 	machine.Insecure = true
 	boot("image")
 	denied(answer("", "worker"), "Secure Boot is off")

@@ -305,7 +305,7 @@ func (n *testNode) joinOptions() apiclient.JoinOptions {
 	_, ap, _ := net.SplitHostPort(n.addr)
 	_, rp, _ := net.SplitHostPort(n.raft)
 	return apiclient.JoinOptions{
-		Config: n.cfg, NodeDir: n.nodeDir(), KEKFile: n.kek(), Addresses: loopback(),
+		Config: n.cfg, NodeDir: n.nodeDir(), KEKFile: n.kek(), Addresses: loopback,
 		APIPort: port(":" + ap), RaftPort: port(":" + rp), Patience: 5 * time.Second, StateVersion: barn.StateVersion,
 	}
 }

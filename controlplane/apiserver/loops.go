@@ -63,6 +63,8 @@ func (s *server) keepCertificate(ctx context.Context) {
 		case err != nil:
 			s.log.Warn("this node's identity is not up to date", "err", err)
 			pause = time.Second
+		case len(s.o.Addresses()) > 1: // Their order changes when a first peer answers, and that peer needs to know soon.
+			pause = 3 * time.Second
 		}
 		changed(pause)
 	}
@@ -101,6 +103,9 @@ func (s *server) ownIdentity(ctx context.Context) error {
 		return errNotReplicated
 	}
 	if err := s.host.Issuer.Learn(s.host.Barn); err != nil {
+		return err
+	}
+	if err := s.tellNeighbours(v); err != nil {
 		return err
 	}
 	addrs := s.o.Addresses()
@@ -239,4 +244,26 @@ func (s *server) followKeys(ctx context.Context) error {
 		}
 		return s.host.Keys.Drop(c.Rotation.Forget...)
 	})
+}
+
+func (s *server) tellNeighbours(v barn.View) error {
+	if s.o.OnNeighbours == nil {
+		return nil
+	}
+	const enough = 4
+	nodes, err := identity.FirstNodes(v, enough)
+	if err != nil {
+		return err
+	}
+	var all []string
+	for _, n := range nodes {
+		switch {
+		case n.Name == s.host.Node || len(n.Addresses) == 0:
+		case n.Control():
+			all = append(all, replica.APIAddresses(n)[0])
+		default:
+			all = append(all, net.JoinHostPort(n.Addresses[0], strconv.Itoa(nodecfg.PortMetrics)))
+		}
+	}
+	return s.o.OnNeighbours(all)
 }

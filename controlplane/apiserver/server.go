@@ -48,6 +48,8 @@ type Options struct {
 	// Addresses are where other machines reach this one, best first. Asked now and then:
 	// they may change.
 	Addresses func() []netip.Addr
+	// OnNeighbours hears HOST:PORT of a few other nodes, by which Addresses can find the cluster's network; optional.
+	OnNeighbours func([]string) error
 	// OneNode says that the cluster is this node alone, for development (runs.Config.OneNode); optional.
 	OneNode bool
 	// Engine is the stock engine with all formats, which reads binary outputs for the web page; optional.

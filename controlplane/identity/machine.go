@@ -36,6 +36,7 @@ type Machine struct {
 	Install  string    `json:"install,omitempty"` // the disk that it installs itself on, as runink.install has it
 	Wipe     string    `json:"wipe,omitempty"`    // as runink.wipe has it
 	Locked   string    `json:"-"`                 // of a pending one: why its state disk does not open
+	Disks    []string  `json:"-"`                 // of a pending one
 }
 
 // Expired reports whether a pending machine is as good as forgotten.

@@ -189,6 +189,14 @@ func Nodes(r Reader) ([]Node, error) {
 	return list(r, nodePrefix, func(n *Node, rev uint64) { n.Revision = rev })
 }
 
+// FirstNodes returns at most n of Nodes, without their revisions. It decodes no others.
+func FirstNodes(r Reader, n int) ([]Node, error) {
+	return some[Node](r, nodePrefix, func([]byte) bool {
+		n--
+		return n >= 0
+	})
+}
+
 // ControlNodes returns those of Nodes that have a replica, without their revisions. It decodes no worker.
 func ControlNodes(r Reader) ([]Node, error) {
 	return some[Node](r, nodePrefix, func(text []byte) bool { return bytes.Contains(text, []byte(`"role":"control`)) })

@@ -37,6 +37,8 @@ type Upgrade struct {
 	Image   string `json:"image"` // version of the new one, or its ID if the firmware starts it
 	Slot    string `json:"slot"`  // where it is
 	Failure string `json:"failure,omitempty"`
+	// Unhealthy says that the node was so with the old image, so the new one need not be healthy to be kept.
+	Unhealthy bool `json:"unhealthy,omitempty"`
 }
 
 // Read returns the record of the last upgrade, from nodecfg.UpgradeFile. NotFound if there is none, or it went
@@ -169,7 +171,7 @@ func Version(dev string) (version string, err error) {
 }
 
 // stageForGRUB is Stage for a disk with a menu.
-func stageForGRUB(ctx context.Context, dev, id string, files map[string][]byte) error {
+func stageForGRUB(ctx context.Context, dev string, u Upgrade, files map[string][]byte) error {
 	unpack := func(dir string) error {
 		for name, data := range files {
 			if err := os.WriteFile(filepath.Join(dir, name), data, 0o644); err != nil {
@@ -183,7 +185,7 @@ func stageForGRUB(ctx context.Context, dev, id string, files map[string][]byte) 
 		if err != nil {
 			return err
 		}
-		u := Upgrade{ID: id, Slot: nodedisk.OtherSlot(boots)}
+		u.Slot = nodedisk.OtherSlot(boots)
 		if u.Image, err = nodedisk.FillSlot(root, u.Slot, unpack); err != nil {
 			return err
 		}
@@ -228,20 +230,20 @@ func Loaded() bool {
 	return err == nil && strings.TrimSpace(string(data)) == "1"
 }
 
-// Keep has the disk boot the image of an upgrade from now on, and ends the upgrade.
+// Keep has the disk boot the image of an upgrade from now on. It may be repeated.
 func (u Upgrade) Keep() error {
 	dev, err := Find("/sys/class/block", "/proc/self/mounts")
 	if err != nil {
 		return err
 	}
 	if u.Slot == nodedisk.TrialProgram {
-		err = withSignedDisk(dev, signedDisk.keep)
-	} else {
-		err = mounted(dev, func(root string) error { return nodedisk.BootSlot(root, u.Slot) })
+		return withSignedDisk(dev, signedDisk.keep)
 	}
-	if err != nil {
-		return err
-	}
+	return mounted(dev, func(root string) error { return nodedisk.BootSlot(root, u.Slot) })
+}
+
+// End removes the record of an upgrade whose image is kept.
+func End() error {
 	if err := os.Remove(nodecfg.UpgradeFile); err != nil {
 		return errs.E(errs.Unavailable, "end the upgrade", "%w", err)
 	}

@@ -30,7 +30,7 @@ type signedDisk struct {
 }
 
 // stage writes img beside the image that boots, and has the firmware start it once. If the disk has GRUB, that goes.
-func (d signedDisk) stage(id string, img *uki.Image, cfg nodecfg.Config) error {
+func (d signedDisk) stage(u Upgrade, img *uki.Image, cfg nodecfg.Config) error {
 	boots, err := d.esp.Signed()
 	if err != nil {
 		return err
@@ -50,7 +50,8 @@ func (d signedDisk) stage(id string, img *uki.Image, cfg nodecfg.Config) error {
 	if err := d.esp.WriteTrial(img.Program); err != nil {
 		return err
 	}
-	if err := (Upgrade{ID: id, Image: img.ID, Slot: nodedisk.TrialProgram}).Save(d.record); err != nil {
+	u.Image, u.Slot = img.ID, nodedisk.TrialProgram
+	if err := u.Save(d.record); err != nil {
 		return err
 	}
 	if err := efi.BootOnce(d.vars, d.partition, nodedisk.TrialProgram); err != nil {

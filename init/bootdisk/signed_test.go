@@ -26,7 +26,7 @@ func n7() nodecfg.Config { return nodecfg.Config{Cluster: "c", Node: "n7", Role:
 // upgrade takes a machine through all steps, and reports whether it came as far as the trial.
 func upgrade(t *testing.T, m *model, img *uki.Image) (tried bool, err error) {
 	d := m.disk(t)
-	if err := d.stage("r1", img, n7()); err != nil {
+	if err := d.stage(Upgrade{ID: "r1"}, img, n7()); err != nil {
 		return false, err
 	}
 	if err := m.step(func() {}); err != nil { // the shutdown
@@ -46,7 +46,7 @@ func TestPowerCutAtEveryStep(t *testing.T) {
 	}
 	fresh := installed(t, nodedisk.SignedBoot(images[0]))
 	failed := fresh.restarted(t, nil)
-	signtest.Must(t, failed.disk(t).stage("r0", images[2], n7()))
+	signtest.Must(t, failed.disk(t).stage(Upgrade{ID: "r0"}, images[2], n7()))
 	failed.boot(t)
 	core := make([]byte, 2*nodedisk.Sector)
 	core[0x1fc] = 1
@@ -101,7 +101,7 @@ func TestImageOfAnotherNodeChangesNothing(t *testing.T) {
 		"runink.node":      signtest.Words("runink.node=n8"),
 	} {
 		_, img := site.Sign(t, secureboot.SignOptions{Image: image, Words: words})
-		if err := m.disk(t).stage("r1", img, n7()); err == nil || !strings.Contains(err.Error(), says) || m.steps != plenty {
+		if err := m.disk(t).stage(Upgrade{ID: "r1"}, img, n7()); err == nil || !strings.Contains(err.Error(), says) || m.steps != plenty {
 			t.Errorf("want %q: %v, after %d steps", says, err, plenty-m.steps)
 		}
 	}

@@ -31,20 +31,25 @@ func Stage(ctx context.Context, dev, id string, archive io.Reader, cfg nodecfg.C
 	if err = errors.Join(err, ctx.Err()); err != nil {
 		return err
 	}
+	health, err := nodecfg.ReadStatus(nodecfg.StatusDir, nodecfg.HealthStatus)
+	if err != nil && !errors.Is(err, errs.NotFound) {
+		return err
+	}
+	u := Upgrade{ID: id, Unhealthy: health.State == nodecfg.StateFailed}
 	switch {
 	case img == nil && byFirmware:
 		return signer.Unsigned(signer.Image)
 	case img == nil:
-		return stageForGRUB(ctx, dev, id, nodedisk.ImageFiles(parts))
+		return stageForGRUB(ctx, dev, u, nodedisk.ImageFiles(parts))
 	case byFirmware:
-		return withSignedDisk(dev, func(d signedDisk) error { return d.stage(id, img, cfg) })
+		return withSignedDisk(dev, func(d signedDisk) error { return d.stage(u, img, cfg) })
 	}
 	if parts, err = img.Parts(); err != nil {
 		return err
 	}
 	files := nodedisk.ImageFiles(parts)
 	files[idFile] = []byte(img.ID)
-	return stageForGRUB(ctx, dev, id, files)
+	return stageForGRUB(ctx, dev, u, files)
 }
 
 // receive unpacks and checks an archive below tmp. It returns a signed image, or else the parts of an unsigned one.

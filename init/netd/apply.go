@@ -19,8 +19,19 @@ import (
 // of the first, another card's included.
 const (
 	metricStatic = 50
+	metricSubnet = 60 // of a lease in runink.subnet
 	metricDHCP   = 100
 )
+
+// forNode returns the lease as this node uses it. A link-local one, such as a BMC gives over USB, leads nowhere else, so its
+// routers and servers are ignored.
+func (l *lease) forNode(subnet netip.Prefix) *lease {
+	used := *l
+	if used.preferred = subnet.Contains(l.addr.Addr()); l.addr.Addr().IsLinkLocalUnicast() {
+		used.routers, used.routes, used.dns, used.ntp = nil, nil, nil, nil
+	}
+	return &used
+}
 
 // applyLease makes the interface's IPv4 addresses and routes those of l; nil leaves none.
 // An address of another origin on the interface is removed: it is ours alone. link is the
@@ -81,12 +92,16 @@ func addLease(link netlink.Link, l *lease) error {
 	if err := setMTU(link, l); err != nil {
 		return err
 	}
+	metric := metricDHCP
+	if l.preferred {
+		metric = metricSubnet
+	}
 	routes := l.routes
 	if len(routes) == 0 && len(l.routers) > 0 {
 		routes = []route{{dst: netip.PrefixFrom(netip.IPv4Unspecified(), 0), via: l.routers[0]}}
 	}
 	for _, r := range routes {
-		if err := addRoute(link, l.addr, r, metricDHCP+link.Attrs().Index, unix.RTPROT_DHCP); err != nil {
+		if err := addRoute(link, l.addr, r, metric+link.Attrs().Index, unix.RTPROT_DHCP); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,10 @@
 package netd
 
 import (
+	"errors"
+	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"testing"
 
@@ -142,5 +145,41 @@ func TestApplyLeaseOnTwoCards(t *testing.T) {
 	}
 	if got := routersOf(t, b); !slices.Equal(got, []string{"192.168.1.1"}) {
 		t.Errorf("the second card's default routes by %v", got)
+	}
+}
+
+// The default route is that of the first card, unless its lease is link-local or the site names the network of another.
+func TestDefaultRouteOfSeveralCards(t *testing.T) {
+	for _, tt := range []struct{ name, first, router, subnet, want string }{
+		{"plain", "10.1.0.7/24", "10.1.0.1", "198.51.100.0/24", "10.1.0.1"},
+		{"named subnet", "10.1.0.7/24", "10.1.0.1", "192.168.0.0/16", "192.168.1.1"},
+		{"a BMC's link", "169.254.95.120/24", "169.254.95.118", "198.51.100.0/24", "192.168.1.1"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			subnet := netip.MustParsePrefix(tt.subnet)
+			check(t, applyLease(newCard(t, "card"), leaseOf(tt.first, tt.router).forNode(subnet)))
+			check(t, applyLease(newCard(t, "card2"), leaseOf("192.168.1.50/24", "192.168.1.1").forNode(subnet)))
+			if routes, err := netlink.RouteGet(net.IPv4(203, 0, 113, 1)); err != nil || routes[0].Gw.String() != tt.want {
+				t.Errorf("the route is %v: %v", routes, err)
+			}
+		})
+	}
+}
+
+func TestPCIAddress(t *testing.T) {
+	sys := t.TempDir()
+	const slot = "/devices/0000:3b:00.1"
+	for name, tt := range map[string]struct{ device, bus, want string }{
+		"eth0": {slot, "pci", "0000:3b:00.1"},
+		"eth1": {slot + "/virtio2", "virtio", "0000:3b:00.1"},
+		"usb0": {slot + "/usb1", "usb", ""},
+	} {
+		check(t, errors.Join(os.MkdirAll(sys+tt.device, 0o755), os.Mkdir(sys+"/"+name, 0o755), os.Symlink(sys+tt.device, sys+"/"+name+"/device"),
+			os.Symlink("../bus/"+tt.bus, sys+tt.device+"/subsystem")))
+		defer func() { // when all links are there
+			if got := pciAddress(sys, name); got != tt.want {
+				t.Errorf("%s is at %q, want %q", name, got, tt.want)
+			}
+		}()
 	}
 }

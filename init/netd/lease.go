@@ -13,6 +13,8 @@ import (
 
 // lease is what a DHCP server granted, checked. Times are relative to got.
 type lease struct {
+	preferred bool // its routes come before those of other leases
+
 	addr     netip.Prefix
 	server   netip.Addr // of the server identifier
 	routers  []netip.Addr

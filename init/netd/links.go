@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -17,9 +19,29 @@ import (
 // bondMonitor is how often a bond looks at its members' carriers, in milliseconds.
 const bondMonitor = 100
 
-// isNamed reports whether a configuration's name for an interface, or MAC address, means it.
+// isNamed reports whether a configuration's name, MAC address or PCI address means an interface.
 func isNamed(word, name string, mac net.HardwareAddr) bool {
+	if address, ok := strings.CutPrefix(word, nodecfg.PCIPrefix); ok {
+		return strings.EqualFold(address, pciAddress(sysNet, name))
+	}
 	return word == name || strings.EqualFold(word, mac.String())
+}
+
+const sysNet = "/sys/class/net"
+
+// pciAddress returns "" for an interface that is not a PCI function. A USB adapter does not get its controller's address.
+func pciAddress(sys, name string) string {
+	device, err := filepath.EvalSymlinks(filepath.Join(sys, name, "device"))
+	if err != nil {
+		return ""
+	}
+	if strings.HasPrefix(filepath.Base(device), "virtio") {
+		device = filepath.Dir(device)
+	}
+	if bus, err := os.Readlink(filepath.Join(device, "subsystem")); err != nil || filepath.Base(bus) != "pci" {
+		return ""
+	}
+	return filepath.Base(device)
 }
 
 // macOf is the MAC address by which the configuration names a network card: its own. A member of

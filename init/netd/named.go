@@ -62,7 +62,11 @@ func (d *daemon) sayAbsent() {
 	var cards []string
 	for _, i := range slices.Sorted(maps.Keys(d.nics)) {
 		if a := d.nics[i].link.Attrs(); !d.madeHere(d.nics[i].link) {
-			cards = append(cards, fmt.Sprintf("%s (%s)", a.Name, macOf(d.nics[i].link)))
+			card := fmt.Sprintf("%s (%s)", a.Name, macOf(d.nics[i].link))
+			if address := pciAddress(sysNet, a.Name); address != "" {
+				card += " at " + nodecfg.PCIPrefix + address
+			}
+			cards = append(cards, card)
 		}
 	}
 	hint := "there is no network card: `make metal` builds the image with drivers for any machine's"

@@ -292,6 +292,9 @@ func (d *daemon) serve(ctx context.Context, n *nic) {
 // bind puts a lease on the interface; nil takes it off.
 func (d *daemon) bind(link netlink.Link, l *lease) error {
 	name := link.Attrs().Name
+	if l != nil {
+		l = l.forNode(d.Config.Subnet)
+	}
 	if err := applyLease(link, l); err != nil {
 		return err
 	}
@@ -312,7 +315,7 @@ func isHardware(l netlink.Link) bool {
 	if a.EncapType != "ether" || len(a.HardwareAddr) != 6 {
 		return false
 	}
-	_, err := os.Stat(filepath.Join("/sys/class/net", a.Name, "device"))
+	_, err := os.Stat(filepath.Join(sysNet, a.Name, "device"))
 	return err == nil
 }
 

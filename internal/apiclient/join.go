@@ -25,8 +25,9 @@ type JoinOptions struct {
 	NodeDir pki.NodeDir
 	// KEKFile is where a control node keeps the key-encryption key it is given.
 	KEKFile string
-	// Addresses are where other machines reach this one, best first.
-	Addresses []netip.Addr
+	// Addresses are where other machines reach this one, best first. It is called when a control node has answered, because
+	// the card that leads there may get its address last. Optional for a renewal.
+	Addresses func() []netip.Addr
 	// APIPort and RaftPort of a control node; 0: the usual ones.
 	APIPort, RaftPort uint16
 	// StateVersion is the newest that this release understands, for a control node.
@@ -88,6 +89,16 @@ func Join(ctx context.Context, o JoinOptions) (pki.Member, error) {
 	return o.join(ctx)
 }
 
+func (o JoinOptions) addresses() (all []string) {
+	if o.Addresses == nil {
+		return nil
+	}
+	for _, a := range o.Addresses() {
+		all = append(all, a.String())
+	}
+	return all
+}
+
 func (o JoinOptions) join(ctx context.Context) (pki.Member, error) {
 	const op = "join"
 	key, err := o.NodeDir.Key()
@@ -119,9 +130,7 @@ func (o JoinOptions) join(ctx context.Context) (pki.Member, error) {
 		DiskGeneration: generation, WireguardKey: wg, ApiPort: uint32(o.APIPort), RaftPort: uint32(o.RaftPort),
 		StateVersion: uint32(o.StateVersion), Ca: o.Config.CA,
 	}
-	for _, a := range o.Addresses {
-		req.Addresses = append(req.Addresses, a.String())
-	}
+	req.Addresses = o.addresses()
 	resp, err := v1.NewJoinServiceClient(c).Join(ctx, req)
 	if err != nil {
 		return pki.Member{}, err
@@ -215,9 +224,7 @@ func Renew(ctx context.Context, o JoinOptions) error {
 	}
 	defer c.Close()
 	req := &v1.RenewRequest{Csr: csr, ApiPort: uint32(o.APIPort), RaftPort: uint32(o.RaftPort), Ca: o.Config.CA}
-	for _, a := range o.Addresses {
-		req.Addresses = append(req.Addresses, a.String())
-	}
+	req.Addresses = o.addresses()
 	resp, err := v1.NewJoinServiceClient(c).Renew(ctx, req)
 	if err != nil {
 		return err

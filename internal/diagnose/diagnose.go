@@ -4,10 +4,12 @@
 package diagnose
 
 import (
+	"context"
 	"io/fs"
 	"os"
 	"regexp"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
@@ -15,7 +17,10 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/crash"
+	"github.com/runink/runink/internal/diskkey"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/tpm"
 )
 
 const (
@@ -25,8 +30,8 @@ const (
 	maxText = 512 << 10
 )
 
-// Report returns the encoded message of this name.
-func Report(name string) (_ []byte, err error) {
+// Report returns the encoded message of this name. ResealAnnouncement is the answer to an order, which Report carries out.
+func Report(ctx context.Context, name string) (_ []byte, err error) {
 	var m proto.Message
 	switch machine := os.DirFS("/"); name {
 	case "KernelLog":
@@ -39,6 +44,10 @@ func Report(name string) (_ []byte, err error) {
 		m, err = lastCrash(machine)
 	case "SupportArchive":
 		m, err = support(machine, map[string]source{"kernel.log": kernelLog, "firewall.txt": firewall})
+	case "ResealAnnouncement":
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+		defer cancel()
+		m, err = &v1.ResealAnnouncement{Hours: int32(tpm.ChangeWithin.Hours())}, diskkey.RequestAnnouncement(ctx, nodecfg.RunDir, nodecfg.StatusDir)
 	default:
 		err = errs.E(errs.Invalid, "", "this node has no report %.40q", name).WithHint("upgrade the node")
 	}

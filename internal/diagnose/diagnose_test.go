@@ -62,3 +62,19 @@ func TestHardware(t *testing.T) {
 		t.Errorf("got %v\nwant %v", got, want)
 	}
 }
+
+func TestDisks(t *testing.T) {
+	machine := fstest.MapFS{}
+	for file, text := range map[string]string{
+		"nvme0n1/device/serial": "S64 1\n", "nvme0n1/wwid": "eui.0025\n", "nvme0n1/size": "30000000000\n",
+		"sda/device/vpd_pg80": "\x00\x80\x00\x08  ZL2AB7", "sda/device/model": "ST4000\x1b\n", "sda/size": "7814037168\n",
+		"sdb/device/model": "Card reader\n", "sdb/size": "0\n",
+		"vda/device/status": "", "vda/size": "2097152\n",
+	} {
+		machine["sys/block/"+file] = &fstest.MapFile{Data: []byte(text)}
+	}
+	const want = "wwn:eui.0025 /dev/nvme0n1 15360.0 GB|serial:ZL2AB7 /dev/sda 4000.8 GB ST4000?|path:/dev/vda /dev/vda 1.1 GB"
+	if got := strings.Join(Disks(machine), "|"); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}

@@ -1,8 +1,10 @@
 package diagnose
 
 import (
+	"fmt"
 	"io/fs"
 	"path"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -57,6 +59,9 @@ func hardware(machine fs.FS) *v1.Hardware {
 					d.Facts[path.Base(file)] = text
 				}
 			}
+			if page, err := fs.ReadFile(machine, path.Join(dir, "device/vpd_pg80")); err == nil && len(page) > 4 && d.Facts["serial"] == "" {
+				d.Facts["serial"] = strings.ToValidUTF8(strings.Trim(string(page[4:]), " \x00"), "?") // of SCSI and SATA, behind the page's header
+			}
 			if sectors, err := strconv.ParseInt(read(dir, "size"), 10, 64); err == nil {
 				d.Facts["bytes"] = strconv.FormatInt(sectors*512, 10)
 			}
@@ -64,6 +69,26 @@ func hardware(machine fs.FS) *v1.Hardware {
 		}
 	}
 	return h
+}
+
+// Disks describes each disk in a line that begins with what runink.install should call it. A path comes last among the
+// choices, because it can be another disk's at the next boot.
+func Disks(machine fs.FS) (lines []string) {
+	for _, d := range hardware(machine).Devices {
+		size, err := strconv.ParseInt(d.Facts["bytes"], 10, 64)
+		if d.Kind != "disk" || err != nil || size == 0 {
+			continue
+		}
+		name := "path:/dev/" + d.Name
+		for _, id := range [][2]string{{"wwn:", d.Facts["wwid"]}, {"serial:", d.Facts["serial"]}} {
+			if id[1] != "" && !strings.Contains(id[1], " ") {
+				name = id[0] + id[1]
+			}
+		}
+		line := strings.TrimSpace(fmt.Sprintf("%s /dev/%s %.1f GB %s", name, d.Name, float64(size)/1e9, d.Facts["model"]))
+		lines = append(lines, fmt.Sprintf("%.200s", regexp.MustCompile(`[^ -~]`).ReplaceAllString(line, "?")))
+	}
+	return lines
 }
 
 func glob(machine fs.FS, pattern string) []string {

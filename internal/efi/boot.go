@@ -40,13 +40,81 @@ func BootOnce(v Vars, p Partition, path string) error {
 	if err := v.Set(entryName(number), Stored, option); err != nil {
 		return err
 	}
+	if err := list(v, number); err != nil {
+		return err
+	}
 	return v.Set("BootNext"+Global, Stored, le.AppendUint16(nil, number))
+}
+
+// list appends an entry to the boot order, because some firmware deletes or reuses the entries that are not in it. It does so
+// only behind the entry of this boot: otherwise ours would start at every boot, in the place of a disk's default program.
+func list(v Vars, number uint16) error {
+	order, err := numbers(v, "BootOrder")
+	if err != nil {
+		return err
+	}
+	current, err := numbers(v, "BootCurrent")
+	if err != nil || len(current) != 1 || !slices.Contains(order, current[0]) || slices.Contains(order, number) {
+		return err
+	}
+	return setOrder(v, append(order, number))
+}
+
+// Unlist takes the entry of BootOnce out of the boot order, where firmware may have moved it to the front.
+func Unlist(v Vars) error {
+	number, err := findEntry(v)
+	if err != nil {
+		return err
+	}
+	order, err := numbers(v, "BootOrder")
+	if err != nil || !slices.Contains(order, number) {
+		return err
+	}
+	return setOrder(v, slices.DeleteFunc(order, func(n uint16) bool { return n == number }))
+}
+
+func numbers(v Vars, name string) ([]uint16, error) {
+	data, err := v.Get(name + Global)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]uint16, len(data)/2)
+	_, err = binary.Decode(data, binary.LittleEndian, all)
+	return all, err
+}
+
+func setOrder(v Vars, order []uint16) error {
+	data, err := binary.Append(nil, binary.LittleEndian, order)
+	if err != nil {
+		return err
+	}
+	return v.Set("BootOrder"+Global, Stored, data)
+}
+
+// SkippedBoot says why the firmware has not started the file of BootOnce, or returns "" if nothing shows that.
+func SkippedBoot(v Vars) (string, error) {
+	number, err := findEntry(v)
+	if err != nil {
+		return "", err
+	}
+	option, err := v.Get(entryName(number))
+	if err != nil || len(option) == 0 {
+		return "the firmware has deleted or overwritten the boot entry of the new image", err
+	}
+	next, err := numbers(v, "BootNext")
+	if slices.Contains(next, number) {
+		return "the firmware has ignored BootNext", err
+	}
+	return "", err
 }
 
 // ForgetBoot removes the entry of BootOnce. Firmware ignores a BootNext without an entry.
 func ForgetBoot(v Vars) error {
 	number, err := findEntry(v)
 	if err != nil {
+		return err
+	}
+	if err := Unlist(v); err != nil {
 		return err
 	}
 	return v.Delete(entryName(number))
@@ -57,11 +125,18 @@ func entryName(number uint16) string { return fmt.Sprintf("Boot%04X%s", number, 
 // findEntry returns the number of our entry, or a free one. Firmware counts from 0, and may leave the numbers of
 // deleted entries in its boot order, so the search begins far above them.
 func findEntry(v Vars) (uint16, error) {
+	var free uint16
 	for number := uint16(0x0750); number < 0x0800; number++ {
 		option, err := v.Get(entryName(number))
-		if err != nil || len(option) == 0 || bytes.Contains(option, encode(trialEntry)) {
+		if err != nil || bytes.Contains(option, encode(trialEntry)) {
 			return number, err
 		}
+		if len(option) == 0 && free == 0 {
+			free = number
+		}
+	}
+	if free != 0 {
+		return free, nil
 	}
 	return 0, errs.E(errs.Exhausted, "make a boot entry", "no number is free").WithHint("delete unused entries in the firmware's menu")
 }

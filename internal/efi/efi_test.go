@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"maps"
+	"strings"
 	"testing"
 
 	"github.com/runink/runink/internal/errs"
@@ -23,6 +24,10 @@ func (f *firmware) Delete(name string) error        { delete(f.vars, name); retu
 func (f *firmware) Set(name string, attributes uint32, data []byte) (err error) {
 	if f.writes--; f.writes < 0 {
 		return errCut
+	}
+	if attributes == Appending {
+		_, data, err = SplitSigned(data)
+		data = append([]byte(f.vars[name]), data...)
 	}
 	if attributes == Authenticated {
 		if f.vars["PK"+Global] != "" {
@@ -91,5 +96,54 @@ func TestBootOnceLeavesOtherEntries(t *testing.T) {
 	}
 	if err := ForgetBoot(f); err != nil || len(f.vars) != 2 || f.vars["Boot0750"+Global] != "theirs" {
 		t.Errorf("%q, %v", f.vars, err)
+	}
+}
+
+func TestTrialIsInTheBootOrder(t *testing.T) {
+	const theirs, withOurs = "\x02\x00\x01\x00", "\x02\x00\x01\x00\x50\x07"
+	for name, tc := range map[string]struct {
+		current string
+		reboot  func(vars map[string]string)
+		order   string
+		cause   string
+	}{
+		"it starts":             {"\x01\x00", func(v map[string]string) { delete(v, "BootNext"+Global) }, withOurs, ""},
+		"the entry is deleted":  {"\x01\x00", func(v map[string]string) { delete(v, "Boot0750"+Global) }, withOurs, "deleted or overwritten"},
+		"BootNext is ignored":   {"\x01\x00", func(map[string]string) {}, withOurs, "ignored BootNext"},
+		"the disk has no entry": {"\x09\x00", func(v map[string]string) { v["Boot0750"+Global] = "theirs" }, theirs, "deleted or overwritten"},
+	} {
+		f := &firmware{map[string]string{"BootOrder" + Global: theirs, "BootCurrent" + Global: tc.current}, 9}
+		if err := errors.Join(BootOnce(f, Partition{}, "A"), BootOnce(f, Partition{}, "A")); err != nil || f.vars["BootOrder"+Global] != tc.order {
+			t.Errorf("%s: the order is %q: %v", name, f.vars["BootOrder"+Global], err)
+		}
+		tc.reboot(f.vars)
+		if cause, err := SkippedBoot(f); err != nil || !strings.Contains(cause, tc.cause) || (cause == "") != (tc.cause == "") {
+			t.Errorf("%s: the cause is %q: %v", name, cause, err)
+		}
+		if err := ForgetBoot(f); err != nil || f.vars["BootOrder"+Global] != theirs {
+			t.Errorf("%s: in the end the order is %q: %v", name, f.vars["BootOrder"+Global], err)
+		}
+	}
+}
+
+func TestRevoke(t *testing.T) {
+	list := strings.Repeat("h", 28) + strings.Repeat("1", 48) + strings.Repeat("2", 48)
+	update := append(make([]byte, 16), "\x04\x00\x00\x00"+list...)
+	f := &firmware{vars: map[string]string{"dbx" + Security: "vendor" + strings.Repeat("1", 32)}}
+	if lacks, err := LacksRevocations(f, update); !lacks || err != nil {
+		t.Errorf("with one of two hashes: %v, %v", lacks, err)
+	}
+	if err := Revoke(f, update); errs.HintOf(err) == "" {
+		t.Errorf("firmware that refuses: %v", err)
+	}
+	f.writes = 1
+	if err := Revoke(f, update); err != nil || !strings.HasPrefix(f.vars["dbx"+Security], "vendor") {
+		t.Errorf("dbx is %q: %v", f.vars["dbx"+Security], err)
+	}
+
+	keys := siteKeys()
+	keys["dbx"], f = update, &firmware{map[string]string{"SetupMode" + Global: "\x01", "dbx" + Security: "vendor"}, 4}
+	if _, err := Enrol(f, keys, false); err != nil || f.vars["dbx"+Security] != "vendor"+list {
+		t.Errorf("after an enrolment dbx is %q: %v", f.vars["dbx"+Security], err)
 	}
 }

@@ -21,7 +21,7 @@ func SplitSigned(signed []byte) (header, content []byte, err error) {
 	return nil, nil, errs.E(errs.Corrupt, "read a signed firmware variable", "it is cut short")
 }
 
-// Enrol gives firmware in setup mode the signed variables "db", "KEK" and "PK", and reports whether it did. With
+// Enrol gives firmware in setup mode the signed variables "db", "KEK", "PK" and perhaps "dbx", and reports whether it did. With
 // keepVendor, the certificates that the firmware has, or else its defaults, stay beside them.
 //
 // PK comes last, because it ends setup mode. So an enrolment that is cut off can be repeated.
@@ -73,7 +73,7 @@ func Enrol(v Vars, signed map[string][]byte, keepVendor bool) (bool, error) {
 
 // update returns the header for writing a variable, and the site's share of its content.
 func update(signed map[string][]byte, name string) (header, content []byte, err error) {
-	if name == "dbx" { // the site revokes nothing, but the vendor's certificates need the vendor's revocations
+	if name == "dbx" && signed[name] == nil { // the site revokes nothing, but the vendor's certificates need the vendor's revocations
 		header, _, err = SplitSigned(signed["db"])
 		return header, nil, err
 	}

@@ -1,7 +1,7 @@
 // Package efi reads and writes a machine's firmware variables: the state of Secure Boot, its keys, and the next boot.
 // Section numbers refer to the UEFI specification 2.10.
 //
-// It never changes the boot order, or the keys of firmware that has an owner.
+// It never reorders the firmware's own boot entries, and never changes the keys of firmware that has an owner.
 package efi
 
 import (

@@ -99,7 +99,7 @@ func bootScript(base string, m Machine, img Image, a Answer, more []string) (str
 	if img.Install != nil && installs(a.Words) {
 		initrd = img.Install
 	}
-	words := strings.Join(append(append([]string{nodecfg.ConsoleWords(arch.Named(arch.AMD64).Serial)}, more...), a.Words...), " ")
+	words := nodecfg.KernelLine(arch.Named(arch.AMD64).Serial, slices.Concat(more, a.Words))
 	cmdline := "initrd=" + initrd.Name + " " + words
 	if len(cmdline) > maxCommandLine {
 		return "", errs.E(errs.Invalid, "write script", "the kernel command line of node %s has %d bytes, and %d are possible", a.Node, len(cmdline), maxCommandLine)

@@ -51,6 +51,7 @@ func keys() map[string]key {
 		"ip":           {repeat: true, set: addIP},
 		"bond":         {repeat: true, set: addBond},
 		"vlan":         {repeat: true, set: addVLAN},
+		"subnet":       {set: setSubnet},
 		"ntp":          {set: func(c *Config, v string) error { c.NTP = strings.Split(v, ","); return nil }},
 		"config":       {set: setConfigDisk},
 		"install":      {set: func(c *Config, v string) error { c.Install = v; return nil }},
@@ -148,9 +149,16 @@ func setStateVersion(c *Config, v string) error {
 	return nil
 }
 
+func setSubnet(c *Config, v string) (err error) {
+	if c.Subnet, err = netip.ParsePrefix(v); err != nil {
+		return invalid("subnet", "%q is not a network", v).WithHint("write an address and a prefix length, such as runink.subnet=10.0.0.0/16")
+	}
+	return nil
+}
+
 // addIP reads IFACE,ADDR/LEN[,gw=ADDR][,dns=ADDR]….
 func addIP(c *Config, v string) error {
-	const hint = "runink.ip=IFACE,ADDR/LEN[,gw=ADDR][,dns=ADDR]…, IFACE a name such as eth0 or a MAC address"
+	const hint = "runink.ip=IFACE,ADDR/LEN[,gw=ADDR][,dns=ADDR]…, IFACE " + cardHint
 	parts := strings.Split(v, ",")
 	if len(parts) < 2 {
 		return invalid("ip", "%q has no address", v).WithHint(hint)
@@ -396,10 +404,8 @@ func (c Config) checkTimeScale() error {
 
 func (c Config) checkIPs() error {
 	for _, ip := range c.IP {
-		mac, err := net.ParseMAC(ip.Interface)
-		isMAC := err == nil && len(mac) == 6
-		if !isMAC && !isInterface(ip.Interface) {
-			return invalid("ip", "%q is not the name of an interface", ip.Interface).WithHint("a name such as eth0 or a MAC address")
+		if !namesCard(ip.Interface) {
+			return invalid("ip", "%q is not the name of an interface", ip.Interface).WithHint(cardHint)
 		}
 		a := ip.Address.Addr()
 		if !ip.Address.IsValid() || a.Is4In6() || a.IsUnspecified() || a.IsMulticast() || a.IsLoopback() || a.Zone() != "" {

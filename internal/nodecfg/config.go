@@ -28,6 +28,8 @@ type Config struct {
 	State    string   `json:"state,omitempty"`    // runink.state: serial:…|wwn:…|part:…|path:…|none
 	Install  string   `json:"install,omitempty"`  // runink.install: serial:…|wwn:…|path:…, the disk to install on
 	Wipe     string   `json:"wipe,omitempty"`     // runink.wipe: what names that disk if it is not empty
+	// Subnet (runink.subnet) is the network over which other nodes reach this one; invalid: the one that reaches the control nodes.
+	Subnet netip.Prefix `json:"subnet,omitzero"`
 	// Netboot (runink.netboot) is this control node's address on the network whose machines it
 	// boots; invalid: none.
 	Netboot netip.Addr `json:"netboot,omitzero"`
@@ -72,7 +74,7 @@ type IP struct {
 type Bond struct {
 	Name    string   `json:"name"`
 	Mode    string   `json:"mode"`    // as the kernel names it, see BondModes
-	Members []string `json:"members"` // names or MAC addresses
+	Members []string `json:"members"` // names, MAC addresses or PCI addresses
 }
 
 // BondModes are the modes a bond may have.
@@ -83,7 +85,7 @@ func BondModes() []string {
 // VLAN is a tagged network on an interface: runink.vlan=NAME,PARENT,ID.
 type VLAN struct {
 	Name   string `json:"name"`
-	Parent string `json:"parent"` // a name, that of a bond included, or a MAC address
+	Parent string `json:"parent"` // a name, that of a bond included, a MAC address or a PCI address
 	ID     uint16 `json:"id"`     // 1 to 4094
 }
 

@@ -96,6 +96,9 @@ const (
 // agents of earlier releases send the same words.
 const NoLinks = "encrypted links to other nodes: "
 
+// NoMemoryErrors begins the sentence by which an agent says that its check of memory errors has no source.
+const NoMemoryErrors = "check of memory errors: "
+
 // DiskStatus names the Status of the state disk. The others begin those of its messages that the agent passes on.
 const (
 	DiskStatus   = "disk"
@@ -104,11 +107,11 @@ const (
 	DiskRenewed  = "state disk: it was made anew, because "
 )
 
-// CryptModules are dm-crypt and the AES instructions of some architectures. PID 1 loads them only for an encrypted disk.
+// CryptModules are dm-crypt, its mode, and the AES instructions of some architectures. PID 1 loads them only for an encrypted disk.
 func CryptModules(archs ...string) []string {
 	var names []string
 	for _, arch := range archs {
 		names = append(names, map[string]string{"amd64": "aesni_intel", "arm64": "aes_ce_blk"}[arch])
 	}
-	return append(names, "dm_crypt")
+	return append(names, "xts", "dm_crypt")
 }

@@ -2,12 +2,14 @@ package nodecfg
 
 import (
 	"net"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 )
 
 const (
+	cardHint = "a name such as eth0, a MAC address, or a PCI address such as pci:0000:3b:00.0"
 	bondHint = "runink.bond=NAME,MODE,MEMBER[,MEMBER…], such as runink.bond=bond0,active-backup,eth0,eth1"
 	vlanHint = "runink.vlan=NAME,PARENT,ID, such as runink.vlan=vlan7,eth0,7"
 )
@@ -57,8 +59,8 @@ func (c Config) checkLinks() error {
 		for _, m := range b.Members {
 			key := strings.ToLower(m)
 			switch {
-			case !isInterface(m) && !isMAC(m):
-				return invalid("bond", "%q is not the name of an interface", m).WithHint("a name such as eth0 or a MAC address")
+			case !namesCard(m):
+				return invalid("bond", "%q is not the name of an interface", m).WithHint(cardHint)
 			case made[m]:
 				return invalid("bond", "%s is made by another key and cannot be a member", m).WithHint("members are network cards")
 			case members[key]:
@@ -69,7 +71,7 @@ func (c Config) checkLinks() error {
 	}
 	for _, v := range c.VLANs {
 		switch {
-		case !isInterface(v.Parent) && !isMAC(v.Parent):
+		case !namesCard(v.Parent):
 			return invalid("vlan", "%q is not the name of an interface", v.Parent).WithHint(vlanHint)
 		case v.ID < 1 || v.ID > 4094:
 			return invalid("vlan", "%d is out of range", v.ID).WithHint("VLANs are numbered from 1 to 4094")
@@ -104,4 +106,11 @@ func (c Config) madeLinks() []madeLink {
 func isMAC(s string) bool {
 	mac, err := net.ParseMAC(s)
 	return err == nil && len(mac) == 6
+}
+
+// PCIPrefix begins the name of a network card by its PCI address, which stays when eth0 changes or the card is replaced.
+const PCIPrefix = "pci:"
+
+func namesCard(s string) bool {
+	return isInterface(s) || isMAC(s) || regexp.MustCompile(`^`+PCIPrefix+`(?i)[0-9a-f]{4,5}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]$`).MatchString(s)
 }

@@ -4,12 +4,6 @@ import (
 	"net/netip"
 )
 
-// ConsoleWords make kernel and PID 1 write to the screen and to the first serial line, as far as the machine has them.
-// A kernel that gives up starts again.
-func ConsoleWords(serial string) string {
-	return "console=tty0 console=" + serial + ",115200 loglevel=5 panic=30"
-}
-
 // Values of runink.enroll.
 const (
 	EnrollBeside = "yes"  // the site's keys beside the vendor's

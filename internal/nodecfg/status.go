@@ -47,6 +47,9 @@ const (
 // HealthStatus is the name of the status in which the agent says why its node takes no work.
 const HealthStatus = "health"
 
+// RevocationStatus is the name of the status in which PID 1 says why the firmware still starts revoked images.
+const RevocationStatus = "revocations"
+
 // StatusFile is where component's status is below dir (StatusDir on a node).
 func StatusFile(dir, component string) string {
 	return filepath.Join(dir, component+".json")

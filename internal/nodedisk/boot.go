@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"path"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodecfg"
 )
 
 // Where a medium, and a boot disk's own first file system, have what they boot.
@@ -231,22 +233,27 @@ func (b Boot) bios(size int64) (sector, core []byte) {
 
 // Menu is GRUB's, with one entry that starts the image in BootDir. The check is GRUB's own
 // and comes before the kernel starts: a medium that was not written whole must not end in a
-// kernel without an init. On BIOS machines the menu is on the serial line as well; UEFI's
+// kernel without an init. On BIOS machines the menu is also on the last serial port that cmdline names; UEFI's
 // console includes it where the firmware was told so.
-func Menu(cmdline string) string { return menuOf(entryOf("Runink", FirstSlot, cmdline)) }
+func Menu(cmdline string) string { return menuOf(cmdline, entryOf("Runink", FirstSlot, cmdline)) }
 
 // menuOf is a menu with these entries, of which the first is booted.
-func menuOf(entries string) string {
-	return `# Runink. "e" edits the entry's command line, Ctrl-X boots it.
-set timeout=5
-set default=0
-if [ "$grub_platform" = "pc" ]; then
-  if serial --unit=0 --speed=115200; then
+func menuOf(cmdline, entries string) string {
+	serial := ""
+	if ports := nodecfg.SerialConsoles(cmdline); len(ports) > 0 {
+		port := ports[len(ports)-1]
+		serial = fmt.Sprintf(`if [ "$grub_platform" = "pc" ]; then
+  if serial --unit=%d --speed=%d; then
     terminal_input console serial
     terminal_output console serial
   fi
 fi
-` + entries + `menuentry "Restart" {
+`, port.Unit, port.Baud)
+	}
+	return `# Runink. "e" edits the entry's command line, Ctrl-X boots it.
+set timeout=5
+set default=0
+` + serial + entries + `menuentry "Restart" {
   reboot
 }
 `

@@ -116,7 +116,7 @@ func BootSlot(root, slot string) (err error) {
 	}
 	defer func() { err = errors.Join(err, old.Close()) }()
 	next := menu + ".new"
-	if err := os.WriteFile(next, []byte(menuOf(entryOf("Runink", slot, cmdline)+entryOf("Runink, the image before", boots, cmdline))), 0o644); err != nil {
+	if err := os.WriteFile(next, []byte(menuOf(cmdline, entryOf("Runink", slot, cmdline)+entryOf("Runink, the image before", boots, cmdline))), 0o644); err != nil {
 		return errs.E(errs.Exhausted, op, "%w", err)
 	}
 	if err := syncAll(root); err != nil {

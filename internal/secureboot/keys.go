@@ -110,14 +110,16 @@ func selfSigned(name string) (*rsa.PrivateKey, *x509.Certificate, error) {
 }
 
 // LoadDB reads the key that signs programs and kernel modules.
-func LoadDB(dir string) (crypto.Signer, *x509.Certificate, error) {
-	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, "db.crt"), filepath.Join(dir, "db.key"))
+func LoadDB(dir string) (crypto.Signer, *x509.Certificate, error) { return loadFirmwareKey(dir, "db") }
+
+func loadFirmwareKey(dir, name string) (crypto.Signer, *x509.Certificate, error) {
+	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key"))
 	key, ok := pair.PrivateKey.(*rsa.PrivateKey)
 	if err == nil && !ok {
 		err = errors.New("it is not an RSA key")
 	}
 	if err != nil {
-		return nil, nil, errs.E(errs.Invalid, "read the key db", "%w", err).WithHint(keysHint)
+		return nil, nil, errs.E(errs.Invalid, "read the key "+name, "%w", err).WithHint(keysHint)
 	}
 	return key, pair.Leaf, nil
 }
@@ -129,7 +131,11 @@ func loadEnrolment(dir string) (_ map[string][]byte, err error) {
 			return nil, errs.E(errs.NotFound, "read keys", "%w", err).WithHint(keysHint)
 		}
 	}
-	return signed, nil
+	revoked, err := loadRevoked(dir)
+	if revoked != nil {
+		signed["dbx"] = revoked
+	}
+	return signed, err
 }
 
 func writeFiles(dir string, mode os.FileMode, files map[string][]byte) error {

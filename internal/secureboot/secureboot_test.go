@@ -3,12 +3,14 @@ package secureboot_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/internal/efi"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/secureboot"
 	"github.com/runink/runink/internal/secureboot/signtest"
@@ -61,6 +63,36 @@ func TestSignAndVerify(t *testing.T) {
 	signtest.Must(t, os.Rename(filepath.Join(other.Keys, "db.auth"), filepath.Join(site.Keys, "db.auth")))
 	_, err = secureboot.Sign(secureboot.SignOptions{Keys: site.Keys, Image: rebuilt, Out: dir, Words: signtest.Words()})
 	refused(t, err, "the key db that it enrols")
+}
+
+func TestRevocationsTravelInLaterImages(t *testing.T) {
+	site, image := signtest.NewSite(t), signtest.Image(t, 1)
+	hash := func(dir, name string) string {
+		program, err := os.ReadFile(filepath.Join(dir, name))
+		signtest.Must(t, err)
+		digest, err := secureboot.Hash(program)
+		signtest.Must(t, err)
+		return digest
+	}
+	old, _ := site.Sign(t, secureboot.SignOptions{Image: image, IPXE: image})
+	for range 2 {
+		if all, err := secureboot.Revoke(site.Keys, []string{hash(old, uki.File)}); err != nil || len(all) != 1 {
+			t.Fatal(all, err)
+		}
+	}
+	_, err := secureboot.Revoke(site.Keys, []string{hash(old, uki.IPXEFile)})
+	signtest.Must(t, err)
+	dir, next := site.Sign(t, secureboot.SignOptions{Image: image})
+	if hashes, err := efi.RevokedHashes(next.Enrolment["dbx"]); err != nil || len(hashes) != 2 || fmt.Sprintf("sha256:%x", hashes[0]) != hash(old, uki.File) {
+		t.Errorf("the next image revokes %x: %v", hashes, err)
+	}
+	_, err = secureboot.Verify(dir, image, site.Pin)
+	signtest.Must(t, err)
+	_, err = secureboot.Sign(secureboot.SignOptions{Keys: site.Keys, Image: image, IPXE: image, Out: t.TempDir(), Words: signtest.Words()})
+	refused(t, err, "snponly.efi is revoked")
+	signtest.Must(t, os.Remove(filepath.Join(site.Keys, "KEK.key")))
+	_, err = secureboot.Revoke(site.Keys, []string{hash(dir, uki.File)})
+	refused(t, err, "KEK")
 }
 
 func TestBadInputSignsNothing(t *testing.T) {

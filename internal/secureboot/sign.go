@@ -63,6 +63,10 @@ func Sign(o SignOptions) (*Signed, error) {
 	if err != nil {
 		return nil, err
 	}
+	revoked, err := revokedPrograms(info.Enrolment["dbx"])
+	if err != nil {
+		return nil, err
+	}
 	out := describe(info)
 	for name, program := range files {
 		if files[name], err = signProgram(program, key, cert); err != nil {
@@ -70,6 +74,9 @@ func Sign(o SignOptions) (*Signed, error) {
 		}
 		if out.Programs[name], err = Hash(files[name]); err != nil {
 			return nil, err
+		}
+		if slices.Contains(revoked, out.Programs[name]) {
+			return nil, errs.E(errs.Denied, opSign, "%s is revoked", name).WithHint("take a newer version of it")
 		}
 	}
 	if err := checkFirmwareSignature(files[uki.File], info); err != nil {
@@ -130,7 +137,7 @@ func commandLine(words []string, pin, machine string) (string, error) {
 			return "", errs.E(errs.Invalid, opSign, "it has white space, a quote or a character outside ASCII").WithField(key).WithHint("write the value out in full")
 		}
 	}
-	line := nodecfg.ConsoleWords(arch.Named(machine).Serial) + " " + strings.Join(words, " ")
+	line := nodecfg.KernelLine(arch.Named(machine).Serial, words)
 	if len(line) > nodecfg.MaxKernelLine {
 		return "", errs.E(errs.Invalid, opSign, "the arguments have %d bytes, and the kernel reads %d", len(line), nodecfg.MaxKernelLine).WithHint("put some on a config disk")
 	}

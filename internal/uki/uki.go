@@ -38,7 +38,7 @@ type Info struct {
 	StateVersion uint16 `json:"state_version"`
 	Arch         string `json:"arch"` // as Go names it
 	Cmdline      string `json:"cmdline"`
-	// Enrolment has the signed contents of the firmware variables PK, KEK and db. They are public.
+	// Enrolment has the signed contents of the firmware variables PK, KEK and db, and the site's additions to dbx. They are public.
 	Enrolment      map[string][]byte `json:"enrolment"`
 	InitramfsBytes int               `json:"initramfs_bytes"`
 }

@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/kmod"
 )
 
 // NFS mounts each export once, and keeps it until the process ends. The zero value is ready for use.
@@ -124,6 +126,9 @@ func (e Export) mountInNamespace(versions []string) (ns *os.File, err error) {
 
 // mount does what mount.nfs adds to the kernel's part: it resolves the name and tries the versions.
 func (e Export) mount(versions []string) (mount *os.File, err error) {
+	if err := kmod.Load(kmod.NFS); err != nil {
+		return nil, err
+	}
 	host, _, _ := strings.Cut(e.Source, ":/")
 	address, err := net.ResolveIPAddr("ip", strings.Trim(host, "[]"))
 	if err != nil {

@@ -10,11 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/devmapper"
+	"github.com/runink/runink/internal/kmod"
 	"github.com/runink/runink/internal/system"
 )
 
-// Verifies reports whether the kernel has the device mapper, without which the blocks of a system are not verified.
-func Verifies() bool { return devmapper.Present() }
+// Verifies reports whether the kernel has the device mapper or gets it with kmod.Volumes, without which the blocks of a system are not verified.
+func Verifies() bool { return devmapper.Present() || kmod.OnImage() }
 
 // System is a mounted system. Unlike other volumes it is attached, so that a parked sandbox can find it by its path.
 type System struct {

@@ -33,7 +33,9 @@ type fleetNode struct {
 func newFleetNode(c *netcluster.Cluster, dir string, i int) *fleetNode {
 	n, name := &fleetNode{}, fmt.Sprint("w", i)
 	n.Config = nodecfg.Config{Cluster: c.Nodes[0].Config.Cluster, CA: c.Nodes[0].Config.CA, Node: name, Role: nodecfg.RoleWorker, TimeScale: 1}
-	n.NodeDir, n.Addresses = pki.NodeDir(filepath.Join(dir, name)), []netip.Addr{netip.AddrFrom4([4]byte{10, 78, byte(i >> 8), byte(i)})}
+	n.NodeDir, n.Addresses = pki.NodeDir(filepath.Join(dir, name)), func() []netip.Addr {
+		return []netip.Addr{netip.AddrFrom4([4]byte{10, 78, byte(i >> 8), byte(i)})}
+	}
 	for _, control := range c.Nodes {
 		n.Config.Join = append(n.Config.Join, netip.AddrPortFrom(control.Address, nodecfg.PortAPI).String())
 	}

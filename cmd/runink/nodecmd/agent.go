@@ -129,9 +129,8 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	if err != nil {
 		return err
 	}
-	addresses, notEnforced := nodeAddresses(f.netFile, log), func() []string { return nil }
+	addresses, notEnforced := f.agentAddresses(cfg, dir, log), func() []string { return nil }
 	if f.host {
-		addresses = hostAddresses(f.advertise, log)
 		notEnforced = func() []string { return host.Sentences(host.Flags("/", host.ClockKept())) }
 	}
 	network, err := agent.OpenNetwork(agent.NetworkConfig{
@@ -175,6 +174,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	}
 	if config.Signer = cfg.Signer; keeper.OnAppliance() {
 		config.HookGroup, config.OnHealth = nodecfg.CgroupHooks, healthStatus(log)
+		reportRevocations(&config)
 		if err := reportDisk(&config); err != nil {
 			return err
 		}
@@ -280,31 +280,17 @@ func controlAddresses(cfg nodecfg.Config, m pki.Member) []string {
 	return append(out, m.API...)
 }
 
-// nodeAddresses reads the node's addresses from netd's file at each call: they move.
-func nodeAddresses(file string, log *slog.Logger) func() []string {
-	return func() []string {
-		st, err := nodecfg.LoadNet(file)
-		if err != nil {
-			log.Warn("addresses of this node not known", "err", err)
-			return nil
-		}
-		var out []string
-		for _, a := range st.Addresses {
-			out = append(out, a.Address.Addr().String())
-		}
-		return out
+// agentAddresses are the node's addresses as text. Those that a host advertises may be names.
+func (f *agentFlags) agentAddresses(cfg nodecfg.Config, dir pki.NodeDir, log *slog.Logger) func() []string {
+	source := addressSource{dir: dir}
+	if !f.host {
+		source.netFile = f.netFile
+	} else if len(f.advertise) > 0 {
+		return func() []string { return f.advertise }
 	}
-}
-
-// hostAddresses are an ordinary host's: what was advertised, or what its interfaces have at each
-// call.
-func hostAddresses(advertised []string, log *slog.Logger) func() []string {
-	if len(advertised) > 0 {
-		return func() []string { return advertised }
-	}
-	return func() []string {
-		var out []string
-		for _, a := range interfaceAddresses(log) {
+	addresses := source.addresses(cfg, log)
+	return func() (out []string) {
+		for _, a := range addresses() {
 			out = append(out, a.String())
 		}
 		return out

@@ -13,6 +13,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/diagnose"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/nodecfg"
@@ -99,6 +100,8 @@ func (a attestation) await(ctx context.Context, tell func(nodecfg.Status)) (*v1.
 }
 
 func (a attestation) try(ctx context.Context, api v1.MachineServiceClient, prover *evidence.Prover) (*v1.AttestResponse, error) {
+	disks := diagnose.Disks(os.DirFS("/")) // anew each time, because some controllers find theirs late
+	prover.Request.Disks = disks[:min(len(disks), 64)]
 	challenge, err := api.Challenge(ctx, prover.Request)
 	if err != nil {
 		return nil, err

@@ -170,7 +170,7 @@ func joinHost(c *cobra.Command, f *nodeFlags, h *hostFlags) error {
 		fmt.Fprintf(out, "not enforced: %s\n  to mend it: %s\n", l.Sentence, l.Hint)
 	}
 	if founds {
-		return awaitOperator(c.Context(), out, cfg, f.addresses(slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))))
+		return awaitOperator(c.Context(), out, cfg, f.addresses(cfg, slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil)))())
 	}
 	if _, err := awaitState(c.Context(), cfg, "agent", func(s nodecfg.Status) bool { return s.State == nodecfg.StateReady }); err != nil {
 		return err

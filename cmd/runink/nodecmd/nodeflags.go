@@ -2,7 +2,6 @@ package nodecmd
 
 import (
 	"log/slog"
-	"net"
 	"net/netip"
 	"os"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/nodeclock"
 	"github.com/runink/runink/internal/pki"
-	"github.com/runink/runink/netpol"
 )
 
 // nodeFlags is a node's configuration and the places of its files. On an appliance PID 1
@@ -45,7 +43,7 @@ func (f *nodeFlags) add(c *cobra.Command) {
 	fl.StringVar(&f.cfg.Token, "token", "", "join token (runink.token); better in $RUNINK_TOKEN, other users see flags")
 	fl.Float64Var(&f.cfg.TimeScale, "timescale", 1, "multiplies every timeout (runink.timescale)")
 	fl.Uint16Var(&f.cfg.StateVersion, "state-version", 0, "newest state version to use, to be able to go back to an older release (runink.stateversion); default: the release's")
-	fl.StringSliceVar(&f.advertise, "advertise", nil, "addresses where other machines reach this one; default: those of its interfaces")
+	fl.StringSliceVar(&f.advertise, "advertise", nil, "addresses where other machines reach this one; default: those of its interfaces, first the one that reaches the control nodes")
 	fl.StringVar(&f.state, "state-dir", nodecfg.StateDir, "folder of the node's state")
 	fl.StringVar(&f.netFile, "net", nodecfg.NetFile, "addresses written by netd")
 	fl.StringVar(&f.statusDir, "status-dir", nodecfg.StatusDir, "folder of component states, for the console")
@@ -84,61 +82,8 @@ func (f *nodeFlags) path(file string) string {
 
 func (f *nodeFlags) nodeDir() pki.NodeDir { return pki.NodeDir(f.path(nodecfg.NodeDir)) }
 
-// addresses are where other machines reach this one: what was advertised, what netd says,
-// or what the interfaces have.
-func (f *nodeFlags) addresses(log *slog.Logger) []netip.Addr {
-	if len(f.advertise) > 0 {
-		var out []netip.Addr
-		for _, s := range f.advertise {
-			a, err := netip.ParseAddr(s)
-			if err != nil {
-				log.Error("not an address", "advertise", s, "err", err)
-				continue
-			}
-			out = append(out, a)
-		}
-		return out
-	}
-	if st, err := nodecfg.LoadNet(f.netFile); err == nil {
-		var out []netip.Addr
-		for _, a := range st.Addresses {
-			out = append(out, a.Address.Addr().WithZone(""))
-		}
-		return out
-	}
-	return interfaceAddresses(log)
-}
-
-// interfaceAddresses are the global addresses of an ordinary host, IPv4 first. Runink's own
-// interfaces are left out: their addresses belong to slices.
-func interfaceAddresses(log *slog.Logger) []netip.Addr {
-	ifs, err := net.Interfaces()
-	if err != nil {
-		log.Error("cannot list interfaces", "err", err)
-		return nil
-	}
-	var v4, v6 []netip.Addr
-	for _, i := range ifs {
-		if i.Flags&net.FlagUp == 0 || i.Flags&net.FlagLoopback != 0 || i.Name == netpol.WireGuardDevice || strings.HasPrefix(i.Name, netpol.SlicePrefix) {
-			continue
-		}
-		addrs, err := i.Addrs()
-		if err != nil {
-			continue // it went away
-		}
-		for _, a := range addrs {
-			p, err := netip.ParsePrefix(a.String())
-			if err != nil || !p.Addr().IsGlobalUnicast() {
-				continue
-			}
-			if p.Addr().Is4() {
-				v4 = append(v4, p.Addr())
-			} else {
-				v6 = append(v6, p.Addr())
-			}
-		}
-	}
-	return append(v4, v6...)
+func (f *nodeFlags) addresses(cfg nodecfg.Config, log *slog.Logger) func() []netip.Addr {
+	return addressSource{f.advertise, f.netFile, f.nodeDir()}.addresses(cfg, log)
 }
 
 // SetClock returns what sets an appliance's clock to the time of a source, who is taken to know it

@@ -63,3 +63,18 @@ func reportDisk(c *agent.Config) error {
 	}
 	return err
 }
+
+// reportRevocations has the agent pass on that the firmware still starts revoked images.
+func reportRevocations(c *agent.Config) {
+	failing := c.Failing
+	c.Failing = func() []string {
+		switch s, err := nodecfg.ReadStatus(nodecfg.StatusDir, nodecfg.RevocationStatus); {
+		case errors.Is(err, errs.NotFound):
+			return failing()
+		case err != nil:
+			return append(failing(), "revocations: "+err.Error())
+		default:
+			return append(failing(), "revocations: "+s.Message+"; "+s.Hint)
+		}
+	}
+}

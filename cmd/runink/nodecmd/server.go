@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net/netip"
 	"os"
 	"time"
 
@@ -47,8 +46,8 @@ func newServerCmd() *cobra.Command {
 			o := apiserver.Options{
 				Config: cfg, NodeDir: f.nodeDir(), BarnDir: f.path(nodecfg.BarnDir), BlobDir: f.path(nodecfg.BlobDir),
 				KEKFile: f.path(nodecfg.KEKFile), Listen: f.listen, RaftListen: f.raftPort,
-				Addresses: func() []netip.Addr { return f.addresses(log) },
-				OneNode:   oneNode, Status: tell, Log: log, OnTrial: mayGoBack(f.path(nodecfg.UpgradeFile)),
+				Addresses: f.addresses(cfg, log), OnNeighbours: func(all []string) error { return saveNeighbours(f.nodeDir(), all) },
+				OneNode: oneNode, Status: tell, Log: log, OnTrial: mayGoBack(f.path(nodecfg.UpgradeFile)),
 				Image: imageInfo(log).Version, Engine: nodecfg.NetEngine(cmp.Or(engine, EngineOf(self))),
 			}
 			if onHost {

@@ -42,7 +42,7 @@ func awaitUnlock(ctx context.Context, a attestation, tell func(nodecfg.Status)) 
 		return err
 	}
 	address := "ADDRESS"
-	if all := interfaceAddresses(a.log); len(all) > 0 {
+	if all := (addressSource{netFile: nodecfg.NetFile, dir: nodecfg.NodeDir}).addresses(a.cfg, a.log)(); len(all) > 0 {
 		address = all[0].String()
 	}
 	step := fmt.Sprintf("runink node unlock %s --address %s --fingerprint %s", disk.Node, address, pki.CertFingerprint(cert.Leaf))

@@ -1,4 +1,4 @@
-// Package diagnosis asks nodes about their machines. It keeps no state.
+// Package diagnosis asks nodes about their machines, and announces changes of a machine to its node. It keeps no state.
 package diagnosis
 
 import (
@@ -30,9 +30,11 @@ func Service() service.Definition {
 			v1.DiagnosisService_GetHardware_FullMethodName:  operators,
 			v1.DiagnosisService_GetCrash_FullMethodName:     operators,
 			v1.DiagnosisService_GetSupport_FullMethodName:   operators,
+			v1.DiagnosisService_Reseal_FullMethodName:       operators,
 			v1.DiagnosisService_GetOwnReport_FullMethodName: {Allow: []service.Role{service.Control}, Route: service.ToAny},
 		},
-		New: func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
+		New:      func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
+		Commands: register,
 	}
 }
 
@@ -67,8 +69,8 @@ func (s *server) GetSupport(ctx context.Context, req *v1.DiagnoseRequest) (*v1.S
 }
 
 // GetOwnReport implements DiagnosisService.
-func (s *server) GetOwnReport(_ context.Context, req *v1.OwnReportRequest) (*v1.OwnReport, error) {
-	data, err := diagnose.Report(req.Report)
+func (s *server) GetOwnReport(ctx context.Context, req *v1.OwnReportRequest) (*v1.OwnReport, error) {
+	data, err := diagnose.Report(ctx, req.Report)
 	return &v1.OwnReport{Data: data}, err
 }
 
@@ -97,7 +99,7 @@ func (s *server) report(ctx context.Context, node, name string) ([]byte, error) 
 	case s.runs.Alive(node) || !nodecfg.Role(n.Role).Control():
 		return s.runs.Report(ctx, node, name, diagnose.MaxReport)
 	case node == s.h.Node:
-		return diagnose.Report(name)
+		return diagnose.Report(ctx, name)
 	}
 	peer, err := s.h.Peers.Conn(node)
 	if err != nil {

@@ -86,7 +86,7 @@ func (m *server) Challenge(ctx context.Context, req *v1.ChallengeRequest) (*v1.C
 		return nil, err
 	}
 	if !admitted {
-		if err := m.pending.see(identity.Machine{ID: c.id, MAC: c.mac, Locked: req.GetLocked()}, from, now); err != nil {
+		if err := m.pending.see(identity.Machine{ID: c.id, MAC: c.mac, Locked: req.GetLocked(), Disks: req.GetDisks()}, from, now); err != nil {
 			return nil, err
 		}
 		return nil, notAdmitted(c.id)

@@ -12,26 +12,53 @@ import (
 const (
 	cmdAllow  = "machines.allow_program"
 	cmdForbid = "machines.forbid_program"
+	cmdRevoke = "machines.revoke_program"
 )
 
 // programs are what a machine that attests may have booted, by digest.
 const programs service.Table[program] = "/bootprograms/"
 
+// revoked are programs that are never allowed again, by digest, from state version 4 on.
+const revoked service.Table[program] = "/revokedprograms/"
+
 type program struct {
-	Digest string `json:"digest"`
-	Name   string `json:"name,omitempty"`
+	Digest  string `json:"digest"`
+	Name    string `json:"name,omitempty"`
+	Revoked bool   `json:"revoked,omitempty"`
 }
 
-func (p program) message() *v1.BootProgram { return &v1.BootProgram{Digest: p.Digest, Name: p.Name} }
+func (p program) message() *v1.BootProgram {
+	return &v1.BootProgram{Digest: p.Digest, Name: p.Name, Revoked: p.Revoked}
+}
 
 func registerPrograms(reg *barn.Registry) {
 	reg.Handle(cmdAllow, 1, service.Handler(allow), barn.Since(3))
 	reg.Handle(cmdForbid, 1, service.Handler(forbid), barn.Since(3))
+	reg.Handle(cmdRevoke, 1, service.Handler(revoke), barn.Since(4))
 }
 
 func allow(tx *barn.Tx, _ barn.Meta, p program) (any, error) {
 	tx.Audit(map[string]string{"digest": p.Digest, "name": p.Name})
+	if _, found, err := revoked.Get(tx, p.Digest); err != nil {
+		return nil, err
+	} else if found {
+		return nil, errs.E(errs.Denied, "allow program", "%s is revoked", p.Digest).WithHint("sign a newer image")
+	}
 	return nil, programs.Put(tx, p.Digest, p)
+}
+
+func revoke(tx *barn.Tx, _ barn.Meta, digest string) (program, error) {
+	tx.Audit(map[string]string{"digest": digest})
+	if p, found, err := revoked.Get(tx, digest); err != nil || found {
+		return p, err
+	}
+	p, _, err := programs.Get(tx, digest)
+	if err != nil {
+		return p, err
+	}
+	p.Digest, p.Revoked = digest, true
+	programs.Delete(tx, digest)
+	return p, revoked.Put(tx, digest, p)
 }
 
 func forbid(tx *barn.Tx, _ barn.Meta, digest string) (program, error) {
@@ -53,6 +80,10 @@ func (m *server) AllowProgram(ctx context.Context, req *v1.AllowProgramRequest) 
 // ForbidProgram implements MachineService.
 func (m *server) ForbidProgram(ctx context.Context, req *v1.ForbidProgramRequest) (*v1.BootProgram, error) {
 	var p program
-	err := m.h.Propose(ctx, cmdForbid, req.GetDigest(), req.GetRequestId(), &p)
+	command := cmdForbid
+	if req.GetRevoke() {
+		command = cmdRevoke
+	}
+	err := m.h.Propose(ctx, command, req.GetDigest(), req.GetRequestId(), &p)
 	return p.message(), err
 }

@@ -40,8 +40,11 @@ func Service() service.Definition {
 			v1.MachineService_AllowProgram_FullMethodName:  {Allow: operators},
 			v1.MachineService_ForbidProgram_FullMethodName: {Allow: operators},
 		},
-		Commands:  registerPrograms,
-		Restoring: func(backup *barn.Tx, now barn.View) { service.Keep(backup, now, string(programs)) },
+		Commands: registerPrograms,
+		Restoring: func(backup *barn.Tx, now barn.View) {
+			service.Keep(backup, now, string(programs))
+			service.Keep(backup, now, string(revoked))
+		},
 		New: func(h *service.Host, r *runs.Manager) any {
 			return &server{h: h, runs: r, boots: bounded.NewRates(0.1, 6), tries: bounded.NewRates(2, 40)}
 		},
@@ -102,13 +105,20 @@ func (m *server) List(ctx context.Context, _ *v1.ListMachinesRequest) (*v1.ListM
 		out.Programs = append(out.Programs, p.message())
 		return true
 	})
+	if err != nil {
+		return nil, err
+	}
+	err = revoked.Each(v, "", func(p program) bool {
+		out.Revoked = append(out.Revoked, p.message())
+		return true
+	})
 	return out, err
 }
 
 func machineMessage(rec identity.Machine) *v1.Machine {
 	out := &v1.Machine{
 		Id: rec.ID, State: "pending", Node: rec.Node, Role: rec.Role, Mac: rec.MAC, Uuid: rec.UUID, Firmware: rec.Firmware,
-		FirstSeen: stamp(rec.First), LastSeen: stamp(rec.Last), Admitted: stamp(rec.Admitted), Install: rec.Install, Wipe: rec.Wipe,
+		FirstSeen: stamp(rec.First), LastSeen: stamp(rec.Last), Admitted: stamp(rec.Admitted), Install: rec.Install, Wipe: rec.Wipe, Disks: rec.Disks,
 	}
 	if rec.Node != "" {
 		out.State = "admitted"

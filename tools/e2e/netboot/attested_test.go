@@ -287,9 +287,8 @@ func (r *trustedRack) unlock(vm, cause string) {
 	r.see(vm, `unlocked, and sealed again`)
 }
 
-// changeFirmwareKeys gives each of our keys another owner, which is a GUID that ends with our name.
 func (r *trustedRack) changeFirmwareKeys(vm string) {
-	r.write(vm+".vars", bytes.ReplaceAll(r.read(vm+".vars"), []byte("\x9d\x41runink"), []byte("\x9d\x42runink")))
+	r.write(vm+".vars", withOtherOwner(r.read(vm+".vars")))
 }
 
 // await types a command until its output matches.

@@ -1,0 +1,107 @@
+package nodecmd
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/nodeaddr"
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/pki"
+	"github.com/runink/runink/netpol"
+)
+
+// addressSource says where a node's process learns its own addresses.
+type addressSource struct {
+	advertised []string // they replace all others, in this order
+	netFile    string   // netd's; without it the interfaces are read
+	dir        pki.NodeDir
+}
+
+// addresses returns a function that says where other machines reach this one, best first. Addresses can move.
+func (s addressSource) addresses(cfg nodecfg.Config, log *slog.Logger) func() []netip.Addr {
+	if len(s.advertised) > 0 {
+		var all []netip.Addr
+		for _, text := range s.advertised {
+			if a, err := netip.ParseAddr(text); err != nil {
+				log.Error("not an address", "advertise", text, "err", err)
+			} else {
+				all = append(all, a)
+			}
+		}
+		return func() []netip.Addr { return all }
+	}
+	chooser := &nodeaddr.Chooser{
+		Subnet: cfg.Subnet, Timeout: time.Duration(float64(2*time.Second) * max(cfg.TimeScale, 1)),
+		Peers: func() []string { return s.peers(cfg, log) },
+	}
+	return func() []netip.Addr {
+		state, err := nodecfg.LoadNet(s.netFile)
+		if err != nil {
+			return chooser.Order(interfaceAddresses(log))
+		}
+		var all []nodeaddr.Address
+		for _, a := range state.Addresses {
+			all = append(all, nodeaddr.Address{Interface: a.Interface, IP: a.Address.Addr().WithZone("")})
+		}
+		return chooser.Order(all)
+	}
+}
+
+func (s addressSource) peers(cfg nodecfg.Config, log *slog.Logger) []string {
+	peers := cfg.Join
+	if member, err := s.dir.Member(); err == nil { // A node that has not joined has none.
+		peers = slices.Concat(peers, member.API)
+	}
+	text, err := os.ReadFile(neighboursFile(s.dir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Warn("the addresses of other nodes were not read", "err", err)
+	}
+	return slices.Concat(peers, strings.Fields(string(text)))
+}
+
+// neighboursFile is written by a control node's server, because the first node of a cluster was told of no other.
+func neighboursFile(dir pki.NodeDir) string { return dir.Path("neighbours") }
+
+// saveNeighbours writes the file only if it changes.
+func saveNeighbours(dir pki.NodeDir, neighbours []string) error {
+	text := strings.Join(neighbours, "\n")
+	if old, err := os.ReadFile(neighboursFile(dir)); string(old) == text && (err == nil || errors.Is(err, fs.ErrNotExist)) {
+		return nil
+	}
+	return fsx.WriteFileAtomic(neighboursFile(dir), []byte(text), 0o600)
+}
+
+// interfaceAddresses are the global addresses of an ordinary host, IPv4 first. Runink's own
+// interfaces are left out: their addresses belong to slices.
+func interfaceAddresses(log *slog.Logger) (all []nodeaddr.Address) {
+	ifs, err := net.Interfaces()
+	if err != nil {
+		log.Error("cannot list interfaces", "err", err)
+		return nil
+	}
+	for _, i := range ifs {
+		if i.Flags&net.FlagUp == 0 || i.Flags&net.FlagLoopback != 0 || i.Name == netpol.WireGuardDevice || strings.HasPrefix(i.Name, netpol.SlicePrefix) {
+			continue
+		}
+		addrs, err := i.Addrs()
+		if err != nil {
+			continue // it went away
+		}
+		for _, a := range addrs {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
+				all = append(all, nodeaddr.Address{Interface: i.Name, IP: p.Addr()})
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b nodeaddr.Address) int { return cmp.Compare(a.IP.BitLen(), b.IP.BitLen()) })
+	return all
+}

@@ -1,0 +1,34 @@
+package diagnosis
+
+import (
+	"context"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
+)
+
+const cmdReseal = "nodes.reseal"
+
+func register(reg *barn.Registry) {
+	reg.Handle(cmdReseal, 1, service.Handler(func(tx *barn.Tx, _ barn.Meta, node string) (any, error) {
+		tx.Audit(map[string]string{"node": node})
+		return nil, nil
+	}), barn.Since(4))
+}
+
+// Reseal implements DiagnosisService. The request is on record before the node weakens its seal.
+func (s *server) Reseal(ctx context.Context, req *v1.ResealRequest) (*v1.ResealAnnouncement, error) {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := s.runs.NodeByName(v, req.Node); err != nil {
+		return nil, err
+	}
+	if err := s.h.Propose(ctx, cmdReseal, req.Node, req.RequestId, nil); err != nil {
+		return nil, err
+	}
+	out := &v1.ResealAnnouncement{}
+	return out, s.ask(ctx, req.Node, out)
+}

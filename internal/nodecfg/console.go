@@ -1,0 +1,54 @@
+package nodecfg
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// KernelLine returns a kernel command line: our defaults, and then the given words.
+//
+// Kernel and PID 1 write to the screen and to the architecture's first serial port. Linux uses only the first console= of each
+// driver, and some servers hang on a port that they lack, so any given console= replaces that port, and a given virtual
+// terminal replaces the screen. A kernel that panics starts again.
+func KernelLine(serial string, given []string) string {
+	line := strings.Join(given, " ")
+	var defaults []string
+	named := consoles(line)
+	if !slices.ContainsFunc(named, regexp.MustCompile(`^tty\d+$`).MatchString) {
+		defaults = append(defaults, "console=tty0")
+	}
+	if len(named) == 0 {
+		defaults = append(defaults, "console="+serial+",115200")
+	}
+	return strings.Join(slices.Concat(defaults, []string{"loglevel=5", "panic=30"}, given), " ")
+}
+
+func consoles(line string) (values []string) {
+	for _, w := range words(line) {
+		if w.key == "console" {
+			values = append(values, w.value)
+		}
+	}
+	return values
+}
+
+// SerialConsole is a console=ttyS… of a kernel command line.
+type SerialConsole struct{ Unit, Baud int }
+
+// SerialConsoles returns the PC serial ports that a command line names, in its order.
+func SerialConsoles(line string) (all []SerialConsole) {
+	port := regexp.MustCompile(`^ttyS(\d{1,2})(?:$|,(\d{0,7}))`)
+	for _, value := range consoles(line) {
+		if m := port.FindStringSubmatch(value); m != nil {
+			c := SerialConsole{Baud: 9600} // the kernel's default
+			if baud, err := strconv.Atoi(m[2]); err == nil {
+				c.Baud = baud
+			}
+			c.Unit, _ = strconv.Atoi(m[1]) // The pattern admits only digits.
+			all = append(all, c)
+		}
+	}
+	return all
+}

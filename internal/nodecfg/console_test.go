@@ -1,0 +1,24 @@
+package nodecfg
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestGivenConsoleReplacesOurs(t *testing.T) {
+	for _, tc := range []struct{ given, defaults, ports string }{
+		{"quiet", "console=tty0 console=ttyS0,115200 ", "[{0 115200}]"},
+		{"netconsole=x runink.node=console=", "console=tty0 console=ttyS0,115200 ", "[{0 115200}]"},
+		{"console=ttyS1,115200n8", "console=tty0 ", "[{1 115200}]"},
+		{"console=ttyS0,57600", "console=tty0 ", "[{0 57600}]"},
+		{"console=ttyS2 console=tty1", "", "[{2 9600}]"},
+		{"console=tty0", "", "[]"},
+		{"console=hvc0", "console=tty0 ", "[]"},
+	} {
+		line := KernelLine("ttyS0", strings.Fields(tc.given))
+		if want := tc.defaults + "loglevel=5 panic=30 " + tc.given; line != want || fmt.Sprint(SerialConsoles(line)) != tc.ports {
+			t.Errorf("%q has the ports %v; want %q and %s", line, SerialConsoles(line), want, tc.ports)
+		}
+	}
+}

@@ -1,0 +1,95 @@
+//go:build cluster
+
+package e2e
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/qemu"
+	"github.com/runink/runink/tools/harness"
+)
+
+const acrossNodes = `Feature: Across nodes
+  Scenario: Rows cross the network
+    @source("file://in.csv", on_error=fail) @affinity(label="node=n1")
+    Given rows
+    @step("aggregate", key=[], total="sum(n)", on_error=fail) @affinity(label="node=n2")
+    When they are summed
+    @sink("file://out.csv")
+    Then the sum is stored
+`
+
+// Two machines are like real servers: the first network card leads nowhere, the console is the second serial port, and one has
+// a disk of 31 TB.
+//
+//test:covers init internal/nodeaddr internal/nodecfg internal/nodedisk/ext4.go cmd/runink/nodecmd/addresses.go agent/network.go
+func TestHardwareOfServers(t *testing.T) {
+	const diskBytes = 31e12
+	dir := t.TempDir()
+	c, err := harness.New(t.Context(), harness.Config{
+		Dir: dir, Bin: shared.Config.Bin, Image: shared.Config.Image, Nodes: 2,
+		Words: func(node string, _ float64) string {
+			if node == "n1" { // as on a disk that an earlier release has installed
+				return "console=tty0 console=ttyS0,115200 loglevel=5 console=ttyS1,115200"
+			}
+			return nodecfg.KernelLine("ttyS0", []string{"console=ttyS1,115200"})
+		},
+	})
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(err)
+	t.Cleanup(func() { must(c.Close()) })
+	ctx := limit(t, c)
+	for _, m := range c.Machines() {
+		must(m.Configure(func(cfg *qemu.MachineConfig) {
+			if cfg.CPUs, cfg.DeadEndNIC, cfg.SecondSerial = 1, true, true; cfg.Name == "n1" {
+				cfg.Disks[0].Bytes, cfg.Disks[0].QCOW2 = diskBytes, true
+			}
+		}))
+	}
+	must(c.Up(ctx))
+
+	see := func(node, pattern string) []string {
+		line, match, err := c.Machine(node).Console.Wait(ctx, 0, regexp.MustCompile(pattern))
+		must(err)
+		t.Log(node, line.Text)
+		return match
+	}
+	if size, err := strconv.ParseFloat(see("n1", `file system (?:has grown .* to=(\d+)|was not grown.*)`)[1], 64); err != nil || size != diskBytes {
+		t.Errorf("the state has %v bytes: %v", size, err)
+	}
+	see("n1", `phase name="state disk"`)
+	see("n2", `^\[ *\d+\.\d+\] `) // The kernel writes there too.
+	see("n2", `phase name=modules`)
+
+	for _, node := range c.Names() {
+		see(node, `status netd: ready: eth0 192\.168\.99\..* eth1 `)
+		var n struct{ Addresses []string }
+		for must(c.CLI.JSON(ctx, &n, "node", "get", node)); n.Addresses[0] != c.Addr(node).String(); must(c.CLI.JSON(ctx, &n, "node", "get", node)) {
+			t.Log(node, "is known by", n.Addresses) // n1 learns its network only from n2.
+			time.Sleep(time.Second)
+		}
+	}
+	must(errors.Join(os.WriteFile(filepath.Join(dir, "across.dsl"), []byte(acrossNodes), 0o600), os.WriteFile(filepath.Join(dir, "in.csv"), []byte("n\n3\n4\n"), 0o600)))
+	for _, command := range [][]string{{"herd", "put", "lab"}, {"run", "--herd", "lab", "--wait", filepath.Join(dir, "across.dsl")}} {
+		_, err := c.CLI.Run(ctx, command...)
+		must(err)
+	}
+	for _, line := range c.Machine("n1").Console.Since(0) {
+		if strings.Contains(line.Text, "EXT4-fs error") {
+			t.Error(line.Text)
+		}
+	}
+}
