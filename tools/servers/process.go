@@ -16,6 +16,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/runink/runink/internal/freeport"
 )
 
 // process is a server that runs.
@@ -110,21 +112,15 @@ func (p *process) signal(t Owner, s syscall.Signal) {
 	}
 }
 
-// given has the addresses that freeAddress has returned. The kernel may offer one again before its server listens.
-var given sync.Map
-
-// freeAddress returns an address of this machine that nobody listens at.
+// freeAddress returns an address of this machine that nobody listens at. A port that the kernel chooses could go to another
+// test's server or to an outgoing connection before our server listens, or while it restarts.
 func freeAddress(t Owner) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := freeport.Loopback()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	if _, again := given.LoadOrStore(l.Addr().String(), true); again {
-		return freeAddress(t)
-	}
-	return l.Addr().String()
+	return address
 }
 
 // built returns a program that `make setup` builds.
