@@ -351,7 +351,6 @@ func TestRestoreOfBeforeARotation(t *testing.T) {
 	c := newTestCluster(t)
 	hs := c.hosts()
 	n1 := c.node("n1", nil, "")
-	n1.cfg.TimeScale = 0.05
 	c.start(n1)
 	resp, err := c.found(n1, apiclient.NewRequestID())
 	if err != nil {
@@ -363,7 +362,15 @@ func TestRestoreOfBeforeARotation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.holds(n1, got.GetSealingKey())
+	// A small time scale shortens the wait for the former key's end. It also leaves elections and handshakes a fraction of a
+	// second, which a busy machine does not keep, so no request is made under it.
+	usual := n1.cfg.TimeScale
+	for _, scale := range []float64{0.05, usual} {
+		n1.stop(t)
+		n1.cfg.TimeScale = scale
+		c.start(n1)
+		c.holds(n1, got.GetSealingKey())
+	}
 	c.putSecret("db/pw", "of today")
 	restore := func(key string) error {
 		s, err := v1.NewClusterServiceClient(c.operator()).Restore(c.ctx())
