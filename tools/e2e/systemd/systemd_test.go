@@ -179,8 +179,12 @@ func copyFile(from, to string) error {
 //
 //test:covers init/host cmd/runink/nodecmd cmd/runink/node_upgrade.go internal/release slice agent docs/operate/host.md
 func TestJoinUnderSystemd(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
-	defer cancel()
+	// The limit is for one step. All of them take 14 minutes alone, and up to four times as long beside other machines.
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	const stepLimit = 20 * time.Minute
+	stuck := time.AfterFunc(stepLimit, func() { cancel(errors.New("the step has not ended in time")) })
+	defer stuck.Stop()
 	s := newSite(ctx, t, 0, "", debian)
 	boot := s.sh.up(ctx, t)
 	if _, err := s.CLI.Run(ctx, "herd", "put", "hosts"); err != nil {
@@ -203,6 +207,7 @@ func TestJoinUnderSystemd(t *testing.T) {
 		{"it leaves nothing", leave},
 	} {
 		began := time.Now()
+		stuck.Reset(stepLimit)
 		if !t.Run(step.name, func(t *testing.T) { step.run(ctx, t, s) }) {
 			return // each needs what the one before came to
 		}
