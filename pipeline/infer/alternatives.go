@@ -1,7 +1,6 @@
 package infer
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -70,9 +69,12 @@ func (s *spelling) add(b []byte) {
 		return
 	}
 	s.values++
-	at := bytes.IndexFunc(b, func(c rune) bool { return c < '0' || c > '9' })
+	at := 0
+	for at < len(b) && b[at]-'0' <= 9 {
+		at++
+	}
 	switch {
-	case at < 0:
+	case at == len(b):
 		s.digits++
 	case b[at] == '.' && len(b)-at < 32:
 		s.addFraction(b, len(b)-at-1)

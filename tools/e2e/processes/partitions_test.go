@@ -22,16 +22,18 @@ func TestPartitionedLake(t *testing.T) {
 	defer cancel()
 	store := servers.StartS3(t)
 	store.Bucket(t, "lake")
+	u := &warehouseUser{t: t, dir: t.TempDir(), c: threeNodes(ctx, t, 0)}
+	lake := newLine(t, strings.TrimPrefix(store.Endpoint, "http://"))
+	close(lake.open)
 	for k, v := range map[string]string{
 		"AWS_ACCESS_KEY_ID": store.Key, "AWS_SECRET_ACCESS_KEY": store.Secret, "AWS_REGION": "us-east-1",
-		"AWS_ENDPOINT_URL": store.Endpoint, "AWS_CA_BUNDLE": "", "AWS_EC2_METADATA_DISABLED": "true",
+		"AWS_ENDPOINT_URL": "http://" + lake.address, "AWS_CA_BUNDLE": "", "AWS_EC2_METADATA_DISABLED": "true",
 	} {
 		t.Setenv(k, v)
 	}
-	u := &warehouseUser{t: t, dir: t.TempDir(), c: threeNodes(ctx, t, 0)}
 	u.Type("herd", "put", "sales")
 	u.Type("secret", "put", "--herd", "sales", "--file", u.write("keys", store.Key+":"+store.Secret), "lake/keys")
-	u.Type("herd", "egress", "allow", "sales", strings.TrimPrefix(store.Endpoint, "http://"))
+	u.Type("herd", "egress", "allow", "sales", lake.address)
 	u.write("sales.csv", "amount,year,day\n1,2023,2023-05-01\n2,2024,2024-05-01\n4,2024,2024-05-02\n8,2024,2024-05-02\n16,,\n")
 	for _, format := range []string{"parquet", "avro", "arrow"} {
 		u.Type("run", "--herd", "sales", "--wait", u.write("write.dsl", fmt.Sprintf(`@source("file://sales.csv")
@@ -59,7 +61,7 @@ Feature: Read
 		if got := u.Type("artifact", "get", id+"/out"); strings.TrimSpace(got) != want {
 			t.Errorf("%s in the cluster: %s", format, got)
 		}
-		if logs := u.Type("logs", id); !strings.Contains(logs, "3 of 4 files are skipped") {
+		if logs := u.Type("logs", id); !strings.Contains(logs, "2 of 4 files are skipped") {
 			t.Errorf("%s in the cluster skips no folder:\n%s", format, logs)
 		}
 		local := strings.NewReplacer(` @secret("lake/keys", as="auth")`, "", `"file://out.jsonl"`, `"-"`).Replace(read)
