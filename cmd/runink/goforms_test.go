@@ -79,9 +79,10 @@ type Flaky struct {
 	calls [4]atomic.Int32
 }
 
-func (f *Flaky) Open(*sdk.Context) error {
-	f.label = f.Wait.String()
-	return nil
+func (f *Flaky) Open(ctx *sdk.Context) error {
+	key, err := ctx.Secret("key")
+	f.label = f.Wait.String() + string(key)
+	return err
 }
 
 func (f *Flaky) Close() error {
@@ -119,13 +120,13 @@ Feature: forms
 		`"Repeat"`:                            "1,a\n2,b\n2,b\n",
 		`"Upper"`:                             "1,A\n2,B\n3,C\n",
 		`"Double"`:                            "2,a\n6,c\n",
-		`"Flaky", least="${least}", wait=90s`: "2,b1m30s\n",
+		`"Flaky", least="${least}", wait=90s`: "2,b1m30s!\n",
 	}
 	for step := range want {
 		name := strings.Split(step, `"`)[1]
 		dsl += "\n@step(" + step + ", from=users)"
 		if name == "Flaky" {
-			dsl += " @retry(2, backoff=1ms)"
+			dsl += ` @retry(2, backoff=1ms) @secret("key") @egress("localhost:9")`
 		}
 		dsl += "\n\n@sink(\"file://" + name + ".csv\", name=out" + name + ") @requires(memory=96Mi)\n"
 	}
@@ -133,6 +134,7 @@ Feature: forms
 		"p.dsl": dsl, "steps.go": goForms, "in.csv": "n,first_name\n1,a\n2,b\n3,c\n",
 		"contracts/user.go": "package contracts\n\ntype User struct {\n\tN int\n\tFirstName string\n}\n",
 	})
+	t.Setenv("RUNINK_SECRET_KEY", "!")
 	read := func(name string) string {
 		data, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {

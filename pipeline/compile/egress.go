@@ -61,7 +61,7 @@ func (s *scenario) address(v lang.Value) bool {
 // unusedEgress refuses connections that a step has no way to make.
 func (s *scenario) unusedEgress() {
 	for _, b := range s.blocks {
-		if len(b.Egress) == 0 || b.Step == nil || b.Step.Func == "" || b.Step.Context {
+		if len(b.Egress) == 0 || b.Step == nil || b.Step.Func == "" || b.getsContext() {
 			continue
 		}
 		m := b.ast.Mod("egress")[0]

@@ -25,7 +25,11 @@ type binding struct {
 	canFail bool
 	fn      *types.Func
 	owner   *types.Struct // of a method
+	opens   bool          // the owner has the method Open
 }
+
+// getsContext reports whether a Go step is given the *sdk.Context, with each row or in Open.
+func (b *block) getsContext() bool { return b.Step.Context || b.binding != nil && b.binding.opens }
 
 // hasGoSteps reports whether any step is written in Go.
 func hasGoSteps(f *lang.File) bool {
@@ -81,6 +85,7 @@ func (s *scenario) bind(head *lang.Annotation) *binding {
 	}
 	sig := fn.Type().(*types.Signature)
 	b := &binding{fn: fn, owner: owner, step: plan.Step{Func: name, GoPkg: pkg.path, Method: owner != nil}}
+	b.opens = owner != nil && types.NewMethodSet(types.NewPointer(obj.Type())).Lookup(nil, "Open") != nil
 	bad := func(format string, args ...any) *binding {
 		d := s.diags.Add(lang.CodeSignature, at, len(name), format, args...)
 		d.Note("%s: func %s%s", s.world.pos(fn.Pos()), name, strings.TrimPrefix(types.TypeString(sig, shortName), "func"))

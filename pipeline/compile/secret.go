@@ -158,7 +158,7 @@ func (s *scenario) mayHave(b *block, x *plan.Secret, m *lang.Annotation) bool {
 // unreadSecrets refuses a secret that its step has no way to read.
 func (s *scenario) unreadSecrets() {
 	for _, b := range s.blocks {
-		if b.Step == nil || b.Step.Func == "" || b.Step.Context {
+		if b.Step == nil || b.Step.Func == "" || b.getsContext() {
 			continue
 		}
 		for _, x := range b.Secrets {

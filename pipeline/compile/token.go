@@ -33,7 +33,7 @@ func (s *scenario) audiencesOf(b *block) {
 // unusedTokens refuses tokens that a step has no way to ask for.
 func (s *scenario) unusedTokens() {
 	for _, b := range s.blocks {
-		if len(b.Audiences) > 0 && b.Step != nil && b.Step.Func != "" && !b.Step.Context {
+		if len(b.Audiences) > 0 && b.Step != nil && b.Step.Func != "" && !b.getsContext() {
 			m := b.ast.Mod("token")[0]
 			s.diags.Add(lang.CodeSignature, m.Pos, m.Width(), "%s cannot ask for a token: it takes no *sdk.Context", b.Step.Func).
 				WithHint("give the function a leading *sdk.Context, and call its method Token")
