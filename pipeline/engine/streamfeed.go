@@ -145,7 +145,7 @@ func (f *feeding) next(context.Context) (chunk, error) {
 			continue
 		}
 		x := f.split(p.Split)
-		if len(p.data) > 0 {
+		if len(p.data) > 0 && f.lines == nil { // Standard input is one text, whose offsets need no name.
 			f.s.r.files.add(f.b.Name, f.offset, Split{Name: p.Split, told: p.Split + " behind " + orBeginning(x.Position)})
 		}
 		if between(f.inside, &p.PieceHead, p.data); len(p.data) > 0 || p.Position != "" && p.Position != x.Position {
@@ -184,6 +184,9 @@ func (f *feeding) chunkOf(x *split, data []byte) (chunk, error) {
 		opened, err := f.open()
 		if err != nil {
 			return chunk{}, err
+		}
+		if f.lines != nil {
+			f.offset = int64(opened.Start)
 		}
 		f.text = &sourceRoot{r: f.s.r, b: f.b, opened: opened, chunks: &chunker{}, found: opened.Notes}
 		f.s.r.layouts.add(f.b.Name, fileLayout{layout: opened.layout})

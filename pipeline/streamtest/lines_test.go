@@ -56,6 +56,11 @@ func TestTextsOfAnOpenPipe(t *testing.T) {
 			}
 			s.must(errors.Join(err, feed.Close(), <-ended))
 			s.wantRejected("decode", c.rejected)
+			for _, letter := range s.lines("rejected.jsonl") {
+				if strings.Contains(letter, `"file"`) || !strings.Contains(letter, `"offset":7,`) {
+					t.Errorf("the dead letter is %s", letter)
+				}
+			}
 		})
 	}
 }
