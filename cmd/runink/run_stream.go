@@ -38,7 +38,7 @@ func (f *streamFlags) add(c *cobra.Command) {
 	fl.BoolVar(&f.drain, "drain", false, "with --local: close all open windows at Ctrl-C")
 	fl.BoolVar(&f.replace, "replace", false, "stop the pipeline's live run at a checkpoint, and go on from there")
 	fl.BoolVar(&f.rollback, "rollback", false, "go on from the last checkpoint of the pipeline's version before")
-	fl.StringArrayVar(&f.dropped, "drop-state", nil, "BLOCK that begins without its state; may be repeated")
+	fl.StringArrayVar(&f.dropped, "drop-state", nil, "BLOCK, or BLOCK.COLUMN of an aggregate, whose state is given up; may be repeated")
 	fl.BoolVar(&f.accept, "accept", false, "go on in spite of a broken quality rule, which then only warns for one period")
 }
 

@@ -60,11 +60,18 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(admission.Check(m.cfg.Directory, v, spec), lifecycle.MayFollow(v, spec)); err != nil {
+	warnings, changeErr := lifecycle.AdmitChange(v, spec)
+	if err := cmp.Or(admission.Check(m.cfg.Directory, v, spec), changeErr, lifecycle.MayFollow(v, spec)); err != nil {
 		return nil, err
 	}
+	warned := func(run *apiv1.Run, err error) (*apiv1.Run, error) {
+		if err == nil {
+			run.Warnings = warnings
+		}
+		return run, err
+	}
 	if req.DryRun {
-		return m.onPaper(v, principal, spec)
+		return warned(m.onPaper(v, principal, spec))
 	}
 	if spec.ID, err = model.NewRunID(time.Now()); err != nil {
 		return nil, err
@@ -91,7 +98,7 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 	if v, err = m.stale(ctx); err != nil {
 		return nil, err
 	}
-	return m.submitted(v, res)
+	return warned(m.submitted(v, res))
 }
 
 // submitted returns the run that a submission made.

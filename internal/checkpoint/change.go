@@ -1,12 +1,14 @@
 package checkpoint
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 // What becomes of a block's state when another version of its pipeline runs.
@@ -23,8 +25,18 @@ type Change struct {
 	Why   string `json:"why,omitempty"`
 }
 
-// Changes compares the stream with a version of its pipeline. dropped are the blocks whose state the user gives up.
+// Changes compares the stream with a version of its pipeline. dropped are the blocks whose state the user gives up. A
+// column of an aggregate that is new or lost has an entry of its own, named BLOCK.COLUMN.
 func (s *Stream) Changes(l Layout, dropped []string) (all []Change) {
+	for _, c := range s.blockChanges(l, dropped) {
+		if all = append(all, c); c.State == Kept {
+			all = append(all, columnChanges(c.Block, s.States[c.Block].Fields, l.States[c.Block].Fields)...)
+		}
+	}
+	return all
+}
+
+func (s *Stream) blockChanges(l Layout, dropped []string) (all []Change) {
 	for _, block := range slices.Sorted(maps.Keys(l.States)) {
 		old, had := s.States[block]
 		c, now := Change{Block: block, State: Kept}, l.States[block]
@@ -35,8 +47,6 @@ func (s *Stream) Changes(l Layout, dropped []string) (all []Change) {
 			c.State, c.Why = Lost, fmt.Sprintf("it has %s, and the pipeline has %s", old.Shape, now.Shape)
 		case slices.Contains(dropped, block):
 			c.State, c.Why = Lost, "--drop-state names it"
-		default:
-			c.Why = strings.Join(slices.Concat(lacking(now.Fields, old.Fields, "%s begins without rows"), lacking(old.Fields, now.Fields, "the old %s is dropped")), "; ")
 		}
 		all = append(all, c)
 	}
@@ -56,30 +66,83 @@ func (s *Stream) Changes(l Layout, dropped []string) (all []Change) {
 	return all
 }
 
-// lacking says something of each field that others lack.
-func lacking(fields, others []string, format string) (texts []string) {
-	for _, f := range fields {
-		if name, _, _ := strings.Cut(f, " "); !slices.Contains(others, f) {
-			texts = append(texts, fmt.Sprintf(format, name))
+func columnChanges(block string, old, now []string) (all []Change) {
+	lacks := func(fields []string, field string) bool {
+		return !slices.ContainsFunc(fields, func(other string) bool { return plan.SameStateField(field, other) })
+	}
+	named := func(fields []string, column string) int {
+		return slices.IndexFunc(fields, func(field string) bool { return plan.StateColumn(field) == column })
+	}
+	for _, field := range old {
+		column := plan.StateColumn(field)
+		if at := named(now, column); at < 0 {
+			all = append(all, Change{block + "." + column, Lost, "the pipeline has no such column"})
+		} else if lacks(now, field) {
+			all = append(all, Change{block + "." + column, Lost, fmt.Sprintf("it is %s, and the pipeline has %s", field, now[at])})
 		}
 	}
-	return texts
+	for _, field := range now {
+		if column := plan.StateColumn(field); named(old, column) < 0 {
+			all = append(all, Change{block + "." + column, New, "it lacks the earlier rows, also in open windows and running totals"})
+		}
+	}
+	return all
 }
 
-// Allows refuses a version that would lose state which the user has not given up.
+// Admits judges a run before it is recorded. It refuses one that would lose the state of a block or column that the user has
+// not given up, and warns of columns that lack earlier rows. It returns the blocks among dropped, which the other methods take.
+func (s *Stream) Admits(l Layout, dropped []string) (blocks, warnings []string, err error) {
+	var columns []string
+	for block, state := range s.States {
+		for _, field := range state.Fields {
+			columns = append(columns, block+"."+plan.StateColumn(field))
+		}
+	}
+	changes := s.Changes(l, dropped)
+	for _, name := range dropped {
+		switch block, _, _ := strings.Cut(name, "."); {
+		case !slices.Contains(columns, name):
+			blocks = append(blocks, name)
+		case slices.Contains(changes, Change{Block: block, State: Kept}) && !slices.ContainsFunc(changes, func(c Change) bool { return c.Block == name }):
+			warnings = append(warnings, fmt.Sprintf("column %s has not changed, so it keeps its state; give it another name to begin it afresh", name))
+		}
+	}
+	for _, c := range changes {
+		if _, isBlock := l.States[c.Block]; c.State == New && !isBlock {
+			warnings = append(warnings, fmt.Sprintf("column %s is new: %s", c.Block, c.Why))
+		}
+	}
+	return blocks, warnings, cmp.Or(s.checkDropped(l, blocks), refuseLost(changes, dropped))
+}
+
+// Allows refuses a version that would lose the state of a block which the user has not given up. It ignores columns, because
+// Barn applies it, and the replicas of all releases must decide alike.
 func (s *Stream) Allows(l Layout, dropped []string) error {
-	const op = "go on from the last checkpoint"
+	return cmp.Or(s.checkDropped(l, dropped), refuseLost(s.blockChanges(l, dropped), dropped))
+}
+
+const opResume = "go on from the last checkpoint"
+
+func (s *Stream) checkDropped(l Layout, dropped []string) error {
 	for _, block := range dropped {
 		_, old := s.States[block]
 		if _, now := l.States[block]; !old && !now && s.Outputs[block] == nil {
-			return errs.E(errs.Invalid, op, "no block %q has state", block).WithField("--drop-state").WithHint("`runink plan` lists those that have")
-		}
-	}
-	for _, c := range s.Changes(l, dropped) {
-		if c.State == Lost && !slices.Contains(dropped, c.Block) {
-			return errs.E(errs.Invalid, op, "the state of %s would be lost: %s", c.Block, c.Why).
-				WithHint("undo the change, or add --drop-state %s; the checkpoint stays as it is", c.Block)
+			return errs.E(errs.Invalid, opResume, "no block %q has state", block).WithField("--drop-state").WithHint("`runink plan` lists those that have")
 		}
 	}
 	return nil
+}
+
+func refuseLost(changes []Change, dropped []string) error {
+	var losses, flags []string
+	for _, c := range changes {
+		if c.State == Lost && !slices.Contains(dropped, c.Block) {
+			losses, flags = append(losses, fmt.Sprintf("the state of %s would be lost: %s", c.Block, c.Why)), append(flags, "--drop-state "+c.Block)
+		}
+	}
+	if len(losses) == 0 {
+		return nil
+	}
+	return errs.E(errs.Invalid, opResume, "%s", strings.Join(losses, "; ")).
+		WithHint("undo the change, or add %s; the checkpoint stays as it is", strings.Join(flags, " "))
 }

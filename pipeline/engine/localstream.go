@@ -30,7 +30,7 @@ import (
 type StreamOptions struct {
 	// State is the folder of its checkpoints. Without one, each run begins afresh.
 	State string
-	// Dropped are the blocks whose state is given up, and Reread gives all of it up.
+	// Dropped are the blocks and the columns (BLOCK.COLUMN) whose state is given up, and Reread gives all of it up.
 	Dropped []string
 	Reread  bool
 	// Accept has blocking quality rules only warn for their first period.
@@ -141,8 +141,12 @@ func (c *coordinator) begin(ctx context.Context) (err error) {
 	if c.m == nil || opt.Reread {
 		c.m = &manifest{Version: manifestVersion, Pipeline: c.plan.Name, Stream: checkpoint.Stream{ID: checkpoint.NewID()}}
 	}
-	if err := c.m.Allows(c.layout, opt.Dropped); err != nil {
+	var warnings []string
+	if opt.Dropped, warnings, err = c.m.Admits(c.layout, opt.Dropped); err != nil {
 		return err
+	}
+	for _, warning := range warnings {
+		c.log().Warn(warning)
 	}
 	for i := range c.plan.Blocks {
 		if b := &c.plan.Blocks[i]; b.Kind == plan.KindSink && b.Outside != nil {

@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/stock"
 )
@@ -91,6 +94,37 @@ func TestNewStepAndColumnKeepState(t *testing.T) {
 	r.await("counts", 1)
 	r.end()
 	s.wantLines("out.jsonl", strings.Replace(count("a", 0, 2), "}", `,"since":1}`, 1))
+}
+
+func TestColumnOfAnAggregateIsNotLostUnasked(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	with := func(calls string) *plan.Plan {
+		return b.plan(s, strings.Replace(counting(""), `n="count()"`, calls, 1), "in")
+	}
+	log := make(logLines, 10)
+	o := b.options()
+	o.Log = slog.New(slog.NewTextHandler(log, nil))
+	b.send("in/0", events("a", 1))
+	r := s.start(with(`n="sum(len(key)+1)", k="count(key)", old="count()"`), o)
+	r.await("in", 1)
+	r.end()
+
+	changed := with("n=\"sum( (len(`key`) + 1) )\", k=\"count(at)\", since=\"count()\"")
+	r = s.start(changed, o)
+	r.fails("the state of counts.k would be lost")
+	if hint := errs.HintOf(r.err); !strings.Contains(hint, "add --drop-state counts.k --drop-state counts.old;") {
+		t.Errorf("the next step is %q", hint)
+	}
+	b.send("in/0", events("a", 2, 30))
+	o.Stream.Dropped = []string{"counts.k", "counts.old"}
+	r = s.start(changed, o)
+	r.await("counts", 1)
+	r.end()
+	s.wantLines("out.jsonl", strings.Replace(count("a", 0, 4), "}", `,"k":1,"since":1}`, 1))
+	if len(log) != 1 || !strings.Contains(<-log, "column counts.since is new") {
+		t.Error("the new column has not exactly one warning")
+	}
 }
 
 func TestChangedWindowIsRefused(t *testing.T) {

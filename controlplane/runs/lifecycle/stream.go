@@ -76,6 +76,24 @@ func versionOf(s *model.Spec) string {
 	return fmt.Sprintf("%.12x", sha256.Sum256(fmt.Appendf(nil, "%s %q", s.BundleDigest, s.Params)))
 }
 
+// AdmitChange applies checkpoint.Stream.Admits to a run that is about to be proposed, and returns its warnings. It leaves only
+// blocks in the run's Dropped, because replicas of earlier releases know no columns there.
+func AdmitChange(r model.Reader, s *model.Spec) (warnings []string, err error) {
+	if s.Stream == nil {
+		return nil, nil
+	}
+	stream, err := openStream(r, s.Herd, s.Name)
+	if err != nil {
+		return nil, err
+	}
+	from, err := startOf(r, s, stream.value.Handover())
+	if err != nil {
+		return nil, err
+	}
+	s.Stream.Dropped, warnings, err = from.Admits(s.Stream.Layout, s.Stream.Dropped)
+	return warnings, err
+}
+
 // MayFollow refuses a run that could not go on from its pipeline's stream as that is now.
 func MayFollow(r model.Reader, s *model.Spec) error {
 	const op = "submit run"

@@ -64,7 +64,7 @@ func (s *server) may(ctx context.Context, r model.Reader, id string) error {
 func (s *server) Submit(ctx context.Context, req *v1.SubmitRunRequest) (*v1.Run, error) {
 	run, err := s.runs.Submit(ctx, service.CallerOf(ctx).String(), req)
 	if err == nil {
-		run.Warnings = s.warnings(ctx, run)
+		run.Warnings = append(run.Warnings, s.warnings(ctx, run)...)
 	}
 	return run, err
 }

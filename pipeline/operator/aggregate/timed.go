@@ -99,6 +99,12 @@ func empty(specs []stateSpec) (columns []*vector.Vector) {
 // migrate keeps the states of the calls that were there before. The others begin without rows.
 func (t *timed) migrate(from []operator.Field) func([]byte) []byte {
 	blank, old := empty(t.g.states), map[string][]byte{}
+	from = slices.Clone(from)
+	for i, f := range from {
+		if at := slices.IndexFunc(t.Fields, func(now operator.Field) bool { return plan.SameStateField(f.Name, now.Name) }); at >= 0 {
+			from[i].Name = t.Fields[at].Name
+		}
+	}
 	var cells []byte
 	return func(value []byte) []byte {
 		t.parts, t.to = partials(t.parts, value), t.to[:0]
