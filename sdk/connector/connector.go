@@ -100,6 +100,13 @@ type Checker interface {
 	Check(ctx context.Context, e Endpoint) error
 }
 
+// Releaser is a Streamer for which the other system keeps something, such as a replication slot.
+type Releaser interface {
+	Streamer
+	// Release removes what the source has made for the stream with that Feed.ID. It returns nil if there is nothing.
+	Release(ctx context.Context, e Endpoint, stream string) error
+}
+
 // Endpoint is a source or sink of a pipeline.
 type Endpoint struct {
 	Block string `json:"block"` // its name in the pipeline
@@ -117,6 +124,8 @@ type Endpoint struct {
 	// Auth is the secret that @secret(…, as="auth") names. Without one it is empty, and a connector takes
 	// the credentials that the other system's own programs would find in its environment. Package trust reads it.
 	Auth string `json:"auth,omitempty"`
+	// Usage is empty in Plan, and while the compiler looks at a source.
+	Usage Usage `json:"usage,omitzero"`
 }
 
 // Column is a column of a source or of a sink's rows. Types are those of docs/pipelines/files.md.
@@ -126,6 +135,8 @@ type Column struct {
 	Nullable bool   `json:"nullable,omitempty"`
 	// Layout is how a time is written, as package time has it. Empty: ISO 8601.
 	Layout string `json:"layout,omitempty"`
+	// Guessed says that the source's column holds more than Type, which only fits its present values.
+	Guessed bool `json:"guessed,omitempty"`
 }
 
 // Facts are what a connector says of an endpoint.
@@ -155,6 +166,13 @@ type Facts struct {
 	Resumes bool `json:"resumes,omitempty"`
 	// Streams: the connector implements Streamer. Main says it.
 	Streams bool `json:"streams,omitempty"`
+	// Releases: the connector implements Releaser. Main says it.
+	Releases bool `json:"releases,omitempty"`
+	// Operation is set for a followed source whose rows are changes of a table. It names the column that has insert, update or
+	// delete. Such a source obeys Endpoint.Usage.
+	Operation string `json:"operation,omitempty"`
+	// ParsesText: the other system converts the text of a streaming sink's values to the types of its own columns.
+	ParsesText bool `json:"parses_text,omitempty"`
 	// Namespace and Name are those of the dataset by OpenLineage's naming rules.
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name,omitempty"`
@@ -189,6 +207,9 @@ type Publication struct {
 	// that is a permanent error. The process stays between publications, and may keep its connection.
 	Series string
 	Number uint64
+	// Follows says that the same URI has taken publication Number-1 of the series. If the other system does not have that one,
+	// it was restored from a backup.
+	Follows bool
 	// AtLeastOnce says that rows may be written again after a fault, so nothing needs to be remembered of the publication.
 	// Many small ones follow each other, and each call of Publish has a new ID.
 	AtLeastOnce bool
@@ -202,7 +223,7 @@ type Publication struct {
 func (p *Publication) Recurs() bool { return p.Series != "" || p.AtLeastOnce }
 
 // Done compares a publication of a series with the last one that the other system has, and reports whether it is that one.
-// If the other system is ahead, it returns a permanent error.
+// If the other system is ahead, it returns a permanent error. Lacks tells whether it is behind.
 func (p *Publication) Done(number uint64, id string) (bool, error) {
 	const hint = "stop other runs of this pipeline; if its state was restored from a backup, remove the rows that would come twice, and run it once with --reread"
 	switch {
@@ -213,6 +234,10 @@ func (p *Publication) Done(number uint64, id string) (bool, error) {
 	}
 	return number == p.Number, nil
 }
+
+// Lacks reports whether the other system has lost publications that it had taken. last is the number of the last one of the
+// series that it has, or 0.
+func (p *Publication) Lacks(last uint64) bool { return p.Follows && last+1 < p.Number }
 
 // Refused is a row that the other system does not take.
 type Refused struct {

@@ -76,8 +76,8 @@ func errCannot(what string) error {
 
 func (s *service) answer(ctx context.Context, req *wire.Request) (any, error) {
 	c, w := s.c, s.w
-	var e Endpoint
-	if err := json.Unmarshal(req.Endpoint, &e); err != nil {
+	e, err := decodeEndpoint(req.Endpoint)
+	if err != nil {
 		return nil, err
 	}
 	source, reads := c.(Source)
@@ -96,6 +96,7 @@ func (s *service) answer(ctx context.Context, req *wire.Request) (any, error) {
 			facts.Resumes = true
 		}
 		_, facts.Streams = c.(Streamer)
+		_, facts.Releases = c.(Releaser)
 		return facts, err
 	case wire.OpSplits:
 		var l Listing
@@ -138,6 +139,11 @@ func (s *service) answer(ctx context.Context, req *wire.Request) (any, error) {
 		return nil, nil
 	case wire.OpStream:
 		return nil, s.stream(ctx, e, req)
+	case wire.OpRelease:
+		if r, ok := c.(Releaser); ok && req.Stream != nil {
+			return nil, r.Release(ctx, e, req.Stream.ID)
+		}
+		return nil, nil
 	case wire.OpPublish:
 		return nil, s.publish(ctx, sink, e, req)
 	}

@@ -14,7 +14,7 @@ import (
 
 // publish answers a request to publish. Refused rows are its data.
 func (s *service) publish(ctx context.Context, sink Sink, e Endpoint, req *wire.Request) error {
-	p := Publication{ID: req.Publication, Series: req.Series, Number: req.Number, AtLeastOnce: req.AtLeastOnce}
+	p := Publication{ID: req.Publication, Series: req.Series, Number: req.Number, Follows: req.Follows, AtLeastOnce: req.AtLeastOnce}
 	if p.AtLeastOnce { // after a fault other rows come in the place of these, and a known id would have them dropped
 		p.ID = rand.Text()
 	}

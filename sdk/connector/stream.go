@@ -24,6 +24,8 @@ type Streamer interface {
 type Feed struct {
 	// ID names the stream. It stays the same through restarts and changes of the pipeline, until a run starts afresh.
 	ID string
+	// Temporary says that the stream ends with this run, however that ends. The other system should keep nothing for it.
+	Temporary bool
 	// The source has Copies readers, and this is number Copy, from 0. Each split must have exactly one of them.
 	Copy, Copies int
 	// From has the position behind the last row that was read of each split, also of those of other copies. A split without
@@ -49,6 +51,9 @@ type Piece struct {
 	// AtEnd says that the other system has just confirmed that it has no more rows. While that holds, a connector repeats
 	// it about twice a second, because the time of a quiet split passes only by these reports.
 	AtEnd bool
+	// Unordered says that the rows are not in the order of their times, as those of a table's snapshot are not. The split's
+	// watermark waits until a piece without it follows. Such a piece has no Position.
+	Unordered bool
 }
 
 // PieceSize is how many bytes a Streamer gathers in a piece while more are at hand, about.
@@ -73,7 +78,7 @@ func (f *Feed) Idle(ctx context.Context) error {
 
 // Send passes a piece on. It blocks while the pipeline is behind, and does not keep p.Data.
 func (f *Feed) Send(p Piece) error {
-	return f.send(wire.PieceHead{Split: p.Split, Position: p.Position, Lag: p.Lag, AtEnd: p.AtEnd}, p.Data)
+	return f.send(wire.PieceHead{Split: p.Split, Position: p.Position, Lag: p.Lag, AtEnd: p.AtEnd, Unordered: p.Unordered}, p.Data)
 }
 
 func (f *Feed) send(head wire.PieceHead, data []byte) error {
@@ -93,7 +98,7 @@ func (s *service) stream(ctx context.Context, e Endpoint, req *wire.Request) err
 	committed := make(chan map[string]string, 1)
 	go func() { stop(readAcks(s.requests, committed)) }()
 	r := req.Stream
-	err := source.Stream(ctx, e, &Feed{ID: r.ID, Copy: r.Copy, Copies: max(r.Copies, 1), From: r.From, Committed: committed, w: s.w})
+	err := source.Stream(ctx, e, &Feed{ID: r.ID, Temporary: r.Temporary, Copy: r.Copy, Copies: max(r.Copies, 1), From: r.From, Committed: committed, w: s.w})
 	if err == nil {
 		err = errors.New("the connector has ended a stream without a reason")
 	}

@@ -98,7 +98,7 @@ func publish(t testing.TB, e connector.Endpoint, p connector.Publication, life t
 	t.Helper()
 	var refused bytes.Buffer
 	r := request{Request: wire.Request{Op: wire.OpPublish, Publication: p.ID, Refusals: p.Refuse != nil}, life: life, data: &refused}
-	r.Series, r.Number, r.AtLeastOnce = p.Series, p.Number, p.AtLeastOnce
+	r.Series, r.Number, r.Follows, r.AtLeastOnce = p.Series, p.Number, p.Follows, p.AtLeastOnce
 	for i, part := range p.Parts {
 		r.files = append(r.files, part.File)
 		r.Parts = append(r.Parts, wire.Part{FD: firstFD + i, Rows: part.Rows, Size: part.Size, Header: part.Header, Archive: part.Archive})

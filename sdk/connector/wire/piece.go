@@ -15,16 +15,19 @@ type Stream struct {
 	Copy   int               `json:"copy,omitempty"`
 	Copies int               `json:"copies,omitempty"`
 	From   map[string]string `json:"from,omitempty"`
+	// Temporary is that of connector.Feed.
+	Temporary bool `json:"temporary,omitempty"`
 }
 
 // PieceHead is the first line of a frame of kind Piece; the data follow it. The fields are those of connector.Piece.
 // A head with Splits has no other field and no data.
 type PieceHead struct {
-	Splits   *[]string `json:"splits,omitempty"`
-	Split    string    `json:"split,omitempty"`
-	Position string    `json:"position,omitempty"`
-	Lag      int64     `json:"lag,omitempty"`
-	AtEnd    bool      `json:"at_end,omitempty"`
+	Splits    *[]string `json:"splits,omitempty"`
+	Split     string    `json:"split,omitempty"`
+	Position  string    `json:"position,omitempty"`
+	Lag       int64     `json:"lag,omitempty"`
+	AtEnd     bool      `json:"at_end,omitempty"`
+	Unordered bool      `json:"unordered,omitempty"`
 }
 
 // Piece writes a frame of a stream.

@@ -45,6 +45,8 @@ const (
 	// OpStream is answered with pieces until something fails. Only OpAck may follow it, which has no answer.
 	OpStream = "stream"
 	OpAck    = "ack"
+	// OpRelease gives up the stream with the request's Stream.ID. Result: null
+	OpRelease = "release"
 )
 
 // Request asks for one thing. Endpoint, Split and Range are those of package connector.
@@ -62,9 +64,10 @@ type Request struct {
 	Parts       []Part `json:"parts,omitempty"`
 	// Refusals: refused rows are left out and listed. Otherwise the first one fails the publication.
 	Refusals bool `json:"refusals,omitempty"`
-	// Series, Number and AtLeastOnce are those of connector.Publication.
+	// Series, Number, Follows and AtLeastOnce are those of connector.Publication.
 	Series      string  `json:"series,omitempty"`
 	Number      uint64  `json:"number,omitempty"`
+	Follows     bool    `json:"follows,omitempty"`
 	AtLeastOnce bool    `json:"at_least_once,omitempty"`
 	Stream      *Stream `json:"stream,omitempty"`
 }
