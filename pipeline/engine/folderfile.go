@@ -21,6 +21,8 @@ type folderFile struct {
 	path string
 	id   string // stays when the file is renamed
 	fileVersion
+	// beside says that the pattern of the source does not match the file, which may be a rotated one.
+	beside bool
 }
 
 // fileVersion differs after each write. Changed is the inode's time, which no program can set.
@@ -43,7 +45,14 @@ func statFile(path string) (folderFile, error) {
 		born = st.Mtime
 	}
 	nanos := func(t unix.StatxTimestamp) int64 { return t.Sec*1e9 + int64(t.Nsec) }
-	return folderFile{path, fmt.Sprintf("%x.%x", st.Ino, nanos(born)), fileVersion{int64(st.Size), nanos(st.Ctime)}}, nil
+	return folderFile{path, fmt.Sprintf("%x.%x", st.Ino, nanos(born)), fileVersion{int64(st.Size), nanos(st.Ctime)}, false}, nil
+}
+
+// again returns the file as it is now.
+func (f folderFile) again() (folderFile, error) {
+	now, err := statFile(f.path)
+	now.beside = f.beside
+	return now, err
 }
 
 // FollowedFiles is MatchFiles for a followed source, whose folder may be empty. The stray files are left out of the others.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"hash/crc32"
+	"hash/fnv"
 	"io"
 	"slices"
 	"time"
@@ -25,6 +26,40 @@ type readFile struct {
 	Summed int64  `json:"summed,omitempty"`
 	// Gone is the Unix time from which listings lack the file.
 	Gone int64 `json:"gone,omitempty"`
+
+	// The others serve to follow a text through rotation.
+
+	// FirstName is set once the file was renamed, and Since is its inode's time when it was first read.
+	FirstName string `json:"first_name,omitempty"`
+	Since     int64  `json:"since,omitempty"`
+	// First and Last are the sums of the first and the last line that was read.
+	First uint64 `json:"first,omitempty"`
+	Last  uint64 `json:"last,omitempty"`
+	// Inherited says that another file has the entry by its name, and was not compared with it yet. Retired says that the
+	// file has turned out to have other rows.
+	Inherited bool `json:"inherited,omitempty"`
+	Retired   bool `json:"retired,omitempty"`
+	// Copied says that a rotated copy has the rows that were read. The copy has the id in CopyOf until it is read.
+	Copied bool   `json:"copied,omitempty"`
+	CopyOf string `json:"copy_of,omitempty"`
+}
+
+func (f *readFile) names() []logName {
+	if f.FirstName == "" {
+		return []logName{parseLogName(f.Name)}
+	}
+	return []logName{parseLogName(f.Name), parseLogName(f.FirstName)}
+}
+
+// outranks reports whether more was read of an entry than of another one, which may be nil. Among equal ones the newer counts.
+func (f *readFile) outranks(other *readFile) bool {
+	return other == nil || cmp.Or(cmp.Compare(f.Offset, other.Offset), cmp.Compare(f.Since, other.Since)) > 0
+}
+
+func lineSum(line []byte) uint64 {
+	sum := fnv.New64a()
+	sum.Write(bytes.TrimSpace(line))
+	return sum.Sum64()
 }
 
 func (f *readFile) unfinished() bool { return f != nil && f.Done == fileVersion{} && f.Offset > 0 }
@@ -81,5 +116,9 @@ func (f *readFile) sumText(c *chunk, sum *uint32, text *opened) error {
 	}
 	*sum = crc32.Update(*sum, castagnoli(), data[old:])
 	f.Sum, *c.data, c.base = *sum, data[from:], c.base+int64(from)
+	if lines := bytes.TrimSpace(data[from:]); len(lines) > 0 {
+		first, _, _ := bytes.Cut(lines, []byte{'\n'})
+		f.First, f.Last = cmp.Or(f.First, lineSum(first)), lineSum(lines[bytes.LastIndexByte(lines, '\n')+1:])
+	}
 	return nil
 }

@@ -25,6 +25,10 @@ type watching struct {
 	queued   int64              // their bytes
 	unread   map[string]*waiter // the same files by id
 	sum      uint32             // of the chunks of the open file
+
+	shrunk  map[string]bool     // the ids of the files that are shorter than they were when read
+	byName  map[string][]string // ids of entries by logName.keys, some of them stale; nil until it is needed
+	indexed int                 // their number
 }
 
 // waiter is a file that is not complete, or that was skipped.
@@ -78,9 +82,16 @@ func (w *watching) list() (files []folderFile, stray []string, err error) {
 			return nil, nil, errs.E(errs.NotFound, "follow source", "%w", err).WithHint("create the folder, or name another one")
 		}
 	}
+	matched := len(paths)
+	if err == nil {
+		var rotated []string
+		rotated, err = w.rotatedBeside(paths)
+		paths = append(paths, rotated...)
+	}
 	for i := 0; i < len(paths) && err == nil; i++ {
 		var f folderFile
 		if f, err = statFile(paths[i]); f.id != "" {
+			f.beside = i >= matched
 			files = append(files, f)
 		}
 	}
@@ -121,9 +132,15 @@ func (w *watching) next(ctx context.Context) (c chunk, err error) {
 func (w *watching) take(files []folderFile) {
 	w.match(files)
 	before := w.unread
-	w.unread, w.queued = map[string]*waiter{}, 0
+	w.unread, w.shrunk, w.queued = map[string]*waiter{}, map[string]bool{}, 0
 	for _, f := range files {
 		was := w.place[f.id]
+		if was != nil && f.Size < was.Done.Size {
+			if w.shrunk[f.id] = true; was.Copied {
+				w.retire(f.id)
+				was = nil
+			}
+		}
 		if f.Size == 0 || was != nil && was.Done == f.fileVersion || w.unread[f.id] != nil {
 			continue
 		}
@@ -137,7 +154,7 @@ func (w *watching) take(files []folderFile) {
 		}
 		w.queue, w.queued = slices.Insert(w.queue, at, f), w.queued+f.Size
 	}
-	if !slices.ContainsFunc(w.queue, func(f folderFile) bool { return !w.unread[f.id].told }) {
+	if w.rotatedFirst(); !slices.ContainsFunc(w.queue, func(f folderFile) bool { return !w.unread[f.id].told }) {
 		w.x.atEnd(5 * time.Second)
 	}
 }
@@ -149,7 +166,7 @@ func (w *watching) match(files []folderFile) {
 		listed[f.id] = true
 	}
 	for id, was := range w.place {
-		if other := w.place[missing[was.Name]]; !listed[id] && (other == nil || was.Gone == 0 || other.Gone != 0 && other.Gone < was.Gone) {
+		if other := w.place[missing[was.Name]]; !listed[id] && !was.Retired && !was.Copied && (other == nil || was.Gone == 0 || other.Gone != 0 && other.Gone < was.Gone) {
 			missing[was.Name] = id
 		}
 	}
@@ -158,8 +175,9 @@ func (w *watching) match(files []folderFile) {
 			continue
 		}
 		if id := missing[w.name(f.path)]; id != "" {
-			w.place[f.id], w.place[id].Done.Changed = w.place[id], 0
+			w.place[f.id], w.place[id].Done.Changed, w.place[id].Inherited = w.place[id], 0, true
 			delete(w.place, id)
+			w.index(f.id)
 		}
 	}
 	var gone []string
@@ -167,7 +185,9 @@ func (w *watching) match(files []folderFile) {
 		if listed[id] {
 			continue
 		}
-		if gone = append(gone, id); was.Gone == 0 {
+		if was.Copied { // Its copy has an entry.
+			w.retire(id)
+		} else if gone = append(gone, id); was.Gone == 0 {
 			if was.Gone = time.Now().Unix(); was.unfinished() {
 				w.warn("a file is gone of which only a part was read", was.Name)
 			}
@@ -184,8 +204,11 @@ var errLater = errors.New("the file is not read yet")
 
 // begin opens the first file of the queue if it is complete.
 func (w *watching) begin(ctx context.Context) error {
-	f, err := statFile(w.queue[0].path)
+	f, err := w.queue[0].again()
 	if was := w.place[f.id]; f.id != w.queue[0].id || f.Size == 0 || was != nil && was.Done == f.fileVersion {
+		if f.id != w.queue[0].id && len(w.predecessors(w.queue[0])) > 0 { // It is being rotated further, and keeps its turn.
+			w.queue = w.queue[:1]
+		}
 		return cmp.Or(err, errLater)
 	}
 	w.queued += f.Size - w.queue[0].Size
@@ -193,13 +216,19 @@ func (w *watching) begin(ctx context.Context) error {
 	if err := w.await(f); err != nil {
 		return err
 	}
+	if err := w.identify(ctx, f); err != nil {
+		return err
+	}
 	if err := w.open(ctx, Split{Name: f.path, Path: w.name(f.path), Size: f.Size}); err != nil {
 		return err
 	}
-	if now, err := statFile(f.path); now != f {
+	if now, err := f.again(); now != f {
 		return cmp.Or(err, errLater)
 	}
-	w.place[f.id] = cmp.Or(w.place[f.id], &readFile{Name: w.file.Path})
+	if w.place[f.id] == nil {
+		w.place[f.id] = &readFile{Name: w.file.Path, Since: f.Changed}
+		w.index(f.id)
+	}
 	if columns, ok := w.cur.(*columnRoot); ok {
 		return w.place[f.id].sumColumns(columns.again.file)
 	}
@@ -243,33 +272,45 @@ func (w *watching) nextOfFile(ctx context.Context) (c chunk, fresh bool, err err
 	if err != nil {
 		w.drop(c)
 	} else if fresh = w.advance(&was.Offset, c); fresh {
-		was.Name, was.Done, was.Gone, w.x.lag = w.file.Path, fileVersion{}, 0, max(w.queued-was.Offset, 0)
+		w.confirm(fileVersion{})
+		w.x.lag = max(w.queued-was.Offset, 0)
 	}
 	return c, fresh, err
+}
+
+// confirm notes that the open file is the one of its entry. done is its version if it was read to its end.
+func (w *watching) confirm(done fileVersion) {
+	id := w.queue[0].id
+	was := w.place[id]
+	if was.Done, was.Gone, was.Inherited = done, 0, false; was.Name != w.file.Path {
+		was.FirstName, was.Name = cmp.Or(was.FirstName, was.Name), w.file.Path
+		w.index(id)
+	}
 }
 
 // end decides what becomes of a file that gives no more chunks. It returns an error that ends the run.
 func (w *watching) end(why error) error {
 	f := w.queue[0]
 	was, name := w.place[f.id], w.name(f.path)
-	now, err := statFile(f.path)
+	now, err := f.again()
 	switch w.over = true; {
 	case errors.Is(why, errLater):
 	case errors.Is(why, io.EOF) && w.cur != nil:
 		if was.Gone != 0 {
 			w.warn("a file has come again, and is skipped because its rows were read", name)
 		}
-		was.Name, was.Done, was.Gone = name, f.fileVersion, 0
+		w.confirm(f.fileVersion)
+		w.shareProgress(was)
 		w.read(w.x, 0)
 	case now != f:
 		return err
 	case errors.Is(why, format.ErrEmpty):
 		w.unread[f.id].skipped = true
-	case errors.Is(why, errRewritten) && (was.Gone != 0 || was.Name != name):
-		if was.Gone == 0 {
+	case errors.Is(why, errRewritten) && (was.Gone != 0 || was.Name != name || was.Copied):
+		if was.Gone == 0 && !was.Copied {
 			w.warn("a file has another name and other rows, and is read from its beginning", name)
 		}
-		delete(w.place, f.id)
+		w.retire(f.id)
 		w.queue = w.queue[:1] // It keeps its turn.
 	case errors.Is(why, errRewritten):
 		return errs.E(errs.Invalid, "follow source", "%w", why).WithHint("give the file another name and run again to read all its rows as new ones")
