@@ -62,6 +62,10 @@ type Start struct {
 	Slices []Saved `json:"slices,omitempty"`
 	// Dropped are the blocks that begin without their state.
 	Dropped []string `json:"dropped,omitempty"`
+	// Replaced has the ids of streams that were given up for this one. Sources remove what other systems keep for them.
+	Replaced []string `json:"replaced,omitempty"`
+	// ReleaseOnly has the sources end when they have done that.
+	ReleaseOnly bool `json:"release_only,omitempty"`
 }
 
 // Order is what the coordinator wants of a slice.

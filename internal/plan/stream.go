@@ -54,6 +54,8 @@ type EventTime struct {
 	Idle time.Duration `json:"idle,omitempty"`
 	// Ahead is how far in the future a row may be.
 	Ahead time.Duration `json:"ahead"`
+	// Jump is how far one row may move the time of its split; 0: any distance. It needs version 4.
+	Jump time.Duration `json:"jump,omitempty"`
 }
 
 // Kinds of windows.

@@ -13,8 +13,8 @@ import (
 // window is the @window of a step.
 type window struct {
 	plan.Timed
-	ast         *lang.Annotation
-	idle, ahead time.Duration
+	ast               *lang.Annotation
+	idle, ahead, jump time.Duration
 }
 
 // defaultAhead is how far in the future the time of a row may be.
@@ -35,6 +35,9 @@ func (s *scenario) window(b *block) {
 	}
 	a := all[0]
 	w := &window{ast: a, idle: s.span(a.Arg("idle"), time.Second, 0), ahead: s.span(a.Arg("ahead"), 0, defaultAhead)}
+	if w.jump = s.span(a.Arg("jump"), time.Millisecond, 0); w.jump > 0 && s.stream != nil {
+		s.needsV4 = true
+	}
 	b.window, w.Lateness = w, s.span(a.Arg("lateness"), 0, 0)
 	wrong := func(format string, args ...any) *lang.Diagnostic {
 		return s.diags.Add(lang.CodeValue, a.Pos, a.Width(), format, args...)
@@ -218,7 +221,7 @@ func (s *scenario) clock(maker *block, column string, w *window, at lang.Value) 
 	}
 	c := source.Flow.Clock
 	if c == nil {
-		source.Flow.Clock = &plan.EventTime{Block: maker.Name, Column: column, Idle: w.idle, Ahead: w.ahead}
+		source.Flow.Clock = &plan.EventTime{Block: maker.Name, Column: column, Idle: w.idle, Ahead: w.ahead, Jump: w.jump}
 		return
 	}
 	if c.Block != maker.Name || c.Column != column {
@@ -228,7 +231,10 @@ func (s *scenario) clock(maker *block, column string, w *window, at lang.Value) 
 	if c.Idle != 0 && w.idle != 0 && c.Idle != w.idle {
 		s.diags.Add(lang.CodeEndless, w.ast.Pos, w.ast.Width(), "source %s has idle=%s already", source.Name, c.Idle).WithHint("write the same, or leave it out here")
 	}
-	c.Idle, c.Ahead = cmp.Or(c.Idle, w.idle), max(c.Ahead, w.ahead)
+	if c.Jump != 0 && w.jump != 0 && c.Jump != w.jump {
+		s.diags.Add(lang.CodeEndless, w.ast.Pos, w.ast.Width(), "source %s has jump=%s already", source.Name, c.Jump).WithHint("write the same, or leave it out here")
+	}
+	c.Idle, c.Ahead, c.Jump = cmp.Or(c.Idle, w.idle), max(c.Ahead, w.ahead), cmp.Or(c.Jump, w.jump)
 }
 
 // together checks what must share a slice in an endless run.

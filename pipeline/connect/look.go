@@ -26,6 +26,8 @@ type Sample struct {
 	Names []string
 	// Columns are what is known of them, whatever the sample has. A type may be missing.
 	Columns []plan.Field
+	// Guessed names the columns with connector.Column.Guessed.
+	Guessed []string
 
 	dir string // of Others
 	// Empty says that a followed source has no rows yet. Columns then has all types.
@@ -96,6 +98,9 @@ func Look(ctx context.Context, e connector.Endpoint, how Sampling) (s Sample, er
 	}
 	for _, t := range types {
 		s.Columns = append(s.Columns, plan.Field{Name: t.Name, Type: t.Type, Nullable: t.Nullable, Layout: t.Layout})
+		if t.Guessed {
+			s.Guessed = append(s.Guessed, t.Name)
+		}
 	}
 	several := how.Joined && len(l.Splits) > 1
 	if len(types) == 0 { // first, because what is kept of the first split keeps the connector busy
@@ -103,7 +108,7 @@ func Look(ctx context.Context, e connector.Endpoint, how Sampling) (s Sample, er
 	}
 	switch {
 	case err != nil:
-	case keep != nil && !how.Indexed && !(several && 0 <= first.Size && first.Size <= how.Size):
+	case keep != nil && !e.Follow && !how.Indexed && !(several && 0 <= first.Size && first.Size <= how.Size):
 		kept, err = keep.look(ctx, c, l, how.Size+1, f, several)
 		if err == nil && !kept { // the first text is short
 			if _, err = f.Seek(0, io.SeekStart); err == nil {

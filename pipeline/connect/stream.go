@@ -16,6 +16,7 @@ import (
 
 var (
 	_ engine.Feeder   = (*Source)(nil)
+	_ engine.Releaser = (*Source)(nil)
 	_ engine.Poller   = (*Source)(nil)
 	_ engine.Relister = (*Source)(nil)
 )
@@ -69,6 +70,11 @@ func (s *Source) Feed(ctx context.Context, from wire.Stream, committed <-chan ma
 			return err
 		}
 	}
+}
+
+// Release implements engine.Releaser.
+func (s *Source) Release(ctx context.Context, stream string) error {
+	return errors.Join(s.client.ask(ctx, wire.Request{Op: wire.OpRelease, Stream: &wire.Stream{ID: stream}}, nil), s.end())
 }
 
 // Poll implements engine.Poller.
@@ -130,7 +136,7 @@ func (t *target) Deliver(ctx context.Context, d *engine.Delivery) (refused []con
 		t.uri = d.URI
 	}
 	p, err := t.client.publish(ctx, wire.Request{
-		Publication: d.ID, Series: d.Series, Number: d.Number, AtLeastOnce: d.AtLeastOnce,
+		Publication: d.ID, Series: d.Series, Number: d.Number, Follows: d.Offset > 0, AtLeastOnce: d.AtLeastOnce,
 		Parts: partsOf(t.b, []engine.Published{d.Published}), Refusals: !strict(t.b),
 	})
 	if err == nil {

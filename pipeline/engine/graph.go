@@ -146,7 +146,10 @@ func newGraph(s *planner.Slice) (*graph, error) {
 			if b == nil || plan.FieldIndex(b.Fields, f.Clock.Column) < 0 {
 				return nil, errs.E(errs.Invalid, "prepare slice", "the time of source %s is no column of its slice", source.Name)
 			}
-			b.clock = &clock{column: plan.FieldIndex(b.Fields, f.Clock.Column), ahead: f.Clock.Ahead}
+			var err error
+			if b.clock, err = newClock(s.Plan, f.Clock, b.Fields); err != nil {
+				return nil, err
+			}
 		}
 	}
 	g.levels()

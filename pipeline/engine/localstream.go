@@ -46,12 +46,13 @@ type StreamOptions struct {
 // coordinator is that of a local run. It does what the leader does in a cluster.
 type coordinator struct {
 	*local
-	paths  map[string]string
-	dir    *stateDir
-	m      *manifest
-	layout checkpoint.Layout
-	links  []*localLink
-	wake   chan struct{}
+	paths    map[string]string
+	dir      *stateDir
+	m        *manifest
+	layout   checkpoint.Layout
+	links    []*localLink
+	wake     chan struct{}
+	printing map[string]*printing // by sink, for all attempts, so that a header is printed once
 
 	mu       sync.Mutex
 	round    *checkpoint.Round
@@ -98,13 +99,17 @@ func (c *coordinator) hear(note func()) {
 func (c *coordinator) stream(block string) *Stream {
 	link := &localLink{c: c, block: block, orders: make(chan checkpoint.Order, 1)}
 	c.links = append(c.links, link)
-	return &Stream{Start: c.m.Start(c.opt.Stream.Dropped), Store: c.dir, Link: link, TimeScale: c.opt.Stream.TimeScale, Direct: map[string]*Publisher{}}
+	s := &Stream{Start: c.m.Start(c.opt.Stream.Dropped), Store: c.dir, Link: link, TimeScale: c.opt.Stream.TimeScale, Direct: map[string]*Publisher{}}
+	if s.Temporary = c.dir.passing; c.m.N == 0 {
+		s.Start.Replaced = c.m.Replaced
+	}
+	return s
 }
 
 // runStream runs a plan with followed sources until they end, or it is stopped.
 func (l *local) runStream(ctx context.Context, paths map[string]string) (res *LocalResult, err error) {
 	l.plan = l.plan.Scaled(nil)
-	c := &coordinator{local: l, paths: paths, wake: make(chan struct{}, 1)}
+	c := &coordinator{local: l, paths: paths, wake: make(chan struct{}, 1), printing: map[string]*printing{}}
 	if c.dir, err = openStateDir(l.opt.Stream.State, l.opt.TempDir); err != nil {
 		return nil, err
 	}
@@ -113,12 +118,9 @@ func (l *local) runStream(ctx context.Context, paths map[string]string) (res *Lo
 		return nil, err
 	}
 	c.before, c.warned = maps.Clone(c.m.Counts), map[string]bool{}
-	runs, publishers, err := c.prepare(ctx)
-	if err == nil {
-		err = c.run(ctx, runs, publishers)
-	}
-	for _, p := range publishers {
-		err = joined(err, p.Close())
+	runs, err := c.attempts(ctx)
+	if c.dir.passing && ctx.Err() == nil {
+		c.releaseTemporary(ctx)
 	}
 	if stopped, ok := errors.AsType[*QualityError](err); ok {
 		stopped.Result = c.result(runs)
@@ -139,7 +141,7 @@ func (c *coordinator) begin(ctx context.Context) (err error) {
 		return err
 	}
 	if c.m == nil || opt.Reread {
-		c.m = &manifest{Version: manifestVersion, Pipeline: c.plan.Name, Stream: checkpoint.Stream{ID: checkpoint.NewID()}}
+		c.m = c.m.afresh(c.plan.Name)
 	}
 	var warnings []string
 	if opt.Dropped, warnings, err = c.m.Admits(c.layout, opt.Dropped); err != nil {
@@ -219,7 +221,10 @@ func (c *coordinator) publisher(b *plan.Block, s *Stream) *Publisher {
 	case b.Outside != nil:
 		p.Target = c.opt.Outside.Target(b)
 	case p.URI == StdoutPath:
-		p.Target = &printing{w: cmp.Or[io.Writer](c.opt.Stdout, os.Stdout)}
+		if c.printing[b.Name] == nil {
+			c.printing[b.Name] = &printing{w: cmp.Or[io.Writer](c.opt.Stdout, os.Stdout)}
+		}
+		p.Target = c.printing[b.Name]
 	case len(b.Files) > 0 && filepath.IsAbs(strings.TrimPrefix(b.URI, "file://")):
 		p.Target = numbered{dir: string(filepath.Separator), many: true, mode: mode}
 	case b.Flow != nil && b.Flow.Numbered:

@@ -172,7 +172,10 @@ func (r *Run) rejectError(source string, rej *sdk.Reject, words bool) error {
 			why += " " + s
 		}
 	}
-	const exits = "send bad rows to a @dlq, or on_error=skip to count and drop them"
+	exits := "send bad rows to a @dlq, or on_error=skip to count and drop them"
+	if r.job.Plan.Stream != nil { // On the way to a copy of a table, a @dlq alone takes no rows.
+		exits = "change the pipeline so that it takes the row; to go on without it, give this block on_error=dlq and a @dlq, or on_error=skip"
+	}
 	err := errs.E(errs.Invalid, "reject row", "%s", why)
 	if rej.Err != nil && words {
 		err = errs.E(errs.Invalid, "reject row", "%s: %w", why, rej.Err)
@@ -186,9 +189,9 @@ func (r *Run) rejectError(source string, rej *sdk.Reject, words bool) error {
 		err = err.At(fmt.Sprintf("%s at %s %d", cmp.Or(file, source), unit, at))
 	}
 	if rej.Err != nil && !words {
-		return err.WithHint("what was wrong quotes the row and is not shown here, but sealed beside it in a dead letter: " + exits)
+		return err.WithHint("what was wrong quotes the row and is not shown here, but sealed beside it in a dead letter: %s", exits)
 	}
-	return err.WithHint(exits)
+	return err.WithHint("%s", exits)
 }
 
 // letter returns what is kept of a rejected row.

@@ -40,6 +40,19 @@ type manifest struct {
 	checkpoint.Stream
 	Recent checkpoint.Recent     `json:"recent,omitzero"`
 	Found  map[string]plan.Found `json:"found,omitempty"`
+	// Replaced is that of checkpoint.Start. It counts until the first checkpoint.
+	Replaced []string `json:"replaced,omitempty"`
+}
+
+// afresh returns the manifest of a new stream that replaces this one, which may be nil.
+func (m *manifest) afresh(pipeline string) *manifest {
+	next := &manifest{Version: manifestVersion, Pipeline: pipeline, Stream: checkpoint.Stream{ID: checkpoint.NewID()}}
+	if m != nil {
+		if next.Replaced = []string{m.ID}; m.N == 0 {
+			next.Replaced = append(next.Replaced, m.Replaced...)
+		}
+	}
+	return next
 }
 
 const (

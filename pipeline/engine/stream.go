@@ -21,6 +21,8 @@ type Stream struct {
 	Direct map[string]*Publisher
 	// TimeScale multiplies the waits for other systems; 0 is 1.
 	TimeScale float64
+	// Temporary says that no later run goes on from the checkpoints.
+	Temporary bool
 }
 
 // Link connects a slice with its coordinator. No method blocks.
@@ -122,7 +124,9 @@ func (s *streaming) run(ctx context.Context) (err error) {
 		return err
 	}
 	for _, f := range s.sources {
-		s.spawn(func() error { return s.r.blockError(f.b, f.reader.listen(ctx)) })
+		if !f.ended {
+			s.spawn(func() error { return s.r.blockError(f.b, f.reader.listen(ctx)) })
+		}
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()

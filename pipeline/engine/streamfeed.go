@@ -3,6 +3,8 @@ package engine
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"time"
@@ -94,8 +96,14 @@ func (f *feeding) listen(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 	}
+	if err := f.releaseReplaced(ctx); err != nil {
+		return err
+	}
+	if f.s.Start.ReleaseOnly {
+		return queue(piece{end: true})
+	}
 	for {
-		from := wire.Stream{ID: f.s.Start.ID, Copy: slice.Copy, Copies: slice.Copies, From: maps.Clone(f.from)}
+		from := wire.Stream{ID: f.s.Start.ID, Temporary: f.s.Temporary, Copy: slice.Copy, Copies: slice.Copies, From: maps.Clone(f.from)}
 		err := source.Feed(ctx, from, f.acks, func(head wire.PieceHead, data []byte) error {
 			if head.Splits == nil {
 				away.over()
@@ -108,7 +116,9 @@ func (f *feeding) listen(ctx context.Context) error {
 		if err == nil {
 			return queue(piece{end: true})
 		}
-		if len(inside) > 0 { // Some of those rows have gone on, so only the last checkpoint is a place to begin again.
+		if len(inside) > 0 && errors.Is(err, errs.Unavailable) {
+			return fmt.Errorf("%w: %w", errInterrupted, err)
+		} else if len(inside) > 0 {
 			return err
 		}
 		if err := away.wait(ctx, f.s.Stream, err); err != nil {
@@ -116,6 +126,10 @@ func (f *feeding) listen(ctx context.Context) error {
 		}
 	}
 }
+
+// errInterrupted says that a feed has broken off between two positions. Some of its rows have gone on, so only the last checkpoint
+// is a place to begin again.
+var errInterrupted = errors.New("interrupted")
 
 // between keeps the set of the splits that have had rows since their last position.
 func between(inside map[string]bool, head *wire.PieceHead, data []byte) {
@@ -151,7 +165,7 @@ func (f *feeding) next(context.Context) (chunk, error) {
 		if between(f.inside, &p.PieceHead, p.data); len(p.data) > 0 || p.Position != "" && p.Position != x.Position {
 			f.read(x, int64(len(p.data)))
 		}
-		if x.lag = p.Lag; p.Position != "" {
+		if x.lag, x.unordered = p.Lag, p.Unordered; p.Position != "" {
 			x.Position = p.Position
 		}
 		if p.AtEnd {
@@ -191,19 +205,24 @@ func (f *feeding) chunkOf(x *split, data []byte) (chunk, error) {
 		f.text = &sourceRoot{r: f.s.r, b: f.b, opened: opened, chunks: &chunker{}, found: opened.Notes}
 		f.s.r.layouts.add(f.b.Name, fileLayout{layout: opened.layout})
 	}
-	c := chunk{data: &data, base: f.offset, split: x}
+	c := chunk{data: &data, base: f.offset, split: x, unordered: x.unordered}
 	f.offset += int64(len(data))
 	return c, nil
 }
 
 func (f *feeding) load(w *worker, c chunk) error {
-	w.split = c.split
+	w.split, w.unordered = c.split, c.unordered
 	return f.text.load(w, c)
 }
 
 func (f *feeding) close() error { return nil }
 
 func (f *feeding) rest() error {
+	for _, x := range f.own {
+		if !x.unordered {
+			x.release()
+		}
+	}
 	if f.text != nil {
 		f.tell(f.s.r, f.b, Split{}, f.text.notes())
 	}

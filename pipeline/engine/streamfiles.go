@@ -86,7 +86,7 @@ func unreadable(name string, err error) error {
 }
 
 func (f *fileFollower) load(w *worker, c chunk) error {
-	w.split = f.x
+	w.split, w.unordered = f.x, false
 	return f.cur.load(w, c)
 }
 

@@ -52,7 +52,7 @@ type follower interface {
 // split is a part of a followed source. Checkpoints have its exported fields.
 type split struct {
 	Position string `json:"position,omitempty"`
-	Time     int64  `json:"time"`
+	watermark
 	// N is the checkpoint that has last changed it. When the copies of a source have changed, the newest entry counts.
 	N uint64 `json:"n"`
 
@@ -62,10 +62,17 @@ type split struct {
 	// quiet is how long it has been at its end, by its connector's reports. heard is the last of them, zero after a row.
 	quiet time.Duration
 	heard time.Time
+
+	// held is what the watermark will be when the split's unordered rows have ended, and unordered says that more may come.
+	held      *watermark
+	unordered bool
+	leader    leader
+	warned    time.Time // of a leader
 }
 
 func newFollowed(s *streaming, t *trunk) *followed {
 	f := &followed{s: s, b: t.source, trunk: t, splits: map[string]*split{}}
+	f.ended = s.Start.ReleaseOnly && f.b.Flow.Polled
 	if folder, ok := s.r.job.Inputs[f.b.Name].(*FileSource); ok && f.b.Flow.Polled {
 		f.reader = newWatching(f, folder)
 	} else if f.b.Flow.Polled {
@@ -78,7 +85,7 @@ func newFollowed(s *streaming, t *trunk) *followed {
 
 func (f *followed) split(name string) *split {
 	if f.splits[name] == nil {
-		f.splits[name] = &split{Time: operator.NoTime}
+		f.splits[name] = &split{watermark: watermark{Time: operator.NoTime}}
 	}
 	f.splits[name].name = name
 	return f.splits[name]
@@ -145,6 +152,9 @@ func (f *followed) progress() progress {
 	all, quiet := make([]progress, len(f.own)), f.own[0].quiet
 	for i, x := range f.own {
 		all[i], quiet = progress{time: x.Time, idle: f.idle(x), ready: x.ready}, min(quiet, x.quiet)
+		if all[i].idle && f.b.Flow.Clock.Idle > 0 { // No row is coming that could confirm a far one.
+			all[i].time = x.greatest()
+		}
 	}
 	p := least(all)
 	if p.idle && f.b.Flow.Clock.Idle > 0 {
@@ -190,13 +200,17 @@ func (o *outage) wait(ctx context.Context, s *Stream, err error) error {
 		return err
 	}
 	o.tell(err.Error())
-	o.pause = min(max(2*o.pause, 200*time.Millisecond), 30*time.Second)
+	o.pause = nextPause(o.pause)
 	select {
 	case <-time.After(s.scaled(o.pause)):
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+func nextPause(last time.Duration) time.Duration {
+	return min(max(2*last, 200*time.Millisecond), 30*time.Second)
 }
 
 func (o *outage) over() {

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/runink/runink/pipeline/operator"
@@ -112,43 +111,4 @@ func (s *streaming) task(ctx context.Context, b *block, f func(operator.Output) 
 		b.results.reach = s.r.g.reach(b.results)
 	}
 	return s.carry(ctx, b.results, &resultsRoot{b: b, results: b.keyed.Task(f)})
-}
-
-// clock notes the greatest time of the split at hand, and gives each row the time that its split had before it. So whether a
-// row is late depends on its split alone, and not on how the splits were read.
-func (in *inst) clock(rows *vector.Batch) (*vector.Batch, error) {
-	if err := in.InOrder(); err != nil {
-		return nil, err
-	}
-	c, split := in.b.clock, in.w.split
-	rows = in.timed.Load(rows, []int{c.column})
-	times, limit := rows.Cols[c.column], time.Now().Add(c.ahead).UnixNano()
-	records := rows.Len
-	if rows.Index != nil {
-		records = int(slices.Max(rows.Index)) + 1
-	}
-	in.marks = vector.Sized(in.marks, records)
-	for row, before := 0, -1; row < rows.Len; row++ {
-		record, mark := row, split.Time
-		if t, ok := operator.Nanos(times, row); ok && t > limit {
-			mark = operator.Ahead
-		} else if ok {
-			split.Time = max(mark, t)
-		}
-		if rows.Index != nil {
-			record = int(rows.Index[row])
-		}
-		if record != before {
-			in.marks[record], before = mark, record
-		}
-	}
-	in.marked, in.markedFrom = vector.Batch{Cols: rows.Cols, Len: rows.Len, Index: rows.Index, From: &in.markedFrom}, *rows.From
-	in.markedFrom.Marks = in.marks
-	return &in.marked, nil
-}
-
-// clock is the column of a block that has the event time of a source.
-type clock struct {
-	column int
-	ahead  time.Duration
 }

@@ -35,8 +35,9 @@ type chunk struct {
 	parts []format.ColumnPart
 	task  operator.Task
 	// skipped rows lie before the parts, and a filter would have dropped them.
-	skipped int64
-	split   *split // of a followed source
+	skipped   int64
+	split     *split // of a followed source
+	unordered bool   // as in connector.Piece
 }
 
 func (r *Run) newRoot(ctx context.Context, t *trunk) (root, error) {

@@ -37,12 +37,13 @@ type worker struct {
 	asking context.Context
 
 	// Of the chunk at hand. cur is the block that has been working since a time.
-	res      *result
-	cur      *block
-	since    time.Duration
-	position uint64
-	ports    []*portRows
-	split    *split // of a followed source
+	res       *result
+	cur       *block
+	since     time.Duration
+	position  uint64
+	ports     []*portRows
+	split     *split // of a followed source
+	unordered bool   // of its chunk
 
 	// For frames.
 	received           vector.Batch

@@ -254,6 +254,7 @@ var vocabulary = map[string]*spec{
 			{"lateness", "How long a window stays open after its end. Without it, 0s"},
 			{"idle", "How long a source must be at its end before time passes without rows"},
 			{"ahead", "How far in the future a row may be. Without it, 1h"},
+			{"jump", "How far one row may move the watermark. A row that is further ahead moves it only when the next row is too"},
 		},
 	},
 	"checkpoint": {

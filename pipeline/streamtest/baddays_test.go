@@ -127,6 +127,21 @@ func TestColumnOfAnAggregateIsNotLostUnasked(t *testing.T) {
 	}
 }
 
+func TestSumKeepsItsStateWhenItsColumnCanBeNull(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	for i, required := range []bool{true, false, true} {
+		s.put("event.odcs.yaml", eventContract+fmt.Sprintf("      - {name: v, logicalType: integer, required: %t}\n", required))
+		s.put(fmt.Sprintf("in/%d.jsonl", i), strings.Replace(events("a", 1), "}", `,"v":7}`, 1))
+		o := engine.LocalOptions{Stream: engine.StreamOptions{Drain: i == 2}}
+		r := s.start(s.plan(often(`@source("file://in/", follow=true) @contract("event.odcs.yaml")`+"\n\n"+
+			strings.Replace(counting(""), `n="count()"`, `n="sum(v)", most="max(v)"`, 1)+"\n\n"+`@dlq("file://rejected.jsonl")`)), o)
+		r.await("in", i+1)
+		r.end()
+	}
+	s.wantLines("out.jsonl", strings.Replace(count("a", 0, 21), "}", `,"most":7}`, 1))
+}
+
 func TestChangedWindowIsRefused(t *testing.T) {
 	s, b := began(t)
 	longer, o := b.plan(s, strings.Replace(counting(""), "10s", "20s", 1), "in"), b.options()

@@ -53,6 +53,9 @@ func (b *broker) send(to string, pieces ...string) {
 	})
 }
 
+// snapshot begins a piece that is unordered and has no position.
+const snapshot = "snapshot:"
+
 const askEvery = 5 * time.Millisecond
 
 // after returns when a counter has grown by n.
@@ -139,6 +142,9 @@ func (t topic) Feed(ctx context.Context, from wire.Stream, _ <-chan map[string]s
 			head, data := wire.PieceHead{Split: name, AtEnd: true}, ""
 			if at := next[name]; at < len(splits[name]) {
 				head, data, next[name] = wire.PieceHead{Split: name, Position: strconv.Itoa(at + 1)}, splits[name][at], at+1
+			}
+			if rows, ok := strings.CutPrefix(data, snapshot); ok {
+				head, data = wire.PieceHead{Split: name, Unordered: true}, rows
 			}
 			if err := take(head, []byte(data)); err != nil {
 				return err

@@ -2,6 +2,7 @@ package streamtest
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -218,4 +219,75 @@ func TestRowsThatWaitForTheLatestRowAreNotLate(t *testing.T) {
 	r.end()
 	s.wantLines("rejected.jsonl")
 	s.wantLines("out.jsonl", `{"n":2}`, `{"n":1}`)
+}
+
+func TestRowsOfASnapshotAreNotLate(t *testing.T) {
+	for name, c := range map[string]struct{ window, after string }{
+		"quiet afterwards":  {},
+		"a change follows":  {after: events("a", 27)},
+		"one row far ahead": {window: ", jump=15s", after: events("a", 27)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, b := newSite(t), newBroker()
+			b.send("in/0", snapshot+events("a", 25, 1), snapshot+events("a", 12, 2))
+			if c.window != "" {
+				b.send("in/0", snapshot+events("a", 3000, 26))
+			}
+			b.send("in/0", c.after)
+			r := s.start(b.plan(s, counting(c.window), "in"), b.options())
+			r.await("counts", 2)
+			r.end()
+			s.wantLines("out.jsonl", count("a", 0, 2), count("a", 10, 1))
+			s.wantRejected("late", 0)
+		})
+	}
+}
+
+func TestRowThatMakesOthersLateIsNamed(t *testing.T) {
+	t.Parallel()
+	s, b, log := newSite(t), newBroker(), make(logLines, 10)
+	b.send("in/0", events("a", 1), events("a", 2, 3000), events("a", 3, 4), events("a", 5, 6))
+	o := b.options()
+	o.Log = slog.New(slog.NewTextHandler(log, nil))
+	r := s.start(b.plan(s, counting(""), "in"), o)
+	r.await("in", 7)
+	r.end()
+	want := fmt.Sprintf(`row="0 behind 1 at offset %d" column=at value=%s`, len(events("a", 2)), at(3000))
+	if got := <-log; !strings.Contains(got, want) {
+		t.Errorf("the warning is %s, want %s", got, want)
+	}
+}
+
+func TestJumpBoundsOneRow(t *testing.T) {
+	for name, c := range map[string]struct {
+		more    string
+		seconds []float64
+		want    []string
+	}{
+		"outlier":            {"", []float64{1, 2, 3000, 3, 4, 11}, []string{count("a", 0, 4)}},
+		"first row":          {"", []float64{3000, 1, 2, 11}, []string{count("a", 0, 2)}},
+		"two outliers apart": {"", []float64{1, 2, 3000, 3, 3001, 4, 11}, []string{count("a", 0, 4)}},
+		"sparse":             {"", []float64{1, 1000, 2000, 3000}, []string{count("a", 0, 1), count("a", 1000, 1)}},
+		"sparse and idle":    {", idle=1s", []float64{1, 1009.5}, []string{count("a", 0, 1), count("a", 1000, 1)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, b := newSite(t), newBroker()
+			p := b.plan(s, counting(", jump=20s"+c.more), "in")
+			if p.Version != 4 {
+				t.Errorf("the plan has version %d", p.Version)
+			}
+			for i, second := range c.seconds { // A far row is remembered from run to run.
+				b.send("in/0", events("a", second))
+				r := s.start(p, b.options())
+				if r.await("in", i+1); i+1 == len(c.seconds) {
+					r.await("counts", len(c.want))
+				}
+				r.end()
+			}
+			s.wantLines("out.jsonl", c.want...)
+			s.wantRejected("late", 0)
+		})
+	}
 }

@@ -117,7 +117,7 @@ func (t *timed) migrate(from []operator.Field) func([]byte) []byte {
 			}
 			columns := blank
 			for _, f := range t.Fields {
-				if cells = append(cells, old[f.Name]...); old[f.Name] == nil {
+				if cells = appendFitted(cells, old[f.Name], f.Cells); old[f.Name] == nil {
 					cells = kept.AppendCells(cells, columns[:f.Cells], 0)
 				}
 				columns = columns[f.Cells:]
@@ -126,6 +126,22 @@ func (t *timed) migrate(from []operator.Field) func([]byte) []byte {
 		}
 		return t.to
 	}
+}
+
+// appendFitted appends the cells of a call that now has so many. Only an exact sum can have another number than before: it also
+// counts its values if its argument can be null. A sum that did not count them has at least one.
+func appendFitted(dst, cells []byte, want int) []byte {
+	if cells == nil {
+		return dst
+	}
+	rest := cells
+	for ; want > 0 && len(rest) > 0; want-- {
+		rest = kept.SkipCells(rest, 1)
+	}
+	if dst = append(dst, cells[:len(cells)-len(rest)]...); want > 0 {
+		dst = kept.AppendCells(dst, []*vector.Vector{{Kind: vector.Int, N: []int64{1}}}, 0)
+	}
+	return dst
 }
 
 // Use implements operator.Operator.
