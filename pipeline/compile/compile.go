@@ -22,6 +22,7 @@ package compile
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -43,6 +44,8 @@ type Result struct {
 	Plans []*plan.Plan
 	// Examples holds the examples of each scenario, parallel to Plans.
 	Examples [][]engine.Example
+
+	carryings carryings // what another attempt could widen
 }
 
 // MaxSource bounds a .dsl, in bytes. Larger files are refused before they are read.
@@ -97,14 +100,14 @@ func source(ctx context.Context, dir, name string, src []byte, bounded bool) (*R
 
 // attempts compiles with the most permissive types, and then with those of earlier releases if that fails.
 func attempts(ctx context.Context, dir, name string, src []byte, o options) (*Result, assumed, error) {
-	r, met, err := attempt(ctx, dir, name, src, o)
+	r, met, err := attemptCarrying(ctx, dir, name, src, o)
 	if err == nil && r.Diags.HasErrors() && met.nullElements { // the lists of Go take no null
 		o.strictLists = true
-		r, met, err = attempt(ctx, dir, name, src, o)
+		r, met, err = attemptCarrying(ctx, dir, name, src, o)
 	}
 	if err == nil && r.Diags.HasErrors() && met.gaps { // a Go step or a contract may take no null
 		o.sampledNulls = true
-		r, met, err = attempt(ctx, dir, name, src, o)
+		r, met, err = attemptCarrying(ctx, dir, name, src, o)
 	}
 	if err != nil || !r.Diags.HasErrors() {
 		return r, met, err
@@ -116,7 +119,7 @@ func attempts(ctx context.Context, dir, name string, src []byte, o options) (*Re
 		if o.resultsNeverNull && !met.derivedNulls || o.narrowResults && !met.wideResults {
 			continue
 		}
-		if again, met, err := attempt(ctx, dir, name, src, o); err != nil || !again.Diags.HasErrors() {
+		if again, met, err := attemptCarrying(ctx, dir, name, src, o); err != nil || !again.Diags.HasErrors() {
 			return again, met, err
 		}
 	}
@@ -132,6 +135,7 @@ type options struct {
 	strictLists      bool // a list of a file with a schema takes no null element
 	// alternatives has the columns of sources that get their second reading. Without a column, it is the header's.
 	alternatives map[ref]bool
+	carried      carryings
 }
 
 // assumed says what a compilation has allowed that the options can forbid.
@@ -145,7 +149,7 @@ type assumed struct {
 
 // attempt compiles once.
 func attempt(ctx context.Context, dir, name string, src []byte, o options) (r *Result, met assumed, err error) {
-	r = &Result{Dir: dir, Diags: &lang.Diagnostics{}}
+	r = &Result{Dir: dir, Diags: &lang.Diagnostics{}, carryings: carryings{}}
 	r.File = lang.Parse(name, src, r.Diags)
 	lang.CheckFile(r.File, r.Diags)
 	world := newGoWorld(ctx, dir, hasGoSteps(r.File), r.Diags)
@@ -161,6 +165,7 @@ func attempt(ctx context.Context, dir, name string, src []byte, o options) (r *R
 		s.resolve()
 		met = assumed{met.derivedNulls || s.derivedNulls, met.gaps || s.gaps, met.wideResults || s.wideResults, met.nullElements || s.nullElements, append(met.ambiguous, s.ambiguous...)}
 		scenarios = append(scenarios, s)
+		maps.Copy(r.carryings, s.proposed)
 	}
 	world.reportErrors()
 	if err := ctx.Err(); err != nil {

@@ -81,10 +81,11 @@ func (s *scenario) foundColumns(b *block) *schema {
 	} else if sc = s.inferred(b); sc == nil {
 		return nil
 	}
+	s.widenNumbers(b, sc)
 	s.noteFound(b, func(f *plan.Found) {
 		f.Fields, f.Reading, f.NumbersAsTexts = slices.Clone(sc.Fields), b.Reading, b.numbersAsTexts
 	})
-	return sc
+	return s.widen(b, sc)
 }
 
 // filesOf returns the files to look at. Only a followed source may have none.

@@ -47,6 +47,7 @@ func (s *scenario) inferred(b *block) *schema {
 			return none("it cannot be looked at: "+err.Error(), "%s", orElse(errs.HintOf(err), "write a contract"))
 		}
 		defer look.Remove()
+		b.guessed = look.Guessed
 		if look.Empty {
 			return s.columnsOf(b, &infer.Table{Fields: look.Columns, Reading: b.How(), Whole: true}, nil, "", none)
 		}

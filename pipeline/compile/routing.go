@@ -121,7 +121,7 @@ func (s *scenario) leaveOutEmpty() {
 		if d.Kind != plan.KindDLQ || slices.ContainsFunc(s.edges, func(e plan.Edge) bool { return e.To == d.Name }) {
 			return false
 		}
-		if d.serves == nil { // one beside a head was told there
+		if d.serves == nil && !s.guardsCopy { // one beside a head was told there
 			s.diags.Add(lang.CodeFailure, d.Pos, d.ast.Head.Width(), "nothing is rejected that this @dlq takes, so it would stay empty and is left out").Warn().
 				WithHint("remove it")
 		}

@@ -38,6 +38,8 @@ type scenario struct {
 	schedule            *plan.Schedule
 	stream              *plan.Stream          // nil where all sources end
 	found               map[string]plan.Found // in the last run; nil until a source needs it
+	proposed            carryings             // for the next attempt
+	guardsCopy          bool                  // guardCopies has given some block on_error=fail
 	blocks              []*block
 	byName              map[string]*block
 	repeated            map[string]bool // names that several built-in steps have, because none was given
@@ -82,6 +84,12 @@ type block struct {
 	fromFields       map[string][]ref // lineage of output fields; nil value: unknown
 
 	numbersAsTexts []string // of a source without a contract: the columns whose sample has only such
+
+	operation      string            // of a source of changes: see connector.Facts
+	parsesText     bool              // of a sink: the same
+	guessed        []string          // of a source: the columns with connector.Column.Guessed
+	declared       map[string]string // of a source: see connector.Usage
+	conditionsFail bool              // the when= of a reader can reject a row
 
 	answer        *schema            // of an @llm step: its output contract
 	row           *schema            // see plan.Step.Row
@@ -145,6 +153,7 @@ func (s *scenario) resolve() {
 	s.unusedTokens()
 	s.quality()
 	s.endless()
+	s.changes()
 	s.routing()
 	s.failures()
 	s.resolveExamples()

@@ -267,6 +267,7 @@ func (s *scenario) condition(b *block) {
 		if e.CanFail { // a row that cannot be judged is rejected where it comes from
 			for _, st := range b.inputs {
 				st.block.fails = append(st.block.fails, failure{"rejected", []string{"step"}})
+				st.block.conditionsFail = true
 			}
 		}
 	}
