@@ -12,6 +12,7 @@ type Kafka struct {
 	Second      string // another address of this machine, for clients that know it by KafkaOptions.SecondName
 	Certificate string // the file with its own, which nobody else knows; empty: it has none
 	Key         string // of that certificate
+	Data        string // the folder with its topics
 	args        []string
 	process     *process
 }
@@ -31,8 +32,8 @@ type KafkaOptions struct {
 func StartKafka(t Owner, o KafkaOptions) *Kafka {
 	t.Helper()
 	dir := t.TempDir()
-	k := &Kafka{Address: freeAddress(t)}
-	k.args = []string{"-port", port(k.Address), "-dir", filepath.Join(dir, "data"), "-user", o.User}
+	k := &Kafka{Address: freeAddress(t), Data: filepath.Join(dir, "data")}
+	k.args = []string{"-port", port(k.Address), "-dir", k.Data, "-user", o.User}
 	if o.TLS {
 		k.Certificate = filepath.Join(dir, "server.crt")
 		k.Key = filepath.Join(dir, "server.key")

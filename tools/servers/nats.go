@@ -14,6 +14,7 @@ type NATS struct {
 	User, Password string
 	Certificate    string // the file with its own, which nobody else knows; empty: it has none
 	Key            string // of that certificate
+	Data           string // the folder with its streams
 	config         string
 	process        *process
 }
@@ -29,7 +30,7 @@ type NATSOptions struct {
 func StartNATS(t Owner, o NATSOptions) *NATS {
 	t.Helper()
 	dir := t.TempDir()
-	n := &NATS{Address: freeAddress(t), User: "runink", Password: "testsecret", config: filepath.Join(dir, "nats.conf")}
+	n := &NATS{Address: freeAddress(t), User: "runink", Password: "testsecret", Data: filepath.Join(dir, "jetstream"), config: filepath.Join(dir, "nats.conf")}
 	config := fmt.Sprintf("listen: %q\njetstream { store_dir: %q }\nauthorization { user: %s, password: %s }\n", n.Address, dir, n.User, n.Password)
 	if o.TLS {
 		n.Certificate = filepath.Join(dir, "server.crt")

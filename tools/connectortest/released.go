@@ -1,0 +1,131 @@
+package connectortest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/pipeline/engine"
+)
+
+// captureEnv has the tests of stored checkpoints write those of a release instead. Its value is COMMIT=FOLDER, the folder with
+// that release's programs.
+const captureEnv = "RUNINK_CAPTURE_RELEASE"
+
+// Stored is a pipeline whose checkpoints are kept in testdata/NAME-COMMIT, as each release has written them.
+type Stored struct {
+	Name string
+	// Begin starts a server with the first rows, and returns the pipeline. kept is the folder of the release.
+	Begin func(t *testing.T, kept string, capturing bool) (dsl string)
+	// Captured reports whether the release's run has got far enough.
+	Captured func(*checkpoint.Stream) bool
+	// Keep adds what the test needs of the server to that folder. It may be nil.
+	Keep func(t *testing.T, kept string)
+	// Resume checks a run that goes on from the folder "state" in dir.
+	Resume func(t *testing.T, dir, dsl string)
+}
+
+// Test goes on from the checkpoint of each release.
+func (s Stored) Test(t *testing.T) {
+	if commit, programs, ok := strings.Cut(os.Getenv(captureEnv), "="); ok {
+		s.capture(t, filepath.Join("testdata", s.Name+"-"+commit), filepath.Join(programs, "runink"))
+		return
+	}
+	all, err := filepath.Glob(filepath.Join("testdata", s.Name+"-*"))
+	if err != nil || len(all) == 0 {
+		t.Fatalf("no release has a checkpoint %s: %v", s.Name, err)
+	}
+	for _, kept := range all {
+		t.Run(filepath.Base(kept), func(t *testing.T) {
+			dir := t.TempDir()
+			CopyFolder(t, filepath.Join(kept, "state"), filepath.Join(dir, "state"))
+			s.Resume(t, dir, s.Begin(t, kept, false))
+		})
+	}
+}
+
+func (s Stored) capture(t *testing.T, kept, program string) {
+	dir := t.TempDir()
+	file, state := filepath.Join(dir, "t.dsl"), filepath.Join(dir, "state")
+	if err := os.WriteFile(file, []byte(s.Begin(t, kept, true)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var log bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), program, "run", "--local", "--state", state, file)
+	cmd.Stderr = &log
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	for began := time.Now(); time.Since(began) < streamPatience; time.Sleep(10 * time.Millisecond) {
+		if last, err := engine.ReadState(state, "t"); err == nil && last != nil && s.Captured(last) {
+			break
+		}
+	}
+	ended := errors.Join(cmd.Process.Kill(), cmd.Wait())
+	if last, err := engine.ReadState(state, "t"); last == nil || !s.Captured(last) {
+		t.Fatalf("the release has not got far enough: %v\n%s", errors.Join(err, ended), &log)
+	}
+	CopyFolder(t, state, filepath.Join(kept, "state"))
+	if s.Keep != nil {
+		s.Keep(t, kept)
+	}
+}
+
+// CopyFolder replaces a folder by a copy of another one.
+func CopyFolder(t *testing.T, from, to string) {
+	t.Helper()
+	if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(from))); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Sale returns the row with a number, from 1, of the source of Sales.
+func Sale(n int) string {
+	return fmt.Sprintf(`{"id":%d,"shop":"%c","amount":%d,"at":"2024-05-01T10:00:%02dZ"}`, n, 'a'+n%2, 10*n, n)
+}
+
+// Sales is a Stored with a position and an open window. begin returns a followed source named sales that has the first three sales,
+// and a function that adds one.
+func Sales(begin func(t *testing.T, kept string, capturing bool) (source string, put func(n int)), keep func(t *testing.T, kept string)) Stored {
+	var put func(n int)
+	return Stored{
+		Name: "sales", Keep: keep,
+		Begin: func(t *testing.T, kept string, capturing bool) string {
+			var source string
+			source, put = begin(t, kept, capturing)
+			return `@checkpoint(every=20ms)
+Scenario: sales
+
+` + source + `
+
+@step("aggregate", key=[shop], n="count()", total="sum(amount)", mean="mean(amount)", ids="count_distinct(id)", name=totals) @window(tumbling=1h, time=at)
+
+@step("select", fields=[shop, n, total, mean, ids])
+
+@sink("file://out.csv")
+
+@dlq("file://rejected.jsonl")`
+		},
+		Captured: func(s *checkpoint.Stream) bool { return s.Counts["sales"].Out == 3 },
+		Resume: func(t *testing.T, dir, dsl string) {
+			for n := 4; n <= 5; n++ { // The second run goes on from today's form of the position.
+				put(n)
+				r := Start(t, dir, dsl, engine.StreamOptions{State: filepath.Join(dir, "state"), Drain: n == 5})
+				r.Await("sales", int64(n))
+				r.Stop()
+			}
+			out, err := os.ReadFile(filepath.Join(dir, "out.csv"))
+			if got := slices.Sorted(strings.FieldsSeq(string(out))); err != nil || strings.Join(got, " ") != "a,2,60,30,2 b,3,90,30,3 shop,n,total,mean,ids" {
+				t.Errorf("the totals are %q: %v", got, err)
+			}
+		},
+	}
+}

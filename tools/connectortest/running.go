@@ -1,0 +1,143 @@
+package connectortest
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/connect"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/stock"
+)
+
+// Running is a local run of a streaming pipeline.
+type Running struct {
+	t          *testing.T
+	stop, done chan struct{}
+	err        error
+
+	mu   sync.Mutex
+	log  bytes.Buffer
+	rows map[string]int64 // committed and published, by block
+}
+
+// Compile compiles a pipeline as a run with the state in a folder would. The folder may be "".
+func Compile(t *testing.T, dir, dsl, state string) *compile.Result {
+	t.Helper()
+	ctx := t.Context()
+	if state != "" {
+		ctx = compile.WithFound(ctx, func(string, string) (map[string]plan.Found, error) { return engine.ReadFound(state) })
+	}
+	r, err := compile.Source(ctx, dir, "t.dsl", []byte(dsl))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// Start begins a run, which ends with the test at the latest. It waits a hundredth of the usual time for systems that are away.
+func Start(t *testing.T, dir, dsl string, o engine.StreamOptions) *Running {
+	t.Helper()
+	compiled := Compile(t, dir, dsl, o.State)
+	if compiled.Diags.HasErrors() {
+		t.Fatal(compiled.Diags.Render())
+	}
+	r := &Running{t: t, stop: make(chan struct{}), done: make(chan struct{}), rows: map[string]int64{}}
+	r.log.WriteString(compiled.Diags.Render())
+	o.Stop, o.TimeScale, o.Committed = r.stop, 0.01, r.committed
+	outside := &connect.Outside{Plan: compiled.Plans[0], Log: r, Secrets: map[string]string{}}
+	for _, b := range outside.Plan.Blocks {
+		if path := b.Auth(); path != "" {
+			outside.Secrets[path] = os.Getenv(plan.SecretVariable(path))
+		}
+	}
+	options := engine.LocalOptions{Outside: outside, TempDir: t.TempDir(), Log: slog.New(slog.NewTextHandler(r, nil)), Stream: o}
+	ctx, cancel := context.WithTimeout(t.Context(), streamPatience)
+	go func() {
+		defer close(r.done)
+		defer cancel()
+		_, err := engine.RunLocal(ctx, compiled.Plans[0], dir, nil, stock.Program(), options)
+		r.err = errors.Join(err, outside.Close())
+	}()
+	t.Cleanup(func() { <-r.done })
+	return r
+}
+
+func (r *Running) committed(s *checkpoint.Stream) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for block, n := range s.Counts {
+		if !s.Unpublished() {
+			r.rows[block] = n.Out
+		}
+	}
+}
+
+// Write takes the log of the run and of its connectors.
+func (r *Running) Write(p []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.log.Write(p)
+}
+
+// Log returns the compiler's warnings, and what was logged so far.
+func (r *Running) Log() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.log.String()
+}
+
+// Until returns when a condition holds, and fails the test if the run ends before.
+func (r *Running) Until(what string, holds func() bool) {
+	r.t.Helper()
+	for !holds() {
+		select {
+		case <-r.done:
+			r.t.Fatalf("the run has ended before %s: %v\n%s", what, r.err, r.Log())
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+}
+
+// Await returns when a block has put out so many rows in all runs, and the sinks have them.
+func (r *Running) Await(block string, rows int64) {
+	r.t.Helper()
+	r.Until("the rows of "+block, func() bool {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return r.rows[block] >= rows
+	})
+}
+
+// Logs returns when the log has a text.
+func (r *Running) Logs(text string) {
+	r.t.Helper()
+	r.Until("it has logged "+text, func() bool { return strings.Contains(r.Log(), text) })
+}
+
+// Stop ends the run at a checkpoint.
+func (r *Running) Stop() {
+	r.t.Helper()
+	close(r.stop)
+	if <-r.done; r.err != nil {
+		r.t.Fatalf("%v\n%s", r.err, r.Log())
+	}
+}
+
+// Fails waits for the end of the run, and returns its error, which must have a text.
+func (r *Running) Fails(want string) error {
+	r.t.Helper()
+	if <-r.done; r.err == nil || !strings.Contains(r.err.Error(), want) {
+		r.t.Fatalf("the run ends with %v, want %q\n%s", r.err, want, r.Log())
+	}
+	return r.err
+}

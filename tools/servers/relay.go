@@ -1,0 +1,74 @@
+package servers
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+)
+
+// Relay forwards TCP connections to a server, and fails as proxies and firewalls do.
+type Relay struct {
+	Address string // host:port
+
+	generation atomic.Int64 // connections of earlier ones are silent
+	cutAfter   atomic.Int64
+}
+
+// StartRelay starts a relay, which ends with the test.
+func StartRelay(t Owner, server string) *Relay {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &Relay{Address: listener.Addr().String()}
+	var all sync.WaitGroup
+	var open []net.Conn
+	accepting := make(chan struct{})
+	go func() {
+		defer close(accepting)
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			to, err := net.Dial("tcp", server)
+			if err != nil {
+				client.Close()
+				continue
+			}
+			generation := r.generation.Load()
+			open = append(open, client, to)
+			all.Go(func() { r.forward(client, to, generation) })
+			all.Go(func() { r.forward(to, client, generation) })
+		}
+	}()
+	t.Cleanup(func() {
+		listener.Close()
+		<-accepting
+		for _, c := range open {
+			c.Close()
+		}
+		all.Wait()
+	})
+	return r
+}
+
+func (r *Relay) forward(from, to net.Conn, generation int64) {
+	buf := make([]byte, 32<<10)
+	for {
+		n, err := from.Read(buf)
+		if r.generation.Load() != generation {
+			return
+		}
+		left := r.cutAfter.Add(-int64(n))
+		cut := left <= 0 && left+int64(n) > 0
+		if _, werr := to.Write(buf[:n]); err != nil || werr != nil || cut {
+			from.Close()
+			to.Close()
+			return
+		}
+	}
+}
+
+// Silence stops forwarding on the present connections, without closing them. New ones work.
+func (r *Relay) Silence() { r.generation.Add(1) }
+
+// CutAfter lets so many more bytes pass, and closes the connection that carries the last of them.
+func (r *Relay) CutAfter(bytes int64) { r.cutAfter.Store(bytes) }
