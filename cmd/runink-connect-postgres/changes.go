@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pglogrepl"
+
+	"github.com/runink/runink/sdk/connector"
 )
 
 // changes are those of a table that were not sent yet.
@@ -32,13 +34,13 @@ func (c *changes) add(message pglogrepl.Message) error {
 			return x.Name == a.Name && x.DataType == a.Type && x.TypeModifier == a.Modifier
 		}
 		if m.RelationID != c.t.oid {
-			return c.slot.broken("the publication %s has changes of another table, %s", c.slot, m.RelationName)
+			return broken("the publication %s has changes of another table, %s", c.slot, m.RelationName)
 		}
 		if !slices.EqualFunc(m.Columns, c.t.attributes, same) {
 			return c.errChanged()
 		}
 	case *pglogrepl.TruncateMessage:
-		return c.slot.broken("the table was emptied by TRUNCATE, which does not tell its rows as DELETE does")
+		return broken("the table was emptied by TRUNCATE, which does not tell its rows as DELETE does")
 	case *pglogrepl.InsertMessage:
 		after, err := c.values(m.Tuple, nil)
 		c.append(opInsert, after)
@@ -82,9 +84,15 @@ func (c *changes) append(op string, values [][]byte) {
 // before returns the values of a row before its change.
 func (c *changes) before(kind uint8, row *pglogrepl.TupleData) ([][]byte, error) {
 	if kind != pglogrepl.UpdateMessageTupleTypeOld {
-		return nil, c.t.errIdentity(", and " + c.slot.afresh())
+		return nil, c.t.errIdentity(", and " + afresh)
 	}
 	return c.values(row, nil)
+}
+
+// errNull is for a column that was NOT NULL when the pipeline was compiled.
+func errNull(column string) error {
+	return connector.Invalid("give the source a @contract in which the column is not required, and let the steps and sinks take a null",
+		"column %s has a null, and the pipeline was compiled for a column without any", column)
 }
 
 var errValue = errors.New("the server has sent a row without all its values")
@@ -98,6 +106,9 @@ func (c *changes) values(row *pglogrepl.TupleData, before [][]byte) ([][]byte, e
 	for i, x := range row.Columns {
 		switch {
 		case x.DataType == pglogrepl.TupleDataTypeNull:
+			if name := c.t.attributes[i].Name; slices.Contains(c.usage.NotNull, name) {
+				return nil, errNull(name)
+			}
 		case x.DataType == pglogrepl.TupleDataTypeText:
 			values[i] = append([]byte{}, x.Data...) // it may lie in the connection's buffer
 		case x.DataType == pglogrepl.TupleDataTypeToast && before != nil:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"net/url"
 	"os"
@@ -9,7 +10,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
@@ -21,6 +21,8 @@ type database struct {
 	// splitBlocks is how many blocks of a table a split has.
 	splitBlocks int64
 	limits      sqldb.Limits
+	// silenceCheck replaces that constant if it is not 0.
+	silenceCheck time.Duration
 
 	mu sync.Mutex
 	// snapshot is the connection whose transaction keeps what the splits were listed from. It ends with the
@@ -42,19 +44,30 @@ func connect(ctx context.Context, p *place, auth string) (*pgx.Conn, error) {
 	return c, explain(err, "connect to %s", p.Address())
 }
 
-// connectForReplication returns a connection that takes the commands of logical replication. The caller closes it.
-func connectForReplication(ctx context.Context, p *place, auth string) (*pgconn.PgConn, error) {
+// connectWatched is connect for a streaming run. A watchdog watches the connection until it is closed or ctx ends.
+func (d *database) connectWatched(ctx context.Context, p *place, auth string, replication bool) (*pgx.Conn, error) {
 	cfg, err := configOf(p, auth)
 	if err != nil {
 		return nil, err
 	}
-	cfg.RuntimeParams["replication"] = "database"
-	c, err := pgconn.ConnectConfig(ctx, &cfg.Config)
-	if hasCode(err, noRight) {
+	what := p.Address()
+	if replication {
+		cfg.RuntimeParams["replication"], what = "database", what+" for replication"
+	}
+	dog := newWatchdog(&cfg.Config, cmp.Or(d.silenceCheck, silenceCheck))
+	c, err := pgx.ConnectConfig(ctx, cfg)
+	if replication && hasCode(err, noRight) {
 		return nil, connector.Invalid("have a superuser run this: ALTER ROLE "+quote(cfg.User)+" REPLICATION", "this user may not read changes")
 	}
-	return c, explain(err, "connect to %s for replication", p.Address())
+	if err == nil {
+		if err = dog.start(ctx, c.PgConn()); err != nil {
+			closeNow(ctx, c)
+		}
+	}
+	return c, explain(err, "connect to %s", what)
 }
+
+const connectTime = 30 * time.Second
 
 func configOf(p *place, auth string) (*pgx.ConnConfig, error) {
 	secret, err := trust.ParseSecret(auth)
@@ -88,7 +101,7 @@ func configOf(p *place, auth string) (*pgx.ConnConfig, error) {
 	cfg.DialFunc = dialGathering
 	// In a cluster the node resolves names.
 	cfg.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
-	cfg.ConnectTimeout = 30 * time.Second
+	cfg.ConnectTimeout = connectTime
 	cfg.DefaultQueryExecMode = pgx.QueryExecModeExec // a pooler may give each statement another connection
 	return cfg, nil
 }

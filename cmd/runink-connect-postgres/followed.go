@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -29,7 +31,7 @@ type attribute struct {
 	Type      uint32
 	Modifier  int32
 	SQL       string // the type
-	Key       bool   // it is a part of the primary key
+	Key       bool   // it is a part of the primary key, or of connector.Usage.Identity
 	Generated bool
 }
 
@@ -82,10 +84,28 @@ func (t *table) errIdentity(then string) error {
 	return connector.Invalid("run ALTER TABLE "+t.name()+" REPLICA IDENTITY FULL"+then, "the changes of the table do not hold whole rows")
 }
 
-// keyChanged reports whether two versions of a row differ in the primary key.
+// identify adds the columns by which a copy knows a row to the key. It warns if they do not tell the table's rows apart.
+func (f *followed) identify(ctx context.Context, c *pgx.Conn, identity []string) error {
+	if len(identity) == 0 {
+		return nil
+	}
+	for i, a := range f.attributes {
+		f.attributes[i].Key = a.Key || slices.Contains(identity, a.Name)
+	}
+	var unique bool
+	err := c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_index WHERE indrelid = $1 AND indisunique AND (indkey::int2[])[0:indnkeyatts - 1] <@
+		ARRAY(SELECT attnum FROM pg_attribute WHERE attrelid = $1 AND attname = ANY($2::text[])))`, f.oid, identity).Scan(&unique)
+	if err == nil && !unique {
+		fmt.Fprintf(os.Stderr, "warning: table %s has no unique index within the columns %s, by which its copy knows a row. Rows that are equal in them overwrite "+
+			"and delete each other there; give the sink the table's key\n", f.name(), strings.Join(identity, ", "))
+	}
+	return err
+}
+
+// keyChanged reports whether two versions of a row differ in the key.
 func (f *followed) keyChanged(before, after [][]byte) bool {
 	for i, a := range f.attributes {
-		if a.Key && !slices.Equal(before[i], after[i]) {
+		if a.Key && (!slices.Equal(before[i], after[i]) || (before[i] == nil) != (after[i] == nil)) {
 			return true
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -62,11 +63,34 @@ func published(ctx context.Context, c *pgx.Conn, t *table, p *connector.Publicat
 		if err == nil {
 			done, err = p.Done(number, id)
 		}
+		if (err == nil || errors.Is(err, pgx.ErrNoRows)) && p.Lacks(number) {
+			return nil, false, checkMoved(ctx, c, t, p, number)
+		}
 	}
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, false, nil
 	}
 	return refused, done, err
+}
+
+// checkMoved is called when the ledger beside a table lacks earlier publications of a series. That is an error, unless the sink
+// has written to another schema before. last is the number that this ledger has.
+func checkMoved(ctx context.Context, c *pgx.Conn, t *table, p *connector.Publication, last uint64) error {
+	base := ledgerOf(p).base
+	others, err := texts(ctx, c, `SELECT oid::regclass::text FROM pg_class WHERE relname = $1 AND relkind = 'r'
+		AND has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(oid, 'SELECT')`, base)
+	for i := 0; i < len(others) && err == nil; i++ {
+		var number uint64
+		err = c.QueryRow(ctx, "SELECT coalesce(max(number), 0) FROM "+others[i]+" WHERE series = $1", p.Series).Scan(&number)
+		last = max(last, number)
+	}
+	if err != nil || !p.Lacks(last) {
+		return err
+	}
+	accept := fmt.Sprintf("INSERT INTO %s (series, number, id, name) VALUES ('%s', %d, '', '') ON CONFLICT (series) DO UPDATE SET number = %[3]d",
+		quote(t.schema, base), p.Series, p.Number-1)
+	return connector.Invalid("empty the table and run the pipeline once with --reread; or, to go on without the lost rows, run this: "+accept,
+		"the database has lost the publications %d to %d of this stream: it was restored from a backup, or a standby has taken over", last+1, p.Number-1)
 }
 
 // note records a publication.

@@ -20,6 +20,8 @@ type loader struct {
 	copy    string   // takes rows
 	// move brings rows on that were copied into the staging table. It is empty if they are copied into t itself.
 	move string
+	// awaitsReferences says that other sinks of a streaming run may write the rows that these refer to.
+	awaitsReferences bool
 }
 
 // newLoader prepares a transaction for rows. Those that PostgreSQL has to convert or to compare first go through a

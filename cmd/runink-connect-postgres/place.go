@@ -140,8 +140,8 @@ func (d *database) Plan(e connector.Endpoint) (connector.Facts, error) {
 	}
 	facts := system.Facts(e, &p.Place)
 	facts.Options[optionSSLMode], facts.Once, facts.Refuses, facts.Name = p.sslmode, e.Sink, e.Sink, p.dataset()
-	if e.Follow && !e.Sink {
-		facts.Format = "jsonl"
+	if facts.ParsesText = e.Sink && e.Follow; e.Follow && !e.Sink {
+		facts.Format, facts.Operation = "jsonl", opColumn
 	}
 	return facts, nil
 }

@@ -169,6 +169,6 @@ func unwritten(err error) error {
 	}
 	return &connector.Error{
 		Err: fmt.Errorf("%w; nothing was written", e.Err), Permanent: true,
-		Hint: "change the table, or leave such rows out: send them to a @dlq, or write on_error=skip",
+		Hint: "change the table, or leave such rows out: send them to a @dlq by on_error=dlq, or write on_error=skip",
 	}
 }

@@ -19,8 +19,9 @@ import (
 
 // replicate sends the changes behind a position. The server needs answers also while the pipeline is behind, so one goroutine
 // reads the connection and another one writes it.
-func (f *follower) replicate(ctx context.Context, replication *pgconn.PgConn, from, confirmed pglogrepl.LSN) error {
-	if err := pglogrepl.StartReplication(ctx, replication, string(f.slot), from, pglogrepl.StartReplicationOptions{
+func (f *follower) replicate(ctx context.Context, replication *pgconn.PgConn, confirmed pglogrepl.LSN) error {
+	proof, start := newReplay(f.at, confirmed)
+	if err := pglogrepl.StartReplication(ctx, replication, string(f.slot), start, pglogrepl.StartReplicationOptions{
 		PluginArgs: []string{"proto_version '1'", fmt.Sprintf("publication_names '%s'", f.slot)},
 	}); err != nil {
 		return err
@@ -30,35 +31,38 @@ func (f *follower) replicate(ctx context.Context, replication *pgconn.PgConn, fr
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return f.confirm(ctx, raw.Conn, confirmed) })
+	g.Go(func() error { return f.confirm(ctx, raw.Conn, confirmed, proof) })
 	g.Go(func() error {
-		r := &receiver{follower: f, changes: &changes{follower: f, form: lineFormOf(f.columns)}, read: from}
+		r := &receiver{follower: f, changes: &changes{follower: f, form: lineFormOf(f.columns)}, proof: proof}
 		if err := r.receive(ctx, raw.Frontend); ctx.Err() == nil {
 			return err
 		}
 		return context.Cause(ctx)
 	})
 	<-ctx.Done()
-	closed := raw.Conn.Close() // it ends the reading
-	return errors.Join(g.Wait(), closed)
+	_ = raw.Conn.Close() // It ends the reading. The watchdog may have closed it already.
+	return g.Wait()
 }
 
 // confirm tells the server what it may forget: only what is committed. It asks for a keepalive message each time.
-func (f *follower) confirm(ctx context.Context, conn net.Conn, confirmed pglogrepl.LSN) error {
+func (f *follower) confirm(ctx context.Context, conn net.Conn, confirmed pglogrepl.LSN, proof *replay) error {
 	tick := time.NewTicker(connector.AtEndEvery)
 	defer tick.Stop()
-	for {
+	for newest := confirmed; ; {
+		if proof.proved.Load() {
+			confirmed = newest
+		}
 		if err := sendStatus(conn, confirmed); err != nil {
 			return err
 		}
 		select {
 		case committed := <-f.feed.Committed:
 			if position := committed[f.place.What()]; position != "" {
-				at, _, err := parsePosition(position)
+				p, err := parsePosition(position)
 				if err != nil {
 					return err
 				}
-				confirmed = max(confirmed, at)
+				newest = max(newest, p.at)
 			}
 		case <-tick.C:
 		case <-ctx.Done():
@@ -86,11 +90,13 @@ func sendStatus(conn net.Conn, at pglogrepl.LSN) error {
 // receiver turns what the server sends into pieces.
 type receiver struct {
 	*follower
-	changes *changes
-	read    pglogrepl.LSN // behind the last whole transaction
-	whole   int           // how many of the changes are of whole transactions
-	open    bool          // a transaction has begun
-	cut     bool          // a part of it was sent without a position
+	changes  *changes
+	proof    *replay
+	whole    int  // how many of the changes are of whole transactions
+	open     bool // a transaction has begun
+	cut      bool // a part of it was sent without a position
+	changed  bool // it has changed the table
+	repeated bool // it lies before the position from which the source has gone on
 
 	// The end of the server's log, when it was asked for, and whether rows have come since.
 	end   pglogrepl.LSN
@@ -148,35 +154,65 @@ func (r *receiver) take(ctx context.Context, data []byte) error {
 	}
 	switch m := message.(type) {
 	case *pglogrepl.BeginMessage:
-		r.open = true
+		r.open, r.changed, r.repeated = true, false, m.FinalLSN < r.proof.from.at
+		if !r.proof.reaches(m.FinalLSN) {
+			return errWentBack(r.at.at)
+		}
 	case *pglogrepl.CommitMessage:
-		r.open, r.read, r.whole = false, max(r.read, m.TransactionEndLSN), len(r.changes.rows)
-	default:
-		r.busy = true
+		return r.commit(m)
+	case *pglogrepl.RelationMessage, *pglogrepl.TypeMessage, *pglogrepl.OriginMessage:
 		return r.changes.add(message)
+	default:
+		if r.busy, r.changed = true, true; !r.repeated {
+			return r.changes.add(message)
+		}
 	}
 	return nil
 }
 
-// checkEvery is how often a quiet table is looked at.
+func (r *receiver) commit(m *pglogrepl.CommitMessage) error {
+	c := commit{m.CommitLSN, m.CommitTime.UnixMicro()}
+	switch r.open = false; {
+	case r.repeated && r.changed && !r.proof.repeats(c):
+		return errWentBack(r.at.at)
+	case r.repeated:
+		return nil
+	case r.changed:
+		r.at.last = c
+	}
+	r.at.at, r.whole = max(r.at.at, m.TransactionEndLSN), len(r.changes.rows)
+	return nil
+}
+
+// checkEvery is how often the table is looked at.
 const checkEvery = 2 * time.Second
 
 // keepalive passes on how far the server has read its log. Without these positions, the slot of a quiet table would keep
 // the log of all others.
 func (r *receiver) keepalive(ctx context.Context, sent pglogrepl.LSN) error {
-	r.read = max(r.read, sent)
+	if !r.proof.reaches(sent) {
+		return errWentBack(r.at.at)
+	}
+	if !r.proof.proved.Load() {
+		return nil
+	}
+	r.at.at = max(r.at.at, sent)
 	since := time.Since(r.asked)
 	if since < connector.AtEndEvery/2 {
 		return nil
 	}
 	// Where other tables are written all the time, the reader can reach only an end that the log has had just before.
-	atEnd := r.read >= r.end && since < 3*connector.AtEndEvery && !r.busy
+	atEnd := r.at.at >= r.end && since < 3*connector.AtEndEvery && !r.busy
 	if err := r.c.QueryRow(ctx, "SELECT pg_current_wal_flush_lsn()::text").Scan(&r.end); err != nil {
 		return err
 	}
-	r.asked, r.busy, atEnd = time.Now(), false, atEnd || r.read >= r.end
-	if atEnd && time.Since(r.checked) >= checkEvery {
-		if err := r.unchanged(ctx, r.t.shape); err != nil {
+	r.asked, r.busy, atEnd = time.Now(), false, atEnd || r.at.at >= r.end
+	if time.Since(r.checked) >= checkEvery {
+		check := r.checkCatalog // Another shape shows in the changes, after those that can still be read.
+		if atEnd {
+			check = r.unchanged
+		}
+		if err := check(ctx); err != nil {
 			return err
 		}
 		r.checked = time.Now()
@@ -191,11 +227,11 @@ func (r *receiver) send(ctx context.Context, atEnd bool) error {
 		return err
 	}
 	p := connector.Piece{Split: r.place.What(), Data: lines, AtEnd: atEnd}
-	if !atEnd && r.end > r.read {
-		p.Lag = int64(r.end - r.read)
+	if !atEnd && r.end > r.at.at {
+		p.Lag = int64(r.end - r.at.at)
 	}
 	if r.cut = r.open; !r.open {
-		p.Position = r.position(r.read)
+		p.Position = r.at.String()
 	}
 	return r.feed.Send(p)
 }

@@ -41,6 +41,8 @@ func (l *loader) load(ctx context.Context, p connector.Publication) ([]connector
 	switch {
 	case err == nil, !errors.Is(err, errEnded) && !refuses(err):
 		return nil, err
+	case p.Refuse == nil && l.awaitsReferences && hasCode(err, foreignKeyViolation):
+		return nil, awaitReference(err)
 	case p.Refuse == nil && refuses(err):
 		return nil, unwritten(located(err))
 	}

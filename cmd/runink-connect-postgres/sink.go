@@ -41,11 +41,14 @@ func (d *database) Follow(ctx context.Context, e connector.Endpoint, p connector
 
 // Check implements connector.Checker: the table is there, has the columns of the rows, and can be replaced if it is to be.
 func (d *database) Check(ctx context.Context, e connector.Endpoint) error {
-	w, err := newWriter(ctx, e)
+	w, err := d.newWriter(ctx, e)
 	if err != nil {
 		return err
 	}
 	defer closeNow(ctx, w.c)
+	if e.Follow {
+		return w.explain(w.warnOfReferences(ctx))
+	}
 	if w.at.mode != modeReplace {
 		return nil
 	}
@@ -61,7 +64,7 @@ func (d *database) begin(ctx context.Context, e connector.Endpoint, p *connector
 		}
 		closeNow(ctx, w.c) // if the cause lasts, the new connection reports it
 	}
-	w, err := newWriter(ctx, e)
+	w, err := d.newWriter(ctx, e)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -21,20 +22,16 @@ func slotOf(stream, block string) slot {
 	return slot(fmt.Sprintf("runink_%.10x", sha256.Sum256([]byte(stream+"\x00"+block))))
 }
 
-// afresh is the next step where changes are missing. The run that starts afresh has another slot.
-func (s slot) afresh() string {
-	return fmt.Sprintf("run the pipeline once with --reread, which reads the whole table again; then remove what is left of this stream: "+
-		"DROP PUBLICATION IF EXISTS %s; SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '%[1]s'", s)
-}
+// afresh is the next step where changes are missing.
+const afresh = "run the pipeline once with --reread, which reads the whole table again; empty its copies first, or they keep the rows that were deleted meanwhile"
 
-func (s slot) broken(format string, args ...any) error {
-	return connector.Invalid(s.afresh(), format, args...)
-}
+func broken(format string, args ...any) error { return connector.Invalid(afresh, format, args...) }
 
 // slotState is what the server says of a slot.
 type slotState struct {
 	exists, lost bool
 	confirmed    pglogrepl.LSN
+	logEnd       pglogrepl.LSN // of the server
 }
 
 // idle waits until nobody reads a slot. The server takes a moment to notice that an earlier reader has gone.
@@ -43,8 +40,8 @@ func (s slot) idle(ctx context.Context, c *pgx.Conn) (slotState, error) {
 	for range tries {
 		var active bool
 		state := slotState{exists: true}
-		err := c.QueryRow(ctx, `SELECT active, wal_status IS NOT DISTINCT FROM 'lost', coalesce(confirmed_flush_lsn, '0/0')::text
-			FROM pg_replication_slots WHERE slot_name = $1`, string(s)).Scan(&active, &state.lost, &state.confirmed)
+		err := c.QueryRow(ctx, `SELECT active, wal_status IS NOT DISTINCT FROM 'lost', coalesce(confirmed_flush_lsn, '0/0')::text, pg_current_wal_flush_lsn()::text
+			FROM pg_replication_slots WHERE slot_name = $1`, string(s)).Scan(&active, &state.lost, &state.confirmed, &state.logEnd)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return slotState{}, nil
 		}
@@ -64,12 +61,35 @@ func (s slot) idle(ctx context.Context, c *pgx.Conn) (slotState, error) {
 func (s slot) check(state slotState, from pglogrepl.LSN) error {
 	switch {
 	case !state.exists:
-		return s.broken("the replication slot %s is gone: it was dropped, or another server has taken over", s)
+		return broken("the replication slot %s is gone: it was dropped, or another server has taken over", s)
 	case state.lost:
-		return s.broken("the server has invalidated the replication slot %s, which was further behind than max_slot_wal_keep_size allows", s)
+		return broken("the server has invalidated the replication slot %s, which was further behind than max_slot_wal_keep_size allows", s)
+	case state.logEnd < from:
+		return errWentBack(from)
 	case state.confirmed > from:
-		return s.broken("the replication slot %s is at %s, and the pipeline has read only to %s: somebody has moved the slot, or the pipeline's state is from a backup", s, state.confirmed, from)
+		return broken("the replication slot %s is at %s, and the pipeline has read only to %s: somebody has moved the slot, or the pipeline's state is from a backup", s, state.confirmed, from)
 	}
+	return nil
+}
+
+func errWentBack(from pglogrepl.LSN) error {
+	return broken("the server does not have the changes that the pipeline has read up to %s: it was restored from a backup, or a standby has taken over", from)
+}
+
+// release drops the slot and the publication, if they are there.
+func (s slot) release(ctx context.Context, c *pgx.Conn) error {
+	state, err := s.idle(ctx, c)
+	if err == nil && state.exists {
+		_, err = c.Exec(ctx, "SELECT pg_drop_replication_slot($1)", string(s))
+	}
+	if err != nil {
+		return err
+	}
+	drop := "DROP PUBLICATION IF EXISTS " + string(s)
+	if _, err = c.Exec(ctx, drop); !hasCode(err, noRight) {
+		return err
+	}
+	fmt.Fprintf(os.Stderr, "warning: the replication slot is dropped, but this user may not drop its publication; have its owner run this: %s\n", drop)
 	return nil
 }
 
@@ -103,13 +123,13 @@ func (s slot) publish(ctx context.Context, c *pgx.Conn, t *table) error {
 
 // create makes the slot anew. It returns where its changes begin, and the snapshot that has all before them. The snapshot
 // lasts until the connection gets another command.
-func (s slot) create(ctx context.Context, replication *pgconn.PgConn, state slotState) (at pglogrepl.LSN, snapshot string, err error) {
+func (s slot) create(ctx context.Context, replication *pgconn.PgConn, state slotState, temporary bool) (at pglogrepl.LSN, snapshot string, err error) {
 	if state.exists {
 		if err := pglogrepl.DropReplicationSlot(ctx, replication, string(s), pglogrepl.DropReplicationSlotOptions{}); err != nil {
 			return 0, "", err
 		}
 	}
-	made, err := pglogrepl.CreateReplicationSlot(ctx, replication, string(s), "pgoutput", pglogrepl.CreateReplicationSlotOptions{SnapshotAction: "EXPORT_SNAPSHOT"})
+	made, err := pglogrepl.CreateReplicationSlot(ctx, replication, string(s), "pgoutput", pglogrepl.CreateReplicationSlotOptions{Temporary: temporary, SnapshotAction: "EXPORT_SNAPSHOT"})
 	if hasCode(err, limitReached) {
 		return 0, "", connector.Invalid("drop the slots that nobody needs (pg_replication_slots lists them), or have max_replication_slots raised", "the server has no replication slot left")
 	}

@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
-	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -13,7 +11,7 @@ import (
 )
 
 // Stream implements connector.Streamer. The table is one split: first the rows that it had when the slot was made, then its
-// changes by logical replication. A position is a place in the server's log between two transactions, and the table's shape.
+// changes by logical replication.
 func (d *database) Stream(ctx context.Context, e connector.Endpoint, feed *connector.Feed) error {
 	p, err := locate(e)
 	if err != nil {
@@ -22,23 +20,45 @@ func (d *database) Stream(ctx context.Context, e connector.Endpoint, feed *conne
 	if feed.Copy > 0 {
 		return feed.Idle(ctx)
 	}
-	c, err := connect(ctx, &p, e.Auth)
+	if feed.Temporary && feed.From[p.What()] != "" {
+		return connector.Invalid("run the pipeline with --state FOLDER, which keeps a slot and outlasts broken connections",
+			"follow %s: the connection was lost, and the temporary slot with it", p.What())
+	}
+	c, err := d.connectWatched(ctx, &p, e.Auth, false)
 	if err != nil {
 		return err
 	}
 	defer closeNow(ctx, c)
-	f := &follower{c: c, place: &p, feed: feed, slot: slotOf(feed.ID, e.Block)}
+	f := &follower{database: d, c: c, place: &p, feed: feed, usage: e.Usage, slot: slotOf(feed.ID, e.Block)}
 	return explain(f.follow(ctx, e.Auth), "follow %s", p.What())
+}
+
+// Release implements connector.Releaser.
+func (*database) Release(ctx context.Context, e connector.Endpoint, stream string) error {
+	p, err := locate(e)
+	if err != nil {
+		return err
+	}
+	s := slotOf(stream, e.Block)
+	c, err := connect(ctx, &p, e.Auth)
+	if err == nil {
+		defer closeNow(ctx, c)
+		err = s.release(ctx, c)
+	}
+	return explain(err, "drop the replication slot and the publication %s", s)
 }
 
 // follower sends the rows of a table.
 type follower struct {
-	c       *pgx.Conn // for all but the replication
-	place   *place
-	feed    *connector.Feed
-	slot    slot
-	t       *followed
-	columns []selected
+	database *database
+	usage    connector.Usage
+	at       position  // behind what was read
+	c        *pgx.Conn // for all but the replication
+	place    *place
+	feed     *connector.Feed
+	slot     slot
+	t        *followed
+	columns  []selected
 }
 
 // Both connections wait while the pipeline is behind. The server would apply policies for rows to the snapshot only: with
@@ -56,10 +76,14 @@ func (f *follower) follow(ctx context.Context, auth string) (err error) {
 	if f.columns, err = columnsOf(ctx, f.c, f.t.name()); err != nil {
 		return err
 	}
-	replication, err := connectForReplication(ctx, f.place, auth)
+	if err := f.t.identify(ctx, f.c, f.usage.Identity); err != nil {
+		return err
+	}
+	second, err := f.database.connectWatched(ctx, f.place, auth, true)
 	if err != nil {
 		return err
 	}
+	replication := second.PgConn()
 	defer closeNow(ctx, replication)
 	if _, err := replication.Exec(ctx, followingSettings).ReadAll(); err != nil {
 		return err
@@ -71,94 +95,103 @@ func (f *follower) follow(ctx context.Context, auth string) (err error) {
 	if err := f.feed.Splits([]string{f.place.What()}); err != nil {
 		return err
 	}
-	var from pglogrepl.LSN
 	if position := f.feed.From[f.place.What()]; position != "" {
-		from, err = f.resume(ctx, state, position)
+		err = f.resume(ctx, state, position)
 	} else {
-		from, err = f.begin(ctx, replication, state)
-		state.confirmed = from
+		err = f.begin(ctx, replication, state)
+		state.confirmed = f.at.at
 	}
 	if err != nil {
 		return err
 	}
-	if err = f.replicate(ctx, replication, from, state.confirmed); hasCode(err, noObject) {
+	if err = f.replicate(ctx, replication, state.confirmed); hasCode(err, noObject) {
 		return f.errUnpublished()
 	}
 	return err
 }
 
-func (f *follower) position(at pglogrepl.LSN) string { return at.String() + " " + f.t.shape }
-
-func parsePosition(position string) (at pglogrepl.LSN, shape string, err error) {
-	text, shape, _ := strings.Cut(position, " ")
-	if at, err = pglogrepl.ParseLSN(text); err != nil {
-		return 0, "", fmt.Errorf("read the position %q: %w", position, err)
+// resume goes on from a position, if nothing is missing there.
+func (f *follower) resume(ctx context.Context, state slotState, position string) (err error) {
+	if f.at, err = parsePosition(position); err != nil {
+		return err
 	}
-	return at, shape, nil
+	if err := f.slot.check(state, f.at.at); err != nil {
+		return err
+	}
+	return f.unchanged(ctx)
 }
 
-// resume returns where to go on, if nothing is missing there.
-func (f *follower) resume(ctx context.Context, state slotState, position string) (pglogrepl.LSN, error) {
-	from, shape, err := parsePosition(position)
-	if err != nil {
-		return 0, err
-	}
-	if err := f.slot.check(state, from); err != nil {
-		return 0, err
-	}
-	return from, f.unchanged(ctx, shape)
-}
-
-// unchanged refuses a table that has another shape, or that is not published. The changes do not tell of either.
-func (f *follower) unchanged(ctx context.Context, shape string) error {
+// unchanged refuses a table that has another shape or other values, or that is not published. The changes do not tell of that.
+func (f *follower) unchanged(ctx context.Context) error {
 	now, err := followable(ctx, f.c, f.place.Table)
 	if err != nil {
 		return err
 	}
-	if now.shape != shape {
+	if now.shape != f.at.shape {
 		return f.errChanged()
 	}
-	if _, all, err := f.slot.publishes(ctx, f.c, now.table); err != nil || all {
+	if _, all, err := f.slot.publishes(ctx, f.c, now.table); err != nil {
 		return err
+	} else if !all {
+		return f.errUnpublished()
 	}
-	return f.errUnpublished()
+	return f.checkCatalog(ctx)
 }
 
 func (f *follower) errUnpublished() error {
-	return f.slot.broken("the publication %s was dropped or changed", f.slot)
+	return broken("the publication %s was dropped or changed", f.slot)
 }
 
 func (f *follower) errChanged() error {
-	return f.slot.broken("the columns of the table have changed since the stream began, or the table was made anew")
+	return broken("the columns of the table have changed since the stream began, or the table was made anew")
 }
 
 // begin makes the slot, and sends the rows that the table has before the slot's first change.
-func (f *follower) begin(ctx context.Context, replication *pgconn.PgConn, state slotState) (pglogrepl.LSN, error) {
+func (f *follower) begin(ctx context.Context, replication *pgconn.PgConn, state slotState) error {
 	// A slot keeps the server's log, so a user who cannot read the table must leave none behind.
 	query := "SELECT " + selection(f.columns) + " FROM " + f.t.name()
 	if _, err := f.c.Exec(ctx, query+" LIMIT 0"); err != nil {
-		return 0, err
+		return err
 	}
 	if err := f.slot.publish(ctx, f.c, f.t.table); err != nil {
-		return 0, err
+		return err
 	}
-	from, snapshot, err := f.slot.create(ctx, replication, state)
+	if err := f.checkCatalog(ctx); err != nil {
+		return err
+	}
+	from, snapshot, err := f.slot.create(ctx, replication, state, f.feed.Temporary)
 	if err != nil {
-		return 0, err
+		return err
 	}
+	f.at.at, f.at.shape, f.at.last = from, f.t.shape, commit{at: from}
 	if _, err := f.c.Exec(ctx, beginReading+"; SET TRANSACTION SNAPSHOT '"+snapshot+"'"); err != nil {
-		return 0, err
+		return err
+	}
+	if err := f.checkNulls(ctx); err != nil {
+		return err
 	}
 	if err := queryLines(ctx, f.c, query, lineFormOf(f.columns), func(lines []byte) error {
-		return f.feed.Send(connector.Piece{Split: f.place.What(), Data: lines})
+		return f.feed.Send(connector.Piece{Split: f.place.What(), Data: lines, Unordered: true})
 	}); err != nil {
-		return 0, err
+		return err
 	}
 	if _, err := f.c.Exec(ctx, "COMMIT"); err != nil {
-		return 0, err
+		return err
 	}
-	if err := f.unchanged(ctx, f.t.shape); err != nil {
-		return 0, err
+	if err := f.unchanged(ctx); err != nil {
+		return err
 	}
-	return from, f.feed.Send(connector.Piece{Split: f.place.What(), Position: f.position(from)})
+	return f.feed.Send(connector.Piece{Split: f.place.What(), Position: f.at.String()})
+}
+
+// checkNulls refuses a snapshot with a null where the pipeline takes none.
+func (f *follower) checkNulls(ctx context.Context) error {
+	nullable, err := texts(ctx, f.c, `SELECT attname::text FROM pg_attribute WHERE attrelid = $1 AND attname = ANY($2::text[]) AND NOT attnotnull`, f.t.oid, f.usage.NotNull)
+	for i := 0; i < len(nullable) && err == nil; i++ {
+		var found bool
+		if err = f.c.QueryRow(ctx, "SELECT EXISTS (SELECT FROM "+f.t.name()+" WHERE "+quote(nullable[i])+" IS NULL)").Scan(&found); found {
+			return errNull(nullable[i])
+		}
+	}
+	return err
 }

@@ -25,6 +25,10 @@ func TestFollow(t *testing.T) {
 		"changes": testChanges, "first_snapshot": testFirstSnapshot, "long_transaction": testLongTransaction, "same_values": testSameValues,
 		"quiet": testQuiet, "large_values": testLargeValues, "skipped": testSkipped, "broken": testBroken,
 		"unfollowable": testUnfollowable, "rights": testRights, "local_stream": testLocalStream, "before_truncate": testBeforeTruncate,
+		"no_new_rows": testChangesAreNoNewRows, "copies": testCopiesStayRight, "every_value": testCopyKeepsEveryValue, "in_a_file": testChangesInAFile,
+		"empty_arrays": testEmptyTableWithArrays, "rejected": testRejectedChangeEndsTheRun, "foreign_keys": testForeignKeys, "not_late": testFirstRowsAreNotLate,
+		"unlogged": testUnloggedChanges, "restored_sink": testRestoredSink, "restored_copy": testRestoredCopy, "silent": testSilentConnection,
+		"interrupted": testInterrupted, "slots": testSlotsAreDropped,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSchema(t, server, name)
@@ -278,11 +282,11 @@ func testBroken(t *testing.T, s *schema) {
 	stream := s.follow(t, nil)
 	stream.ToEnd()
 	stream.Close()
-	if _, err := slot(s.slot()).idle(t.Context(), s.admin); err != nil {
-		t.Fatal(err)
+	for range 2 {
+		if err := s.Release(t.Context(), s.endpoint(), s.name); err != nil {
+			t.Fatal(err)
+		}
 	}
-	_, remove, _ := strings.Cut(slot(s.slot()).afresh(), "this stream: ")
-	s.exec(t, remove)
 	refusal(t, s.follow(t, stream.Positions).Failure(), "is gone")
 }
 

@@ -31,16 +31,37 @@ func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector
 	for i, x := range d.columns {
 		out[i] = connector.Column{Name: x.name, Type: x.kind.engine(x.modifier), Layout: x.kind.layout(x.modifier), Nullable: !slices.Contains(required, x.name)}
 		if out[i].Type == measured {
-			open = append(open, &out[i])
+			open, out[i].Guessed = append(open, &out[i]), true
 		}
 	}
 	if err := measure(ctx, d.snapshot, d.from, open, e.Follow); err != nil {
 		return nil, explain(err, "look at the digits of the numbers")
 	}
-	if e.Follow {
-		out = append(out, connector.Column{Name: opColumn, Type: "string"})
+	if !e.Follow {
+		return out, nil
 	}
-	return out, nil
+	if err := typeEmptyLists(ctx, d.snapshot, d.from, out); err != nil {
+		return nil, explain(err, "look at the arrays")
+	}
+	return append(out, connector.Column{Name: opColumn, Type: "string"}), nil
+}
+
+// typeEmptyLists makes JSON of the arrays that have no value to tell their type. Only JSON holds whatever is yet to come.
+func typeEmptyLists(ctx context.Context, c *pgx.Conn, from relation, columns []connector.Column) error {
+	for i, x := range columns {
+		if x.Type != "" {
+			continue
+		}
+		var empty bool
+		query := fmt.Sprintf("SELECT NOT EXISTS (SELECT FROM (SELECT %s FROM %s LIMIT %d) AS first WHERE %[1]s IS NOT NULL)", quote(x.Name), from.text, sqldb.Measured)
+		if err := c.QueryRow(ctx, query).Scan(&empty); err != nil {
+			return err
+		}
+		if empty {
+			columns[i].Type = "json"
+		}
+	}
+	return nil
 }
 
 // measured stands for the type of numbers without a limit to their digits, until measure has found it.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -17,16 +18,22 @@ type writer struct {
 	t       *table
 	columns []column
 	version string // of the table's definition, when the columns were looked up
+	shared  bool   // as in connector.Usage
 }
 
 // newWriter connects to a sink's table. The caller closes the connection.
-func newWriter(ctx context.Context, e connector.Endpoint) (*writer, error) {
+func (d *database) newWriter(ctx context.Context, e connector.Endpoint) (*writer, error) {
 	at, err := locate(e)
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{at: at}
-	if w.c, err = connect(ctx, &at, e.Auth); err != nil {
+	w := &writer{at: at, shared: e.Follow && e.Usage.Shared}
+	if e.Follow {
+		w.c, err = d.connectWatched(context.WithoutCancel(ctx), &at, e.Auth, false) // It stays for the next publication.
+	} else {
+		w.c, err = connect(ctx, &at, e.Auth)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if err = w.look(ctx, e.Columns); err == nil {
@@ -34,7 +41,11 @@ func newWriter(ctx context.Context, e connector.Endpoint) (*writer, error) {
 	}
 	closeNow(ctx, w.c)
 	if errors.Is(err, errNoTable) {
-		return nil, connector.Invalid("create it: "+creation(at.Table, slices.DeleteFunc(slices.Clone(e.Columns), at.holdsOperation)), "there is no table %s", at.Table)
+		columns := slices.DeleteFunc(slices.Clone(e.Columns), at.holdsOperation)
+		for i, x := range columns {
+			columns[i].Type = cmp.Or(e.Usage.Declared[x.Name], x.Type)
+		}
+		return nil, connector.Invalid("create it: "+creation(at.Table, columns), "there is no table %s", at.Table)
 	}
 	return nil, w.explain(err)
 }
@@ -117,5 +128,6 @@ func (w *writer) write(ctx context.Context, p *connector.Publication) ([]connect
 	if err != nil {
 		return nil, err
 	}
+	l.awaitsReferences = w.shared
 	return l.load(ctx, *p)
 }

@@ -1,0 +1,236 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/tools/connectortest"
+)
+
+// site runs pipelines on the tables of a schema.
+type site struct {
+	*schema
+	t       *testing.T
+	dir     string
+	address string
+	options engine.StreamOptions
+}
+
+func (s *schema) site(t *testing.T) *site {
+	s.here(t)
+	dir := t.TempDir()
+	return &site{schema: s, t: t, dir: dir, address: s.server.Address, options: engine.StreamOptions{State: filepath.Join(dir, "state")}}
+}
+
+// dsl makes a pipeline of blocks, in which FOLLOW(table) and COPY(table stand for the beginnings of sources and sinks.
+func (s *site) dsl(blocks ...string) string {
+	uri := `"postgres://` + s.address + `/postgres"`
+	return strings.NewReplacer(
+		"FOLLOW(", "@source("+uri+", follow=true, table="+s.name+".",
+		"COPY(", "@sink("+uri+", mode=upsert, operation=op, table="+s.name+".",
+		"UPSERT(", "@sink("+uri+", mode=upsert, table="+s.name+".",
+	).Replace("@checkpoint(every=20ms)\nScenario: test\n\n" + strings.Join(blocks, "\n\n") + "\n\n" + `@dlq("file://rejected.jsonl")`)
+}
+
+func (s *site) start(blocks ...string) *connectortest.Running {
+	s.t.Helper()
+	return connectortest.Start(s.t, s.dir, s.dsl(blocks...), s.options)
+}
+
+// equal waits until two queries give the same rows.
+func (s *site) equal(r *connectortest.Running, a, b string) {
+	s.t.Helper()
+	sorted := func(query string) string { return s.rows(s.t, "SELECT q::text FROM ("+query+") q ORDER BY 1") }
+	r.Until(a+" equals "+b, func() bool { return sorted(a) == sorted(b) })
+}
+
+const (
+	followT = "FOLLOW(t, name=t)"
+	copyT   = "COPY(c, key=id, name=c)"
+)
+
+func testChangesAreNoNewRows(t *testing.T, schema *schema) {
+	s := schema.site(t)
+	s.create(t, "id int PRIMARY KEY, shop text NOT NULL, amount int NOT NULL, at timestamptz NOT NULL")
+	const (
+		file    = `@sink("file://out.jsonl")`
+		totals  = `@step("aggregate", key=[shop], n="count()", ttl=forever)`
+		byShop  = "UPSERT(c, key=shop, name=c)"
+		inserts = `@step("filter", where="op == 'insert'")`
+		noOp    = `@step("select", fields=[id, shop])`
+		second  = "FOLLOW(t, name=u)"
+	)
+	for _, c := range []struct {
+		blocks []string
+		want   string // "": no diagnostic
+	}{
+		{[]string{totals, byShop}, `error[E219]: step "aggregate" would take the updates and deletes of t for new rows`},
+		{[]string{`@step("rename", what=op)`, `@step("filter", where="amount > 1")`, totals, byShop}, `step "aggregate" would take`},
+		{[]string{`@step("distinct", key=[id], within=1h)`, copyT}, `step "distinct" would take`},
+		{[]string{`@step("sample", fraction=0.5)`, copyT}, `step "sample" would take`},
+		{[]string{noOp, file}, "the column op does not reach it"},
+		{[]string{noOp, "UPSERT(c, key=id, name=c)"}, "the column op does not reach it"},
+		{[]string{`@step("derive", op="'insert'")`, copyT}, "the column op does not reach it"},
+		{[]string{`@step("filter", where="amount > 1", name=a)`, `@step("filter", where="amount <= 1", from=t, name=b)`, `@step("union", from=[a, b])`, copyT}, "by several branches"},
+		{[]string{`@step("filter", where="amount > 1 || op == 'delete'")`, copyT}, "warning[E219]: a row stays in the copy"},
+		{[]string{file, `@step("filter", where="amount > 1")`, copyT}, "warning[E219]: to keep the copy right, t sends an update of amount, id as a delete and an insert"},
+		{[]string{"COPY(c, key=id, name=c, on_error=dlq)"}, `warning[E219]: if sink "c" rejects a change`},
+		{[]string{second, `@step("join", from=t, with=u, on=id, latest=true)`, file}, "warning[E219]: t and u are read independently"},
+		{[]string{copyT}, ""},
+		{[]string{file}, ""},
+		{[]string{file, `@step("filter", where="id > 1")`, copyT}, ""},
+		{[]string{inserts, totals, byShop}, ""},
+		{[]string{inserts, noOp, file}, ""},
+		{[]string{`@step("aggregate", key=[op], n="count()", ttl=forever)`, "UPSERT(c, key=op, name=c)"}, ""},
+		{[]string{`@step("aggregate", key=[shop], n="count()") @window(tumbling=1h, time=at)`, file}, ""},
+		{[]string{`@step("distinct", key=[id], within=1h)`, file}, ""},
+	} {
+		got := connectortest.Compile(t, s.dir, s.dsl(append([]string{followT}, c.blocks...)...), "").Diags.Render()
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%q: want %q, got\n%s", c.blocks, c.want, got)
+		}
+	}
+}
+
+// Each copy equals its query after updates that move rows across conditions and to other keys.
+func testCopiesStayRight(t *testing.T, schema *schema) {
+	s := schema.site(t)
+	s.create(t, "id int NOT NULL UNIQUE, status text, tags text[] NOT NULL, shop int NOT NULL")
+	s.exec(t, `INSERT INTO t VALUES (1, 'open', '{a,b}', 1), (2, 'open', '{c}', 1), (3, 'paid', '{a}', 2);
+		CREATE TABLE shops AS SELECT 1 AS shop, 'north' AS region;
+		CREATE TABLE c (id int PRIMARY KEY, status text, tags text[], shop int);
+		CREATE TABLE open (LIKE c INCLUDING ALL); CREATE TABLE paid (LIKE c INCLUDING ALL); CREATE TABLE rest (LIKE c INCLUDING ALL);
+		CREATE TABLE north (LIKE c INCLUDING ALL, region text); CREATE TABLE tags (n int, tags text, PRIMARY KEY (n, tags))`)
+	r := s.start(followT, `@source("postgres://`+s.address+`/postgres", table=`+s.name+`.shops, name=shops)`,
+		"COPY(c, key=id, name=c, from=t)",
+		`@step("filter", where="status == 'open'", from=t)`, "COPY(open, key=id, name=open)",
+		`@step("derive", paid="(status ?? '') == 'paid'", from=t)`, `@step("select", fields=[id, status, tags, shop, op], when=paid, name=yes)`, "COPY(paid, key=id, name=paid)",
+		`@step("select", fields=[id, status, tags, shop, op], from=derive, when=otherwise, name=no)`, "COPY(rest, key=id, name=rest)",
+		`@step("join", from=t, with=shops, on=shop)`, "COPY(north, key=id, name=north)",
+		`@step("explode", field=tags, from=t)`, `@step("rename", n=id)`, `@step("select", fields=[n, tags, op], name=pairs)`, "COPY(tags, key=[n, tags], name=tags)")
+	for _, statement := range []string{
+		"SELECT", "UPDATE t SET status = 'paid' WHERE id = 1", "UPDATE t SET id = 7, tags = '{}' WHERE id = 2",
+		"UPDATE t SET shop = 3 - shop, tags = '{b}', status = NULL WHERE id IN (1, 3)", "UPDATE t SET status = 'open' WHERE id = 3; DELETE FROM t WHERE id = 1",
+	} {
+		s.exec(t, statement)
+		for table, query := range map[string]string{
+			"c": "TABLE t", "open": "SELECT * FROM t WHERE status = 'open'", "paid": "SELECT * FROM t WHERE status = 'paid'",
+			"rest":  "SELECT * FROM t WHERE status IS DISTINCT FROM 'paid'",
+			"north": "SELECT t.*, region FROM t JOIN shops USING (shop)", "tags": "SELECT id, unnest(tags) FROM t",
+		} {
+			s.equal(r, "TABLE "+table, query)
+		}
+	}
+	if r.Stop(); strings.Contains(r.Log(), "unique index") {
+		t.Error(r.Log())
+	}
+}
+
+func testCopyKeepsEveryValue(t *testing.T, schema *schema) {
+	s := schema.site(t)
+	s.create(t, "id int PRIMARY KEY, n numeric, d numeric(6,2), f float8, at timestamptz, local timestamp, day date, list int[], unset int[], v text NOT NULL, k int NOT NULL")
+	s.exec(t, "INSERT INTO t VALUES (1, 10, 1.5, 0.5, '2024-05-01 10:00+02', '2024-05-01 10:00', '2024-05-01', '{1}', NULL, 'a', 1)")
+	if err := s.start(followT, copyT).Fails("no table"); !strings.Contains(errs.HintOf(err), `"d" numeric, "f" double precision, "at" timestamptz`) {
+		t.Errorf("the next step is %s", errs.HintOf(err))
+	}
+	s.exec(t, "CREATE TABLE c (LIKE t INCLUDING ALL); ALTER TABLE c ALTER v DROP NOT NULL, ALTER k DROP NOT NULL")
+	r := s.start(followT, copyT)
+	s.equal(r, "TABLE t", "TABLE c")
+	s.exec(t, `ALTER TABLE t ALTER v DROP NOT NULL, ALTER k DROP NOT NULL; UPDATE t SET n = 10.5, v = NULL;
+		INSERT INTO t VALUES (2, 'NaN', 'NaN', 'NaN', 'infinity', '-infinity', 'infinity', '{1,NULL}', '{2}', '', NULL)`)
+	s.equal(r, "TABLE t", "TABLE c")
+	r.Stop()
+	s.exec(t, `INSERT INTO t VALUES (3, 1e60 + 0.001, 0, '-Infinity', '0044-03-15 12:00 BC', '20000-01-01', '0001-01-01 BC', '{{1,2},{3,4}}', '{}', NULL, 1)`)
+	r = s.start(followT, copyT)
+	s.equal(r, "TABLE t", "TABLE c")
+	r.Stop()
+}
+
+func testChangesInAFile(t *testing.T, schema *schema) {
+	s := schema.site(t)
+	s.create(t, "id int, n numeric, v text NOT NULL")
+	s.exec(t, "INSERT INTO t VALUES (1, 10, 'a')")
+	if got := connectortest.Compile(t, s.dir, s.dsl(followT, `@step("filter", where="n > 0")`, `@sink("file://out.jsonl")`), "").Diags.Render(); !strings.Contains(got, "column n declares no digits") {
+		t.Errorf("a step that computes with n gives %q", got)
+	}
+	for i, statement := range []string{"SELECT", "ALTER TABLE t ALTER v DROP NOT NULL; UPDATE t SET n = 10.5, v = NULL"} {
+		s.exec(t, statement)
+		r := s.start(followT, `@sink("file://out.jsonl")`)
+		r.Await("t", int64(i+1))
+		r.Stop()
+	}
+	out, err := os.ReadFile(filepath.Join(s.dir, "out.jsonl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantLines(t, string(out), `{"id":1,"n":10,"v":"a","op":"insert"}`, `{"id":1,"n":10.5,"v":null,"op":"update"}`)
+
+	// A sink with a schema keeps the column required, so a null must end the run.
+	s.create(t, "v text NOT NULL")
+	s = schema.site(t)
+	s.exec(t, "INSERT INTO t VALUES ('a')")
+	r := s.start(followT, `@sink("file://out.parquet")`)
+	r.Await("t", 1)
+	s.exec(t, "ALTER TABLE t ALTER v DROP NOT NULL; UPDATE t SET v = NULL")
+	r.Fails("column v has a null")
+}
+
+func testEmptyTableWithArrays(t *testing.T, schema *schema) {
+	s := schema.site(t)
+	s.create(t, "id int PRIMARY KEY, a int[], b text[] NOT NULL, c timestamptz[]")
+	s.exec(t, "CREATE TABLE c (LIKE t INCLUDING ALL)")
+	r := s.start(followT, copyT, `@sink("file://out.jsonl")`)
+	s.exec(t, `INSERT INTO t VALUES (1, '{1,NULL}', '{"x,y"}', '{2024-05-01}')`)
+	s.equal(r, "TABLE t", "TABLE c")
+	r.Stop()
+}
+
+func testRejectedChangeEndsTheRun(t *testing.T, schema *schema) {
+	for name, c := range map[string]struct{ step, statement, want string }{
+		"source": {`@step("derive", v="string(year(at))")`, "at = 'infinity'", "decode at"},
+		"step":   {`@step("derive", v="string(int(v))")`, "v = 'x'", "step derive"},
+		"sink":   {`@step("derive", v="v + v")`, "v = '123'", "too long"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := schema.site(t)
+			s.create(t, "id int PRIMARY KEY, v text NOT NULL, at timestamptz NOT NULL")
+			s.exec(t, "DROP TABLE IF EXISTS c; CREATE TABLE c (id int PRIMARY KEY, v varchar(4), at timestamptz); INSERT INTO t VALUES (1, '1', now())")
+			r := s.start(followT, c.step, copyT)
+			r.Await("c", 1)
+			s.exec(t, "UPDATE t SET "+c.statement)
+			if hint := errs.HintOf(r.Fails(c.want)); !strings.Contains(hint, "on_error=dlq") {
+				t.Errorf("the next step is %q", hint)
+			}
+		})
+	}
+}
+
+func testForeignKeys(t *testing.T, schema *schema) {
+	s := schema.site(t)
+	s.create(t, "id int PRIMARY KEY")
+	s.exec(t, `CREATE TABLE items (id int, parent int); ALTER TABLE items REPLICA IDENTITY FULL;
+		CREATE TABLE c (id int PRIMARY KEY); CREATE TABLE d (id int PRIMARY KEY, parent int REFERENCES c); INSERT INTO items VALUES (1, 7)`)
+	r := s.start(followT, "FOLLOW(items, name=items)", "COPY(c, key=id, name=c, from=t)", "COPY(d, key=id, name=d, from=items)")
+	r.Logs("has the foreign key d_parent_fkey to " + s.name + ".c")
+	r.Logs("items\" has no unique index within the columns id")
+	r.Logs("the sink waits for the other table")
+	s.exec(t, "INSERT INTO t VALUES (7)")
+	s.equal(r, "TABLE items", "TABLE d")
+	r.Stop()
+}
+
+func testFirstRowsAreNotLate(t *testing.T, schema *schema) {
+	s := schema.site(t)
+	s.create(t, "id int PRIMARY KEY, at timestamptz NOT NULL")
+	s.exec(t, `INSERT INTO t SELECT n, '2024-05-01'::timestamptz + n * interval '1 minute' FROM generate_series(0, 999) n; UPDATE t SET id = id WHERE id % 4 = 0;
+		CREATE TABLE c (window_start timestamptz PRIMARY KEY, window_end timestamptz, n int)`)
+	r := s.start(followT, `@step("aggregate", key=[], n="count()") @window(tumbling=1h, time=at, lateness=5m)`, "UPSERT(c, key=window_start, name=c)")
+	r.Await("c", 16)
+	r.Stop()
+	s.want(t, "SELECT count(*), sum(n) FROM c", fmt.Sprintf("16\t%d\n", 16*60))
+}

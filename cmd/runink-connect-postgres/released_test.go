@@ -1,0 +1,81 @@
+package main
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/tools/connectortest"
+	"github.com/runink/runink/tools/servers"
+)
+
+// releasedTable makes the table that a release has followed, on a new server, where it gets the same oid. A kept position lies
+// behind the second switch of the log, so a slot that is made before that fits it.
+func releasedTable(t *testing.T, kept string, capturing bool) (s *schema, put func(n int)) {
+	alone(t)
+	s = newSchema(t, servers.StartPostgres(t), "shop")
+	s.create(t, "id int PRIMARY KEY, shop text NOT NULL, amount numeric NOT NULL, at timestamptz NOT NULL")
+	put = func(n int) {
+		s.exec(t, fmt.Sprintf("INSERT INTO shop.t SELECT * FROM json_populate_record(NULL::shop.t, '%s')", connectortest.Sale(n)))
+	}
+	for n := 1; n <= 3; n++ {
+		put(n)
+	}
+	switches := 2
+	if s.here(t); !capturing {
+		last, err := engine.ReadState(filepath.Join(kept, "state"), "t")
+		if err != nil {
+			t.Fatal(err)
+		}
+		name := slotOf(last.ID, "sales")
+		s.exec(t, fmt.Sprintf("CREATE PUBLICATION %s FOR TABLE shop.t", name))
+		s.exec(t, fmt.Sprintf("SELECT pg_create_logical_replication_slot('%s', 'pgoutput')", name))
+		switches++
+	}
+	for range switches {
+		s.exec(t, "SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal()")
+	}
+	return s, put
+}
+
+func TestReleasedPosition(t *testing.T) {
+	connectortest.Sales(func(t *testing.T, kept string, capturing bool) (string, func(int)) {
+		s, put := releasedTable(t, kept, capturing)
+		return `@source("postgres://` + s.server.Address + `/postgres", table=shop.t, follow=true, name=sales)`, put
+	}, nil).Test(t)
+}
+
+// The release has committed rows that its sink has not taken.
+func TestReleasedCopy(t *testing.T) {
+	var s *schema
+	connectortest.Stored{
+		Name: "copy",
+		Begin: func(t *testing.T, kept string, capturing bool) string {
+			s, _ = releasedTable(t, kept, capturing)
+			s.exec(t, "CREATE TABLE shop.c (LIKE shop.t INCLUDING ALL)")
+			if capturing {
+				s.exec(t, "BEGIN; LOCK shop.c IN SHARE MODE")
+			}
+			t.Setenv("PGHOST", "127.0.0.1") // A sink's URI must stay the same.
+			t.Setenv("PGPORT", s.server.Address[len("127.0.0.1:"):])
+			return `@checkpoint(every=20ms)
+Scenario: copy
+
+@source("postgres:///postgres", table=shop.t, follow=true, name=sales)
+
+@sink("postgres:///postgres", table=shop.c, mode=upsert, key=id, operation=op, name=copy)
+
+@dlq("file://rejected.jsonl")`
+		},
+		Captured: (*checkpoint.Stream).Unpublished,
+		Resume: func(t *testing.T, dir, dsl string) {
+			r := connectortest.Start(t, dir, dsl, engine.StreamOptions{State: filepath.Join(dir, "state")})
+			s.exec(t, "UPDATE shop.t SET amount = 10.5, at = 'infinity' WHERE id = 1")
+			r.Await("sales", 4)
+			r.Stop()
+			s.want(t, "TABLE shop.c ORDER BY id", s.rows(t, "TABLE shop.t ORDER BY id"))
+		},
+	}.Test(t)
+}

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+)
+
+// catalogState shows the statements that change a table's values without logging rows, and leave the names and types of its
+// columns as they are. The zero value says that the catalog was not looked at yet.
+type catalogState struct {
+	// ALTER COLUMN … TYPE … USING writes a new file and a new version of the column. Harmless statements do one of the two:
+	// VACUUM FULL and CLUSTER the first, SET DEFAULT and GRANT the second.
+	file           uint32
+	columnVersions string
+	horizon        uint32 // all transactions before this one had ended
+	// types is a digest of the columns' numbers, the fields of their composite types, and the oldest labels of their
+	// enumerations. Labels that are added later change no value.
+	labels int
+	types  string
+	// membership changes when the table leaves its publication and joins it again.
+	membership uint32
+}
+
+const catalogQuery = `WITH RECURSIVE own AS (SELECT attnum, atttypid, xmin FROM pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped),
+	used(oid) AS (SELECT atttypid FROM own UNION SELECT part.oid FROM used JOIN pg_type t USING (oid), LATERAL (
+		SELECT t.typelem UNION SELECT t.typbasetype
+		UNION SELECT rngsubtype FROM pg_range r WHERE t.oid IN (rngtypid, (to_jsonb(r) ->> 'rngmultitypid')::oid)
+		UNION SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped) AS part(oid))
+SELECT (SELECT relfilenode FROM pg_class WHERE oid = $1), ARRAY(SELECT xmin::text FROM own ORDER BY attnum), pg_snapshot_xmin(pg_current_snapshot())::text::numeric % 4294967296,
+	ARRAY(SELECT attnum::text FROM own ORDER BY own.attnum) || ARRAY(SELECT concat_ws(' ', attnum, attname, atttypid)
+		FROM used JOIN pg_type USING (oid) JOIN pg_attribute ON attrelid = typrelid WHERE attnum > 0 AND NOT attisdropped ORDER BY attrelid, attnum),
+	ARRAY(SELECT enumlabel::text FROM pg_enum WHERE enumtypid IN (TABLE used) ORDER BY oid),
+	coalesce((SELECT r.oid FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid WHERE pubname = $2 AND prrelid = $1), 0)`
+
+func digest(lists ...[]string) string {
+	return fmt.Sprintf("%.4x", sha256.Sum256(fmt.Appendf(nil, "%q", lists)))
+}
+
+// checkCatalog refuses a table whose values may have changed without the log since the catalog was looked at last.
+func (f *follower) checkCatalog(ctx context.Context) error {
+	var now catalogState
+	var file *uint32 // nil: the table is gone
+	var versions, fields, labels []string
+	if err := f.c.QueryRow(ctx, catalogQuery, f.t.oid, string(f.slot)).Scan(&file, &versions, &now.horizon, &fields, &labels, &now.membership); err != nil {
+		return err
+	}
+	if file == nil {
+		return f.errChanged()
+	}
+	now.file, now.columnVersions, now.labels, now.types = *file, digest(versions), len(labels), digest(fields, labels)
+	switch old := f.at.state; {
+	case old == catalogState{}:
+	case now.membership != old.membership:
+		return f.errUnpublished()
+	case len(labels) < old.labels || digest(fields, labels[:old.labels]) != old.types:
+		return broken("the columns of the table have changed since the stream began: one was replaced, or its type has other labels or fields now")
+	case now.file != old.file && now.columnVersions != old.columnVersions:
+		if err := f.checkRewrite(ctx, old.horizon); err != nil {
+			return err
+		}
+	}
+	f.at.state = now
+	return nil
+}
+
+// checkRewrite tells a rewrite from two harmless statements. Only a rewrite writes every row in a new transaction.
+func (f *follower) checkRewrite(ctx context.Context, horizon uint32) error {
+	var rewritten bool
+	query := fmt.Sprintf("SELECT EXISTS (TABLE %s) AND NOT EXISTS (SELECT FROM %[1]s WHERE age(xmin) NOT BETWEEN 0 AND age('%d'::xid))", f.t.name(), horizon)
+	if err := f.c.QueryRow(ctx, query).Scan(&rewritten); err != nil || !rewritten {
+		return err
+	}
+	return broken("the columns of the table have changed: ALTER TABLE has rewritten its rows, and the server does not log their new values")
+}
