@@ -153,6 +153,7 @@ func (u *unpacker) batch(b *kmsg.RecordBatch, f func(*kgo.Record) error) error {
 	}
 	all := kbin.Reader{Src: text}
 	m := &u.message
+	m.LeaderEpoch = b.PartitionLeaderEpoch
 	for range b.NumRecords {
 		r := kbin.Reader{Src: all.Span(int(all.Varint()))}
 		r.Int8() // attributes, of which there are none

@@ -45,7 +45,7 @@ func (d *decoder) message(ctx context.Context, m *kgo.Record, withKey bool) (key
 		switch {
 		case err == nil:
 			d.key, key = out, out
-		case !foreign(err): // keys without a schema can begin with a zero, too, such as numbers
+		case !foreign(err) && !d.rejects(err): // keys without a schema can begin with a zero, too, such as numbers
 			return nil, fmt.Errorf("the key of the message at offset %d: %w", m.Offset, err)
 		}
 	}
@@ -53,7 +53,10 @@ func (d *decoder) message(ctx context.Context, m *kgo.Record, withKey bool) (key
 		return key, nil
 	}
 	out, err := d.json(ctx, d.value[:0], m.Value)
-	if _, ok := errors.AsType[*connector.Error](err); ok {
+	if e, ok := errors.AsType[*connector.Error](err); ok && !d.rejects(err) {
+		if unusable(err) {
+			err = connector.Invalid(e.Hint+"; to go on without such messages, give the source "+optionUnknown+"=reject", "%w", e.Err)
+		}
 		return nil, fmt.Errorf("the message at offset %d: %w", m.Offset, err)
 	}
 	if err != nil {
@@ -66,6 +69,13 @@ func (d *decoder) message(ctx context.Context, m *kgo.Record, withKey bool) (key
 	d.value, m.Value = out, out
 	return key, nil
 }
+
+var errUnreadable = errors.New("cannot be read")
+
+// unusable reports whether the registry has answered, and has no schema of an id that this connector can read.
+func unusable(err error) bool { return missing(err) || errors.Is(err, errUnreadable) }
+
+func (d *decoder) rejects(err error) bool { return d.rejectsUnknown && unusable(err) }
 
 // foreign reports whether bytes are none that a writer with this registry has made.
 func foreign(err error) bool {
@@ -81,7 +91,7 @@ func (d *decoder) json(ctx context.Context, dst, b []byte) ([]byte, error) {
 	id := int(binary.BigEndian.Uint32(b[1:]))
 	s, known := d.schemas[id]
 	if !known {
-		if s.message, s.err = d.schema(ctx, id); s.err == nil || missing(s.err) {
+		if s.message, s.err = d.schema(ctx, id); s.err == nil || unusable(s.err) {
 			d.schemas[id] = s
 		}
 	}
@@ -109,7 +119,7 @@ func (d *decoder) schema(ctx context.Context, id int) (*avro.Message, error) {
 		return nil, nil
 	case sr.TypeAvro:
 	default:
-		return nil, connector.InvalidField(optionRegistry, "have it written as Avro or JSON", "schema %d is one of %s, which cannot be read", id, s.Type)
+		return nil, connector.InvalidField(optionRegistry, "have it written as Avro or JSON", "schema %d is one of %s, which %w", id, s.Type, errUnreadable)
 	}
 	references, err := d.references(ctx, s)
 	if err != nil {
@@ -117,7 +127,7 @@ func (d *decoder) schema(ctx context.Context, id int) (*avro.Message, error) {
 	}
 	m, err := avro.NewMessage(s.Schema, references...)
 	if err != nil {
-		return nil, connector.Invalid("register a schema that follows Avro's specification", "schema %d: %w", id, err)
+		return nil, connector.Invalid("register a schema that follows Avro's specification", "schema %d %w: %w", id, errUnreadable, err)
 	}
 	return m, nil
 }

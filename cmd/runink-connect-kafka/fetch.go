@@ -126,6 +126,7 @@ func (s *session) fetch(ctx context.Context, t *kadm.TopicDetail, leader int32, 
 	for _, c := range from {
 		partition := kmsg.NewFetchRequestTopicPartition()
 		partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = c.partition, c.at, int32(min(fetchSize, 4*fetchSize/len(from)))
+		partition.CurrentLeaderEpoch = t.Partitions[c.partition].LeaderEpoch // A new leader refuses it, and may have other messages.
 		topic.Partitions = append(topic.Partitions, partition)
 	}
 	r := kmsg.NewPtrFetchRequest()

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"os"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,7 +26,7 @@ type marker struct {
 	*session
 	topic kadm.TopicDetail
 	name  string // of the group and of the transaction
-	// The last publication, if found is set. Who has the transaction's id is the only one who can change it.
+	// The last publication, if found is set.
 	found  bool
 	number uint64
 	id     string
@@ -45,25 +47,54 @@ func (s *session) marker(ctx context.Context, topic, name string) (*marker, erro
 		return nil, err
 	}
 	m := &marker{session: s, topic: t, name: name}
-	offsets, err := c.FetchOffsets(kadm.RequireStable(ctx), name)
-	if errors.Is(err, kerr.GroupIDNotFound) {
-		return m, nil
+	return m, m.read(ctx)
+}
+
+// read asks the servers for the last publication.
+func (m *marker) read(ctx context.Context) error {
+	offsets, err := kadm.NewClient(m.Client).FetchOffsets(kadm.RequireStable(ctx), m.name)
+	if m.found = false; errors.Is(err, kerr.GroupIDNotFound) {
+		return nil
 	}
 	if err == nil {
 		err = offsets.Error()
 	}
-	if last, ok := offsets.Lookup(topic, 0); ok && last.At >= 0 {
+	if last, ok := offsets.Lookup(m.topic.Topic, 0); ok && last.At >= 0 {
 		m.found, m.number, m.id = true, uint64(last.At), last.Metadata
 	}
-	return m, err
+	return err
+}
+
+// refresh reads the marker again. A client outlasts a restart of the servers, which may have gone back in time.
+func (m *marker) refresh(ctx context.Context) error {
+	own := m.number
+	if err := m.read(ctx); err != nil || m.number <= own {
+		return err
+	}
+	return errors.New("another publisher has taken over")
 }
 
 // there reports whether a publication is complete.
 func (m *marker) there(pub *connector.Publication) (bool, error) {
-	if !m.found {
-		return false, nil
+	switch {
+	case m.found && pub.Lacks(m.number):
+		return false, connector.Invalid("run the pipeline once with --reread; or, to go on without the lost rows, delete the group "+m.name,
+			"the servers have lost the publications %d to %d of this stream: they were restored from a backup", m.number+1, pub.Number-1)
+	case m.found:
+		return pub.Done(m.number, m.id)
+	case pub.Lacks(0):
+		fmt.Fprintf(os.Stderr, "warning: the servers know of no earlier publication to topic %s. Either the sink was quiet for longer than offsets.retention.minutes, "+
+			"or the topic was made anew or restored from a backup, and lacks rows\n", m.topic.Topic)
 	}
-	return pub.Done(m.number, m.id)
+	return false, nil
+}
+
+// pass moves the marker of a series past a publication without messages, which has no transaction.
+func (m *marker) pass(ctx context.Context, pub *connector.Publication) error {
+	m.found, m.number, m.id = true, pub.Number, pub.ID
+	var offsets kadm.Offsets
+	offsets.Add(kadm.Offset{Topic: m.topic.Topic, At: int64(m.number), LeaderEpoch: -1, Metadata: m.id})
+	return kadm.NewClient(m.Client).CommitAllOffsets(ctx, m.name, offsets)
 }
 
 // set makes the marker a part of the transaction.

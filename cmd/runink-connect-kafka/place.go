@@ -26,6 +26,7 @@ const (
 	optionBrokers   = "brokers"
 	optionRegistry  = "registry"
 	optionMessages  = "messages"
+	optionUnknown   = "unknown_schema"
 )
 
 // serversEnv is where programs for Kafka are commonly told its servers.
@@ -40,18 +41,19 @@ const (
 
 // place is where an endpoint's messages are.
 type place struct {
-	brokers   []string // host:port
-	others    []string // servers that those may name, as host:port or *.suffix:port
-	topic     string
-	sasl      string
-	tls       bool
-	from, to  position // of a source
-	columns   columns  // of a source
-	key       string   // the column of a sink with the messages' keys; it may be empty
-	registry  []string // addresses of a schema registry; none: messages are plain JSON
-	json      bool     // a sink's messages with a schema are JSON instead of Avro
-	largest   int      // of a sink's messages, in bytes
-	compacted bool     // the topic of a sink takes only messages with a key
+	brokers        []string // host:port
+	others         []string // servers that those may name, as host:port or *.suffix:port
+	topic          string
+	sasl           string
+	tls            bool
+	from, to       position // of a source
+	columns        columns  // of a source
+	key            string   // the column of a sink with the messages' keys; it may be empty
+	registry       []string // addresses of a schema registry; none: messages are plain JSON
+	json           bool     // a sink's messages with a schema are JSON instead of Avro
+	rejectsUnknown bool     // a source's message whose schema is unknown or cannot be read is a rejected row
+	largest        int      // of a sink's messages, in bytes
+	compacted      bool     // the topic of a sink takes only messages with a key
 }
 
 // locate takes an endpoint apart. Servers that the URI leaves out come from the variable of whoever submits the pipeline.
@@ -67,7 +69,7 @@ func locate(e connector.Endpoint) (place, error) {
 	if p.brokers, err = connector.Servers(hosts, "9092"); err != nil {
 		return place{}, err
 	}
-	names := []string{optionFrom, optionTo, optionKey, optionHeaders, optionTimestamp, optionPartition, optionOffset, optionSASL, optionTLS, optionServers, optionBrokers, optionRegistry}
+	names := []string{optionFrom, optionTo, optionKey, optionHeaders, optionTimestamp, optionPartition, optionOffset, optionSASL, optionTLS, optionServers, optionBrokers, optionRegistry, optionUnknown}
 	if e.Sink {
 		names = []string{optionKey, optionSASL, optionTLS, optionServers, optionBrokers, optionRegistry, optionMessages}
 	}

@@ -89,9 +89,12 @@ func (w *producer) publish(ctx context.Context, pub connector.Publication) (err 
 
 func (w *producer) transact(ctx context.Context, pub connector.Publication) (err error) {
 	if w.last == nil {
-		if w.last, err = w.marker(ctx, w.place.topic, transactionOf(&pub)); err != nil {
-			return err
-		}
+		w.last, err = w.marker(ctx, w.place.topic, transactionOf(&pub))
+	} else {
+		err = w.last.refresh(ctx)
+	}
+	if err != nil {
+		return err
 	}
 	if done, err := w.last.there(&pub); err != nil {
 		return err
@@ -104,6 +107,8 @@ func (w *producer) transact(ctx context.Context, pub connector.Publication) (err
 	sent, err := w.send(ctx, &w.place, w.schema, pub)
 	if err == nil && sent > 0 {
 		err = w.last.set(ctx, &pub)
+	} else if err == nil && pub.Series != "" {
+		err = w.last.pass(ctx, &pub)
 	}
 	if err != nil {
 		return errors.Join(err, w.abort(ctx))

@@ -20,7 +20,8 @@ import (
 // https://docs.confluent.io/platform/current/schema-registry/develop/api.html
 type registry struct {
 	*sr.Client
-	connections *http.Transport
+	connections    *http.Transport
+	rejectsUnknown bool // as in place
 }
 
 // schemas takes what an endpoint says about a registry.
@@ -31,6 +32,14 @@ func (p *place) schemas(options map[string]string) error {
 		p.json = true
 	default:
 		return connector.InvalidField(optionMessages, "write avro or json", "messages are not written as %q", options[optionMessages])
+	}
+	switch unknown := options[optionUnknown]; {
+	case unknown != "" && options[optionRegistry] == "":
+		return connector.InvalidField(optionUnknown, `write registry="https://HOST:PORT" as well, or remove it`, "only messages with a schema can have an unknown one")
+	case unknown != "" && unknown != "fail" && unknown != "reject":
+		return connector.InvalidField(optionUnknown, "write fail or reject", "%q is not a way to treat an unknown schema", unknown)
+	default:
+		p.rejectsUnknown = unknown == "reject"
 	}
 	if options[optionRegistry] == "" {
 		if options[optionMessages] != "" {
@@ -79,7 +88,7 @@ func (p *place) openRegistry(auth string) (*registry, error) {
 		defer cancel()
 		return connector.Dial(ctx, network, address)
 	}
-	r := &registry{connections: &http.Transport{DialContext: dial, TLSClientConfig: c.tls, TLSHandshakeTimeout: dialTime}}
+	r := &registry{connections: &http.Transport{DialContext: dial, TLSClientConfig: c.tls, TLSHandshakeTimeout: dialTime}, rejectsUnknown: p.rejectsUnknown}
 	options := []sr.ClientOpt{sr.URLs(p.registry...), sr.UserAgent("runink"), sr.HTTPClient(&http.Client{Transport: r.connections, Timeout: patience})}
 	if c.Registry != "" {
 		user, password, ok := strings.Cut(c.Registry, ":")

@@ -113,7 +113,9 @@ func testDamaged(t *testing.T, w *written) {
 		if err == nil {
 			err = w.Read(t.Context(), e, splits[0], &bytes.Buffer{})
 		}
-		refusal(t, err, want)
+		if hint := refusal(t, err, want).Hint; !strings.Contains(hint, "unknown_schema=reject") {
+			t.Errorf("the next step is %q", hint)
+		}
 	}
 	protobuf, err := w.RegisterSchema(t.Context(), "protobuf", sr.Schema{Type: sr.TypeProtobuf, Schema: `syntax = "proto3"; message A { string a = 1; }`}, -1, -1)
 	if err != nil {
@@ -125,6 +127,15 @@ func testDamaged(t *testing.T, w *written) {
 	)
 	refuse("2", "offset 2: schema registry: look up schema 983040")
 	refuse("3", "PROTOBUF, which cannot be read")
+	w.put(t, &kgo.Record{Value: []byte(`{"after":1}`)})
+	if got := w.read(t, "registry", w.url, "from", "2", "unknown_schema", "reject")[0]; !strings.HasPrefix(got, "\\x00000f000061\n\\x") || !strings.HasSuffix(got, "00\n"+`{"after":1}`+"\n") {
+		t.Errorf("with unknown_schema=reject the rows are %q", got)
+	}
+	e := w.topic.endpoint(false, "from", "2", "unknown_schema", "reject", "registry", strings.Replace(w.url, "http://", "https://", 1))
+	splits, err := w.Splits(t.Context(), e)
+	if err != nil || w.Read(t.Context(), e, splits[0], &bytes.Buffer{}) == nil {
+		t.Errorf("a registry that cannot be asked has messages rejected: %v", err)
+	}
 }
 
 // Keys can have schemas, too.

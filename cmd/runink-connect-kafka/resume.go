@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -15,7 +18,7 @@ import (
 var _ connector.Continuer = (*queue)(nil)
 
 // Continue implements connector.Continuer. A position has the next offset of each partition; from= says where one begins of
-// which it has none. Its note is the id of the topic.
+// which it has none. Its note has the id of the topic, and then the witnesses.
 func (*queue) Continue(ctx context.Context, e connector.Endpoint, from connector.Position) ([]connector.Split, connector.Position, error) {
 	p, err := locate(e)
 	if err != nil {
@@ -26,26 +29,32 @@ func (*queue) Continue(ctx context.Context, e connector.Endpoint, from connector
 		return nil, from, err
 	}
 	defer s.Close()
-	splits, next, err := p.beyond(ctx, kadm.NewClient(s.Client), from)
+	splits, next, err := p.beyond(ctx, s, from)
 	return splits, next, explain(ctx, err, "look at topic %s", p.topic)
 }
 
-func (p *place) beyond(ctx context.Context, c *kadm.Client, from connector.Position) ([]connector.Split, connector.Position, error) {
-	next := map[int32]int64{}
-	if from.At != "" {
-		if err := json.Unmarshal([]byte(from.At), &next); err != nil {
-			return nil, from, fmt.Errorf("read the position: %w", err)
-		}
+func (p *place) beyond(ctx context.Context, s *session, from connector.Position) ([]connector.Split, connector.Position, error) {
+	c, next, last := kadm.NewClient(s.Client), map[int32]int64{}, map[int32]witness{}
+	readID, seen, _ := strings.Cut(from.Note, " ")
+	if err := errors.Join(json.Unmarshal([]byte(cmp.Or(from.At, "{}")), &next), json.Unmarshal([]byte(cmp.Or(seen, "{}")), &last)); err != nil {
+		return nil, from, fmt.Errorf("read the position: %w", err)
 	}
 	extracts, err := p.extracts(ctx, c)
 	if err != nil || len(extracts) == 0 {
 		return nil, from, err
 	}
 	id := extracts[0].topic
-	if err := sameTopic(id, from.Note); err != nil {
+	if err := sameTopic(id, readID); err != nil {
 		return nil, from, err
 	}
 	if err := p.within(ctx, c, next); err != nil {
+		return nil, from, err
+	}
+	topic, err := detail(ctx, c, p.topic)
+	if err == nil {
+		err = s.verify(ctx, &topic, last, next)
+	}
+	if err != nil {
 		return nil, from, err
 	}
 	var out []connector.Split
@@ -58,8 +67,12 @@ func (p *place) beyond(ctx context.Context, c *kadm.Client, from connector.Posit
 		}
 		next[x.partition] = max(x.from, x.to)
 	}
+	if last, err = s.witnesses(ctx, &topic, next); err != nil {
+		return nil, from, err
+	}
 	text, err := json.Marshal(next)
-	return out, connector.Position{At: string(text), Note: id}, err
+	note, noteErr := json.Marshal(last)
+	return out, connector.Position{At: string(text), Note: id + " " + string(note)}, errors.Join(err, noteErr)
 }
 
 const rereadHint = "run the pipeline once with --reread to go on with what is there"

@@ -33,13 +33,19 @@ type topic struct {
 	client *kgo.Client
 }
 
-func newTopic(t *testing.T, server *servers.Kafka, name string, partitions int32) *topic {
+func clientOf(t *testing.T, server *servers.Kafka, name string) *kgo.Client {
 	t.Helper()
 	c, err := kgo.NewClient(kgo.SeedBrokers(server.Address), kgo.DefaultProduceTopic(name), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
+	return c
+}
+
+func newTopic(t *testing.T, server *servers.Kafka, name string, partitions int32) *topic {
+	t.Helper()
+	c := clientOf(t, server, name)
 	if _, err := kadm.NewClient(c).CreateTopic(t.Context(), partitions, 1, nil, name); err != nil {
 		t.Fatal(err)
 	}

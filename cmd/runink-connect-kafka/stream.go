@@ -67,18 +67,28 @@ type origin struct {
 	id         string
 }
 
-func (o origin) position(offset int64) string {
-	return strings.TrimSpace(fmt.Sprint(offset, o.partitions) + " " + o.id)
+// position returns the text for a partition that goes on at an offset. last is nil before the first message.
+func (o origin) position(offset int64, last *witness) string {
+	text := strings.TrimSpace(fmt.Sprint(offset, o.partitions) + " " + o.id)
+	if last != nil {
+		text += fmt.Sprintf(" @%d,%d,%d,%d", last.Offset, last.Epoch, last.Millis, last.Size)
+	}
+	return text
 }
 
-func parsePosition(text string) (offset int64, o origin, err error) {
-	if _, err := fmt.Sscan(text, &offset, &o.partitions); err != nil {
-		return 0, o, fmt.Errorf("read the position %q: %w", text, err)
+func parsePosition(text string) (offset int64, o origin, last *witness, err error) {
+	place, seen, witnessed := strings.Cut(text, " @")
+	if _, err = fmt.Sscan(place, &offset, &o.partitions); err == nil && witnessed {
+		last = &witness{}
+		_, err = fmt.Sscanf(seen, "%d,%d,%d,%d", &last.Offset, &last.Epoch, &last.Millis, &last.Size)
 	}
-	if fields := strings.Fields(text); len(fields) > 2 {
+	if err != nil {
+		return 0, o, nil, fmt.Errorf("read the position %q: %w", text, err)
+	}
+	if fields := strings.Fields(place); len(fields) > 2 {
 		o.id = fields[2]
 	}
-	return offset, o, nil
+	return offset, o, last, nil
 }
 
 // start finds the origin.
@@ -90,7 +100,7 @@ func (f *follower) start(ctx context.Context) error {
 	f.origin = origin{int32(len(topic.Partitions)), idOf(topic)}
 	for partition := range f.origin.partitions {
 		if text, ok := f.feed.From[f.place.splitName(partition)]; ok {
-			_, f.origin, err = parsePosition(text)
+			_, f.origin, _, err = parsePosition(text)
 			break
 		}
 	}
@@ -159,7 +169,7 @@ func (f *follower) adopt(ctx context.Context, topic *kadm.TopicDetail) (err erro
 		}
 		t := &tail{cursor: cursor{partition: partition}, name: name}
 		if text, ok := f.feed.From[name]; ok {
-			if t.at, _, err = parsePosition(text); err != nil {
+			if t.at, _, t.last, err = parsePosition(text); err != nil {
 				return err
 			}
 		} else if partition < f.origin.partitions {
@@ -180,7 +190,7 @@ func (f *follower) adopt(ctx context.Context, topic *kadm.TopicDetail) (err erro
 		return err
 	}
 	for _, t := range f.tails[known:] {
-		if err := f.feed.Send(connector.Piece{Split: t.name, Position: f.origin.position(t.at)}); err != nil {
+		if err := f.feed.Send(connector.Piece{Split: t.name, Position: f.origin.position(t.at, t.last)}); err != nil {
 			return err
 		}
 	}
@@ -189,13 +199,18 @@ func (f *follower) adopt(ctx context.Context, topic *kadm.TopicDetail) (err erro
 
 // read has one reader for each server, until one fails or the topic has changed.
 func (f *follower) read(ctx context.Context, topic *kadm.TopicDetail) error {
-	led := map[int32][]*tail{}
+	led, last := map[int32][]*tail{}, map[int32]witness{}
 	for _, t := range f.tails {
 		leader := topic.Partitions[t.partition].Leader
 		if leader < 0 {
 			return fmt.Errorf("partition %d: %w", t.partition, kerr.LeaderNotAvailable)
 		}
-		led[leader] = append(led[leader], t)
+		if led[leader] = append(led[leader], t); t.last != nil {
+			last[t.partition] = *t.last
+		}
+	}
+	if err := f.verify(ctx, topic, last, f.offsets()); err != nil {
+		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for leader, tails := range led {
@@ -237,7 +252,7 @@ func (f *follower) show(ctx context.Context, group string) error {
 		for partition := int32(f.feed.Copy); err == nil && int(partition) < len(topic.Partitions); partition += int32(f.feed.Copies) {
 			if text, ok := committed[f.place.splitName(partition)]; ok {
 				var at int64
-				at, _, err = parsePosition(text)
+				at, _, _, err = parsePosition(text)
 				offsets.AddOffset(f.place.topic, partition, at, -1)
 			}
 		}

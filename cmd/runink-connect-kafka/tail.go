@@ -18,6 +18,7 @@ import (
 type tail struct {
 	cursor
 	name  string
+	last  *witness  // before its offset; nil if no message was read
 	atEnd time.Time // when its end was reported last
 }
 
@@ -66,8 +67,12 @@ func (r *reader) pass(ctx context.Context, t *tail, a *kmsg.FetchResponseTopicPa
 	if err := kerr.ErrorForCode(a.ErrorCode); err != nil {
 		return err
 	}
+	last := witness{Offset: -1}
 	send := func(next int64, atEnd bool) error {
-		err := r.feed.Send(connector.Piece{Split: t.name, Data: r.lines, Position: r.origin.position(next), Lag: max(a.HighWatermark-next, 0), AtEnd: atEnd})
+		if last.Offset >= 0 {
+			t.last = new(last)
+		}
+		err := r.feed.Send(connector.Piece{Split: t.name, Data: r.lines, Position: r.origin.position(next, t.last), Lag: max(a.HighWatermark-next, 0), AtEnd: atEnd})
 		t.at, r.lines = next, r.lines[:0]
 		return err
 	}
@@ -85,6 +90,7 @@ func (r *reader) pass(ctx context.Context, t *tail, a *kmsg.FetchResponseTopicPa
 		if m.Offset < t.at {
 			return nil
 		}
+		last = witnessOf(m)
 		if r.lines, err = r.place.appendMessage(ctx, r.lines, r.schemas, m); err != nil || len(r.lines) < connector.PieceSize {
 			return err
 		}

@@ -1,0 +1,141 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/runink/runink/sdk/connector"
+)
+
+// witness describes the last message that was read of a partition. A partition that was truncated by an unclean election, or
+// restored from a backup, gives the same offsets to other messages, so an offset alone does not prove that nothing is missing.
+type witness struct {
+	Offset int64 `json:"offset"`
+	Epoch  int32 `json:"epoch"` // of the leader that took it; -1 if it is not known
+	Millis int64 `json:"millis"`
+	Size   int   `json:"size"`
+}
+
+func witnessOf(m *kgo.Record) witness {
+	return witness{m.Offset, m.LeaderEpoch, m.Timestamp.UnixMilli(), len(m.Key) + len(m.Value)}
+}
+
+func errDiverged(partition int32, w witness) error {
+	return connector.Invalid(rereadHint, "partition %d no longer has the message that was read at offset %d: it was truncated by an unclean election, or restored from a backup", partition, w.Offset)
+}
+
+// verify refuses partitions that have other messages before their next offsets than those that were read.
+func (s *session) verify(ctx context.Context, topic *kadm.TopicDetail, last map[int32]witness, next map[int32]int64) error {
+	from := map[int32]int64{}
+	for partition, w := range last {
+		from[partition] = w.Offset
+	}
+	if err := s.peek(ctx, topic, from, func(m *kgo.Record) error {
+		if w := last[m.Partition]; m.Offset < next[m.Partition] && witnessOf(m) != w {
+			return errDiverged(m.Partition, w)
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	return s.verifyEpochs(ctx, topic, last)
+}
+
+// verifyEpochs asks where the epochs of earlier leaders have ended (KIP-320). That also works when compaction has removed the message.
+func (s *session) verifyEpochs(ctx context.Context, topic *kadm.TopicDetail, last map[int32]witness) error {
+	var request kadm.OffsetForLeaderEpochRequest
+	for partition, w := range last {
+		if w.Epoch >= 0 && w.Epoch < topic.Partitions[partition].LeaderEpoch {
+			request.Add(topic.Topic, partition, w.Epoch)
+		}
+	}
+	if len(request) == 0 {
+		return nil
+	}
+	ends, err := kadm.NewClient(s.Client).OffsetForLeaderEpoch(ctx, request)
+	if err != nil {
+		return err
+	}
+	return checkEpochEnds(ends[topic.Topic], last)
+}
+
+func checkEpochEnds(ends map[int32]kadm.OffsetForLeaderEpoch, last map[int32]witness) error {
+	for _, partition := range slices.Sorted(maps.Keys(ends)) {
+		switch end := ends[partition]; {
+		case end.Err != nil:
+			return fmt.Errorf("partition %d: %w", partition, end.Err)
+		case end.EndOffset >= 0 && end.EndOffset <= last[partition].Offset:
+			return errDiverged(partition, last[partition])
+		}
+	}
+	return nil
+}
+
+// witnesses returns the last message before each of some offsets, where that is still there.
+func (s *session) witnesses(ctx context.Context, topic *kadm.TopicDetail, next map[int32]int64) (map[int32]witness, error) {
+	last := map[int32]witness{}
+	for back := int64(1); back <= 2; back++ { // The end of a transaction takes an offset too.
+		from := map[int32]int64{}
+		for partition, at := range next {
+			if _, found := last[partition]; !found && at >= back {
+				from[partition] = at - back
+			}
+		}
+		if err := s.peek(ctx, topic, from, func(m *kgo.Record) error {
+			if m.Offset < next[m.Partition] {
+				last[m.Partition] = witnessOf(m)
+			}
+			return nil
+		}); err != nil {
+			return nil, err
+		}
+	}
+	return last, nil
+}
+
+// peek calls each with the first messages from some offsets on. It leaves out offsets that their partitions do not have.
+func (s *session) peek(ctx context.Context, topic *kadm.TopicDetail, from map[int32]int64, each func(*kgo.Record) error) error {
+	led, messages := map[int32][]cursor{}, newUnpacker()
+	for partition, at := range from {
+		if p, ok := topic.Partitions[partition]; ok && p.Leader >= 0 {
+			led[p.Leader] = append(led[p.Leader], cursor{partition, at})
+		}
+	}
+	for leader, cursors := range led {
+		for len(cursors) > 0 { // Only the first partition of a request is sure to get a large batch.
+			got, err := s.fetch(ctx, topic, leader, cursors)
+			if err != nil {
+				return err
+			}
+			first := cursors[0].partition
+			cursors = nil
+			for i := range got {
+				a, at := &got[i], from[got[i].Partition]
+				switch err := kerr.ErrorForCode(a.ErrorCode); {
+				case errors.Is(err, kerr.OffsetOutOfRange):
+					continue
+				case err != nil:
+					return fmt.Errorf("partition %d: %w", a.Partition, err)
+				case behind(a.RecordBatches, at) == at && at < a.LastStableOffset && a.Partition != first:
+					cursors = append(cursors, cursor{a.Partition, at})
+				}
+				if err := messages.answer(a, func(m *kgo.Record) error {
+					if m.Offset < at {
+						return nil
+					}
+					return each(m)
+				}); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
