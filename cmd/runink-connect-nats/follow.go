@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"maps"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -14,8 +16,7 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// Stream implements connector.Streamer. The stream is one split. A position is the number of a message and its time, by which
-// a stream that was made anew is known.
+// Stream implements connector.Streamer. Each stream that keeps the subject is a split.
 func (*stream) Stream(ctx context.Context, e connector.Endpoint, feed *connector.Feed) error {
 	p, err := locate(e)
 	if err != nil {
@@ -34,14 +35,50 @@ func (*stream) Stream(ctx context.Context, e connector.Endpoint, feed *connector
 	c.SetDisconnectErrHandler(func(_ *nats.Conn, err error) {
 		fail(fmt.Errorf("the connection has ended: %w", cmp.Or(err, nats.ErrConnectionClosed)))
 	})
-	f := &follower{place: &p, js: js, feed: feed}
-	if err = f.start(ctx); err == nil {
-		err = f.follow(ctx, fail)
-	}
-	return explain(cmp.Or(context.Cause(ctx), err), "follow subject %s", p.subject)
+	var followers sync.WaitGroup
+	fail(p.watch(ctx, js, feed, func(name string) {
+		followers.Go(func() {
+			f := &follower{place: &p, js: js, feed: feed, piece: connector.Piece{Split: name}}
+			err := f.start(ctx)
+			if err == nil {
+				err = f.follow(ctx, fail)
+			}
+			fail(err)
+		})
+	}))
+	followers.Wait()
+	return explain(context.Cause(ctx), "follow subject %s", p.subject)
 }
 
-// follower sends the messages of a subject. Its consumer is not an ordered one, which would replace itself after a fault and
+// watchEvery is how often a source looks for new streams.
+const watchEvery = 2 * time.Second
+
+// watch announces the streams of the subject, and calls follow for each new one, until something fails.
+func (p *place) watch(ctx context.Context, js jetstream.JetStream, feed *connector.Feed, follow func(name string)) error {
+	var known []string
+	for {
+		names, err := p.streams(ctx, js, slices.AppendSeq(slices.Clone(known), maps.Keys(feed.From)))
+		if err == nil && len(names) > len(known) {
+			err = feed.Splits(names)
+		}
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			if !slices.Contains(known, name) {
+				follow(name)
+			}
+		}
+		known = names
+		select {
+		case <-time.After(watchEvery):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// follower sends the messages of a subject in one stream. Its consumer is not an ordered one, which would replace itself after a fault and
 // pass over what the stream has deleted meanwhile.
 type follower struct {
 	*place
@@ -50,12 +87,11 @@ type follower struct {
 	stream   jetstream.Stream
 	consumer jetstream.Consumer
 
-	read     uint64    // the stream's number of the last message that was read or passed
-	readTime time.Time // of that message; zero if it is not known
-	taken    uint64    // messages that came from the consumer
-	owed     uint64    // messages that the consumer had sent when it was asked last
-	total    uint64    // messages that it had sent or still had at the time counted
-	counted  time.Time
+	position
+	taken   uint64 // messages that came from the consumer
+	owed    uint64 // messages that the consumer had sent when it was asked last
+	total   uint64 // messages that it had sent or still had at the time counted
+	counted time.Time
 
 	piece   connector.Piece
 	pending bool    // messages were taken since the last piece
@@ -66,37 +102,21 @@ type follower struct {
 const consumerLife = time.Minute
 
 // start finds where to go on, and makes a consumer from there.
-func (f *follower) start(ctx context.Context) error {
-	name, err := f.js.StreamNameBySubject(ctx, f.subject)
+func (f *follower) start(ctx context.Context) (err error) {
+	name := f.piece.Split
+	if from := f.feed.From[name]; from != "" {
+		f.stream, f.position, err = resume(ctx, f.js, name, from)
+	} else if f.stream, err = f.js.Stream(ctx, name); err == nil {
+		f.read = max(f.stream.CachedInfo().State.FirstSeq, 1) - 1
+	}
 	if err != nil {
 		return err
-	}
-	if f.stream, err = f.js.Stream(ctx, name); err != nil {
-		return err
-	}
-	info := f.stream.CachedInfo()
-	f.piece.Split, f.read = name, max(info.State.FirstSeq, 1)-1
-	if at, note, _ := strings.Cut(f.feed.From[name], " "); at != "" {
-		if f.read, err = lastRead(connector.Position{At: at, Note: note}, info); err != nil {
-			return err
-		}
-		if err := kept(f.read, info); err != nil {
-			return err
-		}
-		if note != "" {
-			if f.readTime, err = time.Parse(time.RFC3339Nano, note); err != nil {
-				return fmt.Errorf("read the position: %w", err)
-			}
-		}
 	}
 	f.consumer, err = f.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
 		FilterSubject: f.subject, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: f.read + 1,
 		AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true, Replicas: 1, InactiveThreshold: consumerLife,
 	})
-	if err != nil {
-		return err
-	}
-	return f.feed.Splits([]string{name})
+	return err
 }
 
 // linger is how long a piece waits for messages that the server has announced.
@@ -158,7 +178,7 @@ func (f *follower) take(m jetstream.Msg) error {
 	if value := oneLine(m.Data()); len(value) > 0 {
 		f.piece.Data = append(append(f.piece.Data, value...), '\n')
 	}
-	f.read, f.readTime, f.piece.Lag, f.pending = about.Sequence.Stream, about.Timestamp, int64(about.NumPending), true
+	f.read, f.time, f.piece.Lag, f.pending = about.Sequence.Stream, about.Timestamp, int64(about.NumPending), true
 	return nil
 }
 
@@ -184,10 +204,7 @@ func (f *follower) send(ctx context.Context) error {
 	if !f.piece.AtEnd {
 		f.piece.Lag = max(f.piece.Lag, int64(f.total)-int64(f.taken))
 	}
-	f.piece.Position = fmt.Sprint(f.read)
-	if !f.readTime.IsZero() {
-		f.piece.Position += " " + f.readTime.UTC().Format(time.RFC3339Nano)
-	}
+	f.piece.Position = f.position.String()
 	err := f.feed.Send(f.piece)
 	f.piece, f.pending, f.gap = connector.Piece{Split: f.piece.Split, Data: f.piece.Data[:0]}, false, nil
 	return err
@@ -199,8 +216,10 @@ func (f *follower) askForEnd(ctx context.Context) error {
 	if f.taken < f.owed {
 		return errDropped
 	}
-	info, x, err := f.look(ctx, f.js)
-	if err != nil {
+	info, x, err := f.look(ctx, f.js, f.piece.Split)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		return errors.New("the stream is gone") // The next attempt says what that means.
+	} else if err != nil {
 		return err
 	}
 	consumer, err := f.consumer.Info(ctx) // it fails if the stream is another one
@@ -214,7 +233,7 @@ func (f *follower) askForEnd(ctx context.Context) error {
 		return err
 	}
 	if info.State.LastSeq > f.read {
-		f.read, f.readTime = info.State.LastSeq, info.State.LastTime
+		f.read, f.time = info.State.LastSeq, info.State.LastTime
 	}
 	f.piece.AtEnd = true
 	return f.send(ctx)

@@ -44,6 +44,9 @@ func (s *stream) Publish(ctx context.Context, e connector.Endpoint, pub connecto
 type publisher struct {
 	js      jetstream.JetStream
 	subject string
+	stream  string                                     // that keeps it
+	checked *uint64                                    // how often the connection was made anew before checkSeries has passed
+	sent    uint64                                     // the last publication of which it has sent messages
 	failed  atomic.Pointer[func(id string, err error)] // takes the errors of the present publication
 }
 
@@ -63,7 +66,7 @@ func newPublisher(ctx context.Context, e connector.Endpoint) (*publisher, error)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := js.StreamNameBySubject(ctx, p.subject); err != nil { // without a stream, nobody would answer
+	if w.stream, err = js.StreamNameBySubject(ctx, p.subject); err != nil { // without a stream, nobody would answer
 		c.Close()
 		return nil, explain(err, "write to subject %s", p.subject)
 	}
@@ -72,6 +75,9 @@ func newPublisher(ctx context.Context, e connector.Endpoint) (*publisher, error)
 }
 
 func (w *publisher) publish(ctx context.Context, pub connector.Publication) error {
+	if err := w.checkSeries(ctx, &pub); err != nil {
+		return err
+	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	refused := &refusals{pub: pub}
@@ -82,6 +88,9 @@ func (w *publisher) publish(ctx context.Context, pub connector.Publication) erro
 	}))
 	if err := send(ctx, w.js, w.subject, refused); err != nil {
 		return err
+	}
+	if refused.spared() {
+		w.sent = pub.Number
 	}
 	return refused.report()
 }

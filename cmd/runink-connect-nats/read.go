@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strconv"
-	"time"
+	"strings"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -20,13 +22,20 @@ import (
 // it begins.
 type extract struct{ from, to uint64 }
 
-// Splits implements connector.Source: what the stream has of the subject now is one split.
-func (s *stream) Splits(ctx context.Context, e connector.Endpoint) ([]connector.Split, error) {
-	info, x, err := s.extent(ctx, e)
-	if err != nil {
-		return nil, err
-	}
-	return []connector.Split{splitOf(info.Config.Name, x)}, nil
+// Splits implements connector.Source: what each stream has of the subject now is one split.
+func (*stream) Splits(ctx context.Context, e connector.Endpoint) (splits []connector.Split, err error) {
+	err = withServer(ctx, e, func(p *place, js jetstream.JetStream) error {
+		names, err := p.streams(ctx, js, nil)
+		for _, name := range names {
+			_, x, err := p.look(ctx, js, name)
+			if err != nil {
+				return err
+			}
+			splits = append(splits, splitOf(name, x))
+		}
+		return err
+	})
+	return splits, err
 }
 
 func splitOf(name string, x extract) connector.Split {
@@ -35,84 +44,86 @@ func splitOf(name string, x extract) connector.Split {
 
 var _ connector.Continuer = (*stream)(nil)
 
-// Continue implements connector.Continuer. A position is the last message of the stream, of any subject, when a run began. Its
-// note is the time of that message.
-func (s *stream) Continue(ctx context.Context, e connector.Endpoint, from connector.Position) ([]connector.Split, connector.Position, error) {
-	info, x, err := s.extent(ctx, e)
+// Continue implements connector.Continuer. A position has the last message of each stream, of any subject, when a run began.
+func (*stream) Continue(ctx context.Context, e connector.Endpoint, from connector.Position) (splits []connector.Split, next connector.Position, err error) {
+	err = withServer(ctx, e, func(p *place, js jetstream.JetStream) error {
+		positions, err := p.positionsOf(ctx, js, from)
+		if err != nil {
+			return err
+		}
+		names, err := p.streams(ctx, js, slices.Collect(maps.Keys(positions)))
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			var x extract
+			if x, positions[name], err = p.beyond(ctx, js, name, positions[name]); err != nil {
+				return err
+			}
+			if x.from <= x.to {
+				splits = append(splits, splitOf(name, x))
+			}
+		}
+		text, err := json.Marshal(positions)
+		next.At = string(text)
+		return err
+	})
 	if err != nil {
 		return nil, from, err
 	}
-	if from.At != "" {
-		read, err := lastRead(from, info)
-		if err != nil {
-			return nil, from, err
-		}
-		if err := kept(read, info); err != nil {
-			return nil, from, err
-		}
-		x.from = read + 1
-	}
-	next := connector.Position{At: strconv.FormatUint(info.State.LastSeq, 10)}
-	if info.State.Msgs > 0 {
-		next.Note = info.State.LastTime.UTC().Format(time.RFC3339Nano)
-	}
-	if x.from > x.to {
-		return nil, next, nil
-	}
-	return []connector.Split{splitOf(info.Config.Name, x)}, next, nil
+	return splits, next, nil
 }
 
-// kept returns an error if the stream begins later than behind the message that was read last.
-func kept(read uint64, info *jetstream.StreamInfo) error {
-	if read+1 >= info.State.FirstSeq {
-		return nil
+// positionsOf returns the positions by stream. Earlier releases have kept the number and the time for the first stream only.
+func (p *place) positionsOf(ctx context.Context, js jetstream.JetStream, from connector.Position) (map[string]string, error) {
+	positions := map[string]string{}
+	if from.At == "" {
+		return positions, nil
 	}
-	return connector.Invalid("run the pipeline once with --reread to go on with what is left",
-		"the stream begins at message %d, and the pipeline has read to %d: it may have deleted some that no run has read", info.State.FirstSeq, read)
+	if strings.HasPrefix(from.At, "{") {
+		return positions, json.Unmarshal([]byte(from.At), &positions)
+	}
+	name, err := js.StreamNameBySubject(ctx, p.subject)
+	return map[string]string{name: strings.TrimSpace(from.At + " " + from.Note)}, err
 }
 
-// lastRead returns the number of a position, unless it belongs to an earlier stream of the same name. Streams have no ids, and
-// one that was restored from a backup is new as well, so the times of the messages decide.
-func lastRead(p connector.Position, info *jetstream.StreamInfo) (uint64, error) {
-	read, err := strconv.ParseUint(p.At, 10, 64)
+// beyond returns what a stream has of the subject behind a position, which may be empty, and the position behind that.
+func (p *place) beyond(ctx context.Context, js jetstream.JetStream, name, from string) (x extract, next string, err error) {
+	var at position
+	if from != "" {
+		if _, at, err = resume(ctx, js, name, from); err != nil {
+			return x, "", err
+		}
+	}
+	info, x, err := p.look(ctx, js, name)
 	if err != nil {
-		return 0, fmt.Errorf("read the position: %w", err)
+		return x, "", err
 	}
-	anew := read > info.State.LastSeq
-	if p.Note != "" && info.State.Msgs > 0 && info.State.FirstSeq <= read {
-		then, err := time.Parse(time.RFC3339Nano, p.Note)
-		if err != nil {
-			return 0, fmt.Errorf("read the note of the position: %w", err)
-		}
-		anew = anew || info.Created.After(then) && info.State.FirstTime.After(then)
+	if from != "" {
+		x.from = at.read + 1
 	}
-	if anew {
-		return 0, connector.Invalid("run the pipeline once with --reread", "stream %s was made anew since earlier runs have read it up to message %d", info.Config.Name, read)
+	if at = (position{read: info.State.LastSeq}); info.State.Msgs > 0 {
+		at.time = info.State.LastTime
 	}
-	return read, nil
+	return x, at.String(), nil
 }
 
-// extent returns the stream of the subject, and what there is of the subject.
-func (*stream) extent(ctx context.Context, e connector.Endpoint) (*jetstream.StreamInfo, extract, error) {
+// withServer calls look with a connection.
+func withServer(ctx context.Context, e connector.Endpoint, look func(*place, jetstream.JetStream) error) error {
 	p, err := locate(e)
 	if err != nil {
-		return nil, extract{}, err
+		return err
 	}
 	c, js, err := open(ctx, &p, e.Auth)
 	if err != nil {
-		return nil, extract{}, err
+		return err
 	}
 	defer c.Close()
-	info, x, err := p.look(ctx, js)
-	return info, x, explain(err, "look at subject %s", p.subject)
+	return explain(look(&p, js), "look at subject %s", p.subject)
 }
 
-// look finds the stream of a subject, and what there is.
-func (p *place) look(ctx context.Context, js jetstream.JetStream) (info *jetstream.StreamInfo, x extract, err error) {
-	name, err := js.StreamNameBySubject(ctx, p.subject)
-	if err != nil {
-		return nil, x, err
-	}
+// look returns what a stream has of the subject.
+func (p *place) look(ctx context.Context, js jetstream.JetStream, name string) (info *jetstream.StreamInfo, x extract, err error) {
 	s, err := js.Stream(ctx, name)
 	if err != nil {
 		return nil, x, err

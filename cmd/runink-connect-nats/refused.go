@@ -49,6 +49,17 @@ func (r *refusals) take(id string, err error) bool {
 	return true
 }
 
+// spared reports whether some row was not refused.
+func (r *refusals) spared() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	rows := int64(0)
+	for _, part := range r.pub.Parts {
+		rows += part.Rows
+	}
+	return rows > int64(len(r.rows))
+}
+
 // report names the rows to the pipeline, in their order.
 func (r *refusals) report() error {
 	r.mu.Lock()
