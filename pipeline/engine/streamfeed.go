@@ -202,7 +202,7 @@ func (f *feeding) chunkOf(x *split, data []byte) (chunk, error) {
 		if f.lines != nil {
 			f.offset = int64(opened.Start)
 		}
-		f.text = &sourceRoot{r: f.s.r, b: f.b, opened: opened, chunks: &chunker{}, found: opened.Notes}
+		f.text = &sourceRoot{r: f.s.r, b: f.b, opened: opened, chunks: &chunker{}, found: opened.Notes, later: &format.Later{}}
 		f.s.r.layouts.add(f.b.Name, fileLayout{layout: opened.layout})
 	}
 	c := chunk{data: &data, base: f.offset, split: x, unordered: x.unordered}
