@@ -133,7 +133,7 @@ type Field struct {
 	TypedMembers bool `json:"typed_members,omitempty"`
 	// AlwaysList is true of JSON of which a source reads any other value as a list of that one.
 	AlwaysList bool `json:"always_list,omitempty"`
-	// NullElements is true of a list whose elements can be null, and NaN or infinite, which are in quotes then.
+	// NullElements is true of a list, or of JSON, whose elements can be null, and NaN or infinite, which are in quotes then.
 	NullElements bool `json:"null_elements,omitempty"`
 }
 

@@ -180,7 +180,9 @@ func TestPartitionOptionOfASink(t *testing.T) {
 	dir := t.TempDir()
 	partitionedCopy(t, dir, "n,year\n1,2023\n", "out/{year}.parquet", ", hive_partitioning=true").fails(t, "no folder of the form NAME={column}")
 	partitionedCopy(t, dir, "year\n2023\n", "out/year={year}/a.parquet", ", hive_partitioning=true").fails(t, "its files would have none")
-	if got := partitionedCopy(t, dir, "n,year\n1,2023\n", "out/year={year}/a.parquet", ""); got.err != nil || !strings.Contains(warnings(t, dir), "add hive_partitioning=true") {
-		t.Errorf("%v, warnings: %s", got.err, warnings(t, dir))
+	for folder, want := range map[string]string{"year": "add hive_partitioning=true", "n": `lose the column "n"`, "_year": "skip folders"} {
+		if got := partitionedCopy(t, dir, "n,year\n1,2023\n", "out/"+folder+"={year}/a.parquet", ""); got.err != nil || !strings.Contains(warnings(t, dir), want) {
+			t.Errorf("%s: %v, warnings: %s", folder, got.err, warnings(t, dir))
+		}
 	}
 }

@@ -24,7 +24,7 @@ func TestIdentifiersAndPrices(t *testing.T) {
 		{"prices", "in.csv", "k\n1.10\n2.50\n", "", steps(`"aggregate", key=[], k="sum(k)"`), `{"k":3.6}`, ""},
 		{"a copy of prices", "in.csv", "k\n1.10\n2.50\n", "", nil, `{"k":1.1} {"k":2.5}`, ""},
 		{"untidy prices", "in.csv", "k\n1.5\n1.50\n", "", steps(`"aggregate", key=[], k="sum(k)"`), `{"k":3}`, ""},
-		{"sorted", "in.csv", "k\n10.1\n1.10\n1.9\n", "", steps(`"sort", by=[k]`), `{"k":1.1} {"k":1.9} {"k":10.1}`, "do not keep the spelling of 1.10"},
+		{"sorted", "in.csv", "k\n10.1\n1.10\n1.1\n", "", steps(`"sort", by=[k]`), `{"k":1.1} {"k":1.1} {"k":10.1}`, "do not keep the spelling of 1.10"},
 		{"clocks in order", "in.csv", "k\n09:00:00\n108:00:00\n36:00:00\n", "", steps(`"aggregate", key=[], k="max(k)"`), `{"k":"108:00:00"}`, ""},
 	})
 }

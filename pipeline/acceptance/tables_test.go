@@ -82,6 +82,8 @@ func TestWhereTheTableOfATextIs(t *testing.T) {
 		{"range", "in.csv", "x\n" + days + "other,table\n1,2\n", `, range="2:4"`, nil, want, ""},
 		{"range without a header", "in.csv", "x,y\n1,2\n", `, range="2:", header=false`, nil, `{"c1":1,"c2":2}`, ""},
 		{"skip_footer", "in.csv", days + "\nTotal,10\nSource: us\n,\n\n", ", skip_footer=2", nil, want, ""},
+		{"a footer of several lines", "in.csv", days + "\"Source: \"\"us\"\"\nMay export\nend\",\n\"\",\"\"\n", ", skip_footer=1", nil, want, ""},
+		{"a quote that hides the footer", "in.csv", days + "\"a,1\nb,2\nend\n", ", skip_footer=1", nil, "", "never closed"},
 		{"skip_footer in fixed width", "in.txt", "day         amount\n2024-05-01       9\n2024-05-02       1\nend", ", skip_footer=1, format=fixed", nil, want, ""},
 		{"totals are told", "in.csv", "a,n\nx,1\ny,2\nTotal,3\n", "", steps(`"aggregate", key=[], n="sum(n)"`), `{"n":6}`, "skip_footer=1"},
 		{"header_row below the end", "in.csv", days, ", header_row=9", nil, "", "ends after line 3"},

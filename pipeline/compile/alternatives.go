@@ -25,6 +25,7 @@ type ambiguous struct {
 	isOrdered  bool // its values, or its numeric members, are sorted or compared
 	isComputed bool // an expression or an aggregate reads it
 	isIndexed  bool // an expression takes it for a list
+	isPrinted  bool // string or cast makes text of it
 	// textMember is a member that is a number in the file and becomes a column of text.
 	textMember string
 }
@@ -38,6 +39,8 @@ func (a *ambiguous) isWrong() bool {
 		return !a.isOrdered && !a.isComputed && (a.Likely || a.Conflicts && a.isKey)
 	case infer.ClockDuration:
 		return a.Conflicts && a.isOrdered
+	case infer.DurationText: // the text of a duration is 30h0m0s, and not what the cell shows
+		return a.isPrinted && !a.isOrdered
 	case infer.TypedMembers:
 		return a.isOrdered
 	case infer.AlwaysList:
@@ -129,14 +132,14 @@ func (s *scenario) chooseReadings(b *block, t *infer.Table) {
 	}
 	for i := range t.Fields {
 		f := &t.Fields[i]
-		if _, isList := plan.Element(f.Type); isList && t.HasSchema() && !s.strictLists {
+		if _, isList := plan.Element(f.Type); !s.strictLists && (isList && t.HasSchema() || f.Type == "json" && (f.Shape().Type == plan.List || t.HasNullElements(f.Name))) {
 			f.NullElements, s.nullElements = true, true
 		}
-		if t.HasLists(f.Name) {
-			if s.listColumns == nil {
-				s.listColumns = map[ref]bool{}
+		if paths := t.ListPaths(f.Name); len(paths) > 0 {
+			if s.listPaths == nil {
+				s.listPaths = map[ref][]string{}
 			}
-			s.listColumns[ref{b.Name, f.Name}] = true
+			s.listPaths[ref{b.Name, f.Name}] = paths
 		}
 	}
 }
@@ -144,7 +147,7 @@ func (s *scenario) chooseReadings(b *block, t *infer.Table) {
 // passNullElements marks the lists that a built-in step makes of lists with null elements.
 func (b *block) passNullElements(out []plan.Field) {
 	for i := range out {
-		if _, isList := plan.Element(out[i].Type); !isList {
+		if _, isList := plan.Element(out[i].Type); !isList && out[i].Type != "json" || b.Step.Kind == plan.StepExplode && out[i].Name == b.Step.Fields[0] {
 			continue
 		}
 		for _, st := range b.upstream() {

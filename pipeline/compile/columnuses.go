@@ -27,7 +27,7 @@ type columnOrigins map[ref][]*ambiguous
 // followAmbiguous finds out what the pipeline does with the ambiguous columns of its sources, and warns where the reading
 // that they have may be the wrong one.
 func (s *scenario) followAmbiguous() {
-	if len(s.ambiguous)+len(s.listColumns) == 0 {
+	if len(s.ambiguous)+len(s.listPaths) == 0 {
 		return
 	}
 	origins := columnOrigins{}
@@ -91,7 +91,7 @@ func (o columnOrigins) noteUses(b *block) {
 	}
 }
 
-// noteCalls marks the columns whose numeric members min or max take, and those that are summed or cast to numbers.
+// noteCalls marks the columns whose numeric members min or max take, and those that are summed or cast.
 func (o columnOrigins) noteCalls(b *block) {
 	for _, e := range b.Step.Exprs {
 		name, _, arg, _, _ := operator.Function(e.Expr)
@@ -101,13 +101,13 @@ func (o columnOrigins) noteCalls(b *block) {
 			}
 		}
 		column := strings.Trim(arg, "`")
-		if b.Step.Kind == plan.StepCast && e.Type != "string" {
+		if b.Step.Kind == plan.StepCast {
 			column = e.Name
 		} else if !slices.Contains([]string{"sum", "mean", "median", "stddev"}, name) {
 			continue
 		}
 		for _, a := range o.of(b, column) {
-			a.isComputed = true
+			a.isComputed, a.isPrinted = a.isComputed || e.Type != "string", a.isPrinted || e.Type == "string"
 		}
 	}
 }
@@ -131,8 +131,11 @@ func (s *scenario) passOrigins(b *block, origins columnOrigins) {
 		}
 		for _, from := range b.fromFields[f.Name] {
 			origins[to] = append(origins[to], origins[from]...)
-			if s.listColumns[from] && member == "" && !(b.Step.Kind == "explode" && b.Step.Fields[0] == f.Name) {
-				s.listColumns[to] = true
+			if paths := s.listPaths[from]; len(paths) > 0 && member == "" {
+				if b.Step.Kind == plan.StepExplode && b.Step.Fields[0] == f.Name {
+					paths = slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return path == "" })
+				}
+				s.listPaths[to] = paths
 			}
 		}
 		for _, a := range origins[to] {
@@ -158,24 +161,39 @@ func (o columnOrigins) noteExpression(e parsedExpr) {
 			for _, a := range o[ref{e.stream, column.Name}] {
 				a.isComputed = a.isComputed || n.Op != expr.OpIsNull && n.Name != "string"
 				a.isOrdered = a.isOrdered || orders || member && n.Op == expr.OpAdd && !slices.ContainsFunc(n.Args, func(arg *expr.Node) bool { return !isNumericMember(arg, e.in) })
+				a.isPrinted = a.isPrinted || n.Name == "string"
 				a.isIndexed = a.isIndexed || n.Name == "count" || n.Name == "join"
 			}
 		}
 	})
 }
 
-// warnOfMemberOfList warns of item.sku where item is a list, which has no such member.
+// warnOfMemberOfList warns of item.sku where item is a list, of which only a single element stands for itself.
 func (s *scenario) warnOfMemberOfList(e parsedExpr) {
 	e.node.Walk(func(n *expr.Node) {
-		if n.Path == nil || n.Args[0].Op != expr.OpField || !s.listColumns[ref{e.stream, n.Args[0].Name}] {
+		if n.Path == nil || n.Args[0].Op != expr.OpField {
 			return
 		}
-		if _, err := strconv.Atoi(n.Path[0]); err != nil {
-			column, path := n.Args[0].Name, strings.Join(n.Path, ".")
-			s.diags.Add(lang.CodeType, e.pos, e.width, "%s.%s is null in the rows where %[1]s is a list", column, path).Warn().
-				WithHint(`make a row of each element first, with @step("explode", field=%s), or take one: %[1]s[0].%s`, column, path)
+		column := n.Args[0].Name
+		var keys []string // so far, without the places of elements
+		for i, key := range n.Path {
+			if isIndex(key) {
+				continue
+			}
+			if (i == 0 || !isIndex(n.Path[i-1])) && slices.Contains(s.listPaths[ref{e.stream, column}], strings.Join(keys, "/")) {
+				list := strings.Join(append([]string{column}, n.Path[:i]...), ".")
+				s.diags.Add(lang.CodeType, e.pos, e.width, "%s.%s is null in the rows where %[1]s is a list of several elements", list, key).Warn().
+					WithHint("make a row of each element first, with the step explode, or take one: %s[0].%s", list, key)
+				return
+			}
+			keys = append(keys, key)
 		}
 	})
+}
+
+func isIndex(key string) bool {
+	_, err := strconv.Atoi(key)
+	return err == nil
 }
 
 func (s *scenario) warnOfReading(a *ambiguous) {

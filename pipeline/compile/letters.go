@@ -22,6 +22,10 @@ func (s *scenario) comparedLetters() {
 			continue
 		}
 		for _, column := range orderedBy(b.Step) {
+			if f := b.in.field(column); f != nil && f.Type == "json" {
+				s.diags.Add(lang.CodeType, b.Pos, b.ast.Head.Width(), "%q is JSON, and step %q compares its text", column, b.Name).Warn().
+					WithHint("derive it by float(…) for the order of numbers, or by string(…) for that of texts")
+			}
 			if slices.ContainsFunc(b.inputs, func(in *stream) bool { return doubtful[ref{in.block.Name, column}] }) {
 				s.diags.Add(lang.CodeType, b.Pos, b.ast.Head.Width(), "%q is text that may hold numbers, and step %q compares letters", column, b.Name).Warn().
 					WithHint("derive it by float(…) for the order of numbers, or by string(…) for that of texts")

@@ -92,13 +92,17 @@ func mixedKeys(join *block, left, right *schema) (pairs [][2]*plan.Field) {
 	if on == nil || left == nil || right == nil {
 		return nil
 	}
+	fit := expr.Comparable
+	if keepsRightRows(join) { // one column gets the keys of both sides
+		fit = expr.Unitable
+	}
 	for _, v := range on.Value.Elems() {
 		leftName, rightName, both := strings.Cut(v.Text, "=")
 		if !both {
 			rightName = leftName
 		}
 		l, r := left.field(strings.TrimSpace(leftName)), right.field(strings.TrimSpace(rightName))
-		if l != nil && r != nil && plan.IsNumber(l.Type) && plan.IsNumber(r.Type) && !expr.Comparable(l.Type, r.Type) {
+		if l != nil && r != nil && plan.IsNumber(l.Type) && plan.IsNumber(r.Type) && !fit(l.Type, r.Type) {
 			pairs = append(pairs, [2]*plan.Field{l, r})
 		}
 	}

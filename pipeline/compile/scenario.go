@@ -51,7 +51,7 @@ type scenario struct {
 	regions             []plan.Region
 	examples            []engine.Example
 	expressions         []parsedExpr
-	listColumns         map[ref]bool // of sources: JSON with lists in the sample
+	listPaths           map[ref][]string // of columns of JSON: where the sample has lists, as infer.Table.ListPaths says
 }
 
 // block is a block while it is compiled.

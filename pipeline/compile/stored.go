@@ -14,6 +14,11 @@ func storedOf(n *expr.Node, in *schema) string {
 		return ""
 	}
 	field := func(n *expr.Node) *plan.Field { return &plan.Field{Type: n.PlanType(), Stored: storedOf(n, in)} }
+	if n.Op == expr.OpCall && (n.Kind == expr.Time || n.Kind == expr.Duration) {
+		if m, ok := n.Args[0].Member(in.Fields); ok && m.Column.TypedMembers && m.Shape.Type == n.PlanType() {
+			return m.Shape.Stored
+		}
+	}
 	switch {
 	case n.Op == expr.OpField:
 		return in.field(n.Name).Stored

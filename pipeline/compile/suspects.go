@@ -21,12 +21,22 @@ func (s *scenario) checkSuspects(e parsedExpr, src string) {
 		if m, ok := n.Member(e.in.Fields); ok && m.Unknown != "" {
 			s.unknownMember(e, m)
 		}
+		if n.Op == expr.OpAdd && mayBeNumber(n.Args[0], e.in) && mayBeNumber(n.Args[1], e.in) {
+			s.diags.Add(lang.CodeType, e.pos, e.width, "parts of JSON are text, so + joins them").Warn().
+				WithHint("write float(…) around each part to add numbers, and string(…) to join texts")
+		}
 		if zone := ignoredZone(n, e.in); zone != "" && !zoneTold {
 			zoneTold = true
 			s.diags.Add(lang.CodeType, e.pos, e.width, "%s goes by UTC, and the file shows these times in %s", n.Name, zone).Warn().
 				WithHint("write local(…, '%s') around the time for the calendar of that zone, or local(…, 'UTC') for that of UTC", zone)
 		}
 	})
+}
+
+// mayBeNumber reports whether a node is the text of a part of JSON, unless a schema says that the part is no number.
+func mayBeNumber(n *expr.Node, in *schema) bool {
+	m, known := n.Member(in.Fields)
+	return n.IsPart() && (!known || plan.IsNumber(m.Shape.Type))
 }
 
 // unknownMember reports one that is null in every row. A name that resembles none of the struct's may be that of a member

@@ -77,9 +77,26 @@ func (s *scenario) flag(a *lang.Arg, hint string) bool {
 	return yes
 }
 
+// checkFolderNames warns of folders NAME={column} that other programs misread.
+func (s *scenario) checkFolderNames(b *block) {
+	for _, folder := range plan.Partitions(b.URI) {
+		column := strings.Trim(folder.Value, "{}")
+		switch {
+		case !slices.Contains(b.Files, column):
+		case strings.HasPrefix(folder.Name, "_") || strings.HasPrefix(folder.Name, "."):
+			s.diags.Add(lang.CodeURI, b.Pos, b.ast.Head.Width(), "pyarrow and pandas skip folders whose name begins with %q, such as %s=", folder.Name[:1], folder.Name).Warn().
+				WithHint("give the folder another name")
+		case folder.Name != column && b.in.field(folder.Name) != nil:
+			s.diags.Add(lang.CodeURI, b.Pos, b.ast.Head.Width(), "the folders %s= have the values of %q, so their readers lose the column %[1]q of the files", folder.Name, column).Warn().
+				WithHint("name the folder %s={%[1]s}, or rename the other column", column)
+		}
+	}
+}
+
 // checkPartitionColumns checks hive_partitioning= of a sink, and warns where other programs need it.
 func (s *scenario) checkPartitionColumns(b *block) {
 	a, columns := b.ast.Head.Arg("hive_partitioning"), b.PartitionColumns()
+	s.checkFolderNames(b)
 	if a == nil {
 		f := formats.Find(b.Format)
 		if i := slices.IndexFunc(columns, func(c string) bool { return strings.Contains(b.URI, "/"+c+"={"+c+"}/") }); i >= 0 && f != nil && f.Columns != nil {

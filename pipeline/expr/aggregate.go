@@ -56,7 +56,7 @@ func ParseAggregate(src string, fields []plan.Field, params []plan.Param) (Aggre
 	}
 	switch a.Func {
 	case "sum", "mean", "percentile", "stddev":
-		ok = numeric(n.Kind)
+		ok = numeric(n.Kind) || a.Func == "sum" && n.Kind == Duration
 	case "min", "max":
 		ok = n.Kind != Bool && n.Kind != JSON
 	case "list":

@@ -36,6 +36,9 @@ func (p *builder) call(name string, list []ast.Node) (*Node, error) {
 	return p.callOf(name, args, list)
 }
 
+// readsText are the conversions that take a value of JSON, such as an exploded element, as they take its text.
+var readsText = []string{"int", "float", "decimal", "time", "date", "duration", "tryInt", "tryFloat", "tryDecimal", "tryTime", "tryDuration"}
+
 // callOf types a function whose values are known; list are their places, nil where they have none.
 func (p *builder) callOf(name string, args []*Node, list []ast.Node) (*Node, error) {
 	f := &functions[slices.IndexFunc(functions, func(f Function) bool { return f.Name() == name })]
@@ -47,6 +50,13 @@ func (p *builder) callOf(name string, args []*Node, list []ast.Node) (*Node, err
 		return nullTest(args[0])
 	case "coalesce":
 		return coalesce(args)
+	}
+	if len(args) > 0 && args[0].Kind == JSON && slices.Contains(readsText, name) {
+		value, err := p.callOf("get", []*Node{args[0], {Op: OpConst, Kind: String}}, nil)
+		if err != nil {
+			return nil, err
+		}
+		args[0], p.version4 = value, true
 	}
 	if n, err := decimalCall(name, args); n != nil || err != nil {
 		return n, err

@@ -1,16 +1,17 @@
 package infer
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
 // Alternative is a second reading of a column whose values allow two. The values cannot decide between them, but what a
@@ -59,6 +60,9 @@ type spelling struct {
 	values, digits, clocks int // how many values there are, how many have only digits, and how many are like 26:30:00
 	unevenClock            string
 	lists, singles         bool // JSON has lists, and other values
+	nullElements           bool
+	listPaths              map[string]bool // as of Table.ListPaths
+	nested                 int             // lists and objects so far
 }
 
 var clockPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-?[0-9]+:[0-5][0-9]:[0-5][0-9](\.[0-9]+)?$`) })
@@ -102,6 +106,17 @@ func (s *spelling) addFraction(b []byte, digits int) {
 // addJSON takes a value as JSON has it. Its numbers count only where they were text in the file.
 func (s *spelling) addJSON(raw []byte, numbersWereText bool) {
 	s.lists, s.singles = s.lists || raw[0] == '[', s.singles || raw[0] != '['
+	if raw[0] == '[' && !s.nullElements && bytes.Contains(raw, []byte("null")) {
+		jsonl.Elements(raw, func(element []byte) bool {
+			s.nullElements = string(element) == "null"
+			return !s.nullElements
+		})
+	}
+	if raw[0] == '[' || raw[0] == '{' {
+		if s.nested++; s.nested <= maxNested {
+			s.addListPaths(raw, "")
+		}
+	}
 	if raw[0] == '"' {
 		if text := raw[1 : len(raw)-1]; !slices.Contains(markers, string(text)) {
 			s.add(text)
@@ -113,6 +128,31 @@ func (s *spelling) addJSON(raw []byte, numbersWereText bool) {
 	}
 }
 
+// maxNested is how many values of a column are searched for lists within them, and how many paths are kept.
+const maxNested = 1000
+
+func (s *spelling) addListPaths(raw []byte, path string) {
+	if len(s.listPaths) >= maxNested || !bytes.Contains(raw, []byte("[")) {
+		return
+	}
+	switch raw[0] {
+	case '[':
+		if s.listPaths == nil {
+			s.listPaths = map[string]bool{}
+		}
+		s.listPaths[path] = true
+		jsonl.Elements(raw, func(element []byte) bool {
+			s.addListPaths(element, path)
+			return true
+		})
+	case '{':
+		jsonl.Members(raw, func(key, member []byte) bool {
+			s.addListPaths(member, strings.TrimPrefix(path+"/"+strings.Trim(string(key), `"`), "/"))
+			return true
+		})
+	}
+}
+
 // merge adds the values of another file.
 func (s *spelling) merge(o *spelling) {
 	if s.fractions == nil {
@@ -121,7 +161,11 @@ func (s *spelling) merge(o *spelling) {
 	maps.Copy(s.fractions, o.fractions)
 	s.lengths, s.padded, s.exponent = s.lengths|o.lengths, cmp.Or(s.padded, o.padded), cmp.Or(s.exponent, o.exponent)
 	s.values, s.digits, s.clocks, s.unevenClock = s.values+o.values, s.digits+o.digits, s.clocks+o.clocks, cmp.Or(s.unevenClock, o.unevenClock)
-	s.lists, s.singles = s.lists || o.lists, s.singles || o.singles
+	s.lists, s.singles, s.nullElements = s.lists || o.lists, s.singles || o.singles, s.nullElements || o.nullElements
+	if s.listPaths == nil {
+		s.listPaths = map[string]bool{}
+	}
+	maps.Copy(s.listPaths, o.listPaths)
 }
 
 // isExponentOfCode reports whether no program writes a number so: with several digits before the E, or a zero behind it.
@@ -139,9 +183,8 @@ func (s *spelling) asIdentifier() (a Alternative, ok bool) {
 			continue
 		}
 		conflicts := s.fractions[strings.TrimSuffix(written, "0")]
-		// Sections and versions count on from 1.9 to 1.10, and prices have no reason to.
-		n, err := strconv.Atoi(fraction)
-		counts := err == nil && n == 10 && (conflicts || s.fractions[whole+".9"])
+		// Sections and versions count on from 1.9 to 1.10 and 1.11, and prices have no reason to.
+		counts := fraction == "10" && (conflicts || s.fractions[whole+".9"] && (s.fractions[whole+".8"] || s.fractions[whole+".11"]))
 		if conflicts || counts {
 			a.Example, a.Conflicts, a.Likely = written, a.Conflicts || conflicts, a.Likely || counts
 		}
@@ -189,9 +232,18 @@ func (t *Table) SuggestedTypes() map[string]string {
 // HasSchema reports whether the file says the types of its columns.
 func (t *Table) HasSchema() bool { return t.typed }
 
-// HasLists reports whether some sampled value of a column is a list.
-func (t *Table) HasLists(column string) bool {
-	return t.spellings[column] != nil && t.spellings[column].lists
+// HasNullElements reports whether a sampled list of a column has one.
+func (t *Table) HasNullElements(column string) bool {
+	return t.spellings[column] != nil && t.spellings[column].nullElements
+}
+
+// ListPaths returns where the sampled values of a column have lists: "" for the value itself, and otherwise the keys down to
+// the list with slashes between them.
+func (t *Table) ListPaths(column string) []string {
+	if t.spellings[column] == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(t.spellings[column].listPaths))
 }
 
 // Alternatives returns the second readings of the columns whose type the source does not name.

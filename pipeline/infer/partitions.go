@@ -2,7 +2,9 @@ package infer
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/plan"
 )
@@ -40,6 +42,11 @@ func (t *Table) Partitioned(paths []string, said plan.Reading) {
 			f.Nullable = true
 		} else if f.Type == "string" && found.markers[f.Name]["NULL"] {
 			t.Notes = append(t.Notes, fmt.Sprintf("column %q has the text NULL in a folder name; if that stands for a missing value, add null=[NULL] to @source", f.Name))
+		}
+		for _, word := range slices.Sorted(maps.Keys(found.markers[f.Name])) {
+			if f.Type != "string" && said.Types[f.Name] == "" && !strings.EqualFold(word, "null") {
+				t.Notes = append(t.Notes, fmt.Sprintf("column %q has %s in a folder name, which is read as a missing value; say so with null=[%q] on @source, or keep it with types=[\"%s=string\"]", f.Name, word, word, f.Name))
+			}
 		}
 		i := slices.IndexFunc(t.Fields, func(o plan.Field) bool { return plan.FoldName(o.Name) == plan.FoldName(f.Name) })
 		if i < 0 {

@@ -243,7 +243,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 		Quiet: true, Mask: s.spec.Mask,
 		Note: func(source, what string) {
 			if b := s.plan.Find(source); b != nil && b.Kind != plan.KindSource {
-				s.log.Warn("a step has left out rows", "step", source, "found", what)
+				s.log.Warn("a result of a step may be unexpected", "step", source, "found", what)
 				return
 			}
 			s.log.Info("the file of a source is no plain case", "source", source, "found", what)

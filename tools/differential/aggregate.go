@@ -175,7 +175,7 @@ func (g *grouping) finish(t *trial, step string) stream {
 	groups := "HAVING count(*) > 0"
 	if len(g.key) > 0 {
 		groups = "GROUP BY " + list(g.key)
-	} else if t.sqlNulls && step == "aggregate" {
+	} else if t.sqlNulls {
 		groups = ""
 	}
 	rows := t.checked(name, g.in.name, g.arguments, g.rejects, g.ofRows)

@@ -193,6 +193,9 @@ func partOf(v, step string) (part string) {
 	if part == "" && step == "0" && v != "" && v[0] != '[' {
 		return v // as in the lax mode of SQL/JSON, any other value is a list of one
 	}
+	if part == "" && strings.HasPrefix(v, "[{") && strings.Trim(step, "-0123456789") != "" && partOf(v, "1") == "" {
+		return partOf(partOf(v, "0"), step) // and a list of one is that value
+	}
 	return part
 }
 

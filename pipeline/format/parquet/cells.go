@@ -10,6 +10,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/sdk/frame"
 )
 
@@ -162,7 +163,7 @@ func (c *cells) loadBytes(l *leaf, col *columnBytes, rows int) (err error) {
 			day := columns.DayOf(sec)
 			c.Data = frame.AppendU32(frame.AppendU64(c.Data, uint64(sec-day*86400)*1e9+uint64(frame.U32(col.rest, k))), uint32(day+julianEpoch))
 		default:
-			c.Data = append(c.Data, time.Duration(frame.U64(col.fixed, k)).String()...)
+			c.Data = text.AppendDuration(c.Data, time.Duration(frame.U64(col.fixed, k)), l.field.Stored)
 		}
 		c.AppendText()
 	}

@@ -22,7 +22,8 @@ type cropper struct {
 
 	footer int
 	held   []byte
-	starts []int // in held: of each line that is not blank
+	starts []int // in held: of each record that is not blank
+	open   int   // lines since a quoted field began; 0 outside of one
 }
 
 // crop leaves out the lines around the table.
@@ -68,12 +69,16 @@ func (c *cropper) next(dst []byte) ([]byte, error) {
 	}
 	start := len(c.held)
 	held, err := c.readLine(c.held)
-	if err != nil {
+	if errors.Is(err, io.EOF) && c.open > 1 {
+		return nil, errs.E(errs.Invalid, "read source", "a quote in line %d is never closed, so it is unclear where the footer begins", c.number-c.open+1).WithHint("close the quote in the file")
+	} else if err != nil {
 		return nil, err
 	}
 	if c.held = held; !c.options.HasRow(c.number) {
 		c.held = held[:start]
-	} else if len(bytes.Trim(held[start:], " \t\r\n,;|\x1a")) > 0 { // spreadsheets save a blank row as its separators
+	} else if line := held[start:]; c.continues(line) {
+		return dst, nil
+	} else if len(bytes.Trim(line, " \t\r\n,;|\"\x1a")) > 0 || c.open > 0 { // spreadsheets save a blank row as its separators
 		c.starts = append(c.starts, start)
 	}
 	end := len(c.held)
@@ -89,4 +94,30 @@ func (c *cropper) next(dst []byte) ([]byte, error) {
 		c.starts[i] -= end
 	}
 	return dst, nil
+}
+
+// maxQuotedLines is the most lines of a field that count as one record of the footer. A quote that is never closed would otherwise
+// make a footer of the rest of the file.
+const maxQuotedLines = 20
+
+// continues reports whether a line goes on with a quoted field of the line before.
+func (c *cropper) continues(line []byte) bool {
+	if c.footer == 0 {
+		return false
+	}
+	was := c.open
+	quoted := was > 0
+	for i := 0; i < len(line); i++ {
+		switch {
+		case line[i] != '"':
+		case quoted && i+1 < len(line) && line[i+1] == '"':
+			i++
+		case quoted || i == 0 || bytes.IndexByte([]byte(",;|\t"), line[i-1]) >= 0:
+			quoted = !quoted
+		}
+	}
+	if c.open = 0; quoted && was < maxQuotedLines {
+		c.open = was + 1
+	}
+	return was > 0
 }

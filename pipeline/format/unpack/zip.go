@@ -111,7 +111,7 @@ func isOpenDocument(z *zip.Reader) bool {
 	return has("mimetype") && has("content.xml")
 }
 
-// Matching returns the files of an archive whose name matches a pattern, in the order of their names. A pattern without a
+// Matching returns the files of an archive whose name matches a pattern in any letter case, in the order of their names. A pattern without a
 // slash matches in every folder.
 func Matching(z *zip.Reader, pattern string) ([]*zip.File, error) {
 	var found []*zip.File
@@ -120,7 +120,7 @@ func Matching(z *zip.Reader, pattern string) ([]*zip.File, error) {
 		if !strings.Contains(pattern, "/") {
 			name = path.Base(name)
 		}
-		matches, err := path.Match(pattern, name)
+		matches, err := path.Match(strings.ToLower(pattern), strings.ToLower(name))
 		if err != nil {
 			return nil, errs.E(errs.Invalid, op, "member=%q: %w", pattern, err).WithHint("write [[] for a bracket in a name")
 		}

@@ -103,11 +103,12 @@ func (b *book) totals(sheet string) (areas []plan.Range, err error) {
 	return areas, err
 }
 
-// filler gives merged cells the value of their first cell. It takes rows from top to bottom.
+// filler gives merged cells the value of their first cell.
 type filler struct {
-	mode    string       // plan.TableOptions.Merged
-	waiting []plan.Range // begin further down
-	open    []openMerge
+	mode   string       // plan.TableOptions.Merged
+	within plan.Range   // the cells that are read
+	unseen []plan.Range // begin below the rows that were noted
+	open   []openMerge
 }
 
 type openMerge struct {
@@ -115,28 +116,48 @@ type openMerge struct {
 	value value
 }
 
+// note takes the values of the areas that begin in a row. It gets the rows of the whole sheet from top to bottom, because an area
+// can begin outside of the cells that are read.
+func (f *filler) note(r *row) {
+	for ; len(f.unseen) > 0 && f.unseen[0].Top <= r.number; f.unseen = f.unseen[1:] {
+		m := f.unseen[0]
+		first := r.at(m.Left - 1)
+		if m.Top < r.number || first.text == "" || m.Bottom < f.within.Top || m.Right < f.within.Left || f.within.Right > 0 && m.Left > f.within.Right {
+			continue
+		}
+		if m.Left < f.within.Left { // the first cell that is read stands for the area
+			if f.mode != plan.MergedFill {
+				continue
+			}
+			m.Left = f.within.Left
+			r.set(m.Left-1, first)
+		}
+		f.open = append(f.open, openMerge{m, first})
+	}
+}
+
+// dropHeader forgets the areas that begin in the rows of the header.
+func (f *filler) dropHeader(h header) {
+	f.open = slices.DeleteFunc(f.open, func(m openMerge) bool { return h.top <= m.Top && m.Top <= h.bottom })
+}
+
 // fill returns an area that it has filled, and one that it has left blank although it continues a value from above. Without
 // a mode it fills labels and dates downwards only: a repeated amount would count twice in a sum.
-func (f *filler) fill(r *row, within plan.Range) (filled, left plan.Range) {
-	for ; len(f.waiting) > 0 && f.waiting[0].Top <= r.number; f.waiting = f.waiting[1:] {
-		if m := f.waiting[0]; m.Top == r.number && r.at(m.Left-1).text != "" {
-			f.open = append(f.open, openMerge{m, r.at(m.Left - 1)})
-		}
-	}
+func (f *filler) fill(r *row) (filled, left plan.Range) {
 	f.open = slices.DeleteFunc(f.open, func(m openMerge) bool { return m.Bottom < r.number })
 	for _, m := range f.open {
 		last := m.Left
 		if f.mode == plan.MergedFill {
-			last = min(m.Right, cmp.Or(within.Right, m.Right))
+			last = min(m.Right, cmp.Or(f.within.Right, m.Right))
 		}
-		for column := m.Left - 1; column < last; column++ {
+		for column := m.Left - 1; column < last && m.Top <= r.number; column++ {
 			switch {
 			case r.at(column).text != "" || f.mode == plan.MergedBlank:
 			case f.mode == "" && (m.value.kind == number || m.value.kind == elapsed):
 				left = m.Range
 			default:
-				r.values = append(r.values, make([]value, max(column+1-len(r.values), 0))...)
-				r.values[column], filled = m.value, m.Range
+				r.set(column, m.value)
+				filled = m.Range
 			}
 		}
 	}

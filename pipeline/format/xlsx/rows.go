@@ -59,6 +59,11 @@ func (r *row) at(column int) value {
 	return value{}
 }
 
+func (r *row) set(column int, v value) {
+	r.values = append(r.values, make([]value, max(column+1-len(r.values), 0))...)
+	r.values[column] = v
+}
+
 // clear empties the cells of the columns from..to (exclusive).
 func (r *row) clear(from, to int) {
 	clear(r.values[min(from, len(r.values)):min(to, len(r.values))])

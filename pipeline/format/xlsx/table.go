@@ -42,6 +42,7 @@ func (t *table) readAhead(n int) (bool, error) {
 		} else if err != nil {
 			return false, err
 		}
+		t.merges.note(&r)
 		r.clear(0, max(area.Left-1, 0))
 		if area.Right > 0 {
 			r.clear(area.Right, maxColumns)
@@ -55,13 +56,14 @@ func (t *table) readAhead(n int) (bool, error) {
 
 // readHeader returns the names of the columns, and moves to the first record.
 func (t *table) readHeader(how *plan.Reading) ([]string, error) {
+	merges := t.merges.unseen
 	if _, err := t.readAhead(max(headRows, how.HeaderHeight()+1)); err != nil {
 		return nil, err
 	}
 	if len(t.ahead) == 0 {
 		return nil, errs.E(errs.Invalid, op, "%w: the sheet %q has no value", format.ErrEmpty, t.sheet).WithHint("check sheet=, header_row= and range= of @source")
 	}
-	h := &head{rows: t.ahead, merges: t.merges.waiting}
+	h := &head{rows: t.ahead, merges: merges}
 	var found header
 	switch top := cmp.Or(how.HeaderRows[0], how.Range.Top); {
 	case how.NoHeader:
@@ -74,6 +76,7 @@ func (t *table) readHeader(how *plan.Reading) ([]string, error) {
 		found = t.findHeader(h, how)
 	}
 	t.ahead = slices.DeleteFunc(t.ahead, func(r row) bool { return r.number <= found.bottom })
+	t.merges.dropHeader(found)
 	t.previous = found.bottom
 	return found.names, nil
 }
@@ -177,7 +180,7 @@ func (t *table) clearTotals(r *row) {
 }
 
 func (t *table) fillMerged(r *row) {
-	filled, left := t.merges.fill(r, t.options.Range)
+	filled, left := t.merges.fill(r)
 	if filled.Top > 0 && t.merges.mode == "" {
 		t.note("filled", "labels in merged cells such as %s are repeated in each of their rows; merged=blank on @source leaves the other rows empty", FormatRange(filled))
 		t.text.NeedsVersion4 = true

@@ -47,8 +47,8 @@ func Convert(t *plaintext.Text, in plaintext.File, how *plan.Reading) (io.Reader
 		t.Note("the sheet %q is read, and not %s; sheet= on @source names another", s.name, format.Quote(others))
 	}
 	c := &converter{taken: namer{}, table: table{rows: rows{book: b, sheet: s.name}, text: t, options: &how.TableOptions, told: map[string]bool{}}}
-	c.merges.mode = how.Merged
-	if c.merges.waiting, err = b.merges(s.part); err != nil {
+	c.merges.mode, c.merges.within = how.Merged, how.Range
+	if c.merges.unseen, err = b.merges(s.part); err != nil {
 		return nil, err
 	}
 	if c.totals, err = b.totals(s.part); err != nil {
@@ -66,6 +66,9 @@ func Convert(t *plaintext.Text, in plaintext.File, how *plan.Reading) (io.Reader
 		if name != "" {
 			c.name(i, name)
 		}
+	}
+	if len(names) == 0 {
+		c.nameByPlace()
 	}
 	return plaintext.Records(c.line), nil
 }
@@ -110,19 +113,34 @@ func (c *converter) name(at int, name string) {
 	c.columns[at] = column{name, append(jsonl.AppendString(nil, name), ':'), wantsNumber}
 }
 
+// nameByPlace names the columns of a sheet without a header before its first row is written, so that they are in their order
+// even if that row has gaps.
+func (c *converter) nameByPlace() {
+	for _, r := range c.ahead {
+		c.nameColumnsOf(r)
+	}
+}
+
+// nameColumnsOf names the columns that have a value in a row, and no name yet.
+func (c *converter) nameColumnsOf(r row) {
+	c.columns = append(c.columns, make([]column, max(len(r.values)-len(c.columns), 0))...)
+	for i, v := range r.values {
+		if c.columns[i].key == nil && v.text != "" {
+			c.name(i, byPlace(i-max(c.options.Range.Left-1, 0)))
+		}
+	}
+}
+
 // line appends the next row. Empty cells are null, so that the columns keep their order.
 func (c *converter) line(dst []byte) ([]byte, error) {
 	r, err := c.next()
 	if err != nil {
 		return nil, err
 	}
-	c.columns = append(c.columns, make([]column, max(len(r.values)-len(c.columns), 0))...)
+	c.nameColumnsOf(r)
 	before := byte('{')
 	for i := range c.columns {
 		v, col := r.at(i), &c.columns[i]
-		if col.key == nil && v.text != "" {
-			c.name(i, byPlace(i-max(c.options.Range.Left-1, 0)))
-		}
 		if col.key == nil {
 			continue
 		}

@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +17,7 @@ import (
 // Def is the step.
 var Def = operator.Def{
 	Name: "aggregate", Usage: `aggregate(key=[a], n="count()", m="mean(x)")`, Others: []string{"group", "group_by"}, Shared: []string{"key"}, Check: check, Bind: bind,
-	Doc: "One row for each key: the key columns, then the results. `count()` counts rows, and `count(x)` values. `sum mean min max first last count_distinct median stddev` take an expression, `percentile(x, 0.9)` also a part from 0 to 1. `corr(x, y)` is the correlation of the rows that have both. `list(x)` makes a list of text, numbers or truth values in the order of the stream. All of them leave nulls out. `first` and `last` follow the order of the stream. `stddev` is the sample standard deviation, null for a single value. `percentile` interpolates between two values. Sums are exact, and one of floats is rounded once. `key=[]` makes one row of all rows. If there are no rows, that row has counts of 0 and null results with `@nulls(sql)`, and is left out otherwise. With [`@window`](../pipelines/streams.md#windows) there is a row for each key and window, and `ttl=1d` updates the results of rows that never end",
+	Doc: "One row for each key: the key columns, then the results. `count()` counts rows, and `count(x)` values. `sum mean min max first last count_distinct median stddev` take an expression, `percentile(x, 0.9)` also a part from 0 to 1. `corr(x, y)` is the correlation of the rows that have both. `list(x)` makes a list of text, numbers or truth values in the order of the stream. All of them leave nulls out. `first` and `last` follow the order of the stream. `stddev` is the sample standard deviation, null for a single value. `percentile` interpolates between two values. Sums, also those of durations, are exact, and one of floats is rounded once. `key=[]` makes one row of all rows. If there are no rows, that row has counts of 0 and null results with `@nulls(sql)`, and is left out otherwise. With [`@window`](../pipelines/streams.md#windows) there is a row for each key and window, and `ttl=1d` updates the results of rows that never end",
 }
 
 func check(c *operator.Call) {
@@ -133,9 +134,12 @@ func CheckCall(c *operator.Call, a *lang.Arg) *operator.Expr {
 	n := values[0]
 	call, err := expr.ParseAggregate(strings.TrimSpace(src), c.In, c.Params())
 	if err != nil {
-		hint := name + " takes numbers; cast makes them of text"
+		hint := name + " takes numbers; convert a text with float(…) or the step cast"
 		if name == "min" || name == "max" {
 			hint = "min and max take numbers, text, times and durations"
+		}
+		if convert := map[expr.Kind]string{expr.JSON: "float", expr.Duration: "hours"}[n.Kind]; convert != "" {
+			hint = fmt.Sprintf("write %s(%s(%s)) for its numbers", name, convert, arg)
 		}
 		c.Diags.Add(lang.CodeType, v.At(argAt), len(arg), "%s does not fit %s, %s", name, arg, rule.Article(n.PlanType())).WithHint("%s", hint)
 		return nil
@@ -143,6 +147,9 @@ func CheckCall(c *operator.Call, a *lang.Arg) *operator.Expr {
 	if (name == "min" || name == "max") && n.IsPart() {
 		c.Diags.Add(lang.CodeType, v.At(argAt), len(arg), "%s is text, as every part of JSON is, so %s compares letters", arg, name).Warn().
 			WithHint("for numbers write %s(float(%s)), and for text %[1]s(string(%s))", name, arg)
+	}
+	if name == "sum" && n.Kind == expr.Duration {
+		c.NeedsVersion4()
 	}
 	if name == "count" || name == "corr" {
 		c.Third()
@@ -197,6 +204,8 @@ func resultField(c *operator.Call, a *lang.Arg, call expr.Aggregate, n *expr.Nod
 		f.Type = "float64"
 	case call.Func == "list":
 		f.Type = "[]" + n.PlanType()
+	case call.Func == "sum" && n.Op == expr.OpField && c.In[plan.FieldIndex(c.In, n.Name)].Stored == plan.Elapsed:
+		f.Stored = plan.Elapsed
 	case call.Func == "sum" || n.Multiplies():
 		f.Type = c.Widened(f.Type)
 	case n.Op == expr.OpField:

@@ -308,6 +308,9 @@ func (g *Grouping) Drain(ctx context.Context, _ bool) (operator.Results, error) 
 	if n := g.unpivotedRows.Load(); n > 0 && g.Note != nil {
 		g.Note(g.Block.Name, fmt.Sprintf("%d of the rows count in no column, because values= lacks their value of %q; letter case and spaces matter", n, g.unpivoted.Fields()[0]))
 	}
+	if g.ifEmpty == nil && !g.hasGroups.Load() && len(g.keys) == 0 && g.Note != nil {
+		g.Note(g.Block.Name, "the step got no rows, so it puts out none; with @nulls(sql) it puts out one with a count of 0")
+	}
 	if g.ifEmpty != nil && !g.hasGroups.Load() {
 		if err := g.results.Writer().Add(g.ifEmpty); err != nil {
 			return nil, err

@@ -34,7 +34,7 @@ func check(c *operator.Call) {
 	element, list := plan.Element(f.Type)
 	if !list && f.Type != "json" {
 		c.Wrong(lang.CodeType, v, "%q is %s and has no elements", v.Text, rule.Article(f.Type)).
-			WithHint("explode takes a column of lists; the function split makes one of a text")
+			WithHint("explode takes a column of lists; the function split makes one of a text, and json(order.items) one of a part of JSON")
 		return
 	}
 	f.Stored = elementStored(f.Shape(), cmp.Or(element, "json"))

@@ -44,6 +44,8 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 		e.elements = elements[bool]
 	case list.Shape().Type == plan.Map:
 		e.elements = parts
+	case list.NullElements:
+		e.elements = nullableJSONElements
 	}
 	return e, nil
 }
@@ -85,6 +87,17 @@ func jsonElements(v *vector.Vector, value string) {
 		value = "[" + value + "]"
 	}
 	parts(v, value)
+}
+
+// nullableJSONElements is jsonElements for a column in which the element null is a missing value.
+func nullableJSONElements(v *vector.Vector, value string) {
+	first := v.Len()
+	jsonElements(v, value)
+	for i := first; i < v.Len(); i++ {
+		if v.String(i) == "null" {
+			v.SetNull(i)
+		}
+	}
 }
 
 // parts appends the elements of a list, or the values of an object.

@@ -69,7 +69,7 @@ func check(c *operator.Call) {
 	if _, err := expr.Parse(where, c.In, nil); err == nil && !c.Endless {
 		c.Step.Where = where
 	}
-	c.Step.Kind = plan.StepAggregate
+	c.Step.Kind, c.Step.RowIfEmpty = plan.StepAggregate, c.SQLNulls && len(c.Step.Key) == 0 && !c.Endless && c.Window == nil
 	c.Third()
 	c.Makes(out)
 }
