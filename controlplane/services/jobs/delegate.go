@@ -25,7 +25,7 @@ type Delegate struct{ s *server }
 
 // NewDelegate returns the Delegate of a replica.
 func NewDelegate(h *service.Host, r *runs.Manager) *Delegate {
-	return &Delegate{&server{h: h, runs: r}}
+	return &Delegate{newServer(h, r)}
 }
 
 // Owner is the user of a delegated job, and the login that delegated it.

@@ -19,6 +19,11 @@ func (s *server) Explain(ctx context.Context, req *v1.ExplainJobRequest) (*v1.Ex
 	if err != nil {
 		return nil, err
 	}
+	turn, err := s.turns.take(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer turn.leave()
 	r, err := who.find(v, req.GetId())
 	if err != nil {
 		return nil, err

@@ -28,7 +28,12 @@ func (s *server) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer
 	if err != nil {
 		return err
 	}
-	if who.guest {
+	turn, err := s.turns.take(stream.Context())
+	if err != nil {
+		return err
+	}
+	defer turn.leave()
+	if stream = (turnStream{stream, turn}); who.guest {
 		stream = guestStream{stream}
 	}
 	queue, err := s.viewQueue(v, req.GetForecast())

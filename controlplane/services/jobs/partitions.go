@@ -21,6 +21,11 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 	if err != nil {
 		return nil, err
 	}
+	turn, err := s.turns.take(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer turn.leave()
 	now := time.Now()
 	cluster, _, clusterErr := identity.ReadCluster(v)
 	all, partitionErr := site.Partitions(v)

@@ -34,7 +34,7 @@ func StepService(reach Reach) service.Definition {
 			v1.StepService_Connect_FullMethodName: nodes,
 		},
 		New: func(h *service.Host, r *runs.Manager) any {
-			return &relay{jobs: &server{h: h, runs: r}, reach: reach, hosts: map[string]*listener{}, calls: map[callKey]*call{}}
+			return &relay{jobs: newServer(h, r), reach: reach, hosts: map[string]*listener{}, calls: map[callKey]*call{}}
 		},
 	}
 }

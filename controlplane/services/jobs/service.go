@@ -62,7 +62,7 @@ func Service() service.Definition {
 			v1.JobService_Priorities_FullMethodName:     operatorsToo,
 			v1.JobService_Explain_FullMethodName:        operatorsToo,
 		},
-		New:            func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
+		New:            func(h *service.Host, r *runs.Manager) any { return newServer(h, r) },
 		RunCommands:    register,
 		ProgramChanged: runChanged,
 		SliceEnded:     sliceEnded,
@@ -95,6 +95,11 @@ type server struct {
 	usage  liveUsage
 	hosts  hostCache
 	briefs briefCache
+	turns  turns
+}
+
+func newServer(h *service.Host, r *runs.Manager) *server {
+	return &server{h: h, runs: r, turns: newTurns()}
 }
 
 // Lead implements service.Leader.

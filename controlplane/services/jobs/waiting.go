@@ -156,6 +156,11 @@ func (s *server) Priorities(ctx context.Context, req *v1.JobPrioritiesRequest) (
 	if err != nil {
 		return nil, err
 	}
+	turn, err := s.turns.take(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer turn.leave()
 	records, err := site.Read(v)
 	if err != nil {
 		return nil, err

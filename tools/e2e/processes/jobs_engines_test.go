@@ -72,8 +72,10 @@ func TestBadDaysOfTheQueue(t *testing.T) {
 		typed(`sort -u ids | wc -l; squeue -ho %i | sort | cmp - <(sort ids)`, `10000`)
 	})
 	t.Run("squeue in a loop from 200 shells", func(t *testing.T) {
-		s.shell(t)(`for i in $(seq 200); do (while squeue -h -u ada | wc -l >>seen$i; [ ! -e stop ]; do :; done) & done
+		// The first job would start again if the queries cost its node the lease.
+		s.shell(t)(`sbatch -Q -p all -w n3 --open-mode=append -o starts --wrap 'echo started; sleep 999'; await 'grep . starts'
+			for i in $(seq 200); do (while squeue -h -u ada | wc -l >>seen$i; [ ! -e stop ]; do :; done) & done
 			await '[ $(grep -l . seen* | wc -l) = 200 ]'
-			sbatch -QW -o out --wrap 'echo ran'; touch stop; wait; cat out; cat seen* | grep -cv '^1000[01]$'; true`, `ran\n0`)
+			sbatch -QW -o out --wrap 'echo ran'; touch stop; wait; cat out starts; cat seen* | grep -cv '^1000[12]$'; true`, `ran\nstarted\n0`)
 	})
 }
