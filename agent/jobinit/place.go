@@ -55,7 +55,7 @@ func newRequest(j *v1.Job, shape *v1.StepShape) (*request, error) {
 	}
 	if r.Tasks == 0 {
 		for _, share := range r.allowed[:cmp.Or(int(r.Nodes), len(r.allowed))] {
-			r.Tasks = min(maxTasks, r.Tasks+cmp.Or(r.TasksPerNode, j.Shares[share].Tasks, 1))
+			r.Tasks = min(maxTasks, r.Tasks+r.defaultTasks(j.Shares[share]))
 		}
 	}
 	if int(r.Tasks) < len(r.NodeNames) {
@@ -78,6 +78,15 @@ func newRequest(j *v1.Job, shape *v1.StepShape) (*request, error) {
 	}
 	return nil, invalid("More processors requested than permitted: the job cannot hold %d tasks with %d CPUs each on the nodes of the step", r.Tasks, max(1, r.CpusPerTask)).
 		WithHint("raise the job's --ntasks or --cpus-per-task, check --ntasks-per-node, or use srun --overcommit")
+}
+
+// defaultTasks returns the tasks on a node of a step without a count. As in Slurm, srun -c fills a job that has no count either.
+func (r *request) defaultTasks(s *v1.JobShare) int32 {
+	typed := r.CpusPerTask > 0 && r.Inherited != nil && r.Inherited.CpusPerTask == 0
+	if spec := r.job.Spec; typed && r.TasksPerNode == 0 && spec.Tasks == 0 && spec.TasksPerNode == 0 {
+		return max(1, s.Cpus/r.CpusPerTask)
+	}
+	return cmp.Or(r.TasksPerNode, s.Tasks, 1)
 }
 
 // inherit fills in what the options leave open from the variables that a script has changed. A variable that the job has set itself

@@ -36,9 +36,12 @@ func Files(j *v1.Job) (stdin, stdout, stderr string) {
 }
 
 // Expand fills in a file name pattern of sbatch(1). A width, as in %4j, pads a number with zeros to at most 10 digits. A
-// letter without a value stays as it is.
+// letter without a value stays as it is. A pattern with a backslash is only a name, without its backslashes.
 func Expand(pattern string, values map[byte]string) string {
 	const digits = "0123456789"
+	if strings.Contains(pattern, `\`) {
+		return strings.ReplaceAll(pattern, `\`, "")
+	}
 	var out strings.Builder
 	for {
 		before, after, found := strings.Cut(pattern, "%")

@@ -64,13 +64,10 @@ func expectedEnd(j *v1.Job) *timestamppb.Timestamp {
 }
 
 func (p *process) timeText(t *timestamppb.Timestamp, unset string) string {
-	switch {
-	case t == nil:
+	if t == nil {
 		return unset
-	case p.Getenv("SLURM_TIME_FORMAT") == "%s":
-		return decimal(t.Seconds)
 	}
-	return time.Unix(t.Seconds, 0).In(p.Now.Location()).Format(cmdline.TimeLayout)
+	return formatTime(time.Unix(t.Seconds, 0).In(p.Now.Location()), p.Getenv("SLURM_TIME_FORMAT"), p.Now)
 }
 
 // longDuration returns [D-]HH:MM:SS.

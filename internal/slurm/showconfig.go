@@ -17,6 +17,7 @@ func (p *process) showConfig(ctx context.Context) error {
 	}
 	fmt.Fprintln(p.Stdout, "Configuration data as of", p.Now.Format(cmdline.TimeLayout))
 	for _, line := range [][2]string{
+		{"AccountingStorageType", "accounting_storage/slurmdbd"}, // Clients read it to know that sacct works.
 		// Toil pauses for the longer of these two between its polls, and fails without them. Runink has neither.
 		{"AcctGatherNodeFreq", "0 sec"},
 		{"ClusterName", site.Cluster},
@@ -25,7 +26,10 @@ func (p *process) showConfig(ctx context.Context) error {
 		{"KillWait", decimal(int(job.KillWait.Seconds())) + " sec"},
 		{"MaxArraySize", decimal(notation.MaxIndex + 1)},
 		{"MinJobAge", decimal(int(minJobAge.Seconds())) + " sec"},
+		{"PriorityType", "priority/multifactor"},
 		{"SchedulerTimeSlice", "1 sec"},
+		{"SchedulerType", "sched/backfill"},
+		{"SelectType", "select/cons_tres"},
 		{"SLURM_VERSION", cmdline.Version},
 	} {
 		fmt.Fprintf(p.Stdout, "%-23s = %s\n", line[0], line[1])

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/job/notation"
@@ -116,9 +118,9 @@ func (p *process) queueFields(memory func(int64) string) []field[*v1.Job] {
 		{'L', "TimeLeft", "TIME_LEFT", func(j *v1.Job) string {
 			return limitText(j.Spec.TimeLimitSeconds, func(int64) string { return shortDuration(left(j)) })
 		}, left},
-		{'V', "SubmitTime", "SUBMIT_TIME", func(j *v1.Job) string { return p.timeText(j.Submitted, "N/A") }, nil},
-		{'S', "StartTime", "START_TIME", func(j *v1.Job) string { return p.timeText(expectedStart(j), "N/A") }, nil},
-		{'e', "EndTime", "END_TIME", func(j *v1.Job) string { return p.timeText(expectedEnd(j), "N/A") }, nil},
+		p.timeField('V', "SubmitTime", "SUBMIT_TIME", (*v1.Job).GetSubmitted),
+		p.timeField('S', "StartTime", "START_TIME", expectedStart),
+		p.timeField('e', "EndTime", "END_TIME", expectedEnd),
 		{'D', "NumNodes", "NODES", func(j *v1.Job) string { return decimal(nodeCount(j)) }, nil},
 		{'C', "NumCPUs", "CPUS", func(j *v1.Job) string { return decimal(j.Cpus) }, nil},
 		{'c', "MinCPUs", "MIN_CPUS", func(j *v1.Job) string { return decimal(max(1, j.Spec.CpusPerTask)) }, nil},
@@ -151,6 +153,12 @@ func (p *process) queueFields(memory func(int64) string) []field[*v1.Job] {
 		{'p', "Priority", "PRIORITY", func(j *v1.Job) string { return fmt.Sprintf("%.14f", float64(j.Priority)/math.MaxUint32) }, (*v1.Job).GetPriority},
 		{'Q', "PriorityLong", "PRIORITY", func(j *v1.Job) string { return decimal(j.Priority) }, (*v1.Job).GetPriority},
 	}, p.otherQueueFields(memory)...)
+}
+
+// timeField sorts by the time, whatever its format is. Jobs without one come last.
+func (p *process) timeField(letter byte, name, header string, of func(*v1.Job) *timestamppb.Timestamp) field[*v1.Job] {
+	text := func(j *v1.Job) string { return p.timeText(of(j), notAvailable) }
+	return field[*v1.Job]{letter, name, header, text, func(j *v1.Job) int64 { return cmp.Or(of(j).GetSeconds(), math.MaxInt64) }}
 }
 
 func nodeOrReason(j *v1.Job) string {

@@ -131,6 +131,11 @@ func sortQueue(kinds []*queueKind, rows []queueRow, fields []field[*v1.Job], ord
 		} else if ofKind(f) && len(kinds) > 0 {
 			at := rankKinds(kinds, f)
 			compare = func(a, b *queueRow) int { return a.ranks[at] - b.ranks[at] }
+		} else if f.rank != nil {
+			compare = func(a, b *queueRow) int {
+				rank := f.rank(a.load())
+				return cmp.Compare(rank, f.rank(b.load()))
+			}
 		}
 		if ascending := compare; key[0] == '-' {
 			compare = func(a, b *queueRow) int { return ascending(b, a) }

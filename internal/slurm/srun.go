@@ -85,7 +85,8 @@ func (p *process) srun(ctx context.Context, o *options, args []string) error {
 	}
 	// The job gets the shape, and its layout is the step's default.
 	s.spec.Name, s.limit = cmp.Or(s.spec.Name, stepName(args)), 0
-	if shape = (&v1.StepShape{Cyclic: shape.Cyclic, Relative: shape.Relative, TaskNodes: shape.TaskNodes}); o.Has("overcommit") {
+	shape = &v1.StepShape{Cyclic: shape.Cyclic, Relative: shape.Relative, TaskNodes: shape.TaskNodes, CpusPerTask: shape.CpusPerTask, Inherited: &v1.StepShape{}}
+	if o.Has("overcommit") {
 		shape.Overcommit, shape.Tasks, shape.TasksPerNode = true, s.spec.Tasks, s.spec.TasksPerNode
 		s.spec.Tasks, s.spec.TasksPerNode, s.spec.Overcommit = 0, 0, false
 	}
@@ -169,7 +170,7 @@ func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
 	launch := &v1.StepLaunch{
 		Args: cmdline.AsBytes(s.argv), Env: cmdline.AsBytes(s.vars.List()), Outside: !inside, Dir: s.spec.WorkDir, Umask: umask, Stack: stack.Cur,
 		Inputs: streams.inputs, CpuBind: s.cpuBinding(), GpuBind: cmdline.GPUBinding(s.o),
-		PreserveEnv: s.o.Has("preserve-env"), Exact: s.isExact(), NoGpus: shape.NoGpus,
+		PreserveEnv: s.o.Has("preserve-env"), Exact: s.isExact() && (s.o.Has("jobid") || !s.o.Has("exclusive")), NoGpus: shape.NoGpus,
 	}
 	if err := s.serveMPI(launch); err != nil {
 		return errors.Join(err, streams.close())

@@ -77,6 +77,9 @@ func (s *step) checkValues() {
 	if !slices.Contains([]string{"", "*", "block", "cyclic", "arbitrary"}, cmdline.Distribution(o)) {
 		o.Fail("distribution", cmdline.Unsupported("this distribution").WithHint("use block, cyclic or arbitrary"))
 	}
+	if slices.Contains(strings.Split(strings.ToLower(o.Text("distribution")), ","), "pack") {
+		s.Notice("Runink ignores Pack in --distribution; --nodes packs the tasks on fewer nodes")
+	}
 }
 
 // checkProgram refuses a second component. Slurm takes each lone colon for the start of one. Here a colon that no program or option
@@ -164,7 +167,13 @@ func (s *step) fitIntoJob(shape *v1.StepShape) {
 	if !slices.ContainsFunc([]string{"ntasks", "nodes", "ntasks-per-node", "ntasks-per-gpu", "nodelist", "nodefile", "exclude", "relative"}, s.o.Has) {
 		shape.Tasks = cmp.Or(shape.Inherited.Tasks, shape.Tasks)
 	}
-	shape.CpusPerTask = cmp.Or(shape.CpusPerTask, s.lastCount("cpus-per-task", s.Getenv("SLURM_CPUS_PER_TASK")))
+	if shape.CpusPerTask == 0 {
+		shape.CpusPerTask = s.lastCount("cpus-per-task", s.Getenv("SLURM_CPUS_PER_TASK"))
+		shape.Inherited.CpusPerTask = shape.CpusPerTask
+	}
+	if len(shape.ExcludedNodes) == 0 && shape.Relative == 0 { // Of a range, the step takes as many nodes as the job has.
+		shape.Nodes = max(shape.Nodes, min(s.spec.MaxNodes, s.lastCount("nodes", s.Getenv("SLURM_JOB_NUM_NODES"))))
+	}
 	// A step inside a step would wait for the CPUs of its own parent.
 	shape.Overlap = shape.Overlap || s.Getenv("SLURM_STEP_ID") != ""
 }

@@ -23,7 +23,7 @@ func sshareCommand() command {
 }
 
 func (p *process) sshare(ctx context.Context, o *options, args []string) error {
-	fields := shareFields()
+	fields := shareFields(!o.Has("Users"))
 	if o.Has("helpformat") {
 		printFields(p, fields)
 		return nil
@@ -56,14 +56,15 @@ func (p *process) sshare(ctx context.Context, o *options, args []string) error {
 	return nil
 }
 
-func shareFields() []field[*v1.FairShare] {
+// shareFields returns the fields of sshare. In a tree, users are indented below their accounts.
+func shareFields(tree bool) []field[*v1.FairShare] {
 	type row = *v1.FairShare
 	fraction := func(get func(row) float64) func(row) string {
 		return func(s row) string { return fmt.Sprintf("%.6f", get(s)) }
 	}
 	return []field[row]{
 		{0, "Account", "Account", func(s row) string {
-			if s.User != "" {
+			if s.User != "" && tree {
 				return " " + s.Herd
 			}
 			return s.Herd

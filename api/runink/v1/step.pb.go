@@ -575,7 +575,7 @@ type StepShape struct {
 	GpusPerTask   int32                  `protobuf:"varint,11,opt,name=gpus_per_task,json=gpusPerTask,proto3" json:"gpus_per_task,omitempty"`   // that only this task sees
 	GpusPerNode   int32                  `protobuf:"varint,12,opt,name=gpus_per_node,json=gpusPerNode,proto3" json:"gpus_per_node,omitempty"`   // that the tasks of a node share
 	Gpus          int32                  `protobuf:"varint,13,opt,name=gpus,proto3" json:"gpus,omitempty"`                                      // on all nodes, divided evenly
-	// The counts of nodes, tasks for each node and GPUs in srun's environment. They count where they differ from the job's.
+	// The counts that srun has from its environment. Those of nodes, tasks for each node and GPUs apply where they differ from the job's.
 	Inherited     *StepShape `protobuf:"bytes,14,opt,name=inherited,proto3" json:"inherited,omitempty"`
 	TaskNodes     []string   `protobuf:"bytes,15,rep,name=task_nodes,json=taskNodes,proto3" json:"task_nodes,omitempty"`  // the node of each rank; it replaces the counts of tasks and nodes
 	IdleFirst     bool       `protobuf:"varint,16,opt,name=idle_first,json=idleFirst,proto3" json:"idle_first,omitempty"` // it prefers the nodes with the fewest steps to the job's first nodes
