@@ -56,6 +56,9 @@ type XMLShapes struct {
 	Lists []string `json:"lists,omitempty"`
 	// Objects are the paths of elements that are an object even where they have only text.
 	Objects []string `json:"objects,omitempty"`
+	// SingleValues and PlainValues are exceptions from Lists and from Objects, for a pipeline that reads these paths as values.
+	SingleValues []string `json:"single_values,omitempty"`
+	PlainValues  []string `json:"plain_values,omitempty"`
 	// Mixed are the paths of elements whose children stand within their text, as in a paragraph.
 	Mixed []string `json:"mixed,omitempty"`
 	// Names has the column names of elements and attributes that share their name with one of another namespace, by their

@@ -14,13 +14,15 @@ func TestIdentifiersAndPrices(t *testing.T) {
 	checkAll(t, []fileCase{
 		{"sections", "in.csv", "k\n1.1\n1.10\n", "", byKey, `{"k":"1.1","n":1} {"k":"1.10","n":1}`, "read as text"},
 		{"versions", "in.csv", "k\n3.9\n3.10\n3.11\n", "", nil, `{"k":"3.9"} {"k":"3.10"} {"k":"3.11"}`, "read as text"},
-		{"keys that collide", "in.csv", "j\n1.2\n1.20\n", "", steps(`"rename", k=j`, `"distinct"`), `{"k":"1.2"} {"k":"1.20"}`, "read as text"},
+		{"keys that collide", "in.csv", "j\n1.2\n1.20\n", "", steps(`"rename", k=j`, `"distinct"`), `{"k":1.2}`, "do not keep the spelling of 1.20"},
 		{"cast to text", "in.csv", "k\n1.1\n1.10\n", "", steps(`"cast", k=string`), `{"k":"1.1"} {"k":"1.10"}`, "read as text"},
 		{"in XML", "in.xml", `<r><p k="1.1"/><p k="1.10"/></r>`, "", nil, `{"k":"1.1"} {"k":"1.10"}`, "read as text"},
 		{"numbers of JSON", "in.jsonl", `{"k":1.1}` + "\n" + `{"k":1.10}`, "", byKey, `{"k":1.1,"n":2}`, ""},
 		{"references", "in.csv", "k\n3200134\n32E0134\n", "", nil, `{"k":"3200134"} {"k":"32E0134"}`, "read as text"},
 		{"a short code", "in.csv", "k\n17\n1E5\n", "", nil, `{"k":17} {"k":100000}`, "do not keep the spelling of 1E5"},
 		{"scientific notation", "in.csv", "k\n1.5e3\n2e-05\n3E+06\n", "", nil, `{"k":1500} {"k":0.00002} {"k":3000000}`, ""},
+		{"short exponents", "in.csv", "k\n25E3\n1.5E3\n", "", steps(`"aggregate", key=[], k="sum(k)"`), `{"k":26500}`, ""},
+		{"short clocks in order", "in.csv", "k\n9:05\n10:00\n", "", steps(`"sort", by=[k]`), `{"k":"10:00"} {"k":"9:05"}`, "ordered by their letters"},
 		{"prices", "in.csv", "k\n1.10\n2.50\n", "", steps(`"aggregate", key=[], k="sum(k)"`), `{"k":3.6}`, ""},
 		{"a copy of prices", "in.csv", "k\n1.10\n2.50\n", "", nil, `{"k":1.1} {"k":2.5}`, ""},
 		{"untidy prices", "in.csv", "k\n1.5\n1.50\n", "", steps(`"aggregate", key=[], k="sum(k)"`), `{"k":3}`, ""},
@@ -50,6 +52,24 @@ func TestFolderNumbersWithZeros(t *testing.T) {
 		run(t, dir, reading("in/", ", hive_partitioning=true", `"filter", where="month == '09'"`)).has(t, `{"n":1,"month":"09"}`)
 		run(t, dir, reading("in/", ", hive_partitioning=true", `"filter", where="month < 10"`)).has(t, `{"n":1,"month":9}`)
 	}
+}
+
+func TestFolderNumbersOfSeveralWidthsInOrder(t *testing.T) {
+	dir := t.TempDir()
+	for _, day := range []string{"06", "7", "10"} {
+		write(t, dir, "in/day="+day+"/a.csv", "n\n1\n")
+	}
+	run(t, dir, reading("in/", ", hive_partitioning=true", `"aggregate", key=[], day="max(day)"`)).has(t, `{"day":10}`)
+}
+
+func TestFloatsOfTwoSizesInOneSource(t *testing.T) {
+	type row[T any] struct {
+		X T `parquet:"x"`
+	}
+	dir := t.TempDir()
+	write(t, dir, "in/1.parquet", parquetOf(t, row[float32]{19.99}))
+	write(t, dir, "in/2.parquet", parquetOf(t, row[float64]{19.99}))
+	run(t, dir, reading("in/", "", `"distinct"`)).has(t, `{"x":19.99}`)
 }
 
 func parquetOf[T any](t *testing.T, rows ...T) string {

@@ -82,6 +82,7 @@ func TestCellsOfASheet(t *testing.T) {
 	const first = `{"region":"North","year":2024,"n":1} `
 	checkAll(t, []fileCase{
 		{"merged labels", "in.xlsx", regions, "", nil, first + `{"region":"North","year":null,"n":2}`, "numbers in merged cells such as B2:B3"},
+		{"merged amounts as a text and a time", "in.xlsx", workbook(t, "k|fee|h\na|€ 12.50|0.25@h:mm\nb", merged("B2:B3", "C2:C3"), ""), "", steps(`"filter", where="k == 'b'"`), `{"k":"b","fee":null,"h":null}`, "in their first row only"},
 		{"merged=fill", "in.xlsx", regions, ", merged=fill", nil, first + `{"region":"North","year":2024,"n":2}`, ""},
 		{"merged=blank", "in.xlsx", regions, ", merged=blank", nil, first + `{"region":null,"year":null,"n":2}`, ""},
 		{"not calculated", "in.xlsx", plain("a|b\n2|=A2*2=0"), "", nil, `{"a":2,"b":0}`, "never calculated: B2"},

@@ -2,6 +2,7 @@ package compile
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -26,18 +27,49 @@ type ambiguous struct {
 	isComputed bool // an expression or an aggregate reads it
 	isIndexed  bool // an expression takes it for a list
 	isPrinted  bool // string or cast makes text of it
+	isValue    bool // an expression takes the XML element for a single, plain value
 	// textMember is a member that is a number in the file and becomes a column of text.
 	textMember string
 }
 
-func (a *ambiguous) ref() ref { return ref{a.source.Name, a.Field.Name} }
+// ref identifies the alternative. A column of XML can have several, and no name of XML has a space.
+func (a *ambiguous) ref() ref {
+	switch a.Kind {
+	case infer.SingleValue:
+		return ref{a.source.Name, singlePrefix + a.Path}
+	case infer.PlainValue:
+		return ref{a.source.Name, plainPrefix + a.Path}
+	}
+	return ref{a.source.Name, a.Field.Name}
+}
+
+const singlePrefix, plainPrefix = "single ", "plain "
+
+// beforeInference applies the alternatives of a source that change how its files are converted.
+func (s *scenario) beforeInference(b *block) {
+	how := b.How()
+	shapes := *cmp.Or(how.XML, &plan.XMLShapes{Learn: true})
+	for r := range s.alternatives {
+		if r.block != b.Name {
+			continue
+		}
+		if path, ok := strings.CutPrefix(r.field, singlePrefix); ok && how.Form == "xml" {
+			shapes.SingleValues, how.XML = append(shapes.SingleValues, path), &shapes
+		} else if path, ok := strings.CutPrefix(r.field, plainPrefix); ok && how.Form == "xml" {
+			shapes.PlainValues, how.XML = append(shapes.PlainValues, path), &shapes
+		}
+		how.SimpleHeader, b.Reading = how.SimpleHeader || r.field == "", &how
+	}
+}
 
 // isWrong reports whether the first reading is likely to give a wrong result, although it compiles.
 func (a *ambiguous) isWrong() bool {
 	switch a.Kind {
 	case infer.Identifier:
-		return !a.isOrdered && !a.isComputed && (a.Likely || a.Conflicts && a.isKey)
-	case infer.ClockDuration:
+		return !a.isOrdered && !a.isComputed && a.Likely
+	case infer.SingleValue, infer.PlainValue:
+		return a.isValue
+	case infer.ClockDuration, infer.PaddedNumber:
 		return a.Conflicts && a.isOrdered
 	case infer.DurationText: // the text of a duration is 30h0m0s, and not what the cell shows
 		return a.isPrinted && !a.isOrdered
@@ -86,6 +118,7 @@ func candidates(all []*ambiguous, hasErrors bool, src []byte) (groups [][]ref) {
 		case a.chosen:
 		case a.isWrong():
 			wrong, singles = append(wrong, a.ref()), append(singles, []ref{a.ref()})
+		case a.Path != "" || a.Kind == infer.ShortClock:
 		case hasErrors && (bytes.Contains(src, []byte(a.Field.Name)) || a.Kind == infer.ListAsJSON || a.Kind == infer.DurationText || a.Kind == infer.DecimalText):
 			singles, byKind[a.Kind] = append(singles, []ref{a.ref()}), append(byKind[a.Kind], a.ref())
 		}
@@ -125,7 +158,7 @@ func (s *scenario) chooseReadings(b *block, t *infer.Table) {
 		a := &ambiguous{Alternative: alternative, source: b}
 		if a.chosen = s.alternatives[a.ref()]; a.chosen && a.Kind == infer.PaddedNumber {
 			t.Retype(a.Field, a.Field.Type) // the readers reject 09 unless the type is declared
-		} else if a.chosen && a.Kind != infer.SimpleHeader {
+		} else if a.chosen && a.Kind != infer.SimpleHeader && a.Path == "" {
 			t.Retype(a.Field, "")
 		}
 		s.ambiguous = append(s.ambiguous, a)
@@ -135,11 +168,11 @@ func (s *scenario) chooseReadings(b *block, t *infer.Table) {
 		if _, isList := plan.Element(f.Type); !s.strictLists && (isList && t.HasSchema() || f.Type == "json" && (f.Shape().Type == plan.List || t.HasNullElements(f.Name))) {
 			f.NullElements, s.nullElements = true, true
 		}
-		if paths := t.ListPaths(f.Name); len(paths) > 0 {
-			if s.listPaths == nil {
-				s.listPaths = map[ref][]string{}
+		if paths := t.ListPaths(f.Name); len(paths) > 0 || f.Type == "json" && t.HasNoLists(f.Name) {
+			if s.sampled == nil {
+				s.sampled = map[ref]sampledJSON{}
 			}
-			s.listPaths[ref{b.Name, f.Name}] = paths
+			s.sampled[ref{b.Name, f.Name}] = sampledJSON{paths, t.HasNoLists(f.Name)}
 		}
 	}
 }

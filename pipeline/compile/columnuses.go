@@ -21,18 +21,25 @@ type parsedExpr struct {
 	width  int
 }
 
+// sampledJSON is what the sample of a source has shown of a column of JSON.
+type sampledJSON struct {
+	listPaths []string // as of infer.Table.ListPaths
+	noLists   bool     // no value is itself a list
+}
+
 // columnOrigins has, for the columns that steps pass on unchanged, the ambiguous columns of sources that they come from.
 type columnOrigins map[ref][]*ambiguous
 
 // followAmbiguous finds out what the pipeline does with the ambiguous columns of its sources, and warns where the reading
 // that they have may be the wrong one.
 func (s *scenario) followAmbiguous() {
-	if len(s.ambiguous)+len(s.listPaths) == 0 {
+	if len(s.ambiguous)+len(s.sampled) == 0 {
 		return
 	}
 	origins := columnOrigins{}
 	for _, a := range s.ambiguous {
-		origins[a.ref()] = append(origins[a.ref()], a)
+		column := ref{a.source.Name, a.Field.Name}
+		origins[column] = append(origins[column], a)
 	}
 	for _, b := range s.blocks {
 		if b.in == nil || b.binding != nil {
@@ -45,6 +52,7 @@ func (s *scenario) followAmbiguous() {
 	}
 	for _, e := range s.expressions {
 		origins.noteExpression(e)
+		origins.noteValues(e)
 		s.warnOfMemberOfList(e)
 	}
 	for _, a := range s.ambiguous {
@@ -131,11 +139,11 @@ func (s *scenario) passOrigins(b *block, origins columnOrigins) {
 		}
 		for _, from := range b.fromFields[f.Name] {
 			origins[to] = append(origins[to], origins[from]...)
-			if paths := s.listPaths[from]; len(paths) > 0 && member == "" {
+			if sampled, ok := s.sampled[from]; ok && member == "" {
 				if b.Step.Kind == plan.StepExplode && b.Step.Fields[0] == f.Name {
-					paths = slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return path == "" })
+					sampled = s.exploded(b, sampled)
 				}
-				s.listPaths[to] = paths
+				s.sampled[to] = sampled
 			}
 		}
 		for _, a := range origins[to] {
@@ -144,6 +152,36 @@ func (s *scenario) passOrigins(b *block, origins columnOrigins) {
 			}
 		}
 	}
+}
+
+// exploded returns what is known of the elements of a column, and warns if there are no lists to take them from.
+func (s *scenario) exploded(b *block, column sampledJSON) sampledJSON {
+	if name := b.Step.Fields[0]; column.noLists {
+		s.diags.Add(lang.CodeType, b.Pos, b.ast.Head.Width(), "no sampled value of %q is a list, so step %q passes each on as it is", name, b.Name).Warn().
+			WithHint("derive values(%s) for the values of an object, or json(%[1]s.NAME) for a list within it; in XML, lists= on @source makes a list of an element", name)
+	}
+	return sampledJSON{listPaths: slices.DeleteFunc(slices.Clone(column.listPaths), func(path string) bool { return path == "" })}
+}
+
+// noteValues marks the XML elements that an expression takes for plain values: those at the end of a path, unless json makes
+// JSON of them again.
+func (o columnOrigins) noteValues(e parsedExpr) {
+	asJSON := map[*expr.Node]bool{}
+	e.node.Walk(func(n *expr.Node) {
+		if n.Name == "json" && n.Op == expr.OpCall || n.Op == expr.OpIsNull {
+			asJSON[n.Args[0]] = true
+		}
+		if n.Op != expr.OpCall || n.Args[0].Op != expr.OpField || n.Path == nil && n.Name != "string" || asJSON[n] {
+			return
+		}
+		keys := slices.DeleteFunc(slices.Clone(n.Path), isIndex)
+		isElement := len(n.Path) == 0 || isIndex(n.Path[len(n.Path)-1]) // the column itself may have been exploded
+		for _, a := range o[ref{e.stream, n.Args[0].Name}] {
+			if a.Path == strings.Join(append([]string{a.Field.Name}, keys...), "/") && (a.Kind == infer.PlainValue || !isElement) {
+				a.isValue = true
+			}
+		}
+	})
 }
 
 // noteExpression marks the columns that an expression calculates with.
@@ -180,7 +218,7 @@ func (s *scenario) warnOfMemberOfList(e parsedExpr) {
 			if isIndex(key) {
 				continue
 			}
-			if (i == 0 || !isIndex(n.Path[i-1])) && slices.Contains(s.listPaths[ref{e.stream, column}], strings.Join(keys, "/")) {
+			if (i == 0 || !isIndex(n.Path[i-1])) && slices.Contains(s.sampled[ref{e.stream, column}].listPaths, strings.Join(keys, "/")) {
 				list := strings.Join(append([]string{column}, n.Path[:i]...), ".")
 				s.diags.Add(lang.CodeType, e.pos, e.width, "%s.%s is null in the rows where %[1]s is a list of several elements", list, key).Warn().
 					WithHint("make a row of each element first, with the step explode, or take one: %s[0].%s", list, key)
@@ -207,6 +245,12 @@ func (s *scenario) warnOfReading(a *ambiguous) {
 		warn("is read as text, because %s looks like an identifier, which a number would change", a.Example).WithHint(textOrNumber, name)
 	case a.Kind == infer.Identifier && (a.Likely || a.isKey || a.Uneven && !a.isComputed && !a.isOrdered):
 		warn("is read as numbers, which do not keep the spelling of %s", a.Example).WithHint(textOrNumber, name)
+	case a.Kind == infer.SingleValue && a.isValue:
+		warn("has several %s in some rows, and an expression gets the text of that list there", a.Path).WithHint("take one with [0], or explode json(…) of it")
+	case a.Kind == infer.PlainValue && a.isValue:
+		warn("has %s with attributes or children in some rows, and an expression gets the text of that object there", a.Path).WithHint("add .text for its own text in all rows")
+	case a.Kind == infer.ShortClock && a.isOrdered:
+		warn("is text, so times such as %s are ordered by their letters", a.Example).WithHint(`derive duration(%s + ':00') if they are hours and minutes`, name)
 	case a.Kind == infer.DecimalText && a.chosen:
 		warn("holds decimals, and is read as text because the pipeline uses it as text").WithHint(`say so on @source, with types=["%s=string"], or use it as a number`, name)
 	case a.Kind == infer.ClockDuration && !a.chosen && a.isWrong():

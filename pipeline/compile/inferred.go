@@ -21,10 +21,7 @@ func (s *scenario) inferred(b *block) *schema {
 		s.diags.Add(lang.CodeContract, pos, width, "source %q has no @contract, and %s", b.Name, why).WithHint(hint, args...)
 		return nil
 	}
-	if s.alternatives[ref{block: b.Name}] {
-		b.Reading = new(b.How())
-		b.Reading.SimpleHeader = true
-	}
+	s.beforeInference(b)
 	if b.URI == "-" && b.Endless() {
 		return none("standard input cannot be looked at while it is followed", "write a contract: `runink contract infer FILE` makes one of a file like it")
 	}

@@ -51,7 +51,7 @@ type scenario struct {
 	regions             []plan.Region
 	examples            []engine.Example
 	expressions         []parsedExpr
-	listPaths           map[ref][]string // of columns of JSON: where the sample has lists, as infer.Table.ListPaths says
+	sampled             map[ref]sampledJSON
 }
 
 // block is a block while it is compiled.
@@ -83,6 +83,7 @@ type block struct {
 	files            bool             // a sink whose connector writes files
 	fromFields       map[string][]ref // lineage of output fields; nil value: unknown
 
+	badOptions     bool     // of a source: its files would be misread, and the reason was reported
 	numbersAsTexts []string // of a source without a contract: the columns whose sample has only such
 
 	operation      string            // of a source of changes: see connector.Facts

@@ -68,7 +68,7 @@ func (s *scenario) source(b *block) {
 	b.fails = []failure{{"rejected", []string{"decode", "contract"}}}
 	c := b.ast.Mod("contract")
 	if len(c) == 0 {
-		if b.broken() || slices.ContainsFunc(b.ast.Mods, func(m *lang.Annotation) bool { return !contains(lang.AnnotationNames(), m.Name) }) {
+		if b.broken() || b.badOptions || slices.ContainsFunc(b.ast.Mods, func(m *lang.Annotation) bool { return !contains(lang.AnnotationNames(), m.Name) }) {
 			return // what is wrong there was reported, and may be the contract
 		}
 		if b.out = s.foundColumns(b); b.out != nil {

@@ -204,6 +204,7 @@ func (s *scenario) tableOptions(b *block, r *plan.Reading) {
 			s.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s= belongs to the formats %s, and %q is of format %s", a.Key, strings.Join(o.Formats, ", "), b.URI, b.Format).WithHint("remove it")
 		case !o.Set(&r.TableOptions, a.Value.Strings()):
 			s.diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "the value of %s= is not valid", a.Key).WithHint("%s", o.Hint)
+			b.badOptions = true
 		case a.Key == "types" && len(b.ast.Mod("contract")) > 0:
 			s.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "types= belongs to a source without a contract").WithHint("remove it: the contract has the types")
 		}

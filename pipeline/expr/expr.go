@@ -299,7 +299,7 @@ func (n *Node) Third() (third bool) {
 // NeedsVersion4 reports whether only engines that read plans of version 4 know the expression.
 func (n *Node) NeedsVersion4() (needs bool) {
 	n.walk(func(m *Node) {
-		needs = needs || m.version4 || m.Op == OpCall && slices.Contains([]string{"week", "weekYear", "fromUnix", "toUnix"}, m.Name)
+		needs = needs || m.version4 || m.Op == OpCall && slices.Contains([]string{"week", "weekYear", "fromUnix", "toUnix", "values"}, m.Name)
 	})
 	return needs
 }

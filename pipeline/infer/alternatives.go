@@ -20,11 +20,13 @@ type Alternative struct {
 	Kind AlternativeKind
 	// Field replaces the column of its name. It is empty for SimpleHeader.
 	Field plan.Field
+	// Path is that of the XML element of a SingleValue or a PlainValue. It begins with the name of Field, which stays as it is.
+	Path string
 	// Example is a value that shows the doubt.
 	Example string
 	// Likely says that the values speak for the alternative.
 	Likely bool
-	// Conflicts says that the first reading gives a wrong result for these very values if they are identifiers, or are ordered.
+	// Conflicts says that the first reading gives a wrong result if these very values are ordered.
 	Conflicts bool
 	// Uneven says that numbers have fractions of different lengths or an exponent, unlike amounts in a fixed format.
 	Uneven bool
@@ -44,6 +46,9 @@ const (
 	TypedMembers                             // a struct whose members are text; members with the types of the file
 	AlwaysList                               // JSON that is a list in some rows; a list in all
 	ListAsJSON                               // a list of a file with a schema; JSON
+	SingleValue                              // an XML element that is a list in all rows; a list only where it repeats
+	PlainValue                               // an XML element that is an object in all rows; an object only where it has parts
+	ShortClock                               // text such as 9:05, which may be hours or minutes; none
 	SimpleHeader                             // the detected header; that of plan.TableOptions.SimpleHeader
 )
 
@@ -59,6 +64,9 @@ type spelling struct {
 
 	values, digits, clocks int // how many values there are, how many have only digits, and how many are like 26:30:00
 	unevenClock            string
+	widths                 uint32 // a bit for each length of the values that have only digits
+	shortClocks            int    // values such as 9:05
+	unevenShortClock       string
 	lists, singles         bool // JSON has lists, and other values
 	nullElements           bool
 	listPaths              map[string]bool // as of Table.ListPaths
@@ -79,7 +87,11 @@ func (s *spelling) add(b []byte) {
 	}
 	switch {
 	case at == len(b):
-		s.digits++
+		s.digits, s.widths = s.digits+1, s.widths|1<<min(len(b), 31)
+	case s.shortClocks == s.values-1 && b[at] == ':' && at > 0 && len(b) == at+3:
+		if s.shortClocks++; at != 2 {
+			s.unevenShortClock = string(b)
+		}
 	case b[at] == '.' && len(b)-at < 32:
 		s.addFraction(b, len(b)-at-1)
 	case b[at]|0x20 == 'e' && at > 0 && at+1 < len(b) && b[at+1]-'0' <= 9 && !isExponentOfCode(s.exponent):
@@ -161,6 +173,7 @@ func (s *spelling) merge(o *spelling) {
 	maps.Copy(s.fractions, o.fractions)
 	s.lengths, s.padded, s.exponent = s.lengths|o.lengths, cmp.Or(s.padded, o.padded), cmp.Or(s.exponent, o.exponent)
 	s.values, s.digits, s.clocks, s.unevenClock = s.values+o.values, s.digits+o.digits, s.clocks+o.clocks, cmp.Or(s.unevenClock, o.unevenClock)
+	s.widths, s.shortClocks, s.unevenShortClock = s.widths|o.widths, s.shortClocks+o.shortClocks, cmp.Or(s.unevenShortClock, o.unevenShortClock)
 	s.lists, s.singles, s.nullElements = s.lists || o.lists, s.singles || o.singles, s.nullElements || o.nullElements
 	if s.listPaths == nil {
 		s.listPaths = map[string]bool{}
@@ -168,15 +181,17 @@ func (s *spelling) merge(o *spelling) {
 	maps.Copy(s.listPaths, o.listPaths)
 }
 
-// isExponentOfCode reports whether no program writes a number so: with several digits before the E, or a zero behind it.
+// isExponentOfCode reports whether nobody writes a number so: with an exponent of three digits, or of two that begin with a zero
+// or follow several digits.
 func isExponentOfCode(number string) bool {
 	at := strings.IndexAny(number, "eE")
-	return at > 1 || at > 0 && (number[at+1] == '0' || len(number)-at > 3)
+	digits := len(number) - at - 1
+	return at > 0 && (digits > 2 || digits == 2 && (at > 1 || number[at+1] == '0'))
 }
 
 // asIdentifier returns the alternative for a column of floats, false if no value would lose anything as a number.
 func (s *spelling) asIdentifier() (a Alternative, ok bool) {
-	a = Alternative{Kind: Identifier, Example: cmp.Or(s.exponent, s.padded), Likely: isExponentOfCode(s.exponent)}
+	a = Alternative{Kind: Identifier, Example: cmp.Or(s.exponent, s.padded), Likely: s.lengths == 0 && isExponentOfCode(s.exponent)}
 	for _, written := range slices.Sorted(maps.Keys(s.fractions)) {
 		whole, fraction, _ := strings.Cut(written, ".")
 		if len(fraction) < 2 || !strings.HasSuffix(fraction, "0") || fraction[0] == '0' {
@@ -186,7 +201,7 @@ func (s *spelling) asIdentifier() (a Alternative, ok bool) {
 		// Sections and versions count on from 1.9 to 1.10 and 1.11, and prices have no reason to.
 		counts := fraction == "10" && (conflicts || s.fractions[whole+".9"] && (s.fractions[whole+".8"] || s.fractions[whole+".11"]))
 		if conflicts || counts {
-			a.Example, a.Conflicts, a.Likely = written, a.Conflicts || conflicts, a.Likely || counts
+			a.Example, a.Likely = written, a.Likely || counts
 		}
 	}
 	a.Uneven = s.exponent != "" || s.lengths&(s.lengths-1) != 0
@@ -237,6 +252,12 @@ func (t *Table) HasNullElements(column string) bool {
 	return t.spellings[column] != nil && t.spellings[column].nullElements
 }
 
+// HasNoLists reports whether a column has sampled values, and none of them is a list.
+func (t *Table) HasNoLists(column string) bool {
+	s := t.spellings[column]
+	return s != nil && s.singles && !s.lists
+}
+
 // ListPaths returns where the sampled values of a column have lists: "" for the value itself, and otherwise the keys down to
 // the list with slashes between them.
 func (t *Table) ListPaths(column string) []string {
@@ -250,6 +271,16 @@ func (t *Table) ListPaths(column string) []string {
 func (t *Table) Alternatives() (all []Alternative) {
 	if t.revisedHeader {
 		all = append(all, Alternative{Kind: SimpleHeader})
+	}
+	if shapes := t.Reading.XML; shapes != nil {
+		for i, path := range slices.Concat(shapes.Lists, shapes.Objects) {
+			column, _, _ := strings.Cut(path, "/")
+			a := Alternative{Kind: PlainValue, Field: plan.Field{Name: column}, Path: path}
+			if i < len(shapes.Lists) {
+				a.Kind = SingleValue
+			}
+			all = append(all, a)
+		}
 	}
 	for _, f := range t.Fields {
 		if a, ok := t.alternativeOf(f); ok && t.Reading.Types[f.Name] == "" {
@@ -275,7 +306,9 @@ func (t *Table) alternativeOf(f plan.Field) (a Alternative, ok bool) {
 	case f.Type == "string" && t.blank[f.Name]:
 		return Alternative{Kind: NoValues, Field: as("int64")}, true
 	case f.Type == "string" && s.values > 0 && s.digits == s.values && t.inFolders[f.Name]:
-		return Alternative{Kind: PaddedNumber, Field: as("int64")}, true
+		return Alternative{Kind: PaddedNumber, Field: as("int64"), Conflicts: s.widths&(s.widths-1) != 0}, true
+	case f.Type == "string" && s.shortClocks == s.values && s.unevenShortClock != "":
+		return Alternative{Kind: ShortClock, Field: f, Example: s.unevenShortClock}, true
 	case f.Type == "string" && s.values > 0 && s.clocks == s.values:
 		a = Alternative{Kind: ClockDuration, Field: as("duration"), Example: s.unevenClock, Conflicts: s.unevenClock != ""}
 		a.Field.Stored = plan.Elapsed

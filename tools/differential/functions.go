@@ -136,6 +136,7 @@ var forms = slices.Concat(operators(), []form{
 	{signature: "sc>l", dsl: "split({0}, {1})", sql: "text_parts({0}, {1})"},
 	{signature: "lc>s", dsl: "join({0}, {1})", sql: "CASE WHEN len({0}) = 0 THEN '' ELSE array_to_string({0}, {1}) END"},
 	{signature: "l>i", dsl: "count({0})", sql: "len({0})"},
+	{signature: "l>i", dsl: "count(values({0}))", sql: "len({0})"},
 	{signature: "l>s", dsl: "get({0}, '1')", sql: "({0})[2]", is: givesNull},
 	{signature: "i>s", dsl: "(get(json('[0, ' + string({0}) + ']'), '1') ?? '')", sql: "coalesce(({0})::VARCHAR, '')"},
 

@@ -97,6 +97,19 @@ func JSONOfString(e *error, s string) sdk.JSON {
 // FormatJSON returns the text of v.
 func FormatJSON(v sdk.JSON) string { return string(v) }
 
+// Values returns a list of the values of an object. A list stays as it is, and any other value but null becomes a list of one.
+func Values(v sdk.JSON) sdk.JSON {
+	if isScalar(v) {
+		return "[" + v + "]"
+	}
+	var parts []string
+	jsonl.Each(string(v), func(part string) bool {
+		parts = append(parts, part)
+		return true
+	})
+	return sdk.JSON("[" + strings.Join(parts, ",") + "]")
+}
+
 func isScalar(v sdk.JSON) bool { return v != "" && v[0] != '[' && v[0] != '{' && v != "null" }
 
 // FloatMember reads a float of a list or a struct.

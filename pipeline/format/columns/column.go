@@ -111,6 +111,9 @@ func (c *Column) From(op, name string, k Kind) error {
 	if c.guessed && c.convert != nil {
 		c.convert = keepingDigits(&c.Kind, c.Form, c.convert)
 	}
+	if c.guessed && k.Type == "float32" && c.Field.Type == "float64" { // other files of the source have 19.99, not 19.989999771118164
+		c.convert = shortestFloat
+	}
 	c.wrong = wrongType{k.Type, c.Field.Type}
 	if k.Nested {
 		c.wrong = errGap

@@ -39,3 +39,9 @@ func exactFloats(k *Kind, to convert) convert {
 		return d, err == nil && string(was) == strconv.FormatFloat(math.Float64frombits(d.n), 'f', -1, 64)
 	}
 }
+
+// shortestFloat converts a float32 to the float64 that prints like it.
+func shortestFloat(v *Values, i int32) (datum, bool) {
+	f, err := strconv.ParseFloat(strconv.FormatFloat(math.Float64frombits(v.N[i]), 'g', -1, 32), 64)
+	return datum{n: math.Float64bits(f)}, err == nil
+}

@@ -153,7 +153,7 @@ func (f *filler) fill(r *row) (filled, left plan.Range) {
 		for column := m.Left - 1; column < last && m.Top <= r.number; column++ {
 			switch {
 			case r.at(column).text != "" || f.mode == plan.MergedBlank:
-			case f.mode == "" && (m.value.kind == number || m.value.kind == elapsed):
+			case f.mode == "" && m.value.mayBeAmount():
 				left = m.Range
 			default:
 				r.set(column, m.value)

@@ -4,6 +4,7 @@ import (
 	"encoding/xml"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/format/xmlrows"
@@ -22,6 +23,14 @@ type value struct {
 	// number is the stored number of a code.
 	number string
 	doubt  doubt
+}
+
+// mayBeAmount reports whether somebody may add the value up, also after a conversion of its text.
+func (v value) mayBeAmount() bool {
+	if v.kind == label {
+		return strings.ContainsAny(v.text, "0123456789") && !strings.ContainsFunc(v.text, unicode.IsLetter)
+	}
+	return v.kind == number || v.kind == clock || v.kind == elapsed
 }
 
 // kind says what a cell holds.

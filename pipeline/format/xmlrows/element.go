@@ -1,6 +1,7 @@
 package xmlrows
 
 import (
+	"bytes"
 	"encoding/xml"
 	"slices"
 	"strings"
@@ -60,13 +61,11 @@ const whiteSpace = " \t\r\n"
 
 func (e *element) value() string { return strings.Trim(string(e.text), whiteSpace) }
 
-// isMixed reports whether the children stand within a running text: some of it follows a child, or leads up to one.
+// isMixed reports whether the children stand within a running text, which has words both before and after one of them. The own
+// text of such an element makes no sense by itself, unlike that of <price>9<currency>USD</currency></price>.
 func (e *element) isMixed() bool {
-	if len(e.children) == 0 || e.value() == "" {
-		return false
-	}
-	before, after := string(e.text[:e.children[0].at]), string(e.text[e.children[0].at:])
-	return strings.Trim(after, whiteSpace) != "" || strings.HasSuffix(before, " ") && !strings.HasSuffix(strings.TrimRight(before, " \t"), "\n")
+	begin, end := len(e.text)-len(bytes.TrimLeft(e.text, whiteSpace)), len(bytes.TrimRight(e.text, whiteSpace))
+	return slices.ContainsFunc(e.children, func(c *element) bool { return begin < c.at && c.at < end })
 }
 
 // appendAllText appends the text of an element with that of its children in their places.

@@ -34,6 +34,12 @@ func newEncoder(shapes *plan.XMLShapes, wanted []plan.Field, later *format.Later
 	if shapes != nil {
 		c.lists, c.objects, c.mixed, c.names = set(shapes.Lists), set(shapes.Objects), set(shapes.Mixed), shapes.Names
 		c.complete = len(shapes.Objects) > 0
+		for _, path := range shapes.SingleValues {
+			c.lists[path], c.told[path] = false, true
+		}
+		for _, path := range shapes.PlainValues {
+			c.objects[path], c.told[path] = false, true
+		}
 	}
 	for _, f := range wanted {
 		if _, isList := plan.Element(f.Type); isList {
@@ -116,7 +122,8 @@ func enclose(dst []byte, start int) []byte {
 // appendGroup appends the elements of a name as a list, or the only one by itself.
 func (c *encoder) appendGroup(dst []byte, g group, path string) []byte {
 	first := g.all[0]
-	isList := (c.lists[path] || c.lists[g.name]) && !c.plain[path] && first.name != ""
+	isList, known := c.lists[path]
+	isList = (isList || !known && c.lists[g.name]) && !c.plain[path] && first.name != ""
 	switch {
 	case len(g.all) == 1 && (!isList || first.isValue() && first.value() == ""):
 		return c.appendElement(dst, first, path)

@@ -115,6 +115,7 @@ func Unite(a, b *plan.XMLShapes) *plan.XMLShapes {
 	a, b = cmp.Or(a, &plan.XMLShapes{}), cmp.Or(b, &plan.XMLShapes{})
 	union := func(x, y []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(x, y)))) }
 	s := &plan.XMLShapes{Lists: union(a.Lists, b.Lists), Objects: union(a.Objects, b.Objects), Mixed: union(a.Mixed, b.Mixed)}
+	s.SingleValues, s.PlainValues = union(a.SingleValues, b.SingleValues), union(a.PlainValues, b.PlainValues)
 	if len(a.Names)+len(b.Names) > 0 {
 		s.Names = map[string]string{}
 		maps.Copy(s.Names, b.Names)
