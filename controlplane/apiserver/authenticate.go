@@ -121,7 +121,10 @@ func (a *authenticator) caller(ctx context.Context, md metadata.MD) (p service.C
 		}
 		self.Expired = self.Expired || untrusted
 	}
-	if self, known, err = a.lookUp(r, self); err != nil {
+	if self, known, err = a.lookUp(r, self); errors.Is(err, errs.Unauthenticated) && len(md.Get(mdPrincipal)) > 0 {
+		// The caller behind a removed control node is not at fault, and must try another node.
+		return service.Caller{}, known, errs.E(errs.Unavailable, "forward", "%v", err).WithHint("ask another control node, and switch this one off")
+	} else if err != nil {
 		return service.Caller{}, known, err
 	}
 	if on := md.Get(mdPrincipal); len(on) == 1 && self.Role == service.Control && !self.Expired {

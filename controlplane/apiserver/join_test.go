@@ -604,3 +604,23 @@ func TestControlOnlyNodesCountAsReady(t *testing.T) {
 	last.stop(t)
 	ready(1)
 }
+
+// A control node that was removed still runs, and has its connection to the leader. A client that asks it goes on to another.
+func TestCallThroughARemovedControlNode(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t)
+	c.three()
+	leader, removed := c.leader(), c.follower()
+	remove := &v1.RemoveNodeRequest{Name: removed.name}
+	if _, err := v1.NewNodeServiceClient(c.operator(removed.addr)).Get(c.ctx(), &v1.GetNodeRequest{Name: leader.name}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := v1.NewNodeServiceClient(c.operator(leader.addr)).Remove(c.ctx(), remove); err != nil {
+		t.Fatal(err)
+	}
+	for range 4 { // A client may begin at either address.
+		if _, err := v1.NewHerdServiceClient(c.operator(removed.addr, leader.addr)).Put(c.ctx(), &v1.PutHerdRequest{Herd: &v1.Herd{Name: "shop"}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
