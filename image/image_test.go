@@ -170,10 +170,10 @@ func TestModules(t *testing.T) {
 		}
 		lines[file] = needs
 	}
-	masq := lines[have["nft_masq"].Path]
-	nat, core := strings.Index(masq, have["nf_nat"].Path), strings.Index(masq, have["nf_conntrack"].Path)
+	redir := lines[have["nft_redir"].Path]
+	nat, core := strings.Index(redir, have["nf_nat"].Path), strings.Index(redir, have["nf_conntrack"].Path)
 	if nat < 0 || core < 0 || core < nat {
-		t.Errorf("nf_nat needs nf_conntrack first, which must come later in the line: %q", masq)
+		t.Errorf("nf_nat needs nf_conntrack first, which must come later in the line: %q", redir)
 	}
 }
 

@@ -23,13 +23,11 @@ import (
 // one it does not know is not.
 var wantedModules = []string{
 	// Slices: their network and their root.
-	"veth", "dummy", "overlay", "wireguard",
+	"veth", "overlay", "wireguard",
 	// The agent sees by the loop device that it can have systems. The kernel would ask a program for the ciphers.
 	"loop", "ecb", "cbc", "sha512_generic",
 	// Network policy.
-	"nf_tables", "nf_conntrack", "nf_conntrack_netlink", "nft_ct", "nft_nat", "nft_masq", "nft_chain_nat",
-	"nft_reject", "nft_reject_inet", "nft_fib_inet", "nft_limit", "nft_log", "nf_log_syslog",
-	"nft_quota", "nft_socket",
+	"nf_tables", "nf_conntrack", "nft_ct",
 	// Firmware variables.
 	"efivarfs",
 	// The log of a panic, which the firmware keeps for the next boot.
@@ -46,7 +44,7 @@ var moduleGroups = map[kmod.Group][]string{
 	kmod.Links:   {"8021q", "bonding max_bonds=0"}, // Without the parameter, bonding makes an interface nobody asked for.
 	kmod.Volumes: {"dm_verity", "squashfs"},
 	// Their network, their scratch disks, their connections to submit hosts, and Apptainer's images.
-	kmod.Jobs: {"vxlan", "xts", "cts", "nfnetlink_queue", "nft_compat", "xt_NFQUEUE", "nft_redir", "tcp_diag", "fuse"},
+	kmod.Jobs: {"vxlan", "xts", "cts", "nfnetlink_queue", "nft_compat", "xt_NFQUEUE", "nft_chain_nat", "nft_redir", "tcp_diag", "fuse"},
 	kmod.NFS:  {"nfsv4"},
 }
 

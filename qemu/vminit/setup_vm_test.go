@@ -88,7 +88,7 @@ func TestModulesAreLoaded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"nf_tables", "nft_masq", "veth", "overlay", "wireguard", "virtio_net"} {
+	for _, want := range []string{"nf_tables", "nft_redir", "veth", "overlay", "wireguard", "virtio_net"} {
 		if !strings.Contains("\n"+string(loaded), "\n"+want+" ") {
 			t.Errorf("%s is not loaded", want)
 		}
