@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/tools/e2e/shop"
 	"github.com/runink/runink/tools/netcluster"
 	"github.com/runink/runink/tools/released"
@@ -133,7 +134,7 @@ func TestDisturbedProcesses(t *testing.T) {
 		}
 	}()
 	for _, n := range s.Nodes {
-		n.Config.StateVersion = 1
+		n.Config.StateVersion = barn.StateVersion - 1
 	}
 	u := shop.New(t, s.CLI, "../shop/orders")
 	l := u.Load(ctx)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,12 +14,6 @@ import (
 	"github.com/runink/runink/tools/e2e/shop"
 	"github.com/runink/runink/tools/harness"
 	"github.com/runink/runink/tools/released"
-)
-
-// With these variables TestStateOfARelease also writes an archive for tools/released.
-const (
-	envArchive = "RUNINK_STATE_ARCHIVE" // the file to write
-	envImage   = "RUNINK_STATE_IMAGE"   // the folder that `make image` of the newest release wrote
 )
 
 // A cluster of the newest release gets runs, ended jobs, a job that runs and one that waits. Its nodes are upgraded, and
@@ -66,7 +59,7 @@ func TestStateOfARelease(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if archive := os.Getenv(envArchive); archive != "" {
+	if archive := os.Getenv(released.EnvArchive); archive != "" {
 		s.writeArchive(t, dir, archive)
 	}
 
@@ -87,7 +80,7 @@ func TestStateOfARelease(t *testing.T) {
 	if out := u.Type("accounting", "--since", "2000-01-01"); strings.Count(out, `"ada"`) != 503 {
 		t.Errorf("the accounting does not have 503 jobs:\n%.2000s", out)
 	}
-	if os.Getenv(envArchive) != "" {
+	if os.Getenv(released.EnvArchive) != "" {
 		return // This test program was built without the new archive.
 	}
 	for _, commit := range released.SinceJobs() {
@@ -121,10 +114,8 @@ func (s *jobSite) writeArchive(t *testing.T, dir, archive string) {
 	if err := errors.Join(n.Boot(t.Context()), s.c.Ready(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	pack := exec.CommandContext(t.Context(), "tar", "--create", "--use-compress-program=zstd -19", "--file", archive, "--directory", dir,
-		released.Barn, released.KEK, released.Snapshot, released.Bundle, released.Cmdline, released.Disk)
-	if out, err := pack.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := released.Pack(t.Context(), archive, dir, released.Barn, released.KEK, released.Snapshot, released.Bundle, released.Cmdline, released.Disk); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -139,7 +130,7 @@ func (s *jobSite) writeDisk(t *testing.T, backup, dir string) {
 			t.Fatal(err)
 		}
 	}
-	h, err := harness.New(ctx, harness.Config{Dir: t.TempDir(), Image: os.Getenv(envImage), Nodes: 1})
+	h, err := harness.New(ctx, harness.Config{Dir: t.TempDir(), Image: os.Getenv(released.EnvImage), Nodes: 1})
 	must(err)
 	defer func() { must(h.Close()) }()
 	first, machine := s.c.Nodes[0].Config, h.Machine("n1")

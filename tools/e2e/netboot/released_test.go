@@ -1,0 +1,98 @@
+//go:build cluster
+
+package netboot
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/diskfs/go-diskfs/filesystem/ext4"
+
+	"github.com/runink/runink/image"
+	"github.com/runink/runink/internal/diskkey"
+	"github.com/runink/runink/internal/nodedisk"
+	"github.com/runink/runink/qemu"
+	"github.com/runink/runink/tools/harness"
+	"github.com/runink/runink/tools/released"
+	"github.com/runink/runink/tools/tpmtest"
+)
+
+// The present image boots on the encrypted state disk of each release, with that machine's TPM and firmware. The node gets
+// ready without an operator, which it can only do with the cluster that is on the disk.
+//
+//test:covers init internal/diskkey internal/devmapper internal/tpm tools/released
+func TestEncryptedDisksOfReleases(t *testing.T) {
+	if archive := os.Getenv(released.EnvArchive); archive != "" {
+		writeEncrypted(t, archive)
+		return
+	}
+	for _, commit := range released.SinceEncryption() {
+		t.Run(commit, func(t *testing.T) {
+			r := newMachines(t)
+			r.must(os.CopyFS(r.dir, os.DirFS(released.UnpackEncrypted(t, commit))))
+			r.bootSigned(cloudImage)
+			r.see("n1", `status disk: ready: encrypted`)
+			r.ready("n1")
+		})
+	}
+}
+
+// bootSigned signs an image with the keys and arguments in r's folder, and boots n1 from it.
+func (r *trustedRack) bootSigned(unsigned string) {
+	unsigned, err := filepath.Abs(unsigned)
+	r.must(err)
+	r.expect("", "image sign --keys %s --image %s --out signed %s", released.SiteKeys, unsigned, r.read(released.Cmdline))
+	r.must(image.BuildISO(r.ctx, image.MediaOptions{Image: r.file("signed"), Out: r.file("n1.iso")}))
+	r.secure("n1", func(m *qemu.MachineConfig) {
+		m.CPUs, m.Media, m.Vars, m.TPM = 1, []qemu.Media{virtio(r.file("n1.iso"))}, r.file(released.Firmware), r.file(released.TPM)
+		m.Disks[0].Path, m.Disks[0].Bytes = r.file(released.Disk), releasedBytes
+	})
+	r.boot("n1")
+}
+
+const releasedBytes = 256 << 20
+
+// writeEncrypted has the image of a release make an encrypted disk, and found a cluster on it.
+func writeEncrypted(t *testing.T, archive string) {
+	r := newMachines(t)
+	var pins struct{ CA, Operator string }
+	r.must(r.CLI.JSON(r.ctx, &pins, "cluster", "init", harness.ClusterName, "--timescale", "3", "--reach", "n1="+r.API("n1")))
+	r.expect("", "image keys %s", released.SiteKeys)
+	r.write(released.Cmdline, fmt.Appendf(nil,
+		"mitigations=off runink.cluster=%s runink.node=n1 runink.role=control+worker runink.timescale=3 runink.enroll=only runink.ca=%s runink.operator=%s",
+		harness.ClusterName, pins.CA, pins.Operator))
+	tpmtest.New(t, r.file(released.TPM))
+	r.bootSigned(os.Getenv(released.EnvImage))
+	r.see("n1", `status disk: ready: encrypted`)
+	r.must(r.Bootstrap(r.ctx, r.see("n1", `status server: waiting: .*fingerprint=(sha256:\w+)`)[1]))
+	r.ready("n1")
+	r.see("n1", `the operator can recover the state disk`)
+	r.off("n1")
+	r.dropJournal()
+	r.must(released.Pack(r.ctx, archive, r.dir, released.EncryptedFiles()...))
+}
+
+// dropJournal zeroes the ciphertext of the disk's empty journal, which would be most of the archive. A plain file system of
+// the same size shows where it is.
+func (r *trustedRack) dropJournal() {
+	const block = 4096
+	plain, err := os.Create(r.file("plain"))
+	r.must(err)
+	defer plain.Close()
+	r.must(plain.Truncate(releasedBytes - diskkey.DataOffset))
+	r.must(nodedisk.MakeExt4(plain, releasedBytes-diskkey.DataOffset, ext4.Params{SectorsPerBlock: block / nodedisk.Sector}))
+	out, err := exec.CommandContext(r.ctx, "/usr/sbin/debugfs", "-R", "blocks <8>", plain.Name()).Output()
+	r.must(err)
+	disk := r.read(released.Disk)
+	for _, text := range strings.Fields(string(out))[1:] { // The first is the journal's superblock.
+		n, err := strconv.Atoi(text)
+		r.must(err)
+		clear(disk[diskkey.DataOffset+n*block:][:block])
+	}
+	r.write(released.Disk, disk)
+}
