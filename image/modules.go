@@ -46,6 +46,8 @@ var moduleGroups = map[kmod.Group][]string{
 	// Their network, their scratch disks, their connections to submit hosts, and Apptainer's images.
 	kmod.Jobs: {"vxlan", "xts", "cts", "nfnetlink_queue", "nft_compat", "xt_NFQUEUE", "nft_chain_nat", "nft_redir", "tcp_diag", "fuse"},
 	kmod.NFS:  {"nfsv4"},
+	// No node loads this. The tests of the sandbox show with it that a slice cannot reach the hypervisor.
+	"tests": {"vmw_vsock_virtio_transport"},
 }
 
 // groupedModules returns the lines of all groups whose modules are among mods, and so not built in.
@@ -79,10 +81,10 @@ func groupIndex(mods []Module) []byte {
 }
 
 // cloudModules are loaded before wantedModules in the cloud image, whatever the machine has: its
-// buses, disks, network card, console channel, random numbers, host channel.
+// buses, disks, network card, console channel, random numbers, configuration.
 var cloudModules = []string{
 	"virtio_pci", "virtio_blk", "virtio_net", "virtio_console", "virtio_rng",
-	"vmw_vsock_virtio_transport", "qemu_fw_cfg", "softdog",
+	"qemu_fw_cfg", "softdog",
 }
 
 // metalExtra are modules of the metal image that no device asks for: PID 1 loads softdog
