@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -10,7 +12,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
 )
 
 func newStreamCmd() *cobra.Command {
@@ -59,10 +63,14 @@ func newStreamDeleteCmd() *cobra.Command {
 	var herd string
 	c := &cobra.Command{
 		Use: "delete NAME", Short: "Delete the checkpoints of a pipeline, so that its next run begins afresh",
-		Long:    "Delete removes state and positions. It leaves what other systems keep for the stream, such as a replication slot.",
+		Long: `Delete removes state and positions. If the pipeline follows a table, a short run first drops its replication slot.
+If that run fails, Delete warns, and the slot stays.`,
 		Example: "  runink stream delete busy-lots --herd analytics",
 		Args:    exactArgs(1, "the NAME of one pipeline"),
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			if err := releaseStream(c, api, herd, args[0]); err != nil {
+				return err
+			}
 			if _, err := v1.NewStreamServiceClient(api).Delete(c.Context(), &v1.DeleteStreamRequest{Herd: herd, Name: args[0]}); err != nil {
 				return err
 			}
@@ -72,6 +80,42 @@ func newStreamDeleteCmd() *cobra.Command {
 	}
 	c.Flags().StringVar(&herd, "herd", "", "whose pipeline it is")
 	return c
+}
+
+// releaseTime is how long the run may take that drops the slots of a stream.
+const releaseTime = 2 * time.Minute
+
+// releaseStream has other systems drop what they keep for a stream. Where that fails it only warns, because such a system may be
+// gone for good.
+func releaseStream(c *cobra.Command, api *apiclient.Client, herd, name string) error {
+	release, err := v1.NewStreamServiceClient(api).Release(c.Context(), &v1.ReleaseStreamRequest{Herd: herd, Name: name})
+	why := release.GetWarning()
+	switch {
+	case errors.Is(err, errs.Unimplemented):
+		why = "the control nodes are of an earlier release"
+	case err != nil:
+		return err
+	case release.Run != "":
+		fmt.Fprintf(c.ErrOrStderr(), "run %s drops the replication slots of %s\n", release.Run, name)
+		ctx, cancel := context.WithTimeout(c.Context(), releaseTime)
+		defer cancel()
+		last, err := follow(ctx, api, release.Run, func(*v1.Run) error { return nil })
+		if err != nil && ctx.Err() != nil && c.Context().Err() == nil {
+			if _, err = v1.NewRunServiceClient(api).Cancel(c.Context(), &v1.CancelRunRequest{Id: release.Run}); err == nil {
+				last, err = follow(c.Context(), api, release.Run, func(*v1.Run) error { return nil })
+			}
+		}
+		if err != nil {
+			return err
+		}
+		if last.State != model.RunSucceeded {
+			why = fmt.Sprintf("run %s is %s: %s", last.Id, last.State, last.Reason)
+		}
+	}
+	if why != "" {
+		fmt.Fprintf(c.ErrOrStderr(), "warning: %s; if the pipeline has a replication slot, drop it yourself, or it keeps the server's log (docs/pipelines/connectors.md)\n", harmless(nil, []byte(why), ""))
+	}
+	return nil
 }
 
 // streamSummary says in one line how far an endless run is.

@@ -28,11 +28,17 @@ import (
 // Errors: Invalid with the field; NotFound (herd, digests); Exhausted (quota); Conflict if
 // the request id was used to submit something else.
 func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.SubmitRunRequest) (*apiv1.Run, error) {
-	return m.submit(ctx, principal, req, nil)
+	return m.submit(ctx, principal, req, variation{})
 }
 
-// submit is Submit with the copies that plan.Plan.Scaled takes.
-func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.SubmitRunRequest, copies map[string]int32) (*apiv1.Run, error) {
+// variation is what the control plane's own submissions have beside a request.
+type variation struct {
+	copies      map[string]int32 // that plan.Plan.Scaled takes
+	releaseOnly bool             // as in checkpoint.Start
+}
+
+// submit is Submit with a variation.
+func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.SubmitRunRequest, how variation) (*apiv1.Run, error) {
 	const op = "submit run"
 	received := time.Now()
 	if _, err := m.leading(op); err != nil {
@@ -56,7 +62,7 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 		}
 		return nil, err
 	}
-	spec, err := m.specOf(ctx, v, principal, req, copies)
+	spec, err := m.specOf(ctx, v, principal, req, how)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +119,7 @@ func (m *Manager) submitted(v barn.View, answer []byte) (*apiv1.Run, error) {
 func isAnnotations(s model.Sink) bool { return s.URI == annotation.OutputURI }
 
 // specOf reads the bundle that a request names.
-func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req *apiv1.SubmitRunRequest, copies map[string]int32) (*model.Spec, error) {
+func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req *apiv1.SubmitRunRequest, how variation) (*model.Spec, error) {
 	p, err := m.plan(ctx, "submit run", req.BundleDigest)
 	if err != nil {
 		return nil, err
@@ -122,8 +128,11 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req
 		return nil, errs.E(errs.Unimplemented, "submit run", "a pipeline that follows its sources needs state version 3").WithField("bundle_digest").
 			WithHint("upgrade all control nodes")
 	}
-	p = p.Scaled(copies)
+	p = p.Scaled(how.copies)
 	s, err := admission.NewSpec(req, p)
+	if err == nil && releases(p) {
+		err = addReplaced(v, s, how.releaseOnly)
+	}
 	if masks := m.cfg.Directory.Masks; err == nil && masks != nil && masks(v, req.Herd) {
 		err = admission.Mask(s, p)
 	}

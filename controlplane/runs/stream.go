@@ -87,7 +87,7 @@ func (m *Manager) rescale(ctx context.Context, old *model.Spec, copies map[strin
 		RequestId: rand.Text(), Herd: old.Herd, BundleDigest: old.BundleDigest, Params: old.Params, Inputs: inputsOf(old),
 		Terms: termsOf(old), Stream: &apiv1.StreamChange{Replace: true},
 	}
-	added, err := m.specOf(ctx, v, old.Owner, req, copies)
+	added, err := m.specOf(ctx, v, old.Owner, req, variation{copies: copies})
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (m *Manager) rescale(ctx context.Context, old *model.Spec, copies map[strin
 			return errs.E(errs.Exhausted, "", "there is no room for them: %s", paper.Reason)
 		}
 	}
-	_, err = m.submit(ctx, old.Owner, req, copies)
+	_, err = m.submit(ctx, old.Owner, req, variation{copies: copies})
 	return err
 }
 

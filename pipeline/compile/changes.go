@@ -65,9 +65,12 @@ func (s *scenario) changes() {
 		s.warnOfTornTransactions(b)
 	}
 	for _, b := range s.blocks {
+		if b.operation != "" || b.releases {
+			usage[b] = &connector.Usage{Releases: b.releases}
+		}
 		if b.operation != "" && b.out != nil {
 			flow := s.traceChanges(b)
-			usage[b] = &connector.Usage{Identity: flow.identity}
+			usage[b].Identity = flow.identity
 			flow.carry(usage)
 		}
 	}

@@ -55,7 +55,7 @@ func (s *scenario) followOutside(b *block, facts *connector.Facts) {
 	if b.files, b.parsesText = facts.Files, facts.ParsesText; !b.Endless() {
 		return
 	}
-	b.operation = facts.Operation
+	b.operation, b.releases = facts.Operation, facts.Releases
 	if b.Flow.Polled, b.Outside.Resume = !facts.Streams, false; !facts.Streams && !facts.Resumes {
 		a := b.ast.Head.Arg("follow")
 		s.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "nothing tells what is new in %s", b.URI).WithHint("remove follow=, and run the pipeline by a schedule")

@@ -87,6 +87,7 @@ type block struct {
 	numbersAsTexts []string // of a source without a contract: the columns whose sample has only such
 
 	operation      string            // of a source of changes: see connector.Facts
+	releases       bool              // of a followed source: the same
 	parsesText     bool              // of a sink: the same
 	guessed        []string          // of a source: the columns with connector.Column.Guessed
 	declared       map[string]string // of a source: see connector.Usage

@@ -67,6 +67,9 @@ func (s *slice) publishAlways(ctx context.Context, o *connect.Outside, env *engi
 	if err != nil {
 		return nil, err
 	}
+	if stream.Start.ReleaseOnly { // No row will come, and the sink's table may be gone already.
+		return &slicechan.Done{}, errors.Join(p.Run(ctx), p.Close())
+	}
 	// A sink that is only away is tried again with the first rows.
 	if err := o.Check(ctx, b, p.URI); err != nil && !errors.Is(err, errs.Unavailable) {
 		return nil, &engine.BlockError{Block: b.Name, Err: err}

@@ -6,8 +6,8 @@ import (
 	"maps"
 )
 
-// Usage is what the compiler has found out about the pipeline around an endpoint. Only endpoints with Facts.Operation or
-// Facts.ParsesText get one.
+// Usage is what the compiler has found out about the pipeline around an endpoint. Only endpoints with Facts.Operation,
+// Facts.ParsesText or Facts.Releases get one.
 type Usage struct {
 	// Identity has the columns of a source that decide where a copy keeps a row, or whether it keeps it at all. An update that
 	// changes one of them must be sent as a delete of the old row and an insert of the new one.
@@ -16,6 +16,8 @@ type Usage struct {
 	NotNull []string `json:"not_null,omitempty"`
 	// Declared has the source's own types of the columns that the pipeline carries as text or JSON, by column.
 	Declared map[string]string `json:"declared,omitempty"`
+	// Releases repeats Facts.Releases of a followed source, for those who have only the plan.
+	Releases bool `json:"releases,omitempty"`
 	// Shared says that other sinks of the pipeline write to the same server, each in transactions of its own.
 	Shared bool `json:"shared,omitempty"`
 }

@@ -510,7 +510,7 @@ func (x *CompareStreamResponse) GetFound() []byte {
 // StateChange is what becomes of the state of a block.
 type StateChange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Block         string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"` // its name
+	Block         string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"` // its name, or BLOCK.COLUMN for a column of an aggregate
 	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // kept, new or lost
 	Why           string                 `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`     // what has changed
 	unknownFields protoimpl.UnknownFields
@@ -568,6 +568,119 @@ func (x *StateChange) GetWhy() string {
 	return ""
 }
 
+type ReleaseStreamRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The same id has the same answer, and no second effect.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Herd          string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"` // whose pipeline it is
+	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"` // of the pipeline
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseStreamRequest) Reset() {
+	*x = ReleaseStreamRequest{}
+	mi := &file_runink_v1_stream_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseStreamRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseStreamRequest) ProtoMessage() {}
+
+func (x *ReleaseStreamRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_stream_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseStreamRequest.ProtoReflect.Descriptor instead.
+func (*ReleaseStreamRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_stream_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ReleaseStreamRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *ReleaseStreamRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *ReleaseStreamRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type ReleaseStreamResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`         // its id; empty: none was submitted
+	Warning       string                 `protobuf:"bytes,2,opt,name=warning,proto3" json:"warning,omitempty"` // why none was, although another system may keep something
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseStreamResponse) Reset() {
+	*x = ReleaseStreamResponse{}
+	mi := &file_runink_v1_stream_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseStreamResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseStreamResponse) ProtoMessage() {}
+
+func (x *ReleaseStreamResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_stream_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseStreamResponse.ProtoReflect.Descriptor instead.
+func (*ReleaseStreamResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_stream_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ReleaseStreamResponse) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *ReleaseStreamResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
 type DeleteStreamRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The same id has the same answer, and no second effect.
@@ -580,7 +693,7 @@ type DeleteStreamRequest struct {
 
 func (x *DeleteStreamRequest) Reset() {
 	*x = DeleteStreamRequest{}
-	mi := &file_runink_v1_stream_proto_msgTypes[9]
+	mi := &file_runink_v1_stream_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -592,7 +705,7 @@ func (x *DeleteStreamRequest) String() string {
 func (*DeleteStreamRequest) ProtoMessage() {}
 
 func (x *DeleteStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_stream_proto_msgTypes[9]
+	mi := &file_runink_v1_stream_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -605,7 +718,7 @@ func (x *DeleteStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteStreamRequest.ProtoReflect.Descriptor instead.
 func (*DeleteStreamRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_stream_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_stream_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteStreamRequest) GetRequestId() string {
@@ -637,7 +750,7 @@ type DeleteStreamResponse struct {
 
 func (x *DeleteStreamResponse) Reset() {
 	*x = DeleteStreamResponse{}
-	mi := &file_runink_v1_stream_proto_msgTypes[10]
+	mi := &file_runink_v1_stream_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +762,7 @@ func (x *DeleteStreamResponse) String() string {
 func (*DeleteStreamResponse) ProtoMessage() {}
 
 func (x *DeleteStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_stream_proto_msgTypes[10]
+	mi := &file_runink_v1_stream_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +775,7 @@ func (x *DeleteStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteStreamResponse.ProtoReflect.Descriptor instead.
 func (*DeleteStreamResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_stream_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_stream_proto_rawDescGZIP(), []int{12}
 }
 
 // SliceNews is all that a slice has to say, and replaces what it has said before. The bytes are JSON.
@@ -682,7 +795,7 @@ type SliceNews struct {
 
 func (x *SliceNews) Reset() {
 	*x = SliceNews{}
-	mi := &file_runink_v1_stream_proto_msgTypes[11]
+	mi := &file_runink_v1_stream_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -694,7 +807,7 @@ func (x *SliceNews) String() string {
 func (*SliceNews) ProtoMessage() {}
 
 func (x *SliceNews) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_stream_proto_msgTypes[11]
+	mi := &file_runink_v1_stream_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -707,7 +820,7 @@ func (x *SliceNews) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceNews.ProtoReflect.Descriptor instead.
 func (*SliceNews) Descriptor() ([]byte, []int) {
-	return file_runink_v1_stream_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_stream_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SliceNews) GetKey() *SliceKey {
@@ -779,7 +892,7 @@ type SliceOrder struct {
 
 func (x *SliceOrder) Reset() {
 	*x = SliceOrder{}
-	mi := &file_runink_v1_stream_proto_msgTypes[12]
+	mi := &file_runink_v1_stream_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +904,7 @@ func (x *SliceOrder) String() string {
 func (*SliceOrder) ProtoMessage() {}
 
 func (x *SliceOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_stream_proto_msgTypes[12]
+	mi := &file_runink_v1_stream_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +917,7 @@ func (x *SliceOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceOrder.ProtoReflect.Descriptor instead.
 func (*SliceOrder) Descriptor() ([]byte, []int) {
-	return file_runink_v1_stream_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_stream_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SliceOrder) GetKey() *SliceKey {
@@ -878,7 +991,15 @@ const file_runink_v1_stream_proto_rawDesc = "" +
 	"\vStateChange\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x10\n" +
-	"\x03why\x18\x03 \x01(\tR\x03why\"w\n" +
+	"\x03why\x18\x03 \x01(\tR\x03why\"x\n" +
+	"\x14ReleaseStreamRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
+	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
+	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"C\n" +
+	"\x15ReleaseStreamResponse\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12\x18\n" +
+	"\awarning\x18\x02 \x01(\tR\awarning\"w\n" +
 	"\x13DeleteStreamRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
@@ -903,11 +1024,12 @@ const file_runink_v1_stream_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\fR\x05order\x12\x14\n" +
 	"\x05start\x18\x03 \x01(\fR\x05start\x122\n" +
-	"\amax_age\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x06maxAge2\xe0\x02\n" +
+	"\amax_age\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x06maxAge2\xae\x03\n" +
 	"\rStreamService\x124\n" +
 	"\x04Stop\x12\x1c.runink.v1.StopStreamRequest\x1a\x0e.runink.v1.Run\x12E\n" +
 	"\x04List\x12\x1d.runink.v1.ListStreamsRequest\x1a\x1e.runink.v1.ListStreamsResponse\x12L\n" +
-	"\aCompare\x12\x1f.runink.v1.CompareStreamRequest\x1a .runink.v1.CompareStreamResponse\x12I\n" +
+	"\aCompare\x12\x1f.runink.v1.CompareStreamRequest\x1a .runink.v1.CompareStreamResponse\x12L\n" +
+	"\aRelease\x12\x1f.runink.v1.ReleaseStreamRequest\x1a .runink.v1.ReleaseStreamResponse\x12I\n" +
 	"\x06Delete\x12\x1e.runink.v1.DeleteStreamRequest\x1a\x1f.runink.v1.DeleteStreamResponse\x129\n" +
 	"\x06Attend\x12\x14.runink.v1.SliceNews\x1a\x15.runink.v1.SliceOrder(\x010\x01B1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
@@ -923,7 +1045,7 @@ func file_runink_v1_stream_proto_rawDescGZIP() []byte {
 	return file_runink_v1_stream_proto_rawDescData
 }
 
-var file_runink_v1_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_runink_v1_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_runink_v1_stream_proto_goTypes = []any{
 	(*StopStreamRequest)(nil),     // 0: runink.v1.StopStreamRequest
 	(*ListStreamsRequest)(nil),    // 1: runink.v1.ListStreamsRequest
@@ -934,39 +1056,43 @@ var file_runink_v1_stream_proto_goTypes = []any{
 	(*OutputLayout)(nil),          // 6: runink.v1.OutputLayout
 	(*CompareStreamResponse)(nil), // 7: runink.v1.CompareStreamResponse
 	(*StateChange)(nil),           // 8: runink.v1.StateChange
-	(*DeleteStreamRequest)(nil),   // 9: runink.v1.DeleteStreamRequest
-	(*DeleteStreamResponse)(nil),  // 10: runink.v1.DeleteStreamResponse
-	(*SliceNews)(nil),             // 11: runink.v1.SliceNews
-	(*SliceOrder)(nil),            // 12: runink.v1.SliceOrder
-	nil,                           // 13: runink.v1.SliceNews.StoredEntry
-	(*StreamStatus)(nil),          // 14: runink.v1.StreamStatus
-	(*SliceKey)(nil),              // 15: runink.v1.SliceKey
-	(*durationpb.Duration)(nil),   // 16: google.protobuf.Duration
-	(*Run)(nil),                   // 17: runink.v1.Run
+	(*ReleaseStreamRequest)(nil),  // 9: runink.v1.ReleaseStreamRequest
+	(*ReleaseStreamResponse)(nil), // 10: runink.v1.ReleaseStreamResponse
+	(*DeleteStreamRequest)(nil),   // 11: runink.v1.DeleteStreamRequest
+	(*DeleteStreamResponse)(nil),  // 12: runink.v1.DeleteStreamResponse
+	(*SliceNews)(nil),             // 13: runink.v1.SliceNews
+	(*SliceOrder)(nil),            // 14: runink.v1.SliceOrder
+	nil,                           // 15: runink.v1.SliceNews.StoredEntry
+	(*StreamStatus)(nil),          // 16: runink.v1.StreamStatus
+	(*SliceKey)(nil),              // 17: runink.v1.SliceKey
+	(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
+	(*Run)(nil),                   // 19: runink.v1.Run
 }
 var file_runink_v1_stream_proto_depIdxs = []int32{
 	3,  // 0: runink.v1.ListStreamsResponse.streams:type_name -> runink.v1.PipelineStream
-	14, // 1: runink.v1.PipelineStream.status:type_name -> runink.v1.StreamStatus
+	16, // 1: runink.v1.PipelineStream.status:type_name -> runink.v1.StreamStatus
 	5,  // 2: runink.v1.CompareStreamRequest.states:type_name -> runink.v1.BlockLayout
 	6,  // 3: runink.v1.CompareStreamRequest.outputs:type_name -> runink.v1.OutputLayout
 	8,  // 4: runink.v1.CompareStreamResponse.changes:type_name -> runink.v1.StateChange
-	15, // 5: runink.v1.SliceNews.key:type_name -> runink.v1.SliceKey
-	13, // 6: runink.v1.SliceNews.stored:type_name -> runink.v1.SliceNews.StoredEntry
-	16, // 7: runink.v1.SliceNews.age:type_name -> google.protobuf.Duration
-	15, // 8: runink.v1.SliceOrder.key:type_name -> runink.v1.SliceKey
-	16, // 9: runink.v1.SliceOrder.max_age:type_name -> google.protobuf.Duration
+	17, // 5: runink.v1.SliceNews.key:type_name -> runink.v1.SliceKey
+	15, // 6: runink.v1.SliceNews.stored:type_name -> runink.v1.SliceNews.StoredEntry
+	18, // 7: runink.v1.SliceNews.age:type_name -> google.protobuf.Duration
+	17, // 8: runink.v1.SliceOrder.key:type_name -> runink.v1.SliceKey
+	18, // 9: runink.v1.SliceOrder.max_age:type_name -> google.protobuf.Duration
 	0,  // 10: runink.v1.StreamService.Stop:input_type -> runink.v1.StopStreamRequest
 	1,  // 11: runink.v1.StreamService.List:input_type -> runink.v1.ListStreamsRequest
 	4,  // 12: runink.v1.StreamService.Compare:input_type -> runink.v1.CompareStreamRequest
-	9,  // 13: runink.v1.StreamService.Delete:input_type -> runink.v1.DeleteStreamRequest
-	11, // 14: runink.v1.StreamService.Attend:input_type -> runink.v1.SliceNews
-	17, // 15: runink.v1.StreamService.Stop:output_type -> runink.v1.Run
-	2,  // 16: runink.v1.StreamService.List:output_type -> runink.v1.ListStreamsResponse
-	7,  // 17: runink.v1.StreamService.Compare:output_type -> runink.v1.CompareStreamResponse
-	10, // 18: runink.v1.StreamService.Delete:output_type -> runink.v1.DeleteStreamResponse
-	12, // 19: runink.v1.StreamService.Attend:output_type -> runink.v1.SliceOrder
-	15, // [15:20] is the sub-list for method output_type
-	10, // [10:15] is the sub-list for method input_type
+	9,  // 13: runink.v1.StreamService.Release:input_type -> runink.v1.ReleaseStreamRequest
+	11, // 14: runink.v1.StreamService.Delete:input_type -> runink.v1.DeleteStreamRequest
+	13, // 15: runink.v1.StreamService.Attend:input_type -> runink.v1.SliceNews
+	19, // 16: runink.v1.StreamService.Stop:output_type -> runink.v1.Run
+	2,  // 17: runink.v1.StreamService.List:output_type -> runink.v1.ListStreamsResponse
+	7,  // 18: runink.v1.StreamService.Compare:output_type -> runink.v1.CompareStreamResponse
+	10, // 19: runink.v1.StreamService.Release:output_type -> runink.v1.ReleaseStreamResponse
+	12, // 20: runink.v1.StreamService.Delete:output_type -> runink.v1.DeleteStreamResponse
+	14, // 21: runink.v1.StreamService.Attend:output_type -> runink.v1.SliceOrder
+	16, // [16:22] is the sub-list for method output_type
+	10, // [10:16] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name
 	10, // [10:10] is the sub-list for extension extendee
 	0,  // [0:10] is the sub-list for field type_name
@@ -985,7 +1111,7 @@ func file_runink_v1_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_stream_proto_rawDesc), len(file_runink_v1_stream_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const (
 	StreamService_Stop_FullMethodName    = "/runink.v1.StreamService/Stop"
 	StreamService_List_FullMethodName    = "/runink.v1.StreamService/List"
 	StreamService_Compare_FullMethodName = "/runink.v1.StreamService/Compare"
+	StreamService_Release_FullMethodName = "/runink.v1.StreamService/Release"
 	StreamService_Delete_FullMethodName  = "/runink.v1.StreamService/Delete"
 	StreamService_Attend_FullMethodName  = "/runink.v1.StreamService/Attend"
 )
@@ -40,6 +41,9 @@ type StreamServiceClient interface {
 	List(ctx context.Context, in *ListStreamsRequest, opts ...grpc.CallOption) (*ListStreamsResponse, error)
 	// Compare says what another version of a pipeline would keep of its stream.
 	Compare(ctx context.Context, in *CompareStreamRequest, opts ...grpc.CallOption) (*CompareStreamResponse, error)
+	// Release has the sources of a pipeline without a live run remove what other systems keep for its stream, such as replication
+	// slots. It submits a run that does only that, and gives the last checkpoint up. Delete follows when that run has ended.
+	Release(ctx context.Context, in *ReleaseStreamRequest, opts ...grpc.CallOption) (*ReleaseStreamResponse, error)
 	// Delete removes the checkpoints of a pipeline that has no live run. Its next run begins afresh.
 	Delete(ctx context.Context, in *DeleteStreamRequest, opts ...grpc.CallOption) (*DeleteStreamResponse, error)
 	// Attend connects the slices of a node with the leader, which coordinates their checkpoints.
@@ -84,6 +88,16 @@ func (c *streamServiceClient) Compare(ctx context.Context, in *CompareStreamRequ
 	return out, nil
 }
 
+func (c *streamServiceClient) Release(ctx context.Context, in *ReleaseStreamRequest, opts ...grpc.CallOption) (*ReleaseStreamResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReleaseStreamResponse)
+	err := c.cc.Invoke(ctx, StreamService_Release_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *streamServiceClient) Delete(ctx context.Context, in *DeleteStreamRequest, opts ...grpc.CallOption) (*DeleteStreamResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteStreamResponse)
@@ -121,6 +135,9 @@ type StreamServiceServer interface {
 	List(context.Context, *ListStreamsRequest) (*ListStreamsResponse, error)
 	// Compare says what another version of a pipeline would keep of its stream.
 	Compare(context.Context, *CompareStreamRequest) (*CompareStreamResponse, error)
+	// Release has the sources of a pipeline without a live run remove what other systems keep for its stream, such as replication
+	// slots. It submits a run that does only that, and gives the last checkpoint up. Delete follows when that run has ended.
+	Release(context.Context, *ReleaseStreamRequest) (*ReleaseStreamResponse, error)
 	// Delete removes the checkpoints of a pipeline that has no live run. Its next run begins afresh.
 	Delete(context.Context, *DeleteStreamRequest) (*DeleteStreamResponse, error)
 	// Attend connects the slices of a node with the leader, which coordinates their checkpoints.
@@ -143,6 +160,9 @@ func (UnimplementedStreamServiceServer) List(context.Context, *ListStreamsReques
 }
 func (UnimplementedStreamServiceServer) Compare(context.Context, *CompareStreamRequest) (*CompareStreamResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Compare not implemented")
+}
+func (UnimplementedStreamServiceServer) Release(context.Context, *ReleaseStreamRequest) (*ReleaseStreamResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Release not implemented")
 }
 func (UnimplementedStreamServiceServer) Delete(context.Context, *DeleteStreamRequest) (*DeleteStreamResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
@@ -225,6 +245,24 @@ func _StreamService_Compare_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _StreamService_Release_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReleaseStreamRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StreamServiceServer).Release(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StreamService_Release_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StreamServiceServer).Release(ctx, req.(*ReleaseStreamRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _StreamService_Delete_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DeleteStreamRequest)
 	if err := dec(in); err != nil {
@@ -268,6 +306,10 @@ var StreamService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Compare",
 			Handler:    _StreamService_Compare_Handler,
+		},
+		{
+			MethodName: "Release",
+			Handler:    _StreamService_Release_Handler,
 		},
 		{
 			MethodName: "Delete",

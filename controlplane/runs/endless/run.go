@@ -186,7 +186,7 @@ func (c *Coordinator) order(r *run, s *model.Stream, now time.Time) (err error) 
 		if l.ordered = out.Order; l.news.WantsStart {
 			start := s.Start(nil)
 			if s.Progress.N == 0 {
-				start.Dropped = r.spec.Stream.Dropped
+				start.Dropped, start.Replaced, start.ReleaseOnly = r.spec.Stream.Dropped, r.spec.Stream.Replaced, r.spec.Stream.ReleaseOnly
 			}
 			if out.Start, err = checkpoint.Encode(&start); err != nil {
 				return err

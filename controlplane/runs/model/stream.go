@@ -28,6 +28,9 @@ type StreamSpec struct {
 	Stored []string `json:"stored,omitempty"`
 	// Found is that of the plan, for the next run.
 	Found map[string]plan.Found `json:"found,omitempty"`
+	// Replaced and ReleaseOnly are those of checkpoint.Start. They need state version 4.
+	Replaced    []string `json:"replaced,omitempty"`
+	ReleaseOnly bool     `json:"release_only,omitempty"`
 }
 
 // StreamKey is the key of a pipeline in one of those tables.

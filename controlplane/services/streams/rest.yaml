@@ -8,5 +8,8 @@ http:
     - selector: runink.v1.StreamService.Compare
       post: /v1/herds/{herd}/streams/{name}/compare
       body: "*"
+    - selector: runink.v1.StreamService.Release
+      post: /v1/herds/{herd}/streams/{name}/release
+      body: "*"
     - selector: runink.v1.StreamService.Delete
       delete: /v1/herds/{herd}/streams/{name}

@@ -30,6 +30,7 @@ func Service() service.Definition {
 			v1.StreamService_Stop_FullMethodName:    {Allow: service.AtLeast(service.Runner), Herd: service.InHandler},
 			v1.StreamService_List_FullMethodName:    viewers,
 			v1.StreamService_Compare_FullMethodName: viewers,
+			v1.StreamService_Release_FullMethodName: {Allow: service.AtLeast(service.Admin), Herd: service.InRequest},
 			v1.StreamService_Delete_FullMethodName:  {Allow: service.AtLeast(service.Admin), Herd: service.InRequest},
 			v1.StreamService_Attend_FullMethodName:  {Allow: service.Nodes()},
 		},
@@ -114,6 +115,15 @@ func (s *server) Compare(ctx context.Context, req *v1.CompareStreamRequest) (*v1
 		out.Found, err = json.Marshal(last.Stream.Found)
 	}
 	return out, err
+}
+
+// Release implements StreamService.
+func (s *server) Release(ctx context.Context, req *v1.ReleaseStreamRequest) (*v1.ReleaseStreamResponse, error) {
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	return s.runs.Release(ctx, v, service.CallerOf(ctx).String(), req)
 }
 
 // Delete implements StreamService.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -321,5 +322,56 @@ func TestUpdatedTotalsAtLeastOnce(t *testing.T) {
 		if a.sql("SELECT sum(n) FROM totals", &counted); lots != 40 || counted != a.sent-a.bad || len(run.Regions) != 1 {
 			t.Fatalf("the table has %d bids of %d lots, want %d\n%s", counted, lots, a.sent-a.bad, a.state(a.id))
 		}
+	}
+}
+
+// A copy of a table and a running total are replaced, read again, and deleted. No slot is left.
+//
+//test:covers controlplane/runs controlplane/services/streams cmd/runink/stream.go pipeline/engine/streamrelease.go
+func TestStreamDropsItsSlots(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	defer cancel()
+	a := newAuction(ctx, t, 1)
+	a.sql(`CREATE TABLE t (id int PRIMARY KEY, v numeric); ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES (1, 10);
+		CREATE TABLE c (LIKE t INCLUDING ALL); CREATE TABLE totals (op text PRIMARY KEY, n bigint, m bigint)`, nil)
+	t.Setenv("RUNINK_SECRET_WAREHOUSE_WRITER", a.db.User+":"+a.db.Password)
+	pipeline := func(calls string) string {
+		return a.write("copy.dsl", fmt.Sprintf(`@checkpoint(every=200ms)
+Scenario: Copy
+
+@source(%[1]q, table=t, name=t, follow=true) %[2]s
+
+@sink(%[1]q, table=c, mode=upsert, key=id, operation=op, name=c) %[2]s
+
+@step("aggregate", key=[op], %[3]s, ttl=forever, name=changes)
+
+@sink(%[1]q, table=totals, mode=upsert, key=op, name=totals, on_error=fail) %[2]s
+`, "postgres://"+a.to+"/postgres", `@secret("warehouse/writer", as="auth")`, calls))
+	}
+	holds := func(query string) {
+		t.Helper()
+		a.until(query, func(*v1.Run) (yes bool) {
+			a.sql("SELECT "+query, &yes)
+			return yes
+		})
+	}
+	const kept = "(SELECT count(*) FROM pg_replication_slots) + (SELECT count(*) FROM pg_publication)"
+	a.start(pipeline(`n="count(id)"`))
+	holds("EXISTS (SELECT FROM totals WHERE n = 1)")
+	a.refuses("--drop-state changes.n", "run", pipeline(`m="count()"`), "--herd", "sales", "--replace")
+	a.start(pipeline(`n="count( id )", m="count()"`), "--replace")
+	a.sql("INSERT INTO t VALUES (2, 10.5)", nil)
+	holds("EXISTS (SELECT FROM totals WHERE n = 2) AND EXISTS (SELECT FROM c WHERE v = 10.5)")
+
+	a.start(pipeline(`m="count()"`), "--replace", "--reread")
+	a.until("it has read the table", func(r *v1.Run) bool { return r.Counts["t"].GetIn() == 2 })
+	holds(kept + " = 2")
+	a.refuses("has dropped the replication slots", "run", pipeline(`n="count(id)", m="count()"`), "--herd", "sales", "--replace", "--rollback")
+	a.Type("stop", a.id)
+	a.sql("DROP TABLE c", nil)
+	a.Type("stream", "delete", "copy", "--herd", "sales")
+	var left int
+	if a.sql("SELECT "+kept, &left); left != 0 || strings.Contains(a.Type("stream", "list"), "copy") {
+		t.Errorf("%d slots and publications are left\n%s", left, a.Type("ps", "--all"))
 	}
 }

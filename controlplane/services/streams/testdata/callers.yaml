@@ -1,5 +1,6 @@
 StreamService/Stop: [runner, admin, operator]
 StreamService/List: [viewer, runner, admin, operator]
 StreamService/Compare: [viewer, runner, admin, operator]
+StreamService/Release: [admin, operator]
 StreamService/Delete: [admin, operator]
 StreamService/Attend: [node, control]

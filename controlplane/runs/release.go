@@ -1,0 +1,106 @@
+package runs
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/sdk/connector"
+)
+
+// releaseVersion is the state version that has StreamSpec.Replaced and ReleaseOnly.
+const releaseVersion = 4
+
+// releases reports whether another system keeps something for a source of a plan, which the source can remove.
+func releases(p *plan.Plan) bool {
+	return slices.ContainsFunc(p.Blocks, func(b plan.Block) bool {
+		if b.Outside == nil || !b.Endless() {
+			return false
+		}
+		usage, err := connector.UsageOf(b.Outside.Options)
+		return err == nil && usage.Releases // The connector reports an option that cannot be read.
+	})
+}
+
+// lastRun returns the stream of a pipeline, and its last run, which is nil if retention has deleted it.
+func lastRun(v barn.View, herd, name string) (stream model.Stream, last *model.Spec, err error) {
+	stream, found, err := model.Get[model.Stream](v, model.StreamKey(model.StreamPrefix, herd, name))
+	if err != nil || !found {
+		return stream, nil, err
+	}
+	spec, kept, err := model.Get[model.Spec](v, model.SpecPrefix+stream.Run)
+	if err != nil || !kept {
+		return stream, nil, err
+	}
+	return stream, &spec, nil
+}
+
+// addReplaced tells a run that begins afresh which streams it replaces. It refuses to roll back to one that was replaced.
+func addReplaced(v barn.View, s *model.Spec, releaseOnly bool) error {
+	stream, last, err := lastRun(v, s.Herd, s.Name)
+	if err != nil || s.Stream == nil || stream.ID == "" || v.StateVersion() < releaseVersion {
+		return err
+	}
+	var earlier []string
+	if last != nil {
+		earlier = last.Stream.Replaced
+	}
+	if s.Stream.Rollback {
+		back, _, err := model.Get[checkpoint.Stream](v, model.StreamKey(model.RollbackPrefix, s.Herd, s.Name))
+		if err == nil && slices.Contains(earlier, back.ID) {
+			return errs.E(errs.Conflict, "submit run", "--reread has dropped the replication slots of the checkpoint before").WithField("--rollback").
+				WithHint("run the earlier version with --reread instead")
+		}
+		return err
+	}
+	if stream.N == 0 { // The last run may not have got to those that it had replaced.
+		s.Stream.Replaced = slices.Clone(earlier)
+	}
+	if s.Reread {
+		s.Stream.Replaced, s.Stream.ReleaseOnly = append(s.Stream.Replaced, stream.ID), releaseOnly
+	}
+	return nil
+}
+
+// Release submits the run that StreamService.Release describes. Only a slice has the secrets and the connections of a source. It
+// does nothing for a pipeline that Delete would refuse.
+func (m *Manager) Release(ctx context.Context, v barn.View, principal string, req *apiv1.ReleaseStreamRequest) (*apiv1.ReleaseStreamResponse, error) {
+	stream, last, err := lastRun(v, req.Herd, req.Name)
+	switch {
+	case err != nil:
+		return nil, err
+	case stream.Live && last != nil && last.Stream.ReleaseOnly:
+		return &apiv1.ReleaseStreamResponse{Run: stream.Run}, nil
+	case stream.ID == "" || stream.Live:
+		return &apiv1.ReleaseStreamResponse{}, nil
+	case last == nil:
+		return &apiv1.ReleaseStreamResponse{Warning: "retention has deleted the pipeline's last run"}, nil
+	}
+	p, err := m.plan(ctx, "release stream", last.BundleDigest)
+	switch {
+	case err != nil:
+	case releases(p) && v.StateVersion() >= releaseVersion:
+		var run *apiv1.Run
+		if run, err = m.submit(ctx, principal, &apiv1.SubmitRunRequest{
+			RequestId: req.RequestId, Herd: last.Herd, BundleDigest: last.BundleDigest, Params: last.Params, Inputs: inputsOf(last), Terms: termsOf(last), Reread: true,
+		}, variation{releaseOnly: true}); err == nil {
+			return &apiv1.ReleaseStreamResponse{Run: run.Id}, nil
+		}
+	case slices.ContainsFunc(p.Blocks, func(b plan.Block) bool {
+		return b.Kind == plan.KindSource && b.Endless() && plan.Scheme(b.URI) == "postgres"
+	}):
+		return &apiv1.ReleaseStreamResponse{Warning: "the pipeline's bundle or the cluster's state version is of a release that drops no slots"}, nil
+	default:
+		return &apiv1.ReleaseStreamResponse{}, nil
+	}
+	if errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Timeout) {
+		return nil, err
+	}
+	return &apiv1.ReleaseStreamResponse{Warning: err.Error()}, nil
+}
