@@ -135,7 +135,7 @@ func (f *changeFlow) enter(b, from *block, p changePath) {
 	}
 	st, reads := b.Step, computedColumns(b)
 	latest := st.Timed != nil && st.Timed.Latest
-	if f.computes(&p, reads); st.Timed != nil || st.Func != "" || b.asks() {
+	if f.computes(&p, reads); st.Timed != nil && st.Kind != plan.StepAggregate || st.Func != "" || b.asks() {
 		f.computesAll(p) // Checkpoints and Go code depend on the types.
 	}
 	switch {

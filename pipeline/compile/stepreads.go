@@ -49,8 +49,11 @@ func computedColumns(b *block) []string {
 	for _, on := range st.On {
 		columns = append(columns, on.Left)
 	}
+	if st.Timed != nil && len(st.Timed.Times) > 0 {
+		columns = append(columns, st.Timed.Times[0].Column)
+	}
 	for _, name := range b.out.names() {
-		if _, copied := copiedColumn(b, name); copied {
+		if _, copied := copiedColumn(b, name); copied && st.Kind != plan.StepAggregate {
 			continue
 		}
 		for _, r := range b.fromFields[name] {

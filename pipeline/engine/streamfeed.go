@@ -2,11 +2,13 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
@@ -178,11 +180,10 @@ func (f *feeding) next(context.Context) (chunk, error) {
 	return chunk{}, io.EOF
 }
 
+// orBeginning returns the first word of a position, which is the place. The rest is for its connector alone.
 func orBeginning(position string) string {
-	if position == "" {
-		return "its beginning"
-	}
-	return position
+	place, _, _ := strings.Cut(position, " ")
+	return cmp.Or(place, "its beginning")
 }
 
 // open says how the rows are read. Connectors send JSON lines.
