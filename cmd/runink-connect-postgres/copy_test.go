@@ -7,7 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/internal/dataset"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/tools/connectortest"
 )
@@ -137,6 +139,12 @@ func testCopyKeepsEveryValue(t *testing.T, schema *schema) {
 	s.exec(t, "INSERT INTO t VALUES (1, 10, 1.5, 0.5, '2024-05-01 10:00+02', '2024-05-01 10:00', '2024-05-01', '{1}', NULL, 'a', 1)")
 	if err := s.start(followT, copyT).Fails("no table"); !strings.Contains(errs.HintOf(err), `"d" numeric, "f" double precision, "at" timestamptz`) {
 		t.Errorf("the next step is %s", errs.HintOf(err))
+	}
+	p := connectortest.Compile(t, s.dir, s.dsl(followT, copyT), "").Plans[0]
+	for _, block := range []string{"t", "c"} {
+		if got := plan.Typed(dataset.PortOf(p, p.Find(block), nil).Schema.Fields, []string{"id", "at"}); got != "(id int64, at time)" {
+			t.Errorf("the catalog gets %s for %s", got, block)
+		}
 	}
 	s.exec(t, "CREATE TABLE c (LIKE t INCLUDING ALL); ALTER TABLE c ALTER v DROP NOT NULL, ALTER k DROP NOT NULL")
 	r := s.start(followT, copyT)

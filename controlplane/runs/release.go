@@ -11,22 +11,10 @@ import (
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/sdk/connector"
 )
 
 // releaseVersion is the state version that has StreamSpec.Replaced and ReleaseOnly.
 const releaseVersion = 4
-
-// releases reports whether another system keeps something for a source of a plan, which the source can remove.
-func releases(p *plan.Plan) bool {
-	return slices.ContainsFunc(p.Blocks, func(b plan.Block) bool {
-		if b.Outside == nil || !b.Endless() {
-			return false
-		}
-		usage, err := connector.UsageOf(b.Outside.Options)
-		return err == nil && usage.Releases // The connector reports an option that cannot be read.
-	})
-}
 
 // lastRun returns the stream of a pipeline, and its last run, which is nil if retention has deleted it.
 func lastRun(v barn.View, herd, name string) (stream model.Stream, last *model.Spec, err error) {
@@ -85,7 +73,7 @@ func (m *Manager) Release(ctx context.Context, v barn.View, principal string, re
 	p, err := m.plan(ctx, "release stream", last.BundleDigest)
 	switch {
 	case err != nil:
-	case releases(p) && v.StateVersion() >= releaseVersion:
+	case checkpoint.Releases(p) && v.StateVersion() >= releaseVersion:
 		var run *apiv1.Run
 		if run, err = m.submit(ctx, principal, &apiv1.SubmitRunRequest{
 			RequestId: req.RequestId, Herd: last.Herd, BundleDigest: last.BundleDigest, Params: last.Params, Inputs: inputsOf(last), Terms: termsOf(last), Reread: true,

@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/annotation"
+	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/plan"
@@ -130,7 +131,7 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req
 	}
 	p = p.Scaled(how.copies)
 	s, err := admission.NewSpec(req, p)
-	if err == nil && releases(p) {
+	if err == nil && checkpoint.Releases(p) {
 		err = addReplaced(v, s, how.releaseOnly)
 	}
 	if masks := m.cfg.Directory.Masks; err == nil && masks != nil && masks(v, req.Herd) {

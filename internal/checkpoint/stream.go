@@ -1,7 +1,6 @@
 package checkpoint
 
 import (
-	"cmp"
 	"crypto/rand"
 	"fmt"
 	"maps"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/sdk/connector"
 )
 
 // Stream is all that is committed of a pipeline. Its runs go on from it, one after another.
@@ -72,8 +70,8 @@ func LayoutOf(p *plan.Plan, expand func(string) (string, error)) (l Layout, err 
 			continue
 		}
 		var r Rule
-		if r.URI, err = expand(b.URI); len(b.In) > 0 && err == nil {
-			r.Columns, err = columnsOf(b, p.Schemas[b.In[0]].Fields)
+		if r.URI, err = expand(b.URI); len(b.In) > 0 { // A sink reads a column in both of its forms.
+			r.Columns = plan.Typed(DeclaredFields(b, p.Schemas[b.In[0]].Fields), nil)
 		}
 		if b.Flow != nil {
 			r.RollAfter, r.RollSize, r.Header = b.Flow.RollAfter, b.Flow.RollSize, b.Format == "csv" && b.Outside == nil && !b.Flow.Numbered
@@ -81,19 +79,6 @@ func LayoutOf(p *plan.Plan, expand func(string) (string, error)) (l Layout, err 
 		l.Outputs[b.Name] = r
 	}
 	return l, err
-}
-
-// columnsOf lists the columns of an output. One that is carried as text has its declared type, because the sink reads both forms.
-func columnsOf(b *plan.Block, fields []plan.Field) (string, error) {
-	if b.Outside == nil {
-		return plan.Typed(fields, nil), nil
-	}
-	usage, err := connector.UsageOf(b.Outside.Options)
-	fields = slices.Clone(fields)
-	for i, f := range fields {
-		fields[i].Type = cmp.Or(usage.Declared[f.Name], f.Type)
-	}
-	return plan.Typed(fields, nil), err
 }
 
 // Bounds of an output.

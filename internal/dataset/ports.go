@@ -3,6 +3,7 @@ package dataset
 import (
 	"strings"
 
+	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -38,6 +39,7 @@ func PortOf(p *plan.Plan, b *plan.Block, params map[string]string) Port {
 	port := Port{Block: b, Written: b.Kind != plan.KindSource, URI: uri}
 	if b.Kind != plan.KindDLQ {
 		port.Schema, _ = p.SchemaOf(b)
+		port.Schema.Fields = checkpoint.DeclaredFields(b, port.Schema.Fields)
 	}
 	return port
 }
