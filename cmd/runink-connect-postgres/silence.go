@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
-// silenceCheck is how often a watchdog looks at its connection. It closes a silent one after three or four looks.
+// silenceCheck is how often a watchdog looks at its connection. It closes a silent one at the third look.
 const silenceCheck = 10 * time.Second
 
 var errSilent = errors.New("the connection is silent: nothing has arrived on it, and the server is not working for it")
@@ -65,12 +65,13 @@ func (d *watchdog) start(ctx context.Context, c *pgconn.PgConn) error {
 	defer cancel()
 	// Behind a pooler the number of the session is another one, and its statements go to any session.
 	results, err := c.Exec(asking, "SELECT pid, extract(epoch FROM backend_start) FROM pg_stat_activity WHERE pid = pg_backend_pid()").ReadAll()
-	if err != nil {
-		return err
-	}
 	var session [][]byte
-	if rows := results[0].Rows; len(rows) == 1 && string(rows[0][0]) == strconv.FormatUint(uint64(c.PID()), 10) {
-		session = rows[0]
+	switch _, refused := errors.AsType[*pgconn.PgError](err); {
+	case refused: // The server does not show its sessions to this user.
+	case err != nil:
+		return err
+	case len(results[0].Rows) == 1 && string(results[0].Rows[0][0]) == strconv.FormatUint(uint64(c.PID()), 10):
+		session = results[0].Rows[0]
 	}
 	go d.run(ctx, c.Conn(), c.CleanupDone(), session)
 	return nil

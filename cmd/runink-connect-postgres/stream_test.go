@@ -333,6 +333,7 @@ func testRights(t *testing.T, s *schema) {
 	s.exec(t, "ALTER TABLE t DISABLE ROW LEVEL SECURITY")
 	s.want(t, "SELECT count(*) FROM pg_replication_slots", "0\n")
 	cure("may not create a publication")
+	s.exec(t, "REVOKE SELECT ON pg_stat_activity FROM PUBLIC")
 	wantLines(t, follow().ToEnd(), `{"id":1,"op":"insert"}`)
 }
 
