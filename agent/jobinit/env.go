@@ -74,8 +74,11 @@ func (e environment) entering(env ...[][]byte) variables {
 		v.add(list)
 	}
 	maps.DeleteFunc(v, func(name, _ string) bool {
-		return strings.HasPrefix(name, "SLURM_STEP") || strings.HasPrefix(name, "SLURM_ARRAY_") || name == plain.LoginVariable || name == plain.SocketVariable
+		return strings.HasPrefix(name, "SLURM_STEP") || name == plain.LoginVariable || name == plain.SocketVariable
 	})
+	for name := range cores.GPUVariables(cores.UpTo(1), false) { // They number the GPUs of the submitter's node.
+		delete(v, name)
+	}
 	v["PATH"] = commandDir + ":" + strings.TrimPrefix(v["PATH"], commandDir+":")
 	if _, err := os.Stat(driverDir); err == nil && !strings.Contains(v["PATH"], driverDir) {
 		v["PATH"] += ":" + driverDir

@@ -2,6 +2,7 @@ package jobinit
 
 import (
 	"testing"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 )
@@ -13,6 +14,32 @@ func TestTaskSeesItsOwnGPUs(t *testing.T) {
 		v := e.ofTask(variables{}, []int32{1, 2}, 0, 0, false)
 		if got := v["ROCR_VISIBLE_DEVICES"] + " " + v["CUDA_VISIBLE_DEVICES"] + " " + v["GPU_DEVICE_ORDINAL"]; got != want {
 			t.Errorf("with amd=%v the variables are %s, want %s", amd, got, want)
+		}
+	}
+}
+
+func TestVariablesOfTheSubmitter(t *testing.T) {
+	submitted := [][]byte{[]byte("SLURM_ARRAY_TASK_ID=3"), []byte("CUDA_VISIBLE_DEVICES=1"), []byte("GPU_DEVICE_ORDINAL=1")}
+	for _, tc := range []struct {
+		name, array string
+		gpus        []int32
+		want        string
+	}{
+		{"a plain job", "", nil, "3,,"},
+		{"an element", "7", nil, "7,,"},
+		{"a job with a GPU", "", []int32{5}, "3,0,0"},
+	} {
+		j := &v1.Job{Spec: &v1.JobSpec{Array: tc.array}, Indexes: tc.array, Shares: []*v1.JobShare{{Node: "n1"}}}
+		if tc.array != "" {
+			j.ArrayId = 1
+		}
+		e, err := newEnvironment(&v1.JobLaunch{Job: j, Gpus: tc.gpus, User: &v1.User{}, Script: &v1.JobScript{}}, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		v := e.entering(submitted)
+		if got := v["SLURM_ARRAY_TASK_ID"] + "," + v["CUDA_VISIBLE_DEVICES"] + "," + v["GPU_DEVICE_ORDINAL"]; got != tc.want {
+			t.Errorf("%s has %s, want %s", tc.name, got, tc.want)
 		}
 	}
 }

@@ -54,6 +54,12 @@ func lookUp(ctx context.Context, database string, keys []string) (entries []stri
 	return entries, nil
 }
 
+// LacksUser reports whether the name service has answered that it knows no user of that name.
+func LacksUser(ctx context.Context, name string) bool {
+	entries, err := lines(ctx, "passwd", name)
+	return err == nil && len(entries) == 0
+}
+
 // fields splits an entry into at least n fields.
 func fields(entry string, n int) []string {
 	return append(strings.Split(entry, ":"), make([]string, n)...)

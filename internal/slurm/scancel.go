@@ -110,6 +110,9 @@ func (p *process) matching(ctx context.Context, s selection, onlyRunning bool) (
 		s.users = p.me()
 	}
 	jobs, err := p.fetch(ctx, s)
+	if err == nil {
+		err = p.checkUsers(ctx, s.users, jobs)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -50,12 +50,12 @@ func (p *process) showJobs(ctx context.Context, o *options, ids string) error {
 		fmt.Fprintln(p.Stdout, "No jobs in the system")
 	}
 	for _, j := range jobs {
-		p.printRecord(o, p.jobRecord(j))
+		p.printRecord(o, p.jobRecord(j, o.Has("details")))
 	}
 	return nil
 }
 
-func (p *process) jobRecord(j *v1.Job) (r record) {
+func (p *process) jobRecord(j *v1.Job, details bool) (r record) {
 	s, array, requeue := j.Spec, "", 1
 	if j.ArrayId != 0 {
 		array = fmt.Sprintf(" ArrayJobId=%d ArrayTaskId=%s", j.ArrayId, indexText(j))
@@ -88,6 +88,10 @@ func (p *process) jobRecord(j *v1.Job) (r record) {
 	r.add("NumNodes=%d NumCPUs=%d NumTasks=%d CPUs/Task=%d ReqB:S:C:T=0:0:*:*", nodeCount(j), j.Cpus, max(1, s.Tasks, job.Total(j).Tasks), max(1, s.CpusPerTask))
 	r.add("TRES=%s", resourceText(j, memoryText))
 	r.add("Socks/Node=* NtasksPerN:B:S:C=%d:0:*:* CoreSpec=*", s.TasksPerNode)
+	for i := 0; details && j.State == job.Running && i < len(j.Shares); i++ { // Only the node knows which cores and GPUs they are.
+		share := j.Shares[i]
+		r.add("  Nodes=%s CPU_IDs=%s Mem=%d GRES=%s", share.Node, notAvailable, share.Memory>>20, strings.TrimPrefix(gresText(share.Named), null))
+	}
 	memory := "MinMemoryNode=" + memoryText(j.Memory)
 	if s.MemoryPerCpu > 0 {
 		memory = "MinMemoryCPU=" + memoryText(s.MemoryPerCpu)

@@ -12,6 +12,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/getent"
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/job/notation"
 	"github.com/runink/runink/internal/slurm/cmdline"
@@ -90,6 +91,17 @@ func (p *process) selection(o *options, ids []string) (s selection, err error) {
 		return s, cmdline.Invalid("the job id is empty")
 	}
 	return s, o.Err
+}
+
+// checkUsers refuses a name in --user that neither one of the jobs nor this host knows, because a typo would select nothing.
+func (p *process) checkUsers(ctx context.Context, names []string, jobs []*v1.Job) error {
+	for _, name := range names {
+		known := strings.Trim(name, cmdline.Digits) == "" || name == p.Getenv("USER") || slices.ContainsFunc(jobs, func(j *v1.Job) bool { return j.User == name })
+		if !known && getent.LacksUser(ctx, name) {
+			return cmdline.Invalid("Invalid user name: %s", name).WithHint("check the spelling, or give the uid of a user that this host does not know")
+		}
+	}
+	return nil
 }
 
 // me selects the caller's jobs. Under `runink dev` root has some, with another uid.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -146,6 +147,16 @@ func TestBriefQueueEqualsTheFullOne(t *testing.T) {
 			if full = strings.NewReplacer("SCHEDNODES\n", "\n", null+"    \n", "\n").Replace(full); brief != full || brief == "" {
 				t.Errorf("%s:\n%s%s\nwant:\n%s", line, brief, stderr, full)
 			}
+		}
+	}
+}
+
+func TestDetailsOfARunningJob(t *testing.T) {
+	p, _ := typed(t, "scontrol", "", io.Discard, io.Discard)
+	j := &v1.Job{State: "RUNNING", Spec: &v1.JobSpec{}, Shares: []*v1.JobShare{{Node: "n1", Memory: 64 << 20, Named: map[string]int64{"gpu": 2}}, {Node: "n2", Memory: 32 << 20}}}
+	for _, line := range []string{"  Nodes=n1 CPU_IDs=N/A Mem=64 GRES=gpu:2", "  Nodes=n2 CPU_IDs=N/A Mem=32 GRES="} {
+		if got := p.jobRecord(j, true); !slices.Contains(got, line) || slices.Contains(p.jobRecord(j, false), line) {
+			t.Errorf("only the details should have %q; they are %q", line, got)
 		}
 	}
 }
