@@ -2,6 +2,8 @@ package acceptance
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -122,6 +124,19 @@ func TestPartitionColumnsOfEveryType(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestTextsThatLookLikeNullInFolderNames(t *testing.T) {
+	for text, folder := range map[string]string{"NULL": "%4EULL", "null": "%6Eull", "__HIVE_DEFAULT_PARTITION__": "%5F_HIVE_DEFAULT_PARTITION__"} {
+		dir := t.TempDir()
+		if got := partitionedCopy(t, dir, "n,name\n1,Ada\n2,"+text+"\n", "in/name={name}/part.parquet", ", hive_partitioning=true"); got.err != nil {
+			t.Fatal(got.err)
+		}
+		if _, err := os.Stat(filepath.Join(dir, "in", "name="+folder)); err != nil {
+			t.Error(err)
+		}
+		run(t, dir, reading("in/", ", hive_partitioning=true")).has(t, `{"n":2,"name":"`+text+`"}`, `{"n":1,"name":"Ada"}`)
 	}
 }
 

@@ -181,3 +181,40 @@ func TestZoneOfAFileIsNotIgnoredSilently(t *testing.T) {
 		}
 	}
 }
+
+func TestFloat32AndDecimal(t *testing.T) {
+	type row struct {
+		F float32 `parquet:"f"`
+		D string  `parquet:"d"`
+	}
+	file, decimal := parquetOf(t, row{19.99, "19.99"}, row{0.1, "0.20"}), `"cast", d="decimal(2)"`
+	checkAll(t, []fileCase{
+		{"equal", "in.parquet", file, "", steps(decimal, `"filter", where="f == d"`), `{"f":19.99,"d":19.99}`, ""},
+		{"less", "in.parquet", file, "", steps(decimal, `"filter", where="d > f"`), `{"f":0.1,"d":0.20}`, ""},
+		{"in", "in.parquet", file, "", steps(decimal, `"filter", where="f in [d]"`), `{"f":19.99,"d":19.99}`, ""},
+		{"cast", "in.parquet", file, "", steps(`"cast", f="decimal(2)"`, `"select", fields=[f]`), `{"f":19.99} {"f":0.10}`, ""},
+		{"types", "in.parquet", file, `, types=["f=decimal(2)"]`, steps(`"select", fields=[f]`), `{"f":19.99} {"f":0.10}`, ""},
+	})
+}
+
+func TestIntegersThatNoFloatEquals(t *testing.T) {
+	const text, changed = "id,f\n9007199254740993,0.5\n,1.5\n", "9007199254740993 to a float without changing it"
+	derived := func(expression string) []string { return steps(`"derive", x="`+expression+`"`, `"select", fields=[x]`) }
+	checkAll(t, []fileCase{
+		{"else", "in.csv", text, "", derived("id ?? f"), "", changed},
+		{"if", "in.csv", text, "", derived("f < 1 ? id : f"), "", changed},
+		{"max", "in.csv", text, "", derived("max(id ?? 0, f)"), "", changed},
+		{"not chosen", "in.csv", text, "", derived("f ?? id"), `{"x":0.5} {"x":1.5}`, ""},
+		{"requested", "in.csv", text, "", derived("float(id) ?? f"), `{"x":9007199254740992} {"x":1.5}`, ""},
+		{"within arithmetic", "in.csv", text, "", derived("(id ?? f) * 0"), `{"x":0} {"x":0}`, ""},
+	})
+}
+
+func TestIntegersWithAnExponent(t *testing.T) {
+	const types, strict = `, types=["n=int"]`, ", on_error=fail"
+	checkAll(t, []fileCase{
+		{"as R writes them", "in.csv", "n\n4e+05\n-1.5e+07\n", types, nil, `{"n":400000} {"n":-15000000}`, ""},
+		{"with a fraction", "in.csv", "n\n1.25e+01\n", types + strict, nil, "", "not a whole number"},
+		{"cut off by Excel", "in.csv", "n\n1.23457E+11\n", types + strict, nil, "", "not a whole number"},
+	})
+}

@@ -57,3 +57,28 @@ func TestShapesWithAContract(t *testing.T) {
 	run(t, dir, strings.Replace(reading("in.xml", ""), `"in")`, `"in") @contract("c.yaml")`, 1)).has(t,
 		`{"tag":["a"],"price":{"of":"USD","text":1}}`, `{"tag":["b"],"price":{"text":2}}`)
 }
+
+func TestTextsOfNestedListsKeepNoQuotesSilently(t *testing.T) {
+	const text, quotes = `{"data":{"item":{"tags":["a","b"],"sizes":[1,2]}}}` + "\n", "keep their quotes"
+	exploded := func(list string, more ...string) []string {
+		return append(steps(`"derive", x="json(data.item.`+list+`)"`, `"explode", field=x`, `"select", fields=[x]`), more...)
+	}
+	checkAll(t, []fileCase{
+		{"string", "in.jsonl", text, "", exploded("tags", `"derive", x="string(x)"`), `{"x":"\"a\""} {"x":"\"b\""}`, quotes},
+		{"cast", "in.jsonl", text, "", exploded("tags", `"cast", x=string`), `{"x":"\"a\""} {"x":"\"b\""}`, quotes},
+		{"the hint", "in.jsonl", text, "", exploded("tags", `"derive", x="get(x, '')"`), `{"x":"a"} {"x":"b"}`, ""},
+		{"a sink in JSON", "in.jsonl", text, "", exploded("tags"), `{"x":"a"} {"x":"b"}`, ""},
+		{"numbers", "in.jsonl", text, "", exploded("sizes", `"cast", x=string`), `{"x":"1"} {"x":"2"}`, ""},
+	})
+	dir := t.TempDir()
+	write(t, dir, "in.jsonl", text)
+	if got := run(t, dir, strings.Replace(reading("in.jsonl", "", exploded("tags")...), "out.jsonl", "out.csv", 1)); got.err != nil || !strings.Contains(warnings(t, dir), quotes) {
+		t.Errorf("a sink in CSV: %v, warnings %q", got.err, warnings(t, dir))
+	}
+}
+
+func TestValuesAroundTheRowsStaySingle(t *testing.T) {
+	const around = `<flow><request><user><id>u1</id><role>a</role><role>b</role></user></request><bin n="1"/><bin n="2"/></flow>`
+	const user = `"flow_request":{"user":{"id":"u1","role":["a","b"]}}`
+	checkAll(t, []fileCase{{"two levels down", "in.xml", around, ", parents=true, element=bin", nil, `{"n":1,` + user + `} {"n":2,` + user + `}`, ""}})
+}

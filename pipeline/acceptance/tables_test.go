@@ -74,6 +74,8 @@ func TestWhereTheTableOfATextIs(t *testing.T) {
 		{"labels above texts", "in.csv", "List:,Staff\n\nname,city\nAda,Oslo\nBo,Rome\n", "", nil, `{"name":"Ada","city":"Oslo"} {"name":"Bo","city":"Rome"}`, "line 3"},
 		{"a blank line among records", "in.csv", "name,city\nAda,Oslo\n\nBo,Rome\nCy,Lima\n", "", steps(`"limit", n=1`), `{"name":"Ada","city":"Oslo"}`, ""},
 		{"names that a pipeline relies on", "in.csv", "Account:,A17\nPeriod:,May\n\n" + days, "", steps(`"select", fields=[A17]`, `"limit", n=1`), `{"A17":"May"}`, ""},
+		{"a header with one name", "in.csv", "id,,\n1,a,b\n2,c,d\n", "", steps(`"select", fields=[id]`), `{"id":1} {"id":2}`, "column 2 has no name"},
+		{"a header with its last name", "in.csv", ";;;day\na;b;1;2024-05-01\nc;d;2;2024-05-02\n", "", steps(`"select", fields=[day]`), `{"day":"2024-05-01"} {"day":"2024-05-02"}`, "column 1 has no name"},
 		{"header_row", "in.csv", "a,b\n1,2\n" + days, ", header_row=3", nil, want, ""},
 		{"header_row beyond the search", "in.csv", strings.Repeat("x,y\n", 30) + days, ", header_row=31", nil, want, ""},
 		{"a header of numbers", "in.csv", "10,20\n1,2\n", ", header_row=1", nil, `{"10":1,"20":2}`, ""},

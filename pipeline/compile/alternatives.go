@@ -172,7 +172,7 @@ func (s *scenario) chooseReadings(b *block, t *infer.Table) {
 			if s.sampled == nil {
 				s.sampled = map[ref]sampledJSON{}
 			}
-			s.sampled[ref{b.Name, f.Name}] = sampledJSON{paths, t.HasNoLists(f.Name)}
+			s.sampled[ref{b.Name, f.Name}] = sampledJSON{listPaths: paths, noLists: t.HasNoLists(f.Name)}
 		}
 	}
 }

@@ -166,6 +166,8 @@ func (m *manyFiles) file(values [][]byte) (string, error) {
 		}
 		hive := plan.IsPartitionFolder(m.name[i-1], m.name[i+1])
 		switch {
+		case hive && m.stored != nil && (strings.EqualFold(value, "null") || value == plan.NoPartition):
+			fmt.Fprintf(&b, "%%%02X%s", value[0], value[1:]) // Readers take these texts for null, unless they are escaped.
 		case value != "", hive && !null && m.stored != nil: // without the column in the file, only the name tells "" from null
 			b.WriteString(escapeName(value, hive, b.Len() == 0 || strings.HasSuffix(b.String(), "/")))
 		case hive:

@@ -81,6 +81,7 @@ func (p *builder) callOf(name string, args []*Node, list []ast.Node) (*Node, err
 		return nil, wrongArg(name, list, width, ops.ErrPad)
 	}
 	if name == "float" && len(args) == 1 && args[0].Op == OpFloat {
+		args[0].Rounding = Requested
 		return args[0], nil // a conversion passes a null on, so aggregates can leave it out
 	}
 	if name == "duration" && strings.Contains(args[0].Text, "d") {

@@ -19,6 +19,8 @@ type Conversion struct {
 	CanFail bool
 	// Wide is the type that is made, if that or the one that is read is a wide decimal.
 	Wide string
+	// FromSingle says that a float32 becomes a decimal, by the digits that it prints with.
+	FromSingle bool
 }
 
 // family names the conversions of a plan type.
@@ -84,7 +86,7 @@ func Cast(column *plan.Field, to string) (Conversion, bool) {
 		if dst != "Decimal" {
 			c.Bits = have
 		}
-		c.CanFail = dst != "Text" && dst != "Float"
+		c.CanFail, c.FromSingle = dst != "Text" && dst != "Float", from == "float32"
 		if plan.IsWide(from) || plan.IsWide(to) {
 			c.Wide = to
 		}

@@ -132,6 +132,8 @@ type Node struct {
 	Text     string
 	Time     time.Time
 
+	Rounding Rounding // of OpFloat
+
 	// Path has the keys of a member such as order.items[0].name, which is a call of get.
 	Path []string
 
@@ -267,24 +269,6 @@ func (p *builder) unary(a *ast.UnaryNode) (*Node, error) {
 		return &Node{Op: OpNeg, Kind: x.Kind, Scale: x.Scale, Args: []*Node{x}}, nil
 	}
 	return nil, fmt.Errorf("%s does not fit %s", a.Operator, x.Kind)
-}
-
-func toFloat(n *Node) *Node {
-	switch {
-	case n.Kind != Int && n.Kind != Decimal:
-		return n
-	case n.Op == OpConst:
-		return &Node{Op: OpConst, Kind: Float, Float: float64(n.Int) / math.Pow10(n.Scale)}
-	}
-	return &Node{Op: OpFloat, Kind: Float, Nullable: n.Nullable, Args: []*Node{n}}
-}
-
-// asSingle rounds a number that stands in the expression as the float32 column was that it is compared with, so that 1.3 equals 1.3.
-func asSingle(n, other *Node) *Node {
-	if single := float64(float32(n.Float)); n.Op == OpConst && n.Kind == Float && other.Op == OpField && other.Type == "float32" && !math.IsInf(single, 0) {
-		return &Node{Op: OpConst, Kind: Float, Float: single}
-	}
-	return n
 }
 
 // Third reports whether only engines that read plans of version 3 know the expression.
@@ -511,7 +495,7 @@ func (p *builder) conditional(a *ast.ConditionalNode) (*Node, error) {
 
 // Equal reports whether two expressions calculate the same.
 func (n *Node) Equal(m *Node) bool {
-	return n.Op == m.Op && n.Kind == m.Kind && n.Name == m.Name && n.Scale == m.Scale && n.Form == m.Form && n.Nullable == m.Nullable &&
+	return n.Op == m.Op && n.Kind == m.Kind && n.Name == m.Name && n.Scale == m.Scale && n.Form == m.Form && n.Nullable == m.Nullable && n.Rounding == m.Rounding &&
 		n.Bool == m.Bool && n.Int == m.Int && math.Float64bits(n.Float) == math.Float64bits(m.Float) && n.Text == m.Text && n.Time.Equal(m.Time) &&
 		slices.EqualFunc(n.Args, m.Args, (*Node).Equal)
 }

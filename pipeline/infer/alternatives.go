@@ -69,7 +69,7 @@ type spelling struct {
 	unevenShortClock       string
 	lists, singles         bool // JSON has lists, and other values
 	nullElements           bool
-	listPaths              map[string]bool // as of Table.ListPaths
+	listPaths              map[string]bool // as of Table.ListPaths; true where an element is a text
 	nested                 int             // lists and objects so far
 }
 
@@ -152,11 +152,13 @@ func (s *spelling) addListPaths(raw []byte, path string) {
 		if s.listPaths == nil {
 			s.listPaths = map[string]bool{}
 		}
-		s.listPaths[path] = true
+		hasText := false
 		jsonl.Elements(raw, func(element []byte) bool {
+			hasText = hasText || element[0] == '"'
 			s.addListPaths(element, path)
 			return true
 		})
+		s.listPaths[path] = s.listPaths[path] || hasText
 	case '{':
 		jsonl.Members(raw, func(key, member []byte) bool {
 			s.addListPaths(member, strings.TrimPrefix(path+"/"+strings.Trim(string(key), `"`), "/"))
@@ -178,7 +180,9 @@ func (s *spelling) merge(o *spelling) {
 	if s.listPaths == nil {
 		s.listPaths = map[string]bool{}
 	}
-	maps.Copy(s.listPaths, o.listPaths)
+	for path, hasText := range o.listPaths {
+		s.listPaths[path] = s.listPaths[path] || hasText
+	}
 }
 
 // isExponentOfCode reports whether nobody writes a number so: with an exponent of three digits, or of two that begin with a zero
@@ -259,12 +263,12 @@ func (t *Table) HasNoLists(column string) bool {
 }
 
 // ListPaths returns where the sampled values of a column have lists: "" for the value itself, and otherwise the keys down to
-// the list with slashes between them.
-func (t *Table) ListPaths(column string) []string {
+// the list with slashes between them. The value is true where an element is a text.
+func (t *Table) ListPaths(column string) map[string]bool {
 	if t.spellings[column] == nil {
 		return nil
 	}
-	return slices.Sorted(maps.Keys(t.spellings[column].listPaths))
+	return t.spellings[column].listPaths
 }
 
 // Alternatives returns the second readings of the columns whose type the source does not name.

@@ -4,12 +4,16 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
 )
 
 // Cast converts a value to a kind. A null stays null.
 func Cast(value Value, c expr.Conversion, to vector.Kind) Value {
+	if c.FromSingle {
+		value = lift1(value, vector.Float, func(_ *error, f float64) float64 { return text.Widen(f) }, true)
+	}
 	if c.Wide != "" {
 		return castWide(value, c, to)
 	}
@@ -111,4 +115,15 @@ func InField(name string, value Value) Value {
 		}
 		return v
 	}
+}
+
+// roundedFloat converts the argument of an expr.OpFloat.
+func roundedFloat(value Value, n *expr.Node) Value {
+	if n.Rounding == expr.Exact {
+		value = lift1(value, vector.Int, ops.FitFloat, true)
+	}
+	if value = toFloat(value, n.Args[0].Scale); n.Rounding == expr.ToSingle {
+		return Fit(value, n, "float32")
+	}
+	return value
 }

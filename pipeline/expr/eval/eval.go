@@ -116,7 +116,7 @@ func (c *Compiler) value(n *expr.Node, nulls bool) Value {
 	case expr.OpCall:
 		return unlessNull(c.call(n), nulls || !n.Nullable, "the result of "+n.Name)
 	case expr.OpFloat:
-		return toFloat(c.Value(n.Args[0], nulls), n.Args[0].Scale)
+		return roundedFloat(c.Value(n.Args[0], nulls), n)
 	case expr.OpScale:
 		return c.scale(n, nulls)
 	}

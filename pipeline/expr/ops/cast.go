@@ -150,6 +150,14 @@ func UintFromBool(e *error, v bool, bits int) uint64 { return uint64(IntFromBool
 // FloatFromInt returns the float nearest to v.
 func FloatFromInt(_ *error, v int64, bits int) float64 { return rounded(float64(v), bits) }
 
+// FitFloat returns v, which a float64 must hold exactly.
+func FitFloat(e *error, v int64) int64 {
+	if f := float64(v); f >= 1<<63 || int64(f) != v {
+		unfit(e, v, "a float without changing it; the function float rounds")
+	}
+	return v
+}
+
 // FloatFromUint returns the float nearest to v.
 func FloatFromUint(_ *error, v uint64, bits int) float64 { return rounded(float64(v), bits) }
 

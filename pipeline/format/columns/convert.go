@@ -91,6 +91,9 @@ func conversion(k *Kind, f *plan.Field) (convert, bool) {
 			case uint64:
 				return uint64(ops.DecimalFromUint(e, x, to.Scale))
 			case float64:
+				if from.Bits == 32 {
+					x = text.Widen(x)
+				}
 				return uint64(ops.DecimalFromFloat(e, x, to.Scale))
 			case units:
 				return uint64(ops.DecimalFromDecimal(e, int64(x), to.Scale-from.Scale))

@@ -42,6 +42,5 @@ func exactFloats(k *Kind, to convert) convert {
 
 // shortestFloat converts a float32 to the float64 that prints like it.
 func shortestFloat(v *Values, i int32) (datum, bool) {
-	f, err := strconv.ParseFloat(strconv.FormatFloat(math.Float64frombits(v.N[i]), 'g', -1, 32), 64)
-	return datum{n: math.Float64bits(f)}, err == nil
+	return datum{n: math.Float64bits(text.Widen(math.Float64frombits(v.N[i])))}, true
 }

@@ -169,6 +169,8 @@ func (t *Table) sample(head format.Head, from int, sep byte) (s sample, err erro
 	few := most*2 < len(s.records)-s.header || most < 3 && most*3 < len(s.records)
 	if at := s.unlike(); s.width > 1 && !few && at >= 0 {
 		s.header, s.width = at, len(s.records[at])
+	} else if s.header == 1 && s.width > 1 && s.isRecord(1) && s.count(s.width) == len(s.records) {
+		s.header = 0 // a header that lacks most names, such as "id,,"
 	} else if s.width > 1 && (few || s.header > 0 && (s.isRecord(s.header) || !s.names(s.header) && (spaced || s.isUneven() || filled(s.records[s.header]) == 1))) {
 		s.width, s.header = 1, 0 // a text that has some commas: the line above it is no title
 	}

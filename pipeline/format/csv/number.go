@@ -3,9 +3,11 @@ package csv
 import (
 	"bytes"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/format/text"
 )
 
 // integer returns a whole number in the form that package text takes: without spaces, plus
@@ -15,6 +17,12 @@ func (s *Scanner) integer(b []byte) []byte {
 		return nil
 	}
 	n := s.number(b)
+	// R writes round integers as 4e+05. Excel's 1.23457E+11 has lost digits, and 12E3 may be a code.
+	if bytes.Contains(b, []byte("e+")) {
+		if whole, err := text.Decimal(n, 0); err == nil {
+			return strconv.AppendInt(s.num[:0], whole, 10)
+		}
+	}
 	if i := bytes.IndexByte(n, '.'); i >= 0 && len(bytes.Trim(n[i+1:], "0")) == 0 {
 		return n[:i]
 	}

@@ -45,3 +45,12 @@ func significant(dst, b []byte) (digits []byte, whole int) {
 	}
 	return bytes.TrimRight(dst, "0"), whole
 }
+
+// Widen returns the float64 that prints like the float32 in f: 19.99, and not 19.989999771118164.
+func Widen(f float64) float64 {
+	var digits [32]byte
+	if wide, err := strconv.ParseFloat(string(strconv.AppendFloat(digits[:0], f, 'g', -1, 32)), 64); err == nil {
+		return wide
+	}
+	return f
+}

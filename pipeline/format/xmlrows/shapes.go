@@ -15,14 +15,14 @@ const maxObserved = 10_000
 
 // observed is what the elements at one path have been like in all rows so far.
 type observed struct {
-	name       xml.Name
-	attribute  bool
-	repeats    bool
-	isObject   bool
-	isMixed    bool
-	lastParent *element
-	parts      []*observed
-	index      map[partKey]*observed
+	name      xml.Name
+	attribute bool
+	repeats   bool
+	isObject  bool
+	isMixed   bool
+	lastVisit int // of the parent in which it was last seen
+	parts     []*observed
+	index     map[partKey]*observed
 }
 
 type partKey struct {
@@ -34,12 +34,16 @@ type partKey struct {
 type observer struct {
 	root  observed
 	paths int
+	// visits counts the elements that were added. Those around the rows are added again with each row.
+	visits int
 }
 
 func (o *observer) add(row *element) { o.addTo(&o.root, row) }
 
 func (o *observer) addTo(at *observed, e *element) {
 	at.isObject, at.isMixed = at.isObject || !e.isValue(), at.isMixed || e.isMixed()
+	o.visits++
+	visit := o.visits
 	for i, part := range slices.Concat(e.attributes, e.children) {
 		key := partKey{xml.Name{Space: part.space, Local: part.name}, i < len(e.attributes)}
 		below := at.index[key]
@@ -53,7 +57,7 @@ func (o *observer) addTo(at *observed, e *element) {
 			below = &observed{name: key.name, attribute: key.attribute}
 			at.index[key], at.parts = below, append(at.parts, below)
 		}
-		below.repeats, below.lastParent = below.repeats || below.lastParent == e, e
+		below.repeats, below.lastVisit = below.repeats || below.lastVisit == visit, visit
 		o.addTo(below, part)
 	}
 }

@@ -2,7 +2,6 @@ package compile
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
@@ -19,12 +18,6 @@ type parsedExpr struct {
 	in     *schema
 	pos    plan.Pos
 	width  int
-}
-
-// sampledJSON is what the sample of a source has shown of a column of JSON.
-type sampledJSON struct {
-	listPaths []string // as of infer.Table.ListPaths
-	noLists   bool     // no value is itself a list
 }
 
 // columnOrigins has, for the columns that steps pass on unchanged, the ambiguous columns of sources that they come from.
@@ -46,6 +39,7 @@ func (s *scenario) followAmbiguous() {
 			continue
 		}
 		origins.noteUses(b)
+		s.warnOfQuotedColumns(b)
 		if b.out != nil && b.Step != nil {
 			s.passOrigins(b, origins)
 		}
@@ -54,6 +48,7 @@ func (s *scenario) followAmbiguous() {
 		origins.noteExpression(e)
 		origins.noteValues(e)
 		s.warnOfMemberOfList(e)
+		s.warnOfQuotedText(e)
 	}
 	for _, a := range s.ambiguous {
 		s.warnOfReading(a)
@@ -134,6 +129,9 @@ func (s *scenario) passOrigins(b *block, origins columnOrigins) {
 			if err == nil && isNumericMember(n, b.in) {
 				member = b.Step.Exprs[at].Expr
 			} else if err != nil || n.Op != expr.OpField || b.Step.Kind != plan.StepDerive {
+				if err == nil && b.Step.Kind == plan.StepDerive {
+					s.passSampledPart(b, to, n)
+				}
 				continue
 			}
 		}
@@ -152,15 +150,6 @@ func (s *scenario) passOrigins(b *block, origins columnOrigins) {
 			}
 		}
 	}
-}
-
-// exploded returns what is known of the elements of a column, and warns if there are no lists to take them from.
-func (s *scenario) exploded(b *block, column sampledJSON) sampledJSON {
-	if name := b.Step.Fields[0]; column.noLists {
-		s.diags.Add(lang.CodeType, b.Pos, b.ast.Head.Width(), "no sampled value of %q is a list, so step %q passes each on as it is", name, b.Name).Warn().
-			WithHint("derive values(%s) for the values of an object, or json(%[1]s.NAME) for a list within it; in XML, lists= on @source makes a list of an element", name)
-	}
-	return sampledJSON{listPaths: slices.DeleteFunc(slices.Clone(column.listPaths), func(path string) bool { return path == "" })}
 }
 
 // noteValues marks the XML elements that an expression takes for plain values: those at the end of a path, unless json makes
@@ -204,34 +193,6 @@ func (o columnOrigins) noteExpression(e parsedExpr) {
 			}
 		}
 	})
-}
-
-// warnOfMemberOfList warns of item.sku where item is a list, of which only a single element stands for itself.
-func (s *scenario) warnOfMemberOfList(e parsedExpr) {
-	e.node.Walk(func(n *expr.Node) {
-		if n.Path == nil || n.Args[0].Op != expr.OpField {
-			return
-		}
-		column := n.Args[0].Name
-		var keys []string // so far, without the places of elements
-		for i, key := range n.Path {
-			if isIndex(key) {
-				continue
-			}
-			if (i == 0 || !isIndex(n.Path[i-1])) && slices.Contains(s.sampled[ref{e.stream, column}].listPaths, strings.Join(keys, "/")) {
-				list := strings.Join(append([]string{column}, n.Path[:i]...), ".")
-				s.diags.Add(lang.CodeType, e.pos, e.width, "%s.%s is null in the rows where %[1]s is a list of several elements", list, key).Warn().
-					WithHint("make a row of each element first, with the step explode, or take one: %s[0].%s", list, key)
-				return
-			}
-			keys = append(keys, key)
-		}
-	})
-}
-
-func isIndex(key string) bool {
-	_, err := strconv.Atoi(key)
-	return err == nil
 }
 
 func (s *scenario) warnOfReading(a *ambiguous) {
