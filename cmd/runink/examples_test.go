@@ -54,8 +54,8 @@ var parsedOnly = map[string]string{
 	"runink image sign --keys site-keys runink.cluster=prod runink.role=worker runink.join=10.0.0.11:7460 runink.ca=sha256:…": "it wants an image; TestSecureBoot",
 	"runink image verify build/signed --image build/metal":                                                                    "as above",
 
-	"runink node reseal n1":                               "TestResealAndRevoke, with its own machine and image",
-	"runink image revoke --keys site-keys old/runink.efi": "as above",
+	"runink node reseal n1":                               "TestReseal, with its own machine",
+	"runink image revoke --keys site-keys old/runink.efi": "TestRevokeAnImage, with its own image",
 
 	"runink node allow signed/runink.efi signed/snponly.efi":           "TestAttestedRack, with its own image",
 	"runink node forbid old/runink.efi":                                "as above",

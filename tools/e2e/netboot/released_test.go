@@ -42,12 +42,16 @@ func TestEncryptedDisksOfReleases(t *testing.T) {
 	}
 }
 
-// bootSigned signs an image with the keys and arguments in r's folder, and boots n1 from it.
-func (r *trustedRack) bootSigned(unsigned string) {
+// signFor signs an image with the keys and arguments in r's folder. It writes the folder name, and name.iso.
+func (r *trustedRack) signFor(unsigned, name string) {
 	unsigned, err := filepath.Abs(unsigned)
 	r.must(err)
-	r.expect("", "image sign --keys %s --image %s --out signed %s", released.SiteKeys, unsigned, r.read(released.Cmdline))
-	r.must(image.BuildISO(r.ctx, image.MediaOptions{Image: r.file("signed"), Out: r.file("n1.iso")}))
+	r.expect("", "image sign --keys %s --image %s --out %s %s", released.SiteKeys, unsigned, name, r.read(released.Cmdline))
+	r.must(image.BuildISO(r.ctx, image.MediaOptions{Image: r.file(name), Out: r.file(name + ".iso")}))
+}
+
+func (r *trustedRack) bootSigned(unsigned string) {
+	r.signFor(unsigned, "n1")
 	r.secure("n1", func(m *qemu.MachineConfig) {
 		m.CPUs, m.Media, m.Vars, m.TPM = 1, []qemu.Media{virtio(r.file("n1.iso"))}, r.file(released.Firmware), r.file(released.TPM)
 		m.Disks[0].Path, m.Disks[0].Bytes = r.file(released.Disk), releasedBytes
@@ -95,4 +99,27 @@ func (r *trustedRack) dropJournal() {
 		clear(disk[diskkey.DataOffset+n*block:][:block])
 	}
 	r.write(released.Disk, disk)
+}
+
+// A node with an encrypted disk boots an image that revokes another. It writes the firmware's dbx, and keeps its disk open. The
+// firmware then refuses the revoked image.
+//
+//test:covers init/revoke.go init/encrypt.go internal/efi internal/diskkey internal/secureboot
+func TestRevokeAnImage(t *testing.T) {
+	r := newMachines(t)
+	r.must(os.CopyFS(r.dir, os.DirFS(released.UnpackEncrypted(t, released.Newest()))))
+	r.signFor(cloudImage, "old")
+	r.expect("revoked", "image revoke --keys %s old", released.SiteKeys)
+	r.bootSigned(cloudImage)
+	r.see("n1", `status disk: ready: encrypted`)
+	r.see("n1", `the firmware refuses the revoked images`)
+	r.see("n1", `the state disk is sealed again`)
+	r.ready("n1")
+
+	r.Machine("n1").PowerCut()
+	r.secure("n1", func(m *qemu.MachineConfig) {
+		m.Media, m.Vars, m.TPM = []qemu.Media{virtio(r.file("old.iso"))}, r.file(released.Firmware), ""
+	})
+	r.boot("n1")
+	r.see("n1", isRefused)
 }

@@ -103,17 +103,15 @@ func TestSecureBootUpgrade(t *testing.T) {
 	s.upgrade(bad, wentBack, func() { s.see(`FAILED phase "configuration"`, checked(id)) })
 }
 
-// An encrypted disk stays open over an announced change of the firmware, and over an upgrade that revokes the old image. The
-// firmware then refuses that image.
+// An encrypted disk stays open over an announced change of the firmware.
 //
-//test:covers init/revoke.go init/encrypt.go init/upgrade.go internal/efi internal/diskkey internal/tpm internal/secureboot
-func TestResealAndRevoke(t *testing.T) {
-	const sealedAgain = `the state disk is sealed again`
+//test:covers init/encrypt.go internal/diskkey internal/tpm controlplane/services/diagnosis
+func TestReseal(t *testing.T) {
 	s := newSite(t)
 	tpmtest.New(t, s.file("tpm"))
 	signtest.Must(t, s.vm.Configure(func(c *qemu.MachineConfig) { c.TPM = s.file("tpm") }))
-	old, _ := s.sign(cloudImage, "runink.enroll=only")
-	disk := virtio(s.medium("disk", old, s.run("token", "create", "-q", "--node", "n2", "--role", "worker")...))
+	signed, _ := s.sign(cloudImage, "runink.enroll=only")
+	disk := virtio(s.medium("disk", signed, s.run("token", "create", "-q", "--node", "n2", "--role", "worker")...))
 	s.boot("media", disk)
 	s.see(enrolled, `status disk: ready: encrypted`, isReady)
 
@@ -123,17 +121,7 @@ func TestResealAndRevoke(t *testing.T) {
 	signtest.Must(t, err)
 	signtest.Must(t, os.WriteFile(s.file("vars"), withOtherOwner(vars), 0o600))
 	s.boot("media", disk)
-	s.see(sealedAgain, isReady)
-
-	s.run("node", "forbid", "--revoke", old)
-	s.run("image", "revoke", "--keys", s.file("keys"), old)
-	next, id := s.sign(cloudImage, "runink.enroll=only")
-	s.upgrade(next, "", func() {
-		s.see(checked(id)+` from=`+nodedisk.TrialProgram, isKept, `the firmware refuses the revoked images`, checked(id), sealedAgain)
-	})
-	s.upgrade(old, "the image is revoked", nil)
-	s.boot("media", virtio(s.medium("iso", old, "--node", "old")))
-	s.see(isRefused)
+	s.see(`the state disk is sealed again`, isReady)
 }
 
 // withOtherOwner gives each of our keys in OVMF's variables another owner, which is a GUID that ends with our name.
