@@ -218,6 +218,29 @@ func testRejectedChangeEndsTheRun(t *testing.T, schema *schema) {
 	}
 }
 
+func testUniqueValuesMove(t *testing.T, schema *schema) {
+	s := schema.site(t)
+	s.create(t, "id int PRIMARY KEY, e text UNIQUE, during int4range, EXCLUDE USING gist (during WITH &&)")
+	s.exec(t, "CREATE TABLE c (LIKE t INCLUDING ALL); INSERT INTO t VALUES (5, 'a', '[1,3)'), (6, 'b', '[3,5)')")
+	r := s.start(followT, copyT)
+	for _, transaction := range []string{
+		"SELECT",
+		"UPDATE t SET e = 'z' WHERE id = 6; INSERT INTO t VALUES (1, 'b')",
+		"UPDATE t SET e = 'tmp' WHERE id = 1; UPDATE t SET e = 'b' WHERE id = 5; UPDATE t SET e = 'a' WHERE id = 1",
+		"UPDATE t SET during = '[7,9)' WHERE id = 6; UPDATE t SET during = '[1,5)' WHERE id = 5",
+		`INSERT INTO t SELECT n, n FROM generate_series(10, 99) n`,
+		`DO $$ BEGIN FOR n IN REVERSE 99..10 LOOP UPDATE t SET e = n + 1 WHERE id = n; END LOOP; END $$`,
+	} {
+		s.exec(t, transaction)
+		s.equal(r, "TABLE t", "TABLE c")
+	}
+	// A true conflict still ends the run, and no part of its transaction is written.
+	s.exec(t, "INSERT INTO c VALUES (200, 'taken')")
+	s.exec(t, "INSERT INTO t VALUES (2, 'free'), (3, 'taken')")
+	r.Fails("c_e_key")
+	s.want(t, "SELECT count(*) FROM c WHERE id IN (2, 3)", "0\n")
+}
+
 func testForeignKeys(t *testing.T, schema *schema) {
 	s := schema.site(t)
 	s.create(t, "id int PRIMARY KEY")

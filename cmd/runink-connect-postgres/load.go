@@ -20,6 +20,8 @@ type loader struct {
 	copy    string   // takes rows
 	// move brings rows on that were copied into the staging table. It is empty if they are copied into t itself.
 	move string
+	// upserts says that move takes only the last row of each key, in the order of the keys.
+	upserts bool
 	// awaitsReferences says that other sinks of a streaming run may write the rows that these refer to.
 	awaitsReferences bool
 }
@@ -27,7 +29,7 @@ type loader struct {
 // newLoader prepares a transaction for rows. Those that PostgreSQL has to convert or to compare first go through a
 // staging table.
 func newLoader(ctx context.Context, c *pgx.Conn, t *table, at *place, columns []column) (*loader, error) {
-	l := &loader{c: c, t: t, columns: columns}
+	l := &loader{c: c, t: t, columns: columns, upserts: at.mode == modeUpsert}
 	into := t.name()
 	if !t.copies || at.mode == modeUpsert || slices.ContainsFunc(columns, column.converted) {
 		into, l.move = staging, merge(t, at, columns)

@@ -26,6 +26,7 @@ const (
 	notNullViolation    = "23502"
 	foreignKeyViolation = "23503"
 	uniqueViolation     = "23505"
+	exclusionViolation  = "23P01"
 	programLimit        = "54000" // a value that is too large for an index
 )
 

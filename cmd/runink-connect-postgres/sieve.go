@@ -43,6 +43,8 @@ func (l *loader) load(ctx context.Context, p connector.Publication) ([]connector
 		return nil, err
 	case p.Refuse == nil && l.awaitsReferences && hasCode(err, foreignKeyViolation):
 		return nil, awaitReference(err)
+	case l.upserts && (hasCode(err, uniqueViolation) || hasCode(err, exclusionViolation)):
+		// A row may take a value that an earlier change has freed. The pieces keep the order, and shrink to single rows.
 	case p.Refuse == nil && refuses(err):
 		return nil, unwritten(located(err))
 	}
@@ -132,6 +134,9 @@ func (s *sieve) refuse(r row, err error) error {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		return err
+	}
+	if s.strict && s.awaitsReferences && e.Code == foreignKeyViolation {
+		return awaitReference(err)
 	}
 	if s.strict {
 		before := int64(0)
