@@ -50,7 +50,7 @@ func (c *clock) makesLate(t, earlier, now int64) bool {
 		if t >= operator.Earlier(now, w.Lateness) {
 			continue
 		}
-		closes := t + 1
+		closes := t + int64(w.Size)
 		if w.Window != plan.Session {
 			closes = w.panes.End(t)
 		}

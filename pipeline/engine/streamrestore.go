@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -102,6 +103,9 @@ func (s *streaming) readSection(head *section) (func(*state.Record) error, error
 	k := b.keyed
 	if head.Clock != nil {
 		k.Now, k.Rows, k.RightReady = max(k.Now, head.Clock.Now), max(k.Rows, head.Clock.Rows), k.RightReady || head.RightReady
+		if k.Forgotten != 0 {
+			k.Forgotten = max(k.Forgotten, cmp.Or(head.Clock.Forgotten, head.Clock.Now))
+		}
 	}
 	s.whole = s.whole || !reflect.DeepEqual(head.Forms, k.Forms) // A new pii mark must reach the old rows.
 	var migrate func([]byte) []byte

@@ -71,6 +71,8 @@ type Keyed struct {
 	Fire func(Output) error
 	// Flush, if it is set, moves all that the step remembers into the table, for a checkpoint.
 	Flush func(Output) error
+	// Admit, if it is set, has the last word on a row that Timely finds late at the time now. so has the rows that count so far.
+	Admit func(so *Timely, row int, t, now int64) (bool, error)
 	// Fields name the parts of a value, and Migrate returns what converts a value with other ones. Both may be nil.
 	Fields  []Field
 	Migrate func(from []Field) func(value []byte) []byte
@@ -88,6 +90,9 @@ type Clock struct {
 	Now int64 `json:"now"`
 	// Rows numbers the rows of the step over all its runs.
 	Rows int64 `json:"rows"`
+	// Forgotten is the latest time at which a session can have ended of which the table has no trace. It is 0 for other steps,
+	// and in the checkpoints of releases that kept no such traces.
+	Forgotten int64 `json:"forgotten,omitempty"`
 }
 
 // Field is a part of the values of a table.
@@ -227,6 +232,9 @@ type Timely struct {
 	missed     []int64 // by row, up to the last late one
 }
 
+// Row returns where the i-th row that counts is in the batch that came in.
+func (s *Timely) Row(i int) int { return int(s.good[i]) }
+
 // Missed returns how many of the sliding windows of a row had closed before it came.
 func (s *Timely) Missed(row int32) int64 {
 	if int(row) < len(s.missed) {
@@ -264,6 +272,13 @@ func (k *Keyed) Timely(in *vector.Batch, input int, out Output, closes func(t in
 		case mark == Ahead:
 			err = out.Reject(in, row, errAhead)
 		case t < now && closes != nil && closes(t) <= now:
+			if k.Admit != nil {
+				var counts bool
+				if counts, err = k.Admit(s, row, t, now); counts {
+					s.good, s.Times = append(s.good, int32(row)), append(s.Times, t)
+					break
+				}
+			}
 			if s.late = append(s.late, int32(row)); k.Timed.Window != plan.Sliding {
 				break
 			}

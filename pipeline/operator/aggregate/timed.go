@@ -29,6 +29,8 @@ type timed struct {
 	first, last []int64 // the times of each group's rows
 	names       operator.Keys
 
+	sessions *sessions // nil unless rows can be late for a session
+
 	merged    *table
 	rows      vector.Batch // partial results on their way into merged
 	value, to []byte
@@ -72,6 +74,10 @@ func newTimed(g *Grouping, calls []expr.Aggregate) (*timed, error) {
 	k.Fire, k.Flush, k.Migrate = t.expire, t.flush, t.migrate
 	if k.Timed.Window != "" {
 		g.outputs, k.Fire = append(g.outputs, key(t.keys), key(t.keys+1)), t.fire
+	}
+	if k.Timed.Window == plan.Session && len(k.Timed.Times) > 0 {
+		t.sessions = &sessions{timed: t, byKey: map[string]*history{}}
+		k.Admit, k.Forgotten = t.sessions.admit, operator.NoTime
 	}
 	cells := make([]kept.Column, 1) // the position of the first row
 	for i, name := range g.Plan.StateOf(g.Block).Fields {
@@ -158,11 +164,14 @@ func (t *timed) Worker(int, int) operator.Push {
 	for i := range t.keys + 1 {
 		columns = append(columns, i)
 	}
-	closes := func(at int64) int64 { return at + 1 } // an earlier row could belong to a session that is over
+	closes := func(at int64) int64 { return at + 1 } // Admit decides about the rows of sessions that are behind.
 	if t.Timed.Window != plan.Session && t.Panes != nil {
 		closes = t.Panes.End
 	}
 	return t.InOrder(func(in *vector.Batch, out operator.Output) error {
+		if t.sessions != nil {
+			t.sessions.begin(in, out)
+		}
 		timely, err := t.Timely(in, 0, out, closes)
 		if err != nil || timely.Rows.Len == 0 {
 			return err
@@ -370,7 +379,9 @@ func (t *timed) fire(out operator.Output) error {
 			}
 			t.merged.clear()
 		}
+		var ended int64 // the last window of the chosen key
 		closed := func(parts []partial, start, end int64) {
+			ended = end
 			if t.add(parts, start, end); t.merged.keys.Len() >= 2048 {
 				finish()
 			}
@@ -383,7 +394,11 @@ func (t *timed) fire(out operator.Output) error {
 			}
 			t.value = t.Table.Value(t.value[:0])
 			t.parts = partials(t.parts, t.value)
-			t.keep(t.close(timer, until, closed))
+			group := t.Table.Group()
+			ended = operator.NoTime
+			if t.keep(t.close(timer, until, closed)); t.sessions != nil {
+				t.sessions.closed(group, ended)
+			}
 		}
 		finish()
 		return err
