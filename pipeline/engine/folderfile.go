@@ -21,8 +21,18 @@ type folderFile struct {
 	path string
 	id   string // stays when the file is renamed
 	fileVersion
+	modified int64 // the time of its last write, which renaming and gzip keep
+	foundAs
+}
+
+// foundAs is how a listing came to a file.
+type foundAs struct {
 	// beside says that the pattern of the source does not match the file, which may be a rotated one.
 	beside bool
+	// link says that the path is a symbolic link.
+	link bool
+	// alias is set for a rotated file beside the target of a link. It is the path that the file would have beside the link.
+	alias string
 }
 
 // fileVersion differs after each write. Changed is the inode's time, which no program can set.
@@ -45,13 +55,16 @@ func statFile(path string) (folderFile, error) {
 		born = st.Mtime
 	}
 	nanos := func(t unix.StatxTimestamp) int64 { return t.Sec*1e9 + int64(t.Nsec) }
-	return folderFile{path, fmt.Sprintf("%x.%x", st.Ino, nanos(born)), fileVersion{int64(st.Size), nanos(st.Ctime)}, false}, nil
+	return folderFile{
+		path: path, id: fmt.Sprintf("%x.%x", st.Ino, nanos(born)),
+		fileVersion: fileVersion{int64(st.Size), nanos(st.Ctime)}, modified: nanos(st.Mtime),
+	}, nil
 }
 
 // again returns the file as it is now.
 func (f folderFile) again() (folderFile, error) {
 	now, err := statFile(f.path)
-	now.beside = f.beside
+	now.foundAs = f.foundAs
 	return now, err
 }
 

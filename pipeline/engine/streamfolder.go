@@ -26,6 +26,7 @@ type watching struct {
 	unread   map[string]*waiter // the same files by id
 	sum      uint32             // of the chunks of the open file
 
+	pending map[string]bool     // the names of matched files that were listed with unread rows
 	shrunk  map[string]bool     // the ids of the files that are shorter than they were when read
 	byName  map[string][]string // ids of entries by logName.keys, some of them stale; nil until it is needed
 	indexed int                 // their number
@@ -36,13 +37,15 @@ type waiter struct {
 	version        fileVersion
 	since, changed time.Time
 	told, skipped  bool
+	matched        bool // the pattern has matched the file, perhaps under an earlier name
+	left           bool // it was reported as a rotated file that is not read
 }
 
 // holdTime is how long the files behind an incomplete one wait for it, because their rows could make its rows late.
 const holdTime = time.Minute
 
 func newWatching(f *followed, source *FileSource) *watching {
-	return &watching{fileFollower: fileFollower{followed: f}, source: source, place: folderPlace{}, listings: make(chan []folderFile, 1)}
+	return &watching{fileFollower: fileFollower{followed: f}, source: source, place: folderPlace{}, pending: map[string]bool{}, listings: make(chan []folderFile, 1)}
 }
 
 func (w *watching) cut() { w.keep(&w.place) }
@@ -100,6 +103,9 @@ func (w *watching) list() (files []folderFile, stray []string, err error) {
 
 func (w *watching) name(path string) string { return below(w.source.Dir, path) }
 
+// entryName is the name by which a file is related to its earlier and later generations.
+func (w *watching) entryName(f folderFile) string { return w.name(cmp.Or(f.alias, f.path)) }
+
 func (w *watching) atHand() bool { return !w.over && len(w.queue)+len(w.listings) > 0 }
 
 func (w *watching) next(ctx context.Context) (c chunk, err error) {
@@ -131,6 +137,7 @@ func (w *watching) next(ctx context.Context) (c chunk, err error) {
 // take queues the files of a listing that differ from what was read.
 func (w *watching) take(files []folderFile) {
 	w.match(files)
+	w.noteGenerations(files)
 	before := w.unread
 	w.unread, w.shrunk, w.queued = map[string]*waiter{}, map[string]bool{}, 0
 	for _, f := range files {
@@ -145,6 +152,7 @@ func (w *watching) take(files []folderFile) {
 			continue
 		}
 		wait := cmp.Or(before[f.id], &waiter{})
+		wait.matched = wait.matched || !f.beside
 		if w.unread[f.id] = wait; wait.skipped && wait.version == f.fileVersion {
 			continue
 		}
@@ -174,7 +182,7 @@ func (w *watching) match(files []folderFile) {
 		if w.place[f.id] != nil {
 			continue
 		}
-		if id := missing[w.name(f.path)]; id != "" {
+		if id := missing[w.entryName(f)]; id != "" {
 			w.place[f.id], w.place[id].Done.Changed, w.place[id].Inherited = w.place[id], 0, true
 			delete(w.place, id)
 			w.index(f.id)
@@ -182,7 +190,7 @@ func (w *watching) match(files []folderFile) {
 	}
 	var gone []string
 	for id, was := range w.place {
-		if listed[id] {
+		if listed[id] || isMark(id) {
 			continue
 		}
 		if was.Copied { // Its copy has an entry.
@@ -226,7 +234,7 @@ func (w *watching) begin(ctx context.Context) error {
 		return cmp.Or(err, errLater)
 	}
 	if w.place[f.id] == nil {
-		w.place[f.id] = &readFile{Name: w.file.Path, Since: f.Changed}
+		w.place[f.id] = &readFile{Name: w.entryName(f), Since: f.Changed}
 		w.index(f.id)
 	}
 	if columns, ok := w.cur.(*columnRoot); ok {
@@ -250,7 +258,8 @@ func (w *watching) await(f folderFile) error {
 		w.queue = w.queue[:1]
 	case !wait.told:
 		wait.told = true
-		w.warn("a file is still being written, and is read when it is complete", w.name(f.path))
+		w.warn("a file is still being written, and is read when it is complete", w.name(f.path),
+			"hint", "have its writer close or rotate it, or pipe it into standard input to get each line at once")
 	}
 	return errLater
 }
@@ -280,10 +289,10 @@ func (w *watching) nextOfFile(ctx context.Context) (c chunk, fresh bool, err err
 
 // confirm notes that the open file is the one of its entry. done is its version if it was read to its end.
 func (w *watching) confirm(done fileVersion) {
-	id := w.queue[0].id
+	id, name := w.queue[0].id, w.entryName(w.queue[0])
 	was := w.place[id]
-	if was.Done, was.Gone, was.Inherited = done, 0, false; was.Name != w.file.Path {
-		was.FirstName, was.Name = cmp.Or(was.FirstName, was.Name), w.file.Path
+	if was.Done, was.Gone, was.Inherited = done, 0, false; was.Name != name {
+		was.FirstName, was.Name = cmp.Or(was.FirstName, was.Name), name
 		w.index(id)
 	}
 }
@@ -306,7 +315,7 @@ func (w *watching) end(why error) error {
 		return err
 	case errors.Is(why, format.ErrEmpty):
 		w.unread[f.id].skipped = true
-	case errors.Is(why, errRewritten) && (was.Gone != 0 || was.Name != name || was.Copied):
+	case errors.Is(why, errRewritten) && (was.Gone != 0 || was.Name != w.entryName(f) || was.Copied):
 		if was.Gone == 0 && !was.Copied {
 			w.warn("a file has another name and other rows, and is read from its beginning", name)
 		}
@@ -326,8 +335,8 @@ func (w *watching) end(why error) error {
 // foreign reports whether neither the source's format nor its pattern nor a file that was read has the suffix of a name.
 func (w *watching) foreign(name string) bool {
 	suffix := filepath.Ext(name)
-	for _, was := range w.place {
-		if filepath.Ext(was.Name) == suffix {
+	for id, was := range w.place {
+		if !isMark(id) && filepath.Ext(was.Name) == suffix {
 			return false
 		}
 	}

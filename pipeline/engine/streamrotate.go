@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -20,10 +21,16 @@ import (
 // is not known by its inode is known by its content: it continues an earlier file if it begins with all that was read of that one.
 // Its name must fit too, because two deliveries with equal rows both count.
 
-// rotatedBeside returns the rotated files that a pattern such as *.log does not match. They are read only where they continue a
-// file that it has matched, whose last rows would be lost otherwise.
+// hidesRotated reports whether the source has a pattern such as *.log, which does not match rotated files.
+func (w *watching) hidesRotated() bool {
+	pattern := w.source.Path
+	return w.b.columnar == nil && plan.HasWildcard(pattern) && !strings.HasSuffix(pattern, "*") && !strings.HasSuffix(pattern, "/")
+}
+
+// rotatedBeside returns the rotated files that the pattern does not match. They are read only where they have rows of a file that
+// it has matched, which would be lost otherwise.
 func (w *watching) rotatedBeside(matched []string) (paths []string, err error) {
-	if pattern := w.source.Path; w.b.columnar != nil || !plan.HasWildcard(pattern) || strings.HasSuffix(pattern, "*") || strings.HasSuffix(pattern, "/") {
+	if !w.hidesRotated() {
 		return nil, nil
 	}
 	all, _, err := FollowedFiles(w.source.Path + "*")
@@ -55,20 +62,25 @@ func (w *watching) index(id string) {
 	}
 }
 
-// predecessors returns the ids of the entries whose rows a file may have, by the names.
-func (w *watching) predecessors(f folderFile) (ids []string) {
-	if w.b.columnar != nil {
-		return nil
-	}
+// entries returns the ids that the index has under a key. Some may be stale.
+func (w *watching) entries(key string) []string {
 	if w.byName == nil || w.indexed > 12*len(w.place) { // Half of it is stale by then.
 		w.byName, w.indexed = map[string][]string{}, 0
 		for id := range w.place {
 			w.index(id)
 		}
 	}
-	name := parseLogName(w.name(f.path))
+	return w.byName[key]
+}
+
+// predecessors returns the ids of the entries whose rows a file may have, by the names.
+func (w *watching) predecessors(f folderFile) (ids []string) {
+	if w.b.columnar != nil {
+		return nil
+	}
+	name := parseLogName(w.entryName(f))
 	for _, key := range name.successorKeys() {
-		for _, id := range w.byName[key] {
+		for _, id := range w.entries(key) {
 			was := w.place[id]
 			if id == f.id || was == nil || was.Offset == 0 || was.Since > f.Changed {
 				continue
@@ -84,9 +96,11 @@ func (w *watching) predecessors(f folderFile) (ids []string) {
 }
 
 // rotatedFirst moves the files that may continue others to the front of the queue. They explain why those have other rows now.
+// Rotated files beside the pattern come before their log, the oldest first, or leave the queue if their rows are not the stream's.
 func (w *watching) rotatedFirst() {
 	const unknown, known, others = 0, 1, 2
 	rank := make(map[string]int, len(w.queue))
+	var left []string
 	w.queue = slices.DeleteFunc(w.queue, func(f folderFile) bool {
 		was := w.place[f.id]
 		switch rank[f.id] = others; {
@@ -94,13 +108,29 @@ func (w *watching) rotatedFirst() {
 			if rank[f.id] = known; was == nil {
 				rank[f.id] = unknown
 			}
-		case was == nil && f.beside:
+		case was == nil && f.beside && !w.isNewGeneration(f):
+			if wait := w.unread[f.id]; !wait.left {
+				wait.left, left = true, append(left, f.path)
+			}
 			w.queued -= f.Size
 			return true
+		case f.beside:
+			rank[f.id] = known
 		}
 		return false
 	})
-	slices.SortStableFunc(w.queue, func(a, b folderFile) int { return cmp.Compare(rank[a.id], rank[b.id]) })
+	if len(left) > 0 {
+		w.warnRotated(w.name(left[0]), len(left))
+	}
+	age := func(f folderFile) int64 {
+		if f.beside {
+			return f.modified
+		}
+		return math.MaxInt64
+	}
+	slices.SortStableFunc(w.queue, func(a, b folderFile) int {
+		return cmp.Or(cmp.Compare(rank[a.id], rank[b.id]), cmp.Compare(age(a), age(b)))
+	})
 }
 
 // identify finds the entry of a text file that is not known by its inode.
@@ -128,9 +158,13 @@ func (w *watching) identify(ctx context.Context, f folderFile) error {
 	}
 	if continued != "" {
 		w.takeOver(f, continued)
-	} else if f.beside {
-		w.warn("a rotated file is skipped, because the pattern does not match it and none of its rows was read before", name)
-		w.unread[f.id].skipped = true
+	} else if wait := w.unread[f.id]; f.beside && !w.isNewGeneration(f) {
+		if !wait.left {
+			w.warnRotated(name, 1)
+		}
+		wait.skipped, wait.left = true, true
+		return errLater
+	} else if f.beside && !wait.matched && w.isBackup(f) {
 		return errLater
 	}
 	return nil

@@ -71,8 +71,13 @@ var rotations = map[string]func(f *folder, generation string){
 
 func followLog(t *testing.T, uri string) *folder {
 	t.Parallel()
-	s := newSite(t)
+	return newLog(newSite(t), uri, func(site) {})
+}
+
+// newLog returns a run that has read in/app.log, and that began after prepare.
+func newLog(s site, uri string, prepare func(site)) *folder {
 	s.put("in/app.log", "n\n0\n1\n")
+	prepare(s)
 	f := &folder{running: &running{site: s}, log: make(logLines, 100)}
 	f.p = s.plan(often(strings.Replace(copying, `"file://in/"`, `"file://`+uri+`", format=csv, name=in`, 1)))
 	f.o.Log = slog.New(slog.NewTextHandler(f.log, nil))
@@ -128,13 +133,78 @@ func TestEqualDeliveriesBothCount(t *testing.T) {
 	f.gives("0", "1", "0", "1", "5", "5")
 }
 
-func TestGenerationOutsideThePatternIsReported(t *testing.T) {
+func TestGenerationOfAStoppedRunIsRead(t *testing.T) {
 	f := followLog(t, "in/*.log")
 	f.end()
 	f.rename("app.log", "app.log.2")
 	f.put("in/app.log.1", "n\n2\n")
 	f.put("in/app.log", "n\n3\n")
 	f.run()
+	f.gives("0", "1", "2", "3")
+}
+
+// The writer never closes the log, so no generation is read under the log's name.
+func TestOpenLogLosesNoGeneration(t *testing.T) {
+	for name, rotate := range rotations {
+		for _, stopped := range []bool{false, true} {
+			t.Run(name+" "+strconv.FormatBool(stopped), func(t *testing.T) {
+				f, want := followLog(t, "in/*.log"), []string{"0", "1"}
+				f.end()
+				f.rename("app.log", "first.log")
+				writer := f.add("app.log", "n\n2\n")
+				f.run()
+				f.warns("close or rotate it")
+				for i, generation := range []string{"1", "2"} {
+					if stopped {
+						f.end()
+					}
+					rotate(f, generation)
+					next := f.add("app.log", "n\n"+strconv.Itoa(i+3)+"\n")
+					f.must(writer.Close())
+					if writer, want = next, append(want, strconv.Itoa(i+2)); stopped {
+						f.run()
+					}
+					f.await("in", len(want))
+				}
+				f.must(writer.Close())
+				f.gives(append(want, "4")...)
+			})
+		}
+	}
+}
+
+func TestBackupBesideThePatternIsNoGeneration(t *testing.T) {
+	f := followLog(t, "in/*.log")
+	f.end()
+	f.put("in/b.log.20240501", "n\n2\n")
+	f.put("in/b.log", "n\n2\n3\n")
+	f.run()
+	f.warns("b.log.20240501")
+	f.must(os.Remove(f.path("b.log")))
+	f.put("in/z.log", "n\n9\n")
+	f.gives("0", "1", "2", "3", "9")
+}
+
+func TestOtherFilesBesideThePatternAreReported(t *testing.T) {
+	f := followLog(t, "in/*.log")
+	f.put("in/other.log.gz", "n\n7\n")
+	f.warns("other.log.gz")
+	f.put("in/unknown.log.1", "n\n8\n")
+	f.warns("unknown.log.1")
+	f.gives("0", "1")
+}
+
+func TestGenerationOlderThanTheStreamIsReported(t *testing.T) {
+	t.Parallel()
+	f := newLog(newSite(t), "in/*.log", func(s site) {
+		s.put("in/app.log.1", "n\n7\n")
+		s.must(os.Chtimes(s.dir+"/in/app.log.1", origin, origin))
+	})
 	f.warns("app.log.1")
-	f.gives("0", "1", "3")
+	f.end()
+	rotations["rename"](f, "")
+	f.put("in/app.log", "n\n2\n")
+	f.run()
+	f.warns("app.log.2")
+	f.gives("0", "1", "2")
 }
