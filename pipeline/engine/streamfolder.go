@@ -98,6 +98,9 @@ func (w *watching) list() (files []folderFile, stray []string, err error) {
 			files = append(files, f)
 		}
 	}
+	if err == nil && w.b.columnar == nil {
+		files, err = withRotatedTargets(files, paths[:matched])
+	}
 	return files, stray, err
 }
 
