@@ -200,10 +200,19 @@ func TestFloat32AndDecimal(t *testing.T) {
 func TestIntegersThatNoFloatEquals(t *testing.T) {
 	const text, changed = "id,f\n9007199254740993,0.5\n,1.5\n", "9007199254740993 to a float without changing it"
 	derived := func(expression string) []string { return steps(`"derive", x="`+expression+`"`, `"select", fields=[x]`) }
+	for _, expression := range []string{"id ?? f", "f < 1 ? id : f", "max(id ?? 0, f)"} {
+		dir := t.TempDir()
+		write(t, dir, "in.csv", text)
+		dsl := reading("in.csv", "", derived(expression)...)
+		if got := run(t, dir, dsl); got.err != nil || strings.Join(got.rows, " ") != `{"x":1.5}` || !strings.Contains(strings.Join(got.bad, ""), changed) {
+			t.Errorf("%s gives %s, rejects %s, %v", expression, got.rows, got.bad, got.err)
+		}
+	}
+	dir := t.TempDir()
+	write(t, dir, "in.csv", text)
+	withoutDLQ := strings.NewReplacer(`@dlq("file://bad.jsonl")`, "", `out.jsonl"`, `out.jsonl", on_error=fail`)
+	run(t, dir, withoutDLQ.Replace(reading("in.csv", ", on_error=fail", derived("id ?? f")...))).fails(t, changed)
 	checkAll(t, []fileCase{
-		{"else", "in.csv", text, "", derived("id ?? f"), "", changed},
-		{"if", "in.csv", text, "", derived("f < 1 ? id : f"), "", changed},
-		{"max", "in.csv", text, "", derived("max(id ?? 0, f)"), "", changed},
 		{"not chosen", "in.csv", text, "", derived("f ?? id"), `{"x":0.5} {"x":1.5}`, ""},
 		{"requested", "in.csv", text, "", derived("float(id) ?? f"), `{"x":9007199254740992} {"x":1.5}`, ""},
 		{"within arithmetic", "in.csv", text, "", derived("(id ?? f) * 0"), `{"x":0} {"x":0}`, ""},

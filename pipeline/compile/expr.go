@@ -37,7 +37,7 @@ func (s *scenario) expr(v lang.Value, in *schema, stream, want string) *operator
 		return nil
 	}
 	s.warnOfDateAsTime(v, n, in)
-	e := &operator.Expr{Text: text, Reads: n.Fields(), Copies: n.Op == expr.OpField && n.Nullable}
+	e := &operator.Expr{Text: text, Reads: n.Fields(), Copies: n.Op == expr.OpField && n.Nullable, KeepsIntegers: n.KeepIntegers()}
 	e.Field = plan.Field{Type: n.PlanType(), Layout: n.Layout(), Stored: storedOf(n, in), Nullable: want == "" && n.GivesNull()}
 	if n.Multiplies() {
 		e.Field.Type = s.widened(e.Field.Type)

@@ -36,13 +36,15 @@ func asSingle(n, other *Node) *Node {
 }
 
 // KeepIntegers has a row fail if an integer would be the result itself, as one of id ?? 0.5, and a float cannot hold it.
-func (n *Node) KeepIntegers() {
+// It reports whether that can happen.
+func (n *Node) KeepIntegers() (canFail bool) {
 	switch {
 	case n.Op == OpFloat && n.Rounding == Nearest && n.Args[0].Kind == Int:
-		n.Rounding = Exact
+		n.Rounding, canFail = Exact, true
 	case n.Op == OpElse, n.Op == OpIf, n.Op == OpCall && (n.Name == "min" || n.Name == "max"):
 		for _, arg := range n.Args {
-			arg.KeepIntegers()
+			canFail = arg.KeepIntegers() || canFail
 		}
 	}
+	return canFail
 }

@@ -396,14 +396,18 @@ func (t *Table) json(head format.Head, how format.Format[*jsonl.Table], cols *co
 }
 
 func (t *Table) csv(head format.Head, cols *columns, rows int) error {
-	names, unnamed, noHeader, err := csv.Names(head, t.Reading)
+	found, err := csv.Names(head, t.Reading)
 	if err != nil {
 		return err
 	}
+	names, unnamed, noHeader := found.Names, found.Unnamed, found.NoHeader
+	if found.Doubt != "" {
+		t.Notes = append(t.Notes, found.Doubt)
+	}
 	simple := t.Reading
 	simple.SimpleHeader = true
-	if others, _, _, err := csv.Names(head, simple); err == nil {
-		t.revisedHeader = !slices.Equal(names, others)
+	if others, err := csv.Names(head, simple); err == nil {
+		t.revisedHeader = !slices.Equal(names, others.Names)
 	}
 	t.Reading.NoHeader = t.Reading.NoHeader || noHeader
 	if noHeader {

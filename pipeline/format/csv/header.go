@@ -1,6 +1,7 @@
 package csv
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -8,8 +9,8 @@ import (
 )
 
 // Header returns which of the first records of a table names its columns, and whether that one holds values instead. There is
-// at least one record. afterBlank says of each whether a blank row is above it, and may be nil.
-func Header(records [][]string, afterBlank []bool) (at int, isRecord bool) {
+// at least one record. afterBlank says of each whether a blank row is above it, and may be nil. doubt is as of Columns.
+func Header(records [][]string, afterBlank []bool) (at int, isRecord bool, doubt string) {
 	s := &sample{afterBlank: afterBlank}
 	for _, r := range records {
 		s.width = max(s.width, len(r))
@@ -22,7 +23,17 @@ func Header(records [][]string, afterBlank []bool) (at int, isRecord bool) {
 	if at > 0 && s.isRecord(at) && s.names(at-1) && filled(s.records[at-1]) > 1 {
 		at--
 	}
-	return at, s.isRecord(at)
+	return at, s.isRecord(at), s.doubt(at)
+}
+
+// doubt returns a warning if nothing but its width tells a header from the records above it: no values below it, no blank line, and no
+// sign of a remark.
+func (s *sample) doubt(at int) string {
+	if at == 0 || s.names(at) || slices.Contains(s.afterBlank[:min(at+1, len(s.afterBlank))], true) || strings.HasPrefix(s.records[at-1][0], "#") {
+		return ""
+	}
+	return fmt.Sprintf("column names are taken from the row %s, so the rows above it are left out, from %s on; say where the header is with header_row= on @source",
+		format.Quote(s.records[at]), format.Quote(s.records[0][:1]))
 }
 
 // followsPreamble reports whether the record at a place is the header, although the one at first is as wide: a bank statement

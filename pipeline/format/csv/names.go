@@ -45,12 +45,20 @@ func kindOf(s string) kind {
 	return isNumber
 }
 
-// Names returns the columns of a file of which nothing is known, and the places of those that have
-// values but no name. noHeader is true where the first line is a record already, and then the names
-// are made up.
-func Names(head format.Head, how plan.Reading) (names []string, unnamed []int, noHeader bool, err error) {
+// Columns is what the beginning of a file says of its columns.
+type Columns struct {
+	Names   []string
+	Unnamed []int // the places of those that have values but no name
+	// NoHeader is true where the first line is a record already. The names are made up then.
+	NoHeader bool
+	// Doubt is a warning if the lines above the header may be records.
+	Doubt string
+}
+
+// Names returns the columns of a file of which nothing is known.
+func Names(head format.Head, how plan.Reading) (c Columns, err error) {
 	if isJSON(head.Data) {
-		return nil, nil, false, errJSON()
+		return c, errJSON()
 	}
 	t := &Table{Source: format.Source{Reading: how}}
 	seps, from := separators, 0
@@ -79,22 +87,22 @@ func Names(head format.Head, how plan.Reading) (names []string, unnamed []int, n
 		if err == nil {
 			err = format.ErrEmpty
 		}
-		return nil, nil, false, errs.E(errs.Invalid, op, "%w", err).WithHint("a CSV file begins with a line that names its columns")
+		return c, errs.E(errs.Invalid, op, "%w", err).WithHint("a CSV file begins with a line that names its columns")
 	}
-	names = best.records[best.header]
-	if noHeader = how.HeaderHeight() == 0 && best.isRecord(best.header); noHeader || how.NoHeader {
-		made := make([]string, len(names))
-		for i := range made {
-			made[i] = "c" + strconv.Itoa(i+1)
+	c.Names = best.records[best.header]
+	if c.NoHeader = how.HeaderHeight() == 0 && best.isRecord(best.header); c.NoHeader || how.NoHeader {
+		for i := range c.Names {
+			c.Names[i] = "c" + strconv.Itoa(i+1)
 		}
-		return made, nil, noHeader, nil
+		return c, nil
 	}
-	for i, name := range names {
+	c.Doubt = best.doubt(best.header)
+	for i, name := range c.Names {
 		if name == "" && slices.ContainsFunc(best.records[best.header+1:], func(r []string) bool { return i < len(r) && r[i] != "" }) {
-			unnamed = append(unnamed, i)
+			c.Unnamed = append(c.Unnamed, i)
 		}
 	}
-	return names, unnamed, false, nil
+	return c, nil
 }
 
 // isJSON reports whether a text begins as JSON does: with an object or with a list of them.

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/runink/runink/internal/errs"
@@ -29,19 +30,21 @@ type cropper struct {
 	number  int // of the last line that was read
 	open    int // lines since a quoted field began; 0 outside of one
 
+	later   *format.Later
 	footer  int
 	held    []byte
 	records []heldRecord // those that are not blank
 }
 
 type heldRecord struct {
-	start, line int  // in held, and in the text
+	start, line int // in held, and in the text
+	blankBelow  bool
 	broken      bool // it took several lines because of a quote that is not closed as it should be
 }
 
 // crop leaves out the lines around the table.
 func (t *Text) crop(options *plan.TableOptions) error {
-	c := &cropper{in: bufio.NewReader(t.Reader), options: options}
+	c := &cropper{in: bufio.NewReader(t.Reader), options: options, later: &t.Later}
 	if options.SkipFooter != nil {
 		c.footer = *options.SkipFooter
 	}
@@ -118,6 +121,8 @@ func (c *cropper) next(dst []byte) ([]byte, error) {
 		last.broken = last.broken || broken
 	} else if c.open > 0 || len(bytes.Trim(held[start:], separators+" \r\n\"\x1a")) > 0 { // spreadsheets save a blank row as its separators
 		c.records = append(c.records, heldRecord{start: start, line: c.number})
+	} else if len(c.records) > 0 {
+		c.records[len(c.records)-1].blankBelow = true
 	}
 	if len(c.records) <= c.footer {
 		return dst, nil
@@ -134,10 +139,18 @@ func (c *cropper) next(dst []byte) ([]byte, error) {
 func (c *cropper) end() error {
 	for i, r := range c.records {
 		if r.broken || c.open > 1 && i == len(c.records)-1 {
-			return errs.E(errs.Invalid, "read source", "a quote in line %d is never closed, so it is unclear where the footer begins", r.line).WithHint("close the quote in the file")
+			return errs.E(errs.Invalid, "read source", "a quote in line %d is never closed, so it is unclear where the footer begins", r.line).WithHint("close the quote in the file, or name the lines of the table with range=")
+		}
+		if r.blankBelow && i < len(c.records)-1 {
+			c.later.Add(BlankInFooter(c.records[0].line))
 		}
 	}
 	return io.EOF
+}
+
+// BlankInFooter is the note for a footer that begins in a row and has a blank row within it, which its author may have counted.
+func BlankInFooter(row int) string {
+	return fmt.Sprintf("skip_footer= does not count blank rows, so it leaves out all from row %d on; lower it if that is a record", row)
 }
 
 // followQuotes notes whether a line ends within a quoted field. It reports whether a field of the lines before ends badly.

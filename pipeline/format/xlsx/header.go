@@ -19,6 +19,7 @@ const (
 type header struct {
 	names       []string // by column
 	top, bottom int      // its rows; 0 where the sheet has no header
+	doubt       string   // as of csv.Columns
 }
 
 // head is the beginning of a sheet.
@@ -49,7 +50,7 @@ func (h *head) placed(top, bottom int) header {
 	if !merged {
 		cells = csv.SpreadHeader(cells)
 	}
-	return header{csv.JoinHeader(cells), top, bottom}
+	return header{names: csv.JoinHeader(cells), top: top, bottom: bottom}
 }
 
 // simple returns the header of one row that is found as that of a CSV file is. Blank rows help to tell it from a title, if asked.
@@ -61,11 +62,11 @@ func (h *head) simple(byBlankRows bool) header {
 			afterBlank = append(afterBlank, i > 0 && r.number > h.rows[i-1].number+1)
 		}
 	}
-	at, isRecord := csv.Header(records, afterBlank)
+	at, isRecord, doubt := csv.Header(records, afterBlank)
 	if isRecord {
 		return header{}
 	}
-	return header{records[at], h.rows[at].number, h.rows[at].number}
+	return header{records[at], h.rows[at].number, h.rows[at].number, doubt}
 }
 
 // detected also finds a header of several rows, by its merged cells.
@@ -128,7 +129,7 @@ func hasDuplicates(names []string) bool {
 func (h *head) forColumns(wanted []plan.Field) header {
 	candidates := []header{h.detected(), h.simple(false)}
 	for _, r := range h.rows {
-		candidates = append(candidates, header{r.texts(), r.number, r.number})
+		candidates = append(candidates, header{names: r.texts(), top: r.number, bottom: r.number})
 	}
 	width := 0
 	for _, r := range h.rows {

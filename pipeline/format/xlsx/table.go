@@ -88,6 +88,7 @@ func (t *table) findHeader(h *head, how *plan.Reading) header {
 		found = h.forColumns(t.text.Wanted)
 	} else if !how.SimpleHeader {
 		found = h.detected()
+		t.text.Later.Add(found.doubt)
 	}
 	if found.bottom != simple.bottom || !slices.Equal(found.names, simple.names) {
 		t.text.RevisedHeader, t.text.NeedsVersion4 = true, true
@@ -138,6 +139,9 @@ func (t *table) next() (row, error) {
 func (t *table) atFooter() (bool, error) {
 	if n := t.options.SkipFooter; n != nil {
 		more, err := t.readAhead(*n + 1)
+		if last := len(t.ahead) - 1; !more && last > 0 && t.ahead[last].number-t.ahead[0].number > last {
+			t.text.Later.Add(plaintext.BlankInFooter(t.ahead[0].number))
+		}
 		return !more, err
 	}
 	for n := 1; n <= maxFootnotes; n++ {
