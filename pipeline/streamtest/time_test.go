@@ -254,8 +254,12 @@ func TestRowThatMakesOthersLateIsNamed(t *testing.T) {
 	r.await("in", 7)
 	r.end()
 	want := fmt.Sprintf(`row="0 behind 1 at offset %d" column=at value=%s`, len(events("a", 2)), at(3000))
-	if got := <-log; !strings.Contains(got, want) {
-		t.Errorf("the warning is %s, want %s", got, want)
+	var got string // The warning of rejected rows may come first, depending on how the messages were batched.
+	for len(log) > 0 {
+		got += <-log
+	}
+	if !strings.Contains(got, want) {
+		t.Errorf("the warnings are %s, want %s", got, want)
 	}
 }
 
