@@ -24,8 +24,8 @@ import (
 //     are replaced, logs that are stored with their runs.
 //   - 3: quotas of stored bytes, audit records that are held for each herd, herds that are deleted with all they own,
 //     time and memory of blocks, the terms and the use of pipelines in the queue, their GPUs and their accounting.
-//   - 4: every command, key and stored field that release aeef829d does not know; holds and updates of single elements of
-//     arrays, and jobs with routable addresses.
+//   - 4: holds and updates of single elements of arrays, jobs with routable addresses, streams that release what other systems
+//     keep for them, disks that are resealed, and revoked boot programs.
 const StateVersion = 4
 
 const (
