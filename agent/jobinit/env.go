@@ -2,6 +2,7 @@ package jobinit
 
 import (
 	"fmt"
+	"iter"
 	"maps"
 	"os"
 	"slices"
@@ -76,7 +77,7 @@ func (e environment) entering(env ...[][]byte) variables {
 	maps.DeleteFunc(v, func(name, _ string) bool {
 		return strings.HasPrefix(name, "SLURM_STEP") || name == plain.LoginVariable || name == plain.SocketVariable
 	})
-	for name := range cores.GPUVariables(cores.UpTo(1), false) { // They number the GPUs of the submitter's node.
+	for name := range gpuVariableNames() { // They number the GPUs of the submitter's node.
 		delete(v, name)
 	}
 	v["PATH"] = commandDir + ":" + strings.TrimPrefix(v["PATH"], commandDir+":")
@@ -245,9 +246,12 @@ func (e environment) ofStep(g *v1.StepGrant, l *v1.StepLaunch) variables {
 
 func countDistinct(all []int32) int { return len(slices.Compact(slices.Sorted(slices.Values(all)))) }
 
+// gpuVariableNames lists the variables by which drivers select GPUs.
+func gpuVariableNames() iter.Seq[string] { return maps.Keys(cores.GPUVariables(cores.UpTo(1), false)) }
+
 // hideGPUs empties the variables of the drivers, which would show all GPUs without them.
 func (v variables) hideGPUs() {
-	for name := range cores.GPUVariables(cores.UpTo(1), false) {
+	for name := range gpuVariableNames() {
 		v.set(v[name] != "", "", name)
 	}
 	v.set(false, nil, "SLURM_GPUS_ON_NODE", "SLURM_STEP_GPUS")

@@ -79,7 +79,7 @@ func TestWhereTheTableOfATextIs(t *testing.T) {
 		{"records that get wider", "in.csv", "name,city\nAda,Oslo\nCy,Paris,FR\nDi,Rome,IT\nEd,Bern,CH\nFo,Linz,AT\n", "", steps(`"limit", n=1`), `{"Cy":"Di","Paris":"Rome","FR":"IT"}`, "header_row="},
 		{"one column with separators", "in.csv", "tags\nred\nred;blue\ngreen;red\nblue;green\n", "", steps(`"limit", n=1`), `{"red":"green","blue":"red"}`, "header_row="},
 		{"a title above texts", "in.csv", "Staff,,\nname,city,team\nAda,Oslo,a\n", "", nil, `{"name":"Ada","city":"Oslo","team":"a"}`, "header_row="},
-		{"a blank row in the footer", "in.csv", days + "Total,10\n,\nSource: us\n", ", skip_footer=2", nil, want, "all from row 4 on"},
+		{"a blank row in the footer", "in.csv", days + "Total,10\n,\nSource: us\n", ", skip_footer=2", nil, want, "the footer begins in row 4"},
 		{"header_row", "in.csv", "a,b\n1,2\n" + days, ", header_row=3", nil, want, ""},
 		{"header_row beyond the search", "in.csv", strings.Repeat("x,y\n", 30) + days, ", header_row=31", nil, want, ""},
 		{"a header of numbers", "in.csv", "10,20\n1,2\n", ", header_row=1", nil, `{"10":1,"20":2}`, ""},

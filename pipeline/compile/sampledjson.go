@@ -13,7 +13,7 @@ import (
 
 // sampledJSON is what the sample of a source has shown of a column of JSON.
 type sampledJSON struct {
-	listPaths map[string]bool // as of infer.Table.ListPaths
+	listPaths map[string]bool // see infer.Table.ListPaths
 	noLists   bool            // no value is itself a list
 	hasTexts  bool            // some values are texts that explode has taken from lists
 }

@@ -9,7 +9,7 @@ import (
 type logName struct {
 	dir   string
 	plain string // without the suffix of a compression
-	// stem is plain without a number or date at its end: app.log for app.log.1. It is empty if there is none.
+	// stem is plain without a number or date at its end: app.log for app.log.1. It is empty if the name has no such suffix.
 	stem string
 	// infixed is plain without a number or date before its extension: app.log for app-2024-05-01.log. It may be empty too.
 	infixed string

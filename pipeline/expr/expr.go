@@ -182,7 +182,7 @@ type builder struct {
 	src      string
 	fields   []plan.Field
 	params   []plan.Param
-	version4 bool // as of a Node
+	version4 bool // see Node.version4
 }
 
 func (p *builder) build(a ast.Node) (*Node, error) {

@@ -69,7 +69,7 @@ type spelling struct {
 	unevenShortClock       string
 	lists, singles         bool // JSON has lists, and other values
 	nullElements           bool
-	listPaths              map[string]bool // as of Table.ListPaths; true where an element is a text
+	listPaths              map[string]bool // see Table.ListPaths; true where an element is a text
 	nested                 int             // lists and objects so far
 }
 

@@ -401,7 +401,7 @@ func (t *Table) csv(head format.Head, cols *columns, rows int) error {
 		return err
 	}
 	names, unnamed, noHeader := found.Names, found.Unnamed, found.NoHeader
-	if found.Doubt != "" {
+	if found.Doubt != "" { // It begins with "column", which makes a warning of a note.
 		t.Notes = append(t.Notes, found.Doubt)
 	}
 	simple := t.Reading

@@ -82,7 +82,7 @@ type Expr struct {
 	Field   plan.Field // the column that holds its value, without a name
 	Reads   []string   // columns, in order of appearance
 	CanFail bool       // whether it can reject a row
-	// KeepsIntegers is the answer of expr.Node.KeepIntegers.
+	// KeepsIntegers says that a row can fail because its result is an integer that a float cannot hold.
 	KeepsIntegers bool
 	// Copies says that it is a column that can be null, and nothing else.
 	Copies bool

@@ -9,7 +9,7 @@ import (
 )
 
 // Header returns which of the first records of a table names its columns, and whether that one holds values instead. There is
-// at least one record. afterBlank says of each whether a blank row is above it, and may be nil. doubt is as of Columns.
+// at least one record. afterBlank says of each whether a blank row is above it, and may be nil. For doubt, see Columns.Doubt.
 func Header(records [][]string, afterBlank []bool) (at int, isRecord bool, doubt string) {
 	s := &sample{afterBlank: afterBlank}
 	for _, r := range records {

@@ -150,7 +150,7 @@ func (c *cropper) end() error {
 
 // BlankInFooter is the note for a footer that begins in a row and has a blank row within it, which its author may have counted.
 func BlankInFooter(row int) string {
-	return fmt.Sprintf("skip_footer= does not count blank rows, so it leaves out all from row %d on; lower it if that is a record", row)
+	return fmt.Sprintf("skip_footer= does not count blank rows, so the footer begins in row %d; lower skip_footer= if that row is a record", row)
 }
 
 // followQuotes notes whether a line ends within a quoted field. It reports whether a field of the lines before ends badly.

@@ -19,7 +19,7 @@ const (
 type header struct {
 	names       []string // by column
 	top, bottom int      // its rows; 0 where the sheet has no header
-	doubt       string   // as of csv.Columns
+	doubt       string   // see csv.Columns.Doubt
 }
 
 // head is the beginning of a sheet.

@@ -151,7 +151,7 @@ func (r *rows) appendAncestors(dst []byte, a *ancestor) []byte {
 			value.name = prefix + "_" + g.name
 			columns.children = append(columns.children, &value)
 		} else if !a.holdsRows[g.name] {
-			r.encoder.later.Add(fmt.Sprintf("the element <%s> repeats in a <%s>, so the rows there have no %s_%[1]s; read it with element=%[2]s and explode", g.name, a.name, prefix))
+			r.encoder.later.Add(fmt.Sprintf("the element <%s> repeats within <%s>, so the rows there have no %s_%[1]s; to get all its values, use element=%[2]s and explode", g.name, a.name, prefix))
 		}
 	}
 	if r.observer != nil {
