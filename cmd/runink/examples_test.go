@@ -59,7 +59,7 @@ var parsedOnly = map[string]string{
 	"runink node reseal n1":                               "covered by TestReseal, with its own machine",
 	"runink image revoke --keys site-keys old/runink.efi": "covered by TestRevokeAnImage, with its own image",
 
-	"runink node allow signed/runink.efi signed/snponly.efi":           "covered by TestAttestedRack, with its own image",
+	"runink node allow signed/runink.efi signed/snponly.efi":           "covered by TestAttestedWorkerRecovers, with its own image",
 	"runink node forbid old/runink.efi":                                "as above",
 	"runink node unlock n1 --address 10.0.0.11 --fingerprint sha256:…": "as above",
 

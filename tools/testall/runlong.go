@@ -8,17 +8,17 @@ import (
 	"time"
 )
 
-// exclusivePackages lists the packages whose long tests inject faults and measure leases or speed, so nothing else
-// may run concurrently. The long tests of other packages mostly wait for firmware and kernels, which use one CPU, so
-// two of those packages run at a time.
-var exclusivePackages = []string{"tools/e2e", "tools/e2e/processes", "tools/docs"}
+// exclusivePackages lists the packages that run on their own. tools/e2e emulates three machines, which keeps two CPUs
+// busy, and its tests wait for leases that expire by the host's clock. The other packages' tests mostly use one CPU,
+// so two of those packages run at a time.
+var exclusivePackages = []string{"tools/e2e"}
 
 // longPart returns the part that a long test belongs to: image, bench or cluster.
 func longPart(l longTest) string {
-	switch l.test {
-	case "TestReproducible":
+	switch {
+	case l.test == "TestReproducible":
 		return "image"
-	case "TestBenchmarksPage":
+	case l.pkg == "tools/bench":
 		return "bench"
 	}
 	return "cluster"

@@ -126,6 +126,31 @@ func TestReseal(t *testing.T) {
 	s.awaitLines(`the state disk is sealed again`, vm.ReadyLine)
 }
 
+// An upgrade revokes the image that it replaces. The encrypted disk still unlocks, and neither the cluster nor the
+// firmware accepts the old image afterwards.
+//
+//test:covers init/revoke.go init/encrypt.go init/upgrade.go internal/trust/efi internal/trust/diskkey internal/trust/secureboot
+func TestUpgradeRevokesTheOldImage(t *testing.T) {
+	s := newSite(t)
+	signtest.Must(t, os.WriteFile(s.file("vars"), enrolledKeys(t, s.file("keys")), 0o600))
+	tpmtest.New(t, s.file("tpm"))
+	signtest.Must(t, s.vm.Configure(func(c *qemu.MachineConfig) { c.TPM = s.file("tpm") }))
+	oldImage, _ := s.sign(cloudImage)
+	s.boot("media", virtio(s.writeMedium("disk", oldImage, s.run("token", "create", "-q", "--node", "n2", "--role", "worker")...)))
+	s.awaitLines(`status disk: ready: encrypted`, vm.ReadyLine)
+
+	s.run("node", "forbid", "--revoke", oldImage)
+	s.run("image", "revoke", "--keys", s.file("keys"), oldImage)
+	nextImage, id := s.sign(cloudImage)
+	s.upgrade(nextImage, "", func() {
+		s.awaitLines(verifiedLine(id)+` from=`+nodedisk.TrialProgram, imageKeptLine, `the firmware now rejects the revoked images`)
+		s.awaitLines(verifiedLine(id), `the state disk is sealed again`, vm.ReadyLine)
+	})
+	s.upgrade(oldImage, "revoked", nil)
+	s.boot("media", virtio(s.writeMedium("iso", oldImage, "--node", "old")))
+	s.awaitLines(accessDeniedLine)
+}
+
 // withOtherOwner changes the owner GUID of each Runink key in an OVMF variable store. That GUID ends in "runink".
 func withOtherOwner(vars []byte) []byte {
 	return bytes.ReplaceAll(vars, []byte("\x9d\x41runink"), []byte("\x9d\x42runink"))

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/internal/trust/secureboot/signtest"
 	"github.com/runink/runink/qemu"
 	"github.com/runink/runink/tools/e2e/topology"
+	"github.com/runink/runink/tools/released"
 	"github.com/runink/runink/tools/testcluster"
 	"github.com/runink/runink/tools/testcluster/vm"
 )
@@ -72,6 +73,18 @@ func (s *site) writeMedium(kind, image string, args ...string) string {
 		s.t.Fatalf("%v\n%s", err, out)
 	}
 	return file
+}
+
+// enrolledKeys writes a site's signing keys to dir, and returns an OVMF variable store in which they are enrolled. A
+// test that is not about enrolment saves one boot by starting with these.
+func enrolledKeys(t *testing.T, dir string) (vars []byte) {
+	t.Helper()
+	from := released.UnpackEncrypted(t, released.Newest())
+	signtest.Must(t, os.RemoveAll(dir))
+	signtest.Must(t, os.Rename(filepath.Join(from, released.SiteKeys), dir))
+	vars, err := os.ReadFile(filepath.Join(from, released.Firmware))
+	signtest.Must(t, err)
+	return vars
 }
 
 func virtio(file string) qemu.Media { return qemu.Media{Bus: qemu.Virtio, Path: file} }
