@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -32,6 +34,7 @@ func (e *retryableError) Unwrap() error { return e.error }
 // retry calls try until it returns nil or an error that is not retryable. The retry count is reset whenever an
 // attempt makes progress.
 func (w *httpConnector) retry(ctx context.Context, try func() (progressed bool, err error)) error {
+	backoff := retry.Exponential(w.initialBackoff, maxRetryAfter)
 	for retries := 0; ; retries++ {
 		progressed, err := try()
 		if progressed {
@@ -46,14 +49,8 @@ func (w *httpConnector) retry(ctx context.Context, try func() (progressed bool, 
 		case retryable.retryAfter > maxRetryAfter:
 			return &connector.Error{Err: fmt.Errorf("%w and requested a retry in %s", retryable.error, retryable.retryAfter), Hint: "run the pipeline again after that time"}
 		}
-		delay := retryable.retryAfter
-		if delay == 0 {
-			delay = w.initialBackoff << retries
-		}
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := retry.Sleep(ctx, cmp.Or(retryable.retryAfter, backoff.Delay(retries))); err != nil {
+			return err
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/sdk/connector/trust"
 )
@@ -52,20 +53,19 @@ func open(ctx context.Context, p *parsedEndpoint, auth string, extraOptions ...j
 // connect opens a connection. The client library does not retry, so connect retries for about 12 seconds to give a
 // server time to restart.
 func connect(ctx context.Context, p *parsedEndpoint, d *dialer, options []nats.Option) (*nats.Conn, error) {
-	const initialDelay, maxDelay = 100 * time.Millisecond, 6400 * time.Millisecond
-	for delay := initialDelay; ; delay *= 2 {
+	const maxRetries = 7
+	backoff := retry.Exponential(100*time.Millisecond, time.Minute)
+	for {
 		c, err := nats.Connect("nats://"+strings.Join(p.servers, ",nats://"), options...)
 		if err == nil {
 			return c, nil
 		}
 		err = explain(d.cause(err), "connect to %s", strings.Join(p.servers, ", "))
-		if e, ok := errors.AsType[*connector.Error](err); ok && e.Permanent || delay > maxDelay {
+		if e, ok := errors.AsType[*connector.Error](err); ok && e.Permanent || backoff.Retries() == maxRetries {
 			return nil, err
 		}
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := backoff.Wait(ctx); err != nil {
+			return nil, err
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cloudsoda/go-smb2"
 
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -35,7 +36,8 @@ func (c *client) withShare(ctx context.Context, p parsedEndpoint, auth string, t
 	if err != nil {
 		return err
 	}
-	for retries := 0; ; retries++ {
+	backoff := retry.Exponential(initialBackoff, time.Minute)
+	for {
 		share, err := c.mount(ctx, p, creds)
 		progressed := false
 		if err == nil {
@@ -45,7 +47,7 @@ func (c *client) withShare(ctx context.Context, p parsedEndpoint, auth string, t
 			return nil
 		}
 		if progressed {
-			retries = 0
+			backoff.Reset()
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -54,13 +56,11 @@ func (c *client) withShare(ctx context.Context, p parsedEndpoint, auth string, t
 		if lost {
 			err = errors.Join(err, c.disconnect())
 		}
-		if !lost && !isBusy(err) || retries == maxRetries {
+		if !lost && !isBusy(err) || backoff.Retries() == maxRetries {
 			return err
 		}
-		select {
-		case <-time.After(initialBackoff << retries):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := backoff.Wait(ctx); err != nil {
+			return err
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"net/netip"
 	"time"
+
+	"github.com/runink/runink/internal/retry"
 )
 
 // transport exchanges messages with DHCP servers. Each method tries for several seconds. It returns a validated
@@ -30,7 +32,7 @@ type client struct {
 	bind         func(*lease) error // applies a lease to the interface; a nil lease removes it
 	lease        *lease             // the currently bound lease
 	carrierDowns int                // how often the carrier had gone down when the lease was last known to be valid
-	backoff      time.Duration      // delay before the next Discover
+	failures     int                // consecutive failed attempts to discover a lease
 	retryAt      time.Time          // when to retry after a failed attempt to extend the lease
 
 	trial // see trial.go
@@ -132,18 +134,20 @@ func (c *client) discover(ctx context.Context, changed <-chan struct{}) {
 		err = c.accept(l, "discovered")
 	}
 	if err == nil {
-		c.backoff = 0
+		c.failures = 0
 		return
 	}
 	if ctx.Err() != nil {
 		return
 	}
-	c.backoff = min(max(2*c.backoff, initialBackoff), maxBackoff)
+	first := initialBackoff
 	if errors.Is(err, errInUse) {
-		c.backoff = max(c.backoff, inUseWait)
+		first = inUseWait
 	}
-	c.log.Warn("no lease", "err", err, "again_in", c.backoff)
-	wait(ctx, c.backoff, changed)
+	delay := retry.Exponential(first, maxBackoff).Delay(c.failures)
+	c.failures++
+	c.log.Warn("no lease", "err", err, "again_in", delay)
+	wait(ctx, delay, changed)
 }
 
 // confirm asks whether the address is still valid after the link was down. If no server replies, the address is kept

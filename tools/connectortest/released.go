@@ -2,6 +2,7 @@ package connectortest
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,10 +11,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/pipeline/local"
+	"github.com/runink/runink/tools/wait"
 )
 
 // captureEnv makes the stored-checkpoint tests record a release's checkpoints instead of testing them. Its value is
@@ -65,14 +66,19 @@ func (s Stored) capture(t *testing.T, releaseDir, program string) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	for began := time.Now(); time.Since(began) < streamTimeout; time.Sleep(10 * time.Millisecond) {
-		if last, err := local.ReadState(state, "t"); err == nil && last != nil && s.Captured(last) {
-			break
+	captured := func() error {
+		last, err := local.ReadState(state, "t")
+		if err == nil && (last == nil || !s.Captured(last)) {
+			return errors.New("the run has not made enough progress")
 		}
+		return err
 	}
+	ctx, cancel := context.WithTimeout(t.Context(), streamTimeout)
+	defer cancel()
+	waitErr := wait.Until(ctx, "a checkpoint of the release's run", captured)
 	exitErr := errors.Join(cmd.Process.Kill(), cmd.Wait())
-	if last, err := local.ReadState(state, "t"); last == nil || !s.Captured(last) {
-		t.Fatalf("the release's run did not make enough progress: %v\n%s", errors.Join(err, exitErr), &log)
+	if err := errors.Join(waitErr, captured()); err != nil {
+		t.Fatalf("%v\n%s", errors.Join(err, exitErr), &log)
 	}
 	CopyDir(t, state, filepath.Join(releaseDir, "state"))
 	if s.SaveServerState != nil {

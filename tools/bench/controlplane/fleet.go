@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/tools/bench/measure"
 	"github.com/runink/runink/tools/testcluster/namespaces"
 )
@@ -109,7 +110,7 @@ func (f *fleetBench) startWorkers(ctx context.Context) (stop func()) {
 	var wg sync.WaitGroup
 	for i, n := range f.nodes {
 		wg.Go(func() {
-			if sleep(ctx, time.Duration(i)*time.Second/50) == nil {
+			if retry.Sleep(ctx, time.Duration(i)*time.Second/50) == nil {
 				n.run(ctx)
 			}
 		})
@@ -128,7 +129,7 @@ func (f *fleetBench) firstBoot(ctx context.Context) error {
 	var cpu, seconds float64
 	var err error
 	for range 2 { // During the first interval, the leader is still distributing the peer list to the nodes.
-		if cpu, seconds, err = f.measure("rest", func() error { return sleep(ctx, f.Rest) }); err != nil {
+		if cpu, seconds, err = f.measure("rest", func() error { return retry.Sleep(ctx, f.Rest) }); err != nil {
 			return err
 		}
 	}
@@ -172,7 +173,7 @@ func (f *fleetBench) measureUntilLeased(ctx context.Context, name string) error 
 			if i < 0 {
 				return nil
 			}
-			if err := sleep(ctx, 100*time.Millisecond); err != nil {
+			if err := retry.Sleep(ctx, 100*time.Millisecond); err != nil {
 				return fmt.Errorf("worker %d has no lease: %w; last error: %v\n%s", i, err, f.nodes[i].lastError.Load(), f.c.Logs())
 			}
 		}

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	random "math/rand/v2"
 	"net/netip"
 	"path/filepath"
 	"sync/atomic"
@@ -18,6 +17,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/tools/testcluster/namespaces"
 )
@@ -46,14 +46,14 @@ func newFleetNode(c *namespaces.Cluster, dir string, i int) *fleetNode {
 // run simulates one boot of the node, and reconnects with backoff until ctx is cancelled.
 func (n *fleetNode) run(ctx context.Context) {
 	var api *apiclient.Client
-	const minBackoff = 100 * time.Millisecond
-	for boot, wait := rand.Text(), minBackoff; sleep(ctx, wait-random.N(wait/3)) == nil; wait = min(2*wait, 5*time.Second) {
+	boot, backoff := rand.Text(), retry.Jittered(100*time.Millisecond, 5*time.Second)
+	for backoff.Wait(ctx) == nil {
 		var err error
 		if api == nil {
 			api, err = n.connect(ctx)
 		}
 		if err == nil {
-			err = n.session(ctx, api, boot, func() { wait = minBackoff / 2 })
+			err = n.session(ctx, api, boot, backoff.Reset)
 			api.AbandonAddress()
 		}
 		n.lastError.Store(fmt.Sprint(err))
@@ -100,13 +100,13 @@ func (n *fleetNode) session(ctx context.Context, api *apiclient.Client, boot str
 				api.Preconnect()
 			}
 			beat := &v1.Heartbeat{Seq: seq, SentBoottime: time.Now().UnixNano(), Healthy: true, Now: timestamppb.Now()}
-			err = cmp.Or(stream.Send(&v1.AgentMessage{Message: &v1.AgentMessage_Heartbeat{Heartbeat: beat}}), sleep(ctx, apiclient.AlignInterval(interval)))
+			err = cmp.Or(stream.Send(&v1.AgentMessage{Message: &v1.AgentMessage_Heartbeat{Heartbeat: beat}}), retry.Sleep(ctx, apiclient.AlignInterval(interval)))
 		}
 		return err
 	})
 	g.Go(func() (err error) {
 		for err == nil {
-			err = cmp.Or(sleep(ctx, apiclient.AlignInterval(10*time.Second)), syncSystems())
+			err = cmp.Or(retry.Sleep(ctx, apiclient.AlignInterval(10*time.Second)), syncSystems())
 		}
 		return err
 	})
@@ -124,12 +124,4 @@ func (n *fleetNode) session(ctx context.Context, api *apiclient.Client, boot str
 		}
 	})
 	return g.Wait()
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/tools/servers/ganesha"
 	"github.com/runink/runink/tools/smallsystem"
 	"github.com/runink/runink/tools/testcluster/vm"
+	"github.com/runink/runink/tools/wait"
 )
 
 // Diskless measures the time from powering on a diskless node to the output of a job that was waiting for the
@@ -102,10 +103,15 @@ func timeFirstOutput(ctx context.Context, c *vm.Cluster, node, file string) (t b
 	}
 	// When a machine replaces a node, it must wait for the old node's lease to expire. Wait for the expiry here,
 	// because it is not part of the boot time.
-	for state := ""; !strings.Contains(state, " lost"); time.Sleep(time.Second) {
-		if state, err = c.CLI.Run(ctx, "node", "get", node); err != nil {
-			return t, err
+	err = wait.Until(ctx, "the lease of "+node+" to expire", func() error {
+		state, err := c.CLI.Run(ctx, "node", "get", node)
+		if err == nil && !strings.Contains(state, " lost") {
+			return errors.New("the node is not lost yet")
 		}
+		return err
+	})
+	if err != nil {
+		return t, err
 	}
 	if _, err := c.CLI.Run(ctx, "run", "--herd", "lab", "--chdir", "/home", "--", "sh", "-c", "hostname >"+filepath.Base(file)); err != nil {
 		return t, err
