@@ -100,7 +100,7 @@ var parsedOnly = map[string]string{
 	"runink lineage 1hkz3v0c8q2m4x7a":                          "as above",
 	"runink logs -f 1hkz3v0c8q2m4x7a":                          "no slice has started; see TestLogsOfEveryAttempt",
 	"runink logs 1hkz3v0c8q2m4x7a join-airport":                "as above",
-	"runink node upgrade":                                      "needs a systemd host; see TestJoinUnderSystemd",
+	"runink node upgrade":                                      "needs a systemd host; see TestUpgradeUnderSystemd",
 	"runink node upgrade n4 n5 --binary ./runink":              "as above",
 	"runink node upgrade --image build/metal":                  "needs a node that boots from its disk; see TestDisk",
 	"runink trial --config /var/lib/runink/config.json":        "as above",

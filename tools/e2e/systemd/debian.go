@@ -61,7 +61,7 @@ Restart=always
 const script = `modprobe virtio_console
 until [ -e /dev/virtio-ports/` + Port + ` ]; do sleep 0.1; done
 exec 3<>/dev/virtio-ports/` + Port + `
-echo "boot $(cat /proc/sys/kernel/random/boot_id)" >&3
+echo boot >&3
 while read -r -u 3 id text; do
   out=$(bash -c "$(printf %s "$text" | base64 -d)" 2>&1 3>&- </dev/null)
   echo "$id $? $(printf %s "$out" | base64 -w0)" >&3

@@ -17,7 +17,7 @@ import (
 
 // shell runs commands in the guest. It sends them over a serial port to the guest's command service.
 type shell struct {
-	boots chan string // receives the boot ID whenever the service starts
+	boots chan struct{} // receives a value whenever the service starts
 
 	mu             sync.Mutex
 	conn           net.Conn
@@ -31,7 +31,7 @@ type commandResult struct {
 }
 
 func newShell() *shell {
-	return &shell{boots: make(chan string, 16), pendingResults: map[string]chan commandResult{}}
+	return &shell{boots: make(chan struct{}, 16), pendingResults: map[string]chan commandResult{}}
 }
 
 // serve reads the guest's responses until the machine powers off.
@@ -47,8 +47,8 @@ func (s *shell) serve(conn net.Conn) {
 			return
 		}
 		f := strings.Fields(line)
-		if len(f) == 2 && f[0] == "boot" {
-			s.boots <- f[1]
+		if len(f) == 1 && f[0] == "boot" {
+			s.boots <- struct{}{}
 			continue
 		}
 		if len(f) < 2 {
@@ -112,14 +112,12 @@ func (s *shell) run(ctx context.Context, t *testing.T, text string) string {
 	return out
 }
 
-// awaitBoot waits for the guest to boot and returns its boot ID.
-func (s *shell) awaitBoot(ctx context.Context, t *testing.T) string {
+// awaitBoot waits for the guest to boot.
+func (s *shell) awaitBoot(ctx context.Context, t *testing.T) {
 	t.Helper()
 	select {
-	case id := <-s.boots:
-		return id
+	case <-s.boots:
 	case <-ctx.Done():
 		t.Fatalf("the guest did not boot: %v", context.Cause(ctx))
-		return ""
 	}
 }

@@ -140,6 +140,10 @@ func (s *site) powerOn(ctx context.Context, g *Guest, host string) error {
 	m := s.Machine(host)
 	err := m.Configure(func(cfg *qemu.MachineConfig) {
 		cfg.Kernel, cfg.Initrd, cfg.Cmdline = g.Kernel, g.Initrd, Cmdline
+		// QEMU 7.2 keeps its translated code across a reset, and scans a page's translations on every store to that
+		// page. Once the guest has run many programs, the next boot can therefore stall for minutes. So a reboot ends
+		// the QEMU process, and the test starts a new one.
+		cfg.PowerOffOnReboot = true
 		cfg.Disks = nil
 		for _, name := range []string{"root", "payload", "state"} {
 			cfg.Disks = append(cfg.Disks, qemu.Disk{Path: disk(name), Serial: name})
@@ -166,47 +170,56 @@ func copyFile(from, to string) error {
 	return errors.Join(err, out.Close())
 }
 
-// This test covers the full lifecycle of an ordinary host as a node, on one machine. The host is rejected while it
-// uses cgroup v1. It then joins with one command, is upgraded, and runs slices within their limits. Next, its agent,
-// watchdog and keeper are stopped in turn. An unkillable slice forces a reboot, after which the node becomes ready
-// automatically. Finally, the host leaves the cluster.
+// This test covers the lifecycle of an ordinary host as a node, on one machine. The host is rejected while it uses
+// cgroup v1. It then joins with one command and runs slices within their limits. Next, its agent, watchdog and keeper
+// are stopped in turn. An unkillable slice forces a reboot, after which the node becomes ready automatically. Finally,
+// the host leaves the cluster.
 //
-//test:covers init/host cmd/runink/nodecmd cmd/runink/node_upgrade.go internal/node/release slice agent docs/operate/host.md internal/admin/upgrade
+//test:covers init/host cmd/runink/nodecmd slice agent docs/operate/host.md
 func TestJoinUnderSystemd(t *testing.T) {
-	// The timeout applies to each step. All steps together take 14 minutes on an idle host, and up to four times as
-	// long while other machines are running.
-	ctx, cancel := context.WithCancelCause(t.Context())
-	defer cancel(nil)
-	const stepLimit = 20 * time.Minute
-	stepTimer := time.AfterFunc(stepLimit, func() { cancel(errors.New("the step timed out")) })
-	defer stepTimer.Stop()
-	s := newSite(ctx, t, 0, "", debian)
-	boot := s.sh.awaitBoot(ctx, t)
-	if _, err := s.CLI.Run(ctx, "herd", "put", "hosts"); err != nil {
-		t.Fatal(err)
-	}
-	for _, step := range []struct {
-		name string
-		run  func(context.Context, *testing.T, *site)
-	}{
+	runSteps(t, []step{
 		{"a host with cgroup v1 is rejected", testCgroupV1Rejected},
 		{"the host joins with one command", testJoin},
-		{"the host is upgraded with one command", testUpgrade},
-		{"an upgrade that never becomes ready is rolled back", testRollback},
 		{"a memory hog is killed at its limit", testMemoryLimit},
 		{"a user runs batch jobs within their limits", testBatchJobs},
 		{"jobs survive an NFS server outage", testNFSOutage},
 		{"a slice survives when its agent is killed", testAgentKilled},
 		{"fencing is not enforced without the watchdog", testWatchdogStopped},
-		{"an unkillable slice reboots the machine", func(ctx context.Context, t *testing.T, s *site) { testUnkillableSlice(ctx, t, s, boot) }},
+		{"an unkillable slice reboots the machine", testUnkillableSlice},
 		{"leaving removes everything", testLeave},
-	} {
-		began := time.Now()
-		stepTimer.Reset(stepLimit)
+	})
+}
+
+// A host is upgraded, and a second upgrade is rolled back. The host must then still run slices and leave cleanly.
+//
+//test:covers init/host cmd/runink/nodecmd cmd/runink/node_upgrade.go internal/node/release internal/admin/upgrade
+func TestUpgradeUnderSystemd(t *testing.T) {
+	runSteps(t, []step{
+		{"the host joins with one command", testJoin},
+		{"the host is upgraded with one command", testUpgrade},
+		{"an upgrade that never becomes ready is rolled back", testRollback},
+		{"a slice survives when its agent is killed", testAgentKilled},
+		{"leaving removes everything", testLeave},
+	})
+}
+
+// step is a subtest that depends on the steps before it.
+type step struct {
+	name string
+	run  func(context.Context, *testing.T, *site)
+}
+
+// runSteps boots an appliance node and a Debian machine, and runs the steps until one fails.
+func runSteps(t *testing.T, steps []step) {
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
+	defer cancel()
+	s := newSite(ctx, t, 0, "", debian)
+	s.sh.awaitBoot(ctx, t)
+	s.operate(ctx, t, "herd put hosts")
+	for _, step := range steps {
 		if !t.Run(step.name, func(t *testing.T) { step.run(ctx, t, s) }) {
-			return // each step depends on the previous one
+			return
 		}
-		t.Logf("%5.1f s %s", time.Since(began).Seconds(), step.name)
 	}
 }
 
@@ -420,7 +433,7 @@ func testWatchdogStopped(ctx context.Context, t *testing.T, s *site) {
 	}
 }
 
-func testUnkillableSlice(ctx context.Context, t *testing.T, s *site, oldBootID string) {
+func testUnkillableSlice(ctx context.Context, t *testing.T, s *site) {
 	console := s.Machine(debian).Console
 	id := s.start(ctx, t, "hold")
 	s.awaitHolding(ctx, t, id, 1)
@@ -432,12 +445,18 @@ func testUnkillableSlice(ctx context.Context, t *testing.T, s *site, oldBootID s
 	mark := console.Mark()
 	s.sh.run(ctx, t, "p="+slicePIDs+"; fsfreeze --freeze /var/lib/runink && kill -USR1 $p && until grep -qs '^State:.D' /proc/$p/task/*/status; do sleep 0.1; done")
 	s.sh.run(ctx, t, "systemctl kill --kill-whom=main --signal=KILL runink-keeper")
-	if _, _, err := console.Wait(ctx, mark, regexp.MustCompile(`runink-watchdog: REBOOT NOW: slices outlived the keeper by `)); err != nil {
+	for _, line := range []string{`runink-watchdog: REBOOT NOW: slices outlived the keeper by `, `reboot: Restarting system`} {
+		if _, _, err := console.Wait(ctx, mark, regexp.MustCompile(line)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.Machine(debian).Wait(ctx); err != nil { // see PowerOffOnReboot in powerOn
 		t.Fatal(err)
 	}
-	if newBootID := s.sh.awaitBoot(ctx, t); newBootID == oldBootID {
-		t.Fatal("the machine did not reboot")
+	if err := s.PowerOn(ctx, debian); err != nil {
+		t.Fatal(err)
 	}
+	s.sh.awaitBoot(ctx, t)
 	// The node becomes ready without intervention, and the run continues on it.
 	s.awaitNode(ctx, t, "ready again", func(n node) bool { return n.State == "ready" && !n.isUnenforced(fencing) })
 	s.awaitHolding(ctx, t, id, 3)
