@@ -58,7 +58,8 @@ func TestConnectorOfThePage(t *testing.T) {
 	run := func(workDir, name string, args ...string) (string, error) {
 		t.Helper()
 		cmd := exec.Command(name, args...)
-		cmd.Dir, cmd.Env = workDir, append(os.Environ(), "GOBIN="+bin, "GOFLAGS=-mod=mod", "GOWORK=off")
+		// Keep the caller's GOFLAGS, because other flags would miss the build cache for every package.
+		cmd.Dir, cmd.Env = workDir, append(os.Environ(), "GOBIN="+bin, "GOFLAGS="+os.Getenv("GOFLAGS")+" -mod=mod", "GOWORK=off")
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
