@@ -244,7 +244,14 @@ func (w *Loader) syntheticTime() *types.Package {
 // listExports runs go list to get the export data of the given packages and all their dependencies.
 func (w *Loader) listExports(paths []string) {
 	args := append([]string{"list", "-e", "-export", "-deps", "-json=ImportPath,Export,Error"}, gomod.CompileFlags()...)
-	env := append(os.Environ(), "CGO_ENABLED=0")
+	// An early interrupt makes the go command leave its temporary directory behind, so give it one that we remove.
+	tmp, err := os.MkdirTemp(os.Getenv("GOTMPDIR"), "runink-check-")
+	if err != nil {
+		w.listErr = fmt.Errorf("go list: %w", err)
+		return
+	}
+	defer os.RemoveAll(tmp)
+	env := append(os.Environ(), "CGO_ENABLED=0", "GOTMPDIR="+tmp)
 	if w.modDir != "" {
 		modfile, err := w.writeModfileWithSDK()
 		if err != nil {
@@ -259,7 +266,7 @@ func (w *Loader) listExports(paths []string) {
 	}
 	cmd := exec.CommandContext(w.ctx, "go", append(args, paths...)...)
 	cmd.Dir, cmd.Env = w.dir, env
-	// Interrupt the go command instead of killing it, so that it removes its temporary directory.
+	// The go command waits for its compilers if it is interrupted, but not if it is killed.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 10 * time.Second
 	var stderr bytes.Buffer
