@@ -3,9 +3,11 @@
 package main
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -22,6 +24,12 @@ func TestBenchmarksPage(t *testing.T) {
 	commands := regexp.MustCompile(`(?m)^make (\S+)(?: ARGS="([^"]*)")? *(?:#.*)?$`).FindAllStringSubmatch(string(page), -1)
 	if want := strings.Count(string(page), "\nmake "); len(commands) != want || want < 4 {
 		t.Fatalf("understood %d of the page's %d commands; want all of them, and at least 4", len(commands), want)
+	}
+	tested := slices.Concat(slices.Collect(maps.Values(families()))...)
+	for _, g := range groups() {
+		if !slices.Contains(tested, g.name) {
+			t.Errorf("no test runs the group %s; add it to families in groups_test.go", g.name)
+		}
 	}
 	for _, c := range commands {
 		switch target, args := c[1], c[2]; {

@@ -247,7 +247,7 @@ func (w *Loader) listExports(paths []string) {
 	// An early interrupt makes the go command leave its temporary directory behind, so give it one that we remove.
 	tmp, err := os.MkdirTemp(os.Getenv("GOTMPDIR"), "runink-check-")
 	if err != nil {
-		w.listErr = fmt.Errorf("go list: %w", err)
+		w.listErr = fmt.Errorf("cannot create a temporary directory; check TMPDIR and GOTMPDIR: %w", err)
 		return
 	}
 	defer os.RemoveAll(tmp)
