@@ -235,57 +235,6 @@ func (l *lowerer) scan(r *scan, need *columnSet) stream {
 	return s
 }
 
-func callText(c result, names map[*column]string) string {
-	args := make([]string, len(c.args))
-	for i, a := range c.args {
-		args[i] = a.text(names)
-	}
-	return c.function + "(" + strings.Join(args, ", ") + ")"
-}
-
-func usedCalls(calls []result, need *columnSet) []result {
-	return slices.DeleteFunc(slices.Clone(calls), func(c result) bool { return !need.has[c.column] })
-}
-
-func (l *lowerer) aggregate(r *aggregate, need *columnSet) stream {
-	calls := usedCalls(r.calls, need)
-	if len(calls) == 0 {
-		calls = []result{count()}
-	}
-	in := l.lower(r.in, slices.Concat(r.keys, columnsOf(resultArgs(calls)...)))
-	out := l.add(r.at, "aggregate", in, list("key", in.namesOf(r.keys)))
-	out.fields = in.namesOf(r.keys)
-	maps.DeleteFunc(out.names, func(c *column, _ string) bool { return !slices.Contains(r.keys, c) })
-	for _, c := range calls {
-		l.define(&out, c.column, callText(c, in.names))
-	}
-	return out
-}
-
-func (l *lowerer) window(r *window, need *columnSet) stream {
-	calls := usedCalls(r.calls, need)
-	if len(calls) == 0 {
-		return l.lower(r.in, need.list)
-	}
-	needed := setOf(outputs(r.in)).among(slices.Concat(need.list, r.keys, sortColumns(r.order), columnsOf(resultArgs(calls)...)))
-	in := l.keep(r.at, l.lower(r.in, needed), needed)
-	var args []Arg
-	if len(r.keys) > 0 {
-		args = append(args, list("key", in.namesOf(r.keys)))
-	}
-	if len(r.order) > 0 {
-		args = append(args, list("by", in.sortOrder(r.order)))
-	}
-	if r.rows > 0 {
-		args = append(args, Arg{Key: "rows", Value: strconv.FormatInt(r.rows, 10)})
-	}
-	out := l.add(r.at, "window", in, args...)
-	for _, c := range calls {
-		l.define(&out, c.column, callText(c, in.names))
-	}
-	return out
-}
-
 func (l *lowerer) union(r *union, need *columnSet) stream {
 	columns := need.among(r.columns)
 	if len(columns) == 0 {
