@@ -29,6 +29,8 @@ type Query struct {
 	TableNames       []string
 	OneRow           string // the URI of a small table, for a query that reads no other
 	Sink, SinkFormat string // SinkFormat may be empty
+	// IntegerDivision makes / on two integers return an integer, as in PostgreSQL and SQLite.
+	IntegerDivision bool
 }
 
 // Compile compiles the query. Relative paths start at dir.
@@ -183,6 +185,9 @@ func (x *expansion) add(kind plan.BlockKind, name string, head *lang.Annotation)
 
 // Params implements sql.Catalog.
 func (x *expansion) Params() []plan.Param { return x.s.Params.List }
+
+// DividesIntegers implements sql.Dialect.
+func (x *expansion) DividesIntegers() bool { return x.s.query != nil && x.s.query.IntegerDivision }
 
 // TableNames implements sql.Catalog.
 func (x *expansion) TableNames() []string {

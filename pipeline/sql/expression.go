@@ -12,6 +12,12 @@ import (
 	"github.com/runink/runink/pipeline/expr"
 )
 
+// Dialect is an optional interface of a Catalog.
+type Dialect interface {
+	// DividesIntegers reports whether / on two integers returns an integer.
+	DividesIntegers() bool
+}
+
 // exprBinder binds the expressions of one clause.
 type exprBinder struct {
 	*binder
@@ -282,6 +288,9 @@ func (e *exprBinder) plainOperator(n *pg.A_Expr, name string) *scalar {
 		}
 		return call(at, what, "({0} + {1})", cast(at, l, textType), cast(at, r, textType))
 	case "+", "-", "*", "/", "%", "^":
+		if d, ok := e.catalog.(Dialect); ok && name == "/" && d.DividesIntegers() && l.typ.orInt().kind() == expr.Int && r.typ.orInt().kind() == expr.Int {
+			return call(at, what, "div({0}, {1})", l, r)
+		}
 		return arithmetic(at, name, l, r)
 	case "->>":
 		if r.op != opText && r.op != opNumber || strings.ContainsAny(r.literal, `.$\`) || r.literal == "" || strings.HasPrefix(r.literal, "-") {

@@ -1,0 +1,177 @@
+// Sqllogictest runs the queries in the .test files of SQLite's sqllogictest or of DuckDB, and counts Runink's right,
+// refused and wrong answers. DuckDB executes the statements that create and fill the tables.
+//
+//	go run ./tools/sqllogictest [-sqlite] [-every N] [-v] FILE_OR_DIRECTORY...
+//
+// It exits with status 1 if any answer is wrong.
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// verdict is the outcome of one query.
+type verdict string
+
+const (
+	right verdict = "right"
+	// asDuckDB is an answer that is not in the file, but that DuckDB gives with its default settings.
+	asDuckDB verdict = "as DuckDB"
+	refused  verdict = "refused" // by the compiler, or by a run that fails
+	wrong    verdict = "wrong"
+	// accepted is an answer to a query for which the file expects an error, often because of a limit of DuckDB.
+	accepted verdict = "accepted"
+	// skipped is a query for a plan or a setting, or a query whose tables or result are not available.
+	skipped verdict = "skipped"
+)
+
+type runner struct {
+	out             io.Writer
+	root            string
+	sqlite, verbose bool
+	every           int
+	timeout         time.Duration
+
+	db      *database
+	queries int
+	counts  map[verdict]int
+	reasons map[string]int
+}
+
+func main() {
+	r := &runner{out: os.Stdout}
+	flag.StringVar(&r.root, "root", ".", "the root of the repository")
+	flag.BoolVar(&r.sqlite, "sqlite", false, "the files are SQLite's, in which / divides integers")
+	flag.BoolVar(&r.verbose, "v", false, "print the refused and the accepted queries too")
+	flag.IntVar(&r.every, "every", 1, "run only every `n`th query")
+	flag.DurationVar(&r.timeout, "timeout", time.Minute, "the time limit for one query")
+	if flag.Parse(); flag.NArg() == 0 || r.every < 1 {
+		flag.Usage()
+		os.Exit(2)
+	}
+	if err := r.run(context.Background(), flag.Args()); err != nil {
+		fmt.Fprintln(os.Stderr, "sqllogictest:", err)
+		os.Exit(1)
+	}
+}
+
+func (r *runner) run(ctx context.Context, paths []string) (err error) {
+	dir, err := os.MkdirTemp("", "sqllogictest")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if r.db, err = openDatabase(ctx, r.root, dir, r.sqlite); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.db.Close()) }()
+	wrongAnswers := 0
+	for _, path := range paths {
+		r.counts, r.reasons = map[verdict]int{}, map[string]int{}
+		if err := filepath.WalkDir(path, func(file string, _ fs.DirEntry, err error) error {
+			if err != nil || filepath.Ext(file) != ".test" {
+				return err
+			}
+			return r.runFile(ctx, file)
+		}); err != nil {
+			return err
+		}
+		r.summarize(path)
+		wrongAnswers += r.counts[wrong]
+	}
+	if wrongAnswers > 0 {
+		return fmt.Errorf("wrong answers: %d", wrongAnswers)
+	}
+	return nil
+}
+
+var (
+	isSelect = regexp.MustCompile(`(?i)^(\s|\(|--.*\n)*(select|with|values|from)\b`)
+	writes   = regexp.MustCompile(`(?i)\b(insert\s+into|delete\s+from|update\s+\w+\s+set)\b`)
+	details  = regexp.MustCompile(`\b\d+\b|\n(?s:.*)`)
+)
+
+func (r *runner) runFile(ctx context.Context, file string) error {
+	text, err := os.ReadFile(file)
+	if err = errors.Join(err, r.db.reset()); err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	for _, rec := range parseScript(string(text)) {
+		v, detail, err := r.judge(ctx, &rec)
+		if err != nil {
+			return fmt.Errorf("%s:%d: %w", file, rec.line, err)
+		}
+		if r.counts[v]++; v == refused {
+			r.reasons[details.ReplaceAllString(detail, "…")]++
+			detail, _, _ = strings.Cut(detail, "\n")
+		}
+		if v == wrong || r.verbose && (v == refused || v == accepted) {
+			fmt.Fprintf(r.out, "%s:%d: %s: %s\n\t%s\n", file, rec.line, v, detail, strings.Join(strings.Fields(rec.sql), " "))
+		}
+	}
+	return nil
+}
+
+// judge runs a record. The verdict is empty if the record does not count.
+func (r *runner) judge(ctx context.Context, rec *record) (_ verdict, detail string, _ error) {
+	if !isSelect.MatchString(rec.sql) || writes.MatchString(rec.sql) {
+		return map[bool]verdict{true: skipped}[rec.isQuery], "", r.db.execute(rec.sql)
+	}
+	if r.queries++; r.queries%r.every != 0 || !rec.isQuery && !rec.mustFail {
+		return "", "", nil
+	}
+	got, err := r.db.answer(ctx, rec.sql, r.timeout)
+	switch {
+	case rec.mustFail && err != nil:
+		return "", "", nil
+	case rec.mustFail:
+		return accepted, strings.Join(rec.expected, " "), nil
+	case errors.Is(err, errNoCopy):
+		return skipped, "", nil
+	case err != nil:
+		return refused, err.Error(), nil
+	case r.sqlite && rec.matchesSQLite(got), !r.sqlite && rec.hasResult && sameRows(got, rec.expectedRows(), rec.isOrdered()):
+		return right, "", nil
+	}
+	want, err := r.db.Query(rec.sql)
+	switch {
+	case isRefusal(err) && !rec.hasResult:
+		return skipped, "", nil
+	case isRefusal(err):
+		want.Rows = rec.expectedRows()
+	case err != nil:
+		return "", "", err
+	case sameRows(got, want.Rows, rec.isOrdered()):
+		return asDuckDB, "", nil
+	case sameRows(got, want.Rows, false):
+		detail = "only the order differs: "
+	}
+	return wrong, detail + "got " + describe(got) + ", want " + describe(want.Rows), nil
+}
+
+func (r *runner) summarize(path string) {
+	const maxReasons = 15
+	fmt.Fprintf(r.out, "%s:", path)
+	for _, v := range []verdict{right, asDuckDB, refused, wrong, accepted, skipped} {
+		fmt.Fprintf(r.out, " %d %s,", r.counts[v], v)
+	}
+	judged := r.counts[right] + r.counts[asDuckDB] + r.counts[refused] + r.counts[wrong]
+	fmt.Fprintf(r.out, " %.1f %% refused\n", 100*float64(r.counts[refused])/float64(max(judged, 1)))
+	reasons := slices.SortedFunc(maps.Keys(r.reasons), func(a, b string) int { return cmp.Or(r.reasons[b]-r.reasons[a], strings.Compare(a, b)) })
+	for _, reason := range reasons[:min(len(reasons), maxReasons)] {
+		fmt.Fprintf(r.out, "%6d %s\n", r.reasons[reason], strings.TrimSuffix(reason, "…"))
+	}
+}
