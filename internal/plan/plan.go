@@ -349,6 +349,8 @@ type Step struct {
 
 	By []string `json:"by,omitempty"` // sort: fields, most significant first; a leading minus means descending
 	N  int64    `json:"n,omitempty"`  // limit, sample: number of rows
+	// Offset is the number of leading rows that a limit drops before it keeps N rows.
+	Offset int64 `json:"offset,omitempty"`
 
 	Fraction float64 `json:"fraction,omitempty"` // sample without N: greater than 0 and at most 1
 	Seed     int64   `json:"seed,omitempty"`     // sample

@@ -144,7 +144,7 @@ func newGraph(s *planner.Slice) (*graph, error) {
 		switch pe.Port {
 		case "":
 			e.from.out = append(e.from.out, e)
-			e.from.conditional = e.from.conditional || pe.When != "" || pe.Otherwise
+			e.from.conditional = e.from.conditional || pe.Condition != nil || pe.Otherwise
 		case "rejected":
 			e.from.rejected = append(e.from.rejected, e)
 		case "unmatched":

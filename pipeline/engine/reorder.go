@@ -29,6 +29,7 @@ type reorderBuffer struct {
 	next       uint64         // lowest uncommitted sequence number
 	issued     uint64
 	committing bool
+	slowStart  bool  // the window starts at one chunk and grows, because the first chunks may be enough
 	err        error // error of the lowest failed sequence number
 	commit     func(*chunkResult) error
 }
@@ -43,7 +44,7 @@ func newReorderBuffer(window int, commit func(*chunkResult) error) *reorderBuffe
 func (o *reorderBuffer) wait(ctx context.Context) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for o.err == nil && ctx.Err() == nil && o.issued-o.next >= uint64(len(o.ring)) {
+	for o.err == nil && ctx.Err() == nil && (o.issued-o.next >= uint64(len(o.ring)) || o.slowStart && o.issued > 2*o.next) {
 		o.cond.Wait()
 	}
 	return o.err == nil && ctx.Err() == nil

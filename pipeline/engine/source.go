@@ -69,7 +69,7 @@ func (w *worker) loadText(b *block, c *files.Chunk, seq uint64) error {
 	dec, d := in.decoder, w.delta(b)
 	dec.Origins.Source, dec.Origins.Seq = b.Name, seq
 	copier := verbatimCopier{sink: b.verbatimSink, match: c.Text.Verbatim()}
-	for data, base := *c.Data, c.Base; len(data) > 0; {
+	for data, base := *c.Data, c.Base; len(data) > 0 && !w.hasEnough(); {
 		n, err := copier.next(w, b, data)
 		if err != nil {
 			return err
@@ -115,12 +115,11 @@ func recordAt(dec *records.Decoder, offset int64) int64 {
 
 // loadColumns loads the parts of a columnar file.
 func (w *worker) loadColumns(b *block, c *files.Chunk, seq uint64) (err error) {
-	if d := w.delta(b); c.Skipped > 0 { // Count the skipped rows as if the filter had not been pushed down.
-		d.in, d.out = d.in+c.Skipped, d.out+c.Skipped
-		w.delta(b.out[0].to).in += c.Skipped
+	for _, group := range c.Skipped {
+		w.countSkipped(b, group)
 	}
 	for _, p := range c.Parts {
-		if err == nil {
+		if err == nil && !w.hasEnough() {
 			err = w.instance(b).loadPart(c, p, seq)
 		}
 		p.Close()
@@ -132,7 +131,7 @@ func (w *worker) loadColumns(b *block, c *files.Chunk, seq uint64) (err error) {
 func (in *blockInstance) loadPart(c *files.Chunk, p format.ColumnPart, seq uint64) error {
 	in.origins = c.Columns.Origins(p, seq)
 	d, rows := in.w.delta(in.b), &in.readBatch
-	for from, to := 0, 0; from < p.Rows(); from = to {
+	for from, to := 0, 0; from < p.Rows() && !in.w.hasEnough(); from = to {
 		to = from + min(in.w.r.batchRows, p.Rows()-from)
 		rejects, err := p.Fill(rows, from, to)
 		if err != nil {

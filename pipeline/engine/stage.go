@@ -73,7 +73,7 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 		}
 	}
 	inputBlock := cmp.Or(t.source, t.holder)
-	pool := r.resultPool()
+	pool, quota := r.resultPool(), quotaOf(src)
 	write := func(res *chunkResult) error {
 		for i, used := range res.used {
 			if !used {
@@ -94,11 +94,13 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 		}
 		output.release(res)
 		r.counts.add(res.deltas, res.reasons, res.began)
+		met := quota.commit(res)
 		clear(res.deltas)
 		clear(res.reasons)
 		pool.Put(res)
-		return r.blockError(t.source, r.checkRejectLimit(t.source, false))
+		return cmp.Or(r.blockError(t.source, r.checkRejectLimit(t.source, false)), met)
 	})
+	ord.slowStart = quota != nil
 	output = newOutputLimiter(ctx, &r.job, ord, write)
 	stop := context.AfterFunc(ctx, ord.wake)
 	defer stop()
@@ -131,7 +133,7 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 	var wg sync.WaitGroup
 	for _, w := range r.workers {
 		wg.Go(func() {
-			w.limiter, w.llmCtx = output, llmCtx
+			w.limiter, w.llmCtx, w.quota = output, llmCtx, quota
 			for {
 				c, ok := nextChunk()
 				if !ok {
@@ -164,7 +166,9 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 	}
 	wg.Wait()
 	r.chunks += ord.issued
-	err = ord.failed()
+	if err = ord.failed(); errors.Is(err, errQuotaMet) {
+		err = nil
+	}
 	r.finalizePanic(err)
 	if err == nil && ctx.Err() != nil {
 		err = context.Cause(ctx)

@@ -38,6 +38,7 @@ type worker struct {
 	// further model requests.
 	limiter *outputLimiter
 	llmCtx  context.Context
+	quota   *rowQuota
 
 	// State for the current chunk. cur is the block that is executing, and enteredAt is when it started.
 	res       *chunkResult

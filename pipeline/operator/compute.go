@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/vector"
 )
@@ -8,7 +9,8 @@ import (
 // Computed is an output column that a step calculates.
 type Computed struct {
 	Column int
-	Reads  []int // the input columns it reads
+	Reads  []int      // the input columns it reads
+	Expr   *expr.Node // nil if the calculation is not an expression
 	// CanFail forces the column to be calculated even if no block reads it, because the calculation determines which
 	// rows are rejected.
 	CanFail bool

@@ -3,6 +3,7 @@ package planner
 import (
 	"fmt"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/operator"
 )
 
@@ -20,6 +21,28 @@ func fuseLimits(s *Slice) {
 		if reader, ok := e.Dst.Op.(operator.Limiter); ok {
 			op.Limit(reader.RowLimit())
 			b.Limited, b.Notes = true, append(b.Notes, fmt.Sprintf("keeps only the first %d rows, for %s", reader.RowLimit(), e.To))
+		}
+	}
+}
+
+// stopAtLimits lets a source stop reading once a limit has its rows, unless something else depends on the remaining
+// rows.
+func stopAtLimits(s *Slice, files Files) {
+	for _, b := range s.Blocks {
+		if b.Kind != plan.KindSource || s.Plan.Stream != nil || isObserved(b) {
+			continue
+		}
+		// An external system reports its position and its errors at the end of a stream. Columnar files are read by range.
+		if c := b.Connector; c != nil && (c.Resume || !files.CanSkipRowGroups(b.Block)) {
+			continue
+		}
+		for e := range chain(onlyReader(b)) {
+			if _, ok := e.Dst.Op.(operator.Limiter); ok {
+				b.StopsFor, b.Notes = e.Dst, append(b.Notes, fmt.Sprintf("stops reading when %s has its rows", e.To))
+			}
+			if isObserved(e.Dst) {
+				break
+			}
 		}
 	}
 }

@@ -42,10 +42,10 @@ type Block struct {
 	// Limited is true if a downstream limit was pushed into the step. The step then produces only the rows that the
 	// limit keeps.
 	Limited bool
-	// Pushed is the filter condition that was pushed down into a source, or nil.
-	Pushed *expr.Node
-	// PushedSQLNulls is true if Pushed uses SQL's null semantics.
-	PushedSQLNulls bool
+	// StopsFor is the limit that receives all rows of a source, if the source may stop reading for it.
+	StopsFor *Block
+	// Pushed lists the steps for which a source skips row groups.
+	Pushed []Pushed
 	// Swapped is true if a join should read its first input before its second; see operator.Swapper.
 	Swapped bool
 
@@ -59,7 +59,8 @@ type Edge struct {
 	*plan.Edge
 	Number   int    // index in Slice.Edges
 	Src, Dst *Block // nil if that end is in another slice
-	// Condition is the reader's when= condition, evaluated on the rows that Src emits.
+	// Condition is the reader's when= condition, or a part of a later filter. It is evaluated on the rows that Src
+	// emits.
 	Condition *expr.Node
 	// Send projects the rows of Src to the edge's schema, and Read projects the edge's rows to the input schema of
 	// Dst. Both are nil on an edge for rejected rows. Send is also nil if Src is in another slice. Read is also nil
@@ -120,7 +121,9 @@ func Prepare(baseSetup operator.Setup, slice string, bind operator.Bind, files F
 	}
 	fuseLimits(s)
 	prune(s)
+	stopAtLimits(s, files)
 	pushFilters(s, files)
+	filterBeforeJoins(s)
 	chooseSides(s, files)
 	return s, nil
 }

@@ -42,7 +42,7 @@ func run(t *testing.T, dir, dsl string, memory int64) (o outcome, notes string, 
 	}
 	read := func(name string) string {
 		b, err := os.ReadFile(filepath.Join(dir, name))
-		if err != nil {
+		if err != nil && !os.IsNotExist(err) { // a @dlq that no row can reach has no file
 			t.Fatal(err)
 		}
 		return string(b)
@@ -56,6 +56,9 @@ func run(t *testing.T, dir, dsl string, memory int64) (o outcome, notes string, 
 	}
 	return o, fmt.Sprint(all), res.Usage
 }
+
+// apart is a step that keeps all rows, and through which nothing is pushed down.
+const apart = "@step(\"sample\", fraction=1, name=\"apart\")\n"
 
 type sale struct {
 	ID    int64   `parquet:"id"`
@@ -100,6 +103,23 @@ func writeSales(t *testing.T, path string) *parquet.File {
 	return f
 }
 
+// corruptExcept destroys the data pages of a leaf column in all row groups but those whose digits are in read.
+func corruptExcept(t *testing.T, path string, file *parquet.File, leaf int, read string) {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, g := range file.Metadata().RowGroups {
+		if !strings.Contains(read, fmt.Sprint(i)) {
+			clear(data[g.Columns[leaf].MetaData.DataPageOffset:][:8])
+		}
+	}
+	if err := os.WriteFile(path, data, 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // A filter returns the same rows with and without pushdown. The test corrupts the row groups that pushdown must
 // skip, so it fails if any of them is read.
 func TestRowGroupsAreSkipped(t *testing.T) {
@@ -127,22 +147,11 @@ func TestRowGroupsAreSkipped(t *testing.T) {
 			file := writeSales(t, path)
 			source := tc.nulls + "\nScenario: sales\n@source(\"file://sales.parquet\")\n"
 			filter := fmt.Sprintf("@step(\"filter\", where=%q)\n@step(\"select\", fields=[id, shop, day])", tc.where)
-			want, notes, _ := run(t, dir, source+"@step(\"select\", fields=[id, shop, price, cents, day, stars], name=\"apart\")\n"+filter, 0)
+			want, notes, _ := run(t, dir, source+apart+filter, 0)
 			if strings.Contains(notes, "skips") {
 				t.Fatal(notes)
 			}
-			data, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for i, g := range file.Metadata().RowGroups {
-				if c := g.Columns[0].MetaData; !strings.Contains(tc.read, fmt.Sprint(i)) && (i > 0 || tc.read == "") {
-					clear(data[c.DataPageOffset:][:c.TotalCompressedSize])
-				}
-			}
-			if err := os.WriteFile(path, data, 0o644); err != nil {
-				t.Fatal(err)
-			}
+			corruptExcept(t, path, file, 0, tc.read)
 			if got, notes, _ := run(t, dir, source+filter, 0); !reflect.DeepEqual(got, want) || !strings.Contains(notes, "skips the row groups") {
 				t.Errorf("got %+v\nwant %+v\nnotes, which must mention skipped row groups: %s", got, want, notes)
 			}

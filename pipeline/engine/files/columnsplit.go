@@ -8,8 +8,9 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/planner"
 	"github.com/runink/runink/pipeline/scratch"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
@@ -26,7 +27,7 @@ type ColumnReader struct {
 	reread        *rereadFile  // rereads rejected rows; nil until the file is open
 	rereadLater   bool         // reread stays usable until the slice ends
 	partsReturned int          // parts returned so far
-	skipped       int64        // rows skipped since the last chunk
+	skipped       []Skipped    // row groups skipped since the last chunk
 	empty         bool         // another slice reads the whole file
 }
 
@@ -60,13 +61,12 @@ func (in *Input) newColumnReader(ctx context.Context, rd Reader, split Split, ba
 	_, local := rd.(*fileReader)
 	c.rereadLater = in.reread.add(c.reread, in.store != 0, local)
 	if in.Block.Pushed != nil {
-		compiler := eval.Compiler{Fields: in.Block.Fields, Param: in.Env.Param}
-		excludes := compiler.Excludes(in.Block.Pushed, in.Block.PushedSQLNulls)
 		in.columnar.(format.RowGroupSkipper).Skip(c.file, func(group *vector.Bounds) bool {
-			if !excludes(group) {
+			by := in.excludedBy(group)
+			if by == nil {
 				return false
 			}
-			c.skipped, c.rowsSeen = c.skipped+group.Rows, c.rowsSeen+group.Rows
+			c.skipped, c.rowsSeen = append(c.skipped, Skipped{group.Rows, by}), c.rowsSeen+group.Rows
 			return true
 		})
 	}
@@ -74,6 +74,26 @@ func (in *Input) newColumnReader(ctx context.Context, rd Reader, split Split, ba
 		c.restrictTo(split)
 	}
 	return c, nil
+}
+
+// excludedBy returns the first step that would drop all rows of a row group, or nil.
+func (in *Input) excludedBy(group *vector.Bounds) *planner.Block {
+	in.excludes = vector.Grown(in.excludes, len(in.Block.Pushed))
+	for i, p := range in.Block.Pushed {
+		switch op := p.Step.Op.(type) {
+		case operator.KeyFilter:
+			in.excludes[i] = op.MatchesNone
+		case operator.Filter:
+			if in.excludes[i] == nil {
+				setup := operator.Setup{Plan: in.Slice.Plan, Block: p.Step.Block, Env: in.Env}
+				in.excludes[i] = setup.Compiler(setup.In(0)).Excludes(op.Condition(), setup.Plan.UsesSQLNulls(setup.Block))
+			}
+		}
+		if in.excludes[i](p.Columns.Bounds(group)) {
+			return p.Step
+		}
+	}
+	return nil
 }
 
 // sourceFor returns the description of the source with which a columnar split is opened.
@@ -118,10 +138,14 @@ func (c *ColumnReader) next(context.Context) (ch Chunk, err error) {
 		return Chunk{}, io.EOF
 	}
 	ch.Columns, ch.Base = c, c.base
-	for limit := min(c.in.partsPerChunk, 1+c.partsReturned/(2*c.in.Workers)); len(ch.Parts) < limit; c.partsReturned++ {
+	workers := c.in.Workers
+	if c.in.Block.StopsFor != nil {
+		workers = 2 // the last row that is read must not depend on the number of workers
+	}
+	for limit := min(c.in.partsPerChunk, 1+c.partsReturned/(2*workers)); len(ch.Parts) < limit; c.partsReturned++ {
 		p, err := c.file.Next()
-		ch.Skipped, c.skipped = ch.Skipped+c.skipped, 0
-		if errors.Is(err, io.EOF) && ch.Skipped > 0 {
+		ch.Skipped, c.skipped = append(ch.Skipped, c.skipped...), nil
+		if errors.Is(err, io.EOF) && len(ch.Skipped) > 0 {
 			break
 		}
 		if errors.Is(err, io.EOF) {

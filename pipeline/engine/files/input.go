@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/planner"
 	"github.com/runink/runink/pipeline/scratch"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // InputConfig describes one source block of a slice, and the resources for reading it.
@@ -51,6 +52,7 @@ type Input struct {
 	openText      textOpener // nil if columnar is set
 	columnar      format.Columnar
 	partsPerChunk int
+	excludes      []func(*vector.Bounds) bool // by element of Block.Pushed
 	reread        Rereader
 	store         int // reread's number among the slice's record stores; 0 if no downstream block rejects rows
 	// buffers holds idle chunk buffers. The files share one pool, because the runtime keeps every pool that was used,
@@ -155,10 +157,16 @@ type Chunk struct {
 
 	Columns *ColumnReader
 	Parts   []format.ColumnPart
-	// Skipped is the number of rows before Parts that were not read, because a filter would have dropped them.
-	Skipped int64
+	// Skipped lists the row groups before Parts that were not read.
+	Skipped []Skipped
 
 	owner *openedSplit // set by SourceReader
+}
+
+// Skipped is a row group that was not read, because the step By would have dropped its rows.
+type Skipped struct {
+	Rows int64
+	By   *planner.Block
 }
 
 // Discard frees the chunk's data, which must not be used afterwards.

@@ -52,6 +52,12 @@ type RecordSpan struct {
 	Start, End int64
 }
 
+// ReportsSpans reports whether the reader may have Spans. Each range must then be read to its end, because that
+// confirms where the next one starts.
+func (s *SourceReader) ReportsSpans() bool {
+	return len(s.spans) > 0 || !s.in.IsColumnar() && slices.ContainsFunc(s.splits, func(split Split) bool { return split.To > 0 && split.Start.Mode != StartAtLine })
+}
+
 // Spans returns the spans of the ranges that have been read, unless their format made guessing unnecessary.
 func (s *SourceReader) Spans() (spans []RecordSpan) {
 	for _, span := range s.spans {

@@ -4,6 +4,7 @@ package derive
 import (
 	"slices"
 
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/operator"
 )
@@ -25,9 +26,13 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 			return nil, err
 		}
 		f := &out[outputColumns[0]]
+		if n.Op == expr.OpField && n.Type == f.Type && !n.CanFail(f.Nullable) {
+			op.From[outputColumns[0]] = reads[0] // a plain copy need not be loaded
+			continue
+		}
 		n.KeepExact()
 		op.Columns = append(op.Columns, operator.Computed{
-			Column: outputColumns[0], Reads: reads, CanFail: n.CanFail(f.Nullable),
+			Column: outputColumns[0], Reads: reads, Expr: n, CanFail: n.CanFail(f.Nullable),
 			Value: func() eval.Value { return eval.Fit(s.Compiler(in).Value(n, f.Nullable), n, f.Type) },
 		})
 	}

@@ -117,6 +117,18 @@ func (e *explode) Use(out []bool) [][]bool {
 	return [][]bool{operator.WithColumns(out, e.column)}
 }
 
+// IsRowWise implements operator.RowWise.
+func (e *explode) IsRowWise() bool { return true }
+
+// Trace implements operator.Tracer.
+func (e *explode) Trace(_, column int) operator.Trace {
+	out := operator.Copy{Column: column}
+	if column == e.column {
+		out.Path = []string{"0"} // all elements of a list are stored in the same columns
+	}
+	return operator.Trace{Outputs: []operator.Copy{out}}
+}
+
 // Worker implements operator.Operator.
 func (e *explode) Worker(int, int) operator.Push {
 	var (

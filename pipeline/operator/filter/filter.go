@@ -32,6 +32,14 @@ func (f *filter) Use(out []bool) [][]bool {
 // Condition implements operator.Filter.
 func (f *filter) Condition() *expr.Node { return f.where }
 
+// IsRowWise implements operator.RowWise.
+func (f *filter) IsRowWise() bool { return true }
+
+// Trace implements operator.Tracer.
+func (f *filter) Trace(_, column int) operator.Trace {
+	return operator.Trace{Outputs: []operator.Copy{{Column: column}}, Exprs: []*expr.Node{f.where}}
+}
+
 // Defers implements operator.Deferrer.
 func (f *filter) Defers(int) bool { return true }
 

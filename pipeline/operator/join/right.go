@@ -22,6 +22,7 @@ type buildSide struct {
 	account    *spill.Account
 	store      *spill.Store
 	streamKeys streamKeys
+	keyRanges  []*keyRanges // by key; nil where they are not known
 
 	mu     sync.Mutex
 	stored []storedBatch
@@ -176,6 +177,7 @@ func (j *Join) Seal(ctx context.Context) error {
 	if j.keepsRight {
 		j.matched = make([]atomic.Uint32, j.rows.Len/32+1)
 	}
+	j.recordKeyRanges()
 	var used vector.Batch // drop the key columns unless the output needs them
 	used.Reset(len(j.rows.Cols), j.rows.Len)
 	for i, v := range j.rows.Cols {

@@ -4,7 +4,7 @@
 
 @step("sort", name="s2", from="f", key="origin")
 
-@step("limit", name="l1", from="f", n=0, m=3)
+@step("limit", name="l1", from="f", n=x, m=3)
 
 @step("limit", name="l2", from="f")
 
