@@ -385,6 +385,13 @@ type Step struct {
 	SQL bool `json:"sql,omitempty"`
 	// RowIfEmpty makes an aggregate without a key emit one row even if its input is empty.
 	RowIfEmpty bool `json:"row_if_empty,omitempty"`
+	// Subtotals lists the levels of an aggregate. A level has one digit for each key: 1 if it omits the key, else 0.
+	Subtotals []string `json:"subtotals,omitempty"`
+	// Formulas are the results that an aggregate computes from its keys and from Exprs. An entry of Exprs that only they
+	// read is not in the output.
+	Formulas []Named `json:"formulas,omitempty"`
+	// MaxRank makes a window step drop the rows with a higher rank before it computes anything, unless it is 0.
+	MaxRank int64 `json:"max_rank,omitempty"`
 	// Span is the frame size of a window step's time-based moving aggregates: each result covers the rows that
 	// precede the current row by less than Span.
 	Span time.Duration `json:"span,omitempty"`

@@ -70,7 +70,8 @@ func (f *Field) hasBoolOrDurationEnum() bool {
 // needsVersion4 reports whether a block has an option that older engines would ignore.
 func (b *Block) needsVersion4() bool {
 	if st := b.Step; st != nil {
-		return st.SQL || st.Outer || st.RowIfEmpty || st.Span != 0 || st.Kind == StepConvert
+		return len(st.Subtotals)+len(st.Formulas) > 0 || st.MaxRank != 0 ||
+			st.SQL || st.Outer || st.RowIfEmpty || st.Span != 0 || st.Kind == StepConvert
 	}
 	opts := b.FileOptions()
 	return b.OmitsPartitionColumns() || b.Kind == KindSink && b.Format == "xlsx" || opts.HasMemberPattern() || !opts.isZero()

@@ -51,7 +51,7 @@ func columnUses(b *graph.Block, column string) (counted, usedOtherwise bool) {
 			return false, true
 		}
 		switch props := r.Properties(); {
-		case props.Aggregates:
+		case props.Aggregates && len(st.Formulas) == 0:
 			for _, e := range st.Exprs {
 				if !slices.Contains(r.FromFields[e.Name], graph.Ref{Block: b.Name, Field: column}) {
 					continue

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -124,6 +125,45 @@ func (c *Call) CopyInput() []plan.Field {
 // ErrorAt reports an error at the position of v.
 func (c *Call) ErrorAt(code lang.Code, v lang.Value, format string, args ...any) *lang.Diagnostic {
 	return c.Diags.Add(code, v.At(0), max(len(v.Text), 1), format, args...)
+}
+
+var errReported = errors.New("already reported")
+
+// ArgParser returns the function that type-checks the arguments of a call in v, and appends them to parsed.
+func (c *Call) ArgParser(v lang.Value, parsed *[]*expr.Node) expr.ParseFunc {
+	return func(f expr.Fragment) (*expr.Node, error) {
+		n := c.SubExpr(v, f.At, f.Text)
+		if n == nil {
+			return nil, errReported
+		}
+		*parsed = append(*parsed, n)
+		return n, nil
+	}
+}
+
+// ReportCall reports an error from checking a call in v with ArgParser.
+func (c *Call) ReportCall(v lang.Value, err error) {
+	e, ok := errors.AsType[*expr.CallError](err)
+	if !ok {
+		return // ArgParser has reported it.
+	}
+	code := lang.CodeExpr
+	if e.WrongType {
+		code = lang.CodeType
+	}
+	c.Diags.Add(code, v.At(e.At), max(len(e.Text), 1), "%s", e.Message).WithHint("%s", e.Hint)
+}
+
+// TakeOption removes an option from args and returns it, or nil. An argument with the same key whose value has a call
+// defines a column instead.
+func TakeOption(args *[]*lang.Arg, key string) *lang.Arg {
+	i := slices.IndexFunc(*args, func(a *lang.Arg) bool { return a.Key == key && !a.Column && !strings.Contains(a.Value.Text, "(") })
+	if i < 0 {
+		return nil
+	}
+	option := (*args)[i]
+	*args = slices.Delete(*args, i, i+1)
+	return option
 }
 
 // CheckNewName reports whether the key of a is a valid name for a new column, and emits a diagnostic if it is not.

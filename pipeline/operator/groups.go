@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"sync"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -13,22 +14,48 @@ import (
 )
 
 // Groups returns the sorter's rows as Results that never split a group across tasks. A group is a sequence of rows
-// that have equal values for keys, which must be a prefix of the sorter's keys. If maxRows is not 0, only the first
-// maxRows rows of each group are kept.
+// that have equal values for keys, which must be a prefix of the sorter's keys.
 //
 // task receives a batch of complete groups and the exclusive end row of each group. It must emit a single batch.
-func Groups(ctx context.Context, s *spill.Sorter, a *spill.Account, keys []vector.SortKey, maxRows int64,
+func Groups(ctx context.Context, s *spill.Sorter, a *spill.Account, keys []vector.SortKey, limit GroupLimit,
 	task func(rows *vector.Batch, ends []int32, out Output) error,
 ) (Results, error) {
 	r, err := s.Read(ctx)
-	return &groupResults{reader: r, account: a, keys: keys, maxRows: maxRows, task: task, rows: &vector.Batch{}}, err
+	return &groupResults{reader: r, account: a, keys: keys, limit: limit, task: task, rows: &vector.Batch{}}, err
+}
+
+// GroupLimit says how many leading rows of each group are kept.
+type GroupLimit struct {
+	Rows int64            // 0 keeps all
+	Ties []vector.SortKey // if set, the rows that equal the last kept row in these keys are kept too
+}
+
+// Changes reports for each row after the first whether it differs from the previous row in any of the keys.
+func Changes(dst []bool, b *vector.Batch, keys []vector.SortKey) []bool {
+	dst = vector.Grown(dst[:0], b.Len)
+	for _, k := range keys {
+		v := b.Cols[k.Column]
+		wordsSuffice := len(v.Hi)+len(v.Null) == 0 && (v.Kind == vector.Int || v.Kind == vector.Time)
+		for i := 1; i < len(dst); i++ {
+			switch {
+			case dst[i]:
+			case wordsSuffice:
+				dst[i] = v.N[i] != v.N[i-1]
+			case v.Kind == vector.Float:
+				dst[i] = vector.CompareValues(v, i, v, i-1, false) != 0
+			default:
+				dst[i] = !vector.Same(v, i, v, i-1)
+			}
+		}
+	}
+	return dst
 }
 
 type groupResults struct {
 	reader  *spill.Reader
 	account *spill.Account
 	keys    []vector.SortKey
-	maxRows int64
+	limit   GroupLimit
 	task    func(*vector.Batch, []int32, Output) error
 
 	readBuf     vector.Batch
@@ -36,6 +63,9 @@ type groupResults struct {
 	ends        []int32
 	readyTasks  []Task
 	groupRows   int64 // rows seen in the current group
+	keeping     bool  // the previous row was kept
+	changes     []bool
+	free        sync.Pool // the batches of finished tasks
 	pendingRows []int32
 	prevRow     vector.Batch // the last row of the previous batch
 	seq         uint64
@@ -69,12 +99,17 @@ func (g *groupResults) addBatch(b *vector.Batch) error {
 		}
 		g.pendingRows = g.pendingRows[:0]
 	}
-	for i := range b.Len {
+	ties := func(keys []vector.SortKey, i int) bool {
 		prev, row := b, i-1
 		if i == 0 {
 			prev, row = &g.prevRow, 0
 		}
-		if g.groupRows > 0 && vector.Compare(g.keys, b, i, prev, row) != 0 {
+		return vector.Compare(keys, b, i, prev, row) == 0
+	}
+	g.changes = Changes(g.changes, b, g.keys)
+	g.changes[0] = g.groupRows > 0 && !ties(g.keys, 0)
+	for i, changed := range g.changes {
+		if changed {
 			n := g.rows.Len + len(g.pendingRows)
 			g.ends, g.groupRows = append(g.ends, int32(n)), 0
 			if n >= batchesPerTask*outputBatchRows {
@@ -83,7 +118,8 @@ func (g *groupResults) addBatch(b *vector.Batch) error {
 			}
 		}
 		g.groupRows++
-		if g.maxRows == 0 || g.groupRows <= g.maxRows {
+		g.keeping = g.limit.Rows == 0 || g.groupRows <= g.limit.Rows || g.keeping && g.limit.Ties != nil && ties(g.limit.Ties, i)
+		if g.keeping {
 			g.pendingRows = append(g.pendingRows, int32(i))
 		}
 	}
@@ -102,7 +138,14 @@ func (g *groupResults) addBatch(b *vector.Batch) error {
 func (g *groupResults) finishTask() {
 	rows, ends, seq := g.rows, g.ends, g.seq
 	g.rows, g.ends, g.seq = &vector.Batch{}, nil, seq+uint64(rows.Len/outputBatchRows+1)
-	g.readyTasks = append(g.readyTasks, func(out Output) error { return g.task(rows, ends, &rebatcher{Output: out, seq: seq}) })
+	if used, ok := g.free.Get().(*vector.Batch); ok {
+		g.rows = used
+		used.Clear()
+	}
+	g.readyTasks = append(g.readyTasks, func(out Output) error {
+		defer g.free.Put(rows)
+		return g.task(rows, ends, &rebatcher{Output: out, seq: seq})
+	})
 }
 
 // Close implements Results.

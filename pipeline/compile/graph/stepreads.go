@@ -15,7 +15,7 @@ import (
 // returns the name of that input column.
 func CopiedColumn(b *Block, name string) (column string, ok bool) {
 	st, props := b.Step, b.Properties()
-	if b.BuildsRowsInGo() {
+	if b.BuildsRowsInGo() || slices.ContainsFunc(st.Formulas, func(e plan.Named) bool { return e.Name == name }) {
 		return "", false
 	}
 	if i := slices.IndexFunc(st.Exprs, func(e plan.Named) bool { return e.Name == name }); i >= 0 {

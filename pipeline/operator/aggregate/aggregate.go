@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/operator"
@@ -16,6 +15,9 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 	keys, err := operator.Columns(s.In(0), s.Block.Step.Key...)
 	if err != nil {
 		return nil, err
+	}
+	if slices.ContainsFunc(s.Block.Step.Subtotals, func(level string) bool { return len(level) != len(keys) }) {
+		return nil, errs.E(errs.Invalid, "read subtotals", "a level does not have one digit for each key")
 	}
 	var calls []expr.Aggregate
 	for _, e := range s.Block.Step.Exprs {
@@ -32,8 +34,10 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 		}
 		operator.MarkReads(g.usedColumns, s.In(0), g.unpivoted)
 	}
-	if s.Block.Step.RowIfEmpty && len(calls) == len(s.Out()) {
-		g.emptyInputRow = emptyInputResults(calls, s.Out())
+	if len(s.Block.Step.Formulas) > 0 {
+		if err := g.bindFormulas(); err != nil {
+			return nil, err
+		}
 	}
 	var op operator.Operator = g
 	if s.Block.Step.Timed != nil {
@@ -45,30 +49,53 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 	for _, call := range calls {
 		g.Call(call)
 	}
-	if len(g.outputs) != len(s.Out()) {
-		return nil, errs.E(errs.Invalid, "read results", "the output schema has %d fields, but the step produces %d", len(s.Out()), len(g.outputs))
+	if len(g.outputs) != len(g.fields) {
+		return nil, errs.E(errs.Invalid, "read results", "the output schema has %d fields, but the step produces %d", len(g.fields), len(g.outputs))
+	}
+	if len(s.Block.Step.Subtotals) > 0 {
+		op = newSubtotals(g)
+	}
+	if s.Block.Step.RowIfEmpty {
+		g.emptyInputRow = g.emptyInputResults(calls)
 	}
 	return op, nil
 }
 
-// emptyInputResults returns the row that an aggregate without keys produces for empty input, followed by a position
-// column.
-func emptyInputResults(calls []expr.Aggregate, fields []plan.Field) *vector.Batch {
-	row := &vector.Batch{Len: 1}
-	for i := range fields {
-		v := vector.Zero(&fields[i]) // a count is not nullable
-		if calls[i].Func == "list" {
-			v.SetString(0, "[]")
+func oneInt(x int64) *vector.Vector { return &vector.Vector{Kind: vector.Int, N: []int64{x}} }
+
+// emptyInputResults returns the grand totals of an empty input, with the columns of rowsOf.
+func (g *Grouping) emptyInputResults(calls []expr.Aggregate) *vector.Batch {
+	rows, st := &vector.Batch{}, g.Block.Step
+	for level := range max(len(st.Subtotals), 1) {
+		if g.hasLevels && !isGrandTotal(st.Subtotals[level]) {
+			continue
 		}
-		row.Cols = append(row.Cols, v)
+		row := &vector.Batch{Len: 1}
+		for i := range g.fields {
+			row.Cols = append(row.Cols, vector.Zero(&g.fields[i]))
+		}
+		for i, call := range calls {
+			switch v := row.Cols[len(st.Key)+i]; {
+			case call.Func == "grouping":
+				*v = *oneInt(groupingBits(st, call)[level])
+			case call.IsCount():
+				*v = *oneInt(0)
+			case call.NeverNull():
+				v.Reset(vector.Text, 1)
+				v.SetString(0, "[]")
+			}
+		}
+		for len(row.Cols) <= len(g.outputs) { // the level and the position
+			row.Cols = append(row.Cols, oneInt(int64(level)))
+		}
+		rows.Append(row, nil)
 	}
-	row.Cols = append(row.Cols, &vector.Vector{Kind: vector.Int, N: []int64{1}})
-	return row
+	return rows
 }
 
 // NewGrouping returns a Grouping whose leading output columns are the given key columns of the input.
 func NewGrouping(s *operator.Setup, keys []int) *Grouping {
-	g := &Grouping{Setup: s, keys: keys, usedColumns: operator.WithColumns(make([]bool, len(s.In(0))), keys...)}
+	g := &Grouping{Setup: s, fields: s.Out(), keys: keys, usedColumns: operator.WithColumns(make([]bool, len(s.In(0))), keys...)}
 	for i := range keys {
 		g.outputs = append(g.outputs, keyOutput(i))
 	}
@@ -84,7 +111,7 @@ type firstRows struct{ *Grouping }
 
 // FirstRows returns an operator that keeps the first row of each key.
 func FirstRows(s *operator.Setup, keys []int) operator.Holder {
-	return firstRows{&Grouping{Setup: s, keys: keys}}
+	return firstRows{&Grouping{Setup: s, fields: s.Out(), keys: keys}}
 }
 
 // Use implements operator.Operator.

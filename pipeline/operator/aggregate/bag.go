@@ -1,13 +1,8 @@
 package aggregate
 
 import (
-	"cmp"
 	"encoding/binary"
-	"math"
-	"slices"
 
-	"github.com/runink/runink/pipeline/expr"
-	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/state"
 	"github.com/runink/runink/pipeline/vector"
 )
@@ -17,6 +12,7 @@ import (
 type bag struct {
 	kind   vector.Kind
 	mode   bagMode
+	order  []vector.SortKey // of the log of a rowBag
 	groups int
 	log    vector.Batch    // used unless the mode is distinctValues
 	set    vector.KeyTable // used if the mode is distinctValues
@@ -47,6 +43,16 @@ const (
 
 func newBag(kind vector.Kind, mode bagMode) *bag { return &bag{kind: kind, mode: mode} }
 
+func (b *bag) values() *bag { return b }
+
+// bagOf returns the bag that a state is or embeds, or nil.
+func bagOf(s aggState) *bag {
+	if b, ok := s.(interface{ values() *bag }); ok {
+		return b.values()
+	}
+	return nil
+}
+
 func (b *bag) resize(groups int) {
 	b.groups = groups
 	if groups == 0 {
@@ -62,15 +68,19 @@ func (b *bag) resetIncoming(n int) {
 	b.incoming.Own(groupColumn).Reset(vector.Int, n)
 }
 
-func (b *bag) add(groups []int32, args []*vector.Vector, position int64) {
+func (b *bag) setIncoming(groups []int32, values *vector.Vector, position int64) {
 	b.resetIncoming(len(groups))
 	for i, g := range groups {
 		b.incoming.Cols[groupColumn].N[i] = int64(g)
 	}
-	b.incoming.Cols[valueColumn] = args[0]
+	b.incoming.Cols[valueColumn] = values
 	if b.mode == orderedValues {
 		b.incoming.Own(positionColumn).Count(uint64(position), len(groups))
 	}
+}
+
+func (b *bag) add(groups []int32, args []*vector.Vector, position int64) {
+	b.setIncoming(groups, args[0], position)
 	if len(args[0].Null) == 0 {
 		b.store(&b.incoming)
 		return
@@ -186,108 +196,4 @@ func ReadBag(v *vector.Vector, row int, data []byte, ordered bool) (position int
 	v.SetHigh(row, x)
 	v.N[row] = int64(binary.LittleEndian.Uint64(rest))
 	return position, rest[8:]
-}
-
-func (b *bag) counts(out *vector.Vector) {
-	out.Reset(vector.Int, b.groups)
-	clear(out.N)
-	if b.set.Len() > 0 {
-		for _, g := range b.set.Keys.Cols[groupColumn].N {
-			out.N[g]++
-		}
-	}
-}
-
-func (b *bag) lists(out *vector.Vector, element expr.Kind) {
-	out.Reset(vector.Text, b.groups)
-	b.eachGroup(func(group int, log *vector.Batch, rows []int32) {
-		slices.SortFunc(rows, func(x, y int32) int { return cmp.Compare(log.Cols[positionColumn].N[x], log.Cols[positionColumn].N[y]) })
-		from := len(out.Data)
-		out.Data = append(out.Data, '[')
-		for k, row := range rows {
-			if k > 0 {
-				out.Data = append(out.Data, ',')
-			}
-			out.Data = append(out.Data, ops.Element(elementOf(log.Cols[valueColumn], int(row), element))...)
-		}
-		out.Data = append(out.Data, ']')
-		out.EndText(group, from)
-	})
-}
-
-func elementOf(v *vector.Vector, i int, kind expr.Kind) any {
-	switch kind {
-	case expr.String:
-		return v.String(i)
-	case expr.Float:
-		return v.Float(i)
-	case expr.Bool:
-		return v.N[i] != 0
-	}
-	if v.High(i) != 0 {
-		return uint64(v.N[i])
-	}
-	return v.N[i]
-}
-
-// percentiles computes each group's percentile at fraction (0 to 1), interpolating between the two nearest values.
-// NaN sorts after every number.
-func (b *bag) percentiles(out *vector.Vector, fraction float64) {
-	out.Reset(vector.Float, b.groups)
-	var numbers []float64
-	b.eachGroup(func(group int, log *vector.Batch, rows []int32) {
-		if len(rows) == 0 {
-			out.SetNull(group)
-			return
-		}
-		numbers = numbers[:0]
-		for _, row := range rows {
-			if f := log.Cols[valueColumn].Float(int(row)); !math.IsNaN(f) {
-				numbers = append(numbers, f+0) // adding 0 turns -0 into 0
-			}
-		}
-		rank := fraction * float64(len(rows)-1)
-		i := int(rank)
-		result := math.NaN()
-		switch {
-		case i < len(numbers) && rank == float64(i):
-			result = nth(numbers, i)
-		case i+1 < len(numbers):
-			result = nth(numbers, i)
-			if next := slices.Min(numbers[i+1:]); next != result {
-				result += float64((rank - float64(i)) * (next - result))
-			}
-		}
-		out.N[group] = vector.FloatWord(result)
-	})
-}
-
-// nth returns the value that would be at index i if v were sorted, and reorders v so that no smaller value follows
-// index i (Hoare's quickselect).
-func nth(v []float64, i int) float64 {
-	for rounds := 64; len(v) > 16 && rounds > 0; rounds-- {
-		a, b, c := v[0], v[len(v)/2], v[len(v)-1]
-		pivot := max(min(a, b), min(max(a, b), c))
-		lessEnd := 0
-		for k, x := range v {
-			v[k], v[lessEnd] = v[lessEnd], x
-			lessEnd += vector.Bit(x < pivot)
-		}
-		if i < lessEnd {
-			v = v[:lessEnd]
-			continue
-		}
-		equalEnd := lessEnd
-		for k := lessEnd; k < len(v); k++ {
-			x := v[k]
-			v[k], v[equalEnd] = v[equalEnd], x
-			equalEnd += vector.Bit(x == pivot)
-		}
-		if i < equalEnd {
-			return pivot
-		}
-		v, i = v[equalEnd:], i-equalEnd
-	}
-	slices.Sort(v)
-	return v[i]
 }

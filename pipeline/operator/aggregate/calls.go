@@ -1,9 +1,11 @@
 package aggregate
 
 import (
+	"fmt"
 	"math"
 	"math/big"
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -61,20 +63,35 @@ func (g *Grouping) counter(args ...int) int {
 // Call appends an output column for an aggregate call.
 func (g *Grouping) Call(call expr.Aggregate) {
 	field := &plan.Field{}
-	if len(g.outputs) < len(g.Out()) {
-		field = &g.Out()[len(g.outputs)]
+	if len(g.outputs) < len(g.fields) {
+		field = &g.fields[len(g.outputs)]
 	}
 	g.outputs = append(g.outputs, g.output(call, field))
 }
 
 func (g *Grouping) output(call expr.Aggregate, field *plan.Field) output {
-	if call.Arg == nil {
+	switch {
+	case call.Arg == nil:
 		return stateOutput(g.counter())
+	case call.Func == "grouping":
+		return g.groupingOutput(call)
+	case call.Tuple != nil:
+		args := []int{g.argument(call.Rows)}
+		for _, n := range call.Tuple {
+			args = append(args, g.argument(n))
+		}
+		return bagResult(g.state("tuples", func() aggState { return &tupleSet{bag: newBag(vector.Text, distinctValues)} }, args...), (*bag).counts)
+	case call.PicksRow() && call.Rows != nil:
+		return stateOutput(g.bestRow(call))
+	case orderedResults[call.Func] != nil:
+		return bagResult(g.orderedBag(call), func(b *bag, out *vector.Vector) { orderedResults[call.Func](b, out, call) })
+	case call.Distinct:
+		return g.overDistinct(call, field)
 	}
 	if exact := call.Value(); call.Func == "mean" && exact.Kind != expr.Float {
 		return g.exactMean(g.argument(exact), exact.Scale)
 	}
-	x, kind := g.argument(call.Arg), vector.TypeOf(call.Arg.PlanType()).Kind
+	x, kind := g.argument(call.Arg), kindOf(call.Arg)
 	switch call.Func {
 	case "count":
 		return stateOutput(g.counter(x))
@@ -83,14 +100,13 @@ func (g *Grouping) output(call expr.Aggregate, field *plan.Field) output {
 	case "first", "last":
 		return stateOutput(g.state(call.Func, func() aggState { return &firstLast{kind: kind, last: call.Func == "last"} }, x))
 	case "count_distinct":
-		return bagResult(g.state("distinct", func() aggState { return newBag(kind, distinctValues) }, x), (*bag).counts)
-	case "list":
-		element := call.Arg.Kind
-		return bagResult(g.state("list", func() aggState { return newBag(kind, orderedValues) }, x), func(b *bag, out *vector.Vector) { b.lists(out, element) })
+		return bagResult(g.valueBag(x, distinctValues), (*bag).counts)
 	case "percentile":
-		return bagResult(g.state("values", func() aggState { return newBag(kind, allValues) }, x), func(b *bag, out *vector.Vector) { b.percentiles(out, call.Fraction) })
-	case "stddev":
-		return g.stddev(x)
+		return bagResult(g.valueBag(x, allValues), func(b *bag, out *vector.Vector) { b.percentiles(out, call.Fraction) })
+	case "stddev", "stddev_pop", "variance", "variance_pop":
+		return g.covariance(call, x, x)
+	case "covariance", "covariance_pop":
+		return g.covariance(call, x, g.argument(call.SecondArg))
 	case "corr":
 		return g.correlation(x, g.argument(call.SecondArg))
 	}
@@ -106,6 +122,42 @@ func (g *Grouping) output(call expr.Aggregate, field *plan.Field) output {
 	})
 }
 
+func kindOf(n *expr.Node) vector.Kind { return vector.TypeOf(n.PlanType()).Kind }
+
+func (g *Grouping) valueBag(x int, mode bagMode) int {
+	kind := kindOf(g.args[x].node)
+	return g.state(fmt.Sprint("bag", mode), func() aggState { return newBag(kind, mode) }, x)
+}
+
+// rowArgs returns the arguments of a state that sorts rows, and the order of its columns from firstKey on.
+func (g *Grouping) rowArgs(call expr.Aggregate, firstKey int) (args []int, order []vector.SortKey) {
+	args = []int{g.argument(call.Rows), g.argument(call.Arg)}
+	for i, by := range call.By {
+		args, order = append(args, g.argument(by.Value)), append(order, vector.SortKey{Column: firstKey + i, Descending: by.Descending})
+	}
+	return args, order
+}
+
+func (g *Grouping) orderedBag(call expr.Aggregate) int {
+	if call.Rows == nil {
+		return g.valueBag(g.argument(call.Arg), orderedValues)
+	}
+	args, order := g.rowArgs(call, positionColumn+1)
+	return g.state(fmt.Sprint("rows", order), func() aggState { return rowBag{&bag{kind: kindOf(call.Arg), mode: orderedValues, order: order}} }, args...)
+}
+
+func (g *Grouping) bestRow(call expr.Aggregate) int {
+	args, order := g.rowArgs(call, 1)
+	var kinds []vector.Kind
+	for _, x := range args[1:] {
+		kinds = append(kinds, kindOf(g.args[x].node))
+	}
+	last := call.Func == "last"
+	return g.state(fmt.Sprint(call.Func, order), func() aggState {
+		return &bestRow{kinds: kinds, order: order, greatest: last || call.Func == "max_by", laterWins: last}
+	}, args...)
+}
+
 // stateOutput returns the output for a state whose first saved column is already the result.
 func stateOutput(state int) output {
 	return func(t *groupTable, _ *vector.Vector) (*vector.Vector, error) {
@@ -115,7 +167,7 @@ func stateOutput(state int) output {
 
 func bagResult(state int, result func(*bag, *vector.Vector)) output {
 	return func(t *groupTable, out *vector.Vector) (*vector.Vector, error) {
-		result(t.states[state].(*bag), out)
+		result(bagOf(t.states[state]), out)
 		return out, nil
 	}
 }
@@ -226,14 +278,19 @@ func sqrtBig(x *big.Float) float64 {
 	return math.Ldexp(math.Sqrt(math.Ldexp(f, exponent&1)), exponent>>1)
 }
 
-func (g *Grouping) stddev(x int) output {
-	moment := g.moment(x, x)
-	return floatResult(g.counter(x), 2, func(t *groupTable, group int, n int64) float64 {
+// covariance returns a covariance, a variance or a standard deviation, of a sample or of a population.
+func (g *Grouping) covariance(call expr.Aggregate, x, y int) output {
+	moment, minValues, root := g.moment(x, y), call.MinValues(), strings.HasPrefix(call.Func, "stddev")
+	return floatResult(g.counter(x), minValues, func(t *groupTable, group int, n int64) float64 {
 		m := moment(t, group, n)
 		if m == nil {
 			return math.NaN()
 		}
-		return sqrtBig(newRoundedFloat().Quo(m, big.NewFloat(float64(n)*float64(n-1))))
+		if m = newRoundedFloat().Quo(m, big.NewFloat(float64(n)*float64(n+1-minValues))); root {
+			return sqrtBig(m)
+		}
+		f, _ := m.Float64()
+		return f
 	})
 }
 

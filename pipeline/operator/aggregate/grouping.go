@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/expr/ops"
@@ -31,6 +32,10 @@ type Grouping struct {
 	firstShareable int      // index of the first state that the next call may share
 	outputs        []output // nil for an unused column
 	checkpointed   bool     // saved tables go into checkpoints, which have no columns for the wraps of sums
+
+	fields    []plan.Field      // of the keys and the results of the calls
+	formulas  *operator.Compute // computes the step's output from fields; nil if they are the same
+	hasLevels bool              // the last key and the last output are the level of a subtotal
 
 	emptyInputRow *vector.Batch // emitted if there are no groups; may be nil
 	hasGroups     atomic.Bool
@@ -133,7 +138,11 @@ func (g *Grouping) Use([]bool) [][]bool { return [][]bool{g.usedColumns} }
 func (g *Grouping) Open(a *spill.Account) {
 	const op = "aggregate on disk"
 	g.account, g.partitions.Store = a, spill.NewStore(a, op)
-	g.results = spill.NewSorter(a, op, []vector.SortKey{{Column: len(g.outputs)}})
+	order := []vector.SortKey{{Column: len(g.outputs)}}
+	if g.hasLevels {
+		order = slices.Insert(order, 0, vector.SortKey{Column: len(g.outputs) - 1})
+	}
+	g.results = spill.NewSorter(a, op, order)
 }
 
 // Defers implements operator.Deferrer.
@@ -349,16 +358,16 @@ func (g *Grouping) Drain(ctx context.Context, _ bool) (operator.Results, error) 
 			return nil, err
 		}
 	}
-	return operator.Sorted(ctx, g.results, len(g.outputs), g.emit)
+	return operator.Sorted(ctx, g.results, len(g.outputs)-vector.Bit(g.hasLevels), g.emit)
 }
 
 // emit emits result rows. A group is rejected if its result does not fit the output column, for example if the
 // result is null and the column is not nullable.
 func (g *Grouping) emit(b *vector.Batch, out operator.Output) error {
 	var scope eval.Scope
-	rows, fields := scope.Begin(b), g.Out()
+	rows, fields := scope.Begin(b), g.fields
 	for i, v := range b.Cols {
-		if v != nil && v.Kind == vector.Int && i >= len(g.keys) && (fields[i].Type != "int64" || len(v.Hi) > 0) {
+		if v != nil && v.Kind == vector.Int && i >= len(g.keys)-vector.Bit(g.hasLevels) && (fields[i].Type != "int64" || len(v.Hi) > 0) {
 			eval.WithFieldName(fields[i].Name, eval.Fit(eval.Column(i), &expr.Node{Kind: expr.Decimal}, fields[i].Type))(&scope, rows)
 		}
 		if v == nil || fields[i].Nullable {
@@ -370,6 +379,14 @@ func (g *Grouping) emit(b *vector.Batch, out operator.Output) error {
 			}
 		}
 		v.Null = v.Null[:0]
+	}
+	if g.formulas != nil {
+		results := &vector.Batch{}
+		g.formulas.Apply(results, b)
+		for _, formula := range g.formulas.Columns {
+			results.Cols[formula.Column] = formula.Value()(&scope, rows)
+		}
+		b = results
 	}
 	if err := operator.RejectEach(out, b, scope.Errors()); err != nil {
 		return err

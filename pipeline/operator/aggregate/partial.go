@@ -45,7 +45,7 @@ func (g *Grouping) Combine() func(*vector.Batch) *vector.Batch {
 	}
 	t, a := g.newTable(), g.newArgEvaluator()
 	for _, s := range t.states {
-		if b, ok := s.(*bag); ok && b.mode != distinctValues { // pre-aggregation saves nothing, because a bag that stores all values is as large as the original rows
+		if b := bagOf(s); b != nil && b.mode != distinctValues { // pre-aggregation saves nothing, because a bag that stores all values is as large as the original rows
 			return nil
 		}
 	}
@@ -74,7 +74,8 @@ func (g *Grouping) Merge(number int) operator.Merge {
 	t := g.newTable()
 	for _, s := range t.states {
 		saved = s.save(saved)
-		if _, ok := s.(*firstLast); ok {
+		switch s.(type) {
+		case *firstLast, *bestRow:
 			positions = append(positions, len(saved)-1)
 		}
 	}

@@ -3,7 +3,6 @@
 package pivot
 
 import (
-	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -41,17 +40,11 @@ func check(c *operator.Call) {
 	if !ok || pivotColumn == nil || call == nil {
 		return
 	}
-	c.DeclareInexact(call)
-	name, _, firstArg, _, _ := operator.SplitCall(call.Text)
-	extraArgs := ""
-	if name == "percentile" || name == "corr" {
-		firstArg, extraArgs = expr.SplitLastArg(firstArg)
-		extraArgs = ", " + extraArgs
-	}
+	c.DeclareInexact(&call.Expr)
 	var literals []string
 	for _, v := range values.Value.Elems() {
 		literals = append(literals, literal(pivotColumn, v.Text))
-		condition := quoted(pivotColumn) + " == " + literal(pivotColumn, v.Text)
+		condition := expr.QuoteColumn(pivotColumn.Name) + " == " + literal(pivotColumn, v.Text)
 		if n, err := expr.Parse(condition, c.In, nil); err != nil || len(n.Fields()) != 1 || pivotColumn.Type != "string" && !isValidValue(pivotColumn, v.Text) {
 			c.ErrorAt(lang.CodeType, v, "%q is not a valid value for %q, which is %s", v.Text, pivotColumn.Name, rule.Article(pivotColumn.Type)).
 				WithHint("pivot on a text, number or boolean column; use derive to create one from other columns")
@@ -62,15 +55,14 @@ func check(c *operator.Call) {
 			return
 		}
 		f := call.Field
-		f.Name, f.Nullable = v.Text, !strings.HasPrefix(name, "count") && name != "list"
+		f.Name, f.Nullable = v.Text, !call.NeverNull()
 		out = append(out, f)
 		c.SetLineage(f.Name, append([]string{pivotColumn.Name}, call.Reads...)...)
-		text := fmt.Sprintf("%s(%s ? (%s) : nil%s)", name, condition, cmp.Or(firstArg, "1"), extraArgs)
-		c.Step.Exprs = append(c.Step.Exprs, plan.Named{Name: f.Name, Expr: text, Type: f.Type})
+		c.Step.Exprs = append(c.Step.Exprs, plan.Named{Name: f.Name, Expr: restricted(call, condition), Type: f.Type})
 	}
 	// This condition lets the step count the rows whose value is not listed. With thousands of listed values, the
 	// condition exceeds the size limit for expressions, and those rows are then not counted.
-	where := fmt.Sprintf("%s == nil or %[1]s not in [%s]", quoted(pivotColumn), strings.Join(literals, ", "))
+	where := fmt.Sprintf("%s == nil or %[1]s not in [%s]", expr.QuoteColumn(pivotColumn.Name), strings.Join(literals, ", "))
 	if _, err := expr.Parse(where, c.In, nil); err == nil && !c.Streaming {
 		c.Step.Where = where
 	}
@@ -84,7 +76,23 @@ func isValidValue(f *plan.Field, text string) bool {
 	return err == nil
 }
 
-func quoted(f *plan.Field) string { return "`" + strings.ReplaceAll(f.Name, "`", "``") + "`" }
+// restricted returns the text of a call that covers only the rows in which a condition holds.
+func restricted(call *aggregate.CheckedCall, condition string) string {
+	syntax, _ := expr.SplitCall(call.Text) // CheckCall has accepted it.
+	if call.Version4 {
+		if where, found := syntax.TakeOption("where"); found {
+			condition += " and (" + where.Text + ")"
+		}
+		syntax.Options = append(syntax.Options, expr.Option{Key: expr.Fragment{Text: "where"}, Value: expr.Fragment{Text: condition}})
+		return syntax.String()
+	}
+	// Older engines have no where=.
+	if len(syntax.Args) == 0 {
+		syntax.Args = []expr.Fragment{{Text: "1"}}
+	}
+	syntax.Args[0].Text = fmt.Sprintf("%s ? (%s) : nil", condition, syntax.Args[0].Text)
+	return syntax.String()
+}
 
 // literal formats a value of column f as an expression literal.
 func literal(f *plan.Field, value string) string {

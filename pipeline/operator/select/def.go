@@ -1,14 +1,17 @@
 package selection
 
 import (
+	"slices"
+
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
 )
 
 // Def defines the select step.
 var Def = operator.Def{
 	Name: "select", Usage: `select(fields=[a, b])`, Aliases: []string{"project"}, Check: check, Bind: bind,
-	Doc:        "The listed columns, in the listed order",
+	Doc:        "The listed columns, in the listed order. With `except=[a, b]` instead of `fields=`, all other columns",
 	Properties: properties,
 }
 
@@ -17,15 +20,23 @@ func properties(*plan.Step) operator.Properties {
 }
 
 func check(c *operator.Call) {
-	args := c.Args("fields")
+	args := c.Args("fields", "except")
 	switch {
 	case len(args) == 0:
 		c.ReportMissing("fields=", `@step("select", fields=["origin", "delay"])`)
+	case c.Head.Arg("fields") != nil && c.Head.Arg("except") != nil:
+		c.ErrorAt(lang.CodeValue, c.Head.Arg("except").Value, "fields= and except= are mutually exclusive").WithHint("remove one of them")
 	case c.In == nil:
 	case len(args[0].Value.Elems()) == 0:
-		c.ReportMissing("a field in fields=", `@step("select", fields=["origin"])`)
+		c.ReportMissing("a field in "+args[0].Key+"=", `@step("select", `+args[0].Key+`=["origin"])`)
 	default:
 		out, _ := c.Columns(args[0], "field")
+		if dropped := out; args[0].Key == "except" {
+			out = slices.DeleteFunc(slices.Clone(c.In), func(f plan.Field) bool { return plan.FieldIndex(dropped, f.Name) >= 0 })
+			if len(out) == 0 {
+				c.ErrorAt(lang.CodeValue, args[0].Value, "except= leaves no column").WithHint("keep at least one")
+			}
+		}
 		for _, f := range out {
 			c.Step.Fields = append(c.Step.Fields, f.Name)
 			c.SetLineage(f.Name, f.Name)

@@ -3,7 +3,6 @@ package top
 
 import (
 	"context"
-	"math"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/operator"
@@ -65,55 +64,13 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 	return t, err
 }
 
-// maxPrefilterN is the largest n for which rows are filtered before sorting.
-const maxPrefilterN = 64
-
-// Worker implements operator.Operator. Before sorting, it discards most of the rows that cannot be in the top n. It
-// compares rows by the order word of the first by= column, which is an integer that sorts like the value (see
-// vector.OrderWords). For each key, it tracks the n smallest words seen so far, and discards a row whose word is
-// greater than all of them.
+// Worker implements operator.Operator.
 func (t *top) Worker(number, input int) operator.Push {
 	push := t.Ordering.Worker(number, input)
-	if t.groupKeys == 0 || t.n == 0 || t.n > maxPrefilterN {
+	if t.groupKeys == 0 { // The sorter has a limit.
 		return push
 	}
-	var (
-		table       vector.Numbering
-		columns     []int
-		words, best []uint64 // best holds n words per key, in ascending order
-		rows        []int32
-		filtered    vector.Batch
-	)
-	for _, k := range t.Keys[:t.groupKeys] {
-		columns = append(columns, k.Column)
-	}
-	firstSortKey, n := t.Keys[t.groupKeys], int(t.n)
-	return func(in *vector.Batch, out operator.Output) error {
-		if table.Size()+8*int64(len(best)) > t.Account.WorkerBytes() {
-			table.Clear()
-			best = best[:0]
-		}
-		groups, _ := table.Number(in, columns, t.Account.WorkerBytes()/4)
-		for len(best) < n*table.Len() {
-			best = append(best, math.MaxUint64)
-		}
-		words, rows = vector.OrderWords(words, in.Cols[firstSortKey.Column], firstSortKey.Descending), vector.Sized(rows, in.Len)
-		candidates := 0
-		for i, word := range words {
-			rows[candidates] = int32(i)
-			candidates += vector.Bit(word <= best[(int(groups[i])+1)*n-1])
-		}
-		for _, i := range rows[:candidates] {
-			word, keyBest := words[i], best[int(groups[i])*n:][:n]
-			for k, tracked := range keyBest {
-				keyBest[k], word = min(word, tracked), max(word, tracked)
-			}
-		}
-		if candidates == 0 {
-			return nil
-		}
-		return push(filtered.Keep(in, rows[:candidates], nil), out)
-	}
+	return t.SkipLowRanks(push, t.groupKeys, t.n)
 }
 
 // Ranges implements operator.Splitter. All rows of a key go to the same task.
@@ -127,7 +84,7 @@ func (t *top) Drain(ctx context.Context, last bool) (operator.Results, error) {
 	if !t.BeginDrain() {
 		return nil, nil
 	}
-	return operator.Groups(ctx, t.Sorter, t.Account, t.Keys[:t.groupKeys], t.n, func(rows *vector.Batch, _ []int32, out operator.Output) error {
+	return operator.Groups(ctx, t.Sorter, t.Account, t.Keys[:t.groupKeys], operator.GroupLimit{Rows: t.n}, func(rows *vector.Batch, _ []int32, out operator.Output) error {
 		return out.Emit(&vector.Batch{Cols: rows.Cols[:len(t.Fields)], Len: rows.Len})
 	})
 }
