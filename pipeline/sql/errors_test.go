@@ -60,7 +60,7 @@ func TestErrors(t *testing.T) {
 		"SELECT id FROM orders ORDER BY «extra":                                                   "nested value",
 		"SELECT id FROM orders LIMIT «-1":                                                         "whole number",
 		"SELECT id FROM orders UNION SELECT «id, city FROM shops":                                 "1 and 2 columns",
-		"SELECT sum(id) OVER «(ORDER BY id ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING) FROM orders": "this frame is not supported",
+		"SELECT sum(id) OVER «(ORDER BY id, shop, amount, pieces RANGE 10 PRECEDING) FROM orders": "needs exactly one value in ORDER BY",
 		"SELECT «lenght(note) FROM orders":                                                        `did you mean "length"`,
 		"SELECT «current_date":                                                                    "parameter",
 		"SELECT '${x}', ${least}, «${most}":                                                       `unknown parameter "most"`,

@@ -87,7 +87,7 @@ func canonical(name string) string {
 
 func (e *exprBinder) function(f *pg.FuncCall) *scalar {
 	at, name := f.Location, canonical(builtinName(f.Funcname))
-	if len(f.AggOrder) > 0 || f.FuncVariadic {
+	if len(f.AggOrder) > 0 && f.Over == nil && aggregateFunctions[name] == "" || f.FuncVariadic {
 		refuse(at, seeManual, "ORDER BY, WITHIN GROUP or VARIADIC in a call")
 	}
 	switch _, isAggregate := aggregateFunctions[name]; {

@@ -5,21 +5,13 @@ import (
 
 	pg "github.com/sqlc-dev/oliphant"
 
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 )
 
-// aggregateFunctions maps SQL's aggregate functions to those of the engine.
-var aggregateFunctions = map[string]string{
-	"count": "count", "sum": "sum", "avg": "mean", "min": "min", "max": "max", "any_value": "first", "stddev_samp": "stddev", "median": "median", "corr": "corr",
-	"bool_and": "min", "bool_or": "max",
-}
-
 // grouping collects the aggregates of a SELECT.
 type grouping struct {
-	calls    []result
-	distinct map[*column]bool // the calls whose duplicate arguments must be removed first
-	masks    []mask
+	calls []result
+	masks []mask
 }
 
 // mask is a call of GROUPING.
@@ -28,56 +20,12 @@ type mask struct {
 	args   []*scalar
 }
 
-// aggregateArgs binds the arguments of an aggregate function. FILTER becomes a null argument, which every function
-// ignores. The result of finish is the value of the call, given the engine's result.
-func (e *exprBinder) aggregateArgs(f *pg.FuncCall, name string) (r result, finish func(*scalar) *scalar) {
-	at, want := f.Location, 1
-	r = result{column: &column{hint: name, typ: floatType, nullable: true}, function: aggregateFunctions[name], args: e.bindAll(f.Args)}
-	if name == "corr" {
-		want = 2
-	} else if name == "count" && len(r.args) == 0 {
-		want = 0
-	}
-	if len(r.args) != want || f.AggStar && name != "count" {
-		fail(at, seeManual, "wrong number of arguments for %s", name)
-	}
-	if f.AggFilter != nil {
-		if want == 0 {
-			r.args = []*scalar{intLiteral(1, at)}
-		}
-		r.args[0] = choose(condition("FILTER", e.bind(f.AggFilter)), r.args[0], null(r.args[0].typ, at))
-	}
-	finish = func(s *scalar) *scalar { return s }
-	if name == "count" {
-		r.column.typ, r.column.nullable = intType, false
-		return r, finish
-	}
-	logical, typ := name == "bool_and" || name == "bool_or", r.args[0].typ.orInt()
-	switch kind := typ.kind(); {
-	case logical || kind == expr.Bool && (name == "min" || name == "max"):
-		r.args[0], r.column.typ = cast(at, condition(name, r.args[0]), intType), intType
-		finish = func(s *scalar) *scalar { return cast(at, s, boolType) }
-	case name == "any_value" || kind != expr.JSON && (name == "min" || name == "max"):
-		r.column.typ = typ
-	case name == "sum" && kind == expr.Duration:
-		r.column.typ = typ
-	case slices.ContainsFunc(r.args, func(a *scalar) bool { return !a.typ.orInt().isNumber() }):
-		mismatch(at, "function "+name, r.args...)
-	case name == "sum" && kind == expr.Int:
-		r.column.typ = intType
-	case name == "sum" && kind == expr.Decimal:
-		scale, _ := plan.Scale(typ.name)
-		r.column.typ = valueType{name: plan.WideDecimal(scale)}
-	}
-	return r, finish
-}
-
 func (e *exprBinder) aggregateCall(f *pg.FuncCall, name string) *scalar {
 	at, g := f.Location, e.grouping
 	if g == nil {
 		fail(at, "compute it in a subquery, or move the condition to HAVING", "an aggregate function is not allowed in %s", e.clause)
 	}
-	r, finish := e.in("the argument of an aggregate function").aggregateArgs(f, name)
+	r := e.in("the argument of an aggregate function").aggregateOf(f, name).result(name)
 	own := setOf()
 	for _, c := range e.scope.columns {
 		own.add(c.column)
@@ -85,22 +33,33 @@ func (e *exprBinder) aggregateCall(f *pg.FuncCall, name string) *scalar {
 	if len(columnsOf(r.args...)) > 0 && !own.touches(r.args...) {
 		refuse(at, "compute it in the enclosing query", "an aggregate of only the columns of an enclosing query")
 	}
-	distinct := f.AggDistinct && r.function != "min" && r.function != "max"
-	if distinct && name == "count" {
-		r.function, distinct = "count_distinct", false
+	if r.function == "sum" && isShiftedColumn(r.args[0]) { // sum(x + c) is sum(x) + c * count(x), which other calls can share.
+		x, shift := r.args[0].args[:1], r.args[0].args[1]
+		sum := g.add(at, result{column: r.column, function: "sum", args: x})
+		values := g.add(at, result{column: &column{hint: "count", typ: intType}, function: "count", args: x})
+		return call(at, name, r.args[0].template, sum, call(at, name, "({0} * {1})", values, shift))
 	}
-	for _, other := range g.calls {
-		if other.function == r.function && g.distinct[other.column] == distinct && slices.EqualFunc(other.args, r.args, (*scalar).equal) {
-			return finish(columnRef(other.column, at))
+	return g.add(at, r)
+}
+
+// isShiftedColumn reports whether s is an integer column plus or minus a literal that is too small to matter for an overflow.
+func isShiftedColumn(s *scalar) bool {
+	const maxDigits = 4
+	return (s.template == "({0} + {1})" || s.template == "({0} - {1})") && s.typ.kind() == expr.Int &&
+		s.args[0].op == opColumn && s.args[1].op == opNumber && len(s.args[1].literal) <= maxDigits
+}
+
+func (g *grouping) add(at offset, r result) *scalar { return addResult(at, &g.calls, r) }
+
+// addResult adds a call unless there is an equal one, and returns its value.
+func addResult(at offset, calls *[]result, r result) *scalar {
+	for _, other := range *calls {
+		if other.function == r.function && slices.EqualFunc(other.args, r.args, (*scalar).equal) {
+			return columnRef(other.column, at)
 		}
 	}
-	if g.calls = append(g.calls, r); distinct {
-		if g.distinct == nil {
-			g.distinct = map[*column]bool{}
-		}
-		g.distinct[r.column] = true
-	}
-	return finish(columnRef(r.column, at))
+	*calls = append(*calls, r)
+	return columnRef(r.column, at)
 }
 
 func (e *exprBinder) groupingMask(f *pg.GroupingFunc) *scalar {
@@ -213,29 +172,9 @@ func (e *exprBinder) group(s *pg.SelectStmt, rel relation, targets []target) (re
 		return v
 	}
 	if len(sets) == 1 && len(sets[0]) == len(keys) && len(e.grouping.masks) == 0 {
-		return e.grouping.aggregate(at, rel, keys), above
+		return &aggregate{in: rel, keys: keys, calls: calls, at: at}, above
 	}
 	return g.unite(at, rel, keys, sets), above
-}
-
-// aggregate computes the calls for one set of keys.
-func (g *grouping) aggregate(at offset, rel relation, keys []*column) relation {
-	calls := slices.Clone(g.calls)
-	for i, c := range calls {
-		if !g.distinct[c.column] {
-			continue
-		}
-		// Only the first row with each value passes its argument.
-		var (
-			args   []*column
-			number *scalar
-		)
-		rel, args = materialize(rel, c.args...)
-		rel, number = numberRows(at, rel, setOf(keys, groupable(at, args)).list, nil)
-		calls[i].args = refs(at, args...)
-		calls[i].args[0] = choose(compare(at, "=", number, intLiteral(1, at)), calls[i].args[0], null(args[0].typ, at))
-	}
-	return &aggregate{rel, keys, calls, at}
 }
 
 // unite aggregates once for each grouping set. The union has the columns that a single aggregate would have.
@@ -270,7 +209,7 @@ func (g *groupBy) unite(at offset, rel relation, keys []*column, sets []grouping
 			}
 			values = append(values, intLiteral(bits, at))
 		}
-		in, sources := materialize(g.grouping.aggregate(at, rel, own), values...)
+		in, sources := materialize(&aggregate{in: rel, keys: own, calls: g.grouping.calls, at: at}, values...)
 		u.inputs, u.sources = append(u.inputs, in), append(u.sources, sources)
 	}
 	return u

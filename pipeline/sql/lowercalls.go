@@ -7,7 +7,12 @@ import (
 	"strings"
 )
 
+func (r result) isCount() bool { return strings.HasPrefix(r.function, "count") }
+
 func callText(c result, names map[*column]string) string {
+	if strings.Contains(c.function, "(") {
+		return (&scalar{template: c.function, args: c.args}).text(names)
+	}
 	args := make([]string, len(c.args))
 	for i, a := range c.args {
 		args[i] = a.text(names)
@@ -48,8 +53,8 @@ func (l *lowerer) window(r *window, need *columnSet) stream {
 	if len(r.order) > 0 {
 		args = append(args, list("by", in.sortOrder(r.order)))
 	}
-	if r.rows > 0 {
-		args = append(args, Arg{Key: "rows", Value: strconv.FormatInt(r.rows, 10)})
+	if r.maxRank > 0 {
+		args = append(args, Arg{Key: "max_rank", Value: strconv.FormatInt(r.maxRank, 10)})
 	}
 	out := l.add(r.at, "window", in, args...)
 	for _, c := range calls {

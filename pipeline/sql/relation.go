@@ -40,14 +40,15 @@ type (
 		calls []result
 		at    offset
 	}
-	// window adds the results of its calls, whose arguments are columns.
+	// window adds the results of its calls, whose arguments are columns or constants.
 	window struct {
 		in    relation
 		keys  []*column
 		order []sortKey
-		rows  int64 // the length of the frame, or 0 for all rows up to the current row's last peer
 		calls []result
 		at    offset
+
+		maxRank int64 // the rows with a higher rank are not needed, unless it is 0
 	}
 	// order sorts its input if it has keys, and keeps the first rows unless limit is 0.
 	order struct {
@@ -90,11 +91,9 @@ func (k joinKind) onlyFilters() bool { return k == semiJoin || k == antiJoin }
 // result is a call of an aggregate or window function of the engine.
 type result struct {
 	column   *column
-	function string
+	function string // its name, or a template like that of a scalar if the call has options
 	args     []*scalar
 }
-
-func (r result) isCount() bool { return r.function == "count" || r.function == "count_distinct" }
 
 // sortKey sorts nulls last in both directions.
 type sortKey struct {

@@ -182,6 +182,9 @@ func checkCall(c *operator.Call, a *lang.Arg, syntax expr.CallSyntax) *CheckedCa
 	if e.Field.Name = a.Key; e.Field.Nullable && call.DerivedNull && call.MinValues() == 1 {
 		e.Field.Nullable = c.AllowsNull(a, "%s is null for a group without a value, but a later block does not accept nulls, so such groups are rejected")
 	}
+	if c.Step.SQL && e.Field.Type == "time" { // A computed date stays a date.
+		e.Field.Layout = cmp.Or(e.Field.Layout, call.Written.Layout())
+	}
 	if (name == "min" || name == "max") && call.Written.IsJSONMember() {
 		arg := syntax.Args[0]
 		c.Diags.Add(lang.CodeType, a.Value.At(arg.At), len(arg.Text), "%s is text, like every JSON member, so %s compares it alphabetically", arg.Text, name).Warn().

@@ -84,6 +84,7 @@ func (p parser) function(src string) (*function, error) {
 	if err != nil {
 		return nil, err
 	}
+	call.Version4 = true // The result keeps the layout of a computed date.
 	f.name, f.aggregate, f.field = call.Func, &call, call.ResultField(p.fields, wide)
 	f.field.Nullable = f.field.Nullable || !call.NeverNull() && !f.frame.hasCurrentRow()
 	f.version4 = f.version4 || call.Arg != nil && (call.Written.Op != expr.OpField || call.Func == "sum" && call.Arg.Kind == expr.Duration)

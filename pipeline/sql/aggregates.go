@@ -1,0 +1,240 @@
+package sql
+
+import (
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+
+	pg "github.com/sqlc-dev/oliphant"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
+)
+
+// aggregateFunctions maps SQL's aggregate functions to those of the engine.
+var aggregateFunctions = map[string]string{
+	"count": "count", "sum": "sum", "avg": "mean", "min": "min", "max": "max", "bool_and": "min", "bool_or": "max", "count_if": "sum", "countif": "sum",
+	"stddev_samp": "stddev", "stddev_pop": "stddev_pop", "variance": "variance", "var_samp": "variance", "var_pop": "variance_pop",
+	"corr": "corr", "covar_samp": "covariance", "covar_pop": "covariance_pop",
+	"any_value": "first", "first": "first", "arbitrary": "first", "last": "last",
+	"min_by": "min_by", "arg_min": "min_by", "argmin": "min_by", "arg_min_null": "min_by", "max_by": "max_by", "arg_max": "max_by", "argmax": "max_by", "arg_max_null": "max_by",
+	"list": "list", "array_agg": "list", "string_agg": "string_agg", "listagg": "string_agg", "group_concat": "string_agg",
+	"median": "percentile", "quantile_cont": "percentile", "percentile_cont": "percentile",
+	"quantile": "percentile_disc", "quantile_disc": "percentile_disc", "percentile_disc": "percentile_disc", "mode": "mode",
+}
+
+// keepsNulls lists the functions for which null is a value.
+var keepsNulls = []string{"first", "arbitrary", "last", "list", "array_agg", "arg_min_null", "arg_max_null"}
+
+// callBuilder assembles a call of the engine, whose options can have expressions too.
+type callBuilder struct {
+	function string
+	parts    []string // the templates of its arguments and options
+	args     []*scalar
+	typ      valueType
+	nullable bool
+}
+
+// placeholder returns the text that stands for a value in a part.
+func (c *callBuilder) placeholder(value *scalar) string {
+	c.args = append(c.args, value)
+	return "{" + strconv.Itoa(len(c.args)-1) + "}"
+}
+
+func (c *callBuilder) addValues(values ...*scalar) {
+	for _, v := range values {
+		c.parts = append(c.parts, c.placeholder(v))
+	}
+}
+
+func (c *callBuilder) addOption(key, value string) { c.parts = append(c.parts, key+"="+value) }
+
+func (c *callBuilder) addOrder(orderings []ordering) {
+	var keys []string
+	for _, o := range orderings {
+		comparableValues(o.value)
+		if o.nullsFirst && o.value.nullable() {
+			keys = append(keys, "-"+c.placeholder(isNull(o.value)))
+		}
+		keys = append(keys, map[bool]string{true: "-"}[o.descending]+"("+c.placeholder(o.value)+")")
+	}
+	if len(keys) > 0 {
+		c.addOption("by", "["+strings.Join(keys, ", ")+"]")
+	}
+}
+
+func (c *callBuilder) result(name string) result {
+	r := result{column: &column{hint: name, typ: c.typ, nullable: c.nullable}, function: c.function, args: c.args}
+	if slices.ContainsFunc(c.parts, func(part string) bool { return part[0] != '{' }) {
+		r.function += "(" + strings.Join(c.parts, ", ") + ")"
+	}
+	return r
+}
+
+// comparableValues refuses values that the engine cannot sort or group.
+func comparableValues(values ...*scalar) {
+	for _, v := range values {
+		groupable(v.at, []*column{{hint: "argument", typ: v.typ}})
+	}
+}
+
+func (e *exprBinder) orderings(list []*pg.Node) (orderings []ordering) {
+	for _, n := range list {
+		orderings = append(orderings, orderingOf(n.GetSortBy(), e.bind(n.GetSortBy().Node)))
+	}
+	return orderings
+}
+
+// aggregateBinder binds one call of an aggregate function.
+type aggregateBinder struct {
+	callBuilder
+	name   string // in SQL
+	at     offset
+	values []*scalar
+	order  []ordering
+}
+
+// aggregateOf binds a call of an aggregate function, apart from its window.
+func (e *exprBinder) aggregateOf(f *pg.FuncCall, name string) *callBuilder {
+	a := &aggregateBinder{callBuilder: callBuilder{function: aggregateFunctions[name], nullable: name != "count"}, name: name, at: f.Location, order: e.orderings(f.AggOrder)}
+	if name == "count" && f.AggDistinct && len(f.Args) == 1 && len(f.Args[0].GetRowExpr().GetArgs()) > 1 {
+		a.values, a.typ = e.bindAll(f.Args[0].GetRowExpr().Args), intType
+	} else {
+		a.values = e.bindAll(f.Args)
+		a.checkClauses(f)
+		a.checkTypes()
+	}
+	a.addValues(a.values...)
+	if f.AggDistinct {
+		a.addDistinct()
+	}
+	if slices.Contains(keepsNulls, name) {
+		a.addOption("nulls", "keep")
+	}
+	if a.function == "percentile_disc" || slices.Contains(expr.OrderedAggregates, a.function) {
+		a.addOrder(a.order)
+	}
+	if f.AggFilter != nil {
+		a.addOption("where", a.placeholder(condition("FILTER", e.bind(f.AggFilter))))
+	}
+	return &a.callBuilder
+}
+
+// checkClauses checks the number of arguments and their order, and fills in those that are implicit.
+func (a *aggregateBinder) checkClauses(f *pg.FuncCall) {
+	switch needsGroup := strings.HasPrefix(a.name, "percentile_"); {
+	case f.AggWithinGroup && (needsGroup || a.name == "mode") && len(a.order) == 1:
+		a.values = slices.Insert(a.values, 0, a.order[0].value)
+	case f.AggWithinGroup || needsGroup:
+		fail(a.at, "write percentile_cont(0.9) WITHIN GROUP (ORDER BY x); only percentile_cont, percentile_disc and mode take this form", "wrong or missing WITHIN GROUP for %s", a.name)
+	case len(a.order) > 0 && (strings.HasSuffix(a.function, "_by") || strings.HasPrefix(a.function, "percentile")):
+		refuse(a.at, "use first(x ORDER BY …), or a percentile with WITHIN GROUP", "ORDER BY in a call of %s", a.name)
+	case a.name == "median":
+		a.values = append(a.values, &scalar{op: opNumber, literal: "0.5"})
+	case a.function == "string_agg" && len(a.values) == 1:
+		a.values = append(a.values, textLiteral(",", a.at))
+	}
+	want := 1
+	if slices.Contains([]string{"corr", "covariance", "covariance_pop", "min_by", "max_by", "string_agg", "percentile", "percentile_disc"}, a.function) {
+		want = 2
+	}
+	if len(a.values) != want && (a.name != "count" || len(a.values) > 0) {
+		fail(a.at, seeManual, "wrong number of arguments for %s", a.name)
+	}
+	for _, o := range a.order {
+		if f.AggDistinct && !slices.ContainsFunc(a.values, o.value.equal) {
+			fail(o.value.at, "sort by the argument", "with DISTINCT, ORDER BY can use only the arguments of the call")
+		}
+	}
+}
+
+// checkTypes converts the arguments, and determines the type of the result.
+func (a *aggregateBinder) checkTypes() {
+	switch a.name {
+	case "count":
+		a.typ = intType
+		return
+	case "bool_and", "bool_or":
+		a.values[0] = condition(a.name, a.values[0])
+	case "count_if", "countif":
+		a.values[0] = cast(a.at, condition(a.name, a.values[0]), intType)
+	case "median":
+		if kind := a.values[0].typ.kind(); kind == expr.String || kind == expr.Bool {
+			a.function = "percentile_disc"
+		}
+	}
+	if strings.HasPrefix(a.function, "percentile") {
+		a.setFraction()
+	}
+	switch a.typ = a.values[0].typ.orInt(); a.function {
+	case "first", "last":
+	case "min", "max", "mode", "percentile_disc":
+		comparableValues(a.values[0])
+	case "min_by", "max_by":
+		comparableValues(a.values[1])
+	case "string_agg":
+		if a.values[1].op != opText {
+			refuse(a.values[1].at, "write a text in quotes", "this separator")
+		}
+		a.values[0], a.typ = cast(a.at, a.values[0], textType), textType
+	case "list":
+		element := map[expr.Kind]valueType{expr.Bool: boolType, expr.Int: intType, expr.Float: floatType, expr.String: textType}[a.typ.kind()]
+		if element.name == "" {
+			refuse(a.at, "cast the values to TEXT or DOUBLE PRECISION", "a list of %s values", a.typ)
+		}
+		a.typ = valueType{name: "[]" + element.name}
+	case "sum":
+		a.setSumType()
+	default:
+		if a.typ = floatType; slices.ContainsFunc(a.values, func(v *scalar) bool { return !v.typ.orInt().isNumber() }) {
+			mismatch(a.at, "function "+a.name, a.values...)
+		}
+	}
+}
+
+func (a *aggregateBinder) setSumType() {
+	switch a.typ.kind() {
+	case expr.Bool:
+		a.values[0], a.typ = cast(a.at, a.values[0], intType), intType
+	case expr.Int:
+		a.typ = intType
+	case expr.Float:
+		a.typ = floatType
+	case expr.Decimal:
+		scale, _ := plan.Scale(a.typ.name)
+		a.typ = valueType{name: plan.WideDecimal(scale)}
+	case expr.Duration:
+	default:
+		mismatch(a.at, "function "+a.name, a.values...)
+	}
+}
+
+// setFraction makes the second argument of a percentile a plain number, and drops an order that the engine does not need.
+func (a *aggregateBinder) setFraction() {
+	one := big.NewRat(1, 1)
+	fraction, ok := new(big.Rat).SetString(a.values[1].literal)
+	if !ok || fraction.Sign() < 0 || fraction.Cmp(one) > 0 {
+		refuse(a.values[1].at, "write one number from 0 to 1", "this fraction")
+	}
+	if len(a.order) == 0 || !a.order[0].descending {
+		a.order = nil
+	} else if a.function == "percentile" {
+		fraction.Sub(one, fraction)
+	}
+	f, _ := fraction.Float64()
+	a.values[1] = constant(strconv.FormatFloat(f, 'g', -1, 64), floatType, a.at)
+}
+
+func (a *aggregateBinder) addDistinct() {
+	comparableValues(a.values...)
+	switch a.function {
+	case "min", "max", "first", "min_by", "max_by":
+	case "count":
+		a.function = "count_distinct"
+	case "last", "mode", "percentile_disc", "corr", "covariance", "covariance_pop":
+		refuse(a.at, "remove the duplicates in a subquery", "DISTINCT in a call of %s", a.name)
+	default:
+		a.addOption("distinct", "true")
+	}
+}
