@@ -134,7 +134,7 @@ func (d *database) compare(t *testing.T, query string, want [][]*string) {
 
 func TestQueriesGiveTheRowsOfDuckDB(t *testing.T) {
 	data, err1 := filepath.Abs("testdata")
-	text, err2 := os.ReadFile("testdata/queries.sql")
+	files, err2 := filepath.Glob("testdata/*.sql")
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
@@ -142,9 +142,17 @@ func TestQueriesGiveTheRowsOfDuckDB(t *testing.T) {
 		"orders": fmt.Sprintf("FROM read_csv(%s, types = {amount: 'DECIMAL(9, 2)', pieces: 'INTEGER'})", duckdb.Quote(data+"/orders.csv")),
 		"shops":  "FROM " + duckdb.Quote(data+"/shops.csv"),
 	})
-	for query := range strings.Lines(string(text)) {
-		if query = strings.TrimSpace(query); query != "" && !strings.HasPrefix(query, "--") {
-			d.check(t, query)
-		}
+	for _, file := range files {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for query := range strings.Lines(string(text)) {
+				if query = strings.TrimSpace(query); query != "" && !strings.HasPrefix(query, "--") {
+					d.check(t, query)
+				}
+			}
+		})
 	}
 }

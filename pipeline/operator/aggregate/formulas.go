@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // A formula is an expression around aggregates, such as sum(a) / sum(b). Each of its calls becomes a hidden result
@@ -87,4 +88,25 @@ func (g *Grouping) bindFormulas() error {
 		}})
 	}
 	return nil
+}
+
+// emitFormulas computes the output from the results in b, with which scope has begun.
+func (g *Grouping) emitFormulas(scope *eval.Scope, b *vector.Batch, out operator.Output) error {
+	var results, valid vector.Batch
+	rows := vector.Rows(b.Len)
+	g.formulas.Apply(&results, b)
+	out.SetOrigins(&results, b.From.Seq) // A dead letter has the columns of the output.
+	for _, formula := range g.formulas.Columns {
+		results.Own(formula.Column).Pick(formula.Value()(scope, rows), rows)
+	}
+	kept := valid.Keep(&results, scope.ValidRows(rows), nil)
+	for row, err := range scope.Errors() {
+		for i := 0; err != nil && i < len(g.formulas.Columns); i++ { // These values are undefined.
+			results.Cols[g.formulas.Columns[i].Column].SetNull(row)
+		}
+	}
+	if err := operator.RejectEach(out, &results, scope.Errors()); err != nil {
+		return err
+	}
+	return out.Emit(kept)
 }

@@ -381,12 +381,7 @@ func (g *Grouping) emit(b *vector.Batch, out operator.Output) error {
 		v.Null = v.Null[:0]
 	}
 	if g.formulas != nil {
-		results := &vector.Batch{}
-		g.formulas.Apply(results, b)
-		for _, formula := range g.formulas.Columns {
-			results.Cols[formula.Column] = formula.Value()(&scope, rows)
-		}
-		b = results
+		return g.emitFormulas(&scope, b, out)
 	}
 	if err := operator.RejectEach(out, b, scope.Errors()); err != nil {
 		return err
