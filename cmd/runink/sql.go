@@ -115,10 +115,6 @@ func runQuery(c *cobra.Command, args []string, f sqlFlags) (err error) {
 		return errs.Wrap(opSQL, err)
 	}
 	defer func() { err = errs.Join(err, os.RemoveAll(temp)) }()
-	q.OneRow = filepath.Join(temp, "one.csv")
-	if err := os.WriteFile(q.OneRow, []byte("one\n1\n"), 0o600); err != nil {
-		return errs.Wrap(opSQL, err)
-	}
 	table := filepath.Join(temp, "result.parquet") // unlike text, it keeps nulls, types and infinite floats
 	switch {
 	case f.out == "" && f.format == "":

@@ -380,6 +380,8 @@ func (f *partCodec) step(s *Step) {
 		f.int64(&s.MaxRank)
 		f.int64((*int64)(&s.Span))
 		f.bool(&s.OrNull)
+		f.str((*string)(&s.Build))
+		f.bool(&s.AsOf)
 		f.bool(&s.SQL)
 	}
 }

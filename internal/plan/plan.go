@@ -383,6 +383,11 @@ type Step struct {
 	// SQL is true for a step of a SQL query. Its expressions use SQL's null semantics, whatever Plan.Nulls says. If it is
 	// a join, it matches empty strings, and drops unmatched rows instead of rejecting them.
 	SQL bool `json:"sql,omitempty"`
+	// Build is the side of a join that the compiler expects to be smaller. If it is empty, the engine decides from the
+	// sizes of the files.
+	Build BuildSide `json:"build,omitempty"`
+	// AsOf makes a join keep only the closest match of each row. Where then starts with the inequality that defines it.
+	AsOf bool `json:"as_of,omitempty"`
 	// RowIfEmpty makes an aggregate without a key emit one row even if its input is empty.
 	RowIfEmpty bool `json:"row_if_empty,omitempty"`
 	// Subtotals lists the levels of an aggregate. A level has one digit for each key: 1 if it omits the key, else 0.
@@ -399,6 +404,15 @@ type Step struct {
 	// row.
 	OrNull bool `json:"or_null,omitempty"`
 }
+
+// BuildSide names the input of a join whose keys are indexed first.
+type BuildSide string
+
+// The inputs of a join.
+const (
+	BuildLeft  BuildSide = "left"
+	BuildRight BuildSide = "right"
+)
 
 // IsBlocking reports whether the step must read all of its input before it emits its first row.
 func (s *Step) IsBlocking() bool {

@@ -56,6 +56,9 @@ type Result struct {
 	// SourceWarnings holds the warnings about each source's files, by source name. Callers pass it to local.Options.
 	SourceWarnings map[string][]string
 
+	// Estimates holds, for each block of a SQL step, a function that estimates its rows. The function may read files.
+	Estimates map[string]func() float64
+
 	proposedWidenings graph.Widenings // columns that a recompilation could widen
 }
 
@@ -167,7 +170,7 @@ type assumptions struct {
 
 // compileOnce compiles the file once with the given options.
 func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (r *Result, used assumptions, err error) {
-	r = &Result{Dir: dir, Diags: &lang.Diagnostics{}, SourceWarnings: map[string][]string{}, proposedWidenings: graph.Widenings{}}
+	r = &Result{Dir: dir, Diags: &lang.Diagnostics{}, SourceWarnings: map[string][]string{}, Estimates: map[string]func() float64{}, proposedWidenings: graph.Widenings{}}
 	r.File = lang.Parse(name, src, r.Diags)
 	lang.CheckFile(r.File, r.Diags)
 	loader := gotypes.NewLoader(ctx, dir, hasGoSteps(r.File), r.Diags)
@@ -209,6 +212,9 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		r.Plans = append(r.Plans, p)
 		for _, b := range s.Blocks {
 			r.SourceWarnings[b.Name] = append(r.SourceWarnings[b.Name], b.SourceWarnings...)
+			if b.Estimate != nil {
+				r.Estimates[b.Name] = b.Estimate
+			}
 		}
 		r.Examples = append(r.Examples, s.examples)
 	}

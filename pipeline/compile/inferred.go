@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/lang"
@@ -52,6 +53,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 		}
 		t, err := infer.FilesWithKnownColumns(sample.Files(), b.Format, b.FileOptions(), sample.Columns)
 		if err == nil {
+			b.EstimatedRows = extrapolateRows(t, &sample)
 			t.SampledAll = t.SampledAll && !sample.HasUnsampledFiles
 			err = t.Complete(sample.Names, sample.Columns, b.FileOptions())
 		}
@@ -84,6 +86,15 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 		err = t.Complete(names, nil, b.FileOptions())
 	}
 	return s.schemaFromSample(b, t, err, filepath.Base(paths[0]), fail)
+}
+
+// extrapolateRows estimates the size of a connector's source from that of its sampled files. It returns 0 if those are
+// incomplete.
+func extrapolateRows(t *infer.Table, sample *connect.Sample) float64 {
+	if !t.SampledAll {
+		return 0
+	}
+	return float64(t.Sampled) * float64(len(sample.Names)) / float64(len(sample.Files()))
 }
 
 // schemaFromSample builds the schema of a source from the sampled table t. If sampling failed with err, it reports

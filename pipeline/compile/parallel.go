@@ -14,6 +14,7 @@ func (s *scenario) parseParallel(b *graph.Block) {
 		v := a.Positional(0)
 		switch {
 		case v == nil: // already reported
+		case isSQLStep(b): // A query passes the annotation on to its parts.
 		case b.Kind != plan.KindSource && b.Kind != plan.KindStep:
 			s.Diags.Add(lang.CodeMisplaced, a.Pos, a.Width(), "@parallel is not allowed on a @%s", b.Kind).WithHint("move it to the source or step that feeds this block")
 		case b.URI == "-":

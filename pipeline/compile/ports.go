@@ -19,14 +19,14 @@ func (s *scenario) portStream(owner *graph.Block, port string, reader *graph.Blo
 	if b := s.ByName[name]; b != nil {
 		return b.Output
 	}
-	if port == "unmatched" && !slices.ContainsFunc(owner.Failures, func(f graph.Failure) bool { return f.Port == port }) {
+	if port == "unmatched" && !owner.HasPort(port) {
 		if owner.OutSchema != nil { // otherwise an error was already reported for the block
 			s.Diags.Add(lang.CodeStream, v.At(0), len(v.Text), "%s %q is not an inner join, so it has no unmatched rows", owner.Kind, owner.Name).
 				WithHint("refer to a join without kind=, or read %q directly", owner.Name)
 		}
 		return nil
 	}
-	if port == "late" && !slices.ContainsFunc(owner.Failures, func(f graph.Failure) bool { return f.Port == port }) {
+	if port == "late" && !owner.HasPort(port) {
 		if owner.OutSchema != nil {
 			s.Diags.Add(lang.CodeStream, v.At(0), len(v.Text), "%s %q has no port named late", owner.Kind, owner.Name).
 				WithHint("refer to an aggregate, top or distinct step with @window(time=…); a join sends its late rows to %q", owner.Name+".rejected")
@@ -55,6 +55,30 @@ func (s *scenario) portStream(owner *graph.Block, port string, reader *graph.Blo
 	// Clone the list, because the caller is still iterating over the original.
 	s.Blocks = slices.Insert(slices.Clone(s.Blocks), slices.Index(s.Blocks, reader), b)
 	s.ByName[name], s.NeedsV3 = b, true
+	return b.Output
+}
+
+// queryPortStream is portStream for a SQL step, whose rejected port unites those of all its parts.
+func (s *scenario) queryPortStream(query *graph.Block, port string, reader *graph.Block, v lang.Value) *graph.Stream {
+	if port != "rejected" {
+		s.Diags.Add(lang.CodeStream, v.At(0), len(v.Text), "a SQL step has no port named %s", port).WithHint("use NOT EXISTS to find unmatched rows, and a @dlq to keep late rows")
+		return nil
+	}
+	if existing := s.PortStep(query, port); existing != nil {
+		return existing.Output
+	}
+	b := s.portStream(query, port, reader, v).Block
+	for _, part := range s.Blocks {
+		if part.Query != query || part == query || !part.HasPort(port) {
+			continue
+		}
+		own := &graph.Block{FromFields: map[string][]graph.Ref{}}
+		initRejectedPort(own, part)
+		for name, from := range own.FromFields {
+			b.FromFields[name] = slices.Concat(b.FromFields[name], from)
+		}
+		b.Inputs = append(b.Inputs, &graph.Stream{Block: part, Port: port, Schema: b.InSchema})
+	}
 	return b.Output
 }
 

@@ -1,19 +1,18 @@
 package compile
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/operator/series"
 	"github.com/runink/runink/pipeline/sql"
 )
 
@@ -27,7 +26,6 @@ type Query struct {
 	// Table returns the URI of a table that the query names, or "" if there is none.
 	Table            func(name string) string
 	TableNames       []string
-	OneRow           string // the URI of a small table, for a query that reads no other
 	Sink, SinkFormat string // SinkFormat may be empty
 	// IntegerDivision makes / on two integers return an integer, as in PostgreSQL and SQLite.
 	IntegerDivision bool
@@ -57,6 +55,7 @@ type expansion struct {
 	text    string
 	start   plan.Pos // of the text, which begins a line
 	sources int
+	tables  map[string]*sql.Table
 }
 
 // errReported ends a translation whose cause has a diagnostic already.
@@ -64,7 +63,7 @@ var errReported = errors.New("already reported")
 
 func (s *scenario) expandQuery(b *graph.Block) {
 	b.Query, b.Output = b, &graph.Stream{Block: b}
-	x := &expansion{s: s, b: b, written: b.AST}
+	x := &expansion{s: s, b: b, written: b.AST, tables: map[string]*sql.Table{}}
 	if !x.checkAnnotations() || !x.load() {
 		return
 	}
@@ -72,20 +71,21 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	if e, ok := errors.AsType[*sql.Error](err); ok {
 		s.Diags.Add(lang.CodeSQL, x.pos(e.Offset), e.Width, "%s", e.Message).WithHint("%s", e.Hint)
 	}
-	if err != nil {
+	if err != nil || !x.checkOptionsApply(steps) {
 		return
 	}
 	// The steps record their own null semantics, so they must not change those of the plan.
 	defer func(nulls string, used bool) { s.nulls, s.usesSQLNulls = nulls, used }(s.nulls, s.usesSQLNulls)
 	s.nulls = plan.NullsSQL
 	for _, step := range steps[:len(steps)-1] {
-		if x.add(plan.KindStep, step.Name, x.head("step", step.Kind, step.Args, step.At)).OutSchema == nil {
+		if x.addStep(step).OutSchema == nil {
 			return
 		}
 	}
 	last := steps[len(steps)-1]
-	b.AST = &lang.Block{Head: x.head("step", last.Kind, last.Args, last.At), Mods: x.written.Mods, Prose: b.Prose}
-	b.AST.Head.Pos = b.Pos
+	b.AST = &lang.Block{Head: x.head("step", last.Kind, last.Args, last.At), Prose: b.Prose}
+	b.AST.Mods = slices.DeleteFunc(slices.Clone(x.written.Mods), func(m *lang.Annotation) bool { return m.Name == "parallel" || m.Name == "window" })
+	b.AST.Head.Pos, b.Estimate = b.Pos, last.Rows
 	s.connectBlock(b, nil, new(int))
 }
 
@@ -93,16 +93,39 @@ func (x *expansion) checkAnnotations() (ok bool) {
 	s, head := x.s, x.written.Head
 	ok = !head.Broken()
 	for _, a := range head.Args {
-		if a.Key != "" && (a.Column || !slices.Contains([]string{"name", "file", "on_error"}, a.Key)) {
-			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "a SQL step has no key %q", a.Key).WithHint("the valid keys are name, file and on_error; the query names the streams that it reads")
+		if a.Key != "" && (a.Column || !slices.Contains([]string{"name", "file", "on_error", "ttl", "refresh"}, a.Key)) {
+			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "a SQL step has no key %q", a.Key).WithHint("the valid keys are name, file, on_error, ttl and refresh; the query names the streams that it reads")
 			ok = false
 		}
 	}
 	for _, m := range slices.Concat(x.written.Mod("parallel"), x.written.Mod("window")) {
-		s.notImplemented(m.Pos, m.Width(), "@%s on a SQL step", m.Name)
-		ok = false
+		for _, a := range m.Args {
+			if !slices.Contains([]string{"", "max", "lateness", "idle", "ahead", "jump", "zone"}, a.Key) {
+				s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "@%s on a SQL step has no key %q", m.Name, a.Key).WithHint("remove it; the query determines its keys, times and windows")
+				ok = false
+			}
+		}
 	}
 	return ok
+}
+
+// checkOptionsApply reports an annotation that no part of the query can use, and a missing ttl=. A batch pipeline may
+// have the options of a stream, so that only follow= needs to change between the two.
+func (x *expansion) checkOptionsApply(steps []sql.Step) bool {
+	diags := x.s.Diags
+	if i := slices.IndexFunc(steps, func(st sql.Step) bool { return st.Updates }); i >= 0 && x.written.Head.Arg("ttl") == nil {
+		diags.Add(lang.CodeStreaming, x.pos(steps[i].At), 1, "this query groups an unbounded stream without a window, so its groups are never complete").
+			WithHint("group by the window_start of tumble, hop or session; or add ttl=30d to the step, and write to a sink with mode=upsert")
+		return false
+	}
+	if m := x.written.Mod("window"); len(m) > 0 && x.s.Stream != nil && !slices.ContainsFunc(steps, func(st sql.Step) bool { return st.Window != nil }) {
+		diags.Add(lang.CodeMisplaced, m[0].Pos, m[0].Width(), "the query has no window of time and no join of two streams").WithHint("remove @window, or read a table with tumble, hop or session")
+		return false
+	}
+	if m := x.written.Mod("parallel"); len(m) > 0 && !slices.ContainsFunc(steps, func(st sql.Step) bool { return st.Parallel }) {
+		diags.Add(lang.CodeMisplaced, m[0].Pos, m[0].Width(), "no part of the query can run in parallel").Warn().WithHint("move @parallel to its source")
+	}
+	return true
 }
 
 // load finds the text of the query.
@@ -168,18 +191,52 @@ func (x *expansion) head(name, first string, args []sql.Arg, offset int) *lang.A
 	return head
 }
 
-// add compiles a generated block. It is placed and handles errors like the SQL step.
-func (x *expansion) add(kind plan.BlockKind, name string, head *lang.Annotation) *graph.Block {
+// addStep compiles a step of the query, with those of the SQL step's options that apply to it.
+func (x *expansion) addStep(step sql.Step) *graph.Block {
+	s, head := x.s, x.head("step", step.Kind, step.Args, step.At)
+	b := x.insert(plan.KindStep, step.Name, head)
+	if b.Estimate = step.Rows; step.Series != nil {
+		head.Args[0].Value.Text, b.Step = series.Def.Name, series.Step(step.Series.Rows)
+		b.OutSchema = s.registerSchema(&graph.Schema{Schema: plan.Schema{Name: b.Name, Fields: []plan.Field{{Name: step.Series.Column, Type: "int64"}}}})
+		b.InSchema, b.Output = b.OutSchema, &graph.Stream{Block: b, Schema: b.OutSchema}
+		setLineage(b, step.Series.Column, nil)
+		return b
+	}
+	for _, a := range x.written.Head.Args {
+		if a.Key == "ttl" && step.Updates || a.Key == "refresh" && step.Lookup {
+			head.Args = append(head.Args, a)
+		}
+	}
+	if step.Window != nil {
+		window := x.head("window", "", step.Window, step.At)
+		window.Args = window.Args[1:]
+		for _, written := range x.written.Mod("window") {
+			window.Args = append(window.Args, written.Args...)
+		}
+		if head.Arg("with") != nil { // A join has no days.
+			window.Args = slices.DeleteFunc(window.Args, func(a lang.Arg) bool { return a.Key == "zone" })
+		}
+		b.AST.Mods = append(b.AST.Mods, window)
+	}
+	if step.Parallel && (s.Stream == nil || step.Unbounded) {
+		b.AST.Mods = append(b.AST.Mods, x.written.Mod("parallel")...)
+	}
+	s.parseWindow(b)
+	s.parseParallel(b)
+	if s.connectBlock(b, nil, new(int)); b.Step != nil {
+		b.Step.Build = step.Build
+	}
+	return b
+}
+
+// insert adds a generated block to the graph. It is placed and handles errors like the SQL step.
+func (x *expansion) insert(kind plan.BlockKind, name string, head *lang.Annotation) *graph.Block {
 	s := x.s
 	part := &graph.Block{AST: &lang.Block{Head: head}, Index: x.b.Index, Query: x.b, OwnPlacement: x.b.OwnPlacement, UsesGPUs: x.b.UsesGPUs}
 	part.Name, part.Kind, part.Pos, part.Prose = name, kind, head.Pos, "part of the query "+x.b.Name
 	part.Requires, part.Affinity, part.OnError = x.b.Requires, x.b.Affinity, x.b.OnError
 	// Clone the list, because the caller is still iterating over the original.
 	s.Blocks, s.ByName[name] = slices.Insert(slices.Clone(s.Blocks), slices.Index(s.Blocks, x.b), part), part
-	if kind == plan.KindSource {
-		s.parseURI(part, head.Args[0].Value)
-	}
-	s.connectBlock(part, nil, new(int))
 	return part
 }
 
@@ -188,96 +245,3 @@ func (x *expansion) Params() []plan.Param { return x.s.Params.List }
 
 // DividesIntegers implements sql.Dialect.
 func (x *expansion) DividesIntegers() bool { return x.s.query != nil && x.s.query.IntegerDivision }
-
-// TableNames implements sql.Catalog.
-func (x *expansion) TableNames() []string {
-	if x.s.query != nil {
-		return x.s.query.TableNames
-	}
-	return x.s.streamsAbove(x.b)
-}
-
-// Table implements sql.Catalog.
-func (x *expansion) Table(name string, at int) (*sql.Table, error) {
-	if q := x.s.query; q != nil {
-		if uri := q.Table(name); uri != "" {
-			return x.Read(uri, nil, at)
-		}
-		return nil, nil
-	}
-	block, port, hasPort := strings.Cut(name, ".")
-	known := x.TableNames()
-	i := slices.Index(known, block)
-	if i < 0 {
-		i = slices.IndexFunc(known, func(other string) bool { return strings.EqualFold(other, block) })
-	}
-	if i < 0 {
-		return nil, nil
-	}
-	if name = known[i]; hasPort {
-		name += "." + port
-	}
-	return x.table(name, x.s.resolveStream(x.b, lang.Value{Text: name, Pos: x.pos(at)}), at)
-}
-
-// AnyTable implements sql.Catalog.
-func (x *expansion) AnyTable(at int) (*sql.Table, error) {
-	if q := x.s.query; q != nil {
-		return x.Read(q.OneRow, nil, at)
-	}
-	for _, b := range x.s.Blocks {
-		if b.Kind == plan.KindSource && b.Output != nil && (b.Query == nil || b.Query == x.b) && !b.IsStreaming() {
-			return x.table(b.Name, b.Output, at)
-		}
-	}
-	return nil, &sql.Error{Offset: at, Message: "a query without FROM needs a source above it", Hint: "add a @source, or read a file with read('file')"}
-}
-
-// Read implements sql.Catalog.
-func (x *expansion) Read(uri string, options []sql.Arg, at int) (*sql.Table, error) {
-	if !strings.Contains(uri, "://") && uri != "-" {
-		uri = "file://" + uri
-	}
-	for _, o := range options {
-		if slices.Contains([]string{"name", "on_error", "follow"}, o.Key) {
-			return nil, &sql.Error{Offset: at, Message: "read has no option " + o.Key, Hint: "declare a @source above the step instead"}
-		}
-	}
-	head := x.head("source", uri, options, at)
-	lang.CheckAnnotation(head, lang.InBlock, x.s.Diags)
-	x.sources++
-	b := x.add(plan.KindSource, x.b.Name+"."+nameOfURI(uri, plan.KindSource)+"-"+strconv.Itoa(x.sources), head)
-	return x.table(b.Name, b.Output, at)
-}
-
-func (x *expansion) table(name string, st *graph.Stream, at int) (*sql.Table, error) {
-	if graph.SchemaOf(st) == nil {
-		return nil, errReported
-	}
-	if st.Block.IsStreaming() {
-		x.s.notImplemented(x.pos(at), len(name), "a query over an unbounded stream")
-		return nil, errReported
-	}
-	return &sql.Table{Stream: name, Fields: st.Schema.Fields, Rows: x.s.estimateRows(st.Block)}, nil
-}
-
-// estimateRows guesses the size of a block's output from that of its first source.
-func (s *scenario) estimateRows(b *graph.Block) float64 {
-	const bytesPerRow, unknown = 100, 1e6
-	for len(b.Inputs) > 0 {
-		b = b.Inputs[0].Block
-	}
-	path, local := s.sourcePath(b)
-	if !local {
-		return cmp.Or(b.EstimatedRows, unknown)
-	}
-	files, err := s.sourceFiles(b, path)
-	if err != nil || len(files) == 0 { // A source with a contract may have no files yet.
-		return unknown
-	}
-	info, err := os.Stat(files[0])
-	if err != nil || len(files) == 1 && b.EstimatedRows > 0 {
-		return cmp.Or(b.EstimatedRows, unknown)
-	}
-	return max(b.EstimatedRows, float64(info.Size())*float64(len(files))/bytesPerRow)
-}

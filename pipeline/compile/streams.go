@@ -169,8 +169,7 @@ func (s *scenario) resolveStream(b *graph.Block, v lang.Value) *graph.Stream {
 			WithHint("%s", cmp.Or(lang.DidYouMean(port, []string{"rejected", "late", "unmatched"}), "the ports are rejected, late and unmatched"))
 		return nil
 	case hasPort && target.Query != nil:
-		s.notImplemented(v.At(0), len(v.Text), "reading a port of a SQL step")
-		return nil
+		return s.queryPortStream(target, port, b, v)
 	case hasPort:
 		return s.portStream(target, port, b, v)
 	}
@@ -322,6 +321,11 @@ func (s *scenario) parseJoinKey(b *graph.Block, v lang.Value, upstream *graph.Sc
 	offset := len(leftName) + 1
 	if !ok {
 		rightName, offset = leftName, 0 // on="id" uses the same name on both sides
+	}
+	if strings.ContainsAny(leftName, "<>!") && upstream != nil && upstream.Field(strings.TrimSpace(leftName)) == nil {
+		s.Diags.Add(lang.CodeValue, v.At(0), len(v.Text), "on= can only name columns that must be equal").
+			WithHint("put the comparison in where= to get all matches, or in asof= to get the closest one; without equal columns, use kind=cross")
+		return pair, false
 	}
 	lf := s.joinField(b, v, 0, leftName, upstream, from)
 	rf := s.joinField(b, v, offset, rightName, graph.SchemaOf(right), right)

@@ -26,7 +26,7 @@ func (s *scenario) parseDuration(a *lang.Arg, minimum, fallback time.Duration) t
 // remaining checks are in checkTimedStep.
 func (s *scenario) parseWindow(b *graph.Block) {
 	all := b.AST.Mod("window")
-	if len(all) == 0 {
+	if len(all) == 0 || isSQLStep(b) { // A query passes the annotation on to its parts.
 		return
 	}
 	a := all[0]

@@ -26,6 +26,12 @@ func chooseSides(s *Slice, files Files) {
 		if !ok || !op.CanSwap() || len(b.Inputs) != 2 || b.Inputs[0].Input == b.Inputs[1].Input {
 			continue
 		}
+		if b.Step.Build != "" {
+			if b.Swapped = b.Step.Build == plan.BuildLeft; b.Swapped {
+				b.Notes = append(b.Notes, "builds on its left side, which is expected to be smaller, and keeps only the matching rows of its right side")
+			}
+			continue
+		}
 		var (
 			sources   [2]*Block
 			fractions [2]float64

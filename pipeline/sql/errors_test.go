@@ -29,12 +29,11 @@ func (catalog) Table(name string, _ int) (*sql.Table, error) {
 	if fields == nil {
 		return nil, nil
 	}
-	return &sql.Table{Stream: name, Fields: fields, Rows: map[string]float64{"orders": 1e6, "shops": 100}[name]}, nil
+	return &sql.Table{Stream: name, Fields: fields, Statistics: map[string]sql.RowCount{"orders": 1e6, "shops": 100}[name]}, nil
 }
 
 func (catalog) TableNames() []string                              { return []string{"orders", "shops"} }
 func (c catalog) Read(string, []sql.Arg, int) (*sql.Table, error) { return c.Table("shops", 0) }
-func (c catalog) AnyTable(int) (*sql.Table, error)                { return c.Table("shops", 0) }
 func (catalog) Params() []plan.Param                              { return []plan.Param{{Name: "least", Type: "int"}} }
 
 // The error of each query is at its «, and has the given text in its message or its hint.
@@ -46,7 +45,6 @@ func TestErrors(t *testing.T) {
 		"SELECT * FROM «order_s":                                                                  `did you mean "orders"`,
 		"SELECT * FROM shops, «shops":                                                             "used twice",
 		"SELECT 'größe' FROM «'sales.csv'":                                                        "read('file')",
-		"SELECT * FROM «orders semi JOIN shops ON true":                                           "SEMI JOIN",
 		"SELECT id «// 2 FROM orders":                                                             "div(a, b)",
 		"SELECT note «+ 1 FROM orders":                                                            "not defined for text and integer",
 		"SELECT id FROM orders WHERE day > «'tomorrow'":                                           "not a valid date",
@@ -82,7 +80,7 @@ func TestGrowthIsBounded(t *testing.T) {
 	with, aliases, nested := "WITH t AS (SELECT id FROM shops)", "SELECT id AS x", "id"
 	for i := range 60 {
 		name := strings.Repeat("x", i+1)
-		with += ", t" + name + " AS (SELECT a.id FROM t" + name[1:] + " a, t" + name[1:] + " b)"
+		with += ", t" + name + " AS (SELECT id FROM t" + name[1:] + " UNION ALL SELECT id FROM t" + name[1:] + ")"
 		aliases += ", " + name + " + " + name + " AS x" + name
 		nested = "nullif(" + nested + ", 1)"
 	}

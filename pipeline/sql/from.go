@@ -26,12 +26,6 @@ func (b *binder) from(items []*pg.Node, at offset, outer *scope, with *withQuery
 	return all
 }
 
-// oneRow returns a relation with exactly one row.
-func (b *binder) oneRow(at offset) relation {
-	b.countRelation(at)
-	return &aggregate{in: newScan(at, must(b.catalog.AnyTable(int(at)))), at: at}
-}
-
 func must(t *Table, err error) *Table {
 	if err != nil {
 		panic(bailout{err})
@@ -49,7 +43,7 @@ func newScan(at offset, t *Table) *scan {
 	s := &scan{table: t, at: at}
 	for i := range t.Fields {
 		f := &t.Fields[i]
-		s.columns = append(s.columns, &column{hint: f.Name, typ: typeOfField(f), nullable: f.Nullable, tableRows: max(t.Rows, 1)})
+		s.columns = append(s.columns, &column{hint: f.Name, typ: typeOfField(f), nullable: f.Nullable, origin: origin{t, i}})
 	}
 	return s
 }
@@ -73,11 +67,7 @@ func (b *binder) fromItem(n *pg.Node, outer *scope, with *withQuery) source {
 		sub := n.RangeSubselect.Subquery.GetSelectStmt()
 		return named(startOf(sub), b.query(sub, outer, with), "", n.RangeSubselect.Alias)
 	case *pg.Node_RangeFunction:
-		call := n.RangeFunction.Functions[0].GetList().Items[0]
-		if f := n.RangeFunction; f.Ordinality || f.IsRowsfrom || len(f.Coldeflist) > 0 || builtinName(call.GetFuncCall().GetFuncname()) != "read" {
-			refuse(positionOf(call), "the only table function is read('file')", "this table function")
-		}
-		return named(positionOf(call), b.read(call.GetFuncCall()), "read", n.RangeFunction.Alias)
+		return b.tableFunction(n.RangeFunction, with)
 	case *pg.Node_JoinExpr:
 		joined := b.join(n.JoinExpr, b.fromItem(n.JoinExpr.Larg, outer, with), outer, with)
 		if n.JoinExpr.Alias == nil {
@@ -93,14 +83,35 @@ func (b *binder) fromItem(n *pg.Node, outer *scope, with *withQuery) source {
 	return source{}
 }
 
-// table binds a reference to a WITH query or a table. A WITH query is bound again for each use, so that each can be
-// optimized for its own filters.
+// tableFunction binds a function in FROM.
+func (b *binder) tableFunction(f *pg.RangeFunction, with *withQuery) source {
+	node := f.Functions[0].GetList().Items[0]
+	at, call := positionOf(node), node.GetFuncCall()
+	switch name := builtinName(call.GetFuncname()); {
+	case f.Ordinality || f.IsRowsfrom || len(f.Coldeflist) > 0:
+	case name == "read":
+		return named(at, b.read(call), name, f.Alias)
+	case name == "generate_series" || name == "range":
+		q := b.generateSeries(call)
+		if f.Alias != nil && name != "range" { // In PostgreSQL, the alias of a function also names its only column.
+			q.outputs[0].name = f.Alias.Aliasname
+		}
+		return named(at, q, name, f.Alias)
+	case timeWindowKeys[name] != nil:
+		q, table := b.timeWindows(call, with)
+		return named(at, q, table, f.Alias)
+	}
+	refuse(at, "the table functions are read, unnest, generate_series, range, tumble, hop and session", "this table function")
+	return source{}
+}
+
+// table binds a reference to a WITH query or a table.
 func (b *binder) table(v *pg.RangeVar, with *withQuery) query {
 	name := strings.Join(slices.DeleteFunc([]string{v.Catalogname, v.Schemaname, v.Relname}, func(part string) bool { return part == "" }), ".")
 	var known []string
 	for w := with; w != nil; w = w.earlier {
 		if known = append(known, w.Ctename); strings.EqualFold(w.Ctename, name) {
-			return renamed(w.Location, b.query(w.Ctequery.GetSelectStmt(), w.scope, w.earlier), w.Aliascolnames)
+			return b.withTable(w)
 		}
 	}
 	t := must(b.catalog.Table(name, int(v.Location)))
@@ -159,9 +170,9 @@ func named(at offset, q query, table string, alias *pg.Alias) source {
 	if alias != nil {
 		table, q = alias.Aliasname, renamed(at, q, alias.Colnames)
 	}
-	// The grammar would take the first word of DuckDB's SEMI JOIN for an alias, and run an inner join.
-	if alias != nil && slices.Contains([]string{"semi", "anti", "asof", "positional"}, table) {
-		refuse(at, "use EXISTS or NOT EXISTS in WHERE, or choose another alias", "%s JOIN, or the alias %s,", strings.ToUpper(table), table)
+	// The grammar would take the first word of DuckDB's POSITIONAL JOIN for an alias, and run an inner join.
+	if alias != nil && table == "positional" {
+		refuse(at, "join on row_number(), or choose another alias", "POSITIONAL JOIN, or the alias positional,")
 	}
 	s := source{rel: q.rel}
 	for _, o := range q.outputs {
@@ -172,7 +183,7 @@ func named(at offset, q query, table string, alias *pg.Alias) source {
 
 // join binds the right side and the condition of a join.
 func (b *binder) join(j *pg.JoinExpr, left source, outer *scope, with *withQuery) source {
-	at, rightScope := positionOf(j.Rarg), outer
+	at, rightScope := tableStart(j.Rarg), outer
 	if j.JoinUsingAlias != nil {
 		refuse(at, "remove the alias", "an alias after USING")
 	}
@@ -202,6 +213,12 @@ func (b *binder) join(j *pg.JoinExpr, left source, outer *scope, with *withQuery
 		var matches []*scalar
 		right.rel, matches = decorrelate(at, left.rel, correlated, right.rel)
 		conditions = append(conditions, matches...)
+	}
+	if word := b.joinWordOf(j); j.Larg != nil && word.kind != "" {
+		if all.rel = word.join(j, left.rel, right.rel, conditions); word.kind.onlyFilters() {
+			return source{all.rel, left.columns}
+		}
+		return merge(at, j.Jointype, all, using)
 	}
 	if i := slices.IndexFunc(conditions, hasSubquery); i >= 0 && j.Jointype != pg.JoinType_JOIN_INNER {
 		refuse(conditions[i].at, "move it to a subquery in FROM", "a subquery in the condition of an outer join")

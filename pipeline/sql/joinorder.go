@@ -2,191 +2,225 @@ package sql
 
 import (
 	"cmp"
+	"math"
+	"math/bits"
 	"slices"
 )
 
-// joinGraph is a set of relations that may be joined in any order.
-type joinGraph struct {
-	parts      []*joinPart
-	conditions []*scalar // those that have not been applied yet
-	// reducers holds the semi and anti joins that have not been applied yet. Their left sides are not used.
-	reducers  []*join
-	keyCounts map[*column]float64
-	at        offset
+// joinTree is an order in which some leaves of a graph can be joined. The right side of each join is held in memory.
+type joinTree struct {
+	left, right *joinTree // nil for a leaf
+	leaf        int
+	dependent   *join   // see joinLeaf
+	fanOut      float64 // of dependent
+	has         []bool  // by leaf
+	rows, cost  float64
 }
 
-// joinPart is a relation of the graph, or the join of several.
-type joinPart struct {
-	rel     relation
-	columns *columnSet
-	rows    float64
+// The cost of a join for each row, relative to that of looking up a key in a small table.
+const (
+	buildCost  = 5
+	outputCost = 1
+	// A lookup in a table with more than cachedRows rows misses the CPU's cache.
+	uncachedProbeCost = 2
+	cachedRows        = 200_000
+)
+
+// maxExhaustive is the number of trees whose orders are all compared, which takes 3^n steps.
+const maxExhaustive = 9
+
+func (k *keyClass) columnIn(t *joinTree) *column {
+	for i, leaf := range k.leaves {
+		if t.has[leaf] {
+			return k.columns[i]
+		}
+	}
+	return nil
 }
 
-// orderJoins optimizes a tree of inner, semi and anti joins. It repeatedly joins the two connected parts whose result
-// is expected to be smallest, so the written order matters only for ties.
-func orderJoins(j *join, conditions []*scalar) relation {
-	g := &joinGraph{at: j.at}
-	g.collect(j)
-	g.conditions = append(g.conditions, conditions...)
-	for _, p := range g.parts {
-		var own []*scalar
-		own, g.conditions = partition(g.conditions, p.columns.covers)
-		for _, c := range g.conditions {
-			if weaker := implied(c, p.columns); weaker != nil && !p.columns.covers(c) {
-				own = append(own, weaker)
-			}
-		}
-		p.rel = pushDown(p.rel, own)
-		p.rows = estimateRows(p.rel)
-		g.reduce(p)
-	}
-	g.countKeys()
-	for len(g.parts) > 1 {
-		g.joinBestPair()
-	}
-	rel := where(g.parts[0].rel, g.conditions...)
-	for _, r := range g.reducers {
-		rel = &join{r.kind, rel, r.right, r.conditions, r.at}
-	}
-	return rel
+func (t *joinTree) hasAll(leaves []int) bool {
+	return !slices.ContainsFunc(leaves, func(leaf int) bool { return !t.has[leaf] })
 }
 
-func (g *joinGraph) collect(r relation) {
-	switch r := r.(type) {
-	case *filter:
-		if j, ok := r.in.(*join); ok && j.kind != leftJoin && j.kind != fullJoin {
-			g.collect(j)
-			for _, c := range r.conditions {
-				g.conditions = append(g.conditions, factor(c)...)
-			}
-			return
-		}
-	case *join:
-		if r.kind == innerJoin {
-			g.collect(r.left)
-			g.collect(r.right)
-			g.conditions = append(g.conditions, r.conditions...)
-			return
-		}
-		if r.kind.onlyFilters() {
-			g.collect(r.left)
-			own, on := partition(r.conditions, setOf(outputs(r.right)).covers)
-			g.reducers = append(g.reducers, &join{kind: r.kind, right: pushDown(r.right, own), conditions: on, at: r.at})
-			return
-		}
-	}
-	g.parts = append(g.parts, &joinPart{rel: r, columns: setOf(outputs(r))})
-}
-
-// countKeys bounds the number of values of each column by the smallest table that it is equated with, directly or not.
-func (g *joinGraph) countKeys() {
-	g.keyCounts = map[*column]float64{}
-	for changed := true; changed; {
-		changed = false
-		for _, c := range g.conditions {
-			columns, counts := columnsOf(c), tableSizes(c)
-			if c.op != opEqual || len(columns) != 2 || len(counts) == 0 {
-				continue
-			}
-			for _, column := range columns {
-				if count := g.keyCounts[column]; count > 0 {
-					counts = append(counts, count)
-				}
-			}
-			for _, column := range columns {
-				changed = changed || g.keyCounts[column] != slices.Min(counts)
-				g.keyCounts[column] = slices.Min(counts)
-			}
-		}
-	}
-}
-
-// reduce applies the semi joins that need only a part's columns, if their right sides are smaller than the part.
-func (g *joinGraph) reduce(p *joinPart) {
-	const kept = 0.1
-	g.reducers = slices.DeleteFunc(g.reducers, func(r *join) bool {
-		available := setOf(p.columns.list, outputs(r.right))
-		if r.kind != semiJoin || estimateRows(r.right) > p.rows || slices.ContainsFunc(r.conditions, func(c *scalar) bool { return c.canFail || !available.covers(c) }) {
+// appliesAt reports whether the join of two trees is the first at which a predicate can be tested.
+func (p *predicate) appliesAt(left, right *joinTree) bool {
+	for _, leaf := range p.leaves {
+		if !left.has[leaf] && !right.has[leaf] {
 			return false
 		}
-		p.rel, p.rows = &join{r.kind, p.rel, r.right, r.conditions, r.at}, max(p.rows*kept, 1)
-		return true
-	})
-}
-
-// edge holds the conditions between two parts.
-type edge struct {
-	a, b       int // indexes of parts
-	conditions []*scalar
-	keyed      bool
-}
-
-func (g *joinGraph) edges() (all []*edge) {
-	owners := map[*column]int{}
-	for i, p := range g.parts {
-		for _, c := range p.columns.list {
-			owners[c] = i
-		}
 	}
-	byPair := map[[2]int]*edge{}
-	for _, c := range g.conditions {
-		var parts []int
-		for _, column := range columnsOf(c) {
-			parts = append(parts, owners[column])
-		}
-		slices.Sort(parts)
-		if parts = slices.Compact(parts); len(parts) != 2 {
-			continue
-		}
-		_, _, isKey := sidesOf(c, g.parts[parts[0]].columns)
-		if c.canFail && !isKey && len(g.parts) > 2 {
-			continue
-		}
-		e := byPair[[2]int(parts)]
-		if e == nil {
-			e = &edge{a: parts[0], b: parts[1]}
-			byPair[[2]int(parts)], all = e, append(all, e)
-		}
-		if !c.canFail || isKey {
-			e.conditions, e.keyed = append(e.conditions, c), e.keyed || isKey
-		}
+	return !left.hasAll(p.leaves) && (right.dependent != nil || !right.hasAll(p.leaves))
+}
+
+func (g *joinGraph) leafTrees() (trees []*joinTree) {
+	for i, leaf := range g.leaves {
+		t := &joinTree{leaf: i, dependent: leaf.dependent, has: make([]bool, len(g.leaves))}
+		t.has[i], trees = true, append(trees, t)
+	}
+	return trees
+}
+
+func joinTrees(left, right *joinTree, rows, cost float64) *joinTree {
+	t := &joinTree{left: left, right: right, has: slices.Clone(left.has), rows: rows, cost: cost}
+	for i, has := range right.has {
+		t.has[i] = t.has[i] || has
+	}
+	return t
+}
+
+func (g *joinGraph) canJoin(left, right *joinTree) bool {
+	return left.dependent == nil && (right.dependent == nil || left.hasAll(g.leaves[right.leaf].needs))
+}
+
+// connected reports whether a condition relates two trees.
+func (g *joinGraph) connected(left, right *joinTree) bool {
+	return right.dependent != nil ||
+		slices.ContainsFunc(g.keys, func(k *keyClass) bool { return k.columnIn(left) != nil && k.columnIn(right) != nil }) ||
+		slices.ContainsFunc(g.predicates, func(p *predicate) bool { return p.appliesAt(left, right) })
+}
+
+// writtenOrder joins the leaves to the first unbounded one, as nearly in their written order as the conditions allow.
+// A stream must get the same steps each time it is compiled, because checkpoints hold their state.
+func (g *joinGraph) writtenOrder() *joinTree {
+	trees := g.leafTrees()
+	take := func(i int) *joinTree {
+		t := trees[max(i, 0)]
+		trees = slices.DeleteFunc(trees, func(other *joinTree) bool { return other == t })
+		return t
+	}
+	all := take(slices.IndexFunc(trees, func(t *joinTree) bool { return t.dependent == nil && isUnbounded(g.leaves[t.leaf].rel) }))
+	for len(trees) > 0 {
+		all = joinTrees(all, take(slices.IndexFunc(trees, func(t *joinTree) bool { return g.canJoin(all, t) && g.connected(all, t) })), 0, 0)
 	}
 	return all
 }
 
-func (g *joinGraph) joinBestPair() {
-	var (
-		best     *edge
-		bestCost float64
-	)
-	rows := func(e *edge) float64 {
-		return max(g.parts[e.a].rows*g.parts[e.b].rows*joinSelectivity(e.conditions, g.keyCounts), 1)
-	}
-	for _, e := range g.edges() {
-		cost := rows(e)
-		if !e.keyed { // Every pair is tested.
-			cost = g.parts[e.a].rows * g.parts[e.b].rows
-		}
-		if best == nil || cost < bestCost {
-			best, bestCost = e, cost
+// cheapestOrder returns the order with the lowest estimated cost. The written order only breaks ties.
+func (g *joinGraph) cheapestOrder() *joinTree {
+	trees := g.leafTrees()
+	for _, t := range trees {
+		if t.rows = g.rows(g.leaves[t.leaf].rel); t.dependent != nil {
+			t.fanOut = g.fanOut(t.dependent)
 		}
 	}
-	if best == nil { // Nothing connects the parts, so the two smallest are paired.
-		bySize := make([]int, len(g.parts))
-		for i := range bySize {
-			bySize[i] = i
-		}
-		slices.SortStableFunc(bySize, func(a, b int) int { return compareRows(g.parts[a], g.parts[b]) })
-		best = &edge{a: min(bySize[0], bySize[1]), b: max(bySize[0], bySize[1])}
+	slices.SortStableFunc(trees, func(a, b *joinTree) int { return cmp.Compare(b.rows, a.rows) })
+	for len(trees) > maxExhaustive {
+		trees = g.joinBestPair(trees)
 	}
-	left, right := g.parts[best.a], g.parts[best.b]
-	if compareRows(left, right) < 0 { // The right side is held in memory.
-		left, right = right, left
+	// Cross products are considered only if there is no other order. They look cheap when a filter is underestimated.
+	if t := g.searchOrders(trees, true); t != nil {
+		return t
 	}
-	joined := &joinPart{&join{innerJoin, left.rel, right.rel, best.conditions, g.at}, setOf(left.columns.list, right.columns.list), rows(best)}
-	g.conditions = slices.DeleteFunc(g.conditions, func(c *scalar) bool { return slices.Contains(best.conditions, c) })
-	g.parts[best.a], g.parts = joined, slices.Delete(g.parts, best.b, best.b+1)
-	g.reduce(joined)
+	return g.searchOrders(trees, false)
 }
 
-func compareRows(a, b *joinPart) int { return cmp.Compare(a.rows, b.rows) }
+// searchOrders finds the cheapest order by dynamic programming over the subsets of trees. It returns nil if there is none.
+func (g *joinGraph) searchOrders(trees []*joinTree, onlyConnected bool) *joinTree {
+	best := make([]*joinTree, 1<<len(trees))
+	for set := 1; set < len(best); set++ {
+		if set&(set-1) == 0 {
+			best[set] = trees[bits.TrailingZeros(uint(set))]
+		}
+		for subset := (set - 1) & set; subset > 0; subset = (subset - 1) & set {
+			left, right := best[set^subset], best[subset]
+			if left == nil || right == nil || !g.canJoin(left, right) || onlyConnected && !g.connected(left, right) {
+				continue
+			}
+			if rows, cost := g.estimateJoin(left, right); best[set] == nil || cost < best[set].cost {
+				best[set] = joinTrees(left, right, rows, cost)
+			}
+		}
+	}
+	return best[len(best)-1]
+}
+
+// joinBestPair joins the connected pair that shrinks its larger side the most, or else the two smallest trees.
+func (g *joinGraph) joinBestPair(trees []*joinTree) []*joinTree {
+	var (
+		best       *joinTree
+		bestGrowth float64
+	)
+	consider := func(left, right *joinTree) {
+		if left == right || !g.canJoin(left, right) {
+			return
+		}
+		rows, cost := g.estimateJoin(left, right)
+		if growth := rows / max(left.rows, right.rows); best == nil || growth < bestGrowth || growth == bestGrowth && cost < best.cost {
+			best, bestGrowth = joinTrees(left, right, rows, cost), growth
+		}
+	}
+	treeOf := make([]*joinTree, len(g.leaves))
+	for _, t := range trees {
+		for leaf, has := range t.has {
+			if has {
+				treeOf[leaf] = t
+			}
+		}
+	}
+	considerNeighbours := func(leaves []int) {
+		for i := 1; i < len(leaves); i++ {
+			consider(treeOf[leaves[i-1]], treeOf[leaves[i]])
+			consider(treeOf[leaves[i]], treeOf[leaves[i-1]])
+		}
+	}
+	for _, k := range g.keys {
+		considerNeighbours(k.leaves)
+	}
+	for _, p := range g.predicates {
+		considerNeighbours(p.leaves)
+	}
+	for i, leaf := range g.leaves {
+		if treeOf[i].dependent != nil {
+			consider(treeOf[slices.Max(append([]int{0}, leaf.needs...))], treeOf[i])
+		}
+	}
+	if best == nil {
+		free := slices.DeleteFunc(slices.Clone(trees), func(t *joinTree) bool { return t.dependent != nil })
+		slices.SortStableFunc(free, func(a, b *joinTree) int { return cmp.Compare(a.rows, b.rows) })
+		consider(free[1], free[0])
+	}
+	return append(slices.DeleteFunc(trees, func(t *joinTree) bool { return t == best.left || t == best.right }), best)
+}
+
+// estimateJoin returns the size of the join of two trees, and its cost including theirs.
+func (g *joinGraph) estimateJoin(left, right *joinTree) (rows, cost float64) {
+	combinations, limit, share := 1.0, 1.0, 1.0
+	for _, k := range g.keys {
+		if l, r := k.columnIn(left), k.columnIn(right); l != nil && r != nil {
+			combinations, limit = combinations*g.keyDomain(k.columns), max(limit, min(k.largestTableIn(left), k.largestTableIn(right)))
+		}
+	}
+	for _, p := range g.predicates {
+		switch {
+		case !p.appliesAt(left, right):
+		case p.isKey && right.dependent == nil:
+			columns := columnsOf(p.scalar)
+			combinations, limit = combinations*g.keyDomain(columns), max(limit, smallestTable(columns))
+		default:
+			share *= guessSelectivity(p.scalar)
+		}
+	}
+	if combinations = min(combinations, limit); math.IsInf(combinations, 1) {
+		combinations = min(left.rows, right.rows)
+	}
+	pairs, held := left.rows*right.rows/combinations, right.rows
+	if right.dependent != nil {
+		// If the left side is much smaller, only the right rows with its keys are held (see chooseBuildSide).
+		pairs, held = left.rows*right.fanOut, min(right.rows, swapFactor*left.rows)
+	}
+	probes := left.rows
+	if held > cachedRows {
+		probes *= uncachedProbeCost
+	}
+	return clampRows(pairs * share), left.cost + right.cost + probes + buildCost*held + outputCost*pairs
+}
+
+// largestTableIn returns the size of the largest table of a tree that has the key, or infinity if the key is computed.
+func (k *keyClass) largestTableIn(t *joinTree) (rows float64) {
+	for i, leaf := range k.leaves {
+		if t.has[leaf] {
+			rows = max(rows, smallestTable(k.columns[i:i+1]))
+		}
+	}
+	return rows
+}

@@ -1,37 +1,69 @@
 package sql
 
 import (
+	"fmt"
+	"hash/crc32"
 	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/plan"
 )
 
 // lowerer collects the steps of a query.
 type lowerer struct {
-	name  string
-	steps []Step
-	taken map[string]bool // the names of all columns
+	*estimator
+	name      string
+	streaming bool
+	steps     []Step
+	taken     map[string]bool // the names of all columns
+	stateful  map[string]int  // the number of stateful steps of each kind
+	opened    map[*Table]bool
+
+	// A shared result must have the columns of all its readers, which become known only as those are lowered. Trial
+	// runs collect them in sharedNeeds.
+	sharedNeeds   map[*sharedResult]*columnSet
+	sharedStreams map[*sharedResult]stream
+	isTrial       bool
+	needsGrew     bool
 }
 
 // stream is the output of a step or a table.
 type stream struct {
-	name   string
-	fields []string
-	names  map[*column]string // the field that holds each column
+	name      string
+	fields    []string
+	names     map[*column]string // the field that holds each column
+	unbounded bool
+	rows      func() float64
 }
 
-func lower(q query, name string) []Step {
-	l := &lowerer{name: name, taken: map[string]bool{}}
+func lower(q query, name string, e *estimator) []Step {
+	needs, isTrial := map[*sharedResult]*columnSet{}, false
 	walk(q.rel, func(r relation) {
-		if s, ok := r.(*scan); ok {
-			for _, f := range s.table.Fields {
-				l.taken[f.Name] = true
-			}
+		_, isShared := r.(*reuse)
+		isTrial = isTrial || isShared
+	})
+	for {
+		l := &lowerer{
+			estimator: e, name: name, streaming: isUnbounded(q.rel), taken: map[string]bool{}, stateful: map[string]int{}, opened: map[*Table]bool{},
+			sharedNeeds: needs, sharedStreams: map[*sharedResult]stream{}, isTrial: isTrial,
 		}
+		if l.query(q); !isTrial {
+			return l.steps
+		}
+		isTrial = l.needsGrew
+	}
+}
+
+func (l *lowerer) query(q query) {
+	l.taken[plan.WindowStart], l.taken[plan.WindowEnd] = true, true
+	readsTable(q.rel, func(t *Table) bool {
+		for _, f := range t.Fields {
+			l.taken[f.Name] = true
+		}
+		return false
 	})
 	var (
 		columns []*column
@@ -45,8 +77,7 @@ func lower(q query, name string) []Step {
 		columns, names = append(columns, o.column), append(names, unique)
 	}
 	l.project(0, l.lower(q.rel, columns), columns, names)
-	l.steps[len(l.steps)-1].Name = name
-	return l.steps
+	l.steps[len(l.steps)-1].Name = l.name
 }
 
 var (
@@ -80,8 +111,8 @@ func list(key string, values []string) Arg {
 // add adds a step that reads in, and returns its output with the columns of in.
 func (l *lowerer) add(at offset, kind string, in stream, args ...Arg) stream {
 	name := l.name + "." + strconv.Itoa(len(l.steps)+1)
-	l.steps = append(l.steps, Step{name, kind, append([]Arg{{Key: "from", Value: in.name}}, args...), int(at)})
-	return stream{name, slices.Clone(in.fields), maps.Clone(in.names)}
+	l.steps = append(l.steps, Step{Name: name, Kind: kind, Args: append([]Arg{{Key: "from", Value: in.name}}, args...), At: int(at), Unbounded: in.unbounded, Rows: in.rows})
+	return stream{name, slices.Clone(in.fields), maps.Clone(in.names), in.unbounded, in.rows}
 }
 
 func (s stream) namesOf(columns []*column) (names []string) {
@@ -100,7 +131,11 @@ func (s stream) sortOrder(keys []sortKey) (by []string) {
 
 // define adds a column to the output of the latest step.
 func (l *lowerer) define(s *stream, c *column, text string) {
-	name := l.newName(c.hint)
+	hint := c.hint
+	if l.streaming { // Checkpoints find state by column names, so a name must change if and only if its value does.
+		hint = fmt.Sprintf("value_%08x", crc32.ChecksumIEEE([]byte(text)))
+	}
+	name := l.newName(hint)
 	step := &l.steps[len(l.steps)-1]
 	step.Args, s.fields, s.names[c] = append(step.Args, Arg{Key: name, Column: true, Value: text}), append(s.fields, name), name
 }
@@ -188,12 +223,60 @@ func (l *lowerer) project(at offset, in stream, columns []*column, names []strin
 
 // lower returns a stream with the rows of r, and at least those of the needed columns that r has.
 func (l *lowerer) lower(r relation, needed []*column) stream {
+	// Every step lists all its columns, so carrying those of a wide table would make the plan large.
+	const maxUnused = 32
+	s := l.lowerWide(r, needed)
+	if len(s.fields) > len(needed)+maxUnused {
+		return l.keep(0, s, needed)
+	}
+	return s
+}
+
+// lowerWide is like lower, but adds no step to drop columns.
+func (l *lowerer) lowerWide(r relation, needed []*column) stream {
+	if done, ok := r.(*lowered); ok {
+		return done.stream
+	}
+	if l.streaming {
+		checkStreamable(r)
+	}
+	before := len(l.steps)
+	s := l.node(r, needed)
+	s.rows, s.unbounded = func() float64 { return l.rows(r) }, l.streaming && isUnbounded(r)
+	if len(l.steps) == before {
+		return s
+	}
+	step := &l.steps[len(l.steps)-1]
+	step.Rows, step.Unbounded = s.rows, s.unbounded
+	switch r := r.(type) {
+	case *aggregate:
+		if step.Parallel = len(r.keys) > 0; s.unbounded {
+			l.nameStateful(&s, "groups").Updates = true
+		}
+	case *windowAggregate:
+		step.Parallel = len(r.keys) > 0
+	case *filter, *derive:
+		_, step.Parallel = inputs(r)[0].(*scan)
+	}
+	return s
+}
+
+func (l *lowerer) node(r relation, needed []*column) stream {
 	need := setOf(needed)
 	switch r := r.(type) {
 	case *scan:
 		return l.scan(r, need)
+	case *series:
+		field := l.newName(r.number.hint)
+		out := l.add(r.at, "", stream{fields: []string{field}, names: map[*column]string{r.number: field}})
+		l.steps[len(l.steps)-1] = Step{Name: out.name, At: int(r.at), Series: &Series{field, r.rows}}
+		return out
+	case *reuse:
+		return l.reuse(r, need)
+	case *windowAggregate:
+		return l.windowAggregate(r, need)
 	case *filter:
-		in := l.lower(r.in, slices.Concat(needed, columnsOf(r.conditions...)))
+		in := l.lowerWide(r.in, slices.Concat(needed, columnsOf(r.conditions...)))
 		return l.add(r.conditions[0].at, "filter", in, Arg{Key: "where", Value: and(r.conditions...).text(in.names)})
 	case *derive:
 		var values []*scalar
@@ -224,13 +307,46 @@ func (l *lowerer) lower(r relation, needed []*column) stream {
 }
 
 func (l *lowerer) scan(r *scan, need *columnSet) stream {
-	s := stream{name: r.table.Stream, names: map[*column]string{}}
+	s := stream{name: r.table.Stream, names: map[*column]string{}, unbounded: r.table.Unbounded, rows: r.table.rows}
+	if l.opened[r.table] && r.table.Reopen != nil && !l.isTrial {
+		var err error
+		if s.name, err = r.table.Reopen(); err != nil {
+			panic(bailout{err})
+		}
+	}
+	l.opened[r.table] = true
 	for i, c := range r.columns {
 		s.fields, s.names[c] = append(s.fields, r.table.Fields[i].Name), r.table.Fields[i].Name
 	}
 	// Even an unused column must not keep a name such as 2023, because a number in an expression would refer to it.
 	if slices.ContainsFunc(s.fields, func(name string) bool { return !isPlain(name) }) {
 		return l.rename(r.at, l.keep(r.at, s, need.among(r.columns)), func(name string) bool { return !isPlain(name) })
+	}
+	return s
+}
+
+func (l *lowerer) reuse(r *reuse, need *columnSet) stream {
+	if l.sharedNeeds[r.of] == nil {
+		l.sharedNeeds[r.of] = setOf()
+	}
+	all := l.sharedNeeds[r.of]
+	shared, exists := l.sharedStreams[r.of]
+	for i, c := range r.of.columns {
+		if need.has[r.columns[i]] && !all.has[c] {
+			all.add(c)
+			l.needsGrew = l.needsGrew || exists
+		}
+	}
+	if !exists {
+		shared = l.lower(r.of.rel, slices.Clone(all.list))
+		l.sharedStreams[r.of] = shared
+	}
+	s := shared
+	s.fields, s.names = slices.Clone(shared.fields), map[*column]string{}
+	for i, c := range r.of.columns {
+		if all.has[c] {
+			s.names[r.columns[i]] = shared.names[c]
+		}
 	}
 	return s
 }
@@ -256,90 +372,6 @@ func (l *lowerer) union(r *union, need *columnSet) stream {
 	if out.name = from[0]; len(from) > 1 {
 		out = l.add(r.at, "union", out)
 		l.steps[len(l.steps)-1].Args = []Arg{list("from", from)}
-	}
-	return out
-}
-
-// joinKeys returns the pairs of values that the engine can match for a condition, or nil if it must test each pair of rows.
-func joinKeys(c *scalar, left, right *columnSet) [][2]*scalar {
-	l, r, ok := sidesOf(c, left)
-	if !ok || !right.covers(r) || r.constant {
-		return nil
-	}
-	if l.typ.isNumber() { // The engine's joins compare exactly, but SQL converts an integer to a float first.
-		if l.typ.kind() == expr.Float || r.typ.kind() == expr.Float {
-			l, r = cast(c.at, l, floatType), cast(c.at, r, floatType)
-		}
-	} else if !expr.Comparable(l.typ.orInt().name, r.typ.orInt().name) {
-		return nil
-	}
-	if c.op == opEqual || !l.nullable() || !r.nullable() {
-		return [][2]*scalar{{l, r}}
-	}
-	return [][2]*scalar{{isNull(l), isNull(r)}, {coalesce(c.at, l, zero(l.typ, c.at)), coalesce(c.at, r, zero(r.typ, c.at))}}
-}
-
-func (l *lowerer) join(j *join, needed []*column) stream {
-	at, leftColumns, rightColumns := j.at, setOf(outputs(j.left)), setOf(outputs(j.right))
-	var (
-		keys  [][2]*scalar
-		tests []*scalar
-	)
-	for _, c := range j.conditions {
-		pairs := joinKeys(c, leftColumns, rightColumns)
-		if keys, at = append(keys, pairs...), j.conditions[0].at; pairs == nil {
-			tests = append(tests, c)
-		}
-	}
-	kind := string(j.kind)
-	if len(keys) == 0 && j.kind == innerJoin {
-		kind = "cross"
-	} else if len(keys) == 0 {
-		keys = [][2]*scalar{{intLiteral(0, at), intLiteral(0, at)}}
-	}
-	carried := slices.Concat(needed, columnsOf(tests...))
-	// A join drops the keys of its right side, and a full join puts them into the keys of its left side. Those keys are
-	// therefore copies, unless nothing else needs them.
-	side := func(r relation, columns *columnSet, i int, changesKeys bool) (stream, []*column) {
-		var keyColumns, computed, read []*column
-		var values []*scalar
-		for _, pair := range keys {
-			key := pair[i].column
-			if key == nil || slices.Contains(keyColumns, key) || changesKeys && slices.Contains(carried, key) {
-				key = &column{hint: "key"}
-				computed, values = append(computed, key), append(values, pair[i])
-			}
-			keyColumns, read = append(keyColumns, key), append(read, columnsOf(pair[i])...)
-		}
-		own := columns.among(carried)
-		s := l.derive(l.lower(r, slices.Concat(own, read)), computed, values)
-		if changesKeys {
-			s = l.keep(at, s, slices.Concat(own, keyColumns))
-		}
-		return s, keyColumns
-	}
-	left, leftKeys := side(j.left, leftColumns, 0, j.kind == fullJoin)
-	right, rightKeys := side(j.right, rightColumns, 1, true)
-	right = l.rename(at, right, func(name string) bool { return slices.Contains(left.fields, name) })
-
-	args, names := []Arg{{Key: "with", Value: right.name}, {Key: "kind", Value: kind}}, maps.Clone(left.names)
-	for _, c := range rightColumns.among(carried) {
-		names[c] = right.names[c]
-	}
-	var on []string
-	for i := range keys {
-		on = append(on, left.names[leftKeys[i]]+"="+right.names[rightKeys[i]])
-	}
-	if len(on) > 0 {
-		args = append(args, list("on", on))
-	}
-	if len(tests) > 0 {
-		args = append(args, Arg{Key: "where", Value: and(tests...).text(names)})
-	}
-	out := l.add(at, "join", left, args...)
-	if !j.kind.onlyFilters() {
-		dropped := right.namesOf(rightKeys)
-		out.names, out.fields = names, append(out.fields, slices.DeleteFunc(right.fields, func(name string) bool { return slices.Contains(dropped, name) })...)
 	}
 	return out
 }

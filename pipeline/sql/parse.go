@@ -27,8 +27,8 @@ const (
 
 var paramPattern = regexp.MustCompile(`^\$\{([A-Za-z_]\w*)\}`)
 
-// parse returns the only statement of a text, and the names of its parameters by their offsets.
-func parse(text string) (*pg.SelectStmt, map[offset]string) {
+// parse returns the only statement of a text, the names of its parameters by their offsets, and its JOIN keywords.
+func parse(text string) (*pg.SelectStmt, map[offset]string, []joinWord) {
 	if len(text) > MaxBytes {
 		fail(0, "put long lists of values in a file, and join it", "the query has %d bytes, but the limit is %d", len(text), MaxBytes)
 	}
@@ -41,6 +41,7 @@ func parse(text string) (*pg.SelectStmt, map[offset]string) {
 		syntaxError(text, err)
 	}
 	checkTokens(text, scanned.Tokens)
+	text, joins := extractJoinWords(text, scanned.Tokens)
 	tree, err := pg.Parse(text)
 	if err != nil {
 		syntaxError(text, err)
@@ -53,7 +54,7 @@ func parse(text string) (*pg.SelectStmt, map[offset]string) {
 	case tree.Stmts[0].Stmt.GetSelectStmt() == nil:
 		refuse(tree.Stmts[0].StmtLocation, "start with SELECT, WITH or VALUES; a sink writes the result", "a statement that is not a query")
 	}
-	return tree.Stmts[0].Stmt.GetSelectStmt(), params
+	return tree.Stmts[0].Stmt.GetSelectStmt(), params, joins
 }
 
 // replaceParams replaces each ${name} outside strings and comments with $1, padded to the same length.

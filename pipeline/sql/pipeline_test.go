@@ -138,7 +138,7 @@ func TestDiagnostics(t *testing.T) {
 		sources + `@step("sql", file="none.sql")` + sink:                    "error[E112]: cannot read the query",
 		sources + `@step("sql")` + sink:                                     "error[E112]: a SQL step needs either",
 		step(`@step("sql", when="id > 1")`, both):                           `error[E111]: a SQL step has no key "when"`,
-		step(`@step("sql") @parallel(2)`, both):                             "error[E901]",
+		step(`@step("sql") @parallel(2, key=[id])`, both):                   `@parallel on a SQL step has no key "key"`,
 		step(`@step("sql")`, "SELECT shops.id % shop FROM orders, shops"):   `test.dsl:10:17: error[E208]: step "sql" can reject rows`,
 		step(`@step("sql")`, both) + "\n\n" + `@discard("x", from="sql.1")`: `unknown port "1"`,
 		step(`@step("sql")`, both) + "\n\nExamples: sql\n  | id |\n  | 1 |": "error[E901]",

@@ -2,111 +2,115 @@ package sql
 
 import "slices"
 
-// optimize returns a tree with the same rows, whose conditions are applied as early as possible.
+// optimizer rewrites a tree to one with the same rows, whose conditions are applied as early as possible and whose joins
+// are in a cheap order.
 //
-// A condition that can fail stays where it was written, so that it rejects no row that a join would have dropped. The
-// exception is an equality between the sides of a join, which must be its key.
-func optimize(r relation) relation {
-	walk(r, func(relation) {}) // enforces the limit on its size
-	return pushDown(r, nil)
+// A condition that can fail is not moved below a join, so that it rejects no row that the join would have dropped (see
+// mayMove). The exception is an equality between the sides of a join, which must be its key.
+type optimizer struct {
+	*estimator
+	// shared holds the nodes that appear in several places and are computed only once.
+	shared map[relation]*sharedResult
 }
 
-// partition splits conditions into those that may move and satisfy f, and the others.
-func partition(conditions []*scalar, f func(*scalar) bool) (moved, kept []*scalar) {
-	for _, c := range conditions {
-		if !c.canFail && f(c) {
-			moved = append(moved, c)
-		} else {
-			kept = append(kept, c)
-		}
-	}
-	return moved, kept
+func (o *optimizer) optimize(r relation) relation {
+	walk(r, func(relation) {}) // enforces the limit on its size
+	o.findShared(r)
+	return o.pushDown(r, nil)
 }
 
 // pushDown returns the optimized form of r, filtered by conditions.
-func pushDown(r relation, conditions []*scalar) relation {
+func (o *optimizer) pushDown(r relation, conditions []*scalar) relation {
+	if s := o.shared[r]; s != nil {
+		r = &reuse{s, s.columns}
+	}
+	return o.pushInto(r, conditions)
+}
+
+// pushInto is like pushDown, but ignores whether r itself is shared.
+func (o *optimizer) pushInto(r relation, conditions []*scalar) relation {
 	switch r := r.(type) {
-	case *filter:
-		var own []*scalar
-		for _, c := range r.conditions {
-			own = append(own, factor(c)...)
+	case *reuse:
+		if s := r.of; !s.optimized {
+			o.findShared(s.rel)
+			s.optimized, s.rel = true, o.pushInto(s.rel, nil)
 		}
-		return pushDown(r.in, append(own, conditions...))
+	case *filter:
+		return o.pushDown(r.in, append(factorAll(r.conditions), conditions...))
 	case *derive:
-		below, above := partition(conditions, func(c *scalar) bool { return !setOf(r.columns).touches(c) })
-		return where(&derive{pushDown(r.in, below), r.columns, r.values}, above...)
+		below, above := partition(rewriteAll(conditions, r.original), func(c *scalar) bool { return !setOf(r.columns).touches(c) })
+		return where(&derive{o.pushDown(r.in, below), r.columns, r.values}, above...)
 	case *aggregate:
+		if w := groupByWindow(r); w != nil {
+			return o.pushInto(w, conditions)
+		}
 		below, above := partition(conditions, func(c *scalar) bool { return len(r.keys) > 0 && setOf(r.keys).covers(c) })
-		return where(&aggregate{pushDown(r.in, below), r.keys, r.calls, r.at}, above...)
+		a := *r
+		a.in = o.pushDown(r.in, below)
+		return where(&a, above...)
+	case *windowAggregate:
+		a := *r.aggregate
+		a.in = o.pushDown(a.in, nil)
+		return where(&windowAggregate{&a, r.window}, conditions...)
+	case *timeWindows:
+		r.refuseUngrouped()
 	case *window:
 		below, above := partition(conditions, setOf(r.keys).covers)
 		w := *r
-		w.in = pushDown(r.in, below)
+		w.in = o.pushDown(r.in, below)
 		return where(&w, above...)
 	case *order:
 		below, above := partition(conditions, func(*scalar) bool { return r.limit == 0 })
-		return where(&order{pushDown(r.in, below), r.keys, r.limit, r.at}, above...)
+		sorted := *r
+		sorted.in = o.pushDown(r.in, below)
+		return where(&sorted, above...)
 	case *union:
 		below, above := partition(conditions, func(*scalar) bool { return true })
 		u := &union{sources: r.sources, columns: r.columns, at: r.at}
 		for i, in := range r.inputs {
-			u.inputs = append(u.inputs, pushDown(in, rewriteAll(below, replacing(r.columns, r.sources[i]))))
+			u.inputs = append(u.inputs, o.pushDown(in, rewriteAll(below, replacing(r.columns, r.sources[i]))))
 		}
 		return where(u, above...)
 	case *join:
-		if r.kind == leftJoin || r.kind == fullJoin {
-			return pushIntoOuterJoin(r, conditions)
+		j := withoutNeedlessNulls(r, conditions)
+		if canReorder(j) {
+			return o.orderJoins(j, conditions)
 		}
-		return orderJoins(r, conditions)
+		return o.pushIntoFixedJoin(j, conditions)
 	}
-	return where(r, conditions...)
+	return where(r, withoutDuplicates(conditions)...)
 }
 
-func pushIntoOuterJoin(j *join, conditions []*scalar) relation {
+// original is the function for rewrite that replaces the columns that d merely copies.
+func (d *derive) original(s *scalar) *scalar {
+	if i := slices.Index(d.columns, s.column); i >= 0 && d.values[i].op == opColumn && d.values[i].typ == s.typ {
+		return d.values[i]
+	}
+	return nil
+}
+
+// withoutNeedlessNulls simplifies an outer join whose unmatched rows the conditions above it would remove.
+func withoutNeedlessNulls(j *join, above []*scalar) *join {
+	if j.kind != leftJoin && j.kind != fullJoin {
+		return j
+	}
+	keepsLeft := !slices.ContainsFunc(above, setOf(outputs(j.right)).rejectsNulls)
+	keepsRight := j.kind == fullJoin && !slices.ContainsFunc(above, setOf(outputs(j.left)).rejectsNulls)
+	switch {
+	case keepsLeft && keepsRight:
+		return j
+	case keepsLeft:
+		return &join{leftJoin, j.left, j.right, j.conditions, j.at}
+	case keepsRight:
+		return &join{leftJoin, j.right, j.left, j.conditions, j.at}
+	}
+	return &join{innerJoin, j.left, j.right, j.conditions, j.at}
+}
+
+// pushIntoFixedJoin optimizes a join that keeps its place among the others.
+func (o *optimizer) pushIntoFixedJoin(j *join, conditions []*scalar) relation {
 	leftColumns, rightColumns := setOf(outputs(j.left)), setOf(outputs(j.right))
-	left, above := partition(conditions, func(c *scalar) bool { return j.kind == leftJoin && leftColumns.covers(c) })
-	right, on := partition(j.conditions, func(c *scalar) bool { return j.kind == leftJoin && rightColumns.covers(c) })
-	return where(&join{j.kind, pushDown(j.left, left), pushDown(j.right, right), on, j.at}, above...)
-}
-
-// factor splits a condition into conditions that must all hold. It takes those out of an OR that all its
-// alternatives have, because they are often the keys of a join.
-func factor(c *scalar) []*scalar {
-	if c.op == opAnd {
-		return slices.Concat(factor(c.args[0]), factor(c.args[1]))
-	}
-	if c.op != opOr {
-		return []*scalar{c}
-	}
-	alternatives := operands(opOr, c)
-	common := slices.DeleteFunc(operands(opAnd, alternatives[0]), func(part *scalar) bool {
-		return part.canFail || slices.ContainsFunc(alternatives, func(a *scalar) bool { return !slices.ContainsFunc(operands(opAnd, a), part.equal) })
-	})
-	if len(common) == 0 {
-		return []*scalar{c}
-	}
-	for i, a := range alternatives {
-		rest := slices.DeleteFunc(operands(opAnd, a), func(part *scalar) bool { return slices.ContainsFunc(common, part.equal) })
-		if len(rest) == 0 {
-			return common
-		}
-		alternatives[i] = and(rest...)
-	}
-	return append(common, or(alternatives...))
-}
-
-// implied returns a condition on some columns that follows from an OR over several tables, or nil.
-func implied(c *scalar, columns *columnSet) *scalar {
-	if c.op != opOr {
-		return nil
-	}
-	alternatives := operands(opOr, c)
-	for i, a := range alternatives {
-		own, _ := partition(operands(opAnd, a), columns.covers)
-		if len(own) == 0 {
-			return nil
-		}
-		alternatives[i] = and(own...)
-	}
-	return or(alternatives...)
+	left, above := partition(conditions, func(c *scalar) bool { return j.kind != fullJoin && leftColumns.covers(c) })
+	right, on := partition(j.conditions, func(c *scalar) bool { return j.kind != fullJoin && rightColumns.covers(c) })
+	return where(&join{j.kind, o.pushDown(j.left, left), o.pushDown(j.right, right), on, j.at}, above...)
 }

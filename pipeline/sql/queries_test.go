@@ -52,11 +52,8 @@ func newDatabase(t *testing.T, tables map[string]string) *database {
 // run runs a query over the files in dir.
 func run(t *testing.T, dir, text string) ([][]*string, error) {
 	t.Helper()
-	oneRow, out := filepath.Join(dir, "one.csv"), filepath.Join(dir, "out", "result.parquet")
-	if err := os.WriteFile(oneRow, []byte("one\n1\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	q := &compile.Query{File: "query", Text: text, OneRow: oneRow, Sink: "file://" + out, Table: func(name string) string {
+	out := filepath.Join(dir, "out", "result.parquet")
+	q := &compile.Query{File: "query", Text: text, Sink: "file://" + out, Table: func(name string) string {
 		files, err := filepath.Glob(filepath.Join(dir, name+".*"))
 		if err != nil || len(files) == 0 {
 			return ""
@@ -128,7 +125,10 @@ func (d *database) compare(t *testing.T, query string, want [][]*string) {
 	}
 	ordered := strings.LastIndex(query, "ORDER BY") > strings.LastIndex(query, ")")
 	if g, w := canonical(got, ordered), canonical(want, ordered); !slices.Equal(g, w) {
-		t.Errorf("%s\ngot:\n%s\nwant:\n%s", query, strings.Join(g, "\n"), strings.Join(w, "\n"))
+		for len(g) > 0 && len(w) > 0 && g[0] == w[0] {
+			g, w = g[1:], w[1:]
+		}
+		t.Errorf("%s\nfrom the first difference on, got:\n%.300s\nwant:\n%.300s", query, strings.Join(g, "\n"), strings.Join(w, "\n"))
 	}
 }
 

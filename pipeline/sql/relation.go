@@ -84,6 +84,8 @@ const (
 	fullJoin  joinKind = "full"
 	semiJoin  joinKind = "semi"
 	antiJoin  joinKind = "anti"
+	// asOfJoin is a left join that keeps only the closest match. Its only condition that is not a key is an inequality.
+	asOfJoin joinKind = "asof"
 )
 
 func (k joinKind) onlyFilters() bool { return k == semiJoin || k == antiJoin }
@@ -111,7 +113,7 @@ func where(in relation, conditions ...*scalar) relation {
 // newJoin returns a join, and records which columns it can make null.
 func newJoin(at offset, kind joinKind, left, right relation, conditions ...*scalar) relation {
 	var optional []*column
-	if kind == leftJoin || kind == fullJoin {
+	if kind == leftJoin || kind == fullJoin || kind == asOfJoin {
 		optional = outputs(right)
 	}
 	if kind == fullJoin {
@@ -132,7 +134,7 @@ func extend(in relation, values ...*scalar) (relation, []*column) {
 	for _, v := range values {
 		c := &column{hint: "value", typ: v.typ, nullable: v.nullable()}
 		if v.op == opColumn {
-			c.hint, c.tableRows = v.column.hint, v.column.tableRows
+			c.hint, c.origin = v.column.hint, v.column.origin
 		}
 		d.columns = append(d.columns, c)
 	}
@@ -193,6 +195,8 @@ func outputs(r relation) []*column {
 	switch r := r.(type) {
 	case *aggregate:
 		return slices.Concat(r.keys, defines(r))
+	case *windowAggregate:
+		return slices.Concat(r.keys, defines(r))
 	case *union:
 		return slices.Clone(r.columns)
 	case *join:
@@ -219,6 +223,10 @@ func inputs(r relation) []relation {
 		return []relation{r.in}
 	case *window:
 		return []relation{r.in}
+	case *timeWindows:
+		return []relation{r.in}
+	case *windowAggregate:
+		return []relation{r.in}
 	case *order:
 		return []relation{r.in}
 	case *union:
@@ -232,6 +240,14 @@ func defines(r relation) []*column {
 	switch r := r.(type) {
 	case *scan:
 		return r.columns
+	case *series:
+		return []*column{r.number}
+	case *reuse:
+		return r.columns
+	case *timeWindows:
+		return []*column{r.start, r.end}
+	case *windowAggregate:
+		return slices.Concat(defines(r.aggregate), defines(r.window))
 	case *derive:
 		return r.columns
 	case *aggregate:

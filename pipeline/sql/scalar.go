@@ -61,8 +61,7 @@ type column struct {
 	// nullable is set later if the column turns out to be on the optional side of an outer join. Being true in too many
 	// places only costs time.
 	nullable bool
-	// tableRows is the estimated size of the table that its values come from, or 0.
-	tableRows float64
+	origin   origin // zero for a computed column
 }
 
 // op is the operation of a scalar. Only those that the optimizer must recognize have their own.

@@ -15,6 +15,10 @@ type binder struct {
 	catalog   Catalog
 	params    map[offset]string
 	relations int
+
+	joinWords []joinWord
+	withUses  map[*pg.CommonTableExpr]*withUse
+	repeated  map[*pg.CommonTableExpr]bool // the WITH queries that are computed once for several uses
 }
 
 // query is a bound query or subquery.

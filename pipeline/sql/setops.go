@@ -48,14 +48,12 @@ func unionOf(at offset, what string, inputs []relation, rows [][]*scalar) *union
 }
 
 func (b *binder) values(s *pg.SelectStmt, outer *scope, with *withQuery) query {
-	var (
-		inputs []relation
-		rows   [][]*scalar
-	)
+	var rows [][]*scalar
 	e := &exprBinder{binder: b, scope: &scope{outer: outer}, with: with, clause: "VALUES"}
 	for _, row := range s.ValuesLists {
-		inputs, rows = append(inputs, b.oneRow(startOf(s))), append(rows, e.bindAll(row.GetList().Items))
+		rows = append(rows, e.bindAll(row.GetList().Items))
 	}
+	inputs, rows := b.packRows(startOf(s), rows)
 	u := unionOf(startOf(s), "VALUES", inputs, rows)
 	q := query{rel: u}
 	for i, c := range u.columns {

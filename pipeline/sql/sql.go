@@ -8,7 +8,8 @@
 //   - Parsing (parse.go) checks the size of the text, and builds PostgreSQL's syntax tree.
 //   - Binding (select.go and the files that it calls) resolves names and types, and builds a tree of relations.
 //     It replaces subqueries with joins as it goes (subquery.go), so the tree has no correlation left.
-//   - Optimizing (pushdown.go, joinorder.go) moves filters towards the tables, and chooses the order of the joins.
+//   - Optimizing (pushdown.go) moves filters towards the tables, chooses the order of the joins from estimates
+//     (joinorder.go, estimate.go), and computes repeated parts once (share.go).
 //   - Lowering (lower.go) names the columns, and prints each relation as one or more steps.
 //
 // The package has no type checker. It prints each operation in the syntax of package expr, and asks that package for
@@ -18,20 +19,20 @@ package sql
 import (
 	"fmt"
 
+	pg "github.com/sqlc-dev/oliphant"
+
 	"github.com/runink/runink/internal/plan"
 )
 
 // Catalog provides the tables and parameters that a query may use.
 type Catalog interface {
-	// Table returns the table with the given name, in any case. It is called once for each reference, whose byte offset
-	// in the query is at. If there is no such table, the result is nil.
+	// Table returns the table with the given name, in any case. at is the byte offset of the reference in
+	// the query. If there is no such table, the result is nil. Table and Read may be called repeatedly for one reference.
 	Table(name string, at int) (*Table, error)
 	// TableNames lists the tables, for the hint about an unknown one.
 	TableNames() []string
 	// Read returns the table for read(uri, key => value, …).
 	Read(uri string, options []Arg, at int) (*Table, error)
-	// AnyTable returns a table for a query that reads none. Its rows are counted, and the count is ignored.
-	AnyTable(at int) (*Table, error)
 	Params() []plan.Param
 }
 
@@ -39,8 +40,33 @@ type Catalog interface {
 type Table struct {
 	Stream string // the value for from= and with=
 	Fields []plan.Field
-	Rows   float64 // an estimate, which only affects the order of joins
+	// Reopen returns another stream with the same rows, so that each use of the table can skip the rows and columns that
+	// it does not need. If it is nil, all uses read Stream.
+	Reopen     func() (string, error)
+	Statistics Statistics
+	Unbounded  bool
 }
+
+// Statistics provides estimates about a table. They affect the speed of a query and the order of its rows.
+type Statistics interface {
+	Rows() (_ float64, known bool)
+	// Distinct returns the number of distinct values of a field.
+	Distinct(field int) (_ float64, known bool)
+	// Selectivity returns the share of the rows that satisfy a condition, which refers to the fields by the given names.
+	Selectivity(condition string, names map[int]string) (_ float64, known bool)
+}
+
+// RowCount is the Statistics of a table of which only the size is known. 0 means that nothing is known.
+type RowCount float64
+
+// Rows implements Statistics.
+func (n RowCount) Rows() (float64, bool) { return float64(n), n > 0 }
+
+// Distinct implements Statistics.
+func (RowCount) Distinct(int) (float64, bool) { return 0, false }
+
+// Selectivity implements Statistics.
+func (RowCount) Selectivity(string, map[int]string) (float64, bool) { return 0, false }
 
 // Step is a built-in step, which must be compiled with SQL's rules for nulls. An inner join must drop its unmatched rows.
 type Step struct {
@@ -48,6 +74,25 @@ type Step struct {
 	Args       []Arg
 	// At is the byte offset of the part of the query that the step evaluates.
 	At int
+	// Series is set for a step without an input, which has no Kind and no Args.
+	Series *Series
+	// Window holds the arguments of the step's @window, if it needs one.
+	Window []Arg
+	// Updates is true for an aggregate over an unbounded stream without a window, which needs ttl=.
+	Updates bool
+	// Lookup is true for a join of an unbounded stream with a bounded table, which may have refresh=.
+	Lookup bool
+	// Parallel is true if the step can have @parallel without changing the result.
+	Parallel, Unbounded bool
+	Build               plan.BuildSide
+	// Rows estimates the size of the step's output. It may read files.
+	Rows func() float64
+}
+
+// Series describes a step whose only column numbers its rows from 0.
+type Series struct {
+	Column string
+	Rows   int64
 }
 
 // Arg is an argument of a step.
@@ -85,10 +130,18 @@ func Translate(text, name string, catalog Catalog) (steps []Step, err error) {
 			panic(v)
 		}
 	}()
-	stmt, params := parse(text)
-	b := &binder{catalog: catalog, params: params}
-	q := b.query(stmt, nil, nil)
-	return lower(query{optimize(q.rel), q.outputs}, name), nil
+	stmt, params, joins := parse(text)
+	repeated := map[*pg.CommonTableExpr]bool{}
+	bind := func() query {
+		b := &binder{catalog: catalog, params: params, joinWords: joins, withUses: map[*pg.CommonTableExpr]*withUse{}, repeated: repeated}
+		return b.query(stmt, nil, nil)
+	}
+	q := bind()
+	if len(repeated) > 0 { // see withTable
+		q = bind()
+	}
+	o := &optimizer{newEstimator(), map[relation]*sharedResult{}}
+	return lower(query{o.optimize(q.rel), q.outputs}, name, o.estimator), nil
 }
 
 // bailout is the value of the panic that ends a translation at its first error. Only Translate recovers it.

@@ -45,6 +45,18 @@ var equalPipelines = map[string]string{
 	"union": `@step("union", from=[bids, asks])
 
 		@step("aggregate", key=[lot], n="count()") @window(tumbling=20s, time=at, lateness=5s) COPIES`,
+	"SQL tumble":  streamQuery(`SELECT window_end, lot % 9, avg(price), count(DISTINCT who) FROM tumble(bids, at, INTERVAL '20 seconds') WHERE price > 9 GROUP BY 1, 2 HAVING count(*) > 1`),
+	"SQL hop":     streamQuery(`SELECT window_start, title, max(price) FROM read('lots.csv') l JOIN hop(bids, at, INTERVAL '10' SECOND, INTERVAL '1' MINUTE) USING (lot) GROUP BY 1, 2`),
+	"SQL session": streamQuery(`SELECT who, window_start, window_end, count(*) FROM session(bids, at, INTERVAL '4 seconds') GROUP BY 1, 2, 3`),
+	"SQL interval": streamQuery(`SELECT b.*, a.price AS asked FROM bids b LEFT JOIN asks a ON a.lot = b.lot AND a.at > b.at - INTERVAL '2 seconds' AND b.at + INTERVAL '9 seconds' > a.at
+		WHERE NOT EXISTS (SELECT 1 FROM asks c WHERE c.who = b.who AND b.at BETWEEN c.at AND c.at + INTERVAL '1 second')`),
+	"SQL join and windows": streamQuery(`WITH pairs AS (SELECT b.who, a.at FROM bids b, asks a WHERE a.lot = b.lot AND a.at BETWEEN b.at AND b.at + INTERVAL '5 seconds'),
+		counts AS (SELECT who, window_start, count(*) AS n FROM tumble(pairs, at, INTERVAL '10 seconds') GROUP BY 1, 2)
+		SELECT who, window_start, max(n) FROM tumble(counts, window_start, INTERVAL '30 seconds') GROUP BY 1, 2`),
+}
+
+func streamQuery(text string) string {
+	return `@step("sql", name=query) @window(lateness=5s) COPIES` + "\n\"\"\"\n" + text + "\n\"\"\""
 }
 
 const (

@@ -36,7 +36,7 @@ func openDatabase(ctx context.Context, root, dir string, integerDivision bool) (
 	// The statements of a test file must not touch anything outside dir.
 	_, err = session.Query(fmt.Sprintf("SET integer_division = %t; SET memory_limit = '1GB'; SET allowed_directories = [%s]; SET enable_external_access = false",
 		integerDivision, duckdb.Quote(dir)))
-	if err = errors.Join(err, os.WriteFile(filepath.Join(dir, "one.csv"), []byte("one\n1\n"), 0o600)); err != nil {
+	if err != nil {
 		return nil, errors.Join(err, session.Close())
 	}
 	return &database{Session: session, dir: dir, integerDivision: integerDivision, files: map[string]string{}}, nil
@@ -113,7 +113,7 @@ func (d *database) answer(ctx context.Context, text string, timeout time.Duratio
 	defer cancel()
 	var exportErr error
 	out := filepath.Join(d.dir, "out", "result.parquet")
-	q := &compile.Query{File: "query", Text: text, OneRow: filepath.Join(d.dir, "one.csv"), Sink: "file://" + out, IntegerDivision: d.integerDivision}
+	q := &compile.Query{File: "query", Text: text, Sink: "file://" + out, IntegerDivision: d.integerDivision}
 	q.Table = func(name string) string {
 		file, err := d.export(name)
 		exportErr = errors.Join(exportErr, err)

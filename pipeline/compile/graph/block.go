@@ -27,6 +27,8 @@ type Block struct {
 
 	// Query is set for the blocks that a SQL step is translated into. It is the last of them, which has the step's name.
 	Query *Block
+	// Estimate returns the number of rows that the optimizer expects from such a block. It may read files.
+	Estimate func() float64
 
 	Inputs      []*Stream // the streams that form its main input, in order
 	Right       *Stream   // a join's second input
@@ -163,6 +165,11 @@ func (b *Block) IsBuiltin() bool {
 
 // IsQueryPart reports whether the block computes an intermediate result of a SQL step.
 func (b *Block) IsQueryPart() bool { return b.Query != nil && b.Query != b }
+
+// HasPort reports whether rows can leave the block through the given port.
+func (b *Block) HasPort(port string) bool {
+	return slices.ContainsFunc(b.Failures, func(f Failure) bool { return f.Port == port })
+}
 
 // IsPort reports whether the block is the pass-through step for another block's rejected, unmatched or late rows.
 func (b *Block) IsPort() bool { return b.PortAt.Text != "" }

@@ -42,6 +42,9 @@ func (g *Graph) OrderedBlocks() []*Block {
 
 // PortStep returns the step for a port of b, or nil if no block reads the port.
 func (g *Graph) PortStep(b *Block, port string) *Block {
+	if b.Query != nil {
+		b = b.Query
+	}
 	return g.ByName[b.Name+"."+port]
 }
 

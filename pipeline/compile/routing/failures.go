@@ -203,8 +203,8 @@ func resolveDLQInput(g *graph.Graph, d *graph.Block, v lang.Value, dlqByInput ma
 		return
 	}
 	canReject := b.IsUnbound() || (!hasPort || port == "rejected") && queryCanReject(g, b) || !hasPort && len(b.Failures) > 0
-	for _, f := range b.Failures {
-		canReject = canReject || f.Port == port
+	for _, part := range g.Blocks {
+		canReject = canReject || (part == b || part.Query == b) && part.HasPort(port)
 	}
 	if !canReject {
 		g.Diags.Add(lang.CodeFailure, v.At(0), len(v.Text), "%q never rejects rows", v.Text).WithHint("remove it from the @dlq")
@@ -221,11 +221,11 @@ func resolveDLQInput(g *graph.Graph, d *graph.Block, v lang.Value, dlqByInput ma
 // checkRejectedPortReachable reports an error if a block reads X.rejected but no row can ever reach that port.
 func checkRejectedPortReachable(g *graph.Graph, b *graph.Block) {
 	p := g.PortStep(b, "rejected")
-	if p == nil || b.OutSchema == nil || b.IsUnbound() {
+	if p == nil || b.OutSchema == nil || b.IsQueryPart() || b.IsUnbound() {
 		return
 	}
 	switch v := p.PortAt; {
-	case !slices.ContainsFunc(b.Failures, func(f graph.Failure) bool { return f.Port == "rejected" }):
+	case !b.HasPort("rejected") && !queryCanReject(g, b):
 		hint := "remove the block that reads it"
 		if len(b.Failures) > 0 {
 			hint = `unmatched rows are in "` + b.Name + `.unmatched"`

@@ -21,6 +21,7 @@ import (
 	"github.com/runink/runink/pipeline/operator/rename"
 	"github.com/runink/runink/pipeline/operator/sample"
 	selection "github.com/runink/runink/pipeline/operator/select"
+	"github.com/runink/runink/pipeline/operator/series"
 	"github.com/runink/runink/pipeline/operator/sort"
 	"github.com/runink/runink/pipeline/operator/top"
 	"github.com/runink/runink/pipeline/operator/union"
@@ -48,7 +49,7 @@ var Steps = []*operator.Def{
 	&pivot.Def,
 	&unpivot.Def,
 	&ask.Def,
-	&countkeys.Def, &joinfilter.Def, &convert.Def,
+	&countkeys.Def, &joinfilter.Def, &convert.Def, &series.Def,
 }
 
 // Find returns the built-in step with the given name, or nil if there is none.

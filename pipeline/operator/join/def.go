@@ -19,7 +19,8 @@ var Def = operator.Def{
 		"the right side's columns; `right` drops them, and appends the right side's unmatched rows at the end; `full` keeps the " +
 		"unmatched rows of both sides; `cross` pairs all rows and takes no `on=`. `semi` keeps the rows that have a match, and " +
 		"`anti` keeps those that do not; neither adds columns. A null never matches. `where=\"price < airports_price\"` is an " +
-		"additional condition for a match. `within=`, `latest=` and `refresh=` are for [unbounded streams](../pipelines/stream-state.md#joins)",
+		"additional condition for a match. `asof=\"at >= valid_from\"` keeps only the match that is closest in that comparison. " +
+		"`within=`, `latest=` and `refresh=` are for [unbounded streams](../pipelines/stream-state.md#joins)",
 	IsJoin:     true,
 	Properties: properties,
 }
@@ -31,7 +32,7 @@ func properties(*plan.Step) operator.Properties {
 }
 
 func check(c *operator.Call) {
-	c.Args("with", "on", "kind", "where", "latest", "refresh")
+	c.Args("with", "on", "kind", "where", "asof", "latest", "refresh")
 	with := c.Head.Arg("with")
 	if with == nil {
 		c.ReportMissing("with=", `@step("join", with="airports", on="origin=iata")`)
@@ -73,6 +74,7 @@ func check(c *operator.Call) {
 			c.CanReject(e.CanFail)
 		}
 	}
+	checkAsOf(c, slices.Concat(c.In, pair[len(c.In):]))
 	if semiOrAnti {
 		c.PassThrough()
 		return
@@ -81,6 +83,33 @@ func check(c *operator.Call) {
 		pair[i].Nullable = true
 	}
 	c.SetOutput(pair)
+}
+
+// checkAsOf parses asof=, and puts it at the start of the step's condition.
+func checkAsOf(c *operator.Call, pair []plan.Field) {
+	a, st := c.Head.Arg("asof"), c.Step
+	if a == nil {
+		return
+	}
+	if !slices.Contains([]string{"inner", "left", "cross"}, st.JoinKind) || st.Timed != nil {
+		c.ErrorAt(lang.CodeValue, a.Value, "this join does not support asof=").WithHint("use kind=inner, left or cross, without within= or latest=")
+		return
+	}
+	e := c.Expr(a.Value, pair, "bool")
+	if e == nil {
+		return
+	}
+	n, err := expr.Parse(e.Text, pair, c.Params())
+	if err != nil || n.Op == expr.OpOr || inequalityOf(n, pair, len(c.In)) == nil {
+		c.ErrorAt(lang.CodeValue, a.Value, "asof= must compare a value of each side with <, <=, > or >=").WithHint(`write asof="at >= valid_from", and put other conditions in where=`)
+		return
+	}
+	if st.Where != "" {
+		e.Text = "(" + e.Text + "\n) and (" + st.Where + "\n)" // Either may end with a comment.
+	}
+	st.AsOf, st.Where = true, e.Text
+	c.CanReject(e.CanFail)
+	c.NeedsVersion4()
 }
 
 // checkTime parses within=, latest= and refresh=, which control how long the right side's rows remain valid.

@@ -190,9 +190,9 @@ func (v *intervalJoin) emitUnmatched(in *vector.Batch, rows []int32, out operato
 	p := v.p
 	p.lefts, p.rights, p.unmatchedRows = p.lefts[:0], p.rights[:0], p.unmatchedRows[:0]
 	for _, row := range rows {
-		if p.inner {
+		if p.reportsUnmatched {
 			p.unmatchedRows = append(p.unmatchedRows, row)
-		} else if !p.semi {
+		} else if p.keepsLeft || p.anti {
 			p.lefts, p.rights = append(p.lefts, row), append(p.rights, -1)
 		}
 	}

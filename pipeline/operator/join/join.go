@@ -35,6 +35,8 @@ type Join struct {
 	where        *expr.Node
 	whereColumns []bool // the columns of pair that where reads
 	usedColumns  []bool // the output columns in use
+	inequalities []inequality
+	onlyAsOf     bool // the inequality of asof= is the whole condition
 
 	buildSide
 }
@@ -95,6 +97,9 @@ func New(s *operator.Setup) (*Join, error) {
 			return nil, err
 		}
 		operator.MarkReads(j.whereColumns, j.pair, j.where)
+		if err := j.findInequalities(); err != nil {
+			return nil, err
+		}
 	}
 	return j, nil
 }

@@ -19,10 +19,13 @@ type prober struct {
 	combine   Combine
 	condition eval.Test
 	scope     eval.Scope
+	inRange   rangeSearch
+	asOfValue eval.Value
 
 	lefts, rights []int32 // row indexes of the current pairs
 	spare         [2][]int32
 	unmatchedRows []int32
+	closest       []int32
 	rowErrs       []error // error per stream row; empty if no row failed
 	result        vector.Batch
 	keys          vector.Vector
@@ -36,6 +39,9 @@ func (j *Join) newProber() *prober {
 	if j.where != nil {
 		p.condition = j.Compiler(j.pair).Test(j.where)
 	}
+	if j.Block.Step.AsOf {
+		p.asOfValue = j.Compiler(j.pair).Value(j.inequalities[0].right, true)
+	}
 	return p
 }
 
@@ -45,10 +51,16 @@ func (p *prober) join(progress *operator.Progress, right *vector.Batch, m matche
 	if p.where == nil && !p.keepsRight && (m.starts == nil || p.existenceOnly()) {
 		return p.joinSingle(progress, right, m, out)
 	}
+	narrow := p.ranges != nil && right == &p.rows && p.beginRangeSearch(in)
 	for from, to := 0, 0; from < in.Len; from = to {
 		p.lefts, p.rights = p.lefts[:0], p.rights[:0]
 		for ; to < in.Len && len(p.rights) < maxPairs; to++ {
-			for p.rights = m.appendTo(p.rights, m.numbers[to]); len(p.lefts) < len(p.rights); {
+			if narrow {
+				p.rights = p.appendInRange(p.rights, to, m.numbers[to])
+			} else {
+				p.rights = m.appendTo(p.rights, m.numbers[to])
+			}
+			for len(p.lefts) < len(p.rights) {
 				p.lefts = append(p.lefts, int32(to))
 			}
 		}
@@ -126,6 +138,9 @@ func (p *prober) filterPairs(in, right *vector.Batch, out operator.Output) error
 		if err != nil && p.rowErrs[p.lefts[pair]] == nil {
 			p.rowErrs[p.lefts[pair]] = err
 		}
+	}
+	if p.asOfValue != nil && len(rows) > 0 {
+		rows = p.closestPairs(rows)
 	}
 	k := 0
 	for _, pair := range rows {

@@ -36,6 +36,7 @@ type buildSide struct {
 	// After Seal, either rows and index are set (in memory) or disk is set.
 	rows     vector.Batch
 	index    index
+	ranges   *rangeIndex // nil if every row with an equal key is tested
 	reserved int64
 	disk     *diskJoin
 
@@ -125,7 +126,7 @@ func (j *Join) buildWorker() operator.Push {
 		j.mu.Lock()
 		j.stored = append(j.stored, storedBatch{position, block})
 		j.mu.Unlock()
-		return j.checkSize(j.bytes.Add(block.Bytes + indexBytes*int64(in.Len)))
+		return j.checkSize(j.bytes.Add(block.Bytes + (indexBytes+rangeBytes*int64(len(j.inequalities)))*int64(in.Len)))
 	}
 }
 
@@ -174,6 +175,7 @@ func (j *Join) Seal(ctx context.Context) error {
 	if err := j.index.build(ctx, j.account.Budget, &searchBuffers{}, &j.rows, &j.right, !j.existenceOnly()); err != nil {
 		return err
 	}
+	j.ranges = j.newRangeIndex()
 	if j.keepsRight {
 		j.matched = make([]atomic.Uint32, j.rows.Len/32+1)
 	}

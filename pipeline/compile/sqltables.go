@@ -1,0 +1,143 @@
+package compile
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/format/formats"
+	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/sql"
+	"github.com/runink/runink/pipeline/sql/stats"
+)
+
+// TableNames implements sql.Catalog.
+func (x *expansion) TableNames() []string {
+	if x.s.query != nil {
+		return x.s.query.TableNames
+	}
+	return x.s.streamsAbove(x.b)
+}
+
+// Table implements sql.Catalog.
+func (x *expansion) Table(name string, at int) (*sql.Table, error) {
+	if q := x.s.query; q != nil {
+		if uri := q.Table(name); uri != "" {
+			return x.Read(uri, nil, at)
+		}
+		return nil, nil
+	}
+	block, port, hasPort := strings.Cut(name, ".")
+	known := x.TableNames()
+	i := slices.Index(known, block)
+	if i < 0 {
+		i = slices.IndexFunc(known, func(other string) bool { return strings.EqualFold(other, block) })
+	}
+	if i < 0 {
+		return nil, nil
+	}
+	if name = known[i]; hasPort {
+		name += "." + port
+	}
+	return x.table(name, x.s.resolveStream(x.b, lang.Value{Text: name, Pos: x.pos(at)}))
+}
+
+// Read implements sql.Catalog.
+func (x *expansion) Read(uri string, options []sql.Arg, at int) (*sql.Table, error) {
+	if !strings.Contains(uri, "://") && uri != "-" {
+		uri = "file://" + uri
+	}
+	for _, o := range options {
+		if slices.Contains([]string{"name", "on_error", "follow"}, o.Key) {
+			return nil, &sql.Error{Offset: at, Message: "read has no option " + o.Key, Hint: "declare a @source above the step instead"}
+		}
+	}
+	key := fmt.Sprintf("%q %#v", uri, options)
+	if t := x.tables[key]; t != nil {
+		return t, nil
+	}
+	b := x.addSource(uri, options, at)
+	t, err := x.table(b.Name, b.Output)
+	if err != nil {
+		return nil, err
+	}
+	x.tables[key], b.Estimate = t, func() float64 {
+		rows, _ := t.Statistics.Rows()
+		return rows
+	}
+	// Only a columnar file is cheaper to read again than to buffer. A database could also change between two reads.
+	if f := formats.Find(b.Format); f != nil && f.Columns != nil && uri != "-" && (b.Connector == nil || b.WritesFiles) {
+		t.Reopen = func() (string, error) {
+			again := x.addSource(uri, options, at)
+			if again.Estimate = b.Estimate; again.OutSchema == nil {
+				return "", errReported
+			}
+			return again.Name, nil
+		}
+	}
+	return t, nil
+}
+
+func (x *expansion) addSource(uri string, options []sql.Arg, at int) *graph.Block {
+	head := x.head("source", uri, options, at)
+	lang.CheckAnnotation(head, lang.InBlock, x.s.Diags)
+	x.sources++
+	b := x.insert(plan.KindSource, x.b.Name+"."+nameOfURI(uri, plan.KindSource)+"-"+strconv.Itoa(x.sources), head)
+	x.s.parseURI(b, head.Args[0].Value)
+	x.s.connectBlock(b, nil, new(int))
+	return b
+}
+
+func (x *expansion) table(name string, st *graph.Stream) (*sql.Table, error) {
+	if graph.SchemaOf(st) == nil {
+		return nil, errReported
+	}
+	if x.tables[name] == nil {
+		x.tables[name] = &sql.Table{Stream: name, Fields: st.Schema.Fields, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
+	}
+	return x.tables[name], nil
+}
+
+// statistics returns what is known about a block's output.
+func (s *scenario) statistics(b *graph.Block) sql.Statistics {
+	switch {
+	case s.Stream != nil: // A stream must get the same steps whenever it is compiled.
+		return sql.RowCount(0)
+	case b.Kind != plan.KindSource:
+		return derivedStatistics{s: s, b: b}
+	}
+	if path, local := s.sourcePath(b); local && formats.Find(b.Format) != nil {
+		if files, err := s.sourceFiles(b, path); err == nil { // A source with a contract may have no files yet.
+			return stats.New(s.ctx, b.Block, b.OutSchema.Schema, s.dir, files, b.EstimatedRows)
+		}
+	}
+	return sql.RowCount(b.EstimatedRows)
+}
+
+// derivedStatistics guesses the size of a step's output from that of its inputs.
+type derivedStatistics struct {
+	sql.RowCount
+	s *scenario
+	b *graph.Block
+}
+
+// Rows implements sql.Statistics.
+func (d derivedStatistics) Rows() (float64, bool) {
+	b := d.b
+	if b.EstimatedRows == 0 && b.Estimate != nil {
+		b.EstimatedRows = b.Estimate()
+	} else if b.EstimatedRows == 0 {
+		for _, in := range b.Inputs {
+			if in.Block.OutSchema != nil {
+				rows, _ := d.s.statistics(in.Block).Rows()
+				b.EstimatedRows += rows
+			}
+		}
+		b.EstimatedRows = cmp.Or(float64(b.Properties().Limit), b.EstimatedRows)
+	}
+	return b.EstimatedRows, b.EstimatedRows > 0
+}

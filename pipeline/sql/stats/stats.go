@@ -1,0 +1,151 @@
+// Package stats estimates the size of a source, the number of distinct values in its columns, and the selectivity of
+// conditions. It uses the statistics in the source's local files and a small sample of their rows.
+//
+// Nothing is read until an estimate needs it, and the same files always give the same estimates. A file that cannot be
+// read gives no estimate. Its error is left to the run, which reports it with its position.
+package stats
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/eval"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// Source implements sql.Statistics for a source block. It is not safe for concurrent use.
+type Source struct {
+	ctx    context.Context
+	plan   *plan.Plan // has only the source
+	fields []plan.Field
+	dir    string
+	files  []*file // those that are examined
+	// scale is the number of all files for each examined one.
+	scale float64
+	rows  float64
+}
+
+// maxFiles is the number of files that are examined. They include the first and the last, which have the extreme values
+// if the data is sorted.
+const maxFiles = 4
+
+// New returns the statistics of source b, which reads paths. dir is the pipeline's directory. rows is the number of
+// rows, or 0 if it is not known yet.
+func New(ctx context.Context, b plan.Block, schema plan.Schema, dir string, paths []string, rows float64) *Source {
+	b.Out = schema.Name
+	s := &Source{ctx: ctx, plan: &plan.Plan{Blocks: []plan.Block{b}, Schemas: map[string]plan.Schema{b.Out: schema}}, fields: schema.Fields, dir: dir, rows: rows}
+	n := min(len(paths), maxFiles)
+	for i := range n {
+		s.files = append(s.files, &file{source: s, path: paths[i*(len(paths)-1)/max(n-1, 1)]})
+	}
+	s.scale = float64(len(paths)) / float64(max(n, 1))
+	return s
+}
+
+// Rows implements sql.Statistics.
+func (s *Source) Rows() (_ float64, known bool) {
+	if s.rows > 0 {
+		return s.rows, true
+	}
+	total := 0.0
+	for _, f := range s.files {
+		rows, err := f.countRows()
+		if err != nil {
+			return 0, false
+		}
+		total += rows
+	}
+	s.rows = total * s.scale
+	return s.rows, len(s.files) > 0
+}
+
+// Distinct implements sql.Statistics.
+func (s *Source) Distinct(field int) (_ float64, known bool) {
+	rows, known := s.Rows()
+	if !known {
+		return 0, false
+	}
+	used := operator.WithColumns(make([]bool, len(s.fields)), field)
+	if width, ok := s.integerRange(field, used); ok {
+		return min(width, rows), true
+	}
+	// A run of equal values counts as one observation, so that clustered values do not seem to be frequent.
+	var (
+		runs    = map[uint64]int{}
+		sampled float64
+	)
+	for _, f := range s.files {
+		_, err := f.sample(used, nil, func(b *vector.Batch) {
+			sampled += float64(b.Len)
+			for _, hash := range slices.Compact(new(vector.Probe).Hash(b.Cols[field:field+1], b.Len)) {
+				runs[hash]++
+			}
+		})
+		if err != nil {
+			return 0, false
+		}
+	}
+	var once, twice float64
+	for _, n := range runs {
+		once, twice = once+float64(vector.Bit(n == 1)), twice+float64(vector.Bit(n == 2))
+	}
+	seen := float64(len(runs))
+	proportional := seen * rows / max(sampled, 1)
+	if once == seen {
+		return proportional, sampled > 0
+	}
+	return min(seen+once*(once-1)/(2*(twice+1)), proportional), true // the bias-corrected Chao1 estimator
+}
+
+// integerRange returns the number of integers between the bounds of a column.
+func (s *Source) integerRange(field int, used []bool) (_ float64, ok bool) {
+	if !plan.IsInteger(s.fields[field].Type) {
+		return 0, false
+	}
+	low, high := math.Inf(1), math.Inf(-1)
+	for _, f := range s.files {
+		err := f.eachRowGroup(used, func(b *vector.Bounds) {
+			if v := b.Cols[field]; v != nil {
+				low, high = min(low, float64(v.N[0])), max(high, float64(v.N[1]))
+			}
+		})
+		if err != nil {
+			return 0, false
+		}
+	}
+	return high - low + 1, low <= high
+}
+
+// Selectivity implements sql.Statistics.
+func (s *Source) Selectivity(condition string, names map[int]string) (_ float64, known bool) {
+	fields, used := slices.Clone(s.fields), make([]bool, len(s.fields))
+	for i := range fields {
+		fields[i].Name, used[i] = names[i]
+	}
+	n, err := expr.Parse(condition, fields, nil)
+	if err != nil { // It has a parameter, whose value only the run knows.
+		return 0, false
+	}
+	n = expr.NullAsFalse(n)
+	var (
+		compiler      = eval.Compiler{Fields: fields}
+		test          = compiler.Test(n)
+		scope         eval.Scope
+		total, tested float64
+	)
+	for _, f := range s.files {
+		var sampled, matched float64
+		share, err := f.sample(used, compiler.Excludes(n, true), func(b *vector.Batch) {
+			sampled, matched = sampled+float64(b.Len), matched+float64(len(test(&scope, scope.Begin(b))))
+		})
+		if err != nil {
+			return 0, false
+		}
+		total, tested = total+share*max(matched, 0.5)/max(sampled, 1), tested+1 // A rare value may be missing from the sample.
+	}
+	return total / max(tested, 1), tested > 0
+}

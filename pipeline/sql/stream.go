@@ -1,0 +1,230 @@
+package sql
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	pg "github.com/sqlc-dev/oliphant"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
+)
+
+// timeWindows is a call of tumble, hop or session, which adds the bounds of a window to each row. The engine assigns
+// windows only while it aggregates, so the optimizer merges this node with the aggregate above it.
+type timeWindows struct {
+	in               relation
+	time, start, end *column
+	args             []Arg // of @window, except for time=
+	at               offset
+}
+
+// windowAggregate is an aggregate that also groups by windows. The bounds are not among its keys.
+type windowAggregate struct {
+	*aggregate
+	window *timeWindows
+}
+
+func (*timeWindows) isRelation() {}
+
+// timeWindowKeys holds the keys of @window for the intervals that each function takes.
+var timeWindowKeys = map[string][]string{"tumble": {plan.Tumbling}, "hop": {"every", plan.Sliding}, "session": {plan.Session}}
+
+// timeWindows binds a call of a function in timeWindowKeys. It also returns the name of the table.
+func (b *binder) timeWindows(f *pg.FuncCall, with *withQuery) (query, string) {
+	const hint = "write tumble(TABLE, TIME, LENGTH), hop(TABLE, TIME, EVERY, LENGTH) or session(TABLE, TIME, GAP), as in tumble(bids, at, INTERVAL '1 minute')"
+	keys := timeWindowKeys[builtinName(f.Funcname)]
+	if len(f.Args) != 2+len(keys) || len(f.Args[0].GetColumnRef().GetFields()) != 1 || f.Args[1].GetColumnRef() == nil {
+		fail(f.Location, hint, "wrong arguments for %s", builtinName(f.Funcname))
+	}
+	table := names(f.Args[0].GetColumnRef().Fields)[0]
+	q := b.table(&pg.RangeVar{Relname: table, Location: positionOf(f.Args[0])}, with)
+	if len(freeColumns(q.rel)) > 0 {
+		refuse(f.Location, "move the condition out of the WITH query", "a window of time over a correlated query")
+	}
+	e := &exprBinder{binder: b, scope: &scope{columns: named(f.Location, q, table, nil).columns}, with: with, clause: "FROM"}
+	at := e.bind(f.Args[1])
+	if at.op != opColumn || at.typ.kind() != expr.Time {
+		fail(at.at, "compute a timestamp in a WITH query, and use that query as the table", "the time of a window must be a timestamp column, not %s", at.typ)
+	}
+	w := &timeWindows{in: q.rel, time: at.column, start: &column{hint: plan.WindowStart, typ: timeType}, end: &column{hint: plan.WindowEnd, typ: timeType}, at: f.Location}
+	for i, key := range keys {
+		length, ok := intervalLiteral(f.Args[2+i])
+		if !ok || length.months != 0 || length.rest < time.Millisecond {
+			fail(positionOf(f.Args[2+i]), hint, "this must be an INTERVAL literal of at least one millisecond, without months or years")
+		}
+		w.args = append(w.args, Arg{Key: key, Value: length.rest.String()})
+	}
+	// The bounds of an earlier window are replaced.
+	kept := slices.DeleteFunc(slices.Clone(q.outputs), func(o output) bool { return isWindowBound(o.name) })
+	return query{w, append(kept, output{plan.WindowStart, w.start}, output{plan.WindowEnd, w.end})}, table
+}
+
+func isWindowBound(name string) bool { return name == plan.WindowStart || name == plan.WindowEnd }
+
+func (w *timeWindows) refuseUngrouped() {
+	refuse(w.at, "add GROUP BY window_start, window_end, and use these columns only in SELECT, HAVING and ORDER BY", "this use of a window of time")
+}
+
+// groupByWindow merges an aggregate with the timeWindows whose bounds it groups by. It returns nil if there are none.
+func groupByWindow(a *aggregate) *windowAggregate {
+	var (
+		found *timeWindows
+		read  = columnsOf(expressions(a)...)
+		strip func(relation) relation
+	)
+	strip = func(r relation) relation {
+		read = append(read, columnsOf(expressions(r)...)...)
+		switch r := r.(type) {
+		case *timeWindows:
+			if found == nil && (slices.Contains(a.keys, r.start) || slices.Contains(a.keys, r.end)) {
+				found = r
+				return r.in
+			}
+		case *filter:
+			return &filter{strip(r.in), r.conditions}
+		case *derive:
+			return &derive{strip(r.in), r.columns, r.values}
+		case *join:
+			if r.kind == innerJoin {
+				return &join{r.kind, strip(r.left), strip(r.right), r.conditions, r.at}
+			} else if r.kind != fullJoin {
+				return &join{r.kind, strip(r.left), r.right, r.conditions, r.at}
+			}
+		}
+		return r
+	}
+	grouped := *a
+	if grouped.in = strip(a.in); found == nil {
+		return nil
+	}
+	isBound := func(c *column) bool { return c == found.start || c == found.end }
+	if slices.ContainsFunc(read, isBound) {
+		found.refuseUngrouped()
+	}
+	grouped.keys = slices.DeleteFunc(slices.Clone(a.keys), isBound)
+	return &windowAggregate{&grouped, found}
+}
+
+// lowered is a relation whose steps exist already.
+type lowered struct{ stream }
+
+func (*lowered) isRelation() {}
+
+func (l *lowerer) windowAggregate(r *windowAggregate, need *columnSet) stream {
+	w, a := r.window, *r.aggregate
+	in := l.lower(a.in, slices.Concat(a.keys, columnsOf(resultArgs(usedCalls(a.calls, need))...), []*column{w.time}))
+	in = l.rename(w.at, in, isWindowBound)
+	a.in = &lowered{in}
+	out := l.aggregate(&a, need)
+	step := l.nameStateful(&out, "window")
+	step.At, step.Window = int(w.at), append(slices.Clone(w.args), Arg{Key: "time", Value: in.names[w.time]})
+	out.fields = append(out.fields, plan.WindowStart, plan.WindowEnd)
+	out.names[w.start], out.names[w.end] = plan.WindowStart, plan.WindowEnd
+	return out
+}
+
+// nameStateful renames the latest step, whose output is out, and returns it. Checkpoints find a step's state by its
+// name, so the name must not depend on the number of stateless steps before it.
+func (l *lowerer) nameStateful(out *stream, kind string) *Step {
+	out.name = l.name + "." + kind
+	if l.stateful[kind]++; l.stateful[kind] > 1 {
+		out.name += fmt.Sprint("-", l.stateful[kind])
+	}
+	step := &l.steps[len(l.steps)-1]
+	step.Name = out.name
+	return step
+}
+
+// checkStreamable refuses a relation that would need all rows of an unbounded input.
+func checkStreamable(r relation) {
+	switch r := r.(type) {
+	case *order:
+		if isUnbounded(r) {
+			refuse(r.at, "sort the rows where they are read", "ORDER BY or LIMIT on an unbounded stream")
+		}
+	case *window:
+		if isUnbounded(r) {
+			refuse(r.at, "group by tumble, hop or session, or add a top or distinct step after the query", "numbering rows or a window function on an unbounded stream")
+		}
+	case *join:
+		left, right := isUnbounded(r.left), isUnbounded(r.right)
+		switch {
+		case r.kind == fullJoin && (left || right), right && !left:
+			refuse(r.at, "make the stream the left side of an inner or left join, or use it in FROM instead of in a subquery", "looking for the rows that an unbounded stream lacks")
+		case r.kind == asOfJoin && right:
+			refuse(r.at, "use a join step with latest=true", "an ASOF join with an unbounded right side")
+		}
+	}
+}
+
+// timeBounds limits the time of a join's right row, minus that of its left row.
+type timeBounds struct {
+	left, right *column
+	low, high   time.Duration
+}
+
+// findTimeBounds returns the limits that the conditions of a join between two streams put on their times. The limits are
+// inclusive, so the conditions must still be tested.
+func findTimeBounds(j *join) *timeBounds {
+	var found []*timeBounds
+	leftColumns := setOf(outputs(j.left))
+	for _, c := range factorAll(j.conditions) {
+		operator := infix(c)
+		if !slices.Contains([]string{"==", "<", "<=", ">", ">="}, operator) {
+			continue
+		}
+		right, rightShift := shiftedTime(c.args[0])
+		left, leftShift := shiftedTime(c.args[1])
+		isUpper, isLower := operator[0] != '>', operator[0] != '<'
+		if leftColumns.has[right] {
+			left, right, leftShift, rightShift, isUpper, isLower = right, left, rightShift, leftShift, isLower, isUpper
+		}
+		if right == nil || !leftColumns.has[left] || leftColumns.has[right] {
+			continue
+		}
+		i := slices.IndexFunc(found, func(b *timeBounds) bool { return b.left == left && b.right == right })
+		if i < 0 {
+			i, found = len(found), append(found, &timeBounds{left, right, math.MinInt64, math.MaxInt64})
+		}
+		if isUpper {
+			found[i].high = min(found[i].high, leftShift-rightShift)
+		}
+		if isLower {
+			found[i].low = max(found[i].low, leftShift-rightShift)
+		}
+	}
+	const hint = "limit the times in both directions, as in p.at BETWEEN o.at AND o.at + INTERVAL '10 minutes'"
+	i := slices.IndexFunc(found, func(b *timeBounds) bool { return b.low != math.MinInt64 && b.high != math.MaxInt64 })
+	if i < 0 {
+		refuse(j.at, hint, "a join of two unbounded streams without a time interval")
+	}
+	if found[i].low > found[i].high {
+		fail(j.at, hint, "the time interval of this join is empty")
+	}
+	return found[i]
+}
+
+// shiftedTime splits an expression into a time column and a constant that is added to it. The column is nil if the
+// expression has another form.
+func shiftedTime(s *scalar) (*column, time.Duration) {
+	switch operator := infix(s); {
+	case s.op == opColumn && s.typ.kind() == expr.Time:
+		return s.column, 0
+	case s.template == addMonths && s.args[1].literal == "0":
+		return shiftedTime(s.args[0])
+	case (operator == "+" || operator == "-") && s.args[1].constant:
+		n, err := expr.Parse(s.args[1].text(nil), nil, nil)
+		if err != nil || n.Op != expr.OpConst || n.Kind != expr.Duration {
+			break
+		}
+		c, shift := shiftedTime(s.args[0])
+		if operator == "-" {
+			return c, shift - time.Duration(n.Int)
+		}
+		return c, shift + time.Duration(n.Int)
+	}
+	return nil, 0
+}

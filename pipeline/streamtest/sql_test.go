@@ -1,0 +1,48 @@
+package streamtest
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/pipeline/local"
+)
+
+func queryOverEvents(query string) string {
+	return withFastCheckpoints(`@source("file://events/", follow=true)` + "\n\n" + strings.Replace(streamQuery(query), "COPIES", "", 1) +
+		"\n\n" + `@sink("file://out.jsonl")` + "\n\n" + `@dlq("file://rejected.jsonl")` + "\n")
+}
+
+// An open window keeps its rows when the query gets a filter and its aggregates change places.
+func TestEditedQueryKeepsItsState(t *testing.T) {
+	const from = " FROM tumble(events, at, INTERVAL '1 minute') "
+	s := newPipelineDir(t)
+	s.put("events/1.jsonl", events("a", 1, 2))
+	r := s.start(s.plan(queryOverEvents("SELECT sum(1) AS n, sum(10) AS tens"+from+"GROUP BY window_start")), local.Options{})
+	r.await("events", 2)
+	r.end()
+	s.put("events/2.jsonl", events("a", 3)+events("b", 4))
+	r = s.start(s.plan(queryOverEvents("SELECT n, tens FROM (SELECT sum(10) AS tens, sum(1) AS n"+from+"WHERE key = 'a' GROUP BY window_start) t")), drainOptions)
+	r.await("events", 4)
+	r.end()
+	s.wantLines("out.jsonl", `{"n":3,"tens":30}`)
+}
+
+func TestQueriesThatCannotStream(t *testing.T) {
+	s := newPipelineDir(t)
+	s.put("events/1.jsonl", events("a", 1))
+	for query, want := range map[string]string{
+		"SELECT * FROM events ORDER BY key":                                                        "ORDER BY or LIMIT on an unbounded stream",
+		"SELECT lag(key) OVER (ORDER BY at) FROM events":                                           "window function on an unbounded stream",
+		"SELECT key, count(*) FROM events GROUP BY key":                                            "its groups are never complete",
+		"SELECT a.key FROM events a JOIN events b ON a.key = b.key AND a.at < b.at":                "without a time interval",
+		"SELECT * FROM (VALUES ('a')) t(key) LEFT JOIN events USING (key)":                         "rows that an unbounded stream lacks",
+		"SELECT key FROM hop(events, at, INTERVAL '1' MINUTE, INTERVAL '2' MINUTE)":                "add GROUP BY window_start",
+		"SELECT max(window_end) FROM session(events, at, INTERVAL '1' HOUR) GROUP BY window_start": "add GROUP BY window_start",
+		"SELECT 1 FROM tumble(events, key, INTERVAL '1' HOUR) GROUP BY window_start":               "must be a timestamp column",
+		"SELECT 1 FROM tumble(events, at, INTERVAL '1' MONTH) GROUP BY window_start":               "without months",
+	} {
+		if _, err := s.compile(queryOverEvents(query)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s\ngot %v, want %q", query, err, want)
+		}
+	}
+}
