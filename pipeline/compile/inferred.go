@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/engine/files"
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/lang"
 )
@@ -81,7 +82,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 	for i, f := range paths {
 		names[i] = files.PartitionName(s.dir, f)
 	}
-	t, err := infer.Files(paths, b.Format, b.FileOptions(), 0)
+	t, err := infer.Files(paths, b.Format, b.FileOptions(), format.SchemaOnly)
 	if err == nil {
 		err = t.Complete(names, nil, b.FileOptions())
 	}

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/runink/runink/pipeline/engine/files"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // maxValuesPerWorker limits the total number of values that one worker's steps hold at a time.
@@ -14,12 +15,13 @@ const maxValuesPerWorker = 1 << 18
 // columns in all steps. Without a limit, a 256 KiB chunk in a pipeline of 100 steps with 50 columns would take
 // gigabytes.
 //
-// The batch size can affect the output: if a pipeline merges two streams that come from the same source, the order
-// of the merged rows depends on where the batches end.
+// Unused columns take no memory, but they count if the batch size can affect the output (planner.Slice.FixedBatches).
 func (g *graph) batchRows() int {
 	columns := 0
 	for _, b := range g.blocks {
-		columns += len(g.Plan.Schemas[b.Out].Fields)
+		for i := range g.Plan.Schemas[b.Out].Fields {
+			columns += vector.Bit(g.FixedBatches || b.Use[i] || b.Step != nil && b.Step.Func != "")
+		}
 	}
 	if columns*files.ChunkSize/16 <= maxValuesPerWorker { // no chunk has enough rows to reach the limit
 		return math.MaxInt

@@ -128,7 +128,8 @@ func (w *worker) loadColumns(b *block, c *files.Chunk, seq uint64) (err error) {
 }
 
 // loadPart pushes the rows of a part through the stage, in batches that limit how much memory the steps hold.
-func (in *blockInstance) loadPart(c *files.Chunk, p format.ColumnPart, seq uint64) error {
+func (in *blockInstance) loadPart(c *files.Chunk, p format.ColumnPart, seq uint64) (err error) {
+	defer in.recoverFetch(c.Base, &err)
 	in.origins = c.Columns.Origins(p, seq)
 	d, rows := in.w.delta(in.b), &in.readBatch
 	for from, to := 0, 0; from < p.Rows() && !in.w.hasEnough(); from = to {
@@ -140,7 +141,6 @@ func (in *blockInstance) loadPart(c *files.Chunk, p format.ColumnPart, seq uint6
 		firstOffset, rowsBefore := c.Base+p.StartRow()+int64(from), d.in
 		in.origins.First, rows.From = firstOffset, &in.origins
 		d.in += int64(to - from)
-		d.bytes += decodedBytes(rows)
 		rejectedRows := in.rows[:0]
 		for i := range rejects {
 			rejects[i].Origin.Offset += c.Base
@@ -154,6 +154,7 @@ func (in *blockInstance) loadPart(c *files.Chunk, p format.ColumnPart, seq uint6
 		if err = in.rejectAll(&in.origins, rejects); err == nil {
 			err = in.Emit(validRows)
 		}
+		d.bytes += decodedBytes(rows)
 		if err != nil {
 			if p, ok := errors.AsType[*stepPanic](err); ok && p.offset >= 0 {
 				p.record = rowsBefore + p.offset - firstOffset + 1
@@ -164,12 +165,32 @@ func (in *blockInstance) loadPart(c *files.Chunk, p format.ColumnPart, seq uint6
 	return nil
 }
 
+// recoverFetch turns the failure to read a deferred column into an error of the source. base is the offset of the
+// file's first row.
+func (in *blockInstance) recoverFetch(base int64, err *error) {
+	switch v := recover().(type) {
+	case nil:
+	case *vector.FetchError:
+		in.w.enter(in.b)
+		*err = v.Err
+		if late, ok := errors.AsType[*format.LateReject](v.Err); ok {
+			late.Reject.Origin.Offset += base
+			*err = in.w.r.rejectError(in.b.Name, &late.Reject, !in.w.r.job.RedactErrors)
+		}
+	default:
+		panic(v)
+	}
+}
+
 // decodedBytes returns the approximate size of the decoded columns.
 func decodedBytes(b *vector.Batch) (n int64) {
 	for _, v := range b.Cols {
 		switch {
 		case v == nil:
-		case v.Deferred == nil || v.Kind != vector.Text:
+		case v.Deferred != nil && v.Kind == vector.Text && len(v.Deferred.Words) > 0:
+			sample := vector.Vector{Kind: vector.Text, N: v.Deferred.Words[:min(b.Len, v.Deferred.Len())]}
+			n += int64(8*b.Len + sample.TextSize(nil)*b.Len/sample.Len())
+		case v.Deferred == nil || v.Deferred.Offsets == nil:
 			n += int64(8*b.Len + v.TextSize(nil))
 		default:
 			ends := v.Deferred.Offsets

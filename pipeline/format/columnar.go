@@ -24,6 +24,9 @@ type Columnar interface {
 	CheckRows(columns []byte, rows int, fields []plan.Field) ([]error, error)
 }
 
+// SchemaOnly is a number of rows for Columnar.Inspect. It asks for no rows and no Table.ListsWithNulls.
+const SchemaOnly = -1
+
 // RowGroupSkipper is implemented by a Columnar whose files record the minimum and maximum of each column for each row group.
 type RowGroupSkipper interface {
 	// Skip makes file skip the row groups for which canSkip returns true. file must be a reader of this format. Skip
@@ -109,6 +112,12 @@ type ColumnPart interface {
 	// Close releases the part.
 	Close()
 }
+
+// LateReject reports an invalid value in a column that was read late. Its offset is the row's number in the file.
+type LateReject struct{ Reject sdk.Reject }
+
+// Error implements error.
+func (e *LateReject) Error() string { return "invalid value in column " + e.Reject.Field }
 
 // ColumnWriter writes one file. It is not safe for concurrent use.
 type ColumnWriter interface {

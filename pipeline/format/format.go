@@ -39,6 +39,10 @@ type Column struct {
 	Declared bool
 	// Unused is true if no step reads the column. Its values are then not validated either.
 	Unused bool
+	// Members lists the paths of the members that steps read from a nested column, or is nil if they need entire
+	// values. A reader may omit other members. Any index stands for all elements of a list. A path that ends in ""
+	// asks only whether the member before that key is null.
+	Members [][]string
 	// Field is the column's definition in the plan. It is unset if the caller needs only the raw text of the values.
 	Field plan.Field
 }
@@ -55,9 +59,24 @@ type Source struct {
 	// AcceptsDeferred is true if the consumer accepts deferred columns, which refer to the file's values instead of
 	// copying them (see vector.Deferred).
 	AcceptsDeferred bool
+	// Late says which columns a reader may leave unread until a step needs their values (see vector.Vector.Fetch).
+	Late Late
+	// LargeParts lets a reader size its parts for the used columns alone.
+	LargeParts bool
 	// Footer lets several readers of one columnar file share its parsed metadata. It may be nil.
 	Footer *Footer
 }
+
+// Late selects the columns that may be read late. It is then too late to reject a row, so an invalid value fails the
+// run.
+type Late int
+
+// The sets of columns.
+const (
+	LateNone  Late = iota
+	LateFixed      // fixed-width columns, which have no invalid values
+	LateAll        // also text, which may be invalid UTF-8
+)
 
 // Footer holds the parsed metadata of one file. It is safe for concurrent use.
 type Footer struct {

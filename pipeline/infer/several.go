@@ -64,7 +64,7 @@ func mergeInputs(inputs []input, formatName string, opts plan.ReadOptions, rows 
 		if err != nil || t.Sampled == 0 {
 			size, previewRows = SampleSize, rows
 		} else if t.hasSchema {
-			previewRows = 0 // request no rows, because a connector's sample file may contain the schema but not the rows
+			previewRows = min(rows, 0) // request no rows, because a connector's sample file may contain the schema but not the rows
 		}
 		fileOpts := opts
 		if size == laterSampleSize {

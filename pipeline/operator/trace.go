@@ -66,7 +66,11 @@ func (c *Compute) Trace(input, column int) Trace {
 		case computed.Expr == nil:
 			t.Whole = true
 		default:
-			t.Exprs = append(t.Exprs, computed.Expr)
+			if field, path := computed.Expr.Selection(); len(path) > 0 && computed.Expr.Kind == field.Kind {
+				t.Outputs = append(t.Outputs, Copy{computed.Column, path})
+			} else {
+				t.Exprs = append(t.Exprs, computed.Expr)
+			}
 		}
 	}
 	return t

@@ -49,6 +49,23 @@ func canExclude(b *Block, mapped ColumnMap) bool {
 	return false
 }
 
+// readLate marks the columnar sources whose rows pass a step that may drop all rows of a page. Not reading the other
+// columns of those rows changes no count and no dead letter.
+func readLate(s *Slice, files Files) {
+	for _, b := range s.Blocks {
+		if b.Kind != plan.KindSource || !files.CanSkipRowGroups(b.Block) || hasUserContract(b) {
+			continue
+		}
+		for e := range chain(onlyReader(b)) {
+			switch e.Dst.Op.(type) {
+			case operator.Filter, operator.KeyFilter, operator.Limiter:
+				b.Late = true
+			}
+			b.Late = b.Late || e.Dst.Limited
+		}
+	}
+}
+
 // filterBeforeJoins copies the simple conditions of a filter to the first input of the earliest join that has their
 // columns. The filter itself stays in place. SQL's own optimizer has already moved the conditions of a query.
 func filterBeforeJoins(s *Slice) {

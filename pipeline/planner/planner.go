@@ -19,6 +19,8 @@ type Slice struct {
 	*plan.Slice
 	Blocks []*Block // in topological order
 	Edges  []*Edge
+	// FixedBatches is true if the size of batches must not depend on which columns are used.
+	FixedBatches bool
 }
 
 // Unbounded reports whether an edge carries a stream with no end.
@@ -46,6 +48,11 @@ type Block struct {
 	StopsFor *Block
 	// Pushed lists the steps for which a source skips row groups.
 	Pushed []Pushed
+	// Late is true if a source should read each column only when a step needs its values.
+	Late bool
+	// Members holds the used members of those nested columns of a source that are not needed whole; see
+	// format.Column.Members.
+	Members map[int][][]string
 	// Swapped is true if a join should read its first input before its second; see operator.Swapper.
 	Swapped bool
 
@@ -124,13 +131,15 @@ func Prepare(baseSetup operator.Setup, slice string, bind operator.Bind, files F
 	stopAtLimits(s, files)
 	pushFilters(s, files)
 	filterBeforeJoins(s)
+	readLate(s, files)
+	pruneMembers(s, files)
 	chooseSides(s, files)
 	return s, nil
 }
 
 // extractSlice collects the blocks and edges of the named slice.
 func extractSlice(p *plan.Plan, name string) (*Slice, error) {
-	s, inSlice := &Slice{Plan: p}, map[string]*Block{}
+	s, inSlice := &Slice{Plan: p, FixedBatches: p.Stream != nil || mayInterleave(p)}, map[string]*Block{}
 	for i := range p.Slices {
 		if p.Slices[i].Name == name {
 			s.Slice = &p.Slices[i]
@@ -160,6 +169,30 @@ func extractSlice(p *plan.Plan, name string) (*Slice, error) {
 		}
 	}
 	return s, nil
+}
+
+// mayInterleave reports whether a plan both divides a stream and merges streams. The order of the merged rows may then
+// depend on where the batches end. SQL does not define that order.
+func mayInterleave(p *plan.Plan) bool {
+	type input struct {
+		block  string
+		number int
+	}
+	var divides, merges bool
+	read, fed := map[string]bool{}, map[input]bool{}
+	for _, e := range p.Edges {
+		if e.CarriesDeadLetters() {
+			continue
+		}
+		to := input{e.To, e.Input}
+		if fed[to] && !merges {
+			st := p.Find(e.To).Step
+			merges = st == nil || !st.SQL
+		}
+		divides = divides || read[e.From]
+		read[e.From], fed[to] = true, true
+	}
+	return divides && merges
 }
 
 func (s *Slice) addEdge(channel plan.Edge, src, dst *Block) {

@@ -64,7 +64,7 @@ func requiredColumns(b *Block) []bool {
 	switch {
 	case b.Kind == plan.KindSink:
 		return operator.AllColumns(b.Fields)
-	case b.Kind == plan.KindSource && b.Contract != "" && b.Contract != b.Name: // the user supplied a contract
+	case hasUserContract(b):
 		return operator.AllColumns(b.Fields)
 	case b.Op != nil && (b.Step.IsBlocking() || b.Step.JoinKind == "right" || b.Step.JoinKind == "full") && mayBeRejected(b):
 		return operator.AllColumns(b.Fields) // a generated row has no source record, so its dead letter is built from all of its columns
@@ -81,6 +81,10 @@ func requiredColumns(b *Block) []bool {
 		}
 	}
 	return required
+}
+
+func hasUserContract(b *Block) bool {
+	return b.Kind == plan.KindSource && b.Contract != "" && b.Contract != b.Name
 }
 
 func mayBeRejected(b *Block) bool {

@@ -92,13 +92,13 @@ func (t *Numbering) computeIndexes(columns []int, limit int) bool {
 	for k, c := range columns {
 		a, v := &t.axes[k], b.Cols[c]
 		oldExtent, ok := [2]int64{int64(a.size), a.low}, false
-		switch d := v.Deferred; {
+		switch d := v.Fetch(); {
 		case d != nil && d.Codes != nil && (a.size == 0 || a.dictionary != nil):
 			ok = a.fitDictionary(v, &t.probe, limit)
-		case a.dictionary != nil || v.Kind == Text || v.Kind == Float || len(v.Hi) > 0:
+		case a.dictionary != nil || v.Kind == Text || v.Kind == Float || len(b.Load(b, columns[k:k+1]).Cols[c].Hi) > 0:
 			return false // direct lookup may still work for the next batch
 		default:
-			ok = a.fitRange(b.Load(b, columns[k:k+1]).Cols[c], limit)
+			ok = a.fitRange(b.Cols[c], limit)
 		}
 		if oldExtent != [2]int64{int64(a.size), a.low} {
 			t.lookup = t.lookup[:0]

@@ -48,10 +48,16 @@ func (in *Input) newColumnReader(ctx context.Context, rd Reader, split Split, ba
 	}
 	var err error
 	usedColumns := in.sourceFor(split)
-	usedColumns.AcceptsDeferred = true
+	usedColumns.AcceptsDeferred, usedColumns.LargeParts = true, !in.Slice.FixedBatches
+	if in.Block.Late {
+		usedColumns.Late = format.LateFixed
+		if in.Block.OnError == "fail" {
+			usedColumns.Late = format.LateAll
+		}
+	}
 	usedColumns.Columns = slices.Clone(usedColumns.Columns)
 	for i := range usedColumns.Columns {
-		usedColumns.Columns[i].Unused = !in.Block.Use[i]
+		usedColumns.Columns[i].Unused, usedColumns.Columns[i].Members = !in.Block.Use[i], in.Block.Members[i]
 	}
 	if c.file, err = in.columnar.Open(usedColumns, file, file.Size()); err != nil {
 		return nil, errors.Join(err, c.close())
@@ -190,7 +196,7 @@ func (c *ColumnReader) Origins(p format.ColumnPart, seq uint64) vector.Origins {
 	if c.rereadLater {
 		from.Stored, from.Store = c.in.reread.Original, c.in.store
 	}
-	if _, sparse := c.file.(format.ColumnPruner); sparse && slices.Contains(c.in.Block.Use, false) {
+	if _, sparse := c.file.(format.ColumnPruner); sparse && (c.in.Block.Late || len(c.in.Block.Members) > 0 || slices.Contains(c.in.Block.Use, false)) {
 		from.Original = c.in.reread.Original
 	}
 	return from

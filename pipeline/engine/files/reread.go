@@ -228,7 +228,6 @@ func (c *rowCursor) seek(row int64) error {
 			return err
 		}
 	}
-	_, sparse := c.reader.(format.ColumnPruner)
 	for c.part == nil || row >= c.part.StartRow()+int64(c.part.Rows()) {
 		next, err := c.reader.Next()
 		if err != nil {
@@ -238,9 +237,7 @@ func (c *rowCursor) seek(row int64) error {
 			c.part.Close()
 		}
 		c.part = next
-		// Parts before the wanted row cannot always be skipped. A page that several parts share is released only
-		// after all of those parts have been loaded.
-		if !sparse && row >= next.StartRow()+int64(next.Rows()) {
+		if row >= next.StartRow()+int64(next.Rows()) {
 			continue
 		}
 		if _, err := next.Fill(&c.scratch, 0, 0); err != nil {

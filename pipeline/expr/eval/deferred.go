@@ -19,24 +19,17 @@ func Column(column int) Value {
 			return v
 		case s.loaded.Cols[column] != nil:
 			return s.loaded.Cols[column]
-		case len(rows) > s.batch.Len/4 || s.batch.Index == nil && v.Deferred.Codes == nil && v.Kind != vector.Text:
+		case len(rows) == 0:
+			selected.Reset(v.Kind, 0)
+		case len(rows) > s.batch.Len/4 || s.batch.Index == nil && v.Fetch().Codes == nil && v.Kind != vector.Text:
 			return s.batch.Loaded(column, s.loaded.Own(column))
-		}
-		all.Reset(v.Kind, s.batch.Len)
-		all.BorrowData(v.Data)
-		clear(all.N)
-		if len(rows) == 0 {
-			return &all
-		}
-		if s.batch.Index == nil {
+		case s.batch.Index == nil:
 			selected.Load(v, rows)
-		} else {
+		default:
 			records = vector.Gather(records, s.batch.Index, rows)
 			selected.Load(v, records)
 		}
-		for k, row := range rows {
-			all.N[row] = selected.N[k]
-		}
+		all.Scatter(&selected, rows, s.batch.Len)
 		return &all
 	}
 }
@@ -68,8 +61,11 @@ func testByDictionary(column int, t Test) Test {
 		out          []int32
 	)
 	return func(s *Scope, rows []int32) []int32 {
+		if len(rows) == 0 {
+			return rows
+		}
 		v := s.batch.Cols[column]
-		d := v.Deferred
+		d := v.Fetch()
 		if d == nil || d.Codes == nil || d.Len() > maxDictionaryEntries {
 			return t(s, rows)
 		}

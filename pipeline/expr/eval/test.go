@@ -54,14 +54,14 @@ func (c *Compiler) test(n *expr.Node) Test {
 		return c.in(n)
 	case expr.OpIsNull:
 		a := c.Value(n.Args[0], true)
-		return func(s *Scope, rows []int32) []int32 {
+		return c.memberIsNull(n.Args[0], func(s *Scope, rows []int32) []int32 {
 			v := a(s, rows)
 			if len(v.Null) == 0 {
 				return rows[:0]
 			}
 			out = selectNulls(out, v, rows)
 			return out
-		}
+		})
 	case expr.OpMatch:
 		a, pattern := c.Value(n.Args[0], false), ops.MustMatcher(n.Text)
 		return func(s *Scope, rows []int32) []int32 {

@@ -42,7 +42,9 @@ func (f Format) Inspect(in io.ReaderAt, size int64, rows int) (t *format.Table, 
 	if len(t.Fields) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the file has no columns that this version can read")
 	}
-	t.ListsWithNulls = columns.ListsWithNulls(f, t.Fields, in, size)
+	if rows != format.SchemaOnly {
+		t.ListsWithNulls = columns.ListsWithNulls(f, t.Fields, in, size)
+	}
 	if rows > 0 {
 		t.Rows, err = columns.First(f, t.Fields, in, size, rows)
 	}

@@ -31,7 +31,9 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 	if len(t.Fields) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the file's records have no fields")
 	}
-	t.ListsWithNulls = columns.ListsWithNulls(Format{}, t.Fields, in, size)
+	if rows != format.SchemaOnly {
+		t.ListsWithNulls = columns.ListsWithNulls(Format{}, t.Fields, in, size)
+	}
 	for at := f.start; err == nil; {
 		var b block
 		b, at, err = f.blockAt(at)

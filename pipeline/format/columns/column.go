@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk/frame"
 )
 
@@ -20,6 +21,7 @@ type Column struct {
 	format.Column
 	Form          Form
 	Kind          Kind
+	vectorType    vector.Type
 	key           []byte // the name, encoded as a JSON object key
 	inFile        bool   // the file has this column
 	fallback      datum  // replaces a missing value
@@ -44,6 +46,7 @@ type datum struct {
 func New(src *format.Source, i int) (*Column, error) {
 	c := &Column{Column: src.Columns[i], inferred: src.Sampled != nil, canDefer: src.AcceptsDeferred}
 	c.Form, c.key = FormOf(c.Field.Type), append(jsonl.AppendString(nil, c.Name), ':')
+	c.vectorType = vector.TypeOf(c.Field.Type)
 	var err error
 	if c.PartitionValue != nil {
 		// The file's own column is not read. Every row is treated as missing, with the partition value as the
@@ -125,7 +128,12 @@ func (c *Column) Bind(op, name string, k Kind) error {
 // MayReject reports whether this column can cause a row to be rejected for any reason other than invalid UTF-8.
 // mayHaveNulls is true if the file may contain nulls in the column.
 func (c *Column) MayReject(mayHaveNulls bool) bool {
-	return c.convert != nil || c.MissingRule != "" && (mayHaveNulls || c.nanIsMissing || c.nullMarkers != nil)
+	return c.convert != nil && !c.acceptsAllNested() || c.MissingRule != "" && (mayHaveNulls || c.nanIsMissing || c.nullMarkers != nil)
+}
+
+// acceptsAllNested reports whether the field can hold the JSON text of any value of the file's nested column.
+func (c *Column) acceptsAllNested() bool {
+	return c.Kind.Nested && c.Kind.Type == c.Field.Type && (c.Form.Family == "json" || c.Field.NullElements)
 }
 
 // AsStored reports whether every non-null value of the column is exactly the value in the file.

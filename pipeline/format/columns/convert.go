@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 	"unicode/utf8"
+	"unsafe"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr/ops"
@@ -251,6 +252,10 @@ func (k *Kind) AppendJSON(dst []byte, v *Values, i int32) (out []byte, status by
 			return append(dst, "null"...), NestedInvalid
 		}
 		return out, NestedValid
+	case "string":
+		if b := v.Text(i); v.ValidUTF8 {
+			return jsonl.AppendString(dst, unsafe.String(unsafe.SliceData(b), len(b))), NestedValid
+		}
 	}
 	b, err := k.AppendText(nil, v, i)
 	if err != nil || !utf8.Valid(b) || k.Form.Family == "json" && !json.Valid(b) {

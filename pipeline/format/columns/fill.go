@@ -3,7 +3,6 @@ package columns
 import (
 	"errors"
 	"math"
-	"slices"
 	"unicode/utf8"
 
 	"github.com/runink/runink/pipeline/vector"
@@ -22,8 +21,14 @@ type filler struct {
 }
 
 func (w *filler) fill(pages []*Page, rows int) {
-	c, t := w.column, vector.TypeOf(w.column.Field.Type)
+	c, t := w.column, &w.column.vectorType
 	w.out.Reset(t.Kind, rows)
+	if !c.inFile && c.MissingRule == "" && rows > 1 { // such as a partition column
+		one := filler{column: c, out: &vector.Vector{}}
+		one.fill(nil, 1)
+		w.out.Repeat(one.out, rows)
+		return
+	}
 	if !c.inFile || rows == 0 {
 		for i := range rows {
 			w.setMissing(i)
@@ -36,6 +41,10 @@ func (w *filler) fill(pages []*Page, rows int) {
 	}
 	for pages[len(pages)-1].From >= end {
 		pages = pages[:len(pages)-1]
+	}
+	if pg := pages[0]; pg.Tree != nil { // such a page has all rows of its part
+		w.out.Defer(vector.Text, vector.Deferred{Nested: pg.Tree, Slots: vector.Rows(end - pg.From)[w.base-pg.From:]}, nil)
+		return
 	}
 	if c.canDefer && !(t.Unsigned && t.Width == 8) && w.tryDefer(pages, rows) {
 		return
@@ -59,70 +68,6 @@ func (w *filler) fill(pages []*Page, rows int) {
 	if t.Unsigned && t.Width == 8 {
 		w.out.MarkUnsigned()
 	}
-}
-
-// isPlain reports whether the values of a page can be used without checking each one.
-func (w *filler) isPlain(pg *Page) bool {
-	c, v := w.column, pg.Values
-	return pg.Present == nil && c.convert == nil && !c.nanIsMissing && v.Nsec == nil && len(v.Hi) == 0 && c.Kind.UnitsPerSecond <= 1 && (w.out.Kind != vector.Text || v.ValidUTF8 && c.nullMarkers == nil)
-}
-
-// tryDefer makes the vector refer to the values in place, if they are all in one page or dictionary. It reports
-// whether it did.
-func (w *filler) tryDefer(pages []*Page, rows int) bool {
-	first := pages[0]
-	v, from := first.Values, w.base-first.From
-	for _, pg := range pages {
-		if pg.Values != v || !w.isPlain(pg) || pg != first && pg.Index == nil {
-			return false
-		}
-	}
-	d := vector.Deferred{Words: vector.Cast[int64](v.N), Offsets: v.Offsets}
-	switch {
-	case first.Index != nil:
-		d.Codes, d.Dictionary = slices.Clip(first.Index[from:min(from+rows, len(first.Index))]), v
-		for _, pg := range pages[1:] {
-			d.Codes = append(d.Codes, pg.Index[:min(rows-len(d.Codes), len(pg.Index))]...)
-		}
-	case w.out.Kind == vector.Text:
-		d.Offsets = d.Offsets[from : from+rows+1]
-	default:
-		d.Words = d.Words[from : from+rows]
-	}
-	w.out.Defer(w.out.Kind, d, v.Data)
-	return true
-}
-
-// tryBulkFill fills rows [from, to) from a page without checking each value. It returns false if the values need
-// checking.
-func (w *filler) tryBulkFill(pg *Page, from, to int) bool {
-	v := pg.Values
-	if !w.isPlain(pg) {
-		return false
-	}
-	out := w.out.N[from-w.base : to-w.base]
-	from, to = from-pg.From, to-pg.From
-	switch words := vector.Cast[int64](v.N); {
-	case w.out.Kind != vector.Text && pg.Index != nil:
-		vector.Gather(out, words, pg.Index[from:to])
-	case w.out.Kind != vector.Text && len(out) == w.out.Len():
-		w.out.BorrowWords(words[from:to])
-	case w.out.Kind != vector.Text:
-		copy(out, words[from:to])
-	case pg.Index != nil:
-		for i, s := range pg.Index[from:to] {
-			out[i] = vector.Span(int(v.Offsets[s]), int(v.Offsets[s+1]-v.Offsets[s]))
-		}
-	default:
-		ends := v.Offsets[from : to+1]
-		for i := range out {
-			out[i] = vector.Span(int(ends[i]), int(ends[i+1]-ends[i]))
-		}
-	}
-	if w.out.Kind == vector.Text && !w.borrows {
-		w.out.Data = vector.OwnTexts(w.out.Data, out, v.Data)
-	}
-	return true
 }
 
 // fillSlots fills consecutive rows, starting at firstRow, with the values at the given slots.

@@ -12,6 +12,7 @@ import (
 	"unsafe"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/pipeline/vector"
@@ -26,6 +27,34 @@ type Page struct {
 	Index []int32
 	// Present has one byte per row, which is 1 if the row is not null. It is nil if no row is null.
 	Present []byte
+	// Dictionary is shared by all pages that have an Index into the same Values. It may be nil.
+	Dictionary *Dictionary
+	// Tree takes the place of Values and Present for nested values that need no checks or conversion.
+	Tree *vector.Nested
+
+	ranks []int32 // see SetPresent
+}
+
+// rankRows is the distance between the rows for which a page records the number of earlier values.
+const rankRows = 4096
+
+// SetPresent sets Present, and indexes it so that the values of a large page are found quickly.
+func (p *Page) SetPresent(present []byte) {
+	p.Present, p.ranks = present, append(p.ranks[:0], 0)
+	for block := range slices.Chunk(present, rankRows) {
+		p.ranks = append(p.ranks, p.ranks[len(p.ranks)-1]+int32(bytes.Count(block, []byte{1})))
+	}
+}
+
+// valuesBefore returns the number of non-null values in the page's first rows.
+func (p *Page) valuesBefore(rows int) int {
+	switch {
+	case p.Present == nil:
+		return rows
+	case p.ranks == nil:
+		return bytes.Count(p.Present[:rows], []byte{1})
+	}
+	return int(p.ranks[rows/rankRows]) + bytes.Count(p.Present[rows-rows%rankRows:rows], []byte{1})
 }
 
 // slots appends the index in Values for each of the page's rows in [from, to), or -1 for a null.
@@ -40,7 +69,7 @@ func (p *Page) slots(dst []int32, from, to int) []int32 {
 		}
 		return dst
 	}
-	valueIndex := int32(bytes.Count(p.Present[:from], []byte{1}))
+	valueIndex := int32(p.valuesBefore(from))
 	for _, present := range p.Present[from:to] {
 		switch {
 		case present != 1:
@@ -63,6 +92,9 @@ type Rows struct {
 	FirstRow int64     // number of the first row in the file
 	From     int       // the first row, counted in the same way as Page.From
 	Pages    [][]*Page // by column; nil for a column that the file does not have
+	// Fetch, if set, returns the pages of a column that is in the file and whose element of Pages is nil. It is called
+	// when a step first needs the column.
+	Fetch func(column int) ([]*Page, error)
 
 	slots   []int32 // scratch space for the current column
 	rejects map[int]sdk.Reject
@@ -72,26 +104,56 @@ type Rows struct {
 }
 
 // Fill behaves like format.ColumnPart.Fill.
-func (p *Rows) Fill(b *vector.Batch, from, to int) (rejects []sdk.Reject, err error) {
-	var current *Column
-	defer func() {
-		if x := recover(); x != nil { // a row refers to a value that its page does not contain
-			err = CorruptFileError("read the file", fmt.Sprintf("column %q", current.Name), fmt.Errorf("%v", x))
-		}
-	}()
+func (p *Rows) Fill(b *vector.Batch, from, to int) ([]sdk.Reject, error) {
 	clear(p.rejects)
 	b.Reset(len(p.Columns), to-from)
 	for i, c := range p.Columns {
-		current = c
-		if !c.Unused {
-			w := filler{column: c, part: p, out: b.Own(i), base: p.From + from}
-			w.fill(p.Pages[i], to-from)
+		switch {
+		case c.Unused:
+		case p.Fetch != nil && c.inFile && p.Pages[i] == nil:
+			out := b.Own(i)
+			out.Defer(c.vectorType.Kind, vector.Deferred{Pending: func() {
+				if err := p.fillLate(out, i, from, to); err != nil {
+					panic(&vector.FetchError{Err: err})
+				}
+			}}, nil)
+		default:
+			if err := p.fillColumn(b.Own(i), c, p.Pages[i], from, to); err != nil {
+				return nil, err
+			}
 		}
 	}
+	return p.sortedRejects(), nil
+}
+
+func (p *Rows) sortedRejects() []sdk.Reject {
 	if len(p.rejects) == 0 {
-		return nil, nil
+		return nil
 	}
-	return slices.SortedFunc(maps.Values(p.rejects), func(a, b sdk.Reject) int { return cmp.Compare(a.Origin.Offset, b.Origin.Offset) }), nil
+	return slices.SortedFunc(maps.Values(p.rejects), func(a, b sdk.Reject) int { return cmp.Compare(a.Origin.Offset, b.Origin.Offset) })
+}
+
+func (p *Rows) fillColumn(out *vector.Vector, c *Column, pages []*Page, from, to int) (err error) {
+	defer func() {
+		if x := recover(); x != nil { // a row refers to a value that its page does not contain
+			err = CorruptFileError("read the file", fmt.Sprintf("column %q", c.Name), fmt.Errorf("%v", x))
+		}
+	}()
+	w := filler{column: c, part: p, out: out, base: p.From + from}
+	w.fill(pages, to-from)
+	return nil
+}
+
+func (p *Rows) fillLate(out *vector.Vector, column, from, to int) error {
+	pages, err := p.Fetch(column)
+	if err != nil {
+		return err
+	}
+	clear(p.rejects)
+	if err = p.fillColumn(out, p.Columns[column], pages, from, to); err == nil && len(p.rejects) > 0 {
+		return &format.LateReject{Reject: p.sortedRejects()[0]}
+	}
+	return err
 }
 
 // CorruptFileError returns the error for a file whose contents do not match its metadata.
@@ -160,6 +222,9 @@ func (c *Column) appendText(dst []byte, pages []*Page, row int, cursor *valueCur
 	}
 	pg := pages[pageIndex]
 	slot := row - pg.From
+	if pg.Tree != nil {
+		return pg.Tree.AppendJSON(dst, int32(slot)), !pg.Tree.IsNull(int32(slot))
+	}
 	if pg.Present != nil {
 		if pg.Present[slot] != 1 {
 			return dst, false

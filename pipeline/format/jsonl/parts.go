@@ -1,7 +1,5 @@
 package jsonl
 
-import "bytes"
-
 // Members calls f with the raw name (including quotes) and raw value of each member of an object, until f returns
 // false. Members returns false if it finds that b is not an object. It checks only enough syntax to find the
 // members, so b must already be known to be valid JSON.
@@ -19,7 +17,7 @@ func Members(b []byte, f func(name, value []byte) bool) bool {
 		}
 		rest = skipSpace(rest[1:])
 		end = valueEnd(rest)
-		if !f(name, bytes.TrimRight(rest[:end], spaces)) {
+		if !f(name, trimEnd(rest[:end])) {
 			return true
 		}
 		if rest = skipSpace(rest[end:]); len(rest) == 0 {
@@ -43,7 +41,7 @@ func Elements(b []byte, f func(value []byte) bool) bool {
 	}
 	for len(rest) > 0 {
 		end := valueEnd(rest)
-		if !f(bytes.TrimRight(rest[:end], spaces)) {
+		if !f(trimEnd(rest[:end])) {
 			return true
 		}
 		if rest = skipSpace(rest[end:]); len(rest) == 0 {
@@ -57,7 +55,12 @@ func Elements(b []byte, f func(value []byte) bool) bool {
 	return false
 }
 
-const spaces = " \t\r\n"
+func trimEnd(b []byte) []byte {
+	for len(b) > 0 && b[len(b)-1] <= ' ' {
+		b = b[:len(b)-1]
+	}
+	return b
+}
 
 func skipSpace(b []byte) []byte {
 	for len(b) > 0 && b[0] <= ' ' {

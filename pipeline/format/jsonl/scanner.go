@@ -66,6 +66,8 @@ type Scanner struct {
 	unmatched      []unmatchedKey // keys that are not an exact column name, in order of first appearance
 	unmatchedIndex map[string]int
 	nextUnmatched  int // index in unmatched of the key that is expected next
+
+	spaces int // counts the white space that has been skipped between tokens
 }
 
 // keyText is a key together with all bytes between the previous value and its own value, exactly as in the chunk. It
@@ -182,7 +184,7 @@ func (s *Scanner) skipSpace() {
 	for s.p < len(s.b) {
 		switch s.b[s.p] {
 		case ' ', '\t', '\r':
-			s.p++
+			s.p, s.spaces = s.p+1, s.spaces+1
 		default:
 			return
 		}

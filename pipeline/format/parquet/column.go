@@ -13,12 +13,15 @@ import (
 // column is a source column and its location in the file.
 type column struct {
 	*columns.Column
-	leaf     int // index of the leaf column in the file, or -1 if the file does not have it
-	typ      parquet.Type
-	nullable bool // the file's column is nullable
-	hex      bool // read byte arrays without a logical type as binary instead of text
-	kind     kind
+	leaf      int // index of the leaf column in the file, or -1 if the file does not have it
+	typ       parquet.Type
+	nullable  bool // the file's column is nullable
+	hex       bool // read byte arrays without a logical type as binary instead of text
+	kind      kind
+	idleTrees chan *columns.Tree // for reuse by the parts of a nested column
 }
+
+const maxIdleTrees = 16
 
 func newColumn(src *format.Source, i int) (*column, error) {
 	c, err := columns.New(src, i)
@@ -40,11 +43,24 @@ func (c *column) bind(f *parquet.File, leaf *parquet.Column) error {
 		k = arrowTypes.refine(leaf.Name(), k)
 	}
 	stored := leaf
-	if k.lists != nil {
-		stored = k.lists.leaf
-	} else if k.shape != nil {
+	if k.shape != nil {
 		stored = k.shape.leaves[0].Column
+		k.shape, c.idleTrees = k.shape.pruned(c.Members), make(chan *columns.Tree, maxIdleTrees)
 	}
-	c.kind, c.leaf, c.typ, c.nullable = k, stored.Index(), stored.Type(), stored.Optional()
+	c.kind, c.leaf, c.typ, c.nullable = k, stored.Index(), stored.Type(), leaf.Optional()
 	return c.Bind(op, leaf.Name(), k.Kind)
+}
+
+// usedLeaves returns the indexes of the leaf columns that are read for c.
+func (c *column) usedLeaves() (leaves []int) {
+	switch {
+	case c.Unused:
+	case c.kind.shape != nil:
+		for i := range c.kind.shape.leaves {
+			leaves = append(leaves, c.kind.shape.leaves[i].Index())
+		}
+	case c.leaf >= 0:
+		leaves = append(leaves, c.leaf)
+	}
+	return leaves
 }

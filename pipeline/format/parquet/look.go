@@ -43,7 +43,7 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 		}
 		field := k.Field(c.Name())
 		field.Nullable = c.Optional() && mayBeNull(f, &k, c)
-		t.Fields, t.ReadOptions.Nested = append(t.Fields, field), t.ReadOptions.Nested || k.shape != nil
+		t.Fields, t.ReadOptions.Nested = append(t.Fields, field), t.ReadOptions.Nested || k.shape != nil && listSchemaOf(c) == nil
 		switch {
 		case hasType[*pqformat.NullType](logicalOf(c)):
 			t.Untyped = append(t.Untyped, c.Name())
@@ -67,6 +67,9 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 		t.Fields[plan.FieldIndex(t.Fields, name)].ReadAsBytes()
 	}
 	bytesFormat := formatWithBytes{names: t.ReadOptions.Bytes}
+	if rows == format.SchemaOnly {
+		return t, nil
+	}
 	t.ListsWithNulls = columns.ListsWithNulls(bytesFormat, t.Fields, in, size)
 	if rows == 0 {
 		return t, nil
@@ -100,9 +103,7 @@ func mayBeNull(f *parquet.File, k *kind, c *parquet.Column) bool {
 		return true
 	}
 	leaf := c.Index()
-	if k.lists != nil {
-		leaf = k.lists.leaf.Index()
-	} else if k.shape != nil {
+	if k.shape != nil {
 		leaf = k.shape.leaves[0].Index()
 	}
 	for _, g := range f.Metadata().RowGroups {

@@ -4,22 +4,20 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"math/bits"
-	"unicode/utf8"
 
 	pqformat "github.com/parquet-go/parquet-go/format"
 
 	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/pipeline/vector"
 )
 
-// nestedAssembler assembles the leaf columns of a nested column in one row group into JSON, row by row (S. Melnik et
-// al., Dremel: Interactive Analysis of Web-Scale Datasets, 2010, section 4). It keeps the first error, after which
-// its output is meaningless.
+// nestedAssembler turns the levels of a nested column's leaves into nulls and list offsets, one part at a time (S.
+// Melnik et al., Dremel: Interactive Analysis of Web-Scale Datasets, 2010, section 4).
 type nestedAssembler struct {
-	root   *readNode
+	column *column
 	leaves []*cursor
-	err    error
 }
 
 // cursor is the read position in a leaf column.
@@ -27,17 +25,20 @@ type cursor struct {
 	chunk                    // decodes the pages
 	maxRepLevel, maxDefLevel int
 
-	repLevels, defLevels []byte // levels of the remaining entries in the current page
-	values               *columns.Values
-	index                []int32
-	slot                 int32   // index of the next value
-	buf                  *[]byte // buffer that backs values
+	page      page    // the values of the current page
+	levels    *[]byte // buffer that backs unread
+	unread    levels  // the remaining entries of the current page
+	nextValue int
+	taken     levels // the entries of the current part
 }
+
+// levels holds the repetition and definition levels of a leaf's entries. rep is empty outside lists.
+type levels struct{ rep, def []byte }
 
 var errLevels = errors.New("inconsistent levels in a nested value")
 
-func (r *reader) nestedChunk(c *column, meta []pqformat.ColumnChunk, rows int) *chunk {
-	n := &nestedAssembler{root: c.kind.shape.root}
+func (r *reader) newAssembler(c *column, meta []pqformat.ColumnChunk) *nestedAssembler {
+	n := &nestedAssembler{column: c}
 	for i := range c.kind.shape.leaves {
 		l := &c.kind.shape.leaves[i]
 		m := &meta[l.Index()].MetaData
@@ -46,156 +47,199 @@ func (r *reader) nestedChunk(c *column, meta []pqformat.ColumnChunk, rows int) *
 			maxRepLevel: l.MaxRepetitionLevel(), maxDefLevel: l.MaxDefinitionLevel(),
 		})
 	}
-	return &chunk{name: c.Name, kind: &c.kind, nested: n, partRows: r.partRows, rows: rows}
+	return n
 }
 
-// nextNested assembles the next rows into a page. The page has at most as many rows as a part.
+// nextNested assembles the rows of the next part into a page.
 func (c *chunk) nextNested() error {
-	n, rows := c.nested, &columns.Values{Offsets: []uint32{0}}
-	var present []byte
-	for c.rowsRead+len(present) < c.rows && len(present) < c.partRows && len(rows.Data) < partSize && n.err == nil {
-		for _, l := range n.leaves {
-			if !n.hasNext(l) || l.repLevels[0] != 0 {
-				n.fail(errLevels)
-			}
-		}
-		if n.skipIfAbsent(n.root, n.root.presentLevel) {
-			present = append(present, 0)
-			continue
-		}
-		var status byte
-		rows.Data, status = n.appendJSON(rows.Data, n.root)
-		rows.AppendText()
-		rows.Status, present = append(rows.Status, status), append(present, 1)
+	n, rows := c.nested, min(c.partRows, c.rows-c.rowsRead)
+	root := n.column.kind.shape.root
+	var tree *columns.Tree
+	select {
+	case tree = <-n.column.idleTrees:
+	default:
+		tree = &columns.Tree{}
+		tree.Root = n.newNode(tree, root)
 	}
-	if n.err != nil {
-		return n.err
+	for i, l := range n.leaves {
+		if err := l.take(tree.Leaves[i], rows); err != nil {
+			return err
+		}
 	}
-	c.hold(&page{Page: columns.Page{From: c.rowsRead, To: c.rowsRead + len(present), Values: rows, Present: present}})
+	if err := n.assemble(tree.Root, root, &readNode{}, rows); err != nil {
+		return err
+	}
+	c.hold(&page{Page: tree.Page(n.column.Column, c.rowsRead, c.rowsRead+rows), tree: tree})
 	return nil
 }
 
-func (n *nestedAssembler) fail(err error) {
-	if n.err == nil {
-		n.err = err
+func (n *nestedAssembler) newNode(tree *columns.Tree, node *readNode) *vector.Nested {
+	out := &vector.Nested{Type: node.kind.planType(), Name: node.name, Key: append(jsonl.AppendString(nil, node.name), ':')}
+	if k := n.leaves[node.from].kind; node.kind == valueNode {
+		out.Type, out.Leaf = k.Type, tree.AddLeaf(k.Kind)
+	}
+	for _, child := range node.children {
+		out.Children = append(out.Children, n.newNode(tree, child))
+	}
+	return out
+}
+
+// assemble fills a node that must have the given number of slots. list is the nearest list or map around it.
+func (n *nestedAssembler) assemble(out *vector.Nested, node, list *readNode, slots int) error {
+	l := n.leaves[node.from]
+	if l.findNulls(out, node, list) != slots {
+		return errLevels
+	}
+	switch node.kind {
+	case valueNode:
+		out.Leaf.(*columns.Leaf).Finish(slots, out.Null)
+	case listNode, mapNode:
+		out.Offsets = l.taken.offsets(out.Offsets, node, list, slots)
+		list, slots = node, int(out.Offsets[slots])
+	}
+	for i, child := range node.children {
+		if err := n.assemble(out.Children[i], child, list, slots); err != nil {
+			return err
+		}
+	}
+	if node.kind == mapNode && len(out.Children[0].Null) > 0 {
+		return errors.New("map key is null")
+	}
+	return nil
+}
+
+// startsEntry returns 1 if levels begin an entry of a list or map, or a row if the node is the zero value.
+func (b *readNode) startsEntry(rep, def byte) int {
+	return vector.Bit(rep <= b.repLevel) & vector.Bit(def >= b.nonEmptyLevel)
+}
+
+// findNulls sets out.Null, and returns the number of the node's slots.
+func (l *cursor) findNulls(out *vector.Nested, node, list *readNode) (slots int) {
+	rep, def, nulls := l.taken.rep, l.taken.def, 0
+	for level := list.nonEmptyLevel; level < node.presentLevel; level++ {
+		nulls += bytes.Count(def, []byte{level})
+	}
+	out.Null = out.Null[:0]
+	switch {
+	case nulls == 0 && list.repLevel == 0: // take has counted the rows
+		return max(bytes.Count(rep, []byte{0}), len(def)-len(rep))
+	case nulls == 0 && int(list.repLevel) == l.maxRepLevel:
+		for level := int(node.presentLevel); level <= l.maxDefLevel; level++ {
+			slots += bytes.Count(def, []byte{byte(level)})
+		}
+		return slots
+	}
+	null, present := vector.Sized(out.Null, len(def)), node.presentLevel
+	if len(rep) == 0 {
+		for i, d := range def {
+			null[i] = d < present
+		}
+		slots = len(def)
+	}
+	for i, r := range rep {
+		null[slots] = def[i] < present
+		slots += list.startsEntry(r, def[i])
+	}
+	out.Null = null[:slots*min(nulls, 1)]
+	return slots
+}
+
+// offsets returns the first child slot for each slot of a list or map, followed by the number of child slots.
+func (l levels) offsets(dst []int32, node, outer *readNode, slots int) []int32 {
+	dst = vector.Sized(dst, slots+1)
+	slot, entries := 0, int32(0)
+	for i, r := range l.rep {
+		dst[slot] = entries
+		slot, entries = slot+outer.startsEntry(r, l.def[i]), entries+int32(node.startsEntry(r, l.def[i]))
+	}
+	dst[slots] = entries
+	return dst
+}
+
+// take moves the levels of the next rows to l.taken, and their values to dst. A row may continue in the next page.
+func (l *cursor) take(dst *columns.Leaf, rows int) error {
+	dst.Reset()
+	l.taken = levels{l.taken.rep[:0], l.taken.def[:0]}
+	for {
+		n, started := l.unread.entriesOf(rows)
+		reps := min(n, len(l.unread.rep))
+		values := bytes.Count(l.unread.def[:n], []byte{byte(l.maxDefLevel)})
+		dst.Append(&l.page.Page, l.nextValue, l.nextValue+values)
+		l.taken = levels{append(l.taken.rep, l.unread.rep[:reps]...), append(l.taken.def, l.unread.def[:n]...)}
+		l.unread, l.nextValue, rows = levels{l.unread.rep[reps:], l.unread.def[n:]}, l.nextValue+values, rows-started
+		switch {
+		case len(l.taken.rep) > 0 && l.taken.rep[0] != 0:
+			return errLevels
+		case len(l.taken.def) > maxPage:
+			return fmt.Errorf("a few rows have more than %d elements", maxPage)
+		case len(l.unread.def) > 0:
+			return nil
+		}
+		l.freePage()
+		if rows == 0 && (l.maxRepLevel == 0 || l.pages.remainingRows == 0) {
+			return nil
+		}
+		if err := l.load(); err != nil {
+			return err
+		}
 	}
 }
 
-// hasNext reports whether a leaf has another entry, loading pages as needed.
-func (n *nestedAssembler) hasNext(l *cursor) bool {
-	for n.err == nil && len(l.defLevels) == 0 && l.pages.remainingRows > 0 {
-		n.fail(l.load())
+// entriesOf returns the number of entries before the start of row number rows, and how many rows start in them.
+func (l levels) entriesOf(rows int) (entries, started int) {
+	if len(l.rep) == 0 {
+		return min(rows, len(l.def)), min(rows, len(l.def))
 	}
-	return n.err == nil && len(l.defLevels) > 0
+	for started < rows && entries < len(l.rep) {
+		end := min(entries+rows-started, len(l.rep))
+		entries, started = end, started+bytes.Count(l.rep[entries:end], []byte{0})
+	}
+	if next := bytes.IndexByte(l.rep[entries:], 0); next >= 0 {
+		return entries + next, started
+	}
+	return len(l.rep), started
+}
+
+func (l *cursor) freePage() {
+	l.free(&l.page)
+	if l.levels != nil {
+		l.pages.put(l.levels)
+	}
+	l.page, l.levels, l.unread, l.nextValue = page{}, nil, levels{}, 0
 }
 
 // load reads the next page.
 func (l *cursor) load() error {
-	raw, err := l.pages.next(min(l.maxRepLevel, 1) + min(l.maxDefLevel, 1))
+	raw, err := l.pages.next()
+	if err == nil {
+		err = l.pages.load(raw, min(l.maxRepLevel, 1)+min(l.maxDefLevel, 1))
+	}
 	if err != nil {
 		return err
 	}
 	if raw.rows < 0 {
-		l.dictLen = int(raw.head.DictionaryPageHeader.V.NumValues)
-		l.dict, _, err = l.decode(raw, pqformat.Plain, l.dictLen)
-		return err
+		return l.setDictionary(raw)
 	}
-	if l.repLevels, err = decodeRuns(make([]byte, 0, raw.rows), raw.repLevels, bits.Len(uint(l.maxRepLevel)), raw.rows); err != nil {
-		return fmt.Errorf("repetition levels: %w", err)
+	l.levels = l.pages.get(2 * raw.rows)
+	if l.maxRepLevel > 0 {
+		if l.unread.rep, err = decodeLevels((*l.levels)[raw.rows:], raw.repLevels, l.maxRepLevel); err != nil {
+			return fmt.Errorf("repetition levels: %w", err)
+		}
 	}
-	if l.defLevels, err = decodeRuns(make([]byte, 0, raw.rows), raw.defLevels, bits.Len(uint(l.maxDefLevel)), raw.rows); err != nil {
+	if l.unread.def, err = decodeLevels((*l.levels)[:raw.rows], raw.defLevels, l.maxDefLevel); err != nil {
 		return fmt.Errorf("definition levels: %w", err)
 	}
-	if l.buf != nil {
-		l.pages.put(l.buf)
-	}
-	l.slot = 0
-	l.values, l.index, l.buf, err = l.valuesOf(raw, bytes.Count(l.defLevels, []byte{byte(l.maxDefLevel)}))
-	return err
+	return l.decodeValues(&l.page, raw, bytes.Count(l.unread.def, []byte{byte(l.maxDefLevel)}))
 }
 
-// take advances a leaf by one entry. It returns the index of the entry's value, or -1 if the entry has no value.
-func (n *nestedAssembler) take(l *cursor) int32 {
-	if !n.hasNext(l) {
-		n.fail(io.ErrUnexpectedEOF)
-		return -1
-	}
-	hasValue := int(l.defLevels[0]) == l.maxDefLevel
-	l.repLevels, l.defLevels = l.repLevels[1:], l.defLevels[1:]
-	if !hasValue {
-		return -1
-	}
-	l.slot++
-	if l.index != nil {
-		return l.index[l.slot-1]
-	}
-	return l.slot - 1
-}
-
-// skipIfAbsent reports whether the next definition level of node is below level. If so, it skips the absent node,
-// which takes exactly one entry in each leaf.
-func (n *nestedAssembler) skipIfAbsent(node *readNode, level byte) bool {
-	if first := n.leaves[node.from]; n.hasNext(first) && first.defLevels[0] >= level {
-		return false
-	}
-	for _, l := range n.leaves[node.from:node.to] {
-		if n.take(l) >= 0 {
-			n.fail(errLevels)
+// decodeLevels fills dst.
+func decodeLevels(dst, src []byte, maxLevel int) ([]byte, error) {
+	width := bits.Len(uint(maxLevel))
+	dst, err := decodeRuns(dst[:0], src, width, len(dst))
+	for level := maxLevel + 1; err == nil && level < 1<<width; level++ {
+		if bytes.IndexByte(dst, byte(level)) >= 0 {
+			err = errLevels
 		}
 	}
-	return true
-}
-
-// appendJSON appends the next value of node to dst. It also returns the value's status, such as
-// columns.NestedHasNull.
-func (n *nestedAssembler) appendJSON(dst []byte, node *readNode) ([]byte, byte) {
-	if n.skipIfAbsent(node, node.presentLevel) {
-		return append(dst, "null"...), columns.NestedHasNull
-	}
-	first := n.leaves[node.from]
-	switch node.kind {
-	case valueNode:
-		if slot := n.take(first); slot >= 0 {
-			return first.kind.AppendJSON(dst, first.values, slot)
-		}
-		n.fail(errLevels)
-		return dst, columns.NestedInvalid
-	case structNode:
-		o := columns.Begin(dst, '{')
-		for _, f := range node.children {
-			o.Name(f.name)
-			o.Add(n.appendJSON(o.JSON, f))
-		}
-		return o.End('}')
-	}
-	brackets := "[]"
-	if node.kind == mapNode {
-		brackets = "{}"
-	}
-	container := columns.Begin(dst, brackets[0])
-	for more := !n.skipIfAbsent(node, node.nonEmptyLevel); more; more = n.hasNext(first) && first.repLevels[0] >= node.repLevel {
-		if node.kind == mapNode {
-			n.appendKey(container, first)
-		} else {
-			container.Next()
-		}
-		if container.Add(n.appendJSON(container.JSON, node.children[len(node.children)-1])); container.TooLarge() {
-			n.fail(fmt.Errorf("value exceeds %d MiB", maxPage>>20))
-		}
-	}
-	return container.End(brackets[1])
-}
-
-// appendKey appends the next key of a map. JSON keys are strings, so keys of other types are formatted as in CSV.
-func (n *nestedAssembler) appendKey(o *columns.Nested, keys *cursor) {
-	slot := n.take(keys)
-	if slot < 0 {
-		n.fail(errors.New("map key is null"))
-		return
-	}
-	name, err := keys.kind.AppendText(nil, keys.values, slot)
-	if err != nil || !utf8.Valid(name) {
-		o.Status = columns.NestedInvalid
-	}
-	o.Name(string(name))
+	return dst, err
 }

@@ -28,9 +28,13 @@ const maxRows = maxPage / 4
 
 // storage is the state that the columns of a file share while they are read.
 type storage struct {
-	in   io.ReaderAt
-	zstd *zstd.Decoder // safe for concurrent use
+	in io.ReaderAt
 }
+
+// sharedZstd returns the decoder for all files, because setting one up takes longer than reading a small file.
+var sharedZstd = sync.OnceValues(func() (*zstd.Decoder, error) {
+	return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxPage))
+})
 
 // Buffers are pooled across all files, because getting fresh memory from the kernel takes longer than decompressing
 // a page.
@@ -79,8 +83,9 @@ type pageReader struct {
 
 // rawPage is a page that has been decompressed but not decoded.
 type rawPage struct {
-	head pqformat.PageHeader
-	rows int // -1 for a dictionary page
+	head   pqformat.PageHeader
+	offset int64 // of the data in the file
+	rows   int   // -1 for a dictionary page
 	// repLevels and defLevels are the encoded repetition and definition levels. repLevels marks the entries that
 	// start a row, and is nil if every entry does. defLevels marks the non-null entries, and is nil if every entry
 	// is non-null.
@@ -91,14 +96,15 @@ type rawPage struct {
 
 func (s *storage) newPageReader(c *pqformat.ColumnMetaData, rows int) *pageReader {
 	place := chunkRange(c)
-	p := &pageReader{storage: s, codec: c.Codec, offset: place.From, end: place.To, remainingRows: rows, headerReader: bufio.NewReaderSize(nil, 1<<10)}
-	p.headerDecoder = thrift.NewDecoder((&thrift.CompactProtocol{}).NewReader(p.headerReader))
-	return p
+	return &pageReader{storage: s, codec: c.Codec, offset: place.From, end: place.To, remainingRows: rows}
 }
 
-// next returns the next data or dictionary page. levelKinds is the number of level sequences that the column has: 1
-// if it is nullable, and 2 if it holds lists.
-func (s *pageReader) next(levelKinds int) (*rawPage, error) {
+// next returns the header of the next data or dictionary page.
+func (s *pageReader) next() (*rawPage, error) {
+	if s.headerReader == nil {
+		s.headerReader = bufio.NewReaderSize(nil, 256)
+		s.headerDecoder = thrift.NewDecoder((&thrift.CompactProtocol{}).NewReader(s.headerReader))
+	}
 	for s.offset < s.end {
 		section := io.NewSectionReader(s.in, s.offset, s.end-s.offset)
 		s.headerReader.Reset(section)
@@ -111,7 +117,8 @@ func (s *pageReader) next(levelKinds int) (*rawPage, error) {
 			return nil, err
 		}
 		s.offset += read - int64(s.headerReader.Buffered())
-		offset, size := s.offset, int64(p.head.CompressedPageSize)
+		p.offset = s.offset
+		size := int64(p.head.CompressedPageSize)
 		if size < 0 || size > s.end-s.offset {
 			return nil, errors.New("page extends past the end of its column chunk")
 		}
@@ -133,18 +140,19 @@ func (s *pageReader) next(levelKinds int) (*rawPage, error) {
 			return nil, tooLarge("%d rows", p.rows, maxRows)
 		}
 		s.remainingRows -= max(p.rows, 0)
-		return p, s.load(p, offset, levelKinds)
+		return p, nil
 	}
 	return nil, io.ErrUnexpectedEOF
 }
 
-// load reads and decompresses a page.
-func (s *pageReader) load(p *rawPage, offset int64, levelKinds int) error {
+// load reads and decompresses a page. levelKinds is the number of level sequences that the column has: 1 if it is
+// nullable, and 2 if it holds lists.
+func (s *pageReader) load(p *rawPage, levelKinds int) error {
 	if n := p.head.UncompressedPageSize; n < 0 || n > maxPage {
 		return tooLarge("%d MiB", int(n>>20), maxPage>>20)
 	}
 	compressed := s.get(int(p.head.CompressedPageSize))
-	if _, err := s.in.ReadAt(*compressed, offset); err != nil && !errors.Is(err, io.EOF) {
+	if _, err := s.in.ReadAt(*compressed, p.offset); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
 	levelsSize, data := 0, *compressed // levelsSize is the size of the uncompressed prefix
@@ -197,7 +205,10 @@ func (s *pageReader) decompress(dst, src []byte) ([]byte, error) {
 	var err error
 	switch s.codec {
 	case pqformat.Zstd:
-		dst, err = s.zstd.DecodeAll(src, dst[:0])
+		var d *zstd.Decoder
+		if d, err = sharedZstd(); err == nil {
+			dst, err = d.DecodeAll(src, dst[:0])
+		}
 	case pqformat.Snappy:
 		if n, err := snappy.DecodedLen(src); err != nil || n != size {
 			return nil, fmt.Errorf("page should decompress to %d bytes, got %d: %w", size, n, err)

@@ -17,8 +17,10 @@ import (
 // page is a decoded page whose memory is returned to a pool after use.
 type page struct {
 	columns.Page
-	buf  *[]byte // buffer that backs the values, or nil if they belong to the dictionary
-	refs int     // number of parts that have yet to finish reading the page
+	buf    *[]byte // buffer that backs the values, or nil if they belong to the dictionary
+	levels *[]byte // buffer that backs Present
+	tree   *columns.Tree
+	refs   int // number of parts that have yet to finish reading the page
 }
 
 // chunk is one column of a row group. Its pages are decoded in order, each by the first worker that needs it.
@@ -27,37 +29,44 @@ type chunk struct {
 	kind     *kind
 	typ      parquet.Type
 	optional bool
-	lists    *listAssembler   // nil unless the column holds lists of scalars
-	nested   *nestedAssembler // set for structs and maps, whose pages belong to their leaf columns
+	late     bool             // the pages are read only if a step needs their values
+	nested   *nestedAssembler // set for lists, structs and maps, whose pages belong to their leaf columns
 	rows     int
 	partRows int // rows per part
 
 	mu       sync.Mutex
 	pages    *pageReader
+	err      error           // why no more pages can be read
 	held     []*page         // decoded pages that are still needed, in row order
 	rowsRead int             // number of rows decoded so far
 	dict     *columns.Values // the decoded dictionary page
-	dictBuf  *[]byte         // buffer that backs dict
-	dictLen  int             // number of values in dict
+	entries  *columns.Dictionary
+	released []bool  // by part; it ends with the last part that has been released
+	dictBuf  *[]byte // buffer that backs dict
+	dictLen  int     // number of values in dict
 }
 
-// acquire returns the pages that contain the rows [from, to). The caller must pass them to release.
-func (c *chunk) acquire(from, to int) (list []*page, err error) {
+// acquire returns the pages that contain the rows [from, to). They stay valid until release.
+func (c *chunk) acquire(from, to int) (list []*columns.Page, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer func() {
 		if p := recover(); p != nil { // parquet-go panics on malformed input
-			err = corruptError(c.describe(), fmt.Errorf("%v", p))
+			c.err = corruptError(c.describe(), fmt.Errorf("%v", p))
+			err = c.err
 		}
 	}()
-	for c.rowsRead < to {
+	for c.err == nil && c.rowsRead < to {
 		if err := c.next(); err != nil {
-			return nil, corruptError(c.describe(), err)
+			c.err = corruptError(c.describe(), err)
 		}
+	}
+	if c.rowsRead < to {
+		return nil, c.err
 	}
 	for _, p := range c.held {
 		if p.From < to && p.To > from {
-			list = append(list, p)
+			list = append(list, &p.Page)
 		}
 	}
 	return list, nil
@@ -70,75 +79,83 @@ func (c *chunk) next() error {
 	if c.nested != nil {
 		return c.nextNested()
 	}
-	levelKinds := 0
-	if c.lists != nil {
-		levelKinds = 2
-	} else if c.optional {
-		levelKinds = 1
-	}
-	raw, err := c.pages.next(levelKinds)
+	raw, err := c.pages.next()
 	if err != nil {
 		return err
 	}
-	if raw.rows < 0 {
-		c.dictLen = int(raw.head.DictionaryPageHeader.V.NumValues)
-		c.dict, c.dictBuf, err = c.decode(raw, pqformat.Plain, c.dictLen)
+	if raw.rows == 0 || raw.rows > 0 && c.openParts(c.rowsRead, c.rowsRead+raw.rows) == 0 {
+		c.rowsRead += raw.rows
+		return nil
+	}
+	if err := c.pages.load(raw, vector.Bit(c.optional)); err != nil {
 		return err
 	}
-	if c.lists != nil {
-		return c.nextLists(raw)
-	}
-	if raw.rows == 0 {
-		c.pages.put(raw.buf)
-		return nil
+	if raw.rows < 0 {
+		return c.setDictionary(raw)
 	}
 	p := &page{Page: columns.Page{From: c.rowsRead, To: c.rowsRead + raw.rows}}
 	count := raw.rows
 	if c.optional && len(raw.defLevels) > 0 && !allPresent(raw.defLevels, raw.rows) {
-		present, err := decodeRuns(make([]byte, 0, raw.rows), raw.defLevels, 1, raw.rows)
+		p.levels = c.pages.get(raw.rows)
+		present, err := decodeLevels(*p.levels, raw.defLevels, 1)
 		if err != nil {
 			return fmt.Errorf("definition levels: %w", err)
 		}
 		if count = bytes.Count(present, []byte{1}); count < raw.rows {
-			p.Present = present
+			p.SetPresent(present)
 		}
 	}
-	if p.Values, p.Index, p.buf, err = c.valuesOf(raw, count); err != nil {
+	if err := c.decodeValues(p, raw, count); err != nil {
 		return err
 	}
 	c.hold(p)
 	return nil
 }
 
+func (c *chunk) setDictionary(raw *rawPage) (err error) {
+	c.dictLen, c.entries = int(raw.head.DictionaryPageHeader.V.NumValues), &columns.Dictionary{}
+	c.dict, c.dictBuf, err = c.decode(raw, pqformat.Plain, c.dictLen)
+	return err
+}
+
+// openParts returns the number of parts that have rows in [from, to) and have not been released.
+func (c *chunk) openParts(from, to int) (n int) {
+	for part := from / c.partRows; part <= (to-1)/c.partRows; part++ {
+		n += vector.Bit(part >= len(c.released) || !c.released[part])
+	}
+	return n
+}
+
 // hold keeps a page until it has been released by every part that has rows in it.
 func (c *chunk) hold(p *page) {
-	p.refs = (p.To-1)/c.partRows - p.From/c.partRows + 1
-	c.rowsRead = p.To
-	c.held = append(c.held, p)
+	if c.rowsRead, p.refs = p.To, c.openParts(p.From, p.To); p.refs > 0 {
+		c.held = append(c.held, p)
+	} else {
+		c.free(p)
+	}
 }
 
 // plainDictionary is PLAIN_DICTIONARY, the name that version 1 files use for dictionary encoding.
 const plainDictionary = pqformat.Encoding(2)
 
-// valuesOf returns the non-null values of a page. For a dictionary-encoded page, v is the dictionary and index
-// selects the values. Otherwise v holds the page's own values, backed by buf.
-func (c *chunk) valuesOf(raw *rawPage, count int) (v *columns.Values, index []int32, buf *[]byte, err error) {
+// decodeValues decodes the non-null values of a page.
+func (c *chunk) decodeValues(p *page, raw *rawPage, count int) (err error) {
 	valueEncoding := raw.head.DataPageHeader.V.Encoding
 	if raw.head.Type == pqformat.DataPageV2 {
 		valueEncoding = raw.head.DataPageHeaderV2.V.Encoding
 	}
 	switch {
 	case valueEncoding == pqformat.RLEDictionary || valueEncoding == plainDictionary:
-		v = c.dict
-		index, err = c.indexes(raw.data, count)
+		p.Values, p.Dictionary = c.dict, c.entries
+		p.Index, err = c.indexes(raw.data, count)
 		c.pages.put(raw.buf)
 	case valueEncoding == pqformat.RLE && c.typ.Kind() == parquet.Boolean:
-		v, err = decodeBools(raw.data, count)
+		p.Values, err = decodeBools(raw.data, count)
 		c.pages.put(raw.buf)
 	default:
-		v, buf, err = c.decode(raw, valueEncoding, count)
+		p.Values, p.buf, err = c.decode(raw, valueEncoding, count)
 	}
-	return v, index, buf, err
+	return err
 }
 
 // decode decodes a page that is not dictionary-encoded. It returns the values and the buffer that backs them.
@@ -173,19 +190,11 @@ func (c *chunk) decode(raw *rawPage, valueEncoding pqformat.Encoding, count int)
 	if buf != raw.buf {
 		c.pages.put(raw.buf)
 	}
-	v := c.storedKind().load(in, count)
+	v := c.kind.load(in, count)
 	if v.Len() < count {
 		return nil, nil, fmt.Errorf("page contains only %d of its %d values", v.Len(), count)
 	}
 	return &v, buf, nil
-}
-
-// storedKind returns the kind of the values in the column's pages. For lists, this is the element kind.
-func (c *chunk) storedKind() *kind {
-	if c.lists != nil {
-		return c.lists.element
-	}
-	return c.kind
 }
 
 // indexes decodes the dictionary indexes of a page.
@@ -233,28 +242,42 @@ func decodeBools(data []byte, count int) (*columns.Values, error) {
 	return v, err
 }
 
-// release releases pages that acquire returned. After the chunk's last page it also releases the dictionary.
-func (c *chunk) release(list []*page) {
+// release records that the part with the rows [from, to) is finished, whether or not it has called acquire. After the
+// chunk's last page it also releases the dictionary.
+func (c *chunk) release(from, to int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, p := range list {
-		if p.refs--; p.refs == 0 {
-			if p.buf != nil {
-				c.pages.put(p.buf)
-			}
-			if index := p.Index; index != nil {
-				indexBuffers.Put(&index) // pool the address of a copy, because &p.Index would keep the whole page alive
-			}
+	part := from / c.partRows
+	c.released = vector.Grown(c.released, max(len(c.released), part+1))
+	c.released[part] = true
+	c.held = slices.DeleteFunc(c.held, func(p *page) bool {
+		if p.refs -= vector.Bit(p.From < to && p.To > from); p.refs == 0 {
+			c.free(p)
 		}
-	}
-	for len(c.held) > 0 && c.held[0].refs == 0 {
-		c.held[0] = nil
-		c.held = c.held[1:]
-	}
+		return p.refs == 0
+	})
 	if len(c.held) == 0 && c.rowsRead >= c.rows {
 		if c.dictBuf != nil {
 			c.pages.put(c.dictBuf)
 		}
-		c.dict, c.dictBuf = nil, nil
+		c.dict, c.dictBuf, c.entries = nil, nil, nil
+	}
+}
+
+// free makes the memory of a page available for reuse.
+func (c *chunk) free(p *page) {
+	for _, buf := range []*[]byte{p.buf, p.levels} {
+		if buf != nil {
+			c.pages.put(buf)
+		}
+	}
+	if index := p.Index; len(index) > 0 {
+		indexBuffers.Put(&index) // pool the address of a copy, because &p.Index would keep the whole page alive
+	}
+	if p.tree != nil {
+		select {
+		case c.nested.column.idleTrees <- p.tree:
+		default:
+		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/klauspost/compress/zstd"
 	"github.com/parquet-go/parquet-go"
 	pqformat "github.com/parquet-go/parquet-go/format"
 
@@ -32,6 +31,8 @@ type reader struct {
 	file     *parquet.File
 	columns  []*column         // the source's columns, in source order
 	fields   []*columns.Column // the columns.Column of each element of columns
+	used     []int             // the columns that are used and in the file
+	late     format.Late
 	notes    []string
 	partRows int // rows per part
 
@@ -59,11 +60,8 @@ func (Format) Open(src *format.Source, in io.ReaderAt, size int64) (format.Colum
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{storage: &storage{in: in}, file: f}
+	r := &reader{storage: &storage{in: in}, file: f, late: src.Late}
 	r.planner, _ = in.(format.RangePlanner)
-	if r.storage.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxPage)); err != nil {
-		return nil, errs.E(errs.Internal, op, "%w", err)
-	}
 	leaves := f.Root().Columns()
 	names := make([]string, len(leaves))
 	for i, c := range leaves {
@@ -74,7 +72,6 @@ func (Format) Open(src *format.Source, in io.ReaderAt, size int64) (format.Colum
 		return nil, err
 	}
 	r.notes = notes
-	var bytes, rows int64
 	for i := range src.Columns {
 		c, err := newColumn(src, i)
 		if err != nil {
@@ -84,17 +81,34 @@ func (Format) Open(src *format.Source, in io.ReaderAt, size int64) (format.Colum
 			if err := c.bind(f, leaves[index[i]]); err != nil {
 				return nil, err
 			}
-			for _, g := range f.Metadata().RowGroups {
-				bytes += g.Columns[c.leaf].MetaData.TotalUncompressedSize
+			if !c.Unused {
+				r.used = append(r.used, i)
 			}
 		}
 		r.columns, r.fields = append(r.columns, c), append(r.fields, c.Column)
 	}
-	for _, g := range f.RowGroups() {
-		rows += g.NumRows()
-	}
-	r.partRows = int(min(max(partSize*rows/max(bytes, 1), minPartRows), maxPartRows))
+	r.partRows = r.rowsPerPart(src.LargeParts)
 	return r, nil
+}
+
+func (r *reader) rowsPerPart(large bool) int {
+	var bytes, rows int64
+	groups := r.file.Metadata().RowGroups
+	for _, c := range r.columns {
+		leaves := c.usedLeaves()
+		if !large && c.leaf >= 0 {
+			leaves = []int{c.leaf}
+		}
+		for i := range groups {
+			for _, leaf := range leaves {
+				bytes += groups[i].Columns[leaf].MetaData.TotalUncompressedSize
+			}
+		}
+	}
+	for i := range groups {
+		rows += groups[i].NumRows
+	}
+	return int(min(max(partSize*rows/max(bytes, 1), minPartRows), maxPartRows))
 }
 
 // open reads the file's footer, which describes its contents.
@@ -158,8 +172,11 @@ func groupOffset(g *pqformat.RowGroup) int64 {
 }
 
 func (r *reader) inRange(g *pqformat.RowGroup) bool {
+	if r.rangeEnd == 0 {
+		return true
+	}
 	offset := groupOffset(g)
-	return r.rangeEnd == 0 || offset >= r.rangeStart && offset < r.rangeEnd
+	return offset >= r.rangeStart && offset < r.rangeEnd
 }
 
 // chunkRange returns the place of a column chunk in the file.
@@ -175,15 +192,7 @@ func chunkRange(c *pqformat.ColumnMetaData) format.ByteRange {
 func (r *reader) usedRanges() (merged []format.ByteRange) {
 	var leaves []int
 	for _, c := range r.columns {
-		switch {
-		case c.Unused:
-		case c.kind.shape != nil:
-			for i := range c.kind.shape.leaves {
-				leaves = append(leaves, c.kind.shape.leaves[i].Index())
-			}
-		case c.leaf >= 0:
-			leaves = append(leaves, c.leaf)
-		}
+		leaves = append(leaves, c.usedLeaves()...)
 	}
 	var chunks []format.ByteRange
 	groups := r.file.Metadata().RowGroups
@@ -235,29 +244,18 @@ func (r *reader) Next() (format.ColumnPart, error) {
 func (r *reader) beginGroup(rg parquet.RowGroup) *openGroup {
 	g := &openGroup{rows: int(rg.NumRows()), chunks: make([]*chunk, len(r.columns))}
 	meta := r.file.Metadata().RowGroups[r.nextGroup].Columns
-	for i, c := range r.columns {
-		if c.Unused {
-			continue
+	for _, i := range r.used {
+		c, m := r.columns[i], &meta[r.columns[i].leaf].MetaData
+		g.chunks[i] = &chunk{
+			name: c.Name, kind: &c.kind, typ: c.typ, optional: c.nullable, partRows: r.partRows, rows: g.rows, pages: r.storage.newPageReader(m, g.rows),
+			late: (r.late == format.LateAll || r.late == format.LateFixed && c.Form.Width() > 0) && !c.MayReject(c.nullable && hasNulls(&m.Statistics)),
 		}
 		if c.kind.shape != nil {
-			g.chunks[i] = r.nestedChunk(c, meta, g.rows)
-		} else if c.leaf >= 0 {
-			assembler, values := c.kind.lists, g.rows
-			if assembler != nil {
-				assembler, values = &listAssembler{listSchema: assembler.listSchema, element: assembler.element}, int(meta[c.leaf].MetaData.NumValues)
-			}
-			g.chunks[i] = &chunk{
-				lists: assembler,
-				name:  c.Name, kind: &c.kind, typ: c.typ, optional: c.nullable, partRows: r.partRows, rows: g.rows,
-				pages: r.storage.newPageReader(&meta[c.leaf].MetaData, values),
-			}
+			g.chunks[i].nested = r.newAssembler(c, meta)
 		}
 	}
 	return g
 }
 
 // Close implements format.ColumnReader.
-func (r *reader) Close() error {
-	r.storage.zstd.Close()
-	return nil
-}
+func (r *reader) Close() error { return nil }

@@ -42,9 +42,7 @@ func decodeRuns[T byte | int32](dst []T, src []byte, width, count int) ([]T, err
 			src = src[size:]
 			pos := len(dst)
 			dst = dst[:pos+int(min(head>>1, remaining))]
-			for i := pos; i < len(dst); i++ {
-				dst[i] = v
-			}
+			repeat(dst[pos:], v)
 			continue
 		}
 		packed := src[:min(head>>1*uint64(width), uint64(len(src)))]
@@ -58,7 +56,12 @@ func decodeRuns[T byte | int32](dst []T, src []byte, width, count int) ([]T, err
 			dst = dst[:len(dst)+n]
 			continue
 		}
-		for i := range n {
+		done := 0
+		if levels, ok := any(&dst).(*[]byte); ok && width <= 8 {
+			done = unpackBytes((*levels)[len(dst):len(dst)+n], packed, uint(width))
+			dst = dst[:len(dst)+done]
+		}
+		for i := done; i < n; i++ {
 			pos := i * width
 			b := packed[pos/8:]
 			if len(b) >= 8 {
@@ -69,6 +72,29 @@ func decodeRuns[T byte | int32](dst []T, src []byte, width, count int) ([]T, err
 		}
 	}
 	return dst, nil
+}
+
+func repeat[T any](dst []T, v T) {
+	n := min(len(dst), 32)
+	for i := range dst[:n] {
+		dst[i] = v
+	}
+	for n < len(dst) {
+		n += copy(dst[n:], dst[:n])
+	}
+}
+
+// unpackBytes unpacks as many groups of eight values as fit in dst, and returns the number of values. It separates the
+// halves of a group, then the quarters, and then the values.
+func unpackBytes(dst, packed []byte, width uint) (n int) {
+	halves, quarters, values := uint64(1)<<(4*width)-1, (uint64(1)<<(2*width)-1)*(1<<32+1), (uint64(1)<<width-1)*0x0001000100010001
+	for ; n+8 <= len(dst) && cap(packed) >= 8; n, packed = n+8, packed[width:] {
+		w := binary.LittleEndian.Uint64(packed[:8]) // the masks discard the bytes after the group
+		w = w&halves | w>>(4*width&63)&halves<<32
+		w = w&quarters | w>>(2*width&63)&quarters<<16
+		binary.LittleEndian.PutUint64(dst[n:], w&values|w>>(width&63)&values<<8)
+	}
+	return n
 }
 
 // allPresent reports whether a page's encoded definition levels are runs that mark every row as non-null.

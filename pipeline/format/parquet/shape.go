@@ -2,12 +2,15 @@ package parquet
 
 import (
 	"errors"
+	"slices"
+	"strings"
 
 	"github.com/parquet-go/parquet-go"
 	pqformat "github.com/parquet-go/parquet-go/format"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // shape is the schema of a column of structs, maps or nested lists. The file stores each leaf as a separate column.
@@ -31,13 +34,17 @@ const (
 	mapNode
 )
 
+func (k nodeKind) planType() string {
+	return [...]string{structNode: plan.Struct, listNode: plan.List, mapNode: plan.Map}[k]
+}
+
 // readNode is a node in the type tree of a nested column that is being read.
 type readNode struct {
 	kind nodeKind
 	name string
 	// children holds the fields of a struct, the element of a list, or the key and value of a map.
 	children []*readNode
-	from, to int // range of the leaves under this node
+	from     int // the first leaf under this node
 
 	presentLevel  byte // lowest definition level at which the node is not null
 	nonEmptyLevel byte // lists and maps: lowest definition level at which the node is not empty
@@ -61,7 +68,7 @@ func (s *shapeBuilder) planShape(b *readNode) plan.Shape {
 	if b.kind == valueNode {
 		return s.leaves[b.from].kind.Shape(b.name)
 	}
-	out := plan.Shape{Field: plan.Field{Name: b.name, Type: [...]string{structNode: plan.Struct, listNode: plan.List, mapNode: plan.Map}[b.kind]}}
+	out := plan.Shape{Field: plan.Field{Name: b.name, Type: b.kind.planType()}}
 	for _, p := range b.children {
 		out.Of = append(out.Of, s.planShape(p))
 	}
@@ -88,7 +95,6 @@ func (s *shapeBuilder) field(c *parquet.Column) *readNode {
 	}
 	b := &readNode{kind: listNode, name: c.Name(), from: len(s.leaves), presentLevel: byte(c.MaxDefinitionLevel() - 1)}
 	b.setRepeated(c, s.value(c))
-	b.to = len(s.leaves)
 	return b
 }
 
@@ -100,7 +106,6 @@ func (b *readNode) setRepeated(entry *parquet.Column, children ...*readNode) {
 // https://github.com/apache/parquet-format/blob/master/LogicalTypes.md#nested-types
 func (s *shapeBuilder) value(c *parquet.Column) *readNode {
 	b := &readNode{name: c.Name(), from: len(s.leaves), presentLevel: byte(c.MaxDefinitionLevel())}
-	defer func() { b.to = len(s.leaves) }()
 	if c.Leaf() {
 		k, err := leafKind(c, s.hex)
 		s.fail(err)
@@ -148,4 +153,62 @@ func hasPairs(entry *parquet.Column) bool {
 func isElement(list, entry *parquet.Column) bool {
 	parts := entry.Columns()
 	return len(parts) != 1 || parts[0].Repeated() || entry.Name() == "array" || entry.Name() == list.Name()+"_tuple"
+}
+
+// pruned returns the shape without the struct members that no path needs; see format.Column.Members.
+func (s *shape) pruned(paths [][]string) *shape {
+	if paths == nil {
+		return s
+	}
+	out := &shape{}
+	out.root = out.addUsed(s, s.root, paths)
+	return out
+}
+
+// addUsed adds the used leaves of a node of whole, and returns a copy of the node. It adds at least one leaf, whose
+// levels show where the node is null.
+func (s *shape) addUsed(whole *shape, n *readNode, paths [][]string) *readNode {
+	out := *n
+	out.from, out.children = len(s.leaves), nil
+	if n.kind == valueNode {
+		s.leaves = append(s.leaves, whole.leaves[n.from])
+		return &out
+	}
+	below := make([][][]string, len(n.children))
+	for _, path := range paths {
+		if len(path) > 0 && path[0] == "" && n.kind != mapNode {
+			continue
+		}
+		if at := n.childAt(path); at >= 0 {
+			below[at] = append(below[at], path[1:])
+			continue
+		}
+		for i := range below {
+			below[i] = append(below[i], nil)
+		}
+	}
+	for i, child := range n.children {
+		if below[i] != nil {
+			out.children = append(out.children, s.addUsed(whole, child, below[i]))
+		}
+	}
+	if out.children == nil {
+		out.children = []*readNode{s.addUsed(whole, n.children[0], [][]string{{""}})}
+	}
+	return &out
+}
+
+// childAt returns the only child that a path can lead to, or -1. Member access is lenient: a key may span several
+// elements of the path, and an index may select the value itself.
+func (b *readNode) childAt(path []string) int {
+	if len(path) == 0 {
+		return -1
+	}
+	switch _, isIndex := vector.ListIndex(path[0]); {
+	case b.kind == listNode && isIndex:
+		return 0
+	case b.kind != structNode || isIndex || slices.ContainsFunc(b.children, func(c *readNode) bool { return strings.Contains(c.name, ".") }):
+		return -1
+	}
+	return slices.IndexFunc(b.children, func(c *readNode) bool { return c.name == path[0] })
 }

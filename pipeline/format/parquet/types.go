@@ -25,8 +25,7 @@ type kind struct {
 	columns.Kind
 	// load converts the decoded values of a data or dictionary page.
 	load  func(v encoding.Values, n int) columns.Values
-	lists *listAssembler // set for lists of scalars
-	shape *shape         // set for other nested values
+	shape *shape // set for nested values
 }
 
 // newKind returns the kind for a plan type.

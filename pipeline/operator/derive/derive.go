@@ -30,10 +30,18 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 			op.From[outputColumns[0]] = reads[0] // a plain copy need not be loaded
 			continue
 		}
+		written, err := s.Parse(e.Name, e.Expr, in)
+		if err != nil {
+			return nil, err
+		}
+		passesNull := f.Nullable && (written.Nullable || s.Plan.UsesSQLNulls(s.Block))
 		n.KeepExact()
 		op.Columns = append(op.Columns, operator.Computed{
-			Column: outputColumns[0], Reads: reads, Expr: n, CanFail: n.CanFail(f.Nullable),
-			Value: func() eval.Value { return eval.Fit(s.Compiler(in).Value(n, f.Nullable), n, f.Type) },
+			Column: outputColumns[0], Reads: reads, Expr: written, CanFail: n.CanFail(f.Nullable),
+			Value: func() eval.Value {
+				c := s.Compiler(in)
+				return c.DeferredMember(written, passesNull, eval.Fit(c.Value(n, f.Nullable), n, f.Type))
+			},
 		})
 	}
 	slices.SortStableFunc(op.Columns, func(a, b operator.Computed) int { return a.Column - b.Column })

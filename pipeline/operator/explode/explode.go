@@ -2,6 +2,9 @@
 package explode
 
 import (
+	"strings"
+	"unicode/utf8"
+
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr/ops"
@@ -12,8 +15,10 @@ import (
 )
 
 type explode struct {
-	column int
-	kind   vector.Kind
+	column       int
+	kind         vector.Kind
+	element      string // the element type of a typed list
+	nullElements bool   // a null element becomes a null, and not the JSON text null
 	// appendElements appends the elements of list to v.
 	appendElements func(v *vector.Vector, list string)
 	// outer is true if a row with no elements is kept, with a null as its element.
@@ -29,19 +34,14 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 	list, f := &s.In(0)[columns[0]], &s.Out()[columns[0]]
 	e := &explode{column: columns[0], kind: vector.TypeOf(f.Type).Kind, outer: f.Nullable, appendElements: appendJSONElements}
 	if list.NullElements {
-		e.outer = s.Block.Step.Outer
+		e.outer, e.nullElements = s.Block.Step.Outer, true
 	}
 	switch element, _ := plan.Element(list.Type); {
-	case element != "" && list.NullElements:
-		e.appendElements = func(v *vector.Vector, list string) { appendNullableElements(v, list, element) }
-	case element == "string":
-		e.appendElements = appendTypedElements[string]
-	case element == "int64":
-		e.appendElements = appendTypedElements[int64]
-	case element == "float64":
-		e.appendElements = appendTypedElements[float64]
-	case element == "bool":
-		e.appendElements = appendTypedElements[bool]
+	case element != "":
+		e.element, e.appendElements = element, func(v *vector.Vector, list string) { appendTypedElements(v, list, element) }
+		if !list.NullElements {
+			e.appendElements = goListReaders[element]
+		}
 	case list.Shape().Type == plan.Map:
 		e.appendElements = appendJSONValues
 	case list.NullElements:
@@ -50,16 +50,37 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 	return e, nil
 }
 
-func appendTypedElements[T sdk.Element](v *vector.Vector, list string) {
+// goListReaders holds the readers for lists that a Go step may have written.
+var goListReaders = map[string]func(*vector.Vector, string){
+	"string": appendStrings, "int64": appendDecoded[int64], "float64": appendDecoded[float64], "bool": appendDecoded[bool],
+}
+
+// appendStrings avoids the decoder for a compact list of strings without escapes.
+func appendStrings(v *vector.Vector, list string) {
+	first := v.Len()
+	rest, ok := strings.CutPrefix(list, `["`)
+	for ok = ok && !strings.Contains(list, `\`) && utf8.ValidString(list); ok; rest, ok = strings.CutPrefix(rest, `,"`) {
+		var element string
+		element, rest, _ = strings.Cut(rest, `"`)
+		v.Resize(v.Len() + 1)
+		if v.SetString(v.Len()-1, element); rest == "]" {
+			return
+		}
+	}
+	v.Resize(first)
+	appendDecoded[string](v, list)
+}
+
+func appendDecoded[T sdk.Element](v *vector.Vector, list string) {
 	for _, x := range sdk.List[T](list).Values() {
 		v.Resize(v.Len() + 1)
 		v.SetValue(v.Len()-1, x)
 	}
 }
 
-// appendNullableElements appends the elements of a list that may contain nulls. The list was written by a file reader, so
+// appendTypedElements appends the elements of a list that may contain nulls. The list was written by a file reader, so
 // every non-null element is known to have type typ.
-func appendNullableElements(v *vector.Vector, list, typ string) {
+func appendTypedElements(v *vector.Vector, list, typ string) {
 	jsonl.Each(list, func(element string) bool {
 		row := v.Len()
 		v.Resize(row + 1)
@@ -117,6 +138,9 @@ func (e *explode) Use(out []bool) [][]bool {
 	return [][]bool{operator.WithColumns(out, e.column)}
 }
 
+// Defers implements operator.Deferrer.
+func (e *explode) Defers(int) bool { return true }
+
 // IsRowWise implements operator.RowWise.
 func (e *explode) IsRowWise() bool { return true }
 
@@ -132,11 +156,16 @@ func (e *explode) Trace(_, column int) operator.Trace {
 // Worker implements operator.Operator.
 func (e *explode) Worker(int, int) operator.Push {
 	var (
-		values vector.Vector
-		result vector.Batch
-		rows   []int32
+		values         vector.Vector
+		result, loaded vector.Batch
+		rows           []int32
 	)
+	columnar := columnarExplode{explode: e}
 	return func(in *vector.Batch, out operator.Output) error {
+		if b := columnar.apply(in); b != nil {
+			return out.Emit(b)
+		}
+		in = loaded.Load(in, []int{e.column})
 		values.Reset(e.kind, 0)
 		rows = rows[:0]
 		lists := in.Cols[e.column]
