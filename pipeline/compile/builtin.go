@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
 	steps "github.com/runink/runink/pipeline/operator/all"
@@ -52,7 +53,7 @@ func (s *scenario) checkBuiltinStep(b *graph.Block, name lang.Value) {
 		s.Diags.Add(lang.CodeStep, name.At(0), max(len(name.Text), 1), "unknown step %q", name.Text).WithHint("%s", hint)
 		return
 	}
-	b.Step = &plan.Step{Kind: plan.StepKind(name.Text), SQL: b.Query != nil}
+	b.Step = &plan.Step{Kind: plan.StepKind(name.Text), SQL: b.Query != nil && b.Query.Query != nil}
 	for _, k := range []string{"with", "on", "kind"} {
 		if a := head.Arg(k); a != nil && !slices.Contains(defs[at].SharedKeys, k) {
 			s.Diags.Add(lang.CodeKey, a.KeyPos, len(k), "%s= applies only to joins, and %s is not a join", k, name.Text).
@@ -72,6 +73,65 @@ func (s *scenario) checkBuiltinStep(b *graph.Block, name lang.Value) {
 		c.In = plainFields(b.InSchema)
 	}
 	defs[at].Check(c)
+}
+
+// expandAsQuery compiles a step that is defined by a SQL query.
+func (s *scenario) expandAsQuery(b *graph.Block, def *operator.Def, inputs []*graph.Stream) {
+	written := b.AST.Head
+	b.Inputs, b.Output, b.Query = inputs, &graph.Stream{Block: b}, b
+	inheritFlow(b)
+	c := &operator.Call{Compiler: &stepCompiler{s, b}, Name: b.Name, Head: written, Diags: s.Diags, Streaming: b.IsStreaming()}
+	def.Check(c)
+	for _, key := range []string{"when", "with", "on", "kind", "key", "within", "reads", "writes"} {
+		if a := written.Arg(key); a != nil {
+			s.Diags.Add(lang.CodeKey, a.KeyPos, len(key), "%s has no key %q", def.Name, key).WithHint("it compares the whole rows of the streams in from=; use filter or select first")
+		}
+	}
+	if b.Inputs = nil; c.Query == "" {
+		return
+	}
+	b.AST = new(*b.AST)
+	b.AST.Head, b.AST.Doc = stepHead(lang.SQLStep, written.Pos), &lang.Line{Text: c.Query, TextPos: written.Pos}
+	s.expandQuery(b)
+}
+
+func stepHead(kind string, pos plan.Pos) *lang.Annotation {
+	return &lang.Annotation{Name: "step", Pos: pos, Args: []lang.Arg{{KeyPos: pos, Value: lang.Value{Text: kind, Pos: pos}}}}
+}
+
+// deriveKeys inserts a derive step for the keys that are written as "name = expression". It is a step of its own, so
+// that rows can be partitioned by these keys.
+func (s *scenario) deriveKeys(b *graph.Block) {
+	def, key := builtinDef(b.AST.Head), b.AST.Head.Arg("key")
+	if def == nil || key == nil || !slices.Contains(def.SharedKeys, "key") || len(b.Inputs) == 0 || b.Inputs[0].Schema == nil {
+		return
+	}
+	derive, names := stepHead("derive", b.Pos), slices.Clone(key.Value.Elems())
+	for i, v := range names {
+		if o, ok := (expr.Fragment{Text: v.Text}).AsOption(); ok && b.Inputs[0].Schema.Field(v.Text) == nil {
+			derive.Args = append(derive.Args, lang.Arg{Key: o.Key.Text, Column: true, KeyPos: v.At(0), Value: lang.Value{Text: o.Value.Text, Pos: v.At(o.Value.At)}})
+			names[i].Text = o.Key.Text
+		}
+	}
+	if len(derive.Args) == 1 {
+		return
+	}
+	// The syntax tree is compiled several times, and must not change.
+	head := new(*b.AST.Head)
+	b.AST = new(*b.AST)
+	b.AST.Head, head.Args = head, slices.DeleteFunc(slices.Clone(head.Args), func(a lang.Arg) bool {
+		isCondition := a.Key == "when" && !a.Column
+		if isCondition {
+			derive.Args = append(derive.Args, a)
+		}
+		return isCondition
+	})
+	head.Arg("key").Value = lang.Value{Kind: lang.ValueList, List: names, Pos: key.Value.Pos}
+	part := (&expansion{s: s, b: b}).insert(plan.KindStep, b.Name+".keys", derive)
+	part.Prose, part.Inputs = "the keys of "+b.Name, b.Inputs
+	inheritFlow(part)
+	s.resolveStep(part)
+	b.Inputs = []*graph.Stream{part.Output}
 }
 
 // backquoteHint returns a hint on how to define a column that has the same name as a reserved key. It returns "" if

@@ -20,6 +20,10 @@ func (s *scenario) connectBlock(b *graph.Block, current *graph.Stream, sources *
 		s.expandQuery(b)
 		return b.Output
 	}
+	if def := builtinDef(b.AST.Head); def != nil && def.IsQuery {
+		s.expandAsQuery(b, def, s.resolveInputs(b, current, *sources))
+		return b.Output
+	}
 	defer s.parseAnnotate(b)
 	defer s.parseSpreadKey(b)
 	defer s.checkTimedStep(b)
@@ -41,6 +45,7 @@ func (s *scenario) connectBlock(b *graph.Block, current *graph.Stream, sources *
 		return current
 	case plan.KindStep:
 		b.Inputs = s.resolveInputs(b, current, *sources)
+		s.deriveKeys(b)
 		inheritFlow(b)
 		s.resolveStep(b)
 		return b.Output
@@ -168,7 +173,7 @@ func (s *scenario) resolveStream(b *graph.Block, v lang.Value) *graph.Stream {
 		s.Diags.Add(lang.CodeStream, v.At(len(name)+1), max(len(port), 1), "unknown port %q", port).
 			WithHint("%s", cmp.Or(lang.DidYouMean(port, []string{"rejected", "late", "unmatched"}), "the ports are rejected, late and unmatched"))
 		return nil
-	case hasPort && target.Query != nil:
+	case hasPort && target.Query != nil, port == "rejected": // A step with computed keys has a part too.
 		return s.queryPortStream(target, port, b, v)
 	case hasPort:
 		return s.portStream(target, port, b, v)

@@ -32,6 +32,8 @@ type Call struct {
 	Streaming bool
 	// SQLNulls is true if the pipeline has @nulls(sql).
 	SQLNulls bool
+	// Query is the result of Check for a step with Def.IsQuery. It stays empty after an error.
+	Query string
 }
 
 // Compiler is the part of the compiler that a Call can use. Its methods report any problems they find as

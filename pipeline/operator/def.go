@@ -15,6 +15,8 @@ type Def struct {
 	SharedKeys []string
 	// IsUnion is true if the step accepts several input streams whose schemas are not identical.
 	IsUnion bool
+	// IsQuery is true if Check only translates the step into SQL, and sets Call.Query.
+	IsQuery bool
 	// IsJoin is true if the step matches its input with a second stream, using with=, on= and kind=.
 	IsJoin bool
 	// ColumnKeys is true if the keys of the step's arguments are the names of output columns.

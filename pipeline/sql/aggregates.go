@@ -34,6 +34,15 @@ type callBuilder struct {
 	args     []*scalar
 	typ      valueType
 	nullable bool
+	unit     *scalar // if set, the engine's result counts this last digit of a decimal
+}
+
+// finish returns the value of the call, given the engine's result.
+func (c *callBuilder) finish(s *scalar) *scalar {
+	if c.unit == nil {
+		return s
+	}
+	return call(s.at, c.function, "(int({0}) * {1})", s, c.unit)
 }
 
 // placeholder returns the text that stands for a value in a part.
@@ -116,7 +125,13 @@ func (e *exprBinder) aggregateOf(f *pg.FuncCall, name string) *callBuilder {
 		a.addOrder(a.order)
 	}
 	if f.AggFilter != nil {
-		a.addOption("where", a.placeholder(condition("FILTER", e.bind(f.AggFilter))))
+		filter := condition("FILTER", e.bind(f.AggFilter))
+		for i, arg := range a.args {
+			if arg.canFail { // It may be computed in an earlier step, and must not fail for the other rows.
+				a.args[i] = choose(filter, arg, null(arg.typ, a.at))
+			}
+		}
+		a.addOption("where", a.placeholder(filter))
 	}
 	return &a.callBuilder
 }
@@ -167,6 +182,9 @@ func (a *aggregateBinder) checkTypes() {
 	if strings.HasPrefix(a.function, "percentile") {
 		a.setFraction()
 	}
+	if scale, ok := plan.Scale(a.values[0].typ.name); ok && (a.name == "median" || a.name == "quantile_cont") {
+		a.interpolateUnits(scale)
+	}
 	switch a.typ = a.values[0].typ.orInt(); a.function {
 	case "first", "last":
 	case "min", "max", "mode", "percentile_disc":
@@ -191,6 +209,16 @@ func (a *aggregateBinder) checkTypes() {
 			mismatch(a.at, "function "+a.name, a.values...)
 		}
 	}
+}
+
+// interpolateUnits makes a percentile of decimals keep their scale and drop further digits, as it does in DuckDB. The
+// engine interpolates floats, so it gets whole numbers of the last digit, which floats hold exactly.
+func (a *aggregateBinder) interpolateUnits(scale int) {
+	const exact = `((({0} ?? 0) < 9007199254740992 and ({0} ?? 0) > -9007199254740992 or fail("a percentile of decimals with 16 digits or more needs a cast to DOUBLE PRECISION")) ? {0} : nil)`
+	power := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)
+	a.unit = call(a.at, a.name, "decimal({0}, {1})", textLiteral(new(big.Rat).SetFrac(big.NewInt(1), power).FloatString(scale), a.at), intLiteral(int64(scale), a.at))
+	units := call(a.at, a.name, "int({0} * decimal({1}, 0))", a.values[0], textLiteral(power.String(), a.at))
+	a.values[0] = call(a.at, a.name, exact, units)
 }
 
 func (a *aggregateBinder) setSumType() {

@@ -63,6 +63,12 @@ func (e *estimator) computeRows(r relation) float64 {
 			return e.rows(s) * e.sample(s.table, r.conditions)
 		}
 		return e.rows(r.in) * guessSelectivity(r.conditions...)
+	case *subtotals:
+		sum := 0.0
+		for _, keys := range r.levels {
+			sum += e.groups(r.in, keys)
+		}
+		return sum
 	case *aggregate:
 		return e.groups(r.in, r.keys)
 	case *order:

@@ -25,7 +25,8 @@ func (e *exprBinder) aggregateCall(f *pg.FuncCall, name string) *scalar {
 	if g == nil {
 		fail(at, "compute it in a subquery, or move the condition to HAVING", "an aggregate function is not allowed in %s", e.clause)
 	}
-	r := e.in("the argument of an aggregate function").aggregateOf(f, name).result(name)
+	bound := e.in("the argument of an aggregate function").aggregateOf(f, name)
+	r := bound.result(name)
 	own := setOf()
 	for _, c := range e.scope.columns {
 		own.add(c.column)
@@ -39,7 +40,7 @@ func (e *exprBinder) aggregateCall(f *pg.FuncCall, name string) *scalar {
 		values := g.add(at, result{column: &column{hint: "count", typ: intType}, function: "count", args: x})
 		return call(at, name, r.args[0].template, sum, call(at, name, "({0} * {1})", values, shift))
 	}
-	return g.add(at, r)
+	return bound.finish(g.add(at, r))
 }
 
 // isShiftedColumn reports whether s is an integer column plus or minus a literal that is too small to matter for an overflow.
@@ -171,14 +172,61 @@ func (e *exprBinder) group(s *pg.SelectStmt, rel relation, targets []target) (re
 		})
 		return v
 	}
-	if len(sets) == 1 && len(sets[0]) == len(keys) && len(e.grouping.masks) == 0 {
-		return &aggregate{in: rel, keys: keys, calls: calls, at: at}, above
+	a := &aggregate{in: rel, keys: keys, calls: calls, at: at}
+	switch {
+	case len(sets) == 1 && len(sets[0]) == len(keys) && len(e.grouping.masks) == 0:
+		return a, above
+	case len(freeColumns(a)) > 0 || isUnbounded(a) || groupByWindow(a) != nil:
+		return g.unite(at, rel, keys, sets), above
 	}
-	return g.unite(at, rel, keys, sets), above
+	return g.subtotals(a, sets), above
 }
 
-// unite aggregates once for each grouping set. The union has the columns that a single aggregate would have.
+// subtotals is an aggregate with one result for each level. The keys that are not in a level are null there.
+type subtotals struct {
+	*aggregate
+	levels [][]*column
+}
+
+func (g *groupBy) subtotals(a *aggregate, sets []groupingSet) relation {
+	s := &subtotals{a, make([][]*column, len(sets))}
+	for level, set := range sets {
+		for i, key := range a.keys {
+			if slices.Contains(set, i) {
+				s.levels[level] = append(s.levels[level], key)
+			} else {
+				key.nullable = true
+			}
+		}
+	}
+	for _, m := range g.grouping.masks {
+		args := mapAll(m.args, func(arg *scalar) *scalar { return columnRef(a.keys[g.keyIndex(arg)], arg.at) })
+		a.calls = append(a.calls, result{column: m.column, function: "grouping", args: args})
+	}
+	return s
+}
+
+// keyIndex returns the key that an argument of GROUPING names.
+func (g *groupBy) keyIndex(arg *scalar) int {
+	i := slices.IndexFunc(g.keys, arg.equal)
+	if i < 0 {
+		fail(arg.at, "add it to GROUP BY", "an argument of GROUPING is not a key")
+	}
+	return i
+}
+
+// unite aggregates once for each grouping set, where the engine's subtotals cannot be used. The union has the columns
+// that a single aggregate would have.
 func (g *groupBy) unite(at offset, rel relation, keys []*column, sets []groupingSet) relation {
+	for _, c := range g.grouping.calls { // The sets share their input, so a row that fails there is rejected only once.
+		for i, arg := range c.args {
+			if arg.canFail {
+				var value []*column
+				rel, value = extend(rel, arg)
+				c.args[i] = columnRef(value[0], arg.at)
+			}
+		}
+	}
 	u := &union{columns: slices.Concat(keys, resultColumns(g.grouping.calls)), at: at}
 	for _, m := range g.grouping.masks {
 		u.columns = append(u.columns, m.column)
@@ -199,11 +247,7 @@ func (g *groupBy) unite(at offset, rel relation, keys []*column, sets []grouping
 		for _, m := range g.grouping.masks {
 			var bits int64
 			for _, arg := range m.args {
-				i := slices.IndexFunc(g.keys, arg.equal)
-				if i < 0 {
-					fail(arg.at, "add it to GROUP BY", "an argument of GROUPING is not a key")
-				}
-				if bits *= 2; !slices.Contains(set, i) {
+				if bits *= 2; !slices.Contains(set, g.keyIndex(arg)) {
 					bits++
 				}
 			}

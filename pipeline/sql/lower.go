@@ -273,6 +273,8 @@ func (l *lowerer) node(r relation, needed []*column) stream {
 		return out
 	case *reuse:
 		return l.reuse(r, need)
+	case *subtotals:
+		return l.subtotals(r, need)
 	case *windowAggregate:
 		return l.windowAggregate(r, need)
 	case *filter:

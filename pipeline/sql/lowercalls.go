@@ -39,6 +39,17 @@ func (l *lowerer) aggregate(r *aggregate, need *columnSet) stream {
 	return out
 }
 
+func (l *lowerer) subtotals(r *subtotals, need *columnSet) stream {
+	out := l.aggregate(r.aggregate, need)
+	var levels []string
+	for _, keys := range r.levels {
+		levels = append(levels, strings.Join(out.namesOf(keys), ", "))
+	}
+	step := &l.steps[len(l.steps)-1]
+	step.Args = append(step.Args, list("subtotals", levels))
+	return out
+}
+
 func (l *lowerer) window(r *window, need *columnSet) stream {
 	calls := usedCalls(r.calls, need)
 	if len(calls) == 0 {

@@ -52,12 +52,17 @@ func (o *optimizer) pushInto(r relation, conditions []*scalar) relation {
 		a := *r.aggregate
 		a.in = o.pushDown(a.in, nil)
 		return where(&windowAggregate{&a, r.window}, conditions...)
+	case *subtotals:
+		a := *r.aggregate
+		a.in = o.pushDown(a.in, nil)
+		return where(&subtotals{&a, r.levels}, conditions...)
 	case *timeWindows:
 		r.refuseUngrouped()
 	case *window:
 		below, above := partition(conditions, setOf(r.keys).covers)
 		w := *r
 		w.in = o.pushDown(r.in, below)
+		w.limitRank(above)
 		return where(&w, above...)
 	case *order:
 		below, above := partition(conditions, func(*scalar) bool { return r.limit == 0 })

@@ -195,6 +195,8 @@ func outputs(r relation) []*column {
 	switch r := r.(type) {
 	case *aggregate:
 		return slices.Concat(r.keys, defines(r))
+	case *subtotals:
+		return outputs(r.aggregate)
 	case *windowAggregate:
 		return slices.Concat(r.keys, defines(r))
 	case *union:
@@ -225,6 +227,8 @@ func inputs(r relation) []relation {
 		return []relation{r.in}
 	case *timeWindows:
 		return []relation{r.in}
+	case *subtotals:
+		return []relation{r.in}
 	case *windowAggregate:
 		return []relation{r.in}
 	case *order:
@@ -246,6 +250,8 @@ func defines(r relation) []*column {
 		return r.columns
 	case *timeWindows:
 		return []*column{r.start, r.end}
+	case *subtotals:
+		return defines(r.aggregate)
 	case *windowAggregate:
 		return slices.Concat(defines(r.aggregate), defines(r.window))
 	case *derive:
@@ -271,6 +277,8 @@ func expressions(r relation) []*scalar {
 	case *join:
 		return r.conditions
 	case *aggregate:
+		return resultArgs(r.calls)
+	case *subtotals:
 		return resultArgs(r.calls)
 	}
 	return nil

@@ -102,13 +102,6 @@ func (e *exprBinder) windowCall(f *pg.FuncCall, name string) *scalar {
 	switch isValue := name == "first_value" || name == "last_value"; {
 	case aggregateFunctions[name] != "":
 		c = inner.aggregateOf(f, name)
-		if f.AggFilter != nil { // The arguments become columns, and must not fail for the other rows.
-			for i, arg := range c.args[:len(c.args)-1] {
-				if arg.canFail {
-					c.args[i] = choose(c.args[len(c.args)-1], arg, null(arg.typ, at))
-				}
-			}
-		}
 	case !slices.Contains(windowFunctions, name) || f.AggDistinct || f.AggFilter != nil || f.AggStar || len(f.AggOrder) > 0 && !isValue:
 		refuse(at, "use an aggregate function, or a plain call of "+strings.Join(windowFunctions, ", "), "this call of %s over a window", name)
 	case isValue:
@@ -119,7 +112,7 @@ func (e *exprBinder) windowCall(f *pg.FuncCall, name string) *scalar {
 		}
 	}
 	inner.addFrame(c, w, spec.orderings)
-	return all.add(spec, c.result(name))
+	return c.finish(all.add(spec, c.result(name)))
 }
 
 // positional binds the window functions that are not aggregates.

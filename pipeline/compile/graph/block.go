@@ -26,6 +26,7 @@ type Block struct {
 	AttachedTo *Block // for an attached @dlq, the block that it is attached to
 
 	// Query is set for the blocks that a SQL step is translated into. It is the last of them, which has the step's name.
+	// For the block that computes the keys of another step, it is that step.
 	Query *Block
 	// Estimate returns the number of rows that the optimizer expects from such a block. It may read files.
 	Estimate func() float64

@@ -47,9 +47,9 @@ func routeFailures(g *graph.Graph) {
 	removeUnreachableDLQs(g)
 }
 
-// queryCanReject reports whether b is a SQL step, any part of which can reject rows.
+// queryCanReject reports whether any part of b, such as a step of its query, can reject rows.
 func queryCanReject(g *graph.Graph, b *graph.Block) bool {
-	return b.Query != nil && slices.ContainsFunc(g.Blocks, func(part *graph.Block) bool { return part.Query == b && len(part.Failures) > 0 })
+	return slices.ContainsFunc(g.Blocks, func(part *graph.Block) bool { return part.Query == b && len(part.Failures) > 0 })
 }
 
 // removeUnreachableDLQs removes the dead-letter outputs that no row can reach, because no slice would run them. It

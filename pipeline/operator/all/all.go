@@ -39,7 +39,7 @@ var Steps = []*operator.Def{
 	&limit.Def,
 	&rename.Def,
 	&distinct.Def,
-	&union.Def,
+	&union.Def, &union.Intersect, &union.Except,
 	&join.Def,
 	&sample.Def,
 	&cast.Def,

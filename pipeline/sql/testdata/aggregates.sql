@@ -17,6 +17,7 @@ SELECT shop, quantile_cont(pieces, 0.9), quantile_disc(amount, 0), quantile_disc
 SELECT quantile_cont(pieces, 0.9), quantile_disc(amount, 0), quantile_disc(note, 1), median(note), mode(amount), mode() WITHIN GROUP (ORDER BY shop) FROM orders WHERE id < 0;
 SELECT shop, sum(DISTINCT amount), avg(DISTINCT pieces), stddev(DISTINCT pieces), median(DISTINCT pieces), sum(DISTINCT pieces) FILTER (WHERE id > 3), sum(pieces + 1), sum(pieces - 20) FROM orders GROUP BY ROLLUP (shop);
 SELECT sum(DISTINCT amount), avg(DISTINCT pieces), stddev(DISTINCT pieces), median(DISTINCT pieces), sum(DISTINCT pieces) FILTER (WHERE id > 3), sum(pieces + 1), sum(pieces - 20) FROM orders WHERE id < 0;
+SELECT shop, median(amount), quantile_cont(-amount, 0.25), median(min(amount)) OVER () FROM orders GROUP BY shop;
 
 -- Subtotals
 SELECT shop, grouping(shop, note), count(*), sum(id) FROM orders WHERE id < 0 GROUP BY GROUPING SETS ((), (shop, note), ());
