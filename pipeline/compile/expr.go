@@ -41,7 +41,7 @@ func (s *scenario) checkExpr(v lang.Value, in *graph.Schema, stream, want string
 	}
 	s.linter.WarnOfDateAsTime(v, n, in)
 	e := &operator.Expr{Text: text, Reads: n.Fields(), Copies: n.Op == expr.OpField && n.Nullable, KeepsExact: n.KeepExact()}
-	e.Field = plan.Field{Type: n.PlanType(), Layout: n.Layout(), Stored: graph.StoredOf(n, in), Nullable: want == "" && n.ReturnsNull()}
+	e.Field = plan.Field{Type: n.PlanType(), Layout: n.Layout(), Stored: graph.StoredOf(n, in), Nullable: want == "" && n.ReturnsNull(), NullElements: n.HasNullElements()}
 	if n.HasDecimalProduct() {
 		e.Field.Type = s.widenedType(e.Field.Type)
 	}

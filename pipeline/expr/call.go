@@ -11,6 +11,7 @@ import (
 	"github.com/expr-lang/expr/ast"
 
 	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/pipeline/expr/sqlfn"
 	"github.com/runink/runink/pipeline/format/text"
 )
 
@@ -22,7 +23,8 @@ func (e FunctionError) Error() string { return fmt.Sprintf("unknown function %q"
 
 // call type-checks a function call against the function table and builds its node.
 func (p *builder) call(name string, syntax []ast.Node) (*Node, error) {
-	if !slices.ContainsFunc(functions, func(f Function) bool { return f.Name() == name }) {
+	isSQL := strings.HasPrefix(name, sqlfn.Prefix)
+	if !isSQL && !slices.ContainsFunc(functions, func(f Function) bool { return f.Name() == name }) {
 		return nil, FunctionError(name)
 	}
 	args := make([]*Node, len(syntax))
@@ -32,6 +34,9 @@ func (p *builder) call(name string, syntax []ast.Node) (*Node, error) {
 			return nil, err
 		}
 		args[i] = x
+	}
+	if isSQL {
+		return p.sqlCall(name, args)
 	}
 	return p.callOf(name, args, syntax)
 }

@@ -80,7 +80,7 @@ func (n *Node) acceptsNull(i int) bool {
 	case OpIf:
 		return i > 0
 	case OpCall:
-		return n.Nullable && i == 0
+		return n.Nullable && i == 0 || n.IsSQLCall()
 	}
 	return false
 }

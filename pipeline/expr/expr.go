@@ -131,13 +131,18 @@ type Node struct {
 	Text     string
 	Time     time.Time
 
-	Rounding Rounding // for OpFloat
+	Rounding  Rounding // for OpFloat
+	OrdersNaN bool     // for a comparison of floats: NaN equals itself, and is greater than every number
+	Stored    string   // for a call of a SQL function: the plan.Field.Stored of its result
+	Zoned     *bool    // for a timestamp from SQL: whether it has a time zone
 
 	// Path holds the keys of a member access such as order.items[0].name, which is represented as a call to get.
 	Path []string
 
-	canFail  bool // whether a call's form can reject a row
-	version4 bool // engines older than plan version 4 cannot parse the expression
+	canFail   bool // whether a call's form can reject a row
+	isDate    bool // the result of a SQL function is a date
+	converted bool // a query has given this member its type
+	version4  bool // engines older than plan version 4 cannot parse the expression
 }
 
 // Parse parses and type-checks an expression over the fields of a schema and the parameters of a plan. Parameter
@@ -496,7 +501,7 @@ func (p *builder) conditional(a *ast.ConditionalNode) (*Node, error) {
 
 // Equal reports whether two expressions are structurally equal, and so compute the same value.
 func (n *Node) Equal(m *Node) bool {
-	return n.Op == m.Op && n.Kind == m.Kind && n.Name == m.Name && n.Scale == m.Scale && n.Form == m.Form && n.Nullable == m.Nullable && n.Rounding == m.Rounding &&
+	return n.Op == m.Op && n.Kind == m.Kind && n.Name == m.Name && n.Scale == m.Scale && n.Form == m.Form && n.Nullable == m.Nullable && n.Rounding == m.Rounding && n.OrdersNaN == m.OrdersNaN &&
 		n.Bool == m.Bool && n.Int == m.Int && math.Float64bits(n.Float) == math.Float64bits(m.Float) && n.Text == m.Text && n.Time.Equal(m.Time) &&
 		slices.EqualFunc(n.Args, m.Args, (*Node).Equal)
 }

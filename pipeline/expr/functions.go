@@ -4,7 +4,6 @@ import (
 	"math"
 	"math/big"
 	"reflect"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -54,7 +53,7 @@ var kindOfType = sync.OnceValue(func() map[reflect.Type]Kind {
 	return map[reflect.Type]Kind{
 		reflect.TypeFor[bool](): Bool, reflect.TypeFor[int64](): Int, reflect.TypeFor[*big.Int](): Int, reflect.TypeFor[float64](): Float,
 		reflect.TypeFor[string](): String, reflect.TypeFor[time.Time](): Time, reflect.TypeFor[time.Duration](): Duration,
-		reflect.TypeFor[sdk.JSON](): JSON, reflect.TypeFor[*regexp.Regexp](): Pattern, reflect.TypeFor[ops.Template](): Template, reflect.TypeFor[ops.Group](): Group,
+		reflect.TypeFor[sdk.JSON](): JSON, reflect.TypeFor[*ops.Finder](): Pattern, reflect.TypeFor[ops.Template](): Template, reflect.TypeFor[ops.Group](): Group,
 		reflect.TypeFor[ops.Layout](): Layout, reflect.TypeFor[ops.Unit](): Unit, reflect.TypeFor[*time.Location](): Zone,
 	}
 })

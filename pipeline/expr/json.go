@@ -38,7 +38,7 @@ func (n *Node) PlanType() string {
 // day.
 func (n *Node) Layout() string {
 	switch {
-	case n.Kind == Time && n.Name == "date" && n.Op != OpField:
+	case n.Kind == Time && n.Name == "date" && n.Op != OpField, n.isDate:
 		return time.DateOnly
 	case n.Op == OpIf || n.Op == OpElse:
 		a, b := n.Args[len(n.Args)-2], n.Args[len(n.Args)-1]
@@ -101,9 +101,9 @@ func (p *builder) member(a *ast.MemberNode) (*Node, error) {
 	return get, nil
 }
 
-// IsJSONMember reports whether n reads a JSON member, optionally with a default value (??).
+// IsJSONMember reports whether n reads a JSON member as text, optionally with a default value (??).
 func (n *Node) IsJSONMember() bool {
-	return n.Op == OpCall && n.Name == "get" || n.Op == OpElse && n.Args[0].IsJSONMember()
+	return n.Op == OpCall && n.Name == "get" && !n.converted || n.Op == OpElse && n.Args[0].IsJSONMember()
 }
 
 // OrdersJSONMembers reports whether n compares two JSON members with <, <=, > or >=.

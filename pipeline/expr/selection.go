@@ -12,7 +12,7 @@ func (n *Node) Selection() (field *Node, path []string) {
 	case n.Op == OpField && n.Kind == JSON:
 		return n, nil
 	case n.Op != OpCall:
-	case n.Name == "json" && n.Args[0].Kind == String:
+	case n.Name == "json" && n.Args[0].Kind == String, n.Name == sqlToNested && !n.canFail:
 		return n.Args[0].Selection()
 	case n.Name == "get" && n.Args[1].Op == OpConst:
 		if text := n.Args[1].Text; text != "" {

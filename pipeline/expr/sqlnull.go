@@ -42,13 +42,16 @@ func nullIf(null, value *Node) *Node {
 }
 
 // HasNullOperand reports whether any node in n requires a non-null argument but can receive a null.
-func (n *Node) HasNullOperand() (found bool) {
-	n.walk(func(m *Node) {
-		for i, a := range m.Args {
-			found = found || a.Nullable && !m.acceptsNull(i)
+func (n *Node) HasNullOperand() bool {
+	if n.IsSQLCall() { // Its arguments have been rewritten already.
+		return false
+	}
+	for i, a := range n.Args {
+		if a.Nullable && !n.acceptsNull(i) || a.HasNullOperand() {
+			return true
 		}
-	})
-	return found
+	}
+	return false
 }
 
 // splitNull splits n into the condition under which it is null and its value in all other cases. The condition is
@@ -60,6 +63,10 @@ func splitNull(n *Node) (null, value *Node) {
 	switch n.Op {
 	case OpNull:
 		return boolLiteral(true), n
+	case OpCall:
+		if !n.HasNullOperand() { // The call passes on the nulls of its arguments, so one test is enough.
+			return &Node{Op: OpIsNull, Kind: Bool, Args: []*Node{n}}, n
+		}
 	case OpAnd, OpOr, OpIn:
 		yes, no := truthConditions(n)
 		return not(either(yes, no)), yes

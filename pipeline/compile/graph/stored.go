@@ -14,12 +14,23 @@ func StoredOf(n *expr.Node, in *Schema) string {
 		return ""
 	}
 	field := func(n *expr.Node) *plan.Field { return &plan.Field{Type: n.PlanType(), Stored: StoredOf(n, in)} }
+	if n.Zoned != nil {
+		plain := *n
+		plain.Zoned = nil
+		s := field(&plain).Storage()
+		if *n.Zoned == (s.Zone == plan.Local || s.Int96) {
+			s = plan.Storage{Unit: s.Unit, Zone: map[bool]string{false: plan.Local}[*n.Zoned]}
+		}
+		return s.Stored("time")
+	}
 	if n.Op == expr.OpCall && (n.Kind == expr.Time || n.Kind == expr.Duration) {
-		if m, ok := n.Args[0].Member(in.Fields); ok && m.Column.TypedMembers && m.Shape.Type == n.PlanType() {
+		if m, ok := n.Args[0].Member(in.Fields); ok && (m.Column.TypedMembers || !n.Args[0].IsJSONMember()) && m.Shape.Type == n.PlanType() {
 			return m.Shape.Stored
 		}
 	}
 	switch {
+	case n.IsSQLCall():
+		return n.Stored
 	case n.Op == expr.OpField:
 		return in.Field(n.Name).Stored
 	case n.Op == expr.OpIf || n.Op == expr.OpElse:

@@ -147,7 +147,7 @@ func (o columnOrigins) recordCallUses(b *graph.Block) {
 
 func isNumericMember(n *expr.Node, in *graph.Schema) bool {
 	m, ok := n.Member(in.Fields)
-	return ok && m.Unknown == "" && !m.Column.TypedMembers && plan.IsNumber(m.Shape.Type)
+	return ok && n.IsJSONMember() && m.Unknown == "" && !m.Column.TypedMembers && plan.IsNumber(m.Shape.Type)
 }
 
 // propagateOrigins tracks columns through a step that copies or renames them. A numeric member of a struct is

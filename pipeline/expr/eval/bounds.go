@@ -1,6 +1,8 @@
 package eval
 
 import (
+	"math"
+
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/vector"
@@ -47,10 +49,10 @@ func (c *Compiler) estimate(n *expr.Node, guarded bool) estimate {
 	case expr.OpEq, expr.OpNe, expr.OpLt, expr.OpLe, expr.OpGt, expr.OpGe:
 		outcomeMask := outcomes[n.Op]
 		if column, constant := c.field(n.Args[0]), c.constant(n.Args[1]); column >= 0 && constant != nil {
-			return estimateComparison(outcomeMask, column, constant, guarded)
+			return estimateComparison(outcomeMask, column, constant, guarded, n.OrdersNaN)
 		}
 		if column, constant := c.field(n.Args[1]), c.constant(n.Args[0]); column >= 0 && constant != nil {
-			return estimateComparison(outcomeMask&^(less|greater)|outcomeMask&less<<1|outcomeMask&greater>>1, column, constant, guarded)
+			return estimateComparison(outcomeMask&^(less|greater)|outcomeMask&less<<1|outcomeMask&greater>>1, column, constant, guarded, n.OrdersNaN)
 		}
 	}
 	fails := n.FailsOnValues() || !guarded && n.CanFail(false)
@@ -85,14 +87,20 @@ func estimateAnd(first, second estimate) estimate {
 
 // estimateComparison returns the estimate for comparing a column with a constant. outcomeMask is the operator's
 // entry in outcomes.
-func estimateComparison(outcomeMask uint, column int, constant *vector.Vector, guarded bool) estimate {
+func estimateComparison(outcomeMask uint, column int, constant *vector.Vector, guarded, ordersNaN bool) estimate {
 	return func(b *vector.Bounds) possibilities {
 		possible := uint(less | greater | equal)
 		if v := b.Cols[column]; v != nil {
 			minOrder, maxOrder := vector.CompareValues(v, 0, constant, 0, false), vector.CompareValues(v, 1, constant, 0, false)
 			possible = uint(less*vector.Bit(minOrder < 0) | greater*vector.Bit(maxOrder > 0) | equal*vector.Bit(minOrder <= 0 && maxOrder >= 0))
 		}
-		if constant.Kind == vector.Float {
+		switch { // Bounds leave out NaN.
+		case constant.Kind != vector.Float:
+		case ordersNaN && math.IsNaN(constant.Float(0)):
+			possible = less | equal
+		case ordersNaN:
+			possible |= greater
+		default:
 			possible |= unordered
 		}
 		return possibilities{possible&outcomeMask != 0, possible&^outcomeMask != 0, b.Nulls[column] && !guarded}

@@ -2,7 +2,6 @@ package eval
 
 import (
 	"math/big"
-	"regexp"
 	"time"
 
 	"github.com/runink/runink/pipeline/expr"
@@ -14,6 +13,12 @@ import (
 // call compiles a function call. If the form has a Wide implementation, Wide is used for batches that contain
 // two-word integers.
 func (c *Compiler) call(n *expr.Node) Value {
+	if n.IsSQLCall() {
+		return c.sqlCall(n)
+	}
+	if to, ok := cases[n.Name]; ok {
+		return changeCase(c.Value(n.Args[0], false), &ops.Case{To: to})
+	}
 	args := make([]Value, len(n.Args))
 	for i, a := range n.Args {
 		if a.Kind < expr.Pattern {
@@ -134,9 +139,9 @@ func liftReturning[R any](f any, c callSite) Value {
 		return liftTernary(c, f)
 	case func(*error, string, int64, string) R:
 		return lift3(c.args[0], c.args[1], c.args[2], c.kind, f)
-	case func(string, *regexp.Regexp, ops.Template) R:
+	case func(string, *ops.Finder, ops.Template) R:
 		template := literalArg[ops.Template](c.n.Args[2])
-		return liftWithLiteral(c, func(s string, re *regexp.Regexp) R { return f(s, re, template) })
+		return liftWithLiteral(c, func(s string, re *ops.Finder) R { return f(s, re, template) })
 	}
 	return liftReturningOptional[R](f, c)
 }
@@ -152,11 +157,11 @@ func liftReturningOptional[R any](f any, c callSite) Value {
 	case func(string, ops.Layout) (R, bool):
 		layout := literalArg[ops.Layout](c.n.Args[1])
 		return liftUnaryOptional(c, func(s string) (R, bool) { return f(s, layout) })
-	case func(string, *regexp.Regexp) (R, bool):
-		re := literalArg[*regexp.Regexp](c.n.Args[1])
+	case func(string, *ops.Finder) (R, bool):
+		re := literalArg[*ops.Finder](c.n.Args[1])
 		return liftUnaryOptional(c, func(s string) (R, bool) { return f(s, re) })
-	case func(string, *regexp.Regexp, ops.Group) (R, bool):
-		re, group := literalArg[*regexp.Regexp](c.n.Args[1]), literalArg[ops.Group](c.n.Args[2])
+	case func(string, *ops.Finder, ops.Group) (R, bool):
+		re, group := literalArg[*ops.Finder](c.n.Args[1]), literalArg[ops.Group](c.n.Args[2])
 		return liftUnaryOptional(c, func(s string) (R, bool) { return f(s, re, group) })
 	}
 	return nil

@@ -7,6 +7,7 @@ package eval
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
@@ -22,6 +23,7 @@ type Scope struct {
 	errs       []error
 	failedRows int
 	validRows  []int32
+	tested     []*testedCall
 }
 
 // Begin starts evaluating a new batch and returns the indexes of all its rows.
@@ -29,7 +31,7 @@ func (s *Scope) Begin(b *vector.Batch) []int32 {
 	if s.failedRows > 0 {
 		clear(s.errs)
 	}
-	s.batch, s.failedRows = b, 0
+	s.batch, s.failedRows, s.tested = b, 0, s.tested[:0]
 	s.loaded.Reset(len(b.Cols), b.Len)
 	return vector.Rows(b.Len)
 }
@@ -115,7 +117,7 @@ func (c *Compiler) value(n *expr.Node, allowNull bool) Value {
 	case expr.OpElse:
 		return orElse(kindOf(n), c.Value(n.Args[0], true), c.Value(n.Args[1], allowNull))
 	case expr.OpCall:
-		return rejectNulls(c.memberCall(n, c.call(n)), allowNull || !n.Nullable, "the result of "+n.Name)
+		return rejectNulls(reuseCall(n, c.memberCall(n, c.call(n))), allowNull || !n.Nullable, "the result of "+n.Name)
 	case expr.OpFloat:
 		return roundedFloat(c.Value(n.Args[0], allowNull), n)
 	case expr.OpScale:
@@ -136,14 +138,9 @@ func (c *Compiler) constant(n *expr.Node) *vector.Vector {
 		result.SetValue(0, c.Param(n.Name))
 	case n.Op == expr.OpConst:
 		result.SetValue(0, literal(n))
-	case n.Nullable || len(n.Args) == 0:
+	case n.Nullable || !onlyLiterals(n, maxFoldedDepth):
 		return nil
 	default:
-		for _, a := range n.Args {
-			if a.Op != expr.OpConst && a.Op != expr.OpParam && !onlyLiterals(a) {
-				return nil
-			}
-		}
 		s := &Scope{}
 		if result = c.value(n, false)(s, s.Begin(&vector.Batch{Len: 1})); s.failedRows > 0 {
 			return nil
@@ -152,15 +149,15 @@ func (c *Compiler) constant(n *expr.Node) *vector.Vector {
 	return result
 }
 
-// onlyLiterals reports whether all arguments of n are literals or parameters. It looks only one level down, which
-// keeps the compilation of long expressions linear.
-func onlyLiterals(n *expr.Node) bool {
-	for _, a := range n.Args {
-		if a.Op != expr.OpConst && a.Op != expr.OpParam {
-			return false
-		}
+// maxFoldedDepth limits the levels of operations in a constant, which keeps the compilation of long expressions linear.
+const maxFoldedDepth = 5
+
+// onlyLiterals reports whether n is computed from literals and parameters, in at most depth levels.
+func onlyLiterals(n *expr.Node, depth int) bool {
+	if len(n.Args) == 0 || depth == 0 {
+		return n.Op == expr.OpConst || n.Op == expr.OpParam
 	}
-	return len(n.Args) > 0
+	return !slices.ContainsFunc(n.Args, func(a *expr.Node) bool { return !onlyLiterals(a, depth-1) })
 }
 
 func literal(n *expr.Node) any {

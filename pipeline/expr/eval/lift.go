@@ -2,7 +2,6 @@ package eval
 
 import (
 	"math/big"
-	"regexp"
 	"time"
 
 	"github.com/runink/runink/pipeline/expr"
@@ -64,7 +63,7 @@ func literalArg[T any](n *expr.Node) T {
 	var v any
 	switch n.Kind {
 	case expr.Pattern:
-		v = regexp.MustCompile(n.Text)
+		v, _ = ops.NewFinder(n.Text) // already validated by the parser
 	case expr.Template:
 		v = ops.Template(n.Text)
 	case expr.Group:

@@ -31,7 +31,7 @@ func (c *Compiler) newMemberFinder(n *expr.Node) *memberFinder {
 	}
 	f := &memberFinder{column: c.field(field), path: path}
 	for ; n != field; n = n.Args[0] {
-		if _, prefix := n.Selection(); n.Kind == expr.JSON {
+		if _, prefix := n.Selection(); n.Name == "json" {
 			f.parsed = slices.Insert(f.parsed, 0, len(prefix))
 		}
 	}

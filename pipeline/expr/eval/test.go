@@ -6,7 +6,6 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
-	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -54,6 +53,9 @@ func (c *Compiler) test(n *expr.Node) Test {
 		return c.in(n)
 	case expr.OpIsNull:
 		a := c.Value(n.Args[0], true)
+		if n.Args[0].Op == expr.OpCall {
+			a = rememberCall(n.Args[0], a)
+		}
 		return c.memberIsNull(n.Args[0], func(s *Scope, rows []int32) []int32 {
 			v := a(s, rows)
 			if len(v.Null) == 0 {
@@ -62,19 +64,14 @@ func (c *Compiler) test(n *expr.Node) Test {
 			out = selectNulls(out, v, rows)
 			return out
 		})
-	case expr.OpMatch:
-		a, pattern := c.Value(n.Args[0], false), ops.MustMatcher(n.Text)
-		return func(s *Scope, rows []int32) []int32 {
-			v, k := a(s, rows), 0
-			out = vector.Sized(out, len(rows))
-			for _, i := range rows {
-				out[k] = i
-				k += vector.Bit(pattern.MatchString(v.String(int(i))))
-			}
-			return out[:k]
-		}
 	case expr.OpEq, expr.OpNe, expr.OpLt, expr.OpLe, expr.OpGt, expr.OpGe:
+		if n.OrdersNaN && n.Args[0].Kind == expr.Float {
+			return compareWithNaN(outcomes[n.Op], c.Value(n.Args[0], false), c.Value(n.Args[1], false))
+		}
 		return c.compare(n.Op, c.Value(n.Args[0], false), n.Args[1])
+	}
+	if t := c.textTest(n); t != nil {
+		return t
 	}
 	a := c.Value(n, false)
 	return func(s *Scope, rows []int32) []int32 {
@@ -100,49 +97,6 @@ func anyOf(tests []Test) Test {
 		}
 		out = vector.Without(out, rows, unmatched)
 		return out
-	}
-}
-
-// minHashedList is the minimum length at which a list of constants is searched with a hash table.
-const minHashedList = 8
-
-func (c *Compiler) in(n *expr.Node) Test {
-	var (
-		subject *vector.Vector
-		tests   []Test
-		table   vector.KeyTable
-		probe   vector.Probe
-	)
-	for _, element := range n.Args[1:] {
-		if constant := c.constant(element); constant != nil && len(n.Args) > minHashedList && constant.Kind != vector.Float {
-			table.Add(&probe, []*vector.Vector{constant}, 1)
-		} else {
-			tests = append(tests, c.compare(expr.OpEq, func(*Scope, []int32) *vector.Vector { return subject }, element))
-		}
-	}
-	if table.Len() > 0 {
-		var (
-			selected vector.Vector
-			out      []int32
-		)
-		tests = append([]Test{func(_ *Scope, rows []int32) []int32 {
-			selected.Pick(subject, rows)
-			out = out[:0]
-			for k, number := range table.Find(&probe, []*vector.Vector{&selected}, len(rows)) {
-				if number >= 0 {
-					out = append(out, rows[k])
-				}
-			}
-			return out
-		}}, tests...)
-	}
-	value, matchesAny := c.Value(n.Args[0], false), anyOf(tests)
-	return func(s *Scope, rows []int32) []int32 {
-		if len(n.Args) == 1 {
-			return rows[:0]
-		}
-		subject = value(s, rows)
-		return matchesAny(s, rows)
 	}
 }
 
@@ -180,6 +134,24 @@ func (c *Compiler) compare(op expr.Op, left Value, r *expr.Node) Test {
 		}
 		out = compareVectors(out, outcomeMask, a, right(s, rows), rows)
 		return out
+	}
+}
+
+// compareWithNaN compares floats as SQL does, where NaN is the greatest value.
+func compareWithNaN(outcomeMask uint, left, right Value) Test {
+	var out []int32
+	return func(s *Scope, rows []int32) []int32 {
+		out = vector.Sized(out, len(rows))
+		a, b, dst, n := left(s, rows).Floats(), right(s, rows).Floats(), out, 0
+		for _, i := range rows {
+			order := vector.Bit(a[i] <= b[i]) + 2*vector.Bit(a[i] >= b[i])
+			if order == 0 {
+				order = vector.Bit(math.IsNaN(b[i])) + 2*vector.Bit(math.IsNaN(a[i]))
+			}
+			dst[n] = i
+			n += int(outcomeMask >> (order & 3) & 1)
+		}
+		return dst[:n]
 	}
 }
 

@@ -11,16 +11,18 @@ import (
 
 // Matcher tests strings against a regular expression. It is safe for concurrent use.
 //
-// It matches ASCII strings with a deterministic finite automaton (DFA), which takes one lookup per byte and is many
-// times faster than package regexp (BenchmarkMatch). It falls back to package regexp for non-ASCII strings, and for
-// all strings if the expression has no small DFA.
+// It uses a deterministic finite automaton (DFA), which takes one lookup per character and is many times faster than
+// package regexp (BenchmarkMatch). It falls back to package regexp if the expression has no small DFA. The DFA ignores
+// word and line boundaries, so package regexp also confirms the matches of an expression that has them.
 type Matcher struct {
-	re           *regexp.Regexp
-	prefix       string // literal prefix of every match; set only for unanchored patterns
-	start        uint8
-	next         [][256]uint8 // transitions, indexed by state and byte
-	matchesAtEnd [256]bool    // whether a string that ends in each state matches
-	// shifts is a packed form of next for a DFA with few states, and nil otherwise. The word for each input byte has
+	re            *regexp.Regexp
+	prefix        string // literal prefix of every match; set only for unanchored patterns
+	alphabet      *alphabet
+	hasBoundaries bool
+	start         uint8
+	next          [][256]uint8 // transitions, indexed by state and symbol
+	matchesAtEnd  [256]bool    // whether a string that ends in each state matches
+	// shifts is a packed form of next for a DFA with few states, and nil otherwise. The word for each symbol has
 	// six bits per state, and a state is represented by the offset of its bits. A transition is therefore a single
 	// shift, with no branch and no lookup that depends on the previous state.
 	shifts *[256]uint64
@@ -45,18 +47,34 @@ const maxInstructions = 512
 // MustMatcher compiles a regular expression. Like regexp.MustCompile, it panics if the expression is invalid.
 func MustMatcher(pattern string) *Matcher {
 	m := &Matcher{re: regexp.MustCompile(pattern), next: make([][256]uint8, firstState)}
-	if parsed, err := syntax.Parse(pattern, syntax.Perl); err == nil {
-		if prog, err := syntax.Compile(parsed.Simplify()); err == nil && len(prog.Inst) <= maxInstructions && !slices.ContainsFunc(prog.Inst, isBoundaryAssertion) {
-			(&dfaBuilder{Matcher: m, prog: prog, states: map[string]uint8{}}).build()
-			if !slices.ContainsFunc(prog.Inst, func(in syntax.Inst) bool { return in.Op == syntax.InstEmptyWidth }) {
-				m.prefix, _ = m.re.LiteralPrefix()
-			}
+	prog := smallProgram(pattern)
+	if prog == nil {
+		return m
+	}
+	if !slices.ContainsFunc(prog.Inst, func(in syntax.Inst) bool { return in.Op == syntax.InstEmptyWidth }) {
+		m.prefix, _ = m.re.LiteralPrefix()
+	}
+	for pc, in := range prog.Inst {
+		if isBoundaryAssertion(in) {
+			prog.Inst[pc].Op, m.hasBoundaries = syntax.InstNop, true
 		}
 	}
+	m.alphabet = newAlphabet(prog)
+	(&dfaBuilder{Matcher: m, prog: prog, states: map[string]uint8{}}).build()
 	if len(m.next) <= 64/stateBits {
 		m.shifts = m.pack()
 	}
 	return m
+}
+
+// smallProgram compiles a valid expression. It returns nil if the program is too large.
+func smallProgram(pattern string) *syntax.Prog {
+	if parsed, err := syntax.Parse(pattern, syntax.Perl); err == nil {
+		if prog, err := syntax.Compile(parsed.Simplify()); err == nil && len(prog.Inst) <= maxInstructions {
+			return prog
+		}
+	}
+	return nil
 }
 
 func (m *Matcher) pack() *[256]uint64 {
@@ -86,41 +104,50 @@ func (m *Matcher) MatchString(s string) bool {
 		}
 		s = s[at:]
 	}
-	var state uint8
+	state, rest := m.start, s
 	if m.shifts != nil {
-		state = m.shift(s)
-	} else {
-		state = m.walk(s)
+		state, rest = m.shift(s)
 	}
-	if state == undecided {
+	state = m.walk(state, rest)
+	if state == undecided || m.hasBoundaries && m.matchesAtEnd[state] {
 		return m.re.MatchString(s)
 	}
-	return state == matched || m.matchesAtEnd[state]
+	return m.matchesAtEnd[state]
 }
 
-// shift runs the DFA over s using shifts, and returns the final state.
-func (m *Matcher) shift(s string) uint8 {
+// shift runs the DFA over the leading ASCII characters of s using shifts. It returns the state and the remaining text.
+func (m *Matcher) shift(s string) (state uint8, rest string) {
 	t, stateOffset := m.shifts, uint64(m.start)*stateBits
-	for ; len(s) >= 8 && stateOffset&63 >= firstState*stateBits; s = s[8:] {
+	for ; startsWithASCII(s) && stateOffset&63 >= firstState*stateBits; s = s[8:] {
 		stateOffset = t[s[3]] >> (t[s[2]] >> (t[s[1]] >> (t[s[0]] >> (stateOffset & 63) & 63) & 63) & 63)
 		stateOffset = t[s[7]] >> (t[s[6]] >> (t[s[5]] >> (t[s[4]] >> (stateOffset & 63) & 63) & 63) & 63)
 	}
-	// More than seven bytes remain only if the DFA is in a terminal state, which no byte can change.
-	for i := range min(len(s), 7) {
+	i := 0
+	for ; i < min(len(s), 7) && s[i] < utf8.RuneSelf; i++ {
 		stateOffset = t[s[i]] >> (stateOffset & 63)
 	}
-	return uint8(stateOffset&63) / stateBits
+	return uint8(stateOffset&63) / stateBits, s[i:]
 }
 
 // walk runs the DFA over s using next, and returns the final state.
-func (m *Matcher) walk(s string) uint8 {
-	state, next := m.start, &m.next[m.start]
+func (m *Matcher) walk(state uint8, s string) uint8 {
 	if state < firstState {
 		return state
 	}
-	for i := range len(s) {
+	next, a := &m.next[state], m.alphabet
+	for i := 0; i < len(s); i++ {
+		symbol := s[i]
+		switch {
+		case symbol < utf8.RuneSelf:
+		case symbol-0xc2 < 0xe0-0xc2 && i+1 < len(s) && !utf8.RuneStart(s[i+1]):
+			i++
+			symbol = a.short[uint(symbol&0x1f)<<6|uint(s[i]&0x3f)]
+		default:
+			r, size := utf8.DecodeRuneInString(s[i:])
+			symbol, i = a.search(r), i+size-1
+		}
 		// While the state is unchanged, the CPU does not have to wait for one lookup before it starts the next.
-		if to := next[s[i]]; to != state {
+		if to := next[symbol]; to != state {
 			if state = to; state < firstState {
 				break
 			}
@@ -142,7 +169,7 @@ func (a *dfaBuilder) build() {
 	a.sets = make([][]uint32, firstState)
 	a.matchesAtEnd[matched] = true
 	begin := []uint32{uint32(a.prog.Start)}
-	if a.start = a.state(a.closure(begin, syntax.EmptyBeginText)); a.start >= firstState {
+	if a.start = a.state(closure(a.prog, begin, syntax.EmptyBeginText)); a.start >= firstState {
 		// The start state is special, because it is the only state in which both ^ and $ can hold (for the empty
 		// string). Remove it from the map, so that a later state with the same instructions gets its own number.
 		a.matchesAtEnd[a.start] = a.re.MatchString("")
@@ -150,10 +177,10 @@ func (a *dfaBuilder) build() {
 	}
 	for state := firstState; state < len(a.sets); state++ {
 		var prevTargets []uint32
-		for c := range rune(utf8.RuneSelf) {
-			targets := slices.Clone(begin) // a match can start at any byte
+		for c, example := range a.alphabet.examples {
+			targets := slices.Clone(begin) // a match can start at any character
 			for _, pc := range a.sets[state] {
-				if in := &a.prog.Inst[pc]; in.Op != syntax.InstEmptyWidth && in.MatchRune(c) {
+				if in := &a.prog.Inst[pc]; in.Op != syntax.InstEmptyWidth && in.MatchRune(example) {
 					targets = append(targets, in.Out)
 				}
 			}
@@ -161,7 +188,7 @@ func (a *dfaBuilder) build() {
 			if slices.Equal(targets, prevTargets) {
 				to = a.next[state][c-1]
 			} else {
-				to = a.state(a.closure(targets, 0))
+				to = a.state(closure(a.prog, targets, 0))
 			}
 			a.next[state][c], prevTargets = to, targets
 		}
@@ -182,7 +209,7 @@ func (a *dfaBuilder) state(set []uint32) uint8 {
 		return number
 	}
 	number = uint8(len(a.sets))
-	a.states[key], a.matchesAtEnd[number] = number, a.matches(a.closure(set, syntax.EmptyEndText))
+	a.states[key], a.matchesAtEnd[number] = number, a.matches(closure(a.prog, set, syntax.EmptyEndText))
 	a.sets, a.next = append(a.sets, set), append(a.next, [256]uint8{})
 	return number
 }
@@ -193,8 +220,8 @@ func (a *dfaBuilder) matches(set []uint32) bool {
 
 // closure follows the instructions that consume no input, at a position where the assertions in satisfied are true.
 // It returns the instructions that consume a character, match, or wait for the end of the text.
-func (a *dfaBuilder) closure(from []uint32, satisfied syntax.EmptyOp) (set []uint32) {
-	seen, todo := make([]bool, len(a.prog.Inst)), slices.Clone(from)
+func closure(prog *syntax.Prog, from []uint32, satisfied syntax.EmptyOp) (set []uint32) {
+	seen, todo := make([]bool, len(prog.Inst)), slices.Clone(from)
 	for len(todo) > 0 {
 		pc := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
@@ -202,7 +229,7 @@ func (a *dfaBuilder) closure(from []uint32, satisfied syntax.EmptyOp) (set []uin
 			continue
 		}
 		seen[pc] = true
-		switch in := &a.prog.Inst[pc]; in.Op {
+		switch in := &prog.Inst[pc]; in.Op {
 		case syntax.InstFail:
 		case syntax.InstAlt, syntax.InstAltMatch:
 			todo = append(todo, in.Out, in.Arg)

@@ -13,7 +13,6 @@ import (
 	"math"
 	"strconv"
 	"time"
-	"unicode/utf8"
 )
 
 // Row errors that an expression can cause. Test for them with errors.Is.
@@ -134,9 +133,6 @@ func FloatOfString(e *error, s string) float64 {
 func Scale(e *error, d time.Duration, f float64) time.Duration {
 	return time.Duration(IntOf(e, float64(d)*f))
 }
-
-// Len returns the number of characters.
-func Len(s string) int64 { return int64(utf8.RuneCountInString(s)) }
 
 // FormatInt returns v in decimal.
 func FormatInt(v int64) string { return strconv.FormatInt(v, 10) }

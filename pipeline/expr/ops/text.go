@@ -1,8 +1,8 @@
 package ops
 
 import (
+	"encoding/binary"
 	"errors"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 )
@@ -21,6 +21,20 @@ const MaxPad = 10000
 
 // ErrPad is the error for a width greater than MaxPad.
 var ErrPad = errors.New("width exceeds the limit of 10000 characters")
+
+// startsWithASCII reports whether s starts with eight ASCII characters.
+func startsWithASCII(s string) bool {
+	return len(s) >= 8 && binary.LittleEndian.Uint64([]byte(s[:8]))&highBits == 0
+}
+
+// Len returns the number of characters.
+func Len(s string) int64 {
+	ascii := 0
+	for startsWithASCII(s[ascii:]) {
+		ascii += 8
+	}
+	return int64(ascii + utf8.RuneCountInString(s[ascii:]))
+}
 
 // byteOffset returns the byte offset of character n, or len(s) if n is past the end.
 func byteOffset(s string, n int64) int {
@@ -105,13 +119,13 @@ func PadRight(e *error, s string, width int64, fill string) string {
 }
 
 // Extract returns the first capture group of the first match, or the whole match if the pattern has no groups.
-func Extract(s string, re *regexp.Regexp) (string, bool) {
-	return ExtractGroup(s, re, Group(min(re.NumSubexp(), 1)))
+func Extract(s string, f *Finder) (string, bool) {
+	return ExtractGroup(s, f, Group(min(f.re.NumSubexp(), 1)))
 }
 
 // ExtractGroup returns a capture group of the first match.
-func ExtractGroup(s string, re *regexp.Regexp, group Group) (string, bool) {
-	m := re.FindStringSubmatchIndex(s)
+func ExtractGroup(s string, f *Finder, group Group) (string, bool) {
+	m := f.Find(s)
 	if i := 2 * int(group); i+1 < len(m) && m[i] >= 0 {
 		return s[m[i]:m[i+1]], true
 	}
@@ -119,6 +133,14 @@ func ExtractGroup(s string, re *regexp.Regexp, group Group) (string, bool) {
 }
 
 // ReplacePattern replaces each match of a pattern.
-func ReplacePattern(s string, re *regexp.Regexp, template Template) string {
-	return re.ReplaceAllString(s, string(template))
+func ReplacePattern(s string, f *Finder, template Template) string {
+	var out []byte
+	end := 0
+	for match := range f.All(s) {
+		if out == nil {
+			out = make([]byte, 0, len(s)+len(template))
+		}
+		out, end = f.re.ExpandString(append(out, s[end:match[0]]...), string(template), s, match), match[1]
+	}
+	return string(out) + s[end:]
 }

@@ -44,31 +44,35 @@ func Date(t time.Time) time.Time { return Truncate(t, "day") }
 
 // Truncate returns the start of the unit that contains t. Weeks start on Monday.
 func Truncate(t time.Time, unit Unit) time.Time {
-	t = t.UTC()
-	year, month, day := t.Date()
-	hour, minute, second := t.Clock()
-	nano := 0
-	switch unit {
+	const day = 24 * 60 * 60
+	switch t = t.UTC(); unit {
 	case "microsecond":
-		nano = t.Nanosecond() / 1e3 * 1e3
+		return t.Truncate(time.Microsecond)
 	case "millisecond":
-		nano = t.Nanosecond() / 1e6 * 1e6
-	case "year":
-		month, day, hour, minute, second = 1, 1, 0, 0, 0
-	case "quarter":
-		month, day, hour, minute, second = month-(month-1)%3, 1, 0, 0, 0
-	case "month":
-		day, hour, minute, second = 1, 0, 0, 0
-	case "week":
-		day, hour, minute, second = day+1-int(Weekday(t)), 0, 0, 0
-	case "day":
-		hour, minute, second = 0, 0, 0
-	case "hour":
-		minute, second = 0, 0
+		return t.Truncate(time.Millisecond)
+	case "second":
+		return roundDown(t.Unix(), 1)
 	case "minute":
-		second = 0
+		return roundDown(t.Unix(), 60)
+	case "hour":
+		return roundDown(t.Unix(), 60*60)
+	case "day":
+		return roundDown(t.Unix(), day)
+	case "week":
+		return roundDown(t.Unix()-(Weekday(t)-1)*day, day)
+	case "month":
+		return roundDown(t.Unix()-(Day(t)-1)*day, day)
+	case "quarter":
+		year, month, _ := t.Date()
+		return time.Date(year, month-(month-1)%3, 1, 0, 0, 0, 0, time.UTC)
 	}
-	return time.Date(year, month, day, hour, minute, second, nano, time.UTC)
+	return roundDown(t.Unix()-int64(t.YearDay()-1)*day, day)
+}
+
+// roundDown returns the time for the last multiple of unit that is not after the given Unix seconds.
+func roundDown(seconds, unit int64) time.Time {
+	rest := seconds % unit
+	return time.Unix(seconds-rest-rest>>63&unit, 0).UTC()
 }
 
 // Hours returns d in hours.

@@ -1,0 +1,124 @@
+package sqlfn
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"math/big"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/pipeline/format/text"
+)
+
+func conversions() map[string]*Func {
+	return map[string]*Func{
+		"to_bool":       {"t>b", CanFail, nil, toBool},
+		"to_int":        {"t>i", CanFail, nil, toInt},
+		"to_exact_int":  {"t>i", CanFail, nil, toExactInt},
+		"to_float":      {"t>f", CanFail, nil, toFloat},
+		"to_decimal":    {"ti>d", CanFail, nil, func(c *Call) { setRounded(c, int(c.int(1))) }},
+		"to_time":       {"t>w", CanFail, nil, func(c *Call) { c.setTime(ops.TimeOf(&c.err, c.text(0))) }},
+		"to_exact_date": {"t>w", CanFail, nil, func(c *Call) { c.setTime(ops.TimeOfLayout(&c.err, c.text(0), time.DateOnly)) }},
+		"to_duration":   {"t>s", CanFail, nil, func(c *Call) { c.setInt(int64(ops.DurationOf(&c.err, c.text(0)))) }},
+		"to_real":       {"f>f", CanFail, nil, toReal},
+		"float_text":    {"fi>t", 0, nil, func(c *Call) { c.setAppended(appendFloat(c.Out.Data, c.float(0), c.int(1) == 32)) }},
+		"interval_text": {"s>t", 0, nil, intervalText},
+	}
+}
+
+func (c *Call) cannotConvert(to string) { c.fail("%w %q to %s", ops.ErrConvert, c.text(0), to) }
+
+func toBool(c *Call) {
+	switch strings.ToLower(strings.TrimSpace(c.text(0))) {
+	case "true", "t", "yes", "y", "1":
+		c.setBool(true)
+	case "false", "f", "no", "n", "0":
+	default:
+		c.cannotConvert("a boolean")
+	}
+}
+
+func toInt(c *Call) {
+	if n, err := text.Int(c.bytes(0), 64); err == nil {
+		c.setInt(n)
+	} else if setRounded(c, 0); c.err != nil || c.Out.High(c.row) != 0 {
+		c.cannotConvert("an integer")
+	}
+}
+
+// toExactInt converts a member whose sampled values were all integers. Rounding a later value would hide the mistake.
+func toExactInt(c *Call) {
+	n, err := text.Int(c.bytes(0), 64)
+	if c.setInt(n); err != nil {
+		c.cannotConvert("an integer, which is the member's type in the first rows; read it with ->> and CAST")
+	}
+}
+
+func toFloat(c *Call) {
+	f, err := text.Float(c.bytes(0), 64)
+	if err != nil {
+		f, err = strconv.ParseFloat(strings.TrimSpace(c.text(0)), 64)
+	}
+	if c.setFloat(f); err != nil {
+		c.cannotConvert("a number")
+	}
+}
+
+// setRounded parses a number, and rounds halves away from zero.
+func setRounded(c *Call, scale int) {
+	s := strings.TrimSpace(c.text(0))
+	n, err := text.WideDecimal(c.bytes(0), scale)
+	// A long exponent would take much time and memory.
+	if e := strings.IndexAny(s, "eE"); err != nil && strings.Trim(s, "+-.0123456789eE") == "" && (e < 0 || len(s[e:]) <= len("e+308")) {
+		if exact, ok := new(big.Rat).SetString(s); ok {
+			n, err = text.WideDecimal([]byte(exact.FloatString(scale)), scale)
+		}
+	}
+	if c.Out.SetWide(c.row, n); err != nil || !n.Fits(plan.WideDigits) {
+		c.cannotConvert("a decimal")
+	}
+}
+
+func toReal(c *Call) {
+	single := float64(float32(c.float(0)))
+	if c.setFloat(single); math.IsInf(single, 0) && !math.IsInf(c.float(0), 0) {
+		c.fail("%w %v to a real", ops.ErrConvert, c.float(0))
+	}
+}
+
+// appendFloat prints a float as DuckDB does.
+func appendFloat(dst []byte, f float64, single bool) []byte {
+	bits := 64
+	if single {
+		bits = 32
+	}
+	switch size := math.Abs(f); {
+	case math.IsNaN(f) || math.IsInf(f, 0):
+		return append(dst, strings.ToLower(strings.TrimPrefix(fmt.Sprint(f), "+"))...)
+	case size >= 1e16 || size < 1e-4 && size != 0:
+		return strconv.AppendFloat(dst, f, 'e', -1, bits)
+	case f == math.Trunc(f):
+		return append(strconv.AppendFloat(dst, f, 'f', -1, bits), ".0"...)
+	}
+	return strconv.AppendFloat(dst, f, 'f', -1, bits)
+}
+
+func intervalText(c *Call) {
+	out, days, rest := c.Out.Data, time.Duration(c.int(0))/day, time.Duration(c.int(0))%day
+	if days.Abs() == 1 {
+		out = fmt.Appendf(out, "%d day ", days)
+	} else if days != 0 {
+		out = fmt.Appendf(out, "%d days ", days)
+	}
+	if rest < 0 {
+		out = append(out, '-')
+	}
+	if rest != 0 || days == 0 {
+		out = time.Time{}.Add(rest.Abs()).AppendFormat(out, "15:04:05.999999999")
+	}
+	c.setAppended(bytes.TrimSuffix(out, []byte(" ")))
+}

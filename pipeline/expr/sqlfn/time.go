@@ -1,0 +1,77 @@
+package sqlfn
+
+import (
+	"math"
+	"time"
+
+	"github.com/runink/runink/pipeline/expr/ops"
+)
+
+const day = 24 * time.Hour
+
+func timeFunctions() map[string]*Func {
+	zone := func(name string) (any, error) { return ops.Zone(name) }
+	return map[string]*Func{
+		"make_timestamp": {"iiiiif>w", CanFail, nil, makeTimestamp},
+		"from_epoch":     {"ii>w", CanFail, nil, fromEpoch},
+		"periods":        {"wi>i", 0, nil, func(c *Call) { c.setInt(floorDiv(c.time(0).UnixMicro(), max(c.int(1), 1))) }},
+		"nanosecond":     {"w>i", 0, nil, func(c *Call) { c.setInt(c.Args[0].High(c.row)) }},
+		"nanoseconds":    {"s>i", 0, nil, func(c *Call) { c.setInt(c.int(0)) }},
+		"multiply":       {"si>s", CanFail, nil, func(c *Call) { c.setInt(ops.MulInt(&c.err, c.int(0), c.int(1))) }},
+		"scale": {"sf>s", CanFail, nil, func(c *Call) {
+			c.setMicroseconds(ops.IntOf(&c.err, math.RoundToEven(float64(c.int(0)/1e3)*c.float(1))))
+		}},
+		"divide":       {"si>s", CanFail, nil, func(c *Call) { c.setMicroseconds(ops.DivInt(&c.err, c.int(0)/1e3, c.int(1))) }},
+		"date_bin":     {"sww>w", CanFail, nil, dateBin},
+		"month_bin":    {"iw>w", CanFail, nil, monthBin},
+		"local":        {"wt>w", 0, zone, func(c *Call) { c.setTime(ops.Local(c.time(0), c.prepared.(*time.Location))) }},
+		"utc":          {"wt>w", 0, zone, func(c *Call) { c.setTime(ops.UTC(c.time(0), c.prepared.(*time.Location))) }},
+		"strftime":     {"wt>t", 0, percentFormat, formatTime},
+		"to_char":      {"wt>t", 0, templateFormat, formatTime},
+		"strptime":     {"tt>w", CanFail, forParsing(percentFormat), func(c *Call) { parseTime(c, 1900) }},
+		"to_timestamp": {"tt>w", CanFail, forParsing(templateFormat), func(c *Call) { parseTime(c, 0) }},
+	}
+}
+
+func (c *Call) setMicroseconds(n int64) { c.setInt(ops.MulInt(&c.err, n, 1e3)) }
+
+// floorDiv divides by a positive number, and rounds down.
+func floorDiv(a, b int64) int64 { return a/b + a%b>>63 }
+
+// validTime is like time.Date, but does not accept parts that are out of range.
+func validTime(year, month, day, hour, minute int, seconds time.Duration) (_ time.Time, ok bool) {
+	t := time.Date(year, time.Month(month), day, hour, minute, 0, 0, time.UTC)
+	return t.Add(seconds), year >= 1 && year <= 9999 && int(t.Month()) == month && t.Day() == day && t.Hour() == hour && t.Minute() == minute && seconds >= 0 && seconds < time.Minute
+}
+
+func makeTimestamp(c *Call) {
+	seconds := ops.MulInt(&c.err, ops.IntOf(&c.err, math.Round(c.float(5)*1e6)), 1e3)
+	t, ok := validTime(int(c.int(0)), int(c.int(1)), int(c.int(2)), int(c.int(3)), int(c.int(4)), time.Duration(seconds))
+	if c.setTime(t); !ok {
+		c.fail("%d-%02d-%02d %02d:%02d:%02v is not a valid time", c.int(0), c.int(1), c.int(2), c.int(3), c.int(4), c.float(5))
+	}
+}
+
+// fromEpoch converts a number of units since 1970. The second argument is the number of units in a second.
+func fromEpoch(c *Call) {
+	n, units := c.int(0), max(c.int(1), 1)
+	c.setTime(ops.FromUnix(&c.err, n/units).Add(time.Duration(n % units * (1e9 / units))))
+}
+
+// bin returns the start of the bin that contains x.
+func (c *Call) bin(x, origin, width int64) int64 {
+	if width <= 0 {
+		c.fail("the interval must be above 0")
+		return origin
+	}
+	return origin + floorDiv(x-origin, width)*width
+}
+
+func dateBin(c *Call) {
+	c.setTime(time.UnixMicro(c.bin(c.time(1).UnixMicro(), c.time(2).UnixMicro(), c.int(0)/1e3)))
+}
+
+func monthBin(c *Call) {
+	origin := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+	c.setTime(ops.AddMonths(&c.err, origin, c.bin(ops.MonthsBetween(origin, c.time(1)), 0, c.int(0))))
+}
