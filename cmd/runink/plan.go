@@ -91,7 +91,9 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 	}
 	for _, prm := range p.Params {
 		value := "required"
-		if !prm.Required {
+		if prm.DefaultsToNow() {
+			value = "by default the time of submission"
+		} else if !prm.Required {
 			value = "default " + prm.Default
 		}
 		fmt.Fprintf(w, "parameter %s %s, %s\n", prm.Name, prm.Type, value)

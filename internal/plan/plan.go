@@ -91,6 +91,14 @@ type Param struct {
 	Pos      Pos  `json:"pos"`
 }
 
+// RunStarted is the name of the parameter that holds the current time for SQL queries.
+const RunStarted = "run_started"
+
+// DefaultsToNow reports whether the parameter's default is the time at which the parameters of a run are resolved.
+func (p *Param) DefaultsToNow() bool {
+	return p.Name == RunStarted && p.Type == "time" && p.Default == "" && !p.Required
+}
+
 // Pos is a position in a source file. Line and Col start at 1, and Col counts bytes. File is relative to the
 // directory of the .dsl file.
 type Pos struct {

@@ -29,6 +29,8 @@ type InferredSource struct {
 	Fields             []Field      `json:"fields,omitempty"`
 	ReadOptions        *ReadOptions `json:"reading,omitempty"`
 	NumericTextColumns []string     `json:"numbers_as_texts,omitempty"`
+	// SampledShapes gives SQL queries the types of nested members: the text of a Shape for each column.
+	SampledShapes map[string]string `json:"sampled_shapes,omitempty"`
 }
 
 // Flow holds the streaming settings of a block with unbounded rows: a streaming source or any block downstream of

@@ -83,12 +83,16 @@ func (s *scenario) inferOrReuseSchema(b *graph.Block) *graph.Schema {
 	if previous := s.previousInference(b); previous.Fields != nil {
 		sc.Name, sc.Contract, sc.Fields = b.Name, true, slices.Clone(previous.Fields)
 		b.ReadOptions, b.NumericTextColumns, sc = previous.ReadOptions, previous.NumericTextColumns, s.registerSchema(sc)
+		b.SampledShapes = previous.SampledShapes
 	} else if sc = s.inferSchema(b); sc == nil {
 		return nil
 	}
 	s.widenNumbers(b, sc)
 	s.recordInference(b, func(f *plan.InferredSource) {
 		f.Fields, f.ReadOptions, f.NumericTextColumns = slices.Clone(sc.Fields), b.ReadOptions, b.NumericTextColumns
+		if slices.ContainsFunc(s.Blocks, isSQLStep) { // Other plans keep their version.
+			f.SampledShapes = b.SampledShapes
+		}
 	})
 	return s.widenColumns(b, sc)
 }

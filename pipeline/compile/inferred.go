@@ -122,7 +122,7 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 	if s.nulls == plan.NullsSQL && !s.sampledNulls && t.AllowNulls() {
 		s.unsampledNulls = true
 	}
-	b.NumericTextColumns = t.NumericTextColumns()
+	b.NumericTextColumns, b.SampledShapes = t.NumericTextColumns(), t.SampledShapes()
 	sc := &graph.Schema{}
 	sc.Name, sc.Contract, sc.Fields = b.Name, true, t.Fields
 	if b.Format == "csv" && slices.ContainsFunc(t.Fields, isNumber) {

@@ -243,5 +243,14 @@ func (x *expansion) insert(kind plan.BlockKind, name string, head *lang.Annotati
 // Params implements sql.Catalog.
 func (x *expansion) Params() []plan.Param { return x.s.Params.List }
 
-// DividesIntegers implements sql.Dialect.
+// DeclareStart implements sql.Session.
+func (x *expansion) DeclareStart(at int) bool {
+	params := &x.s.Params
+	if params.Find(plan.RunStarted) == nil {
+		params.List, x.s.NeedsV4 = append(params.List, plan.Param{Name: plan.RunStarted, Type: "time", Pos: x.pos(at)}), true
+	}
+	return x.s.Stream == nil && params.Find(plan.RunStarted).Type == "time"
+}
+
+// DividesIntegers implements sql.Session.
 func (x *expansion) DividesIntegers() bool { return x.s.query != nil && x.s.query.IntegerDivision }

@@ -97,7 +97,7 @@ func (x *expansion) table(name string, st *graph.Stream) (*sql.Table, error) {
 		return nil, errReported
 	}
 	if x.tables[name] == nil {
-		x.tables[name] = &sql.Table{Stream: name, Fields: st.Schema.Fields, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
+		x.tables[name] = &sql.Table{Stream: name, Fields: st.Schema.Fields, SampledShape: st.Block.SampledShape, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
 	}
 	return x.tables[name], nil
 }

@@ -72,6 +72,7 @@ type notation struct {
 	nullElements           bool
 	listPaths              map[string]bool // see Table.ListPaths; true if some element is a string
 	nested                 int             // count of lists and objects so far
+	part                   part            // see Table.SampledShapes
 }
 
 var clockPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-?[0-9]+:[0-5][0-9]:[0-5][0-9](\.[0-9]+)?$`) })
@@ -81,7 +82,9 @@ func (s *notation) add(b []byte) {
 	if len(b) == 0 {
 		return
 	}
-	s.values++
+	if s.values++; s.part.typ == "" || s.part.typ == dateText {
+		s.part.widen(typeOfText(b))
+	}
 	leadingDigits := 0
 	for leadingDigits < len(b) && b[leadingDigits]-'0' <= 9 {
 		leadingDigits++
@@ -133,6 +136,9 @@ func (s *notation) addJSON(raw []byte, numbersWereText bool) {
 		if s.nested++; s.nested <= maxNested {
 			s.addListPaths(raw, "")
 		}
+		if s.nested <= maxNested || s.nested%memberStride == 0 {
+			s.part.add(raw, 0)
+		}
 	}
 	if raw[0] == '"' {
 		if text := raw[1 : len(raw)-1]; !slices.Contains(nullMarkers, string(text)) {
@@ -178,6 +184,7 @@ func (s *notation) addListPaths(raw []byte, path string) {
 
 // merge adds the statistics from another file.
 func (s *notation) merge(o *notation) {
+	s.part.merge(&o.part)
 	if s.fractions == nil {
 		s.fractions = map[string]bool{}
 	}

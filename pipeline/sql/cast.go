@@ -16,6 +16,8 @@ import (
 
 var decimalPattern = regexp.MustCompile(`^(?:(-)|\+)?0*(\d*)\.?(\d*)$`)
 
+var notFinite = regexp.MustCompile(`(?i)^\s*(nan|[-+]?inf(inity)?)\s*$`)
+
 // numberLiteral returns the number with the given digits. It is exact unless it has an exponent or too many digits.
 func numberLiteral(digits string, at offset) *scalar {
 	digits = strings.ReplaceAll(digits, "_", "")
@@ -60,6 +62,8 @@ func adapt(s, other *scalar) *scalar {
 		return null(other.typ.orInt(), s.at)
 	case s.op != opText || other.typ.name == "":
 		return s
+	case other.typ.isNumber() && notFinite.MatchString(s.literal):
+		return cast(s.at, s, floatType)
 	case other.typ.isNumber():
 		return numberLiteral(strings.TrimSpace(s.literal), s.at)
 	}
@@ -94,7 +98,9 @@ func commonType(a, b valueType) (_ valueType, ok bool) {
 	case x == 0:
 		return b, true
 	case x == expr.Time && y == expr.Time:
-		return timeType, true
+		return valueType{name: a.name, zoned: a.zoned || b.zoned}, true
+	case x == expr.JSON && y == expr.JSON:
+		return commonNestedType(a, b)
 	case !a.isNumber() || !b.isNumber():
 		return a, false
 	case x == expr.Float || y == expr.Float:
@@ -109,6 +115,9 @@ func commonType(a, b valueType) (_ valueType, ok bool) {
 
 // convert is like cast, but leaves differences of width to the engine.
 func convert(s *scalar, typ valueType) *scalar {
+	if s.typ.kind() == expr.JSON && typ.kind() == expr.JSON && s.typ != typ {
+		return infallible(call(s.at, "a nested value", withPlanType(`sql_as({0}, "json")`, typ), s)).as(typ)
+	}
 	from, _ := plan.Scale(s.typ.name)
 	if to, _ := plan.Scale(typ.name); s.typ.kind() == typ.kind() && from == to && s.typ.date == typ.date {
 		return s
@@ -120,15 +129,23 @@ func convert(s *scalar, typ valueType) *scalar {
 func typeNamed(t *pg.TypeName, from valueType) valueType {
 	name := builtinName(t.Names)
 	if len(t.ArrayBounds) > 0 {
-		refuse(t.Location, seeManual, "a cast to an array")
+		element := &pg.TypeName{Names: t.Names, Typmods: t.Typmods, ArrayBounds: t.ArrayBounds[1:], Location: t.Location}
+		if len(t.ArrayBounds) > maxQueryDepth {
+			refuse(t.Location, "use fewer levels", "a list that is nested so deeply")
+		}
+		return listOf(typeNamed(element, from.element()))
 	}
 	var modifiers []int
 	for _, m := range t.Typmods {
 		modifiers = append(modifiers, int(m.GetAConst().GetIval().GetIval()))
 	}
 	switch name {
-	case "int2", "int4", "int8", "tinyint":
+	case "int2", "int4", "int8", "tinyint", "hugeint", "int64", "long":
 		return intType
+	case "float4":
+		return realType
+	case "json", "jsonb":
+		return jsonType
 	case "float8", "double":
 		return floatType
 	case "text", "varchar", "string":
@@ -137,9 +154,9 @@ func typeNamed(t *pg.TypeName, from valueType) valueType {
 		return boolType
 	case "date":
 		return dateType
-	case "timestamp", "timestamptz", "datetime":
+	case "timestamp", "timestamptz", "datetime", "interval":
 		if len(modifiers) == 0 {
-			return timeType
+			return cmp.Or(map[string]valueType{"timestamptz": zonedType, "interval": intervalType}[name], timeType)
 		}
 	case "numeric":
 		if len(modifiers) == 0 && (from.kind() == expr.Int || from.kind() == expr.Decimal) {
@@ -150,30 +167,31 @@ func typeNamed(t *pg.TypeName, from valueType) valueType {
 		}
 		return valueType{name: plan.WideDecimal(modifiers[1])}
 	}
-	refuse(t.Location, "use INTEGER, BIGINT, DOUBLE PRECISION, DECIMAL(p, s), TEXT, BOOLEAN, DATE or TIMESTAMP", "type %s", name)
+	refuse(t.Location, "use INTEGER, BIGINT, DOUBLE PRECISION, DECIMAL(p, s), TEXT, BOOLEAN, DATE, TIMESTAMP, TIMESTAMPTZ or JSON", "type %s", name)
 	return valueType{}
 }
 
 // casts holds the templates of the conversions, by the kinds that they convert from and to.
 var casts = map[[2]expr.Kind]string{
-	{expr.Bool, expr.Int}:    "({0} == nil ? nil : ({0} ? 1 : 0))",
-	{expr.Decimal, expr.Int}: "int(round({0}))",
-	// A half is rounded to the even neighbour.
-	{expr.Float, expr.Int}:     "int({0} - floor({0}) == 0.5 ? 2 * round({0} / 2) : round({0}))",
-	{expr.String, expr.Int}:    "int(trim({0}))",
-	{expr.Int, expr.Float}:     "(float({0}) + 0.0)", // The sum keeps the engine from rejecting a number that it must round.
-	{expr.Decimal, expr.Float}: "(float({0}) + 0.0)",
-	{expr.String, expr.Float}:  "float(trim({0}))",
-	{expr.Int, expr.Bool}:      "({0} != 0)",
-	{expr.String, expr.Bool}: `(lower(trim({0})) in ["t", "true", "y", "yes", "1"] or ` +
-		`(not (lower(trim({0})) in ["f", "false", "n", "no", "0"]) and fail("the text is not a boolean")))`,
-	{expr.Bool, expr.String}:    "string({0})",
-	{expr.Int, expr.String}:     "string({0})",
-	{expr.Decimal, expr.String}: "string({0})",
-	{expr.Float, expr.String}:   "string({0})",
-	{expr.JSON, expr.String}:    "string({0})",
-	{expr.Time, expr.String}:    `format({0}, "2006-01-02 15:04:05.999999999")`,
-	{expr.String, expr.Time}:    "time({0})",
+	{expr.Bool, expr.Int}:        "({0} == nil ? nil : ({0} ? 1 : 0))",
+	{expr.Decimal, expr.Int}:     "int(round({0}))",
+	{expr.Float, expr.Int}:       "int(sql_round_even({0}))",
+	{expr.String, expr.Int}:      "sql_to_int({0})",
+	{expr.Int, expr.Float}:       "(float({0}) + 0.0)", // The sum keeps the engine from rejecting a number that it must round.
+	{expr.Decimal, expr.Float}:   "(float({0}) + 0.0)",
+	{expr.String, expr.Float}:    "sql_to_float({0})",
+	{expr.Int, expr.Bool}:        "({0} != 0)",
+	{expr.Float, expr.Bool}:      "({0} != 0)",
+	{expr.Decimal, expr.Bool}:    "({0} != 0)",
+	{expr.String, expr.Bool}:     "sql_to_bool({0})",
+	{expr.Bool, expr.String}:     "string({0})",
+	{expr.Int, expr.String}:      "string({0})",
+	{expr.Decimal, expr.String}:  "string({0})",
+	{expr.Float, expr.String}:    "sql_float_text({0}, 64)",
+	{expr.Duration, expr.String}: "sql_interval_text({0})",
+	{expr.JSON, expr.String}:     "string({0})",
+	{expr.Time, expr.String}:     `format({0}, "2006-01-02 15:04:05.999999999")`,
+	{expr.String, expr.Time}:     "time({0})",
 }
 
 func cast(at offset, s *scalar, to valueType) *scalar {
@@ -183,22 +201,36 @@ func cast(at offset, s *scalar, to valueType) *scalar {
 	switch {
 	case s.op == opNull || from == 0:
 		return null(to, at)
-	case s.op == opText && to.isNumber():
+	case kind == expr.JSON || from == expr.JSON && (kind != expr.String || s.typ != jsonType):
+		return castNested(at, s, to)
+	case to == realType:
+		return call(at, "CAST", "sql_to_real({0})", cast(at, s, floatType))
+	case from == expr.Bool && (kind == expr.Float || kind == expr.Decimal):
+		return cast(at, cast(at, s, intType), to)
+	case s.op == opText && to.isNumber() && !notFinite.MatchString(s.literal):
 		return cast(at, numberLiteral(strings.TrimSpace(s.literal), s.at), to)
 	case s.op == opText && kind == expr.Duration:
 		return parseInterval(s.literal, "", at).duration(at)
 	case kind == expr.Decimal && s.typ.isNumber():
 		template = fmt.Sprintf("decimal({0}, %d)", scale)
 	case kind == expr.Decimal && from == expr.String:
-		template = fmt.Sprintf("decimal(trim({0}), %d)", scale)
+		template = fmt.Sprintf("sql_to_decimal({0}, %d)", scale)
 	case to.date && !s.typ.date && (from == expr.String || from == expr.Time):
 		template = "date({0})"
 	case s.typ.date && kind == expr.String:
 		template = `format({0}, "2006-01-02")`
 	case s.typ.date && kind == expr.Time && !to.date:
 		template = `({0} + duration("0s"))`
+	case s.typ.zoned && kind == expr.String:
+		template = "(" + template + ` + "+00")`
+	case s.typ == realType && kind == expr.String:
+		template = "sql_float_text({0}, 32)"
+	case from == kind && s.typ.zoned != to.zoned: // An operation is needed, because a column has only one type.
+		template = `({0} + duration("0s"))`
 	case from == kind:
 		return s
+	case kind == expr.Duration:
+		refuse(at, "multiply an interval, as in n * INTERVAL '1 day'", "converting a computed value to an interval")
 	case template == "":
 		fail(at, seeManual, "%s cannot be converted to %s", s.typ, to)
 	}
@@ -206,5 +238,75 @@ func cast(at offset, s *scalar, to valueType) *scalar {
 	if err != nil {
 		fail(s.at, "write a date as 2024-05-31, and a timestamp as 2024-05-31 18:05:00", "%s is not a valid %s", s.template, to)
 	}
+	if from == expr.Time {
+		result = infallible(result)
+	}
+	return result.described(to)
+}
+
+func castNested(at offset, s *scalar, to valueType) *scalar {
+	common, compatible := commonType(s.typ, to)
+	switch {
+	case s.typ == to:
+		return s
+	case to == jsonType && s.typ.kind() == expr.String:
+		return call(at, "CAST", "sql_to_json({0})", s)
+	case to == jsonType && s.typ.kind() == expr.JSON:
+		return part(at, s, "", shapeOf(to), false)
+	case to == jsonType:
+		return toJSON(s)
+	case s.typ == jsonType && to.isList():
+		return part(at, s, "", shapeOf(to), true)
+	case s.typ == jsonType && to.kind() != expr.JSON:
+		return cast(at, jsonText(s), to)
+	case !compatible || common.shape != to.shape:
+		refuse(at, "write a list as ARRAY[1, 2], and use to_json for the text of a nested value", "converting %s to %s", s.typ, to)
+	}
+	return convert(s, common)
+}
+
+// castExpr binds CAST and TRY_CAST.
+func (e *exprBinder) castExpr(n *pg.TypeCast) *scalar {
+	isTry, isList := e.params[n.Location] == tryCastWord, len(n.TypeName.ArrayBounds) > 0
+	if isTry && isList {
+		refuse(n.Location, "convert the elements after unnest", "TRY_CAST to a list")
+	}
+	if list := n.Arg.GetAArrayExpr(); list != nil && isList {
+		typ := typeNamed(n.TypeName, valueType{}).element()
+		return makeList(list.Location, mapAll(e.bindAll(list.Elements), func(s *scalar) *scalar { return cast(s.at, s, typ) }), typ)
+	}
+	value := e.bind(n.Arg)
+	at, typ := value.at, typeNamed(n.TypeName, value.typ)
+	if !isTry {
+		return cast(at, value, typ)
+	}
+	if value.op == opText { // A literal would be converted now, and a mistake in it reported.
+		value = call(at, "TRY_CAST", "string({0})", value)
+	}
+	result := try(withinRange(cast(at, value, typ), n.TypeName))
+	if value.canFail { // Only the errors of the conversion become nulls.
+		return choose(call(at, "TRY_CAST", "(len(string({0})) >= 0)", value), result, null(result.typ, at))
+	}
+	return result
+}
+
+// withinRange makes a number null if it does not fit in a type that is narrower than the engine's.
+func withinRange(s *scalar, t *pg.TypeName) *scalar {
+	var fits *scalar
+	if bits, ok := map[string]int{"tinyint": 7, "int2": 15, "int4": 31}[builtinName(t.Names)]; ok {
+		fits = call(s.at, "TRY_CAST", "(sql_shift_right({0}, {1}) in [0, -1])", s, intLiteral(int64(bits), s.at))
+	} else if scale, ok := plan.Scale(s.typ.name); ok && len(t.Typmods) > 0 {
+		largest := strings.Repeat("9", int(t.Typmods[0].GetAConst().GetIval().GetIval())-scale) + "." + strings.Repeat("9", scale)
+		fits = call(s.at, "TRY_CAST", "(abs({0}) <= {1})", s, numberLiteral(largest, s.at))
+	} else {
+		return s
+	}
+	return choose(fits, s, null(s.typ, s.at))
+}
+
+// try is null where s fails.
+func try(s *scalar) *scalar {
+	result := call(s.at, "function try", "sql_try({0})", s).as(s.typ)
+	result.canFail = false
 	return result
 }

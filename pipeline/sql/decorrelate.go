@@ -1,6 +1,10 @@
 package sql
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/runink/runink/pipeline/expr"
+)
 
 // decorrelate rewrites a subquery that reads some columns of outer, its parameters. The result contains the rows of the
 // subquery for every distinct combination of their values, together with those values. The conditions that it
@@ -9,7 +13,7 @@ import "slices"
 // The method is that of Neumann and Kemper, "Unnesting Arbitrary Queries" (2015). The distinct values, or domain, are
 // joined to the leaves of the subquery, and are passed up through every node as additional keys.
 func decorrelate(at offset, outer relation, parameters []*column, sub relation) (relation, []*scalar) {
-	d := &decorrelator{outer, groupable(at, parameters), at}
+	d := &decorrelator{outer, parameters, at}
 	rel, values := d.rewrite(sub)
 	return rel, d.match(parameters, values)
 }
@@ -22,15 +26,25 @@ type decorrelator struct {
 
 // domain returns the distinct values of the parameters, in new columns.
 func (d *decorrelator) domain() (relation, []*column) {
-	copied, values := extend(d.outer, refs(d.at, d.parameters...)...)
+	copied, values := extend(d.outer, mapAll(refs(d.at, d.parameters...), asKey)...)
 	return &aggregate{in: copied, keys: values, at: d.at}, values
 }
 
 func (d *decorrelator) match(a, b []*column) (conditions []*scalar) {
 	for i := range a {
-		conditions = append(conditions, same(d.at, columnRef(a[i], d.at), columnRef(b[i], d.at)))
+		conditions = append(conditions, same(d.at, asKey(columnRef(a[i], d.at)), columnRef(b[i], d.at)))
 	}
 	return conditions
+}
+
+// replacing returns the function for rewrite that takes the parameters from the columns of a domain.
+func (d *decorrelator) replacing(values []*column) func(*scalar) *scalar {
+	return func(s *scalar) *scalar {
+		if i := slices.Index(d.parameters, s.column); i >= 0 {
+			return fromKey(columnRef(values[i], s.at), s.typ)
+		}
+		return nil
+	}
 }
 
 func (d *decorrelator) correlated(r relation) bool {
@@ -49,7 +63,7 @@ func (d *decorrelator) rewrite(r relation) (relation, []*column) {
 	case *union:
 		u := &union{at: r.at}
 		for _, p := range d.parameters {
-			u.columns = append(u.columns, new(*p))
+			u.columns = append(u.columns, &column{hint: p.hint, typ: asKey(columnRef(p, d.at)).typ, nullable: p.nullable})
 		}
 		values := u.columns
 		for i, in := range r.inputs {
@@ -60,12 +74,14 @@ func (d *decorrelator) rewrite(r relation) (relation, []*column) {
 		return u, values
 	}
 	in, values := d.rewrite(inputs(r)[0])
-	replace := replacing(d.parameters, values)
+	replace := d.replacing(values)
 	switch r := r.(type) {
 	case *filter:
 		return &filter{in, rewriteAll(r.conditions, replace)}, values
 	case *derive:
 		return &derive{in, r.columns, rewriteAll(r.values, replace)}, values
+	case *explode:
+		return r.over(in), values
 	case *window:
 		w := *r
 		w.in, w.keys = in, slices.Concat(values, r.keys)
@@ -102,7 +118,7 @@ func (d *decorrelator) join(j *join) (relation, []*column) {
 	if values == nil {
 		values = rightValues
 	}
-	conditions := rewriteAll(j.conditions, replacing(d.parameters, values))
+	conditions := rewriteAll(j.conditions, d.replacing(values))
 	if leftValues != nil && rightValues != nil {
 		conditions = append(conditions, d.match(leftValues, rightValues)...)
 	}
@@ -115,4 +131,20 @@ func (d *decorrelator) join(j *join) (relation, []*column) {
 		either = append(either, coalesce(d.at, refs(d.at, leftValues[i], rightValues[i])...))
 	}
 	return extend(joined, either...)
+}
+
+// asKey returns a value by which rows can be grouped and joined. Nested values with the same text are equal.
+func asKey(s *scalar) *scalar {
+	if s.typ.kind() == expr.JSON {
+		return call(s.at, "a key", "string({0})", s)
+	}
+	return s
+}
+
+// fromKey is the inverse of asKey.
+func fromKey(key *scalar, typ valueType) *scalar {
+	if typ.kind() != expr.JSON {
+		return key
+	}
+	return infallible(call(key.at, "a key", withPlanType("sql_to_json({0})", typ), key)).as(typ)
 }

@@ -2,7 +2,7 @@ package sql_test
 
 import (
 	"errors"
-	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +24,14 @@ func (catalog) Table(name string, _ int) (*sql.Table, error) {
 			{Name: "note", Type: "string"},
 			{Name: "extra", Type: "json"},
 		},
+		"carts": {
+			{Name: "id", Type: "int64"},
+			{Name: "buyer", Type: "json", Stored: "struct(name string; home struct(city string; floor int32); since date; vip bool)"},
+			{Name: "tags", Type: "[]string"},
+			{Name: "sizes", Type: "[]int64"},
+			{Name: "items", Type: "json", Stored: "list(struct(sku string; price decimal(2); codes list(int64)))"},
+		},
+		"times": {{Name: "t", Type: "time", Stored: "us local"}, {Name: "z", Type: "time"}, {Name: "zone", Type: "string"}},
 		"shops": {{Name: "id", Type: "int64"}, {Name: "city", Type: "string"}, {Name: "Floor Space", Type: "float64"}, {Name: "open", Type: "bool"}},
 	}[name]
 	if fields == nil {
@@ -114,11 +122,7 @@ func TestJoinOrderIgnoresTheWrittenOrder(t *testing.T) {
 
 // A translation ends with steps or with an error that has a position, and never panics.
 func FuzzTranslate(f *testing.F) {
-	text, err := os.ReadFile("testdata/queries.sql")
-	if err != nil {
-		f.Fatal(err)
-	}
-	for query := range strings.Lines(string(text)) {
+	for _, query := range slices.Concat(queriesIn(f, "queries.sql"), queriesIn(f, "functions.sql"), queriesIn(f, "nested.sql")) {
 		f.Add(query)
 	}
 	f.Fuzz(func(t *testing.T, query string) {

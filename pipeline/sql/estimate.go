@@ -54,6 +54,9 @@ func (e *estimator) computeRows(r relation) float64 {
 	switch r := r.(type) {
 	case *scan:
 		return r.table.rows()
+	case *explode:
+		const elementsPerList = 4
+		return elementsPerList * e.rows(r.in)
 	case *series:
 		return float64(r.rows)
 	case *reuse:

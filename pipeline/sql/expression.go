@@ -4,18 +4,21 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	pg "github.com/sqlc-dev/oliphant"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 )
 
-// Dialect is an optional interface of a Catalog.
-type Dialect interface {
+// Session is an optional interface of a Catalog.
+type Session interface {
 	// DividesIntegers reports whether / on two integers returns an integer.
 	DividesIntegers() bool
+	// DeclareStart adds the parameter plan.RunStarted, which the query uses at an offset. It returns false for a stream,
+	// in which a fixed time would mislead, and if a parameter of another type has the name.
+	DeclareStart(at int) bool
 }
 
 // exprBinder binds the expressions of one clause.
@@ -29,6 +32,8 @@ type exprBinder struct {
 	grouping *grouping
 	windows  *windows
 	clause   string
+	// expansion collects the calls of unnest. It is nil outside the select list.
+	expansion *expansion
 	// expanding holds the aliases whose expressions are being bound.
 	expanding []*pg.ResTarget
 }
@@ -36,7 +41,7 @@ type exprBinder struct {
 // in returns a binder for a place that allows neither aggregate nor window functions.
 func (e *exprBinder) in(clause string) *exprBinder {
 	c := *e
-	c.grouping, c.windows, c.clause = nil, nil, clause
+	c.grouping, c.windows, c.expansion, c.clause = nil, nil, nil, clause
 	return &c
 }
 
@@ -75,8 +80,11 @@ func (e *exprBinder) bind(node *pg.Node) *scalar {
 		if v, ok := intervalLiteral(node); ok {
 			return v.duration(n.TypeCast.TypeName.Location)
 		}
-		value := e.bind(n.TypeCast.Arg)
-		return cast(value.at, value, typeNamed(n.TypeCast.TypeName, value.typ))
+		return e.castExpr(n.TypeCast)
+	case *pg.Node_AIndirection:
+		return e.indirection(n.AIndirection)
+	case *pg.Node_AArrayExpr:
+		return makeList(at, e.bindAll(n.AArrayExpr.Elements), valueType{})
 	case *pg.Node_FuncCall:
 		return e.function(n.FuncCall)
 	case *pg.Node_GroupingFunc:
@@ -84,9 +92,9 @@ func (e *exprBinder) bind(node *pg.Node) *scalar {
 	case *pg.Node_SubLink:
 		return e.subquery(n.SubLink)
 	case *pg.Node_RowExpr:
-		refuse(at, "write a condition for each column", "a row of several values")
+		refuse(at, "use it in a comparison, or write struct_pack(a, b)", "a row as a value")
 	case *pg.Node_SqlvalueFunction:
-		refuse(at, "pass the value as a parameter, so that a repeated run gives the same result", "a value of the session, such as the current time,")
+		return e.sessionValue(n.SqlvalueFunction)
 	}
 	refuse(at, seeManual, "this expression")
 	return nil
@@ -110,12 +118,19 @@ func literalOf(c *pg.A_Const) *scalar {
 
 func (e *exprBinder) column(ref *pg.ColumnRef) *scalar {
 	path := names(ref.Fields)
-	table, name := strings.Join(path[:len(path)-1], "."), path[len(path)-1]
-	if name == "" {
+	if path[len(path)-1] == "" {
 		refuse(ref.Location, "list the columns", "* in an expression")
 	}
+	table, name, members := "", path[0], path[1:]
+	if len(path) > 1 && (e.scope.find(ref.Location, path[0], path[1]) != nil || e.scope.find(ref.Location, "", path[0]) == nil) {
+		table, name, members = path[0], path[1], path[2:]
+	}
 	if c := e.scope.find(ref.Location, table, name); c != nil {
-		return columnRef(c.column, ref.Location)
+		s := columnRef(c.column, ref.Location)
+		for _, name := range members {
+			s = member(ref.Location, s, name)
+		}
+		return s
 	}
 	for _, n := range e.stmt.GetTargetList() {
 		if t := n.GetResTarget(); table == "" && strings.EqualFold(t.Name, name) && !slices.Contains(e.expanding, t) {
@@ -138,7 +153,7 @@ func (e *exprBinder) param(at offset) *scalar {
 	for _, p := range e.catalog.Params() {
 		if known = append(known, p.Name); p.Name == name {
 			typ := cmp.Or(map[string]string{"int": "int64", "float": "float64"}[p.Type], p.Type, "string")
-			return constant("${"+name+"}", valueType{name: typ}, at)
+			return constant("${"+name+"}", typeOfField(&plan.Field{Type: typ}), at)
 		}
 	}
 	fail(at, suggest(name, "parameters", known), "unknown parameter %q", name)
@@ -202,35 +217,33 @@ func (e *exprBinder) caseExpr(n *pg.CaseExpr) *scalar {
 
 // extreme is GREATEST or LEAST, which ignore nulls.
 func extreme(at offset, greatest bool, list []*scalar) *scalar {
-	operator := map[bool]string{true: ">", false: "<"}[greatest]
-	list, _ = unify(at, "GREATEST or LEAST", list...)
-	if len(list) == 1 {
-		return list[0]
+	list, typ := unify(at, "GREATEST or LEAST", list...)
+	if typ.kind() == expr.JSON {
+		mismatch(at, "GREATEST or LEAST", list...)
 	}
-	a, b := extreme(at, greatest, list[:len(list)/2]), extreme(at, greatest, list[len(list)/2:])
-	return choose(or(isNull(b), compare(at, operator, a, b)), a, b)
+	return keepType(callAll(at, map[bool]string{true: "greatest", false: "least"}[greatest], list), typ)
 }
 
 func (e *exprBinder) operator(n *pg.A_Expr) *scalar {
 	at, name := n.Location, builtinName(n.Name)
-	if n.Kind == pg.A_Expr_Kind_AEXPR_OP {
-		return e.plainOperator(n, name)
-	}
-	if n.Kind == pg.A_Expr_Kind_AEXPR_OP_ANY || n.Kind == pg.A_Expr_Kind_AEXPR_OP_ALL || n.Kind == pg.A_Expr_Kind_AEXPR_SIMILAR {
-		refuse(at, "use IN with a list or a subquery, LIKE, or regexp_matches", "SIMILAR TO, or ANY or ALL with an array,")
-	}
-	l := e.bind(n.Lexpr)
 	switch n.Kind {
+	case pg.A_Expr_Kind_AEXPR_OP:
+		return e.plainOperator(n, name)
+	case pg.A_Expr_Kind_AEXPR_OP_ANY, pg.A_Expr_Kind_AEXPR_OP_ALL:
+		return e.quantified(n, name)
 	case pg.A_Expr_Kind_AEXPR_DISTINCT, pg.A_Expr_Kind_AEXPR_NOT_DISTINCT:
-		return negatedIf(n.Kind == pg.A_Expr_Kind_AEXPR_DISTINCT, same(at, l, e.bind(n.Rexpr)))
+		tests := pairwise(at, e.row(n.Lexpr), e.row(n.Rexpr), func(l, r *scalar) *scalar { return same(at, l, r) })
+		return negatedIf(n.Kind == pg.A_Expr_Kind_AEXPR_DISTINCT, and(tests...))
 	case pg.A_Expr_Kind_AEXPR_NULLIF:
+		l := e.bind(n.Lexpr)
 		return choose(compare(at, "=", l, e.bind(n.Rexpr)), null(l.typ, at), l)
 	case pg.A_Expr_Kind_AEXPR_IN:
-		return negatedIf(name == "<>", in(at, l, e.bindAll(n.Rexpr.GetList().Items)))
-	case pg.A_Expr_Kind_AEXPR_LIKE, pg.A_Expr_Kind_AEXPR_ILIKE:
-		return negatedIf(strings.HasPrefix(name, "!"), e.like(at, l, n.Rexpr, n.Kind == pg.A_Expr_Kind_AEXPR_ILIKE))
+		return negatedIf(name == "<>", e.inList(at, n.Lexpr, n.Rexpr.GetList().Items))
+	case pg.A_Expr_Kind_AEXPR_LIKE, pg.A_Expr_Kind_AEXPR_ILIKE, pg.A_Expr_Kind_AEXPR_SIMILAR:
+		return e.patternTest(n, name)
 	default:
 	}
+	l := e.bind(n.Lexpr)
 	bounds := e.bindAll(n.Rexpr.GetList().Items)
 	between := and(compare(at, ">=", l, bounds[0]), compare(at, "<=", l, bounds[1]))
 	if n.Kind == pg.A_Expr_Kind_AEXPR_BETWEEN_SYM || n.Kind == pg.A_Expr_Kind_AEXPR_NOT_BETWEEN_SYM {
@@ -239,68 +252,73 @@ func (e *exprBinder) operator(n *pg.A_Expr) *scalar {
 	return negatedIf(n.Kind == pg.A_Expr_Kind_AEXPR_NOT_BETWEEN || n.Kind == pg.A_Expr_Kind_AEXPR_NOT_BETWEEN_SYM, between)
 }
 
-// in is IN with a list. The engine tests the literals of the value's own kind together.
-func in(at offset, value *scalar, list []*scalar) *scalar {
-	var (
-		tests        []*scalar
-		literals     = []*scalar{value}
-		placeholders []string
-	)
-	for _, element := range list {
-		if element = adapt(element, value); element.constant && !element.nullable() && element.typ.kind() == value.typ.kind() && value.typ.kind() != expr.JSON {
-			literals, placeholders = append(literals, element), append(placeholders, "{"+strconv.Itoa(len(literals))+"}")
-		} else {
-			tests = append(tests, compare(at, "=", value, element))
+func (e *exprBinder) plainOperator(n *pg.A_Expr, name string) *scalar {
+	at := n.Location
+	if n.Lexpr == nil {
+		return unary(at, name, e.bind(n.Rexpr))
+	}
+	if _, ok := comparisons[name]; ok {
+		return compareRows(at, name, e.row(n.Lexpr), e.row(n.Rexpr))
+	}
+	if name == "+" || name == "-" {
+		if v, ok := e.withMonths(n.Rexpr); ok {
+			return v.shift(at, e.bind(n.Lexpr), name)
+		}
+		if v, ok := e.withMonths(n.Lexpr); ok && name == "+" {
+			return v.shift(at, e.bind(n.Rexpr), name)
 		}
 	}
-	if len(placeholders) > 0 {
-		tests = append(tests, call(at, "IN", "({0} in ["+strings.Join(placeholders, ", ")+"])", literals...))
-	}
-	return or(tests...)
+	return e.binary(at, name, e.bind(n.Lexpr), e.bind(n.Rexpr))
 }
 
-func (e *exprBinder) plainOperator(n *pg.A_Expr, name string) *scalar {
-	at, what := n.Location, "operator "+name
-	if n.Lexpr == nil {
-		if name != "-" && name != "+" {
-			refuse(at, seeManual, "%s", what)
-		}
-		value := e.bind(n.Rexpr)
-		if value.typ.kind() == expr.Duration && name == "-" {
-			return call(at, what, `(duration("0s") - {0})`, value)
-		}
-		return call(at, what, "("+name+"{0})", value)
+func unary(at offset, name string, value *scalar) *scalar {
+	template := map[string]string{"+": "(+{0})", "-": "(-{0})", "~": "sql_xor({0}, -1)", "@": "abs({0})"}[name]
+	switch {
+	case template == "":
+		refuse(at, seeFunctions, "operator %s", name)
+	case name == "+" && value.typ.isNumber():
+		return value
+	case name == "-" && value.typ == intervalType:
+		template = `(duration("0s") - {0})`
 	}
-	if v, ok := intervalLiteral(n.Rexpr); ok && v.months != 0 && (name == "+" || name == "-") {
-		return v.shift(at, e.bind(n.Lexpr), map[string]int64{"+": 1, "-": -1}[name])
-	}
-	if v, ok := intervalLiteral(n.Lexpr); ok && v.months != 0 && name == "+" {
-		return v.shift(at, e.bind(n.Rexpr), 1)
-	}
-	l, r := e.bind(n.Lexpr), e.bind(n.Rexpr)
-	if _, ok := comparisons[name]; ok {
-		return compare(at, name, l, r)
-	}
+	return call(at, "operator "+name, template, value)
+}
+
+// bitOperators maps operators to functions of package sqlfn.
+var bitOperators = map[string]string{"&": "bit_and", "|": "bit_or", "#": "xor", "<<": "shift_left", ">>": "shift_right"}
+
+func (e *exprBinder) binary(at offset, name string, l, r *scalar) *scalar {
+	what := "operator " + name
 	switch name {
+	case "=", "<>", "<", "<=", ">", ">=":
+		return compare(at, name, l, r)
 	case "||":
+		if l.typ.isList() && r.typ.isList() {
+			return choose(or(isNull(l), isNull(r)), null(valueType{}, at), scalarCall(at, "list_concat", []*scalar{l, r}))
+		}
 		if l.typ.kind() == expr.JSON || r.typ.kind() == expr.JSON {
 			mismatch(at, what, l, r)
 		}
 		return call(at, what, "({0} + {1})", cast(at, l, textType), cast(at, r, textType))
 	case "+", "-", "*", "/", "%", "^":
-		if d, ok := e.catalog.(Dialect); ok && name == "/" && d.DividesIntegers() && l.typ.orInt().kind() == expr.Int && r.typ.orInt().kind() == expr.Int {
+		if s, ok := e.catalog.(Session); ok && name == "/" && s.DividesIntegers() && l.typ.orInt().kind() == expr.Int && r.typ.orInt().kind() == expr.Int {
 			return call(at, what, "div({0}, {1})", l, r)
 		}
 		return arithmetic(at, name, l, r)
+	case "&", "|", "#", "<<", ">>":
+		return call(at, what, "sql_"+bitOperators[name]+"({0}, {1})", l, r)
+	case "~", "!~", "~*", "!~*", "~~", "!~~", "~~*", "!~~*":
+		return matchOperator(at, name, l, r, textLiteral("", at))
+	case "^@":
+		return overloaded(at, "starts_with", []*scalar{l, r})
+	case "->":
+		return jsonExtract(at, l, r)
 	case "->>":
-		if r.op != opText && r.op != opNumber || strings.ContainsAny(r.literal, `.$\`) || r.literal == "" || strings.HasPrefix(r.literal, "-") {
-			refuse(r.at, "write a member's name as a string literal, or an index from 0", "this key")
-		}
-		return call(at, what, "get({0}, {1})", l, textLiteral(r.literal, r.at))
+		return jsonText(jsonExtract(at, l, r))
 	case "//":
 		refuse(at, "write div(a, b), because the grammar gives // a lower precedence than +", "%s", what)
 	}
-	refuse(at, seeManual, "%s", what)
+	refuse(at, seeFunctions, "%s", what)
 	return nil
 }
 
@@ -312,12 +330,18 @@ func arithmetic(at offset, name string, l, r *scalar) *scalar {
 	if l.typ.isNumber() || r.typ.isNumber() || l.typ.name == "" {
 		l, r = adapt(l, r), adapt(r, l)
 	}
-	if name == "+" && r.typ.date && l.typ.kind() == expr.Int {
+	if name == "+" && r.typ.date && l.typ.kind() == expr.Int || name == "*" && r.typ == intervalType {
 		l, r = r, l
 	}
 	switch {
 	case l.typ.kind() == expr.String || r.typ.kind() == expr.String: // The engine would concatenate them.
 		mismatch(at, what, l, r)
+	case name == "%":
+		return overloaded(at, "mod", []*scalar{l, r})
+	case l.typ == intervalType && name == "*":
+		return resolve(at, name, []overload{{"si", "sql_multiply({0}, {1})"}, {"sn", "sql_scale({0}, {1})"}}, []*scalar{l, r})
+	case l.typ == intervalType && name == "/":
+		return call(at, what, "sql_scale({0}, 1 / {1})", l, r)
 	case l.typ.date && r.typ.date && name == "-":
 		return call(at, what, "daysBetween({1}, {0})", l, r)
 	case l.typ.date && r.typ.kind() == expr.Int && (name == "+" || name == "-"):

@@ -43,7 +43,7 @@ func newScan(at offset, t *Table) *scan {
 	s := &scan{table: t, at: at}
 	for i := range t.Fields {
 		f := &t.Fields[i]
-		s.columns = append(s.columns, &column{hint: f.Name, typ: typeOfField(f), nullable: f.Nullable, origin: origin{t, i}})
+		s.columns = append(s.columns, &column{hint: f.Name, typ: t.typeOf(f), nullable: f.Nullable, origin: origin{t, i}})
 	}
 	return s
 }
@@ -67,6 +67,9 @@ func (b *binder) fromItem(n *pg.Node, outer *scope, with *withQuery) source {
 		sub := n.RangeSubselect.Subquery.GetSelectStmt()
 		return named(startOf(sub), b.query(sub, outer, with), "", n.RangeSubselect.Alias)
 	case *pg.Node_RangeFunction:
+		if unnestOf(n.RangeFunction) != nil {
+			return b.unnestTable(n.RangeFunction, outer, with)
+		}
 		return b.tableFunction(n.RangeFunction, with)
 	case *pg.Node_JoinExpr:
 		joined := b.join(n.JoinExpr, b.fromItem(n.JoinExpr.Larg, outer, with), outer, with)
@@ -187,7 +190,7 @@ func (b *binder) join(j *pg.JoinExpr, left source, outer *scope, with *withQuery
 	if j.JoinUsingAlias != nil {
 		refuse(at, "remove the alias", "an alias after USING")
 	}
-	if j.Rarg.GetRangeSubselect().GetLateral() {
+	if j.Rarg.GetRangeSubselect().GetLateral() || unnestOf(j.Rarg.GetRangeFunction()) != nil {
 		rightScope = &scope{left.columns, outer}
 	}
 	right := b.fromItem(j.Rarg, rightScope, with)
@@ -206,6 +209,9 @@ func (b *binder) join(j *pg.JoinExpr, left source, outer *scope, with *withQuery
 		e := &exprBinder{binder: b, scope: &scope{all.columns, outer}, with: with, clause: "ON"}
 		conditions = operands(opAnd, condition("ON", e.bind(j.Quals)))
 	}
+	if all.rel = joinInPlace(j, left.rel, right.rel, conditions); all.rel != nil && (j.Larg == nil || b.joinWordOf(j).kind == "") {
+		return merge(at, j.Jointype, all, using)
+	}
 	if correlated := setOf(outputs(left.rel)).among(freeColumns(right.rel)); len(correlated) > 0 {
 		if j.Jointype != pg.JoinType_JOIN_INNER && j.Jointype != pg.JoinType_JOIN_LEFT {
 			fail(at, "use an inner or a left join", "a LATERAL subquery cannot refer to the left side of a right or full join")
@@ -220,18 +226,15 @@ func (b *binder) join(j *pg.JoinExpr, left source, outer *scope, with *withQuery
 		}
 		return merge(at, j.Jointype, all, using)
 	}
-	if i := slices.IndexFunc(conditions, hasSubquery); i >= 0 && j.Jointype != pg.JoinType_JOIN_INNER {
-		refuse(conditions[i].at, "move it to a subquery in FROM", "a subquery in the condition of an outer join")
-	}
 	switch j.Jointype {
 	case pg.JoinType_JOIN_INNER:
 		all.rel = restrict(newJoin(at, innerJoin, left.rel, right.rel), conditions)
 	case pg.JoinType_JOIN_LEFT:
-		all.rel = newJoin(at, leftJoin, left.rel, right.rel, conditions...)
+		all.rel = outerJoin(at, leftJoin, left.rel, right.rel, conditions)
 	case pg.JoinType_JOIN_RIGHT:
-		all.rel = newJoin(at, leftJoin, right.rel, left.rel, conditions...)
+		all.rel = outerJoin(at, leftJoin, right.rel, left.rel, conditions)
 	default:
-		all.rel = newJoin(at, fullJoin, left.rel, right.rel, conditions...)
+		all.rel = outerJoin(at, fullJoin, left.rel, right.rel, conditions)
 	}
 	return merge(at, j.Jointype, all, using)
 }

@@ -1,9 +1,11 @@
 package sql
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -21,10 +23,11 @@ type interval struct {
 }
 
 var (
-	intervalPart  = regexp.MustCompile(`^\s*([-+]?\d{1,12})\s*([a-z]*)\s*`)
+	intervalPart  = regexp.MustCompile(`^\s*([-+]?\d{1,12}(?:\.\d+)?)\s*([a-z]*)\s*`)
+	intervalClock = regexp.MustCompile(`(-?)(\d+):([0-5]\d)(?::([0-5]\d(?:\.\d+)?))?\s*$`)
 	intervalUnits = map[string]interval{
-		"year": {months: 12}, "quarter": {months: 3}, "month": {months: 1}, "mon": {months: 1}, "week": {rest: 7 * 24 * time.Hour}, "day": {rest: 24 * time.Hour},
-		"hour": {rest: time.Hour}, "minute": {rest: time.Minute}, "min": {rest: time.Minute}, "second": {rest: time.Second}, "sec": {rest: time.Second},
+		"year": {months: 12}, "quarter": {months: 3}, "month": {months: 1}, "week": {rest: 7 * 24 * time.Hour}, "day": {rest: 24 * time.Hour},
+		"hour": {rest: time.Hour}, "minute": {rest: time.Minute}, "second": {rest: time.Second},
 		"millisecond": {rest: time.Millisecond}, "microsecond": {rest: time.Microsecond},
 	}
 	// intervalFields maps the parser's bit for the unit in INTERVAL '3' DAY to that unit.
@@ -33,20 +36,29 @@ var (
 
 const intervalHint = "write whole numbers with units, as in INTERVAL '1 year 2 months' or INTERVAL '90' DAY"
 
-// parseInterval parses a text such as "1 day 2 hours". If unit is not empty, the text is just a number.
+// unitNamed returns the singular of a unit, without abbreviation.
+func unitNamed(word string) string {
+	short := map[string]string{"y": "year", "mon": "month", "w": "week", "d": "day", "h": "hour", "m": "minute", "min": "minute", "s": "second", "sec": "second", "ms": "millisecond", "us": "microsecond"}
+	singular := strings.TrimSuffix(word, "s")
+	return cmp.Or(short[word], short[singular], singular)
+}
+
+// parseInterval parses a text such as "1 day 2 hours". If unit is not empty, the text is just a whole number.
 func parseInterval(text, unit string, at offset) (v interval) {
-	rest := strings.ToLower(text) + unit
+	rest := intervalClock.ReplaceAllString(strings.ToLower(text), "${1}${2}h ${1}${3}m ${1}0${4}s") + unit
 	for first := true; first || rest != ""; first = false {
 		m := intervalPart.FindStringSubmatch(rest)
 		if m == nil {
 			fail(at, intervalHint, "%q is not a supported interval", text)
 		}
-		one, known := intervalUnits[strings.TrimSuffix(m[2], "s")]
-		n, _ := strconv.ParseInt(m[1], 10, 64) // It has at most 12 digits.
-		if !known || math.Abs(float64(v.rest)+float64(n)*float64(one.rest)) > 0.99*math.MaxInt64 {
+		one, known := intervalUnits[unitNamed(m[2])]
+		n, _ := strconv.ParseFloat(m[1], 64) // The pattern allows only numbers.
+		whole, fraction := math.Modf(n)
+		if !known || fraction != 0 && (one.months != 0 || unit != "") || math.Abs(float64(v.rest)+n*float64(one.rest)) > 0.99*math.MaxInt64 {
 			fail(at, intervalHint, "%q is not a supported interval", text)
 		}
-		v.months, v.rest, rest = v.months+n*one.months, v.rest+time.Duration(n)*one.rest, rest[len(m[0]):]
+		v.rest += time.Duration(whole)*one.rest + time.Duration(fraction*float64(one.rest)).Round(time.Microsecond)
+		v.months, rest = v.months+int64(whole)*one.months, rest[len(m[0]):]
 	}
 	return v
 }
@@ -54,7 +66,7 @@ func parseInterval(text, unit string, at offset) (v interval) {
 // intervalLiteral returns the value of n if it is an INTERVAL literal.
 func intervalLiteral(n *pg.Node) (_ interval, ok bool) {
 	c := n.GetTypeCast()
-	if c.GetArg().GetAConst().GetSval() == nil || builtinName(c.TypeName.Names) != "interval" {
+	if c.GetArg().GetAConst().GetSval() == nil || builtinName(c.TypeName.Names) != "interval" || len(c.TypeName.ArrayBounds) > 0 {
 		return interval{}, false
 	}
 	unit := ""
@@ -68,16 +80,85 @@ func intervalLiteral(n *pg.Node) (_ interval, ok bool) {
 
 func (v interval) duration(at offset) *scalar {
 	if v.months != 0 {
-		refuse(at, "add it to a date or a timestamp", "an interval with months or years in this place")
+		refuseMonths(at)
 	}
-	return constant(fmt.Sprintf(`duration("%dns")`, v.rest), valueType{name: "duration"}, at)
+	return constant(fmt.Sprintf(`duration("%dns")`, v.rest), intervalType, at)
 }
 
-// shift adds an interval to a time, or subtracts it if sign is -1.
-func (v interval) shift(at offset, t *scalar, sign int64) *scalar {
+func refuseMonths(at offset) {
+	refuse(at, "add it to a date or a timestamp", "an interval with months or years in this place")
+}
+
+// computedInterval is like interval, for an expression.
+type computedInterval struct {
+	months *scalar // may be nil
+	rest   *scalar
+}
+
+// unitCount is an argument of make_interval, or that of a function such as to_days.
+type unitCount struct {
+	unit  interval
+	count *pg.Node
+}
+
+// intervalCounts returns the arguments of a function that makes an interval, and nil for any other function.
+func intervalCounts(f *pg.FuncCall) (counts []unitCount) {
+	name := builtinName(f.GetFuncname())
+	if unit, ok := intervalUnits[strings.TrimSuffix(strings.TrimPrefix(name, "to_"), "s")]; ok && strings.HasPrefix(name, "to_") && len(f.Args) == 1 {
+		return []unitCount{{unit, f.Args[0]}}
+	}
+	if name != "make_interval" {
+		return nil
+	}
+	params := []string{"years", "months", "weeks", "days", "hours", "mins", "secs"}
+	for i, n := range f.Args {
+		if named := n.GetNamedArgExpr(); named != nil {
+			i, n = slices.Index(params, named.Name), named.Arg
+		}
+		if i < 0 || i >= len(params) {
+			fail(positionOf(n), "the parameters are "+strings.Join(params, ", "), "make_interval has no such parameter")
+		}
+		counts = append(counts, unitCount{intervalUnits[unitNamed(params[i])], n})
+	}
+	return counts
+}
+
+func (e *exprBinder) sumUnits(at offset, counts []unitCount) computedInterval {
+	v := computedInterval{rest: interval{}.duration(at)}
+	for _, c := range counts {
+		if n := adapt(e.bind(c.count), intLiteral(0, at)); c.unit.months == 0 {
+			v.rest = arithmetic(at, "+", v.rest, arithmetic(at, "*", c.unit.duration(at), n))
+		} else {
+			v.months = arithmetic(at, "+", cmp.Or(v.months, intLiteral(0, at)), arithmetic(at, "*", intLiteral(c.unit.months, at), n))
+		}
+	}
+	return v
+}
+
+// withMonths binds n if it is an interval with months, or a multiple of one.
+func (e *exprBinder) withMonths(n *pg.Node) (_ computedInterval, ok bool) {
+	at := positionOf(n)
+	if v, _ := intervalLiteral(n); v.months != 0 {
+		return computedInterval{intLiteral(v.months, at), interval{rest: v.rest}.duration(at)}, true
+	}
+	if counts := intervalCounts(n.GetFuncCall()); slices.ContainsFunc(counts, func(c unitCount) bool { return c.unit.months != 0 }) {
+		return e.sumUnits(at, counts), true
+	}
+	if product := n.GetAExpr(); product.GetKind() == pg.A_Expr_Kind_AEXPR_OP && product.Lexpr != nil && builtinName(product.Name) == "*" {
+		for _, factors := range [][2]*pg.Node{{product.Lexpr, product.Rexpr}, {product.Rexpr, product.Lexpr}} {
+			if v, ok := e.withMonths(factors[0]); ok {
+				times := adapt(e.bind(factors[1]), v.months)
+				return computedInterval{arithmetic(at, "*", v.months, times), arithmetic(at, "*", v.rest, times)}, true
+			}
+		}
+	}
+	return computedInterval{}, false
+}
+
+// shift adds an interval to a time, or subtracts it. sign is + or -.
+func (v computedInterval) shift(at offset, t *scalar, sign string) *scalar {
 	if t.typ.kind() != expr.Time {
 		t = adapt(t, zero(timeType, at))
 	}
-	t = call(at, "adding months", "addMonths({0}, {1})", t, intLiteral(sign*v.months, at))
-	return call(at, "adding an interval", "({0} + {1})", t, interval{rest: time.Duration(sign) * v.rest}.duration(at))
+	return arithmetic(at, sign, call(at, "adding months", addMonths, t, call(at, "adding months", "("+sign+"{0})", v.months)), v.rest)
 }

@@ -2,34 +2,97 @@ package sql
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	pg "github.com/sqlc-dev/oliphant"
-
-	"github.com/runink/runink/pipeline/expr"
 )
 
-// like binds LIKE or ILIKE. Without ESCAPE, no character is an escape.
-func (e *exprBinder) like(at offset, value *scalar, patternNode *pg.Node, ignoreCase bool) *scalar {
-	escape := textLiteral("", at)
-	if f := patternNode.GetFuncCall(); builtinName(f.GetFuncname()) == "like_escape" && len(f.Args) == 2 {
-		patternNode, escape = f.Args[0], e.bind(f.Args[1])
+// patternTest binds LIKE, ILIKE or SIMILAR TO. The parser turns ESCAPE into a call around the pattern.
+func (e *exprBinder) patternTest(n *pg.A_Expr, operator string) *scalar {
+	at, nodes := n.Location, []*pg.Node{n.Rexpr}
+	if f := n.Rexpr.GetFuncCall(); len(f.GetArgs()) > 0 && slices.Contains([]string{"like_escape", "similar_to_escape"}, builtinName(f.Funcname)) {
+		nodes = f.Args
 	}
-	pattern := e.bind(patternNode)
-	switch {
-	case pattern.op == opNull || escape.op == opNull:
-		return null(boolType, at)
+	value, args := e.bind(n.Lexpr), e.bindAll(nodes)
+	// SIMILAR TO takes a regular expression in DuckDB. In PostgreSQL, % is a wildcard.
+	if n.Kind == pg.A_Expr_Kind_AEXPR_SIMILAR && (len(args) > 1 || strings.Contains(args[0].literal, "%")) {
+		refuse(at, "write a regular expression, with .* for any text, or use LIKE", "SIMILAR TO with %% or ESCAPE")
+	}
+	return matchOperator(at, operator, value, args[0], append(args, textLiteral("", at))[1])
+}
+
+// matchOperator binds ~, and ~~ which is LIKE. A ! before the operator negates it, and a * after it ignores case.
+func matchOperator(at offset, operator string, value, pattern, escape *scalar) *scalar {
+	args := overload{params: "ttt"}.accept([]*scalar{value, pattern, escape}, false)
+	if args == nil {
+		mismatch(at, "matching a pattern", value, pattern)
+	}
+	operator, negated := strings.CutPrefix(operator, "!")
+	switch operator {
+	case "~":
+		return negatedIf(negated, regexpFunction(at, "regexp_full_match", args[:2]))
+	case "~*":
+		return negatedIf(negated, regexpFunction(at, "regexp_matches", append(args[:2], textLiteral("i", at))))
+	}
+	return negatedIf(negated, like(at, args[0], args[1], args[2], operator == "~~*"))
+}
+
+// regexpParams holds the parameters of the functions of regular expressions. A text with options may follow them.
+var regexpParams = map[string]string{
+	"regexp_matches": "tt", "regexp_full_match": "tt", "regexp_replace": "ttt", "regexp_extract": "tti", "regexp_extract_all": "tti", "regexp_split_to_array": "tt",
+}
+
+// regexpFunction binds a function of regular expressions. It returns nil for any other call.
+func regexpFunction(at offset, name string, args []*scalar) *scalar {
+	params, options := regexpParams[name], textLiteral("", at)
+	if params == "tti" && len(args) == 2 {
+		args = append(args, intLiteral(0, at))
+	} else if len(args) == len(params)+1 {
+		args, options = args[:len(params)], args[len(params)]
+	}
+	if args = (overload{params: params}).accept(args, false); len(args) == 0 {
+		return nil
+	}
+	flags := options.literal
+	if name == "regexp_replace" {
+		flags, args = strings.ReplaceAll(flags, "g", ""), append(args, boolLiteral(strings.Contains(flags, "g"), at))
+	}
+	if options.op != opText || strings.Trim(flags, "cis") != "" {
+		refuse(options.at, "write a literal with the letters c, i and s, and g for regexp_replace", "this option of %s", name)
+	}
+	before, after := strings.NewReplacer("c", "(?-i)", "i", "(?i)", "s", "(?s)").Replace(flags), ""
+	if name == "regexp_full_match" {
+		name, before, after = "regexp_matches", before+"^(?:", ")$"
+	}
+	if pattern := args[1]; pattern.op != opText {
+		args[1] = call(at, name, "("+quoted(before)+" + {0} + "+quoted(after)+")", pattern)
+	} else if _, err := regexp.Compile(pattern.literal); err != nil {
+		fail(pattern.at, "the syntax is that of RE2", "%v", err)
+	} else {
+		args[1] = textLiteral(before+pattern.literal+after, pattern.at)
+	}
+	if name == "regexp_matches" && args[1].op == opText {
+		return call(at, name, "({0} matches {1})", args...)
+	}
+	s := callAll(at, name, args)
+	if s.typ == jsonType {
+		return fromJSON(s, listOf(textType))
+	}
+	return s
+}
+
+// like is LIKE or ILIKE. A literal pattern becomes the cheapest test that is equivalent.
+func like(at offset, value, pattern, escape *scalar, ignoreCase bool) *scalar {
+	fold, foldValue := func(text string) string { return text }, func(s *scalar) *scalar { return s }
+	if ignoreCase {
+		fold, foldValue = strings.ToLower, func(s *scalar) *scalar { return call(at, "ILIKE", "lower({0})", s) }
+	}
+	switch value = foldValue(value); {
 	case pattern.op != opText || escape.op != opText:
-		refuse(pattern.at, "use starts_with, ends_with or contains", "a pattern that is not a string literal")
+		return callAll(at, "like", []*scalar{value, foldValue(pattern), foldValue(escape)})
 	case len([]rune(escape.literal)) > 1:
 		fail(escape.at, "use one character", "the escape is too long")
-	}
-	if value = adapt(value, pattern); value.typ.kind() != expr.String {
-		mismatch(at, "LIKE", value, pattern)
-	}
-	fold := func(text string) string { return text }
-	if ignoreCase {
-		value, fold = call(at, "ILIKE", "lower({0})", value), strings.ToLower
 	}
 	// The pattern consists of texts between the percent signs.
 	texts, regex, escaped, hasUnderscore := []string{""}, "", false, false

@@ -41,7 +41,7 @@ func isTrue(s *scalar) *scalar { return coalesce(s.at, s, boolLiteral(false, s.a
 // choose is CASE WHEN condition THEN yes ELSE no END.
 func choose(condition, yes, no *scalar) *scalar {
 	arms, typ := unify(condition.at, "CASE", yes, no)
-	return keepDate(call(condition.at, "CASE", "({0} ? {1} : {2})", condition, arms[0], arms[1]), typ)
+	return keepType(call(condition.at, "CASE", "({0} ? {1} : {2})", condition, arms[0], arms[1]), typ)
 }
 
 func coalesce(at offset, list ...*scalar) *scalar {
@@ -50,15 +50,15 @@ func coalesce(at offset, list ...*scalar) *scalar {
 	for _, s := range slices.Backward(list[:len(list)-1]) {
 		result = call(at, "COALESCE", "({0} ?? {1})", s, result)
 	}
-	return keepDate(result, typ)
+	return keepType(result, typ)
 }
 
-// keepDate makes the result of choosing among dates a date again.
-func keepDate(s *scalar, typ valueType) *scalar {
+// keepType gives the result of choosing among values their type, of which the engine knows only a part.
+func keepType(s *scalar, typ valueType) *scalar {
 	if typ.date {
 		return call(s.at, "a date", "date({0})", s)
 	}
-	return s.as(valueType{name: s.typ.name})
+	return s.described(typ)
 }
 
 var comparisons = map[string]struct{ inExpr, negated string }{
@@ -71,7 +71,7 @@ func compare(at offset, operator string, l, r *scalar) *scalar {
 		l, r = cast(at, l, intType), cast(at, r, intType)
 	}
 	if l.typ.kind() == expr.JSON || r.typ.kind() == expr.JSON { // Equal values can have different texts.
-		refuse(at, "compare a member, as in x->>'name'", "comparing nested values")
+		refuse(at, "compare a member, as in x.name or x->>'name'", "comparing nested values")
 	}
 	s := call(at, "operator "+operator, "({0} "+comparisons[operator].inExpr+" {1})", shortLiteral(l, r), shortLiteral(r, l))
 	if operator == "=" {
@@ -83,7 +83,7 @@ func compare(at offset, operator string, l, r *scalar) *scalar {
 // same is IS NOT DISTINCT FROM.
 func same(at offset, l, r *scalar) *scalar {
 	args := compare(at, "=", l, r).args
-	return call(at, "IS DISTINCT FROM", "(({0} == {1}) ?? ({0} == nil and {1} == nil))", args...).with(opSame)
+	return call(at, "IS DISTINCT FROM", "(sql_ordered({0} == {1}) ?? ({0} == nil and {1} == nil))", args...).with(opSame)
 }
 
 // condition checks that the expression of a clause is a condition.

@@ -146,7 +146,7 @@ func (l *lowerer) derive(in stream, columns []*column, values []*scalar) stream 
 	}
 	out := l.add(values[0].at, "derive", in)
 	for i, c := range columns {
-		l.define(&out, c, values[i].text(in.names))
+		l.define(&out, c, values[i].columnText(in.names))
 	}
 	return out
 }
@@ -266,6 +266,8 @@ func (l *lowerer) node(r relation, needed []*column) stream {
 	switch r := r.(type) {
 	case *scan:
 		return l.scan(r, need)
+	case *explode:
+		return l.explode(r, needed)
 	case *series:
 		field := l.newName(r.number.hint)
 		out := l.add(r.at, "", stream{fields: []string{field}, names: map[*column]string{r.number: field}})

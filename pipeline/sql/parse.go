@@ -42,7 +42,7 @@ func parse(text string) (*pg.SelectStmt, map[offset]string, []joinWord) {
 	}
 	checkTokens(text, scanned.Tokens)
 	text, joins := extractJoinWords(text, scanned.Tokens)
-	tree, err := pg.Parse(text)
+	tree, err := pg.Parse(respell(text, scanned.Tokens, params))
 	if err != nil {
 		syntaxError(text, err)
 	}
@@ -60,7 +60,7 @@ func parse(text string) (*pg.SelectStmt, map[offset]string, []joinWord) {
 // replaceParams replaces each ${name} outside strings and comments with $1, padded to the same length.
 func replaceParams(text string) (string, map[offset]string) {
 	if !strings.Contains(text, "${") {
-		return text, nil
+		return text, map[offset]string{}
 	}
 	// The scanner does not accept the syntax, so it scans a copy in which every candidate has been replaced.
 	candidates, names := []byte(text), map[offset]string{}
@@ -86,6 +86,40 @@ func replaceParams(text string) (string, map[offset]string) {
 		}
 	}
 	return string(replaced), params
+}
+
+const (
+	// tryCastWord marks the offset of a TRY_CAST among those of the parameters.
+	tryCastWord = "TRY CAST"
+	// allColumns is the name that stands for ALL in GROUP BY and ORDER BY.
+	allColumns = "\x01"
+)
+
+// respell replaces some of DuckDB's syntax with PostgreSQL's. All offsets stay the same.
+func respell(text string, tokens []*pg.ScanToken, params map[offset]string) string {
+	out := []byte(text)
+	word := func(i int) string {
+		if i < 0 || i >= len(tokens) {
+			return ""
+		}
+		return strings.ToLower(text[tokens[i].Start:tokens[i].End])
+	}
+	for i, t := range tokens {
+		switch w := word(i); {
+		case w == "try_cast" && word(i+1) == "(":
+			params[t.Start] = tryCastWord
+			copy(out[t.Start:], "cast    ")
+		case w == "==":
+			copy(out[t.Start:], "= ")
+		case w == "all" && word(i-1) == "by":
+			copy(out[t.Start:], `"`+allColumns+`"`)
+		case w == "interval" && intervalUnits[strings.TrimSuffix(word(i+2), "s")] != interval{} && tokens[i+1].Token == pg.Token_ICONST:
+			if room, literal := out[t.End:tokens[i+2].End], "'"+word(i+1)+word(i+2)+"'"; len(literal) <= len(room) {
+				copy(room, literal+strings.Repeat(" ", len(room)))
+			}
+		}
+	}
+	return string(out)
 }
 
 func checkTokens(text string, tokens []*pg.ScanToken) {
@@ -126,9 +160,11 @@ var dialectHints = []struct {
 	pattern, hint string
 }{
 	{`\bqualify\b`, "compute the window function in a subquery, and filter it with WHERE"},
-	{`\b(group|order)\s+by\s+all\b`, "list the columns, or their numbers"},
 	{`\*\s+(exclude|replace|except)\b`, "list the columns"},
-	{`\btry_cast\b`, "use CAST; a row whose value cannot be converted is rejected"},
+	{`\binterval\s*[-(]`, "multiply an interval, as in n * INTERVAL '1 day'"},
+	{`\w\([^()]*\)[.\[]`, "put brackets around a call before you select a part of it, as in (string_split(a, ','))[1]"},
+	{`[\s(,]\[`, "write a list as ARRAY[1, 2]"},
+	{`\{\s*'?\w+'?\s*:`, "write a struct as struct_pack(a := 1)"},
 	{`\b(ignore|respect)\s+nulls\b`, "window functions always include nulls"},
 	{`\b(from|join)\s+'`, "write read('file') to read a file"},
 	{"`", `quote a name with "`},

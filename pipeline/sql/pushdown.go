@@ -56,6 +56,9 @@ func (o *optimizer) pushInto(r relation, conditions []*scalar) relation {
 		a := *r.aggregate
 		a.in = o.pushDown(a.in, nil)
 		return where(&subtotals{&a, r.levels}, conditions...)
+	case *explode:
+		below, above := partition(conditions, setOf(outputs(r.in)).covers)
+		return where(r.over(o.pushDown(r.in, below)), above...)
 	case *timeWindows:
 		r.refuseUngrouped()
 	case *window:

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"math/big"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -99,7 +98,7 @@ func canonicalValue(cell *string) string {
 		v, _ := exact.Float64()
 		return strconv.FormatFloat(v, 'g', 12, 64)
 	}
-	if at, err := time.Parse(time.RFC3339Nano, *cell); err == nil {
+	if at, err := time.Parse("2006-01-02T15:04:05", strings.TrimSuffix(*cell, "Z")); err == nil {
 		return strconv.Quote(at.Format("2006-01-02 15:04:05.999999"))
 	}
 	return strconv.Quote(*cell)
@@ -141,18 +140,18 @@ func TestQueriesGiveTheRowsOfDuckDB(t *testing.T) {
 	d := newDatabase(t, map[string]string{
 		"orders": fmt.Sprintf("FROM read_csv(%s, types = {amount: 'DECIMAL(9, 2)', pieces: 'INTEGER'})", duckdb.Quote(data+"/orders.csv")),
 		"shops":  "FROM " + duckdb.Quote(data+"/shops.csv"),
+		"carts":  "FROM " + duckdb.Quote(data+"/carts.jsonl"),
+		"times":  "FROM " + duckdb.Quote(data+"/times.csv"),
 	})
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for query := range strings.Lines(string(text)) {
-				if query = strings.TrimSpace(query); query != "" && !strings.HasPrefix(query, "--") {
-					d.check(t, query)
-				}
+			for _, query := range queriesIn(t, filepath.Base(file)) {
+				d.check(t, query)
 			}
 		})
+	}
+	d.dir = copyOfTestdata(t)
+	for _, query := range queriesIn(t, "nested.sql") {
+		d.check(t, "/* from JSON lines */ "+query)
 	}
 }

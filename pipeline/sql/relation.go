@@ -225,6 +225,8 @@ func inputs(r relation) []relation {
 		return []relation{r.in}
 	case *window:
 		return []relation{r.in}
+	case *explode:
+		return []relation{r.in}
 	case *timeWindows:
 		return []relation{r.in}
 	case *subtotals:
@@ -244,6 +246,8 @@ func defines(r relation) []*column {
 	switch r := r.(type) {
 	case *scan:
 		return r.columns
+	case *explode:
+		return []*column{r.element}
 	case *series:
 		return []*column{r.number}
 	case *reuse:

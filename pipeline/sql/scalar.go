@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,8 +14,13 @@ import (
 
 // valueType is the type of a value. The zero value is the type of NULL, which has none until it meets another value.
 type valueType struct {
-	name string // a plan type
-	date bool   // a time without a time of day
+	name  string // a plan type
+	date  bool   // a time without a time of day
+	zoned bool   // a timestamp with a time zone
+	// shape is the text of a nested value's plan.Shape, unless the name says all. sampled is true if the shape comes from
+	// the first rows of a file.
+	shape   string
+	sampled bool
 }
 
 var (
@@ -24,10 +30,22 @@ var (
 	textType  = valueType{name: "string"}
 	timeType  = valueType{name: "time"}
 	dateType  = valueType{name: "time", date: true}
+	zonedType = valueType{name: "time", zoned: true}
+	realType  = valueType{name: "float32"}
+	jsonType  = valueType{name: "json"}
+
+	intervalType = valueType{name: "duration"}
 )
 
 func typeOfField(f *plan.Field) valueType {
-	return valueType{f.Type, f.Type == "time" && f.Layout == time.DateOnly}
+	t := valueType{name: f.Type}
+	if t.kind() == expr.JSON {
+		t.shape = f.Stored
+	} else if t.kind() == expr.Time {
+		hasOffset := f.Layout == "" || strings.Contains(f.Layout, "07") || strings.Contains(f.Layout, "MST")
+		t.date, t.zoned = f.Layout == time.DateOnly, hasOffset && f.Storage().Zone != plan.Local && !f.Storage().Int96
+	}
+	return t
 }
 
 func (t valueType) kind() expr.Kind {
@@ -44,8 +62,13 @@ func (t valueType) isNumber() bool {
 
 // String returns the type's name in SQL.
 func (t valueType) String() string {
-	if t.date {
+	switch {
+	case t.date:
 		return "date"
+	case t.isList():
+		return t.element().String() + "[]"
+	case t.shape != "":
+		return shapeOf(t).Type
 	}
 	return map[expr.Kind]string{
 		0: "null", expr.Bool: "boolean", expr.Int: "integer", expr.Float: "double", expr.String: "text", expr.Time: "timestamp",
@@ -92,6 +115,7 @@ type scalar struct {
 	column   *column   // for opColumn
 	literal  string    // the value of an opText, or the digits of an opNumber
 	subquery *subquery // for opSubquery
+	path     string    // for a part of a nested value: the subscripts that select it from the argument
 
 	typ         valueType
 	returnsNull bool // even if no argument is null
@@ -147,7 +171,7 @@ func null(typ valueType, at offset) *scalar {
 func zero(typ valueType, at offset) *scalar {
 	text := map[expr.Kind]string{
 		0: "0", expr.Bool: "false", expr.Int: "0", expr.Float: "0.0", expr.String: `""`, expr.Time: `time("1970-01-01")`,
-		expr.Duration: `duration("0s")`, expr.JSON: `json("0")`,
+		expr.Duration: `duration("0s")`, expr.JSON: withPlanType(`json("[]")`, typ),
 	}[typ.kind()]
 	if scale, ok := plan.Scale(typ.name); ok {
 		text = fmt.Sprintf("decimal(0, %d)", scale)
@@ -179,7 +203,8 @@ func tryCall(at offset, template string, args ...*scalar) (*scalar, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.typ = valueType{n.PlanType(), n.Layout() == time.DateOnly}
+	s.typ = valueType{name: n.PlanType(), date: n.Layout() == time.DateOnly}
+	s.typ.zoned = s.typ == timeType && slices.ContainsFunc(args, func(a *scalar) bool { return a.typ.zoned })
 	if n.HasDecimalProduct() {
 		s.typ.name = plan.WideDecimal(n.Scale)
 	}
@@ -201,10 +226,40 @@ func (t valueType) orInt() valueType {
 // call is like tryCall. what names the operation in the error.
 func call(at offset, what, template string, args ...*scalar) *scalar {
 	s, err := tryCall(at, template, args...)
-	if err != nil {
+	if invalid, ok := errors.AsType[expr.ValueError](err); ok {
+		fail(at, seeFunctions, "%s: %v", what, invalid)
+	} else if err != nil {
 		mismatch(at, what, args...)
 	}
 	return s
+}
+
+// callAll calls a function of package sqlfn.
+func callAll(at offset, function string, args []*scalar) *scalar {
+	return call(at, "function "+function, "sql_"+function+"("+placeholders(0, len(args))+")", args...)
+}
+
+func placeholders(first, count int) string {
+	list := make([]string, count)
+	for i := range list {
+		list[i] = "{" + strconv.Itoa(first+i) + "}"
+	}
+	return strings.Join(list, ", ")
+}
+
+// infallible records that a new operation fails only if an argument does, although package expr cannot tell.
+func infallible(s *scalar) *scalar {
+	s.canFail = slices.ContainsFunc(s.args, func(a *scalar) bool { return a.canFail })
+	return s
+}
+
+// described is like as, but keeps the plan type that the engine gives to s.
+func (s *scalar) described(typ valueType) *scalar {
+	if typ.isList() {
+		typ.shape = shapeOf(typ).String()
+	}
+	typ.name = s.typ.name
+	return s.as(typ)
 }
 
 func mismatch(at offset, what string, args ...*scalar) {
@@ -252,7 +307,15 @@ func (s *scalar) text(names map[*column]string) string {
 	if s.op == opColumn {
 		return names[s.column]
 	}
-	return s.print(func(i int) string { return s.args[i].text(names) })
+	text := s.print(func(i int) string { return s.args[i].text(names) })
+	if s.typ == boolType && infix(s) != "" && hasFloat(s.args) { // SQL has its own rule for comparing NaN.
+		return "sql_ordered" + text
+	}
+	return text
+}
+
+func hasFloat(list []*scalar) bool {
+	return slices.ContainsFunc(list, func(s *scalar) bool { return s.typ.kind() == expr.Float })
 }
 
 func (s *scalar) nullable() bool {

@@ -87,8 +87,9 @@ func (b *binder) selectFrom(s *pg.SelectStmt, rel relation, e *exprBinder) query
 	if s.WhereClause != nil {
 		rel = restrict(rel, operands(opAnd, condition("WHERE", e.in("WHERE").bind(s.WhereClause))))
 	}
-	e.grouping, e.windows = &grouping{}, &windows{}
+	e.grouping, e.windows, e.expansion = &grouping{}, &windows{}, &expansion{}
 	targets := e.targets(s.TargetList)
+	s = e.expandAll(s, targets)
 	var having []*scalar
 	if s.HavingClause != nil {
 		h := *e
@@ -111,7 +112,7 @@ func (b *binder) selectFrom(s *pg.SelectStmt, rel relation, e *exprBinder) query
 		rel, above = e.group(s, rel, targets)
 	}
 	rel = restrict(rel, mapAll(having, above))
-	rel = e.windows.apply(rel, above)
+	rel = e.expansion.apply(e.windows.apply(rel, above), above)
 	rel, columns := compute(rel, mapAll(values, above)...)
 	for i := range orderings {
 		orderings[i].value = above(orderings[i].value)
@@ -138,6 +139,31 @@ func (b *binder) selectFrom(s *pg.SelectStmt, rel relation, e *exprBinder) query
 	return q
 }
 
+// expandAll replaces GROUP BY ALL and ORDER BY ALL with the numbers of the targets.
+func (e *exprBinder) expandAll(s *pg.SelectStmt, targets []target) *pg.SelectStmt {
+	isAll := func(n *pg.Node) bool { return slices.Equal(names(n.GetColumnRef().GetFields()), []string{allColumns}) }
+	out := &pg.SelectStmt{
+		TargetList: s.TargetList, DistinctClause: s.DistinctClause, GroupClause: s.GroupClause, GroupDistinct: s.GroupDistinct, HavingClause: s.HavingClause,
+		SortClause: s.SortClause, LimitCount: s.LimitCount, LimitOffset: s.LimitOffset, LimitOption: s.LimitOption,
+	}
+	if len(s.GroupClause) == 1 && isAll(s.GroupClause[0]) {
+		out.GroupClause = nil
+		for i, t := range targets {
+			if !t.value.constant && !setOf(resultColumns(e.grouping.calls)).touches(t.value) {
+				out.GroupClause = append(out.GroupClause, pg.MakeAConstIntNode(int64(i+1), t.value.at))
+			}
+		}
+	}
+	if len(s.SortClause) == 1 && isAll(s.SortClause[0].GetSortBy().Node) {
+		by := s.SortClause[0].GetSortBy()
+		out.SortClause = nil
+		for i, t := range targets {
+			out.SortClause = append(out.SortClause, pg.MakeSortByNode(pg.MakeAConstIntNode(int64(i+1), t.value.at), by.SortbyDir, by.SortbyNulls, by.Location))
+		}
+	}
+	return out
+}
+
 func mapAll(list []*scalar, f func(*scalar) *scalar) []*scalar {
 	out := make([]*scalar, len(list))
 	for i, s := range list {
@@ -149,7 +175,7 @@ func mapAll(list []*scalar, f func(*scalar) *scalar) []*scalar {
 // groupable checks that rows can be grouped by some columns.
 func groupable(at offset, keys []*column) []*column {
 	if i := slices.IndexFunc(keys, func(c *column) bool { return c.typ.kind() == expr.JSON }); i >= 0 {
-		refuse(at, "use a member, as in x->>'name'", "grouping or sorting by the nested value %q", keys[i].hint)
+		refuse(at, "use a member, as in x.name or x->>'name'", "grouping or sorting by the nested value %q", keys[i].hint)
 	}
 	return keys
 }
@@ -168,11 +194,26 @@ func (e *exprBinder) targets(list []*pg.Node) (targets []target) {
 		if len(columns) == 0 && table == "" {
 			fail(t.Location, "add FROM", "SELECT * has no table")
 		} else if len(columns) == 0 {
-			(&scope{columns: e.scope.columns}).unknownColumn(t.Location, table, "*")
+			targets = append(targets, e.members(t.Location, fields[:len(fields)-1])...)
 		}
 		for _, c := range columns {
 			targets = append(targets, target{c.name, columnRef(c.column, t.Location)})
 		}
+	}
+	return targets
+}
+
+// members expands name.* for a struct.
+func (e *exprBinder) members(at offset, path []*pg.Node) (targets []target) {
+	if name := names(path)[0]; len(path) == 1 && e.scope.find(at, "", name) == nil {
+		(&scope{columns: e.scope.columns}).unknownColumn(at, name, "*")
+	}
+	whole := e.column(&pg.ColumnRef{Fields: path, Location: at})
+	for _, name := range memberNames(whole.typ) {
+		targets = append(targets, target{name, member(at, whole, name)})
+	}
+	if targets == nil {
+		fail(at, "put a table or a struct before .*", "a value of type %s has no known members", whole.typ)
 	}
 	return targets
 }
@@ -188,6 +229,9 @@ func (e *exprBinder) defaultName(n *pg.Node) string {
 		return path[len(path)-1]
 	case *pg.Node_FuncCall:
 		return builtinName(n.FuncCall.Funcname)
+	case *pg.Node_AIndirection:
+		steps := names(n.AIndirection.Indirection)
+		return cmp.Or(steps[len(steps)-1], e.defaultName(n.AIndirection.Arg))
 	case *pg.Node_TypeCast:
 		return e.defaultName(n.TypeCast.Arg)
 	}

@@ -21,14 +21,23 @@ type subqueryKind int
 const (
 	scalarSubquery subqueryKind = iota
 	existsSubquery
-	anySubquery // the scalar's argument is compared with each row
+	anySubquery // the scalar's arguments are compared with each row
 )
 
 type subquery struct {
 	kind     subqueryKind
 	rel      relation
-	value    *scalar // its only result, unless it is an existsSubquery
-	operator string  // for an anySubquery
+	values   []*scalar // its results
+	operator string    // for an anySubquery
+}
+
+// matches returns the conditions under which a row of an anySubquery matches the tested values.
+func (sub *subquery) matches(at offset, tested []*scalar) []*scalar {
+	return operands(opAnd, compareRows(at, sub.operator, tested, sub.values))
+}
+
+func anyNullable(a, b []*scalar) bool {
+	return slices.ContainsFunc(slices.Concat(a, b), (*scalar).nullable)
 }
 
 func hasSubquery(s *scalar) bool {
@@ -38,16 +47,19 @@ func hasSubquery(s *scalar) bool {
 func (e *exprBinder) subquery(n *pg.SubLink) *scalar {
 	at := n.Location
 	q := e.query(n.Subselect.GetSelectStmt(), e.scope, e.with)
-	sub := &subquery{rel: q.rel, value: columnRef(q.outputs[0].column, at)}
+	sub := &subquery{rel: q.rel}
+	for _, o := range q.outputs {
+		sub.values = append(sub.values, columnRef(o.column, at))
+	}
 	s := &scalar{op: opSubquery, subquery: sub, typ: boolType, returnsNull: true, size: 1, at: at}
 	switch n.SubLinkType {
 	case pg.SubLinkType_EXISTS_SUBLINK:
 		sub.kind, s.returnsNull = existsSubquery, false
 		return s
 	case pg.SubLinkType_EXPR_SUBLINK:
-		s.typ = sub.value.typ
+		s.typ = sub.values[0].typ
 	case pg.SubLinkType_ANY_SUBLINK, pg.SubLinkType_ALL_SUBLINK:
-		sub.kind, sub.operator, s.args = anySubquery, "=", []*scalar{e.bind(n.Testexpr)}
+		sub.kind, sub.operator, s.args = anySubquery, "=", e.row(n.Testexpr)
 		if len(n.OperName) > 0 {
 			sub.operator = builtinName(n.OperName)
 		}
@@ -57,8 +69,8 @@ func (e *exprBinder) subquery(n *pg.SubLink) *scalar {
 	default:
 		refuse(at, seeManual, "this kind of subquery")
 	}
-	if len(q.outputs) != 1 {
-		fail(at, "select one column", "the subquery has %d columns", len(q.outputs))
+	if want := max(len(s.args), 1); len(q.outputs) != want {
+		fail(at, "select one column for each value", "the subquery has %d columns, but needs %d", len(q.outputs), want)
 	}
 	if n.SubLinkType == pg.SubLinkType_ALL_SUBLINK {
 		sub.operator = comparisons[sub.operator].negated
@@ -93,6 +105,27 @@ func compute(rel relation, values ...*scalar) (relation, []*column) {
 	return materialize(rel, values...)
 }
 
+// outerJoin returns a left or full join whose conditions may contain subqueries. Each is joined to the side that it reads.
+func outerJoin(at offset, kind joinKind, left, right relation, conditions []*scalar) relation {
+	l, r, leftColumns, rightColumns := &unnester{left, left}, &unnester{right, right}, setOf(outputs(left)), setOf(outputs(right))
+	conditions = rewriteAll(conditions, func(part *scalar) *scalar {
+		switch {
+		case part.op != opSubquery:
+		case !leftColumns.touches(part):
+			return r.replace(part)
+		case !rightColumns.touches(part):
+			return l.replace(part)
+		case kind == fullJoin:
+			refuse(part.at, "move it to a subquery in FROM", "a subquery that reads both sides of a full join")
+		}
+		return nil
+	})
+	if slices.ContainsFunc(conditions, hasSubquery) { // The right side becomes a lateral subquery that has the conditions.
+		r.rel, conditions = l.decorrelate(at, restrict(r.rel, conditions))
+	}
+	return newJoin(at, kind, l.rel, r.rel, conditions...)
+}
+
 // unnester joins subqueries to rel. base is rel without those joins.
 type unnester struct{ base, rel relation }
 
@@ -116,12 +149,12 @@ func (u *unnester) filterByJoin(c *scalar) bool {
 		return false
 	}
 	sub := c.subquery
-	if sub.kind == anySubquery && kind == antiJoin && (c.args[0].nullable() || sub.value.nullable()) {
+	if sub.kind == anySubquery && kind == antiJoin && anyNullable(c.args, sub.values) {
 		return false // A null makes NOT IN unknown, but would not match in a join.
 	}
 	var conditions []*scalar
 	if sub.kind == anySubquery {
-		conditions = append(conditions, compare(c.at, sub.operator, u.replace(c.args[0]), sub.value))
+		conditions = sub.matches(c.at, mapAll(c.args, u.replace))
 	}
 	right, correlated, ok := pullUp(sub.rel, setOf(outputs(u.rel)))
 	if !ok {
@@ -141,7 +174,7 @@ func (u *unnester) replace(s *scalar) *scalar {
 		case existsSubquery:
 			return u.exists(at, sub.rel)
 		case anySubquery:
-			return u.any(at, u.replace(part.args[0]), sub)
+			return u.any(at, mapAll(part.args, u.replace), sub)
 		default:
 			return u.scalar(at, sub)
 		}
@@ -159,20 +192,24 @@ func (u *unnester) exists(at offset, sub relation) *scalar {
 }
 
 // any is true if a row matches. Otherwise it is null if there is a row, and that row's value or the tested value is null.
-func (u *unnester) any(at offset, tested *scalar, sub *subquery) *scalar {
-	found := u.exists(at, where(sub.rel, compare(at, sub.operator, tested, sub.value)))
-	if !tested.nullable() && !sub.value.nullable() {
+func (u *unnester) any(at offset, tested []*scalar, sub *subquery) *scalar {
+	found := u.exists(at, where(sub.rel, sub.matches(at, tested)...))
+	if !anyNullable(tested, sub.values) {
 		return found
 	}
-	rows, values := count(), count(sub.value)
+	if len(tested) > 1 {
+		unknown := u.exists(at, where(sub.rel, isNull(and(sub.matches(at, tested)...))))
+		return call(at, "IN", "({0} ? true : ({1} ? nil : false))", found, unknown)
+	}
+	rows, values := count(), count(sub.values[0])
 	u.attach(&aggregate{in: sub.rel, calls: []result{rows, values}, at: at})
-	return call(at, "IN", "({0} ? true : ({1} > 0 and ({3} or {2} < {1}) ? nil : false))", found, columnRef(rows.column, at), columnRef(values.column, at), isNull(tested))
+	return call(at, "IN", "({0} ? true : ({1} > 0 and ({3} or {2} < {1}) ? nil : false))", found, columnRef(rows.column, at), columnRef(values.column, at), isNull(tested[0]))
 }
 
 func (u *unnester) scalar(at offset, sub *subquery) *scalar {
 	// Most scalar subqueries are an aggregate without keys, with some expressions above it.
 	var above []*derive
-	rel := sub.rel
+	rel, value := sub.rel, sub.values[0]
 	for d, ok := rel.(*derive); ok; d, ok = rel.(*derive) {
 		above, rel = append(above, d), d.in
 	}
@@ -183,12 +220,12 @@ func (u *unnester) scalar(at offset, sub *subquery) *scalar {
 				u.rel = &derive{u.rel, d.columns, d.values}
 			}
 		}
-		return sub.value
+		return value
 	}
-	rows, first := count(), result{&column{hint: sub.value.column.hint, typ: sub.value.typ, nullable: true}, "first", []*scalar{sub.value}}
+	rows, first := count(), result{&column{hint: value.column.hint, typ: value.typ, nullable: true}, "first", []*scalar{value}}
 	u.attach(&aggregate{in: sub.rel, calls: []result{rows, first}, at: at})
 	single := call(at, "a subquery", `({0} <= 1 or fail("a subquery that is used as a value has more than one row"))`, columnRef(rows.column, at))
-	return choose(single, columnRef(first.column, at), null(sub.value.typ, at))
+	return choose(single, columnRef(first.column, at), null(value.typ, at))
 }
 
 // attach adds the results of an aggregate without keys to each row of u.rel.

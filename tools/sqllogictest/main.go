@@ -150,6 +150,8 @@ func (r *runner) judge(ctx context.Context, rec *record) (_ verdict, detail stri
 	switch {
 	case isRefusal(err) && !rec.hasResult:
 		return skipped, "", nil
+	case isRefusal(err) && rec.nullsFirst && sameRows(got, rec.expectedRows(), false):
+		return right, "", nil
 	case isRefusal(err):
 		want.Rows = rec.expectedRows()
 	case err != nil:

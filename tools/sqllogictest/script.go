@@ -18,6 +18,8 @@ type record struct {
 	expected []string
 	// hasResult is false if the file only says that several queries have the same result.
 	hasResult bool
+	// nullsFirst is true if the file has changed the order of nulls, so that the order of its results does not apply.
+	nullsFirst bool
 }
 
 type line struct {
@@ -35,7 +37,7 @@ func parseScript(text string) (records []record) {
 		lines = append(lines, line{len(lines) + 1, strings.TrimRight(l, "\r\n")})
 	}
 	lines = unroll(lines)
-	skipNext, skipAll := false, false
+	skipNext, skipAll, nullsFirst := false, false, false
 	for i := 0; i < len(lines); i++ {
 		words := append(strings.Fields(lines[i].text), "", "", "")
 		switch words[0] {
@@ -63,7 +65,8 @@ func parseScript(text string) (records []record) {
 			if hasLabel := words[3] != ""; hasLabel && len(r.expected) == 0 {
 				r.hasResult = false
 			}
-			if !skipNext && !skipAll {
+			nullsFirst = nullsFirst || strings.Contains(r.sql, "default_null_order")
+			if r.nullsFirst = nullsFirst; !skipNext && !skipAll {
 				records = append(records, r)
 			}
 			skipNext = false

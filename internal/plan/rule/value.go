@@ -172,6 +172,8 @@ func Params(declared []plan.Param, values map[string]string) (map[string]string,
 		switch {
 		case !ok && d.Required:
 			return nil, &ParamError{d.Name, "the parameter has no value and no default", fmt.Sprintf("add --param %s=<%s>", d.Name, d.Type)}
+		case !ok && d.DefaultsToNow():
+			v = time.Now().UTC().Truncate(time.Microsecond).Format(time.RFC3339Nano)
 		case !ok:
 			v = d.Default
 		}

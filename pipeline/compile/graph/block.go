@@ -51,6 +51,8 @@ type Block struct {
 	EstimatedRows      float64  // source: 0 if unknown
 	BadOptions         bool     // source: an option is invalid and has been reported, so its files would be misread
 	NumericTextColumns []string // source without a contract: text columns whose sampled values are all numbers
+	// SampledShapes is the result of infer.Table.SampledShapes for a source without a contract.
+	SampledShapes map[string]string
 
 	Operation         string            // CDC source: name of the column whose value is insert, update or delete
 	Releases          bool              // followed source: its connector implements connector.Releaser

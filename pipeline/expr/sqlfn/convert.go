@@ -2,6 +2,7 @@ package sqlfn
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"math"
 	"math/big"
@@ -24,6 +25,7 @@ func conversions() map[string]*Func {
 		"to_time":       {"t>w", CanFail, nil, func(c *Call) { c.setTime(ops.TimeOf(&c.err, c.text(0))) }},
 		"to_exact_date": {"t>w", CanFail, nil, func(c *Call) { c.setTime(ops.TimeOfLayout(&c.err, c.text(0), time.DateOnly)) }},
 		"to_duration":   {"t>s", CanFail, nil, func(c *Call) { c.setInt(int64(ops.DurationOf(&c.err, c.text(0)))) }},
+		"to_json":       {"t>j", CanFail, nil, toJSON},
 		"to_real":       {"f>f", CanFail, nil, toReal},
 		"float_text":    {"fi>t", 0, nil, func(c *Call) { c.setAppended(appendFloat(c.Out.Data, c.float(0), c.int(1) == 32)) }},
 		"interval_text": {"s>t", 0, nil, intervalText},
@@ -81,6 +83,14 @@ func setRounded(c *Call, scale int) {
 	if c.Out.SetWide(c.row, n); err != nil || !n.Fits(plan.WideDigits) {
 		c.cannotConvert("a decimal")
 	}
+}
+
+func toJSON(c *Call) {
+	out := bytes.NewBuffer(c.Out.Data)
+	if err := json.Compact(out, c.bytes(0)); err != nil {
+		c.cannotConvert("JSON")
+	}
+	c.setAppended(out.Bytes())
 }
 
 func toReal(c *Call) {

@@ -1,7 +1,6 @@
 package sqlfn
 
 import (
-	"errors"
 	"strings"
 	"unicode/utf8"
 
@@ -11,13 +10,12 @@ import (
 func patternFunctions() map[string]*Func {
 	compile := func(pattern string) (any, error) { return ops.NewFinder(pattern) }
 	return map[string]*Func{
-		"like":               {"ttt>b", CanFail, nil, like},
-		"contains_in_order":  {"t+>b", 0, nil, containsInOrder},
-		"regexp_matches":     {"tt>b", 0, compile, func(c *Call) { c.setBool(c.finder().Find(c.text(0)) != nil) }},
-		"regexp_extract":     {"tti>t", 0, compile, func(c *Call) { c.setText(group(c.text(0), c.finder().Find(c.text(0)), c.int(2))) }},
-		"regexp_extract_all": {"tti>j", CanFail, compile, extractAll},
-		"regexp_replace":     {"tttb>t", CanFail, compile, replaceMatches},
-		"regexp_split":       {"tt>j", 0, compile, splitAtMatches},
+		"like":                  {"ttt>b", CanFail, nil, like},
+		"regexp_matches":        {"tt>b", 0, compile, func(c *Call) { c.setBool(c.finder().Find(c.text(0)) != nil) }},
+		"regexp_extract":        {"tti>t", 0, compile, func(c *Call) { c.setText(group(c.text(0), c.finder().Find(c.text(0)), c.int(2))) }},
+		"regexp_extract_all":    {"tti>j", CanFail, compile, extractAll},
+		"regexp_replace":        {"tttb>t", CanFail, compile, replaceMatches},
+		"regexp_split_to_array": {"tt>j", 0, compile, splitAtMatches},
 	}
 }
 
@@ -82,26 +80,11 @@ func splitAtMatches(c *Call) {
 	c.setList(out.addText(s[end:]))
 }
 
-// containsInOrder is LIKE with a pattern such as %a%b%, whose texts are the further arguments.
-func containsInOrder(c *Call) {
-	s, found := c.text(0), true
-	for i := 1; found && i < len(c.Args); i++ {
-		_, s, found = strings.Cut(s, c.text(i))
-	}
-	c.setBool(found)
-}
-
-// Errors in the arguments of LIKE.
-var (
-	ErrLongEscape     = errors.New("the escape has more than one character")
-	ErrTrailingEscape = errors.New("the pattern ends with its escape character")
-)
-
 // like interprets a computed pattern. After a mismatch, only the latest % needs to take one more character.
 func like(c *Call) {
 	s, pattern, escape := c.text(0), c.text(1), c.text(2)
 	if _, rest := cutCharacter(escape); rest != "" {
-		c.err = ErrLongEscape
+		c.fail("the escape is too long")
 		return
 	}
 	var retryText, retryPattern string
@@ -113,7 +96,7 @@ func like(c *Call) {
 		}
 		switch have, after := cutCharacter(s); {
 		case escaped && want == "":
-			c.err = ErrTrailingEscape
+			c.fail("the pattern ends with its escape character")
 			return
 		case !escaped && want == "%":
 			pattern, retryText, retryPattern = rest, s, rest

@@ -21,7 +21,6 @@ func timeFunctions() map[string]*Func {
 		"scale": {"sf>s", CanFail, nil, func(c *Call) {
 			c.setMicroseconds(ops.IntOf(&c.err, math.RoundToEven(float64(c.int(0)/1e3)*c.float(1))))
 		}},
-		"divide":       {"si>s", CanFail, nil, func(c *Call) { c.setMicroseconds(ops.DivInt(&c.err, c.int(0)/1e3, c.int(1))) }},
 		"date_bin":     {"sww>w", CanFail, nil, dateBin},
 		"month_bin":    {"iw>w", CanFail, nil, monthBin},
 		"local":        {"wt>w", 0, zone, func(c *Call) { c.setTime(ops.Local(c.time(0), c.prepared.(*time.Location))) }},

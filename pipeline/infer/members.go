@@ -1,0 +1,156 @@
+package infer
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/pipeline/format/text"
+)
+
+// SampledShapes returns what the sample of a text file shows beyond the types of its columns: the members of nested
+// values, and which timestamps have no zone. The values are the texts of plan.Shape. They are not part of the schema,
+// because later rows may differ.
+func (t *Table) SampledShapes() (shapes map[string]string) {
+	for name, s := range t.notations {
+		if shape := s.part.shape(); len(shape.Of) > 0 || shape.Stored != "" {
+			if shapes == nil {
+				shapes = map[string]string{}
+			}
+			shapes[name] = shape.String()
+		}
+	}
+	return shapes
+}
+
+// part accumulates the type of a JSON value, or of one of its members.
+type part struct {
+	name, typ string // typ is empty if all values were null
+	children  []*part
+}
+
+const (
+	// An object with more keys is probably a map, and stays JSON, like anything that is nested more deeply.
+	maxMembers = 1000
+	maxLevels  = 20
+	// After maxNested values, only one in memberStride is examined.
+	memberStride = 16
+
+	dateText, localText = "date", "local time"
+)
+
+// widenings holds chains of types, in which each type can hold the values of the earlier ones.
+var widenings = [][]string{{"int64", "float64"}, {dateText, localText, "time", "string"}}
+
+// widen makes p hold values of a type, and reports whether p now has exactly that type.
+func (p *part) widen(typ string) bool {
+	if p.typ == "" || p.typ == typ {
+		p.typ = typ
+		return true
+	}
+	for _, chain := range widenings {
+		if a, b := slices.Index(chain, p.typ), slices.Index(chain, typ); a >= 0 && b >= 0 {
+			p.typ = chain[max(a, b)]
+			return b > a
+		}
+	}
+	p.typ, p.children = "json", nil
+	return false
+}
+
+// child returns the member with a name, which is probably at the given index.
+func (p *part) child(name string, likely int) *part {
+	if likely < len(p.children) && p.children[likely].name == name {
+		return p.children[likely]
+	}
+	if i := slices.IndexFunc(p.children, func(c *part) bool { return c.name == name }); i >= 0 {
+		return p.children[i]
+	}
+	p.children = append(p.children, &part{name: name})
+	return p.children[len(p.children)-1]
+}
+
+func (p *part) add(raw []byte, level int) {
+	if len(raw) == 0 || raw[0] == 'n' || raw[0] == '"' && p.typ == "string" || !p.widen(typeOfJSON(raw)) {
+		return
+	}
+	if level == maxLevels {
+		p.widen("json")
+		return
+	}
+	jsonl.Elements(raw, func(element []byte) bool {
+		p.child("", 0).add(element, level+1)
+		return true
+	})
+	index := 0
+	jsonl.Members(raw, func(key, member []byte) bool {
+		name := string(bytes.Trim(key, `"`))
+		if bytes.IndexByte(key, '\\') >= 0 {
+			name = textOf(key)
+		}
+		p.child(name, index).add(member, level+1)
+		if index++; len(p.children) > maxMembers || name == "" {
+			p.widen("json")
+		}
+		return p.typ == plan.Struct
+	})
+}
+
+func typeOfJSON(raw []byte) string {
+	switch raw[0] {
+	case '{':
+		return plan.Struct
+	case '[':
+		return plan.List
+	case 't', 'f':
+		return "bool"
+	case '"':
+		return typeOfText(bytes.Trim(raw, `"`))
+	}
+	if _, err := text.Int(raw, 64); err == nil {
+		return "int64"
+	} else if !bytes.ContainsAny(raw, ".eEN") { // A float would change so long an integer.
+		return "json"
+	}
+	return "float64"
+}
+
+func typeOfText(b []byte) string {
+	switch _, err := text.Time(b, ""); {
+	case err != nil || len(b) < len(time.DateOnly) || b[4] != '-':
+		return "string"
+	case len(b) == len(time.DateOnly):
+		return dateText
+	case bytes.ContainsAny(b[len(time.DateOnly):], "ZzU+-"):
+		return "time"
+	}
+	return localText
+}
+
+func (p *part) merge(o *part) {
+	if o.typ != "" && p.widen(o.typ) {
+		for i, c := range o.children {
+			p.child(c.name, i).merge(c)
+		}
+	}
+}
+
+func (p *part) shape() plan.Shape {
+	s := plan.Shape{Field: plan.Field{Name: p.name, Type: p.typ}}
+	for _, c := range p.children {
+		s.Of = append(s.Of, c.shape())
+	}
+	switch {
+	case p.typ == dateText:
+		s.Type, s.Layout = "time", time.DateOnly
+	case p.typ == localText:
+		s.Type, s.Stored = "time", plan.Storage{Unit: time.Microsecond, Zone: plan.Local}.Stored("time")
+	case p.typ == plan.List && s.Of == nil:
+		s.Of = []plan.Shape{new(part).shape()}
+	case p.typ == "" || p.typ == plan.Struct && s.Of == nil:
+		s.Type = "json"
+	}
+	return s
+}

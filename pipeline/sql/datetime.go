@@ -1,0 +1,119 @@
+package sql
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	pg "github.com/sqlc-dev/oliphant"
+
+	"github.com/runink/runink/internal/plan"
+)
+
+// A timestamp with a time zone is an instant, and the session's zone is always UTC. It therefore has the same
+// representation as a timestamp without one, and differs only in AT TIME ZONE and in its text.
+
+var dateParts = []string{
+	"millennium", "century", "decade", "year", "quarter", "month", "week", "isoyear", "yearweek", "day", "dayofweek", "isodow", "dayofyear", "hour", "minute", "second",
+	"millisecond", "microsecond", "epoch",
+}
+
+// datePart returns the canonical name of a part of a date.
+func datePart(s *scalar) string {
+	name := canonical(unitNamed(strings.ToLower(s.literal)))
+	if s.op != opText || !slices.Contains(dateParts, name) {
+		refuse(s.at, "write one of these as a literal: "+strings.Join(dateParts, ", "), "this date part")
+	}
+	return name
+}
+
+// now returns the time at which the run started.
+func (e *exprBinder) now(at offset) *scalar {
+	if session, ok := e.catalog.(Session); !ok || !session.DeclareStart(int(at)) {
+		refuse(at, "use a time from the rows, or pass one as a parameter", "the current time in a stream, or with a parameter %s that is not a time,", plan.RunStarted)
+	}
+	return constant("${"+plan.RunStarted+"}", zonedType, at)
+}
+
+func (e *exprBinder) sessionValue(n *pg.SQLValueFunction) *scalar {
+	typ, ok := map[pg.SQLValueFunctionOp]valueType{
+		pg.SQLValueFunctionOp_SVFOP_CURRENT_DATE: dateType, pg.SQLValueFunctionOp_SVFOP_CURRENT_TIMESTAMP: zonedType, pg.SQLValueFunctionOp_SVFOP_LOCALTIMESTAMP: timeType,
+	}[n.Op]
+	if !ok {
+		refuse(n.Location, `use current_date, current_timestamp or a parameter; put a column with this name in double quotes`, "this value of the session")
+	}
+	return cast(n.Location, e.now(n.Location), typ)
+}
+
+// timeFunction binds the functions of times that are more than a template. It returns nil for any other call.
+func timeFunction(at offset, name string, args []*scalar) *scalar {
+	switch n := len(args); {
+	case name == "extract" && n == 2:
+		return overloaded(at, datePart(args[0]), args[1:])
+	case name == "date_trunc" && n == 2:
+		unit := datePart(args[0])
+		if _, ok := intervalUnits[unit]; !ok {
+			refuse(args[0].at, "use a unit from microsecond to year", "date_trunc with %s", unit)
+		}
+		return resolve(at, name, []overload{{"w", "truncate({0}, " + quoted(unit) + ")"}}, args[1:])
+	case name == "date_diff" && n == 3:
+		return resolve(at, name, []overload{{"ww", boundariesBetween(args[0])}}, args[1:])
+	case name == "timezone" && n == 2 && args[1].typ.zoned:
+		return resolve(at, name, []overload{{"tw", "sql_local({1}, {0})"}}, args).as(timeType)
+	case name == "timezone" && n == 2 && args[1].op != opText:
+		return resolve(at, name, []overload{{"tw", "sql_utc({1}, {0})"}}, args).as(zonedType)
+	case name == "to_timestamp":
+		return overloaded(at, name, args).as(zonedType)
+	case (name == "strptime" || name == "try_strptime") && n == 2 && strings.Contains(args[1].literal, "%z"):
+		return overloaded(at, name, args).as(zonedType)
+	case name == "time_bucket" && n > 1 && args[1].typ.date:
+		return cast(at, overloaded(at, name, args), dateType)
+	}
+	return nil
+}
+
+// boundariesBetween returns the template of date_diff.
+func boundariesBetween(part *scalar) string {
+	name := datePart(part)
+	switch unit := intervalUnits[name]; {
+	case name == "week": // DuckDB counts whole weeks, and boundaries for all other parts.
+		return "div(daysBetween({0}, {1}), 7)"
+	case unit.months > 0:
+		return fmt.Sprintf("(div(12 * year({1}) + month({1}) - 1, %[1]d) - div(12 * year({0}) + month({0}) - 1, %[1]d))", unit.months)
+	case unit.rest > 0:
+		return fmt.Sprintf("(sql_periods({1}, %[1]d) - sql_periods({0}, %[1]d))", unit.rest.Microseconds())
+	}
+	refuse(part.at, "use a unit from microsecond to year", "date_diff with %s", name)
+	return ""
+}
+
+// intervalFunction binds the functions whose arguments are named, or may be intervals with months. It returns nil for
+// any other call.
+func (e *exprBinder) intervalFunction(f *pg.FuncCall, name string) *scalar {
+	at := f.Location
+	switch {
+	case name == "date_add" && len(f.Args) == 2:
+		return e.plainOperator(&pg.A_Expr{Lexpr: f.Args[0], Rexpr: f.Args[1], Location: at}, "+")
+	case name == "time_bucket" && len(f.Args) == 2:
+		if v, _ := intervalLiteral(f.Args[0]); v.months != 0 && v.rest == 0 {
+			t := e.bind(f.Args[1])
+			return convert(call(at, "function "+name, "sql_month_bin({0}, {1})", intLiteral(v.months, at), t), t.typ)
+		}
+	}
+	if counts := intervalCounts(f); counts != nil {
+		v := e.sumUnits(at, counts)
+		if v.months != nil {
+			refuseMonths(at)
+		}
+		return v.rest
+	}
+	return nil
+}
+
+// columnText is like text. It also tells sinks and later steps whether a computed timestamp has a time zone.
+func (s *scalar) columnText(names map[*column]string) string {
+	if s.op == opColumn || s.typ != timeType && s.typ != zonedType {
+		return s.text(names)
+	}
+	return fmt.Sprintf("sql_zoned(%s, %t)", s.text(names), s.typ.zoned)
+}

@@ -1,0 +1,101 @@
+package sql_test
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/pipeline/sql"
+)
+
+func queriesIn(t testing.TB, file string) (queries []string) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("testdata", file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for query := range strings.Lines(string(text)) {
+		if query = strings.TrimSpace(query); query != "" && !strings.HasPrefix(query, "--") {
+			queries = append(queries, query)
+		}
+	}
+	return queries
+}
+
+// copyOfTestdata returns a directory with the tables in testdata.
+func copyOfTestdata(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("testdata")); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// These need no DuckDB, which also lacks several of them. A result that starts with ! is part of an error.
+func TestFunctionResults(t *testing.T) {
+	dir := copyOfTestdata(t)
+	late := strings.Repeat(`{"s": {"n": 1}}`+"\n", 1001) + `{"s": {"n": 1.5}}` + "\n"
+	if err := os.WriteFile(filepath.Join(dir, "late.jsonl"), []byte(late), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, test := range [][2]string{
+		{`initcap('ab cD-é1x'), lpad('a', 3), 'Ab' ~* '^a', 'ab' LIKE ANY (ARRAY['x%', '_b']), 5 # 1`, "Ab Cd-É1x|  a|true|true|4"},
+		{`to_char(TIMESTAMP '2024-03-05 18:07:09.25', 'YYYY-MM-DD"T"HH24:MI:SS.MS FMHH12am Month FMDay MON Q IW')`, "2024-03-05T18:07:09.250 6pm March     Tuesday MAR 1 10"},
+		{`to_date('5 Mar 2024', 'DD Mon YYYY'), to_timestamp('20240305 1807', 'YYYYMMDD HH24MI')::text`, "2024-03-05|2024-03-05 18:07:00+00"},
+		{`date_bin('1 hour', TIMESTAMP '1969-12-31 10:10', '2001-01-01 00:30')::text, (DATE '2024-01-31' + make_interval(0, 1, mins => 2))::text`, "1969-12-31 09:30:00|2024-02-29 00:02:00"},
+		{`count(DISTINCT now()), bool_and(current_date = now()::date AND now() = current_timestamp) FROM orders`, "1|true"},
+		{`hour(t AT TIME ZONE 'Asia/Tokyo'), hour(z AT TIME ZONE 'Asia/Tokyo') FROM times LIMIT 1`, "9|3"},
+		{`(1, NULL) = (2, 1), (1, NULL) = (1, 1), (1, NULL) < (2, 0), (1, 2) NOT IN (SELECT 1, NULL), (1, 2) NOT IN (SELECT 2, NULL), 1 = ANY (NULL::int[])`, "false|NULL|true|NULL|true|NULL"},
+		{`count(*), count(s.id) FROM orders o LEFT JOIN shops s ON (SELECT o.shop = s.id)`, "8|6"},
+		{`count(*) FROM orders o FULL JOIN shops s ON s.id = (SELECT max(id) FROM shops WHERE id = o.shop)`, "9"},
+		{`sum(i.price * buyer.home.floor) FROM carts, unnest(items) i WHERE 'a' = ANY (tags)`, "14"},
+		{`ARRAY[1, NULL], struct_pack(a := 'x', b := ARRAY[1.5]), buyer.home FROM carts LIMIT 1`, `[1,null]|{"a":"x","b":[1.5]}|{"city":"Oslo","floor":4}`},
+		{`z AT TIME ZONE 'Asia/Tokyo', t::timestamptz FROM times LIMIT 1`, "2024-03-01T03:05:30|2024-02-29T18:05:30.25Z"},
+		{`sum(s.n) FROM late`, "!type in the first rows"},
+		{`try_cast(note::int AS text) FROM orders`, `!cannot convert "first"`},
+		{`repeat('ab', 9223372036854775807)`, "!too large"},
+		{`regexp_matches(note, note || '(') FROM orders`, "!missing closing )"},
+		{`make_date(2023, 2, 29)`, "!not a valid time"},
+		{`1 << 63`, "!overflow"},
+		{`asin(2)`, "!not defined"},
+	} {
+		rows, err := run(t, dir, "SELECT "+test[0])
+		var got []string
+		for _, row := range rows {
+			for _, value := range row {
+				got = append(got, *cmp.Or(value, new("NULL")))
+			}
+		}
+		if message, fails := strings.CutPrefix(test[1], "!"); strings.Join(got, "|") != test[1] && (!fails || err == nil || !strings.Contains(err.Error(), message)) {
+			t.Errorf("%s: got %q and %v, want %s", test[0], got, err, test[1])
+		}
+	}
+}
+
+// Like TestErrors.
+func TestFunctionErrors(t *testing.T) {
+	for _, test := range [][2]string{
+		{"SELECT «buyer.nme FROM carts", `did you mean "name"`},
+		{"SELECT «items.sku FROM carts", "unnest"},
+		{"SELECT id FROM carts WHERE «unnest(sizes) > 1", "use it in FROM"},
+		{"SELECT unnest(«sizes), count(*) FROM carts GROUP BY 1", "move unnest to FROM"},
+		{"SELECT «[1, 2]", "ARRAY[1, 2]"},
+		{"SELECT string_split(note, ',')«[1] FROM orders", "brackets around a call"},
+		{"SELECT extra->«'$.a[*]' FROM orders", "without wildcards"},
+		{"SELECT «strftime(day, '%Q') FROM orders", "%Q is not supported"},
+		{"SELECT day «AT TIME ZONE 'Mars' FROM orders", "unknown time zone"},
+		{"SELECT note «SIMILAR TO 'a%' FROM orders", "regular expression"},
+		{"SELECT try_cast(note AS int), INTERVAL 3 DAY, «nope FROM orders", "unknown column"},
+		{"SELECT (1, 2) «< (1, 2, 3)", "2 and 3 columns"},
+	} {
+		before, after, _ := strings.Cut(test[0], "«")
+		_, err := sql.Translate(before+after, "q", catalog{})
+		if e, ok := errors.AsType[*sql.Error](err); !ok || e.Offset != len(before) || !strings.Contains(e.Message+" "+e.Hint, test[1]) {
+			t.Errorf("%s: got %#v, want %q at offset %d", test[0], err, test[1], len(before))
+		}
+	}
+}

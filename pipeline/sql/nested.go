@@ -1,0 +1,319 @@
+package sql
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	pg "github.com/sqlc-dev/oliphant"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
+)
+
+// The engine holds lists, structs and maps as JSON. The binder knows their shapes, and converts each part that a query
+// reads to that part's type.
+
+// shapeOf returns the type as a part of a nested value.
+func shapeOf(t valueType) plan.Shape {
+	f := plan.Field{Type: t.orInt().name}
+	switch {
+	case t.shape != "":
+		return expr.ParseShape(t.shape)
+	case t.date:
+		f.Layout = time.DateOnly
+	case t == timeType:
+		f.Stored = plan.Storage{Unit: time.Microsecond, Zone: plan.Local}.Stored(f.Type)
+	}
+	return f.Shape()
+}
+
+// typeOfShape is the inverse of shapeOf.
+func typeOfShape(s plan.Shape, sampled bool) valueType {
+	if len(s.Of) == 0 {
+		return typeOfField(&s.Field)
+	}
+	return valueType{name: expr.NestedType(s), shape: s.String(), sampled: sampled}
+}
+
+// typeOf returns the type of a field.
+func (t *Table) typeOf(f *plan.Field) valueType {
+	typ := typeOfField(f)
+	// A list of scalars, and a timestamp with a layout, have been inferred from the whole sample.
+	if t.SampledShape == nil || typ != jsonType && typ != zonedType || f.Stored+f.Layout != "" {
+		return typ
+	}
+	if sampled := typeOfShape(expr.ParseShape(t.SampledShape(f.Name)), true); sampled.kind() == typ.kind() {
+		sampled.name = f.Type
+		return sampled
+	}
+	return typ
+}
+
+func listOf(element valueType) valueType {
+	return typeOfShape(plan.Shape{Field: plan.Field{Type: plan.List}, Of: []plan.Shape{shapeOf(element)}}, element.sampled)
+}
+
+func (t valueType) isList() bool { return t.kind() == expr.JSON && shapeOf(t).Type == plan.List }
+
+// element returns the type of a list's elements or of a map's values, and JSON for any other type.
+func (t valueType) element() valueType {
+	if s := shapeOf(t); s.Type == plan.List || s.Type == plan.Map {
+		return typeOfShape(s.Of[len(s.Of)-1], t.sampled)
+	}
+	return jsonType
+}
+
+// commonNestedType is commonType for nested values. It only allows differences that need no conversion.
+func commonNestedType(a, b valueType) (_ valueType, ok bool) {
+	if !a.isList() || !b.isList() {
+		a.sampled = a.sampled || b.sampled
+		return a, a.shape == b.shape
+	}
+	element, ok := commonType(a.element(), b.element())
+	return typeOfShape(shapeOf(listOf(element)), a.sampled || b.sampled), ok
+}
+
+// withPlanType converts the text of a JSON expression so that its column has exactly the given nested type.
+func withPlanType(text string, t valueType) string {
+	shape := shapeOf(t)
+	if t.sampled || expr.NestedType(shape) != t.name {
+		shape = shapeOf(valueType{name: t.name})
+	}
+	if len(shape.Of) == 0 {
+		return text
+	}
+	return "sql_as(" + text + ", " + quoted(shape.String()) + ")"
+}
+
+// quoted returns a string literal for use inside a template.
+func quoted(text string) string {
+	return strings.ReplaceAll(textLiteral(text, 0).template, "{", `\u007b`)
+}
+
+// part converts the part of a JSON value that a path such as ["items"][0] selects.
+func part(at offset, whole *scalar, path string, shape plan.Shape, sampled bool) *scalar {
+	typ, declared := typeOfShape(shape, sampled), shape.String()
+	if typ.sampled { // Later rows may have other members and elements.
+		declared = jsonType.name
+	}
+	// A value of the wrong type is a fault of the table, so it does not matter where the query finds it.
+	s := infallible(call(at, "a member", "sql_as({0}"+path+", "+quoted(declared)+")", whole)).described(typ)
+	s.path = path
+	return s
+}
+
+// fromJSON gives a JSON value a type.
+func fromJSON(s *scalar, typ valueType) *scalar {
+	if typ == jsonType {
+		return s.described(typ)
+	}
+	return part(s.at, s, "", shapeOf(typ), typ.sampled)
+}
+
+func toJSON(s *scalar) *scalar {
+	template := "sql_to_json(string({0}))"
+	switch kind := s.typ.kind(); {
+	case kind == expr.JSON:
+		return s
+	case kind == expr.Float:
+		template = "sql_json_of_float({0})"
+	case kind == expr.String || s.typ.date:
+		s, template = cast(s.at, s, textType), "sql_json_of_text({0})"
+	case kind == expr.Time || kind == expr.Duration:
+		template = "sql_json_of_text(string({0}))"
+	}
+	return infallible(call(s.at, "a nested value", template, s))
+}
+
+// child selects a part by a literal. A chain of these becomes one path, which a source can read on its own.
+func child(at offset, s *scalar, key string, shape plan.Shape) *scalar {
+	if s.path != "" {
+		return part(at, s.args[0], s.path+"["+key+"]", shape, s.typ.sampled)
+	}
+	return part(at, s, "["+key+"]", shape, s.typ.sampled)
+}
+
+// member is s.name.
+func member(at offset, s *scalar, name string) *scalar {
+	if s.typ.kind() != expr.JSON || s.typ.isList() {
+		fail(at, "only structs, maps and JSON have members; select the elements of a list with [1] or unnest", "a value of type %s has no member %q", s.typ, name)
+	}
+	shape := shapeOf(s.typ.element())
+	if whole := shapeOf(s.typ); whole.Type == plan.Struct {
+		found := matching(whole.Of, name, func(m plan.Shape) string { return m.Name })
+		if len(found) != 1 {
+			fail(at, suggest(name, "members", memberNames(s.typ)), "unknown member %q", name)
+		}
+		name, shape = found[0].Name, found[0]
+	}
+	// A path would unquote a JSON string, and gives dots and numbers a meaning of their own.
+	if shape.Type == jsonType.name || strings.Contains(name, ".") || strings.Trim(name, "-0123456789") == "" {
+		return fromJSON(jsonChild(at, s, textLiteral(name, at)), typeOfShape(shape, s.typ.sampled))
+	}
+	return child(at, s, quoted(name), shape)
+}
+
+func memberNames(t valueType) (names []string) {
+	if s := shapeOf(t); s.Type == plan.Struct {
+		for _, m := range s.Of {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// subscript is s[key]. A list counts from 1, and JSON from 0.
+func subscript(at offset, s, key *scalar) *scalar {
+	switch shape := shapeOf(s.typ); {
+	case key.op == opText:
+		return member(at, s, key.literal)
+	case shape.Type == plan.List && isPositive(key) && shape.Of[0].Type != jsonType.name:
+		place, _ := strconv.ParseInt(key.literal, 10, 64) // It is an integer literal.
+		return child(at, s, strconv.FormatInt(place-1, 10), shape.Of[0])
+	case shape.Type == plan.List:
+		return fromJSON(call(at, "a subscript", "sql_list_extract({0}, {1})", s, key), s.typ.element())
+	case shape.Type == plan.Map && (key.typ.kind() == expr.Int || key.typ.kind() == expr.String):
+		return fromJSON(jsonChild(at, s, cast(at, key, textType)), s.typ.element())
+	case s.typ != jsonType:
+		mismatch(at, "a subscript", s, key)
+	}
+	return jsonChild(at, s, key)
+}
+
+func (e *exprBinder) indirection(n *pg.A_Indirection) *scalar {
+	s := e.bind(n.Arg)
+	bound := func(n *pg.Node, missing int64) *scalar {
+		if n == nil {
+			return intLiteral(missing, s.at)
+		}
+		return e.bind(n)
+	}
+	for _, step := range n.Indirection {
+		switch index := step.GetAIndices(); {
+		case step.GetAStar() != nil:
+			refuse(s.at, "list the members", "* in an expression")
+		case index == nil:
+			s = member(s.at, s, step.GetString_().GetSval())
+		case index.IsSlice:
+			s = scalarCall(s.at, "list_slice", []*scalar{s, bound(index.Lidx, 1), bound(index.Uidx, -1)})
+		default:
+			s = subscript(s.at, s, e.bind(index.Uidx))
+		}
+	}
+	return s
+}
+
+func jsonChild(at offset, s, key *scalar) *scalar {
+	if key.typ.kind() == expr.Int {
+		return call(at, "a JSON member", "sql_json_index({0}, {1})", s, key)
+	}
+	return call(at, "a JSON member", "sql_json_key({0}, {1})", s, adapt(key, textLiteral("", at)))
+}
+
+var jsonPathStep = regexp.MustCompile(`^(?:\.([^.\["*]+)|\."([^"\\]*)"|\[(-?\d{1,9})\])`)
+
+// jsonExtract is s->key. A literal key may be a path such as $.items[0].name.
+func jsonExtract(at offset, s, key *scalar) *scalar {
+	if s.typ.kind() == expr.String || s.typ.name == "" {
+		s = cast(at, s, jsonType)
+	}
+	if key.op != opText || strings.IndexAny(key.literal, "$/") != 0 {
+		return jsonChild(at, s, key)
+	}
+	for rest := strings.TrimPrefix(key.literal, "$"); rest != ""; {
+		m := jsonPathStep.FindStringSubmatch(rest)
+		if m == nil {
+			refuse(key.at, "write a path without wildcards, such as '$.items[0].name'", "this JSON path")
+		}
+		if rest = rest[len(m[0]):]; m[3] != "" {
+			s = jsonChild(at, s, numberLiteral(m[3], at))
+		} else {
+			s = jsonChild(at, s, textLiteral(m[1]+m[2], at))
+		}
+	}
+	return cast(at, s, jsonType)
+}
+
+// jsonText removes the quotes of a JSON string, and makes JSON's null a null.
+func jsonText(s *scalar) *scalar { return call(s.at, "a JSON member", "sql_json_text({0})", s) }
+
+// makeList is ARRAY[…]. The type of the elements is taken from them if it is not given.
+func makeList(at offset, elements []*scalar, typ valueType) *scalar {
+	if typ.name == "" {
+		elements, typ = unify(at, "ARRAY", elements...)
+	}
+	if len(elements) == 0 {
+		return fromJSON(constant(`json("[]")`, jsonType, at), listOf(typ))
+	}
+	return fromJSON(callAll(at, "list", mapAll(elements, func(s *scalar) *scalar { return toJSON(convert(s, typ)) })), listOf(typ))
+}
+
+// makeStruct binds struct_pack(name := value, …).
+func (e *exprBinder) makeStruct(f *pg.FuncCall) *scalar {
+	var args []*scalar
+	shape, sampled := plan.Shape{Field: plan.Field{Type: plan.Struct}}, false
+	for _, n := range f.Args {
+		name := e.defaultName(n)
+		if named := n.GetNamedArgExpr(); named != nil {
+			name, n = named.Name, named.Arg
+		}
+		if name == "" || slices.ContainsFunc(shape.Of, func(m plan.Shape) bool { return m.Name == name }) {
+			fail(positionOf(n), "write struct_pack(a := 1, b := 2)", "each member needs a name of its own")
+		}
+		value := e.bind(n)
+		m := shapeOf(value.typ)
+		m.Name, sampled = name, sampled || value.typ.sampled
+		shape.Of, args = append(shape.Of, m), append(args, toJSON(textLiteral(name, value.at)), toJSON(value))
+	}
+	return part(f.Location, callAll(f.Location, "object", args), "", shape, sampled)
+}
+
+// search calls a function that looks for a value in a list.
+func search(at offset, function string, list, value *scalar) *scalar {
+	element := list.typ.element()
+	value = adapt(value, null(element, at))
+	// Equal timestamps, intervals and nested values can have different texts.
+	typ, ok := commonType(element, value.typ)
+	if !ok || !list.typ.isList() || !typ.isNumber() && typ != textType && typ != boolType && typ != dateType {
+		refuse(at, "use EXISTS with unnest", "searching for %s in %s", value.typ, list.typ)
+	}
+	return callAll(at, function, []*scalar{list, toJSON(value)})
+}
+
+// nestedFunction binds the functions whose types depend on a nested argument. It returns nil for any other call.
+func nestedFunction(at offset, name string, args []*scalar) *scalar {
+	switch n := len(args); {
+	case name == "list_value":
+		return makeList(at, args, valueType{})
+	case name == "to_json" && n == 1:
+		return cast(at, toJSON(args[0]), jsonType)
+	case name == "json_extract" && n == 2:
+		return jsonExtract(at, args[0], args[1])
+	case name == "json_extract_string" && n == 2:
+		return jsonText(jsonExtract(at, args[0], args[1]))
+	case (name == "list_extract" || name == "struct_extract") && n == 2:
+		return subscript(at, args[0], args[1])
+	case (name == "list_contains" || name == "list_position") && n == 2:
+		return search(at, name, args[0], args[1])
+	case name == "map_keys" && n == 1 && shapeOf(args[0].typ).Type == plan.Map && shapeOf(args[0].typ).Of[0].Type == textType.name:
+		return overloaded(at, "json_keys", args)
+	case name == "map_values" && n == 1 && shapeOf(args[0].typ).Type == plan.Map:
+		return fromJSON(call(at, name, "values({0})", args...), listOf(args[0].typ.element()))
+	case n == 0 || !args[0].typ.isList():
+	case name == "array_length" && (n == 1 || n == 2 && args[1].literal == "1"):
+		return overloaded(at, "length", args[:1])
+	case name == "list_slice":
+		return fromJSON(callAll(at, name, args), args[0].typ)
+	case name == "list_append" && n == 2:
+		return nestedFunction(at, "list_concat", []*scalar{args[0], makeList(at, []*scalar{adapt(args[1], null(args[0].typ.element(), at))}, valueType{})})
+	case name == "list_concat":
+		lists, typ := unify(at, name, args...)
+		return fromJSON(callAll(at, name, lists), typ)
+	case name == "array_to_string" && slices.Contains([]expr.Kind{expr.String, expr.Int, expr.Bool}, args[0].typ.element().kind()):
+		return callAll(at, "list_join", args)
+	}
+	return nil
+}

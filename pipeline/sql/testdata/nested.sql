@@ -1,0 +1,25 @@
+-- Each query must give the rows that DuckDB gives, whether carts is a Parquet or a JSON lines file.
+SELECT id, buyer.name, c.buyer.home.city, (buyer).home.floor + 1, buyer['since'] + 1, NOT buyer.vip, buyer.home IS NULL, buyer."a.b" FROM carts c;
+SELECT sum(buyer.home.floor), max(buyer.home.floor), min(buyer.since), count(buyer.home), avg(items[1].price) FROM carts;
+SELECT id FROM carts WHERE buyer.home.floor > 5 OR buyer.name < buyer.home.city;
+SELECT buyer.vip, count(*) FROM carts GROUP BY buyer.vip;
+SELECT h.*, h.floor FROM (SELECT buyer.home AS h FROM carts) t;
+SELECT a.id, b.buyer.name, (coalesce(b.buyer, a.buyer)).home.floor FROM carts a LEFT JOIN carts b ON a.id = b.buyer.home.floor;
+SELECT a.id, b.buyer.name, a.buyer.home.city, b.items[2].sku FROM carts a FULL JOIN carts b ON a.id = b.id + 1 ORDER BY 1;
+SELECT b.name, l[1] FROM (SELECT buyer AS b, sizes AS l FROM carts UNION ALL SELECT NULL, ARRAY[9]) t;
+SELECT id, tags[2], tags[-1], sizes[0], sizes[id], items[2].codes[1], items[id].sku, len(tags), array_length(items, 1), len(sizes[2:]), (sizes[:-2])[-1] FROM carts;
+SELECT id, list_contains(tags, 'bä'), list_contains(sizes, id), list_position(sizes, 2), list_contains(sizes, 2.0), array_to_string(tags || ARRAY['z'], '-'), len(list_append(sizes, 1)) FROM carts;
+SELECT id, 'a' = ANY (tags), 3 = ANY (sizes), 3 <> ALL (sizes), id = ANY (ARRAY[1, 3]), id > ALL (ARRAY[1, 2]) FROM carts WHERE id < 4;
+SELECT id, buyer->>'name', buyer->'home'->>'floor', items->>'$[1].sku', (sizes->(-1))::int, json_array_length(items), buyer->>'none', buyer->>0 FROM carts;
+SELECT id, (struct_pack(n := id, d := buyer.since)).d, (ARRAY[id, 0.5, NULL])[id], (ARRAY[ARRAY[id]])[1][1], to_json(sizes)::text, len(ARRAY[]::int[]), ('[1, 2]'::json::int[])[id] FROM carts;
+SELECT id, unnest(tags) FROM carts;
+SELECT id, unnest(sizes) + 1 AS s, unnest(tags), (unnest(items)).sku FROM carts ORDER BY id, s;
+SELECT count(*), unnest(ARRAY[min(id), max(id)]) FROM carts;
+SELECT id, i.sku, i.price, i IS NULL FROM carts, unnest(items) t (i);
+SELECT i.sku, sum(code), count(*) FROM carts CROSS JOIN unnest(items) t (i), unnest(i.codes) u (code) WHERE id > 0 GROUP BY ALL;
+SELECT id, s FROM carts LEFT JOIN unnest(sizes) t (s) ON true;
+SELECT id, s FROM carts LEFT JOIN unnest(sizes) t (s) ON s > id;
+SELECT id, s, n, len(sizes) FROM carts JOIN unnest(sizes) WITH ORDINALITY t (s, n) ON n > 1;
+SELECT id, (SELECT sum(i.price) FROM unnest(items) t (i)), EXISTS (SELECT 1 FROM unnest(tags) t (tag) WHERE tag > 'a') FROM carts;
+SELECT count(*) FROM carts, unnest(range(id)), unnest(string_split(buyer.name, ' ')) w;
+SELECT d + 1 FROM unnest(ARRAY[DATE '2024-02-28', NULL]) t (d);

@@ -1,0 +1,155 @@
+package sql
+
+import (
+	"slices"
+	"strconv"
+
+	pg "github.com/sqlc-dev/oliphant"
+)
+
+// explode has a row for each element of a list. The engine replaces the list with the element, so the list is a copy
+// that no other node reads.
+type explode struct {
+	in            relation
+	list, element *column
+	outer         bool // a row without elements is kept, with a null
+	at            offset
+}
+
+func (*explode) isRelation() {}
+
+// over returns a copy of x with another input.
+func (x *explode) over(in relation) *explode {
+	c := *x
+	c.in = in
+	return &c
+}
+
+func (l *lowerer) explode(x *explode, needed []*column) stream {
+	in := l.lower(x.in, append(slices.Clip(needed), x.list))
+	out := l.add(x.at, "explode", in, Arg{Key: "field", Value: in.names[x.list]}, Arg{Key: "outer", Value: strconv.FormatBool(x.outer)})
+	out.names[x.element] = in.names[x.list]
+	return out
+}
+
+// expansion collects the lists that one select list, or one call in FROM, unnests side by side.
+type expansion struct {
+	lists    []*scalar
+	elements []*column
+	ordinal  *column // for WITH ORDINALITY, or nil
+}
+
+// add returns the column for the elements of a list.
+func (x *expansion) add(list *scalar) *column {
+	if list.typ.name == "" {
+		list = null(listOf(intType), list.at)
+	}
+	if !list.typ.isList() && list.typ != jsonType {
+		fail(list.at, "pass a list; select the members of a struct with name.*", "unnest is not defined for %s", list.typ)
+	}
+	if i := slices.IndexFunc(x.lists, list.equal); i >= 0 {
+		return x.elements[i]
+	}
+	element := &column{hint: "element", typ: fromJSON(zero(jsonType, list.at), list.typ.element()).typ, nullable: true}
+	x.lists, x.elements = append(x.lists, list), append(x.elements, element)
+	return element
+}
+
+// apply adds the elements to rel. above rewrites an expression for the groups of rel.
+func (x *expansion) apply(rel relation, above func(*scalar) *scalar) relation {
+	if len(x.lists) == 0 {
+		return rel
+	}
+	at := x.lists[0].at
+	if len(setOf(x.elements).among(freeColumns(rel))) > 0 {
+		fail(at, "move unnest to FROM", "the result of unnest cannot be used for grouping, or in a window function")
+	}
+	rel, lists := unnest(rel, mapAll(x.lists, above)...)
+	into := func(element *column, list *scalar) relation {
+		in, copied := extend(rel, list)
+		return &explode{in: in, list: copied[0], element: element, at: at}
+	}
+	raw := &column{hint: "element", typ: jsonType, nullable: true}
+	if len(lists) == 1 && x.ordinal == nil {
+		list, typ := lists[0], x.elements[0].typ
+		anyList := part(at, list, "", shapeOf(jsonType), false) // Its elements may be null, whatever the sample has shown.
+		switch {
+		case list.typ.name == "[]"+typ.name, typ.name == jsonType.name && typ.shape != "" && !typ.sampled:
+			return into(x.elements[0], list)
+		case typ.name == jsonType.name:
+			return into(x.elements[0], anyList)
+		}
+		return &derive{into(raw, anyList), x.elements, []*scalar{fromJSON(columnRef(raw, at), typ)}}
+	}
+	d := &derive{in: into(raw, callAll(at, "zip", lists))}
+	for i, c := range append([]*column{x.ordinal}, x.elements...) {
+		if c != nil {
+			d.columns, d.values = append(d.columns, c), append(d.values, fromJSON(jsonChild(at, columnRef(raw, at), intLiteral(int64(i), at)), c.typ))
+		}
+	}
+	return d
+}
+
+// unnestCall binds unnest in a select list.
+func (e *exprBinder) unnestCall(f *pg.FuncCall) *scalar {
+	if e.expansion == nil || len(f.Args) != 1 {
+		refuse(f.Location, "call unnest with one list in the select list, or use it in FROM", "this use of unnest")
+	}
+	inner := *e
+	inner.expansion = nil
+	return columnRef(e.expansion.add(inner.bind(f.Args[0])), f.Location)
+}
+
+// unnestOf returns the call if an item of FROM is a call of unnest, and nil otherwise.
+func unnestOf(f *pg.RangeFunction) *pg.FuncCall {
+	if f == nil || f.IsRowsfrom || len(f.Coldeflist) > 0 {
+		return nil
+	}
+	if call := f.Functions[0].GetList().Items[0].GetFuncCall(); builtinName(call.GetFuncname()) == "unnest" && len(call.Args) > 0 {
+		return call
+	}
+	return nil
+}
+
+// unnestTable binds unnest in FROM, as a lateral subquery.
+func (b *binder) unnestTable(f *pg.RangeFunction, outer *scope, with *withQuery) source {
+	var (
+		q query
+		x expansion
+	)
+	call, e := unnestOf(f), &exprBinder{binder: b, scope: &scope{outer: outer}, with: with, clause: "FROM"}
+	for _, list := range e.bindAll(call.Args) {
+		q.outputs = append(q.outputs, output{"unnest", x.add(list)})
+	}
+	if f.Alias != nil && len(q.outputs) == 1 { // In PostgreSQL, the alias of a function also names its only column.
+		q.outputs[0].name = f.Alias.Aliasname
+	}
+	if f.Ordinality {
+		x.ordinal = &column{hint: "ordinality", typ: intType, nullable: true}
+		q.outputs = append(q.outputs, output{x.ordinal.hint, x.ordinal})
+	}
+	q.rel = x.apply(b.oneRow(call.Location), func(s *scalar) *scalar { return s })
+	return named(call.Location, q, "unnest", f.Alias)
+}
+
+// joinInPlace returns the join of left with a call of unnest, without a join step. It returns nil if that is not possible.
+func joinInPlace(j *pg.JoinExpr, left, right relation, conditions []*scalar) relation {
+	outer := j.Jointype == pg.JoinType_JOIN_LEFT && j.Quals.GetAConst().GetBoolval().GetBoolval()
+	if unnestOf(j.Rarg.GetRangeFunction()) == nil || j.Jointype != pg.JoinType_JOIN_INNER && !outer {
+		return nil
+	}
+	converted, _ := right.(*derive)
+	if converted != nil {
+		right = converted.in
+	}
+	x := right.(*explode)
+	copied := x.in.(*derive)
+	if len(inputs(copied.in)) > 0 { // The list comes from a subquery.
+		return nil
+	}
+	x = x.over(&derive{left, copied.columns, copied.values})
+	if x.outer, right = outer, x; converted != nil {
+		right = &derive{x, converted.columns, converted.values}
+	}
+	return restrict(right, conditions)
+}
