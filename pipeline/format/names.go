@@ -16,6 +16,13 @@ import (
 // takes precedence over a match by plan.NormalizeName. The notes list the columns that are absent, overridden by a
 // partition value, or ignored (see Source.UnsampledNote).
 func (s *Source) Bind(op string, names []string) (index []int, notes []string, err error) {
+	if s.matchesExactly(names) {
+		index = make([]int, len(names))
+		for i := range index {
+			index[i] = i
+		}
+		return index, nil, nil
+	}
 	index = slices.Repeat([]int{-1}, len(s.Columns))
 	unbound := slices.Repeat([]bool{true}, len(names))
 	for _, normalise := range []func(string) string{strings.Clone, plan.FoldName, plan.NormalizeName} {
@@ -76,6 +83,11 @@ func (s *Source) Bind(op string, names []string) (index []int, notes []string, e
 		}
 	}
 	return index, notes, nil
+}
+
+// matchesExactly reports whether a file has the source's columns, in the same order.
+func (s *Source) matchesExactly(names []string) bool {
+	return s.Sampled != nil && slices.EqualFunc(s.Columns, names, func(c Column, name string) bool { return c.Name == name && c.PartitionValue == nil })
 }
 
 // UnsampledNote returns the note for a file column that is ignored because it was not in the sample, or "" for any other

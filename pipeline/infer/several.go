@@ -175,7 +175,10 @@ func (t *Table) mergeNumberStyles(o *Table, name string) {
 // findField returns the column with the given name. If there is no exact match, it tries the other spellings that a
 // source accepts. It returns nil if no column matches.
 func (t *Table) findField(name string) *plan.Field {
-	for _, normalise := range []func(string) string{strings.Clone, plan.FoldName, plan.NormalizeName} {
+	if index := plan.FieldIndex(t.Fields, name); index >= 0 {
+		return &t.Fields[index]
+	}
+	for _, normalise := range []func(string) string{plan.FoldName, plan.NormalizeName} {
 		if index := slices.IndexFunc(t.Fields, func(f plan.Field) bool { return normalise(f.Name) == normalise(name) }); index >= 0 {
 			return &t.Fields[index]
 		}

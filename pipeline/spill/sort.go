@@ -46,15 +46,17 @@ func (s *Sorter) blockBytes() int64 {
 
 // SortWriter adds one worker's rows to a Sorter.
 type SortWriter struct {
-	s         *Sorter
-	rows      vector.Batch
-	spare     vector.Batch
-	threshold vector.Batch // with a Limit: the Limit-th best row so far; rows that sort after it are discarded
-	order     []int32
-	words     []uint64
-	sorter    vector.Sorter
-	buf       Buffer
-	openRun   *run // the run that AddSorted is extending; rows holds its last row
+	s          *Sorter
+	rows       vector.Batch
+	spare      vector.Batch
+	loaded     vector.Batch
+	candidates vector.Batch
+	threshold  vector.Batch // with a Limit: the Limit-th best row so far; rows that sort after it are discarded
+	order      []int32
+	words      []uint64
+	sorter     vector.Sorter
+	buf        Buffer
+	openRun    *run // the run that AddSorted is extending; rows holds its last row
 }
 
 // Writer returns a new writer. Each worker needs its own.
@@ -65,11 +67,14 @@ func (s *Sorter) Writer() *SortWriter {
 	return s.writers[len(s.writers)-1]
 }
 
-// Add adds the rows of a batch.
+// Add adds the rows of a batch. With a Limit, its columns may be deferred, and are loaded only for the rows that can
+// still be among the first.
 func (w *SortWriter) Add(b *vector.Batch) error {
-	var rows []int32
 	if w.threshold.Len > 0 {
-		rows = w.order[:0]
+		for _, k := range w.s.keys {
+			b = w.loaded.Load(b, []int{k.Column})
+		}
+		rows := w.order[:0]
 		first := w.s.keys[0]
 		w.words = vector.OrderWords(w.words, w.threshold.Cols[first.Column], first.Descending)
 		maxWord := w.words[0]
@@ -83,8 +88,12 @@ func (w *SortWriter) Add(b *vector.Batch) error {
 		if len(rows) == 0 {
 			return nil
 		}
+		b = w.candidates.Keep(b, rows, nil)
+		b.Load(b, nil)
+	} else if w.s.Limit > 0 {
+		b = w.loaded.Load(b, nil)
 	}
-	w.rows.Append(b, rows)
+	w.rows.Append(b, nil)
 	if limit := w.s.Limit; limit > 0 && int64(w.rows.Len)/2 > limit {
 		w.spare.Clear()
 		w.spare.Append(&w.rows, w.sorted())

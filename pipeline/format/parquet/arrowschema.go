@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding"
 	pqformat "github.com/parquet-go/parquet-go/format"
 
@@ -23,12 +22,11 @@ const arrowKey = "ARROW:schema"
 // name.
 type arrowKinds map[string]columns.Kind
 
-func arrowKindsOf(f *parquet.File) (arrowKinds, error) {
-	text, ok := f.Lookup(arrowKey)
-	if !ok {
+func arrowKindsOf(f *metadata) (arrowKinds, error) {
+	if f.arrowSchema == nil {
 		return nil, nil
 	}
-	message, err := base64.StdEncoding.DecodeString(text)
+	message, err := base64.StdEncoding.AppendDecode(nil, f.arrowSchema)
 	if err != nil {
 		return nil, err
 	}

@@ -29,7 +29,7 @@ func newColumn(src *format.Source, i int) (*column, error) {
 }
 
 // bind makes c read its values from a column of the file.
-func (c *column) bind(f *parquet.File, leaf *parquet.Column) error {
+func (c *column) bind(f *metadata, leaf *parquet.Column) error {
 	k, err := columnKind(leaf, c.hex)
 	if err != nil {
 		return errs.E(errs.Invalid, op, "column %q %w, which this version cannot read", leaf.Name(), err).

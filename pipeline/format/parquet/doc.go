@@ -5,8 +5,9 @@
 // decompressed once, by the first worker that needs it, and is released after the last part with rows in that page
 // has been read. Memory use therefore depends on the pages in use and not on the size of the row group.
 //
-// Only the columns that the source lists are read. types.go maps Parquet types to pipeline types, and
-// github.com/parquet-go/parquet-go decodes the value encodings.
+// Only the columns and members that steps use are read, and a page is skipped if no step asks for its values.
+// nested.go turns the leaves of a nested column into a vector.Nested. types.go maps Parquet types to pipeline
+// types, and github.com/parquet-go/parquet-go decodes the value encodings.
 //
 // A file is written in row groups, which are encoded concurrently. field.go and leaves.go map a field to the file's
 // schema, and shred.go splits nested values into leaf columns. Each column of a row group is converted to a

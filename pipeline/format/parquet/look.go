@@ -23,15 +23,15 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 		return nil, err
 	}
 	t := &format.Table{}
-	for _, g := range f.RowGroups() {
-		t.Total += g.NumRows()
+	for _, g := range f.groups {
+		t.Total += g.rows
 	}
 	arrowTypes, err := arrowKindsOf(f)
 	if err != nil {
 		t.Notes = append(t.Notes, format.Note{Text: fmt.Sprintf("cannot read the file's embedded Arrow schema, so durations are read as integers: %v", err)})
 	}
 	var unannotated []plan.Field
-	for _, c := range f.Root().Columns() {
+	for _, c := range f.root.Columns() {
 		k, err := columnKind(c, false)
 		if err != nil {
 			t.Notes = append(t.Notes, format.Warningf("column %q is skipped because it %v, which this version cannot read", c.Name(), err))
@@ -98,16 +98,16 @@ func hasLeaf(c *parquet.Column, match func(*parquet.Column) bool) bool {
 
 // mayBeNull reports whether an optional column contains nulls or has no statistics to rule them out. The schema
 // alone is not enough, because many writers make every column optional.
-func mayBeNull(f *parquet.File, k *kind, c *parquet.Column) bool {
-	if !c.Leaf() && strings.HasPrefix(f.Metadata().CreatedBy, "Polars") { // the null count that Polars writes for a nested column covers only the nulls inside lists, so it cannot be trusted
+func mayBeNull(f *metadata, k *kind, c *parquet.Column) bool {
+	if !c.Leaf() && strings.HasPrefix(f.createdBy, "Polars") { // the null count that Polars writes for a nested column covers only the nulls inside lists, so it cannot be trusted
 		return true
 	}
 	leaf := c.Index()
 	if k.shape != nil {
 		leaf = k.shape.leaves[0].Index()
 	}
-	for _, g := range f.Metadata().RowGroups {
-		if hasNulls(&g.Columns[leaf].MetaData.Statistics) {
+	for _, g := range f.groups {
+		if g.chunks[leaf].hasNulls() {
 			return true
 		}
 	}

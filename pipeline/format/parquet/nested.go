@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"math/bits"
 
-	pqformat "github.com/parquet-go/parquet-go/format"
-
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/vector"
@@ -37,13 +35,13 @@ type levels struct{ rep, def []byte }
 
 var errLevels = errors.New("inconsistent levels in a nested value")
 
-func (r *reader) newAssembler(c *column, meta []pqformat.ColumnChunk) *nestedAssembler {
+func (r *reader) newAssembler(c *column, meta []chunkMetadata) *nestedAssembler {
 	n := &nestedAssembler{column: c}
 	for i := range c.kind.shape.leaves {
 		l := &c.kind.shape.leaves[i]
-		m := &meta[l.Index()].MetaData
+		m := &meta[l.Index()]
 		n.leaves = append(n.leaves, &cursor{
-			chunk:       chunk{kind: &l.kind, typ: l.Type(), pages: r.storage.newPageReader(m, int(m.NumValues))},
+			chunk:       chunk{kind: &l.kind, typ: l.Type(), pages: r.storage.newPageReader(m, int(m.values))},
 			maxRepLevel: l.MaxRepetitionLevel(), maxDefLevel: l.MaxDefinitionLevel(),
 		})
 	}

@@ -94,9 +94,8 @@ type rawPage struct {
 	buf                  *[]byte // buffer that backs the slices above
 }
 
-func (s *storage) newPageReader(c *pqformat.ColumnMetaData, rows int) *pageReader {
-	place := chunkRange(c)
-	return &pageReader{storage: s, codec: c.Codec, offset: place.From, end: place.To, remainingRows: rows}
+func (s *storage) newPageReader(c *chunkMetadata, rows int) *pageReader {
+	return &pageReader{storage: s, codec: c.codec, offset: c.place.From, end: c.place.To, remainingRows: rows}
 }
 
 // next returns the header of the next data or dictionary page.

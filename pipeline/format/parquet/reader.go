@@ -2,16 +2,10 @@ package parquet
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"io"
 	"math"
 	"slices"
 
-	"github.com/parquet-go/parquet-go"
-	pqformat "github.com/parquet-go/parquet-go/format"
-
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/vector"
@@ -28,7 +22,7 @@ const (
 // reader reads one Parquet file.
 type reader struct {
 	storage  *storage
-	file     *parquet.File
+	file     *metadata
 	columns  []*column         // the source's columns, in source order
 	fields   []*columns.Column // the columns.Column of each element of columns
 	used     []int             // the columns that are used and in the file
@@ -56,13 +50,13 @@ type openGroup struct {
 
 // Open implements format.Columnar.
 func (Format) Open(src *format.Source, in io.ReaderAt, size int64) (format.ColumnReader, error) {
-	f, err := format.ParseFooter(src.Footer, func() (*parquet.File, error) { return open(in, size) })
+	f, err := format.ParseFooter(src.Footer, func() (*metadata, error) { return open(in, size) })
 	if err != nil {
 		return nil, err
 	}
 	r := &reader{storage: &storage{in: in}, file: f, late: src.Late}
 	r.planner, _ = in.(format.RangePlanner)
-	leaves := f.Root().Columns()
+	leaves := f.root.Columns()
 	names := make([]string, len(leaves))
 	for i, c := range leaves {
 		names[i] = c.Name()
@@ -93,7 +87,7 @@ func (Format) Open(src *format.Source, in io.ReaderAt, size int64) (format.Colum
 
 func (r *reader) rowsPerPart(large bool) int {
 	var bytes, rows int64
-	groups := r.file.Metadata().RowGroups
+	groups := r.file.groups
 	for _, c := range r.columns {
 		leaves := c.usedLeaves()
 		if !large && c.leaf >= 0 {
@@ -101,43 +95,14 @@ func (r *reader) rowsPerPart(large bool) int {
 		}
 		for i := range groups {
 			for _, leaf := range leaves {
-				bytes += groups[i].Columns[leaf].MetaData.TotalUncompressedSize
+				bytes += groups[i].chunks[leaf].uncompressed
 			}
 		}
 	}
 	for i := range groups {
-		rows += groups[i].NumRows
+		rows += groups[i].rows
 	}
 	return int(min(max(partSize*rows/max(bytes, 1), minPartRows), maxPartRows))
-}
-
-// open reads the file's footer, which describes its contents.
-func open(in io.ReaderAt, size int64) (f *parquet.File, err error) {
-	defer func() {
-		if p := recover(); p != nil { // parquet-go panics on malformed input
-			err = corruptError("file footer", fmt.Errorf("%v", p))
-		}
-	}()
-	magic := make([]byte, len(Magic))
-	if n, err := in.ReadAt(magic, 0); err != nil && !errors.Is(err, io.EOF) {
-		return nil, errs.WrapAs(errs.Unavailable, op, err)
-	} else if string(magic[:n]) != Magic {
-		return nil, errs.E(errs.Invalid, op, "not a Parquet file").
-			WithHint("if the file contains text, set format=csv or format=jsonl on @source")
-	}
-	if size >= 12 {
-		if _, err := in.ReadAt(magic, size-int64(len(magic))); err != nil && !errors.Is(err, io.EOF) {
-			return nil, errs.WrapAs(errs.Unavailable, op, err)
-		}
-	}
-	if size < 12 || string(magic) != Magic {
-		return nil, corruptError("file footer", io.ErrUnexpectedEOF)
-	}
-	f, err = parquet.OpenFile(in, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.ReadBufferSize(64<<10))
-	if err != nil {
-		return nil, corruptError("file footer", err)
-	}
-	return f, nil
 }
 
 // Notes implements format.ColumnReader.
@@ -149,11 +114,11 @@ func (r *reader) SetByteRange(from, to int64) { r.rangeStart, r.rangeEnd = from,
 // SeekRow implements format.Seeker. It moves to the start of the row group that contains row.
 func (r *reader) SeekRow(row int64) error {
 	r.nextRow, r.nextGroup, r.current = 0, 0, nil
-	for _, g := range r.file.RowGroups() {
-		if r.nextRow+g.NumRows() > row {
+	for _, g := range r.file.groups {
+		if r.nextRow+g.rows > row {
 			break
 		}
-		r.nextRow, r.nextGroup = r.nextRow+g.NumRows(), r.nextGroup+1
+		r.nextRow, r.nextGroup = r.nextRow+g.rows, r.nextGroup+1
 	}
 	return nil
 }
@@ -163,29 +128,20 @@ func (*reader) SkipsUnusedColumns() {}
 
 // groupOffset returns the file offset of a row group's first byte. It is computed from the page offsets, because not
 // all writers record it.
-func groupOffset(g *pqformat.RowGroup) int64 {
+func groupOffset(g *groupMetadata) int64 {
 	offset := int64(math.MaxInt64)
-	for i := range g.Columns {
-		offset = min(offset, chunkRange(&g.Columns[i].MetaData).From)
+	for i := range g.chunks {
+		offset = min(offset, g.chunks[i].place.From)
 	}
 	return offset
 }
 
-func (r *reader) inRange(g *pqformat.RowGroup) bool {
+func (r *reader) inRange(g *groupMetadata) bool {
 	if r.rangeEnd == 0 {
 		return true
 	}
 	offset := groupOffset(g)
 	return offset >= r.rangeStart && offset < r.rangeEnd
-}
-
-// chunkRange returns the place of a column chunk in the file.
-func chunkRange(c *pqformat.ColumnMetaData) format.ByteRange {
-	from := c.DataPageOffset
-	if d := c.DictionaryPageOffset; d > 0 && d < from {
-		from = d
-	}
-	return format.ByteRange{From: from, To: from + c.TotalCompressedSize}
 }
 
 // usedRanges returns the column chunks that the reader needs, unless it skips their row groups.
@@ -195,13 +151,13 @@ func (r *reader) usedRanges() (merged []format.ByteRange) {
 		leaves = append(leaves, c.usedLeaves()...)
 	}
 	var chunks []format.ByteRange
-	groups := r.file.Metadata().RowGroups
+	groups := r.file.groups
 	for i := range groups {
 		if !r.inRange(&groups[i]) {
 			continue
 		}
 		for _, leaf := range leaves {
-			chunks = append(chunks, chunkRange(&groups[i].Columns[leaf].MetaData))
+			chunks = append(chunks, groups[i].chunks[leaf].place)
 		}
 	}
 	slices.SortFunc(chunks, func(a, b format.ByteRange) int { return cmp.Compare(a.From, b.From) })
@@ -221,13 +177,12 @@ func (r *reader) Next() (format.ColumnPart, error) {
 		r.storage.in, r.planner = r.planner.Expect(r.usedRanges()), nil
 	}
 	for r.current == nil || r.current.nextRow == r.current.rows {
-		if r.nextGroup == len(r.file.RowGroups()) {
+		if r.nextGroup == len(r.file.groups) {
 			return nil, io.EOF
 		}
-		g := r.file.RowGroups()[r.nextGroup]
-		meta := &r.file.Metadata().RowGroups[r.nextGroup]
-		if !r.inRange(meta) || r.shouldSkip(meta) {
-			r.nextRow += g.NumRows()
+		g := &r.file.groups[r.nextGroup]
+		if !r.inRange(g) || r.shouldSkip(g) {
+			r.nextRow += g.rows
 			r.nextGroup++
 			continue
 		}
@@ -241,14 +196,14 @@ func (r *reader) Next() (format.ColumnPart, error) {
 	return p.columns(), nil
 }
 
-func (r *reader) beginGroup(rg parquet.RowGroup) *openGroup {
-	g := &openGroup{rows: int(rg.NumRows()), chunks: make([]*chunk, len(r.columns))}
-	meta := r.file.Metadata().RowGroups[r.nextGroup].Columns
+func (r *reader) beginGroup(rg *groupMetadata) *openGroup {
+	g := &openGroup{rows: int(rg.rows), chunks: make([]*chunk, len(r.columns))}
+	meta := rg.chunks
 	for _, i := range r.used {
-		c, m := r.columns[i], &meta[r.columns[i].leaf].MetaData
+		c, m := r.columns[i], &meta[r.columns[i].leaf]
 		g.chunks[i] = &chunk{
 			name: c.Name, kind: &c.kind, typ: c.typ, optional: c.nullable, partRows: r.partRows, rows: g.rows, pages: r.storage.newPageReader(m, g.rows),
-			late: (r.late == format.LateAll || r.late == format.LateFixed && c.Form.Width() > 0) && !c.MayReject(c.nullable && hasNulls(&m.Statistics)),
+			late: (r.late == format.LateAll || r.late == format.LateFixed && c.Form.Width() > 0) && !c.MayReject(c.nullable && m.hasNulls()),
 		}
 		if c.kind.shape != nil {
 			g.chunks[i].nested = r.newAssembler(c, meta)

@@ -19,20 +19,20 @@ func (Format) Skip(file format.ColumnReader, canSkip func(*vector.Bounds) bool) 
 
 // shouldSkip reports whether the statistics of a row group show that none of its rows are needed. A group in which a
 // row might be rejected is always read, so that skipping does not hide the rejection.
-func (r *reader) shouldSkip(g *pqformat.RowGroup) bool {
+func (r *reader) shouldSkip(g *groupMetadata) bool {
 	if r.canSkip == nil {
 		return false
 	}
-	b := &vector.Bounds{Rows: g.NumRows, Cols: make([]*vector.Vector, len(r.columns)), Nulls: make([]bool, len(r.columns))}
+	b := &vector.Bounds{Rows: g.rows, Cols: make([]*vector.Vector, len(r.columns)), Nulls: make([]bool, len(r.columns))}
 	for i, c := range r.columns {
 		if c.Unused {
 			continue
 		}
-		var stats pqformat.Statistics
+		var stats chunkMetadata
 		if c.leaf >= 0 {
-			stats = g.Columns[c.leaf].MetaData.Statistics
+			stats = g.chunks[c.leaf]
 		}
-		b.Nulls[i] = c.leaf < 0 || c.nullable && hasNulls(&stats)
+		b.Nulls[i] = c.leaf < 0 || c.nullable && stats.hasNulls()
 		if c.MayReject(b.Nulls[i]) {
 			return false
 		}
@@ -44,25 +44,21 @@ func (r *reader) shouldSkip(g *pqformat.RowGroup) bool {
 	return r.canSkip(b)
 }
 
-// hasNulls reports whether a column contains nulls or has no statistics to rule them out. If the writer recorded
-// bounds, it is assumed to have counted nulls too.
-func hasNulls(s *pqformat.Statistics) bool { return s.NullCount > 0 || s.MinValue == nil }
-
 // bounds returns the column's minimum and maximum as a two-row vector for vector.Bounds, or nil if they are missing
 // or unusable.
-func (c *column) bounds(s *pqformat.Statistics) *vector.Vector {
+func (c *column) bounds(s *chunkMetadata) *vector.Vector {
 	var offsets []uint32
 	switch physical, width := c.typ.Kind(), c.typ.Length()/8; {
-	case s.MinValue == nil || s.MaxValue == nil || c.kind.load == nil || c.Form.Family == "duration":
+	case s.minimum == nil || s.maximum == nil || c.kind.load == nil || c.Form.Family == "duration":
 		return nil
 	case physical == parquet.ByteArray && c.typ.LogicalType() != nil && hasType[*pqformat.StringType](c.typ.LogicalType().Value):
-		offsets = []uint32{0, uint32(len(s.MinValue)), uint32(len(s.MinValue) + len(s.MaxValue))}
-	case c.Form.Width() == 0 || len(s.MinValue) != width || len(s.MaxValue) != width:
+		offsets = []uint32{0, uint32(len(s.minimum)), uint32(len(s.minimum) + len(s.maximum))}
+	case c.Form.Width() == 0 || len(s.minimum) != width || len(s.maximum) != width:
 		return nil
 	case !slices.Contains([]parquet.Kind{parquet.Int32, parquet.Int64, parquet.Float, parquet.Double}, physical):
 		return nil
 	}
-	values := c.kind.load(c.typ.NewValues(slices.Concat(s.MinValue, s.MaxValue), offsets), 2)
+	values := c.kind.load(c.typ.NewValues(slices.Concat(s.minimum, s.maximum), offsets), 2)
 	if values.Len() != 2 {
 		return nil
 	}

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"iter"
 	"math"
-	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 	"unsafe"
 
 	"github.com/parquet-go/parquet-go"
@@ -17,7 +15,6 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
-	"github.com/runink/runink/pipeline/vector"
 )
 
 // kind describes the pipeline type of a file column and how its values are stored.
@@ -213,15 +210,7 @@ func loadInt96(v encoding.Values, _ int) columns.Values {
 
 func loadStrings(v encoding.Values, _ int) columns.Values {
 	data, offsets := v.Data()
-	bits := uint64(0)
-	for _, w := range vector.Cast[uint64](data) {
-		bits |= w
-	}
-	for _, c := range data[len(data)&^7:] {
-		bits |= uint64(c)
-	}
-	splitsRune := func(end uint32) bool { return int(end) < len(data) && !utf8.RuneStart(data[end]) }
-	return columns.Values{Data: data, Offsets: offsets, ValidUTF8: bits&0x8080808080808080 == 0 || utf8.Valid(data) && !slices.ContainsFunc(offsets, splitsRune)}
+	return columns.Values{Data: data, Offsets: offsets, ValidUTF8: columns.AllValidUTF8(data, offsets)}
 }
 
 // formatFixed returns a load function that formats fixed-width values as strings.

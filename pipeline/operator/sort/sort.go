@@ -18,3 +18,6 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 
 // Limit implements operator.Limitable.
 func (s *sortStep) Limit(n int64) { s.MaxRows = n }
+
+// Defers implements operator.Deferrer.
+func (s *sortStep) Defers(int) bool { return s.MaxRows > 0 }

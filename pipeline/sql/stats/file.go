@@ -48,7 +48,7 @@ func (f *file) withFile(use func(in *os.File, size int64) error) error {
 func (f *file) countRows() (rows float64, err error) {
 	err = f.withFile(func(in *os.File, size int64) error {
 		if columnar := f.format().Columns; columnar != nil {
-			t, err := columnar.Inspect(in, size, 0)
+			t, err := columnar.Inspect(in, size, format.SchemaOnly)
 			if err == nil {
 				rows = float64(t.Total)
 			}
