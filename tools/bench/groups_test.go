@@ -16,7 +16,7 @@ const repository = "../.."
 // families divides the groups among the tests below, so that a change to one family does not rerun the others.
 func families() map[string][]string {
 	return map[string][]string{
-		"engine":       {"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "quality"},
+		"engine":       {"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "sql", "quality"},
 		"streams":      {"streams"},
 		"external":     {"connect", "llm", "logs"},
 		"multinode":    {"spread", "scale", "nodes"},
@@ -28,7 +28,7 @@ func families() map[string][]string {
 }
 
 //test:covers tools/bench/engine tools/bench/queries tools/bench/peers tools/duckdb tools/bench/measure
-//test:covers tools/bench/dbgen tools/bench/flights tools/bench/rows
+//test:covers tools/bench/dbgen tools/bench/flights tools/bench/rows tools/bench/workloads
 func TestEngineBenchmarks(t *testing.T) { runFamily(t, "engine") }
 
 //test:covers tools/bench/streams tools/bench/nexmark tools/bench/measure
@@ -91,6 +91,7 @@ func peersByGroup() map[string][]string {
 		"disk":     {"duckdb"},
 		"tpch":     {"duckdb"},
 		"dbbench":  {"duckdb"},
+		"sql":      {"duckdb", "best order"},
 		"streams":  {"flink", "bounded run", "NATS alone"},
 		"connect":  {"disk", `\copy`, "franz-go", "a tenth of the rows"},
 		"nodes":    {"one node"},

@@ -56,7 +56,7 @@ func TestCompareResults(t *testing.T) {
 }
 
 func TestSelectQueries(t *testing.T) {
-	s := suite{name: "tpch", files: "tpch/q*.dsl"}
+	s := suite{name: "tpch", files: "queries/tpch/q*.dsl"}
 	for filter, want := range map[string]int{"": 22, "q01,q18": 2, "tpch/q2": 3, "q23": 0} {
 		chosen, err := selectQueries(&measure.Bench{Root: "../../..", Queries: filter}, []suite{s})
 		if len(chosen[s]) != want || (err != nil) != (want == 0) {

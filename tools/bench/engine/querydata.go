@@ -105,3 +105,20 @@ func dbbenchData(ctx context.Context, b *measure.Bench, rows, groups int) (strin
 		return sql, nil
 	})
 }
+
+// generatedWorkload returns the tables that the scripts in tools/bench/workloads/data generate.
+func generatedWorkload(ctx context.Context, b *measure.Bench) (workload, error) {
+	rows := strconv.Itoa(measure.Pick(b, 2_000_000, 20_000))
+	data, err := dataset(ctx, b, "workloads-"+rows, func() (string, error) {
+		var sql []byte
+		for _, name := range []string{"common", "events", "star", "nested", "files", "wide"} {
+			script, err := os.ReadFile(filepath.Join(b.Root, "tools", "bench", "workloads", "data", name+".sql"))
+			if err != nil {
+				return "", err
+			}
+			sql = append(sql, script...)
+		}
+		return strings.ReplaceAll(string(sql), "${rows}", rows), nil
+	})
+	return workload{data: data, size: rows + " rows"}, err
+}

@@ -32,6 +32,9 @@ func (r *queryRun) report(s suite, lines []queryLine, complete bool) error {
 	if complete {
 		fmt.Fprintf(tw, "\n%s\t\t%s", means.title, means.cells())
 		r.addMeans(s, means, len(lines))
+		if s.isSQL() {
+			r.addSQLResults(s, lines)
+		}
 	}
 	fmt.Fprintln(tw)
 	if err := tw.Flush(); err != nil {

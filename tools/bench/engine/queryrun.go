@@ -31,7 +31,7 @@ type contender struct {
 type queryRun struct {
 	b          *measure.Bench
 	workload   workload
-	contenders []contender // Runink, DuckDB, and Polars if it is installed
+	contenders []contender // Runink, DuckDB, and for pipelines Polars if it is installed
 }
 
 // queryLine holds the median costs of one query, in the same order as the contenders.
@@ -41,18 +41,22 @@ type queryLine struct {
 	costs []cost
 }
 
-func newQueryRun(ctx context.Context, b *measure.Bench, w workload) (*queryRun, error) {
+func newQueryRun(ctx context.Context, b *measure.Bench, w workload, sql bool) (*queryRun, error) {
 	r := &queryRun{b: b, workload: w}
 	r.contenders = []contender{{name: "runink", run: r.runink}, {name: "duckdb", run: r.duckdb}}
-	if _, err := os.Stat(r.python()); err == nil {
+	baseline := suite{files: "queries/empty.dsl", format: "parquet"}
+	if sql {
+		baseline.files = "queries/empty.sql"
+	} else if _, err := os.Stat(r.python()); err == nil {
 		r.contenders = append(r.contenders, contender{name: "polars", run: r.polars})
 	} else {
 		b.Logf("   skipping Polars: install micromamba and run make bench-setup to include it")
 	}
-	if err := errors.Join(os.Symlink(w.data, filepath.Join(b.Dir, "data")), os.Mkdir(filepath.Join(b.Dir, "out"), 0o755)); err != nil {
+	link := filepath.Join(b.Dir, "data") // may still point to the group's previous workload
+	if err := errors.Join(os.RemoveAll(link), os.Symlink(w.data, link), os.MkdirAll(filepath.Join(b.Dir, "out"), 0o755)); err != nil {
 		return nil, err
 	}
-	q, err := readQuery(suite{format: "parquet"}, w, filepath.Join(b.Root, "tools", "bench", "queries", "empty.dsl"))
+	q, err := readQuery(baseline, w, filepath.Join(b.Root, "tools", "bench", baseline.files))
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +129,21 @@ func (r *queryRun) runRounds(ctx context.Context, q query) ([]cost, error) {
 	return costs, nil
 }
 
-// runink measures the whole `runink run --local` command, including compilation.
+// runinkArgs writes a query to a file, and returns the arguments with which Runink runs it.
+func (r *queryRun) runinkArgs(q query) ([]string, error) {
+	if q.isSQL() {
+		file := filepath.Join(r.b.Dir, q.title+".sql")
+		return []string{"sql", "--dir", "data", "--file", file, "--out", "out/result.parquet"}, os.WriteFile(file, []byte(q.sql), 0o644)
+	}
+	file := filepath.Join(r.b.Dir, q.title+".dsl")
+	args := []string{"run", "--local", file}
+	for name, value := range q.params {
+		args = append(args, "--param", name+"="+value)
+	}
+	return args, os.WriteFile(file, []byte(q.dsl), 0o644)
+}
+
+// runink measures the whole `runink run --local` or `runink sql` command, including compilation.
 func (r *queryRun) runink(ctx context.Context, q query, result string) (cost, error) {
 	// Measure peak memory with time(1), which is small. The peak of a direct child would include the memory of this
 	// process.
@@ -133,14 +151,12 @@ func (r *queryRun) runink(ctx context.Context, q query, result string) (cost, er
 	if err != nil {
 		return cost{}, err
 	}
-	file, peak := filepath.Join(r.b.Dir, q.title+".dsl"), filepath.Join(r.b.Dir, "peak")
-	if err := os.WriteFile(file, []byte(q.dsl), 0o644); err != nil {
+	args, err := r.runinkArgs(q)
+	if err != nil {
 		return cost{}, err
 	}
-	argv := []string{timePath, "-f", "%M", "-o", peak, filepath.Join(r.b.Root, "bin", "runink"), "run", "--local", file}
-	for name, value := range q.params {
-		argv = append(argv, "--param", name+"="+value)
-	}
+	peak := filepath.Join(r.b.Dir, "peak")
+	argv := append([]string{timePath, "-f", "%M", "-o", peak, filepath.Join(r.b.Root, "bin", "runink")}, args...)
 	env := []string{"GOMAXPROCS=" + strconv.Itoa(queryThreads), "TMPDIR=" + r.b.Dir}
 	if r.b.Scale >= 10 {
 		env = append(env, "GOMEMLIMIT=896MiB") // 1 GiB including the binary's own pages
@@ -168,7 +184,11 @@ func (r *queryRun) duckdb(ctx context.Context, q query, result string) (_ cost, 
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 	for _, file := range q.tables {
-		if _, err := db.Query(fmt.Sprintf("CREATE VIEW %s AS FROM 'data/%s'", strings.TrimSuffix(file, filepath.Ext(file)), file)); err != nil {
+		table, _, isFile := strings.Cut(file, ".")
+		if !isFile {
+			file += "/*." + q.format
+		}
+		if _, err := db.Query(fmt.Sprintf("CREATE VIEW %s AS FROM 'data/%s'", table, file)); err != nil {
 			return cost{}, err
 		}
 	}

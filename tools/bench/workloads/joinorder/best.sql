@@ -1,0 +1,13 @@
+-- The facts come first, followed by the most selective dimensions.
+SELECT c.segment, su.country, ch.channel_name, pr.medium, sum(s.amount) AS revenue
+FROM sales s
+  JOIN dates d ON d.date_id = s.date_id
+  JOIN products p ON p.product_id = s.product_id
+  JOIN stores st ON st.store_id = s.store_id
+  JOIN promotions pr ON pr.promotion_id = s.promotion_id
+  JOIN channels ch ON ch.channel_id = s.channel_id
+  JOIN suppliers su ON su.supplier_code = s.supplier_code
+  JOIN customers c ON c.customer_id = s.customer_id
+WHERE d.year_number = 2024 AND d.quarter_number = 4 AND p.category = 'Toys' AND st.region = 'North'
+GROUP BY 1, 2, 3, 4
+ORDER BY 1, 2, 3, 4

@@ -1,0 +1,1 @@
+SELECT sum(p.traits.c42) AS total FROM profiles p

@@ -1,0 +1,2 @@
+SELECT c15, c342, sum(c342) OVER (PARTITION BY c15 ORDER BY c342) AS running
+FROM wide

@@ -1,0 +1,4 @@
+SELECT c15, sum(c342) AS total
+FROM wide
+GROUP BY c15
+ORDER BY c15
