@@ -75,11 +75,16 @@ func buildBundle(ctx context.Context, stderr io.Writer, file, scenario, out stri
 	if out == "" {
 		out = filepath.Join(filepath.Dir(file), p.Name+".bundle")
 	}
+	return writeBundle(ctx, p, r.Dir, out, archs)
+}
+
+// writeBundle writes the bundle of a plan that was compiled in dir.
+func writeBundle(ctx context.Context, p *plan.Plan, dir, out string, archs []string) (*builtBundle, error) {
 	cache, err := gomod.DefaultCache()
 	if err != nil {
 		return nil, errs.Wrap("build", err)
 	}
-	digest, err := builder.Bundle(ctx, p, r.Dir, cache, out, archs...)
+	digest, err := builder.Bundle(ctx, p, dir, cache, out, archs...)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +92,7 @@ func buildBundle(ctx context.Context, stderr io.Writer, file, scenario, out stri
 	if err != nil {
 		return nil, errs.Wrap("build", err)
 	}
-	return &builtBundle{Path: out, Digest: digest, Bytes: info.Size(), Plan: p, Dir: r.Dir}, nil
+	return &builtBundle{Path: out, Digest: digest, Bytes: info.Size(), Plan: p, Dir: dir}, nil
 }
 
 // pickScenario selects a plan by its scenario name or its own name.

@@ -52,7 +52,7 @@ const (
 )
 
 func run(ctx context.Context, args []string) int {
-	root := newRootCmd()
+	root := rootCmdFor(args)
 	root.SetArgs(args)
 	root.SetOut(safeWriter(os.Stdout))
 	root.SetErr(safeWriter(os.Stderr))

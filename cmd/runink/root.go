@@ -20,7 +20,19 @@ const (
 	groupAccess   = "access"
 )
 
-func newRootCmd() *cobra.Command {
+// rootCmdFor returns a root command that can run args. Building all commands takes longer than a small query does, so
+// `runink sql` gets only its own.
+func rootCmdFor(args []string) *cobra.Command {
+	if len(args) == 0 || args[0] != "sql" {
+		return newRootCmd()
+	}
+	root := newEmptyRootCmd()
+	root.AddCommand(newSQLCmd())
+	enforceUsage(root)
+	return root
+}
+
+func newEmptyRootCmd() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "runink",
 		Short: "Run batch jobs (Slurm job scripts) and batch and streaming pipelines on bare metal",
@@ -37,6 +49,11 @@ Submit batch jobs with the Slurm commands, such as sbatch, or with "runink run -
 		SilenceErrors: true,
 	}
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return badUsage(c, "%w", err) })
+	return root
+}
+
+func newRootCmd() *cobra.Command {
+	root := newEmptyRootCmd()
 	root.AddGroup(
 		&cobra.Group{ID: groupPipeline, Title: "Develop pipelines:"},
 		&cobra.Group{ID: groupRun, Title: "Run and monitor pipelines and jobs:"},

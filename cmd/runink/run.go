@@ -151,12 +151,9 @@ func runRemote(c *cobra.Command, api *apiclient.Client, file string, f runFlags)
 	if err != nil {
 		return err
 	}
-	run, err := v1.NewRunServiceClient(api).Submit(withTraceparent(c), req)
+	run, err := submitRun(c, api, req)
 	if err != nil {
 		return err
-	}
-	for _, w := range run.GetWarnings() {
-		fmt.Fprintln(c.ErrOrStderr(), "warning:", w)
 	}
 	if f.idFile != "" && !f.dryRun {
 		if err := fsx.WriteFileAtomic(f.idFile, []byte(run.Id+"\n"), 0o644); err != nil {
@@ -176,9 +173,26 @@ func runRemote(c *cobra.Command, api *apiclient.Client, file string, f runFlags)
 	return watchRun(c, api, run.Id)
 }
 
+// submitRun submits a run and prints its warnings.
+func submitRun(c *cobra.Command, api *apiclient.Client, req *v1.SubmitRunRequest) (*v1.Run, error) {
+	run, err := v1.NewRunServiceClient(api).Submit(withTraceparent(c), req)
+	for _, w := range run.GetWarnings() {
+		fmt.Fprintln(c.ErrOrStderr(), "warning:", w)
+	}
+	return run, err
+}
+
 // prepareRun builds a pipeline, uploads it with its inputs, and returns the request that submits it. adapt is called
 // before the upload, and may inspect the plan and change the parameters.
 func prepareRun(c *cobra.Command, api *apiclient.Client, file string, f runFlags, adapt func(p *plan.Plan, params, inputs map[string]string) error) (*v1.SubmitRunRequest, error) {
+	open := func() (*bundleFile, error) {
+		return openBundle(f.stream.keepColumns(c.Context(), f.reread, earlierColumnsInCluster(c.Context(), api, f.herd)), c.ErrOrStderr(), file, f.scenario, f.archs)
+	}
+	return prepareBundle(c, api, filepath.Dir(file), open, f, adapt)
+}
+
+// prepareBundle is like prepareRun for the bundle that open returns. The paths of its sources start at dir.
+func prepareBundle(c *cobra.Command, api *apiclient.Client, dir string, open func() (*bundleFile, error), f runFlags, adapt func(p *plan.Plan, params, inputs map[string]string) error) (*v1.SubmitRunRequest, error) {
 	params, err := parsePairs("--param", f.params)
 	if err != nil {
 		return nil, err
@@ -191,7 +205,7 @@ func prepareRun(c *cobra.Command, api *apiclient.Client, file string, f runFlags
 	if err != nil {
 		return nil, err
 	}
-	b, err := openBundle(f.stream.keepColumns(c.Context(), f.reread, earlierColumnsInCluster(c.Context(), api, f.herd)), c.ErrOrStderr(), file, f.scenario, f.archs)
+	b, err := open()
 	if err != nil {
 		return nil, err
 	}
@@ -216,7 +230,7 @@ func prepareRun(c *cobra.Command, api *apiclient.Client, file string, f runFlags
 	if req.RequestId == "" {
 		req.RequestId = apiclient.NewRequestID()
 	}
-	sources, err := sourceFiles(b.plan, filepath.Dir(file), values, inputFiles, false)
+	sources, err := sourceFiles(b.plan, dir, values, inputFiles, false)
 	if err != nil {
 		return nil, err
 	}
@@ -354,12 +368,17 @@ func openBundle(ctx context.Context, stderr io.Writer, file, scenario string, ar
 		p, err := readBundlePlan(file)
 		return &bundleFile{file, p, func() {}}, err
 	}
+	return temporaryBundle(func(out string) (*builtBundle, error) { return buildBundle(ctx, stderr, file, scenario, out, archs) })
+}
+
+// temporaryBundle calls build with a path in a temporary directory, which closing the bundle removes.
+func temporaryBundle(build func(out string) (*builtBundle, error)) (*bundleFile, error) {
 	dir, err := os.MkdirTemp("", "runink-run-")
 	if err != nil {
 		return nil, errs.E(errs.Internal, "build bundle", "%w", err)
 	}
 	remove := func() { _ = os.RemoveAll(dir) } // a leftover temporary directory is harmless
-	b, err := buildBundle(ctx, stderr, file, scenario, filepath.Join(dir, "pipeline.bundle"), archs)
+	b, err := build(filepath.Join(dir, "pipeline.bundle"))
 	if err != nil {
 		remove()
 		return nil, err

@@ -17,11 +17,16 @@ import (
 //
 // It reports all missing secrets together, before anything runs.
 func localSecrets(p *plan.Plan, flags []string, lookup func(string) (string, bool)) (map[string][]byte, error) {
-	const op = "run locally"
 	fromFlags, err := secretFlags(flags)
 	if err != nil {
 		return nil, err
 	}
+	return resolveSecrets(p, fromFlags, lookup)
+}
+
+// resolveSecrets is like localSecrets, but takes the result of secretFlags.
+func resolveSecrets(p *plan.Plan, fromFlags map[string][]byte, lookup func(string) (string, bool)) (map[string][]byte, error) {
+	const op = "run locally"
 	values, variables := map[string][]byte{}, map[string]string{}
 	var names, missing []string
 	for _, x := range p.AllSecrets() {

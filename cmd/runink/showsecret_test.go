@@ -34,7 +34,9 @@ func (keyedConnector) Read(_ context.Context, e connector.Endpoint, _ connector.
 	return err
 }
 
-func TestShowWithSecret(t *testing.T) {
+// installKeyedConnector puts the connector on the PATH, and returns a file that holds its key.
+func installKeyedConnector(t *testing.T) string {
+	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -48,6 +50,12 @@ func TestShowWithSecret(t *testing.T) {
 	if err := os.WriteFile(key, []byte("planted"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	return key
+}
+
+func TestShowWithSecret(t *testing.T) {
+	key := installKeyedConnector(t)
+	dir := filepath.Dir(key)
 	for flag, want := range map[string]string{
 		"--secret=@" + key: "", "--rows=5": "locked", "--secret=planted": "expected @FILE", "--secret=@" + dir + "/none": "no such file",
 	} {

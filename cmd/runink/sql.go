@@ -1,166 +1,234 @@
 package main
 
 import (
+	"bufio"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/heap"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/compile"
-	"github.com/runink/runink/pipeline/connect"
-	"github.com/runink/runink/pipeline/infer"
-	"github.com/runink/runink/pipeline/local"
+	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/sql"
+	"github.com/runink/runink/pipeline/sql/sqltext"
 )
 
 type sqlFlags struct {
-	file, dir, out, format string
-	tables                 []string
-	rows                   int
+	file, dir, out, format, herd     string
+	tables, params, secrets, outKeys []string
+	rows                             int
+	dsl                              bool
 }
 
 func newSQLCmd() *cobra.Command {
 	var f sqlFlags
 	c := &cobra.Command{
-		Use:   "sql QUERY",
-		Short: "Run a SQL query on this machine",
-		Long: `Run a query over files or other systems, and print its result as a table.
+		Use:   "sql [QUERY]",
+		Short: "Run SQL queries on this machine or on the cluster",
+		Long: `Run a query over files or other systems, and print its result as a table. With --herd, the query runs on the
+cluster. Without a query, start a prompt, or run the statements on standard input.
 
 A table's name refers to the file or directory with that name, such as orders.csv or orders/, or to a --table.
 Use read('PATH') for any other path, pattern or connector URI, as in read('sales/*.csv', delimiter => ';').
 
-The query fails if a row cannot be read or computed. To keep such rows in a dead-letter file, or to run the query on a
-cluster, put it in a pipeline as @step("sql").`,
+Put EXPLAIN before a query to see its steps, or EXPLAIN ANALYZE to run it and see each step's row count.
+
+The query fails if a row cannot be read or computed. To keep such rows in a dead-letter file, turn the query into a
+pipeline with --dsl.`,
 		Example: `  runink sql "SELECT count(*) FROM sales"
-  runink sql "SELECT * FROM read('flights.jsonl') LIMIT 3" --format csv`,
+  runink sql "SELECT * FROM read('flights.jsonl') LIMIT 3" --format csv
+  runink sql 'SELECT ${n} * 2 AS twice' --param n=21
+  runink sql "EXPLAIN ANALYZE SELECT count(*) FROM sales"
+  runink sql "SELECT count(*) FROM sales" --dsl`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: func(c *cobra.Command, args []string) error { return runQuery(c, args, f) },
+		RunE: func(c *cobra.Command, args []string) error { return runSQL(c, args, f) },
 	}
-	c.Flags().StringVarP(&f.file, "file", "f", "", "read the query from this file")
-	c.Flags().StringVar(&f.dir, "dir", ".", "the directory that holds the tables")
-	c.Flags().StringArrayVar(&f.tables, "table", nil, "define a table, as NAME=PATH or NAME=URI (repeatable)")
-	c.Flags().StringVar(&f.out, "out", "", "write the result to this file or URI, in any sink format")
-	c.Flags().StringVar(&f.format, "format", "", "the format of the result, such as csv or jsonl; without --out, it is written to standard output")
-	c.Flags().IntVarP(&f.rows, "rows", "n", 100, "the maximum number of rows in the printed table")
+	addClientFlags(c)
+	fl := c.Flags()
+	fl.StringVarP(&f.file, "file", "f", "", "read the query from this file")
+	fl.StringVar(&f.dir, "dir", ".", "the directory that holds the tables")
+	fl.StringArrayVar(&f.tables, "table", nil, "define a table, as NAME=PATH or NAME=URI (repeatable)")
+	fl.StringArrayVarP(&f.params, "param", "p", nil, "the value of ${NAME}, as NAME=VALUE or NAME:TYPE=VALUE (repeatable)")
+	fl.StringArrayVar(&f.secrets, "secret", nil, "secret value for use on this machine, as PATH=@FILE (repeatable)")
+	fl.StringVar(&f.out, "out", "", "write the result to this file or URI, in any sink format")
+	fl.StringArrayVar(&f.outKeys, "out-key", nil, "a key of the sink, as KEY=VALUE, such as table=totals or secret=shop/writer (repeatable)")
+	fl.StringVar(&f.format, "format", "", "the format of the result, such as csv or jsonl; without --out, it is written to standard output")
+	fl.IntVarP(&f.rows, "rows", "n", 100, "the maximum number of rows in the printed table")
+	fl.StringVar(&f.herd, "herd", "", "run on the cluster, in this herd")
+	fl.BoolVar(&f.dsl, "dsl", false, "print the equivalent pipeline instead of running the query")
 	return c
 }
 
 const opSQL = "run query"
 
-// queryText returns the name and the text of the query.
-func queryText(args []string, file string) (name, text string, _ error) {
-	if (len(args) == 0) == (file == "") {
-		return "", "", errs.E(errs.Invalid, opSQL, "specify either a query or --file").WithHint(`for example: runink sql "SELECT count(*) FROM read('sales.csv')"`)
-	}
-	if file == "" {
-		return "query", args[0], nil
-	}
-	in, err := os.Open(file)
-	if err != nil {
-		return "", "", errs.E(errs.Invalid, opSQL, "%w", err).WithField("--file").WithHint("specify a file that contains one query")
-	}
-	defer in.Close()
-	data, err := io.ReadAll(io.LimitReader(in, sql.MaxBytes+1))
-	return file, string(data), errs.Wrap(opSQL, err)
+// sqlSession holds what all statements of one `runink sql` share.
+type sqlSession struct {
+	flags   sqlFlags
+	workDir string
+	base    compile.Query     // has no text, tables or sink
+	tables  map[string]string // from --table
+	params  map[string]string
+	// stdin provides the rows for read('-'). It is nil if standard input carries the statements.
+	stdin *bufferedStdin
 }
 
-// findTables returns the URIs of the tables by their names in lower case. A name that several files have is omitted.
-func findTables(dir string, flags []string) (map[string]string, error) {
-	entries, err := os.ReadDir(dir)
+func runSQL(c *cobra.Command, args []string, f sqlFlags) error {
+	heap.Postpone()
+	s, err := newSQLSession(c, f)
 	if err != nil {
-		return nil, errs.E(errs.Invalid, opSQL, "%w", err).WithField("--dir").WithHint("specify a directory with data files")
+		return err
 	}
-	tables, ambiguous := map[string]string{}, map[string]bool{}
-	for _, e := range entries {
-		name, _, _ := strings.Cut(strings.ToLower(e.Name()), ".")
-		if name != "" && !plan.HasWildcard(e.Name()) && (e.IsDir() || infer.FormatOf(e.Name()) != "") {
-			tables[name], ambiguous[name] = filepath.Join(dir, e.Name()), tables[name] != ""
+	if len(args) > 0 || f.file != "" {
+		s.stdin = &bufferedStdin{in: c.InOrStdin()}
+	}
+	tty, isFile := c.InOrStdin().(*os.File)
+	interactive, single := isFile && term.IsTerminal(int(tty.Fd())), f.out != "" || f.dsl
+	switch {
+	case len(args) > 0 && f.file != "":
+		return missingQueryError()
+	case len(args) > 0:
+		return s.execute(c, "query", args[0])
+	case f.file != "":
+		in, err := os.Open(f.file)
+		if err != nil {
+			return errs.E(errs.Invalid, opSQL, "%w", err).WithField("--file").WithHint("specify a file that contains one query")
+		}
+		defer in.Close()
+		return s.executeFrom(c, f.file, in)
+	case interactive && single:
+		return missingQueryError()
+	case interactive:
+		return s.prompt(c, tty)
+	case single:
+		return s.executeFrom(c, "stdin", c.InOrStdin())
+	}
+	return s.executeScript(c)
+}
+
+func missingQueryError() error {
+	return errs.E(errs.Invalid, opSQL, "specify either a query or --file").WithHint(`for example: runink sql "SELECT count(*) FROM read('sales.csv')"`)
+}
+
+func newSQLSession(c *cobra.Command, f sqlFlags) (*sqlSession, error) {
+	switch {
+	case f.rows < 0:
+		return nil, errs.E(errs.Invalid, opSQL, "invalid row count %d", f.rows).WithField("--rows").WithHint("specify 0 or more")
+	case f.herd == "" && (c.Flags().Changed("context") || c.Flags().Changed("address")):
+		return nil, badUsage(c, "--context and --address require --herd")
+	case len(f.outKeys) > 0 && f.out == "" && f.format == "":
+		return nil, badUsage(c, "--out-key requires --out or --format")
+	}
+	s := &sqlSession{flags: f, params: map[string]string{}}
+	var dirErr, tablesErr, keysErr, secretsErr error
+	s.workDir, dirErr = os.Getwd()
+	s.tables, tablesErr = parsePairs("--table", f.tables)
+	s.base.SinkKeys, keysErr = parsePairs("--out-key", f.outKeys)
+	s.base.Secrets, secretsErr = secretFlags(f.secrets)
+	for key := range s.base.SinkKeys {
+		if !graph.IsIdent(key) {
+			return nil, badUsage(c, "--out-key: invalid key %q", key)
 		}
 	}
-	maps.DeleteFunc(tables, func(name, _ string) bool { return ambiguous[name] })
-	defined, err := parsePairs("--table", flags)
-	for name, uri := range defined {
-		tables[strings.ToLower(name)] = uri
-	}
-	return tables, err
+	return s, cmp.Or(errs.Wrap(opSQL, dirErr), tablesErr, keysErr, secretsErr, s.parseParams())
 }
 
-func runQuery(c *cobra.Command, args []string, f sqlFlags) (err error) {
-	heap.Postpone()
-	if f.rows < 0 {
-		return errs.E(errs.Invalid, opSQL, "invalid row count %d", f.rows).WithField("--rows").WithHint("specify 0 or more")
-	}
-	q := &compile.Query{Sink: f.out, SinkFormat: f.format}
-	if q.File, q.Text, err = queryText(args, f.file); err != nil {
-		return err
-	}
-	tables, err := findTables(f.dir, f.tables)
+func (s *sqlSession) parseParams() error {
+	pairs, err := parsePairs("--param", s.flags.params)
 	if err != nil {
 		return err
 	}
-	q.TableNames, q.Table = slices.Sorted(maps.Keys(tables)), func(name string) string { return tables[strings.ToLower(name)] }
-	temp, err := os.MkdirTemp("", "runink-sql-")
-	if err != nil {
-		return errs.Wrap(opSQL, err)
+	for _, key := range slices.Sorted(maps.Keys(pairs)) {
+		name, typ, _ := strings.Cut(key, ":")
+		p := plan.Param{Name: name, Type: cmp.Or(typ, paramTypeOf(pairs[key])), Default: pairs[key]}
+		if _, repeated := s.params[name]; repeated || !graph.IsIdent(name) {
+			return errs.E(errs.Invalid, opSQL, "the name %q is invalid or specified twice", name).WithField("--param").WithHint("use letters, digits and _, and do not start with a digit")
+		}
+		if err := oneOf("--param "+name, p.Type, rule.ParamTypes...); err != nil {
+			return err
+		}
+		s.base.Params, s.params[name] = append(s.base.Params, p), p.Default
 	}
-	defer func() { err = errs.Join(err, os.RemoveAll(temp)) }()
-	table := filepath.Join(temp, "result.parquet") // unlike text, it keeps nulls, types and infinite floats
-	switch {
-	case f.out == "" && f.format == "":
-		q.Sink = "file://" + table
-	case f.out == "":
-		q.Sink = "-"
-	case f.out != "-" && !strings.Contains(f.out, "://"):
-		q.Sink = "file://" + f.out
-	}
-	if err := executeQuery(c, q); err != nil || f.out != "" || f.format != "" {
-		return err
-	}
-	return printQueryResult(c, table, f.rows)
-}
-
-func executeQuery(c *cobra.Command, q *compile.Query) error {
-	dir, err := os.Getwd()
-	if err != nil {
-		return errs.Wrap(opSQL, err)
-	}
-	prefetcher, stdin := &connect.Prefetcher{}, &bufferedStdin{in: c.InOrStdin()}
-	defer func() { _ = prefetcher.Close() }() // any remaining connectors exit with this process
-	r, err := q.Compile(compile.WithStdin(prefetcher.Attach(c.Context()), stdin.open), dir)
-	if r, err = reportDiagnostics(r, err, c.ErrOrStderr(), ""); err != nil {
-		return err
-	}
-	ctx, err := stdin.rewind(c.Context())
-	if err != nil {
-		return err
-	}
-	c.SetContext(ctx)
-	_, err = localEngine(c, r.Plans[0], dir, nil, nil, nil, nil, r.SourceWarnings, prefetcher, local.StreamOptions{})
-	if cause, ok := errors.AsType[*errs.Error](context.Cause(ctx)); ok && err != nil {
-		return cause
-	}
+	s.params, err = resolveParams(&plan.Plan{Params: s.base.Params}, s.params)
 	return err
 }
 
-func printQueryResult(c *cobra.Command, file string, rows int) error {
-	t, err := infer.Files([]string{file}, "parquet", plan.ReadOptions{}, rows)
+// paramTypeOf returns the type of a parameter that declares none. JSON's syntax decides, so that 007 and +1 are text.
+func paramTypeOf(value string) string {
+	typ := "int"
+	switch {
+	case value == "true", value == "false":
+		typ = "bool"
+	case strings.Contains(value, "."):
+		typ = "float"
+	}
+	if _, err := rule.Param(typ, value); err != nil || !json.Valid([]byte(value)) {
+		return "string"
+	}
+	return typ
+}
+
+// newQuery returns a query without text. It lists the directory each time, because files can appear during a session.
+func (s *sqlSession) newQuery() (*compile.Query, error) {
+	q := s.base
+	if err := q.FindTables(s.flags.dir, s.tables); err != nil {
+		return nil, errs.E(errs.Invalid, opSQL, "%w", err).WithField("--dir").WithHint("specify a directory with data files")
+	}
+	return &q, nil
+}
+
+func (s *sqlSession) executeFrom(c *cobra.Command, name string, in io.Reader) error {
+	text, err := io.ReadAll(io.LimitReader(interruptible{c.Context(), in}, sql.MaxBytes+1))
 	if err != nil {
-		return err
+		return errs.Wrap(opSQL, err)
 	}
-	w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
-	if printRows(w, t); len(t.Rows) < t.Sampled {
-		fmt.Fprintf(w, "\nThe first %d of %d rows are shown. Use --rows, --format or --out for more.\n", len(t.Rows), t.Sampled)
+	return s.execute(c, name, string(text))
+}
+
+// executeScript runs each statement on standard input as soon as it is complete, until one fails.
+func (s *sqlSession) executeScript(c *cobra.Command) error {
+	statements := bufio.NewScanner(interruptible{c.Context(), c.InOrStdin()})
+	statements.Buffer(nil, sql.MaxBytes)
+	statements.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+		if text, _, found := sqltext.Cut(string(data)); found || atEOF && text != "" {
+			return len(text), data[:len(text)], nil
+		}
+		return 0, nil, nil
+	})
+	text, empty := "", true
+	for statements.Scan() && statements.Err() == nil { // After a read error, the statement may be incomplete.
+		if text = sqltext.Padding(text) + statements.Text(); sqltext.IsEmpty(text) {
+			continue
+		}
+		if err := s.execute(c, "stdin", text); err != nil {
+			return err
+		}
+		empty = false
 	}
-	return w.Flush()
+	switch err := statements.Err(); {
+	case errors.Is(err, bufio.ErrTooLong):
+		return errs.E(errs.Invalid, opSQL, "a statement is longer than %d bytes", sql.MaxBytes).WithHint("end each statement with a semicolon")
+	case err == nil && empty:
+		return missingQueryError()
+	default:
+		return errs.Wrap(opSQL, err)
+	}
+}
+
+// withContext returns a copy of c for work that can be cancelled without ending the command.
+func withContext(ctx context.Context, c *cobra.Command) *cobra.Command {
+	scoped := *c
+	scoped.SetContext(ctx)
+	return &scoped
 }

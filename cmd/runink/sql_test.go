@@ -1,9 +1,15 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/runink/runink/tools/testenv"
 )
 
 func TestSQLCommand(t *testing.T) {
@@ -25,11 +31,105 @@ func TestSQLCommand(t *testing.T) {
 		{[]string{"SELECT * FROM twice"}, "", `query:1:15: error[E220]: unknown table "twice"`},
 		{[]string{"SELECT shop::int FROM sales"}, "", "query:1:8"},
 		{[]string{"SELECT * FROM sales", "--out", "Sales.csv"}, "", "Sales.csv"},
+		{[]string{"SELECT shop FROM sales WHERE shop = ${s}", "-p", "s=' OR ''='"}, "shop\n", ""},
+		{[]string{"SELECT ${a} + 1 AS a, ${b} AS b, length(${c}) AS c", "-p", "a=2", "-p", "b=007", "-p", "c:string=10"}, "a  b    c\n3  007  2\n", ""},
+		{[]string{"SELECT ${a}", "-p", "a:int=x"}, "", "--param a"},
+		{[]string{"SELECT ${a}", "-p", "a:blob=x"}, "", `"blob" is not one of`},
+		{[]string{"SELECT 1 AS a, 2 AS b", "--format", "csv", "--out-key", "delimiter=;"}, "a;b\n1;2\n", ""},
+		{[]string{"EXPLAIN SELECT * FROM twice"}, "", "query:1:23: error"},
+		{[]string{"EXPLAIN SELECT 1", "--dsl"}, "", "cannot be combined"},
+		{[]string{"SELECT '\n\"\"\"\n' AS a", "--dsl"}, "", "doc string"},
+		{[]string{"SELECT 1", "--context", "prod"}, "", "require --herd"},
 		{nil, "", "specify either a query or --file"},
 	} {
 		stdout, stderr, status := runink(t, "", append([]string{"sql"}, tt.args...)...)
 		if stdout != tt.stdout || !strings.Contains(stderr, tt.problem) || (status == 0) != (tt.problem == "") {
 			t.Errorf("%q: got %q, %q and status %d; want %q and %q", tt.args, stdout, stderr, status, tt.stdout, tt.problem)
 		}
+	}
+}
+
+// saveByRename writes a file as many editors do.
+func saveByRename(t *testing.T, name, text string) {
+	t.Helper()
+	if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name+"~", []byte(text), 0o600), os.Rename(name+"~", name)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestSQLTableNeedsNoTemporaryFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	saveByRename(t, "many.csv", "n\n"+strings.Repeat("1\n", 10_000))
+	t.Setenv("TMPDIR", "many.csv")
+	if out, stderr, _ := runink(t, "", "sql", "SELECT n FROM many", "-n", "2"); !strings.HasPrefix(out, "n\n1\n1\n\nThe first 2 of 10000 rows") {
+		t.Errorf("got %q and %q", out, stderr)
+	}
+}
+
+func TestSQLStatementsFromStdin(t *testing.T) {
+	for _, tt := range []struct{ script, stdout, problem string }{
+		{"SELECT ';' AS a;; -- ;\nSELECT\n2 AS b", "a\n;\nb\n2\n", ""},
+		{"\nSELECT 1 AS a; SELECT nope; SELECT 3;", "a\n1\n", "stdin:2:23: error"},
+		{"SELECT 1 AS a; /* SELECT 2;", "a\n1\n", "E220"},
+	} {
+		stdout, stderr, status := runink(t, tt.script, "sql")
+		if stdout != tt.stdout || !strings.Contains(stderr, tt.problem) || (status == 0) != (tt.problem == "") {
+			t.Errorf("%q: got %q, %q and status %d; want %q and %q", tt.script, stdout, stderr, status, tt.stdout, tt.problem)
+		}
+	}
+}
+
+func TestSQLExplain(t *testing.T) {
+	t.Chdir(t.TempDir())
+	saveByRename(t, "sales.csv", "shop\nA\nB\nA\n")
+	for query, want := range map[string]string{
+		"EXPLAIN SELECT shop::int FROM sales":                         `^BLOCK +ESTIMATED +STEP\nquery .* 3 +└─ read sales.csv\n$`,
+		"explain analyze SELECT shop, count(*) FROM sales GROUP BY 1": `ROWS +TIME +STEP\nquery +\S+ +2 .*aggregate per shop.* 3 +[\d.]+ms +└─ read sales.csv\n$`,
+	} {
+		if out, stderr, _ := runink(t, "", "sql", query); !regexp.MustCompile("(?s)" + want).MatchString(out) {
+			t.Errorf("%s:\n%s%s", query, out, stderr)
+		}
+	}
+}
+
+func TestSQLAsPipeline(t *testing.T) {
+	t.Chdir(t.TempDir())
+	saveByRename(t, "Result.csv", "n\n1\n2\n3\n")
+	args := []string{"sql", "select a.n, ${s} || 'x\n y' as s from result a join RESULT b using (n) where a.n > ${n} order by 1", "-p", "n=1", "-p", `s="\`}
+	want := mustRunCommand(t, append(args, "--format", "csv")...)
+	saveByRename(t, "p.dsl", mustRunCommand(t, append(args, "--dsl")...))
+	mustRunCommand(t, "run", "--local", "p.dsl")
+	if got, err := os.ReadFile("out/result.csv"); err != nil || string(got) != want {
+		t.Errorf("the pipeline wrote %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestSQLWithSecret(t *testing.T) {
+	key := installKeyedConnector(t)
+	const query = "SELECT fence FROM read('yard://a', secret => 'yard/key')"
+	if out, stderr, _ := runink(t, "SELECT 1 AS a;"+query, "sql", "--secret", "yard/key=@"+key); out != "a\n1\nfence\n5\n" {
+		t.Errorf("with the secret: got %q and %q", out, stderr)
+	}
+	if _, stderr, _ := runink(t, "", "sql", query); !strings.Contains(stderr, "RUNINK_SECRET_YARD_KEY") {
+		t.Errorf("without the secret: got %q", stderr)
+	}
+}
+
+func TestSQLInterruptCancelsTheRun(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	startInProcessCluster(t)
+	mustRunCommand(t, "herd", "put", "analytics")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var stderr transcript
+	args, done := []string{"sql", "SELECT 1", "--herd", "analytics"}, make(chan error, 1)
+	root := rootCmdFor(args)
+	root.SetArgs(args)
+	root.SetErr(&stderr)
+	go func() { done <- root.ExecuteContext(ctx) }()
+	stderr.expect(t, "run ")
+	cancel()
+	if err := <-done; err == nil || !strings.Contains(err.Error(), "cancelled") {
+		t.Errorf("got %v, want a cancelled run", err)
 	}
 }

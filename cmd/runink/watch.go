@@ -56,7 +56,12 @@ func watchRun(c *cobra.Command, api *apiclient.Client, id string) error {
 	if err != nil {
 		return err
 	}
-	if last.State != "succeeded" {
+	return runError(last)
+}
+
+// runError returns an error unless the run has succeeded.
+func runError(last *v1.Run) error {
+	if id := last.Id; last.State != "succeeded" {
 		e := errs.E(errs.Internal, "run "+id, "%s: %s", last.State, last.Reason)
 		if last.Hint != "" {
 			return e.WithHint("%s", last.Hint)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile/access"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/format/formats"
@@ -38,6 +39,7 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		uriError("unknown scheme %q", scheme).WithHint("%s", cmp.Or(lang.DidYouMean(scheme, schemes), errs.HintOf(err)))
 		return
 	}
+	hasSecretOption := moveSecretOption(b)
 	e := connector.Endpoint{Block: b.Name, Sink: b.Kind == plan.KindSink, URI: v.Text, Options: map[string]string{}}
 	e.Follow = b.IsStreaming() || e.Sink && s.Stream != nil
 	for _, key := range streamingSinkKeys {
@@ -76,6 +78,9 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 	b.Connector = &plan.ConnectorInfo{
 		Options: facts.Options, Hosts: slices.Sorted(slices.Values(facts.Hosts)),
 		ExactlyOnce: facts.Once, Namespace: facts.Namespace, Name: facts.Name,
+	}
+	if hasSecretOption {
+		access.Parse(s.Graph, b)
 	}
 	if b.SinkMayReject = facts.Refuses; b.SinkMayReject && facts.Seldom {
 		b.RareRejections = append(b.RareRejections, "refused")
@@ -142,6 +147,9 @@ func (s *scenario) sampleSource(b *graph.Block) (connect.Sample, error) {
 	if path := b.Auth(); path != "" {
 		envVar = plan.SecretVariable(path) // a local run reads the same variable
 		e.Auth = os.Getenv(envVar)
+		if s.query != nil {
+			e.Auth = cmp.Or(string(s.query.Secrets[path]), e.Auth)
+		}
 	}
 	sampling := Sampling(cmp.Or(b.FileOptions().SourceFormat, b.Format), readsZip(b))
 	sampling.Retry = b.Connector.Retry

@@ -1,7 +1,6 @@
 package compile
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -19,28 +18,6 @@ import (
 // A SQL step is replaced with the built-in steps that package sql translates it into, and with a source for each call
 // of read. They are then compiled like the user's own blocks, so lineage, masks, dead letters and placement need no
 // knowledge of SQL.
-
-// Query is a pipeline that consists of one SQL query and one sink. Any rejected row fails its run.
-type Query struct {
-	File, Text string // File names the text in messages
-	// Table returns the URI of a table that the query names, or "" if there is none.
-	Table            func(name string) string
-	TableNames       []string
-	Sink, SinkFormat string // SinkFormat may be empty
-	// IntegerDivision makes / on two integers return an integer, as in PostgreSQL and SQLite.
-	IntegerDivision bool
-}
-
-// Compile compiles the query. Relative paths start at dir.
-func (q *Query) Compile(ctx context.Context, dir string) (*Result, error) {
-	format := ""
-	if q.SinkFormat != "" {
-		format = ", format=" + lang.Quote(q.SinkFormat)
-	}
-	src := fmt.Sprintf("@nulls(sql)\nScenario: Query\n\n@step(\"sql\", name=query, file=%s, on_error=fail)\n\n@sink(%s, name=result, on_error=fail%s)\n",
-		lang.Quote(q.File), lang.Quote(q.Sink), format)
-	return compileSource(ctx, dir, "pipeline.dsl", []byte(src), options{query: q})
-}
 
 func isSQLStep(b *graph.Block) bool {
 	name := b.AST.Head.Positional(0)

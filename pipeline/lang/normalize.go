@@ -8,10 +8,10 @@ import (
 	"unicode/utf8"
 )
 
-// normalizeSource undoes the changes that editors and copy-and-paste make to a .dsl file. It converts UTF-16 to
+// NormalizeSource undoes the changes that editors and copy-and-paste make to a .dsl file. It converts UTF-16 to
 // UTF-8, removes a byte order mark, replaces the no-break spaces of web pages with plain spaces, and converts
 // CR-only line endings to line feeds.
-func normalizeSource(src []byte) string {
+func NormalizeSource(src []byte) string {
 	text := string(src)
 	var order binary.ByteOrder
 	switch {

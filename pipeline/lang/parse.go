@@ -13,7 +13,7 @@ import (
 // The result is never nil. If Parse adds errors to diags, the result holds everything that could be parsed, so that
 // later passes can report further errors.
 func Parse(name string, src []byte, diags *Diagnostics) *File {
-	text := normalizeSource(src)
+	text := NormalizeSource(src)
 	diags.AddSource(name, []byte(text))
 	if !utf8.ValidString(text) {
 		reportEncoding(name, text, diags)

@@ -42,6 +42,9 @@ type Options struct {
 	Models llm.Models
 	// Stdout receives the output of sinks that write to standard output. The default is os.Stdout.
 	Stdout io.Writer
+	// DirectStdout makes a batch run write to Stdout without a temporary file, even if the run then fails. Stdout must
+	// be set, and only one slice may write to it.
+	DirectStdout bool
 	// Running is as in engine.Job.
 	Running *running.Recorder
 	// Note is called with anything unusual that was detected in a file. It may be nil.
@@ -166,16 +169,16 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 			continue
 		}
 		if len(b.Files) > 0 {
-			s := &files.MultiFileSink{Dir: l.dir, Mode: mode}
-			if filepath.IsAbs(strings.TrimPrefix(b.URI, "file://")) {
-				s.Dir = string(filepath.Separator)
-			}
-			l.sinks[b.Name] = s
+			l.sinks[b.Name] = &files.MultiFileSink{Dir: BaseDir(&b, l.dir), Mode: mode}
+			continue
+		}
+		if l.opt.DirectStdout && paths[b.Name] == files.StdoutPath {
+			l.sinks[b.Name] = &directSink{out: l.opt.Stdout}
 			continue
 		}
 		s := &files.FileSink{Path: paths[b.Name], Mode: mode}
 		if s.Path == files.StdoutPath {
-			s.Out = l.opt.Stdout
+			s.Out, s.Temporary = l.opt.Stdout, true
 			if s.Out == nil {
 				s.Out = os.Stdout
 			}
@@ -259,6 +262,14 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 		l.opt.Progress(res.Counts)
 	}
 	return res, nil
+}
+
+// BaseDir returns the directory that the file names of a partitioned sink are relative to. dir is as in Run.
+func BaseDir(sink *plan.Block, dir string) string {
+	if filepath.IsAbs(strings.TrimPrefix(sink.URI, "file://")) {
+		return string(filepath.Separator)
+	}
+	return dir
 }
 
 // job returns the Job for a slice. paths is the result of Paths.

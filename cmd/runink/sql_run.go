@@ -1,0 +1,281 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/connect"
+	"github.com/runink/runink/pipeline/engine/stock"
+	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/format/arrow"
+	"github.com/runink/runink/pipeline/infer"
+	"github.com/runink/runink/pipeline/local"
+	"github.com/runink/runink/pipeline/sql/sqltext"
+)
+
+// queryRun is the execution of one statement.
+type queryRun struct {
+	*sqlSession
+	compiled *compile.Result
+	// preview is true if the result is not written anywhere. At most maxRows of it are then kept in table.
+	preview bool
+	maxRows int
+
+	table  *infer.Table
+	counts map[string]*v1.BlockCount
+}
+
+// execute runs one statement, and prints its result. name names the text in messages.
+func (s *sqlSession) execute(c *cobra.Command, name, statement string) error {
+	q, err := s.newQuery()
+	if err != nil {
+		return err
+	}
+	text, explain, analyze := sqltext.StripExplain(statement)
+	q.File, q.Text = name, text
+	if explain && (s.flags.dsl || s.flags.out != "") {
+		return badUsage(c, "EXPLAIN cannot be combined with --out or --dsl")
+	}
+	r := &queryRun{sqlSession: s, preview: explain || s.flags.out == "" && s.flags.format == ""}
+	if !explain {
+		r.maxRows = s.flags.rows
+	}
+	r.chooseSink(q)
+	ctx := c.Context()
+	if s.stdin != nil {
+		ctx = compile.WithStdin(ctx, s.stdin.open)
+	}
+	switch {
+	case s.flags.dsl:
+		return r.printPipeline(ctx, c, q)
+	case explain && !analyze:
+		err = r.compile(ctx, c, q)
+	case s.flags.herd != "":
+		err = r.runOnCluster(ctx, c, q)
+	default:
+		err = r.runLocally(ctx, c, q)
+	}
+	if err != nil || !r.preview {
+		return err
+	}
+	w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+	if explain {
+		printQueryPlan(w, r.compiled, r.counts)
+	} else if printRows(w, r.table); len(r.table.Rows) < r.table.Sampled {
+		fmt.Fprintf(w, "\nThe first %d of %d rows are shown. Use --rows, --format or --out for more.\n", len(r.table.Rows), r.table.Sampled)
+	}
+	return w.Flush()
+}
+
+// chooseSink sets the query's sink. A preview uses a columnar format, which keeps nulls, types and infinite floats.
+func (r *queryRun) chooseSink(q *compile.Query) {
+	q.Sink, q.SinkFormat = cmp.Or(r.flags.out, "-"), r.flags.format
+	switch {
+	case r.preview && r.flags.dsl:
+		q.Sink = "out/result.csv"
+	case r.preview && r.flags.herd != "":
+		q.SinkFormat, q.SinkKeys = "parquet", nil
+	case r.preview:
+		q.SinkFormat, q.SinkKeys = arrow.Def.Name, nil
+	}
+	if q.Sink == "-" && r.flags.herd != "" { // A cluster has no standard output.
+		q.Sink = "runink-sql/result." + cmp.Or(q.SinkFormat, "jsonl")
+	}
+}
+
+func (r *queryRun) compile(ctx context.Context, c *cobra.Command, q *compile.Query) error {
+	compiled, err := q.Compile(ctx, r.workDir)
+	if err == nil && r.flags.herd != "" {
+		compiled.ForCluster()
+	}
+	r.compiled, err = reportDiagnostics(compiled, err, c.ErrOrStderr(), "")
+	return err
+}
+
+func (r *queryRun) printPipeline(ctx context.Context, c *cobra.Command, q *compile.Query) error {
+	var used []string
+	recording := *q
+	recording.Table = func(name string) string {
+		used = append(used, name)
+		return q.Table(name)
+	}
+	if err := r.compile(ctx, c, &recording); err != nil {
+		return err
+	}
+	text, err := q.Pipeline(used, r.flags.herd)
+	if err == nil {
+		_, err = c.OutOrStdout().Write(text)
+	}
+	return err
+}
+
+func (r *queryRun) runLocally(ctx context.Context, c *cobra.Command, q *compile.Query) error {
+	prefetcher := &connect.Prefetcher{}
+	defer func() { _ = prefetcher.Close() }() // any remaining connectors exit with this process
+	if err := r.compile(prefetcher.Attach(ctx), c, q); err != nil {
+		return err
+	}
+	p, given, stderr := r.compiled.Plans[0], maps.Clone(q.Secrets), c.ErrOrStderr()
+	maps.DeleteFunc(given, func(path string, _ []byte) bool { // Another statement may use the secret.
+		return !slices.ContainsFunc(p.AllSecrets(), func(x plan.Secret) bool { return x.Path == path })
+	})
+	secrets, err := resolveSecrets(p, given, os.LookupEnv)
+	if err == nil && r.stdin != nil {
+		ctx, err = r.stdin.rewind(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	connectors := &connect.Connectors{Plan: p, Secrets: stringValues(secrets), Log: stderr, Prefetcher: prefetcher}
+	program, options := stock.Program(), local.Options{
+		Log: slog.New(slog.NewTextHandler(stderr, nil)), Note: local.NoteTo(stderr), Stdout: c.OutOrStdout(), Connectors: connectors, ShownWarnings: r.compiled.SourceWarnings,
+	}
+	var head bytes.Buffer
+	if r.preview {
+		def := arrow.Def
+		def.Columns = previewFormat{rows: r.maxRows}
+		program.Formats, options.Stdout, options.DirectStdout = append([]*format.Def{&def}, program.Formats...), &head, true
+	}
+	res, err := local.Run(ctx, p, r.workDir, r.params, program, options)
+	if cause, ok := errors.AsType[*errs.Error](context.Cause(ctx)); ok && err != nil {
+		err = cause
+	}
+	if err = errors.Join(err, connectors.Close()); err != nil || !r.preview {
+		return err
+	}
+	r.counts = map[string]*v1.BlockCount{}
+	for name, n := range res.Counts {
+		r.counts[name] = &v1.BlockCount{Out: n.Out, BusyMicros: res.Usage[name].Busy.Microseconds()}
+	}
+	t, err := arrow.Def.Columns.Inspect(bytes.NewReader(head.Bytes()), int64(head.Len()), r.maxRows)
+	if err == nil {
+		r.table = &infer.Table{Fields: t.Fields, Rows: t.Rows, Sampled: int(res.Outputs[0].Rows)}
+	}
+	return err
+}
+
+// previewFormat is Arrow, but writes only the batches that hold the first rows, so that the file fits in memory.
+type previewFormat struct {
+	arrow.Format
+	rows int
+}
+
+// Create implements format.Columnar.
+func (f previewFormat) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, error) {
+	file, err := f.Format.Create(w, fields)
+	return &previewWriter{file, f.rows}, err
+}
+
+type previewWriter struct {
+	format.ColumnWriter
+	wanted int
+}
+
+// Write implements format.ColumnWriter.
+func (w *previewWriter) Write(columns []byte, rows int) error {
+	if w.wanted <= 0 {
+		return nil
+	}
+	w.wanted -= rows
+	return w.ColumnWriter.Write(columns, rows)
+}
+
+func (r *queryRun) runOnCluster(ctx context.Context, c *cobra.Command, q *compile.Query) error {
+	if err := r.compile(ctx, c, q); err != nil {
+		return err
+	}
+	p := r.compiled.Plans[0]
+	paths, err := local.Paths(p, r.workDir, r.params, nil) // The download must not overwrite an input.
+	if err != nil {
+		return err
+	}
+	api, err := dialAPI(c)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	run, err := r.submitAndWait(c, api)
+	sink := p.Find(compile.QuerySink)
+	if err != nil || sink.Connector != nil {
+		return err
+	}
+	out, err := outputOf(run, sink.Name)
+	if err != nil {
+		return err
+	}
+	fetch := func(w io.Writer) error { return fetchOutput(ctx, api, run, out, noteMasks(c), w) }
+	switch r.counts = run.Counts; {
+	case r.preview && r.maxRows == 0:
+		r.table = &infer.Table{Fields: p.Schemas[sink.In[0]].Fields, Sampled: int(run.Counts[sink.Name].GetIn())}
+		return nil
+	case r.preview:
+		return readFetched(fetch, func(in io.Reader) (err error) {
+			r.table, err = infer.Read(in, sink.Format, plan.ReadOptions{}, r.maxRows)
+			return err
+		})
+	case r.flags.out == "", r.flags.out == "-":
+		return fetch(c.OutOrStdout())
+	case len(sink.Files) > 0:
+		return fetchFiles(c, api, run, out, local.BaseDir(sink, r.workDir))
+	}
+	return fetchTo(c, paths[sink.Name], fetch)
+}
+
+// submitAndWait returns the run once it has succeeded. An interrupt cancels the run.
+func (r *queryRun) submitAndWait(c *cobra.Command, api *apiclient.Client) (*v1.Run, error) {
+	ctx := c.Context()
+	open := func() (*bundleFile, error) {
+		return temporaryBundle(func(out string) (*builtBundle, error) {
+			return writeBundle(ctx, r.compiled.Plans[0], r.workDir, out, nil)
+		})
+	}
+	req, err := prepareBundle(c, api, r.workDir, open, runFlags{herd: r.flags.herd}, func(_ *plan.Plan, params, _ map[string]string) error {
+		maps.Copy(params, r.params)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	run, err := submitRun(c, api, req)
+	if err != nil {
+		return nil, err
+	}
+	fmt.Fprintln(c.ErrOrStderr(), "run", run.Id)
+	shown := ""
+	last, err := followRun(ctx, api, run.Id, func(now *v1.Run) error {
+		if now.Reason != "" && now.Reason != shown && !finalState(now.State) {
+			shown = now.Reason
+			fmt.Fprintf(c.ErrOrStderr(), "%s: %s\n", now.State, now.Reason)
+		}
+		return nil
+	})
+	if err != nil && ctx.Err() != nil {
+		const cancelTimeout = 10 * time.Second
+		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+		defer cancel()
+		if last, err = v1.NewRunServiceClient(api).Cancel(cleanup, &v1.CancelRunRequest{Id: run.Id}); err != nil {
+			return nil, errs.E(errs.KindOf(err), "cancel run "+run.Id, "%w", err).WithHint("runink stop %s", run.Id)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return last, runError(last)
+}
