@@ -39,7 +39,7 @@ QEMU_PACKAGES := qemu-system-x86 xz-utils
 MEDIA_PACKAGES := xorriso mtools grub-common grub-pc-bin grub-efi-amd64-bin ipxe
 TEST_PACKAGES := curl iproute2 nftables e2fsprogs wireguard-tools wireguard-go ovmf swtpm sbsigntool dosfstools ipxe-qemu debootstrap squashfs-tools cryptsetup-bin skopeo strace \
   slurmctld slurmd slurmdbd slurm-client munge \
-  bash-completion zsh fish jq python3-minimal snakemake toil mpich netpipe-mpich2 netpipe-openmpi openipmi redfishtool qemu-system-arm qemu-efi-aarch64 libelf1 ibverbs-providers
+  bash-completion zsh fish neovim jq python3-minimal snakemake toil mpich netpipe-mpich2 netpipe-openmpi openipmi redfishtool qemu-system-arm qemu-efi-aarch64 libelf1 ibverbs-providers
 
 # Install Debian's nodejs and npm only if npm is missing. Other Node.js packages include npm and conflict with Debian's.
 NPM := $$(command -v npm >/dev/null || echo nodejs npm)
@@ -52,7 +52,7 @@ setup: ## install everything the tests need (Debian packages, Go modules, server
 	@$(MAKE) --no-print-directory $(SERVERS) tools/duckdb/node_modules
 
 # The OpenID provider, the type checker and DuckDB come from npm. None of their packages needs install scripts.
-tools/servers/oidcprovider/node_modules tools/typecheck/node_modules tools/duckdb/node_modules: %/node_modules: %/package-lock.json
+tools/servers/oidcprovider/node_modules tools/typecheck/node_modules tools/duckdb/node_modules editors/vscode/node_modules: %/node_modules: %/package-lock.json
 	cd $(@D) && npm ci --ignore-scripts --no-audit --no-fund
 	@touch $@
 
@@ -264,7 +264,7 @@ may-test:
 ALLTAGS := -tags vm,cluster,bench,$(TAGS)
 
 .PHONY: check
-check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules generated ## gofumpt, vet, staticcheck, JavaScript types, import matrix, vocabulary, generated code, licences, known vulnerabilities
+check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules editors/vscode/node_modules generated ## gofumpt, vet, staticcheck, JavaScript types, import matrix, vocabulary, generated code, licences, known vulnerabilities
 	@echo "== gofumpt"; out=$$(git ls-files '*.go' | grep -vE '\.pb(\.gw)?\.go$$' | xargs gofumpt -l); \
 	  if [ -n "$$out" ]; then echo "not formatted:"; echo "$$out"; exit 1; fi
 	@if git grep -n -E '^//go:build.*!' -- '*.go'; then echo "these files have negated build constraints, so they are not checked"; exit 1; fi
@@ -272,6 +272,7 @@ check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules gene
 	@cd examples/flights && go vet ./...
 	@echo "== staticcheck"; staticcheck $(ALLTAGS) ./...
 	@echo "== JavaScript types"; tools/typecheck/node_modules/.bin/tsc -p tools/typecheck
+	@tools/typecheck/node_modules/.bin/tsc -p tools/typecheck/vscode.json
 	@echo "== import matrix"; go test -run TestImportMatrix ./tools/imports
 	@echo "== vocabulary"; go test ./tools/vocabulary
 	@echo "== licences"; go run ./tools/licences

@@ -68,7 +68,7 @@ func newRootCmd() *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	add(groupPipeline, newShowCmd(), newSQLCmd(), newInitCmd(), newContractCmd(), newCheckCmd(), newFmtCmd(), newPlanCmd(), newTestCmd(), newSynthCmd(), newBuildCmd())
+	add(groupPipeline, newShowCmd(), newSQLCmd(), newInitCmd(), newContractCmd(), newCheckCmd(), newFmtCmd(), newPlanCmd(), newTestCmd(), newSynthCmd(), newBuildCmd(), newLSPCmd())
 	add(groupRun, newRunCmd(), newScheduleCmd(), newStreamCmd(), newNotifyCmd(), newPsCmd(), newWatchCmd(), newAttachCmd(), newExecCmd(), newExplainCmd(), newStopCmd(), newDeleteCmd(), newLogsCmd(), newArtifactCmd(), newEventsCmd())
 	add(groupData, newCatalogCmd(), newLineageCmd(), newAnnotationsCmd(), newLLMCmd(), newForgetCmd())
 	add(groupJobs, newUserCmd(), newMountCmd(), newSystemCmd(), newPartitionCmd(), newJobAccountCmd(), newQOSCmd(), newLicenceCmd(), newReservationCmd(), newPriorityCmd(), newImportSlurmCmd(), newSimulateCmd(), newAccountingCmd())

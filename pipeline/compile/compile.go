@@ -30,6 +30,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
@@ -48,6 +49,8 @@ type Result struct {
 	Dir   string // absolute path of the directory that contains the .dsl file
 	File  *lang.File
 	Diags *lang.Diagnostics
+	// Graphs holds the typed blocks of each scenario, even if Diags has errors. It is set only for a Draft.
+	Graphs map[*lang.Scenario]*graph.Graph
 
 	// Plans holds one plan per scenario, in order. It is nil if Diags has errors.
 	Plans []*plan.Plan
@@ -105,6 +108,34 @@ func compile(ctx context.Context, path string, forCluster bool) (*Result, error)
 // it for unsaved buffers.
 func Source(ctx context.Context, dir, name string, src []byte) (*Result, error) {
 	return compileSource(ctx, dir, name, src, options{})
+}
+
+// Draft describes files that are being edited.
+type Draft struct {
+	// Buffers holds the unsaved text of .sql files, by absolute path.
+	Buffers map[string]string
+	// Offline forbids sampling a source through its connector. If a source needs that, the compiler reports an error and
+	// sets SkippedSource.
+	Offline, SkippedSource bool
+}
+
+type draftKey struct{}
+
+// WithDraft returns a context in which the compiler works for an editor.
+func WithDraft(ctx context.Context, d *Draft) context.Context {
+	return context.WithValue(ctx, draftKey{}, d)
+}
+
+// inlineBuffers replaces each file= that names a buffer with a doc string, whose positions refer to that file.
+func (d *Draft) inlineBuffers(r *Result) {
+	for _, sc := range r.File.Scenarios {
+		for _, b := range sc.Blocks {
+			if text, ok := d.Buffers[filepath.Join(r.Dir, b.QueryFile())]; ok && b.Doc == nil {
+				b.Doc = &lang.Line{Kind: lang.LineDocString, Text: text, TextPos: plan.Pos{File: b.QueryFile(), Line: 1, Col: 1}}
+				b.Head.Args = slices.DeleteFunc(b.Head.Args, func(a lang.Arg) bool { return a.Key == "file" })
+			}
+		}
+	}
 }
 
 func compileSource(ctx context.Context, dir, name string, src []byte, o options) (*Result, error) {
@@ -173,6 +204,10 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 	r = &Result{Dir: dir, Diags: &lang.Diagnostics{}, SourceWarnings: map[string][]string{}, Estimates: map[string]func() float64{}, proposedWidenings: graph.Widenings{}}
 	r.File = lang.Parse(name, src, r.Diags)
 	lang.CheckFile(r.File, r.Diags)
+	if d, ok := ctx.Value(draftKey{}).(*Draft); ok {
+		d.inlineBuffers(r)
+		r.Graphs = map[*lang.Scenario]*graph.Graph{}
+	}
 	loader := gotypes.NewLoader(ctx, dir, hasGoSteps(r.File), r.Diags)
 	var scenarios []*scenario
 	for _, sc := range r.File.Scenarios {
@@ -182,6 +217,9 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 			continue
 		}
 		s := newScenario(ctx, r, sc, loader)
+		if r.Graphs != nil {
+			r.Graphs[sc] = s.Graph
+		}
 		s.options = o
 		s.resolve()
 		s.proposeCounted()

@@ -142,6 +142,10 @@ func (s *scenario) reportConnectorError(b *graph.Block, err error, uriError func
 
 // sampleSource fetches a sample of a source through its connector. The caller must remove the sample.
 func (s *scenario) sampleSource(b *graph.Block) (connect.Sample, error) {
+	if d, ok := s.ctx.Value(draftKey{}).(*Draft); ok && d.Offline {
+		d.SkippedSource = true
+		return connect.Sample{}, errs.E(errs.Unavailable, "", "the pipeline has not been saved")
+	}
 	e := connector.Endpoint{Block: b.Name, URI: b.URI, Options: b.Connector.Options, Follow: b.IsStreaming()}
 	envVar := ""
 	if path := b.Auth(); path != "" {

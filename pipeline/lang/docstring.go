@@ -47,6 +47,15 @@ func (g *grouper) attach(l *Line) {
 // SQLStep is the name of the step whose doc string is a query.
 const SQLStep = "sql"
 
+// QueryFile returns the value of file= if b is a SQL step, and otherwise "".
+func (b *Block) QueryFile() string {
+	name, file := b.Head.Positional(0), b.Head.Arg("file")
+	if b.Head.Name != "step" || name == nil || name.Value.Text != SQLStep || file == nil {
+		return ""
+	}
+	return file.Value.Text
+}
+
 // formatDocString indents the quotes. The text is not changed, because a string in it may span lines.
 func formatDocString(pad string, l *Line) []string {
 	pad += "  "
