@@ -36,6 +36,7 @@ type runFlags struct {
 	taskSize   string
 	wait       bool
 	local      bool
+	watch      bool
 	dryRun     bool
 	reread     bool
 	usage      bool
@@ -77,7 +78,10 @@ show the program's output instead, and exit with its exit code.`,
 				return runProgram(c, args, f, &program)
 			}
 			if f.local {
-				return runLocal(c, args[0], f)
+				return startLocal(c, args[0], f)
+			}
+			if f.watch {
+				return badUsage(c, "--watch requires --local; use --wait to follow a run on the cluster")
 			}
 			if len(f.secrets) > 0 {
 				return errs.E(errs.Invalid, c.CommandPath(), "this flag requires --local, because cluster runs use the herd's secrets").WithField("--secret").
@@ -112,6 +116,7 @@ show the program's output instead, and exit with its exit code.`,
 	fl.StringVar(&f.taskSize, "task-size", "", "input that one task of a batch run reads, at least 4Ki; an input of eight tasks or more uses several nodes (default 32Mi)")
 	fl.BoolVarP(&f.wait, "wait", "w", false, "follow the run until it finishes")
 	fl.BoolVar(&f.local, "local", false, "run the pipeline on this machine")
+	fl.BoolVar(&f.watch, "watch", false, "run again whenever the pipeline's code is saved (with --local)")
 	fl.BoolVar(&f.usage, "usage", false, "show each block's time, memory and spilled bytes even for a small local run")
 	fl.BoolVar(&f.reread, "reread", false, "ignore saved positions: read resume=true sources in full, and restart follow=true sources")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "show where the run would be placed without submitting it")

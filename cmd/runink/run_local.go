@@ -35,9 +35,8 @@ import (
 	"github.com/runink/runink/sdk"
 )
 
-// runLocal runs a pipeline on this machine. A pipeline with only built-in steps runs in this process. A pipeline
-// with Go steps is compiled into its own binary, as it would be for a cluster run.
-func runLocal(c *cobra.Command, file string, f runFlags) error {
+// startLocal checks the flags of a local run, and runs the pipeline once or on each save.
+func startLocal(c *cobra.Command, file string, f runFlags) error {
 	heap.Postpone()
 	const op = "run locally"
 	if filepath.Ext(file) != ".dsl" {
@@ -48,6 +47,15 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 			return errs.E(errs.Invalid, op, "this flag applies only to cluster runs").WithField("--" + flag).WithHint("omit either this flag or --local")
 		}
 	}
+	if f.watch {
+		return watchLocal(c, file, f)
+	}
+	return runLocal(c, file, f)
+}
+
+// runLocal runs a pipeline on this machine. A pipeline with only built-in steps runs in this process. A pipeline
+// with Go steps is compiled into its own binary, as it would be for a cluster run.
+func runLocal(c *cobra.Command, file string, f runFlags) error {
 	params, err := parsePairs("--param", f.params)
 	if err != nil {
 		return err
@@ -93,6 +101,9 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 	}
 	inputs := map[string]string{}
 	for _, s := range sources {
+		if f.watch && s.path == files.StdinPath {
+			return errWatchStdin
+		}
 		inputs[s.block] = s.path
 	}
 	// Check the files now, so that errors are reported before a binary is built.
