@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/runink/runink/agent/jobinit"
+	_ "github.com/runink/runink/cmd/runink/earlygc" // acts before most other packages are initialized
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/slurm"

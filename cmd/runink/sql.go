@@ -16,7 +16,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/heap"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/compile"
@@ -85,7 +84,6 @@ type sqlSession struct {
 }
 
 func runSQL(c *cobra.Command, args []string, f sqlFlags) error {
-	heap.Postpone()
 	s, err := newSQLSession(c, f)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -67,14 +68,14 @@ func secretContext(herd, path string, version uint64) []string {
 	return []string{"secret", herd, path, strconv.FormatUint(version, 10)}
 }
 
-var pathPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9._/-]{0,127}$`)
+var pathPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9][a-z0-9._/-]{0,127}$`) })
 
 // Put stores a new version of a secret on behalf of principal.
 //
 // Errors: Invalid; NotFound if the herd does not exist; Conflict if the same secret was written concurrently.
 func (s *Store) Put(ctx context.Context, principal, requestID, herd, path string, value []byte) (Secret, error) {
 	const op = "put secret"
-	if !pathPattern.MatchString(path) {
+	if !pathPattern().MatchString(path) {
 		return Secret{}, errs.E(errs.Invalid, op, "invalid secret path %q", path).WithField("path").
 			WithHint("use up to 128 characters from a-z 0-9 . _ / -, starting with a letter or digit")
 	}

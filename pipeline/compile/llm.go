@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -136,12 +137,12 @@ func (s *scenario) parseColumnList(b *graph.Block, sc *graph.Schema, list lang.V
 	return out
 }
 
-var providerNamePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]{0,62}$`)
+var providerNamePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]{0,62}$`) })
 
 // parseModel parses "provider:model".
 func (s *scenario) parseModel(l *plan.LLM, v lang.Value) {
 	l.Provider, l.Model, _ = strings.Cut(v.Text, ":")
-	if l.Model == "" || !providerNamePattern.MatchString(l.Provider) {
+	if l.Model == "" || !providerNamePattern().MatchString(l.Provider) {
 		s.badValue(v, "invalid model %q: expected PROVIDER:MODEL", v.Text).
 			WithHint(`write "openai:gpt-4o-mini"; a provider name consists of lower-case letters, digits and . _ -, and only the model can be a ${parameter}`)
 		return

@@ -302,8 +302,8 @@ func readColumnar(def *format.Def, r, in io.Reader, opts plan.ReadOptions, rows 
 }
 
 func readSample(r io.Reader, size int) (format.Head, error) {
-	var text bytes.Buffer
-	text.Grow(size + 1 + bytes.MinRead)
+	// Unlike Grow, make does not touch new pages, of which a small file needs few.
+	text := bytes.NewBuffer(make([]byte, 0, size+1+bytes.MinRead))
 	if _, err := text.ReadFrom(io.LimitReader(r, int64(size)+1)); err != nil {
 		return format.Head{}, err
 	}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs"
@@ -42,12 +43,12 @@ type sizer struct {
 	milliPerCPU int64       // millicores per CPU
 }
 
-var resourceName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.@/-]{0,99}$`)
+var resourceName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.@/-]{0,99}$`) })
 
 func checkResourceNames(spec *v1.JobSpec) error {
 	for i, counts := range []map[string]int64{spec.PerJob, spec.PerNode, spec.PerTask} {
 		for name := range counts {
-			if !resourceName.MatchString(name) || slices.Contains([]string{"cpu", "memory", "disk"}, name) || i > 0 && strings.HasPrefix(name, scheduler.Licence) {
+			if !resourceName().MatchString(name) || slices.Contains([]string{"cpu", "memory", "disk"}, name) || i > 0 && strings.HasPrefix(name, scheduler.Licence) {
 				return errs.E(errs.Invalid, invalidGres, "%.80q is not a resource that a job can request with this option", name).WithHint("run `sinfo -o %%G` to list the resources of the nodes")
 			}
 		}
