@@ -148,6 +148,9 @@ func (w *worker) queue(e *edge, f []byte, rows int) error {
 
 // deliver passes rows in the edge's schema to the edge's reader in this slice.
 func (w *worker) deliver(e *edge, sent *vector.Batch) (err error) {
+	if w.limiter != nil && w.limiter.ctx.Err() != nil { // Joins can turn one chunk into hours of work.
+		return context.Cause(w.limiter.ctx)
+	}
 	b, caller := e.to, w.cur
 	w.delta(b).in += e.countedRows(sent.Len)
 	if e.Read == nil {
