@@ -2,6 +2,7 @@ package sql
 
 import (
 	"errors"
+	"reflect"
 	"regexp"
 	"strings"
 	"unicode/utf8"
@@ -210,14 +211,16 @@ func builtinName(nodes []*pg.Node) string {
 
 // positionOf returns the offset of a node, or 0 if the parser does not record it.
 func positionOf(n *pg.Node) offset {
-	m := n.ProtoReflect()
-	set := m.WhichOneof(m.Descriptor().Oneofs().Get(0))
-	if set == nil {
+	if n.GetNode() == nil {
 		return 0
 	}
-	inner := m.Get(set).Message()
-	if location := inner.Descriptor().Fields().ByName("location"); location != nil {
-		return offset(max(inner.Get(location).Int(), 0))
+	// Protobuf's own reflection takes milliseconds to prepare the many kinds of node.
+	inner := reflect.ValueOf(n.GetNode()).Elem().Field(0).Elem()
+	if !inner.IsValid() {
+		return 0
+	}
+	if location := inner.FieldByName("Location"); location.CanInt() {
+		return offset(max(location.Int(), 0))
 	}
 	return 0
 }
