@@ -40,6 +40,7 @@ type block struct {
 	// Set for a source.
 	input        *files.Input
 	verbatimSink *block
+	rowCache     *rowCache
 	isForeign    bool // it belongs to another slice; see taskRun.inputOf
 
 	masked bool // set for a sink that masks pii columns

@@ -28,10 +28,11 @@ type blockInstance struct {
 	origins vector.Origins
 
 	// Used by a step.
-	pushes   [2]operator.Push // by input
-	merge    operator.Merge
-	progress *operator.Progress
-	json     *records.Writer
+	pushes    [2]operator.Push // by input
+	merge     operator.Merge
+	progress  *operator.Progress
+	json      *records.Writer
+	completed vector.Batch // see appendCompleted
 
 	scope      eval.Scope
 	violations []*contract.Rule
@@ -104,19 +105,26 @@ func (in *blockInstance) Track(at *operator.Progress) {
 // encoding in place of an original record. If JSON cannot represent the row, that record is empty.
 func (in *blockInstance) SetOrigins(b *vector.Batch, seq uint64) {
 	in.setOrigins(b, in.b.Name, in.b.Fields, seq)
+	if in.b.Rereadable != nil {
+		in.origins.Original = func(dst []byte, o sdk.Origin) ([]byte, error) { return in.appendCompleted(dst, b, int(o.Pos)) }
+	}
 }
 
 func (in *blockInstance) setOrigins(b *vector.Batch, block string, fields []plan.Field, seq uint64) {
 	in.origins = vector.Origins{Source: block, Split: in.origins.Split, Seq: seq, First: -1, Original: func(dst []byte, o sdk.Origin) ([]byte, error) {
-		if in.json == nil {
-			in.json = records.NewWriter(fields)
-		}
-		if row, err := in.json.AppendJSON(dst, b, int(o.Pos)); err == nil {
-			return row, nil
-		}
-		return dst, nil
+		return in.appendJSON(dst, fields, b, int(o.Pos)), nil
 	}}
 	b.From, b.Index = &in.origins, nil
+}
+
+func (in *blockInstance) appendJSON(dst []byte, fields []plan.Field, b *vector.Batch, row int) []byte {
+	if in.json == nil {
+		in.json = records.NewWriter(fields)
+	}
+	if text, err := in.json.AppendJSON(dst, b, row); err == nil {
+		return text
+	}
+	return dst
 }
 
 // Emit implements operator.Output. It validates the rows that a source or step has produced, and routes them to the

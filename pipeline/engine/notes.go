@@ -22,6 +22,7 @@ func Notes(p *plan.Plan, dir string, formats []*format.Def) (map[string][]string
 		if slice.Publish || slice.List || slice.Copy > 0 {
 			continue
 		}
+		sources.whole = true
 		s, err := planner.Prepare(setupOf(p, nil), slice.Name, bindPlanned, sources)
 		if err != nil {
 			return nil, err

@@ -83,6 +83,8 @@ type Job struct {
 	Outputs map[string]io.Writer      // by sink and dlq block
 	Send    map[int]exchange.Sender   // by channel ID, for edges to other slices
 	Receive map[int]exchange.Receiver // by channel ID, for edges from other slices
+
+	whole bool // the slice does not run as tasks
 }
 
 // Outcome is the result of a slice that succeeded.
@@ -125,6 +127,7 @@ func New(job Job) (*Run, error) {
 	if job.Stream != nil {
 		pause = streaming.NewPause()
 	}
+	job.whole = true
 	r, budget, err := prepare(job, pause)
 	if err != nil {
 		return nil, err
@@ -148,7 +151,7 @@ func prepare(job Job, pause *streaming.Pause) (*Run, *spill.Budget, error) {
 	if pause != nil {
 		setup.Pause = pause
 	}
-	s, err := planner.Prepare(setup, job.Slice, job.Program.bind, planFiles{job.Program, job.Inputs, job.SourceBytes})
+	s, err := planner.Prepare(setup, job.Slice, job.Program.bind, planFiles{job.Program, job.Inputs, job.SourceBytes, job.whole})
 	if blockErr, ok := errors.AsType[*planner.BlockError](err); ok {
 		return nil, nil, operator.ErrorIn(blockErr.Block, job.Plan, blockErr.Err)
 	}
@@ -183,6 +186,9 @@ func (r *Run) open(b *block, budget *spill.Budget) error {
 		if r.job.Inputs[b.Name] == nil {
 			return errMissingIO("input", b.Name)
 		}
+		if len(b.Validated) > 0 {
+			b.rowCache = &rowCache{source: b, store: spill.NewStore(&spill.Account{Budget: budget}, "keep rows for dead letters")}
+		}
 		return r.openSource(b)
 	case plan.KindSink:
 		return r.checkMask(b)
@@ -206,6 +212,9 @@ func (r *Run) closeBlocks() (err error) {
 	for _, b := range r.g.blocks {
 		if b.holder != nil && b.account != nil {
 			err = errs.Join(err, b.holder.Close())
+		}
+		if b.rowCache != nil {
+			err = errs.Join(err, b.rowCache.store.Close())
 		}
 		if b.input != nil {
 			err, b.input = errs.Join(err, b.input.Close()), nil

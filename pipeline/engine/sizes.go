@@ -13,6 +13,12 @@ type planFiles struct {
 	program Program
 	inputs  map[string]files.Source
 	sizes   map[string]int64 // see Job.SourceBytes
+	whole   bool             // the slice does not run as tasks
+}
+
+// CanReread implements planner.Files.
+func (f planFiles) CanReread(source *plan.Block) bool {
+	return f.whole && source.Connector == nil && source.URI != "-" && f.CanSkipRowGroups(source)
 }
 
 // CanSkipRowGroups implements planner.Files.

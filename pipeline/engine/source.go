@@ -28,7 +28,7 @@ func (r *Run) openSource(b *block) (err error) {
 	if b.input, err = files.NewInput(cfg); err != nil {
 		return err
 	}
-	if b.input.IsColumnar() && !b.IsStreaming() && (b.isForeign || slices.ContainsFunc(b.out, func(e *edge) bool { return e.NeedsOriginal })) {
+	if b.input.IsColumnar() && !b.IsStreaming() && (b.isForeign || b.rowCache != nil || slices.ContainsFunc(b.out, func(e *edge) bool { return e.NeedsOriginal })) {
 		b.input.KeepRecords(func(store *files.Rereader) int { return r.exchange.AddStore(store) })
 	}
 	return nil

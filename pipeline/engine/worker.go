@@ -111,6 +111,11 @@ func (w *worker) push(e *edge, rows *vector.Batch) error {
 	}
 	sent := &w.edgeBatches[e.Number][0]
 	e.Send.Apply(sent, rows)
+	if e.AddsRowNumbers && e.Use[0] {
+		for i := range sent.Len {
+			sent.Cols[0].N[i] = sent.Origin(i).Offset
+		}
+	}
 	if e.to == nil && e.capture > 0 {
 		return w.capture(e, sent)
 	}

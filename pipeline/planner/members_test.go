@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -183,6 +184,32 @@ func TestErrorsInLateColumns(t *testing.T) {
 @sink("file://out.jsonl", on_error=fail)`, scripttest.Modes[0])
 		if !strings.Contains(strings.ReplaceAll(fmt.Sprint(err), ".parquet", ""), want) {
 			t.Errorf("error = %v, want %q", err, want)
+		}
+	}
+}
+
+func TestDeadLettersKeepOmittedColumns(t *testing.T) {
+	dir, _ := writeOrders(t, 600, 250, func(o *order) {
+		if o.ID == 300 {
+			o.Note = new("\xff")
+		}
+	})
+	if err := os.Link(filepath.Join(dir, "orders.parquet"), filepath.Join(dir, "orders2.parquet")); err != nil {
+		t.Fatal(err)
+	}
+	const source = "@source(\"file://orders*.parquet\")\n"
+	for _, steps := range []string{
+		`@step("sort", by=[shop, "-id"])`,
+		`@step("filter", where="id > 260") @step("window", key=[shop], by=[id], total="sum(id)")`,
+		`@step("rename", sent="paid", paid="sent") @step("cast", id="int32") @step("sort", by=["-id"]) @step("limit", n=700, offset=3)`,
+		`@step("sort", by=[shop]) @step("derive", shop="7 % (id % 50)", name="first") @step("sort", by=[id], name="again")`,
+	} {
+		steps = strings.ReplaceAll(steps+` @step("derive", x="7 % (id % 37)") @step("select", fields=[x])`, " @", "\n@")
+		want, _, _ := run(t, dir, source+apart+steps, 0)
+		for _, memory := range []int64{0, 64 << 10} {
+			if got, notes, _ := run(t, dir, source+steps, memory); !reflect.DeepEqual(got, want) || !strings.Contains(notes, "omits") {
+				t.Errorf("%s:\ngot %.1500s\nwant %.1500s\nnotes, which must mention omitted columns: %s", steps, got.rejected, want.rejected, notes)
+			}
 		}
 	}
 }

@@ -53,6 +53,10 @@ type Block struct {
 	// Members holds the used members of those nested columns of a source that are not needed whole; see
 	// format.Column.Members.
 	Members map[int][][]string
+	// Rereadable is set for a blocking step whose rows carry their offset in a source.
+	Rereadable *Rereadable
+	// Validated lists the columns of a source that a Rereadable step omits. An invalid value in them rejects its row.
+	Validated []int
 	// Swapped is true if a join should read its first input before its second; see operator.Swapper.
 	Swapped bool
 
@@ -77,6 +81,8 @@ type Edge struct {
 	Use []bool
 	// NeedsOriginal is true if a downstream block may reject the rows and would then need their original record content.
 	NeedsOriginal bool
+	// AddsRowNumbers is true if the first column of the edge must be filled with the offsets of the rows.
+	AddsRowNumbers bool
 	// Routing is set in two cases: on the first of the edges that lead to the copies of a parallel step, and on an
 	// edge that may carry partial results.
 	Routing *Routing
@@ -98,6 +104,8 @@ func (e *BlockError) Unwrap() error { return e.Err }
 type Files interface {
 	// CanSkipRowGroups reports whether the source's format has min/max statistics for row groups.
 	CanSkipRowGroups(source *plan.Block) bool
+	// CanReread reports whether any step of the slice can read a row of the source again by its offset.
+	CanReread(source *plan.Block) bool
 	// Bytes returns the total size of the source's files, or -1 if it is unknown.
 	Bytes(source *plan.Block) int64
 }
@@ -113,6 +121,8 @@ func Prepare(baseSetup operator.Setup, slice string, bind operator.Bind, files F
 	for _, e := range s.Edges {
 		e.NeedsOriginal = needsOriginal[e.To] && (e.Input == 0 || baseSetup.Plan.Find(e.To).Step.Timed != nil)
 	}
+	addRowNumbers(s, files)
+	baseSetup.Plan = s.Plan
 	for _, b := range s.Blocks {
 		setup := baseSetup
 		setup.Block, setup.NeedsOriginal = b.Block, needsOriginal[b.Name]

@@ -43,6 +43,9 @@ func prune(s *Slice) {
 				unmatched = union(reads, unmatched)
 			}
 		}
+		if b.Op != nil && (b.Step.IsBlocking() || b.Step.JoinKind == "right" || b.Step.JoinKind == "full") && mayBeRejected(b) && len(b.Use) > 0 {
+			useForDeadLetters(b) // a generated row has no source record
+		}
 		in := [][]bool{b.Use}
 		if b.Op != nil {
 			in = b.Op.Use(b.Use)
@@ -61,15 +64,10 @@ func prune(s *Slice) {
 
 // requiredColumns returns the columns that a block needs regardless of what its readers use.
 func requiredColumns(b *Block) []bool {
-	switch {
-	case b.Kind == plan.KindSink:
+	if b.Kind == plan.KindSink || hasUserContract(b) {
 		return operator.AllColumns(b.Fields)
-	case hasUserContract(b):
-		return operator.AllColumns(b.Fields)
-	case b.Op != nil && (b.Step.IsBlocking() || b.Step.JoinKind == "right" || b.Step.JoinKind == "full") && mayBeRejected(b):
-		return operator.AllColumns(b.Fields) // a generated row has no source record, so its dead letter is built from all of its columns
 	}
-	required := make([]bool, len(b.Fields))
+	required := operator.WithColumns(make([]bool, len(b.Fields)), b.Validated...)
 	for _, r := range b.Rules {
 		required[r.Column] = true
 	}

@@ -211,6 +211,43 @@ func (r *Rereader) Records(dst []byte, offset int64, limit int) ([]byte, error) 
 	return dst, err
 }
 
+// RereadGroup reads the planner.Block.Validated columns of the row group that contains the row at offset. It calls
+// visit with each part and the offset of that part's first row.
+func (in *Input) RereadGroup(offset int64, visit func(first int64, rows *vector.Batch) error) (err error) {
+	in.reread.mu.Lock()
+	f := in.reread.fileAt(offset)
+	in.reread.mu.Unlock()
+	file, err := f.acquire()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(errs.Wrap(opReread, err), f.release()) }()
+	src := in.sourceFor(f.split)
+	src.Columns = slices.Clone(src.Columns)
+	for i := range src.Columns {
+		src.Columns[i].Unused = !slices.Contains(in.Block.Validated, i)
+	}
+	reader, err := in.columnar.Open(src, file, file.Size())
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, reader.Close()) }()
+	var rows vector.Batch
+	err = reader.(format.Seeker).SeekRow(offset - f.base)
+	for more := true; more && err == nil; {
+		var part format.ColumnPart
+		if part, err = reader.Next(); err != nil {
+			break
+		}
+		if _, err = part.Fill(&rows, 0, part.Rows()); err == nil { // the first read has dealt with invalid rows
+			err = visit(f.base+part.StartRow(), &rows)
+		}
+		more = part.PartsSharingPages() > 0
+		part.Close()
+	}
+	return err
+}
+
 func (c *rowCursor) seek(row int64) error {
 	if c.reader == nil {
 		in, err := c.file.acquire()
