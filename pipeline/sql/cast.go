@@ -140,8 +140,10 @@ func typeNamed(t *pg.TypeName, from valueType) valueType {
 		modifiers = append(modifiers, int(m.GetAConst().GetIval().GetIval()))
 	}
 	switch name {
-	case "int2", "int4", "int8", "tinyint", "hugeint", "int64", "long":
+	case "int2", "int4", "int8", "tinyint", "int64", "long":
 		return intType
+	case "hugeint":
+		return valueType{name: plan.WideDecimal(0)}
 	case "float4":
 		return realType
 	case "json", "jsonb":
@@ -280,7 +282,8 @@ func (e *exprBinder) castExpr(n *pg.TypeCast) *scalar {
 	if !isTry {
 		return cast(at, value, typ)
 	}
-	if value.op == opText { // A literal would be converted now, and a mistake in it reported.
+	// A mistake in a literal would be reported now, and the engine converts a float to only 18 digits.
+	if value.op == opText || value.typ.kind() == expr.Float && typ.kind() == expr.Decimal {
 		value = call(at, "TRY_CAST", "string({0})", value)
 	}
 	result := try(withinRange(cast(at, value, typ), n.TypeName))

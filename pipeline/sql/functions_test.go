@@ -43,13 +43,13 @@ func TestFunctionResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, test := range [][2]string{
-		{`initcap('ab cD-é1x'), lpad('a', 3), 'Ab' ~* '^a', 'ab' LIKE ANY (ARRAY['x%', '_b']), 5 # 1`, "Ab Cd-É1x|  a|true|true|4"},
+		{`initcap('ab cD-é1x'), lpad('a', 3), 'Ab' ~* '^a' AND 'abc' ~ 'b', 'ab' LIKE ANY (ARRAY['x%', '_b']), 5 # 1`, "Ab Cd-É1x|  a|true|true|4"},
 		{`to_char(TIMESTAMP '2024-03-05 18:07:09.25', 'YYYY-MM-DD"T"HH24:MI:SS.MS FMHH12am Month FMDay MON Q IW')`, "2024-03-05T18:07:09.250 6pm March     Tuesday MAR 1 10"},
 		{`to_date('5 Mar 2024', 'DD Mon YYYY'), to_timestamp('20240305 1807', 'YYYYMMDD HH24MI')::text`, "2024-03-05|2024-03-05 18:07:00+00"},
 		{`date_bin('1 hour', TIMESTAMP '1969-12-31 10:10', '2001-01-01 00:30')::text, (DATE '2024-01-31' + make_interval(0, 1, mins => 2))::text`, "1969-12-31 09:30:00|2024-02-29 00:02:00"},
 		{`count(DISTINCT now()), bool_and(current_date = now()::date AND now() = current_timestamp) FROM orders`, "1|true"},
 		{`hour(t AT TIME ZONE 'Asia/Tokyo'), hour(z AT TIME ZONE 'Asia/Tokyo') FROM times LIMIT 1`, "9|3"},
-		{`(1, NULL) = (2, 1), (1, NULL) = (1, 1), (1, NULL) < (2, 0), (1, 2) NOT IN (SELECT 1, NULL), (1, 2) NOT IN (SELECT 2, NULL), 1 = ANY (NULL::int[])`, "false|NULL|true|NULL|true|NULL"},
+		{`(1, NULL) = (2, 1), (1, NULL) = (1, 1), (1, NULL) < (2, 0), (1, 2) NOT IN (SELECT 1, NULL), (1, 2) NOT IN (SELECT 2, NULL), 1 = ANY (NULL::int[]), (1, NULL) IN (SELECT 1, 2)`, "false|NULL|true|NULL|true|NULL|NULL"},
 		{`count(*), count(s.id) FROM orders o LEFT JOIN shops s ON (SELECT o.shop = s.id)`, "8|6"},
 		{`count(*) FROM orders o FULL JOIN shops s ON s.id = (SELECT max(id) FROM shops WHERE id = o.shop)`, "9"},
 		{`sum(i.price * buyer.home.floor) FROM carts, unnest(items) i WHERE 'a' = ANY (tags)`, "14"},
@@ -60,6 +60,7 @@ func TestFunctionResults(t *testing.T) {
 		{`repeat('ab', 9223372036854775807)`, "!too large"},
 		{`regexp_matches(note, note || '(') FROM orders`, "!missing closing )"},
 		{`make_date(2023, 2, 29)`, "!not a valid time"},
+		{`regexp_extract_all('a', 'a*')`, "!empty text"},
 		{`1 << 63`, "!overflow"},
 		{`asin(2)`, "!not defined"},
 	} {

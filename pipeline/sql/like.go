@@ -16,8 +16,11 @@ func (e *exprBinder) patternTest(n *pg.A_Expr, operator string) *scalar {
 	}
 	value, args := e.bind(n.Lexpr), e.bindAll(nodes)
 	// SIMILAR TO takes a regular expression in DuckDB. In PostgreSQL, % is a wildcard.
-	if n.Kind == pg.A_Expr_Kind_AEXPR_SIMILAR && (len(args) > 1 || strings.Contains(args[0].literal, "%")) {
-		refuse(at, "write a regular expression, with .* for any text, or use LIKE", "SIMILAR TO with %% or ESCAPE")
+	if n.Kind == pg.A_Expr_Kind_AEXPR_SIMILAR {
+		if len(args) > 1 || strings.Contains(args[0].literal, "%") {
+			refuse(at, "write a regular expression, with .* for any text, or use LIKE", "SIMILAR TO with %% or ESCAPE")
+		}
+		return negatedIf(operator != "~", scalarCall(at, "regexp_full_match", []*scalar{value, args[0]}))
 	}
 	return matchOperator(at, operator, value, args[0], append(args, textLiteral("", at))[1])
 }
@@ -31,7 +34,7 @@ func matchOperator(at offset, operator string, value, pattern, escape *scalar) *
 	operator, negated := strings.CutPrefix(operator, "!")
 	switch operator {
 	case "~":
-		return negatedIf(negated, regexpFunction(at, "regexp_full_match", args[:2]))
+		return negatedIf(negated, regexpFunction(at, "regexp_matches", args[:2]))
 	case "~*":
 		return negatedIf(negated, regexpFunction(at, "regexp_matches", append(args[:2], textLiteral("i", at))))
 	}

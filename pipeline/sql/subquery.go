@@ -145,7 +145,7 @@ func (u *unnester) filterByJoin(c *scalar) bool {
 	if c.op == opNot {
 		kind, c = antiJoin, c.args[0]
 	}
-	if c.op != opSubquery || c.subquery.kind == scalarSubquery {
+	if c.op != opSubquery || c.subquery.kind == scalarSubquery || c.subquery.decidingAggregate() != "" {
 		return false
 	}
 	sub := c.subquery
@@ -193,17 +193,41 @@ func (u *unnester) exists(at offset, sub relation) *scalar {
 
 // any is true if a row matches. Otherwise it is null if there is a row, and that row's value or the tested value is null.
 func (u *unnester) any(at offset, tested []*scalar, sub *subquery) *scalar {
-	found := u.exists(at, where(sub.rel, sub.matches(at, tested)...))
+	found := u.hasMatch(at, tested, sub)
 	if !anyNullable(tested, sub.values) {
 		return found
 	}
 	if len(tested) > 1 {
-		unknown := u.exists(at, where(sub.rel, isNull(and(sub.matches(at, tested)...))))
-		return call(at, "IN", "({0} ? true : ({1} ? nil : false))", found, unknown)
+		// Every pair of rows must be compared, but only if one of the two has a null.
+		var unknown []*scalar
+		for _, row := range [][]*scalar{tested, sub.values} {
+			if anyNullable(row, nil) {
+				unknown = append(unknown, u.exists(at, where(sub.rel, or(mapAll(row, isNull)...), isNull(and(sub.matches(at, tested)...)))))
+			}
+		}
+		return call(at, "IN", "({0} ? true : ({1} ? nil : false))", found, or(unknown...))
 	}
 	rows, values := count(), count(sub.values[0])
 	u.attach(&aggregate{in: sub.rel, calls: []result{rows, values}, at: at})
 	return call(at, "IN", "({0} ? true : ({1} > 0 and ({3} or {2} < {1}) ? nil : false))", found, columnRef(rows.column, at), columnRef(values.column, at), isNull(tested[0]))
+}
+
+// hasMatch is true if a row of an anySubquery matches, and false otherwise.
+func (u *unnester) hasMatch(at offset, tested []*scalar, sub *subquery) *scalar {
+	if sub.decidingAggregate() == "" {
+		return u.exists(at, where(sub.rel, sub.matches(at, tested)...))
+	}
+	bound := result{column: &column{hint: "bound", typ: sub.values[0].typ, nullable: true}, function: sub.decidingAggregate(), args: sub.values}
+	u.attach(&aggregate{in: sub.rel, calls: []result{bound}, at: at})
+	return isTrue(compare(at, sub.operator, tested[0], columnRef(bound.column, at)))
+}
+
+// decidingAggregate returns min or max if comparing with that one value decides whether any row matches.
+func (sub *subquery) decidingAggregate() string {
+	if typ := sub.values[0].typ; len(sub.values) > 1 || typ == boolType || typ.name == "" {
+		return ""
+	}
+	return map[string]string{"<": "max", "<=": "max", ">": "min", ">=": "min"}[sub.operator]
 }
 
 func (u *unnester) scalar(at offset, sub *subquery) *scalar {

@@ -34,7 +34,7 @@ func nestedFunctions() map[string]*Func {
 		"list_contains": {"jj>b", 0, nil, func(c *Call) { c.setBool(position(c.list(0), c.text(1)) > 0) }},
 		"equals_any":    {"jj>b", TakesNulls | ReturnsNull, nil, equalsAny},
 		"list_join":     {"jt>t", 0, nil, listJoin},
-		"string_split":  {"tt>j", 0, nil, stringSplit},
+		"string_split":  {"tt>j", TakesNulls, nil, stringSplit},
 		"zip":           {"j+>j", TakesNulls, nil, zip},
 		"series":        {"iiib>j", CanFail, nil, series},
 	}
@@ -250,15 +250,17 @@ func listJoin(c *Call) {
 }
 
 func stringSplit(c *Call) {
-	if c.text(0) == "" {
-		c.setText(`[""]`)
-		return
+	switch out := c.beginList(); {
+	case c.isNull(0):
+		c.setNull()
+	case c.isNull(1) || c.text(0) == "":
+		c.setList(out.addText(c.text(0)))
+	default:
+		for part := range strings.SplitSeq(c.text(0), c.text(1)) {
+			out = out.addText(part)
+		}
+		c.setList(out)
 	}
-	out := c.beginList()
-	for part := range strings.SplitSeq(c.text(0), c.text(1)) {
-		out = out.addText(part)
-	}
-	c.setList(out)
 }
 
 // zip returns a list for each place in the longest argument: that place from 1, and the element of each argument.

@@ -1,6 +1,7 @@
 package sqlfn
 
 import (
+	"errors"
 	"strings"
 	"unicode/utf8"
 
@@ -13,10 +14,19 @@ func patternFunctions() map[string]*Func {
 		"like":                  {"ttt>b", CanFail, nil, like},
 		"regexp_matches":        {"tt>b", 0, compile, func(c *Call) { c.setBool(c.finder().Find(c.text(0)) != nil) }},
 		"regexp_extract":        {"tti>t", 0, compile, func(c *Call) { c.setText(group(c.text(0), c.finder().Find(c.text(0)), c.int(2))) }},
-		"regexp_extract_all":    {"tti>j", CanFail, compile, extractAll},
+		"regexp_extract_all":    {"tti>j", CanFail, compileNonEmpty, extractAll},
 		"regexp_replace":        {"tttb>t", CanFail, compile, replaceMatches},
 		"regexp_split_to_array": {"tt>j", 0, compile, splitAtMatches},
 	}
+}
+
+// compileNonEmpty refuses the patterns for which databases find more empty matches than package regexp.
+func compileNonEmpty(pattern string) (any, error) {
+	f, err := ops.NewFinder(pattern)
+	if err == nil && f.Find("") != nil {
+		err = errors.New("a pattern that matches an empty text is not supported; write + instead of *")
+	}
+	return f, err
 }
 
 func (c *Call) finder() *ops.Finder { return c.prepared.(*ops.Finder) }

@@ -269,7 +269,7 @@ func parseTime(c *Call, defaultYear int) {
 	if v[dayOfYear] > 0 {
 		t = t.AddDate(0, 0, v[dayOfYear]-t.YearDay())
 	}
-	if c.setTime(t.Add(-time.Duration(v[zoneOffset]) * time.Second)); !ok || !valid || rest != "" || t.Year() != v[year] {
+	if c.setTime(t.Add(-time.Duration(v[zoneOffset]) * time.Second)); !ok || !valid || rest != "" || v[weekday] > int(time.Saturday) || t.Year() != v[year] {
 		c.cannotConvert(fmt.Sprintf("a time with the format %q", c.source))
 	}
 }

@@ -5,9 +5,9 @@ SELECT lpad(note, 7, 'äb'), rpad(note, pieces, '.'), repeat(note, pieces), reve
 SELECT split_part(note, 'd', pieces), split_part(note, 'r', -1), split_part(note, '', pieces), left(note, pieces), right(note, pieces), strlen(note), note ^@ 'f' FROM orders WHERE note <> '' AND pieces < 9;
 SELECT concat_ws('-', note, pieces, day), concat_ws(note, 1, 2), md5(note), sha1(note), sha256(note), to_hex(id * 31), levenshtein('kitten', 'sitting'), if(pieces > 1, 'a', note) FROM orders;
 SELECT note, p, note LIKE p, note NOT ILIKE p, note LIKE p ESCAPE '!' FROM orders, (VALUES ('%'), (''), ('f%t'), ('%d_d%'), ('gr__e'), ('%!%'), ('_!__'), ('%%r%'), (NULL)) v (p);
-SELECT note ~ 'f.*|a', note !~ 'r', note SIMILAR TO '[a-z]+', regexp_matches(note, 'GRÖ', 'i'), regexp_matches(note, id || '|b'), regexp_full_match(note, '.{' || id || '}') FROM orders;
+SELECT note ~ '^f.*', note !~ '.*r.*', note NOT SIMILAR TO 'f.*|a', note SIMILAR TO '[a-z]+', regexp_matches(note, 'GRÖ', 'i'), regexp_matches(note, id || '|b'), regexp_full_match(note, '.{' || id || '}') FROM orders;
 SELECT regexp_replace(note, '[d0]', '$1'), regexp_replace(note, '(D)|x*', '<\1\\\0>', 'gi'), regexp_extract(note, '[a-z]+'), regexp_extract(note, '(r)(.)', 2), (regexp_extract_all(note, 'd(.)', 1))[1] FROM orders;
-SELECT array_to_string(regexp_split_to_array(note, '[ dr]'), '|'), array_to_string(string_split(note, 'd'), '|'), len(string_split(note, '')), len(string_split('', ',')) FROM orders;
+SELECT array_to_string(regexp_split_to_array(note, '[ dr]'), '|'), array_to_string(string_split(note, 'd'), '|'), len(string_split(note, '')), len(string_split('', ',')), len(string_split(note, NULL)) FROM orders;
 
 -- Numbers
 SELECT sin(id), cos(amount), tan(pieces), cot(id), asin(1 / id), acos(1 / id), atan(id), atan2(pieces, id), sinh(id), tanh(id), degrees(pi()), radians(id), cbrt(pieces), ln(id), log(id), log2(id), log(3, id), floor(log10(1e15)) FROM orders;
@@ -18,7 +18,7 @@ SELECT id IN (1, 3, 64, -64), id IN (2, 9000000000), amount IN (1, 2, 3, 4, 5, 6
 
 -- Conversions
 SELECT x, try_cast(x AS int), TRY_CAST(x AS bigint), try_cast(x AS decimal(3, 1)), try_cast(x AS double)::text, try_cast(x AS boolean), try_cast(x AS date) FROM (VALUES ('1'), (' 2.55 '), ('-1e3'), ('3000000000'), ('no'), (''), ('2024-02-29'), (NULL)) v (x);
-SELECT try_cast('x' AS int), try(ln(pieces)), 'x' || id * 1e6, 'x' || id * 1e15, 'x' || 1e-4 / id, amount::real, amount::boolean, (id > 1)::double, id == 1 FROM orders;
+SELECT try_cast('x' AS int), try(ln(pieces)), 'x' || id * 1e6, 'x' || id * 1e15, 'x' || 1e-4 / id, amount::real, amount::boolean, (id > 1)::double, id == 1, try_cast(id * 1e20 AS decimal(38, 2)), id::hugeint * 9223372036854775807 FROM orders;
 
 -- Times
 SELECT strftime(t, '%Y-%m-%d %H:%M:%S.%f|%y %-d %j %I%p %a %A %b %B %g %w %u %G %V %U %W %%'), dayname(t), monthname(t), last_day(t), epoch(t), epoch_ms(t), epoch_us(t) FROM times;
@@ -34,4 +34,5 @@ SELECT make_date(2024, id, 29), make_timestamp(2024, 1, id, 23, 59, 1.25), make_
 SELECT id, (shop, pieces) = (1, 2), (shop, pieces) <> (1, 2), (shop, pieces) < (2, 2), (shop, pieces) >= (1, 2), (shop, pieces) IS DISTINCT FROM (1, NULL) FROM orders WHERE pieces + shop IS NOT NULL;
 SELECT id FROM orders WHERE (shop, pieces) IN ((1, 2), (2, 1)) AND (shop, 'Oslo') IN (SELECT id, city FROM shops);
 SELECT o.id, s.id FROM orders o LEFT JOIN shops s ON s.id = o.shop AND s.id IN (SELECT pieces FROM orders) ORDER BY ALL;
+SELECT id, pieces > ANY (SELECT shop FROM orders), pieces <= ALL (SELECT id FROM shops WHERE id > shop), note >= ALL (SELECT city FROM shops), 1e9 < ANY (SELECT pieces / pieces FROM orders), 2 > ANY (SELECT pieces / pieces FROM orders) FROM orders;
 SELECT shop, id % 2, count(*) FROM orders GROUP BY ALL ORDER BY ALL DESC;
