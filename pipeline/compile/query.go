@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/sql"
 	"github.com/runink/runink/pipeline/sql/sqltext"
 )
 
@@ -31,6 +32,8 @@ type Query struct {
 	Secrets map[string][]byte
 	// IntegerDivision makes / on two integers return an integer, as in PostgreSQL and SQLite.
 	IntegerDivision bool
+	// Statistics, if set, replaces the statistics of each table. Tests use it to get the plans of large tables for small ones.
+	Statistics func() sql.Statistics
 }
 
 // The names of a Query's blocks.

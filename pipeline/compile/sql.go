@@ -203,6 +203,9 @@ func (x *expansion) addStep(step sql.Step) *graph.Block {
 	if s.connectBlock(b, nil, new(int)); b.Step != nil {
 		b.Step.Build = step.Build
 	}
+	if step.RarelyRejects {
+		b.RareRejections = append(b.RareRejections, "step")
+	}
 	return b
 }
 

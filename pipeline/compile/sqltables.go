@@ -48,9 +48,7 @@ func (x *expansion) Table(name string, at int) (*sql.Table, error) {
 
 // Read implements sql.Catalog.
 func (x *expansion) Read(uri string, options []sql.Arg, at int) (*sql.Table, error) {
-	if !strings.Contains(uri, "://") && uri != "-" {
-		uri = "file://" + uri
-	}
+	uri = uriOf(uri)
 	for _, o := range options {
 		if slices.Contains([]string{"name", "on_error", "follow"}, o.Key) {
 			return nil, &sql.Error{Offset: at, Message: "read has no option " + o.Key, Hint: "declare a @source above the step instead"}
@@ -107,6 +105,8 @@ func (s *scenario) statistics(b *graph.Block) sql.Statistics {
 	switch {
 	case s.Stream != nil: // A stream must get the same steps whenever it is compiled.
 		return sql.RowCount(0)
+	case s.query != nil && s.query.Statistics != nil:
+		return s.query.Statistics()
 	case b.Kind != plan.KindSource:
 		return derivedStatistics{s: s, b: b}
 	}

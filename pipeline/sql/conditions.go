@@ -3,6 +3,9 @@ package sql
 import (
 	"slices"
 	"strings"
+
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // infix returns the operator of a binary operation in the syntax of package expr, or "" for any other expression.
@@ -64,7 +67,7 @@ func (set *columnSet) rejectsNulls(c *scalar) bool {
 }
 
 func (set *columnSet) makesNull(s *scalar) bool {
-	if strings.HasPrefix(s.template, "({0} in [") {
+	if isInList(s) {
 		return set.makesNull(s.args[0])
 	}
 	return set.has[s.column] || isStrict(s) && slices.ContainsFunc(s.args, set.makesNull)
@@ -79,6 +82,25 @@ func withoutDuplicates(conditions []*scalar) (unique []*scalar) {
 	}
 	return unique
 }
+
+// cheapestFirst sorts conditions so that those that search texts see the fewest rows. A condition that can fail keeps its
+// place, because the earlier ones may guard it.
+func cheapestFirst(conditions []*scalar) []*scalar {
+	cost := func(c *scalar) int {
+		return vector.Bit(c.contains(func(part *scalar) bool {
+			return part.op == opCall && !isInList(part) && slices.ContainsFunc(part.args, func(a *scalar) bool { return !a.constant && a.typ.kind() == expr.String })
+		}))
+	}
+	end := slices.IndexFunc(conditions, func(c *scalar) bool { return c.canFail })
+	if end < 0 {
+		end = len(conditions)
+	}
+	slices.SortStableFunc(conditions[:end], func(a, b *scalar) int { return cost(a) - cost(b) })
+	return conditions
+}
+
+// isInList reports whether an expression is IN with a list of literals.
+func isInList(s *scalar) bool { return strings.HasPrefix(s.template, "({0} in [") }
 
 func factorAll(conditions []*scalar) (factors []*scalar) {
 	for _, c := range conditions {

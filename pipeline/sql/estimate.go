@@ -187,6 +187,11 @@ func (e *estimator) fanOut(j *join) float64 {
 	const leastUnmatched = 0.1
 	combinations, others := e.keyCombinations(j)
 	matches := e.rows(j.right) / combinations * guessSelectivity(others...)
+	if f, ok := j.right.(*filter); ok && j.kind.onlyFilters() {
+		if a, ok := f.in.(*aggregate); ok && len(a.keys) == 1 { // There is at most one group for each key, however many were estimated.
+			matches = min(matches, guessSelectivity(f.conditions...))
+		}
+	}
 	switch j.kind {
 	case innerJoin:
 		return matches

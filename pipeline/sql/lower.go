@@ -250,6 +250,7 @@ func (l *lowerer) lowerWide(r relation, needed []*column) stream {
 	step.Rows, step.Unbounded = s.rows, s.unbounded
 	switch r := r.(type) {
 	case *aggregate:
+		step.RarelyRejects = !slices.ContainsFunc(expressions(r), func(s *scalar) bool { return s.canFail })
 		if step.Parallel = len(r.keys) > 0; s.unbounded {
 			l.nameStateful(&s, "groups").Updates = true
 		}

@@ -47,7 +47,7 @@ func (o *optimizer) pushInto(r relation, conditions []*scalar) relation {
 		below, above := partition(conditions, func(c *scalar) bool { return len(r.keys) > 0 && setOf(r.keys).covers(c) })
 		a := *r
 		a.in = o.pushDown(r.in, below)
-		return where(&a, above...)
+		return where(o.preaggregate(&a), above...)
 	case *windowAggregate:
 		a := *r.aggregate
 		a.in = o.pushDown(a.in, nil)
@@ -86,7 +86,7 @@ func (o *optimizer) pushInto(r relation, conditions []*scalar) relation {
 		}
 		return o.pushIntoFixedJoin(j, conditions)
 	}
-	return where(r, withoutDuplicates(conditions)...)
+	return where(r, cheapestFirst(withoutDuplicates(conditions))...)
 }
 
 // original is the function for rewrite that replaces the columns that d merely copies.

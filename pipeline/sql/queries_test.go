@@ -17,14 +17,16 @@ import (
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/local"
+	"github.com/runink/runink/pipeline/sql"
 	"github.com/runink/runink/tools/duckdb"
 	"github.com/runink/runink/tools/testenv"
 )
 
 // database holds the same tables in DuckDB and in Parquet files.
 type database struct {
-	dir    string
-	duckdb *duckdb.Session
+	dir        string
+	duckdb     *duckdb.Session
+	statistics func() sql.Statistics // see compile.Query
 }
 
 func newDatabase(t *testing.T, tables map[string]string) *database {
@@ -49,7 +51,7 @@ func newDatabase(t *testing.T, tables map[string]string) *database {
 }
 
 // run runs a query over the files in dir.
-func run(t *testing.T, dir, text string) ([][]*string, error) {
+func run(t *testing.T, dir, text string, adjust ...func(*compile.Query)) ([][]*string, error) {
 	t.Helper()
 	out := filepath.Join(dir, "out", "result.parquet")
 	q := &compile.Query{File: "query", Text: text, Sink: "file://" + out, Table: func(name string) string {
@@ -59,6 +61,9 @@ func run(t *testing.T, dir, text string) ([][]*string, error) {
 		}
 		return files[0]
 	}}
+	for _, f := range adjust {
+		f(q)
+	}
 	r, err := q.Compile(t.Context(), dir)
 	if err != nil {
 		return nil, err
@@ -117,7 +122,7 @@ func (d *database) check(t *testing.T, query string) {
 
 func (d *database) compare(t *testing.T, query string, want [][]*string) {
 	t.Helper()
-	got, err := run(t, d.dir, query)
+	got, err := run(t, d.dir, query, func(q *compile.Query) { q.Statistics = d.statistics })
 	if err != nil {
 		t.Errorf("%s\n%v", query, err)
 		return

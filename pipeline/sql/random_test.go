@@ -3,10 +3,13 @@ package sql_test
 import (
 	"flag"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/runink/runink/pipeline/sql"
 )
 
 var (
@@ -71,7 +74,7 @@ func (g *generator) condition(tables []string, depth int) string {
 
 // from returns a FROM clause and its aliases.
 func (g *generator) from(outer []string, depth int) (clause string, own []string) {
-	for i := range 1 + g.IntN(3)*g.IntN(2) {
+	for i := range 1 + g.IntN(4)*g.IntN(2) {
 		item := g.pick("r", "s", "u")
 		if depth > 0 && g.IntN(4) == 0 {
 			item = "(" + g.query(outer, depth-1) + ")"
@@ -102,7 +105,7 @@ func (g *generator) query(outer []string, depth int) string {
 	switch key := g.column(own); g.IntN(8) {
 	case 0:
 		return fmt.Sprintf("SELECT %s AS a, %s AS b, %s AS c FROM %s", g.aggregate(own), g.aggregate(own), g.aggregate(own), from)
-	case 1:
+	case 1, 3:
 		return fmt.Sprintf("SELECT %s AS a, %s AS b, %s AS c FROM %s GROUP BY %s%s", key, g.aggregate(own), g.aggregate(own), from,
 			g.pick(key, key, "ROLLUP ("+key+")"), g.pick("", " HAVING count(*) > 1"))
 	case 2:
@@ -111,6 +114,22 @@ func (g *generator) query(outer []string, depth int) string {
 	}
 	return fmt.Sprintf("SELECT %s%s AS a, %s AS b, %s AS c FROM %s%s", g.pick("", "", "DISTINCT "), g.value(all, depth), g.value(all, 0), g.value(own, 0), from,
 		g.pick("", "", "", " ORDER BY 1, 2, 3 LIMIT 3", " ORDER BY 1 DESC, 2 NULLS FIRST, 3 LIMIT 2 OFFSET 1"))
+}
+
+// falseStatistics misleads the optimizer, which must not change a result.
+type falseStatistics struct {
+	sql.RowCount
+	distinct, selectivity float64
+}
+
+func (s falseStatistics) Distinct(int) (float64, bool) { return s.distinct, true }
+
+func (s falseStatistics) Selectivity(string, map[int]string) (float64, bool) {
+	return s.selectivity, true
+}
+
+func (g *generator) statistics() sql.Statistics {
+	return falseStatistics{sql.RowCount(math.Pow10(1 + 3*g.IntN(3))), math.Pow10(1 + g.IntN(4)), math.Pow10(-3 * g.IntN(2))}
 }
 
 func TestRandomQueries(t *testing.T) {
@@ -123,6 +142,7 @@ func TestRandomQueries(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+uint64(*randomQueries); seed++ {
 		g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 		query := fmt.Sprintf("/* seed %d */ %s", seed, g.query(nil, 2))
+		d.statistics = g.statistics
 		if want, err := d.duckdb.Query(query); err == nil { // DuckDB does not support every kind of correlation.
 			d.compare(t, query, want.Rows)
 			compared++

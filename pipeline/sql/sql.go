@@ -84,6 +84,9 @@ type Step struct {
 	Updates bool
 	// Lookup is true for a join of an unbounded stream with a bounded table, which may have refresh=.
 	Lookup bool
+	// RarelyRejects is true if only the overflow of a sum can reject a row. The pipeline need not handle that, because the
+	// optimizer may have added the sum.
+	RarelyRejects bool
 	// Parallel is true if the step can have @parallel without changing the result.
 	Parallel, Unbounded bool
 	Build               plan.BuildSide

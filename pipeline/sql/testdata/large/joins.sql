@@ -38,3 +38,6 @@ SELECT count(*) FROM events e, versions v WHERE e.version = v.id AND v.id % 50 =
 SELECT v.id, count(e.id), count(e.version) FROM versions v LEFT JOIN events e ON e.version = v.id GROUP BY v.id
 SELECT count(v.id), count(e.version), count(*) FROM versions v FULL JOIN events e ON e.version = v.id
 SELECT id FROM versions v WHERE id < 30 AND NOT EXISTS (SELECT 1 FROM events e WHERE e.version = v.id AND e.kind <> v.kind)
+SELECT v.kind, count(*), sum(e.id * 2), max(e.id), count(e.at) FROM events e JOIN versions v ON v.kind = e.kind AND v.id < 7 GROUP BY 1
+SELECT v.label, count(*), count(e.at), sum(e.id) FROM versions v LEFT JOIN events e ON e.version = v.id GROUP BY 1
+SELECT v.id, count(*), sum(coalesce(e.id, 1)) FROM versions v LEFT JOIN events e ON e.version = v.id GROUP BY 1
