@@ -8,6 +8,7 @@
 //
 //   - The output, including the rejected rows and their order, depends only on the input and the plan. It never
 //     depends on the number of workers, on timing, on available memory, or on which worker processed a chunk.
+//     However, data that no output needs may stay unread (unread.go), and an error in it then does not fail the run.
 //   - A failed batch run publishes nothing. A streaming run publishes only the rows of committed checkpoints, except
 //     to at-least-once sinks.
 //   - Every row is written, rejected with a reason, or counted as dropped. No row is lost silently.

@@ -75,3 +75,8 @@ func (c *Compute) Trace(input, column int) Trace {
 	}
 	return t
 }
+
+// TraceOrdering implements Tracer for a step that embeds an Ordering and emits its rows unchanged.
+func (o *Ordering) TraceOrdering(column int) Trace {
+	return Trace{Outputs: []Copy{{Column: column}}, Whole: slices.ContainsFunc(o.Keys, func(k vector.SortKey) bool { return k.Column == column })}
+}

@@ -43,7 +43,7 @@ func (m *memberUses) add(prefix []string, path ...string) {
 
 // ofOutput adds the uses of an output column of b, which holds the member at prefix.
 func (m *memberUses) ofOutput(b *Block, column int, prefix []string) {
-	if m.budget--; m.budget < 0 || requiredColumns(b)[column] {
+	if m.budget--; m.budget < 0 || suppliesOriginals(b) || requiredColumns(b)[column] {
 		m.add(prefix)
 		return
 	}

@@ -2,7 +2,9 @@ package planner_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -114,6 +116,7 @@ func TestMembersMatchTheirText(t *testing.T) {
 		`@step("explode", field="tags", outer=true) @step("select", fields=[id, tags, note, buyer])`,
 		`@step("explode", field="items", outer=true) @step("derive", x="6 % int(items.qty)", y="buyer.name") @step("select", fields=[x, y])`,
 		`@step("explode", field="items") @step("derive", x="json(items.sizes)") @step("explode", field="x", name="inner") @step("select", fields=[id, x])`,
+		`@step("sort", by=["-id"]) @step("derive", x="6 % int(buyer.age)") @step("select", fields=[x])`,
 		`@step("derive", city="buyer.home.city") @step("aggregate", key=[city], n="max(buyer.name)")`,
 	) {
 		for _, nulls := range []string{"", "@nulls(sql)"} {
@@ -209,6 +212,32 @@ func TestDeadLettersKeepOmittedColumns(t *testing.T) {
 		for _, memory := range []int64{0, 64 << 10} {
 			if got, notes, _ := run(t, dir, source+steps, memory); !reflect.DeepEqual(got, want) || !strings.Contains(notes, "omits") {
 				t.Errorf("%s:\ngot %.1500s\nwant %.1500s\nnotes, which must mention omitted columns: %s", steps, got.rejected, want.rejected, notes)
+			}
+		}
+	}
+}
+
+func TestPushdownInEveryMode(t *testing.T) {
+	dir, _ := writeOrders(t, 900, 150, nil)
+	writeFile(t, dir, "keys.csv", "key,word\n7,a\n403,b\n410,a\n895,c\n")
+	for _, steps := range []string{
+		`@step("explode", field="items") @step("derive", x="6 % int(items.qty)", y="buyer.home.city") @step("select", fields=[x, y, word])`,
+		`@step("filter", where="id > 400") @step("explode", field="tags") @step("limit", n=3, offset=1)`,
+		`@step("sort", by=[word, "-id"]) @step("limit", n=3) @step("derive", x="7 % (id - 7)") @step("select", fields=[x])`,
+	} {
+		dsl := `@source("file://orders.parquet", on_error=fail) @source("file://keys.csv") @step("join", from="orders", with="keys", on="id=key", on_error=skip) ` +
+			steps + ` @sink("file://out.jsonl") @dlq("file://bad.jsonl")`
+		want := ""
+		for _, m := range scripttest.Modes {
+			_, runErr := scripttest.Run(t.Context(), dir, strings.ReplaceAll(dsl, " @", "\n\n@"), m)
+			rows, rowsErr := os.ReadFile(filepath.Join(dir, "out.jsonl"))
+			rejected, err := os.ReadFile(filepath.Join(dir, "bad.jsonl"))
+			if err := errors.Join(runErr, rowsErr, err); err != nil || len(rows) == 0 {
+				t.Fatal(steps, m.Name, err)
+			}
+			got := fmt.Sprint(string(rows), bytes.Count(rejected, []byte("\n")))
+			if want = cmp.Or(want, got); got != want {
+				t.Errorf("%s, %s: got %s, want %s", steps, m.Name, got, want)
 			}
 		}
 	}

@@ -43,8 +43,8 @@ func prune(s *Slice) {
 				unmatched = union(reads, unmatched)
 			}
 		}
-		if b.Op != nil && (b.Step.IsBlocking() || b.Step.JoinKind == "right" || b.Step.JoinKind == "full") && mayBeRejected(b) && len(b.Use) > 0 {
-			useForDeadLetters(b) // a generated row has no source record
+		if suppliesOriginals(b) && len(b.Use) > 0 {
+			useForDeadLetters(b)
 		}
 		in := [][]bool{b.Use}
 		if b.Op != nil {
@@ -83,6 +83,12 @@ func requiredColumns(b *Block) []bool {
 
 func hasUserContract(b *Block) bool {
 	return b.Kind == plan.KindSource && b.Contract != "" && b.Contract != b.Name
+}
+
+// suppliesOriginals reports whether a dead letter may be built from all output columns of b, because the rows that b
+// generates have no source record.
+func suppliesOriginals(b *Block) bool {
+	return b.Step != nil && (b.Step.IsBlocking() || b.Step.JoinKind == "right" || b.Step.JoinKind == "full") && mayBeRejected(b)
 }
 
 func mayBeRejected(b *Block) bool {

@@ -34,7 +34,7 @@ func addRowNumbers(s *Slice, files Files) {
 		var edges []*Edge
 		length := 0
 		for e := onlyReader(source); e != nil && copiesByName(e.Dst); e = onlyReader(e.Dst) {
-			if edges = append(edges, e); e.Dst.Step.IsBlocking() && mayBeRejected(e.Dst) {
+			if edges = append(edges, e); suppliesOriginals(e.Dst) {
 				length = len(edges)
 			}
 		}

@@ -239,6 +239,8 @@ func (l *lowerer) lowerWide(r relation, needed []*column) stream {
 	}
 	if l.streaming {
 		checkStreamable(r)
+	} else {
+		r = extractMembersEarly(r)
 	}
 	before := len(l.steps)
 	s := l.node(r, needed)

@@ -40,7 +40,7 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 			Column: outputColumns[0], Reads: reads, Expr: written, CanFail: n.CanFail(f.Nullable),
 			Value: func() eval.Value {
 				c := s.Compiler(in)
-				return c.DeferredMember(written, passesNull, eval.Fit(c.Value(n, f.Nullable), n, f.Type))
+				return c.DeferredMember(written, passesNull, c.DeferredByDictionary(n, eval.Fit(c.Value(n, f.Nullable), n, f.Type)))
 			},
 		})
 	}

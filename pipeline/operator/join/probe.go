@@ -220,7 +220,7 @@ func (p *prober) gather(in *vector.Batch, lefts []int32, right *vector.Batch, ri
 		case p.keepsLeft:
 			p.result.Own(i).PickOrNull(right.Cols[p.fromRight[k]], rights)
 		default:
-			p.result.Own(i).Pick(right.Cols[p.fromRight[k]], rights)
+			p.pickRight(i, right, p.fromRight[k], rights)
 		}
 	}
 }

@@ -29,6 +29,9 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 // RowLimit implements operator.Limiter.
 func (l *limit) RowLimit() int64 { return l.MaxRows }
 
+// Trace implements operator.Tracer.
+func (l *limit) Trace(_, column int) operator.Trace { return l.TraceOrdering(column) }
+
 // Defers implements operator.Deferrer.
 func (l *limit) Defers(int) bool { return true }
 

@@ -21,3 +21,6 @@ func (s *sortStep) Limit(n int64) { s.MaxRows = n }
 
 // Defers implements operator.Deferrer.
 func (s *sortStep) Defers(int) bool { return s.MaxRows > 0 }
+
+// Trace implements operator.Tracer.
+func (s *sortStep) Trace(_, column int) operator.Trace { return s.TraceOrdering(column) }
