@@ -378,6 +378,7 @@ func (f *partCodec) step(s *Step) {
 		f.strs(&s.Subtotals)
 		codeList(f, &s.Formulas, (*partCodec).named)
 		f.int64(&s.MaxRank)
+		f.strs(&s.RankBy)
 		f.int64((*int64)(&s.Span))
 		f.bool(&s.OrNull)
 		f.str((*string)(&s.Build))

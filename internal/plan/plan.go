@@ -405,6 +405,8 @@ type Step struct {
 	Formulas []Named `json:"formulas,omitempty"`
 	// MaxRank makes a window step drop the rows with a higher rank before it computes anything, unless it is 0.
 	MaxRank int64 `json:"max_rank,omitempty"`
+	// RankBy lets an aggregate of a query omit all but its first MaxRank rows in this order. It has the form of By.
+	RankBy []string `json:"rank_by,omitempty"`
 	// Span is the frame size of a window step's time-based moving aggregates: each result covers the rows that
 	// precede the current row by less than Span.
 	Span time.Duration `json:"span,omitempty"`

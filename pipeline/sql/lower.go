@@ -301,6 +301,7 @@ func (l *lowerer) node(r relation, needed []*column) stream {
 		needed = slices.Concat(needed, sortColumns(r.keys))
 		s := l.keep(r.at, l.lower(r.in, needed), setOf(outputs(r)).among(needed))
 		if len(r.keys) > 0 {
+			l.keepTopGroups(r, s)
 			s = l.add(r.at, "sort", s, list("by", s.sortOrder(r.keys)))
 		}
 		if r.limit > 0 {

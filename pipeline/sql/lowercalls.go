@@ -39,6 +39,31 @@ func (l *lowerer) aggregate(r *aggregate, need *columnSet) stream {
 	return out
 }
 
+// keepTopGroups tells an aggregate that only its first groups in some order are needed. in is the input of r, which has
+// just been lowered.
+func (l *lowerer) keepTopGroups(r *order, in stream) {
+	canFail := func(s *scalar) bool { return s.canFail }
+	below := r.in
+	for d, ok := below.(*derive); ok && !slices.ContainsFunc(d.values, canFail); d, ok = below.(*derive) {
+		below = d.in
+	}
+	a, ok := below.(*aggregate)
+	if !ok || r.limit == 0 || len(setOf(outputs(a)).among(sortColumns(r.keys))) < len(r.keys) {
+		return
+	}
+	if slices.ContainsFunc(a.calls, func(c result) bool {
+		return c.function != "sum" && c.function != "mean" && slices.ContainsFunc(c.args, canFail)
+	}) {
+		return // The step rejects a group whose result is too large, and another group must then take its place.
+	}
+	for i, step := range slices.Backward(l.steps) {
+		if step.Kind == "aggregate" {
+			l.steps[i].Args = append(step.Args, list("rank_by", in.sortOrder(r.keys)), Arg{Key: "max_rank", Value: strconv.FormatInt(r.limit, 10)})
+			return
+		}
+	}
+}
+
 func (l *lowerer) subtotals(r *subtotals, need *columnSet) stream {
 	out := l.aggregate(r.aggregate, need)
 	var levels []string

@@ -39,6 +39,9 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 			return nil, err
 		}
 	}
+	if g.order, err = operator.SortKeys(g.fields, s.Block.Step.RankBy); err != nil {
+		return nil, err
+	}
 	var op operator.Operator = g
 	if s.Block.Step.Timed != nil {
 		if op, err = newTimedAggregate(g, calls); err != nil {

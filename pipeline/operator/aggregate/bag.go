@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"encoding/binary"
+	"math/bits"
 
 	"github.com/runink/runink/pipeline/state"
 	"github.com/runink/runink/pipeline/vector"
@@ -17,6 +18,7 @@ type bag struct {
 	log    vector.Batch    // used unless the mode is distinctValues
 	set    vector.KeyTable // used if the mode is distinctValues
 
+	repeats  repeatFilter
 	incoming vector.Batch
 	filtered vector.Batch
 	probe    vector.Probe
@@ -81,15 +83,19 @@ func (b *bag) setIncoming(groups []int32, values *vector.Vector, position int64)
 
 func (b *bag) add(groups []int32, args []*vector.Vector, position int64) {
 	b.setIncoming(groups, args[0], position)
-	if len(args[0].Null) == 0 {
+	if b.mode == distinctValues && len(args[0].Hi) == 0 && b.repeats.worthTrying() {
+		b.rows = b.repeats.skip(b.rows, groups, args[0])
+	} else if len(args[0].Null) == 0 {
 		b.store(&b.incoming)
 		return
-	}
-	b.rows = b.rows[:0]
-	for i, null := range args[0].Null {
-		if !null {
-			b.rows = append(b.rows, int32(i))
+	} else {
+		n := 0
+		b.rows = vector.Sized(b.rows, len(groups))
+		for i, null := range args[0].Null {
+			b.rows[n] = int32(i)
+			n += vector.Bit(!null)
 		}
+		b.rows = b.rows[:n]
 	}
 	b.filtered.Pick(&b.incoming, b.rows, nil)
 	b.filtered.Cols[valueColumn].Null = b.filtered.Cols[valueColumn].Null[:0]
@@ -104,12 +110,16 @@ func (b *bag) store(rows *vector.Batch) {
 	}
 }
 
+func (b *bag) stored() *vector.Batch {
+	if b.mode == distinctValues {
+		return &b.set.Keys
+	}
+	return &b.log
+}
+
 // eachGroup calls f once per group, with the log rows that belong to the group.
 func (b *bag) eachGroup(f func(group int, log *vector.Batch, rows []int32)) {
-	log := &b.log
-	if b.mode == distinctValues {
-		log = &b.set.Keys
-	}
+	log := b.stored()
 	b.starts, b.rows = vector.Grown(b.starts[:0], b.groups+2), vector.Sized(b.rows, log.Len)
 	if log.Len > 0 {
 		groups := log.Cols[groupColumn].N
@@ -132,23 +142,48 @@ func (b *bag) eachGroup(f func(group int, log *vector.Batch, rows []int32)) {
 func (b *bag) save(dst []*vector.Vector) []*vector.Vector {
 	out := &b.saved
 	out.Reset(vector.Text, b.groups)
-	b.eachGroup(func(group int, log *vector.Batch, rows []int32) {
-		from := len(out.Data)
-		for _, row := range rows {
-			i, v := int(row), log.Cols[valueColumn]
-			if b.mode == orderedValues {
-				out.Data = binary.AppendVarint(out.Data, log.Cols[positionColumn].N[i])
-			}
-			if b.kind == vector.Text {
-				out.Data = append(binary.AppendVarint(out.Data, int64(len(v.Bytes(i)))), v.Bytes(i)...)
-			} else {
-				out.Data = binary.LittleEndian.AppendUint64(binary.AppendVarint(out.Data, v.High(i)), uint64(v.N[i]))
-			}
+	log := b.stored()
+	// The log is read in its own order, once for the sizes and once to write each value to its group's place.
+	ends := vector.Grown(out.N[:0], b.groups)
+	for i := range log.Len {
+		v := log.Cols[valueColumn]
+		size := varintSize(v.High(i)) + 8
+		if b.kind == vector.Text {
+			size = varintSize(v.N[i]&vector.MaxText) + v.N[i]&vector.MaxText
 		}
-		out.EndText(group, from)
-	})
+		if b.mode == orderedValues {
+			size += varintSize(log.Cols[positionColumn].N[i])
+		}
+		ends[log.Cols[groupColumn].N[i]] += size
+	}
+	total := int64(0)
+	for g, size := range ends {
+		ends[g], total = total, total+size
+	}
+	out.Data = vector.Sized(out.Data, int(total))
+	for i := range log.Len {
+		g, v := log.Cols[groupColumn].N[i], log.Cols[valueColumn]
+		data := out.Data[:ends[g]]
+		if b.mode == orderedValues {
+			data = binary.AppendVarint(data, log.Cols[positionColumn].N[i])
+		}
+		if b.kind == vector.Text {
+			data = append(binary.AppendVarint(data, int64(len(v.Bytes(i)))), v.Bytes(i)...)
+		} else {
+			data = binary.LittleEndian.AppendUint64(binary.AppendVarint(data, v.High(i)), uint64(v.N[i]))
+		}
+		ends[g] = int64(len(data))
+	}
+	from := 0
+	for g, end := range ends {
+		out.Data = out.Data[:end]
+		out.EndText(g, from)
+		from = int(end)
+	}
 	return append(dst, out)
 }
+
+func varintSize(x int64) int64 { return int64(bits.Len64(uint64(x<<1^x>>63)|1)+6) / 7 }
 
 func (b *bag) merge(groups []int32, saved []*vector.Vector) []*vector.Vector {
 	const chunkRows = 2048

@@ -104,15 +104,40 @@ func (b *bag) modes(out *vector.Vector, _ expr.Aggregate) {
 	for _, number := range numbers {
 		counts[number]++
 	}
-	b.eachSorted(out, b.order, false, func(group int, values *vector.Vector, rows []int32) {
-		out.Set(group, values, int(slices.MaxFunc(rows, func(x, y int32) int { return int(counts[numbers[x]] - counts[numbers[y]]) })))
-	})
+	best, order := slices.Repeat([]int32{-1}, b.groups), append(slices.Clip(b.order), vector.SortKey{Column: positionColumn})
+	for row, number := range numbers {
+		other := &best[b.log.Cols[groupColumn].N[row]]
+		if *other < 0 || counts[number] > counts[numbers[*other]] || counts[number] == counts[numbers[*other]] && vector.Compare(order, &b.log, row, &b.log, int(*other)) < 0 {
+			*other = int32(row)
+		}
+	}
+	for group, row := range best {
+		if row < 0 {
+			out.SetNull(group)
+		} else {
+			out.Set(group, b.log.Cols[valueColumn], int(row))
+		}
+	}
 }
 
 func (b *bag) discretePercentiles(out *vector.Vector, call expr.Aggregate) {
 	out.Reset(b.kind, b.groups)
 	b.eachSorted(out, append(slices.Clip(b.order), vector.SortKey{Column: valueColumn}), false, func(group int, values *vector.Vector, rows []int32) {
 		out.Set(group, values, int(rows[DiscreteIndex(call.Fraction, len(rows))]))
+	})
+}
+
+// wordPercentiles is like discretePercentiles for integers of one word, which need neither positions nor a sort.
+func (b *bag) wordPercentiles(out *vector.Vector, fraction float64) {
+	out.Reset(vector.Int, b.groups)
+	var words []int64
+	b.eachGroup(func(group int, log *vector.Batch, rows []int32) {
+		if len(rows) == 0 {
+			out.SetNull(group)
+			return
+		}
+		words = vector.Gather(words, log.Cols[valueColumn].N, rows)
+		out.N[group] = nth(words, DiscreteIndex(fraction, len(words)))
 	})
 }
 
@@ -187,7 +212,7 @@ func Interpolate(fraction float64, n int, value func(i int) float64) float64 {
 
 // nth returns the value that would be at index i if v were sorted, and reorders v so that no smaller value follows
 // index i (Hoare's quickselect).
-func nth(v []float64, i int) float64 {
+func nth[T int64 | float64](v []T, i int) T {
 	for rounds := 64; len(v) > 16 && rounds > 0; rounds-- {
 		a, b, c := v[0], v[len(v)/2], v[len(v)-1]
 		pivot := max(min(a, b), min(max(a, b), c))

@@ -5,7 +5,6 @@ import (
 	"math"
 	"math/big"
 	"slices"
-	"strings"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -83,6 +82,8 @@ func (g *Grouping) output(call expr.Aggregate, field *plan.Field) output {
 		return bagResult(g.state("tuples", func() aggState { return &tupleSet{bag: newBag(vector.Text, distinctValues)} }, args...), (*bag).counts)
 	case call.PicksRow() && call.Rows != nil:
 		return stateOutput(g.bestRow(call))
+	case call.Func == "percentile_disc" && call.By == nil && isOneWord(call.Arg):
+		return bagResult(g.valueBag(g.argument(call.Arg), allValues), func(b *bag, out *vector.Vector) { b.wordPercentiles(out, call.Fraction) })
 	case orderedResults[call.Func] != nil:
 		return bagResult(g.orderedBag(call), func(b *bag, out *vector.Vector) { orderedResults[call.Func](b, out, call) })
 	case call.Distinct:
@@ -123,6 +124,11 @@ func (g *Grouping) output(call expr.Aggregate, field *plan.Field) output {
 }
 
 func kindOf(n *expr.Node) vector.Kind { return vector.TypeOf(n.PlanType()).Kind }
+
+// isOneWord reports whether n is a column of integers or decimals without high words.
+func isOneWord(n *expr.Node) bool {
+	return n.Op == expr.OpField && kindOf(n) == vector.Int && !plan.IsWide(n.Type) && n.Type != "uint64" && n.Type != "uint"
+}
 
 func (g *Grouping) valueBag(x int, mode bagMode) int {
 	kind := kindOf(g.args[x].node)
@@ -252,66 +258,5 @@ func (g *Grouping) exactMean(x, scale int) output {
 			return nil, sumTooLarge("mean")
 		}
 		return mean(t, out)
-	}
-}
-
-// moment returns a function that computes n·Σxy − Σx·Σy exactly for a group. The function returns nil if any
-// value was not finite.
-func (g *Grouping) moment(x, y int) func(t *groupTable, group int, n int64) *big.Float {
-	sumX, sumY, products := g.floatSum(x), g.floatSum(y), g.products(x, y)
-	return func(t *groupTable, group int, n int64) *big.Float {
-		a, b := t.states[sumX].(*floatSum).exact(group), t.states[sumY].(*floatSum).exact(group)
-		if a == nil || b == nil {
-			return nil
-		}
-		p := t.states[products].(*productSum).exact(group)
-		return p.Sub(p.Mul(p, new(big.Float).SetInt64(n)), a.Mul(a, b))
-	}
-}
-
-func newRoundedFloat() *big.Float { return new(big.Float).SetPrec(64) }
-
-// sqrtBig returns the square root of x, which may be outside the range of float64.
-func sqrtBig(x *big.Float) float64 {
-	exponent := x.MantExp(x)
-	f, _ := x.Float64()
-	return math.Ldexp(math.Sqrt(math.Ldexp(f, exponent&1)), exponent>>1)
-}
-
-// covariance returns a covariance, a variance or a standard deviation, of a sample or of a population.
-func (g *Grouping) covariance(call expr.Aggregate, x, y int) output {
-	moment, minValues, root := g.moment(x, y), call.MinValues(), strings.HasPrefix(call.Func, "stddev")
-	return floatResult(g.counter(x), minValues, func(t *groupTable, group int, n int64) float64 {
-		m := moment(t, group, n)
-		if m == nil {
-			return math.NaN()
-		}
-		if m = newRoundedFloat().Quo(m, big.NewFloat(float64(n)*float64(n+1-minValues))); root {
-			return sqrtBig(m)
-		}
-		f, _ := m.Float64()
-		return f
-	})
-}
-
-// correlation returns Pearson's correlation coefficient. The arguments x and y are null in the same rows.
-func (g *Grouping) correlation(x, y int) output {
-	covariance, varianceX, varianceY := g.moment(x, y), g.moment(x, x), g.moment(y, y)
-	coefficients := floatResult(g.counter(x), 2, func(t *groupTable, group int, n int64) float64 {
-		a, b := varianceX(t, group, n), varianceY(t, group, n)
-		if a == nil || b == nil || a.Sign() == 0 || b.Sign() == 0 {
-			return math.NaN()
-		}
-		c := covariance(t, group, n)
-		return math.Copysign(sqrtBig(newRoundedFloat().Quo(newRoundedFloat().Mul(c, c), newRoundedFloat().Mul(a, b))), float64(c.Sign()))
-	})
-	return func(t *groupTable, buf *vector.Vector) (*vector.Vector, error) {
-		out, err := coefficients(t, buf)
-		for group, f := range out.Floats() {
-			if math.IsNaN(f) { // correlation is undefined for a constant column
-				out.SetNull(group)
-			}
-		}
-		return out, err
 	}
 }

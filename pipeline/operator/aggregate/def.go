@@ -44,6 +44,11 @@ func check(c *operator.Call) {
 		c.ReportMissing("key=", `@step("aggregate", key=["origin"], flights="count()"), or key=[] to aggregate all rows into one`)
 	}
 	args := c.Args()
+	if c.Step.SQL {
+		if by, n := operator.TakeOption(&args, "rank_by"), operator.TakeOption(&args, "max_rank"); by != nil && n != nil {
+			c.Step.RankBy, c.Step.MaxRank = by.Value.Strings(), c.Rows(n)
+		}
+	}
 	subtotals := operator.TakeOption(&args, "subtotals")
 	if a := operator.TakeOption(&args, "ttl"); a != nil {
 		if ttl := operator.TTL(c.Diags, a); c.Window != nil {

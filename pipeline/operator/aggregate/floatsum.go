@@ -52,6 +52,9 @@ func (s *floatSum) add(groups []int32, args []*vector.Vector, _ int64) {
 
 func (s *floatSum) addAll(groups []int32, values []float64) {
 	pairs := s.pairs
+	if len(pairs) == 1 { // All of groups is 0.
+		values = pairs[0].addWhileExact(values)
+	}
 	for i, x := range values {
 		p := &pairs[groups[i]]
 		sum, rounding := twoSum(p.sum, x)
@@ -67,6 +70,21 @@ func (s *floatSum) addAll(groups []int32, values []float64) {
 		r.add(p.errors)
 		p.errors = 0
 	}
+}
+
+// addWhileExact adds values in registers, and returns those from the first that the pair cannot hold.
+func (p *floatPair) addWhileExact(values []float64) []float64 {
+	total, i := *p, 0
+	for ; i < len(values); i++ {
+		sum, rounding := twoSum(total.sum, values[i])
+		errors, lostError := twoSum(total.errors, rounding)
+		if lostError != 0 {
+			break
+		}
+		total = floatPair{sum, errors}
+	}
+	*p = total
+	return values[i:]
 }
 
 func (s *floatSum) bigSumOf(group int32) *bigSum {

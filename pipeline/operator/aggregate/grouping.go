@@ -35,6 +35,7 @@ type Grouping struct {
 
 	fields    []plan.Field      // of the keys and the results of the calls
 	formulas  *operator.Compute // computes the step's output from fields; nil if they are the same
+	order     []vector.SortKey  // the outputs that the results are sorted by before their positions
 	hasLevels bool              // the last key and the last output are the level of a subtotal
 
 	emptyInputRow *vector.Batch // emitted if there are no groups; may be nil
@@ -138,11 +139,8 @@ func (g *Grouping) Use([]bool) [][]bool { return [][]bool{g.usedColumns} }
 func (g *Grouping) Open(a *spill.Account) {
 	const op = "aggregate on disk"
 	g.account, g.partitions.Store = a, spill.NewStore(a, op)
-	order := []vector.SortKey{{Column: len(g.outputs)}}
-	if g.hasLevels {
-		order = slices.Insert(order, 0, vector.SortKey{Column: len(g.outputs) - 1})
-	}
-	g.results = spill.NewSorter(a, op, order)
+	g.results = spill.NewSorter(a, op, append(g.order, vector.SortKey{Column: len(g.outputs)}))
+	g.results.Limit = g.Block.Step.MaxRank
 }
 
 // Defers implements operator.Deferrer.
@@ -323,7 +321,13 @@ func (g *Grouping) finish(t *groupTable, w *spill.SortWriter) error {
 	if g.exportMerged != nil {
 		return g.exportMerged(rows)
 	}
-	return w.Add(rows)
+	const chunkRows = 4096 // A sorter with a limit learns from the first rows which others it can discard.
+	var chunk vector.Batch
+	for from := 0; from < rows.Len && err == nil; from += chunkRows {
+		chunk.Slice(rows, from, min(from+chunkRows, rows.Len))
+		err = w.Add(&chunk)
+	}
+	return err
 }
 
 // rowsOf returns one result row per group of t, with the position of the group's first row as an extra column.

@@ -1,6 +1,10 @@
 package aggregate
 
-import "github.com/runink/runink/pipeline/vector"
+import (
+	"math/bits"
+
+	"github.com/runink/runink/pipeline/vector"
+)
 
 // intSum sums integers in two 64-bit words, and counts how often each sum has wrapped around. A partial sum may
 // therefore exceed two words. Only the total must fit, so an overflow does not depend on the order of the terms.
@@ -26,7 +30,13 @@ func (s *intSum) resize(groups int) {
 
 func (s *intSum) add(groups []int32, args []*vector.Vector, _ int64) {
 	sums, values := s.N, args[0].N[:len(groups)]
-	for i, g := range groups {
+	targets := groups
+	if len(sums) == 1 && len(values) > 0 {
+		if total, ok := smallTotal(values); ok {
+			targets, values = groups[:1], []int64{total}
+		}
+	}
+	for i, g := range targets {
 		before, x := sums[g], values[i]
 		after := before + x
 		sums[g] = after
@@ -39,6 +49,20 @@ func (s *intSum) add(groups []int32, args []*vector.Vector, _ int64) {
 			s.carry(groups[i], hi)
 		}
 	}
+}
+
+// smallTotal adds values in registers. It fails unless they are too small to overflow.
+func smallTotal(values []int64) (total int64, ok bool) {
+	limit := int64(1) << (62 - bits.Len(uint(len(values))))
+	var shifted int64 // has a high bit if any value is outside [-limit, limit)
+	for ; len(values) >= 4; values = values[4:] {
+		a, b, c, d := values[0], values[1], values[2], values[3]
+		total, shifted = total+(a+b)+(c+d), shifted|((a+limit)|(b+limit))|((c+limit)|(d+limit))
+	}
+	for _, x := range values {
+		total, shifted = total+x, shifted|(x+limit)
+	}
+	return total, uint64(shifted) < uint64(2*limit)
 }
 
 func (s *intSum) carry(group int32, x int64) {

@@ -1,6 +1,11 @@
 package aggregate
 
-import "github.com/runink/runink/pipeline/vector"
+import (
+	"bytes"
+	"math"
+
+	"github.com/runink/runink/pipeline/vector"
+)
 
 // aggState is the running state of one aggregate call for every group of a table. Its result never depends on the
 // order of add and merge calls.
@@ -28,6 +33,12 @@ type count struct{ vectorState }
 
 func (c *count) add(groups []int32, args []*vector.Vector, _ int64) {
 	counts := c.N
+	if len(counts) == 1 {
+		if counts[0] += int64(len(groups)); len(args) > 0 {
+			counts[0] -= int64(bytes.Count(vector.Cast[byte](args[0].Null), []byte{1}))
+		}
+		return
+	}
 	if len(args) == 0 || len(args[0].Null) == 0 {
 		for _, g := range groups {
 			counts[g]++
@@ -81,7 +92,7 @@ func (e *minMax) add(groups []int32, args []*vector.Vector, _ int64) {
 	}
 	for i, group := range groups {
 		g := int(group)
-		if v.IsNull(i) {
+		if v.IsNull(i) || !e.Null[g] && e.clearlyLoses(v.N[i], e.N[g]) {
 			continue
 		}
 		c := vector.CompareValues(v, i, &e.Vector, g, false)
@@ -92,6 +103,14 @@ func (e *minMax) add(groups []int32, args []*vector.Vector, _ int64) {
 			e.Set(g, v, i)
 		}
 	}
+}
+
+// clearlyLoses reports whether the low word of a float or a time shows that it does not replace the best one.
+func (e *minMax) clearlyLoses(word, best int64) bool {
+	if e.isMax {
+		word, best = best, word
+	}
+	return e.kind == vector.Time && word > best || e.kind == vector.Float && math.Float64frombits(uint64(word)) > math.Float64frombits(uint64(best))
 }
 
 func (e *minMax) merge(groups []int32, saved []*vector.Vector) []*vector.Vector {

@@ -85,6 +85,7 @@ type subtotals struct {
 
 func newSubtotals(g *Grouping) *subtotals {
 	const noInputColumn = -1
+	g.order = append(g.order, vector.SortKey{Column: len(g.outputs)})
 	g.outputs = append(g.outputs, keyOutput(len(g.keys)))
 	g.keys, g.hasLevels = append(g.keys, noInputColumn), true
 	return &subtotals{g, map[int]*Grouping{}}

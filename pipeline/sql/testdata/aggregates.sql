@@ -18,6 +18,7 @@ SELECT quantile_cont(pieces, 0.9), quantile_disc(amount, 0), quantile_disc(note,
 SELECT shop, sum(DISTINCT amount), avg(DISTINCT pieces), stddev(DISTINCT pieces), median(DISTINCT pieces), sum(DISTINCT pieces) FILTER (WHERE id > 3), sum(pieces + 1), sum(pieces - 20) FROM orders GROUP BY ROLLUP (shop);
 SELECT sum(DISTINCT amount), avg(DISTINCT pieces), stddev(DISTINCT pieces), median(DISTINCT pieces), sum(DISTINCT pieces) FILTER (WHERE id > 3), sum(pieces + 1), sum(pieces - 20) FROM orders WHERE id < 0;
 SELECT shop, median(amount), quantile_cont(-amount, 0.25), median(min(amount)) OVER () FROM orders GROUP BY shop;
+SELECT shop, sum(amount) AS total, count(*) / 2 FROM orders GROUP BY shop ORDER BY total DESC, shop LIMIT 2 OFFSET 1;
 
 -- Subtotals
 SELECT shop, grouping(shop, note), count(*), sum(id) FROM orders WHERE id < 0 GROUP BY GROUPING SETS ((), (shop, note), ());
