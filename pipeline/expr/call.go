@@ -29,6 +29,9 @@ func (p *builder) call(name string, syntax []ast.Node) (*Node, error) {
 	}
 	args := make([]*Node, len(syntax))
 	for i, a := range syntax {
+		if _, isNil := a.(*ast.NilNode); isNil && len(syntax) == 1 && nullKinds[name] != 0 {
+			return &Node{Op: OpNull, Kind: nullKinds[name], Nullable: true, version4: true}, nil
+		}
 		x, err := p.node(a)
 		if err != nil {
 			return nil, err
@@ -40,6 +43,9 @@ func (p *builder) call(name string, syntax []ast.Node) (*Node, error) {
 	}
 	return p.callOf(name, args, syntax)
 }
+
+// nullKinds holds the conversions that give nil a type, as in string(nil).
+var nullKinds = map[string]Kind{"string": String, "int": Int, "float": Float, "time": Time, "duration": Duration}
 
 // textConversions lists the conversions that also accept a JSON value, such as an exploded element. They convert the
 // value's text.

@@ -10,7 +10,8 @@ var Def = operator.Def{
 	Name: "derive", Usage: `derive(x="expr", …)`, Check: check, Bind: bind,
 	Doc: "The input columns plus the derived columns. Each expression sees only the input row, never the result of another expression. A " +
 		"derived column is nullable if it copies a nullable column, or if its expression uses a function that can return null, " +
-		"such as `tryInt(code)`. Any other null rejects the row, unless the pipeline has `@nulls(sql)`",
+		"such as `tryInt(code)`. Any other null rejects the row, unless the pipeline has `@nulls(sql)`. " +
+		"`string(nil)`, `int(nil)`, `float(nil)`, `time(nil)` and `duration(nil)` give a column of nulls",
 	ColumnKeys: true,
 	Properties: properties,
 }
