@@ -95,11 +95,10 @@ func Same(a *Vector, i int, b *Vector, k int) bool {
 func AllSame(a, b *Vector, bRows []int32) bool {
 	if len(a.Null)+len(b.Null)+len(a.Hi)+len(b.Hi) > 0 {
 		for i, k := range bRows {
-			if k >= 0 && !Same(a, i, b, int(k)) {
+			if k >= 0 && (a.IsNull(i) != b.IsNull(int(k)) || a.High(i) != b.High(int(k))) {
 				return false
 			}
 		}
-		return true
 	}
 	if a.Kind == Text {
 		return allSameTexts(a, b, bRows)
