@@ -13,6 +13,7 @@ type aggregateForm struct {
 	resultKind     kind // result kind; 0 means the argument's type
 	orderDependent bool // the result depends on row order
 	inexact        bool // the order of additions affects the last digits
+	notInPivot     bool // a null argument does not exclude the row
 }
 
 // deviation is the SQL for stddev. It yields NaN where DuckDB's stddev_samp would raise an error.
@@ -23,6 +24,9 @@ const (
 	correlation = "CASE WHEN count({0}::DOUBLE + {1}) > 1 THEN finite(corr({0}::DOUBLE, {1}::DOUBLE) FILTER (" + moderate + ")) END"
 	moderate    = "({0} = 0 OR abs({0}::DOUBLE) BETWEEN 1e-3 AND 1e5) AND abs({1}::DOUBLE) < 1e5"
 )
+
+// small selects the values for which DuckDB computes a variance accurately.
+const small = "abs({0}::DOUBLE) < 1e4"
 
 var aggregateForms = []aggregateForm{
 	{argKinds: "i", dsl: "count()", sql: "count(*)", resultKind: integer},
@@ -40,6 +44,20 @@ var aggregateForms = []aggregateForm{
 	{argKinds: "ifd", dsl: "median({0})", sql: "median({0}::DOUBLE)", resultKind: float, inexact: true},
 	{argKinds: "ifd", dsl: "percentile({0}, 0.9)", sql: "quantile_cont({0}::DOUBLE, 0.9)", resultKind: float, inexact: true},
 	{argKinds: "ifd", dsl: "stddev({0})", sql: deviation, resultKind: float, inexact: true},
+	{argKinds: "if", dsl: "stddev_pop({0})", sql: "stddev_pop({0}::DOUBLE) FILTER (" + small + ")", resultKind: float, inexact: true},
+	{argKinds: "if", dsl: "variance({0})", sql: "var_samp({0}::DOUBLE) FILTER (" + small + ")", resultKind: float, inexact: true},
+	{argKinds: "if", dsl: "variance_pop({0})", sql: "var_pop({0}::DOUBLE) FILTER (" + small + ")", resultKind: float, inexact: true},
+	{argKinds: "i", dsl: "covariance({0}, {1} % 10)", sql: "covar_samp({0}, {1} % 10) FILTER (" + small + ")", resultKind: float, inexact: true},
+	{argKinds: "i", dsl: "covariance_pop({0}, {1} % 10)", sql: "covar_pop({0}, {1} % 10) FILTER (" + small + ")", resultKind: float, inexact: true},
+	{argKinds: "b", dsl: "count_if({0})", sql: "count(*) FILTER ({0})", resultKind: integer},
+	{argKinds: "ifdsbt", dsl: "count_distinct({0}, {1})", sql: "count(DISTINCT ({0}, {1}))", resultKind: integer, notInPivot: true},
+	{argKinds: "ifdsbt", dsl: "count({0}) * 2 - count()", sql: "count({0}) * 2 - count(*)", resultKind: integer, notInPivot: true},
+	{argKinds: "id", dsl: "sum({0}, distinct=true)", sql: "sum(DISTINCT {0})"},
+	{argKinds: "idst", dsl: "percentile_disc({0}, 0.25)", sql: "quantile_disc({0}, 0.25)"},
+	{argKinds: "b", dsl: "mode({0}, by={0})", sql: "avg({0}::INTEGER) > 0.5"},
+	{argKinds: "idsbt", dsl: "min_by({0}, {1})", sql: "first({0} ORDER BY {1}, _order) FILTER ({0} IS NOT NULL AND {1} IS NOT NULL)", orderDependent: true},
+	{argKinds: "idsbt", dsl: "max_by({0}, {1})", sql: "first({0} ORDER BY {1} DESC, _order) FILTER ({0} IS NOT NULL AND {1} IS NOT NULL)", orderDependent: true},
+	{argKinds: "s", dsl: "string_agg({0}, '+', by=-({1}))", sql: "string_agg({0}, '+' ORDER BY {1} DESC NULLS LAST, _order)", orderDependent: true},
 	{argKinds: "s", dsl: "list({0})", sql: "coalesce(list({0} ORDER BY _order) FILTER ({0} IS NOT NULL), [])", resultKind: textList, orderDependent: true},
 }
 
@@ -50,7 +68,9 @@ func (f aggregateForm) unspecifiedWhen(k kind) string {
 	switch {
 	case f.sql == correlation:
 		return "NOT bool_and(" + moderate + ") AND count({0}::DOUBLE + {1}) > 1"
-	case strings.HasPrefix(f.dsl, "median"), strings.HasPrefix(f.dsl, "percentile"): // interpolation between infinite values
+	case strings.Contains(f.sql, small):
+		return "NOT bool_and(" + small + ")"
+	case strings.HasPrefix(f.dsl, "median"), strings.HasPrefix(f.dsl, "percentile("): // interpolation between infinite values
 		return fmt.Sprintf("max(abs({0}::DOUBLE)) FILTER (NOT isnan({0}::DOUBLE)) > least(1e5 * greatest(abs(%s), 1), 1e150) AND count({0}) > 1", f.sql)
 	case f.inexact:
 		return fmt.Sprintf("%s > least(1e5 * greatest(abs(%s), 1), 1e150) AND count({0}) > 1", largest, f.sql)
@@ -88,6 +108,15 @@ func aggregate(t *trial, d partRand, name string, in stream) stream {
 	for i, d := range d.parts(1, 4) {
 		add(d, fmt.Sprint(name, "_", i+1))
 	}
+	if g.rollup = len(g.key) > 0 && d.oneIn(5); g.rollup {
+		level := "grouping(" + list(g.key) + ")"
+		for i := range g.key {
+			g.out.columns[i].nullable = true
+		}
+		g.args = append(g.args, "subtotals=rollup", name+`_level="`+level+`"`)
+		g.add(name+"_level", aggregateForm{sql: level, resultKind: integer}, []term{constant(integer, "1", "1")})
+		g.out.rows = g.out.rows*len(g.key) + 1
+	}
 	return g.finish(t, "aggregate")
 }
 
@@ -98,6 +127,9 @@ func pivot(t *trial, d partRand, name string, in stream) stream {
 		return in
 	}
 	f, args := g.pick(d, pick(d, 0, 0, 1))
+	if f.notInPivot {
+		return in
+	}
 	g.args = append(g.args, "column="+pivotColumn.name, "values=["+list(values)+"]", `value="`+fill(f.dsl, args, func(x term) string { return x.dsl })+`"`)
 	f.sql = strings.Replace(f.sql, "count(*)", "count({0})", 1)
 	for _, value := range values {
@@ -118,6 +150,7 @@ type grouping struct {
 	arguments, rejects       []string // per-row SQL expressions
 	results                  []string // per-group SQL expressions
 	rowCaveats, groupCaveats []caveat
+	rollup                   bool
 	values                   map[string]string
 }
 
@@ -173,13 +206,16 @@ func (g *grouping) add(name string, f aggregateForm, args []term) {
 func (g *grouping) finish(t *trial, step string) stream {
 	name := g.out.name
 	t.step(step, name, g.in.name, g.args...)
-	groups := "HAVING count(*) > 0"
-	if len(g.key) > 0 {
+	groups, order := "HAVING count(*) > 0", "coalesce(min(_order), 0)"
+	if g.rollup {
+		groups = fmt.Sprintf("GROUP BY ROLLUP (%s) %s OR %t", list(g.key), groups, t.sqlNulls)
+		order = "(row_number() OVER (ORDER BY grouping(" + list(g.key) + "), min(_order)))::HUGEINT"
+	} else if len(g.key) > 0 {
 		groups = "GROUP BY " + list(g.key)
 	} else if t.sqlNulls {
 		groups = ""
 	}
 	rows := t.checked(name, g.in.name, g.arguments, g.rejects, g.rowCaveats)
-	t.table(name+"_groups", "SELECT coalesce(min(_order), 0) AS _order, %s FROM %s %s", list(slices.Concat(g.key, g.results)), rows, groups)
+	t.table(name+"_groups", "SELECT %s AS _order, %s FROM %s %s", order, list(slices.Concat(g.key, g.results)), rows, groups)
 	return t.project(g.out, t.checked(name, name+"_groups", nil, nil, g.groupCaveats), g.values)
 }

@@ -14,7 +14,7 @@ type stepGenerator func(t *trial, d partRand, name string, in stream) stream
 var steps = []stepGenerator{
 	filter, filter, filter, derive, derive, derive, derive, aggregate, aggregate, aggregate, join, join, join,
 	cast, cast, sortRows, sortRows, selectColumns, selectColumns, rename, distinct, limit, union, explode, sample,
-	window, window, top, pivot, unpivot,
+	window, window, top, pivot, unpivot, setOperation,
 }
 
 // The kinds that can be sorted, and the kinds that can be used as keys.
@@ -138,6 +138,23 @@ func union(t *trial, d partRand, name string, in stream) stream {
 	t.table(name, "SELECT * REPLACE (2 * _order AS _order) FROM %s UNION ALL SELECT * REPLACE (2 * _order + 1 AS _order) FROM %s", in.name, filtered.name)
 	out := in.copyAs(name)
 	out.rows, out.unordered = 2*in.rows, true
+	return out
+}
+
+// setOperation intersects some columns of the stream with a filtered copy of them, or subtracts that copy.
+func setOperation(t *trial, d partRand, name string, in stream) stream {
+	left := in.copyAs(name + "_left")
+	if left.columns = d.columns(in.columnsOfKind(keys), 3); len(left.columns) == 0 {
+		return in
+	}
+	columns := list(names(left.columns))
+	t.step("select", left.name, in.name, "fields=["+columns+"]")
+	left = t.project(left, in.name, nil)
+	right, operation, all := filter(t, d, name+"_right", left), pick(d, "intersect", "except"), pick(d, "", "ALL")
+	t.step(operation, name, "["+left.name+", "+right.name+"]", fmt.Sprint("all=", all != ""))
+	t.table(name, "SELECT (row_number() OVER (ORDER BY %[1]s))::HUGEINT AS _order, * FROM (SELECT %[1]s FROM %[2]s %[3]s %[4]s SELECT %[1]s FROM %[5]s)", columns, left.name, operation, all, right.name)
+	out := left.copyAs(name)
+	out.unordered = true
 	return out
 }
 

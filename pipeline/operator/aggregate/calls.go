@@ -82,7 +82,7 @@ func (g *Grouping) output(call expr.Aggregate, field *plan.Field) output {
 		return bagResult(g.state("tuples", func() aggState { return &tupleSet{bag: newBag(vector.Text, distinctValues)} }, args...), (*bag).counts)
 	case call.PicksRow() && call.Rows != nil:
 		return stateOutput(g.bestRow(call))
-	case call.Func == "percentile_disc" && call.By == nil && isOneWord(call.Arg):
+	case call.Func == "percentile_disc" && call.By == nil && isOneWord(call.Arg) && !g.checkpointed: // A checkpoint must outlive a change of the type.
 		return bagResult(g.valueBag(g.argument(call.Arg), allValues), func(b *bag, out *vector.Vector) { b.wordPercentiles(out, call.Fraction) })
 	case orderedResults[call.Func] != nil:
 		return bagResult(g.orderedBag(call), func(b *bag, out *vector.Vector) { orderedResults[call.Func](b, out, call) })

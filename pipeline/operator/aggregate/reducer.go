@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"cmp"
+
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/operator"
@@ -42,7 +44,9 @@ func (r *Reducer) Reduce(n int, groups []int32, args []*vector.Vector) (*vector.
 func (g *Grouping) overDistinct(call expr.Aggregate, field *plan.Field) output {
 	call.Distinct = false
 	r := NewReducer(g.Setup, call, field)
-	set := g.valueBag(g.argument(r.Args()[0]), distinctValues)
+	x := g.argument(r.Args()[0])
+	g.args[x].sumColumn = cmp.Or(g.args[x].sumColumn, r.g.args[0].sumColumn)
+	set := g.valueBag(x, distinctValues)
 	return func(t *groupTable, _ *vector.Vector) (*vector.Vector, error) {
 		pairs := &bagOf(t.states[set]).set.Keys
 		if pairs.Len == 0 {

@@ -83,9 +83,12 @@ func (e *minMax) add(groups []int32, args []*vector.Vector, _ int64) {
 	v := args[0]
 	if e.kind != vector.Text && e.kind != vector.Float && len(v.Hi)+len(e.Hi) == 0 {
 		flip := -int64(vector.Bit(e.isMax))
+		best, empty := e.N, e.Null
 		for i, g := range groups {
-			if x := v.N[i]; (x^flip < e.N[g]^flip || e.Null[g]) && !v.IsNull(i) {
-				e.N[g], e.Null[g] = x, false
+			if !v.IsNull(i) { // With small groups, a branch on the comparison would often be mispredicted.
+				x := v.N[i]
+				best[g] ^= (best[g] ^ x) & -int64(vector.Bit(x^flip < best[g]^flip)|vector.Bit(empty[g]))
+				empty[g] = false
 			}
 		}
 		return

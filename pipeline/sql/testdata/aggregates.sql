@@ -19,6 +19,9 @@ SELECT shop, sum(DISTINCT amount), avg(DISTINCT pieces), stddev(DISTINCT pieces)
 SELECT sum(DISTINCT amount), avg(DISTINCT pieces), stddev(DISTINCT pieces), median(DISTINCT pieces), sum(DISTINCT pieces) FILTER (WHERE id > 3), sum(pieces + 1), sum(pieces - 20) FROM orders WHERE id < 0;
 SELECT shop, median(amount), quantile_cont(-amount, 0.25), median(min(amount)) OVER () FROM orders GROUP BY shop;
 SELECT shop, sum(amount) AS total, count(*) / 2 FROM orders GROUP BY shop ORDER BY total DESC, shop LIMIT 2 OFFSET 1;
+SELECT shop, l[1], l[2], len(l), d[1], len(d) FROM (SELECT shop, array_agg(pieces ORDER BY id DESC) AS l, list(DISTINCT note ORDER BY note) FILTER (WHERE id < 5) AS d FROM orders GROUP BY shop) t;
+SELECT unnest(l) FROM (SELECT list(pieces) AS l FROM orders) t;
+SELECT sum(x), count(x), min(x) FROM (VALUES (9223372036854775807), (9223372036854775807), (NULL), (-9223372036854775807), (-9223372036854775800)) t(x);
 
 -- Subtotals
 SELECT shop, grouping(shop, note), count(*), sum(id) FROM orders WHERE id < 0 GROUP BY GROUPING SETS ((), (shop, note), ());
