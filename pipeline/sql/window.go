@@ -72,7 +72,11 @@ func (e *exprBinder) definition(w *pg.WindowDef, name string, named []*pg.Node) 
 	if name == "" {
 		return w
 	}
-	i := slices.IndexFunc(named, func(n *pg.Node) bool { return strings.EqualFold(n.GetWindowDef().Name, name) })
+	hasName := func(n *pg.Node) bool { return strings.EqualFold(n.GetWindowDef().Name, name) }
+	i := slices.IndexFunc(named, hasName)
+	if slices.ContainsFunc(named[i+1:], hasName) {
+		fail(w.Location, "rename one of them", "two windows are named %q", name)
+	}
 	if i < 0 {
 		fail(w.Location, "define it with WINDOW", "unknown window %q", name)
 	}
