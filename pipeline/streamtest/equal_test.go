@@ -17,7 +17,7 @@ var equalPipelines = map[string]string{
 	"rows": `@step("filter", from=bids, where="price > 300") COPIES`,
 	"tumbling": `@step("aggregate", from=bids, key=[lot], n="count()", total="sum(price)", mean="mean(share)", most="max(who)", people="count_distinct(who)", middle="median(price)")
 		@window(tumbling=20s, time=at, lateness=5s) COPIES`,
-	"order": `@step("aggregate", from=bids, key=[lot], opening="first(price)", closing="last(who)", prices="list(price)")
+	"order": `@step("aggregate", from=bids, key=[lot], opening="first(price)", closing="last(who)", prices="list(price)", best="max_by(who, price)", usual="mode(who)", spread="max(price) - mean(price, distinct=true)")
 		@window(tumbling=30s, time=at, lateness=5s) COPIES`,
 	"sliding": `@step("aggregate", from=bids, key=[lot], n="count()", least="min(price)")
 		@window(sliding=1m, every=10s, time=at, lateness=5s) COPIES`,

@@ -89,6 +89,8 @@ func TestForgettingInState(t *testing.T) {
 		"key":       {`"aggregate", key=[who], n="count()") @parallel(2)` + hour, "who,n", "", rewrite.StateCounts{Dropped: 1}, "bob@x,2 cy@x,1"},
 		"number":    {`"aggregate", key=[lot, id], w="max(who)") @window(session=1h, time=at)`, "lot,w", "id", rewrite.StateCounts{Dropped: 2}, "1,bob@x 2,cy@x"},
 		"group":     {`"aggregate", key=[lot], n="sum(id)", a="first(who)", z="last(lower(who))", d="count_distinct(who)")` + hour, "n,a,z,d", "", rewrite.StateCounts{Cleared: 5}, "5,***,bob@x,1 4,***,cy@x,1"},
+		"options":   {`"aggregate", key=[], a="min_by(who, id)", s="string_agg(who, '+', where=lot > 0)", u="upper(first(who))")` + hour, "a,s,u", "", rewrite.StateCounts{Cleared: 4}, "***,bob@x+bob@x+cy@x,***"},
+		"max_by":    {`"aggregate", key=[lot], w="max_by(id + 10, card)")` + hour, "w", "card", rewrite.StateCounts{Cleared: 1}, "12 13"},
 		"bags":      {`"aggregate", key=[], l="list(id)", m="percentile(id, 0)", o="min(id - 1)")` + hour, "l,m,o", "id", rewrite.StateCounts{Cleared: 4}, `"[2,2,3]",2,0`},
 		"null":      {`"aggregate", key=[], n="count()", c="first(card)")` + hour, "n,c", "card", rewrite.StateCounts{Cleared: 1}, "5,"},
 		"not null":  {`"aggregate", key=[], i="first(id)")` + hour, "i", "id", rewrite.StateCounts{Left: 1}, "1"},

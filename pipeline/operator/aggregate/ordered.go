@@ -61,6 +61,9 @@ func (s *bestRow) merge(groups []int32, saved []*vector.Vector) []*vector.Vector
 		}
 		g := int(groups[i])
 		c := vector.Compare(s.order, rows, i, &s.best, g)
+		if s.greatest && !s.laterWins && saved[1].IsNull(i) != s.best.Cols[1].IsNull(g) {
+			c = -c // A key of max_by is null only if it was erased from a checkpoint, and must not win.
+		}
 		if positions[g] == 0 || c != 0 && c > 0 == s.greatest || c == 0 && position > positions[g] == s.laterWins {
 			for k, v := range s.best.Cols {
 				v.Set(g, saved[k], i)
