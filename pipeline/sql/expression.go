@@ -311,6 +311,12 @@ func (e *exprBinder) binary(at offset, name string, l, r *scalar) *scalar {
 		return matchOperator(at, name, l, r, textLiteral("", at))
 	case "^@":
 		return overloaded(at, "starts_with", []*scalar{l, r})
+	case "&&":
+		return scalarCall(at, "list_has_any", []*scalar{l, r})
+	case "@>":
+		return scalarCall(at, "list_has_all", []*scalar{l, r})
+	case "<@":
+		return scalarCall(at, "list_has_all", []*scalar{r, l})
 	case "->":
 		return jsonExtract(at, l, r)
 	case "->>":

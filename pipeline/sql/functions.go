@@ -116,7 +116,7 @@ var (
 	// specialFunctions lists the other functions that have no template, for error messages.
 	specialFunctions = strings.Fields(`coalesce concat concat_ws if try now today extract date_trunc date_diff date_add timezone make_interval unnest struct_pack
 		struct_extract list_value list_extract list_contains list_position list_slice list_append list_concat array_length array_to_string map_keys map_values
-		to_json json_extract json_extract_string`)
+		list_has_any list_has_all list_sort list_distinct list_min list_max list_sum list_avg to_json json_extract json_extract_string`)
 )
 
 var synonyms = map[string]string{

@@ -145,7 +145,7 @@ func member(at offset, s *scalar, name string) *scalar {
 	if whole := shapeOf(s.typ); whole.Type == plan.Struct {
 		found := matching(whole.Of, name, func(m plan.Shape) string { return m.Name })
 		if len(found) != 1 {
-			fail(at, suggest(name, "members", memberNames(s.typ)), "unknown member %q", name)
+			fail(at, suggest(name, "members", memberNames(s.typ))+map[bool]string{true: " (->> reads a member that the first rows lack)"}[s.typ.sampled], "unknown member %q", name)
 		}
 		name, shape = found[0].Name, found[0]
 	}
@@ -271,13 +271,40 @@ func (e *exprBinder) makeStruct(f *pg.FuncCall) *scalar {
 	return part(f.Location, callAll(f.Location, "object", args), "", shape, sampled)
 }
 
+// comparesAsJSON reports whether the engine can compare elements of a type. Equal timestamps, intervals and nested
+// values can have different texts.
+func comparesAsJSON(t valueType) bool {
+	return t.isNumber() || t == textType || t == boolType || t == dateType
+}
+
+// listFunction binds the functions that compute with the elements of lists. It returns nil for any other call.
+func listFunction(at offset, name string, args []*scalar) *scalar {
+	list, element := args[0], args[0].typ.element()
+	switch kind, n := element.kind(), len(args); {
+	case !comparesAsJSON(element) || kind == expr.Decimal:
+	case (name == "list_has_any" || name == "list_has_all") && n == 2 && args[1].typ.isList() && args[1].typ.element().kind() == kind:
+		return callAll(at, name, args)
+	case n != 1:
+	case name == "list_sort" || name == "list_distinct":
+		return fromJSON(callAll(at, name, []*scalar{list, boolLiteral(element.isNumber(), at)}), list.typ)
+	case name == "list_min" || name == "list_max":
+		return subscript(at, listFunction(at, "list_distinct", args), intLiteral(map[string]int64{"list_min": 1, "list_max": -1}[name], at))
+	case name == "list_sum" && kind == expr.Int:
+		return callAll(at, "list_int_sum", args)
+	case name == "list_sum" && kind == expr.Float:
+		return callAll(at, name, args)
+	case name == "list_avg" && element.isNumber():
+		return call(at, name, "(sql_list_sum({0}) / sql_list_count({0}))", list)
+	}
+	return nil
+}
+
 // search calls a function that looks for a value in a list.
 func search(at offset, function string, list, value *scalar) *scalar {
 	element := list.typ.element()
 	value = adapt(value, null(element, at))
-	// Equal timestamps, intervals and nested values can have different texts.
 	typ, ok := commonType(element, value.typ)
-	if !ok || !list.typ.isList() || !typ.isNumber() && typ != textType && typ != boolType && typ != dateType {
+	if !ok || !list.typ.isList() || !comparesAsJSON(typ) {
 		refuse(at, "use EXISTS with unnest", "searching for %s in %s", value.typ, list.typ)
 	}
 	return callAll(at, function, []*scalar{list, toJSON(value)})
@@ -314,6 +341,10 @@ func nestedFunction(at offset, name string, args []*scalar) *scalar {
 		return fromJSON(callAll(at, name, lists), typ)
 	case name == "array_to_string" && slices.Contains([]expr.Kind{expr.String, expr.Int, expr.Bool}, args[0].typ.element().kind()):
 		return callAll(at, "list_join", args)
+	case name == "contains" && n == 2:
+		return search(at, "list_contains", args[0], args[1])
+	default:
+		return listFunction(at, name, args)
 	}
 	return nil
 }

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
 	pg "github.com/sqlc-dev/oliphant"
 	"github.com/sqlc-dev/oliphant/parser"
+	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
 // Limits on a query.
@@ -43,7 +45,7 @@ func parse(text string) (*pg.SelectStmt, map[offset]string, []joinWord) {
 	}
 	checkTokens(text, scanned.Tokens)
 	text, joins := extractJoinWords(text, scanned.Tokens)
-	tree, err := pg.Parse(respell(text, scanned.Tokens, params))
+	tree, err := parseWith(respell(text, scanned.Tokens, params), listInsertions(text, scanned.Tokens))
 	if err != nil {
 		syntaxError(text, err)
 	}
@@ -123,6 +125,79 @@ func respell(text string, tokens []*pg.ScanToken, params map[offset]string) stri
 	return string(out)
 }
 
+// insertion is ASCII text that the parser needs at an offset of the query.
+type insertion struct {
+	at   offset
+	text string
+}
+
+// listInsertions turns DuckDB's [1, 2] into ARRAY[1, 2], and its f(x)[1] and f(x).a into (f(x))[1] and (f(x)).a.
+func listInsertions(text string, tokens []*pg.ScanToken) (all []insertion) {
+	var open []*pg.ScanToken // the token before each open bracket
+	for i := 1; i+2 < len(tokens); i++ {
+		before, t := tokens[i-1], tokens[i]
+		switch last := len(open) - 1; text[t.Start:t.End] {
+		case "(":
+			open = append(open, before)
+		case ")":
+			next := text[tokens[i+1].Start:tokens[i+1].End]
+			if last >= 0 && open[last].Token == pg.Token_IDENT && (next == "[" || next == ".") && text[tokens[i+2].Start] != ']' {
+				all = append(all, insertion{open[last].Start, "("}, insertion{t.End, ")"})
+			}
+			open = open[:max(last, 0)]
+		case "[":
+			if before.KeywordKind == pg.KeywordKind_RESERVED_KEYWORD && before.Token != pg.Token_ARRAY && text[max(before.Start-1, 0)] != '.' ||
+				strings.IndexByte("(,[=<>|&@:", text[before.Start]) >= 0 {
+				all = append(all, insertion{t.Start, " array"})
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b insertion) int { return int(a.at - b.at) })
+	return all
+}
+
+// parseWith parses a text with some insertions. The positions in the tree, or in the error, refer to the text without them.
+func parseWith(text string, insertions []insertion) (*pg.ParseResult, error) {
+	if len(insertions) == 0 {
+		return pg.Parse(text)
+	}
+	var (
+		full    []byte
+		origins []offset // for each byte of full
+	)
+	for at := range offset(len(text)) {
+		for ; len(insertions) > 0 && insertions[0].at == at; insertions = insertions[1:] {
+			full = append(full, insertions[0].text...)
+		}
+		for full = append(full, text[at]); len(origins) < len(full); {
+			origins = append(origins, at)
+		}
+	}
+	origins = append(origins, offset(len(text)))
+	tree, err := pg.Parse(string(full))
+	if e, ok := errors.AsType[*parser.Error](err); ok {
+		e.Cursorpos = 1 + utf8.RuneCountInString(text[:origins[errorOffset(string(full), e)]])
+	} else if err == nil {
+		relocate(tree.ProtoReflect(), origins)
+	}
+	return tree, err
+}
+
+func relocate(m protoreflect.Message, origins []offset) {
+	for field, value := range m.Range {
+		switch {
+		case field.Message() != nil && field.IsList():
+			for i := range value.List().Len() {
+				relocate(value.List().Get(i).Message(), origins)
+			}
+		case field.Message() != nil:
+			relocate(value.Message(), origins)
+		case field.Kind() == protoreflect.Int32Kind && strings.HasSuffix(string(field.Name()), "location") && value.Int() > 0:
+			m.Set(field, protoreflect.ValueOfInt32(origins[value.Int()]))
+		}
+	}
+}
+
 func checkTokens(text string, tokens []*pg.ScanToken) {
 	if len(tokens) > maxTokens {
 		fail(tokens[maxTokens].Start, "put long lists of values in a file, and join it", "the query has more than %d words and symbols", maxTokens)
@@ -163,8 +238,7 @@ var dialectHints = []struct {
 	{`\bqualify\b`, "compute the window function in a subquery, and filter it with WHERE"},
 	{`\*\s+(exclude|replace|except)\b`, "list the columns"},
 	{`\binterval\s*[-(]`, "multiply an interval, as in n * INTERVAL '1 day'"},
-	{`\w\([^()]*\)[.\[]`, "put brackets around a call before you select a part of it, as in (string_split(a, ','))[1]"},
-	{`[\s(,]\[`, "write a list as ARRAY[1, 2]"},
+	{`[)\]][.\[]`, "put brackets around a value before you select a part of it, as in (coalesce(a, b))[1]"},
 	{`\{\s*'?\w+'?\s*:`, "write a struct as struct_pack(a := 1)"},
 	{`\b(ignore|respect)\s+nulls\b`, "window functions always include nulls"},
 	{`\b(from|join)\s+'`, "write read('file') to read a file"},
@@ -172,10 +246,15 @@ var dialectHints = []struct {
 	{`\btop\s+\d`, "use LIMIT"},
 }
 
+// errorOffset converts the position of an error, which counts characters from 1.
+func errorOffset(text string, e *parser.Error) int {
+	return len(string([]rune(text)[:min(max(e.Cursorpos-1, 0), utf8.RuneCountInString(text))]))
+}
+
 func syntaxError(text string, err error) {
 	at, hint := 0, "the grammar is PostgreSQL's"
 	if e, ok := errors.AsType[*parser.Error](err); ok {
-		at = len(string([]rune(text)[:min(max(e.Cursorpos-1, 0), utf8.RuneCountInString(text))]))
+		at = errorOffset(text, e)
 	}
 	const window = 40
 	around := text[max(at-window, 0):min(at+window, len(text))]

@@ -25,7 +25,6 @@ type sqlVerdict struct {
 var (
 	acceptedRows    = regexp.MustCompile(`\(SELECT \* EXCLUDE \(_notes\) FROM (\w+) WHERE _notes\[1\] IS NULL\)`)
 	fromFirst       = regexp.MustCompile(`(^|\()FROM `)
-	listLiteral     = regexp.MustCompile(`([ (])\[('|NULL\]|\])`)
 	macroDefinition = regexp.MustCompile(`CREATE MACRO (\w+)\((.*?)\) AS (.*);`)
 	wordOrString    = regexp.MustCompile(`'[^']*'|\w+`)
 )
@@ -112,7 +111,7 @@ func portable(query string) string {
 		}
 	}
 	query = strings.ReplaceAll(query, " AS FLOAT)", " AS REAL)")
-	return listLiteral.ReplaceAllString(fromFirst.ReplaceAllString(query, "${1}SELECT * FROM "), "${1}ARRAY[$2")
+	return fromFirst.ReplaceAllString(query, "${1}SELECT * FROM ")
 }
 
 func expandMacro(query, name string, params []string, body string) string {

@@ -105,6 +105,14 @@ func calculateUnchecked(op expr.Op, out, a, b []int64) bool {
 			out[i], p, q = x*y, p|(x^x>>63), q|(y^y>>63)
 		}
 		return bits.Len64(uint64(p))+bits.Len64(uint64(q)) < 63
+	case expr.OpMod:
+		for i := range out {
+			if b[i] == 0 {
+				return false
+			}
+			out[i] = a[i] % b[i]
+		}
+		return true
 	}
 	return false
 }

@@ -20,10 +20,20 @@ func (c *Compiler) sqlCall(n *expr.Node) Value {
 	if n.Name == expr.SQLTry {
 		return nullOnFailure(args[0])
 	}
-	f, call := sqlfn.Find(n.Name), &sqlfn.Call{Args: make([]*vector.Vector, len(args))}
+	f := sqlfn.Find(n.Name)
+	if f.Prepare == nil || n.Args[0].Kind != expr.String || slices.ContainsFunc(n.Args[1:], func(a *expr.Node) bool { return a.Op != expr.OpConst }) {
+		return applyFunc(f, kindOf(n), args)
+	}
+	r := &repeats{argument: args[0], known: map[string]int32{}}
+	r.results.Kind, r.function = kindOf(n), applyFunc(f, kindOf(n), append([]Value{Column(0)}, args[1:]...))
+	return r.value
+}
+
+func applyFunc(f *sqlfn.Func, kind vector.Kind, args []Value) Value {
+	call := &sqlfn.Call{Args: make([]*vector.Vector, len(args))}
 	buffers := make([][2][]int32, len(args))
 	return func(s *Scope, rows []int32) *vector.Vector {
-		call.Out.Reset(kindOf(n), s.batch.Len)
+		call.Out.Reset(kind, s.batch.Len)
 		clear(call.Out.N)
 		for i, a := range args {
 			if call.Args[i] = a(s, rows); f.Traits&sqlfn.TakesNulls == 0 {

@@ -12,7 +12,7 @@ import (
 // not safe for concurrent use.
 //
 // It backtracks without recording the states that it has visited, and scans a repeated character class in one loop,
-// which is several times faster for ordinary patterns (BenchmarkFind). To keep the time linear, it hands a text over to
+// which is faster for ordinary patterns (BenchmarkFind). To keep the time linear, it hands a text over to
 // package regexp after a fixed number of steps for each byte.
 type Finder struct {
 	re       *regexp.Regexp
@@ -21,10 +21,18 @@ type Finder struct {
 	anchored bool
 	prefix   string
 	canStart [256]bool // by the first byte of a match
+	// leading is the character that the pattern starts by repeating, or nil. If no match starts at the beginning of a run
+	// of that character, none starts within it.
+	leading *instruction
+	// filter rules out texts without a match. It is built once there have been enough of those.
+	filter *Matcher
+	misses int
 
 	match   []int
 	choices []choice
 	steps   int // the remaining number
+	// attempt counts the positions at which a match was tried. firstAttempt is the first one of the current search.
+	attempt, firstAttempt int
 }
 
 type instruction struct {
@@ -33,6 +41,9 @@ type instruction struct {
 	accepts *[shortRunes]uint8
 	// loops is true for the choice of a greedy repetition of one character.
 	loops bool
+	// The loop has last read the text from scanned[0] to scanned[1], in the attempt with this number.
+	scanned [2]int
+	attempt int
 }
 
 const yes, no = 1, 2
@@ -45,8 +56,9 @@ type choice struct {
 }
 
 const (
-	stepsPerByte = 32
-	maxChoices   = 1 << 16
+	stepsPerByte    = 32
+	missesForFilter = 16
+	maxChoices      = 1 << 16
 )
 
 // NewFinder compiles a regular expression.
@@ -68,6 +80,11 @@ func NewFinder(pattern string) (*Finder, error) {
 		f.insts = append(f.insts, in)
 	}
 	f.start, f.anchored = uint32(prog.Start), prog.StartCond()&syntax.EmptyBeginText != 0
+	if first := f.afterCaptures(f.start); first.loops {
+		f.leading = &f.insts[first.Out]
+	} else if next := &f.insts[first.Out]; next.loops && &f.insts[next.Out] == first {
+		f.leading = first
+	}
 	f.prefix, _ = prog.Prefix()
 	for _, pc := range closure(prog, []uint32{f.start}, ^syntax.EmptyOp(0)) {
 		for b := range f.canStart {
@@ -75,6 +92,13 @@ func NewFinder(pattern string) (*Finder, error) {
 		}
 	}
 	return f, nil
+}
+
+func (f *Finder) afterCaptures(pc uint32) *instruction {
+	for f.insts[pc].Op == syntax.InstCapture {
+		pc = f.insts[pc].Out
+	}
+	return &f.insts[pc]
 }
 
 // Find returns the first match as regexp.Regexp.FindStringSubmatchIndex does. It is valid until the next call.
@@ -132,8 +156,12 @@ func (f *Finder) search(s string, pos int) bool {
 	for i := range f.match {
 		f.match[i] = -1
 	}
-	if f.anchored {
+	if f.firstAttempt = f.attempt + 1; f.anchored {
 		return pos == 0 && f.matchAt(s, 0)
+	}
+	isFirst := pos == 0
+	if isFirst && f.filter != nil && !f.filter.mayMatch(s) {
+		return false
 	}
 	for ; pos <= len(s) && f.steps >= 0; pos = nextCharacter(s, pos) {
 		if f.prefix != "" {
@@ -148,12 +176,20 @@ func (f *Finder) search(s string, pos int) bool {
 		if f.matchAt(s, pos) {
 			return true
 		}
+		if f.leading != nil {
+			pos = f.leading.readAll(s, pos)
+		}
+	}
+	if isFirst {
+		if f.misses++; f.misses == missesForFilter {
+			f.filter = MustMatcher(f.re.String())
+		}
 	}
 	return false
 }
 
 func (f *Finder) matchAt(s string, pos int) bool {
-	f.match[0], f.choices = pos, f.choices[:0]
+	f.match[0], f.choices, f.attempt = pos, f.choices[:0], f.attempt+1
 	if f.follow(s, f.start, pos) {
 		return true
 	}
@@ -188,8 +224,7 @@ func (f *Finder) follow(s string, pc uint32, pos int) bool {
 		case len(f.choices) > maxChoices:
 			f.steps = 0
 		case in.loops:
-			end := f.insts[in.Out].readAll(s, pos)
-			f.choices, f.steps = append(f.choices, choice{in.Arg, end, pos}), f.steps-(end-pos)
+			f.loop(s, in, pos)
 			return false
 		case in.Op == syntax.InstAlt:
 			f.choices = append(f.choices, choice{in.Arg, pos, pos})
@@ -203,6 +238,19 @@ func (f *Finder) follow(s string, pc uint32, pos int) bool {
 		}
 	}
 	return false
+}
+
+// loop records the ways out of a greedy repetition.
+func (f *Finder) loop(s string, in *instruction, pos int) {
+	if in.attempt >= f.firstAttempt && in.attempt < f.attempt && pos >= in.scanned[0] && pos <= in.scanned[1] {
+		return // They have all failed for an earlier start.
+	}
+	end, next := f.insts[in.Out].readAll(s, pos), f.afterCaptures(in.Arg)
+	in.scanned, in.attempt, f.steps = [2]int{pos, end}, f.attempt, f.steps-(end-pos)
+	for next.accepts != nil && end > pos && s[end-1] < utf8.RuneSelf && (end == len(s) || s[end] < utf8.RuneSelf && next.accepts[s[end]] == no) {
+		end--
+	}
+	f.choices = append(f.choices, choice{in.Arg, end, pos})
 }
 
 // byteAt is enough for assertions, which distinguish only ASCII characters and the ends of the text.

@@ -104,15 +104,25 @@ func (m *Matcher) MatchString(s string) bool {
 		}
 		s = s[at:]
 	}
-	state, rest := m.start, s
-	if m.shifts != nil {
-		state, rest = m.shift(s)
-	}
-	state = m.walk(state, rest)
+	state := m.run(s)
 	if state == undecided || m.hasBoundaries && m.matchesAtEnd[state] {
 		return m.re.MatchString(s)
 	}
 	return m.matchesAtEnd[state]
+}
+
+// mayMatch is false only if s contains no match. It never uses package regexp.
+func (m *Matcher) mayMatch(s string) bool {
+	state := m.run(s)
+	return state == undecided || m.matchesAtEnd[state]
+}
+
+// run returns the DFA's final state.
+func (m *Matcher) run(s string) uint8 {
+	if m.shifts != nil {
+		return m.walk(m.shift(s))
+	}
+	return m.walk(m.start, s)
 }
 
 // shift runs the DFA over the leading ASCII characters of s using shifts. It returns the state and the remaining text.

@@ -211,14 +211,15 @@ func position(elements []string, want string) int {
 // sameValue reports whether two different JSON texts are spellings of the same string or number.
 func sameValue(a, b string) bool {
 	if strings.HasPrefix(a, `"`) {
-		return strings.IndexByte(a, '\\') >= 0 && strings.HasPrefix(b, `"`) && unquoted(a) == unquoted(b)
+		return (strings.Contains(a, `\`) || strings.Contains(b, `\`)) && strings.HasPrefix(b, `"`) && unquoted(a) == unquoted(b)
 	}
 	if !strings.ContainsAny(a, ".eE") && !strings.ContainsAny(b, ".eE") {
 		return false
 	}
 	x, err1 := strconv.ParseFloat(a, 64)
 	y, err2 := strconv.ParseFloat(b, 64)
-	return err1 == nil && err2 == nil && x == y
+	// Different decimals can round to the same float, so their digits must agree too.
+	return err1 == nil && err2 == nil && x == y && (strings.ContainsAny(a+b, "eE") || strings.Trim(a, "-.0") == strings.Trim(b, "-.0"))
 }
 
 func listPosition(c *Call) {

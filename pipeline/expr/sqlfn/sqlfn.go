@@ -45,7 +45,7 @@ const (
 
 var functions = sync.OnceValue(func() map[string]*Func {
 	all := map[string]*Func{}
-	for _, group := range []map[string]*Func{textFunctions(), patternFunctions(), numberFunctions(), timeFunctions(), conversions(), nestedFunctions()} {
+	for _, group := range []map[string]*Func{textFunctions(), patternFunctions(), numberFunctions(), timeFunctions(), conversions(), nestedFunctions(), listFunctions()} {
 		maps.Copy(all, group)
 	}
 	return all
