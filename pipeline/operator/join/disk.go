@@ -21,7 +21,7 @@ import (
 type diskJoin struct {
 	*Join
 	store *spill.Store
-	keys  side // layout of the rows in leftPartitions: the key columns, then the position
+	keys  side // layout of the rows in leftPartitions: the key columns, the position, and the words of the inequalities
 
 	mu             sync.Mutex
 	buffered       []bufferedBatch
@@ -48,6 +48,7 @@ func (d *diskJoin) spillWorker() operator.Push {
 		buf        spill.Buffer
 		rows, keys vector.Batch
 		rowBuf     []int32
+		words      leftWords
 	)
 	w := &spill.PartitionWriter{To: d.leftPartitions, Keys: d.keys.keys}
 	d.mu.Lock()
@@ -75,7 +76,8 @@ func (d *diskJoin) spillWorker() operator.Push {
 		d.buffered = append(d.buffered, bufferedBatch{storedBatch: storedBatch{position, block}, origins: origins})
 		d.mu.Unlock()
 
-		keys.Reset(len(w.Keys)+1, in.Len)
+		keys.Reset(len(w.Keys)+1+len(d.inequalities), in.Len)
+		copy(keys.Cols[len(w.Keys)+1:], words.of(d.Join, in))
 		in.Columns(keys.Cols[:0], d.Join.left.keys)
 		keys.Own(len(w.Keys)).Count(position, in.Len)
 		if matchable := d.Join.left.matchableRows(&rowBuf, in); len(matchable) > 0 {
@@ -123,6 +125,7 @@ type matcher struct {
 	output        *spill.SortWriter
 	rows, result  vector.Batch
 	index         index
+	ranges        *rangeIndex
 	search        searchBuffers
 	buf           spill.Buffer
 	lefts, rights []int32
@@ -157,6 +160,7 @@ func (m *matcher) match(ctx context.Context, left, right *spill.Partitions, i, p
 		if err := m.index.build(ctx, nil, &m.search, &m.rows, &m.right, true); err != nil {
 			return err
 		}
+		m.ranges = m.newRangeIndex(&m.rows, m.index.rowLists)
 		if err := left.Store.Each(&m.buf, left.Blocks[i], m.probe); err != nil {
 			return err
 		}
@@ -184,6 +188,8 @@ func (m *matcher) probe(keys *vector.Batch) error {
 		for ; row < keys.Len && len(m.rights) < 2048; row++ {
 			if number := found.numbers[row]; number >= 0 && m.existenceOnly() && found.starts != nil {
 				m.rights = append(m.rights, found.rows[found.starts[number]])
+			} else if m.ranges != nil {
+				m.rights = m.ranges.appendInRange(m.rights, keys.Cols[len(m.keys.keys)+1:], row, number)
 			} else {
 				m.rights = found.appendTo(m.rights, number)
 			}

@@ -19,7 +19,7 @@ type prober struct {
 	combine   Combine
 	condition eval.Test
 	scope     eval.Scope
-	inRange   rangeSearch
+	words     leftWords
 	asOfValue eval.Value
 
 	lefts, rights []int32 // row indexes of the current pairs
@@ -51,12 +51,15 @@ func (p *prober) join(progress *operator.Progress, right *vector.Batch, m matche
 	if p.where == nil && !p.keepsRight && (m.starts == nil || p.existenceOnly()) {
 		return p.joinSingle(progress, right, m, out)
 	}
-	narrow := p.ranges != nil && right == &p.rows && p.beginRangeSearch(in)
+	var words []*vector.Vector
+	if p.ranges != nil && right == &p.rows {
+		words = p.words.of(p.Join, in)
+	}
 	for from, to := 0, 0; from < in.Len; from = to {
 		p.lefts, p.rights = p.lefts[:0], p.rights[:0]
 		for ; to < in.Len && len(p.rights) < maxPairs; to++ {
-			if narrow {
-				p.rights = p.appendInRange(p.rights, to, m.numbers[to])
+			if words != nil {
+				p.rights = p.ranges.appendInRange(p.rights, words, to, m.numbers[to])
 			} else {
 				p.rights = m.appendTo(p.rights, m.numbers[to])
 			}

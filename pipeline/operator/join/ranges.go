@@ -118,16 +118,18 @@ const minRangeRows = 8
 // rangeIndex holds the right rows of each key, sorted by the words of the first inequality. Its slices are indexed like
 // rowLists.rows.
 type rangeIndex struct {
-	rows  []int32
-	first []uint64
+	byKey    rowLists
+	onlyAsOf bool
+	rows     []int32
+	first    []uint64
 	// second is a segment tree of the least words of the second inequality, or nil. Node i has the children 2i and
 	// 2i+1, and the leaves start at len(rows).
 	second []uint64
 }
 
-// newRangeIndex returns the index for the sealed right side, or nil if it would not help or could hide an error.
-func (j *Join) newRangeIndex() *rangeIndex {
-	starts, longest := j.index.starts, int32(0)
+// newRangeIndex returns the index for rows of the right side, or nil if it would not help or could hide an error.
+func (j *Join) newRangeIndex(right *vector.Batch, byKey rowLists) *rangeIndex {
+	starts, longest := byKey.starts, int32(0)
 	for i := 1; i < len(starts) && len(j.inequalities) > 0; i++ {
 		longest = max(longest, starts[i]-starts[i-1])
 	}
@@ -139,9 +141,9 @@ func (j *Join) newRangeIndex() *rangeIndex {
 		scope eval.Scope
 		words [2][]uint64
 	)
-	pairs.Reset(len(j.pair), j.rows.Len)
+	pairs.Reset(len(j.pair), right.Len)
 	for i, column := range j.fromRight {
-		pairs.Cols[len(j.In(0))+i] = j.rows.Cols[column]
+		pairs.Cols[len(j.In(0))+i] = right.Cols[column]
 	}
 	for i, q := range j.inequalities {
 		v := j.Compiler(j.pair).Value(q.right, q.nullMatches || j.Plan.UsesSQLNulls(j.Block))(&scope, scope.Begin(&pairs))
@@ -150,7 +152,7 @@ func (j *Join) newRangeIndex() *rangeIndex {
 		}
 		words[i] = q.words(nil, v, uint64(vector.Bit(q.nullMatches))-1)
 	}
-	x := &rangeIndex{rows: slices.Clone(j.index.rows)}
+	x := &rangeIndex{byKey: byKey, onlyAsOf: j.onlyAsOf, rows: slices.Clone(byKey.rows)}
 	for i := 1; i < len(starts); i++ {
 		slices.SortFunc(x.rows[starts[i-1]:starts[i]], func(a, b int32) int { return cmp.Compare(words[0][a], words[0][b]) })
 	}
@@ -169,51 +171,62 @@ func hasNaN(v *vector.Vector) bool {
 	return v.Kind == vector.Float && slices.ContainsFunc(v.N, func(word int64) bool { return math.IsNaN(math.Float64frombits(uint64(word))) })
 }
 
-// rangeSearch holds the words of one worker's current batch.
-type rangeSearch struct {
+// leftWords computes the words of the left side's rows for one worker.
+type leftWords struct {
 	values []eval.Value
-	words  [2][]uint64
+	words  vector.Batch
 	scope  eval.Scope
 }
 
-// beginRangeSearch computes the words of a batch. It reports whether the index can be used for it, which is not so if a
-// value fails. The pairs of such a batch are all tested, so that the same rows are rejected as without the index.
-func (p *prober) beginRangeSearch(in *vector.Batch) bool {
-	s := &p.inRange
-	for _, q := range p.inequalities[len(s.values):] {
-		s.values = append(s.values, p.Compiler(p.In(0)).Value(q.left, p.Plan.UsesSQLNulls(p.Block)))
+// of returns a column of words for each inequality. The first is null if a value of the row fails. All pairs of such a
+// row are tested, so that it is rejected exactly as it would be without the index.
+func (s *leftWords) of(j *Join, in *vector.Batch) []*vector.Vector {
+	for _, q := range j.inequalities[len(s.values):] {
+		s.values = append(s.values, j.Compiler(j.In(0)).Value(q.left, j.Plan.UsesSQLNulls(j.Block)))
 	}
+	s.words.Reset(len(s.values), in.Len)
 	for i, value := range s.values {
-		v := value(&s.scope, s.scope.Begin(in))
-		if s.scope.Errors() != nil || hasNaN(v) {
-			return false
+		v, words := value(&s.scope, s.scope.Begin(in)), s.words.Own(i)
+		words.Null = words.Null[:0]
+		errs, first := s.scope.Errors(), s.words.Cols[0]
+		if errs != nil && v.Kind == vector.Text { // The text of a failed row is undefined, so no text can be read safely.
+			words.N, first.Null = make([]int64, in.Len), slices.Repeat([]bool{true}, in.Len)
+			continue
 		}
-		s.words[i] = p.inequalities[i].words(s.words[i], v, 0)
+		words.N = vector.Sized(words.N, in.Len)
+		j.inequalities[i].words(vector.Cast[uint64](words.N), v, 0)
+		for row := 0; row < in.Len && (errs != nil || v.Kind == vector.Float); row++ {
+			if errs != nil && errs[row] != nil || v.Kind == vector.Float && math.IsNaN(v.Float(row)) {
+				first.Null = vector.Grown(first.Null, in.Len)
+				first.Null[row] = true
+			}
+		}
 	}
-	return true
+	return s.words.Cols
 }
 
-// appendInRange appends those right rows of a key number that may match a row of the current batch.
-func (p *prober) appendInRange(dst []int32, row int, number int32) []int32 {
-	if number < 0 || p.index.starts[number+1]-p.index.starts[number] < minRangeRows {
-		return p.index.appendTo(dst, number)
+// appendInRange appends those right rows of a key number that may match a left row, given the result of leftWords.of.
+func (x *rangeIndex) appendInRange(dst []int32, words []*vector.Vector, row int, number int32) []int32 {
+	starts := x.byKey.starts
+	if number < 0 || starts[number+1]-starts[number] < minRangeRows || len(words[0].Null) > 0 && words[0].Null[row] {
+		return x.byKey.appendTo(dst, number)
 	}
-	x, word, before := p.ranges, p.inRange.words[0][row], len(dst)
-	from, end := int(p.index.starts[number]), int(p.index.starts[number+1])
+	word, before := uint64(words[0].N[row]), len(dst)
+	from, end := int(starts[number]), int(starts[number+1])
 	to := from + sort.Search(end-from, func(i int) bool { return x.first[from+i] > word })
 	switch {
-	case p.onlyAsOf: // The closest match has the same word as the left row, or the next smaller one.
+	case x.onlyAsOf: // The closest match has the same word as the left row, or the next smaller one.
 		start := to
 		for start > from && (start == to || x.first[start] == word || x.first[start-1] == x.first[start]) {
 			start--
 		}
 		dst = append(dst, x.rows[start:to]...)
 	case x.second != nil:
-		dst = x.appendAtMost(dst, from, to, p.inRange.words[1][row])
+		dst = x.appendAtMost(dst, from, to, uint64(words[1].N[row]))
 	case (to-from)*minRangeRows <= end-from:
 		dst = append(dst, x.rows[from:to]...)
 	default: // Sorting so many rows would cost more than testing the others.
-		return p.index.appendTo(dst, number)
+		return x.byKey.appendTo(dst, number)
 	}
 	slices.Sort(dst[before:])
 	return dst

@@ -175,7 +175,7 @@ func (j *Join) Seal(ctx context.Context) error {
 	if err := j.index.build(ctx, j.account.Budget, &searchBuffers{}, &j.rows, &j.right, !j.existenceOnly()); err != nil {
 		return err
 	}
-	j.ranges = j.newRangeIndex()
+	j.ranges = j.newRangeIndex(&j.rows, j.index.rowLists)
 	if j.keepsRight {
 		j.matched = make([]atomic.Uint32, j.rows.Len/32+1)
 	}
