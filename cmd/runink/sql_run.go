@@ -119,7 +119,7 @@ func (r *queryRun) printPipeline(ctx context.Context, c *cobra.Command, q *compi
 	if err := r.compile(ctx, c, &recording); err != nil {
 		return err
 	}
-	text, err := q.Pipeline(used, r.flags.herd)
+	text, err := q.Pipeline(r.compiled.Plans[0], used, r.flags.herd)
 	if err == nil {
 		_, err = c.OutOrStdout().Write(text)
 	}

@@ -56,7 +56,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 		if err == nil {
 			b.EstimatedRows = extrapolateRows(t, &sample)
 			t.SampledAll = t.SampledAll && !sample.HasUnsampledFiles
-			err = t.Complete(sample.Names, sample.Columns, b.FileOptions())
+			err = t.Complete(sample.Names, sample.Columns, withQueryPartitions(b))
 		}
 		return s.schemaFromSample(b, t, err, "", fail)
 	}
@@ -84,9 +84,17 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 	}
 	t, err := infer.Files(paths, b.Format, b.FileOptions(), format.SchemaOnly)
 	if err == nil {
-		err = t.Complete(names, nil, b.FileOptions())
+		err = t.Complete(names, nil, withQueryPartitions(b))
 	}
 	return s.schemaFromSample(b, t, err, filepath.Base(paths[0]), fail)
+}
+
+// withQueryPartitions returns a source's options. Unlike a @source, a table of a query has its partition columns by
+// default, as in other SQL engines.
+func withQueryPartitions(b *graph.Block) plan.ReadOptions {
+	options := b.FileOptions()
+	options.Partitions = options.Partitions || b.Query != nil && b.AST.Head.Arg("hive_partitioning") == nil
+	return options
 }
 
 // extrapolateRows estimates the size of a connector's source from that of its sampled files. It returns 0 if those are
@@ -119,7 +127,10 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 		b.EstimatedRows = float64(max(t.Sampled, 1))
 	}
 	t.SampledAll = t.SampledAll && !b.IsStreaming() // A followed source receives more rows after it was sampled.
-	if s.nulls == plan.NullsSQL && !s.sampledNulls && t.AllowNulls() {
+	if (s.nulls == plan.NullsSQL || s.hasQuery) && !s.sampledNulls && t.AllowNulls() {
+		s.unsampledNulls = true
+	}
+	if s.hasQuery && s.query == nil && !s.sampledNulls && t.AllowLaterNulls(b.IsStreaming()) {
 		s.unsampledNulls = true
 	}
 	b.NumericTextColumns, b.SampledShapes = t.NumericTextColumns(), t.SampledShapes()

@@ -116,7 +116,7 @@ func (q *Query) Columns(ctx context.Context, dir, table string) []plan.Field {
 
 // Pipeline returns a .dsl file that is equivalent to the query. tables lists the names for which Compile called Table.
 // herd may be empty.
-func (q *Query) Pipeline(tables []string, herd string) ([]byte, error) {
+func (q *Query) Pipeline(compiled *plan.Plan, tables []string, herd string) ([]byte, error) {
 	const op = "write pipeline"
 	src := []byte("@nulls(sql)\n")
 	if herd != "" {
@@ -134,7 +134,11 @@ func (q *Query) Pipeline(tables []string, herd string) ([]byte, error) {
 		if declared[name] = true; !isBlockName(name) {
 			return nil, errs.E(errs.Invalid, op, "%q is not a valid name for a source", name).WithHint("write read('%s') in the query", q.Table(name))
 		}
-		src = fmt.Appendf(src, "@source(%s, name=%q, on_error=fail)\n\n", lang.Quote(uriOf(q.Table(name))), name)
+		uri, keys := uriOf(q.Table(name)), ""
+		if slices.ContainsFunc(compiled.Blocks, func(b plan.Block) bool { return (b.URI == uri || b.URI == uri+"/") && b.FileOptions().Partitions }) {
+			keys = ", hive_partitioning=true"
+		}
+		src = fmt.Appendf(src, "@source(%s, name=%q%s, on_error=fail)\n\n", lang.Quote(uri), name, keys)
 	}
 	unique := func(name string) string {
 		for declared[name] {

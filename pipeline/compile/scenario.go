@@ -44,6 +44,7 @@ type scenario struct {
 	options
 	assumptions
 	nulls        string // the value of @nulls
+	hasQuery     bool   // there is a SQL step, which must see the nulls of its sources
 	usesSQLNulls bool   // SQL null semantics change the result of some expression
 
 	herd, owner, module string
@@ -75,6 +76,7 @@ func (s *scenario) resolve() {
 	s.parseCheckpoint()
 	s.collectBlocks()
 	s.checkBlockHerds()
+	s.hasQuery = slices.ContainsFunc(s.Blocks, isSQLStep)
 	var current *graph.Stream
 	sources := 0
 	columns, limitColumns := 0, s.forCluster && !s.isLocal()

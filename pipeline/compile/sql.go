@@ -41,6 +41,11 @@ var errReported = errors.New("already reported")
 func (s *scenario) expandQuery(b *graph.Block) {
 	b.Query, b.Output = b, &graph.Stream{Block: b}
 	x := &expansion{s: s, b: b, written: b.AST, tables: map[string]*sql.Table{}}
+	defer func() {
+		if b.OutSchema == nil && s.Stream != nil { // Its readers must not add errors about a bounded input.
+			b.Flow = &plan.Flow{}
+		}
+	}()
 	if !x.checkAnnotations() || !x.load() {
 		return
 	}

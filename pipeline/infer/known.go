@@ -38,6 +38,17 @@ func (t *Table) AllowNulls() (changed bool) {
 	return changed
 }
 
+// AllowLaterNulls is like AllowNulls, for a plan that may read other files than those that were sampled. It changes the
+// text columns, in which a null would otherwise become an empty string, or all columns if all is true.
+func (t *Table) AllowLaterNulls(all bool) (changed bool) {
+	for i := range t.Fields {
+		if f := &t.Fields[i]; (all || f.Type == "string") && !f.Nullable && !t.declared[f.Name] {
+			f.Nullable, changed = true, true
+		}
+	}
+	return changed
+}
+
 // ApplyKnownColumns applies the known types and nullability in columns, overriding what was inferred from the sample. A column's
 // type may be empty. options holds the source's explicit read options.
 func (t *Table) ApplyKnownColumns(columns []plan.Field, options plan.ReadOptions) {

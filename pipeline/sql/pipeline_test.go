@@ -1,6 +1,7 @@
 package sql_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -45,7 +46,8 @@ func compileWithData(t *testing.T, dsl string, files ...string) *compile.Result 
 		t.Fatal(err)
 	}
 	for file := range slices.Chunk(files, 2) {
-		if err := os.WriteFile(filepath.Join(dir, file[0]), []byte(file[1]), 0o600); err != nil {
+		path := filepath.Join(dir, file[0])
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(file[1]), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -19,14 +19,16 @@ func queryStep(annotations, query string) string {
 	return `@step("sql", name=q) ` + annotations + "\n\"\"\"\n" + query + "\n\"\"\"\n\n"
 }
 
-func runPipeline(t *testing.T, r *compile.Result, options ...local.Options) {
+func runPipeline(t *testing.T, r *compile.Result, options ...local.Options) *local.Result {
 	t.Helper()
 	if r.Diags.HasErrors() {
 		t.Fatal(r.Diags.Render())
 	}
-	if _, err := local.Run(t.Context(), r.Plans[0], r.Dir, nil, stock.Program(), append(options, local.Options{})[0]); err != nil {
+	res, err := local.Run(t.Context(), r.Plans[0], r.Dir, nil, stock.Program(), append(options, local.Options{})[0])
+	if err != nil {
 		t.Fatal(err)
 	}
+	return res
 }
 
 func TestSameRowsInSlicesAndTasks(t *testing.T) {
@@ -61,6 +63,40 @@ func TestRowIsRejectedOnce(t *testing.T) {
 		runPipeline(t, r)
 		if got := outputOf(t, r, "port.jsonl"); strings.Count(got, "\n") != 1 {
 			t.Errorf("%s\ngot the rejected rows %q, want one", query, got)
+		}
+	}
+}
+
+func TestQueriesOverSmallFiles(t *testing.T) {
+	const ofFirst = " FROM read('in.csv') b WHERE b.id = a.id) AS n FROM read('in.csv') a WHERE id = 1"
+	for query, want := range map[string]string{
+		// The second row's text is never selected, so it must not be converted.
+		"SELECT (SELECT CAST(v AS integer)" + ofFirst:      "n\n7\n",
+		"SELECT (SELECT max(CAST(v AS integer))" + ofFirst: "n\n7\n",
+		"SELECT 7 IN (SELECT CAST(v AS integer)" + ofFirst: "n\ntrue\n",
+
+		"SELECT * FROM read('parts') WHERE k = 2":                 "id,k\n20,2\n",
+		"SELECT sum(k) AS n FROM read('parts/*/*.csv')":           "n\n3\n",
+		"SELECT * FROM read('parts', hive_partitioning => false)": "id\n10\n20\n",
+	} {
+		r := compileWithData(t, queryStep("", query)+rowsSink+deadLetters, "in.csv", "id,v\n1,7\n2,two\n", "parts/k=1/a.csv", "id\n10\n", "parts/k=2/a.csv", "id\n20\n")
+		runPipeline(t, r)
+		if got := outputOf(t, r, "rows.csv") + outputOf(t, r, "rejected.jsonl"); got != want {
+			t.Errorf("%s\ngot %q, want %q", query, got, want)
+		}
+	}
+}
+
+// The pairs of these joins would take gigabytes.
+func TestRangeJoinsSpillOnlyTheirCandidates(t *testing.T) {
+	for _, join := range []string{"ASOF JOIN t b ON a.i > b.i", "JOIN t b ON b.i BETWEEN a.i - 1 AND a.i - 1", "SEMI JOIN t b ON a.i > b.i AND a.i <= b.i + 1"} {
+		r := compileWithData(t, queryStep("", "WITH t(i) AS (SELECT * FROM range(20000)) SELECT count(*) FROM t a "+join)+rowsSink+deadLetters)
+		spilled := int64(0)
+		for _, u := range runPipeline(t, r, local.Options{Memory: 1 << 20}).Usage {
+			spilled += u.Spilled
+		}
+		if got := outputOf(t, r, "rows.csv"); got != "count\n19999\n" || spilled == 0 || spilled > 50<<20 {
+			t.Errorf("%s: got %q, and spilled %d bytes", join, got, spilled)
 		}
 	}
 }

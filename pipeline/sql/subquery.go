@@ -285,7 +285,7 @@ func joinGroups(rel relation, groups *aggregate, conditions []*scalar) relation 
 }
 
 // pullUp removes the conditions that read outer columns from a tree, so that a join can apply them. It fails if the
-// tree uses those columns in any other way.
+// tree uses those columns in any other way, or if an expression could then fail for a row that no outer row selects.
 func pullUp(r relation, outer *columnSet) (_ relation, conditions []*scalar, ok bool) {
 	if len(outer.among(freeColumns(r))) == 0 {
 		return r, nil, true
@@ -304,7 +304,7 @@ func pullUp(r relation, outer *columnSet) (_ relation, conditions []*scalar, ok 
 		return in, conditions, ok
 	case *derive:
 		in, conditions, ok := pullUp(r.in, outer)
-		return &derive{in, r.columns, r.values}, conditions, ok && !outer.touches(r.values...)
+		return &derive{in, r.columns, r.values}, conditions, ok && !outer.touches(r.values...) && allMayMove(r.values)
 	case *order:
 		in, conditions, ok := pullUp(r.in, outer)
 		return in, conditions, ok && r.limit == 0
@@ -325,7 +325,7 @@ func pullUp(r relation, outer *columnSet) (_ relation, conditions []*scalar, ok 
 // one, which becomes a key.
 func groupByCorrelation(a *aggregate, outer *columnSet) (_ *aggregate, conditions []*scalar, ok bool) {
 	in, correlated, ok := pullUp(a.in, outer)
-	if !ok || outer.touches(expressions(a)...) {
+	if !ok || outer.touches(expressions(a)...) || !allMayMove(expressions(a)) {
 		return a, nil, false
 	}
 	inner, keys := setOf(outputs(in)), slices.Clone(a.keys)

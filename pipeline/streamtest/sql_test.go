@@ -41,8 +41,19 @@ func TestQueriesThatCannotStream(t *testing.T) {
 		"SELECT 1 FROM tumble(events, key, INTERVAL '1' HOUR) GROUP BY window_start":               "must be a timestamp column",
 		"SELECT 1 FROM tumble(events, at, INTERVAL '1' MONTH) GROUP BY window_start":               "without months",
 	} {
-		if _, err := s.compile(queryOverEvents(query)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := s.compile(queryOverEvents(query)); err == nil || !strings.Contains(err.Error(), want) || strings.Count(err.Error(), "error[") != 1 {
 			t.Errorf("%s\ngot %v, want %q", query, err, want)
 		}
 	}
+}
+
+func TestQuerySeesNullsThatArriveLater(t *testing.T) {
+	s := newPipelineDir(t)
+	s.put("events/1.jsonl", `{"key":"a","n":1,"ok":true,"at":"`+timestampAt(1)+`"}`)
+	p := s.plan(queryOverEvents("SELECT count(*) AS rows, count(key) + count(n) + count(ok) AS known FROM tumble(events, at, INTERVAL '1 minute') GROUP BY window_start"))
+	s.put("events/2.jsonl", `{"key":null,"n":null,"at":"`+timestampAt(2)+`"}`)
+	r := s.start(p, drainOptions)
+	r.await("events", 2)
+	r.end()
+	s.wantLines("out.jsonl", `{"rows":2,"known":3}`)
 }
