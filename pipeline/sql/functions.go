@@ -25,7 +25,7 @@ type overload struct {
 
 const (
 	seeFunctions = "docs/pipelines/sql-functions.md lists the operators and functions"
-	lengthCheck  = `({2} >= 0 or fail("the length must not be negative"))`
+	lengthCheck  = `(({2} ?? 0) >= 0 or fail("the length must not be negative"))`
 )
 
 // functions holds the scalar functions that are just templates. Null arguments make the result null.

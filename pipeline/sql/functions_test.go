@@ -78,6 +78,13 @@ func TestFunctionResults(t *testing.T) {
 	}
 }
 
+func TestMapsAndDeclaredMembers(t *testing.T) {
+	d := newDatabase(t, map[string]string{
+		"t": `SELECT i, {price: (i * 1.25)::DECIMAL(9, 2), paid: TIMESTAMP '2024-01-01 01:02:03.5', "0": i::UBIGINT} s, MAP {'a': i, 'b.c': 2} m, MAP {1: 'x'} n FROM range(3) r (i)`,
+	})
+	d.check(t, "SELECT s.*, s.price * 2, m['a'], m['b.c'], m['z'], n[i], map_keys(m)[2], map_values(m)[1], cardinality(m) FROM t")
+}
+
 // Like TestErrors.
 func TestFunctionErrors(t *testing.T) {
 	for _, test := range [][2]string{

@@ -55,6 +55,9 @@ func coalesce(at offset, list ...*scalar) *scalar {
 
 // keepType gives the result of choosing among values their type, of which the engine knows only a part.
 func keepType(s *scalar, typ valueType) *scalar {
+	if typ.name == "" {
+		return s.as(typ)
+	}
 	if typ.date {
 		return call(s.at, "a date", "date({0})", s)
 	}

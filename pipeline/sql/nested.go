@@ -73,7 +73,7 @@ func commonNestedType(a, b valueType) (_ valueType, ok bool) {
 		return a, a.shape == b.shape
 	}
 	element, ok := commonType(a.element(), b.element())
-	return typeOfShape(shapeOf(listOf(element)), a.sampled || b.sampled), ok
+	return typeOfShape(shapeOf(listOf(element)), a.sampled || b.sampled), ok && (element.kind() != expr.Time || a.element() == b.element())
 }
 
 // withPlanType converts the text of a JSON expression so that its column has exactly the given nested type.
@@ -240,13 +240,20 @@ func jsonExtract(at offset, s, key *scalar) *scalar {
 // jsonText removes the quotes of a JSON string, and makes JSON's null a null.
 func jsonText(s *scalar) *scalar { return call(s.at, "a JSON member", "sql_json_text({0})", s) }
 
+const emptyList = `json("[]")`
+
+// isEmptyList reports whether s is the literal [], which fits a list of any type.
+func isEmptyList(s *scalar) bool {
+	return s.typ.isList() && len(s.args) == 1 && s.args[0].template == emptyList
+}
+
 // makeList is ARRAY[…]. The type of the elements is taken from them if it is not given.
 func makeList(at offset, elements []*scalar, typ valueType) *scalar {
 	if typ.name == "" {
 		elements, typ = unify(at, "ARRAY", elements...)
 	}
 	if len(elements) == 0 {
-		return fromJSON(constant(`json("[]")`, jsonType, at), listOf(typ))
+		return fromJSON(constant(emptyList, jsonType, at), listOf(typ))
 	}
 	return fromJSON(callAll(at, "list", mapAll(elements, func(s *scalar) *scalar { return toJSON(convert(s, typ)) })), listOf(typ))
 }

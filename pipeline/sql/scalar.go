@@ -171,7 +171,7 @@ func null(typ valueType, at offset) *scalar {
 func zero(typ valueType, at offset) *scalar {
 	text := map[expr.Kind]string{
 		0: "0", expr.Bool: "false", expr.Int: "0", expr.Float: "0.0", expr.String: `""`, expr.Time: `time("1970-01-01")`,
-		expr.Duration: `duration("0s")`, expr.JSON: withPlanType(`json("[]")`, typ),
+		expr.Duration: `duration("0s")`, expr.JSON: withPlanType(emptyList, typ),
 	}[typ.kind()]
 	if scale, ok := plan.Scale(typ.name); ok {
 		text = fmt.Sprintf("decimal(0, %d)", scale)

@@ -25,3 +25,4 @@ SELECT count(*) FROM carts, unnest(range(id)), unnest(string_split(buyer.name, '
 SELECT d + 1 FROM unnest(ARRAY[DATE '2024-02-28', NULL]) t (d);
 SELECT id, list_sum(sizes), list_avg(sizes), list_min(sizes), list_max(tags), list_sum([id / 2, 1]), list_sort([NULL, 10, id, -1])[id], len(list_distinct([id, 2, NULL])), struct_pack(a := [id]).a[1] FROM carts;
 SELECT id, tags && ['bä', 'z'], sizes @> [2, id], [3] <@ sizes, contains(tags, 'a'), list_contains([0.100000000000000001], 0.1), list_max([9007199254740993, 9007199254740992]) % 2 FROM carts;
+SELECT id, len(coalesce(tags, [])), len(CASE WHEN id = 1 THEN [] ELSE items END), substring(buyer.name, 1, buyer.home.floor), upper(CASE WHEN id > 1 THEN NULL END) FROM carts;
