@@ -128,7 +128,7 @@ type exampleOutput struct {
 
 func (c *exampleOutput) Emit(b *vector.Batch) error {
 	if b.Len > 0 {
-		c.rows.Append(b, nil)
+		c.rows.Append(new(vector.Batch).Load(b, nil), nil)
 	}
 	return nil
 }
