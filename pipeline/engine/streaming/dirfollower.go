@@ -40,7 +40,13 @@ type unreadFile struct {
 	warned, skipped         bool
 	matched                 bool // the pattern has matched the file, possibly under an earlier name
 	warnedRotated           bool // the file has been reported as a skipped rotated file
+	mismatches              int  // how often in a row the rows that were already read have differed
 }
+
+// staleListings is how many further listings are awaited before a file counts as rewritten. A listing is not atomic, so
+// it can have a new log but lack the file that the old rows were rotated to. Two more may have begun by the time that is
+// noticed, and the next can miss the rotated file while it is being compressed.
+const staleListings = 4
 
 // maxHoldTime is how long an incomplete file may delay the reading of later files. Reading the later files first
 // would advance the watermark, which could make the incomplete file's rows late.
@@ -346,6 +352,7 @@ func (w *dirFollower) finishFile(cause error) error {
 			w.warn("skipping a file that reappeared, because its rows were already read", name)
 		}
 		w.confirmEntry(f.fileVersion)
+		w.unread[f.id].mismatches = 0
 		w.shareProgress(entry)
 		w.recordProgress(w.filesSplit, 0)
 		if f.formerTarget { // List again first, so that the link's new target is compared with all rows of this file.
@@ -364,6 +371,9 @@ func (w *dirFollower) finishFile(cause error) error {
 		}
 		w.retire(f.id)
 		w.queue = w.queue[:1] // The file must still be read before the rest of the queue.
+	case errors.Is(cause, errRewritten) && w.unread[f.id].mismatches < staleListings:
+		w.unread[f.id].mismatches++
+		w.queue = w.queue[:1]
 	case errors.Is(cause, errRewritten):
 		return errs.E(errs.Invalid, "follow source", "%w", cause).WithHint("rename the file and run again to read all its rows as new rows")
 	case entry == nil && errors.Is(cause, errs.Invalid) && w.hasForeignSuffix(name):
