@@ -11,6 +11,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -73,7 +74,7 @@ func (s *sqlSession) execute(c *cobra.Command, name, statement string) error {
 		err = r.runLocally(ctx, c, q)
 	}
 	if err != nil || !r.preview {
-		return err
+		return inTermsOfSQL(err)
 	}
 	w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
 	if explain {
@@ -82,6 +83,21 @@ func (s *sqlSession) execute(c *cobra.Command, name, statement string) error {
 		fmt.Fprintf(w, "\nThe first %d of %d rows are shown. Use --rows, --format or --out for more.\n", len(r.table.Rows), r.table.Sampled)
 	}
 	return w.Flush()
+}
+
+// inTermsOfSQL removes from an error the references to the generated pipeline, which the user has not written.
+func inTermsOfSQL(err error) error {
+	e, ok := errors.AsType[*errs.Error](err)
+	if !ok {
+		return err
+	}
+	if strings.HasPrefix(e.Place, compile.QueryFile+":") {
+		e.Place = ""
+	}
+	if strings.Contains(e.Hint, "@dlq") {
+		e.Hint = "exclude such rows with WHERE, CASE or TRY_CAST; to collect them instead, print the pipeline with --dsl, and replace its on_error=fail with a @dlq"
+	}
+	return err
 }
 
 // chooseSink sets the query's sink. A preview uses a columnar format, which keeps nulls, types and infinite floats.

@@ -36,8 +36,9 @@ type Query struct {
 	Statistics func() sql.Statistics
 }
 
-// The names of a Query's blocks.
+// The names of a Query's generated file and blocks.
 const (
+	QueryFile = "query.dsl"
 	QueryStep = "query"
 	QuerySink = "result"
 )
@@ -74,7 +75,7 @@ func (q *Query) Compile(ctx context.Context, dir string) (*Result, error) {
 		src = fmt.Appendf(src, "@param(%s, type=%s)\n", lang.Quote(p.Name), p.Type)
 	}
 	src = fmt.Appendf(src, "Scenario: Query\n\n@step(\"sql\", name=%s, file=%s, on_error=fail)\n\n%s\n", QueryStep, lang.Quote(q.File), q.sink(QuerySink))
-	return compileSource(ctx, dir, "query.dsl", src, options{query: q})
+	return compileSource(ctx, dir, QueryFile, src, options{query: q})
 }
 
 // sink returns the annotations of the sink.
@@ -150,7 +151,7 @@ func (q *Query) Pipeline(compiled *plan.Plan, tables []string, herd string) ([]b
 	text := sqltext.Format(q.Text, "    ")
 	src = fmt.Appendf(src, "@step(\"sql\", name=%q, on_error=fail)\n%s\n%s\n", unique(QueryStep), quotes+text+quotes, q.sink(unique(QuerySink)))
 	var diags lang.Diagnostics
-	file := lang.Parse("query.dsl", src, &diags)
+	file := lang.Parse(QueryFile, src, &diags)
 	if diags.HasErrors() || lang.NormalizeSource(src) != string(src) {
 		return nil, errs.E(errs.Invalid, op, "the query cannot be written as a doc string").
 			WithHint(`remove no-break spaces and lines of three quotes, or keep the query in a file and write @step("sql", file="query.sql")`)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/sqlfn"
 )
 
 var decimalPattern = regexp.MustCompile(`^(?:(-)|\+)?0*(\d*)\.?(\d*)$`)
@@ -219,6 +220,10 @@ func cast(at offset, s *scalar, to valueType) *scalar {
 		template = fmt.Sprintf("decimal({0}, %d)", scale)
 	case kind == expr.Decimal && from == expr.String:
 		template = fmt.Sprintf("sql_to_decimal({0}, %d)", scale)
+	case s.op == opText && kind == expr.Time && !to.zoned && sqlfn.WithoutOffset(s.literal) != s.literal:
+		return cast(at, textLiteral(sqlfn.WithoutOffset(s.literal), s.at), to)
+	case s.op != opText && from == expr.String && kind == expr.Time && !to.zoned:
+		return cast(at, call(at, "CAST", "sql_to_local_time({0})", s).as(timeType), to)
 	case to.date && !s.typ.date && (from == expr.String || from == expr.Time):
 		template = "date({0})"
 	case s.typ.date && kind == expr.String:
@@ -282,31 +287,40 @@ func (e *exprBinder) castExpr(n *pg.TypeCast) *scalar {
 	value := e.bind(n.Arg)
 	at, typ := value.at, typeNamed(n.TypeName, value.typ)
 	if !isTry {
-		return cast(at, value, typ)
+		return withinRange(cast(at, value, typ), value.typ, n.TypeName)
 	}
 	// A mistake in a literal would be reported now, and the engine converts a float to only 18 digits.
 	if value.op == opText || value.typ.kind() == expr.Float && typ.kind() == expr.Decimal {
 		value = call(at, "TRY_CAST", "string({0})", value)
 	}
-	result := try(withinRange(cast(at, value, typ), n.TypeName))
+	result := try(withinRange(cast(at, value, typ), value.typ, n.TypeName))
 	if value.canFail { // Only the errors of the conversion become nulls.
 		return choose(call(at, "TRY_CAST", "(len(string({0})) >= 0)", value), result, null(result.typ, at))
 	}
 	return result
 }
 
-// withinRange makes a number null if it does not fit in a type that is narrower than the engine's.
-func withinRange(s *scalar, t *pg.TypeName) *scalar {
-	var fits *scalar
-	if bits, ok := map[string]int{"tinyint": 7, "int2": 15, "int4": 31}[builtinName(t.Names)]; ok {
-		fits = call(s.at, "TRY_CAST", "(sql_shift_right({0}, {1}) in [0, -1])", s, intLiteral(int64(bits), s.at))
-	} else if scale, ok := plan.Scale(s.typ.name); ok && len(t.Typmods) > 0 {
-		largest := strings.Repeat("9", int(t.Typmods[0].GetAConst().GetIval().GetIval())-scale) + "." + strings.Repeat("9", scale)
-		fits = call(s.at, "TRY_CAST", "(abs({0}) <= {1})", s, numberLiteral(largest, s.at))
-	} else {
+// withinRange rejects a number that does not fit in a type that is narrower than the engine's. from is its original type.
+func withinRange(s *scalar, from valueType, t *pg.TypeName) *scalar {
+	if s.op == opNull || from == boolType && s.typ == intType {
 		return s
 	}
-	return choose(fits, s, null(s.typ, s.at))
+	if bits, ok := map[string]int{"tinyint": 7, "int2": 15, "int4": 31}[builtinName(t.Names)]; ok && s.typ.kind() == expr.Int {
+		if _, err := strconv.ParseInt(s.literal, 10, bits+1); err == nil || from.name == "int"+strconv.Itoa(bits+1) {
+			return s
+		}
+		return call(s.at, "CAST", "sql_narrow({0}, {1})", s, intLiteral(int64(bits+1), s.at))
+	}
+	scale, isDecimal := plan.Scale(s.typ.name)
+	if !isDecimal || len(t.Typmods) == 0 {
+		return s
+	}
+	digits := int(t.Typmods[0].GetAConst().GetIval().GetIval())
+	if digits == plan.WideDigits {
+		return s
+	}
+	fits := call(s.at, "CAST", "(abs({0}) <= {1})", s, numberLiteral(strings.Repeat("9", digits-scale)+"."+strings.Repeat("9", scale), s.at))
+	return call(s.at, "CAST", `((({0} ?? true) or fail("a number has more digits than its DECIMAL type")) ? {1} : {1})`, fits, s).as(s.typ)
 }
 
 // try is null where s fails.

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	pg "github.com/sqlc-dev/oliphant"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
 )
 
 // A timestamp with a time zone is an instant, and the session's zone is always UTC. It therefore has the same
@@ -49,7 +51,20 @@ func (e *exprBinder) sessionValue(n *pg.SQLValueFunction) *scalar {
 func timeFunction(at offset, name string, args []*scalar) *scalar {
 	switch n := len(args); {
 	case name == "extract" && n == 2:
+		if result := timeFunction(at, datePart(args[0]), args[1:]); result != nil {
+			return result
+		}
 		return overloaded(at, datePart(args[0]), args[1:])
+	case (name == "day" || name == "hour") && n == 1 && args[0].typ.kind() == expr.Duration && !isTimeDifference(args[0]):
+		// Other databases keep days and hours apart, so that 36 hours have no days. Only a difference is normalized.
+		refuse(at, "divide epoch(x) by 3600 or 86400", "the %s of an interval that is not written as the difference of two timestamps", name)
+	case name == "date_trunc" && n == 3:
+		local := timeFunction(at, "timezone", []*scalar{args[2], cast(at, args[1], zonedType)})
+		truncated := timeFunction(at, name, []*scalar{args[0], local}).as(timeType)
+		if unit := intervalUnits[datePart(args[0])]; unit.months == 0 && unit.rest <= time.Hour { // An hour that occurs twice keeps its offset.
+			return call(at, name, "({0} - ({1} - {2}))", cast(at, args[1], zonedType), local, truncated).as(zonedType)
+		}
+		return timeFunction(at, "timezone", []*scalar{args[2], truncated})
 	case name == "date_trunc" && n == 2:
 		unit := datePart(args[0])
 		if _, ok := intervalUnits[unit]; !ok {
@@ -71,6 +86,8 @@ func timeFunction(at offset, name string, args []*scalar) *scalar {
 	}
 	return nil
 }
+
+func isTimeDifference(s *scalar) bool { return infix(s) == "-" && s.args[0].typ.kind() == expr.Time }
 
 // boundariesBetween returns the template of date_diff.
 func boundariesBetween(part *scalar) string {

@@ -19,10 +19,12 @@ func conversions() map[string]*Func {
 	return map[string]*Func{
 		"to_bool":       {"t>b", CanFail, nil, toBool},
 		"to_int":        {"t>i", CanFail, nil, toInt},
+		"narrow":        {"ii>i", CanFail, nil, narrow},
 		"to_exact_int":  {"t>i", CanFail, nil, toExactInt},
 		"to_float":      {"t>f", CanFail, nil, toFloat},
 		"to_decimal":    {"ti>d", CanFail, nil, func(c *Call) { setRounded(c, int(c.int(1))) }},
 		"to_time":       {"t>w", CanFail, nil, func(c *Call) { c.setTime(ops.TimeOf(&c.err, c.text(0))) }},
+		"to_local_time": {"t>w", CanFail, nil, func(c *Call) { c.setTime(ops.TimeOf(&c.err, WithoutOffset(c.text(0)))) }},
 		"to_exact_date": {"t>w", CanFail, nil, func(c *Call) { c.setTime(ops.TimeOfLayout(&c.err, c.text(0), time.DateOnly)) }},
 		"to_duration":   {"t>s", CanFail, nil, func(c *Call) { c.setInt(int64(ops.DurationOf(&c.err, c.text(0)))) }},
 		"to_json":       {"t>j", CanFail, nil, toJSON},
@@ -33,6 +35,15 @@ func conversions() map[string]*Func {
 }
 
 func (c *Call) cannotConvert(to string) { c.fail("%w %q to %s", ops.ErrConvert, c.text(0), to) }
+
+// WithoutOffset removes the UTC offset from the text of a timestamp. SQL ignores it for a type without a time zone.
+func WithoutOffset(timestamp string) string {
+	sign, colon := strings.LastIndexAny(timestamp, "+-"), strings.IndexByte(timestamp, ':')
+	if colon < 0 || sign < colon || strings.Trim(timestamp[sign+1:], "0123456789: ") != "" {
+		return timestamp
+	}
+	return strings.TrimSpace(timestamp[:sign])
+}
 
 func toBool(c *Call) {
 	switch strings.ToLower(strings.TrimSpace(c.text(0))) {
@@ -49,6 +60,14 @@ func toInt(c *Call) {
 		c.setInt(n)
 	} else if setRounded(c, 0); c.err != nil || c.Out.High(c.row) != 0 {
 		c.cannotConvert("an integer")
+	}
+}
+
+// narrow checks that an integer fits in the given number of bits.
+func narrow(c *Call) {
+	n, bits := c.int(0), c.int(1)
+	if c.setInt(n); n>>uint64(bits-1) != n>>63 {
+		c.fail("%w %d to an integer of %d bits; use BIGINT", ops.ErrConvert, n, bits)
 	}
 }
 

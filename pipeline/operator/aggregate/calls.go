@@ -238,7 +238,8 @@ func (g *Grouping) exactSum(x int, field *plan.Field) output {
 
 func sumTooLarge(column string) error {
 	return errs.E(errs.Invalid, "", "%s: the sum does not fit in 64 bits or in the decimal's precision", column).
-		WithHint("use sum(decimal(x, 0)) for 38 digits (18 if a later block requires it), or sum(float(x)) for any magnitude with about 16 significant digits")
+		WithHint("use sum(decimal(x, 0)) for 38 digits (18 if a later block requires it), or sum(float(x)) for any magnitude with about 16 significant digits; " +
+			"in SQL, write sum(x::DECIMAL(38, 0)) or sum(x::DOUBLE)")
 }
 
 // exactMean returns the mean of integers or decimals, computed from their exact sum.
