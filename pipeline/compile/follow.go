@@ -142,6 +142,9 @@ func (s *scenario) checkUpdatesUpserted(aggregate, b *graph.Block) {
 	for _, r := range b.Output.Readers {
 		passesUpdates := r.Properties().PassesUpdates
 		switch {
+		case r.Query != nil && !passesUpdates:
+			s.StreamingError(r, "without a window, the groups of a stream keep changing, so a query cannot filter, join, unite or group them again").
+				WithHint("group by the window_start of tumble, hop or session; or upsert the plain groups, and apply HAVING and subtotals where they are read")
 		case r.When != "" || r.IsOtherwise || !r.Upserts() && !passesUpdates:
 			s.StreamingError(r, "%s emits a new result each time a key changes, but %s %q would also keep the earlier results", aggregate.Name, r.Kind, r.Name).
 				WithHint("write the results to a sink with mode=upsert; only select, rename, derive and cast steps may come in between")

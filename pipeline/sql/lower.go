@@ -133,7 +133,8 @@ func (s stream) sortOrder(keys []sortKey) (by []string) {
 func (l *lowerer) define(s *stream, c *column, text string) {
 	hint := c.hint
 	if l.streaming { // Checkpoints find state by column names, so a name must change if and only if its value does.
-		hint = fmt.Sprintf("value_%08x", crc32.ChecksumIEEE([]byte(text)))
+		words := strings.Trim(notInName.ReplaceAllString(strings.ToLower(text), "_"), "_")
+		hint = fmt.Sprintf("%.24s_%08x", words, crc32.ChecksumIEEE([]byte(text)))
 	}
 	name := l.newName(hint)
 	step := &l.steps[len(l.steps)-1]

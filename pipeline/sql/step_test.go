@@ -100,3 +100,22 @@ func TestRangeJoinsSpillOnlyTheirCandidates(t *testing.T) {
 		}
 	}
 }
+
+func TestParallelQueriesThatNumberRows(t *testing.T) {
+	const shops = "SELECT shop FROM orders WHERE id > 1"
+	for _, query := range []string{
+		shops + " INTERSECT ALL SELECT id FROM shops ORDER BY 1",
+		shops + " EXCEPT ALL SELECT id FROM shops ORDER BY 1",
+		"SELECT shop, string_agg(city, '' ORDER BY o.id) FROM orders o JOIN shops s ON s.id = shop GROUP BY ROLLUP (shop) ORDER BY 1",
+	} {
+		var outputs [2]string
+		for i, annotation := range []string{"", "@parallel(3)"} {
+			r := compileWithData(t, sources+queryStep(annotation, query)+rowsSink+deadLetters)
+			runPipeline(t, r)
+			outputs[i] = outputOf(t, r, "rows.csv")
+		}
+		if outputs[0] != outputs[1] {
+			t.Errorf("%s\ngot %q in parallel, want %q", query, outputs[1], outputs[0])
+		}
+	}
+}

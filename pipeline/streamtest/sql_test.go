@@ -57,3 +57,15 @@ func TestQuerySeesNullsThatArriveLater(t *testing.T) {
 	r.end()
 	s.wantLines("out.jsonl", `{"rows":2,"known":3}`)
 }
+
+func TestUpdatingGroupsCannotBeUsedAgain(t *testing.T) {
+	const groups = "SELECT key, count(*) FROM events GROUP BY "
+	s := newPipelineDir(t)
+	s.put("events/1.jsonl", events("a", 1))
+	for _, rest := range []string{"key HAVING count(*) < 3", "ROLLUP (key)", "key UNION ALL " + groups + "key"} {
+		_, err := s.compile(strings.Replace(queryOverEvents(groups+rest), ") @window(lateness=5s)", ", ttl=1d)", 1))
+		if err == nil || !strings.Contains(err.Error(), "keep changing") {
+			t.Errorf("%s: got %v", rest, err)
+		}
+	}
+}

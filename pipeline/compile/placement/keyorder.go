@@ -27,7 +27,9 @@ func CheckKeyOrder(g *graph.Graph, p *plan.Plan) {
 			continue
 		}
 		hint := "remove that @parallel"
-		if keyHint := "key= on that @parallel, using the columns that determine " + strings.Join(key, ", "); len(key) > 0 && !reorderer.IsKeyed() {
+		if keyHint := "key= on that @parallel, using the columns that determine " + strings.Join(key, ", "); reorderer.Query != nil {
+			hint += ", or write that part of the query as a step, whose @parallel can have key="
+		} else if len(key) > 0 && !reorderer.IsKeyed() {
 			hint = "set " + keyHint
 		} else if len(key) > 0 && reorderer.Right != nil && reorderer.Step.Timed == nil {
 			hint = "set broadcast=true and " + keyHint

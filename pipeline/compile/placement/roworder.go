@@ -66,6 +66,9 @@ func edgesInto(edges []plan.Edge) map[string][]plan.Edge {
 // orderDependence describes the feature that makes a step's output values depend on its input order. It returns ""
 // if there is none.
 func orderDependence(b *graph.Block) string {
+	if b.Step.SQL && !b.IsStreaming() { // In SQL, only ORDER BY defines an order.
+		return ""
+	}
 	props := b.Properties()
 	for _, e := range b.Step.Exprs {
 		if name, _, _, _, _ := operator.SplitCall(e.Expr); slices.Contains(props.OrderedCalls, name) {
