@@ -188,3 +188,14 @@ func TestNextSplitsMalformedInputConsistently(t *testing.T) {
 		}
 	})
 }
+
+func TestNullIsJSONButNotAList(t *testing.T) {
+	for _, test := range []struct{ text, elem, want string }{{"null", "", "null"}, {" null\n", "", "null"}, {"nulls", "", ""}, {"null", "int64", ""}} {
+		s, got := csv.NewScanner(table(t)), ""
+		s.Reset([]byte("x\n"), 0, &sdk.Slab{})
+		s.Next()
+		if ok := csv.Nested(s, []byte(test.text), &got, test.elem); got != test.want || ok != (got != "") {
+			t.Errorf("%+v: got %q and %v", test, got, ok)
+		}
+	}
+}

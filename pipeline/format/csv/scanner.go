@@ -329,6 +329,10 @@ func Decimal[T ~int64](s *Scanner, b []byte, v *T, scale int) bool {
 
 // Nested reads JSON text, as jsonl.Nested does.
 func Nested[T ~string](s *Scanner, b []byte, v *T, elem string) bool {
+	if elem == "" && string(bytes.TrimSpace(b)) == "null" { // JSON's null is a value here, because a missing one is empty.
+		*v = "null"
+		return true
+	}
 	if s.json == nil {
 		s.json = jsonl.NewScanner(&jsonl.Table{Source: format.Source{Sampled: s.t.Sampled}})
 	}
