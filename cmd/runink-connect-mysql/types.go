@@ -36,7 +36,7 @@ func (c *connection) types(ctx context.Context, p *parsedEndpoint) ([]connector.
 	out := make([]connector.Column, len(columns))
 	var wideColumns, textColumns []int
 	for i, col := range columns {
-		out[i] = connector.Column{Name: col.name, Nullable: col.nullable}
+		out[i] = connector.Column{Name: col.name, Nullable: col.nullable, Native: nativeTypes[col.typeName]}
 		if out[i].Type, out[i].Layout = col.engineType(); out[i].Type == "" {
 			wideColumns = append(wideColumns, i)
 		} else if strings.HasSuffix(col.typeName, "TEXT") {
@@ -73,6 +73,9 @@ func (c *connection) types(ctx context.Context, p *parsedEndpoint) ([]connector.
 	}
 	return out, err
 }
+
+// nativeTypes holds the values of connector.Column.Native. A TIME can be negative or longer than a day.
+var nativeTypes = map[string]string{"ENUM": "enum", "SET": "enum", "TIME": "interval", "DECIMAL": "numeric", "UNSIGNED BIGINT": "numeric", "BIT": "numeric"}
 
 // jsonSampleRows is the number of rows sampled to decide whether a text column holds JSON.
 const jsonSampleRows = 10_000

@@ -30,6 +30,7 @@ func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector
 	var unsampled []*connector.Column
 	for i, x := range d.columns {
 		out[i] = connector.Column{Name: x.name, Type: x.typ.engineType(x.modifier), Layout: x.typ.layout(x.modifier), Nullable: !slices.Contains(required, x.name)}
+		out[i].Native = x.typ.native(x.modifier)
 		if out[i].Type == needsSampling {
 			unsampled, out[i].Guessed = append(unsampled, &out[i]), true
 		}
@@ -134,6 +135,19 @@ func (k pgType) engineType(modifier int32) string {
 		return "json"
 	}
 	return "string"
+}
+
+// native returns the value of connector.Column.Native.
+func (k pgType) native(modifier int32) string {
+	switch typ := k.engineType(modifier); {
+	case k.category == "E":
+		return "enum"
+	case k.category == "A":
+		return "array"
+	case typ != "string" && typ != needsSampling, slices.Contains([]string{"text", "varchar", "name", "char"}, k.name):
+		return ""
+	}
+	return k.name
 }
 
 // numericType returns the engine type for numeric(p, s), whose modifier is (p<<16 | s) + 4.

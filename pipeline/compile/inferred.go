@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/sql"
 )
 
 // inferSchema infers the columns of a source without a contract from its current data. From then on the columns act
@@ -50,7 +51,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 		defer sample.Remove()
 		b.GuessedColumns = sample.GuessedColumns
 		if sample.Empty {
-			return s.schemaFromSample(b, &infer.Table{Fields: sample.Columns, ReadOptions: b.FileOptions(), SampledAll: true}, nil, "", fail)
+			return noteNativeTypes(b, &sample, s.schemaFromSample(b, &infer.Table{Fields: sample.Columns, ReadOptions: b.FileOptions(), SampledAll: true}, nil, "", fail))
 		}
 		t, err := infer.FilesWithKnownColumns(sample.Files(), b.Format, b.FileOptions(), sample.Columns)
 		if err == nil {
@@ -58,7 +59,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 			t.SampledAll = t.SampledAll && !sample.HasUnsampledFiles
 			err = t.Complete(sample.Names, sample.Columns, withQueryPartitions(b))
 		}
-		return s.schemaFromSample(b, t, err, "", fail)
+		return noteNativeTypes(b, &sample, s.schemaFromSample(b, t, err, "", fail))
 	}
 	path, ok := s.sourcePath(b)
 	if !ok {
@@ -87,6 +88,22 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 		err = t.Complete(names, nil, withQueryPartitions(b))
 	}
 	return s.schemaFromSample(b, t, err, filepath.Base(paths[0]), fail)
+}
+
+// noteNativeTypes tells queries which text columns have another type in their database. It returns sc, which may be nil.
+func noteNativeTypes(b *graph.Block, sample *connect.Sample, sc *graph.Schema) *graph.Schema {
+	if sc == nil {
+		return nil
+	}
+	for _, f := range sc.Fields {
+		if native := sample.NativeTypes[f.Name]; native != "" && f.Type == "string" {
+			if b.SampledShapes == nil {
+				b.SampledShapes = map[string]string{}
+			}
+			b.SampledShapes[f.Name] = sql.NativePrefix + native
+		}
+	}
+	return sc
 }
 
 // withQueryPartitions returns a source's options. Unlike a @source, a table of a query has its partition columns by

@@ -31,6 +31,8 @@ type Sample struct {
 	// GuessedColumns lists the columns whose types the connector inferred from their current values, so that future
 	// values may not fit (connector.Column.Guessed).
 	GuessedColumns []string
+	// NativeTypes holds connector.Column.Native by column name.
+	NativeTypes map[string]string
 
 	dir string // directory that contains ExtraFiles
 	// Empty is true if a followed source has no rows yet. Every entry in Columns then has a type.
@@ -99,7 +101,9 @@ func FetchSample(ctx context.Context, e connector.Endpoint, opts Sampling) (s Sa
 	for _, split := range l.Splits {
 		s.Names = append(s.Names, split.Name)
 	}
+	s.NativeTypes = map[string]string{}
 	for _, t := range types {
+		s.NativeTypes[t.Name] = t.Native
 		s.Columns = append(s.Columns, plan.Field{Name: t.Name, Type: t.Type, Nullable: t.Nullable, Layout: t.Layout})
 		if t.Guessed {
 			s.GuessedColumns = append(s.GuessedColumns, t.Name)

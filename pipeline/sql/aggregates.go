@@ -62,9 +62,12 @@ func (c *callBuilder) addOption(key, value string) { c.parts = append(c.parts, k
 func (c *callBuilder) addOrder(orderings []ordering) {
 	var keys []string
 	for _, o := range orderings {
-		comparableValues(o.value)
+		sortable(o.value)
 		if o.nullsFirst && o.value.nullable() {
 			keys = append(keys, "-"+c.placeholder(isNull(o.value)))
+		}
+		if o.hasNaNFirst() {
+			keys = append(keys, "-"+c.placeholder(nanFlag(o.value)))
 		}
 		keys = append(keys, map[bool]string{true: "-"}[o.descending]+"("+c.placeholder(o.value)+")")
 	}
@@ -86,6 +89,11 @@ func comparableValues(values ...*scalar) {
 	for _, v := range values {
 		groupable(v.at, []*column{{hint: "argument", typ: v.typ}})
 	}
+}
+
+func sortable(s *scalar) {
+	checkNative(s.at, s.typ, canSort)
+	comparableValues(s)
 }
 
 func (e *exprBinder) orderings(list []*pg.Node) (orderings []ordering) {
@@ -189,9 +197,9 @@ func (a *aggregateBinder) checkTypes() {
 	switch a.typ = a.values[0].typ.orInt(); a.function {
 	case "first", "last":
 	case "min", "max", "mode", "percentile_disc":
-		comparableValues(a.values[0])
+		sortable(a.values[0])
 	case "min_by", "max_by":
-		comparableValues(a.values[1])
+		sortable(a.values[1])
 	case "string_agg":
 		if a.values[1].op != opText {
 			refuse(a.values[1].at, "write a text in quotes", "this separator")

@@ -100,6 +100,8 @@ func commonType(a, b valueType) (_ valueType, ok bool) {
 		return a, true
 	case x == 0:
 		return b, true
+	case x == expr.String && y == expr.String:
+		return valueType{name: a.name, native: cmp.Or(a.native, b.native)}, a.native == "" || b.native == ""
 	case x == expr.Time && y == expr.Time:
 		return valueType{name: a.name, zoned: a.zoned || b.zoned}, true
 	case x == expr.JSON && y == expr.JSON:
@@ -121,6 +123,7 @@ func convert(s *scalar, typ valueType) *scalar {
 	if s.typ.kind() == expr.JSON && typ.kind() == expr.JSON && s.typ != typ {
 		return infallible(call(s.at, "a nested value", withPlanType(`sql_as({0}, "json")`, typ), s)).as(typ)
 	}
+	s = unpadded(s) // The other values may have another width.
 	from, _ := plan.Scale(s.typ.name)
 	if to, _ := plan.Scale(typ.name); s.typ.kind() == typ.kind() && from == to && s.typ.date == typ.date {
 		return s
@@ -208,6 +211,8 @@ func cast(at offset, s *scalar, to valueType) *scalar {
 		return null(to, at)
 	case kind == expr.JSON || from == expr.JSON && (kind != expr.String || s.typ != jsonType):
 		return castNested(at, s, to)
+	case s.typ.native != "" && to == textType: // An operation is needed, because a column has only one type.
+		return call(at, "CAST", `({0} + "")`, unpadded(s))
 	case to == realType:
 		return call(at, "CAST", "sql_to_real({0})", cast(at, s, floatType))
 	case from == expr.Bool && (kind == expr.Float || kind == expr.Decimal):

@@ -47,6 +47,11 @@ func (catalog) Params() []plan.Param                              { return []pla
 // The error of each query is at its «, and has the given text in its message or its hint.
 func TestErrors(t *testing.T) {
 	for query, want := range map[string]string{
+		"SELECT * FROM (SELECT id FROM shops WHERE id = «= 1) t":                                  "syntax error",
+		"SELECT 'é', [1], (SELECT (SELECT 1 + «))":                                                "syntax error",
+		"SELECT 1 WHERE 1 IN ((SELECT 1 FROM «WHERE))":                                            "syntax error",
+		"SELECT * FROM ((SELECT 1) UNION (SELECT 1, «, 2)) t":                                     "syntax error",
+		"SELECT * FROM (SELECT 1) t «t":                                                           "syntax error",
 		"SELECT «cty FROM shops":                                                                  `did you mean "city"`,
 		"SELECT 'größe', «x.id FROM shops":                                                        `unknown table "x"`,
 		"SELECT «id FROM shops, orders":                                                           "ambiguous",

@@ -218,6 +218,7 @@ func (e *exprBinder) caseExpr(n *pg.CaseExpr) *scalar {
 // extreme is GREATEST or LEAST, which ignore nulls.
 func extreme(at offset, greatest bool, list []*scalar) *scalar {
 	list, typ := unify(at, "GREATEST or LEAST", list...)
+	checkNative(at, typ, canSort)
 	if typ.kind() == expr.JSON {
 		mismatch(at, "GREATEST or LEAST", list...)
 	}

@@ -167,7 +167,11 @@ func (e *exprBinder) function(f *pg.FuncCall) *scalar {
 	if s := e.intervalFunction(f, name); s != nil {
 		return s
 	}
-	return scalarCall(at, name, e.bindAll(f.Args))
+	args := e.bindAll(f.Args)
+	if builtinName(f.Funcname) == "substring" && len(args) == 2 && args[1].typ.kind() == expr.String {
+		return firstMatch(at, args[0], args[1])
+	}
+	return scalarCall(at, name, args)
 }
 
 func scalarCall(at offset, name string, args []*scalar) *scalar {
@@ -245,6 +249,7 @@ func scalarFunctions() []string {
 
 // resolve calls the first overload that accepts the arguments, preferably without converting string literals.
 func resolve(at offset, name string, overloads []overload, args []*scalar) *scalar {
+	args = mapAll(args, unpadded)
 	for _, convertLiterals := range []bool{false, true} {
 		for _, o := range overloads {
 			switch converted := o.accept(args, convertLiterals); {

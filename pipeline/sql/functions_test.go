@@ -38,6 +38,11 @@ func copyOfTestdata(t *testing.T) string {
 // These need no DuckDB, which also lacks several of them. A result that starts with ! is part of an error.
 func TestFunctionResults(t *testing.T) {
 	dir := copyOfTestdata(t)
+	const floats = " FROM (VALUES (1, 1::double), (2, 'inf'::double), (3, NULL), (4, 'nan'::double), (5, 2::double)) t(i, x)"
+	wider := strings.Repeat(`{"s": {"n": 1}}`+"\n", 30000) + `{"s": {"n": 1, "y": 2}}` + "\n"
+	if err := os.WriteFile(filepath.Join(dir, "wider.jsonl"), []byte(wider), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	late := strings.Repeat(`{"s": {"n": 1}}`+"\n", 1001) + `{"s": {"n": 1.5}}` + "\n"
 	if err := os.WriteFile(filepath.Join(dir, "late.jsonl"), []byte(late), 0o600); err != nil {
 		t.Fatal(err)
@@ -70,6 +75,27 @@ func TestFunctionResults(t *testing.T) {
 		{`regexp_extract_all('a', 'a*')`, "!empty text"},
 		{`strptime(note, '%Y') FROM orders`, `!cannot convert "first"`},
 		{`1 << 63`, "!overflow"},
+		{`i` + floats + ` ORDER BY x DESC`, "4|2|5|1|3"},
+		{`i` + floats + ` ORDER BY x DESC NULLS FIRST LIMIT 2`, "3|4"},
+		{`i` + floats + ` GROUP BY i ORDER BY sum(x) DESC LIMIT 1`, "4"},
+		{`i` + floats + ` GROUP BY i ORDER BY max(-x) DESC, i LIMIT 3`, "4|1|5"},
+		{`count(*)` + floats + ` WHERE i > 9 ORDER BY sum(x) DESC LIMIT 1`, "0"},
+		{`i FROM (SELECT i, rank() OVER (ORDER BY x DESC) r` + floats + `) WHERE r <= 1`, "4"},
+		{`count(*) OVER (ORDER BY x DESC RANGE BETWEEN UNBOUNDED PRECEDING AND 1 FOLLOWING)` + floats + ` ORDER BY i`, "4|2|5|1|4"},
+		{`list(i ORDER BY x DESC), arg_max(i, x), arg_min(i, x), isnan(max(x)), min(x), isnan(percentile_disc(0) WITHIN GROUP (ORDER BY x DESC))` + floats, "[4,2,5,1,3]|4|1|true|1|true"},
+		{`isnan(percentile_disc(0) WITHIN GROUP (ORDER BY x DESC)), string_agg(DISTINCT x, ',' ORDER BY x DESC)` + floats, "true|nan,inf,2.0,1.0"},
+		{`'x' c, 'x' d, count(*) FROM range(3) GROUP BY ROLLUP (c) ORDER BY c`, "x|x|3|NULL|x|3"},
+		{`1 a, 1 b, grouping(a, b) GROUP BY CUBE (a, b) ORDER BY 3`, "1|1|0|1|NULL|1|NULL|1|2|NULL|NULL|3"},
+		{`1 + 1 c, count(*) GROUP BY ROLLUP (1 + 1) HAVING c IS NULL`, "NULL|1"},
+		{`struct_pack(TABLE => 1, end := 2, select=>3)`, `{"table":1,"end":2,"select":3}`},
+		{`struct_pack(a := 1, b := 'x') UNION ALL SELECT struct_pack(b := 'x', a := 1)`, `{"a":1,"b":"x"}|{"a":1,"b":"x"}`},
+		{`sum(s[1].a) FROM (SELECT [struct_pack(a := 1, b := 2)] s UNION ALL SELECT [struct_pack(b := 3, a := 0.5)])`, "1.5"},
+		{`struct_pack(a := 1) UNION ALL SELECT struct_pack(b := 1)`, "!struct_pack(a := s.a"},
+		{`substring('foo12' FROM '[0-9]+'), substring('foobar' FROM 'o(.)b'), substring('a', 'x'), substring('a' FROM 'x*')`, "12|o|NULL|"},
+		{`substring('a' FROM '(x)?a')`, "!optional"},
+		{`s.* FROM wider`, "!sampled rows lack"},
+		{`w.s.* FROM wider w OFFSET 30000`, "!sampled rows lack"},
+		{`sum(w.s.n), max(s->>'y') FROM wider w`, "30001|2"},
 		{`asin(2)`, "!not defined"},
 	} {
 		rows, err := run(t, dir, "SELECT "+test[0])

@@ -115,14 +115,14 @@ func (g *groupBy) sets(item *pg.Node) []groupingSet {
 	if set == nil {
 		key := numbered(item, g.targets)
 		if key == nil {
-			key = g.in("GROUP BY").bind(item)
+			key = g.asSelected(g.in("GROUP BY").bind(item))
 		} else if g.results.touches(key) {
 			fail(positionOf(item), "remove it from GROUP BY", "an aggregate or window function is not allowed in GROUP BY")
 		}
-		if !slices.ContainsFunc(g.keys, key.equal) {
+		if !slices.ContainsFunc(g.keys, key.isSameKey) {
 			g.keys = append(g.keys, key)
 		}
-		return []groupingSet{{slices.IndexFunc(g.keys, key.equal)}}
+		return []groupingSet{{slices.IndexFunc(g.keys, key.isSameKey)}}
 	}
 	sets := []groupingSet{nil}
 	for i, part := range set.Content {
@@ -136,6 +136,23 @@ func (g *groupBy) sets(item *pg.Node) []groupingSet {
 		}
 	}
 	return sets
+}
+
+// isSameKey is like equal, but tells constants apart by where they are written. Only the one that is a key becomes null
+// in a subtotal.
+func (s *scalar) isSameKey(t *scalar) bool { return s.equal(t) && (!s.constant || s.at == t.at) }
+
+// asSelected returns the item of the select list, or else the key, that a constant names or repeats.
+func (g *groupBy) asSelected(s *scalar) *scalar {
+	var known []*scalar
+	for _, t := range g.targets {
+		known = append(known, t.value)
+	}
+	known = append(known, g.keys...)
+	if i := slices.IndexFunc(known, s.equal); i >= 0 && !slices.ContainsFunc(known, s.isSameKey) {
+		return known[i]
+	}
+	return s
 }
 
 // group aggregates rel. The function that it returns rewrites an expression over the input to one over the groups.
@@ -157,7 +174,7 @@ func (e *exprBinder) group(s *pg.SelectStmt, rel relation, targets []target) (re
 	groupable(at, keys)
 	above := func(v *scalar) *scalar {
 		v = v.rewrite(func(part *scalar) *scalar {
-			if i := slices.IndexFunc(g.keys, part.equal); i >= 0 && (!part.constant || part == g.keys[i]) {
+			if i := slices.IndexFunc(g.keys, part.isSameKey); i >= 0 && (!part.constant || len(sets) > 1 || part == g.keys[i]) {
 				return columnRef(keys[i], part.at)
 			}
 			return nil
@@ -208,7 +225,7 @@ func (g *groupBy) subtotals(a *aggregate, sets []groupingSet) relation {
 
 // keyIndex returns the key that an argument of GROUPING names.
 func (g *groupBy) keyIndex(arg *scalar) int {
-	i := slices.IndexFunc(g.keys, arg.equal)
+	i := slices.IndexFunc(g.keys, g.asSelected(arg).isSameKey)
 	if i < 0 {
 		fail(arg.at, "add it to GROUP BY", "an argument of GROUPING is not a key")
 	}

@@ -2,6 +2,7 @@ package sql
 
 import (
 	"regexp"
+	"regexp/syntax"
 	"slices"
 	"strings"
 
@@ -27,6 +28,9 @@ func (e *exprBinder) patternTest(n *pg.A_Expr, operator string) *scalar {
 
 // matchOperator binds ~, and ~~ which is LIKE. A ! before the operator negates it, and a * after it ignores case.
 func matchOperator(at offset, operator string, value, pattern, escape *scalar) *scalar {
+	if value.typ.native == "citext" && !strings.HasSuffix(operator, "*") {
+		operator += "*"
+	}
 	args := overload{params: "ttt"}.accept([]*scalar{value, pattern, escape}, false)
 	if args == nil {
 		mismatch(at, "matching a pattern", value, pattern)
@@ -83,6 +87,27 @@ func regexpFunction(at offset, name string, args []*scalar) *scalar {
 		return fromJSON(s, listOf(textType))
 	}
 	return s
+}
+
+// firstMatch is substring(text FROM pattern): the first group of the first match, or all of it if there is no group.
+func firstMatch(at offset, text, pattern *scalar) *scalar {
+	if pattern.op != opText {
+		refuse(pattern.at, "use regexp_extract(text, pattern, group)", "substring with a computed pattern")
+	}
+	re, err := syntax.Parse(pattern.literal, syntax.Perl)
+	if err != nil {
+		fail(pattern.at, "the syntax is that of RE2", "%v", err)
+	}
+	// regexp_extract cannot tell an empty group from one that took no part in the match, which must be null.
+	isFirst := func(part *syntax.Regexp) bool { return part.Cap == 1 }
+	if re.MaxCap() > 0 && !isFirst(re) && (re.Op != syntax.OpConcat || !slices.ContainsFunc(re.Sub, isFirst)) {
+		refuse(pattern.at, "write (?:…) for a group that is not the result, or use regexp_extract", "substring with an optional or repeated first group")
+	}
+	match := regexpFunction(at, "regexp_extract", []*scalar{text, pattern, intLiteral(int64(min(re.MaxCap(), 1)), at), textLiteral("s", at)})
+	if match == nil {
+		mismatch(at, "function substring", text, pattern)
+	}
+	return choose(regexpFunction(at, "regexp_matches", []*scalar{text, pattern, textLiteral("s", at)}), match, null(textType, at))
 }
 
 // like is LIKE or ILIKE. A literal pattern becomes the cheapest test that is equivalent.

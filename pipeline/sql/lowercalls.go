@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -47,8 +48,13 @@ func (l *lowerer) keepTopGroups(r *order, in stream) {
 	for d, ok := below.(*derive); ok && !slices.ContainsFunc(d.values, canFail); d, ok = below.(*derive) {
 		below = d.in
 	}
+	var keys []sortKey // rank_by has SQL's order for NaN.
+	for _, k := range r.keys {
+		keys = append(keys, sortKey{column: cmp.Or(k.standsFor, k.column), descending: k.descending})
+	}
+	keys = slices.Compact(keys)
 	a, ok := below.(*aggregate)
-	if !ok || r.limit == 0 || len(setOf(outputs(a)).among(sortColumns(r.keys))) < len(r.keys) {
+	if !ok || r.limit == 0 || len(setOf(outputs(a)).among(sortColumns(keys))) < len(keys) {
 		return
 	}
 	if slices.ContainsFunc(a.calls, func(c result) bool {
@@ -58,7 +64,7 @@ func (l *lowerer) keepTopGroups(r *order, in stream) {
 	}
 	for i, step := range slices.Backward(l.steps) {
 		if step.Kind == "aggregate" {
-			l.steps[i].Args = append(step.Args, list("rank_by", in.sortOrder(r.keys)), Arg{Key: "max_rank", Value: strconv.FormatInt(r.limit, 10)})
+			l.steps[i].Args = append(step.Args, list("rank_by", in.sortOrder(keys)), Arg{Key: "max_rank", Value: strconv.FormatInt(r.limit, 10)})
 			return
 		}
 	}

@@ -41,6 +41,11 @@ func typeOfShape(s plan.Shape, sampled bool) valueType {
 // typeOf returns the type of a field.
 func (t *Table) typeOf(f *plan.Field) valueType {
 	typ := typeOfField(f)
+	if t.SampledShape != nil {
+		if native, ok := strings.CutPrefix(t.SampledShape(f.Name), NativePrefix); ok && typ == textType {
+			return valueType{name: f.Type, native: native}
+		}
+	}
 	// A list of scalars, and a timestamp with a layout, have been inferred from the whole sample.
 	if t.SampledShape == nil || typ != jsonType && typ != zonedType || f.Stored+f.Layout != "" {
 		return typ
@@ -68,12 +73,46 @@ func (t valueType) element() valueType {
 
 // commonNestedType is commonType for nested values. It only allows differences that need no conversion.
 func commonNestedType(a, b valueType) (_ valueType, ok bool) {
+	if a.shape != b.shape && memberNames(a) != nil && memberNames(b) != nil {
+		return commonStruct(a, b)
+	}
 	if !a.isList() || !b.isList() {
 		a.sampled = a.sampled || b.sampled
 		return a, a.shape == b.shape
 	}
 	element, ok := commonType(a.element(), b.element())
 	return typeOfShape(shapeOf(listOf(element)), a.sampled || b.sampled), ok && (element.kind() != expr.Time || a.element() == b.element())
+}
+
+// commonStruct matches the members of two structs by name, and keeps the order of the first.
+func commonStruct(a, b valueType) (_ valueType, ok bool) {
+	shape, others, otherNames := shapeOf(a), shapeOf(b).Of, memberNames(b)
+	shape.Of = slices.Clone(shape.Of)
+	for i, m := range shape.Of {
+		k := slices.Index(otherNames, m.Name)
+		if k < 0 {
+			return a, false
+		}
+		// Members can differ in the same ways as the elements of lists.
+		list, ok := commonNestedType(listOf(typeOfShape(m, false)), listOf(typeOfShape(others[k], false)))
+		if !ok {
+			return a, false
+		}
+		shape.Of[i] = shapeOf(list.element())
+		shape.Of[i].Name = m.Name
+	}
+	return typeOfShape(shape, a.sampled || b.sampled), len(shape.Of) == len(others)
+}
+
+// rejectOtherMembers returns value, but rejects the rows in which a struct has a member that its type lacks.
+func rejectOtherMembers(whole, value *scalar) *scalar {
+	const template = `(((sql_list_has_all({0}, sql_json_keys({1})) ?? true) or fail("a struct has a member that the sampled rows lack; ` +
+		`list the members instead of .*, and read that one with ->>")) ? {2} : nil)`
+	var known []*scalar
+	for _, name := range memberNames(whole.typ) {
+		known = append(known, textLiteral(name, whole.at))
+	}
+	return keepType(call(whole.at, ".*", template, makeList(whole.at, known, textType), whole, value), value.typ)
 }
 
 // withPlanType converts the text of a JSON expression so that its column has exactly the given nested type.
@@ -281,7 +320,7 @@ func (e *exprBinder) makeStruct(f *pg.FuncCall) *scalar {
 // comparesAsJSON reports whether the engine can compare elements of a type. Equal timestamps, intervals and nested
 // values can have different texts.
 func comparesAsJSON(t valueType) bool {
-	return t.isNumber() || t == textType || t == boolType || t == dateType
+	return t.isNumber() || t == textType || t.native == "enum" || t.native == "uuid" || t == boolType || t == dateType
 }
 
 // listFunction binds the functions that compute with the elements of lists. It returns nil for any other call.
@@ -308,10 +347,13 @@ func listFunction(at offset, name string, args []*scalar) *scalar {
 
 // search calls a function that looks for a value in a list.
 func search(at offset, function string, list, value *scalar) *scalar {
+	if !list.typ.isList() {
+		refuse(at, castToList, "searching in %s", list.typ)
+	}
 	element := list.typ.element()
 	value = adapt(value, null(element, at))
 	typ, ok := commonType(element, value.typ)
-	if !ok || !list.typ.isList() || !comparesAsJSON(typ) {
+	if !ok || !comparesAsJSON(typ) {
 		refuse(at, "use EXISTS with unnest", "searching for %s in %s", value.typ, list.typ)
 	}
 	return callAll(at, function, []*scalar{list, toJSON(value)})

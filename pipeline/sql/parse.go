@@ -112,6 +112,8 @@ func respell(text string, tokens []*pg.ScanToken, params map[offset]string) stri
 		case w == "try_cast" && word(i+1) == "(":
 			params[t.Start] = tryCastWord
 			copy(out[t.Start:], "cast    ")
+		case isKeywordArgument(tokens, i):
+			copy(out[t.Start:], w) // listInsertions quotes it.
 		case w == "==":
 			copy(out[t.Start:], "= ")
 		case w == "all" && word(i-1) == "by":
@@ -125,17 +127,27 @@ func respell(text string, tokens []*pg.ScanToken, params map[offset]string) stri
 	return string(out)
 }
 
+// isKeywordArgument reports whether a token is a keyword that names an argument, as in table => 'orders'.
+func isKeywordArgument(tokens []*pg.ScanToken, i int) bool {
+	return tokens[i].KeywordKind != pg.KeywordKind_NO_KEYWORD && i+1 < len(tokens) &&
+		(tokens[i+1].Token == pg.Token_EQUALS_GREATER || tokens[i+1].Token == pg.Token_COLON_EQUALS)
+}
+
 // insertion is ASCII text that the parser needs at an offset of the query.
 type insertion struct {
 	at   offset
 	text string
 }
 
-// listInsertions turns DuckDB's [1, 2] into ARRAY[1, 2], and its f(x)[1] and f(x).a into (f(x))[1] and (f(x)).a.
+// listInsertions turns DuckDB's [1, 2] into ARRAY[1, 2], and its f(x)[1] and f(x).a into (f(x))[1] and (f(x)).a. It also
+// quotes the keywords that name arguments.
 func listInsertions(text string, tokens []*pg.ScanToken) (all []insertion) {
 	var open []*pg.ScanToken // the token before each open bracket
 	for i := 1; i+2 < len(tokens); i++ {
 		before, t := tokens[i-1], tokens[i]
+		if isKeywordArgument(tokens, i) {
+			all = append(all, insertion{t.Start, `"`}, insertion{t.End, `"`})
+		}
 		switch last := len(open) - 1; text[t.Start:t.End] {
 		case "(":
 			open = append(open, before)
@@ -159,7 +171,7 @@ func listInsertions(text string, tokens []*pg.ScanToken) (all []insertion) {
 // parseWith parses a text with some insertions. The positions in the tree, or in the error, refer to the text without them.
 func parseWith(text string, insertions []insertion) (*pg.ParseResult, error) {
 	if len(insertions) == 0 {
-		return pg.Parse(text)
+		return parseText(text)
 	}
 	var (
 		full    []byte
@@ -174,13 +186,70 @@ func parseWith(text string, insertions []insertion) (*pg.ParseResult, error) {
 		}
 	}
 	origins = append(origins, offset(len(text)))
-	tree, err := pg.Parse(string(full))
+	tree, err := parseText(string(full))
 	if e, ok := errors.AsType[*parser.Error](err); ok {
 		e.Cursorpos = 1 + utf8.RuneCountInString(text[:origins[errorOffset(string(full), e)]])
 	} else if err == nil {
 		relocate(tree.ProtoReflect(), origins)
 	}
 	return tree, err
+}
+
+// parseText is like pg.Parse, but finds the mistake in a subquery. The parser backs out of such a subquery, and blames
+// its start.
+func parseText(text string) (*pg.ParseResult, error) {
+	tree, err := pg.Parse(text)
+	e, ok := errors.AsType[*parser.Error](err)
+	if !ok {
+		return tree, err
+	}
+	start := subqueryAround(text, offset(errorOffset(text, e)))
+	if start == 0 {
+		return nil, err
+	}
+	// A valid subquery fails at its closing bracket, and parses without it.
+	rest := text[start:]
+	_, restErr := parseText(rest)
+	inner, ok := errors.AsType[*parser.Error](restErr)
+	if !ok {
+		return nil, err
+	}
+	at := errorOffset(rest, inner)
+	if _, cutErr := pg.Parse(rest[:at]); cutErr == nil && strings.HasPrefix(rest[at:], ")") {
+		return nil, err
+	}
+	if inner.Cursorpos += utf8.RuneCountInString(text[:start]); inner.Cursorpos < e.Cursorpos {
+		return nil, err
+	}
+	return nil, restErr
+}
+
+// subqueryAround returns the start of the innermost bracketed query that contains an offset, or 0.
+func subqueryAround(text string, at offset) offset {
+	scanned, err := pg.Scan(text)
+	if err != nil {
+		return 0
+	}
+	starts, brackets, previous := []offset{0}, []offset{0}, "" // The lists have an entry for each open bracket.
+	for _, t := range scanned.Tokens {
+		word, last := strings.ToLower(text[t.Start:t.End]), len(starts)-1
+		switch {
+		case t.Token == pg.Token_SQL_COMMENT || t.Token == pg.Token_C_COMMENT:
+			continue
+		case t.Start > at && previous != "(":
+			return starts[last]
+		case word == "(":
+			starts, brackets = append(starts, starts[last]), append(brackets[:last+1], t.End)
+		case word == ")":
+			starts = starts[:max(last, 1)]
+		case previous == "(" && (word == "select" || word == "with" || word == "values"):
+			starts[last] = t.Start
+		case word == "union" || word == "intersect" || word == "except":
+			starts[last] = brackets[last]
+		}
+		previous = word
+	}
+	return 0
 }
 
 func relocate(m protoreflect.Message, origins []offset) {
@@ -204,7 +273,10 @@ func checkTokens(text string, tokens []*pg.ScanToken) {
 	}
 	var open []bool // by bracket: whether it contains a query
 	queries := 0
-	for _, t := range tokens {
+	for k, t := range tokens {
+		if isKeywordArgument(tokens, k) {
+			continue
+		}
 		switch word := strings.ToLower(text[t.Start:t.End]); word {
 		case "(", "[", "case":
 			open = append(open, false)

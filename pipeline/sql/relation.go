@@ -101,6 +101,7 @@ type result struct {
 type sortKey struct {
 	column     *column
 	descending bool
+	standsFor  *column // the float column that this key was computed from, if any: see nanFirst
 }
 
 func where(in relation, conditions ...*scalar) relation {

@@ -66,13 +66,13 @@ func in(at offset, value *scalar, list []*scalar) *scalar {
 		// A set has neither SQL's rule for NaN, nor can it hold a fraction for an integer.
 		fits := element.typ.kind() == kind && kind != expr.JSON && kind != expr.Float || element.op == opNumber && (kind == expr.Float || kind == expr.Decimal)
 		if fits && element.constant && !element.nullable() {
-			constants = append(constants, shortLiteral(element, value))
+			constants = append(constants, shortLiteral(nativeOperand(at, "=", element, value), value))
 		} else {
 			tests = append(tests, compare(at, "=", value, element))
 		}
 	}
 	if len(constants) > 0 {
-		tests = append(tests, call(at, "IN", "({0} in ["+placeholders(1, len(constants))+"])", slices.Insert(constants, 0, value)...))
+		tests = append(tests, call(at, "IN", "({0} in ["+placeholders(1, len(constants))+"])", slices.Insert(constants, 0, nativeOperand(at, "=", value, constants[0]))...))
 	}
 	return or(tests...)
 }

@@ -21,6 +21,7 @@ type valueType struct {
 	// the first rows of a file.
 	shape   string
 	sampled bool
+	native  string // the database's type of a value that is carried as text
 }
 
 var (
@@ -63,6 +64,8 @@ func (t valueType) isNumber() bool {
 // String returns the type's name in SQL.
 func (t valueType) String() string {
 	switch {
+	case t.native != "":
+		return t.native + " (read as text)"
 	case t.date:
 		return "date"
 	case t.isList():
@@ -263,11 +266,18 @@ func (s *scalar) described(typ valueType) *scalar {
 }
 
 func mismatch(at offset, what string, args ...*scalar) {
-	types := make([]string, len(args))
+	types, hint := make([]string, len(args)), "convert a value with CAST"
 	for i, a := range args {
-		types[i] = a.typ.String()
+		switch types[i] = a.typ.String(); {
+		case a.typ.native != "":
+			hint = nativeHint(a.typ)
+		case a.typ == jsonType:
+			hint = "convert JSON with CAST, as in x::bigint, or x::bigint[] for an array"
+		case memberNames(a.typ) != nil || memberNames(a.typ.element()) != nil:
+			hint = "select a member, or build structs with the same members and types, as in struct_pack(a := s.a::text, b := NULL::bigint)"
+		}
 	}
-	fail(at, "convert a value with CAST", "%s is not defined for %s", what, strings.Join(types, " and "))
+	fail(at, hint, "%s is not defined for %s", what, strings.Join(types, " and "))
 }
 
 // with returns a copy of s with another operation.

@@ -123,7 +123,7 @@ func (b *binder) selectFrom(s *pg.SelectStmt, rel relation, e *exprBinder) query
 	if len(s.DistinctClause) > 0 && distinct == nil {
 		rel = &aggregate{in: rel, keys: groupable(at, setOf(columns).list), at: at}
 	}
-	rel, keys := sortKeys(rel, orderings)
+	rel, keys := sortKeys(rel, orderings, false)
 	if distinct != nil {
 		var on []*column
 		rel, on = compute(rel, mapAll(distinct, above)...)
@@ -177,6 +177,9 @@ func groupable(at offset, keys []*column) []*column {
 	if i := slices.IndexFunc(keys, func(c *column) bool { return c.typ.kind() == expr.JSON }); i >= 0 {
 		refuse(at, "use a member, as in x.name or x->>'name'", "grouping or sorting by the nested value %q", keys[i].hint)
 	}
+	for _, c := range keys {
+		checkNative(at, c.typ, canGroup)
+	}
 	return keys
 }
 
@@ -214,6 +217,11 @@ func (e *exprBinder) members(at offset, path []*pg.Node) (targets []target) {
 	}
 	if targets == nil {
 		fail(at, "put a table or a struct before .*", "a value of type %s has no known members", whole.typ)
+	}
+	// A query that groups by the members has listed those that it wants.
+	isPath := func(n *pg.Node) bool { return len(n.GetColumnRef().GetFields()) > 1 }
+	if whole.typ.sampled && !slices.ContainsFunc(e.stmt.GetGroupClause(), isPath) {
+		targets[0].value = rejectOtherMembers(whole, targets[0].value)
 	}
 	return targets
 }
@@ -292,17 +300,30 @@ func (e *exprBinder) distinctKeys(s *pg.SelectStmt, targets []target, orderings 
 	return nil
 }
 
-// sortKeys computes the columns by which the engine must sort.
-func sortKeys(rel relation, orderings []ordering) (relation, []sortKey) {
+// sortKeys computes the columns by which the engine must sort. If hasRange is true, the last one is the last value
+// itself, which a RANGE frame searches.
+func sortKeys(rel relation, orderings []ordering, hasRange bool) (relation, []sortKey) {
 	var (
 		values []*scalar
 		keys   []sortKey
 	)
 	for _, o := range orderings {
+		checkNative(o.value.at, o.value.typ, canSort)
 		if o.nullsFirst && o.value.nullable() {
 			values, keys = append(values, isNull(o.value)), append(keys, sortKey{descending: true})
 		}
-		values, keys = append(values, o.value), append(keys, sortKey{descending: o.descending})
+		if !o.hasNaNFirst() {
+			values, keys = append(values, o.value), append(keys, sortKey{descending: o.descending})
+			continue
+		}
+		var float []*column
+		rel, float = compute(rel, o.value)
+		value, key := columnRef(float[0], o.value.at), sortKey{descending: true, standsFor: float[0]}
+		if keys = append(keys, key, key); hasRange {
+			values = append(values, nanFlag(value), value)
+		} else {
+			values = append(values, nanFirst(value)...)
+		}
 	}
 	rel, columns := compute(rel, values...)
 	var distinct []sortKey
@@ -312,6 +333,18 @@ func sortKeys(rel relation, orderings []ordering) (relation, []sortKey) {
 		}
 	}
 	return rel, distinct
+}
+
+// hasNaNFirst reports whether the order differs from the engine's, which has NaN last in both directions.
+func (o ordering) hasNaNFirst() bool { return o.descending && o.value.typ.kind() == expr.Float }
+
+func nanFlag(s *scalar) *scalar { return call(s.at, "ORDER BY", "({0} != {0} ? 1 : 0)", s) }
+
+// nanFirst returns two keys whose descending order is that of a float in SQL. The flag comes second, because the engine
+// discards the rows beyond a limit by their first key.
+func nanFirst(s *scalar) []*scalar {
+	infinity := cast(s.at, textLiteral("inf", s.at), floatType)
+	return []*scalar{infallible(call(s.at, "ORDER BY", "({0} != {0} ? {1} : {0})", s, infinity)), nanFlag(s)}
 }
 
 // limited applies ORDER BY, LIMIT and OFFSET.

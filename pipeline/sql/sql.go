@@ -40,7 +40,8 @@ type Catalog interface {
 type Table struct {
 	Stream string // the value for from= and with=
 	Fields []plan.Field
-	// SampledShape returns the text of the plan.Shape that a field has in the first rows, or "". It may be nil.
+	// SampledShape returns the text of the plan.Shape that a field has in the first rows, or "". For text that
+	// stands for another type of a database, it returns NativePrefix and that type. It may be nil.
 	SampledShape func(field string) string
 	// Reopen returns another stream with the same rows, so that each use of the table can skip the rows and columns that
 	// it does not need. If it is nil, all uses read Stream.

@@ -119,3 +119,15 @@ func TestParallelQueriesThatNumberRows(t *testing.T) {
 		}
 	}
 }
+
+func TestTopGroupsHaveNaNFirstInSlicesAndTasks(t *testing.T) {
+	const query = "SELECT id FROM read('orders.csv') GROUP BY id ORDER BY sum(if(id = 2, 'nan'::double, -id)) DESC LIMIT 2"
+	cluster := &taskstest.Cluster{Workers: 2, TaskBytes: 64}
+	for annotations, options := range map[string][]local.Options{"": {{RunSlice: cluster.RunSlice}}, "@parallel(2)": nil} {
+		r := compileWithData(t, queryStep(annotations, query)+rowsSink+deadLetters)
+		runPipeline(t, r, options...)
+		if got, want := outputOf(t, r, "rows.csv"), "id\n2\n1\n"; got != want {
+			t.Errorf("%q: got %q, want %q", annotations, got, want)
+		}
+	}
+}

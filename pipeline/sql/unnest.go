@@ -45,7 +45,7 @@ func (x *expansion) add(list *scalar) *column {
 		list = null(listOf(intType), list.at)
 	}
 	if !list.typ.isList() && list.typ != jsonType {
-		fail(list.at, "pass a list; select the members of a struct with name.*", "unnest is not defined for %s", list.typ)
+		fail(list.at, "pass a list, such as x::json::bigint[] for an array in text; select the members of a struct with name.*", "unnest is not defined for %s", list.typ)
 	}
 	if i := slices.IndexFunc(x.lists, list.equal); i >= 0 {
 		return x.elements[i]

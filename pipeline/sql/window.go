@@ -52,7 +52,8 @@ func (w *windows) apply(rel relation, above func(*scalar) *scalar) relation {
 		for i := range orderings {
 			orderings[i].value = above(orderings[i].value)
 		}
-		rel, node.order = sortKeys(rel, orderings)
+		hasRange := slices.ContainsFunc(spec.calls, func(c result) bool { return strings.Contains(c.function, "range=") })
+		rel, node.order = sortKeys(rel, orderings, hasRange)
 		for _, c := range node.calls {
 			for i, arg := range c.args {
 				if c.args[i] = above(arg); !c.args[i].constant {

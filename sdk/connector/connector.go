@@ -150,6 +150,9 @@ type Column struct {
 	Layout string `json:"layout,omitempty"`
 	// Guessed is true if Type was inferred from the column's current values, so future values may not fit it.
 	Guessed bool `json:"guessed,omitempty"`
+	// Native names the type of a column that may be delivered as a string, but does not compare like one. It is "enum",
+	// "array", or PostgreSQL's name for the type, such as "numeric". SQL queries do not order unknown types.
+	Native string `json:"native,omitempty"`
 }
 
 // Facts holds the properties and capabilities of an endpoint, as returned by Connector.Plan.

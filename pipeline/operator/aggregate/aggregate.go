@@ -42,6 +42,7 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 	if g.order, err = operator.SortKeys(g.fields, s.Block.Step.RankBy); err != nil {
 		return nil, err
 	}
+	g.rankNaNFirst()
 	var op operator.Operator = g
 	if s.Block.Step.Timed != nil {
 		if op, err = newTimedAggregate(g, calls); err != nil {

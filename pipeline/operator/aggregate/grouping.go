@@ -33,10 +33,11 @@ type Grouping struct {
 	outputs        []output // nil for an unused column
 	checkpointed   bool     // saved tables go into checkpoints, which have no columns for the wraps of sums
 
-	fields    []plan.Field      // of the keys and the results of the calls
-	formulas  *operator.Compute // computes the step's output from fields; nil if they are the same
-	order     []vector.SortKey  // the outputs that the results are sorted by before their positions
-	hasLevels bool              // the last key and the last output are the level of a subtotal
+	fields       []plan.Field      // of the keys and the results of the calls
+	formulas     *operator.Compute // computes the step's output from fields; nil if they are the same
+	order        []vector.SortKey  // the outputs that the results are sorted by before their positions
+	rankedFloats []int             // see rankNaNFirst
+	hasLevels    bool              // the last key and the last output are the level of a subtotal
 
 	emptyInputRow *vector.Batch // emitted if there are no groups; may be nil
 	hasGroups     atomic.Bool
@@ -323,9 +324,10 @@ func (g *Grouping) finish(t *groupTable, w *spill.SortWriter) error {
 	}
 	const chunkRows = 4096 // A sorter with a limit learns from the first rows which others it can discard.
 	var chunk vector.Batch
+	add := g.withRanks(w.Add)
 	for from := 0; from < rows.Len && err == nil; from += chunkRows {
 		chunk.Slice(rows, from, min(from+chunkRows, rows.Len))
-		err = w.Add(&chunk)
+		err = add(&chunk)
 	}
 	return err
 }
@@ -358,7 +360,7 @@ func (g *Grouping) Drain(ctx context.Context, _ bool) (operator.Results, error) 
 		g.Note(g.Block.Name, "the step received no rows, so it emits none; with @nulls(sql) it emits one row with a count of 0")
 	}
 	if g.emptyInputRow != nil && !g.hasGroups.Load() {
-		if err := g.results.Writer().Add(g.emptyInputRow); err != nil {
+		if err := g.withRanks(g.results.Writer().Add)(g.emptyInputRow); err != nil {
 			return nil, err
 		}
 	}

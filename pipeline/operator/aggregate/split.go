@@ -52,7 +52,7 @@ func (g *Grouping) ExportMerged(sink operator.Sink) []vector.SortKey {
 }
 
 // ImportMerged implements operator.Merger.
-func (g *Grouping) ImportMerged() operator.Sink { return g.results.Writer().Add }
+func (g *Grouping) ImportMerged() operator.Sink { return g.withRanks(g.results.Writer().Add) }
 
 // Tally implements operator.Tallier. It counts the rows that are in no column of a pivot.
 func (g *Grouping) Tally() int64 { return g.unpivotedRows.Load() }

@@ -1,0 +1,77 @@
+package sql
+
+import "github.com/runink/runink/pipeline/expr"
+
+// A connector delivers the types that the engine lacks as text. A query may use that text only where the result is the
+// database's, or after a cast.
+
+// NativePrefix marks a connector.Column.Native in the result of Table.SampledShape.
+const NativePrefix = "native:"
+
+// ability is what the text of a database's type is good for. Each includes those before it.
+type ability int
+
+const (
+	canGroup ability = iota + 1 // equal values have equal texts
+	canSort                     // the texts have the order of the values
+)
+
+var nativeAbilities = map[string]ability{
+	"uuid": canSort, "bpchar": canSort, "time": canSort, "bytea": canSort, "macaddr": canSort, "bit": canSort, "varbit": canSort,
+	"enum": canGroup, "inet": canGroup, "cidr": canGroup,
+}
+
+const castToList = "cast an array to a list, as in x::json::bigint[] or x::json::text[]"
+
+func nativeHint(t valueType) string {
+	switch t.native {
+	case "numeric", "money":
+		return "cast it, as in x::decimal(38, 2) or x::double"
+	case "citext":
+		return "write lower(x), or x::text to respect case"
+	case "array":
+		return castToList
+	}
+	return "write x::text to use its text, or convert it in the database with the source's query option"
+}
+
+func checkNative(at offset, t valueType, needed ability) {
+	if t.native != "" && nativeAbilities[t.native] < needed {
+		refuse(at, nativeHint(t), "%s values of type %s", map[ability]string{canGroup: "comparing or grouping", canSort: "ordering"}[needed], t)
+	}
+}
+
+// unpadded removes the spaces that fill a char(n).
+func unpadded(s *scalar) *scalar {
+	if s.typ.native != "bpchar" {
+		return s
+	}
+	return trimSpaces(s)
+}
+
+func trimSpaces(s *scalar) *scalar { return call(s.at, "char(n)", `sql_rtrim({0}, " ")`, s) }
+
+// nativeOperand returns s in the form in which it is compared with other.
+func nativeOperand(at offset, operator string, s, other *scalar) *scalar {
+	if operator != "=" && operator != "<>" {
+		checkNative(at, s.typ, canSort)
+	}
+	checkNative(at, s.typ, canGroup)
+	switch native := other.typ.native; {
+	case native == "" || native == s.typ.native || native == "enum" || s.typ.kind() != expr.String:
+	case native == "bpchar":
+		return trimSpaces(s)
+	case native == "uuid":
+		if s.constant {
+			return canonicalUUID(s)
+		}
+	default: // A value has several spellings, such as 10:00 and 10:00:00.
+		refuse(at, nativeHint(other.typ), "comparing %s with %s", other.typ, s.typ)
+	}
+	return unpadded(s)
+}
+
+func canonicalUUID(s *scalar) *scalar {
+	digits := call(s.at, "a UUID", `sql_translate(lower({0}), {1}, "")`, s, textLiteral("{-}", s.at))
+	return regexpFunction(s.at, "regexp_replace", []*scalar{digits, textLiteral("^(.{8})(.{4})(.{4})(.{4})", s.at), textLiteral(`\1-\2-\3-\4-`, s.at)})
+}
