@@ -15,11 +15,11 @@ import (
 // usageProblem returns the reason why the command line's flags or arguments are invalid, or "" if they are valid. It
 // does not run the command.
 func usageProblem(line string) string {
-	for _, shellSyntax := range []string{" #", "| ", "< ", " > "} {
-		line, _, _ = strings.Cut(line, shellSyntax)
-	}
 	var args []string
-	for _, a := range regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`).FindAllString(line, -1) {
+	for _, a := range regexp.MustCompile(`'[^']*'|"[^"]*"|(?:\$\([^)]*\)|\S)+`).FindAllString(line, -1) {
+		if a[0] == '#' || strings.Trim(a, "|<>") == "" { // The rest is for the shell.
+			break
+		}
 		args = append(args, strings.Trim(a, `'"`))
 	}
 	c, rest, err := newRootCmd().Find(args)

@@ -161,7 +161,7 @@ func TestLikelyMistakesInExpressions(t *testing.T) {
 		{"no date in quotes", "in.csv", days, "", x("day >= '1.1.2024'"), "", "write it as 2024-01-31"},
 		{"days", "in.csv", days, "", x("day + duration('1d12h')"), `{"x":"2024-02-01T12:00:00Z"}`, ""},
 		{"escapes of a pattern", "in.csv", "s\na1.2\n", "", x(`replacePattern(s, '\\D', '') + replacePattern(s, '\\\\d\\.', '')`), `{"x":"12a2"}`, ""},
-		{"an expression as a key", "in.csv", days, "", steps(`"aggregate", key=["year(day)"], n="count()"`), "", `@step("derive"`},
+		{"an expression as a key", "in.csv", days, "", steps(`"aggregate", key=["year(day)"], n="count()"`), "", `key=["NAME = year(day)"]`},
 		{"other letter case in a pivot", "in.csv", "k,q,n\na,Q1,1\na,q1,2\na,,4\n", "", steps(`"pivot", key=[k], column=q, values=[q1], value="sum(n)"`), `{"k":"a","q1":2}`, "2 of the rows were not counted in any column"},
 	})
 }

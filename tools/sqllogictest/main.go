@@ -51,18 +51,44 @@ type runner struct {
 	reasons map[string]int
 }
 
+const usage = `Runs the queries in .test files, and counts the right, refused and wrong answers.
+
+Examples:
+  sqllogictest -sqlite -every 10 sqllogictest/test
+  sqllogictest -v duckdb/test/sql/join duckdb/test/sql/cte
+
+Flags:
+`
+
+// parseFlags returns the runner and the paths to run. It prints the help and any mistake to messages.
+func parseFlags(args []string, messages io.Writer) (*runner, []string, error) {
+	r, flags := &runner{out: os.Stdout}, flag.NewFlagSet("sqllogictest", flag.ContinueOnError)
+	flags.SetOutput(messages)
+	flags.StringVar(&r.root, "root", ".", "the root of the repository")
+	flags.BoolVar(&r.sqlite, "sqlite", false, "the files are SQLite's, in which / divides integers")
+	flags.BoolVar(&r.verbose, "v", false, "print the refused and the accepted queries too")
+	flags.IntVar(&r.every, "every", 1, "run only every `n`th query")
+	flags.DurationVar(&r.timeout, "timeout", time.Minute, "the time limit for one query")
+	flags.Usage = func() {
+		fmt.Fprint(messages, usage)
+		flags.PrintDefaults()
+	}
+	err := flags.Parse(args)
+	if err == nil && (flags.NArg() == 0 || r.every < 1) {
+		err = errors.New("specify at least one path, and a positive -every")
+		fmt.Fprintln(messages, err)
+	}
+	return r, flags.Args(), err
+}
+
 func main() {
-	r := &runner{out: os.Stdout}
-	flag.StringVar(&r.root, "root", ".", "the root of the repository")
-	flag.BoolVar(&r.sqlite, "sqlite", false, "the files are SQLite's, in which / divides integers")
-	flag.BoolVar(&r.verbose, "v", false, "print the refused and the accepted queries too")
-	flag.IntVar(&r.every, "every", 1, "run only every `n`th query")
-	flag.DurationVar(&r.timeout, "timeout", time.Minute, "the time limit for one query")
-	if flag.Parse(); flag.NArg() == 0 || r.every < 1 {
-		flag.Usage()
+	r, paths, err := parseFlags(os.Args[1:], os.Stderr)
+	if errors.Is(err, flag.ErrHelp) {
+		return
+	} else if err != nil {
 		os.Exit(2)
 	}
-	if err := r.run(context.Background(), flag.Args()); err != nil {
+	if err := r.run(context.Background(), paths); err != nil {
 		fmt.Fprintln(os.Stderr, "sqllogictest:", err)
 		os.Exit(1)
 	}
