@@ -68,6 +68,9 @@ func (o *optimizer) pushInto(r relation, conditions []*scalar) relation {
 		w.limitRank(above)
 		return where(&w, above...)
 	case *order:
+		if d := o.deriveAfterLimit(r); d != nil {
+			return o.pushInto(d, conditions)
+		}
 		below, above := partition(conditions, func(*scalar) bool { return r.limit == 0 })
 		sorted := *r
 		sorted.in = o.pushDown(r.in, below)
@@ -87,6 +90,36 @@ func (o *optimizer) pushInto(r relation, conditions []*scalar) relation {
 		return o.pushIntoFixedJoin(j, conditions)
 	}
 	return where(r, cheapestFirst(withoutDuplicates(conditions))...)
+}
+
+// deriveAfterLimit moves the values that can fail above a limit that does not sort by them, so that the rows beyond the
+// limit are not rejected. It returns nil if there are none.
+func (o *optimizer) deriveAfterLimit(r *order) *derive {
+	if r.limit == 0 {
+		return nil
+	}
+	limited, read := *r, setOf(sortColumns(r.keys))
+	late := &derive{in: &limited}
+	for in := &limited.in; o.shared[*in] == nil; {
+		d, ok := (*in).(*derive)
+		if !ok {
+			break
+		}
+		early := &derive{in: d.in}
+		for i, c := range d.columns {
+			to := early
+			if d.values[i].canFail && !read.has[c] {
+				to = late
+			}
+			to.columns, to.values = append(to.columns, c), append(to.values, d.values[i])
+		}
+		read.add(columnsOf(d.values...)...)
+		*in, in = early, &early.in
+	}
+	if len(late.columns) == 0 {
+		return nil
+	}
+	return late
 }
 
 // original is the function for rewrite that replaces the columns that d merely copies.

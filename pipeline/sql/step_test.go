@@ -71,9 +71,12 @@ func TestQueriesOverSmallFiles(t *testing.T) {
 	const ofFirst = " FROM read('in.csv') b WHERE b.id = a.id) AS n FROM read('in.csv') a WHERE id = 1"
 	for query, want := range map[string]string{
 		// The second row's text is never selected, so it must not be converted.
-		"SELECT (SELECT CAST(v AS integer)" + ofFirst:      "n\n7\n",
-		"SELECT (SELECT max(CAST(v AS integer))" + ofFirst: "n\n7\n",
-		"SELECT 7 IN (SELECT CAST(v AS integer)" + ofFirst: "n\ntrue\n",
+		"SELECT (SELECT CAST(v AS integer)" + ofFirst:                                               "n\n7\n",
+		"SELECT (SELECT max(CAST(v AS integer))" + ofFirst:                                          "n\n7\n",
+		"SELECT 7 IN (SELECT CAST(v AS integer)" + ofFirst:                                          "n\ntrue\n",
+		"SELECT v::int AS n FROM read('in.csv') LIMIT 1":                                            "n\n7\n",
+		"SELECT v::int AS n FROM read('in.csv') ORDER BY -id DESC LIMIT 1":                          "n\n7\n",
+		"SELECT n + 1 AS n FROM (SELECT id, v::int AS n FROM read('in.csv')) t ORDER BY id LIMIT 1": "n\n8\n",
 
 		"SELECT * FROM read('parts') WHERE k = 2":                 "id,k\n20,2\n",
 		"SELECT sum(k) AS n FROM read('parts/*/*.csv')":           "n\n3\n",
