@@ -128,7 +128,7 @@ func newSQLSession(c *cobra.Command, f sqlFlags) (*sqlSession, error) {
 	case len(f.outKeys) > 0 && f.out == "" && f.format == "":
 		return nil, badUsage(c, "--out-key requires --out or --format")
 	}
-	s := &sqlSession{flags: f, params: map[string]string{}}
+	s := &sqlSession{flags: f, params: map[string]string{}, base: compile.Query{Decimals: map[string]string{}}}
 	var dirErr, tablesErr, keysErr, secretsErr error
 	s.workDir, dirErr = os.Getwd()
 	s.tables, tablesErr = parsePairs("--table", f.tables)
@@ -149,12 +149,15 @@ func (s *sqlSession) parseParams() error {
 	}
 	for _, key := range slices.Sorted(maps.Keys(pairs)) {
 		name, typ, _ := strings.Cut(key, ":")
-		p := plan.Param{Name: name, Type: cmp.Or(typ, paramTypeOf(pairs[key])), Default: pairs[key]}
+		p := plan.Param{Name: name, Type: cmp.Or(typ, paramTypeOf(name, pairs[key])), Default: pairs[key]}
 		if _, repeated := s.params[name]; repeated || !graph.IsIdent(name) {
 			return errs.E(errs.Invalid, opSQL, "the name %q is invalid or specified twice", name).WithField("--param").WithHint("use letters, digits and _, and do not start with a digit")
 		}
 		if err := oneOf("--param "+name, p.Type, rule.ParamTypes...); err != nil {
 			return err
+		}
+		if typ == "" && p.Type == "float" && !strings.ContainsAny(p.Default, "eE") { // The same literal is exact.
+			s.base.Decimals[name] = p.Default
 		}
 		s.base.Params, s.params[name] = append(s.base.Params, p), p.Default
 	}
@@ -163,18 +166,16 @@ func (s *sqlSession) parseParams() error {
 }
 
 // paramTypeOf returns the type of a parameter that declares none. JSON's syntax decides, so that 007 and +1 are text.
-func paramTypeOf(value string) string {
-	typ := "int"
-	switch {
-	case value == "true", value == "false":
-		typ = "bool"
-	case strings.Contains(value, "."):
-		typ = "float"
+func paramTypeOf(name, value string) string {
+	if name == plan.RunStarted {
+		return "time"
 	}
-	if _, err := rule.Param(typ, value); err != nil || !json.Valid([]byte(value)) {
-		return "string"
+	for _, typ := range []string{"int", "float", "bool"} {
+		if _, err := rule.Param(typ, value); err == nil && json.Valid([]byte(value)) {
+			return typ
+		}
 	}
-	return typ
+	return "string"
 }
 
 // newQuery returns a query without text. It lists the directory each time, because files can appear during a session.

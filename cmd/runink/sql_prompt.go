@@ -27,13 +27,17 @@ import (
 
 const promptHelp = "End a statement with a semicolon. Tab completes, Ctrl-C cancels, and Ctrl-D exits."
 
+// maxTypedLine is the line length at which package term silently drops typed characters.
+const maxTypedLine = 4096
+
 // sqlPrompt reads statements from a terminal.
 type sqlPrompt struct {
-	session  *sqlSession
-	fd       int
-	keys     *promptKeys
-	terminal *term.Terminal
-	pending  string // the lines that have been entered but not run
+	session   *sqlSession
+	fd        int
+	keys      *promptKeys
+	terminal  *term.Terminal
+	pending   string // the lines that have been entered but not run
+	truncated bool   // pending or the current line has lost characters
 }
 
 // prompt runs statements from a terminal until the user exits. The prompt itself goes to standard error, so that the
@@ -55,6 +59,10 @@ func (s *sqlSession) prompt(c *cobra.Command, tty *os.File) error {
 	p.terminal.History = history
 	p.terminal.AutoCompleteCallback = func(line string, pos int, key rune) (string, int, bool) {
 		if key != '\t' {
+			if key >= ' ' && utf8.ValidRune(key) && !p.truncated && utf8.RuneCountInString(line) == maxTypedLine {
+				p.truncated = true
+				fmt.Fprintf(p.terminal, "The line is longer than %d characters, so the statement will not run. Press Ctrl-C, then use shorter lines or --file.\n", maxTypedLine)
+			}
 			return "", 0, false
 		}
 		head := p.complete(ctx, line, pos)
@@ -119,7 +127,9 @@ func (p *sqlPrompt) readStatement() (_ string, err error) {
 		case err != nil && !errors.Is(err, term.ErrPasteIndicator):
 			return "", err
 		case p.keys.discard:
-			p.pending, p.keys.discard = "", false
+			p.pending, p.keys.discard, p.truncated = "", false, false
+		case p.truncated: // A quote or a semicolon may be lost, so the end of the statement is unknown.
+			fmt.Fprintln(p.terminal, "Input is ignored after a line that is too long. Press Ctrl-C to continue.")
 		case command == "exit", command == "quit", command == `\q`:
 			return "", io.EOF
 		case command == "help":

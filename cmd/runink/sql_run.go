@@ -95,9 +95,24 @@ func inTermsOfSQL(err error) error {
 		e.Place = ""
 	}
 	if strings.Contains(e.Hint, "@dlq") {
-		e.Hint = "exclude such rows with WHERE, CASE or TRY_CAST; to collect them instead, print the pipeline with --dsl, and replace its on_error=fail with a @dlq"
+		e.Hint = remedyInSQL(err.Error()) + "; to collect the rejected rows instead, print the pipeline with --dsl, and replace its on_error=fail with a @dlq"
 	}
 	return err
+}
+
+// remedyInSQL says how to avoid a rejected row. It examines the message, because a cluster reports only text.
+func remedyInSQL(message string) string {
+	_, reason, _ := strings.Cut(message, "reject row: ")
+	reason, _, _ = strings.Cut(reason, ":")
+	switch kind, column, _ := strings.Cut(reason, " "); {
+	case kind == "decode" && column != "":
+		return fmt.Sprintf("declare a type that holds every value, as in read(…, types => ARRAY['%[1]s=float64']) or '%[1]s=string'", column)
+	case kind == "decode":
+		return "correct the file, or the options of read(…)"
+	case kind == "encode":
+		return "cast the column to TEXT; for NaN or infinity, you can also write Parquet, or select CASE WHEN isfinite(x) THEN x END"
+	}
+	return "exclude such rows with WHERE, CASE or TRY_CAST"
 }
 
 // chooseSink sets the query's sink. A preview uses a columnar format, which keeps nulls, types and infinite floats.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/tools/testenv"
 )
 
@@ -45,6 +46,63 @@ func TestSQLCommand(t *testing.T) {
 		stdout, stderr, status := runink(t, "", append([]string{"sql"}, tt.args...)...)
 		if stdout != tt.stdout || !strings.Contains(stderr, tt.problem) || (status == 0) != (tt.problem == "") {
 			t.Errorf("%q: got %q, %q and status %d; want %q and %q", tt.args, stdout, stderr, status, tt.stdout, tt.problem)
+		}
+	}
+}
+
+func TestSQLKeepsValuesOrSaysWhyNot(t *testing.T) {
+	t.Chdir(t.TempDir())
+	saveByRename(t, "days.csv", "d,t\n2024-01-02,2024-01-02 10:00:00\n")
+	saveByRename(t, "uneven.csv", "a,b,c\n2024-01-01 9:00:00,2024/9/1,2024-9-1\n2024-01-01 10:00:00,2024/10/1,2024-10-01\n")
+	saveByRename(t, "nan.csv", "a,b,c\n1.5,1,nan\nNaN,NaN,2.5\n")
+	saveByRename(t, "ragged.csv", "a,b\n1,2\n3,4\n5,6,7\n")
+	mustRunCommand(t, "sql", `SELECT v, ARRAY[v] AS l FROM (SELECT struct_pack(x := 1) AS v) s`, "--out", "parts/1.parquet")
+	mustRunCommand(t, "sql", `SELECT v, ARRAY[v] AS l FROM (SELECT struct_pack("X" := 2) AS v) s`, "--out", "parts/2.parquet")
+	for _, tt := range []struct{ query, flags, value, message string }{
+		{"0.2 + ${p} = 0.3", "-p p=0.1", "true", ""},
+		{"0.2 + ${p} = 0.3", "-p p:float=0.1", "false", ""},
+		{"${p}::decimal(30,2)", "-p p=-1234567890123456.78", "-1234567890123456.78", ""},
+		{"${p} + 1", "-p p=12345678901234567890", "12345678901234567891", ""},
+		{"${p} = 1000", "-p p=1e3", "true", ""},
+		{"${p}", "-p p=0.1 --dsl", "", "p:string=0.1"},
+		{"count(*) FROM days WHERE d = ${p}", "-p p=2024-01-02", "1", ""},
+		{"t BETWEEN ${p} AND '2025-01-01' FROM days", "-p p=2024-01-02", "true", ""},
+		{"d IN (${p}, '2025-01-01') AND coalesce(${p}, d) = d FROM days", "-p p=2024-01-02", "true", ""},
+		{"d = ${p} FROM days", "-p p=soon", "", "soon"},
+		{"year(now())", "-p run_started=2020-05-01T00:00:00Z", "2020", ""},
+		{"1 LIMIT ${n}", "-p n=1", "", "row_number()"},
+		{"v.x FROM parts", "", "", "ambiguous"},
+		{"v['X'] FROM parts", "", "", "ambiguous"},
+		{"l[1].x FROM parts", "", "", "ambiguous"},
+		{"sum(coalesce(v->>'x', v->>'X')::int) FROM parts", "", "3", ""},
+		{"hour(max(strptime(a, '%Y-%m-%d %H:%M:%S'))) FROM uneven", "", "10", `"2024-01-01 9:00:00", compare`},
+		{"count(b) FROM uneven", "", "2", `"2024/9/1", compare`},
+		{"count(c) FROM uneven", "", "2", `"2024-9-1", compare`},
+		{"count(a) FROM nan", "", "1", `NaN in column "a"`},
+		{"count(b) FROM nan", "", "1", `NaN in column "b"`},
+		{"count(c) FROM nan", "", "1", `nan in column "c"`},
+		{"count(a::double) FROM read('nan.csv', types => ARRAY['a=string', 'b=string', 'c=string'])", "", "2", ""},
+		{`count(a) FROM read('nan.csv', "null" => ARRAY['NaN', 'nan'])`, "", "1", ""},
+		{"a FROM read('nan.csv', types => ARRAY['a=int64'])", "", "", "types => ARRAY['a=float64']"},
+		{"a FROM ragged", "", "", "correct the file"},
+		{"'nan'::double", "--out bad.csv", "", "isfinite(x)"},
+		{"'inf'::double", "--out bad.jsonl", "", "isfinite(x)"},
+		{"'nan'::double::text", "--format csv", "nan", ""},
+		{"b::int FROM uneven", "", "", "TRY_CAST"},
+	} {
+		var stdout, stderr strings.Builder
+		args := append([]string{"sql", "SELECT " + tt.query}, strings.Fields(tt.flags)...)
+		root := rootCmdFor(args)
+		root.SetArgs(args)
+		root.SetOut(&stdout)
+		root.SetErr(&stderr)
+		err := root.ExecuteContext(t.Context())
+		if err != nil {
+			errs.Print(&stderr, err, "runink sql") // includes the hint
+		}
+		_, value, _ := strings.Cut(strings.TrimSpace(stdout.String()), "\n")
+		if value != tt.value || (err == nil) != (value != "") || !strings.Contains(stderr.String(), tt.message) || tt.message == "" && stderr.Len() > 0 {
+			t.Errorf("%s %s: got %q and %q; want %q and %q", tt.query, tt.flags, value, stderr.String(), tt.value, tt.message)
 		}
 	}
 }

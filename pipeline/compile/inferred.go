@@ -134,6 +134,9 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 		return fail("its file is not valid UTF-8", "if it was saved by a Windows program, add encoding=%q to @source", t.ReadOptions.Encoding)
 	}
 	s.applyAlternatives(b, t)
+	if s.hasQuery {
+		t.AddQueryWarnings()
+	}
 	for _, n := range t.Notes {
 		if n.Warning {
 			s.Diags.Add(lang.CodeContract, pos, width, "source %q: %s", b.Name, n.Text).Warn()

@@ -237,5 +237,13 @@ func (x *expansion) DeclareStart(at int) bool {
 	return x.s.Stream == nil && params.Find(plan.RunStarted).Type == "time"
 }
 
+// DecimalParam implements sql.Session.
+func (x *expansion) DecimalParam(name string) string {
+	if x.s.query == nil {
+		return ""
+	}
+	return x.s.query.Decimals[name]
+}
+
 // DividesIntegers implements sql.Session.
 func (x *expansion) DividesIntegers() bool { return x.s.query != nil && x.s.query.IntegerDivision }

@@ -68,7 +68,9 @@ type notation struct {
 	widths                 uint32 // bit n is set if some digit-only value has length n
 	shortClocks            int    // count of values like 9:05
 	unevenShortClock       string
-	lists, nonLists        bool // whether the JSON values include lists, and whether they include non-lists
+	dates                  int    // count of values that start with a date
+	unevenDate             string // an example that lacks a leading zero
+	lists, nonLists        bool   // whether the JSON values include lists, and whether they include non-lists
 	nullElements           bool
 	listPaths              map[string]bool // see Table.ListPaths; true if some element is a string
 	nested                 int             // count of lists and objects so far
@@ -84,6 +86,9 @@ func (s *notation) add(b []byte) {
 	}
 	if s.values++; s.part.typ == "" || s.part.typ == dateText {
 		s.part.widen(typeOfText(b))
+	}
+	if s.dates == s.values-1 {
+		s.addDate(b)
 	}
 	leadingDigits := 0
 	for leadingDigits < len(b) && b[leadingDigits]-'0' <= 9 {
@@ -185,6 +190,7 @@ func (s *notation) addListPaths(raw []byte, path string) {
 // merge adds the statistics from another file.
 func (s *notation) merge(o *notation) {
 	s.part.merge(&o.part)
+	s.dates, s.unevenDate = s.dates+o.dates, cmp.Or(s.unevenDate, o.unevenDate)
 	if s.fractions == nil {
 		s.fractions = map[string]bool{}
 	}

@@ -56,13 +56,16 @@ func shortLiteral(s, other *scalar) *scalar {
 	return constant("("+strconv.FormatFloat(v, 'e', -1, 64)+")", other.typ, s.at)
 }
 
-// adapt gives NULL, an empty list or a string literal the type of the value that it is used with.
+// adapt gives NULL, an empty list or a string literal the type of the value that it is used with. A text parameter
+// adapts only to a date or a timestamp.
 func adapt(s, other *scalar) *scalar {
 	switch {
 	case s.typ.name == "":
 		return null(other.typ.orInt(), s.at)
 	case isEmptyList(s) && other.typ.isList():
 		return makeList(s.at, nil, other.typ.element())
+	case isTextParam(s) && other.typ.kind() == expr.Time:
+		return cast(s.at, s, other.typ)
 	case s.op != opText || other.typ.name == "":
 		return s
 	case other.typ.isNumber() && notFinite.MatchString(s.literal):
@@ -76,7 +79,7 @@ func adapt(s, other *scalar) *scalar {
 // unify converts values to their common type.
 func unify(at offset, what string, list ...*scalar) ([]*scalar, valueType) {
 	list = slices.Clone(list)
-	if i := slices.IndexFunc(list, func(s *scalar) bool { return s.typ.name != "" && s.op != opText && !isEmptyList(s) }); i >= 0 {
+	if i := slices.IndexFunc(list, func(s *scalar) bool { return s.typ.name != "" && s.op != opText && !isTextParam(s) && !isEmptyList(s) }); i >= 0 {
 		for k, s := range list {
 			list[k] = adapt(s, list[i])
 		}

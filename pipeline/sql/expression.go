@@ -19,6 +19,8 @@ type Session interface {
 	// DeclareStart adds the parameter plan.RunStarted, which the query uses at an offset. It returns false for a stream,
 	// in which a fixed time would mislead, and if a parameter of another type has the name.
 	DeclareStart(at int) bool
+	// DecimalParam returns the digits of a parameter that is a decimal constant, or "".
+	DecimalParam(name string) string
 }
 
 // exprBinder binds the expressions of one clause.
@@ -149,6 +151,9 @@ func (e *exprBinder) param(at offset) *scalar {
 	if !ok {
 		refuse(at, "write ${name}, and declare the parameter with @param", "a numbered parameter")
 	}
+	if s, ok := e.catalog.(Session); ok && s.DecimalParam(name) != "" {
+		return numberLiteral(s.DecimalParam(name), at)
+	}
 	var known []string
 	for _, p := range e.catalog.Params() {
 		if known = append(known, p.Name); p.Name == name {
@@ -158,6 +163,10 @@ func (e *exprBinder) param(at offset) *scalar {
 	}
 	fail(at, suggest(name, "parameters", known), "unknown parameter %q", name)
 	return nil
+}
+
+func isTextParam(s *scalar) bool {
+	return s.typ.kind() == expr.String && strings.HasPrefix(s.template, "${")
 }
 
 func negatedIf(negate bool, s *scalar) *scalar {

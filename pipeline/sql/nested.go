@@ -182,6 +182,12 @@ func member(at offset, s *scalar, name string) *scalar {
 	}
 	shape := shapeOf(s.typ.element())
 	if whole := shapeOf(s.typ); whole.Type == plan.Struct {
+		// Files that spell a member differently each add their own, which is null in the rows of the others.
+		spellings := slices.DeleteFunc(memberNames(s.typ), func(m string) bool { return !strings.EqualFold(m, name) })
+		if len(spellings) > 1 && !s.typ.sampled {
+			fail(at, "->> reads one spelling as text; combine them as in coalesce(v->>'"+strings.Join(spellings, "', v->>'")+"')",
+				"member %q is ambiguous, because the data has both %q and %q", name, spellings[0], spellings[1])
+		}
 		found := matching(whole.Of, name, func(m plan.Shape) string { return m.Name })
 		if len(found) != 1 {
 			fail(at, suggest(name, "members", memberNames(s.typ))+map[bool]string{true: " (->> reads a member that the first rows lack)"}[s.typ.sampled], "unknown member %q", name)

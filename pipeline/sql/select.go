@@ -376,6 +376,9 @@ func rowCount(n *pg.Node) int64 {
 	if n == nil || n.GetAConst().GetIsnull() {
 		return -1
 	}
+	if n.GetParamRef() != nil {
+		refuse(positionOf(n), "write the number, or select row_number() OVER (ORDER BY …) AS place in a subquery and filter on place <= ${n}", "a parameter as a row count")
+	}
 	const maxRows = 1 << 60
 	if c := n.GetAConst(); c != nil {
 		if count, err := strconv.ParseInt(literalOf(c).literal, 10, 64); err == nil && count >= 0 {
