@@ -3,7 +3,6 @@ package sql_test
 import (
 	"fmt"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/tasks/taskstest"
 	"github.com/runink/runink/tools/duckdb"
 )
 
@@ -28,12 +28,8 @@ func TestJoinsGiveTheRowsOfDuckDB(t *testing.T) {
 			if(i = 7, NULL, TIMESTAMP '2024-01-01' + to_milliseconds(i * 151 % 400 * 750)) AS since,
 			if(i % 90 = 0, NULL, since + to_seconds(i % 7)) AS until FROM range(400) t(i)`,
 	})
-	text, err := os.ReadFile("testdata/large/joins.sql")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for query := range strings.Lines(string(text)) {
-		if !strings.HasPrefix(query, "--") {
+	for _, query := range queriesIn(t, "large/joins.sql") {
+		for _, d.cluster = range []*taskstest.Cluster{nil, {Workers: 3, Tasks: 4}} {
 			d.check(t, query)
 		}
 	}

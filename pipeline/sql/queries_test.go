@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/pipeline/sql"
+	"github.com/runink/runink/pipeline/tasks/taskstest"
 	"github.com/runink/runink/tools/duckdb"
 	"github.com/runink/runink/tools/testenv"
 )
@@ -27,6 +28,7 @@ type database struct {
 	dir        string
 	duckdb     *duckdb.Session
 	statistics func() sql.Statistics // see compile.Query
+	cluster    *taskstest.Cluster    // if set, queries run as tasks
 }
 
 func newDatabase(t *testing.T, tables map[string]string) *database {
@@ -51,7 +53,7 @@ func newDatabase(t *testing.T, tables map[string]string) *database {
 }
 
 // run runs a query over the files in dir.
-func run(t *testing.T, dir, text string, adjust ...func(*compile.Query)) ([][]*string, error) {
+func run(t *testing.T, dir, text string, adjust ...func(*compile.Query, *local.Options)) ([][]*string, error) {
 	t.Helper()
 	out := filepath.Join(dir, "out", "result.parquet")
 	q := &compile.Query{File: "query", Text: text, Sink: "file://" + out, Table: func(name string) string {
@@ -61,8 +63,9 @@ func run(t *testing.T, dir, text string, adjust ...func(*compile.Query)) ([][]*s
 		}
 		return files[0]
 	}}
+	options := local.Options{Memory: 256 << 20}
 	for _, f := range adjust {
-		f(q)
+		f(q, &options)
 	}
 	r, err := q.Compile(t.Context(), dir)
 	if err != nil {
@@ -71,7 +74,7 @@ func run(t *testing.T, dir, text string, adjust ...func(*compile.Query)) ([][]*s
 	if r.Diags.HasErrors() {
 		return nil, errors.New(r.Diags.Render())
 	}
-	if _, err := local.Run(t.Context(), r.Plans[0], dir, nil, stock.Program(), local.Options{Memory: 256 << 20}); err != nil {
+	if _, err := local.Run(t.Context(), r.Plans[0], dir, nil, stock.Program(), options); err != nil {
 		return nil, err
 	}
 	result, err := infer.Files([]string{out}, "parquet", plan.ReadOptions{}, math.MaxInt32)
@@ -122,7 +125,11 @@ func (d *database) check(t *testing.T, query string) {
 
 func (d *database) compare(t *testing.T, query string, want [][]*string) {
 	t.Helper()
-	got, err := run(t, d.dir, query, func(q *compile.Query) { q.Statistics = d.statistics })
+	got, err := run(t, d.dir, query, func(q *compile.Query, o *local.Options) {
+		if q.Statistics = d.statistics; d.cluster != nil {
+			o.RunSlice = d.cluster.RunSlice
+		}
+	})
 	if err != nil {
 		t.Errorf("%s\n%v", query, err)
 		return

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/runink/runink/pipeline/sql"
+	"github.com/runink/runink/pipeline/tasks/taskstest"
 )
 
 var (
@@ -142,7 +143,9 @@ func TestRandomQueries(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+uint64(*randomQueries); seed++ {
 		g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 		query := fmt.Sprintf("/* seed %d */ %s", seed, g.query(nil, 2))
-		d.statistics = g.statistics
+		if d.statistics, d.cluster = g.statistics, nil; seed%3 == 0 {
+			d.cluster = &taskstest.Cluster{Workers: 3, Tasks: 4, FailureRate: 0.02, Seed: seed}
+		}
 		if want, err := d.duckdb.Query(query); err == nil { // DuckDB does not support every kind of correlation.
 			d.compare(t, query, want.Rows)
 			compared++
