@@ -128,7 +128,7 @@ func convert(s *scalar, typ valueType) *scalar {
 	}
 	s = unpadded(s) // The other values may have another width.
 	from, _ := plan.Scale(s.typ.name)
-	if to, _ := plan.Scale(typ.name); s.typ.kind() == typ.kind() && from == to && s.typ.date == typ.date {
+	if to, _ := plan.Scale(typ.name); s.typ.kind() == typ.kind() && from == to && s.typ.date == typ.date && (s.typ != realType || typ == realType) {
 		return s
 	}
 	return cast(s.at, s, typ)
@@ -240,6 +240,8 @@ func cast(at offset, s *scalar, to valueType) *scalar {
 		template = `({0} + duration("0s"))`
 	case s.typ.zoned && kind == expr.String:
 		template = "(" + template + ` + "+00")`
+	case s.typ == realType && kind == expr.Float: // A join or a union would widen it by its decimal digits, not by its value.
+		template = "({0} * 1.0)"
 	case s.typ == realType && kind == expr.String:
 		template = "sql_float_text({0}, 32)"
 	case from == kind && s.typ.zoned != to.zoned: // An operation is needed, because a column has only one type.

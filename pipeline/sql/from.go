@@ -70,7 +70,7 @@ func (b *binder) fromItem(n *pg.Node, outer *scope, with *withQuery) source {
 		if unnestOf(n.RangeFunction) != nil {
 			return b.unnestTable(n.RangeFunction, outer, with)
 		}
-		return b.tableFunction(n.RangeFunction, with)
+		return b.tableFunction(n.RangeFunction, outer, with)
 	case *pg.Node_JoinExpr:
 		joined := b.join(n.JoinExpr, b.fromItem(n.JoinExpr.Larg, outer, with), outer, with)
 		if n.JoinExpr.Alias == nil {
@@ -87,7 +87,7 @@ func (b *binder) fromItem(n *pg.Node, outer *scope, with *withQuery) source {
 }
 
 // tableFunction binds a function in FROM.
-func (b *binder) tableFunction(f *pg.RangeFunction, with *withQuery) source {
+func (b *binder) tableFunction(f *pg.RangeFunction, outer *scope, with *withQuery) source {
 	node := f.Functions[0].GetList().Items[0]
 	at, call := positionOf(node), node.GetFuncCall()
 	switch name := builtinName(call.GetFuncname()); {
@@ -95,7 +95,7 @@ func (b *binder) tableFunction(f *pg.RangeFunction, with *withQuery) source {
 	case name == "read":
 		return named(at, b.read(call), name, f.Alias)
 	case name == "generate_series" || name == "range":
-		q := b.generateSeries(call)
+		q := b.generateSeries(call, outer)
 		if f.Alias != nil && name != "range" { // In PostgreSQL, the alias of a function also names its only column.
 			q.outputs[0].name = f.Alias.Aliasname
 		}
@@ -190,7 +190,7 @@ func (b *binder) join(j *pg.JoinExpr, left source, outer *scope, with *withQuery
 	if j.JoinUsingAlias != nil {
 		refuse(at, "remove the alias", "an alias after USING")
 	}
-	if j.Rarg.GetRangeSubselect().GetLateral() || unnestOf(j.Rarg.GetRangeFunction()) != nil {
+	if j.Rarg.GetRangeSubselect().GetLateral() || j.Rarg.GetRangeFunction() != nil {
 		rightScope = &scope{left.columns, outer}
 	}
 	right := b.fromItem(j.Rarg, rightScope, with)

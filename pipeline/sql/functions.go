@@ -188,6 +188,8 @@ func scalarCall(at offset, name string, args []*scalar) *scalar {
 		return callAll(at, name, mapAll(args, func(a *scalar) *scalar { return cast(at, a, textType) }))
 	case name == "substring" && n == 3 && isPositive(args[1]) && isPositive(args[2]) && args[0].typ.kind() == expr.String:
 		return infallible(call(at, name, "substring({0}, {1} - 1, {2})", args...))
+	case name == "round" && n == 2 && !args[1].constant && args[0].typ.isNumber() && args[0].typ.kind() != expr.Float:
+		refuse(args[1].at, "write a constant, or cast the number to DOUBLE", "rounding an exact number to a computed number of places")
 	case (name == "round" || name == "trunc") && n == 2 && args[1].op == opNumber && args[0].typ.isNumber():
 		if s := toPlaces(at, name, args[0], args[1].literal); s != nil {
 			return s

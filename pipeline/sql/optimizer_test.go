@@ -22,6 +22,7 @@ func TestJoinsGiveTheRowsOfDuckDB(t *testing.T) {
 	d := newDatabase(t, map[string]string{
 		"orders": "FROM " + duckdb.Quote(data+"/orders.csv"),
 		"shops":  "FROM " + duckdb.Quote(data+"/shops.csv"),
+		"reals":  "SELECT 0.1::REAL AS r, 0.1::DOUBLE AS d",
 		"events": `SELECT i AS id, i % 3 AS kind, nullif(i % 400 + 5, 17) AS version,
 			if(i % 97 = 0, NULL, TIMESTAMP '2024-01-01' + to_milliseconds(i * 7919 % 1500 * 250)) AS "at" FROM range(120000) t(i)`,
 		"versions": `SELECT i AS id, i % 4 AS kind, 'label ' || (i * 31 % 400) AS label, (i * 1.25)::DECIMAL(9, 2) AS price,

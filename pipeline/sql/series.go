@@ -73,7 +73,7 @@ func pick(number *scalar, first int, values []*scalar) *scalar {
 const seriesHint = "write constants, as in generate_series(1, 10) or generate_series(DATE '2025-01-01', DATE '2025-12-31', INTERVAL '1 day')"
 
 // generateSeries binds generate_series, or range, which excludes the end.
-func (b *binder) generateSeries(f *pg.FuncCall) query {
+func (b *binder) generateSeries(f *pg.FuncCall, outer *scope) query {
 	at, name, nodes := f.Location, builtinName(f.Funcname), f.Args
 	if len(nodes) == 0 || len(nodes) > 3 {
 		fail(at, seriesHint, "wrong number of arguments for %s", name)
@@ -82,14 +82,21 @@ func (b *binder) generateSeries(f *pg.FuncCall) query {
 	if ofTimes = ofTimes && len(nodes) == 3; ofTimes {
 		nodes = nodes[:2]
 	}
-	args := (&exprBinder{binder: b, scope: &scope{}, clause: "FROM"}).bindAll(nodes)
+	args := (&exprBinder{binder: b, scope: &scope{outer: outer}, clause: "FROM"}).bindAll(nodes)
+	if len(columnsOf(args...)) > 0 {
+		refuse(at, "write unnest(generate_series(…)) instead", "a series in FROM that depends on a column")
+	}
 	if len(args) == 1 {
 		args = []*scalar{intLiteral(0, at), args[0]}
 	}
 	s := b.series(at, 0)
 	var value *scalar
 	if ofTimes {
-		value = s.ofTimes(cast(at, args[0], timeType), cast(at, args[1], timeType), every, name != "range")
+		typ := timeType
+		if args[0].typ.zoned || args[1].typ.zoned {
+			typ = zonedType
+		}
+		value = s.ofTimes(cast(at, args[0], typ), cast(at, args[1], typ), every, name != "range").as(typ)
 	} else {
 		step := append(args, intLiteral(1, at))[2]
 		s.count(seriesInteger(args[0]), seriesInteger(args[1]), seriesInteger(step), name != "range")

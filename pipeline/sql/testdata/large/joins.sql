@@ -41,3 +41,8 @@ SELECT id FROM versions v WHERE id < 30 AND NOT EXISTS (SELECT 1 FROM events e W
 SELECT v.kind, count(*), sum(e.id * 2), max(e.id), count(e.at) FROM events e JOIN versions v ON v.kind = e.kind AND v.id < 7 GROUP BY 1
 SELECT v.label, count(*), count(e.at), sum(e.id) FROM versions v LEFT JOIN events e ON e.version = v.id GROUP BY 1
 SELECT v.id, count(*), sum(coalesce(e.id, 1)) FROM versions v LEFT JOIN events e ON e.version = v.id GROUP BY 1
+-- Floats of both widths.
+SELECT count(*) FROM reals a JOIN reals b ON a.r = b.d
+SELECT count(*) FROM reals WHERE r IN (SELECT d::real FROM reals)
+SELECT count(*) FROM (SELECT r FROM reals EXCEPT SELECT r::real FROM reals) t
+SELECT count(*) FROM (SELECT r FROM reals UNION SELECT d FROM reals) t
