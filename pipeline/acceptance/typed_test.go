@@ -64,6 +64,7 @@ func TestCopyKeepsEveryType(t *testing.T) {
 }
 
 func TestCopyWithTheInferredContractKeepsTypes(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
 	dir := typedSample(t, "every")
 	table, err := infer.Files([]string{filepath.Join(dir, "in.parquet")}, "", plan.ReadOptions{}, 0)
 	if err != nil {

@@ -134,6 +134,7 @@ func listTree(t *testing.T, dir string) string {
 }
 
 func TestBundleReplacesOnlyOnSuccess(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
 	r, err := compile.Compile(t.Context(), filepath.Join(flights, "flights.dsl"))
 	if err != nil || r.Diags.HasErrors() {
 		t.Fatal(err, r.Diags.Render())

@@ -63,7 +63,8 @@ func parse(a *txtar.Archive) (*script, error) {
 
 // Check runs a script in every mode. If update is true, it first rewrites the script's expected sections with the
 // results of the simplest mode.
-func Check(t *testing.T, path string, update bool) {
+// skip is called at the start of each mode's subtest, and may skip it.
+func Check(t *testing.T, path string, update bool, skip func(*testing.T, Mode)) {
 	t.Helper()
 	a, err := txtar.ParseFile(path)
 	if err != nil {
@@ -81,6 +82,7 @@ func Check(t *testing.T, path string, update bool) {
 	}
 	for _, m := range Modes {
 		t.Run(m.Name, func(t *testing.T) {
+			skip(t, m)
 			got, _ := s.run(t, m)
 			for _, d := range s.differences(got, m) {
 				t.Errorf("%s: %s", path, d)

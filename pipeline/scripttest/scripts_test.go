@@ -9,6 +9,7 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/tools/testenv"
 )
 
 var update = flag.Bool("update", false, "update the scripts with the pipelines' actual results")
@@ -26,7 +27,11 @@ func TestScripts(t *testing.T) {
 		for _, path := range scripts {
 			t.Run(filepath.Base(dir)+"/"+strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
 				t.Parallel()
-				Check(t, path, *update)
+				Check(t, path, *update, func(t *testing.T, m Mode) {
+					if m.Tasks > 0 {
+						testenv.Needs(t, testenv.Time)
+					}
+				})
 			})
 		}
 	}

@@ -221,6 +221,7 @@ func uses(r *slicechan.Tasks, text string) bool {
 // The rows, their order, the dead letters, the counts, the notes and the error are those of the undivided slice,
 // whatever the number of workers, their memory and their failures.
 func TestSameAsOneSlice(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
 	dir := writeData(t)
 	for seed, tt := range pipelines {
 		t.Run(tt.name, func(t *testing.T) {
