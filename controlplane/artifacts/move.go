@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -51,7 +53,24 @@ func (s *Store) localBlobs(v barn.View) (blobs []Blob, _ error) {
 	return blobs, err
 }
 
+// removePartialCopies deletes the unfinished copies from other control nodes. Replication stops at a majority, and no
+// node completes the remaining copies once the blobs are in an S3 store.
+func (d *disk) removePartialCopies() error {
+	entries, err := os.ReadDir(d.partial(""))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, e := range entries {
+		if isUpload := strings.Contains(e.Name(), "."); !isUpload && d.writeLocks[e.Name()] == nil {
+			err = errors.Join(err, removeFile(d.partial(e.Name())))
+		}
+	}
+	return err
+}
+
 func (s *Store) drain(ctx context.Context) error {
+	if err := s.disk.removePartialCopies(); err != nil {
+		return err
+	}
 	v, err := s.cfg.Barn.View(ctx, barn.Stale)
 	if err != nil {
 		return err
