@@ -191,7 +191,7 @@ func (a *aggregateBinder) checkTypes() {
 		a.setFraction()
 	}
 	const maxScale = 6 // With more places, ordinary values have too many digits, and the result stays a float.
-	if scale, ok := plan.Scale(a.values[0].typ.name); ok && scale <= maxScale && (a.name == "median" || a.name == "quantile_cont") {
+	if scale, ok := plan.Scale(a.values[0].typ.name); ok && scale <= maxScale && (a.name == "median" && scale > 0 || a.name == "quantile_cont") {
 		a.interpolateUnits(scale)
 	}
 	switch a.typ = a.values[0].typ.orInt(); a.function {

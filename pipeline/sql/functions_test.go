@@ -71,6 +71,7 @@ func TestFunctionResults(t *testing.T) {
 		{`max(g)::text FROM generate_series(DATE '2024-01-01', TIMESTAMPTZ '2024-02-02 00:00:00Z', INTERVAL '1 month') g`, "2024-02-01 00:00:00+00"},
 		{`* FROM range(3) a(n), generate_series(1, a.n)`, "!unnest(generate_series"},
 		{`round(1.25, n) FROM range(3) a(n)`, "!computed number of places"},
+		{`median(i::hugeint) FROM range(2) t(i)`, "0.5"},
 		{`sum(s.n) FROM late`, "!type in the first rows"},
 		{`try_cast(note::int AS text) FROM orders`, `!cannot convert "first"`},
 		{`repeat('ab', 9223372036854775807)`, "!too large"},
