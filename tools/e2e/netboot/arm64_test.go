@@ -3,6 +3,7 @@
 package netboot
 
 import (
+	"debug/elf"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,22 @@ import (
 	"github.com/runink/runink/tools/servers"
 	"github.com/runink/runink/tools/testcluster/vm"
 )
+
+// TestARM64Image cross-compiles the image. That takes minutes with an empty build cache, so it comes before
+// TestARM64Worker, which then finds everything compiled.
+//
+//test:covers image tools/image
+func TestARM64Image(t *testing.T) {
+	mustRun(t, root, "make", "image", "ARCH=arm64")
+	for _, name := range []string{"runink", "runink-node", "runink-engine"} {
+		f, err := elf.Open(filepath.Join(root, "bin", "linux-arm64", name))
+		signtest.Must(t, err)
+		signtest.Must(t, f.Close())
+		if f.Machine != elf.EM_AARCH64 {
+			t.Errorf("%s is built for %s", name, f.Machine)
+		}
+	}
+}
 
 // An arm64 machine boots with UEFI HTTP boot, installs itself and joins an amd64 node's cluster. It then shares a
 // pipeline run with that node, runs a job, and is upgraded.
