@@ -111,3 +111,11 @@ func MarkReads(set []bool, fields []plan.Field, n *expr.Node) {
 		set[plan.FieldIndex(fields, name)] = true
 	}
 }
+
+// Conjuncts splits a condition at its `and` operators, and returns the parts in the order in which they are evaluated.
+func Conjuncts(n *expr.Node) []*expr.Node {
+	if n.Op != expr.OpAnd {
+		return []*expr.Node{n}
+	}
+	return append(Conjuncts(n.Args[0]), Conjuncts(n.Args[1])...)
+}

@@ -91,7 +91,7 @@ func copyConditions(first *Edge, copied map[*expr.Node]bool) {
 		mapped = mapped.along(e)
 		if filter, ok := e.Dst.Op.(operator.Filter); ok && e.Dst.OnError == "" { // OnError is empty if nothing can fail
 			before := first.Condition
-			for _, n := range conjuncts(nil, filter.Condition()) {
+			for _, n := range operator.Conjuncts(filter.Condition()) {
 				if early := withEarlierNames(n, e.Read.To, first.Src.Fields, mapped); early != nil && !copied[n] {
 					first.Condition = and(first.Condition, early)
 					// A test for null stays available, because it may guard a condition that a later join receives.
@@ -104,13 +104,6 @@ func copyConditions(first *Edge, copied map[*expr.Node]bool) {
 		}
 		mapped = mapped.through(e.Dst)
 	}
-}
-
-func conjuncts(dst []*expr.Node, n *expr.Node) []*expr.Node {
-	if n.Op == expr.OpAnd {
-		return conjuncts(conjuncts(dst, n.Args[0]), n.Args[1])
-	}
-	return append(dst, n)
 }
 
 func and(a, b *expr.Node) *expr.Node {

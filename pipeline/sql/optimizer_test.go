@@ -1,6 +1,7 @@
 package sql_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -115,5 +116,26 @@ func TestManyTables(t *testing.T) {
 	r := compileWithData(t, sources+queryStep("", "SELECT t0.id + t19.id AS n FROM "+strings.Join(from, ", ")+" WHERE "+strings.Join(conditions, " AND "))+rowsSink+deadLetters)
 	if runPipeline(t, r); outputOf(t, r, "rows.csv") != "n\n4\n" {
 		t.Errorf("got %q, want one row with 4", outputOf(t, r, "rows.csv"))
+	}
+}
+
+// The optimizer samples files and keeps its estimates in maps, and neither may make a plan vary.
+func TestSameFilesGiveTheSamePlan(t *testing.T) {
+	const query = `WITH t AS (SELECT customer, product, count(*) AS n FROM sales GROUP BY 1, 2)
+		SELECT city, colour, sum(n) FROM t, customers c, products p
+		WHERE customer = c.id AND product = p.id AND city = 'Oslo' AND n >= (SELECT avg(n) FROM t) GROUP BY 1, 2`
+	plans := map[string]bool{}
+	for range 2 { // in two directories
+		compileQuery := star(t, "parquet")
+		for range 5 {
+			text, err := json.Marshal(compileQuery(query).Plans[0])
+			if err != nil {
+				t.Fatal(err)
+			}
+			plans[string(text)] = true
+		}
+	}
+	if len(plans) != 1 {
+		t.Errorf("got %d different plans", len(plans))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
+	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -49,13 +50,6 @@ func inequalityOf(n *expr.Node, pair []plan.Field, leftColumns int) *inequality 
 	return nil
 }
 
-func conjuncts(n *expr.Node) []*expr.Node {
-	if n.Op != expr.OpAnd {
-		return []*expr.Node{n}
-	}
-	return append(conjuncts(n.Args[0]), conjuncts(n.Args[1])...)
-}
-
 // findInequalities finds the first two inequalities of the condition. It stops at any other part that can fail, because
 // that part must see every pair that the parts before it accept.
 func (j *Join) findInequalities() error {
@@ -63,7 +57,7 @@ func (j *Join) findInequalities() error {
 	if err != nil {
 		return err
 	}
-	parts, sqlNulls := conjuncts(n), j.Plan.UsesSQLNulls(j.Block)
+	parts, sqlNulls := operator.Conjuncts(n), j.Plan.UsesSQLNulls(j.Block)
 	for i, part := range parts {
 		if sqlNulls && part.Op == expr.OpOr && part.Args[1].Op == expr.OpIsNull {
 			slices.Reverse(part.Args)
