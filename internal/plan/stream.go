@@ -38,6 +38,8 @@ type InferredSource struct {
 type Flow struct {
 	// Polled is true if the source is polled for new files or splits. Otherwise the source pushes a feed of lines.
 	Polled bool `json:"polled,omitempty"`
+	// Changelog is true if each output row either adds a row or retracts an earlier one. It requires plan version 4.
+	Changelog bool `json:"changelog,omitempty"`
 	// EventTime defines the event time of a source. It is nil if no step needs event time.
 	EventTime *EventTime `json:"clock,omitempty"`
 	// Numbered is true if a sink writes a new, numbered file for each publication.
