@@ -19,6 +19,12 @@ const (
 	defaultQualityWindow      = time.Hour
 )
 
+// Defaults for every= and size= of a sink that gathers checkpoints.
+const (
+	defaultGatherTime = time.Minute
+	defaultGatherSize = 64 << 20
+)
+
 // isFollowedSource reports whether a block is a source with follow=true.
 func isFollowedSource(b *lang.Block) bool {
 	a := b.Head.Arg("follow")
@@ -56,7 +62,7 @@ func (s *scenario) parseFollow(b *graph.Block) {
 // applyStreamingFacts copies the streaming-related properties that a connector reported (connector.Facts) to its
 // source or sink.
 func (s *scenario) applyStreamingFacts(b *graph.Block, facts *connector.Facts) {
-	b.WritesFiles, b.ParsesText = facts.Files, facts.ParsesText
+	b.WritesFiles, b.ParsesText, b.Gathers = facts.Files, facts.ParsesText, facts.Gathers
 	if !b.IsStreaming() {
 		return
 	}
@@ -192,8 +198,10 @@ func (s *scenario) checkStreamingSink(b *graph.Block) {
 	switch {
 	case toStdout && b.NeedsSingleWriter():
 		s.StreamingError(b, "cannot stream this format to standard output: its files are valid only when complete").WithHint("write JSON lines or CSV")
-	case writesFiles && f.AtLeastOnce:
+	case (writesFiles || b.Gathers) && f.AtLeastOnce:
 		s.StreamingError(b, "delivery=at_least_once is not supported for files, which are written exactly once, after their checkpoint").WithHint("remove delivery=, and use a shorter @checkpoint(every=…) to lower the latency")
+	case b.Gathers:
+		f.RollAfter, f.RollSize = cmp.Or(f.RollAfter, defaultGatherTime), cmp.Or(f.RollSize, defaultGatherSize)
 	case rollsFiles && !writesFiles:
 		s.StreamingError(b, "every= and size= control when a new file starts, but this sink does not write files").WithHint("remove them")
 	case rollsFiles && b.NeedsSingleWriter():

@@ -179,6 +179,9 @@ type Facts struct {
 	// Files is true if a sink's URI may reference columns, as in s3://shop/date={day}/orders.csv. The connector then
 	// writes the files that Publication.Files returns.
 	Files bool `json:"files,omitempty"`
+	// Gathers is true if each publication of a streaming sink is costly. Several checkpoints are then published
+	// together, as every= and size= specify. Their files are concatenated in one part, whatever the format.
+	Gathers bool `json:"gathers,omitempty"`
 	// Alone restricts the source to a single reader. Set it if the splits can be read only by the process that listed
 	// them, and therefore cannot be shared among slices.
 	Alone bool `json:"alone,omitempty"`

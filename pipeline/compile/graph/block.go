@@ -46,6 +46,7 @@ type Block struct {
 	Binding                          *Binding
 	Window                           *Window
 	WritesFiles                      bool             // sink: its connector writes files
+	Gathers                          bool             // sink: see connector.Facts
 	FromFields                       map[string][]Ref // lineage of the output fields; a missing entry means unknown
 
 	EstimatedRows      float64  // source: 0 if unknown
