@@ -326,6 +326,9 @@ func withinRange(s *scalar, from valueType, t *pg.TypeName) *scalar {
 		return s
 	}
 	digits := int(t.Typmods[0].GetAConst().GetIval().GetIval())
+	if digits > plan.MaxDigits && !plan.IsWide(s.typ.name) { // The engine gives a product 38 digits, and a conversion only 18.
+		s = call(s.at, "CAST", "({0} * 1)", s)
+	}
 	if digits == plan.WideDigits {
 		return s
 	}
