@@ -8,10 +8,15 @@ import "github.com/runink/runink/internal/plan"
 type RecordSchema struct {
 	// Key describes the cells at the start of each key.
 	Key []Column `json:"key,omitempty"`
+	// Sorted is true if the key consists of the byte that selects the schema, and of sorted cells.
+	Sorted bool `json:"sorted,omitempty"`
 	// Value is the encoding of the values. It is empty if they contain no row data.
 	Value   Encoding `json:"value,omitempty"`
 	Columns []Column `json:"columns,omitempty"`
 }
+
+// ErasedKey is the only byte of the key that replaces the erased records among those with sorted keys.
+const ErasedKey = 0xff
 
 // Encoding identifies the encoding of a table's values.
 type Encoding string

@@ -19,9 +19,20 @@ import (
 // section.
 const magic = "runink state 1\n"
 
+// Store is state that can be checkpointed: a Table or a Tree.
+type Store interface {
+	Len() int64
+	Size() int64
+	Usage() (memory, disk int64)
+	Changed() bool
+	Apply(*Record)
+	MarkRestored() error
+	save(w *bufio.Writer, all bool)
+}
+
 // WriteSection writes a section with the header head. It includes the records of t that have changed since the
 // previous call, or every record if all is true. t may be nil.
-func WriteSection(w *bufio.Writer, head any, t *Table, all bool) (err error) {
+func WriteSection(w *bufio.Writer, head any, t Store, all bool) (err error) {
 	defer Catch(&err)
 	line, err := json.Marshal(head)
 	if err != nil {
@@ -45,6 +56,9 @@ func (r *recordHeader) appendHeader(b []byte) []byte {
 }
 
 func (t *Table) save(w *bufio.Writer, all bool) {
+	if t == nil {
+		return
+	}
 	write := func(offset int64, r recordHeader) {
 		if r.flags&dead != 0 {
 			r.valueLen = deleted

@@ -12,6 +12,8 @@
 //   - The change list refers to records by log offset, so the log must not be compacted while any change is waiting
 //     for a segment.
 //
+// Incremental steps need their rows in order, and use a Tree instead. Its segments have the same format.
+//
 // Nothing in this package is safe for concurrent use.
 package state
 
