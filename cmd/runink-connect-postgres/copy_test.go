@@ -72,13 +72,13 @@ func testChangesAreNotNewRows(t *testing.T, schema *schema) {
 		blocks []string
 		want   string // "" means no diagnostic
 	}{
-		{[]string{totals, byShop}, `error[E219]: step "aggregate" would treat updates and deletes from t as new rows`},
-		{[]string{`@step("rename", what=op)`, `@step("filter", where="amount > 1")`, totals, byShop}, `step "aggregate" would treat`},
+		{[]string{totals, byShop}, ""},
+		{[]string{`@step("rename", what=op)`, `@step("filter", where="amount > 1")`, totals, byShop}, `"op"`},
 		{[]string{`@step("distinct", key=[id], within=1h)`, copyToTableC}, `step "distinct" would treat`},
 		{[]string{`@step("sample", fraction=0.5)`, copyToTableC}, `step "sample" would treat`},
-		{[]string{noOp, file}, "it does not receive column op"},
-		{[]string{noOp, "UPSERT(c, key=id, name=c)"}, "it does not receive column op"},
-		{[]string{`@step("derive", op="'insert'")`, copyToTableC}, "it does not receive column op"},
+		{[]string{noOp, file}, ""},
+		{[]string{noOp, "UPSERT(c, key=id, name=c)"}, ""},
+		{[]string{`@step("derive", op="'insert'")`, copyToTableC}, "the rows already have one"},
 		{[]string{`@step("filter", where="amount > 1", name=a)`, `@step("filter", where="amount <= 1", from=t, name=b)`, `@step("union", from=[a, b])`, copyToTableC}, "through several branches"},
 		{[]string{`@step("filter", where="amount > 1 || op == 'delete'")`, copyToTableC}, "warning[E219]: a row stays in replica"},
 		{[]string{file, `@step("filter", where="amount > 1")`, copyToTableC}, "warning[E219]: to keep the replica correct, t sends updates of amount, id as a delete plus an insert"},

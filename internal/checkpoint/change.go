@@ -117,7 +117,21 @@ func (s *Stream) CheckRun(l Layout, dropped []string) (blocks, warnings []string
 			warnings = append(warnings, fmt.Sprintf("column %s is new: %s", c.Block, c.Reason))
 		}
 	}
-	return blocks, warnings, cmp.Or(s.checkDropped(l, blocks), checkLosses(changes, dropped))
+	return blocks, warnings, cmp.Or(s.checkDropped(l, blocks), s.checkIncremental(l, changes), checkLosses(changes, dropped))
+}
+
+// checkIncremental rejects a run in which an incremental step would lack earlier rows, or receive them twice.
+func (s *Stream) checkIncremental(l Layout, changes []Change) error {
+	if len(s.Slices) == 0 || !slices.ContainsFunc(slices.Collect(maps.Values(l.States)), plan.State.IsIncremental) {
+		return nil
+	}
+	for _, c := range changes {
+		if state := l.States[c.Block]; state.IsIncremental() && c.State != Kept || state.IsSourcePosition() && c.State == Lost {
+			return errs.E(errs.Invalid, opResume, "%s is new or has changed, so the incremental results must be computed again from all rows", c.Block).
+				WithHint("undo the change, or empty the sinks and run with --reread; the checkpoint has not been modified")
+		}
+	}
+	return nil
 }
 
 // CheckCompatible rejects a pipeline version if a block would lose its state and is not listed in dropped. Unlike

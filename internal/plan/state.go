@@ -20,6 +20,11 @@ const positionsPrefix = "positions in "
 // IsSourcePosition reports whether the state is the read position of a source.
 func (s State) IsSourcePosition() bool { return strings.HasPrefix(s.Shape, positionsPrefix) }
 
+const incrementalPrefix = "incremental "
+
+// IsIncremental reports whether the state is that of an incremental step.
+func (s State) IsIncremental() bool { return strings.HasPrefix(s.Shape, incrementalPrefix) }
+
 // HasColumn reports whether the state depends on the named column. It searches the "(name type, …)" lists in Shape
 // and Fields.
 func (s State) HasColumn(name string) bool {
@@ -42,6 +47,13 @@ func (p *Plan) StateOf(b *Block) *State {
 		return nil
 	}
 	in, t := p.Schemas[b.In[0]].Fields, st.Timed
+	if t.Incremental {
+		shape := fmt.Sprintf("%s%s %s of", incrementalPrefix, st.Kind, t.Derivation)
+		for _, name := range b.In {
+			shape += " " + FormatFields(p.Schemas[name].Fields, nil)
+		}
+		return &State{Shape: shape}
+	}
 	shape, keys := []string{string(st.Kind)}, st.Key
 	for _, on := range st.On {
 		keys = append(keys[:len(keys):len(keys)], on.Left+"="+on.Right)

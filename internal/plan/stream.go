@@ -111,6 +111,15 @@ type Timed struct {
 	// Latest is true if a join uses the most recent right row for each key.
 	Latest bool `json:"latest,omitempty"`
 
+	// Incremental is true if the step keeps its result equal to that of a batch run over the rows so far, by emitting
+	// the result's changes at each checkpoint. It requires plan version 4.
+	Incremental bool `json:"incremental,omitempty"`
+	// AppendOnly is true if no input of an incremental step is a changelog.
+	AppendOnly bool `json:"append_only,omitempty"`
+	// Derivation is a digest of an incremental step and of all steps that its retractions pass through, followed by
+	// their parameters. If any of them changed, a retraction would no longer equal the stored row.
+	Derivation string `json:"derivation,omitempty"`
+
 	// AddsWindowColumns is true if a top step adds the start and end of its window as columns.
 	AddsWindowColumns bool `json:"adds,omitempty"`
 	// GoType is the type of a Go step's state, in the same form as Schema.GoType.
@@ -129,6 +138,14 @@ type Time struct {
 
 // IsStreaming reports whether the block's rows are unbounded.
 func (b *Block) IsStreaming() bool { return b.Flow != nil }
+
+// IsChangelog reports whether the block emits retractions. A source never does: it marks its deletes in a column.
+func (b *Block) IsChangelog() bool { return b.Flow != nil && b.Flow.Changelog && b.Kind != KindSource }
+
+// IsIncremental reports whether the block is a step with Timed.Incremental.
+func (b *Block) IsIncremental() bool {
+	return b.Step != nil && b.Step.Timed != nil && b.Step.Timed.Incremental
+}
 
 // ExpiryStep returns the granularity of expiry in an interval join: a row may be dropped up to this much later than
 // necessary.

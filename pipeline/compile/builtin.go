@@ -65,7 +65,7 @@ func (s *scenario) checkBuiltinStep(b *graph.Block, name lang.Value) {
 			WithHint("%s", cmp.Or(backquoteHint(head, "key"), `remove it, or write @step("aggregate", key=[…], …)`))
 	}
 	c := &operator.Call{Compiler: &stepCompiler{s, b}, Name: b.Name, Head: head, Diags: s.Diags, Step: b.Step, SQLNulls: s.nulls == plan.NullsSQL}
-	c.Streaming = b.IsStreaming()
+	c.Streaming, c.Changelog = b.IsStreaming(), b.IsChangelog()
 	if b.Window != nil {
 		c.Window = new(b.Window.Timed)
 	}

@@ -35,6 +35,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile/cdc"
 	"github.com/runink/runink/pipeline/compile/gotypes"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/compile/lint"
@@ -63,6 +64,7 @@ type Result struct {
 	Estimates map[string]func() float64
 
 	proposedWidenings graph.Widenings // columns that a recompilation could widen
+	tableReads        []cdc.TableRead
 }
 
 // MaxSource is the maximum size of a .dsl file in bytes. Larger files are rejected without being read.
@@ -186,6 +188,7 @@ type options struct {
 	// name refers to the source's header.
 	alternatives map[graph.Ref]bool
 	widenings    graph.Widenings
+	tableReads   []cdc.TableRead
 	listings     listings
 	query        *Query // set if the pipeline was generated for it
 }
@@ -223,6 +226,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		s.options = o
 		s.resolve()
 		s.proposeCounted()
+		r.tableReads = append(r.tableReads, cdc.FindTableReads(s.Graph)...)
 		used = assumptions{used.derivedNulls || s.derivedNulls, used.unsampledNulls || s.unsampledNulls, used.wideResults || s.wideResults, used.nullElements || s.nullElements, append(used.ambiguous, s.ambiguous...)}
 		scenarios = append(scenarios, s)
 		maps.Copy(r.proposedWidenings, s.proposedWidenings)

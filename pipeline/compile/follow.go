@@ -8,7 +8,9 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/units"
+	"github.com/runink/runink/pipeline/compile/cdc"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -77,7 +79,27 @@ func (s *scenario) applyStreamingFacts(b *graph.Block, facts *connector.Facts) {
 // inheritFlow marks a block as unbounded if any of its inputs is unbounded.
 func inheritFlow(b *graph.Block) {
 	if slices.ContainsFunc(b.Inputs, func(st *graph.Stream) bool { return st.Block.IsStreaming() }) {
-		b.Flow = &plan.Flow{}
+		b.Flow = &plan.Flow{Changelog: slices.ContainsFunc(b.Inputs, (*graph.Stream).IsChangelog)}
+	}
+}
+
+// asReadBy returns the stream that b gets if it reads st.
+func (s *scenario) asReadBy(b *graph.Block, st *graph.Stream) *graph.Stream {
+	if graph.SchemaOf(st) != nil && st.Block.Operation != "" && slices.Contains(s.tableReads, cdc.TableRead{Source: st.Block.Pos, Reader: b.Index}) {
+		return cdc.TableOf(s.Graph, st.Block)
+	}
+	return st
+}
+
+// planSinkChanges prepares a sink for a changelog. An upserting sink gets operation=, if its connector supports that.
+func (s *scenario) planSinkChanges(b *graph.Block) {
+	operation := cdc.PlanSink(s.Graph, b)
+	if operation == "" || !b.Upserts() {
+		return
+	}
+	b.Connector.Options["operation"] = operation
+	if _, err := connect.Facts(s.ctx, connector.Endpoint{Block: b.Name, Sink: true, Follow: true, URI: b.URI, Options: b.Connector.Options}); err != nil {
+		s.StreamingError(b, "sink %q cannot delete rows: %v", b.Name, err).WithHint("remove mode=upsert to write the changes as rows")
 	}
 }
 
@@ -126,15 +148,16 @@ func (s *scenario) checkFollowedSource(b *graph.Block) {
 func (s *scenario) checkStreamingStep(b *graph.Block) {
 	st, rightUnbounded := b.Step, b.Right != nil && b.Right.Block.IsStreaming()
 	switch {
+	case b.IsIncremental():
 	case st.Timed == nil && st.IsBlocking():
 		s.StreamingError(b, "step %q needs its entire input, but the input is unbounded", b.Name).
 			WithHint("%s", cmp.Or(b.Properties().UnboundedHint, "move the step to a batch pipeline that reads this pipeline's output"))
 	case st.Timed == nil && rightUnbounded:
-		s.StreamingError(b, "the right side of join %q is unbounded", b.Name).WithHint("use a built-in join with within=[-1m, 10m] and @window(time=…), or with latest=true to match the latest row for each key")
+		s.StreamingError(b, "the right side of join %q is unbounded", b.Name).WithHint("use the built-in join, without refresh=")
 	case st.Timed != nil && b.Right != nil && !rightUnbounded:
 		s.StreamingError(b, "the right side of join %q is bounded, so it is joined as a lookup table", b.Name).WithHint("remove within= or latest=; to reload the table periodically, use refresh=10m")
 	case st.JoinKind == "right" || st.JoinKind == "full":
-		s.StreamingError(b, "a %s join is not supported on an unbounded stream: unmatched right rows are known only at the end of the input", st.JoinKind).WithHint("use kind=left, and swap the two sides if necessary")
+		s.StreamingError(b, "a %s join of an unbounded stream cannot reload its right side", st.JoinKind).WithHint("remove refresh=")
 	case st.Timed != nil && b.AST.Head.Arg("name") == nil && graph.IsUnnamedStep(b) && s.DuplicateNames[string(st.Kind)]:
 		s.StreamingError(b, "a stateful step needs a unique name to find its state, but several steps are named %s", st.Kind).WithHint(`add name="…"`)
 	case st.Timed != nil && b.Properties().Aggregates && st.Timed.Window == "":
@@ -149,11 +172,11 @@ func (s *scenario) checkUpdatesUpserted(aggregate, b *graph.Block) {
 		passesUpdates := r.Properties().PassesUpdates
 		switch {
 		case r.Query != nil && !passesUpdates:
-			s.StreamingError(r, "without a window, the groups of a stream keep changing, so a query cannot filter, join, unite or group them again").
-				WithHint("group by the window_start of tumble, hop or session; or upsert the plain groups, and apply HAVING and subtotals where they are read")
+			s.StreamingError(r, "groups with ttl= keep changing until they expire, so a query cannot filter, join, unite or group them again").
+				WithHint("remove ttl=, or group by the window_start of tumble, hop or session")
 		case r.When != "" || r.IsOtherwise || !r.Upserts() && !passesUpdates:
 			s.StreamingError(r, "%s emits a new result each time a key changes, but %s %q would also keep the earlier results", aggregate.Name, r.Kind, r.Name).
-				WithHint("write the results to a sink with mode=upsert; only select, rename, derive and cast steps may come in between")
+				WithHint("remove ttl=, or write the results to a sink with mode=upsert; only select, rename, derive and cast steps may come in between")
 		case passesUpdates:
 			s.checkUpdatesUpserted(aggregate, r)
 		}

@@ -20,7 +20,9 @@ func (s *scenario) portStream(owner *graph.Block, port string, reader *graph.Blo
 		return b.Output
 	}
 	if port == "unmatched" && !owner.HasPort(port) {
-		if owner.OutSchema != nil { // otherwise an error was already reported for the block
+		if owner.IsIncremental() {
+			s.Diags.Add(lang.CodeStream, v.At(0), len(v.Text), "step %q has no unmatched rows, because a match may still arrive", owner.Name).WithHint("add a join with kind=anti")
+		} else if owner.OutSchema != nil { // otherwise an error was already reported for the block
 			s.Diags.Add(lang.CodeStream, v.At(0), len(v.Text), "%s %q is not an inner join, so it has no unmatched rows", owner.Kind, owner.Name).
 				WithHint("refer to a join without kind=, or read %q directly", owner.Name)
 		}

@@ -91,15 +91,10 @@ func (x *expansion) checkAnnotations() (ok bool) {
 	return ok
 }
 
-// checkOptionsApply reports an annotation that no part of the query can use, and a missing ttl=. A batch pipeline may
+// checkOptionsApply reports an annotation that no part of the query can use. A batch pipeline may
 // have the options of a stream, so that only follow= needs to change between the two.
 func (x *expansion) checkOptionsApply(steps []sql.Step) bool {
 	diags := x.s.Diags
-	if i := slices.IndexFunc(steps, func(st sql.Step) bool { return st.Updates }); i >= 0 && x.written.Head.Arg("ttl") == nil {
-		diags.Add(lang.CodeStreaming, x.pos(steps[i].At), 1, "this query groups an unbounded stream without a window, so its groups are never complete").
-			WithHint("group by the window_start of tumble, hop or session; or add ttl=30d to the step, and write to a sink with mode=upsert")
-		return false
-	}
 	if m := x.written.Mod("window"); len(m) > 0 && x.s.Stream != nil && !slices.ContainsFunc(steps, func(st sql.Step) bool { return st.Window != nil }) {
 		diags.Add(lang.CodeMisplaced, m[0].Pos, m[0].Width(), "the query has no window of time and no join of two streams").WithHint("remove @window, or read a table with tumble, hop or session")
 		return false

@@ -96,6 +96,7 @@ func (x *expansion) table(name string, st *graph.Stream) (*sql.Table, error) {
 	}
 	if x.tables[name] == nil {
 		x.tables[name] = &sql.Table{Stream: name, Fields: st.Schema.Fields, SampledShape: st.Block.SampledShape, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
+		x.tables[name].Changes = st.IsChangelog() || st.Block.Operation != "" && len(x.written.Mod("window")) == 0
 	}
 	return x.tables[name], nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/pipeline/compile/cdc"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
@@ -48,6 +49,7 @@ func (s *scenario) connectBlock(b *graph.Block, current *graph.Stream, sources *
 		s.deriveKeys(b)
 		inheritFlow(b)
 		s.resolveStep(b)
+		cdc.PlanStep(s.Graph, b)
 		return b.Output
 	case plan.KindSink:
 		b.Inputs = s.resolveInputs(b, current, *sources)
@@ -58,6 +60,7 @@ func (s *scenario) connectBlock(b *graph.Block, current *graph.Stream, sources *
 			s.parseMask(b)
 		}
 		s.parseWhen(b)
+		s.planSinkChanges(b)
 		for _, st := range b.Inputs {
 			st.Readers = append(st.Readers, b)
 		}
@@ -133,7 +136,7 @@ func (s *scenario) resolveInputs(b *graph.Block, current *graph.Stream, sources 
 		return out
 	}
 	if current != nil {
-		return []*graph.Stream{current}
+		return []*graph.Stream{s.asReadBy(b, current)}
 	}
 	if b.IsMalformed() {
 		return nil
@@ -178,13 +181,13 @@ func (s *scenario) resolveStream(b *graph.Block, v lang.Value) *graph.Stream {
 	case hasPort:
 		return s.portStream(target, port, b, v)
 	}
-	return target.Output
+	return s.asReadBy(b, target.Output)
 }
 
 func (s *scenario) streamsAbove(b *graph.Block) []string {
 	var out []string
 	for _, x := range s.Blocks {
-		if x.Index < b.Index && !x.IsQueryPart() && (x.Kind == plan.KindSource || x.Kind == plan.KindStep) {
+		if x.Index < b.Index && !x.IsQueryPart() && !x.Properties().Auxiliary && (x.Kind == plan.KindSource || x.Kind == plan.KindStep) {
 			out = append(out, x.Name)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile/cdc"
 	"github.com/runink/runink/pipeline/compile/graph"
 )
 
@@ -17,6 +18,10 @@ import (
 // compileWidened is like compileOnce, but uses the widest column types with which the pipeline still compiles.
 func compileWidened(ctx context.Context, dir, name string, src []byte, o options) (*Result, assumptions, error) {
 	r, used, err := compileOnce(ctx, dir, name, src, o)
+	for err == nil && slices.ContainsFunc(r.tableReads, func(read cdc.TableRead) bool { return !slices.Contains(o.tableReads, read) }) {
+		o.tableReads = append(o.tableReads, r.tableReads...)
+		r, used, err = compileOnce(ctx, dir, name, src, o)
+	}
 	if err != nil || r.Diags.HasErrors() || len(r.proposedWidenings) == 0 {
 		return r, used, err
 	}

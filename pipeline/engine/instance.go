@@ -139,9 +139,11 @@ func (in *blockInstance) Emit(rows *vector.Batch) (err error) {
 	if err != nil || rows.Len == 0 {
 		return err
 	}
-	in.w.delta(in.b).out += int64(rows.Len)
-	if len(in.b.Quality) > 0 {
-		in.measure(rows)
+	if !isRetraction(rows.From) {
+		in.w.delta(in.b).out += int64(rows.Len)
+		if len(in.b.Quality) > 0 {
+			in.measure(rows)
+		}
 	}
 	if in.b.clock != nil {
 		if rows, err = in.assignWatermarks(rows); err != nil {

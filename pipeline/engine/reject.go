@@ -30,8 +30,14 @@ func (in *blockInstance) rejectAll(from *vector.Origins, rejects []sdk.Reject) e
 	return nil
 }
 
+// isRetraction reports whether rows retract earlier ones. Counts and quality rules have seen those, and skip these.
+func isRetraction(from *vector.Origins) bool { return from != nil && from.Retracts }
+
 // reject handles a rejected row according to the block's on_error setting.
 func (in *blockInstance) reject(from *vector.Origins, r *sdk.Reject) error {
+	if isRetraction(from) { // The row was rejected when it arrived, so there is nothing to retract.
+		return nil
+	}
 	w, b := in.w, in.b
 	w.countRejected(b, r, 1)
 	switch {

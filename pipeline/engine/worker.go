@@ -157,7 +157,9 @@ func (w *worker) deliver(e *edge, sent *vector.Batch) (err error) {
 		return context.Cause(w.limiter.ctx)
 	}
 	b, caller := e.to, w.cur
-	w.delta(b).in += e.countedRows(sent.Len)
+	if !isRetraction(sent.From) {
+		w.delta(b).in += e.countedRows(sent.Len)
+	}
 	if e.Read == nil {
 		return nil
 	}

@@ -30,6 +30,8 @@ type Call struct {
 	Window *plan.Timed
 	// Streaming is true if the input is an unbounded stream.
 	Streaming bool
+	// Changelog is true if its rows can also be retracted.
+	Changelog bool
 	// SQLNulls is true if the pipeline has @nulls(sql).
 	SQLNulls bool
 	// Query is the result of Check for a step with Def.IsQuery. It stays empty after an error.

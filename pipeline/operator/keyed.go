@@ -61,6 +61,14 @@ type Keyed struct {
 	Account *spill.Account
 	Clock
 
+	// Tree takes the place of Table in an incremental step. Memory is the number of bytes that the state may use.
+	Tree   *state.Tree
+	Memory int64
+	// Ready is like RightReady for the first input, but is not checkpointed.
+	Ready bool
+	// NeedsFlush, if set, reports whether Flush has work to do although no row has arrived.
+	NeedsFlush func() bool
+
 	// Ended is true once no more rows will arrive, which makes every timer due.
 	Ended bool
 	// RightReady is true once the second input has caught up with its source at least once.
@@ -146,7 +154,16 @@ func (k *Keyed) Open(a *spill.Account) {
 			steps++
 		}
 	}
-	k.Account, k.Table = a, state.New(a.Disk, a.MaxReserved()/int64(max(steps, 1)), k.Block.IsStreaming())
+	k.Memory = a.MaxReserved() / int64(max(steps, 1))
+	k.Account, k.Table = a, state.New(a.Disk, k.Memory, k.Block.IsStreaming())
+}
+
+// Store returns the state that checkpoints hold.
+func (k *Keyed) Store() state.Store {
+	if k.Tree != nil {
+		return k.Tree
+	}
+	return k.Table
 }
 
 // Seal implements Holder.
@@ -215,7 +232,7 @@ func (o *singleTask) Next() (Task, error) {
 func (o *singleTask) Close() error { return nil }
 
 func (k *Keyed) recordUsage() {
-	memory, disk := k.Table.Usage()
+	memory, disk := k.Store().Usage()
 	k.Account.RecordPeak(memory)
 	k.Account.RecordDiskUsage(disk)
 }

@@ -70,6 +70,8 @@ type Properties struct {
 
 	// UnboundedHint tells the user how to make a blocking step work on an unbounded stream. It may be "".
 	UnboundedHint string
+	// Incremental is true for a blocking step that becomes incremental (plan.Timed.Incremental) if its input is unbounded.
+	Incremental bool
 	// AcceptsWithin is true if the step accepts within=.
 	AcceptsWithin bool
 	// PassesUpdates is true if the step may come between an updating aggregate and the sink that upserts the

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/pipeline/contract"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/operator/changelog"
 )
 
 // Slice is one slice of a plan, prepared for execution.
@@ -225,7 +226,10 @@ func (s *Slice) bind(b *Block, setup *operator.Setup, bind operator.Bind) (err e
 	case plan.KindSink:
 		b.Fields = s.Plan.Schemas[SinkSchema(s.Plan, b.Block)].Fields
 	case plan.KindStep:
-		if b.Op, err = bind(setup); err != nil {
+		if b.Op, err = bind(setup); err == nil && b.IsIncremental() && (b.Step.Func != "" || b.Step.LLM != nil) {
+			b.Op, err = changelog.Memoize(setup, b.Op)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -43,7 +43,9 @@ func (c *copier) copySegment(in *io.SectionReader, out io.Writer) error {
 			if lastNumber := lastRecord[stepKey{head.Block, string(r.Key)}]; lastNumber == 0 {
 				return true, nil
 			} else if lastNumber == recordNumber && !r.Deleted {
-				keep, counts, err = step.clean(r)
+				if keep, counts, err = step.clean(r); !keep && step.isSorted() {
+					keep, r.Key, r.Value = true, []byte{state.ErasedKey}, nil
+				}
 			}
 			c.Steps[head.Block] = c.Steps[head.Block].Plus(counts)
 			return keep, err
@@ -65,10 +67,17 @@ func (c *copier) newStepSearch(head *state.Head) *stepSearch {
 	return s
 }
 
+func (s *stepSearch) isSorted() bool { return len(s.Forms) > 0 && s.Forms[0].Sorted }
+
 // clean removes the subjects from a record, and reports whether anything remains of it.
 func (s *stepSearch) clean(r *state.Record) (keep bool, counts rewrite.StateCounts, err error) {
 	key, schemaIndex := r.Key, 0
-	if len(s.schemas) > 1 {
+	switch {
+	case s.isSorted() && key[0] == state.ErasedKey:
+		return true, counts, nil
+	case s.isSorted():
+		key, schemaIndex = state.PlainCells(key[1:]), int(key[0])
+	case len(s.schemas) > 1:
 		key, schemaIndex = key[1:], int(key[0])
 	}
 	if (plan.State{Shape: s.Shape}).IsSourcePosition() && len(s.schemas) == 0 {

@@ -259,6 +259,8 @@ func (l *lowerer) lowerWide(r relation, needed []*column) stream {
 		}
 	case *windowAggregate:
 		step.Parallel = len(r.keys) > 0
+	case *window:
+		step.Parallel = step.Parallel || s.unbounded && step.Kind == "window" && len(r.keys) > 0
 	case *filter, *derive:
 		_, step.Parallel = inputs(r)[0].(*scan)
 	}
@@ -301,6 +303,9 @@ func (l *lowerer) node(r relation, needed []*column) stream {
 	case *order:
 		needed = slices.Concat(needed, sortColumns(r.keys))
 		s := l.keep(r.at, l.lower(r.in, needed), setOf(outputs(r)).among(needed))
+		if s.unbounded {
+			return l.add(r.at, "top", s, Arg{Key: "n", Value: strconv.FormatInt(r.limit, 10)}, list("by", s.sortOrder(r.keys)))
+		}
 		if len(r.keys) > 0 {
 			l.keepTopGroups(r, s)
 			s = l.add(r.at, "sort", s, list("by", s.sortOrder(r.keys)))

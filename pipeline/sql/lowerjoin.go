@@ -102,8 +102,10 @@ func (l *lowerer) join(j *join, needed []*column) stream {
 		at = j.conditions[0].at
 	}
 	var bounds *timeBounds
-	if l.streaming && isUnbounded(j.right) {
+	if l.streaming && isUnbounded(j.right) && j.kind != fullJoin && isEventStream(j.left) && isEventStream(j.right) {
 		bounds = findTimeBounds(j)
+	}
+	if bounds != nil {
 		carried = append(carried, bounds.left, bounds.right)
 	}
 	if j.kind == asOfJoin {
@@ -139,6 +141,8 @@ func (l *lowerer) join(j *join, needed []*column) stream {
 	if bounds != nil {
 		step.Args = append(step.Args, list("within", []string{bounds.low.String(), bounds.high.String()}))
 		l.nameStateful(&out, "join").Window = []Arg{list("time", []string{names[bounds.left], names[bounds.right]})}
+	} else if right.unbounded {
+		l.nameStateful(&out, "join")
 	}
 	if !j.kind.onlyFilters() {
 		dropped := right.namesOf(rightKeys)

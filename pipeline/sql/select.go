@@ -128,6 +128,9 @@ func (b *binder) selectFrom(s *pg.SelectStmt, rel relation, e *exprBinder) query
 		var on []*column
 		rel, on = compute(rel, mapAll(distinct, above)...)
 		rel = firstRows(at, rel, groupable(at, on), keys, 0, 1)
+		if s.LimitCount == nil && s.LimitOffset == nil && isUnbounded(rel) { // ORDER BY only chooses the rows.
+			keys = nil
+		}
 	}
 	q := query{rel: limited(s, rel, keys)}
 	for i, t := range targets {

@@ -48,6 +48,8 @@ type Table struct {
 	Reopen     func() (string, error)
 	Statistics Statistics
 	Unbounded  bool
+	// Changes is true if rows of an unbounded table can be updated or deleted.
+	Changes bool
 }
 
 // Statistics provides estimates about a table. They affect the speed of a query and the order of its rows.
@@ -81,7 +83,7 @@ type Step struct {
 	Series *Series
 	// Window holds the arguments of the step's @window, if it needs one.
 	Window []Arg
-	// Updates is true for an aggregate over an unbounded stream without a window, which needs ttl=.
+	// Updates is true for an aggregate over an unbounded stream without a window, which may have ttl=.
 	Updates bool
 	// Lookup is true for a join of an unbounded stream with a bounded table, which may have refresh=.
 	Lookup bool

@@ -142,22 +142,26 @@ func (l *lowerer) nameStateful(out *stream, kind string) *Step {
 func checkStreamable(r relation) {
 	switch r := r.(type) {
 	case *order:
-		if isUnbounded(r) {
-			refuse(r.at, "sort the rows where they are read", "ORDER BY or LIMIT on an unbounded stream")
-		}
-	case *window:
-		if isUnbounded(r) {
-			refuse(r.at, "group by tumble, hop or session, or add a top or distinct step after the query", "numbering rows or a window function on an unbounded stream")
+		if isUnbounded(r) && (r.limit == 0 || len(r.keys) == 0) {
+			refuse(r.at, "use both to keep the first rows, or sort the rows where they are read", "ORDER BY or LIMIT alone on an unbounded stream")
 		}
 	case *join:
-		left, right := isUnbounded(r.left), isUnbounded(r.right)
-		switch {
-		case r.kind == fullJoin && (left || right), right && !left:
-			refuse(r.at, "make the stream the left side of an inner or left join, or use it in FROM instead of in a subquery", "looking for the rows that an unbounded stream lacks")
-		case r.kind == asOfJoin && right:
+		if r.kind == asOfJoin && isUnbounded(r.right) {
 			refuse(r.at, "use a join step with latest=true", "an ASOF join with an unbounded right side")
 		}
 	}
+}
+
+// isEventStream reports whether r is unbounded, and its rows never change.
+func isEventStream(r relation) bool {
+	changes := readsTable(r, func(t *Table) bool { return t.Changes })
+	walk(r, func(r relation) {
+		switch r.(type) {
+		case *aggregate, *order:
+			changes = changes || isUnbounded(r)
+		}
+	})
+	return !changes && isUnbounded(r)
 }
 
 // timeBounds limits the time of a join's right row, minus that of its left row.
@@ -167,7 +171,7 @@ type timeBounds struct {
 }
 
 // findTimeBounds returns the limits that the conditions of a join between two streams put on their times. The limits are
-// inclusive, so the conditions must still be tested.
+// inclusive, so the conditions must still be tested. It returns nil if there are none.
 func findTimeBounds(j *join) *timeBounds {
 	var found []*timeBounds
 	leftColumns := setOf(outputs(j.left))
@@ -199,7 +203,7 @@ func findTimeBounds(j *join) *timeBounds {
 	const hint = "limit the times in both directions, as in p.at BETWEEN o.at AND o.at + INTERVAL '10 minutes'"
 	i := slices.IndexFunc(found, func(b *timeBounds) bool { return b.low != math.MinInt64 && b.high != math.MaxInt64 })
 	if i < 0 {
-		refuse(j.at, hint, "a join of two unbounded streams without a time interval")
+		return nil
 	}
 	if found[i].low > found[i].high {
 		fail(j.at, hint, "the time interval of this join is empty")

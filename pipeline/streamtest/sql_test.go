@@ -31,11 +31,7 @@ func TestQueriesThatCannotStream(t *testing.T) {
 	s := newPipelineDir(t)
 	s.put("events/1.jsonl", events("a", 1))
 	for query, want := range map[string]string{
-		"SELECT * FROM events ORDER BY key":                                                        "ORDER BY or LIMIT on an unbounded stream",
-		"SELECT lag(key) OVER (ORDER BY at) FROM events":                                           "window function on an unbounded stream",
-		"SELECT key, count(*) FROM events GROUP BY key":                                            "its groups are never complete",
-		"SELECT a.key FROM events a JOIN events b ON a.key = b.key AND a.at < b.at":                "without a time interval",
-		"SELECT * FROM (VALUES ('a')) t(key) LEFT JOIN events USING (key)":                         "rows that an unbounded stream lacks",
+		"SELECT * FROM events ORDER BY key":                                                        "ORDER BY or LIMIT alone on an unbounded stream",
 		"SELECT key FROM hop(events, at, INTERVAL '1' MINUTE, INTERVAL '2' MINUTE)":                "add GROUP BY window_start",
 		"SELECT max(window_end) FROM session(events, at, INTERVAL '1' HOUR) GROUP BY window_start": "add GROUP BY window_start",
 		"SELECT 1 FROM tumble(events, key, INTERVAL '1' HOUR) GROUP BY window_start":               "must be a timestamp column",

@@ -41,6 +41,8 @@ type Origins struct {
 	// Marks holds, for each record, the latest event time among the earlier records of the same split. It is nil for
 	// a stream without event time.
 	Marks []int64
+	// Retracts is true if each row takes back an equal, earlier row. It is set only in a changelog.
+	Retracts bool
 }
 
 // Mark returns the entry of Origins.Marks for row i, or math.MinInt64 if the stream has no event time.

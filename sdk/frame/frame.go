@@ -60,6 +60,7 @@ const (
 	Partial    uint16 = 1 << 2 // the body holds a partial result for the consuming step instead of the schema's columns
 	HasMarks   uint16 = 1 << 3 // the last column holds the watermark of each row's split, 8 bytes per row
 	HasFiles   uint16 = 1 << 4 // the body starts with the names of the files that the rows came from
+	Retracts   uint16 = 1 << 5 // the rows retract earlier rows
 )
 
 // Header describes a frame. Run, Edge and Epoch form a fencing token: a receiver rejects frames from another run or
@@ -149,7 +150,7 @@ func ParseHeader(b []byte) (Header, error) {
 		return h, fmt.Errorf("%w: body of %d bytes", ErrMalformed, h.Body)
 	case h.Kind != Data && (h.Body != 0 && h.Kind != Records || h.Rows != 0):
 		return h, fmt.Errorf("%w: kind %d with a body", ErrMalformed, h.Kind)
-	case h.Flags&^(HasOrigins|HasRaw|Partial|HasMarks|HasFiles) != 0 || h.Flags&(HasOrigins|HasRaw) == HasRaw:
+	case h.Flags&^(HasOrigins|HasRaw|Partial|HasMarks|HasFiles|Retracts) != 0 || h.Flags&(HasOrigins|HasRaw) == HasRaw:
 		return h, fmt.Errorf("%w: flags %#x", ErrMalformed, h.Flags)
 	}
 	return h, nil

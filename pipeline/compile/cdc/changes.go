@@ -14,13 +14,14 @@ import (
 )
 
 // A change data capture (CDC) source emits inserts, updates and deletes. Its operation column tells them apart, but
-// steps treat all three as new rows. That is correct only in the two cases below, and this file rejects every other
+// steps treat all three as new rows. That is correct only in the first two cases below, and this file rejects every other
 // path from a CDC source to a sink:
 //
 //   - Replica: the operation column reaches the sink's operation= through steps that process one row at a time. The
 //     compiler tells the source which columns are used in the replica's key or in a condition. The source sends an
 //     update of those columns as a delete followed by an insert.
 //   - Events: a block reads the operation column, a sink stores it, or the rows pass through @window or latest=true.
+//   - Table: a step turns the changes into a changelog (tables.go), which incremental steps read (incremental.go).
 
 // changeFlow records how the pipeline uses one CDC source.
 type changeFlow struct {
@@ -62,6 +63,7 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
 	if g.Diags.HasErrors() || slices.ContainsFunc(g.Blocks, (*graph.Block).IsUnbound) {
 		return
 	}
+	checkIncremental(g)
 	usage := map[*graph.Block]*connector.Usage{}
 	for _, b := range g.Blocks {
 		if b.ParsesText && b.IsStreaming() {
@@ -123,7 +125,7 @@ func (f *changeFlow) visitReaders(from *graph.Block, p changePath) {
 			continue
 		}
 		seen = append(seen, r)
-		if r.IsCounter || r.Right == from.Output { // A join that uses this stream as its right side must have latest=true or @window, so it treats the changes as events.
+		if r.IsCounter || r.Right == from.Output { // The right side of a join is either a changelog or events.
 			f.markAllComputed(p)
 			f.splitVisible = f.splitVisible || !r.IsCounter
 		}
@@ -158,7 +160,7 @@ func (f *changeFlow) visitBlock(b, from *graph.Block, p changePath) {
 	case !props.OneToOne:
 		p.addConditionColumns(b, reads)
 	}
-	p.treatedAsEvents = p.treatedAsEvents || latest || b.Window != nil
+	p.treatedAsEvents = p.treatedAsEvents || latest || b.Window != nil || b.IsChangelog()
 	f.splitVisible = f.splitVisible || p.splitVisible
 	for _, name := range []string{"unmatched", "late"} {
 		if port := f.PortStep(b, name); port != nil {
@@ -249,7 +251,7 @@ func (f *changeFlow) checkSink(sink *graph.Block, p changePath) {
 	case p.treatedAsEvents || storesOperation:
 	case p.statefulBlock != nil:
 		f.errorOnce(p.statefulBlock, "step %q would treat updates and deletes from %s as new rows", p.statefulBlock.Name, f.source.Name).
-			WithHint(`to compute over the table's current contents, run a pipeline without follow=true on a schedule; to count changes deliberately, use column %s, as in filter(where="%[1]s == 'insert'") or key=[%[1]s]`, op)
+			WithHint(`to compute over the table's current rows, use built-in steps without within=; to count changes deliberately, use column %s, as in filter(where="%[1]s == 'insert'") or key=[%[1]s]`, op)
 	default:
 		f.errorOnce(sink, "sink %q would treat updates and deletes from %s as new rows because it does not receive column %s", sink.Name, f.source.Name, op).
 			WithHint(`keep column %s in contracts and steps: a replica needs it for operation=%[1]s, and a change log stores it as a column. To process only new rows, start with filter(where="%[1]s == 'insert'")`, op)
@@ -306,7 +308,7 @@ func changeSources(b *graph.Block, withRightSides bool) (sources []*graph.Block)
 		if x.Operation != "" {
 			sources = append(sources, x)
 		}
-		if withRightSides {
+		if withRightSides || x.IsIncremental() {
 			inputs = x.Upstream()
 		}
 		for _, st := range inputs {

@@ -23,6 +23,9 @@ func guardReplicas(g *graph.Graph) {
 		for _, in := range b.Inputs {
 			guard(in.Block, sink)
 		}
+		if b.IsIncremental() && b.Right != nil {
+			guard(b.Right.Block, sink)
+		}
 	}
 	for _, b := range g.Blocks {
 		if operationColumn(b) != "" {

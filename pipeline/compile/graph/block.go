@@ -78,6 +78,9 @@ type Stream struct {
 	Readers []*Block
 }
 
+// IsChangelog reports whether the stream has retractions.
+func (st *Stream) IsChangelog() bool { return st.Block.IsChangelog() && st.Port == "" }
+
 // Failure is a way for rows to leave a block other than through its main output.
 type Failure struct {
 	Port  string   // "rejected", "unmatched" or "late"

@@ -49,7 +49,7 @@ func needsKeyOrder(p *plan.Plan, b *graph.Block) (feature string, input int, key
 	switch st := b.Step; {
 	case b.Upserts():
 		return "mode=upsert", 0, strings.Split(b.Connector.Options["key"], ",")
-	case st == nil:
+	case st == nil, b.IsIncremental() && !st.Timed.AppendOnly:
 		return "", 0, nil
 	case st.Timed != nil && st.Timed.Latest:
 		return "latest=true", 1, p.SpreadBy(&b.Block, 1)

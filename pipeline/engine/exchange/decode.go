@@ -53,7 +53,7 @@ func (in *Inbound) Decode(f []byte, buf *Buffers) (Payload, error) {
 func (in *Inbound) decodeRows(h frame.Header, body []byte, buf *Buffers) (_ *vector.Batch, err error) {
 	b, from := &buf.received, &buf.origins
 	from.Source, from.Split, from.Seq, from.Store = in.e.From, int(h.Split&0xffff), h.Seq, int(h.Mark)
-	from.Original, from.Stored, from.Marks = nil, nil, nil
+	from.Original, from.Stored, from.Marks, from.Retracts = nil, nil, nil, h.Flags&frame.Retracts != 0
 	if src := in.x.Slice.Plan.BlockByNumber(int(h.Split >> 16)); src != nil {
 		from.Source = src.Name
 	}

@@ -74,6 +74,9 @@ func (o *Outbound) Encode(b *vector.Batch, buf *Buffers) ([]byte, error) {
 	if from.Marks != nil {
 		h.Flags |= frame.HasMarks
 	}
+	if from.Retracts {
+		h.Flags |= frame.Retracts
+	}
 	var fileNames []byte
 	if names := o.x.sentNames(); names != nil && !o.spooled {
 		if fileNames = encodeFileNames(names, from.Source, offsets.N); fileNames != nil {

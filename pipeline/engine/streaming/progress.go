@@ -82,6 +82,7 @@ func (s *Runner) advance(ctx context.Context, snapshot bool) error {
 func (s *Runner) advanceStep(ctx context.Context, b *block, right progress, snapshot bool) error {
 	k, out := b.keyed, &s.progress[b.Number]
 	sides := []progress{*out, right}
+	k.Ready = out.ready
 	for i, t := range k.Timed.Times {
 		sides[i].time = operator.RewindWatermark(sides[i].time, t.MaxLag)
 	}

@@ -45,7 +45,7 @@ func (s *Runner) restore(ctx context.Context) error {
 		f.reader.snapshot()
 	}
 	for _, b := range s.steps {
-		err = errors.Join(err, s.blockError(b, b.keyed.Table.MarkRestored()))
+		err = errors.Join(err, s.blockError(b, b.keyed.Store().MarkRestored()))
 	}
 	s.needsFull = s.needsFull && len(s.shapes) > 0
 	return err
@@ -120,7 +120,7 @@ func (s *Runner) readSection(head *sectionHeader) (func(*state.Record) error, er
 		if migrate != nil && !r.Deleted {
 			r.Value = migrate(r.Value)
 		}
-		k.Table.Apply(r)
+		k.Store().Apply(r)
 		return nil
 	}, nil
 }

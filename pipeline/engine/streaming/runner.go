@@ -243,7 +243,7 @@ func (s *Runner) justStopped() bool {
 
 func stepStatus(b *block) checkpoint.Step {
 	k := b.keyed
-	step := checkpoint.Step{Block: b.Name, Keys: k.Table.Len(), Bytes: k.Table.Size()}
+	step := checkpoint.Step{Block: b.Name, Keys: k.Store().Len(), Bytes: k.Store().Size()}
 	if k.Timed.BuffersRows() && len(k.Timed.Times) > 0 {
 		step.Watermark, step.Due = timeOf(k.Now), timeOf(k.Due())
 	}

@@ -52,7 +52,9 @@ func (s *Runner) sliceState() checkpoint.SliceState {
 // changed reports whether a checkpoint would differ from the last one.
 func (s *Runner) changed() bool {
 	return s.needsFull || s.engine.Rows() != s.rows || slices.ContainsFunc(s.sources, func(f *streamSource) bool { return f.moved }) ||
-		slices.ContainsFunc(s.steps, func(b *block) bool { return b.keyed.Table.Changed() })
+		slices.ContainsFunc(s.steps, func(b *block) bool {
+			return b.keyed.Store().Changed() || b.keyed.NeedsFlush != nil && b.keyed.NeedsFlush()
+		})
 }
 
 // takeSnapshot takes the slice's snapshot for the next checkpoint, and sends the barrier downstream. The blobs are
@@ -107,7 +109,7 @@ const smallState = 64 << 10
 func (s *Runner) writeSegment(ctx context.Context) ([]blobFile, error) {
 	live, written := int64(0), int64(0)
 	for _, b := range s.steps {
-		live += b.keyed.Table.Size()
+		live += b.keyed.Store().Size()
 	}
 	for _, x := range s.segments {
 		written += x.Size
@@ -135,7 +137,7 @@ func (s *Runner) writeSegment(ctx context.Context) ([]blobFile, error) {
 	for _, b := range s.steps {
 		k := b.keyed
 		head := sectionHeader{Head: state.Head{Block: b.Name, Shape: s.shapes[b.Name], Forms: k.Schemas}, Clock: &k.Clock, RightReady: k.RightReady, Fields: k.Fields}
-		err = errors.Join(err, state.WriteSection(w, head, k.Table, full))
+		err = errors.Join(err, state.WriteSection(w, head, k.Store(), full))
 	}
 	err = errors.Join(err, w.Flush(), closeBlobs(s.segments[keep:]))
 	s.segments, s.needsFull = s.segments[:keep], false

@@ -39,6 +39,9 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 			return nil, err
 		}
 	}
+	if s.Block.IsIncremental() {
+		return newIncremental(g, calls)
+	}
 	if g.order, err = operator.SortKeys(g.fields, s.Block.Step.RankBy); err != nil {
 		return nil, err
 	}

@@ -65,10 +65,15 @@ func (a *argEvaluator) add(t *groupTable, b *vector.Batch, groups, newGroupRows 
 		t.firstPositions.N[groups[row]] = position + int64(row)
 	}
 	for i, s := range t.states {
-		a.args = a.args[:0]
-		for _, x := range a.g.states[i].args {
-			a.args = append(a.args, b.Cols[len(a.g.keys)+x])
-		}
-		s.add(groups, a.args, position)
+		s.add(groups, a.of(b, i), position)
 	}
+}
+
+// of returns the arguments of a state among evaluated rows.
+func (a *argEvaluator) of(b *vector.Batch, state int) []*vector.Vector {
+	a.args = a.args[:0]
+	for _, x := range a.g.states[state].args {
+		a.args = append(a.args, b.Cols[len(a.g.keys)+x])
+	}
+	return a.args
 }

@@ -19,7 +19,7 @@ var Def = operator.Def{
 		"[subtotals](../pipelines/aggregates.md#subtotals). `key=[]` aggregates all rows into " +
 		"one. If the input is empty, that row is omitted, unless the pipeline has `@nulls(sql)`: then its counts are 0 and its " +
 		"other results are null. With [`@window`](../pipelines/streams.md#windows), there is one row per key and window. On an " +
-		"unbounded stream, `ttl=1d` emits updated results as rows arrive",
+		"unbounded stream, the results are [updated](../pipelines/incremental-results.md) as rows arrive, and `ttl=1d` expires idle keys",
 	ColumnKeys: true,
 	Properties: properties,
 }
@@ -30,7 +30,7 @@ func properties(st *plan.Step) operator.Properties {
 		Merge:         operator.MergeStates,
 		SetsOrder:     len(st.Key) == 0,
 		OrderedCalls:  expr.OrderedAggregates,
-		UnboundedHint: "add @window(tumbling=1m, time=COLUMN), or add ttl= for continuously updated results",
+		UnboundedHint: "use aggregate, with where= in its calls",
 	}
 	if len(st.Subtotals) > 0 {
 		p.Merge, p.NotParallel = operator.MergeNone, "a subtotal needs the rows of several keys"
@@ -53,9 +53,12 @@ func check(c *operator.Call) {
 	if a := operator.TakeOption(&args, "ttl"); a != nil {
 		if ttl := operator.TTL(c.Diags, a); c.Window != nil {
 			c.ErrorAt(lang.CodeValue, a.Value, "ttl= cannot be used with a window, which expires automatically").WithHint("remove ttl= or @window")
-		} else if c.Streaming {
+		} else if c.Streaming && (ttl != plan.Forever || !c.Changelog) {
 			c.Step.Timed = &plan.Timed{TTL: ttl}
 		}
+	}
+	if c.Streaming && c.Window == nil && c.Step.Timed == nil {
+		c.Step.Timed = &plan.Timed{Incremental: true}
 	}
 	if len(args) == 0 {
 		c.ReportMissing("an aggregate function", `@step("aggregate", key=["origin"], flights="count()")`)
@@ -70,7 +73,7 @@ func check(c *operator.Call) {
 	if c.Window != nil && c.Window.Window != "" {
 		out = c.Windowed(out)
 	}
-	c.Step.RowIfEmpty = c.SQLNulls && !c.Streaming && c.Window == nil && (len(c.Step.Key) == 0 || slices.ContainsFunc(c.Step.Subtotals, isGrandTotal))
+	c.Step.RowIfEmpty = c.SQLNulls && !keepsPartials(c) && c.Window == nil && (len(c.Step.Key) == 0 || slices.ContainsFunc(c.Step.Subtotals, isGrandTotal))
 	var results []*operator.Expr
 	keys := out
 	for _, a := range args {
@@ -213,13 +216,20 @@ func checkCall(c *operator.Call, a *lang.Arg, syntax expr.CallSyntax) *CheckedCa
 	return &CheckedCall{e, call}
 }
 
+// keepsPartials reports whether the step is a windowed or updating aggregate of an unbounded stream.
+func keepsPartials(c *operator.Call) bool {
+	return c.Streaming && (c.Step.Timed == nil || !c.Step.Timed.Incremental)
+}
+
 // checkContext returns an error if this step cannot compute the call.
 func checkContext(c *operator.Call, syntax expr.CallSyntax, call expr.Aggregate) error {
 	isOther := func(n *expr.Node) bool { return n.Op != expr.OpField || !slices.Contains(c.Step.Key, n.Name) }
 	switch {
 	case call.Func == "grouping" && (len(c.Step.Subtotals) == 0 || slices.ContainsFunc(call.Tuple, isOther)):
 		return syntax.Errorf("add subtotals=rollup, and pass columns of key=", "grouping takes the keys of a step with subtotals=")
-	case c.Streaming && call.Rows != nil && !call.PicksRow(): // A person's values could not be erased from such a state.
+	case c.Changelog && call.By == nil && (call.Func == "last" || call.Func == "first" && !c.Step.SQL):
+		return syntax.Errorf("say which row is meant, as in max_by(price, updated_at)", "the rows of a changing table have no order, so %s needs one", syntax.Name)
+	case keepsPartials(c) && call.Rows != nil && !call.PicksRow(): // A person's values could not be erased from such a state.
 		return syntax.Errorf("pass one value that is not null, without an order", "on an unbounded stream, %s cannot sort its values, keep nulls or combine columns", syntax.Name)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/pipeline/operator/aggregate"
 	"github.com/runink/runink/pipeline/operator/ask"
 	"github.com/runink/runink/pipeline/operator/cast"
+	"github.com/runink/runink/pipeline/operator/changelog"
 	"github.com/runink/runink/pipeline/operator/convert"
 	"github.com/runink/runink/pipeline/operator/countkeys"
 	"github.com/runink/runink/pipeline/operator/derive"
@@ -50,6 +51,7 @@ var Steps = []*operator.Def{
 	&unpivot.Def,
 	&ask.Def,
 	&countkeys.Def, &joinfilter.Def, &convert.Def, &series.Def,
+	&changelog.Table, &changelog.Snapshot, &changelog.Changes,
 }
 
 // Find returns the built-in step with the given name, or nil if there is none.

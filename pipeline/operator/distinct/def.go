@@ -18,7 +18,7 @@ func properties(st *plan.Step) operator.Properties {
 		KeyIsRow:      len(st.Key) == 0,
 		Merge:         operator.MergeStates,
 		KeepsOrder:    true,
-		UnboundedHint: "specify how long to remember each key, such as within=1h",
+		Incremental:   true,
 		AcceptsWithin: true,
 	}
 	if !p.KeyIsRow {

@@ -4,6 +4,8 @@ package distinct
 import (
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/operator/aggregate"
+	"github.com/runink/runink/pipeline/operator/changelog"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 func bind(s *operator.Setup) (operator.Operator, error) {
@@ -14,6 +16,13 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 		}
 	}
 	keys, err := operator.Columns(s.In(0), names...)
+	if err == nil && s.Block.IsIncremental() {
+		ranking := changelog.Ranking{Keys: len(keys), Limit: 1}
+		for _, column := range keys {
+			ranking.Order = append(ranking.Order, vector.SortKey{Column: column})
+		}
+		return changelog.NewRanked(s, ranking)
+	}
 	if err == nil && s.Block.Step.Timed != nil {
 		return newDistinctWithin(s, keys)
 	}

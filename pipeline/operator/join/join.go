@@ -55,6 +55,9 @@ type side struct {
 
 func bind(s *operator.Setup) (operator.Operator, error) {
 	j, err := New(s)
+	if err == nil && s.Block.IsIncremental() {
+		return newIncrementalJoin(j)
+	}
 	if err == nil && s.Block.Step.Timed != nil {
 		return newTimedJoin(j)
 	}

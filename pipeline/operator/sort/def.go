@@ -17,7 +17,7 @@ func properties(st *plan.Step) operator.Properties {
 		Merge:         operator.MergeSorted,
 		WithLimit:     func(n int64) *plan.Step { return &plan.Step{Kind: "top", By: st.By, N: n, Blocking: true} },
 		SetsOrder:     true,
-		UnboundedHint: "use top with @window",
+		UnboundedHint: "use top to keep the first rows",
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/operator/changelog"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -18,7 +19,7 @@ var Def = operator.Def{
 }
 
 func properties(*plan.Step) operator.Properties {
-	return operator.Properties{Merge: operator.MergeRerun, SetsOrder: true, UnboundedHint: "add @window(tumbling=1m, time=COLUMN)"}
+	return operator.Properties{Merge: operator.MergeRerun, SetsOrder: true, Incremental: true}
 }
 
 func check(c *operator.Call) {
@@ -54,6 +55,9 @@ type top struct {
 func bind(s *operator.Setup) (operator.Operator, error) {
 	st := s.Block.Step
 	keys, err := operator.GroupOrder(s.In(0), st)
+	if err == nil && s.Block.IsIncremental() {
+		return changelog.NewRanked(s, changelog.Ranking{Order: keys, Keys: len(st.Key), Limit: st.N})
+	}
 	if err == nil && st.Timed != nil {
 		return newWindowedTop(s, keys)
 	}

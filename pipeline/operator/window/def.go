@@ -27,11 +27,11 @@ var Def = operator.Def{
 func properties(st *plan.Step) operator.Properties {
 	switch {
 	case len(st.By) > 0:
-		return operator.Properties{SetsOrder: true}
+		return operator.Properties{Incremental: true, SetsOrder: true}
 	case st.N > 0 || slices.ContainsFunc(st.Exprs, countsRows):
-		return operator.Properties{OrderDependence: "rows= without by="}
+		return operator.Properties{Incremental: true, OrderDependence: "rows= without by="}
 	}
-	return operator.Properties{OrderedCalls: append([]string{"row_number", "ntile", "lag", "lead", "nth_value"}, expr.OrderedAggregates...)}
+	return operator.Properties{Incremental: true, OrderedCalls: append([]string{"row_number", "ntile", "lag", "lead", "nth_value"}, expr.OrderedAggregates...)}
 }
 
 func countsRows(e plan.Named) bool {

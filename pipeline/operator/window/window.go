@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/operator/aggregate"
+	"github.com/runink/runink/pipeline/operator/changelog"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -46,6 +47,11 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 			}
 		}
 	}
+	if s.Block.IsIncremental() {
+		// A query filters on its row numbers afterwards, so it does not need the rows that tie with the last one.
+		ties := !st.SQL || slices.ContainsFunc(w.functions, func(f *function) bool { return f.name != "row_number" })
+		return changelog.NewRanked(s, changelog.Ranking{Order: keys, Keys: w.groupKeys, Limit: w.maxRank, Ties: ties, Compute: w.computeGroups, Validate: w.validating})
+	}
 	return w, nil
 }
 
@@ -65,14 +71,18 @@ func (w *window) Use(out []bool) [][]bool {
 	return w.Ordering.Use(in)
 }
 
-// Worker implements operator.Operator. It evaluates the expressions only to reject rows while their origin is known.
-// Evaluating them again after the sort costs less than sorting and spilling their values.
+// Worker implements operator.Operator.
 func (w *window) Worker(number, input int) operator.Push {
+	return w.validating(w.SkipLowRanks(w.Ordering.Worker(number, input), w.groupKeys, w.maxRank))
+}
+
+// validating evaluates the expressions only to reject rows while their origin is known.
+// Evaluating them again after the sort costs less than sorting and spilling their values.
+func (w *window) validating(push operator.Push) operator.Push {
 	var (
 		scope    eval.Scope
 		filtered vector.Batch
 	)
-	push := w.SkipLowRanks(w.Ordering.Worker(number, input), w.groupKeys, w.maxRank)
 	checks := w.compile(slices.DeleteFunc(slices.Clone(w.nodes), func(n *expr.Node) bool { return n.Op == expr.OpField || n.Op == expr.OpConst }))
 	return func(in *vector.Batch, out operator.Output) error {
 		rows := scope.Begin(in)
@@ -96,9 +106,11 @@ func (w *window) Drain(ctx context.Context, _ bool) (operator.Results, error) {
 		return nil, nil
 	}
 	limit := operator.GroupLimit{Rows: w.maxRank, Ties: w.Keys}
-	return operator.Groups(ctx, w.Sorter, w.Account, w.Keys[:w.groupKeys], limit, func(rows *vector.Batch, ends []int32, out operator.Output) error {
-		t := w.tasks.Get().(*task)
-		defer w.tasks.Put(t)
-		return t.run(rows, ends, out)
-	})
+	return operator.Groups(ctx, w.Sorter, w.Account, w.Keys[:w.groupKeys], limit, w.computeGroups)
+}
+
+func (w *window) computeGroups(rows *vector.Batch, ends []int32, out operator.Output) error {
+	t := w.tasks.Get().(*task)
+	defer w.tasks.Put(t)
+	return t.run(rows, ends, out)
 }
