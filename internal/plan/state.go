@@ -62,16 +62,19 @@ func (p *Plan) StateOf(b *Block) *State {
 		shape = append(shape, "by "+FormatFields(in, keys))
 	}
 	if t.Window != "" {
-		shape = append(shape, fmt.Sprintf("in %s windows of %s", t.Window, t.Size))
+		shape = append(shape, fmt.Sprintf("in %s windows of %s", t.Window, t.FormatLength(t.Size)))
 	}
 	if t.Window == Sliding {
-		shape = append(shape, "every "+t.Every.String())
+		shape = append(shape, "every "+t.FormatLength(t.Every))
 	}
 	if t.Zone != "" {
 		shape = append(shape, "in "+t.Zone)
 	}
 	if t.Within != nil {
 		shape = append(shape, fmt.Sprintf("within %s", *t.Within))
+	}
+	if t.Ordered {
+		shape = append(shape, "in time order")
 	}
 	for _, column := range t.Times {
 		shape = append(shape, "with time="+column.Column)
@@ -86,6 +89,8 @@ func (p *Plan) StateOf(b *Block) *State {
 		shape = append(shape, st.JoinKind, "of "+FormatFields(in, nil), "and "+FormatFields(p.Schemas[b.In[1]].Fields, nil))
 	case st.Kind == StepCountKeys && st.With != "":
 		shape = append(shape, "in "+st.With)
+	case t.Ordered:
+		shape = append(shape, fmt.Sprintf("last %d by %s", t.History, st.By), "of "+FormatFields(in, nil))
 	case len(st.By) > 0:
 		shape = append(shape, fmt.Sprintf("first %d by %s", st.N, st.By), "of "+FormatFields(in, nil))
 	case st.Kind == StepDistinct && len(keys) == 0:

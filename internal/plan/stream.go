@@ -75,9 +75,25 @@ const (
 	Session  = "session"
 )
 
-// WindowFields returns the columns that a window adds.
-func WindowFields() []Field {
-	return []Field{{Name: WindowStart, Type: "time"}, {Name: WindowEnd, Type: "time"}}
+// The calendar units that windows can be aligned to.
+const (
+	Weeks  = "weeks"
+	Months = "months"
+)
+
+// The lengths that stand for the calendar units in the size of a window. Month is that of the longest months.
+const (
+	Week  = 7 * 24 * time.Hour
+	Month = 31 * 24 * time.Hour
+)
+
+// WindowFields returns the columns that the window adds.
+func (t *Timed) WindowFields() []Field {
+	fields := []Field{{Name: WindowStart, Type: "time"}, {Name: WindowEnd, Type: "time"}}
+	if t.Early {
+		fields = append(fields, Field{Name: WindowFinal, Type: "bool"})
+	}
+	return fields
 }
 
 // Forever is the TTL of state that never expires.
@@ -87,6 +103,7 @@ const Forever = time.Duration(1<<63 - 1)
 const (
 	WindowStart = "window_start"
 	WindowEnd   = "window_end"
+	WindowFinal = "window_final" // only with early results
 )
 
 // Timed is set on a step that keeps state by key and time.
@@ -100,6 +117,17 @@ type Timed struct {
 	Size   time.Duration `json:"size,omitempty"`  // window length; for a session window, the gap
 	Every  time.Duration `json:"every,omitempty"` // interval between window starts
 	Zone   string        `json:"zone,omitempty"`  // time zone whose days the windows are aligned to
+	// Calendar is Weeks or Months if windows start on Mondays or on the first days of months. It requires plan version 4.
+	Calendar string `json:"calendar,omitempty"`
+	// Early is true if an aggregate also emits the results of open windows. It requires plan version 4.
+	Early bool `json:"early,omitempty"`
+
+	// Ordered is true if a window step or an as-of join processes its rows in event time order. It requires plan version 4.
+	Ordered bool `json:"ordered,omitempty"`
+	// History is the number of rows that such a window step keeps for each key.
+	History int `json:"history,omitempty"`
+	// Operation is the column that marks the deletes on the right side of such a join, if there is one.
+	Operation string `json:"operation,omitempty"`
 
 	// TTL is how long a key's state is kept after the key's last row. For a distinct step, it is measured from the
 	// key's first row instead.
@@ -147,6 +175,17 @@ func (b *Block) IsIncremental() bool {
 	return b.Step != nil && b.Step.Timed != nil && b.Step.Timed.Incremental
 }
 
+// FormatLength formats Size or Every.
+func (t *Timed) FormatLength(d time.Duration) string {
+	switch {
+	case t.Calendar == Months:
+		return fmt.Sprintf("%dmo", d/Month)
+	case t.Calendar == Weeks && d%Week == 0:
+		return fmt.Sprintf("%dw", d/Week)
+	}
+	return d.String()
+}
+
 // ExpiryStep returns the granularity of expiry in an interval join: a row may be dropped up to this much later than
 // necessary.
 func (t *Timed) ExpiryStep() time.Duration {
@@ -155,7 +194,7 @@ func (t *Timed) ExpiryStep() time.Duration {
 
 // BuffersRows reports whether the step holds rows back until the watermark has passed them. Any other step emits its
 // rows immediately, with the watermark of its input.
-func (t *Timed) BuffersRows() bool { return t.Window != "" || t.Within != nil }
+func (t *Timed) BuffersRows() bool { return t.Window != "" || t.Within != nil || t.Ordered }
 
 // EventTimeColumn returns the column of the given block that serves as a source's event time, or "" if there is none.
 func (p *Plan) EventTimeColumn(block string) string {

@@ -70,6 +70,9 @@ func (f *Field) hasBoolOrDurationEnum() bool {
 // needsVersion4 reports whether a block has an option that older engines would ignore.
 func (b *Block) needsVersion4() bool {
 	if st := b.Step; st != nil {
+		if t := st.Timed; t != nil && (t.Calendar != "" || t.Early || t.Ordered) {
+			return true
+		}
 		return len(st.Subtotals)+len(st.Formulas) > 0 || st.MaxRank != 0 ||
 			st.SQL || st.Outer || st.RowIfEmpty || st.Span != 0 || st.Kind == StepConvert
 	}

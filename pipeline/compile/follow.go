@@ -152,16 +152,20 @@ func (s *scenario) checkStreamingStep(b *graph.Block) {
 	case st.Timed == nil && st.IsBlocking():
 		s.StreamingError(b, "step %q needs its entire input, but the input is unbounded", b.Name).
 			WithHint("%s", cmp.Or(b.Properties().UnboundedHint, "move the step to a batch pipeline that reads this pipeline's output"))
+	case st.Timed == nil && rightUnbounded && st.AsOf:
+		s.reportMissingArg(b, "@window(time=…)", "@window(time=[LEFT, RIGHT]) on the step, with the columns that asof= compares")
 	case st.Timed == nil && rightUnbounded:
 		s.StreamingError(b, "the right side of join %q is unbounded", b.Name).WithHint("use the built-in join, without refresh=")
 	case st.Timed != nil && b.Right != nil && !rightUnbounded:
-		s.StreamingError(b, "the right side of join %q is bounded, so it is joined as a lookup table", b.Name).WithHint("remove within= or latest=; to reload the table periodically, use refresh=10m")
+		s.StreamingError(b, "the right side of join %q is bounded, so it is joined as a lookup table", b.Name).WithHint("remove within=, latest= and @window; to reload the table periodically, use refresh=10m")
 	case st.JoinKind == "right" || st.JoinKind == "full":
 		s.StreamingError(b, "a %s join of an unbounded stream cannot reload its right side", st.JoinKind).WithHint("remove refresh=")
 	case st.Timed != nil && b.AST.Head.Arg("name") == nil && graph.IsUnnamedStep(b) && s.DuplicateNames[string(st.Kind)]:
 		s.StreamingError(b, "a stateful step needs a unique name to find its state, but several steps are named %s", st.Kind).WithHint(`add name="…"`)
 	case st.Timed != nil && b.Properties().Aggregates && st.Timed.Window == "":
 		s.checkUpdatesUpserted(b, b)
+	case st.Timed != nil && st.Timed.Early:
+		s.checkEarlyResults(b)
 	}
 }
 

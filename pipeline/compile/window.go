@@ -3,6 +3,8 @@ package compile
 import (
 	"cmp"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
@@ -20,6 +22,41 @@ func (s *scenario) parseDuration(a *lang.Arg, minimum, fallback time.Duration) t
 		return fallback
 	}
 	return operator.Span(s.Diags, a.Key, a.Value, minimum)
+}
+
+// calendarUnits holds the units that only the length of a window can have.
+var calendarUnits = map[string]struct {
+	calendar string
+	length   time.Duration
+}{"w": {plan.Weeks, plan.Week}, "mo": {plan.Months, plan.Month}, "y": {plan.Months, 12 * plan.Month}}
+
+// parseWindowLength parses a duration, or a number of calendar units.
+func (s *scenario) parseWindowLength(a *lang.Arg) (length time.Duration, calendar string) {
+	const maxLength = 120 * plan.Month
+	suffix := strings.TrimLeft(a.Value.Text, "+-.0123456789")
+	unit, ok := calendarUnits[suffix]
+	if !ok {
+		return s.parseDuration(a, time.Millisecond, 0), ""
+	}
+	n, err := strconv.Atoi(strings.TrimSuffix(a.Value.Text, suffix))
+	if most := int(maxLength / unit.length); err != nil || n < 1 || n > most {
+		s.badValue(a.Value, "%s= must be a whole number from 1%s to %d%[2]s, not %[4]q", a.Key, suffix, most, a.Value.Text).WithHint("write 1w, 3mo or 1y")
+		n = 1
+	}
+	return time.Duration(n) * unit.length, unit.calendar
+}
+
+// parseEarly parses early=, which may be nil.
+func (s *scenario) parseEarly(w *graph.Window, a *lang.Arg) {
+	switch {
+	case a == nil || a.Value.Text == "false":
+	case a.Value.Text != "true":
+		s.badValue(a.Value, "early must be true or false, not %q", a.Value.Text).WithHint("write early=true; @checkpoint(every=…) sets how often results are published")
+	case w.Window == plan.Session:
+		s.badValue(a.Value, "a session has no early results: its bounds change, so a later result could not replace an earlier one").WithHint("use tumbling or sliding windows")
+	default:
+		w.Early = true
+	}
 }
 
 // parseWindow parses the @window annotation of a block. The step itself decides whether it accepts a window. The
@@ -42,16 +79,26 @@ func (s *scenario) parseWindow(b *graph.Block) {
 		if size := a.Arg(kind); size != nil && w.Window != "" {
 			invalid("a window cannot be both %s and %s", w.Window, kind).WithHint("remove one of them")
 		} else if size != nil {
-			w.Window, w.Size = kind, s.parseDuration(size, time.Millisecond, 0)
+			w.Window = kind
+			w.Size, w.Calendar = s.parseWindowLength(size)
 		}
 	}
 	every, zone, column := a.Arg("every"), a.Arg("zone"), a.Arg("time")
-	w.Every = s.parseDuration(every, time.Millisecond, w.Size)
+	inMonths := w.Calendar == plan.Months
+	w.Every = w.Size
+	if every != nil {
+		w.Every, w.Calendar = s.parseWindowLength(every)
+	}
+	s.parseEarly(w, a.Arg("early"))
 	switch {
 	case (every != nil) != (w.Window == plan.Sliding):
 		invalid("sliding= and every= must be used together").WithHint("write @window(sliding=10m, every=1m, …) for ten-minute windows that start every minute")
+	case w.Window == plan.Session && w.Calendar != "":
+		invalid("the gap of a session cannot be in calendar %s", w.Calendar).WithHint("write a number of days")
+	case inMonths != (w.Calendar == plan.Months):
+		invalid("months differ in length, so they cannot be combined with other units").WithHint("give both lengths in months, or both in days")
 	case w.Every > 0 && w.Size%w.Every != 0:
-		invalid("%s is not a multiple of %s", w.Size, w.Every).WithHint("choose an every= value that divides the window length evenly")
+		invalid("%s is not a multiple of %s", w.FormatLength(w.Size), w.FormatLength(w.Every)).WithHint("choose an every= value that divides the window length evenly")
 	case column == nil:
 		invalid("@window requires time=").WithHint("specify the event-time column, or write time=arrival to use the machine's clock")
 	case zone != nil && (w.Window == plan.Session || w.Every == 0 || w.Every%(24*time.Hour) != 0):
@@ -81,11 +128,14 @@ func (s *scenario) checkTimedStep(b *graph.Block) {
 	}
 	if w != nil && (t == nil || t.Window != w.Window || t.Latest || props.Aggregates && t.Window == "") {
 		s.Diags.Add(lang.CodeMisplaced, w.AST.Pos, w.AST.Width(), "%s %q does not support this kind of @window", b.Kind, b.Name).
-			WithHint("only aggregate and top accept a window length; use @window(time=…) without a length on distinct or join with within=, or on a Go step with key=")
+			WithHint("only aggregate and top accept a window length; use @window(time=…) without a length on window, on distinct or join with within=, on join with asof=, or on a Go step with key=")
 		return
 	}
 	if t == nil {
 		return
+	}
+	if w != nil && w.Early && !props.Aggregates {
+		s.badValue(w.AST.Arg("early").Value, "only aggregate has early results").WithHint("remove early=")
 	}
 	s.NeedsV3 = true
 	if w != nil {
@@ -118,9 +168,11 @@ func (s *scenario) parseTimeColumns(b *graph.Block, t *plan.Timed) {
 	w := b.Window
 	a := w.AST.Arg("time")
 	t.Lateness = w.Lateness
-	if a == nil || a.Value.Text == "arrival" && b.InSchema.Field("arrival") == nil && t.Within == nil {
+	if a == nil || a.Value.Text == "arrival" && b.InSchema.Field("arrival") == nil && t.Within == nil && !t.Ordered {
 		return
 	}
+	orderedBy := t.Times
+	t.Times = nil
 	names, sides := a.Value.Elems(), [][]*graph.Stream{b.Inputs}
 	if b.Right != nil {
 		sides = append(sides, []*graph.Stream{b.Right})
@@ -137,6 +189,8 @@ func (s *scenario) parseTimeColumns(b *graph.Block, t *plan.Timed) {
 			s.reportMissingField(v.At(0), max(len(v.Text), 1), b.Name, v.Text, sc, streams[0].Block.Name)
 		case f.Type != "time":
 			s.Diags.Add(lang.CodeType, v.At(0), len(v.Text), "column %q is %s, not a time", v.Text, rule.Article(f.Type)).WithHint("declare it as a time in the source's contract, or convert it with a cast step")
+		case i < len(orderedBy) && orderedBy[i].Column != v.Text:
+			s.badValue(v, "step %q orders its rows by %q, so %q cannot be their event time", b.Name, orderedBy[i].Column, v.Text).WithHint("use the same column in both places")
 		default:
 			for _, st := range streams {
 				lag = max(lag, s.traceTimeColumn(st.Block, v.Text, w, v))
@@ -190,6 +244,9 @@ func (s *scenario) traceTimeColumn(b *graph.Block, column string, w *graph.Windo
 func maxHoldTime(st *plan.Step, column string) (lag time.Duration, known bool) {
 	t := st.Timed
 	isTimeColumn := func(input int, column string) bool { return input < len(t.Times) && t.Times[input].Column == column }
+	if t.Ordered {
+		return 0, isTimeColumn(0, column)
+	}
 	if t.Within != nil {
 		if i := slices.IndexFunc(st.Exprs, func(e plan.Named) bool { return e.Name == column }); i >= 0 {
 			return max(-t.Within[0], 0), isTimeColumn(1, st.Exprs[i].Expr) && st.JoinKind == "inner"
@@ -256,4 +313,30 @@ func (s *scenario) setEventTime(producer *graph.Block, column string, w *graph.W
 		s.Diags.Add(lang.CodeStreaming, w.AST.Pos, w.AST.Width(), "source %s already has jump=%s", source.Name, c.MaxJump).WithHint("use the same value, or omit it here")
 	}
 	c.Idle, c.MaxAhead, c.MaxJump = cmp.Or(c.Idle, w.Idle), max(c.MaxAhead, w.Ahead), cmp.Or(c.MaxJump, w.Jump)
+}
+
+// checkEarlyResults checks that each result of a window with early=true replaces the previous one in every sink.
+func (s *scenario) checkEarlyResults(aggregate *graph.Block) {
+	identifies := slices.Concat(aggregate.Step.Key, []string{plan.WindowStart, plan.WindowEnd})
+	var changes func(b *graph.Block, column string) bool
+	changes = func(b *graph.Block, column string) bool {
+		if b == aggregate {
+			return !slices.Contains(identifies, column)
+		}
+		return b != nil && slices.ContainsFunc(b.FromFields[column], func(r graph.Ref) bool { return changes(s.ByName[r.Block], r.Field) })
+	}
+	for queue := []*graph.Block{aggregate}; len(queue) > 0; queue = queue[1:] {
+		for _, r := range queue[0].Output.Readers {
+			switch {
+			case r.When != "" || r.IsOtherwise || !r.Upserts() && !r.Properties().PassesUpdates:
+				s.StreamingError(r, "%s emits early results, but %s %q would not replace them with the later ones", aggregate.Name, r.Kind, r.Name).
+					WithHint("write the results to a sink with mode=upsert, without filtering, joining, uniting or grouping them")
+			case !r.Upserts():
+				queue = append(queue, r)
+			case slices.ContainsFunc(strings.Split(r.Connector.Options["key"], ","), func(column string) bool { return changes(queue[0], column) }):
+				s.StreamingError(r, "the key of sink %q changes between the results of one window, so the early results would stay", r.Name).
+					WithHint("use window_start and the keys of %s in key=", aggregate.Name)
+			}
+		}
+	}
 }

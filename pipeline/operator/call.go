@@ -215,13 +215,33 @@ func TTL(diags *lang.Diagnostics, a *lang.Arg) time.Duration {
 // Windowed attaches the window to the step, and returns fields followed by the columns that a window adds.
 func (c *Call) Windowed(fields []plan.Field) []plan.Field {
 	c.Step.Timed = c.Window
-	for _, f := range plan.WindowFields() {
+	for _, f := range c.Window.WindowFields() {
 		if plan.FieldIndex(fields, f.Name) >= 0 {
 			c.Diags.Add(lang.CodeDuplicate, c.Head.Pos, c.Head.Width(), "the window adds column %q, which already exists", f.Name).WithHint("rename the existing column before this step")
 		}
 		c.SetLineage(f.Name)
 	}
-	return append(fields, plan.WindowFields()...)
+	return append(fields, c.Window.WindowFields()...)
+}
+
+// InTimeOrder makes the step process its rows in the order of one time column for each input. The compiler checks that
+// @window names the same columns. ttl may be nil.
+func (c *Call) InTimeOrder(ttl *lang.Arg, times ...string) {
+	t := &plan.Timed{Ordered: true, TTL: plan.Forever}
+	if ttl != nil {
+		t.TTL = TTL(c.Diags, ttl)
+	}
+	for _, column := range times {
+		t.Times = append(t.Times, plan.Time{Column: column})
+	}
+	c.Step.Timed = t
+}
+
+// RefuseTTL reports that ttl= lacks what it requires, unless ttl is nil.
+func (c *Call) RefuseTTL(ttl *lang.Arg, required string) {
+	if ttl != nil {
+		c.ErrorAt(lang.CodeValue, ttl.Value, "ttl= requires %s on this step", required).WithHint("remove ttl=")
+	}
 }
 
 // Columns parses a list of input columns. elementLabel describes a list element in error messages. ok is false if

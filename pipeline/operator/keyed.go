@@ -110,6 +110,8 @@ type Clock struct {
 	// earlier row could belong to such a session, so it cannot start a new one. Forgotten is 0 for steps without
 	// sessions, and in checkpoints from releases that did not write tombstones.
 	Forgotten int64 `json:"forgotten,omitempty"`
+	// QueuedUntil is the first instant after the event times of all rows that the step's TimeQueue has accepted.
+	QueuedUntil int64 `json:"queued_until,omitempty"`
 }
 
 // Field describes one part of a table value: its name and its number of cells.

@@ -129,6 +129,9 @@ func (f *changeFlow) visitReaders(from *graph.Block, p changePath) {
 			f.markAllComputed(p)
 			f.splitVisible = f.splitVisible || !r.IsCounter
 		}
+		if !r.IsCounter && r.Right == from.Output {
+			f.checkVersions(r, p)
+		}
 		if !r.IsCounter && slices.Contains(r.Inputs, from.Output) {
 			f.visitBlock(r, from, p)
 		}

@@ -53,6 +53,8 @@ func needsKeyOrder(p *plan.Plan, b *graph.Block) (feature string, input int, key
 		return "", 0, nil
 	case st.Timed != nil && st.Timed.Latest:
 		return "latest=true", 1, p.SpreadBy(&b.Block, 1)
+	case st.Timed != nil && st.Timed.Operation != "":
+		return "a temporal join with a changing table", 1, p.SpreadBy(&b.Block, 1)
 	case b.Binding != nil && b.Binding.HasState:
 		return "a stateful step", 0, st.Key
 	default:

@@ -96,6 +96,9 @@ func (s *Runner) advanceStep(ctx context.Context, b *block, right progress, snap
 	if k.Timed.BuffersRows() {
 		*out = progress{time: k.FireUpTo(), idle: p.idle && len(k.Timed.Times) > 0, ready: p.ready}
 	}
+	if k.Timed.Ordered && !k.Ended && k.QueuedUntil > k.Now { // Another stream would advance time downstream, and make the waiting rows late.
+		out.idle = false
+	}
 	if k.Timed.Latest && !k.RightReady && !k.Ended { // The watermark must not pass the rows that are waiting for the right side.
 		*out = progress{time: operator.NoTime}
 	}

@@ -104,6 +104,7 @@ func (s *Runner) readSection(head *sectionHeader) (func(*state.Record) error, er
 	k := b.keyed
 	if head.Clock != nil {
 		k.Now, k.Rows, k.RightReady = max(k.Now, head.Clock.Now), max(k.Rows, head.Clock.Rows), k.RightReady || head.RightReady
+		k.QueuedUntil = max(k.QueuedUntil, head.Clock.QueuedUntil)
 		if k.Forgotten != 0 {
 			k.Forgotten = max(k.Forgotten, cmp.Or(head.Clock.Forgotten, head.Clock.Now))
 		}

@@ -30,7 +30,8 @@ type timedAggregate struct {
 	firstTimes, lastTimes []int64 // the time range of each buffered group
 	encoder               operator.KeyEncoder
 
-	sessions *sessionTracker // nil except for session windows on event time
+	sessions      *sessionTracker // nil except for session windows on event time
+	emittingEarly bool
 
 	merged         *groupTable
 	rows           vector.Batch // partial results waiting to be added to merged
@@ -79,6 +80,9 @@ func newTimedAggregate(g *Grouping, calls []expr.Aggregate) (*timedAggregate, er
 	k.Fire, k.Flush, k.Migrate = t.expire, t.flush, t.migrate
 	if k.Timed.Window != "" {
 		g.outputs, k.Fire = append(g.outputs, keyOutput(t.keyCount), keyOutput(t.keyCount+1)), t.fire
+	}
+	if k.Timed.Early {
+		g.outputs = append(g.outputs, t.finalOutput)
 	}
 	if k.Timed.Window == plan.Session && len(k.Timed.Times) > 0 {
 		t.sessions = &sessionTracker{timedAggregate: t, byKey: map[string]*sessionHistory{}}
@@ -242,8 +246,8 @@ func (t *timedAggregate) dueTime(last int64) int64 {
 	return last + int64(t.Timed.TTL)
 }
 
-// flush moves the buffered groups into the state table. An updating aggregate also emits the new results for those
-// keys.
+// flush moves the buffered groups into the state table. An updating aggregate, or one with early results, also emits
+// the new results for those keys.
 func (t *timedAggregate) flush(out operator.Output) error {
 	if t.buffer.keys.Len() == 0 {
 		return nil
@@ -267,6 +271,11 @@ func (t *timedAggregate) flush(out operator.Output) error {
 	}
 	for chunk := range slices.Chunk(rowsToCompact, 512) {
 		if err := t.compact(chunk, out); err != nil {
+			return err
+		}
+	}
+	if t.Timed.Early && t.Block.IsStreaming() {
+		if err := t.emitEarly(out); err != nil {
 			return err
 		}
 	}
@@ -359,6 +368,10 @@ func (t *timedAggregate) compact(rows []int, out operator.Output) error {
 	if t.Panes != nil {
 		return nil
 	}
+	return t.emitMerged(out)
+}
+
+func (t *timedAggregate) emitMerged(out operator.Output) error {
 	results, err := t.g.rowsOf(t.merged)
 	if err != nil {
 		return err
@@ -444,16 +457,22 @@ func (t *timedAggregate) closeWindows(from, until int64, onClose func(parts []pa
 		if nextEnd > until {
 			break
 		}
-		t.window = t.window[:0]
-		for _, p := range openParts[:countBefore(openParts, nextEnd)] {
-			if p.last < nextEnd {
-				t.window = append(t.window, p)
-			}
-		}
-		onClose(t.window, t.Panes.Start(pane-t.Panes.PerWindow), nextEnd)
+		onClose(t.partsBefore(openParts, nextEnd), t.Panes.Start(pane-t.Panes.PerWindow), nextEnd)
 		openParts = openParts[countBefore(openParts, t.Panes.Start(pane+1-t.Panes.PerWindow)):]
 	}
 	return openParts, nextEnd
+}
+
+// partsBefore returns the partial results that count in a window with the given end. None of parts may precede the
+// window. The result is valid until the next call.
+func (t *timedAggregate) partsBefore(parts []partial, end int64) []partial {
+	t.window = t.window[:0]
+	for _, p := range parts[:countBefore(parts, end)] {
+		if p.last < end {
+			t.window = append(t.window, p)
+		}
+	}
+	return t.window
 }
 
 // countBefore returns the number of partial results that start before cutoff.

@@ -20,7 +20,7 @@ var Def = operator.Def{
 		"unmatched rows of both sides; `cross` pairs all rows and takes no `on=`. `semi` keeps the rows that have a match, and " +
 		"`anti` keeps those that do not; neither adds columns. A null never matches. `where=\"price < airports_price\"` is an " +
 		"additional condition for a match. `asof=\"at >= valid_from\"` keeps only the match that is closest in that comparison. " +
-		"`within=`, `latest=` and `refresh=` are for [unbounded streams](../pipelines/stream-state.md#joins)",
+		"`within=`, `latest=`, `refresh=` and `ttl=` are for [unbounded streams](../pipelines/stream-state.md#joins)",
 	IsJoin:     true,
 	Properties: properties,
 }
@@ -32,7 +32,7 @@ func properties(*plan.Step) operator.Properties {
 }
 
 func check(c *operator.Call) {
-	c.Args("with", "on", "kind", "where", "asof", "latest", "refresh")
+	c.Args("with", "on", "kind", "where", "asof", "latest", "refresh", "ttl")
 	with := c.Head.Arg("with")
 	if with == nil {
 		c.ReportMissing("with=", `@step("join", with="airports", on="origin=iata")`)
@@ -88,6 +88,9 @@ func check(c *operator.Call) {
 // checkAsOf parses asof=, and puts it at the start of the step's condition.
 func checkAsOf(c *operator.Call, pair []plan.Field) {
 	a, st := c.Head.Arg("asof"), c.Step
+	if a == nil || c.Window == nil {
+		c.RefuseTTL(c.Head.Arg("ttl"), "asof= and @window(time=…)")
+	}
 	if a == nil {
 		return
 	}
@@ -103,6 +106,9 @@ func checkAsOf(c *operator.Call, pair []plan.Field) {
 	if err != nil || n.Op == expr.OpOr || inequalityOf(n, pair, len(c.In)) == nil {
 		c.ErrorAt(lang.CodeValue, a.Value, "asof= must compare a value of each side with <, <=, > or >=").WithHint(`write asof="at >= valid_from", and put other conditions in where=`)
 		return
+	}
+	if c.Window != nil {
+		checkTemporal(c, a.Value, inequalityOf(n, pair, len(c.In)), pair)
 	}
 	if st.Where != "" {
 		e.Text = "(" + e.Text + "\n) and (" + st.Where + "\n)" // Either may end with a comment.

@@ -22,6 +22,7 @@ import (
 type inequality struct {
 	left, right *expr.Node
 	atLeast     bool // the right value must be at least the left one; otherwise it must be at most that
+	strict      bool // equal values do not match
 	nullMatches bool // as in end == nil or at < end
 }
 
@@ -44,7 +45,7 @@ func inequalityOf(n *expr.Node, pair []plan.Field, leftColumns int) *inequality 
 			a, b, less = b, a, !less
 		}
 		if readsOnly(a, true) && readsOnly(b, false) && a.Kind == b.Kind && a.Scale == b.Scale {
-			return &inequality{left: a, right: b, atLeast: less}
+			return &inequality{left: a, right: b, atLeast: less, strict: n.Op == expr.OpLt || n.Op == expr.OpGt}
 		}
 	}
 	return nil

@@ -30,6 +30,9 @@ func newTimedJoin(j *Join) (operator.Operator, error) {
 		return nil, err
 	}
 	t := &timedJoin{Keyed: k, p: &prober{Join: j}, json: records.NewWriter(j.In(0))}
+	if k.Timed.Ordered {
+		return newTemporalJoin(t)
+	}
 	if within := k.Timed.Within; within != nil {
 		v := &intervalJoin{timedJoin: t, minOffset: int64(within[0]), maxOffset: int64(within[1]), expiryStep: int64(k.Timed.ExpiryStep())}
 		k.Fire, k.Schemas = v.expire, t.recordSchemas(state.RowEntries)

@@ -19,7 +19,8 @@ var Def = operator.Def{
 		"[window function](../pipelines/aggregates.md#window-functions) such as `rank()` or `lag(x)`, or an aggregate function over a " +
 		"[frame](../pipelines/aggregates.md#frames). By default, aggregates cover the key's rows from the first through the current row, including rows that tie with it in " +
 		"`by=`. With `rows=7`, they cover the current row and the six before it. With `span=7d` and a time column in `by=`, they " +
-		"cover the rows that precede the current row by less than seven days. The rows of each key must fit in memory",
+		"cover the rows that precede the current row by less than seven days. The rows of each key must fit in memory. " +
+		"With `@window(time=…)`, the step computes [`lag` on a stream](../pipelines/stream-state.md#previous-rows)",
 	ColumnKeys: true,
 	Properties: properties,
 }
@@ -43,6 +44,7 @@ func countsRows(e plan.Named) bool {
 func check(c *operator.Call) {
 	args := slices.DeleteFunc(c.Args(), func(a *lang.Arg) bool { return !a.Column && (a.Key == "by" || a.Key == "rows") })
 	span, maxRank := operator.TakeOption(&args, "span"), operator.TakeOption(&args, "max_rank")
+	ttl := operator.TakeOption(&args, "ttl")
 	if len(args) == 0 {
 		c.ReportMissing("a window function", `@step("window", key=[shop], by=[day], total="sum(amount)")`)
 	}
@@ -68,6 +70,7 @@ func check(c *operator.Call) {
 	if span != nil {
 		checkSpan(c, span)
 	}
+	checkEventTime(c, ttl)
 	out := c.CopyInput()
 	var results []*operator.Expr
 	for _, a := range args {
@@ -101,6 +104,7 @@ func checkCall(c *operator.Call, v lang.Value) *operator.Expr {
 		c.ReportCall(v, err)
 		return nil
 	}
+	checkHistory(c, v, f)
 	e := &operator.Expr{Text: text, Field: f.field, CanFail: slices.ContainsFunc(values, canFail), KeepsExact: f.aggregate != nil && f.aggregate.KeepsExact}
 	if f.aggregate == nil || !f.aggregate.IsCount() {
 		e.Reads = (&expr.Node{Args: values}).Fields()

@@ -30,8 +30,11 @@ type task struct {
 	result     vector.Batch
 }
 
-func (t *task) run(rows *vector.Batch, ends []int32, out operator.Output) error {
-	t.ctx, t.rows, t.ends, t.values, t.ties.of = out.Context(), rows, ends, t.values[:0], t.ties.of[:0]
+func (w *window) newTask() *task { return &task{window: w, evaluators: w.compile(w.nodes)} }
+
+// run sets t.result to the rows and their results.
+func (t *task) run(ctx context.Context, rows *vector.Batch, ends []int32) error {
+	t.ctx, t.rows, t.ends, t.values, t.ties.of = ctx, rows, ends, t.values[:0], t.ties.of[:0]
 	all := t.scope.Begin(rows)
 	for _, evaluate := range t.evaluators {
 		t.values = append(t.values, evaluate(&t.scope, all))
@@ -54,7 +57,7 @@ func (t *task) run(rows *vector.Batch, ends []int32, out operator.Output) error 
 			v.Null = v.Null[:0]
 		}
 	}
-	return out.Emit(&t.result)
+	return nil
 }
 
 func (t *task) compute(f *function, out *vector.Vector) error {

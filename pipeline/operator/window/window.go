@@ -31,7 +31,7 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 		return nil, err
 	}
 	w := &window{Ordering: operator.Ordering{Fields: s.In(0), Keys: keys}, setup: s, groupKeys: len(st.Key), maxRank: st.MaxRank}
-	w.tasks.New = func() any { return &task{window: w, evaluators: w.compile(w.nodes)} }
+	w.tasks.New = func() any { return w.newTask() }
 	for _, e := range st.Exprs {
 		f, err := parser{st, s.In(0), expr.Parser(s.In(0), s.Plan.Params)}.function(e.Expr)
 		if err != nil {
@@ -51,6 +51,9 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 		// A query filters on its row numbers afterwards, so it does not need the rows that tie with the last one.
 		ties := !st.SQL || slices.ContainsFunc(w.functions, func(f *function) bool { return f.name != "row_number" })
 		return changelog.NewRanked(s, changelog.Ranking{Order: keys, Keys: w.groupKeys, Limit: w.maxRank, Ties: ties, Compute: w.computeGroups, Validate: w.validating})
+	}
+	if st.Timed != nil {
+		return newTimedWindow(w)
 	}
 	return w, nil
 }
@@ -112,5 +115,8 @@ func (w *window) Drain(ctx context.Context, _ bool) (operator.Results, error) {
 func (w *window) computeGroups(rows *vector.Batch, ends []int32, out operator.Output) error {
 	t := w.tasks.Get().(*task)
 	defer w.tasks.Put(t)
-	return t.run(rows, ends, out)
+	if err := t.run(out.Context(), rows, ends); err != nil {
+		return err
+	}
+	return out.Emit(&t.result)
 }
