@@ -83,7 +83,7 @@ func (x *expansion) checkAnnotations() (ok bool) {
 	for _, m := range slices.Concat(x.written.Mod("parallel"), x.written.Mod("window")) {
 		for _, a := range m.Args {
 			if !slices.Contains([]string{"", "max", "lateness", "idle", "ahead", "jump", "zone"}, a.Key) {
-				s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "@%s on a SQL step has no key %q", m.Name, a.Key).WithHint("remove it; the query determines its keys, times and windows")
+				s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "@%s on a SQL step has no key %q", m.Name, a.Key).WithHint("remove it; the query determines its keys, times and windows, as in tumble(bids, at, INTERVAL '1 hour', early => true)")
 				ok = false
 			}
 		}
@@ -96,7 +96,7 @@ func (x *expansion) checkAnnotations() (ok bool) {
 func (x *expansion) checkOptionsApply(steps []sql.Step) bool {
 	diags := x.s.Diags
 	if m := x.written.Mod("window"); len(m) > 0 && x.s.Stream != nil && !slices.ContainsFunc(steps, func(st sql.Step) bool { return st.Window != nil }) {
-		diags.Add(lang.CodeMisplaced, m[0].Pos, m[0].Width(), "the query has no window of time and no join of two streams").WithHint("remove @window, or read a table with tumble, hop or session")
+		diags.Add(lang.CodeMisplaced, m[0].Pos, m[0].Width(), "the query has no window of time, no lag and no join of two streams").WithHint("remove @window, or read a table with tumble, hop or session")
 		return false
 	}
 	if m := x.written.Mod("parallel"); len(m) > 0 && !slices.ContainsFunc(steps, func(st sql.Step) bool { return st.Parallel }) {
@@ -180,7 +180,7 @@ func (x *expansion) addStep(step sql.Step) *graph.Block {
 		return b
 	}
 	for _, a := range x.written.Head.Args {
-		if a.Key == "ttl" && step.Updates || a.Key == "refresh" && step.Lookup {
+		if a.Key == "ttl" && (step.Updates || step.Ordered) || a.Key == "refresh" && step.Lookup {
 			head.Args = append(head.Args, a)
 		}
 	}
@@ -190,7 +190,7 @@ func (x *expansion) addStep(step sql.Step) *graph.Block {
 		for _, written := range x.written.Mod("window") {
 			window.Args = append(window.Args, written.Args...)
 		}
-		if head.Arg("with") != nil { // A join has no days.
+		if head.Arg("with") != nil || step.Ordered { // These steps have no days.
 			window.Args = slices.DeleteFunc(window.Args, func(a lang.Arg) bool { return a.Key == "zone" })
 		}
 		b.AST.Mods = append(b.AST.Mods, window)

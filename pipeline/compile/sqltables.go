@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile/cdc"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/lang"
@@ -97,6 +98,9 @@ func (x *expansion) table(name string, st *graph.Stream) (*sql.Table, error) {
 	if x.tables[name] == nil {
 		x.tables[name] = &sql.Table{Stream: name, Fields: st.Schema.Fields, SampledShape: st.Block.SampledShape, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
 		x.tables[name].Changes = st.IsChangelog() || st.Block.Operation != "" && len(x.written.Mod("window")) == 0
+		if st.Block.IsStreaming() {
+			x.tables[name].Operation = cdc.OperationOf(st.Block)
+		}
 	}
 	return x.tables[name], nil
 }

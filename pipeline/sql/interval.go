@@ -12,6 +12,7 @@ import (
 
 	pg "github.com/sqlc-dev/oliphant"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 )
 
@@ -20,13 +21,14 @@ import (
 type interval struct {
 	months int64
 	rest   time.Duration
+	weeks  int64 // the part of rest that was written as whole weeks
 }
 
 var (
 	intervalPart  = regexp.MustCompile(`^\s*([-+]?\d{1,12}(?:\.\d+)?)\s*([a-z]*)\s*`)
 	intervalClock = regexp.MustCompile(`(-?)(\d+):([0-5]\d)(?::([0-5]\d(?:\.\d+)?))?\s*$`)
 	intervalUnits = map[string]interval{
-		"year": {months: 12}, "quarter": {months: 3}, "month": {months: 1}, "week": {rest: 7 * 24 * time.Hour}, "day": {rest: 24 * time.Hour},
+		"year": {months: 12}, "quarter": {months: 3}, "month": {months: 1}, "week": {rest: plan.Week, weeks: 1}, "day": {rest: 24 * time.Hour},
 		"hour": {rest: time.Hour}, "minute": {rest: time.Minute}, "second": {rest: time.Second},
 		"millisecond": {rest: time.Millisecond}, "microsecond": {rest: time.Microsecond},
 	}
@@ -58,6 +60,7 @@ func parseInterval(text, unit string, at offset) (v interval) {
 			fail(at, intervalHint, "%q is not a supported interval", text)
 		}
 		v.rest += time.Duration(whole)*one.rest + time.Duration(fraction*float64(one.rest)).Round(time.Microsecond)
+		v.weeks += int64(whole) * one.weeks
 		v.months, rest = v.months+int64(whole)*one.months, rest[len(m[0]):]
 	}
 	return v
@@ -83,6 +86,21 @@ func (v interval) duration(at offset) *scalar {
 		refuseMonths(at)
 	}
 	return constant(fmt.Sprintf(`duration("%dns")`, v.rest), intervalType, at)
+}
+
+// windowLength returns the value of a key of @window for an argument of tumble, hop or session.
+func windowLength(n *pg.Node, key, hint string) string {
+	switch v, ok := intervalLiteral(n); {
+	case v.months > 0 && v.rest == 0:
+		return fmt.Sprint(v.months, "mo")
+	case !ok || v.months != 0 || v.rest < time.Millisecond:
+		fail(positionOf(n), hint, "this must be an INTERVAL literal of whole months, or of at least one millisecond without months")
+		return ""
+	case v.rest == time.Duration(v.weeks)*plan.Week && key != plan.Session:
+		return fmt.Sprint(v.weeks, "w")
+	default:
+		return v.rest.String()
+	}
 }
 
 func refuseMonths(at offset) {

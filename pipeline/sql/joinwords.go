@@ -5,6 +5,9 @@ import (
 	"strings"
 
 	pg "github.com/sqlc-dev/oliphant"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
 )
 
 // joinWord is a JOIN keyword of the query. kind is set if ASOF, SEMI or ANTI stood before it.
@@ -100,4 +103,28 @@ func (w joinWord) join(j *pg.JoinExpr, left, right relation, conditions []*scala
 	}
 	right, matched := extend(right, boolLiteral(true, w.at))
 	return where(newJoin(w.at, asOfJoin, left, right, conditions...), columnRef(matched[0], w.at))
+}
+
+// eventTimes returns the columns that the inequality of an ASOF join between two unbounded streams compares.
+func (j *join) eventTimes(inequality *scalar) (left, right *column) {
+	later, earlier := inequality.args[0], inequality.args[1]
+	if strings.HasPrefix(infix(inequality), "<") {
+		later, earlier = earlier, later
+	}
+	if later.op != opColumn || earlier.op != opColumn || later.typ.kind() != expr.Time || !slices.Contains(outputs(j.left), later.column) {
+		refuse(inequality.at, "compare two timestamp columns, and look back from the left side, as in t.at >= p.at", "this ASOF condition between unbounded streams")
+	}
+	return later.column, earlier.column
+}
+
+// operationColumns returns the columns that mark the deletes of the changing tables in a tree.
+func operationColumns(r relation) (columns []*column) {
+	walk(r, func(node relation) {
+		if s, ok := node.(*scan); ok && s.table.Operation != "" {
+			if i := plan.FieldIndex(s.table.Fields, s.table.Operation); i >= 0 {
+				columns = append(columns, s.columns[i])
+			}
+		}
+	})
+	return columns
 }

@@ -58,7 +58,7 @@ func lower(q query, name string, e *estimator) []Step {
 }
 
 func (l *lowerer) query(q query) {
-	l.taken[plan.WindowStart], l.taken[plan.WindowEnd] = true, true
+	l.taken[plan.WindowStart], l.taken[plan.WindowEnd], l.taken[plan.WindowFinal] = true, true, true
 	readsTable(q.rel, func(t *Table) bool {
 		for _, f := range t.Fields {
 			l.taken[f.Name] = true
@@ -78,6 +78,7 @@ func (l *lowerer) query(q query) {
 	}
 	l.project(0, l.lower(q.rel, columns), columns, names)
 	l.steps[len(l.steps)-1].Name = l.name
+	l.keepArrivalOrder()
 }
 
 var (

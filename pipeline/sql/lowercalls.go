@@ -102,5 +102,20 @@ func (l *lowerer) window(r *window, need *columnSet) stream {
 	for _, c := range calls {
 		l.define(&out, c.column, callText(c, in.names))
 	}
+	if in.unbounded && r.inEventTime() {
+		step := l.nameStateful(&out, "lag")
+		step.Window, step.Ordered = []Arg{{Key: "time", Value: in.names[r.order[0].column]}}, true
+	}
 	return out
+}
+
+// keepArrivalOrder keeps the row-by-row steps of a query in their source's slice if the query has lag or ASOF JOIN on a
+// stream. Those order rows with equal times by arrival, which spreading the rows would change.
+func (l *lowerer) keepArrivalOrder() {
+	if !slices.ContainsFunc(l.steps, func(step Step) bool { return step.Ordered }) {
+		return
+	}
+	for i, step := range l.steps {
+		l.steps[i].Parallel = step.Parallel && step.Kind != "filter" && step.Kind != "derive"
+	}
 }

@@ -102,7 +102,10 @@ func (l *lowerer) join(j *join, needed []*column) stream {
 		at = j.conditions[0].at
 	}
 	var bounds *timeBounds
-	if l.streaming && isUnbounded(j.right) && j.kind != fullJoin && isEventStream(j.left) && isEventStream(j.right) {
+	isTemporal := j.kind == asOfJoin && l.streaming && isUnbounded(j.right)
+	if isTemporal {
+		carried = append(carried, operationColumns(j.right)...)
+	} else if l.streaming && isUnbounded(j.right) && j.kind != fullJoin && isEventStream(j.left) && isEventStream(j.right) {
 		bounds = findTimeBounds(j)
 	}
 	if bounds != nil {
@@ -143,6 +146,10 @@ func (l *lowerer) join(j *join, needed []*column) stream {
 		l.nameStateful(&out, "join").Window = []Arg{list("time", []string{names[bounds.left], names[bounds.right]})}
 	} else if right.unbounded {
 		l.nameStateful(&out, "join")
+	}
+	if isTemporal {
+		rowTime, versionTime := j.eventTimes(tests[0])
+		step.Window, step.Ordered = []Arg{list("time", []string{names[rowTime], names[versionTime]})}, true
 	}
 	if !j.kind.onlyFilters() {
 		dropped := right.namesOf(rightKeys)

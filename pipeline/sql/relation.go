@@ -254,6 +254,9 @@ func defines(r relation) []*column {
 	case *reuse:
 		return r.columns
 	case *timeWindows:
+		if r.final != nil {
+			return []*column{r.start, r.end, r.final}
+		}
 		return []*column{r.start, r.end}
 	case *subtotals:
 		return defines(r.aggregate)

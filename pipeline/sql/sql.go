@@ -50,6 +50,8 @@ type Table struct {
 	Unbounded  bool
 	// Changes is true if rows of an unbounded table can be updated or deleted.
 	Changes bool
+	// Operation is the field that tells the inserts, updates and deletes of a changing table apart, or "".
+	Operation string
 }
 
 // Statistics provides estimates about a table. They affect the speed of a query and the order of its rows.
@@ -85,6 +87,8 @@ type Step struct {
 	Window []Arg
 	// Updates is true for an aggregate over an unbounded stream without a window, which may have ttl=.
 	Updates bool
+	// Ordered is true for a step that processes unbounded streams in event time order, which may have ttl=.
+	Ordered bool
 	// Lookup is true for a join of an unbounded stream with a bounded table, which may have refresh=.
 	Lookup bool
 	// RarelyRejects is true if only the overflow of a sum can reject a row. The pipeline need not handle that, because the

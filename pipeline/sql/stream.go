@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	pg "github.com/sqlc-dev/oliphant"
@@ -17,7 +18,8 @@ import (
 type timeWindows struct {
 	in               relation
 	time, start, end *column
-	args             []Arg // of @window, except for time=
+	final            *column // nil without early results
+	args             []Arg   // of @window, except for time=
 	at               offset
 }
 
@@ -36,7 +38,8 @@ var timeWindowKeys = map[string][]string{"tumble": {plan.Tumbling}, "hop": {"eve
 func (b *binder) timeWindows(f *pg.FuncCall, with *withQuery) (query, string) {
 	const hint = "write tumble(TABLE, TIME, LENGTH), hop(TABLE, TIME, EVERY, LENGTH) or session(TABLE, TIME, GAP), as in tumble(bids, at, INTERVAL '1 minute')"
 	keys := timeWindowKeys[builtinName(f.Funcname)]
-	if len(f.Args) != 2+len(keys) || len(f.Args[0].GetColumnRef().GetFields()) != 1 || f.Args[1].GetColumnRef() == nil {
+	args, early := cutEarly(f.Args)
+	if len(args) != 2+len(keys) || len(f.Args[0].GetColumnRef().GetFields()) != 1 || f.Args[1].GetColumnRef() == nil {
 		fail(f.Location, hint, "wrong arguments for %s", builtinName(f.Funcname))
 	}
 	table := names(f.Args[0].GetColumnRef().Fields)[0]
@@ -51,18 +54,34 @@ func (b *binder) timeWindows(f *pg.FuncCall, with *withQuery) (query, string) {
 	}
 	w := &timeWindows{in: q.rel, time: at.column, start: &column{hint: plan.WindowStart, typ: timeType}, end: &column{hint: plan.WindowEnd, typ: timeType}, at: f.Location}
 	for i, key := range keys {
-		length, ok := intervalLiteral(f.Args[2+i])
-		if !ok || length.months != 0 || length.rest < time.Millisecond {
-			fail(positionOf(f.Args[2+i]), hint, "this must be an INTERVAL literal of at least one millisecond, without months or years")
-		}
-		w.args = append(w.args, Arg{Key: key, Value: length.rest.String()})
+		w.args = append(w.args, Arg{Key: key, Value: windowLength(args[2+i], key, hint)})
+	}
+	if early {
+		w.final, w.args = &column{hint: plan.WindowFinal, typ: boolType}, append(w.args, Arg{Key: "early", Value: "true"})
 	}
 	// The bounds of an earlier window are replaced.
-	kept := slices.DeleteFunc(slices.Clone(q.outputs), func(o output) bool { return isWindowBound(o.name) })
-	return query{w, append(kept, output{plan.WindowStart, w.start}, output{plan.WindowEnd, w.end})}, table
+	kept := slices.DeleteFunc(slices.Clone(q.outputs), func(o output) bool { return w.adds(o.name) })
+	for _, c := range defines(w) {
+		kept = append(kept, output{c.hint, c})
+	}
+	return query{w, kept}, table
 }
 
-func isWindowBound(name string) bool { return name == plan.WindowStart || name == plan.WindowEnd }
+// cutEarly removes a last argument of the form early => true or early => false.
+func cutEarly(args []*pg.Node) (_ []*pg.Node, early bool) {
+	if last := len(args) - 1; last >= 0 {
+		named := args[last].GetNamedArgExpr()
+		if value := named.GetArg().GetAConst().GetBoolval(); value != nil && strings.EqualFold(named.Name, "early") {
+			return args[:last], value.Boolval
+		}
+	}
+	return args, false
+}
+
+// adds reports whether the windows add a column with the given name.
+func (w *timeWindows) adds(name string) bool {
+	return slices.ContainsFunc(defines(w), func(c *column) bool { return c.hint == name })
+}
 
 func (w *timeWindows) refuseUngrouped() {
 	refuse(w.at, "add GROUP BY window_start, window_end, and use these columns only in SELECT, HAVING and ORDER BY", "this use of a window of time")
@@ -100,7 +119,7 @@ func groupByWindow(a *aggregate) *windowAggregate {
 	if grouped.in = strip(a.in); found == nil {
 		return nil
 	}
-	isBound := func(c *column) bool { return c == found.start || c == found.end }
+	isBound := func(c *column) bool { return slices.Contains(defines(found), c) }
 	if slices.ContainsFunc(read, isBound) {
 		found.refuseUngrouped()
 	}
@@ -116,13 +135,14 @@ func (*lowered) isRelation() {}
 func (l *lowerer) windowAggregate(r *windowAggregate, need *columnSet) stream {
 	w, a := r.window, *r.aggregate
 	in := l.lower(a.in, slices.Concat(a.keys, columnsOf(resultArgs(usedCalls(a.calls, need))...), []*column{w.time}))
-	in = l.rename(w.at, in, isWindowBound)
+	in = l.rename(w.at, in, w.adds)
 	a.in = &lowered{in}
 	out := l.aggregate(&a, need)
 	step := l.nameStateful(&out, "window")
 	step.At, step.Window = int(w.at), append(slices.Clone(w.args), Arg{Key: "time", Value: in.names[w.time]})
-	out.fields = append(out.fields, plan.WindowStart, plan.WindowEnd)
-	out.names[w.start], out.names[w.end] = plan.WindowStart, plan.WindowEnd
+	for _, c := range defines(w) {
+		out.fields, out.names[c] = append(out.fields, c.hint), c.hint
+	}
 	return out
 }
 
@@ -146,8 +166,8 @@ func checkStreamable(r relation) {
 			refuse(r.at, "use both to keep the first rows, or sort the rows where they are read", "ORDER BY or LIMIT alone on an unbounded stream")
 		}
 	case *join:
-		if r.kind == asOfJoin && isUnbounded(r.right) {
-			refuse(r.at, "use a join step with latest=true", "an ASOF join with an unbounded right side")
+		if r.kind == asOfJoin && isUnbounded(r.right) && !isUnbounded(r.left) {
+			refuse(r.at, "follow the left side too", "an ASOF join of a bounded table with an unbounded stream")
 		}
 	}
 }

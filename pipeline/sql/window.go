@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	pg "github.com/sqlc-dev/oliphant"
+
+	"github.com/runink/runink/pipeline/expr"
 )
 
 var windowFunctions = []string{"row_number", "rank", "dense_rank", "percent_rank", "cume_dist", "ntile", "lag", "lead", "first_value", "last_value", "nth_value"}
@@ -143,6 +145,25 @@ func positional(at offset, name string, args []*scalar) *callBuilder {
 	}
 	c.addValues(args...)
 	return c
+}
+
+// inEventTime reports whether w computes only lag, in the time order of an unbounded stream that has a watermark.
+func (w *window) inEventTime() bool {
+	ok := isEventStream(w.in)
+	walk(w, func(r relation) {
+		switch r := r.(type) {
+		case *window:
+			ok = ok && (!isUnbounded(r) || r.lagsByTime())
+		case *join:
+			ok = ok && r.kind != fullJoin && (!isUnbounded(r.right) || r.kind == asOfJoin || findTimeBounds(r) != nil)
+		}
+	})
+	return ok
+}
+
+func (w *window) lagsByTime() bool {
+	return len(w.order) > 0 && !w.order[0].descending && w.order[0].column.typ.kind() == expr.Time &&
+		!slices.ContainsFunc(w.calls, func(c result) bool { return c.function != "lag" && !strings.HasPrefix(c.function, "lag(") })
 }
 
 // limitRank sets maxRank if the conditions above the window keep only the first rows of each key, and if no call needs

@@ -53,6 +53,16 @@ var equalPipelines = map[string]string{
 	"SQL join and windows": streamQuery(`WITH pairs AS (SELECT b.who, a.at FROM bids b, asks a WHERE a.lot = b.lot AND a.at BETWEEN b.at AND b.at + INTERVAL '5 seconds'),
 		counts AS (SELECT who, window_start, count(*) AS n FROM tumble(pairs, at, INTERVAL '10 seconds') GROUP BY 1, 2)
 		SELECT who, window_start, max(n) FROM tumble(counts, window_start, INTERVAL '30 seconds') GROUP BY 1, 2`),
+
+	"lag":           `@step("window", from=bids, key=[lot], by=[at, "-price"], a="lag(who)", b="lag(price * 2, 3, 0)", ttl=20s) @window(time=at, lateness=5s) COPIES`,
+	"temporal join": `@step("join", from=bids, with=asks, on=lot, asof="at >= asks_at", ttl=20s) @window(time=at, lateness=5s) COPIES`,
+	// In a batch, these queries use the blocking window step and the hash join.
+	"SQL lag":            streamQuery(`SELECT *, lag(lot, 2) OVER (PARTITION BY who ORDER BY at, price), at - lag(at) OVER (PARTITION BY lot ORDER BY at, price) AS gap FROM bids`),
+	"SQL lag of windows": streamQuery(`SELECT window_start, count(*) - lag(count(*)) OVER (ORDER BY window_start) AS more FROM tumble(bids, at, INTERVAL '5 seconds') GROUP BY 1`),
+	"SQL ASOF with ties": streamQuery(`WITH b AS (SELECT lot, who, date_trunc('second', at) AS t FROM bids),
+		a AS (SELECT lot, who, price, date_trunc('second', at) AS t FROM asks) SELECT b.*, a.price FROM b ASOF LEFT JOIN a USING (who, t)`),
+	"SQL strict ASOF":     streamQuery(`SELECT b.*, a.price AS before FROM bids b ASOF LEFT JOIN bids a ON a.lot = b.lot AND a.at < b.at`),
+	"SQL ASOF and window": streamQuery(`SELECT window_end, b.who, sum(a.price) FROM tumble(bids, at, INTERVAL '20 seconds') b ASOF JOIN asks a ON b.at >= a.at GROUP BY 1, 2`),
 }
 
 func streamQuery(text string) string {

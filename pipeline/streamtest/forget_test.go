@@ -99,6 +99,8 @@ func TestForgettingInState(t *testing.T) {
 		"rule":      {`"filter", where="id > 0") @quality("duplicateValues", column=who, mustBeLessThan=9)`, "id", "", rewrite.StateCounts{Dropped: 1}, "1 1 2 2 3"},
 		"reference": {`"filter", from=asks, where="id > 0") @quality("reference", with=bids, on=who, within=1h, mustBeLessThan=9)`, "id", "", rewrite.StateCounts{Dropped: 1}, "2 3 4"},
 		"left":      {`"join", with=asks, on=lot, within=[-1h, 1h], on_error=skip) @window(time=at)`, "who,asks_who", "", rewrite.StateCounts{Dropped: 2}, "bob@x,bob@x"},
+		"lag":       {`"window", key=[lot], by=[at], w="lag(who)") @window(time=at)`, "who,w", "", rewrite.StateCounts{Dropped: 2}, "bob@x, bob@x,bob@x cy@x,"},
+		"temporal":  {`"join", from=asks, with=bids, on=lot, asof="at >= bids_at", kind=left) @window(time=at)`, "who,bids_who", "", rewrite.StateCounts{Dropped: 2}, "bob@x,bob@x cy@x, dan@x,"},
 		"latest":    {`"join", from=asks, with=bids, on=lot, latest=true, kind=left)`, "who,bids_who", "", rewrite.StateCounts{Dropped: 1}, "bob@x,bob@x cy@x, dan@x,"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -133,4 +135,21 @@ func TestForgettingInState(t *testing.T) {
 			s.wantLines("out.csv", append(strings.Fields(c.want), c.columns)...)
 		})
 	}
+}
+
+func TestForgettingInHistory(t *testing.T) {
+	s := newPipelineDir(t)
+	s.put("bids/1.jsonl", bidsOf(1, "bob", "Ann")+bidsOf(2, "Ann"))
+	p := s.personalPlan(`@step("window", from=bids, key=[lot], by=[at], a="lag(id)", b="lag(id, 2)") @window(time=at)`+"\n\n"+`@step("select", fields=[id, a, b])`, "pii")
+	r := s.start(p, drainOptions)
+	r.await("bids", 3)
+	r.end()
+	if found, segments := s.forget("ann@x"); found.Dropped != 2 || strings.Contains(segments, "Ann@x") {
+		t.Errorf("counts = %+v, want 2 dropped rows; state = %q", found, segments)
+	}
+	s.put("bids/2.jsonl", strings.ReplaceAll(bidsOf(1, "cy")+bidsOf(2, "dan"), timestampAt(1), timestampAt(2)))
+	r = s.start(p, drainOptions)
+	r.await("bids", 5)
+	r.end()
+	s.wantLines("out.csv", "id,a,b", "2,,", "1,2,", "1,,", "3,2,", "4,,")
 }

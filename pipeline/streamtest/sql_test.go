@@ -35,7 +35,7 @@ func TestQueriesThatCannotStream(t *testing.T) {
 		"SELECT key FROM hop(events, at, INTERVAL '1' MINUTE, INTERVAL '2' MINUTE)":                "add GROUP BY window_start",
 		"SELECT max(window_end) FROM session(events, at, INTERVAL '1' HOUR) GROUP BY window_start": "add GROUP BY window_start",
 		"SELECT 1 FROM tumble(events, key, INTERVAL '1' HOUR) GROUP BY window_start":               "must be a timestamp column",
-		"SELECT 1 FROM tumble(events, at, INTERVAL '1' MONTH) GROUP BY window_start":               "without months",
+		"SELECT 1 FROM tumble(events, at, INTERVAL '1 mon 1d') GROUP BY window_start":              "without months",
 	} {
 		if _, err := s.compile(queryOverEvents(query)); err == nil || !strings.Contains(err.Error(), want) || strings.Count(err.Error(), "error[") != 1 {
 			t.Errorf("%s\ngot %v, want %q", query, err, want)
