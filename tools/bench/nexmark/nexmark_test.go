@@ -49,8 +49,8 @@ func run(t *testing.T, dir string, q Query, follow, last bool, rows map[string]i
 func TestStreamingEqualsBounded(t *testing.T) {
 	queries, err := Queries()
 	must(t, err)
-	if len(queries) < 12 {
-		t.Fatalf("got only %d queries, want at least 12", len(queries))
+	if len(queries) < 20 {
+		t.Fatalf("got only %d queries, want at least 20", len(queries))
 	}
 	for _, q := range queries {
 		t.Run(q.Name, func(t *testing.T) {
@@ -87,6 +87,9 @@ func TestSame(t *testing.T) {
 		"different number":     {"part", `{"n":1,"price":1.50,"ts":"2024-05-01T08:00:00.500Z","hm":"08:00"}`, false},
 		"different timestamp":  {"part", `{"n":10,"price":1.50,"ts":"2024-05-01T08:00:00Z","hm":"08:00"}`, false},
 		"duplicate row":        {"part", row + row, false},
+		"changelog":            {"part", `{"n":1,"op":"insert"}` + "\n" + row + `{"n":1,"op":"delete"}`, true},
+		"envelope":             {"part", `{"before":null,"after":{"n":1},"op":"c"}` + "\n" + row + `{"before":{"n":1},"after":null,"op":"d"}`, true},
+		"stray delete":         {"part", row + `{"n":1,"op":"delete"}`, false},
 		"hidden":               {".part", row, false},
 	} {
 		t.Run(name, func(t *testing.T) {

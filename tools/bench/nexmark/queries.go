@@ -32,7 +32,7 @@ type Query struct {
 	blocks  string
 }
 
-// Queries returns the Nexmark queries that need neither retractions nor processing time.
+// Queries returns the Nexmark queries except q6, q12 and q13.
 func Queries() (all []Query, err error) {
 	names, err := fs.Glob(files, "queries/q*.dsl")
 	for _, name := range names {

@@ -16,7 +16,8 @@ import (
 )
 
 // Same compares the rows in the files under two directories. It returns the number of rows, or an error if they
-// differ. It ignores row order and the formatting of numbers and timestamps.
+// differ. It ignores row order and the formatting of numbers and timestamps. Of a changelog, it compares the rows
+// that remain at the end.
 func Same(gotDir, wantDir string) (int, error) {
 	got, err1 := readRows(gotDir)
 	want, err2 := readRows(wantDir)
@@ -39,6 +40,7 @@ func Same(gotDir, wantDir string) (int, error) {
 
 // readRows returns the sorted, canonical rows of all non-hidden files under dir.
 func readRows(dir string) (rows []string, err error) {
+	counts := map[string]int{}
 	err = fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || strings.ContainsAny(d.Name()[:1], "._") {
 			return err
@@ -62,12 +64,44 @@ func readRows(dir string) (rows []string, err error) {
 			if !json.Valid(lines.Bytes()) {
 				return errors.Join(fmt.Errorf("%s: invalid JSON line %q", file.Name(), lines.Bytes()), file.Close())
 			}
-			rows = append(rows, canonical(lines.Bytes(), columns))
+			row, weight := cutChange(lines.Bytes())
+			key := canonical(row, columns)
+			counts[key] += weight
+			if counts[key] == 0 {
+				delete(counts, key)
+			}
 		}
 		return errors.Join(lines.Err(), file.Close())
 	})
+	for row, n := range counts {
+		if n < 0 {
+			return nil, errors.Join(err, fmt.Errorf("%s deletes a row that it does not insert: %s", dir, row))
+		}
+		rows = append(rows, slices.Repeat([]string{row}, n)...)
+	}
 	slices.Sort(rows)
 	return rows, err
+}
+
+// changeForms lists the texts around a changed row: Runink's column op, and the Debezium envelope that Flink writes.
+var changeForms = []struct {
+	prefix, suffix []byte
+	weight         int
+}{
+	{nil, []byte(`,"op":"insert"}`), 1},
+	{nil, []byte(`,"op":"delete"}`), -1},
+	{[]byte(`{"before":null,"after":`), []byte(`,"op":"c"}`), 1},
+	{[]byte(`{"before":`), []byte(`,"after":null,"op":"d"}`), -1},
+}
+
+// cutChange returns the fields of the row in a line. weight is -1 if the line deletes the row, and otherwise 1.
+func cutChange(line []byte) (row []byte, weight int) {
+	for _, form := range changeForms {
+		if row, ok := bytes.CutSuffix(line, form.suffix); ok {
+			return bytes.TrimPrefix(row, form.prefix), form.weight
+		}
+	}
+	return line, 1
 }
 
 // canonical returns the normalized, sorted fields of a row, including the partition columns from its directory

@@ -8,6 +8,7 @@ The only argument is the checkpoint directory.
 import json
 import re
 import sys
+from typing import Any
 
 from pyflink.common import Configuration
 from pyflink.table import EnvironmentSettings, TableEnvironment
@@ -39,17 +40,25 @@ SETTINGS = {
     "pekko.ask.timeout": "10min",
 }
 
+# Mini-batches let Flink combine the changes of a key, as Runink does for each checkpoint.
+CHANGELOG_SETTINGS = {
+    "table.exec.mini-batch.enabled": "true",
+    "table.exec.mini-batch.allow-latency": "1s",
+    "table.exec.mini-batch.size": "50000",
+}
 
-def filesystem_options(directory):
+
+def filesystem_options(directory: str, encoding: str = "json") -> str:
     return (
-        f"WITH ('connector' = 'filesystem', 'path' = 'file://{directory}', 'format' = 'json', "
-        "'json.timestamp-format.standard' = 'ISO-8601', 'json.encode.decimal-as-plain-number' = 'true')"
+        f"WITH ('connector' = 'filesystem', 'path' = 'file://{directory}', 'format' = '{encoding}', "
+        f"'{encoding}.timestamp-format.standard' = 'ISO-8601', '{encoding}.encode.decimal-as-plain-number' = 'true')"
     )
 
 
-def run(job):
+def run(job: dict[str, Any]) -> None:
+    changelog = job["sql"].startswith("-- changelog")
     settings = Configuration()
-    for key, value in SETTINGS.items():
+    for key, value in (SETTINGS | CHANGELOG_SETTINGS if changelog else SETTINGS).items():
         settings.set_string(key, value)
     tables = TableEnvironment.create(EnvironmentSettings.new_instance().in_streaming_mode().with_configuration(settings).build())
     # A watermark makes Flink parse every row's timestamp, so declare one only for queries with windows.
@@ -59,7 +68,8 @@ def run(job):
             f"CREATE TABLE {source} ({COLUMNS[source]}, ts TIMESTAMP_LTZ(3), extra STRING{watermark}) {filesystem_options(job['data'] + '/' + source)}"
         )
     partitions = re.match(r"-- (partitioned by .*)", job["sql"])
-    tables.execute_sql(f"CREATE TABLE results {partitions[1] if partitions else ''} {filesystem_options(job['out'])} AS\n{job['sql']}").wait()
+    sink = filesystem_options(job["out"], "debezium-json" if changelog else "json")
+    tables.execute_sql(f"CREATE TABLE results {partitions[1] if partitions else ''} {sink} AS\n{job['sql']}").wait()
 
 
 for line in sys.stdin:

@@ -1,0 +1,9 @@
+-- changelog
+SELECT auction, DATE_FORMAT(ts, 'yyyy-MM-dd') AS bid_day,
+  count(*) AS total_bids,
+  count(*) FILTER (WHERE price < 10000) AS rank1_bids,
+  count(*) FILTER (WHERE price >= 10000 AND price < 1000000) AS rank2_bids,
+  count(*) FILTER (WHERE price >= 1000000) AS rank3_bids,
+  min(price) AS min_price, max(price) AS max_price, avg(price) AS mean_price, sum(price) AS sum_price
+FROM bids
+GROUP BY auction, DATE_FORMAT(ts, 'yyyy-MM-dd')

@@ -1,0 +1,12 @@
+# The ten highest bids in each auction.
+
+@source("file://data/bids/", follow=true)
+
+@step("sql", name=query)
+  """
+  SELECT auction, bidder, price, channel, url, ts, extra, place
+  FROM (SELECT *, row_number() OVER (PARTITION BY auction ORDER BY price DESC, extra) AS place FROM bids) t
+  WHERE place <= 10
+  """
+
+@sink("file://out/rows.jsonl")
