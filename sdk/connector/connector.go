@@ -166,6 +166,9 @@ type Facts struct {
 	// Once is true if Publish is idempotent, so that delivery is exactly-once. Otherwise, rows may be duplicated
 	// after a failure.
 	Once bool `json:"once,omitempty"`
+	// SinkGroup may be set by a GroupSink. It identifies the scope of a transaction, such as a database and a user.
+	// Streaming sinks with the same scheme, SinkGroup and secret are published together.
+	SinkGroup string `json:"sink_group,omitempty"`
 	// Refuses is true if the external system may reject individual rows of a sink, which Publish then skips. See
 	// Publication.Refuse.
 	Refuses bool `json:"refuses,omitempty"`

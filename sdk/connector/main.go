@@ -147,6 +147,8 @@ func (s *service) handle(ctx context.Context, req *wire.Request) (any, error) {
 		return nil, nil
 	case wire.OpPublish:
 		return nil, s.publish(ctx, sink, e, req)
+	case wire.OpPublishGroup:
+		return nil, s.publishGroup(ctx, req.Members)
 	}
 	return nil, fmt.Errorf("this connector does not support the request %q", req.Op)
 }

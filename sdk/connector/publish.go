@@ -12,17 +12,20 @@ import (
 	"github.com/runink/runink/sdk/connector/wire"
 )
 
-// publish handles an OpPublish request. Rejected rows are sent as the data of the response.
-func (s *service) publish(ctx context.Context, sink Sink, e Endpoint, req *wire.Request) error {
+// publicationOf decodes a publication. Its rejected rows are sent as the data of the response, with firstPart added to
+// their part numbers.
+func (s *service) publicationOf(req *wire.Request, firstPart int) Publication {
 	p := Publication{ID: req.Publication, Series: req.Series, Number: req.Number, Follows: req.Follows, AtLeastOnce: req.AtLeastOnce}
 	if p.AtLeastOnce { // a retry may contain different rows; if it reused the ID, they would be dropped as duplicates
 		p.ID = rand.Text()
 	}
 	if req.Refusals {
 		lines := json.NewEncoder(s.w)
-		p.Refuse = func(r Refused) error { return lines.Encode(r) }
+		p.Refuse = func(r Refused) error {
+			r.Part += firstPart
+			return lines.Encode(r)
+		}
 	}
-	ends, anyGrowing := make([]*pendingEnd, len(req.Parts)), false
 	for i, part := range req.Parts {
 		if s.files[part.FD] == nil || !p.Recurs() {
 			s.files[part.FD] = os.NewFile(uintptr(part.FD), fmt.Sprintf("part %d", i))
@@ -31,6 +34,15 @@ func (s *service) publish(ctx context.Context, sink Sink, e Endpoint, req *wire.
 			File: s.files[part.FD],
 			Rows: part.Rows, Size: part.Size, Header: part.Header, Archive: part.Archive,
 		})
+	}
+	return p
+}
+
+// publish handles an OpPublish request.
+func (s *service) publish(ctx context.Context, sink Sink, e Endpoint, req *wire.Request) error {
+	p := s.publicationOf(req, 0)
+	ends, anyGrowing := make([]*pendingEnd, len(req.Parts)), false
+	for i, part := range req.Parts {
 		if part.Growing {
 			ends[i], anyGrowing = &pendingEnd{done: make(chan struct{})}, true
 			p.Parts[i].pending = ends[i]

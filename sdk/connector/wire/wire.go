@@ -45,6 +45,9 @@ const (
 	OpRead    = "read"    // Data: the bytes of the split
 	OpCheck   = "check"   // Result: null
 	OpPublish = "publish" // Data: one JSON line (connector.Refused) for each rejected row
+	// OpPublishGroup publishes the requests in Request.Members atomically. The response is like that of OpPublish,
+	// with the parts numbered across all members.
+	OpPublishGroup = "publish_group"
 	// OpEnd follows a publication that has a growing part, and may arrive before or after that publication's
 	// response. Its Parts field holds the publication's parts with their final sizes. It has no response.
 	OpEnd = "end"
@@ -70,6 +73,8 @@ type Request struct {
 	// Publication is the ID of the publication, and Parts lists its files.
 	Publication string `json:"publication,omitempty"`
 	Parts       []Part `json:"parts,omitempty"`
+	// Members holds the publications of OpPublishGroup, each with its own endpoint.
+	Members []Request `json:"members,omitempty"`
 	// Refusals is true if rejected rows are to be skipped and reported. Otherwise the first rejected row fails the
 	// publication.
 	Refusals bool `json:"refusals,omitempty"`
