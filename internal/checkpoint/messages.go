@@ -14,7 +14,7 @@
 // The protocol maintains two invariants:
 //   - The committed source positions, step state and output parts all belong to the same cut.
 //   - A sink receives only committed parts, in publication order. The exception is an at-least-once sink, which
-//     receives rows immediately.
+//     receives rows immediately. A publication holds all of the sink's parts of a checkpoint, or none.
 //
 // A slice can fail after it has stored its blobs but before the other slices have stored theirs. Using its report
 // alone would mix two cuts, and rows would be lost or counted twice. So nothing before step 4 has any effect after a
@@ -114,6 +114,8 @@ type Publication struct {
 	// Offset is the total size in bytes of the earlier publications, counting the header only once. It is set only
 	// in an Order.
 	Offset int64 `json:"offset,omitempty"`
+	// Members replaces Parts in the Order for a sink group. See Stream.Next.
+	Members []Publication `json:"members,omitempty"`
 }
 
 // Receipt confirms that a sink has received a publication.
@@ -124,6 +126,8 @@ type Receipt struct {
 	// dead-letter output.
 	Refused     Count `json:"refused,omitzero"`
 	DeadLetters *Part `json:"letters,omitempty"`
+	// Members holds a receipt for each of Publication.Members. Apart from it, only Number is then set.
+	Members []Receipt `json:"members,omitempty"`
 }
 
 // Status is the progress that a slice reports between checkpoints.

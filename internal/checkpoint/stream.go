@@ -86,7 +86,7 @@ func LayoutOf(p *plan.Plan, expand func(string) (string, error)) (l Layout, err 
 
 // Limits for each output.
 const (
-	maxOpenParts = 256 // maximum number of parts in one publication
+	maxOpenParts = 256 // a publication with this many parts takes no further checkpoint
 	// MaxQueued is the maximum number of queued publications. At this limit no more checkpoints are taken, so the
 	// sources soon pause.
 	MaxQueued = 16
@@ -246,24 +246,6 @@ func (o *Output) Rewrite(change func(p *Part, offered bool)) {
 		}
 	}
 	o.Open = rewriteParts(o.Open, false)
-}
-
-// Next returns the next publication to deliver to a sink, or nil if there is none.
-func (s *Stream) Next(block string) *Publication {
-	if o := s.Outputs[block]; o != nil && len(o.Queue) > 0 {
-		next := o.Queue[0]
-		next.Offset = o.Bytes
-		return &next
-	}
-	return nil
-}
-
-// LastPublished returns the number of the last publication that a sink has confirmed.
-func (s *Stream) LastPublished(block string) uint64 {
-	if o := s.Outputs[block]; o != nil {
-		return o.LastNumber - uint64(len(o.Queue))
-	}
-	return 0
 }
 
 // Unpublished reports whether any sink has yet to receive committed rows.

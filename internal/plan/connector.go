@@ -1,6 +1,9 @@
 package plan
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // ConnectorInfo is the information that a connector returned at compile time about the URI of a source or sink.
 type ConnectorInfo struct {
@@ -43,4 +46,20 @@ func (b *Block) Auth() string {
 		}
 	}
 	return ""
+}
+
+// SinkGroup returns the outputs that are published in one transaction with the given output, including itself. They
+// are the blocks of one publishing slice.
+func (p *Plan) SinkGroup(output string) []string {
+	for i := range p.Slices {
+		if s := &p.Slices[i]; s.Publish && slices.Contains(s.Blocks, output) {
+			return s.Blocks
+		}
+	}
+	return []string{output}
+}
+
+// HasSinkGroups reports whether any slice publishes several sinks, which requires plan version 4.
+func (p *Plan) HasSinkGroups() bool {
+	return slices.ContainsFunc(p.Slices, func(s Slice) bool { return s.Publish && len(s.Blocks) > 1 })
 }

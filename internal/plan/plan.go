@@ -491,7 +491,7 @@ type Slice struct {
 	Secrets []Secret `json:"secrets,omitempty"`
 	Region  int      `json:"region"`
 	// Publish is true for a slice that publishes the output of its only block, a sink with a connector. It runs
-	// after all other slices have succeeded.
+	// after all other slices have succeeded. In a streaming plan it may have several sinks (see Plan.SinkGroup).
 	Publish bool `json:"publish,omitempty"`
 	// List is true for a slice that lists the splits of its only block, a source with a connector. It runs before
 	// the slices that read the source in parallel, so that they all use the same listing.

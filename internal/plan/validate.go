@@ -263,21 +263,23 @@ func (p *Plan) validateSlices(order map[string]int) (map[string][]string, error)
 	return sliceOf, nil
 }
 
-func (p *Plan) canPublish(s *Slice) bool { return p.hasOnlyConnectorBlock(s, KindSink) }
-
-func (p *Plan) canList(s *Slice) bool { return p.hasOnlyConnectorBlock(s, KindSource) }
-
-// hasOnlyConnectorBlock reports whether the slice consists of a single block that has the given kind and uses a
-// connector.
-func (p *Plan) hasOnlyConnectorBlock(s *Slice, kind BlockKind) bool {
-	if len(s.Blocks) != 1 {
-		return false
-	}
-	b := p.Find(s.Blocks[0])
-	return b != nil && b.Kind == kind && b.Connector != nil
+func (p *Plan) canPublish(s *Slice) bool {
+	return (len(s.Blocks) == 1 || len(s.Blocks) > 1 && p.Stream != nil) && p.hasOnlyConnectorBlocks(s, KindSink)
 }
 
-// IsAuxiliary reports whether the slice only publishes or lists its single block, so that no rows flow through it.
+func (p *Plan) canList(s *Slice) bool {
+	return len(s.Blocks) == 1 && p.hasOnlyConnectorBlocks(s, KindSource)
+}
+
+// hasOnlyConnectorBlocks reports whether all blocks of the slice have the given kind and use a connector.
+func (p *Plan) hasOnlyConnectorBlocks(s *Slice, kind BlockKind) bool {
+	return !slices.ContainsFunc(s.Blocks, func(name string) bool {
+		b := p.Find(name)
+		return b == nil || b.Kind != kind || b.Connector == nil
+	})
+}
+
+// IsAuxiliary reports whether the slice only publishes or lists its blocks, so that no rows flow through it.
 func (s *Slice) IsAuxiliary() bool { return s.Publish || s.List }
 
 func (p *Plan) validateEdge(i int, e Edge, order map[string]int, sliceOf map[string][]string) error {

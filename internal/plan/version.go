@@ -56,7 +56,7 @@ func (p *Plan) SetVersion(minimum int) {
 			p.Version = 4
 		}
 	}
-	if p.exchangesBetweenCopies() || p.Stream != nil && slices.ContainsFunc(p.groupByDemands(), func(group int) bool { return group != 0 }) {
+	if p.HasSinkGroups() || p.exchangesBetweenCopies() || p.Stream != nil && slices.ContainsFunc(p.groupByDemands(), func(group int) bool { return group != 0 }) {
 		p.Version = 4
 	}
 	p.Version = max(p.Version, minimum)

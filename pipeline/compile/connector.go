@@ -85,6 +85,7 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 	if b.SinkMayReject = facts.Refuses; b.SinkMayReject && facts.Seldom {
 		b.RareRejections = append(b.RareRejections, "refused")
 	}
+	b.SinkGroup = facts.SinkGroup
 	s.parseResume(b, facts.Resumes)
 	s.applyStreamingFacts(b, &facts)
 	if b.Kind == plan.KindSink && strings.Contains(withoutParams(location), "{") {

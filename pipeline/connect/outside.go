@@ -50,6 +50,10 @@ func (o *Connectors) newClient(b *plan.Block, uri string, files ...*os.File) (*C
 	if err != nil {
 		return nil, err
 	}
+	return New(program, o.endpoint(b, uri), Options{Log: o.Log, Egress: o.Egress, Files: files, Retry: b.Connector.Retry})
+}
+
+func (o *Connectors) endpoint(b *plan.Block, uri string) connector.Endpoint {
 	e := connector.Endpoint{Block: b.Name, Sink: b.Kind == plan.KindSink, URI: uri, Options: b.Connector.Options, Auth: o.Secrets[b.Auth()], Resume: b.Connector.Resume}
 	if e.Sink && len(b.In) > 0 {
 		for _, f := range o.Plan.Schemas[b.In[0]].Fields {
@@ -57,7 +61,7 @@ func (o *Connectors) newClient(b *plan.Block, uri string, files ...*os.File) (*C
 		}
 	}
 	e.Follow = b.IsStreaming()
-	return New(program, e, Options{Log: o.Log, Egress: o.Egress, Files: files, Retry: b.Connector.Retry})
+	return e
 }
 
 // Source implements local.Connectors.

@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -50,7 +51,7 @@ type PendingPublication struct {
 func (c *Client) publish(ctx context.Context, r wire.Request) (*PendingPublication, error) {
 	c.mu.Lock()
 	parts := assignFDs(r.Parts)
-	r.Op = wire.OpPublish
+	r.Op = cmp.Or(r.Op, wire.OpPublish)
 	if err := c.request(r); err != nil {
 		c.mu.Unlock()
 		return nil, err

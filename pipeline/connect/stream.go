@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/streaming"
 	"github.com/runink/runink/sdk/connector"
@@ -115,49 +114,3 @@ func (s *Source) ReleaseResources() (err error) {
 
 // stopConnector stops the connector process. The next request starts a new one.
 func (s *Source) stopConnector() error { return errors.Join(s.closePrefetched(), s.client.Close()) }
-
-// target is the connector for a sink of a streaming run. Its process is reused until the URI changes or a delivery
-// fails.
-type target struct {
-	o      *Connectors
-	b      *plan.Block
-	uri    string
-	client *Client
-}
-
-// Target implements local.Connectors.
-func (o *Connectors) Target(b *plan.Block) streaming.Target { return &target{o: o, b: b} }
-
-// Deliver implements streaming.Target.
-func (t *target) Deliver(ctx context.Context, d *streaming.Delivery) (refused []connector.Refused, err error) {
-	if t.client == nil || t.uri != d.URI {
-		if err := t.Close(); err != nil {
-			return nil, err
-		}
-		if t.client, err = t.o.newClient(t.b, d.URI, d.File); err != nil {
-			return nil, err
-		}
-		t.uri = d.URI
-	}
-	p, err := t.client.publish(ctx, wire.Request{
-		Publication: d.ID, Series: d.Series, Number: d.Number, Follows: d.Offset > 0, AtLeastOnce: d.AtLeastOnce,
-		Parts: partsOf(t.b, []files.PartFile{d.PartFile}), Refusals: !strict(t.b),
-	})
-	if err == nil {
-		refused, err = p.wait()
-	}
-	if err != nil {
-		return nil, errors.Join(err, t.Close())
-	}
-	return refused, nil
-}
-
-// Close implements streaming.Target.
-func (t *target) Close() error {
-	c := t.client
-	t.client = nil
-	if c == nil {
-		return nil
-	}
-	return c.Close()
-}

@@ -67,10 +67,10 @@ type coordinator struct {
 	warned        map[string]bool             // blocks whose rejected rows have been logged
 }
 
-// localLink is the Link of a slice or of a block's publisher.
+// localLink is the Link of a slice or of a publisher.
 type localLink struct {
 	c      *coordinator
-	block  string
+	sinks  []string // empty for a slice
 	orders chan checkpoint.Order
 }
 
@@ -92,7 +92,7 @@ func (l *localLink) Report(r *checkpoint.Report) {
 
 // Receipt implements Link.
 func (l *localLink) Receipt(r *checkpoint.Receipt) {
-	l.c.updateAndWake(func() { l.c.receipts = append(l.c.receipts, *r) })
+	l.c.updateAndWake(func() { l.c.receipts = append(l.c.receipts, r.BySink()...) })
 }
 
 func (c *coordinator) updateAndWake(update func()) {
@@ -105,8 +105,8 @@ func (c *coordinator) updateAndWake(update func()) {
 	}
 }
 
-func (c *coordinator) stream(block string) *streaming.Stream {
-	link := &localLink{c: c, block: block, orders: make(chan checkpoint.Order, 1)}
+func (c *coordinator) stream(sinks ...string) *streaming.Stream {
+	link := &localLink{c: c, sinks: sinks, orders: make(chan checkpoint.Order, 1)}
 	c.links = append(c.links, link)
 	s := &streaming.Stream{Start: c.manifest.Start(c.opt.Stream.Dropped), Store: c.dir, Link: link, TimeScale: c.opt.Stream.TimeScale, Direct: map[string]*streaming.Publisher{}}
 	s.Temporary = c.dir.temporary
@@ -190,7 +190,7 @@ func (c *coordinator) prepare(ctx context.Context) (runs []*slice, publishers []
 		if err != nil {
 			return nil, publishers, err
 		}
-		job.Stream, names = c.stream(""), append(names, s.Name)
+		job.Stream, names = c.stream(), append(names, s.Name)
 		for _, name := range s.Blocks {
 			b := c.plan.Find(name)
 			if b.Flow != nil && b.Flow.AtLeastOnce {
@@ -208,9 +208,16 @@ func (c *coordinator) prepare(ctx context.Context) (runs []*slice, publishers []
 		runs = append(runs, &slice{run: r, job: job})
 	}
 	for i := range c.plan.Blocks {
-		if b := &c.plan.Blocks[i]; b.Kind.Output() && (b.Flow == nil || !b.Flow.AtLeastOnce) {
-			publishers = append(publishers, c.publisher(b, c.stream(b.Name)))
+		b := &c.plan.Blocks[i]
+		group := c.plan.SinkGroup(b.Name)
+		if !b.Kind.Output() || b.Flow != nil && b.Flow.AtLeastOnce || group[0] != b.Name {
+			continue
 		}
+		p := c.publisher(b, c.stream(group...))
+		for _, name := range group[1:] {
+			p.Others = append(p.Others, c.publisher(c.plan.Find(name), p.Stream))
+		}
+		publishers = append(publishers, p)
 	}
 	c.round = checkpoint.NewRound(names)
 	return runs, publishers, nil
@@ -283,7 +290,7 @@ const finalPublishTimeout = 10 * time.Second
 var errSliceFailed = errors.New("a slice failed")
 
 func (c *coordinator) hasPendingPublications() bool {
-	return slices.ContainsFunc(c.links, func(l *localLink) bool { return c.manifest.Next(l.block) != nil })
+	return slices.ContainsFunc(c.links, func(l *localLink) bool { return c.manifest.Next(l.sinks...) != nil })
 }
 
 func (c *coordinator) coordinate(ctx context.Context, failed <-chan struct{}) error {
@@ -297,7 +304,7 @@ func (c *coordinator) coordinate(ctx context.Context, failed <-chan struct{}) er
 		}
 		order.Stop, order.Drain = stopping, stopping && c.opt.Stream.Drain
 		for _, l := range c.links {
-			order.Publish, order.Finished = c.manifest.Next(l.block), c.manifest.Finished && (l.block == "" || !c.manifest.Unpublished())
+			order.Publish, order.Finished = c.manifest.Next(l.sinks...), c.manifest.Finished && (len(l.sinks) == 0 || !c.manifest.Unpublished())
 			select {
 			case <-l.orders:
 			default:

@@ -59,7 +59,7 @@ func closeDirect(stream *streaming.Stream) (err error) {
 	return err
 }
 
-// publishStream publishes the rows of each checkpoint to a sink until the run finishes.
+// publishStream publishes the rows of each checkpoint to the slice's sinks until the run finishes.
 func (s *slice) publishStream(ctx context.Context, o *connect.Connectors, env *engine.Env) (*slicechan.Done, error) {
 	b := s.plan.Find(s.spec.Publish)
 	if b == nil {
@@ -69,17 +69,23 @@ func (s *slice) publishStream(ctx context.Context, o *connect.Connectors, env *e
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.publisher(stream, b, o, env)
-	if err != nil {
-		return nil, err
+	var group []*streaming.Publisher
+	for _, name := range s.plan.SinkGroup(b.Name) {
+		p, err := s.publisher(stream, s.plan.Find(name), o, env)
+		if err != nil {
+			return nil, err
+		}
+		group = append(group, p)
+		if stream.Start.ReleaseOnly { // No rows will arrive, and the sink's table may already have been dropped.
+			continue
+		}
+		// Fail early if the sink would not accept rows. If it is merely unavailable, continue, and try it again when the
+		// first rows arrive.
+		if err := o.Check(ctx, p.Block, p.URI); err != nil && !errors.Is(err, errs.Unavailable) {
+			return nil, &operator.BlockError{Block: name, Err: err}
+		}
 	}
-	if stream.Start.ReleaseOnly { // Skip the sink check below: no rows will arrive, and the sink's table may already have been dropped.
-		return &slicechan.Done{}, errors.Join(p.Run(ctx), p.Close())
-	}
-	// Fail early if the sink would not accept rows. If it is merely unavailable, continue, and try it again when the
-	// first rows arrive.
-	if err := o.Check(ctx, b, p.URI); err != nil && !errors.Is(err, errs.Unavailable) {
-		return nil, &operator.BlockError{Block: b.Name, Err: err}
-	}
+	p := group[0]
+	p.Others = group[1:]
 	return &slicechan.Done{}, errors.Join(p.Run(ctx), p.Close())
 }

@@ -9,10 +9,10 @@ import (
 )
 
 // addLinks records which slices may share a process, and keeps the slices off the nodes that cannot link processes.
-// s.Edges must be complete.
+// Those nodes and their replicas do not know sink groups either. s.Edges must be complete.
 func addLinks(s *model.Spec, p *plan.Plan) {
 	groups := p.ProcessGroups()
-	s.Linked = !p.Pairwise() && (len(s.Edges) > 0 || slices.Max(groups) > 0)
+	s.Linked = !p.Pairwise() && (len(s.Edges) > 0 || slices.Max(groups) > 0 || p.HasSinkGroups())
 	for i := 0; i < len(s.Slices) && s.Linked; i++ {
 		sl := &s.Slices[i]
 		sl.Group, sl.Labels = groups[i], append(sl.Labels, model.LabelLinks)

@@ -86,6 +86,9 @@ func (c *Coordinator) handleReport(ctx context.Context, n *nodeStream, msg *apiv
 		return err
 	}
 	attempt := &sliceAttempt{node: n, key: key, spec: r.spec.Slice(key.Slice), latest: msg}
+	if sink := attempt.spec.Publish; sink != "" {
+		attempt.sinks = r.plan.SinkGroup(sink)
+	}
 	if msg.Age != nil {
 		attempt.storedAt = time.Now().Add(-msg.Age.AsDuration())
 	}

@@ -39,9 +39,10 @@ type run struct {
 
 // sliceAttempt holds the latest message from a slice's current attempt, and the last order sent to it.
 type sliceAttempt struct {
-	node *nodeStream
-	key  *apiv1.SliceKey
-	spec *model.SliceSpec
+	node  *nodeStream
+	key   *apiv1.SliceKey
+	spec  *model.SliceSpec
+	sinks []string // the sinks that the slice publishes
 
 	latest   *apiv1.SliceNews
 	status   *checkpoint.Status
@@ -124,17 +125,20 @@ func (r *run) dropEndedAttempts(st *model.State) {
 // been garbage-collected.
 func (l *sliceAttempt) collect(ready *lifecycle.Checkpoint, round *checkpoint.Round, s *model.Stream, cutoff time.Time) error {
 	fresh := l.storedAt.After(cutoff)
-	if sink := l.spec.Publish; sink != "" {
-		next := s.Stream.Next(sink)
-		if l.receipt == nil || next == nil || next.Number != l.receipt.Number || !fresh {
+	if len(l.sinks) > 0 {
+		next := s.Stream.Next(l.sinks...)
+		if l.receipt == nil || next == nil || !l.receipt.Confirms(next) || !fresh {
 			return nil
 		}
-		l.receipt.Block = sink
-		ready.Epochs[l.spec.Region], ready.Receipts = l.key.Epoch, append(ready.Receipts, *l.receipt)
-		if l.receipt.DeadLetters == nil {
-			return nil
+		ready.Epochs[l.spec.Region] = l.key.Epoch
+		var deadLetters []checkpoint.Part
+		for _, receipt := range l.receipt.BySink() {
+			ready.Receipts = append(ready.Receipts, receipt)
+			if receipt.DeadLetters != nil {
+				deadLetters = append(deadLetters, *receipt.DeadLetters)
+			}
 		}
-		return l.checkBlobs(s, []checkpoint.Part{*l.receipt.DeadLetters}, nil)
+		return l.checkBlobs(s, deadLetters, nil)
 	}
 	if l.status != nil {
 		round.Request(l.status.Requested)
@@ -180,8 +184,8 @@ func (c *Coordinator) sendOrders(r *run, s *model.Stream, now time.Time) (err er
 	}
 	for _, attempt := range r.attempts {
 		order := checkpoint.Order{Cut: cut, Committed: s.N, StoreTime: storeTime, Stop: s.Stop, Drain: s.Drain, Finished: s.Finished}
-		if sink := attempt.spec.Publish; sink != "" {
-			order = checkpoint.Order{Published: s.LastPublished(sink), Publish: s.Stream.Next(sink), Finished: s.Finished && !s.Unpublished()}
+		if sinks := attempt.sinks; len(sinks) > 0 {
+			order = checkpoint.Order{Published: s.LastPublished(sinks...), Publish: s.Stream.Next(sinks...), Finished: s.Finished && !s.Unpublished()}
 		}
 		out := &apiv1.SliceOrder{Key: attempt.key, MaxAge: durationpb.New(c.maxAge())}
 		if out.Order, err = checkpoint.Encode(&order); err != nil {

@@ -67,9 +67,7 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
 	usage := map[*graph.Block]*connector.Usage{}
 	for _, b := range g.Blocks {
 		if b.ParsesText && b.IsStreaming() {
-			usage[b] = &connector.Usage{Shared: slices.ContainsFunc(g.Blocks, func(o *graph.Block) bool {
-				return o != b && o.ParsesText && o.Connector.Namespace == b.Connector.Namespace
-			})}
+			usage[b] = &connector.Usage{}
 		}
 		warnOfTornTransactions(g, b)
 	}

@@ -58,6 +58,7 @@ type Block struct {
 	Operation         string            // CDC source: name of the column whose value is insert, update or delete
 	Releases          bool              // followed source: its connector implements connector.Releaser
 	ParsesText        bool              // sink: the external system converts text values to its own column types
+	SinkGroup         string            // sink: see connector.Facts
 	GuessedColumns    []string          // source: columns whose types were inferred from their current values
 	Declared          map[string]string // source: native type of each column that is carried as text or JSON
 	ConditionsCanFail bool              // a reader's when= condition can reject a row

@@ -91,6 +91,7 @@ func (pl *placer) mergeStreamingRegions() {
 		b := pl.ByName[sl.Blocks[0]]
 		return sl.List && (b.IsStreaming() || b.Copies < 2) || sl.Publish && b.Flow.AtLeastOnce
 	})
+	pl.groupPublishers()
 	pl.regions = []plan.Region{{}}
 	for i := range pl.slices {
 		sl := &pl.slices[i]

@@ -9,6 +9,8 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
@@ -28,12 +30,20 @@ type Target interface {
 	Close() error
 }
 
+// GroupTarget is a Target that can also publish the other sinks of its group (see plan.Plan.SinkGroup).
+type GroupTarget interface {
+	Target
+	// DeliverGroup is like Deliver, but publishes all deliveries atomically, and returns the rejected rows of each.
+	DeliverGroup(ctx context.Context, group []*Delivery) ([][]connector.Refused, error)
+}
+
 // anyFileTarget marks a Target that accepts each delivery in a different file.
 type anyFileTarget interface{ TakesAnyFile() }
 
 // Delivery is a batch of rows for a Target. ID, Series, Number and AtLeastOnce are as in connector.Publication.
 type Delivery struct {
 	files.PartFile
+	Sink        *plan.Block
 	URI         string
 	ID, Series  string
 	Number      uint64
@@ -60,6 +70,9 @@ type Publisher struct {
 	Target Target
 	Seal   func() (*seal.RowSealer, error) // as in engine.Job
 	Log    *slog.Logger
+	// Others holds the other sinks of the group that Block leads. Run publishes them too, through Target, which must
+	// be a GroupTarget.
+	Others []*Publisher
 
 	file *os.File
 }
@@ -75,7 +88,11 @@ func (p *Publisher) Run(ctx context.Context) error {
 				continue
 			}
 			if err := p.publish(ctx, order.Publish); err != nil {
-				return &operator.BlockError{Block: p.Block.Name, Err: errs.Wrap("publish "+p.Block.Name+" to "+p.URI, err)}
+				var sinks []string
+				for _, member := range order.Publish.BySink() {
+					sinks = append(sinks, member.Sink())
+				}
+				return &operator.BlockError{Block: sinks[0], Err: errs.Wrap("publish "+strings.Join(sinks, ", ")+" to "+p.URI, err)}
 			}
 			lastPublished = order.Publish.Number
 		case <-ctx.Done():
@@ -84,12 +101,16 @@ func (p *Publisher) Run(ctx context.Context) error {
 	}
 }
 
-// Close closes the Target.
+// Close closes the Target and the Others.
 func (p *Publisher) Close() error {
-	if p.file == nil {
-		return p.Target.Close()
+	err := p.Target.Close()
+	if p.file != nil {
+		err = errors.Join(err, p.file.Close())
 	}
-	return errors.Join(p.Target.Close(), p.file.Close())
+	for _, other := range p.Others {
+		err = errors.Join(err, other.Close())
+	}
+	return err
 }
 
 func (p *Publisher) emptyFile(ctx context.Context) (_ *os.File, err error) {
@@ -105,12 +126,49 @@ func (p *Publisher) emptyFile(ctx context.Context) (_ *os.File, err error) {
 }
 
 func (p *Publisher) publish(ctx context.Context, publication *checkpoint.Publication) (err error) {
-	d := &Delivery{URI: p.URI, Series: p.Start.ID + "/" + p.Block.Name, Number: publication.Number, Offset: publication.Offset}
-	if d.PartFile, err = p.assembleParts(ctx, publication.Parts); err != nil {
+	var group []*Delivery
+	for _, member := range publication.BySink() {
+		owner := p.publisherOf(member.Sink())
+		var d *Delivery
+		if d, err = owner.prepare(ctx, &member); err != nil {
+			return err
+		}
+		if d.File != owner.file {
+			defer func() { err = errs.Join(err, d.File.Close()) }()
+		}
+		group = append(group, d)
+	}
+	refused, err := p.deliver(ctx, group...)
+	if err == nil {
+		err = fault.Hit("slice.published")
+	}
+	receipts := make([]checkpoint.Receipt, len(group))
+	for i := 0; i < len(group) && err == nil; i++ {
+		receipts[i], err = p.receipt(ctx, group[i], refused[i])
+	}
+	if err != nil {
 		return err
 	}
-	if d.File != p.file {
-		defer func() { err = errs.Join(err, d.File.Close()) }()
+	if len(publication.Members) == 0 {
+		p.Link.Receipt(&receipts[0])
+	} else {
+		p.Link.Receipt(&checkpoint.Receipt{Number: publication.Number, Members: receipts})
+	}
+	return nil
+}
+
+func (p *Publisher) publisherOf(sink string) *Publisher {
+	if i := slices.IndexFunc(p.Others, func(o *Publisher) bool { return o.Block.Name == sink }); i >= 0 {
+		return p.Others[i]
+	}
+	return p
+}
+
+// prepare returns the delivery for a publication of the publisher's own sink.
+func (p *Publisher) prepare(ctx context.Context, publication *checkpoint.Publication) (d *Delivery, err error) {
+	d = &Delivery{Sink: p.Block, URI: p.URI, Series: p.Start.ID + "/" + p.Block.Name, Number: publication.Number, Offset: publication.Offset}
+	if d.PartFile, err = p.assembleParts(ctx, publication.Parts); err != nil {
+		return nil, err
 	}
 	if p.Block.Flow != nil && p.Block.Flow.Numbered {
 		d.URI = plan.NumberedURI(p.URI, p.Start.ID, publication.Checkpoint)
@@ -120,23 +178,23 @@ func (p *Publisher) publish(ctx context.Context, publication *checkpoint.Publica
 		fmt.Fprintln(contents, part.Digest)
 	}
 	d.ID = fmt.Sprintf("%s/%d/%.6x", d.Series, d.Number, contents.Sum(nil))
-	refused, err := p.deliver(ctx, d)
-	if err == nil {
-		err = fault.Hit("slice.published")
-	}
-	if err != nil {
-		return err
-	}
+	return d, nil
+}
+
+// receipt returns the receipt for a delivery, and stores its rejected rows as dead letters.
+func (p *Publisher) receipt(ctx context.Context, d *Delivery, rows []connector.Refused) (r checkpoint.Receipt, err error) {
+	refused := p.refusal(d, rows)
 	c := refused.Count()
-	receipt := &checkpoint.Receipt{Block: p.Block.Name, Number: d.Number}
-	receipt.Refused = checkpoint.Count{Out: -int64(len(refused.Rows)), Rejected: c.Rejected, TopReason: c.TopReason, TopReasonRows: c.TopReasonRows}
-	if len(refused.Rows) > 0 && p.Block.DLQ != "" {
-		if receipt.DeadLetters, err = p.storeDeadLetters(ctx, refused); err != nil {
-			return err
-		}
+	r = checkpoint.Receipt{Block: d.Sink.Name, Number: d.Number}
+	r.Refused = checkpoint.Count{Out: -int64(len(rows)), Rejected: c.Rejected, TopReason: c.TopReason, TopReasonRows: c.TopReasonRows}
+	if len(rows) > 0 && d.Sink.DLQ != "" {
+		r.DeadLetters, err = p.storeDeadLetters(ctx, refused)
 	}
-	p.Link.Receipt(receipt)
-	return nil
+	return r, err
+}
+
+func (p *Publisher) refusal(d *Delivery, rows []connector.Refused) *files.Refusal {
+	return &files.Refusal{Plan: p.Plan, Sink: d.Sink, Parts: []files.PartFile{d.PartFile}, Rows: rows}
 }
 
 // assembleParts concatenates parts in the publisher's file. If there is only one part and the Target accepts any
@@ -172,10 +230,16 @@ func (p *Publisher) appendPart(ctx context.Context, d *files.PartFile, part chec
 // deliverDirect delivers the part that was written to the publisher's file, without waiting for a checkpoint.
 func (p *Publisher) deliverDirect(ctx context.Context, part files.Part) (*files.Refusal, error) {
 	rows := files.PartFile{File: p.file, Rows: part.Rows, Size: part.Bytes, Header: part.Header}
-	return p.deliver(ctx, &Delivery{PartFile: rows, URI: p.URI, ID: rand.Text(), AtLeastOnce: true})
+	d := &Delivery{PartFile: rows, Sink: p.Block, URI: p.URI, ID: rand.Text(), AtLeastOnce: true}
+	refused, err := p.deliver(ctx, d)
+	if err != nil {
+		return nil, err
+	}
+	return p.refusal(d, refused[0]), nil
 }
 
-func (p *Publisher) deliver(ctx context.Context, d *Delivery) (*files.Refusal, error) {
+// deliver retries while the Target is unavailable, and returns the rejected rows of each delivery.
+func (p *Publisher) deliver(ctx context.Context, group ...*Delivery) ([][]connector.Refused, error) {
 	lastProblem := ""
 	retry := &retrier{report: func(problem string) {
 		if problem != "" && problem != lastProblem {
@@ -188,18 +252,32 @@ func (p *Publisher) deliver(ctx context.Context, d *Delivery) (*files.Refusal, e
 		p.Link.Problem(problem)
 	}}
 	for {
-		if _, err := d.File.Seek(0, io.SeekStart); err != nil {
-			return nil, files.WrapError("publish output", err)
-		}
-		rows, err := p.Target.Deliver(ctx, d)
+		refused, err := p.deliverOnce(ctx, group)
 		if err == nil {
 			retry.reset()
-			return &files.Refusal{Plan: p.Plan, Sink: p.Block, Parts: []files.PartFile{d.PartFile}, Rows: rows}, nil
+			return refused, nil
 		}
 		if err := retry.wait(ctx, p.Stream, err); err != nil {
 			return nil, err
 		}
 	}
+}
+
+func (p *Publisher) deliverOnce(ctx context.Context, group []*Delivery) ([][]connector.Refused, error) {
+	for _, d := range group {
+		if _, err := d.File.Seek(0, io.SeekStart); err != nil {
+			return nil, files.WrapError("publish output", err)
+		}
+	}
+	if len(p.Others) == 0 {
+		refused, err := p.Target.Deliver(ctx, group[0])
+		return [][]connector.Refused{refused}, err
+	}
+	target, ok := p.Target.(GroupTarget)
+	if !ok {
+		return nil, errs.E(errs.Internal, "", "the sinks cannot share a transaction")
+	}
+	return target.DeliverGroup(ctx, group)
 }
 
 func (p *Publisher) writeDeadLetters(refused *files.Refusal, w io.Writer) (c checkpoint.Count, err error) {
@@ -222,5 +300,5 @@ func (p *Publisher) storeDeadLetters(ctx context.Context, refused *files.Refusal
 	if err == nil {
 		err = p.Store.Put(ctx, blob.file, blob.Blob)
 	}
-	return &checkpoint.Part{Block: p.Block.DLQ, Blob: blob.Blob, Rows: c.Out}, errors.Join(err, blob.file.Close())
+	return &checkpoint.Part{Block: refused.Sink.DLQ, Blob: blob.Blob, Rows: c.Out}, errors.Join(err, blob.file.Close())
 }

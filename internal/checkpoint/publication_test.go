@@ -1,0 +1,65 @@
+package checkpoint
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// commitParts commits a checkpoint in which each of the slices has written a part of each sink.
+func commitParts(t *testing.T, s *Stream, slices int, sinks ...string) {
+	t.Helper()
+	reports := make([]Report, slices)
+	for i := range reports {
+		reports[i].N = s.N + 1
+		for _, sink := range sinks {
+			reports[i].Parts = append(reports[i].Parts, Part{Block: sink, Rows: 1, Blob: Blob{Size: 10}})
+		}
+	}
+	if err := s.Commit(time.Now(), nil, reports); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestLimitsDoNotDivideACheckpoint(t *testing.T) {
+	for config, want := range map[OutputConfig]int{{}: 60, {RollSize: 15}: 60, {RollSize: 700}: 120, {RollAfter: time.Hour}: 300} {
+		s := &Stream{Outputs: map[string]*Output{"a": {OutputConfig: config}}}
+		for s.Next("a") == nil {
+			commitParts(t, s, 60, "a")
+		}
+		if got := len(s.Next("a").Parts); got != want {
+			t.Errorf("%+v: the publication has %d parts, want %d", config, got, want)
+		}
+	}
+}
+
+func TestGroupPublishesOneCheckpointAtATime(t *testing.T) {
+	s := &Stream{Outputs: map[string]*Output{"a": {}, "b": {}}}
+	for _, sinks := range [][]string{{"a", "b"}, {"b"}, {"a", "b"}, {"a"}} {
+		commitParts(t, s, 2, sinks...)
+	}
+	if err := s.MarkPublished(time.Now(), Receipt{Block: "a", Number: 1}); err != nil { // by a run without the group
+		t.Fatal(err)
+	}
+	got := ""
+	for next := s.Next("a", "b"); next != nil; next = s.Next("a", "b") {
+		r := Receipt{Number: next.Number}
+		for _, member := range next.Members {
+			if r.Confirms(next) {
+				t.Errorf("the incomplete receipt %+v confirms %+v", r, next)
+			}
+			receipt := Receipt{Block: member.Sink(), Number: member.Number}
+			r.Members, got = append(r.Members, receipt), fmt.Sprint(got, receipt.Block, receipt.Number)
+			if err := s.MarkPublished(time.Now(), receipt); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got += ";"
+		if !r.Confirms(next) || s.LastPublished("a", "b") != r.Number {
+			t.Errorf("receipt %+v does not complete %+v", r, next)
+		}
+	}
+	if want := "b1;b2;a2b3;a3;"; got != want {
+		t.Errorf("published %s, want %s", got, want)
+	}
+}
