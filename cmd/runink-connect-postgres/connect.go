@@ -30,8 +30,8 @@ type database struct {
 	snapshot *pgx.Conn
 	relation relation // the relation whose splits were listed
 	columns  []sourceColumn
-	// writer is reused between the publications of a streaming run.
-	writer *writer
+	// session is reused between the publications of a streaming run.
+	session *sinkSession
 }
 
 // connect opens a connection to an endpoint. The caller must close it.

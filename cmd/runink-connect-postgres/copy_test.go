@@ -243,20 +243,6 @@ func testUniqueValuesMove(t *testing.T, schema *schema) {
 	s.want(t, "SELECT count(*) FROM c WHERE id IN (2, 3)", "0\n")
 }
 
-func testForeignKeys(t *testing.T, schema *schema) {
-	s := schema.pipelineEnv(t)
-	s.create(t, "id int PRIMARY KEY")
-	s.exec(t, `CREATE TABLE items (id int, parent int); ALTER TABLE items REPLICA IDENTITY FULL;
-		CREATE TABLE c (id int PRIMARY KEY); CREATE TABLE d (id int PRIMARY KEY, parent int REFERENCES c); INSERT INTO items VALUES (1, 7)`)
-	r := s.start(followTableT, "FOLLOW(items, name=items)", "COPY(c, key=id, name=c, from=t)", "COPY(d, key=id, name=d, from=items)")
-	r.AwaitLog("has the foreign key d_parent_fkey to " + s.name + ".c")
-	r.AwaitLog("items\" identifies rows by the columns id, but the table has no unique index")
-	r.AwaitLog("the sink is waiting for the other table")
-	s.exec(t, "INSERT INTO t VALUES (7)")
-	s.awaitEqual(r, "TABLE items", "TABLE d")
-	r.Stop()
-}
-
 func testFirstRowsAreNotLate(t *testing.T, schema *schema) {
 	s := schema.pipelineEnv(t)
 	s.create(t, "id int PRIMARY KEY, at timestamptz NOT NULL")

@@ -32,6 +32,8 @@ const (
 	opInsert = "insert"
 	opUpdate = "update"
 	opDelete = "delete"
+	// opTruncate deletes all rows. The other columns of its row are ignored.
+	opTruncate = "truncate"
 )
 
 var serverKind = sqldb.ServerKind{Name: "PostgreSQL", Scheme: "postgres", HostVariable: "PGHOST", DatabaseVariable: "PGDATABASE"}
@@ -143,11 +145,18 @@ func (d *database) Plan(e connector.Endpoint) (connector.Facts, error) {
 	}
 	facts := serverKind.Facts(e, &p.Location)
 	facts.Options[optionSSLMode], facts.Once, facts.Refuses, facts.Name = p.sslmode, e.Sink, e.Sink, p.dataset()
-	facts.ParsesText = e.Sink && e.Follow
+	if e.Sink && e.Follow {
+		facts.ParsesText, facts.SinkGroup = true, p.sinkGroup()
+	}
 	if e.Follow && !e.Sink {
 		facts.Format, facts.Operation = "jsonl", opColumn
 	}
 	return facts, nil
+}
+
+// sinkGroup returns a string that is equal for the endpoints that can share a connection, given the same secret.
+func (p *parsedEndpoint) sinkGroup() string {
+	return p.User + "@" + p.Address() + "/" + p.Database + "?sslmode=" + p.sslmode
 }
 
 // dataset returns the OpenLineage dataset name, DATABASE.SCHEMA.TABLE. For a query, it is the database name.

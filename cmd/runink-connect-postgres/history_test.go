@@ -118,7 +118,7 @@ func testRestoredSink(t *testing.T, s *schema) {
 		s.publish(t, e, following(5))
 	}
 	s.want(t, "SELECT count(*) FROM t", "7\n")
-	closeNow(t.Context(), s.swapWriter(nil).conn)
+	closeNow(t.Context(), s.swapSession(nil).conn)
 	e.Options["table"] = "moved.t"
 	s.publish(t, e, following(6))
 }

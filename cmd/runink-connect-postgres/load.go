@@ -7,51 +7,54 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/runink/runink/sdk/connector"
 )
 
 // loader copies the rows of a publication into a table. The caller begins and ends the transaction.
 type loader struct {
-	conn    *pgx.Conn
-	table   *table
-	columns []sinkColumn // the table column for each input column
-	copySQL string       // the COPY statement that receives the rows
-	// mergeSQL moves rows from the staging table into the target table. It is empty if rows are copied directly into
-	// the target table.
+	*tableWrite
+	target string // the table that COPY writes to
+	// mergeSQL moves rows from the staging table into the sink's table. It is empty if there is nothing to move.
 	mergeSQL string
-	// upserts is true if mergeSQL applies only the last row for each key, in key order.
-	upserts bool
-	// awaitsReferences is true if the rows' foreign keys may reference rows from other sinks of the streaming run.
-	awaitsReferences bool
+	skip     func(row) bool // selects rows to leave out; may be nil
 }
 
 // newLoader prepares the current transaction for loading. Rows that PostgreSQL must first convert or compare go
-// through a staging table.
-func newLoader(ctx context.Context, c *pgx.Conn, t *table, endpoint *parsedEndpoint, columns []sinkColumn) (*loader, error) {
-	l := &loader{conn: c, table: t, columns: columns, upserts: endpoint.mode == modeUpsert}
-	target := t.name()
-	if !t.supportsCopy || endpoint.mode == modeUpsert || slices.ContainsFunc(columns, sinkColumn.needsConversion) {
-		target, l.mergeSQL = stagingTable, mergeStatements(t, endpoint, columns)
-		if err := createStagingTable(ctx, c, columns); err != nil {
-			return nil, err
-		}
+// through a staging table. Deletes affect only the rows that satisfy deletable (see anyRow).
+func (w *tableWrite) newLoader(ctx context.Context, deletable string) (*loader, error) {
+	if w.table.supportsCopy && w.endpoint.mode != modeUpsert && !slices.ContainsFunc(w.columns, sinkColumn.needsConversion) {
+		return &loader{tableWrite: w, target: w.table.name()}, nil
 	}
-	names := make([]string, len(columns))
-	for i, x := range columns {
-		names[i] = quote(x.name)
-	}
-	l.copySQL = "COPY " + target + " (" + strings.Join(names, ", ") + ") FROM STDIN WITH (FORMAT csv, HEADER, ENCODING 'UTF8')"
-	return l, nil
+	l := &loader{tableWrite: w, target: w.staging, mergeSQL: strings.Join(merge{w.writer, w.staging}.statements(deletable), "; ")}
+	return l, createStagingTable(ctx, w.conn, w.staging, w.columns)
 }
 
-// copyParts loads the parts in full.
-func (l *loader) copyParts(ctx context.Context, parts []connector.Part) error {
+func (l *loader) copySQL() string {
+	names := make([]string, len(l.columns))
+	for i, x := range l.columns {
+		names[i] = quote(x.name)
+	}
+	return "COPY " + l.target + " (" + strings.Join(names, ", ") + ") FROM STDIN WITH (FORMAT csv, HEADER, ENCODING 'UTF8')"
+}
+
+// eachChunk calls use with successive chunks of the rows to load.
+func (l *loader) eachChunk(ctx context.Context, use func(context.Context, []row) error) (err error) {
+	omit := func(r row) bool { return l.isTruncated(r) || l.skip != nil && l.skip(r) }
+	for i := 0; i < len(l.Parts) && err == nil; i++ {
+		err = forEachChunk(ctx, l.Parts, i, func(rows []row) error { return use(ctx, slices.DeleteFunc(rows, omit)) })
+	}
+	return err
+}
+
+// copyAll copies the rows into the target. It sends the parts unchanged unless rows must be left out.
+func (l *loader) copyAll(ctx context.Context) error {
+	if l.lastTruncate != nil || l.skip != nil {
+		return l.eachChunk(ctx, l.copyRows)
+	}
 	rowsBefore := int64(0)
-	for i := range parts {
-		part := &parts[i]
-		tag, err := l.conn.PgConn().CopyFrom(ctx, part.Reader(ctx), l.copySQL)
+	for i := range l.Parts {
+		part := &l.Parts[i]
+		tag, err := l.conn.PgConn().CopyFrom(ctx, part.Reader(ctx), l.copySQL())
 		if endErr := part.End(ctx); endErr != nil {
 			return endErr
 		}
@@ -63,7 +66,7 @@ func (l *loader) copyParts(ctx context.Context, parts []connector.Part) error {
 		}
 		rowsBefore += tag.RowsAffected()
 	}
-	return l.mergeAndCheck(ctx)
+	return nil
 }
 
 // mergeAndCheck moves any staged rows into the table, and checks deferred constraints immediately instead of at
@@ -80,7 +83,7 @@ func (l *loader) mergeAndCheck(ctx context.Context) error {
 
 const checkConstraintsNow = "SET CONSTRAINTS ALL IMMEDIATE"
 
-// copyRows loads some rows of one part.
+// copyRows copies some rows into the target.
 func (l *loader) copyRows(ctx context.Context, rows []row) error {
 	text := []byte("header\n") // without a header, PostgreSQL counts a multi-line first row as one line
 	for _, r := range rows {
@@ -90,10 +93,8 @@ func (l *loader) copyRows(ctx context.Context, rows []row) error {
 			text = append(text, r.text...)
 		}
 	}
-	if _, err := l.conn.PgConn().CopyFrom(ctx, bytes.NewReader(text), l.copySQL); err != nil {
-		return err
-	}
-	return l.mergeAndCheck(ctx)
+	_, err := l.conn.PgConn().CopyFrom(ctx, bytes.NewReader(text), l.copySQL())
+	return err
 }
 
 // endOfData is a line that servers before version 18 treat as the end of the COPY data, unless it is quoted. When

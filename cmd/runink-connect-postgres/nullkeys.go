@@ -22,36 +22,31 @@ func nullableKeys(endpoint *parsedEndpoint, columns []sinkColumn) (names []strin
 	return names
 }
 
-// mergeNullKeys handles changes with a null in their key, which neither ON CONFLICT nor IN can match. It returns the
-// statements that apply those changes. It also returns isNew, an SQL condition that selects the staged rows still to
-// be inserted. fromLastRows is a FROM clause that selects the last staged row for each key.
-func mergeNullKeys(t *table, endpoint *parsedEndpoint, columns []sinkColumn, fromLastRows string) (statements, isNew string) {
-	var hasNull, values, keyMatches, assignments []string
-	for _, name := range nullableKeys(endpoint, columns) {
-		hasNull = append(hasNull, "runink_staged."+quote(name)+" IS NULL")
+// hasNullKey returns a condition that holds for a staged row with a null in its key, or "" if no key is nullable.
+func (m merge) hasNullKey() string {
+	var isNull []string
+	for _, name := range nullableKeys(&m.endpoint, m.columns) {
+		isNull = append(isNull, "runink_staged."+quote(name)+" IS NULL")
 	}
-	if len(hasNull) == 0 {
-		return "", "true"
+	if len(isNull) == 0 {
+		return ""
 	}
-	var staged []string
-	for _, x := range columns {
-		name := quote(x.name)
-		values = append(values, x.value()+" AS "+name)
-		if slices.Contains(endpoint.key, x.name) { // IS NOT DISTINCT FROM cannot use an index.
-			keyMatches = append(keyMatches, fmt.Sprintf("(old.%s = new.%[1]s OR old.%[1]s IS NULL AND new.%[1]s IS NULL)", name))
-			staged = append(staged, x.value()+" AS "+name)
-		} else if !x.operation && !x.identity {
-			assignments = append(assignments, name+" = new."+name)
-		}
+	return "(" + strings.Join(isNull, " OR ") + ")"
+}
+
+// updateNullKeys returns the statements that update the rows with a null in their key, which ON CONFLICT cannot
+// match. It also returns isNew, a condition that selects the staged rows still to be inserted.
+func (m merge) updateNullKeys() (statements []string, isNew string) {
+	hasNull := m.hasNullKey()
+	if hasNull == "" {
+		return nil, "true"
 	}
-	anyNull, old := "("+strings.Join(hasNull, " OR ")+")", t.name()+" AS old"
-	matches := " AS new WHERE " + strings.Join(keyMatches, " AND ")
-	changed := "(SELECT " + strings.Join(values, ", ") + fromLastRows + " WHERE " + anyNull + ")" + matches + " AND new." + quote(endpoint.operation)
-	statements = "DELETE FROM " + old + " USING " + changed + " = '" + opDelete + "'; "
-	if len(assignments) > 0 {
-		statements += "UPDATE " + old + " SET " + strings.Join(assignments, ", ") + " FROM " + changed + " <> '" + opDelete + "'; "
+	old, matches := m.table.name()+" AS old", " AS new WHERE "+m.formatKeys(equalOrNullKeys, " AND ")
+	if set := m.assignments("new"); set != "" {
+		changed := "(SELECT " + m.storedValues() + m.fromLastRows(hasNull+" AND NOT "+m.isDelete()) + ")"
+		statements = []string{"UPDATE " + old + " SET " + set + " FROM " + changed + matches}
 	}
-	return statements, "NOT (" + anyNull + " AND EXISTS (SELECT FROM " + old + ", (SELECT " + strings.Join(staged, ", ") + ")" + matches + "))"
+	return statements, "NOT (" + hasNull + " AND EXISTS (SELECT FROM " + old + ", (SELECT " + m.keyValues() + ")" + matches + "))"
 }
 
 // warnAboutNullKeys prints a warning if null keys never conflict in the table. A streaming upsert, such as a running

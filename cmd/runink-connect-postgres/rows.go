@@ -2,9 +2,12 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"encoding/csv"
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/runink/runink/internal/data/csvrow"
 	"github.com/runink/runink/sdk/connector"
@@ -47,4 +50,42 @@ func forEachChunk(ctx context.Context, parts []connector.Part, part int, use fun
 			return nil
 		}
 	}
+}
+
+// findTruncate sets lastTruncate. The server cannot do this, because the other values in such a row need not be valid.
+func (w *tableWrite) findTruncate(ctx context.Context) error {
+	column := slices.IndexFunc(w.columns, func(x sinkColumn) bool { return x.operation })
+	if column < 0 {
+		return nil
+	}
+	search := func(rows []row) error {
+		for i := range rows {
+			if !bytes.Contains(rows[i].text, []byte(opTruncate)) {
+				continue
+			}
+			values, err := csv.NewReader(bytes.NewReader(rows[i].text)).Read()
+			if err != nil {
+				return err
+			}
+			if column < len(values) && values[column] == opTruncate {
+				w.lastTruncate = new(rows[i])
+			}
+		}
+		return nil
+	}
+	for i := range w.Parts {
+		if err := w.Parts[i].End(ctx); err != nil {
+			return err
+		}
+		if err := forEachChunk(ctx, w.Parts, i, search); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isTruncated reports whether r is the last truncate or precedes it. Such rows are not sent to the server.
+func (w *tableWrite) isTruncated(r row) bool {
+	last := w.lastTruncate
+	return last != nil && (r.part < last.part || r.part == last.part && r.number <= last.number)
 }

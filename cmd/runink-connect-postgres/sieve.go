@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -18,10 +17,11 @@ const maxRefused = 10_000
 // batchLoader copies rows in batches, and isolates and skips the rows that the table rejects.
 type batchLoader struct {
 	*loader
-	parts     []connector.Part
-	strict    bool // the first rejected row fails the load
-	batchSize int  // number of rows in the next statement
-	rejected  []connector.Refused
+	batchSize int // number of rows in the next statement
+	invalid   []connector.Refused
+	conflicts []connector.Refused // rows that may fit once other rows have changed
+	// keepsConflicts makes every violation of a key a conflict, even for a strict sink. The caller retries them.
+	keepsConflicts bool
 	// In a self-referencing table, a row can reference a later row. These forward references are retried at the end.
 	selfReferencing bool
 	forwardRefs     []forwardRef
@@ -34,42 +34,48 @@ type forwardRef struct {
 
 // load writes the parts of a publication and returns the rows that the table rejected. It first sends the parts
 // unchanged. If the server rejects a row, it sends them again in batches.
-func (l *loader) load(ctx context.Context, p connector.Publication) ([]connector.Refused, error) {
+func (l *loader) load(ctx context.Context) ([]connector.Refused, error) {
 	if _, err := l.conn.Exec(ctx, "SAVEPOINT "+savepoint); err != nil {
 		return nil, err
 	}
-	err := l.copyParts(ctx, p.Parts)
+	err := l.copyAll(ctx)
+	if err == nil {
+		err = l.mergeAndCheck(ctx)
+	}
 	switch {
 	case err == nil, !errors.Is(err, errEarlyEndOfData) && !isRowError(err):
 		return nil, err
-	case p.Refuse == nil && l.awaitsReferences && hasCode(err, foreignKeyViolation):
-		return nil, errAwaitingReference(err)
-	case l.upserts && (hasCode(err, uniqueViolation) || hasCode(err, exclusionViolation)):
+	case l.endpoint.mode == modeUpsert && (hasCode(err, uniqueViolation) || hasCode(err, exclusionViolation)):
 		// The upsert applied the rows in key order, but a row may need a unique value that an earlier row releases.
 		// Retry in batches, which run in input order and shrink to single rows if necessary.
-	case p.Refuse == nil && isRowError(err):
+	case l.strict() && isRowError(err):
 		return nil, errNothingWritten(locateRowError(err))
 	}
+	if _, err := l.conn.Exec(ctx, "ROLLBACK TO "+savepoint); err != nil {
+		return nil, err
+	}
+	s := &batchLoader{loader: l}
+	err = s.run(ctx)
+	return s.leftOut(), err
+}
+
+// leftOut returns the rows that were not written.
+func (s *batchLoader) leftOut() []connector.Refused { return slices.Concat(s.invalid, s.conflicts) }
+
+// run loads all rows in input order.
+func (s *batchLoader) run(ctx context.Context) error {
 	// A violation at commit could not be attributed to a row, so constraints are checked immediately.
-	if _, err := l.conn.PgConn().Exec(ctx, "ROLLBACK TO "+savepoint+"; "+checkConstraintsNow+"; SAVEPOINT "+savepoint).ReadAll(); err != nil {
-		return nil, err
+	if _, err := s.conn.Exec(ctx, checkConstraintsNow+"; SAVEPOINT "+savepoint); err != nil {
+		return err
 	}
-	s := &batchLoader{loader: l, parts: p.Parts, strict: p.Refuse == nil, batchSize: maxBatchSize}
-	if err := l.conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_constraint WHERE contype = 'f' AND conrelid = $1 AND confrelid = $1)`, l.table.oid).Scan(&s.selfReferencing); err != nil {
-		return nil, err
+	if err := s.conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_constraint WHERE contype = 'f' AND conrelid = $1 AND confrelid = $1)`, s.table.oid).Scan(&s.selfReferencing); err != nil {
+		return err
 	}
-	for i := range p.Parts {
-		if err := forEachChunk(ctx, p.Parts, i, func(rows []row) error { return s.loadRows(ctx, rows) }); err != nil {
-			return nil, err
-		}
+	s.batchSize = maxBatchSize
+	if err := s.eachChunk(ctx, s.loadRows); err != nil {
+		return err
 	}
-	if err := s.retryForwardRefs(ctx); err != nil {
-		return nil, err
-	}
-	slices.SortFunc(s.rejected, func(a, b connector.Refused) int {
-		return cmp.Or(cmp.Compare(a.Part, b.Part), cmp.Compare(a.Row, b.Row))
-	})
-	return s.rejected, nil
+	return s.retryForwardRefs(ctx)
 }
 
 const savepoint = "runink_rows"
@@ -119,7 +125,11 @@ func (s *batchLoader) loadRows(ctx context.Context, rows []row) error {
 
 // attempt copies either all of the rows or none of them.
 func (s *batchLoader) attempt(ctx context.Context, rows []row) error {
-	if err := s.copyRows(ctx, rows); err != nil {
+	err := s.copyRows(ctx, rows)
+	if err == nil {
+		err = s.mergeAndCheck(ctx)
+	}
+	if err != nil {
 		if _, rollbackErr := s.conn.Exec(ctx, "ROLLBACK TO "+savepoint); rollbackErr != nil {
 			return rollbackErr
 		}
@@ -127,9 +137,9 @@ func (s *batchLoader) attempt(ctx context.Context, rows []row) error {
 	}
 	statements := "RELEASE " + savepoint + "; SAVEPOINT " + savepoint
 	if s.mergeSQL != "" {
-		statements = "TRUNCATE " + stagingTable + "; " + statements
+		statements = "TRUNCATE " + s.target + "; " + statements
 	}
-	_, err := s.conn.PgConn().Exec(ctx, statements).ReadAll()
+	_, err = s.conn.PgConn().Exec(ctx, statements).ReadAll()
 	return err
 }
 
@@ -138,24 +148,25 @@ func (s *batchLoader) reject(r row, err error) error {
 	if !ok {
 		return err
 	}
-	if s.strict && s.awaitsReferences && e.Code == foreignKeyViolation {
-		return errAwaitingReference(err)
-	}
-	if s.strict {
+	isConflict := s.keepsConflicts && (e.Code == foreignKeyViolation || e.Code == uniqueViolation || e.Code == exclusionViolation)
+	if s.strict() && !isConflict {
 		rowsBefore := int64(0)
-		for _, p := range s.parts[:r.part] {
+		for _, p := range s.Parts[:r.part] {
 			rowsBefore += p.Rows
 		}
 		return errNothingWritten(withRowNumber(err, rowsBefore+r.number))
 	}
 	name := columnOf(e)
 	rejection := connector.Refused{Part: r.part, Row: r.number, Column: name, Reason: rejectionReason(e, columnType(s.columns, name)), Message: fullMessage(e)}
-	if s.selfReferencing && e.Code == foreignKeyViolation {
+	switch {
+	case s.selfReferencing && e.Code == foreignKeyViolation:
 		s.forwardRefs = append(s.forwardRefs, forwardRef{r, rejection})
-	} else {
-		s.rejected = append(s.rejected, rejection)
+	case isConflict:
+		s.conflicts = append(s.conflicts, rejection)
+	default:
+		s.invalid = append(s.invalid, rejection)
 	}
-	if len(s.rejected)+len(s.forwardRefs) > maxRefused {
+	if len(s.invalid)+len(s.conflicts)+len(s.forwardRefs) > maxRefused {
 		return connector.Invalid("alter the table; no rows are written until then", "more than %d rows were rejected; the last reason was: %s", maxRefused, rejection.Reason)
 	}
 	return nil
@@ -175,7 +186,7 @@ func (s *batchLoader) retryForwardRefs(ctx context.Context) error {
 		}
 		if len(s.forwardRefs) == len(pending) {
 			for _, r := range pending {
-				s.rejected = append(s.rejected, r.rejection)
+				s.conflicts = append(s.conflicts, r.rejection)
 			}
 			return nil
 		}

@@ -9,28 +9,25 @@ import (
 // Publish implements connector.Sink. A single transaction writes the rows and records the publication ID. A
 // publisher that crashes therefore leaves nothing behind, and a retry after a successful commit finds the ID.
 func (d *database) Publish(ctx context.Context, e connector.Endpoint, p connector.Publication) error {
-	w, err := d.begin(ctx, e, &p)
+	return d.PublishGroup(ctx, []connector.SinkPublication{{Endpoint: e, Publication: p}})
+}
+
+// PublishGroup implements connector.GroupSink.
+func (d *database) PublishGroup(ctx context.Context, group []connector.SinkPublication) error {
+	s, writes, err := d.begin(ctx, group)
 	if err != nil {
 		return err
 	}
-	rejected, err := w.publish(ctx, &p)
-	if err != nil || !p.Recurs() {
-		closeNow(ctx, w.conn) // this also rolls back a failed transaction
+	err = s.publish(ctx, writes)
+	if err != nil || !group[0].Publication.Recurs() {
+		closeNow(ctx, s.conn) // this also rolls back a failed transaction
 	} else {
-		d.swapWriter(w)
+		d.swapSession(s)
 	}
-	if err != nil {
-		return w.explain(err)
+	for i := 0; i < len(writes) && err == nil; i++ {
+		err = writes[i].reportRejected()
 	}
-	if len(rejected) > 0 && p.Refuse == nil {
-		return connector.Invalid("send rejected rows to a @dlq again, or use on_error=skip", "an earlier attempt already wrote table %s and skipped %d rejected rows", w.endpoint.Table, len(rejected))
-	}
-	for _, r := range rejected {
-		if err := p.Refuse(r); err != nil {
-			return err
-		}
-	}
-	return nil
+	return err
 }
 
 // Follow implements connector.Follower, which lets the server receive rows while the run is still producing them.
@@ -42,16 +39,20 @@ func (d *database) Follow(ctx context.Context, e connector.Endpoint, p connector
 // Check implements connector.Checker. It verifies that the table exists and has every input column. With
 // mode=replace, it also verifies that deleting the table's rows would not modify other tables.
 func (d *database) Check(ctx context.Context, e connector.Endpoint) error {
-	w, err := d.newWriter(ctx, e)
+	s, err := d.newSession(ctx, e)
 	if err != nil {
 		return err
 	}
-	defer closeNow(ctx, w.conn)
+	defer closeNow(ctx, s.conn)
+	w, err := s.newWriter(ctx, e)
+	if err != nil {
+		return err
+	}
 	if e.Follow {
 		if err := w.warnAboutNullKeys(ctx); err != nil {
 			return w.explain(err)
 		}
-		return w.explain(w.warnAboutForeignKeys(ctx))
+		return w.explain(w.warnAboutCascades(ctx))
 	}
 	if w.endpoint.mode != modeReplace {
 		return nil
@@ -59,36 +60,31 @@ func (d *database) Check(ctx context.Context, e connector.Endpoint) error {
 	return w.explain(w.table.checkReplaceable(ctx, w.conn))
 }
 
-// begin returns a writer with an open transaction. It reuses the previous publication's writer if the connection is
-// still alive and the table has not changed.
-func (d *database) begin(ctx context.Context, e connector.Endpoint, p *connector.Publication) (*writer, error) {
-	if w := d.swapWriter(nil); w != nil {
-		if w.begin(ctx) == nil {
-			return w, nil
+// begin returns a session with an open transaction. It reuses the previous publication's session if the connection is
+// still alive and the tables have not changed.
+func (d *database) begin(ctx context.Context, group []connector.SinkPublication) (*sinkSession, []*tableWrite, error) {
+	if s := d.swapSession(nil); s != nil {
+		if writes, err := s.begin(ctx, group); err == nil {
+			return s, writes, nil
 		}
-		closeNow(ctx, w.conn) // if the problem persists, the new connection reports it
+		closeNow(ctx, s.conn) // if the problem persists, the new connection reports it
 	}
-	w, err := d.newWriter(ctx, e)
+	s, err := d.newSession(ctx, group[0].Endpoint)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if !p.AtLeastOnce {
-		err = ledgerOf(p).ensure(ctx, w.conn, w.table)
-	}
-	if err == nil {
-		err = w.begin(ctx)
-	}
+	writes, err := s.begin(ctx, group)
 	if err != nil {
-		closeNow(ctx, w.conn)
-		return nil, w.explain(err)
+		closeNow(ctx, s.conn)
+		return nil, nil, err
 	}
-	return w, nil
+	return s, writes, nil
 }
 
-// swapWriter stores w and returns the previously stored writer.
-func (d *database) swapWriter(w *writer) *writer {
+// swapSession stores s and returns the previously stored session.
+func (d *database) swapSession(s *sinkSession) *sinkSession {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.writer, w = w, d.writer
-	return w
+	d.session, s = s, d.session
+	return s
 }

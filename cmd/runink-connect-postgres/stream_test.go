@@ -26,7 +26,7 @@ func TestFollow(t *testing.T) {
 		"quiet": testIdleTable, "large_values": testLargeValues, "skipped": testSkipped, "broken": testBreakingChanges,
 		"unfollowable": testUnsupportedTables, "rights": testPrivileges, "local_stream": testLocalStream, "before_truncate": testBeforeTruncate,
 		"no_new_rows": testChangesAreNotNewRows, "copies": testCopiesStayConsistent, "every_value": testCopyKeepsEveryValue, "in_a_file": testChangesInAFile,
-		"empty_arrays": testEmptyTableWithArrays, "rejected": testRejectedChangeEndsTheRun, "foreign_keys": testForeignKeys, "not_late": testFirstRowsAreNotLate,
+		"empty_arrays": testEmptyTableWithArrays, "rejected": testRejectedChangeEndsTheRun, "not_late": testFirstRowsAreNotLate,
 		"unlogged": testUnloggedChanges, "restored_sink": testRestoredSink, "restored_copy": testRestoredCopy, "silent": testStalledConnection,
 		"unique_values": testUniqueValuesMove, "deferred_key": testDeferrableKey, "null_keys": testNullKeys, "renamed": testRenamedSourceLeavesSlot,
 		"early": testEarlyResults, "versions": testDeleteEndsVersion,

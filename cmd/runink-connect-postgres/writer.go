@@ -11,35 +11,29 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// writer is a connection to a sink's table, together with the table's cached metadata.
+// writer holds the cached metadata of a sink's table, and the connection of its session.
 type writer struct {
 	conn     *pgx.Conn
 	endpoint parsedEndpoint
 	table    *table
 	columns  []sinkColumn
 	version  string // the version of the table definition when the columns were looked up
-	shared   bool   // see connector.Usage.Shared
+	staging  string // the name of the sink's staging table
 }
 
-// newWriter connects to a sink's table. The caller must close the connection.
-func (d *database) newWriter(ctx context.Context, e connector.Endpoint) (*writer, error) {
+// newWriter looks up a sink's table.
+func (s *sinkSession) newWriter(ctx context.Context, e connector.Endpoint) (*writer, error) {
 	endpoint, err := parseEndpoint(e)
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{endpoint: endpoint, shared: e.Follow && e.Usage.Shared}
-	if e.Follow {
-		w.conn, err = d.connectWatched(context.WithoutCancel(ctx), &endpoint, e.Auth, false) // The connection is reused for the next publication.
-	} else {
-		w.conn, err = connect(ctx, &endpoint, e.Auth)
+	if endpoint.sinkGroup() != s.group {
+		return nil, connector.Invalid("change the URI in the pipeline instead of overriding it", "sink %s shares a transaction with the sinks of another database or user", e.Block)
 	}
-	if err != nil {
-		return nil, err
-	}
+	w := &writer{conn: s.conn, endpoint: endpoint, staging: stagingTable(len(s.writers))}
 	if err = w.loadMetadata(ctx, e.Columns); err == nil {
 		return w, nil
 	}
-	closeNow(ctx, w.conn)
 	if errors.Is(err, errNoTable) {
 		columns := slices.DeleteFunc(slices.Clone(e.Columns), endpoint.isOperationColumn)
 		for i, x := range columns {
@@ -70,18 +64,9 @@ func (w *writer) definitionVersion(ctx context.Context) (version string, err err
 
 func (w *writer) explain(err error) error { return explain(err, "write table %s", w.endpoint.Table) }
 
-// beginWriting starts a transaction in which values parse the same way regardless of the server's configuration. Its
-// keepalive settings let the server detect a dead client machine within a minute. Until then, the dead client's
-// transaction blocks the next publisher.
-const beginWriting = `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL TimeZone = 'UTC'; SET LOCAL DateStyle = 'ISO'; SET LOCAL IntervalStyle = 'postgres';
-	SET LOCAL tcp_keepalives_idle = 30; SET LOCAL tcp_keepalives_interval = 10; SET LOCAL tcp_keepalives_count = 3`
-
-// begin opens a transaction. It fails if the columns have changed, because the staging table would round or reject
-// values according to the old types.
-func (w *writer) begin(ctx context.Context) error {
-	if _, err := w.conn.Exec(ctx, beginWriting); err != nil {
-		return err
-	}
+// checkUnaltered fails if the columns have changed, because the staging table would round or reject values according
+// to the old types.
+func (w *writer) checkUnaltered(ctx context.Context) error {
 	version, err := w.definitionVersion(ctx)
 	if err == nil && version != w.version {
 		err = errors.New("the table's columns are being altered")
@@ -89,48 +74,60 @@ func (w *writer) begin(ctx context.Context) error {
 	return err
 }
 
-// publish writes the rows unless the ledger already has the publication. It then commits and returns the rows that
-// the table rejected.
-func (w *writer) publish(ctx context.Context, p *connector.Publication) (rejected []connector.Refused, err error) {
-	done := false
-	if !p.AtLeastOnce {
-		if rejected, done, err = findPublication(ctx, w.conn, w.table, p); err != nil {
-			return nil, err
-		}
-	}
-	if !done {
-		if rejected, err = w.write(ctx, p); err != nil {
-			return nil, err
-		}
-	}
-	if !done && !p.AtLeastOnce {
-		if err := recordPublication(ctx, w.conn, w.table, p, rejected); err != nil {
-			return nil, err
-		}
-	}
-	tag, err := w.conn.Exec(ctx, "COMMIT")
-	if err == nil && tag.String() != "COMMIT" {
-		err = pgx.ErrTxCommitRollback
-	}
-	return rejected, err
+// tableWrite is the share of one sink in a transaction.
+type tableWrite struct {
+	*writer
+	*connector.Publication
+	lastTruncate *row // nil if no row has op=truncate
+	rejected     []connector.Refused
 }
 
-// write loads the rows into the table and returns those that the table rejected.
-func (w *writer) write(ctx context.Context, p *connector.Publication) ([]connector.Refused, error) {
+// strict reports whether a rejected row fails the transaction.
+func (w *tableWrite) strict() bool { return w.Refuse == nil }
+
+// write loads the rows into the table, regardless of the other tables.
+func (w *tableWrite) write(ctx context.Context) error {
 	if w.endpoint.mode == modeReplace {
-		for i := range p.Parts { // wait before locking, or other writers would block until the run finishes
-			if err := p.Parts[i].End(ctx); err != nil {
-				return nil, err
+		for i := range w.Parts { // wait before locking, or other writers would block until the run finishes
+			if err := w.Parts[i].End(ctx); err != nil {
+				return err
 			}
 		}
 		if err := w.table.deleteAll(ctx, w.conn); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	l, err := newLoader(ctx, w.conn, w.table, &w.endpoint, w.columns)
-	if err != nil {
-		return nil, err
+	if err := w.truncate(ctx, anyRow); err != nil {
+		return err
 	}
-	l.awaitsReferences = w.shared
-	return l.load(ctx, *p)
+	l, err := w.newLoader(ctx, anyRow)
+	if err == nil {
+		w.rejected, err = l.load(ctx)
+	}
+	return err
+}
+
+// truncate deletes the rows that satisfy a condition (see anyRow) if the publication has a truncate. It does not use
+// TRUNCATE, which would block readers and show an empty table to their older snapshots.
+func (w *tableWrite) truncate(ctx context.Context, deletable string) error {
+	if w.lastTruncate == nil {
+		return nil
+	}
+	_, err := w.conn.Exec(ctx, w.deleteWhere(deletable))
+	return err
+}
+
+func (w *tableWrite) reportRejected() error {
+	if len(w.rejected) > 0 && w.strict() {
+		return connector.Invalid("send rejected rows to a @dlq again, or use on_error=skip", "an earlier attempt already wrote table %s and skipped %d rejected rows", w.endpoint.Table, len(w.rejected))
+	}
+	slices.SortFunc(w.rejected, func(a, b connector.Refused) int {
+		return cmp.Or(cmp.Compare(a.Part, b.Part), cmp.Compare(a.Row, b.Row))
+	})
+	for _, r := range w.rejected {
+		if err := w.Refuse(r); err != nil {
+			return err
+		}
+	}
+	return nil
 }

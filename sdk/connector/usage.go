@@ -23,8 +23,6 @@ type Usage struct {
 	// Releases is a copy of Facts.Releases for a streaming source. It is used by code that has the plan but not the
 	// Facts.
 	Releases bool `json:"releases,omitempty"`
-	// Shared is true if other sinks in the pipeline write to the same server, each in its own transactions.
-	Shared bool `json:"shared,omitempty"`
 }
 
 // optionUsage is the option that stores a Usage in a plan. The Usage is stored as an option because every engine
