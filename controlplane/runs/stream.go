@@ -73,6 +73,7 @@ func (m *Manager) addStream(v barn.View, spec *model.Spec, st *model.State, out 
 	}
 	if summaryOnly {
 		out.Stream.Sources, out.Stream.Steps, out.Stream.History = nil, nil, nil
+		out.Stream.Checkpoints, out.Stream.Sinks, out.Stream.Slices = nil, nil, nil
 	} else {
 		out.Counts = toCounts(progress.Totals())
 	}

@@ -42,6 +42,7 @@ type CatalogDataset struct {
 	MatchedColumns []string               `protobuf:"bytes,15,rep,name=matched_columns,json=matchedColumns,proto3" json:"matched_columns,omitempty"` // columns that contain a word from the query; set only by Search
 	Masked         bool                   `protobuf:"varint,16,opt,name=masked,proto3" json:"masked,omitempty"`                                      // the most recent writer masked the PII columns
 	Quality        *CatalogQualityRules   `protobuf:"bytes,17,opt,name=quality,proto3" json:"quality,omitempty"`                                     // set only by Get with quality_rules, if a pipeline uses the dataset
+	LastRun        *CatalogLastRun        `protobuf:"bytes,18,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`                      // set on request, if the run and its bundle are still available
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -195,6 +196,90 @@ func (x *CatalogDataset) GetQuality() *CatalogQualityRules {
 	return nil
 }
 
+func (x *CatalogDataset) GetLastRun() *CatalogLastRun {
+	if x != nil {
+		return x.LastRun
+	}
+	return nil
+}
+
+// CatalogLastRun describes the latest run of the pipeline that writes a dataset or, if there is none, that reads it.
+type CatalogLastRun struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	By            *CatalogUser           `protobuf:"bytes,1,opt,name=by,proto3" json:"by,omitempty"`                 // the run
+	Written       bool                   `protobuf:"varint,2,opt,name=written,proto3" json:"written,omitempty"`      // the run writes the dataset
+	Live          bool                   `protobuf:"varint,3,opt,name=live,proto3" json:"live,omitempty"`            // the run is a stream that is still running
+	Rows          int64                  `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`            // rows written or read; for a stream, since it began and up to its last checkpoint
+	Assertions    []*CatalogAssertion    `protobuf:"bytes,5,rep,name=assertions,proto3" json:"assertions,omitempty"` // one per quality rule
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogLastRun) Reset() {
+	*x = CatalogLastRun{}
+	mi := &file_runink_v1_catalog_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogLastRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogLastRun) ProtoMessage() {}
+
+func (x *CatalogLastRun) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_catalog_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogLastRun.ProtoReflect.Descriptor instead.
+func (*CatalogLastRun) Descriptor() ([]byte, []int) {
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *CatalogLastRun) GetBy() *CatalogUser {
+	if x != nil {
+		return x.By
+	}
+	return nil
+}
+
+func (x *CatalogLastRun) GetWritten() bool {
+	if x != nil {
+		return x.Written
+	}
+	return false
+}
+
+func (x *CatalogLastRun) GetLive() bool {
+	if x != nil {
+		return x.Live
+	}
+	return false
+}
+
+func (x *CatalogLastRun) GetRows() int64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *CatalogLastRun) GetAssertions() []*CatalogAssertion {
+	if x != nil {
+		return x.Assertions
+	}
+	return nil
+}
+
 // CatalogQualityRules lists the rules that a pipeline checks on a source or upstream of a sink.
 type CatalogQualityRules struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -207,7 +292,7 @@ type CatalogQualityRules struct {
 
 func (x *CatalogQualityRules) Reset() {
 	*x = CatalogQualityRules{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[1]
+	mi := &file_runink_v1_catalog_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -219,7 +304,7 @@ func (x *CatalogQualityRules) String() string {
 func (*CatalogQualityRules) ProtoMessage() {}
 
 func (x *CatalogQualityRules) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[1]
+	mi := &file_runink_v1_catalog_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -232,7 +317,7 @@ func (x *CatalogQualityRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogQualityRules.ProtoReflect.Descriptor instead.
 func (*CatalogQualityRules) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *CatalogQualityRules) GetBy() *CatalogUser {
@@ -274,7 +359,7 @@ type CatalogQualityRule struct {
 
 func (x *CatalogQualityRule) Reset() {
 	*x = CatalogQualityRule{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[2]
+	mi := &file_runink_v1_catalog_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -286,7 +371,7 @@ func (x *CatalogQualityRule) String() string {
 func (*CatalogQualityRule) ProtoMessage() {}
 
 func (x *CatalogQualityRule) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[2]
+	mi := &file_runink_v1_catalog_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -299,7 +384,7 @@ func (x *CatalogQualityRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogQualityRule.ProtoReflect.Descriptor instead.
 func (*CatalogQualityRule) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CatalogQualityRule) GetName() string {
@@ -393,7 +478,7 @@ type CatalogColumn struct {
 
 func (x *CatalogColumn) Reset() {
 	*x = CatalogColumn{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[3]
+	mi := &file_runink_v1_catalog_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -405,7 +490,7 @@ func (x *CatalogColumn) String() string {
 func (*CatalogColumn) ProtoMessage() {}
 
 func (x *CatalogColumn) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[3]
+	mi := &file_runink_v1_catalog_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -418,7 +503,7 @@ func (x *CatalogColumn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogColumn.ProtoReflect.Descriptor instead.
 func (*CatalogColumn) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CatalogColumn) GetName() string {
@@ -522,7 +607,7 @@ type CatalogRule struct {
 
 func (x *CatalogRule) Reset() {
 	*x = CatalogRule{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[4]
+	mi := &file_runink_v1_catalog_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -534,7 +619,7 @@ func (x *CatalogRule) String() string {
 func (*CatalogRule) ProtoMessage() {}
 
 func (x *CatalogRule) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[4]
+	mi := &file_runink_v1_catalog_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -547,7 +632,7 @@ func (x *CatalogRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRule.ProtoReflect.Descriptor instead.
 func (*CatalogRule) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CatalogRule) GetName() string {
@@ -578,7 +663,7 @@ type CatalogVersion struct {
 
 func (x *CatalogVersion) Reset() {
 	*x = CatalogVersion{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[5]
+	mi := &file_runink_v1_catalog_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -590,7 +675,7 @@ func (x *CatalogVersion) String() string {
 func (*CatalogVersion) ProtoMessage() {}
 
 func (x *CatalogVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[5]
+	mi := &file_runink_v1_catalog_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -603,7 +688,7 @@ func (x *CatalogVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogVersion.ProtoReflect.Descriptor instead.
 func (*CatalogVersion) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CatalogVersion) GetVersion() int32 {
@@ -663,7 +748,7 @@ type CatalogUser struct {
 
 func (x *CatalogUser) Reset() {
 	*x = CatalogUser{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[6]
+	mi := &file_runink_v1_catalog_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -675,7 +760,7 @@ func (x *CatalogUser) String() string {
 func (*CatalogUser) ProtoMessage() {}
 
 func (x *CatalogUser) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[6]
+	mi := &file_runink_v1_catalog_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -688,7 +773,7 @@ func (x *CatalogUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogUser.ProtoReflect.Descriptor instead.
 func (*CatalogUser) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CatalogUser) GetKind() string {
@@ -744,7 +829,7 @@ type CatalogTerm struct {
 
 func (x *CatalogTerm) Reset() {
 	*x = CatalogTerm{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[7]
+	mi := &file_runink_v1_catalog_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -756,7 +841,7 @@ func (x *CatalogTerm) String() string {
 func (*CatalogTerm) ProtoMessage() {}
 
 func (x *CatalogTerm) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[7]
+	mi := &file_runink_v1_catalog_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -769,7 +854,7 @@ func (x *CatalogTerm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogTerm.ProtoReflect.Descriptor instead.
 func (*CatalogTerm) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CatalogTerm) GetHerd() string {
@@ -798,20 +883,21 @@ type SearchCatalogRequest struct {
 	// Every word in the query must be a substring of a word in the dataset's entry, ignoring case. An empty query
 	// returns all datasets, sorted by name.
 	Query         string `protobuf:"bytes,1,opt,name=query,proto3" json:"query,omitempty"`
-	Herd          string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"`      // if empty, all herds that the caller may view
-	Tag           string `protobuf:"bytes,3,opt,name=tag,proto3" json:"tag,omitempty"`        // only datasets that have this tag, or that have a column with this tag
-	Term          string `protobuf:"bytes,4,opt,name=term,proto3" json:"term,omitempty"`      // only datasets that have this term, or that have a column with this term
-	Owner         string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`    // only datasets with this owner
-	Pii           bool   `protobuf:"varint,6,opt,name=pii,proto3" json:"pii,omitempty"`       // only datasets with an unmasked PII column
-	Limit         int32  `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`   // 0 means 50
-	Offset        int32  `protobuf:"varint,8,opt,name=offset,proto3" json:"offset,omitempty"` // number of matches to skip
+	Herd          string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"`                       // if empty, all herds that the caller may view
+	Tag           string `protobuf:"bytes,3,opt,name=tag,proto3" json:"tag,omitempty"`                         // only datasets that have this tag, or that have a column with this tag
+	Term          string `protobuf:"bytes,4,opt,name=term,proto3" json:"term,omitempty"`                       // only datasets that have this term, or that have a column with this term
+	Owner         string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`                     // only datasets with this owner
+	Pii           bool   `protobuf:"varint,6,opt,name=pii,proto3" json:"pii,omitempty"`                        // only datasets with an unmasked PII column
+	Limit         int32  `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`                    // 0 means 50
+	Offset        int32  `protobuf:"varint,8,opt,name=offset,proto3" json:"offset,omitempty"`                  // number of matches to skip
+	LastRun       bool   `protobuf:"varint,9,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"` // also return each dataset's rows and quality results
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SearchCatalogRequest) Reset() {
 	*x = SearchCatalogRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[8]
+	mi := &file_runink_v1_catalog_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +909,7 @@ func (x *SearchCatalogRequest) String() string {
 func (*SearchCatalogRequest) ProtoMessage() {}
 
 func (x *SearchCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[8]
+	mi := &file_runink_v1_catalog_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +922,7 @@ func (x *SearchCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchCatalogRequest.ProtoReflect.Descriptor instead.
 func (*SearchCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SearchCatalogRequest) GetQuery() string {
@@ -895,6 +981,13 @@ func (x *SearchCatalogRequest) GetOffset() int32 {
 	return 0
 }
 
+func (x *SearchCatalogRequest) GetLastRun() bool {
+	if x != nil {
+		return x.LastRun
+	}
+	return false
+}
+
 type SearchCatalogResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Datasets      []*CatalogDataset      `protobuf:"bytes,1,rep,name=datasets,proto3" json:"datasets,omitempty"` // best match first
@@ -905,7 +998,7 @@ type SearchCatalogResponse struct {
 
 func (x *SearchCatalogResponse) Reset() {
 	*x = SearchCatalogResponse{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[9]
+	mi := &file_runink_v1_catalog_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -917,7 +1010,7 @@ func (x *SearchCatalogResponse) String() string {
 func (*SearchCatalogResponse) ProtoMessage() {}
 
 func (x *SearchCatalogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[9]
+	mi := &file_runink_v1_catalog_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -930,7 +1023,7 @@ func (x *SearchCatalogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchCatalogResponse.ProtoReflect.Descriptor instead.
 func (*SearchCatalogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SearchCatalogResponse) GetDatasets() []*CatalogDataset {
@@ -953,13 +1046,14 @@ type GetCatalogRequest struct {
 	Version       int32                  `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`                               // schema version to return; 0 means the current version
 	AsDeclared    bool                   `protobuf:"varint,3,opt,name=as_declared,json=asDeclared,proto3" json:"as_declared,omitempty"`       // return the columns as the version declares them, without users' edits
 	QualityRules  bool                   `protobuf:"varint,4,opt,name=quality_rules,json=qualityRules,proto3" json:"quality_rules,omitempty"` // also return the quality rules; requires a run's bundle
+	LastRun       bool                   `protobuf:"varint,5,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`                // also return the dataset's rows and quality results
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetCatalogRequest) Reset() {
 	*x = GetCatalogRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[10]
+	mi := &file_runink_v1_catalog_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -971,7 +1065,7 @@ func (x *GetCatalogRequest) String() string {
 func (*GetCatalogRequest) ProtoMessage() {}
 
 func (x *GetCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[10]
+	mi := &file_runink_v1_catalog_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -984,7 +1078,7 @@ func (x *GetCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCatalogRequest.ProtoReflect.Descriptor instead.
 func (*GetCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetCatalogRequest) GetName() string {
@@ -1015,6 +1109,13 @@ func (x *GetCatalogRequest) GetQualityRules() bool {
 	return false
 }
 
+func (x *GetCatalogRequest) GetLastRun() bool {
+	if x != nil {
+		return x.LastRun
+	}
+	return false
+}
+
 // CatalogEdit changes the documentation of a dataset or of one column.
 type CatalogEdit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1030,7 +1131,7 @@ type CatalogEdit struct {
 
 func (x *CatalogEdit) Reset() {
 	*x = CatalogEdit{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[11]
+	mi := &file_runink_v1_catalog_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1143,7 @@ func (x *CatalogEdit) String() string {
 func (*CatalogEdit) ProtoMessage() {}
 
 func (x *CatalogEdit) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[11]
+	mi := &file_runink_v1_catalog_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1156,7 @@ func (x *CatalogEdit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogEdit.ProtoReflect.Descriptor instead.
 func (*CatalogEdit) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CatalogEdit) GetColumn() string {
@@ -1114,7 +1215,7 @@ type SetCatalogRequest struct {
 
 func (x *SetCatalogRequest) Reset() {
 	*x = SetCatalogRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[12]
+	mi := &file_runink_v1_catalog_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1227,7 @@ func (x *SetCatalogRequest) String() string {
 func (*SetCatalogRequest) ProtoMessage() {}
 
 func (x *SetCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[12]
+	mi := &file_runink_v1_catalog_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1240,7 @@ func (x *SetCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCatalogRequest.ProtoReflect.Descriptor instead.
 func (*SetCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SetCatalogRequest) GetRequestId() string {
@@ -1190,7 +1291,7 @@ type ImportCatalogRequest struct {
 
 func (x *ImportCatalogRequest) Reset() {
 	*x = ImportCatalogRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[13]
+	mi := &file_runink_v1_catalog_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1303,7 @@ func (x *ImportCatalogRequest) String() string {
 func (*ImportCatalogRequest) ProtoMessage() {}
 
 func (x *ImportCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[13]
+	mi := &file_runink_v1_catalog_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1316,7 @@ func (x *ImportCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportCatalogRequest.ProtoReflect.Descriptor instead.
 func (*ImportCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ImportCatalogRequest) GetRequestId() string {
@@ -1249,7 +1350,7 @@ type ImportCatalogResponse struct {
 
 func (x *ImportCatalogResponse) Reset() {
 	*x = ImportCatalogResponse{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[14]
+	mi := &file_runink_v1_catalog_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1261,7 +1362,7 @@ func (x *ImportCatalogResponse) String() string {
 func (*ImportCatalogResponse) ProtoMessage() {}
 
 func (x *ImportCatalogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[14]
+	mi := &file_runink_v1_catalog_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1274,7 +1375,7 @@ func (x *ImportCatalogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportCatalogResponse.ProtoReflect.Descriptor instead.
 func (*ImportCatalogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ImportCatalogResponse) GetDataset() *CatalogDataset {
@@ -1302,7 +1403,7 @@ type DeleteCatalogRequest struct {
 
 func (x *DeleteCatalogRequest) Reset() {
 	*x = DeleteCatalogRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[15]
+	mi := &file_runink_v1_catalog_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1415,7 @@ func (x *DeleteCatalogRequest) String() string {
 func (*DeleteCatalogRequest) ProtoMessage() {}
 
 func (x *DeleteCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[15]
+	mi := &file_runink_v1_catalog_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1428,7 @@ func (x *DeleteCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCatalogRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteCatalogRequest) GetRequestId() string {
@@ -1352,7 +1453,7 @@ type DeleteCatalogResponse struct {
 
 func (x *DeleteCatalogResponse) Reset() {
 	*x = DeleteCatalogResponse{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[16]
+	mi := &file_runink_v1_catalog_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1364,7 +1465,7 @@ func (x *DeleteCatalogResponse) String() string {
 func (*DeleteCatalogResponse) ProtoMessage() {}
 
 func (x *DeleteCatalogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[16]
+	mi := &file_runink_v1_catalog_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1377,7 +1478,7 @@ func (x *DeleteCatalogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCatalogResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCatalogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{17}
 }
 
 // CatalogPort is a source or sink with its columns.
@@ -1397,7 +1498,7 @@ type CatalogPort struct {
 
 func (x *CatalogPort) Reset() {
 	*x = CatalogPort{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[17]
+	mi := &file_runink_v1_catalog_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1510,7 @@ func (x *CatalogPort) String() string {
 func (*CatalogPort) ProtoMessage() {}
 
 func (x *CatalogPort) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[17]
+	mi := &file_runink_v1_catalog_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1523,7 @@ func (x *CatalogPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogPort.ProtoReflect.Descriptor instead.
 func (*CatalogPort) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CatalogPort) GetBlock() string {
@@ -1478,7 +1579,7 @@ type CheckCatalogRequest struct {
 
 func (x *CheckCatalogRequest) Reset() {
 	*x = CheckCatalogRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[18]
+	mi := &file_runink_v1_catalog_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1591,7 @@ func (x *CheckCatalogRequest) String() string {
 func (*CheckCatalogRequest) ProtoMessage() {}
 
 func (x *CheckCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[18]
+	mi := &file_runink_v1_catalog_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1604,7 @@ func (x *CheckCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCatalogRequest.ProtoReflect.Descriptor instead.
 func (*CheckCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CheckCatalogRequest) GetHerd() string {
@@ -1536,7 +1637,7 @@ type CheckCatalogResponse struct {
 
 func (x *CheckCatalogResponse) Reset() {
 	*x = CheckCatalogResponse{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[19]
+	mi := &file_runink_v1_catalog_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1548,7 +1649,7 @@ func (x *CheckCatalogResponse) String() string {
 func (*CheckCatalogResponse) ProtoMessage() {}
 
 func (x *CheckCatalogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[19]
+	mi := &file_runink_v1_catalog_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1561,7 +1662,7 @@ func (x *CheckCatalogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCatalogResponse.ProtoReflect.Descriptor instead.
 func (*CheckCatalogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CheckCatalogResponse) GetImpacts() []*CatalogImpact {
@@ -1582,7 +1683,7 @@ type CatalogChange struct {
 
 func (x *CatalogChange) Reset() {
 	*x = CatalogChange{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[20]
+	mi := &file_runink_v1_catalog_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1594,7 +1695,7 @@ func (x *CatalogChange) String() string {
 func (*CatalogChange) ProtoMessage() {}
 
 func (x *CatalogChange) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[20]
+	mi := &file_runink_v1_catalog_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1607,7 +1708,7 @@ func (x *CatalogChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogChange.ProtoReflect.Descriptor instead.
 func (*CatalogChange) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CatalogChange) GetColumn() string {
@@ -1646,7 +1747,7 @@ type CatalogImpact struct {
 
 func (x *CatalogImpact) Reset() {
 	*x = CatalogImpact{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[21]
+	mi := &file_runink_v1_catalog_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1759,7 @@ func (x *CatalogImpact) String() string {
 func (*CatalogImpact) ProtoMessage() {}
 
 func (x *CatalogImpact) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[21]
+	mi := &file_runink_v1_catalog_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1772,7 @@ func (x *CatalogImpact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogImpact.ProtoReflect.Descriptor instead.
 func (*CatalogImpact) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CatalogImpact) GetBlock() string {
@@ -1733,7 +1834,7 @@ type CatalogQualityRequest struct {
 
 func (x *CatalogQualityRequest) Reset() {
 	*x = CatalogQualityRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[22]
+	mi := &file_runink_v1_catalog_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1745,7 +1846,7 @@ func (x *CatalogQualityRequest) String() string {
 func (*CatalogQualityRequest) ProtoMessage() {}
 
 func (x *CatalogQualityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[22]
+	mi := &file_runink_v1_catalog_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1758,7 +1859,7 @@ func (x *CatalogQualityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogQualityRequest.ProtoReflect.Descriptor instead.
 func (*CatalogQualityRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CatalogQualityRequest) GetName() string {
@@ -1784,7 +1885,7 @@ type CatalogQualityResponse struct {
 
 func (x *CatalogQualityResponse) Reset() {
 	*x = CatalogQualityResponse{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[23]
+	mi := &file_runink_v1_catalog_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +1897,7 @@ func (x *CatalogQualityResponse) String() string {
 func (*CatalogQualityResponse) ProtoMessage() {}
 
 func (x *CatalogQualityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[23]
+	mi := &file_runink_v1_catalog_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +1910,7 @@ func (x *CatalogQualityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogQualityResponse.ProtoReflect.Descriptor instead.
 func (*CatalogQualityResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CatalogQualityResponse) GetRuns() []*CatalogQualityRun {
@@ -1829,7 +1930,7 @@ type CatalogQualityRun struct {
 
 func (x *CatalogQualityRun) Reset() {
 	*x = CatalogQualityRun{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[24]
+	mi := &file_runink_v1_catalog_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +1942,7 @@ func (x *CatalogQualityRun) String() string {
 func (*CatalogQualityRun) ProtoMessage() {}
 
 func (x *CatalogQualityRun) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[24]
+	mi := &file_runink_v1_catalog_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1854,7 +1955,7 @@ func (x *CatalogQualityRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogQualityRun.ProtoReflect.Descriptor instead.
 func (*CatalogQualityRun) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CatalogQualityRun) GetBy() *CatalogUser {
@@ -1886,7 +1987,7 @@ type CatalogAssertion struct {
 
 func (x *CatalogAssertion) Reset() {
 	*x = CatalogAssertion{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[25]
+	mi := &file_runink_v1_catalog_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1898,7 +1999,7 @@ func (x *CatalogAssertion) String() string {
 func (*CatalogAssertion) ProtoMessage() {}
 
 func (x *CatalogAssertion) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[25]
+	mi := &file_runink_v1_catalog_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +2012,7 @@ func (x *CatalogAssertion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogAssertion.ProtoReflect.Descriptor instead.
 func (*CatalogAssertion) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CatalogAssertion) GetRule() string {
@@ -1976,7 +2077,7 @@ type SetCatalogTermRequest struct {
 
 func (x *SetCatalogTermRequest) Reset() {
 	*x = SetCatalogTermRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[26]
+	mi := &file_runink_v1_catalog_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1988,7 +2089,7 @@ func (x *SetCatalogTermRequest) String() string {
 func (*SetCatalogTermRequest) ProtoMessage() {}
 
 func (x *SetCatalogTermRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[26]
+	mi := &file_runink_v1_catalog_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2001,7 +2102,7 @@ func (x *SetCatalogTermRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCatalogTermRequest.ProtoReflect.Descriptor instead.
 func (*SetCatalogTermRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetCatalogTermRequest) GetRequestId() string {
@@ -2041,7 +2142,7 @@ type ListCatalogTermsRequest struct {
 
 func (x *ListCatalogTermsRequest) Reset() {
 	*x = ListCatalogTermsRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[27]
+	mi := &file_runink_v1_catalog_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2053,7 +2154,7 @@ func (x *ListCatalogTermsRequest) String() string {
 func (*ListCatalogTermsRequest) ProtoMessage() {}
 
 func (x *ListCatalogTermsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[27]
+	mi := &file_runink_v1_catalog_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2066,7 +2167,7 @@ func (x *ListCatalogTermsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCatalogTermsRequest.ProtoReflect.Descriptor instead.
 func (*ListCatalogTermsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListCatalogTermsRequest) GetHerd() string {
@@ -2085,7 +2186,7 @@ type ListCatalogTermsResponse struct {
 
 func (x *ListCatalogTermsResponse) Reset() {
 	*x = ListCatalogTermsResponse{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[28]
+	mi := &file_runink_v1_catalog_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2198,7 @@ func (x *ListCatalogTermsResponse) String() string {
 func (*ListCatalogTermsResponse) ProtoMessage() {}
 
 func (x *ListCatalogTermsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[28]
+	mi := &file_runink_v1_catalog_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2211,7 @@ func (x *ListCatalogTermsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCatalogTermsResponse.ProtoReflect.Descriptor instead.
 func (*ListCatalogTermsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListCatalogTermsResponse) GetTerms() []*CatalogTerm {
@@ -2124,7 +2225,7 @@ var File_runink_v1_catalog_proto protoreflect.FileDescriptor
 
 const file_runink_v1_catalog_proto_rawDesc = "" +
 	"\n" +
-	"\x17runink/v1/catalog.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x80\x05\n" +
+	"\x17runink/v1/catalog.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb6\x05\n" +
 	"\x0eCatalogDataset\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12 \n" +
@@ -2145,7 +2246,16 @@ const file_runink_v1_catalog_proto_rawDesc = "" +
 	"\bglossary\x18\x0e \x03(\v2\x16.runink.v1.CatalogTermR\bglossary\x12'\n" +
 	"\x0fmatched_columns\x18\x0f \x03(\tR\x0ematchedColumns\x12\x16\n" +
 	"\x06masked\x18\x10 \x01(\bR\x06masked\x128\n" +
-	"\aquality\x18\x11 \x01(\v2\x1e.runink.v1.CatalogQualityRulesR\aquality\"\x8c\x01\n" +
+	"\aquality\x18\x11 \x01(\v2\x1e.runink.v1.CatalogQualityRulesR\aquality\x124\n" +
+	"\blast_run\x18\x12 \x01(\v2\x19.runink.v1.CatalogLastRunR\alastRun\"\xb7\x01\n" +
+	"\x0eCatalogLastRun\x12&\n" +
+	"\x02by\x18\x01 \x01(\v2\x16.runink.v1.CatalogUserR\x02by\x12\x18\n" +
+	"\awritten\x18\x02 \x01(\bR\awritten\x12\x12\n" +
+	"\x04live\x18\x03 \x01(\bR\x04live\x12\x12\n" +
+	"\x04rows\x18\x04 \x01(\x03R\x04rows\x12;\n" +
+	"\n" +
+	"assertions\x18\x05 \x03(\v2\x1b.runink.v1.CatalogAssertionR\n" +
+	"assertions\"\x8c\x01\n" +
 	"\x13CatalogQualityRules\x12&\n" +
 	"\x02by\x18\x01 \x01(\v2\x16.runink.v1.CatalogUserR\x02by\x123\n" +
 	"\x05rules\x18\x02 \x03(\v2\x1d.runink.v1.CatalogQualityRuleR\x05rules\x12\x18\n" +
@@ -2201,7 +2311,7 @@ const file_runink_v1_catalog_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
 	"definition\x18\x03 \x01(\tR\n" +
-	"definition\"\xdb\x01\n" +
+	"definition\"\xf6\x01\n" +
 	"\x14SearchCatalogRequest\x12\x1e\n" +
 	"\x05query\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x05query\x12\x12\n" +
 	"\x04herd\x18\x02 \x01(\tR\x04herd\x12\x10\n" +
@@ -2211,16 +2321,18 @@ const file_runink_v1_catalog_proto_rawDesc = "" +
 	"\x03pii\x18\x06 \x01(\bR\x03pii\x12 \n" +
 	"\x05limit\x18\a \x01(\x05B\n" +
 	"\xbaH\a\x1a\x05\x18\xe8\a(\x00R\x05limit\x12\x1f\n" +
-	"\x06offset\x18\b \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x06offset\"d\n" +
+	"\x06offset\x18\b \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x06offset\x12\x19\n" +
+	"\blast_run\x18\t \x01(\bR\alastRun\"d\n" +
 	"\x15SearchCatalogResponse\x125\n" +
 	"\bdatasets\x18\x01 \x03(\v2\x19.runink.v1.CatalogDatasetR\bdatasets\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x05R\x05total\"\x90\x01\n" +
+	"\x05total\x18\x02 \x01(\x05R\x05total\"\xab\x01\n" +
 	"\x11GetCatalogRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
 	"\aversion\x18\x02 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\aversion\x12\x1f\n" +
 	"\vas_declared\x18\x03 \x01(\bR\n" +
 	"asDeclared\x12#\n" +
-	"\rquality_rules\x18\x04 \x01(\bR\fqualityRules\"\xd8\x01\n" +
+	"\rquality_rules\x18\x04 \x01(\bR\fqualityRules\x12\x19\n" +
+	"\blast_run\x18\x05 \x01(\bR\alastRun\"\xd8\x01\n" +
 	"\vCatalogEdit\x12\x16\n" +
 	"\x06column\x18\x01 \x01(\tR\x06column\x12%\n" +
 	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12\x19\n" +
@@ -2335,91 +2447,95 @@ func file_runink_v1_catalog_proto_rawDescGZIP() []byte {
 	return file_runink_v1_catalog_proto_rawDescData
 }
 
-var file_runink_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_runink_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_runink_v1_catalog_proto_goTypes = []any{
 	(*CatalogDataset)(nil),           // 0: runink.v1.CatalogDataset
-	(*CatalogQualityRules)(nil),      // 1: runink.v1.CatalogQualityRules
-	(*CatalogQualityRule)(nil),       // 2: runink.v1.CatalogQualityRule
-	(*CatalogColumn)(nil),            // 3: runink.v1.CatalogColumn
-	(*CatalogRule)(nil),              // 4: runink.v1.CatalogRule
-	(*CatalogVersion)(nil),           // 5: runink.v1.CatalogVersion
-	(*CatalogUser)(nil),              // 6: runink.v1.CatalogUser
-	(*CatalogTerm)(nil),              // 7: runink.v1.CatalogTerm
-	(*SearchCatalogRequest)(nil),     // 8: runink.v1.SearchCatalogRequest
-	(*SearchCatalogResponse)(nil),    // 9: runink.v1.SearchCatalogResponse
-	(*GetCatalogRequest)(nil),        // 10: runink.v1.GetCatalogRequest
-	(*CatalogEdit)(nil),              // 11: runink.v1.CatalogEdit
-	(*SetCatalogRequest)(nil),        // 12: runink.v1.SetCatalogRequest
-	(*ImportCatalogRequest)(nil),     // 13: runink.v1.ImportCatalogRequest
-	(*ImportCatalogResponse)(nil),    // 14: runink.v1.ImportCatalogResponse
-	(*DeleteCatalogRequest)(nil),     // 15: runink.v1.DeleteCatalogRequest
-	(*DeleteCatalogResponse)(nil),    // 16: runink.v1.DeleteCatalogResponse
-	(*CatalogPort)(nil),              // 17: runink.v1.CatalogPort
-	(*CheckCatalogRequest)(nil),      // 18: runink.v1.CheckCatalogRequest
-	(*CheckCatalogResponse)(nil),     // 19: runink.v1.CheckCatalogResponse
-	(*CatalogChange)(nil),            // 20: runink.v1.CatalogChange
-	(*CatalogImpact)(nil),            // 21: runink.v1.CatalogImpact
-	(*CatalogQualityRequest)(nil),    // 22: runink.v1.CatalogQualityRequest
-	(*CatalogQualityResponse)(nil),   // 23: runink.v1.CatalogQualityResponse
-	(*CatalogQualityRun)(nil),        // 24: runink.v1.CatalogQualityRun
-	(*CatalogAssertion)(nil),         // 25: runink.v1.CatalogAssertion
-	(*SetCatalogTermRequest)(nil),    // 26: runink.v1.SetCatalogTermRequest
-	(*ListCatalogTermsRequest)(nil),  // 27: runink.v1.ListCatalogTermsRequest
-	(*ListCatalogTermsResponse)(nil), // 28: runink.v1.ListCatalogTermsResponse
-	(*timestamppb.Timestamp)(nil),    // 29: google.protobuf.Timestamp
+	(*CatalogLastRun)(nil),           // 1: runink.v1.CatalogLastRun
+	(*CatalogQualityRules)(nil),      // 2: runink.v1.CatalogQualityRules
+	(*CatalogQualityRule)(nil),       // 3: runink.v1.CatalogQualityRule
+	(*CatalogColumn)(nil),            // 4: runink.v1.CatalogColumn
+	(*CatalogRule)(nil),              // 5: runink.v1.CatalogRule
+	(*CatalogVersion)(nil),           // 6: runink.v1.CatalogVersion
+	(*CatalogUser)(nil),              // 7: runink.v1.CatalogUser
+	(*CatalogTerm)(nil),              // 8: runink.v1.CatalogTerm
+	(*SearchCatalogRequest)(nil),     // 9: runink.v1.SearchCatalogRequest
+	(*SearchCatalogResponse)(nil),    // 10: runink.v1.SearchCatalogResponse
+	(*GetCatalogRequest)(nil),        // 11: runink.v1.GetCatalogRequest
+	(*CatalogEdit)(nil),              // 12: runink.v1.CatalogEdit
+	(*SetCatalogRequest)(nil),        // 13: runink.v1.SetCatalogRequest
+	(*ImportCatalogRequest)(nil),     // 14: runink.v1.ImportCatalogRequest
+	(*ImportCatalogResponse)(nil),    // 15: runink.v1.ImportCatalogResponse
+	(*DeleteCatalogRequest)(nil),     // 16: runink.v1.DeleteCatalogRequest
+	(*DeleteCatalogResponse)(nil),    // 17: runink.v1.DeleteCatalogResponse
+	(*CatalogPort)(nil),              // 18: runink.v1.CatalogPort
+	(*CheckCatalogRequest)(nil),      // 19: runink.v1.CheckCatalogRequest
+	(*CheckCatalogResponse)(nil),     // 20: runink.v1.CheckCatalogResponse
+	(*CatalogChange)(nil),            // 21: runink.v1.CatalogChange
+	(*CatalogImpact)(nil),            // 22: runink.v1.CatalogImpact
+	(*CatalogQualityRequest)(nil),    // 23: runink.v1.CatalogQualityRequest
+	(*CatalogQualityResponse)(nil),   // 24: runink.v1.CatalogQualityResponse
+	(*CatalogQualityRun)(nil),        // 25: runink.v1.CatalogQualityRun
+	(*CatalogAssertion)(nil),         // 26: runink.v1.CatalogAssertion
+	(*SetCatalogTermRequest)(nil),    // 27: runink.v1.SetCatalogTermRequest
+	(*ListCatalogTermsRequest)(nil),  // 28: runink.v1.ListCatalogTermsRequest
+	(*ListCatalogTermsResponse)(nil), // 29: runink.v1.ListCatalogTermsResponse
+	(*timestamppb.Timestamp)(nil),    // 30: google.protobuf.Timestamp
 }
 var file_runink_v1_catalog_proto_depIdxs = []int32{
-	3,  // 0: runink.v1.CatalogDataset.columns:type_name -> runink.v1.CatalogColumn
-	29, // 1: runink.v1.CatalogDataset.seen:type_name -> google.protobuf.Timestamp
-	5,  // 2: runink.v1.CatalogDataset.versions:type_name -> runink.v1.CatalogVersion
-	6,  // 3: runink.v1.CatalogDataset.writers:type_name -> runink.v1.CatalogUser
-	6,  // 4: runink.v1.CatalogDataset.readers:type_name -> runink.v1.CatalogUser
-	7,  // 5: runink.v1.CatalogDataset.glossary:type_name -> runink.v1.CatalogTerm
-	1,  // 6: runink.v1.CatalogDataset.quality:type_name -> runink.v1.CatalogQualityRules
-	6,  // 7: runink.v1.CatalogQualityRules.by:type_name -> runink.v1.CatalogUser
-	2,  // 8: runink.v1.CatalogQualityRules.rules:type_name -> runink.v1.CatalogQualityRule
-	4,  // 9: runink.v1.CatalogQualityRule.keys:type_name -> runink.v1.CatalogRule
-	4,  // 10: runink.v1.CatalogColumn.rules:type_name -> runink.v1.CatalogRule
-	29, // 11: runink.v1.CatalogVersion.time:type_name -> google.protobuf.Timestamp
-	29, // 12: runink.v1.CatalogUser.time:type_name -> google.protobuf.Timestamp
-	0,  // 13: runink.v1.SearchCatalogResponse.datasets:type_name -> runink.v1.CatalogDataset
-	11, // 14: runink.v1.SetCatalogRequest.edits:type_name -> runink.v1.CatalogEdit
-	0,  // 15: runink.v1.ImportCatalogRequest.dataset:type_name -> runink.v1.CatalogDataset
-	0,  // 16: runink.v1.ImportCatalogResponse.dataset:type_name -> runink.v1.CatalogDataset
-	21, // 17: runink.v1.ImportCatalogResponse.impact:type_name -> runink.v1.CatalogImpact
-	3,  // 18: runink.v1.CatalogPort.columns:type_name -> runink.v1.CatalogColumn
-	3,  // 19: runink.v1.CatalogPort.before:type_name -> runink.v1.CatalogColumn
-	17, // 20: runink.v1.CheckCatalogRequest.ports:type_name -> runink.v1.CatalogPort
-	21, // 21: runink.v1.CheckCatalogResponse.impacts:type_name -> runink.v1.CatalogImpact
-	20, // 22: runink.v1.CatalogImpact.changes:type_name -> runink.v1.CatalogChange
-	6,  // 23: runink.v1.CatalogImpact.broken:type_name -> runink.v1.CatalogUser
-	24, // 24: runink.v1.CatalogQualityResponse.runs:type_name -> runink.v1.CatalogQualityRun
-	6,  // 25: runink.v1.CatalogQualityRun.by:type_name -> runink.v1.CatalogUser
-	25, // 26: runink.v1.CatalogQualityRun.assertions:type_name -> runink.v1.CatalogAssertion
-	7,  // 27: runink.v1.ListCatalogTermsResponse.terms:type_name -> runink.v1.CatalogTerm
-	8,  // 28: runink.v1.CatalogService.Search:input_type -> runink.v1.SearchCatalogRequest
-	10, // 29: runink.v1.CatalogService.Get:input_type -> runink.v1.GetCatalogRequest
-	12, // 30: runink.v1.CatalogService.Set:input_type -> runink.v1.SetCatalogRequest
-	13, // 31: runink.v1.CatalogService.Import:input_type -> runink.v1.ImportCatalogRequest
-	15, // 32: runink.v1.CatalogService.Delete:input_type -> runink.v1.DeleteCatalogRequest
-	18, // 33: runink.v1.CatalogService.Check:input_type -> runink.v1.CheckCatalogRequest
-	22, // 34: runink.v1.CatalogService.Quality:input_type -> runink.v1.CatalogQualityRequest
-	26, // 35: runink.v1.CatalogService.SetTerm:input_type -> runink.v1.SetCatalogTermRequest
-	27, // 36: runink.v1.CatalogService.ListTerms:input_type -> runink.v1.ListCatalogTermsRequest
-	9,  // 37: runink.v1.CatalogService.Search:output_type -> runink.v1.SearchCatalogResponse
-	0,  // 38: runink.v1.CatalogService.Get:output_type -> runink.v1.CatalogDataset
-	0,  // 39: runink.v1.CatalogService.Set:output_type -> runink.v1.CatalogDataset
-	14, // 40: runink.v1.CatalogService.Import:output_type -> runink.v1.ImportCatalogResponse
-	16, // 41: runink.v1.CatalogService.Delete:output_type -> runink.v1.DeleteCatalogResponse
-	19, // 42: runink.v1.CatalogService.Check:output_type -> runink.v1.CheckCatalogResponse
-	23, // 43: runink.v1.CatalogService.Quality:output_type -> runink.v1.CatalogQualityResponse
-	7,  // 44: runink.v1.CatalogService.SetTerm:output_type -> runink.v1.CatalogTerm
-	28, // 45: runink.v1.CatalogService.ListTerms:output_type -> runink.v1.ListCatalogTermsResponse
-	37, // [37:46] is the sub-list for method output_type
-	28, // [28:37] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	4,  // 0: runink.v1.CatalogDataset.columns:type_name -> runink.v1.CatalogColumn
+	30, // 1: runink.v1.CatalogDataset.seen:type_name -> google.protobuf.Timestamp
+	6,  // 2: runink.v1.CatalogDataset.versions:type_name -> runink.v1.CatalogVersion
+	7,  // 3: runink.v1.CatalogDataset.writers:type_name -> runink.v1.CatalogUser
+	7,  // 4: runink.v1.CatalogDataset.readers:type_name -> runink.v1.CatalogUser
+	8,  // 5: runink.v1.CatalogDataset.glossary:type_name -> runink.v1.CatalogTerm
+	2,  // 6: runink.v1.CatalogDataset.quality:type_name -> runink.v1.CatalogQualityRules
+	1,  // 7: runink.v1.CatalogDataset.last_run:type_name -> runink.v1.CatalogLastRun
+	7,  // 8: runink.v1.CatalogLastRun.by:type_name -> runink.v1.CatalogUser
+	26, // 9: runink.v1.CatalogLastRun.assertions:type_name -> runink.v1.CatalogAssertion
+	7,  // 10: runink.v1.CatalogQualityRules.by:type_name -> runink.v1.CatalogUser
+	3,  // 11: runink.v1.CatalogQualityRules.rules:type_name -> runink.v1.CatalogQualityRule
+	5,  // 12: runink.v1.CatalogQualityRule.keys:type_name -> runink.v1.CatalogRule
+	5,  // 13: runink.v1.CatalogColumn.rules:type_name -> runink.v1.CatalogRule
+	30, // 14: runink.v1.CatalogVersion.time:type_name -> google.protobuf.Timestamp
+	30, // 15: runink.v1.CatalogUser.time:type_name -> google.protobuf.Timestamp
+	0,  // 16: runink.v1.SearchCatalogResponse.datasets:type_name -> runink.v1.CatalogDataset
+	12, // 17: runink.v1.SetCatalogRequest.edits:type_name -> runink.v1.CatalogEdit
+	0,  // 18: runink.v1.ImportCatalogRequest.dataset:type_name -> runink.v1.CatalogDataset
+	0,  // 19: runink.v1.ImportCatalogResponse.dataset:type_name -> runink.v1.CatalogDataset
+	22, // 20: runink.v1.ImportCatalogResponse.impact:type_name -> runink.v1.CatalogImpact
+	4,  // 21: runink.v1.CatalogPort.columns:type_name -> runink.v1.CatalogColumn
+	4,  // 22: runink.v1.CatalogPort.before:type_name -> runink.v1.CatalogColumn
+	18, // 23: runink.v1.CheckCatalogRequest.ports:type_name -> runink.v1.CatalogPort
+	22, // 24: runink.v1.CheckCatalogResponse.impacts:type_name -> runink.v1.CatalogImpact
+	21, // 25: runink.v1.CatalogImpact.changes:type_name -> runink.v1.CatalogChange
+	7,  // 26: runink.v1.CatalogImpact.broken:type_name -> runink.v1.CatalogUser
+	25, // 27: runink.v1.CatalogQualityResponse.runs:type_name -> runink.v1.CatalogQualityRun
+	7,  // 28: runink.v1.CatalogQualityRun.by:type_name -> runink.v1.CatalogUser
+	26, // 29: runink.v1.CatalogQualityRun.assertions:type_name -> runink.v1.CatalogAssertion
+	8,  // 30: runink.v1.ListCatalogTermsResponse.terms:type_name -> runink.v1.CatalogTerm
+	9,  // 31: runink.v1.CatalogService.Search:input_type -> runink.v1.SearchCatalogRequest
+	11, // 32: runink.v1.CatalogService.Get:input_type -> runink.v1.GetCatalogRequest
+	13, // 33: runink.v1.CatalogService.Set:input_type -> runink.v1.SetCatalogRequest
+	14, // 34: runink.v1.CatalogService.Import:input_type -> runink.v1.ImportCatalogRequest
+	16, // 35: runink.v1.CatalogService.Delete:input_type -> runink.v1.DeleteCatalogRequest
+	19, // 36: runink.v1.CatalogService.Check:input_type -> runink.v1.CheckCatalogRequest
+	23, // 37: runink.v1.CatalogService.Quality:input_type -> runink.v1.CatalogQualityRequest
+	27, // 38: runink.v1.CatalogService.SetTerm:input_type -> runink.v1.SetCatalogTermRequest
+	28, // 39: runink.v1.CatalogService.ListTerms:input_type -> runink.v1.ListCatalogTermsRequest
+	10, // 40: runink.v1.CatalogService.Search:output_type -> runink.v1.SearchCatalogResponse
+	0,  // 41: runink.v1.CatalogService.Get:output_type -> runink.v1.CatalogDataset
+	0,  // 42: runink.v1.CatalogService.Set:output_type -> runink.v1.CatalogDataset
+	15, // 43: runink.v1.CatalogService.Import:output_type -> runink.v1.ImportCatalogResponse
+	17, // 44: runink.v1.CatalogService.Delete:output_type -> runink.v1.DeleteCatalogResponse
+	20, // 45: runink.v1.CatalogService.Check:output_type -> runink.v1.CheckCatalogResponse
+	24, // 46: runink.v1.CatalogService.Quality:output_type -> runink.v1.CatalogQualityResponse
+	8,  // 47: runink.v1.CatalogService.SetTerm:output_type -> runink.v1.CatalogTerm
+	29, // 48: runink.v1.CatalogService.ListTerms:output_type -> runink.v1.ListCatalogTermsResponse
+	40, // [40:49] is the sub-list for method output_type
+	31, // [31:40] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_catalog_proto_init() }
@@ -2427,17 +2543,17 @@ func file_runink_v1_catalog_proto_init() {
 	if File_runink_v1_catalog_proto != nil {
 		return
 	}
-	file_runink_v1_catalog_proto_msgTypes[3].OneofWrappers = []any{}
-	file_runink_v1_catalog_proto_msgTypes[11].OneofWrappers = []any{}
+	file_runink_v1_catalog_proto_msgTypes[4].OneofWrappers = []any{}
 	file_runink_v1_catalog_proto_msgTypes[12].OneofWrappers = []any{}
-	file_runink_v1_catalog_proto_msgTypes[25].OneofWrappers = []any{}
+	file_runink_v1_catalog_proto_msgTypes[13].OneofWrappers = []any{}
+	file_runink_v1_catalog_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_catalog_proto_rawDesc), len(file_runink_v1_catalog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -381,6 +381,9 @@ type StreamStatus struct {
 	Findings        []string               `protobuf:"bytes,10,rep,name=findings,proto3" json:"findings,omitempty"`                                      // what the run is waiting for, one sentence each
 	Behind          bool                   `protobuf:"varint,11,opt,name=behind,proto3" json:"behind,omitempty"`                                         // for five minutes, the lag has grown or the run has been unable to read, publish or store
 	History         []*StreamPoint         `protobuf:"bytes,12,rep,name=history,proto3" json:"history,omitempty"`                                        // one sample every ten seconds, for up to 15 minutes under the current leader; omitted in lists
+	Checkpoints     []*StreamCheckpoint    `protobuf:"bytes,13,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`                                // the last 20 under the current leader, newest first; omitted in lists
+	Sinks           []*StreamSink          `protobuf:"bytes,14,rep,name=sinks,proto3" json:"sinks,omitempty"`                                            // the exactly-once sinks that have a connector; omitted in lists
+	Slices          []*StreamSlice         `protobuf:"bytes,15,rep,name=slices,proto3" json:"slices,omitempty"`                                          // the slices that process rows, once they have been sampled twice; omitted in lists
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -499,6 +502,242 @@ func (x *StreamStatus) GetHistory() []*StreamPoint {
 	return nil
 }
 
+func (x *StreamStatus) GetCheckpoints() []*StreamCheckpoint {
+	if x != nil {
+		return x.Checkpoints
+	}
+	return nil
+}
+
+func (x *StreamStatus) GetSinks() []*StreamSink {
+	if x != nil {
+		return x.Sinks
+	}
+	return nil
+}
+
+func (x *StreamStatus) GetSlices() []*StreamSlice {
+	if x != nil {
+		return x.Slices
+	}
+	return nil
+}
+
+// StreamCheckpoint describes a committed checkpoint.
+type StreamCheckpoint struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`                                  // counts from the start of the stream
+	Committed     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=committed,proto3" json:"committed,omitempty"`                             // according to the leader's clock
+	Seconds       float64                `protobuf:"fixed64,3,opt,name=seconds,proto3" json:"seconds,omitempty"`                               // time from ordering the checkpoint until all slices had reported it
+	StoreSeconds  float64                `protobuf:"fixed64,4,opt,name=store_seconds,json=storeSeconds,proto3" json:"store_seconds,omitempty"` // longest time that a slice took to store its state and outputs
+	RowsRead      int64                  `protobuf:"varint,5,opt,name=rows_read,json=rowsRead,proto3" json:"rows_read,omitempty"`              // by all sources, since the previous checkpoint
+	RowsWritten   int64                  `protobuf:"varint,6,opt,name=rows_written,json=rowsWritten,proto3" json:"rows_written,omitempty"`     // for all sinks, since the previous checkpoint
+	StateBytes    int64                  `protobuf:"varint,7,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`        // size of the state stored by the checkpoint
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamCheckpoint) Reset() {
+	*x = StreamCheckpoint{}
+	mi := &file_runink_v1_run_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamCheckpoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamCheckpoint) ProtoMessage() {}
+
+func (x *StreamCheckpoint) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_run_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamCheckpoint.ProtoReflect.Descriptor instead.
+func (*StreamCheckpoint) Descriptor() ([]byte, []int) {
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *StreamCheckpoint) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *StreamCheckpoint) GetCommitted() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Committed
+	}
+	return nil
+}
+
+func (x *StreamCheckpoint) GetSeconds() float64 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
+func (x *StreamCheckpoint) GetStoreSeconds() float64 {
+	if x != nil {
+		return x.StoreSeconds
+	}
+	return 0
+}
+
+func (x *StreamCheckpoint) GetRowsRead() int64 {
+	if x != nil {
+		return x.RowsRead
+	}
+	return 0
+}
+
+func (x *StreamCheckpoint) GetRowsWritten() int64 {
+	if x != nil {
+		return x.RowsWritten
+	}
+	return 0
+}
+
+func (x *StreamCheckpoint) GetStateBytes() int64 {
+	if x != nil {
+		return x.StateBytes
+	}
+	return 0
+}
+
+// StreamSink is the backlog of a streaming sink.
+type StreamSink struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Block           string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`                                             // block name
+	UnpublishedRows int64                  `protobuf:"varint,2,opt,name=unpublished_rows,json=unpublishedRows,proto3" json:"unpublished_rows,omitempty"` // committed rows that have not reached the sink
+	Queued          int32                  `protobuf:"varint,3,opt,name=queued,proto3" json:"queued,omitempty"`                                          // number of waiting publications
+	MaxQueued       int32                  `protobuf:"varint,4,opt,name=max_queued,json=maxQueued,proto3" json:"max_queued,omitempty"`                   // number of waiting publications at which checkpoints stop
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *StreamSink) Reset() {
+	*x = StreamSink{}
+	mi := &file_runink_v1_run_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamSink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamSink) ProtoMessage() {}
+
+func (x *StreamSink) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_run_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamSink.ProtoReflect.Descriptor instead.
+func (*StreamSink) Descriptor() ([]byte, []int) {
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *StreamSink) GetBlock() string {
+	if x != nil {
+		return x.Block
+	}
+	return ""
+}
+
+func (x *StreamSink) GetUnpublishedRows() int64 {
+	if x != nil {
+		return x.UnpublishedRows
+	}
+	return 0
+}
+
+func (x *StreamSink) GetQueued() int32 {
+	if x != nil {
+		return x.Queued
+	}
+	return 0
+}
+
+func (x *StreamSink) GetMaxQueued() int32 {
+	if x != nil {
+		return x.MaxQueued
+	}
+	return 0
+}
+
+// StreamSlice is the load of a slice of a streaming run.
+type StreamSlice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`   // slice name
+	Busy          float64                `protobuf:"fixed64,2,opt,name=busy,proto3" json:"busy,omitempty"` // fraction of time spent on rows between the last two samples, from 0 to 1
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamSlice) Reset() {
+	*x = StreamSlice{}
+	mi := &file_runink_v1_run_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamSlice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamSlice) ProtoMessage() {}
+
+func (x *StreamSlice) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_run_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamSlice.ProtoReflect.Descriptor instead.
+func (*StreamSlice) Descriptor() ([]byte, []int) {
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *StreamSlice) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StreamSlice) GetBusy() float64 {
+	if x != nil {
+		return x.Busy
+	}
+	return 0
+}
+
 // StreamPoint is a sample of a streaming run's progress.
 type StreamPoint struct {
 	state                protoimpl.MessageState `protogen:"open.v1"`
@@ -506,13 +745,14 @@ type StreamPoint struct {
 	Lag                  int64                  `protobuf:"varint,2,opt,name=lag,proto3" json:"lag,omitempty"`                                                                  // total over all sources
 	CheckpointAgeSeconds float64                `protobuf:"fixed64,3,opt,name=checkpoint_age_seconds,json=checkpointAgeSeconds,proto3" json:"checkpoint_age_seconds,omitempty"` // age of the last checkpoint; also increases while no rows arrive
 	StateBytes           int64                  `protobuf:"varint,4,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`                                  // size of the state stored by the last checkpoint
+	Backpressure         bool                   `protobuf:"varint,5,opt,name=backpressure,proto3" json:"backpressure,omitempty"`                                                // a source was paused, or a sink's queue was full
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
 
 func (x *StreamPoint) Reset() {
 	*x = StreamPoint{}
-	mi := &file_runink_v1_run_proto_msgTypes[3]
+	mi := &file_runink_v1_run_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -524,7 +764,7 @@ func (x *StreamPoint) String() string {
 func (*StreamPoint) ProtoMessage() {}
 
 func (x *StreamPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[3]
+	mi := &file_runink_v1_run_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -537,7 +777,7 @@ func (x *StreamPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamPoint.ProtoReflect.Descriptor instead.
 func (*StreamPoint) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StreamPoint) GetTime() *timestamppb.Timestamp {
@@ -568,6 +808,13 @@ func (x *StreamPoint) GetStateBytes() int64 {
 	return 0
 }
 
+func (x *StreamPoint) GetBackpressure() bool {
+	if x != nil {
+		return x.Backpressure
+	}
+	return false
+}
+
 // StreamSource is the status of a streaming source, aggregated over its slices.
 type StreamSource struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -578,13 +825,14 @@ type StreamSource struct {
 	SlowestTime   *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=slowest_time,json=slowestTime,proto3" json:"slowest_time,omitempty"`       // greatest event time in that split; unset before its first row
 	SlowestAtEnd  bool                   `protobuf:"varint,6,opt,name=slowest_at_end,json=slowestAtEnd,proto3" json:"slowest_at_end,omitempty"` // that split currently has no more rows
 	Problem       string                 `protobuf:"bytes,7,opt,name=problem,proto3" json:"problem,omitempty"`                                  // why the source cannot be read
+	Paused        bool                   `protobuf:"varint,8,opt,name=paused,proto3" json:"paused,omitempty"`                                   // the source may not read more until the next checkpoint
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StreamSource) Reset() {
 	*x = StreamSource{}
-	mi := &file_runink_v1_run_proto_msgTypes[4]
+	mi := &file_runink_v1_run_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -596,7 +844,7 @@ func (x *StreamSource) String() string {
 func (*StreamSource) ProtoMessage() {}
 
 func (x *StreamSource) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[4]
+	mi := &file_runink_v1_run_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -609,7 +857,7 @@ func (x *StreamSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamSource.ProtoReflect.Descriptor instead.
 func (*StreamSource) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StreamSource) GetBlock() string {
@@ -661,6 +909,13 @@ func (x *StreamSource) GetProblem() string {
 	return ""
 }
 
+func (x *StreamSource) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
 // StreamStep is the status of a stateful step, aggregated over its slices.
 type StreamStep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -675,7 +930,7 @@ type StreamStep struct {
 
 func (x *StreamStep) Reset() {
 	*x = StreamStep{}
-	mi := &file_runink_v1_run_proto_msgTypes[5]
+	mi := &file_runink_v1_run_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +942,7 @@ func (x *StreamStep) String() string {
 func (*StreamStep) ProtoMessage() {}
 
 func (x *StreamStep) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[5]
+	mi := &file_runink_v1_run_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +955,7 @@ func (x *StreamStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamStep.ProtoReflect.Descriptor instead.
 func (*StreamStep) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StreamStep) GetBlock() string {
@@ -761,7 +1016,7 @@ type QualityResult struct {
 
 func (x *QualityResult) Reset() {
 	*x = QualityResult{}
-	mi := &file_runink_v1_run_proto_msgTypes[6]
+	mi := &file_runink_v1_run_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -773,7 +1028,7 @@ func (x *QualityResult) String() string {
 func (*QualityResult) ProtoMessage() {}
 
 func (x *QualityResult) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[6]
+	mi := &file_runink_v1_run_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -786,7 +1041,7 @@ func (x *QualityResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QualityResult.ProtoReflect.Descriptor instead.
 func (*QualityResult) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *QualityResult) GetBlock() string {
@@ -891,7 +1146,7 @@ type RunBlock struct {
 
 func (x *RunBlock) Reset() {
 	*x = RunBlock{}
-	mi := &file_runink_v1_run_proto_msgTypes[7]
+	mi := &file_runink_v1_run_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +1158,7 @@ func (x *RunBlock) String() string {
 func (*RunBlock) ProtoMessage() {}
 
 func (x *RunBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[7]
+	mi := &file_runink_v1_run_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +1171,7 @@ func (x *RunBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunBlock.ProtoReflect.Descriptor instead.
 func (*RunBlock) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RunBlock) GetName() string {
@@ -996,7 +1251,7 @@ type RunInput struct {
 
 func (x *RunInput) Reset() {
 	*x = RunInput{}
-	mi := &file_runink_v1_run_proto_msgTypes[8]
+	mi := &file_runink_v1_run_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1263,7 @@ func (x *RunInput) String() string {
 func (*RunInput) ProtoMessage() {}
 
 func (x *RunInput) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[8]
+	mi := &file_runink_v1_run_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1276,7 @@ func (x *RunInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunInput.ProtoReflect.Descriptor instead.
 func (*RunInput) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RunInput) GetBlock() string {
@@ -1072,7 +1327,7 @@ type RunRegion struct {
 
 func (x *RunRegion) Reset() {
 	*x = RunRegion{}
-	mi := &file_runink_v1_run_proto_msgTypes[9]
+	mi := &file_runink_v1_run_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1084,7 +1339,7 @@ func (x *RunRegion) String() string {
 func (*RunRegion) ProtoMessage() {}
 
 func (x *RunRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[9]
+	mi := &file_runink_v1_run_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1097,7 +1352,7 @@ func (x *RunRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRegion.ProtoReflect.Descriptor instead.
 func (*RunRegion) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RunRegion) GetId() int32 {
@@ -1149,7 +1404,7 @@ type RunSlice struct {
 
 func (x *RunSlice) Reset() {
 	*x = RunSlice{}
-	mi := &file_runink_v1_run_proto_msgTypes[10]
+	mi := &file_runink_v1_run_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1416,7 @@ func (x *RunSlice) String() string {
 func (*RunSlice) ProtoMessage() {}
 
 func (x *RunSlice) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[10]
+	mi := &file_runink_v1_run_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1429,7 @@ func (x *RunSlice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSlice.ProtoReflect.Descriptor instead.
 func (*RunSlice) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RunSlice) GetName() string {
@@ -1232,7 +1487,7 @@ type RunOutput struct {
 
 func (x *RunOutput) Reset() {
 	*x = RunOutput{}
-	mi := &file_runink_v1_run_proto_msgTypes[11]
+	mi := &file_runink_v1_run_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1244,7 +1499,7 @@ func (x *RunOutput) String() string {
 func (*RunOutput) ProtoMessage() {}
 
 func (x *RunOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[11]
+	mi := &file_runink_v1_run_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1257,7 +1512,7 @@ func (x *RunOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunOutput.ProtoReflect.Descriptor instead.
 func (*RunOutput) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RunOutput) GetBlock() string {
@@ -1318,7 +1573,7 @@ type SubmitRunRequest struct {
 
 func (x *SubmitRunRequest) Reset() {
 	*x = SubmitRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[12]
+	mi := &file_runink_v1_run_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1585,7 @@ func (x *SubmitRunRequest) String() string {
 func (*SubmitRunRequest) ProtoMessage() {}
 
 func (x *SubmitRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[12]
+	mi := &file_runink_v1_run_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1598,7 @@ func (x *SubmitRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRunRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SubmitRunRequest) GetRequestId() string {
@@ -1430,7 +1685,7 @@ type StreamChange struct {
 
 func (x *StreamChange) Reset() {
 	*x = StreamChange{}
-	mi := &file_runink_v1_run_proto_msgTypes[13]
+	mi := &file_runink_v1_run_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1697,7 @@ func (x *StreamChange) String() string {
 func (*StreamChange) ProtoMessage() {}
 
 func (x *StreamChange) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[13]
+	mi := &file_runink_v1_run_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1710,7 @@ func (x *StreamChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamChange.ProtoReflect.Descriptor instead.
 func (*StreamChange) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StreamChange) GetReplace() bool {
@@ -1503,7 +1758,7 @@ type RunTerms struct {
 
 func (x *RunTerms) Reset() {
 	*x = RunTerms{}
-	mi := &file_runink_v1_run_proto_msgTypes[14]
+	mi := &file_runink_v1_run_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1515,7 +1770,7 @@ func (x *RunTerms) String() string {
 func (*RunTerms) ProtoMessage() {}
 
 func (x *RunTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[14]
+	mi := &file_runink_v1_run_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1528,7 +1783,7 @@ func (x *RunTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTerms.ProtoReflect.Descriptor instead.
 func (*RunTerms) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RunTerms) GetQos() string {
@@ -1579,7 +1834,7 @@ type JobDependency struct {
 
 func (x *JobDependency) Reset() {
 	*x = JobDependency{}
-	mi := &file_runink_v1_run_proto_msgTypes[15]
+	mi := &file_runink_v1_run_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1591,7 +1846,7 @@ func (x *JobDependency) String() string {
 func (*JobDependency) ProtoMessage() {}
 
 func (x *JobDependency) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[15]
+	mi := &file_runink_v1_run_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1604,7 +1859,7 @@ func (x *JobDependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDependency.ProtoReflect.Descriptor instead.
 func (*JobDependency) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JobDependency) GetKind() string {
@@ -1646,7 +1901,7 @@ type DeleteRunRequest struct {
 
 func (x *DeleteRunRequest) Reset() {
 	*x = DeleteRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[16]
+	mi := &file_runink_v1_run_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1913,7 @@ func (x *DeleteRunRequest) String() string {
 func (*DeleteRunRequest) ProtoMessage() {}
 
 func (x *DeleteRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[16]
+	mi := &file_runink_v1_run_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1926,7 @@ func (x *DeleteRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeleteRunRequest) GetId() string {
@@ -1696,7 +1951,7 @@ type DeleteRunResponse struct {
 
 func (x *DeleteRunResponse) Reset() {
 	*x = DeleteRunResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[17]
+	mi := &file_runink_v1_run_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1708,7 +1963,7 @@ func (x *DeleteRunResponse) String() string {
 func (*DeleteRunResponse) ProtoMessage() {}
 
 func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[17]
+	mi := &file_runink_v1_run_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1721,7 +1976,7 @@ func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRunResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{20}
 }
 
 type GetRunRequest struct {
@@ -1734,7 +1989,7 @@ type GetRunRequest struct {
 
 func (x *GetRunRequest) Reset() {
 	*x = GetRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[18]
+	mi := &file_runink_v1_run_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1746,7 +2001,7 @@ func (x *GetRunRequest) String() string {
 func (*GetRunRequest) ProtoMessage() {}
 
 func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[18]
+	mi := &file_runink_v1_run_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1759,7 +2014,7 @@ func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunRequest.ProtoReflect.Descriptor instead.
 func (*GetRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetRunRequest) GetId() string {
@@ -1796,7 +2051,7 @@ type ListRunsRequest struct {
 
 func (x *ListRunsRequest) Reset() {
 	*x = ListRunsRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[19]
+	mi := &file_runink_v1_run_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +2063,7 @@ func (x *ListRunsRequest) String() string {
 func (*ListRunsRequest) ProtoMessage() {}
 
 func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[19]
+	mi := &file_runink_v1_run_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +2076,7 @@ func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsRequest.ProtoReflect.Descriptor instead.
 func (*ListRunsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListRunsRequest) GetHerd() string {
@@ -1896,7 +2151,7 @@ type ListRunsResponse struct {
 
 func (x *ListRunsResponse) Reset() {
 	*x = ListRunsResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[20]
+	mi := &file_runink_v1_run_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1908,7 +2163,7 @@ func (x *ListRunsResponse) String() string {
 func (*ListRunsResponse) ProtoMessage() {}
 
 func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[20]
+	mi := &file_runink_v1_run_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1921,7 +2176,7 @@ func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsResponse.ProtoReflect.Descriptor instead.
 func (*ListRunsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListRunsResponse) GetRuns() []*Run {
@@ -1940,7 +2195,7 @@ type WatchRunRequest struct {
 
 func (x *WatchRunRequest) Reset() {
 	*x = WatchRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[21]
+	mi := &file_runink_v1_run_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2207,7 @@ func (x *WatchRunRequest) String() string {
 func (*WatchRunRequest) ProtoMessage() {}
 
 func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[21]
+	mi := &file_runink_v1_run_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2220,7 @@ func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRunRequest.ProtoReflect.Descriptor instead.
 func (*WatchRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WatchRunRequest) GetId() string {
@@ -1986,7 +2241,7 @@ type CancelRunRequest struct {
 
 func (x *CancelRunRequest) Reset() {
 	*x = CancelRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[22]
+	mi := &file_runink_v1_run_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +2253,7 @@ func (x *CancelRunRequest) String() string {
 func (*CancelRunRequest) ProtoMessage() {}
 
 func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[22]
+	mi := &file_runink_v1_run_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +2266,7 @@ func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRunRequest.ProtoReflect.Descriptor instead.
 func (*CancelRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CancelRunRequest) GetRequestId() string {
@@ -2037,7 +2292,7 @@ type ExplainRunRequest struct {
 
 func (x *ExplainRunRequest) Reset() {
 	*x = ExplainRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[23]
+	mi := &file_runink_v1_run_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2049,7 +2304,7 @@ func (x *ExplainRunRequest) String() string {
 func (*ExplainRunRequest) ProtoMessage() {}
 
 func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[23]
+	mi := &file_runink_v1_run_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2062,7 +2317,7 @@ func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExplainRunRequest) GetId() string {
@@ -2087,7 +2342,7 @@ type ExplainRunResponse struct {
 
 func (x *ExplainRunResponse) Reset() {
 	*x = ExplainRunResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[24]
+	mi := &file_runink_v1_run_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2099,7 +2354,7 @@ func (x *ExplainRunResponse) String() string {
 func (*ExplainRunResponse) ProtoMessage() {}
 
 func (x *ExplainRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[24]
+	mi := &file_runink_v1_run_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2112,7 +2367,7 @@ func (x *ExplainRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunResponse.ProtoReflect.Descriptor instead.
 func (*ExplainRunResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExplainRunResponse) GetSummary() string {
@@ -2186,7 +2441,7 @@ type JobPriority struct {
 
 func (x *JobPriority) Reset() {
 	*x = JobPriority{}
-	mi := &file_runink_v1_run_proto_msgTypes[25]
+	mi := &file_runink_v1_run_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2453,7 @@ func (x *JobPriority) String() string {
 func (*JobPriority) ProtoMessage() {}
 
 func (x *JobPriority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[25]
+	mi := &file_runink_v1_run_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2466,7 @@ func (x *JobPriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPriority.ProtoReflect.Descriptor instead.
 func (*JobPriority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JobPriority) GetId() uint64 {
@@ -2319,7 +2574,7 @@ type Reach struct {
 
 func (x *Reach) Reset() {
 	*x = Reach{}
-	mi := &file_runink_v1_run_proto_msgTypes[26]
+	mi := &file_runink_v1_run_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2331,7 +2586,7 @@ func (x *Reach) String() string {
 func (*Reach) ProtoMessage() {}
 
 func (x *Reach) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[26]
+	mi := &file_runink_v1_run_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2344,7 +2599,7 @@ func (x *Reach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reach.ProtoReflect.Descriptor instead.
 func (*Reach) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Reach) GetSlice() string {
@@ -2395,7 +2650,7 @@ type PlacementReason struct {
 
 func (x *PlacementReason) Reset() {
 	*x = PlacementReason{}
-	mi := &file_runink_v1_run_proto_msgTypes[27]
+	mi := &file_runink_v1_run_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2407,7 +2662,7 @@ func (x *PlacementReason) String() string {
 func (*PlacementReason) ProtoMessage() {}
 
 func (x *PlacementReason) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[27]
+	mi := &file_runink_v1_run_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2420,7 +2675,7 @@ func (x *PlacementReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementReason.ProtoReflect.Descriptor instead.
 func (*PlacementReason) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PlacementReason) GetSlice() string {
@@ -2476,7 +2731,7 @@ type RunLogsRequest struct {
 
 func (x *RunLogsRequest) Reset() {
 	*x = RunLogsRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[28]
+	mi := &file_runink_v1_run_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2488,7 +2743,7 @@ func (x *RunLogsRequest) String() string {
 func (*RunLogsRequest) ProtoMessage() {}
 
 func (x *RunLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[28]
+	mi := &file_runink_v1_run_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2501,7 +2756,7 @@ func (x *RunLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLogsRequest.ProtoReflect.Descriptor instead.
 func (*RunLogsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RunLogsRequest) GetId() string {
@@ -2559,7 +2814,7 @@ type RunLogChunk struct {
 
 func (x *RunLogChunk) Reset() {
 	*x = RunLogChunk{}
-	mi := &file_runink_v1_run_proto_msgTypes[29]
+	mi := &file_runink_v1_run_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2571,7 +2826,7 @@ func (x *RunLogChunk) String() string {
 func (*RunLogChunk) ProtoMessage() {}
 
 func (x *RunLogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[29]
+	mi := &file_runink_v1_run_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2584,7 +2839,7 @@ func (x *RunLogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLogChunk.ProtoReflect.Descriptor instead.
 func (*RunLogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RunLogChunk) GetSlice() string {
@@ -2670,7 +2925,7 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\aworkers\x18\x04 \x01(\x05R\aworkers\x12%\n" +
 	"\x0ewanted_workers\x18\x05 \x01(\x05R\rwantedWorkers\x12(\n" +
 	"\x06stages\x18\x06 \x03(\v2\x10.runink.v1.StageR\x06stages\x12,\n" +
-	"\x06slices\x18\a \x03(\v2\x14.runink.v1.SliceWorkR\x06slices\"\xb8\x03\n" +
+	"\x06slices\x18\a \x03(\v2\x14.runink.v1.SliceWorkR\x06slices\"\xd4\x04\n" +
 	"\fStreamStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -2687,13 +2942,36 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\bfindings\x18\n" +
 	" \x03(\tR\bfindings\x12\x16\n" +
 	"\x06behind\x18\v \x01(\bR\x06behind\x120\n" +
-	"\ahistory\x18\f \x03(\v2\x16.runink.v1.StreamPointR\ahistory\"\xa6\x01\n" +
+	"\ahistory\x18\f \x03(\v2\x16.runink.v1.StreamPointR\ahistory\x12=\n" +
+	"\vcheckpoints\x18\r \x03(\v2\x1b.runink.v1.StreamCheckpointR\vcheckpoints\x12+\n" +
+	"\x05sinks\x18\x0e \x03(\v2\x15.runink.v1.StreamSinkR\x05sinks\x12.\n" +
+	"\x06slices\x18\x0f \x03(\v2\x16.runink.v1.StreamSliceR\x06slices\"\x84\x02\n" +
+	"\x10StreamCheckpoint\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x128\n" +
+	"\tcommitted\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tcommitted\x12\x18\n" +
+	"\aseconds\x18\x03 \x01(\x01R\aseconds\x12#\n" +
+	"\rstore_seconds\x18\x04 \x01(\x01R\fstoreSeconds\x12\x1b\n" +
+	"\trows_read\x18\x05 \x01(\x03R\browsRead\x12!\n" +
+	"\frows_written\x18\x06 \x01(\x03R\vrowsWritten\x12\x1f\n" +
+	"\vstate_bytes\x18\a \x01(\x03R\n" +
+	"stateBytes\"\x84\x01\n" +
+	"\n" +
+	"StreamSink\x12\x14\n" +
+	"\x05block\x18\x01 \x01(\tR\x05block\x12)\n" +
+	"\x10unpublished_rows\x18\x02 \x01(\x03R\x0funpublishedRows\x12\x16\n" +
+	"\x06queued\x18\x03 \x01(\x05R\x06queued\x12\x1d\n" +
+	"\n" +
+	"max_queued\x18\x04 \x01(\x05R\tmaxQueued\"5\n" +
+	"\vStreamSlice\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04busy\x18\x02 \x01(\x01R\x04busy\"\xca\x01\n" +
 	"\vStreamPoint\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x10\n" +
 	"\x03lag\x18\x02 \x01(\x03R\x03lag\x124\n" +
 	"\x16checkpoint_age_seconds\x18\x03 \x01(\x01R\x14checkpointAgeSeconds\x12\x1f\n" +
 	"\vstate_bytes\x18\x04 \x01(\x03R\n" +
-	"stateBytes\"\xe7\x01\n" +
+	"stateBytes\x12\"\n" +
+	"\fbackpressure\x18\x05 \x01(\bR\fbackpressure\"\xff\x01\n" +
 	"\fStreamSource\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x10\n" +
 	"\x03lag\x18\x02 \x01(\x03R\x03lag\x12\x16\n" +
@@ -2701,7 +2979,8 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\aslowest\x18\x04 \x01(\tR\aslowest\x12=\n" +
 	"\fslowest_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\vslowestTime\x12$\n" +
 	"\x0eslowest_at_end\x18\x06 \x01(\bR\fslowestAtEnd\x12\x18\n" +
-	"\aproblem\x18\a \x01(\tR\aproblem\"\xb4\x01\n" +
+	"\aproblem\x18\a \x01(\tR\aproblem\x12\x16\n" +
+	"\x06paused\x18\b \x01(\bR\x06paused\"\xb4\x01\n" +
 	"\n" +
 	"StreamStep\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x128\n" +
@@ -2903,113 +3182,120 @@ func file_runink_v1_run_proto_rawDescGZIP() []byte {
 	return file_runink_v1_run_proto_rawDescData
 }
 
-var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_runink_v1_run_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: runink.v1.Run
 	(*RunScaling)(nil),            // 1: runink.v1.RunScaling
 	(*StreamStatus)(nil),          // 2: runink.v1.StreamStatus
-	(*StreamPoint)(nil),           // 3: runink.v1.StreamPoint
-	(*StreamSource)(nil),          // 4: runink.v1.StreamSource
-	(*StreamStep)(nil),            // 5: runink.v1.StreamStep
-	(*QualityResult)(nil),         // 6: runink.v1.QualityResult
-	(*RunBlock)(nil),              // 7: runink.v1.RunBlock
-	(*RunInput)(nil),              // 8: runink.v1.RunInput
-	(*RunRegion)(nil),             // 9: runink.v1.RunRegion
-	(*RunSlice)(nil),              // 10: runink.v1.RunSlice
-	(*RunOutput)(nil),             // 11: runink.v1.RunOutput
-	(*SubmitRunRequest)(nil),      // 12: runink.v1.SubmitRunRequest
-	(*StreamChange)(nil),          // 13: runink.v1.StreamChange
-	(*RunTerms)(nil),              // 14: runink.v1.RunTerms
-	(*JobDependency)(nil),         // 15: runink.v1.JobDependency
-	(*DeleteRunRequest)(nil),      // 16: runink.v1.DeleteRunRequest
-	(*DeleteRunResponse)(nil),     // 17: runink.v1.DeleteRunResponse
-	(*GetRunRequest)(nil),         // 18: runink.v1.GetRunRequest
-	(*ListRunsRequest)(nil),       // 19: runink.v1.ListRunsRequest
-	(*ListRunsResponse)(nil),      // 20: runink.v1.ListRunsResponse
-	(*WatchRunRequest)(nil),       // 21: runink.v1.WatchRunRequest
-	(*CancelRunRequest)(nil),      // 22: runink.v1.CancelRunRequest
-	(*ExplainRunRequest)(nil),     // 23: runink.v1.ExplainRunRequest
-	(*ExplainRunResponse)(nil),    // 24: runink.v1.ExplainRunResponse
-	(*JobPriority)(nil),           // 25: runink.v1.JobPriority
-	(*Reach)(nil),                 // 26: runink.v1.Reach
-	(*PlacementReason)(nil),       // 27: runink.v1.PlacementReason
-	(*RunLogsRequest)(nil),        // 28: runink.v1.RunLogsRequest
-	(*RunLogChunk)(nil),           // 29: runink.v1.RunLogChunk
-	nil,                           // 30: runink.v1.Run.ParamsEntry
-	nil,                           // 31: runink.v1.Run.CountsEntry
-	nil,                           // 32: runink.v1.SubmitRunRequest.ParamsEntry
-	nil,                           // 33: runink.v1.RunLogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil), // 34: google.protobuf.Timestamp
-	(*Stage)(nil),                 // 35: runink.v1.Stage
-	(*SliceWork)(nil),             // 36: runink.v1.SliceWork
-	(*SliceStatus)(nil),           // 37: runink.v1.SliceStatus
-	(*OutputPart)(nil),            // 38: runink.v1.OutputPart
-	(Consistency)(0),              // 39: runink.v1.Consistency
-	(*BlockCount)(nil),            // 40: runink.v1.BlockCount
+	(*StreamCheckpoint)(nil),      // 3: runink.v1.StreamCheckpoint
+	(*StreamSink)(nil),            // 4: runink.v1.StreamSink
+	(*StreamSlice)(nil),           // 5: runink.v1.StreamSlice
+	(*StreamPoint)(nil),           // 6: runink.v1.StreamPoint
+	(*StreamSource)(nil),          // 7: runink.v1.StreamSource
+	(*StreamStep)(nil),            // 8: runink.v1.StreamStep
+	(*QualityResult)(nil),         // 9: runink.v1.QualityResult
+	(*RunBlock)(nil),              // 10: runink.v1.RunBlock
+	(*RunInput)(nil),              // 11: runink.v1.RunInput
+	(*RunRegion)(nil),             // 12: runink.v1.RunRegion
+	(*RunSlice)(nil),              // 13: runink.v1.RunSlice
+	(*RunOutput)(nil),             // 14: runink.v1.RunOutput
+	(*SubmitRunRequest)(nil),      // 15: runink.v1.SubmitRunRequest
+	(*StreamChange)(nil),          // 16: runink.v1.StreamChange
+	(*RunTerms)(nil),              // 17: runink.v1.RunTerms
+	(*JobDependency)(nil),         // 18: runink.v1.JobDependency
+	(*DeleteRunRequest)(nil),      // 19: runink.v1.DeleteRunRequest
+	(*DeleteRunResponse)(nil),     // 20: runink.v1.DeleteRunResponse
+	(*GetRunRequest)(nil),         // 21: runink.v1.GetRunRequest
+	(*ListRunsRequest)(nil),       // 22: runink.v1.ListRunsRequest
+	(*ListRunsResponse)(nil),      // 23: runink.v1.ListRunsResponse
+	(*WatchRunRequest)(nil),       // 24: runink.v1.WatchRunRequest
+	(*CancelRunRequest)(nil),      // 25: runink.v1.CancelRunRequest
+	(*ExplainRunRequest)(nil),     // 26: runink.v1.ExplainRunRequest
+	(*ExplainRunResponse)(nil),    // 27: runink.v1.ExplainRunResponse
+	(*JobPriority)(nil),           // 28: runink.v1.JobPriority
+	(*Reach)(nil),                 // 29: runink.v1.Reach
+	(*PlacementReason)(nil),       // 30: runink.v1.PlacementReason
+	(*RunLogsRequest)(nil),        // 31: runink.v1.RunLogsRequest
+	(*RunLogChunk)(nil),           // 32: runink.v1.RunLogChunk
+	nil,                           // 33: runink.v1.Run.ParamsEntry
+	nil,                           // 34: runink.v1.Run.CountsEntry
+	nil,                           // 35: runink.v1.SubmitRunRequest.ParamsEntry
+	nil,                           // 36: runink.v1.RunLogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil), // 37: google.protobuf.Timestamp
+	(*Stage)(nil),                 // 38: runink.v1.Stage
+	(*SliceWork)(nil),             // 39: runink.v1.SliceWork
+	(*SliceStatus)(nil),           // 40: runink.v1.SliceStatus
+	(*OutputPart)(nil),            // 41: runink.v1.OutputPart
+	(Consistency)(0),              // 42: runink.v1.Consistency
+	(*BlockCount)(nil),            // 43: runink.v1.BlockCount
 }
 var file_runink_v1_run_proto_depIdxs = []int32{
-	30, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
-	8,  // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput
-	9,  // 2: runink.v1.Run.regions:type_name -> runink.v1.RunRegion
-	11, // 3: runink.v1.Run.outputs:type_name -> runink.v1.RunOutput
-	34, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
-	34, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
-	34, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
-	31, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
-	7,  // 8: runink.v1.Run.blocks:type_name -> runink.v1.RunBlock
-	6,  // 9: runink.v1.Run.quality:type_name -> runink.v1.QualityResult
-	14, // 10: runink.v1.Run.terms:type_name -> runink.v1.RunTerms
+	33, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
+	11, // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput
+	12, // 2: runink.v1.Run.regions:type_name -> runink.v1.RunRegion
+	14, // 3: runink.v1.Run.outputs:type_name -> runink.v1.RunOutput
+	37, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
+	37, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
+	37, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
+	34, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
+	10, // 8: runink.v1.Run.blocks:type_name -> runink.v1.RunBlock
+	9,  // 9: runink.v1.Run.quality:type_name -> runink.v1.QualityResult
+	17, // 10: runink.v1.Run.terms:type_name -> runink.v1.RunTerms
 	2,  // 11: runink.v1.Run.stream:type_name -> runink.v1.StreamStatus
 	1,  // 12: runink.v1.Run.scaling:type_name -> runink.v1.RunScaling
-	35, // 13: runink.v1.RunScaling.stages:type_name -> runink.v1.Stage
-	36, // 14: runink.v1.RunScaling.slices:type_name -> runink.v1.SliceWork
-	34, // 15: runink.v1.StreamStatus.committed:type_name -> google.protobuf.Timestamp
-	4,  // 16: runink.v1.StreamStatus.sources:type_name -> runink.v1.StreamSource
-	5,  // 17: runink.v1.StreamStatus.steps:type_name -> runink.v1.StreamStep
-	3,  // 18: runink.v1.StreamStatus.history:type_name -> runink.v1.StreamPoint
-	34, // 19: runink.v1.StreamPoint.time:type_name -> google.protobuf.Timestamp
-	34, // 20: runink.v1.StreamSource.slowest_time:type_name -> google.protobuf.Timestamp
-	34, // 21: runink.v1.StreamStep.watermark:type_name -> google.protobuf.Timestamp
-	34, // 22: runink.v1.StreamStep.due:type_name -> google.protobuf.Timestamp
-	10, // 23: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
-	37, // 24: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
-	38, // 25: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
-	32, // 26: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
-	8,  // 27: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
-	14, // 28: runink.v1.SubmitRunRequest.terms:type_name -> runink.v1.RunTerms
-	13, // 29: runink.v1.SubmitRunRequest.stream:type_name -> runink.v1.StreamChange
-	15, // 30: runink.v1.RunTerms.dependencies:type_name -> runink.v1.JobDependency
-	39, // 31: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
-	39, // 32: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
-	0,  // 33: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
-	27, // 34: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
-	26, // 35: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
-	25, // 36: runink.v1.ExplainRunResponse.priority:type_name -> runink.v1.JobPriority
-	2,  // 37: runink.v1.ExplainRunResponse.stream:type_name -> runink.v1.StreamStatus
-	1,  // 38: runink.v1.ExplainRunResponse.scaling:type_name -> runink.v1.RunScaling
-	33, // 39: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
-	40, // 40: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
-	12, // 41: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
-	18, // 42: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
-	19, // 43: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
-	21, // 44: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
-	22, // 45: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
-	16, // 46: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
-	23, // 47: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
-	28, // 48: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
-	0,  // 49: runink.v1.RunService.Submit:output_type -> runink.v1.Run
-	0,  // 50: runink.v1.RunService.Get:output_type -> runink.v1.Run
-	20, // 51: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
-	0,  // 52: runink.v1.RunService.Watch:output_type -> runink.v1.Run
-	0,  // 53: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
-	17, // 54: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
-	24, // 55: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
-	29, // 56: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
-	49, // [49:57] is the sub-list for method output_type
-	41, // [41:49] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	38, // 13: runink.v1.RunScaling.stages:type_name -> runink.v1.Stage
+	39, // 14: runink.v1.RunScaling.slices:type_name -> runink.v1.SliceWork
+	37, // 15: runink.v1.StreamStatus.committed:type_name -> google.protobuf.Timestamp
+	7,  // 16: runink.v1.StreamStatus.sources:type_name -> runink.v1.StreamSource
+	8,  // 17: runink.v1.StreamStatus.steps:type_name -> runink.v1.StreamStep
+	6,  // 18: runink.v1.StreamStatus.history:type_name -> runink.v1.StreamPoint
+	3,  // 19: runink.v1.StreamStatus.checkpoints:type_name -> runink.v1.StreamCheckpoint
+	4,  // 20: runink.v1.StreamStatus.sinks:type_name -> runink.v1.StreamSink
+	5,  // 21: runink.v1.StreamStatus.slices:type_name -> runink.v1.StreamSlice
+	37, // 22: runink.v1.StreamCheckpoint.committed:type_name -> google.protobuf.Timestamp
+	37, // 23: runink.v1.StreamPoint.time:type_name -> google.protobuf.Timestamp
+	37, // 24: runink.v1.StreamSource.slowest_time:type_name -> google.protobuf.Timestamp
+	37, // 25: runink.v1.StreamStep.watermark:type_name -> google.protobuf.Timestamp
+	37, // 26: runink.v1.StreamStep.due:type_name -> google.protobuf.Timestamp
+	13, // 27: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
+	40, // 28: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
+	41, // 29: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
+	35, // 30: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
+	11, // 31: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
+	17, // 32: runink.v1.SubmitRunRequest.terms:type_name -> runink.v1.RunTerms
+	16, // 33: runink.v1.SubmitRunRequest.stream:type_name -> runink.v1.StreamChange
+	18, // 34: runink.v1.RunTerms.dependencies:type_name -> runink.v1.JobDependency
+	42, // 35: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
+	42, // 36: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
+	0,  // 37: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
+	30, // 38: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
+	29, // 39: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
+	28, // 40: runink.v1.ExplainRunResponse.priority:type_name -> runink.v1.JobPriority
+	2,  // 41: runink.v1.ExplainRunResponse.stream:type_name -> runink.v1.StreamStatus
+	1,  // 42: runink.v1.ExplainRunResponse.scaling:type_name -> runink.v1.RunScaling
+	36, // 43: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
+	43, // 44: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
+	15, // 45: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
+	21, // 46: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
+	22, // 47: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
+	24, // 48: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
+	25, // 49: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
+	19, // 50: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
+	26, // 51: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
+	31, // 52: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
+	0,  // 53: runink.v1.RunService.Submit:output_type -> runink.v1.Run
+	0,  // 54: runink.v1.RunService.Get:output_type -> runink.v1.Run
+	23, // 55: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
+	0,  // 56: runink.v1.RunService.Watch:output_type -> runink.v1.Run
+	0,  // 57: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
+	20, // 58: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
+	27, // 59: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
+	32, // 60: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
+	53, // [53:61] is the sub-list for method output_type
+	45, // [45:53] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_run_proto_init() }
@@ -3019,15 +3305,15 @@ func file_runink_v1_run_proto_init() {
 	}
 	file_runink_v1_agent_proto_init()
 	file_runink_v1_common_proto_init()
-	file_runink_v1_run_proto_msgTypes[6].OneofWrappers = []any{}
-	file_runink_v1_run_proto_msgTypes[15].OneofWrappers = []any{}
+	file_runink_v1_run_proto_msgTypes[9].OneofWrappers = []any{}
+	file_runink_v1_run_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_run_proto_rawDesc), len(file_runink_v1_run_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

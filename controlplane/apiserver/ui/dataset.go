@@ -48,7 +48,7 @@ func (p *Pages) showDataset(w http.ResponseWriter, r *http.Request, s *session) 
 }
 
 func (p *Pages) describeDataset(s *session, v *datasetView, version int32) (err error) {
-	v.entry, err = p.catalog.Get(s.ctx, &v1.GetCatalogRequest{Name: v.name, Version: version})
+	v.entry, err = p.catalog.Get(s.ctx, &v1.GetCatalogRequest{Name: v.name, Version: version, LastRun: true})
 	if errors.Is(err, errs.NotFound) && version == 0 {
 		return nil
 	}
@@ -115,6 +115,7 @@ func (v *datasetView) about() g.Node {
 		g.If(d.GetDeprecated() != "", h.Section(h.Class("note failed"), h.ID("deprecated"), h.H2(g.Text("This dataset is deprecated")), h.P(g.Text(d.GetDeprecated())))),
 		g.If(d.GetDescription() != "", h.P(h.Class("prose"), h.ID("description"), g.Text(d.GetDescription()))),
 		h.Dl(h.Class("facts"), h.ID("facts"), fact("Owner", orDash(d.GetOwner())), fact("Last seen", timestamp(d.GetSeen())),
+			g.If(d.GetLastRun() != nil, fact("Rows", lastRows(d.GetLastRun()))),
 			g.If(len(d.GetTags()) > 0, fact("Tags", labels("tag", d.GetTags()))), g.If(len(d.GetTerms()) > 0, fact("Terms", labels("term", d.GetTerms()))),
 			datasetUsers("Written by", d.GetWriters()), datasetUsers("Read by", d.GetReaders())),
 	}

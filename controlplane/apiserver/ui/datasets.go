@@ -28,7 +28,7 @@ func (p *Pages) listDatasets(w http.ResponseWriter, r *http.Request, s *session)
 	}
 	matches, err := p.catalog.Search(s.ctx, &v1.SearchCatalogRequest{
 		Query: view.Get("q"), Herd: view.Get("herd"), Tag: view.Get("tag"), Term: view.Get("term"), Owner: view.Get("owner"), Pii: view.Get("pii") != "",
-		Offset: int32(offset), Limit: pageSize,
+		Offset: int32(offset), Limit: pageSize, LastRun: true,
 	})
 	if err != nil {
 		return err
@@ -48,15 +48,31 @@ func datasetTable(list []*v1.CatalogDataset) g.Node {
 	if len(list) == 0 {
 		return h.P(g.Text("No datasets found. A dataset is listed after a successful run has read or written it, or after another tool has reported it."))
 	}
-	return table([]string{"Dataset|fill", "Herd", "Owner|wide", "Tags|wide", "Last seen|wide"}, g.Map(list, func(d *v1.CatalogDataset) g.Node {
+	return table([]string{"Dataset|fill", "Herd", "Rows|number wide", "Quality|wide", "Owner|wide", "Tags|wide", "Last seen|wide"}, g.Map(list, func(d *v1.CatalogDataset) g.Node {
 		herd, uri, _ := strings.Cut(d.GetName(), "/")
 		columns := d.GetMatchedColumns()
 		return h.Tr(
 			cell("text", h.A(h.Href(datasetURL(d.GetName(), "")), g.Text(uri)), datasetBadges(d),
 				g.If(d.GetDescription() != "", h.Div(h.Class("subtext"), g.Text(truncate(d.GetDescription(), 200)))),
 				g.If(len(columns) > 0, h.Div(h.Class("subtext"), g.Text("Matching columns: "+truncate(strings.Join(columns, ", "), 200))))),
-			cell("", g.Text(herd)), cell("text wide", orDash(d.GetOwner())), cell("text wide", labels("tag", d.GetTags()[:min(len(d.GetTags()), 5)])), cell("wide", timestamp(d.GetSeen())))
+			cell("", g.Text(herd)), cell("number wide", lastRows(d.GetLastRun())), cell("wide", qualitySummary(d.GetLastRun().GetAssertions())),
+			cell("text wide", orDash(d.GetOwner())), cell("text wide", labels("tag", d.GetTags()[:min(len(d.GetTags()), 5)])), cell("wide", timestamp(d.GetSeen())))
 	}))
+}
+
+// lastRows renders the number of rows that a dataset's last run has written or read.
+func lastRows(run *v1.CatalogLastRun) g.Node {
+	if run == nil {
+		return orDash("")
+	}
+	note := "read"
+	if run.GetWritten() {
+		note = "written"
+	}
+	if run.GetLive() {
+		note += " so far"
+	}
+	return g.Group{g.Text(formatCount(run.GetRows()) + " "), h.Span(h.Class("quiet"), g.Text(note))}
 }
 
 // datasetBadges renders the warnings that a user should see before using a dataset.

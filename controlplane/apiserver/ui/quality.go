@@ -22,6 +22,17 @@ func resultClass(a *v1.CatalogAssertion) string {
 
 func result(a *v1.CatalogAssertion) g.Node { return badge(dataset.Result(a), resultClass(a)) }
 
+// qualitySummary renders the worst result of some rules, and how many of them have it.
+func qualitySummary(all []*v1.CatalogAssertion) g.Node {
+	for _, outcome := range []string{"failed", "warned", "passed"} {
+		matches := slices.DeleteFunc(slices.Clone(all), func(a *v1.CatalogAssertion) bool { return dataset.Result(a) != outcome })
+		if len(matches) > 0 {
+			return badge(fmt.Sprintf("%d of %d %s", len(matches), len(all), outcome), resultClass(matches[0]))
+		}
+	}
+	return orDash("")
+}
+
 // quality renders the results of a run's quality rules.
 func (v *runView) quality() g.Node {
 	return section("quality", "Quality", []string{"Rule", "Result", "Measured", "Expected|wide fill"}, g.Map(v.GetQuality(), func(r *v1.QualityResult) g.Node {

@@ -27,17 +27,16 @@ func (v *runView) page() g.Node {
 
 // live renders the part of the page that page.js replaces when the run changes.
 func (v *runView) live() g.Node {
+	streaming := v.GetStream() != nil && !v.Finished
 	return g.Group{
 		v.title(),
 		g.Iff(v.Explanation != "", v.reason),
 		g.Iff(len(v.PlacementReasons) > 0, v.missing),
 		h.Dl(h.Class("facts"), h.ID("facts"), fact("Herd", g.Text(v.GetHerd())), fact("Submitted by", g.Text(v.GetOwner())), fact("Submitted", timestamp(v.GetSubmitted())),
 			fact("Started", timestamp(v.GetStarted())), fact("Duration", elapsed(v.GetStarted(), v.GetEnded())), g.Iff(v.GetTraceId() != "", v.trace)),
-		g.Iff(v.GetStream() != nil && !v.Finished, v.stream),
+		g.Iff(streaming, v.stream),
 		g.Iff(v.GetScaling() != nil, v.scaling),
-		g.Iff(v.Graph != nil, func() g.Node {
-			return h.Section(h.Class("wide"), h.ID("graph"), h.H2(g.Text("Pipeline")), h.Div(h.Class("scroll"), v.Graph.svg()))
-		}),
+		g.Iff(v.Graph != nil && !streaming, v.pipeline),
 		g.Iff(len(v.Blocks) > 0, v.rows),
 		g.Iff(slices.ContainsFunc(v.Blocks, blockRow.measured), v.usage),
 		g.Iff(len(v.GetQuality()) > 0, v.quality),
@@ -51,6 +50,10 @@ func (v *runView) live() g.Node {
 		}),
 		g.If(v.GetBundleDigest() != "", h.P(h.Class("quiet"), h.ID("bundle"), g.Text("Bundle "), h.Code(g.Text(v.GetBundleDigest())))),
 	}
+}
+
+func (v *runView) pipeline() g.Node {
+	return h.Section(h.Class("wide"), h.ID("graph"), h.H2(g.Text("Pipeline")), h.Div(h.Class("scroll"), v.Graph.svg()))
 }
 
 // section renders a table with a heading.

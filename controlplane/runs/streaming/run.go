@@ -32,9 +32,10 @@ type run struct {
 	quality     []quality.Result
 	commitError string // why the last commit failed
 
-	history    []historyPoint // oldest first
-	samples    []sample       // from the current epoch, oldest first
-	scaleLimit string         // why the run is not scaled up
+	checkpoints checkpointLog
+	history     []historyPoint // oldest first
+	samples     []sample       // from the current epoch, oldest first
+	scaleLimit  string         // why the run is not scaled up
 }
 
 // sliceAttempt holds the latest message from a slice's current attempt, and the last order sent to it.
@@ -73,6 +74,7 @@ func (c *Coordinator) advanceRun(v barn.View, r *run) (*lifecycle.Checkpoint, er
 		delete(c.runs, r.spec.ID)
 		return nil, nil
 	}
+	r.checkpoints.confirm(s)
 	r.dropEndedAttempts(&st)
 	r.round.Request(s.ForcedCheckpoint)
 	now := time.Now()
@@ -91,6 +93,7 @@ func (c *Coordinator) advanceRun(v barn.View, r *run) (*lifecycle.Checkpoint, er
 			return nil, err
 		}
 		ready.Quality = r.quality
+		r.checkpoints.propose(r.plan, ready.Reports, now.Sub(r.cutAt))
 		if now.Sub(s.Lineage) >= c.cfg.TimeScale.Apply(lineageInterval) || firstRows(s.Progress.Counts, ready.Reports) {
 			err = c.addLineage(ready, r, s)
 		}

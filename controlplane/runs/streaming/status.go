@@ -48,7 +48,8 @@ func (c *Coordinator) Describe(id string, s *model.Stream, out *apiv1.StreamStat
 	for _, p := range r.history {
 		out.History = append(out.History, p.StreamPoint)
 	}
-	out.Behind = fallsBehind(r.history)
+	r.checkpoints.confirm(s)
+	out.Behind, out.Slices, out.Checkpoints = fallsBehind(r.history), sliceLoads(r.history), r.checkpoints.committed
 	sources, steps := map[string]checkpoint.Source{}, map[string]checkpoint.Step{}
 	for _, name := range slices.Sorted(maps.Keys(r.attempts)) {
 		attempt := r.attempts[name]
@@ -73,7 +74,7 @@ func (c *Coordinator) Describe(id string, s *model.Stream, out *apiv1.StreamStat
 		if x, ok := sources[b.Name]; ok {
 			split := cmp.Or(x.Slowest, &checkpoint.Split{})
 			out.Lag, out.Sources = out.Lag+x.Lag, append(out.Sources, &apiv1.StreamSource{
-				Block: b.Name, Lag: x.Lag, Splits: int32(x.Splits), Problem: x.Problem,
+				Block: b.Name, Lag: x.Lag, Splits: int32(x.Splits), Problem: x.Problem, Paused: x.Paused,
 				Slowest: split.Name, SlowestTime: timestamp(split.Time), SlowestAtEnd: split.AtEnd,
 			})
 			if x.Problem != "" {
@@ -81,6 +82,9 @@ func (c *Coordinator) Describe(id string, s *model.Stream, out *apiv1.StreamStat
 			} else if x.Overrun {
 				out.Findings = append(out.Findings, fmt.Sprintf("source %s sends rows faster than the run can process them; its lag may be far above %d", b.Name, x.Lag))
 			}
+		}
+		if o := s.Outputs[b.Name]; o != nil && b.Connector != nil && b.IsStreaming() && !b.Flow.AtLeastOnce {
+			out.Sinks = append(out.Sinks, &apiv1.StreamSink{Block: b.Name, UnpublishedRows: o.Unpublished(), Queued: int32(len(o.Queue)), MaxQueued: checkpoint.MaxQueued})
 		}
 		if x, ok := steps[b.Name]; ok {
 			out.Steps = append(out.Steps, &apiv1.StreamStep{Block: b.Name, Watermark: timestamp(x.Watermark), Due: timestamp(x.Due), Keys: x.Keys, Bytes: x.Bytes})
@@ -120,7 +124,7 @@ func slower(a, b *checkpoint.Split) bool {
 
 func addSource(sum, x checkpoint.Source) checkpoint.Source {
 	sum.Block, sum.Lag, sum.Splits, sum.Problem = x.Block, sum.Lag+x.Lag, sum.Splits+x.Splits, cmp.Or(sum.Problem, x.Problem)
-	sum.Overrun = sum.Overrun || x.Overrun
+	sum.Overrun, sum.Paused = sum.Overrun || x.Overrun, sum.Paused || x.Paused
 	if slower(x.Slowest, sum.Slowest) {
 		sum.Slowest = x.Slowest
 	}

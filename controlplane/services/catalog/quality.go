@@ -75,12 +75,12 @@ func (s *Server) pipelineResults(ctx context.Context, v barn.View, e *entry, lim
 				if run.GetName() != u.Name || len(run.GetQuality()) == 0 {
 					continue
 				}
-				assertions, err := s.assertionsOf(ctx, v, run.GetId(), &u, written)
+				assertions, err := s.assertionsOf(ctx, v, run.GetId(), &pipelineUse{u, e.URI, written})
 				if err != nil && !errors.Is(err, errs.NotFound) { // the list may be newer than the view
 					return nil, err
 				}
 				if len(assertions) > 0 {
-					results = append(results, qualityRun(&v1.CatalogUser{Kind: u.Kind, Name: u.Name, Run: run.GetId(), Time: cmp.Or(run.GetEnded(), run.GetSubmitted())}, assertions))
+					results = append(results, qualityRun(&v1.CatalogUser{Kind: u.Kind, Name: u.Name, Run: run.GetId(), Time: cmp.Or(run.GetEnded(), run.GetStream().GetCommitted(), run.GetSubmitted())}, assertions))
 				}
 			}
 		}
@@ -89,12 +89,12 @@ func (s *Server) pipelineResults(ctx context.Context, v barn.View, e *entry, lim
 }
 
 // assertionsOf returns a run's quality results for the dataset that u reads or writes.
-func (s *Server) assertionsOf(ctx context.Context, v barn.View, run string, u *governance.DatasetUsage, written bool) ([]dataset.Assertion, error) {
-	a, err := s.runs.Snapshot(ctx, v, run)
+func (s *Server) assertionsOf(ctx context.Context, v barn.View, run string, u *pipelineUse) ([]dataset.Assertion, error) {
+	a, _, err := s.snapshot(ctx, v, run)
 	if err != nil {
 		return nil, err
 	}
-	if block := blockOf(&a, u, written); block != "" {
+	if block := blockOf(&a, u); block != "" {
 		return dataset.Assertions(a.Plan, block, a.State.Quality), nil
 	}
 	return nil, nil
@@ -103,9 +103,16 @@ func (s *Server) assertionsOf(ctx context.Context, v barn.View, run string, u *g
 // blockOf returns the name of the run's source or sink for the dataset that u reads or writes, or "" if there is
 // none. A parameterized URI matches regardless of the parameter values, so that the daily files of one sink share
 // one history.
-func blockOf(a *runs.Snapshot, u *governance.DatasetUsage, written bool) string {
+func blockOf(a *runs.Snapshot, u *pipelineUse) string {
+	for i := range a.Plan.Blocks { // The tables of a database have the same URI in a pipeline, but not in the catalog.
+		if b := &a.Plan.Blocks[i]; b.Connector != nil {
+			if port := dataset.PortOf(a.Plan, b, a.Spec.Params); port.URI == u.dataset && port.Written == u.written {
+				return b.Name
+			}
+		}
+	}
 	ports := a.Spec.Sinks
-	if !written {
+	if !u.written {
 		ports = slices.Clone(a.Spec.ConnectorSources)
 		for _, in := range a.Spec.Inputs {
 			ports = append(ports, model.Sink{Block: in.Block, URI: in.URI})
@@ -119,37 +126,28 @@ func blockOf(a *runs.Snapshot, u *governance.DatasetUsage, written bool) string 
 	return ""
 }
 
-// rulesOf returns the quality rules of the pipeline that reported the dataset's columns. If no pipeline did, it uses
-// the most recent pipeline that writes the dataset, or else the most recent pipeline that reads it.
+// rulesOf returns the quality rules of the dataset's main pipeline.
 func (s *Server) rulesOf(ctx context.Context, v barn.View, e *entry) (*v1.CatalogQualityRules, error) {
-	for _, written := range []bool{true, false} {
-		users, err := governance.DatasetUsages(v, e.name(), written)
-		if err != nil {
-			return nil, err
-		}
-		users = slices.DeleteFunc(users, func(u governance.DatasetUsage) bool { return u.Kind != governance.KindPipeline })
-		if len(users) == 0 {
-			continue
-		}
-		u := &users[max(0, slices.IndexFunc(users, func(u governance.DatasetUsage) bool { return u.Kind+" "+u.Name == e.Reporter }))]
-		out := &v1.CatalogQualityRules{By: usageToProto(u)}
-		a, err := s.runs.Snapshot(ctx, v, u.Run)
-		out.Unknown = IsBundleLost(err)
-		if out.Unknown {
-			return out, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		out.Rules = dataset.QualityRules(dataset.Rules(a.Plan, blockOf(&a, u, written), a.Spec.Params))
-		for _, r := range out.Rules { // masking changes the values after the rule has checked them
-			r.Upstream = r.Upstream || written && e.Masked && slices.ContainsFunc(e.Current.Fields, func(f plan.Field) bool {
-				return f.PII != "" && slices.Contains(r.Columns, f.Name)
-			})
-		}
+	u, err := e.mainPipeline(v)
+	if u == nil {
+		return nil, err
+	}
+	out := &v1.CatalogQualityRules{By: usageToProto(&u.DatasetUsage)}
+	a, err := s.runs.Snapshot(ctx, v, u.Run)
+	out.Unknown = IsBundleLost(err)
+	if out.Unknown {
 		return out, nil
 	}
-	return nil, nil
+	if err != nil {
+		return nil, err
+	}
+	out.Rules = dataset.QualityRules(dataset.Rules(a.Plan, blockOf(&a, u), a.Spec.Params))
+	for _, r := range out.Rules { // masking changes the values after the rule has checked them
+		r.Upstream = r.Upstream || u.written && e.Masked && slices.ContainsFunc(e.Current.Fields, func(f plan.Field) bool {
+			return f.PII != "" && slices.Contains(r.Columns, f.Name)
+		})
+	}
+	return out, nil
 }
 
 func qualityRun(run *v1.CatalogUser, assertions []dataset.Assertion) *v1.CatalogQualityRun {

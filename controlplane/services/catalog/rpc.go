@@ -66,6 +66,9 @@ func (s *Server) Get(ctx context.Context, req *v1.GetCatalogRequest) (*v1.Catalo
 			return nil, err
 		}
 	}
+	if req.GetLastRun() {
+		s.addLastRuns(ctx, v, out)
+	}
 	_, names := e.labels()
 	for _, name := range names {
 		if t, ok, err := terms.Get(v, e.Herd+"/"+name); err != nil {

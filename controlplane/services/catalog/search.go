@@ -127,6 +127,9 @@ func (s *Server) Search(ctx context.Context, req *v1.SearchCatalogRequest) (*v1.
 			out.Datasets = append(out.Datasets, d)
 		}
 	}
+	if req.GetLastRun() {
+		s.addLastRuns(ctx, v, out.Datasets...)
+	}
 	return out, nil
 }
 

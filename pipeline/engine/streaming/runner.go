@@ -225,9 +225,7 @@ func (s *Runner) reportStatus() time.Duration {
 	for _, b := range s.steps {
 		status.Steps = append(status.Steps, stepStatus(b))
 	}
-	if len(s.slice.Plan.Stream.Scales) > 0 {
-		status.Busy = s.engine.Busy()
-	}
+	status.Busy = s.engine.Busy()
 	s.lastStatusAt = now
 	if !reflect.DeepEqual(status, s.lastStatus) {
 		s.lastStatus = status
