@@ -27,7 +27,7 @@ func (pl *placer) groupPublishers() {
 // groupFor returns the publisher among earlier that can take over the work of sl, or nil if there is none.
 func (pl *placer) groupFor(sl *plan.Slice, earlier []plan.Slice) *plan.Slice {
 	b := pl.ByName[sl.Blocks[0]]
-	if !sl.Publish || b.SinkGroup == "" {
+	if !sl.Publish || b.SinkGroup == "" || b.Gathers || b.WritesFiles { // These sinks do not publish each checkpoint.
 		return nil
 	}
 	for i, group := range slices.Backward(earlier) {
