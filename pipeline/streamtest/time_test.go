@@ -305,3 +305,25 @@ func TestJumpLimitsOneRow(t *testing.T) {
 		})
 	}
 }
+
+// The first join holds the row while both sources are idle. The second join must not move on without it.
+func TestIdleJoinHoldsBackTheNextJoin(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	t.Parallel()
+	s, b := newPipelineDir(t), newBroker()
+	b.send("in/0", events("a", 1))
+	b.send("other/0", events("b", 8))
+	r := s.start(b.plan(s, `@step("join", name=first, from=in, with=other, on=key, kind=anti, within=[0s, 10s]) @window(time=at)
+
+@step("join", name=second, with=other, on=key, kind=anti, within=[0s, 1s]) @window(time=at)
+
+@sink("file://out.jsonl")`, "in", "other"), b.options())
+	r.await("in", 1)
+	r.await("other", 1)
+	b.awaitIncrease(&b.polls, 2*longerThanIdle)
+	b.send("in/0", events("a", 100))
+	b.send("other/0", events("b", 100))
+	r.await("first", 1)
+	r.end()
+	s.wantRejected("late", 0)
+}

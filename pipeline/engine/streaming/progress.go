@@ -87,6 +87,11 @@ func (s *Runner) advanceStep(ctx context.Context, b *block, right progress, snap
 		sides[i].time = operator.RewindWatermark(sides[i].time, t.MaxLag)
 	}
 	p := combineProgress(sides[:max(len(k.Timed.Times), 1)])
+	for i, t := range k.Timed.Times {
+		if t.MaxLag > 0 { // An earlier step holds rows of this side back, even if its sources are idle.
+			p.time = min(p.time, sides[i].time)
+		}
+	}
 	k.RightReady, k.Ended = k.RightReady || right.ready, p.time == operator.EndOfTime
 	if len(k.Timed.Times) == 0 {
 		k.Now = max(k.Now, time.Now().UnixNano())
