@@ -197,6 +197,18 @@ type Facts struct {
 	// Operation is set for a change data capture source. It names the column whose value is insert, update or
 	// delete. Such a source must honour Endpoint.Usage.
 	Operation string `json:"operation,omitempty"`
+	// Keyed is true if a source with Operation sends Piece.Changes. The engine then gives it a row store.
+	Keyed bool `json:"keyed,omitempty"`
+	// Log identifies the transaction log that a Keyed source reads, for example by server and database. Sources with
+	// the same Log, Login and secret are served by one call of Stream (see Feed.Tables), so that no checkpoint divides
+	// a transaction. A log is a single split. If Log is empty, the source has a feed of its own.
+	Log string `json:"log,omitempty"`
+	// Login holds the settings that must be equal for sources to share a connection, such as the user and the TLS
+	// mode. It must not contain a password.
+	Login string `json:"login,omitempty"`
+	// Truncates is true if a sink with operation= deletes all its rows when it receives the operation truncate. The
+	// other columns of that row are null.
+	Truncates bool `json:"truncates,omitempty"`
 	// ParsesText is true if the external system converts the text values of a streaming sink to its own column
 	// types.
 	ParsesText bool `json:"parses_text,omitempty"`

@@ -37,9 +37,14 @@ type Feed struct {
 	// Committed delivers committed positions. Rows before a committed position are never requested again. Only the
 	// most recent value is buffered.
 	Committed <-chan map[string]string
+	// Tables lists the source blocks that the feed serves, if the source has Facts.Keyed. The first is the endpoint
+	// that Stream receives. There are several only with Facts.Log. They then share all splits and positions, and the
+	// list may differ from run to run, so the name of a split must not depend on it.
+	Tables []Table
 
-	mu sync.Mutex
-	w  *wire.Writer
+	mu  sync.Mutex
+	w   *wire.Writer
+	buf []byte // the data of the last piece with changes
 }
 
 // Piece is the next chunk of data from a split.
@@ -48,6 +53,12 @@ type Piece struct {
 	// Data holds complete lines, at most 32 MiB in total, and may be empty. Pieces of about 256 KiB are processed
 	// fastest.
 	Data []byte
+	// Changes holds the changes of each table, in the order of Feed.Tables, and may be shorter than that list. They
+	// count towards the size limit. If a piece also has Data, those lines belong to the first table and come first.
+	Changes []Changes
+	// Consistent reports that after this piece, the split's rows in all tables are those of one point in the log. It
+	// ends the withholding of a snapshot (see Changes), and may be repeated. AtEnd implies it.
+	Consistent bool
 	// Position is the point at which reading resumes after this piece. It is empty if reading cannot resume here, for
 	// example in the middle of a transaction. No checkpoint is taken at such a point.
 	Position string
@@ -58,7 +69,7 @@ type Piece struct {
 	// reports advance an idle split's watermark.
 	AtEnd bool
 	// Unordered is true if the rows are not in event time order, as in a table snapshot. The split's watermark does
-	// not advance until an ordered piece follows. An unordered piece has no Position.
+	// not advance until an ordered piece follows.
 	Unordered bool
 }
 
@@ -84,9 +95,22 @@ func (f *Feed) Idle(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// Send sends a piece to the pipeline. It blocks while the pipeline applies backpressure. It does not retain p.Data.
+// Send sends a piece to the pipeline. It blocks while the pipeline applies backpressure. It does not retain p.Data or
+// p.Changes, and does not reset them.
 func (f *Feed) Send(p Piece) error {
-	return f.send(wire.PieceHead{Split: p.Split, Position: p.Position, Lag: p.Lag, AtEnd: p.AtEnd, Unordered: p.Unordered}, p.Data)
+	head := wire.PieceHead{Split: p.Split, Position: p.Position, Lag: p.Lag, AtEnd: p.AtEnd, Unordered: p.Unordered, Consistent: p.Consistent}
+	if len(p.Changes) == 0 {
+		return f.send(head, p.Data)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.buf = f.buf[:0]
+	for _, c := range p.Changes {
+		head.Sections = append(head.Sections, wire.Section{Size: len(c.data), Count: c.count})
+		f.buf = append(f.buf, c.data...)
+	}
+	f.buf = append(f.buf, p.Data...)
+	return f.w.Piece(head, f.buf)
 }
 
 func (f *Feed) send(head wire.PieceHead, data []byte) error {
@@ -102,12 +126,16 @@ func (s *service) stream(ctx context.Context, e Endpoint, req *wire.Request) err
 	if !ok || req.Stream == nil {
 		return errUnsupported("support streaming")
 	}
+	tables, err := decodeTables(req.Stream.Tables)
+	if err != nil {
+		return err
+	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	committed := make(chan map[string]string, 1)
 	go func() { stop(readAcks(s.requests, committed)) }()
 	r := req.Stream
-	err := source.Stream(ctx, e, &Feed{ID: r.ID, Temporary: r.Temporary, Copy: r.Copy, Copies: max(r.Copies, 1), From: r.From, Committed: committed, w: s.w})
+	err = source.Stream(ctx, e, &Feed{ID: r.ID, Temporary: r.Temporary, Copy: r.Copy, Copies: max(r.Copies, 1), From: r.From, Committed: committed, Tables: tables, w: s.w})
 	if err == nil {
 		err = errors.New("the connector ended the stream unexpectedly")
 	}

@@ -14,6 +14,9 @@ type Usage struct {
 	// update changes one of these columns, it must be sent as a delete of the old row followed by an insert of the
 	// new row.
 	Identity []string `json:"identity,omitempty"`
+	// Truncates is true if the source may send a line with the operation truncate and no other values, because all
+	// its rows go to sinks with Facts.Truncates.
+	Truncates bool `json:"truncates,omitempty"`
 	// NotNull lists the source's text columns that must not contain nulls, because the pipeline would read a null as
 	// an empty string.
 	NotNull []string `json:"not_null,omitempty"`
@@ -35,8 +38,9 @@ func (u Usage) Into(options map[string]string) (map[string]string, error) {
 	if err != nil || string(text) == "{}" {
 		return options, err
 	}
-	merged := map[string]string{optionUsage: string(text)}
+	merged := map[string]string{}
 	maps.Copy(merged, options)
+	merged[optionUsage] = string(text)
 	return merged, nil
 }
 

@@ -18,17 +18,22 @@ type Stream struct {
 	From   map[string]string `json:"from,omitempty"`
 	// Temporary corresponds to connector.Feed.Temporary.
 	Temporary bool `json:"temporary,omitempty"`
+	// Tables corresponds to connector.Feed.Tables.
+	Tables []Table `json:"tables,omitempty"`
 }
 
 // PieceHead is the first line of a Piece frame, and is followed by the data. Its fields correspond to those of
 // connector.Piece. If Splits is set, no other field is set and there is no data.
 type PieceHead struct {
-	Splits    *[]string `json:"splits,omitempty"`
-	Split     string    `json:"split,omitempty"`
-	Position  string    `json:"position,omitempty"`
-	Lag       int64     `json:"lag,omitempty"`
-	AtEnd     bool      `json:"at_end,omitempty"`
-	Unordered bool      `json:"unordered,omitempty"`
+	Splits     *[]string `json:"splits,omitempty"`
+	Split      string    `json:"split,omitempty"`
+	Position   string    `json:"position,omitempty"`
+	Lag        int64     `json:"lag,omitempty"`
+	AtEnd      bool      `json:"at_end,omitempty"`
+	Unordered  bool      `json:"unordered,omitempty"`
+	Consistent bool      `json:"consistent,omitempty"`
+	// Sections describes the changes of each table. They precede the JSON lines in the data.
+	Sections []Section `json:"sections,omitempty"`
 }
 
 // Piece writes one frame of a stream.
