@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"strings"
 	"unicode"
 )
@@ -32,4 +33,10 @@ func NormalizeName(name string) string {
 		return FoldName(name)
 	}
 	return b.String()
+}
+
+// MatchesColumn reports whether name is a spelling of one of the columns; see NormalizeName.
+func MatchesColumn(name string, columns []string) bool {
+	normalised := NormalizeName(name)
+	return slices.Contains(columns, name) || slices.ContainsFunc(columns, func(column string) bool { return NormalizeName(column) == normalised })
 }

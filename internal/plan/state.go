@@ -13,12 +13,14 @@ import (
 type State struct {
 	Shape  string   `json:"shape"`
 	Fields []string `json:"fields,omitempty"`
+	// Rows is true if a source may store rows as well as positions.
+	Rows bool `json:"rows,omitempty"`
 }
 
 const positionsPrefix = "positions in "
 
-// IsSourcePosition reports whether the state is the read position of a source.
-func (s State) IsSourcePosition() bool { return strings.HasPrefix(s.Shape, positionsPrefix) }
+// IsSourcePosition reports whether the state is only the read position of a source.
+func (s State) IsSourcePosition() bool { return !s.Rows && strings.HasPrefix(s.Shape, positionsPrefix) }
 
 const incrementalPrefix = "incremental "
 
@@ -40,7 +42,13 @@ func (p *Plan) StateOf(b *Block) *State {
 		if b.Connector != nil && !b.Flow.Polled { // Omit the server's address, because positions remain valid on another server of the same system.
 			name = Scheme(b.URI) + " " + cmp.Or(b.Connector.Name, b.URI)
 		}
-		return &State{Shape: positionsPrefix + name}
+		switch {
+		case b.Flow.Changelog:
+			name += " and a changelog of " + FormatFields(p.Schemas[b.Out].Fields, nil)
+		case b.StoresRows() && b.SharedLog() == "": // The position in a log records which tables are stored.
+			name += " and the last row of each key"
+		}
+		return &State{Shape: positionsPrefix + name, Rows: b.StoresRows()}
 	}
 	st := b.Step
 	if st == nil || st.Timed == nil {

@@ -40,6 +40,8 @@ type Flow struct {
 	Polled bool `json:"polled,omitempty"`
 	// Changelog is true if each output row either adds a row or retracts an earlier one. It requires plan version 4.
 	Changelog bool `json:"changelog,omitempty"`
+	// Changes is set for a source that has a row store or is a changelog. It requires plan version 4.
+	Changes *Changes `json:"changes,omitempty"`
 	// EventTime defines the event time of a source. It is nil if no step needs event time.
 	EventTime *EventTime `json:"clock,omitempty"`
 	// Numbered is true if a sink writes a new, numbered file for each publication.
@@ -50,6 +52,29 @@ type Flow struct {
 	// RollSize bytes.
 	RollAfter time.Duration `json:"roll_after,omitempty"`
 	RollSize  int64         `json:"roll_size,omitempty"`
+}
+
+// Changes describes how a source receives the changes of a table.
+type Changes struct {
+	Operation string `json:"operation"` // the name of the operation column
+	// Keyed is true if the connector may send changes by key, which the engine completes from a row store.
+	Keyed bool `json:"keyed,omitempty"`
+	// Log identifies a transaction log and the login to it. The sources of a slice that have the same Log share one
+	// connector process and one position.
+	Log string `json:"log,omitempty"`
+}
+
+// StoresRows reports whether the block is a source with a row store.
+func (b *Block) StoresRows() bool {
+	return b.Flow != nil && b.Flow.Changes != nil && b.Flow.Changes.Keyed
+}
+
+// SharedLog returns Changes.Log, or "" if the block cannot share a feed.
+func (b *Block) SharedLog() string {
+	if !b.StoresRows() {
+		return ""
+	}
+	return b.Flow.Changes.Log
 }
 
 // EventTime specifies the event time column. The current event time of a split is the greatest value that has been

@@ -76,6 +76,9 @@ func (b *Block) needsVersion4() bool {
 		return len(st.Subtotals)+len(st.Formulas) > 0 || st.MaxRank != 0 ||
 			st.SQL || st.Outer || st.RowIfEmpty || st.Span != 0 || st.Kind == StepConvert
 	}
+	if b.Flow != nil && b.Flow.Changes != nil {
+		return true
+	}
 	opts := b.FileOptions()
 	return b.OmitsPartitionColumns() || b.Kind == KindSink && b.Format == "xlsx" || opts.HasMemberPattern() || !opts.isZero()
 }

@@ -65,6 +65,7 @@ func (s *scenario) parseFollow(b *graph.Block) {
 // source or sink.
 func (s *scenario) applyStreamingFacts(b *graph.Block, facts *connector.Facts) {
 	b.WritesFiles, b.ParsesText, b.Gathers = facts.Files, facts.ParsesText, facts.Gathers
+	b.Feed = graph.Feed{Keyed: facts.Keyed, Truncates: facts.Truncates, Log: facts.Log, Login: facts.Login}
 	if !b.IsStreaming() {
 		return
 	}

@@ -98,6 +98,7 @@ func (s *scenario) resolve() {
 	s.compileQualityRules()
 	s.checkStreaming()
 	cdc.Check(s.Graph, s.loader, s.proposedWidenings)
+	cdc.PlanFeeds(s.Graph)
 	routing.Route(s.Graph)
 	s.resolveExamples()
 }

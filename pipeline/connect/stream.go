@@ -17,6 +17,7 @@ import (
 var (
 	_ streaming.Feeder   = (*Source)(nil)
 	_ streaming.Releaser = (*Source)(nil)
+	_ streaming.Sharer   = (*Source)(nil)
 	_ streaming.Poller   = (*Source)(nil)
 	_ files.Relister     = (*Source)(nil)
 )
@@ -71,6 +72,9 @@ func (s *Source) Feed(ctx context.Context, from wire.Stream, committed <-chan ma
 		}
 	}
 }
+
+// Share implements streaming.Sharer.
+func (s *Source) Share() (json.RawMessage, error) { return s.client.endpoint, s.stopConnector() }
 
 // Release implements streaming.Releaser.
 func (s *Source) Release(ctx context.Context, stream string) error {

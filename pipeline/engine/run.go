@@ -138,7 +138,7 @@ func New(job Job) (*Run, error) {
 		}
 	}
 	if job.Stream != nil {
-		r.stream = r.newStreamRunner(pause)
+		r.stream = r.newStreamRunner(pause, budget)
 	}
 	return r, r.makeExits()
 }

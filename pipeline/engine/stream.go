@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/pipeline/engine/streaming"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/planner"
+	"github.com/runink/runink/pipeline/spill"
 	"github.com/runink/runink/sdk"
 )
 
@@ -23,9 +24,10 @@ type streamEngine struct {
 	lastCounts  map[string]Count // the totals at the last snapshot
 }
 
-func (r *Run) newStreamRunner(pause *streaming.Pause) *streaming.Runner {
+func (r *Run) newStreamRunner(pause *streaming.Pause, budget *spill.Budget) *streaming.Runner {
 	runner := streaming.NewRunner(streaming.Config{
 		Stream: r.job.Stream, Slice: r.g.Slice, Engine: &streamEngine{r: r}, Pause: pause, Expand: r.job.Env.Expand, Log: r.job.Env.Ctx.Log(),
+		Budget: budget,
 	})
 	for _, t := range r.g.unbounded {
 		if t.source != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/pipeline/format/records"
 	"github.com/runink/runink/pipeline/operator/aggregate"
 	"github.com/runink/runink/pipeline/state"
+	"github.com/runink/runink/pipeline/state/rowstore"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -79,6 +80,13 @@ type schemaSearch struct {
 
 // clean returns value with the subjects removed.
 func (f *schemaSearch) clean(value []byte, counts *rewrite.StateCounts) (cleaned []byte, err error) {
+	if f.encoding == state.SourceRows {
+		if slices.ContainsFunc(rowstore.RowsOf(value), f.sourceRowHasSubject) {
+			counts.Dropped++
+			return nil, nil
+		}
+		return value, nil
+	}
 	if f.encoding == state.JSON {
 		_, text := state.Varint(value)
 		return value, f.searchJSON(text, counts)

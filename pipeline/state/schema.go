@@ -29,6 +29,9 @@ const (
 	JSON       Encoding = "json"    // a varint, then JSON that a Go step derived from the columns
 )
 
+// SourceRows is the encoding of a source's undecoded rows; see package rowstore.
+const SourceRows Encoding = "source"
+
 // Column describes a cell. It is the zero value for a cell that contains no row data, such as a count.
 type Column struct {
 	// Names lists the input and output columns of the step that hold the value.

@@ -63,12 +63,20 @@ type Block struct {
 	Declared          map[string]string // source: native type of each column that is carried as text or JSON
 	ConditionsCanFail bool              // a reader's when= condition can reject a row
 
+	Feed Feed
+
 	AnswerSchema    *Schema            // @llm step: its output contract
 	RowSchema       *Schema            // see plan.Step.Row
 	AnnotatedSchema *Schema            // see plan.Annotates.Reads
 	ContractRules   []*lang.Annotation // quality rules from its contracts
 	IsCounter       bool               // was added by the compiler for a quality rule
 	PortAt          lang.Value         // port step: the first reader's reference to the port
+}
+
+// Feed holds the connector.Facts of the same names, which determine how changes are read.
+type Feed struct {
+	Keyed, Truncates bool
+	Log, Login       string
 }
 
 // Stream is the output of a source or step.

@@ -85,6 +85,7 @@ func (pl *placer) placeBlocks() {
 
 func (pl *placer) fuse() *groups {
 	g := newGroups(pl.Blocks)
+	pl.fuseFeeds(g)
 	links := pl.links()
 	for _, l := range links {
 		g.addEdge(g.index[l.from], g.index[l.to], l.spread)

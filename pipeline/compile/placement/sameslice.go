@@ -10,6 +10,7 @@ import (
 // CheckSameSlice checks the blocks that must share a slice in a streaming run.
 func CheckSameSlice(g *graph.Graph, p *plan.Plan) {
 	for _, b := range g.Blocks {
+		checkSharedFeed(g, p, b)
 		if b.IsStreaming() && b.Flow.EventTime != nil && !p.InSameSlice(&b.Block, p.Find(b.Flow.EventTime.Block)) {
 			g.StreamingError(g.ByName[b.Flow.EventTime.Block], "this step computes the event time of source %s, but runs in a different slice", b.Name).
 				WithHint("give this step and the steps before it the same @requires, @affinity and @parallel as the source")

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/planner"
+	"github.com/runink/runink/pipeline/spill"
 )
 
 // Engine is the part of a slice that processes rows. A Runner decides what the engine reads and when, and calls it
@@ -57,6 +58,7 @@ type Config struct {
 	Pause  *Pause                       // the Pause that the slice's steps were bound with
 	Expand func(string) (string, error) // expands the run's parameters
 	Log    *slog.Logger
+	Budget *spill.Budget // for the sources' row stores
 }
 
 // block is a block of the slice.
@@ -70,7 +72,7 @@ type block struct {
 // outputs.
 func NewRunner(cfg Config) *Runner {
 	s := &Runner{
-		Stream: cfg.Stream, slice: cfg.Slice, engine: cfg.Engine, pause: cfg.Pause, expand: cfg.Expand, log: cfg.Log,
+		Stream: cfg.Stream, slice: cfg.Slice, engine: cfg.Engine, pause: cfg.Pause, expand: cfg.Expand, log: cfg.Log, budget: cfg.Budget,
 		byName: map[string]*block{}, wake: make(chan struct{}, 1), progress: make([]progress, len(cfg.Slice.Blocks)),
 		incoming: make([]*edgeInput, len(cfg.Slice.Edges)),
 	}

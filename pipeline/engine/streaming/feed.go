@@ -1,18 +1,16 @@
 package streaming
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"io"
-	"maps"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/engine/files"
+	"github.com/runink/runink/pipeline/state/rowstore"
+	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/sdk/connector/wire"
 )
 
@@ -26,27 +24,33 @@ type Feeder interface {
 // feedFollower is the follower for a Feeder.
 type feedFollower struct {
 	*streamSource
-	lines             *lineFeed // nil for a connector
-	chunks            chan feedChunk
-	acks              chan map[string]string
-	startPositions    map[string]string // the positions to start the feed from
-	snapshotPositions map[string]string // the positions at the last snapshot
-	midPosition       map[string]bool   // the splits that have produced rows since they last reported a position
-	feed              *files.Feed
-	lastSplit         *Split // the split of the last chunk
+	lines      *lineFeed // nil for a connector
+	conn       *feedConn
+	queue      []feedChunk // distributed by conn, and not yet begun
+	unfinished *feedChunk  // the chunk that the row store is working on
+	feed       *files.Feed
+	lastSplit  *Split // the split of the last chunk
+	origin     string // the position before that chunk
 }
 
-// feedChunk is one message from a Feeder: data, the end of the stream, or an error.
+// feedChunk is one source's part of a message from a Feeder: data, the end of the stream, or an error.
 type feedChunk struct {
 	wire.PieceHead
-	data []byte
-	rows int64
-	end  bool
-	err  error
+	data    []byte // JSON lines
+	changes []byte // for the row store
+	rows    int64
+	end     bool
+	err     error
 }
 
-func newFeedFollower(f *streamSource) *feedFollower {
-	return &feedFollower{streamSource: f, feed: f.input.NewFeed(), chunks: make(chan feedChunk, 8), acks: make(chan map[string]string, 1), midPosition: map[string]bool{}}
+func (p *feedChunk) size() int { return len(p.data) + len(p.changes) }
+
+func newFeedFollower(source *streamSource) *feedFollower {
+	f := &feedFollower{streamSource: source, feed: source.input.NewFeed()}
+	if file, local := f.input.Source.(*files.FileSource); local {
+		f.lines = &lineFeed{streamSource: source, source: file}
+	}
+	return f
 }
 
 func (f *feedFollower) positions() map[string]string {
@@ -59,131 +63,108 @@ func (f *feedFollower) positions() map[string]string {
 	return all
 }
 
-// snapshot records the current positions. The first call follows the restore, and also sets the positions that the
-// feed starts from.
+// ownsConn reports whether this source acts for all members of its feedConn.
+func (f *feedFollower) ownsConn() bool { return f.conn.members[0] == f }
+
 func (f *feedFollower) snapshot() {
-	f.snapshotPositions = f.positions()
-	if f.startPositions == nil {
-		f.startPositions = maps.Clone(f.snapshotPositions)
-		f.committed()
+	if f.ownsConn() {
+		f.conn.snapshotPositions = f.positions()
 	}
 }
 
 func (f *feedFollower) committed() {
-	select {
-	case <-f.acks:
-	default:
-	}
-	if len(f.snapshotPositions) > 0 {
-		f.acks <- f.snapshotPositions
+	if f.ownsConn() {
+		f.conn.acknowledge()
 	}
 }
 
 func (f *feedFollower) listen(ctx context.Context) error {
-	source, ok := f.input.Source.(Feeder)
-	if file, local := f.input.Source.(*files.FileSource); local {
-		f.lines = &lineFeed{streamSource: f.streamSource, source: file}
-		source = f.lines
-	} else if !ok {
-		return errs.E(errs.Unimplemented, "follow source", "the source's input does not support streaming")
+	if !f.ownsConn() {
+		return nil
 	}
-	slice, retry, midPosition := f.s.slice, f.newRetrier(), map[string]bool{}
-	queue := func(p feedChunk) error {
-		p.rows = int64(bytes.Count(p.data, []byte{'\n'}))
-		f.queued.Add(p.rows)
-		select {
-		case f.chunks <- p:
-			f.s.wakeUp()
-			return nil
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-	if err := f.releaseReplaced(ctx); err != nil {
-		return err
-	}
-	if f.s.Start.ReleaseOnly {
-		return queue(feedChunk{end: true})
-	}
-	for {
-		from := wire.Stream{ID: f.s.Start.ID, Temporary: f.s.Temporary, Copy: slice.Copy, Copies: slice.Copies, From: maps.Clone(f.startPositions)}
-		err := source.Feed(ctx, from, f.acks, func(head wire.PieceHead, data []byte) error {
-			if head.Splits == nil {
-				retry.reset()
-			}
-			updateMidPosition(midPosition, &head, data)
-			if head.Position != "" {
-				f.startPositions[head.Split] = head.Position
-			}
-			return queue(feedChunk{PieceHead: head, data: data})
-		})
-		if err == nil {
-			return queue(feedChunk{end: true})
-		}
-		if len(midPosition) > 0 && errors.Is(err, errs.Unavailable) {
-			return fmt.Errorf("%w: %w", ErrInterrupted, err)
-		} else if len(midPosition) > 0 {
-			return err
-		}
-		if err := retry.wait(ctx, f.s.Stream, err); err != nil {
-			return queue(feedChunk{err: err})
-		}
-	}
+	return f.conn.listen(ctx)
 }
 
-// ErrInterrupted means that a feed broke off after it had sent rows, but before it reported the position that
-// follows them. Those rows have already been processed, and reconnecting would deliver them again. The run can
-// therefore resume only from the last checkpoint.
-var ErrInterrupted = errors.New("interrupted")
+func (f *feedFollower) hasWork() bool { return len(f.queue) > 0 || f.unfinished != nil }
 
-// updateMidPosition maintains the set of splits that have produced rows since their last position.
-func updateMidPosition(midPosition map[string]bool, head *wire.PieceHead, data []byte) {
-	if head.Position != "" {
-		delete(midPosition, head.Split)
-	} else if len(data) > 0 {
-		midPosition[head.Split] = true
-	}
+func (f *feedFollower) hasData() bool {
+	return f.hasWork() || len(f.conn.pieces) > 0 && f.conn.drained()
 }
 
-func (f *feedFollower) hasData() bool { return len(f.chunks) > 0 }
+func (f *feedFollower) resumable() bool {
+	return len(f.conn.midPosition) == 0 && f.conn.drained() && (f.rows == nil || !f.rows.hasForeignRows || f.ended)
+}
 
-func (f *feedFollower) resumable() bool { return len(f.midPosition) == 0 }
-
-func (f *feedFollower) next(context.Context) (files.Chunk, error) {
+func (f *feedFollower) next(context.Context) (_ files.Chunk, err error) {
 	for f.inRound() {
-		p := <-f.chunks
-		if p.err != nil {
-			f.failLater(p.err)
-			break
+		var lines []byte
+		switch {
+		case f.unfinished != nil && f.rows.Busy():
+			lines, err = f.rows.Next()
+		case f.unfinished != nil:
+			f.finishChanges()
+		default:
+			lines, err = f.begin(f.dequeue())
 		}
-		f.queued.Add(-p.rows)
-		f.ended = p.end
-		if p.Splits != nil {
-			f.assign(*p.Splits...)
+		if err != nil {
+			return files.Chunk{}, err
 		}
-		if p.end || p.Splits != nil {
-			continue
-		}
-		x := f.split(p.Split)
-		if len(p.data) > 0 && f.lines == nil { // Standard input is a single text, so its offsets need no file name.
-			f.feed.SetOrigin(p.Split, p.Split+" behind "+positionLabel(x.Position))
-		}
-		updateMidPosition(f.midPosition, &p.PieceHead, p.data)
-		if len(p.data) > 0 || p.Position != "" && p.Position != x.Position {
-			f.recordProgress(x, int64(len(p.data)))
-		}
-		x.lag, x.unordered = p.Lag, p.Unordered
-		if p.Position != "" {
-			x.Position = p.Position
-		}
-		if p.AtEnd {
-			x.markAtEnd(time.Second)
-		}
-		if len(p.data) > 0 {
-			return f.chunkOf(x, p.data)
+		if len(lines) > 0 {
+			return f.chunkOf(lines)
 		}
 	}
 	return files.Chunk{}, io.EOF
+}
+
+func (f *feedFollower) dequeue() *feedChunk {
+	// The members of a shared feed take turns, so a turn should have enough pieces for all workers. Before a
+	// checkpoint, that could skip every resumable position.
+	if len(f.queue) == 0 {
+		f.conn.distribute()
+		for len(f.conn.members) > 1 && !f.pausing && f.s.pacer.hasRoom(queuedPieces*connector.PieceSize) && len(f.queue) < queuedPieces && len(f.conn.pieces) > 0 {
+			f.conn.distribute()
+		}
+	}
+	p := f.queue[0]
+	f.queue = slices.Delete(f.queue, 0, 1)
+	f.queued.Add(-p.rows)
+	return &p
+}
+
+// maxAtEndGap is the most idle time that one report of a Feeder can add.
+const maxAtEndGap = time.Second
+
+// begin applies the header of a chunk, and returns its JSON lines.
+func (f *feedFollower) begin(p *feedChunk) (lines []byte, err error) {
+	switch {
+	case p.err != nil:
+		f.failLater(p.err)
+		return nil, nil
+	case p.end:
+		f.ended = true
+		return nil, nil
+	case p.Splits != nil:
+		f.assign(*p.Splits...)
+		if f.rows != nil {
+			err = f.assignRows(*p.Splits)
+		}
+		return nil, err
+	}
+	x := f.split(p.Split)
+	f.lastSplit, f.origin = x, x.Position
+	if p.size() > 0 || p.Position != "" && p.Position != x.Position {
+		f.recordProgress(x, int64(p.size()))
+	}
+	x.lag, x.unordered, x.Position = p.Lag, p.Unordered, cmp.Or(p.Position, x.Position)
+	if f.rows != nil {
+		f.beginChanges(p)
+	} else if p.AtEnd {
+		x.markAtEnd(maxAtEndGap)
+	}
+	if c := f.b.Flow.Changes; c != nil && !c.Keyed {
+		return rowstore.DropUpdates(p.data, c.Operation), nil
+	}
+	return p.data, nil
 }
 
 // positionLabel returns the text before the first space of a position. That text tells a user where the rows came
@@ -193,7 +174,10 @@ func positionLabel(position string) string {
 	return cmp.Or(label, "its beginning")
 }
 
-func (f *feedFollower) chunkOf(x *Split, data []byte) (files.Chunk, error) {
+func (f *feedFollower) chunkOf(data []byte) (files.Chunk, error) {
+	if name := f.lastSplit.name; f.lines == nil { // Standard input is a single text, so its offsets need no file name.
+		f.feed.SetOrigin(name, name+" behind "+positionLabel(f.origin))
+	}
 	if !f.feed.Started() {
 		var text *files.Text
 		if f.lines != nil {
@@ -203,7 +187,6 @@ func (f *feedFollower) chunkOf(x *Split, data []byte) (files.Chunk, error) {
 			return files.Chunk{}, err
 		}
 	}
-	f.lastSplit = x
 	return f.feed.Chunk(data), nil
 }
 
@@ -219,4 +202,9 @@ func (f *feedFollower) afterRound() error {
 	return nil
 }
 
-func (f *feedFollower) release() error { return nil }
+func (f *feedFollower) release() error {
+	if f.rows == nil {
+		return nil
+	}
+	return f.rows.Table.Close()
+}

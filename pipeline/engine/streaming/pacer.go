@@ -36,6 +36,8 @@ func (p *pacer) timeLeft(now time.Time) time.Duration { return p.interval - now.
 
 func (p *pacer) budgetSpent() bool { return p.read >= p.budget }
 
+func (p *pacer) hasRoom(bytes int64) bool { return p.read+bytes <= p.budget }
+
 func (p *pacer) startInterval() { p.lastSnapshot, p.previousRead, p.read = time.Now(), p.read, 0 }
 
 // committed adjusts the budget according to how long the last barrier took. The time spent storing blobs is

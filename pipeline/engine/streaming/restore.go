@@ -20,6 +20,9 @@ func (s *Runner) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.openRowStores(); err != nil {
+		return err
+	}
 	s.shapes = map[string]string{}
 	for _, b := range s.blocks {
 		if x, ok := layout.States[b.Name]; ok {
@@ -41,8 +44,15 @@ func (s *Runner) restore(ctx context.Context) error {
 			}
 		}
 	}
+	if err := s.connectFeeds(); err != nil {
+		return err
+	}
 	for _, f := range s.sources {
 		f.reader.snapshot()
+		if f.rows != nil {
+			f.rows.hasForeignRows = s.needsFull && s.slice.Copies > 1 && f.rows.Table.Len() > 0
+			err = errors.Join(err, s.blockError(f.b, f.rows.Table.MarkRestored()))
+		}
 	}
 	for _, b := range s.steps {
 		err = errors.Join(err, s.blockError(b, b.keyed.Store().MarkRestored()))
@@ -99,7 +109,9 @@ func (s *Runner) readSection(head *sectionHeader) (func(*state.Record) error, er
 				s.sources[i].splits[name] = x
 			}
 		}
-		return nil, nil
+		s.sources[i].feedName = head.Feed
+		restore, err := s.sources[i].restoreRows(head)
+		return restore, s.blockError(b, err)
 	}
 	k := b.keyed
 	if head.Clock != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/planner"
+	"github.com/runink/runink/pipeline/spill"
 )
 
 // Runner runs the unbounded stages of a slice in rounds. In each round, the data available at each input is
@@ -40,6 +41,7 @@ type Runner struct {
 	pause  *Pause
 	expand func(string) (string, error)
 	log    *slog.Logger
+	budget *spill.Budget
 	wake   chan struct{}
 
 	blocks   []*block

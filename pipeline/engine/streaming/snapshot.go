@@ -20,6 +20,8 @@ type sectionHeader struct {
 	state.Head
 
 	Splits map[string]*Split `json:"splits,omitempty"`
+	Feed   string            `json:"feed,omitempty"`
+	Wanted []string          `json:"wanted,omitzero"` // the columns in the row store
 
 	Clock      *operator.Clock  `json:"clock,omitempty"`
 	RightReady bool             `json:"right_ready,omitempty"`
@@ -111,6 +113,11 @@ func (s *Runner) writeSegment(ctx context.Context) ([]blobFile, error) {
 	for _, b := range s.steps {
 		live += b.keyed.Store().Size()
 	}
+	for _, f := range s.sources {
+		if f.rows != nil {
+			live += f.rows.Table.Size()
+		}
+	}
 	for _, x := range s.segments {
 		written += x.Size
 	}
@@ -130,7 +137,7 @@ func (s *Runner) writeSegment(ctx context.Context) ([]blobFile, error) {
 	}
 	for _, f := range s.sources {
 		if f.moved || full {
-			err = errors.Join(err, state.WriteSection(w, sectionHeader{Head: state.Head{Block: f.b.Name, Shape: s.shapes[f.b.Name]}, Splits: f.splits}, nil, full))
+			err = errors.Join(err, f.writeSection(w, full))
 		}
 		f.moved = false
 	}
@@ -146,6 +153,15 @@ func (s *Runner) writeSegment(ctx context.Context) ([]blobFile, error) {
 	}
 	s.segments = append(s.segments, blob.finish())
 	return s.segments[keep:], err
+}
+
+func (f *streamSource) writeSection(w *bufio.Writer, full bool) error {
+	head := sectionHeader{Head: state.Head{Block: f.b.Name, Shape: f.s.shapes[f.b.Name]}, Splits: f.splits, Feed: f.feedName}
+	if f.rows == nil {
+		return state.WriteSection(w, head, nil, full)
+	}
+	head.Forms, head.Wanted = f.rows.schemas, f.rows.wanted
+	return state.WriteSection(w, head, f.rows.Table, full)
 }
 
 // keptSegments returns how many leading segments are kept unchanged. The remaining segments are merged into the new

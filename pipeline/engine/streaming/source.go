@@ -17,6 +17,10 @@ type streamSource struct {
 	b      *block
 	input  *files.Input
 	reader follower
+	rows   *storedRows // nil unless the connector sends changes by key
+	// feedName identifies the shared feed that the positions belong to. It is empty if the source has a feed of its
+	// own, as all sources of release 0.3 do.
+	feedName string
 
 	splits          map[string]*Split // includes the splits of other copies
 	assigned        []*Split
@@ -60,6 +64,8 @@ type Split struct {
 	// changed, several copies may have stored an entry for the same split. The entry with the highest N is then
 	// used.
 	N uint64 `json:"n"`
+	// Consistent is true if the row store need not withhold rows for this split; see connector.Piece.
+	Consistent bool `json:"consistent,omitempty"`
 
 	name  string
 	lag   int64

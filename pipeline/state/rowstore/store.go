@@ -1,0 +1,205 @@
+// Package rowstore turns the keyed changes of a source (connector.Changes) into complete JSON lines with an operation
+// column. To do so, it keeps the last row of each key in a state.Table.
+//
+// It promises that every delete repeats an earlier insert or update byte for byte, and that its memory does not depend
+// on the number of rows that one change affects. It never decodes values: the pipeline therefore rejects a delete
+// exactly if it rejected the insert.
+//
+// A Store is not safe for concurrent use. Its table must not be checkpointed while the store is Busy.
+package rowstore
+
+import (
+	"github.com/runink/runink/pipeline/state"
+	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/wire"
+)
+
+// Config describes the lines that a Store emits.
+type Config struct {
+	Operation string   // the name of the operation column
+	Changelog bool     // every update is emitted as a delete and an insert
+	Identity  []string // as in connector.Usage
+	// OnWithhold is called when a change makes the store withhold its rows. OnMissing is called for a patch of a row
+	// that the store does not have.
+	OnWithhold, OnMissing func()
+}
+
+// Store holds the rows of one source.
+type Store struct {
+	Table *state.Table
+	cfg   Config
+	out   lineWriter
+
+	withholding bool
+	unsettled   bool // some record may have changes that were not emitted
+
+	split   string
+	changes []byte // not yet applied
+	scan    scan
+
+	key, value, encoded, patched []byte
+}
+
+// New returns a store that keeps its rows in table. It withholds them until Release is called.
+func New(table *state.Table, cfg Config) *Store {
+	return &Store{Table: table, cfg: cfg, out: newLineWriter(cfg), withholding: true}
+}
+
+// Restore applies a record of a checkpoint. It must run under state.Catch.
+func (s *Store) Restore(r *state.Record) {
+	if !r.Deleted {
+		saved := decodeRecord(r.Value)
+		s.unsettled = s.unsettled || !saved.settled()
+	}
+	s.Table.Apply(r)
+}
+
+// Begin gives the store the encoded changes of a split, which Next then applies. The store must not be Busy.
+func (s *Store) Begin(split string, changes []byte) { s.split, s.changes = split, changes }
+
+// Withhold makes the store apply changes without emitting them.
+func (s *Store) Withhold() { s.withholding = true }
+
+// Withholding reports whether the store is waiting for Release.
+func (s *Store) Withholding() bool { return s.withholding }
+
+// Release ends the withholding. Next then emits the net effect of the withheld changes. The store must not be Busy.
+func (s *Store) Release() {
+	s.withholding = false
+	if s.unsettled {
+		s.scan = scan{phase: retracting}
+	}
+}
+
+// Busy reports whether Next has work to do.
+func (s *Store) Busy() bool { return len(s.changes) > 0 || s.scan.phase != idle }
+
+// maxSteps limits the work of one call of Next that emits little, so that the slice stays responsive.
+const maxSteps = 16 << 10
+
+// Next does some of the outstanding work, and returns the resulting lines, if any. The caller owns them.
+func (s *Store) Next() (lines []byte, err error) {
+	defer state.Catch(&err)
+	size := connector.PieceSize
+	if s.scan.phase == idle {
+		size = min(size, 3*len(s.changes))
+	}
+	s.out.lines = make([]byte, 0, size+size/16)
+	var c wire.Change
+	for step := 0; step < maxSteps && s.Busy() && !s.out.full(); step++ {
+		if s.scan.phase != idle {
+			s.scanRecord()
+			continue
+		}
+		if s.changes, err = c.Decode(s.changes); err != nil {
+			return nil, err
+		}
+		s.apply(&c)
+	}
+	return s.out.lines, nil
+}
+
+func (s *Store) apply(c *wire.Change) {
+	switch c.Kind {
+	case wire.Put:
+		s.set(s.find(c.Partition, c.Key), version{c.Row, 1})
+	case wire.Delete:
+		s.set(s.find(c.Partition, c.Key), version{})
+	case wire.Patch:
+		s.patch(c)
+	case wire.Add:
+		s.emit(version{}, s.add(c.Partition, c.Row))
+	case wire.Remove:
+		s.emit(s.remove(c.Partition, c.Row), version{})
+	case wire.Replace:
+		s.emit(s.remove(c.Partition, c.Old), s.add(c.Partition, c.Row))
+	case wire.Truncate:
+		s.scan = scan{phase: truncating, prefix: appendName(nil, s.split)}
+		if len(c.Partition) > 0 {
+			s.scan.prefix = appendName(s.scan.prefix, c.Partition)
+		}
+	case wire.Withhold:
+		s.Withhold()
+		s.cfg.OnWithhold()
+	case wire.Pass:
+		s.out.lines = append(s.out.lines, c.Row...)
+	}
+}
+
+// find selects a key and returns its record, which is valid until the next one is loaded.
+func (s *Store) find(partition, key []byte) record {
+	s.key = appendHash(appendName(appendName(s.key[:0], s.split), partition), key)
+	if !s.Table.Find(s.key) {
+		return record{}
+	}
+	return s.load()
+}
+
+func (s *Store) load() record {
+	s.value = s.Table.Value(s.value[:0])
+	return decodeRecord(s.value)
+}
+
+func (s *Store) save(r record) {
+	if r.emitted.count+r.current.count == 0 {
+		s.Table.Remove()
+		return
+	}
+	s.encoded = r.encode(s.encoded[:0])
+	s.Table.Set(0, s.encoded, state.Never)
+}
+
+// update makes v the current version of the selected key, whose record is r. The caller emits the change.
+func (s *Store) update(r record, v version) {
+	r.current = v
+	if s.withholding {
+		s.unsettled = true
+	} else {
+		r.emitted = v
+	}
+	s.save(r)
+}
+
+func (s *Store) emit(before, after version) {
+	if !s.withholding {
+		s.out.change(before, after)
+	}
+}
+
+func (s *Store) set(r record, v version) {
+	s.emit(r.current, v)
+	s.update(r, v)
+}
+
+func (s *Store) patch(c *wire.Change) {
+	r := s.find(c.Partition, c.Old)
+	if r.current.count == 0 {
+		if !s.withholding {
+			s.cfg.OnMissing()
+		}
+		return
+	}
+	s.patched = appendPatched(s.patched[:0], r.current.row, c.Row)
+	if string(c.Old) != string(c.Key) {
+		s.set(r, version{})
+		r = s.find(c.Partition, c.Key)
+	}
+	s.set(r, version{s.patched, 1})
+}
+
+// add adds a row of a keyless table, and returns what it added.
+func (s *Store) add(partition, row []byte) version {
+	r := s.find(partition, row)
+	s.update(r, version{row, r.current.count + 1})
+	return version{row, 1}
+}
+
+// remove removes a row of a keyless table, and returns what it removed.
+func (s *Store) remove(partition, row []byte) version {
+	r := s.find(partition, row)
+	if r.current.count == 0 {
+		return version{}
+	}
+	s.update(r, version{row, r.current.count - 1})
+	return version{row, 1}
+}
