@@ -32,7 +32,7 @@ type loggedPiece struct {
 
 // pieceOf returns a piece with one list of changes for each table. "k=v" puts a row, and "k" deletes it.
 func pieceOf(consistent bool, tables ...string) (p loggedPiece) {
-	p.Consistent = consistent
+	p.Consistent, p.Sections = consistent, &[]wire.Section{}
 	for _, changes := range tables {
 		start := len(p.data)
 		for text := range strings.FieldsSeq(changes) {
@@ -43,7 +43,7 @@ func pieceOf(consistent bool, tables ...string) (p loggedPiece) {
 			}
 			p.data = c.Append(p.data)
 		}
-		p.Sections = append(p.Sections, wire.Section{Size: len(p.data) - start})
+		*p.Sections = append(*p.Sections, wire.Section{Size: len(p.data) - start})
 	}
 	return p
 }

@@ -104,9 +104,9 @@ func (f *Feed) Send(p Piece) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.buf = f.buf[:0]
+	f.buf, head.Sections = f.buf[:0], &[]wire.Section{}
 	for _, c := range p.Changes {
-		head.Sections = append(head.Sections, wire.Section{Size: len(c.data), Count: c.count})
+		*head.Sections = append(*head.Sections, wire.Section{Size: len(c.data), Count: c.count})
 		f.buf = append(f.buf, c.data...)
 	}
 	f.buf = append(f.buf, p.Data...)

@@ -160,9 +160,9 @@ func (c *feedConn) enqueue(ctx context.Context, p feedChunk, data []byte) error 
 	}
 	chunks := slices.Repeat([]feedChunk{p}, len(c.members))
 	chunks[0].data, chunks[0].rows = lines, int64(bytes.Count(lines, []byte{'\n'}))
-	for i, section := range p.Sections {
+	for i := range changes {
 		chunks[i].changes = changes[i]
-		chunks[i].rows += int64(section.Count)
+		chunks[i].rows += int64((*p.Sections)[i].Count)
 	}
 	for i, f := range c.members {
 		f.queued.Add(chunks[i].rows)

@@ -74,7 +74,10 @@ func (c *Change) Decode(data []byte) (rest []byte, err error) {
 
 // CutSections divides the data of a piece into its JSON lines and the encoded changes of each table.
 func (h *PieceHead) CutSections(data []byte) (lines []byte, changes [][]byte, err error) {
-	for _, s := range h.Sections {
+	if h.Sections == nil {
+		return data, nil, nil
+	}
+	for _, s := range *h.Sections {
 		if s.Size < 0 || s.Size > len(data) {
 			return nil, nil, errMalformedChange
 		}
