@@ -57,8 +57,8 @@ tools/servers/oidcprovider/node_modules tools/typecheck/node_modules tools/duckd
 	@touch $@
 
 .PHONY: runink
-runink: ## build only bin/runink, which is enough to run pipelines on local files
-	$(GOBUILD) -o bin/ ./cmd/runink
+runink: ## build only bin/runink and bin/runink-sql, which are enough for pipelines and queries on local files
+	$(GOBUILD) -o bin/ ./cmd/runink ./cmd/runink-sql
 
 # A single go command builds all binaries, so that linking overlaps with compiling. It names each after its directory.
 TOOLS := ./tools/image ./tools/qemucluster
@@ -116,7 +116,7 @@ disk: metal ## build build/runink-disk.img, a full disk image with a partition f
 NODES ?= 3
 
 IMAGE_PROGRAMS := ./cmd/runink-node ./cmd/runink-engine ./cmd/runink-engine-net ./cmd/runink-job ./tools/image
-HOST_PROGRAMS := ./cmd/runink ./tools/qemucluster
+HOST_PROGRAMS := ./cmd/runink ./cmd/runink-sql ./tools/qemucluster
 
 # Downloading and writing the image leave the CPUs idle, so a compile runs in parallel with each.
 .PHONY: qemu-cluster

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/jobcall"
 )
@@ -77,7 +78,7 @@ func attach(c *cobra.Command, route jobRoute, id uint64, offset int64) error {
 		case <-ctx.Done():
 			fmt.Fprintf(c.ErrOrStderr(), "\njob %d is still active; reattach with `runink attach %[1]d`, or cancel it with `scancel %[1]d`\n", id)
 			if c.Context().Err() != nil {
-				return programExit(exitInterrupted)
+				return clibase.ProgramExit(exitInterrupted)
 			}
 			return nil
 		}
@@ -115,7 +116,7 @@ func (a *attachment) follow(ctx context.Context, call *jobcall.Call, attached *v
 		case err != nil:
 			return err
 		case end.GetTimedOut():
-			return cmp.Or[error](exitOfProgram(end.Code, end.Signal), programExit(exitFailed))
+			return cmp.Or[error](exitOfProgram(end.Code, end.Signal), clibase.ProgramExit(exitFailed))
 		case end != nil:
 			return exitOfProgram(end.Code, end.Signal)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
@@ -113,7 +114,7 @@ pipeline that writes it. If no pipeline writes the dataset, the rules come from 
 			out.Pipeline, out.Rules = q.GetBy().GetName(), dataset.StatedRules(q.GetRules())
 			if q.GetUnknown() {
 				fmt.Fprintf(c.ErrOrStderr(), "warning: the contract has no quality rules because the last run of pipeline %s was deleted; run the pipeline and export again\n",
-					appendEscaped(nil, []byte(out.Pipeline), ""))
+					clibase.AppendEscaped(nil, []byte(out.Pipeline), ""))
 			}
 			text, err := odcs.Export(out, int(d.GetVersion()), dataset.NativeType)
 			if err == nil {

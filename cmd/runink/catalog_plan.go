@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
@@ -37,7 +38,7 @@ func warnOfChanges(c *cobra.Command, plans []*plan.Plan) {
 	}
 	warnings, err := checkCatalog(c, plans)
 	for _, w := range warnings {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", appendEscaped(nil, []byte(w), ""))
+		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", clibase.AppendEscaped(nil, []byte(w), ""))
 	}
 	if err != nil && errs.KindOf(err) != errs.Unimplemented { // older releases have no catalog
 		fmt.Fprintf(c.ErrOrStderr(), "note: cannot check the catalog for breaking changes (use --offline to skip the check): %v\n", err)

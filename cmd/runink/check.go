@@ -6,10 +6,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/compile/gotypes"
@@ -48,7 +48,7 @@ func check(c *cobra.Command, files []string) error {
 	}
 	all, total := []finding{}, 0
 	hasErrors := false
-	ctx := compile.WithStdin(c.Context(), (&bufferedStdin{in: c.InOrStdin()}).open)
+	ctx := compile.WithStdin(c.Context(), (&clibase.BufferedStdin{In: c.InOrStdin()}).Open)
 	for _, file := range files {
 		r, err := compile.CompileForCluster(ctx, file)
 		if err != nil {
@@ -68,7 +68,7 @@ func check(c *cobra.Command, files []string) error {
 			all = append(all, finding{file, d})
 		}
 		if format == "table" {
-			printDiagnostics(c.ErrOrStderr(), file, r.Diags)
+			clibase.PrintDiagnostics(c.ErrOrStderr(), file, r.Diags)
 			if !r.Diags.HasErrors() {
 				for _, p := range r.Plans {
 					fmt.Fprintf(c.OutOrStdout(), "%s: %s, %s, %s%s\n", file, plural(len(p.Blocks), "block"), plural(len(p.Slices), "slice"), plural(len(p.Regions), "region"), localOnlyNote)
@@ -82,18 +82,15 @@ func check(c *cobra.Command, files []string) error {
 		}
 	}
 	if hasErrors {
-		return errDiagnosed
+		return clibase.ErrDiagnosed
 	}
 	return nil
 }
 
-// errDiagnosed is returned by a command that has already printed its diagnostics.
-var errDiagnosed = errs.E(errs.Invalid, "", "%s", "")
-
 // compileFile compiles one file for a local run and prints its diagnostics.
 func compileFile(ctx context.Context, stderr io.Writer, file string) (*compile.Result, error) {
 	r, err := compile.Compile(ctx, file)
-	return reportDiagnostics(r, err, stderr, file)
+	return clibase.ReportDiagnostics(r, err, stderr, file)
 }
 
 // compileForCluster is like compileFile but also enforces the limits that apply to bundles.
@@ -102,48 +99,7 @@ func compileForCluster(ctx context.Context, stderr io.Writer, file string) (*com
 	if err == nil {
 		r.ForCluster()
 	}
-	return reportDiagnostics(r, err, stderr, file)
-}
-
-func reportDiagnostics(r *compile.Result, err error, stderr io.Writer, file string) (*compile.Result, error) {
-	if err != nil {
-		return nil, err
-	}
-	printDiagnostics(stderr, file, r.Diags)
-	if r.Diags.HasErrors() {
-		return nil, errDiagnosed
-	}
-	return r, nil
-}
-
-// printDiagnostics prints diagnostics with paths that an editor can open from the working directory.
-func printDiagnostics(w io.Writer, file string, d *lang.Diagnostics) {
-	dir := filepath.Dir(file)
-	if dir == "." {
-		dir = ""
-	}
-	io.WriteString(w, d.RenderIn(dir)) // a failed write to stderr cannot be reported
-}
-
-func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
-// oneOf returns an error if a flag's value is not one of the allowed values.
-func oneOf(flag, value string, allowed ...string) error {
-	for _, a := range allowed {
-		if value == a {
-			return nil
-		}
-	}
-	e := errs.E(errs.Invalid, "", "%q is not one of %s", value, strings.Join(allowed, ", ")).WithField(flag).WithHint("use one of the listed values")
-	if suggestion := lang.DidYouMean(value, allowed); suggestion != "" {
-		e = e.WithHint("%s", suggestion)
-	}
-	return e
+	return clibase.ReportDiagnostics(r, err, stderr, file)
 }
 
 // forEachDSL calls f for each .dsl file in args. A directory expands to the .dsl files in it.

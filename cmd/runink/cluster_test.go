@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
@@ -122,7 +123,7 @@ func TestOperatorWorkflow(t *testing.T) {
 		t.Errorf("second join printed\n%s\nwant it to report the membership", out)
 	}
 	join[len(join)-7] = filepath.Join(dir, "thief") // reuse the token with a different state directory
-	if _, err := cli(t, "", join...); exitCode(err) != exitDenied {
+	if _, err := cli(t, "", join...); clibase.ExitCode(err) != exitDenied {
 		t.Errorf("join with a used token: error = %v, want exit status %d", err, exitDenied)
 	}
 	if st, err := nodecfg.ReadStatus(filepath.Join(dir, "status"), "join"); err != nil || st.State != nodecfg.StateFailed || st.Hint == "" {
@@ -153,7 +154,7 @@ func TestOperatorWorkflow(t *testing.T) {
 	if out := mustCLI(t, "", "cluster", "snapshot", snap, "-o", "json"); !strings.Contains(out, `"path": "`+snap+`"`) {
 		t.Errorf("snapshot does not print the backup's path:\n%s", out)
 	}
-	if _, err := cli(t, "", "cluster", "restore", snap); exitCode(err) != exitUsage {
+	if _, err := cli(t, "", "cluster", "restore", snap); clibase.ExitCode(err) != exitUsage {
 		t.Errorf("restore without --yes: error = %v, want a usage error", err)
 	}
 	mustCLI(t, "", "cluster", "restore", snap, "--yes")
@@ -185,7 +186,7 @@ func TestOperatorWorkflow(t *testing.T) {
 	secret := regexp.MustCompile(`rk_[a-z0-9_]+`).FindString(mustCLI(t, "", "apikey", "create", "--herd", "analytics"))
 	mustCLI(t, secret+"\n", "context", "add", "viewer", "--address", addr, "--ca", cfg.CA, "--api-key-stdin")
 	mustCLI(t, "", "herd", "list")
-	if _, err := cli(t, "", "herd", "put", "mine"); exitCode(err) != exitDenied {
+	if _, err := cli(t, "", "herd", "put", "mine"); clibase.ExitCode(err) != exitDenied {
 		t.Errorf("herd put as a viewer: error = %v, want exit status %d", err, exitDenied)
 	}
 	mustCLI(t, "", "context", "use", "demo")

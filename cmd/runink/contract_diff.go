@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
@@ -56,7 +57,7 @@ and sinks with the catalog.`,
 				return err
 			}
 			if slices.ContainsFunc(out.GetImpacts(), func(im *v1.CatalogImpact) bool { return im.GetVerdict() == dataset.Breaking.String() }) {
-				return programExit(exitFailed)
+				return clibase.ProgramExit(exitFailed)
 			}
 			return nil
 		},
@@ -219,7 +220,7 @@ func goContract(c *cobra.Command, file, name string) ([]plan.Field, error) {
 	dir := filepath.Dir(file)
 	fields, diags, err := gotypes.Contract(c.Context(), dir, name)
 	if err == nil && diags.HasErrors() {
-		printDiagnostics(c.ErrOrStderr(), filepath.Join(dir, "..", "x"), diags)
+		clibase.PrintDiagnostics(c.ErrOrStderr(), filepath.Join(dir, "..", "x"), diags)
 		return nil, errs.E(errs.Invalid, "read contract", "%s has errors", file).WithHint("fix the errors and run the command again")
 	}
 	return fields, err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/admin/doctor"
 	"github.com/runink/runink/internal/apiclient"
@@ -36,7 +37,7 @@ if any check reports "lacking".`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			for _, f := range selectedGroups {
-				if err := oneOf("--for", f, groups...); err != nil {
+				if err := clibase.OneOf("--for", f, groups...); err != nil {
 					return err
 				}
 			}

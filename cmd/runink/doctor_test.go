@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/admin/doctor"
 )
@@ -27,7 +28,7 @@ func TestDoctorOnThisMachine(t *testing.T) {
 	if jerr := json.Unmarshal([]byte(out), &got); jerr != nil {
 		t.Fatalf("cannot parse the output: %v\n%s", jerr, out)
 	}
-	if (err != nil) != (got.Lacking > 0) || err != nil && exitCode(err) != exitFailed {
+	if (err != nil) != (got.Lacking > 0) || err != nil && clibase.ExitCode(err) != exitFailed {
 		t.Errorf("%d checks failed, but the error is %v", got.Lacking, err)
 	}
 	groups := map[string]int{}
@@ -44,7 +45,7 @@ func TestDoctorOnThisMachine(t *testing.T) {
 		t.Errorf("doctor --for pipelines: error = %v, want success with only the pipeline checks\n%s", err, out)
 	}
 	for _, args := range [][]string{{"--for", "moon"}, {"--for", "node", "--node", "n1"}} {
-		if _, err := cli(t, "", append([]string{"doctor"}, args...)...); exitCode(err) != exitUsage {
+		if _, err := cli(t, "", append([]string{"doctor"}, args...)...); clibase.ExitCode(err) != exitUsage {
 			t.Errorf("doctor %v: error = %v, want a usage error", args, err)
 		}
 	}

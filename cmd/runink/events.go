@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
@@ -32,7 +33,7 @@ With -o json, each event is one JSON object per line. A herd's API key sees only
 		Args: cobra.NoArgs,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			for _, k := range req.Kinds {
-				if err := oneOf("--kind", k, eventKinds()...); err != nil {
+				if err := clibase.OneOf("--kind", k, eventKinds()...); err != nil {
 					return err
 				}
 			}

@@ -14,20 +14,16 @@ import (
 	"google.golang.org/grpc"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/plain"
 	"github.com/runink/runink/internal/slurm/jobcall"
 )
 
-// programExit is an error that makes runink exit with the exit code of a user's program, without printing a message.
-type programExit int
-
-func (c programExit) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
-
 func exitOfProgram(code, signal int32) error {
 	if code := jobcall.Code(code, signal); code != 0 {
-		return programExit(code)
+		return clibase.ProgramExit(code)
 	}
 	return nil
 }
@@ -108,7 +104,7 @@ with the program's exit code, and killing the command also kills the program.`,
 			defer call.Close()
 			defer context.AfterFunc(c.Context(), call.Cancel)()
 			var terminal *os.File
-			if !noTTY && isTerminal(c.OutOrStdout()) {
+			if !noTTY && clibase.IsTerminal(c.OutOrStdout()) {
 				terminal = jobcall.Terminal(c.InOrStdin())
 			}
 			return execute(c, call, args[1:], terminal)
@@ -155,9 +151,9 @@ func execute(c *cobra.Command, call *jobcall.Call, args []string, terminal *os.F
 func showOutput(c *cobra.Command, m *v1.StepOutput) (err error) {
 	switch m := m.Message.(type) {
 	case *v1.StepOutput_Stdout:
-		_, err = rawWriter(c.OutOrStdout()).Write(m.Stdout.Data)
+		_, err = clibase.RawWriter(c.OutOrStdout()).Write(m.Stdout.Data)
 	case *v1.StepOutput_Stderr:
-		_, err = rawWriter(c.ErrOrStderr()).Write(m.Stderr.Data)
+		_, err = clibase.RawWriter(c.ErrOrStderr()).Write(m.Stderr.Data)
 	case *v1.StepOutput_Notice:
 		stderrPrinter(c)(m.Notice)
 	}

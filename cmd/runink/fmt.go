@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/pipeline/lang"
@@ -36,7 +37,7 @@ and writes to standard output.`,
 					changed++
 					fmt.Fprintln(c.OutOrStdout(), file)
 				}
-				if err == errDiagnosed {
+				if err == clibase.ErrDiagnosed {
 					hasSyntaxErrors = true
 					return nil
 				}
@@ -46,7 +47,7 @@ and writes to standard output.`,
 			case err != nil:
 				return err
 			case hasSyntaxErrors:
-				return errDiagnosed
+				return clibase.ErrDiagnosed
 			case checkOnly && changed > 0:
 				return errs.E(errs.Invalid, "fmt", "%s not in canonical format", plural(changed, "file")).WithHint("run runink fmt without --check")
 			}
@@ -74,8 +75,8 @@ func formatSource(c *cobra.Command, dir, name string, src []byte) ([]byte, error
 	d := &lang.Diagnostics{}
 	f := lang.Parse(name, src, d)
 	if d.HasErrors() {
-		printDiagnostics(c.ErrOrStderr(), filepath.Join(dir, name), d)
-		return nil, errDiagnosed
+		clibase.PrintDiagnostics(c.ErrOrStderr(), filepath.Join(dir, name), d)
+		return nil, clibase.ErrDiagnosed
 	}
 	return lang.Format(f), nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/files"
@@ -131,7 +132,7 @@ func starterPipeline(file, stem string, t *infer.Table) string {
 	}
 	var columns []string
 	for _, f := range t.Fields {
-		columns = append(columns, fmt.Sprintf("#   %s: %s", tableCell(f.Name), cmp.Or(t.ReadOptions.Types[f.Name], f.Type)))
+		columns = append(columns, fmt.Sprintf("#   %s: %s", clibase.TableCell(f.Name), cmp.Or(t.ReadOptions.Types[f.Name], f.Type)))
 	}
 	out := filepath.Dir(avoidSourceMatch(file, "out/rejected.jsonl"))
 	if file == out {
@@ -165,5 +166,5 @@ Feature: %s
     Then they are stored
 
     @dlq("file://%s/rejected.jsonl")
-`, shellQuotePath(avoidSourceMatch(file, stem+".dsl")), file, strings.Join(columns, "\n"), tableCell(stem), strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(file), name, options, file, out, name, out)
+`, shellQuotePath(avoidSourceMatch(file, stem+".dsl")), file, strings.Join(columns, "\n"), clibase.TableCell(stem), strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(file), name, options, file, out, name, out)
 }

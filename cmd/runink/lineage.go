@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
@@ -209,7 +210,7 @@ func (t *lineageTree) node(w io.Writer, id, prefix, childPrefix string, rows int
 	if len(runs) > 0 {
 		line += "  run " + strings.Join(runs, ", ")
 	}
-	line = string(appendEscaped(nil, []byte(line), ""))
+	line = string(clibase.AppendEscaped(nil, []byte(line), ""))
 	if t.seen[id] && len(t.edges[id]) > 0 {
 		fmt.Fprintln(w, line+"  (as above)")
 		return

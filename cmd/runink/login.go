@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 )
@@ -119,7 +120,7 @@ func rolesOf(s *v1.LoginSession) string {
 }
 
 // sanitize makes an untrusted string safe to print on a terminal.
-func sanitize(s string) string { return string(appendEscaped(nil, []byte(s), "")) }
+func sanitize(s string) string { return string(clibase.AppendEscaped(nil, []byte(s), "")) }
 
 // loginWithBrowser runs the authorization code flow. The provider redirects the browser to this process with a code
 // (RFC 8252), which is useless without the PKCE verifier (RFC 7636).

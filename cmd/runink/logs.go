@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/logsearch"
@@ -50,7 +51,7 @@ all slices. --search also works with -f.`,
 				return err
 			}
 			req.AllAttempts = req.AllAttempts || pattern != nil
-			return copyLogs(c, v1.NewRunServiceClient(api), req, pattern, isTerminal(c.OutOrStdout()) && isTerminal(c.ErrOrStderr()))
+			return copyLogs(c, v1.NewRunServiceClient(api), req, pattern, clibase.IsTerminal(c.OutOrStdout()) && clibase.IsTerminal(c.ErrOrStderr()))
 		}),
 	}
 	addClientFlags(c)
@@ -217,7 +218,7 @@ func (l *logStream) flush(w io.Writer) error {
 		return nil
 	}
 	*l.found = true
-	return writeLog(w, append(append([]byte(l.prefix), line...), '\n'))
+	return clibase.WriteLog(w, append(append([]byte(l.prefix), line...), '\n'))
 }
 
 // print writes the part of a chunk that has not been printed yet.

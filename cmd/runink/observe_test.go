@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/tools/testenv"
@@ -375,7 +376,7 @@ func TestManPages(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := cli(t, "", "man", file); exitCode(err) != exitUsage {
+	if _, err := cli(t, "", "man", file); clibase.ExitCode(err) != exitUsage {
 		t.Errorf("man with a file as DIR: error = %v, want a usage error", err)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -131,18 +130,6 @@ func plainNumbers(v any) any {
 		}
 	}
 	return v
-}
-
-// row prints one table row. Line breaks and other control characters in a cell are escaped in Go syntax, so that
-// they cannot break the table. Use -o json for the exact text.
-func row(w io.Writer, cells ...any) {
-	s := make([]string, len(cells))
-	for i, c := range cells {
-		if s[i] = string(appendEscaped(nil, fmt.Append(nil, c), "")); s[i] == "" {
-			s[i] = "-"
-		}
-	}
-	fmt.Fprintln(w, strings.Join(s, "\t"))
 }
 
 // formatTime formats a timestamp in the local time zone.

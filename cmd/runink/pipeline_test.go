@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/testenv"
 )
@@ -22,7 +23,7 @@ func runink(t *testing.T, stdin string, args ...string) (stdout, stderr string, 
 	root.SetOut(&out)
 	root.SetErr(&errOut)
 	if err := root.ExecuteContext(t.Context()); err != nil {
-		status = exitCode(err)
+		status = clibase.ExitCode(err)
 		errOut.WriteString(err.Error())
 	}
 	return out.String(), errOut.String(), status

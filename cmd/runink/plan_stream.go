@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/checkpoint"
@@ -53,7 +54,7 @@ func printChanges(c *cobra.Command, w io.Writer, p *plan.Plan) error {
 	if err != nil {
 		return err
 	}
-	params, err := parsePairs("--param", flags)
+	params, err := clibase.ParsePairs("--param", flags)
 	if err != nil {
 		return err
 	}
@@ -81,7 +82,7 @@ func printChanges(c *cobra.Command, w io.Writer, p *plan.Plan) error {
 }
 
 func layoutOf(p *plan.Plan, params map[string]string) (checkpoint.Layout, error) {
-	values, err := resolveParams(p, params)
+	values, err := clibase.ResolveParams(p, params)
 	if err != nil {
 		return checkpoint.Layout{}, err
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
@@ -30,7 +31,7 @@ With a run ID, show each of the run's slices with its node and progress.`,
 		},
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			if state != "" {
-				if err := oneOf("--state", state, "pending", "running", "committing", "succeeded", "failed", "cancelled"); err != nil {
+				if err := clibase.OneOf("--state", state, "pending", "running", "committing", "succeeded", "failed", "cancelled"); err != nil {
 					return err
 				}
 			}

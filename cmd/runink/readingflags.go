@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
@@ -106,9 +107,9 @@ func credentialsFromFlag(c *cobra.Command) (string, error) {
 		return "", errs.E(errs.Invalid, c.Name(), "expected @FILE").WithField("--secret").
 			WithHint("put the credentials in a file, because the command line is visible to other users")
 	}
-	value, err := readSecretFile(file)
+	value, err := clibase.ReadSecretFile(file)
 	if err != nil {
-		return "", errs.E(errs.NotFound, c.Name(), "%w", err).WithField("--secret").WithHint("specify a file of at most %d bytes", maxSecret)
+		return "", errs.E(errs.NotFound, c.Name(), "%w", err).WithField("--secret").WithHint("specify a file of at most %d bytes", clibase.MaxSecret)
 	}
 	return string(value), nil
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/controlplane/scheduler"
 )
 
@@ -64,7 +65,7 @@ func TestReplayOfAFile(t *testing.T) {
 			out, err := cli(t, "", append([]string{"replay", path}, tc.args...)...)
 			status := exitOK
 			if err != nil {
-				status = exitCode(err)
+				status = clibase.ExitCode(err)
 			}
 			if status != tc.status {
 				t.Errorf("exit status = %d (%v), want %d", status, err, tc.status)
@@ -104,12 +105,12 @@ func TestReplayRejectsInvalidFiles(t *testing.T) {
 		if err := os.WriteFile(path, []byte(tc.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := cli(t, "", "replay", path); exitCode(err) != exitUsage || !strings.HasPrefix(err.Error(), path+tc.place+":") || hint(err) == "" {
+		if _, err := cli(t, "", "replay", path); clibase.ExitCode(err) != exitUsage || !strings.HasPrefix(err.Error(), path+tc.place+":") || hint(err) == "" {
 			t.Errorf("%s: error = %v (hint %q), want a usage error at %s with a hint", name, err, hint(err), tc.place)
 		}
 	}
 	for _, args := range [][]string{{filepath.Join(t.TempDir(), "none")}, {"x", "--save", "y"}, {"--last", "-1"}, {"--last", "1001"}} {
-		if _, err := cli(t, "", append([]string{"replay"}, args...)...); err == nil || exitCode(err) == exitFailed {
+		if _, err := cli(t, "", append([]string{"replay"}, args...)...); err == nil || clibase.ExitCode(err) == exitFailed {
 			t.Errorf("replay %v: error = %v, want the arguments to be rejected", args, err)
 		}
 	}
@@ -126,7 +127,7 @@ func FuzzDecisions(f *testing.F) {
 		}
 		all, err := readDecisions(strings.NewReader(text), "file")
 		if err != nil {
-			if exitCode(err) != exitUsage {
+			if clibase.ExitCode(err) != exitUsage {
 				t.Errorf("readDecisions error = %v, want a usage error", err)
 			}
 			return

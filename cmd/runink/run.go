@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
@@ -135,22 +136,6 @@ func parseTaskSize(c *cobra.Command, text string) (int64, error) {
 	return size, nil
 }
 
-// parsePairs parses NAME=VALUE flag values.
-func parsePairs(flag string, all []string) (map[string]string, error) {
-	out := map[string]string{}
-	for _, s := range all {
-		k, v, ok := strings.Cut(s, "=")
-		if !ok || k == "" {
-			return nil, errs.E(errs.Invalid, "run", "%q is not NAME=VALUE", s).WithField(flag).WithHint("write %s NAME=VALUE, without spaces around =", flag)
-		}
-		if _, dup := out[k]; dup {
-			return nil, errs.E(errs.Invalid, "run", "%q is specified twice", k).WithField(flag).WithHint("remove one of them")
-		}
-		out[k] = v
-	}
-	return out, nil
-}
-
 func runRemote(c *cobra.Command, api *apiclient.Client, file string, f runFlags) error {
 	req, err := prepareRun(c, api, file, f, defaultScheduledTime)
 	if err != nil {
@@ -198,11 +183,11 @@ func prepareRun(c *cobra.Command, api *apiclient.Client, file string, f runFlags
 
 // prepareBundle is like prepareRun for the bundle that open returns. The paths of its sources start at dir.
 func prepareBundle(c *cobra.Command, api *apiclient.Client, dir string, open func() (*bundleFile, error), f runFlags, adapt func(p *plan.Plan, params, inputs map[string]string) error) (*v1.SubmitRunRequest, error) {
-	params, err := parsePairs("--param", f.params)
+	params, err := clibase.ParsePairs("--param", f.params)
 	if err != nil {
 		return nil, err
 	}
-	inputFiles, err := parsePairs("--input", f.inputs)
+	inputFiles, err := clibase.ParsePairs("--input", f.inputs)
 	if err != nil {
 		return nil, err
 	}
@@ -221,7 +206,7 @@ func prepareBundle(c *cobra.Command, api *apiclient.Client, dir string, open fun
 	if err := adapt(b.plan, params, inputFiles); err != nil {
 		return nil, err
 	}
-	values, err := resolveParams(b.plan, params)
+	values, err := clibase.ResolveParams(b.plan, params)
 	if err != nil {
 		return nil, err
 	}

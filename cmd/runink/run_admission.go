@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/units"
-	"github.com/runink/runink/pipeline/engine"
 )
 
 // This file validates a submission as far as possible before anything is uploaded. The control plane validates it
@@ -28,22 +26,6 @@ func herdOf(p *plan.Plan, flag string) (string, error) {
 			WithHint("omit --herd, or change @herd and rebuild the pipeline")
 	}
 	return flag, nil
-}
-
-// resolveParams calls engine.Resolve and adds the flag name to its errors.
-func resolveParams(p *plan.Plan, params map[string]string) (map[string]string, error) {
-	values, err := engine.Resolve(p, params)
-	if err == nil {
-		return values, nil
-	}
-	e := errs.E(errs.KindOf(err), "run", "%w", err).WithField("--param")
-	if paramErr, ok := errors.AsType[*errs.Error](err); ok {
-		e = errs.E(paramErr.Kind, "run", "%w", paramErr.Err).WithField("--param "+paramErr.Field).WithHint("%s", paramErr.Hint)
-	}
-	if len(p.Params) == 0 {
-		e = e.WithHint("the pipeline has no parameters; declare one with @param(…) above Feature")
-	}
-	return nil, e
 }
 
 // checkAdmission rejects a plan if its herd does not exist or if a single region exceeds the herd's quota.

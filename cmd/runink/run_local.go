@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
@@ -56,22 +57,22 @@ func startLocal(c *cobra.Command, file string, f runFlags) error {
 // runLocal runs a pipeline on this machine. A pipeline with only built-in steps runs in this process. A pipeline
 // with Go steps is compiled into its own binary, as it would be for a cluster run.
 func runLocal(c *cobra.Command, file string, f runFlags) error {
-	params, err := parsePairs("--param", f.params)
+	params, err := clibase.ParsePairs("--param", f.params)
 	if err != nil {
 		return err
 	}
-	inputFiles, err := parsePairs("--input", f.inputs)
+	inputFiles, err := clibase.ParsePairs("--input", f.inputs)
 	if err != nil {
 		return err
 	}
 	prefetcher := &connect.Prefetcher{}
 	defer func() { _ = prefetcher.Close() }() // any remaining connectors exit with this process
-	stdin := &bufferedStdin{in: c.InOrStdin(), inputs: inputFiles}
-	r, err := f.stream.compile(compile.WithStdin(prefetcher.Attach(c.Context()), stdin.open), c.ErrOrStderr(), file, f.reread)
+	stdin := &clibase.BufferedStdin{In: c.InOrStdin(), Inputs: inputFiles}
+	r, err := f.stream.compile(compile.WithStdin(prefetcher.Attach(c.Context()), stdin.Open), c.ErrOrStderr(), file, f.reread)
 	if err != nil {
 		return err
 	}
-	ctx, err := stdin.rewind(c.Context())
+	ctx, err := stdin.Rewind(c.Context())
 	if err != nil {
 		return err
 	}
@@ -92,7 +93,7 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 	if err := defaultScheduledTime(p, params, nil); err != nil {
 		return err
 	}
-	if params, err = resolveParams(p, params); err != nil {
+	if params, err = clibase.ResolveParams(p, params); err != nil {
 		return err
 	}
 	sources, err := sourceFiles(p, r.Dir, params, inputFiles, true)
@@ -146,8 +147,8 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 // warned holds, by block, the warnings that were already printed.
 func localEngine(c *cobra.Command, p *plan.Plan, dir string, params, inputs map[string]string, secrets map[string][]byte, llmEnv map[string]string, warned map[string][]string, prefetcher *connect.Prefetcher, stream local.StreamOptions) (*local.Result, error) {
 	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
-	connectors := &connect.Connectors{Plan: p, Secrets: stringValues(secrets), Log: c.ErrOrStderr(), Prefetcher: prefetcher}
-	models := chat.New(llm.Setup{Secrets: stringValues(secrets), StateDir: stream.State, Note: noteTo(c.ErrOrStderr()), Getenv: getenvWith(llmEnv)})
+	connectors := &connect.Connectors{Plan: p, Secrets: clibase.StringValues(secrets), Log: c.ErrOrStderr(), Prefetcher: prefetcher}
+	models := chat.New(llm.Setup{Secrets: clibase.StringValues(secrets), StateDir: stream.State, Note: noteTo(c.ErrOrStderr()), Getenv: getenvWith(llmEnv)})
 	res, err := local.Run(c.Context(), p, dir, params, stock.Program(), local.Options{
 		Inputs: inputs, Log: log, Note: local.NoteTo(c.ErrOrStderr()), Connectors: connectors, Models: models, Stream: stream, ShownWarnings: warned,
 	})
@@ -166,14 +167,6 @@ func withConnectors(env []string) []string {
 		return env // only connectors in $PATH will be found
 	}
 	return append(env, "PATH="+os.Getenv("PATH")+string(filepath.ListSeparator)+filepath.Dir(executable))
-}
-
-func stringValues(values map[string][]byte) map[string]string {
-	out := make(map[string]string, len(values))
-	for k, v := range values {
-		out[k] = string(v)
-	}
-	return out
 }
 
 // localProgram builds the plan's binary and runs the whole plan in it.
@@ -228,7 +221,7 @@ func localProgram(c *cobra.Command, p *plan.Plan, dir, displayDir string, params
 	if p.Stream == nil {
 		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	}
-	cmd.Stdout, cmd.Stderr = rawWriter(c.ErrOrStderr()), rawWriter(c.ErrOrStderr())
+	cmd.Stdout, cmd.Stderr = clibase.RawWriter(c.ErrOrStderr()), clibase.RawWriter(c.ErrOrStderr())
 	err = cmd.Start()
 	if err = errors.Join(err, secretsReader.Close()); err != nil {
 		return nil, errs.E(errs.Internal, op, "%w", errors.Join(err, secretsWriter.Close()))

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
@@ -111,7 +112,7 @@ func (f *programFlags) spec(c *cobra.Command, herd, program string) (*v1.JobSpec
 // script returns the job script that runs args. The job inherits the caller's environment only if this machine is a
 // submit host. The environment of any other machine would not be valid on the nodes.
 func (f *programFlags) script(args []string, submitHost, attach bool) (*v1.JobScript, error) {
-	envFlags, err := parsePairs("--env", f.env)
+	envFlags, err := clibase.ParsePairs("--env", f.env)
 	if err != nil {
 		return nil, err
 	}

@@ -1,104 +1,19 @@
 package main
 
 import (
-	"fmt"
-	"io"
-	"os"
 	"strings"
 
-	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/plan"
 )
 
-// localSecrets resolves all of a plan's secrets for a local run. For each secret it tries, in order:
-//   - --secret PATH=@FILE
-//   - the variable RUNINK_SECRET_…
-//   - the environment variable named in the pipeline's @secret, if any
-//
-// It reports all missing secrets together, before anything runs.
+// localSecrets is like clibase.ResolveSecrets, but takes the values of --secret.
 func localSecrets(p *plan.Plan, flags []string, lookup func(string) (string, bool)) (map[string][]byte, error) {
-	fromFlags, err := secretFlags(flags)
+	fromFlags, err := clibase.SecretFlags(flags)
 	if err != nil {
 		return nil, err
 	}
-	return resolveSecrets(p, fromFlags, lookup)
-}
-
-// resolveSecrets is like localSecrets, but takes the result of secretFlags.
-func resolveSecrets(p *plan.Plan, fromFlags map[string][]byte, lookup func(string) (string, bool)) (map[string][]byte, error) {
-	const op = "run locally"
-	values, variables := map[string][]byte{}, map[string]string{}
-	var names, missing []string
-	for _, x := range p.AllSecrets() {
-		if _, done := values[x.Path]; done {
-			continue
-		}
-		name := plan.SecretVariable(x.Path)
-		if v, ok := fromFlags[x.Path]; ok {
-			values[x.Path] = v
-		} else if v, ok := lookup(name); ok {
-			if o := variables[name]; o != "" {
-				return nil, errs.E(errs.Invalid, op, "%s is ambiguous: it matches both secret %s and secret %s", name, o, x.Path).WithField("--secret").
-					WithHint("add --secret %s=@FILE", x.Path)
-			}
-			values[x.Path], variables[name] = []byte(v), x.Path
-		} else if v, ok := lookup(x.Env); ok && x.Env != "" {
-			values[x.Path] = []byte(v)
-		} else if !x.Auth { // a connector can fall back to the user's standard credentials
-			missing = append(missing, x.Path+" ("+formatPosition(x.Pos)+")")
-			values[x.Path] = nil // report each secret only once
-			if len(missing) == 1 {
-				names = append(names, x.Path, name)
-			}
-		}
-	}
-	if len(missing) > 0 {
-		return nil, errs.E(errs.NotFound, op, "no value for %s of the pipeline: %s", plural(len(missing), "secret"), strings.Join(missing, ", ")).
-			WithField("--secret").WithHint("add --secret %s=@FILE, or set the variable %s", names[0], names[1])
-	}
-	for path := range fromFlags {
-		if _, ok := values[path]; !ok {
-			return nil, errs.E(errs.Invalid, op, "the pipeline does not use secret %q", path).WithField("--secret").WithHint("omit the flag, or add @secret(%q) to the step that reads it", path)
-		}
-	}
-	return values, nil
-}
-
-// secretFlags parses PATH=@FILE values and reads the files. It rejects literal values, because every user of the
-// machine can read a command line.
-func secretFlags(flags []string) (map[string][]byte, error) {
-	const op = "run locally"
-	values := map[string][]byte{}
-	for _, f := range flags {
-		path, file, ok := strings.Cut(f, "=@")
-		if !ok || !plan.IsSecretPath(path) || file == "" {
-			path, _, _ = strings.Cut(f, "=")
-			return nil, errs.E(errs.Invalid, op, "the value for %q is not in the form PATH=@FILE", path).WithField("--secret").
-				WithHint("put the value in a file, because the command line is visible to other users")
-		}
-		if _, dup := values[path]; dup {
-			return nil, errs.E(errs.Invalid, op, "%q is specified twice", path).WithField("--secret")
-		}
-		v, err := readSecretFile(file)
-		if err != nil {
-			return nil, errs.E(errs.NotFound, op, "%s: %w", path, err).WithField("--secret").WithHint("specify a file of at most %d bytes", maxSecret)
-		}
-		values[path] = v
-	}
-	return values, nil
-}
-
-func readSecretFile(file string) ([]byte, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	v, err := io.ReadAll(io.LimitReader(f, maxSecret+1))
-	if err == nil && len(v) > maxSecret {
-		err = errs.E(errs.Invalid, "read secret", "%s is larger than %d bytes", file, maxSecret)
-	}
-	return v, err
+	return clibase.ResolveSecrets(p, fromFlags, lookup)
 }
 
 // withoutSecrets removes the RUNINK_SECRET_… variables from env. The pipeline's process receives the secrets that
@@ -112,5 +27,3 @@ func withoutSecrets(env []string) []string {
 	}
 	return out
 }
-
-func formatPosition(p plan.Pos) string { return fmt.Sprintf("%s:%d:%d", p.File, p.Line, p.Col) }

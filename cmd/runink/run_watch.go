@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/pipeline/compile/graph"
@@ -40,7 +41,7 @@ func watchLocal(c *cobra.Command, file string, f runFlags) error {
 			code.awaitChange(ctx)
 			cancel()
 		})
-		err := runLocal(withContext(ctx, c), file, f)
+		err := runLocal(clibase.WithContext(ctx, c), file, f)
 		if err == errWatchStdin {
 			cancel()
 			watcher.Wait()

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -128,7 +129,7 @@ change, or read from an external system such as S3 or PostgreSQL.`,
 				return err
 			}
 			for _, w := range s.GetWarnings() {
-				fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", appendEscaped(nil, []byte(w), ""))
+				fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", clibase.AppendEscaped(nil, []byte(w), ""))
 			}
 			return emit(c, s, func(w io.Writer) {
 				fmt.Fprintf(w, "%s runs at %s (%s), next at %s\n", s.Name, s.Times, cmp.Or(s.Zone, "UTC"), formatTime(s.Next))
@@ -166,7 +167,7 @@ func adaptForSchedule(p *plan.Plan, params, inputs map[string]string) error {
 	for _, b := range p.Blocks {
 		if b.Kind == plan.KindSource && b.Connector == nil && inputs[b.Name] == "" && strings.Contains(b.URI, "${"+plan.Scheduled+"}") {
 			return errs.E(errs.Invalid, op, "source %s reads a different file for each run, but this command uploads files only once", b.Name).
-				At(formatPosition(b.Pos)).WithHint("read from an external system instead, such as s3://")
+				At(clibase.FormatPosition(b.Pos)).WithHint("read from an external system instead, such as s3://")
 		}
 	}
 	params[plan.Scheduled] = time.Now().UTC().Format(time.RFC3339)

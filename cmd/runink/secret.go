@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
@@ -21,9 +22,6 @@ func newSecretCmd() *cobra.Command {
 	c.AddCommand(newSecretPutCmd(), newSecretListCmd(), newSecretDeleteCmd())
 	return c
 }
-
-// maxSecret is the API's size limit for a secret, in bytes.
-const maxSecret = 64 << 10
 
 func newSecretPutCmd() *cobra.Command {
 	var herd, file string
@@ -43,12 +41,12 @@ It cannot be passed on the command line, where other users could see it. Only sl
 				defer f.Close()
 				in = f
 			}
-			value, err := io.ReadAll(io.LimitReader(in, maxSecret+1))
+			value, err := io.ReadAll(io.LimitReader(in, clibase.MaxSecret+1))
 			if err != nil {
 				return errs.E(errs.Internal, "secret put", "%w", err)
 			}
-			if len(value) > maxSecret {
-				return errs.E(errs.Invalid, "secret put", "the value is larger than %d bytes", maxSecret)
+			if len(value) > clibase.MaxSecret {
+				return errs.E(errs.Invalid, "secret put", "the value is larger than %d bytes", clibase.MaxSecret)
 			}
 			s, err := v1.NewSecretServiceClient(api).Put(c.Context(), &v1.PutSecretRequest{Herd: herd, Path: args[0], Value: value})
 			if err != nil {

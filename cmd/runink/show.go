@@ -7,10 +7,10 @@ import (
 	"io"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
@@ -129,7 +129,7 @@ func inspectURI(c *cobra.Command, uri string, readOptions plan.ReadOptions, rows
 		return nil, err
 	}
 	e := connector.Endpoint{Block: "shown", URI: uri}
-	if e.Options, err = parsePairs("--key", keyFlags); err != nil {
+	if e.Options, err = clibase.ParsePairs("--key", keyFlags); err != nil {
 		return nil, err
 	}
 	if e.Auth, err = credentialsFromFlag(c); err != nil {
@@ -194,42 +194,5 @@ func printTable(w io.Writer, t *infer.Table) {
 		return
 	}
 	fmt.Fprintln(w)
-	printRows(w, t)
-}
-
-// printRows prints the column names and the first rows of a table.
-func printRows(w io.Writer, t *infer.Table) {
-	cells := make([]any, len(t.Fields))
-	for i, f := range t.Fields {
-		cells[i] = f.Name
-	}
-	row(w, cells...)
-	for _, r := range t.Rows {
-		for i := range cells {
-			cells[i] = ""
-			if i < len(r) && r[i] != nil {
-				cells[i] = tableCell(*r[i])
-				if *r[i] == "" && t.Fields[i].Type == "string" {
-					cells[i] = `""`
-				}
-			}
-		}
-		row(w, cells...)
-	}
-}
-
-// tableCell truncates a value for display in a table and replaces its line breaks with spaces.
-func tableCell(s string) string {
-	const width = 40
-	out := make([]rune, 0, width)
-	for _, c := range s {
-		if len(out) == width {
-			return string(out) + "…"
-		}
-		if unicode.IsSpace(c) {
-			c = ' '
-		}
-		out = append(out, c)
-	}
-	return string(out)
+	clibase.PrintRows(w, t)
 }

@@ -1,233 +1,111 @@
 package main
 
 import (
-	"bufio"
-	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
+	"fmt"
 	"io"
 	"maps"
-	"os"
-	"slices"
-	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/sqlcmd"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/compile"
-	"github.com/runink/runink/pipeline/compile/graph"
-	"github.com/runink/runink/pipeline/sql"
-	"github.com/runink/runink/pipeline/sql/sqltext"
+	"github.com/runink/runink/pipeline/infer"
+	"github.com/runink/runink/pipeline/local"
 )
 
-type sqlFlags struct {
-	file, dir, out, format, herd     string
-	tables, params, secrets, outKeys []string
-	rows                             int
-	dsl                              bool
-}
-
 func newSQLCmd() *cobra.Command {
-	var f sqlFlags
-	c := &cobra.Command{
-		Use:   "sql [QUERY]",
-		Short: "Run SQL queries on this machine or on the cluster",
-		Long: `Run a query over files or other systems, and print its result as a table. With --herd, the query runs on the
-cluster. Without a query, start a prompt, or run the statements on standard input.
-
-A table's name refers to the file or directory with that name, such as orders.csv or orders/, or to a --table.
-Use read('PATH') for any other path, pattern or connector URI, as in read('sales/*.csv', delimiter => ';').
-
-Put EXPLAIN before a query to see its steps, or EXPLAIN ANALYZE to run it and see each step's row count.
-
-The query fails if a row cannot be read or computed. To keep such rows in a dead-letter file, turn the query into a
-pipeline with --dsl.`,
-		Example: `  runink sql "SELECT count(*) FROM sales"
-  runink sql "SELECT * FROM read('flights.jsonl') LIMIT 3" --format csv
-  runink sql 'SELECT ${n} * 2 AS twice' --param n=21
-  runink sql "EXPLAIN ANALYZE SELECT count(*) FROM sales"
-  runink sql "SELECT count(*) FROM sales" --dsl`,
-		Args: cobra.MaximumNArgs(1),
-		RunE: func(c *cobra.Command, args []string) error { return runSQL(c, args, f) },
-	}
+	c := sqlcmd.New(runQueryOnCluster)
 	addClientFlags(c)
-	fl := c.Flags()
-	fl.StringVarP(&f.file, "file", "f", "", "read the query from this file")
-	fl.StringVar(&f.dir, "dir", ".", "the directory that holds the tables")
-	fl.StringArrayVar(&f.tables, "table", nil, "define a table, as NAME=PATH or NAME=URI (repeatable)")
-	fl.StringArrayVarP(&f.params, "param", "p", nil, "the value of ${NAME}, as NAME=VALUE or NAME:TYPE=VALUE (repeatable)")
-	fl.StringArrayVar(&f.secrets, "secret", nil, "secret value for use on this machine, as PATH=@FILE (repeatable)")
-	fl.StringVar(&f.out, "out", "", "write the result to this file or URI, in any sink format")
-	fl.StringArrayVar(&f.outKeys, "out-key", nil, "a key of the sink, as KEY=VALUE, such as table=totals or secret=shop/writer (repeatable)")
-	fl.StringVar(&f.format, "format", "", "the format of the result, such as csv or jsonl; without --out, it is written to standard output")
-	fl.IntVarP(&f.rows, "rows", "n", 100, "the maximum number of rows in the printed table")
-	fl.StringVar(&f.herd, "herd", "", "run on the cluster, in this herd")
-	fl.BoolVar(&f.dsl, "dsl", false, "print the equivalent pipeline instead of running the query")
 	return c
 }
 
-const opSQL = "run query"
-
-// sqlSession holds what all statements of one `runink sql` share.
-type sqlSession struct {
-	flags   sqlFlags
-	workDir string
-	base    compile.Query     // has no text, tables or sink
-	tables  map[string]string // from --table
-	params  map[string]string
-	// stdin provides the rows for read('-'). It is nil if standard input carries the statements.
-	stdin *bufferedStdin
-}
-
-func runSQL(c *cobra.Command, args []string, f sqlFlags) error {
-	s, err := newSQLSession(c, f)
+// runQueryOnCluster implements sqlcmd.Cluster.
+func runQueryOnCluster(c *cobra.Command, q *sqlcmd.ClusterQuery) error {
+	ctx, p := c.Context(), q.Plan
+	paths, err := local.Paths(p, q.Dir, q.Params, nil) // The download must not overwrite an input.
 	if err != nil {
 		return err
 	}
-	if len(args) > 0 || f.file != "" {
-		s.stdin = &bufferedStdin{in: c.InOrStdin()}
-	}
-	tty, isFile := c.InOrStdin().(*os.File)
-	interactive, single := isFile && term.IsTerminal(int(tty.Fd())), f.out != "" || f.dsl
-	switch {
-	case len(args) > 0 && f.file != "":
-		return missingQueryError()
-	case len(args) > 0:
-		return s.execute(c, "query", args[0])
-	case f.file != "":
-		in, err := os.Open(f.file)
-		if err != nil {
-			return errs.E(errs.Invalid, opSQL, "%w", err).WithField("--file").WithHint("specify a file that contains one query")
-		}
-		defer in.Close()
-		return s.executeFrom(c, f.file, in)
-	case interactive && single:
-		return missingQueryError()
-	case interactive:
-		return s.prompt(c, tty)
-	case single:
-		return s.executeFrom(c, "stdin", c.InOrStdin())
-	}
-	return s.executeScript(c)
-}
-
-func missingQueryError() error {
-	return errs.E(errs.Invalid, opSQL, "specify either a query or --file").WithHint(`for example: runink sql "SELECT count(*) FROM read('sales.csv')"`)
-}
-
-func newSQLSession(c *cobra.Command, f sqlFlags) (*sqlSession, error) {
-	switch {
-	case f.rows < 0:
-		return nil, errs.E(errs.Invalid, opSQL, "invalid row count %d", f.rows).WithField("--rows").WithHint("specify 0 or more")
-	case f.herd == "" && (c.Flags().Changed("context") || c.Flags().Changed("address")):
-		return nil, badUsage(c, "--context and --address require --herd")
-	case len(f.outKeys) > 0 && f.out == "" && f.format == "":
-		return nil, badUsage(c, "--out-key requires --out or --format")
-	}
-	s := &sqlSession{flags: f, params: map[string]string{}, base: compile.Query{Decimals: map[string]string{}}}
-	var dirErr, tablesErr, keysErr, secretsErr error
-	s.workDir, dirErr = os.Getwd()
-	s.tables, tablesErr = parsePairs("--table", f.tables)
-	s.base.SinkKeys, keysErr = parsePairs("--out-key", f.outKeys)
-	s.base.Secrets, secretsErr = secretFlags(f.secrets)
-	for key := range s.base.SinkKeys {
-		if !graph.IsIdent(key) {
-			return nil, badUsage(c, "--out-key: invalid key %q", key)
-		}
-	}
-	return s, cmp.Or(errs.Wrap(opSQL, dirErr), tablesErr, keysErr, secretsErr, s.parseParams())
-}
-
-func (s *sqlSession) parseParams() error {
-	pairs, err := parsePairs("--param", s.flags.params)
+	api, err := dialAPI(c)
 	if err != nil {
 		return err
 	}
-	for _, key := range slices.Sorted(maps.Keys(pairs)) {
-		name, typ, _ := strings.Cut(key, ":")
-		p := plan.Param{Name: name, Type: cmp.Or(typ, paramTypeOf(name, pairs[key])), Default: pairs[key]}
-		if _, repeated := s.params[name]; repeated || !graph.IsIdent(name) {
-			return errs.E(errs.Invalid, opSQL, "the name %q is invalid or specified twice", name).WithField("--param").WithHint("use letters, digits and _, and do not start with a digit")
-		}
-		if err := oneOf("--param "+name, p.Type, rule.ParamTypes...); err != nil {
+	defer api.Close()
+	run, err := submitQuery(c, api, q)
+	sink := p.Find(compile.QuerySink)
+	if err != nil || sink.Connector != nil {
+		return err
+	}
+	out, err := outputOf(run, sink.Name)
+	if err != nil {
+		return err
+	}
+	fetch := func(w io.Writer) error { return fetchOutput(ctx, api, run, out, noteMasks(c), w) }
+	q.Counts = map[string]sqlcmd.Count{}
+	for name, n := range run.Counts {
+		q.Counts[name] = sqlcmd.Count{Rows: n.GetOut(), BusyMicros: n.GetBusyMicros()}
+	}
+	switch {
+	case q.Preview && q.MaxRows == 0:
+		q.Table = &infer.Table{Fields: p.Schemas[sink.In[0]].Fields, Sampled: int(run.Counts[sink.Name].GetIn())}
+		return nil
+	case q.Preview:
+		return readFetched(fetch, func(in io.Reader) (err error) {
+			q.Table, err = infer.Read(in, sink.Format, plan.ReadOptions{}, q.MaxRows)
 			return err
-		}
-		if typ == "" && p.Type == "float" && !strings.ContainsAny(p.Default, "eE") { // The same literal is exact.
-			s.base.Decimals[name] = p.Default
-		}
-		s.base.Params, s.params[name] = append(s.base.Params, p), p.Default
+		})
+	case q.Out == "", q.Out == "-":
+		return fetch(c.OutOrStdout())
+	case len(sink.Files) > 0:
+		return fetchFiles(c, api, run, out, local.BaseDir(sink, q.Dir))
 	}
-	s.params, err = resolveParams(&plan.Plan{Params: s.base.Params}, s.params)
-	return err
+	return fetchTo(c, paths[sink.Name], fetch)
 }
 
-// paramTypeOf returns the type of a parameter that declares none. JSON's syntax decides, so that 007 and +1 are text.
-func paramTypeOf(name, value string) string {
-	if name == plan.RunStarted {
-		return "time"
+// submitQuery returns the run once it has succeeded. An interrupt cancels the run.
+func submitQuery(c *cobra.Command, api *apiclient.Client, q *sqlcmd.ClusterQuery) (*v1.Run, error) {
+	ctx := c.Context()
+	open := func() (*bundleFile, error) {
+		return temporaryBundle(func(out string) (*builtBundle, error) {
+			return writeBundle(ctx, q.Plan, q.Dir, out, nil)
+		})
 	}
-	for _, typ := range []string{"int", "float", "bool"} {
-		if _, err := rule.Param(typ, value); err == nil && json.Valid([]byte(value)) {
-			return typ
-		}
-	}
-	return "string"
-}
-
-// newQuery returns a query without text. It lists the directory each time, because files can appear during a session.
-func (s *sqlSession) newQuery() (*compile.Query, error) {
-	q := s.base
-	if err := q.FindTables(s.flags.dir, s.tables); err != nil {
-		return nil, errs.E(errs.Invalid, opSQL, "%w", err).WithField("--dir").WithHint("specify a directory with data files")
-	}
-	return &q, nil
-}
-
-func (s *sqlSession) executeFrom(c *cobra.Command, name string, in io.Reader) error {
-	text, err := io.ReadAll(io.LimitReader(interruptible{c.Context(), in}, sql.MaxBytes+1))
-	if err != nil {
-		return errs.Wrap(opSQL, err)
-	}
-	return s.execute(c, name, string(text))
-}
-
-// executeScript runs each statement on standard input as soon as it is complete, until one fails.
-func (s *sqlSession) executeScript(c *cobra.Command) error {
-	statements := bufio.NewScanner(interruptible{c.Context(), c.InOrStdin()})
-	statements.Buffer(nil, sql.MaxBytes)
-	statements.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		if text, _, found := sqltext.Cut(string(data)); found || atEOF && text != "" {
-			return len(text), data[:len(text)], nil
-		}
-		return 0, nil, nil
+	req, err := prepareBundle(c, api, q.Dir, open, runFlags{herd: q.Herd}, func(_ *plan.Plan, params, _ map[string]string) error {
+		maps.Copy(params, q.Params)
+		return nil
 	})
-	text, empty := "", true
-	for statements.Scan() && statements.Err() == nil { // After a read error, the statement may be incomplete.
-		if text = sqltext.Padding(text) + statements.Text(); sqltext.IsEmpty(text) {
-			continue
-		}
-		if err := s.execute(c, "stdin", text); err != nil {
-			return err
-		}
-		empty = false
+	if err != nil {
+		return nil, err
 	}
-	switch err := statements.Err(); {
-	case errors.Is(err, bufio.ErrTooLong):
-		return errs.E(errs.Invalid, opSQL, "a statement is longer than %d bytes", sql.MaxBytes).WithHint("end each statement with a semicolon")
-	case err == nil && empty:
-		return missingQueryError()
-	default:
-		return errs.Wrap(opSQL, err)
+	run, err := submitRun(c, api, req)
+	if err != nil {
+		return nil, err
 	}
-}
-
-// withContext returns a copy of c for work that can be cancelled without ending the command.
-func withContext(ctx context.Context, c *cobra.Command) *cobra.Command {
-	scoped := *c
-	scoped.SetContext(ctx)
-	return &scoped
+	fmt.Fprintln(c.ErrOrStderr(), "run", run.Id)
+	shown := ""
+	last, err := followRun(ctx, api, run.Id, func(now *v1.Run) error {
+		if now.Reason != "" && now.Reason != shown && !finalState(now.State) {
+			shown = now.Reason
+			fmt.Fprintf(c.ErrOrStderr(), "%s: %s\n", now.State, now.Reason)
+		}
+		return nil
+	})
+	if err != nil && ctx.Err() != nil {
+		const cancelTimeout = 10 * time.Second
+		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+		defer cancel()
+		if last, err = v1.NewRunServiceClient(api).Cancel(cleanup, &v1.CancelRunRequest{Id: run.Id}); err != nil {
+			return nil, errs.E(errs.KindOf(err), "cancel run "+run.Id, "%w", err).WithHint("runink stop %s", run.Id)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return last, runError(last)
 }

@@ -75,8 +75,9 @@ func TestSQLPrompt(t *testing.T) {
 	press("from sal\t where pric\t > 0;\r", "1234", "sql> ")
 	press("select 'unfinished\r\x03", "...> ", "sql> ")
 	press("select nothing_here from sales;\r", "E220", "sql> ")
+	const maxTypedLine = 4096
 	for _, rest := range []string{"+12345\r;\r", "+1;\r", "+ (\rselect 5;\r"} { // The history below shows that nothing ran.
-		press("select 0"+strings.Repeat(" ", maxTypedLine-10)+rest+"\x03help\r", "will not run", "Input is ignored", promptHelp)
+		press("select 0"+strings.Repeat(" ", maxTypedLine-10)+rest+"\x03help\r", "will not run", "Input is ignored", "Ctrl-D exits.")
 	}
 	const slow = "select max(a.n + b.n + c.n + d.n) from ones a, ones b, ones c, ones d;"
 	press(slow + "\r")

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
@@ -114,7 +115,7 @@ func releaseStream(c *cobra.Command, api *apiclient.Client, herd, name string) e
 		}
 	}
 	if warning != "" {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: %s; if the pipeline has a replication slot, drop it manually, or the database server will keep retaining its log (see docs/connectors/cdc.md)\n", appendEscaped(nil, []byte(warning), ""))
+		fmt.Fprintf(c.ErrOrStderr(), "warning: %s; if the pipeline has a replication slot, drop it manually, or the database server will keep retaining its log (see docs/connectors/cdc.md)\n", clibase.AppendEscaped(nil, []byte(warning), ""))
 	}
 	return nil
 }
@@ -152,7 +153,7 @@ func printStream(w io.Writer, s *v1.StreamStatus) {
 	}
 	fmt.Fprintf(w, "\n%s\n", streamSummary(s))
 	for _, f := range s.Findings {
-		fmt.Fprintf(w, "  %s\n", appendEscaped(nil, []byte(f), ""))
+		fmt.Fprintf(w, "  %s\n", clibase.AppendEscaped(nil, []byte(f), ""))
 	}
 	fmt.Fprintln(w)
 	row(w, "SOURCE", "LAG", "SPLITS", "SLOWEST", "ITS TIME")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/formats"
@@ -74,7 +75,7 @@ func (f *synthFlags) run(c *cobra.Command, arg string) error {
 	if err != nil {
 		return err
 	}
-	if def.Columns != nil && isTerminal(c.OutOrStdout()) {
+	if def.Columns != nil && clibase.IsTerminal(c.OutOrStdout()) {
 		return badUsage(c, "%s is a binary format: redirect the output to a file with >, or use --format jsonl", def.Name)
 	}
 	// Generate the invalid rows first, so that nothing is written if a --break is invalid.

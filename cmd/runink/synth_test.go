@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/tools/testenv"
 )
@@ -155,7 +156,7 @@ func TestSynthCommand(t *testing.T) {
 		{"two.dsl", "--source must be one of: a, b", exitUsage},
 		{"c.yaml --format xls", "supported formats: csv", exitUsage},
 		{"c.yaml --rows -1", "must not be negative", exitUsage},
-		{"book.dsl", "writing xlsx files is not supported", exitCode(errs.E(errs.Unimplemented, "", ""))},
+		{"book.dsl", "writing xlsx files is not supported", clibase.ExitCode(errs.E(errs.Unimplemented, "", ""))},
 		{"rows.csv", "is not a FILE.dsl", exitUsage},
 	} {
 		out, stderr, status := runink(t, "", append([]string{"synth"}, strings.Fields(tt.args)...)...)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/overview"
@@ -39,7 +40,7 @@ printed only once if the output is piped, with --once, or with -o json or yaml.`
 		ValidArgs: topSections(),
 		Args: func(c *cobra.Command, args []string) error {
 			for _, name := range args {
-				if err := oneOf("SECTION", name, topSections()...); err != nil {
+				if err := clibase.OneOf("SECTION", name, topSections()...); err != nil {
 					return err
 				}
 			}
@@ -60,7 +61,7 @@ printed only once if the output is piped, with --once, or with -o json or yaml.`
 			if err != nil {
 				return err
 			}
-			if once || !isTerminal(c.OutOrStdout()) || c.Flag("output").Value.String() != "table" {
+			if once || !clibase.IsTerminal(c.OutOrStdout()) || c.Flag("output").Value.String() != "table" {
 				return emitJSON(c, view.data, func(w io.Writer) { view.print(w, 0) })
 			}
 			return t.refresh(c.Context(), c.OutOrStdout(), view, interval)

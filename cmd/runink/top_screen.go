@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/overview"
 )
@@ -27,8 +28,8 @@ func (t *top) refresh(ctx context.Context, w io.Writer, view *topView, interval 
 	resized := make(chan os.Signal, 1)
 	signal.Notify(resized, unix.SIGWINCH)
 	defer signal.Stop(resized)
-	writeControl(w, "\x1b[?1049h\x1b[?7l") // switch to the alternate screen and disable line wrap
-	defer writeControl(w, "\x1b[?7h\x1b[?1049l")
+	clibase.WriteControl(w, "\x1b[?1049h\x1b[?7l") // switch to the alternate screen and disable line wrap
+	defer clibase.WriteControl(w, "\x1b[?7h\x1b[?1049l")
 	status := "Press Ctrl-C to quit."
 	for {
 		width, height := windowSize(w)
@@ -38,13 +39,13 @@ func (t *top) refresh(ctx context.Context, w io.Writer, view *topView, interval 
 		}
 		lines = append(lines, "As of "+view.at.Format(time.TimeOnly)+". "+status)
 		for i, line := range lines {
-			text := []rune(string(appendEscaped(nil, []byte(line), "")))
+			text := []rune(string(clibase.AppendEscaped(nil, []byte(line), "")))
 			if len(text) > width {
 				text = append(text[:width-1], '…')
 			}
 			lines[i] = "\x1b[K" + string(text)
 		}
-		writeControl(w, "\x1b[H%s\x1b[J", strings.Join(lines, "\n"))
+		clibase.WriteControl(w, "\x1b[H%s\x1b[J", strings.Join(lines, "\n"))
 		select {
 		case <-ctx.Done():
 			return nil
@@ -70,7 +71,7 @@ func (t *top) refresh(ctx context.Context, w io.Writer, view *topView, interval 
 
 // windowSize returns the terminal's size, or 80 by 24 if the terminal does not report one, as on a serial line.
 func windowSize(w io.Writer) (width, height int) {
-	if f, ok := rawWriter(w).(*os.File); ok {
+	if f, ok := clibase.RawWriter(w).(*os.File); ok {
 		if s, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil && s.Col > 0 && s.Row > 1 {
 			return int(s.Col), int(s.Row)
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
@@ -36,7 +37,7 @@ const (
 )
 
 func newUploader(api *apiclient.Client, herd string, out io.Writer) *uploader {
-	return &uploader{api: api, herd: herd, out: out, interactive: isTerminal(out)}
+	return &uploader{api: api, herd: herd, out: out, interactive: clibase.IsTerminal(out)}
 }
 
 // file uploads one file and returns its digest and size. It skips a blob that is already stored.
@@ -149,12 +150,12 @@ func (p *progress) update(n int64) {
 		return
 	}
 	p.lastShown = now
-	writeControl(p.u.out, "\r\x1b[K")
+	clibase.WriteControl(p.u.out, "\r\x1b[K")
 	fmt.Fprintf(p.u.out, "uploading %s: %s of %s, %d %%", p.label, units.Size(n), units.Size(p.size), 100*n/max(1, p.size))
 }
 
 func (p *progress) end() {
 	if !p.lastShown.IsZero() {
-		writeControl(p.u.out, "\r\x1b[K")
+		clibase.WriteControl(p.u.out, "\r\x1b[K")
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/overview"
@@ -49,7 +50,7 @@ func watchRun(c *cobra.Command, api *apiclient.Client, id string) error {
 	switch {
 	case form != "table":
 		show = func(r *v1.Run) error { return emit(c, r, nil) }
-	case isTerminal(c.OutOrStdout()):
+	case clibase.IsTerminal(c.OutOrStdout()):
 		show = (&runScreen{w: c.OutOrStdout()}).show
 	}
 	last, err := followRun(c.Context(), api, id, show)
@@ -115,7 +116,7 @@ func (s *runScreen) show(r *v1.Run) error {
 		return err
 	}
 	if s.lines > 0 {
-		writeControl(s.w, "\x1b[%dA\x1b[J", s.lines)
+		clibase.WriteControl(s.w, "\x1b[%dA\x1b[J", s.lines)
 	}
 	s.lines = bytes.Count(b.Bytes(), []byte("\n"))
 	_, err := b.WriteTo(s.w)
@@ -143,7 +144,7 @@ func abridge(r *v1.Run) *v1.Run {
 
 // stageLine describes a stage's progress in steps of a tenth, so that the line rarely changes.
 func stageLine(s *v1.Stage) string {
-	line := fmt.Sprintf("  stage %d (%s): ", s.Number, appendEscaped(nil, []byte(s.Name), ""))
+	line := fmt.Sprintf("  stage %d (%s): ", s.Number, clibase.AppendEscaped(nil, []byte(s.Name), ""))
 	if tasks := plural(int(s.Tasks), "task"); s.EndMillis > 0 {
 		line += tasks + " done, " + overview.StageTime(s)
 	} else {
@@ -169,7 +170,7 @@ func (s *runChangePrinter) show(r *v1.Run) error {
 	order := []string{""}
 	if r.Scaling.GetMemory() > 0 { // Keys that contain a slash are not the name of a slice.
 		size := &v1.RunScaling{InputBytes: r.Scaling.InputBytes, Memory: r.Scaling.Memory, SingleReason: r.Scaling.SingleReason}
-		lines["/size"], order = "  "+string(appendEscaped(nil, []byte(overview.Scaling(size)), "")), append(order, "/size")
+		lines["/size"], order = "  "+string(clibase.AppendEscaped(nil, []byte(overview.Scaling(size)), "")), append(order, "/size")
 	}
 	for _, reg := range r.Regions {
 		for _, sl := range reg.Slices {

@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -50,6 +51,9 @@ func Find(scheme string) (string, error) {
 // findBinary returns the path of the named binary.
 func findBinary(name string) (string, error) {
 	if self, err := os.Executable(); err == nil {
+		if prefix, ok := strings.CutSuffix(self, "/lib/runink/runink-sql"); ok { // It must find the same connectors as runink.
+			self = prefix + "/bin/runink"
+		}
 		for _, dir := range []string{filepath.Dir(self), filepath.Join(filepath.Dir(self), "..", "lib", "runink")} {
 			if path, err := exec.LookPath(filepath.Join(dir, name)); err == nil {
 				return path, nil

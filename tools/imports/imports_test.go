@@ -71,6 +71,9 @@ var matrix = []rule{
 	{"controlplane/apiserver", []string{"api", "internal", "controlplane"}},
 	{"init/devnode", []string{"sdk", "internal", "slice"}},
 	{"init", []string{"internal"}},
+	{"cmd/runink/clibase", []string{"internal", "pipeline"}},
+	{"cmd/runink/sqlcmd", []string{"internal", "pipeline", "cmd/runink/clibase"}},
+	{"cmd/runink/sqlexec", nil},
 	{"cmd", []string{"api", "sdk", "internal", "pipeline", "netpol", "slice", "agent", "controlplane", "init", "image"}},
 	{"image", []string{"api", "internal"}},
 	{"qemu", []string{"api", "internal"}},
@@ -209,6 +212,24 @@ func TestSbatchLinksNoAPI(t *testing.T) {
 		if p.ImportPath == "net/http" || strings.HasPrefix(p.ImportPath, "google.golang.org/") {
 			t.Errorf("runink-sbatch links %s", p.ImportPath)
 		}
+	}
+}
+
+// Initializing these packages would take longer than a small query.
+func TestSQLLinksNoClusterCode(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	slow := []string{module + "api", module + "agent", module + "controlplane", "google.golang.org/grpc", "github.com/prometheus"}
+	for _, p := range list(t, filepath.Join("..", ".."), "-deps", "./cmd/runink-sql") {
+		if anyBelow(p.ImportPath, slow) {
+			t.Errorf("runink-sql links %s", p.ImportPath)
+		}
+	}
+}
+
+// Any further import would let more of runink's packages initialize before sqlexec.
+func TestSQLExecInitializesEarly(t *testing.T) {
+	if got := list(t, filepath.Join("..", ".."), "./cmd/runink/sqlexec")[0].Imports; !slices.Equal(got, []string{"os", "syscall"}) {
+		t.Errorf("sqlexec imports %q, want only os and syscall", got)
 	}
 }
 

@@ -23,7 +23,7 @@ mkdir -p "$out" "$root"/{DEBIAN,usr/bin,usr/lib/runink} \
 # Unlike the binaries from `make build`, these embed the version of the tag or commit.
 compile() { go build -tags=grpcnotrace -trimpath -gcflags=all=-dwarf=false -buildvcs=true -ldflags '-s -w -buildid=' -o "$@"; }
 GOARCH=$arch compile "$root/usr/bin/" ./cmd/runink
-GOARCH=$arch compile "$root/usr/lib/runink/" ./cmd/runink-engine ./cmd/runink-engine-net ./cmd/runink-job ./cmd/runink-sbatch ./cmd/runink-connect-*
+GOARCH=$arch compile "$root/usr/lib/runink/" ./cmd/runink-engine ./cmd/runink-engine-net ./cmd/runink-job ./cmd/runink-sbatch ./cmd/runink-sql ./cmd/runink-connect-*
 # Keep these names out of /usr/bin, so that Slurm can be installed alongside.
 tools/packages/slurm-links.sh "$root/usr/lib/runink/slurm" ..
 

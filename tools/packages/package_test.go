@@ -87,6 +87,7 @@ func TestPackages(t *testing.T) {
 				{"cat out/sales.jsonl", `"price":2.25`},
 				{"cp -r " + method.tree + "/share/doc/runink/examples/flights .; runink run --local flights/states.dsl", "mean_delay"},
 				{"! type sbatch && " + method.tree + "/lib/runink/slurm/scontrol show hostlist n1,n2", "n[1-2]"},
+				{method.tree + "/lib/runink/runink-sql 'SELECT 700 + 77'", "777"},
 				{"runink join --print-units", method.tree + "/lib/runink/runink-engine"},
 				{". " + method.tree + "/share/bash-completion/completions/runink; complete -p runink", "runink"},
 				{docCommands(t, "Completions")[0] + "; complete -p runink", "runink"},

@@ -21,7 +21,7 @@ func ProgramNames() []string { return []string{"runink-engine", "runink-engine-n
 // archive they come after ProgramNames, so an agent of release 0.2 ignores them.
 func OptionalNames() []string {
 	return []string{
-		"runink-node", "runink-job", "runink-sbatch",
+		"runink-node", "runink-job", "runink-sbatch", "runink-sql",
 		"runink-connect-http", "runink-connect-kafka", "runink-connect-mysql", "runink-connect-nats",
 		"runink-connect-postgres", "runink-connect-s3", "runink-connect-smb",
 	}

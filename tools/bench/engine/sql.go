@@ -27,6 +27,9 @@ func SQL(ctx context.Context, b *measure.Bench) error {
 	if err != nil {
 		return err
 	}
+	if _, err := os.Stat(filepath.Join(b.Root, "bin", "runink-sql")); err != nil {
+		return fmt.Errorf("`runink sql` would start more slowly than in a release; run `make build`: %w", err)
+	}
 	var runErr error
 	for _, file := range chosen[startup] {
 		name := startup.name + "/" + queryName(file)

@@ -1,10 +1,9 @@
-package main
+package clibase
 
 import (
 	"bytes"
 	"testing"
-
-	v1 "github.com/runink/runink/api/runink/v1"
+	"time"
 )
 
 func TestTerminalEscapesControlCharacters(t *testing.T) {
@@ -49,10 +48,10 @@ func TestLogLines(t *testing.T) {
 		{"a link", "\x1b]8;;http://x\x1b\\here\n", `\x1b]8;;http://x\x1b\here` + "\n"},
 	} {
 		var terminal, piped bytes.Buffer
-		if err := writeLog(&terminalWriter{w: &terminal}, []byte(c.line)); err != nil {
+		if err := WriteLog(&terminalWriter{w: &terminal}, []byte(c.line)); err != nil {
 			t.Fatal(err)
 		}
-		if err := writeLog(&piped, []byte(c.line)); err != nil {
+		if err := WriteLog(&piped, []byte(c.line)); err != nil {
 			t.Fatal(err)
 		}
 		if terminal.String() != c.shown {
@@ -67,8 +66,8 @@ func TestLogLines(t *testing.T) {
 // Line breaks and tabs in a name do not create extra rows or columns.
 func TestRowEscapesSeparators(t *testing.T) {
 	var b bytes.Buffer
-	row(&b, "r1", "a\nr2\tfailed\xff", v1.Consistency_CONSISTENCY_STALE, "")
-	if want := "r1\ta\\nr2\\tfailed\\xff\tCONSISTENCY_STALE\t-\n"; b.String() != want {
+	Row(&b, "r1", "a\nr2\tfailed\xff", time.March, "")
+	if want := "r1\ta\\nr2\\tfailed\\xff\tMarch\t-\n"; b.String() != want {
 		t.Errorf("got %q, want %q", b.String(), want)
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package clibase
 
 import (
 	"bytes"
@@ -26,22 +26,26 @@ type terminalWriter struct {
 	pending []byte // incomplete character held back from the previous write
 }
 
-// safeWriter wraps f in a terminalWriter if f is a terminal, and otherwise returns f.
-func safeWriter(f *os.File) io.Writer {
+// Escaping returns a writer that escapes control characters for w, which leads to a terminal.
+func Escaping(w io.Writer) io.Writer { return &terminalWriter{w: w} }
+
+// SafeWriter wraps f in a terminalWriter if f is a terminal, and otherwise returns f.
+func SafeWriter(f *os.File) io.Writer {
 	if isatty.IsTerminal(f.Fd()) {
-		return &terminalWriter{w: f}
+		return Escaping(f)
 	}
 	return f
 }
 
-func isTerminal(w io.Writer) bool {
+// IsTerminal reports whether w escapes its output for a terminal.
+func IsTerminal(w io.Writer) bool {
 	_, ok := w.(*terminalWriter)
 	return ok
 }
 
-// rawWriter returns the writer underneath a terminalWriter. It is for output that must not be escaped, such as that
+// RawWriter returns the writer underneath a terminalWriter. It is for output that must not be escaped, such as that
 // of the user's own program.
-func rawWriter(w io.Writer) io.Writer {
+func RawWriter(w io.Writer) io.Writer {
 	if t, ok := w.(*terminalWriter); ok {
 		return t.w
 	}
@@ -61,22 +65,22 @@ func (t *terminalWriter) Write(p []byte) (int, error) {
 		}
 	}
 	t.pending = bytes.Clone(text[end:])
-	if _, err := t.w.Write(appendEscaped(nil, text[:end], "\n\t")); err != nil {
+	if _, err := t.w.Write(AppendEscaped(nil, text[:end], "\n\t")); err != nil {
 		return 0, err
 	}
 	return len(p), nil
 }
 
-// writeControl writes the CLI's own control sequences without escaping them. w must be a terminal.
-func writeControl(w io.Writer, format string, args ...any) {
-	fmt.Fprintf(rawWriter(w), format, args...)
+// WriteControl writes the CLI's own control sequences without escaping them. w must be a terminal.
+func WriteControl(w io.Writer, format string, args ...any) {
+	fmt.Fprintf(RawWriter(w), format, args...)
 }
 
-// writeLog writes one log line. On a terminal, it preserves the line's colours and resets them at the end of the
+// WriteLog writes one log line. On a terminal, it preserves the line's colours and resets them at the end of the
 // line.
-func writeLog(w io.Writer, line []byte) error {
-	if isTerminal(w) {
-		w, line = rawWriter(w), colouredLine(line)
+func WriteLog(w io.Writer, line []byte) error {
+	if IsTerminal(w) {
+		w, line = RawWriter(w), colouredLine(line)
 	}
 	_, err := w.Write(line)
 	return err
@@ -89,10 +93,10 @@ func colouredLine(line []byte) (out []byte) {
 		if n == 0 {
 			break
 		}
-		out = append(appendEscaped(out, line[:at], "\n\t"), line[at:at+n]...)
+		out = append(AppendEscaped(out, line[:at], "\n\t"), line[at:at+n]...)
 		line, coloured = line[at+n:], true
 	}
-	out = appendEscaped(out, line, "\n\t")
+	out = AppendEscaped(out, line, "\n\t")
 	if coloured {
 		out = append(bytes.TrimSuffix(out, []byte{'\n'}), "\x1b[0m\n"...)
 	}
@@ -116,16 +120,16 @@ func findSGR(text []byte) (at, n int) {
 	}
 }
 
-// appendEscaped appends text to dst, escaping in Go syntax the characters that a terminal would interpret, except
+// AppendEscaped appends text to dst, escaping in Go syntax the characters that a terminal would interpret, except
 // those in keep. If keep contains "\n", "\r\n" becomes "\n".
-func appendEscaped(dst, text []byte, keep string) []byte {
+func AppendEscaped(dst, text []byte, keep string) []byte {
 	for len(text) > 0 {
 		r, n := utf8.DecodeRune(text)
 		switch {
 		case r == utf8.RuneError && n == 1:
 			dst = fmt.Appendf(dst, `\x%02x`, text[0])
 		case r == '\r' && bytes.HasPrefix(text, []byte("\r\n")) && strings.Contains(keep, "\n"):
-		case !isTerminalControl(r) || strings.ContainsRune(keep, r):
+		case !IsTerminalControl(r) || strings.ContainsRune(keep, r):
 			dst = append(dst, text[:n]...)
 		default:
 			quoted := fmt.Sprintf("%+q", r)
@@ -136,9 +140,9 @@ func appendEscaped(dst, text []byte, keep string) []byte {
 	return dst
 }
 
-// isTerminalControl reports whether a terminal interprets r instead of displaying it. This covers control characters
+// IsTerminalControl reports whether a terminal interprets r instead of displaying it. This covers control characters
 // and the characters that reorder text (Unicode Bidi_Control), except for the directional marks, which right-to-left
 // scripts need.
-func isTerminalControl(r rune) bool {
+func IsTerminalControl(r rune) bool {
 	return unicode.IsControl(r) || r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069
 }

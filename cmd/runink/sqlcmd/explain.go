@@ -1,4 +1,4 @@
-package main
+package sqlcmd
 
 import (
 	"fmt"
@@ -6,14 +6,17 @@ import (
 	"slices"
 	"strings"
 
-	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 )
 
+// Count is the output and the working time of a step, for EXPLAIN ANALYZE.
+type Count struct{ Rows, BusyMicros int64 }
+
 // printQueryPlan prints the steps of a query as a tree, with each step's inputs below it. counts is nil if the query
 // has not run. The inputs of a step that has several readers are printed only once.
-func printQueryPlan(w io.Writer, r *compile.Result, counts map[string]*v1.BlockCount) {
+func printQueryPlan(w io.Writer, r *compile.Result, counts map[string]Count) {
 	p := r.Plans[0]
 	inputs, seen := map[string][]string{}, map[string]bool{}
 	for _, e := range slices.SortedStableFunc(slices.Values(p.Edges), func(a, b plan.Edge) int { return a.Input - b.Input }) {
@@ -21,9 +24,9 @@ func printQueryPlan(w io.Writer, r *compile.Result, counts map[string]*v1.BlockC
 	}
 	line := func(name, estimate, rows, busy, step any) {
 		if counts == nil {
-			row(w, name, estimate, step)
+			clibase.Row(w, name, estimate, step)
 		} else {
-			row(w, name, estimate, rows, busy, step)
+			clibase.Row(w, name, estimate, rows, busy, step)
 		}
 	}
 	var visit func(name, prefix, childPrefix string)
@@ -36,7 +39,7 @@ func printQueryPlan(w io.Writer, r *compile.Result, counts map[string]*v1.BlockC
 			step, children = step+" (as above)", nil
 		}
 		seen[name] = true
-		line(name, estimate, counts[name].GetOut(), fmt.Sprintf("%.1fms", float64(counts[name].GetBusyMicros())/1000), prefix+step)
+		line(name, estimate, counts[name].Rows, fmt.Sprintf("%.1fms", float64(counts[name].BusyMicros)/1000), prefix+step)
 		for i, child := range children {
 			if i < len(children)-1 {
 				visit(child, childPrefix+"├─ ", childPrefix+"│  ")

@@ -1,4 +1,4 @@
-package main
+package clibase
 
 import (
 	"context"
@@ -12,19 +12,19 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// bufferedStdin lets the compiler sample the start of standard input while the run still reads all of it.
-type bufferedStdin struct {
-	in     io.Reader
-	inputs map[string]string // source files from --input
-	buffer *os.File          // temporary copy of what has been read from in; nil until the first read
+// BufferedStdin lets the compiler sample the start of standard input while the run still reads all of it.
+type BufferedStdin struct {
+	In     io.Reader
+	Inputs map[string]string // source files from --input
+	buffer *os.File          // temporary copy of what has been read from In; nil until the first read
 }
 
-// open implements compile.Stdin.
-func (k *bufferedStdin) open(source string) (io.ReadCloser, error) {
-	if file, ok := k.inputs[source]; ok && file != "-" {
+// Open implements compile.Stdin.
+func (k *BufferedStdin) Open(source string) (io.ReadCloser, error) {
+	if file, ok := k.Inputs[source]; ok && file != "-" {
 		return os.Open(file)
 	}
-	if f, ok := k.in.(*os.File); ok {
+	if f, ok := k.In.(*os.File); ok {
 		if isatty.IsTerminal(f.Fd()) {
 			return nil, errs.E(errs.Invalid, "", "standard input is a terminal").WithHint("pipe rows to the command, redirect with < FILE, or write a contract")
 		}
@@ -42,18 +42,18 @@ func (k *bufferedStdin) open(source string) (io.ReadCloser, error) {
 		}
 	}
 	sampled, err := k.buffered()
-	return io.NopCloser(io.MultiReader(sampled, io.TeeReader(k.in, k.buffer))), err
+	return io.NopCloser(io.MultiReader(sampled, io.TeeReader(k.In, k.buffer))), err
 }
 
-func (k *bufferedStdin) buffered() (io.Reader, error) {
+func (k *BufferedStdin) buffered() (io.Reader, error) {
 	size, err := k.buffer.Seek(0, io.SeekCurrent)
 	return io.NewSectionReader(k.buffer, 0, size), err
 }
 
-// rewind replaces standard input with a pipe that delivers the sampled bytes followed by the rest of the input. If
+// Rewind replaces standard input with a pipe that delivers the sampled bytes followed by the rest of the input. If
 // reading the input fails, the returned context is cancelled before the pipe is closed, so that a run never mistakes
 // partial input for the complete input.
-func (k *bufferedStdin) rewind(ctx context.Context) (context.Context, error) {
+func (k *BufferedStdin) Rewind(ctx context.Context) (context.Context, error) {
 	const op = "read standard input"
 	if k.buffer == nil {
 		return ctx, nil
@@ -62,7 +62,7 @@ func (k *bufferedStdin) rewind(ctx context.Context) (context.Context, error) {
 	if err != nil {
 		return nil, errs.Wrap(op, err)
 	}
-	unread := k.in
+	unread := k.In
 	if unread == os.Stdin {
 		fd, err := unix.FcntlInt(uintptr(unix.Stdin), unix.F_DUPFD_CLOEXEC, 0)
 		if err != nil {
@@ -88,29 +88,4 @@ func (k *bufferedStdin) rewind(ctx context.Context) (context.Context, error) {
 		}
 	}()
 	return ctx, nil
-}
-
-// interruptible is a reader that fails as soon as ctx is done.
-type interruptible struct {
-	ctx context.Context
-	in  io.Reader
-}
-
-// Read implements io.Reader.
-func (r interruptible) Read(p []byte) (int, error) {
-	if err := r.ctx.Err(); err != nil {
-		return 0, err
-	}
-	data, done := make([]byte, len(p)), make(chan error, 1)
-	go func() { // If ctx ends first, the goroutine ends with the process.
-		n, err := r.in.Read(data)
-		data = data[:n]
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return copy(p, data), err
-	case <-r.ctx.Done():
-		return 0, r.ctx.Err()
-	}
 }

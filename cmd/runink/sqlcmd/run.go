@@ -1,4 +1,4 @@
-package main
+package sqlcmd
 
 import (
 	"bytes"
@@ -13,12 +13,10 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
@@ -40,7 +38,7 @@ type queryRun struct {
 	maxRows int
 
 	table  *infer.Table
-	counts map[string]*v1.BlockCount
+	counts map[string]Count
 }
 
 // execute runs one statement, and prints its result. name names the text in messages.
@@ -52,7 +50,7 @@ func (s *sqlSession) execute(c *cobra.Command, name, statement string) error {
 	text, explain, analyze := sqltext.StripExplain(statement)
 	q.File, q.Text = name, text
 	if explain && (s.flags.dsl || s.flags.out != "") {
-		return badUsage(c, "EXPLAIN cannot be combined with --out or --dsl")
+		return clibase.BadUsage(c, "EXPLAIN cannot be combined with --out or --dsl")
 	}
 	r := &queryRun{sqlSession: s, preview: explain || s.flags.out == "" && s.flags.format == ""}
 	if !explain {
@@ -61,7 +59,7 @@ func (s *sqlSession) execute(c *cobra.Command, name, statement string) error {
 	r.chooseSink(q)
 	ctx := c.Context()
 	if s.stdin != nil {
-		ctx = compile.WithStdin(ctx, s.stdin.open)
+		ctx = compile.WithStdin(ctx, s.stdin.Open)
 	}
 	switch {
 	case s.flags.dsl:
@@ -79,7 +77,7 @@ func (s *sqlSession) execute(c *cobra.Command, name, statement string) error {
 	w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
 	if explain {
 		printQueryPlan(w, r.compiled, r.counts)
-	} else if printRows(w, r.table); len(r.table.Rows) < r.table.Sampled {
+	} else if clibase.PrintRows(w, r.table); len(r.table.Rows) < r.table.Sampled {
 		fmt.Fprintf(w, "\nThe first %d of %d rows are shown. Use --rows, --format or --out for more.\n", len(r.table.Rows), r.table.Sampled)
 	}
 	return w.Flush()
@@ -136,7 +134,7 @@ func (r *queryRun) compile(ctx context.Context, c *cobra.Command, q *compile.Que
 	if err == nil && r.flags.herd != "" {
 		compiled.ForCluster()
 	}
-	r.compiled, err = reportDiagnostics(compiled, err, c.ErrOrStderr(), "")
+	r.compiled, err = clibase.ReportDiagnostics(compiled, err, c.ErrOrStderr(), "")
 	return err
 }
 
@@ -167,14 +165,14 @@ func (r *queryRun) runLocally(ctx context.Context, c *cobra.Command, q *compile.
 	maps.DeleteFunc(given, func(path string, _ []byte) bool { // Another statement may use the secret.
 		return !slices.ContainsFunc(p.AllSecrets(), func(x plan.Secret) bool { return x.Path == path })
 	})
-	secrets, err := resolveSecrets(p, given, os.LookupEnv)
+	secrets, err := clibase.ResolveSecrets(p, given, os.LookupEnv)
 	if err == nil && r.stdin != nil {
-		ctx, err = r.stdin.rewind(ctx)
+		ctx, err = r.stdin.Rewind(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	connectors := &connect.Connectors{Plan: p, Secrets: stringValues(secrets), Log: stderr, Prefetcher: prefetcher}
+	connectors := &connect.Connectors{Plan: p, Secrets: clibase.StringValues(secrets), Log: stderr, Prefetcher: prefetcher}
 	program, options := stock.Program(), local.Options{
 		Log: slog.New(slog.NewTextHandler(stderr, nil)), Note: local.NoteTo(stderr), Stdout: c.OutOrStdout(), Connectors: connectors, ShownWarnings: r.compiled.SourceWarnings,
 	}
@@ -191,9 +189,9 @@ func (r *queryRun) runLocally(ctx context.Context, c *cobra.Command, q *compile.
 	if err = errors.Join(err, connectors.Close()); err != nil || !r.preview {
 		return err
 	}
-	r.counts = map[string]*v1.BlockCount{}
+	r.counts = map[string]Count{}
 	for name, n := range res.Counts {
-		r.counts[name] = &v1.BlockCount{Out: n.Out, BusyMicros: res.Usage[name].Busy.Microseconds()}
+		r.counts[name] = Count{Rows: n.Out, BusyMicros: res.Usage[name].Busy.Microseconds()}
 	}
 	t, err := arrow.Def.Columns.Inspect(bytes.NewReader(head.Bytes()), int64(head.Len()), r.maxRows)
 	if err == nil {
@@ -226,87 +224,4 @@ func (w *previewWriter) Write(columns []byte, rows int) error {
 	}
 	w.wanted -= rows
 	return w.ColumnWriter.Write(columns, rows)
-}
-
-func (r *queryRun) runOnCluster(ctx context.Context, c *cobra.Command, q *compile.Query) error {
-	if err := r.compile(ctx, c, q); err != nil {
-		return err
-	}
-	p := r.compiled.Plans[0]
-	paths, err := local.Paths(p, r.workDir, r.params, nil) // The download must not overwrite an input.
-	if err != nil {
-		return err
-	}
-	api, err := dialAPI(c)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
-	run, err := r.submitAndWait(c, api)
-	sink := p.Find(compile.QuerySink)
-	if err != nil || sink.Connector != nil {
-		return err
-	}
-	out, err := outputOf(run, sink.Name)
-	if err != nil {
-		return err
-	}
-	fetch := func(w io.Writer) error { return fetchOutput(ctx, api, run, out, noteMasks(c), w) }
-	switch r.counts = run.Counts; {
-	case r.preview && r.maxRows == 0:
-		r.table = &infer.Table{Fields: p.Schemas[sink.In[0]].Fields, Sampled: int(run.Counts[sink.Name].GetIn())}
-		return nil
-	case r.preview:
-		return readFetched(fetch, func(in io.Reader) (err error) {
-			r.table, err = infer.Read(in, sink.Format, plan.ReadOptions{}, r.maxRows)
-			return err
-		})
-	case r.flags.out == "", r.flags.out == "-":
-		return fetch(c.OutOrStdout())
-	case len(sink.Files) > 0:
-		return fetchFiles(c, api, run, out, local.BaseDir(sink, r.workDir))
-	}
-	return fetchTo(c, paths[sink.Name], fetch)
-}
-
-// submitAndWait returns the run once it has succeeded. An interrupt cancels the run.
-func (r *queryRun) submitAndWait(c *cobra.Command, api *apiclient.Client) (*v1.Run, error) {
-	ctx := c.Context()
-	open := func() (*bundleFile, error) {
-		return temporaryBundle(func(out string) (*builtBundle, error) {
-			return writeBundle(ctx, r.compiled.Plans[0], r.workDir, out, nil)
-		})
-	}
-	req, err := prepareBundle(c, api, r.workDir, open, runFlags{herd: r.flags.herd}, func(_ *plan.Plan, params, _ map[string]string) error {
-		maps.Copy(params, r.params)
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	run, err := submitRun(c, api, req)
-	if err != nil {
-		return nil, err
-	}
-	fmt.Fprintln(c.ErrOrStderr(), "run", run.Id)
-	shown := ""
-	last, err := followRun(ctx, api, run.Id, func(now *v1.Run) error {
-		if now.Reason != "" && now.Reason != shown && !finalState(now.State) {
-			shown = now.Reason
-			fmt.Fprintf(c.ErrOrStderr(), "%s: %s\n", now.State, now.Reason)
-		}
-		return nil
-	})
-	if err != nil && ctx.Err() != nil {
-		const cancelTimeout = 10 * time.Second
-		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
-		defer cancel()
-		if last, err = v1.NewRunServiceClient(api).Cancel(cleanup, &v1.CancelRunRequest{Id: run.Id}); err != nil {
-			return nil, errs.E(errs.KindOf(err), "cancel run "+run.Id, "%w", err).WithHint("runink stop %s", run.Id)
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	return last, runError(last)
 }

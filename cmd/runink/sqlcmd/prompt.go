@@ -1,4 +1,4 @@
-package main
+package sqlcmd
 
 import (
 	"bufio"
@@ -13,11 +13,13 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/plan"
@@ -29,6 +31,9 @@ const promptHelp = "End a statement with a semicolon. Tab completes, Ctrl-C canc
 
 // maxTypedLine is the line length at which package term silently drops typed characters.
 const maxTypedLine = 4096
+
+// samplingTimeout is how long a completion waits for the columns of a table.
+const samplingTimeout = 2 * time.Second
 
 // sqlPrompt reads statements from a terminal.
 type sqlPrompt struct {
@@ -54,7 +59,7 @@ func (s *sqlSession) prompt(c *cobra.Command, tty *os.File) error {
 		}
 	}
 	checkHistory(history.load())
-	p := &sqlPrompt{session: s, fd: int(tty.Fd()), keys: &promptKeys{Writer: rawWriter(stderr), in: bufio.NewReader(interruptible{ctx, tty})}}
+	p := &sqlPrompt{session: s, fd: int(tty.Fd()), keys: &promptKeys{Writer: clibase.RawWriter(stderr), in: bufio.NewReader(interruptible{ctx, tty})}}
 	p.terminal = term.NewTerminal(p.keys, "")
 	p.terminal.History = history
 	p.terminal.AutoCompleteCallback = func(line string, pos int, key rune) (string, int, bool) {
@@ -79,7 +84,7 @@ func (s *sqlSession) prompt(c *cobra.Command, tty *os.File) error {
 		}
 		queryCtx, release := signal.NotifyContext(ctx, os.Interrupt)
 		checkHistory(history.record(statement))
-		err = s.execute(withContext(queryCtx, c), "query", statement)
+		err = s.execute(clibase.WithContext(queryCtx, c), "query", statement)
 		interrupted := queryCtx.Err() != nil
 		release()
 		if interrupted { // Also drop the statements that were pasted after this one.
@@ -142,13 +147,13 @@ func (p *sqlPrompt) readStatement() (_ string, err error) {
 
 // complete returns line[:pos], extended as far as all candidates agree. If that adds nothing, it lists them.
 func (p *sqlPrompt) complete(ctx context.Context, line string, pos int) string {
-	out := &terminalWriter{w: p.terminal}
+	out := clibase.Escaping(p.terminal)
 	q, err := p.session.newQuery()
 	if err != nil {
 		fmt.Fprintln(out, err)
 		return line[:pos]
 	}
-	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, samplingTimeout)
 	defer cancel()
 	catalog := sqltext.Catalog{
 		Tables: q.TableNames, Functions: sql.FunctionNames(), Params: slices.Sorted(maps.Keys(p.session.params)),
@@ -157,7 +162,7 @@ func (p *sqlPrompt) complete(ctx context.Context, line string, pos int) string {
 	start, candidates := catalog.Complete(p.pending+line, len(p.pending)+pos)
 	var names []string
 	for _, c := range candidates {
-		if !strings.ContainsFunc(c.Text, isTerminalControl) {
+		if !strings.ContainsFunc(c.Text, clibase.IsTerminalControl) {
 			names = append(names, c.Text)
 		}
 	}
@@ -241,7 +246,7 @@ func (h *sqlHistory) load() error {
 // record appends a statement, unless it repeats the last one or cannot be edited on one line.
 func (h *sqlHistory) record(statement string) error {
 	line := sqltext.OneLine(statement)
-	if strings.ContainsFunc(line, isTerminalControl) || h.Len() > 0 && h.At(0) == line {
+	if strings.ContainsFunc(line, clibase.IsTerminalControl) || h.Len() > 0 && h.At(0) == line {
 		return nil
 	}
 	if h.statements = append(h.statements, line); h.path == "" {

@@ -1,0 +1,31 @@
+package main
+
+import (
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/runink/runink/cmd/runink/clibase"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Short names for the parts of package clibase that are used throughout this package.
+
+const (
+	exitOK          = clibase.ExitOK
+	exitFailed      = clibase.ExitFailed
+	exitUsage       = clibase.ExitUsage
+	exitNotFound    = clibase.ExitNotFound
+	exitDenied      = clibase.ExitDenied
+	exitUnavailable = clibase.ExitUnavailable
+	exitExhausted   = clibase.ExitExhausted
+	exitInterrupted = clibase.ExitInterrupted
+)
+
+func row(w io.Writer, cells ...any) { clibase.Row(w, cells...) }
+
+func plural(n int, noun string) string { return clibase.Plural(n, noun) }
+
+func badUsage(c *cobra.Command, format string, args ...any) *errs.Error {
+	return clibase.BadUsage(c, format, args...)
+}
