@@ -25,6 +25,9 @@ type value struct {
 	warning formulaWarning
 }
 
+// isBlank reports whether a cell holds nothing, not even the empty string that a sink can write.
+func (v value) isBlank() bool { return v.text == "" && v.kind != kindLabel }
+
 // mayBeAmount reports whether a user might sum the value, possibly after converting it from text.
 func (v value) mayBeAmount() bool {
 	if v.kind == kindLabel {
@@ -96,7 +99,7 @@ type rowReader struct {
 	sheet  string
 	tokens *xmlrows.Tokens
 	number int
-	// withEmpty makes next also return the empty rows that the sheet lists.
+	// withEmpty makes next also return the empty rows that the sheet lists, and empty inline strings.
 	withEmpty bool
 }
 
@@ -135,7 +138,7 @@ func (r *rowReader) next() (row, error) {
 			if size += len(v.text); size > maxRowBytes {
 				return row{}, r.tokens.Errorf("row %d is longer than %d MiB", r.number, maxRowBytes>>20)
 			}
-			if v.text != "" {
+			if v.text != "" || r.withEmpty && !v.isBlank() {
 				values = append(append(values, make([]value, column-len(values))...), v)
 			}
 			column++
@@ -178,6 +181,8 @@ func (r *rowReader) cell(e xml.StartElement, column int) (value, error) {
 		return value{}, err
 	case content.text == "" && content.hasFormula && typ != "str":
 		return value{}, r.errorAt(column, "the formula has no stored result")
+	case content.text == "" && typ == "inlineStr":
+		return value{kind: kindLabel}, nil
 	case content.text == "":
 		return value{}, nil
 	case content.inline:

@@ -86,6 +86,9 @@ func (w *lineWriter) Write(p []byte) (int, error) {
 
 // valueOf converts a JSON value to the value that rowReader would return for its cell.
 func valueOf(raw string, f *plan.Field) value {
+	if raw == "" { // null
+		return value{}
+	}
 	if f.Type == "json" || strings.HasPrefix(f.Type, "[]") {
 		return value{text: raw, kind: kindLabel}
 	}

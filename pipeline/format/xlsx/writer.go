@@ -110,7 +110,7 @@ func (w *sheetWriter) row(values []value) {
 	}
 	fmt.Fprintf(w.sheet, `<row r="%d">`, w.rows)
 	for i, v := range values {
-		if v.text != "" {
+		if !v.isBlank() {
 			w.cell(i, v)
 		}
 	}
