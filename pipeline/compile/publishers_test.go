@@ -47,7 +47,7 @@ func (yard) Read(_ context.Context, e connector.Endpoint, _ connector.Split, w i
 const yardProgram = "runink-connect-yard"
 
 func TestMain(m *testing.M) {
-	if filepath.Base(os.Args[0]) == yardProgram {
+	if strings.HasPrefix(filepath.Base(os.Args[0]), "runink-connect-") {
 		connector.Main(yard{})
 		return
 	}
@@ -57,12 +57,17 @@ func TestMain(m *testing.M) {
 // installYard puts the yard connector on PATH.
 func installYard(t *testing.T) {
 	t.Helper()
+	installYardAs(t, yardProgram)
+}
+
+func installYardAs(t *testing.T, program string) {
+	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
 	bin := t.TempDir()
-	if err := os.Symlink(self, filepath.Join(bin, yardProgram)); err != nil {
+	if err := os.Symlink(self, filepath.Join(bin, program)); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", bin+string(filepath.ListSeparator)+os.Getenv("PATH"))

@@ -33,6 +33,7 @@ type expansion struct {
 	start   plan.Pos // of the text, which begins a line
 	sources int
 	tables  map[string]*sql.Table
+	blocks  map[string]*graph.Block // by Table.Stream
 }
 
 // errReported ends a translation whose cause has a diagnostic already.
@@ -40,7 +41,7 @@ var errReported = errors.New("already reported")
 
 func (s *scenario) expandQuery(b *graph.Block) {
 	b.Query, b.Output = b, &graph.Stream{Block: b}
-	x := &expansion{s: s, b: b, written: b.AST, tables: map[string]*sql.Table{}}
+	x := &expansion{s: s, b: b, written: b.AST, tables: map[string]*sql.Table{}, blocks: map[string]*graph.Block{}}
 	defer func() {
 		if b.OutSchema == nil && s.Stream != nil { // Its readers must not add errors about a bounded input.
 			b.Flow = &plan.Flow{}
@@ -56,6 +57,7 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	if err != nil || !x.checkOptionsApply(steps) {
 		return
 	}
+	x.warnOfTextOrder()
 	// The steps record their own null semantics, so they must not change those of the plan.
 	defer func(nulls string, used bool) { s.nulls, s.usesSQLNulls = nulls, used }(s.nulls, s.usesSQLNulls)
 	s.nulls = plan.NullsSQL

@@ -96,6 +96,7 @@ func (x *expansion) table(name string, st *graph.Stream) (*sql.Table, error) {
 		return nil, errReported
 	}
 	if x.tables[name] == nil {
+		x.blocks[name] = st.Block
 		x.tables[name] = &sql.Table{Stream: name, Fields: st.Schema.Fields, SampledShape: st.Block.SampledShape, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
 		x.tables[name].Changes = st.IsChangelog() || st.Block.Operation != "" && len(x.written.Mod("window")) == 0
 		if st.Block.IsStreaming() {
@@ -103,6 +104,29 @@ func (x *expansion) table(name string, st *graph.Stream) (*sql.Table, error) {
 		}
 	}
 	return x.tables[name], nil
+}
+
+// warnOfTextOrder warns if the query orders text that may have another type in its database. It changes the tables'
+// shapes, so it must follow the translation.
+func (x *expansion) warnOfTextOrder() {
+	hasText := false
+	for name, b := range x.blocks {
+		t := x.tables[name]
+		hasText = hasText || slices.ContainsFunc(t.Fields, func(f plan.Field) bool { return b.IsUnsampledDatabaseText(f.Name) })
+		t.SampledShape = func(field string) string {
+			if b.IsUnsampledDatabaseText(field) {
+				return sql.Unordered
+			}
+			return b.SampledShape(field)
+		}
+	}
+	if !hasText {
+		return
+	}
+	if at, width, found := sql.FindOrdering(x.text, x); found {
+		x.s.Diags.Add(lang.CodeSQL, x.pos(at), width, "this value is ordered as text, because its source's @contract hides its type in the database").Warn().
+			WithHint("write x::text if it is text; a numeric, an interval or an enum has another order, so convert it first")
+	}
 }
 
 // statistics returns what is known about a block's output.

@@ -1,12 +1,29 @@
 package sql
 
-import "github.com/runink/runink/pipeline/expr"
+import (
+	"errors"
+	"strings"
+
+	"github.com/runink/runink/pipeline/expr"
+)
 
 // A connector delivers the types that the engine lacks as text. A query may use that text only where the result is the
 // database's, or after a cast.
 
 // NativePrefix marks a connector.Column.Native in the result of Table.SampledShape.
 const NativePrefix = "native:"
+
+// Unordered is the result of Table.SampledShape for text that is good for everything but ordering.
+const Unordered = NativePrefix + "enum"
+
+// FindOrdering returns the first place at which an otherwise valid query depends on the order of Unordered text.
+func FindOrdering(text string, catalog Catalog) (at, width int, found bool) {
+	e, ok := errors.AsType[*Error](withBoundQuery(text, catalog, func(query) {}))
+	if !ok || !strings.HasPrefix(e.Message, abilityNames[canSort]) {
+		return 0, 0, false
+	}
+	return e.Offset, e.Width, true
+}
 
 // ability is what the text of a database's type is good for. Each includes those before it.
 type ability int
@@ -15,6 +32,8 @@ const (
 	canGroup ability = iota + 1 // equal values have equal texts
 	canSort                     // the texts have the order of the values
 )
+
+var abilityNames = map[ability]string{canGroup: "comparing or grouping", canSort: "ordering"}
 
 var nativeAbilities = map[string]ability{
 	"uuid": canSort, "bpchar": canSort, "time": canSort, "bytea": canSort, "macaddr": canSort, "bit": canSort, "varbit": canSort,
@@ -37,7 +56,7 @@ func nativeHint(t valueType) string {
 
 func checkNative(at offset, t valueType, needed ability) {
 	if t.native != "" && nativeAbilities[t.native] < needed {
-		refuse(at, nativeHint(t), "%s values of type %s", map[ability]string{canGroup: "comparing or grouping", canSort: "ordering"}[needed], t)
+		refuse(at, nativeHint(t), "%s values of type %s", abilityNames[needed], t)
 	}
 }
 

@@ -130,6 +130,15 @@ func (e *Error) Error() string { return e.Message }
 //
 // Errors: *Error, or an error of the catalog.
 func Translate(text, name string, catalog Catalog) (steps []Step, err error) {
+	err = withBoundQuery(text, catalog, func(q query) {
+		o := &optimizer{newEstimator(), map[relation]*sharedResult{}}
+		steps = lower(query{o.optimize(q.rel), q.outputs}, name, o.estimator)
+	})
+	return steps, err
+}
+
+// withBoundQuery binds a query and passes it to use. It returns the error with which either bails out.
+func withBoundQuery(text string, catalog Catalog, use func(query)) (err error) {
 	defer func() {
 		switch v := recover().(type) {
 		case nil:
@@ -152,11 +161,11 @@ func Translate(text, name string, catalog Catalog) (steps []Step, err error) {
 	if len(repeated) > 0 { // see withTable
 		q = bind()
 	}
-	o := &optimizer{newEstimator(), map[relation]*sharedResult{}}
-	return lower(query{o.optimize(q.rel), q.outputs}, name, o.estimator), nil
+	use(q)
+	return nil
 }
 
-// bailout is the value of the panic that ends a translation at its first error. Only Translate recovers it.
+// bailout is the value of the panic that ends a translation at its first error. Only withBoundQuery recovers it.
 type bailout struct{ err error }
 
 // offset is a byte offset in the query. The syntax tree uses int32.

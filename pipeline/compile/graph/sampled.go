@@ -10,22 +10,41 @@ import (
 // SampledShape returns the entry in SampledShapes of the source from which a column of b has been passed on unchanged,
 // or "" if there is none.
 func (b *Block) SampledShape(column string) string {
+	if source, name := b.sourceOfColumn(column); source != nil {
+		return source.SampledShapes[name]
+	}
+	return ""
+}
+
+// IsUnsampledDatabaseText reports whether a column of b is a string in the contract of a database source. Such a source
+// is not sampled, so the column's type in the database is unknown.
+func (b *Block) IsUnsampledDatabaseText(column string) bool {
+	source, name := b.sourceOfColumn(column)
+	if source == nil || source.OutSchema == nil || !slices.Contains([]string{"postgres", "mysql"}, plan.Scheme(source.URI)) {
+		return false
+	}
+	f := source.OutSchema.Field(name)
+	return f != nil && f.Type == "string" && len(source.AST.Mod("contract")) > 0
+}
+
+// sourceOfColumn returns the source from which a column of b has been passed on unchanged, or nil, and its name there.
+func (b *Block) sourceOfColumn(column string) (*Block, string) {
 	if b.Kind == plan.KindSource {
-		return b.SampledShapes[column]
+		return b, column
 	}
 	if b.Step == nil || b.Binding != nil || slices.Contains(b.Properties().Unnests, column) {
-		return ""
+		return nil, ""
 	}
 	if i := slices.IndexFunc(b.Step.Exprs, func(e plan.Named) bool { return e.Name == column }); i >= 0 {
 		if b.Properties().Exprs == operator.ExprsCast {
-			return ""
+			return nil, ""
 		}
 		column = b.Step.Exprs[i].Expr // It names a column of an input if the step copies or renames that.
 	}
 	for _, in := range b.Upstream() {
 		if in.Schema != nil && in.Schema.Field(column) != nil {
-			return in.Block.SampledShape(column)
+			return in.Block.sourceOfColumn(column)
 		}
 	}
-	return ""
+	return nil, ""
 }
