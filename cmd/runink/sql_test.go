@@ -55,6 +55,7 @@ func TestSQLKeepsValuesOrSaysWhyNot(t *testing.T) {
 	saveByRename(t, "days.csv", "d,t\n2024-01-02,2024-01-02 10:00:00\n")
 	saveByRename(t, "uneven.csv", "a,b,c\n2024-01-01 9:00:00,2024/9/1,2024-9-1\n2024-01-01 10:00:00,2024/10/1,2024-10-01\n")
 	saveByRename(t, "nan.csv", "a,b,c\n1.5,1,nan\nNaN,NaN,2.5\n")
+	saveByRename(t, "four.csv", "i\n2\n4\n1\n3\n")
 	saveByRename(t, "ragged.csv", "a,b\n1,2\n3,4\n5,6,7\n")
 	mustRunCommand(t, "sql", `SELECT v, ARRAY[v] AS l FROM (SELECT struct_pack(x := 1) AS v) s`, "--out", "parts/1.parquet")
 	mustRunCommand(t, "sql", `SELECT v, ARRAY[v] AS l FROM (SELECT struct_pack("X" := 2) AS v) s`, "--out", "parts/2.parquet")
@@ -70,7 +71,16 @@ func TestSQLKeepsValuesOrSaysWhyNot(t *testing.T) {
 		{"d IN (${p}, '2025-01-01') AND coalesce(${p}, d) = d FROM days", "-p p=2024-01-02", "true", ""},
 		{"d = ${p} FROM days", "-p p=soon", "", "soon"},
 		{"year(now())", "-p run_started=2020-05-01T00:00:00Z", "2020", ""},
-		{"1 LIMIT ${n}", "-p n=1", "", "row_number()"},
+		{"i FROM four ORDER BY i DESC LIMIT ${n}", "-p n=2", "4\n3", ""},
+		{"i FROM four LIMIT ${n}", "-p n=2", "2\n4", ""},
+		{"i FROM four ORDER BY i LIMIT 2 OFFSET ${n}", "-p n=1", "2\n3", ""},
+		{"i FROM four ORDER BY i OFFSET ${n}", "-p n=3", "4", ""},
+		{"i FROM four ORDER BY i LIMIT ${n} OFFSET 3", "-p n=9223372036854775807", "4", ""},
+		{"count(*) FROM (SELECT i FROM four LIMIT ${n}) s", "-p n=0", "0", ""},
+		{"i FROM (SELECT i FROM four ORDER BY i LIMIT ${n}) s WHERE i > 1", "-p n=2", "2", ""},
+		{"sum((SELECT b.i FROM four b WHERE b.i > a.i ORDER BY b.i LIMIT ${n})) FROM four a", "-p n=1", "9", ""},
+		{"1 LIMIT ${n}", "-p n=-1", "", "must not be negative"},
+		{"1 LIMIT ${n}", "-p n=all", "", "whole number"},
 		{"v.x FROM parts", "", "", "ambiguous"},
 		{"v['X'] FROM parts", "", "", "ambiguous"},
 		{"l[1].x FROM parts", "", "", "ambiguous"},

@@ -132,7 +132,7 @@ func (b *binder) selectFrom(s *pg.SelectStmt, rel relation, e *exprBinder) query
 			keys = nil
 		}
 	}
-	q := query{rel: limited(s, rel, keys)}
+	q := query{rel: e.limited(s, rel, keys)}
 	for i, t := range targets {
 		if t.value.op != opColumn {
 			columns[i].hint = t.name
@@ -351,13 +351,16 @@ func nanFirst(s *scalar) []*scalar {
 }
 
 // limited applies ORDER BY, LIMIT and OFFSET.
-func limited(s *pg.SelectStmt, rel relation, keys []sortKey) relation {
+func (e *exprBinder) limited(s *pg.SelectStmt, rel relation, keys []sortKey) relation {
 	at := startOf(s)
 	if len(s.SortClause) > 0 {
 		at = positionOf(s.SortClause[0].GetSortBy().Node)
 	}
 	if s.LimitOption == pg.LimitOption_LIMIT_OPTION_WITH_TIES {
 		refuse(positionOf(s.LimitCount), "filter on rank() in a subquery", "WITH TIES")
+	}
+	if s.LimitCount.GetParamRef() != nil || s.LimitOffset.GetParamRef() != nil {
+		return e.limitedByParams(at, s, rel, keys)
 	}
 	limit, skip := rowCount(s.LimitCount), max(rowCount(s.LimitOffset), 0)
 	switch {
@@ -374,13 +377,42 @@ func limited(s *pg.SelectStmt, rel relation, keys []sortKey) relation {
 	return rel
 }
 
+// limitedByParams filters on the numbers of the rows, because a limit step needs its count at compile time.
+func (e *exprBinder) limitedByParams(at offset, s *pg.SelectStmt, rel relation, keys []sortKey) relation {
+	if isUnbounded(rel) {
+		refuse(at, "write the number", "a parameter in LIMIT or OFFSET on an unbounded stream")
+	}
+	rel, number := numberRows(at, rel, nil, keys)
+	var conditions []*scalar
+	if skip := e.rowCountValue(s.LimitOffset); skip != nil {
+		conditions = append(conditions, compare(at, ">", number, skip))
+		number = infallible(call(at, "OFFSET", "({0} - {1})", number, skip)) // The sum of the counts could overflow.
+	}
+	if limit := e.rowCountValue(s.LimitCount); limit != nil {
+		conditions = append(conditions, compare(at, "<=", number, limit))
+	}
+	return where(rel, conditions...)
+}
+
+// rowCountValue returns the number or the parameter after LIMIT or OFFSET, or nil if there is none.
+func (e *exprBinder) rowCountValue(n *pg.Node) *scalar {
+	if n.GetParamRef() == nil {
+		if count := rowCount(n); count >= 0 {
+			return intLiteral(count, positionOf(n))
+		}
+		return nil
+	}
+	count := e.param(positionOf(n))
+	if count.typ.kind() != expr.Int {
+		fail(count.at, "use a parameter of type int", "a row count must be a whole number, not %s", count.typ)
+	}
+	return call(count.at, "a row count", `((({0} >= 0) or fail("LIMIT and OFFSET must not be negative")) ? {0} : 0)`, count)
+}
+
 // rowCount returns the number after LIMIT or OFFSET, or -1 if there is none.
 func rowCount(n *pg.Node) int64 {
 	if n == nil || n.GetAConst().GetIsnull() {
 		return -1
-	}
-	if n.GetParamRef() != nil {
-		refuse(positionOf(n), "write the number, or select row_number() OVER (ORDER BY …) AS place in a subquery and filter on place <= ${n}", "a parameter as a row count")
 	}
 	const maxRows = 1 << 60
 	if c := n.GetAConst(); c != nil {
