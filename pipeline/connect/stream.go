@@ -7,6 +7,8 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/streaming"
@@ -33,25 +35,24 @@ func (s *Source) Feed(ctx context.Context, from wire.Stream, committed <-chan ma
 	if err := c.request(wire.Request{Op: wire.OpStream, Stream: &from}); err != nil {
 		return err
 	}
-	process, acks := c.cmd.Process, json.NewEncoder(c.in)
+	process, requests := c.cmd.Process, c.in
 	feeding, stop := context.WithCancel(ctx)
 	done := make(chan struct{})
-	context.AfterFunc(feeding, func() { _ = process.Kill() }) // The process may have exited already.
+	var grace atomic.Int64
+	context.AfterFunc(feeding, func() {
+		time.AfterFunc(time.Duration(grace.Load()), func() { _ = process.Kill() }) // The process may have exited already.
+	})
 	go func() {
 		defer close(done)
-		for {
-			select {
-			case positions := <-committed:
-				// If the connector has exited, the read loop reports the cause.
-				_ = acks.Encode(wire.Request{Op: wire.OpAck, Stream: &wire.Stream{From: positions}})
-			case <-feeding.Done():
-				return
-			}
-		}
+		forwardCommits(feeding, committed, requests)
 	}()
 	defer func() {
 		stop()
 		<-done
+		for open := grace.Load() > 0; open; {
+			_, _, err := c.out.Piece()
+			open = err == nil
+		}
 		err = errors.Join(err, c.kill())
 	}()
 	for {
@@ -67,8 +68,27 @@ func (s *Source) Feed(ctx context.Context, from wire.Stream, committed <-chan ma
 		case err != nil:
 			return c.exitError(err)
 		}
+		if head.Awaited {
+			grace.Store(int64(exitTimeout))
+		}
 		if err := emit(head, data); err != nil {
 			return err
+		}
+	}
+}
+
+// exitTimeout is how long a connector that has sent an awaited piece may take to act on the final checkpoint.
+const exitTimeout = 3 * time.Second
+
+// forwardCommits sends committed positions to a connector until ctx is done, and then closes the connector's input.
+func forwardCommits(ctx context.Context, committed <-chan map[string]string, requests io.WriteCloser) {
+	defer requests.Close()
+	for acks := json.NewEncoder(requests); ctx.Err() == nil || len(committed) > 0; {
+		select {
+		case positions := <-committed:
+			// If the connector has exited, the read loop reports the cause.
+			_ = acks.Encode(wire.Request{Op: wire.OpAck, Stream: &wire.Stream{From: positions}})
+		case <-ctx.Done():
 		}
 	}
 }

@@ -71,6 +71,10 @@ type Piece struct {
 	// Unordered is true if the rows are not in event time order, as in a table snapshot. The split's watermark does
 	// not advance until an ordered piece follows.
 	Unordered bool
+	// Awaited asks for a checkpoint soon, because a sender is waiting for this position to be committed. It also
+	// delays the end of the process by up to a few seconds: Feed.Committed receives the final checkpoint's positions
+	// just before the context is cancelled, and Stream should act on them before it returns.
+	Awaited bool
 }
 
 // PieceSize is the target size of a piece in bytes, while more data is available.
@@ -98,7 +102,7 @@ func (f *Feed) Idle(ctx context.Context) error {
 // Send sends a piece to the pipeline. It blocks while the pipeline applies backpressure. It does not retain p.Data or
 // p.Changes, and does not reset them.
 func (f *Feed) Send(p Piece) error {
-	head := wire.PieceHead{Split: p.Split, Position: p.Position, Lag: p.Lag, AtEnd: p.AtEnd, Unordered: p.Unordered, Consistent: p.Consistent}
+	head := wire.PieceHead{Split: p.Split, Position: p.Position, Lag: p.Lag, AtEnd: p.AtEnd, Unordered: p.Unordered, Consistent: p.Consistent, Awaited: p.Awaited}
 	if len(p.Changes) == 0 {
 		return f.send(head, p.Data)
 	}

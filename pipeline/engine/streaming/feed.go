@@ -155,6 +155,9 @@ func (f *feedFollower) begin(p *feedChunk) (lines []byte, err error) {
 	if p.size() > 0 || p.Position != "" && p.Position != x.Position {
 		f.recordProgress(x, int64(p.size()))
 	}
+	if p.Awaited {
+		f.moved, f.s.pacer.awaited = true, true
+	}
 	x.lag, x.unordered, x.Position = p.Lag, p.Unordered, cmp.Or(p.Position, x.Position)
 	if f.rows != nil {
 		f.beginChanges(p)

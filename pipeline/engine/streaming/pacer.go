@@ -14,6 +14,7 @@ import (
 type pacer struct {
 	interval     time.Duration
 	lastSnapshot time.Time
+	awaited      bool // a source's sender is waiting for the next checkpoint
 	// budget is the number of bytes that sources may read between two snapshots. read counts the bytes since the
 	// last snapshot, and previousRead counts the bytes in the preceding interval.
 	budget, read, previousRead int64
@@ -32,13 +33,25 @@ func newPacer(p *plan.Plan) pacer {
 	return pacer{interval: p.Stream.CheckpointInterval, lastSnapshot: time.Now(), budget: initialBudget}
 }
 
-func (p *pacer) timeLeft(now time.Time) time.Duration { return p.interval - now.Sub(p.lastSnapshot) }
+// awaitedInterval replaces a longer interval while a sender is waiting. It limits the load that senders can put on the
+// coordinator and the sinks.
+const awaitedInterval = 50 * time.Millisecond
+
+func (p *pacer) timeLeft(now time.Time) time.Duration {
+	interval := p.interval
+	if p.awaited {
+		interval = min(interval, awaitedInterval)
+	}
+	return interval - now.Sub(p.lastSnapshot)
+}
 
 func (p *pacer) budgetSpent() bool { return p.read >= p.budget }
 
 func (p *pacer) hasRoom(bytes int64) bool { return p.read+bytes <= p.budget }
 
-func (p *pacer) startInterval() { p.lastSnapshot, p.previousRead, p.read = time.Now(), p.read, 0 }
+func (p *pacer) startInterval() {
+	p.lastSnapshot, p.previousRead, p.read, p.awaited = time.Now(), p.read, 0, false
+}
 
 // committed adjusts the budget according to how long the last barrier took. The time spent storing blobs is
 // excluded, because reading less would not make a slow store faster.

@@ -32,6 +32,7 @@ type PieceHead struct {
 	AtEnd      bool      `json:"at_end,omitempty"`
 	Unordered  bool      `json:"unordered,omitempty"`
 	Consistent bool      `json:"consistent,omitempty"`
+	Awaited    bool      `json:"awaited,omitempty"`
 	// Sections describes the changes of each table. They precede the JSON lines in the data. It is a pointer so
 	// that heads can be compared.
 	Sections *[]Section `json:"sections,omitempty"`
