@@ -8,14 +8,20 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// optionTLS is the only option of @source and @sink.
-const optionTLS = "tls"
+// Options of @source and @sink.
+const (
+	optionTLS     = "tls"
+	optionStream  = "stream"
+	optionSubject = "subject"
+)
 
 // parsedEndpoint holds an endpoint's servers, subject and options.
 type parsedEndpoint struct {
-	servers []string // host:port
-	subject string
-	tls     bool
+	servers       []string // host:port
+	subject       string
+	tls           bool
+	onlyStream    string // the stream that a source reads; if empty, it reads all streams that listen on the subject
+	subjectMember []byte // the JSON name of the column that holds the subject, or nil
 }
 
 // parseEndpoint parses and validates an endpoint.
@@ -31,16 +37,33 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 		return parsedEndpoint{}, err
 	}
 	for name, value := range e.Options {
-		if name != optionTLS {
-			return parsedEndpoint{}, connector.InvalidField(name, "the only supported option is tls", "nats:// has no option %s", name)
+		if err := p.setOption(name, value, e.Sink); err != nil {
+			return parsedEndpoint{}, err
 		}
-		useTLS, err := strconv.ParseBool(value)
-		if err != nil {
-			return parsedEndpoint{}, connector.InvalidField(name, "use true or false", "%q is not a boolean", value)
-		}
-		p.tls = useTLS
 	}
 	return p, nil
+}
+
+func (p *parsedEndpoint) setOption(name, value string, sink bool) (err error) {
+	switch {
+	case name == optionTLS:
+		if p.tls, err = strconv.ParseBool(value); err != nil {
+			return connector.InvalidField(name, "use true or false", "%q is not a boolean", value)
+		}
+	case name == optionStream && !sink:
+		if value == "" || strings.ContainsAny(value, ".*>/\\ {}") {
+			return connector.InvalidField(name, "use the name of a JetStream stream, without parameters", "invalid stream name %q", value)
+		}
+		p.onlyStream = value
+	case name == optionSubject && !sink:
+		if value == "" {
+			return connector.InvalidField(name, "write subject=COLUMN", "subject= needs a column name")
+		}
+		p.subjectMember = quote(value)
+	default:
+		return connector.InvalidField(name, "a source has the options tls, stream and subject, and a sink has only tls", "nats:// has no option %s", name)
+	}
+	return nil
 }
 
 func checkURI(hosts, subject string, sink bool) *connector.Error {

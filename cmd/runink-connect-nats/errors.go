@@ -32,7 +32,7 @@ func explain(err error, format string, args ...any) error {
 	case errors.Is(err, nats.ErrSecureConnWanted):
 		out.Hint, out.Permanent = "the server does not support TLS; remove tls=true, and remove any certificates from the secret", true
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		out.Hint, out.Permanent = "check the subject, or create a stream that stores it", true
+		out.Hint, out.Permanent = "check the subject, or create a stream that stores it; to read a mirror, name it with stream=", true
 	case errors.Is(err, jetstream.ErrJetStreamNotEnabled), errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount):
 		out.Hint, out.Permanent = "enable JetStream for this account", true
 	case isTooLarge(err):

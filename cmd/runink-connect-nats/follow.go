@@ -36,10 +36,12 @@ func (*natsConnector) Stream(ctx context.Context, e connector.Endpoint, feed *co
 		fail(fmt.Errorf("the connection was lost: %w", cmp.Or(err, nats.ErrConnectionClosed)))
 	})
 	var followers sync.WaitGroup
+	queues := &workQueues{js: js, prefix: consumerPrefix(feed.ID, e.Block), byStream: map[string]*workQueue{}}
+	followers.Go(func() { fail(queues.acknowledge(ctx, feed.Committed)) })
 	fail(p.watch(ctx, js, feed, func(name string) {
 		followers.Go(func() {
 			f := &follower{parsedEndpoint: &p, js: js, feed: feed, chunk: connector.Piece{Split: name}}
-			err := f.start(ctx)
+			err := f.start(ctx, queues)
 			if err == nil {
 				err = f.follow(ctx, fail)
 			}
@@ -47,6 +49,7 @@ func (*natsConnector) Stream(ctx context.Context, e connector.Endpoint, feed *co
 		})
 	}))
 	followers.Wait()
+	queues.close(ctx, feed.Committed)
 	return explain(context.Cause(ctx), "follow subject %s", p.subject)
 }
 
@@ -86,6 +89,7 @@ type follower struct {
 	feed     *connector.Feed
 	stream   jetstream.Stream
 	consumer jetstream.Consumer
+	queue    *workQueue // nil unless the stream is a work queue
 
 	position
 	received  uint64 // messages received from the consumer
@@ -106,16 +110,19 @@ type follower struct {
 const consumerIdleTimeout = time.Minute
 
 // start determines the position to resume from, and creates a consumer that starts there.
-func (f *follower) start(ctx context.Context) (err error) {
+func (f *follower) start(ctx context.Context, queues *workQueues) (err error) {
 	name := f.chunk.Split
 	if from := f.feed.From[name]; from != "" {
-		f.stream, f.position, err = resume(ctx, f.js, name, from)
+		f.stream, f.position, err = f.resume(ctx, f.js, name, from)
 	} else if f.stream, err = f.js.Stream(ctx, name); err == nil {
 		f.seq = max(f.stream.CachedInfo().State.FirstSeq, 1) - 1
 		f.initialLastSeq = f.stream.CachedInfo().State.LastSeq
 	}
 	if err != nil {
 		return err
+	}
+	if isQueue(f.stream.CachedInfo()) {
+		return f.startQueue(ctx, queues)
 	}
 	f.consumer, err = f.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
 		FilterSubject: f.subject, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: f.seq + 1,
@@ -178,13 +185,16 @@ func (f *follower) add(m jetstream.Msg) error {
 	if meta.Sequence.Consumer != f.received {
 		return errDropped
 	}
+	if f.queue != nil {
+		if isNew, err := f.hold(m, meta); !isNew || err != nil {
+			return err
+		}
+	}
 	if meta.Sequence.Stream > f.seq+1 && f.seqBeforeGap == nil {
 		f.seqBeforeGap = new(f.seq)
 	}
 	f.hasNewGap = f.hasNewGap || meta.Sequence.Stream > max(f.seq, f.initialLastSeq)+1
-	if value := oneLine(m.Data()); len(value) > 0 {
-		f.chunk.Data = append(append(f.chunk.Data, value...), '\n')
-	}
+	f.chunk.Data = f.appendLine(f.chunk.Data, m.Subject(), m.Data())
 	f.seq, f.time, f.chunk.Lag, f.hasUnsent = meta.Sequence.Stream, meta.Timestamp, int64(meta.NumPending), true
 	return nil
 }
@@ -198,7 +208,7 @@ func (f *follower) send(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := checkRetained(*f.seqBeforeGap, info); err != nil {
+		if err := f.checkRetained(max(*f.seqBeforeGap, f.floor), info); err != nil {
 			return err
 		}
 		if f.hasNewGap {
@@ -239,16 +249,16 @@ func (f *follower) reportEnd(ctx context.Context) error {
 		return err
 	}
 	f.delivered = consumer.Delivered.Consumer
-	if seqs.to > f.seq || consumer.NumPending > 0 || f.received < f.delivered {
+	if seqs.to > f.seq || consumer.NumPending > 0 || f.received < f.delivered || lagsBehindOrigin(info) {
 		return nil
 	}
-	if err := checkRetained(f.seq, info); err != nil {
+	if err := f.checkRetained(max(f.seq, f.floor), info); err != nil {
 		return err
 	}
 	if info.State.LastSeq > max(f.seq, f.initialLastSeq) {
 		f.warnAboutDeleted(info)
 	}
-	if info.State.LastSeq > f.seq {
+	if info.State.LastSeq > f.seq && f.queue == nil { // A queue's position covers only messages that were received, because it decides which are removed.
 		f.seq, f.time = info.State.LastSeq, info.State.LastTime
 	}
 	f.chunk.AtEnd = true

@@ -21,25 +21,55 @@ const rereadHint = "run the pipeline once with --reread"
 type position struct {
 	seq  uint64
 	time time.Time // zero if unknown
+	// floor is a work queue's last sequence number when the pipeline first read it. Earlier consumers may have
+	// removed any message up to it.
+	floor uint64
 }
 
 // String returns the position in its stored form.
 func (p position) String() string {
+	if p.floor > 0 {
+		return fmt.Sprint(p.seq, " ", p.time.UTC().Format(time.RFC3339Nano), " ", p.floor)
+	}
 	if p.time.IsZero() {
 		return strconv.FormatUint(p.seq, 10)
 	}
 	return fmt.Sprint(p.seq, " ", p.time.UTC().Format(time.RFC3339Nano))
 }
 
+func parsePosition(text string) (p position, err error) {
+	fields := strings.Split(text, " ")
+	p.seq, err = strconv.ParseUint(fields[0], 10, 64)
+	if err == nil && len(fields) > 1 {
+		p.time, err = time.Parse(time.RFC3339Nano, fields[1])
+	}
+	if err == nil && len(fields) > 2 {
+		p.floor, err = strconv.ParseUint(fields[2], 10, 64)
+	}
+	if err != nil {
+		return p, fmt.Errorf("invalid position: %w", err)
+	}
+	return p, nil
+}
+
 // streams returns the names of the streams that store the subject, merged with knownStreams.
 func (p *parsedEndpoint) streams(ctx context.Context, js jetstream.JetStream, knownStreams []string) ([]string, error) {
-	names, list := slices.Clone(knownStreams), js.StreamNames(ctx, jetstream.WithStreamListSubject(p.subject))
+	if p.onlyStream != "" {
+		names := []string{p.onlyStream}
+		return names, p.checkSameStreams(ctx, js, knownStreams, names)
+	}
+	var names []string
+	list := js.StreamNames(ctx, jetstream.WithStreamListSubject(p.subject))
 	for name := range list.Name() {
 		names = append(names, name)
 	}
 	if err := list.Err(); err != nil {
 		return nil, err
 	}
+	if err := p.checkSameStreams(ctx, js, knownStreams, names); err != nil {
+		return nil, err
+	}
+	names = append(names, knownStreams...)
 	if len(names) == 0 {
 		return nil, jetstream.ErrStreamNotFound
 	}
@@ -50,37 +80,38 @@ func (p *parsedEndpoint) streams(ctx context.Context, js jetstream.JetStream, kn
 // resume returns the named stream and the parsed position. It fails if the stream was recreated or has lost messages
 // after the position. Streams have no IDs, and the creation time alone cannot tell a recreated stream from an intact
 // one that was restored from a backup. resume therefore also compares message timestamps.
-func resume(ctx context.Context, js jetstream.JetStream, name, text string) (s jetstream.Stream, p position, err error) {
-	number, timestamp, hasTime := strings.Cut(text, " ")
-	if p.seq, err = strconv.ParseUint(number, 10, 64); err == nil && hasTime {
-		p.time, err = time.Parse(time.RFC3339Nano, timestamp)
-	}
-	if err != nil {
-		return nil, p, fmt.Errorf("invalid position: %w", err)
+func (p *parsedEndpoint) resume(ctx context.Context, js jetstream.JetStream, name, text string) (s jetstream.Stream, pos position, err error) {
+	if pos, err = parsePosition(text); err != nil {
+		return nil, pos, err
 	}
 	if s, err = js.Stream(ctx, name); errors.Is(err, jetstream.ErrStreamNotFound) {
-		return nil, p, connector.Invalid(rereadHint, "stream %s was deleted, and may have had unread messages after sequence number %d", name, p.seq)
+		return nil, pos, connector.Invalid(rereadHint, "stream %s was deleted, and may have had unread messages after sequence number %d", name, pos.seq)
 	} else if err != nil {
-		return nil, p, err
+		return nil, pos, err
 	}
 	info := s.CachedInfo()
-	recreated := p.seq > info.State.LastSeq
-	if !recreated && hasTime && info.State.Msgs > 0 && info.State.FirstSeq <= p.seq {
-		m, err := s.GetMsg(ctx, p.seq)
+	recreated := pos.seq > info.State.LastSeq
+	if !recreated && !pos.time.IsZero() && info.State.Msgs > 0 && info.State.FirstSeq <= pos.seq {
+		m, err := s.GetMsg(ctx, pos.seq)
 		if err != nil && !errors.Is(err, jetstream.ErrMsgNotFound) {
-			return nil, p, err
+			return nil, pos, err
 		}
-		recreated = err == nil && m.Time.After(p.time) || info.Created.After(p.time) && info.State.FirstTime.After(p.time)
+		recreated = err == nil && m.Time.After(pos.time) || info.Created.After(pos.time) && info.State.FirstTime.After(pos.time)
 	}
 	if recreated {
-		return nil, p, connector.Invalid(rereadHint, "stream %s was recreated or restored from a backup after earlier runs read it up to message %d", name, p.seq)
+		return nil, pos, errRecreated(name, pos.seq)
 	}
-	return s, p, checkRetained(p.seq, info)
+	return s, pos, p.checkRetained(max(pos.seq, pos.floor), info)
+}
+
+func errRecreated(name string, lastRead uint64) error {
+	return connector.Invalid(rereadHint, "stream %s was recreated or restored from a backup after earlier runs read it up to message %d", name, lastRead)
 }
 
 // checkRetained returns an error if the stream now starts after message lastRead+1.
-func checkRetained(lastRead uint64, info *jetstream.StreamInfo) error {
-	if lastRead+1 >= info.State.FirstSeq {
+func (p *parsedEndpoint) checkRetained(lastRead uint64, info *jetstream.StreamInfo) error {
+	sharedQueue := isQueue(info) && !p.readsAll(info) // other consumers remove the messages of their subjects
+	if lastRead+1 >= info.State.FirstSeq || sharedQueue || lastRead == 0 && isUnlimitedMirror(info) {
 		return nil
 	}
 	return connector.Invalid(rereadHint+" to continue with the remaining messages",

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,7 +9,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -93,13 +91,16 @@ func (p *parsedEndpoint) positionsOf(ctx context.Context, js jetstream.JetStream
 func (p *parsedEndpoint) rangeAfter(ctx context.Context, js jetstream.JetStream, name, from string) (seqs sequenceRange, next string, err error) {
 	var pos position
 	if from != "" {
-		if _, pos, err = resume(ctx, js, name, from); err != nil {
+		if _, pos, err = p.resume(ctx, js, name, from); err != nil {
 			return seqs, "", err
 		}
 	}
 	info, seqs, err := p.inspectStream(ctx, js, name)
 	if err != nil {
 		return seqs, "", err
+	}
+	if isQueue(info) {
+		return seqs, "", connector.Invalid("use follow=true, which removes messages after their checkpoint", "resume=true cannot read stream %s, which is a work queue", name)
 	}
 	if from != "" {
 		seqs.from = pos.seq + 1
@@ -165,17 +166,20 @@ func (*natsConnector) Read(ctx context.Context, e connector.Endpoint, split conn
 	}
 	defer c.Close()
 	out := bufio.NewWriterSize(w, 256<<10)
-	if err := p.copyRange(ctx, js, split.Name, seqs, out); err != nil {
+	if err := p.copyRange(ctx, js, split.Name, seqs, e.Follow, out); err != nil {
 		return explain(err, "read subject %s", p.subject)
 	}
 	return out.Flush()
 }
 
 // copyRange writes the messages of a sequence range.
-func (p *parsedEndpoint) copyRange(ctx context.Context, js jetstream.JetStream, name string, seqs sequenceRange, w io.Writer) error {
+func (p *parsedEndpoint) copyRange(ctx context.Context, js jetstream.JetStream, name string, seqs sequenceRange, sampling bool, w io.Writer) error {
 	s, err := js.Stream(ctx, name)
 	if err != nil {
 		return err
+	}
+	if isQueue(s.CachedInfo()) {
+		return p.peek(ctx, s, seqs, sampling, w)
 	}
 	if first := s.CachedInfo().State.FirstSeq; first > seqs.from {
 		return connector.Invalid("run the pipeline again, and set the stream's retention to be longer than a run takes", "the stream has deleted messages since the run started: it now starts at %d instead of %d", first, seqs.from)
@@ -191,6 +195,7 @@ func (p *parsedEndpoint) copyRange(ctx context.Context, js jetstream.JetStream, 
 		return err
 	}
 	defer messages.Stop()
+	var line []byte
 	for {
 		m, err := messages.Next(jetstream.NextMaxWait(responseTimeout))
 		if err != nil {
@@ -203,10 +208,9 @@ func (p *parsedEndpoint) copyRange(ctx context.Context, js jetstream.JetStream, 
 		if meta.Sequence.Stream > seqs.to {
 			return nil
 		}
-		if value := oneLine(m.Data()); len(value) > 0 {
-			if _, err := w.Write(append(value, '\n')); err != nil {
-				return err
-			}
+		line = p.appendLine(line[:0], m.Subject(), m.Data())
+		if _, err := w.Write(line); err != nil {
+			return err
 		}
 		if meta.Sequence.Stream == seqs.to || meta.NumPending == 0 {
 			return nil
@@ -218,17 +222,4 @@ func (p *parsedEndpoint) copyRange(ctx context.Context, js jetstream.JetStream, 
 // because a larger message would never be delivered.
 func readAhead(js jetstream.JetStream) jetstream.PullMaxBytes {
 	return jetstream.PullMaxBytes(max(4<<20, 2*int(js.Conn().MaxPayload())))
-}
-
-// oneLine returns a copy of value without line breaks or surrounding white space.
-func oneLine(value []byte) []byte {
-	value = bytes.TrimSpace(value)
-	if !bytes.ContainsAny(value, "\r\n") {
-		return bytes.Clone(value)
-	}
-	var out bytes.Buffer
-	if err := json.Compact(&out, value); err == nil {
-		return out.Bytes()
-	}
-	return strconv.AppendQuote(nil, string(value)) // Invalid JSON is quoted, so that it is rejected as a single row with its content unaltered.
 }
