@@ -48,6 +48,9 @@ func open(ctx context.Context, p *parsedEndpoint, auth string, extraOptions ...k
 		return c, err
 	}
 	options := []kgo.Opt{kgo.SeedBrokers(p.brokers...), kgo.ClientID("runink"), kgo.Dialer(dial)}
+	if p.maxVersions != nil {
+		options = append(options, kgo.MaxVersions(p.maxVersions))
+	}
 	if mechanism != nil {
 		options = append(options, kgo.SASL(mechanism))
 	}

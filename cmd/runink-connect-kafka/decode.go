@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/runink/runink/cmd/runink-connect-kafka/debezium"
+	"github.com/runink/runink/cmd/runink-connect-kafka/protobuf"
 	"github.com/runink/runink/pipeline/format/avro"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -29,9 +31,13 @@ type decoder struct {
 
 // schema is the cached result of looking up a schema ID in the registry.
 type schema struct {
-	message *avro.Message // nil if messages are JSON
-	err     error         // set if there is no usable schema
+	appendJSON func(dst, b []byte) ([]byte, error) // nil if messages are JSON
+	proto      *protobuf.Schema                    // nil unless messages are Protobuf
+	envelope   debezium.Schema                     // nil unless messages are Debezium's events in Avro
+	err        error                               // set if there is no usable schema
 }
+
+func schemaID(message []byte) int { return int(binary.BigEndian.Uint32(message[1:])) }
 
 func newDecoder(r *registry) *decoder { return &decoder{registry: r, schemas: map[int]schema{}} }
 
@@ -91,20 +97,20 @@ func (d *decoder) appendJSON(ctx context.Context, dst, b []byte) ([]byte, error)
 	if len(b) < wireHeaderSize {
 		return dst, errTooShort
 	}
-	id := int(binary.BigEndian.Uint32(b[1:]))
+	id := schemaID(b)
 	s, known := d.schemas[id]
 	if !known {
-		if s.message, s.err = d.fetchSchema(ctx, id); s.err == nil || isUnusableSchema(s.err) {
+		if s = d.fetchSchema(ctx, id); s.err == nil || isUnusableSchema(s.err) {
 			d.schemas[id] = s
 		}
 	}
 	switch {
 	case s.err != nil:
 		return dst, s.err
-	case s.message == nil:
+	case s.appendJSON == nil:
 		return append(dst, b[wireHeaderSize:]...), nil
 	}
-	out, err := s.message.AppendJSON(dst, b[wireHeaderSize:])
+	out, err := s.appendJSON(dst, b[wireHeaderSize:])
 	if err != nil {
 		return dst, fmt.Errorf("it does not match schema %d: %w", id, err)
 	}
@@ -112,25 +118,24 @@ func (d *decoder) appendJSON(ctx context.Context, dst, b []byte) ([]byte, error)
 }
 
 // fetchSchema fetches a schema from the registry.
-func (d *decoder) fetchSchema(ctx context.Context, id int) (*avro.Message, error) {
+func (d *decoder) fetchSchema(ctx context.Context, id int) schema {
 	s, err := d.SchemaByID(ctx, id)
-	if err != nil {
-		return nil, explainRegistry(err, "look up schema %d", id)
-	}
-	switch s.Type {
-	case sr.TypeJSON:
-		return nil, nil
-	case sr.TypeAvro:
-	default:
-		return nil, connector.InvalidField(optionRegistry, "produce the messages as Avro or JSON", "schema %d has type %s, which %w", id, s.Type, errUnreadable)
+	switch {
+	case err != nil:
+		return schema{err: explainRegistry(err, "look up schema %d", id)}
+	case s.Type == sr.TypeJSON:
+		return schema{}
+	case s.Type == sr.TypeProtobuf:
+		compiled, err := d.compileProtobuf(ctx, id, s)
+		return schema{appendJSON: compiled.AppendJSON, proto: compiled, err: err}
 	}
 	references, err := d.references(ctx, s)
 	if err != nil {
-		return nil, err
+		return schema{err: err}
 	}
 	m, err := avro.NewMessage(s.Schema, references...)
 	if err != nil {
-		return nil, connector.Invalid("register a schema that conforms to the Avro specification", "schema %d %w: %w", id, errUnreadable, err)
+		return schema{err: connector.Invalid("register a schema that conforms to the Avro specification", "schema %d %w: %w", id, errUnreadable, err)}
 	}
-	return m, nil
+	return schema{appendJSON: m.AppendJSON, envelope: debezium.FromAvro(m.Schema)}
 }

@@ -16,23 +16,23 @@ import (
 
 // encoder converts rows to messages with a schema. A nil encoder uses each row unchanged as the message.
 type encoder struct {
-	header   [wireHeaderSize]byte
-	avroRows *avro.Rows // nil if messages are JSON
+	header    [wireHeaderSize]byte
+	appendRow func(dst, row []byte) ([]byte, error) // nil if messages are JSON
 }
 
 // unregistered reports whether the schema has yet to be registered.
 func (e *encoder) unregistered() bool { return e != nil && e.header == [wireHeaderSize]byte{} }
 
-// encode returns the message for a row. The result may alias row.
+// encode returns the message for a row. The result may alias row. A nil row stays nil, which is a tombstone.
 func (e *encoder) encode(row []byte) ([]byte, error) {
-	if e == nil {
+	if e == nil || row == nil {
 		return row, nil
 	}
 	b := append(make([]byte, 0, wireHeaderSize+len(row)), e.header[:]...)
-	if e.avroRows == nil {
+	if e.appendRow == nil {
 		return append(b, row...), nil
 	}
-	return e.avroRows.Append(b, row)
+	return e.appendRow(b, row)
 }
 
 // newEncoder chooses the schema for the topic's messages. It uses the latest registered schema if the rows fit it,
@@ -42,9 +42,10 @@ func (p *parsedEndpoint) newEncoder(ctx context.Context, e connector.Endpoint, r
 	if p.registryURLs == nil {
 		return nil, nil
 	}
+	e.Columns = p.upsert.storedColumns(e.Columns)
 	fields := make([]plan.Field, len(e.Columns))
 	for i, c := range e.Columns {
-		if !p.writesJSON && !avro.Def.IsValidName(c.Name) {
+		if !p.writesJSON && !p.writesProtobuf && !avro.Def.IsValidName(c.Name) {
 			return nil, connector.Invalid("rename the column; Avro names may contain only ASCII letters, digits and _", "column name %q is not valid in Avro", c.Name)
 		}
 		fields[i] = plan.Field{Name: c.Name, Type: c.Type, Nullable: c.Nullable, Layout: c.Layout}
@@ -55,13 +56,43 @@ func (p *parsedEndpoint) newEncoder(ctx context.Context, e connector.Endpoint, r
 	}
 	defer r.close()
 	s := &subject{registry: r, name: p.topic + "-value", topic: p.topic, writesJSON: p.writesJSON, fields: fields}
+	if p.writesProtobuf {
+		return s.protobufEncoder(ctx, e)
+	}
 	id, rows, err := s.resolveSchema(ctx, register)
 	if err != nil {
 		return nil, err
 	}
-	out := &encoder{avroRows: rows}
+	if rows == nil {
+		return encoderFor(id, nil), nil
+	}
+	return encoderFor(id, rows.Append), nil
+}
+
+func encoderFor(id int, appendRow func(dst, row []byte) ([]byte, error)) *encoder {
+	out := &encoder{appendRow: appendRow}
 	binary.BigEndian.PutUint32(out.header[1:], uint32(id))
-	return out, nil
+	return out
+}
+
+// protobufEncoder returns an encoder for the latest schema. It never registers a schema, because consumers compile
+// the field numbers into their code.
+func (s *subject) protobufEncoder(ctx context.Context, e connector.Endpoint) (*encoder, error) {
+	latest, err := s.SchemaByVersion(ctx, s.name, -1)
+	if isNotFound(err) || err == nil && latest.Type != sr.TypeProtobuf {
+		return nil, connector.InvalidField(optionMessages, "register the topic's .proto file first", "subject %s has no Protobuf schema", s.name)
+	} else if err != nil {
+		return nil, explainRegistry(err, "look up the schema of %s", s.name)
+	}
+	compiled, err := s.compileProtobuf(ctx, latest.ID, latest.Schema)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := compiled.NewRows(e.Options[optionType], e.Columns)
+	if err != nil {
+		return nil, connector.Invalid("choose the message with message_type=PACKAGE.NAME, and select or rename the columns to match its fields", "subject %s: %w", s.name, err)
+	}
+	return encoderFor(latest.ID, rows.Append), nil
 }
 
 // subject is the name under which the registry stores a topic's schemas.

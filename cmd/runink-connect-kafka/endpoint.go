@@ -8,25 +8,34 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kversion"
+
 	"github.com/runink/runink/sdk/connector"
 )
 
 // Options of @source and @sink.
 const (
-	optionFrom      = "from"
-	optionTo        = "to"
-	optionKey       = "key"
-	optionHeaders   = "headers"
-	optionTimestamp = "timestamp"
-	optionPartition = "partition"
-	optionOffset    = "offset"
-	optionSASL      = "sasl"
-	optionTLS       = "tls"
-	optionServers   = "servers"
-	optionBrokers   = "brokers"
-	optionRegistry  = "registry"
-	optionMessages  = "messages"
-	optionUnknown   = "unknown_schema"
+	optionFrom        = "from"
+	optionTo          = "to"
+	optionKey         = "key"
+	optionHeaders     = "headers"
+	optionTimestamp   = "timestamp"
+	optionPartition   = "partition"
+	optionOffset      = "offset"
+	optionSASL        = "sasl"
+	optionTLS         = "tls"
+	optionServers     = "servers"
+	optionBrokers     = "brokers"
+	optionProtocol    = "protocol"
+	optionRegistry    = "registry"
+	optionMessages    = "messages"
+	optionUnknown     = "unknown_schema"
+	optionType        = "message_type"
+	optionMode        = "mode"
+	optionOperation   = "operation"
+	optionChanges     = "changes"
+	optionEncodings   = "encodings"
+	optionUnavailable = "unavailable"
 )
 
 // serversEnv is the environment variable that Kafka clients conventionally use for the bootstrap servers.
@@ -46,14 +55,18 @@ type parsedEndpoint struct {
 	topic           string
 	sasl            string
 	tls             bool
-	from, to        position        // sources only
-	columns         metadataColumns // sources only
-	keyColumn       string          // the sink column that holds the message key; may be empty
-	registryURLs    []string        // schema registry URLs; if empty, messages are plain JSON
-	writesJSON      bool            // a sink with a registry writes JSON instead of Avro
-	rejectsUnknown  bool            // if a message's schema is unknown or unreadable, the source rejects the message instead of failing
-	maxMessageBytes int             // size limit for a sink's messages
-	compacted       bool            // a sink's topic requires a key for every message
+	maxVersions     *kversion.Versions // nil unless protocol= is set
+	from, to        position           // sources only
+	columns         metadataColumns    // sources only
+	keyColumn       string             // the sink column that holds the message key; may be empty
+	table           *tableOptions      // nil unless a source has changes=
+	upsert          *upsert            // nil unless a sink has mode=upsert
+	registryURLs    []string           // schema registry URLs; if empty, messages are plain JSON
+	writesJSON      bool               // a sink with a registry writes JSON instead of Avro
+	writesProtobuf  bool
+	rejectsUnknown  bool // if a message's schema is unknown or unreadable, the source rejects the message instead of failing
+	maxMessageBytes int  // size limit for a sink's messages
+	compacted       bool // a sink's topic requires a key for every message
 }
 
 // parseEndpoint parses an endpoint. If the URI has no brokers, they come from the environment of the user who
@@ -70,9 +83,12 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	if p.brokers, err = connector.Servers(hosts, "9092"); err != nil {
 		return parsedEndpoint{}, err
 	}
-	names := []string{optionFrom, optionTo, optionKey, optionHeaders, optionTimestamp, optionPartition, optionOffset, optionSASL, optionTLS, optionServers, optionBrokers, optionRegistry, optionUnknown}
+	names := []string{
+		optionFrom, optionTo, optionKey, optionHeaders, optionTimestamp, optionPartition, optionOffset, optionSASL, optionTLS, optionServers, optionBrokers, optionProtocol,
+		optionRegistry, optionUnknown, optionChanges, optionOperation, optionEncodings, optionUnavailable,
+	}
 	if e.Sink {
-		names = []string{optionKey, optionSASL, optionTLS, optionServers, optionBrokers, optionRegistry, optionMessages}
+		names = []string{optionKey, optionSASL, optionTLS, optionServers, optionBrokers, optionProtocol, optionRegistry, optionMessages, optionType, optionMode, optionOperation}
 	}
 	for name := range e.Options {
 		if !slices.Contains(names, name) {
@@ -82,6 +98,11 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	if p.extraBrokers, err = parseExtraBrokers(e.Options[optionBrokers]); err != nil {
 		return parsedEndpoint{}, err
 	}
+	if release := e.Options[optionProtocol]; release != "" {
+		if p.maxVersions = kversion.FromString(release); p.maxVersions == nil || strings.HasPrefix(strings.TrimPrefix(release, "v"), "0") {
+			return parsedEndpoint{}, connector.InvalidField(optionProtocol, `name a release from 1.0 on, such as protocol="2.0"`, "unsupported Kafka release %q", release)
+		}
+	}
 	if err := p.parseSecurityOptions(e.Options[optionTLS]); err != nil {
 		return parsedEndpoint{}, err
 	}
@@ -89,8 +110,11 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 		return parsedEndpoint{}, err
 	}
 	if e.Sink {
-		p.keyColumn = e.Options[optionKey]
-		return p, p.checkKey(e.Columns)
+		err = p.parseSinkOptions(e.Options, e.Columns)
+		return p, err
+	}
+	if p.table, err = parseTableOptions(e); err != nil {
+		return parsedEndpoint{}, err
 	}
 	if e.Follow && e.Options[optionTo] != "" {
 		return parsedEndpoint{}, connector.InvalidField(optionTo, "remove to= or follow=true", "to= cannot be used when following a topic")
@@ -172,14 +196,6 @@ func (p *parsedEndpoint) parseSecurityOptions(text string) error {
 	return nil
 }
 
-func (p *parsedEndpoint) checkKey(columns []connector.Column) error {
-	isKey := func(c connector.Column) bool { return c.Name == p.keyColumn }
-	if p.keyColumn == "" || len(columns) == 0 || slices.ContainsFunc(columns, isKey) { // an empty list means that the columns are not known yet
-		return nil
-	}
-	return connector.InvalidField(optionKey, "use a column that the sink receives", "the rows have no column %s", p.keyColumn)
-}
-
 // Plan implements connector.Connector. A sink is exactly-once (Facts.Once) and may reject individual rows
 // (Facts.Refuses).
 func (*kafkaConnector) Plan(e connector.Endpoint) (connector.Facts, error) {
@@ -193,9 +209,13 @@ func (*kafkaConnector) Plan(e connector.Endpoint) (connector.Facts, error) {
 		options = map[string]string{optionServers: strings.Join(p.brokers, ",")}
 		maps.Copy(options, e.Options)
 	}
-	return connector.Facts{
+	facts := connector.Facts{
 		Hosts: slices.Compact(hosts), Format: "jsonl", Once: e.Sink, Options: options,
 		Refuses: e.Sink, Seldom: e.Sink && (p.registryURLs == nil || p.writesJSON), // Seldom makes a @dlq optional. Oversized rows are rare, but Avro schema mismatches are not.
 		Namespace: "kafka://" + p.brokers[0], Name: p.topic,
-	}, nil
+	}
+	if p.table != nil {
+		facts.Operation, facts.Keyed = p.table.operation.column, true
+	}
+	return facts, nil
 }

@@ -71,7 +71,7 @@ func (w *producer) limitsUnchanged(ctx context.Context, auth string) bool {
 		return true
 	}
 	current := w.endpoint
-	current.compacted, w.limitsReadAt = false, time.Now()
+	w.limitsReadAt = time.Now()
 	err := current.loadTopicLimits(ctx, auth) // if the problem persists, the next producer reports it
 	return err == nil && current.maxMessageBytes == w.endpoint.maxMessageBytes && current.compacted == w.endpoint.compacted
 }

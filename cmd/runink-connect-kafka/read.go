@@ -19,31 +19,39 @@ func (*kafkaConnector) Read(ctx context.Context, e connector.Endpoint, split con
 		return err
 	}
 	offsets, err := parseOffsetRange(split.Version)
-	if err != nil || offsets.from >= offsets.to {
+	if err != nil {
 		return err
 	}
-	s, ctx, err := open(ctx, &p, e.Auth)
+	return p.readRange(ctx, e.Auth, offsets, w, nil)
+}
+
+// readRange connects and writes the messages of an offset range. onColumns is as in rowReader.
+func (p *parsedEndpoint) readRange(ctx context.Context, auth string, offsets offsetRange, w io.Writer, onColumns func([]connector.Column)) error {
+	if offsets.from >= offsets.to {
+		return nil
+	}
+	s, ctx, err := open(ctx, p, auth)
 	if err != nil {
 		return err
 	}
 	defer s.Close()
-	var schemas *decoder
+	var schemas *registry
 	if p.registryURLs != nil {
-		r, err := p.openRegistry(e.Auth)
-		if err != nil {
+		if schemas, err = p.openRegistry(auth); err != nil {
 			return err
 		}
-		defer r.close()
-		schemas = newDecoder(r)
+		defer schemas.close()
 	}
-	return explain(ctx, s.copyRange(ctx, &p, schemas, offsets, w), "read %s", split.Name)
+	rows := p.newRowReader(schemas)
+	rows.onColumns = onColumns
+	return explain(ctx, s.copyRange(ctx, rows, offsets, w), "read %s", p.splitName(offsets.partition))
 }
 
-// copyRange writes the messages of an offset range. If schemas is nil, the messages are plain JSON.
-func (s *session) copyRange(ctx context.Context, p *parsedEndpoint, schemas *decoder, offsets offsetRange, w io.Writer) error {
+// copyRange writes the messages of an offset range.
+func (s *session) copyRange(ctx context.Context, rows *rowReader, offsets offsetRange, w io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	results := make(chan fetchResult)
-	go (&fetcher{session: s, topic: p.topic, offsets: offsets}).fetchAll(ctx, results)
+	go (&fetcher{session: s, topic: rows.topic, offsets: offsets}).fetchAll(ctx, results)
 	defer func() {
 		cancel()
 		for range results { // wait for the fetcher to exit
@@ -60,7 +68,7 @@ func (s *session) copyRange(ctx context.Context, p *parsedEndpoint, schemas *dec
 				return nil
 			}
 			var err error
-			if lines, err = p.appendMessage(ctx, lines, schemas, m); err == nil && len(lines) >= flushSize {
+			if lines, err = rows.appendMessage(ctx, lines, m); err == nil && len(lines) >= flushSize {
 				_, err = w.Write(lines)
 				lines = lines[:0]
 			}
@@ -71,15 +79,4 @@ func (s *session) copyRange(ctx context.Context, p *parsedEndpoint, schemas *dec
 	}
 	_, err := w.Write(lines)
 	return err
-}
-
-// appendMessage appends a message as a JSON line.
-func (p *parsedEndpoint) appendMessage(ctx context.Context, lines []byte, schemas *decoder, m *kgo.Record) (_ []byte, err error) {
-	var key []byte
-	if schemas != nil {
-		if key, err = schemas.decodeMessage(ctx, m, p.columns.key != ""); err != nil {
-			return lines, err
-		}
-	}
-	return p.columns.appendLine(lines, m, key), nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/runink/runink/cmd/runink-connect-kafka/protobuf"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/sdk/connector/trust"
 )
@@ -30,8 +31,13 @@ func (p *parsedEndpoint) parseRegistryOptions(options map[string]string) error {
 	case "", "avro":
 	case "json":
 		p.writesJSON = true
+	case "protobuf":
+		p.writesProtobuf = true
 	default:
-		return connector.InvalidField(optionMessages, "use avro or json", "invalid message format %q", options[optionMessages])
+		return connector.InvalidField(optionMessages, "use avro, json or protobuf", "invalid message format %q", options[optionMessages])
+	}
+	if options[optionType] != "" && !p.writesProtobuf {
+		return connector.InvalidField(optionType, "add messages=protobuf, or remove this option", "message_type= applies only to Protobuf")
 	}
 	switch unknown := options[optionUnknown]; {
 	case unknown != "" && options[optionRegistry] == "":
@@ -123,6 +129,35 @@ func (r *registry) references(ctx context.Context, s sr.Schema) ([]string, error
 		}
 	}
 	return out, nil
+}
+
+// addImports adds the files that a Protobuf schema references, directly or indirectly, by their import paths. If a
+// path has several versions, the importing file's own reference takes precedence.
+func (r *registry) addImports(ctx context.Context, s sr.Schema, imports map[string]string) error {
+	for queue := slices.Clone(s.References); len(queue) > 0; queue = queue[1:] {
+		ref := queue[0]
+		if _, known := imports[ref.Name]; known {
+			continue
+		}
+		found, err := r.SchemaByVersion(ctx, ref.Subject, ref.Version)
+		if err != nil {
+			return explainRegistry(err, "look up schema %s, version %d", ref.Subject, ref.Version)
+		}
+		imports[ref.Name], queue = found.Schema.Schema, append(queue, found.References...)
+	}
+	return nil
+}
+
+func (r *registry) compileProtobuf(ctx context.Context, id int, s sr.Schema) (*protobuf.Schema, error) {
+	imports := map[string]string{}
+	if err := r.addImports(ctx, s, imports); err != nil {
+		return nil, err
+	}
+	compiled, err := protobuf.Compile(context.WithoutCancel(ctx), s.Schema, imports) // a cancellation must not count as an unreadable schema
+	if err != nil {
+		return nil, connector.Invalid("register a valid .proto file, with a reference for each import", "schema %d %w: %w", id, errUnreadable, err)
+	}
+	return compiled, nil
 }
 
 // isNotFound reports whether the registry responded with 404 Not Found.

@@ -58,6 +58,7 @@ func TestRegistry(t *testing.T) {
 	}
 	for name, test := range map[string]func(*testing.T, *registryTopic){
 		"evolved": testEvolved, "damaged": testDamaged, "keys": testKeys, "sink": testSink, "json": testJSON, "existing": testExisting,
+		"debezium": testDebeziumAvro, "protobuf": testProtobuf,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, &registryTopic{newTopic(t, kafka, name, 1), registry.URL, c}) })
 	}
@@ -118,7 +119,7 @@ func testDamaged(t *testing.T, w *registryTopic) {
 			t.Errorf("hint = %q, want it to mention unknown_schema=reject", hint)
 		}
 	}
-	protobuf, err := w.RegisterSchema(t.Context(), "protobuf", sr.Schema{Type: sr.TypeProtobuf, Schema: `syntax = "proto3"; message A { string a = 1; }`}, -1, -1)
+	protobuf, err := w.RegisterSchema(t.Context(), "protobuf", sr.Schema{Type: sr.TypeProtobuf, Schema: `syntax = "proto3"; message A { Missing a = 1; }`}, -1, -1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +128,7 @@ func testDamaged(t *testing.T, w *registryTopic) {
 		&kgo.Record{Value: append(binary.BigEndian.AppendUint32([]byte{0}, uint32(protobuf)), 0)},
 	)
 	wantFailure("2", "offset 2: schema registry: look up schema 983040")
-	wantFailure("3", "PROTOBUF, which cannot be read")
+	wantFailure("3", "cannot be read")
 	w.put(t, &kgo.Record{Value: []byte(`{"after":1}`)})
 	if got := w.read(t, "registry", w.url, "from", "2", "unknown_schema", "reject")[0]; !strings.HasPrefix(got, "\\x00000f000061\n\\x") || !strings.HasSuffix(got, "00\n"+`{"after":1}`+"\n") {
 		t.Errorf("rows with unknown_schema=reject = %q, want two hexadecimal lines and the JSON message", got)

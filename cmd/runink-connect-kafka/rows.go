@@ -16,16 +16,27 @@ import (
 // large, that lack a required key, or that do not fit the schema.
 func forEachMessage(ctx context.Context, p *parsedEndpoint, schema *encoder, pub connector.Publication, f func(key, value []byte, timestamp time.Time) error) error {
 	keys := newKeyExtractor(p.keyColumn)
+	split := func(line []byte) (key, row []byte, err error) {
+		key, err = keys.extract(line)
+		return key, line, err
+	}
+	if p.upsert != nil {
+		split = p.upsert.split
+	}
 	for i, part := range pub.Parts {
 		row := int64(0)
 		if err := forEachLine(ctx, part, func(line []byte, timestamp time.Time) error {
 			row++
-			key, err := keys.extract(line)
-			if err != nil {
-				return err
-			}
-			value, err := schema.encode(line)
 			rejection := connector.Refused{Part: i, Row: row, Reason: "does not fit the schema"}
+			key, value, err := split(line)
+			switch {
+			case errors.Is(err, errOperation):
+				rejection.Column, rejection.Reason = p.upsert.operation.column, "is not insert, update or delete"
+			case err != nil:
+				return err
+			default:
+				value, err = schema.encode(value)
+			}
 			if size := len(key) + len(value); err == nil && size > p.maxMessageBytes {
 				err = errTooLarge(size, p.maxMessageBytes)
 				rejection.Reason = "too large for the topic"

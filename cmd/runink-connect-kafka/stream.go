@@ -41,6 +41,9 @@ func (*kafkaConnector) Stream(ctx context.Context, e connector.Endpoint, feed *c
 		defer f.registry.close()
 	}
 	if err = f.loadOrigin(ctx); err == nil {
+		err = f.loadTableConfigs(ctx)
+	}
+	if err == nil {
 		g, ctx := errgroup.WithContext(ctx)
 		g.Go(func() error { return f.follow(ctx) })
 		g.Go(func() error { return f.exportOffsets(ctx, idPrefix+feed.ID+"-"+e.Block) })
@@ -57,8 +60,9 @@ type follower struct {
 	registry *registry // nil if messages are plain JSON
 	feed     *connector.Feed
 
-	origin origin
-	tails  []*partitionTail // sorted by partition number
+	origin  origin
+	configs map[string]string // the topic's settings, if the source is a table
+	tails   []*partitionTail  // sorted by partition number
 }
 
 // origin describes the topic at the time the stream started. It is stored in every position, alongside the offset.
@@ -77,6 +81,7 @@ func (o origin) position(offset int64, last *messageStamp) string {
 }
 
 func parsePosition(text string) (offset int64, o origin, last *messageStamp, err error) {
+	text, _, _ = strings.Cut(text, tableMarker)
 	prefix, stamp, hasStamp := strings.Cut(text, " @")
 	if _, err = fmt.Sscan(prefix, &offset, &o.partitions); err == nil && hasStamp {
 		last = &messageStamp{}
@@ -188,13 +193,16 @@ func (f *follower) assignPartitions(ctx context.Context, topic *kadm.TopicDetail
 			}
 			t.offset = ranges[i].from
 		}
+		if err := f.startTable(t); err != nil {
+			return err
+		}
 		f.tails = append(f.tails, t)
 	}
 	if err := f.feed.Splits(names); err != nil {
 		return err
 	}
 	for _, t := range f.tails[numKnown:] {
-		if err := f.feed.Send(connector.Piece{Split: t.name, Position: f.origin.position(t.offset, t.last)}); err != nil {
+		if err := f.feed.Send(connector.Piece{Split: t.name, Position: f.origin.position(t.offset, t.last) + t.table.suffix()}); err != nil {
 			return err
 		}
 	}

@@ -19,8 +19,9 @@ import (
 type partitionTail struct {
 	cursor
 	name          string
-	last          *messageStamp // the message before the cursor; nil if no message has been read
-	endReportedAt time.Time     // when the end of the partition was last reported
+	last          *messageStamp   // the message before the cursor; nil if no message has been read
+	endReportedAt time.Time       // when the end of the partition was last reported
+	table         *tablePartition // nil unless the source is a table
 }
 
 // brokerReader follows the partitions that one broker leads. It fetches them all in one request. Responses on a
@@ -28,16 +29,17 @@ type partitionTail struct {
 type brokerReader struct {
 	*follower
 	messages *batchReader
-	schemas  *decoder
+	rows     *rowReader
 	lines    []byte
+	changes  connector.Changes // replaces lines if the source is a table
 }
 
 func (f *follower) newReader() *brokerReader {
-	r := &brokerReader{follower: f, messages: newBatchReader()}
-	if f.registry != nil {
-		r.schemas = newDecoder(f.registry)
+	rows := f.endpoint.newRowReader(f.registry)
+	if tables := f.feed.Tables; len(tables) > 0 && tables[0].Wanted != nil {
+		rows.keepOnly(tables[0].Wanted)
 	}
-	return r
+	return &brokerReader{follower: f, messages: newBatchReader(), rows: rows}
 }
 
 func (r *brokerReader) run(ctx context.Context, topic *kadm.TopicDetail, leader int32, tails []*partitionTail) error {
@@ -68,17 +70,28 @@ func (r *brokerReader) forward(ctx context.Context, t *partitionTail, resp *kmsg
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return err
 	}
+	if t.table != nil {
+		if err := t.table.inspect(resp, t.offset, receivedAt.Unix(), r.tombstoneRetention()); err != nil {
+			return err
+		}
+	}
 	last := messageStamp{Offset: -1}
 	send := func(offset int64, atEnd bool) error {
 		if last.Offset >= 0 {
 			t.last = new(last)
 		}
-		err := r.feed.Send(connector.Piece{Split: t.name, Data: r.lines, Position: r.origin.position(offset, t.last), Lag: max(resp.HighWatermark-offset, 0), AtEnd: atEnd})
+		piece := connector.Piece{Split: t.name, Data: r.lines, Position: r.origin.position(offset, t.last), Lag: max(resp.HighWatermark-offset, 0), AtEnd: atEnd}
+		if t.table != nil {
+			t.table.advance(resp, offset, receivedAt.Unix(), r.tombstoneRetention())
+			piece.Changes, piece.Consistent, piece.Position = []connector.Changes{r.changes}, t.table.consistent, piece.Position+t.table.suffix()
+		}
+		err := r.feed.Send(piece)
+		r.changes.Reset()
 		t.offset, r.lines = offset, r.lines[:0]
 		return err
 	}
 	end := nextOffset(resp.RecordBatches, t.offset)
-	if end == t.offset {
+	if end == t.offset && (t.table == nil || t.table.consistent) {
 		// There are no new messages. Report that the reader has caught up, unless an open transaction is hiding
 		// messages, or backpressure has delayed this response so long that it may be out of date.
 		const recent = connector.AtEndEvery / 2
@@ -93,7 +106,12 @@ func (r *brokerReader) forward(ctx context.Context, t *partitionTail, resp *kmsg
 			return nil
 		}
 		last = stampOf(m)
-		if r.lines, err = r.endpoint.appendMessage(ctx, r.lines, r.schemas, m); err != nil || len(r.lines) < connector.PieceSize {
+		if t.table != nil {
+			err = r.addChange(ctx, t, m)
+		} else {
+			r.lines, err = r.rows.appendMessage(ctx, r.lines, m)
+		}
+		if err != nil || len(r.lines)+r.changes.Size() < connector.PieceSize {
 			return err
 		}
 		return send(m.Offset+1, false)

@@ -32,6 +32,14 @@ type process struct {
 // start starts cmd and waits until it accepts connections at address. The process runs until the test ends.
 func start(t Owner, address string, cmd *exec.Cmd, stop syscall.Signal) *process {
 	t.Helper()
+	p := launch(t, cmd, stop)
+	p.await(t, address)
+	return p
+}
+
+// launch is like start, but does not wait.
+func launch(t Owner, cmd *exec.Cmd, stop syscall.Signal) *process {
+	t.Helper()
 	p := &process{cmd: cmd, log: &logTail{}, done: make(chan struct{})}
 	cmd.Stdout, cmd.Stderr = p.log, p.log
 	if cmd.SysProcAttr == nil {
@@ -51,7 +59,6 @@ func start(t Owner, address string, cmd *exec.Cmd, stop syscall.Signal) *process
 			t.Logf("last log lines of %s:\n%s", filepath.Base(cmd.Path), p.log)
 		}
 	})
-	p.await(t, address)
 	return p
 }
 

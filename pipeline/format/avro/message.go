@@ -8,6 +8,8 @@ import (
 
 // Message converts standalone Avro values, such as queue messages, to JSON. It is not safe for concurrent use.
 type Message struct {
+	Schema avro.Schema
+
 	node *node
 	in   input
 }
@@ -19,7 +21,7 @@ func NewMessage(schema string, references ...string) (*Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Message{node: namedNodes{}.node(s)}, nil
+	return &Message{Schema: s, node: namedNodes{}.node(s)}, nil
 }
 
 // parse parses a schema. It uses a private cache, because type names are local to one schema.

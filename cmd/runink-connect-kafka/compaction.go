@@ -1,0 +1,137 @@
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/runink/runink/sdk/connector"
+)
+
+// tablePartition tracks whether a partition's remaining messages still give the right table. Compaction eventually
+// removes tombstones, so a reader that is away for too long would keep deleted rows for ever.
+type tablePartition struct {
+	// currentAt is when the reader began or last caught up, in Unix seconds. Every tombstone that it needs was
+	// written later, or follows a row that compaction had not yet removed. incomplete means that messages were removed
+	// before they were read. Both are part of the position.
+	currentAt  int64
+	incomplete bool
+
+	snapshotEnd int64 // the offset at which the table is consistent; -1 until the first response
+	consistent  bool
+	partitioner kgo.TopicPartitioner // nil after a warning
+}
+
+// tableMarker precedes a tablePartition in a position.
+const tableMarker = " #"
+
+// suffix returns the end of the partition's position. t is nil unless the source is a table.
+func (t *tablePartition) suffix() string {
+	if t == nil {
+		return ""
+	}
+	return fmt.Sprintf("%s%d,%t", tableMarker, t.currentAt, t.incomplete)
+}
+
+// startTable restores or creates a partition's table state, if the source is a table.
+func (f *follower) startTable(t *partitionTail) error {
+	if f.endpoint.table == nil {
+		return nil
+	}
+	if t.partition >= f.origin.partitions {
+		return connector.Invalid("write the table to a new topic, and read that topic", "the topic has more partitions than before, so the messages of a key are no longer in order")
+	}
+	t.table = &tablePartition{currentAt: time.Now().Unix(), incomplete: t.offset > 0, snapshotEnd: -1, partitioner: kgo.StickyKeyPartitioner(nil).ForTopic(f.endpoint.topic)}
+	position, resumes := f.feed.From[t.name]
+	if !resumes {
+		if t.offset > 0 && f.configs[cleanupPolicyConfig] != "compact" {
+			fmt.Fprintf(os.Stderr, "warning: %s starts at offset %d, so the table may lack rows whose last message has expired\n", t.name, t.offset)
+		}
+		return nil
+	}
+	_, saved, _ := strings.Cut(position, tableMarker)
+	if _, err := fmt.Sscanf(saved, "%d,%t", &t.table.currentAt, &t.table.incomplete); err != nil {
+		return connector.Invalid(rereadHint, "earlier runs did not read the topic as a table")
+	}
+	return nil
+}
+
+// loadTableConfigs reads the settings of a table's topic.
+func (f *follower) loadTableConfigs(ctx context.Context) (err error) {
+	if f.endpoint.table != nil {
+		f.configs, err = f.topicConfigs(ctx, f.endpoint.topic)
+	}
+	return err
+}
+
+// tombstoneRetention returns delete.retention.ms in seconds, or Kafka's default if the user may not read it.
+func (f *follower) tombstoneRetention() int64 {
+	if millis, err := strconv.ParseInt(f.configs["delete.retention.ms"], 10, 64); err == nil {
+		return millis / 1000
+	}
+	return 24 * 60 * 60
+}
+
+// inspect examines the response to a fetch from offset, before its messages are applied.
+func (t *tablePartition) inspect(resp *kmsg.FetchResponseTopicPartition, offset, now, retention int64) error {
+	if t.snapshotEnd < 0 {
+		t.snapshotEnd = stableEnd(resp)
+	}
+	if !hasGap(resp.RecordBatches, offset) {
+		return nil
+	}
+	t.incomplete = true
+	if now-t.currentAt > retention {
+		return connector.Invalid("raise the topic's delete.retention.ms, empty the sinks, and "+rereadHint,
+			"compaction may have removed unread tombstones: the source has not caught up since %s", time.Unix(t.currentAt, 0).UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+// advance records that the messages before offset have been read.
+func (t *tablePartition) advance(resp *kmsg.FetchResponseTopicPartition, offset, receivedAt, retention int64) {
+	t.consistent = offset >= t.snapshotEnd
+	if offset >= stableEnd(resp) && receivedAt-t.currentAt > retention/100 { // rarely, because each new position causes a checkpoint
+		t.currentAt = receivedAt
+	}
+}
+
+// stableEnd returns the offset up to which no transaction is open.
+func stableEnd(resp *kmsg.FetchResponseTopicPartition) int64 {
+	if resp.LastStableOffset < 0 {
+		return resp.HighWatermark
+	}
+	return resp.LastStableOffset
+}
+
+// hasGap reports whether compaction has removed messages between offset and the end of the batches.
+func hasGap(batches []byte, offset int64) bool {
+	const countAt = 57 // the number of messages in a batch
+	for batch, rest := cutBatch(batches); batch != nil; batch, rest = cutBatch(rest) {
+		first, end := int64(binary.BigEndian.Uint64(batch)), nextOffset(batch, offset)
+		if end > offset && isV2Batch(batch) && len(batch) >= countAt+4 && (first > offset || int64(binary.BigEndian.Uint32(batch[countAt:])) < end-first) {
+			return true
+		}
+		offset = end
+	}
+	return false
+}
+
+// checkPlacement warns once if neither Java's client nor librdkafka would send a message's key to its partition. The
+// topic may then have grown in the past, so that one key has messages in two partitions.
+func (t *tablePartition) checkPlacement(topic string, m *kgo.Record, partitions int32) {
+	if t.partitioner == nil || m.Key == nil || t.partitioner.Partition(m, int(partitions)) == int(m.Partition) || crc32.ChecksumIEEE(m.Key)%uint32(partitions) == uint32(m.Partition) {
+		return
+	}
+	t.partitioner = nil
+	fmt.Fprintf(os.Stderr, "warning: the key at offset %d of %s, partition %d, usually belongs to another partition. If partitions were ever added to the topic, "+
+		"the table has outdated rows; write it to a new topic\n", m.Offset, topic, m.Partition)
+}
