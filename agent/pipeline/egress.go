@@ -1,10 +1,13 @@
 package pipeline
 
 import (
+	"context"
+	"net"
 	"os"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/egress"
+	"github.com/runink/runink/internal/pushrelay"
 )
 
 // openEgressSocket creates the socket on which the slice's connectors or steps request outbound connections, and serves it
@@ -20,7 +23,14 @@ func (t pipelineSlice) openEgressSocket(assignment *apiv1.SliceAssignment) (*os.
 	for _, r := range assignment.Egress.Allowed {
 		d.Rules = append(d.Rules, egress.Rule(r))
 	}
-	d.DialLocal = t.llmDialer(assignment.Key, *d)
+	dialLLM := t.llmDialer(assignment.Key, *d)
+	d.DialLocal = func(ctx context.Context, address string) (net.Conn, bool, error) {
+		if source, ok := pushrelay.NameOf(address); ok {
+			c, err := t.dialPush(ctx, assignment.Key, source)
+			return c, true, err
+		}
+		return dialLLM(ctx, address)
+	}
 	t.node.Go(func() {
 		egress.Serve(t.node.Context(), node, d, max(len(assignment.Members), 1), func(err error) { t.Log().Warn("connection refused", "err", err) })
 	})

@@ -47,7 +47,7 @@ func (t pipelineSlice) servePipe(serve func(agentEnd *net.UnixConn) error) (net.
 	t.node.Go(func() {
 		defer agentEnd.Close()
 		if err := serve(agentEnd); err != nil {
-			t.Log().Debug("@llm step connection closed", "err", err)
+			t.Log().Debug("relayed connection closed", "err", err)
 		}
 	})
 	return sliceEnd, nil

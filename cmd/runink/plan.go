@@ -115,7 +115,9 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 		}
 		printGovernance(w, &b)
 		var facts []string
-		if b.Connector != nil {
+		if b.ReceivesPushes() {
+			facts = append(facts, "receives rows by HTTP")
+		} else if b.Connector != nil {
 			facts = append(facts, "connects to "+strings.Join(b.Connector.Hosts, ", "))
 		}
 		if text := deliveryGuarantee(&b); text != "" {

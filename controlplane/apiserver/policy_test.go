@@ -267,6 +267,7 @@ func restRules(t *testing.T) map[string]restRule {
 	out := map[string]restRule{
 		v1.ArtifactService_Upload_FullMethodName: {http.MethodPut, rest.UploadPath},
 		v1.ClusterService_Restore_FullMethodName: {http.MethodPut, rest.RestorePath},
+		v1.PushService_Push_FullMethodName:       {http.MethodPost, rest.PushPath},
 	}
 	for _, r := range routes {
 		method, path := r.HTTP()

@@ -6,6 +6,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/egress"
+	"github.com/runink/runink/internal/pushrelay"
 )
 
 // connections lists the destinations of a run's slices and explains why each is or is not allowed. It uses the
@@ -44,6 +45,9 @@ func (m *Manager) connections(r barn.Reader, run string) ([]*apiv1.Reach, error)
 }
 
 func explainEgress(rules egress.Rules, herd, slice, address string) *apiv1.Reach {
+	if source, ok := pushrelay.NameOf(address); ok {
+		return &apiv1.Reach{Slice: slice, To: "push://" + source, Allowed: true, Why: "the API server relays the rows that runners of herd " + herd + " push"}
+	}
 	x := &apiv1.Reach{Slice: slice, To: address}
 	host, port, err := net.SplitHostPort(address)
 	for _, rule := range rules {

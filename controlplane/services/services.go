@@ -28,6 +28,7 @@ import (
 	"github.com/runink/runink/controlplane/services/openlineage"
 	"github.com/runink/runink/controlplane/services/pipelines"
 	"github.com/runink/runink/controlplane/services/power"
+	"github.com/runink/runink/controlplane/services/push"
 	"github.com/runink/runink/controlplane/services/rights"
 	"github.com/runink/runink/controlplane/services/schedules"
 	"github.com/runink/runink/controlplane/services/secrets"
@@ -75,5 +76,6 @@ func All(externalAddress *address.Manager) service.Set {
 		streams.Service(),
 		power.Service(),
 		diagnosis.Service(),
+		push.Service(),
 	}
 }

@@ -63,3 +63,6 @@ func (p *Plan) SinkGroup(output string) []string {
 func (p *Plan) HasSinkGroups() bool {
 	return slices.ContainsFunc(p.Slices, func(s Slice) bool { return s.Publish && len(s.Blocks) > 1 })
 }
+
+// ReceivesPushes reports whether the block is a source to which clients send rows. It requires plan version 4.
+func (b *Block) ReceivesPushes() bool { return b.Kind == KindSource && Scheme(b.URI) == "push" }

@@ -80,5 +80,5 @@ func (b *Block) needsVersion4() bool {
 		return true
 	}
 	opts := b.FileOptions()
-	return b.OmitsPartitionColumns() || b.Kind == KindSink && b.Format == "xlsx" || opts.HasMemberPattern() || !opts.isZero()
+	return b.ReceivesPushes() || b.OmitsPartitionColumns() || b.Kind == KindSink && b.Format == "xlsx" || opts.HasMemberPattern() || !opts.isZero()
 }

@@ -270,6 +270,20 @@ func addUploadPaths(doc *openapi3.T) error {
 			response(http.StatusAccepted, "The chunk is stored; the next chunk starts at the offset in uploaded.", openapi3.NewSchemaRef("#/components/schemas/StatBlobResponse", stat.Value)),
 		),
 	})
+	pushed := objectSchema("", openapi3.Schemas{
+		"rows":      typed("number of rows in the request", openapi3.NewInt32Schema()),
+		"duplicate": typed("an earlier request with the same key delivered the rows", openapi3.NewBoolSchema()),
+	})
+	doc.AddOperation("/v1/herds/{herd}/streams/{name}/push/{source}", http.MethodPost, &openapi3.Operation{
+		OperationID: "PushService_Push", Tags: []string{"PushService"},
+		Summary: "Push sends JSON lines, or a JSON array of objects, to a source of a running pipeline.",
+		Parameters: openapi3.Parameters{
+			pathParam("herd", "the herd that owns the pipeline"), pathParam("name", "the pipeline's name"), pathParam("source", "NAME in the source's URI, push://NAME"),
+			{Value: openapi3.NewHeaderParameter("Idempotency-Key").WithDescription("a retry with the same key adds no rows").WithSchema(openapi3.NewStringSchema())},
+		},
+		RequestBody: body,
+		Responses:   openapi3.NewResponses(response(http.StatusOK, "A checkpoint that contains the rows is committed.", pushed)),
+	})
 	item := doc.Paths.Value("/v1/cluster/snapshot")
 	if item == nil {
 		return fmt.Errorf("path /v1/cluster/snapshot not found")

@@ -102,6 +102,21 @@ func checkContentLength(r *http.Request, limit int64) error {
 	return nil
 }
 
+// readBody reads a body of at most limit bytes. If it fails, it responds to the request and returns false.
+func (g *Gateway) readBody(w http.ResponseWriter, r *http.Request, limit int64) (data []byte, ok bool) {
+	p, err := g.pacedBody(w, r, limit), checkContentLength(r, limit)
+	if err == nil {
+		data, err = io.ReadAll(p)
+	}
+	if err == nil {
+		err = p.clearDeadline()
+	}
+	if err != nil {
+		g.rejectBody(w, r, limit, err)
+	}
+	return data, err == nil
+}
+
 // readJSON reads the entire JSON body of a request, so that no RPC starts before the body has arrived.
 func (g *Gateway) readJSON(w http.ResponseWriter, r *http.Request) ([]byte, bool) {
 	if err := checkContentLength(r, g.limits.JSON); err != nil {
@@ -115,14 +130,8 @@ func (g *Gateway) readJSON(w http.ResponseWriter, r *http.Request) ([]byte, bool
 			WithField("Content-Type").WithHint("with curl: --json '{…}'"))
 		return nil, false
 	}
-	p := g.pacedBody(w, r, g.limits.JSON)
-	data, err := io.ReadAll(p)
-	if err != nil {
-		g.rejectBody(w, r, g.limits.JSON, err)
-		return nil, false
-	}
-	if err := p.clearDeadline(); err != nil {
-		g.rejectBody(w, r, g.limits.JSON, err)
+	data, ok := g.readBody(w, r, g.limits.JSON)
+	if !ok {
 		return nil, false
 	}
 	if err := checkJSON(op, data); err != nil {

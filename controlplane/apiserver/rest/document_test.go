@@ -39,7 +39,7 @@ func TestDocumentDescribesEveryPath(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mapped := map[string]bool{"PUT " + UploadPath: true, "PUT " + RestorePath: true}
+	mapped := map[string]bool{"PUT " + UploadPath: true, "PUT " + RestorePath: true, "POST " + PushPath: true}
 	for _, r := range routes {
 		method, path := r.HTTP()
 		mapped[method+" "+strings.NewReplacer("=**", "", "{herd.name}", "{name}").Replace(path)] = true

@@ -76,6 +76,7 @@ func New(ctx context.Context, cc *grpc.ClientConn, l Limits, log *slog.Logger, r
 	g.routes.HandleFunc("PUT "+UploadPath, g.upload)
 	g.routes.HandleFunc("PUT "+RestorePath, g.restore)
 	g.routes.HandleFunc("POST "+LineagePath, g.postLineage)
+	g.routes.HandleFunc("POST "+PushPath, g.push)
 	g.routes.HandleFunc("GET /openapi.json", serveOpenAPI)
 	g.routes.HandleFunc("/", g.serveGenerated)
 	return g, nil

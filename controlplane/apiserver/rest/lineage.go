@@ -1,8 +1,6 @@
 package rest
 
 import (
-	"bytes"
-	"io"
 	"net/http"
 	"strings"
 
@@ -28,15 +26,8 @@ func (g *Gateway) postLineage(w http.ResponseWriter, r *http.Request) {
 			WithField("Content-Encoding").WithHint("send the event uncompressed or compressed with gzip"))
 		return
 	}
-	var event bytes.Buffer
-	err := checkContentLength(r, maxEvent)
-	if p := g.pacedBody(w, r, maxEvent); err == nil {
-		if _, err = io.Copy(&event, p); err == nil {
-			err = p.clearDeadline()
-		}
-	}
-	if err != nil {
-		g.rejectBody(w, r, maxEvent, err)
+	event, ok := g.readBody(w, r, maxEvent)
+	if !ok {
 		return
 	}
 	exchangeOf(r.Context()).raw = true // do not reject unknown query parameters, because OpenLineage clients may add their own
@@ -45,7 +36,7 @@ func (g *Gateway) postLineage(w http.ResponseWriter, r *http.Request) {
 		fail(w, r, translateError(r.Context(), err))
 		return
 	}
-	resp, err := v1.NewOpenLineageServiceClient(g.cc).Post(ctx, &v1.PostLineageRequest{Herd: r.URL.Query().Get("herd"), Event: event.Bytes()})
+	resp, err := v1.NewOpenLineageServiceClient(g.cc).Post(ctx, &v1.PostLineageRequest{Herd: r.URL.Query().Get("herd"), Event: event})
 	if err == nil {
 		err = writeMessage(w, http.StatusCreated, resp)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pushrelay"
 	"github.com/runink/runink/internal/traceparent"
 )
 
@@ -85,7 +86,7 @@ func checkEgress(d model.Directory, r barn.Reader, s *model.Spec) error {
 	}
 	for _, sl := range s.Slices {
 		for _, host := range sl.Egress {
-			if !rules.AllowsAtSubmission(host) {
+			if _, pushed := pushrelay.NameOf(host); !pushed && !rules.AllowsAtSubmission(host) {
 				return errs.E(errs.Denied, "submit run", "herd %s may not connect to %s", s.Herd, host).WithField("herd").
 					WithHint("%s", egress.AllowHint(s.Herd, host))
 			}

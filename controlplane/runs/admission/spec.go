@@ -179,6 +179,9 @@ func addConnectors(s *model.Spec, spec *model.SliceSpec, p *plan.Plan, sl *plan.
 		if b.Connector == nil || b.Kind == plan.KindSink && !sl.Publish && (!b.IsStreaming() || !b.Flow.AtLeastOnce) || slices.ContainsFunc(s.Inputs, func(in model.Input) bool { return in.Block == name }) {
 			continue
 		}
+		if b.ReceivesPushes() && slices.ContainsFunc(p.Blocks, func(other plan.Block) bool { return other.URI == b.URI && other.Name != name }) {
+			return errs.E(errs.Invalid, "submit run", "several sources have the URI %s", b.URI).WithHint("keep one of them, and read its rows with from=")
+		}
 		if !sl.List && hasLister(p, name) {
 			spec.Listed = append(spec.Listed, name)
 		}

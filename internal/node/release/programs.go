@@ -23,7 +23,7 @@ func OptionalNames() []string {
 	return []string{
 		"runink-node", "runink-job", "runink-sbatch", "runink-sql",
 		"runink-connect-http", "runink-connect-kafka", "runink-connect-mysql", "runink-connect-nats",
-		"runink-connect-postgres", "runink-connect-s3", "runink-connect-smb",
+		"runink-connect-postgres", "runink-connect-push", "runink-connect-s3", "runink-connect-smb",
 	}
 }
 

@@ -1,0 +1,2 @@
+PushService/Push: [runner, admin, operator]
+PushService/Receive: [node, control]
