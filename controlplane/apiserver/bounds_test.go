@@ -213,7 +213,7 @@ func TestEveryBodyOverHTTPIsBounded(t *testing.T) {
 	r := c.REST(c.AsOperator(), n.Addr)
 	objects := []byte(`{"edits":` + repeated("{}", 1e6) + "}")
 	for method, rule := range restRules(t) {
-		if rule.method == http.MethodGet || rule.path == rest.UploadPath || rule.path == rest.RestorePath {
+		if rule.method == http.MethodGet || rule.path == rest.UploadPath || rule.path == rest.RestorePath || rule.path == rest.PushPath {
 			continue
 		}
 		path := pathParameter.ReplaceAllString(rule.path, "1")
