@@ -90,7 +90,7 @@ func (s *Stream) frame() (wire.PieceHead, []byte, *connector.Error) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	if len(data) > 0 && data[len(data)-1] != '\n' {
+	if head.Sections == nil && len(data) > 0 && data[len(data)-1] != '\n' {
 		s.t.Fatalf("chunk ends in the middle of a line: %q", data)
 	}
 	if head.Splits != nil {
