@@ -70,7 +70,9 @@ func (s *scenario) applyStreamingFacts(b *graph.Block, facts *connector.Facts) {
 		return
 	}
 	b.Operation, b.Releases = facts.Operation, facts.Releases
-	b.Flow.Polled, b.Connector.Resume = !facts.Streams, false
+	// A Streamer sends only JSON lines, so it is polled for an endpoint that has another format.
+	otherFormat := facts.Format != "" && facts.Format != "jsonl"
+	b.Flow.Polled, b.Connector.Resume = !facts.Streams || facts.Resumes && otherFormat, false
 	if !facts.Streams && !facts.Resumes {
 		a := b.AST.Head.Arg("follow")
 		s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "cannot follow %s: its connector cannot detect new data", b.URI).WithHint("remove follow= and run the pipeline on a schedule")
