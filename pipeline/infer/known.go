@@ -2,6 +2,7 @@ package infer
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/plan"
 )
@@ -77,12 +78,18 @@ func (t *Table) ApplyKnownColumns(columns []plan.Field, options plan.ReadOptions
 func (t *Table) declare(f *plan.Field, known plan.Field) {
 	t.dropTextWarnings(f.Name)
 	switch {
-	case known.Type == "time" && f.Type == "string" && !t.valueless[f.Name]: // some values did not parse as timestamps; databases allow values such as 0000-00-00 and infinity
+	case known.Type == "time" && f.Type == "string" && !t.valueless[f.Name] && !t.hasNullZeroDates(): // some values did not parse as timestamps; databases allow values such as 0000-00-00 and infinity
 		t.warnReadAsText(f.Name, "column %q is text because some of its values are not timestamps; if they mean missing values, add them to null= on @source", f.Name)
 	case known.Type == "time" && f.Type == "time" && f.Layout == "": // keep the ISO 8601 layout, which can represent every timestamp
 	default:
 		f.Type, f.Layout = known.Type, known.Layout
 	}
+}
+
+// hasNullZeroDates reports whether null= lists MySQL's zero date for a JSON source. A run reads it as missing, but JSON
+// is sampled without regard to null=.
+func (t *Table) hasNullZeroDates() bool {
+	return t.Format == "jsonl" && slices.ContainsFunc(t.ReadOptions.Null, func(s string) bool { return strings.HasPrefix(s, "0000-00-00") })
 }
 
 // dropUnsupportedGuesses removes the inferred null markers and number formats for which no column in guessed
