@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/user"
 	"time"
@@ -24,8 +25,12 @@ import (
 // and would silently replace a broken connection.
 type connection struct {
 	driver.Conn
-	log *driverLog
+	log    *driverLog
+	config *mysql.Config
 }
+
+// writeTimeout is how long, in seconds, the server waits for a pipeline that applies backpressure.
+const writeTimeout = "604800"
 
 // disconnect closes the connection. The error is ignored, because the server notices the closed connection anyway.
 func (c *connection) disconnect() { _ = c.Close() }
@@ -34,11 +39,11 @@ func (c *connection) disconnect() { _ = c.Close() }
 func connect(ctx context.Context, p *parsedEndpoint, auth string) (*connection, error) {
 	log := &driverLog{}
 	cfg := mysql.NewConfig()
-	cfg.Net, cfg.Addr, cfg.DBName, cfg.DialFunc = "tcp", p.Address(), p.Database, connector.Dial
+	cfg.Net, cfg.Addr, cfg.DBName, cfg.DialFunc = "tcp", p.Address(), p.Database, p.dial
 	cfg.Logger = log
 	// Timestamps are in UTC. The write timeout is raised because a pipeline may be slow to consume rows, and by
 	// default the server closes a connection that accepts no data for a minute.
-	cfg.Params = map[string]string{"time_zone": "'+00:00'", "net_write_timeout": "604800"}
+	cfg.Params = map[string]string{"time_zone": "'+00:00'", "net_write_timeout": writeTimeout}
 	secret, err := trust.ParseSecret(auth)
 	if err != nil {
 		return nil, err
@@ -63,7 +68,15 @@ func connect(ctx context.Context, p *parsedEndpoint, auth string) (*connection, 
 	if err != nil {
 		return nil, explain(log.explain(err), "connect to %s", p.Address())
 	}
-	return &connection{c, log}, nil
+	return &connection{c, log, cfg}, nil
+}
+
+func (p *parsedEndpoint) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	c, err := connector.Dial(ctx, network, address)
+	if err != nil || p.idleTimeout == 0 {
+		return c, err
+	}
+	return connector.Patient(c, p.idleTimeout), nil
 }
 
 // credentials returns the user and password from the secret. Without a secret, it looks in the same places as the
@@ -131,9 +144,9 @@ func (c *connection) query(ctx context.Context, statement string, use func(drive
 	return c.log.explain(err)
 }
 
-// queryStrings returns the values of all rows of a statement with string columns. A null becomes an empty string.
-func (c *connection) queryStrings(ctx context.Context, statement string) (out []string, err error) {
-	err = c.query(ctx, statement, func(rows driver.Rows) error {
+// eachRow passes each row of a statement to use, which must not retain the values.
+func (c *connection) eachRow(ctx context.Context, statement string, use func([]driver.Value) error) error {
+	return c.query(ctx, statement, func(rows driver.Rows) error {
 		values := make([]driver.Value, len(rows.Columns()))
 		for {
 			if err := rows.Next(values); errors.Is(err, io.EOF) {
@@ -141,11 +154,21 @@ func (c *connection) queryStrings(ctx context.Context, statement string) (out []
 			} else if err != nil {
 				return err
 			}
-			for _, v := range values {
-				text, _ := v.([]byte)
-				out = append(out, string(text))
+			if err := use(values); err != nil {
+				return err
 			}
 		}
+	})
+}
+
+// queryStrings returns the values of all rows of a statement with string columns. A null becomes an empty string.
+func (c *connection) queryStrings(ctx context.Context, statement string) (out []string, err error) {
+	err = c.eachRow(ctx, statement, func(values []driver.Value) error {
+		for _, v := range values {
+			text, _ := v.([]byte)
+			out = append(out, string(text))
+		}
+		return nil
 	})
 	return out, err
 }
@@ -156,8 +179,17 @@ const (
 	readUncommitted = "READ UNCOMMITTED"
 )
 
+// commit ends the current transaction, if any, whatever the server's completion_type is.
+func (c *connection) commit(ctx context.Context) error {
+	return c.exec(ctx, "COMMIT AND NO CHAIN NO RELEASE")
+}
+
 // begin ends the current transaction, if any, and starts a read-only one.
 func (c *connection) begin(ctx context.Context, level string) error {
+	// If START TRANSACTION ended the transaction, MySQL would give the new one the old isolation level.
+	if err := c.commit(ctx); err != nil {
+		return err
+	}
 	if err := c.exec(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL "+level); err != nil {
 		return err
 	}

@@ -5,8 +5,10 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/runink/runink/internal/sqldb"
+	"github.com/runink/runink/pipeline/connect/cdcrow"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -27,7 +29,9 @@ var serverKind = sqldb.ServerKind{Name: "MySQL", Scheme: "mysql", HostVariable: 
 type parsedEndpoint struct {
 	sqldb.Location
 	sslmode      string
-	userSettings settings // from the option file of the user who runs the connector
+	userSettings settings      // from the option file of the user who runs the connector
+	captures     bool          // the source uses change data capture
+	idleTimeout  time.Duration // for connections; 0 means none
 }
 
 // parseEndpoint parses an endpoint. Missing values come from the same places that the mysql client reads.
@@ -53,7 +57,17 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	if p.Table != "" && splitTableName(p.Table) == nil {
 		return parsedEndpoint{}, connector.InvalidField(sqldb.OptionTable, "use TABLE or DATABASE.TABLE, with backquotes around a name that contains a dot", "invalid table name %q", p.Table)
 	}
+	p.captures = e.Follow && p.CursorColumn == ""
+	if p.captures && p.Query != "" {
+		return parsedEndpoint{}, connector.InvalidField(sqldb.OptionQuery, "use table= and filter the rows in a step, or poll the query with growing=", "change data capture does not support queries")
+	}
 	return p, nil
+}
+
+// tableName returns the qualified name of the endpoint's table.
+func (p *parsedEndpoint) tableName() tableName {
+	names := append([]string{p.Database}, splitTableName(p.Table)...)
+	return tableName{names[len(names)-2], names[len(names)-1]}
 }
 
 // splitTableName splits a table name into its one or two parts, each of which may be in backquotes. It returns nil if the
@@ -98,6 +112,10 @@ func (database) Plan(e connector.Endpoint) (connector.Facts, error) {
 	}
 	facts := serverKind.Facts(e, &p.Location)
 	facts.Options[optionSSLMode], facts.Name = p.sslmode, p.dataset()
+	if p.captures {
+		facts.Format, facts.Operation, facts.Keyed = "jsonl", cdcrow.OpColumn, true
+		facts.Log, facts.Login = facts.Namespace, p.User+" "+p.sslmode // all databases of a server share its log
+	}
 	return facts, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -50,21 +51,31 @@ func serverError(err error) *connector.Error {
 
 // Error numbers, from the MySQL and MariaDB manuals.
 const (
-	erDatabaseDenied   = 1044
-	erAccessDenied     = 1045
-	erUnknownDatabase  = 1049
-	erUnknownColumn    = 1054
-	erDuplicateColumn  = 1060
-	erHostDenied       = 1130
-	erTableDenied      = 1142
-	erColumnDenied     = 1143
-	erNoSuchTable      = 1146
-	erSocketOnly       = 1698
-	erReadOnly         = 1792
-	erStatementTimeout = 1969 // MariaDB
-	erQueryTimeout     = 3024 // MySQL
-	erTLSRequired      = 3159
+	erDatabaseDenied    = 1044
+	erAccessDenied      = 1045
+	erUnknownDatabase   = 1049
+	erUnknownColumn     = 1054
+	erDuplicateColumn   = 1060
+	erSyntax            = 1064
+	erHostDenied        = 1130
+	erTableDenied       = 1142
+	erColumnDenied      = 1143
+	erNoSuchTable       = 1146
+	erPrivilegeDenied   = 1227
+	erLogUnavailable    = 1236
+	erDefinitionChanged = 1412
+	erSocketOnly        = 1698
+	erReadOnly          = 1792
+	erStatementTimeout  = 1969 // MariaDB
+	erQueryTimeout      = 3024 // MySQL
+	erTLSRequired       = 3159
 )
+
+// hasNumber reports whether err is a server error with one of the given numbers.
+func hasNumber(err error, numbers ...uint16) bool {
+	e, ok := errors.AsType[*mysql.MySQLError](err)
+	return ok && slices.Contains(numbers, e.Number)
+}
 
 // hintFor returns the hint for a server error number.
 func hintFor(number uint16) string {
@@ -83,6 +94,8 @@ func hintFor(number uint16) string {
 		return "use AS to give each column a unique name"
 	case erDatabaseDenied, erTableDenied, erColumnDenied:
 		return "grant the SELECT privilege to this user"
+	case erPrivilegeDenied:
+		return "grant the missing privilege; change data capture needs REPLICATION SLAVE and REPLICATION CLIENT on *.*"
 	case erReadOnly:
 		return "use a read-only query"
 	case erStatementTimeout, erQueryTimeout:

@@ -58,18 +58,11 @@ func (s session) table(ctx context.Context, p *parsedEndpoint) (*sqldb.Table, er
 	if p.Table == "" {
 		return t, nil
 	}
-	key, err := s.c.queryStrings(ctx, "SELECT column_name FROM information_schema.statistics WHERE index_name = 'PRIMARY' AND "+p.tableCondition("table_schema")+" ORDER BY seq_in_index")
+	key, err := s.c.queryStrings(ctx, "SELECT column_name FROM information_schema.statistics WHERE index_name = 'PRIMARY' AND "+p.tableName().condition()+" ORDER BY seq_in_index")
 	for _, name := range key {
 		t.Key = append(t.Key, quote(name))
 	}
 	return t, err
-}
-
-// tableCondition returns a condition that selects the table's rows in an information_schema view. schemaColumn is
-// the view's column for the database name.
-func (p *parsedEndpoint) tableCondition(schemaColumn string) string {
-	names := append([]string{p.Database}, splitTableName(p.Table)...)
-	return schemaColumn + " = " + textLiteral(names[len(names)-2]) + " AND table_name = " + textLiteral(names[len(names)-1])
 }
 
 // Begin implements sqldb.Session.

@@ -1,7 +1,8 @@
 // Command runink-connect-mysql is the connector for mysql:// URIs. It supports MySQL and MariaDB.
 //
 // It is a source only. A single statement reads all rows so that they come from one snapshot, because MySQL cannot
-// share a snapshot between connections.
+// share a snapshot between connections. With follow=true, the connector captures changes from the binary log, or polls
+// the table if the source names a cursor column.
 package main
 
 import (

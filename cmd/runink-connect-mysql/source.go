@@ -4,13 +4,17 @@ import (
 	"context"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
 )
 
 // database implements the connector.
-type database struct{ limits sqldb.Limits }
+type database struct {
+	limits  sqldb.Limits
+	timeout time.Duration // replaces defaultTimeout in tests
+}
 
 var _ connector.Source = database{}
 
@@ -34,6 +38,9 @@ func (d database) Read(ctx context.Context, e connector.Endpoint, s connector.Sp
 	p, err := parseEndpoint(e)
 	if err != nil {
 		return err
+	}
+	if p.captures {
+		return explain(p.writeSample(ctx, e.Auth, w), "read %s", s.Name)
 	}
 	if s.Version != "" {
 		return explain(d.incrementalReader(&p, e.Auth).Read(ctx, s, w), "read %s", s.Name)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"database/sql/driver"
 	"fmt"
@@ -18,6 +19,10 @@ func (database) Types(ctx context.Context, e connector.Endpoint) ([]connector.Co
 	p, err := parseEndpoint(e)
 	if err != nil {
 		return nil, err
+	}
+	if p.captures {
+		types, err := p.followedTypes(ctx, e.Auth)
+		return types, explain(err, "inspect %s", p.SourceName())
 	}
 	c, err := p.open(ctx, e.Auth)
 	if err != nil {
@@ -60,6 +65,9 @@ func (c *connection) types(ctx context.Context, p *parsedEndpoint) ([]connector.
 		return nil, err
 	}
 	for n, i := range wideColumns {
+		if p.captures { // a followed table may still be empty
+			greatest[n], out[i].Guessed = cmp.Or(greatest[n], "0"), columns[i].typeName == "DECIMAL"
+		}
 		out[i].Type = sqldb.ExactNumericType(greatest[n], columns[i].scale)
 	}
 	// In MariaDB, JSON is an alias for a text type with the collation utf8mb4_bin and a check constraint. The result

@@ -25,8 +25,8 @@ type MySQL struct {
 	process          *process
 }
 
-// StartMySQL starts an empty server that runs until the test ends.
-func StartMySQL(t Owner) *MySQL {
+// StartMySQL starts an empty server that runs until the test ends. options are added to its command line.
+func StartMySQL(t Owner, options ...string) *MySQL {
 	t.Helper()
 	needs(t, "MariaDB")
 	dir := t.TempDir()
@@ -53,7 +53,7 @@ func StartMySQL(t Owner) *MySQL {
 	s.Key = filepath.Join(dir, "server.key")
 	writeCertificate(t, s.Certificate, s.Key)
 	initFile := filepath.Join(dir, "first.sql")
-	statements := fmt.Sprintf("CREATE DATABASE IF NOT EXISTS shop CHARACTER SET utf8mb4;\nCREATE USER IF NOT EXISTS %[1]s@'%%' IDENTIFIED BY '%[2]s';\nGRANT ALL ON *.* TO %[1]s@'%%' WITH GRANT OPTION;\n", s.User, s.Password)
+	statements := fmt.Sprintf("SET sql_log_bin = 0;\nCREATE DATABASE IF NOT EXISTS shop CHARACTER SET utf8mb4;\nCREATE USER IF NOT EXISTS %[1]s@'%%' IDENTIFIED BY '%[2]s';\nGRANT ALL ON *.* TO %[1]s@'%%' WITH GRANT OPTION;\n", s.User, s.Password)
 	if err := os.WriteFile(initFile, []byte(statements), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -63,6 +63,7 @@ func StartMySQL(t Owner) *MySQL {
 	if !s.MariaDB {
 		s.args = append(s.args, "--mysqlx=OFF")
 	}
+	s.args = append(s.args, options...)
 	s.Restart(t)
 	return s
 }

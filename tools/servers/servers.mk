@@ -38,6 +38,15 @@ test-ceph: build/ceph ## test the S3 connector against Ceph, unpacked into build
 test-minio: build/minio ## test the S3 connector against MinIO; needs micromamba
 	RUNINK_TEST_S3=minio go test -count=1 -run '^TestServer$$' ./cmd/runink-connect-s3
 
+# Debian has only MariaDB.
+.PHONY: test-mysql
+test-mysql: build/mysql ## test the MySQL connector against MySQL; needs micromamba
+	RUNINK_TEST_MYSQLD=$(CURDIR)/build/mysql/bin/mysqld go test -count=1 ./cmd/runink-connect-mysql
+
+build/mysql:
+	@command -v micromamba >/dev/null || { echo "MySQL comes from conda-forge: install micromamba first" >&2; exit 1; }
+	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge mysql-server=9.6.0
+
 build/ceph:
 	tools/servers/unpack.sh $@ ceph-base ceph-common ceph-mon ceph-osd radosgw
 
