@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -152,6 +153,12 @@ func inspectURI(c *cobra.Command, uri string, readOptions plan.ReadOptions, rows
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.Remove()) }()
+	if s.Listing != nil {
+		if t, err = infer.Listed(s.Listing, format, readOptions); err == nil {
+			t.Rows, err = connect.FirstRows(c.Context(), e, s.Listing, formats.Find(format).Columns, t.Fields, rows)
+		}
+		return t, err
+	}
 	if s.MiddleOmitted {
 		rows = 0
 	}
@@ -183,7 +190,11 @@ func printTable(w io.Writer, t *infer.Table) {
 	if !t.SampledAll {
 		quantifier = "the first"
 	}
-	fmt.Fprintf(w, "\nTypes were inferred from %s %d rows.\n", quantifier, t.Sampled)
+	if t.Listed {
+		fmt.Fprintln(w, "\nTypes come from the table's schema.")
+	} else {
+		fmt.Fprintf(w, "\nTypes were inferred from %s %d rows.\n", quantifier, t.Sampled)
+	}
 	for _, n := range t.Notes {
 		fmt.Fprintf(w, "Note: %s.\n", n.Text)
 	}

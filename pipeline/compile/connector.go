@@ -40,7 +40,7 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		return
 	}
 	hasSecretOption := moveSecretOption(b)
-	e := connector.Endpoint{Block: b.Name, Sink: b.Kind == plan.KindSink, URI: v.Text, Options: map[string]string{}}
+	e := connector.Endpoint{Block: b.Name, Sink: b.Kind == plan.KindSink, URI: v.Text, Dir: s.dir, Options: map[string]string{}}
 	e.Follow = b.IsStreaming() || e.Sink && s.Stream != nil
 	for _, key := range streamingSinkKeys {
 		if a := b.AST.Head.Arg(key); a != nil && e.Sink && s.Stream == nil {
@@ -86,6 +86,7 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		b.RareRejections = append(b.RareRejections, "refused")
 	}
 	b.SinkGroup = facts.SinkGroup
+	b.IsTable, s.NeedsV4 = facts.Tabular, s.NeedsV4 || facts.Tabular
 	s.parseResume(b, facts.Resumes)
 	s.applyStreamingFacts(b, &facts)
 	if b.Kind == plan.KindSink && strings.Contains(withoutParams(location), "{") {

@@ -49,6 +49,11 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 			return fail("it cannot be sampled: "+err.Error(), "%s", cmp.Or(errs.HintOf(err), "add a contract"))
 		}
 		defer sample.Remove()
+		if sample.Listing != nil {
+			b.Listing = sample.Listing
+			t, err := infer.Listed(b.Listing, b.Format, b.FileOptions())
+			return s.schemaFromSample(b, t, err, "", fail)
+		}
 		b.GuessedColumns = sample.GuessedColumns
 		if sample.Empty {
 			return noteNativeTypes(b, &sample, s.schemaFromSample(b, &infer.Table{Fields: sample.Columns, ReadOptions: b.FileOptions(), SampledAll: true}, nil, "", fail))

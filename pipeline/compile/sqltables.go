@@ -69,7 +69,7 @@ func (x *expansion) Read(uri string, options []sql.Arg, at int) (*sql.Table, err
 		return rows
 	}
 	// Only a columnar file is cheaper to read again than to buffer. A database could also change between two reads.
-	if f := formats.Find(b.Format); f != nil && f.Columns != nil && uri != "-" && (b.Connector == nil || b.WritesFiles) {
+	if f := formats.Find(b.Format); f != nil && f.Columns != nil && uri != "-" && (b.Connector == nil || b.WritesFiles || b.IsLocalTable() && x.s.Stream == nil) {
 		t.Reopen = func() (string, error) {
 			again := x.addSource(uri, options, at)
 			if again.Estimate = b.Estimate; again.OutSchema == nil {
@@ -138,6 +138,8 @@ func (s *scenario) statistics(b *graph.Block) sql.Statistics {
 		return s.query.Statistics()
 	case b.Kind != plan.KindSource:
 		return derivedStatistics{s: s, b: b}
+	case b.Listing != nil:
+		return stats.NewTable(s.ctx, b.Block, b.OutSchema.Schema, b.Listing)
 	}
 	if path, local := s.sourcePath(b); local && formats.Find(b.Format) != nil {
 		if files, err := s.sourceFiles(b, path); err == nil { // A source with a contract may have no files yet.

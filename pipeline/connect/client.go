@@ -67,6 +67,7 @@ func findBinary(name string) (string, error) {
 type Client struct {
 	program  string
 	endpoint json.RawMessage
+	dataset  string     // is equal for the endpoints of blocks that read the same data
 	files    []*os.File // inherited by the connector, starting at descriptor 3
 	env      []string   // added to this process's environment
 	log      io.Writer
@@ -97,6 +98,7 @@ func New(program string, e connector.Endpoint, o Options) (*Client, error) {
 		return nil, errs.E(errs.Internal, "start connector", "%w", err)
 	}
 	c := &Client{program: program, endpoint: raw, files: o.Files, log: o.Log, block: e.Block, retry: o.Retry}
+	c.dataset = fmt.Sprintf("%q %q %q %t", e.URI, e.Options, e.Auth, e.Follow)
 	if o.Egress != nil {
 		c.files = append(c.files[:len(c.files):len(c.files)], o.Egress)
 		c.env = []string{fmt.Sprintf("%s=%d", connector.EgressEnv, firstFD+len(c.files)-1), "GOMEMLIMIT=" + memoryLimit}
@@ -215,6 +217,11 @@ func (c *Client) finish(result any) error {
 
 // call sends a request whose response has no data stream. It kills the connector if ctx is done first.
 func (c *Client) call(ctx context.Context, r wire.Request, result any) error {
+	return c.callWithData(ctx, r, result, func(io.Reader) error { return nil })
+}
+
+// callWithData is like call, but passes the response's data stream to consume.
+func (c *Client) callWithData(ctx context.Context, r wire.Request, result any, consume func(io.Reader) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.request(r); err != nil {
@@ -223,7 +230,7 @@ func (c *Client) call(ctx context.Context, r wire.Request, result any) error {
 	process := c.cmd.Process
 	stop := context.AfterFunc(ctx, func() { _ = process.Kill() }) // the process may have exited already
 	defer stop()
-	return c.readResponse(ctx, result, func(io.Reader) error { return nil })
+	return c.readResponse(ctx, result, consume)
 }
 
 // readResponse reads a response and passes its data stream to consume. The caller must hold mu, and must kill the

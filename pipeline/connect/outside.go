@@ -29,6 +29,7 @@ type Connectors struct {
 	clients []*Client
 	sources []*Source
 	lists   map[string]*sharedListing // by source name
+	tables  *snapshots
 }
 
 var _ local.Connectors = (*Connectors)(nil)
@@ -87,9 +88,12 @@ func (o *Connectors) listOf(b *plan.Block) *sharedListing {
 	defer o.mu.Unlock()
 	if o.lists == nil {
 		o.lists = map[string]*sharedListing{}
+		if o.Plan.Stream == nil {
+			o.tables = o.Prefetcher.snapshots(true)
+		}
 	}
 	if o.lists[b.Name] == nil {
-		o.lists[b.Name] = &sharedListing{active: map[*Source]bool{}}
+		o.lists[b.Name] = &sharedListing{active: map[*Source]bool{}, snapshots: o.tables}
 	}
 	return o.lists[b.Name]
 }
@@ -116,7 +120,16 @@ func (o *Connectors) List(ctx context.Context, b *plan.Block, uri string, previo
 	if err = errors.Join(err, c.Close()); err != nil {
 		return err
 	}
+	o.listOf(b).set(l)
 	return json.NewEncoder(w).Encode(l)
+}
+
+// Snapshot returns the snapshot of a table that List has listed, or "" for any other source.
+func (o *Connectors) Snapshot(b *plan.Block) string {
+	if t := o.listOf(b).listing.Table; t != nil {
+		return t.Snapshot
+	}
+	return ""
 }
 
 // SetListing makes a source use a listing that List wrote, instead of listing its splits again.

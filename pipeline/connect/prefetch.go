@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -20,6 +21,7 @@ type Prefetcher struct {
 	// a new process.
 	idle    *Client
 	idleFor [2]string // block name and URI
+	tables  *snapshots
 }
 
 // openSplit is a split that has been partly read.
@@ -36,6 +38,22 @@ type prefetcherKey struct{}
 // Attach returns a context in which FetchSample leaves text sources open and stores them in k.
 func (k *Prefetcher) Attach(ctx context.Context) context.Context {
 	return context.WithValue(ctx, prefetcherKey{}, k)
+}
+
+// snapshots returns the tables that the compiler has listed. If take is set, later callers start afresh, because the
+// run that takes the listings may write to those tables. k may be nil.
+func (k *Prefetcher) snapshots(take bool) *snapshots {
+	if k == nil {
+		return &snapshots{}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	tables := cmp.Or(k.tables, &snapshots{})
+	k.tables = tables
+	if take {
+		k.tables = nil
+	}
+	return tables
 }
 
 // setIdle stores the connector of a source that was just planned, and closes the previous idle connector.
@@ -111,7 +129,7 @@ func (k *Prefetcher) Close() error {
 	for _, b := range k.open {
 		closeErr = errors.Join(closeErr, b.closeWithClient())
 	}
-	k.open = nil
+	k.open, k.tables = nil, nil
 	return closeErr
 }
 

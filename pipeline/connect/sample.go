@@ -14,6 +14,9 @@ import (
 
 // Sample holds the first bytes of a source, fetched through its connector.
 type Sample struct {
+	// Listing is set in place of all other fields if the source is a table, whose metadata has the columns.
+	Listing *connector.Listing
+
 	File string // the caller must call Remove
 	// ExtraFiles holds samples of additional files, spread across the listing. Each sample has the same base name as its
 	// original.
@@ -43,7 +46,7 @@ type Sample struct {
 func (s *Sample) Files() []string { return append([]string{s.File}, s.ExtraFiles...) }
 
 // Remove deletes the sample files.
-func (s *Sample) Remove() error { return errors.Join(os.Remove(s.File), os.RemoveAll(s.dir)) }
+func (s *Sample) Remove() error { return errors.Join(os.RemoveAll(s.File), os.RemoveAll(s.dir)) }
 
 // Sampling specifies which parts of a source to sample.
 type Sampling struct {
@@ -81,9 +84,12 @@ func FetchSample(ctx context.Context, e connector.Endpoint, opts Sampling) (s Sa
 			err = errors.Join(err, c.Close())
 		}
 	}()
-	l, err := c.Splits(ctx)
+	l, err := prefetcher.snapshots(false).list(ctx, c)
 	if err != nil {
 		return s, err
+	}
+	if l.Table != nil {
+		return Sample{Listing: &l}, nil
 	}
 	if len(l.Splits) == 0 {
 		return s, errs.E(errs.NotFound, op, "no data found at %s", e.URI).WithHint("check that the URI is correct")

@@ -13,9 +13,10 @@ import (
 
 // Source is an engine source that reads through a connector.
 type Source struct {
-	client     *Client
-	list       *sharedListing
-	prefetched atomic.Pointer[openSplit] // the partly read first split, which blocks the client while it is open
+	client      *Client
+	list        *sharedListing
+	prefetched  atomic.Pointer[openSplit] // the partly read first split, which blocks the client while it is open
+	lastDeleted atomic.Pointer[deletedRows]
 }
 
 var _ files.RangeSource = (*Source)(nil)
@@ -23,10 +24,11 @@ var _ files.RangeSource = (*Source)(nil)
 // sharedListing is the listing of a source's splits. It is requested once per run and shared by all slices that read
 // the source.
 type sharedListing struct {
-	mu      sync.Mutex
-	known   bool
-	listing connector.Listing
-	active  map[*Source]bool // false for sources that are idle; see Source.ReleaseResources
+	mu        sync.Mutex
+	known     bool
+	listing   connector.Listing
+	active    map[*Source]bool // false for sources that are idle; see Source.ReleaseResources
+	snapshots *snapshots       // nil in a stream, which may list a table again
 }
 
 func (l *sharedListing) newSource(c *Client) *Source {
@@ -43,8 +45,8 @@ func (l *sharedListing) get(ctx context.Context, c *Client) (connector.Listing, 
 	if l.known {
 		return l.listing, nil
 	}
-	listing, err := c.Splits(ctx)
-	if err == nil && len(listing.Splits) == 0 {
+	listing, err := l.snapshots.list(ctx, c)
+	if err == nil && len(listing.Splits) == 0 && listing.Table == nil {
 		err = errs.E(errs.NotFound, "open source", "the source has no data to read").WithHint("check that the URI is correct")
 	}
 	l.listing, l.known = listing, err == nil
@@ -75,7 +77,8 @@ func (s *Source) Splits(ctx context.Context) ([]files.Split, error) {
 	s.client.ranges.Store(l.Ranges) // set this here too, because the shared listing may have been fetched by another slice's client
 	out := make([]files.Split, 0, len(l.Splits))
 	for i, x := range l.Splits {
-		out = append(out, files.Split{Index: i, Size: x.Size, Name: x.Name, Path: x.Name, Version: x.Version, Seekable: l.Ranges})
+		out = append(out, files.SplitOf(x, l.Ranges, l.Table))
+		out[i].Index = i
 	}
 	return out, nil
 }
@@ -114,7 +117,7 @@ func (s *Source) Range(ctx context.Context, split files.Split, from, length int6
 func (s *Source) Suspend() error { return s.stopConnector() }
 
 func splitOf(s files.Split) connector.Split {
-	return connector.Split{Name: s.Name, Size: s.Size, Version: s.Version}
+	return connector.Split{Name: s.Name, Size: s.Size, Version: s.Version, File: s.File}
 }
 
 type reader struct{ io.ReadCloser }

@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/records"
 	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/sdk"
 )
 
 // openSource sets up the reading of a source.
@@ -140,7 +141,16 @@ func (in *blockInstance) loadPart(c *files.Chunk, p format.ColumnPart, seq uint6
 		}
 		firstOffset, rowsBefore := c.Base+p.StartRow()+int64(from), d.in
 		in.origins.First, rows.From = firstOffset, &in.origins
-		d.in += int64(to - from)
+		liveRows := vector.Rows(to - from)
+		if deleted := c.Columns.Deleted(); len(deleted) > 0 {
+			first := p.StartRow() + int64(from)
+			liveRows = slices.DeleteFunc(slices.Clone(liveRows), func(row int32) bool { return deleted.Has(first + int64(row)) })
+			rejects = slices.DeleteFunc(rejects, func(r sdk.Reject) bool { return deleted.Has(r.Origin.Offset) })
+		}
+		if len(liveRows) == 0 {
+			continue
+		}
+		d.in += int64(len(liveRows))
 		rejectedRows := in.rows[:0]
 		for i := range rejects {
 			rejects[i].Origin.Offset += c.Base
@@ -148,8 +158,8 @@ func (in *blockInstance) loadPart(c *files.Chunk, p format.ColumnPart, seq uint6
 		}
 		validRows := rows
 		in.rows = rejectedRows
-		if len(rejectedRows) > 0 {
-			validRows = new(vector.Batch).Keep(rows, vector.Without(nil, vector.Rows(rows.Len), rejectedRows), nil)
+		if len(rejectedRows) > 0 || len(liveRows) < rows.Len {
+			validRows = new(vector.Batch).Keep(rows, vector.Without(nil, liveRows, rejectedRows), nil)
 		}
 		if err = in.rejectAll(&in.origins, rejects); err == nil {
 			err = in.Emit(validRows)

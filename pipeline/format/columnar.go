@@ -86,6 +86,14 @@ type Seeker interface {
 	SeekRow(row int64) error
 }
 
+// RowCounter is a ColumnReader that knows its position.
+type RowCounter interface {
+	ColumnReader
+	// NextRow returns the number of the next row. During a call of canSkip (see RowGroupSkipper), that is the first row
+	// of the row group.
+	NextRow() int64
+}
+
 // ColumnPruner is a ColumnReader that does not read unused columns at all. A caller that needs all columns of a row
 // must read the row from the file again.
 type ColumnPruner interface {

@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/sdk/connector"
 )
 
 // Column is a field that a source reads from each record.
@@ -65,6 +66,10 @@ type Source struct {
 	LargeParts bool
 	// Footer lets several readers of one columnar file share its parsed metadata. It may be nil.
 	Footer *Footer
+	// Table is set if the file belongs to a table. Columns then refers to the table's columns, which the reader finds in
+	// the file or in Constants. Only Parquet supports this.
+	Table     *connector.TableSchema
+	Constants map[int]*string
 }
 
 // Late selects the columns that may be read late. It is then too late to reject a row, so an invalid value fails the

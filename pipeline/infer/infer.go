@@ -34,6 +34,9 @@ const SampleSize = 8 << 20
 
 // Table describes the contents of a file.
 type Table struct {
+	// Listed is true if the columns come from the metadata of a connector's table. Sampled is then an estimate.
+	Listed bool
+
 	Format string       // as returned by NameOf
 	Fields []plan.Field // the columns, in file order
 	// ReadOptions holds the options that a source needs in order to read the values as the inferred types.
@@ -258,7 +261,7 @@ func convertFixedWidth(head format.Head, t *plaintext.Text, opts *plan.ReadOptio
 // readColumnar inspects a columnar file. in is a buffered reader that has already read the start of r. A columnar
 // file is read from its end, so the input is copied to a temporary file unless r is a regular file.
 func readColumnar(def *format.Def, r, in io.Reader, opts plan.ReadOptions, rows int) (*Table, error) {
-	null, op := opts.Null, "read "+def.Name+" file"
+	op := "read " + def.Name + " file"
 	file, ok := r.(*os.File)
 	info, err := os.FileInfo(nil), error(nil)
 	if ok {
@@ -283,6 +286,12 @@ func readColumnar(def *format.Def, r, in io.Reader, opts plan.ReadOptions, rows 
 	if err != nil {
 		return nil, err
 	}
+	return withSchema(inspected, def.Name, opts), nil
+}
+
+// withSchema returns the table for data that declares its columns.
+func withSchema(inspected *format.Table, formatName string, opts plan.ReadOptions) *Table {
+	null := opts.Null
 	for i := range inspected.Fields {
 		f := &inspected.Fields[i]
 		if slices.Contains(opts.Bytes, f.Name) {
@@ -291,14 +300,14 @@ func readColumnar(def *format.Def, r, in io.Reader, opts plan.ReadOptions, rows 
 		f.Nullable = f.Nullable || f.Type == "string" && len(null) > 0 || strings.HasPrefix(f.Type, "float") && slices.Contains(null, "NaN")
 	}
 	t := &Table{
-		Format: def.Name, Fields: inspected.Fields, Notes: inspected.Notes, Rows: inspected.Rows, Sampled: int(inspected.Total), SampledAll: true,
+		Format: formatName, Fields: inspected.Fields, Notes: inspected.Notes, Rows: inspected.Rows, Sampled: int(inspected.Total), SampledAll: true,
 		ReadOptions: opts, hasSchema: true, valueless: map[string]bool{}, listsWithNulls: inspected.ListsWithNulls,
 	}
 	t.ReadOptions.Bytes, t.ReadOptions.Nested = union(opts.Bytes, inspected.ReadOptions.Bytes), inspected.ReadOptions.Nested
 	for _, name := range inspected.Untyped {
 		t.valueless[name] = true
 	}
-	return t, nil
+	return t
 }
 
 func readSample(r io.Reader, size int) (format.Head, error) {

@@ -17,8 +17,8 @@ import (
 
 // Listing is the result of listing a source. Either Splits or Failure is set.
 type Listing struct {
-	Splits  []files.Split `json:",omitempty"`
-	Failure *Failure      `json:",omitempty"`
+	Splits  files.SplitList `json:",omitempty"`
+	Failure *Failure        `json:",omitempty"`
 }
 
 // SourceRange is a byte range of a split.

@@ -123,6 +123,8 @@ type Endpoint struct {
 	Block string `json:"block"` // name of the block in the pipeline
 	Sink  bool   `json:"sink,omitempty"`
 	URI   string `json:"uri"` // with parameters substituted, except in Plan, where it may contain ${name}
+	// Dir is set only in Plan. It is the directory at which relative paths start, or empty for the working directory.
+	Dir string `json:"dir,omitempty"`
 	// Options holds the connector-specific arguments of @source or @sink. List values are comma-separated. Plan must
 	// reject options that it does not recognize.
 	Options map[string]string `json:"options,omitempty"`
@@ -190,6 +192,8 @@ type Facts struct {
 	Alone bool `json:"alone,omitempty"`
 	// Resumes is true if the connector implements Resumer or Continuer. Main sets it automatically.
 	Resumes bool `json:"resumes,omitempty"`
+	// Tabular is true for a source whose connector implements Tabular. Main sets it automatically.
+	Tabular bool `json:"tabular,omitempty"`
 	// Streams is true if the connector implements Streamer. Main sets it automatically.
 	Streams bool `json:"streams,omitempty"`
 	// Releases is true if the connector implements Releaser. Main sets it automatically.
@@ -224,6 +228,8 @@ type Split struct {
 	// Version pins the data to read, for example with an ETag, a snapshot or offsets. Only the connector interprets
 	// it.
 	Version string `json:"version,omitempty"`
+	// File is set only by a Tabular.
+	File *DataFile `json:"file,omitempty"`
 }
 
 // Listing is the response to a Splits request. It also describes how the connector can read the splits.
@@ -234,6 +240,8 @@ type Listing struct {
 	// Position is the position after the splits, if they were listed by Resume or Continue.
 	Position string `json:"position,omitempty"`
 	Note     string `json:"note,omitempty"` // the note stored with Position
+	// Table is set if the connector implements Tabular.
+	Table *TableSchema `json:"table,omitempty"`
 }
 
 // Publication is the data that a run wrote to a sink.

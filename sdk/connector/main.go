@@ -83,6 +83,7 @@ func (s *service) handle(ctx context.Context, req *wire.Request) (any, error) {
 	}
 	source, isSource := c.(Source)
 	sink, isSink := c.(Sink)
+	table, isTable := c.(Tabular)
 	switch {
 	case e.Sink && !isSink:
 		return nil, errUnsupported("support writing: it can only be used as a source")
@@ -92,6 +93,7 @@ func (s *service) handle(ctx context.Context, req *wire.Request) (any, error) {
 	switch req.Op {
 	case wire.OpPlan:
 		facts, err := c.Plan(e)
+		facts.Tabular = isTable && !e.Sink
 		switch c.(type) {
 		case Resumer, Continuer:
 			facts.Resumes = true
@@ -114,7 +116,23 @@ func (s *service) handle(ctx context.Context, req *wire.Request) (any, error) {
 		} else {
 			err = errUnsupported("support incremental reads")
 		}
+		if err == nil && isTable {
+			err = l.addTable(ctx, table, e)
+		}
 		return l, err
+	case wire.OpDeleted:
+		var s Split
+		if err := json.Unmarshal(req.Split, &s); err != nil {
+			return nil, err
+		}
+		if !isTable || s.File == nil {
+			return nil, errUnsupported("support deleted rows")
+		}
+		deleted, err := table.Deleted(ctx, e, s)
+		if err == nil {
+			_, err = w.Write(deleted)
+		}
+		return nil, err
 	case wire.OpTypes:
 		if t, ok := c.(Typed); ok {
 			return t.Types(ctx, e)

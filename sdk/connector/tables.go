@@ -11,15 +11,23 @@ import (
 // tableFormat describes a format that stores a table as a directory of files. The table's log records which data
 // files are current. The remaining files contain deleted or replaced rows.
 type tableFormat struct {
-	name  string
-	log   string // name of the log directory within the table directory
-	entry string // regexp for file names unique to this format's log; compiled on demand to keep startup fast
+	name   string
+	log    string // name of the log directory within the table directory
+	entry  string // regexp for file names unique to this format's log; compiled on demand to keep startup fast
+	scheme string // of the connector that reads such tables, if there is one
 }
 
 var tableFormats = []tableFormat{
-	{"a Delta Lake", "_delta_log", `^(\d+\..+|_last_checkpoint)$`},
-	{"a Hudi", ".hoodie", `^(hoodie\.properties|\d+\..+)$`},
-	{"an Iceberg", "metadata", `^(v\d+|\d{5,}-.+)(\.gz)?\.metadata\.json(\.gz)?$`},
+	{"a Delta Lake", "_delta_log", `^(\d+\..+|_last_checkpoint)$`, "delta"},
+	{"a Hudi", ".hoodie", `^(hoodie\.properties|\d+\..+)$`, ""},
+	{"an Iceberg", "metadata", `^(v\d+|\d{5,}-.+)(\.gz)?\.metadata\.json(\.gz)?$`, "iceberg"},
+}
+
+func (f tableFormat) hint() string {
+	if f.scheme == "" {
+		return "export the table to Parquet files in another directory, using a tool that reads the table's log"
+	}
+	return fmt.Sprintf("read the table with %[1]s://DIRECTORY, or with %[1]s://s3://BUCKET/DIRECTORY", f.scheme)
 }
 
 // InTableLog reports whether file is a log file of a Delta Lake, Hudi or Iceberg table. RefuseTables recognizes a
@@ -50,8 +58,7 @@ func RefuseTables(files []string, hasLog func(dir string) (bool, error)) error {
 				if found, err := hasLog(log); err != nil {
 					return fmt.Errorf("check for %s: %w", log, err)
 				} else if found {
-					return Invalid("export the table to Parquet files in another directory, using a tool that reads the table's log",
-						"%s is the log of %s table, whose data files also contain deleted and replaced rows", log, f.name)
+					return Invalid(f.hint(), "%s is the log of %s table, whose data files also contain deleted and replaced rows", log, f.name)
 				}
 			}
 			if !isDir {

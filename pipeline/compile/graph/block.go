@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/sdk/connector"
 )
 
 // Block is a block that is being compiled.
@@ -71,6 +72,10 @@ type Block struct {
 	ContractRules   []*lang.Annotation // quality rules from its contracts
 	IsCounter       bool               // was added by the compiler for a quality rule
 	PortAt          lang.Value         // port step: the first reader's reference to the port
+
+	// IsTable is connector.Facts.Tabular. Listing is the table's listing, if the compiler needed its columns.
+	IsTable bool
+	Listing *connector.Listing
 }
 
 // Feed holds the connector.Facts of the same names, which determine how changes are read.
@@ -233,4 +238,10 @@ func SchemaOf(st *Stream) *Schema {
 // CompareSecrets orders secrets by all fields except the source position.
 func CompareSecrets(a, b plan.Secret) int {
 	return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Env, b.Env), cmp.Compare(a.File, b.File), cmp.Compare(fmt.Sprint(a.Auth), fmt.Sprint(b.Auth)))
+}
+
+// IsLocalTable reports whether a source is a table on this machine. Only a local run can read it, and all blocks of such
+// a run get the same snapshot.
+func (b *Block) IsLocalTable() bool {
+	return b.Listing != nil && len(b.Listing.Splits) > 0 && b.Listing.Splits[0].File.Local
 }

@@ -60,7 +60,7 @@ func (pl *placer) makeRegions() {
 			requires.TimeSec, requires.Disk = 0, 0
 			requires.GPUs, requires.GPUType = 0, ""
 			pl.addConnectorSlice("publish-", b, plan.Slice{Publish: true, Requires: requires})
-		case b.Copies > 1 || b.Connector.Resume:
+		case b.Copies > 1 || b.Connector.Resume || b.IsTable: // Every attempt then reads the snapshot that the lineage names.
 			pl.addConnectorSlice("list-", b, plan.Slice{List: true})
 		}
 	}

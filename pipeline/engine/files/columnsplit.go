@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/pipeline/scratch"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
+	"github.com/runink/runink/sdk/connector"
 )
 
 // ColumnReader reads one columnar file of a source, part by part.
@@ -29,6 +30,7 @@ type ColumnReader struct {
 	partsReturned int          // parts returned so far
 	skipped       []Skipped    // row groups skipped since the last chunk
 	empty         bool         // another slice reads the whole file
+	deleted       connector.Positions
 }
 
 // RandomAccess is implemented by Readers that can read at any offset, such as regular files.
@@ -47,11 +49,14 @@ func (in *Input) newColumnReader(ctx context.Context, rd Reader, split Split, ba
 		}
 	}
 	var err error
+	if c.deleted, err = in.deletedRows(ctx, split); err != nil {
+		return nil, errors.Join(err, c.close())
+	}
 	usedColumns := in.sourceFor(split)
 	usedColumns.AcceptsDeferred, usedColumns.LargeParts = true, !in.Slice.FixedBatches
 	if in.Block.Late {
 		usedColumns.Late = format.LateFixed
-		if in.Block.OnError == "fail" {
+		if in.Block.OnError == "fail" && len(c.deleted) == 0 { // Invalid text in a deleted row must not fail the run.
 			usedColumns.Late = format.LateAll
 		}
 	}
@@ -72,7 +77,7 @@ func (in *Input) newColumnReader(ctx context.Context, rd Reader, split Split, ba
 			if by == nil {
 				return false
 			}
-			c.skipped, c.rowsSeen = append(c.skipped, Skipped{group.Rows, by}), c.rowsSeen+group.Rows
+			c.skipped, c.rowsSeen = append(c.skipped, Skipped{c.liveRows(group.Rows), by}), c.rowsSeen+group.Rows
 			return true
 		})
 	}
@@ -105,6 +110,9 @@ func (in *Input) excludedBy(group *vector.Bounds) *planner.Block {
 // sourceFor returns the description of the source with which a columnar split is opened.
 func (in *Input) sourceFor(split Split) *format.Source {
 	src := *in.spec.ForFile(split.Path)
+	if split.Table != nil {
+		src = *in.spec.ForTableFile(split.Table, split.File)
+	}
 	src.Footer = in.Footers.of(in.Block.Name, split.Index)
 	return &src
 }

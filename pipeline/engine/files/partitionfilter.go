@@ -1,48 +1,64 @@
 package files
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/vector"
 )
 
-// partitionFilter implements partition pruning. It uses directory names to find the files whose rows would all be
-// filtered out. It analyses the whole plan and not just this slice, so that all slices that read the source skip the
-// same files.
+// partitionFilter implements partition pruning. It uses directory names, or a table's metadata, to find the files whose
+// rows would all be filtered out. It analyses the whole plan and not just this slice, so that all slices that read the
+// source skip the same files.
 type partitionFilter struct {
 	setup      operator.Setup
-	conditions map[conditionKey]*expr.Node
+	conditions map[conditionKey]*parsedCondition
+}
+
+type parsedCondition struct {
+	*expr.Node
+	excludes func(*vector.Bounds) bool
 }
 
 // conditionKey identifies a parsed condition.
 type conditionKey struct{ block, text, schema string }
 
-// partitionValues holds a one-row vector for each column that is constant within a file.
-type partitionValues map[string]*vector.Vector
+// partitionValues returns what is known about a column's values within one file.
+type partitionValues func(column string) columns.Known
 
-// withoutExcludedPartitions returns the splits of a source that may contain rows that the pipeline needs.
-func (in *Input) withoutExcludedPartitions(splits []Split) []Split {
+// withoutExcludedFiles removes the splits of a source that contain no rows that the pipeline needs.
+func (in *Input) withoutExcludedFiles(splits []Split, isTable bool) []Split {
 	b := in.Block
-	if !b.FileOptions().Partitions || b.IsStreaming() || b.MaxRejected != "" {
+	if !b.FileOptions().Partitions && !isTable || b.IsStreaming() || b.MaxRejected != "" {
 		return splits
 	}
-	f := &partitionFilter{setup: operator.Setup{Plan: in.Slice.Plan, Env: in.Env}, conditions: map[conditionKey]*expr.Node{}}
-	return slices.DeleteFunc(slices.Clone(splits), func(split Split) bool {
-		values := partitionValuesOf(in.spec.ForFile(split.Path))
-		return len(values) > 0 && !f.wantsOutput(b.Block, values)
+	f := &partitionFilter{setup: operator.Setup{Plan: in.Slice.Plan, Env: in.Env}, conditions: map[conditionKey]*parsedCondition{}}
+	if !isTable {
+		return slices.DeleteFunc(splits, func(split Split) bool {
+			values := partitionValuesOf(in.spec.ForFile(split.Path))
+			return len(values) > 0 && !f.wantsOutput(b.Block, func(name string) columns.Known { return columns.Known{Value: values[name]} })
+		})
+	}
+	table := columns.NewTableStatistics(in.spec, splits[0].Table)
+	// As with row groups, the way in which rows happen to be grouped must not decide whether rules see them.
+	hasRules := slices.ContainsFunc(in.spec.Columns, func(c format.Column) bool { return len(c.Field.Rules) > 0 })
+	return slices.DeleteFunc(splits, func(split Split) bool {
+		if hasRules {
+			split.File = WithoutBounds(split.File)
+		}
+		return !f.wantsOutput(b.Block, func(name string) columns.Known { return table.Of(split.File, name) })
 	})
 }
 
 // partitionValuesOf returns the partition values of a file. It omits a value that does not parse, so that the file
 // is read and the reader reports the error.
-func partitionValuesOf(src *format.Source) partitionValues {
-	values := partitionValues{}
+func partitionValuesOf(src *format.Source) map[string]*vector.Vector {
+	values := map[string]*vector.Vector{}
 	for i := range src.Columns {
 		if c := &src.Columns[i]; c.PartitionValue != nil {
 			if value, err := c.ParsePartitionValue(); err == nil {
@@ -92,11 +108,14 @@ func (f *partitionFilter) wantsInput(b *plan.Block, values partitionValues) bool
 			return false
 		}
 	case plan.StepSelect, plan.StepDerive, plan.StepCast, plan.StepRename:
-		values = maps.Clone(values)
-		maps.DeleteFunc(values, func(name string, _ *vector.Vector) bool {
-			return plan.FieldIndex(f.setup.Plan.Schemas[b.Out].Fields, name) < 0 ||
-				slices.ContainsFunc(b.Step.Exprs, func(e plan.Named) bool { return e.Name == name })
-		})
+		before := values
+		values = func(name string) columns.Known {
+			if plan.FieldIndex(f.setup.Plan.Schemas[b.In[0]].Fields, name) < 0 ||
+				slices.ContainsFunc(b.Step.Exprs, func(e plan.Named) bool { return e.Name == name }) {
+				return columns.Known{}
+			}
+			return before(name)
+		}
 	default:
 		return true
 	}
@@ -106,20 +125,24 @@ func (f *partitionFilter) wantsInput(b *plan.Block, values partitionValues) bool
 // excludes reports whether a condition of block b is false for every row with these values.
 func (f *partitionFilter) excludes(b *plan.Block, condition, schema string, values partitionValues) bool {
 	key, fields := conditionKey{b.Name, condition, schema}, f.setup.Plan.Schemas[schema].Fields
-	if _, parsed := f.conditions[key]; !parsed {
-		f.setup.Block = b
+	f.setup.Block = b
+	c := f.conditions[key]
+	if c == nil {
 		n, err := f.setup.Condition("where", condition, fields)
 		if err != nil {
 			return false // the slice that evaluates the condition reports the error
 		}
-		f.conditions[key] = n
+		c = &parsedCondition{n, f.setup.Compiler(fields).Excludes(n, f.setup.Plan.UsesSQLNulls(b))}
+		f.conditions[key] = c
 	}
 	row := &vector.Batch{Len: 1, Cols: make([]*vector.Vector, len(fields))}
-	for i := range fields {
-		row.Cols[i] = values[fields[i].Name]
+	bounds := &vector.Bounds{Cols: make([]*vector.Vector, len(fields)), Nulls: make([]bool, len(fields))}
+	for _, name := range c.Fields() {
+		i, known := plan.FieldIndex(fields, name), values(name)
+		row.Cols[i], bounds.Cols[i], bounds.Nulls[i] = known.Value, known.Bounds, !known.NoNulls
 	}
-	mayHold, _ := possibleOutcomes(f.setup.Compiler(fields), f.conditions[key], row)
-	return !mayHold
+	mayHold, _ := possibleOutcomes(f.setup.Compiler(fields), c.Node, row)
+	return !mayHold || c.excludes(bounds)
 }
 
 // possibleOutcomes reports whether a condition may be true and whether it may be false for a partially known row.

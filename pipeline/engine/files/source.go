@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/sdk/connector"
 )
 
 // Split is a part of a source that is read independently and sequentially.
@@ -28,6 +29,9 @@ type Split struct {
 	From, To int64
 	// Start says how the first record of the range is found in a text whose records may contain line breaks.
 	Start RangeStart
+	// Table and File are set if the split is a file of a connector's table.
+	Table *connector.TableSchema `json:",omitempty"`
+	File  *connector.DataFile    `json:",omitempty"`
 
 	member func() (Reader, error) // opens a member of an archive, which the Source does not know about
 }

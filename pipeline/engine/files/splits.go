@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/runink/runink/internal/errs"
@@ -70,8 +71,9 @@ func (s *openedSplit) release() error {
 // Listing is the result of listing a bounded source.
 type Listing struct {
 	Splits []Split
-	// Skipped is the number of files that are not in Splits, because a filter excludes their directories.
+	// Skipped is the number of files that are not in Splits, because a filter excludes their rows.
 	Skipped int
+	isTable bool
 }
 
 // List returns the splits of a bounded source that the pipeline needs.
@@ -81,14 +83,22 @@ func (in *Input) List(ctx context.Context) (Listing, error) {
 		return Listing{}, err
 	}
 	nameSplits(splits)
-	needed := in.withoutExcludedPartitions(splits)
-	return Listing{needed, len(splits) - len(needed)}, nil
+	isTable := len(splits) > 0 && splits[0].Table != nil
+	needed := in.withoutExcludedFiles(slices.Clone(splits), isTable)
+	for i := range needed {
+		needed[i].File = WithoutBounds(needed[i].File)
+	}
+	return Listing{needed, len(splits) - len(needed), isTable}, nil
 }
 
 // ReportSkipped reports a note if a listing omits files.
 func (in *Input) ReportSkipped(l Listing) {
+	excluded := "directories"
+	if l.isTable {
+		excluded = "partitions or value ranges"
+	}
 	if l.Skipped > 0 {
-		in.reportNotes(Split{}, []string{fmt.Sprintf("skipped %d of %d files, because a filter excludes their directories", l.Skipped, l.Skipped+len(l.Splits))})
+		in.reportNotes(Split{}, []string{fmt.Sprintf("skipped %d of %d files, because a filter excludes their %s", l.Skipped, l.Skipped+len(l.Splits), excluded)})
 	}
 }
 

@@ -1,6 +1,9 @@
 package files
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"slices"
+)
 
 // The processes of a run exchange these types as JSON. A file name may be any sequence of bytes, whereas encoding/json
 // replaces invalid UTF-8 in a string. The names are therefore encoded as bytes.
@@ -27,6 +30,27 @@ func (s *Split) UnmarshalJSON(data []byte) error {
 	j := splitJSON{plainSplit: (*plainSplit)(s)}
 	err := json.Unmarshal(data, &j)
 	s.Name, s.DisplayName, s.Version, s.Path = string(j.Name), string(j.DisplayName), string(j.Version), string(j.Path)
+	return err
+}
+
+// SplitList holds splits of one listing. Its JSON has their Table only once.
+type SplitList []Split
+
+// MarshalJSON implements json.Marshaler.
+func (l SplitList) MarshalJSON() ([]byte, error) {
+	splits := slices.Clone([]Split(l))
+	for i := 1; i < len(splits); i++ {
+		splits[i].Table = nil
+	}
+	return json.Marshal(splits)
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (l *SplitList) UnmarshalJSON(data []byte) error {
+	err := json.Unmarshal(data, (*[]Split)(l))
+	for i := range *l {
+		(*l)[i].Table = (*l)[0].Table
+	}
 	return err
 }
 

@@ -15,7 +15,7 @@ import (
 
 // Share is the part of a source that one task reads. Concatenating the shares gives the rows of the source in order.
 type Share struct {
-	Splits []Split
+	Splits SplitList
 	// MayBeEmpty is true if the source has other files, so that it is not an error if all of these are empty.
 	MayBeEmpty bool
 }
@@ -144,6 +144,9 @@ const FilesPerShare = 256
 func (in *Input) canCut(ctx context.Context, split Split) (bool, error) {
 	if opts := in.Block.FileOptions(); opts.HasMemberPattern() {
 		return false, nil
+	}
+	if split.Table != nil {
+		return true, nil
 	}
 	split.To = 1 // keeps a connector from sending the whole file
 	rd, err := in.openSplit(ctx, split, 0)

@@ -29,6 +29,13 @@ type TextReader struct {
 
 // openSplit opens a split for reading. Its first row gets the offset base.
 func (in *Input) openSplit(ctx context.Context, split Split, base int64) (splitReader, error) {
+	if split.isLocal() {
+		rd, err := new(FileSource).Open(ctx, split, 0)
+		if err != nil {
+			return nil, err
+		}
+		return in.newColumnReader(ctx, rd, split, base)
+	}
 	isColumnar := in.columnar != nil
 	if src, ok := in.Source.(RangeSource); ok && isColumnar && split.Seekable {
 		rd, err := newRemoteFile(ctx, src, split, in.Scratch)

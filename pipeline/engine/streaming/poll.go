@@ -34,10 +34,11 @@ type pollFollower struct {
 // pollPosition is the position of a polled source.
 type pollPosition struct {
 	// Next is the position after Files. The first of those files has been read up to Offset.
-	Next   connector.Position `json:"next"`
-	Files  []connector.Split  `json:"files,omitempty"`
-	Ranges bool               `json:"ranges,omitempty"`
-	Offset int64              `json:"offset,omitempty"`
+	Next   connector.Position     `json:"next"`
+	Files  []connector.Split      `json:"files,omitempty"`
+	Ranges bool                   `json:"ranges,omitempty"`
+	Table  *connector.TableSchema `json:"table,omitempty"`
+	Offset int64                  `json:"offset,omitempty"`
 }
 
 func newPollFollower(f *streamSource) *pollFollower {
@@ -150,7 +151,10 @@ func (p *pollFollower) applyListing(l connector.Listing) {
 		p.filesSplit.markAtEnd(max(2*p.s.pacer.interval, time.Second))
 	}
 	if len(l.Splits) > 0 || next != p.position.Next {
-		p.position = pollPosition{Next: next, Files: l.Splits, Ranges: l.Ranges}
+		p.position = pollPosition{Next: next, Files: l.Splits, Ranges: l.Ranges, Table: l.Table}
+		for i := range l.Splits {
+			l.Splits[i].File = files.WithoutBounds(l.Splits[i].File)
+		}
 		p.recordProgress(p.filesSplit, 0)
 	}
 }
@@ -166,7 +170,7 @@ func (p *pollFollower) unreadBytes() (n int64) {
 // nextOfFile returns the next chunk of the first file.
 func (p *pollFollower) nextOfFile(ctx context.Context) (c files.Chunk, err error) {
 	if file := p.position.Files[0]; p.cur == nil {
-		err = p.open(ctx, files.Split{Name: file.Name, Path: file.Name, Size: file.Size, Version: file.Version, Seekable: p.position.Ranges})
+		err = p.open(ctx, files.SplitOf(file, p.position.Ranges, p.position.Table))
 	}
 	for err == nil {
 		if c, err = p.cur.Next(ctx); err == nil && p.advance(&p.position.Offset, c) {

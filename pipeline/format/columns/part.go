@@ -62,10 +62,20 @@ func (p *Part) Close() {
 // parts of type *Part. f receives the loaded part and the row's number, counted in the same way as Page.From and
 // Page.To.
 func Each(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int64, rows int, f func(r *Rows, row int)) error {
+	return EachOf(c, SourceOf(fields), in, size, rows, f)
+}
+
+// SourceOf returns a source that reads the fields, without options.
+func SourceOf(fields []plan.Field) *format.Source {
 	src := &format.Source{}
 	for _, f := range fields {
 		src.Columns = append(src.Columns, format.Column{Name: f.Name, Field: f})
 	}
+	return src
+}
+
+// EachOf is like Each, for any source.
+func EachOf(c format.Columnar, src *format.Source, in io.ReaderAt, size int64, rows int, f func(r *Rows, row int)) error {
 	file, err := c.Open(src, in, size)
 	if err != nil {
 		return err
@@ -94,13 +104,18 @@ func Each(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int64, ro
 // First returns the first rows of a file, in the form of format.Table.Rows.
 func First(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int64, rows int) (first [][]*string, err error) {
 	err = Each(c, fields, in, size, rows, func(r *Rows, row int) {
-		cells := make([]*string, len(r.Columns))
-		for i, c := range r.Columns {
-			if s, ok := c.Text(r.Pages[i], row); ok {
-				cells[i] = &s
-			}
-		}
-		first = append(first, cells)
+		first = append(first, r.Cells(row))
 	})
 	return first, err
+}
+
+// Cells returns a row in the form of format.Table.Rows.
+func (p *Rows) Cells(row int) []*string {
+	cells := make([]*string, len(p.Columns))
+	for i, c := range p.Columns {
+		if s, ok := c.Text(p.Pages[i], row); ok {
+			cells[i] = &s
+		}
+	}
+	return cells
 }

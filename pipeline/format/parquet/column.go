@@ -42,13 +42,17 @@ func (c *column) bind(f *metadata, leaf *parquet.Column) error {
 		}
 		k = arrowTypes.refine(leaf.Name(), k)
 	}
+	return c.bindKind(leaf.Name(), leaf, k)
+}
+
+func (c *column) bindKind(name string, leaf *parquet.Column, k kind) error {
 	stored := leaf
 	if k.shape != nil {
 		stored = k.shape.leaves[0].Column
 		k.shape, c.idleTrees = k.shape.pruned(c.Members), make(chan *columns.Tree, maxIdleTrees)
 	}
 	c.kind, c.leaf, c.typ, c.nullable = k, stored.Index(), stored.Type(), leaf.Optional()
-	return c.Bind(op, leaf.Name(), k.Kind)
+	return c.Bind(op, name, k.Kind)
 }
 
 // usedLeaves returns the indexes of the leaf columns that are read for c.

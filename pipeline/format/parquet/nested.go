@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+	"slices"
 
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/format/jsonl"
@@ -90,6 +91,9 @@ func (n *nestedAssembler) assemble(out *vector.Nested, node, list *readNode, slo
 	}
 	switch node.kind {
 	case valueNode:
+		if l.kind.absent {
+			fillAbsent(out, l.kind.constant, slots)
+		}
 		out.Leaf.(*columns.Leaf).Finish(slots, out.Null)
 	case listNode, mapNode:
 		out.Offsets = l.taken.offsets(out.Offsets, node, list, slots)
@@ -104,6 +108,18 @@ func (n *nestedAssembler) assemble(out *vector.Nested, node, list *readNode, slo
 		return errors.New("map key is null")
 	}
 	return nil
+}
+
+// fillAbsent fills a member that the file lacks. out.Null holds the nulls of its struct.
+func fillAbsent(out *vector.Nested, value *columns.Constant, slots int) {
+	if value == nil {
+		out.Null = slices.Repeat([]bool{true}, slots)
+		return
+	}
+	for _, null := range out.Null {
+		slots -= vector.Bit(null)
+	}
+	out.Leaf.(*columns.Leaf).Append(value.Page(0, slots), 0, slots)
 }
 
 // startsEntry returns 1 if levels begin an entry of a list or map, or a row if the node is the zero value.
@@ -162,7 +178,9 @@ func (l *cursor) take(dst *columns.Leaf, rows int) error {
 		n, started := l.unread.entriesOf(rows)
 		reps := min(n, len(l.unread.rep))
 		values := bytes.Count(l.unread.def[:n], []byte{byte(l.maxDefLevel)})
-		dst.Append(&l.page.Page, l.nextValue, l.nextValue+values)
+		if !l.kind.absent {
+			dst.Append(&l.page.Page, l.nextValue, l.nextValue+values)
+		}
 		l.taken = levels{append(l.taken.rep, l.unread.rep[:reps]...), append(l.taken.def, l.unread.def[:n]...)}
 		l.unread, l.nextValue, rows = levels{l.unread.rep[reps:], l.unread.def[n:]}, l.nextValue+values, rows-started
 		switch {
@@ -215,6 +233,10 @@ func (l *cursor) load() error {
 	if err != nil {
 		return err
 	}
+	if raw.rows < 0 && l.kind.absent {
+		l.pages.put(raw.buf)
+		return nil
+	}
 	if raw.rows < 0 {
 		return l.setDictionary(raw)
 	}
@@ -226,6 +248,10 @@ func (l *cursor) load() error {
 	}
 	if l.unread.def, err = decodeLevels((*l.levels)[:raw.rows], raw.defLevels, l.maxDefLevel); err != nil {
 		return fmt.Errorf("definition levels: %w", err)
+	}
+	if l.kind.absent {
+		l.pages.put(raw.buf)
+		return nil
 	}
 	return l.decodeValues(&l.page, raw, bytes.Count(l.unread.def, []byte{byte(l.maxDefLevel)}))
 }

@@ -19,6 +19,11 @@ func (p *part) columns() *columns.Part {
 // workers do not all wait for the same page at the same time.
 func (p *part) load() (*columns.Rows, error) {
 	rows := &columns.Rows{Columns: p.r.fields, FirstRow: p.firstRow, From: p.from, Pages: make([][]*columns.Page, len(p.g.chunks)), Fetch: p.fetch}
+	for i, c := range p.r.columns {
+		if c.kind.constant != nil && !c.Unused {
+			rows.Pages[i] = []*columns.Page{c.kind.constant.Page(p.from, p.to)}
+		}
+	}
 	start := p.from / p.r.partRows
 	for i := range p.r.used {
 		if k := p.r.used[(start+i)%len(p.r.used)]; !p.g.chunks[k].late {

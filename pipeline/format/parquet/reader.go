@@ -56,12 +56,7 @@ func (Format) Open(src *format.Source, in io.ReaderAt, size int64) (format.Colum
 	}
 	r := &reader{storage: &storage{in: in}, file: f, late: src.Late}
 	r.planner, _ = in.(format.RangePlanner)
-	leaves := f.root.Columns()
-	names := make([]string, len(leaves))
-	for i, c := range leaves {
-		names[i] = c.Name()
-	}
-	index, notes, err := src.Bind(op, names)
+	index, notes, err := bindNames(src, f)
 	if err != nil {
 		return nil, err
 	}
@@ -71,18 +66,36 @@ func (Format) Open(src *format.Source, in io.ReaderAt, size int64) (format.Colum
 		if err != nil {
 			return nil, err
 		}
-		if index[i] >= 0 {
-			if err := c.bind(f, leaves[index[i]]); err != nil {
-				return nil, err
-			}
-			if !c.Unused {
-				r.used = append(r.used, i)
-			}
+		switch {
+		case index[i] < 0:
+		case src.Table != nil:
+			err = c.bindField(src, f, &src.Table.Fields[index[i]])
+		default:
+			err = c.bind(f, f.root.Columns()[index[i]])
+		}
+		if err != nil {
+			return nil, err
+		}
+		if c.leaf >= 0 && !c.Unused {
+			r.used = append(r.used, i)
 		}
 		r.columns, r.fields = append(r.columns, c), append(r.fields, c.Column)
 	}
 	r.partRows = r.rowsPerPart(src.LargeParts)
 	return r, nil
+}
+
+// bindNames finds the source's columns among those of its table, or else of the file.
+func bindNames(src *format.Source, f *metadata) (index []int, notes []string, err error) {
+	if src.Table != nil {
+		return src.BindTable(src.Table)
+	}
+	leaves := f.root.Columns()
+	names := make([]string, len(leaves))
+	for i, c := range leaves {
+		names[i] = c.Name()
+	}
+	return src.Bind(op, names)
 }
 
 func (r *reader) rowsPerPart(large bool) int {
@@ -122,6 +135,9 @@ func (r *reader) SeekRow(row int64) error {
 	}
 	return nil
 }
+
+// NextRow implements format.RowCounter.
+func (r *reader) NextRow() int64 { return r.nextRow }
 
 // SkipsUnusedColumns implements format.ColumnPruner.
 func (*reader) SkipsUnusedColumns() {}

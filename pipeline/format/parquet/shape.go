@@ -40,8 +40,9 @@ func (k nodeKind) planType() string {
 
 // readNode is a node in the type tree of a nested column that is being read.
 type readNode struct {
-	kind nodeKind
-	name string
+	kind   nodeKind
+	name   string
+	column *parquet.Column // of a value or a struct
 	// children holds the fields of a struct, the element of a list, or the key and value of a map.
 	children []*readNode
 	from     int // the first leaf under this node
@@ -75,6 +76,8 @@ func (s *shapeBuilder) planShape(b *readNode) plan.Shape {
 	return out
 }
 
+var errEmptyStruct = errors.New("contains a struct without fields")
+
 // shapeBuilder builds a shape. It keeps the first error.
 type shapeBuilder struct {
 	hex    bool
@@ -105,7 +108,7 @@ func (b *readNode) setRepeated(entry *parquet.Column, children ...*readNode) {
 // value returns the node for a single value of column c, ignoring whether c is repeated.
 // https://github.com/apache/parquet-format/blob/master/LogicalTypes.md#nested-types
 func (s *shapeBuilder) value(c *parquet.Column) *readNode {
-	b := &readNode{name: c.Name(), from: len(s.leaves), presentLevel: byte(c.MaxDefinitionLevel())}
+	b := &readNode{name: c.Name(), column: c, from: len(s.leaves), presentLevel: byte(c.MaxDefinitionLevel())}
 	if c.Leaf() {
 		k, err := leafKind(c, s.hex)
 		s.fail(err)
@@ -115,7 +118,7 @@ func (s *shapeBuilder) value(c *parquet.Column) *readNode {
 	children := c.Columns()
 	switch logical := logicalOf(c); {
 	case len(children) == 0:
-		s.fail(errors.New("contains a struct without fields"))
+		s.fail(errEmptyStruct)
 	case hasType[*pqformat.VariantType](logical):
 		s.fail(errors.New("has type variant"))
 	case logical == nil || len(children) != 1 || !children[0].Repeated():

@@ -32,7 +32,7 @@ func (r *reader) shouldSkip(g *groupMetadata) bool {
 		if c.leaf >= 0 {
 			stats = g.chunks[c.leaf]
 		}
-		b.Nulls[i] = c.leaf < 0 || c.nullable && stats.hasNulls()
+		b.Nulls[i] = c.leaf < 0 && c.kind.constant == nil || c.nullable && stats.hasNulls()
 		if c.MayReject(b.Nulls[i]) {
 			return false
 		}

@@ -23,6 +23,9 @@ type kind struct {
 	// load converts the decoded values of a data or dictionary page.
 	load  func(v encoding.Values, n int) columns.Values
 	shape *shape // set for nested values
+	// absent is true for a table's field that is not read from the file. Its value is constant, or null if that is nil.
+	absent   bool
+	constant *columns.Constant
 }
 
 // newKind returns the kind for a plan type.
@@ -81,7 +84,7 @@ func scalarKind(c *parquet.Column) (kind, error) {
 		k := columns.DecimalKind(int(t.Precision), int(t.Scale))
 		return kind{Kind: k, load: decimalLoader(physical, k, int(t.Scale))}, nil
 	case *pqformat.DateType:
-		return kind{Kind: columns.Kind{Type: "time", Form: columns.FormOf("time"), UnitsPerSecond: 1, Layout: time.DateOnly}, load: loadDates}, nil
+		return kind{Kind: columns.DateKind(), load: loadDates}, nil
 	case *pqformat.TimestampType:
 		zone := plan.Local
 		if t.IsAdjustedToUTC {
@@ -97,7 +100,7 @@ func scalarKind(c *parquet.Column) (kind, error) {
 	case *pqformat.Float16Type:
 		return newKind("float32", loadFloat16), nil
 	case *pqformat.NullType:
-		return newKind("string", func(encoding.Values, int) columns.Values { return columns.Values{} }), nil
+		return newKind("string", loadNothing), nil
 	case nil:
 	default:
 		return kind{}, fmt.Errorf("has type %s", strings.ToLower(logical.String()))
@@ -139,6 +142,8 @@ func asUint64s(v encoding.Values) []uint64 {
 	}
 	return unsafe.Slice((*uint64)(unsafe.Pointer(unsafe.SliceData(b))), len(b)/8)
 }
+
+func loadNothing(encoding.Values, int) columns.Values { return columns.Values{} }
 
 func load64(v encoding.Values, _ int) columns.Values { return columns.Values{N: asUint64s(v)} }
 

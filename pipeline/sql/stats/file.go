@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/planner"
 	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/sdk/connector"
 )
 
 // A sample has about sampleRows rows. In a columnar file, they come from the first maxParts parts of one row group,
@@ -25,6 +26,7 @@ type file struct {
 	source *Source
 	path   string
 	footer format.Footer
+	listed *connector.DataFile // set for a table
 }
 
 func (f *file) format() *format.Def { return formats.Find(f.source.plan.Blocks[0].Format) }
@@ -98,7 +100,12 @@ func ignoreEOF(err error) error {
 // readColumns calls use with a reader of a columnar file, which omits the row groups for which skip returns true.
 func (f *file) readColumns(used []bool, skip func(*vector.Bounds) bool, use func(format.ColumnReader) error) error {
 	s, columnar := f.source, f.format().Columns
-	src := format.SourceOf(s.plan, &s.plan.Blocks[0]).ForFile(files.RelativeTo(s.dir, f.path))
+	src := format.SourceOf(s.plan, &s.plan.Blocks[0])
+	if f.listed != nil {
+		src = src.ForTableFile(s.listing.Table, f.listed)
+	} else {
+		src = src.ForFile(files.RelativeTo(s.dir, f.path))
+	}
 	src.Footer = &f.footer
 	for i := range src.Columns {
 		src.Columns[i].Unused = !used[i]

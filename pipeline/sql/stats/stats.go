@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/sdk/connector"
 )
 
 // Source implements sql.Statistics for a source block. It is not safe for concurrent use.
@@ -25,8 +26,9 @@ type Source struct {
 	dir    string
 	files  []*file // those that are examined
 	// scale is the number of all files for each examined one.
-	scale float64
-	rows  float64
+	scale   float64
+	rows    float64
+	listing *connector.Listing // set for a table
 }
 
 // maxFiles is the number of files that are examined. They include the first and the last, which have the extreme values
@@ -107,13 +109,14 @@ func (s *Source) integerRange(field int, used []bool) (_ float64, ok bool) {
 		return 0, false
 	}
 	low, high := math.Inf(1), math.Inf(-1)
+	extend := func(b *vector.Bounds) {
+		if v := b.Cols[field]; v != nil {
+			low, high = min(low, float64(v.N[0])), max(high, float64(v.N[1]))
+		}
+	}
+	s.eachListedFile(used, extend)
 	for _, f := range s.files {
-		err := f.eachRowGroup(used, func(b *vector.Bounds) {
-			if v := b.Cols[field]; v != nil {
-				low, high = min(low, float64(v.N[0])), max(high, float64(v.N[1]))
-			}
-		})
-		if err != nil {
+		if err := f.eachRowGroup(used, extend); err != nil {
 			return 0, false
 		}
 	}
@@ -146,6 +149,10 @@ func (s *Source) Selectivity(condition string, names map[int]string) (_ float64,
 			return 0, false
 		}
 		total, tested = total+share*max(matched, 0.5)/max(sampled, 1), tested+1 // A rare value may be missing from the sample.
+	}
+	// The examined files of a table may all be excluded, or may be the only ones that are not.
+	if share := s.listedShare(used, compiler.Excludes(n, true)); share < 1 && (total == 0 || share < total/tested) {
+		return share, true
 	}
 	return total / max(tested, 1), tested > 0
 }

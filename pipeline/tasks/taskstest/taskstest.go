@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/shuffle"
 	"github.com/runink/runink/pipeline/tasks"
 )
@@ -174,7 +175,8 @@ func (c *Cluster) startProcess(self tasks.Peer, slice string) (err error) {
 	if c.Configure != nil {
 		c.Configure(self, &job)
 	}
-	p.Worker, err = tasks.NewWorker(c.ctx, tasks.WorkerConfig{Job: job, Self: self, Coordinator: Coordinator, Homes: c.homes, Dial: func(to tasks.Peer) tasks.Client {
+	sameSource := func(block string) (files.Source, error) { return job.Inputs[block], nil }
+	p.Worker, err = tasks.NewWorker(c.ctx, tasks.WorkerConfig{Job: job, Self: self, Coordinator: Coordinator, Homes: c.homes, NewSource: sameSource, Dial: func(to tasks.Peer) tasks.Client {
 		var client tasks.Client = &link{c, to}
 		if c.Intercept != nil {
 			client = c.Intercept(self, to, client)

@@ -43,6 +43,7 @@ const (
 	OpSplits  = "splits"  // Result: connector.Listing
 	OpTypes   = "types"   // Result: []connector.Column
 	OpRead    = "read"    // Data: the bytes of the split
+	OpDeleted = "deleted" // Data: the split's connector.Positions
 	OpCheck   = "check"   // Result: null
 	OpPublish = "publish" // Data: one JSON line (connector.Refused) for each rejected row
 	// OpPublishGroup publishes the requests in Request.Members atomically. The response is like that of OpPublish,
