@@ -8,6 +8,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go"
 
+	"github.com/runink/runink/internal/s3client"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -30,5 +31,5 @@ func (s *store) Check(ctx context.Context, e connector.Endpoint) error {
 			return nil
 		}
 	}
-	return explain(err, "inspect %s", e.URI)
+	return s3client.Explain(err, "inspect %s", e.URI)
 }

@@ -30,7 +30,7 @@ func testMutualTLS(t *testing.T, b *bucket) {
 	front := servers.StartMutualTLS(t, b.proxy(t))
 	e := b.endpoint("a", false)
 	plain := b.endpoint("a", false)
-	e.Options[optionEndpoint] = front.URL
+	e.Options["endpoint"] = front.URL
 	connectortest.MutualTLS(t, e, front.Certificate, front.Key)
 	plain.Auth = connectortest.Secret(t, plain.Auth, "ca", front.Certificate)
 	_, err := b.Splits(t.Context(), plain)

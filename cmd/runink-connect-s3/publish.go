@@ -3,11 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/md5"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -20,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/runink/runink/internal/s3client"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -37,7 +35,9 @@ const (
 const (
 	// maxConcurrentUploads is the number of objects that are uploaded concurrently. The time for a small object is
 	// mostly the latency of its two requests.
-	maxConcurrentUploads = 32
+	maxConcurrentUploads = s3client.MaxConnections
+	// parallelism is the number of parts of one object that are uploaded concurrently.
+	parallelism = 4
 	// multipartWeight is the number of uploads that a multipart upload counts as, because it has several requests in
 	// flight.
 	multipartWeight = parallelism
@@ -69,7 +69,7 @@ func (s *store) Publish(ctx context.Context, e connector.Endpoint, p connector.P
 			target := endpoint
 			target.key = keyOf(f.URI)
 			u := upload{client: c, target: target, content: f}
-			return explain(u.publish(ctx, p.ID), "write %s", f.URI)
+			return s3client.Explain(u.publish(ctx, p.ID), "write %s", f.URI)
 		})
 	}
 	return g.Wait()
@@ -79,7 +79,7 @@ func (s *store) Publish(ctx context.Context, e connector.Endpoint, p connector.P
 func (u *upload) publish(ctx context.Context, id string) (err error) {
 	mode := quotedETag
 	var rejectedETag *string // the ETag with which the last attempt was rejected
-	for range maxAttempts {
+	for range s3client.MaxAttempts {
 		if err = u.inspect(ctx); err != nil {
 			return err
 		}
@@ -96,7 +96,7 @@ func (u *upload) publish(ctx context.Context, id string) (err error) {
 			return nil
 		}
 		rejectedETag = nil
-		switch httpStatus(err) {
+		switch s3client.HTTPStatus(err) {
 		case http.StatusNotImplemented:
 			mode = unconditional
 		case http.StatusPreconditionFailed:
@@ -129,14 +129,6 @@ func (u *upload) setPreconditions(mode preconditionMode) {
 	}
 }
 
-// body returns a range of the content and its Content-MD5. Amazon rejects an upload without a checksum if Object
-// Lock applies.
-func (u *upload) body(offset, size int64) (io.Reader, *string, error) {
-	sum := md5.New()
-	_, err := io.Copy(sum, io.NewSectionReader(u.content, offset, size))
-	return io.NewSectionReader(u.content, offset, size), aws.String(base64.StdEncoding.EncodeToString(sum.Sum(nil))), err
-}
-
 // isGone reports whether err means that the multipart upload or its target object no longer exists.
 func isGone(err error) bool {
 	api, ok := errors.AsType[smithy.APIError](err)
@@ -160,9 +152,9 @@ func (u *upload) inspect(ctx context.Context) error {
 	switch {
 	case err == nil:
 		u.publicationIDs, u.ifMatch = strings.Fields(old.Metadata[publishedKey]), old.ETag
-	case httpStatus(err) == http.StatusNotFound:
+	case s3client.HTTPStatus(err) == http.StatusNotFound:
 		u.ifNoneMatch = aws.String("*")
-	case httpStatus(err) == http.StatusForbidden:
+	case s3client.HTTPStatus(err) == http.StatusForbidden:
 		// The user has write-only access and cannot inspect the object, so replace it unconditionally. A retry just
 		// writes the same content again.
 	default:
@@ -179,7 +171,7 @@ func (u *upload) write(ctx context.Context) error {
 	if u.content.Size > partSize {
 		return u.writeParts(ctx)
 	}
-	body, sum, err := u.body(0, u.content.Size)
+	body, sum, err := s3client.Body(u.content, 0, u.content.Size)
 	if err != nil {
 		return err
 	}
@@ -207,7 +199,7 @@ func (u *upload) writeParts(ctx context.Context) (err error) {
 	for i := range parts {
 		g.Go(func() error {
 			offset, number := int64(i)*size, aws.Int32(int32(i+1))
-			body, sum, err := u.body(offset, min(size, u.content.Size-offset))
+			body, sum, err := s3client.Body(u.content, offset, min(size, u.content.Size-offset))
 			if err != nil {
 				return err
 			}

@@ -73,7 +73,7 @@ func startServer(t *testing.T) *servers.S3 {
 func (b *bucket) endpoint(key string, sink bool) connector.Endpoint {
 	return connector.Endpoint{
 		URI: "s3://" + b.name + "/" + key, Sink: sink, Auth: b.server.Key + ":" + b.server.Secret,
-		Options: map[string]string{optionEndpoint: b.server.Endpoint},
+		Options: map[string]string{"endpoint": b.server.Endpoint},
 	}
 }
 

@@ -2,41 +2,15 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"io"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/runink/runink/internal/s3client"
 )
 
-// delayed is an infinite reader and writer on which each call takes a fixed time.
-type delayed time.Duration
-
-func (d delayed) Read(p []byte) (int, error) {
-	time.Sleep(time.Duration(d))
-	return len(p), nil
-}
-
-func (d delayed) Write(p []byte) (int, error) { return d.Read(p) }
-
-func TestSpeedMonitor(t *testing.T) {
-	for name, tc := range map[string]struct {
-		server, consumer time.Duration // per MiB
-		want             error
-	}{
-		"a fast server":   {time.Millisecond, 0, nil},
-		"a slow consumer": {time.Millisecond, time.Second, nil},
-		"a slow server":   {10 * time.Millisecond, 0, errSlow},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			body := &speedMonitor{Reader: io.LimitReader(delayed(tc.server), 1<<30)}
-			if _, err := io.CopyBuffer(delayed(tc.consumer), body, make([]byte, 1<<20)); !errors.Is(err, tc.want) {
-				t.Errorf("%s: error = %v, want %v", name, err, tc.want)
-			}
-		})
-	}
-}
+const chunkSize = s3client.ChunkSize
 
 // The first response trickles in and would never finish, so the rest of the object must be fetched by other
 // requests.
@@ -52,7 +26,7 @@ func TestSlowConnectionIsAbandoned(t *testing.T) {
 			if _, err := io.WriteString(w, text[at:at+1]); err != nil || http.NewResponseController(w).Flush() != nil {
 				break
 			}
-			time.Sleep(maxLag / 4)
+			time.Sleep(25 * time.Millisecond)
 		}
 		return true
 	})

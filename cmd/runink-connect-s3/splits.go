@@ -3,17 +3,15 @@ package main
 import (
 	"cmp"
 	"context"
-	"iter"
 	"net/http"
-	"net/url"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
-	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/runink/runink/internal/s3client"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/sdk/connector/wire"
 )
@@ -29,7 +27,7 @@ func (s *store) Splits(ctx context.Context, e connector.Endpoint) ([]connector.S
 	}
 	head, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &p.bucket, Key: &p.key})
 	if err != nil {
-		return nil, explain(err, "look up %s", e.URI)
+		return nil, s3client.Explain(err, "look up %s", e.URI)
 	}
 	return []connector.Split{{Name: p.key, Size: aws.ToInt64(head.ContentLength), Version: aws.ToString(head.ETag)}}, nil
 }
@@ -52,17 +50,17 @@ func list(ctx context.Context, c *s3.Client, p *parsedEndpoint, uri string, foll
 	var out []connector.Split
 	listingBytes := 0
 	logDirs := map[string]bool{}
-	for split, err := range objects(ctx, c, &s3.ListObjectsV2Input{Bucket: &p.bucket, Prefix: &prefix}) {
+	for split, err := range s3client.Objects(ctx, c, &s3.ListObjectsV2Input{Bucket: &p.bucket, Prefix: &prefix}) {
 		switch {
 		case err != nil:
-			return nil, explain(err, "list %s", uri)
+			return nil, s3client.Explain(err, "list %s", uri)
 		case split.Name == p.key && !names.Folder(): // the object's literal name contains an asterisk or a bracket
-			return []connector.Split{split}, nil
+			return []connector.Split{split.Split}, nil
 		case connector.InTableLog(split.Name):
 			logDirs[path.Dir(split.Name)] = true
 		}
 		if names.Has(split.Name) {
-			out, listingBytes = append(out, split), listingBytes+wire.ListedSize(split.Name, split.Version)
+			out, listingBytes = append(out, split.Split), listingBytes+wire.ListedSize(split.Name, split.Version)
 		}
 		if listingBytes > wire.MaxListing {
 			return nil, connector.Invalid("read a subset of the objects at a time, or merge small objects into larger ones",
@@ -79,7 +77,7 @@ func list(ctx context.Context, c *s3.Client, p *parsedEndpoint, uri string, foll
 		}
 		return hasLog(ctx, c, p.bucket, dir)
 	}); err != nil {
-		return nil, explain(err, "list %s", uri)
+		return nil, s3client.Explain(err, "list %s", uri)
 	}
 	return out, nil
 }
@@ -87,9 +85,9 @@ func list(ctx context.Context, c *s3.Client, p *parsedEndpoint, uri string, foll
 // hasLog reports whether dir holds the log of a Delta Lake, Hudi or Iceberg table. connector.RefuseTables calls it
 // to reject sources that would read such a table as plain files.
 func hasLog(ctx context.Context, c *s3.Client, bucket, dir string) (bool, error) {
-	for split, err := range objects(ctx, c, &s3.ListObjectsV2Input{Bucket: &bucket, Prefix: aws.String(dir + "/"), Delimiter: aws.String("/")}) {
+	for split, err := range s3client.Objects(ctx, c, &s3.ListObjectsV2Input{Bucket: &bucket, Prefix: aws.String(dir + "/"), Delimiter: aws.String("/")}) {
 		switch {
-		case httpStatus(err) == http.StatusForbidden, httpStatus(err) == http.StatusBadRequest: // MinIO rejects a prefix with two consecutive slashes
+		case s3client.HTTPStatus(err) == http.StatusForbidden, s3client.HTTPStatus(err) == http.StatusBadRequest: // MinIO rejects a prefix with two consecutive slashes
 			return false, nil
 		case err != nil:
 			return false, err
@@ -98,27 +96,4 @@ func hasLog(ctx context.Context, c *s3.Client, bucket, dir string) (bool, error)
 		}
 	}
 	return false, nil
-}
-
-// objects yields the listed objects from all pages. It stops after yielding an error.
-func objects(ctx context.Context, c *s3.Client, in *s3.ListObjectsV2Input) iter.Seq2[connector.Split, error] {
-	in.EncodingType = types.EncodingTypeUrl // XML cannot contain control characters
-	return func(yield func(connector.Split, error) bool) {
-		for pages := s3.NewListObjectsV2Paginator(c, in); pages.HasMorePages(); {
-			page, err := pages.NextPage(ctx)
-			if err != nil {
-				yield(connector.Split{}, err)
-				return
-			}
-			for _, o := range page.Contents {
-				split := connector.Split{Name: aws.ToString(o.Key), Size: aws.ToInt64(o.Size), Version: aws.ToString(o.ETag)}
-				if page.EncodingType == types.EncodingTypeUrl { // some servers ignore the requested encoding
-					split.Name, err = url.QueryUnescape(split.Name)
-				}
-				if !yield(split, err) || err != nil {
-					return
-				}
-			}
-		}
-	}
 }

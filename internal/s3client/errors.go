@@ -1,4 +1,4 @@
-package main
+package s3client
 
 import (
 	"errors"
@@ -13,8 +13,8 @@ import (
 	"github.com/runink/runink/sdk/connector/trust"
 )
 
-// httpStatus returns the HTTP status of a failed request, or 0 if there was no response.
-func httpStatus(err error) int {
+// HTTPStatus returns the HTTP status of a failed request, or 0 if there was no response.
+func HTTPStatus(err error) int {
 	if e, ok := errors.AsType[*awshttp.ResponseError](err); ok {
 		return e.HTTPStatusCode()
 	}
@@ -31,8 +31,8 @@ func redirectRegion(err error) string {
 	return e.Response.Header.Get("X-Amz-Bucket-Region")
 }
 
-// explain prefixes err with the operation that failed, and adds a hint.
-func explain(err error, format string, args ...any) error {
+// Explain prefixes err with the operation that failed, and adds a hint.
+func Explain(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}
@@ -58,7 +58,7 @@ func explain(err error, format string, args ...any) error {
 		cause = fmt.Errorf("%s (%s)", text, api.ErrorCode())
 	}
 	out := &connector.Error{Err: fmt.Errorf("%s: %w", operation, cause)}
-	out.Hint, out.Permanent = hintFor(api.ErrorCode(), httpStatus(err))
+	out.Hint, out.Permanent = hintFor(api.ErrorCode(), HTTPStatus(err))
 	return out
 }
 

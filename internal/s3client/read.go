@@ -1,4 +1,4 @@
-package main
+package s3client
 
 import (
 	"context"
@@ -18,29 +18,21 @@ import (
 // If a single connection is too slow, a large object is read in several concurrent chunks, all of which are held in
 // memory.
 const (
-	chunkSize   = 4 << 20
+	ChunkSize   = 4 << 20
 	parallelism = 4
 )
 
-// Read implements connector.Source.
-func (s *store) Read(ctx context.Context, e connector.Endpoint, split connector.Split, w io.Writer) error {
-	return s.ReadRange(ctx, e, split, 0, split.Size, w)
-}
-
-// ReadRange implements connector.Ranges. A negative length reads to the end.
-func (s *store) ReadRange(ctx context.Context, e connector.Endpoint, split connector.Split, offset, length int64, w io.Writer) error {
-	c, p, err := s.open(ctx, e)
-	if err != nil {
-		return err
-	}
+// CopyRange writes length bytes of an object to w, starting at offset. A negative length reads to the end. split holds
+// the object's key, its size and optionally its ETag. The error is ErrChanged if the object no longer matches them.
+func CopyRange(ctx context.Context, c *s3.Client, bucket string, split connector.Split, offset, length int64, w io.Writer) error {
 	if length < 0 {
 		length = split.Size - offset
 	}
 	if offset < 0 || length < 0 || offset+length > split.Size {
-		return fmt.Errorf("cannot read %d bytes of s3://%s/%s at offset %d: its size is %d", length, p.bucket, split.Name, offset, split.Size)
+		return fmt.Errorf("cannot read %d bytes of s3://%s/%s at offset %d: its size is %d", length, bucket, split.Name, offset, split.Size)
 	}
-	o := object{client: c, bucket: p.bucket, Split: split}
-	if length <= chunkSize {
+	o := object{client: c, bucket: bucket, Split: split}
+	if length <= ChunkSize {
 		return o.copy(ctx, w, offset, length)
 	}
 	// Try a single request first, and switch to parallel requests only if it is slow or ends early. A single request
@@ -67,9 +59,9 @@ func (o *object) copyParallel(ctx context.Context, w io.Writer, offset, end int6
 	for i := range parallelism {
 		fetched[i], written[i] = make(chan []byte), make(chan struct{}, 1)
 		g.Go(func() error {
-			buf := make([]byte, chunkSize)
-			for pos := offset + int64(i)*chunkSize; pos < end; pos += parallelism * chunkSize {
-				b := buf[:min(chunkSize, end-pos)]
+			buf := make([]byte, ChunkSize)
+			for pos := offset + int64(i)*ChunkSize; pos < end; pos += parallelism * ChunkSize {
+				b := buf[:min(ChunkSize, end-pos)]
 				if err := o.copy(ctx, &sliceWriter{b}, pos, int64(len(b))); err != nil {
 					return err
 				}
@@ -142,7 +134,7 @@ func (o *object) copy(ctx context.Context, w io.Writer, offset, length int64) er
 		if err != nil && !ok {
 			return err
 		}
-		if length > 0 && retries == maxAttempts {
+		if length > 0 && retries == MaxAttempts {
 			return fmt.Errorf("read s3://%s/%s: the server's responses keep ending at byte %d of %d: %w", o.bucket, o.Name, offset, o.Size, truncated)
 		}
 		if length > 0 && retries > 0 {
@@ -171,10 +163,10 @@ func (o *object) request(ctx context.Context, w io.Writer, offset, length int64,
 	}
 	out, err := o.client.GetObject(ctx, in)
 	if err != nil {
-		if s := httpStatus(err); s == http.StatusPreconditionFailed || s == http.StatusNotFound || s == http.StatusRequestedRangeNotSatisfiable {
+		if s := HTTPStatus(err); s == http.StatusPreconditionFailed || s == http.StatusNotFound || s == http.StatusRequestedRangeNotSatisfiable {
 			return 0, o.errChanged()
 		}
-		return 0, explain(err, "read s3://%s/%s", o.bucket, o.Name)
+		return 0, Explain(err, "read s3://%s/%s", o.bucket, o.Name)
 	}
 	defer out.Body.Close()
 	first, last, size := int64(0), int64(0), o.Size // defaults for a server that sends the whole object
@@ -210,9 +202,12 @@ func orEOF(err error) error {
 	return err
 }
 
+// ErrChanged means that an object is not as it was listed.
+var ErrChanged = errors.New("changed or deleted after the run started")
+
 // errChanged returns the error for an object that changed during the run. Continuing would mix two versions.
 func (o *object) errChanged() error {
-	return connector.Invalid("run the pipeline again when the object is not being modified", "s3://%s/%s was changed or deleted after the run started", o.bucket, o.Name)
+	return connector.Invalid("run the pipeline again when the object is not being modified", "s3://%s/%s was %w", o.bucket, o.Name, ErrChanged)
 }
 
 // responseReader records read errors, so that io.Copy's caller can distinguish them from write errors.

@@ -1,16 +1,16 @@
-package main
+// Package s3client is the S3 client of the connectors. It dials with connector.Dial, takes credentials from a block's
+// secret, resumes broken downloads, and adds hints to errors.
+package s3client
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/http"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -27,38 +27,15 @@ import (
 	"github.com/runink/runink/sdk/connector/trust"
 )
 
-// store implements the connector. It caches the client of the last endpoint, to reuse its connections.
-type store struct {
-	mu           sync.Mutex
-	client       *s3.Client
-	endpoint     parsedEndpoint
-	lastEndpoint connector.Endpoint
-}
-
-// open returns the client and the parsed form of an endpoint.
-func (s *store) open(ctx context.Context, e connector.Endpoint) (*s3.Client, parsedEndpoint, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.client != nil && s.lastEndpoint.URI == e.URI && s.lastEndpoint.Auth == e.Auth && maps.Equal(s.lastEndpoint.Options, e.Options) {
-		return s.client, s.endpoint, nil
-	}
-	p, err := parseEndpoint(ctx, e)
-	if err != nil {
-		return nil, parsedEndpoint{}, err
-	}
-	c, err := newClient(ctx, p, e.Auth)
-	if err != nil {
-		return nil, parsedEndpoint{}, err
-	}
-	s.client, s.endpoint, s.lastEndpoint = c, p, e
-	return c, p, nil
-}
-
-// maxAttempts is the maximum number of attempts per request. The SDK's backoff doubles each time, which gives a
+// MaxAttempts is the maximum number of attempts per request. The SDK's backoff doubles each time, which gives a
 // restarting server about 6 seconds, and a throttling server about a minute.
-const maxAttempts = 9
+const MaxAttempts = 9
 
-func newClient(ctx context.Context, p parsedEndpoint, auth string) (*s3.Client, error) {
+// MaxConnections is the number of idle connections that a client keeps.
+const MaxConnections = 32
+
+// New returns a client for a server. auth is connector.Endpoint.Auth.
+func New(ctx context.Context, p Server, auth string) (*s3.Client, error) {
 	httpClient := awshttp.NewBuildableClient().WithTransportOptions(configureTransport)
 	cfg, err := config.LoadDefaultConfig(ctx, config.WithHTTPClient(httpClient))
 	if err != nil {
@@ -87,7 +64,7 @@ func newClient(ctx context.Context, p parsedEndpoint, auth string) (*s3.Client, 
 		Credentials:  keys,
 		HTTPClient:   httpClient.WithTransportOptions(func(t *http.Transport) { t.TLSClientConfig = secret.Over(t.TLSClientConfig) }),
 		Retryer: retry.NewStandard(func(o *retry.StandardOptions) {
-			o.MaxAttempts, o.RateLimiter = maxAttempts, ratelimit.None
+			o.MaxAttempts, o.RateLimiter = MaxAttempts, ratelimit.None
 			o.Retryables = append([]retry.IsErrorRetryable{retry.IsErrorRetryableFunc(noRetryIfPermanent)}, o.Retryables...)
 		}),
 		// Uploads use Content-MD5, because many servers do not support trailing checksums.
@@ -176,7 +153,7 @@ func configureTransport(t *http.Transport) {
 		}
 		return connector.Patient(c, idleTimeout), nil
 	}
-	t.MaxIdleConnsPerHost = maxConcurrentUploads
+	t.MaxIdleConnsPerHost = MaxConnections
 	t.DisableCompression = true // read objects exactly as stored
 }
 
