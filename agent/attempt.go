@@ -481,7 +481,7 @@ func (t *attempt) statusLocked(phase, detail string) *apiv1.SliceStatus {
 		for b, c := range counts {
 			s.Counts[b] = &apiv1.BlockCount{
 				In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.TopReason, WhyRows: c.TopReasonRows, Measures: c.Measures,
-				BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled,
+				BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled, Snapshot: c.Snapshot,
 			}
 		}
 	}

@@ -207,6 +207,9 @@ func (t *lineageTree) node(w io.Writer, id, prefix, childPrefix string, rows int
 	if n.DataDigest != "" {
 		line += "  " + abbreviateDigest(n.DataDigest)
 	}
+	if n.Snapshot != "" {
+		line += "  snapshot " + n.Snapshot
+	}
 	if len(runs) > 0 {
 		line += "  run " + strings.Join(runs, ", ")
 	}

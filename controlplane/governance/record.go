@@ -56,8 +56,9 @@ type Node struct {
 	Kind     string           `json:"kind"`
 	Name     string           `json:"name"` // URI of a dataset, or block name of a step
 	Rows     int64            `json:"rows"`
-	Written  bool             `json:"written,omitempty"` // the run wrote this dataset
-	Digest   string           `json:"digest,omitempty"`  // digest of the dataset's content
+	Written  bool             `json:"written,omitempty"`  // the run wrote this dataset
+	Digest   string           `json:"digest,omitempty"`   // digest of the dataset's content
+	Snapshot string           `json:"snapshot,omitempty"` // of a table that was read; from state version 4 on
 	Contract string           `json:"contract,omitempty"`
 	Schema   string           `json:"schema,omitempty"` // digest of the contract
 	Rejected map[string]int64 `json:"rejected,omitempty"`

@@ -166,6 +166,9 @@ func sumCounts(all []model.NamedSlice) map[string]model.Count {
 		for b, c := range s.Counts {
 			t := out[b]
 			t.In, t.Out, t.Bytes = t.In+c.In, t.Out+c.Out, t.Bytes+c.Bytes
+			if c.Snapshot != "" {
+				t.Snapshot = c.Snapshot
+			}
 			t.Usage.BusyMicros += c.Usage.BusyMicros
 			t.Usage.Memory += c.Usage.Memory
 			t.Usage.Spilled += c.Usage.Spilled

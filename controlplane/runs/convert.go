@@ -58,10 +58,13 @@ func fromStatus(s *apiv1.SliceStatus, version uint16) lifecycle.SliceReport {
 		}
 	}
 	for b, c := range s.Counts {
+		if c.Snapshot != "" && version < 4 {
+			continue
+		}
 		if r.Counts == nil {
 			r.Counts = map[string]model.Count{}
 		}
-		n := model.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, TopReason: c.Why, TopReasonRows: c.WhyRows, Measures: c.Measures}
+		n := model.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, TopReason: c.Why, TopReasonRows: c.WhyRows, Measures: c.Measures, Snapshot: c.Snapshot}
 		if version >= 3 {
 			n.Usage = model.BlockUsage{BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled}
 		}
@@ -93,7 +96,7 @@ func toCounts(in map[string]model.Count) map[string]*apiv1.BlockCount {
 	for b, c := range in {
 		out[b] = &apiv1.BlockCount{
 			In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.TopReason, WhyRows: c.TopReasonRows,
-			BusyMicros: c.Usage.BusyMicros, Memory: c.Usage.Memory, Spilled: c.Usage.Spilled,
+			BusyMicros: c.Usage.BusyMicros, Memory: c.Usage.Memory, Spilled: c.Usage.Spilled, Snapshot: c.Snapshot,
 		}
 	}
 	return out

@@ -28,6 +28,9 @@ func (m *Manager) evaluateQuality(ctx context.Context, r barn.Reader, spec *mode
 	counts := map[string][]quality.Count{}
 	for _, s := range all {
 		for block, c := range s.Counts {
+			if c.Snapshot != "" {
+				continue // A listing measures no rows.
+			}
 			counts[block] = append(counts[block], quality.Count{In: c.In, Out: c.Out, Measures: c.Measures})
 		}
 	}

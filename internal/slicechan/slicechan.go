@@ -196,6 +196,8 @@ type Count struct {
 	BusyMicros int64 `json:"busy,omitempty"`    // summed over all workers
 	Memory     int64 `json:"memory,omitempty"`  // peak bytes of rows held in memory
 	Spilled    int64 `json:"spilled,omitempty"` // bytes written to disk
+
+	Snapshot string `json:"snapshot,omitempty"` // of a table; set only by the slice that lists it
 }
 
 // Progress is sent at most a few times per second. Each message supersedes the previous one.

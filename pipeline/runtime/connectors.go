@@ -127,7 +127,11 @@ func (s *slice) listSource(ctx context.Context, o *connect.Connectors, env *engi
 		return nil, &operator.BlockError{Block: b.Name, Err: errs.E(errs.Exhausted, "list source", "%w", err)}
 	}
 	digest := sha256.Sum256(text.Bytes())
-	return &slicechan.Done{Parts: []slicechan.Part{{Block: b.Name, Bytes: int64(text.Len()), Digest: "sha256:" + hex.EncodeToString(digest[:])}}}, nil
+	done := &slicechan.Done{Parts: []slicechan.Part{{Block: b.Name, Bytes: int64(text.Len()), Digest: "sha256:" + hex.EncodeToString(digest[:])}}}
+	if snapshot := o.Snapshot(b); snapshot != "" {
+		done.Counts = map[string]slicechan.Count{b.Name: {Snapshot: snapshot}}
+	}
+	return done, nil
 }
 
 // publish writes the output of a sink to the external system. The run has already succeeded and cannot be rolled

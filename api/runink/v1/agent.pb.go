@@ -1351,6 +1351,7 @@ type BlockCount struct {
 	BusyMicros    int64                  `protobuf:"varint,8,opt,name=busy_micros,json=busyMicros,proto3" json:"busy_micros,omitempty"`                                                     // time spent in the block, summed over all workers; 0 if not measured
 	Memory        int64                  `protobuf:"varint,9,opt,name=memory,proto3" json:"memory,omitempty"`                                                                               // peak bytes of rows held in memory, summed over the block's slices
 	Spilled       int64                  `protobuf:"varint,10,opt,name=spilled,proto3" json:"spilled,omitempty"`                                                                            // bytes written to temporary files
+	Snapshot      string                 `protobuf:"bytes,11,opt,name=snapshot,proto3" json:"snapshot,omitempty"`                                                                           // the snapshot of an Iceberg or Delta Lake table that a source reads
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1453,6 +1454,13 @@ func (x *BlockCount) GetSpilled() int64 {
 		return x.Spilled
 	}
 	return 0
+}
+
+func (x *BlockCount) GetSnapshot() string {
+	if x != nil {
+		return x.Snapshot
+	}
+	return ""
 }
 
 type OutputPart struct {
@@ -3701,7 +3709,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"userMicros\x12#\n" +
 	"\rsystem_micros\x18\x02 \x01(\x03R\fsystemMicros\x12\x1f\n" +
 	"\vpeak_memory\x18\x03 \x01(\x03R\n" +
-	"peakMemory\"\xde\x02\n" +
+	"peakMemory\"\xfa\x02\n" +
 	"\n" +
 	"BlockCount\x12\x0e\n" +
 	"\x02in\x18\x01 \x01(\x03R\x02in\x12\x10\n" +
@@ -3715,7 +3723,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"busyMicros\x12\x16\n" +
 	"\x06memory\x18\t \x01(\x03R\x06memory\x12\x18\n" +
 	"\aspilled\x18\n" +
-	" \x01(\x03R\aspilled\x1a;\n" +
+	" \x01(\x03R\aspilled\x12\x1a\n" +
+	"\bsnapshot\x18\v \x01(\tR\bsnapshot\x1a;\n" +
 	"\rRejectedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"d\n" +

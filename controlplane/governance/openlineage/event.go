@@ -38,6 +38,8 @@ type Dataset struct {
 	Block  string // block name in the plan
 	URI    string // with parameters substituted
 	Digest string // content digest; empty if unknown or not applicable
+	// Snapshot is set for an Iceberg or Delta Lake table that was read.
+	Snapshot string
 	// Namespace and Name identify a dataset in an external system. They are empty for a dataset stored in the
 	// cluster.
 	Namespace, Name string

@@ -101,6 +101,9 @@ func (r *Run) facets(d Dataset) map[string]any {
 	if d.Digest != "" {
 		t = append(t, tag{Key: "digest", Value: d.Digest, Source: "RUNINK"})
 	}
+	if d.Snapshot != "" {
+		t = append(t, tag{Key: "snapshot", Value: d.Snapshot, Source: "RUNINK"})
+	}
 	if s, ok := r.schemaOf(d.Block); ok {
 		f := schema{facetHeader: newFacetHeader("1-2-0", "SchemaDatasetFacet"), Fields: []field{}}
 		for i, c := range s.Fields {

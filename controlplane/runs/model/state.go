@@ -249,6 +249,7 @@ type Count struct {
 	TopReasonRows int64            `json:"why_rows,omitempty"`
 	Measures      []int64          `json:"measures,omitempty"` // one per quality rule of the block; from state version 2 on
 	Usage         BlockUsage       `json:"usage,omitzero"`     // from state version 3 on
+	Snapshot      string           `json:"snapshot,omitempty"` // of a table, from the slice that lists it; from state version 4 on
 }
 
 // BlockUsage is a block's resource usage.

@@ -29,7 +29,7 @@ func Record(o runs.Outcome) (json.RawMessage, error) {
 		case plan.KindSource:
 			for _, in := range o.Spec.ConnectorSources {
 				if in.Block == b.Name {
-					n.Kind, n.Name = governance.KindDataset, in.URI
+					n.Kind, n.Name, n.Snapshot = governance.KindDataset, in.URI, c.Snapshot
 				}
 			}
 			for _, in := range o.Spec.Inputs {

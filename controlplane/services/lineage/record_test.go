@@ -47,3 +47,18 @@ func TestLineageOfRejectedRows(t *testing.T) {
 		t.Error(d)
 	}
 }
+
+func TestLineageNamesTheSnapshot(t *testing.T) {
+	raw, err := Record(runs.Outcome{
+		Spec:   model.Spec{ConnectorSources: []model.Sink{{Block: "a", URI: "delta://s3://shop/orders"}}},
+		Plan:   &plan.Plan{Blocks: []plan.Block{{Name: "a", Kind: plan.KindSource}}},
+		Counts: map[string]model.Count{"a": {Snapshot: "12"}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var rec governance.Record
+	if err := json.Unmarshal(raw, &rec); err != nil || rec.Nodes[0].Snapshot != "12" {
+		t.Errorf("record = %s, error = %v; want snapshot 12", raw, err)
+	}
+}

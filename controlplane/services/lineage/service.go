@@ -78,7 +78,7 @@ func (s *server) ListDatasets(ctx context.Context, req *v1.ListDatasetsRequest) 
 		name := governance.DatasetID(d.Herd, d.Node.Name)
 		out.Datasets = append(out.Datasets, &v1.LineageNode{
 			Id: "dataset:" + name, Kind: governance.KindDataset, Name: name, Run: d.Run, Rows: d.Node.Rows,
-			Contract: d.Node.Contract, ContractDigest: d.Node.Schema, DataDigest: d.Node.Digest,
+			Contract: d.Node.Contract, ContractDigest: d.Node.Schema, DataDigest: d.Node.Digest, Snapshot: d.Node.Snapshot,
 			Rejected: d.Node.Rejected, Time: timestamppb.New(d.Time),
 		})
 	}

@@ -73,7 +73,7 @@ func openLineageRun(cl identity.Cluster, a *runs.Snapshot) ol.Run {
 		out.Inputs = append(out.Inputs, d)
 	}
 	for _, in := range a.Spec.ConnectorSources {
-		d := ol.Dataset{Block: in.Block, URI: in.URI}
+		d := ol.Dataset{Block: in.Block, URI: in.URI, Snapshot: a.Counts[in.Block].Snapshot}
 		if c, ok := a.Counts[in.Block]; ok {
 			d.Stats = &ol.Stats{Rows: c.In, Bytes: c.Bytes, Files: 1}
 		}
