@@ -30,6 +30,14 @@ build/bin/collector: tools/servers/collector/go.mod $(wildcard tools/servers/col
 	@mkdir -p build/bin
 	cd tools/servers/collector && go build -trimpath -ldflags "-s -w" -o $(CURDIR)/$@ .
 
+.PHONY: test-delta
+test-delta: build/deltalake build/bin/versitygw ## test the Delta Lake connector against deltalake; needs micromamba
+	go test -count=1 ./cmd/runink-connect-delta
+
+build/deltalake:
+	@command -v micromamba >/dev/null || { echo "deltalake comes from conda-forge: install micromamba first" >&2; exit 1; }
+	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge python=3.12 deltalake=1.5.0 pyarrow
+
 # Test the S3 connector against other servers. `make setup` does not install these: Ceph is large, and Debian has no MinIO.
 .PHONY: test-ceph test-minio
 test-ceph: build/ceph ## test the S3 connector against Ceph, unpacked into build/
