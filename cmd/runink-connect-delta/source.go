@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"strconv"
 
 	"github.com/runink/runink/internal/lake"
@@ -14,10 +15,11 @@ import (
 	"github.com/runink/runink/sdk/connector/wire"
 )
 
-// source implements the connector. A process serves one endpoint.
+// source implements the connector.
 type source struct {
-	table  *table
-	listed *connector.TableSchema
+	endpoint connector.Endpoint // of table
+	table    *table
+	listed   *connector.TableSchema
 }
 
 var _ connector.Tabular = (*source)(nil)
@@ -29,12 +31,12 @@ type table struct {
 }
 
 func (s *source) open(e connector.Endpoint) (*table, error) {
-	if s.table == nil {
+	if s.table == nil || s.endpoint.URI != e.URI || s.endpoint.Auth != e.Auth || !maps.Equal(s.endpoint.Options, e.Options) {
 		root, err := lake.Root(e)
 		if err != nil {
 			return nil, err
 		}
-		s.table = &table{lake.NewStore(e.Options, e.Auth), root}
+		s.endpoint, s.table = e, &table{lake.NewStore(e.Options, e.Auth), root}
 	}
 	return s.table, nil
 }

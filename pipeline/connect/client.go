@@ -259,9 +259,11 @@ func Facts(ctx context.Context, e connector.Endpoint) (f connector.Facts, err er
 	if err != nil {
 		return f, err
 	}
+	k, _ := ctx.Value(prefetcherKey{}).(*Prefetcher)
+	k.adopt(e, c)
 	f, err = c.Plan(ctx)
-	if k, ok := ctx.Value(prefetcherKey{}).(*Prefetcher); ok && err == nil && !e.Sink {
-		return f, k.setIdle(e, c)
+	if k != nil && err == nil && !e.Sink {
+		return f, k.setIdle(e, c, f.Tabular)
 	}
 	return f, errors.Join(err, c.Close())
 }

@@ -21,7 +21,10 @@ type Prefetcher struct {
 	// a new process.
 	idle    *Client
 	idleFor [2]string // block name and URI
-	tables  *snapshots
+	// idleTabular is true if idle is a connector.Tabular, which can also serve other sources. Starting a process for each
+	// table would take about as long as a small query.
+	idleTabular bool
+	tables      *snapshots
 }
 
 // openSplit is a split that has been partly read.
@@ -57,24 +60,24 @@ func (k *Prefetcher) snapshots(take bool) *snapshots {
 }
 
 // setIdle stores the connector of a source that was just planned, and closes the previous idle connector.
-func (k *Prefetcher) setIdle(e connector.Endpoint, c *Client) (err error) {
+func (k *Prefetcher) setIdle(e connector.Endpoint, c *Client, tabular bool) (err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.idle != nil {
 		err = k.idle.Close()
 	}
-	k.idle, k.idleFor = c, [2]string{e.Block, e.URI}
+	k.idle, k.idleFor, k.idleTabular = c, [2]string{e.Block, e.URI}, tabular
 	return err
 }
 
-// adopt transfers the idle connector process to a new client, if that process planned the same source.
+// adopt transfers the idle connector process to a new client, if that process can serve the same source.
 func (k *Prefetcher) adopt(e connector.Endpoint, c *Client) {
 	if k == nil {
 		return
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.idle != nil && k.idleFor == [2]string{e.Block, e.URI} {
+	if k.idle != nil && !e.Sink && (k.idleFor == [2]string{e.Block, e.URI} || k.idleTabular && k.idle.program == c.program) {
 		c.cmd, c.in, c.out, k.idle = k.idle.cmd, k.idle.in, k.idle.out, nil
 	}
 }
@@ -123,7 +126,7 @@ func (k *Prefetcher) take(endpoint []byte) *openSplit {
 
 // Close closes the connectors that no run has taken over.
 func (k *Prefetcher) Close() error {
-	closeErr := k.setIdle(connector.Endpoint{}, nil)
+	closeErr := k.setIdle(connector.Endpoint{}, nil, false)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, b := range k.open {

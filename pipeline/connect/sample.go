@@ -89,7 +89,10 @@ func FetchSample(ctx context.Context, e connector.Endpoint, opts Sampling) (s Sa
 		return s, err
 	}
 	if l.Table != nil {
-		return Sample{Listing: &l}, nil
+		if prefetcher != nil {
+			keptOpen, err = true, prefetcher.setIdle(e, c, true)
+		}
+		return Sample{Listing: &l}, err
 	}
 	if len(l.Splits) == 0 {
 		return s, errs.E(errs.NotFound, op, "no data found at %s", e.URI).WithHint("check that the URI is correct")

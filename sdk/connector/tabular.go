@@ -11,7 +11,7 @@ import (
 
 // Tabular is a Source whose splits are the Parquet files of a table, such as an Iceberg or Delta Lake table. The
 // connector plans the files, and Runink reads them. Plan must set Facts.Format to "parquet" for a source, and every
-// split must have a File. A table may have no splits.
+// split must have a File. A table may have no splits. One process may be asked about several tables in turn.
 //
 // Read, ReadRange and Deleted may be called in another process than Splits. Their split may have no Bounds.
 type Tabular interface {
