@@ -2,4 +2,4 @@ package connect
 
 // Schemes lists the URI schemes of the connectors that ship with Runink. Each connector is in
 // cmd/runink-connect-SCHEME.
-var Schemes = []string{"delta", "http", "kafka", "mysql", "nats", "postgres", "push", "s3", "smb"}
+var Schemes = []string{"delta", "http", "iceberg", "kafka", "mysql", "nats", "postgres", "push", "s3", "smb"}

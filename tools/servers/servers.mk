@@ -30,6 +30,14 @@ build/bin/collector: tools/servers/collector/go.mod $(wildcard tools/servers/col
 	@mkdir -p build/bin
 	cd tools/servers/collector && go build -trimpath -ldflags "-s -w" -o $(CURDIR)/$@ .
 
+.PHONY: test-iceberg
+test-iceberg: build/iceberg build/bin/versitygw ## test the Iceberg connector against pyiceberg and a REST catalog; needs micromamba
+	go test -count=1 ./cmd/runink-connect-iceberg
+
+build/iceberg:
+	@command -v micromamba >/dev/null || { echo "pyiceberg and SeaweedFS come from conda-forge: install micromamba first" >&2; exit 1; }
+	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge python=3.13 pyiceberg=0.11.1 pyarrow sqlalchemy seaweedfs=4.18
+
 .PHONY: test-delta
 test-delta: build/deltalake build/bin/versitygw ## test the Delta Lake connector against deltalake; needs micromamba
 	go test -count=1 ./cmd/runink-connect-delta
