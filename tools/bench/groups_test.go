@@ -16,7 +16,7 @@ const repository = "../.."
 // families divides the groups among the tests below, so that a change to one family does not rerun the others.
 func families() map[string][]string {
 	return map[string][]string{
-		"engine":       {"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "sql", "quality"},
+		"engine":       {"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "sql", "iceberg", "quality"},
 		"streams":      {"streams"},
 		"external":     {"connect", "llm", "logs"},
 		"multinode":    {"spread", "scale", "nodes"},
@@ -92,6 +92,7 @@ func peersByGroup() map[string][]string {
 		"tpch":     {"duckdb"},
 		"dbbench":  {"duckdb"},
 		"sql":      {"duckdb", "best order"},
+		"iceberg":  {"plain Parquet"},
 		"streams":  {"flink", "bounded run", "NATS alone"},
 		"connect":  {"disk", `\copy`, "franz-go", "a tenth of the rows"},
 		"nodes":    {"one node"},

@@ -59,6 +59,7 @@ func groups() []group {
 		{"shuffle", "TPC-H Q3 and Q18 with three slices per step, compared with one slice", "none: one plain process", engine.Shuffle},
 		{"dbbench", "the group-by and join queries of db-benchmark", "none: plain processes", engine.DBBench},
 		{"sql", "runink sql on TPC-H, events, a star schema, nested records and small files", "none: plain processes", engine.SQL},
+		{"iceberg", "TPC-H from Iceberg tables, compared with plain Parquet", "none: plain processes", engine.Iceberg},
 		{"streams", "streaming pipelines: Nexmark compared with Flink, latency, recovery", "none: plain processes on loopback", streams.Run},
 		{"spread", "Q3 and Q18 on three nodes and on one; recovery of a stream after its slice is killed", "none: nodes are processes on this machine", multinode.Spread},
 		{"scale", "TPC-H without @parallel on one, three and six nodes; Spark; skew; a lost node; 1,000 simulated workers", "none: nodes are processes on this machine", multinode.Scale},
@@ -147,8 +148,8 @@ func parseFlags(args []string, stderr io.Writer) (options, error) {
 	fs.StringVar(&o.tmp, "tmp", "", "directory for temporary data, on the disk to measure (default is the system's temporary directory)")
 	fs.BoolVar(&o.keep, "keep", false, "keep the temporary directory")
 	fs.StringVar(&o.data, "data", "", "tpch, dbbench, sql: directory for the tables, which are generated once and reused (default build/bench/data)")
-	fs.StringVar(&o.queries, "queries", "", "tpch, dbbench, sql, streams, scale: comma-separated substrings of the query names to run, such as q01 or csv/joins (default all)")
-	fs.UintVar(&o.scale, "scale", 1, "tpch, sql, scale: scale factor, where 1 is 6 million line items; streams: millions of events; fleet: thousands of workers")
+	fs.StringVar(&o.queries, "queries", "", "tpch, dbbench, sql, iceberg, streams, scale: comma-separated substrings of the query names to run, such as q01 or csv/joins (default all)")
+	fs.UintVar(&o.scale, "scale", 1, "tpch, sql, iceberg, scale: scale factor, where 1 is 6 million line items; streams: millions of events; fleet: thousands of workers")
 	queued := fs.String("queued", "", "system: comma-separated numbers of queued runs, in ascending order (default 0,10000,100000); jobs: the last number sets how many pending jobs squeue lists")
 	fs.Usage = func() {
 		fmt.Fprint(stderr, "usage: bench [flags]\n\nMeasures Runink against its peers.\n  bench -only rows,launch\n  bench -quick\n"+
