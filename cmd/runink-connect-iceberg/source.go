@@ -57,12 +57,7 @@ func (o *options) choose(t *table) (*snapshot, []field, error) {
 	case o.ref != "" && o.ref != mainBranch:
 		return nil, nil, connector.InvalidField(optionRef, "check the name", "the table has no branch or tag %s", o.ref)
 	case o.asOf != nil:
-		for _, e := range t.SnapshotLog {
-			if e.Time <= o.asOf.UnixMilli() {
-				id = &e.Snapshot
-			}
-		}
-		if id == nil {
+		if id = t.currentAt(o.asOf.UnixMilli()); id == nil {
 			return nil, nil, connector.InvalidField(optionAsOf, "use a later time", "the table had no snapshot at %s, or that snapshot has expired", o.asOf.Format(time.RFC3339))
 		}
 	case id == nil:
@@ -78,6 +73,34 @@ func (o *options) choose(t *table) (*snapshot, []field, error) {
 	default:
 		return s, t.schema(*s.SchemaID).Fields, nil
 	}
+}
+
+// currentAt returns the ID of the snapshot that was current at a time, or nil if it is unknown.
+func (t *table) currentAt(millis int64) *int64 {
+	var next *snapshot
+	for _, e := range slices.Backward(t.SnapshotLog) {
+		switch s := t.byID[e.Snapshot]; {
+		case e.Time > millis:
+			next = s
+		case e.Time < millis && s != nil && next != nil && t.expiredBetween(s, next):
+			return nil
+		default:
+			return &e.Snapshot
+		}
+	}
+	return nil
+}
+
+// expiredBetween reports whether snapshots are missing between two neighbours in the snapshot log. pyiceberg leaves
+// such a gap after a tagged snapshot, which then appears to have been current for too long.
+func (t *table) expiredBetween(earlier, later *snapshot) bool {
+	for s := range t.ancestry(later) {
+		// An older snapshot follows a rollback. The first snapshot of a replaced table has no parent.
+		if s.Time <= earlier.Time || s.SequenceNumber == earlier.SequenceNumber+1 {
+			return false
+		}
+	}
+	return true
 }
 
 func errExpired(id int64) error {

@@ -49,6 +49,32 @@ func TestDeletesOfOtherWriters(t *testing.T) {
 	f.want("1 a; 1 b")
 }
 
+func TestGapsInSnapshotLog(t *testing.T) {
+	for name, c := range map[string]struct {
+		next snapshot
+		gap  bool
+	}{
+		"child":            {snapshot{Time: 30, SequenceNumber: 7, Parent: new(int64(1))}, false},
+		"rollback":         {snapshot{Time: 5, SequenceNumber: 4}, false},
+		"replaced table":   {snapshot{Time: 30, SequenceNumber: 6}, false},
+		"expired parent":   {snapshot{Time: 30, SequenceNumber: 7, Parent: new(int64(9))}, true},
+		"cleared parent":   {snapshot{Time: 30, SequenceNumber: 7}, true},
+		"format version 1": {snapshot{Time: 30}, true},
+	} {
+		c.next.ID = 2
+		var history table
+		history.Snapshots = []snapshot{{ID: 1, Time: 10, SequenceNumber: 5}, c.next}
+		history.byID = map[int64]*snapshot{1: &history.Snapshots[0], 2: &c.next}
+		history.SnapshotLog = []logEntry{{Snapshot: 1, Time: 10}, {Snapshot: 2, Time: 30}}
+		if gap := history.currentAt(20) == nil; gap != c.gap {
+			t.Errorf("%s: gap = %t, want %t", name, gap, c.gap)
+		}
+		if first, last := *history.currentAt(10), *history.currentAt(40); first != 1 || last != 2 {
+			t.Errorf("%s: got the snapshots %d and %d, want 1 and 2", name, first, last)
+		}
+	}
+}
+
 func TestTimeTravel(t *testing.T) {
 	f := newTable(t, "mode=replace")
 	f.write(items + "; 1 old")
