@@ -35,6 +35,7 @@ const (
 	optionPartitionBy   = "partition_by"
 	optionFormatVersion = "format_version"
 	optionEvolve        = "evolve"
+	optionResetMissing  = "reset_missing"
 	optionCompact       = "compact"
 	optionRetain        = "retain"
 )
@@ -58,6 +59,7 @@ type options struct {
 	partitionBy       []partitionTerm
 	formatVersion     int
 	evolves, compacts bool
+	resetsMissing     bool
 	retain            string
 }
 
@@ -66,11 +68,11 @@ func parseOptions(e connector.Endpoint) (o options, err error) {
 	ofCatalog := []string{optionWarehouse, optionBucket, optionTokenURL, optionScope}
 	known := []string{optionCatalog, optionSnapshot, optionRef, optionAsOf, optionIgnoreDeletes}
 	if e.Sink { // every and size arrive only from a batch pipeline, where they have no effect
-		known = []string{optionCatalog, optionMode, optionKey, optionOperation, optionPartitionBy, optionFormatVersion, optionEvolve, optionCompact, optionRetain, "every", "size"}
+		known = []string{optionCatalog, optionMode, optionKey, optionOperation, optionPartitionBy, optionFormatVersion, optionEvolve, optionResetMissing, optionCompact, optionRetain, "every", "size"}
 	}
 	known = append(known, ofCatalog...)
 	choices := map[string][]string{
-		optionMode: {modeAppend, modeReplace, modeUpsert}, optionFormatVersion: {"2", "3"},
+		optionMode: {modeAppend, modeReplace, modeUpsert}, optionFormatVersion: {"2", "3"}, optionResetMissing: {"true", "false"},
 		optionIgnoreDeletes: {"true", "false"}, optionEvolve: {"true", "false"}, optionCompact: {"true", "false"},
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.Options)) {
@@ -122,6 +124,7 @@ func (o *options) parseSource(e connector.Endpoint) error {
 func (o *options) parseSink(e connector.Endpoint) (err error) {
 	o.mode, o.operation, o.retain = cmp.Or(e.Options[optionMode], modeAppend), e.Options[optionOperation], e.Options[optionRetain]
 	o.evolves, o.compacts = e.Options[optionEvolve] == "true", e.Options[optionCompact] != "false"
+	o.resetsMissing = e.Options[optionResetMissing] == "true"
 	o.formatVersion = map[string]int{"2": 2, "3": 3}[e.Options[optionFormatVersion]]
 	if e.Options[optionKey] != "" {
 		o.key = strings.Split(e.Options[optionKey], ",")

@@ -33,6 +33,9 @@ func (s *tables) Check(ctx context.Context, e connector.Endpoint) error {
 	} else if err != nil {
 		return err
 	}
+	if err := checkCase(t.fields(), columns, ""); err != nil {
+		return err
+	}
 	for _, column := range columns {
 		i := indexOfName(t.fields(), column.Name)
 		switch from := (storedType{dataType: column.Type, tick: column.Type.unit()}); {
@@ -42,7 +45,37 @@ func (s *tables) Check(ctx context.Context, e connector.Endpoint) error {
 			return errColumnType(column.Name, from.kind, &t.fields()[i].Type)
 		}
 	}
-	return cmp.Or(t.checkWritable(), c.checkLayout(t, columns))
+	return cmp.Or(t.checkWritable(), c.checkLayout(t, columns), c.checkComplete(t, columns))
+}
+
+// checkComplete refuses an upsert that would erase the columns that it does not receive. It applies only at the start
+// of a run, because a change of the pipeline cannot add a column to rows that are waiting to be published.
+func (o *options) checkComplete(t *table, columns []field) error {
+	if o.mode != modeUpsert || o.resetsMissing {
+		return nil
+	}
+	for _, f := range t.fields() {
+		if indexOfName(columns, f.Name) < 0 {
+			return connector.Invalid("add the column to the rows; or set reset_missing=true if its values may be lost, or if all rows are deletes",
+				"the rows have no column %s, so an upsert would erase its values", f.Name)
+		}
+	}
+	return nil
+}
+
+// checkCase refuses a new name that differs from an existing name only in case. The values would be divided between two
+// columns, which readers that ignore case cannot tell apart.
+func checkCase(fields, columns []field, prefix string) error {
+	for _, c := range columns {
+		if i := indexOfName(fields, c.Name); i >= 0 {
+			if err := checkCase(fields[i].Type.fields, c.Type.fields, prefix+c.Name+"."); err != nil {
+				return err
+			}
+		} else if i := slices.IndexFunc(fields, func(f field) bool { return strings.EqualFold(f.Name, c.Name) }); i >= 0 {
+			return connector.Invalid("rename it before the sink", "column %s differs only in case from the table's column %s", prefix+c.Name, prefix+fields[i].Name)
+		}
+	}
+	return nil
 }
 
 // roughType returns a type with the same conversions and partition transforms as a pipeline's column, or string if
@@ -170,7 +203,7 @@ func (o *options) schemaUpdate(t *table, in input) (*update, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := o.checkLayout(t, columns); err != nil {
+	if err := cmp.Or(checkCase(t.fields(), columns, ""), o.checkLayout(t, columns)); err != nil {
 		return nil, err
 	}
 	e, next := evolution{lastID: t.LastColumnID}, *t.schema(t.CurrentSchemaID)

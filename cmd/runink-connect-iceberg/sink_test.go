@@ -122,6 +122,37 @@ func TestBadRows(t *testing.T) {
 	f.refused(f.connector.Check(t.Context(), f.sink), "column id has type timestamptz")
 }
 
+func TestMissingColumns(t *testing.T) {
+	f := newTable(t)
+	f.write(items + "; 1 a")
+	check := func(columns, options string) error {
+		w := f.writer(strings.Fields(options)...)
+		for name := range strings.FieldsSeq(columns) {
+			w.sink.Columns = append(w.sink.Columns, connector.Column{Name: name, Type: "string"})
+		}
+		return w.connector.Check(t.Context(), w.sink)
+	}
+	for columns, option := range map[string]string{"id": "", "id op": "operation=op", "id city": "evolve=true"} {
+		f.refused(check(columns, "mode=upsert key=id "+option), "no column name, so an upsert would erase")
+		f.check(check(columns, "mode=upsert key=id reset_missing=true "+option))
+		f.check(check(columns+" name", "mode=upsert key=id "+option))
+	}
+	f.check(check("id", "mode=append"))
+	f.refused(check("id Name", "evolve=true"), "only in case")
+}
+
+func TestNamesThatDifferInCase(t *testing.T) {
+	f := newTable(t, "evolve=true")
+	f.write(items + "; 1 a")
+	f.refused(f.publish(f.publication("id:long Name:string; 1 b")), "only in case")
+	f.refused(f.publish(f.publication(items+" ID:long; 1 b 1")), "only in case")
+	f.want("1 a")
+	point := func(member string) []field {
+		return []field{{Name: "point", Type: dataType{kind: "struct", fields: []field{{Name: member}}}}}
+	}
+	f.refused(checkCase(point("x"), point("X"), ""), "point.X differs only in case")
+}
+
 func TestExactlyOnce(t *testing.T) { testExactlyOnce(newTable(t)) }
 
 func testExactlyOnce(f *fixture) {
