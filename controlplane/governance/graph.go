@@ -59,6 +59,7 @@ func Walk(r barn.Reader, q Query) (*apiv1.LineageResponse, error) {
 		err = w.fromDataset()
 	}
 	w.mergeSameDatasets()
+	w.nameSnapshots()
 	if err == nil && columns {
 		err = w.resolveColumns()
 	}
@@ -78,6 +79,7 @@ type walk struct {
 	jobs        map[string]*jobInGraph // by JobRun key
 	sameDataset [][2]string            // pairs of nodes for the same dataset: {written, read}
 	merged      map[string]string      // maps a merged node to the node that replaced it
+	snapshots   []snapshotRead
 }
 
 // visitKey identifies one step of the walk, which either enters a run or follows a dataset by name.
@@ -321,13 +323,16 @@ func (w *walk) addRecord(r *Record, keep []bool) {
 	for i := range r.Nodes {
 		n := &r.Nodes[i]
 		id := w.nodeID(r, n)
+		if keep[i] && n.Snapshot != "" {
+			w.snapshots = append(w.snapshots, snapshotRead{id, n.Snapshot})
+		}
 		if !keep[i] || w.nodes[id] {
 			continue
 		}
 		w.nodes[id] = true
 		out := &apiv1.LineageNode{
 			Id: id, Kind: n.Kind, Name: n.Name, Run: r.Run, Rows: n.Rows, Contract: n.Contract, ContractDigest: n.Schema,
-			CodeDigest: r.Code, DataDigest: n.Digest, Snapshot: n.Snapshot, Rejected: n.Rejected, Time: timestamppb.New(r.Time),
+			CodeDigest: r.Code, DataDigest: n.Digest, Rejected: n.Rejected, Time: timestamppb.New(r.Time),
 		}
 		if n.Kind == KindDataset {
 			out.Name, out.CodeDigest = DatasetID(r.Herd, n.Name), ""
