@@ -66,6 +66,8 @@ func testChangesAreNotNewRows(t *testing.T, schema *schema) {
 		byShop  = "UPSERT(c, key=shop, name=c)"
 		inserts = `@step("filter", where="op == 'insert'")`
 		noOp    = `@step("select", fields=[id, shop])`
+		counts  = `@step("aggregate", key=[shop], n="count()")`
+		gone    = `@step("derive", gone="op == 'delete'")`
 		second  = "FOLLOW(t, name=u)"
 	)
 	for _, c := range []struct {
@@ -90,13 +92,52 @@ func testChangesAreNotNewRows(t *testing.T, schema *schema) {
 		{[]string{inserts, totals, byShop}, ""},
 		{[]string{inserts, noOp, file}, ""},
 		{[]string{`@step("aggregate", key=[op], n="count()", ttl=forever)`, "UPSERT(c, key=op, name=c)"}, ""},
-		{[]string{`@step("aggregate", key=[shop], n="count()") @window(tumbling=1h, time=at)`, file}, ""},
+		{[]string{`@step("aggregate", key=[shop], n="count()") @window(tumbling=1h, time=at)`, file}, `warning[E219]: step "aggregate" treats updates`},
+		{[]string{sqlStep("SELECT count(*) FROM tumble(t, at, INTERVAL '1 month') GROUP BY window_end"), file}, `warning[E219]: step "q" treats updates`},
+		{[]string{sqlStep("SELECT count(*) FROM tumble(t, at, INTERVAL '1 month') WHERE op = 'insert' GROUP BY window_end"), file}, ""},
+		{[]string{gone, counts, byShop}, `error[E219]: step "aggregate" treats updates`},
+		{[]string{gone, second, `@step("join", from=u, with=derive, on=id)`, counts, byShop}, `error[E219]: step "join" treats updates`},
+		{[]string{gone, second, `@step("join", from=u, with=derive, on=id, where="gone")`, counts, byShop}, ""},
+		{[]string{gone, totals, byShop}, `warning[E219]: step "aggregate" treats updates`},
+		{[]string{gone, `@step("aggregate", key=[shop], n="sum(gone ? 1 : 0)")`, byShop}, ""},
+		{[]string{second, `@step("join", from=t, with=u, on=id, latest=true)`, counts, byShop}, `error[E219]: step "aggregate" treats updates`},
+		{[]string{counts, byShop, `@step("filter", from=t, where="op == 'insert'")`, file}, `error[E219]: step "filter" would see each update`},
+		{[]string{counts, byShop, sqlStep("SELECT op, count(*) FROM t GROUP BY op"), "UPSERT(d, key=op)"}, `error[E219]: step "q" would see each update`},
+		{[]string{file, counts, byShop}, `warning[E219]: sink "out" stores each update`},
+		{[]string{"COPY(d, key=id)", counts, byShop}, ""},
+		{[]string{`@step("select", fields=[shop, op])`, counts, byShop}, "t is read as a table, which has no column op"},
+		{[]string{sqlStep("SELECT *, op FROM t"), inserts, file}, ""},
+		{[]string{gone, sqlStep("SELECT * FROM derive"), inserts, file}, ""},
 		{[]string{`@step("distinct", key=[id], within=1h)`, file}, ""},
 	} {
 		got := connectortest.Compile(t, s.dir, s.dsl(append([]string{followTableT}, c.blocks...)...), "").Diags.Render()
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%q: want %q, got\n%s", c.blocks, c.want, got)
 		}
+	}
+}
+
+func sqlStep(query string) string {
+	return `@step("sql", name=q)` + "\n\"\"\"\n" + query + "\n\"\"\""
+}
+
+// The database's table has no column op, so * must not turn its rows into events.
+func testStarOmitsOperation(t *testing.T, schema *schema) {
+	for _, query := range []string{
+		"SELECT * FROM t WHERE v > 1",
+		"SELECT 1 AS id, count(*) AS v FROM (SELECT DISTINCT * FROM t) d",
+		"SELECT * FROM t UNION SELECT 9, 9",
+		"SELECT * FROM t NATURAL JOIN t u",
+	} {
+		s := schema.pipelineEnv(t)
+		s.options.State = ""
+		s.create(t, "id int PRIMARY KEY, v int")
+		s.exec(t, "DROP TABLE IF EXISTS c; CREATE TABLE c (LIKE t INCLUDING ALL); INSERT INTO t VALUES (1, 1), (2, 2), (3, 3)")
+		r := s.start(followTableT, sqlStep(query), "UPSERT(c, key=id, name=c)")
+		s.awaitEqual(r, "TABLE c", query)
+		s.exec(t, "UPDATE t SET v = 3 - v; DELETE FROM t WHERE id = 3")
+		s.awaitEqual(r, "TABLE c", query)
+		r.Stop()
 	}
 }
 

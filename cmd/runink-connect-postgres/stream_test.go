@@ -29,7 +29,7 @@ func TestFollow(t *testing.T) {
 		"empty_arrays": testEmptyTableWithArrays, "rejected": testRejectedChangeEndsTheRun, "not_late": testFirstRowsAreNotLate,
 		"unlogged": testUnloggedChanges, "restored_sink": testRestoredSink, "restored_copy": testRestoredCopy, "silent": testStalledConnection,
 		"unique_values": testUniqueValuesMove, "deferred_key": testDeferrableKey, "null_keys": testNullKeys, "renamed": testRenamedSourceLeavesSlot,
-		"early": testEarlyResults, "versions": testDeleteEndsVersion,
+		"early": testEarlyResults, "versions": testDeleteEndsVersion, "star": testStarOmitsOperation,
 		"interrupted": testInterrupted, "slots": testSlotsAreDropped,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -87,7 +87,11 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 			for _, x := range existing {
 				names = append(names, x.name)
 			}
-			return nil, connector.Invalid("rename the rows' columns to match the table's: "+strings.Join(names, ", "), "the table has no column %s", r.Name)
+			hint := "rename the rows' columns to match the table's: " + strings.Join(names, ", ")
+			if r.Name == opColumn {
+				hint = "to apply the changes of a table, write mode=upsert and operation=op; otherwise " + hint
+			}
+			return nil, connector.Invalid(hint, "the table has no column %s", r.Name)
 		}
 		if existing[i].generated {
 			return nil, connector.Invalid("remove the column from the rows with a select step", "column %s is a generated column", r.Name)

@@ -52,7 +52,7 @@ func scanQuery(at offset, t *Table) query {
 	s := newScan(at, t)
 	q := query{rel: s}
 	for _, c := range s.columns {
-		q.outputs = append(q.outputs, output{c.hint, c})
+		q.outputs = append(q.outputs, output{name: c.hint, column: c, hidden: t.HidesOperation && c.hint == t.Operation})
 	}
 	return q
 }
@@ -243,7 +243,10 @@ func (b *binder) join(j *pg.JoinExpr, left source, outer *scope, with *withQuery
 func mergedColumns(at offset, j *pg.JoinExpr, left, right source) (pairs [][2]namedColumn) {
 	sides, using := [2]*scope{{columns: left.columns}, {columns: right.columns}}, names(j.UsingClause)
 	for _, c := range sides[0].visible("") {
-		if j.IsNatural && sides[1].find(at, "", c.name) != nil {
+		if !j.IsNatural || c.hidden {
+			continue
+		}
+		if other := sides[1].find(at, "", c.name); other != nil && !other.hidden {
 			using = append(using, c.name)
 		}
 	}

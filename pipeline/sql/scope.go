@@ -31,6 +31,7 @@ type query struct {
 type output struct {
 	name   string
 	column *column
+	hidden bool // from * and NATURAL JOIN, like a system column of PostgreSQL
 }
 
 // namedColumn is a column that a FROM clause provides.

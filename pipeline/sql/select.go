@@ -137,7 +137,7 @@ func (b *binder) selectFrom(s *pg.SelectStmt, rel relation, e *exprBinder) query
 		if t.value.op != opColumn {
 			columns[i].hint = t.name
 		}
-		q.outputs = append(q.outputs, output{t.name, columns[i]})
+		q.outputs = append(q.outputs, output{name: t.name, column: columns[i]})
 	}
 	return q
 }
@@ -203,7 +203,9 @@ func (e *exprBinder) targets(list []*pg.Node) (targets []target) {
 			targets = append(targets, e.members(t.Location, fields[:len(fields)-1])...)
 		}
 		for _, c := range columns {
-			targets = append(targets, target{c.name, columnRef(c.column, t.Location)})
+			if !c.hidden {
+				targets = append(targets, target{c.name, columnRef(c.column, t.Location)})
+			}
 		}
 	}
 	return targets

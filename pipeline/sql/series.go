@@ -103,7 +103,7 @@ func (b *binder) generateSeries(f *pg.FuncCall, outer *scope) query {
 		value = call(at, name, "({0} + {1} * {2})", args[0], columnRef(s.number, at), step)
 	}
 	rel, columns := extend(s, value)
-	return query{rel, []output{{name, columns[0]}}}
+	return query{rel, []output{{name: name, column: columns[0]}}}
 }
 
 // ofTimes sets the length of a series of times, and returns its values.

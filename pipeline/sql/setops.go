@@ -57,7 +57,7 @@ func (b *binder) values(s *pg.SelectStmt, outer *scope, with *withQuery) query {
 	u := unionOf(startOf(s), "VALUES", inputs, rows)
 	q := query{rel: u}
 	for i, c := range u.columns {
-		q.outputs = append(q.outputs, output{"col" + strconv.Itoa(i), c})
+		q.outputs = append(q.outputs, output{name: "col" + strconv.Itoa(i), column: c})
 	}
 	return q
 }
@@ -77,7 +77,7 @@ func (b *binder) setOperation(s *pg.SelectStmt, outer *scope, with *withQuery) q
 	keys := u.columns[:len(left.outputs)]
 	q := query{rel: u}
 	for i, o := range left.outputs {
-		keys[i].hint, q.outputs = o.name, append(q.outputs, output{o.name, keys[i]})
+		keys[i].hint, q.outputs = o.name, append(q.outputs, output{name: o.name, column: keys[i]})
 	}
 	if s.Op == pg.SetOperation_SETOP_UNION {
 		if !s.All {

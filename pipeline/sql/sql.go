@@ -52,6 +52,8 @@ type Table struct {
 	Changes bool
 	// Operation is the field that tells the inserts, updates and deletes of a changing table apart, or "".
 	Operation string
+	// HidesOperation is true if a query gets Operation only by naming it, because the database's table has no such column.
+	HidesOperation bool
 }
 
 // Statistics provides estimates about a table. They affect the speed of a query and the order of its rows.

@@ -62,7 +62,7 @@ func (b *binder) timeWindows(f *pg.FuncCall, with *withQuery) (query, string) {
 	// The bounds of an earlier window are replaced.
 	kept := slices.DeleteFunc(slices.Clone(q.outputs), func(o output) bool { return w.adds(o.name) })
 	for _, c := range defines(w) {
-		kept = append(kept, output{c.hint, c})
+		kept = append(kept, output{name: c.hint, column: c})
 	}
 	return query{w, kept}, table
 }

@@ -119,14 +119,14 @@ func (b *binder) unnestTable(f *pg.RangeFunction, outer *scope, with *withQuery)
 	)
 	call, e := unnestOf(f), &exprBinder{binder: b, scope: &scope{outer: outer}, with: with, clause: "FROM"}
 	for _, list := range e.bindAll(call.Args) {
-		q.outputs = append(q.outputs, output{"unnest", x.add(list)})
+		q.outputs = append(q.outputs, output{name: "unnest", column: x.add(list)})
 	}
 	if f.Alias != nil && len(q.outputs) == 1 { // In PostgreSQL, the alias of a function also names its only column.
 		q.outputs[0].name = f.Alias.Aliasname
 	}
 	if f.Ordinality {
 		x.ordinal = &column{hint: "ordinality", typ: intType, nullable: true}
-		q.outputs = append(q.outputs, output{x.ordinal.hint, x.ordinal})
+		q.outputs = append(q.outputs, output{name: x.ordinal.hint, column: x.ordinal})
 	}
 	q.rel = x.apply(b.oneRow(call.Location), func(s *scalar) *scalar { return s })
 	return named(call.Location, q, "unnest", f.Alias)

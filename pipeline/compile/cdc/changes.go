@@ -54,12 +54,15 @@ type changePath struct {
 	statefulBlock   *graph.Block
 	treatedAsEvents bool
 	splitVisible    bool // see changeFlow.splitVisible
+	// heedsOperation is true once a step has turned the changes into a table, or has used the operation for its state.
+	heedsOperation bool
 }
 
 // Check checks every path from each CDC source, and passes the resulting connector.Usage to the connectors. If a
 // recompilation could use wider column types, Check adds them to proposed.
 func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
 	guardReplicas(g)
+	explainMissingOperation(g)
 	if g.Diags.HasErrors() || slices.ContainsFunc(g.Blocks, (*graph.Block).IsUnbound) {
 		return
 	}
@@ -129,6 +132,7 @@ func (f *changeFlow) visitReaders(from *graph.Block, p changePath) {
 		}
 		if !r.IsCounter && r.Right == from.Output {
 			f.checkVersions(r, p)
+			f.visitRightSide(r, p)
 		}
 		if !r.IsCounter && slices.Contains(r.Inputs, from.Output) {
 			f.visitBlock(r, from, p)
@@ -139,6 +143,7 @@ func (f *changeFlow) visitReaders(from *graph.Block, p changePath) {
 func (f *changeFlow) visitBlock(b, from *graph.Block, p changePath) {
 	condition := graph.ConditionColumns(b, from.Output)
 	f.markComputed(&p, condition)
+	f.checkBesideTable(b, p, condition)
 	p.addConditionColumns(b, condition)
 	if b.Kind == plan.KindSink {
 		f.checkSink(b, p)
@@ -149,6 +154,8 @@ func (f *changeFlow) visitBlock(b, from *graph.Block, p changePath) {
 	st, props, reads := b.Step, b.Properties(), graph.ComputedColumns(b)
 	latest := st.Timed != nil && st.Timed.Latest
 	f.markComputed(&p, reads)
+	f.checkBesideTable(b, p, reads)
+	p.heedsOperation = p.heedsOperation || b == tableStep(f.Graph, f.source) || st.Timed != nil && slices.Contains(p.originsOf(reads), f.source.Operation)
 	if st.Timed != nil && !props.Aggregates || st.Func != "" || props.FixedTypes {
 		f.markAllComputed(p) // The columns must not be widened, because checkpoints and Go code depend on their types.
 	}
@@ -250,6 +257,7 @@ func (f *changeFlow) checkSink(sink *graph.Block, p changePath) {
 	case p.statefulBlock == nil && slices.Contains(p.origins[operation], op):
 		f.checkReplica(sink, p)
 	case p.treatedAsEvents || storesOperation:
+		f.checkEvents(sink, p, storesOperation)
 	case p.statefulBlock != nil:
 		f.errorOnce(p.statefulBlock, "step %q would treat updates and deletes from %s as new rows", p.statefulBlock.Name, f.source.Name).
 			WithHint(`to compute over the table's current rows, use built-in steps without within=; to count changes deliberately, use column %s, as in filter(where="%[1]s == 'insert'") or key=[%[1]s]`, op)

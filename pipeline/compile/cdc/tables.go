@@ -61,7 +61,7 @@ func needsTable(b *graph.Block, in *graph.Stream, operations []string, visited m
 
 // TableOf returns the changelog of a CDC source, and adds its step on first use.
 func TableOf(g *graph.Graph, source *graph.Block) *graph.Stream {
-	if b := g.ByName[source.Name+".table"]; b != nil {
+	if b := tableStep(g, source); b != nil {
 		return b.Output
 	}
 	b := addStep(g, source, "table", "the current rows of "+source.Name, slices.Index(g.Blocks, source)+1, source.Output)
@@ -69,6 +69,11 @@ func TableOf(g *graph.Graph, source *graph.Block) *graph.Stream {
 	setOutput(b, slices.DeleteFunc(slices.Clone(source.OutSchema.Fields), func(f plan.Field) bool { return f.Name == source.Operation }), source.Output)
 	source.Flow.Changelog = true
 	return b.Output
+}
+
+// tableStep returns the step that TableOf has added for a source, or nil.
+func tableStep(g *graph.Graph, source *graph.Block) *graph.Block {
+	return g.ByName[source.Name+".table"]
 }
 
 // addStep inserts a step that does part of the work of owner, and whose output is a changelog.
