@@ -4,119 +4,148 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/runink/runink/internal/sqldb"
+	"github.com/runink/runink/pipeline/connect/cdcrow"
 	"github.com/runink/runink/sdk/connector"
 )
-
-// opColumn is the column that change data capture adds to a table's rows.
-const opColumn = "op"
 
 // cdcTable is a table that supports change data capture.
 type cdcTable struct {
 	*table
-	attributes []attribute
-	// shape is a hash of the table's OID and columns. A stream cannot resume if the shape has changed.
-	shape string
-	// deferrable is true if the columns that the replica uses as its key have a deferrable unique constraint in this
-	// table. Two rows can then have the same key until their transaction commits.
-	deferrable bool
+	partitioned bool
+	hasKey      bool // it has a primary key that is not deferrable, which new partitions inherit
+	attributes  []attribute
+	leaves      []*leaf
 }
 
-// attribute is a column as described by the catalog, and by the relation message that precedes the changes.
+// attribute is a column as described by the catalog.
 type attribute struct {
 	Name      string
+	Number    int16
 	Type      uint32
 	Modifier  int32
+	Version   uint32 // the transaction that last altered it
 	SQL       string // the type in SQL syntax
-	Key       bool   // part of the primary key or of connector.Usage.Identity
+	Collate   string // the COLLATE clause, if the type has collations
+	Primary   bool   // part of the primary key
 	Generated bool
+	Virtual   bool
+	Tree      string // the parse tree of its default or generation expression
 }
 
-// inspectCDCTable looks up a table. It returns an error if logical replication would miss any changes to the table's
-// rows.
-func inspectCDCTable(ctx context.Context, c *pgx.Conn, name string) (*cdcTable, error) {
-	t, err := findTable(ctx, c, name)
-	if err != nil {
+// leaf is a table that holds rows: a partition, or the captured table itself. The server reports changes by leaf.
+type leaf struct {
+	table
+	leafVersion
+	fullIdentity bool
+	key          []string // columns that are unique at all times, and whose old values the server logs
+}
+
+const attributesQuery = `SELECT attname::text, attnum, atttypid, atttypmod, a.xmin::text::bigint, format_type(atttypid, atttypmod),
+		coalesce(' COLLATE ' || nullif(attcollation, 0)::regcollation::text, ''),
+		EXISTS (SELECT FROM pg_constraint WHERE conrelid = attrelid AND contype = 'p' AND attnum = ANY(conkey)),
+		attgenerated <> '', attgenerated = 'v', coalesce(adbin::text, '')
+	FROM pg_attribute a LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
+	WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped ORDER BY attnum`
+
+// leavesQuery does not use pg_partition_tree, which takes locks and ignores the transaction's snapshot.
+const leavesQuery = `WITH RECURSIVE tree(id, attachment) AS (SELECT $1::oid, ''::text
+		UNION ALL SELECT inhrelid, attachment || '/' || i.xmin::text FROM pg_inherits i JOIN tree ON inhparent = id
+		WHERE to_jsonb(i) ->> 'inhdetachpending' IS DISTINCT FROM 'true')
+	SELECT c.oid, nspname::text, relname::text, relkind = 'r' AND relpersistence = 'p' AND (attachment = '' OR relispartition),
+		relreplident = 'f', relfilenode, attachment, coalesce(k.id, 0), k.columns
+	FROM tree JOIN pg_class c ON c.oid = tree.id JOIN pg_namespace n ON n.oid = relnamespace LEFT JOIN LATERAL (
+		SELECT coalesce((SELECT oid FROM pg_constraint WHERE conrelid = indrelid AND conindid = indexrelid AND contype IN ('p', 'u')), indexrelid),
+			ARRAY(SELECT attname::text FROM unnest(indkey::int2[]) WITH ORDINALITY AS u(number, place)
+				JOIN pg_attribute ON attrelid = indrelid AND attnum = number WHERE place <= indnkeyatts ORDER BY place)
+		FROM pg_index WHERE indrelid = c.oid AND indimmediate AND indisvalid
+			AND CASE relreplident WHEN 'i' THEN indisreplident WHEN 'n' THEN false ELSE indisprimary END) AS k(id, columns) ON true
+	WHERE relkind <> 'p' ORDER BY c.oid`
+
+// inspectCDCTable looks up a table without locking it. It returns an error if logical replication would miss any
+// changes to the table's rows, or if publishing the table would make the server refuse updates.
+func inspectCDCTable(ctx context.Context, c *pgx.Conn, name string) (_ *cdcTable, err error) {
+	t := &cdcTable{}
+	if t.table, err = findTable(ctx, c, name); err != nil {
 		return nil, err
 	}
 	var walLevel string
-	var ordinary, fullIdentity bool
-	if err := c.QueryRow(ctx, `SELECT current_setting('wal_level'), relkind = 'r' AND relpersistence = 'p' AND NOT EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid),
-		relreplident = 'f' FROM pg_class c WHERE oid = $1`, t.oid).Scan(&walLevel, &ordinary, &fullIdentity); err != nil {
+	if err := c.QueryRow(ctx, `SELECT current_setting('wal_level'), relkind = 'p',
+			EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND indimmediate)
+		FROM pg_class c WHERE oid = $1`, t.oid).Scan(&walLevel, &t.partitioned, &t.hasKey); err != nil {
 		return nil, err
 	}
-	switch {
-	case walLevel != "logical":
+	if walLevel != "logical" {
 		return nil, connector.Invalid("run ALTER SYSTEM SET wal_level = logical, and restart the server", "the server has wal_level=%s, so it does not log row changes", walLevel)
-	case !ordinary:
-		return nil, connector.InvalidField(sqldb.OptionTable, "use a separate source for each table or partition that holds the rows", "change data capture does not support views, unlogged tables, or tables with partitions or child tables")
-	case !fullIdentity:
-		return nil, t.errReplicaIdentity("")
 	}
-	rows, err := c.Query(ctx, `SELECT attname::text, atttypid, atttypmod, format_type(atttypid, atttypmod),
-			EXISTS (SELECT FROM pg_constraint WHERE conrelid = attrelid AND contype = 'p' AND attnum = ANY(conkey)), attgenerated <> ''
-		FROM pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped ORDER BY attnum`, t.oid)
+	rows, err := c.Query(ctx, attributesQuery, t.oid)
 	if err != nil {
 		return nil, err
 	}
-	result := &cdcTable{table: t}
-	if result.attributes, err = pgx.CollectRows(rows, pgx.RowToStructByPos[attribute]); err != nil {
+	if t.attributes, err = pgx.CollectRows(rows, pgx.RowToStructByPos[attribute]); err != nil {
 		return nil, err
 	}
-	shape := fmt.Append(nil, t.oid)
-	for _, a := range result.attributes {
+	for _, a := range t.attributes {
 		switch {
-		case a.Name == opColumn:
-			return nil, connector.Invalid("rename that column", "the table already has a column named %s, which follow=true would add", opColumn)
-		case a.Generated:
-			return nil, connector.Invalid("compute the column in the pipeline instead, or set it with a trigger", "the server does not replicate the generated column %s", a.Name)
+		case a.Name == cdcrow.OpColumn:
+			return nil, connector.Invalid("rename that column", "the table already has a column named %s, which follow=true would add", a.Name)
+		case a.Virtual:
+			return nil, connector.Invalid("declare the column STORED", "change data capture does not support the virtual generated column %s", a.Name)
 		}
-		shape = fmt.Appendf(shape, " %q %d %d", a.Name, a.Type, a.Modifier)
 	}
-	result.shape = fmt.Sprintf("%.6x", sha256.Sum256(shape))
-	return result, nil
+	if rows, err = c.Query(ctx, leavesQuery, t.oid); err != nil {
+		return nil, err
+	}
+	t.leaves, err = pgx.CollectRows(rows, t.scanLeaf)
+	return t, err
 }
 
-// errReplicaIdentity returns the error for a table without REPLICA IDENTITY FULL. Without that setting, the server
-// omits unchanged large values from updates, and sends only the key for deletes.
-func (t *table) errReplicaIdentity(hintSuffix string) error {
-	return connector.Invalid("run ALTER TABLE "+t.name()+" REPLICA IDENTITY FULL"+hintSuffix, "the table's changes do not contain complete rows")
+func (t *cdcTable) scanLeaf(row pgx.CollectableRow) (*leaf, error) {
+	l, supported := &leaf{}, false
+	if err := row.Scan(&l.oid, &l.schema, &l.relname, &supported, &l.fullIdentity, &l.File, &l.Attachment, &l.KeyID, &l.key); err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(t.attributes, func(a attribute) bool { return a.Generated && slices.Contains(l.key, a.Name) }) {
+		l.key, l.KeyID = nil, 0 // The server does not send generated values.
+	}
+	switch {
+	case !supported:
+		return nil, connector.InvalidField(sqldb.OptionTable, "use a separate source for each ordinary table that holds the rows",
+			"change data capture does not support views, unlogged or foreign tables, or child tables by inheritance, such as %s", l.name())
+	case !l.fullIdentity && l.key == nil:
+		return nil, connector.Invalid("add a primary key that is neither deferrable nor generated, or run: ALTER TABLE "+l.name()+" REPLICA IDENTITY FULL",
+			"%s has no usable replica identity, so the server cannot report which rows change", l.name())
+	}
+	return l, nil
 }
 
-// addIdentity marks the columns by which the replica table identifies rows as key columns. It prints a warning if
-// those columns are not unique in the source table.
-func (f *cdcTable) addIdentity(ctx context.Context, c *pgx.Conn, identity []string) error {
-	if len(identity) == 0 {
-		return nil
+// attribute returns the named column, or nil.
+func (t *cdcTable) attribute(name string) *attribute {
+	if i := slices.IndexFunc(t.attributes, func(a attribute) bool { return a.Name == name }); i >= 0 {
+		return &t.attributes[i]
 	}
-	for i, a := range f.attributes {
-		f.attributes[i].Key = a.Key || slices.Contains(identity, a.Name)
-	}
-	var unique bool
-	err := c.QueryRow(ctx, `SELECT count(*) > 0, coalesce(NOT bool_or(indimmediate), false) FROM pg_index i
-		WHERE indrelid = $1 AND indisunique AND indpred IS NULL AND (indkey::int2[])[0:indnkeyatts - 1] <@
-			ARRAY(SELECT attnum FROM pg_attribute WHERE attrelid = $1 AND attname = ANY($2::text[]) AND (attnotnull OR `+nullsAreEqual+`))`,
-		f.oid, identity).Scan(&unique, &f.deferrable)
-	if err == nil && !unique {
-		fmt.Fprintf(os.Stderr, "warning: the replica of table %s identifies rows by the columns %s, but the table has no unique index within those "+
-			"columns, or the index allows duplicates with nulls. Rows with equal values will overwrite and delete each other in the "+
-			"replica; use the table's key in the sink\n", f.name(), strings.Join(identity, ", "))
-	}
-	return err
+	return nil
 }
 
-// keyChanged reports whether two versions of a row have different keys.
-func (f *cdcTable) keyChanged(before, after [][]byte) bool {
-	for i, a := range f.attributes {
-		if a.Key && (!slices.Equal(before[i], after[i]) || (before[i] == nil) != (after[i] == nil)) {
+// hadShape reports whether the table is the one whose OID and columns release 0.3 hashed, apart from added columns.
+func (t *cdcTable) hadShape(shape string) bool {
+	text := fmt.Append(nil, t.oid)
+	for _, a := range t.attributes {
+		text = fmt.Appendf(text, " %q %d %d", a.Name, a.Type, a.Modifier)
+		if fmt.Sprintf("%.6x", sha256.Sum256(text)) == shape {
 			return true
 		}
 	}
 	return false
+}
+
+// errReplicaIdentity returns the error for a table that has lost REPLICA IDENTITY FULL, and whose rows are not in the
+// row store.
+func (t *table) errReplicaIdentity() error {
+	return connector.Invalid("run ALTER TABLE "+t.name()+" REPLICA IDENTITY FULL; if rows have changed without that setting, "+rereadHint,
+		"the changes of %s do not contain complete rows", t.name())
 }

@@ -2,178 +2,240 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
+	"encoding/binary"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
 
+	"github.com/runink/runink/pipeline/connect/cdcrow"
 	"github.com/runink/runink/sdk/connector"
 )
 
-// changeBuffer holds the row changes of a table that have not been sent yet.
-type changeBuffer struct {
-	*cdcReader
-	encoder lineEncoder
-	rows    []change
-	size    int // approximate size of the rows as JSON lines
-	text    []byte
-
-	postponed postponedInserts
+// changeQueue holds the changes that have not been encoded yet, so that the server can compute values for many of
+// them at once.
+type changeQueue struct {
+	tupleArena
+	changes  []change
+	complete int // the number of changes that belong to committed transactions
 }
 
+// change is either the change of a row, or an action that must keep its place among such changes.
 type change struct {
-	op     string
-	values [][]byte // nil means NULL
+	binding       *binding
+	before, after tuple // nil for an insert and a delete, respectively
+	action        func()
 }
 
-// add processes one pgoutput message.
-func (c *changeBuffer) add(message pglogrepl.Message) error {
-	switch m := message.(type) {
-	case *pglogrepl.RelationMessage:
-		sameColumn := func(x *pglogrepl.RelationMessageColumn, a attribute) bool {
-			return x.Name == a.Name && x.DataType == a.Type && x.TypeModifier == a.Modifier
+func (q *changeQueue) addAction(action func()) { q.changes = append(q.changes, change{action: action}) }
+
+// bindingsOf returns the bindings of the sources that have rows of a leaf. Any other source will get the change with
+// a snapshot, or does not need it.
+func (f *cdcReader) bindingsOf(oid uint32) ([]*binding, error) {
+	bindings, known := f.bindings[oid]
+	if known {
+		return bindings, nil
+	}
+	if f.relations[oid] == nil {
+		return nil, errMalformedMessage
+	}
+	for _, c := range f.captures {
+		if i := slices.IndexFunc(c.table.leaves, func(l *leaf) bool { return l.oid == oid }); i >= 0 && c.state.Leaves[oid].started() {
+			bindings = append(bindings, c.bind(c.table.leaves[i], f.relations[oid]))
 		}
-		if m.RelationID != c.table.oid {
-			return errRereadNeeded("publication %s contains changes of another table, %s", c.slot, m.RelationName)
+	}
+	f.bindings[oid] = bindings
+	return bindings, nil
+}
+
+// queueRow queues an insert, update or delete message.
+func (f *cdcReader) queueRow(kind pglogrepl.MessageType, body []byte) error {
+	if len(body) <= 4 {
+		return errMalformedMessage
+	}
+	bindings, err := f.bindingsOf(binary.BigEndian.Uint32(body))
+	for _, b := range bindings {
+		if !b.leafState.started() {
+			continue
 		}
-		if !slices.EqualFunc(m.Columns, c.table.attributes, sameColumn) {
-			return c.errChanged()
+		if err := b.queueRow(kind, body[4:]); err != nil {
+			return b.explain(err)
 		}
-	case *pglogrepl.TruncateMessage:
-		return errRereadNeeded("the table was emptied by TRUNCATE, which, unlike DELETE, does not report the removed rows")
-	case *pglogrepl.InsertMessage:
-		after, err := c.values(m.Tuple, nil)
-		c.insert(after)
+	}
+	return err
+}
+
+func (b *binding) queueRow(kind pglogrepl.MessageType, tuples []byte) error {
+	q := &b.reader.queue
+	m, err := q.decodeRow(tuples, len(b.logged), b.width)
+	if kind == pglogrepl.MessageTypeUpdate && m.before == nil { // The key is unchanged.
+		m.before = m.after
+	}
+	lacksOldRow := !b.byKey && m.before != nil && !m.wholeBefore
+	switch {
+	case err != nil:
 		return err
-	case *pglogrepl.DeleteMessage:
-		before, err := c.oldValues(m.OldTupleType, m.OldTuple)
-		c.remove(before)
-		return err
-	case *pglogrepl.UpdateMessage:
-		return c.update(m)
+	case lacksOldRow && !b.canReload():
+		return b.table.errReplicaIdentity()
+	case lacksOldRow:
+		return b.reload(b.leafOID, "the replica identity has changed")
+	case b.mismatch != "":
+		return b.reload(b.leafOID, b.mismatch)
+	case slices.ContainsFunc(m.after, isOmitted) && !b.markOmitted(m.before, m.after):
+		return b.reload(b.leafOID, "an update omits a large value that is needed to complete the row; REPLICA IDENTITY FULL avoids this")
+	}
+	q.changes = append(q.changes, change{binding: b, before: m.before, after: m.after})
+	return nil
+}
+
+// queueTruncate queues the truncation of some leaves.
+func (c *capture) queueTruncate(oids []uint32) error {
+	oids = slices.DeleteFunc(slices.Clone(oids), func(oid uint32) bool { return c.state.Leaves[oid] == nil || !c.state.Leaves[oid].started() })
+	switch {
+	case len(oids) == 0:
+	case !c.canReload():
+		return errCannotReload("the table was emptied by TRUNCATE, which, unlike DELETE, does not report the removed rows")
+	case len(oids) == len(c.state.Leaves): // Each truncation scans the row store.
+		oids = []uint32{c.state.OID}
+	}
+	for _, oid := range oids {
+		c.reader.queue.addAction(func() { c.truncate(oid) })
 	}
 	return nil
 }
 
-// update records an update. If the key has changed, it records a delete and an insert instead, because a replica of
-// the table would otherwise keep the row with the old key.
-func (c *changeBuffer) update(m *pglogrepl.UpdateMessage) error {
-	before, err := c.oldValues(m.OldTupleType, m.OldTuple)
-	if err != nil {
-		return err
+// encode moves the queued changes to the buffers of their sources. After an error, nothing more may be sent.
+func (q *changeQueue) encode(ctx context.Context, conn *pgx.Conn) error {
+	changes, computed := q.changes, map[*binding][]change{}
+	q.changes, q.complete = q.changes[:0], 0
+	defer q.reset()
+	for _, x := range changes {
+		if x.binding != nil && len(x.binding.computations) > 0 {
+			computed[x.binding] = append(computed[x.binding], x)
+		}
 	}
-	after, err := c.values(m.NewTuple, before)
-	if err != nil {
-		return err
+	for b, changes := range computed {
+		if err := b.evaluate(ctx, conn, changes); err != nil {
+			return err
+		}
+	}
+	for _, x := range changes {
+		if x.action != nil {
+			x.action()
+		} else if err := x.binding.write(x.before, x.after); err != nil {
+			return x.binding.explain(err)
+		}
+	}
+	return nil
+}
+
+func (b *binding) write(before, after tuple) error {
+	before, after = b.unlessUnread(before), b.unlessUnread(after)
+	b.changes.Partition = b.partition
+	if !b.byKey {
+		b.writeWhole(before, after)
+		return b.checkNulls(after)
+	}
+	if b.deferrable { // The store emits all deletes first when it releases the rows.
+		b.changes.Withhold()
+	}
+	b.writeByKey(before, after)
+	return b.checkNulls(after)
+}
+
+// unlessUnread returns nil for a row that the snapshot has yet to read.
+func (b *binding) unlessUnread(row tuple) tuple {
+	if row != nil && b.unreadSlot >= 0 && string(row[b.unreadSlot]) == "t" {
+		return nil
+	}
+	return row
+}
+
+func (b *binding) appendKey(key []byte, row tuple) []byte {
+	for _, slot := range b.keySlots {
+		key = connector.AppendKey(key, row[slot])
+	}
+	return key
+}
+
+func (b *binding) writeByKey(before, after tuple) {
+	if before != nil {
+		b.oldKey = b.appendKey(b.oldKey[:0], before)
+	}
+	if after != nil {
+		b.key, b.row = b.appendKey(b.key[:0], after), b.encoder.appendRow(b.row[:0], after, b.valueSlots)
+		if after.countOmitted(b.valueSlots) > 0 {
+			b.changes.Patch(b.oldKey, b.key, b.row)
+			return
+		}
+	}
+	if before != nil && (after == nil || string(b.key) != string(b.oldKey)) {
+		b.changes.Delete(b.oldKey)
+	}
+	if after != nil {
+		b.changes.Put(b.key, b.row)
+	}
+}
+
+// writeWhole writes a change whose old row is complete. If the key has changed, it writes a delete and an insert,
+// because a replica of the table would otherwise keep the row with the old key.
+func (b *binding) writeWhole(before, after tuple) {
+	if before != nil {
+		b.oldRow = b.encoder.appendRow(b.oldRow[:0], before, b.valueSlots)
+	}
+	if after != nil {
+		b.row = b.encoder.appendRow(b.row[:0], after, b.valueSlots)
 	}
 	switch {
-	case c.table.keyChanged(before, after):
-		c.remove(before)
-		c.insert(after)
-	case c.postponed.cancel(before):
-		c.insert(after)
+	case before == nil || b.postponed.cancel(b.partition, b.oldRow):
+	case after == nil || after.differsFrom(before, b.identitySlots):
+		b.warnIfNotReordered()
+		b.writeRow(opDelete, b.oldRow, nil)
 	default:
-		c.append(opUpdate, after)
+		b.writeRow(opUpdate, b.oldRow, b.row)
+		return
 	}
-	return nil
-}
-
-func (c *changeBuffer) append(op string, values [][]byte) {
-	c.rows, c.size = append(c.rows, change{op, values}), c.size+len(`{"op":"insert"}`)
-	for i, v := range values {
-		c.size += len(c.encoder[i].name) + len(v) + len(`"",`)
+	if after != nil {
+		b.insert(b.row)
 	}
 }
 
-// oldValues returns the values that a row had before its change.
-func (c *changeBuffer) oldValues(kind uint8, row *pglogrepl.TupleData) ([][]byte, error) {
-	if kind != pglogrepl.UpdateMessageTupleTypeOld {
-		return nil, c.table.errReplicaIdentity(", and " + rereadHint)
+func (b *binding) writeSnapshotRow(row tuple) {
+	b.changes.Partition = b.partition
+	if b.byKey {
+		b.writeByKey(nil, row)
+		return
 	}
-	return c.values(row, nil)
+	b.row = b.encoder.appendRow(b.row[:0], row, b.valueSlots)
+	b.writeRow(opInsert, nil, b.row)
 }
 
-// errNull returns the error for a null in a column that was NOT NULL when the pipeline was compiled.
-func errNull(column string) error {
-	return connector.Invalid("give the source a @contract in which the column is not required, and make the steps and sinks accept nulls",
-		"column %s contains a null, but the pipeline was compiled for a NOT NULL column", column)
+// writeRow writes the change of a row that is not identified by a key.
+func (c *capture) writeRow(op string, before, after []byte) {
+	switch {
+	case !c.state.Stored && op == opDelete:
+		c.lines = cdcrow.AppendLine(c.lines, before, op)
+	case !c.state.Stored:
+		c.lines = cdcrow.AppendLine(c.lines, after, op)
+	case op == opInsert:
+		c.changes.Add(after)
+	case op == opDelete:
+		c.changes.Remove(before)
+	default:
+		c.changes.Replace(before, after)
+	}
 }
 
-var errIncompleteRow = errors.New("the server sent an incomplete row")
-
-// values decodes a row. An update omits unchanged large (TOASTed) values, so they are copied from oldValues.
-func (c *changeBuffer) values(row *pglogrepl.TupleData, oldValues [][]byte) ([][]byte, error) {
-	if len(row.Columns) != len(c.encoder) {
-		return nil, errIncompleteRow
+// truncate takes back the rows of a leaf, or of the whole table.
+func (c *capture) truncate(oid uint32) {
+	c.flushInserts()
+	if !c.state.Stored {
+		c.lines = cdcrow.AppendLine(c.lines, []byte("{}"), opTruncate)
+		return
 	}
-	values := make([][]byte, len(row.Columns))
-	for i, x := range row.Columns {
-		switch {
-		case x.DataType == pglogrepl.TupleDataTypeNull:
-			if name := c.table.attributes[i].Name; slices.Contains(c.usage.NotNull, name) {
-				return nil, errNull(name)
-			}
-		case x.DataType == pglogrepl.TupleDataTypeText:
-			values[i] = append([]byte{}, x.Data...) // Data may point into the connection's buffer
-		case x.DataType == pglogrepl.TupleDataTypeToast && oldValues != nil:
-			values[i] = oldValues[i]
-		default:
-			return nil, errIncompleteRow
-		}
-	}
-	return values, nil
+	c.changes.Partition = c.partitionOf(oid)
+	c.changes.Truncate()
 }
 
-// drainLines returns the buffered rows as JSON lines and empties the buffer. The result is valid until the next
-// call.
-func (c *changeBuffer) drainLines(ctx context.Context) ([]byte, error) {
-	for i, x := range c.columns {
-		if err := c.convert(ctx, i, x.typ); err != nil {
-			return nil, fmt.Errorf("column %s: %w", x.name, err)
-		}
-	}
-	c.text = c.text[:0]
-	for _, row := range c.rows {
-		c.text = c.encoder.appendRow(c.text, row.op, row.values)
-	}
-	clear(c.rows)
-	c.rows, c.size = c.rows[:0], 0
-	return c.text, nil
-}
-
-// convert rewrites a column's values into the same format as in a batch run. Changes arrive in PostgreSQL's native
-// text format, so convert asks the server to apply the column's output expression. Booleans are converted locally,
-// because they are too common to justify a round trip.
-func (c *changeBuffer) convert(ctx context.Context, column int, typ pgType) error {
-	if typ.outputExpr() == "$" || len(c.rows) == 0 {
-		return nil
-	}
-	if typ.name == "bool" {
-		for _, row := range c.rows {
-			if v := row.values[column]; v != nil {
-				row.values[column] = fmt.Append(nil, string(v) == "t")
-			}
-		}
-		return nil
-	}
-	native := make([]*string, len(c.rows))
-	for i, row := range c.rows {
-		if v := row.values[column]; v != nil {
-			native[i] = new(string(v))
-		}
-	}
-	value := strings.ReplaceAll(typ.outputExpr(), "$", "v::"+c.table.attributes[column].SQL)
-	var converted []*string
-	query := "SELECT array_agg(CASE WHEN v IS NOT NULL THEN (" + value + ")::text END ORDER BY n) FROM unnest($1::text[]) WITH ORDINALITY AS own(v, n)"
-	if err := c.conn.QueryRow(ctx, query, native).Scan(&converted); err != nil {
-		return err
-	}
-	for i, v := range converted {
-		if v != nil {
-			c.rows[i].values[column] = []byte(*v)
-		}
-	}
-	return nil
-}
+// size returns the number of bytes that are encoded but not sent.
+func (c *capture) size() int { return len(c.lines) + c.changes.Size() }

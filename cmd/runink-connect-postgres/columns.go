@@ -10,6 +10,11 @@ import (
 // quote quotes an SQL identifier, which may have several parts.
 func quote(names ...string) string { return pgx.Identifier(names).Sanitize() }
 
+// quoteLiteral quotes an SQL string in a way that does not depend on standard_conforming_strings.
+func quoteLiteral(text string) string {
+	return "E'" + strings.NewReplacer(`\`, `\\`, "'", "''").Replace(text) + "'"
+}
+
 // queryStrings returns the values of a single-column query.
 func queryStrings(ctx context.Context, c *pgx.Conn, query string, args ...any) ([]string, error) {
 	rows, err := c.Query(ctx, query, args...)

@@ -20,7 +20,9 @@ import (
 type database struct {
 	// splitBlocks is the number of table blocks in one split.
 	splitBlocks int64
-	limits      sqldb.Limits
+	// snapshotChunk is the number of bytes between two positions in the first snapshot of change data capture.
+	snapshotChunk int
+	limits        sqldb.Limits
 	// watchdogInterval overrides the constant of the same name if it is not 0.
 	watchdogInterval time.Duration
 

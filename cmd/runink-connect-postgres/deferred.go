@@ -1,7 +1,6 @@
 package main
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"os"
 )
@@ -13,76 +12,63 @@ const maxPostponed = 64 << 20
 // deferrable key, row A can take a key value before row B releases it. If a replica applied the changes in that
 // order, the delete of B would remove A.
 type postponedInserts struct {
-	rows   [][][]byte // nil for a row that was deleted again
-	byHash map[[sha256.Size]byte][]int
-	size   int
-	warned bool
+	rows    []postponedRow // the zero value for a row that was deleted again
+	indexes map[postponedRow][]int
+	size    int
+	warned  bool
 }
 
-func rowHash(values [][]byte) [sha256.Size]byte {
-	var text []byte
-	for _, v := range values {
-		text = append(fmt.Appendf(text, "%t %d ", v == nil, len(v)), v...)
-	}
-	return sha256.Sum256(text)
-}
+type postponedRow struct{ partition, object string }
 
-// insert records a new row. The insert is postponed if the replica's key is deferrable in the source table.
-func (c *changeBuffer) insert(values [][]byte) {
+// insert writes a new row. The insert is postponed if the replica's key is deferrable in the source table.
+func (c *capture) insert(object []byte) {
 	p := &c.postponed
-	if !c.table.deferrable || p.size > maxPostponed {
-		c.append(opInsert, values)
+	if !c.deferrable || p.size > maxPostponed {
+		c.writeRow(opInsert, nil, object)
 		return
 	}
-	if p.byHash == nil {
-		p.byHash = map[[sha256.Size]byte][]int{}
+	if p.indexes == nil {
+		p.indexes = map[postponedRow][]int{}
 	}
-	hash := rowHash(values)
-	p.byHash[hash], p.rows = append(p.byHash[hash], len(p.rows)), append(p.rows, values)
-	const rowOverhead, valueOverhead = 128, 24
-	p.size += rowOverhead
-	for _, v := range values {
-		p.size += valueOverhead + len(v)
-	}
+	row := postponedRow{c.changes.Partition, string(object)}
+	p.indexes[row], p.rows = append(p.indexes[row], len(p.rows)), append(p.rows, row)
+	const rowOverhead = 128
+	p.size += rowOverhead + 2*len(object) // The row is copied into a piece.
 	if size := p.size; size > maxPostponed {
 		c.flushInserts()
 		p.size = size // The rest of the transaction is not reordered.
 	}
 }
 
-// remove records the deletion of a row, or cancels the row's postponed insert.
-func (c *changeBuffer) remove(values [][]byte) {
-	p := &c.postponed
-	if p.cancel(values) {
-		return
-	}
-	if p.size > maxPostponed && !p.warned {
+// warnIfNotReordered is called for each delete.
+func (c *capture) warnIfNotReordered() {
+	if p := &c.postponed; p.size > maxPostponed && !p.warned {
 		p.warned = true
 		fmt.Fprintf(os.Stderr, "warning: table %s has a deferrable key, and a transaction is too large to reorder. If it moved key values between "+
 			"rows, the replica table is missing rows. In that case, %s\n", c.table.name(), rereadHint)
 	}
-	c.append(opDelete, values)
 }
 
 // cancel removes the postponed insert of a row, and reports whether there was one.
-func (p *postponedInserts) cancel(values [][]byte) bool {
+func (p *postponedInserts) cancel(partition string, object []byte) bool {
 	if len(p.rows) == 0 {
 		return false
 	}
-	hash := rowHash(values)
-	indexes := p.byHash[hash]
+	row := postponedRow{partition, string(object)}
+	indexes := p.indexes[row]
 	if len(indexes) == 0 {
 		return false
 	}
-	p.rows[indexes[0]], p.byHash[hash] = nil, indexes[1:]
+	p.rows[indexes[0]], p.indexes[row] = postponedRow{}, indexes[1:]
 	return true
 }
 
-// flushInserts appends the postponed inserts to the buffer.
-func (c *changeBuffer) flushInserts() {
-	for _, values := range c.postponed.rows {
-		if values != nil {
-			c.append(opInsert, values)
+// flushInserts writes the postponed inserts.
+func (c *capture) flushInserts() {
+	for _, row := range c.postponed.rows {
+		if row.object != "" {
+			c.changes.Partition = row.partition
+			c.writeRow(opInsert, nil, []byte(row.object))
 		}
 	}
 	c.postponed = postponedInserts{}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/sqldb"
+	"github.com/runink/runink/pipeline/connect/cdcrow"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -17,6 +18,10 @@ const (
 	optionSSLMode = "sslmode"
 	// optionOperation names the column that marks the rows to delete.
 	optionOperation = "operation"
+	// optionKeepRows makes a followed source use the row store even if the log has complete rows.
+	optionKeepRows = "keep_rows"
+	// optionAddedColumns names the column that carries the columns that a followed table gains.
+	optionAddedColumns = "added_columns"
 )
 
 // Sink modes, which determine what happens to the table's existing rows.
@@ -45,13 +50,16 @@ type parsedEndpoint struct {
 	mode      string // sinks only
 	key       []string
 	operation string
+
+	keepRows     bool
+	addedColumns string
 }
 
 // parseEndpoint parses an endpoint. Missing values come from the environment variables that psql reads.
 func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
-	options := []string{optionSSLMode}
+	options := []string{optionSSLMode, optionKeepRows, optionAddedColumns}
 	if e.Sink {
-		options = []string{optionMode, optionKey, optionOperation, optionSSLMode}
+		options = []string{optionMode, optionKey, optionOperation, optionSSLMode, optionAddedColumns}
 	}
 	defaults := sqldb.Location{Host: os.Getenv("PGHOST"), Port: cmp.Or(os.Getenv("PGPORT"), "5432"), Database: os.Getenv("PGDATABASE")}
 	location, err := serverKind.ParseEndpoint(e, defaults, options...)
@@ -67,10 +75,30 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	if !slices.Contains(modes, p.sslmode) {
 		return parsedEndpoint{}, connector.InvalidField(optionSSLMode, "use one of "+strings.Join(modes, ", "), "invalid sslmode %q", p.sslmode)
 	}
+	if err := p.parseCaptureOptions(e); err != nil {
+		return parsedEndpoint{}, err
+	}
 	if !e.Sink {
 		return p, p.checkFollow(e.Follow)
 	}
 	return p, p.checkMode(e.Follow)
+}
+
+func (p *parsedEndpoint) parseCaptureOptions(e connector.Endpoint) error {
+	keepRows := cmp.Or(e.Options[optionKeepRows], "false")
+	p.keepRows, p.addedColumns = keepRows == "true", e.Options[optionAddedColumns]
+	switch {
+	case !p.keepRows && keepRows != "false":
+		return connector.InvalidField(optionKeepRows, "use true or false", "invalid keep_rows %q", keepRows)
+	case p.addedColumns == "":
+	case !e.Sink && !e.Follow:
+		return connector.InvalidField(optionAddedColumns, "set follow=true, or remove added_columns=", "added_columns= requires follow=true")
+	case e.Sink && p.mode != modeUpsert:
+		return connector.InvalidField(optionAddedColumns, "set mode=upsert and key=, or remove added_columns=", "added_columns= requires mode=upsert")
+	case p.addedColumns == cmp.Or(p.operation, cdcrow.OpColumn) || slices.Contains(p.key, p.addedColumns):
+		return connector.InvalidField(optionAddedColumns, "choose another name", "column %s already holds the operation or a key", p.addedColumns)
+	}
+	return nil
 }
 
 func (p *parsedEndpoint) checkFollow(follow bool) error {
@@ -127,6 +155,9 @@ func (p *parsedEndpoint) checkValues(e connector.Endpoint) error {
 			return connector.InvalidField(optionKey, "use columns that the sink receives", "the rows have no column %s", key)
 		}
 	}
+	if e.Sink && p.addedColumns != "" && !hasColumn(p.addedColumns) {
+		return connector.InvalidField(optionAddedColumns, "give the source the same added_columns=", "the rows have no column %s", p.addedColumns)
+	}
 	if p.operation != "" && !hasColumn(p.operation) {
 		return connector.InvalidField(optionOperation, "use a column that the sink receives", "the rows have no column %s", p.operation)
 	}
@@ -148,8 +179,10 @@ func (d *database) Plan(e connector.Endpoint) (connector.Facts, error) {
 	if e.Sink && e.Follow {
 		facts.ParsesText, facts.SinkGroup = true, p.sinkGroup()
 	}
+	facts.Truncates = p.operation != ""
 	if e.Follow && !e.Sink {
-		facts.Format, facts.Operation = "jsonl", opColumn
+		facts.Format, facts.Operation = "jsonl", cdcrow.OpColumn
+		facts.Keyed, facts.Log, facts.Login = true, p.Address()+"/"+p.Database, p.User+" "+p.sslmode
 	}
 	return facts, nil
 }

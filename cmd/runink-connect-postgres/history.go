@@ -22,8 +22,8 @@ type historyCheck struct {
 // newHistoryCheck returns a check and the LSN at which replication must start. confirmed is the slot's confirmed
 // LSN.
 func newHistoryCheck(from position, confirmed pglogrepl.LSN) (r *historyCheck, start pglogrepl.LSN) {
-	r = &historyCheck{from: from, missing: from.lastCommit.micros != 0 && from.lastCommit.lsn >= confirmed}
-	start = max(confirmed, from.lastCommit.lsn)
+	r = &historyCheck{from: from, missing: from.LastCommit.Micros != 0 && from.LastCommit.LSN >= confirmed}
+	start = max(confirmed, from.LastCommit.LSN)
 	r.verified.Store(start >= from.lsn)
 	return r, start
 }
@@ -31,8 +31,8 @@ func newHistoryCheck(from position, confirmed pglogrepl.LSN) (r *historyCheck, s
 // observeCommit records a transaction that changed the table before the position, and reports whether it is the
 // expected transaction.
 func (r *historyCheck) observeCommit(c commit) bool {
-	r.missing = r.missing && c != r.from.lastCommit
-	return c == r.from.lastCommit
+	r.missing = r.missing && c != r.from.LastCommit
+	return c == r.from.LastCommit
 }
 
 // advance records that the server has sent all transactions before lsn. It returns false if the position has been

@@ -1,80 +1,111 @@
 package main
 
 import (
-	"bytes"
+	"bufio"
 	"context"
 	"errors"
+	"io"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/runink/runink/pipeline/format/jsonl"
-	"github.com/runink/runink/pipeline/format/text"
-	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/pipeline/connect/cdcrow"
 )
 
-// lineEncoder encodes the rows of a change data capture source as JSON lines. Values have the same text as in the
+// rowEncoder encodes the rows of a change data capture source as JSON objects. Values have the same text as in the
 // CSV of a batch run.
-type lineEncoder []lineColumn
-
-type lineColumn struct {
-	name             []byte // JSON-encoded, followed by a colon
-	isJSON, isNumber bool
+type rowEncoder struct {
+	columns []sourceColumn
+	members []cdcrow.Member
+	carrier *cdcrow.Member // holds the added columns; nil without added_columns=
+	added   []addedColumn
+	carried []byte // scratch space
 }
 
-func newLineEncoder(columns []sourceColumn) lineEncoder {
-	encoder := make(lineEncoder, len(columns))
-	for i, x := range columns {
-		encoder[i].name = append(jsonl.AppendString(nil, x.name), ':')
-		switch x.typ.engineType(x.modifier) {
-		case "json", "bool", "":
-			encoder[i].isJSON = true
-		case "string", "time":
-		default:
-			encoder[i].isNumber = true
-		}
+func newRowEncoder(columns []sourceColumn, carrier string, added []addedColumn) rowEncoder {
+	e := rowEncoder{columns: columns, added: added}
+	for _, x := range columns {
+		e.members = append(e.members, cdcrow.NewMember(x.name, x.typ.engineType(x.modifier)))
 	}
-	return encoder
+	if carrier != "" {
+		e.carrier = new(cdcrow.NewMember(carrier, "json"))
+	}
+	return e
 }
 
-// appendRow appends one JSON line to b. A nil value means NULL.
-func (f lineEncoder) appendRow(b []byte, op string, values [][]byte) []byte {
+// names returns the columns whose values appendRow takes.
+func (e *rowEncoder) names() (names []string) {
+	for _, x := range e.columns {
+		names = append(names, x.name)
+	}
+	for _, x := range e.added {
+		names = append(names, x.name)
+	}
+	return names
+}
+
+// digest changes whenever equal values would be encoded differently. It hashes a row in which every value is 10.
+func (e *rowEncoder) digest() string {
+	return digest([]string{string(e.appendRow(nil, tuple{[]byte("10")}, make([]int, len(e.names()))))})
+}
+
+var jsonTrue, jsonFalse = []byte("true"), []byte("false")
+
+// appendRow appends a JSON object to b, without the omitted values. slots holds the index in row of each of names.
+func (e *rowEncoder) appendRow(b []byte, row tuple, slots []int) []byte {
 	b = append(b, '{')
-	for i, x := range f {
-		b = append(b, x.name...)
-		switch v := values[i]; {
-		case v == nil:
-			b = append(b, "null"...)
-		case x.isJSON && bytes.ContainsAny(v, "\r\n"): // in JSON, line breaks can occur only between tokens
-			b = append(b, bytes.ReplaceAll(bytes.ReplaceAll(v, []byte("\r"), []byte(" ")), []byte("\n"), []byte(" "))...)
-		case x.isJSON, x.isNumber && text.IsNumber(v):
-			b = append(b, v...)
+	for i := range e.members {
+		switch v := row[slots[i]]; {
+		case isOmitted(v):
+		case len(v) != 1 || e.columns[i].typ.name != "bool":
+			b = e.members[i].Append(b, v)
+		case v[0] == 't': // Booleans are too common to have the server convert them.
+			b = e.members[i].Append(b, jsonTrue)
 		default:
-			b = jsonl.AppendString(b, string(v))
+			b = e.members[i].Append(b, jsonFalse)
 		}
-		b = append(b, ',')
 	}
-	return append(append(append(b, `"`+opColumn+`":"`...), op...), "\"}\n"...)
+	if slots = slots[len(e.members):]; e.carrier != nil && row.countOmitted(slots) == 0 {
+		e.carried = appendAddedColumns(e.carried[:0], e.added, row, slots)
+		b = e.carrier.Append(b, e.carried)
+	}
+	return append(b, '}')
 }
 
-// queryLines runs a query, encodes its rows as inserts, and passes them to emit in chunks.
-func queryLines(ctx context.Context, c *pgx.Conn, query string, encoder lineEncoder, emit func(lines []byte) error) error {
+// firstSlots returns the numbers from 0 to n-1.
+func firstSlots(n int) []int {
+	slots := make([]int, n)
+	for i := range slots {
+		slots[i] = i
+	}
+	return slots
+}
+
+// writeLines writes the rows of a query as inserts, for the compiler's sample.
+func writeLines(ctx context.Context, c *pgx.Conn, query string, encoder rowEncoder, w io.Writer) error {
+	out, slots := bufio.NewWriter(w), firstSlots(len(encoder.columns))
+	var object []byte
+	if err := forEachRow(ctx, c, query, func(values [][]byte) error {
+		object = encoder.appendRow(object[:0], values, slots)
+		_, err := out.Write(cdcrow.AppendLine(out.AvailableBuffer(), object, opInsert))
+		return err
+	}); err != nil {
+		return err
+	}
+	return out.Flush()
+}
+
+// forEachRow runs a query and passes the text of each row's values to use, which must not retain them.
+func forEachRow(ctx context.Context, c *pgx.Conn, query string, use func(values [][]byte) error, parameters ...[]byte) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	rows := c.PgConn().ExecParams(ctx, query, nil, nil, nil, nil)
-	var lines []byte
+	rows := c.PgConn().ExecParams(ctx, query, parameters, nil, nil, nil)
 	for rows.NextRow() {
-		if lines = encoder.appendRow(lines, opInsert, rows.Values()); len(lines) < connector.PieceSize {
-			continue
-		}
-		if err := emit(lines); err != nil {
+		if err := use(rows.Values()); err != nil {
 			cancel() // otherwise Close would read all remaining rows
 			_, closeErr := rows.Close()
 			return errors.Join(err, closeErr)
 		}
-		lines = lines[:0]
 	}
-	if _, err := rows.Close(); err != nil || len(lines) == 0 {
-		return err
-	}
-	return emit(lines)
+	_, err := rows.Close()
+	return err
 }

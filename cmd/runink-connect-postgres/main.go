@@ -12,4 +12,7 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-func main() { connector.Main(&database{splitBlocks: 32 << 10, limits: sqldb.DefaultLimits()}) } // 256 MiB
+func main() {
+	const splitBlocks = 32 << 10 // 256 MiB
+	connector.Main(&database{splitBlocks: splitBlocks, snapshotChunk: 8 << 20, limits: sqldb.DefaultLimits()})
+}

@@ -78,6 +78,9 @@ func (s *sinkSession) publish(ctx context.Context, writes []*tableWrite) error {
 			}
 		}
 		pending = append(pending, w)
+		if err := w.addCarriedColumns(ctx); err != nil {
+			return err
+		}
 		return w.findTruncate(ctx)
 	})
 	if err != nil {

@@ -15,12 +15,23 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// slot is the name of a source's replication slot. The PostgreSQL publication that selects the slot's table has the
+// slot is the name of a replication slot. The PostgreSQL publication that selects the slot's tables has the
 // same name.
 type slot string
 
+// slotOf returns the slot that a source has for itself in a stream of release 0.3.
 func slotOf(stream, block string) slot {
 	return slot(fmt.Sprintf("runink_%.10x", sha256.Sum256([]byte(stream+"\x00"+block))))
+}
+
+// sharedSlotOf returns the slot of a feed that block starts. The slot outlives that block if others share it, so the
+// slots of a stream are found by their prefix.
+func sharedSlotOf(stream, block string) slot {
+	return slot(fmt.Sprintf("%s%.4x", slotPrefix(stream), sha256.Sum256([]byte(block))))
+}
+
+func slotPrefix(stream string) string {
+	return fmt.Sprintf("runink_%.6x", sha256.Sum256([]byte(stream)))
 }
 
 // rereadHint is the hint for errors that mean that changes were lost.
@@ -87,7 +98,7 @@ func (s slot) release(ctx context.Context, c *pgx.Conn) error {
 	if err == nil && state.exists {
 		_, err = c.Exec(ctx, "SELECT pg_drop_replication_slot($1)", string(s))
 	}
-	if err != nil {
+	if err != nil && !hasCode(err, undefinedObject) { // Another source of the stream may have dropped it.
 		return err
 	}
 	drop := "DROP PUBLICATION IF EXISTS " + string(s)
@@ -98,43 +109,13 @@ func (s slot) release(ctx context.Context, c *pgx.Conn) error {
 	return nil
 }
 
-// publicationStatus reports whether the publication exists, and whether it includes all changes to a table.
-func (s slot) publicationStatus(ctx context.Context, c *pgx.Conn, t *table) (exists, complete bool, err error) {
-	// The row filter and the column list are read through to_jsonb, because servers before version 15 do not have
-	// those catalog columns.
-	err = c.QueryRow(ctx, `SELECT pubinsert AND pubupdate AND pubdelete AND pubtruncate AND EXISTS (SELECT FROM pg_publication_rel r
-			WHERE prpubid = p.oid AND prrelid = $2 AND to_jsonb(r) ->> 'prqual' IS NULL AND to_jsonb(r) ->> 'prattrs' IS NULL)
-		FROM pg_publication p WHERE pubname = $1`, string(s), t.oid).Scan(&complete)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return false, false, nil
-	}
-	return true, complete, err
+func (s slot) drop(ctx context.Context, replication *pgconn.PgConn) error {
+	return pglogrepl.DropReplicationSlot(ctx, replication, string(s), pglogrepl.DropReplicationSlotOptions{})
 }
 
-// ensurePublication creates the publication, unless it already exists and includes all changes to the table.
-func (s slot) ensurePublication(ctx context.Context, c *pgx.Conn, t *table) error {
-	exists, complete, err := s.publicationStatus(ctx, c, t)
-	if err != nil || complete {
-		return err
-	}
-	create := fmt.Sprintf("CREATE PUBLICATION %s FOR TABLE %s", s, t.name())
-	if exists {
-		create = fmt.Sprintf("DROP PUBLICATION %s; %s", s, create)
-	}
-	if _, err = c.Exec(ctx, create); hasCode(err, insufficientPrivilege) {
-		return connector.Invalid("ask the table's owner to run this once: "+create, "this user is not allowed to create a publication")
-	}
-	return err
-}
-
-// create creates the slot, replacing any existing one. It returns the LSN at which the slot's changes start, and a
-// snapshot that contains all earlier changes. The snapshot is valid until the next command on the connection.
-func (s slot) create(ctx context.Context, replication *pgconn.PgConn, state slotState, temporary bool) (lsn pglogrepl.LSN, snapshot string, err error) {
-	if state.exists {
-		if err := pglogrepl.DropReplicationSlot(ctx, replication, string(s), pglogrepl.DropReplicationSlotOptions{}); err != nil {
-			return 0, "", err
-		}
-	}
+// create creates the slot. It returns the LSN at which the slot's changes start, and a snapshot that contains all
+// earlier changes. The snapshot can be imported until the next command on the connection.
+func (s slot) create(ctx context.Context, replication *pgconn.PgConn, temporary bool) (lsn pglogrepl.LSN, snapshot string, err error) {
 	created, err := pglogrepl.CreateReplicationSlot(ctx, replication, string(s), "pgoutput", pglogrepl.CreateReplicationSlotOptions{Temporary: temporary, SnapshotAction: "EXPORT_SNAPSHOT"})
 	if hasCode(err, configurationLimitExceeded) {
 		return 0, "", connector.Invalid("drop unused slots (pg_replication_slots lists them), or raise max_replication_slots", "the server has no free replication slots")
@@ -149,6 +130,8 @@ func (s slot) create(ctx context.Context, replication *pgconn.PgConn, state slot
 // SQLSTATE codes.
 const (
 	insufficientPrivilege      = "42501"
+	undefinedTable             = "42P01"
+	undefinedColumn            = "42703"
 	undefinedObject            = "42704"
 	configurationLimitExceeded = "53400"
 )

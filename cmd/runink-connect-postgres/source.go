@@ -176,10 +176,7 @@ func copyOut(ctx context.Context, c *pgx.Conn, p *parsedEndpoint, v splitVersion
 		return err
 	}
 	if follow {
-		return queryLines(ctx, c, v.query(from, columns), newLineEncoder(columns), func(lines []byte) error {
-			_, err := w.Write(lines)
-			return err
-		})
+		return writeLines(ctx, c, v.query(from, columns), newRowEncoder(columns, p.addedColumns, nil), w)
 	}
 	source := "(" + v.query(from, columns) + ")"
 	if names, ok := copyColumnList(columns); ok && from.supportsCopy && v.isWholeTable() {

@@ -90,12 +90,17 @@ func (m merge) hasKey(where, comparison string) string {
 	return "EXISTS (SELECT FROM (SELECT " + m.keyValues() + m.fromLastRows(where) + ") AS new WHERE " + m.formatKeys(comparison, " AND ") + ")"
 }
 
+// unpackedColumns returns the staged columns, with the carrier replaced by the columns in it.
+func (m merge) unpackedColumns() []sinkColumn {
+	return slices.DeleteFunc(slices.Concat(m.columns, m.carried), func(x sinkColumn) bool { return x.carrier })
+}
+
 func (m merge) isKey(x sinkColumn) bool { return slices.Contains(m.endpoint.key, x.name) }
 
 // formatKeys formats the name of each key column, and joins the results.
 func (m merge) formatKeys(format, separator string) string {
 	var all []string
-	for _, x := range m.columns {
+	for _, x := range m.unpackedColumns() {
 		if m.isKey(x) {
 			all = append(all, fmt.Sprintf(format, quote(x.name)))
 		}
@@ -112,7 +117,7 @@ func (m merge) storedValues() string {
 // values returns a select list with the converted values of some staged columns.
 func (m merge) values(include func(sinkColumn) bool) string {
 	var all []string
-	for _, x := range m.columns {
+	for _, x := range m.unpackedColumns() {
 		if include(x) {
 			all = append(all, x.value()+" AS "+quote(x.name))
 		}
@@ -130,7 +135,7 @@ func (m merge) fromLastRows(where string) string {
 // assignments returns the SET list that copies the columns of the row from. It is empty if no column can be updated.
 func (m merge) assignments(from string) string {
 	var all []string
-	for _, x := range m.columns {
+	for _, x := range m.unpackedColumns() {
 		if !x.operation && !m.isKey(x) && !x.identity { // UPDATE cannot set an identity column
 			all = append(all, quote(x.name)+" = "+from+"."+quote(x.name))
 		}
@@ -141,7 +146,7 @@ func (m merge) assignments(from string) string {
 // insert returns an INSERT statement without its FROM clause.
 func (m merge) insert() string {
 	var names []string
-	for _, x := range m.columns {
+	for _, x := range m.unpackedColumns() {
 		if !x.operation {
 			names = append(names, quote(x.name))
 		}

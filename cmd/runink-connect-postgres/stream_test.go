@@ -269,8 +269,8 @@ func testSkipped(t *testing.T, s *schema) {
 func testBreakingChanges(t *testing.T, s *schema) {
 	for statement, want := range map[string]string{
 		"DROP PUBLICATION " + s.slot() + "; INSERT INTO t VALUES (1)": "was dropped or altered",
-		"TRUNCATE t":              "TRUNCATE",
-		"ALTER TABLE t ADD v int": "table's columns have changed",
+		"TRUNCATE t":                   "TRUNCATE",
+		"ALTER TABLE t RENAME id TO v": "table's columns have changed",
 		"ALTER TABLE t ALTER id TYPE text; INSERT INTO t VALUES ('a')":               "table's columns have changed",
 		"DROP TABLE t; CREATE TABLE t (id int); ALTER TABLE t REPLICA IDENTITY FULL": "recreated",
 		"DROP PUBLICATION " + s.slot():                                               "was dropped or altered",
@@ -298,12 +298,12 @@ func testBreakingChanges(t *testing.T, s *schema) {
 func testUnsupportedTables(t *testing.T, s *schema) {
 	const full = "; ALTER TABLE t REPLICA IDENTITY FULL"
 	for statement, want := range map[string]string{
-		"CREATE TABLE t (id int PRIMARY KEY)":                                 "complete rows",
-		"CREATE TABLE t (op text)" + full:                                     "has a column named op",
-		"CREATE TABLE t (n int, m int GENERATED ALWAYS AS (n) STORED)" + full: "generated column m",
-		"CREATE UNLOGGED TABLE t (id int)" + full:                             "change data capture does not support",
-		"CREATE TABLE t (id int) PARTITION BY LIST (id)" + full:               "change data capture does not support",
-		"CREATE TABLE t (id int); CREATE TABLE child () INHERITS (t)" + full:  "change data capture does not support",
+		"CREATE TABLE t (id int)":                                                  "no usable replica identity",
+		"CREATE TABLE t (id int PRIMARY KEY DEFERRABLE)":                           "no usable replica identity",
+		"CREATE TABLE t (op text)" + full:                                          "has a column named op",
+		"CREATE TABLE t (n int, m int GENERATED ALWAYS AS (n) STORED PRIMARY KEY)": "no usable replica identity",
+		"CREATE UNLOGGED TABLE t (id int)" + full:                                  "change data capture does not support",
+		"CREATE TABLE t (id int); CREATE TABLE child () INHERITS (t)" + full:       "change data capture does not support",
 	} {
 		s.exec(t, "DROP TABLE IF EXISTS t CASCADE; "+statement)
 		e := s.endpoint()

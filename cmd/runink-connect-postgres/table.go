@@ -44,9 +44,11 @@ type sinkColumn struct {
 	array, composite bool   // the input contains JSON for this column
 	interval         bool
 	required         bool
-	identity         bool // GENERATED ALWAYS AS IDENTITY
-	generated        bool // computed from other columns
-	operation        bool // the CDC operation column, set by the operation= option; present in the input but not in the target table
+	identity         bool   // GENERATED ALWAYS AS IDENTITY
+	generated        bool   // computed from other columns
+	operation        bool   // the CDC operation column, set by the operation= option; present in the input but not in the target table
+	carrier          bool   // likewise for the column that added_columns= names
+	unpacked         string // the expression that takes the column's value from the carrier, if it comes from there
 }
 
 // columnType returns the type of the named column, or "" if there is no such column.
@@ -79,6 +81,10 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 	for _, r := range inputColumns {
 		if endpoint.isOperationColumn(r) {
 			out = append(out, sinkColumn{name: r.Name, typeName: "text", required: true, operation: true})
+			continue
+		}
+		if r.Name == endpoint.addedColumns {
+			out = append(out, sinkColumn{name: r.Name, typeName: "jsonb", carrier: true})
 			continue
 		}
 		i := slices.IndexFunc(existing, func(x sinkColumn) bool { return x.name == r.Name })
@@ -133,6 +139,8 @@ func (x sinkColumn) stagingDefinition() string {
 func (x sinkColumn) value() string {
 	name := quote(x.name)
 	switch {
+	case x.unpacked != "":
+		return x.unpacked
 	case x.array, x.composite:
 		return fmt.Sprintf(`(SELECT v FROM json_to_record(json_build_object('v', %s)) AS converted(v %s))`, "runink_staged."+name, x.typeName)
 	case x.interval: // PostgreSQL applies the minus sign in -1h30m only to the hours

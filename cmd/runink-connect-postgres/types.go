@@ -12,6 +12,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/sqldb"
+	"github.com/runink/runink/pipeline/connect/cdcrow"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -44,7 +45,13 @@ func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector
 	if err := typeEmptyLists(ctx, d.snapshot, d.relation, out); err != nil {
 		return nil, explain(err, "sample the array columns")
 	}
-	return append(out, connector.Column{Name: opColumn, Type: "string"}), nil
+	if name := e.Options[optionAddedColumns]; name != "" {
+		if slices.ContainsFunc(out, func(x connector.Column) bool { return x.Name == name }) {
+			return nil, errCarrierExists(name)
+		}
+		out = append(out, connector.Column{Name: name, Type: "json", Nullable: true})
+	}
+	return append(out, connector.Column{Name: cdcrow.OpColumn, Type: "string"}), nil
 }
 
 // typeEmptyLists assigns the JSON type to array columns that have no value to infer a type from. Only JSON can hold

@@ -1,87 +1,225 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// catalogState is used to detect statements that change a table's values without logging any rows, and without
-// changing its column names or types. The zero value means that the catalog has not been checked yet.
-type catalogState struct {
-	// ALTER COLUMN … TYPE … USING creates both a new data file and a new version of the column. Harmless
-	// statements create only one of the two: VACUUM FULL and CLUSTER create a new file, whereas SET DEFAULT and
-	// GRANT create a new column version.
-	file           uint32
-	columnVersions string
-	horizon        uint32 // all transactions with a lower ID had finished at the time of the check
-	// typesDigest covers the column numbers, the fields of composite column types, and the oldest labelCount labels
-	// of enum column types. Labels that are added later do not change any value.
-	labelCount  int
-	typesDigest string
-	// membership changes when the table is removed from its publication and added again.
-	membership uint32
-	// publicationVersion is the transaction that last altered the publication. It reveals an option change that was
-	// later reverted, but it also changes after harmless statements such as OWNER TO.
-	publicationVersion uint32
+// Some statements change a table's rows without logging them: ATTACH and DETACH PARTITION, ALTER COLUMN … TYPE, and
+// ALTER TYPE. This file detects them by comparing the catalog with the position.
+
+// checkInterval is how often the catalog is checked. It is also checked when the server describes a table again.
+const checkInterval = 2 * time.Second
+
+// checkCatalog runs compareCatalog in a transaction of its own. It does nothing while a snapshot is open.
+func (f *cdcReader) checkCatalog(ctx context.Context) error {
+	if f.snapshot != nil {
+		return nil
+	}
+	if err := f.conn.QueryRow(ctx, "SELECT pg_current_wal_lsn()::text").Scan(&f.checkedLSN); err != nil {
+		return err
+	}
+	if _, err := f.conn.Exec(ctx, beginReadOnly); err != nil {
+		return err
+	}
+	err := f.compareCatalog(ctx)
+	_, endErr := f.conn.Exec(ctx, "ROLLBACK")
+	return cmp.Or(err, endErr)
 }
 
-const catalogQuery = `WITH RECURSIVE own AS (SELECT attnum, atttypid, xmin FROM pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped),
-	used(oid) AS (SELECT atttypid FROM own UNION SELECT part.oid FROM used JOIN pg_type t USING (oid), LATERAL (
-		SELECT t.typelem UNION SELECT t.typbasetype
-		UNION SELECT rngsubtype FROM pg_range r WHERE t.oid IN (rngtypid, (to_jsonb(r) ->> 'rngmultitypid')::oid)
-		UNION SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped) AS part(oid))
-SELECT (SELECT relfilenode FROM pg_class WHERE oid = $1), ARRAY(SELECT xmin::text FROM own ORDER BY attnum), pg_snapshot_xmin(pg_current_snapshot())::text::numeric % 4294967296,
-	ARRAY(SELECT attnum::text FROM own ORDER BY own.attnum) || ARRAY(SELECT concat_ws(' ', attnum, attname, atttypid)
-		FROM used JOIN pg_type USING (oid) JOIN pg_attribute ON attrelid = typrelid WHERE attnum > 0 AND NOT attisdropped ORDER BY attrelid, attnum),
-	ARRAY(SELECT enumlabel::text FROM pg_enum WHERE enumtypid IN (TABLE used) ORDER BY oid),
-	coalesce((SELECT r.oid FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid WHERE pubname = $2 AND prrelid = $1), 0),
-	coalesce((SELECT xmin::text::bigint FROM pg_publication WHERE pubname = $2), 0)`
+// compareCatalog schedules snapshots of the rows that may have changed unlogged, or fails if a source cannot take
+// its rows back. It records no change that it fails on, so the next run fails too.
+func (f *cdcReader) compareCatalog(ctx context.Context) (err error) {
+	clear(f.bindings)
+	if f.publication, err = f.pos.Slot.readPublication(ctx, f.conn); err != nil {
+		return err
+	}
+	for _, c := range f.captures {
+		if err := c.compare(ctx); err != nil {
+			return c.explain(err)
+		}
+	}
+	if old := f.pos.Publication; old != 0 && old != f.publication.version {
+		fmt.Fprintf(os.Stderr, "warning: publication %s was altered. If its publish option temporarily excluded inserts, updates, deletes or "+
+			"truncates, those changes are missing. In that case, %s\n", f.pos.Slot, rereadHint)
+	}
+	f.pos.Publication, f.checkedAt = f.publication.version, time.Now()
+	return f.conn.QueryRow(ctx, "SELECT pg_snapshot_xmin(pg_current_snapshot())::text::numeric % 4294967296").Scan(&f.pos.Horizon)
+}
+
+func (c *capture) compare(ctx context.Context) error {
+	if err := c.inspect(ctx); err != nil {
+		return err
+	}
+	for name, old := range c.state.Columns {
+		if c.table.attribute(name) == nil && !old.KeyOnly && c.wants(name) {
+			return errRereadNeeded("the table's columns have changed: the pipeline reads column %s, which was dropped or renamed", name)
+		}
+	}
+	columns := c.watchedColumns()
+	if err := c.compareColumns(ctx, columns); err != nil {
+		return err
+	}
+	if err := c.checkRewrite(ctx, columns); err != nil {
+		return err
+	}
+	if err := c.compareLeaves(); err != nil {
+		return err
+	}
+	c.state.Columns, c.state.Encoding = columns, c.encoder.digest()
+	return nil
+}
 
 func digest(lists ...[]string) string {
 	return fmt.Sprintf("%.4x", sha256.Sum256(fmt.Appendf(nil, "%q", lists)))
 }
 
-// checkCatalog returns an error if the table's values may have changed without being logged since the previous
-// check.
-func (f *cdcReader) checkCatalog(ctx context.Context) error {
-	var current catalogState
-	var file *uint32 // nil if the table was dropped
-	var versions, fields, labels []string
-	if err := f.conn.QueryRow(ctx, catalogQuery, f.table.oid, string(f.slot)).Scan(&file, &versions, &current.horizon, &fields, &labels, &current.membership, &current.publicationVersion); err != nil {
-		return err
+// watchedColumns returns the current state of the columns that matter, without the parts of their types.
+func (c *capture) watchedColumns() map[string]columnState {
+	columns, sent := map[string]columnState{}, c.encoder.names()
+	for _, a := range c.table.attributes {
+		x := columnState{Number: a.Number, Type: a.Type, Version: a.Version, KeyOnly: !slices.Contains(sent, a.Name), Since: c.state.Columns[a.Name].Since}
+		if x.KeyOnly && !slices.ContainsFunc(c.table.leaves, func(l *leaf) bool { return slices.Contains(l.key, a.Name) }) {
+			continue
+		}
+		if isAdded := slices.Contains(sent[len(c.encoder.columns):], a.Name); isAdded || a.Generated {
+			x.Definition = digest([]string{a.SQL, c.expressions[a.Name]})
+		}
+		columns[a.Name] = x
 	}
-	if file == nil {
-		return f.errChanged()
+	return columns
+}
+
+const typePartsQuery = `WITH RECURSIVE used(oid) AS (SELECT $1::oid UNION SELECT part.oid FROM used JOIN pg_type t USING (oid), LATERAL (
+		SELECT t.typelem UNION SELECT t.typbasetype
+		UNION SELECT rngsubtype FROM pg_range r WHERE t.oid IN (rngtypid, (to_jsonb(r) ->> 'rngmultitypid')::oid)
+		UNION SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped) AS part(oid))
+	SELECT ARRAY(SELECT concat_ws(' ', attnum, attname, atttypid)
+			FROM used JOIN pg_type USING (oid) JOIN pg_attribute ON attrelid = typrelid WHERE attnum > 0 AND NOT attisdropped ORDER BY attrelid, attnum),
+		ARRAY(SELECT enumlabel::text FROM pg_enum WHERE enumtypid IN (TABLE used) ORDER BY oid)`
+
+// compareColumns completes the current columns, and compares them with the recorded ones.
+func (c *capture) compareColumns(ctx context.Context, columns map[string]columnState) error {
+	var reason string
+	for _, name := range slices.Sorted(maps.Keys(columns)) {
+		x := columns[name]
+		var fields, labels []string
+		if x.Type >= firstUserOID {
+			if err := c.reader.conn.QueryRow(ctx, typePartsQuery, x.Type).Scan(&fields, &labels); err != nil {
+				return err
+			}
+			x.Parts, x.Labels = digest(fields, labels), len(labels)
+		}
+		switch old, known := c.state.Columns[name]; {
+		case c.state.Columns == nil:
+		case !known || old.KeyOnly != x.KeyOnly:
+			x.Since = c.reader.checkedLSN
+			if c.canReload() {
+				reason = "column " + name + " is new to the pipeline"
+			}
+		case old.Number != x.Number || old.Definition != x.Definition:
+			reason = "a column was replaced or redefined: " + name
+		case !holdsValuesOf(x.Type, old.Type):
+			reason = "column " + name + " has another type"
+		case old.Parts != "" && (len(labels) < old.Labels || digest(fields, labels[:old.Labels]) != old.Parts):
+			reason = "the type of column " + name + " has different labels or fields"
+		}
+		columns[name] = x
 	}
-	current.file, current.columnVersions, current.labelCount, current.typesDigest = *file, digest(versions), len(labels), digest(fields, labels)
-	switch old := f.pos.catalog; {
-	case old == catalogState{}:
-	case current.membership != old.membership:
-		return f.errUnpublished()
-	case len(labels) < old.labelCount || digest(fields, labels[:old.labelCount]) != old.typesDigest:
-		return errRereadNeeded("the table's columns have changed since the stream started: a column was replaced, or its type now has different labels or fields")
-	case current.file != old.file && current.columnVersions != old.columnVersions:
-		if err := f.checkRewrite(ctx, old.horizon); err != nil {
+	if c.state.Stored && c.state.Encoding != c.encoder.digest() { // A row without a key is found by its text.
+		reason = cmp.Or(reason, "the pipeline reads them differently")
+	}
+	if reason == "" {
+		return nil
+	}
+	return c.reload(c.state.OID, "the table's columns have changed: "+reason)
+}
+
+// holdsValuesOf reports whether every value of the type narrow is a value of the type wide, with the same text.
+func holdsValuesOf(wide, narrow uint32) bool {
+	numbers := []uint32{pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.NumericOID}
+	if at := slices.Index(numbers, narrow); at >= 0 {
+		return slices.Contains(numbers[at:], wide)
+	}
+	return wide == narrow || narrow == pgtype.VarcharOID && wide == pgtype.TextOID
+}
+
+// checkRewrite detects ALTER COLUMN … TYPE … USING, which creates both a new data file and a new version of the
+// column. Harmless statements create only one of the two: TRUNCATE, VACUUM FULL and CLUSTER create a new file, whereas
+// SET DEFAULT and GRANT create a new column version.
+func (c *capture) checkRewrite(ctx context.Context, columns map[string]columnState) error {
+	altered, onlyWidened := false, true
+	for name, x := range columns {
+		if old, known := c.state.Columns[name]; known && old.Version != x.Version {
+			altered, onlyWidened = true, onlyWidened && old.Type != x.Type
+		}
+	}
+	if !altered || !slices.ContainsFunc(c.table.leaves, func(l *leaf) bool {
+		old := c.state.Leaves[l.oid]
+		return old != nil && old.started() && old.File != l.File
+	}) {
+		return nil
+	}
+	switch {
+	case c.canReload():
+	case onlyWidened:
+		fmt.Fprintf(os.Stderr, "warning: a column of table %s has a wider type. If a USING clause changed its values, there are no events for that\n", c.table.name())
+		return nil
+	default: // Before failing the run, rule out a pair of harmless statements. Only a rewrite gives every row a new transaction ID.
+		var rewritten bool
+		query := fmt.Sprintf("SELECT EXISTS (TABLE %s) AND NOT EXISTS (SELECT FROM %[1]s WHERE age(xmin) NOT BETWEEN 0 AND age('%d'::xid))", c.table.name(), c.reader.pos.Horizon)
+		if err := c.reader.conn.QueryRow(ctx, query).Scan(&rewritten); err != nil || !rewritten {
 			return err
 		}
 	}
-	if old := f.pos.catalog.publicationVersion; old != 0 && old != current.publicationVersion {
-		fmt.Fprintf(os.Stderr, "warning: publication %s was altered. If its publish option temporarily excluded inserts, updates, deletes or "+
-			"truncates, those changes to table %s are missing. In that case, %s\n", f.slot, f.table.name(), rereadHint)
+	return c.reload(c.state.OID, "the table's columns have changed: ALTER TABLE rewrote its rows, and the server does not log their new values")
+}
+
+// compareLeaves schedules snapshots of new partitions, and takes back the rows of those that are gone.
+func (c *capture) compareLeaves() error {
+	f, leaves := c.reader, map[uint32]*leafState{}
+	for _, l := range c.table.leaves {
+		state := cmp.Or(c.state.Leaves[l.oid], &leafState{Pending: true})
+		if err := c.compareLeaf(l, state); err != nil {
+			return err
+		}
+		leaves[l.oid], f.inconsistent = state, f.inconsistent || state.Pending
 	}
-	f.pos.catalog = current
+	for oid := range c.state.Leaves {
+		if leaves[oid] == nil {
+			f.queue.addAction(func() { c.truncate(oid) })
+			f.inconsistent = true // The log may not have reached the statement yet.
+		}
+	}
+	c.state.Leaves = leaves
 	return nil
 }
 
-// checkRewrite returns an error if ALTER TABLE rewrote the table's values. A pair of harmless statements can change
-// the catalog in the same way (see catalogState), but only a rewrite gives every row a new transaction ID.
-func (f *cdcReader) checkRewrite(ctx context.Context, horizon uint32) error {
-	var rewritten bool
-	query := fmt.Sprintf("SELECT EXISTS (TABLE %s) AND NOT EXISTS (SELECT FROM %[1]s WHERE age(xmin) NOT BETWEEN 0 AND age('%d'::xid))", f.table.name(), horizon)
-	if err := f.conn.QueryRow(ctx, query).Scan(&rewritten); err != nil || !rewritten {
+func (c *capture) compareLeaf(l *leaf, state *leafState) (err error) {
+	switch {
+	case state.Attachment != l.Attachment:
+		err = c.reload(l.oid, "partition "+l.name()+" was attached again")
+	case state.KeyID != l.KeyID && (c.state.Stored || state.Pending):
+		err = c.reload(l.oid, "the key of "+l.name()+" has changed")
+	}
+	if err != nil {
 		return err
 	}
-	return errRereadNeeded("the table's columns have changed: ALTER TABLE rewrote its rows, and the server does not log their new values")
+	own, inherited := c.reader.publication.members[l.oid], c.reader.publication.members[c.table.oid]
+	if !state.started() || state.Membership == 0 {
+		state.Membership = cmp.Or(inherited, own)
+	}
+	if state.started() && (state.Membership == 0 || state.Membership != own && state.Membership != inherited) {
+		return c.reader.errUnpublished()
+	}
+	state.leafVersion = l.leafVersion
+	return nil
 }

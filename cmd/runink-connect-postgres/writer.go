@@ -17,8 +17,9 @@ type writer struct {
 	endpoint parsedEndpoint
 	table    *table
 	columns  []sinkColumn
-	version  string // the version of the table definition when the columns were looked up
-	staging  string // the name of the sink's staging table
+	carried  []sinkColumn // the columns in the carrier of the current publication
+	version  string       // the version of the table definition when the columns were looked up
+	staging  string       // the name of the sink's staging table
 }
 
 // newWriter looks up a sink's table.
@@ -35,7 +36,9 @@ func (s *sinkSession) newWriter(ctx context.Context, e connector.Endpoint) (*wri
 		return w, nil
 	}
 	if errors.Is(err, errNoTable) {
-		columns := slices.DeleteFunc(slices.Clone(e.Columns), endpoint.isOperationColumn)
+		columns := slices.DeleteFunc(slices.Clone(e.Columns), func(x connector.Column) bool {
+			return endpoint.isOperationColumn(x) || x.Name == endpoint.addedColumns
+		})
 		for i, x := range columns {
 			columns[i].Type = cmp.Or(e.Usage.Declared[x.Name], x.Type)
 		}
