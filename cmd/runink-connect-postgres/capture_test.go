@@ -18,7 +18,7 @@ func TestCapture(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *schema){
 		"resumed": testResumedSnapshot, "large": testTransactionLargerThanMemory, "copies": testCopiesFollowStatements, "shared": testSharedSlot,
 		"stateless": testPlainCopyStoresNoRows, "identity": testUpdatesKeepWorking, "added": testAddedColumns, "events": testEventsSurviveAlteredTables,
-		"totals": testTotalsOverAJoin,
+		"totals": testTotalsOverAJoin, "busy": testSnapshotsOfBusyTables,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSchema(t, server, name)
@@ -224,5 +224,27 @@ func testTotalsOverAJoin(t *testing.T, schema *schema) {
 	blocks[1] = "FOLLOW(shops, name=shops, sslmode=require)"
 	if got := connectortest.Compile(t, s.dir, s.dsl(blocks...), "").Diags.Render(); !strings.Contains(got, "cannot share a connection") {
 		t.Errorf("diagnostics = %q", got)
+	}
+}
+
+// Each transaction moves an amount between two tables, so every published total is 0. Table u has no key, so a change
+// that is both in a snapshot and in the log would count twice.
+func testSnapshotsOfBusyTables(t *testing.T, base *schema) {
+	s, writer := base.pipelineEnv(t), &schema{server: base.server}
+	s.exec(t, `CREATE TABLE t (k int PRIMARY KEY, n int); CREATE TABLE u (k int, n int); ALTER TABLE u REPLICA IDENTITY FULL; INSERT INTO t VALUES (1, 0);
+		CREATE TABLE c (k int PRIMARY KEY, total bigint CHECK (total = 0), size bigint)`)
+	writer.connect(t)
+	done := make(chan error, 1)
+	go func() {
+		_, err := writer.admin.Exec(t.Context(), `DO $$ BEGIN FOR i IN 1..1000 LOOP
+			IF i % 130 = 0 THEN ALTER TABLE busy.u ALTER n TYPE int USING -n; UPDATE busy.t SET n = -n; END IF;
+			INSERT INTO busy.u VALUES (1, 1); PERFORM pg_sleep(0.001); UPDATE busy.t SET n = n - 1; COMMIT; END LOOP; END $$`)
+		done <- err
+	}()
+	r := s.start(followTableT, "FOLLOW(u, name=u)", `@step("union", from=[t, u])`, `@step("aggregate", key=[k], total="sum(n)", size="count()")`, "UPSERT(c, key=k, name=c, on_error=fail)")
+	s.awaitEqual(r, "SELECT 1, 0, 1001", "TABLE c")
+	r.Stop()
+	if err := <-done; err != nil {
+		t.Error(err)
 	}
 }

@@ -13,7 +13,9 @@ import (
 	"github.com/runink/runink/tools/connectortest"
 )
 
-func TestMain(m *testing.M) { connectortest.Main(m, &database{splitBlocks: 4}) }
+func TestMain(m *testing.M) {
+	connectortest.Main(m, &database{splitBlocks: 4, snapshotChunk: connector.PieceSize})
+}
 
 // install lets the test's pipelines find the connector and log in to the server.
 func (s *schema) install(t *testing.T) {

@@ -94,11 +94,11 @@ func sendStatus(conn net.Conn, lsn pglogrepl.LSN) error {
 type receiver struct {
 	*cdcReader
 	history       *historyCheck
-	inTransaction bool          // a transaction is in progress
-	commitLSN     pglogrepl.LSN // where that transaction commits
-	changed       bool          // the transaction has changed a published table
-	replayed      bool          // the transaction precedes the position at which the source resumed
-	partlySent    bool          // part of the transaction was already sent, without a position
+	inTransaction bool   // a transaction is in progress
+	xid           uint32 // its ID
+	changed       bool   // the transaction has changed a published table
+	replayed      bool   // the transaction precedes the position at which the source resumed
+	partlySent    bool   // part of the transaction was already sent, without a position
 
 	// Small transactions are gathered until a keepalive message arrives. reminder requests one after batchTime.
 	reminder  *time.Timer
@@ -185,9 +185,7 @@ func (r *receiver) handleTableMessage(ctx context.Context, data []byte) error {
 	case *pglogrepl.RelationMessage:
 		r.relations[m.RelationID] = m
 		delete(r.bindings, m.RelationID)
-		if r.commitLSN >= r.checkedLSN { // The table may have been altered or attached.
-			return r.checkCatalog(ctx)
-		}
+		return r.checkCatalogAfter(ctx, r.xid) // The table may have been altered or attached.
 	case *pglogrepl.TruncateMessage:
 		r.receivedRows, r.changed = true, true
 		for i := 0; i < len(r.captures) && err == nil && !r.replayed; i++ {
@@ -219,7 +217,7 @@ func (r *receiver) begin(ctx context.Context, body []byte) error {
 		return err
 	}
 	err := r.reach(ctx, m.FinalLSN)
-	r.inTransaction, r.commitLSN, r.changed, r.replayed = true, m.FinalLSN, false, m.FinalLSN < r.history.from.lsn
+	r.inTransaction, r.xid, r.changed, r.replayed = true, m.Xid, false, m.FinalLSN < r.history.from.lsn
 	return err
 }
 

@@ -44,7 +44,7 @@ type schema struct {
 
 func newSchema(t *testing.T, server *servers.Postgres, name string) *schema {
 	t.Helper()
-	s := &schema{database: &database{splitBlocks: 4, limits: sqldb.DefaultLimits()}, server: server, name: name}
+	s := &schema{database: &database{splitBlocks: 4, snapshotChunk: connector.PieceSize, limits: sqldb.DefaultLimits()}, server: server, name: name}
 	s.connect(t)
 	s.exec(t, "CREATE SCHEMA "+name)
 	return s

@@ -47,6 +47,10 @@ func (d *database) Splits(ctx context.Context, e connector.Endpoint) ([]connecto
 	if err == nil {
 		splits, err = d.list(ctx, c, &p)
 	}
+	// A sample needs no snapshot. If an ALTER TABLE waited for this transaction, Read would wait behind it for ever.
+	if err == nil && e.Follow {
+		_, err = c.Exec(ctx, "COMMIT")
+	}
 	if err != nil {
 		closeNow(ctx, c)
 		return nil, explain(err, "inspect %s", p.SourceName())
@@ -151,7 +155,10 @@ func (d *database) Read(ctx context.Context, e connector.Endpoint, s connector.S
 	if _, err := c.Exec(ctx, beginReadOnly); err != nil {
 		return explain(err, "read %s", s.Name)
 	}
-	if _, err := c.Exec(ctx, "SET TRANSACTION SNAPSHOT '"+v.Snapshot+"'"); err != nil {
+	if !e.Follow {
+		_, err = c.Exec(ctx, "SET TRANSACTION SNAPSHOT '"+v.Snapshot+"'")
+	}
+	if err != nil {
 		return &connector.Error{Err: explain(err, "read %s from the snapshot taken when the run started", s.Name), Hint: "run the pipeline again: the server or the process that held the snapshot has stopped. If the address is shared by several replicas, connect to just one of them"}
 	}
 	return explain(copyOut(ctx, c, &p, v, e.Follow, w), "read %s", s.Name)

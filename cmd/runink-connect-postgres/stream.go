@@ -71,6 +71,7 @@ type cdcReader struct {
 	// These fields describe the last check of the catalog.
 	publication slotPublication
 	checkedAt   time.Time
+	checkedView visibility
 	checkedLSN  pglogrepl.LSN
 
 	relations map[uint32]*pglogrepl.RelationMessage // by leaf

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/runink/runink/internal/retry"
 )
 
 // Some statements change a table's rows without logging them: ATTACH and DETACH PARTITION, ALTER COLUMN … TYPE, and
@@ -52,7 +54,29 @@ func (f *cdcReader) compareCatalog(ctx context.Context) (err error) {
 			"truncates, those changes are missing. In that case, %s\n", f.pos.Slot, rereadHint)
 	}
 	f.pos.Publication, f.checkedAt = f.publication.version, time.Now()
-	return f.conn.QueryRow(ctx, "SELECT pg_snapshot_xmin(pg_current_snapshot())::text::numeric % 4294967296").Scan(&f.pos.Horizon)
+	return f.conn.QueryRow(ctx, `SELECT pg_snapshot_xmin(s)::xid::text::bigint, pg_snapshot_xmax(s)::xid::text::bigint,
+		ARRAY(SELECT pg_snapshot_xip(s)::xid::text::bigint) FROM pg_current_snapshot() s`).Scan(&f.pos.Horizon, &f.checkedView.next, &f.checkedView.running)
+}
+
+// visibility says which committed transactions a snapshot sees.
+type visibility struct {
+	next    uint32
+	running []uint32
+}
+
+func (v visibility) sees(xid uint32) bool {
+	return int32(xid-v.next) < 0 && !slices.Contains(v.running, xid)
+}
+
+// checkCatalogAfter checks the catalog, unless the last check saw a transaction. The server sends a transaction a
+// moment before other sessions can see it. The wait is limited, because synchronous replication can prolong it.
+func (f *cdcReader) checkCatalogAfter(ctx context.Context, xid uint32) (err error) {
+	for began := time.Now(); err == nil && f.snapshot == nil && !f.checkedView.sees(xid) && time.Since(began) < checkInterval; {
+		if err = retry.Sleep(ctx, time.Since(began)); err == nil {
+			err = f.checkCatalog(ctx)
+		}
+	}
+	return err
 }
 
 func (c *capture) compare(ctx context.Context) error {
