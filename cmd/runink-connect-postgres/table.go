@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/runink/runink/internal/sqldb"
+	"github.com/runink/runink/pipeline/connect/cdcrow"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -94,7 +95,7 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 				names = append(names, x.name)
 			}
 			hint := "rename the rows' columns to match the table's: " + strings.Join(names, ", ")
-			if r.Name == opColumn {
+			if r.Name == cdcrow.OpColumn {
 				hint = "to apply the changes of a table, write mode=upsert and operation=op; otherwise " + hint
 			}
 			return nil, connector.Invalid(hint, "the table has no column %s", r.Name)
