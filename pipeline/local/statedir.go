@@ -77,11 +77,16 @@ func ReadState(dir, pipeline string) (*checkpoint.Stream, error) {
 }
 
 // ReadInferredSources returns the inferred formats and columns that are saved in a --state directory, by source. Sources that
-// have produced no rows are omitted.
+// have produced no rows are omitted, unless there are incremental results, which cannot resume with other columns.
 func ReadInferredSources(dir string) (map[string]plan.InferredSource, error) {
 	m, err := readManifest(dir, "")
 	if m == nil {
 		return nil, err
+	}
+	for _, state := range m.States {
+		if state.IsIncremental() && len(m.Slices) > 0 {
+			return m.Found, nil
+		}
 	}
 	maps.DeleteFunc(m.Found, func(block string, _ plan.InferredSource) bool { return m.Counts[block].Out == 0 })
 	return m.Found, nil
