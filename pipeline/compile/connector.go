@@ -63,7 +63,7 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		}
 	}
 	for _, o := range TableOptions {
-		if a := b.AST.Head.Arg(o.Key); a != nil && !o.appliesTo(namedFormat(b)) {
+		if a := b.AST.Head.Arg(o.Key); a != nil && o.isLeftToConnector(b) {
 			e.Options[o.Key] = strings.Join(a.Value.Strings(), ",")
 		}
 	}

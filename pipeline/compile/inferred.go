@@ -54,9 +54,11 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 			t, err := infer.Listed(b.Listing, b.Format, b.FileOptions())
 			return s.schemaFromSample(b, t, err, "", fail)
 		}
-		b.GuessedColumns = sample.GuessedColumns
+		b.GuessedColumns = slices.DeleteFunc(sample.GuessedColumns, func(name string) bool { return b.FileOptions().Types[name] != "" })
 		if sample.Empty {
-			return noteNativeTypes(b, &sample, s.schemaFromSample(b, &infer.Table{Fields: sample.Columns, ReadOptions: b.FileOptions(), SampledAll: true}, nil, "", fail))
+			t := &infer.Table{Fields: sample.Columns, ReadOptions: b.FileOptions(), SampledAll: true}
+			err := t.Complete(nil, nil, b.FileOptions())
+			return noteNativeTypes(b, &sample, s.schemaFromSample(b, t, err, "", fail))
 		}
 		t, err := infer.FilesWithKnownColumns(sample.Files(), b.Format, b.FileOptions(), sample.Columns)
 		if err == nil {
@@ -95,7 +97,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 	return s.schemaFromSample(b, t, err, filepath.Base(paths[0]), fail)
 }
 
-// noteNativeTypes tells queries which text columns have another type in their database. It returns sc, which may be nil.
+// noteNativeTypes records which text columns have another type in their database. It returns sc, which may be nil.
 func noteNativeTypes(b *graph.Block, sample *connect.Sample, sc *graph.Schema) *graph.Schema {
 	if sc == nil {
 		return nil
@@ -106,6 +108,9 @@ func noteNativeTypes(b *graph.Block, sample *connect.Sample, sc *graph.Schema) *
 				b.SampledShapes = map[string]string{}
 			}
 			b.SampledShapes[f.Name] = sql.NativePrefix + native
+			if native == "numeric" || native == "money" {
+				b.NumericTextColumns = graph.AppendUnique(b.NumericTextColumns, f.Name)
+			}
 		}
 	}
 	return sc

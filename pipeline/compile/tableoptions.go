@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/pipeline/format/xlsx"
@@ -197,15 +198,26 @@ func (o *TableOption) appliesTo(formatName string) bool {
 	return formatName != "" && (o.Formats == nil || slices.Contains(o.Formats, formatName))
 }
 
-// parseTableOptions parses the table options of a source. For a source with a connector, a key that does not apply
-// to the format is left to the connector.
+// isLeftToConnector reports whether the option's key is passed to the block's connector. types= needs no file format,
+// but a third-party connector may have its own option of that name.
+func (o *TableOption) isLeftToConnector(b *graph.Block) bool {
+	scheme := plan.Scheme(b.URI)
+	if o.Key == "types" && b.Kind == plan.KindSource && (scheme == "https" || slices.Contains(connect.Schemes, scheme)) {
+		return false
+	}
+	return !o.appliesTo(namedFormat(b))
+}
+
+// parseTableOptions parses the table options of a source.
 func (s *scenario) parseTableOptions(b *graph.Block, r *plan.ReadOptions) {
 	for i := range b.AST.Head.Args {
 		a := &b.AST.Head.Args[i]
 		switch o := tableOptionOf(a.Key); {
-		case o == nil || b.Format == "" || b.Connector != nil && !o.appliesTo(namedFormat(b)):
+		case o == nil || b.Format == "" || b.Connector != nil && o.isLeftToConnector(b):
 		case !o.appliesTo(b.Format):
 			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s= applies only to the formats %s, but %q has format %s", a.Key, strings.Join(o.Formats, ", "), b.URI, b.Format).WithHint("remove it")
+		case a.Key == "types" && b.IsTable:
+			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "types= is not supported for %s://", plan.Scheme(b.URI)).WithHint("use a cast step")
 		case !o.Set(&r.TableOptions, a.Value.Strings()):
 			s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "invalid value for %s=", a.Key).WithHint("%s", o.Hint)
 			b.BadOptions = true

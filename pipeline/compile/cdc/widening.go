@@ -36,7 +36,7 @@ func (f *changeFlow) proposeWidening(usage map[*graph.Block]*connector.Usage, pr
 			c.Numbers = append(c.Numbers, x.Name)
 		case guessed && (f.computed[x.Name] || len(f.sinksByColumn[x.Name]) > 0):
 			f.Diags.Add(lang.CodeContract, b.Pos, b.Width(), "column %s has no declared precision and is inferred as %s from its current values; later values with more digits will be rejected", x.Name, x.Type).Warn().
-				WithHint("set its type in a @contract, for example decimal(38,6), or declare its precision in the table")
+				WithHint(`set its type on the source, as in types=["%s=decimal(38,6)"], or declare its precision in the table`, x.Name)
 		}
 	}
 	proposed[b.Pos], usage[b].Declared = c, b.Declared

@@ -11,7 +11,7 @@ import (
 )
 
 // CheckTextOrdering tracks text columns that may contain numbers, and warns if a step orders by one, because 9 sorts
-// after 100 as text. Such columns are JSON members and numbers that are quoted in the source file.
+// after 100 as text. Such columns are JSON members, quoted numbers, and database numbers that are read as text.
 func (l *Linter) CheckTextOrdering() {
 	mayBeNumeric := map[graph.Ref]bool{}
 	for _, b := range l.Blocks {
