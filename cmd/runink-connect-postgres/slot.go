@@ -116,6 +116,11 @@ func (s slot) drop(ctx context.Context, replication *pgconn.PgConn) error {
 // create creates the slot. It returns the LSN at which the slot's changes start, and a snapshot that contains all
 // earlier changes. The snapshot can be imported until the next command on the connection.
 func (s slot) create(ctx context.Context, replication *pgconn.PgConn, temporary bool) (lsn pglogrepl.LSN, snapshot string, err error) {
+	warning := time.AfterFunc(5*time.Second, func() {
+		fmt.Fprintf(os.Stderr, "warning: still creating replication slot %s: the server waits for the open write transactions in all of its "+
+			"databases; pg_stat_activity and pg_prepared_xacts list them\n", s)
+	})
+	defer warning.Stop()
 	created, err := pglogrepl.CreateReplicationSlot(ctx, replication, string(s), "pgoutput", pglogrepl.CreateReplicationSlotOptions{Temporary: temporary, SnapshotAction: "EXPORT_SNAPSHOT"})
 	if hasCode(err, configurationLimitExceeded) {
 		return 0, "", connector.Invalid("drop unused slots (pg_replication_slots lists them), or raise max_replication_slots", "the server has no free replication slots")
