@@ -18,7 +18,8 @@ func TestCapture(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *schema){
 		"resumed": testResumedSnapshot, "large": testTransactionLargerThanMemory, "copies": testCopiesFollowStatements, "shared": testSharedSlot,
 		"stateless": testPlainCopyStoresNoRows, "identity": testUpdatesKeepWorking, "added": testAddedColumns, "events": testEventsSurviveAlteredTables,
-		"totals": testTotalsOverAJoin, "busy": testSnapshotsOfBusyTables,
+		"totals": testTotalsOverAJoin, "busy": testSnapshotsOfBusyTables, "foreign_keys": testCopiesWithForeignKeys,
+		"not_unique": testCopyKeyIsNotUnique, "numeric_sum": testSumOfUnconstrainedNumeric, "numeric_order": testOrderOfNumericText,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSchema(t, server, name)

@@ -284,6 +284,51 @@ func testUniqueValuesMove(t *testing.T, schema *schema) {
 	s.want(t, "SELECT count(*) FROM c WHERE id IN (2, 3)", "0\n")
 }
 
+// The child is declared first, and each table's snapshot has several chunks. A violated key would fail the run.
+func testCopiesWithForeignKeys(t *testing.T, schema *schema) {
+	for name, c := range map[string]struct{ parentOptions, childOptions, action, setup string }{
+		"plain copies":  {action: "CASCADE"},
+		"stored parent": {parentOptions: ", keep_rows=true", action: "RESTRICT"},
+		"stored child":  {childOptions: ", keep_rows=true", action: "SET NULL"},
+		"both stored":   {action: "CASCADE", setup: "ALTER TABLE t REPLICA IDENTITY DEFAULT; ALTER TABLE items REPLICA IDENTITY DEFAULT"},
+		"cycle": {action: "NO ACTION", setup: `UPDATE t SET other = 300;
+			ALTER TABLE t ADD FOREIGN KEY (other) REFERENCES items; ALTER TABLE c ADD FOREIGN KEY (other) REFERENCES d`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := schema.pipelineEnv(t)
+			s.exec(t, `DROP TABLE IF EXISTS t, items, c, d; CREATE TABLE t (id int PRIMARY KEY, other int, v text);
+				CREATE TABLE items (LIKE t INCLUDING ALL, FOREIGN KEY (other) REFERENCES t ON DELETE CASCADE ON UPDATE CASCADE);
+				ALTER TABLE t REPLICA IDENTITY FULL; ALTER TABLE items REPLICA IDENTITY FULL; CREATE TABLE c (LIKE t INCLUDING ALL);
+				CREATE TABLE d (LIKE t INCLUDING ALL, FOREIGN KEY (other) REFERENCES c ON DELETE `+c.action+`);
+				INSERT INTO t SELECT n, 401 - n, repeat('v', 1500) FROM generate_series(1, 400) n; INSERT INTO items TABLE t; `+c.setup)
+			r := s.start("FOLLOW(items, name=items"+c.childOptions+")", "FOLLOW(t, name=t"+c.parentOptions+")",
+				"COPY(d, key=id, name=d, from=items)", "COPY(c, key=id, name=c, from=t)")
+			for _, statement := range []string{
+				"SELECT", "UPDATE t SET id = -1 WHERE id = 1; DELETE FROM t WHERE id = 2", "ALTER TABLE t ALTER v TYPE text USING ''; INSERT INTO t VALUES (0)",
+				"TRUNCATE t, items; INSERT INTO t VALUES (3); INSERT INTO items VALUES (1, 3)",
+			} {
+				s.exec(t, statement)
+				s.awaitEqual(r, "SELECT id, other, length(v) FROM t", "SELECT id, other, length(v) FROM c")
+				s.awaitEqual(r, "SELECT id, other FROM items", "SELECT id, other FROM d")
+			}
+			r.Stop()
+		})
+	}
+}
+
+func testCopyKeyIsNotUnique(t *testing.T, schema *schema) {
+	schema.exec(t, "CREATE TABLE c (id int PRIMARY KEY, v int)")
+	for _, columns := range []string{"id int, v int", "id int UNIQUE, v int", "id int, v int, PRIMARY KEY (id, v)"} {
+		s := schema.pipelineEnv(t)
+		s.create(t, columns)
+		s.exec(t, "TRUNCATE c; INSERT INTO t VALUES (1, 1)")
+		r := s.start(followTableT, copyToTableC)
+		r.AwaitLog(`"t" identifies rows by the columns id, but the table has no unique index`)
+		s.awaitEqual(r, "TABLE t", "TABLE c")
+		r.Stop()
+	}
+}
+
 func testFirstRowsAreNotLate(t *testing.T, schema *schema) {
 	s := schema.pipelineEnv(t)
 	s.create(t, "id int PRIMARY KEY, at timestamptz NOT NULL")
