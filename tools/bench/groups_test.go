@@ -17,7 +17,7 @@ const repository = "../.."
 func families() map[string][]string {
 	return map[string][]string{
 		"engine":       {"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "sql", "iceberg", "quality"},
-		"streams":      {"streams"},
+		"streams":      {"streams", "changes"},
 		"external":     {"connect", "llm", "logs"},
 		"multinode":    {"spread", "scale", "nodes"},
 		"controlplane": {"fleet", "barn", "stored", "schedule", "accounting", "catalog", "annotations", "pages"},
@@ -94,6 +94,7 @@ func peersByGroup() map[string][]string {
 		"sql":      {"duckdb", "best order"},
 		"iceberg":  {"plain Parquet"},
 		"streams":  {"flink", "bounded run", "NATS alone"},
+		"changes":  {"pg_recvlogical", "a tenth of the rows"},
 		"connect":  {"disk", `\copy`, "franz-go", "a tenth of the rows"},
 		"nodes":    {"one node"},
 		"spread":   {"one node"},

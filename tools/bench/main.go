@@ -61,6 +61,7 @@ func groups() []group {
 		{"sql", "runink sql on TPC-H, events, a star schema, nested records and small files", "none: plain processes", engine.SQL},
 		{"iceberg", "TPC-H from Iceberg tables, compared with plain Parquet", "none: plain processes", engine.Iceberg},
 		{"streams", "streaming pipelines: Nexmark compared with Flink, latency, recovery", "none: plain processes on loopback", streams.Run},
+		{"changes", "a sum over a join of changing PostgreSQL tables, with small and large state", "none: plain processes on loopback", streams.Changes},
 		{"spread", "Q3 and Q18 on three nodes and on one; recovery of a stream after its slice is killed", "none: nodes are processes on this machine", multinode.Spread},
 		{"scale", "TPC-H without @parallel on one, three and six nodes; Spark; skew; a lost node; 1,000 simulated workers", "none: nodes are processes on this machine", multinode.Scale},
 		{"fleet", "control plane with 1,000 workers: idle, during an election, after a power cut", "none: nodes are processes on this machine", controlplane.Fleet},

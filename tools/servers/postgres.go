@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// postgresBinDir is where Debian installs the PostgreSQL binaries, which are not on the PATH.
-const postgresBinDir = "/usr/lib/postgresql/15/bin"
+// PostgresBinDir is where Debian installs the PostgreSQL binaries, which are not on the PATH.
+const PostgresBinDir = "/usr/lib/postgresql/15/bin"
 
 // Postgres is a PostgreSQL server with a database named postgres. It accepts connections with and without TLS.
 type Postgres struct {
@@ -112,7 +112,7 @@ func (s *Postgres) Restart(t Owner) {
 // command runs as.
 func postgresCommand(t Owner, dir, name string, args ...string) *exec.Cmd {
 	t.Helper()
-	cmd := exec.Command(filepath.Join(postgresBinDir, name), args...)
+	cmd := exec.Command(filepath.Join(PostgresBinDir, name), args...)
 	cmd.Dir, cmd.Env = dir, environment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: chownToPostgres(t, dir)}
 	return cmd
