@@ -254,6 +254,12 @@ TRIALS ?= 100000
 soak-results: tools/duckdb/node_modules ## compare TRIALS=100000 random pipelines with DuckDB; SEED sets the seed
 	RUNINK_TRIALS=$(TRIALS) RUNINK_SEED=$(SEED) go test ./tools/differential -run '^TestAgainstDuckDB$$' -count=1 -v -timeout 24h
 
+CASES ?= 10000
+
+.PHONY: soak-changes
+soak-changes: setup ## compare CASES=10000 random queries over changing tables with PostgreSQL, under kills; SEED sets the seed
+	RUNINK_CASES=$(CASES) RUNINK_SEED=$(SEED) go test ./tools/differential/incremental -run '^TestAgainstPostgres$$' -count=1 -v -timeout 24h
+
 # Check the user's privileges first, instead of after minutes of building.
 .PHONY: may-test
 may-test:

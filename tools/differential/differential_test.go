@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -19,18 +18,6 @@ import (
 )
 
 const root = "../.."
-
-func uintFromEnv(t *testing.T, name string, fallback uint64) uint64 {
-	t.Helper()
-	if os.Getenv(name) == "" {
-		return fallback
-	}
-	n, err := strconv.ParseUint(os.Getenv(name), 10, 64)
-	if err != nil {
-		t.Fatalf("%s must be a non-negative integer: %v", name, err)
-	}
-	return n
-}
 
 func startRunner(t *testing.T) *runner {
 	t.Helper()
@@ -50,7 +37,7 @@ func startRunner(t *testing.T) *runner {
 // RUNINK_DIFFERENCES mismatches.
 func TestAgainstDuckDB(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
-	first, trials, maxDifferences := uintFromEnv(t, "RUNINK_SEED", 1), uintFromEnv(t, "RUNINK_TRIALS", 200), uintFromEnv(t, "RUNINK_DIFFERENCES", 3)
+	first, trials, maxDifferences := testenv.Uint(t, "RUNINK_SEED", 1), testenv.Uint(t, "RUNINK_TRIALS", 200), testenv.Uint(t, "RUNINK_DIFFERENCES", 3)
 	if len(modes()) == 0 {
 		t.Fatal("RUNINK_MODE matches none of scripttest.Modes")
 	}

@@ -10,9 +10,9 @@ import (
 // TestSQLStep gives the SQL of RUNINK_TRIALS trials, from RUNINK_SEED on, to the SQL step.
 func TestSQLStep(t *testing.T) {
 	testenv.Needs(t, "DuckDB")
-	j, first := startRunner(t), uintFromEnv(t, "RUNINK_SEED", 1)
+	j, first := startRunner(t), testenv.Uint(t, "RUNINK_SEED", 1)
 	answered, refused := 0, 0
-	for seed := first; seed < first+uintFromEnv(t, "RUNINK_TRIALS", 40); seed++ {
+	for seed := first; seed < first+testenv.Uint(t, "RUNINK_TRIALS", 40); seed++ {
 		verdicts, err := j.runSQL(t.Context(), newTrial(seed, &shrinkState{}))
 		if err != nil {
 			t.Errorf("cannot run seed %d: %v", seed, err)

@@ -6,6 +6,8 @@ package testenv
 
 import (
 	"flag"
+	"os"
+	"strconv"
 	"testing"
 )
 
@@ -32,4 +34,17 @@ func Short() bool {
 		flag.Parse()
 	}
 	return testing.Short()
+}
+
+// Uint returns the number in an environment variable, or fallback if the variable is empty.
+func Uint(t testing.TB, name string, fallback uint64) uint64 {
+	t.Helper()
+	if os.Getenv(name) == "" {
+		return fallback
+	}
+	n, err := strconv.ParseUint(os.Getenv(name), 10, 64)
+	if err != nil {
+		t.Fatalf("%s must be a non-negative integer: %v", name, err)
+	}
+	return n
 }
