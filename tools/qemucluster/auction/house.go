@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/runink/runink/tools/qemucluster/demo"
 	"github.com/runink/runink/tools/servers"
 )
 
@@ -49,9 +50,11 @@ func (h *house) sql(ctx context.Context, text string, results ...any) error {
 	return errors.Join(err, c.Close(ctx))
 }
 
-// secrets returns the secrets that the pipeline references, by path.
-func (h *house) secrets() map[string]string {
-	return map[string]string{"bids/reader": h.broker.User + ":" + h.broker.Password, "db/user": h.db.User + ":" + h.db.Password}
+func (h *house) access() demo.Access {
+	return demo.Access{
+		Servers: map[string]string{"localhost:4222": h.broker.Address, "localhost:5432": h.db.Address},
+		Secrets: map[string]string{"bids/reader": h.broker.User + ":" + h.broker.Password, "db/user": h.db.User + ":" + h.db.Password},
+	}
 }
 
 // startBidding starts a goroutine that sends 100 bids and updates one lot every second. The returned function stops

@@ -20,32 +20,17 @@ func run(ctx context.Context, args []string) error {
 	return demo.RunExample(ctx, demo.Auction, args, runDemo)
 }
 
-// target is the environment in which the pipeline runs: this machine or a cluster.
-type target interface {
-	// servers returns a replacer that rewrites the example's server addresses for this environment.
-	servers() *strings.Replacer
-	start(ctx context.Context, file string) error
-	// kill crashes the run and lets it resume.
-	kill(ctx context.Context, file string) error
-	replace(ctx context.Context, file string) error
-	close() error
-}
-
 func runDemo(ctx context.Context, s *demo.Session, owner servers.Owner) (err error) {
 	h, err := openHouse(ctx, owner)
 	if err != nil {
 		return err
 	}
-	newTarget := newClusterTarget
-	if s.Nodes == 0 {
-		newTarget = newLocalTarget
-	}
-	env, err := newTarget(ctx, s, h)
+	env, err := s.NewTarget(ctx, h.access())
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, env.close()) }()
-	first, second, err := writeVersions(s, env.servers())
+	defer func() { err = errors.Join(err, env.Close()) }()
+	first, second, err := writeVersions(s, env)
 	if err != nil {
 		return err
 	}
@@ -58,7 +43,7 @@ func runDemo(ctx context.Context, s *demo.Session, owner servers.Owner) (err err
 	for _, step := range []struct {
 		do   func(context.Context, string) error
 		file string
-	}{{env.start, first}, {env.kill, first}, {env.replace, second}} {
+	}{{env.Start, first}, {env.Kill, first}, {env.Replace, second}} {
 		if err == nil {
 			err = step.do(ctx, step.file)
 		}
@@ -86,14 +71,14 @@ func runDemo(ctx context.Context, s *demo.Session, owner servers.Owner) (err err
 
 // writeVersions writes two versions of the example to the session directory: the original, and a modified pipeline
 // with the same name.
-func writeVersions(s *demo.Session, servers *strings.Replacer) (first, second string, err error) {
+func writeVersions(s *demo.Session, env demo.Target) (first, second string, err error) {
 	text, err := os.ReadFile(s.Example)
 	if err != nil {
 		return "", "", err
 	}
 	srcDir, name := filepath.Split(s.Example)
 	first, second = filepath.Join(s.Dir, "first", name), filepath.Join(s.Dir, "second", name)
-	original := servers.Replace(string(text))
+	original := env.Rewrite(string(text))
 	changed := strings.NewReplacer(`amount="sum(price)"`, `amount="sum(price)", highest="max(price)"`, "@parallel(2)", "@parallel(3)").Replace(original)
 	err = errors.Join(os.CopyFS(filepath.Dir(first), os.DirFS(srcDir)), os.CopyFS(filepath.Dir(second), os.DirFS(srcDir)))
 	return first, second, errors.Join(err, os.WriteFile(first, []byte(original), 0o644), os.WriteFile(second, []byte(changed), 0o644))
