@@ -150,6 +150,11 @@ example-auction: setup $(if $(filter 0,$(NODES)),build,image) ## count a stream 
 	$(GOBUILD) -o bin/example-auction ./tools/qemucluster/auction
 	@exec bin/example-auction -nodes $(NODES)
 
+.PHONY: example-revenue
+example-revenue: setup $(if $(filter 0,$(NODES)),build,image) ## follow a database into PostgreSQL and Iceberg on NODES=3 machines, kill one, and add a column; NODES=0: run locally
+	$(GOBUILD) -o bin/example-revenue ./tools/qemucluster/revenue
+	@exec bin/example-revenue -nodes $(NODES)
+
 # For `make example-tickets`: a CSV file, or an object such as s3://support/tickets.csv. Default: the example's own file.
 TICKETS ?=
 

@@ -2,12 +2,10 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -30,24 +28,10 @@ type total struct{ bids, amount int64 }
 
 func openHouse(ctx context.Context, owner servers.Owner) (*house, error) {
 	h := &house{broker: servers.StartNATS(owner, servers.NATSOptions{}), db: servers.StartPostgres(owner)}
-	return h, h.sql(ctx, fmt.Sprintf(`CREATE TABLE lots (id bigint PRIMARY KEY, category text NOT NULL);
+	return h, demo.SQL(ctx, h.db, fmt.Sprintf(`CREATE TABLE lots (id bigint PRIMARY KEY, category text NOT NULL);
 		ALTER TABLE lots REPLICA IDENTITY FULL;
 		INSERT INTO lots SELECT id, 'books' FROM generate_series(1, %d) AS id;
 		CREATE TABLE sales (category text, window_start timestamptz, window_end timestamptz, bids bigint, amount bigint, highest bigint)`, lots))
-}
-
-// sql executes statements. If results are given, it scans the first result row into them.
-func (h *house) sql(ctx context.Context, text string, results ...any) error {
-	c, err := pgx.Connect(ctx, fmt.Sprintf("postgres://%s:%s@%s/postgres?sslmode=disable", h.db.User, h.db.Password, h.db.Address))
-	if err != nil {
-		return err
-	}
-	if len(results) == 0 {
-		_, err = c.Exec(ctx, text)
-	} else {
-		err = c.QueryRow(ctx, text).Scan(results...)
-	}
-	return errors.Join(err, c.Close(ctx))
 }
 
 func (h *house) access() demo.Access {
@@ -101,7 +85,7 @@ func (h *house) bid(ctx context.Context, js jetstream.JetStream, stop <-chan str
 		_, err = js.Publish(ctx, "bids", fmt.Appendf(nil, bid, lot, price, time.Now().UTC().Format(time.RFC3339Nano)))
 		sent.bids, sent.amount = sent.bids+1, sent.amount+price
 		if err == nil && sent.bids%100 == 0 {
-			err = h.sql(ctx, fmt.Sprintf("UPDATE lots SET category = '%s' WHERE id = %d", categories[rand.IntN(len(categories))], lot))
+			err = demo.SQL(ctx, h.db, fmt.Sprintf("UPDATE lots SET category = '%s' WHERE id = %d", categories[rand.IntN(len(categories))], lot))
 		}
 	}
 	return err
@@ -111,7 +95,7 @@ func (h *house) bid(ctx context.Context, js jetstream.JetStream, stop <-chan str
 func (h *house) waitUntil(ctx context.Context, condition string) error {
 	for {
 		var holds bool
-		if err := h.sql(ctx, "SELECT coalesce("+condition+", false) FROM sales", &holds); err != nil || holds {
+		if err := demo.SQL(ctx, h.db, "SELECT coalesce("+condition+", false) FROM sales", &holds); err != nil || holds {
 			return err
 		}
 		time.Sleep(200 * time.Millisecond)
@@ -120,6 +104,6 @@ func (h *house) waitUntil(ctx context.Context, condition string) error {
 
 // storedTotal returns the totals in the sales table.
 func (h *house) storedTotal(ctx context.Context) (t total, err error) {
-	err = h.sql(ctx, "SELECT coalesce(sum(bids), 0), coalesce(sum(amount), 0) FROM sales", &t.bids, &t.amount)
+	err = demo.SQL(ctx, h.db, "SELECT coalesce(sum(bids), 0), coalesce(sum(amount), 0) FROM sales", &t.bids, &t.amount)
 	return t, err
 }

@@ -27,9 +27,12 @@ type Options struct {
 const (
 	Shop    = "shop"
 	Auction = "auction"
+	Revenue = "revenue"
 )
 
-func isExample(command string) bool { return command == Shop || command == Auction }
+func isExample(command string) bool {
+	return command == Shop || command == Auction || command == Revenue
+}
 
 // maxNodes is the number of machines for which package vm has names and addresses.
 const maxNodes = 9

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -112,7 +113,13 @@ func (s *Session) Source(name string, variables []string) error {
 
 // RunCommand prints and runs a runink command, with in as its standard input.
 func (s *Session) RunCommand(ctx context.Context, in string, args ...string) error {
-	line := relative(s.CLI.Bin) + " " + strings.Join(args, " ")
+	line := relative(s.CLI.Bin)
+	for _, arg := range args {
+		if strings.Contains(arg, " ") {
+			arg = strconv.Quote(arg)
+		}
+		line += " " + arg
+	}
 	if in != "" {
 		line = "printf %s " + in + " | " + line
 	}
