@@ -40,6 +40,7 @@ import (
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/compile/lint"
 	"github.com/runink/runink/pipeline/compile/placement"
+	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/gomod"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
@@ -141,7 +142,7 @@ func (d *Draft) inlineBuffers(r *Result) {
 }
 
 func compileSource(ctx context.Context, dir, name string, src []byte, o options) (*Result, error) {
-	o.listings = listings{}
+	o.listings, o.connectors = listings{}, connect.FactCache{}
 	return chooseAlternatives(src, func(alternatives map[graph.Ref]bool) (*Result, assumptions, error) {
 		o.alternatives = alternatives
 		return compileWithFallbacks(ctx, dir, name, src, o)
@@ -190,6 +191,7 @@ type options struct {
 	widenings    graph.Widenings
 	tableReads   []cdc.TableRead
 	listings     listings
+	connectors   connect.FactCache
 	query        *Query // set if the pipeline was generated for it
 }
 

@@ -70,7 +70,7 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 	if a := b.AST.Head.Arg("member"); a != nil && !readsZip(b) {
 		e.Options[a.Key] = a.Value.Text
 	}
-	facts, err := connect.Facts(s.ctx, e)
+	facts, err := s.connectors.Facts(s.ctx, e)
 	if err != nil {
 		s.reportConnectorError(b, err, uriError)
 		return

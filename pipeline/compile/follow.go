@@ -10,7 +10,6 @@ import (
 	"github.com/runink/runink/internal/units"
 	"github.com/runink/runink/pipeline/compile/cdc"
 	"github.com/runink/runink/pipeline/compile/graph"
-	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -101,7 +100,7 @@ func (s *scenario) planSinkChanges(b *graph.Block) {
 		return
 	}
 	b.Connector.Options["operation"] = operation
-	if _, err := connect.Facts(s.ctx, connector.Endpoint{Block: b.Name, Sink: true, Follow: true, URI: b.URI, Options: b.Connector.Options}); err != nil {
+	if _, err := s.connectors.Facts(s.ctx, connector.Endpoint{Block: b.Name, Sink: true, Follow: true, URI: b.URI, Options: b.Connector.Options}); err != nil {
 		s.StreamingError(b, "sink %q cannot delete rows: %v", b.Name, err).WithHint("remove mode=upsert to write the changes as rows")
 	}
 }
