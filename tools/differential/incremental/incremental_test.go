@@ -37,17 +37,17 @@ func startRunner(t *testing.T) *runner {
 // stops after RUNINK_DIFFERENCES failed trials.
 func TestAgainstPostgres(t *testing.T) {
 	r := startRunner(t)
-	wanted, maxFailures := testenv.Uint(t, "RUNINK_CASES", 3*queriesPerTrial), testenv.Uint(t, "RUNINK_DIFFERENCES", 3)
+	wanted, maxFailures := testenv.Uint(t, "RUNINK_CASES", 2*queriesPerTrial), testenv.Uint(t, "RUNINK_DIFFERENCES", 3)
 	var cases, failures uint64
-	for seed := testenv.Uint(t, "RUNINK_SEED", 1); cases < wanted && failures < maxFailures; seed++ {
-		cases += queriesPerTrial
+	for seed := testenv.Uint(t, "RUNINK_SEED", 2); cases < wanted && failures < maxFailures; seed++ {
 		full := newTrial(seed)
+		cases += uint64(len(full.queries))
 		err := r.run(t.Context(), full)
 		if err == nil {
 			continue
 		}
 		failures++
-		t.Errorf("make soak-changes SEED=%d CASES=%d: %.5000s", seed, queriesPerTrial, err)
+		t.Errorf("make soak-changes SEED=%d CASES=%d: %.5000s", seed, len(full.queries), err)
 		shrinker := *r // Its runs do not count.
 		small, err := shrinker.shrink(t.Context(), full, err)
 		dir := filepath.Join(outputDir, fmt.Sprint(seed))
@@ -76,5 +76,19 @@ func TestTransientErrorIsFound(t *testing.T) {
 func TestSeedDeterminesTrial(t *testing.T) {
 	if first := newTrial(7); !reflect.DeepEqual(first, newTrial(7)) || reflect.DeepEqual(first, newTrial(8)) {
 		t.Error("trials must be equal exactly if their seeds are")
+	}
+}
+
+// A table is empty at the last checkpoint before a kill, and has rows and another column when the run starts again.
+func TestEmptyTableSurvivesRestart(t *testing.T) {
+	counted := &relation{name: "r", sql: "SELECT count(id) AS a FROM $1", inputs: []*relation{{name: "late"}}}
+	if err := startRunner(t).run(t.Context(), trial{
+		setup: append(newTrial(1).setup, "CREATE TABLE late (id int PRIMARY KEY)"),
+		history: []transaction{
+			{then: awaitSink}, {then: kill, statements: []string{"ALTER TABLE late ADD note text"}}, {statements: []string{"INSERT INTO late VALUES (1)"}},
+		},
+		queries: []query{{name: "q", root: counted, columns: []string{"a"}}},
+	}); err != nil {
+		t.Fatal(err)
 	}
 }

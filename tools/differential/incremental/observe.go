@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/jackc/pglogrepl"
@@ -91,6 +92,18 @@ func (s *sink) apply(before, after *pglogrepl.TupleData) error {
 	return nil
 }
 
+// route returns the query that a row of sharedSink belongs to, and reduces the row to that query's columns and op.
+func route(row *pglogrepl.TupleData, sinks map[string]*sink) *sink {
+	names, values := columnNames(), row.Columns
+	s := sinks[string(values[len(names)].Data)]
+	row.Columns = nil
+	for _, column := range s.columns {
+		row.Columns = append(row.Columns, values[slices.Index(names, column)])
+	}
+	row.Columns = append(row.Columns, values[len(values)-1])
+	return s
+}
+
 // eachState calls visit with the sinks, by name, after each transaction that changed any of them.
 func eachState(ctx context.Context, db *pgx.Conn, t trial, visit func(map[string]*sink) error) error {
 	rows, err := db.Query(ctx, readObserved)
@@ -102,7 +115,7 @@ func eachState(ctx context.Context, db *pgx.Conn, t trial, visit func(map[string
 		return err
 	}
 	byName, byID := map[string]*sink{}, map[uint32]*sink{}
-	for _, q := range t.sinks() {
+	for _, q := range append(t.sinks(), t.queries...) {
 		byName[q.name] = &sink{query: q, rows: multiset{}}
 	}
 	for _, data := range messages {
@@ -111,7 +124,11 @@ func eachState(ctx context.Context, db *pgx.Conn, t trial, visit func(map[string
 		case *pglogrepl.RelationMessage:
 			byID[m.RelationID] = byName[m.RelationName]
 		case *pglogrepl.InsertMessage:
-			err = byID[m.RelationID].apply(nil, m.Tuple)
+			s := byID[m.RelationID]
+			if s.name == sharedSink {
+				s = route(m.Tuple, byName)
+			}
+			err = s.apply(nil, m.Tuple)
 		case *pglogrepl.UpdateMessage:
 			err = byID[m.RelationID].apply(m.OldTuple, m.NewTuple)
 		case *pglogrepl.DeleteMessage:

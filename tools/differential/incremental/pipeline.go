@@ -13,14 +13,18 @@ type query struct {
 	columns []string
 	key     []string // nil for a sink that stores the changes themselves
 	unique  string   // the kind of the key's constraint
+	shared  bool     // the changes go to sharedSink
 }
 
-func (g *generator) query() query {
+func (g *generator) query(shared bool) query {
 	q := query{name: g.name("q"), root: g.relation(pick(g, 1, 1, 2, 2, 3)), unique: g.expand("UNIQUE{| NULLS NOT DISTINCT}")}
+	if !shared && q.root.key == nil && !g.oneIn(4) { // Most of the few other sinks should upsert.
+		return g.query(shared)
+	}
 	if g.oneIn(10) {
 		q.root = g.statistics(q.root.inputs[0])
 	}
-	if !g.oneIn(5) {
+	if q.shared = shared; !shared {
 		q.key = q.root.key
 	}
 	q.columns = slices.Compact(slices.Sorted(slices.Values(append(g.columns(pick(g, 1, 3, 6)), q.key...))))
@@ -33,9 +37,38 @@ func clockQuery() query {
 	return query{name: "progress", root: root, columns: []string{"a", "b"}, key: []string{"a"}, unique: "UNIQUE"}
 }
 
-func (t trial) sinks() []query { return append([]query{clockQuery()}, t.queries...) }
+// sharedSink stores the changes of many queries, because a sink costs far more than a query. Column q names the query.
+const sharedSink = "shared"
 
-var sinkTypes = map[string]string{"a": "bigint", "b": "bigint", "d": "numeric(38,2)", "f": "float8", "s": "text", "t": "timestamptz"}
+// sinks returns one query for each sink.
+func (t trial) sinks() []query {
+	sinks := []query{clockQuery()}
+	union := &relation{name: "all_shared"}
+	var branches []string
+	for _, q := range t.queries {
+		if !q.shared {
+			sinks = append(sinks, q)
+			continue
+		}
+		union.inputs = append(union.inputs, q.result())
+		branches = append(branches, fmt.Sprintf("SELECT %s, '%s' AS q FROM $%d", selectList(func(column string) string {
+			if slices.Contains(q.columns, column) {
+				return column
+			}
+			return "NULL::" + sinkTypes[column]
+		}), q.name, len(union.inputs)))
+	}
+	if union.sql = strings.Join(branches, "\n  UNION ALL "); union.sql == "" {
+		return sinks
+	}
+	return append(sinks, query{name: sharedSink, root: union, columns: append(columnNames(), "q")})
+}
+
+func (q query) result() *relation {
+	return &relation{name: q.name + "_result", sql: "SELECT " + list(q.columns) + " FROM $1 x", inputs: []*relation{q.root}, separate: true}
+}
+
+var sinkTypes = map[string]string{"a": "bigint", "b": "bigint", "d": "numeric(38,2)", "f": "float8", "s": "text", "t": "timestamptz", "q": "text"}
 
 func (q query) typedColumns(separator string) string {
 	var items []string
@@ -56,7 +89,7 @@ func (q query) createSink() string {
 // text returns the relation's SQL, with each input replaced by what refer returns for it.
 func (r *relation) text(refer func(*relation) string) string {
 	sql := r.sql
-	for i, in := range r.inputs {
+	for i, in := range slices.Backward(r.inputs) { // $10 must be replaced before $1.
 		sql = strings.ReplaceAll(sql, fmt.Sprint("$", i+1), refer(in))
 	}
 	return sql
@@ -86,7 +119,7 @@ func (t trial) pipeline() string {
 	w := &pipelineWriter{written: map[string]bool{}}
 	w.WriteString("@checkpoint(every=10ms)\nScenario: Random queries\n\n")
 	for _, q := range t.sinks() {
-		w.block(&relation{name: q.name + "_result", sql: "SELECT " + list(q.columns) + " FROM $1 x", inputs: []*relation{q.root}})
+		w.block(q.result())
 		mode := ""
 		if q.key != nil {
 			mode = ", mode=upsert, key=[" + list(q.key) + "]"

@@ -23,6 +23,9 @@ const (
 	databaseURI    = "postgres:///" + database
 	pipelineFile   = "pipeline.dsl"
 	deadLetterFile = "rejected.jsonl"
+	stateDir       = "state"
+	// lowMemoryEnv makes the test binary run the pipeline.
+	lowMemoryEnv = "RUNINK_TEST_LOW_MEMORY"
 	// stallTimeout ends a trial whose pipeline makes no progress.
 	stallTimeout = 2 * time.Minute
 )
@@ -140,12 +143,12 @@ func (r *runner) start(ctx context.Context, t trial) (*process, error) {
 	}
 	p := &process{}
 	ctx, p.cancel = context.WithCancel(ctx)
-	p.cmd = exec.CommandContext(ctx, r.runink, "run", "--local", "--state", "state", pipelineFile)
+	p.cmd = exec.CommandContext(ctx, r.runink, "run", "--local", "--state", stateDir, pipelineFile)
 	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = r.dir, &p.output, &p.output
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	p.cmd.Env = []string{"HOME=" + r.dir, "TMPDIR=" + r.dir, "PGHOST=" + host, "PGPORT=" + port, "PGUSER=" + r.server.User, "PGPASSWORD=" + r.server.Password, "PGSSLMODE=disable"}
 	if t.lowMemory {
-		p.cmd.Env = append(p.cmd.Env, "GOMEMLIMIT=16MiB")
+		p.cmd.Path, p.cmd.Env = "/proc/self/exe", append(p.cmd.Env, lowMemoryEnv+"=1", "PATH="+filepath.Dir(r.runink))
 	}
 	if err := p.cmd.Start(); err != nil {
 		p.cancel()

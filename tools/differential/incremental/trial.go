@@ -15,8 +15,11 @@ import (
 	"strings"
 )
 
-// queriesPerTrial spreads the cost of starting processes, and is few enough for the sinks to share a transaction.
-const queriesPerTrial = 50
+// queriesPerTrial spreads the cost of starting processes. The first ownSinks queries each have a sink.
+const (
+	queriesPerTrial = 50
+	ownSinks        = 5
+)
 
 type trial struct {
 	setup   []string // creates and fills the tables
@@ -48,8 +51,8 @@ func newTrial(seed uint64) trial {
 		t.setup = append(t.setup, g.createTable()...)
 	}
 	t.history = g.history()
-	for range queriesPerTrial {
-		t.queries = append(t.queries, g.query())
+	for i := range queriesPerTrial {
+		t.queries = append(t.queries, g.query(i >= ownSinks))
 	}
 	return t
 }
