@@ -64,7 +64,7 @@ var (
 // fileWriter builds a Parquet file in memory, and collects its statistics.
 type fileWriter struct {
 	content bytes.Buffer
-	writer  *parquet.Writer
+	writer  *parquet.GenericWriter[any]
 	columns []columnWriter
 	rows    int64
 	pending int // estimated bytes in columnWriter.pending
@@ -85,7 +85,7 @@ type valueRange struct{ min, max parquet.Value }
 
 func newFileWriter(fields []field) *fileWriter {
 	w := &fileWriter{}
-	w.writer = parquet.NewWriter(&w.content, parquet.NewSchema("table", groupOf(fields)),
+	w.writer = parquet.NewGenericWriter[any](&w.content, parquet.NewSchema("table", groupOf(fields)),
 		parquet.Compression(compression), parquet.DataPageVersion(1), parquet.DataPageStatistics(false), parquet.WriteBufferSize(0),
 		parquet.PageBufferSize(64<<10), parquet.DictionaryMaxBytes(64<<10), parquet.ColumnPageBuffers(pageBuffers))
 	for _, leaf := range leavesOf(fields...) {

@@ -17,7 +17,7 @@ import (
 )
 
 // tablePartition tracks whether a partition's remaining messages still give the right table. Compaction eventually
-// removes tombstones, so a reader that is away for too long would keep deleted rows forever.
+// removes tombstones, so a reader that is stopped for too long would keep deleted rows forever.
 type tablePartition struct {
 	// currentAt is when the reader began or last caught up, in Unix seconds. Every tombstone that it needs was
 	// written later, or follows a row that compaction had not yet removed. incomplete means that messages were removed

@@ -8,8 +8,8 @@ import (
 func TestInvalidStreamingPipelinesAreRejected(t *testing.T) {
 	const out = "\n\n" + `@sink("file://out.jsonl")`
 	for blocks, want := range map[string]string{
-		`@step("select", fields=[key]) @quality("reference", with=in, on=key)` + out:               "within=1m",
-		`@source("file://in/1.jsonl", name=one) @quality("reference", with=in, on=key)`:            "cannot be checked against unbounded stream in",
+		`@step("select", fields=[key]) @quality("reference", with=in, on=key)` + out:    "within=1m",
+		`@source("file://in/1.jsonl", name=one) @quality("reference", with=in, on=key)`: "cannot be checked against unbounded stream in",
 		`@step("sort", by=[key])` + out:                                                            "use top",
 		`@step("limit", n=3)` + out:                                                                "the input is unbounded",
 		`@step("aggregate", key=[key], n="count()", ttl=1h)` + out:                                 "mode=upsert",
