@@ -22,7 +22,7 @@ func ProgramNames() []string { return []string{"runink-engine", "runink-engine-n
 func OptionalNames() []string {
 	return []string{
 		"runink-node", "runink-job", "runink-sbatch", "runink-sql",
-		"runink-connect-delta", "runink-connect-http", "runink-connect-kafka", "runink-connect-mysql", "runink-connect-nats",
+		"runink-connect-delta", "runink-connect-http", "runink-connect-iceberg", "runink-connect-kafka", "runink-connect-mysql", "runink-connect-nats",
 		"runink-connect-postgres", "runink-connect-push", "runink-connect-s3", "runink-connect-smb",
 	}
 }
