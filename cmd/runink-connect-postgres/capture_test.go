@@ -19,6 +19,7 @@ func TestCapture(t *testing.T) {
 		"resumed": testResumedSnapshot, "large": testTransactionLargerThanMemory, "copies": testCopiesFollowStatements, "shared": testSharedSlot,
 		"stateless": testPlainCopyStoresNoRows, "identity": testUpdatesKeepWorking, "added": testAddedColumns, "events": testEventsSurviveAlteredTables,
 		"totals": testTotalsOverAJoin, "busy": testSnapshotsOfBusyTables, "foreign_keys": testCopiesWithForeignKeys,
+		"result_key": testResultKeyMustBeUnique,
 		"not_unique": testCopyKeyIsNotUnique, "numeric_sum": testSumOfUnconstrainedNumeric, "numeric_order": testOrderOfNumericText,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -247,5 +248,20 @@ func testSnapshotsOfBusyTables(t *testing.T, base *schema) {
 	r.Stop()
 	if err := <-done; err != nil {
 		t.Error(err)
+	}
+}
+
+func testResultKeyMustBeUnique(t *testing.T, schema *schema) {
+	const query = "SELECT shop, amount FROM t"
+	s := schema.pipelineEnv(t)
+	s.create(t, "id int PRIMARY KEY, shop int, amount int")
+	s.exec(t, "INSERT INTO t VALUES (1, 1, 10), (2, 2, 20); CREATE TABLE c (shop int PRIMARY KEY, amount int)")
+	r := s.start(followTableT, sqlStep(query), "UPSERT(c, key=shop, name=c)")
+	s.awaitEqual(r, query, "SELECT * FROM c")
+	s.exec(t, "UPDATE t SET shop = 3 - shop") // The keys collide only inside the transaction.
+	s.awaitEqual(r, query, "SELECT * FROM c")
+	s.exec(t, "UPDATE t SET shop = 1")
+	if err := r.AwaitFailure("several rows with the same shop"); err == nil {
+		t.Error("the run succeeded")
 	}
 }
