@@ -61,11 +61,12 @@ const formatsPipeline = `@source("file://orders.csv", name="orders", on_error=sk
 func (d *devProcess) pipelines() func(file string) string {
 	d.t.Helper()
 	dir := d.t.TempDir()
-	// The filter takes several seconds for these rows, during which the page shows the counts increasing.
+	// The filter takes several seconds for these rows, during which the page shows the counts increasing. The texts
+	// differ and contain the pattern's literal, so that the engine must run the matcher on each.
 	var reviews strings.Builder
 	reviews.WriteString("n,text\n")
 	for i := range 400_000 {
-		fmt.Fprintf(&reviews, "%d,%s\n", i, strings.Repeat("ab", 40))
+		fmt.Fprintf(&reviews, "%d,c%[1]d%s\n", i, strings.Repeat("ab", 40))
 	}
 	for name, text := range map[string]string{
 		"reviews.csv": reviews.String(), "reviews.dsl": searchPipeline, "packing.dsl": packingPipeline, "formats.dsl": formatsPipeline,
