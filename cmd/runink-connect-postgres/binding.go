@@ -30,7 +30,7 @@ type binding struct {
 	valueSlots    []int // for rowEncoder.appendRow
 	keySlots      []int
 	identitySlots []int // the primary key and connector.Usage.Identity, unless byKey
-	unreadSlot    int   // whether the row is after leafState.LastKey; -1 if there is none
+	unreadSlot    int   // the slot that says whether the row is after leafState.LastKey, or -1
 	notNull       []int // indexes into valueSlots
 	computations  []computation
 	mismatch      string // why the logged columns cannot be used

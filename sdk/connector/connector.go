@@ -7,7 +7,7 @@
 // pays nothing for unused connectors, credentials stay out of the process that runs user code, and a connector can
 // live in its own module.
 //
-// A connector transfers bytes and does not parse rows, so any connector works with any format. Its main function is
+// A connector transfers bytes, in any format unless it sets Facts.Format. Its main function is
 //
 //	func main() { connector.Main(myConnector{}) }
 //

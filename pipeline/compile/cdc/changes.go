@@ -13,9 +13,8 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// A change data capture (CDC) source emits inserts, updates and deletes. Its operation column tells them apart, but
-// steps treat all three as new rows. That is correct only in the first two cases below, and this file rejects every other
-// path from a CDC source to a sink:
+// A change data capture (CDC) source emits inserts, updates and deletes. Its operation column tells them apart. Every
+// path from such a source to a sink must be one of the following, and this file rejects all others:
 //
 //   - Replica: the operation column reaches the sink's operation= through steps that process one row at a time. The
 //     compiler tells the source which columns are used in the replica's key or in a condition. The source sends an

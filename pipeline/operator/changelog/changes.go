@@ -74,7 +74,7 @@ func (c *changes) flush(out operator.Output) error {
 
 // keyChange is the net change of one key.
 type keyChange struct {
-	state.Entry    // the new row, or the old one if there is none
+	state.Entry    // the new row, or the old row of a deleted key
 	added, removed int64
 }
 
