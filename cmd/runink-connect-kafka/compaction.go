@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/runink/runink/cmd/runink-connect-kafka/debezium"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -24,6 +26,7 @@ type tablePartition struct {
 	// before they were read. Both are part of the position.
 	currentAt  int64
 	incomplete bool
+	keySchema  uint32 // see checkKeySchema; also part of the position, and 0 before the first key
 
 	snapshotEnd int64 // the offset at which the table is consistent; -1 until the first response
 	consistent  bool
@@ -38,7 +41,7 @@ func (t *tablePartition) suffix() string {
 	if t == nil {
 		return ""
 	}
-	return fmt.Sprintf("%s%d,%t", tableMarker, t.currentAt, t.incomplete)
+	return fmt.Sprintf("%s%d,%t,%d", tableMarker, t.currentAt, t.incomplete, t.keySchema)
 }
 
 // startTable restores or creates a partition's table state, if the source is a table.
@@ -58,9 +61,10 @@ func (f *follower) startTable(t *partitionTail) error {
 		return nil
 	}
 	_, saved, _ := strings.Cut(position, tableMarker)
-	if _, err := fmt.Sscanf(saved, "%d,%t", &t.table.currentAt, &t.table.incomplete); err != nil {
+	if _, err := fmt.Sscanf(saved, "%d,%t,%d", &t.table.currentAt, &t.table.incomplete, &t.table.keySchema); err != nil {
 		return connector.Invalid(rereadHint, "earlier runs did not read the topic as a table")
 	}
+	f.keySchema.CompareAndSwap(0, t.table.keySchema)
 	return nil
 }
 
@@ -99,8 +103,14 @@ func (t *tablePartition) inspect(resp *kmsg.FetchResponseTopicPartition, offset,
 // advance records that the messages before offset have been read.
 func (t *tablePartition) advance(resp *kmsg.FetchResponseTopicPartition, offset, receivedAt, retention int64) {
 	t.consistent = offset >= t.snapshotEnd
-	if offset >= stableEnd(resp) && receivedAt-t.currentAt > retention/100 { // rarely, because each new position causes a checkpoint
-		t.currentAt = receivedAt
+	if offset >= stableEnd(resp) {
+		t.caughtUp(receivedAt, retention)
+	}
+}
+
+func (t *tablePartition) caughtUp(at, retention int64) {
+	if at-t.currentAt > retention/100 { // rarely, because each new position causes a checkpoint
+		t.currentAt = at
 	}
 }
 
@@ -134,4 +144,25 @@ func (t *tablePartition) checkPlacement(topic string, m *kgo.Record, partitions 
 	t.partitioner = nil
 	fmt.Fprintf(os.Stderr, "warning: the key at offset %d of %s, partition %d, usually belongs to another partition. If partitions were ever added to the topic, "+
 		"the table has outdated rows; write it to a new topic\n", m.Offset, topic, m.Partition)
+}
+
+// checkKeySchema fails if the keys have several schemas. Producers hash the schema or its ID together with the key, so a
+// new schema moves keys to other partitions, where they would get second rows.
+func (f *follower) checkKeySchema(t *tablePartition, m *kgo.Record) error {
+	if f.origin.partitions == 1 || t.partitioner == nil { // The producer does not place messages by their keys' bytes.
+		return nil
+	}
+	var schema []byte
+	if f.registry != nil && len(m.Key) >= wireHeaderSize && m.Key[0] == 0 {
+		schema = m.Key[:wireHeaderSize]
+	} else if f.endpoint.table.isDebezium && json.Valid(m.Key) {
+		_, schema = debezium.Unwrap(oneLine(m.Key))
+	}
+	sum := max(crc32.ChecksumIEEE(schema), 1)
+	if !f.keySchema.CompareAndSwap(0, sum) && f.keySchema.Load() != sum {
+		return connector.Invalid("write the table to a new topic, and read that topic",
+			"the key at offset %d has another schema than other keys, so the messages of one row may be in several partitions", m.Offset)
+	}
+	t.keySchema = sum
+	return nil
 }

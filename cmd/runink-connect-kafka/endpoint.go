@@ -15,27 +15,28 @@ import (
 
 // Options of @source and @sink.
 const (
-	optionFrom        = "from"
-	optionTo          = "to"
-	optionKey         = "key"
-	optionHeaders     = "headers"
-	optionTimestamp   = "timestamp"
-	optionPartition   = "partition"
-	optionOffset      = "offset"
-	optionSASL        = "sasl"
-	optionTLS         = "tls"
-	optionServers     = "servers"
-	optionBrokers     = "brokers"
-	optionProtocol    = "protocol"
-	optionRegistry    = "registry"
-	optionMessages    = "messages"
-	optionUnknown     = "unknown_schema"
-	optionType        = "message_type"
-	optionMode        = "mode"
-	optionOperation   = "operation"
-	optionChanges     = "changes"
-	optionEncodings   = "encodings"
-	optionUnavailable = "unavailable"
+	optionFrom         = "from"
+	optionTo           = "to"
+	optionKey          = "key"
+	optionHeaders      = "headers"
+	optionTimestamp    = "timestamp"
+	optionPartition    = "partition"
+	optionOffset       = "offset"
+	optionSASL         = "sasl"
+	optionTLS          = "tls"
+	optionServers      = "servers"
+	optionBrokers      = "brokers"
+	optionProtocol     = "protocol"
+	optionRegistry     = "registry"
+	optionMessages     = "messages"
+	optionUnknown      = "unknown_schema"
+	optionType         = "message_type"
+	optionMode         = "mode"
+	optionOperation    = "operation"
+	optionChanges      = "changes"
+	optionEncodings    = "encodings"
+	optionUnavailable  = "unavailable"
+	optionTransactions = "transactions"
 )
 
 // serversEnv is the environment variable that Kafka clients conventionally use for the bootstrap servers.
@@ -85,7 +86,7 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	}
 	names := []string{
 		optionFrom, optionTo, optionKey, optionHeaders, optionTimestamp, optionPartition, optionOffset, optionSASL, optionTLS, optionServers, optionBrokers, optionProtocol,
-		optionRegistry, optionUnknown, optionChanges, optionOperation, optionEncodings, optionUnavailable,
+		optionRegistry, optionUnknown, optionChanges, optionOperation, optionEncodings, optionUnavailable, optionTransactions,
 	}
 	if e.Sink {
 		names = []string{optionKey, optionSASL, optionTLS, optionServers, optionBrokers, optionProtocol, optionRegistry, optionMessages, optionType, optionMode, optionOperation}

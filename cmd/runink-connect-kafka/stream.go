@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -63,6 +64,10 @@ type follower struct {
 	origin  origin
 	configs map[string]string // the topic's settings, if the source is a table
 	tails   []*partitionTail  // sorted by partition number
+
+	inRounds  bool          // see errTransactional
+	withheld  bool          // the engine still withholds the snapshot, so positions within the round are harmless
+	keySchema atomic.Uint32 // see checkKeySchema
 }
 
 // origin describes the topic at the time the stream started. It is stored in every position, alongside the offset.
@@ -128,6 +133,10 @@ func (f *follower) follow(ctx context.Context) error {
 		}
 		started := time.Now()
 		err = f.read(ctx, &topic)
+		if errors.Is(err, errTransactional) {
+			f.inRounds = true
+			continue
+		}
 		if time.Since(started) > watchInterval {
 			failures = 0
 		}
@@ -226,8 +235,12 @@ func (f *follower) read(ctx context.Context, topic *kadm.TopicDetail) error {
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	for leader, tails := range byLeader {
-		g.Go(func() error { return f.newReader().run(ctx, topic, leader, tails) })
+	if f.inRounds {
+		g.Go(func() error { return f.readInRounds(ctx, topic, byLeader) })
+	} else {
+		for leader, tails := range byLeader {
+			g.Go(func() error { return f.newReader().run(ctx, topic, leader, tails) })
+		}
 	}
 	g.Go(func() error { return f.watch(ctx, topic) })
 	return g.Wait()

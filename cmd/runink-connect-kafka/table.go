@@ -18,10 +18,11 @@ import (
 
 // tableOptions holds the options of a source with changes=, which reads a topic as a table with one row per key.
 type tableOptions struct {
-	isDebezium  bool
-	operation   keyExtractor // the column that the engine adds
-	encodings   debezium.Schema
-	unavailable string
+	isDebezium         bool
+	operation          keyExtractor // the column that the engine adds
+	encodings          debezium.Schema
+	unavailable        string
+	splitsTransactions bool
 }
 
 // parseTableOptions returns nil for a source without changes=.
@@ -33,7 +34,10 @@ func parseTableOptions(e connector.Endpoint) (t *tableOptions, err error) {
 			return nil, connector.InvalidField(name, "add changes=debezium, or remove this option", "%s= applies only to Debezium's events", name)
 		}
 	}
+	t.splitsTransactions = e.Options[optionTransactions] == "split"
 	switch {
+	case e.Options[optionTransactions] != "" && (changes == "" || !t.splitsTransactions):
+		return nil, connector.InvalidField(optionTransactions, "write transactions=split together with changes=, or remove this option", "invalid use of transactions=")
 	case changes == "" && e.Options[optionOperation] != "":
 		return nil, connector.InvalidField(optionOperation, "add changes=upsert, or remove this option", "a source has operations only with changes=")
 	case changes == "":
@@ -158,6 +162,11 @@ func (r *brokerReader) addChange(ctx context.Context, t *partitionTail, m *kgo.R
 		return err
 	}
 	t.table.checkPlacement(r.endpoint.topic, m, r.origin.partitions)
+	if e.Action != debezium.Ignore && e.Action != debezium.Truncate {
+		if err := r.checkKeySchema(t.table, m); err != nil {
+			return err
+		}
+	}
 	switch e.Action {
 	case debezium.Ignore:
 	case debezium.Put:

@@ -172,12 +172,15 @@ func TestTableStops(t *testing.T) {
 		partitions                       int32
 		changes, message, position, want string
 	}{
-		"a.orders":  {2, "debezium", truncateEvent, "", "order relative to the other partitions"},
-		"routed":    {1, "debezium", truncateEvent, "", "may also hold other tables"},
-		"keyless":   {1, "upsert", "|{}", "", "has no key"},
-		"operation": {1, "upsert", `1|{"op":1}`, "", "already has a column op"},
-		"compacted": {1, "debezium", patchEvent, "0 1 #0,true", "lacks the unchanged value of column note"},
-		"grown":     {2, "upsert", "1|{}", "0 1 #0,false", "more partitions than before"},
+		"a.orders":       {2, "debezium", truncateEvent, "", "order relative to the other partitions"},
+		"routed":         {1, "debezium", truncateEvent, "", "may also hold other tables"},
+		"keyless":        {1, "upsert", "|{}", "", "has no key"},
+		"operation":      {1, "upsert", `1|{"op":1}`, "", "already has a column op"},
+		"compacted":      {1, "debezium", patchEvent, "0 1 #0,true,0", "lacks the unchanged value of column note"},
+		"new-key-schema": {2, "debezium", `{"schema":{"name":"a"},"payload":1}|` + "\n" + `{"schema":{"name":"b"},"payload":1}|`, "", "another schema"},
+		"no-key-schema":  {2, "debezium", `{"schema":{},"payload":1}|` + "\n1|", "", "another schema"},
+		"old-key-schema": {2, "debezium", "1|", "0 2 #0,false,7", "another schema"},
+		"grown":          {2, "upsert", "1|{}", "0 1 #0,false,0", "more partitions than before"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o, from := newTopic(t, server, name, tt.partitions), map[string]string{}

@@ -32,6 +32,10 @@ type brokerReader struct {
 	rows     *rowReader
 	lines    []byte
 	changes  connector.Changes // replaces lines if the source is a table
+
+	// roundEnd holds the offsets at which the current round ends, and producers the transactional producers that it has met.
+	roundEnd  map[int32]int64
+	producers map[uint64]bool
 }
 
 func (f *follower) newReader() *brokerReader {
@@ -43,26 +47,33 @@ func (f *follower) newReader() *brokerReader {
 }
 
 func (r *brokerReader) run(ctx context.Context, topic *kadm.TopicDetail, leader int32, tails []*partitionTail) error {
-	cursors := make([]cursor, len(tails))
 	for turn := 0; ; turn++ {
-		for i := range tails { // Rotate the order so that every partition gets a turn at being first. A batch above the size limit is returned only for the first partition that has messages.
-			cursors[i] = tails[(i+turn)%len(tails)].cursor
-		}
-		responses, err := r.fetch(ctx, topic, leader, cursors)
-		if err != nil {
+		if err := r.fetchAndForward(ctx, topic, leader, tails, turn); err != nil {
 			return err
 		}
-		receivedAt := time.Now()
-		for i := range responses {
-			index, ok := slices.BinarySearchFunc(tails, responses[i].Partition, func(t *partitionTail, p int32) int { return int(t.partition - p) })
-			if !ok {
-				return errUnexpectedResponse
-			}
-			if err := r.forward(ctx, tails[index], &responses[i], receivedAt); err != nil {
-				return fmt.Errorf("partition %d at offset %d: %w", responses[i].Partition, tails[index].offset, err)
-			}
+	}
+}
+
+func (r *brokerReader) fetchAndForward(ctx context.Context, topic *kadm.TopicDetail, leader int32, tails []*partitionTail, turn int) error {
+	cursors := make([]cursor, len(tails))
+	for i := range tails { // Rotate the order so that every partition gets a turn at being first. A batch above the size limit is returned only for the first partition that has messages.
+		cursors[i] = tails[(i+turn)%len(tails)].cursor
+	}
+	responses, err := r.fetch(ctx, topic, leader, cursors)
+	if err != nil {
+		return err
+	}
+	receivedAt := time.Now()
+	for i := range responses {
+		index, ok := slices.BinarySearchFunc(tails, responses[i].Partition, func(t *partitionTail, p int32) int { return int(t.partition - p) })
+		if !ok {
+			return errUnexpectedResponse
+		}
+		if err := r.forward(ctx, tails[index], &responses[i], receivedAt); err != nil {
+			return fmt.Errorf("partition %d at offset %d: %w", responses[i].Partition, tails[index].offset, err)
 		}
 	}
+	return nil
 }
 
 // forward sends one partition's fetch response to the feed.
@@ -75,6 +86,14 @@ func (r *brokerReader) forward(ctx context.Context, t *partitionTail, resp *kmsg
 			return err
 		}
 	}
+	if t.table != nil && !r.endpoint.table.splitsTransactions {
+		for _, id := range transactionalProducers(resp.RecordBatches) {
+			if !r.inRounds {
+				return errTransactional
+			}
+			r.producers[id] = true
+		}
+	}
 	last := messageStamp{Offset: -1}
 	send := func(offset int64, atEnd bool) error {
 		if last.Offset >= 0 {
@@ -82,8 +101,13 @@ func (r *brokerReader) forward(ctx context.Context, t *partitionTail, resp *kmsg
 		}
 		piece := connector.Piece{Split: t.name, Data: r.lines, Position: r.origin.position(offset, t.last), Lag: max(resp.HighWatermark-offset, 0), AtEnd: atEnd}
 		if t.table != nil {
-			t.table.advance(resp, offset, receivedAt.Unix(), r.tombstoneRetention())
+			if !r.inRounds {
+				t.table.advance(resp, offset, receivedAt.Unix(), r.tombstoneRetention())
+			}
 			piece.Changes, piece.Consistent, piece.Position = []connector.Changes{r.changes}, t.table.consistent, piece.Position+t.table.suffix()
+		}
+		if r.inRounds && !r.withheld {
+			piece.Position = ""
 		}
 		err := r.feed.Send(piece)
 		r.changes.Reset()
@@ -91,7 +115,9 @@ func (r *brokerReader) forward(ctx context.Context, t *partitionTail, resp *kmsg
 		return err
 	}
 	end := nextOffset(resp.RecordBatches, t.offset)
-	if end == t.offset && (t.table == nil || t.table.consistent) {
+	if r.inRounds {
+		end = min(end, r.roundEnd[t.partition])
+	} else if end == t.offset && (t.table == nil || t.table.consistent) {
 		// There are no new messages. Report that the reader has caught up, unless an open transaction is hiding
 		// messages, or backpressure has delayed this response so long that it may be out of date.
 		const recent = connector.AtEndEvery / 2
@@ -102,7 +128,7 @@ func (r *brokerReader) forward(ctx context.Context, t *partitionTail, resp *kmsg
 		return send(t.offset, true)
 	}
 	if err := r.messages.readResponse(resp, func(m *kgo.Record) (err error) {
-		if m.Offset < t.offset {
+		if m.Offset < t.offset || m.Offset >= end {
 			return nil
 		}
 		last = stampOf(m)
