@@ -29,9 +29,10 @@ type database struct {
 	mu sync.Mutex
 	// snapshot is the connection that holds the splits' snapshot in an open transaction. It stays open until the
 	// process exits or splits are listed again.
-	snapshot *pgx.Conn
-	relation relation // the relation whose splits were listed
-	columns  []sourceColumn
+	snapshot      *pgx.Conn
+	stopAdmitting func()   // ends admitReaders, and waits for it; nil if it is not running
+	relation      relation // the relation whose splits were listed
+	columns       []sourceColumn
 	// session is reused between the publications of a streaming run.
 	session *sinkSession
 }

@@ -43,10 +43,7 @@ type session struct{ conn *pgx.Conn }
 
 // table starts the first transaction and inspects the source.
 func (s session) table(ctx context.Context, p *parsedEndpoint) (*sqldb.Table, error) {
-	if err := s.Begin(ctx); err != nil {
-		return nil, err
-	}
-	from, err := p.resolveRelation(ctx, s.conn)
+	from, err := p.beginRead(ctx, s.conn)
 	if err != nil {
 		return nil, err
 	}

@@ -99,7 +99,7 @@ func (s *schema) read(t *testing.T, e connector.Endpoint) []string {
 		}
 		out[i] = text.String()
 	}
-	closeNow(t.Context(), s.snapshot) // the snapshot would prevent the table from being dropped
+	s.releaseSnapshot(t.Context()) // the snapshot would prevent the table from being dropped
 	return out
 }
 
@@ -212,7 +212,7 @@ func testSnapshot(t *testing.T, s *schema) {
 	if err := otherProcess.Read(t.Context(), s.endpoint(), splits[0], &got); err != nil || got.String() != "n\n1\n" {
 		t.Errorf("Read() = %q, %v; want the row as of the snapshot", got.String(), err)
 	}
-	closeNow(t.Context(), s.snapshot)
+	s.releaseSnapshot(t.Context())
 	for deadline := time.Now().Add(time.Minute); err == nil && time.Now().Before(deadline); { // the server notices the disconnect after a short delay
 		err = otherProcess.Read(t.Context(), s.endpoint(), splits[0], &got)
 	}

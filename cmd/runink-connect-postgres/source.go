@@ -3,11 +3,17 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"os"
+	"sync"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/runink/runink/cmd/runink-connect-postgres/readlock"
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -30,12 +36,9 @@ func (d *database) Splits(ctx context.Context, e connector.Endpoint) ([]connecto
 	if err != nil {
 		return nil, err
 	}
+	d.releaseSnapshot(ctx)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.snapshot != nil {
-		closeNow(ctx, d.snapshot)
-		d.snapshot = nil
-	}
 	c, err := connect(ctx, &p, e.Auth)
 	if err != nil {
 		return nil, err
@@ -47,7 +50,7 @@ func (d *database) Splits(ctx context.Context, e connector.Endpoint) ([]connecto
 	if err == nil {
 		splits, err = d.list(ctx, c, &p)
 	}
-	// A sample needs no snapshot. If an ALTER TABLE waited for this transaction, Read would wait behind it for ever.
+	// A sample needs no snapshot, so it need not block ALTER TABLE.
 	if err == nil && e.Follow {
 		_, err = c.Exec(ctx, "COMMIT")
 	}
@@ -56,13 +59,69 @@ func (d *database) Splits(ctx context.Context, e connector.Endpoint) ([]connecto
 		return nil, explain(err, "inspect %s", p.SourceName())
 	}
 	d.snapshot = c
+	if !e.Follow {
+		ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		var running sync.WaitGroup
+		running.Go(func() { d.admitReaders(ctx, c) })
+		d.stopAdmitting = func() {
+			cancel()
+			running.Wait()
+		}
+	}
 	return splits, nil
+}
+
+// admitReaders keeps readers from waiting behind a statement that waits for holder.
+func (d *database) admitReaders(ctx context.Context, holder *pgx.Conn) {
+	for usable := true; usable && retry.Sleep(ctx, time.Second) == nil; {
+		d.mu.Lock()
+		err := readlock.Admit(ctx, holder)
+		usable = !holder.IsClosed() && holder.PgConn().TxStatus() == 'T' // Otherwise Read reports the lost snapshot.
+		d.mu.Unlock()
+		if err != nil && usable && ctx.Err() == nil {
+			fmt.Fprintf(os.Stderr, "cannot check whether a read waits for a lock: %v\n", err)
+		}
+	}
+}
+
+// releaseSnapshot closes the connection that Splits has left open, if any. It must not run concurrently with Splits.
+func (d *database) releaseSnapshot(ctx context.Context) {
+	if d.stopAdmitting != nil {
+		d.stopAdmitting()
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.snapshot != nil {
+		closeNow(ctx, d.snapshot)
+	}
+	d.snapshot, d.stopAdmitting = nil, nil
 }
 
 const beginReadOnly = `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY`
 
+// beginRead starts a transaction in which the source's tables are locked, and have the rows of its snapshot.
+func (p *parsedEndpoint) beginRead(ctx context.Context, c *pgx.Conn) (relation, error) {
+	const maxAttempts = 10
+	for attempt := 1; ; attempt++ {
+		if err := (session{c}).Begin(ctx); err != nil {
+			return relation{}, err
+		}
+		from, err := p.resolveRelation(ctx, c)
+		if err == nil {
+			err = readlock.CheckSnapshot(ctx, c)
+		}
+		if !errors.Is(err, readlock.ErrRewritten) || attempt == maxAttempts {
+			return from, err
+		}
+		if _, err := c.Exec(ctx, "ROLLBACK"); err != nil {
+			return relation{}, err
+		}
+	}
+}
+
 func (d *database) list(ctx context.Context, c *pgx.Conn, p *parsedEndpoint) ([]connector.Split, error) {
-	if _, err := c.Exec(ctx, beginReadOnly); err != nil {
+	from, err := p.beginRead(ctx, c)
+	if err != nil {
 		return nil, err
 	}
 	// The server may be configured to terminate idle transactions.
@@ -73,18 +132,12 @@ func (d *database) list(ctx context.Context, c *pgx.Conn, p *parsedEndpoint) ([]
 	if err := c.QueryRow(ctx, `SELECT pg_export_snapshot()`).Scan(&v.Snapshot); err != nil {
 		return nil, err
 	}
-	from, err := p.resolveRelation(ctx, c)
-	if err != nil {
-		return nil, err
-	}
 	columns, err := columnsOf(ctx, c, from.text)
 	if err != nil {
 		return nil, err
 	}
 	d.relation, d.columns = from, columns
-	// This statement reports invalid SQL or a missing privilege before reading starts. It also takes a lock that the
-	// transaction keeps, which prevents the table from being truncated or dropped before it is read. A snapshot
-	// alone does not prevent either.
+	// This statement reports ambiguous column names before reading starts.
 	if _, err := c.Exec(ctx, "SELECT "+selectList(columns)+" FROM "+from.text+" LIMIT 0"); err != nil {
 		return nil, err
 	}
@@ -115,19 +168,24 @@ type relation struct {
 	supportsCopy bool   // COPY can read it by name, which takes a sixth less server time than a query
 }
 
+// resolveRelation also locks the tables, because a snapshot does not keep them from being truncated or dropped.
 func (p *parsedEndpoint) resolveRelation(ctx context.Context, c *pgx.Conn) (relation, error) {
 	if p.Table == "" {
-		return relation{text: "(" + p.Query + "\n) AS q"}, nil // the query may end with a comment
+		r := relation{text: "(" + p.Query + "\n) AS q"} // the query may end with a comment
+		return r, readlock.Acquire(ctx, c, r.text)
 	}
 	t, err := findTable(ctx, c, p.Table)
 	if err != nil {
 		return relation{}, err
 	}
 	r := relation{oid: t.oid, text: t.name()}
+	if err := readlock.Acquire(ctx, c, r.text); err != nil {
+		return relation{}, err
+	}
 	// Servers before version 14 would scan the whole table for each block range, so the table is not split on them.
 	// attgenerated is read through to_jsonb, because servers before version 12 do not have that column.
 	err = c.QueryRow(ctx, `SELECT CASE WHEN relkind = 'r' AND NOT relhassubclass AND current_setting('server_version_num')::int >= 140000
-			THEN pg_relation_size(oid) / current_setting('block_size')::bigint ELSE 0 END,
+			THEN coalesce(pg_relation_size(oid), 0) / current_setting('block_size')::bigint ELSE 0 END,
 		relkind = 'r' AND NOT relhassubclass AND NOT EXISTS (
 			SELECT FROM pg_attribute a WHERE a.attrelid = c.oid AND to_jsonb(a) ->> 'attgenerated' <> '')
 		FROM pg_class c WHERE oid = $1`, t.oid).Scan(&r.blocks, &r.supportsCopy)

@@ -189,7 +189,7 @@ func testSameValues(t *testing.T, s *schema) {
 		t.Fatal(err)
 	}
 	types, err := s.Types(t.Context(), e)
-	closeNow(t.Context(), s.snapshot)
+	s.releaseSnapshot(t.Context())
 	if err != nil || types[len(types)-1] != (connector.Column{Name: "op", Type: "string"}) {
 		t.Fatalf("Types() = %v, %v; want op as the last column", types, err)
 	}
