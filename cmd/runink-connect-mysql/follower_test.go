@@ -10,6 +10,7 @@ import (
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/state"
 	"github.com/runink/runink/pipeline/state/rowstore"
 	"github.com/runink/runink/sdk/connector"
@@ -176,6 +177,9 @@ func (f *follower) drain(c *tableCopy) {
 				text := string(members[name])
 				if text == "null" || text == "" {
 					continue
+				}
+				if text == jsonl.NullDocument {
+					text = "null"
 				}
 				if text[0] == '"' {
 					f.must(json.Unmarshal(members[name], &text))

@@ -123,7 +123,7 @@ func (n notation) append(out []byte, value string) []byte {
 		return append(hex.AppendEncode(append(out, `"\\x`...), []byte(value)), '"')
 	case asJSON:
 		if json.Valid([]byte(value)) { // MariaDB's check is lenient, and can be turned off
-			return append(out, lineBreaks.Replace(value)...)
+			return append(out, jsonl.EscapeDocument(lineBreaks.Replace(value))...)
 		}
 	}
 	return jsonl.AppendString(out, value)

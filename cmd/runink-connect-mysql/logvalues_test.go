@@ -71,7 +71,7 @@ func testLoggedValues(t *testing.T, s *testDB) {
 		{
 			"json", `'{"bb": [1.0, 1e30, -0.0, 18446744073709551615, null, {}], "c": "<a>&\\u2028\\\\u003c, \\"é🚆\\": \\u0001\\u007f\\b/", "": [""]}'`,
 			"json_array(1.50, CAST('2024-01-02 03:04:05' AS DATETIME), CAST('2024-01-02' AS DATE), CAST('-01:02:03' AS TIME))",
-			"json_array(CAST(repeat('a', 114) AS BINARY), CAST(repeat('a', 58) AS BINARY))", "json_array(repeat('x', 70000), 70000)",
+			"json_array(CAST(repeat('a', 114) AS BINARY), CAST(repeat('a', 58) AS BINARY))", "json_array(repeat('x', 70000), 70000)", "'null'",
 		},
 		{"int AS (c1 + 1) VIRTUAL"},
 		{"int AS (c1 * 2) STORED"},

@@ -91,7 +91,7 @@ type pgType struct{ name, category string }
 // that are not listed here, PostgreSQL's default output is exact.
 func (k pgType) outputExpr() string {
 	switch {
-	case k.category == "A", k.category == "C": // arrays and composite types
+	case k.isNested():
 		return "to_json($)"
 	case k.name == "bool": // the default output is t or f
 		return "$::text"
@@ -99,4 +99,17 @@ func (k pgType) outputExpr() string {
 		return "$::numeric"
 	}
 	return "$"
+}
+
+// isNested reports whether the type is an array or a composite type.
+func (k pgType) isNested() bool { return k.category == "A" || k.category == "C" }
+
+// The members of the object that exactExpr returns, as SQL literals.
+const exactText, exactJSON = "'runink.text'", "'runink.json'"
+
+// exactExpr replaces outputExpr for a nested column that goes only to PostgreSQL sinks. JSON loses the bounds of an array,
+// and confuses the lists and nulls of JSON elements with dimensions and SQL's NULL. A value that may have any of these
+// is sent in both formats, and the sink takes the one that suits its column.
+func exactExpr(column string) string {
+	return strings.ReplaceAll(`CASE WHEN $::text COLLATE "C" ~ '[[]|null' THEN json_build_object(`+exactText+`, $::text, `+exactJSON+`, $) ELSE to_json($) END`, "$", quote(column))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/runink/runink/pipeline/connect/cdcrow"
+	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
 // rowEncoder encodes the rows of a change data capture source as JSON objects. Values have the same text as in the
@@ -19,6 +20,8 @@ type rowEncoder struct {
 	carrier *cdcrow.Member // holds the added columns; nil without added_columns=
 	added   []addedColumn
 	carried []byte // scratch space
+	// escapes is true if the engine understands jsonl.NullDocument.
+	escapes bool
 }
 
 func newRowEncoder(columns []sourceColumn, carrier string, added []addedColumn) rowEncoder {
@@ -45,7 +48,13 @@ func (e *rowEncoder) names() (names []string) {
 
 // digest changes whenever equal values would be encoded differently. It hashes a row in which every value is 10.
 func (e *rowEncoder) digest() string {
-	return digest([]string{string(e.appendRow(nil, tuple{[]byte("10")}, make([]int, len(e.names()))))})
+	parts := []string{string(e.appendRow(nil, tuple{[]byte("10")}, make([]int, len(e.names()))))}
+	for _, x := range e.columns {
+		if x.expr == exactExpr(x.name) {
+			parts = append(parts, x.name)
+		}
+	}
+	return digest(parts)
 }
 
 var jsonTrue, jsonFalse = []byte("true"), []byte("false")
@@ -56,6 +65,8 @@ func (e *rowEncoder) appendRow(b []byte, row tuple, slots []int) []byte {
 	for i := range e.members {
 		switch v := row[slots[i]]; {
 		case isOmitted(v):
+		case e.escapes && (e.columns[i].typ.name == "jsonb" || e.columns[i].typ.name == "json"):
+			b = e.members[i].Append(b, jsonl.EscapeDocument(v))
 		case len(v) != 1 || e.columns[i].typ.name != "bool":
 			b = e.members[i].Append(b, v)
 		case v[0] == 't': // Booleans are too common to have the server convert them.

@@ -43,6 +43,7 @@ type sinkColumn struct {
 	name             string
 	typeName         string // in SQL syntax
 	array, composite bool   // the input contains JSON for this column
+	exact            bool   // the input may come from exactExpr
 	interval         bool
 	required         bool
 	identity         bool   // GENERATED ALWAYS AS IDENTITY
@@ -104,6 +105,7 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 			return nil, connector.Invalid("remove the column from the rows with a select step", "column %s is a generated column", r.Name)
 		}
 		existing[i].composite = existing[i].composite && r.Type == "json" // a text value is already in PostgreSQL's own format
+		existing[i].exact = r.Type == "json" && endpoint.declared[r.Name] != ""
 		existing[i].interval = existing[i].interval && r.Type == "duration"
 		if endpoint.operation != "" && !slices.Contains(endpoint.key, r.Name) { // a row that marks a delete needs only its key
 			existing[i].required = false
@@ -114,7 +116,7 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 }
 
 // needsConversion reports whether the engine's text format for the column differs from PostgreSQL's input format.
-func (x sinkColumn) needsConversion() bool { return x.array || x.composite || x.interval }
+func (x sinkColumn) needsConversion() bool { return x.array || x.composite || x.interval || x.exact }
 
 // stagingDefinition returns the column's definition in the staging table. If PostgreSQL can parse the input
 // directly, the column has the same type as in the target table. An invalid value then fails during COPY, whose
@@ -143,7 +145,13 @@ func (x sinkColumn) value() string {
 	case x.unpacked != "":
 		return x.unpacked
 	case x.array, x.composite:
-		return fmt.Sprintf(`(SELECT v FROM json_to_record(json_build_object('v', %s)) AS converted(v %s))`, "runink_staged."+name, x.typeName)
+		name = "runink_staged." + name
+		if x.exact { // json_to_record passes a string to the type's input function.
+			name = "coalesce(" + name + " -> " + exactText + ", " + name + ")"
+		}
+		return fmt.Sprintf(`(SELECT v FROM json_to_record(json_build_object('v', %s)) AS converted(v %s))`, name, x.typeName)
+	case x.exact:
+		return fmt.Sprintf(`coalesce((%s::text::json ->> %s)::%s, %[1]s)`, name, exactJSON, x.typeName)
 	case x.interval: // PostgreSQL applies the minus sign in -1h30m only to the hours
 		return fmt.Sprintf(`CASE WHEN %s LIKE '-%%' THEN -replace(substr(%[1]s, 2), 'µ', 'u')::interval ELSE replace(%[1]s, 'µ', 'u')::interval END`, name)
 	}

@@ -31,6 +31,8 @@ type InferredSource struct {
 	NumericTextColumns []string     `json:"numbers_as_texts,omitempty"`
 	// SampledShapes gives SQL queries the types of nested members: the text of a Shape for each column.
 	SampledShapes map[string]string `json:"sampled_shapes,omitempty"`
+	// NestedColumns lists the JSON columns of a CDC source that are arrays or records in their database.
+	NestedColumns []string `json:"nested_columns,omitempty"`
 }
 
 // Flow holds the streaming settings of a block with unbounded rows: a streaming source or any block downstream of

@@ -37,7 +37,7 @@ func argsFingerprint(b *graph.Block) string {
 		for _, v := range a.Value.List {
 			text += strconv.Quote(v.Text)
 		}
-		if !slices.Contains([]string{"name", "on_error", "max_rejected"}, a.Key) {
+		if !slices.Contains([]string{"name", "on_error", "max_rejected", "collation"}, a.Key) {
 			args = append(args, text)
 		}
 	}
@@ -83,15 +83,15 @@ func (s *scenario) inferOrReuseSchema(b *graph.Block) *graph.Schema {
 	if previous := s.previousInference(b); previous.Fields != nil {
 		sc.Name, sc.Contract, sc.Fields = b.Name, true, slices.Clone(previous.Fields)
 		b.ReadOptions, b.NumericTextColumns, sc = previous.ReadOptions, previous.NumericTextColumns, s.registerSchema(sc)
-		b.SampledShapes = previous.SampledShapes
+		b.SampledShapes, b.NestedColumns = previous.SampledShapes, previous.NestedColumns
 	} else if sc = s.inferSchema(b); sc == nil {
 		return nil
 	}
 	s.widenNumbers(b, sc)
 	s.recordInference(b, func(f *plan.InferredSource) {
 		f.Fields, f.ReadOptions, f.NumericTextColumns = slices.Clone(sc.Fields), b.ReadOptions, b.NumericTextColumns
-		if slices.ContainsFunc(s.Blocks, isSQLStep) { // Other plans keep their version.
-			f.SampledShapes = b.SampledShapes
+		if b.Feed.Keyed || slices.ContainsFunc(s.Blocks, isSQLStep) { // Other plans keep their version.
+			f.SampledShapes, f.NestedColumns = b.SampledShapes, b.NestedColumns
 		}
 	})
 	return s.widenColumns(b, sc)

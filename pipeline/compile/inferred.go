@@ -103,7 +103,11 @@ func noteNativeTypes(b *graph.Block, sample *connect.Sample, sc *graph.Schema) *
 		return nil
 	}
 	for _, f := range sc.Fields {
-		if native := sample.NativeTypes[f.Name]; native != "" && f.Type == "string" {
+		native := sample.NativeTypes[f.Name]
+		if f.Type == "json" && b.Operation != "" && (native == "array" || native == "record") {
+			b.NestedColumns = append(b.NestedColumns, f.Name)
+		}
+		if native != "" && f.Type == "string" {
 			if b.SampledShapes == nil {
 				b.SampledShapes = map[string]string{}
 			}

@@ -63,7 +63,7 @@ func (s *scenario) widenColumns(b *graph.Block, sc *graph.Schema) *graph.Schema 
 	for i, x := range sc.Fields {
 		if slices.Contains(c.Text, x.Name) {
 			b.Declared[x.Name], x = x.Type, plan.Field{Name: x.Name, Type: "string", Nullable: x.Nullable}
-			if strings.HasPrefix(b.Declared[x.Name], "[]") {
+			if declared := b.Declared[x.Name]; declared == "json" || strings.HasPrefix(declared, "[]") {
 				x.Type = "json"
 			}
 		}

@@ -25,7 +25,7 @@ func (f *changeFlow) proposeWidening(usage map[*graph.Block]*connector.Usage, pr
 		}
 		guessed := slices.Contains(b.GuessedColumns, x.Name)
 		switch {
-		case x.Name == b.Operation || x.Type == "bool" || x.Type == "json":
+		case x.Name == b.Operation || x.Type == "bool" || x.Type == "json" && !slices.Contains(b.NestedColumns, x.Name):
 		case x.Type == "string":
 			if !x.Nullable && (f.computed[x.Name] || len(f.sinksByColumn[x.Name]) > 0) {
 				usage[b].NotNull = append(usage[b].NotNull, x.Name)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/runink/runink/sdk"
 )
@@ -15,10 +16,38 @@ var (
 	errJSON = errors.New("not valid JSON")
 )
 
+// NullDocument stands for a JSON column whose document is null, because a plain null means that the row has no value.
+// In a column of another type, both mean the same. Only this exact text is special.
+const NullDocument = `{"runink.json":null}`
+
+// EscapeDocument returns the text that Nested reads as the given JSON document.
+func EscapeDocument[T string | []byte](document T) T {
+	switch {
+	case len(document) > len(NullDocument):
+	case string(document) == NullDocument:
+		return T("{ " + NullDocument[1:])
+	case strings.TrimSpace(string(document)) == "null":
+		return T(NullDocument)
+	}
+	return document
+}
+
+func (s *Scanner) consumeNullDocument() bool {
+	found := bytes.HasPrefix(s.b[s.p:], []byte(NullDocument))
+	if found {
+		s.p += len(NullDocument)
+	}
+	return found
+}
+
 // Nested reads a value as compact JSON text. The value must be a list whose elements have the type elem (string,
 // int64, float64 or bool), or any JSON value if elem is "". Equal lists produce identical text.
 func Nested[T ~string](s *Scanner, v *T, elem string) bool {
 	s.skipSpace()
+	if s.err == nil && elem == "" && s.p < len(s.b) && s.consumeNullDocument() {
+		*v = "null"
+		return true
+	}
 	if s.err != nil || s.consumeNull() {
 		return false
 	}

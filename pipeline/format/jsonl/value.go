@@ -13,7 +13,7 @@ import (
 // NaN is not valid JSON. So NaN counts as null if the source lists it as a null marker.
 func (s *Scanner) consumeNull() bool {
 	if s.p >= len(s.b) || s.b[s.p] != 'n' && s.b[s.p] != 'N' {
-		return false
+		return s.p < len(s.b) && s.b[s.p] == '{' && s.consumeNullDocument()
 	}
 	if bytes.HasPrefix(s.b[s.p:], []byte("null")) {
 		s.p += 4
