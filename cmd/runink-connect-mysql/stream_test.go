@@ -36,6 +36,8 @@ func TestChangeDataCapture(t *testing.T) {
 		{"privileges", testPrivileges},
 		{"silent connection", testSilentConnection},
 		{"pipeline", testPipeline},
+		{"collations", testCollations},
+		{"larger than memory", testTransactionLargerThanMemory},
 		{"lost log", testLostLog},
 		{"failover", testFailover},
 	} {

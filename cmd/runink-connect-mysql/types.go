@@ -39,13 +39,16 @@ func (c *connection) types(ctx context.Context, p *parsedEndpoint) ([]connector.
 		return nil, err
 	}
 	out := make([]connector.Column, len(columns))
-	var wideColumns, textColumns []int
+	var wideColumns, textColumns, collatedColumns []int
 	for i, col := range columns {
 		out[i] = connector.Column{Name: col.name, Nullable: col.nullable, Native: nativeTypes[col.typeName]}
 		if out[i].Type, out[i].Layout = col.engineType(); out[i].Type == "" {
 			wideColumns = append(wideColumns, i)
 		} else if strings.HasSuffix(col.typeName, "TEXT") {
 			textColumns = append(textColumns, i)
+		}
+		if strings.HasSuffix(col.typeName, "TEXT") || strings.HasSuffix(col.typeName, "CHAR") {
+			collatedColumns = append(collatedColumns, i)
 		}
 	}
 	// sample computes an aggregate of each of the given columns over the first rows.
@@ -69,6 +72,16 @@ func (c *connection) types(ctx context.Context, p *parsedEndpoint) ([]connector.
 			greatest[n], out[i].Guessed = cmp.Or(greatest[n], "0"), columns[i].typeName == "DECIMAL"
 		}
 		out[i].Type = sqldb.ExactNumericType(greatest[n], columns[i].scale)
+	}
+	// MariaDB describes uuid and inet6 as CHAR, but gives them the coercibility of a number.
+	collations, err := sample(collatedColumns, "IF(coercibility(max($)) > 4, '', collation(max($)))", 0)
+	if err != nil {
+		return nil, err
+	}
+	for n, name := range collations {
+		if name != "" && !strings.HasSuffix(name, "_nopad_bin") && name != "utf8mb4_0900_bin" { // The other binary collations ignore trailing spaces.
+			out[collatedColumns[n]].Native = connector.NativeCollated + name
+		}
 	}
 	// In MariaDB, JSON is an alias for a text type with the collation utf8mb4_bin and a check constraint. The result
 	// metadata does not show the constraint, so treat a column as JSON if it has that collation and all sampled

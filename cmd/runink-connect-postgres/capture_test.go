@@ -19,6 +19,7 @@ func TestCapture(t *testing.T) {
 		"resumed": testResumedSnapshot, "large": testTransactionLargerThanMemory, "copies": testCopiesFollowStatements, "shared": testSharedSlot,
 		"stateless": testPlainCopyStoresNoRows, "identity": testUpdatesKeepWorking, "added": testAddedColumns, "events": testEventsSurviveAlteredTables,
 		"totals": testTotalsOverAJoin, "busy": testSnapshotsOfBusyTables, "foreign_keys": testCopiesWithForeignKeys,
+		"before_alter": testReadBeforeAlter, "after_alter": testReadAfterAlter, "json_null": testJSONNull, "nested": testNestedValues, "collations": testCollations,
 		"result_key": testResultKeyMustBeUnique,
 		"not_unique": testCopyKeyIsNotUnique, "numeric_sum": testSumOfUnconstrainedNumeric, "numeric_order": testOrderOfNumericText,
 	} {

@@ -39,6 +39,9 @@ func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector
 	if err := sampleNumericTypes(ctx, d.snapshot, d.relation, unsampled, e.Follow); err != nil {
 		return nil, explain(err, "sample the numeric columns")
 	}
+	if err := d.addCollations(ctx, out); err != nil {
+		return nil, explain(err, "inspect the collations")
+	}
 	if !e.Follow {
 		return out, nil
 	}
@@ -52,6 +55,24 @@ func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector
 		out = append(out, connector.Column{Name: name, Type: "json", Nullable: true})
 	}
 	return append(out, connector.Column{Name: cdcrow.OpColumn, Type: "string"}), nil
+}
+
+// addCollations marks the text columns that are not compared by their bytes. It tries comparisons, because the catalog
+// describes collations differently in each version. Every nondeterministic collation ignores control characters.
+func (d *database) addCollations(ctx context.Context, columns []connector.Column) error {
+	const probe = `coalesce(CASE WHEN pg_collation_for($) IS NULL THEN NULL WHEN coalesce($, 'a') = 'a' || chr(1) THEN '` + connector.NativeCollated + `'
+		WHEN coalesce($, 'a') < 'B' THEN '` + connector.NativeSorted + `' END || pg_collation_for($) COLLATE "C", '')`
+	var probes []string
+	var targets []any
+	for i, x := range d.columns {
+		if x.typ.name == "text" || x.typ.name == "varchar" {
+			probes, targets = append(probes, strings.ReplaceAll(probe, "$", quote(x.name))), append(targets, &columns[i].Native)
+		}
+	}
+	if probes == nil {
+		return nil
+	}
+	return d.snapshot.QueryRow(ctx, "SELECT "+strings.Join(probes, ", ")+" FROM (SELECT) AS one LEFT JOIN (SELECT * FROM "+d.relation.text+" LIMIT 0) AS empty ON true").Scan(targets...)
 }
 
 // typeEmptyLists assigns the JSON type to array columns that have no value to infer a type from. Only JSON can hold
@@ -151,6 +172,8 @@ func (k pgType) native(modifier int32) string {
 		return "enum"
 	case k.category == "A":
 		return "array"
+	case k.category == "C":
+		return "record"
 	case typ != "string" && typ != needsSampling, slices.Contains([]string{"text", "varchar", "name", "char"}, k.name):
 		return ""
 	}

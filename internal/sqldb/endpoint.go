@@ -22,6 +22,9 @@ const (
 	OptionDatabase = "database"
 )
 
+// optionCollation accepts that text is compared by its bytes. Only the compiler needs it, so plans omit it.
+const optionCollation = "collation"
+
 // ServerKind describes a type of database server, such as PostgreSQL.
 type ServerKind struct {
 	Name   string // used in messages
@@ -67,6 +70,9 @@ func (s ServerKind) ParseEndpoint(e connector.Endpoint, defaults Location, extra
 		return Location{}, err
 	}
 	o := e.Options
+	if collation, ok := o[optionCollation]; ok && collation != "binary" {
+		return Location{}, connector.InvalidField(optionCollation, "write collation=binary", "text cannot be compared by the collation %q", collation)
+	}
 	loc := Location{
 		Host:     cmp.Or(u.Hostname(), o[OptionHost], defaults.Host),
 		Port:     cmp.Or(u.Port(), o[OptionPort], defaults.Port),
@@ -89,7 +95,7 @@ func (s ServerKind) uriHint(variable string) string {
 }
 
 func (s ServerKind) checkOptionNames(e connector.Endpoint, extraOptions []string) error {
-	kind, names := "source", []string{OptionTable, OptionQuery, OptionCursorColumn}
+	kind, names := "source", []string{OptionTable, OptionQuery, OptionCursorColumn, optionCollation}
 	if e.Sink {
 		kind, names = "sink", []string{OptionTable}
 	}
@@ -151,6 +157,7 @@ func (s ServerKind) MissingCredentialsError() error {
 func (s ServerKind) Facts(e connector.Endpoint, loc *Location) connector.Facts {
 	options := map[string]string{OptionHost: loc.Host, OptionPort: loc.Port, OptionDatabase: loc.Database}
 	maps.Copy(options, e.Options)
+	delete(options, optionCollation)
 	return connector.Facts{
 		Hosts: []string{loc.Address()}, Format: "csv", Options: options, Namespace: s.Scheme + "://" + loc.Address(),
 		Alone: !e.Sink, // the splits are read from a snapshot, which only the listing process holds

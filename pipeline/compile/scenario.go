@@ -92,6 +92,7 @@ func (s *scenario) resolve() {
 		}
 	}
 	s.linter.CheckTextOrdering()
+	s.linter.CheckCollations()
 	s.linter.CheckAmbiguousColumns(s.ambiguous)
 	s.checkFileConflicts()
 	access.CheckUsable(s.Graph)

@@ -40,6 +40,14 @@ var nativeAbilities = map[string]ability{
 	"enum": canGroup, "inet": canGroup, "cidr": canGroup,
 }
 
+// TextAbilities reports whether the text of a database's type groups and sorts like its values.
+func TextAbilities(native string) (groups, sorts bool) {
+	return nativeAbilities[native] >= canGroup, nativeAbilities[native] >= canSort
+}
+
+// isCollation reports whether a connector.Column.Native describes ordinary text. The compiler checks collations.
+func isCollation(native string) bool { return strings.Contains(native, ":") }
+
 const castToList = "cast an array to a list, as in x::json::bigint[] or x::json::text[]"
 
 func nativeHint(t valueType) string {

@@ -42,7 +42,7 @@ func typeOfShape(s plan.Shape, sampled bool) valueType {
 func (t *Table) typeOf(f *plan.Field) valueType {
 	typ := typeOfField(f)
 	if t.SampledShape != nil {
-		if native, ok := strings.CutPrefix(t.SampledShape(f.Name), NativePrefix); ok && typ == textType {
+		if native, ok := strings.CutPrefix(t.SampledShape(f.Name), NativePrefix); ok && typ == textType && !isCollation(native) {
 			return valueType{name: f.Type, native: native}
 		}
 	}

@@ -154,8 +154,15 @@ type Column struct {
 	Guessed bool `json:"guessed,omitempty"`
 	// Native names the type of a column that may be delivered as a string, but does not compare like one. It is "enum",
 	// "array", or PostgreSQL's name for the type, such as "numeric". SQL queries do not order unknown types.
+	// For text that is not compared by its bytes, it is NativeCollated or NativeSorted and the name of the collation.
 	Native string `json:"native,omitempty"`
 }
+
+// Prefixes of Column.Native.
+const (
+	NativeCollated = "collated:" // different texts can be equal
+	NativeSorted   = "sorted:"   // only the order differs from that of the bytes
+)
 
 // Facts holds the properties and capabilities of an endpoint, as returned by Connector.Plan.
 type Facts struct {

@@ -1,0 +1,249 @@
+package lint
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/sql"
+	"github.com/runink/runink/sdk/connector"
+)
+
+// textUse is what a block does with text. If bytes give the wrong result for one use, they do so for the later ones.
+type textUse int
+
+const (
+	grouping textUse = iota // equality within one column
+	matching                // equality with other text
+	ordering
+)
+
+// databaseText is a source column that its database does not compare by its bytes.
+type databaseText struct {
+	source       *graph.Block
+	column, rule string
+	wrongFrom    textUse
+	// isType is true if the rule belongs to the column's type. Unlike a collation, it does not apply to text that is
+	// computed from the column. Package sql checks types itself.
+	isType bool
+}
+
+// CheckCollations reports blocks whose results can differ from the database's, because the engine compares text by its
+// bytes.
+func (l *Linter) CheckCollations() {
+	texts, reported := map[graph.Ref][]*databaseText{}, map[*databaseText]bool{}
+	for _, b := range l.Blocks {
+		if len(texts) > 0 && b.InSchema != nil {
+			c := collationCheck{Linter: l, b: b, texts: texts, reported: reported, fields: b.InSchema.Fields}
+			c.checkBlock()
+		}
+		if b.OutSchema == nil {
+			continue
+		}
+		for _, f := range b.OutSchema.Fields {
+			if f.Type != "string" {
+				continue
+			}
+			out := graph.Ref{Block: b.Name, Field: f.Name}
+			if t := databaseTextOf(b, f.Name); t != nil {
+				texts[out] = []*databaseText{t}
+			}
+			for _, from := range b.FromFields[f.Name] {
+				for _, t := range texts[from] {
+					if !slices.Contains(texts[out], t) && (!t.isType || b.SampledShape(f.Name) != "") {
+						texts[out] = append(texts[out], t)
+					}
+				}
+			}
+		}
+	}
+}
+
+// databaseTextOf returns nil unless b is a database source that has its own rule for a string column.
+func databaseTextOf(b *graph.Block, column string) *databaseText {
+	scheme := plan.Scheme(b.URI)
+	if b.Kind != plan.KindSource || scheme != "mysql" && scheme != "postgres" || column == b.Operation || b.AST.Head.Arg("collation") != nil {
+		return nil
+	}
+	native, isNative := strings.CutPrefix(b.SampledShapes[column], sql.NativePrefix)
+	_, collation, _ := strings.Cut(native, ":")
+	t := &databaseText{source: b, column: column, rule: "by the collation " + collation}
+	switch {
+	case scheme == "mysql" && b.IsUnsampledDatabaseText(column):
+		t.rule = "by a collation, which the @contract hides"
+	case !isNative || native == "numeric" || native == "money" || native == "array": // CheckTextOrdering covers numbers.
+		return nil
+	case strings.HasPrefix(native, connector.NativeCollated):
+	case strings.HasPrefix(native, connector.NativeSorted):
+		t.wrongFrom = ordering
+	case scheme == "mysql" && native == "enum":
+		t.rule, t.wrongFrom = "as an enum with a collation", matching
+	case native == "bpchar":
+		t.rule, t.wrongFrom, t.isType = "without its padding", matching, true
+	default:
+		groups, sorts := sql.TextAbilities(native)
+		if sorts {
+			return nil
+		}
+		t.rule, t.isType = "as the type "+native, true
+		if groups {
+			t.wrongFrom = ordering
+		}
+	}
+	return t
+}
+
+// collationCheck examines the comparisons of one block.
+type collationCheck struct {
+	*Linter
+	b        *graph.Block
+	texts    map[graph.Ref][]*databaseText
+	reported map[*databaseText]bool // true after an error, and false after a warning
+	fields   []plan.Field           // the columns that expressions can read
+	aliases  map[string][]*databaseText
+}
+
+func (c *collationCheck) checkBlock() {
+	c.expression(c.b.When)
+	st := c.b.Step
+	if st == nil || c.b.OutSchema == nil {
+		return
+	}
+	props, keys := c.b.Properties(), st.Key
+	if props.KeyIsRow {
+		keys = c.b.InSchema.Names()
+	}
+	for _, key := range keys {
+		if !props.Auxiliary { // The key of a sink only identifies rows.
+			c.use(grouping, c.column(key))
+		}
+	}
+	for _, by := range st.By {
+		c.use(ordering, c.column(strings.TrimPrefix(by, "-")))
+	}
+	for _, on := range st.On {
+		c.use(matching, slices.Concat(c.column(on.Left), c.rightColumn(on.Right)))
+	}
+	c.aliases = map[string][]*databaseText{}
+	for _, e := range st.Exprs {
+		switch props.Exprs {
+		case operator.ExprsComputed:
+			c.define(e, c.expression(e.Expr))
+		case operator.ExprsRightColumns:
+			c.define(e, c.rightColumn(e.Expr))
+		case operator.ExprsOther:
+			c.define(e, c.call(e.Expr))
+		}
+	}
+	for _, e := range st.Formulas {
+		c.expression(e.Expr)
+	}
+	c.expression(st.Where)
+}
+
+// define lets the step's later expressions read a column that it adds.
+func (c *collationCheck) define(e plan.Named, texts []*databaseText) {
+	if plan.FieldIndex(c.fields, e.Name) < 0 {
+		c.fields, c.aliases[e.Name] = append(slices.Clip(c.fields), plan.Field{Name: e.Name, Type: e.Type, Nullable: true}), texts
+	}
+}
+
+func (c *collationCheck) column(name string) []*databaseText {
+	texts := c.aliases[name]
+	for _, in := range c.b.Inputs {
+		texts = slices.Concat(texts, c.texts[graph.Ref{Block: in.Block.Name, Field: name}])
+	}
+	return texts
+}
+
+func (c *collationCheck) rightColumn(name string) []*databaseText {
+	if c.b.Right == nil {
+		return nil
+	}
+	return c.texts[graph.Ref{Block: c.b.Right.Block.Name, Field: name}]
+}
+
+// call is like expression, for an aggregate or window call.
+func (c *collationCheck) call(src string) (result []*databaseText) {
+	call, ok := expr.SplitCall(src)
+	if !ok {
+		return c.expression(src)
+	}
+	distinct, _ := call.TakeOption("distinct")
+	for i, arg := range call.Args {
+		texts := c.expression(arg.Text)
+		switch result = append(result, texts...); {
+		case slices.Contains([]string{"min", "max", "median", "percentile_disc"}, call.Name), i == 1 && strings.HasSuffix(call.Name, "_by"):
+			c.use(ordering, texts)
+		case call.Name == "count_distinct", call.Name == "mode", distinct.Text == "true":
+			c.use(grouping, texts)
+		}
+	}
+	for _, o := range call.Options {
+		for _, element := range o.Value.Elements() {
+			if o.Key.Text == "by" {
+				c.use(ordering, c.expression(strings.TrimPrefix(element.Text, "-")))
+			} else {
+				c.expression(element.Text)
+			}
+		}
+	}
+	return result
+}
+
+// expression checks the comparisons in src, and returns the rules that apply to its result.
+func (c *collationCheck) expression(src string) []*databaseText {
+	n, err := expr.Parse(src, c.fields, c.Params.List)
+	if err != nil { // It is empty or a setting, or the step has reported the error.
+		return nil
+	}
+	return c.node(n)
+}
+
+var (
+	orderingOperations = []string{"<", "<=", ">", ">=", "min", "max", "sql_least", "sql_greatest"}
+	matchingOperations = []string{"indexOf", "lastIndexOf", "sql_regexp_extract", "sql_regexp_replace"} // besides all predicates
+)
+
+func (c *collationCheck) node(n *expr.Node) (texts []*databaseText) {
+	for _, arg := range n.Args {
+		texts = append(texts, c.node(arg)...)
+	}
+	switch name := cmp.Or(n.Name, string(n.Op)); {
+	case n.Op == expr.OpField && n.Kind == expr.String:
+		return c.column(name)
+	case slices.Contains(orderingOperations, name):
+		c.use(ordering, texts)
+	case n.Kind == expr.Bool && n.Op != expr.OpIsNull, slices.Contains(matchingOperations, name):
+		c.use(matching, texts)
+	}
+	if n.Kind != expr.String {
+		return nil
+	}
+	return slices.DeleteFunc(texts, func(t *databaseText) bool { return t.isType && n.Op != expr.OpElse && n.Op != expr.OpIf })
+}
+
+// use reports the columns whose bytes are not good enough. A pipeline that release 0.3 could run gets only a warning,
+// as does the order of a batch query.
+func (c *collationCheck) use(use textUse, texts []*databaseText) {
+	b := c.b
+	isSQL := b.Step != nil && b.Step.SQL
+	for _, t := range texts {
+		refuses := isSQL && t.wrongFrom < ordering || t.source.Operation != "" && (plan.Scheme(t.source.URI) == "mysql" || b.IsChangelog())
+		refused, reported := c.reported[t]
+		if use < t.wrongFrom || isSQL && t.isType || refused || reported && !refuses {
+			continue
+		}
+		c.reported[t] = refuses
+		d := c.Diags.Add(lang.CodeType, b.Pos, b.Width(), "the database compares column %s of %s %s, but %q would compare its bytes", t.column, t.source.Name, t.rule, cmp.Or(b.Query, b).Name).
+			WithHint("to accept that, give the source collation=binary, or collation => 'binary' in read(); use lower(…) where case must not matter")
+		if !refuses {
+			d.Warn()
+		}
+	}
+}
