@@ -71,7 +71,7 @@ func (h *httpFrontend) close(log *slog.Logger) {
 // healthz responds with 200 if this replica knows a leader. Otherwise it responds with 503, because the replica
 // could not serve requests. The endpoint is unauthenticated, so the response contains no names.
 func (s *server) healthz(w http.ResponseWriter, _ *http.Request) {
-	if id, _ := s.host.Barn.Leader(); id == "" {
+	if id := s.host.Barn.Leader(); id == "" {
 		rest.WriteError(w, errs.E(errs.Unavailable, "health", "the cluster has no leader"))
 		return
 	}

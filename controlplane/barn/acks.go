@@ -186,6 +186,13 @@ func truncateAppend(args *raft.AppendEntriesRequest) {
 	}
 }
 
+// EncodePeer implements raft.Transport. It returns the ID instead of the address, because Raft uses the result to
+// remember whom it voted for. All replicas listen on the same wildcard address. If they were known by that address, a
+// replica would take a second candidate's request for a repetition and grant it too, and a term could have two leaders.
+//
+// Raft never dials the result, but reports it as the leader's address.
+func (t *ackTransport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { return []byte(id) }
+
 // RequestPreVote implements raft.WithPreVote.
 func (t *ackTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	p, ok := t.Transport.(raft.WithPreVote)

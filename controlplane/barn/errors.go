@@ -23,11 +23,10 @@ var (
 	ErrUnknownOutcome = errors.New("the outcome is unknown")
 )
 
-// NotLeaderError identifies the current leader, as far as this replica knows. Both fields are empty if no leader is
+// NotLeaderError identifies the current leader, as far as this replica knows. LeaderID is empty if no leader is
 // known. It is wrapped in an errs.Error of kind Unavailable.
 type NotLeaderError struct {
-	LeaderID   string // Raft ID
-	LeaderAddr string // address of the leader's Raft port, not of its API
+	LeaderID string // Raft ID
 }
 
 // Error implements the error interface.

@@ -223,8 +223,8 @@ func (l *leader) check(ctx context.Context) error {
 }
 
 func (l *leader) notLeader(op string) error {
-	addr, id := l.raft.LeaderWithID()
-	nl := &NotLeaderError{LeaderID: string(id), LeaderAddr: string(addr)}
+	_, id := l.raft.LeaderWithID()
+	nl := &NotLeaderError{LeaderID: string(id)}
 	if id == l.self { // elected but not ready yet, or partitioned without having noticed
 		nl = &NotLeaderError{}
 	}
@@ -253,10 +253,10 @@ func (b *Barn) IsLeader() bool {
 	return active != nil
 }
 
-// Leader returns the Raft ID and address of the leader known to this replica, or empty strings if none is known.
-func (b *Barn) Leader() (id, addr string) {
-	a, i := b.raft.LeaderWithID()
-	return string(i), string(a)
+// Leader returns the Raft ID of the leader known to this replica, or "" if none is known.
+func (b *Barn) Leader() string {
+	_, id := b.raft.LeaderWithID()
+	return string(id)
 }
 
 // Leadership returns this replica's active leadership, if it is the leader and is ready.

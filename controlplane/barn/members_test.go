@@ -70,7 +70,7 @@ func TestMembership(t *testing.T) {
 	requireConverged(t, c)
 
 	// A follower's errors identify the leader.
-	eventually(t, "n2 knows the leader", func() bool { id, _ := n2.barn().Leader(); return id == "n1" })
+	eventually(t, "n2 knows the leader", func() bool { id := n2.barn().Leader(); return id == "n1" })
 	for op, err := range map[string]error{
 		"add":      n2.barn().AddNonvoter(ctx, "n9", "n9"),
 		"promote":  errOf(n2.barn().Propose(ctx, cmd("put", "a=1"))),
@@ -79,7 +79,7 @@ func TestMembership(t *testing.T) {
 		"transfer": n2.barn().TransferLeadership(ctx, ""),
 	} {
 		nl, ok := errors.AsType[*NotLeaderError](err)
-		if !ok || nl.LeaderID != "n1" || nl.LeaderAddr != "n1" || !errors.Is(err, errs.Unavailable) {
+		if !ok || nl.LeaderID != "n1" || !errors.Is(err, errs.Unavailable) {
 			t.Errorf("%s on a follower: got %v, want Unavailable with a NotLeaderError for n1", op, err)
 		}
 	}

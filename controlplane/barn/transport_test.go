@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/runink/runink/tools/testenv"
 )
 
@@ -226,6 +228,22 @@ func TestOpenConnectionIsReverified(t *testing.T) {
 		}
 		if n, err := conn.Read(make([]byte, 1)); (err == nil) != trusted || (n == 1) != trusted {
 			t.Errorf("trusted=%v: Read = %d, %v; want data only from a trusted peer", trusted, n, err)
+		}
+	}
+}
+
+// A replica votes once in a term, although all candidates listen on the same address, as real control nodes do.
+func TestOneVotePerTerm(t *testing.T) {
+	ca := newTestCA(t)
+	cfg := testConfig(t, "n1", t.TempDir())
+	cfg.TimeScale, cfg.Transport = 1000, ca.transport(t, ca, nil)
+	b := open(t, cfg)
+	for _, candidate := range []raft.ServerID{"n2", "n3", "n2"} {
+		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: b.acks.EncodePeer(candidate, "[::]:7461")}
+		var resp raft.RequestVoteResponse
+		err := b.acks.RequestVote("n1", b.acks.LocalAddr(), &raft.RequestVoteRequest{RPCHeader: header, Term: 5}, &resp)
+		if want := candidate == "n2"; err != nil || resp.Granted != want {
+			t.Errorf("vote for %s = %t, %v; want %t", candidate, resp.Granted, err, want)
 		}
 	}
 }

@@ -157,7 +157,7 @@ func (p *Peers) Leader() *v1.LeaderHint {
 
 // LeaderNode returns the leader's node record, if this replica knows the leader.
 func (p *Peers) LeaderNode() (identity.Node, bool) {
-	id, _ := p.barn.Leader()
+	id := p.barn.Leader()
 	return p.ByRaftID(id)
 }
 

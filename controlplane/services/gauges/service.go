@@ -59,7 +59,7 @@ func (s *server) Read(ctx context.Context, _ *v1.ReadGaugesRequest) (*v1.ReadGau
 	if err != nil {
 		return nil, err
 	}
-	leader, _ := b.Leader()
+	leader := b.Leader()
 	voters := 0.0
 	for _, m := range b.Members() {
 		voters += boolToFloat(m.Voter)
