@@ -39,8 +39,8 @@ func (rn *Runner) Serve(ctx context.Context, socket string) error {
 	}
 	// A static window avoids gRPC's bandwidth-estimation pings on each call, and a worker pool avoids growing a new
 	// stack for each call.
-	s := grpc.NewServer(grpc.MaxRecvMsgSize(userRequestSize), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
-		grpc.StaticStreamWindowSize(socketWindow), grpc.StaticConnWindowSize(socketWindow), grpc.NumStreamWorkers(callWorkers))
+	s := grpc.NewServer(append(limitUserCalls(), grpc.MaxRecvMsgSize(userRequestSize), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
+		grpc.StaticStreamWindowSize(socketWindow), grpc.StaticConnWindowSize(socketWindow), grpc.NumStreamWorkers(callWorkers))...)
 	leader := apiv1.NewJobServiceClient(rn.node.API())
 	jobs := jobProxy{leader: leader, submitter: &submitter{leader: leader}, waits: make(chan struct{}, maxBlockingWaits)}
 	stopPlain, err := servePlain(ctx, socket, rn.cfg.OwnUser, jobs)
@@ -55,7 +55,7 @@ func (rn *Runner) Serve(ctx context.Context, socket string) error {
 	defer wg.Wait()
 	stepCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	wg.Go(func() { rn.serveStepCalls(stepCtx) })
+	wg.Go(func() { rn.ServeStepCalls(stepCtx) })
 	defer context.AfterFunc(ctx, s.Stop)()
 	if err := s.Serve(l); ctx.Err() == nil {
 		return errs.Wrap("serve "+socket, err)

@@ -86,9 +86,9 @@ func errTooManyCalls() error {
 // releaseTimeout is the longest that a call can outlive its caller.
 const releaseTimeout = 10 * time.Second
 
-// serveStepCalls listens to the leader for incoming calls, and connects each call to its job on this node, until ctx
+// ServeStepCalls listens to the leader for incoming calls, and connects each call to its job on this node, until ctx
 // is done.
-func (rn *Runner) serveStepCalls(ctx context.Context) {
+func (rn *Runner) ServeStepCalls(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	leader, openCalls := apiv1.NewStepServiceClient(rn.node.API()), new(atomic.Int32)

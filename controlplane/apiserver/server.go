@@ -227,7 +227,7 @@ func (s *server) runMember(ctx context.Context, m pki.Member, f *bootstrapper) e
 		return err
 	}
 	h := &service.Host{
-		Node: m.Node, Engine: s.o.Engine, TimeScale: s.o.Config.TimeScale, Log: s.log,
+		Node: m.Node, Engine: s.o.Engine, TimeScale: s.o.Config.TimeScale, Log: s.log, Queries: service.NewQuerySlots(),
 		Keys: &replica.Keyring{Ring: ring}, Issuer: iss, StateVersion: s.o.Config.StateVersion, Image: s.o.Image, OnTrial: s.o.OnTrial,
 	}
 	s.address = address.New(h, iss.Certificate)
@@ -430,6 +430,8 @@ func newGRPC(creds terminatedTLS, u grpc.UnaryServerInterceptor, st grpc.StreamS
 		}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.MaxRecvMsgSize(4<<20), grpc.MaxConcurrentStreams(1024), grpc.NumStreamWorkers(StreamWorkers),
+		// TLS already buffers what it reads. A second buffer would cost 32 KiB for each node.
+		grpc.ReadBufferSize(0),
 		// With dynamic window sizes, gRPC would respond to every heartbeat with a ping to measure the connection.
 		grpc.StaticStreamWindowSize(4<<20), grpc.StaticConnWindowSize(4<<20),
 	)...)

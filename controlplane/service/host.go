@@ -15,12 +15,16 @@ import (
 	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 )
 
 // Host gives a service access to its replica. All methods are safe for concurrent use.
 type Host struct {
+	// Queries admits the reads whose cost grows with the number of jobs or nodes; see NewQuerySlots.
+	Queries *bounded.Slots
+
 	Barn      *barn.Barn
 	Secrets   *secrets.Store
 	Blobs     *artifacts.Store
@@ -81,9 +85,7 @@ func (h *Host) ProposeAs(ctx context.Context, principal, kind string, payload an
 
 // ProposeEncoded is like ProposeAs, but takes a payload that is already encoded.
 func (h *Host) ProposeEncoded(ctx context.Context, principal, kind string, data []byte, requestID string, out any) error {
-	res, err := h.Barn.Propose(ctx, barn.Command{
-		Kind: kind, Version: 1, Payload: data, Principal: principal, RequestID: requestID, Time: time.Now(),
-	})
+	res, err := h.propose(ctx, principal, kind, data, requestID)
 	if err != nil {
 		return err
 	}
@@ -94,6 +96,20 @@ func (h *Host) ProposeEncoded(ctx context.Context, principal, kind string, data 
 		return errs.E(errs.Internal, "decode result of "+kind, "%w", err)
 	}
 	return nil
+}
+
+// ProposeForRevision is like Propose, but returns the revision of the keys that the command wrote.
+func (h *Host) ProposeForRevision(ctx context.Context, kind string, payload any, requestID string) (uint64, error) {
+	data, err := json.Marshal(payload)
+	if err != nil {
+		return 0, errs.E(errs.Internal, "encode "+kind, "%w", err)
+	}
+	res, err := h.propose(ctx, CallerOf(ctx).String(), kind, data, requestID)
+	return res.Index, err
+}
+
+func (h *Host) propose(ctx context.Context, principal, kind string, data []byte, requestID string) (barn.Result, error) {
+	return h.Barn.Propose(ctx, barn.Command{Kind: kind, Version: 1, Payload: data, Principal: principal, RequestID: requestID, Time: time.Now()})
 }
 
 // IsUp reports whether n is up: a control node must respond to a status request, and a worker must have a session.

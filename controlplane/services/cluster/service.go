@@ -102,7 +102,7 @@ func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := identity.Nodes(v)
+	nodes, err := h.QueryNodes(ctx, s.runs, v)
 	if err != nil {
 		return nil, err
 	}
@@ -134,11 +134,7 @@ func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.
 	if req.GetConsistency() != v1.Consistency_CONSISTENCY_STALE {
 		out.VotersAway = s.unreachableVoters(ctx)
 	}
-	list, err := s.runs.Nodes(v)
-	if err != nil {
-		return nil, err
-	}
-	for _, n := range list {
+	for _, n := range nodes {
 		if n.GetState() == model.NodeReady || n.GetState() == model.NodeControl && isVoter[n.GetName()] && !slices.Contains(out.VotersAway, n.GetName()) {
 			out.NodesReady++
 		}

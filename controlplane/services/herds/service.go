@@ -54,14 +54,24 @@ func (s *server) Put(ctx context.Context, req *v1.PutHerdRequest) (*v1.Herd, err
 			return nil, err
 		}
 	}
-	var out identity.Herd
-	if err := s.h.Propose(ctx, identity.CmdHerdPut, identity.Herd{
+	h := identity.Herd{
 		Name: req.GetHerd().GetName(), MilliCPU: q.GetMilliCpu(), Memory: q.GetMemory(), Disk: q.GetDisk(), Named: q.GetNamed(),
 		StorageQuota: req.GetHerd().GetStoredQuota(),
-	}, req.GetRequestId(), &out); err != nil {
+	}
+	var err error
+	if h.Revision, err = s.h.ProposeForRevision(ctx, identity.CmdHerdPut, h, req.GetRequestId()); err != nil {
 		return nil, err
 	}
-	return s.get(ctx, out.Name)
+	// Return what this call wrote. Another caller may already have changed or deleted the herd.
+	v, err := s.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
+	stored, err := artifacts.StoredBytes(v)
+	if err != nil {
+		return nil, err
+	}
+	return s.herdToAPI(v, h, stored[h.Name])
 }
 
 // requireStateVersion rejects a request field if the cluster's state version is too low, because a replica of an

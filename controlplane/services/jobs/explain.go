@@ -19,7 +19,7 @@ func (s *server) Explain(ctx context.Context, req *v1.ExplainJobRequest) (*v1.Ex
 	if err != nil {
 		return nil, err
 	}
-	slot, err := s.slots.acquire(ctx)
+	slot, err := s.slots.acquire(ctx, req.GetCallerUid())
 	if err != nil {
 		return nil, err
 	}

@@ -29,7 +29,7 @@ func (s *server) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer
 	if err != nil {
 		return err
 	}
-	slot, err := s.slots.acquire(stream.Context())
+	slot, err := s.slots.acquire(stream.Context(), req.GetCallerUid())
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 	if err != nil {
 		return nil, err
 	}
-	slot, err := s.slots.acquire(ctx)
+	slot, err := s.slots.acquire(ctx, req.GetCallerUid())
 	if err != nil {
 		return nil, err
 	}

@@ -2,46 +2,44 @@ package jobs
 
 import (
 	"context"
-	"runtime"
+	"fmt"
 
 	"google.golang.org/grpc"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/bounded"
 )
 
-// querySlots is a semaphore that limits the number of running queries to half the number of CPUs. The Go scheduler
-// has no priorities, so without the limit a heartbeat response would wait behind all queries. A few hundred squeue
-// loops would then make every node lose its lease.
-type querySlots chan struct{}
-
-func newQuerySlots() querySlots { return make(querySlots, max(1, runtime.GOMAXPROCS(0)/2)) }
+// querySlots is service.Host.Queries, shared among the users of Slurm's commands.
+type querySlots struct{ *bounded.Slots }
 
 // querySlot is one query's handle on querySlots. It is not safe for concurrent use.
 type querySlot struct {
 	slots querySlots
-	held  bool
+	user  string
+	free  func() // nil if the last wait failed
 }
 
-// acquire waits for a free slot, in order of arrival. The caller must call release.
-func (slots querySlots) acquire(ctx context.Context) (*querySlot, error) {
-	t := &querySlot{slots: slots}
+// acquire waits for the caller's turn. If the caller is a node, the turn is that of the user with the given uid, on
+// all nodes together. The caller must call release.
+func (slots querySlots) acquire(ctx context.Context, uid uint32) (*querySlot, error) {
+	caller := service.CallerOf(ctx)
+	t := &querySlot{slots: slots, user: caller.QueryKey()}
+	if caller.IsNode() {
+		t.user = fmt.Sprint("uid ", uid)
+	}
 	return t, t.acquire(ctx)
 }
 
-func (t *querySlot) acquire(ctx context.Context) error {
-	select {
-	case t.slots <- struct{}{}:
-		t.held = true
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+func (t *querySlot) acquire(ctx context.Context) (err error) {
+	t.free, err = t.slots.Take(ctx, t.user)
+	return err
 }
 
 func (t *querySlot) release() {
-	if t.held {
-		t.held = false
-		<-t.slots
+	if t.free != nil {
+		t.free()
 	}
 }
 

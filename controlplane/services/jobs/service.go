@@ -103,7 +103,7 @@ type server struct {
 }
 
 func newServer(h *service.Host, r *runs.Manager) *server {
-	return &server{h: h, runs: r, slots: newQuerySlots()}
+	return &server{h: h, runs: r, slots: querySlots{h.Queries}}
 }
 
 // Lead implements service.Leader.

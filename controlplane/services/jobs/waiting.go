@@ -158,7 +158,7 @@ func (s *server) Priorities(ctx context.Context, req *v1.JobPrioritiesRequest) (
 	if err != nil {
 		return nil, err
 	}
-	slot, err := s.slots.acquire(ctx)
+	slot, err := s.slots.acquire(ctx, req.GetCallerUid())
 	if err != nil {
 		return nil, err
 	}

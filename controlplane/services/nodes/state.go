@@ -20,7 +20,7 @@ func (s *server) List(ctx context.Context, req *v1.ListNodesRequest) (*v1.ListNo
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.runs.Nodes(v)
+	all, err := s.h.QueryNodes(ctx, s.runs, v)
 	if err != nil {
 		return nil, err
 	}
