@@ -42,6 +42,8 @@ type authenticator struct {
 	trusts func(chain []*x509.Certificate) error
 	// view returns this replica's state. On the leader it includes every acknowledged write.
 	view func() (barn.Reader, error)
+
+	nodes identity.NodeCache
 }
 
 // verifyConnection fails the TLS handshake if the client presents an invalid certificate. The exception is a known
@@ -184,7 +186,7 @@ func (a *authenticator) checkRecord(r barn.Reader, p service.Caller) (service.Ca
 	if p.Role != service.Node {
 		return p, true, nil
 	}
-	n, ok, err := identity.ReadNode(r, p.Name)
+	n, ok, err := a.nodes.Read(r, p.Name)
 	switch {
 	case err != nil:
 		return p, true, err

@@ -189,6 +189,25 @@ func TestRejectedJoinChangesNothing(t *testing.T) {
 	}
 }
 
+// A diskless node joins with a new key at every boot. That must not use up the cluster's prefixes.
+func TestRejoiningNodeKeepsItsPrefix(t *testing.T) {
+	s := open(t, Options{})
+	s.bootstrap()
+	if err := s.b.RaiseStateVersion(t.Context(), 4); err != nil {
+		t.Fatal(err)
+	}
+	var cache NodeCache
+	for boot := range 3 {
+		node := Node{Name: "w1", Role: "worker", Key: fmt.Sprint("sha256:", boot)}
+		if _, err := do[Node](s, now, CmdJoin, newJoin(s.token(boot, "w1", "worker", time.Minute), node)); err != nil {
+			t.Fatal(err)
+		}
+		if n, _, err := cache.Read(s.view(), "w1"); err != nil || n.Key != node.Key || n.Prefix.String() != "fd12:3456:789a:2::/64" {
+			t.Errorf("boot %d: node = %+v, %v; want the new key and the second prefix", boot, n, err)
+		}
+	}
+}
+
 func TestReplacedAndRemovedKeysAreRejected(t *testing.T) {
 	s := open(t, Options{})
 	s.bootstrap()

@@ -3,6 +3,7 @@ package identity
 import (
 	"bytes"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -95,6 +96,14 @@ func ParseMachine(text string) (string, error) {
 // Machines returns all admitted machines, sorted by ID.
 func Machines(r barn.Reader) ([]Machine, error) { return barn.List[Machine](r, machinePrefix) }
 
+// machinesMentioning returns the admitted machines whose records contain one of the given IDs or node names, which
+// JSON never escapes. It does not decode the other records.
+func machinesMentioning(r barn.Reader, names ...string) ([]Machine, error) {
+	return listMatching[Machine](r, machinePrefix, func(text []byte) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return bytes.Contains(text, []byte(name)) })
+	})
+}
+
 // Pending returns the machines that were seen within PendingTTL and are not admitted, sorted by MAC address.
 func Pending(r barn.Reader, now time.Time) ([]Machine, error) {
 	all, err := barn.List[Machine](r, pendingPrefix)
@@ -155,7 +164,7 @@ func revokeMachineTokens(tx *barn.Tx, machine string) error {
 
 // forgetMachinesOf deletes the records of the machines that boot as the given node.
 func forgetMachinesOf(tx *barn.Tx, node string) error {
-	all, err := Machines(tx)
+	all, err := machinesMentioning(tx, node)
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func machineAdmit(tx *barn.Tx, m barn.Meta, p MachineAdmit) (Machine, error) {
 		detail["wipe"] = p.Wipe
 	}
 	tx.Audit(detail)
-	all, err := Machines(tx)
+	all, err := machinesMentioning(tx, p.ID, p.Node)
 	if err != nil {
 		return Machine{}, err
 	}

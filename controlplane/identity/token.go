@@ -207,18 +207,18 @@ func join(tx *barn.Tx, m barn.Meta, p Join) (Node, error) {
 		return Node{}, errs.E(errs.Unavailable, op, "the cluster is still being bootstrapped").WithHint("try again in a moment")
 	}
 	if exists && old.Key != n.Key {
-		all, err := ControlNodes(tx)
-		if err != nil {
-			return Node{}, err
-		}
-		if err := CheckNodeReplacement(op, all, n.Name, n.Role); err != nil {
+		if err := CheckNodeReplacement(tx, op, n.Name, n.Role); err != nil {
 			return Node{}, err
 		}
 		if err := revoke(tx, m, old, "replaced by a new join"); err != nil {
 			return Node{}, err
 		}
 	}
-	if n.Prefix, err = nextPrefix(tx, c.Prefix); err != nil {
+	// A diskless node joins at every boot, so a new prefix each time would use up the cluster's prefixes. The node's
+	// state outlives the join, so its slices still get new addresses.
+	if exists && tx.StateVersion() >= 4 {
+		n.Prefix = old.Prefix
+	} else if n.Prefix, err = nextPrefix(tx, c.Prefix); err != nil {
 		return Node{}, err
 	}
 	n.Joined, n.Token, n.Retired = m.Time, t.ID, false
@@ -238,16 +238,20 @@ func join(tx *barn.Tx, m barn.Meta, p Join) (Node, error) {
 //   - The existing node is the last control node. No node would be left to admit the new node.
 //   - The existing node is a control node and the new node has a different role. This could remove a replica
 //     unintentionally.
-func CheckNodeReplacement(op string, nodes []Node, name, role string) error {
-	i := slices.IndexFunc(nodes, func(n Node) bool { return n.Name == name && n.Member() })
-	if i < 0 {
-		return nil
+func CheckNodeReplacement(r barn.Reader, op, name, role string) error {
+	old, _, err := ReadNode(r, name)
+	if err != nil || !old.Member() {
+		return err
+	}
+	nodes, err := ControlNodes(r)
+	if err != nil {
+		return err
 	}
 	if !slices.ContainsFunc(nodes, func(n Node) bool { return n.Name != name && n.Member() }) {
 		return errs.E(errs.Conflict, op, "%s is the only control node", name).WithField("node").WithHint("choose another name; no other control node could admit the replacement")
 	}
-	if nodes[i].Role != role {
-		return errs.E(errs.Conflict, op, "%s is a control node with role %s", name, nodes[i].Role).WithField("node").
+	if old.Role != role {
+		return errs.E(errs.Conflict, op, "%s is a control node with role %s", name, old.Role).WithField("node").
 			WithHint("choose another name, or to change its role to %s, first run: runink node remove %s", role, name)
 	}
 	return nil

@@ -6,6 +6,8 @@ package replica
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
@@ -40,27 +42,18 @@ func WatchCluster(ctx context.Context, b *barn.Barn, fn func(identity.Cluster) e
 
 // Members returns the members of the Raft group, sorted by node name. Members without a node record come last.
 func Members(v barn.View, b *barn.Barn) ([]*v1.Member, error) {
-	all, err := identity.ControlNodes(v)
-	if err != nil {
-		return nil, err
-	}
-	unmatched := map[string]barn.Member{}
+	var named, unnamed []*v1.Member
 	for _, m := range b.Members() {
-		unmatched[m.ID] = m
-	}
-	var out []*v1.Member
-	for _, n := range all {
-		if m, ok := unmatched[n.RaftID]; ok && n.RaftID != "" {
-			out = append(out, &v1.Member{
-				Node: n.Name, RaftId: n.RaftID, Address: append(APIAddresses(n), "")[0], Voter: m.Voter, Leader: m.Leader,
-			})
-			delete(unmatched, n.RaftID)
+		n, ok, err := identity.NodeOfRaftID(v, m.ID)
+		switch {
+		case err != nil:
+			return nil, err
+		case ok:
+			named = append(named, &v1.Member{Node: n.Name, RaftId: m.ID, Address: append(APIAddresses(n), "")[0], Voter: m.Voter, Leader: m.Leader})
+		default: // has no node record, and is about to be removed
+			unnamed = append(unnamed, &v1.Member{RaftId: m.ID, Address: m.Addr, Voter: m.Voter, Leader: m.Leader})
 		}
 	}
-	for _, m := range b.Members() {
-		if _, noRecord := unmatched[m.ID]; noRecord { // has no node record, and is about to be removed
-			out = append(out, &v1.Member{RaftId: m.ID, Address: m.Addr, Voter: m.Voter, Leader: m.Leader})
-		}
-	}
-	return out, nil
+	slices.SortFunc(named, func(a, b *v1.Member) int { return strings.Compare(a.Node, b.Node) })
+	return append(named, unnamed...), nil
 }

@@ -96,8 +96,8 @@ func (s *server) TransferLeadership(ctx context.Context, req *v1.TransferLeaders
 	return &v1.TransferLeadershipResponse{}, nil
 }
 
-// syncMembers keeps the Raft group in sync with the admitted control nodes. It reconciles whenever a node record
-// changes, and also periodically, to retry failed steps.
+// syncMembers keeps the Raft group in sync with the admitted control nodes. It reconciles whenever a control
+// node changes, and also periodically, to retry failed steps.
 func (s *server) syncMembers(ctx context.Context) error {
 	for ctx.Err() == nil {
 		v, err := s.h.Barn.View(ctx, barn.Stale)
@@ -112,13 +112,30 @@ func (s *server) syncMembers(ctx context.Context) error {
 			s.h.Log.Warn("failed to reconcile Raft membership", "err", err)
 		}
 		wctx, cancel := context.WithTimeout(ctx, s.h.TimeScale.Apply(2*time.Second))
-		_, _, err = w.Next(wctx)
+		err = awaitControlChange(wctx, w)
 		cancel()
 		if err != nil && wctx.Err() == nil && !errors.Is(err, barn.ErrCompacted) {
 			return err
 		}
 	}
 	return nil
+}
+
+// awaitControlChange waits until a control node's record changes or a node is removed. It ignores workers that join,
+// because each reconciliation scans all nodes.
+func awaitControlChange(ctx context.Context, w *barn.Watcher) error {
+	for ctx.Err() == nil {
+		events, _, err := w.Next(ctx)
+		if err != nil {
+			return err
+		}
+		for _, e := range events {
+			if n, err := barn.DecodeEvent[identity.Node](e); err != nil || e.Deleted || n.Control() {
+				return err
+			}
+		}
+	}
+	return ctx.Err()
 }
 
 // reconcileMembers makes one reconciliation pass. It first removes the members whose nodes were removed. While a

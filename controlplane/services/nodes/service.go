@@ -51,7 +51,7 @@ func (s *server) checkSafeToRestart(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	nodes, err := identity.Nodes(v)
+	nodes, err := identity.ControlNodes(v)
 	if err != nil {
 		return err
 	}

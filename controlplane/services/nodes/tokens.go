@@ -59,11 +59,7 @@ func (s *server) checkTokenUsable(ctx context.Context, op, node, role string) er
 	if err != nil {
 		return err
 	}
-	nodes, err := identity.ControlNodes(v)
-	if err != nil {
-		return err
-	}
-	return identity.CheckNodeReplacement(op, nodes, node, role)
+	return identity.CheckNodeReplacement(v, op, node, role)
 }
 
 // rootCAArgs returns the kernel arguments that specify a node's root CAs. runink.ca is the root that the node
@@ -97,7 +93,7 @@ func CommandLine(ctx context.Context, h *service.Host, t identity.Token, text st
 	if !ok {
 		return "", errs.E(errs.Unavailable, "create join token", "the cluster is still bootstrapping").WithHint("try again in a moment")
 	}
-	nodes, err := identity.Nodes(v)
+	nodes, err := identity.ControlNodes(v)
 	if err != nil {
 		return "", err
 	}
@@ -106,6 +102,11 @@ func CommandLine(ctx context.Context, h *service.Host, t identity.Token, text st
 		if o.Member() && o.Name != t.Node {
 			join = append(join, replica.APIAddresses(o))
 		}
+	}
+	if n, ok, err := identity.ReadNode(v, t.Node); err != nil {
+		return "", err
+	} else if ok {
+		nodes = append(nodes, n)
 	}
 	chain, err := pki.ParseChain(c.Chain)
 	if err != nil {
