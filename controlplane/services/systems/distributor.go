@@ -13,6 +13,8 @@ const (
 	fanOut = 4
 	// peerTries is the number of peers that a node tries before it falls back to downloading from the control nodes.
 	peerTries = 3
+	// sourceSample is the number of free sources among which the least busy one is chosen.
+	sourceSample = 16
 	// reportTTL is how long a node's report stays valid. After that time, the node is no longer used as a source and
 	// loses its own source assignment.
 	reportTTL = 30 * time.Second
@@ -24,6 +26,12 @@ const (
 type distributor struct {
 	mu    sync.Mutex
 	nodes map[string]*nodeReport
+
+	// Waiting nodes poll, so a report must not cost time for each node. These fields index the reports.
+	serving map[string]int             // number of downloads, by source
+	holders map[string]int             // number of nodes that can serve a digest
+	free    map[string]map[string]bool // by digest, the holders that serve fewer than fanOut nodes
+	swept   time.Time                  // when expired reports were last removed
 }
 
 // nodeReport is a node's most recent report, with the source assigned to the node.
@@ -47,9 +55,12 @@ func (s *distributor) report(report *nodeReport, now time.Time) (source string, 
 	defer s.mu.Unlock()
 	if s.nodes == nil {
 		s.nodes = map[string]*nodeReport{}
+		s.serving, s.holders, s.free = map[string]int{}, map[string]int{}, map[string]map[string]bool{}
 	}
 	previous := s.nodes[report.Node]
-	s.nodes[report.Node] = report
+	if previous != nil {
+		s.remove(previous)
+	}
 	switch {
 	case report.WantedDigest == "":
 	case previous != nil && previous.granted && previous.WantedDigest == report.WantedDigest && !slices.Contains(report.FailedSources, previous.source):
@@ -57,28 +68,90 @@ func (s *distributor) report(report *nodeReport, now time.Time) (source string, 
 	default:
 		report.source, report.granted = s.chooseSource(report, now)
 	}
+	s.nodes[report.Node] = report
+	s.count(report, 1)
 	return report.source, report.granted
 }
 
 func (s *distributor) chooseSource(report *nodeReport, now time.Time) (source string, granted bool) {
-	var holders []string
-	serving := map[string]int{}
-	for name, other := range s.nodes {
-		if now.After(other.Expires) {
-			delete(s.nodes, name)
-			continue
-		}
-		if other.granted {
-			serving[other.source]++
-		}
-		if other.CanServePeers && slices.Contains(other.HeldDigests, report.WantedDigest) && !slices.Contains(report.FailedSources, name) {
-			holders = append(holders, name)
+	s.sweep(now)
+	holders := s.holders[report.WantedDigest]
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(report.FailedSources))) {
+		if slices.Contains(s.nodes[name].offered(), report.WantedDigest) {
+			holders--
 		}
 	}
-	if len(holders) > 0 && len(report.FailedSources) < peerTries {
-		source = slices.MinFunc(holders, func(a, b string) int { return serving[a] - serving[b] })
+	if holders == 0 || len(report.FailedSources) >= peerTries {
+		return "", s.serving[""] < fanOut
 	}
-	return source, serving[source] < fanOut
+	var sample []string
+	for name := range s.free[report.WantedDigest] {
+		if !slices.Contains(report.FailedSources, name) {
+			sample = append(sample, name)
+		}
+		if len(sample) == sourceSample {
+			break
+		}
+	}
+	if len(sample) == 0 {
+		return "", false
+	}
+	return slices.MinFunc(sample, func(a, b string) int { return s.serving[a] - s.serving[b] }), true
+}
+
+// offered returns the distinct digests that the node can serve. r may be nil.
+func (r *nodeReport) offered() []string {
+	if r == nil || !r.CanServePeers {
+		return nil
+	}
+	return slices.Compact(slices.Sorted(slices.Values(r.HeldDigests)))
+}
+
+// sweep removes expired reports, at most once a second.
+func (s *distributor) sweep(now time.Time) {
+	if now.Sub(s.swept) < time.Second {
+		return
+	}
+	s.swept = now
+	for _, r := range s.nodes {
+		if now.After(r.Expires) {
+			s.remove(r)
+		}
+	}
+}
+
+func (s *distributor) remove(r *nodeReport) {
+	delete(s.nodes, r.Node)
+	s.count(r, -1)
+}
+
+// count adds a report to the indexes if delta is 1, and removes it if delta is -1.
+func (s *distributor) count(r *nodeReport, delta int) {
+	for _, digest := range r.offered() {
+		s.holders[digest] += delta
+		s.setFree(digest, r.Node, delta > 0 && s.serving[r.Node] < fanOut)
+		if s.holders[digest] == 0 {
+			delete(s.holders, digest)
+			delete(s.free, digest)
+		}
+	}
+	if r.granted {
+		s.serving[r.source] += delta
+		for _, digest := range s.nodes[r.source].offered() {
+			s.setFree(digest, r.source, s.serving[r.source] < fanOut)
+		}
+	}
+}
+
+func (s *distributor) setFree(digest, node string, free bool) {
+	switch {
+	case !free:
+		delete(s.free[digest], node)
+	case s.free[digest] == nil:
+		s.free[digest] = map[string]bool{node: true}
+	default:
+		s.free[digest][node] = true
+	}
 }
 
 // holds reports whether a node's last report included the version with the given digest.
