@@ -91,6 +91,11 @@ func (m *machine) configureKernel(context.Context) error {
 		{"fs/protected_fifos", "2"},
 		{"fs/suid_dumpable", "0"},
 		{"fs/inotify/max_user_instances", "1024"},
+		// By default the kernel remembers only 1,024 neighbours, but a control node talks to every node in its subnet.
+		{"net/ipv4/neigh/default/gc_thresh2", "32768"},
+		{"net/ipv4/neigh/default/gc_thresh3", "65536"},
+		{"net/ipv6/neigh/default/gc_thresh2", "32768"},
+		{"net/ipv6/neigh/default/gc_thresh3", "65536"},
 	} {
 		err := os.WriteFile(filepath.Join("/proc/sys", s.name), []byte(s.value), 0)
 		if os.IsNotExist(err) {

@@ -40,11 +40,11 @@ const (
 // backup.
 const (
 	minMemoryLimit = 256 << 20 // below this size the collector runs at its usual pace
-	adjustInterval = 5 * time.Second
+	adjustInterval = time.Second
 )
 
 // Ceiling keeps a large heap from doubling between collections, until release is called. Above minMemoryLimit,
-// garbage is limited to a quarter of the live heap.
+// garbage is limited to a quarter of the live heap and stacks.
 func Ceiling() (release func()) {
 	if debug.SetMemoryLimit(-1) != math.MaxInt64 { // $GOMEMLIMIT takes precedence
 		return func() {}
@@ -59,12 +59,22 @@ func Ceiling() (release func()) {
 }
 
 func adjustLimit(ctx context.Context) {
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"},
+		// The limit also covers the following memory, which a collection cannot free. A leader with thousands of
+		// sessions has more stack than heap, and would collect continuously if the limit left no room for it.
+		{Name: "/memory/classes/heap/stacks:bytes"},
+		{Name: "/memory/classes/metadata/other:bytes"},
+	}
 	tick := time.NewTicker(adjustInterval)
 	defer tick.Stop()
 	for {
-		metrics.Read(live)
-		debug.SetMemoryLimit(memoryLimit(int64(live[0].Value.Uint64())))
+		metrics.Read(samples)
+		var live int64
+		for _, s := range samples {
+			live += int64(s.Value.Uint64())
+		}
+		debug.SetMemoryLimit(memoryLimit(live))
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
