@@ -36,6 +36,7 @@ type Agent struct {
 	blobs      blobClient
 	knownBlobs knownBlobs
 	upgrade    upgradeState
+	peers      peerTable
 
 	cache     *cache.Cache
 	hardware  *hardware.Checks
@@ -51,7 +52,6 @@ type Agent struct {
 
 	mu       sync.Mutex
 	attempts map[string]*attempt
-	peers    []*apiv1.Peer
 	wg       sync.WaitGroup
 }
 
@@ -59,6 +59,9 @@ type Agent struct {
 func New(cfg Config) (*Agent, error) {
 	if cfg.TimeScale <= 0 {
 		cfg.TimeScale = 1
+	}
+	if cfg.Machine == nil {
+		cfg.Machine = realMachine{cfg.Keeper, cfg.Dir}
 	}
 	if cfg.OnState == nil {
 		cfg.OnState = func(string, string) {}
@@ -213,7 +216,7 @@ func (a *Agent) start(t *attempt, assignment *apiv1.SliceAssignment, phase strin
 
 // reconcile starts and stops attempts so that the node matches the leader's desired state.
 func (a *Agent) reconcile(ctx context.Context, d *apiv1.DesiredState) error {
-	if err := a.cfg.Network.SetPeers(d.Peers); err != nil {
+	if err := a.cfg.Network.SetPeers(a.peers.update(d)); err != nil {
 		return err
 	}
 	if a.cfg.Jobs.Enabled() {
@@ -224,7 +227,6 @@ func (a *Agent) reconcile(ctx context.Context, d *apiv1.DesiredState) error {
 		want[keeper.Key(assignment.Key.Run, assignment.Key.Slice, assignment.Key.Epoch)] = assignment
 	}
 	a.mu.Lock()
-	a.peers = d.Peers
 	var unwanted []*attempt
 	for id, t := range a.attempts {
 		if want[id] == nil && !t.finished() {

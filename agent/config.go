@@ -45,6 +45,7 @@ type Config struct {
 
 	Keeper  *keeper.Client
 	Network Network
+	Machine Machine // optional; the default is this machine and Keeper
 	// API is the connection to the leader: an apiclient.Client that uses the node's certificate.
 	API grpc.ClientConnInterface
 	// DialServer connects to this node's server process to read its metrics. It is nil on a worker.

@@ -10,7 +10,9 @@ import (
 
 	"google.golang.org/grpc"
 
+	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -48,22 +50,11 @@ func (n node) Retry(ctx context.Context, log *slog.Logger, op string, fn func(co
 	}
 }
 
-// ClusterAddressMatcher returns a function that reports whether an address belongs to this node, another node or a
+// ClusterAddressMatcher returns a function that reports whether an address belongs to this node, a listed peer or a
 // slice. It uses a snapshot of the current addresses.
 func (n node) ClusterAddressMatcher() func(netip.Addr) bool {
 	nets := []netip.Prefix{n.a.cfg.Prefix}
-	var addrs []netip.Addr
-	add := func(texts []string) {
-		for _, s := range texts {
-			if h, _, err := net.SplitHostPort(s); err == nil {
-				s = h
-			}
-			if ip, err := netip.ParseAddr(s); err == nil {
-				addrs = append(addrs, ip.Unmap().WithZone(""))
-			}
-		}
-	}
-	add(n.a.cfg.Addresses())
+	addrs := nodecfg.ParseAddresses(n.a.cfg.Addresses())
 	if localAddrs, err := net.InterfaceAddrs(); err == nil {
 		for _, addr := range localAddrs {
 			if p, err := netip.ParsePrefix(addr.String()); err == nil {
@@ -71,10 +62,8 @@ func (n node) ClusterAddressMatcher() func(netip.Addr) bool {
 			}
 		}
 	}
-	n.a.mu.Lock()
-	defer n.a.mu.Unlock()
-	for _, p := range n.a.peers {
-		add(p.Addresses)
+	for _, p := range n.a.peers.list() {
+		addrs = append(addrs, nodecfg.ParseAddresses(p.Addresses)...)
 		if prefix, err := netip.ParsePrefix(p.Prefix); err == nil {
 			nets = append(nets, prefix)
 		}
@@ -82,4 +71,13 @@ func (n node) ClusterAddressMatcher() func(netip.Addr) bool {
 	return func(ip netip.Addr) bool {
 		return slices.Contains(addrs, ip) || slices.ContainsFunc(nets, func(n netip.Prefix) bool { return n.Contains(ip) })
 	}
+}
+
+func (n node) FindUnlistedPeer(ctx context.Context, a netip.Addr) (*apiv1.Peer, error) {
+	return n.a.peers.findUnlisted(ctx, n.API(), a)
+}
+
+func (n node) IsUnlistedPeer(ctx context.Context, a netip.Addr) (bool, error) {
+	p, err := n.FindUnlistedPeer(ctx, a)
+	return p != nil, err
 }

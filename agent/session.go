@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -14,7 +15,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/runink/runink/agent/hardware"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
@@ -243,9 +243,11 @@ func (s *session) detectChange(caps *keeper.Capabilities) nodeChange {
 // heartbeatLoop sends heartbeats to the leader. Each heartbeat's timestamp is read before the health checks run, so
 // any delay in sending can only shorten the lease.
 func (s *session) heartbeatLoop(ctx context.Context) error {
+	// Skip the first heartbeats, because a new leader is already busy, and spread the nodes' handshakes over time.
+	preconnectAt := 5 + rand.Uint64N(10)
 	for seq := uint64(1); ; seq++ {
 		nextBeat := time.After(apiclient.AlignInterval(s.heartbeatInterval()))
-		if seq%15 == 5 { // skip the first heartbeats, because a new leader is already busy
+		if seq%15 == preconnectAt {
 			s.a.prepareForElection()
 		}
 		now := keeper.Boottime()
@@ -277,11 +279,7 @@ func (s *session) heartbeatLoop(ctx context.Context) error {
 // prepareForElection connects to all control nodes in advance if the cluster is large. Otherwise every node would
 // start its handshakes at the moment the leader fails.
 func (a *Agent) prepareForElection() {
-	const largeClusterNodes = 100
-	a.mu.Lock()
-	nodes := len(a.peers)
-	a.mu.Unlock()
-	if api, ok := a.cfg.API.(interface{ Preconnect() }); ok && nodes >= largeClusterNodes {
+	if api, ok := a.cfg.API.(interface{ Preconnect() }); ok && a.peers.isLargeCluster() {
 		api.Preconnect()
 	}
 }
@@ -476,7 +474,7 @@ func (s *session) renewLease(ctx context.Context, ack *apiv1.HeartbeatAck) error
 		s.a.cfg.OnAuthorities(ack.Authorities)
 	}
 	lease := time.Duration(s.welcome.LeaseMs) * time.Millisecond
-	if _, err := s.a.cfg.Keeper.SetDeadline(ctx, time.Duration(ack.SentBoottime)+lease); err != nil {
+	if _, err := s.a.cfg.Machine.SetDeadline(ctx, time.Duration(ack.SentBoottime)+lease); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -492,11 +490,11 @@ func (s *session) renewLease(ctx context.Context, ack *apiv1.HeartbeatAck) error
 
 // hello builds the Hello message, which describes the node and lists all known attempts.
 func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
-	caps, err := a.cfg.Keeper.Capabilities(ctx)
+	caps, err := a.cfg.Machine.Capabilities(ctx)
 	if err != nil {
 		return nil, err
 	}
-	h, err := hardware.DescribeNode(a.cfg.Dir)
+	h, err := a.cfg.Machine.Describe()
 	if err != nil {
 		return nil, fmt.Errorf("describe this node: %w", err)
 	}
@@ -512,6 +510,7 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 	h.Gpus, h.PipelineGpus, h.Streams, h.Addresses = a.gpus.Kinds(), true, true, a.cfg.Addresses()
 	h.Workers, h.Links = true, true
 	h.WireguardKey = a.cfg.Network.PublicKey()
+	h.PartialPeers = true
 	h.Slices = a.reporter.snapshot()
 	a.reporter.skipDelay()
 	a.reporter.notify()

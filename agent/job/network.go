@@ -179,7 +179,7 @@ func (t *Job) servePorts(ctx context.Context, pidfd *os.File, r *workload.JobRec
 }
 
 func (t *Job) jobDialer(rules ...egress.Rule) *egress.Dialer {
-	d := &egress.Dialer{Herd: t.herd, AnyHost: true, Relay: t.runner.deps.Relay, Rules: rules}
+	d := &egress.Dialer{Herd: t.herd, AnyHost: true, Relay: t.runner.deps.Relay, Rules: rules, LookupInternal: t.node.IsUnlistedPeer}
 	d.IsInternal = func(a netip.Addr) bool { return t.node.ClusterAddressMatcher()(a) } // evaluated on each call, because nodes may join while the job runs
 	for _, rule := range t.egressRules {
 		d.Rules = append(d.Rules, egress.Rule(rule))
@@ -191,6 +191,7 @@ func (t *Job) jobDialer(rules ...egress.Rule) *egress.Dialer {
 func (rn *Runner) newRouter() *ports.Router {
 	return ports.New(ports.Config{
 		Node: rn.node.Name(), TLS: rn.cfg.Peers, Timeout: rn.node.Scaled(3 * time.Second), Log: rn.deps.Log,
+		FindPeer: rn.node.FindUnlistedPeer,
 		Authorize: func(ctx context.Context, node string, uid uint32) error {
 			_, err := apiv1.NewJobServiceClient(rn.node.API()).Vouch(ctx, &apiv1.VouchRequest{Node: node, Uid: uid})
 			return err

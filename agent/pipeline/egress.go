@@ -20,6 +20,7 @@ func (t pipelineSlice) openEgressSocket(assignment *apiv1.SliceAssignment) (*os.
 		return nil, err
 	}
 	d := &egress.Dialer{Herd: assignment.Herd, Hosts: assignment.Egress.Hosts, IsInternal: t.node.ClusterAddressMatcher(), Relay: t.runner.Relay}
+	d.LookupInternal = t.node.IsUnlistedPeer
 	for _, r := range assignment.Egress.Allowed {
 		d.Rules = append(d.Rules, egress.Rule(r))
 	}

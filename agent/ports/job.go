@@ -141,7 +141,9 @@ func (r *Router) dialForJob(ctx context.Context, j *Job, submitHostByJobAddr map
 	n, passThrough := submitHostByJobAddr[dest.Addr()]
 	known := passThrough
 	if !known {
-		n, known = r.owner(dest.Addr())
+		if n, known, err = r.lookUpOwner(ctx, dest.Addr()); err != nil {
+			return nil, false, err
+		}
 	}
 	err = errNoListener
 	if known {

@@ -25,12 +25,12 @@ import (
 // address. No site routes this range.
 var Jobs = netip.MustParsePrefix("244.0.0.0/6")
 
-const slotBits = 12
+const nodeBits, slotBits = 14, 12
 
 // AddressOf derives a job's address from its slice's overlay address.
 func AddressOf(slice netip.Addr) netip.Addr {
 	a := slice.As16()
-	node, slot := uint32(binary.BigEndian.Uint16(a[6:]))%(1<<14), uint32(binary.BigEndian.Uint16(a[14:]))%(1<<slotBits)
+	node, slot := uint32(binary.BigEndian.Uint16(a[6:]))%(1<<nodeBits), uint32(binary.BigEndian.Uint16(a[14:]))%(1<<slotBits)
 	return netip.AddrFrom4([4]byte(binary.BigEndian.AppendUint32(nil, binary.BigEndian.Uint32(Jobs.Addr().AsSlice())|node<<slotBits|slot)))
 }
 
@@ -38,6 +38,8 @@ func AddressOf(slice netip.Addr) netip.Addr {
 type Config struct {
 	Node string
 	TLS  *tls.Config // for connections to other agents
+	// FindPeer looks up an address that belongs to none of the nodes from SetNodes. It returns nil if no node has it.
+	FindPeer func(context.Context, netip.Addr) (*apiv1.Peer, error)
 	// Authorize returns nil if another node is authorized to act on a user's behalf.
 	Authorize func(ctx context.Context, node string, uid uint32) error
 	Timeout   time.Duration // for a request to another agent
@@ -66,6 +68,7 @@ type Node struct {
 	Name       string
 	Addresses  []netip.Addr
 	SubmitHost bool
+	prefix     netip.Prefix
 	jobs       netip.Prefix
 }
 
@@ -74,23 +77,27 @@ func (n Node) IPv4() []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(n.Addresses), func(a netip.Addr) bool { return !a.Is4() || a.IsLoopback() })
 }
 
+func nodeOf(p *apiv1.Peer) Node {
+	n := Node{Name: p.Node, SubmitHost: p.SubmitHost}
+	if prefix, err := netip.ParsePrefix(p.Prefix); err == nil {
+		n.prefix, n.jobs = prefix, netip.PrefixFrom(AddressOf(prefix.Addr()), 32-slotBits)
+	}
+	for _, text := range p.Addresses {
+		if host, _, err := net.SplitHostPort(text); err == nil {
+			text = host
+		}
+		if a, err := netip.ParseAddr(text); err == nil {
+			n.Addresses = append(n.Addresses, a.Unmap())
+		}
+	}
+	return n
+}
+
 // SetNodes replaces the router's list of nodes, which must include this node.
 func (r *Router) SetNodes(peers []*apiv1.Peer) {
 	var nodes []Node
 	for _, p := range peers {
-		n := Node{Name: p.Node, SubmitHost: p.SubmitHost}
-		if prefix, err := netip.ParsePrefix(p.Prefix); err == nil {
-			n.jobs = netip.PrefixFrom(AddressOf(prefix.Addr()), 32-slotBits)
-		}
-		for _, text := range p.Addresses {
-			if host, _, err := net.SplitHostPort(text); err == nil {
-				text = host
-			}
-			if a, err := netip.ParseAddr(text); err == nil {
-				n.Addresses = append(n.Addresses, a.Unmap())
-			}
-		}
-		nodes = append(nodes, n)
+		nodes = append(nodes, nodeOf(p))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -106,7 +113,7 @@ func (r *Router) SetNodes(peers []*apiv1.Peer) {
 	}
 }
 
-// Nodes returns all nodes. The caller must not modify the result.
+// Nodes returns the nodes from SetNodes. The caller must not modify the result.
 func (r *Router) Nodes() []Node {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -124,6 +131,37 @@ func (r *Router) find(match func(Node) bool) (Node, bool) {
 // NodeByName returns the node with the given name.
 func (r *Router) NodeByName(name string) (Node, bool) {
 	return r.find(func(n Node) bool { return n.Name == name })
+}
+
+// lookUpOwner is like owner, but also finds the nodes that a partial peer list omits.
+func (r *Router) lookUpOwner(ctx context.Context, a netip.Addr) (Node, bool, error) {
+	if n, ok := r.owner(a); ok {
+		return n, true, nil
+	}
+	candidates := []netip.Addr{a}
+	if Jobs.Contains(a) {
+		self, _ := r.NodeByName(r.cfg.Node)
+		candidates = overlayAddresses(self.prefix, a)
+	}
+	for _, candidate := range candidates {
+		if p, err := r.cfg.FindPeer(ctx, candidate); err != nil {
+			return Node{}, false, err
+		} else if p != nil {
+			return nodeOf(p), true, nil
+		}
+	}
+	return Node{}, false, nil
+}
+
+// overlayAddresses reverses AddressOf. It returns an address in each node prefix from which a job's address may have
+// been derived. sibling is the prefix of any node in the cluster.
+func overlayAddresses(sibling netip.Prefix, job netip.Addr) (all []netip.Addr) {
+	a := sibling.Addr().As16()
+	for node := (binary.BigEndian.Uint32(job.AsSlice()) >> slotBits) % (1 << nodeBits); node < 1<<16; node += 1 << nodeBits {
+		binary.BigEndian.PutUint16(a[6:], uint16(node))
+		all = append(all, netip.AddrFrom16(a))
+	}
+	return all
 }
 
 // userConnections limits the connections per user, so that one user cannot exhaust the agent's descriptors.

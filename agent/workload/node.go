@@ -28,8 +28,13 @@ type Node interface {
 	// Retry calls fn until it succeeds, fails permanently, or ctx is done.
 	Retry(ctx context.Context, log *slog.Logger, op string, fn func(context.Context) error) error
 	// ClusterAddressMatcher returns a function that reports whether an address belongs to a node or a slice. The
-	// function uses a snapshot of the current addresses.
+	// function uses a snapshot of the peer list.
 	ClusterAddressMatcher() func(netip.Addr) bool
+	// FindUnlistedPeer returns the node that an address belongs to, or nil. It is for addresses that are missing from
+	// the peer list, which is partial in a large cluster. It may ask the leader. Errors: Unavailable.
+	FindUnlistedPeer(context.Context, netip.Addr) (*apiv1.Peer, error)
+	// IsUnlistedPeer reports whether FindUnlistedPeer finds a node.
+	IsUnlistedPeer(context.Context, netip.Addr) (bool, error)
 }
 
 // Blobs transfers blobs between the node and the cluster's store. Both methods retry until ctx is done, and call

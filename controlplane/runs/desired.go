@@ -61,9 +61,6 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.Peers, err = s.t.peersOf(ctx, s.node, len(d.Slices) == 0); err != nil {
-		return nil, err
-	}
 	ns, _, err := s.t.m.tables.Node(v, s.node)
 	if err != nil {
 		return nil, err
@@ -86,7 +83,7 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 	for _, k := range acked {
 		d.Acknowledged = append(d.Acknowledged, &apiv1.SliceKey{Run: k.Run, Slice: k.Slice, Epoch: k.Epoch})
 	}
-	return d, nil
+	return d, s.t.peers.addTo(ctx, s, d)
 }
 
 func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*apiv1.SliceAssignment, error) {

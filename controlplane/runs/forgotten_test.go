@@ -57,6 +57,7 @@ func TestNodeSummariesUpdate(t *testing.T) {
 		{"address", `{"state":"ready","draining":true,"addresses":["192.0.2.1"]}`, false, true},
 		{"key", `{"state":"ready","addresses":["192.0.2.1"],"wireguard_key":"AAAA"}`, true, true},
 		{"lost", `{"state":"lost","addresses":["192.0.2.1"],"wireguard_key":"AAAA"}`, false, false},
+		{"submit host", `{"addresses":["192.0.2.1"],"wireguard_key":"AAAA","labels":{"submit-host":"true"}}`, true, true},
 		{"corrupt", `{`, true, true},
 		{"repaired", `{"state":"lost","addresses":["192.0.2.1"],"wireguard_key":"AAAA"}`, true, true},
 	} {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -86,6 +87,8 @@ type Manager struct {
 	tables model.Cache
 	plans  planCache
 	index  runIndex
+
+	ledTerm atomic.Uint64 // the Raft term in which Lead was last called
 
 	mu   sync.Mutex
 	term *term // nil if this replica is not the leader

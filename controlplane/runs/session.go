@@ -54,6 +54,8 @@ type session struct {
 	end     context.CancelCauseFunc
 	done    chan struct{} // closed when Session returns
 
+	partialPeers bool // from the Hello
+
 	beats       chan heartbeat // capacity 1; the newest heartbeat wins
 	outboxReady chan struct{}  // capacity 1; signals that outbox is not empty
 	reportReady chan struct{}  // capacity 1; signals that pending is not empty
@@ -117,7 +119,7 @@ func (m *Manager) Session(stream AgentStream, node, key string) error {
 		t: t, node: node, key: key, boot: hello.BootId, program: hello.Program, end: end, done: make(chan struct{}),
 		beats: make(chan heartbeat, 1), outboxReady: make(chan struct{}, 1), reportReady: make(chan struct{}, 1),
 		pending: map[lifecycle.AttemptKey]*apiv1.SliceStatus{}, agentKnows: map[lifecycle.AttemptKey]bool{}, ackedSet: map[lifecycle.AttemptKey]bool{},
-		progress: map[lifecycle.AttemptKey]*apiv1.SliceStatus{},
+		progress: map[lifecycle.AttemptKey]*apiv1.SliceStatus{}, partialPeers: hello.PartialPeers,
 	}
 	defer close(s.done)
 	if err := t.attach(ctx, s); err != nil {
@@ -151,6 +153,7 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 		return errs.E(errs.Unavailable, "open session", "node %s has since joined with a different key", s.node).WithField("node").
 			WithHint("try again; only the node's current key is accepted")
 	}
+	inherited := s.t.elected && s.t.leases.isInherited(s.node)
 	if err := s.t.leases.grant(s.node, s.boot, key, busy, s.t.m.cfg.Clock.Now()); err != nil {
 		return err
 	}
@@ -183,15 +186,21 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 	if len(hello.Gpus) > 0 && v.StateVersion() >= 2 {
 		version, p.GPUs = 2, hello.Gpus
 	}
-	if err := s.t.m.proposeVersion(ctx, version, "node:"+s.node, lifecycle.CmdNodeSession, "", true, p, nil); err != nil {
+	// After an election all nodes reconnect, and nearly all are unchanged. Only a node's first session in a term may
+	// skip its entries, because an earlier session could have a proposal in flight that v does not show.
+	if unchanged, err := p.AlreadyRecorded(v); err != nil {
+		return err
+	} else if unchanged && inherited {
+		s.healthy = new(true)
+	} else if err := s.t.m.proposeVersion(ctx, version, "node:"+s.node, lifecycle.CmdNodeSession, "", true, p, nil); err != nil {
 		return err
 	}
 	s.t.m.log.Info("session opened", "node", s.node, "boot", s.boot, "slices", len(hello.Slices))
 	s.addReport(&apiv1.StatusReport{Slices: hello.Slices})
-	if busy || len(hello.Slices) > 0 || !s.t.isLargeCluster() {
+	if s.partialPeers || busy || len(hello.Slices) > 0 || !s.t.isLargeCluster() {
 		s.queueDesired()
-	} else { // After an election all nodes reconnect at once. Grant their leases first, and send peer lists to idle nodes later.
-		signal(s.t.peers.changed)
+	} else { // After an election all nodes reconnect at once. Grant their leases first, and send complete lists to idle nodes later.
+		s.t.peers.sendLater(s)
 	}
 	return nil
 }

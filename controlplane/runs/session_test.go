@@ -306,3 +306,26 @@ func TestAcknowledgementsThrottleReports(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A Hello needs no Raft entry only if the node is ready and nothing about it has changed.
+func TestHelloAlreadyRecorded(t *testing.T) {
+	m := runstest.New(t)
+	hello := lifecycle.NodeHello{Node: "a", Boot: "next", Version: "1"}
+	check := func(name string, hello lifecycle.NodeHello, want bool) {
+		v, err := m.Barn.View(t.Context(), barn.Stale)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := hello.AlreadyRecorded(v); got != want || err != nil {
+			t.Errorf("%s: got %t, %v; want %t", name, got, err, want)
+		}
+	}
+	m.Must(t, lifecycle.CmdNodeSession, hello)
+	check("joining", hello, false)
+	m.Must(t, lifecycle.CmdNodeHealth, lifecycle.NodeCondition{Node: "a", Boot: "next", Healthy: true})
+	check("ready", hello, true)
+	check("upgraded", lifecycle.NodeHello{Node: "a", Boot: "next", Version: "2"}, false)
+	check("rebooted", lifecycle.NodeHello{Node: "a", Boot: "later", Version: "1"}, false)
+	m.Must(t, lifecycle.CmdNodeLost, lifecycle.NodeLoss{Node: "a", Boot: "next"})
+	check("lost", hello, false)
+}

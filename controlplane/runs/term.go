@@ -30,9 +30,12 @@ type term struct {
 	placement   *placement.Loop
 	coordinator *streaming.Coordinator
 
+	// elected is false if Lead was restarted after an error. Its earlier proposals may then still be in flight.
+	elected bool
+
 	clocks  nodeClocks
 	idle    idleShares
-	peers   peerList
+	peers   peerLists
 	workers workerChanges
 
 	mu       sync.Mutex
@@ -45,9 +48,11 @@ func (m *Manager) Lead(ctx context.Context) error {
 	t := &term{
 		m: m, ctx: gctx, leases: newLeaseTable(m.cfg.Timing),
 		logs: newLogRelay(), sessions: map[string]*session{}, placement: m.newLoop(),
-		peers:   peerList{changed: make(chan struct{}, 1)},
+		peers:   peerLists{changed: make(chan struct{}, 1)},
 		workers: workerChanges{ready: make(chan struct{}, 1), runs: map[string]bool{}},
 	}
+	leadership, _ := m.cfg.Barn.Leadership()
+	t.elected = m.ledTerm.Swap(leadership.Term) != leadership.Term
 	t.coordinator = t.newCoordinator()
 	// The Raft barrier has completed, so the previous leader can no longer renew leases. Start every node's lease
 	// from now.
@@ -114,6 +119,10 @@ func (t *term) inheritLeases(v barn.View, now time.Duration) error {
 	})
 }
 
+// maxConcurrentLosses is how many losses are proposed at a time, so that they share disk writes. A node cannot
+// reconnect until its loss is recorded, and after a power cut all leases expire together.
+const maxConcurrentLosses = 64
+
 // expireLeases periodically marks nodes whose lease has expired as lost.
 func (t *term) expireLeases(ctx context.Context) error {
 	tick := max(t.m.cfg.Timing.Lease/50, time.Millisecond)
@@ -123,11 +132,14 @@ func (t *term) expireLeases(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
+		var g errgroup.Group
+		g.SetLimit(maxConcurrentLosses)
 		for _, expired := range t.leases.expire(t.m.cfg.Clock.Now()) {
 			t.endSession(expired.node, errs.E(errs.Fenced, "keep session", "node %s was silent for %s and is considered lost", expired.node, expired.silentFor.Round(time.Millisecond)))
-			if err := t.markLost(ctx, expired); err != nil {
-				t.m.log.Warn("cannot record node as lost; retrying", "node", expired.node, "err", err)
-			}
+			g.Go(func() error { return errs.Wrap("node "+expired.node, t.markLost(ctx, expired)) })
+		}
+		if err := g.Wait(); err != nil {
+			t.m.log.Warn("cannot record node as lost; retrying", "err", err)
 		}
 	}
 }
@@ -166,7 +178,7 @@ func (t *term) markLost(ctx context.Context, expired expiredLease) error {
 }
 
 // observe watches all of Barn and dispatches each change. It refreshes a node's session when the node's slices
-// change, refreshes all sessions when a peer changes, and passes run states to the committer and the publishRetrier.
+// change, wakes announcePeers when a peer changes, and passes run states to the committer and the publishRetrier.
 func (t *term) observe(ctx context.Context) error {
 	c := &committer{t: t, inFlight: map[string]bool{}}
 	defer c.wg.Wait()
@@ -186,7 +198,7 @@ func (t *term) observe(ctx context.Context) error {
 		if err := t.idle.reset(v, t.m); err != nil {
 			return err
 		}
-		t.peers.invalidate()
+		t.refreshSessions("") // events may have been missed
 		t.watchers.notifyAll()
 		c.scan(ctx, v)
 		p.scan(v)
@@ -218,18 +230,18 @@ func (t *term) observe(ctx context.Context) error {
 				case strings.HasPrefix(e.Key, "/nodes/") && e.Deleted:
 					node := strings.TrimPrefix(e.Key, "/nodes/")
 					t.endSession(node, errs.E(errs.Denied, "keep session", "node %s was removed", node))
-					t.peers.invalidate()
+					signal(t.peers.changed)
 				case strings.HasPrefix(e.Key, model.NodePrefix):
 					node := strings.TrimPrefix(e.Key, model.NodePrefix)
 					affectsSelf, affectsPeers := summaries.update(node, e)
 					if affectsPeers {
-						t.peers.invalidate()
+						signal(t.peers.changed)
 					}
 					if affectsSelf {
 						t.refreshSessions(node)
 					}
 				case strings.HasPrefix(e.Key, "/nodes/"):
-					t.peers.invalidate()
+					signal(t.peers.changed)
 				case e.Key == model.ReceiverKey:
 					t.refreshSessions("")
 				case strings.HasPrefix(e.Key, model.StatePrefix) && !e.Deleted:
@@ -264,7 +276,8 @@ func (n nodeSummaries) update(node string, e barn.Event) (affectsSelf, affectsPe
 	current := nodeSummary{ns.Draining, strings.Join(ns.Addresses, " ") + " " + string(ns.WireGuard), ns.IsSubmitHost()}
 	previous, found := n[node]
 	n[node] = current
-	return !found || previous.draining != current.draining, !found || previous.endpoints != current.endpoints || previous.submitHost != current.submitHost
+	return !found || previous.draining != current.draining || previous.submitHost != current.submitHost,
+		!found || previous.endpoints != current.endpoints || previous.submitHost != current.submitHost
 }
 
 func ignoreIfDone(ctx context.Context, err error) error {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/node/nodecfg"
 )
 
 // Each agent's reports are batched into at most one Raft entry per report interval. With few nodes the interval is
@@ -38,6 +39,7 @@ func (t *term) attach(ctx context.Context, s *session) error {
 }
 
 func (t *term) detach(s *session) {
+	t.peers.forget(s)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.sessions[s.node] == s {
@@ -57,7 +59,7 @@ func (t *term) reportInterval() time.Duration {
 func (t *term) isLargeCluster() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.sessions) >= 100
+	return len(t.sessions) >= nodecfg.LargeCluster
 }
 
 // batchHeartbeats delays a heartbeat in a large cluster, so that many heartbeats can share one leadership check. It
@@ -89,10 +91,12 @@ func (t *term) endSession(node string, cause error) {
 func (t *term) refreshSessions(node string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for name, s := range t.sessions {
-		if node == "" || name == node {
+	if node == "" {
+		for _, s := range t.sessions {
 			s.queueDesired()
 		}
+	} else if s := t.sessions[node]; s != nil {
+		s.queueDesired()
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -49,6 +50,8 @@ type Config struct {
 	// LongLived tunes the client for a session that lasts for months. It sets constant flow control window sizes.
 	// With dynamic windows, gRPC would measure the link with a ping after every heartbeat.
 	LongLived bool
+	// Dial opens a TCP connection. It is optional, and gives each simulated node its own network link.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Log is optional.
 	Log *slog.Logger
 }
@@ -222,6 +225,9 @@ func (c *Client) candidates() (addrs []string, conns []*grpc.ClientConn, abandon
 			var extraOpts []grpc.DialOption
 			if c.cfg.LongLived {
 				extraOpts = append(extraOpts, grpc.WithStaticStreamWindowSize(agentWindow), grpc.WithStaticConnWindowSize(agentWindow))
+			}
+			if c.cfg.Dial != nil {
+				extraOpts = append(extraOpts, grpc.WithContextDialer(c.cfg.Dial))
 			}
 			cc, err := Dial(addr, c.creds, c.cfg.APIKey, c.cfg.TimeScale, extraOpts...)
 			if err != nil {

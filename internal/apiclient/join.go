@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"log/slog"
+	"net"
 	"net/netip"
 	"time"
 
@@ -49,6 +50,8 @@ type JoinOptions struct {
 	Renewed func()
 	// Due triggers an early renewal in KeepRenewed; optional.
 	Due <-chan struct{}
+	// Dial is passed to Config.Dial; optional.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// RetryTimeout is how long to wait for a control node to respond. It is optional, defaults to 60 s, and is
 	// multiplied by the time scale.
 	RetryTimeout time.Duration
@@ -352,7 +355,7 @@ func (o JoinOptions) withDefaults() JoinOptions {
 
 func (o JoinOptions) client(t pki.ClientOptions, addrs []string) (*Client, error) {
 	o = o.withDefaults()
-	return New(Config{Addresses: addrs, TLS: pki.ClientTLS(t), TimeScale: o.Config.TimeScale, RetryTimeout: o.RetryTimeout, Log: o.Log})
+	return New(Config{Addresses: addrs, TLS: pki.ClientTLS(t), TimeScale: o.Config.TimeScale, RetryTimeout: o.RetryTimeout, Dial: o.Dial, Log: o.Log})
 }
 
 func (o JoinOptions) certificateTime() time.Time {

@@ -31,6 +31,9 @@ type Dialer struct {
 	Rules   Rules
 	// IsInternal reports whether an address belongs to a node or a slice. Host name rules never allow such an address.
 	IsInternal func(netip.Addr) bool
+	// LookupInternal, if set, is asked about the addresses that IsInternal does not know. If it fails, so does the
+	// connection.
+	LookupInternal func(context.Context, netip.Addr) (bool, error)
 	// Relay, if set, delegates connecting to another process, which runs in the machine's network namespace.
 	Relay *Relay
 	// DialLocal, if set, connects to addresses that the node itself serves. It returns false for all other addresses.
@@ -76,7 +79,7 @@ func (d *Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
 	var dialErrs error
 	for _, a := range addrs {
 		dest := netip.AddrPortFrom(a.Unmap().WithZone(""), uint16(portNumber))
-		if err := d.checkAddress(host, port, dest); err != nil {
+		if err := d.checkAddress(ctx, host, port, dest); err != nil {
 			dialErrs = errors.Join(dialErrs, err)
 			continue
 		}
@@ -108,13 +111,20 @@ func (d *Dialer) lookup(ctx context.Context, host string) ([]netip.Addr, error) 
 }
 
 // checkAddress returns an error unless the slice may connect to dest, which is one of the addresses of host.
-func (d *Dialer) checkAddress(host, port string, dest netip.AddrPort) error {
+func (d *Dialer) checkAddress(ctx context.Context, host, port string, dest netip.AddrPort) error {
 	const op = "connect"
 	if d.Rules.MatchesAddress(dest, true) {
 		return nil // an operator allowed exactly this address and port
 	}
 	a := dest.Addr()
-	if d.isRestricted(a) {
+	restricted := d.isRestricted(a)
+	if !restricted && d.LookupInternal != nil {
+		var err error
+		if restricted, err = d.LookupInternal(ctx, a); err != nil {
+			return err
+		}
+	}
+	if restricted {
 		return errs.E(errs.Denied, op, "%s resolves to %s, which is an address of the machine or the cluster", host, a).
 			WithHint("an admin can allow that service: runink herd egress allow %s %s", d.Herd, dest)
 	}

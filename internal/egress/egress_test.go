@@ -59,9 +59,22 @@ func TestAllowed(t *testing.T) {
 		{"db.example.org", "0.0.0.0", "of the machine or the cluster"},
 	} {
 		dest := netip.AddrPortFrom(netip.MustParseAddr(c.address).Unmap(), 5432)
-		err := d.checkAddress(c.host, "5432", dest)
+		err := d.checkAddress(t.Context(), c.host, "5432", dest)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(errs.HintOf(err), "egress allow sales")) {
 			t.Errorf("checkAddress(%s, %s) = %v, want %q", c.host, c.address, err, c.want)
+		}
+	}
+}
+
+// An address is not allowed if a lookup finds that it belongs to a node, or if the lookup fails.
+func TestLookupInternal(t *testing.T) {
+	for _, c := range []struct {
+		internal  bool
+		err, want error
+	}{{false, nil, nil}, {true, nil, errs.Denied}, {false, errs.Unavailable, errs.Unavailable}} {
+		d := &Dialer{Rules: Rules{"db.example.org:1"}, LookupInternal: func(context.Context, netip.Addr) (bool, error) { return c.internal, c.err }}
+		if err := d.checkAddress(t.Context(), "db.example.org", "1", netip.MustParseAddrPort("192.0.2.7:1")); !errors.Is(err, c.want) {
+			t.Errorf("%+v: got %v", c, err)
 		}
 	}
 }
@@ -217,7 +230,7 @@ func TestWildcardHosts(t *testing.T) {
 			t.Errorf("rule %s: MaySubmit = %t, want %t", rule, !want, want)
 		}
 	}
-	if err := d.checkAddress("b-7.kafka.example.org", "9092", netip.MustParseAddrPort("192.0.2.7:9092")); errs.KindOf(err) != errs.Denied {
+	if err := d.checkAddress(t.Context(), "b-7.kafka.example.org", "9092", netip.MustParseAddrPort("192.0.2.7:9092")); errs.KindOf(err) != errs.Denied {
 		t.Errorf("checkAddress without a herd rule = %v, want Denied", err)
 	}
 }

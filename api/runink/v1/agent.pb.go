@@ -22,6 +22,94 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type FindPeerRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Address       string                 `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"` // IP address of a node or a slice
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindPeerRequest) Reset() {
+	*x = FindPeerRequest{}
+	mi := &file_runink_v1_agent_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindPeerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindPeerRequest) ProtoMessage() {}
+
+func (x *FindPeerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_agent_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindPeerRequest.ProtoReflect.Descriptor instead.
+func (*FindPeerRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *FindPeerRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+type FindPeerResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Peer          *Peer                  `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"` // absent if the address belongs to no node
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindPeerResponse) Reset() {
+	*x = FindPeerResponse{}
+	mi := &file_runink_v1_agent_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindPeerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindPeerResponse) ProtoMessage() {}
+
+func (x *FindPeerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_agent_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindPeerResponse.ProtoReflect.Descriptor instead.
+func (*FindPeerResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *FindPeerResponse) GetPeer() *Peer {
+	if x != nil {
+		return x.Peer
+	}
+	return nil
+}
+
 type AgentMessage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Message:
@@ -38,7 +126,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_runink_v1_agent_proto_msgTypes[0]
+	mi := &file_runink_v1_agent_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -50,7 +138,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[0]
+	mi := &file_runink_v1_agent_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -63,7 +151,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{0}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *AgentMessage) GetMessage() isAgentMessage_Message {
@@ -163,7 +251,7 @@ type Forgotten struct {
 
 func (x *Forgotten) Reset() {
 	*x = Forgotten{}
-	mi := &file_runink_v1_agent_proto_msgTypes[1]
+	mi := &file_runink_v1_agent_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -175,7 +263,7 @@ func (x *Forgotten) String() string {
 func (*Forgotten) ProtoMessage() {}
 
 func (x *Forgotten) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[1]
+	mi := &file_runink_v1_agent_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -188,7 +276,7 @@ func (x *Forgotten) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forgotten.ProtoReflect.Descriptor instead.
 func (*Forgotten) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Forgotten) GetAcknowledgedTo() uint64 {
@@ -208,6 +296,7 @@ type Hello struct {
 	NotEnforced  []string               `protobuf:"bytes,6,rep,name=not_enforced,json=notEnforced,proto3" json:"not_enforced,omitempty"`
 	Addresses    []string               `protobuf:"bytes,7,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	WireguardKey []byte                 `protobuf:"bytes,8,opt,name=wireguard_key,json=wireguardKey,proto3" json:"wireguard_key,omitempty"`
+	PartialPeers bool                   `protobuf:"varint,40,opt,name=partial_peers,json=partialPeers,proto3" json:"partial_peers,omitempty"` // the agent understands DesiredState.partial_peers
 	// All slices that the keeper still tracks: running slices and unacknowledged exits.
 	Slices []*SliceStatus `protobuf:"bytes,9,rep,name=slices,proto3" json:"slices,omitempty"`
 	// Configured auxiliary functions of the node that are not working, one sentence each.
@@ -228,7 +317,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_runink_v1_agent_proto_msgTypes[2]
+	mi := &file_runink_v1_agent_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -240,7 +329,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[2]
+	mi := &file_runink_v1_agent_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -253,7 +342,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Hello) GetNode() string {
@@ -310,6 +399,13 @@ func (x *Hello) GetWireguardKey() []byte {
 		return x.WireguardKey
 	}
 	return nil
+}
+
+func (x *Hello) GetPartialPeers() bool {
+	if x != nil {
+		return x.PartialPeers
+	}
+	return false
 }
 
 func (x *Hello) GetSlices() []*SliceStatus {
@@ -412,7 +508,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_runink_v1_agent_proto_msgTypes[3]
+	mi := &file_runink_v1_agent_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -424,7 +520,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[3]
+	mi := &file_runink_v1_agent_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -437,7 +533,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Heartbeat) GetSeq() uint64 {
@@ -493,7 +589,7 @@ type StatusReport struct {
 
 func (x *StatusReport) Reset() {
 	*x = StatusReport{}
-	mi := &file_runink_v1_agent_proto_msgTypes[4]
+	mi := &file_runink_v1_agent_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -505,7 +601,7 @@ func (x *StatusReport) String() string {
 func (*StatusReport) ProtoMessage() {}
 
 func (x *StatusReport) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[4]
+	mi := &file_runink_v1_agent_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -518,7 +614,7 @@ func (x *StatusReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReport.ProtoReflect.Descriptor instead.
 func (*StatusReport) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StatusReport) GetSeq() uint64 {
@@ -556,7 +652,7 @@ type SliceStatus struct {
 
 func (x *SliceStatus) Reset() {
 	*x = SliceStatus{}
-	mi := &file_runink_v1_agent_proto_msgTypes[5]
+	mi := &file_runink_v1_agent_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -568,7 +664,7 @@ func (x *SliceStatus) String() string {
 func (*SliceStatus) ProtoMessage() {}
 
 func (x *SliceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[5]
+	mi := &file_runink_v1_agent_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -581,7 +677,7 @@ func (x *SliceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceStatus.ProtoReflect.Descriptor instead.
 func (*SliceStatus) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SliceStatus) GetRun() string {
@@ -689,7 +785,7 @@ type TaskReport struct {
 
 func (x *TaskReport) Reset() {
 	*x = TaskReport{}
-	mi := &file_runink_v1_agent_proto_msgTypes[6]
+	mi := &file_runink_v1_agent_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -701,7 +797,7 @@ func (x *TaskReport) String() string {
 func (*TaskReport) ProtoMessage() {}
 
 func (x *TaskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[6]
+	mi := &file_runink_v1_agent_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -714,7 +810,7 @@ func (x *TaskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskReport.ProtoReflect.Descriptor instead.
 func (*TaskReport) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TaskReport) GetWant() int32 {
@@ -776,7 +872,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_runink_v1_agent_proto_msgTypes[7]
+	mi := &file_runink_v1_agent_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -788,7 +884,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[7]
+	mi := &file_runink_v1_agent_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -801,7 +897,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Stage) GetNumber() int32 {
@@ -922,7 +1018,7 @@ type SliceWork struct {
 
 func (x *SliceWork) Reset() {
 	*x = SliceWork{}
-	mi := &file_runink_v1_agent_proto_msgTypes[8]
+	mi := &file_runink_v1_agent_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -934,7 +1030,7 @@ func (x *SliceWork) String() string {
 func (*SliceWork) ProtoMessage() {}
 
 func (x *SliceWork) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[8]
+	mi := &file_runink_v1_agent_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -947,7 +1043,7 @@ func (x *SliceWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceWork.ProtoReflect.Descriptor instead.
 func (*SliceWork) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SliceWork) GetSlice() string {
@@ -993,7 +1089,7 @@ type SliceTimes struct {
 
 func (x *SliceTimes) Reset() {
 	*x = SliceTimes{}
-	mi := &file_runink_v1_agent_proto_msgTypes[9]
+	mi := &file_runink_v1_agent_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1101,7 @@ func (x *SliceTimes) String() string {
 func (*SliceTimes) ProtoMessage() {}
 
 func (x *SliceTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[9]
+	mi := &file_runink_v1_agent_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1114,7 @@ func (x *SliceTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceTimes.ProtoReflect.Descriptor instead.
 func (*SliceTimes) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SliceTimes) GetFetching() int64 {
@@ -1073,7 +1169,7 @@ type BlockTime struct {
 
 func (x *BlockTime) Reset() {
 	*x = BlockTime{}
-	mi := &file_runink_v1_agent_proto_msgTypes[10]
+	mi := &file_runink_v1_agent_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1085,7 +1181,7 @@ func (x *BlockTime) String() string {
 func (*BlockTime) ProtoMessage() {}
 
 func (x *BlockTime) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[10]
+	mi := &file_runink_v1_agent_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1098,7 +1194,7 @@ func (x *BlockTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockTime.ProtoReflect.Descriptor instead.
 func (*BlockTime) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BlockTime) GetBegan() int64 {
@@ -1134,7 +1230,7 @@ type SliceExit struct {
 
 func (x *SliceExit) Reset() {
 	*x = SliceExit{}
-	mi := &file_runink_v1_agent_proto_msgTypes[11]
+	mi := &file_runink_v1_agent_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1242,7 @@ func (x *SliceExit) String() string {
 func (*SliceExit) ProtoMessage() {}
 
 func (x *SliceExit) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[11]
+	mi := &file_runink_v1_agent_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1255,7 @@ func (x *SliceExit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceExit.ProtoReflect.Descriptor instead.
 func (*SliceExit) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SliceExit) GetReason() string {
@@ -1236,7 +1332,7 @@ type Resize struct {
 
 func (x *Resize) Reset() {
 	*x = Resize{}
-	mi := &file_runink_v1_agent_proto_msgTypes[12]
+	mi := &file_runink_v1_agent_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1344,7 @@ func (x *Resize) String() string {
 func (*Resize) ProtoMessage() {}
 
 func (x *Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[12]
+	mi := &file_runink_v1_agent_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1357,7 @@ func (x *Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resize.ProtoReflect.Descriptor instead.
 func (*Resize) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Resize) GetInputBytes() int64 {
@@ -1290,7 +1386,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_runink_v1_agent_proto_msgTypes[13]
+	mi := &file_runink_v1_agent_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1302,7 +1398,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[13]
+	mi := &file_runink_v1_agent_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1315,7 +1411,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Usage) GetUserMicros() int64 {
@@ -1358,7 +1454,7 @@ type BlockCount struct {
 
 func (x *BlockCount) Reset() {
 	*x = BlockCount{}
-	mi := &file_runink_v1_agent_proto_msgTypes[14]
+	mi := &file_runink_v1_agent_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1370,7 +1466,7 @@ func (x *BlockCount) String() string {
 func (*BlockCount) ProtoMessage() {}
 
 func (x *BlockCount) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[14]
+	mi := &file_runink_v1_agent_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1383,7 +1479,7 @@ func (x *BlockCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockCount.ProtoReflect.Descriptor instead.
 func (*BlockCount) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BlockCount) GetIn() int64 {
@@ -1475,7 +1571,7 @@ type OutputPart struct {
 
 func (x *OutputPart) Reset() {
 	*x = OutputPart{}
-	mi := &file_runink_v1_agent_proto_msgTypes[15]
+	mi := &file_runink_v1_agent_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1583,7 @@ func (x *OutputPart) String() string {
 func (*OutputPart) ProtoMessage() {}
 
 func (x *OutputPart) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[15]
+	mi := &file_runink_v1_agent_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1596,7 @@ func (x *OutputPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputPart.ProtoReflect.Descriptor instead.
 func (*OutputPart) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *OutputPart) GetBlock() string {
@@ -1548,7 +1644,7 @@ type ControllerMessage struct {
 
 func (x *ControllerMessage) Reset() {
 	*x = ControllerMessage{}
-	mi := &file_runink_v1_agent_proto_msgTypes[16]
+	mi := &file_runink_v1_agent_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1656,7 @@ func (x *ControllerMessage) String() string {
 func (*ControllerMessage) ProtoMessage() {}
 
 func (x *ControllerMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[16]
+	mi := &file_runink_v1_agent_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1669,7 @@ func (x *ControllerMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControllerMessage.ProtoReflect.Descriptor instead.
 func (*ControllerMessage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ControllerMessage) GetMessage() isControllerMessage_Message {
@@ -1690,7 +1786,7 @@ type ReplaceProgram struct {
 
 func (x *ReplaceProgram) Reset() {
 	*x = ReplaceProgram{}
-	mi := &file_runink_v1_agent_proto_msgTypes[17]
+	mi := &file_runink_v1_agent_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1702,7 +1798,7 @@ func (x *ReplaceProgram) String() string {
 func (*ReplaceProgram) ProtoMessage() {}
 
 func (x *ReplaceProgram) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[17]
+	mi := &file_runink_v1_agent_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1715,7 +1811,7 @@ func (x *ReplaceProgram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceProgram.ProtoReflect.Descriptor instead.
 func (*ReplaceProgram) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReplaceProgram) GetId() string {
@@ -1743,7 +1839,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_runink_v1_agent_proto_msgTypes[18]
+	mi := &file_runink_v1_agent_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1755,7 +1851,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[18]
+	mi := &file_runink_v1_agent_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1768,7 +1864,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Welcome) GetLeaseMs() int64 {
@@ -1810,7 +1906,7 @@ type HeartbeatAck struct {
 
 func (x *HeartbeatAck) Reset() {
 	*x = HeartbeatAck{}
-	mi := &file_runink_v1_agent_proto_msgTypes[19]
+	mi := &file_runink_v1_agent_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +1918,7 @@ func (x *HeartbeatAck) String() string {
 func (*HeartbeatAck) ProtoMessage() {}
 
 func (x *HeartbeatAck) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[19]
+	mi := &file_runink_v1_agent_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +1931,7 @@ func (x *HeartbeatAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAck.ProtoReflect.Descriptor instead.
 func (*HeartbeatAck) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *HeartbeatAck) GetSeq() uint64 {
@@ -1882,7 +1978,7 @@ type StatusAck struct {
 
 func (x *StatusAck) Reset() {
 	*x = StatusAck{}
-	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	mi := &file_runink_v1_agent_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1894,7 +1990,7 @@ func (x *StatusAck) String() string {
 func (*StatusAck) ProtoMessage() {}
 
 func (x *StatusAck) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	mi := &file_runink_v1_agent_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1907,7 +2003,7 @@ func (x *StatusAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAck.ProtoReflect.Descriptor instead.
 func (*StatusAck) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *StatusAck) GetSeq() uint64 {
@@ -1923,7 +2019,12 @@ type DesiredState struct {
 	Revision uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	Slices   []*SliceAssignment     `protobuf:"bytes,2,rep,name=slices,proto3" json:"slices,omitempty"`
 	Peers    []*Peer                `protobuf:"bytes,3,rep,name=peers,proto3" json:"peers,omitempty"`
-	Drain    bool                   `protobuf:"varint,4,opt,name=drain,proto3" json:"drain,omitempty"`
+	// True if peers lists only the nodes that the slices need. FindPeer returns the others.
+	PartialPeers bool `protobuf:"varint,20,opt,name=partial_peers,json=partialPeers,proto3" json:"partial_peers,omitempty"`
+	// With partial_peers, networks in CIDR notation that together contain the addresses of all nodes and slices. If it
+	// is empty, any address may belong to a node.
+	NodeNetworks []string `protobuf:"bytes,21,rep,name=node_networks,json=nodeNetworks,proto3" json:"node_networks,omitempty"`
+	Drain        bool     `protobuf:"varint,4,opt,name=drain,proto3" json:"drain,omitempty"`
 	// Exits that have been recorded, which the keeper may now discard.
 	Acknowledged []*SliceKey `protobuf:"bytes,5,rep,name=acknowledged,proto3" json:"acknowledged,omitempty"`
 	// The number of exits that this session has acknowledged so far.
@@ -1937,7 +2038,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_runink_v1_agent_proto_msgTypes[21]
+	mi := &file_runink_v1_agent_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1949,7 +2050,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[21]
+	mi := &file_runink_v1_agent_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1962,7 +2063,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DesiredState) GetRevision() uint64 {
@@ -1982,6 +2083,20 @@ func (x *DesiredState) GetSlices() []*SliceAssignment {
 func (x *DesiredState) GetPeers() []*Peer {
 	if x != nil {
 		return x.Peers
+	}
+	return nil
+}
+
+func (x *DesiredState) GetPartialPeers() bool {
+	if x != nil {
+		return x.PartialPeers
+	}
+	return false
+}
+
+func (x *DesiredState) GetNodeNetworks() []string {
+	if x != nil {
+		return x.NodeNetworks
 	}
 	return nil
 }
@@ -2040,7 +2155,7 @@ type SliceKey struct {
 
 func (x *SliceKey) Reset() {
 	*x = SliceKey{}
-	mi := &file_runink_v1_agent_proto_msgTypes[22]
+	mi := &file_runink_v1_agent_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2052,7 +2167,7 @@ func (x *SliceKey) String() string {
 func (*SliceKey) ProtoMessage() {}
 
 func (x *SliceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[22]
+	mi := &file_runink_v1_agent_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2065,7 +2180,7 @@ func (x *SliceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceKey.ProtoReflect.Descriptor instead.
 func (*SliceKey) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SliceKey) GetRun() string {
@@ -2103,7 +2218,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_runink_v1_agent_proto_msgTypes[23]
+	mi := &file_runink_v1_agent_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2230,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[23]
+	mi := &file_runink_v1_agent_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2243,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Peer) GetNode() string {
@@ -2213,7 +2328,7 @@ type SliceAssignment struct {
 
 func (x *SliceAssignment) Reset() {
 	*x = SliceAssignment{}
-	mi := &file_runink_v1_agent_proto_msgTypes[24]
+	mi := &file_runink_v1_agent_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2225,7 +2340,7 @@ func (x *SliceAssignment) String() string {
 func (*SliceAssignment) ProtoMessage() {}
 
 func (x *SliceAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[24]
+	mi := &file_runink_v1_agent_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2238,7 +2353,7 @@ func (x *SliceAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceAssignment.ProtoReflect.Descriptor instead.
 func (*SliceAssignment) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SliceAssignment) GetKey() *SliceKey {
@@ -2449,7 +2564,7 @@ type SliceMember struct {
 
 func (x *SliceMember) Reset() {
 	*x = SliceMember{}
-	mi := &file_runink_v1_agent_proto_msgTypes[25]
+	mi := &file_runink_v1_agent_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2461,7 +2576,7 @@ func (x *SliceMember) String() string {
 func (*SliceMember) ProtoMessage() {}
 
 func (x *SliceMember) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[25]
+	mi := &file_runink_v1_agent_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2474,7 +2589,7 @@ func (x *SliceMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceMember.ProtoReflect.Descriptor instead.
 func (*SliceMember) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SliceMember) GetSlice() string {
@@ -2515,7 +2630,7 @@ type SliceScaling struct {
 
 func (x *SliceScaling) Reset() {
 	*x = SliceScaling{}
-	mi := &file_runink_v1_agent_proto_msgTypes[26]
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2642,7 @@ func (x *SliceScaling) String() string {
 func (*SliceScaling) ProtoMessage() {}
 
 func (x *SliceScaling) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[26]
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2655,7 @@ func (x *SliceScaling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceScaling.ProtoReflect.Descriptor instead.
 func (*SliceScaling) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SliceScaling) GetRole() string {
@@ -2604,7 +2719,7 @@ type SlicePeer struct {
 
 func (x *SlicePeer) Reset() {
 	*x = SlicePeer{}
-	mi := &file_runink_v1_agent_proto_msgTypes[27]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2616,7 +2731,7 @@ func (x *SlicePeer) String() string {
 func (*SlicePeer) ProtoMessage() {}
 
 func (x *SlicePeer) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[27]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2629,7 +2744,7 @@ func (x *SlicePeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlicePeer.ProtoReflect.Descriptor instead.
 func (*SlicePeer) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SlicePeer) GetSlice() string {
@@ -2665,7 +2780,7 @@ type ProgramSignal struct {
 
 func (x *ProgramSignal) Reset() {
 	*x = ProgramSignal{}
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2677,7 +2792,7 @@ func (x *ProgramSignal) String() string {
 func (*ProgramSignal) ProtoMessage() {}
 
 func (x *ProgramSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2690,7 +2805,7 @@ func (x *ProgramSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgramSignal.ProtoReflect.Descriptor instead.
 func (*ProgramSignal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ProgramSignal) GetSeq() uint64 {
@@ -2733,7 +2848,7 @@ type Egress struct {
 
 func (x *Egress) Reset() {
 	*x = Egress{}
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2745,7 +2860,7 @@ func (x *Egress) String() string {
 func (*Egress) ProtoMessage() {}
 
 func (x *Egress) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2758,7 +2873,7 @@ func (x *Egress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Egress.ProtoReflect.Descriptor instead.
 func (*Egress) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Egress) GetHosts() []string {
@@ -2795,7 +2910,7 @@ type SecretUse struct {
 
 func (x *SecretUse) Reset() {
 	*x = SecretUse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +2922,7 @@ func (x *SecretUse) String() string {
 func (*SecretUse) ProtoMessage() {}
 
 func (x *SecretUse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +2935,7 @@ func (x *SecretUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUse.ProtoReflect.Descriptor instead.
 func (*SecretUse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SecretUse) GetPath() string {
@@ -2865,7 +2980,7 @@ type InputFile struct {
 
 func (x *InputFile) Reset() {
 	*x = InputFile{}
-	mi := &file_runink_v1_agent_proto_msgTypes[31]
+	mi := &file_runink_v1_agent_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2877,7 +2992,7 @@ func (x *InputFile) String() string {
 func (*InputFile) ProtoMessage() {}
 
 func (x *InputFile) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[31]
+	mi := &file_runink_v1_agent_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2890,7 +3005,7 @@ func (x *InputFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputFile.ProtoReflect.Descriptor instead.
 func (*InputFile) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *InputFile) GetBlock() string {
@@ -2951,7 +3066,7 @@ type EdgeEnd struct {
 
 func (x *EdgeEnd) Reset() {
 	*x = EdgeEnd{}
-	mi := &file_runink_v1_agent_proto_msgTypes[32]
+	mi := &file_runink_v1_agent_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2963,7 +3078,7 @@ func (x *EdgeEnd) String() string {
 func (*EdgeEnd) ProtoMessage() {}
 
 func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[32]
+	mi := &file_runink_v1_agent_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2976,7 +3091,7 @@ func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeEnd.ProtoReflect.Descriptor instead.
 func (*EdgeEnd) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *EdgeEnd) GetId() int32 {
@@ -3031,7 +3146,7 @@ type SliceGrantRequest struct {
 
 func (x *SliceGrantRequest) Reset() {
 	*x = SliceGrantRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[33]
+	mi := &file_runink_v1_agent_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3043,7 +3158,7 @@ func (x *SliceGrantRequest) String() string {
 func (*SliceGrantRequest) ProtoMessage() {}
 
 func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[33]
+	mi := &file_runink_v1_agent_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3056,7 +3171,7 @@ func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantRequest.ProtoReflect.Descriptor instead.
 func (*SliceGrantRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SliceGrantRequest) GetKey() *SliceKey {
@@ -3085,7 +3200,7 @@ type SliceGrantResponse struct {
 
 func (x *SliceGrantResponse) Reset() {
 	*x = SliceGrantResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[34]
+	mi := &file_runink_v1_agent_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3097,7 +3212,7 @@ func (x *SliceGrantResponse) String() string {
 func (*SliceGrantResponse) ProtoMessage() {}
 
 func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[34]
+	mi := &file_runink_v1_agent_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3110,7 +3225,7 @@ func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantResponse.ProtoReflect.Descriptor instead.
 func (*SliceGrantResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SliceGrantResponse) GetSecrets() map[string][]byte {
@@ -3156,7 +3271,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[35]
+	mi := &file_runink_v1_agent_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3168,7 +3283,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[35]
+	mi := &file_runink_v1_agent_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3181,7 +3296,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LogRequest) GetId() string {
@@ -3246,7 +3361,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_runink_v1_agent_proto_msgTypes[36]
+	mi := &file_runink_v1_agent_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3258,7 +3373,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[36]
+	mi := &file_runink_v1_agent_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3271,7 +3386,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LogChunk) GetId() string {
@@ -3317,7 +3432,7 @@ type PushLogResponse struct {
 
 func (x *PushLogResponse) Reset() {
 	*x = PushLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[37]
+	mi := &file_runink_v1_agent_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3329,7 +3444,7 @@ func (x *PushLogResponse) String() string {
 func (*PushLogResponse) ProtoMessage() {}
 
 func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[37]
+	mi := &file_runink_v1_agent_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3342,7 +3457,7 @@ func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushLogResponse.ProtoReflect.Descriptor instead.
 func (*PushLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{39}
 }
 
 // LogRefusal is the response to a LogRequest that could not be served with a PushLog call.
@@ -3356,7 +3471,7 @@ type LogRefusal struct {
 
 func (x *LogRefusal) Reset() {
 	*x = LogRefusal{}
-	mi := &file_runink_v1_agent_proto_msgTypes[38]
+	mi := &file_runink_v1_agent_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3368,7 +3483,7 @@ func (x *LogRefusal) String() string {
 func (*LogRefusal) ProtoMessage() {}
 
 func (x *LogRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[38]
+	mi := &file_runink_v1_agent_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3381,7 +3496,7 @@ func (x *LogRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRefusal.ProtoReflect.Descriptor instead.
 func (*LogRefusal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LogRefusal) GetId() string {
@@ -3412,7 +3527,7 @@ type StoreLogRequest struct {
 
 func (x *StoreLogRequest) Reset() {
 	*x = StoreLogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[39]
+	mi := &file_runink_v1_agent_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3424,7 +3539,7 @@ func (x *StoreLogRequest) String() string {
 func (*StoreLogRequest) ProtoMessage() {}
 
 func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[39]
+	mi := &file_runink_v1_agent_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3437,7 +3552,7 @@ func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogRequest.ProtoReflect.Descriptor instead.
 func (*StoreLogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *StoreLogRequest) GetKey() *SliceKey {
@@ -3488,7 +3603,7 @@ type StoredStream struct {
 
 func (x *StoredStream) Reset() {
 	*x = StoredStream{}
-	mi := &file_runink_v1_agent_proto_msgTypes[40]
+	mi := &file_runink_v1_agent_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3500,7 +3615,7 @@ func (x *StoredStream) String() string {
 func (*StoredStream) ProtoMessage() {}
 
 func (x *StoredStream) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[40]
+	mi := &file_runink_v1_agent_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3513,7 +3628,7 @@ func (x *StoredStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredStream.ProtoReflect.Descriptor instead.
 func (*StoredStream) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{40}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StoredStream) GetStream() string {
@@ -3552,7 +3667,7 @@ type StoreLogResponse struct {
 
 func (x *StoreLogResponse) Reset() {
 	*x = StoreLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[41]
+	mi := &file_runink_v1_agent_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3564,7 +3679,7 @@ func (x *StoreLogResponse) String() string {
 func (*StoreLogResponse) ProtoMessage() {}
 
 func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[41]
+	mi := &file_runink_v1_agent_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3577,14 +3692,18 @@ func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogResponse.ProtoReflect.Descriptor instead.
 func (*StoreLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{41}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{43}
 }
 
 var File_runink_v1_agent_proto protoreflect.FileDescriptor
 
 const file_runink_v1_agent_proto_rawDesc = "" +
 	"\n" +
-	"\x15runink/v1/agent.proto\x12\trunink.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16runink/v1/common.proto\"\x9c\x02\n" +
+	"\x15runink/v1/agent.proto\x12\trunink.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16runink/v1/common.proto\"+\n" +
+	"\x0fFindPeerRequest\x12\x18\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\"7\n" +
+	"\x10FindPeerResponse\x12#\n" +
+	"\x04peer\x18\x01 \x01(\v2\x0f.runink.v1.PeerR\x04peer\"\x9c\x02\n" +
 	"\fAgentMessage\x12(\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.runink.v1.HelloH\x00R\x05hello\x124\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x14.runink.v1.HeartbeatH\x00R\theartbeat\x121\n" +
@@ -3594,7 +3713,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\tforgotten\x18\x05 \x01(\v2\x14.runink.v1.ForgottenH\x00R\tforgottenB\t\n" +
 	"\amessage\"4\n" +
 	"\tForgotten\x12'\n" +
-	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\xf3\x04\n" +
+	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\x98\x05\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x18\n" +
@@ -3603,7 +3722,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\bcapacity\x18\x05 \x01(\v2\x14.runink.v1.ResourcesR\bcapacity\x12!\n" +
 	"\fnot_enforced\x18\x06 \x03(\tR\vnotEnforced\x12\x1c\n" +
 	"\taddresses\x18\a \x03(\tR\taddresses\x12#\n" +
-	"\rwireguard_key\x18\b \x01(\fR\fwireguardKey\x12.\n" +
+	"\rwireguard_key\x18\b \x01(\fR\fwireguardKey\x12#\n" +
+	"\rpartial_peers\x18( \x01(\bR\fpartialPeers\x12.\n" +
 	"\x06slices\x18\t \x03(\v2\x16.runink.v1.SliceStatusR\x06slices\x12\x18\n" +
 	"\afailing\x18\v \x03(\tR\afailing\x12,\n" +
 	"\aprogram\x18\f \x01(\v2\x12.runink.v1.ProgramR\aprogram\x12\x12\n" +
@@ -3758,11 +3878,13 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x0fclock_confirmed\x18\x04 \x01(\bR\x0eclockConfirmed\x12 \n" +
 	"\vauthorities\x18\x05 \x01(\x04R\vauthorities\"\x1d\n" +
 	"\tStatusAck\x12\x10\n" +
-	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xde\x02\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xa8\x03\n" +
 	"\fDesiredState\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x122\n" +
 	"\x06slices\x18\x02 \x03(\v2\x1a.runink.v1.SliceAssignmentR\x06slices\x12%\n" +
-	"\x05peers\x18\x03 \x03(\v2\x0f.runink.v1.PeerR\x05peers\x12\x14\n" +
+	"\x05peers\x18\x03 \x03(\v2\x0f.runink.v1.PeerR\x05peers\x12#\n" +
+	"\rpartial_peers\x18\x14 \x01(\bR\fpartialPeers\x12#\n" +
+	"\rnode_networks\x18\x15 \x03(\tR\fnodeNetworks\x12\x14\n" +
 	"\x05drain\x18\x04 \x01(\bR\x05drain\x127\n" +
 	"\facknowledged\x18\x05 \x03(\v2\x13.runink.v1.SliceKeyR\facknowledged\x12'\n" +
 	"\x0facknowledged_to\x18\x06 \x01(\x04R\x0eacknowledgedTo\x12\x1b\n" +
@@ -3908,13 +4030,14 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\x12\x16\n" +
 	"\x06packed\x18\x04 \x01(\x03R\x06packed\"\x12\n" +
-	"\x10StoreLogResponse2\xa4\x02\n" +
+	"\x10StoreLogResponse2\xe9\x02\n" +
 	"\fAgentService\x12D\n" +
 	"\aSession\x12\x17.runink.v1.AgentMessage\x1a\x1c.runink.v1.ControllerMessage(\x010\x01\x12I\n" +
 	"\n" +
 	"SliceGrant\x12\x1c.runink.v1.SliceGrantRequest\x1a\x1d.runink.v1.SliceGrantResponse\x12<\n" +
 	"\aPushLog\x12\x13.runink.v1.LogChunk\x1a\x1a.runink.v1.PushLogResponse(\x01\x12E\n" +
-	"\bStoreLog\x12\x1a.runink.v1.StoreLogRequest\x1a\x1b.runink.v1.StoreLogResponse(\x01B1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\bStoreLog\x12\x1a.runink.v1.StoreLogRequest\x1a\x1b.runink.v1.StoreLogResponse(\x01\x12C\n" +
+	"\bFindPeer\x12\x1a.runink.v1.FindPeerRequest\x1a\x1b.runink.v1.FindPeerResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_agent_proto_rawDescOnce sync.Once
@@ -3928,131 +4051,136 @@ func file_runink_v1_agent_proto_rawDescGZIP() []byte {
 	return file_runink_v1_agent_proto_rawDescData
 }
 
-var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_runink_v1_agent_proto_goTypes = []any{
-	(*AgentMessage)(nil),          // 0: runink.v1.AgentMessage
-	(*Forgotten)(nil),             // 1: runink.v1.Forgotten
-	(*Hello)(nil),                 // 2: runink.v1.Hello
-	(*Heartbeat)(nil),             // 3: runink.v1.Heartbeat
-	(*StatusReport)(nil),          // 4: runink.v1.StatusReport
-	(*SliceStatus)(nil),           // 5: runink.v1.SliceStatus
-	(*TaskReport)(nil),            // 6: runink.v1.TaskReport
-	(*Stage)(nil),                 // 7: runink.v1.Stage
-	(*SliceWork)(nil),             // 8: runink.v1.SliceWork
-	(*SliceTimes)(nil),            // 9: runink.v1.SliceTimes
-	(*BlockTime)(nil),             // 10: runink.v1.BlockTime
-	(*SliceExit)(nil),             // 11: runink.v1.SliceExit
-	(*Resize)(nil),                // 12: runink.v1.Resize
-	(*Usage)(nil),                 // 13: runink.v1.Usage
-	(*BlockCount)(nil),            // 14: runink.v1.BlockCount
-	(*OutputPart)(nil),            // 15: runink.v1.OutputPart
-	(*ControllerMessage)(nil),     // 16: runink.v1.ControllerMessage
-	(*ReplaceProgram)(nil),        // 17: runink.v1.ReplaceProgram
-	(*Welcome)(nil),               // 18: runink.v1.Welcome
-	(*HeartbeatAck)(nil),          // 19: runink.v1.HeartbeatAck
-	(*StatusAck)(nil),             // 20: runink.v1.StatusAck
-	(*DesiredState)(nil),          // 21: runink.v1.DesiredState
-	(*SliceKey)(nil),              // 22: runink.v1.SliceKey
-	(*Peer)(nil),                  // 23: runink.v1.Peer
-	(*SliceAssignment)(nil),       // 24: runink.v1.SliceAssignment
-	(*SliceMember)(nil),           // 25: runink.v1.SliceMember
-	(*SliceScaling)(nil),          // 26: runink.v1.SliceScaling
-	(*SlicePeer)(nil),             // 27: runink.v1.SlicePeer
-	(*ProgramSignal)(nil),         // 28: runink.v1.ProgramSignal
-	(*Egress)(nil),                // 29: runink.v1.Egress
-	(*SecretUse)(nil),             // 30: runink.v1.SecretUse
-	(*InputFile)(nil),             // 31: runink.v1.InputFile
-	(*EdgeEnd)(nil),               // 32: runink.v1.EdgeEnd
-	(*SliceGrantRequest)(nil),     // 33: runink.v1.SliceGrantRequest
-	(*SliceGrantResponse)(nil),    // 34: runink.v1.SliceGrantResponse
-	(*LogRequest)(nil),            // 35: runink.v1.LogRequest
-	(*LogChunk)(nil),              // 36: runink.v1.LogChunk
-	(*PushLogResponse)(nil),       // 37: runink.v1.PushLogResponse
-	(*LogRefusal)(nil),            // 38: runink.v1.LogRefusal
-	(*StoreLogRequest)(nil),       // 39: runink.v1.StoreLogRequest
-	(*StoredStream)(nil),          // 40: runink.v1.StoredStream
-	(*StoreLogResponse)(nil),      // 41: runink.v1.StoreLogResponse
-	nil,                           // 42: runink.v1.SliceStatus.CountsEntry
-	nil,                           // 43: runink.v1.SliceTimes.BlocksEntry
-	nil,                           // 44: runink.v1.BlockCount.RejectedEntry
-	nil,                           // 45: runink.v1.SliceAssignment.ParamsEntry
-	nil,                           // 46: runink.v1.SliceAssignment.CopiesEntry
-	nil,                           // 47: runink.v1.SliceGrantResponse.SecretsEntry
-	(*Resources)(nil),             // 48: runink.v1.Resources
-	(*Program)(nil),               // 49: runink.v1.Program
-	(*timestamppb.Timestamp)(nil), // 50: google.protobuf.Timestamp
+	(*FindPeerRequest)(nil),       // 0: runink.v1.FindPeerRequest
+	(*FindPeerResponse)(nil),      // 1: runink.v1.FindPeerResponse
+	(*AgentMessage)(nil),          // 2: runink.v1.AgentMessage
+	(*Forgotten)(nil),             // 3: runink.v1.Forgotten
+	(*Hello)(nil),                 // 4: runink.v1.Hello
+	(*Heartbeat)(nil),             // 5: runink.v1.Heartbeat
+	(*StatusReport)(nil),          // 6: runink.v1.StatusReport
+	(*SliceStatus)(nil),           // 7: runink.v1.SliceStatus
+	(*TaskReport)(nil),            // 8: runink.v1.TaskReport
+	(*Stage)(nil),                 // 9: runink.v1.Stage
+	(*SliceWork)(nil),             // 10: runink.v1.SliceWork
+	(*SliceTimes)(nil),            // 11: runink.v1.SliceTimes
+	(*BlockTime)(nil),             // 12: runink.v1.BlockTime
+	(*SliceExit)(nil),             // 13: runink.v1.SliceExit
+	(*Resize)(nil),                // 14: runink.v1.Resize
+	(*Usage)(nil),                 // 15: runink.v1.Usage
+	(*BlockCount)(nil),            // 16: runink.v1.BlockCount
+	(*OutputPart)(nil),            // 17: runink.v1.OutputPart
+	(*ControllerMessage)(nil),     // 18: runink.v1.ControllerMessage
+	(*ReplaceProgram)(nil),        // 19: runink.v1.ReplaceProgram
+	(*Welcome)(nil),               // 20: runink.v1.Welcome
+	(*HeartbeatAck)(nil),          // 21: runink.v1.HeartbeatAck
+	(*StatusAck)(nil),             // 22: runink.v1.StatusAck
+	(*DesiredState)(nil),          // 23: runink.v1.DesiredState
+	(*SliceKey)(nil),              // 24: runink.v1.SliceKey
+	(*Peer)(nil),                  // 25: runink.v1.Peer
+	(*SliceAssignment)(nil),       // 26: runink.v1.SliceAssignment
+	(*SliceMember)(nil),           // 27: runink.v1.SliceMember
+	(*SliceScaling)(nil),          // 28: runink.v1.SliceScaling
+	(*SlicePeer)(nil),             // 29: runink.v1.SlicePeer
+	(*ProgramSignal)(nil),         // 30: runink.v1.ProgramSignal
+	(*Egress)(nil),                // 31: runink.v1.Egress
+	(*SecretUse)(nil),             // 32: runink.v1.SecretUse
+	(*InputFile)(nil),             // 33: runink.v1.InputFile
+	(*EdgeEnd)(nil),               // 34: runink.v1.EdgeEnd
+	(*SliceGrantRequest)(nil),     // 35: runink.v1.SliceGrantRequest
+	(*SliceGrantResponse)(nil),    // 36: runink.v1.SliceGrantResponse
+	(*LogRequest)(nil),            // 37: runink.v1.LogRequest
+	(*LogChunk)(nil),              // 38: runink.v1.LogChunk
+	(*PushLogResponse)(nil),       // 39: runink.v1.PushLogResponse
+	(*LogRefusal)(nil),            // 40: runink.v1.LogRefusal
+	(*StoreLogRequest)(nil),       // 41: runink.v1.StoreLogRequest
+	(*StoredStream)(nil),          // 42: runink.v1.StoredStream
+	(*StoreLogResponse)(nil),      // 43: runink.v1.StoreLogResponse
+	nil,                           // 44: runink.v1.SliceStatus.CountsEntry
+	nil,                           // 45: runink.v1.SliceTimes.BlocksEntry
+	nil,                           // 46: runink.v1.BlockCount.RejectedEntry
+	nil,                           // 47: runink.v1.SliceAssignment.ParamsEntry
+	nil,                           // 48: runink.v1.SliceAssignment.CopiesEntry
+	nil,                           // 49: runink.v1.SliceGrantResponse.SecretsEntry
+	(*Resources)(nil),             // 50: runink.v1.Resources
+	(*Program)(nil),               // 51: runink.v1.Program
+	(*timestamppb.Timestamp)(nil), // 52: google.protobuf.Timestamp
 }
 var file_runink_v1_agent_proto_depIdxs = []int32{
-	2,  // 0: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello
-	3,  // 1: runink.v1.AgentMessage.heartbeat:type_name -> runink.v1.Heartbeat
-	4,  // 2: runink.v1.AgentMessage.status:type_name -> runink.v1.StatusReport
-	38, // 3: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
-	1,  // 4: runink.v1.AgentMessage.forgotten:type_name -> runink.v1.Forgotten
-	48, // 5: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
-	5,  // 6: runink.v1.Hello.slices:type_name -> runink.v1.SliceStatus
-	49, // 7: runink.v1.Hello.program:type_name -> runink.v1.Program
-	50, // 8: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
-	5,  // 9: runink.v1.StatusReport.slices:type_name -> runink.v1.SliceStatus
-	50, // 10: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
-	50, // 11: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
-	11, // 12: runink.v1.SliceStatus.exit:type_name -> runink.v1.SliceExit
-	42, // 13: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
-	15, // 14: runink.v1.SliceStatus.parts:type_name -> runink.v1.OutputPart
-	9,  // 15: runink.v1.SliceStatus.times:type_name -> runink.v1.SliceTimes
-	6,  // 16: runink.v1.SliceStatus.tasks:type_name -> runink.v1.TaskReport
-	22, // 17: runink.v1.TaskReport.release:type_name -> runink.v1.SliceKey
-	7,  // 18: runink.v1.TaskReport.stages:type_name -> runink.v1.Stage
-	8,  // 19: runink.v1.TaskReport.slices:type_name -> runink.v1.SliceWork
-	43, // 20: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
-	13, // 21: runink.v1.SliceExit.usage:type_name -> runink.v1.Usage
-	12, // 22: runink.v1.SliceExit.resize:type_name -> runink.v1.Resize
-	44, // 23: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
-	18, // 24: runink.v1.ControllerMessage.welcome:type_name -> runink.v1.Welcome
-	19, // 25: runink.v1.ControllerMessage.heartbeat_ack:type_name -> runink.v1.HeartbeatAck
-	20, // 26: runink.v1.ControllerMessage.status_ack:type_name -> runink.v1.StatusAck
-	21, // 27: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
-	35, // 28: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
-	17, // 29: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
-	50, // 30: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
-	24, // 31: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
-	23, // 32: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
-	22, // 33: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
-	22, // 34: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
-	48, // 35: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
-	45, // 36: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
-	31, // 37: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
-	32, // 38: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
-	48, // 39: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
-	30, // 40: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
-	29, // 41: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
-	28, // 42: runink.v1.SliceAssignment.signals:type_name -> runink.v1.ProgramSignal
-	46, // 43: runink.v1.SliceAssignment.copies:type_name -> runink.v1.SliceAssignment.CopiesEntry
-	26, // 44: runink.v1.SliceAssignment.scaling:type_name -> runink.v1.SliceScaling
-	25, // 45: runink.v1.SliceAssignment.members:type_name -> runink.v1.SliceMember
-	48, // 46: runink.v1.SliceMember.limits:type_name -> runink.v1.Resources
-	27, // 47: runink.v1.SliceScaling.coordinator:type_name -> runink.v1.SlicePeer
-	27, // 48: runink.v1.SliceScaling.workers:type_name -> runink.v1.SlicePeer
-	27, // 49: runink.v1.SliceScaling.homes:type_name -> runink.v1.SlicePeer
-	22, // 50: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
-	47, // 51: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
-	22, // 52: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
-	22, // 53: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
-	40, // 54: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
-	14, // 55: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
-	10, // 56: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
-	0,  // 57: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
-	33, // 58: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
-	36, // 59: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
-	39, // 60: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
-	16, // 61: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
-	34, // 62: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
-	37, // 63: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
-	41, // 64: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
-	61, // [61:65] is the sub-list for method output_type
-	57, // [57:61] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	25, // 0: runink.v1.FindPeerResponse.peer:type_name -> runink.v1.Peer
+	4,  // 1: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello
+	5,  // 2: runink.v1.AgentMessage.heartbeat:type_name -> runink.v1.Heartbeat
+	6,  // 3: runink.v1.AgentMessage.status:type_name -> runink.v1.StatusReport
+	40, // 4: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
+	3,  // 5: runink.v1.AgentMessage.forgotten:type_name -> runink.v1.Forgotten
+	50, // 6: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
+	7,  // 7: runink.v1.Hello.slices:type_name -> runink.v1.SliceStatus
+	51, // 8: runink.v1.Hello.program:type_name -> runink.v1.Program
+	52, // 9: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
+	7,  // 10: runink.v1.StatusReport.slices:type_name -> runink.v1.SliceStatus
+	52, // 11: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
+	52, // 12: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
+	13, // 13: runink.v1.SliceStatus.exit:type_name -> runink.v1.SliceExit
+	44, // 14: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
+	17, // 15: runink.v1.SliceStatus.parts:type_name -> runink.v1.OutputPart
+	11, // 16: runink.v1.SliceStatus.times:type_name -> runink.v1.SliceTimes
+	8,  // 17: runink.v1.SliceStatus.tasks:type_name -> runink.v1.TaskReport
+	24, // 18: runink.v1.TaskReport.release:type_name -> runink.v1.SliceKey
+	9,  // 19: runink.v1.TaskReport.stages:type_name -> runink.v1.Stage
+	10, // 20: runink.v1.TaskReport.slices:type_name -> runink.v1.SliceWork
+	45, // 21: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
+	15, // 22: runink.v1.SliceExit.usage:type_name -> runink.v1.Usage
+	14, // 23: runink.v1.SliceExit.resize:type_name -> runink.v1.Resize
+	46, // 24: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
+	20, // 25: runink.v1.ControllerMessage.welcome:type_name -> runink.v1.Welcome
+	21, // 26: runink.v1.ControllerMessage.heartbeat_ack:type_name -> runink.v1.HeartbeatAck
+	22, // 27: runink.v1.ControllerMessage.status_ack:type_name -> runink.v1.StatusAck
+	23, // 28: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
+	37, // 29: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
+	19, // 30: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
+	52, // 31: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
+	26, // 32: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
+	25, // 33: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
+	24, // 34: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
+	24, // 35: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
+	50, // 36: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
+	47, // 37: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
+	33, // 38: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
+	34, // 39: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
+	50, // 40: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
+	32, // 41: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
+	31, // 42: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
+	30, // 43: runink.v1.SliceAssignment.signals:type_name -> runink.v1.ProgramSignal
+	48, // 44: runink.v1.SliceAssignment.copies:type_name -> runink.v1.SliceAssignment.CopiesEntry
+	28, // 45: runink.v1.SliceAssignment.scaling:type_name -> runink.v1.SliceScaling
+	27, // 46: runink.v1.SliceAssignment.members:type_name -> runink.v1.SliceMember
+	50, // 47: runink.v1.SliceMember.limits:type_name -> runink.v1.Resources
+	29, // 48: runink.v1.SliceScaling.coordinator:type_name -> runink.v1.SlicePeer
+	29, // 49: runink.v1.SliceScaling.workers:type_name -> runink.v1.SlicePeer
+	29, // 50: runink.v1.SliceScaling.homes:type_name -> runink.v1.SlicePeer
+	24, // 51: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
+	49, // 52: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
+	24, // 53: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
+	24, // 54: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
+	42, // 55: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
+	16, // 56: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
+	12, // 57: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
+	2,  // 58: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
+	35, // 59: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
+	38, // 60: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
+	41, // 61: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
+	0,  // 62: runink.v1.AgentService.FindPeer:input_type -> runink.v1.FindPeerRequest
+	18, // 63: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
+	36, // 64: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
+	39, // 65: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
+	43, // 66: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
+	1,  // 67: runink.v1.AgentService.FindPeer:output_type -> runink.v1.FindPeerResponse
+	63, // [63:68] is the sub-list for method output_type
+	58, // [58:63] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_agent_proto_init() }
@@ -4061,14 +4189,14 @@ func file_runink_v1_agent_proto_init() {
 		return
 	}
 	file_runink_v1_common_proto_init()
-	file_runink_v1_agent_proto_msgTypes[0].OneofWrappers = []any{
+	file_runink_v1_agent_proto_msgTypes[2].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
 		(*AgentMessage_LogRefusal)(nil),
 		(*AgentMessage_Forgotten)(nil),
 	}
-	file_runink_v1_agent_proto_msgTypes[16].OneofWrappers = []any{
+	file_runink_v1_agent_proto_msgTypes[18].OneofWrappers = []any{
 		(*ControllerMessage_Welcome)(nil),
 		(*ControllerMessage_HeartbeatAck)(nil),
 		(*ControllerMessage_StatusAck)(nil),
@@ -4082,7 +4210,7 @@ func file_runink_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_agent_proto_rawDesc), len(file_runink_v1_agent_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   48,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const (
 	AgentService_SliceGrant_FullMethodName = "/runink.v1.AgentService/SliceGrant"
 	AgentService_PushLog_FullMethodName    = "/runink.v1.AgentService/PushLog"
 	AgentService_StoreLog_FullMethodName   = "/runink.v1.AgentService/StoreLog"
+	AgentService_FindPeer_FullMethodName   = "/runink.v1.AgentService/FindPeer"
 )
 
 // AgentServiceClient is the client API for AgentService service.
@@ -45,6 +46,8 @@ type AgentServiceClient interface {
 	// not_found if the run was deleted or the attempt never ran on the calling node. The log does not need to be kept
 	// in that case.
 	StoreLog(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[StoreLogRequest, StoreLogResponse], error)
+	// FindPeer returns the node that an address belongs to. It is for agents that have a partial peer list.
+	FindPeer(ctx context.Context, in *FindPeerRequest, opts ...grpc.CallOption) (*FindPeerResponse, error)
 }
 
 type agentServiceClient struct {
@@ -104,6 +107,16 @@ func (c *agentServiceClient) StoreLog(ctx context.Context, opts ...grpc.CallOpti
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AgentService_StoreLogClient = grpc.ClientStreamingClient[StoreLogRequest, StoreLogResponse]
 
+func (c *agentServiceClient) FindPeer(ctx context.Context, in *FindPeerRequest, opts ...grpc.CallOption) (*FindPeerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindPeerResponse)
+	err := c.cc.Invoke(ctx, AgentService_FindPeer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AgentServiceServer is the server API for AgentService service.
 // All implementations must embed UnimplementedAgentServiceServer
 // for forward compatibility.
@@ -124,6 +137,8 @@ type AgentServiceServer interface {
 	// not_found if the run was deleted or the attempt never ran on the calling node. The log does not need to be kept
 	// in that case.
 	StoreLog(grpc.ClientStreamingServer[StoreLogRequest, StoreLogResponse]) error
+	// FindPeer returns the node that an address belongs to. It is for agents that have a partial peer list.
+	FindPeer(context.Context, *FindPeerRequest) (*FindPeerResponse, error)
 	mustEmbedUnimplementedAgentServiceServer()
 }
 
@@ -145,6 +160,9 @@ func (UnimplementedAgentServiceServer) PushLog(grpc.ClientStreamingServer[LogChu
 }
 func (UnimplementedAgentServiceServer) StoreLog(grpc.ClientStreamingServer[StoreLogRequest, StoreLogResponse]) error {
 	return status.Error(codes.Unimplemented, "method StoreLog not implemented")
+}
+func (UnimplementedAgentServiceServer) FindPeer(context.Context, *FindPeerRequest) (*FindPeerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindPeer not implemented")
 }
 func (UnimplementedAgentServiceServer) mustEmbedUnimplementedAgentServiceServer() {}
 func (UnimplementedAgentServiceServer) testEmbeddedByValue()                      {}
@@ -206,6 +224,24 @@ func _AgentService_StoreLog_Handler(srv interface{}, stream grpc.ServerStream) e
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AgentService_StoreLogServer = grpc.ClientStreamingServer[StoreLogRequest, StoreLogResponse]
 
+func _AgentService_FindPeer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindPeerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AgentServiceServer).FindPeer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AgentService_FindPeer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AgentServiceServer).FindPeer(ctx, req.(*FindPeerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AgentService_ServiceDesc is the grpc.ServiceDesc for AgentService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -216,6 +252,10 @@ var AgentService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SliceGrant",
 			Handler:    _AgentService_SliceGrant_Handler,
+		},
+		{
+			MethodName: "FindPeer",
+			Handler:    _AgentService_FindPeer_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -1,6 +1,8 @@
 package lifecycle
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -69,20 +71,47 @@ func (h Hooks) nodeSession(tx *barn.Tx, m barn.Meta, p NodeHello) (none, error) 
 		}
 		ns.Boot = p.Boot
 	}
-	ns.Key = p.Key
 	if newBoot || ns.State != model.NodeReady {
 		ns.State, ns.Reason, ns.Changed = model.NodeJoining, "", m.Time
 	}
-	ns.Version, ns.Image, ns.Capacity, ns.GPUs, ns.AgentLabels = p.Version, p.Image, p.Capacity, p.GPUs, p.Labels
-	ns.NotEnforced, ns.Failing, ns.Addresses, ns.WireGuard = p.NotEnforced, p.Failing, p.Addresses, p.WireGuard
+	p.describe(&ns)
 	if err := barn.Put(tx, model.NodePrefix+p.Node, ns); err != nil {
 		return none{}, err
 	}
+	return none{}, h.markSlicesLost(tx, m, p.Node, p.lossReason())
+}
+
+// describe copies the node's description to its state.
+func (p NodeHello) describe(ns *model.NodeState) {
+	ns.Key = p.Key
+	ns.Version, ns.Image, ns.Capacity, ns.GPUs, ns.AgentLabels = p.Version, p.Image, p.Capacity, p.GPUs, p.Labels
+	ns.NotEnforced, ns.Failing, ns.Addresses, ns.WireGuard = p.NotEnforced, p.Failing, p.Addresses, p.WireGuard
+}
+
+// AlreadyRecorded reports whether the node is ready, and CmdNodeSession would change nothing.
+func (p NodeHello) AlreadyRecorded(r barn.Reader) (bool, error) {
+	ns, _, err := barn.Get[model.NodeState](r, model.NodePrefix+p.Node)
+	if err != nil || ns.Boot != p.Boot || ns.DisplayState() != model.NodeReady {
+		return false, err
+	}
+	p.describe(&ns)
+	stored, _ := r.Get(model.NodePrefix + p.Node)
+	if described, err := json.Marshal(ns); err != nil || !bytes.Equal(described, stored.Data) {
+		return false, err
+	}
+	lost, err := lostSlices(r, p.Node, p.lossReason())
+	return len(lost) == 0, err
+}
+
+// lossFunc returns why an attempt is lost, or "" if it may be alive.
+type lossFunc func(run, slice string, p model.Placed, s model.SliceState) string
+
+func (p NodeHello) lossReason() lossFunc {
 	known := map[AttemptKey]bool{}
 	for _, k := range p.KnownAttempts {
 		known[k] = true
 	}
-	return none{}, h.markSlicesLost(tx, m, p.Node, func(run, slice string, pl model.Placed, s model.SliceState) string {
+	return func(run, slice string, pl model.Placed, s model.SliceState) string {
 		switch {
 		case pl.Boot != p.Boot:
 			return "the node restarted"
@@ -90,24 +119,29 @@ func (h Hooks) nodeSession(tx *barn.Tx, m barn.Meta, p NodeHello) (none, error) 
 			return "the node no longer has a record of the slice"
 		}
 		return ""
-	})
+	}
 }
 
-// markSlicesLost marks each attempt on a node as lost if lossReason returns a non-empty string for it.
-func (h Hooks) markSlicesLost(tx *barn.Tx, m barn.Meta, node string, lossReason func(run, slice string, p model.Placed, s model.SliceState) string) error {
-	type lost struct{ run, slice, why string }
-	var all []lost
-	err := barn.Each(tx, model.PlacedPrefix+node+"/", func(key string, p model.Placed) error {
+type lostSlice struct{ run, slice, why string }
+
+func lostSlices(r barn.Reader, node string, lossReason lossFunc) (all []lostSlice, err error) {
+	err = barn.Each(r, model.PlacedPrefix+node+"/", func(key string, p model.Placed) error {
 		_, run, slice := model.SplitPlaced(key)
-		s, _, err := barn.Get[model.SliceState](tx, model.SliceKey(run, slice))
+		s, _, err := barn.Get[model.SliceState](r, model.SliceKey(run, slice))
 		if err != nil {
 			return err
 		}
 		if w := lossReason(run, slice, p, s); w != "" {
-			all = append(all, lost{run, slice, w})
+			all = append(all, lostSlice{run, slice, w})
 		}
 		return nil
 	})
+	return all, err
+}
+
+// markSlicesLost marks each attempt on a node as lost if lossReason returns a non-empty string for it.
+func (h Hooks) markSlicesLost(tx *barn.Tx, m barn.Meta, node string, lossReason lossFunc) error {
+	all, err := lostSlices(tx, node, lossReason)
 	if err != nil {
 		return err
 	}

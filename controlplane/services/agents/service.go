@@ -29,6 +29,7 @@ func Service() service.Definition {
 			v1.AgentService_SliceGrant_FullMethodName: {Allow: nodes},
 			v1.AgentService_PushLog_FullMethodName:    {Allow: nodes},
 			v1.AgentService_StoreLog_FullMethodName:   {Allow: nodes},
+			v1.AgentService_FindPeer_FullMethodName:   {Allow: nodes},
 		},
 		New: func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
 	}
@@ -53,6 +54,11 @@ func (s *server) Session(stream grpc.BidiStreamingServer[v1.AgentMessage, v1.Con
 
 func (s *server) PushLog(stream grpc.ClientStreamingServer[v1.LogChunk, v1.PushLogResponse]) error {
 	return s.runs.PushLog(stream, service.CallerOf(stream.Context()).Name)
+}
+
+func (s *server) FindPeer(ctx context.Context, req *v1.FindPeerRequest) (*v1.FindPeerResponse, error) {
+	p, err := s.runs.FindPeer(ctx, req.GetAddress())
+	return &v1.FindPeerResponse{Peer: p}, err
 }
 
 // StoreLog stores a finished slice's log with the outputs of its run.

@@ -1,4 +1,5 @@
 AgentService/Session: [node, control]
 AgentService/SliceGrant: [node, control]
+AgentService/FindPeer: [node, control]
 AgentService/PushLog: [node, control]
 AgentService/StoreLog: [node, control]
