@@ -64,7 +64,7 @@ func groups() []group {
 		{"changes", "a sum over a join of changing PostgreSQL tables, with small and large state", "none: plain processes on loopback", streams.Changes},
 		{"spread", "Q3 and Q18 on three nodes and on one; recovery of a stream after its slice is killed", "none: nodes are processes on this machine", multinode.Spread},
 		{"scale", "TPC-H without @parallel on one, three and six nodes; Spark; skew; a lost node; 1,000 simulated workers", "none: nodes are processes on this machine", multinode.Scale},
-		{"fleet", "control plane with 1,000 workers: idle, during an election, after a power cut", "none: nodes are processes on this machine", controlplane.Fleet},
+		{"fleet", "control plane with 1,000 to 10,000 workers: idle, during an election, after a power cut", "none: nodes are processes on this machine", controlplane.Fleet},
 		{"connect", "external systems: S3, PostgreSQL, Kafka; memory usage of all connectors", "none: plain processes on loopback", external.Connect},
 		{"nodes", "reading an S3 object with three nodes, compared with one", "none: nodes are processes on this machine", multinode.Nodes},
 		{"launch", "time from the launch decision to the first instruction in a sandbox", "", node.Launch},
@@ -107,6 +107,8 @@ func main() {
 		err = multinode.SpreadInNamespaces(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == multinode.ScaleCommand:
 		err = multinode.ScaleInNamespaces(ctx, os.Args[2], os.Stdout)
+	case len(os.Args) == 3 && os.Args[1] == controlplane.FleetShardCommand:
+		err = controlplane.FleetShard(ctx, os.Args[2], os.Stdin, os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == controlplane.FleetCommand:
 		err = controlplane.FleetInNamespaces(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == jobs.BatchCommand:

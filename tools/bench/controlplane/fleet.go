@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,16 +9,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
-	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/slice/keeper"
 	"github.com/runink/runink/tools/bench/measure"
 	"github.com/runink/runink/tools/testcluster/namespaces"
+	"github.com/runink/runink/tools/testcluster/simnode"
+	"github.com/runink/runink/tools/wait"
 )
 
 // FleetCommand is the subcommand that runs the part of the fleet group that needs its own namespaces.
@@ -25,11 +24,12 @@ const FleetCommand = "fleet-in-namespaces"
 
 type fleetBench struct {
 	Dir, Bin string
-	Nodes    int
+	Sizes    []int // numbers of workers, ascending; each is a multiple of the first, which is the size of a shard
 	Rest     time.Duration
 
 	c       *namespaces.Cluster
-	nodes   []*fleetNode
+	site    simnode.Site
+	shards  []*shard
 	results *json.Encoder
 }
 
@@ -37,25 +37,15 @@ type fleetBench struct {
 func Fleet(ctx context.Context, b *measure.Bench) error {
 	f := fleetBench{
 		Dir: filepath.Join(b.Dir, "fleet"), Bin: filepath.Join(b.Root, "bin", "runink"),
-		Nodes: measure.Pick(b, int(1000*b.Scale), 10), Rest: measure.Pick(b, 30*time.Second, time.Second),
+		Sizes: measure.Pick(b, []int{1000, 5000, 10_000}, []int{10, 20}), Rest: measure.Pick(b, 30*time.Second, 2*time.Second),
+	}
+	if b.Scale > 1 {
+		f.Sizes = []int{f.Sizes[0], f.Sizes[0] * int(b.Scale)}
 	}
 	if err := os.Mkdir(f.Dir, 0o755); err != nil {
 		return err
 	}
 	return b.RunInNamespaces(ctx, FleetCommand, f)
-}
-
-// rotateSourceAddresses spreads the connections from this network namespace over 200 source addresses, because the
-// servers apply limits per address. It also mounts a tmpfs for the workers' identities.
-func rotateSourceAddresses(ctx context.Context, dir string) error {
-	script, mapEntries := "set -e; mkdir workers; mount -t tmpfs workers workers\n", []string{}
-	for i := range 200 {
-		script, mapEntries = script+fmt.Sprintf("ip address add 10.77.0.%d dev lo\n", 40+i), append(mapEntries, fmt.Sprintf("%d : 10.77.0.%d", i, 40+i))
-	}
-	script += fmt.Sprintf(`nft 'table ip fleet { chain out { type nat hook postrouting priority 100; ip saddr %s snat to numgen inc mod 200 map { %s }; }; }'`,
-		namespaces.Operator, strings.Join(mapEntries, ", "))
-	_, err := measure.RunCommand(ctx, dir, nil, "sh", "-c", script)
-	return err
 }
 
 // FleetInNamespaces implements FleetCommand. It prints each result to out as JSON.
@@ -67,125 +57,170 @@ func FleetInNamespaces(ctx context.Context, arg string, out io.Writer) (err erro
 	if f.c, err = namespaces.New(ctx, namespaces.Config{Dir: f.Dir, Program: namespaces.Program(f.Bin), Nodes: 3, Disk: namespaces.InDir}); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, f.c.Close()) }()
-	if err := errors.Join(rotateSourceAddresses(ctx, f.Dir), f.createTokens(ctx)); err != nil {
+	defer func() { err = errors.Join(err, f.c.Close(), f.stopWorkers()) }()
+	if f.site, err = simnode.NewSite(ctx, f.c, filepath.Join(f.Dir, "workers")); err != nil {
 		return err
 	}
-	if err := f.firstBoot(ctx); err != nil {
-		return err
+	var baseline float64
+	for i, size := range f.Sizes {
+		if err := f.grow(ctx, size); err != nil {
+			return err
+		}
+		if i == 0 {
+			if err := f.powerCut(ctx); err != nil {
+				return err
+			}
+		}
+		perNode, err := f.rest(ctx, baseline)
+		if err != nil {
+			return err
+		}
+		baseline = cmp.Or(baseline, perNode)
 	}
-	for _, n := range f.c.Nodes {
-		err = errors.Join(err, n.PowerOff())
-	}
-	for _, n := range f.c.Nodes {
-		err = errors.Join(err, n.Boot(ctx))
-	}
+	return f.election(ctx)
+}
+
+func (f *fleetBench) workers() int { return len(f.shards) * f.Sizes[0] }
+
+// addShard boots a shard's workers all at once, and waits for their leases.
+func (f *fleetBench) addShard(ctx context.Context) error {
+	s, err := startShard(ctx, shardConfig{f.site, f.workers(), f.Sizes[0]})
 	if err != nil {
 		return err
 	}
-	defer f.startWorkers(ctx)()
-	return f.measureUntilLeased(ctx, "power-cut")
+	f.shards = append(f.shards, s)
+	return f.awaitLeases(ctx)
 }
 
-func (f *fleetBench) createTokens(ctx context.Context) error {
-	var g errgroup.Group
-	g.SetLimit(4)
-	for i := range f.Nodes {
-		n := newFleetNode(f.c, filepath.Join(f.Dir, "workers"), i)
-		f.nodes = append(f.nodes, n)
-		g.Go(func() error {
-			var created struct{ Token string }
-			err := f.c.CLI.JSON(ctx, &created, "token", "create", "--node", n.Config.Node, "--role", "worker")
-			n.Config.Token = created.Token
-			return err
-		})
+func (f *fleetBench) stopWorkers() (err error) {
+	for _, s := range f.shards {
+		err = errors.Join(err, s.stop())
 	}
-	return g.Wait()
+	f.shards = nil
+	return err
 }
 
-// startWorkers starts 50 workers per second. The rate is limited because the client side of each handshake competes
-// with the control nodes for this machine's CPUs.
-func (f *fleetBench) startWorkers(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	for i, n := range f.nodes {
-		wg.Go(func() {
-			if retry.Sleep(ctx, time.Duration(i)*time.Second/50) == nil {
-				n.run(ctx)
-			}
-		})
-	}
-	return func() {
-		cancel()
-		wg.Wait()
-	}
-}
-
-func (f *fleetBench) firstBoot(ctx context.Context) error {
-	defer f.startWorkers(ctx)()
-	if err := f.measureUntilLeased(ctx, "join"); err != nil {
-		return err
-	}
-	var cpu, seconds float64
-	var err error
-	for range 2 { // During the first interval, the leader is still distributing the peer list to the nodes.
-		if cpu, seconds, err = f.measure("rest", func() error { return retry.Sleep(ctx, f.Rest) }); err != nil {
+// grow joins workers until there are size of them, and reports the cost of the last shard.
+func (f *fleetBench) grow(ctx context.Context, size int) error {
+	for f.workers()+f.Sizes[0] < size {
+		if err := f.addShard(ctx); err != nil {
 			return err
 		}
 	}
-	leader, err := f.c.Leader(ctx)
-	if err := errors.Join(err, f.report("rest", cpu/seconds, "processors")); err != nil {
-		return err
-	}
-	for _, n := range f.nodes {
-		n.maxLeaseAge.Store(0)
-	}
-	if err := errors.Join(leader.Plug(false), leader.PowerOff(), f.measureUntilLeased(ctx, "election"), leader.Plug(true)); err != nil {
-		return err
-	}
-	var longest time.Duration
-	for _, n := range f.nodes {
-		longest = max(longest, time.Duration(n.maxLeaseAge.Load()))
-	}
-	return f.report("election/oldest-lease", longest.Seconds(), "s")
+	return f.measureEvent("join", func() error { return f.addShard(ctx) })
 }
 
-// measure returns the CPU time that the servers use while wait runs, and the elapsed wall time.
-func (f *fleetBench) measure(name string, wait func() error) (cpu, seconds float64, err error) {
-	fmt.Fprintln(os.Stderr, "  ", name)
+// powerCut restarts all machines of a cluster that has one shard.
+func (f *fleetBench) powerCut(ctx context.Context) (err error) {
+	for _, n := range f.c.Nodes {
+		err = errors.Join(err, n.PowerOff())
+	}
+	if err := errors.Join(err, f.stopWorkers()); err != nil {
+		return err
+	}
+	return f.measureEvent("power-cut", func() error {
+		for _, n := range f.c.Nodes {
+			if err := n.Boot(ctx); err != nil {
+				return err
+			}
+		}
+		return f.addShard(ctx)
+	})
+}
+
+// rest measures the idle cluster, and returns the CPU time per worker in µs/s. baseline is that figure for the
+// smallest cluster, or 0.
+func (f *fleetBench) rest(ctx context.Context, baseline float64) (perNode float64, err error) {
+	if err := retry.Sleep(ctx, f.Rest); err != nil { // New workers are still connecting to the followers.
+		return 0, err
+	}
+	before, err1 := f.summary(0)
+	cpu, seconds, err2 := measureServers(func() error { return retry.Sleep(ctx, f.Rest) })
+	after, err3 := f.summary(0)
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return 0, err
+	}
+	var memory int64
+	for _, n := range f.c.Nodes {
+		bytes, err := n.Memory(namespaces.Server)
+		if err != nil {
+			return 0, err
+		}
+		memory = max(memory, bytes)
+	}
+	perNode = 1e6 * cpu / seconds / float64(f.workers())
+	result := measure.Result{Name: "rest/per-node", Value: perNode, Unit: "µs/s", Note: fmt.Sprint(after.Sessions-before.Sessions, " sessions were reopened")}
+	if baseline > 0 {
+		result = result.WithPeer(fmt.Sprint(f.Sizes[0], " workers"), baseline, measure.LowerIsBetter)
+	}
+	return perNode, f.report(result, measure.Result{Name: "rest", Value: cpu / seconds, Unit: "processors"},
+		measure.Result{Name: "rest/memory", Value: float64(memory >> 20), Unit: "MiB", Note: "the largest server"})
+}
+
+func (f *fleetBench) election(ctx context.Context) error {
+	leader, err := f.c.Leader(ctx)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(leader.Plug(false), leader.PowerOff()); err != nil {
+		return err
+	}
+	return f.measureEvent("election", func() error { return f.awaitLeases(ctx) })
+}
+
+// measureServers returns the CPU time that all servers use while run runs, and the elapsed wall time.
+func measureServers(run func() error) (cpu, seconds float64, err error) {
 	before, err1 := measure.TreeCPU("/proc", os.Getpid())
 	began := time.Now()
-	err2 := wait()
+	err2 := run()
 	after, err3 := measure.TreeCPU("/proc", os.Getpid())
 	return after.Minus(before).ByRole["server"], time.Since(began).Seconds(), errors.Join(err1, err2, err3)
 }
 
-// measureUntilLeased measures the wall and CPU time until every worker has renewed its lease. Only heartbeats sent
-// after this call began are counted.
-func (f *fleetBench) measureUntilLeased(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute+time.Duration(f.Nodes)*time.Second/25)
-	defer cancel()
-	began := time.Now().UnixNano()
-	cpu, seconds, err := f.measure(name, func() error {
-		// The fixed interval is the resolution of the measurement.
-		for {
-			i := slices.IndexFunc(f.nodes, func(n *fleetNode) bool { return n.renewed.Load() < began })
-			if i < 0 {
-				return nil
-			}
-			if err := retry.Sleep(ctx, 100*time.Millisecond); err != nil {
-				return fmt.Errorf("worker %d has no lease: %w; last error: %v\n%s", i, err, f.nodes[i].lastError.Load(), f.c.Logs())
-			}
-		}
-	})
-	if err != nil {
+func (f *fleetBench) measureEvent(name string, run func() error) error {
+	before, err1 := f.summary(0)
+	cpu, seconds, err2 := measureServers(run)
+	after, err3 := f.summary(0)
+	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
-	return errors.Join(f.report(name+"/time", seconds, "s"), f.report(name+"/cpu", cpu, "s"))
+	return f.report(measure.Result{Name: name + "/time", Value: seconds, Unit: "s", Note: fmt.Sprint(after.Expiries-before.Expiries, " leases expired")},
+		measure.Result{Name: name + "/cpu", Value: cpu, Unit: "s"})
 }
 
-func (f *fleetBench) report(name string, value float64, unit string) error {
-	fmt.Fprintln(os.Stderr, "  ", name, measure.FormatNumber(value), unit)
-	note := fmt.Sprint(f.Nodes, " simulated workers; CPU time is the total for the servers on all control nodes; a lease lasts 10 s")
-	return f.results.Encode(measure.Result{Name: "fleet/" + name, Value: value, Unit: unit, Note: note})
+func (f *fleetBench) summary(since time.Duration) (sum simnode.Summary, err error) {
+	for _, s := range f.shards {
+		part, err := s.summary(since)
+		if err != nil {
+			return sum, err
+		}
+		sum.Expiries += part.Expiries
+		sum.Sessions += part.Sessions
+		sum.Waiting += part.Waiting
+		sum.Example = cmp.Or(sum.Example, part.Example)
+	}
+	return sum, nil
+}
+
+// awaitLeases waits until every worker has renewed its lease with a heartbeat that was sent after this call began.
+func (f *fleetBench) awaitLeases(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	began := keeper.Boottime()
+	if err := wait.Until(ctx, "the workers' leases", func() error {
+		sum, err := f.summary(began)
+		return cmp.Or(err, sum.Err())
+	}); err != nil {
+		return fmt.Errorf("%w\n%s", err, f.c.Logs())
+	}
+	return nil
+}
+
+func (f *fleetBench) report(results ...measure.Result) (err error) {
+	for _, r := range results {
+		r.Name = fmt.Sprintf("fleet/%s/%d", r.Name, f.workers())
+		fmt.Fprintln(os.Stderr, "  ", r.Name, measure.FormatNumber(r.Value), r.Unit, r.Note)
+		err = errors.Join(err, f.results.Encode(r))
+	}
+	return err
 }

@@ -4,8 +4,6 @@ package devcluster
 import (
 	"bufio"
 	"context"
-	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -19,7 +17,6 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/freeport"
 	"github.com/runink/runink/internal/procmem"
-	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/tools/bench/measure"
 	"github.com/runink/runink/tools/operator"
 	"github.com/runink/runink/tools/testcluster/namespaces"
@@ -145,39 +142,14 @@ func (c *Cluster) bootstrap(ctx context.Context, statusDir, address string) erro
 
 // Connect creates an API client from the operator's configuration and credentials.
 func (c *Cluster) Connect() error {
-	raw, err := os.ReadFile(c.CLI.Config)
+	cfg, err := c.CLI.APIConfig()
 	if err != nil {
 		return err
 	}
-	var cfg struct {
-		Current  string `json:"current"`
-		Contexts map[string]struct {
-			Addresses []string          `json:"addresses"`
-			Nodes     map[string]string `json:"nodes"`
-			CA        string            `json:"ca"`
-		} `json:"contexts"`
-	}
-	if err := json.Unmarshal(raw, &cfg); err != nil {
-		return fmt.Errorf("%s: %w", c.CLI.Config, err)
-	}
-	current := cfg.Contexts[cfg.Current]
-	dir := filepath.Join(filepath.Dir(c.CLI.Config), cfg.Current)
-	key, err := pki.LoadKey(filepath.Join(dir, "operator.key"))
-	if err != nil {
-		return err
-	}
-	chain, err := pki.LoadCerts(filepath.Join(dir, "operator.crt"))
-	if err != nil {
-		return err
-	}
-	cert := pki.TLSCertificate(key, chain)
-	for _, a := range current.Nodes {
-		current.Addresses = append(current.Addresses, a)
+	for _, a := range cfg.Nodes {
 		c.Address = a
 	}
-	c.API, err = apiclient.New(apiclient.Config{Addresses: current.Addresses, Nodes: current.Nodes, TLS: pki.ClientTLS(pki.ClientOptions{
-		Pin: current.CA, Now: time.Now, Certificate: func() (*tls.Certificate, error) { return cert, nil },
-	})})
+	c.API, err = apiclient.New(cfg)
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ const defineGet = `get() { curl -s --connect-timeout 3 http://$1:$2/$3 || echo "
 //test:covers agent netpol controlplane/services/jobs agent/jobinit slice/sandbox
 func TestJobNetworking(t *testing.T) {
 	s := newJobSite(t.Context(), t)
+	usePartialPeerLists(t, s.c) // the other tests of jobs have complete lists
 	s.mustRun("herd", "put", "other")
 	s.mustRun("user", "put", "ada", "--uid", fmt.Sprint(jobUID), "--gid", fmt.Sprint(jobGID), "--herds", "lab,other")
 	s.mustRun("user", "put", "bob", "--uid", "2002", "--gid", fmt.Sprint(jobGID), "--herds", "lab")

@@ -1,0 +1,44 @@
+package simnode
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/netpol"
+	"github.com/runink/runink/slice/keeper"
+)
+
+// machine implements agent.Machine and agent.Network.
+type machine struct{ *Node }
+
+func (m machine) Describe() (*v1.Hello, error) {
+	return &v1.Hello{BootId: m.Status().Boot, Capacity: &v1.Resources{}}, nil
+}
+
+func (machine) Capabilities(context.Context) (*keeper.Capabilities, error) {
+	return &keeper.Capabilities{}, nil
+}
+
+func (m machine) SetDeadline(_ context.Context, deadline time.Duration) (time.Duration, error) {
+	m.update(func(s *Status) {
+		if s.Deadline != 0 && s.Deadline < keeper.Boottime() {
+			s.Expiries++
+		}
+		s.Deadline = deadline
+	})
+	return deadline, nil
+}
+
+func (m machine) SetPeers([]*v1.Peer) error {
+	m.update(func(s *Status) { s.Updates++ })
+	return nil
+}
+
+func (machine) Adopt([]netpol.Slice) error   { return errors.ErrUnsupported }
+func (machine) AddSlice(netpol.Slice) error  { return errors.ErrUnsupported }
+func (machine) RemoveSlice(netip.Addr) error { return errors.ErrUnsupported }
+func (machine) PublicKey() []byte            { return nil } // the leader uses the key that the node joined with
+func (machine) NotEnforced() []string        { return nil }
