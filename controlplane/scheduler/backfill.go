@@ -34,6 +34,7 @@ func (h *hold) overlaps(end int64) bool { return h != nil && (end == Never || en
 type Plan struct {
 	Nodes []string
 	Start int64
+	Tasks []int `json:",omitempty"` // see Placement.Tasks
 
 	preempts bool
 }
@@ -49,13 +50,22 @@ type projection struct {
 	preempts      bool      // slices are released by preemption, not by their time limits
 	candidates    [][]*node // for each slice set, the nodes with enough capacity
 	numCandidates int       // number of distinct nodes in candidates
+
+	// These are used for a job with a Division.
+	taskCapacity int   // of all candidates
+	tasks        []int // belongs to the last result of assignNodes
+
+	// A job with a Division or a limit on switches may not fit although it has enough candidates. Finding that out
+	// means examining all candidates, so on a large cluster the attempts get further and further apart.
+	usefulReleases, lastAttempt int
 }
 
 // projectedNode is the per-node state of one projection. Like nodeDraft, it is stored in the node.
 type projectedNode struct {
-	owner       *projection
-	freed       Resources
-	isCandidate bool
+	owner        *projection
+	freed        Resources
+	isCandidate  bool
+	taskCapacity int
 }
 
 func (o *projection) stateOf(n *node) *projectedNode {
@@ -66,7 +76,7 @@ func (o *projection) stateOf(n *node) *projectedNode {
 }
 
 func (w *workingState) newProjection(g *Group, preempts bool) *projection {
-	o := &projection{preempts: preempts, w: w, g: g, sets: sliceSetsOf(g), start: w.st.now}
+	o := &projection{preempts: preempts, w: w, g: g, sets: smallestSets(g), start: w.st.now}
 	if !g.Terms.isJob() {
 		return o
 	}
@@ -81,11 +91,14 @@ func (w *workingState) newProjection(g *Group, preempts bool) *projection {
 			if w.draftOf(n).hold == nil && o.fits(n, i) && o.eligible(n, i) {
 				o.addCandidate(n, i)
 			}
-			return len(o.candidates[i]) < len(g.Slices)
+			return o.isSelective() || len(o.candidates[i]) < len(g.Slices)
 		})
 	}
 	return o
 }
+
+// isSelective reports whether one candidate for each slice may be too few for the job.
+func (o *projection) isSelective() bool { return o.g.Division != nil || o.g.Terms.Switches > 0 }
 
 // horizon is the assumed delay, in seconds, before a group starts if its start time is unknown. It is used to check
 // the group against reservations, and is long enough to be after the current reservations.
@@ -119,37 +132,84 @@ func (o *projection) addCandidate(n *node, set int) {
 		p.isCandidate = true
 		o.numCandidates++
 	}
+	o.updateTaskCapacity(n)
+}
+
+// updateTaskCapacity reports whether a candidate has capacity for more tasks than before.
+func (o *projection) updateTaskCapacity(n *node) bool {
+	p := o.stateOf(n)
+	if o.g.Division == nil || !p.isCandidate {
+		return false
+	}
+	gain := o.g.Division.capacityOn(n, o.free(n)) - p.taskCapacity
+	p.taskCapacity += gain
+	o.taskCapacity += gain
+	return gain > 0
+}
+
+func (o *projection) hasEnoughCandidates() bool {
+	if d := o.g.Division; d != nil {
+		return o.taskCapacity >= d.Tasks && o.numCandidates >= d.MinNodes
+	}
+	return o.numCandidates >= len(o.g.Slices)
 }
 
 // releaseSlice simulates the release of a slice on n. If the job then has enough nodes, releaseSlice returns one for
 // each of the job's slices. Otherwise it returns nil.
 func (o *projection) releaseSlice(n *node, needs Resources) []*node {
-	p, added := o.stateOf(n), false
+	p := o.stateOf(n)
 	p.freed = p.freed.Plus(needs)
+	added := o.updateTaskCapacity(n)
 	for i := range o.sets {
-		if o.fits(n, i) && o.eligible(n, i) && (!p.isCandidate || !slices.Contains(o.candidates[i], n)) {
+		if o.fits(n, i) && o.eligible(n, i) && (!p.isCandidate || len(o.sets) > 1 && !slices.Contains(o.candidates[i], n)) {
 			o.addCandidate(n, i)
 			added = true
 		}
 	}
-	if !added {
+	if !added || !o.hasEnoughCandidates() {
 		return nil
 	}
+	o.usefulReleases++
+	if o.isSelective() && o.numCandidates > exhaustiveNodes && o.usefulReleases <= o.lastAttempt+o.lastAttempt/8 {
+		return nil
+	}
+	return o.attempt()
+}
+
+// attempt calls assignNodes, unless no release has helped since the last attempt. Call it after the last release.
+func (o *projection) attempt() []*node {
+	if o.lastAttempt == o.usefulReleases {
+		return nil
+	}
+	o.lastAttempt = o.usefulReleases
 	return o.assignNodes()
 }
 
-// assignNodes returns a node for each slice, or nil if there are too few candidates.
+// assignNodes returns a node for each slice, or nil if the job does not fit on the candidates.
 func (o *projection) assignNodes() []*node {
-	if o.numCandidates < len(o.g.Slices) {
-		return nil
-	}
-	nodes, unfilledSet := assign(o.g, o.sets, func(i int, take func(*node) bool) {
+	suitable := func(i int, visit func(*node) bool) {
 		for _, n := range o.candidates[i] {
-			if o.eligible(n, i) && !take(n) {
+			if o.eligible(n, i) && !visit(n) {
 				return
 			}
 		}
-	})
+	}
+	switch {
+	case !o.hasEnoughCandidates():
+		return nil
+	case o.g.Division != nil:
+		var offers []offer
+		suitable(0, func(n *node) bool {
+			offers = append(offers, offer{n, o.stateOf(n).taskCapacity})
+			return true
+		})
+		found := o.w.divide(o.g, offers)
+		o.tasks = found.tasks
+		return found.nodes
+	case o.g.Terms.Switches > 0:
+		return o.w.assignClosest(o.g, o.sets, suitable).nodes
+	}
+	nodes, unfilledSet := assign(o.g, o.sets, suitable)
 	if unfilledSet != nil {
 		return nil
 	}
@@ -177,11 +237,11 @@ func needsByNode(g *Group, nodes []*node) iter.Seq2[*node, Resources] {
 	}
 }
 
-// holdNodes puts holds for g on nodes. freeAtStart returns the capacity that a node will have available at time
+// holdNodes puts holds for g on its nodes. freeAtStart returns the capacity that a node will have available at time
 // start, before g is placed on it.
-func (w *workingState) holdNodes(g *Group, nodes []*node, start int64, preempts bool, freeAtStart func(*node) Resources) Plan {
-	plan := Plan{Start: start, preempts: preempts}
-	for n, needs := range needsByNode(g, nodes) {
+func (w *workingState) holdNodes(g *Group, at layout, start int64, preempts bool, freeAtStart func(*node) Resources) Plan {
+	plan := Plan{Start: start, Tasks: at.tasks, preempts: preempts}
+	for n, needs := range needsByNode(g.divided(at.tasks), at.nodes) {
 		d, h := w.draftOf(n), &hold{g.Run, start, freeAtStart(n).Minus(needs), preempts}
 		if d.hold == nil {
 			w.held = append(w.held, n)
@@ -204,27 +264,16 @@ func (w *workingState) plan(g *Group) Plan {
 	if plan := w.preempt(g); plan.Start > 0 {
 		return plan
 	}
-	nodes, start := w.reusePlan(g)
+	found, start := w.reusePlan(g)
 	if !g.Terms.isJob() {
-		nodes, start = w.newProjection(g, false).earliestFit()
-	} else if nodes == nil {
-		o := w.newProjection(g, false)
-		w.eachByEndTime(func(e endEntry) bool {
-			o.start = max(e.at, w.st.now+1)
-			if e.at != Never && e.node != nil {
-				nodes = o.releaseSlice(e.node, e.Slice.Needs)
-			}
-			return nodes == nil && e.at != Never
-		})
-		if nodes == nil {
-			nodes = o.assignOnEmptyNodes()
-		}
-		start = o.start
+		found.nodes, start = w.newProjection(g, false).earliestFit()
+	} else if found.nodes == nil && len(w.held) < len(w.index.nodes) {
+		found, start = w.newProjection(g, false).earliestLayout()
 	}
-	if nodes == nil {
+	if found.nodes == nil {
 		return Plan{}
 	}
-	return w.holdNodes(g, nodes, start, false, func(n *node) Resources {
+	return w.holdNodes(g, found, start, false, func(n *node) Resources {
 		free := w.free(n)
 		for _, p := range w.backfillSlotsOn(n) {
 			if end := p.endTime(); end <= start && end != Never {
@@ -235,27 +284,52 @@ func (w *workingState) plan(g *Group) Plan {
 	})
 }
 
-// reusePlan returns the nodes of a job's previous plan and the job's start time on those nodes. It returns nil if
+// earliestLayout returns the first nodes that become free for a job as time limits expire, and the time at which that
+// happens.
+func (o *projection) earliestLayout() (layout, int64) {
+	var nodes []*node
+	o.w.eachByEndTime(func(e endEntry) bool {
+		if e.at != Never && e.node != nil {
+			o.start = max(e.at, o.w.st.now+1)
+			nodes = o.releaseSlice(e.node, e.Slice.Needs)
+		}
+		return nodes == nil && e.at != Never
+	})
+	if nodes == nil {
+		nodes = o.attempt()
+	}
+	if nodes == nil && (o.g.Terms.Switches == 0 || !o.w.hasTopology()) { // arbitrary nodes are of no use to a job that waits for a switch
+		nodes = o.assignOnEmptyNodes()
+	}
+	return layout{nodes: nodes, tasks: o.tasks}, o.start
+}
+
+// reusePlan returns the nodes of a job's previous plan and the job's start time on those nodes. It returns none if
 // the job would now start later than planned. Plans are reused because finding new nodes for a job with many slices
 // means examining most running jobs. On a large cluster, that is too expensive to repeat in every pass.
-func (w *workingState) reusePlan(g *Group) (nodes []*node, start int64) {
-	if g.Before == nil || len(g.Before.Nodes) != len(g.Slices) {
-		return nil, 0
+func (w *workingState) reusePlan(g *Group) (_ layout, start int64) {
+	if g.Before == nil {
+		return layout{}, 0
 	}
+	g = g.divided(g.Before.Tasks)
+	if len(g.Before.Nodes) != len(g.Slices) || len(g.Before.Tasks) > 0 && w.overLimit(g) != nil {
+		return layout{}, 0
+	}
+	var nodes []*node
 	start = w.st.now + 1
 	for i, name := range g.Before.Nodes {
 		n := w.st.nodes[name]
 		if n == nil || w.draftOf(n).hold != nil {
-			return nil, 0
+			return layout{}, 0
 		}
 		nodes, start = append(nodes, n), max(start, w.earliestStartOn(n, g.Slices[i].Needs))
 	}
 	for i, n := range nodes {
 		if start > max(g.Before.Start, w.st.now+1) || !w.eligible(n, g, g.Slices[i].Labels, start) || g.Slices[i].Needs.FirstShortfall(n.Capacity) != "" {
-			return nil, 0
+			return layout{}, 0
 		}
 	}
-	return nodes, start
+	return layout{nodes: nodes, tasks: g.Before.Tasks}, start
 }
 
 func (w *workingState) backfillSlotsOn(n *node) []*slot {
@@ -279,7 +353,7 @@ func (w *workingState) earliestStartOn(n *node, needs Resources) int64 {
 // assignOnEmptyNodes chooses nodes for a job as if nothing were running on them. It is used if the job must wait for
 // slices that have no time limit.
 func (o *projection) assignOnEmptyNodes() []*node {
-	o.start = Never
+	o.start, o.sets = Never, sliceSetsOf(o.g)
 	nodes, unfilledSet := assign(o.g, o.sets, func(i int, take func(*node) bool) {
 		o.w.eachByLoad(o.sets[i].labels, 0, func(n *node) bool {
 			return !o.eligible(n, i) || n.conflictingReservation(o.g.Terms, o.w.st.now) != nil || o.sets[i].needs.FirstShortfall(n.Capacity) != "" || take(n)

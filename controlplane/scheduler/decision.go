@@ -115,6 +115,9 @@ func (d *Decision) Check() error {
 		if err := checkUnique(groups, "region", g.Run, fmt.Sprintf("/%d", g.Region)); err != nil {
 			return err
 		}
+		if err := checkDivision(&g); err != nil {
+			return err
+		}
 		sliceNames := map[string]bool{}
 		for _, s := range g.Slices {
 			if err := checkUnique(sliceNames, "slice of "+regionName(g.Run, g.Region), s.Name); err != nil {
@@ -126,6 +129,20 @@ func (d *Decision) Check() error {
 		}
 	}
 	return nil
+}
+
+func checkDivision(g *Group) error {
+	const maxTasks = 1 << 16
+	d, owner := g.Division, "job "+g.Run
+	switch {
+	case g.Before != nil && len(g.Before.Tasks) > 0 && !d.Allows(g.Before.Tasks):
+		return fmt.Errorf("%.80s: the earlier plan does not match the tasks", owner)
+	case d == nil:
+		return nil
+	case !g.Terms.isJob() || len(g.Slices) == 0 || d.MinNodes < 1 || d.MinNodes > min(d.MaxNodes, d.Tasks) || d.Tasks > maxTasks:
+		return fmt.Errorf("%.80s: invalid division of tasks", owner)
+	}
+	return cmp.Or(checkAmounts(owner, d.PerTask), checkAmounts(owner, d.PerNode), checkAmounts(owner, Resources{Memory: d.MinMemory, Named: d.Licences}))
 }
 
 // checkUnique adds the name formed from parts to seen. It returns an error if the name is a duplicate or a part is
@@ -190,6 +207,9 @@ func describeOutcomes(placed []Placement, unplaced []Unplaced) map[string]string
 		var where []string
 		for _, a := range p.Assign {
 			where = append(where, a.Slice+" on "+a.Node)
+		}
+		if len(p.Tasks) > 0 {
+			where = append(where, fmt.Sprint("tasks ", p.Tasks))
 		}
 		out[regionName(p.Run, p.Region)] += "placed: " + strings.Join(where, ", ")
 	}

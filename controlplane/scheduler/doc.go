@@ -44,5 +44,7 @@
 // decreasing.
 //
 // Jobs are packed. A job takes the nodes with the least free CPU on which it fits, which keeps entire nodes free for
-// large jobs.
+// large jobs. If its slices do not fit, its tasks may be divided among the nodes that have capacity (division.go).
+//
+// Both prefer nodes below one switch (topology.go).
 package scheduler

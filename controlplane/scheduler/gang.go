@@ -72,30 +72,52 @@ func (w *workingState) jobObstacle(n *node, g *Group, set *sliceSet, detailed bo
 	return w.capacityObstacle(n, g.Terms, set.needs, Resources{}, detailed)
 }
 
-// placeJob implements workingState.place for a batch job.
-func (w *workingState) placeJob(g *Group, o placeOptions) ([]*node, *Unplaced) {
-	sets := sliceSetsOf(g)
-	nodes, unfilledSet := assign(g, sets, func(i int, take func(*node) bool) {
-		w.index.each(sets[i].labels, sets[i].needs.MilliCPU, func(n *node) bool {
-			_, blocked := w.capacityObstacle(n, g.Terms, sets[i].needs, Resources{}, false)
-			return blocked || n.wouldIsolate(g) || take(n)
-		})
+// eachFitting calls visit for the nodes that could run a slice of set now, fullest first, until visit returns false.
+func (w *workingState) eachFitting(g *Group, set *sliceSet, visit func(*node) bool) {
+	w.index.each(set.labels, set.needs.MilliCPU, func(n *node) bool {
+		_, blocked := w.capacityObstacle(n, g.Terms, set.needs, Resources{}, false)
+		return blocked || n.wouldIsolate(g) || visit(n)
 	})
+}
+
+// placeJob implements workingState.place for a batch job.
+func (w *workingState) placeJob(g *Group, o placeOptions) (found layout, u *Unplaced) {
+	sets := sliceSetsOf(g)
+	suitable := func(i int, visit func(*node) bool) { w.eachFitting(g, &sets[i], visit) }
+	nodes, unfilledSet := assign(g, sets, suitable)
+	if unfilledSet == nil {
+		found.nodes = nodes
+		if len(nodes) > 1 && w.hasTopology() {
+			found = w.assignClosest(g, sets, suitable)
+		}
+	}
+	taskCapacity := 0
+	if found.nodes == nil && g.Division != nil {
+		var offers []offer
+		if offers, taskCapacity = w.offersNow(g); taskCapacity >= g.Division.Tasks {
+			found = w.divide(g, offers)
+		}
+	}
 	switch {
-	case unfilledSet == nil:
-		return nodes, nil
+	case found.nodes != nil:
+		return found, nil
+	case found.refusal != "" || unfilledSet == nil:
+		return found, &Unplaced{Run: g.Run, Region: g.Region, Summary: found.refusal, gaveUp: true}
 	case o.quiet:
-		return nil, &Unplaced{}
+		return found, &Unplaced{}
 	}
-	out := &Unplaced{Run: g.Run, Region: g.Region}
-	obstacleCounts := out.collect(w.st.indexed().nodes, []string{g.Slices[unfilledSet.first].Name}, func(n *node, detailed bool) (Reason, bool) { return w.jobObstacle(n, g, unfilledSet, detailed) })
-	out.Summary = fmt.Sprintf("the job fits on none of %d nodes", len(w.st.nodes))
-	if len(g.Slices) > 1 {
-		found := len(slices.DeleteFunc(nodes, func(n *node) bool { return n == nil }))
-		out.Summary = fmt.Sprintf("the job needs %d nodes and finds %d", len(g.Slices), found)
+	u = &Unplaced{Run: g.Run, Region: g.Region}
+	switch {
+	case g.Division != nil && taskCapacity < g.Division.Tasks:
+		u.Summary = fmt.Sprintf("the job has %d tasks and finds capacity for %d", g.Division.Tasks, taskCapacity)
+	case len(g.Slices) > 1:
+		u.Summary = fmt.Sprintf("the job needs %d nodes and finds %d", len(g.Slices), len(slices.DeleteFunc(nodes, func(n *node) bool { return n == nil })))
+	default:
+		u.Summary = fmt.Sprintf("the job fits on none of %d nodes", len(w.st.nodes))
 	}
-	if obstacleCounts != "" {
-		out.Summary += ": " + obstacleCounts
+	obstacle := func(n *node, detailed bool) (Reason, bool) { return w.jobObstacle(n, g, unfilledSet, detailed) }
+	if counts := u.collect(w.index.nodes, []string{g.Slices[unfilledSet.first].Name}, obstacle); counts != "" {
+		u.Summary += ": " + counts
 	}
-	return nil, out
+	return found, u
 }

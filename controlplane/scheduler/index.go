@@ -22,6 +22,11 @@ func (s *nodeSet) put(n *node, member bool) {
 	}
 }
 
+// has reports whether n is a member. A nil set contains all nodes.
+func (s *nodeSet) has(n *node) bool {
+	return s == nil || s.words[n.position/64]>>(n.position%64)&1 != 0
+}
+
 // index looks up schedulable nodes by label and free CPU. Within a CPU bucket it returns nodes in name order,
 // regardless of the order of earlier updates, so a State rebuilt from an Input gives the same results.
 type index struct {

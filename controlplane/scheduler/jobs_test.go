@@ -53,8 +53,12 @@ func (f *testCluster) submit(groups ...Group) {
 // pass runs one scheduling pass and returns the started runs as "run@node+node".
 func (f *testCluster) pass() (started []string) {
 	evaluated, placed, _ := f.q.Pass(f.st)
+	return f.start(evaluated, placed)
+}
+
+func (f *testCluster) start(evaluated []Group, placed []Placement) (started []string) {
 	for _, p := range placed {
-		g := evaluated[slices.IndexFunc(evaluated, func(g Group) bool { return g.Run == p.Run && g.Region == p.Region })]
+		g := evaluated[slices.IndexFunc(evaluated, func(g Group) bool { return g.Run == p.Run && g.Region == p.Region })].divided(p.Tasks)
 		var nodes []string
 		for i, a := range p.Assign {
 			f.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[i], Terms: g.Terms, Region: g.Region, Started: f.st.now})
@@ -357,6 +361,9 @@ func TestBackfillKeepsItsPromiseOnManyNodes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := newTestCluster(&Policy{}, slices.Repeat([]int64{2}, exhaustiveNodes+2)...)
 		draw := func(run string) Group {
+			if rapid.Bool().Draw(t, "divided") {
+				return tasksJob(run, Terms{Limit: rapid.Int64Range(1, 30).Draw(t, "limit")}, rapid.IntRange(2, 80).Draw(t, "tasks"))
+			}
 			return jobGroup(run, "h", Terms{Limit: rapid.Int64Range(1, 30).Draw(t, "limit")}, rapid.IntRange(1, 40).Draw(t, "width"), rapid.Int64Range(1, 2).Draw(t, "cpus"))
 		}
 		for i := range 30 {

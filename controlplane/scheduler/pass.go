@@ -2,7 +2,7 @@ package scheduler
 
 import (
 	"cmp"
-	"container/heap"
+	"maps"
 	"slices"
 )
 
@@ -17,98 +17,137 @@ const Window = 32
 // lists the evaluated groups in order, so that Place(st, evaluated) reproduces placed and unplaced. Pass does not
 // modify st.
 func (q *Queue) Pass(st *State) (evaluated []Group, placed []Placement, unplaced []Unplaced) {
+	q.endSwitchWaits(st.now)
 	w := newWorkingState(st)
 	defer w.close()
-	nodes, placedCount := q.reopen(w), map[*shapeQueue]int{}
-	if len(nodes) > maxLinearScan { // expect about one placement per node
-		evaluated, placed = make([]Group, 0, 2*len(nodes)), make([]Placement, 0, 2*len(nodes))
+	freed := q.reopen(w)
+	p := &pass{walk: q.newWalk(w, q.open), q: q, front: map[*shapeQueue]struct{}{}}
+	p.freed, p.blockedBefore = freed, q.blocked
+	if len(freed) > maxLinearScan { // expect about one placement per node
+		p.evaluated, p.placements = make([]Group, 0, 2*len(freed)), make([]Placement, 0, 2*len(freed))
 	}
-	heads := make(headHeap, 0, len(q.open))
-	for l := range q.open {
-		if h, ok := l.head(st); ok {
-			heads = append(heads, h)
-		}
+	complete := p.run()
+	for _, placement := range p.placements {
+		q.Remove(placement.Run, placement.Region)
 	}
-	heap.Init(&heads)
-	for len(heads) > 0 {
-		h := &heads[0]
-		l, g := h.first.queue, h.first.group
-		if !h.borrows && g.Terms.isJob() && len(st.policy.Borrow) > 0 && w.borrows(&g) {
-			h.borrows = true
-			heap.Fix(&heads, 0)
-			continue
-		}
-		var p *Placement
-		u := &Unplaced{}
-		if !l.partialReopen || g.Terms.isJob() && len(nodes) > maxLinearScan || w.anySliceFits(&g, nodes) {
-			p, u = w.decide(&g, l.options(&g, nodes))
-		} else if limit := w.overLimit(&g); limit != nil {
-			u = limit
-		}
-		if previousPlan := l.heldPlan; g.Terms.isJob() && previousPlan.Start > 0 && !previousPlan.preempts && !q.aged && len(st.nodes) > exhaustiveNodes {
-			g.Before = &previousPlan
+	q.held, q.preemptions, q.blocked, q.stale = w.held, w.preemptions, p.blocked, !complete
+	if complete {
+		q.aged = false
+		q.setFront(w, p.front)
+	} else {
+		q.held = append(freed, w.held...)
+		maps.Copy(q.front, p.front)
+	}
+	return p.evaluated, p.placements, p.unplaced
+}
+
+// pass is the state of one call to Queue.Pass.
+type pass struct {
+	*walk
+	q     *Queue
+	front map[*shapeQueue]struct{} // the job shapes that were evaluated and still wait
+
+	evaluated  []Group
+	placements []Placement
+	unplaced   []Unplaced
+}
+
+// run evaluates the groups. It returns false if it stopped early, as described at Window.
+func (p *pass) run() (complete bool) {
+	for waiting := p.next(); waiting != nil; waiting = p.next() {
+		l, g := waiting.queue, waiting.group
+		placement, u := p.decide(l, &g)
+		if previous := l.heldPlan; g.Terms.isJob() && previous.Start > 0 && !previous.preempts && !p.q.aged && len(p.w.st.nodes) > exhaustiveNodes {
+			g.Before = &previous
 		}
 		l.heldPlan = Plan{}
-		switch {
-		case u == nil:
-			evaluated, placed = append(evaluated, g), append(placed, *p)
-			q.Remove(g.Run, g.Region)
-			if g.Terms.isJob() && l.groups.Len() < Window {
-				placedCount[l]++
-			}
-			if next, ok := l.head(st); ok {
-				*h = next
-				heap.Fix(&heads, 0)
-				continue
-			}
-			if placedCount[l] == Window && len(heads) > 1 {
-				q.held, q.preemptions, q.stale = append(nodes, w.held...), w.preemptions, true
-				return evaluated, placed, unplaced
-			}
-		case u.Summary != "":
-			evaluated, unplaced = append(evaluated, g), append(unplaced, *u)
-			q.reasonsChanged = q.reasonsChanged || l.unplaced == nil || l.unplaced.Summary != u.Summary
-			l.unplaced, l.gaveUp = u, u.gaveUp
-			if !u.limited {
-				evaluated = l.plan(w, evaluated)
-			}
-		default: // keep the reasons from the previous evaluation
-			l.gaveUp = u.gaveUp
-			if g.Terms.usesBackfill() && w.plans < maxPlans {
-				g.Stuck = true
-				evaluated = l.plan(w, append(evaluated, g))
-			}
+		if u != nil {
+			p.keepWaiting(waiting, g, u)
+			continue
 		}
-		l.partialReopen = false
-		delete(q.open, l)
-		heap.Pop(&heads)
+		p.evaluated, p.placements = append(p.evaluated, g), append(p.placements, *placement)
+		if more := p.placed(waiting); !more && g.Terms.isJob() && l.groups.Len() >= Window && len(p.heads) > 0 {
+			return false
+		}
 	}
-	q.held, q.preemptions, q.stale, q.aged = w.held, w.preemptions, false, false
-	return evaluated, placed, unplaced
+	return true
 }
 
-// plan holds nodes for the first job in l, which is the last element of evaluated. If that job preempts running
-// groups, the jobs behind it in l may also preempt in the same pass. The grace periods of all their victims then run
-// concurrently instead of one after another. plan returns evaluated with those additional jobs appended.
-func (l *shapeQueue) plan(w *workingState, evaluated []Group) []Group {
-	first := &evaluated[len(evaluated)-1]
-	l.heldPlan = w.plan(first)
-	if !l.heldPlan.preempts {
-		return evaluated
+// decide places a group of shape l. If the group does not fit and the shape's reasons still apply, the result has no
+// summary.
+func (p *pass) decide(l *shapeQueue, g *Group) (*Placement, *Unplaced) {
+	switch {
+	case !l.partialReopen, l.entry != nil && !p.stillBlocked(l.entry), l.entry == nil && p.w.anySliceFits(g, p.freed):
+		return p.w.decide(g, l.options(g, p.freed))
+	default:
+		return nil, cmp.Or(p.w.overLimit(g), &Unplaced{})
 	}
-	l.groups.Scan(func(next *waitingGroup) bool {
-		g := next.group
-		g.Stuck = true
-		if g.Run == first.Run {
+}
+
+// keepWaiting records why a group was not placed, and holds nodes for it. g is the group as it was evaluated.
+func (p *pass) keepWaiting(waiting *waitingGroup, g Group, u *Unplaced) {
+	l, q := waiting.queue, p.q
+	g.Stuck = u.Summary == ""
+	plans := !u.limited && g.Terms.usesBackfill() && p.w.plans < maxPlans
+	if !g.Stuck {
+		q.reasonsChanged = q.reasonsChanged || l.unplaced == nil || l.unplaced.Summary != u.Summary
+		l.unplaced, p.unplaced = u, append(p.unplaced, *u)
+	}
+	if !g.Stuck || plans {
+		p.evaluated = append(p.evaluated, g)
+	}
+	if plans {
+		p.plan(waiting, &g)
+	}
+	p.failed(waiting, u, l.heldPlan)
+	l.gaveUp, l.partialReopen = u.gaveUp, false
+	delete(q.open, l)
+	if l.entry != nil {
+		p.front[l], l.partialReopen = struct{}{}, !u.limited && !u.gaveUp
+		if g.Terms.Switches > 0 && !u.limited {
+			q.startSwitchWait(l, p.w.st.now)
+		}
+	}
+}
+
+// plan holds nodes for g. If g preempts running groups, the groups behind it in its shape may also preempt in the
+// same pass. The grace periods of all their victims then run concurrently instead of one after another.
+func (p *pass) plan(waiting *waitingGroup, g *Group) {
+	l := waiting.queue
+	l.heldPlan = p.w.plan(g)
+	if !l.heldPlan.preempts {
+		return
+	}
+	l.groups.Ascend(waiting, func(next *waitingGroup) bool {
+		follower := next.group
+		follower.Stuck = true
+		if follower.Run == g.Run {
 			return true
 		}
-		evaluated = append(evaluated, g)
-		return w.plan(&g).preempts
+		p.evaluated = append(p.evaluated, follower)
+		return p.w.plan(&follower).preempts
 	})
-	return evaluated
 }
 
-// reopen marks shapes for evaluation after capacity was released, and returns the nodes that gained capacity.
+// setFront replaces the front of the queue after a complete pass, and updates the reasons of the jobs behind it.
+func (q *Queue) setFront(w *workingState, front map[*shapeQueue]struct{}) {
+	for l := range q.front {
+		if _, stays := front[l]; !stays {
+			l.unplaced, l.heldPlan, l.partialReopen = nil, Plan{}, false
+		}
+	}
+	q.front = front
+	q.passes++
+	if len(front)+len(q.pipelines) == len(q.shapes) {
+		return
+	}
+	q.reasonsChanged = true
+	for _, l := range q.lanes {
+		l.limit = w.overLimit(&l.root.after(nil).first.group)
+	}
+}
+
+// reopen marks the shapes of pipelines for evaluation after capacity was released, and returns the nodes that gained capacity.
 //
 // A group that did not fit before can fit now only in these cases:
 //   - It was blocked by a limit.
@@ -131,7 +170,7 @@ func (q *Queue) reopen(w *workingState) []*node {
 		nodes = append(nodes, w.st.nodes[n.Name])
 	}
 	q.released = q.released[:0]
-	for _, l := range q.shapes {
+	for l := range q.pipelines {
 		if _, open := q.open[l]; open {
 			continue
 		}
@@ -174,40 +213,4 @@ func (w *workingState) anySliceFits(g *Group, nodes []*node) bool {
 		}
 	}
 	return false
-}
-
-// queueHead is the first group of a shapeQueue, as an element of a headHeap.
-type queueHead struct {
-	first          *waitingGroup
-	borrows        bool
-	tier, priority int64
-}
-
-func (l *shapeQueue) head(st *State) (queueHead, bool) {
-	first, ok := l.groups.Min()
-	if !ok {
-		return queueHead{}, false
-	}
-	p := st.policy.Priority(first.group.Herd, first.group.Terms, st.now-first.since/1e9)
-	return queueHead{first: first, tier: p.Tier, priority: p.Sum()}, true
-}
-
-type headHeap []queueHead
-
-func (h headHeap) Len() int      { return len(h) }
-func (h headHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *headHeap) Push(x any)   { *h = append(*h, x.(queueHead)) }
-
-func (h headHeap) Less(i, j int) bool {
-	a, b := &h[i], &h[j]
-	if c := cmp.Or(b2i(a.borrows)-b2i(b.borrows), cmp.Compare(b.tier, a.tier), cmp.Compare(b.priority, a.priority)); c != 0 {
-		return c < 0
-	}
-	return lessWaiting(a.first, b.first)
-}
-
-// Pop implements heap.Interface. No caller uses the value, so Pop returns nil to avoid an allocation.
-func (h *headHeap) Pop() any {
-	*h = (*h)[:len(*h)-1]
-	return nil
 }

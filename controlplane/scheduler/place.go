@@ -59,9 +59,9 @@ func (w *workingState) decide(g *Group, o placeOptions) (*Placement, *Unplaced) 
 		cached.Run, cached.Region = g.Run, g.Region
 		return nil, &cached
 	}
-	nodes, u := w.place(g, o)
+	found, u := w.place(g, o)
 	if u == nil {
-		return w.accept(g, nodes), nil
+		return w.accept(g, found), nil
 	}
 	if !o.quiet {
 		shape = w.shape(g)
@@ -105,36 +105,46 @@ func encodeShape(g *Group) string {
 	}
 	if j := g.Terms; j != nil {
 		list([]string{j.User, j.Partition, j.QOS, j.Reservation})
-		for _, n := range [...]int64{j.CPUs, j.Limit, j.Nice} {
+		for _, n := range [...]int64{j.CPUs, j.Limit, j.Nice, int64(j.Switches), j.SwitchWait} {
 			b = append(strconv.AppendInt(b, n, 10), ' ')
 		}
 		b = strconv.AppendBool(strconv.AppendBool(b, j.Pipeline), j.NoPreempt)
 	}
+	if g.Division != nil {
+		b = fmt.Append(b, *g.Division)
+	}
 	return string(b)
 }
 
+// layout is a choice of nodes for a group.
+type layout struct {
+	nodes   []*node // one for each slice; nil if the group does not fit
+	tasks   []int   // see Placement.Tasks
+	refusal string  // why a job may not use the nodes that have capacity for it
+}
+
 // place returns a node for each slice of g, or the reasons why g does not fit.
-func (w *workingState) place(g *Group, o placeOptions) ([]*node, *Unplaced) {
+func (w *workingState) place(g *Group, o placeOptions) (layout, *Unplaced) {
 	if u := w.overLimit(g); u != nil {
-		return nil, u
+		return layout{}, u
 	}
 	if g.Terms.isJob() {
 		return w.placeJob(g, o)
 	}
 	s, contradiction := newSearch(w, g)
 	if contradiction != nil {
-		return nil, &Unplaced{
+		return layout{}, &Unplaced{
 			Run: g.Run, Region: g.Region, Reasons: []Reason{*contradiction},
 			Summary: fmt.Sprintf("slice %s can be placed nowhere: %s", contradiction.Slice, contradiction.Wanted),
 		}
 	}
 	s.onlyNodes = o.onlyNodes
 	if found := s.run(); !found && o.quiet {
-		return nil, &Unplaced{gaveUp: s.gaveUp}
+		return layout{}, &Unplaced{gaveUp: s.gaveUp}
 	} else if !found {
-		return nil, s.explain()
+		return layout{}, s.explain()
 	}
-	return s.assignedNodes(), nil
+	return layout{nodes: w.gather(g, s.assignedNodes())}, nil
 }
 
 // unit is a set of the group's slices that must share a node.

@@ -84,7 +84,6 @@ func (p Priority) API() *v1.JobPriority {
 // Priority returns the priority of a run that has waited for the given number of seconds.
 func (p *Policy) Priority(herd string, t *Terms, waited int64) Priority {
 	t = cmp.Or(t, &Terms{})
-	weigh := func(weight int64, factor uint64) int64 { return weight * int64(min(factor, Million)) / Million }
 	fair, ok := p.FairShare[herd][t.User]
 	if !ok {
 		fair = cmp.Or(p.FairShare[herd][""], Million)
@@ -92,10 +91,17 @@ func (p *Policy) Priority(herd string, t *Terms, waited int64) Priority {
 	w, partition, qos := p.Weights, p.Partitions[t.Partition], p.QOS[t.QOS]
 	return Priority{
 		Tier: partition.Tier + qos.Tier, Nice: t.Nice,
-		Age: weigh(w.Age, share(waited, w.MaxAge)), FairShare: weigh(w.FairShare, uint64(fair)), Size: weigh(w.Size, share(t.CPUs, p.CPUs)),
+		Age: p.AgePriority(waited), FairShare: weigh(w.FairShare, uint64(fair)), Size: weigh(w.Size, share(t.CPUs, p.CPUs)),
 		Partition: weigh(w.Partition, uint64(partition.Factor)), QOS: weigh(w.QOS, uint64(qos.Factor)),
 	}
 }
+
+// AgePriority returns the only component of Priority that depends on the time waited.
+func (p *Policy) AgePriority(waited int64) int64 {
+	return weigh(p.Weights.Age, share(waited, p.Weights.MaxAge))
+}
+
+func weigh(weight int64, factor uint64) int64 { return weight * int64(min(factor, Million)) / Million }
 
 // class returns a run's tier and preemption settings. The QOS's preemption settings override the partition's.
 func (p *Policy) class(t *Terms) Class {

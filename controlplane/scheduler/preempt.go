@@ -55,6 +55,7 @@ func (w *workingState) preempt(g *Group) Plan {
 	if nodes == nil {
 		return Plan{}
 	}
+	g = g.divided(o.tasks)
 	o.start = w.st.now + 1
 	if w.claimed == nil {
 		w.claimed = map[*Placed]bool{}
@@ -77,7 +78,7 @@ func (w *workingState) preempt(g *Group) Plan {
 			}
 		}
 	}
-	return w.holdNodes(g, nodes, o.start, true, o.free)
+	return w.holdNodes(g, layout{nodes: nodes, tasks: o.tasks}, o.start, true, o.free)
 }
 
 // selectVictimsForJob releases victims until the job has enough nodes. It returns the nodes and the selected
@@ -105,13 +106,16 @@ func (o *projection) selectVictimsForJob(victims []victim) ([]*node, map[*node][
 		freedByHerd[v.Herd], victimsByNode[n] = freedByHerd[v.Herd].Plus(v.Slice.Needs), append(victimsByNode[n], v)
 		nodes = o.releaseSlice(n, v.Slice.Needs)
 	}
+	if nodes == nil {
+		nodes = o.attempt()
+	}
 	return nodes, victimsByNode
 }
 
 // needsMoreOn reports whether freeing more capacity on n could help the job.
 func (o *projection) needsMoreOn(n *node) bool {
 	for i := range o.sets {
-		if o.eligible(n, i) && !o.fits(n, i) {
+		if o.eligible(n, i) && (o.g.Division != nil || !o.fits(n, i)) {
 			return true
 		}
 	}

@@ -13,15 +13,16 @@ import (
 // waiting. Even so, a Pass gives the same result as calling Place with all groups in queue order: the same groups
 // are placed on the same nodes, and the same groups keep waiting.
 //
-// Two facts make this possible:
+// Three facts make this possible:
 //
 //   - Groups with the same shape (the same herd, requirements and terms) get the same outcome, so only the first
 //     group of each shape has to be evaluated. A queue of 100,000 runs usually consists of a few distinct pipelines.
 //   - A placement only consumes capacity and adds constraints, so a shape that did not fit cannot fit until the
 //     owner reports that something was freed.
+//   - If a job does not fit, neither does a similar job that needs more memory or time (see lane).
 //
 // As a result, a group's reasons date from the last evaluation of its shape. Later placements may have left even
-// less capacity.
+// less capacity. Jobs have reasons by node only at the front of the queue (see frontShapes).
 //
 // Groups are ordered by priority, which within a shape means by age. Jobs that would borrow beyond their herd's
 // quota come after all others. Every Pass recomputes the holds of waiting jobs, so it treats the nodes held by the
@@ -33,7 +34,8 @@ type Queue struct {
 	count          int
 	runs           map[string][]*waitingGroup // by run, in ascending region order
 	shapes         map[string]*shapeQueue
-	open           map[*shapeQueue]struct{} // shapes that the next Pass must evaluate
+	pipelines      map[*shapeQueue]struct{} // the shapes that are not jobs
+	open           map[*shapeQueue]struct{} // those of them that the next Pass must evaluate
 	released       []releasedSlice          // slices released since the last Pass
 	held           []*node                  // nodes that the last Pass held for waiting jobs
 	stale          bool                     // the last Pass's holds may be out of date
@@ -41,6 +43,13 @@ type Queue struct {
 	backfillShapes int                      // number of shapes that use backfill
 	preemptions    []Preemption             // chosen by the last Pass
 	reasonsChanged bool                     // some group's reasons have changed
+
+	lanes       map[laneKey]*lane
+	front       map[*shapeQueue]struct{} // the job shapes that have reasons
+	frontSize   int                      // frontShapes, except in tests
+	blocked     map[family]frontier      // job shapes for which the last Pass found no capacity
+	switchWaits map[*waitingGroup]int64  // when each job stops waiting for Terms.Switches
+	passes      int                      // number of complete passes
 }
 
 type releasedSlice struct {
@@ -59,10 +68,12 @@ type shapeQueue struct {
 	shape         string
 	dependent     bool // the queue has a single group, whose placement depends on the other regions of its run
 	groups        sorted.Set[*waitingGroup]
-	unplaced      *Unplaced // result of the last failed evaluation; nil before the first
-	gaveUp        bool      // the last search ran out of budget and may have missed a placement
-	heldPlan      Plan      // nodes held for the first group
-	partialReopen bool      // reopened only because capacity was released on specific nodes
+	unplaced      *Unplaced  // result of the last failed evaluation; nil before the first
+	gaveUp        bool       // the last search ran out of budget and may have missed a placement
+	heldPlan      Plan       // nodes held for the first group
+	partialReopen bool       // reopened only because capacity was released on specific nodes
+	entry         *laneEntry // nil for a pipeline
+	created       int        // Queue.passes when the shape was added
 }
 
 func lessWaiting(a, b *waitingGroup) bool {
@@ -74,7 +85,10 @@ func lessWaiting(a, b *waitingGroup) bool {
 
 // NewQueue returns an empty Queue.
 func NewQueue() *Queue {
-	return &Queue{runs: map[string][]*waitingGroup{}, shapes: map[string]*shapeQueue{}, open: map[*shapeQueue]struct{}{}}
+	return &Queue{
+		runs: map[string][]*waitingGroup{}, shapes: map[string]*shapeQueue{}, pipelines: map[*shapeQueue]struct{}{}, open: map[*shapeQueue]struct{}{},
+		lanes: map[laneKey]*lane{}, front: map[*shapeQueue]struct{}{}, frontSize: frontShapes, switchWaits: map[*waitingGroup]int64{},
+	}
 }
 
 // Add enqueues g as waiting since at, in nanoseconds. Groups of equal priority are ordered by at, then by run and
@@ -90,20 +104,25 @@ func (q *Queue) Add(at int64, g Group, independent bool) {
 	}
 	l := q.shapes[shape]
 	if l == nil {
-		l = &shapeQueue{shape: shape, dependent: !independent, groups: sorted.NewSet(lessWaiting)}
+		l = &shapeQueue{shape: shape, dependent: !independent, groups: sorted.NewSet(lessWaiting), created: q.passes}
 		q.shapes[shape] = l
-		q.open[l] = struct{}{}
+		if g.Terms.isJob() {
+			l.entry = q.newLaneEntry(&g, shape)
+		} else {
+			q.pipelines[l], q.open[l] = struct{}{}, struct{}{}
+		}
 		q.backfillShapes += b2i(g.Terms.usesBackfill())
 	} else if first, ok := l.groups.Min(); ok && sameNames(first.group.Slices, g.Slices) {
 		g.Slices, g.Terms = first.group.Slices, first.group.Terms // share one copy within the shape
 	}
 	w := &waitingGroup{since: at, group: g, queue: l}
 	l.groups.Set(w)
+	q.updateLane(l)
 	q.count++
 	regions := append(q.runs[g.Run], w)
 	slices.SortFunc(regions, func(a, b *waitingGroup) int { return cmp.Compare(a.group.Region, b.group.Region) })
 	q.runs[g.Run] = regions
-	q.reasonsChanged = q.reasonsChanged || l.unplaced != nil
+	q.reasonsChanged = q.reasonsChanged || q.reasonsOf(l) != nil
 }
 
 func sameNames(a, b []Slice) bool {
@@ -129,10 +148,14 @@ func (q *Queue) Remove(run string, region int) {
 	} else {
 		w.queue.groups.Delete(w)
 	}
+	q.updateLane(w.queue)
+	delete(q.switchWaits, w)
 	q.stale = q.stale || w.queue.heldPlan.Start > 0
 	if w.queue.groups.Len() == 0 {
 		delete(q.shapes, w.queue.shape)
 		delete(q.open, w.queue)
+		delete(q.pipelines, w.queue)
+		delete(q.front, w.queue)
 		q.backfillShapes -= b2i(w.group.Terms.usesBackfill())
 	}
 }
@@ -143,10 +166,13 @@ func (q *Queue) Len() int { return q.count }
 // Invalidate reports a State change that may let any waiting group fit, such as a change to a node or a herd. The next
 // Pass re-evaluates every shape and refreshes all reasons.
 func (q *Queue) Invalidate() {
-	for _, l := range q.shapes {
-		q.open[l] = struct{}{}
+	for l := range q.pipelines {
+		q.open[l], l.partialReopen = struct{}{}, false
 	}
-	q.released = nil
+	for l := range q.front {
+		l.partialReopen = false
+	}
+	q.released, q.blocked, q.stale = nil, nil, q.stale || len(q.lanes) > 0
 }
 
 // InvalidatePriorities reports that time has passed or that priorities have changed. The next Pass recomputes the best nodes to hold
@@ -162,6 +188,8 @@ func (q *Queue) Preemptions() []Preemption { return q.preemptions }
 func (q *Queue) Released(p Placed) {
 	if len(q.shapes) > len(q.open) {
 		q.released = append(q.released, releasedSlice{p.Run, p.Node, p.Terms.isJob()})
+	} else {
+		q.blocked = nil
 	}
 }
 
@@ -175,11 +203,35 @@ func (q *Queue) ReasonsChanged() bool {
 	return changed
 }
 
+// reasonsOf returns why a shape is waiting, or nil if no Pass has seen it yet.
+func (q *Queue) reasonsOf(l *shapeQueue) *Unplaced {
+	switch {
+	case l.unplaced != nil || l.entry == nil || l.created == q.passes:
+		return l.unplaced
+	case l.entry.lane.limit != nil:
+		return l.entry.lane.limit
+	}
+	return &Unplaced{Summary: "the job does not fit in the capacity that the jobs ahead of it leave", Behind: true}
+}
+
+// Front returns the runs of the jobs at the front of the queue. WaitOf gives the same result for any other jobs that
+// differ only in memory and time limit.
+func (q *Queue) Front() map[string]bool {
+	runs := map[string]bool{}
+	for l := range q.front {
+		l.groups.Scan(func(w *waitingGroup) bool {
+			runs[w.group.Run] = true
+			return true
+		})
+	}
+	return runs
+}
+
 // Reasons returns the reasons for each of a run's waiting groups that failed to fit, in ascending region order.
 func (q *Queue) Reasons(run string) []Unplaced {
 	var out []Unplaced
 	for _, w := range q.runs[run] {
-		if u := w.queue.unplaced; u != nil {
+		if u := q.reasonsOf(w.queue); u != nil {
 			out = append(out, unplacedFor(u, &w.group))
 		}
 	}
@@ -189,7 +241,7 @@ func (q *Queue) Reasons(run string) []Unplaced {
 // Summary returns the summary of the run's first group that failed to fit, or "" if there is none.
 func (q *Queue) Summary(run string) string {
 	for _, w := range q.runs[run] {
-		if u := w.queue.unplaced; u != nil {
+		if u := q.reasonsOf(w.queue); u != nil {
 			return summaryFor(u, &w.group)
 		}
 	}
@@ -230,7 +282,7 @@ func shapeOf(g *Group) string {
 	if len(g.Slices) == 1 && g.Slices[0].Name != "" {
 		unnamed := g.Slices[0]
 		unnamed.Name = ""
-		return encodeShape(&Group{Herd: g.Herd, Slices: []Slice{unnamed}, Terms: g.Terms})
+		return encodeShape(&Group{Herd: g.Herd, Slices: []Slice{unnamed}, Terms: g.Terms, Division: g.Division})
 	}
 	return encodeShape(g)
 }
@@ -247,15 +299,15 @@ type Wait struct {
 // WaitOf returns why a job is waiting. The boolean is false if the run is not waiting or has not been evaluated yet.
 func (q *Queue) WaitOf(run string) (Wait, bool) {
 	regions := q.runs[run]
-	if len(regions) == 0 || regions[0].queue.unplaced == nil {
+	if len(regions) == 0 || q.reasonsOf(regions[0].queue) == nil {
 		return Wait{}, false
 	}
-	w, u := regions[0], regions[0].queue.unplaced
+	w, u := regions[0], q.reasonsOf(regions[0].queue)
 	if first, _ := w.queue.groups.Min(); u.limited {
 		return Wait{Limit: &u.Reasons[0]}, true
 	} else if w.queue.heldPlan.Start > 0 && first == w {
 		return Wait{Start: w.queue.heldPlan.Start}, true
 	}
 	reserved := w.queue.heldPlan.Start == 0 && slices.ContainsFunc(u.Reasons, func(r Reason) bool { return r.Dimension == "maintenance" || r.Dimension == "reservation" })
-	return Wait{Reserved: reserved, Ahead: len(q.held) > 0}, true
+	return Wait{Reserved: reserved, Ahead: u.Behind || len(q.held) > 0}, true
 }

@@ -147,6 +147,10 @@ func (r Resources) Minus(o Resources) Resources {
 	return Resources{r.MilliCPU - o.MilliCPU, r.Memory - o.Memory, r.Disk - o.Disk, r.Named.add(o.Named, -1)}
 }
 
+func (r Resources) times(n int64) Resources {
+	return Resources{n * r.MilliCPU, n * r.Memory, n * r.Disk, Named("").add(r.Named, n)}
+}
+
 // All yields cpu, memory and disk, followed by r's named resources.
 func (r Resources) All() iter.Seq2[string, int64] {
 	return func(yield func(string, int64) bool) {

@@ -42,7 +42,7 @@ func (s *Simulation) Step(until int64) bool {
 	for s.q.Due() {
 		s.pass()
 	}
-	change := s.st.policy.NextChange(s.st.now)
+	change := min(s.st.policy.NextChange(s.st.now), s.q.NextChange())
 	now := min(until, change)
 	if first, _, ok := s.ending.Min(); ok {
 		now = min(now, first)
@@ -71,8 +71,9 @@ func (s *Simulation) pass() {
 		if len(placed) == 0 || placed[0].Run != g.Run || placed[0].Region != g.Region {
 			continue
 		}
+		actual := g.divided(placed[0].Tasks)
 		for k, a := range placed[0].Assign {
-			s.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[k], Terms: g.Terms, Region: g.Region, Started: s.st.now})
+			s.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: actual.Slices[k], Terms: g.Terms, Region: g.Region, Started: s.st.now})
 		}
 		placed = placed[1:]
 		s.endAt(max(s.st.now, s.Started(g, s.st.now)), g.Run)
@@ -138,7 +139,7 @@ func Forecast(st *State, q *Queue, followersByRun map[string]Followers) map[stri
 		return g.Terms.endTime(now)
 	}
 	for q.Len() > 0 && budget > 0 && s.Step(Never) {
-		budget -= len(q.shapes)
+		budget -= len(q.pipelines) + max(len(q.lanes), len(q.front))
 	}
 	return starts
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/sorted"
+	"github.com/runink/runink/internal/topology"
 )
 
 // State is the input to Place: the nodes, the herds and the placed slices. It is indexed so that placing a slice
@@ -36,6 +37,7 @@ type node struct {
 	used          Resources
 	backfillSlots []*slot
 	reservations  []*Reservation
+	switches      topology.Path
 
 	position, bucket int    // location in State.index
 	load             uint64 // key in State.order
@@ -135,7 +137,7 @@ func (s *State) SetNode(info Node) {
 			}
 		}
 	}
-	n.Node = info
+	n.Node, n.switches = info, topology.PathOf(info.Labels)
 	if s.index != nil {
 		s.index.update(n)
 	}

@@ -11,6 +11,11 @@ type Terms struct {
 	Limit       int64  `json:"limit,omitempty"` // time limit in seconds; 0 means unlimited
 	Nice        int64  `json:"nice,omitempty"`
 
+	// Switches limits the number of leaf switches above a job's nodes; 0 means no limit. A Queue lifts the limit
+	// SwitchWait seconds after it first fails to place the job.
+	Switches   int   `json:"switches,omitempty"`
+	SwitchWait int64 `json:"switch_wait,omitempty"`
+
 	// Pipeline is false for a batch job. Each slice of a job gets its own node, and the slices must be in descending
 	// order of size. A pipeline's slices share nodes as their constraints allow.
 	Pipeline  bool `json:"pipeline,omitempty"`

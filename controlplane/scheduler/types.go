@@ -40,6 +40,8 @@ type Group struct {
 	Herd   string
 	Slices []Slice
 	Terms  *Terms `json:"Job,omitempty"` // "Job" is the key used in recorded decisions
+	// Division is set for a job that may also run with other slices than Slices.
+	Division *Division `json:",omitempty"`
 	// Stuck marks a group that is already known not to fit. Place does not try to place such a group. It only holds
 	// nodes for the group, and reports it as neither placed nor unplaced.
 	Stuck bool `json:",omitempty"`
@@ -88,6 +90,8 @@ type Placement struct {
 	Run    string
 	Region int
 	Assign []Assignment
+	// Tasks is set if a job was divided differently from its Slices. It holds the number of tasks for each assignment.
+	Tasks []int `json:",omitempty"`
 }
 
 // Values of Reason.Dimension that apply to the entire group rather than to a node.
@@ -126,8 +130,10 @@ type Unplaced struct {
 	Reasons []Reason
 	// Omitted is the number of reasons that were dropped because Reasons reached maxReasons.
 	Omitted int
+	// Behind is set for a job behind the front of a Queue. It has no Reasons.
+	Behind bool `json:"-"`
 
-	gaveUp  bool // the search ran out of budget and may have missed a placement
+	gaveUp  bool // the nodes may have capacity: the search ran out of budget, or a layout was refused
 	limited bool // a limit blocks the group, regardless of node capacity
 }
 

@@ -65,10 +65,11 @@ func (w *workingState) runIsPlaced(g *Group) bool {
 	return !g.Terms.isJob() && len(w.st.runs[g.Run])+len(w.runs[g.Run]) > 0
 }
 
-// accept records the placement of g on nodes, which are in the order of g's slices.
-func (w *workingState) accept(g *Group, nodes []*node) *Placement {
+// accept records the placement of g.
+func (w *workingState) accept(g *Group, at layout) *Placement {
+	g, nodes := g.divided(at.tasks), at.nodes
 	clear(w.unplacedByShape)
-	p, all := &Placement{Run: g.Run, Region: g.Region, Assign: make([]Assignment, len(nodes))}, make([]slot, len(nodes))
+	p, all := &Placement{Run: g.Run, Region: g.Region, Assign: make([]Assignment, len(nodes)), Tasks: at.tasks}, make([]slot, len(nodes))
 	firstRegion := !w.runIsPlaced(g)
 	for i, n := range nodes {
 		placed, d := &all[i], w.draftOf(n)

@@ -3,7 +3,6 @@ package scheduler
 import (
 	"cmp"
 	"slices"
-	"sort"
 )
 
 // Workers are optional slices of running pipelines. They never wait in the Queue. They get the capacity that no
@@ -31,6 +30,7 @@ type Pool struct {
 	Workers []string
 	Want    int             // the pool grows to this number of workers, but does not shrink to it
 	Avoid   map[string]bool // nodes that must not get a new worker
+	Near    string          // new workers prefer the switches above this node
 
 	// Balance sets the remaining fields.
 	Add  []string // nodes that get a new worker
@@ -121,37 +121,28 @@ func (q *Queue) Balance(st *State, all []*Pool, stopping []Placed) {
 // start is a waiting group and the nodes on which it would start.
 type start struct {
 	*waitingGroup
-	nodes []*node
+	at layout
 }
 
 // project places the waiting groups in w, after the groups in placed. It returns the groups that fit.
 func (q *Queue) project(w *workingState, placed []start) (starts []start) {
 	done := map[*waitingGroup]bool{}
 	for _, s := range placed {
-		w.accept(&s.group, s.nodes)
+		w.accept(&s.group, s.at)
 		done[s.waitingGroup] = true
 	}
-	var heads headHeap
-	for _, l := range q.shapes {
-		if h, ok := l.head(w.st); ok {
-			heads = append(heads, h)
+	k := q.newWalk(w, q.pipelines)
+	for g := k.next(); g != nil; g = k.next() {
+		if !done[g] {
+			found, u := w.place(&g.group, placeOptions{quiet: true})
+			if u != nil {
+				k.failed(g, u, w.plan(&g.group))
+				continue
+			}
+			w.accept(&g.group, found)
+			starts = append(starts, start{g, found})
 		}
-	}
-	sort.Sort(heads)
-	for _, h := range heads {
-		h.first.queue.groups.Scan(func(g *waitingGroup) bool {
-			if done[g] {
-				return true
-			}
-			nodes, u := w.place(&g.group, placeOptions{quiet: true})
-			if u == nil {
-				w.accept(&g.group, nodes)
-				starts = append(starts, start{g, nodes})
-			} else if !u.limited {
-				w.plan(&g.group)
-			}
-			return u == nil
-		})
+		k.placed(g)
 	}
 	return starts
 }
@@ -182,15 +173,17 @@ func (w *workingState) chargeWorker(p *Placed, sign int64) {
 	}
 }
 
-// grow adds workers to the pools that want more, on the least loaded nodes.
+// grow adds workers to the pools that want more, on the closest and then the least loaded nodes.
 func (w *workingState) grow(pools []*pool) {
 	for _, p := range pools {
 		if p.size() >= p.Want {
 			continue
 		}
 		p.candidates = slices.DeleteFunc(slices.Clone(w.index.nodes), func(n *node) bool { return !w.suitsWorker(p, n) })
+		home := w.st.nodes[p.Near]
 		slices.SortStableFunc(p.candidates, func(a, b *node) int {
-			return cmp.Compare(dominantShare(w.draftOf(a).used, a.Capacity), dominantShare(w.draftOf(b).used, b.Capacity))
+			return cmp.Or(a.distanceTo(home)-b.distanceTo(home),
+				cmp.Compare(dominantShare(w.draftOf(a).used, a.Capacity), dominantShare(w.draftOf(b).used, b.Capacity)))
 		})
 	}
 	takeTurns(pools, func(p *pool) bool {

@@ -49,7 +49,7 @@ var matrix = []rule{
 	{"agent/job", []string{"api", "internal", "slice", "agent/hardware", "agent/ports", "agent/statedisk", "agent/systems", "agent/workload"}},
 	{"agent", []string{"api", "internal", "slice", "netpol"}},
 	{"controlplane/barn", []string{"internal"}},
-	{"controlplane/scheduler", []string{"api", "internal/sorted", "internal/units"}},
+	{"controlplane/scheduler", []string{"api", "internal/sorted", "internal/topology", "internal/units"}},
 	{"controlplane/simulate", []string{"internal", "controlplane/scheduler"}},
 	{"controlplane/identity", []string{"api", "internal", "controlplane/barn"}},
 	{"controlplane/secrets", []string{"api", "internal", "controlplane/barn"}},

@@ -1,0 +1,139 @@
+package scheduler
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/runink/runink/tools/testenv"
+)
+
+// A Queue that skips jobs, and remembers earlier passes, must decide like one that evaluates every shape afresh.
+func TestSkippingChangesNoDecision(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	rapid.Check(t, func(t *rapid.T) {
+		r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
+		f := newTestCluster(&Policy{
+			Weights: Weights{Age: 10, MaxAge: 20, Size: 10}, CPUs: 16, Borrow: map[string]Resources{"i": {Memory: 8}},
+			QOS:          map[string]QOS{"spot": {Class: Class{Preempt: "requeue"}, PerUser: Resources{Memory: 9}}, "top": {Class: Class{Tier: 1}}},
+			Reservations: []Reservation{{Name: "r", Nodes: []string{"n0"}, Start: epoch + 40, End: epoch + 1000}},
+		}, 4, 4, 6, 2).editNodes(func(i int, n *Node) { n.Capacity.Memory, n.Labels["switch-0"] = 12, fmt.Sprint(i%2) })
+		f.st.SetHerd("i", Resources{Memory: 8})
+		f.q.frontSize = r.IntN(3)
+		for step := range 10 {
+			for range 2 + 60*b2i(step == 0) {
+				f.submit(randomJob(r, fmt.Sprint("j", f.next)))
+			}
+			f.q.Remove(fmt.Sprint("j", r.Int64N(f.next)), 0)
+			if running := slices.Sorted(maps.Keys(f.st.runs)); len(running) > 0 {
+				f.end(running[r.IntN(len(running))])
+			}
+			f.st.SetTime(f.st.now + r.Int64N(3))
+			full := NewQueue()
+			full.frontSize = math.MaxInt
+			for _, regions := range f.q.runs {
+				full.Add(regions[0].since, regions[0].group, true)
+			}
+			_, want, _ := full.Pass(f.st)
+			evaluated, placed, unplaced := f.q.Pass(f.st)
+			if !reflect.DeepEqual(placed, want) || !slices.Equal(f.q.Preemptions(), full.Preemptions()) {
+				t.Fatalf("step %d placed %v and preempted %v, want %v and %v", step, placed, f.q.Preemptions(), want, full.Preemptions())
+			}
+			if p, u := Place(f.st, evaluated); !reflect.DeepEqual(p, placed) || !reflect.DeepEqual(u, unplaced) {
+				t.Fatalf("Pass returned\n%v\n%v\nbut its replay returned\n%v\n%v", placed, unplaced, p, u)
+			}
+			f.start(evaluated, placed)
+			for _, n := range f.st.nodes {
+				if n.used.FirstShortfall(n.Capacity) != "" || f.st.charged[usageKey{herd: "i"}].Memory > 16 {
+					t.Fatalf("%s or a quota is overcommitted: %v", n.Name, f.st.charged)
+				}
+			}
+		}
+	})
+}
+
+func randomJob(r *rand.Rand, run string) Group {
+	terms, memory := Terms{Limit: 5 * r.Int64N(9), QOS: []string{"", "", "", "", "spot", "spot", "top"}[r.IntN(7)]}, 1+r.Int64N(9)
+	var g Group
+	switch r.IntN(5) {
+	case 0:
+		g = tasksJob(run, terms, 3, func(d *Division) { d.PerNode.Memory = memory })
+	case 1:
+		g = tasksJob(run, terms, 3, func(d *Division) { d.PerTask.Memory = memory / 2 })
+	case 2:
+		terms.Switches, terms.SwitchWait = r.IntN(2), 1000
+		g = jobGroup(run, "", terms, 2, 2)
+		g.Slices[0].Needs.Memory, g.Slices[1].Needs.Memory = memory, memory
+	default:
+		g = jobGroup(run, "", terms, 1, 1)
+		g.Slices[0].Needs.Memory = memory
+	}
+	g.Herd = []string{"h", "h", "i"}[r.IntN(3)]
+	return g
+}
+
+func TestLongQueueIsBackfilledFromItsEnd(t *testing.T) {
+	f := newTestCluster(&Policy{Partitions: map[string]Class{"off": {Closed: true}}}, 4).editNodes(func(_ int, n *Node) { n.Capacity.Memory = 10_000 })
+	submit := func(run string, terms Terms, memory int64) {
+		g := jobGroup(run, "h", terms, 1, 1)
+		g.Slices[0].Needs.Memory = memory
+		f.submit(g)
+	}
+	submit("running", Terms{Limit: 100}, 5000)
+	submit("held", Terms{}, 10_000)
+	for i := range int64(1000) { // one needs too much time, and the other too much memory
+		submit(fmt.Sprint("long", i), Terms{Limit: 101 + i%23}, 1+i)
+		submit(fmt.Sprint("large", i), Terms{Limit: 1 + i%23}, 5001+i)
+	}
+	submit("closed", Terms{Partition: "off"}, 1)
+	submit("last", Terms{Limit: 100}, 5000)
+	tests, root := 0, f.q.runs["last"][0].queue.entry.lane.root
+	root.seek(f.q.runs["held"][0], func(e *laneEntry) bool { tests++; return e.extent.atMost(extent{100, 5000}) })
+	evaluated, placed, _ := f.q.Pass(f.st)
+	if len(placed) != 2 || placed[1].Run != "last" || len(evaluated) != frontShapes+2 || tests > 300 {
+		t.Errorf("placed %v after %d evaluations; a search takes %d tests", placed, len(evaluated), tests)
+	}
+	behind, _ := f.q.WaitOf("long999")
+	if closed, _ := f.q.WaitOf("closed"); !behind.Ahead || closed.Limit == nil || !f.q.Reasons("long999")[0].Behind {
+		t.Errorf("jobs behind the front wait for %+v and %+v", behind, closed)
+	}
+}
+
+// BenchmarkVariedQueue measures a job's start on 1,000 nodes whose GPUs are taken and whose CPUs are not.
+func BenchmarkVariedQueue(b *testing.B) {
+	for _, waiting := range []int{5_000, 50_000} {
+		b.Run(fmt.Sprint(waiting), func(b *testing.B) {
+			r := rand.New(rand.NewPCG(1, 1))
+			f := newTestCluster(&Policy{Weights: Weights{Age: 1000, MaxAge: 86400}}, slices.Repeat([]int64{64}, 1000)...).editNodes(func(i int, n *Node) {
+				n.Capacity.Memory, n.Capacity.Named, n.Labels["switch-0"] = 16_000, NamedOf(map[string]int64{"gpu": 8}), fmt.Sprint(i/32)
+			})
+			s, started := NewSimulation(f.st, f.q), 0
+			submit := func() {
+				terms := Terms{User: fmt.Sprint(r.IntN(50)), Limit: 3600 * (1 + r.Int64N(23))}
+				f.submit(tasksJob(fmt.Sprint(f.next), terms, 1<<r.IntN(4), func(d *Division) {
+					d.PerTask.Memory, d.PerTask.Named = 1+r.Int64N(2000), NamedOf(map[string]int64{"gpu": 1})
+				}))
+			}
+			s.Started = func(g *Group, now int64) int64 {
+				started++
+				submit()
+				return now + 1 + r.Int64N(g.Terms.Limit)
+			}
+			for range waiting {
+				submit()
+			}
+			s.Step(Never)
+			for started = 0; b.Loop(); started-- {
+				for started == 0 {
+					s.Step(Never)
+				}
+			}
+		})
+	}
+}
