@@ -76,7 +76,7 @@ func (x *idleShares) add(v barn.View, tables *model.Cache, key string, p model.P
 	}
 	node, run, slice := model.SplitPlaced(key)
 	spec, ok, err := tables.Specs.Get(v, model.SpecPrefix+run)
-	if !ok || err != nil || !spec.Slice(slice).UsesIdle { // the run may be missing from a view that is newer than the event
+	if !ok || err != nil || p.Program || !spec.Slice(slice).UsesIdle { // the run may be missing from a view that is newer than the event
 		return err
 	}
 	h := x.herds[spec.Herd]

@@ -311,7 +311,10 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 	if reason := cmp.Or(st.Reason, st.WaitReason()); reason != "" {
 		out.Summary += ": " + reason
 	}
-	unplaced := t.placement.Reasons(id)
+	unplaced, err := t.placement.Explain(v, &spec)
+	if err != nil {
+		return nil, err
+	}
 	for i, u := range unplaced {
 		if i == 0 {
 			out.Summary = u.Summary

@@ -25,6 +25,8 @@ type PlacedGroup struct {
 	Assign []scheduler.Assignment `json:"assign"`
 	// Size is set for the region of a slice that has asked to be resized.
 	Size *model.Size `json:"size,omitempty"`
+	// Tasks is scheduler.Placement.Tasks. Only a run with a Spec.Division has it.
+	Tasks []int `json:"tasks,omitempty"`
 }
 
 // PlacementResult gives the reason why each group was rejected, or "" if it was placed.
@@ -75,6 +77,13 @@ func (h Hooks) placeGroup(tx *barn.Tx, open *openRuns, g *PlacedGroup, used map[
 	if r.Phase != model.RegionPending || r.Epoch != g.Epoch {
 		return fmt.Sprintf("the region is %s at epoch %d", r.Phase, r.Epoch), nil
 	}
+	submitted := spec
+	if len(g.Tasks) > 0 {
+		if !spec.Division.Allows(g.Tasks) {
+			return "the job's tasks cannot be divided in this way", nil
+		}
+		spec = spec.DividedInto(g.Tasks)
+	}
 	if reason := checkComplete(spec, g); reason != "" {
 		return reason, nil
 	}
@@ -85,6 +94,11 @@ func (h Hooks) placeGroup(tx *barn.Tx, open *openRuns, g *PlacedGroup, used map[
 	}
 	if reason, err := h.checkFit(tx, spec, g, used); reason != "" || err != nil {
 		return reason, err
+	}
+	if len(g.Tasks) > 0 {
+		if err := replaceSpec(tx, submitted, spec); err != nil {
+			return "", err
+		}
 	}
 	r.Phase = model.RegionPlaced
 	if g.Size != nil {

@@ -128,6 +128,23 @@ func AmendProgram(tx *barn.Tx, run string, s *model.Spec) error {
 	if err != nil {
 		return err
 	}
+	amended := old
+	amended.Slices, amended.Terms, amended.Division = s.Slices, s.Terms, s.Division
+	return replaceSpec(tx, &old, &amended)
+}
+
+// undivide gives a requeued program its submitted slices back, so that the next attempt is divided anew.
+func (a *runAttempts) undivide() error {
+	spec, err := a.tables.Spec(a.tx, a.run)
+	if err != nil || spec.Divided == nil {
+		return err
+	}
+	return replaceSpec(a.tx, spec, spec.Undivided())
+}
+
+// replaceSpec stores a new spec for a program that is not placed, and adds or deletes slice states to match.
+func replaceSpec(tx *barn.Tx, old, s *model.Spec) error {
+	run := s.ID
 	first, _, err := barn.Get[model.SliceState](tx, model.SliceKey(run, old.Slices[0].Name))
 	for _, sl := range old.Slices[min(len(s.Slices), len(old.Slices)):] {
 		tx.Delete(model.SliceKey(run, sl.Name))
@@ -135,8 +152,7 @@ func AmendProgram(tx *barn.Tx, run string, s *model.Spec) error {
 	for _, sl := range s.Slices[min(len(s.Slices), len(old.Slices)):] {
 		err = errors.Join(err, barn.Put(tx, model.SliceKey(run, sl.Name), model.SliceState{Epoch: first.Epoch, Phase: model.SlicePending}))
 	}
-	old.Slices, old.Terms = s.Slices, s.Terms
-	return errors.Join(err, barn.Put(tx, model.SpecPrefix+run, old))
+	return errors.Join(err, barn.Put(tx, model.SpecPrefix+run, s))
 }
 
 // LimitProgram replaces a program's time limit, even while it is running. It calls no hooks.

@@ -398,6 +398,9 @@ func (a *runAttempts) retryOrFail(region int, all []model.NamedSlice) error {
 			return err
 		}
 	}
+	if err := a.undivide(); err != nil {
+		return err
+	}
 	return a.restorePartRefs()
 }
 

@@ -11,7 +11,8 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// Spec describes a submitted run. It changes only while the run is waiting, except for a job's time limit.
+// Spec describes a submitted run. It changes only while the run is waiting, except for a job's time limit and
+// its Divided slices.
 type Spec struct {
 	ID               string            `json:"id"`
 	Name             string            `json:"name"`
@@ -44,6 +45,10 @@ type Spec struct {
 	AnyDependency bool                   `json:"any_dependency,omitempty"`
 	// Program is set for the run of a batch job, which has no bundle.
 	Program *Program `json:"program,omitempty"`
+	// Division is set for a job whose tasks may be divided among nodes at placement, from state version 4 on.
+	Division *scheduler.Division `json:"division,omitempty"`
+	// Divided is set while Slices holds such a division instead of the submitted slices.
+	Divided *Divided `json:"divided,omitempty"`
 	// Stream is set for a streaming run, from state version 3 on.
 	Stream *StreamSpec `json:"stream,omitempty"`
 	// Scaling is set for a batch run that can scale, from state version 4 on.

@@ -58,6 +58,27 @@ func (l *Loop) Reasons(run string) []scheduler.Unplaced {
 	return l.waiting.queue.Reasons(run)
 }
 
+// Explain is like Reasons, but also finds the reasons by node for a job behind the front of the queue. That requires
+// reading all nodes and placements.
+func (l *Loop) Explain(v barn.View, spec *model.Spec) ([]scheduler.Unplaced, error) {
+	known := l.Reasons(spec.ID)
+	if len(known) == 0 || !known[0].Behind {
+		return known, nil
+	}
+	_, alone, err := l.Try(v, spec)
+	if len(alone) == 0 {
+		return known, err
+	}
+	return alone, nil
+}
+
+// Front calls scheduler.Queue.Front on the loop's queue.
+func (l *Loop) Front() map[string]bool {
+	l.waiting.mu.Lock()
+	defer l.waiting.mu.Unlock()
+	return l.waiting.queue.Front()
+}
+
 // Summary returns the summary of the first result of Reasons, or "". The channel is closed when the summary may have
 // changed.
 func (l *Loop) Summary(run string) (string, <-chan struct{}) {

@@ -75,7 +75,7 @@ func (p *placer) propose(ctx context.Context, batch []scheduler.Placement, prevE
 	var cmd lifecycle.Placement
 	for _, pl := range batch {
 		k := regionKey{pl.Run, pl.Region}
-		g := lifecycle.PlacedGroup{Run: pl.Run, Region: pl.Region, Epoch: p.queued[k], Assign: pl.Assign}
+		g := lifecycle.PlacedGroup{Run: pl.Run, Region: pl.Region, Epoch: p.queued[k], Assign: pl.Assign, Tasks: pl.Tasks}
 		if size, ok := p.sizes[k]; ok {
 			g.Size = &size
 		}

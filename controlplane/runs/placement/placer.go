@@ -388,6 +388,9 @@ func (p *placer) applyPlaced(v barn.View, e barn.Event) error {
 	}
 	p.placed[node][run+"/"+slice] = pl
 	sl := spec.Slice(slice)
+	if sl == nil { // v is newer than the event, and the job has been requeued with fewer slices
+		sl = &model.SliceSpec{Name: slice}
+	}
 	use := scheduler.Placed{Run: run, Region: pl.Region, Herd: pl.Herd, Node: node, Slice: toSchedulerSlice(sl), Terms: spec.TermsOf(sl), Started: pl.Started, Leaves: pl.StopAt}
 	use.Slice.Needs = pl.Needs
 	if pl.Role == slicechan.RoleWorker {
@@ -410,7 +413,7 @@ func toSchedulerSlice(s *model.SliceSpec) scheduler.Slice {
 
 // groupOf converts a region to a scheduler.Group.
 func groupOf(spec *model.Spec, region int) scheduler.Group {
-	g := scheduler.Group{Run: spec.ID, Region: region, Herd: spec.Herd}
+	g := scheduler.Group{Run: spec.ID, Region: region, Herd: spec.Herd, Division: spec.Division}
 	for i := range spec.Slices {
 		if spec.Slices[i].Region == region {
 			g.Slices, g.Terms = append(g.Slices, toSchedulerSlice(&spec.Slices[i])), spec.TermsOf(&spec.Slices[i])

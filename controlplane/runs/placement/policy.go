@@ -64,7 +64,7 @@ func (p *placer) advance(v barn.View, now time.Time) error {
 
 // nextDeadline returns when the next pass is due if no event arrives.
 func (p *placer) nextDeadline() time.Time {
-	deadline := min(p.policyRead.Add(policyRefreshInterval).Unix()+1, p.nextChange)
+	deadline := min(p.policyRead.Add(policyRefreshInterval).Unix()+1, p.nextChange, p.waiting.nextChange())
 	for _, w := range p.gracePeriods {
 		deadline = min(deadline, w.until)
 	}

@@ -57,6 +57,12 @@ func (w *waitQueue) preemptions() []scheduler.Preemption {
 	return w.queue.Preemptions()
 }
 
+func (w *waitQueue) nextChange() int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.queue.NextChange()
+}
+
 func (w *waitQueue) released(p scheduler.Placed) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -133,7 +133,7 @@ func (p *placer) poolOf(v barn.View, slice string, change *lifecycle.WorkerChang
 	}
 	pool := &scheduler.Pool{
 		Run: spec.ID, Herd: spec.Herd, Terms: spec.Terms, Slice: toSchedulerSlice(spec.Resized(st.Scaling.Size).Slice(change.Home)),
-		Avoid: map[string]bool{home.Node: true},
+		Avoid: map[string]bool{home.Node: true}, Near: home.Node,
 	}
 	if d := pool.Slice.Domain; d != "" {
 		ns := p.nodes[home.Node]
