@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -155,7 +156,20 @@ func withStatus[T any](resp T, err error) (T, error) { return resp, apiclient.St
 
 func (p jobProxy) Submit(ctx context.Context, req *apiv1.SubmitJobRequest) (*apiv1.SubmitJobResponse, error) {
 	req.CallerUid = callerUID(ctx)
-	return withStatus(p.submitter.submit(ctx, req))
+	if req.GetSpec().GetSwitches() == 0 {
+		return withStatus(p.submitter.submit(ctx, req))
+	}
+	// A leader of an earlier release drops the field without a notice.
+	resp, err := p.leader.Submit(ctx, req)
+	if err == nil && !resp.SwitchesApply {
+		resp.Notice = strings.TrimPrefix(resp.Notice+"; Runink ignores --switches until all control nodes are upgraded", "; ")
+	}
+	return withStatus(resp, err)
+}
+
+func (p jobProxy) CancelMany(ctx context.Context, req *apiv1.CancelManyJobsRequest) (*apiv1.CancelManyJobsResponse, error) {
+	req.CallerUid = callerUID(ctx)
+	return withStatus(p.leader.CancelMany(ctx, req))
 }
 
 func (p jobProxy) Change(ctx context.Context, req *apiv1.ChangeJobRequest) (*apiv1.ChangeJobResponse, error) {

@@ -79,11 +79,13 @@ type JobSpec struct {
 	MinCpus      int32 `protobuf:"varint,72,opt,name=min_cpus,json=minCpus,proto3" json:"min_cpus,omitempty"`            // minimum number of CPUs on each node
 	// The events that trigger an email. With ARRAY_TASKS, emails are sent for each element instead of for the entire
 	// array.
-	MailOn        []string `protobuf:"bytes,80,rep,name=mail_on,json=mailOn,proto3" json:"mail_on,omitempty"`
-	MailTo        string   `protobuf:"bytes,81,opt,name=mail_to,json=mailTo,proto3" json:"mail_to,omitempty"` // comma-separated addresses or names; defaults to the user's name
-	Overcommit    bool     `protobuf:"varint,82,opt,name=overcommit,proto3" json:"overcommit,omitempty"`      // each node allocates the CPUs of one task, which all tasks on that node share
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MailOn            []string `protobuf:"bytes,80,rep,name=mail_on,json=mailOn,proto3" json:"mail_on,omitempty"`
+	MailTo            string   `protobuf:"bytes,81,opt,name=mail_to,json=mailTo,proto3" json:"mail_to,omitempty"`                                      // comma-separated addresses or names; defaults to the user's name
+	Overcommit        bool     `protobuf:"varint,82,opt,name=overcommit,proto3" json:"overcommit,omitempty"`                                           // each node allocates the CPUs of one task, which all tasks on that node share
+	Switches          int32    `protobuf:"varint,100,opt,name=switches,proto3" json:"switches,omitempty"`                                              // maximum number of leaf switches above the job's nodes; 0 means no limit
+	SwitchWaitSeconds int64    `protobuf:"varint,101,opt,name=switch_wait_seconds,json=switchWaitSeconds,proto3" json:"switch_wait_seconds,omitempty"` // how long the job waits for that; 0 means five minutes
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *JobSpec) Reset() {
@@ -438,6 +440,20 @@ func (x *JobSpec) GetOvercommit() bool {
 	return false
 }
 
+func (x *JobSpec) GetSwitches() int32 {
+	if x != nil {
+		return x.Switches
+	}
+	return 0
+}
+
+func (x *JobSpec) GetSwitchWaitSeconds() int64 {
+	if x != nil {
+		return x.SwitchWaitSeconds
+	}
+	return 0
+}
+
 type JobSignal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        int32                  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`                                    // signal number
@@ -696,8 +712,9 @@ func (x *SubmitJobRequest) GetDryRun() bool {
 
 type SubmitJobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`        // ID of the job or array; 0 for a dry run
-	Notice        string                 `protobuf:"bytes,2,opt,name=notice,proto3" json:"notice,omitempty"` // warning for the user about anything that the job requested but does not get
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                             // ID of the job or array; 0 for a dry run
+	Notice        string                 `protobuf:"bytes,2,opt,name=notice,proto3" json:"notice,omitempty"`                                      // warning for the user about anything that the job requested but does not get
+	SwitchesApply bool                   `protobuf:"varint,10,opt,name=switches_apply,json=switchesApply,proto3" json:"switches_apply,omitempty"` // the job has JobSpec.switches, and the cluster supports it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -744,6 +761,13 @@ func (x *SubmitJobResponse) GetNotice() string {
 		return x.Notice
 	}
 	return ""
+}
+
+func (x *SubmitJobResponse) GetSwitchesApply() bool {
+	if x != nil {
+		return x.SwitchesApply
+	}
+	return false
 }
 
 type SubmitManyJobsRequest struct {
@@ -1336,6 +1360,7 @@ type ListJobsRequest struct {
 	Details        bool                   `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"`                                    // include steps, earlier attempts, and the usage so far of running jobs
 	Brief          bool                   `protobuf:"varint,9,opt,name=brief,proto3" json:"brief,omitempty"`                                        // without ids, respond with BriefJobs, which is much faster for a long queue
 	Pipelines      bool                   `protobuf:"varint,10,opt,name=pipelines,proto3" json:"pipelines,omitempty"`                               // without ids and brief, also return attempts of pipeline slices that were placed on a node
+	SizeColumns    bool                   `protobuf:"varint,20,opt,name=size_columns,json=sizeColumns,proto3" json:"size_columns,omitempty"`        // with brief, omit memory and time limits from the kinds, and send them for each job
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1440,6 +1465,13 @@ func (x *ListJobsRequest) GetPipelines() bool {
 	return false
 }
 
+func (x *ListJobsRequest) GetSizeColumns() bool {
+	if x != nil {
+		return x.SizeColumns
+	}
+	return false
+}
+
 type ListJobsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`   // next batch of jobs
@@ -1495,16 +1527,19 @@ func (x *ListJobsResponse) GetBrief() *BriefJobs {
 // BriefJobs holds jobs in columnar form. It includes what squeue usually shows, but no paths, comments or
 // dependencies.
 type BriefJobs struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kinds         []*Job                 `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty"`                                              // templates with the fields that several jobs have in common
-	Kind          []uint32               `protobuf:"varint,2,rep,packed,name=kind,proto3" json:"kind,omitempty"`                                        // for each job, an index into kinds
-	Id            []uint64               `protobuf:"varint,3,rep,packed,name=id,proto3" json:"id,omitempty"`                                            // one per job
-	Priority      []int64                `protobuf:"varint,4,rep,packed,name=priority,proto3" json:"priority,omitempty"`                                // one per job
-	ExpectedStart []int64                `protobuf:"varint,5,rep,packed,name=expected_start,json=expectedStart,proto3" json:"expected_start,omitempty"` // one per job, in Unix seconds; 0 if unknown
-	NameLength    []uint32               `protobuf:"varint,6,rep,packed,name=name_length,json=nameLength,proto3" json:"name_length,omitempty"`          // one per job, in bytes
-	Names         string                 `protobuf:"bytes,7,opt,name=names,proto3" json:"names,omitempty"`                                              // the names of all jobs, concatenated without separators
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Kinds            []*Job                 `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty"`                                                          // templates with the fields that several jobs have in common
+	Kind             []uint32               `protobuf:"varint,2,rep,packed,name=kind,proto3" json:"kind,omitempty"`                                                    // for each job, an index into kinds
+	Id               []uint64               `protobuf:"varint,3,rep,packed,name=id,proto3" json:"id,omitempty"`                                                        // one per job
+	Priority         []int64                `protobuf:"varint,4,rep,packed,name=priority,proto3" json:"priority,omitempty"`                                            // one per job
+	ExpectedStart    []int64                `protobuf:"varint,5,rep,packed,name=expected_start,json=expectedStart,proto3" json:"expected_start,omitempty"`             // one per job, in Unix seconds; 0 if unknown
+	NameLength       []uint32               `protobuf:"varint,6,rep,packed,name=name_length,json=nameLength,proto3" json:"name_length,omitempty"`                      // one per job, in bytes
+	Names            string                 `protobuf:"bytes,7,opt,name=names,proto3" json:"names,omitempty"`                                                          // the names of all jobs, concatenated without separators
+	Memory           []int64                `protobuf:"varint,8,rep,packed,name=memory,proto3" json:"memory,omitempty"`                                                // Job.memory; one per job, if size_columns is set
+	MemoryPerCpu     []int64                `protobuf:"varint,9,rep,packed,name=memory_per_cpu,json=memoryPerCpu,proto3" json:"memory_per_cpu,omitempty"`              // JobSpec.memory_per_cpu; one per job, if size_columns is set
+	TimeLimitSeconds []int64                `protobuf:"varint,10,rep,packed,name=time_limit_seconds,json=timeLimitSeconds,proto3" json:"time_limit_seconds,omitempty"` // JobSpec.time_limit_seconds; one per job, if size_columns is set
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *BriefJobs) Reset() {
@@ -1584,6 +1619,27 @@ func (x *BriefJobs) GetNames() string {
 		return x.Names
 	}
 	return ""
+}
+
+func (x *BriefJobs) GetMemory() []int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return nil
+}
+
+func (x *BriefJobs) GetMemoryPerCpu() []int64 {
+	if x != nil {
+		return x.MemoryPerCpu
+	}
+	return nil
+}
+
+func (x *BriefJobs) GetTimeLimitSeconds() []int64 {
+	if x != nil {
+		return x.TimeLimitSeconds
+	}
+	return nil
 }
 
 type WaitForJobRequest struct {
@@ -2472,6 +2528,111 @@ func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
 	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
+type CancelManyJobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID has no further effect.
+	RequestId     string   `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	CallerUid     uint32   `protobuf:"varint,2,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
+	Ids           []uint64 `protobuf:"varint,3,rep,packed,name=ids,proto3" json:"ids,omitempty"`                       // cancelled in this order
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelManyJobsRequest) Reset() {
+	*x = CancelManyJobsRequest{}
+	mi := &file_runink_v1_job_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelManyJobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelManyJobsRequest) ProtoMessage() {}
+
+func (x *CancelManyJobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelManyJobsRequest.ProtoReflect.Descriptor instead.
+func (*CancelManyJobsRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *CancelManyJobsRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *CancelManyJobsRequest) GetCallerUid() uint32 {
+	if x != nil {
+		return x.CallerUid
+	}
+	return 0
+}
+
+func (x *CancelManyJobsRequest) GetIds() []uint64 {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+type CancelManyJobsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Remaining     []uint64               `protobuf:"varint,1,rep,packed,name=remaining,proto3" json:"remaining,omitempty"` // the IDs that were not cancelled; Change cancels each of them or returns the reason
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelManyJobsResponse) Reset() {
+	*x = CancelManyJobsResponse{}
+	mi := &file_runink_v1_job_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelManyJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelManyJobsResponse) ProtoMessage() {}
+
+func (x *CancelManyJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelManyJobsResponse.ProtoReflect.Descriptor instead.
+func (*CancelManyJobsResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *CancelManyJobsResponse) GetRemaining() []uint64 {
+	if x != nil {
+		return x.Remaining
+	}
+	return nil
+}
+
 type ListPartitionsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CallerUid     uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
@@ -2482,7 +2643,7 @@ type ListPartitionsRequest struct {
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2655,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2668,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListPartitionsRequest) GetCallerUid() uint32 {
@@ -2541,7 +2702,7 @@ type ListPartitionsResponse struct {
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2553,7 +2714,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2566,7 +2727,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionNodes {
@@ -2642,7 +2803,7 @@ type PartitionNodes struct {
 
 func (x *PartitionNodes) Reset() {
 	*x = PartitionNodes{}
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2654,7 +2815,7 @@ func (x *PartitionNodes) String() string {
 func (*PartitionNodes) ProtoMessage() {}
 
 func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2667,7 +2828,7 @@ func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionNodes.ProtoReflect.Descriptor instead.
 func (*PartitionNodes) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PartitionNodes) GetPartition() *Partition {
@@ -2706,7 +2867,7 @@ type JobNode struct {
 
 func (x *JobNode) Reset() {
 	*x = JobNode{}
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2718,7 +2879,7 @@ func (x *JobNode) String() string {
 func (*JobNode) ProtoMessage() {}
 
 func (x *JobNode) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2731,7 +2892,7 @@ func (x *JobNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNode.ProtoReflect.Descriptor instead.
 func (*JobNode) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *JobNode) GetName() string {
@@ -2842,7 +3003,7 @@ type JobPrioritiesRequest struct {
 
 func (x *JobPrioritiesRequest) Reset() {
 	*x = JobPrioritiesRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2854,7 +3015,7 @@ func (x *JobPrioritiesRequest) String() string {
 func (*JobPrioritiesRequest) ProtoMessage() {}
 
 func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2867,7 +3028,7 @@ func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesRequest.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *JobPrioritiesRequest) GetCallerUid() uint32 {
@@ -2895,7 +3056,7 @@ type JobPrioritiesResponse struct {
 
 func (x *JobPrioritiesResponse) Reset() {
 	*x = JobPrioritiesResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2907,7 +3068,7 @@ func (x *JobPrioritiesResponse) String() string {
 func (*JobPrioritiesResponse) ProtoMessage() {}
 
 func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2920,7 +3081,7 @@ func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesResponse.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *JobPrioritiesResponse) GetWeights() *PriorityWeights {
@@ -2960,7 +3121,7 @@ type FairShare struct {
 
 func (x *FairShare) Reset() {
 	*x = FairShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2972,7 +3133,7 @@ func (x *FairShare) String() string {
 func (*FairShare) ProtoMessage() {}
 
 func (x *FairShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2985,7 +3146,7 @@ func (x *FairShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairShare.ProtoReflect.Descriptor instead.
 func (*FairShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *FairShare) GetHerd() string {
@@ -3047,7 +3208,7 @@ type ReadJobScriptRequest struct {
 
 func (x *ReadJobScriptRequest) Reset() {
 	*x = ReadJobScriptRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3059,7 +3220,7 @@ func (x *ReadJobScriptRequest) String() string {
 func (*ReadJobScriptRequest) ProtoMessage() {}
 
 func (x *ReadJobScriptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3072,7 +3233,7 @@ func (x *ReadJobScriptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobScriptRequest.ProtoReflect.Descriptor instead.
 func (*ReadJobScriptRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReadJobScriptRequest) GetCallerUid() uint32 {
@@ -3098,7 +3259,7 @@ type ReadJobScriptResponse struct {
 
 func (x *ReadJobScriptResponse) Reset() {
 	*x = ReadJobScriptResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3110,7 +3271,7 @@ func (x *ReadJobScriptResponse) String() string {
 func (*ReadJobScriptResponse) ProtoMessage() {}
 
 func (x *ReadJobScriptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3123,7 +3284,7 @@ func (x *ReadJobScriptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobScriptResponse.ProtoReflect.Descriptor instead.
 func (*ReadJobScriptResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReadJobScriptResponse) GetText() []byte {
@@ -3144,7 +3305,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3156,7 +3317,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3169,7 +3330,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExplainJobRequest) GetCallerUid() uint32 {
@@ -3206,7 +3367,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3218,7 +3379,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3231,7 +3392,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExplainJobResponse) GetSummary() string {
@@ -3278,7 +3439,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3290,7 +3451,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3303,7 +3464,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -3341,7 +3502,7 @@ type JobLaunch struct {
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3353,7 +3514,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3366,7 +3527,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -3519,7 +3680,7 @@ type VouchRequest struct {
 
 func (x *VouchRequest) Reset() {
 	*x = VouchRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[39]
+	mi := &file_runink_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3531,7 +3692,7 @@ func (x *VouchRequest) String() string {
 func (*VouchRequest) ProtoMessage() {}
 
 func (x *VouchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[39]
+	mi := &file_runink_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3544,7 +3705,7 @@ func (x *VouchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchRequest.ProtoReflect.Descriptor instead.
 func (*VouchRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *VouchRequest) GetNode() string {
@@ -3569,7 +3730,7 @@ type VouchResponse struct {
 
 func (x *VouchResponse) Reset() {
 	*x = VouchResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[40]
+	mi := &file_runink_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3581,7 +3742,7 @@ func (x *VouchResponse) String() string {
 func (*VouchResponse) ProtoMessage() {}
 
 func (x *VouchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[40]
+	mi := &file_runink_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3594,7 +3755,7 @@ func (x *VouchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchResponse.ProtoReflect.Descriptor instead.
 func (*VouchResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 type DrainCallerRequest struct {
@@ -3606,7 +3767,7 @@ type DrainCallerRequest struct {
 
 func (x *DrainCallerRequest) Reset() {
 	*x = DrainCallerRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[41]
+	mi := &file_runink_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3618,7 +3779,7 @@ func (x *DrainCallerRequest) String() string {
 func (*DrainCallerRequest) ProtoMessage() {}
 
 func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[41]
+	mi := &file_runink_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3631,7 +3792,7 @@ func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerRequest.ProtoReflect.Descriptor instead.
 func (*DrainCallerRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DrainCallerRequest) GetReason() string {
@@ -3649,7 +3810,7 @@ type DrainCallerResponse struct {
 
 func (x *DrainCallerResponse) Reset() {
 	*x = DrainCallerResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[42]
+	mi := &file_runink_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3661,7 +3822,7 @@ func (x *DrainCallerResponse) String() string {
 func (*DrainCallerResponse) ProtoMessage() {}
 
 func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[42]
+	mi := &file_runink_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3674,14 +3835,14 @@ func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerResponse.ProtoReflect.Descriptor instead.
 func (*DrainCallerResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 var File_runink_v1_job_proto protoreflect.FileDescriptor
 
 const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\x1a\x17runink/v1/systems.proto\"\xf2\x10\n" +
+	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\x1a\x17runink/v1/systems.proto\"\xd6\x11\n" +
 	"\aJobSpec\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +
@@ -3740,7 +3901,10 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\amail_to\x18Q \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06mailTo\x12\x1e\n" +
 	"\n" +
 	"overcommit\x18R \x01(\bR\n" +
-	"overcommit\x1a:\n" +
+	"overcommit\x12#\n" +
+	"\bswitches\x18d \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\bswitches\x12=\n" +
+	"\x13switch_wait_seconds\x18e \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x11switchWaitSeconds\x1a:\n" +
 	"\fPerNodeEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +
@@ -3774,10 +3938,12 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x04spec\x18\x03 \x01(\v2\x12.runink.v1.JobSpecB\x06\xbaH\x03\xc8\x01\x01R\x04spec\x124\n" +
 	"\x06script\x18\x04 \x01(\v2\x14.runink.v1.JobScriptB\x06\xbaH\x03\xc8\x01\x01R\x06script\x12\x12\n" +
 	"\x04hold\x18\x05 \x01(\bR\x04hold\x12\x17\n" +
-	"\adry_run\x18\x06 \x01(\bR\x06dryRun\";\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"b\n" +
 	"\x11SubmitJobResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
-	"\x06notice\x18\x02 \x01(\tR\x06notice\"T\n" +
+	"\x06notice\x18\x02 \x01(\tR\x06notice\x12%\n" +
+	"\x0eswitches_apply\x18\n" +
+	" \x01(\bR\rswitchesApply\"T\n" +
 	"\x15SubmitManyJobsRequest\x12;\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x1b.runink.v1.SubmitJobRequestB\n" +
 	"\xbaH\a\x92\x01\x04\b\x01\x10@R\x04jobs\"D\n" +
@@ -3842,7 +4008,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"NamedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xe3\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x86\x03\n" +
 	"\x0fListJobsRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x1b\n" +
@@ -3856,10 +4022,11 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\adetails\x18\a \x01(\bR\adetails\x12\x14\n" +
 	"\x05brief\x18\t \x01(\bR\x05brief\x12\x1c\n" +
 	"\tpipelines\x18\n" +
-	" \x01(\bR\tpipelines\"b\n" +
+	" \x01(\bR\tpipelines\x12!\n" +
+	"\fsize_columns\x18\x14 \x01(\bR\vsizeColumns\"b\n" +
 	"\x10ListJobsResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.runink.v1.JobR\x04jobs\x12*\n" +
-	"\x05brief\x18\x02 \x01(\v2\x14.runink.v1.BriefJobsR\x05brief\"\xcf\x01\n" +
+	"\x05brief\x18\x02 \x01(\v2\x14.runink.v1.BriefJobsR\x05brief\"\xbb\x02\n" +
 	"\tBriefJobs\x12$\n" +
 	"\x05kinds\x18\x01 \x03(\v2\x0e.runink.v1.JobR\x05kinds\x12\x12\n" +
 	"\x04kind\x18\x02 \x03(\rR\x04kind\x12\x0e\n" +
@@ -3868,7 +4035,11 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x0eexpected_start\x18\x05 \x03(\x03R\rexpectedStart\x12\x1f\n" +
 	"\vname_length\x18\x06 \x03(\rR\n" +
 	"nameLength\x12\x14\n" +
-	"\x05names\x18\a \x01(\tR\x05names\"h\n" +
+	"\x05names\x18\a \x01(\tR\x05names\x12\x16\n" +
+	"\x06memory\x18\b \x03(\x03R\x06memory\x12$\n" +
+	"\x0ememory_per_cpu\x18\t \x03(\x03R\fmemoryPerCpu\x12,\n" +
+	"\x12time_limit_seconds\x18\n" +
+	" \x03(\x03R\x10timeLimitSeconds\"h\n" +
 	"\x11WaitForJobRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x0e\n" +
@@ -3959,7 +4130,15 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x04list\x18\x01 \x03(\v2\x18.runink.v1.JobDependencyB\t\xbaH\x06\x92\x01\x03\x10\x80 R\x04list\x12\x10\n" +
 	"\x03any\x18\x02 \x01(\bR\x03any\x12\x1c\n" +
 	"\tsingleton\x18\x03 \x01(\bR\tsingleton\"\x13\n" +
-	"\x11ChangeJobResponse\"L\n" +
+	"\x11ChangeJobResponse\"}\n" +
+	"\x15CancelManyJobsRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1d\n" +
+	"\n" +
+	"caller_uid\x18\x02 \x01(\rR\tcallerUid\x12\x1d\n" +
+	"\x03ids\x18\x03 \x03(\x04B\v\xbaH\b\x92\x01\x05\b\x01\x10\x80\x01R\x03ids\"6\n" +
+	"\x16CancelManyJobsResponse\x12\x1c\n" +
+	"\tremaining\x18\x01 \x03(\x04R\tremaining\"L\n" +
 	"\x15ListPartitionsRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x14\n" +
@@ -4072,7 +4251,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\rVouchResponse\"6\n" +
 	"\x12DrainCallerRequest\x12 \n" +
 	"\x06reason\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06reason\"\x15\n" +
-	"\x13DrainCallerResponse2\x92\b\n" +
+	"\x13DrainCallerResponse2\xe5\b\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse\x12Q\n" +
@@ -4083,7 +4262,9 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"RecordStep\x12\x1c.runink.v1.RecordStepRequest\x1a\x1d.runink.v1.RecordStepResponse\x12L\n" +
 	"\vReportUsage\x12\x1d.runink.v1.ReportUsageRequest\x1a\x1e.runink.v1.ReportUsageResponse\x12C\n" +
-	"\x06Change\x12\x1b.runink.v1.ChangeJobRequest\x1a\x1c.runink.v1.ChangeJobResponse\x12U\n" +
+	"\x06Change\x12\x1b.runink.v1.ChangeJobRequest\x1a\x1c.runink.v1.ChangeJobResponse\x12Q\n" +
+	"\n" +
+	"CancelMany\x12 .runink.v1.CancelManyJobsRequest\x1a!.runink.v1.CancelManyJobsResponse\x12U\n" +
 	"\x0eListPartitions\x12 .runink.v1.ListPartitionsRequest\x1a!.runink.v1.ListPartitionsResponse\x12O\n" +
 	"\n" +
 	"Priorities\x12\x1f.runink.v1.JobPrioritiesRequest\x1a .runink.v1.JobPrioritiesResponse\x12F\n" +
@@ -4108,7 +4289,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobSignal)(nil),              // 1: runink.v1.JobSignal
@@ -4136,74 +4317,76 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*JobNames)(nil),               // 23: runink.v1.JobNames
 	(*JobDependencies)(nil),        // 24: runink.v1.JobDependencies
 	(*ChangeJobResponse)(nil),      // 25: runink.v1.ChangeJobResponse
-	(*ListPartitionsRequest)(nil),  // 26: runink.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil), // 27: runink.v1.ListPartitionsResponse
-	(*PartitionNodes)(nil),         // 28: runink.v1.PartitionNodes
-	(*JobNode)(nil),                // 29: runink.v1.JobNode
-	(*JobPrioritiesRequest)(nil),   // 30: runink.v1.JobPrioritiesRequest
-	(*JobPrioritiesResponse)(nil),  // 31: runink.v1.JobPrioritiesResponse
-	(*FairShare)(nil),              // 32: runink.v1.FairShare
-	(*ReadJobScriptRequest)(nil),   // 33: runink.v1.ReadJobScriptRequest
-	(*ReadJobScriptResponse)(nil),  // 34: runink.v1.ReadJobScriptResponse
-	(*ExplainJobRequest)(nil),      // 35: runink.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),     // 36: runink.v1.ExplainJobResponse
-	(*LaunchJobRequest)(nil),       // 37: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 38: runink.v1.JobLaunch
-	(*VouchRequest)(nil),           // 39: runink.v1.VouchRequest
-	(*VouchResponse)(nil),          // 40: runink.v1.VouchResponse
-	(*DrainCallerRequest)(nil),     // 41: runink.v1.DrainCallerRequest
-	(*DrainCallerResponse)(nil),    // 42: runink.v1.DrainCallerResponse
-	nil,                            // 43: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 44: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 45: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 46: runink.v1.JobShare.NamedEntry
-	nil,                            // 47: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 48: runink.v1.JobNode.LabelsEntry
-	nil,                            // 49: runink.v1.JobNode.NamedEntry
-	nil,                            // 50: runink.v1.JobNode.AllocatedNamedEntry
-	(*JobDependency)(nil),          // 51: runink.v1.JobDependency
-	(*timestamppb.Timestamp)(nil),  // 52: google.protobuf.Timestamp
-	(*Usage)(nil),                  // 53: runink.v1.Usage
-	(*Group)(nil),                  // 54: runink.v1.Group
-	(*SliceKey)(nil),               // 55: runink.v1.SliceKey
-	(*User)(nil),                   // 56: runink.v1.User
-	(*Reservation)(nil),            // 57: runink.v1.Reservation
-	(*Licence)(nil),                // 58: runink.v1.Licence
-	(*JobAccount)(nil),             // 59: runink.v1.JobAccount
-	(*QOS)(nil),                    // 60: runink.v1.QOS
-	(*Partition)(nil),              // 61: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 62: runink.v1.PriorityWeights
-	(*JobPriority)(nil),            // 63: runink.v1.JobPriority
-	(*PlacementReason)(nil),        // 64: runink.v1.PlacementReason
-	(*Mount)(nil),                  // 65: runink.v1.Mount
-	(*SystemVersion)(nil),          // 66: runink.v1.SystemVersion
+	(*CancelManyJobsRequest)(nil),  // 26: runink.v1.CancelManyJobsRequest
+	(*CancelManyJobsResponse)(nil), // 27: runink.v1.CancelManyJobsResponse
+	(*ListPartitionsRequest)(nil),  // 28: runink.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil), // 29: runink.v1.ListPartitionsResponse
+	(*PartitionNodes)(nil),         // 30: runink.v1.PartitionNodes
+	(*JobNode)(nil),                // 31: runink.v1.JobNode
+	(*JobPrioritiesRequest)(nil),   // 32: runink.v1.JobPrioritiesRequest
+	(*JobPrioritiesResponse)(nil),  // 33: runink.v1.JobPrioritiesResponse
+	(*FairShare)(nil),              // 34: runink.v1.FairShare
+	(*ReadJobScriptRequest)(nil),   // 35: runink.v1.ReadJobScriptRequest
+	(*ReadJobScriptResponse)(nil),  // 36: runink.v1.ReadJobScriptResponse
+	(*ExplainJobRequest)(nil),      // 37: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 38: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 39: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 40: runink.v1.JobLaunch
+	(*VouchRequest)(nil),           // 41: runink.v1.VouchRequest
+	(*VouchResponse)(nil),          // 42: runink.v1.VouchResponse
+	(*DrainCallerRequest)(nil),     // 43: runink.v1.DrainCallerRequest
+	(*DrainCallerResponse)(nil),    // 44: runink.v1.DrainCallerResponse
+	nil,                            // 45: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 46: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 47: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 48: runink.v1.JobShare.NamedEntry
+	nil,                            // 49: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 50: runink.v1.JobNode.LabelsEntry
+	nil,                            // 51: runink.v1.JobNode.NamedEntry
+	nil,                            // 52: runink.v1.JobNode.AllocatedNamedEntry
+	(*JobDependency)(nil),          // 53: runink.v1.JobDependency
+	(*timestamppb.Timestamp)(nil),  // 54: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 55: runink.v1.Usage
+	(*Group)(nil),                  // 56: runink.v1.Group
+	(*SliceKey)(nil),               // 57: runink.v1.SliceKey
+	(*User)(nil),                   // 58: runink.v1.User
+	(*Reservation)(nil),            // 59: runink.v1.Reservation
+	(*Licence)(nil),                // 60: runink.v1.Licence
+	(*JobAccount)(nil),             // 61: runink.v1.JobAccount
+	(*QOS)(nil),                    // 62: runink.v1.QOS
+	(*Partition)(nil),              // 63: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 64: runink.v1.PriorityWeights
+	(*JobPriority)(nil),            // 65: runink.v1.JobPriority
+	(*PlacementReason)(nil),        // 66: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 67: runink.v1.Mount
+	(*SystemVersion)(nil),          // 68: runink.v1.SystemVersion
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
-	51, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
+	53, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	1,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	43, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	44, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	45, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	45, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	46, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	47, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
 	2,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
 	3,  // 7: runink.v1.SubmitManyJobsRequest.jobs:type_name -> runink.v1.SubmitJobRequest
 	0,  // 8: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	52, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	52, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	52, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	54, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	54, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	54, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
 	9,  // 12: runink.v1.Job.shares:type_name -> runink.v1.JobShare
-	53, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
-	52, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
-	52, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
+	55, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	54, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	54, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
 	8,  // 16: runink.v1.Job.steps:type_name -> runink.v1.JobStep
 	7,  // 17: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
-	54, // 18: runink.v1.Job.group:type_name -> runink.v1.Group
-	52, // 19: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
-	52, // 20: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
-	53, // 21: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	46, // 22: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	52, // 23: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	52, // 24: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	56, // 18: runink.v1.Job.group:type_name -> runink.v1.Group
+	54, // 19: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	54, // 20: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	55, // 21: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	48, // 22: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	54, // 23: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	54, // 24: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
 	7,  // 25: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
 	12, // 26: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
 	7,  // 27: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
@@ -4211,40 +4394,40 @@ var file_runink_v1_job_proto_depIdxs = []int32{
 	8,  // 29: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
 	19, // 30: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
 	18, // 31: runink.v1.ReportUsageRequest.load:type_name -> runink.v1.NodeLoad
-	55, // 32: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
-	53, // 33: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	57, // 32: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	55, // 33: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
 	22, // 34: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
 	24, // 35: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
 	23, // 36: runink.v1.JobUpdate.node_names:type_name -> runink.v1.JobNames
 	23, // 37: runink.v1.JobUpdate.excluded_nodes:type_name -> runink.v1.JobNames
-	51, // 38: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
-	28, // 39: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	56, // 40: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	57, // 41: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	58, // 42: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	47, // 43: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	59, // 44: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
-	60, // 45: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
-	56, // 46: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
-	61, // 47: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	29, // 48: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	48, // 49: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	49, // 50: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	50, // 51: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	53, // 38: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
+	30, // 39: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	58, // 40: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	59, // 41: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	60, // 42: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	49, // 43: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	61, // 44: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
+	62, // 45: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
+	58, // 46: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
+	63, // 47: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	31, // 48: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	50, // 49: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	51, // 50: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	52, // 51: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
 	18, // 52: runink.v1.JobNode.load:type_name -> runink.v1.NodeLoad
-	62, // 53: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	63, // 54: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	32, // 55: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	52, // 56: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	63, // 57: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	64, // 58: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	55, // 59: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	64, // 53: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	65, // 54: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	34, // 55: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	54, // 56: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	65, // 57: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	66, // 58: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	57, // 59: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
 	7,  // 60: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
 	2,  // 61: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	56, // 62: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	65, // 63: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	54, // 64: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
-	66, // 65: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
+	58, // 62: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	67, // 63: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	56, // 64: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
+	68, // 65: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
 	3,  // 66: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
 	5,  // 67: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
 	10, // 68: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
@@ -4252,31 +4435,33 @@ var file_runink_v1_job_proto_depIdxs = []int32{
 	15, // 70: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
 	17, // 71: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
 	21, // 72: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	26, // 73: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	30, // 74: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	35, // 75: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	33, // 76: runink.v1.JobService.ReadScript:input_type -> runink.v1.ReadJobScriptRequest
-	37, // 77: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	41, // 78: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
-	39, // 79: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
-	3,  // 80: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
-	4,  // 81: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	6,  // 82: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
-	11, // 83: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	14, // 84: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	16, // 85: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	20, // 86: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	25, // 87: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	27, // 88: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	31, // 89: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	36, // 90: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	34, // 91: runink.v1.JobService.ReadScript:output_type -> runink.v1.ReadJobScriptResponse
-	38, // 92: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	42, // 93: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
-	40, // 94: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
-	4,  // 95: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
-	81, // [81:96] is the sub-list for method output_type
-	66, // [66:81] is the sub-list for method input_type
+	26, // 73: runink.v1.JobService.CancelMany:input_type -> runink.v1.CancelManyJobsRequest
+	28, // 74: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	32, // 75: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	37, // 76: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	35, // 77: runink.v1.JobService.ReadScript:input_type -> runink.v1.ReadJobScriptRequest
+	39, // 78: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	43, // 79: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
+	41, // 80: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
+	3,  // 81: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
+	4,  // 82: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	6,  // 83: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
+	11, // 84: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	14, // 85: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	16, // 86: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	20, // 87: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	25, // 88: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	27, // 89: runink.v1.JobService.CancelMany:output_type -> runink.v1.CancelManyJobsResponse
+	29, // 90: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	33, // 91: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	38, // 92: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	36, // 93: runink.v1.JobService.ReadScript:output_type -> runink.v1.ReadJobScriptResponse
+	40, // 94: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	44, // 95: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
+	42, // 96: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
+	4,  // 97: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
+	82, // [82:98] is the sub-list for method output_type
+	66, // [66:82] is the sub-list for method input_type
 	66, // [66:66] is the sub-list for extension type_name
 	66, // [66:66] is the sub-list for extension extendee
 	0,  // [0:66] is the sub-list for field type_name
@@ -4295,14 +4480,14 @@ func file_runink_v1_job_proto_init() {
 		(*JobUpdate_Memory)(nil),
 		(*JobUpdate_MemoryPerCpu)(nil),
 	}
-	file_runink_v1_job_proto_msgTypes[35].OneofWrappers = []any{}
+	file_runink_v1_job_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   51,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

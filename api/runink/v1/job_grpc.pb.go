@@ -26,6 +26,7 @@ const (
 	JobService_RecordStep_FullMethodName     = "/runink.v1.JobService/RecordStep"
 	JobService_ReportUsage_FullMethodName    = "/runink.v1.JobService/ReportUsage"
 	JobService_Change_FullMethodName         = "/runink.v1.JobService/Change"
+	JobService_CancelMany_FullMethodName     = "/runink.v1.JobService/CancelMany"
 	JobService_ListPartitions_FullMethodName = "/runink.v1.JobService/ListPartitions"
 	JobService_Priorities_FullMethodName     = "/runink.v1.JobService/Priorities"
 	JobService_Explain_FullMethodName        = "/runink.v1.JobService/Explain"
@@ -62,6 +63,9 @@ type JobServiceClient interface {
 	ReportUsage(ctx context.Context, in *ReportUsageRequest, opts ...grpc.CallOption) (*ReportUsageResponse, error)
 	// Change cancels, holds, releases, requeues, signals or updates one of the caller's jobs.
 	Change(ctx context.Context, in *ChangeJobRequest, opts ...grpc.CallOption) (*ChangeJobResponse, error)
+	// CancelMany cancels several of the caller's jobs at once. It leaves arrays, and jobs that it cannot cancel, to
+	// Change.
+	CancelMany(ctx context.Context, in *CancelManyJobsRequest, opts ...grpc.CallOption) (*CancelManyJobsResponse, error)
 	// ListPartitions returns the partitions with their nodes.
 	ListPartitions(ctx context.Context, in *ListPartitionsRequest, opts ...grpc.CallOption) (*ListPartitionsResponse, error)
 	// Priorities returns the priority factors of each waiting job, and the shares and past usage of each user.
@@ -166,6 +170,16 @@ func (c *jobServiceClient) Change(ctx context.Context, in *ChangeJobRequest, opt
 	return out, nil
 }
 
+func (c *jobServiceClient) CancelMany(ctx context.Context, in *CancelManyJobsRequest, opts ...grpc.CallOption) (*CancelManyJobsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CancelManyJobsResponse)
+	err := c.cc.Invoke(ctx, JobService_CancelMany_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *jobServiceClient) ListPartitions(ctx context.Context, in *ListPartitionsRequest, opts ...grpc.CallOption) (*ListPartitionsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListPartitionsResponse)
@@ -263,6 +277,9 @@ type JobServiceServer interface {
 	ReportUsage(context.Context, *ReportUsageRequest) (*ReportUsageResponse, error)
 	// Change cancels, holds, releases, requeues, signals or updates one of the caller's jobs.
 	Change(context.Context, *ChangeJobRequest) (*ChangeJobResponse, error)
+	// CancelMany cancels several of the caller's jobs at once. It leaves arrays, and jobs that it cannot cancel, to
+	// Change.
+	CancelMany(context.Context, *CancelManyJobsRequest) (*CancelManyJobsResponse, error)
 	// ListPartitions returns the partitions with their nodes.
 	ListPartitions(context.Context, *ListPartitionsRequest) (*ListPartitionsResponse, error)
 	// Priorities returns the priority factors of each waiting job, and the shares and past usage of each user.
@@ -308,6 +325,9 @@ func (UnimplementedJobServiceServer) ReportUsage(context.Context, *ReportUsageRe
 }
 func (UnimplementedJobServiceServer) Change(context.Context, *ChangeJobRequest) (*ChangeJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Change not implemented")
+}
+func (UnimplementedJobServiceServer) CancelMany(context.Context, *CancelManyJobsRequest) (*CancelManyJobsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CancelMany not implemented")
 }
 func (UnimplementedJobServiceServer) ListPartitions(context.Context, *ListPartitionsRequest) (*ListPartitionsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListPartitions not implemented")
@@ -470,6 +490,24 @@ func _JobService_Change_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _JobService_CancelMany_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CancelManyJobsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).CancelMany(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_CancelMany_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).CancelMany(ctx, req.(*CancelManyJobsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _JobService_ListPartitions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListPartitionsRequest)
 	if err := dec(in); err != nil {
@@ -626,6 +664,10 @@ var JobService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Change",
 			Handler:    _JobService_Change_Handler,
+		},
+		{
+			MethodName: "CancelMany",
+			Handler:    _JobService_CancelMany_Handler,
 		},
 		{
 			MethodName: "ListPartitions",

@@ -54,6 +54,7 @@ func (s *server) sizeForPartition(view *siteView, r *record) error {
 		return err
 	}
 	spec.Qos = qos.GetName()
+	applySwitchWait(spec, v.StateVersion())
 	if err := r.chooseNodes(v, p, herd.mounts); err != nil {
 		return err
 	}
@@ -66,7 +67,7 @@ func (s *server) sizeForPartition(view *siteView, r *record) error {
 		if hosts, err = s.hosts.get(v, maxAge); err != nil {
 			return err
 		}
-		if err = r.divideAmongNodes(p, reservation, hosts); err == nil {
+		if err = r.divideAmongNodes(p, reservation, hosts, v.StateVersion()); err == nil {
 			return r.checkLimits(herd, qos)
 		}
 	}
@@ -93,7 +94,7 @@ func (r *record) chooseNodes(v barn.View, p *v1.Partition, mounts []*v1.Mount) e
 	return err
 }
 
-func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, all []runs.Host) (err error) {
+func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, all []runs.Host, version uint16) (err error) {
 	z := sizer{spec: r.Spec, partition: p, milliPerCPU: milliPerCPU(p, all)}
 	labels := model.OnOneArch(r.Labels)
 	for _, h := range all {
@@ -122,7 +123,11 @@ func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, 
 				WithHint("run `sinfo -N -l` to list the nodes")
 		}
 	}
-	if r.Shares, err = z.shares(); err != nil {
+	r.Division = nil
+	if version >= 4 {
+		r.Division = z.division(maxLabels / len(r.Labels))
+	}
+	if r.Shares, err = z.shares(r.Division); err != nil {
 		return err
 	}
 	if nodes := nodesIn(r.Shares); nodes*len(r.Labels) > maxLabels {
@@ -202,4 +207,17 @@ func applyTimeLimit(spec *v1.JobSpec, p *v1.Partition, qos *v1.QOS) error {
 		spec.TimeLimitSeconds = min(spec.TimeLimitSeconds, maxSeconds)
 	}
 	return nil
+}
+
+// defaultSwitchWait is Slurm's default for max_switch_wait, in seconds.
+const defaultSwitchWait = 300
+
+// applySwitchWait sets the default wait for switches. It removes the request before state version 4, because a control
+// node of an earlier release would drop it.
+func applySwitchWait(spec *v1.JobSpec, version uint16) {
+	if version < 4 || spec.Switches == 0 {
+		spec.Switches, spec.SwitchWaitSeconds = 0, 0
+	} else {
+		spec.SwitchWaitSeconds = cmp.Or(spec.SwitchWaitSeconds, defaultSwitchWait)
+	}
 }

@@ -23,7 +23,11 @@ const (
 
 // shapeKey returns the key prefix of r's shape.
 func (r *record) shapeKey() (string, error) {
-	text, err := json.Marshal([]any{r.Spec.Herd, r.schedulerTerms(), r.Shares, r.Labels, r.Spec.NodeNames})
+	parts := []any{r.Spec.Herd, r.schedulerTerms(), r.Shares, r.Labels, r.Spec.NodeNames}
+	if r.Division != nil { // the keys of other jobs must be the same as in earlier releases
+		parts = append(parts, r.Division)
+	}
+	text, err := json.Marshal(parts)
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:12]) + "/", err
 }

@@ -23,6 +23,8 @@ import (
 // briefRow holds the fields of a row that BriefJobs needs.
 type briefRow struct {
 	kind      unique.Handle[string] // the encoded result of job.Brief for this row
+	unsized   unique.Handle[string] // that of job.BriefWithoutSize
+	size      job.Size
 	id        uint64
 	name, run string
 	eligible  int64 // Unix time in seconds; 0 if the job is not eligible yet
@@ -30,7 +32,11 @@ type briefRow struct {
 
 func briefOf(row *v1.Job) (briefRow, error) {
 	kind, err := proto.MarshalOptions{Deterministic: true}.Marshal(job.Brief(row))
-	return briefRow{unique.Make(string(kind)), row.Id, row.Spec.Name, row.Run, row.Eligible.GetSeconds()}, err
+	unsized, unsizedErr := proto.MarshalOptions{Deterministic: true}.Marshal(job.BriefWithoutSize(row))
+	return briefRow{
+		kind: unique.Make(string(kind)), unsized: unique.Make(string(unsized)), size: job.SizeOf(row),
+		id: row.Id, name: row.Spec.Name, run: row.Run, eligible: row.Eligible.GetSeconds(),
+	}, errors.Join(err, unsizedErr)
 }
 
 // briefJob holds the unfinished rows of a live job.
@@ -158,7 +164,7 @@ func (s *server) listBriefly(stream grpc.ServerStreamingServer[v1.ListJobsRespon
 		return err
 	}
 	l.v = v
-	w := &briefWriter{l: l, queue: queue, send: stream.Send, kinds: map[unique.Handle[string]]*briefKind{}}
+	w := &briefWriter{l: l, queue: queue, front: queue.queue.Front(), send: stream.Send, kinds: map[unique.Handle[string]]*briefKind{}}
 	w.startBatch()
 	if l.includeEnded {
 		err = w.addEnded(live)
@@ -182,11 +188,16 @@ type briefKind struct {
 	reason    string            // the pending reason from the job's record, before addSchedulerInfo refines it
 	positions map[string]uint32 // index in BriefJobs.kinds, by reason
 	position  uint32            // index in BriefJobs.kinds that the most recent row of this kind used
+
+	// shared is set if position also applies to the next row that is not at the front of the queue.
+	shared       bool
+	basePriority int64 // without the age
 }
 
 type briefWriter struct {
 	l     *listing
 	queue *queueView
+	front map[string]bool // the runs that have a pending reason of their own
 	send  func(*v1.ListJobsResponse) error
 
 	kinds map[unique.Handle[string]]*briefKind
@@ -239,24 +250,34 @@ func (w *briefWriter) kindOf(encoded unique.Handle[string]) (*briefKind, error) 
 	w.kinds[encoded] = k
 	if w.l.who.canSeeHerd(row.Spec.Herd) && w.l.allowsUser(row.User, row.Uid) {
 		k.row, k.reason, k.positions = row, row.Reason, map[string]uint32{}
+		k.basePriority = w.queue.priority(row).Sum()
 	}
 	return k, nil
 }
 
 func (w *briefWriter) add(r *briefRow) error {
-	k, err := w.kindOf(r.kind)
+	kind := r.kind
+	if w.l.req.GetSizeColumns() {
+		kind = r.unsized
+	}
+	k, err := w.kindOf(kind)
 	if err != nil || k.row == nil {
 		return err
 	}
 	row, b := k.row, w.batch
-	// Querying the scheduler is the most expensive step here. The previous result for this kind is reused if both
-	// rows became eligible at the same time.
-	if row.ExpectedStart != nil || w.queue.starts != nil || len(k.positions) == 0 || r.eligible != row.Eligible.GetSeconds() {
+	// Querying the scheduler is the most expensive step here, so it is skipped for most rows of a long queue.
+	if individual := w.queue.starts != nil || r.eligible == 0 || w.front[r.run]; individual || !k.shared {
 		w.addSchedulerInfo(k, r)
+		k.shared = !individual && row.ExpectedStart == nil && row.Reason != reasonResources
+	} else if row.Priority > 0 {
+		row.Priority = max(1, k.basePriority+w.queue.policy.AgePriority(w.queue.now-r.eligible))
+	}
+	if w.l.req.GetSizeColumns() {
+		r.size.AppendTo(b)
 	}
 	b.Kind, b.Id, b.Priority = append(b.Kind, k.position), append(b.Id, r.id), append(b.Priority, row.Priority)
 	b.ExpectedStart, b.NameLength = append(b.ExpectedStart, row.ExpectedStart.GetSeconds()), append(b.NameLength, uint32(len(r.name)))
-	const columnBytes = 8
+	const columnBytes = 16
 	if w.names, w.size = append(w.names, r.name...), w.size+len(r.name)+columnBytes; w.size < batchBytes {
 		return nil
 	}
@@ -284,7 +305,7 @@ func (w *briefWriter) startBatch() {
 	n := len(w.batch.GetId()) // the next batch is likely to be about the same size
 	w.batch = &v1.BriefJobs{
 		Kind: make([]uint32, 0, n), Id: make([]uint64, 0, n), Priority: make([]int64, 0, n), ExpectedStart: make([]int64, 0, n),
-		NameLength: make([]uint32, 0, n),
+		NameLength: make([]uint32, 0, n), Memory: make([]int64, 0, n), MemoryPerCpu: make([]int64, 0, n), TimeLimitSeconds: make([]int64, 0, n),
 	}
 	w.names, w.size = w.names[:0], 0
 	clear(w.kinds)

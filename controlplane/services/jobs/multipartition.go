@@ -174,13 +174,15 @@ func (f freeCapacity) tryReserve(r *record) bool {
 	if slices.ContainsFunc(f.partitions, func(p *v1.Partition) bool { return p.Name == r.Spec.Partition && p.Down }) {
 		return false
 	}
+	wanted := r.runSpec(r.ID, time.Time{}).Slices
+	if r.Division != nil {
+		return f.tryReserveTasks(r.Division, &wanted[0])
+	}
 	chosen := map[string]scheduler.Resources{}
-	for _, slice := range r.runSpec(r.ID, time.Time{}).Slices {
+	for _, slice := range wanted {
 		i := slices.IndexFunc(f.nodes, func(n *v1.Node) bool {
 			_, alreadyChosen := chosen[n.Name]
-			used := scheduler.ResourcesOf(n.Allocated).Plus(f.taken[n.Name])
-			return !alreadyChosen && n.State == model.NodeReady && used.Plus(slice.Needs).FirstShortfall(scheduler.ResourcesOf(n.Capacity)) == "" &&
-				!slices.ContainsFunc(slice.NodeLabels(), func(label string) bool { return !scheduler.HasLabel(n.Labels, label) })
+			return !alreadyChosen && slice.Needs.FirstShortfall(f.freeFor(&slice, n)) == ""
 		})
 		if i < 0 {
 			return false
@@ -191,4 +193,28 @@ func (f freeCapacity) tryReserve(r *record) bool {
 		f.taken[name] = f.taken[name].Plus(needs)
 	}
 	return true
+}
+
+func (f freeCapacity) tryReserveTasks(d *scheduler.Division, slice *model.SliceSpec) bool {
+	capacities := make([]int, len(f.nodes))
+	for i, n := range f.nodes {
+		capacities[i] = d.Capacity(f.freeFor(slice, n))
+	}
+	chosen, tasks := d.Split(capacities)
+	if chosen == nil {
+		return false
+	}
+	for i, needs := range d.Needs(tasks) {
+		name := f.nodes[chosen[i]].Name
+		f.taken[name] = f.taken[name].Plus(needs)
+	}
+	return true
+}
+
+// freeFor returns the free resources of a node, or nothing if the slice cannot run there.
+func (f freeCapacity) freeFor(slice *model.SliceSpec, n *v1.Node) scheduler.Resources {
+	if n.State != model.NodeReady || slices.ContainsFunc(slice.NodeLabels(), func(label string) bool { return !scheduler.HasLabel(n.Labels, label) }) {
+		return scheduler.Resources{}
+	}
+	return scheduler.ResourcesOf(n.Capacity).Minus(scheduler.ResourcesOf(n.Allocated)).Minus(f.taken[n.Name])
 }

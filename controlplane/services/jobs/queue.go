@@ -3,7 +3,6 @@ package jobs
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -158,10 +157,10 @@ func (r *record) startTask(tx *barn.Tx, now time.Time) (err error) {
 func (r *record) runSpec(task uint64, now time.Time) *model.Spec {
 	run := &model.Spec{
 		Name: r.Spec.Name, Herd: r.Spec.Herd, Owner: principalOf(r.User), Submitted: now, Eligible: r.Eligible,
-		Program: &model.Program{Job: r.ID, Task: task, NoRestart: r.Spec.NoRequeue}, Terms: r.schedulerTerms(),
+		Program: &model.Program{Job: r.ID, Task: task, NoRestart: r.Spec.NoRequeue}, Terms: r.schedulerTerms(), Division: r.Division,
 	}
 	r.eachShare(func(position int, s *share) {
-		slice := model.SliceSpec{Name: sliceName(position), Needs: s.Needs, Labels: r.Labels, TimeSec: r.Spec.TimeLimitSeconds}
+		slice := model.SliceSpec{Name: scheduler.JobSliceName(position), Needs: s.Needs, Labels: r.Labels, TimeSec: r.Spec.TimeLimitSeconds}
 		if position < len(r.Spec.NodeNames) {
 			slice.Labels = append(slices.Clip(r.Labels), model.LabelNode+"="+r.Spec.NodeNames[position])
 		}
@@ -175,15 +174,8 @@ func (r *record) schedulerTerms() *scheduler.Terms {
 	s := r.Spec
 	return &scheduler.Terms{
 		User: r.User, Partition: s.Partition, QOS: s.Qos, Reservation: s.Reservation, CPUs: int64(r.CPUs), Limit: s.TimeLimitSeconds, Nice: int64(s.Nice),
+		Switches: int(s.Switches), SwitchWait: s.SwitchWaitSeconds,
 	}
-}
-
-// sliceName returns the name of the job's slice on the node at the given position. The names sort by position.
-func sliceName(position int) string {
-	if position == 0 {
-		return "batch"
-	}
-	return fmt.Sprintf("node-%04d", position)
 }
 
 // drop cancels each index that has no task yet, if selected returns true for it.
@@ -263,6 +255,9 @@ func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 
 // recordPlacement stores the settings that all nodes of a newly placed task must agree on.
 func (t *task) recordPlacement(tx *barn.Tx, r *record, nodes []string) error {
+	if err := t.recordDivision(tx, r); err != nil {
+		return err
+	}
 	// A batch script on a single node needs no routable address, and starts faster without one.
 	t.Routable = tx.StateVersion() >= 4 && (len(nodes) > 1 || r.Spec.Allocation)
 	for i := 0; t.Routable && i < len(nodes); i++ {
@@ -286,6 +281,9 @@ func (t task) hasNodes() bool { return t.State == job.Running || t.State == job.
 // clock.
 func (t task) withRunStatus(p *lifecycle.ProgramStatus) task {
 	t.Nodes, t.Restarts = strings.Join(p.Attempt.Nodes, ","), int32(p.Attempt.Epoch-1)
+	if t.Nodes == "" {
+		t.Divided = nil
+	}
 	switch {
 	case p.Stopping():
 		t.State = job.Completing

@@ -72,7 +72,7 @@ func groupBy(all job.Indexes, sets ...job.Indexes) (parts []job.Indexes) {
 }
 
 func (r *record) taskRow(t task) *v1.Job {
-	out := r.forIndex(t.Index).row(strconv.Itoa(t.Index), t.State)
+	out := r.forTask(t).row(strconv.Itoa(t.Index), t.State)
 	out.Id, out.Run, out.Message, out.Usage = t.ID, t.Run, t.Message, t.Usage.API()
 	if t.Limit != nil {
 		out.Spec = proto.CloneOf(out.Spec)

@@ -37,6 +37,7 @@ import (
 const (
 	cmdSubmit = "jobs.submit"
 	cmdChange = "jobs.change"
+	cmdCancel = "jobs.cancel"
 	cmdEnter  = "jobs.enter"
 	cmdBegin  = "jobs.begin"
 	cmdMove   = "jobs.move"
@@ -52,6 +53,7 @@ func Service() service.Definition {
 		Rules: map[string]service.Rule{
 			v1.JobService_Submit_FullMethodName:         usersRule(),
 			v1.JobService_SubmitMany_FullMethodName:     nodes,
+			v1.JobService_CancelMany_FullMethodName:     nodes,
 			v1.JobService_Launch_FullMethodName:         nodes,
 			v1.JobService_ReadScript_FullMethodName:     nodes,
 			v1.JobService_DrainCaller_FullMethodName:    nodes,
@@ -86,6 +88,9 @@ func register(reg *barn.Registry, control lifecycle.Control) {
 	reg.Handle(cmdChange, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, c change) (any, error) {
 		return nil, c.apply(tx, m, control)
 	}), barn.Since(2))
+	reg.Handle(cmdCancel, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, ids []uint64) (any, error) {
+		return nil, cancelAll(tx, m, control, ids)
+	}), barn.Since(4))
 	reg.Handle(cmdMove, 1, barn.JSONHandler(applyMoves), barn.Since(3), barn.Unaudited())
 	reg.Handle(cmdBegin, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, ids []uint64) (any, error) {
 		return nil, wake(tx, m.Time, ids)

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
@@ -35,7 +36,7 @@ type share struct {
 	Needs scheduler.Resources `json:"needs"`
 }
 
-// sizer divides a job among nodes. The division is fixed at submission, so that every attempt gets the same layout.
+// sizer computes the layout that a job prefers, and the ways in which the scheduler may depart from that layout.
 type sizer struct {
 	spec        *v1.JobSpec
 	partition   *v1.Partition
@@ -56,17 +57,83 @@ func checkResourceNames(spec *v1.JobSpec) error {
 	return nil
 }
 
-// shares returns the job's shares on the smallest number of nodes that can hold it, larger shares first.
-func (z *sizer) shares() ([]share, error) {
+// nodeRange returns the fewest and the most nodes that the job's options and its partition allow.
+func (z *sizer) nodeRange() (minNodes, nodeLimit int) {
 	spec := z.spec
-	minNodes := max(1, int(spec.Nodes), len(spec.NodeNames))
-	nodeLimit := min(maxNodes, int(cmp.Or(spec.MaxNodes, spec.Nodes, maxNodes)), int(cmp.Or(z.partition.MaxNodes, maxNodes)))
+	minNodes = max(1, int(spec.Nodes), len(spec.NodeNames))
+	nodeLimit = min(maxNodes, int(cmp.Or(spec.MaxNodes, spec.Nodes, maxNodes)), int(cmp.Or(z.partition.MaxNodes, maxNodes)))
 	if spec.Tasks > 0 {
 		minNodes = min(minNodes, int(spec.Tasks))
 		if perNode := spec.TasksPerNode; perNode > 0 {
 			minNodes = max(minNodes, int((spec.Tasks+perNode-1)/perNode))
 		}
 	}
+	return minNodes, nodeLimit
+}
+
+// division returns how the scheduler may divide the job's tasks among at most limit nodes. It returns nil if the job
+// specifies its layout, or if another layout would give it other numbers of CPUs or GPUs in total or for each task.
+func (z *sizer) division(limit int) *scheduler.Division {
+	spec := z.spec
+	minNodes, nodeLimit := z.nodeRange()
+	nodeLimit = min(nodeLimit, limit, int(spec.Tasks))
+	wholeNodes := spec.Exclusive || spec.Memory < 0 || z.partition.Network == job.NodeNetwork
+	if nodeLimit < max(2, minNodes) || minNodes == int(spec.Tasks) || wholeNodes || spec.TasksPerNode > 0 || len(spec.NodeNames)+len(spec.PerNode) > 0 {
+		return nil
+	}
+	for name := range spec.PerJob {
+		if !strings.HasPrefix(name, scheduler.Licence) {
+			return nil
+		}
+	}
+	nothing := func(string, int64) int64 { return 0 }
+	one, two := z.shareOf(1, nothing), z.shareOf(2, nothing)
+	if two.CPUs != 2*one.CPUs { // --overcommit or --mincpus
+		return nil
+	}
+	perTask := two.Needs.Minus(one.Needs)
+	return &scheduler.Division{
+		Tasks: int(spec.Tasks), MinNodes: minNodes, MaxNodes: nodeLimit,
+		PerTask: perTask, PerNode: one.Needs.Minus(perTask), MinMemory: minMemory, Licences: scheduler.NamedOf(spec.PerJob),
+	}
+}
+
+// dividedShares returns the shares of a job that has the given numbers of tasks on its nodes.
+func dividedShares(d *scheduler.Division, tasks []int, cpusPerTask int32) (all []share) {
+	for i, needs := range d.Needs(tasks) {
+		all = appendShare(all, share{Count: 1, Tasks: int32(tasks[i]), CPUs: int32(tasks[i]) * cpusPerTask, Needs: needs})
+	}
+	return all
+}
+
+func appendShare(all []share, s share) []share {
+	if n := len(all); n > 0 && all[n-1].Tasks == s.Tasks && all[n-1].Needs == s.Needs {
+		all[n-1].Count++
+		return all
+	}
+	return append(all, s)
+}
+
+// shares returns the job's shares on the smallest number of nodes that can hold it, larger shares first. They are
+// even, unless the job has a division and fits only unevenly.
+func (z *sizer) shares(d *scheduler.Division) ([]share, error) {
+	even, err := z.evenShares()
+	if err == nil || d == nil {
+		return even, err
+	}
+	capacities := make([]int, len(z.hosts))
+	for i, h := range z.hosts {
+		capacities[i] = d.Capacity(h.Allocatable)
+	}
+	if _, tasks := d.Split(capacities); tasks != nil {
+		return dividedShares(d, tasks, int32(d.PerTask.MilliCPU/z.milliPerCPU)), nil
+	}
+	return nil, err
+}
+
+func (z *sizer) evenShares() ([]share, error) {
+	spec := z.spec
+	minNodes, nodeLimit := z.nodeRange()
 	switch {
 	case len(spec.NodeNames) > minNodes:
 		return nil, errs.E(errs.Invalid, invalidNodeCount, "the job lists %d nodes but has only %d tasks", len(spec.NodeNames), spec.Tasks).WithHint("raise --ntasks")
@@ -96,40 +163,43 @@ func (z *sizer) divide(nodes int) (all []share) {
 	tasks := cmp.Or(int64(spec.Tasks), int64(nodes)*int64(max(1, spec.TasksPerNode)))
 	for i := range int64(nodes) {
 		portion := func(total int64) int64 { return (total + int64(nodes) - 1 - i) / int64(nodes) }
-		counts := map[string]int64{}
-		add := func(requested map[string]int64, amount func(name string, count int64) int64) {
-			for name, count := range requested {
-				counts[name] += amount(name, count)
-				if strings.HasPrefix(name, model.GPU+"/") {
-					counts[model.GPU] += amount(name, count)
-				}
-			}
-		}
-		add(spec.PerNode, func(_ string, count int64) int64 { return count })
-		add(spec.PerTask, func(_ string, count int64) int64 { return count * portion(tasks) })
-		add(spec.PerJob, func(name string, count int64) int64 {
+		s := z.shareOf(portion(tasks), func(name string, count int64) int64 {
 			if strings.HasPrefix(name, scheduler.Licence) {
 				return count * (1 - min(i, 1))
 			}
 			return portion(count)
 		})
-		gpus := min(counts[model.GPU], 1<<20)
-		tasksNeedingCPUs := portion(tasks)
-		if spec.Overcommit {
-			tasksNeedingCPUs = 1
-		}
-		cpus := min(max(tasksNeedingCPUs*int64(max(1, spec.CpusPerTask)), gpus*int64(spec.CpusPerGpu), int64(spec.MinCpus)), 1<<20)
-		s := share{Count: 1, Tasks: int32(portion(tasks)), CPUs: int32(cpus), Needs: scheduler.Resources{
-			MilliCPU: cpus * z.milliPerCPU, Disk: spec.Scratch, Named: scheduler.NamedOf(counts),
-			Memory: max(minMemory, cmp.Or(spec.Memory, gpus*spec.MemoryPerGpu, cpus*cmp.Or(spec.MemoryPerCpu, z.partition.MemoryPerCpu))),
-		}}
-		if n := len(all); n > 0 && all[n-1].Tasks == s.Tasks && all[n-1].Needs == s.Needs {
-			all[n-1].Count++
-		} else {
-			all = append(all, s)
-		}
+		s.Needs.Memory = max(minMemory, s.Needs.Memory)
+		all = appendShare(all, s)
 	}
 	return all
+}
+
+// shareOf returns what the job requests on a node with the given number of tasks, regardless of minMemory. partOf
+// returns the node's part of a resource that is requested for the whole job.
+func (z *sizer) shareOf(tasks int64, partOf func(name string, count int64) int64) share {
+	spec, counts := z.spec, map[string]int64{}
+	add := func(requested map[string]int64, amount func(name string, count int64) int64) {
+		for name, count := range requested {
+			counts[name] += amount(name, count)
+			if strings.HasPrefix(name, model.GPU+"/") {
+				counts[model.GPU] += amount(name, count)
+			}
+		}
+	}
+	add(spec.PerNode, func(_ string, count int64) int64 { return count })
+	add(spec.PerTask, func(_ string, count int64) int64 { return count * tasks })
+	add(spec.PerJob, partOf)
+	gpus := min(counts[model.GPU], 1<<20)
+	tasksNeedingCPUs := tasks
+	if spec.Overcommit {
+		tasksNeedingCPUs = 1
+	}
+	cpus := min(max(tasksNeedingCPUs*int64(max(1, spec.CpusPerTask)), gpus*int64(spec.CpusPerGpu), int64(spec.MinCpus)), 1<<20)
+	return share{Count: 1, Tasks: int32(tasks), CPUs: int32(cpus), Needs: scheduler.Resources{
+		MilliCPU: cpus * z.milliPerCPU, Disk: spec.Scratch, Named: scheduler.NamedOf(counts),
+		Memory: cmp.Or(spec.Memory, gpus*spec.MemoryPerGpu, cpus*cmp.Or(spec.MemoryPerCpu, z.partition.MemoryPerCpu)),
+	}}
 }
 
 // check rejects shares that would not fit on the hosts even if the hosts were idle.
@@ -244,4 +314,27 @@ func (r *record) eachShare(fn func(position int, s *share)) {
 func (r *record) needs() (sum scheduler.Resources) {
 	r.eachShare(func(_ int, s *share) { sum = sum.Plus(s.Needs) })
 	return sum
+}
+
+// recordDivision stores the shares of a newly placed task, if the scheduler has departed from those of r.
+func (t *task) recordDivision(state barn.Reader, r *record) error {
+	t.Divided = nil
+	if r.Division == nil {
+		return nil
+	}
+	run, _, err := barn.Get[model.Spec](state, model.SpecPrefix+t.Run)
+	if run.Divided != nil {
+		t.Divided = new(dividedShares(run.Division, run.Divided.Tasks, r.CPUs/r.Spec.Tasks))
+	}
+	return err
+}
+
+// forTask is like forIndex, but has the shares with which the task was placed.
+func (r *record) forTask(t task) *record {
+	if t.Divided == nil {
+		return r.forIndex(t.Index)
+	}
+	placed := *r.forIndex(t.Index)
+	placed.Shares, placed.Memory = *t.Divided, (*t.Divided)[0].Needs.Memory
+	return &placed
 }

@@ -40,7 +40,7 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.Subm
 		return nil, err
 	}
 	notice, mailErr := admitMail(v, who.user, req.GetSpec())
-	out := &v1.SubmitJobResponse{Notice: notice}
+	out := &v1.SubmitJobResponse{Notice: notice, SwitchesApply: req.GetSpec().GetSwitches() > 0 && v.StateVersion() >= 4}
 	payload, err := s.prepare(readSite(v), who, service.CallerOf(ctx).String(), req)
 	if err = cmp.Or(mailErr, err); err != nil || req.GetDryRun() {
 		return out, err

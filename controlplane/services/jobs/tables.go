@@ -11,6 +11,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/jobs/ledger"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
@@ -61,6 +62,8 @@ type record struct {
 	Labels     []string `json:"labels"`
 	System     string   `json:"system,omitempty"` // the partition's system (root file system) at the time of submission
 	WholeNodes bool     `json:"whole,omitempty"`  // the job is allocated whole nodes, because its partition uses the nodes' network
+	// Division is set if the scheduler may give a task other shares. The total of their CPUs and GPUs is the same.
+	Division *scheduler.Division `json:"division,omitempty"`
 	// Choices is set for a job that lists several partitions.
 	Choices *partitionChoices `json:"choices,omitempty"`
 
@@ -127,6 +130,7 @@ type task struct {
 	System   string      `json:"system,omitempty"`   // digest of the system version that was current when the task was placed
 	Routable bool        `json:"routable,omitempty"` // the task's nodes get addresses that are reachable from submit hosts
 	Limit    *int64      `json:"limit,omitempty"`    // time limit that applies only to this element
+	Divided  *[]share    `json:"divided,omitempty"`  // the shares on Nodes, unless they are those of the record
 	Usage    model.Usage `json:"usage,omitzero"`
 	Code     int32       `json:"code,omitempty"`
 	Signal   int32       `json:"signal,omitempty"`

@@ -39,7 +39,7 @@ func (r *record) forIndex(index int) *record {
 }
 
 func (r *record) copySizeFrom(from *record) {
-	r.Spec, r.CPUs, r.Memory, r.Shares = from.Spec, from.CPUs, from.Memory, from.Shares
+	r.Spec, r.CPUs, r.Memory, r.Shares, r.Division = from.Spec, from.CPUs, from.Memory, from.Shares, from.Division
 	r.Labels, r.System, r.WholeNodes, r.Choices = from.Labels, from.System, from.WholeNodes, from.Choices
 }
 

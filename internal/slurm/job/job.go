@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/slurm/job/plain"
+	"github.com/runink/runink/internal/topology"
 )
 
 // Job states, with Slurm's names.
@@ -56,5 +57,6 @@ const LaunchProbeArg = "--reads-json-launch"
 // IsFeature reports whether a node label is a Slurm feature. A label is not a feature if it identifies the node,
 // marks it as trusted, counts its resources, or is set by its agent.
 func IsFeature(label string) bool {
-	return !slices.Contains([]string{"node", "submit-host", "gpus-for-pipelines"}, label) && !strings.HasPrefix(label, "runs-") && !strings.HasPrefix(label, "resource/")
+	return !slices.Contains([]string{"node", "submit-host", "gpus-for-pipelines"}, label) && !strings.HasPrefix(label, "runs-") && !strings.HasPrefix(label, "resource/") &&
+		!topology.IsLabel(label)
 }

@@ -56,6 +56,8 @@ type Spec struct {
 	MailOn                  []string         `json:"mail_on,omitempty"`
 	MailTo                  string           `json:"mail_to,omitempty"`
 	Overcommit              bool             `json:"overcommit,omitempty"`
+	Switches                int32            `json:"switches,omitempty"`
+	SwitchWaitSeconds       int64            `json:"switch_wait_seconds,omitempty"`
 }
 
 // Script has the same JSON encoding as the API's JobScript, which documents the fields.
