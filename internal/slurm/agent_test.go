@@ -109,6 +109,14 @@ func (a *recordingAgent) Change(_ context.Context, req *v1.ChangeJobRequest) (*v
 	return &v1.ChangeJobResponse{}, nil
 }
 
+// CancelMany cancels all but the last job if the first is 901. Otherwise it acts like an earlier release.
+func (a *recordingAgent) CancelMany(ctx context.Context, req *v1.CancelManyJobsRequest) (*v1.CancelManyJobsResponse, error) {
+	if req.Ids[0] != 901 {
+		return a.UnimplementedJobServiceServer.CancelMany(ctx, req)
+	}
+	return &v1.CancelManyJobsResponse{Remaining: req.Ids[len(req.Ids)-1:]}, nil
+}
+
 func (a *recordingAgent) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer[v1.ListJobsResponse]) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -123,7 +131,8 @@ func (a *recordingAgent) List(req *v1.ListJobsRequest, stream grpc.ServerStreami
 	}
 	b := &v1.BriefJobs{}
 	for i, j := range jobs {
-		b.Kinds, b.Kind, b.Id, b.Priority = append(b.Kinds, job.Brief(j)), append(b.Kind, uint32(i)), append(b.Id, j.Id), append(b.Priority, j.Priority)
+		job.SizeOf(j).AppendTo(b)
+		b.Kinds, b.Kind, b.Id, b.Priority = append(b.Kinds, job.BriefWithoutSize(j)), append(b.Kind, uint32(i)), append(b.Id, j.Id), append(b.Priority, j.Priority)
 		b.ExpectedStart = append(b.ExpectedStart, j.ExpectedStart.GetSeconds())
 		b.NameLength, b.Names = append(b.NameLength, uint32(len(j.Spec.Name))), b.Names+j.Spec.Name
 	}
@@ -190,6 +199,7 @@ func (a *recordingAgent) ListPartitions(context.Context, *v1.ListPartitionsReque
 	}
 	for _, n := range nodes {
 		n.Cpus, n.Memory, n.Labels = 4, 8<<30, map[string]string{"node": n.Name, "pool": "batch", "runs-jobs": "true"}
+		n.Labels["switch-0"], n.Labels["switch-1"] = "leaf"+decimal(int(n.Name[len(n.Name)-1]%2)), "spine"
 	}
 	nodes[1].Load, nodes[4].Load = &v1.NodeLoad{Load: 0.5, FreeMemory: 7 << 30}, &v1.NodeLoad{Load: 1.25, FreeMemory: 6 << 30}
 	return &v1.ListPartitionsResponse{Cluster: "prod", Caller: &v1.User{Name: "ada", Herds: []string{"lab", "course"}}, Partitions: []*v1.PartitionNodes{

@@ -24,7 +24,7 @@ import (
 const (
 	// allocationOptions are the options that have no effect on a step in an existing job.
 	allocationOptions = ` account|A= begin|b= clusters|M= comment= constraint|C= container= dependency|d= hold|H licenses|L= mem=
-		cpus-per-gpu= mem-per-cpu= mem-per-gpu= mail-type= mail-user= mincpus= nice? partition|p= qos|q= reservation= signal= tmp= `
+		cpus-per-gpu= mem-per-cpu= mem-per-gpu= mail-type= mail-user= mincpus= nice? partition|p= qos|q= reservation= signal= tmp= switches= max-switch-wait= `
 	shapeOptions = ` exclude|x= exclusive? gpus|G= gpus-per-node= gpus-per-task= gres= job-name|J= nodelist|w= nodes|N= ntasks|n= immediate|I?
 		cpus-per-task|c= gpu-bind= overcommit|O nodefile|F= ntasks-per-gpu= ntasks-per-node|tasks-per-node= quiet|Q time|t= help|h `
 )

@@ -57,22 +57,67 @@ func (p *process) scancel(ctx context.Context, o *options, args []string) (resul
 	} else if len(s.refs) == 0 {
 		return cmdline.Invalid("No job identification provided").WithHint("specify job IDs, or select jobs with --me, --name or --state")
 	}
-	for _, r := range s.refs {
-		if o.Has("verbose") {
-			if err := p.printVerbose(ctx, o, req, r); err != nil {
+	for refs := range slices.Chunk(s.refs, cancelBatch) {
+		if req.Signal == 0 && !o.Has("verbose") {
+			if refs, err = p.cancelMany(ctx, refs); err != nil {
 				return err
 			}
 		}
-		rejection, err := p.changeOne(ctx, req, r)
+		failed, err := p.signalEach(ctx, o, req, refs)
 		if err != nil {
 			return err
-		}
-		if rejection != nil && !errors.Is(rejection, errs.NotFound) && (!o.Has("quiet") || !errors.Is(rejection, errs.Conflict)) {
-			p.Report(killError(r, rejection))
+		} else if failed {
 			result = cmdline.ExitCode(1)
 		}
 	}
 	return result
+}
+
+// cancelBatch is the most jobs that a CancelManyJobsRequest may have.
+const cancelBatch = 128
+
+// cancelMany cancels jobs in one call. It returns the references that must be cancelled one by one.
+func (p *process) cancelMany(ctx context.Context, refs []reference) ([]reference, error) {
+	req := &v1.CancelManyJobsRequest{RequestId: rand.Text()}
+	for _, r := range refs {
+		req.Ids = append(req.Ids, r.id)
+	}
+	// Elements must keep their place in the order, or they could start on the nodes of the other jobs.
+	if len(refs) == 1 || slices.ContainsFunc(refs, func(r reference) bool { return len(r.indexes) > 0 }) {
+		return refs, nil
+	}
+	var resp *v1.CancelManyJobsResponse
+	switch err := p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) (err error) {
+		resp, err = c.CancelMany(ctx, req)
+		return err
+	}); {
+	case err == nil:
+		return slices.DeleteFunc(refs, func(r reference) bool { return !slices.Contains(resp.Remaining, r.id) }), nil
+	case cmdline.Transient(err):
+		return nil, err
+	}
+	// An earlier release lacks the call. Any other rejection is repeated, and reported, for each job.
+	return refs, nil
+}
+
+// signalEach sends the request for each job, and reports whether it printed a rejection.
+func (p *process) signalEach(ctx context.Context, o *options, req *v1.ChangeJobRequest, refs []reference) (failed bool, err error) {
+	for _, r := range refs {
+		if o.Has("verbose") {
+			if err := p.printVerbose(ctx, o, req, r); err != nil {
+				return failed, err
+			}
+		}
+		rejection, err := p.changeOne(ctx, req, r)
+		if err != nil {
+			return failed, err
+		}
+		if rejection != nil && !errors.Is(rejection, errs.NotFound) && (!o.Has("quiet") || !errors.Is(rejection, errs.Conflict)) {
+			p.Report(killError(r, rejection))
+			failed = true
+		}
+	}
+	return failed, nil
 }
 
 func killError(r reference, err error) error {
@@ -113,22 +158,18 @@ func (p *process) matchingJobs(ctx context.Context, s selection, onlyRunning boo
 	if len(s.users) == 0 && len(s.refs) == 0 {
 		s.users = p.ownUserFilter()
 	}
-	jobs, err := p.fetch(ctx, s)
-	if err == nil {
-		err = p.checkUsers(ctx, s.users, jobs)
-	}
-	if err != nil {
-		return nil, err
-	}
 	elements := map[uint64][]string{}
-	for _, j := range jobs {
+	err = p.eachSelected(ctx, s, func(j *v1.Job) {
 		switch {
-		case s.excludes(j) || j.Ended != nil || onlyRunning && j.State != job.Running:
+		case j.Ended != nil || onlyRunning && j.State != job.Running:
 		case j.ArrayId == 0:
 			refs = append(refs, reference{id: j.Id})
 		default:
 			elements[j.ArrayId] = append(elements[j.ArrayId], j.Indexes)
 		}
+	})
+	if err != nil {
+		return nil, err
 	}
 	for id, lists := range elements {
 		indexes, err := job.ParseIndexes(strings.Join(lists, ","))
@@ -139,6 +180,32 @@ func (p *process) matchingJobs(ctx context.Context, s selection, onlyRunning boo
 	}
 	slices.SortFunc(refs, func(a, b reference) int { return cmp.Compare(b.id, a.id) })
 	return refs, nil
+}
+
+// eachSelected calls visit for each job that matches a selection. The job may have only the fields of a brief listing,
+// and is valid only during the call.
+func (p *process) eachSelected(ctx context.Context, s selection, visit func(*v1.Job)) error {
+	if len(s.refs) > 0 {
+		jobs, err := p.fetch(ctx, s)
+		if err != nil {
+			return err
+		}
+		for _, j := range jobs {
+			if !s.excludes(j) {
+				visit(j)
+			}
+		}
+		return p.checkUsers(ctx, s.users, jobs)
+	}
+	batches, kinds, err := p.listBriefly(ctx, s)
+	if err != nil {
+		return err
+	}
+	_, rows := queueRows(batches, s)
+	for _, row := range rows {
+		visit(row.load())
+	}
+	return p.checkUsers(ctx, s.users, kinds)
 }
 
 // signalSteps sends a signal to each step. If signalling a step fails, it prints the error and continues with the

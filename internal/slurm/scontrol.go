@@ -14,7 +14,7 @@ import (
 	"github.com/runink/runink/internal/slurm/job/notation"
 )
 
-const scontrolVerbs = "show job|step|node|partition|reservation|licenses|config|hostnames|hostlist|hostlistsorted [NAME], " +
+const scontrolVerbs = "show job|step|node|partition|reservation|licenses|topology|config|hostnames|hostlist|hostlistsorted [NAME], " +
 	"hold|release|requeue|requeuehold JOB..., update JobId=JOB KEY=VALUE..., write batch_script JOB [FILE], explain JOB, ping or version"
 
 func scontrolCommand() command {
@@ -152,6 +152,8 @@ func (p *process) show(ctx context.Context, o *options, args []string) error {
 		return p.showReservations(ctx, o, names)
 	case entityIs("licenses") || entityIs("licences"):
 		return p.showLicences(ctx, o, names)
+	case entityIs("topology"):
+		return p.showTopology(ctx, names)
 	case entityIs("config"):
 		return p.showConfig(ctx)
 	case !entityIs("hostnames") && !entityIs("hostlistsorted"):

@@ -120,6 +120,9 @@ func (p *process) jobRecord(j *v1.Job, details bool) (r record) {
 	r.add("StdErr=%s", stderr)
 	r.add("StdIn=%s", stdin)
 	r.add("StdOut=%s", stdout)
+	if s.Switches > 0 {
+		r.add("Switches=%d@%s", s.Switches, longDuration(s.SwitchWaitSeconds))
+	}
 	r.addIfSet("RuninkRun", j.Run)
 	return r
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job/notation"
+	"github.com/runink/runink/internal/topology"
 )
 
 func (p *process) showReservations(ctx context.Context, o *options, name string) error {
@@ -58,6 +60,59 @@ func (p *process) showLicences(ctx context.Context, o *options, name string) err
 			r.add("Total=%d Used=%d Free=%d Reserved=0 Remote=no", l.Count, used, max(0, l.Count-used))
 			p.printRecord(o, r)
 		}
+	}
+	return nil
+}
+
+// networkSwitch is a switch with the names of all nodes below it, and of the switches directly below it.
+type networkSwitch struct{ nodes, children []string }
+
+func switchesByLevel(site *v1.ListPartitionsResponse) (levels [topology.Levels]map[string]networkSwitch) {
+	for level := range levels {
+		levels[level] = map[string]networkSwitch{}
+	}
+	for _, partition := range site.Partitions {
+		for _, n := range partition.Nodes {
+			var below []string
+			for level, name := range topology.PathOf(n.Labels) {
+				if s := levels[level][name]; name != "" {
+					levels[level][name] = networkSwitch{append(s.nodes, n.Name), append(s.children, below...)}
+					below = []string{name}
+				}
+			}
+		}
+	}
+	return levels
+}
+
+// showTopology prints all switches, the named switch, or the switches above the named node.
+func (p *process) showTopology(ctx context.Context, wanted string) error {
+	site, err := p.site(ctx)
+	if err != nil {
+		return err
+	}
+	list := func(names []string) string {
+		slices.SortFunc(names, compareNatural)
+		return notation.CompressHosts(slices.Compact(names))
+	}
+	found := false
+	for level, switches := range switchesByLevel(site) {
+		for _, name := range slices.SortedFunc(maps.Keys(switches), compareNatural) {
+			s := switches[name]
+			if wanted != "" && wanted != name && !slices.Contains(s.nodes, wanted) {
+				continue
+			}
+			var r record
+			r.add("SwitchName=%s Level=%d LinkSpeed=1 Nodes=%s", name, level, list(s.nodes))
+			r.addIfSet("Switches", list(s.children))
+			fmt.Fprintln(p.Stdout, strings.Join(r, " "))
+			found = true
+		}
+	}
+	if wanted != "" && !found {
+		return cmdline.Invalid("Topology information contains no switch or node named %s", wanted).WithHint("run `scontrol show topology` to list the switches")
+	} else if !found {
+		p.Notice("No topology information available")
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
 )
 
@@ -17,8 +18,8 @@ import (
 // into "kinds", and sends the fields that they have in common only once. These fields (kindFieldLetters) are
 // formatted and sorted once per kind. The other fields (jobFieldLetters) differ from job to job.
 const (
-	kindFieldLetters = "KuUaPTtMlLDCmNBrRbqvyY"
-	jobFieldLetters  = "AiFjQpSe"
+	kindFieldLetters = "KuUaPTtMDCNBrRbqvyY"
+	jobFieldLetters  = "AiFjQpSelLm"
 )
 
 func canUseBriefListing(columns []column[*v1.Job], order string) bool {
@@ -42,6 +43,8 @@ type queueRow struct {
 	id              uint64
 	priority, start int64
 	name            string
+	size            job.Size
+	position        int // in the listing
 }
 
 // load returns the row as a job. All rows of a kind reuse one Job struct, so the result is valid only until another
@@ -49,6 +52,7 @@ type queueRow struct {
 func (r *queueRow) load() *v1.Job {
 	j := r.job
 	j.Id, j.Priority, j.Spec.Name, j.ExpectedStart = r.id, r.priority, r.name, nil
+	r.size.ApplyTo(j)
 	if r.start != 0 {
 		r.queueKind.start.Seconds, j.ExpectedStart = r.start, &r.queueKind.start
 	}
@@ -58,15 +62,9 @@ func (r *queueRow) load() *v1.Job {
 // squeueBriefly prints the same output as squeue, but from a brief listing, which does not need a protobuf message
 // and a Job struct for each job.
 func (p *process) squeueBriefly(ctx context.Context, o *options, s selection, fields []field[*v1.Job], columns []column[*v1.Job], order string) error {
-	req, _ := s.request()
-	req.Brief = true
-	batches, err := p.listBatches(ctx, req)
+	batches, listed, err := p.listBriefly(ctx, s)
 	if err != nil {
 		return err
-	}
-	var listed []*v1.Job
-	for _, batch := range batches {
-		listed = append(listed, batch.GetBrief().GetKinds()...)
 	}
 	p.reportUnknownUsers(ctx, s.users, listed)
 	kinds, rows := queueRows(batches, s)
@@ -98,13 +96,25 @@ func (p *process) squeueBriefly(ctx context.Context, o *options, s selection, fi
 	return nil
 }
 
+// listBriefly returns a brief listing for a selection without IDs, and all its kinds.
+func (p *process) listBriefly(ctx context.Context, s selection) (batches []*v1.ListJobsResponse, kinds []*v1.Job, err error) {
+	req, _ := s.request()
+	req.Brief, req.SizeColumns = true, true
+	batches, err = p.listBatches(ctx, req)
+	for _, batch := range batches {
+		kinds = append(kinds, batch.GetBrief().GetKinds()...)
+	}
+	return batches, kinds, err
+}
+
 // queueRows returns the rows that match the selection, and their kinds.
-func queueRows(batches []*v1.ListJobsResponse, s selection) (kinds []*queueKind, rows []queueRow) {
+func queueRows(batches []*v1.ListJobsResponse, s selection) (kinds []*queueKind, rows []*queueRow) {
 	count, wantedNames := 0, s.names
 	for _, batch := range batches {
 		count += len(batch.Brief.GetId())
 	}
-	rows, s.names = make([]queueRow, 0, count), nil
+	storage := make([]queueRow, 0, count)
+	rows, s.names = make([]*queueRow, 0, count), nil
 	for _, batch := range batches {
 		b := batch.GetBrief()
 		batchKinds, names := make([]*queueKind, len(b.GetKinds())), b.GetNames()
@@ -115,10 +125,11 @@ func queueRows(batches []*v1.ListJobsResponse, s selection) (kinds []*queueKind,
 			}
 		}
 		for i, id := range b.GetId() {
-			row := queueRow{batchKinds[b.Kind[i]], id, b.Priority[i], b.ExpectedStart[i], names[:b.NameLength[i]]}
+			row := queueRow{batchKinds[b.Kind[i]], id, b.Priority[i], b.ExpectedStart[i], names[:b.NameLength[i]], job.SizeAt(b, i), len(rows)}
 			names = names[len(row.name):]
 			if row.queueKind != nil && matchesFilter(wantedNames, row.name) {
-				rows = append(rows, row)
+				storage = append(storage, row)
+				rows = append(rows, &storage[len(rows)])
 			}
 		}
 	}
@@ -126,7 +137,7 @@ func queueRows(batches []*v1.ListJobsResponse, s selection) (kinds []*queueKind,
 }
 
 // sortQueue is the equivalent of sortRows for queueRow. Rows that are equal in all keys are ordered by job ID.
-func sortQueue(kinds []*queueKind, rows []queueRow, fields []field[*v1.Job], order string) error {
+func sortQueue(kinds []*queueKind, rows []*queueRow, fields []field[*v1.Job], order string) error {
 	var keys []func(a, b *queueRow) int
 	for _, key := range notation.SplitList(order) {
 		f, err := byLetter(fields, strings.TrimLeft(key, "+-"))
@@ -153,15 +164,13 @@ func sortQueue(kinds []*queueKind, rows []queueRow, fields []field[*v1.Job], ord
 		}
 		keys = append(keys, compare)
 	}
-	var x, y queueRow // declared outside the closure, so that comparisons do not allocate
-	slices.SortStableFunc(rows, func(a, b queueRow) int {
-		x, y = a, b
+	slices.SortFunc(rows, func(a, b *queueRow) int {
 		for _, compare := range keys {
-			if c := compare(&x, &y); c != 0 {
+			if c := compare(a, b); c != 0 {
 				return c
 			}
 		}
-		return cmp.Compare(cmp.Or(a.job.ArrayId, a.id), cmp.Or(b.job.ArrayId, b.id))
+		return cmp.Or(cmp.Compare(cmp.Or(a.job.ArrayId, a.id), cmp.Or(b.job.ArrayId, b.id)), a.position-b.position)
 	})
 	return nil
 }

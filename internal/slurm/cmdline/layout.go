@@ -145,6 +145,27 @@ func (p *Process) setLayout(s *plain.Spec, o *Options) {
 		}
 	}
 	p.setTasksPerCore(s, o)
+	setSwitches(s, o)
+}
+
+// setSwitches applies --switches=COUNT[@TIME]. The time is also an option of its own, because Slurm has a separate
+// variable for it.
+func setSwitches(s *plain.Spec, o *Options) {
+	count, wait, hasWait := strings.Cut(o.Text("switches"), "@")
+	if !o.Has("switches") || count == "0" {
+		return
+	}
+	var err error
+	s.Switches, err = ParseCount(count)
+	o.Fail("switches", err)
+	option := "switches"
+	if o.Has("max-switch-wait") && (!hasWait || o.Overrides("max-switch-wait", "switches")) {
+		option, wait, hasWait = "max-switch-wait", o.Text("max-switch-wait"), true
+	}
+	if hasWait {
+		s.SwitchWaitSeconds, err = parseSeconds(wait)
+		o.Fail(option, err)
+	}
 }
 
 // setTasksPerCore derives the task count if the options specify socket and core counts but no task count. The job

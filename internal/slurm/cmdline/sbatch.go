@@ -21,7 +21,7 @@ const (
 	SupportedOptions = ` cores-per-socket= distribution|m= extra-node-info|B= sockets-per-node= use-min-nodes `
 	IgnoredOptions   = ` acctg-freq= contiguous core-spec|S= cpu-freq= delay-boot= gpu-freq=
 		gres-flags= hint= mem-bind= no-kill|k? ntasks-per-core= ntasks-per-socket= oversubscribe|s prefer= priority=
-		profile= spread-job switches= threads-per-core= time-min= verbose|v wckey= `
+		profile= spread-job threads-per-core= time-min= verbose|v wckey= `
 	RejectedOptions = ` bb= bbf= cluster-constraint= deadline= gid= gpus-per-socket= mcs-label=
 		network= power= reboot thread-spec= tres-per-task= uid= `
 )
@@ -37,7 +37,7 @@ func Sbatch() Command {
 				exclusive? export= hold|H ignore-pbs input|i= job-name|J= kill-on-invalid-dep= mem= mem-per-cpu= no-requeue nodelist|w= nodes|N= ntasks|n=
 				ntasks-per-node|tasks-per-node= open-mode= output|o= parsable partition|p= quiet|Q requeue signal= test-only time|t= wait|W wrap= help|h
 				container= tmp= exclude|x= gpus|G= gpus-per-node= gpus-per-task= gres= cpus-per-gpu= mem-per-gpu= mincpus= nodefile|F= ntasks-per-gpu=
-				get-user-env? gpu-bind= mail-type= mail-user= licenses|L= nice? overcommit|O propagate? qos|q= reservation=` + SupportedOptions,
+				get-user-env? gpu-bind= mail-type= mail-user= licenses|L= nice? overcommit|O propagate? qos|q= reservation= switches= max-switch-wait=` + SupportedOptions,
 			Ignored:  IgnoredOptions + `wait-all-nodes=`,
 			Rejected: RejectedOptions + `batch= export-file=`,
 			Variables: SubmissionVariables("SBATCH") + `SBATCH_ARRAY_INX=array SBATCH_BATCH SBATCH_CONTAINER SBATCH_DISTRIBUTION SBATCH_ERROR SBATCH_EXPORT

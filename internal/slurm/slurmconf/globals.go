@@ -14,7 +14,7 @@ const week = 7 * 24 * 60 * 60
 // globals returns the settings of slurm.conf that are not specific to a node or partition.
 func (im *importer) globals() (all []setting) {
 	for _, e := range im.conf {
-		if !e[0].is("NodeName", "NodeSet", "PartitionName") {
+		if !e[0].is("NodeName", "NodeSet", "PartitionName", "SwitchName") {
 			all = append(all, e...)
 		}
 	}
@@ -59,6 +59,9 @@ func (im *importer) importGlobals() {
 		case s.is("PriorityDecayHalfLife"):
 			w.HalfLifeSeconds, lastPrioritySetting = im.limit(s), s
 			im.reportImported(s, "half-life of past usage")
+		case s.is("TopologyPlugin") && im.hasTreeTopology(): // readTopology has reported it
+		case s.is("TopologyPlugin"):
+			im.reportSkipped(s, "Runink imports only topology/tree")
 		case s.is("Licenses"):
 			im.importLicences(s)
 		case s.is("DefMemPerCPU", "PreemptMode") && im.hasPartitions():

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
+	"github.com/runink/runink/internal/topology"
 )
 
 // withDefaults returns the entries of one kind. Each entry inherits the settings of the preceding DEFAULT lines,
@@ -136,6 +137,7 @@ func (im *importer) importPartitions() {
 	n := &nodeImporter{importer: im, labels: map[string]map[string]string{}, sets: map[string][]string{}}
 	n.importNodes()
 	n.importNodeSets()
+	hasTopology := n.importTopology()
 	for _, e := range im.withDefaults("PartitionName") {
 		if slices.ContainsFunc(im.Site.Partitions, func(p *v1.Partition) bool { return p.Name == e[0].value }) {
 			im.fail(e[0].errorf("partition %s is defined twice", e[0].value))
@@ -149,7 +151,15 @@ func (im *importer) importPartitions() {
 				req.Remove = append(req.Remove, p.Selector)
 			}
 		}
-		maps.DeleteFunc(req.Set, func(key, _ string) bool { _, has := node.Labels[key]; return has })
+		for level, name := range topology.PathOf(node.Labels) {
+			if hasTopology && req.Set != nil && name != "" && req.Set[topology.Label(level)] == "" {
+				req.Remove = append(req.Remove, topology.Label(level))
+			}
+		}
+		maps.DeleteFunc(req.Set, func(key, value string) bool {
+			current, has := node.Labels[key]
+			return has && (current == value || !topology.IsLabel(key))
+		})
 		if len(req.Set)+len(req.Remove) > 0 {
 			im.Labels = append(im.Labels, req)
 		}

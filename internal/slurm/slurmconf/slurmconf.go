@@ -73,6 +73,9 @@ func translate(readFile func(string) ([]byte, error), f Files, c Cluster) (*Plan
 	if f.Conf != "" {
 		im.fail(im.readConf(filepath.Dir(f.Conf), f.Conf))
 	}
+	if im.hasTreeTopology() {
+		im.fail(im.readTopology(filepath.Dir(f.Conf)))
+	}
 	for _, file := range f.Dumps {
 		im.fail(im.readDump(file))
 	}
