@@ -34,16 +34,17 @@ func Compare(t *Trace, cpus int64, s Settings) ([]Result, error) {
 		return nil, errs.E(errs.Invalid, "simulate", "a job needs %d CPUs, but the machine has only %d", widest, cpus).WithHint("set the machine's size with --cpus")
 	}
 	return []Result{
-		measure("first come", t.Jobs, cpus, baseline(t.Jobs, cpus, false)),
-		measure("EASY backfill", t.Jobs, cpus, baseline(t.Jobs, cpus, true)),
-		measure("Runink", t.Jobs, cpus, replay(t.Jobs, cpus, s)),
+		Measure("first come", t.Jobs, cpus, baseline(t.Jobs, cpus, false)),
+		Measure("EASY backfill", t.Jobs, cpus, baseline(t.Jobs, cpus, true)),
+		Measure("Runink", t.Jobs, cpus, replay(t.Jobs, cpus, s)),
 	}, nil
 }
 
 // userTotals accumulates the jobs of one user.
 type userTotals struct{ jobs, wait, runtime float64 }
 
-func measure(name string, jobs []Job, cpus int64, starts []int64) Result {
+// Measure summarizes a schedule. jobs must be sorted by submission time, and starts holds the start time of each.
+func Measure(name string, jobs []Job, cpus int64, starts []int64) Result {
 	const shortest = 10
 	r, count := Result{Scheduler: name}, float64(len(jobs))
 	waits, users := make([]int64, len(jobs)), map[int64]userTotals{}

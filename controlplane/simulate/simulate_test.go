@@ -34,6 +34,9 @@ func TestSample(t *testing.T) {
 	if err != nil || trace.CPUs != 4 || trace.Unusable != 1 || trace.TruncatedJobs != 1 || trace.JobsWithoutLimit != 1 {
 		t.Fatalf("Read = %+v, %v; want 4 CPUs and one job each in Unusable, Cut and Guessed", trace, err)
 	}
+	if again, err := Read("text", bytes.NewReader(trace.Text())); err != nil || again.CPUs != 4 || !slices.Equal(again.Jobs, trace.Jobs) {
+		t.Errorf("the trace's text is read as %+v, %v", again, err)
+	}
 	results, err := Compare(trace, 4, Settings{HalfLife: 1})
 	if err != nil {
 		t.Fatal(err)

@@ -88,6 +88,15 @@ func Read(name string, in io.Reader) (*Trace, error) {
 	return t, nil
 }
 
+// Text returns the trace in the format that Read parses.
+func (t *Trace) Text() []byte {
+	text := fmt.Appendf(nil, "; MaxProcs: %d\n", t.CPUs)
+	for i, j := range t.Jobs {
+		text = fmt.Appendf(text, "%d %d -1 %d %d -1 -1 %[4]d %d -1 1 %d %d -1 -1 -1 -1 -1\n", i+1, j.Submit, j.Runtime, j.CPUs, j.Limit, j.User, j.Group)
+	}
+	return text
+}
+
 func header(comment, key string) int64 {
 	name, value, _ := strings.Cut(comment, ":")
 	if n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 32); err == nil && strings.TrimSpace(name) == key {

@@ -21,7 +21,7 @@ func families() map[string][]string {
 		"external":     {"connect", "llm", "logs"},
 		"multinode":    {"spread", "scale", "nodes"},
 		"controlplane": {"fleet", "barn", "stored", "schedule", "accounting", "catalog", "annotations", "pages"},
-		"jobs":         {"system", "jobs"},
+		"jobs":         {"system", "jobs", "queue", "replay"},
 		"node":         {"launch", "boot", "diskless"},
 		"trust":        {"trust"},
 	}
@@ -104,6 +104,8 @@ func peersByGroup() map[string][]string {
 		"stored":   {"etcd"},
 		"system":   {"srun", "sbatch"},
 		"jobs":     {"slurm"},
+		"queue":    {"slurm", "a tenth of the jobs"},
+		"replay":   {"slurm"},
 		"boot":     {"idle init"},
 		"trust":    {"without"},
 		"diskless": {"boot to Ready"},

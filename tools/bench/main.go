@@ -73,6 +73,8 @@ func groups() []group {
 		{"schedule", "placement on simulated nodes", "none: direct function calls", controlplane.Schedule},
 		{"system", "submit, run and finish on a single-node cluster", "whatever make dev enforces on this host", jobs.System},
 		{"jobs", "sbatch and squeue as an unprivileged user, compared with Slurm", "Runink: namespaces, seccomp, and the limits that this host supports; Slurm: none", jobs.Batch},
+		{"queue", "CPU time of job starts, squeue and scancel with a long and varied queue, compared with Slurm", "none: only the control plane is measured", jobs.Queue},
+		{"replay", "utilization and waits for a workload trace, compared with Slurm", "none: a simulation, and Slurm on loopback", jobs.Replay},
 		{"accounting", "memory usage and query latency of a control node with a long job history", "none: plain processes on loopback", controlplane.Accounting},
 		{"catalog", "search over many datasets, and lineage of a dataset with many runs", "none: plain processes on loopback", controlplane.Catalog},
 		{"annotations", "queries over ten million annotations in PostgreSQL", "none: plain processes on loopback", controlplane.Annotations},
@@ -113,6 +115,10 @@ func main() {
 		err = controlplane.FleetInNamespaces(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == jobs.BatchCommand:
 		err = jobs.BatchInNamespaces(ctx, os.Args[2], os.Stdout)
+	case len(os.Args) == 3 && os.Args[1] == jobs.QueueCommand:
+		err = jobs.QueueInNamespaces(ctx, os.Args[2], os.Stdout)
+	case len(os.Args) == 3 && os.Args[1] == jobs.SubmitVariedCommand:
+		err = jobs.SubmitVaried(ctx, os.Args[2])
 	case len(os.Args) == 3 && os.Args[1] == jobs.SubmitCommand:
 		err = jobs.Submit(ctx, os.Args[2])
 	default:
@@ -136,6 +142,7 @@ type options struct {
 	root, out, tmp string
 	data, queries  string
 	scale          uint
+	trace          string
 }
 
 // parseFlags parses the command line. Flag errors and the help text are printed to stderr.
@@ -153,6 +160,7 @@ func parseFlags(args []string, stderr io.Writer) (options, error) {
 	fs.StringVar(&o.data, "data", "", "tpch, dbbench, sql: directory for the tables, which are generated once and reused (default build/bench/data)")
 	fs.StringVar(&o.queries, "queries", "", "tpch, dbbench, sql, iceberg, streams, scale: comma-separated substrings of the query names to run, such as q01 or csv/joins (default all)")
 	fs.UintVar(&o.scale, "scale", 1, "tpch, sql, iceberg, scale: scale factor, where 1 is 6 million line items; streams: millions of events; fleet: thousands of workers")
+	fs.StringVar(&o.trace, "trace", "", "replay: a trace in the Standard Workload Format (default is the model of Lublin and Feitelson)")
 	queued := fs.String("queued", "", "system: comma-separated numbers of queued runs, in ascending order (default 0,10000,100000); jobs: the last number sets how many pending jobs squeue lists")
 	fs.Usage = func() {
 		fmt.Fprint(stderr, "usage: bench [flags]\n\nMeasures Runink against its peers.\n  bench -only rows,launch\n  bench -quick\n"+
@@ -211,7 +219,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 		return err
 	}
 	b := &measure.Bench{
-		Root: abs, Dir: dir, Out: o.out, Data: data, Scale: float64(o.scale), Queries: o.queries,
+		Root: abs, Dir: dir, Out: o.out, Data: data, Scale: float64(o.scale), Queries: o.queries, Trace: o.trace,
 		Quick: o.quick, Rounds: o.rounds, Queued: o.queued, Log: stderr,
 	}
 	var runErr error

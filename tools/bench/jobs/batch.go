@@ -25,6 +25,8 @@ const BatchCommand = "jobs-in-namespaces"
 // jobUser is the UID and GID of Debian's "daemon" user. Slurm requires a user that exists on the host.
 const jobUser = 1
 
+const systemPath = "/usr/sbin:/usr/bin:/bin"
+
 // submitters is the number of shells or connections that submit jobs concurrently.
 const submitters = 16
 
@@ -88,10 +90,7 @@ func BatchInNamespaces(ctx context.Context, arg string, out io.Writer) (err erro
 		return err
 	}
 	home := filepath.Join(j.Dir, "home")
-	const setupScript = `set -e; mkdir -m 777 home; mkdir bin; cp "$1" bin/program; cp "$2" bin/sbatch; cp "$3" bin/bench; shift 3
-		for name; do [ "$name" = sbatch ] || ln -s program "bin/$name"; done`
-	program, sbatch := filepath.Join(filepath.Dir(j.Bin), job.Program), filepath.Join(filepath.Dir(j.Bin), job.Sbatch)
-	if _, err := measure.RunCommand(ctx, j.Dir, nil, append([]string{"sh", "-c", setupScript, "sh", program, sbatch, fmt.Sprintf("/proc/%d/exe", os.Getpid())}, job.Commands()...)...); err != nil {
+	if err := installCommands(ctx, j.Dir, j.Bin); err != nil {
 		return err
 	}
 	cluster, err := namespaces.New(ctx, namespaces.Config{Dir: filepath.Join(j.Dir, "cluster"), Program: namespaces.Program(j.Bin), Nodes: 1, Workers: 2, Disk: namespaces.InDir})
@@ -103,8 +102,7 @@ func BatchInNamespaces(ctx context.Context, arg string, out io.Writer) (err erro
 	if err := prepareJobHost(ctx, cluster, host, home); err != nil {
 		return err
 	}
-	const path = "/usr/sbin:/usr/bin:/bin"
-	j.runinkShell = newShell(func(line string) *exec.Cmd { return host.Shell(ctx, jobUser, jobUser, home, line) }, "PATH="+j.Dir+"/bin:"+path)
+	j.runinkShell = newShell(func(line string) *exec.Cmd { return host.Shell(ctx, jobUser, jobUser, home, line) }, "PATH="+j.Dir+"/bin:"+systemPath)
 	if _, _, err := j.runinkShell(`until sinfo -hp main 2>&1 | grep -q idle; do sleep 0.1; done`); err != nil {
 		return err
 	}
@@ -124,16 +122,21 @@ func BatchInNamespaces(ctx context.Context, arg string, out io.Writer) (err erro
 			return startErr
 		}
 		defer func() { err = errors.Join(err, s.stop()) }()
-		*sh = newShell(func(line string) *exec.Cmd {
-			cmd := exec.CommandContext(ctx, "bash", "-c", line)
-			cmd.Dir, cmd.SysProcAttr = home, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: jobUser, Gid: jobUser}}
-			return cmd
-		}, append(s.env(), "PATH="+path)...)
+		*sh = s.shell(ctx, jobUser, home)
 	}
 	if err := j.measureArrays(); err != nil {
 		return err
 	}
 	return j.measureFullQueue()
+}
+
+// installCommands creates home in dir, and bin with this program and the Slurm commands that are beside bin.
+func installCommands(ctx context.Context, dir, bin string) error {
+	const setupScript = `set -e; mkdir -m 777 home; mkdir bin; cp "$1" bin/program; cp "$2" bin/sbatch; cp "$3" bin/bench; shift 3
+		for name; do [ "$name" = sbatch ] || ln -s program "bin/$name"; done`
+	program, sbatch := filepath.Join(filepath.Dir(bin), job.Program), filepath.Join(filepath.Dir(bin), job.Sbatch)
+	_, err := measure.RunCommand(ctx, dir, nil, append([]string{"sh", "-c", setupScript, "sh", program, sbatch, fmt.Sprintf("/proc/%d/exe", os.Getpid())}, job.Commands()...)...)
+	return err
 }
 
 func prepareJobHost(ctx context.Context, c *namespaces.Cluster, host *namespaces.Node, home string) error {

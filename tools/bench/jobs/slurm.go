@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -26,8 +27,8 @@ type slurm struct {
 }
 
 // startSlurm starts Slurm with a node that is configured with the given number of CPUs, and waits until the node
-// accepts jobs.
-func startSlurm(ctx context.Context, dir string, cpus int) (s *slurm, err error) {
+// accepts jobs. settings are lines of slurm.conf, which replace those with the same key.
+func startSlurm(ctx context.Context, dir string, cpus int, settings ...string) (s *slurm, err error) {
 	for _, name := range []string{"munged", "slurmctld", "slurmd", "srun", "sbatch", "squeue", "sinfo"} {
 		if _, err := measure.FindTool(name); err != nil {
 			return nil, err
@@ -54,7 +55,7 @@ func startSlurm(ctx context.Context, dir string, cpus int) (s *slurm, err error)
 	if err != nil {
 		return nil, err
 	}
-	conf, err := slurmConf(dir, host, addrs, cpus)
+	conf, err := slurmConf(dir, host, addrs, cpus, settings...)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +92,7 @@ func startSlurm(ctx context.Context, dir string, cpus int) (s *slurm, err error)
 }
 
 // slurmConf returns a slurm.conf that keeps Slurm's defaults, except for the settings that a node on loopback needs.
-func slurmConf(dir, host string, addrs []string, cpus int) (string, error) {
+func slurmConf(dir, host string, addrs []string, cpus int, settings ...string) (string, error) {
 	var ports [2]string
 	for i, a := range addrs {
 		_, p, err := net.SplitHostPort(a)
@@ -121,8 +122,17 @@ func slurmConf(dir, host string, addrs []string, cpus int) (string, error) {
 		"ReturnToService=2",
 		"MaxArraySize=200001",
 		"MaxJobCount=500000",
+		"NodeName=DEFAULT RealMemory=1",
 		"NodeName=" + host + " NodeAddr=127.0.0.1 CPUs=" + strconv.Itoa(cpus) + " State=UNKNOWN",
 		"PartitionName=main Nodes=ALL Default=YES MaxTime=INFINITE State=UP",
+	}
+	for _, setting := range settings {
+		key, _, _ := strings.Cut(setting, "=")
+		if at := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, key+"=") }); at >= 0 {
+			lines[at] = setting
+		} else {
+			lines = append(lines, setting)
+		}
 	}
 	return strings.Join(lines, "\n") + "\n", nil
 }
@@ -151,6 +161,24 @@ func (s *slurm) start(name string, args ...string) error {
 // run runs a Slurm command against this cluster.
 func (s *slurm) run(ctx context.Context, argv ...string) (measure.RunStats, error) {
 	return measure.RunCommand(ctx, s.dir, s.env(), argv...)
+}
+
+// shell returns a shell of the user whose uid and gid are id.
+func (s *slurm) shell(ctx context.Context, id int, dir string) shell {
+	return newShell(func(line string) *exec.Cmd {
+		cmd := exec.CommandContext(ctx, "bash", "-c", line)
+		cmd.Dir, cmd.SysProcAttr = dir, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(id), Gid: uint32(id)}}
+		return cmd
+	}, append(s.env(), "PATH="+systemPath)...)
+}
+
+// stopWithJobs is like stop, but first ends the running jobs, which would outlive the daemons.
+func (s *slurm) stopWithJobs(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Minute)
+	defer cancel()
+	_, _, err := s.shell(ctx, 0, s.dir)(`scontrol update PartitionName=main State=DOWN; scancel -t R
+		while [ -n "$(squeue -h -t R,CG -o %i)" ]; do sleep 2; done`)
+	return errors.Join(err, s.stop())
 }
 
 // runArray submits an array of n no-op jobs and waits until all of them have finished.

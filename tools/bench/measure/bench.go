@@ -15,6 +15,7 @@ type Bench struct {
 	Data      string  // directory for the tpch and dbbench tables, which are kept between runs
 	Scale     float64 // value of -scale
 	Queries   string  // value of -queries
+	Trace     string  // value of -trace
 	Quick     bool
 	Rounds    int   // value of -rounds; 0 means that each group uses its default
 	Queued    []int // numbers of queued runs for the system group, in ascending order
