@@ -156,12 +156,8 @@ func withStatus[T any](resp T, err error) (T, error) { return resp, apiclient.St
 
 func (p jobProxy) Submit(ctx context.Context, req *apiv1.SubmitJobRequest) (*apiv1.SubmitJobResponse, error) {
 	req.CallerUid = callerUID(ctx)
-	if req.GetSpec().GetSwitches() == 0 {
-		return withStatus(p.submitter.submit(ctx, req))
-	}
-	// A leader of an earlier release drops the field without a notice.
-	resp, err := p.leader.Submit(ctx, req)
-	if err == nil && !resp.SwitchesApply {
+	resp, err := p.submitter.submit(ctx, req)
+	if err == nil && req.GetSpec().GetSwitches() > 0 && !resp.SwitchesApply { // a leader of an earlier release drops the field without a notice
 		resp.Notice = strings.TrimPrefix(resp.Notice+"; Runink ignores --switches until all control nodes are upgraded", "; ")
 	}
 	return withStatus(resp, err)
