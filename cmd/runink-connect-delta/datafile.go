@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/big"
+	"regexp"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -50,7 +51,7 @@ func partitionValue(values map[string]string, f *connector.Field, zone *time.Loc
 		}
 		switch f.Type {
 		case "binary":
-			value = hex.EncodeToString([]byte(value))
+			value = binaryPartition(value)
 		case "timestamptz":
 			if t, err := time.ParseInLocation(time.DateTime, value, zone); err == nil {
 				value = t.UTC().Format(time.RFC3339Nano)
@@ -63,6 +64,16 @@ func partitionValue(values map[string]string, f *connector.Field, zone *time.Loc
 		return &value
 	}
 	return nil
+}
+
+var escapedBytes = regexp.MustCompile(`^(\\u00[0-9A-F]{2})+$`)
+
+// binaryPartition returns a value in hexadecimal. Spark writes the bytes as text, and delta-rs as one escape each.
+func binaryPartition(value string) string {
+	if escapedBytes.MatchString(value) {
+		return strings.ToLower(strings.ReplaceAll(value, `\u00`, ""))
+	}
+	return hex.EncodeToString([]byte(value))
 }
 
 // decimalType returns zeros for any other type.

@@ -156,3 +156,12 @@ func TestPartitionZone(t *testing.T) {
 		}
 	}
 }
+
+func TestBinaryPartition(t *testing.T) {
+	f := &connector.Field{Type: "binary", FileNames: []string{"p"}}
+	for value, want := range map[string]string{`\u00FF\u0000`: "ff00", "Hé\x01": "48c3a901", `\u0041b`: "5c753030343162"} {
+		if got := *partitionValue(map[string]string{"p": value}, f, nil); got != want {
+			t.Errorf("%q is read as %s, want %s", value, got, want)
+		}
+	}
+}

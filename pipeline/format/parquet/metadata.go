@@ -26,6 +26,7 @@ type metadata struct {
 	groups      []groupMetadata
 	createdBy   string
 	arrowSchema []byte // nil if the file has none
+	spark       sparkMetadata
 }
 
 type groupMetadata struct {
@@ -140,6 +141,7 @@ func (m *metadata) decodeKeyValue(r *compactReader) {
 	if string(pair[0]) == arrowKey {
 		m.arrowSchema = pair[1]
 	}
+	m.spark.set(string(pair[0]), pair[1])
 }
 
 func (m *metadata) decodeGroup(r *compactReader) {

@@ -22,6 +22,7 @@ import (
 type tableMapper struct {
 	src    *format.Source
 	leaves []shapeLeaf // of the nested column that is being mapped
+	spark  sparkMetadata
 }
 
 // bindField makes c read a field of the source's table.
@@ -29,7 +30,7 @@ func (c *column) bindField(src *format.Source, file *metadata, f *connector.Fiel
 	if src.Sampled != nil && !c.Null { // The table may have made the column optional, and a null is not an empty string.
 		c.MissingRule = "missing"
 	}
-	m := &tableMapper{src: src}
+	m := &tableMapper{src: src, spark: file.spark}
 	stored, k, err := m.column(file.root, f)
 	switch {
 	case err != nil:
@@ -57,6 +58,9 @@ func (m *tableMapper) column(root *parquet.Column, f *connector.Field) (stored *
 		return nil, k, err
 	}
 	stored = root.Columns()[at]
+	if m.src.Table.ByID && stored.ID() == 0 { // Iceberg takes the values and bounds of an imported file as they are.
+		m.spark = sparkMetadata{}
+	}
 	node, err := m.node(new(shapeBuilder).field(stored), f)
 	if err != nil {
 		return nil, k, err
@@ -130,6 +134,9 @@ func (m *tableMapper) node(stored *readNode, f *connector.Field) (*readNode, err
 		return out, err
 	case stored.kind == valueNode && stored.column.Leaf() && len(f.Fields) == 0:
 		k, err := promotedKind(stored.column, f)
+		if err == nil {
+			err = m.spark.rebase(stored.column, &k)
+		}
 		m.leaves = append(m.leaves, shapeLeaf{stored.column, k})
 		return out, err
 	case stored.kind == structNode && f.Type == plan.Struct:
