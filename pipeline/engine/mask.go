@@ -2,6 +2,7 @@ package engine
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/data/pii"
 	"github.com/runink/runink/internal/errs"
@@ -38,6 +39,22 @@ func (r *Run) checkMask(b *block) error {
 	schema, _ := r.job.Plan.SchemaOf(b.Block.Block)
 	if err := plan.CheckMask(schema.Fields); err != nil {
 		return errs.E(errs.Invalid, "mask personal data", "%w", err).WithHint("%s", plan.MaskHint)
+	}
+	return r.checkMaskedKey(b)
+}
+
+// checkMaskedKey refuses an Iceberg upsert whose key has the same mask for all values. Only the run knows whether its
+// herd masks sinks, and whether it has a key for tokens.
+func (r *Run) checkMaskedKey(b *block) error {
+	if b.Connector == nil || plan.Scheme(b.URI) != "iceberg" {
+		return nil
+	}
+	key := strings.Split(b.Connector.Options["key"], ",")
+	for _, f := range b.Fields {
+		if f.PII != "" && slices.Contains(key, f.Name) && (f.Type != "string" || r.job.Env.Masked(f.Mask, "") == pii.Redacted) {
+			return errs.E(errs.Invalid, "mask personal data", "masking makes all values of the key column %q equal, so different rows would replace each other", f.Name).
+				WithHint("make it a string with the mask hash, or tokenize in a cluster; or use another key")
+		}
 	}
 	return nil
 }
