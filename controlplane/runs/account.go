@@ -32,8 +32,29 @@ func (m *Manager) Snapshot(ctx context.Context, v barn.View, id string) (Snapsho
 		return Snapshot{}, err
 	}
 	a := Snapshot{Outcome: Outcome{Spec: spec, Plan: p, Counts: sumCounts(all), Ended: st.Ended}, State: st}
+	if err := a.addTableSnapshots(v); err != nil {
+		return Snapshot{}, err
+	}
 	for _, o := range st.Outputs {
 		a.Parts = append(a.Parts, o.Parts...)
 	}
 	return a, nil
+}
+
+// addTableSnapshots adds the snapshots that a streaming run has read, which only its checkpoints report.
+func (a *Snapshot) addTableSnapshots(v barn.View) error {
+	progress := a.State.Stream
+	if progress == nil {
+		return nil
+	}
+	stream, _, err := barn.Get[model.Stream](v, model.StreamKey(model.StreamPrefix, a.Spec.Herd, a.Spec.Name))
+	if stream.Live && stream.Run == a.Spec.ID {
+		progress = &stream.Progress
+	}
+	for block, total := range progress.Totals() {
+		if total.Snapshot != "" {
+			a.Counts[block] = total
+		}
+	}
+	return err
 }

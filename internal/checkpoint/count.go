@@ -13,11 +13,16 @@ type Count struct {
 	TopReason     string  `json:"why,omitempty"`
 	TopReasonRows int64   `json:"why_rows,omitempty"`
 	Measures      []int64 `json:"measures,omitempty"` // one per quality rule; set only in reports
+	// Snapshot is the last snapshot of a table from which a source has read rows; from state version 4 on.
+	Snapshot string `json:"snapshot,omitempty"`
 }
 
 // Plus returns the sum of c and a later count. The result has no Measures.
 func (c Count) Plus(later Count) Count {
 	c.In, c.Out, c.Bytes, c.Measures = c.In+later.In, c.Out+later.Out, c.Bytes+later.Bytes, nil
+	if later.Snapshot != "" {
+		c.Snapshot = later.Snapshot
+	}
 	if later.TopReason == c.TopReason {
 		c.TopReasonRows += later.TopReasonRows
 	} else if later.TopReasonRows > 0 {

@@ -151,6 +151,9 @@ func (s *streamEngine) TakeCounts() (map[string]checkpoint.Count, checkpoint.Tab
 			}
 			d.Rejected[kind] = n - old.Rejected[kind]
 		}
+		if b := s.r.g.byName[name]; b != nil && b.input != nil {
+			d.Snapshot = b.input.Snapshot()
+		}
 		if d.In+d.Out > 0 {
 			deltas[name] = d
 		}

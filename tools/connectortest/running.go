@@ -25,9 +25,10 @@ type Running struct {
 	stop, done chan struct{}
 	err        error
 
-	mu   sync.Mutex
-	log  bytes.Buffer
-	rows map[string]int64 // rows committed and published, by block
+	mu        sync.Mutex
+	log       bytes.Buffer
+	rows      map[string]int64  // rows committed and published, by block
+	snapshots map[string]string // by source
 }
 
 // Compile compiles a pipeline as a run with the given state directory would. state may be empty.
@@ -52,7 +53,7 @@ func Start(t *testing.T, dir, dsl string, o local.StreamOptions) *Running {
 	if compiled.Diags.HasErrors() {
 		t.Fatal(compiled.Diags.Render())
 	}
-	r := &Running{t: t, stop: make(chan struct{}), done: make(chan struct{}), rows: map[string]int64{}}
+	r := &Running{t: t, stop: make(chan struct{}), done: make(chan struct{}), rows: map[string]int64{}, snapshots: map[string]string{}}
 	r.log.WriteString(compiled.Diags.Render())
 	o.Stop, o.TimeScale, o.Committed = r.stop, 0.01, r.committed
 	connectors := &connect.Connectors{Plan: compiled.Plans[0], Log: r, Secrets: map[string]string{}}
@@ -77,10 +78,18 @@ func (r *Running) committed(s *checkpoint.Stream) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for block, n := range s.Counts {
+		r.snapshots[block] = n.Snapshot
 		if !s.Unpublished() {
 			r.rows[block] = n.Out
 		}
 	}
+}
+
+// Snapshot returns the table snapshot that the last checkpoint records for a source.
+func (r *Running) Snapshot(block string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.snapshots[block]
 }
 
 // Write collects the log output of the run and its connectors.

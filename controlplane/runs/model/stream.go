@@ -107,7 +107,7 @@ func (p *Progress) AddCount(block string, c checkpoint.Count) {
 func (p *Progress) Totals() map[string]Count {
 	out := make(map[string]Count, len(p.Counts))
 	for block, c := range p.Counts {
-		out[block] = Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, TopReason: c.TopReason, TopReasonRows: c.TopReasonRows}
+		out[block] = Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, TopReason: c.TopReason, TopReasonRows: c.TopReasonRows, Snapshot: c.Snapshot}
 	}
 	return out
 }

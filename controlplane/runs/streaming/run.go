@@ -89,12 +89,15 @@ func (c *Coordinator) advanceRun(v barn.View, r *run) (*lifecycle.Checkpoint, er
 	}
 	if len(r.round.Missing(&s.Stream)) == 0 {
 		ready.Epochs[0], ready.Reports = r.epoch, r.round.Reported(&s.Stream)
+		if v.StateVersion() < 4 {
+			dropSnapshots(ready.Reports)
+		}
 		if ready.Recent, r.quality, err = s.Recent.Evaluate(r.plan, now, ready.Reports); err != nil {
 			return nil, err
 		}
 		ready.Quality = r.quality
 		r.checkpoints.propose(r.plan, ready.Reports, now.Sub(r.cutAt))
-		if now.Sub(s.Lineage) >= c.cfg.TimeScale.Apply(lineageInterval) || firstRows(s.Progress.Counts, ready.Reports) {
+		if now.Sub(s.Lineage) >= c.cfg.TimeScale.Apply(lineageInterval) || changesLineage(s.Progress.Counts, ready.Reports) {
 			err = c.addLineage(ready, r, s)
 		}
 	}
@@ -212,12 +215,22 @@ func (c *Coordinator) sendOrders(r *run, s *model.Stream, now time.Time) (err er
 	return nil
 }
 
-// firstRows reports whether any block has just read or written rows for the first time in this run. When that
-// happens, the run's lineage gains new edges.
-func firstRows(before map[string]checkpoint.Count, reports []checkpoint.Report) bool {
+// dropSnapshots removes the field that a replica of an earlier release would not store.
+func dropSnapshots(reports []checkpoint.Report) {
 	for _, report := range reports {
 		for block, n := range report.Counts {
-			if old := before[block]; old.In == 0 && n.In > 0 || old.Out == 0 && n.Out > 0 {
+			n.Snapshot = ""
+			report.Counts[block] = n
+		}
+	}
+}
+
+// changesLineage reports whether any block has just read or written its first rows in this run, or has read another
+// snapshot of a table.
+func changesLineage(before map[string]checkpoint.Count, reports []checkpoint.Report) bool {
+	for _, report := range reports {
+		for block, n := range report.Counts {
+			if old := before[block]; old.In == 0 && n.In > 0 || old.Out == 0 && n.Out > 0 || n.Snapshot != "" && n.Snapshot != old.Snapshot {
 				return true
 			}
 		}

@@ -52,6 +52,7 @@ func (in *Input) newColumnReader(ctx context.Context, rd Reader, split Split, ba
 	if c.deleted, err = in.deletedRows(ctx, split); err != nil {
 		return nil, errors.Join(err, c.close())
 	}
+	in.recordSnapshot(split)
 	usedColumns := in.sourceFor(split)
 	usedColumns.AcceptsDeferred, usedColumns.LargeParts = true, !in.Slice.FixedBatches
 	if in.Block.Late {

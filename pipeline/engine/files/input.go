@@ -61,6 +61,7 @@ type Input struct {
 
 	mu       sync.Mutex
 	reported []string // the notes passed to Note
+	snapshot string   // see Snapshot
 }
 
 // NewInput sets up the decoding of a source. It opens no file.

@@ -44,6 +44,21 @@ func (s *Split) isLocal() bool {
 	return err == nil && info.Mode().IsRegular() && info.Size() == s.Size
 }
 
+// Snapshot returns the table snapshot of the last file that was opened, or "" for any other source.
+func (in *Input) Snapshot() string {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.snapshot
+}
+
+func (in *Input) recordSnapshot(split Split) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if split.Table != nil {
+		in.snapshot = split.Table.Snapshot
+	}
+}
+
 func (in *Input) deletedRows(ctx context.Context, split Split) (connector.Positions, error) {
 	if split.File == nil || split.File.Deletes == "" {
 		return nil, nil
