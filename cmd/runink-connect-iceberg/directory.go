@@ -137,7 +137,7 @@ func (d *directory) load(ctx context.Context) (*table, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	t.text, t.file = text, file
+	t.text, t.file, t.workDir = text, file, t.findWorkDir(d.root)
 	if d.root != "" && t.Properties["write.metadata.path"] == "" && !sameLocation(t.Location, d.root) {
 		t.movedTo = d.root
 	}

@@ -30,7 +30,7 @@ func (s *tables) Resume(ctx context.Context, e connector.Endpoint, position stri
 	}
 	l := &lister{table: t, fields: fields}
 	if position == "" {
-		err = t.eachFileOf(ctx, head, func(f *liveFile) error { return l.add(head, f) })
+		err = t.eachFileOf(ctx, head, func(f *liveFile) error { return l.add(ctx, head, f) })
 	} else {
 		err = l.addSince(ctx, position, head, c.ignoresDeletes)
 	}
@@ -41,12 +41,18 @@ func (s *tables) Resume(ctx context.Context, e connector.Endpoint, position stri
 	if head != nil {
 		c.listed.Snapshot = strconv.FormatInt(head.ID, 10)
 		position = c.listed.Snapshot + " " + t.UUID
+		if t.unsignedIDs {
+			c.listed.Snapshot = strconv.FormatUint(uint64(head.ID), 10)
+		}
 	}
 	return l.splits, position, nil
 }
 
 // addSince adds the files that were appended after a position.
 func (l *lister) addSince(ctx context.Context, position string, head *snapshot, ignoresDeletes bool) error {
+	if l.table.unsignedIDs {
+		return errUnsignedIDs()
+	}
 	snapshots, err := l.table.snapshotsSince(position, head)
 	if err != nil {
 		return err
@@ -98,6 +104,6 @@ func (l *lister) addNewFiles(ctx context.Context, s *snapshot) error {
 		if f.entry.Status() != iceberg.EntryStatusADDED || f.entry.SnapshotID() != s.ID {
 			return nil
 		}
-		return l.add(s, f)
+		return l.add(ctx, s, f)
 	})
 }

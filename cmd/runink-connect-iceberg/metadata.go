@@ -34,13 +34,15 @@ type table struct {
 	OnlySchema *schema         `json:"schema"`
 	OnlySpec   json.RawMessage `json:"partition-spec"`
 
-	byID      map[int64]*snapshot
-	fileNames map[int][]string // the name mapping, for files without field IDs
+	byID        map[int64]*snapshot
+	fileNames   map[int][]string // the name mapping, for files without field IDs
+	unsignedIDs bool             // see withSignedIDs
 
 	// The catalog of a directory sets these.
 	text     []byte
 	file     string // the location of text
 	movedTo  string // replaces Location in all paths, if the table was copied or moved
+	workDir  string // precedes relative paths
 	readOnly error
 
 	store  *storage
@@ -88,6 +90,9 @@ func corrupt(format string, args ...any) error {
 func parseTable(text []byte) (*table, error) {
 	t := &table{byID: map[int64]*snapshot{}, fileNames: map[int][]string{}}
 	err := json.Unmarshal(text, t)
+	if err != nil && json.Unmarshal(withSignedIDs(text), t) == nil {
+		t.unsignedIDs, t.readOnly, err = true, errUnsignedIDs(), nil
+	}
 	switch {
 	case t.FormatVersion > 3:
 		return nil, unsupported("Iceberg format version %d", t.FormatVersion)
@@ -183,6 +188,9 @@ func (t *table) ancestry(head *snapshot) iter.Seq[*snapshot] {
 
 // locate returns where a file that the metadata names is now.
 func (t *table) locate(path string) string {
+	if t.workDir != "" && isRelative(path) {
+		return t.workDir + canonical(path)
+	}
 	if t.movedTo == "" {
 		return path
 	}

@@ -123,12 +123,13 @@ func (t *table) describe(fields []field) (out []connector.Field) {
 
 // lister collects the splits of a source.
 type lister struct {
-	table  *table
-	fields []field
-	splits []connector.Split
+	table      *table
+	fields     []field
+	splits     []connector.Split
+	wrongSizes bool // see sizeOf
 }
 
-func (l *lister) add(s *snapshot, f *liveFile) error {
+func (l *lister) add(ctx context.Context, s *snapshot, f *liveFile) error {
 	t := l.table
 	if err := checkReadable(f); err != nil {
 		return err
@@ -165,7 +166,7 @@ func (l *lister) add(s *snapshot, f *liveFile) error {
 			file.Bounds = append(file.Bounds, b)
 		}
 	}
-	l.splits = append(l.splits, lake.Split(t.locate(f.FilePath()), f.FileSizeBytes(), file))
+	l.splits = append(l.splits, lake.Split(t.locate(f.FilePath()), l.sizeOf(ctx, f), file))
 	return nil
 }
 
