@@ -49,6 +49,8 @@ type update struct {
 	expired      []int64
 	// written lists the files that are useless unless this very update is committed.
 	written []string
+	// obsolete lists the data files of earlier attempts that this update does not use.
+	obsolete []string
 }
 
 // head returns the main branch after the update.
@@ -69,7 +71,7 @@ type client struct {
 	options
 	catalog catalog
 	store   *storage
-	// budget is the memory, in bytes, for each of: a chunk of keys, the open data file, and the rows that wait for it.
+	// budget is the memory, in bytes, for each of: the keys, the open data file, and the rows that wait for it.
 	budget  int
 	backoff retry.Backoff
 
@@ -151,7 +153,7 @@ func (c *client) change(ctx context.Context, prepare func(*table) (*update, erro
 		}
 		switch err = c.catalog.commit(ctx, t, u); {
 		case err == nil:
-			c.store.discard(ctx, abandoned) // only now is it certain that the earlier attempts will never be applied
+			c.store.discard(ctx, append(abandoned, u.obsolete...)) // only now is it certain that the earlier attempts will never be applied
 			return nil
 		case isPermanent(err):
 			return err

@@ -2,9 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
-	"maps"
-	"slices"
 
 	"github.com/apache/iceberg-go"
 	"github.com/parquet-go/parquet-go"
@@ -13,26 +10,26 @@ import (
 // dataWriter divides rows into data files, by partition and size.
 //
 // Only one file is open at a time, because a Parquet writer needs buffers for each column. The rows of the other
-// partitions wait in memory. When they exceed the budget, the partition with the most rows gets the open file.
+// partitions wait in memory. When they exceed the budget, the partition with the most rows gets the open file. If
+// that would leave many small files, they are spilled instead.
 type dataWriter struct {
 	table       *table
 	fields      []field
 	partitioner *partitioner
 
-	waiting      map[string]*partitionRows
-	waitingBytes int
-	open         *partitionRows
-	file         *fileWriter // nil until the open partition's next row
-	fileBytes    int
+	partitions []map[int]any  // the values of each partition
+	numbers    map[string]int // indexes into partitions
+	waiting    spill          // has one bucket for each partition
+	unsorted   bool           // a row was not in the newest partition
+	open       int
+	file       *fileWriter // nil until the open partition's next row
+	fileBytes  int
 
 	written []iceberg.DataFile
 }
 
-type partitionRows struct {
-	key    string
-	values map[int]any
-	rows   []byte // see appendRow
-}
+// maxSpillFiles limits the temporary space, and keeps the buffers for reading it large.
+const maxSpillFiles = 32
 
 // writeData writes the rows that produce emits, in the table's current partitioning. After an error, no file remains.
 func (t *table) writeData(ctx context.Context, fields []field, produce func(emit rowFunc) error) ([]iceberg.DataFile, error) {
@@ -40,12 +37,11 @@ func (t *table) writeData(ctx context.Context, fields []field, produce func(emit
 	if err != nil {
 		return nil, err
 	}
-	w := &dataWriter{table: t, fields: fields, partitioner: p, waiting: map[string]*partitionRows{}, fileBytes: t.targetFileBytes()}
+	w := &dataWriter{table: t, fields: fields, partitioner: p, numbers: map[string]int{}, waiting: spill{table: t}, fileBytes: t.targetFileBytes()}
+	defer w.waiting.reset(ctx)
 	err = produce(func(_ int64, row parquet.Row) error { return w.add(ctx, row) })
-	for _, key := range slices.Sorted(maps.Keys(w.waiting)) {
-		if err == nil {
-			err = w.switchTo(ctx, w.waiting[key])
-		}
+	if err == nil {
+		err = w.drain(ctx)
 	}
 	if err == nil {
 		err = w.finishFile(ctx)
@@ -73,45 +69,55 @@ func (w *dataWriter) add(ctx context.Context, row parquet.Row) error {
 	if err != nil {
 		return err
 	}
-	if w.open == nil {
-		w.open = &partitionRows{key: string(key), values: w.partitioner.values()}
+	partition, known := w.numbers[string(key)]
+	if !known {
+		partition = len(w.partitions)
+		w.numbers[string(key)], w.partitions = partition, append(w.partitions, w.partitioner.values())
 	}
-	if w.open.key == string(key) {
-		return w.write(ctx, row)
+	if partition == w.open {
+		return w.write(ctx, partition, row)
 	}
-	p := w.waiting[string(key)]
-	if p == nil {
-		p = &partitionRows{key: string(key), values: w.partitioner.values()}
-		w.waiting[p.key] = p
-	}
-	w.waitingBytes -= cap(p.rows)
-	p.rows = appendRow(p.rows, row)
-	w.waitingBytes += cap(p.rows)
-	if w.waitingBytes < w.table.budget {
+	w.unsorted = w.unsorted || partition < len(w.partitions)-1
+	w.waiting.hold(partition, record{row: row})
+	if w.waiting.bytes < w.table.budget {
 		return nil
 	}
-	for _, other := range w.waiting {
-		if len(other.rows) > len(p.rows) {
-			p = other
-		}
-	}
-	return w.switchTo(ctx, p)
+	return w.freeMemory(ctx)
 }
 
-// switchTo opens a partition, and writes the rows that have waited.
-func (w *dataWriter) switchTo(ctx context.Context, p *partitionRows) error {
-	err := w.finishFile(ctx)
-	delete(w.waiting, p.key)
-	w.open, w.waitingBytes = p, w.waitingBytes-cap(p.rows)
-	for row := (parquet.Row{}); len(p.rows) > 0 && err == nil; {
-		row, p.rows = cutRow(row[:0], p.rows)
-		err = w.write(ctx, row)
+func (w *dataWriter) freeMemory(ctx context.Context) error {
+	largest, buckets := 0, w.waiting.buckets
+	for i := range buckets {
+		if len(buckets[i]) > len(buckets[largest]) {
+			largest = i
+		}
 	}
-	p.rows = nil
+	switch {
+	case !w.unsorted || len(buckets[largest]) >= w.table.budget/2:
+		return eachRecord(w.waiting.take(largest), func(r record) error { return w.write(ctx, largest, r.row) })
+	case len(w.waiting.files) < maxSpillFiles:
+		return w.waiting.flush(ctx)
+	}
+	return w.drain(ctx)
+}
+
+// drain writes all rows that have waited.
+func (w *dataWriter) drain(ctx context.Context) error {
+	defer w.waiting.reset(ctx)
+	reader, err := w.waiting.open(ctx)
+	for partition := 0; partition < len(w.partitions) && err == nil; partition++ {
+		err = reader.next(func(r record) error { return w.write(ctx, partition, r.row) })
+	}
 	return err
 }
 
-func (w *dataWriter) write(ctx context.Context, row parquet.Row) error {
+func (w *dataWriter) write(ctx context.Context, partition int, row parquet.Row) error {
+	if partition != w.open {
+		if err := w.finishFile(ctx); err != nil {
+			return err
+		}
+		w.open = partition
+	}
 	if w.file == nil {
 		w.file = newFileWriter(w.fields)
 	}
@@ -129,7 +135,7 @@ func (w *dataWriter) finishFile(ctx context.Context) error {
 		return err
 	}
 	entry, err := w.table.upload(ctx, newFile{
-		content: iceberg.EntryContentData, format: iceberg.ParquetFile, spec: w.table.DefaultSpecID, partition: w.open.values,
+		content: iceberg.EntryContentData, format: iceberg.ParquetFile, spec: w.table.DefaultSpecID, partition: w.partitions[w.open],
 		rows: w.file.rows, data: w.file.content.Bytes(),
 	})
 	if err != nil {
@@ -138,26 +144,4 @@ func (w *dataWriter) finishFile(ctx context.Context) error {
 	w.file.describe(entry, boundLength)
 	w.written, w.file = append(w.written, entry.Build()), nil
 	return nil
-}
-
-// appendRow encodes a row, in about a quarter of the memory that a parquet.Row takes.
-func appendRow(dst []byte, row parquet.Row) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(row)))
-	for _, v := range row {
-		dst = appendValue(append(dst, byte(v.RepetitionLevel()), byte(v.DefinitionLevel())), v)
-	}
-	return dst
-}
-
-func cutRow(row parquet.Row, b []byte) (_ parquet.Row, rest []byte) {
-	count, size := binary.Uvarint(b)
-	b = b[size:]
-	for column := -1; count > 0; count-- {
-		if b[0] == 0 {
-			column++
-		}
-		v, rest := cutValue(b[2:])
-		row, b = append(row, v.Level(int(b[0]), int(b[1]), column)), rest
-	}
-	return row, b
 }

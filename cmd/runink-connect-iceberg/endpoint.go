@@ -36,6 +36,7 @@ const (
 	optionFormatVersion = "format_version"
 	optionEvolve        = "evolve"
 	optionResetMissing  = "reset_missing"
+	optionAddedColumns  = "added_columns"
 	optionCompact       = "compact"
 	optionRetain        = "retain"
 )
@@ -60,6 +61,7 @@ type options struct {
 	formatVersion     int
 	evolves, compacts bool
 	resetsMissing     bool
+	addedColumns      string
 	retain            string
 }
 
@@ -68,7 +70,7 @@ func parseOptions(e connector.Endpoint) (o options, err error) {
 	ofCatalog := []string{optionWarehouse, optionBucket, optionTokenURL, optionScope}
 	known := []string{optionCatalog, optionSnapshot, optionRef, optionAsOf, optionIgnoreDeletes}
 	if e.Sink { // every and size arrive only from a batch pipeline, where they have no effect
-		known = []string{optionCatalog, optionMode, optionKey, optionOperation, optionPartitionBy, optionFormatVersion, optionEvolve, optionResetMissing, optionCompact, optionRetain, "every", "size"}
+		known = []string{optionCatalog, optionMode, optionKey, optionOperation, optionPartitionBy, optionFormatVersion, optionEvolve, optionResetMissing, optionAddedColumns, optionCompact, optionRetain, "every", "size"}
 	}
 	known = append(known, ofCatalog...)
 	choices := map[string][]string{
@@ -125,6 +127,7 @@ func (o *options) parseSink(e connector.Endpoint) (err error) {
 	o.mode, o.operation, o.retain = cmp.Or(e.Options[optionMode], modeAppend), e.Options[optionOperation], e.Options[optionRetain]
 	o.evolves, o.compacts = e.Options[optionEvolve] == "true", e.Options[optionCompact] != "false"
 	o.resetsMissing = e.Options[optionResetMissing] == "true"
+	o.addedColumns = e.Options[optionAddedColumns]
 	o.formatVersion = map[string]int{"2": 2, "3": 3}[e.Options[optionFormatVersion]]
 	if e.Options[optionKey] != "" {
 		o.key = strings.Split(e.Options[optionKey], ",")
@@ -141,6 +144,8 @@ func (o *options) parseSink(e connector.Endpoint) (err error) {
 		return connector.InvalidField(optionOperation, "set mode=upsert and key=, or remove operation=", "operation= requires mode=upsert")
 	case o.operation != "" && slices.Contains(o.key, o.operation):
 		return connector.InvalidField(optionOperation, "remove it from key=", "column %s holds the operation and is not written to the table", o.operation)
+	case o.addedColumns != "" && (o.addedColumns == o.operation || slices.Contains(o.key, o.addedColumns)):
+		return connector.InvalidField(optionAddedColumns, "choose another name", "column %s already holds the operation or a key", o.addedColumns)
 	case o.mode == modeReplace && e.Follow:
 		return connector.InvalidField(optionMode, "use mode=append, or mode=upsert with key=", "mode=replace needs the complete set of rows, but this sink's input is unbounded")
 	case o.retain != "" && o.retain != forever:

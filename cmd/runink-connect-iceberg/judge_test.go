@@ -118,6 +118,7 @@ func TestStreams(t *testing.T) {
 			seen, err := os.ReadFile(dir + "/seen.jsonl")
 			return err == nil && strings.Count(string(seen), "\n") == n
 		})
+		run.Until("the snapshot in the counts", func() bool { return run.Snapshot("in") == fmt.Sprint(from.load().current().ID) })
 	}
 	run.Stop()
 	to.want("1 a; 2 a; 3 a")
@@ -157,6 +158,7 @@ func TestRESTCatalog(t *testing.T) {
 		return f.writer(append(options, "catalog="+catalog, "endpoint="+server.S3Endpoint, "region=us-east-1", "bucket=warehouse")...)
 	}
 	testExactlyOnce(open("once", server.URL, "partition_by=bucket(2, id)"))
+	testLargeUpsert(open("large", server.URL))
 	f := open("conflicts", server.URL)
 	testConflicts(f)
 	f.want(strings.Join(judge("append_in_catalog", server.URL, server.S3Endpoint, "shop.conflicts"), "; "))

@@ -29,7 +29,11 @@ func newKeySet(fields []field) *keySet {
 }
 
 func (k *keySet) encode(row parquet.Row) []byte {
-	k.key = k.key[:0]
+	k.key = appendKey(k.key[:0], row)
+	return k.key
+}
+
+func appendKey(dst []byte, row parquet.Row) []byte {
 	for _, v := range row {
 		if v.Kind() == parquet.Float || v.Kind() == parquet.Double {
 			if x := floatOf(v); math.IsNaN(x) {
@@ -38,9 +42,18 @@ func (k *keySet) encode(row parquet.Row) []byte {
 				v = parquet.DoubleValue(0)
 			}
 		}
-		k.key = appendValue(k.key, v)
+		dst = appendValue(dst, v)
 	}
-	return k.key
+	return dst
+}
+
+func (k *keySet) reset() {
+	clear(k.positions)
+	clear(k.unbounded)
+	for i := range k.values {
+		k.values[i] = k.values[i][:0]
+	}
+	k.bytes = 0
 }
 
 // add records a row's key, and returns the position of the previous row with that key.
@@ -63,14 +76,14 @@ func (k *keySet) add(position int64, row parquet.Row) (previous int64, found boo
 	return 0, false
 }
 
-// markIn returns a function that adds the rows whose keys are in the set to found.
-func (k *keySet) markIn(found *connector.Positions) rowFunc {
-	return func(position int64, row parquet.Row) error {
-		if _, ok := k.positions[string(k.encode(row))]; ok {
-			return found.Add(position)
-		}
-		return nil
-	}
+func (k *keySet) addRecord(r record) error {
+	k.add(r.position, r.row)
+	return nil
+}
+
+func (k *keySet) has(row parquet.Row) bool {
+	_, ok := k.positions[string(k.encode(row))]
+	return ok
 }
 
 func (k *keySet) sort() {
@@ -78,18 +91,6 @@ func (k *keySet) sort() {
 		slices.SortFunc(k.values[i], k.leaves[i].Type.compare)
 	}
 	k.sorted = true
-}
-
-// ranges returns the bounds of the keys' columns.
-func (k *keySet) ranges() []valueRange {
-	k.sort()
-	ranges := make([]valueRange, len(k.values))
-	for i, values := range k.values {
-		if len(values) > 0 {
-			ranges[i] = valueRange{values[0], values[len(values)-1]}
-		}
-	}
-	return ranges
 }
 
 // overlaps reports whether rows with the given bounds may have one of the keys.
@@ -112,5 +113,10 @@ func (k *keySet) search(ctx context.Context, t *table, file iceberg.DataFile, fo
 	if !k.overlaps(t.rangesOf(file, k.leaves)) {
 		return nil
 	}
-	return t.scan(ctx, file, k.fields, allExcept(nil), k.markIn(found))
+	return t.scan(ctx, file, k.fields, allExcept(nil), func(position int64, row parquet.Row) error {
+		if k.has(row) {
+			return found.Add(position)
+		}
+		return nil
+	})
 }

@@ -23,6 +23,9 @@ func (s *tables) Check(ctx context.Context, e connector.Endpoint) error {
 	for _, column := range e.Columns {
 		columns = append(columns, field{Name: column.Name, Type: roughType(column)})
 	}
+	if c.addedColumns != "" && indexOfName(columns, c.addedColumns) < 0 {
+		return connector.InvalidField(optionAddedColumns, "give the source the same added_columns=", "the rows have no column %s", c.addedColumns)
+	}
 	if columns, err = c.storedColumns(columns); err != nil {
 		return err
 	}
@@ -45,22 +48,7 @@ func (s *tables) Check(ctx context.Context, e connector.Endpoint) error {
 			return errColumnType(column.Name, from.kind, &t.fields()[i].Type)
 		}
 	}
-	return cmp.Or(t.checkWritable(), c.checkLayout(t, columns), c.checkComplete(t, columns))
-}
-
-// checkComplete refuses an upsert that would erase the columns that it does not receive. It applies only at the start
-// of a run, because a change of the pipeline cannot add a column to rows that are waiting to be published.
-func (o *options) checkComplete(t *table, columns []field) error {
-	if o.mode != modeUpsert || o.resetsMissing {
-		return nil
-	}
-	for _, f := range t.fields() {
-		if indexOfName(columns, f.Name) < 0 {
-			return connector.Invalid("add the column to the rows; or set reset_missing=true if its values may be lost, or if all rows are deletes",
-				"the rows have no column %s, so an upsert would erase its values", f.Name)
-		}
-	}
-	return nil
+	return cmp.Or(t.checkWritable(), c.checkLayout(t, columns))
 }
 
 // checkCase refuses a new name that differs from an existing name only in case. The values would be divided between two
@@ -92,14 +80,15 @@ func errNewColumn(name string) error {
 	return connector.Invalid("set evolve=true to add it to the table, or remove it with a select step", "the table has no column %s", name)
 }
 
-// storedColumns checks that the sink receives the columns that its options name, and omits the operation.
+// storedColumns checks that the sink receives the columns that its options name, and omits the operation and
+// the carrier of added columns.
 func (o *options) storedColumns(columns []field) ([]field, error) {
 	for _, name := range append([]string{o.operation}, o.key...) {
 		if name != "" && indexOfName(columns, name) < 0 {
 			return nil, connector.Invalid("set key= and operation= to columns that the sink receives", "the rows have no column %s", name)
 		}
 	}
-	return slices.DeleteFunc(columns, func(f field) bool { return f.Name == o.operation }), nil
+	return slices.DeleteFunc(columns, func(f field) bool { return f.Name == o.operation || f.Name == o.addedColumns }), nil
 }
 
 func (t *table) checkWritable() error {
@@ -207,12 +196,20 @@ func (o *options) schemaUpdate(t *table, in input) (*update, error) {
 		return nil, err
 	}
 	e, next := evolution{lastID: t.LastColumnID}, *t.schema(t.CurrentSchemaID)
-	next.ID, next.Fields = t.Schemas[len(t.Schemas)-1].ID+1, e.merge(next.Fields, columns, "")
+	var fixed evolution // the changes that the sink may not make
+	for _, column := range columns {
+		if o.evolves || in.carries(column.Name) {
+			next.Fields = e.merge(next.Fields, []field{column}, "")
+		} else {
+			fixed.merge(next.Fields, []field{column}, "")
+		}
+	}
 	switch {
-	case o.evolves && (len(e.added) > 0 || e.widened):
+	case len(fixed.added) > 0:
+		return nil, errNewColumn(fixed.added[0])
+	case len(e.added) > 0 || e.widened:
+		next.ID = t.Schemas[len(t.Schemas)-1].ID + 1
 		return &update{schema: &next, lastColumnID: e.lastID}, nil
-	case len(e.added) > 0:
-		return nil, errNewColumn(e.added[0])
 	}
 	return nil, nil
 }

@@ -122,21 +122,30 @@ func parseDefault(f *field, text *string) (parquet.Value, error) {
 
 // appendTo converts one of the file's values, and appends it to a row as the given column.
 func (l *leafPlan) appendTo(row parquet.Row, v parquet.Value, column int) (_ parquet.Row, err error) {
-	const hint = "filter or convert such values before the sink, or change the table's column"
 	last := len(l.levels) - 1
 	repetition, definition := v.RepetitionLevel(), min(v.DefinitionLevel(), last)
 	switch {
 	case repetition > l.maxRepetition:
 		return row, nil
 	case l.levels[definition] == forbidden:
-		return row, connector.Invalid(hint, "column %s is required, but has a null", l.path)
+		return row, errNull(l.path)
 	case definition < last:
 	case l.convert == nil:
 		v = l.constant
 	default:
 		if v, err = l.convert(v); err != nil {
-			return row, connector.Invalid(hint, "column %s has a value that does not fit the type %s", l.path, l.typ)
+			return row, errValue(l.path, l.typ)
 		}
 	}
 	return append(row, v.Level(repetition, l.levels[definition], column)), nil
+}
+
+const valueHint = "filter or convert such values before the sink, or change the table's column"
+
+func errNull(path string) error {
+	return connector.Invalid(valueHint, "column %s is required, but has a null", path)
+}
+
+func errValue(path string, t *dataType) error {
+	return connector.Invalid(valueHint, "column %s has a value that does not fit the type %s", path, t)
 }

@@ -23,6 +23,21 @@ type selection struct {
 
 func allExcept(skip connector.Positions) selection { return selection{to: math.MaxInt64, skip: skip} }
 
+// only selects the given rows, from a position on.
+func only(rows connector.Positions, from int64) selection {
+	skip := make(connector.Positions, len(rows))
+	for i, b := range rows {
+		skip[i] = ^b
+	}
+	return selection{from, 8 * int64(len(rows)), skip}
+}
+
+// overlaps reports whether any row of a range is selected.
+func (s selection) overlaps(from, to int64) bool {
+	from, to = max(from, s.from), min(to, s.to)
+	return from < to && s.skip.Count(from, to) < to-from
+}
+
 // rowFunc receives a row, which is valid only during the call.
 type rowFunc func(position int64, row parquet.Row) error
 
@@ -45,7 +60,7 @@ func (p *projection) scan(r *io.SectionReader, position int64, s selection, visi
 		return err
 	}
 	for _, group := range file.RowGroups() {
-		if position < s.to && position+group.NumRows() > s.from {
+		if s.overlaps(position, position+group.NumRows()) {
 			if err := scanGroup(group, plans, position, s, visit); err != nil {
 				return err
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 
 	"github.com/apache/iceberg-go"
 
@@ -18,23 +19,18 @@ func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.
 	if err != nil {
 		return err
 	}
-	in, err := openInput(p.Parts)
+	in, err := openInput(p.Parts, c.addedColumns)
 	if err != nil {
 		return err
 	}
 	if err := c.prepareTable(ctx, in, p); err != nil {
 		return err
 	}
-	var staged *stagedRows
+	staged := &stagedRows{options: &c.options, in: in}
 	err = c.change(ctx, func(t *table) (*update, error) {
 		done, err := t.has(p)
 		if done || err != nil {
 			return nil, err
-		}
-		if staged == nil || staged.tableUUID != t.UUID {
-			if staged, err = c.stage(ctx, t, in); err != nil {
-				return nil, err
-			}
 		}
 		u, err := staged.update(ctx, t)
 		if err == nil {
@@ -42,7 +38,8 @@ func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.
 		}
 		return u, err
 	})
-	if err != nil || staged == nil {
+	staged.releaseKeys(ctx)
+	if err != nil || staged.base == nil {
 		return err
 	}
 	// The rows are committed, so the run must not fail now. The next publication tries again.
@@ -52,41 +49,98 @@ func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.
 	return nil
 }
 
-// stagedRows is a publication whose data files are written. They stay valid after a conflict.
+// stagedRows holds the work for a publication that can stay valid after a conflict.
 type stagedRows struct {
-	tableUUID string
-	files     []iceberg.DataFile
-	replaces  bool
-	upsert    *upsert
+	*options
+	in      input
+	base    *table // the version whose columns the rows have; nil before the first attempt
+	upsert  *upsert
+	partial *partialUpsert
+
+	files    []iceberg.DataFile
+	sources  []string // the versions of the files from which a partial upsert took values
+	obsolete []string // see update
 }
 
-func (c *client) stage(ctx context.Context, t *table, in input) (s *stagedRows, err error) {
-	if u, err := c.schemaUpdate(t, in); err != nil {
-		return nil, err
-	} else if u != nil {
-		return nil, errors.New("another writer has just changed the table's columns")
+func (s *stagedRows) releaseKeys(ctx context.Context) {
+	if s.upsert != nil {
+		s.upsert.keys.reset(ctx)
 	}
-	s = &stagedRows{tableUUID: t.UUID, replaces: c.mode == modeReplace}
-	rows := allExcept(nil)
-	if c.mode == modeUpsert {
-		if s.upsert, err = newUpsert(t, in, c.key, c.operation); err != nil {
+	s.upsert, s.partial = nil, nil
+}
+
+// bind prepares the rows for a table's current columns.
+func (s *stagedRows) bind(ctx context.Context, t *table) (err error) {
+	if u, err := s.schemaUpdate(t, s.in); err != nil {
+		return err
+	} else if u != nil {
+		return errors.New("another writer has just changed the table's columns")
+	}
+	s.releaseKeys(ctx)
+	s.base = t
+	if s.mode != modeUpsert {
+		return nil
+	}
+	if s.upsert, err = newUpsert(t, s.in, s.key); err != nil {
+		return err
+	}
+	if err := s.upsert.load(ctx, s.operation); err != nil || s.resetsMissing {
+		return err
+	}
+	s.partial, err = newPartialUpsert(t, s.upsert)
+	return err
+}
+
+// stage makes s.files valid for a version of the table, and returns the files in which an upsert replaces rows.
+func (s *stagedRows) stage(ctx context.Context, t *table) (replaced []*liveFile, err error) {
+	stale := s.base == nil || s.base.UUID != t.UUID || s.upsert != nil && s.base.CurrentSchemaID != t.CurrentSchemaID
+	if stale {
+		if err := s.bind(ctx, t); err != nil {
 			return nil, err
 		}
-		rows, s.replaces = s.upsert.added, s.upsert.truncates
 	}
-	s.files, err = t.writeData(ctx, t.fields(), func(emit rowFunc) error { return in.scan(t.fields(), rows, emit) })
-	return s, err
+	rows := allExcept(nil)
+	if s.upsert != nil {
+		if replaced, err = s.upsert.search(ctx, t); err != nil {
+			return nil, err
+		}
+		rows = s.upsert.added
+	}
+	var sources []string
+	produce := func(emit rowFunc) error { return s.in.scan(t.fields(), rows, emit) }
+	if s.partial != nil {
+		for _, f := range replaced {
+			sources = append(sources, f.version())
+		}
+		slices.Sort(sources)
+		s.partial.table = t
+		produce = func(emit rowFunc) error { return s.partial.scan(ctx, replaced, emit) }
+	}
+	if stale || !slices.Equal(sources, s.sources) {
+		s.obsolete, s.sources = append(s.obsolete, pathsOf(s.files)...), sources
+		s.files, err = t.writeData(ctx, t.fields(), produce)
+	}
+	return replaced, err
 }
 
 // update returns the commit for one version of the table. It has a snapshot even if no row changes, because only a
 // new snapshot makes a second commit of the same publication conflict.
 func (s *stagedRows) update(ctx context.Context, t *table) (*update, error) {
+	replaced, err := s.stage(ctx, t)
+	if err != nil {
+		return nil, err
+	}
 	d := newDraft(t, s.files)
-	d.removesAll = s.replaces
-	if s.upsert != nil && !s.replaces && t.current() != nil {
-		if err := s.upsert.deleteOldRows(ctx, d); err != nil {
+	d.removesAll = s.mode == modeReplace
+	if s.upsert != nil {
+		d.removesAll = s.upsert.truncates
+		if err := s.upsert.deleteOldRows(ctx, d, replaced); err != nil {
 			return nil, err
 		}
 	}
-	return d.finish(ctx)
+	u, err := d.finish(ctx)
+	if err == nil {
+		u.obsolete = s.obsolete
+	}
+	return u, err
 }

@@ -133,11 +133,11 @@ func TestMissingColumns(t *testing.T) {
 		return w.connector.Check(t.Context(), w.sink)
 	}
 	for columns, option := range map[string]string{"id": "", "id op": "operation=op", "id city": "evolve=true"} {
-		f.refused(check(columns, "mode=upsert key=id "+option), "no column name, so an upsert would erase")
-		f.check(check(columns, "mode=upsert key=id reset_missing=true "+option))
+		f.check(check(columns, "mode=upsert key=id "+option))
 		f.check(check(columns+" name", "mode=upsert key=id "+option))
 	}
 	f.check(check("id", "mode=append"))
+	f.refused(check("id", "added_columns=more"), "no column more")
 	f.refused(check("id Name", "evolve=true"), "only in case")
 }
 

@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"maps"
 	"slices"
 
-	"github.com/apache/iceberg-go/table/dv"
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/runink/runink/sdk/connector"
@@ -15,17 +13,16 @@ import (
 // partition, and the last row of each key is added unless it is a delete.
 type upsert struct {
 	in        input
-	key       []field
-	budget    int
+	keys      *keyIndex
 	truncates bool
+	deletes   connector.Positions
 	added     selection // starts after the last truncate
-	// found holds the rows with one of the keys, for each data file that has been searched. After a conflict, only the
-	// other writer's new files need to be searched.
-	found map[string]*dv.RoaringPositionBitmap
+	found     matches   // After a conflict, only the other writer's new files need to be searched.
 }
 
-func newUpsert(t *table, in input, key []string, operation string) (*upsert, error) {
-	u := &upsert{in: in, budget: t.budget, added: allExcept(nil), found: map[string]*dv.RoaringPositionBitmap{}}
+// newUpsert returns an upsert that must be loaded. The caller must reset its keys afterwards.
+func newUpsert(t *table, in input, key []string) (*upsert, error) {
+	var fields []field
 	for _, name := range key {
 		i := indexOfName(t.fields(), name)
 		if i < 0 || t.fields()[i].Type.nested() {
@@ -33,23 +30,33 @@ func newUpsert(t *table, in input, key []string, operation string) (*upsert, err
 		}
 		f := t.fields()[i]
 		f.Required = false
-		u.key = append(u.key, f)
+		fields = append(fields, f)
 	}
+	return &upsert{in: in, keys: newKeyIndex(t, fields, in.rows()), added: allExcept(nil), found: matches{}}, nil
+}
+
+// load reads the operations and the keys.
+func (u *upsert) load(ctx context.Context, operation string) error {
 	if operation != "" {
 		if err := u.readOperations(operation); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return u, u.skipSuperseded()
+	err := u.in.scan(u.keys.fields, u.added, func(position int64, key parquet.Row) error { return u.keys.insert(ctx, position, key) })
+	if err != nil {
+		return err
+	}
+	u.added.skip = slices.Clone(u.deletes)
+	return u.keys.eachSuperseded(ctx, u.added.skip.Add)
 }
 
 func (u *upsert) readOperations(column string) error {
-	return u.in.scan([]field{{Name: column, Type: dataType{kind: "string"}}}, allExcept(nil), func(position int64, row parquet.Row) error {
+	return u.in.scan([]field{textField(column)}, allExcept(nil), func(position int64, row parquet.Row) error {
 		switch string(row[0].ByteArray()) {
 		case "insert", "update":
 			return nil
 		case "delete":
-			return u.added.skip.Add(position)
+			return u.deletes.Add(position)
 		case "truncate":
 			u.truncates, u.added.from = true, position+1
 			return nil
@@ -58,94 +65,36 @@ func (u *upsert) readOperations(column string) error {
 	})
 }
 
-// eachChunk visits the keys of consecutive ranges of rows, as many at a time as fit in memory. It also skips the rows
-// that a later row of the same chunk supersedes.
-func (u *upsert) eachChunk(visit func(keys *keySet, rows selection) error) error {
-	keys, rest := newKeySet(u.key), selection{from: u.added.from, to: u.added.to}
-	err := u.in.scan(u.key, rest, func(position int64, row parquet.Row) error {
-		if keys.bytes >= u.budget {
-			if err := visit(keys, selection{from: rest.from, to: position}); err != nil {
-				return err
-			}
-			keys, rest.from = newKeySet(u.key), position
-		}
-		if previous, found := keys.add(position, row); found {
-			return u.added.skip.Add(previous)
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return visit(keys, rest)
-}
-
-// skipSuperseded skips all rows of a key except the last.
-func (u *upsert) skipSuperseded() error {
-	type chunk struct {
-		rows   selection
-		ranges []valueRange
-	}
-	var earlier []chunk
-	return u.eachChunk(func(keys *keySet, rows selection) error {
-		for _, c := range earlier {
-			if keys.overlaps(c.ranges) {
-				if err := u.in.scan(u.key, c.rows, keys.markIn(&u.added.skip)); err != nil {
-					return err
-				}
-			}
-		}
-		earlier = append(earlier, chunk{rows, keys.ranges()})
-		return nil
-	})
-}
+// written is like added, but includes the rows that later changes supersede.
+func (u *upsert) written() selection { return selection{u.added.from, u.added.to, u.deletes} }
 
 // search completes u.found for the table's current files, and returns those that have one of the keys.
-func (u *upsert) search(ctx context.Context, t *table) (map[string]*liveFile, error) {
-	found, files := map[string]*dv.RoaringPositionBitmap{}, map[string]*liveFile{}
-	err := u.eachChunk(func(keys *keySet, _ selection) error {
-		return t.eachFileOf(ctx, t.current(), func(f *liveFile) error {
-			path := f.FilePath()
-			rows, searched := u.found[path]
-			if !searched {
-				var more connector.Positions
-				if err := keys.search(ctx, t, f, &more); err != nil {
-					return err
-				}
-				if rows = found[path]; rows == nil && len(more) > 0 {
-					rows = dv.NewRoaringPositionBitmap()
-				}
-				for position := range eachPosition(more) {
-					rows.Set(uint64(position))
-				}
-			}
-			found[path] = rows
-			if rows != nil {
-				files[path] = f
-			}
-			return nil
-		})
-	})
-	if err == nil {
-		u.found = found
+func (u *upsert) search(ctx context.Context, t *table) (files []*liveFile, err error) {
+	if u.truncates {
+		return nil, nil
 	}
+	if err := u.keys.search(ctx, t, u.found); err != nil {
+		return nil, err
+	}
+	err = t.eachFileOf(ctx, t.current(), func(f *liveFile) error {
+		if u.found[f.FilePath()] != nil {
+			files = append(files, f)
+		}
+		return nil
+	})
 	return files, err
 }
 
-// deleteOldRows adds the deletes to a draft. A data file's new delete file replaces its previous one.
-func (u *upsert) deleteOldRows(ctx context.Context, d *draft) error {
-	files, err := u.search(ctx, d.table)
-	if err != nil {
-		return err
-	}
-	for _, path := range slices.Sorted(maps.Keys(files)) {
-		f := files[path]
+// deleteOldRows adds the deletes for the result of search to a draft. A data file's new delete file replaces its
+// previous one.
+func (u *upsert) deleteOldRows(ctx context.Context, d *draft, files []*liveFile) error {
+	for _, f := range files {
 		deleted, err := d.table.deletedByPosition(ctx, f)
 		if err != nil {
 			return err
 		}
 		before := countOf(deleted)
-		for position := range u.found[path].Positions() {
+		for position := range u.found[f.FilePath()].Positions() {
 			if err := deleted.Add(int64(position)); err != nil {
 				return err
 			}
