@@ -6,7 +6,8 @@ Feature: The revenue of a chain of shops
   @checkpoint(every=1s)
   Scenario: Revenue by city
 
-    @source("postgres://localhost:5432/postgres", table=orders, name="orders", follow=true) @contract("contracts/order.odcs.yaml")
+    @source("postgres://localhost:5432/postgres", table=orders, name="orders", follow=true, added_columns=added)
+    @contract("contracts/order.odcs.yaml")
     @secret("db/user", as="auth")
     Given the orders and their changes
 
@@ -29,8 +30,8 @@ Feature: The revenue of a chain of shops
     Then the table revenue has the current totals
 
     @sink("iceberg://s3://lake/orders", endpoint="http://localhost:9000", region="us-east-1", from="orders", name="copy",
-          mode=upsert, key=id, operation=op, every=5s)
+          mode=upsert, key=id, operation=op, added_columns=added, every=5s)
     @secret("lake/keys", as="auth")
-    And the lake has the current orders
+    And the lake has the current orders, with any columns that they gain
 
     @dlq("file://out/rejected.jsonl")

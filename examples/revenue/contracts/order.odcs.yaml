@@ -19,6 +19,9 @@ schema:
       - name: status
         logicalType: string
         required: true
+      - name: added
+        description: The columns that the table gains while the stream runs
+        logicalType: object
       - name: op
         logicalType: string
         required: true

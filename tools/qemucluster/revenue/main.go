@@ -55,7 +55,7 @@ func runDemo(ctx context.Context, s *demo.Session, owner servers.Owner) (err err
 	}
 	for _, query := range []string{
 		"SELECT * FROM read('postgres:///postgres', \"table\" => 'revenue') ORDER BY city",
-		"SELECT * FROM " + lakeOrders + " ORDER BY id DESC LIMIT 5",
+		"SELECT * FROM " + lakeOrders + " WHERE id % 5 = 0 ORDER BY id DESC LIMIT 5",
 	} {
 		if err := s.RunCommand(ctx, "", "sql", query); err != nil {
 			return err
@@ -76,21 +76,23 @@ func awaitResults(ctx context.Context, s *demo.Session, shop *shop) error {
 	if err := wait.Until(ctx, "the table revenue", func() error { return shop.checkRevenue(ctx) }); err != nil {
 		return err
 	}
-	const columns = "id,shop,amount,status"
 	var rows int
-	var want string
-	if err := demo.SQL(ctx, shop.db, "SELECT count(*), string_agg(concat_ws(',', "+columns+"), E'\\n' ORDER BY id) FROM orders", &rows, &want); err != nil {
+	var columns, want string
+	if err := demo.SQL(ctx, shop.db, "SELECT string_agg(attname, ',' ORDER BY attnum) FROM pg_attribute WHERE attrelid = 'orders'::regclass AND attnum > 0", &columns); err != nil {
+		return err
+	}
+	if err := demo.SQL(ctx, shop.db, "SELECT count(*), string_agg(btrim(orders::text, '()'), E'\\n' ORDER BY id) FROM orders", &rows, &want); err != nil {
 		return err
 	}
 	err := wait.Until(ctx, "the Iceberg table", func() error {
-		got, err := s.CLI.Run(ctx, "sql", "--format", "csv", "SELECT "+columns+" FROM "+lakeOrders+" ORDER BY id")
+		got, err := s.CLI.Run(ctx, "sql", "--format", "csv", "SELECT * FROM "+lakeOrders+" ORDER BY id")
 		if err == nil && got != columns+"\n"+want+"\n" {
 			err = fmt.Errorf("its rows differ from the %d orders", rows)
 		}
 		return err
 	})
 	if err == nil {
-		s.Say("the table revenue equals PostgreSQL's own answer, and Iceberg has the same %d orders as the database", rows)
+		s.Say("the table revenue equals PostgreSQL's own answer, and Iceberg has the same %d orders as the database (%s)", rows, columns)
 	}
 	return err
 }
