@@ -145,7 +145,8 @@ func checkResults(t *testing.T, file, wantGroup string) {
 			numbers = append(numbers, "peer_value", "ratio")
 		}
 		for _, key := range numbers {
-			if v, _ := r[key].(float64); v <= 0 {
+			// In a short run, the lost node may not have finished any work that is still needed.
+			if v, ok := r[key].(float64); !ok || v < 0 || v == 0 && name != "scale/loss" {
 				t.Errorf("result %s: %s = %v, want a positive number", name, key, r[key])
 			}
 		}

@@ -17,13 +17,17 @@ import (
 
 	"github.com/runink/runink/tools/bench/devcluster"
 	"github.com/runink/runink/tools/bench/measure"
+	"github.com/runink/runink/tools/wait"
 )
 
-// slowPipeline keeps the engine busy for minutes, during which its row counts keep growing. The end-of-line anchor
-// in the pattern prevents the engine from using its fast matcher.
-const slowPipeline = `@source("file://slow.csv", name="rows", on_error=fail)
+// slowPipeline tests 10^12 pairs of rows, so it outlasts the measurement on any machine. Its row counts keep growing.
+const slowPipeline = `@source("file://slow.csv", name="numbers", on_error=fail)
 
-@step("filter", name="search", where="text + text + text matches '(a|b|ab)*(a|b|ba)*c(?m:$)' or n >= 0")
+@step("sql", name="search", on_error=fail)
+When all pairs are tested
+  """
+  SELECT max(a.n * b.n % 1000003) AS largest FROM numbers a, numbers b
+  """
 
 @sink("file://found.csv", name="found", on_error=fail)
 `
@@ -71,9 +75,9 @@ func Pages(ctx context.Context, b *measure.Bench) (err error) {
 // startSlowRun starts a run that lasts longer than the measurement, and returns its ID.
 func startSlowRun(ctx context.Context, b *measure.Bench, c *devcluster.Cluster) (string, error) {
 	var rows strings.Builder
-	rows.WriteString("n,text\n")
-	for i := range measure.Pick(b, 1_000_000, 100_000) {
-		fmt.Fprintf(&rows, "%d,%s\n", i, strings.Repeat("ab", 40))
+	rows.WriteString("n\n")
+	for i := range 1_000_000 {
+		fmt.Fprintln(&rows, i)
 	}
 	file := filepath.Join(b.Dir, "slow.dsl")
 	if err := errors.Join(os.WriteFile(filepath.Join(b.Dir, "slow.csv"), []byte(rows.String()), 0o644), os.WriteFile(file, []byte(slowPipeline), 0o644)); err != nil {
@@ -142,14 +146,22 @@ func (v *viewer) measureLivePages(ctx context.Context, b *measure.Bench, c *devc
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	limited, stop := context.WithTimeout(ctx, time.Minute)
+	defer stop()
+	if err := wait.Until(limited, "an update of each page", func() error {
+		if got := updates.Load() - sent; got < int64(n) {
+			return fmt.Errorf("%d pages received only %d updates", n, got)
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
 	after, err := measure.TreeCPU("/proc", c.Cmd.Process.Pid)
 	if err != nil {
 		return err
 	}
 	elapsed := time.Since(begin).Seconds()
-	if sent = updates.Load() - sent; sent < int64(n) {
-		return fmt.Errorf("%d pages received only %d updates in %.0f s: the run made no progress", n, sent, elapsed)
-	}
+	sent = updates.Load() - sent
 	note := fmt.Sprintf("CPU usage of the server while %d pages watch an active run; each receives %.1f updates per second", n, float64(sent)/float64(n)/elapsed)
 	b.Add(measure.Result{Name: fmt.Sprintf("pages/live/%d", n), Value: (after.ByRole["server"] - before.ByRole["server"]) / elapsed, Unit: "processors", Note: note, Isolation: c.Isolation})
 	return nil
