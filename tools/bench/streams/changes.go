@@ -102,7 +102,8 @@ func (c *changeBench) run(ctx context.Context, server *servers.Postgres) (err er
 	dir := filepath.Join(c.Dir, "revenue")
 	if err := errors.Join(
 		newWorkDir(dir, fmt.Sprintf(revenuePipeline, "postgres://"+server.Address+"/postgres"), ""),
-		c.execute(ctx, "ALTER SYSTEM SET wal_sender_timeout = 0", "SELECT pg_reload_conf()", fmt.Sprintf(createOrders, c.rows)),
+		// With page images, the larger table's log would be many times longer, and both readers would wait for the server.
+		c.execute(ctx, "ALTER SYSTEM SET full_page_writes = off", "ALTER SYSTEM SET wal_sender_timeout = 0", "SELECT pg_reload_conf()", fmt.Sprintf(createOrders, c.rows)),
 	); err != nil {
 		return err
 	}
