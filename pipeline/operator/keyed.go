@@ -61,9 +61,11 @@ type Keyed struct {
 	Account *spill.Account
 	Clock
 
-	// Tree takes the place of Table in an incremental step. Memory is the number of bytes that the state may use.
-	Tree   *state.Tree
-	Memory int64
+	// Tree takes the place of Table in an incremental step.
+	Tree *state.Tree
+	// Memory is the number of bytes that the state may use without borrowing from Reserve.
+	Memory  int64
+	Reserve *state.Reserve
 	// Ready is like RightReady for the first input, but is not checkpointed.
 	Ready bool
 	// NeedsFlush, if set, reports whether Flush has work to do although no row has arrived.
@@ -150,14 +152,18 @@ func (k *Keyed) WithTime(set []bool, input int) []bool {
 
 // Open implements Holder.
 func (k *Keyed) Open(a *spill.Account) {
-	steps := 0
-	for i := range k.Plan.Blocks {
-		if b := &k.Plan.Blocks[i]; b.Step != nil && b.Step.Timed != nil && k.Plan.InSameSlice(b, k.Block) {
-			steps++
+	k.Memory, k.Reserve = a.StateMemory(StatefulBlocks(k.Plan, k.Block))
+	k.Account, k.Table = a, state.New(a.Disk, k.Memory, k.Block.IsStreaming()).Borrowing(k.Reserve)
+}
+
+// StatefulBlocks returns the number of blocks with keyed state in the slice of the given block.
+func StatefulBlocks(p *plan.Plan, block *plan.Block) (n int) {
+	for i := range p.Blocks {
+		if b := &p.Blocks[i]; (b.StoresRows() || b.Step != nil && b.Step.Timed != nil) && p.InSameSlice(b, block) {
+			n++
 		}
 	}
-	k.Memory = a.MaxReserved() / int64(max(steps, 1))
-	k.Account, k.Table = a, state.New(a.Disk, k.Memory, k.Block.IsStreaming())
+	return n
 }
 
 // Store returns the state that checkpoints hold.

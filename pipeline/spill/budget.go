@@ -11,6 +11,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/scratch"
+	"github.com/runink/runink/pipeline/state"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -23,7 +24,8 @@ type Budget struct {
 	Memory  int64
 	Workers int
 
-	reserved atomic.Int64
+	reserved     atomic.Int64
+	stateReserve atomic.Pointer[state.Reserve]
 }
 
 const defaultMemory = 128 << 20
@@ -41,6 +43,14 @@ func (b *Budget) MaxReserved() int64 {
 		return math.MaxInt64
 	}
 	return b.memory() / 2
+}
+
+// StateMemory divides the memory for keyed state among the blocks that have any. It returns what each block may use,
+// and the reserve from which all may borrow.
+func (b *Budget) StateMemory(blocks int) (own int64, shared *state.Reserve) {
+	half := b.MaxReserved() / 2
+	b.stateReserve.CompareAndSwap(nil, state.NewReserve(half))
+	return half / int64(max(blocks, 1)), b.stateReserve.Load()
 }
 
 // WorkerBytes returns the number of bytes that one worker may use for a table or buffer without reserving them. The

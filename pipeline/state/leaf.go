@@ -101,6 +101,7 @@ type leafCache struct {
 	spilled       *Table // by leaf id
 	queue         []*leaf
 	memory, limit int64
+	loan          loan
 	leaves        uint64
 }
 
@@ -127,8 +128,10 @@ func (p *leafCache) seek(l *leaf) {
 
 // load returns a leaf's content, which stays in memory until the next call.
 func (p *leafCache) load(l *leaf) *leafContent {
-	for p.memory > p.limit && len(p.queue) > 1 {
-		p.evictOne(l)
+	for p.memory > p.limit+p.loan.size && len(p.queue) > 1 {
+		if !p.loan.extend() {
+			p.evictOne(l)
+		}
 	}
 	if l.content == nil {
 		p.seek(l)

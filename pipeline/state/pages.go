@@ -35,11 +35,12 @@ func must(err error) {
 	}
 }
 
-// pool is a table's buffer pool. It keeps up to maxFrames pages in memory. When it is full, it evicts pages to a
-// file, choosing pages that were not recently used (the clock algorithm).
+// pool is a table's buffer pool. It keeps up to maxFrames pages in memory, plus what it can borrow. When it is full, it
+// evicts pages to a file, choosing pages that were not recently used (the clock algorithm).
 type pool struct {
 	disk       scratch.Space // if nil, memory use is unlimited
 	maxFrames  int
+	loan       loan
 	frames     []*frame
 	hand       int
 	idleFrames []*frame
@@ -51,10 +52,9 @@ type pool struct {
 
 // frame is the memory for one page.
 type frame struct {
-	data        *[pageSize]byte
-	owner       *pagedBuffer
-	page        int
-	used, dirty bool
+	data  *[pageSize]byte
+	owner *pagedBuffer
+	page  int
 }
 
 // take returns an unused frame, evicting a page if necessary.
@@ -64,25 +64,26 @@ func (p *pool) take() *frame {
 		p.idleFrames = p.idleFrames[:n]
 		return f
 	}
-	if p.disk == nil || len(p.frames) < p.maxFrames {
+	if p.disk == nil || len(p.frames) < p.maxFrames+int(p.loan.size/pageSize) || p.loan.extend() {
 		p.frames = append(p.frames, &frame{data: new([pageSize]byte)})
 		return p.frames[len(p.frames)-1]
 	}
 	for {
 		f := p.frames[p.hand]
 		p.hand = (p.hand + 1) % len(p.frames)
-		if !f.used {
+		page := &f.owner.pages[f.page]
+		if !page.used {
 			p.evict(f)
 			return f
 		}
-		f.used = false
+		page.used = false
 	}
 }
 
 func (p *pool) evict(f *frame) {
 	victim := &f.owner.pages[f.page]
-	victim.frame = nil
-	if !f.dirty {
+	victim.frame, victim.data = nil, nil
+	if !victim.dirty {
 		return
 	}
 	if p.file == nil {
@@ -108,9 +109,12 @@ type pagedBuffer struct {
 	pages []page
 }
 
+// page has all that an access needs, which saves the cache miss of visiting its frame.
 type page struct {
-	frame *frame
-	slot  int64 // 1-based slot in the file; 0 if the page was never written out
+	frame       *frame
+	data        []byte // the frame's; the nil check of an array pointer would read one more cache line
+	used, dirty bool
+	slot        int64 // 1-based slot in the file; 0 if the page was never written out
 }
 
 // bytesAt returns the bytes from offset to the end of its page. They are valid until the next access to the pool.
@@ -119,9 +123,9 @@ func (s *pagedBuffer) bytesAt(offset int64, write bool) []byte {
 	if n >= len(s.pages) || s.pages[n].frame == nil {
 		s.load(n)
 	}
-	f := s.pages[n].frame
-	f.used, f.dirty = true, f.dirty || write
-	return f.data[offset%pageSize:]
+	p := &s.pages[n]
+	p.used, p.dirty = true, p.dirty || write
+	return p.data[offset%pageSize:]
 }
 
 func (s *pagedBuffer) load(n int) {
@@ -129,7 +133,7 @@ func (s *pagedBuffer) load(n int) {
 		s.pages = append(s.pages, make([]page, n+1-len(s.pages))...)
 	}
 	f := s.pool.take()
-	f.owner, f.page, f.dirty, s.pages[n].frame = s, n, false, f
+	f.owner, f.page, s.pages[n] = s, n, page{frame: f, data: f.data[:], slot: s.pages[n].slot}
 	if slot := s.pages[n].slot; slot != 0 {
 		_, err := s.pool.file.ReadAt(f.data[:], (slot-1)*pageSize)
 		must(err)

@@ -83,6 +83,9 @@ func (t *Table) save(w *bufio.Writer, all bool) {
 // records as written to a segment and clears the change list.
 func (t *Table) consumeChanges(f func(offset int64, r recordHeader)) {
 	for i := range t.nChanged {
+		for j := i; i%MaxPrefetch == 0 && j < min(i+MaxPrefetch, t.nChanged); j++ {
+			t.prefetchRecord(int64(t.changeList.peek(j)))
+		}
 		offset := int64(t.changeList.word(i))
 		r := t.readHeader(offset)
 		f(offset, r)

@@ -14,7 +14,7 @@
 //
 // Incremental steps need their rows in order, and use a Tree instead. Its segments have the same format.
 //
-// Nothing in this package is safe for concurrent use.
+// Tables and trees are not safe for concurrent use.
 package state
 
 import (
@@ -58,6 +58,7 @@ type Table struct {
 	recordOffset int64 // offset of the current key's record; 0 if it has none
 	record       recordHeader
 	buf          []byte
+	prefetched   uint64 // keeps the compiler from removing the loads of Prefetch
 }
 
 // recordHeader precedes a key and its value in the log. capacity is the space reserved for the value.
@@ -97,8 +98,9 @@ func New(disk scratch.Space, memory int64, trackChanges bool) *Table {
 
 func (t *Table) newBuffer() *pagedBuffer { return &pagedBuffer{pool: &t.pool} }
 
-// Close releases the table's disk space.
+// Close releases the table's disk space and borrowed memory.
 func (t *Table) Close() error {
+	t.pool.loan.repay()
 	file := t.pool.file
 	t.pool.file = nil
 	if file == nil {

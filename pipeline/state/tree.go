@@ -48,7 +48,8 @@ func NewTree(disk scratch.Space, memory int64, trackChanges bool) *Tree {
 }
 
 func (t *Tree) reset(disk scratch.Space) {
-	t.cache = leafCache{limit: t.cache.limit, spilled: New(disk, min(t.cache.limit/16, 8<<20), false)}
+	t.cache.loan.repay()
+	t.cache = leafCache{limit: t.cache.limit, loan: t.cache.loan, spilled: New(disk, min(t.cache.limit/16, 8<<20), false)}
 	t.branches, t.branch, t.slot, t.count, t.size = [][]*leaf{{t.cache.newLeaf("", &leafContent{})}}, 0, 0, 0, 0
 }
 
@@ -58,8 +59,9 @@ func (t *Tree) Clear() {
 	t.reset(t.cache.spilled.pool.disk)
 }
 
-// Close releases the tree's disk space.
+// Close releases the tree's disk space and borrowed memory.
 func (t *Tree) Close() error {
+	t.cache.loan.repay()
 	if t.journal == nil {
 		return t.cache.spilled.Close()
 	}

@@ -166,6 +166,25 @@ func (s pipelineDir) runIncrementally(step string, rows int, o local.Options) {
 	r.end()
 }
 
+// Each run changes all rows in random order, and the changes of one checkpoint are many times the memory.
+func TestChangesLargerThanMemory(t *testing.T) {
+	const rows = 3000
+	const step = `SELECT count(*) AS n, count(y.id) AS matched, sum(y.v) AS total FROM a x LEFT JOIN a y ON x.s = y.s AND y.k = 1`
+	s, random := newChangingTables(t), rand.New(rand.NewPCG(1, 2))
+	for version := 2; version <= 3; version++ {
+		var lines strings.Builder
+		for _, id := range random.Perm(rows) {
+			fmt.Fprintf(&lines, `{"id":%d,"seq":%d,"side":"a","k":%d,"v":%[2]d,"s":"%0100[1]d","f":"1"}`+"\n", id, version, id%version)
+		}
+		s.put(fmt.Sprintf("log/%d.jsonl", version), lines.String())
+		s.runIncrementally(step, 1+(version-1)*rows, local.Options{Memory: 64 << 10})
+		want := fmt.Sprintf(`{"n":%d,"matched":%d,"total":%[1]d}`, rows, rows/version)
+		if got := s.currentRows("out.jsonl"); !slices.Equal(got, []string{want}) {
+			t.Fatalf("after version %d, got %q, want %s", version, got, want)
+		}
+	}
+}
+
 func TestRejectedRowIsNotRetracted(t *testing.T) {
 	const step = `@step("aggregate", from=a, key=[k], total="sum(int(s))")`
 	s := newChangingTables(t)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/state"
 	"github.com/runink/runink/pipeline/state/rowstore"
 	"github.com/runink/runink/sdk/connector"
@@ -24,22 +25,17 @@ type storedRows struct {
 
 // openRowStores creates the row stores of the slice's sources.
 func (s *Runner) openRowStores() error {
-	var keyed []*feedFollower
 	for _, source := range s.sources {
-		if f, ok := source.reader.(*feedFollower); ok && f.lines == nil && f.b.StoresRows() {
-			keyed = append(keyed, f)
+		f, ok := source.reader.(*feedFollower)
+		if !ok || f.lines != nil || !f.b.StoresRows() {
+			continue
 		}
-	}
-	for _, f := range keyed {
 		usage, err := connector.UsageOf(f.b.Connector.Options)
 		if err != nil {
 			return s.blockError(f.b, err)
 		}
-		memory := s.budget.MaxReserved() / int64(len(keyed))
-		if len(s.steps) > 0 { // The steps divide the whole reserve among themselves.
-			memory /= 4
-		}
-		store := rowstore.New(state.New(s.budget.Disk, memory, true), rowstore.Config{
+		memory, reserve := s.budget.StateMemory(operator.StatefulBlocks(s.slice.Plan, f.b.Block.Block))
+		store := rowstore.New(state.New(s.budget.Disk, memory, true).Borrowing(reserve), rowstore.Config{
 			Operation: f.b.Flow.Changes.Operation, Changelog: f.b.Flow.Changelog, Identity: usage.Identity,
 			OnWithhold: func() { f.lastSplit.Consistent = false },
 			OnMissing: sync.OnceFunc(func() {

@@ -38,7 +38,7 @@ type Order struct {
 // identifies the set, followed by sorted cells. Its value starts with the number of copies.
 type Rows struct {
 	Layout
-	// Pending holds the net weight of each row since the last barrier.
+	// Pending holds the net weight of each row since the last barrier. It is complete only during a flush.
 	Pending *state.Tree
 	// Batch holds the rows that Load has decoded.
 	Batch vector.Batch
@@ -47,6 +47,10 @@ type Rows struct {
 	tag          byte
 	cells        []cell
 	keepsPending bool
+	// recent buffers up to maxRecent bytes of changes once Pending has spilled. They then reach Pending in key order, so
+	// that a leaf is rewritten once for many changes.
+	recent    *state.Tree
+	maxRecent int64
 
 	values     []*vector.Vector // of the batch that is being encoded, by cell
 	hashes     []uint64
@@ -149,7 +153,28 @@ func (r *Rows) Push(b *vector.Batch, _ operator.Output) error {
 
 // AddEncoded adds to the pending weight of a row.
 func (r *Rows) AddEncoded(row []byte, group int, weight int64) {
-	r.setCount(r.Pending, group, Count(r.Pending.Find(row))+weight, nil)
+	if _, spilled := r.Pending.Usage(); spilled == 0 || r.step.flushing {
+		r.addWeight(r.Pending, row, group, weight)
+		return
+	}
+	r.addWeight(r.recent, row, group, weight)
+	if memory, _ := r.recent.Usage(); memory > r.maxRecent {
+		r.mergeRecent()
+	}
+}
+
+func (r *Rows) mergeRecent() {
+	if r.recent.Len() == 0 {
+		return
+	}
+	for e := range r.recent.Scan(nil) {
+		r.addWeight(r.Pending, e.Key, e.Group, Count(e.Value))
+	}
+	r.recent.Clear()
+}
+
+func (r *Rows) addWeight(t *state.Tree, row []byte, group int, weight int64) {
+	r.setCount(t, group, Count(t.Find(row))+weight, nil)
 }
 
 func (r *Rows) setCount(t *state.Tree, group int, n int64, rest []byte) {

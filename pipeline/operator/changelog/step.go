@@ -27,7 +27,7 @@ type Step struct {
 	*operator.Keyed
 	sets []*Rows
 
-	started bool
+	started, flushing bool
 	// erased is true if `runink forget` has removed rows from the state. Their retractions are then ignored.
 	erased bool
 
@@ -47,7 +47,12 @@ func NewStep(setup *operator.Setup, flush func(operator.Output) error) (*Step, e
 	s := &Step{Keyed: k}
 	k.Flush = func(out operator.Output) error {
 		s.start()
+		for _, r := range s.sets {
+			r.mergeRecent()
+		}
+		s.flushing = true
 		err := flush(out)
+		s.flushing = false
 		for _, r := range s.sets {
 			if r.Pending.Len() > 0 && !r.keepsPending {
 				r.Pending.Clear()
@@ -72,9 +77,11 @@ func (s *Step) start() {
 // Open implements operator.Holder.
 func (s *Step) Open(a *spill.Account) {
 	s.Keyed.Open(a)
-	s.Tree = state.NewTree(a.Disk, s.Memory/2, true)
-	for _, r := range s.sets {
-		r.Pending = state.NewTree(a.Disk, s.Memory/2/int64(len(s.sets)), false)
+	s.Tree = state.NewTree(a.Disk, s.Memory/4, true).Borrowing(s.Reserve)
+	for _, r := range s.sets { // Pending changes arrive in random order, so spilling them costs more.
+		share := s.Memory / 4 * 3 / int64(len(s.sets))
+		r.Pending = state.NewTree(a.Disk, share/2, false).Borrowing(s.Reserve)
+		r.recent, r.maxRecent = state.NewTree(nil, 0, false), max(share/2, minRecentBytes)
 	}
 }
 
@@ -118,6 +125,8 @@ func (s *Step) CheckFits(b *vector.Batch) error {
 const (
 	batchRows  = 1024
 	batchBytes = 1 << 20
+
+	minRecentBytes = 32 << 10
 )
 
 // IsFull reports whether a batch that is being filled should be processed.

@@ -34,8 +34,12 @@ type Store struct {
 	unsettled   bool // some record may have changes that were not emitted
 
 	split   string
-	changes []byte // not yet applied
-	scan    scan
+	changes []byte // not yet decoded
+	// decoded[next:end] are the changes to apply next. keys has the stored key that each looks up first.
+	decoded   [state.MaxPrefetch]wire.Change
+	keys      [state.MaxPrefetch][]byte
+	next, end int
+	scan      scan
 
 	key, value, encoded, patched []byte
 }
@@ -72,7 +76,7 @@ func (s *Store) Release() {
 }
 
 // Busy reports whether Next has work to do.
-func (s *Store) Busy() bool { return len(s.changes) > 0 || s.scan.phase != idle }
+func (s *Store) Busy() bool { return len(s.changes) > 0 || s.next < s.end || s.scan.phase != idle }
 
 // maxSteps limits the work of one call of Next that emits little, so that the slice stays responsive.
 const maxSteps = 16 << 10
@@ -85,34 +89,57 @@ func (s *Store) Next() (lines []byte, err error) {
 		size = min(size, 3*len(s.changes))
 	}
 	s.out.lines = make([]byte, 0, size+size/16)
-	var c wire.Change
 	for step := 0; step < maxSteps && s.Busy() && !s.out.full(); step++ {
 		if s.scan.phase != idle {
 			s.scanRecord()
 			continue
 		}
-		if s.changes, err = c.Decode(s.changes); err != nil {
-			return nil, err
+		if s.next == s.end {
+			if err := s.decodeAhead(); err != nil {
+				return nil, err
+			}
 		}
-		s.apply(&c)
+		s.apply(&s.decoded[s.next], s.keys[s.next])
+		s.next++
 	}
 	return s.out.lines, nil
 }
 
-func (s *Store) apply(c *wire.Change) {
+// decodeAhead decodes the next changes, and prefetches their records.
+func (s *Store) decodeAhead() (err error) {
+	for s.next, s.end = 0, 0; s.end < len(s.decoded) && len(s.changes) > 0; s.end++ {
+		c := &s.decoded[s.end]
+		if s.changes, err = c.Decode(s.changes); err != nil {
+			return err
+		}
+		key := c.Key
+		switch c.Kind {
+		case wire.Patch, wire.Replace:
+			key = c.Old
+		case wire.Add, wire.Remove:
+			key = c.Row
+		}
+		s.keys[s.end] = s.appendKey(s.keys[s.end][:0], c.Partition, key)
+	}
+	s.Table.Prefetch(s.keys[:s.end])
+	return nil
+}
+
+func (s *Store) apply(c *wire.Change, key []byte) {
 	switch c.Kind {
 	case wire.Put:
-		s.set(s.find(c.Partition, c.Key), version{c.Row, 1})
+		s.set(s.find(key), version{c.Row, 1})
 	case wire.Delete:
-		s.set(s.find(c.Partition, c.Key), version{})
+		s.set(s.find(key), version{})
 	case wire.Patch:
-		s.patch(c)
+		s.patch(c, s.find(key))
 	case wire.Add:
-		s.emit(version{}, s.add(c.Partition, c.Row))
+		s.emit(version{}, s.add(key, c.Row))
 	case wire.Remove:
-		s.emit(s.remove(c.Partition, c.Row), version{})
+		s.emit(s.remove(key, c.Row), version{})
 	case wire.Replace:
-		s.emit(s.remove(c.Partition, c.Old), s.add(c.Partition, c.Row))
+		s.key = s.appendKey(s.key[:0], c.Partition, c.Row)
+		s.emit(s.remove(key, c.Old), s.add(s.key, c.Row))
 	case wire.Truncate:
 		s.scan = scan{phase: truncating, prefix: appendName(nil, s.split)}
 		if len(c.Partition) > 0 {
@@ -126,10 +153,14 @@ func (s *Store) apply(c *wire.Change) {
 	}
 }
 
-// find selects a key and returns its record, which is valid until the next one is loaded.
-func (s *Store) find(partition, key []byte) record {
-	s.key = appendHash(appendName(appendName(s.key[:0], s.split), partition), key)
-	if !s.Table.Find(s.key) {
+// appendKey appends the stored form of a connector's key.
+func (s *Store) appendKey(b, partition, key []byte) []byte {
+	return appendHash(appendName(appendName(b, s.split), partition), key)
+}
+
+// find selects a stored key and returns its record, which is valid until the next one is loaded.
+func (s *Store) find(key []byte) record {
+	if !s.Table.Find(key) {
 		return record{}
 	}
 	return s.load()
@@ -171,8 +202,7 @@ func (s *Store) set(r record, v version) {
 	s.update(r, v)
 }
 
-func (s *Store) patch(c *wire.Change) {
-	r := s.find(c.Partition, c.Old)
+func (s *Store) patch(c *wire.Change, r record) {
 	if r.current.count == 0 {
 		if !s.withholding {
 			s.cfg.OnMissing()
@@ -182,21 +212,22 @@ func (s *Store) patch(c *wire.Change) {
 	s.patched = appendPatched(s.patched[:0], r.current.row, c.Row)
 	if string(c.Old) != string(c.Key) {
 		s.set(r, version{})
-		r = s.find(c.Partition, c.Key)
+		s.key = s.appendKey(s.key[:0], c.Partition, c.Key)
+		r = s.find(s.key)
 	}
 	s.set(r, version{s.patched, 1})
 }
 
 // add adds a row of a keyless table, and returns what it added.
-func (s *Store) add(partition, row []byte) version {
-	r := s.find(partition, row)
+func (s *Store) add(key, row []byte) version {
+	r := s.find(key)
 	s.update(r, version{row, r.current.count + 1})
 	return version{row, 1}
 }
 
 // remove removes a row of a keyless table, and returns what it removed.
-func (s *Store) remove(partition, row []byte) version {
-	r := s.find(partition, row)
+func (s *Store) remove(key, row []byte) version {
+	r := s.find(key)
 	if r.current.count == 0 {
 		return version{}
 	}
