@@ -16,7 +16,7 @@ func testEarlyResults(t *testing.T, schema *schema) {
 		CREATE TABLE d (LIKE c INCLUDING ALL)`)
 	const (
 		sliding = `@step("aggregate", from=t, key=[shop], n="count()", total="sum(amount) + 0") @window(sliding=3m, every=1m, time=at, early=true)`
-		query   = "\n\"\"\"\nSELECT shop, window_start, window_end, window_final, count(*) AS n, sum(amount) AS total FROM tumble(t, at, INTERVAL '1 minute', early => true) GROUP BY 1, 2, 3, 4\n\"\"\""
+		query   = "\n\"\"\"\nSELECT shop, window_start, window_end, window_final, count(*) AS n, sum(amount) AS total FROM tumble(t, at, INTERVAL '1 minute', early => true) WHERE op = 'insert' GROUP BY 1, 2, 3, 4\n\"\"\""
 		// A row counts in the windows that no earlier row has closed.
 		want = `SELECT shop, e - interval '%[1]d min', e, e <= (SELECT max(at) FROM t), count(*), sum(amount)
 			FROM (SELECT *, max(at) OVER (ORDER BY id) AS mark FROM t) r,
@@ -48,7 +48,7 @@ func testDeleteEndsVersion(t *testing.T, schema *schema) {
 		CREATE TABLE orders (id serial PRIMARY KEY, item int NOT NULL, at timestamptz NOT NULL); ALTER TABLE orders REPLICA IDENTITY FULL;
 		INSERT INTO orders VALUES (0, 4, '2024-04-02'); CREATE TABLE c (id int PRIMARY KEY, price int)`)
 	const orders, sink = "FOLLOW(orders, name=orders)", "UPSERT(c, key=id, name=c)"
-	blocks := []string{followTableT, orders, "@step(\"sql\", name=q)\n\"\"\"\nSELECT o.id, t.price FROM orders o ASOF LEFT JOIN t USING (item, at)\n\"\"\"", sink}
+	blocks := []string{followTableT, orders, "@step(\"sql\", name=q)\n\"\"\"\nSELECT o.id, t.price FROM orders o ASOF LEFT JOIN t USING (item, at) WHERE o.op = 'insert'\n\"\"\"", sink}
 	r := s.start(blocks...)
 	r.Await("t", 6)
 	r.Await("orders", 1)

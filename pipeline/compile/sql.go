@@ -3,6 +3,7 @@ package compile
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -97,7 +98,13 @@ func (x *expansion) checkAnnotations() (ok bool) {
 // have the options of a stream, so that only follow= needs to change between the two.
 func (x *expansion) checkOptionsApply(steps []sql.Step) bool {
 	diags := x.s.Diags
-	if m := x.written.Mod("window"); len(m) > 0 && x.s.Stream != nil && !slices.ContainsFunc(steps, func(st sql.Step) bool { return st.Window != nil }) {
+	changes := slices.ContainsFunc(slices.Collect(maps.Values(x.tables)), func(t *sql.Table) bool { return t.Changes })
+	if ttl := x.written.Head.Arg("ttl"); changes && ttl != nil && !slices.ContainsFunc(steps, func(st sql.Step) bool { return st.Updates || st.Ordered }) {
+		diags.Add(lang.CodeMisplaced, ttl.KeyPos, len(ttl.Key), "the rows of a changing table do not expire").WithHint("remove ttl=")
+		return false
+	}
+	// The windows of a changing table have no watermark, but they do use zone=.
+	if m := x.written.Mod("window"); len(m) > 0 && x.s.Stream != nil && !changes && !slices.ContainsFunc(steps, func(st sql.Step) bool { return st.Window != nil }) {
 		diags.Add(lang.CodeMisplaced, m[0].Pos, m[0].Width(), "the query has no window of time, no lag and no join of two streams").WithHint("remove @window, or read a table with tumble, hop or session")
 		return false
 	}
@@ -244,3 +251,11 @@ func (x *expansion) DecimalParam(name string) string {
 
 // DividesIntegers implements sql.Session.
 func (x *expansion) DividesIntegers() bool { return x.s.query != nil && x.s.query.IntegerDivision }
+
+// WindowZone implements sql.Session.
+func (x *expansion) WindowZone() string {
+	if m := x.written.Mod("window"); len(m) > 0 && m[0].Arg("zone") != nil {
+		return m[0].Arg("zone").Value.Text
+	}
+	return ""
+}

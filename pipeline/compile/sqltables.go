@@ -98,7 +98,7 @@ func (x *expansion) table(name string, st *graph.Stream) (*sql.Table, error) {
 	if x.tables[name] == nil {
 		x.blocks[name] = st.Block
 		x.tables[name] = &sql.Table{Stream: name, Fields: st.Schema.Fields, SampledShape: st.Block.SampledShape, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
-		x.tables[name].Changes = st.IsChangelog() || st.Block.Operation != "" && len(x.written.Mod("window")) == 0
+		x.tables[name].Changes = st.IsChangelog() || cdc.CanBeTable(st.Block)
 		if st.Block.IsStreaming() {
 			x.tables[name].Operation, x.tables[name].HidesOperation = cdc.OperationOf(st.Block), cdc.HasUnreadOperation(st.Block)
 		}

@@ -21,6 +21,8 @@ type Session interface {
 	DeclareStart(at int) bool
 	// DecimalParam returns the digits of a parameter that is a decimal constant, or "".
 	DecimalParam(name string) string
+	// WindowZone returns the time zone to whose days windows of time are aligned, or "".
+	WindowZone() string
 }
 
 // exprBinder binds the expressions of one clause.
@@ -128,6 +130,9 @@ func (e *exprBinder) column(ref *pg.ColumnRef) *scalar {
 		table, name, members = path[0], path[1], path[2:]
 	}
 	if c := e.scope.find(ref.Location, table, name); c != nil {
+		if c.hidden {
+			c.column.origin.table.readAsEvents = true
+		}
 		s := columnRef(c.column, ref.Location)
 		for _, name := range members {
 			s = member(ref.Location, s, name)

@@ -96,12 +96,14 @@ func windowLength(n *pg.Node, key, hint string) string {
 	case !ok || v.months != 0 || v.rest < time.Millisecond:
 		fail(positionOf(n), hint, "this must be an INTERVAL literal of whole months, or of at least one millisecond without months")
 		return ""
-	case v.rest == time.Duration(v.weeks)*plan.Week && key != plan.Session:
+	case v.isWeeks() && key != plan.Session:
 		return fmt.Sprint(v.weeks, "w")
 	default:
 		return v.rest.String()
 	}
 }
+
+func (v interval) isWeeks() bool { return v.rest == time.Duration(v.weeks)*plan.Week }
 
 func refuseMonths(at offset) {
 	refuse(at, "add it to a date or a timestamp", "an interval with months or years in this place")

@@ -41,7 +41,9 @@ func (o *optimizer) pushInto(r relation, conditions []*scalar) relation {
 		below, above := partition(rewriteAll(conditions, r.original), func(c *scalar) bool { return !setOf(r.columns).touches(c) })
 		return where(&derive{o.pushDown(r.in, below), r.columns, r.values}, above...)
 	case *aggregate:
-		if w := groupByWindow(r); w != nil {
+		if w := groupByWindow(r); w != nil && readsChanges(w.in) {
+			return o.pushInto(&aggregate{w.withBounds(), r.keys, r.calls, r.at}, conditions)
+		} else if w != nil {
 			return o.pushInto(w, conditions)
 		}
 		below, above := partition(conditions, func(c *scalar) bool { return len(r.keys) > 0 && setOf(r.keys).covers(c) })
@@ -83,6 +85,9 @@ func (o *optimizer) pushInto(r relation, conditions []*scalar) relation {
 		}
 		return where(u, above...)
 	case *join:
+		if r.kind == asOfJoin && readsChanges(r) {
+			return o.pushInto(r.asRangeJoin(), conditions)
+		}
 		j := withoutNeedlessNulls(r, conditions)
 		if canReorder(j) {
 			return o.orderJoins(j, conditions)

@@ -54,6 +54,8 @@ type Table struct {
 	Operation string
 	// HidesOperation is true if a query gets Operation only by naming it, because the database's table has no such column.
 	HidesOperation bool
+
+	readAsEvents bool // the query names the hidden Operation, so each change is a row
 }
 
 // Statistics provides estimates about a table. They affect the speed of a query and the order of its rows.

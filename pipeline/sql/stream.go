@@ -20,6 +20,8 @@ type timeWindows struct {
 	time, start, end *column
 	final            *column // nil without early results
 	args             []Arg   // of @window, except for time=
+	lengths          []interval
+	zone             string
 	at               offset
 }
 
@@ -55,6 +57,11 @@ func (b *binder) timeWindows(f *pg.FuncCall, with *withQuery) (query, string) {
 	w := &timeWindows{in: q.rel, time: at.column, start: &column{hint: plan.WindowStart, typ: timeType}, end: &column{hint: plan.WindowEnd, typ: timeType}, at: f.Location}
 	for i, key := range keys {
 		w.args = append(w.args, Arg{Key: key, Value: windowLength(args[2+i], key, hint)})
+		length, _ := intervalLiteral(args[2+i])
+		w.lengths = append(w.lengths, length)
+	}
+	if session, ok := b.catalog.(Session); ok {
+		w.zone = session.WindowZone()
 	}
 	if early {
 		w.final, w.args = &column{hint: plan.WindowFinal, typ: boolType}, append(w.args, Arg{Key: "early", Value: "true"})
@@ -174,7 +181,7 @@ func checkStreamable(r relation) {
 
 // isEventStream reports whether r is unbounded, and its rows never change.
 func isEventStream(r relation) bool {
-	changes := readsTable(r, func(t *Table) bool { return t.Changes })
+	changes := readsChanges(r)
 	walk(r, func(r relation) {
 		switch r.(type) {
 		case *aggregate, *order:

@@ -74,6 +74,13 @@ func incrementalPipeline(step string) string {
 	return withFastCheckpoints(changingTables + step + "\n\n" + `@sink("file://out.jsonl")` + "\n\n" + `@dlq("file://rejected.jsonl")`)
 }
 
+// timed gives the rows of a table times around a change of the clocks.
+const timed = `WITH t AS (SELECT *, TIMESTAMP '2024-10-20' + id * INTERVAL '11 hours' + k * INTERVAL '11 hours' AS at FROM a) `
+
+func inHavana(query string) string {
+	return `@step("sql", name=query) @window(zone="America/Havana") COPIES` + "\n\"\"\"\n" + query + "\n\"\"\""
+}
+
 var incrementalCases = []string{
 	`SELECT b.s, count(*) AS n, sum(a.v) AS total, max(a.v) AS top FROM a JOIN b USING (k) GROUP BY b.s`,
 	`SELECT count(*), count(v), sum(v), avg(v), min(s), max(s), median(v), count(DISTINCT s), sum(DISTINCT v) FROM a WHERE k = 1 AND id < 15`,
@@ -97,6 +104,14 @@ var incrementalCases = []string{
 	`SELECT fixed.id, count(a.id) AS n FROM fixed LEFT JOIN a USING (k) GROUP BY fixed.id`,
 	`SELECT k, sum(x) AS total FROM a, unnest([v, id]) t(x) GROUP BY k`,
 	`SELECT x.s, max(y.v) AS top, count(DISTINCT y.k) AS n FROM log x JOIN log y USING (id) GROUP BY x.s`,
+	timed + `SELECT window_start, window_end, max(v) FROM tumble(t, at, INTERVAL '1 week') GROUP BY ALL`,
+	timed + `SELECT window_end, b.s, count(*) FROM hop(t, at, INTERVAL '7 hours', INTERVAL '21 hours') LEFT JOIN b USING (k) GROUP BY ALL`,
+	timed + `SELECT window_start, window_end, s, count(*) FROM session(t, at, INTERVAL '33 hours') WHERE id > 2 GROUP BY ALL`,
+	inHavana(timed + `SELECT window_start, window_end, count(*) FROM hop(t, at, INTERVAL '1 day', INTERVAL '1 week') GROUP BY ALL`),
+	inHavana(timed + `SELECT window_start, s, count(*) FROM hop(t, at, INTERVAL '1 month', INTERVAL '3 months') GROUP BY window_start, ROLLUP (s)`),
+	`SELECT a.s, b.v FROM a ASOF LEFT JOIN b ON a.k = b.k AND a.v >= b.v`,
+	`SELECT a.id, b.id FROM a ASOF JOIN b ON b.id + 1 > a.id WHERE b.v > 0`,
+	`SELECT x.id, a.id, y.seq FROM fixed x ASOF LEFT JOIN a ON a.id < x.id ASOF LEFT JOIN fixed y ON a.k <= y.seq`,
 	`@step("aggregate", from=log, key=[k], first="first(s)", last="last(v)", all="list(id)", best="max_by(id, v)") COPIES`,
 	`@step("aggregate", from=a, key=[k], r="sum(id) / count()", d="count_distinct(s, v)", l="last(id, by=[v, -seq])", bad="sum(int(f))") COPIES`,
 	`@step("top", from=log, n=2, key=[k], by=["-v"]) COPIES`,

@@ -29,6 +29,25 @@ func HasUnreadOperation(b *graph.Block) bool {
 	})
 }
 
+// CanBeTable reports whether the output of b has changes of a CDC source that no block has treated as events yet.
+func CanBeTable(b *graph.Block) bool {
+	if OperationOf(b) != "" {
+		return HasUnreadOperation(b) && !isAfterTimedStep(b)
+	}
+	return b.IsStreaming() && b.Step != nil && b.Step.Timed == nil && b.InSchema != nil && b.OutSchema != nil && slices.ContainsFunc(b.Inputs, func(in *graph.Stream) bool {
+		return CanBeTable(in.Block) && !readsOperation(b, in)
+	})
+}
+
+func isAfterTimedStep(b *graph.Block) bool {
+	return b.Step != nil && (b.Step.Timed != nil || slices.ContainsFunc(b.Inputs, func(in *graph.Stream) bool { return isAfterTimedStep(in.Block) }))
+}
+
+// readsOperation reports whether step b uses the operation column of one of its inputs.
+func readsOperation(b *graph.Block, in *graph.Stream) bool {
+	return slices.Contains(slices.Concat(graph.ComputedColumns(b), graph.ConditionColumns(b, in)), OperationOf(in.Block))
+}
+
 // checkBesideTable reports a block that reads the operation of a source that is also a table. Such a source sends no
 // updates, so a filter for inserts would pass updated rows too.
 func (f *changeFlow) checkBesideTable(b *graph.Block, p changePath, reads []string) {
@@ -51,8 +70,9 @@ func (f *changeFlow) checkEvents(sink *graph.Block, p changePath, storesOperatio
 	}
 	b := cmp.Or(p.statefulBlock, sink)
 	d := f.errorOnce(b, "%s %q treats updates and deletes from %s as new rows", b.Kind, cmp.Or(b.Query, b).Name, f.source.Name).
-		WithHint("to process only new rows, first keep those whose %s is 'insert'; to compute over the table's current rows, group by a truncated time instead of a window, join without latest=, within= or asof=, and do not read %[1]s", op)
-	if !b.IsIncremental() || b.AST.Head.Arg("ttl") != nil {
+		WithHint("to process only new rows, first keep those whose %s is 'insert'; to compute over the table's current rows, write the window or join in SQL, and do not read %[1]s", op)
+	inTimeOrder := b.Step != nil && b.Step.Timed != nil && b.Step.Timed.Ordered
+	if b.Query == nil && !inTimeOrder && (!b.IsIncremental() || b.AST.Head.Arg("ttl") != nil) {
 		d.Warn()
 	}
 }

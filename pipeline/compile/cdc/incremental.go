@@ -70,7 +70,7 @@ func checkRetractable(g *graph.Graph, b *graph.Block) {
 	case st.Func != "" && !isMemoizable(b):
 		hint = "use a Go function that takes one row, and the built-in join"
 	case st.AsOf:
-		hint = "put the comparison in where=, and keep the closest match with top(n=1)"
+		hint = "use ASOF JOIN in a SQL step"
 	case st.Refresh > 0:
 		hint = "remove refresh=, and follow the right side too"
 	case props.Samples:
