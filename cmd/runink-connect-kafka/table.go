@@ -23,12 +23,13 @@ type tableOptions struct {
 	encodings          debezium.Schema
 	unavailable        string
 	splitsTransactions bool
+	sendsTimes         bool
 }
 
 // parseTableOptions returns nil for a source without changes=.
 func parseTableOptions(e connector.Endpoint) (t *tableOptions, err error) {
 	changes := e.Options[optionChanges]
-	t = &tableOptions{isDebezium: changes == "debezium", operation: newKeyExtractor(cmp.Or(e.Options[optionOperation], "op")), unavailable: e.Options[optionUnavailable]}
+	t = &tableOptions{sendsTimes: e.Usage.CommitTimes, isDebezium: changes == "debezium", operation: newKeyExtractor(cmp.Or(e.Options[optionOperation], "op")), unavailable: e.Options[optionUnavailable]}
 	for _, name := range []string{optionEncodings, optionUnavailable} {
 		if e.Options[name] != "" && !t.isDebezium {
 			return nil, connector.InvalidField(name, "add changes=debezium, or remove this option", "%s= applies only to Debezium's events", name)
@@ -166,6 +167,9 @@ func (r *brokerReader) addChange(ctx context.Context, t *partitionTail, m *kgo.R
 		if err := r.checkKeySchema(t.table, m); err != nil {
 			return err
 		}
+	}
+	if r.endpoint.table.sendsTimes {
+		r.changes.SetTime(m.Timestamp)
 	}
 	switch e.Action {
 	case debezium.Ignore:

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
@@ -116,7 +117,20 @@ func (r *cdcReader) begin(h *replication.EventHeader, e gomysql.BinlogGTIDEvent)
 	if e, ok := e.(*replication.MariadbGTIDEvent); ok { // MySQL logs BEGIN or XA START instead
 		r.tx.standalone, r.tx.isXA = e.IsStandalone(), e.Flags&mariaDBPreparedXA != 0
 	}
+	for _, t := range r.tables {
+		if t.source.Usage.CommitTimes {
+			t.changes.SetTime(commitTime(h, e))
+		}
+	}
 	return nil
+}
+
+// commitTime returns the time of a transaction. MariaDB logs only whole seconds.
+func commitTime(h *replication.EventHeader, e gomysql.BinlogGTIDEvent) time.Time {
+	if e, ok := e.(interface{ OriginalCommitTime() time.Time }); ok && !e.OriginalCommitTime().IsZero() {
+		return e.OriginalCommitTime()
+	}
+	return time.Unix(int64(h.Timestamp), 0)
 }
 
 func (r *cdcReader) handleQuery(ctx context.Context, h *replication.EventHeader, e *replication.QueryEvent) error {

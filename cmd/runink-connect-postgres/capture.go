@@ -39,7 +39,7 @@ func (c *capture) explain(err error) error { return explain(err, "%s", c.endpoin
 
 // needsStore reports whether the log alone cannot supply the rows that the pipeline needs.
 func (c *capture) needsStore(t *cdcTable) bool {
-	return c.Changelog || c.endpoint.keepRows || t.partitioned || !t.leaves[0].fullIdentity
+	return c.Changelog || c.Usage.CommitTimes || c.endpoint.keepRows || t.partitioned || !t.leaves[0].fullIdentity
 }
 
 // canReload reports whether the rows that were sent can be taken back.

@@ -52,19 +52,24 @@ func testDeleteEndsVersion(t *testing.T, schema *schema) {
 	r := s.start(blocks...)
 	r.Await("t", 6)
 	r.Await("orders", 1)
+	r.Stop() // The join receives the deletes only after the last orders were placed.
 	s.exec(t, `DELETE FROM t WHERE id IN (0, 1, 2); INSERT INTO t VALUES (2, 2, 21, now());
 		UPDATE t SET price = 31, at = now() WHERE id = 3; UPDATE t SET item = 6, at = now() WHERE id = 5`)
-	r.Await("t", 13)
-	r.Stop()
-	// The first six orders precede the changes, although they are read after them.
+	// The first six orders precede the changes.
 	s.exec(t, `INSERT INTO orders (item, at) SELECT i, '2024-06-01' FROM generate_series(1, 6) i;
 		INSERT INTO orders (item, at) SELECT i, now() FROM generate_series(1, 6) i`)
+	s.exec(t, "TRUNCATE t")
+	s.exec(t, "INSERT INTO orders (item, at) VALUES (4, now())")
 	s.options.Drain = true
 	r = s.start(blocks...)
-	r.Await("orders", 13)
+	r.Await("t", 17)
+	r.Await("orders", 14)
 	r.Stop()
-	if got, want := s.rows(t, "SELECT array_agg(price ORDER BY id)::text FROM c"), "{39,10,20,30,40,50,NULL,NULL,21,31,40,NULL,50}"; !strings.Contains(got, want) {
+	if got, want := s.rows(t, "SELECT array_agg(price ORDER BY id)::text FROM c"), "{39,10,20,30,40,50,NULL,NULL,21,31,40,NULL,50,NULL}"; !strings.Contains(got, want) {
 		t.Errorf("got prices %s, want %s", got, want)
+	}
+	if got := connectortest.Compile(t, s.dir, s.dsl(append(blocks, "COPY(d, key=id, from=t)")...), "").Diags.Render(); !strings.Contains(got, "needs the time of each delete") {
+		t.Errorf("got %q for a right side that is also copied, want an error", got)
 	}
 	got := connectortest.Compile(t, s.dir, s.dsl(followTableT, `@step("select", fields=[item, at], name=v)`, orders, `@step("join", with=v, on=item, asof="at >= v_at") @window(time=at)`, sink), "").Diags.Render()
 	if !strings.Contains(got, "would treat deletes from t as new versions") {

@@ -218,6 +218,11 @@ func (r *receiver) begin(ctx context.Context, body []byte) error {
 	}
 	err := r.reach(ctx, m.FinalLSN)
 	r.inTransaction, r.xid, r.changed, r.replayed = true, m.Xid, false, m.FinalLSN < r.history.from.lsn
+	for _, c := range r.captures {
+		if at := m.CommitTime; c.Usage.CommitTimes && !r.replayed {
+			r.queue.addAction(func() { c.changes.SetTime(at) })
+		}
+	}
 	return err
 }
 

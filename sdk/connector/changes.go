@@ -2,6 +2,7 @@ package connector
 
 import (
 	"encoding/binary"
+	"time"
 
 	"github.com/runink/runink/sdk/connector/wire"
 )
@@ -77,6 +78,13 @@ func (c *Changes) Withhold() { c.add(wire.Withhold, nil, nil, nil) }
 // Pass sends complete JSON lines, including the operation column, past the store. They are never withheld. It is the
 // equivalent of Piece.Data for a feed with several tables.
 func (c *Changes) Pass(lines []byte) { c.add(wire.Pass, nil, nil, lines) }
+
+// SetTime sets the time at which the following changes were committed, including those of later pieces. Call it only if
+// Usage.CommitTimes is true.
+func (c *Changes) SetTime(t time.Time) {
+	change := wire.Change{Kind: wire.SetTime, Row: wire.DeleteAt(t)}
+	c.data = change.Append(c.data)
+}
 
 // Size returns the encoded size of the changes in bytes, for comparison with PieceSize.
 func (c *Changes) Size() int { return len(c.data) }

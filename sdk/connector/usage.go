@@ -17,6 +17,8 @@ type Usage struct {
 	// Truncates is true if the source may send a line with the operation truncate and no other values, because all
 	// its rows go to sinks with Facts.Truncates.
 	Truncates bool `json:"truncates,omitempty"`
+	// CommitTimes is true if the source should call Changes.SetTime, because its deletes end versions in a temporal join.
+	CommitTimes bool `json:"commit_times,omitempty"`
 	// NotNull lists the source's text columns that must not contain nulls, because the pipeline would read a null as
 	// an empty string.
 	NotNull []string `json:"not_null,omitempty"`

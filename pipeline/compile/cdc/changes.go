@@ -33,6 +33,7 @@ type changeFlow struct {
 	identity []string // source columns that determine a replica row's key, or whether the row is stored; see connector.Usage
 	// conditionBlock is a block whose condition added columns to identity.
 	conditionBlock   *graph.Block
+	needsCommitTimes bool           // see connector.Usage
 	splitVisible     bool           // some block can distinguish an update from a delete plus an insert
 	conditionalPaths map[string]int // number of conditional paths that reach each replica table
 
@@ -79,7 +80,7 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
 		}
 		if b.Operation != "" && b.OutSchema != nil {
 			flow := traceChanges(g, loader, b)
-			usage[b].Identity = flow.identity
+			usage[b].Identity, usage[b].CommitTimes = flow.identity, flow.needsCommitTimes
 			flow.proposeWidening(usage, proposed)
 		}
 	}

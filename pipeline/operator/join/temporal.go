@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/state"
 	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/sdk/connector/wire"
 )
 
 // checkTemporal makes a join with asof= and @window process its rows in event time order.
@@ -67,8 +68,16 @@ func (j *temporalJoin) Worker(_, input int) operator.Push {
 	return j.InOrder(j.queue.Push)
 }
 
+func (j *temporalJoin) deleteTime(right *vector.Batch, row int) (at time.Time, isDelete bool) {
+	if j.operation < 0 {
+		return at, false
+	}
+	return wire.ParseDelete(right.Cols[j.operation].String(row))
+}
+
 func (j *temporalJoin) isDelete(right *vector.Batch, row int) bool {
-	return j.operation >= 0 && right.Cols[j.operation].String(row) == "delete"
+	_, ok := j.deleteTime(right, row)
+	return ok
 }
 
 // addVersions queues right rows. A late version is reported, because some rows may have missed it. It is also
@@ -88,10 +97,13 @@ func (j *temporalJoin) addVersions(in *vector.Batch, out operator.Output) error 
 	}
 	for _, row := range j.p.right.matchableRows(&j.matchable, accepted.Rows) {
 		t := accepted.Times[row]
-		// A delete has the time at which its version began, so the clock stands in for the time of its commit. A
-		// watermark would end the version too early whenever the left side has a backlog.
-		if j.isDelete(accepted.Rows, int(row)) {
-			t = max(t, time.Now().UnixNano())
+		// The time column of a delete says when its version began. If the time of its commit is unknown, the clock stands
+		// in for it. A watermark would end the version too early whenever the left side has a backlog.
+		if at, isDelete := j.deleteTime(accepted.Rows, int(row)); isDelete {
+			if at.IsZero() {
+				at = time.Now()
+			}
+			t = max(t, at.UnixNano())
 		}
 		j.queue.Add(accepted.Rows, 1, int(row), t)
 	}

@@ -21,10 +21,13 @@ type lineWriter struct {
 	before, after []byte
 }
 
+func (c *Config) lineEnd(op string) []byte {
+	return append(jsonl.AppendString(nil, c.Operation), `:"`+op+"\"}\n"...)
+}
+
 func newLineWriter(cfg Config) lineWriter {
-	end := func(op string) []byte { return append(jsonl.AppendString(nil, cfg.Operation), `:"`+op+"\"}\n"...) }
 	return lineWriter{
-		insertEnd: end("insert"), updateEnd: end("update"), deleteEnd: end("delete"),
+		insertEnd: cfg.lineEnd("insert"), updateEnd: cfg.lineEnd("update"), deleteEnd: cfg.lineEnd("delete"),
 		changelog: cfg.Changelog, identity: cfg.Identity, inIdentity: map[string]bool{},
 	}
 }

@@ -70,6 +70,7 @@ func (s *Store) Withholding() bool { return s.withholding }
 // Release ends the withholding. Next then emits the net effect of the withheld changes. The store must not be Busy.
 func (s *Store) Release() {
 	s.withholding = false
+	s.out.deleteEnd = s.cfg.lineEnd("delete") // The times of withheld changes are not kept.
 	if s.unsettled {
 		s.scan = scan{phase: retracting}
 	}
@@ -148,6 +149,8 @@ func (s *Store) apply(c *wire.Change, key []byte) {
 	case wire.Withhold:
 		s.Withhold()
 		s.cfg.OnWithhold()
+	case wire.SetTime:
+		s.out.deleteEnd = s.cfg.lineEnd(string(c.Row))
 	case wire.Pass:
 		s.out.lines = append(s.out.lines, c.Row...)
 	}

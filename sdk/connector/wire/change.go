@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"strings"
+	"time"
 )
 
 // Table corresponds to connector.Table.
@@ -34,7 +36,23 @@ const (
 	Truncate
 	Withhold
 	Pass
+	SetTime // Row holds the result of DeleteAt
 )
+
+const deleteAt = "delete at "
+
+// DeleteAt returns the operation of a delete whose time is known. Only temporal joins receive such operations.
+func DeleteAt(t time.Time) []byte { return t.UTC().AppendFormat([]byte(deleteAt), time.RFC3339Nano) }
+
+// ParseDelete reports whether an operation is a delete. at is zero if it has no time.
+func ParseDelete(operation string) (at time.Time, ok bool) {
+	text, hasTime := strings.CutPrefix(operation, deleteAt)
+	if !hasTime {
+		return at, operation == "delete"
+	}
+	at, err := time.Parse(time.RFC3339Nano, text)
+	return at, err == nil
+}
 
 // Change is one call of a method of connector.Changes. It is encoded as the kind, followed by the other fields, each
 // with its length as an unsigned varint.
@@ -58,7 +76,7 @@ var errMalformedChange = errors.New("the connector sent a malformed change")
 
 // Decode sets c to the first change in data, and returns the remaining bytes. The fields of c point into data.
 func (c *Change) Decode(data []byte) (rest []byte, err error) {
-	if len(data) == 0 || data[0] < byte(Put) || data[0] > byte(Pass) {
+	if len(data) == 0 || data[0] < byte(Put) || data[0] > byte(SetTime) {
 		return nil, errMalformedChange
 	}
 	c.Kind, data = ChangeKind(data[0]), data[1:]
