@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile/cdc"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
@@ -78,6 +79,13 @@ func (s *scenario) checkBuiltinStep(b *graph.Block, name lang.Value) {
 // expandAsQuery compiles a step that is defined by a SQL query.
 func (s *scenario) expandAsQuery(b *graph.Block, def *operator.Def, inputs []*graph.Stream) {
 	written := b.AST.Head
+	for i, in := range inputs {
+		if in.Schema != nil && cdc.HasUnreadOperation(in.Block) { // Like SELECT *, the step compares only the table's own columns.
+			operation, own := cdc.OperationOf(in.Block), *in.Schema
+			own.Fields = slices.DeleteFunc(slices.Clone(own.Fields), func(f plan.Field) bool { return f.Name == operation })
+			inputs[i] = &graph.Stream{Block: in.Block, Schema: &own}
+		}
+	}
 	b.Inputs, b.Output, b.Query = inputs, &graph.Stream{Block: b}, b
 	inheritFlow(b)
 	c := &operator.Call{Compiler: &stepCompiler{s, b}, Name: b.Name, Head: written, Diags: s.Diags, Streaming: b.IsStreaming()}

@@ -39,8 +39,6 @@ func checkSets(c *operator.Call) {
 	}
 	switch streams := c.UnionInputs(); {
 	case len(streams) != len(from.Value.Elems()): // already reported
-	case c.Streaming:
-		c.ErrorAt(lang.CodeStreaming, name, "%s cannot read an unbounded stream", name.Text).WithHint("use a join with kind=semi or kind=anti")
 	case slices.ContainsFunc(streams[0], isNested):
 		c.ErrorAt(lang.CodeType, name, "%s cannot compare nested values", name.Text).WithHint("drop those columns with select")
 	default:
