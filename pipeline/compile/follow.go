@@ -93,6 +93,17 @@ func (s *scenario) asReadBy(b *graph.Block, st *graph.Stream) *graph.Stream {
 	return st
 }
 
+// addOperation adds the operation column to a source that is read as a table, if its contract describes only the table.
+func (s *scenario) addOperation(b *graph.Block) {
+	if b.OutSchema.Field(b.Operation) != nil || !slices.ContainsFunc(s.tableReads, func(read cdc.TableRead) bool { return read.Source == b.Pos }) {
+		return
+	}
+	sc := *b.OutSchema
+	sc.Name, sc.GoType, sc.GoStruct = sc.Name+"."+b.Operation, "", nil
+	sc.Fields = append(slices.Clone(sc.Fields), plan.Field{Name: b.Operation, Type: "string"})
+	b.OutSchema = s.registerSchema(&sc)
+}
+
 // planSinkChanges prepares a sink for a changelog. An upserting sink gets operation=, if its connector supports that.
 func (s *scenario) planSinkChanges(b *graph.Block) {
 	operation := cdc.PlanSink(s.Graph, b)

@@ -92,6 +92,7 @@ func (s *scenario) resolveSource(b *graph.Block) {
 		return
 	}
 	if b.OutSchema = s.resolveContract(b, c[0]); b.OutSchema != nil {
+		s.addOperation(b)
 		b.Contract = b.OutSchema.Name
 		learnXMLShapes(b)
 	}

@@ -22,8 +22,9 @@ func FindTableReads(g *graph.Graph) (reads []TableRead) {
 		if source.Operation == "" || source.OutSchema == nil {
 			continue
 		}
+		operations := slices.DeleteFunc(source.OutSchema.Names(), func(name string) bool { return name != source.Operation })
 		for _, r := range source.Output.Readers {
-			if r.Index != source.Index && needsTable(r, source.Output, []string{source.Operation}, map[*graph.Block]bool{}) {
+			if r.Index != source.Index && needsTable(r, source.Output, operations, map[*graph.Block]bool{}) {
 				reads = append(reads, TableRead{source.Pos, r.Index})
 			}
 		}
