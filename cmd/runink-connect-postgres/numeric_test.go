@@ -1,7 +1,6 @@
 package main
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/runink/runink/tools/connectortest"
@@ -29,16 +28,19 @@ func testSumOfUnconstrainedNumeric(t *testing.T, schema *schema) {
 }
 
 func testOrderOfNumericText(t *testing.T, schema *schema) {
-	s := schema.pipelineEnv(t)
 	for typ, step := range map[string]string{
-		"numeric":       `@step("aggregate", key=[id], largest="max(n)")`,
+		"numeric":       `@step("aggregate", key=[], id="max_by(id, n)")`,
 		"numeric(50,2)": `@step("top", n=1, by=["-n"])`,
-		"money":         `@step("aggregate", key=[id], least="min(n)")`,
+		"money":         `@step("aggregate", key=[], id="last(id, by=[n])")`,
 	} {
+		s := schema.pipelineEnv(t)
 		s.create(t, "id int PRIMARY KEY, n "+typ)
-		got := connectortest.Compile(t, s.dir, s.dsl(followTableT, step, "UPSERT(c, key=id)"), "").Diags.Render()
-		if !strings.Contains(got, "compares it alphabetically") {
-			t.Errorf("%s: diagnostics = %q, want a warning about the order", typ, got)
+		s.exec(t, "DROP TABLE IF EXISTS c; CREATE TABLE c (id int PRIMARY KEY)")
+		for _, statement := range []string{"INSERT INTO t VALUES (1, 9), (2, 10.5), (3, 100)", "DELETE FROM t WHERE id = 3"} {
+			r := s.start(followTableT, step, `@step("select", fields=[id])`, "UPSERT(c, key=id)")
+			s.exec(t, statement)
+			s.awaitEqual(r, "TABLE c", "SELECT id FROM t ORDER BY n DESC LIMIT 1")
+			r.Stop()
 		}
 	}
 }

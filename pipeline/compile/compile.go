@@ -66,6 +66,9 @@ type Result struct {
 
 	proposedWidenings graph.Widenings // columns that a recompilation could widen
 	tableReads        []cdc.TableRead
+	decimals          []sourceColumn
+	// unavailable is true if an error may be temporary, so that it says nothing about the types that were tried.
+	unavailable bool
 }
 
 // MaxSource is the maximum size of a .dsl file in bytes. Larger files are rejected without being read.
@@ -190,6 +193,7 @@ type options struct {
 	alternatives map[graph.Ref]bool
 	widenings    graph.Widenings
 	tableReads   []cdc.TableRead
+	decimals     []sourceColumn // see findNumericText
 	listings     listings
 	connectors   connect.FactCache
 	query        *Query // set if the pipeline was generated for it
@@ -230,8 +234,12 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		s.proposeCounted()
 		r.tableReads = append(r.tableReads, cdc.FindTableReads(s.Graph)...)
 		used = assumptions{used.derivedNulls || s.derivedNulls, used.unsampledNulls || s.unsampledNulls, used.wideResults || s.wideResults, used.nullElements || s.nullElements, append(used.ambiguous, s.ambiguous...)}
+		r.decimals, r.unavailable = append(r.decimals, s.findNumericText()...), r.unavailable || s.unavailable
 		scenarios = append(scenarios, s)
 		maps.Copy(r.proposedWidenings, s.proposedWidenings)
+	}
+	if r.unavailable {
+		used = assumptions{}
 	}
 	loader.ReportErrors()
 	if err := ctx.Err(); err != nil {

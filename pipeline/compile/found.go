@@ -51,6 +51,7 @@ func (s *scenario) previousInference(b *graph.Block) plan.InferredSource {
 	if lookup, ok := s.ctx.Value(inferenceLookupKey{}).(InferredSourcesLookup); ok && s.previousSources == nil && b.IsStreaming() {
 		inferred, err := lookup(s.herd, planName(s.file.Name, s.ast, len(s.file.Scenarios) > 1))
 		if err != nil {
+			s.unavailable = true
 			s.Diags.Add(lang.CodeContract, b.AST.Head.Pos, b.Width(), "cannot load the columns that source %q had in its last run: %v", b.Name, err).
 				WithHint("%s", cmp.Or(errs.HintOf(err), "try again"))
 		}

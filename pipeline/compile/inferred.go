@@ -46,6 +46,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 		}
 		sample, err := s.sampleSource(b)
 		if err != nil {
+			s.unavailable = true
 			return fail("it cannot be sampled: "+err.Error(), "%s", cmp.Or(errs.HintOf(err), "add a contract"))
 		}
 		defer sample.Remove()

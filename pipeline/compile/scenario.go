@@ -49,6 +49,7 @@ type scenario struct {
 
 	herd, owner, module string
 	schedule            *plan.Schedule
+	unavailable         bool                           // see Result
 	previousSources     map[string]plan.InferredSource // inferred in the last run; nil until a source needs it
 	proposedWidenings   graph.Widenings                // for the next attempt
 	declaredNames       map[string]bool                // the predicted names of all blocks, for colocate_with

@@ -10,7 +10,7 @@ import (
 // SampledShape returns the entry in SampledShapes of the source from which a column of b has been passed on unchanged,
 // or "" if there is none.
 func (b *Block) SampledShape(column string) string {
-	if source, name := b.sourceOfColumn(column); source != nil {
+	if source, name := b.SourceOfColumn(column); source != nil {
 		return source.SampledShapes[name]
 	}
 	return ""
@@ -19,7 +19,7 @@ func (b *Block) SampledShape(column string) string {
 // IsUnsampledDatabaseText reports whether a column of b is a string in the contract of a database source. Such a source
 // is not sampled, so the column's type in the database is unknown.
 func (b *Block) IsUnsampledDatabaseText(column string) bool {
-	source, name := b.sourceOfColumn(column)
+	source, name := b.SourceOfColumn(column)
 	if source == nil || source.OutSchema == nil || !slices.Contains([]string{"postgres", "mysql"}, plan.Scheme(source.URI)) {
 		return false
 	}
@@ -27,8 +27,8 @@ func (b *Block) IsUnsampledDatabaseText(column string) bool {
 	return f != nil && f.Type == "string" && len(source.AST.Mod("contract")) > 0
 }
 
-// sourceOfColumn returns the source from which a column of b has been passed on unchanged, or nil, and its name there.
-func (b *Block) sourceOfColumn(column string) (*Block, string) {
+// SourceOfColumn returns the source from which a column of b has been passed on unchanged, or nil, and its name there.
+func (b *Block) SourceOfColumn(column string) (*Block, string) {
 	if b.Kind == plan.KindSource {
 		return b, column
 	}
@@ -40,10 +40,13 @@ func (b *Block) sourceOfColumn(column string) (*Block, string) {
 			return nil, ""
 		}
 		column = b.Step.Exprs[i].Expr // It names a column of an input if the step copies or renames that.
+		if b.Right != nil {           // The left side may have a column with the same name.
+			return b.Right.Block.SourceOfColumn(column)
+		}
 	}
 	for _, in := range b.Upstream() {
 		if in.Schema != nil && in.Schema.Field(column) != nil {
-			return in.Block.sourceOfColumn(column)
+			return in.Block.SourceOfColumn(column)
 		}
 	}
 	return nil, ""
