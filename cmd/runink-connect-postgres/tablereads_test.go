@@ -1,0 +1,93 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/tools/servers"
+)
+
+const (
+	underContract = ` @contract("t.odcs.yaml")`
+	countsByV     = `@step("aggregate", key=[v], id="count()")`
+)
+
+func TestTableReads(t *testing.T) {
+	isolateEnv(t)
+	s := newSchema(t, servers.StartPostgres(t), "reads")
+	s.exec(t, "SET search_path = reads")
+	t.Run("results", func(t *testing.T) { testResultsFollowTable(t, s) })
+	t.Run("masked_key", func(t *testing.T) { testMaskedKey(t, s) })
+	t.Run("unavailable", func(t *testing.T) { testFailureSelectsNoOtherTypes(t, s) })
+}
+
+// changingTable creates the tables t and c, and a contract for t in which v has the given type and mask.
+func (s *schema) changingTable(t *testing.T, typ, mask string) *pipelineEnv {
+	env := s.pipelineEnv(t)
+	env.options.State = ""
+	s.create(t, "id int PRIMARY KEY, v int")
+	s.exec(t, "DROP TABLE IF EXISTS c; CREATE TABLE c (id int, v text UNIQUE); INSERT INTO t VALUES (1, 1), (2, 2), (3, 3)")
+	contract := fmt.Appendf(nil, `{apiVersion: v3.1.0, kind: DataContract, id: t, version: 1.0.0, status: active, schema: [{name: row, properties: [
+  {name: id, logicalType: integer}, {name: v, logicalType: %s, tags: [pii], customProperties: [{property: mask, value: %s}]}]}]}`, typ, mask)
+	if err := os.WriteFile(filepath.Join(env.dir, "t.odcs.yaml"), contract, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return env
+}
+
+func testResultsFollowTable(t *testing.T, schema *schema) {
+	const large, counts = `@step("filter", where="v > 1", name=large)` + "\n\n", "SELECT count(*) AS id, v FROM t GROUP BY v"
+	for _, c := range []struct{ contract, steps, want string }{
+		{"", large + `@step("except", from=[t, large])`, "SELECT * FROM t WHERE v <= 1"},
+		{"", large + `@step("intersect", from=[t, large], all=true)`, "SELECT * FROM t WHERE v > 1"},
+		{"", `@step("top", n=1, by=[v])` + "\n\n" + `@step("except", from=[t, top], all=true)`, "TABLE t ORDER BY v OFFSET 1"},
+		{"", sqlStep("SELECT u.id, t.v FROM t ASOF LEFT JOIN t u ON t.v > u.v"), "SELECT lag(id) OVER (ORDER BY v), v FROM t"},
+		{"", sqlStep("WITH e AS (SELECT id, to_timestamp(v) AS at FROM t) SELECT max(id) AS id, second(window_start) AS v FROM tumble(e, at, INTERVAL '1 second') GROUP BY window_start"), ""},
+		{underContract, "", ""},
+		{underContract, countsByV, counts},
+		{underContract, sqlStep(counts), counts},
+	} {
+		s := schema.changingTable(t, "integer", "redact")
+		r, want := s.start(followTableT+c.contract, c.steps, "UPSERT(c, key=v, name=c)"), cmp.Or(c.want, "TABLE t")
+		s.awaitEqual(r, "TABLE c", want)
+		s.exec(t, "UPDATE t SET v = 3 - v; DELETE FROM t WHERE id = 3")
+		s.awaitEqual(r, "TABLE c", want)
+		r.Stop()
+	}
+}
+
+func testMaskedKey(t *testing.T, schema *schema) {
+	blocks := []string{followTableT + underContract, countsByV, "UPSERT(c, key=v, name=c, mask=true)"}
+	for _, c := range [][2]string{{"string", "redact"}, {"string", "tokenize"}, {"integer", "redact"}} {
+		t.Log(schema.changingTable(t, c[0], c[1]).start(blocks...).AwaitFailure("all values of key column v equal"))
+	}
+	s := schema.changingTable(t, "string", "hash")
+	s.exec(t, "ALTER TABLE t ALTER v TYPE text")
+	r := s.start(blocks...)
+	s.awaitEqual(r, "TABLE c", "SELECT 1, encode(sha256(v::bytea), 'hex') FROM t")
+	r.Stop()
+}
+
+// The compiler makes several passes. With other types than usual, the next run could not resume.
+func testFailureSelectsNoOtherTypes(t *testing.T, schema *schema) {
+	s := schema.changingTable(t, "integer", "redact")
+	for failing := 1; failing <= 3; failing++ {
+		pass := 0
+		ctx := compile.WithInferredSources(t.Context(), func(string, string) (map[string]plan.InferredSource, error) {
+			pass++
+			if pass == failing {
+				return nil, errors.New("unavailable")
+			}
+			return map[string]plan.InferredSource{}, nil
+		})
+		if r, err := compile.Source(ctx, s.dir, "p.dsl", []byte(s.dsl(followTableT, countsByV, "UPSERT(c, key=v)"))); err != nil || !r.Diags.HasErrors() {
+			t.Errorf("a failure in pass %d of %d was not reported (error: %v)", failing, pass, err)
+		}
+	}
+}
