@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -119,6 +120,39 @@ Scenario: Totals
 	want := map[string]string{`{"shop":"a"}`: `{"shop":"a","total":9}`}
 	run.Until("one shop remains", func() bool { return maps.Equal(out.lastValues(t), want) })
 	run.Stop()
+}
+
+// An order that follows a tombstone has no price, even if the join receives the tombstone only later.
+func TestTombstoneEndsVersion(t *testing.T) {
+	server := servers.StartKafka(t, servers.KafkaOptions{})
+	installBesideKcat(t)
+	dir, prices, orders := t.TempDir(), newTopic(t, server, "prices", 1), newTopic(t, server, "orders", 1)
+	prices.produce(t, `1|{"item":1,"price":10,"since":"2024-05-01T00:00:00Z"}`)
+	for run, message := range []string{"2|", "1|"} {
+		prices.produce(t, message)
+		orders.produce(t, fmt.Sprintf(`1|{"item":1,"at":%q}`, time.Now().Format(time.RFC3339Nano)))
+		r := connectortest.Start(t, dir, fmt.Sprintf(`@checkpoint(every=50ms)
+Scenario: Prices
+
+@source("kafka://%s/prices", follow=true, changes=upsert, name=prices)
+
+@source("kafka://%[1]s/orders", follow=true, name=orders)
+
+@step("join", from=orders, with=prices, on=item, asof="at >= since", kind=left) @window(time=[at, since])
+
+@step("select", fields=[price])
+
+@sink("file://out.jsonl")
+
+@dlq("file://rejected.jsonl")
+`, server.Address), local.StreamOptions{State: filepath.Join(dir, "state"), Drain: run == 1})
+		r.Await("prices", int64(run+1))
+		r.Await("orders", int64(run+1))
+		r.Stop()
+	}
+	if got, err := os.ReadFile(filepath.Join(dir, "out.jsonl")); err != nil || string(got) != "{\"price\":10}\n{\"price\":null}\n" {
+		t.Errorf("got %q (%v), want a price only for the first order", got, err)
+	}
 }
 
 // changeLog is a run that writes a topic's changes to a file.

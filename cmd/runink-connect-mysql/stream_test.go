@@ -28,6 +28,7 @@ func TestChangeDataCapture(t *testing.T) {
 		{"keys", testKeys},
 		{"statements", testStatements},
 		{"XA", testXA},
+		{"commit times", testCommitTimes},
 		{"cascades", testCascades},
 		{"resumed snapshot", testResumedSnapshot},
 		{"concurrent writers", testConcurrentWriters},
@@ -50,6 +51,20 @@ const (
 	fillT   = "INSERT INTO t (id, v, s) VALUES (1, 1.25, 'a'), (2, 2.75, 'b'), (11, 3, NULL)"
 	followT = "t id v s"
 )
+
+func testCommitTimes(t *testing.T, s *testDB) {
+	s = s.fresh(t, createT, fillT)
+	f := s.newFollower(t, "t id")
+	f.endpoint.Usage.CommitTimes = true
+	f.reconnect()
+	f.catchUp()
+	f.tables[0].columns = []string{"op"}
+	s.exec(t, s.either("SET timestamp = 1714521600", "SET original_commit_timestamp = 1714521600000000"), "DELETE FROM t")
+	f.catchUp()
+	if got := fmt.Sprint(f.tables[0].rows); !strings.Contains(got, "delete at 2024-05-01T00:00:00Z") {
+		t.Errorf("got the operations %s, want deletes with their time", got)
+	}
+}
 
 func testStatements(t *testing.T, s *testDB) {
 	const (
