@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/tools/connectortest"
 	"github.com/runink/runink/tools/servers"
 )
 
@@ -23,6 +25,7 @@ func TestTableReads(t *testing.T) {
 	s := newSchema(t, servers.StartPostgres(t), "reads")
 	s.exec(t, "SET search_path = reads")
 	t.Run("results", func(t *testing.T) { testResultsFollowTable(t, s) })
+	t.Run("unused", func(t *testing.T) { testUnusedColumnsStayBehind(t, s) })
 	t.Run("masked_key", func(t *testing.T) { testMaskedKey(t, s) })
 	t.Run("unavailable", func(t *testing.T) { testFailureSelectsNoOtherTypes(t, s) })
 }
@@ -62,10 +65,21 @@ func testResultsFollowTable(t *testing.T, schema *schema) {
 	}
 }
 
+// In a cluster, a source decodes every column that leaves its slice, and fails on values such as NaN.
+func testUnusedColumnsStayBehind(t *testing.T, schema *schema) {
+	s := schema.changingTable(t, "integer", "redact")
+	for _, query := range []string{"SELECT v FROM t GROUP BY v", "SELECT v FROM t WHERE v > 1", "SELECT v + 1 AS v FROM t"} {
+		p := connectortest.Compile(t, s.dir, s.dsl(followTableT, strings.Replace(sqlStep(query), ")", ") @parallel(2)", 1), "UPSERT(c, key=v)"), "").Plans[0]
+		if first := p.Schemas[p.Find("q.1").Out]; len(first.Fields) != 1 {
+			t.Errorf("%s: the first step passes on %s, want only v", query, plan.FormatFields(first.Fields, nil))
+		}
+	}
+}
+
 func testMaskedKey(t *testing.T, schema *schema) {
 	blocks := []string{followTableT + underContract, countsByV, "UPSERT(c, key=v, name=c, mask=true)"}
 	for _, c := range [][2]string{{"string", "redact"}, {"string", "tokenize"}, {"integer", "redact"}} {
-		t.Log(schema.changingTable(t, c[0], c[1]).start(blocks...).AwaitFailure("all values of key column v equal"))
+		t.Log(schema.changingTable(t, c[0], c[1]).start(blocks...).AwaitFailure(`key column "v" equal`))
 	}
 	s := schema.changingTable(t, "string", "hash")
 	s.exec(t, "ALTER TABLE t ALTER v TYPE text")

@@ -333,6 +333,9 @@ func (l *lowerer) scan(r *scan, need *columnSet) stream {
 	for i, c := range r.columns {
 		s.fields, s.names[c] = append(s.fields, r.table.Fields[i].Name), r.table.Fields[i].Name
 	}
+	if readsChanges(r) { // Another slice would get all columns, so the source would have to store and decode them.
+		s = l.keep(r.at, s, need.among(r.columns))
+	}
 	// Even an unused column must not keep a name such as 2023, because a number in an expression would refer to it.
 	if slices.ContainsFunc(s.fields, func(name string) bool { return !isPlain(name) }) {
 		return l.rename(r.at, l.keep(r.at, s, need.among(r.columns)), func(name string) bool { return !isPlain(name) })
