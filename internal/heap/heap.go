@@ -65,6 +65,9 @@ func adjustLimit(ctx context.Context) {
 		// sessions has more stack than heap, and would collect continuously if the limit left no room for it.
 		{Name: "/memory/classes/heap/stacks:bytes"},
 		{Name: "/memory/classes/metadata/other:bytes"},
+		// The same goes for the gaps between many small live objects, such as those of a long queue of jobs.
+		{Name: "/memory/classes/heap/unused:bytes"},
+		{Name: "/memory/classes/metadata/mspan/inuse:bytes"},
 	}
 	tick := time.NewTicker(adjustInterval)
 	defer tick.Stop()
