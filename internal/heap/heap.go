@@ -62,7 +62,7 @@ func adjustLimit(ctx context.Context) {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"},
 		// The limit also covers the following memory, which a collection cannot free. A leader with thousands of
-		// sessions has more stack than heap, and would collect continuously if the limit left no room for it.
+		// sessions has more stack than heap, and would collect continuously if the limit left no space for it.
 		{Name: "/memory/classes/heap/stacks:bytes"},
 		{Name: "/memory/classes/metadata/other:bytes"},
 		// The same goes for the gaps between many small live objects, such as those of a long queue of jobs.

@@ -133,7 +133,7 @@ func AmendProgram(tx *barn.Tx, run string, s *model.Spec) error {
 	return replaceSpec(tx, &old, &amended)
 }
 
-// undivide gives a requeued program its submitted slices back, so that the next attempt is divided anew.
+// undivide gives a requeued program its submitted slices back, so that the next attempt is divided again.
 func (a *runAttempts) undivide() error {
 	spec, err := a.tables.Spec(a.tx, a.run)
 	if err != nil || spec.Divided == nil {
