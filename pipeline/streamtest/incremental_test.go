@@ -176,7 +176,7 @@ func (s pipelineDir) putVersion(seq, id int, side, text string) {
 
 func (s pipelineDir) runIncrementally(step string, rows int, o local.Options) {
 	s.Helper()
-	r := s.start(s.plan(incrementalPipeline(step)), o)
+	r := s.start(s.plan(strings.ReplaceAll(incrementalPipeline(step), "COPIES", "")), o)
 	r.await("log", rows)
 	r.end()
 }
