@@ -153,7 +153,7 @@ func (f *fleetBench) rest(ctx context.Context, baseline float64) (perNode float6
 	if baseline > 0 {
 		result = result.WithPeer(fmt.Sprint(f.Sizes[0], " workers"), baseline, measure.LowerIsBetter)
 	}
-	return perNode, f.report(result, measure.Result{Name: "rest", Value: cpu / seconds, Unit: "processors"},
+	return perNode, f.report(result, measure.Result{Name: "rest", Value: cpu / seconds, Unit: "processors", Note: "all servers together"},
 		measure.Result{Name: "rest/memory", Value: float64(memory >> 20), Unit: "MiB", Note: "the largest server"})
 }
 
@@ -185,7 +185,7 @@ func (f *fleetBench) measureEvent(name string, run func() error) error {
 		return err
 	}
 	return f.report(measure.Result{Name: name + "/time", Value: seconds, Unit: "s", Note: fmt.Sprint(after.Expiries-before.Expiries, " leases expired")},
-		measure.Result{Name: name + "/cpu", Value: cpu, Unit: "s"})
+		measure.Result{Name: name + "/cpu", Value: cpu, Unit: "s", Note: "all servers together"})
 }
 
 func (f *fleetBench) summary(since time.Duration) (sum simnode.Summary, err error) {
