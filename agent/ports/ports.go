@@ -12,13 +12,13 @@ import (
 	"crypto/tls"
 	"encoding/binary"
 	"log/slog"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/node/nodecfg"
 )
 
 // Jobs is the range of job addresses. Each address combines 14 bits of the node's prefix with 12 bits of the slice's
@@ -78,17 +78,9 @@ func (n Node) IPv4() []netip.Addr {
 }
 
 func nodeOf(p *apiv1.Peer) Node {
-	n := Node{Name: p.Node, SubmitHost: p.SubmitHost}
+	n := Node{Name: p.Node, Addresses: nodecfg.ParseAddresses(p.Addresses), SubmitHost: p.SubmitHost}
 	if prefix, err := netip.ParsePrefix(p.Prefix); err == nil {
 		n.prefix, n.jobs = prefix, netip.PrefixFrom(AddressOf(prefix.Addr()), 32-slotBits)
-	}
-	for _, text := range p.Addresses {
-		if host, _, err := net.SplitHostPort(text); err == nil {
-			text = host
-		}
-		if a, err := netip.ParseAddr(text); err == nil {
-			n.Addresses = append(n.Addresses, a.Unmap())
-		}
 	}
 	return n
 }
