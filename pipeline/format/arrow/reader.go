@@ -170,9 +170,15 @@ func (r *reader) load(batch arrow.RecordBatch, from, to int, firstRow int64) (ro
 		if err != nil {
 			return nil, corruptError(fmt.Sprintf("column %q", r.columns[i].Name), err)
 		}
+		if values := wholeValues(batch.Column(fileColumn), from, to); values != nil {
+			rows.Pages[i] = []*columns.Page{{From: from, To: to, Values: values}}
+			continue
+		}
 		page := &columns.Page{From: from, To: to, Values: &columns.Values{}, Present: make([]byte, to-from)}
 		page.Values.Reset(&r.columns[i].Kind)
-		for k := from; k < to; k++ {
+		allNull := batch.Column(fileColumn).NullN() == int(batch.NumRows())
+		page.Values.ValidUTF8 = allNull
+		for k := from; k < to && !allNull; k++ {
 			if !c.isNull(k) {
 				page.Present[k-from] = 1
 				c.appendTo(page.Values, k)
