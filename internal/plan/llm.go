@@ -60,6 +60,9 @@ func (b *Block) Schemas() []string {
 	if b.UsesLLM() {
 		names = append(names, b.Step.LLM.Answer)
 	}
+	if b.IsExternal() {
+		names = append(names, b.Step.External.Answer)
+	}
 	if b.Annotates != nil {
 		names = append(names, b.Annotates.Reads)
 	}

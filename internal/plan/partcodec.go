@@ -372,6 +372,7 @@ func (f *partCodec) step(s *Step) {
 		f.strs(&s.SpreadBy)
 	}
 	if f.version >= 4 {
+		codeOptional(f, &s.External, codeJSON)
 		f.int64(&s.Offset)
 		f.bool(&s.Outer)
 		f.bool(&s.RowIfEmpty)

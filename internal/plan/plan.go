@@ -32,7 +32,7 @@ import (
 //	   workbook sinks; lists with nulls, typed struct members, numeric conversions and
 //	   aggregates over empty input; file names on the edges between slices; more functions;
 //	   slices that share a process; one entry for all copies of a slice, and one edge for all
-//	   pairs of copies
+//	   pairs of copies; Python and exec steps
 const Version = 4
 
 // Plan is one compiled scenario.
@@ -61,7 +61,7 @@ type Plan struct {
 	// Archs lists the architectures of the bundle's binaries. See RunsOn.
 	Archs []string `json:"archs,omitempty"`
 
-	// CodeDigest is the "sha256:…" digest of the .dsl file and the user's Go source files that it references.
+	// CodeDigest is the "sha256:…" digest of the .dsl file and the user's files that it references.
 	CodeDigest string `json:"code_digest,omitempty"`
 
 	Params  []Param           `json:"params,omitempty"`
@@ -198,6 +198,7 @@ const (
 	StepExplode   StepKind = "explode"  // explode(field=)
 	StepSample    StepKind = "sample"   // sample(n=) or sample(fraction=)
 	StepLLM       StepKind = "llm"      // an @llm block
+	StepExec      StepKind = "exec"     // a Python step or an exec step
 	// StepCountKeys implements a quality rule by counting rows. With one input, it counts the rows whose Key
 	// duplicates the key of an earlier row. With two inputs, it counts the rows that have no match on the columns in
 	// On. Keys that contain a null are ignored. No block reads the step's output.
@@ -363,7 +364,8 @@ type Step struct {
 	Fraction float64 `json:"fraction,omitempty"` // sample without N: greater than 0 and at most 1
 	Seed     int64   `json:"seed,omitempty"`     // sample
 
-	LLM *LLM `json:"llm,omitempty"`
+	LLM      *LLM      `json:"llm,omitempty"`
+	External *External `json:"external,omitempty"`
 
 	// Row is the schema of the struct that a Go filter takes. It may omit columns of the stream.
 	Row string `json:"row,omitempty"`

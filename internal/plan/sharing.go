@@ -46,7 +46,7 @@ func (p *Plan) groupByDemands() []int {
 // conditions are those under which the compiler fuses adjacent blocks, so sharing weakens no isolation that a
 // pipeline has asked for.
 func (p *Plan) demands(sl *Slice) string {
-	if sl.IsAuxiliary() || sl.Requires.GPUs > 0 || sl.Affinity.SpreadNode {
+	if sl.IsAuxiliary() || sl.Requires.GPUs > 0 || sl.Affinity.SpreadNode || p.ExternalStep(sl) != nil {
 		return ""
 	}
 	var egress []string

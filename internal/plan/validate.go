@@ -136,7 +136,7 @@ func (p *Plan) validateBlock(b *Block, dlqs map[string]bool) error {
 	default:
 		return fmt.Errorf("unknown kind %q", b.Kind)
 	}
-	if err := cmp.Or(validateSecrets(b.Secrets), p.validateAnnotates(b), p.validateQuality(b)); err != nil {
+	if err := cmp.Or(validateSecrets(b.Secrets), p.validateAnnotates(b), validateExternal(b), p.validateQuality(b)); err != nil {
 		return err
 	}
 	if b.Metrics != nil {

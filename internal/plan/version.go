@@ -73,7 +73,7 @@ func (b *Block) needsVersion4() bool {
 		if t := st.Timed; t != nil && (t.Calendar != "" || t.Early || t.Ordered) {
 			return true
 		}
-		return len(st.Subtotals)+len(st.Formulas) > 0 || st.MaxRank != 0 ||
+		return len(st.Subtotals)+len(st.Formulas) > 0 || st.MaxRank != 0 || st.External != nil ||
 			st.SQL || st.Outer || st.RowIfEmpty || st.Span != 0 || st.Kind == StepConvert
 	}
 	if b.Flow != nil && b.Flow.Changes != nil {
