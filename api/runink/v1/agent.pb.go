@@ -2322,6 +2322,7 @@ type SliceAssignment struct {
 	// The slices of the plan that share the process, beginning with the one in key. It is empty if that slice is the
 	// only one. The other fields then describe all members together, and each name in outputs is "SLICE/BLOCK".
 	Members       []*SliceMember `protobuf:"bytes,31,rep,name=members,proto3" json:"members,omitempty"`
+	System        *SystemVersion `protobuf:"bytes,40,opt,name=system,proto3" json:"system,omitempty"` // the root file system of a pipeline slice with a Python step or an exec step
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2548,6 +2549,13 @@ func (x *SliceAssignment) GetScaling() *SliceScaling {
 func (x *SliceAssignment) GetMembers() []*SliceMember {
 	if x != nil {
 		return x.Members
+	}
+	return nil
+}
+
+func (x *SliceAssignment) GetSystem() *SystemVersion {
+	if x != nil {
+		return x.System
 	}
 	return nil
 }
@@ -3699,7 +3707,7 @@ var File_runink_v1_agent_proto protoreflect.FileDescriptor
 
 const file_runink_v1_agent_proto_rawDesc = "" +
 	"\n" +
-	"\x15runink/v1/agent.proto\x12\trunink.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16runink/v1/common.proto\"+\n" +
+	"\x15runink/v1/agent.proto\x12\trunink.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16runink/v1/common.proto\x1a\x17runink/v1/systems.proto\"+\n" +
 	"\x0fFindPeerRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"7\n" +
 	"\x10FindPeerResponse\x12#\n" +
@@ -3902,7 +3910,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubmit_host\x18\x05 \x01(\bR\n" +
-	"submitHost\"\x91\t\n" +
+	"submitHost\"\xc3\t\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\x05R\x06region\x12\x12\n" +
@@ -3933,7 +3941,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x06stream\x18\x1a \x01(\bR\x06stream\x12>\n" +
 	"\x06copies\x18\x1b \x03(\v2&.runink.v1.SliceAssignment.CopiesEntryR\x06copies\x121\n" +
 	"\ascaling\x18\x1c \x01(\v2\x17.runink.v1.SliceScalingR\ascaling\x120\n" +
-	"\amembers\x18\x1f \x03(\v2\x16.runink.v1.SliceMemberR\amembers\x1a9\n" +
+	"\amembers\x18\x1f \x03(\v2\x16.runink.v1.SliceMemberR\amembers\x120\n" +
+	"\x06system\x18( \x01(\v2\x18.runink.v1.SystemVersionR\x06system\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
@@ -4106,6 +4115,7 @@ var file_runink_v1_agent_proto_goTypes = []any{
 	(*Resources)(nil),             // 50: runink.v1.Resources
 	(*Program)(nil),               // 51: runink.v1.Program
 	(*timestamppb.Timestamp)(nil), // 52: google.protobuf.Timestamp
+	(*SystemVersion)(nil),         // 53: runink.v1.SystemVersion
 }
 var file_runink_v1_agent_proto_depIdxs = []int32{
 	25, // 0: runink.v1.FindPeerResponse.peer:type_name -> runink.v1.Peer
@@ -4155,32 +4165,33 @@ var file_runink_v1_agent_proto_depIdxs = []int32{
 	48, // 44: runink.v1.SliceAssignment.copies:type_name -> runink.v1.SliceAssignment.CopiesEntry
 	28, // 45: runink.v1.SliceAssignment.scaling:type_name -> runink.v1.SliceScaling
 	27, // 46: runink.v1.SliceAssignment.members:type_name -> runink.v1.SliceMember
-	50, // 47: runink.v1.SliceMember.limits:type_name -> runink.v1.Resources
-	29, // 48: runink.v1.SliceScaling.coordinator:type_name -> runink.v1.SlicePeer
-	29, // 49: runink.v1.SliceScaling.workers:type_name -> runink.v1.SlicePeer
-	29, // 50: runink.v1.SliceScaling.homes:type_name -> runink.v1.SlicePeer
-	24, // 51: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
-	49, // 52: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
-	24, // 53: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
-	24, // 54: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
-	42, // 55: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
-	16, // 56: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
-	12, // 57: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
-	2,  // 58: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
-	35, // 59: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
-	38, // 60: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
-	41, // 61: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
-	0,  // 62: runink.v1.AgentService.FindPeer:input_type -> runink.v1.FindPeerRequest
-	18, // 63: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
-	36, // 64: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
-	39, // 65: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
-	43, // 66: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
-	1,  // 67: runink.v1.AgentService.FindPeer:output_type -> runink.v1.FindPeerResponse
-	63, // [63:68] is the sub-list for method output_type
-	58, // [58:63] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	53, // 47: runink.v1.SliceAssignment.system:type_name -> runink.v1.SystemVersion
+	50, // 48: runink.v1.SliceMember.limits:type_name -> runink.v1.Resources
+	29, // 49: runink.v1.SliceScaling.coordinator:type_name -> runink.v1.SlicePeer
+	29, // 50: runink.v1.SliceScaling.workers:type_name -> runink.v1.SlicePeer
+	29, // 51: runink.v1.SliceScaling.homes:type_name -> runink.v1.SlicePeer
+	24, // 52: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
+	49, // 53: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
+	24, // 54: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
+	24, // 55: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
+	42, // 56: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
+	16, // 57: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
+	12, // 58: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
+	2,  // 59: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
+	35, // 60: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
+	38, // 61: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
+	41, // 62: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
+	0,  // 63: runink.v1.AgentService.FindPeer:input_type -> runink.v1.FindPeerRequest
+	18, // 64: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
+	36, // 65: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
+	39, // 66: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
+	43, // 67: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
+	1,  // 68: runink.v1.AgentService.FindPeer:output_type -> runink.v1.FindPeerResponse
+	64, // [64:69] is the sub-list for method output_type
+	59, // [59:64] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_agent_proto_init() }
@@ -4189,6 +4200,7 @@ func file_runink_v1_agent_proto_init() {
 		return
 	}
 	file_runink_v1_common_proto_init()
+	file_runink_v1_systems_proto_init()
 	file_runink_v1_agent_proto_msgTypes[2].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
