@@ -61,7 +61,7 @@ type parkedSandbox struct {
 // shapeOf returns the shape of a launch. It returns the zero shape for a launch that has its own network, GPUs,
 // secrets or mounts.
 func (k *Keeper) shapeOf(l *LaunchSpec, files int) sandboxShape {
-	if k.cfg.ParkFor == 0 || !k.perSliceUIDs || l.Net != nil || l.GPUs != nil || len(l.Secrets) > 0 || files > sandbox.MaxResumeFiles {
+	if k.cfg.ParkFor == 0 || !k.perSliceUIDs || l.Net != nil || l.GPUs != nil || l.System != "" || len(l.Secrets) > 0 || files > sandbox.MaxResumeFiles {
 		return sandboxShape{}
 	}
 	if h := l.Host; h != nil && (h.Own || h.Root != 0 || slices.ContainsFunc(h.Mounts, func(m sandbox.Mount) bool { return m.FD != 0 })) {

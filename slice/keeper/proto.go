@@ -40,6 +40,9 @@ type LaunchSpec struct {
 	// the field is never silently ignored.
 	GPUs *sandbox.GPUs `json:"gpus,omitempty"`
 
+	// System is the mount point of a pipeline slice's root file system. Like GPUs, it has its own kinds.
+	System string `json:"system,omitempty"`
+
 	// Bundle is the absolute path of a directory on the node, which the slice sees read-only at /bundle. Its files
 	// and directories must be world-readable (0555).
 	Bundle string `json:"bundle"`

@@ -54,8 +54,11 @@ func (l *LaunchSpec) validate(files int) error {
 			return invalid("host", "%w", err)
 		}
 	}
-	if (l.GPUs != nil) != (l.Kind == sandbox.GPUPipeline) {
-		return invalid("gpus", "must be set for kind %s and omitted for all other kinds", sandbox.GPUPipeline)
+	if (l.GPUs != nil) != l.Kind.IsGPUPipeline() {
+		return invalid("gpus", "must be set for the kinds of pipeline with GPUs and omitted for all other kinds")
+	}
+	if (l.System != "") != l.Kind.HasSystem() || l.System != "" && !filepath.IsAbs(l.System) {
+		return invalid("system", "must be an absolute path for the kinds of pipeline with a system and omitted for all other kinds")
 	}
 	if l.GPUs != nil {
 		if err := l.GPUs.Validate(); err != nil {

@@ -33,6 +33,10 @@ func (b *builder) buildRootFS() {
 	if b.guardDisabled("proc") {
 		procOpts = nil
 	}
+	tmpAttrs := uint64(noSuidNoDev | unix.MOUNT_ATTR_NOEXEC)
+	if b.spec.System != "" { // Libraries read /proc/cpuinfo and /proc/driver, and load the code that they compile from /tmp.
+		procOpts, tmpAttrs = nil, noSuidNoDev
+	}
 	proc := b.newFS("proc", procOpts...)
 	type mount struct {
 		fd    value
@@ -40,7 +44,7 @@ func (b *builder) buildRootFS() {
 		attrs uint64
 	}
 	mounts := []mount{
-		{tmp, "tmp", noSuidNoDev | unix.MOUNT_ATTR_NOEXEC},
+		{tmp, "tmp", tmpAttrs},
 		{proc, "proc", noSuidNoDev | unix.MOUNT_ATTR_NOEXEC},
 	}
 	bundle := b.bundle
@@ -65,6 +69,7 @@ func (b *builder) buildRootFS() {
 		b.mkdir(root, "host")
 		mounts = append(mounts, mount{b.bind("/", unix.AT_RECURSIVE), "host", 0})
 	}
+	systemDirs, links := b.pipelineSystem()
 	gpus := b.gpuMounts()
 
 	// Attach the new root at /proc temporarily. Any directory that exists on every node would work, because
@@ -77,10 +82,23 @@ func (b *builder) buildRootFS() {
 		b.attach("/"+m.to, m.fd, root, m.to)
 	}
 	b.pivotRoot(root)
+	b.attachAll(systemDirs...)
 	b.attachAll(gpus...)
+	b.createLinks(links) // last, so that no link can redirect a mount
 	if !b.guardDisabled("root") {
 		b.setAttr("make / read-only", root, noSuidNoDev|unix.MOUNT_ATTR_NOEXEC|unix.MOUNT_ATTR_RDONLY)
 	}
+}
+
+// pipelineSystem returns the mounts and links for Spec.System.
+func (b *builder) pipelineSystem() ([]pendingMount, []link) {
+	if b.spec.System == "" {
+		return nil, nil
+	}
+	mounts, links := b.systemMounts(nil, b.spec.System, true)
+	shm := b.newTmp()
+	b.setAttr("set mount flags of /dev/shm", shm, noSuidNoDev)
+	return append(mounts, pendingMount{tree: shm, path: "/dev/shm"}), links
 }
 
 // pivotRoot makes an attached mount the root, and detaches the old root.

@@ -80,7 +80,7 @@ func ruleBodies(kind Kind) [][]bpf.Instruction {
 		}, routes, bodies[ruleSocket])
 		bodies[ruleIoctl] = allowIfOneOf(offArg1, slices.Concat(allowedIoctls[:], programIoctls[:]), errno(unix.ENOTTY))
 	}
-	if kind == GPUPipeline || kind == GPUProgram || kind == NestingProgram {
+	if kind.IsGPUPipeline() || kind == GPUProgram || kind == NestingProgram {
 		bodies[ruleIoctl] = bodies[ruleAllow]
 	}
 	if kind == NestingProgram { // A new network namespace would expose the kernel's packet filter to the slice.

@@ -51,7 +51,7 @@ type pendingMount struct {
 // is executed.
 func (b *builder) hostFilesystems() {
 	h := b.spec.Host
-	systemDirs, links := b.systemMounts()
+	systemDirs, links := b.systemMounts(h.Devices, h.System, h.Root == 0)
 	sliceMounts := b.sliceMounts()
 	proc := b.newFS("proc")
 	b.setAttr("set mount flags of /proc", proc, noSuidNoDev|unix.MOUNT_ATTR_NOEXEC)
@@ -70,10 +70,7 @@ func (b *builder) hostFilesystems() {
 		b.setAttr("set mount flags of the cgroup", group, noSuidNoDev|unix.MOUNT_ATTR_NOEXEC|unix.MOUNT_ATTR_RDONLY)
 		b.attachAll(pendingMount{tree: group, path: "/sys/fs/cgroup"})
 	}
-	for _, l := range append(links, b.sliceLinks()...) {
-		b.mkdirAll(path.Dir(l.name))
-		b.add("create "+l.name, unix.SYS_SYMLINKAT, b.cString(l.target), num(unix.AT_FDCWD), b.cString(l.name))
-	}
+	b.createLinks(append(links, b.sliceLinks()...))
 	b.extendFiles()
 	b.attachAll(sliceMounts...)
 	b.attachAll(pendingMount{tree: proc, path: "/proc"})
@@ -94,7 +91,16 @@ func (b *builder) newSkeletonFS() value {
 
 type link struct{ name, target string }
 
-func (b *builder) systemMounts() (mounts []pendingMount, links []link) {
+func (b *builder) createLinks(links []link) {
+	for _, l := range links {
+		b.mkdirAll(path.Dir(l.name))
+		b.add("create "+l.name, unix.SYS_SYMLINKAT, b.cString(l.target), num(unix.AT_FDCWD), b.cString(l.name))
+	}
+}
+
+// systemMounts returns the parts of /sys for the devices and, if withDirs is set, the directories of the distribution
+// in systemRoot.
+func (b *builder) systemMounts(devices []string, systemRoot string, withDirs bool) (mounts []pendingMount, links []link) {
 	collect := func(root string, dirs []string) {
 		for _, dir := range dirs {
 			if target, err := os.Readlink(root + dir); err == nil {
@@ -105,9 +111,9 @@ func (b *builder) systemMounts() (mounts []pendingMount, links []link) {
 			}
 		}
 	}
-	collect("", sysDirs(b.spec.Host.Devices))
-	if b.spec.Host.Root == 0 {
-		collect(b.spec.Host.System, system.Directories())
+	collect("", sysDirs(devices))
+	if withDirs {
+		collect(systemRoot, system.Directories())
 	}
 	return mounts, links
 }

@@ -4,7 +4,8 @@
 //
 //   - The process sees its bundle (read-only), a private /tmp, five harmless devices, its own processes and its own
 //     network namespace, and nothing else on the node. With Spec.Host it also sees the directories that Host lists,
-//     and with Spec.GPUs it sees the GPU files and part of /sys.
+//     and with Spec.GPUs it sees the GPU files and part of /sys. With Spec.System it sees that system's
+//     directories, and the same /proc and /sys as a job.
 //   - It has no capabilities and cannot gain any, and it cannot make system calls that are useful only for escaping.
 //   - It is in its cgroup from its first instruction.
 //
@@ -71,6 +72,8 @@ type Spec struct {
 	Host *Host
 	// GPUs applies only to a slice without a Host.
 	GPUs *GPUs
+	// System is the mount point of a root file system, for a slice without a Host. The slice keeps its own user.
+	System string
 
 	Bundle string   // directory on the node
 	Args   []string // Args[0] is a path inside the sandbox

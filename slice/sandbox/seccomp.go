@@ -16,6 +16,12 @@ const Pipeline Kind = "pipeline"
 // GPUPipeline is a Pipeline that, like a GPUProgram, may make any ioctl(2) request.
 const GPUPipeline Kind = "gpu-pipeline"
 
+// The kinds of Pipeline and GPUPipeline that have a Spec.System. They make the same system calls.
+const (
+	SystemPipeline    Kind = "system-pipeline"
+	GPUSystemPipeline Kind = "gpu-system-pipeline"
+)
+
 // Program is the kind of slice that runs a user's programs from the host.
 const Program Kind = "program"
 
@@ -32,6 +38,7 @@ const NestingProgram Kind = "nesting-program"
 // other kinds.
 var allowedCalls = map[Kind][]uint32{
 	Pipeline: pipelineCalls, GPUPipeline: pipelineCalls, Program: programCalls, GPUProgram: programCalls, NestingProgram: nestingCalls,
+	SystemPipeline: pipelineCalls, GPUSystemPipeline: pipelineCalls,
 }
 
 // nestingCalls extends programCalls with calls that need capabilities. A slice has capabilities only in a user
@@ -125,7 +132,21 @@ var pipelineCalls = slices.Concat(legacyCalls, []uint32{
 func (k Kind) Known() bool { return allowedCalls[k] != nil }
 
 // IsPipeline reports whether slices of this kind run pipeline steps, and therefore have no Host.
-func (k Kind) IsPipeline() bool { return k == Pipeline || k == GPUPipeline }
+func (k Kind) IsPipeline() bool { return k == Pipeline || k == GPUPipeline || k.HasSystem() }
+
+// IsGPUPipeline reports whether slices of this kind have Spec.GPUs.
+func (k Kind) IsGPUPipeline() bool { return k == GPUPipeline || k == GPUSystemPipeline }
+
+// HasSystem reports whether slices of this kind have Spec.System.
+func (k Kind) HasSystem() bool { return k == SystemPipeline || k == GPUSystemPipeline }
+
+// WithSystem returns the kind of pipeline that is like k, and has Spec.System.
+func (k Kind) WithSystem() Kind {
+	if k.IsGPUPipeline() {
+		return GPUSystemPipeline
+	}
+	return SystemPipeline
+}
 
 // privilegedCalls are the system calls that fail with EPERM, as they would for any unprivileged process. They change
 // mounts, namespaces, users, modules, clocks or other processes.
