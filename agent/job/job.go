@@ -87,7 +87,7 @@ func (t *Job) Finish(ctx context.Context, exit *keeper.Exit) (*slicechan.Fail, e
 // Release implements workload.Workload.
 func (t *Job) Release() {
 	t.preparedOnce.Do(func() { close(t.prepared) })
-	t.runner.jobSystems.Delete(t)
+	t.runner.ReleaseSystem(t)
 	t.releaseClaim()
 }
 

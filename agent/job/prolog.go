@@ -39,7 +39,7 @@ func (t *Job) beforeJob(ctx context.Context, l *apiv1.JobLaunch) (root string, e
 		return "", t.nodeFault(err)
 	}
 	if l.System != nil {
-		if t.system, err = t.awaitSystem(ctx, l.System); err != nil {
+		if t.system, err = t.runner.awaitSystem(ctx, t, l.System); err != nil {
 			return "", t.requeue(errors.Join(err, retry.Sleep(ctx, t.node.Scaled(healthReportDelay))))
 		}
 		root = t.system.Root()
@@ -68,7 +68,7 @@ func (t *Job) afterJob(ctx context.Context, exit *keeper.Exit) error {
 		if !r.System.Hooks {
 			return ctx.Err()
 		}
-		m, err := t.awaitSystem(ctx, r.System)
+		m, err := t.runner.awaitSystem(ctx, t, r.System)
 		if err != nil {
 			t.Log().Warn("cannot run epilog", "err", t.drain(system.Epilog, err))
 			return ctx.Err()

@@ -83,7 +83,7 @@ type Runner struct {
 	ports    *ports.Router
 
 	systems      *systems.Cache // nil if Config.Systems is empty
-	jobSystems   sync.Map       // maps each *Job to the *apiv1.SystemVersion that it uses
+	jobSystems   sync.Map       // maps each attempt to the *apiv1.SystemVersion that it uses
 	systemHealth sync.Map       // set of the *healthProgram values of mounted systems
 	mountTimes   sync.Map       // maps each system's mount point to its mount time
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/agent/hardware"
 	"github.com/runink/runink/agent/statedisk"
 	"github.com/runink/runink/agent/systems"
+	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/node/kmod"
 	"github.com/runink/runink/internal/node/system"
@@ -147,18 +148,29 @@ func (rn *Runner) checkSystems() (err error) {
 	return err
 }
 
-// awaitSystem waits for the job's system to be mounted and returns the mount. The system stays mounted until the
-// attempt ends.
-func (t *Job) awaitSystem(ctx context.Context, v *apiv1.SystemVersion) (systems.Mount, error) {
-	if t.runner.systems == nil {
+// awaitSystem waits for a system to be mounted and returns the mount. The system stays mounted until ReleaseSystem.
+func (rn *Runner) awaitSystem(ctx context.Context, user workload.Attempt, v *apiv1.SystemVersion) (systems.Mount, error) {
+	if rn.systems == nil {
 		return nil, errors.New("this node cannot mount systems")
 	}
-	t.runner.jobSystems.Store(t, v)
-	if !slices.Contains(t.runner.systems.MountedDigests(), v.Digest) {
-		t.Report("preparing", "fetching the system")
+	rn.jobSystems.Store(user, v)
+	if !slices.Contains(rn.systems.MountedDigests(), v.Digest) {
+		user.Report("preparing", "fetching the system")
 	}
-	return t.runner.systems.Await(ctx, v.Digest)
+	return rn.systems.Await(ctx, v.Digest)
 }
+
+// UseSystem is awaitSystem for a pipeline slice. It returns the mount point.
+func (rn *Runner) UseSystem(ctx context.Context, user workload.Attempt, v *apiv1.SystemVersion) (string, error) {
+	m, err := rn.awaitSystem(ctx, user, v)
+	if err != nil {
+		return "", err
+	}
+	return m.Root(), nil
+}
+
+// ReleaseSystem ends an attempt's use of its system, if it has one.
+func (rn *Runner) ReleaseSystem(user workload.Attempt) { rn.jobSystems.Delete(user) }
 
 // Mounts returns the systems and extensions that are mounted.
 func (rn *Runner) Mounts() systems.Mounted {
