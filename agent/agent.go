@@ -136,7 +136,7 @@ func (a *Agent) openComponents() (err error) {
 		Status: a.reporter.status, DialServer: cfg.DialServer, Certificates: cfg.Certificates,
 	}
 	a.pipelines = &pipeline.Runner{
-		Node: a.node, Blobs: &a.blobs, Cache: a.cache, GPUs: a.gpus, Metrics: a.metrics, Relay: cfg.Relay,
+		Node: a.node, Blobs: &a.blobs, Cache: a.cache, GPUs: a.gpus, Systems: a.jobs, Metrics: a.metrics, Relay: cfg.Relay,
 		TimeScale: cfg.TimeScale, Log: cfg.Log,
 	}
 	return nil

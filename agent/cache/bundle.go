@@ -81,7 +81,7 @@ func (c *Cache) addMain(dir, finalDir string, p *plan.Plan) error {
 		return err
 	}
 	engine := c.engine
-	if slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.HasExtendedFormat() }) {
+	if slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.HasExtendedFormat() || b.IsExternal() }) {
 		engine = nodecfg.NetEngine(engine)
 	}
 	if err := c.installEngine(engine, filepath.Join(dir, mainFile), filepath.Join(finalDir, mainFile)); err != nil {

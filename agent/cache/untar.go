@@ -11,6 +11,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 // untar extracts the archive's regular files into dir. It ignores the archive's file modes, because nothing in a
@@ -56,6 +57,8 @@ func untar(r io.Reader, dir string) error {
 			if n, err = decompress(root, program, tr, remaining); err == nil {
 				remaining -= n
 			}
+		} else if strings.HasPrefix(name, plan.FilesDir+"/") { // A bundle stores no modes, and any of these may be a step's program.
+			_, err = writeFile(root, name, 0o555, tr)
 		} else {
 			_, err = writeFile(root, name, 0o444, tr)
 		}

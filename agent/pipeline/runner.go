@@ -20,6 +20,7 @@ type Runner struct {
 	Blobs     workload.Blobs
 	Cache     *cache.Cache
 	GPUs      *hardware.GPUs
+	Systems   Systems
 	Metrics   *telemetry.Metrics
 	Relay     *egress.Relay // makes outbound connections if the node has no route to the outside; optional
 	TimeScale retry.Scale

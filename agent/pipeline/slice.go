@@ -32,7 +32,6 @@ type pipelineSlice struct {
 func (pipelineSlice) UpdateAssignment(*apiv1.SliceAssignment)                          {}
 func (pipelineSlice) StartUpdates(context.Context, *slicechan.Conn)                    {}
 func (pipelineSlice) StopGracefully(context.Context, func(context.Context) error) bool { return false }
-func (pipelineSlice) Release()                                                         {}
 
 // Serve implements workload.Workload. It collects the slice's metrics.
 func (t pipelineSlice) Serve(ctx context.Context, pidfd *os.File) (onMessage func(*slicechan.Up), stop func()) {
@@ -119,6 +118,9 @@ func (t pipelineSlice) Launch(ctx context.Context, assignment *apiv1.SliceAssign
 		return nil, err
 	}
 	if err = t.assignGPUs(assignment.Gpus, ls); err != nil {
+		return nil, err
+	}
+	if err = t.assignSystem(ctx, assignment.System, ls); err != nil {
 		return nil, err
 	}
 	if ls.Args[0], err = t.binary(assignment, bundle); err != nil {
