@@ -48,7 +48,7 @@ func PlanStep(g *graph.Graph, b *graph.Block) {
 }
 
 func isMemoizable(b *graph.Block) bool {
-	return slices.Contains([]plan.StepKind{plan.StepMap, plan.StepPred, plan.StepFlatMap, plan.StepLLM}, b.Step.Kind)
+	return slices.Contains([]plan.StepKind{plan.StepMap, plan.StepPred, plan.StepFlatMap, plan.StepLLM, plan.StepExec}, b.Step.Kind)
 }
 
 // joinsTables reports whether b is a built-in join that must store both sides, instead of looking up each left row once.
