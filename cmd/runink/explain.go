@@ -101,6 +101,8 @@ func remedies(reasons []*v1.PlacementReason) []string {
 		switch {
 		case r.Dimension == "label" && r.Wanted == model.LabelGPUs:
 			step = "add a worker with GPUs, upgrade the workers that have GPUs, or remove gpu= from @requires and resubmit"
+		case r.Dimension == "label" && r.Wanted == model.LabelSystems:
+			step = "add a worker that can mount systems: one that boots the image, or a host that runs jobs"
 		case r.Dimension == "label" && r.Wanted == model.LabelStreams:
 			step = "upgrade the workers, because their release does not support streaming pipelines"
 		case r.Dimension == "label" && r.Wanted == model.LabelLinks:

@@ -207,6 +207,9 @@ func (t *lineageTree) node(w io.Writer, id, prefix, childPrefix string, rows int
 	if n.DataDigest != "" {
 		line += "  " + abbreviateDigest(n.DataDigest)
 	}
+	if n.System != "" {
+		line += "  system " + n.System
+	}
 	if n.Snapshot != "" {
 		line += "  snapshot " + n.Snapshot
 	}

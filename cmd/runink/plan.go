@@ -159,9 +159,9 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 		if groups[i] > 0 {
 			sharesWith = p.Slices[slices.Index(groups, groups[i])].Name
 		}
-		memory := planMemory(s.Requires)
+		memory := planMemory(plan.Requires{Memory: p.BaseMemory(&s)})
 		if extra := admission.ExtraMemory(p, &s); extra > 0 {
-			memory += " to " + planMemory(plan.Requires{Memory: plan.DefaultMemory + extra})
+			memory += " to " + planMemory(plan.Requires{Memory: p.BaseMemory(&s) + extra})
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", name, region, planCPU(s.Requires), memory, slicePlacement(s, sharesWith), strings.Join(s.Blocks, ", "))
 	}
@@ -225,6 +225,11 @@ func printGovernance(w io.Writer, b *plan.Block) {
 		if len(l.AllowPII) > 0 {
 			fmt.Fprintf(w, "step %s may send personal data: %s\n", b.Name, strings.Join(l.AllowPII, ", "))
 		}
+	}
+	if b.IsExternal() {
+		x := b.Step.External
+		fmt.Fprintf(w, "step %s sends %s to %s; files: %d; system: %s\n", b.Name, strings.Join(x.Input, ", "),
+			cmp.Or(x.Script, strings.Join(x.Command, " ")), len(x.Files), cmp.Or(x.System, "none"))
 	}
 	if b.Mask {
 		fmt.Fprintf(w, "sink %s masks its pii columns\n", b.Name)

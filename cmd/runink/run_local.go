@@ -151,6 +151,7 @@ func localEngine(c *cobra.Command, p *plan.Plan, dir string, params, inputs map[
 	models := chat.New(llm.Setup{Secrets: clibase.StringValues(secrets), StateDir: stream.State, Note: noteTo(c.ErrOrStderr()), Getenv: getenvWith(llmEnv)})
 	res, err := local.Run(c.Context(), p, dir, params, stock.Program(), local.Options{
 		Inputs: inputs, Log: log, Note: local.NoteTo(c.ErrOrStderr()), Connectors: connectors, Models: models, Stream: stream, ShownWarnings: warned,
+		Secrets: clibase.StringValues(secrets),
 	})
 	return res, errors.Join(err, connectors.Close(), models.Close())
 }

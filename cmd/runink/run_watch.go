@@ -107,6 +107,10 @@ func findCode(file string) *pipelineCode {
 			case b.Head.Name == "llm" && prompt != nil:
 				add(prompt.Value.Text)
 				addContract(b.Head.Arg("output"))
+			case b.Head.Name == "step" && first != nil && graph.IsExternalName(first.Value.Text):
+				script, _, _ := strings.Cut(first.Value.Text, ":")
+				add(script)
+				addContract(b.Head.Arg("output"))
 			case b.Head.Name == "step" && first != nil && graph.IsGoName(first.Value.Text):
 				usesGo = true
 			}

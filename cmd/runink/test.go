@@ -149,7 +149,7 @@ func testFile(c *cobra.Command, file string, f *testFlags) ([]exampleResult, err
 		if p.Native {
 			results, err = runNativeExamples(ctx, stderr, p, r.Dir, filepath.Dir(file), params, llmEnv, r.Examples[i])
 		} else {
-			results, err = runExamples(ctx, stderr, p, params, llmEnv, r.Examples[i])
+			results, err = runExamples(ctx, stderr, p, r.Dir, params, llmEnv, r.Examples[i])
 		}
 		if err != nil {
 			return nil, err
@@ -184,9 +184,9 @@ func getenvWith(overrides map[string]string) func(string) string {
 	}
 }
 
-func runExamples(ctx context.Context, stderr io.Writer, p *plan.Plan, params, llmEnv map[string]string, list []local.Example) ([]local.ExampleResult, error) {
+func runExamples(ctx context.Context, stderr io.Writer, p *plan.Plan, dir string, params, llmEnv map[string]string, list []local.Example) ([]local.ExampleResult, error) {
 	models := chat.New(llm.Setup{Note: noteTo(stderr), Getenv: getenvWith(llmEnv)})
-	results, err := local.RunExamples(ctx, p, params, stock.Program(), models, list)
+	results, err := local.RunExamples(ctx, p, dir, params, stock.Program(), models, list)
 	return results, errors.Join(err, models.Close())
 }
 
@@ -222,7 +222,7 @@ func runNativeExamples(ctx context.Context, stderr io.Writer, p *plan.Plan, dir,
 		return nil, errs.Wrap(op, err)
 	}
 	defer files.close()
-	args := []string{"examples", "-results=3", "-running=4"}
+	args := []string{"examples", "-dir", dir, "-results=3", "-running=4"}
 	for name, value := range params {
 		args = append(args, "-param", name+"="+value)
 	}

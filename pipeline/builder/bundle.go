@@ -30,7 +30,7 @@ func Bundle(ctx context.Context, p *plan.Plan, dir, cache, path string, archs ..
 		return "", errs.Wrap(op, err)
 	}
 	p.SetArchs(archs)
-	c := &bundle.Contents{Plan: p}
+	c := &bundle.Contents{Plan: p, Files: os.DirFS(dir)}
 	for _, a := range archs {
 		archConnectors, err := connectors(p, cache, a)
 		if err != nil {

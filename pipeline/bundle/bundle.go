@@ -1,5 +1,5 @@
 // Package bundle reads and writes the archive that `runink build` creates and a cluster runs. A bundle contains
-// plan.json, one program per architecture if the plan needs its own program, and an SBOM.
+// plan.json, one program per architecture if the plan needs its own program, an SBOM, and the files of external steps.
 //
 // It guarantees the following:
 //   - The same contents produce the same bytes, regardless of where and when they are written, so the digest
@@ -26,8 +26,10 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"io/fs"
 	"regexp"
 	"sort"
+	"strings"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -47,6 +49,7 @@ const (
 	MaxPlan    = 4 << 20
 	MaxSBOM    = 16 << 20
 	MaxProgram = 512 << 20
+	MaxFiles   = 512 << 20 // for all of plan.Plan.StepFiles
 )
 
 // ProgramFile returns the entry name of the program for an operating system and architecture, given as runtime.GOOS
@@ -90,6 +93,8 @@ type Contents struct {
 	Programs []Program // non-empty if and only if Plan.Native is set
 	// Connectors holds the programs that handle the plan's non-file URIs.
 	Connectors []Program
+	// Files holds plan.Plan.StepFiles. It may be nil if there are none.
+	Files fs.FS
 }
 
 // Digester hashes an archive while it is copied.
@@ -117,15 +122,14 @@ func Write(w io.Writer, c *Contents) (digest string, err error) {
 	if err != nil {
 		return "", errs.Wrap(op, err)
 	}
-	type entry struct {
-		name string
-		size int64
-		open func() (io.ReadCloser, error)
+	entries, err := fileEntries(c)
+	if err != nil {
+		return "", errs.Wrap(op, err)
 	}
 	data := func(b []byte) func() (io.ReadCloser, error) {
 		return func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b)), nil }
 	}
-	entries := []entry{{PlanFile, int64(len(planJSON)), data(planJSON)}}
+	entries = append(entries, entry{PlanFile, int64(len(planJSON)), data(planJSON)})
 	if c.SBOM != nil {
 		entries = append(entries, entry{SBOMFile, int64(len(c.SBOM)), data(c.SBOM)})
 	}
@@ -153,6 +157,33 @@ func Write(w io.Writer, c *Contents) (digest string, err error) {
 		return "", errs.Wrap(op, err)
 	}
 	return d.Digest(), nil
+}
+
+type entry struct {
+	name string
+	size int64
+	open func() (io.ReadCloser, error)
+}
+
+const filePrefix = plan.FilesDir + "/"
+
+func fileEntries(c *Contents) (entries []entry, _ error) {
+	var total int64
+	for _, name := range c.Plan.StepFiles() {
+		info, err := fs.Stat(c.Files, name)
+		if err != nil {
+			return nil, err
+		}
+		total += info.Size()
+		if total > MaxFiles {
+			return nil, errs.E(errs.Exhausted, "", "the files of the steps exceed %d MiB", MaxFiles>>20).WithHint("put large models in the step's system")
+		}
+		if err := tar.NewWriter(io.Discard).WriteHeader(header(filePrefix+name, 0)); err != nil {
+			return nil, errs.E(errs.Invalid, "", "file %s: %w", name, err).WithHint("use a name of at most 100 ASCII characters")
+		}
+		entries = append(entries, entry{filePrefix + name, info.Size(), func() (io.ReadCloser, error) { return c.Files.Open(name) }})
+	}
+	return entries, nil
 }
 
 func header(name string, size int64) *tar.Header {
@@ -215,6 +246,8 @@ func checkEntry(name string, size int64) error {
 		limit = MaxSBOM
 	case programName.MatchString(name), connectorName.MatchString(name):
 		limit = MaxProgram
+	case strings.HasPrefix(name, filePrefix):
+		limit = MaxFiles
 	default:
 		return fmt.Errorf("entry %q does not belong in a bundle", truncate(name))
 	}

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -20,6 +22,8 @@ type Bundle struct {
 	Programs []Program // Open is nil, because Read discards program contents; see ReadTo
 	// Connectors also have a nil Open.
 	Connectors []Program
+	// Files holds the names of the files of external steps.
+	Files []string
 }
 
 // Read validates an entire archive and returns its contents, except for the bytes of its programs.
@@ -88,6 +92,9 @@ func ReadTo(r io.Reader, visit func(p Program, content io.Reader) error) (*Bundl
 	if b.Plan.Native != (len(b.Programs) > 0) {
 		return nil, corrupt("the plan has native=%t, but the bundle has %d programs", b.Plan.Native, len(b.Programs))
 	}
+	if !slices.Equal(b.Files, b.Plan.StepFiles()) {
+		return nil, corrupt("its files are not those that the plan lists")
+	}
 	return b, nil
 }
 
@@ -102,6 +109,11 @@ func (b *Bundle) readEntry(h *tar.Header, tr io.Reader, tw *tar.Writer, visit fu
 		return err
 	}
 	content := io.TeeReader(tr, tw)
+	if name, ok := strings.CutPrefix(h.Name, filePrefix); ok {
+		b.Files = append(b.Files, name)
+		_, err := io.Copy(io.Discard, content)
+		return err
+	}
 	if c := connectorName.FindStringSubmatch(h.Name); c != nil {
 		b.Connectors = append(b.Connectors, Program{OS: c[1], Arch: c[2], Scheme: c[3], Size: h.Size})
 		_, err := io.Copy(io.Discard, content)

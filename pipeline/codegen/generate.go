@@ -79,6 +79,9 @@ func (g *generator) main() error {
 			g.line("program.Formats = append(program.Formats, &%s.Def)", g.importRunink("pipeline/format/"+f.Name))
 		}
 	}
+	if g.plan.HasExternalSteps() {
+		g.line("program.External = %s.Bind", g.importRunink("pipeline/execstep"))
+	}
 	for i := range g.plan.Blocks {
 		if b := &g.plan.Blocks[i]; b.Step != nil && b.Step.Func != "" {
 			if err := g.step(b); err != nil {

@@ -17,6 +17,7 @@
 //
 //   - graph: the typed blocks, on which all other packages work
 //   - gotypes: the user's Go code
+//   - external: the arguments and files of Python steps and exec steps
 //   - access: secrets, egress, tokens and metrics endpoints
 //   - lint: warnings about expressions and inferred columns
 //   - cdc: the rules for change data capture
@@ -255,7 +256,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 			return r, used, nil
 		}
 		p.Name = planName(name, s.ast, len(scenarios) > 1)
-		p.CodeDigest = codeDigest(name, src, loader, s.queryFiles)
+		p.CodeDigest = codeDigest(name, src, loader, s.queryFiles, s.stepFiles)
 		if err := errors.Join(placement.PruneEdgeColumns(p), p.Validate()); err != nil {
 			return nil, used, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
 				WithHint("this is a compiler bug; please report it and include the .dsl file")
@@ -288,10 +289,11 @@ func planName(file string, sc *lang.Scenario, hasSeveralScenarios bool) string {
 	return graph.Slug(stem)
 }
 
-// codeDigest returns a digest of the names and contents of the .dsl file, and of the Go and SQL files that it uses.
-func codeDigest(name string, src []byte, loader *gotypes.Loader, queries map[string][]byte) string {
+// codeDigest returns a digest of the names and contents of the .dsl file, and of the files that its steps use.
+func codeDigest(name string, src []byte, loader *gotypes.Loader, queries, stepFiles map[string][]byte) string {
 	files := loader.Sources()
 	maps.Copy(files, queries)
+	maps.Copy(files, stepFiles)
 	files[name] = src
 	return "sha256:" + gomod.Digest(files)
 }

@@ -249,5 +249,5 @@ func (s *scenario) checkStreamingSink(b *graph.Block) {
 	}
 	// The connector of an at-least-once sink runs in the sink's slice. Steps with their own secrets or connections
 	// must not share that slice.
-	b.OwnPlacement = b.OwnPlacement || f.AtLeastOnce && b.Connector != nil && s.HasGoSteps
+	b.OwnPlacement = b.OwnPlacement || f.AtLeastOnce && b.Connector != nil && (s.HasGoSteps || slices.ContainsFunc(s.Blocks, (*graph.Block).IsExternal))
 }

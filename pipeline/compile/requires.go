@@ -60,6 +60,19 @@ func (s *scenario) parseRequires(r *plan.Requires, a *lang.Annotation) {
 	}
 }
 
+// parseSystem parses system= of one @requires annotation. In a section, it applies only to the external steps.
+func (s *scenario) parseSystem(b *graph.Block, a *lang.Annotation) {
+	switch arg := a.Arg("system"); {
+	case arg == nil:
+	case !plan.IsNodeLabel(arg.Value.Text):
+		s.badValue(arg.Value, "invalid system name %q", arg.Value.Text).WithHint("write a name that runink system list shows")
+	case b.IsExternal():
+		b.System = arg.Value.Text
+	case slices.Contains(b.AST.Mods, a):
+		s.Diags.Add(lang.CodeMisplaced, arg.KeyPos, len(arg.Key), "system= applies only to Python steps and exec steps").WithHint("move it to such a step")
+	}
+}
+
 // parseGPUs parses COUNT, TYPE or TYPE:COUNT, which is the syntax of Slurm's --gres after "gpu:".
 func parseGPUs(text string) (kind string, count int64, err error) {
 	kind, number, hasColon := strings.Cut(text, ":")
@@ -163,7 +176,7 @@ func (s *scenario) predictName(b *lang.Block) string {
 	case b.Head.Name == "llm", b.Head.Name == "discard":
 		return b.Head.Name
 	case b.Head.Name == "step":
-		return a.Value.Text
+		return graph.DefaultStepName(a.Value.Text)
 	}
 	return stem(a.Value.Text)
 }

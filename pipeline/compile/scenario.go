@@ -57,12 +57,13 @@ type scenario struct {
 	schemas             map[string]*graph.Schema // schemas that do not come from Go types, by name
 	examples            []local.Example
 	queryFiles          map[string][]byte // the files of SQL steps, by name
+	stepFiles           map[string][]byte // the digests of the files of external steps, by name
 }
 
 func newScenario(ctx context.Context, r *Result, sc *lang.Scenario, loader *gotypes.Loader) *scenario {
 	g := graph.New(r.Diags)
 	g.HasGoSteps = hasGoSteps(r.File)
-	return &scenario{Graph: g, ctx: ctx, dir: r.Dir, file: r.File, ast: sc, loader: loader, linter: lint.New(g), proposedWidenings: graph.Widenings{}}
+	return &scenario{Graph: g, ctx: ctx, dir: r.Dir, file: r.File, ast: sc, loader: loader, linter: lint.New(g), proposedWidenings: graph.Widenings{}, stepFiles: map[string][]byte{}}
 }
 
 func (s *scenario) notImplemented(pos plan.Pos, width int, format string, args ...any) {
@@ -217,7 +218,7 @@ func (s *scenario) assignName(b *graph.Block) {
 	case b.IsLLM(), b.Kind == plan.KindDiscard:
 		b.Name = head.Name
 	case b.Kind == plan.KindStep:
-		b.Name, pos, width = arg.Value.Text, arg.Value.At(0), len(arg.Value.Text)
+		b.Name, pos, width = graph.DefaultStepName(arg.Value.Text), arg.Value.At(0), len(arg.Value.Text)
 	case arg.Value.Text == "-":
 		b.Name = map[plan.BlockKind]string{plan.KindSource: "stdin", plan.KindSink: "stdout"}[b.Kind]
 		if b.Name == "" {
@@ -451,6 +452,7 @@ func (s *scenario) parseModifiers(b *graph.Block) {
 			switch a.Name {
 			case "requires":
 				s.parseRequires(&b.Requires, a)
+				s.parseSystem(b, a)
 			case "affinity":
 				s.parseAffinity(b, a)
 			}

@@ -274,12 +274,14 @@ func (s *scenario) resolveStep(b *graph.Block) {
 	switch {
 	case b.IsLLM():
 		s.checkLLMStep(b)
+	case b.IsExternal():
+		s.resolveExternalStep(b)
 	case graph.IsGoName(arg.Value.Text):
 		s.resolveGoStep(b, upstream)
 	default:
 		s.checkBuiltinStep(b, arg.Value)
 	}
-	if c := b.AST.Mod("contract"); len(c) > 0 {
+	if c := b.AST.Mod("contract"); len(c) > 0 && !b.IsExternal() {
 		s.applyOutputContract(b, c[0])
 	}
 	s.propagatePII(b)

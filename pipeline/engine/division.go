@@ -72,8 +72,8 @@ type StageInfo struct {
 	Joins []JoinInfo
 	// Filtered lists the swapped joins whose second input the stage produces. An earlier stage writes ChannelKeys.
 	Filtered []StepInfo
-	// CallsGo is true if the stage has a Go step, which may return other rows when it is run again.
-	CallsGo bool
+	// RunsUserCode is true if the stage has a Go step or an external step, which may return other rows when it is run again.
+	RunsUserCode bool
 }
 
 // SourceInfo is a listed source.
@@ -224,7 +224,7 @@ func (g *graph) describeStages(sources map[*block]*SourceInfo) (stages []StageIn
 			info.Merged = info.Ranged && merges
 		}
 		for _, b := range s.steps {
-			info.CallsGo = info.CallsGo || b.Step.Func != ""
+			info.RunsUserCode = info.RunsUserCode || b.RunsUserCode()
 			if op, ok := b.Op.(operator.Matcher); ok {
 				join := JoinInfo{StepInfo: stepInfo(b), Upstream: -1, Keyed: len(op.Keys(0)) > 0, KeepsRight: op.KeepsRight()}
 				if up := s.upstream[b]; up != nil {

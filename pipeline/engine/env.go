@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/llm"
+	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/sdk"
 )
 
@@ -18,9 +19,12 @@ type Env struct {
 	Models llm.Models
 	// MaskKey is the herd's key for the tokenize mask. A local run has no key and redacts the values instead.
 	MaskKey []byte
-	plan    *plan.Plan
-	values  map[string]any
-	params  map[string]string
+	// Host runs the processes of external steps. The creator of the Env sets its fields, and closes it.
+	Host operator.Host
+
+	plan   *plan.Plan
+	values map[string]any
+	params map[string]string
 }
 
 // Resolve validates the given parameters against the plan and fills in defaults. Its errors identify an invalid

@@ -163,7 +163,7 @@ func InputColumns(p *plan.Plan, slice string) (map[int][]bool, error) {
 }
 
 func bindPlanned(s *operator.Setup) (operator.Operator, error) {
-	if s.Block.Step.Func != "" || s.Block.UsesLLM() {
+	if s.Block.RunsUserCode() || s.Block.UsesLLM() {
 		return placeholderStep{s}, nil
 	}
 	return all.Bind(s)

@@ -16,11 +16,16 @@ type Program struct {
 	Formats []*format.Def
 	// Steps holds the steps written in Go, by block name.
 	Steps map[string]operator.Bind
+	// External binds Python steps and exec steps. It may be nil.
+	External operator.Bind
 }
 
 func (p Program) bind(s *operator.Setup) (operator.Operator, error) {
 	if goStep := p.Steps[s.Block.Name]; goStep != nil {
 		return goStep(s)
+	}
+	if s.Block.IsExternal() && p.External != nil {
+		return p.External(s)
 	}
 	return all.Bind(s)
 }
@@ -28,7 +33,7 @@ func (p Program) bind(s *operator.Setup) (operator.Operator, error) {
 func setupOf(p *plan.Plan, env *Env) operator.Setup {
 	s := operator.Setup{Plan: p}
 	if env != nil {
-		s.Env, s.Ctx, s.Models = env, env.Ctx, env.Models
+		s.Env, s.Ctx, s.Models, s.Host = env, env.Ctx, env.Models, &env.Host
 	}
 	return s
 }

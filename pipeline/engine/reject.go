@@ -162,8 +162,8 @@ func (w *worker) deadLetter(b *block, to []*edge, from *vector.Origins, r *sdk.R
 // Errors from decoding or encoding a field, and conversion errors in expressions, are not safe, because they quote
 // the cell's value.
 func errorIsSafeToShow(b *block, r *sdk.Reject) bool {
-	if b.UsesLLM() {
-		return false // the error may quote the answer, which may quote the row
+	if b.UsesLLM() || b.IsExternal() {
+		return false // a model's answer or a library's exception may quote the row
 	}
 	if r.Kind == sdk.KindStep {
 		return b.Step != nil && b.Step.Func != "" || !errors.Is(r.Err, ops.ErrConvert)

@@ -79,7 +79,8 @@ var vocabulary = map[string]*annotationSpec{
 		plannedKeys: []string{"nonfinite"},
 	},
 	"step": {
-		doc: "Transforms rows with a [built-in step](#built-in-steps), a [SQL query](../pipelines/sql.md), or a Go function whose name starts with an upper-case letter. Any " +
+		doc: "Transforms rows with a [built-in step](#built-in-steps), a [SQL query](../pipelines/sql.md), a [Python function](../pipelines/python.md), " +
+			"[another program](../pipelines/exec-steps.md), or a Go function whose name starts with an upper-case letter. Any " +
 			"other keys are passed to the step as arguments",
 		isHead: true, allowedInBlock: true, implemented: true, positional: []Key{{"function", "The name of the step"}},
 		keys: []Key{
@@ -192,6 +193,7 @@ var vocabulary = map[string]*annotationSpec{
 			{"memory", "Memory, such as `128Mi`"},
 			{"disk", "The maximum size of a file that the slice can write, such as `1Gi`"},
 			{"gpu", "The number of GPUs, such as `1`, or a type and a count: `gpu=\"h100:2\"`"},
+			{"system", "The root file system of a [Python step or an exec step](../pipelines/python.md#in-a-cluster)"},
 			{"label", "Labels that the node must have: `label=[\"disk=ssd\"]`"},
 			{"time", "The slice's time limit, such as `10m`"},
 		},

@@ -48,8 +48,8 @@ type ExampleResult struct {
 
 // RunExamples runs each example independently, using the program's steps. It returns an error only if the examples
 // could not be run; a failed comparison is reported in that example's result. models may be nil if no step calls a
-// model.
-func RunExamples(ctx context.Context, p *plan.Plan, params map[string]string, program engine.Program, models llm.Models, examples []Example) ([]ExampleResult, error) {
+// model. dir is the directory of the .dsl file.
+func RunExamples(ctx context.Context, p *plan.Plan, dir string, params map[string]string, program engine.Program, models llm.Models, examples []Example) (_ []ExampleResult, err error) {
 	resolved, err := engine.Resolve(p, params)
 	if err != nil {
 		return nil, err
@@ -58,7 +58,8 @@ func RunExamples(ctx context.Context, p *plan.Plan, params map[string]string, pr
 	if err != nil {
 		return nil, err
 	}
-	env.Models = models
+	env.Models, env.Host = models, operator.Host{Dir: dir, Local: true}
+	defer func() { err = errs.Join(err, env.Host.Close()) }()
 	var out []ExampleResult
 	for _, ex := range examples {
 		if ctx.Err() != nil {

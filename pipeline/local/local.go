@@ -99,7 +99,7 @@ func Run(ctx context.Context, p *plan.Plan, dir string, params map[string]string
 	}
 	l := &localRun{plan: p, dir: dir, params: resolved, program: program, opt: opt, sinks: map[string]localSink{}}
 	res, err := l.run(ctx)
-	if err != nil {
+	if err = errs.Join(err, l.closeHosts()); err != nil {
 		for _, s := range l.sinks {
 			err = errors.Join(err, s.Abort(context.WithoutCancel(ctx)))
 		}
@@ -123,6 +123,7 @@ type localRun struct {
 	program engine.Program
 	opt     Options
 	sinks   map[string]localSink
+	hosts   []*operator.Host
 
 	// The two ends of each channel between slices, by ID.
 	senders   map[int]exchange.Sender
@@ -208,7 +209,7 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 		return nil, err
 	}
 	outs, err := runAll(ctx, runs)
-	if err != nil {
+	if err = errs.Join(err, l.closeHosts()); err != nil {
 		return nil, err
 	}
 	res := &Result{Counts: map[string]engine.Count{}, Usage: map[string]engine.Usage{}, Metrics: map[string][]sdk.Metric{}}
@@ -352,12 +353,22 @@ func (l *localRun) envOf(ctx context.Context, s *plan.Slice) (*engine.Env, error
 		return nil, err
 	}
 	env.Models = l.opt.Models
+	env.Host = operator.Host{Dir: l.dir, Local: true, Memory: l.opt.Memory}
+	l.hosts = append(l.hosts, &env.Host)
 	addresses, err := env.Egress(s)
 	if err != nil {
 		return nil, err
 	}
 	env.Ctx.WithEgress(addresses, nil)
 	return env, enableTokens(env, s)
+}
+
+// closeHosts ends the processes of external steps.
+func (l *localRun) closeHosts() (err error) {
+	for _, h := range l.hosts {
+		err = errs.Join(err, h.Close())
+	}
+	return err
 }
 
 // runAll runs slices concurrently. It returns the first error, which also cancels the other slices.

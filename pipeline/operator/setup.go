@@ -26,6 +26,7 @@ type Setup struct {
 
 	Env    Env
 	Ctx    *sdk.Context
+	Host   *Host
 	Models llm.Models // nil in a binary without language model support
 	Pause  llm.Pause  // nil in a batch run
 }

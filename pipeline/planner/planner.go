@@ -226,7 +226,7 @@ func (s *Slice) bind(b *Block, setup *operator.Setup, bind operator.Bind) (err e
 	case plan.KindSink:
 		b.Fields = s.Plan.Schemas[SinkSchema(s.Plan, b.Block)].Fields
 	case plan.KindStep:
-		if b.Op, err = bind(setup); err == nil && b.IsIncremental() && (b.Step.Func != "" || b.Step.LLM != nil) {
+		if b.Op, err = bind(setup); err == nil && b.IsIncremental() && (b.RunsUserCode() || b.UsesLLM()) {
 			b.Op, err = changelog.Memoize(setup, b.Op)
 		}
 		if err != nil {

@@ -8,7 +8,7 @@
 //
 // In a slice, the runtime opens no file by name except its plan, and handles no signals: a slice is stopped through
 // its channel or killed. It uses the network only for the edges in its spec and for the tasks of its run, and starts no processes other than
-// connectors. Any work before the first row delays every slice of every run. The startup time is therefore
+// connectors and external steps. Any work before the first row delays every slice of every run. The startup time is therefore
 // benchmarked (docs/reference/benchmarks.md), and anything that only some slices need is initialized lazily.
 package runtime
 
@@ -225,7 +225,7 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 				n = len(list)
 			}
 			recorder.Enter(list[0].Block)
-			stepResults, err := local.RunExamples(ctx, p, params, program, models, list[:n])
+			stepResults, err := local.RunExamples(ctx, p, *dir, params, program, models, list[:n])
 			if err != nil {
 				return errors.Join(err, models.Close(), json.NewEncoder(results).Encode(nil))
 			}

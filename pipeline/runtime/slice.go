@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"path/filepath"
 	goruntime "runtime"
 	"runtime/debug"
 	"slices"
@@ -211,6 +212,8 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 		return nil, err
 	}
 	env.MaskKey = s.spec.MaskKey
+	env.Host = operator.Host{Dir: filepath.Join(filepath.Dir(os.Args[0]), "..", plan.FilesDir), Memory: s.spec.Memory / 2}
+	defer func() { err = errs.Join(err, env.Host.Close()) }()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	if err := s.enableTokens(ctx, env, fail); err != nil {

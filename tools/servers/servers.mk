@@ -38,6 +38,10 @@ build/iceberg:
 	@command -v micromamba >/dev/null || { echo "pyiceberg and SeaweedFS come from conda-forge: install micromamba first" >&2; exit 1; }
 	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge python=3.13 pyiceberg=0.11.1 pyarrow sqlalchemy seaweedfs=4.18
 
+build/python:
+	@command -v micromamba >/dev/null || { echo "pyarrow comes from conda-forge: install micromamba first" >&2; exit 1; }
+	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge python=3.13 pyarrow=25.0.0 numpy=2.5.4 pandas mypy=1.20.0 ruff=0.16.9
+
 .PHONY: test-delta
 test-delta: build/deltalake build/bin/versitygw ## test the Delta Lake connector against deltalake; needs micromamba
 	go test -count=1 ./cmd/runink-connect-delta

@@ -22,6 +22,9 @@ func parseEgress(g *graph.Graph, b *graph.Block) {
 		case b.Kind != plan.KindStep:
 			g.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@egress is not allowed on a @%s", b.Kind).
 				WithHint("remove it; a source or sink connects to the host in its URI")
+		case b.IsExternal():
+			g.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@egress is not supported on Python steps and exec steps").
+				WithHint("put models in files= or in the system, and call services from a Go step or with @llm")
 		case b.IsBuiltin():
 			g.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@egress is not allowed on built-in step %s, which makes no connections", b.Name).
 				WithHint("move it to the Go step that connects")

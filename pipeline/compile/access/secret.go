@@ -10,7 +10,7 @@ import (
 	"github.com/runink/runink/pipeline/lang"
 )
 
-// parseSecrets parses the @secret annotations of a block. Go steps, @llm steps and connectors can use secrets. Local
+// parseSecrets parses the @secret annotations of a block. Go, external and @llm steps and connectors can use secrets. Local
 // files and built-in steps cannot.
 func parseSecrets(g *graph.Graph, b *graph.Block) {
 	mods := b.AST.Mod("secret")
@@ -23,6 +23,11 @@ func parseSecrets(g *graph.Graph, b *graph.Block) {
 		case b.IsLLM():
 			if as := m.Arg("as"); as == nil || as.Value.Text != "auth" || len(b.Secrets) > 0 {
 				g.Diags.Add(lang.CodeValue, m.Pos, m.Width(), "an @llm step takes exactly one secret, its provider's API key").WithHint(`write a single @secret(%q, as="auth")`, arg.Value.Text)
+				continue
+			}
+		case b.IsExternal():
+			if as := m.Arg("as"); as == nil || !strings.HasPrefix(as.Value.Text, "env:") {
+				g.Diags.Add(lang.CodeValue, m.Pos, m.Width(), "step %s can read a secret only from an environment variable", b.Name).WithHint(`write @secret(%q, as="env:NAME")`, arg.Value.Text)
 				continue
 			}
 		case b.Connector != nil:

@@ -16,7 +16,8 @@ import (
 // Block is a block that is being compiled.
 type Block struct {
 	plan.Block
-	UsesGPUs     bool // the @requires of the block or its section requests GPUs
+	UsesGPUs     bool   // the @requires of the block or its section requests GPUs
+	System       string // from the same annotations
 	AST          *lang.Block
 	Index        int // position in the file, counted in blocks
 	NamedByURI   bool
@@ -67,7 +68,7 @@ type Block struct {
 
 	Feed Feed
 
-	AnswerSchema    *Schema            // @llm step: its output contract
+	AnswerSchema    *Schema            // @llm or external step: its output contract
 	RowSchema       *Schema            // see plan.Step.Row
 	AnnotatedSchema *Schema            // see plan.Annotates.Reads
 	ContractRules   []*lang.Annotation // quality rules from its contracts
@@ -178,11 +179,19 @@ func (b *Block) IsUnbound() bool {
 // IsLLM reports whether the block is an @llm step.
 func (b *Block) IsLLM() bool { return b.AST.Head.Name == "llm" }
 
-// IsBuiltin reports whether the block is a built-in step, that is, whether its name does not start with an
-// upper-case letter.
+// IsExternal reports whether the block is a Python step or an exec step, even before the step is resolved.
+func (b *Block) IsExternal() bool {
+	if b.Step != nil { // Helper steps share the syntax of their block.
+		return b.Block.IsExternal()
+	}
+	f := b.AST.Head.Positional(0)
+	return b.AST.Head.Name == "step" && f != nil && IsExternalName(f.Value.Text)
+}
+
+// IsBuiltin reports whether the engine implements the step, that is, whether the step is not written in Go.
 func (b *Block) IsBuiltin() bool {
 	f := b.AST.Head.Positional(0)
-	return f != nil && f.Value.Text != "" && (f.Value.Text[0] < 'A' || f.Value.Text[0] > 'Z')
+	return f != nil && f.Value.Text != "" && !IsGoName(f.Value.Text)
 }
 
 // IsQueryPart reports whether the block computes an intermediate result of a SQL step.

@@ -25,8 +25,22 @@ func (g *Graph) ReportAmbiguousName(pos plan.Pos, name string) bool {
 	return true
 }
 
-// IsGoName reports whether s starts with an upper-case letter, as the name of a Go step does.
-func IsGoName(s string) bool { return s != "" && 'A' <= s[0] && s[0] <= 'Z' }
+// IsGoName reports whether s starts with an upper-case letter, as the name of a Go step does, and is not a Python file.
+func IsGoName(s string) bool { return s != "" && 'A' <= s[0] && s[0] <= 'Z' && !IsExternalName(s) }
+
+// IsExternalName reports whether the first argument of @step is "exec" or has the form "FILE.py:NAME".
+func IsExternalName(s string) bool {
+	file, _, _ := strings.Cut(s, ":")
+	return s == string(plan.StepExec) || strings.HasSuffix(file, ".py")
+}
+
+// DefaultStepName returns the name of a step without name=, given the first argument of @step.
+func DefaultStepName(s string) string {
+	if _, target, ok := strings.Cut(s, ".py:"); ok {
+		return target
+	}
+	return s
+}
 
 // Slug converts a name to a DNS label: JoinAirport becomes join-airport. The result has at most 40 bytes, which
 // leaves space for prefixes within the 63-byte limit.

@@ -105,6 +105,8 @@ func whyNotParallel(b *graph.Block) (reason, hint string) {
 		return "with broadcast=true, no slice can tell which right rows are unmatched", "remove broadcast="
 	case b.Broadcast && st.Timed != nil:
 		return "with broadcast=true, no slice sees all rows for a key", "remove broadcast="
+	case st.Kind == plan.StepExec && st.Timed != nil:
+		return "over a changing table, one slice stores all its results", "remove @parallel"
 	case b.IsKeyed(), st.Timed == nil && !st.IsBlocking():
 	case st.Timed != nil, b.IsStreaming(), props.Merge == operator.MergeNone:
 		return "without a key, all rows form a single group", "add key=, or remove @parallel"

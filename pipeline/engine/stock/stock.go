@@ -4,8 +4,9 @@ package stock
 
 import (
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/execstep"
 	"github.com/runink/runink/pipeline/format/formats"
 )
 
 // Program returns the Program of the built-in engine.
-func Program() engine.Program { return engine.Program{Formats: formats.All} }
+func Program() engine.Program { return engine.Program{Formats: formats.All, External: execstep.Bind} }

@@ -27,7 +27,7 @@ const (
 
 func newPacer(p *plan.Plan) pacer {
 	initialBudget := int64(4 << 20)
-	if slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.UsesLLM() || b.Step != nil && b.Step.Func != "" }) { // Start with a small budget, because model calls and Go steps may be very slow.
+	if slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.UsesLLM() || b.RunsUserCode() }) { // Start with a small budget, because model calls and Go steps may be very slow.
 		initialBudget = minReadBudget
 	}
 	return pacer{interval: p.Stream.CheckpointInterval, lastSnapshot: time.Now(), budget: initialBudget}

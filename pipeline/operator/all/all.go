@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/pipeline/operator/countkeys"
 	"github.com/runink/runink/pipeline/operator/derive"
 	"github.com/runink/runink/pipeline/operator/distinct"
+	"github.com/runink/runink/pipeline/operator/exec"
 	"github.com/runink/runink/pipeline/operator/explode"
 	"github.com/runink/runink/pipeline/operator/filter"
 	"github.com/runink/runink/pipeline/operator/join"
@@ -49,7 +50,7 @@ var Steps = []*operator.Def{
 	&top.Def,
 	&pivot.Def,
 	&unpivot.Def,
-	&ask.Def,
+	&ask.Def, &exec.Def,
 	&countkeys.Def, &joinfilter.Def, &convert.Def, &series.Def,
 	&changelog.Table, &changelog.Snapshot, &changelog.Changes,
 }

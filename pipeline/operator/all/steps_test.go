@@ -203,7 +203,7 @@ Examples: aggregate
 	if r.Diags.HasErrors() {
 		t.Fatal(r.Diags.Render())
 	}
-	got, err := local.RunExamples(t.Context(), r.Plans[0], nil, engine.Program{}, nil, r.Examples[0])
+	got, err := local.RunExamples(t.Context(), r.Plans[0], r.Dir, nil, engine.Program{}, nil, r.Examples[0])
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,8 +3,10 @@ package compile
 import (
 	"cmp"
 	"fmt"
+	"maps"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile/external"
 	"github.com/runink/runink/pipeline/compile/gotypes"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
@@ -116,4 +118,52 @@ func (s *scenario) parseKeyedStep(b *graph.Block) {
 		b.Step.Timed.TTL = operator.TTL(s.Diags, ttl)
 	}
 	(&operator.Call{Compiler: &stepCompiler{s, b}, Head: head, Diags: s.Diags, Step: b.Step}).Keys()
+}
+
+// resolveExternalStep type-checks a Python step or an exec step.
+func (s *scenario) resolveExternalStep(b *graph.Block) {
+	maps.Copy(s.stepFiles, external.Parse(s.Graph, b, s.dir))
+	b.Failures = append(b.Failures, graph.Failure{Port: "rejected", Kinds: []string{"step", "contract"}})
+	for _, m := range b.AST.Mod("contract") {
+		s.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "step %s takes its contract from output=", b.Name).WithHint("remove @contract")
+	}
+	input, output := b.AST.Head.Arg("input"), b.AST.Head.Arg("output")
+	if input == nil || len(input.Value.Elems()) == 0 {
+		s.reportMissingArg(b, "input=", "input=[subject, body], listing the columns that the step receives")
+	} else if b.InSchema != nil {
+		b.Step.External.Input = s.parseColumnList(b, b.InSchema, input.Value)
+	}
+	if output == nil {
+		s.reportMissingArg(b, "output=", `output="contracts/score.odcs.yaml", naming the contract for the columns that the step adds`)
+		return
+	}
+	b.AnswerSchema = s.lookupContract(b, output.Value)
+	if b.AnswerSchema != nil && b.InSchema != nil {
+		s.buildExternalOutput(b, output.Value)
+	}
+}
+
+// buildExternalOutput appends the answer's columns to the input. They keep their rules, which the engine enforces.
+func (s *scenario) buildExternalOutput(b *graph.Block, at lang.Value) {
+	out := &graph.Schema{}
+	out.Name, out.Contract, out.Fields = b.Name, true, plainFields(b.InSchema)
+	for _, f := range out.Fields {
+		setLineage(b, f.Name, []string{f.Name})
+	}
+	for _, f := range b.AnswerSchema.Fields {
+		switch {
+		case f.Name == plan.AnswerRow || f.Name == plan.AnswerError:
+			s.badValue(at, "the column name %q is reserved in the answer of a step", f.Name).WithHint("choose another name in the contract")
+			return
+		case out.Field(f.Name) != nil:
+			s.Diags.Add(lang.CodeDuplicate, at.Pos, at.Width(), "the step adds column %q, which already exists", f.Name).
+				WithHint("list only the new columns in the contract")
+			return
+		}
+		added := plainField(f)
+		added.Rules = f.Rules
+		out.Fields = append(out.Fields, added)
+		setLineage(b, f.Name, b.Step.External.Input)
+	}
+	b.OutSchema, b.Contract, b.Step.External.Answer = s.registerSchema(out), out.Name, b.AnswerSchema.Name
 }

@@ -1,0 +1,150 @@
+package execstep
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"runtime"
+	"sync"
+	"time"
+)
+
+// pool holds the processes of one step in one slice.
+//
+// It starts with one process, because a start can take longer than a whole run, and the size of a model is unknown until
+// it is loaded. It adds a process whenever workers have waited for as long as a start takes, if the memory allows that.
+type pool struct {
+	start  func(ctx context.Context, first bool) (*process, error)
+	limit  int
+	memory int64 // for all processes; negative if it does not limit them
+	log    *slog.Logger
+
+	ctx    context.Context
+	cancel context.CancelFunc
+	starts sync.WaitGroup
+
+	mu        sync.Mutex
+	changed   sync.Cond
+	idle      []*process
+	size      int   // idle, busy and starting processes
+	users     int   // workers that have a process or wait for one
+	err       error // the first failure; it ends the step
+	answered  bool  // some process has answered rows
+	startTime time.Duration
+	waited    time.Duration // by workers, less what starts have used up
+}
+
+func (s *step) newPool() *pool {
+	p := &pool{start: s.start, limit: cmp.Or(s.Processes, runtime.GOMAXPROCS(0)), memory: s.Host.Memory, log: s.Ctx.Log().With("step", s.Block.Name)}
+	if s.Processes > 0 {
+		p.memory = -1
+	}
+	p.changed.L = &p.mu
+	p.ctx, p.cancel = context.WithCancel(s.Ctx)
+	return p
+}
+
+// use calls f with a process that no other worker has. If f fails, it must have stopped the process.
+func (p *pool) use(ctx context.Context, f func(*process) error) error {
+	proc, err := p.take(ctx)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	err = f(proc)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err == nil && proc.answered {
+		p.answered = true
+		p.grow(proc, time.Since(began))
+	}
+	p.users--
+	p.put(ctx, proc, err)
+	return err
+}
+
+func (p *pool) take(ctx context.Context) (*process, error) {
+	defer context.AfterFunc(ctx, p.wake)()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.users++
+	for {
+		if err := cmp.Or(context.Cause(ctx), p.err, context.Cause(p.ctx)); err != nil {
+			p.users--
+			return nil, err
+		}
+		if last := len(p.idle) - 1; last >= 0 {
+			proc := p.idle[last]
+			p.idle = p.idle[:last]
+			return proc, nil
+		}
+		if p.size == 0 {
+			p.add()
+		}
+		p.changed.Wait()
+	}
+}
+
+func (p *pool) wake() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.changed.Broadcast()
+}
+
+// put makes a process idle, or records its failure. A cancelled task loses its process without ending the step. The
+// caller holds mu.
+func (p *pool) put(ctx context.Context, proc *process, err error) {
+	if err == nil {
+		p.idle = append(p.idle, proc)
+	} else {
+		p.size--
+	}
+	if ctx.Err() == nil {
+		p.err = cmp.Or(p.err, err)
+	}
+	p.changed.Broadcast()
+}
+
+// grow adds processes after proc has been busy for the given time. The caller holds mu.
+func (p *pool) grow(proc *process, busy time.Duration) {
+	p.waited += busy * time.Duration(max(p.users-p.size, 0)) / time.Duration(p.size)
+	for p.size < min(p.users, p.limit) && p.waited >= p.startTime {
+		p.waited -= p.startTime
+		peak, err := proc.peakMemory()
+		if p.memory >= 0 && (err != nil || peak*int64(p.size+1) > p.memory) { // An unknown size counts as too large.
+			return
+		}
+		p.add()
+	}
+}
+
+// add starts a process in the background. The caller holds mu.
+func (p *pool) add() {
+	p.size++
+	began, first := time.Now(), !p.answered
+	p.starts.Go(func() {
+		proc, err := p.start(p.ctx, first)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.startTime = time.Since(began)
+		p.put(p.ctx, proc, err)
+	})
+}
+
+// Close ends all processes. No worker may be using the pool.
+func (p *pool) Close() error {
+	p.cancel()
+	p.starts.Wait()
+	var finishing sync.WaitGroup
+	failures := make([]error, len(p.idle))
+	for i, proc := range p.idle {
+		finishing.Go(func() {
+			failures[i] = proc.finish()
+			if proc.exitErr != nil { // Libraries often crash while they unload, and the results are complete.
+				p.log.Warn("a process failed after its last answer", "error", proc.exitErr)
+			}
+		})
+	}
+	finishing.Wait()
+	return cmp.Or(failures...)
+}
