@@ -116,7 +116,7 @@ func directory() model.Directory {
 		Egress: func(r barn.Reader, herd string) (egress.Rules, error) { return identity.Egress(r, herd) },
 		Secret: func(r barn.Reader, herd, path string) (int, bool, error) { return secrets.Size(r, herd, path) },
 
-		Providers: llm.Admit,
+		Providers: llm.Admit, System: site.SystemForPipelines,
 
 		User: site.AccountingName, QOS: site.QOSOfHerd, Job: jobs.Progress, HalfLife: site.HalfLife, Allowance: site.Allowance, Policy: site.Policy, PolicyKeys: site.Prefix,
 	}

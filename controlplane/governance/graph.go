@@ -332,7 +332,7 @@ func (w *walk) addRecord(r *Record, keep []bool) {
 		w.nodes[id] = true
 		out := &apiv1.LineageNode{
 			Id: id, Kind: n.Kind, Name: n.Name, Run: r.Run, Rows: n.Rows, Contract: n.Contract, ContractDigest: n.Schema,
-			CodeDigest: r.Code, DataDigest: n.Digest, Rejected: n.Rejected, Time: timestamppb.New(r.Time),
+			CodeDigest: r.Code, DataDigest: n.Digest, System: n.System, Rejected: n.Rejected, Time: timestamppb.New(r.Time),
 		}
 		if n.Kind == KindDataset {
 			out.Name, out.CodeDigest = DatasetID(r.Herd, n.Name), ""

@@ -59,6 +59,7 @@ type Node struct {
 	Written  bool             `json:"written,omitempty"`  // the run wrote this dataset
 	Digest   string           `json:"digest,omitempty"`   // digest of the dataset's content
 	Snapshot string           `json:"snapshot,omitempty"` // of a table that was read; from state version 4 on
+	System   string           `json:"system,omitempty"`   // NAME@DIGEST of a step's root file system; from state version 4 on
 	Contract string           `json:"contract,omitempty"`
 	Schema   string           `json:"schema,omitempty"` // digest of the contract
 	Rejected map[string]int64 `json:"rejected,omitempty"`

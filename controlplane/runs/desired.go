@@ -125,7 +125,7 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 			}
 		}
 	}
-	a.List = sl.List
+	a.List, a.System = sl.List, sl.System
 	if sl.Resume && !spec.Reread {
 		st, err := s.t.m.tables.State(v, run)
 		if err != nil {

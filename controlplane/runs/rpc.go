@@ -136,6 +136,9 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req
 	if err == nil {
 		err = admission.CheckLinks(s, v.StateVersion())
 	}
+	if err == nil {
+		err = admission.PinSystems(m.cfg.Directory, v, s, p)
+	}
 	if err == nil && checkpoint.HasReleasableSources(p) {
 		err = addReplaced(v, s, opts.releaseOnly)
 	}

@@ -56,7 +56,7 @@ func addEdgeMemory(s *model.Spec, p *plan.Plan) {
 	}
 }
 
-// ExtraMemory returns how many bytes a slice needs beyond plan.DefaultMemory if its inputs are large. It returns 0
+// ExtraMemory returns how many bytes a slice needs beyond its default if its inputs are large. It returns 0
 // if the pipeline specifies the slice's memory.
 func ExtraMemory(p *plan.Plan, sl *plan.Slice) int64 {
 	if sl.Requires.Memory > 0 || sl.IsAuxiliary() {
@@ -77,7 +77,7 @@ func ExtraMemory(p *plan.Plan, sl *plan.Slice) int64 {
 		}
 	}
 	extra += int64(columns) * columnMemory
-	return min((extra+memoryStep-1)/memoryStep*memoryStep, maxDefaultMemory-plan.DefaultMemory)
+	return min((extra+memoryStep-1)/memoryStep*memoryStep, maxDefaultMemory-p.BaseMemory(sl))
 }
 
 // MemoryChoices returns variants of s that differ in how much extra memory their slices get, in order of preference.

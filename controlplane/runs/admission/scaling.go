@@ -19,7 +19,7 @@ func AllowScaling(s *model.Spec, p *plan.Plan, taskBytes int64) {
 	}
 	// The coordinator tells the other slices what to read, so it should be one that runs no user code.
 	builtIn := slices.IndexFunc(all, func(sl *plan.Slice) bool {
-		return !has(sl, func(b *plan.Block) bool { return b.Step != nil && b.Step.Func != "" })
+		return !has(sl, (*plan.Block).RunsUserCode)
 	})
 	if builtIn > 0 {
 		all[0], all[builtIn] = all[builtIn], all[0]

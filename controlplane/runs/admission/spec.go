@@ -66,7 +66,7 @@ func NewSpec(req *apiv1.SubmitRunRequest, p *plan.Plan) (*model.Spec, error) {
 			return nil, errs.E(errs.Invalid, op, "slice %s: %w", sl.Name, err).WithField("bundle_digest").
 				WithHint("change @requires and rebuild the bundle")
 		}
-		spec := sliceSpec(&sl, kinds)
+		spec := sliceSpec(p, &sl, kinds)
 		if err := addConnectors(s, &spec, p, &sl); err != nil {
 			return nil, err
 		}
@@ -218,11 +218,11 @@ func hasLister(p *plan.Plan, source string) bool {
 	return slices.ContainsFunc(p.Slices, func(sl plan.Slice) bool { return sl.List && sl.Blocks[0] == source })
 }
 
-func sliceSpec(sl *plan.Slice, kinds map[string]plan.BlockKind) model.SliceSpec {
+func sliceSpec(p *plan.Plan, sl *plan.Slice, kinds map[string]plan.BlockKind) model.SliceSpec {
 	r := sl.Requires
 	out := model.SliceSpec{
 		Name: sl.Name, Region: sl.Region,
-		Needs:  scheduler.Resources{MilliCPU: r.MilliCPU, Memory: r.Memory, Disk: r.Disk},
+		Needs:  scheduler.Resources{MilliCPU: r.MilliCPU, Memory: p.BaseMemory(sl), Disk: r.Disk},
 		Labels: slices.Clone(r.Labels), Colocate: sl.Affinity.ColocateWith,
 		Domain: sl.Affinity.Domain, Spread: sl.Affinity.SpreadNode, TimeSec: r.TimeSec,
 	}
@@ -231,9 +231,6 @@ func sliceSpec(sl *plan.Slice, kinds map[string]plan.BlockKind) model.SliceSpec 
 	}
 	if out.Needs.MilliCPU == 0 {
 		out.Needs.MilliCPU = plan.DefaultMilliCPU
-	}
-	if out.Needs.Memory == 0 {
-		out.Needs.Memory = plan.DefaultMemory
 	}
 	if l := sl.Affinity.Label; l != "" {
 		out.Labels = append(out.Labels, l)

@@ -68,10 +68,7 @@ func (h Hooks) deleteRuns(tx *barn.Tx, _ barn.Meta, p Deletion) (Deleted, error)
 }
 
 func deleteRun(tx *barn.Tx, spec *model.Spec, st *model.State, all []model.NamedSlice) {
-	digests := []string{spec.BundleDigest}
-	for _, in := range spec.Inputs {
-		digests = append(digests, in.Digest)
-	}
+	digests := spec.InputBlobs()
 	for _, o := range st.Outputs {
 		for _, part := range o.Parts {
 			digests = append(digests, part.Digest)

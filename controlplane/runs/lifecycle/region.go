@@ -482,9 +482,8 @@ func refInputs(tx *barn.Tx, s *model.Spec) {
 	if s.Program != nil {
 		return
 	}
-	artifacts.Ref(tx, s.BundleDigest, s.ID)
-	for _, in := range s.Inputs {
-		artifacts.Ref(tx, in.Digest, s.ID)
+	for _, digest := range s.InputBlobs() {
+		artifacts.Ref(tx, digest, s.ID)
 	}
 }
 

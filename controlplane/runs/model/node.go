@@ -40,6 +40,9 @@ type Directory struct {
 	Masks func(r barn.Reader, herd string) bool
 	// Providers rejects a submission whose @llm steps cannot work with the herd's providers. It is optional.
 	Providers func(r barn.Reader, s *Spec, p *plan.Plan) error
+	// System returns the current version of a system, and the labels of the nodes on which a herd may use it. It is
+	// optional.
+	System func(r barn.Reader, herd, name string) (*apiv1.SystemVersion, []string, error)
 	// Secret returns the size of a secret's value in bytes. ok is false if the secret does not exist.
 	Secret func(r barn.Reader, herd, path string) (size int, ok bool, err error)
 

@@ -120,6 +120,8 @@ type SliceSpec struct {
 	// These are set only if Spec.Linked is.
 	Group  int    `json:"group,omitempty"`   // see plan.Plan.ProcessGroups
 	CopyOf string `json:"copy_of,omitempty"` // the first copy, if this is a later one
+	// System is the root file system of an external step, as it was when the run was submitted.
+	System *apiv1.SystemVersion `json:"system,omitempty"`
 }
 
 // FirstCopy returns the name by which the edges of a linked run refer to the slice and its copies.
@@ -146,6 +148,20 @@ func (s *Spec) UsesExternalSystems() bool {
 	return slices.ContainsFunc(s.Slices, func(sl SliceSpec) bool {
 		return len(sl.Egress)+len(sl.Audiences)+len(sl.Providers) > 0 || sl.Publish != "" || sl.List != ""
 	})
+}
+
+// InputBlobs returns the digests of the blobs that a pipeline needs to start: its bundle, inputs and systems.
+func (s *Spec) InputBlobs() []string {
+	digests := []string{s.BundleDigest}
+	for _, in := range s.Inputs {
+		digests = append(digests, in.Digest)
+	}
+	for i := range s.Slices {
+		if v := s.Slices[i].System; v != nil {
+			digests = append(digests, v.Digest)
+		}
+	}
+	return digests
 }
 
 // Lister returns the slice that lists the contents of a source, or nil.

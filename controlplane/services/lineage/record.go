@@ -51,6 +51,8 @@ func Record(o runs.Outcome) (json.RawMessage, error) {
 			}
 		case plan.KindDiscard:
 			n.Rows = c.In
+		case plan.KindStep:
+			n.System = systemOf(o, b)
 		}
 		if s, ok := o.Plan.Schemas[schema]; ok {
 			n.Contract, n.Schema = s.Name, s.Digest
@@ -60,6 +62,19 @@ func Record(o runs.Outcome) (json.RawMessage, error) {
 	}
 	rec.Edges = lineageEdges(o.Plan.Edges, o.Counts, nodeIndex)
 	return json.Marshal(rec)
+}
+
+// systemOf returns the name and version of the system that a step ran in, or "".
+func systemOf(o runs.Outcome, b *plan.Block) string {
+	if !b.IsExternal() {
+		return ""
+	}
+	for _, planned := range o.Plan.Slices {
+		if sl := o.Spec.Slice(planned.Name); sl != nil && sl.System != nil && slices.Contains(planned.Blocks, b.Name) {
+			return b.Step.External.System + "@" + sl.System.Digest
+		}
+	}
+	return ""
 }
 
 // lineageEdges returns the plan edges that carried rows, with row counts as far as they are known. nodeIndex maps

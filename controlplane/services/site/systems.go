@@ -2,6 +2,7 @@ package site
 
 import (
 	"slices"
+	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
@@ -25,6 +26,37 @@ func System(r barn.Reader, name string) (*v1.System, error) {
 		err = errs.E(errs.NotFound, "", "system %.80q not found", name).WithHint("list the systems with `runink system list`, or add one with `runink system put`")
 	}
 	return s, err
+}
+
+// SystemForPipelines returns the current version of a system, and label selectors for the nodes on which a herd's
+// pipelines may use it. These are the nodes of the herd's partitions with that system. Only they prefetch the system and
+// reserve space for it, and a user must not make another node run its health hook.
+//
+// Errors: NotFound, Denied.
+func SystemForPipelines(r barn.Reader, herd, name string) (*v1.SystemVersion, []string, error) {
+	s, err := System(r, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	all, err := Partitions(r)
+	if err != nil {
+		return nil, nil, err
+	}
+	all = slices.DeleteFunc(all, func(p *v1.Partition) bool {
+		return p.System != name || len(p.Herds) > 0 && !slices.Contains(p.Herds, herd)
+	})
+	if len(all) == 0 {
+		return nil, nil, errs.E(errs.Denied, "", "no partition that herd %s may use has the system %s", herd, name).
+			WithHint("ask an operator to run `runink partition put NAME --system %s --nodes-with LABEL`", name)
+	}
+	var selectors []string
+	for _, p := range all {
+		if (p.Arch == arch.ARM64) == (all[0].Arch == arch.ARM64) {
+			selectors = append(selectors, p.Selector)
+		}
+	}
+	union := &v1.Partition{System: name, Arch: all[0].Arch, Selector: strings.Join(selectors, "|")}
+	return s.Current, model.OnOneArch(NodeLabels(union)), nil
 }
 
 // Versions returns a system's retained versions.
