@@ -16,7 +16,7 @@ const repository = "../.."
 // families divides the groups among the tests below, so that a change to one family does not rerun the others.
 func families() map[string][]string {
 	return map[string][]string{
-		"engine":       {"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "sql", "iceberg", "quality"},
+		"engine":       {"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "sql", "iceberg", "python", "quality"},
 		"streams":      {"streams", "changes"},
 		"external":     {"connect", "llm", "logs"},
 		"multinode":    {"spread", "scale", "nodes"},
@@ -93,6 +93,7 @@ func peersByGroup() map[string][]string {
 		"dbbench":  {"duckdb"},
 		"sql":      {"duckdb", "best order"},
 		"iceberg":  {"plain Parquet"},
+		"python":   {"pyarrow"},
 		"streams":  {"flink", "bounded run", "NATS alone"},
 		"changes":  {"pg_recvlogical", "a tenth of the rows"},
 		"connect":  {"disk", `\copy`, "franz-go", "a tenth of the rows"},

@@ -60,6 +60,7 @@ func groups() []group {
 		{"dbbench", "the group-by and join queries of db-benchmark", "none: plain processes", engine.DBBench},
 		{"sql", "runink sql on TPC-H, events, a star schema, nested records and small files", "none: plain processes", engine.SQL},
 		{"iceberg", "TPC-H from Iceberg tables, compared with plain Parquet", "none: plain processes", engine.Iceberg},
+		{"python", "Parquet through a Python step, compared with a pyarrow script", "none: plain processes", engine.Python},
 		{"streams", "streaming pipelines: Nexmark compared with Flink, latency, recovery", "none: plain processes on loopback", streams.Run},
 		{"changes", "a sum over a join of changing PostgreSQL tables, with small and large state", "none: plain processes on loopback", streams.Changes},
 		{"spread", "Q3 and Q18 on three nodes and on one; recovery of a stream after its slice is killed", "none: nodes are processes on this machine", multinode.Spread},
