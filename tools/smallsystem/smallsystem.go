@@ -31,3 +31,23 @@ func Make(ctx context.Context, dir string, extraFiles ...string) error {
 	}
 	return nil
 }
+
+// pyarrowScript leaves out the parts of the environment that `import pyarrow.compute` does not load, and debug symbols.
+const pyarrowScript = `set -e -o pipefail; to=$1/opt/python; mkdir -p "$to/bin"; cd "$(dirname "$2")/.."; from=$(pwd -P)
+	lib=$(bin/python3 -c 'import sys; print("lib/python%d.%d" % sys.version_info[:2])'); arrow=$lib/site-packages/pyarrow
+	cp -L bin/python3 "$to/bin"
+	tar -c --exclude={site-packages,test,idlelib,ensurepip,tkinter,pydoc_data,'config-*','_test*'} $lib | tar -xC "$to"
+	cp -rL --parents $arrow/{*.py,vendored,lib.*.so,_compute.*.so} "$to"
+	ldd $from/$arrow/{lib,_compute}.*.so $from/$lib/lib-dynload/{_decimal,_hashlib,_bz2,_lzma,_uuid,zlib}.*.so | grep -o "=> $from/[^ ]*" | cut -c4- |
+		xargs realpath -s --relative-to="$from" | sort -u | xargs cp -L --parents -t "$to"
+	strip -S "$to/bin/python3" "$to"/lib/libstdc++*
+	"$to/bin/python3" -c 'import pyarrow.compute, base64, inspect, json, traceback' # compiles the modules
+	chmod -R a+rX "$1/opt"`
+
+// AddPyarrow copies a conda environment's interpreter to /opt/python/bin/python3 in dir, together with pyarrow.
+func AddPyarrow(ctx context.Context, dir, python string) error {
+	if out, err := exec.CommandContext(ctx, "bash", "-c", pyarrowScript, "bash", dir, python).CombinedOutput(); err != nil {
+		return fmt.Errorf("add pyarrow to a root file system: %w\n%s", err, out)
+	}
+	return nil
+}
