@@ -50,7 +50,7 @@ setup: ## install everything the tests need (Debian packages, Go modules, server
 	go mod download
 	cd examples/flights && go mod download
 	@$(MAKE) --no-print-directory $(SERVERS) tools/duckdb/node_modules
-	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/deltalake build/iceberg; fi
+	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/deltalake build/iceberg build/python; fi
 
 # The OpenID provider, the type checker and DuckDB come from npm. None of their packages needs install scripts.
 tools/servers/oidcprovider/node_modules tools/typecheck/node_modules tools/duckdb/node_modules editors/vscode/node_modules: %/node_modules: %/package-lock.json
@@ -182,8 +182,8 @@ SPARK := python=3.11 pyspark=4.1.2 openjdk=21.0.10
 bench-setup: ## install the peers that bench compares against; Polars, Spark and Flink need micromamba
 	tools/setup.sh $(BENCH_PACKAGES) $(NPM)
 	@$(MAKE) --no-print-directory tools/duckdb/node_modules
-	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/bench/polars bench-spark bench-flink; \
-	  else echo "Polars, Spark and Flink come from conda-forge: without micromamba the benchmarks skip Polars and Spark, and the streams group fails"; fi
+	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/python build/bench/polars bench-spark bench-flink; \
+	  else echo "Polars, Spark and Flink come from conda-forge: without micromamba the benchmarks skip Polars and Spark, and the streams and python groups fail"; fi
 
 build/bench/polars:
 	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge $(POLARS)
@@ -285,10 +285,19 @@ check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules edit
 	@echo "== staticcheck"; staticcheck $(ALLTAGS) ./...
 	@echo "== JavaScript types"; tools/typecheck/node_modules/.bin/tsc -p tools/typecheck
 	@tools/typecheck/node_modules/.bin/tsc -p tools/typecheck/vscode.json
+	@echo "== Python"; if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory check-python; else echo "skipped: needs micromamba"; fi
 	@echo "== import matrix"; go test -run TestImportMatrix ./tools/imports
 	@echo "== vocabulary"; go test ./tools/vocabulary
 	@echo "== licences"; go run ./tools/licences
 	@echo "== known vulnerabilities"; tools/vulncheck.sh $(GOVULNCHECK)
+
+PYTHON_SOURCES := clients/python pipeline/execstep examples/classify tools/bench/workloads/python tools/e2e/imagesteps
+
+.PHONY: check-python
+check-python: build/python ## format, lint and type-check the Python client and Python steps; needs micromamba
+	build/python/bin/ruff format --config tools/typecheck/pyproject.toml --no-cache --diff $(PYTHON_SOURCES)
+	build/python/bin/ruff check --config tools/typecheck/pyproject.toml --no-cache $(PYTHON_SOURCES)
+	build/python/bin/mypy --config-file tools/typecheck/pyproject.toml $(PYTHON_SOURCES)
 
 .PHONY: generated
 generated: generate ## regenerate code and compare it with the committed files
