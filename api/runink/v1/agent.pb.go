@@ -1380,6 +1380,7 @@ type Usage struct {
 	UserMicros    int64                  `protobuf:"varint,1,opt,name=user_micros,json=userMicros,proto3" json:"user_micros,omitempty"`       // CPU time in user mode
 	SystemMicros  int64                  `protobuf:"varint,2,opt,name=system_micros,json=systemMicros,proto3" json:"system_micros,omitempty"` // CPU time in kernel mode
 	PeakMemory    int64                  `protobuf:"varint,3,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`       // bytes
+	Gpus          *GPUUsage              `protobuf:"bytes,4,opt,name=gpus,proto3" json:"gpus,omitempty"`                                      // unset if no GPU was sampled; never set for a job step
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1435,6 +1436,74 @@ func (x *Usage) GetPeakMemory() int64 {
 	return 0
 }
 
+func (x *Usage) GetGpus() *GPUUsage {
+	if x != nil {
+		return x.Gpus
+	}
+	return nil
+}
+
+// GPUUsage is the sampled use of a job's or slice's GPUs. Every field is a sum over the GPUs.
+type GPUUsage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Utilization   int64                  `protobuf:"varint,1,opt,name=utilization,proto3" json:"utilization,omitempty"`                 // mean utilization in percent, so two busy GPUs give 200
+	Measured      int64                  `protobuf:"varint,2,opt,name=measured,proto3" json:"measured,omitempty"`                       // number of GPUs that utilization covers; MIG instances report no utilization
+	PeakMemory    int64                  `protobuf:"varint,3,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"` // bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GPUUsage) Reset() {
+	*x = GPUUsage{}
+	mi := &file_runink_v1_agent_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GPUUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GPUUsage) ProtoMessage() {}
+
+func (x *GPUUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_agent_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GPUUsage.ProtoReflect.Descriptor instead.
+func (*GPUUsage) Descriptor() ([]byte, []int) {
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *GPUUsage) GetUtilization() int64 {
+	if x != nil {
+		return x.Utilization
+	}
+	return 0
+}
+
+func (x *GPUUsage) GetMeasured() int64 {
+	if x != nil {
+		return x.Measured
+	}
+	return 0
+}
+
+func (x *GPUUsage) GetPeakMemory() int64 {
+	if x != nil {
+		return x.PeakMemory
+	}
+	return 0
+}
+
 type BlockCount struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	In            int64                  `protobuf:"varint,1,opt,name=in,proto3" json:"in,omitempty"`                                                                                       // rows received
@@ -1454,7 +1523,7 @@ type BlockCount struct {
 
 func (x *BlockCount) Reset() {
 	*x = BlockCount{}
-	mi := &file_runink_v1_agent_proto_msgTypes[16]
+	mi := &file_runink_v1_agent_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1466,7 +1535,7 @@ func (x *BlockCount) String() string {
 func (*BlockCount) ProtoMessage() {}
 
 func (x *BlockCount) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[16]
+	mi := &file_runink_v1_agent_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1479,7 +1548,7 @@ func (x *BlockCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockCount.ProtoReflect.Descriptor instead.
 func (*BlockCount) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *BlockCount) GetIn() int64 {
@@ -1571,7 +1640,7 @@ type OutputPart struct {
 
 func (x *OutputPart) Reset() {
 	*x = OutputPart{}
-	mi := &file_runink_v1_agent_proto_msgTypes[17]
+	mi := &file_runink_v1_agent_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +1652,7 @@ func (x *OutputPart) String() string {
 func (*OutputPart) ProtoMessage() {}
 
 func (x *OutputPart) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[17]
+	mi := &file_runink_v1_agent_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +1665,7 @@ func (x *OutputPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputPart.ProtoReflect.Descriptor instead.
 func (*OutputPart) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *OutputPart) GetBlock() string {
@@ -1644,7 +1713,7 @@ type ControllerMessage struct {
 
 func (x *ControllerMessage) Reset() {
 	*x = ControllerMessage{}
-	mi := &file_runink_v1_agent_proto_msgTypes[18]
+	mi := &file_runink_v1_agent_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1656,7 +1725,7 @@ func (x *ControllerMessage) String() string {
 func (*ControllerMessage) ProtoMessage() {}
 
 func (x *ControllerMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[18]
+	mi := &file_runink_v1_agent_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1669,7 +1738,7 @@ func (x *ControllerMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControllerMessage.ProtoReflect.Descriptor instead.
 func (*ControllerMessage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ControllerMessage) GetMessage() isControllerMessage_Message {
@@ -1786,7 +1855,7 @@ type ReplaceProgram struct {
 
 func (x *ReplaceProgram) Reset() {
 	*x = ReplaceProgram{}
-	mi := &file_runink_v1_agent_proto_msgTypes[19]
+	mi := &file_runink_v1_agent_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +1867,7 @@ func (x *ReplaceProgram) String() string {
 func (*ReplaceProgram) ProtoMessage() {}
 
 func (x *ReplaceProgram) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[19]
+	mi := &file_runink_v1_agent_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +1880,7 @@ func (x *ReplaceProgram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceProgram.ProtoReflect.Descriptor instead.
 func (*ReplaceProgram) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReplaceProgram) GetId() string {
@@ -1839,7 +1908,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	mi := &file_runink_v1_agent_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +1920,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	mi := &file_runink_v1_agent_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +1933,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Welcome) GetLeaseMs() int64 {
@@ -1906,7 +1975,7 @@ type HeartbeatAck struct {
 
 func (x *HeartbeatAck) Reset() {
 	*x = HeartbeatAck{}
-	mi := &file_runink_v1_agent_proto_msgTypes[21]
+	mi := &file_runink_v1_agent_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1918,7 +1987,7 @@ func (x *HeartbeatAck) String() string {
 func (*HeartbeatAck) ProtoMessage() {}
 
 func (x *HeartbeatAck) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[21]
+	mi := &file_runink_v1_agent_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1931,7 +2000,7 @@ func (x *HeartbeatAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAck.ProtoReflect.Descriptor instead.
 func (*HeartbeatAck) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HeartbeatAck) GetSeq() uint64 {
@@ -1978,7 +2047,7 @@ type StatusAck struct {
 
 func (x *StatusAck) Reset() {
 	*x = StatusAck{}
-	mi := &file_runink_v1_agent_proto_msgTypes[22]
+	mi := &file_runink_v1_agent_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2059,7 @@ func (x *StatusAck) String() string {
 func (*StatusAck) ProtoMessage() {}
 
 func (x *StatusAck) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[22]
+	mi := &file_runink_v1_agent_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2072,7 @@ func (x *StatusAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAck.ProtoReflect.Descriptor instead.
 func (*StatusAck) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *StatusAck) GetSeq() uint64 {
@@ -2038,7 +2107,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_runink_v1_agent_proto_msgTypes[23]
+	mi := &file_runink_v1_agent_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +2119,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[23]
+	mi := &file_runink_v1_agent_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +2132,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DesiredState) GetRevision() uint64 {
@@ -2155,7 +2224,7 @@ type SliceKey struct {
 
 func (x *SliceKey) Reset() {
 	*x = SliceKey{}
-	mi := &file_runink_v1_agent_proto_msgTypes[24]
+	mi := &file_runink_v1_agent_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2167,7 +2236,7 @@ func (x *SliceKey) String() string {
 func (*SliceKey) ProtoMessage() {}
 
 func (x *SliceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[24]
+	mi := &file_runink_v1_agent_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2180,7 +2249,7 @@ func (x *SliceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceKey.ProtoReflect.Descriptor instead.
 func (*SliceKey) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SliceKey) GetRun() string {
@@ -2218,7 +2287,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_runink_v1_agent_proto_msgTypes[25]
+	mi := &file_runink_v1_agent_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2230,7 +2299,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[25]
+	mi := &file_runink_v1_agent_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2243,7 +2312,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Peer) GetNode() string {
@@ -2329,7 +2398,7 @@ type SliceAssignment struct {
 
 func (x *SliceAssignment) Reset() {
 	*x = SliceAssignment{}
-	mi := &file_runink_v1_agent_proto_msgTypes[26]
+	mi := &file_runink_v1_agent_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2341,7 +2410,7 @@ func (x *SliceAssignment) String() string {
 func (*SliceAssignment) ProtoMessage() {}
 
 func (x *SliceAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[26]
+	mi := &file_runink_v1_agent_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2354,7 +2423,7 @@ func (x *SliceAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceAssignment.ProtoReflect.Descriptor instead.
 func (*SliceAssignment) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SliceAssignment) GetKey() *SliceKey {
@@ -2572,7 +2641,7 @@ type SliceMember struct {
 
 func (x *SliceMember) Reset() {
 	*x = SliceMember{}
-	mi := &file_runink_v1_agent_proto_msgTypes[27]
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2653,7 @@ func (x *SliceMember) String() string {
 func (*SliceMember) ProtoMessage() {}
 
 func (x *SliceMember) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[27]
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2666,7 @@ func (x *SliceMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceMember.ProtoReflect.Descriptor instead.
 func (*SliceMember) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SliceMember) GetSlice() string {
@@ -2638,7 +2707,7 @@ type SliceScaling struct {
 
 func (x *SliceScaling) Reset() {
 	*x = SliceScaling{}
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2650,7 +2719,7 @@ func (x *SliceScaling) String() string {
 func (*SliceScaling) ProtoMessage() {}
 
 func (x *SliceScaling) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2663,7 +2732,7 @@ func (x *SliceScaling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceScaling.ProtoReflect.Descriptor instead.
 func (*SliceScaling) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SliceScaling) GetRole() string {
@@ -2727,7 +2796,7 @@ type SlicePeer struct {
 
 func (x *SlicePeer) Reset() {
 	*x = SlicePeer{}
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2739,7 +2808,7 @@ func (x *SlicePeer) String() string {
 func (*SlicePeer) ProtoMessage() {}
 
 func (x *SlicePeer) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2752,7 +2821,7 @@ func (x *SlicePeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlicePeer.ProtoReflect.Descriptor instead.
 func (*SlicePeer) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SlicePeer) GetSlice() string {
@@ -2788,7 +2857,7 @@ type ProgramSignal struct {
 
 func (x *ProgramSignal) Reset() {
 	*x = ProgramSignal{}
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +2869,7 @@ func (x *ProgramSignal) String() string {
 func (*ProgramSignal) ProtoMessage() {}
 
 func (x *ProgramSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +2882,7 @@ func (x *ProgramSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgramSignal.ProtoReflect.Descriptor instead.
 func (*ProgramSignal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ProgramSignal) GetSeq() uint64 {
@@ -2856,7 +2925,7 @@ type Egress struct {
 
 func (x *Egress) Reset() {
 	*x = Egress{}
-	mi := &file_runink_v1_agent_proto_msgTypes[31]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2868,7 +2937,7 @@ func (x *Egress) String() string {
 func (*Egress) ProtoMessage() {}
 
 func (x *Egress) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[31]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2881,7 +2950,7 @@ func (x *Egress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Egress.ProtoReflect.Descriptor instead.
 func (*Egress) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Egress) GetHosts() []string {
@@ -2918,7 +2987,7 @@ type SecretUse struct {
 
 func (x *SecretUse) Reset() {
 	*x = SecretUse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[32]
+	mi := &file_runink_v1_agent_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2930,7 +2999,7 @@ func (x *SecretUse) String() string {
 func (*SecretUse) ProtoMessage() {}
 
 func (x *SecretUse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[32]
+	mi := &file_runink_v1_agent_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2943,7 +3012,7 @@ func (x *SecretUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUse.ProtoReflect.Descriptor instead.
 func (*SecretUse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SecretUse) GetPath() string {
@@ -2988,7 +3057,7 @@ type InputFile struct {
 
 func (x *InputFile) Reset() {
 	*x = InputFile{}
-	mi := &file_runink_v1_agent_proto_msgTypes[33]
+	mi := &file_runink_v1_agent_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3000,7 +3069,7 @@ func (x *InputFile) String() string {
 func (*InputFile) ProtoMessage() {}
 
 func (x *InputFile) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[33]
+	mi := &file_runink_v1_agent_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3013,7 +3082,7 @@ func (x *InputFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputFile.ProtoReflect.Descriptor instead.
 func (*InputFile) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *InputFile) GetBlock() string {
@@ -3074,7 +3143,7 @@ type EdgeEnd struct {
 
 func (x *EdgeEnd) Reset() {
 	*x = EdgeEnd{}
-	mi := &file_runink_v1_agent_proto_msgTypes[34]
+	mi := &file_runink_v1_agent_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3155,7 @@ func (x *EdgeEnd) String() string {
 func (*EdgeEnd) ProtoMessage() {}
 
 func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[34]
+	mi := &file_runink_v1_agent_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3168,7 @@ func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeEnd.ProtoReflect.Descriptor instead.
 func (*EdgeEnd) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *EdgeEnd) GetId() int32 {
@@ -3154,7 +3223,7 @@ type SliceGrantRequest struct {
 
 func (x *SliceGrantRequest) Reset() {
 	*x = SliceGrantRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[35]
+	mi := &file_runink_v1_agent_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3166,7 +3235,7 @@ func (x *SliceGrantRequest) String() string {
 func (*SliceGrantRequest) ProtoMessage() {}
 
 func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[35]
+	mi := &file_runink_v1_agent_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3179,7 +3248,7 @@ func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantRequest.ProtoReflect.Descriptor instead.
 func (*SliceGrantRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SliceGrantRequest) GetKey() *SliceKey {
@@ -3208,7 +3277,7 @@ type SliceGrantResponse struct {
 
 func (x *SliceGrantResponse) Reset() {
 	*x = SliceGrantResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[36]
+	mi := &file_runink_v1_agent_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3220,7 +3289,7 @@ func (x *SliceGrantResponse) String() string {
 func (*SliceGrantResponse) ProtoMessage() {}
 
 func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[36]
+	mi := &file_runink_v1_agent_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3233,7 +3302,7 @@ func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantResponse.ProtoReflect.Descriptor instead.
 func (*SliceGrantResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SliceGrantResponse) GetSecrets() map[string][]byte {
@@ -3279,7 +3348,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[37]
+	mi := &file_runink_v1_agent_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3291,7 +3360,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[37]
+	mi := &file_runink_v1_agent_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3304,7 +3373,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LogRequest) GetId() string {
@@ -3369,7 +3438,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_runink_v1_agent_proto_msgTypes[38]
+	mi := &file_runink_v1_agent_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3381,7 +3450,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[38]
+	mi := &file_runink_v1_agent_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3394,7 +3463,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LogChunk) GetId() string {
@@ -3440,7 +3509,7 @@ type PushLogResponse struct {
 
 func (x *PushLogResponse) Reset() {
 	*x = PushLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[39]
+	mi := &file_runink_v1_agent_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3452,7 +3521,7 @@ func (x *PushLogResponse) String() string {
 func (*PushLogResponse) ProtoMessage() {}
 
 func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[39]
+	mi := &file_runink_v1_agent_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3465,7 +3534,7 @@ func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushLogResponse.ProtoReflect.Descriptor instead.
 func (*PushLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{40}
 }
 
 // LogRefusal is the response to a LogRequest that could not be served with a PushLog call.
@@ -3479,7 +3548,7 @@ type LogRefusal struct {
 
 func (x *LogRefusal) Reset() {
 	*x = LogRefusal{}
-	mi := &file_runink_v1_agent_proto_msgTypes[40]
+	mi := &file_runink_v1_agent_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3491,7 +3560,7 @@ func (x *LogRefusal) String() string {
 func (*LogRefusal) ProtoMessage() {}
 
 func (x *LogRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[40]
+	mi := &file_runink_v1_agent_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3504,7 +3573,7 @@ func (x *LogRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRefusal.ProtoReflect.Descriptor instead.
 func (*LogRefusal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{40}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LogRefusal) GetId() string {
@@ -3535,7 +3604,7 @@ type StoreLogRequest struct {
 
 func (x *StoreLogRequest) Reset() {
 	*x = StoreLogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[41]
+	mi := &file_runink_v1_agent_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3547,7 +3616,7 @@ func (x *StoreLogRequest) String() string {
 func (*StoreLogRequest) ProtoMessage() {}
 
 func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[41]
+	mi := &file_runink_v1_agent_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3560,7 +3629,7 @@ func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogRequest.ProtoReflect.Descriptor instead.
 func (*StoreLogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{41}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StoreLogRequest) GetKey() *SliceKey {
@@ -3611,7 +3680,7 @@ type StoredStream struct {
 
 func (x *StoredStream) Reset() {
 	*x = StoredStream{}
-	mi := &file_runink_v1_agent_proto_msgTypes[42]
+	mi := &file_runink_v1_agent_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3623,7 +3692,7 @@ func (x *StoredStream) String() string {
 func (*StoredStream) ProtoMessage() {}
 
 func (x *StoredStream) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[42]
+	mi := &file_runink_v1_agent_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3636,7 +3705,7 @@ func (x *StoredStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredStream.ProtoReflect.Descriptor instead.
 func (*StoredStream) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{42}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StoredStream) GetStream() string {
@@ -3675,7 +3744,7 @@ type StoreLogResponse struct {
 
 func (x *StoreLogResponse) Reset() {
 	*x = StoreLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[43]
+	mi := &file_runink_v1_agent_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3687,7 +3756,7 @@ func (x *StoreLogResponse) String() string {
 func (*StoreLogResponse) ProtoMessage() {}
 
 func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[43]
+	mi := &file_runink_v1_agent_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3700,7 +3769,7 @@ func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogResponse.ProtoReflect.Descriptor instead.
 func (*StoreLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{43}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{44}
 }
 
 var File_runink_v1_agent_proto protoreflect.FileDescriptor
@@ -3831,11 +3900,17 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x06Resize\x12\x1f\n" +
 	"\vinput_bytes\x18\x01 \x01(\x03R\n" +
 	"inputBytes\x12\"\n" +
-	"\funsplittable\x18\x02 \x01(\tR\funsplittable\"n\n" +
+	"\funsplittable\x18\x02 \x01(\tR\funsplittable\"\x97\x01\n" +
 	"\x05Usage\x12\x1f\n" +
 	"\vuser_micros\x18\x01 \x01(\x03R\n" +
 	"userMicros\x12#\n" +
 	"\rsystem_micros\x18\x02 \x01(\x03R\fsystemMicros\x12\x1f\n" +
+	"\vpeak_memory\x18\x03 \x01(\x03R\n" +
+	"peakMemory\x12'\n" +
+	"\x04gpus\x18\x04 \x01(\v2\x13.runink.v1.GPUUsageR\x04gpus\"i\n" +
+	"\bGPUUsage\x12 \n" +
+	"\vutilization\x18\x01 \x01(\x03R\vutilization\x12\x1a\n" +
+	"\bmeasured\x18\x02 \x01(\x03R\bmeasured\x12\x1f\n" +
 	"\vpeak_memory\x18\x03 \x01(\x03R\n" +
 	"peakMemory\"\xfa\x02\n" +
 	"\n" +
@@ -4060,7 +4135,7 @@ func file_runink_v1_agent_proto_rawDescGZIP() []byte {
 	return file_runink_v1_agent_proto_rawDescData
 }
 
-var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_runink_v1_agent_proto_goTypes = []any{
 	(*FindPeerRequest)(nil),       // 0: runink.v1.FindPeerRequest
 	(*FindPeerResponse)(nil),      // 1: runink.v1.FindPeerResponse
@@ -4078,120 +4153,122 @@ var file_runink_v1_agent_proto_goTypes = []any{
 	(*SliceExit)(nil),             // 13: runink.v1.SliceExit
 	(*Resize)(nil),                // 14: runink.v1.Resize
 	(*Usage)(nil),                 // 15: runink.v1.Usage
-	(*BlockCount)(nil),            // 16: runink.v1.BlockCount
-	(*OutputPart)(nil),            // 17: runink.v1.OutputPart
-	(*ControllerMessage)(nil),     // 18: runink.v1.ControllerMessage
-	(*ReplaceProgram)(nil),        // 19: runink.v1.ReplaceProgram
-	(*Welcome)(nil),               // 20: runink.v1.Welcome
-	(*HeartbeatAck)(nil),          // 21: runink.v1.HeartbeatAck
-	(*StatusAck)(nil),             // 22: runink.v1.StatusAck
-	(*DesiredState)(nil),          // 23: runink.v1.DesiredState
-	(*SliceKey)(nil),              // 24: runink.v1.SliceKey
-	(*Peer)(nil),                  // 25: runink.v1.Peer
-	(*SliceAssignment)(nil),       // 26: runink.v1.SliceAssignment
-	(*SliceMember)(nil),           // 27: runink.v1.SliceMember
-	(*SliceScaling)(nil),          // 28: runink.v1.SliceScaling
-	(*SlicePeer)(nil),             // 29: runink.v1.SlicePeer
-	(*ProgramSignal)(nil),         // 30: runink.v1.ProgramSignal
-	(*Egress)(nil),                // 31: runink.v1.Egress
-	(*SecretUse)(nil),             // 32: runink.v1.SecretUse
-	(*InputFile)(nil),             // 33: runink.v1.InputFile
-	(*EdgeEnd)(nil),               // 34: runink.v1.EdgeEnd
-	(*SliceGrantRequest)(nil),     // 35: runink.v1.SliceGrantRequest
-	(*SliceGrantResponse)(nil),    // 36: runink.v1.SliceGrantResponse
-	(*LogRequest)(nil),            // 37: runink.v1.LogRequest
-	(*LogChunk)(nil),              // 38: runink.v1.LogChunk
-	(*PushLogResponse)(nil),       // 39: runink.v1.PushLogResponse
-	(*LogRefusal)(nil),            // 40: runink.v1.LogRefusal
-	(*StoreLogRequest)(nil),       // 41: runink.v1.StoreLogRequest
-	(*StoredStream)(nil),          // 42: runink.v1.StoredStream
-	(*StoreLogResponse)(nil),      // 43: runink.v1.StoreLogResponse
-	nil,                           // 44: runink.v1.SliceStatus.CountsEntry
-	nil,                           // 45: runink.v1.SliceTimes.BlocksEntry
-	nil,                           // 46: runink.v1.BlockCount.RejectedEntry
-	nil,                           // 47: runink.v1.SliceAssignment.ParamsEntry
-	nil,                           // 48: runink.v1.SliceAssignment.CopiesEntry
-	nil,                           // 49: runink.v1.SliceGrantResponse.SecretsEntry
-	(*Resources)(nil),             // 50: runink.v1.Resources
-	(*Program)(nil),               // 51: runink.v1.Program
-	(*timestamppb.Timestamp)(nil), // 52: google.protobuf.Timestamp
-	(*SystemVersion)(nil),         // 53: runink.v1.SystemVersion
+	(*GPUUsage)(nil),              // 16: runink.v1.GPUUsage
+	(*BlockCount)(nil),            // 17: runink.v1.BlockCount
+	(*OutputPart)(nil),            // 18: runink.v1.OutputPart
+	(*ControllerMessage)(nil),     // 19: runink.v1.ControllerMessage
+	(*ReplaceProgram)(nil),        // 20: runink.v1.ReplaceProgram
+	(*Welcome)(nil),               // 21: runink.v1.Welcome
+	(*HeartbeatAck)(nil),          // 22: runink.v1.HeartbeatAck
+	(*StatusAck)(nil),             // 23: runink.v1.StatusAck
+	(*DesiredState)(nil),          // 24: runink.v1.DesiredState
+	(*SliceKey)(nil),              // 25: runink.v1.SliceKey
+	(*Peer)(nil),                  // 26: runink.v1.Peer
+	(*SliceAssignment)(nil),       // 27: runink.v1.SliceAssignment
+	(*SliceMember)(nil),           // 28: runink.v1.SliceMember
+	(*SliceScaling)(nil),          // 29: runink.v1.SliceScaling
+	(*SlicePeer)(nil),             // 30: runink.v1.SlicePeer
+	(*ProgramSignal)(nil),         // 31: runink.v1.ProgramSignal
+	(*Egress)(nil),                // 32: runink.v1.Egress
+	(*SecretUse)(nil),             // 33: runink.v1.SecretUse
+	(*InputFile)(nil),             // 34: runink.v1.InputFile
+	(*EdgeEnd)(nil),               // 35: runink.v1.EdgeEnd
+	(*SliceGrantRequest)(nil),     // 36: runink.v1.SliceGrantRequest
+	(*SliceGrantResponse)(nil),    // 37: runink.v1.SliceGrantResponse
+	(*LogRequest)(nil),            // 38: runink.v1.LogRequest
+	(*LogChunk)(nil),              // 39: runink.v1.LogChunk
+	(*PushLogResponse)(nil),       // 40: runink.v1.PushLogResponse
+	(*LogRefusal)(nil),            // 41: runink.v1.LogRefusal
+	(*StoreLogRequest)(nil),       // 42: runink.v1.StoreLogRequest
+	(*StoredStream)(nil),          // 43: runink.v1.StoredStream
+	(*StoreLogResponse)(nil),      // 44: runink.v1.StoreLogResponse
+	nil,                           // 45: runink.v1.SliceStatus.CountsEntry
+	nil,                           // 46: runink.v1.SliceTimes.BlocksEntry
+	nil,                           // 47: runink.v1.BlockCount.RejectedEntry
+	nil,                           // 48: runink.v1.SliceAssignment.ParamsEntry
+	nil,                           // 49: runink.v1.SliceAssignment.CopiesEntry
+	nil,                           // 50: runink.v1.SliceGrantResponse.SecretsEntry
+	(*Resources)(nil),             // 51: runink.v1.Resources
+	(*Program)(nil),               // 52: runink.v1.Program
+	(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
+	(*SystemVersion)(nil),         // 54: runink.v1.SystemVersion
 }
 var file_runink_v1_agent_proto_depIdxs = []int32{
-	25, // 0: runink.v1.FindPeerResponse.peer:type_name -> runink.v1.Peer
+	26, // 0: runink.v1.FindPeerResponse.peer:type_name -> runink.v1.Peer
 	4,  // 1: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello
 	5,  // 2: runink.v1.AgentMessage.heartbeat:type_name -> runink.v1.Heartbeat
 	6,  // 3: runink.v1.AgentMessage.status:type_name -> runink.v1.StatusReport
-	40, // 4: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
+	41, // 4: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
 	3,  // 5: runink.v1.AgentMessage.forgotten:type_name -> runink.v1.Forgotten
-	50, // 6: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
+	51, // 6: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
 	7,  // 7: runink.v1.Hello.slices:type_name -> runink.v1.SliceStatus
-	51, // 8: runink.v1.Hello.program:type_name -> runink.v1.Program
-	52, // 9: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
+	52, // 8: runink.v1.Hello.program:type_name -> runink.v1.Program
+	53, // 9: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
 	7,  // 10: runink.v1.StatusReport.slices:type_name -> runink.v1.SliceStatus
-	52, // 11: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
-	52, // 12: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
+	53, // 11: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
+	53, // 12: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
 	13, // 13: runink.v1.SliceStatus.exit:type_name -> runink.v1.SliceExit
-	44, // 14: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
-	17, // 15: runink.v1.SliceStatus.parts:type_name -> runink.v1.OutputPart
+	45, // 14: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
+	18, // 15: runink.v1.SliceStatus.parts:type_name -> runink.v1.OutputPart
 	11, // 16: runink.v1.SliceStatus.times:type_name -> runink.v1.SliceTimes
 	8,  // 17: runink.v1.SliceStatus.tasks:type_name -> runink.v1.TaskReport
-	24, // 18: runink.v1.TaskReport.release:type_name -> runink.v1.SliceKey
+	25, // 18: runink.v1.TaskReport.release:type_name -> runink.v1.SliceKey
 	9,  // 19: runink.v1.TaskReport.stages:type_name -> runink.v1.Stage
 	10, // 20: runink.v1.TaskReport.slices:type_name -> runink.v1.SliceWork
-	45, // 21: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
+	46, // 21: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
 	15, // 22: runink.v1.SliceExit.usage:type_name -> runink.v1.Usage
 	14, // 23: runink.v1.SliceExit.resize:type_name -> runink.v1.Resize
-	46, // 24: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
-	20, // 25: runink.v1.ControllerMessage.welcome:type_name -> runink.v1.Welcome
-	21, // 26: runink.v1.ControllerMessage.heartbeat_ack:type_name -> runink.v1.HeartbeatAck
-	22, // 27: runink.v1.ControllerMessage.status_ack:type_name -> runink.v1.StatusAck
-	23, // 28: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
-	37, // 29: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
-	19, // 30: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
-	52, // 31: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
-	26, // 32: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
-	25, // 33: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
-	24, // 34: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
-	24, // 35: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
-	50, // 36: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
-	47, // 37: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
-	33, // 38: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
-	34, // 39: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
-	50, // 40: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
-	32, // 41: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
-	31, // 42: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
-	30, // 43: runink.v1.SliceAssignment.signals:type_name -> runink.v1.ProgramSignal
-	48, // 44: runink.v1.SliceAssignment.copies:type_name -> runink.v1.SliceAssignment.CopiesEntry
-	28, // 45: runink.v1.SliceAssignment.scaling:type_name -> runink.v1.SliceScaling
-	27, // 46: runink.v1.SliceAssignment.members:type_name -> runink.v1.SliceMember
-	53, // 47: runink.v1.SliceAssignment.system:type_name -> runink.v1.SystemVersion
-	50, // 48: runink.v1.SliceMember.limits:type_name -> runink.v1.Resources
-	29, // 49: runink.v1.SliceScaling.coordinator:type_name -> runink.v1.SlicePeer
-	29, // 50: runink.v1.SliceScaling.workers:type_name -> runink.v1.SlicePeer
-	29, // 51: runink.v1.SliceScaling.homes:type_name -> runink.v1.SlicePeer
-	24, // 52: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
-	49, // 53: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
-	24, // 54: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
-	24, // 55: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
-	42, // 56: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
-	16, // 57: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
-	12, // 58: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
-	2,  // 59: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
-	35, // 60: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
-	38, // 61: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
-	41, // 62: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
-	0,  // 63: runink.v1.AgentService.FindPeer:input_type -> runink.v1.FindPeerRequest
-	18, // 64: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
-	36, // 65: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
-	39, // 66: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
-	43, // 67: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
-	1,  // 68: runink.v1.AgentService.FindPeer:output_type -> runink.v1.FindPeerResponse
-	64, // [64:69] is the sub-list for method output_type
-	59, // [59:64] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	16, // 24: runink.v1.Usage.gpus:type_name -> runink.v1.GPUUsage
+	47, // 25: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
+	21, // 26: runink.v1.ControllerMessage.welcome:type_name -> runink.v1.Welcome
+	22, // 27: runink.v1.ControllerMessage.heartbeat_ack:type_name -> runink.v1.HeartbeatAck
+	23, // 28: runink.v1.ControllerMessage.status_ack:type_name -> runink.v1.StatusAck
+	24, // 29: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
+	38, // 30: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
+	20, // 31: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
+	53, // 32: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
+	27, // 33: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
+	26, // 34: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
+	25, // 35: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
+	25, // 36: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
+	51, // 37: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
+	48, // 38: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
+	34, // 39: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
+	35, // 40: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
+	51, // 41: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
+	33, // 42: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
+	32, // 43: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
+	31, // 44: runink.v1.SliceAssignment.signals:type_name -> runink.v1.ProgramSignal
+	49, // 45: runink.v1.SliceAssignment.copies:type_name -> runink.v1.SliceAssignment.CopiesEntry
+	29, // 46: runink.v1.SliceAssignment.scaling:type_name -> runink.v1.SliceScaling
+	28, // 47: runink.v1.SliceAssignment.members:type_name -> runink.v1.SliceMember
+	54, // 48: runink.v1.SliceAssignment.system:type_name -> runink.v1.SystemVersion
+	51, // 49: runink.v1.SliceMember.limits:type_name -> runink.v1.Resources
+	30, // 50: runink.v1.SliceScaling.coordinator:type_name -> runink.v1.SlicePeer
+	30, // 51: runink.v1.SliceScaling.workers:type_name -> runink.v1.SlicePeer
+	30, // 52: runink.v1.SliceScaling.homes:type_name -> runink.v1.SlicePeer
+	25, // 53: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
+	50, // 54: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
+	25, // 55: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
+	25, // 56: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
+	43, // 57: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
+	17, // 58: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
+	12, // 59: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
+	2,  // 60: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
+	36, // 61: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
+	39, // 62: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
+	42, // 63: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
+	0,  // 64: runink.v1.AgentService.FindPeer:input_type -> runink.v1.FindPeerRequest
+	19, // 65: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
+	37, // 66: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
+	40, // 67: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
+	44, // 68: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
+	1,  // 69: runink.v1.AgentService.FindPeer:output_type -> runink.v1.FindPeerResponse
+	65, // [65:70] is the sub-list for method output_type
+	60, // [60:65] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_agent_proto_init() }
@@ -4208,7 +4285,7 @@ func file_runink_v1_agent_proto_init() {
 		(*AgentMessage_LogRefusal)(nil),
 		(*AgentMessage_Forgotten)(nil),
 	}
-	file_runink_v1_agent_proto_msgTypes[18].OneofWrappers = []any{
+	file_runink_v1_agent_proto_msgTypes[19].OneofWrappers = []any{
 		(*ControllerMessage_Welcome)(nil),
 		(*ControllerMessage_HeartbeatAck)(nil),
 		(*ControllerMessage_StatusAck)(nil),
@@ -4222,7 +4299,7 @@ func file_runink_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_agent_proto_rawDesc), len(file_runink_v1_agent_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -76,7 +76,7 @@ type JobServiceClient interface {
 	ReadScript(ctx context.Context, in *ReadJobScriptRequest, opts ...grpc.CallOption) (*ReadJobScriptResponse, error)
 	// Launch returns what a node needs to start a job that is placed on it.
 	Launch(ctx context.Context, in *LaunchJobRequest, opts ...grpc.CallOption) (*JobLaunch, error)
-	// DrainCaller drains the calling node after its prolog or epilog has failed.
+	// DrainCaller drains the calling node after its prolog, its epilog or a GPU has failed.
 	DrainCaller(ctx context.Context, in *DrainCallerRequest, opts ...grpc.CallOption) (*DrainCallerResponse, error)
 	// Vouch succeeds if another node may act on behalf of a user, because it is a submit host or runs one of that
 	// user's jobs.
@@ -290,7 +290,7 @@ type JobServiceServer interface {
 	ReadScript(context.Context, *ReadJobScriptRequest) (*ReadJobScriptResponse, error)
 	// Launch returns what a node needs to start a job that is placed on it.
 	Launch(context.Context, *LaunchJobRequest) (*JobLaunch, error)
-	// DrainCaller drains the calling node after its prolog or epilog has failed.
+	// DrainCaller drains the calling node after its prolog, its epilog or a GPU has failed.
 	DrainCaller(context.Context, *DrainCallerRequest) (*DrainCallerResponse, error)
 	// Vouch succeeds if another node may act on behalf of a user, because it is a submit host or runs one of that
 	// user's jobs.
