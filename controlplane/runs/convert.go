@@ -48,7 +48,10 @@ func fromStatus(s *apiv1.SliceStatus, version uint16) lifecycle.SliceReport {
 	if e := s.Exit; e != nil {
 		r.Exit = &model.Exit{Reason: e.Reason, Code: e.Code, Signal: e.Signal, Message: e.Message, Hint: e.Hint, Block: e.Block, Kind: e.Kind}
 		if version >= 2 {
-			r.Exit.Usage = model.Usage{UserMicros: e.Usage.GetUserMicros(), SystemMicros: e.Usage.GetSystemMicros(), PeakMemory: e.Usage.GetPeakMemory()}
+			r.Exit.Usage = model.UsageOf(e.Usage)
+		}
+		if version < 4 {
+			r.Exit.Usage.GPUs = model.GPUUsage{}
 		}
 		if x := e.Resize; x != nil && version >= model.ScalingVersion {
 			r.Resize = &slicechan.Resize{InputBytes: x.InputBytes, Unsplittable: x.Unsplittable}

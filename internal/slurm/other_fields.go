@@ -127,19 +127,21 @@ func (p *process) addOtherAccountFields(add, addForJob func(names string, width 
 	addForJob("StdErr", 20, func(r accountRow) string { _, _, name := job.Files(r.Job); return name })
 	add("Suspended", 10, constantText[accountRow]("00:00:00"))
 	add("TRESUsageInTot", 14, func(r accountRow) string {
-		return byRowKind(r, "", "cpu="+longDuration(r.cpuMicros()/1e6), "cpu="+longDuration(r.cpuMicros()/1e6))
+		cpu := "cpu=" + longDuration(r.cpuMicros()/1e6)
+		return strings.Trim(byRowKind(r, "", cpu, cpu)+","+r.gpuUsage(), ",")
 	})
+	add("TRESUsageInAve", 14, accountRow.gpuUsage) // Slurm averages over tasks, and a batch script is one task
 	add("TRESUsageInMax", 14, func(r accountRow) string {
 		if peak := r.resourceUsage().GetPeakMemory(); peak > 0 && !r.isJob() {
-			return "mem=" + decimal(peak>>10) + "K"
+			return strings.TrimPrefix(r.gpuUsage()+",mem="+decimal(peak>>10)+"K", ",")
 		}
-		return ""
+		return r.gpuUsage()
 	})
 	// These are empty in Slurm too, unless a site uses them.
 	add("AdminComment BlockID Extra Flags McsLabel WCKey", 10, constantText[accountRow](""))
 	add(`AssocID AveCPUFreq ConsumedEnergyRaw DBIndex FailedNode Layout MaxDiskReadNode MaxDiskReadTask MaxDiskWriteNode MaxDiskWriteTask
 		MaxPagesNode MaxPagesTask MaxVMSizeNode MaxVMSizeTask MinCPUNode MinCPUTask QOSRAW ReqCPUFreq ReqCPUFreqGov ReqCPUFreqMax ReqCPUFreqMin
-		ReservationId SubmitLine WCKeyID TRESUsageInAve TRESUsageInMaxNode TRESUsageInMaxTask TRESUsageInMin TRESUsageInMinNode TRESUsageInMinTask
+		ReservationId SubmitLine WCKeyID TRESUsageInMaxNode TRESUsageInMaxTask TRESUsageInMin TRESUsageInMinNode TRESUsageInMinTask
 		TRESUsageOutAve TRESUsageOutMax TRESUsageOutMaxNode TRESUsageOutMaxTask TRESUsageOutMin TRESUsageOutMinNode TRESUsageOutMinTask
 		TRESUsageOutTot`, 10, nil)
 }

@@ -11,7 +11,7 @@ import (
 
 func seffCommand() command {
 	return command{
-		usage:   "JOB\nShow how much of its CPUs and memory a job has used. Example: seff 12",
+		usage:   "JOB\nShow how much of its CPUs, memory and GPUs a job has used. Example: seff 12",
 		run:     (*process).seff,
 		options: cmdline.Syntax{Supported: `help|h`, Ignored: `debug|d`},
 	}
@@ -72,6 +72,15 @@ func (p *process) printEfficiency(j *v1.Job, cluster string) {
 	// The peak memory usage and the memory limit are both per node, not totals for the job.
 	line("Memory Utilized: %s", size(j.Usage.GetPeakMemory()))
 	line("Memory Efficiency: %.2f%% of %s", percent(j.Usage.GetPeakMemory(), j.Memory), size(j.Memory))
+	gpus := j.Usage.GetGpus()
+	if gpus.GetMeasured() > 0 {
+		line("GPU Efficiency: %.2f%% of %d GPU(s)", percent(gpus.Utilization, 100*gpus.Measured), gpus.Measured)
+	} else if job.GPUs(job.Total(j).Named) > 0 {
+		line("GPU Efficiency: not measured")
+	}
+	if gpus != nil {
+		line("GPU Memory Peak: %s", size(gpus.PeakMemory)) // scripts search for "Memory Utilized", and expect one line
+	}
 	if j.Ended == nil {
 		line("WARNING: Efficiency statistics may be misleading for %s jobs.", j.State)
 	}

@@ -38,7 +38,7 @@ func attemptOf(all []model.NamedSlice) *Attempt {
 		}
 		if e := s.Exit; e != nil {
 			ended++
-			a.Usage = model.Usage{UserMicros: a.Usage.UserMicros + e.Usage.UserMicros, SystemMicros: a.Usage.SystemMicros + e.Usage.SystemMicros, PeakMemory: max(a.Usage.PeakMemory, e.Usage.PeakMemory)}
+			a.Usage.Add(e.Usage)
 		}
 	}
 	if ended == len(all) {

@@ -232,13 +232,6 @@ type Exit struct {
 	Usage   Usage  `json:"usage,omitzero"` // from state version 2 on
 }
 
-// Usage is the CPU time and memory that an attempt's processes consumed.
-type Usage struct {
-	UserMicros   int64 `json:"user,omitempty"`
-	SystemMicros int64 `json:"system,omitempty"`
-	PeakMemory   int64 `json:"peak,omitempty"`
-}
-
 // Count holds a block's cumulative counters.
 type Count struct {
 	In            int64            `json:"in,omitempty"`
@@ -277,12 +270,4 @@ type Position struct {
 	Digest string `json:"digest,omitempty"`
 	Size   int64  `json:"size,omitempty"`
 	Run    string `json:"run,omitempty"`
-}
-
-// API converts u to the API message. It returns nil if nothing was measured.
-func (u Usage) API() *apiv1.Usage {
-	if u == (Usage{}) {
-		return nil
-	}
-	return &apiv1.Usage{UserMicros: u.UserMicros, SystemMicros: u.SystemMicros, PeakMemory: u.PeakMemory}
 }

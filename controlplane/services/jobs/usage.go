@@ -6,6 +6,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/slurm/job"
 )
@@ -44,22 +45,18 @@ func (s *server) ReportUsage(ctx context.Context, req *v1.ReportUsageRequest) (*
 }
 
 // forJob sums the usage that a job's own nodes have reported for it. It returns nil if there are no reports.
-func (u *liveUsage) forJob(row *v1.Job) (sum *v1.Usage) {
+func (u *liveUsage) forJob(row *v1.Job) *v1.Usage {
 	nodes := map[string]bool{row.Node: true}
 	for _, share := range row.Shares {
 		nodes[share.Node] = true
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	var sum model.Usage
 	for node := range nodes {
-		if used := u.byNode[node].jobs[attemptKey{row.Run, uint64(row.Restarts) + 1}]; used != nil {
-			sum = &v1.Usage{
-				UserMicros: sum.GetUserMicros() + used.UserMicros, SystemMicros: sum.GetSystemMicros() + used.SystemMicros,
-				PeakMemory: max(sum.GetPeakMemory(), used.PeakMemory),
-			}
-		}
+		sum.Add(model.UsageOf(u.byNode[node].jobs[attemptKey{row.Run, uint64(row.Restarts) + 1}]))
 	}
-	return sum
+	return sum.API()
 }
 
 // loadOf returns the load of a node, or nil if the node has not reported recently.

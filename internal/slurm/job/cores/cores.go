@@ -116,7 +116,8 @@ func UpTo(n int) []int32 {
 
 // GPUVariables returns the environment variables that make the given GPUs visible to a process. positions are
 // indexes into the slice's GPUs, not the machine's, because drivers number only the devices that the slice can open.
-func GPUVariables(positions []int32, amd bool) map[string]string {
+// uuids, if given, identifies each of the slice's GPUs, because CUDA selects a MIG instance only by its UUID.
+func GPUVariables(positions []int32, amd bool, uuids ...string) map[string]string {
 	if len(positions) == 0 {
 		return nil
 	}
@@ -124,5 +125,15 @@ func GPUVariables(positions []int32, amd bool) map[string]string {
 	if amd { // ROCm first filters the devices by ROCR_VISIBLE_DEVICES. The other variables then index the remaining devices, starting at 0.
 		filteredList = List(UpTo(len(positions)))
 	}
-	return map[string]string{"ROCR_VISIBLE_DEVICES": deviceList, "ZE_AFFINITY_MASK": deviceList, "CUDA_VISIBLE_DEVICES": filteredList, "GPU_DEVICE_ORDINAL": filteredList}
+	cudaList := filteredList
+	if len(uuids) > 0 {
+		var chosen []string
+		for _, position := range positions {
+			if position >= 0 && int(position) < len(uuids) {
+				chosen = append(chosen, uuids[position])
+			}
+		}
+		cudaList = strings.Join(chosen, ",")
+	}
+	return map[string]string{"ROCR_VISIBLE_DEVICES": deviceList, "ZE_AFFINITY_MASK": deviceList, "CUDA_VISIBLE_DEVICES": cudaList, "GPU_DEVICE_ORDINAL": filteredList}
 }

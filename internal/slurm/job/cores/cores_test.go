@@ -83,3 +83,9 @@ func TestBindings(t *testing.T) {
 		}
 	}
 }
+
+func TestMIGInstancesAreSelectedByUUID(t *testing.T) {
+	if got := GPUVariables([]int32{0, 2}, false, "MIG-a", "MIG-b", "MIG-c")["CUDA_VISIBLE_DEVICES"]; got != "MIG-a,MIG-c" {
+		t.Errorf("CUDA_VISIBLE_DEVICES = %s, want MIG-a,MIG-c", got)
+	}
+}
