@@ -3,7 +3,6 @@ package image
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
@@ -58,8 +57,14 @@ func BuildExtension(ctx context.Context, o ExtensionOptions) (*Extension, error)
 	for _, dir := range []string{extension.ModuleDir, extension.FirmwareDir, extension.GPUDir} {
 		err = errors.Join(err, os.MkdirAll(filepath.Join(x.Dir, dir), 0o755))
 	}
+	if err == nil && len(r.Daemons) > 0 {
+		err = daemonRoot(x.Dir).prepare(k.arch(), r.Programs)
+	}
 	if err == nil && r.Build != "" {
 		set.overrides, err = k.compile(ctx, r.Build, x.Dir, o)
+	}
+	if err == nil && len(r.Daemons) > 0 {
+		err = daemonRoot(x.Dir).addLibraries()
 	}
 	if err != nil {
 		return nil, err
@@ -73,8 +78,7 @@ func BuildExtension(ctx context.Context, o ExtensionOptions) (*Extension, error)
 			x.Devices = append(x.Devices, m.Devices...)
 		}
 	}
-	data, err := json.Marshal(manifest)
-	err = errors.Join(err, os.WriteFile(filepath.Join(x.Dir, extension.ManifestFile), data, 0o644))
+	err = manifest.Write(x.Dir)
 	for name, m := range set.chosen {
 		err = errors.Join(err, os.WriteFile(filepath.Join(x.Dir, extension.ModuleDir, name+".ko"), m.Content, 0o644))
 	}
@@ -97,7 +101,7 @@ func fetchImageKernel(ctx context.Context, o ExtensionOptions) (*Kernel, error) 
 
 // manifest adds the recipe's modules to set and returns the extension's manifest.
 func (r *recipe) manifest(set *moduleSet) (*extension.Manifest, error) {
-	out := &extension.Manifest{DeviceFiles: r.DeviceFiles}
+	out := &extension.Manifest{DeviceFiles: r.DeviceFiles, Daemons: r.Daemons}
 	for i, line := range slices.Concat(r.Modules, r.Drivers) {
 		name, parameters, _ := strings.Cut(line, " ")
 		m := extension.Module{Name: strings.ReplaceAll(name, "-", "_"), Parameters: parameters}
@@ -135,7 +139,7 @@ func (k *Kernel) compile(ctx context.Context, script, root string, o ExtensionOp
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, o.Output, o.Output
 	// Clear MAKEFLAGS, so that the flags of a parent make do not affect the kernel's make.
 	cmd.Env = append(cmd.Environ(), "MAKEFLAGS=", "KERNEL_RELEASE="+k.Release, "KERNEL_BUILD="+build, "KERNEL_SOURCE="+source,
-		"FIRMWARE="+filepath.Join(root, extension.FirmwareDir), "GPU="+filepath.Join(root, extension.GPUDir))
+		"ROOT="+root, "FIRMWARE="+filepath.Join(root, extension.FirmwareDir), "GPU="+filepath.Join(root, extension.GPUDir))
 	if err := cmd.Run(); err != nil {
 		return nil, errs.E(errs.Invalid, opExtension, "the recipe's script failed: %w", err).
 			WithHint("see the script's output above; it requires the packages gcc (gcc-aarch64-linux-gnu for arm64), make and libelf1, and source code that supports kernel %s", k.Release)

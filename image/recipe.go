@@ -9,6 +9,8 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -24,6 +26,8 @@ type recipe struct {
 	Name, Build               string
 	Modules, Drivers, Devices []string
 	DeviceFiles               []extension.DeviceFile `yaml:"device_files"`
+	Daemons                   []extension.Daemon
+	Programs                  []string
 
 	dir string // directory of the recipe file; empty for a built-in recipe
 }
@@ -32,7 +36,7 @@ func readRecipe(name string) (r recipe, err error) {
 	text, err := recipes.ReadFile("recipes/" + name + ".yaml")
 	if err != nil {
 		if text, err = os.ReadFile(name); err != nil {
-			return r, errs.E(errs.NotFound, "read recipe", "%w", err).WithHint("specify rdma, soft-roce, nvidia, or the path of a recipe file")
+			return r, errs.E(errs.NotFound, "read recipe", "%w", err).WithHint("specify rdma, soft-roce, nvidia, amd, or the path of a recipe file")
 		}
 		r.dir = filepath.Dir(name)
 	}
@@ -52,17 +56,33 @@ func (r *recipe) check() error {
 	if !isName(r.Name) {
 		return fmt.Errorf("name: %q must consist of up to 64 letters, digits and . _ -", r.Name)
 	}
-	if len(r.Modules)+len(r.Drivers) == 0 {
-		return errors.New("the recipe lists no modules or drivers")
-	}
-	for i, pattern := range r.Devices {
-		if _, err := path.Match(pattern, ""); err != nil {
-			return fmt.Errorf("devices[%d]: %w", i, err)
-		}
+	if len(r.Modules)+len(r.Drivers)+len(r.Daemons) == 0 {
+		return errors.New("the recipe lists no modules, drivers or daemons")
 	}
 	for i, d := range r.DeviceFiles {
-		if !isName(d.Name) || d.Major == "" || d.Count > 256 {
-			return fmt.Errorf("device_files[%d]: want a name without /dev/, a major number, and a count of at most 256", i)
+		if dir, file, nested := strings.Cut(d.Name, "/"); !isName(dir) || nested && !isName(file) || d.Major == "" || d.Count > 4096 {
+			return fmt.Errorf("device_files[%d]: want a name without /dev/, a major number, and a count of at most 4096", i)
+		}
+	}
+	if len(r.Programs) > 0 && len(r.Daemons) == 0 {
+		return errors.New("programs: the recipe has no daemons that could run them")
+	}
+	for i, d := range r.Daemons {
+		repeated := slices.ContainsFunc(r.Daemons[:i], func(o extension.Daemon) bool { return o.Name == d.Name })
+		if !isName(d.Name) || repeated || d.Run == "" || d.Ready == "" || strings.Contains(d.Ready, "\n") {
+			return fmt.Errorf("daemons[%d]: want a unique name, a script in run, and a text without line breaks in ready", i)
+		}
+		if err := checkPatterns(d.Devices); err != nil {
+			return fmt.Errorf("daemons[%d].%w", i, err)
+		}
+	}
+	return checkPatterns(r.Devices)
+}
+
+func checkPatterns(devices []string) error {
+	for i, pattern := range devices {
+		if _, err := path.Match(pattern, ""); err != nil {
+			return fmt.Errorf("devices[%d]: %w", i, err)
 		}
 	}
 	return nil

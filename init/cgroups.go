@@ -69,10 +69,13 @@ func (m *machine) createCgroups(context.Context) error {
 		{dir: cgroupOf("join")},
 		{dir: cgroupOf("server")},
 		{dir: cgroupOf("agent")},
-		// A runaway hook must not use up the memory reserved for the node's own processes.
+		// A runaway hook or daemon must not use up the memory reserved for the node's own processes.
 		{dir: nodecfg.CgroupHooks},
 		{nodecfg.CgroupHooks, "memory.max", strconv.FormatInt(reserve/2, 10)},
 		{nodecfg.CgroupHooks, "pids.max", "1024"},
+		{dir: nodecfg.CgroupDaemons},
+		{nodecfg.CgroupDaemons, "memory.max", strconv.FormatInt(reserve/2, 10)},
+		{nodecfg.CgroupDaemons, "pids.max", "1024"},
 	}
 	if m.cfg.Netboot.IsValid() {
 		steps = append(steps,

@@ -85,6 +85,10 @@ func (m *machine) stopAll(req shutdownRequest, live map[string]*runningService) 
 		if err := killGroup(context.Background(), nodecfg.CgroupHerds, m.scaled(killDeadline)); err != nil {
 			m.log.Error("slices survived the kill", "err", err)
 		}
+		// The daemons of extensions outlive the agent, and keep files on the state disk open.
+		if err := killGroup(context.Background(), nodecfg.CgroupDaemons, m.scaled(killDeadline)); err != nil {
+			m.log.Error("daemons survived the kill", "err", err)
+		}
 	}
 	for _, name := range []string{"keeper", "netd"} {
 		live[name].stop()

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -39,6 +40,7 @@ func (rn *Runner) newSystems() (*systems.Cache, error) {
 		Peers: &http.Client{Transport: &http.Transport{TLSClientConfig: rn.cfg.Peers, DisableKeepAlives: true}},
 		Rate:  rn.fetchRate, EnsureSpace: rn.roots.ensureSpace, Mount: rn.mountSystem, VerifiesOnRead: volume.CanVerify(), InUse: rn.systemsInUse,
 		Signer: rn.cfg.Signer, Kernel: rn.cfg.Kernel, TimeScale: rn.deps.TimeScale, Log: rn.deps.Log,
+		OnDaemonReady: rn.deps.GPUs.Scan, // the daemon may have partitioned the GPUs
 	}), nil
 }
 
@@ -178,4 +180,12 @@ func (rn *Runner) Mounts() systems.Mounted {
 		return systems.Mounted{}
 	}
 	return rn.systems.Mounted()
+}
+
+// RunGPUTool implements hardware.GPUMonitor.RunTool, with the program of an extension or of the host.
+func (rn *Runner) RunGPUTool(ctx context.Context, name string, args ...string) ([]byte, error) {
+	if rn.systems != nil && rn.cfg.Kernel != nil {
+		return rn.systems.RunGPUTool(ctx, name, args...)
+	}
+	return exec.CommandContext(ctx, name, args...).CombinedOutput()
 }

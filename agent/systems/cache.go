@@ -63,6 +63,8 @@ type Config struct {
 	Kernel    *Kernel // nil on an ordinary host, which has its own drivers
 	TimeScale retry.Scale
 	Log       *slog.Logger
+	// OnDaemonReady is called before a daemon is reported as ready. It must not call the Cache.
+	OnDaemonReady func()
 }
 
 // Cache holds a node's systems and extensions. It is safe for concurrent use. Run keeps it up to date.
@@ -147,7 +149,7 @@ func (c *Cache) Check() error {
 			return fmt.Errorf("extension %s: %w", name, ErrLoading)
 		}
 	}
-	return c.selected.err
+	return cmp.Or(c.selected.err, c.checkDaemons())
 }
 
 // recordFailure records why the node cannot use a version.
@@ -358,7 +360,10 @@ func (c *Cache) mount(ctx context.Context, v *v1.SystemVersion) (Mount, error) {
 	}
 	m, err := c.cfg.Mount(file, v)
 	if err == nil && v.Kernel != "" {
-		if err = c.load(m, v); err != nil {
+		if err = c.load(m, v); err == nil {
+			m, err = c.startDaemons(ctx, m, v.Digest)
+		}
+		if err != nil {
 			err = errors.Join(err, m.Close())
 		}
 	}

@@ -21,6 +21,10 @@ type Kernel struct {
 	Devices func() ([]string, error) // returns the modaliases of the node's devices
 	// Load loads the extension mounted at root. It is called again for each new mount.
 	Load func(root string) error
+	// DaemonDir holds the state of the extensions' daemons, and has the same lifetime as Record. If it is empty,
+	// no daemons run.
+	DaemonDir   string
+	DaemonGroup string // the daemons' cgroup
 	// DisabledReason is the reason why the node does not load extensions. It is empty if the node loads them.
 	DisabledReason string
 }

@@ -1,7 +1,6 @@
 package systems
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,25 +15,28 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/extension"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/slice/volume"
 )
 
 // RunningKernel returns the Kernel of a node that has booted the node image.
 func RunningKernel() (*Kernel, error) {
 	var u unix.Utsname
 	err := unix.Uname(&u)
-	return &Kernel{Release: unix.ByteSliceToString(u.Release[:]), Record: nodecfg.RunDir + "/extensions.json", Devices: devices, Load: loadExtension}, err
+	return &Kernel{
+		Release: unix.ByteSliceToString(u.Release[:]), Record: nodecfg.RunDir + "/extensions.json", Devices: devices, Load: loadExtension,
+		DaemonDir: nodecfg.RunDir + "/daemons", DaemonGroup: nodecfg.CgroupDaemons,
+	}, err
 }
 
 func devices() ([]string, error) { return extension.Modaliases("/sys") }
 
 func loadExtension(root string) error {
-	var manifest extension.Manifest
-	data, err := os.ReadFile(filepath.Join(root, extension.ManifestFile))
+	manifest, err := extension.ReadManifest(root)
 	if err != nil {
 		return err
 	}
 	aliases, err := devices()
-	if err := errors.Join(err, json.Unmarshal(data, &manifest), linkFirmware(filepath.Join(root, extension.FirmwareDir))); err != nil {
+	if err := errors.Join(err, linkFirmware(filepath.Join(root, extension.FirmwareDir))); err != nil {
 		return err
 	}
 	parameters := map[string]string{}
@@ -54,10 +56,8 @@ func loadExtension(root string) error {
 			err = addSoftRoCE()
 		}
 	}
-	for _, d := range manifest.DeviceFiles {
-		err = errors.Join(err, errs.Wrap("create /dev/"+d.Name, makeDeviceFiles(d)))
-	}
-	return err
+	numbers, numbersErr := deviceNumbers(manifest.DeviceFiles)
+	return errors.Join(err, numbersErr, volume.MakeDevices("/dev", numbers, 0o600))
 }
 
 // linkFirmware symlinks the files in dir into /lib/firmware/updates, which the kernel searches before the image's
@@ -104,26 +104,30 @@ func addSoftRoCE() error {
 	return err
 }
 
-func makeDeviceFiles(d extension.DeviceFile) error {
+// deviceNumbers returns the device number of each file, by name in /dev.
+func deviceNumbers(files []extension.DeviceFile) (map[string]uint64, error) {
 	procDevices, err := os.ReadFile("/proc/devices")
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if m := regexp.MustCompile(`(?m)^ *(\d+) ` + regexp.QuoteMeta(d.Major) + `$`).FindSubmatch(procDevices); m != nil {
-		d.Major = string(m[1])
-	}
-	major, err := strconv.ParseUint(d.Major, 10, 32)
-	if err != nil {
-		return fmt.Errorf("no module has registered device %s; fix the recipe", d.Major)
-	}
-	for i := range max(d.Count, 1) {
-		file := "/dev/" + d.Name
-		if d.Count > 0 {
-			file += fmt.Sprint(i)
+	numbers := map[string]uint64{}
+	for _, d := range files {
+		if m := regexp.MustCompile(`(?m)^ *(\d+) ` + regexp.QuoteMeta(d.Major) + `$`).FindSubmatch(procDevices); m != nil {
+			d.Major = string(m[1])
 		}
-		if err := unix.Mknod(file, unix.S_IFCHR|0o600, int(unix.Mkdev(uint32(major), d.Minor+i))); err != nil && err != unix.EEXIST {
-			return err
+		major, err := strconv.ParseUint(d.Major, 10, 32)
+		if err != nil && d.Optional {
+			continue
+		} else if err != nil {
+			return nil, fmt.Errorf("create /dev/%s: no module has registered device %s; fix the recipe", d.Name, d.Major)
+		}
+		for i := range max(d.Count, 1) {
+			name := d.Name
+			if d.Count > 0 {
+				name += fmt.Sprint(i)
+			}
+			numbers[name] = unix.Mkdev(uint32(major), d.Minor+i)
 		}
 	}
-	return nil
+	return numbers, nil
 }

@@ -1,8 +1,9 @@
-// Package extension describes the contents of an extension: kernel modules with their firmware and libraries. An
-// extension file has the same format as a job root file system (see package system).
+// Package extension describes the contents of an extension: kernel modules with their firmware, libraries and
+// daemons. An extension file has the same format as a job root file system (see package system).
 package extension
 
 import (
+	"encoding/json"
 	"os"
 	"path"
 	"path/filepath"
@@ -22,6 +23,43 @@ const (
 type Manifest struct {
 	Modules     []Module     `json:"modules"` // in load order
 	DeviceFiles []DeviceFile `json:"device_files,omitempty"`
+	Daemons     []Daemon     `json:"daemons,omitempty"`
+}
+
+// daemonGuard is the name of a module that does not exist. It comes first in a stored manifest that has daemons.
+// Release 0.3 ignores unknown fields, so it would otherwise load the driver without its daemons. With the guard, it
+// rejects the extension, and shows this name in the reason.
+const daemonGuard = "upgrade-this-node-to-run-daemons"
+
+// Write stores the manifest in the extension at root.
+func (m Manifest) Write(root string) error {
+	if len(m.Daemons) > 0 {
+		m.Modules = append([]Module{{Name: daemonGuard}}, m.Modules...)
+	}
+	data, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(root, ManifestFile), data, 0o644)
+}
+
+// ReadManifest returns the manifest of the extension at root.
+func ReadManifest(root string) (m Manifest, err error) {
+	data, err := os.ReadFile(filepath.Join(root, ManifestFile))
+	if err == nil {
+		err = json.Unmarshal(data, &m)
+	}
+	m.Modules = slices.DeleteFunc(m.Modules, func(module Module) bool { return module.Name == daemonGuard })
+	return m, err
+}
+
+// Daemon is a program that must be running before the node accepts work. Its root directory is the extension.
+type Daemon struct {
+	Name    string   `json:"name"`
+	Run     string   `json:"run"`               // shell script that runs for as long as the daemon does
+	Ready   string   `json:"ready"`             // the daemon is ready once a line of its output contains this text
+	Devices []string `json:"devices,omitempty"` // run only if one of these devices is present; if empty, always run
+	Admin   bool     `json:"admin,omitempty"`   // the daemon has CAP_SYS_ADMIN
 }
 
 // Module is a kernel module to load.
@@ -38,6 +76,8 @@ type DeviceFile struct {
 	Major string `json:"major"` // a number, or a name in /proc/devices
 	Minor uint32 `json:"minor,omitempty"`
 	Count uint32 `json:"count,omitempty"` // number of files NAME0, NAME1, ...; 0 means a single file NAME
+	// Optional skips the file if no module has registered Major.
+	Optional bool `json:"optional,omitempty"`
 }
 
 // Matches reports whether any of the patterns matches any of the device aliases.

@@ -58,9 +58,10 @@ const (
 	DefaultStateSerial = "runink-state" // serial number of the state disk, unless runink.state overrides it
 	StatePartition     = "runink-state" // GPT name of the state partition in disk images
 	CgroupRoot         = "/sys/fs/cgroup"
-	CgroupHerds        = CgroupRoot + "/herds"   // managed by the keeper; its memory.max limits all slices together
-	CgroupSystem       = CgroupRoot + "/system"  // has one child per component, with the component's name
-	CgroupHooks        = CgroupSystem + "/hooks" // prologs, epilogs and health check programs of job root file systems
+	CgroupHerds        = CgroupRoot + "/herds"     // managed by the keeper; its memory.max limits all slices together
+	CgroupSystem       = CgroupRoot + "/system"    // has one child per component, with the component's name
+	CgroupHooks        = CgroupSystem + "/hooks"   // prologs, epilogs and health check programs of job root file systems
+	CgroupDaemons      = CgroupSystem + "/daemons" // daemons of extensions
 
 	// NetbootID is the uid and gid of the netboot service's network-facing process. It cannot collide with a slice's
 	// uid or gid, because slice IDs start far higher.

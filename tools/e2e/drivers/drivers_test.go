@@ -29,6 +29,8 @@ const (
 	root  = "../../.."
 	metal = root + "/build/metal"
 	hello = root + "/image/testdata/hello/hello.yaml"
+
+	daemonRecipes = root + "/image/testdata/daemons/"
 )
 
 // shared is a cluster with the control node n1. The worker n4 is powered off.
@@ -170,7 +172,7 @@ func TestExtensions(t *testing.T) {
 	}
 	shared.Config.KernelArgs = func(string, float64) string { return "runink.signer=" + pin }
 	s.c = shared.Cluster(t)
-	ctx := topology.Context(t, s.c, 8*time.Minute)
+	ctx := topology.Context(t, s.c, 9*time.Minute)
 	s.ctx = ctx
 	mark, token := s.bootWorker()
 
@@ -202,8 +204,9 @@ func TestExtensions(t *testing.T) {
 	s.expect(s.try("extension put "+softRoCE), `(?s)no node would load it.*--nodes-with`)
 	s.mustRun("extension put --nodes-with node " + softRoCE)
 	s.mustRun("extension put --nodes-with node " + s.buildExtension("rdma"+keys))
+	s.mustRun("extension put --nodes-with node=n4 " + s.buildExtension(daemonRecipes+"steady.yaml"+keys))
 	s.mustRun("partition put mpi --nodes-with node --system mpi --memory-per-cpu 200Mi --rdma --network node")
-	s.await("extension list", `matching devices +n4\nrdma .* n\[1,4]\nsoft-roce .* n\[1,4]\n`)
+	s.await("extension list", `matching devices +n4\nrdma .* n\[1,4]\nsoft-roce .* n\[1,4]\nsteady .* n4\n`)
 	s.await("node get n4", `(?s)state +ready.*gpu`)
 	s.expect(s.job("--gpus 1", `hello-smi; ls /dev/infiniband`), `greetings from the firmware\n.*No such file`)
 	s.expect(s.job("--partition mpi --nodes 2", pingPong), `(?s)rdma_cm\nuverbs0\n.*Integrity check passed.*status 0 packets \d{3}`)
@@ -218,10 +221,17 @@ func TestExtensions(t *testing.T) {
 	s.await("node dmesg n4", `(?s)Kernel is locked down.*] hello: greetings from the firmware`)
 	s.await("node crash n4", `(?s)sysrq_handle_crash.*reason +Kernel panic - not syncing: sysrq triggered crash`)
 	s.await("node hardware n4", `(?s)machine +QEMU.*serial=runink-state.*network +eth0 +virtio_net.*rdma +rxe_eth0.*pci:v00001B36d00000005`)
+
+	t.Log("a failing daemon makes the node unhealthy, and is restarted")
+	s.await("node get n4", `state +ready`)
+	s.mustRun("extension put --nodes-with node=n4 " + s.buildExtension(daemonRecipes+"broken.yaml"+keys))
+	s.awaitProblem(mark, `extension broken: daemon fabric: keeps failing: exit status 3: no switch answers CapPrm: 0+200000`)
+
 	s.mustRun("node support n4 --to " + s.dir + "/support")
 	supportFiles, err := exec.CommandContext(ctx, "tar", "-xzOf", s.dir+"/support").Output()
 	s.must(err)
 	s.expect(string(supportFiles), `(?s)chain input.*Linux version.*system fetched.*sysrq`)
+	s.expect(string(supportFiles), `the daemon is confined in 0::/system/daemons`)
 	if found := regexp.MustCompile(token + `|PRIVATE KEY|runink: not read.*`).Find(supportFiles); found != nil {
 		t.Errorf("the support archive contains %s", found)
 	}
