@@ -46,6 +46,8 @@ type Agent struct {
 	jobs      *job.Runner
 	pipelines *pipeline.Runner
 
+	gpuMonitor *hardware.GPUMonitor
+
 	// runCtx is Run's context. Attempts use runCtx rather than a session's context, because slices outlive the
 	// session that assigned them.
 	runCtx context.Context
@@ -111,14 +113,10 @@ func (a *Agent) openComponents() (err error) {
 	a.node = node{a}
 	a.blobs.node = a.node
 	a.hardware = hardware.NewChecks(machine)
-	a.gpus = &hardware.GPUs{
-		Machine: machine, Settings: cfg.Settings, TrustSystems: cfg.Jobs.Hooks, WithUsage: a.withGPUUsage,
-		SystemRoots:    func() []string { return a.jobs.SystemRoots() },
-		ExtensionRoots: func() []string { return a.jobs.Mounts().Roots },
-	}
+	a.openGPUs(machine)
 	a.jobs, err = job.New(cfg.Jobs, a.node, job.Deps{
 		Blobs: &a.blobs, GPUs: a.gpus, Dir: cfg.Dir, Engine: cfg.Engine, Settings: cfg.Settings, Relay: cfg.Relay,
-		TimeScale: cfg.TimeScale, Log: cfg.Log, Jobs: a.batchJobs, ListSlices: cfg.Keeper.List,
+		TimeScale: cfg.TimeScale, Log: cfg.Log, Jobs: a.batchJobs, ListSlices: cfg.Keeper.List, GPUUsage: a.gpuMonitor.Usage,
 		Address: func() string { return firstAddress(cfg.Addresses()) },
 	})
 	if err != nil {
@@ -133,7 +131,7 @@ func (a *Agent) openComponents() (err error) {
 	a.logs = telemetry.NewLogs(telemetry.LogsConfig{Node: a.node, Dir: cfg.Dir, Attempts: liveLogs{a}, Relay: cfg.Relay, Log: cfg.Log})
 	a.metrics = &telemetry.Metrics{
 		Node: a.node, Dir: cfg.Dir, Keeper: cfg.Keeper, Logs: a.logs, Log: cfg.Log,
-		Status: a.reporter.status, DialServer: cfg.DialServer, Certificates: cfg.Certificates,
+		Status: a.reporter.status, DialServer: cfg.DialServer, Certificates: cfg.Certificates, GPUs: a.gpuMonitor.Gauges,
 	}
 	a.pipelines = &pipeline.Runner{
 		Node: a.node, Blobs: &a.blobs, Cache: a.cache, GPUs: a.gpus, Systems: a.jobs, Metrics: a.metrics, Relay: cfg.Relay,
@@ -165,7 +163,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.jobs.Start(ctx)
 	if a.cfg.Jobs.Enabled() {
 		a.wg.Go(func() { a.hardware.Watch(ctx, a.cfg.TimeScale.Apply(job.HealthInterval)) })
-		a.wg.Go(func() { a.gpus.Watch(ctx, a.cfg.TimeScale.Apply(hardware.GPUScanInterval)) })
+		a.wg.Go(func() { a.gpuMonitor.Run(ctx) })
 	}
 	return a.maintainSession(ctx)
 }
@@ -197,7 +195,7 @@ func (a *Agent) start(t *attempt, assignment *apiv1.SliceAssignment, phase strin
 	if err := t.openLogs(assignment.Herd); err != nil {
 		return err
 	}
-	t.hasGPUs = len(assignment.Gpus) > 0
+	t.gpus = assignment.Gpus
 	t.work = a.newWorkload(t, assignment)
 	t.work.UpdateAssignment(assignment)
 	if assignment.IdleMilliCpu > 0 {
@@ -353,15 +351,4 @@ func (a *Agent) bundlesInUse() map[string]bool {
 		}
 	}
 	return out
-}
-
-// withGPUUsage implements hardware.GPUs.WithUsage.
-func (a *Agent) withGPUUsage(f func(busy bool)) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	busy := false
-	for _, t := range a.attempts {
-		busy = busy || t.hasGPUs && !t.finished()
-	}
-	f(busy)
 }

@@ -41,7 +41,7 @@ type attempt struct {
 	bundle        string   // digest
 	planSlices    []string // the names in the plan of the slices that the process runs
 	createdHere   bool     // this agent created dir, so the keeper cannot have the slice until this agent launches it
-	hasGPUs       bool
+	gpus          []int32
 	hasRemoteEdge bool   // the slice has an edge that leaves the node
 	address       string // the slice's overlay address, which remote edges use
 
@@ -495,6 +495,9 @@ func (t *attempt) statusLocked(phase, detail string) *apiv1.SliceStatus {
 	}
 	s.Ended = timestamppb.New(e.Ended)
 	s.Exit = t.work.Exit(e, &t.rec)
+	if len(t.gpus) > 0 {
+		s.Exit.Usage.Gpus = t.a.gpuMonitor.Usage(t.id)
+	}
 	if s.Exit.Reason == workload.ExitSuccess {
 		for _, p := range t.rec.Done.Parts {
 			s.Parts = append(s.Parts, &apiv1.OutputPart{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})

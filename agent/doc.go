@@ -6,6 +6,7 @@
 //   - workload: the interfaces between an attempt and what it runs
 //   - pipeline and job: the workloads for pipeline slices and batch jobs
 //   - cache: bundles and input blobs
+//   - systems and daemons: root file systems, extensions, and the extensions' daemons
 //   - telemetry: logs and metrics
 //   - hardware and statedisk: capacity, GPUs, built-in health checks and disk space
 //

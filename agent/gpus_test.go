@@ -32,7 +32,7 @@ func TestGPUsOfASystem(t *testing.T) {
 	expectGPUs("as a control node", "[] <nil>")
 	a.gpus.TrustSystems = true
 	expectGPUs("with one device file", "[b] <nil>")
-	a.attempts["r/s@1"] = &attempt{hasGPUs: true}
+	a.attempts["r/s@1"] = &attempt{gpus: []int32{0}}
 	machine["dev/c"] = &fstest.MapFile{}
 	expectGPUs("with a card added while a job runs", "[b c] <nil>")
 	machine["dev/a"] = &fstest.MapFile{}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/agent/daemons"
 	"github.com/runink/runink/agent/systems"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/slice/keeper"
@@ -15,7 +16,7 @@ import (
 
 // failingTasks lists the node's auxiliary tasks that are currently failing.
 func (a *Agent) failingTasks() []string {
-	return slices.Concat(a.cfg.Failing(), a.jobs.Mounts().Failing)
+	return slices.Concat(a.cfg.Failing(), a.jobs.Mounts().Failing, a.gpuMonitor.Failing())
 }
 
 // showHealth reports to the console which systems (job root file systems) and extensions are mounted. If the node is
@@ -29,7 +30,7 @@ func (a *Agent) showHealth(healthErr error) {
 		nodecfg.DetailSystems: strings.Join(m.Systems, ","), nodecfg.DetailExtensions: strings.Join(slices.Sorted(maps.Keys(m.Extensions)), ","),
 	}}
 	maps.DeleteFunc(s.Detail, func(_, names string) bool { return names == "" })
-	if errors.Is(healthErr, systems.ErrLoading) {
+	if errors.Is(healthErr, systems.ErrLoading) || errors.Is(healthErr, daemons.ErrStarting) {
 		s.State, s.Message = nodecfg.StateWaiting, healthErr.Error()
 	} else if healthErr != nil {
 		s.State, s.Message = nodecfg.StateFailed, healthErr.Error()
@@ -50,7 +51,7 @@ func (a *Agent) checkHealth(ctx context.Context) (*keeper.Capabilities, error) {
 	if err != nil {
 		return nil, err
 	}
-	return caps, cmp.Or(a.cfg.Health(), a.gpus.Err(), a.hardware.Err(), a.jobs.Health())
+	return caps, cmp.Or(a.cfg.Health(), a.hardware.Err(), a.jobs.Health(), a.gpus.Err(), a.gpuMonitor.Err())
 }
 
 // notEnforced asks each component which guarantees it does not enforce on this node, and combines the lists.

@@ -32,26 +32,51 @@ const gpuFile = "gpus"
 type gpu struct {
 	kind     string
 	devices  []string
-	numaNode int32 // NUMA node, or cores.UnknownNode
+	numaNode int32  // NUMA node, or cores.UnknownNode
+	address  string // PCI address of the card; empty if a listed GPU is not on the PCI bus
+	instance string // UUID of the MIG instance; empty for a whole card
 }
+
+// nvidiaDevice, followed by a minor number, is the device file of an NVIDIA card.
+const nvidiaDevice = "/dev/nvidia"
+
+func (g gpu) isNVIDIA() bool { return g.address != "" && strings.HasPrefix(g.devices[0], nvidiaDevice) }
+
+// id is the key of the GPU's readings. Numbers would not do, because nvidia-smi, the device files and the node each
+// number the cards differently.
+func (g gpu) id() string { return cmp.Or(g.instance, g.address) }
 
 // findGPUs returns the node's GPUs from the first of these sources that exists: the operator's list in settings, the
 // list in one of the given systems, or the PCI devices. machine is the host's file system.
 func findGPUs(settings string, systems []string, machine fs.FS) ([]gpu, error) {
 	if all, err := readGPUList("", filepath.Join(settings, gpuFile)); !errors.Is(err, fs.ErrNotExist) {
-		return all, err
+		return all, cmp.Or(err, addAddresses(all, machine))
 	}
 	for _, root := range systems {
 		if all, err := readGPUList(root, filepath.Join(system.HookDir, gpuFile)); !errors.Is(err, fs.ErrNotExist) {
 			// Skip missing devices: a system is shared by nodes with different cards, and the driver may be loaded
 			// later.
-			return slices.DeleteFunc(all, func(g gpu) bool {
+			all = slices.DeleteFunc(all, func(g gpu) bool {
 				_, err := fs.Stat(machine, g.devices[0][1:])
 				return err != nil
-			}), err
+			})
+			return all, cmp.Or(err, addAddresses(all, machine))
 		}
 	}
 	return gpusOnPCI(machine)
+}
+
+// addAddresses finds the PCI addresses of listed GPUs by their device files.
+func addAddresses(listed []gpu, machine fs.FS) error {
+	cards, err := gpusOnPCI(machine)
+	for i := range listed {
+		for _, card := range cards {
+			if slices.Contains(listed[i].devices, card.devices[0]) {
+				listed[i].address = card.address
+			}
+		}
+	}
+	return err
 }
 
 func readGPUList(root, file string) ([]gpu, error) {
@@ -66,7 +91,7 @@ func readGPUList(root, file string) ([]gpu, error) {
 		if len(fields) == 0 {
 			continue
 		}
-		g := gpu{fields[0], fields[1:], cores.UnknownNode}
+		g := gpu{kind: fields[0], devices: fields[1:], numaNode: cores.UnknownNode}
 		if !plan.IsGPUType(g.kind) || len(g.devices) == 0 ||
 			slices.ContainsFunc(g.devices, func(d string) bool { return !path.IsAbs(d) || path.Clean(d) != d }) {
 			return nil, fmt.Errorf("%s:%d: expected a lower-case GPU type followed by device files, for example: h100 /dev/nvidia0", file, i+1)
@@ -98,7 +123,7 @@ func gpusOnPCI(machine fs.FS) (all []gpu, err error) {
 		case "0x10de":
 			info := read("proc/driver/nvidia/gpus/" + path.Base(card) + "/information")
 			if m := regexp.MustCompile(`(?s)Model:\s*([^\n]*).*Device Minor:\s*(\d+)`).FindStringSubmatch(info); m != nil {
-				all = append(all, gpu{cmp.Or(gpuKind(m[1]), "nvidia"), []string{"/dev/nvidia" + m[2]}, node})
+				all = append(all, gpu{cmp.Or(gpuKind(m[1]), "nvidia"), []string{nvidiaDevice + m[2]}, node, path.Base(card), ""})
 			}
 		case "0x1002":
 			render, globErr := fs.Glob(machine, card+"/drm/renderD*")
@@ -106,7 +131,7 @@ func gpusOnPCI(machine fs.FS) (all []gpu, err error) {
 			if _, kfdErr := fs.Stat(machine, "dev/kfd"); kfdErr == nil && len(render) == 1 {
 				// Only server cards have a product name, and reading it may fail on other cards.
 				name, _ := fs.ReadFile(machine, card+"/product_name")
-				all = append(all, gpu{cmp.Or(gpuKind(string(name)), "amd"), []string{"/dev/dri/" + path.Base(render[0])}, node})
+				all = append(all, gpu{cmp.Or(gpuKind(string(name)), "amd"), []string{"/dev/dri/" + path.Base(render[0])}, node, path.Base(card), ""})
 			}
 		}
 	}
@@ -142,7 +167,11 @@ func (g *GPUs) Devices(numbers []int32) (devices []string, err error) {
 	}
 	if len(devices) > 0 && keeper.OnAppliance() { // On an ordinary host, udev sets the permissions.
 		for _, d := range devices {
-			err = errors.Join(err, os.Chmod(d, 0o666))
+			mode := fs.FileMode(0o666)
+			if strings.HasPrefix(d, capabilityDevice) {
+				mode = 0o444 // the driver's default
+			}
+			err = errors.Join(err, os.Chmod(d, mode))
 		}
 	}
 	slices.Sort(devices)

@@ -27,9 +27,10 @@ func TestFindGPUs(t *testing.T) {
 		machine[name] = &fstest.MapFile{Data: []byte(text)}
 	}
 	for listed, want := range map[string]string{
-		"":                                  "[{h100 [/dev/nvidia1] -1} {rtx4090 [/dev/nvidia0] -1} {mi250x [/dev/dri/renderD129] -1}]",
+		"":                                  "[{h100 [/dev/nvidia1] -1 0000:01:00.0 } {rtx4090 [/dev/nvidia0] -1 0000:02:00.0 } {mi250x [/dev/dri/renderD129] -1 0000:03:00.0 }]",
 		"# none\n":                          "[]",
-		"a /dev/x /dev/c # 0\n\nb /dev/y\n": "[{a [/dev/x /dev/c] -1} {b [/dev/y] -1}]",
+		"a /dev/x /dev/c # 0\n\nb /dev/y\n": "[{a [/dev/x /dev/c] -1  } {b [/dev/y] -1  }]",
+		"a /dev/nvidia0\n":                  "[{a [/dev/nvidia0] -1 0000:02:00.0 }]",
 		"a /dev/x\n/dev/y\n":                "gpus:2: expected a lower-case GPU type",
 		"a /dev/x\na /dev/x\n":              "gpus:2: /dev/x is already used by an earlier GPU",
 	} {

@@ -1,24 +1,19 @@
 package hardware
 
 import (
-	"context"
+	"errors"
 	"io/fs"
 	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
-
-	"github.com/runink/runink/internal/retry"
 )
-
-// GPUScanInterval determines how soon a node notices GPUs whose driver was loaded late.
-const GPUScanInterval = 10 * time.Second
 
 // nodeGPUs holds the GPU list in use and the error from the latest scan.
 type nodeGPUs struct {
-	all []gpu
-	err error
+	all   []gpu
+	cards []gpu // the cards that the latest scan found, before they were divided into MIG instances
+	err   error
 }
 
 // GPUs tracks the node's GPUs and their numbers. Set the exported fields before the first call. The methods are safe
@@ -38,12 +33,21 @@ type GPUs struct {
 
 	scanMu     sync.Mutex
 	latestScan atomic.Pointer[nodeGPUs]
+	migLayouts atomic.Pointer[map[string]cardLayout] // set by the GPUMonitor
 }
 
 // list returns the node's GPUs, indexed by number.
 func (g *GPUs) list() []gpu {
 	if found := g.latestScan.Load(); found != nil {
 		return found.all
+	}
+	return nil
+}
+
+// cards returns the PCI cards behind the node's GPUs.
+func (g *GPUs) cards() []gpu {
+	if found := g.latestScan.Load(); found != nil {
+		return slices.DeleteFunc(slices.Clone(found.cards), func(card gpu) bool { return card.address == "" })
 	}
 	return nil
 }
@@ -84,20 +88,20 @@ func (g *GPUs) Scan() {
 	if g.TrustSystems {
 		roots = g.SystemRoots()
 	}
-	found, err := findGPUs(g.Settings, roots, g.Machine)
+	var found []gpu
+	cards, err := findGPUs(g.Settings, roots, g.Machine)
+	if err == nil {
+		found, err = divideCards(g.Machine, cards, g.layouts())
+	}
 	g.WithUsage(func(busy bool) {
 		known := g.list()
 		onlyAppended := len(found) >= len(known) && slices.EqualFunc(known, found[:len(known)], func(a, b gpu) bool { return reflect.DeepEqual(a, b) })
+		if err == nil && busy && !onlyAppended && slices.ContainsFunc(slices.Concat(known, found), gpu.isInstance) {
+			err = errors.New("the MIG instances have changed; waiting for the work on this node's GPUs to end")
+		}
 		if err != nil || busy && !onlyAppended {
 			found = known
 		}
-		g.latestScan.Store(&nodeGPUs{found, err})
+		g.latestScan.Store(&nodeGPUs{found, cards, err})
 	})
-}
-
-// Watch scans at the given interval until ctx is done.
-func (g *GPUs) Watch(ctx context.Context, interval time.Duration) {
-	for retry.Sleep(ctx, interval) == nil {
-		g.Scan()
-	}
 }

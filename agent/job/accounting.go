@@ -106,7 +106,9 @@ func (rn *Runner) jobUsage(ctx context.Context) (req *apiv1.ReportUsageRequest, 
 	for _, s := range all {
 		if jobs[s.ID] && s.State == keeper.StateRunning {
 			key := &apiv1.SliceKey{Run: s.Run, Slice: s.Slice, Epoch: s.Epoch}
-			req.Jobs, hasYoungJob = append(req.Jobs, &apiv1.AttemptUsage{Key: key, Usage: workload.UsageOf(s.Usage)}), hasYoungJob || time.Since(s.Started) < job.UsageInterval
+			usage := workload.UsageOf(s.Usage)
+			usage.Gpus = rn.deps.GPUUsage(s.ID)
+			req.Jobs, hasYoungJob = append(req.Jobs, &apiv1.AttemptUsage{Key: key, Usage: usage}), hasYoungJob || time.Since(s.Started) < job.UsageInterval
 		}
 	}
 	return req, hasYoungJob, err

@@ -64,6 +64,8 @@ type Deps struct {
 	Address func() string
 	// Jobs returns the jobs of the agent's current attempts.
 	Jobs func() []*Job
+	// GPUUsage returns the use of an attempt's GPUs so far, or nil.
+	GPUUsage func(id string) *apiv1.GPUUsage
 	// ListSlices returns the slices that the keeper has.
 	ListSlices func(context.Context) ([]keeper.Slice, error)
 }

@@ -186,7 +186,7 @@ func (e environment) setNodeVars(v variables) {
 }
 
 func (e environment) setGPUVars(v variables, positions []int32) {
-	for name, value := range cores.GPUVariables(positions, e.AmdGpus) {
+	for name, value := range cores.GPUVariables(positions, e.AmdGpus, e.GpuUuids...) {
 		v.set(true, value, name)
 	}
 }

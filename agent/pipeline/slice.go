@@ -172,7 +172,7 @@ func (t pipelineSlice) assignGPUs(numbers []int32, ls *keeper.LaunchSpec) (err e
 		return err
 	}
 	ls.Env = append(ls.Env, string(hardware.LibraryPath(nil)))
-	for name, value := range cores.GPUVariables(cores.UpTo(len(numbers)), hardware.AMDOnly(ls.GPUs.Devices)) {
+	for name, value := range cores.GPUVariables(cores.UpTo(len(numbers)), hardware.AMDOnly(ls.GPUs.Devices), t.runner.GPUs.UUIDs(numbers)...) {
 		ls.Env = append(ls.Env, name+"="+value)
 	}
 	return nil

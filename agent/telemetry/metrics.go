@@ -28,6 +28,8 @@ type Metrics struct {
 	DialServer func() (*grpc.ClientConn, error)
 	// Certificates returns the expiry times of the node's certificates, by name. Optional.
 	Certificates func() (map[string]time.Time, error)
+	// GPUs returns the gauges of the node's GPUs. Optional.
+	GPUs func() []*apiv1.Gauge
 
 	series seriesStore
 }

@@ -30,6 +30,9 @@ func (c nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	s.certificates()
 	s.logs()
 	s.server()
+	if c.ms.GPUs != nil {
+		s.gauges(c.ms.GPUs())
+	}
 	for herd, n := range c.ms.series.drops() {
 		s.send(prometheus.CounterValue, "slice_metrics_dropped_total", "Number of times that a slice's metrics were dropped because its herd reached the series limit.",
 			float64(n), prometheus.Labels{"herd": herd})
@@ -106,7 +109,11 @@ func (s nodeScrape) server() {
 	if expires := resp.GetAddressExpires(); expires != nil {
 		s.expiry("address", expires.AsTime())
 	}
-	for _, g := range resp.GetGauges() {
+	s.gauges(resp.GetGauges())
+}
+
+func (s nodeScrape) gauges(all []*apiv1.Gauge) {
+	for _, g := range all {
 		s.send(prometheus.GaugeValue, g.Name, g.Help, g.Value, g.Labels)
 	}
 }

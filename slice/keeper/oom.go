@@ -16,7 +16,7 @@ func (k *Keeper) explainOOM(s *slice, peak int64) string {
 	if peak > 0 {
 		text += fmt.Sprintf(", and its peak was %d MiB", peak>>20)
 	}
-	records, err := kernelLog()
+	records, err := KernelLog()
 	if err != nil {
 		k.log.Warn("cannot read the kernel log", "err", err)
 	}
@@ -26,8 +26,8 @@ func (k *Keeper) explainOOM(s *slice, peak int64) string {
 	return text
 }
 
-// kernelLog returns the records that are still in the kernel's log buffer (Documentation/ABI/testing/dev-kmsg).
-func kernelLog() (records []string, err error) {
+// KernelLog returns the records that are still in the kernel's log buffer (Documentation/ABI/testing/dev-kmsg).
+func KernelLog() (records []string, err error) {
 	fd, err := unix.Open("/dev/kmsg", unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: "/dev/kmsg", Err: err}
