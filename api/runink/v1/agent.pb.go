@@ -2375,9 +2375,10 @@ type SliceAssignment struct {
 	// The source whose splits the slice lists. If it is empty, the slice runs blocks of the plan.
 	List string `protobuf:"bytes,18,opt,name=list,proto3" json:"list,omitempty"`
 	// True if the slice is a batch job. A job has no bundle, and JobService.Launch returns what it runs.
-	Job     bool             `protobuf:"varint,19,opt,name=job,proto3" json:"job,omitempty"`
-	Signals []*ProgramSignal `protobuf:"bytes,20,rep,name=signals,proto3" json:"signals,omitempty"`   // the most recent signals for the job, oldest first
-	Gpus    []int32          `protobuf:"varint,21,rep,packed,name=gpus,proto3" json:"gpus,omitempty"` // numbers of the node's GPUs that are assigned to the slice, in ascending order
+	Job       bool             `protobuf:"varint,19,opt,name=job,proto3" json:"job,omitempty"`
+	Signals   []*ProgramSignal `protobuf:"bytes,20,rep,name=signals,proto3" json:"signals,omitempty"`      // the most recent signals for the job, oldest first
+	Suspended bool             `protobuf:"varint,50,opt,name=suspended,proto3" json:"suspended,omitempty"` // the job's processes must be stopped
+	Gpus      []int32          `protobuf:"varint,21,rep,packed,name=gpus,proto3" json:"gpus,omitempty"`    // numbers of the node's GPUs that are assigned to the slice, in ascending order
 	// The addresses of the job's slices on other nodes. Traffic between them and this slice is allowed on all ports.
 	JobPeers []string `protobuf:"bytes,22,rep,name=job_peers,json=jobPeers,proto3" json:"job_peers,omitempty"`
 	Mask     bool     `protobuf:"varint,23,opt,name=mask,proto3" json:"mask,omitempty"`                      // the herd requires every sink to mask its PII columns
@@ -2557,6 +2558,13 @@ func (x *SliceAssignment) GetSignals() []*ProgramSignal {
 		return x.Signals
 	}
 	return nil
+}
+
+func (x *SliceAssignment) GetSuspended() bool {
+	if x != nil {
+		return x.Suspended
+	}
+	return false
 }
 
 func (x *SliceAssignment) GetGpus() []int32 {
@@ -3985,7 +3993,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubmit_host\x18\x05 \x01(\bR\n" +
-	"submitHost\"\xc3\t\n" +
+	"submitHost\"\xe1\t\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\x05R\x06region\x12\x12\n" +
@@ -4007,7 +4015,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\apublish\x18\x11 \x01(\tR\apublish\x12\x12\n" +
 	"\x04list\x18\x12 \x01(\tR\x04list\x12\x10\n" +
 	"\x03job\x18\x13 \x01(\bR\x03job\x122\n" +
-	"\asignals\x18\x14 \x03(\v2\x18.runink.v1.ProgramSignalR\asignals\x12\x12\n" +
+	"\asignals\x18\x14 \x03(\v2\x18.runink.v1.ProgramSignalR\asignals\x12\x1c\n" +
+	"\tsuspended\x182 \x01(\bR\tsuspended\x12\x12\n" +
 	"\x04gpus\x18\x15 \x03(\x05R\x04gpus\x12\x1b\n" +
 	"\tjob_peers\x18\x16 \x03(\tR\bjobPeers\x12\x12\n" +
 	"\x04mask\x18\x17 \x01(\bR\x04mask\x12\x19\n" +

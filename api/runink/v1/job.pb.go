@@ -68,6 +68,7 @@ type JobSpec struct {
 	Nice        int32            `protobuf:"varint,35,opt,name=nice,proto3" json:"nice,omitempty"`                         // subtracted from the job's priority
 	MaxNodes    int32            `protobuf:"varint,36,opt,name=max_nodes,json=maxNodes,proto3" json:"max_nodes,omitempty"` // upper limit if the tasks do not fit on fewer nodes; 0 means the same as nodes
 	Singleton   bool             `protobuf:"varint,37,opt,name=singleton,proto3" json:"singleton,omitempty"`               // wait until all earlier jobs with the same user and name have ended
+	Deadline    int64            `protobuf:"varint,38,opt,name=deadline,proto3" json:"deadline,omitempty"`                 // remove the job if it cannot end by this time, in Unix seconds
 	// The absolute path of the job's root file system within a shared directory. It can be a directory, a tar file or
 	// an OCI image. If it is empty, the job uses the host's root file system.
 	Container  string `protobuf:"bytes,50,opt,name=container,proto3" json:"container,omitempty"`
@@ -375,6 +376,13 @@ func (x *JobSpec) GetSingleton() bool {
 		return x.Singleton
 	}
 	return false
+}
+
+func (x *JobSpec) GetDeadline() int64 {
+	if x != nil {
+		return x.Deadline
+	}
+	return 0
 }
 
 func (x *JobSpec) GetContainer() string {
@@ -715,6 +723,7 @@ type SubmitJobResponse struct {
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                             // ID of the job or array; 0 for a dry run
 	Notice        string                 `protobuf:"bytes,2,opt,name=notice,proto3" json:"notice,omitempty"`                                      // warning for the user about anything that the job requested but does not get
 	SwitchesApply bool                   `protobuf:"varint,10,opt,name=switches_apply,json=switchesApply,proto3" json:"switches_apply,omitempty"` // the job has JobSpec.switches, and the cluster supports it
+	StateVersion  uint32                 `protobuf:"varint,3,opt,name=state_version,json=stateVersion,proto3" json:"state_version,omitempty"`     // the cluster's state version, for a dry run; 0 from releases before version 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -768,6 +777,13 @@ func (x *SubmitJobResponse) GetSwitchesApply() bool {
 		return x.SwitchesApply
 	}
 	return false
+}
+
+func (x *SubmitJobResponse) GetStateVersion() uint32 {
+	if x != nil {
+		return x.StateVersion
+	}
+	return 0
 }
 
 type SubmitManyJobsRequest struct {
@@ -877,7 +893,7 @@ type Job struct {
 	Spec          *JobSpec               `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`                                         // what the job requested
 	Cpus          int32                  `protobuf:"varint,7,opt,name=cpus,proto3" json:"cpus,omitempty"`                                        // total CPUs allocated on all nodes
 	Memory        int64                  `protobuf:"varint,8,opt,name=memory,proto3" json:"memory,omitempty"`                                    // bytes allocated on the job's first node
-	State         string                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`                                       // PENDING, RUNNING, COMPLETING, COMPLETED, FAILED, CANCELLED, TIMEOUT, OUT_OF_MEMORY, NODE_FAIL or PREEMPTED
+	State         string                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`                                       // PENDING, RUNNING, SUSPENDED, COMPLETING, COMPLETED, FAILED, CANCELLED, TIMEOUT, OUT_OF_MEMORY, NODE_FAIL, DEADLINE or PREEMPTED
 	Reason        string                 `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`                                    // Slurm reason code for waiting or failing, such as Resources or NonZeroExitCode
 	Message       string                 `protobuf:"bytes,11,opt,name=message,proto3" json:"message,omitempty"`                                  // human-readable reason for the failure, or who cancelled the job
 	Node          string                 `protobuf:"bytes,12,opt,name=node,proto3" json:"node,omitempty"`                                        // node on which the script runs or ran
@@ -895,14 +911,16 @@ type Job struct {
 	Eligible      *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=eligible,proto3" json:"eligible,omitempty"`                                // when the job became eligible for scheduling
 	// If this is set, the row describes one attempt of this pipeline slice and has no id, uid or cpus. See
 	// ListJobsRequest.pipelines.
-	Slice           string     `protobuf:"bytes,25,opt,name=slice,proto3" json:"slice,omitempty"`
-	MilliCpu        int64      `protobuf:"varint,26,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"`                     // CPU reserved by that pipeline slice
-	Steps           []*JobStep `protobuf:"bytes,40,rep,name=steps,proto3" json:"steps,omitempty"`                                            // steps of all attempts; set only with details
-	EarlierAttempts []*Job     `protobuf:"bytes,41,rep,name=earlier_attempts,json=earlierAttempts,proto3" json:"earlier_attempts,omitempty"` // oldest first, each with only the fields that differ between attempts; set only with details
-	Partitions      []string   `protobuf:"bytes,42,rep,name=partitions,proto3" json:"partitions,omitempty"`                                  // candidate partitions, while a job with several of them is waiting
-	Group           *Group     `protobuf:"bytes,43,opt,name=group,proto3" json:"group,omitempty"`                                            // the user's current primary group; set only by List, and not in brief responses
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	Slice            string                 `protobuf:"bytes,25,opt,name=slice,proto3" json:"slice,omitempty"`
+	MilliCpu         int64                  `protobuf:"varint,26,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"`                         // CPU reserved by that pipeline slice
+	Suspended        *timestamppb.Timestamp `protobuf:"bytes,30,opt,name=suspended,proto3" json:"suspended,omitempty"`                                        // when the attempt was suspended, unless it has been resumed
+	SuspendedSeconds int64                  `protobuf:"varint,31,opt,name=suspended_seconds,json=suspendedSeconds,proto3" json:"suspended_seconds,omitempty"` // total length of the attempt's earlier suspensions
+	Steps            []*JobStep             `protobuf:"bytes,40,rep,name=steps,proto3" json:"steps,omitempty"`                                                // steps of all attempts; set only with details
+	EarlierAttempts  []*Job                 `protobuf:"bytes,41,rep,name=earlier_attempts,json=earlierAttempts,proto3" json:"earlier_attempts,omitempty"`     // oldest first, each with only the fields that differ between attempts; set only with details
+	Partitions       []string               `protobuf:"bytes,42,rep,name=partitions,proto3" json:"partitions,omitempty"`                                      // candidate partitions, while a job with several of them is waiting
+	Group            *Group                 `protobuf:"bytes,43,opt,name=group,proto3" json:"group,omitempty"`                                                // the user's current primary group; set only by List, and not in brief responses
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -1113,6 +1131,20 @@ func (x *Job) GetSlice() string {
 func (x *Job) GetMilliCpu() int64 {
 	if x != nil {
 		return x.MilliCpu
+	}
+	return 0
+}
+
+func (x *Job) GetSuspended() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Suspended
+	}
+	return nil
+}
+
+func (x *Job) GetSuspendedSeconds() int64 {
+	if x != nil {
+		return x.SuspendedSeconds
 	}
 	return 0
 }
@@ -2053,7 +2085,7 @@ type ChangeJobRequest struct {
 	Indexes   string `protobuf:"bytes,4,opt,name=indexes,proto3" json:"indexes,omitempty"`                       // only these array elements
 	// The action to take. cancel ignores jobs that have ended. signal applies to running jobs. requeue applies to
 	// jobs that are running or have just failed, and requeuehold also holds the job. uhold lets an operator hold a
-	// job such that its user can release it.
+	// job such that its user can release it. Only an operator can suspend and resume a running job.
 	Action        string     `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
 	Signal        int32      `protobuf:"varint,6,opt,name=signal,proto3" json:"signal,omitempty"`                     // signal number, for the signal action
 	ToScript      bool       `protobuf:"varint,7,opt,name=to_script,json=toScript,proto3" json:"to_script,omitempty"` // send the signal to the script
@@ -2696,6 +2728,7 @@ type ListPartitionsResponse struct {
 	Accounts      []*JobAccount          `protobuf:"bytes,7,rep,name=accounts,proto3" json:"accounts,omitempty"`                                                                                                        // the caller's herds that have account rules
 	Qos           []*QOS                 `protobuf:"bytes,8,rep,name=qos,proto3" json:"qos,omitempty"`                                                                                                                  // the QOS that these accounts may use
 	Users         []*User                `protobuf:"bytes,9,rep,name=users,proto3" json:"users,omitempty"`                                                                                                              // set if requested; contains only names, herds, shares and limits
+	Budgets       []*Budget              `protobuf:"bytes,20,rep,name=budgets,proto3" json:"budgets,omitempty"`                                                                                                         // the budgets of the caller's herds and QOS; set if users are requested
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2789,6 +2822,13 @@ func (x *ListPartitionsResponse) GetQos() []*QOS {
 func (x *ListPartitionsResponse) GetUsers() []*User {
 	if x != nil {
 		return x.Users
+	}
+	return nil
+}
+
+func (x *ListPartitionsResponse) GetBudgets() []*Budget {
+	if x != nil {
+		return x.Budgets
 	}
 	return nil
 }
@@ -3850,7 +3890,7 @@ var File_runink_v1_job_proto protoreflect.FileDescriptor
 
 const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\x1a\x17runink/v1/systems.proto\"\xd6\x11\n" +
+	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\x1a\x17runink/v1/systems.proto\"\xfb\x11\n" +
 	"\aJobSpec\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +
@@ -3894,7 +3934,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\vreservation\x18\" \x01(\tR\vreservation\x12\x1b\n" +
 	"\x04nice\x18# \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x04nice\x12$\n" +
 	"\tmax_nodes\x18$ \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\bmaxNodes\x12\x1c\n" +
-	"\tsingleton\x18% \x01(\bR\tsingleton\x12.\n" +
+	"\tsingleton\x18% \x01(\bR\tsingleton\x12#\n" +
+	"\bdeadline\x18& \x01(\x03B\a\xbaH\x04\"\x02(\x00R\bdeadline\x12.\n" +
 	"\tcontainer\x182 \x01(\tB\x10\xbaH\rr\v\x18\x80 2\x06^(/|$)R\tcontainer\x12*\n" +
 	"\ascratch\x183 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x80\x80\x80\x80\x80\x02(\x00R\ascratch\x12\x1e\n" +
 	"\n" +
@@ -3946,18 +3987,19 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x04spec\x18\x03 \x01(\v2\x12.runink.v1.JobSpecB\x06\xbaH\x03\xc8\x01\x01R\x04spec\x124\n" +
 	"\x06script\x18\x04 \x01(\v2\x14.runink.v1.JobScriptB\x06\xbaH\x03\xc8\x01\x01R\x06script\x12\x12\n" +
 	"\x04hold\x18\x05 \x01(\bR\x04hold\x12\x17\n" +
-	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"b\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"\x87\x01\n" +
 	"\x11SubmitJobResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06notice\x18\x02 \x01(\tR\x06notice\x12%\n" +
 	"\x0eswitches_apply\x18\n" +
-	" \x01(\bR\rswitchesApply\"T\n" +
+	" \x01(\bR\rswitchesApply\x12#\n" +
+	"\rstate_version\x18\x03 \x01(\rR\fstateVersion\"T\n" +
 	"\x15SubmitManyJobsRequest\x12;\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x1b.runink.v1.SubmitJobRequestB\n" +
 	"\xbaH\a\x92\x01\x04\b\x01\x10@R\x04jobs\"D\n" +
 	"\x16SubmitManyJobsResponse\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x18\n" +
-	"\anotices\x18\x02 \x03(\tR\anotices\"\xfa\a\n" +
+	"\anotices\x18\x02 \x03(\tR\anotices\"\xe1\b\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x19\n" +
 	"\barray_id\x18\x02 \x01(\x04R\aarrayId\x12\x18\n" +
@@ -3986,7 +4028,9 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x0eexpected_start\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\rexpectedStart\x126\n" +
 	"\beligible\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\beligible\x12\x14\n" +
 	"\x05slice\x18\x19 \x01(\tR\x05slice\x12\x1b\n" +
-	"\tmilli_cpu\x18\x1a \x01(\x03R\bmilliCpu\x12(\n" +
+	"\tmilli_cpu\x18\x1a \x01(\x03R\bmilliCpu\x128\n" +
+	"\tsuspended\x18\x1e \x01(\v2\x1a.google.protobuf.TimestampR\tsuspended\x12+\n" +
+	"\x11suspended_seconds\x18\x1f \x01(\x03R\x10suspendedSeconds\x12(\n" +
 	"\x05steps\x18( \x03(\v2\x12.runink.v1.JobStepR\x05steps\x129\n" +
 	"\x10earlier_attempts\x18) \x03(\v2\x0e.runink.v1.JobR\x0fearlierAttempts\x12\x1e\n" +
 	"\n" +
@@ -4074,15 +4118,15 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\fAttemptUsage\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12&\n" +
 	"\x05usage\x18\x02 \x01(\v2\x10.runink.v1.UsageR\x05usage\"\x15\n" +
-	"\x13ReportUsageResponse\"\xfa\x02\n" +
+	"\x13ReportUsageResponse\"\x8b\x03\n" +
 	"\x10ChangeJobRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x02 \x01(\rR\tcallerUid\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\x04R\x02id\x12#\n" +
-	"\aindexes\x18\x04 \x01(\tB\t\xbaH\x06r\x04\x18\x80\x80\x04R\aindexes\x12a\n" +
-	"\x06action\x18\x05 \x01(\tBI\xbaHFrDR\x06cancelR\x04holdR\areleaseR\arequeueR\vrequeueholdR\x06signalR\x05uholdR\x06updateR\x06action\x12!\n" +
+	"\aindexes\x18\x04 \x01(\tB\t\xbaH\x06r\x04\x18\x80\x80\x04R\aindexes\x12r\n" +
+	"\x06action\x18\x05 \x01(\tBZ\xbaHWrUR\x06cancelR\x04holdR\areleaseR\arequeueR\vrequeueholdR\x06resumeR\x06signalR\asuspendR\x05uholdR\x06updateR\x06action\x12!\n" +
 	"\x06signal\x18\x06 \x01(\x05B\t\xbaH\x06\x1a\x04\x18@(\x00R\x06signal\x12\x1b\n" +
 	"\tto_script\x18\a \x01(\bR\btoScript\x12\x19\n" +
 	"\bto_steps\x18\b \x01(\bR\atoSteps\x12,\n" +
@@ -4150,7 +4194,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x15ListPartitionsRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x14\n" +
-	"\x05users\x18\x02 \x01(\bR\x05users\"\x99\x04\n" +
+	"\x05users\x18\x02 \x01(\bR\x05users\"\xc6\x04\n" +
 	"\x16ListPartitionsResponse\x129\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x19.runink.v1.PartitionNodesR\n" +
@@ -4162,7 +4206,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\rlicences_used\x18\x06 \x03(\v23.runink.v1.ListPartitionsResponse.LicencesUsedEntryR\flicencesUsed\x121\n" +
 	"\baccounts\x18\a \x03(\v2\x15.runink.v1.JobAccountR\baccounts\x12 \n" +
 	"\x03qos\x18\b \x03(\v2\x0e.runink.v1.QOSR\x03qos\x12%\n" +
-	"\x05users\x18\t \x03(\v2\x0f.runink.v1.UserR\x05users\x1a?\n" +
+	"\x05users\x18\t \x03(\v2\x0f.runink.v1.UserR\x05users\x12+\n" +
+	"\abudgets\x18\x14 \x03(\v2\x11.runink.v1.BudgetR\abudgets\x1a?\n" +
 	"\x11LicencesUsedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"n\n" +
@@ -4363,12 +4408,13 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*Licence)(nil),                // 60: runink.v1.Licence
 	(*JobAccount)(nil),             // 61: runink.v1.JobAccount
 	(*QOS)(nil),                    // 62: runink.v1.QOS
-	(*Partition)(nil),              // 63: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 64: runink.v1.PriorityWeights
-	(*JobPriority)(nil),            // 65: runink.v1.JobPriority
-	(*PlacementReason)(nil),        // 66: runink.v1.PlacementReason
-	(*Mount)(nil),                  // 67: runink.v1.Mount
-	(*SystemVersion)(nil),          // 68: runink.v1.SystemVersion
+	(*Budget)(nil),                 // 63: runink.v1.Budget
+	(*Partition)(nil),              // 64: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 65: runink.v1.PriorityWeights
+	(*JobPriority)(nil),            // 66: runink.v1.JobPriority
+	(*PlacementReason)(nil),        // 67: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 68: runink.v1.Mount
+	(*SystemVersion)(nil),          // 69: runink.v1.SystemVersion
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
 	53, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
@@ -4387,93 +4433,95 @@ var file_runink_v1_job_proto_depIdxs = []int32{
 	55, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
 	54, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
 	54, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
-	8,  // 16: runink.v1.Job.steps:type_name -> runink.v1.JobStep
-	7,  // 17: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
-	56, // 18: runink.v1.Job.group:type_name -> runink.v1.Group
-	54, // 19: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
-	54, // 20: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
-	55, // 21: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	48, // 22: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	54, // 23: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	54, // 24: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
-	7,  // 25: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
-	12, // 26: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
-	7,  // 27: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
-	7,  // 28: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
-	8,  // 29: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
-	19, // 30: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
-	18, // 31: runink.v1.ReportUsageRequest.load:type_name -> runink.v1.NodeLoad
-	57, // 32: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
-	55, // 33: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
-	22, // 34: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
-	24, // 35: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
-	23, // 36: runink.v1.JobUpdate.node_names:type_name -> runink.v1.JobNames
-	23, // 37: runink.v1.JobUpdate.excluded_nodes:type_name -> runink.v1.JobNames
-	53, // 38: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
-	30, // 39: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	58, // 40: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	59, // 41: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	60, // 42: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	49, // 43: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	61, // 44: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
-	62, // 45: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
-	58, // 46: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
-	63, // 47: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	31, // 48: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	50, // 49: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	51, // 50: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	52, // 51: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	18, // 52: runink.v1.JobNode.load:type_name -> runink.v1.NodeLoad
-	64, // 53: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	65, // 54: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	34, // 55: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	54, // 56: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	65, // 57: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	66, // 58: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	57, // 59: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	7,  // 60: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	2,  // 61: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	58, // 62: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	67, // 63: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	56, // 64: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
-	68, // 65: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
-	3,  // 66: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	5,  // 67: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
-	10, // 68: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	13, // 69: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
-	15, // 70: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
-	17, // 71: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
-	21, // 72: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	26, // 73: runink.v1.JobService.CancelMany:input_type -> runink.v1.CancelManyJobsRequest
-	28, // 74: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	32, // 75: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	37, // 76: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	35, // 77: runink.v1.JobService.ReadScript:input_type -> runink.v1.ReadJobScriptRequest
-	39, // 78: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	43, // 79: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
-	41, // 80: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
-	3,  // 81: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
-	4,  // 82: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	6,  // 83: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
-	11, // 84: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	14, // 85: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	16, // 86: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	20, // 87: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	25, // 88: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	27, // 89: runink.v1.JobService.CancelMany:output_type -> runink.v1.CancelManyJobsResponse
-	29, // 90: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	33, // 91: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	38, // 92: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	36, // 93: runink.v1.JobService.ReadScript:output_type -> runink.v1.ReadJobScriptResponse
-	40, // 94: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	44, // 95: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
-	42, // 96: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
-	4,  // 97: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
-	82, // [82:98] is the sub-list for method output_type
-	66, // [66:82] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	54, // 16: runink.v1.Job.suspended:type_name -> google.protobuf.Timestamp
+	8,  // 17: runink.v1.Job.steps:type_name -> runink.v1.JobStep
+	7,  // 18: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
+	56, // 19: runink.v1.Job.group:type_name -> runink.v1.Group
+	54, // 20: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	54, // 21: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	55, // 22: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	48, // 23: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	54, // 24: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	54, // 25: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	7,  // 26: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
+	12, // 27: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
+	7,  // 28: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
+	7,  // 29: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
+	8,  // 30: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
+	19, // 31: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
+	18, // 32: runink.v1.ReportUsageRequest.load:type_name -> runink.v1.NodeLoad
+	57, // 33: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	55, // 34: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	22, // 35: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
+	24, // 36: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
+	23, // 37: runink.v1.JobUpdate.node_names:type_name -> runink.v1.JobNames
+	23, // 38: runink.v1.JobUpdate.excluded_nodes:type_name -> runink.v1.JobNames
+	53, // 39: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
+	30, // 40: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	58, // 41: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	59, // 42: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	60, // 43: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	49, // 44: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	61, // 45: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
+	62, // 46: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
+	58, // 47: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
+	63, // 48: runink.v1.ListPartitionsResponse.budgets:type_name -> runink.v1.Budget
+	64, // 49: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	31, // 50: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	50, // 51: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	51, // 52: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	52, // 53: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	18, // 54: runink.v1.JobNode.load:type_name -> runink.v1.NodeLoad
+	65, // 55: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	66, // 56: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	34, // 57: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	54, // 58: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	66, // 59: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	67, // 60: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	57, // 61: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	7,  // 62: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	2,  // 63: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	58, // 64: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	68, // 65: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	56, // 66: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
+	69, // 67: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
+	3,  // 68: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	5,  // 69: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
+	10, // 70: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	13, // 71: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
+	15, // 72: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
+	17, // 73: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
+	21, // 74: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	26, // 75: runink.v1.JobService.CancelMany:input_type -> runink.v1.CancelManyJobsRequest
+	28, // 76: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	32, // 77: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	37, // 78: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	35, // 79: runink.v1.JobService.ReadScript:input_type -> runink.v1.ReadJobScriptRequest
+	39, // 80: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	43, // 81: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
+	41, // 82: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
+	3,  // 83: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
+	4,  // 84: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	6,  // 85: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
+	11, // 86: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	14, // 87: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	16, // 88: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	20, // 89: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	25, // 90: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	27, // 91: runink.v1.JobService.CancelMany:output_type -> runink.v1.CancelManyJobsResponse
+	29, // 92: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	33, // 93: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	38, // 94: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	36, // 95: runink.v1.JobService.ReadScript:output_type -> runink.v1.ReadJobScriptResponse
+	40, // 96: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	44, // 97: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
+	42, // 98: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
+	4,  // 99: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
+	84, // [84:100] is the sub-list for method output_type
+	68, // [68:84] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_job_proto_init() }

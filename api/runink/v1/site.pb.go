@@ -24,6 +24,8 @@ const (
 
 type Site struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Budgets       []*Budget              `protobuf:"bytes,20,rep,name=budgets,proto3" json:"budgets,omitempty"`          // sorted by name
+	Filters       []*SubmitFilter        `protobuf:"bytes,21,rep,name=filters,proto3" json:"filters,omitempty"`          // sorted by name
 	Users         []*User                `protobuf:"bytes,1,rep,name=users,proto3" json:"users,omitempty"`               // sorted by name
 	Mounts        []*Mount               `protobuf:"bytes,2,rep,name=mounts,proto3" json:"mounts,omitempty"`             // sorted by name
 	Partitions    []*Partition           `protobuf:"bytes,3,rep,name=partitions,proto3" json:"partitions,omitempty"`     // sorted by name
@@ -65,6 +67,20 @@ func (x *Site) ProtoReflect() protoreflect.Message {
 // Deprecated: Use Site.ProtoReflect.Descriptor instead.
 func (*Site) Descriptor() ([]byte, []int) {
 	return file_runink_v1_site_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *Site) GetBudgets() []*Budget {
+	if x != nil {
+		return x.Budgets
+	}
+	return nil
+}
+
+func (x *Site) GetFilters() []*SubmitFilter {
+	if x != nil {
+		return x.Filters
+	}
+	return nil
 }
 
 func (x *Site) GetUsers() []*User {
@@ -851,6 +867,170 @@ func (x *QOS) GetMaxTotal() *Resources {
 	return nil
 }
 
+// Budget limits the CPU and GPU time that is allocated to jobs and pipelines, like GrpTRESMins in Slurm.
+type Budget struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Name       string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                      // HERD, USER@HERD or qos=QOS
+	CpuSeconds *int64                 `protobuf:"varint,2,opt,name=cpu_seconds,json=cpuSeconds,proto3,oneof" json:"cpu_seconds,omitempty"` // no limit if unset
+	GpuSeconds *int64                 `protobuf:"varint,3,opt,name=gpu_seconds,json=gpuSeconds,proto3,oneof" json:"gpu_seconds,omitempty"` // no limit if unset
+	// How often the usage is reset, at midnight UTC. Weeks begin on Sunday. Empty means never.
+	Period          string `protobuf:"bytes,4,opt,name=period,proto3" json:"period,omitempty"`
+	HalfLifeSeconds int64  `protobuf:"varint,5,opt,name=half_life_seconds,json=halfLifeSeconds,proto3" json:"half_life_seconds,omitempty"`    // 0 means that the usage does not decay
+	UsedCpuSeconds  *int64 `protobuf:"varint,6,opt,name=used_cpu_seconds,json=usedCpuSeconds,proto3,oneof" json:"used_cpu_seconds,omitempty"` // unchanged if unset in Put
+	UsedGpuSeconds  *int64 `protobuf:"varint,7,opt,name=used_gpu_seconds,json=usedGpuSeconds,proto3,oneof" json:"used_gpu_seconds,omitempty"` // unchanged if unset in Put
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Budget) Reset() {
+	*x = Budget{}
+	mi := &file_runink_v1_site_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Budget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Budget) ProtoMessage() {}
+
+func (x *Budget) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Budget.ProtoReflect.Descriptor instead.
+func (*Budget) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Budget) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Budget) GetCpuSeconds() int64 {
+	if x != nil && x.CpuSeconds != nil {
+		return *x.CpuSeconds
+	}
+	return 0
+}
+
+func (x *Budget) GetGpuSeconds() int64 {
+	if x != nil && x.GpuSeconds != nil {
+		return *x.GpuSeconds
+	}
+	return 0
+}
+
+func (x *Budget) GetPeriod() string {
+	if x != nil {
+		return x.Period
+	}
+	return ""
+}
+
+func (x *Budget) GetHalfLifeSeconds() int64 {
+	if x != nil {
+		return x.HalfLifeSeconds
+	}
+	return 0
+}
+
+func (x *Budget) GetUsedCpuSeconds() int64 {
+	if x != nil && x.UsedCpuSeconds != nil {
+		return *x.UsedCpuSeconds
+	}
+	return 0
+}
+
+func (x *Budget) GetUsedGpuSeconds() int64 {
+	if x != nil && x.UsedGpuSeconds != nil {
+		return *x.UsedGpuSeconds
+	}
+	return 0
+}
+
+// SubmitFilter rejects or modifies the jobs that meet a condition.
+type SubmitFilter struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // filters apply in the order of their names
+	When  string                 `protobuf:"bytes,2,opt,name=when,proto3" json:"when,omitempty"` // the condition, in the Common Expression Language
+	// Options of sbatch to set, by long name. If there are none, the filter rejects the job.
+	Set           map[string]string `protobuf:"bytes,3,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Message       string            `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"` // shown to the user; required for a rejection
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SubmitFilter) Reset() {
+	*x = SubmitFilter{}
+	mi := &file_runink_v1_site_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SubmitFilter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SubmitFilter) ProtoMessage() {}
+
+func (x *SubmitFilter) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SubmitFilter.ProtoReflect.Descriptor instead.
+func (*SubmitFilter) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *SubmitFilter) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SubmitFilter) GetWhen() string {
+	if x != nil {
+		return x.When
+	}
+	return ""
+}
+
+func (x *SubmitFilter) GetSet() map[string]string {
+	if x != nil {
+		return x.Set
+	}
+	return nil
+}
+
+func (x *SubmitFilter) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
 // Licence is a counted, cluster-wide resource. Jobs request it as licence/NAME.
 type Licence struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -862,7 +1042,7 @@ type Licence struct {
 
 func (x *Licence) Reset() {
 	*x = Licence{}
-	mi := &file_runink_v1_site_proto_msgTypes[9]
+	mi := &file_runink_v1_site_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -874,7 +1054,7 @@ func (x *Licence) String() string {
 func (*Licence) ProtoMessage() {}
 
 func (x *Licence) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[9]
+	mi := &file_runink_v1_site_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -887,7 +1067,7 @@ func (x *Licence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Licence.ProtoReflect.Descriptor instead.
 func (*Licence) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Licence) GetName() string {
@@ -921,7 +1101,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_runink_v1_site_proto_msgTypes[10]
+	mi := &file_runink_v1_site_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -933,7 +1113,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[10]
+	mi := &file_runink_v1_site_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -946,7 +1126,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Reservation) GetName() string {
@@ -1014,7 +1194,7 @@ type PriorityWeights struct {
 
 func (x *PriorityWeights) Reset() {
 	*x = PriorityWeights{}
-	mi := &file_runink_v1_site_proto_msgTypes[11]
+	mi := &file_runink_v1_site_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1026,7 +1206,7 @@ func (x *PriorityWeights) String() string {
 func (*PriorityWeights) ProtoMessage() {}
 
 func (x *PriorityWeights) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[11]
+	mi := &file_runink_v1_site_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1039,7 +1219,7 @@ func (x *PriorityWeights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriorityWeights.ProtoReflect.Descriptor instead.
 func (*PriorityWeights) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PriorityWeights) GetAge() uint32 {
@@ -1099,7 +1279,7 @@ type GetSiteRequest struct {
 
 func (x *GetSiteRequest) Reset() {
 	*x = GetSiteRequest{}
-	mi := &file_runink_v1_site_proto_msgTypes[12]
+	mi := &file_runink_v1_site_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1291,7 @@ func (x *GetSiteRequest) String() string {
 func (*GetSiteRequest) ProtoMessage() {}
 
 func (x *GetSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[12]
+	mi := &file_runink_v1_site_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1304,7 @@ func (x *GetSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSiteRequest.ProtoReflect.Descriptor instead.
 func (*GetSiteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{14}
 }
 
 type PutSiteRequest struct {
@@ -1138,7 +1318,7 @@ type PutSiteRequest struct {
 
 func (x *PutSiteRequest) Reset() {
 	*x = PutSiteRequest{}
-	mi := &file_runink_v1_site_proto_msgTypes[13]
+	mi := &file_runink_v1_site_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1330,7 @@ func (x *PutSiteRequest) String() string {
 func (*PutSiteRequest) ProtoMessage() {}
 
 func (x *PutSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[13]
+	mi := &file_runink_v1_site_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1343,7 @@ func (x *PutSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSiteRequest.ProtoReflect.Descriptor instead.
 func (*PutSiteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PutSiteRequest) GetRequestId() string {
@@ -1182,13 +1362,14 @@ func (x *PutSiteRequest) GetSite() *Site {
 
 type PutSiteResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	StateVersion  uint32                 `protobuf:"varint,1,opt,name=state_version,json=stateVersion,proto3" json:"state_version,omitempty"` // the cluster's state version; 0 from releases before version 4, which drop budgets and filters
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PutSiteResponse) Reset() {
 	*x = PutSiteResponse{}
-	mi := &file_runink_v1_site_proto_msgTypes[14]
+	mi := &file_runink_v1_site_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1381,7 @@ func (x *PutSiteResponse) String() string {
 func (*PutSiteResponse) ProtoMessage() {}
 
 func (x *PutSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[14]
+	mi := &file_runink_v1_site_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1394,14 @@ func (x *PutSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSiteResponse.ProtoReflect.Descriptor instead.
 func (*PutSiteResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *PutSiteResponse) GetStateVersion() uint32 {
+	if x != nil {
+		return x.StateVersion
+	}
+	return 0
 }
 
 type DeleteFromSiteRequest struct {
@@ -1228,7 +1416,7 @@ type DeleteFromSiteRequest struct {
 
 func (x *DeleteFromSiteRequest) Reset() {
 	*x = DeleteFromSiteRequest{}
-	mi := &file_runink_v1_site_proto_msgTypes[15]
+	mi := &file_runink_v1_site_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1240,7 +1428,7 @@ func (x *DeleteFromSiteRequest) String() string {
 func (*DeleteFromSiteRequest) ProtoMessage() {}
 
 func (x *DeleteFromSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[15]
+	mi := &file_runink_v1_site_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1253,7 +1441,7 @@ func (x *DeleteFromSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFromSiteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteFromSiteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteFromSiteRequest) GetRequestId() string {
@@ -1285,7 +1473,7 @@ type DeleteFromSiteResponse struct {
 
 func (x *DeleteFromSiteResponse) Reset() {
 	*x = DeleteFromSiteResponse{}
-	mi := &file_runink_v1_site_proto_msgTypes[16]
+	mi := &file_runink_v1_site_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1485,7 @@ func (x *DeleteFromSiteResponse) String() string {
 func (*DeleteFromSiteResponse) ProtoMessage() {}
 
 func (x *DeleteFromSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[16]
+	mi := &file_runink_v1_site_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,15 +1498,17 @@ func (x *DeleteFromSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFromSiteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteFromSiteResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{18}
 }
 
 var File_runink_v1_site_proto protoreflect.FileDescriptor
 
 const file_runink_v1_site_proto_rawDesc = "" +
 	"\n" +
-	"\x14runink/v1/site.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x16runink/v1/common.proto\"\xb0\x03\n" +
-	"\x04Site\x12%\n" +
+	"\x14runink/v1/site.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x16runink/v1/common.proto\"\x90\x04\n" +
+	"\x04Site\x12+\n" +
+	"\abudgets\x18\x14 \x03(\v2\x11.runink.v1.BudgetR\abudgets\x121\n" +
+	"\afilters\x18\x15 \x03(\v2\x17.runink.v1.SubmitFilterR\afilters\x12%\n" +
 	"\x05users\x18\x01 \x03(\v2\x0f.runink.v1.UserR\x05users\x12(\n" +
 	"\x06mounts\x18\x02 \x03(\v2\x10.runink.v1.MountR\x06mounts\x124\n" +
 	"\n" +
@@ -1407,7 +1597,31 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x11max_jobs_per_user\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x0emaxJobsPerUser\x126\n" +
 	"\fmax_per_user\x18\x05 \x01(\v2\x14.runink.v1.ResourcesR\n" +
 	"maxPerUser\x121\n" +
-	"\tmax_total\x18\x06 \x01(\v2\x14.runink.v1.ResourcesR\bmaxTotal\"m\n" +
+	"\tmax_total\x18\x06 \x01(\v2\x14.runink.v1.ResourcesR\bmaxTotal\"\x93\x04\n" +
+	"\x06Budget\x12F\n" +
+	"\x04name\x18\x01 \x01(\tB2\xbaH/r-2+^(qos=)?[a-zA-Z0-9_][a-zA-Z0-9_.@-]{0,127}$R\x04name\x126\n" +
+	"\vcpu_seconds\x18\x02 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x9a\xa6\xea\xaf\xe3\x01(\x00H\x00R\n" +
+	"cpuSeconds\x88\x01\x01\x126\n" +
+	"\vgpu_seconds\x18\x03 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x9a\xa6\xea\xaf\xe3\x01(\x00H\x01R\n" +
+	"gpuSeconds\x88\x01\x01\x12J\n" +
+	"\x06period\x18\x04 \x01(\tB2\xbaH/r-R\x00R\x05dailyR\x06weeklyR\amonthlyR\tquarterlyR\x06yearlyR\x06period\x129\n" +
+	"\x11half_life_seconds\x18\x05 \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x0fhalfLifeSeconds\x12?\n" +
+	"\x10used_cpu_seconds\x18\x06 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x9a\xa6\xea\xaf\xe3\x01(\x00H\x02R\x0eusedCpuSeconds\x88\x01\x01\x12?\n" +
+	"\x10used_gpu_seconds\x18\a \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x9a\xa6\xea\xaf\xe3\x01(\x00H\x03R\x0eusedGpuSeconds\x88\x01\x01B\x0e\n" +
+	"\f_cpu_secondsB\x0e\n" +
+	"\f_gpu_secondsB\x13\n" +
+	"\x11_used_cpu_secondsB\x13\n" +
+	"\x11_used_gpu_seconds\"\x8d\x02\n" +
+	"\fSubmitFilter\x12<\n" +
+	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x12\x1e\n" +
+	"\x04when\x18\x02 \x01(\tB\n" +
+	"\xbaH\ar\x05\x10\x01\x18\x80 R\x04when\x12C\n" +
+	"\x03set\x18\x03 \x03(\v2 .runink.v1.SubmitFilter.SetEntryB\x0f\xbaH\f\x9a\x01\t\x10\x10*\x05r\x03\x18\x80\bR\x03set\x12\"\n" +
+	"\amessage\x18\x04 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\amessage\x1a6\n" +
+	"\bSetEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"m\n" +
 	"\aLicence\x12=\n" +
 	"\x04name\x18\x01 \x01(\tB)\xbaH&r$2\"^[a-zA-Z0-9][a-zA-Z0-9_.@-]{0,63}$R\x04name\x12#\n" +
 	"\x05count\x18\x02 \x01(\x03B\r\xbaH\n" +
@@ -1435,12 +1649,13 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x0ePutSiteRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12+\n" +
-	"\x04site\x18\x02 \x01(\v2\x0f.runink.v1.SiteB\x06\xbaH\x03\xc8\x01\x01R\x04site\"\x11\n" +
-	"\x0fPutSiteResponse\"\xb3\x01\n" +
+	"\x04site\x18\x02 \x01(\v2\x0f.runink.v1.SiteB\x06\xbaH\x03\xc8\x01\x01R\x04site\"6\n" +
+	"\x0fPutSiteResponse\x12#\n" +
+	"\rstate_version\x18\x01 \x01(\rR\fstateVersion\"\xc3\x01\n" +
 	"\x15DeleteFromSiteRequest\x12&\n" +
 	"\n" +
-	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12U\n" +
-	"\x04kind\x18\x02 \x01(\tBA\xbaH>r<R\x04userR\x05mountR\tpartitionR\aaccountR\x03qosR\alicenceR\vreservationR\x04kind\x12\x1b\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12e\n" +
+	"\x04kind\x18\x02 \x01(\tBQ\xbaHNrLR\x04userR\x05mountR\x06budgetR\x06filterR\tpartitionR\aaccountR\x03qosR\alicenceR\vreservationR\x04kind\x12\x1b\n" +
 	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"\x18\n" +
 	"\x16DeleteFromSiteResponse2\xcd\x01\n" +
 	"\vSiteService\x121\n" +
@@ -1460,7 +1675,7 @@ func file_runink_v1_site_proto_rawDescGZIP() []byte {
 	return file_runink_v1_site_proto_rawDescData
 }
 
-var file_runink_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_runink_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_runink_v1_site_proto_goTypes = []any{
 	(*Site)(nil),                   // 0: runink.v1.Site
 	(*Group)(nil),                  // 1: runink.v1.Group
@@ -1471,45 +1686,51 @@ var file_runink_v1_site_proto_goTypes = []any{
 	(*JobClass)(nil),               // 6: runink.v1.JobClass
 	(*JobAccount)(nil),             // 7: runink.v1.JobAccount
 	(*QOS)(nil),                    // 8: runink.v1.QOS
-	(*Licence)(nil),                // 9: runink.v1.Licence
-	(*Reservation)(nil),            // 10: runink.v1.Reservation
-	(*PriorityWeights)(nil),        // 11: runink.v1.PriorityWeights
-	(*GetSiteRequest)(nil),         // 12: runink.v1.GetSiteRequest
-	(*PutSiteRequest)(nil),         // 13: runink.v1.PutSiteRequest
-	(*PutSiteResponse)(nil),        // 14: runink.v1.PutSiteResponse
-	(*DeleteFromSiteRequest)(nil),  // 15: runink.v1.DeleteFromSiteRequest
-	(*DeleteFromSiteResponse)(nil), // 16: runink.v1.DeleteFromSiteResponse
-	(*Resources)(nil),              // 17: runink.v1.Resources
+	(*Budget)(nil),                 // 9: runink.v1.Budget
+	(*SubmitFilter)(nil),           // 10: runink.v1.SubmitFilter
+	(*Licence)(nil),                // 11: runink.v1.Licence
+	(*Reservation)(nil),            // 12: runink.v1.Reservation
+	(*PriorityWeights)(nil),        // 13: runink.v1.PriorityWeights
+	(*GetSiteRequest)(nil),         // 14: runink.v1.GetSiteRequest
+	(*PutSiteRequest)(nil),         // 15: runink.v1.PutSiteRequest
+	(*PutSiteResponse)(nil),        // 16: runink.v1.PutSiteResponse
+	(*DeleteFromSiteRequest)(nil),  // 17: runink.v1.DeleteFromSiteRequest
+	(*DeleteFromSiteResponse)(nil), // 18: runink.v1.DeleteFromSiteResponse
+	nil,                            // 19: runink.v1.SubmitFilter.SetEntry
+	(*Resources)(nil),              // 20: runink.v1.Resources
 }
 var file_runink_v1_site_proto_depIdxs = []int32{
-	2,  // 0: runink.v1.Site.users:type_name -> runink.v1.User
-	4,  // 1: runink.v1.Site.mounts:type_name -> runink.v1.Mount
-	5,  // 2: runink.v1.Site.partitions:type_name -> runink.v1.Partition
-	7,  // 3: runink.v1.Site.accounts:type_name -> runink.v1.JobAccount
-	8,  // 4: runink.v1.Site.qos:type_name -> runink.v1.QOS
-	9,  // 5: runink.v1.Site.licences:type_name -> runink.v1.Licence
-	10, // 6: runink.v1.Site.reservations:type_name -> runink.v1.Reservation
-	11, // 7: runink.v1.Site.priority:type_name -> runink.v1.PriorityWeights
-	1,  // 8: runink.v1.Site.groups:type_name -> runink.v1.Group
-	3,  // 9: runink.v1.User.limits:type_name -> runink.v1.UserLimits
-	17, // 10: runink.v1.UserLimits.running:type_name -> runink.v1.Resources
-	6,  // 11: runink.v1.Partition.class:type_name -> runink.v1.JobClass
-	17, // 12: runink.v1.JobAccount.borrow:type_name -> runink.v1.Resources
-	6,  // 13: runink.v1.QOS.class:type_name -> runink.v1.JobClass
-	17, // 14: runink.v1.QOS.max_per_user:type_name -> runink.v1.Resources
-	17, // 15: runink.v1.QOS.max_total:type_name -> runink.v1.Resources
-	0,  // 16: runink.v1.PutSiteRequest.site:type_name -> runink.v1.Site
-	12, // 17: runink.v1.SiteService.Get:input_type -> runink.v1.GetSiteRequest
-	13, // 18: runink.v1.SiteService.Put:input_type -> runink.v1.PutSiteRequest
-	15, // 19: runink.v1.SiteService.Delete:input_type -> runink.v1.DeleteFromSiteRequest
-	0,  // 20: runink.v1.SiteService.Get:output_type -> runink.v1.Site
-	14, // 21: runink.v1.SiteService.Put:output_type -> runink.v1.PutSiteResponse
-	16, // 22: runink.v1.SiteService.Delete:output_type -> runink.v1.DeleteFromSiteResponse
-	20, // [20:23] is the sub-list for method output_type
-	17, // [17:20] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	9,  // 0: runink.v1.Site.budgets:type_name -> runink.v1.Budget
+	10, // 1: runink.v1.Site.filters:type_name -> runink.v1.SubmitFilter
+	2,  // 2: runink.v1.Site.users:type_name -> runink.v1.User
+	4,  // 3: runink.v1.Site.mounts:type_name -> runink.v1.Mount
+	5,  // 4: runink.v1.Site.partitions:type_name -> runink.v1.Partition
+	7,  // 5: runink.v1.Site.accounts:type_name -> runink.v1.JobAccount
+	8,  // 6: runink.v1.Site.qos:type_name -> runink.v1.QOS
+	11, // 7: runink.v1.Site.licences:type_name -> runink.v1.Licence
+	12, // 8: runink.v1.Site.reservations:type_name -> runink.v1.Reservation
+	13, // 9: runink.v1.Site.priority:type_name -> runink.v1.PriorityWeights
+	1,  // 10: runink.v1.Site.groups:type_name -> runink.v1.Group
+	3,  // 11: runink.v1.User.limits:type_name -> runink.v1.UserLimits
+	20, // 12: runink.v1.UserLimits.running:type_name -> runink.v1.Resources
+	6,  // 13: runink.v1.Partition.class:type_name -> runink.v1.JobClass
+	20, // 14: runink.v1.JobAccount.borrow:type_name -> runink.v1.Resources
+	6,  // 15: runink.v1.QOS.class:type_name -> runink.v1.JobClass
+	20, // 16: runink.v1.QOS.max_per_user:type_name -> runink.v1.Resources
+	20, // 17: runink.v1.QOS.max_total:type_name -> runink.v1.Resources
+	19, // 18: runink.v1.SubmitFilter.set:type_name -> runink.v1.SubmitFilter.SetEntry
+	0,  // 19: runink.v1.PutSiteRequest.site:type_name -> runink.v1.Site
+	14, // 20: runink.v1.SiteService.Get:input_type -> runink.v1.GetSiteRequest
+	15, // 21: runink.v1.SiteService.Put:input_type -> runink.v1.PutSiteRequest
+	17, // 22: runink.v1.SiteService.Delete:input_type -> runink.v1.DeleteFromSiteRequest
+	0,  // 23: runink.v1.SiteService.Get:output_type -> runink.v1.Site
+	16, // 24: runink.v1.SiteService.Put:output_type -> runink.v1.PutSiteResponse
+	18, // 25: runink.v1.SiteService.Delete:output_type -> runink.v1.DeleteFromSiteResponse
+	23, // [23:26] is the sub-list for method output_type
+	20, // [20:23] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_site_proto_init() }
@@ -1518,13 +1739,14 @@ func file_runink_v1_site_proto_init() {
 		return
 	}
 	file_runink_v1_common_proto_init()
+	file_runink_v1_site_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_site_proto_rawDesc), len(file_runink_v1_site_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

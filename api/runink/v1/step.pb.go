@@ -579,10 +579,14 @@ type StepShape struct {
 	Gpus          int32                  `protobuf:"varint,13,opt,name=gpus,proto3" json:"gpus,omitempty"`                                      // total GPUs, divided evenly among the nodes
 	// The counts that srun inherited from its environment. The counts of nodes, tasks per node and GPUs apply if they
 	// differ from the job's.
-	Inherited     *StepShape `protobuf:"bytes,14,opt,name=inherited,proto3" json:"inherited,omitempty"`
-	TaskNodes     []string   `protobuf:"bytes,15,rep,name=task_nodes,json=taskNodes,proto3" json:"task_nodes,omitempty"`  // the node for each rank; overrides the task and node counts
-	IdleFirst     bool       `protobuf:"varint,16,opt,name=idle_first,json=idleFirst,proto3" json:"idle_first,omitempty"` // prefer the nodes with the fewest steps over the job's first nodes
-	NoGpus        bool       `protobuf:"varint,17,opt,name=no_gpus,json=noGpus,proto3" json:"no_gpus,omitempty"`          // do not use the job's per-task GPUs
+	Inherited *StepShape `protobuf:"bytes,14,opt,name=inherited,proto3" json:"inherited,omitempty"`
+	TaskNodes []string   `protobuf:"bytes,15,rep,name=task_nodes,json=taskNodes,proto3" json:"task_nodes,omitempty"`  // the node for each rank; overrides the task and node counts
+	IdleFirst bool       `protobuf:"varint,16,opt,name=idle_first,json=idleFirst,proto3" json:"idle_first,omitempty"` // prefer the nodes with the fewest steps over the job's first nodes
+	NoGpus    bool       `protobuf:"varint,17,opt,name=no_gpus,json=noGpus,proto3" json:"no_gpus,omitempty"`          // do not use the job's per-task GPUs
+	// Bytes on each node, which other steps cannot use. A step that requests no memory shares the job's.
+	Memory        int64 `protobuf:"varint,18,opt,name=memory,proto3" json:"memory,omitempty"`
+	MemoryPerCpu  int64 `protobuf:"varint,19,opt,name=memory_per_cpu,json=memoryPerCpu,proto3" json:"memory_per_cpu,omitempty"` // like memory, but for each of the step's CPUs
+	MemoryPerGpu  int64 `protobuf:"varint,20,opt,name=memory_per_gpu,json=memoryPerGpu,proto3" json:"memory_per_gpu,omitempty"` // like memory, but for each of the step's GPUs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -736,13 +740,36 @@ func (x *StepShape) GetNoGpus() bool {
 	return false
 }
 
+func (x *StepShape) GetMemory() int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
+}
+
+func (x *StepShape) GetMemoryPerCpu() int64 {
+	if x != nil {
+		return x.MemoryPerCpu
+	}
+	return 0
+}
+
+func (x *StepShape) GetMemoryPerGpu() int64 {
+	if x != nil {
+		return x.MemoryPerGpu
+	}
+	return 0
+}
+
 type StepGrant struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        int32                  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`                                // step number within the job
-	Tasks         []*StepTask            `protobuf:"bytes,2,rep,name=tasks,proto3" json:"tasks,omitempty"`                                   // indexed by rank
-	CpusPerTask   int32                  `protobuf:"varint,3,opt,name=cpus_per_task,json=cpusPerTask,proto3" json:"cpus_per_task,omitempty"` // CPUs per task of the step
-	Variables     []string               `protobuf:"bytes,4,rep,name=variables,proto3" json:"variables,omitempty"`                           // the job's environment variables, as NAME=VALUE
-	Pmix          bool                   `protobuf:"varint,5,opt,name=pmix,proto3" json:"pmix,omitempty"`                                    // the job's first node supports PMIx and binding
+	Number        int32                  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`                                                                            // step number within the job
+	Tasks         []*StepTask            `protobuf:"bytes,2,rep,name=tasks,proto3" json:"tasks,omitempty"`                                                                               // indexed by rank
+	CpusPerTask   int32                  `protobuf:"varint,3,opt,name=cpus_per_task,json=cpusPerTask,proto3" json:"cpus_per_task,omitempty"`                                             // CPUs per task of the step
+	Variables     []string               `protobuf:"bytes,4,rep,name=variables,proto3" json:"variables,omitempty"`                                                                       // the job's environment variables, as NAME=VALUE
+	Pmix          bool                   `protobuf:"varint,5,opt,name=pmix,proto3" json:"pmix,omitempty"`                                                                                // the job's first node supports PMIx and binding
+	Programs      bool                   `protobuf:"varint,6,opt,name=programs,proto3" json:"programs,omitempty"`                                                                        // the job's first node supports StepLaunch.programs and the memory of steps
+	Memory        map[int32]int64        `protobuf:"bytes,7,rep,name=memory,proto3" json:"memory,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // the step's memory limit in bytes, by share, where it is lower than the job's
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -810,6 +837,20 @@ func (x *StepGrant) GetPmix() bool {
 		return x.Pmix
 	}
 	return false
+}
+
+func (x *StepGrant) GetPrograms() bool {
+	if x != nil {
+		return x.Programs
+	}
+	return false
+}
+
+func (x *StepGrant) GetMemory() map[int32]int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return nil
 }
 
 type StepTask struct {
@@ -881,23 +922,25 @@ func (x *StepTask) GetCpus() []int32 {
 }
 
 type StepLaunch struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Args          [][]byte               `protobuf:"bytes,1,rep,name=args,proto3" json:"args,omitempty"`                                    // the program and its arguments
-	Env           [][]byte               `protobuf:"bytes,2,rep,name=env,proto3" json:"env,omitempty"`                                      // NAME=VALUE
-	Outside       bool                   `protobuf:"varint,3,opt,name=outside,proto3" json:"outside,omitempty"`                             // the caller is outside the job, so env does not include the job's variables
-	Inherit       bool                   `protobuf:"varint,4,opt,name=inherit,proto3" json:"inherit,omitempty"`                             // add env to the environment of the job's script
-	Dir           string                 `protobuf:"bytes,5,opt,name=dir,proto3" json:"dir,omitempty"`                                      // working directory; defaults to the job's
-	Umask         uint32                 `protobuf:"varint,6,opt,name=umask,proto3" json:"umask,omitempty"`                                 // umask of the tasks
-	Stack         uint64                 `protobuf:"varint,7,opt,name=stack,proto3" json:"stack,omitempty"`                                 // soft stack limit of the tasks, in bytes; 0 leaves it unchanged
-	Inputs        []string               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`                                // input file for each rank; if empty, the caller's standard input
-	Pmi           bool                   `protobuf:"varint,9,opt,name=pmi,proto3" json:"pmi,omitempty"`                                     // give the tasks a PMI socket
-	Terminal      *TerminalSize          `protobuf:"bytes,10,opt,name=terminal,proto3" json:"terminal,omitempty"`                           // if set, rank 0 gets a terminal
-	Pmix          string                 `protobuf:"bytes,11,opt,name=pmix,proto3" json:"pmix,omitempty"`                                   // the step's secret name in PMIx; if empty, the tasks get no PMIx server
-	CpuBind       string                 `protobuf:"bytes,12,opt,name=cpu_bind,json=cpuBind,proto3" json:"cpu_bind,omitempty"`              // as in srun; if empty, tasks are bound when together they use all of the job's CPUs on a node
-	GpuBind       string                 `protobuf:"bytes,13,opt,name=gpu_bind,json=gpuBind,proto3" json:"gpu_bind,omitempty"`              // as in srun
-	PreserveEnv   bool                   `protobuf:"varint,14,opt,name=preserve_env,json=preserveEnv,proto3" json:"preserve_env,omitempty"` // keep the node and task counts that env already has
-	NoGpus        bool                   `protobuf:"varint,16,opt,name=no_gpus,json=noGpus,proto3" json:"no_gpus,omitempty"`                // hide all GPUs from the tasks
-	Exact         bool                   `protobuf:"varint,15,opt,name=exact,proto3" json:"exact,omitempty"`                                // expose only the CPUs that are reserved for this step to the tasks
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Args        [][]byte               `protobuf:"bytes,1,rep,name=args,proto3" json:"args,omitempty"`                                    // the program and its arguments
+	Env         [][]byte               `protobuf:"bytes,2,rep,name=env,proto3" json:"env,omitempty"`                                      // NAME=VALUE
+	Outside     bool                   `protobuf:"varint,3,opt,name=outside,proto3" json:"outside,omitempty"`                             // the caller is outside the job, so env does not include the job's variables
+	Inherit     bool                   `protobuf:"varint,4,opt,name=inherit,proto3" json:"inherit,omitempty"`                             // add env to the environment of the job's script
+	Dir         string                 `protobuf:"bytes,5,opt,name=dir,proto3" json:"dir,omitempty"`                                      // working directory; defaults to the job's
+	Umask       uint32                 `protobuf:"varint,6,opt,name=umask,proto3" json:"umask,omitempty"`                                 // umask of the tasks
+	Stack       uint64                 `protobuf:"varint,7,opt,name=stack,proto3" json:"stack,omitempty"`                                 // soft stack limit of the tasks, in bytes; 0 leaves it unchanged
+	Inputs      []string               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`                                // input file for each rank; if empty, the caller's standard input
+	Pmi         bool                   `protobuf:"varint,9,opt,name=pmi,proto3" json:"pmi,omitempty"`                                     // give the tasks a PMI socket
+	Terminal    *TerminalSize          `protobuf:"bytes,10,opt,name=terminal,proto3" json:"terminal,omitempty"`                           // if set, rank 0 gets a terminal
+	Pmix        string                 `protobuf:"bytes,11,opt,name=pmix,proto3" json:"pmix,omitempty"`                                   // the step's secret name in PMIx; if empty, the tasks get no PMIx server
+	CpuBind     string                 `protobuf:"bytes,12,opt,name=cpu_bind,json=cpuBind,proto3" json:"cpu_bind,omitempty"`              // as in srun; if empty, tasks are bound when together they use all of the job's CPUs on a node
+	GpuBind     string                 `protobuf:"bytes,13,opt,name=gpu_bind,json=gpuBind,proto3" json:"gpu_bind,omitempty"`              // as in srun
+	PreserveEnv bool                   `protobuf:"varint,14,opt,name=preserve_env,json=preserveEnv,proto3" json:"preserve_env,omitempty"` // keep the node and task counts that env already has
+	NoGpus      bool                   `protobuf:"varint,16,opt,name=no_gpus,json=noGpus,proto3" json:"no_gpus,omitempty"`                // hide all GPUs from the tasks
+	Exact       bool                   `protobuf:"varint,15,opt,name=exact,proto3" json:"exact,omitempty"`                                // expose only the CPUs that are reserved for this step to the tasks
+	// If programs is set, args is empty. A node of an earlier release then rejects the step instead of running it wrongly.
+	Programs      *StepPrograms `protobuf:"bytes,17,opt,name=programs,proto3" json:"programs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1044,6 +1087,82 @@ func (x *StepLaunch) GetExact() bool {
 	return false
 }
 
+func (x *StepLaunch) GetPrograms() *StepPrograms {
+	if x != nil {
+		return x.Programs
+	}
+	return nil
+}
+
+// StepPrograms describes the tasks of a step that has different programs, a task prolog or a task epilog.
+type StepPrograms struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Args          [][]byte               `protobuf:"bytes,1,rep,name=args,proto3" json:"args,omitempty"`                   // the program and its arguments; with configuration, further arguments for each program
+	Configuration []byte                 `protobuf:"bytes,2,opt,name=configuration,proto3" json:"configuration,omitempty"` // the file of srun --multi-prog
+	Prolog        string                 `protobuf:"bytes,3,opt,name=prolog,proto3" json:"prolog,omitempty"`               // program that runs before each task
+	Epilog        string                 `protobuf:"bytes,4,opt,name=epilog,proto3" json:"epilog,omitempty"`               // program that runs after each task
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepPrograms) Reset() {
+	*x = StepPrograms{}
+	mi := &file_runink_v1_step_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepPrograms) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepPrograms) ProtoMessage() {}
+
+func (x *StepPrograms) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_step_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepPrograms.ProtoReflect.Descriptor instead.
+func (*StepPrograms) Descriptor() ([]byte, []int) {
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *StepPrograms) GetArgs() [][]byte {
+	if x != nil {
+		return x.Args
+	}
+	return nil
+}
+
+func (x *StepPrograms) GetConfiguration() []byte {
+	if x != nil {
+		return x.Configuration
+	}
+	return nil
+}
+
+func (x *StepPrograms) GetProlog() string {
+	if x != nil {
+		return x.Prolog
+	}
+	return ""
+}
+
+func (x *StepPrograms) GetEpilog() string {
+	if x != nil {
+		return x.Epilog
+	}
+	return ""
+}
+
 type TerminalSize struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Rows          uint32                 `protobuf:"varint,1,opt,name=rows,proto3" json:"rows,omitempty"`       // height in lines
@@ -1054,7 +1173,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_runink_v1_step_proto_msgTypes[9]
+	mi := &file_runink_v1_step_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1066,7 +1185,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[9]
+	mi := &file_runink_v1_step_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1079,7 +1198,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TerminalSize) GetRows() uint32 {
@@ -1106,7 +1225,7 @@ type TaskData struct {
 
 func (x *TaskData) Reset() {
 	*x = TaskData{}
-	mi := &file_runink_v1_step_proto_msgTypes[10]
+	mi := &file_runink_v1_step_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1237,7 @@ func (x *TaskData) String() string {
 func (*TaskData) ProtoMessage() {}
 
 func (x *TaskData) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[10]
+	mi := &file_runink_v1_step_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1250,7 @@ func (x *TaskData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskData.ProtoReflect.Descriptor instead.
 func (*TaskData) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TaskData) GetRank() int32 {
@@ -1159,7 +1278,7 @@ type JobEnd struct {
 
 func (x *JobEnd) Reset() {
 	*x = JobEnd{}
-	mi := &file_runink_v1_step_proto_msgTypes[11]
+	mi := &file_runink_v1_step_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1171,7 +1290,7 @@ func (x *JobEnd) String() string {
 func (*JobEnd) ProtoMessage() {}
 
 func (x *JobEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[11]
+	mi := &file_runink_v1_step_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1184,7 +1303,7 @@ func (x *JobEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobEnd.ProtoReflect.Descriptor instead.
 func (*JobEnd) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *JobEnd) GetCode() int32 {
@@ -1233,7 +1352,7 @@ type StepOutput struct {
 
 func (x *StepOutput) Reset() {
 	*x = StepOutput{}
-	mi := &file_runink_v1_step_proto_msgTypes[12]
+	mi := &file_runink_v1_step_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1364,7 @@ func (x *StepOutput) String() string {
 func (*StepOutput) ProtoMessage() {}
 
 func (x *StepOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[12]
+	mi := &file_runink_v1_step_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1377,7 @@ func (x *StepOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOutput.ProtoReflect.Descriptor instead.
 func (*StepOutput) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StepOutput) GetMessage() isStepOutput_Message {
@@ -1470,7 +1589,7 @@ type StepFailure struct {
 
 func (x *StepFailure) Reset() {
 	*x = StepFailure{}
-	mi := &file_runink_v1_step_proto_msgTypes[13]
+	mi := &file_runink_v1_step_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1601,7 @@ func (x *StepFailure) String() string {
 func (*StepFailure) ProtoMessage() {}
 
 func (x *StepFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[13]
+	mi := &file_runink_v1_step_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1614,7 @@ func (x *StepFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepFailure.ProtoReflect.Descriptor instead.
 func (*StepFailure) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StepFailure) GetKind() string {
@@ -1521,18 +1640,20 @@ func (x *StepFailure) GetHint() string {
 
 type TaskEnd struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Rank          int32                  `protobuf:"varint,1,opt,name=rank,proto3" json:"rank,omitempty"`     // rank of the task
-	Code          int32                  `protobuf:"varint,2,opt,name=code,proto3" json:"code,omitempty"`     // exit code, or the errno if the task did not start
-	Signal        int32                  `protobuf:"varint,3,opt,name=signal,proto3" json:"signal,omitempty"` // signal that terminated the task
-	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`    // why the task did not start or was lost
-	Usage         *Usage                 `protobuf:"bytes,5,opt,name=usage,proto3" json:"usage,omitempty"`    // usage of the task and the children that it waited for
+	Rank          int32                  `protobuf:"varint,1,opt,name=rank,proto3" json:"rank,omitempty"`                                        // rank of the task
+	Code          int32                  `protobuf:"varint,2,opt,name=code,proto3" json:"code,omitempty"`                                        // exit code, or the errno if the task did not start
+	Signal        int32                  `protobuf:"varint,3,opt,name=signal,proto3" json:"signal,omitempty"`                                    // signal that terminated the task
+	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`                                       // why the task did not start or was lost
+	Usage         *Usage                 `protobuf:"bytes,5,opt,name=usage,proto3" json:"usage,omitempty"`                                       // usage of the task and the children that it waited for
+	MemoryLimited bool                   `protobuf:"varint,6,opt,name=memory_limited,json=memoryLimited,proto3" json:"memory_limited,omitempty"` // the node enforced StepGrant.memory
+	OutOfMemory   bool                   `protobuf:"varint,7,opt,name=out_of_memory,json=outOfMemory,proto3" json:"out_of_memory,omitempty"`     // the task was killed because the step exceeded that limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskEnd) Reset() {
 	*x = TaskEnd{}
-	mi := &file_runink_v1_step_proto_msgTypes[14]
+	mi := &file_runink_v1_step_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1544,7 +1665,7 @@ func (x *TaskEnd) String() string {
 func (*TaskEnd) ProtoMessage() {}
 
 func (x *TaskEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[14]
+	mi := &file_runink_v1_step_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1557,7 +1678,7 @@ func (x *TaskEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskEnd.ProtoReflect.Descriptor instead.
 func (*TaskEnd) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TaskEnd) GetRank() int32 {
@@ -1595,6 +1716,20 @@ func (x *TaskEnd) GetUsage() *Usage {
 	return nil
 }
 
+func (x *TaskEnd) GetMemoryLimited() bool {
+	if x != nil {
+		return x.MemoryLimited
+	}
+	return false
+}
+
+func (x *TaskEnd) GetOutOfMemory() bool {
+	if x != nil {
+		return x.OutOfMemory
+	}
+	return false
+}
+
 type Attached struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Offset        int64                  `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`     // offset of the output that follows
@@ -1605,7 +1740,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_runink_v1_step_proto_msgTypes[15]
+	mi := &file_runink_v1_step_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1617,7 +1752,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[15]
+	mi := &file_runink_v1_step_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1630,7 +1765,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Attached) GetOffset() int64 {
@@ -1687,7 +1822,7 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\n" +
 	"StepSignal\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x05R\x04step\x12\x16\n" +
-	"\x06signal\x18\x02 \x01(\x05R\x06signal\"\x9c\x04\n" +
+	"\x06signal\x18\x02 \x01(\x05R\x06signal\"\x80\x05\n" +
 	"\tStepShape\x12\x14\n" +
 	"\x05tasks\x18\x01 \x01(\x05R\x05tasks\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12$\n" +
@@ -1711,18 +1846,26 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"task_nodes\x18\x0f \x03(\tR\ttaskNodes\x12\x1d\n" +
 	"\n" +
 	"idle_first\x18\x10 \x01(\bR\tidleFirst\x12\x17\n" +
-	"\ano_gpus\x18\x11 \x01(\bR\x06noGpus\"\xa4\x01\n" +
+	"\ano_gpus\x18\x11 \x01(\bR\x06noGpus\x12\x16\n" +
+	"\x06memory\x18\x12 \x01(\x03R\x06memory\x12$\n" +
+	"\x0ememory_per_cpu\x18\x13 \x01(\x03R\fmemoryPerCpu\x12$\n" +
+	"\x0ememory_per_gpu\x18\x14 \x01(\x03R\fmemoryPerGpu\"\xb5\x02\n" +
 	"\tStepGrant\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x12)\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x13.runink.v1.StepTaskR\x05tasks\x12\"\n" +
 	"\rcpus_per_task\x18\x03 \x01(\x05R\vcpusPerTask\x12\x1c\n" +
 	"\tvariables\x18\x04 \x03(\tR\tvariables\x12\x12\n" +
-	"\x04pmix\x18\x05 \x01(\bR\x04pmix\"\\\n" +
+	"\x04pmix\x18\x05 \x01(\bR\x04pmix\x12\x1a\n" +
+	"\bprograms\x18\x06 \x01(\bR\bprograms\x128\n" +
+	"\x06memory\x18\a \x03(\v2 .runink.v1.StepGrant.MemoryEntryR\x06memory\x1a9\n" +
+	"\vMemoryEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\\\n" +
 	"\bStepTask\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05share\x18\x02 \x01(\x05R\x05share\x12\x12\n" +
 	"\x04gpus\x18\x03 \x03(\x05R\x04gpus\x12\x12\n" +
-	"\x04cpus\x18\x04 \x03(\x05R\x04cpus\"\x9f\x03\n" +
+	"\x04cpus\x18\x04 \x03(\x05R\x04cpus\"\xd4\x03\n" +
 	"\n" +
 	"StepLaunch\x12\x12\n" +
 	"\x04args\x18\x01 \x03(\fR\x04args\x12\x10\n" +
@@ -1741,7 +1884,13 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\bgpu_bind\x18\r \x01(\tR\agpuBind\x12!\n" +
 	"\fpreserve_env\x18\x0e \x01(\bR\vpreserveEnv\x12\x17\n" +
 	"\ano_gpus\x18\x10 \x01(\bR\x06noGpus\x12\x14\n" +
-	"\x05exact\x18\x0f \x01(\bR\x05exact\"<\n" +
+	"\x05exact\x18\x0f \x01(\bR\x05exact\x123\n" +
+	"\bprograms\x18\x11 \x01(\v2\x17.runink.v1.StepProgramsR\bprograms\"x\n" +
+	"\fStepPrograms\x12\x12\n" +
+	"\x04args\x18\x01 \x03(\fR\x04args\x12$\n" +
+	"\rconfiguration\x18\x02 \x01(\fR\rconfiguration\x12\x16\n" +
+	"\x06prolog\x18\x03 \x01(\tR\x06prolog\x12\x16\n" +
+	"\x06epilog\x18\x04 \x01(\tR\x06epilog\"<\n" +
 	"\fTerminalSize\x12\x12\n" +
 	"\x04rows\x18\x01 \x01(\rR\x04rows\x12\x18\n" +
 	"\acolumns\x18\x02 \x01(\rR\acolumns\"2\n" +
@@ -1773,13 +1922,15 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\vStepFailure\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x12\n" +
-	"\x04hint\x18\x03 \x01(\tR\x04hint\"\x87\x01\n" +
+	"\x04hint\x18\x03 \x01(\tR\x04hint\"\xd2\x01\n" +
 	"\aTaskEnd\x12\x12\n" +
 	"\x04rank\x18\x01 \x01(\x05R\x04rank\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\x05R\x04code\x12\x16\n" +
 	"\x06signal\x18\x03 \x01(\x05R\x06signal\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12&\n" +
-	"\x05usage\x18\x05 \x01(\v2\x10.runink.v1.UsageR\x05usage\">\n" +
+	"\x05usage\x18\x05 \x01(\v2\x10.runink.v1.UsageR\x05usage\x12%\n" +
+	"\x0ememory_limited\x18\x06 \x01(\bR\rmemoryLimited\x12\"\n" +
+	"\rout_of_memory\x18\a \x01(\bR\voutOfMemory\">\n" +
 	"\bAttached\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x1a\n" +
 	"\bterminal\x18\x02 \x01(\bR\bterminal2\x80\x02\n" +
@@ -1801,7 +1952,7 @@ func file_runink_v1_step_proto_rawDescGZIP() []byte {
 	return file_runink_v1_step_proto_rawDescData
 }
 
-var file_runink_v1_step_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_runink_v1_step_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_runink_v1_step_proto_goTypes = []any{
 	(*ListenForStepsRequest)(nil), // 0: runink.v1.ListenForStepsRequest
 	(*StepCall)(nil),              // 1: runink.v1.StepCall
@@ -1812,53 +1963,57 @@ var file_runink_v1_step_proto_goTypes = []any{
 	(*StepGrant)(nil),             // 6: runink.v1.StepGrant
 	(*StepTask)(nil),              // 7: runink.v1.StepTask
 	(*StepLaunch)(nil),            // 8: runink.v1.StepLaunch
-	(*TerminalSize)(nil),          // 9: runink.v1.TerminalSize
-	(*TaskData)(nil),              // 10: runink.v1.TaskData
-	(*JobEnd)(nil),                // 11: runink.v1.JobEnd
-	(*StepOutput)(nil),            // 12: runink.v1.StepOutput
-	(*StepFailure)(nil),           // 13: runink.v1.StepFailure
-	(*TaskEnd)(nil),               // 14: runink.v1.TaskEnd
-	(*Attached)(nil),              // 15: runink.v1.Attached
-	(*LLMRouteRequest)(nil),       // 16: runink.v1.LLMRouteRequest
-	(*Usage)(nil),                 // 17: runink.v1.Usage
+	(*StepPrograms)(nil),          // 9: runink.v1.StepPrograms
+	(*TerminalSize)(nil),          // 10: runink.v1.TerminalSize
+	(*TaskData)(nil),              // 11: runink.v1.TaskData
+	(*JobEnd)(nil),                // 12: runink.v1.JobEnd
+	(*StepOutput)(nil),            // 13: runink.v1.StepOutput
+	(*StepFailure)(nil),           // 14: runink.v1.StepFailure
+	(*TaskEnd)(nil),               // 15: runink.v1.TaskEnd
+	(*Attached)(nil),              // 16: runink.v1.Attached
+	nil,                           // 17: runink.v1.StepGrant.MemoryEntry
+	(*LLMRouteRequest)(nil),       // 18: runink.v1.LLMRouteRequest
+	(*Usage)(nil),                 // 19: runink.v1.Usage
 }
 var file_runink_v1_step_proto_depIdxs = []int32{
 	3,  // 0: runink.v1.StepInput.open:type_name -> runink.v1.StepOpen
 	8,  // 1: runink.v1.StepInput.launch:type_name -> runink.v1.StepLaunch
-	9,  // 2: runink.v1.StepInput.resize:type_name -> runink.v1.TerminalSize
-	10, // 3: runink.v1.StepInput.pmi:type_name -> runink.v1.TaskData
-	10, // 4: runink.v1.StepInput.pmix:type_name -> runink.v1.TaskData
-	11, // 5: runink.v1.StepInput.release:type_name -> runink.v1.JobEnd
-	16, // 6: runink.v1.StepInput.provider:type_name -> runink.v1.LLMRouteRequest
+	10, // 2: runink.v1.StepInput.resize:type_name -> runink.v1.TerminalSize
+	11, // 3: runink.v1.StepInput.pmi:type_name -> runink.v1.TaskData
+	11, // 4: runink.v1.StepInput.pmix:type_name -> runink.v1.TaskData
+	12, // 5: runink.v1.StepInput.release:type_name -> runink.v1.JobEnd
+	18, // 6: runink.v1.StepInput.provider:type_name -> runink.v1.LLMRouteRequest
 	5,  // 7: runink.v1.StepOpen.step:type_name -> runink.v1.StepShape
 	6,  // 8: runink.v1.StepOpen.part:type_name -> runink.v1.StepGrant
 	4,  // 9: runink.v1.StepOpen.signal:type_name -> runink.v1.StepSignal
 	5,  // 10: runink.v1.StepShape.inherited:type_name -> runink.v1.StepShape
 	7,  // 11: runink.v1.StepGrant.tasks:type_name -> runink.v1.StepTask
-	9,  // 12: runink.v1.StepLaunch.terminal:type_name -> runink.v1.TerminalSize
-	13, // 13: runink.v1.StepOutput.failure:type_name -> runink.v1.StepFailure
-	6,  // 14: runink.v1.StepOutput.grant:type_name -> runink.v1.StepGrant
-	10, // 15: runink.v1.StepOutput.stdout:type_name -> runink.v1.TaskData
-	10, // 16: runink.v1.StepOutput.stderr:type_name -> runink.v1.TaskData
-	10, // 17: runink.v1.StepOutput.pmi:type_name -> runink.v1.TaskData
-	10, // 18: runink.v1.StepOutput.pmix:type_name -> runink.v1.TaskData
-	14, // 19: runink.v1.StepOutput.task_end:type_name -> runink.v1.TaskEnd
-	15, // 20: runink.v1.StepOutput.attached:type_name -> runink.v1.Attached
-	11, // 21: runink.v1.StepOutput.job_end:type_name -> runink.v1.JobEnd
-	17, // 22: runink.v1.TaskEnd.usage:type_name -> runink.v1.Usage
-	2,  // 23: runink.v1.StepService.Open:input_type -> runink.v1.StepInput
-	0,  // 24: runink.v1.StepService.Listen:input_type -> runink.v1.ListenForStepsRequest
-	12, // 25: runink.v1.StepService.Answer:input_type -> runink.v1.StepOutput
-	2,  // 26: runink.v1.StepService.Connect:input_type -> runink.v1.StepInput
-	12, // 27: runink.v1.StepService.Open:output_type -> runink.v1.StepOutput
-	1,  // 28: runink.v1.StepService.Listen:output_type -> runink.v1.StepCall
-	2,  // 29: runink.v1.StepService.Answer:output_type -> runink.v1.StepInput
-	12, // 30: runink.v1.StepService.Connect:output_type -> runink.v1.StepOutput
-	27, // [27:31] is the sub-list for method output_type
-	23, // [23:27] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	17, // 12: runink.v1.StepGrant.memory:type_name -> runink.v1.StepGrant.MemoryEntry
+	10, // 13: runink.v1.StepLaunch.terminal:type_name -> runink.v1.TerminalSize
+	9,  // 14: runink.v1.StepLaunch.programs:type_name -> runink.v1.StepPrograms
+	14, // 15: runink.v1.StepOutput.failure:type_name -> runink.v1.StepFailure
+	6,  // 16: runink.v1.StepOutput.grant:type_name -> runink.v1.StepGrant
+	11, // 17: runink.v1.StepOutput.stdout:type_name -> runink.v1.TaskData
+	11, // 18: runink.v1.StepOutput.stderr:type_name -> runink.v1.TaskData
+	11, // 19: runink.v1.StepOutput.pmi:type_name -> runink.v1.TaskData
+	11, // 20: runink.v1.StepOutput.pmix:type_name -> runink.v1.TaskData
+	15, // 21: runink.v1.StepOutput.task_end:type_name -> runink.v1.TaskEnd
+	16, // 22: runink.v1.StepOutput.attached:type_name -> runink.v1.Attached
+	12, // 23: runink.v1.StepOutput.job_end:type_name -> runink.v1.JobEnd
+	19, // 24: runink.v1.TaskEnd.usage:type_name -> runink.v1.Usage
+	2,  // 25: runink.v1.StepService.Open:input_type -> runink.v1.StepInput
+	0,  // 26: runink.v1.StepService.Listen:input_type -> runink.v1.ListenForStepsRequest
+	13, // 27: runink.v1.StepService.Answer:input_type -> runink.v1.StepOutput
+	2,  // 28: runink.v1.StepService.Connect:input_type -> runink.v1.StepInput
+	13, // 29: runink.v1.StepService.Open:output_type -> runink.v1.StepOutput
+	1,  // 30: runink.v1.StepService.Listen:output_type -> runink.v1.StepCall
+	2,  // 31: runink.v1.StepService.Answer:output_type -> runink.v1.StepInput
+	13, // 32: runink.v1.StepService.Connect:output_type -> runink.v1.StepOutput
+	29, // [29:33] is the sub-list for method output_type
+	25, // [25:29] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_step_proto_init() }
@@ -1888,7 +2043,7 @@ func file_runink_v1_step_proto_init() {
 		(*StepOpen_Signal)(nil),
 		(*StepOpen_Port)(nil),
 	}
-	file_runink_v1_step_proto_msgTypes[12].OneofWrappers = []any{
+	file_runink_v1_step_proto_msgTypes[13].OneofWrappers = []any{
 		(*StepOutput_Call)(nil),
 		(*StepOutput_Failure)(nil),
 		(*StepOutput_Notice)(nil),
@@ -1908,7 +2063,7 @@ func file_runink_v1_step_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_step_proto_rawDesc), len(file_runink_v1_step_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -70,4 +71,12 @@ func Nodes(j *v1.Job) (names []string) {
 		return []string{j.Node}
 	}
 	return names
+}
+
+// SuspendedSeconds returns how long an attempt has been suspended in total.
+func SuspendedSeconds(j *v1.Job, now time.Time) int64 {
+	if j.Suspended == nil {
+		return j.SuspendedSeconds
+	}
+	return j.SuspendedSeconds + max(0, cmp.Or(j.Ended.GetSeconds(), now.Unix())-j.Suspended.Seconds)
 }

@@ -15,6 +15,7 @@ import (
 const (
 	Pending     = "PENDING"
 	Running     = "RUNNING"
+	Suspended   = "SUSPENDED"
 	Completing  = "COMPLETING"
 	Completed   = "COMPLETED"
 	Failed      = "FAILED"
@@ -23,6 +24,7 @@ const (
 	OutOfMemory = "OUT_OF_MEMORY"
 	NodeFail    = "NODE_FAIL"
 	Preempted   = "PREEMPTED"
+	Deadline    = "DEADLINE"
 )
 
 const (
@@ -32,6 +34,10 @@ const (
 
 	// InitName is the name under which the runink binary runs as the init process of a job.
 	InitName = "job-init"
+	// SSHServerName is the name under which that binary serves SSH on its standard input and output.
+	SSHServerName = "job-sshd"
+	// OOMSignal is the signal number that Slurm records for a step that ran out of memory.
+	OOMSignal = 125
 
 	// Program is a small binary, installed alongside the engines, that can be invoked as InitName or as any of
 	// Commands.

@@ -32,6 +32,7 @@ type Spec struct {
 	AnyDependency           bool             `json:"any_dependency,omitempty"`
 	KillOnInvalidDependency bool             `json:"kill_on_invalid_dependency,omitempty"`
 	Begin                   int64            `json:"begin,omitempty"`
+	Deadline                int64            `json:"deadline,omitempty"`
 	NoRequeue               bool             `json:"no_requeue,omitempty"`
 	Signal                  *Signal          `json:"signal,omitempty"`
 	Comment                 string           `json:"comment,omitempty"`
