@@ -24,7 +24,7 @@ type Division struct {
 // JobSliceName returns the name of a job's slice on the node at the given position. The names sort by position.
 func JobSliceName(position int) string {
 	if position == 0 {
-		return "batch"
+		return FirstJobSlice
 	}
 	return fmt.Sprintf("node-%04d", position)
 }

@@ -26,7 +26,7 @@ type lane struct {
 type laneKey struct {
 	family family
 	herd   string
-	terms  Terms // without the time limit
+	terms  Terms // the time limit is reduced to 0 or 1
 }
 
 // family identifies what jobs require of nodes, apart from their extent. Lanes of different users share a family.
@@ -62,7 +62,7 @@ func classify(g *Group) (laneKey, extent) {
 		d.PerNode.Memory, d.PerTask.Memory, rest.Division = 0, 0, &d
 	}
 	key := laneKey{unique.Make(shapeOf(&rest)), g.Herd, *g.Terms}
-	key.terms.Limit = 0
+	key.terms.Limit = min(1, g.Terms.Limit) // A budget may admit a job without a time limit, although it blocks a job with one.
 	return key, size
 }
 

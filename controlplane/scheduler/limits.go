@@ -7,11 +7,15 @@ import (
 
 // usageKey identifies a usage total: that of a herd, a QOS, a user, or a user within a QOS. The zero value
 // identifies the cluster-wide total.
-type usageKey struct{ herd, qos, user string }
+type usageKey struct {
+	herd, qos, user string
+	pledge          bool // the total is a pledge to a budget
+}
 
 type charge struct {
 	Resources
-	jobs int64
+	jobs   int64
+	pledge pledge
 }
 
 // ledger tracks the resources and job counts in use.
@@ -25,7 +29,7 @@ func (l ledger) add(p *Placed, countsAsJob bool, sign int64) {
 		if sign < 0 {
 			r = Resources{}.Minus(r)
 		}
-		c = charge{c.Plus(r), c.jobs + sign*jobs}
+		c = charge{Resources: c.Plus(r), jobs: c.jobs + sign*jobs}
 		if c == (charge{}) {
 			delete(l, key)
 		} else {
@@ -40,6 +44,7 @@ func (l ledger) add(p *Placed, countsAsJob bool, sign int64) {
 	if p.Terms == nil {
 		return
 	}
+	l.addPledge(p, sign)
 	jobs := int64(b2i(countsAsJob))
 	if p.Terms.isJob() {
 		needs.MilliCPU = jobs * 1000 * p.Terms.CPUs
@@ -55,7 +60,7 @@ func (l ledger) add(p *Placed, countsAsJob bool, sign int64) {
 
 func (w *workingState) inUse(key usageKey) charge {
 	a, b := w.st.charged[key], w.charged[key]
-	return charge{a.Plus(b.Resources), a.jobs + b.jobs}
+	return charge{Resources: a.Plus(b.Resources), jobs: a.jobs + b.jobs}
 }
 
 // borrows reports whether placing g would take its herd over its quota.
@@ -72,6 +77,9 @@ func (w *workingState) overLimit(g *Group) *Unplaced {
 	}
 	if reasons == nil && g.Terms != nil && g.Terms.QOS != "" {
 		summary, reasons = w.overQOS(g)
+	}
+	if reasons == nil {
+		summary, reasons = w.overBudget(g)
 	}
 	if reasons == nil {
 		return nil

@@ -20,6 +20,7 @@ type Policy struct {
 	Borrow     map[string]Resources  `json:",omitempty"` // by herd: how far its jobs may exceed its quota
 	Users      map[string]UserLimits `json:",omitempty"`
 	Licences   Named                 `json:",omitempty"`
+	Budgets    Budgets               `json:",omitzero"`
 	// FairShare contains the fair-share factors by herd and user. The user "" is the default for a herd's unlisted
 	// users. Unlisted herds have the factor Million.
 	FairShare    map[string]map[string]int64 `json:",omitempty"`
