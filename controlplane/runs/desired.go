@@ -159,6 +159,8 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 // addJobConfig adds the signals, peers and egress rules of a batch job's slice to its assignment.
 func (s *session) addJobConfig(v barn.View, spec *model.Spec, p model.Placed, a *apiv1.SliceAssignment) error {
 	a.Job = true
+	a.Suspended, a.TimeLimitSeconds = p.Suspension.Since != 0, p.Suspension.Extend(a.TimeLimitSeconds)
+	a.Limits.MilliCpu += p.LentMilliCPU
 	for _, x := range p.Signals {
 		a.Signals = append(a.Signals, &apiv1.ProgramSignal{Seq: x.Seq, Number: x.Number, Script: x.Script, Steps: x.Steps})
 	}

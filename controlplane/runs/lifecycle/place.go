@@ -242,7 +242,7 @@ func (h Hooks) placeSlice(tx *barn.Tx, now time.Time, spec *model.Spec, g *Place
 			return reserved, err
 		}
 	}
-	if err := addPlacement(tx, as.Node, spec.ID, as.Slice, p); err != nil {
+	if err := errors.Join(addPlacement(tx, as.Node, spec.ID, as.Slice, p), model.Charge(tx, now, spec, as.Slice, &p, 1)); err != nil {
 		return reserved, err
 	}
 	pending, _, err := h.tables.Slice(tx, spec.ID, as.Slice)

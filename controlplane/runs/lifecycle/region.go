@@ -155,7 +155,7 @@ func (a *runAttempts) recordExit(name string, s model.SliceState, ended time.Tim
 	if err != nil {
 		return err
 	}
-	if err := a.reportSliceEnded(name, s, p); err != nil {
+	if err := cmp.Or(a.stopCharging(name, &p), a.reportSliceEnded(name, s, p)); err != nil {
 		return err
 	}
 	if s.Role == slicechan.RoleWorker {
@@ -233,7 +233,9 @@ func (a *runAttempts) updateRegion(region int) error {
 	if a.st.Phase == model.RunPending && started > 0 {
 		a.st.Phase, a.st.Started = model.RunRunning, a.now
 	}
-	if alive == 0 {
+	if alive == 0 && r.Suspended {
+		r.Suspended = false
+	} else if alive == 0 {
 		if err := a.countUse(region, -1); err != nil {
 			return err
 		}

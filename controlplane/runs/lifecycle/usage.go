@@ -33,6 +33,18 @@ func (a *runAttempts) countUse(region int, sign int64) error {
 	return barn.Put(a.tx, key, u)
 }
 
+// stopCharging stops charging a slice to its budgets.
+func (a *runAttempts) stopCharging(slice string, p *model.Placed) error {
+	if p.Started == 0 { // The slice had no placement of its own, or its run has no Terms.
+		return nil
+	}
+	spec, err := a.tables.Spec(a.tx, a.run)
+	if err != nil {
+		return err
+	}
+	return model.Charge(a.tx, a.now, spec, slice, p, -1)
+}
+
 // EndedSlice is an attempt of a pipeline's slice that has released its resources.
 type EndedSlice struct {
 	Spec       *model.Spec

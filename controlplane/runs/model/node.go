@@ -166,6 +166,9 @@ type Placed struct {
 	Started int64              `json:"started,omitempty"`
 	StopAt  int64              `json:"leaves,omitempty"` // when the attempt was, or will be, told to stop
 
+	Suspension   Suspension `json:"suspension,omitzero"`
+	LentMilliCPU int64      `json:"lent,omitempty"` // taken out of Needs during the suspension
+
 	// Since is Started in nanoseconds. It is set for pipelines, whose slices may run for less than a second.
 	Since Nanos `json:"since,omitempty"`
 	// Role is copied from the SliceState.

@@ -132,6 +132,8 @@ type RegionState struct {
 	// Paused is set while a streaming run's region backs off before its next attempt, because an external system is
 	// unavailable.
 	Paused bool `json:"paused,omitempty"`
+	// Suspended is set while a batch job is suspended, and so does not count towards fair share.
+	Suspended bool `json:"suspended,omitempty"`
 }
 
 // Output is the committed output of a sink.

@@ -27,7 +27,7 @@ func (p *placer) pass(ctx context.Context) (retry bool, err error) {
 	if err := p.advance(v, time.Now()); err != nil {
 		return false, err
 	}
-	if err := p.drain(ctx); err != nil {
+	if err := errors.Join(p.drain(ctx), p.enforceBudgets(ctx, v)); err != nil {
 		return false, err
 	}
 	for _, run := range slices.Sorted(maps.Keys(p.stranded)) {

@@ -22,6 +22,8 @@ import (
 // The cost of an event depends on what it changed and not on the length of the queue. For a waiting run, the placer
 // keeps only its groups and their epochs.
 type placer struct {
+	budgetsDue bool // the balances have changed since enforceBudgets ran
+
 	cfg       *Config
 	st        *scheduler.State
 	waiting   *waitQueue   // the Queue, shared with readers in other goroutines
@@ -393,6 +395,11 @@ func (p *placer) applyPlaced(v barn.View, e barn.Event) error {
 	}
 	use := scheduler.Placed{Run: run, Region: pl.Region, Herd: pl.Herd, Node: node, Slice: toSchedulerSlice(sl), Terms: spec.TermsOf(sl), Started: pl.Started, Leaves: pl.StopAt}
 	use.Slice.Needs = pl.Needs
+	if pl.Suspension != (model.Suspension{}) {
+		use.Terms = new(*use.Terms)
+		use.Terms.Limit = pl.Suspension.Extend(use.Terms.Limit)
+		p.nextChange = 0 // evaluate all waiting runs again
+	}
 	if pl.Role == slicechan.RoleWorker {
 		use = scheduler.AsWorker(use)
 	}

@@ -35,6 +35,7 @@ func (p *placer) readPolicy(v barn.View, now time.Time) (err error) {
 			}
 		}
 	}
+	p.noteBudgets(policy.Budgets)
 	p.policyRead, p.nextChange = now, policy.NextChange(now.Unix())
 	if !reflect.DeepEqual(policy, p.policy) { // skip an unchanged policy, because the decision log keeps every policy that is set
 		p.policy = policy
