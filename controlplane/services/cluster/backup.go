@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/trust/seal"
 )
@@ -89,7 +90,7 @@ func (s *server) Restore(stream grpc.ClientStreamingServer[v1.RestoreChunk, v1.R
 				return err
 			}
 			h.Services.Restoring(backup, current)
-			return lifecycle.KeepNodes(backup, current)
+			return errors.Join(site.RestartMeters(backup), lifecycle.KeepNodes(backup, current))
 		}
 		return identity.BootstrapFrom(backup, current, m, exclusions, h.NodeGone)
 	})

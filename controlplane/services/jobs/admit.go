@@ -68,7 +68,7 @@ func (s *server) sizeForPartition(view *siteView, r *record) error {
 			return err
 		}
 		if err = r.divideAmongNodes(p, reservation, hosts, v.StateVersion()); err == nil {
-			return r.checkLimits(herd, qos)
+			return cmp.Or(r.checkLimits(herd, qos), s.checkFilters(v, r))
 		}
 	}
 	return err

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
@@ -112,3 +114,34 @@ func (c caller) find(v barn.View, id uint64) (*record, error) {
 // ownedBy reports whether u owns the job. It compares both name and uid, because an operator may reassign either to
 // another person.
 func (r *record) ownedBy(u *v1.User) bool { return u.GetName() == r.User && u.GetUid() == r.UID }
+
+// usersRule returns the access rule for calls that run code as a user.
+func usersRule() service.Rule {
+	return service.Rule{Allow: append(service.NodeRoles(), service.AtLeast(service.Runner)...), Herd: service.InHandler}
+}
+
+// viewAndUser is like viewAndCaller, for the calls that usersRule covers. If the caller is not a node, it acts as
+// the user that an operator has linked to its login. That user is restricted to the herds in which the caller may
+// run work.
+func (s *server) viewAndUser(ctx context.Context, uid uint32) (barn.View, caller, error) {
+	v, who, err := s.viewAndCaller(ctx, uid)
+	if err != nil || who.user != nil {
+		return v, who, err
+	}
+	c := service.CallerOf(ctx)
+	if c.Node() != "" {
+		_, err := site.User(v, uid) // Only root on a submit host gets here. site.User returns the error that rejects root.
+		return v, caller{}, err
+	}
+	u, err := site.UserOfLogin(v, c.String())
+	if err != nil {
+		return v, caller{}, err
+	}
+	u = proto.CloneOf(u)
+	if u.Herds = slices.DeleteFunc(u.Herds, func(herd string) bool { return !c.InHerd(herd) }); len(u.Herds) == 0 {
+		return v, caller{}, errs.E(errs.Denied, "", "%s may not run work in any herd of user %s", c, u.Name).
+			WithHint("ask an operator for the runner role in one of those herds")
+	}
+	who, err = callerForUser(v, u)
+	return v, who, err
+}

@@ -42,6 +42,9 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 	if c.Action == "requeuehold" && v.StateVersion() < 3 {
 		return nil, errNeedsVersion(3, "requeuing a job that has ended")
 	}
+	if err := c.checkMaySuspend(v); err != nil {
+		return nil, err
+	}
 	if c.Action == "uhold" {
 		c.Action, c.Operator = "hold", false
 	}
@@ -105,16 +108,21 @@ func (c change) apply(tx *barn.Tx, m barn.Meta, control lifecycle.Control) error
 		if r.Spec.NoRequeue {
 			return errs.E(errs.Conflict, disabled, "job %d was submitted with --no-requeue", c.ID).WithHint("cancel the job and submit it again")
 		}
+		if len(tasks) == 1 && tasks[0].isSuspended() {
+			c.Action = "requeuehold" // as in Slurm
+		}
 		act = func(t task) error { return control.Requeue(tx, m, t.Run) }
 		if err = c.requeueEnded(tx, m, control, r, tasks); err == nil && c.Action == "requeuehold" {
 			act = func(t task) error { return cmp.Or(hold(t), control.Requeue(tx, m, t.Run)) }
 			tasks, err = c.setHold(tx, m, control, r, tasks)
 		}
+	case "suspend", "resume":
+		err, tasks = c.toggleSuspension(tx, m, control, r, tasks), nil
 	case "update":
 		err, tasks = c.update(tx, m, control, r, tasks), nil
 	case "signal":
 		act = func(t task) error { return control.Signal(tx, t.Run, c.Signal) }
-		err = c.requireRunning(tasks)
+		err = cmp.Or(c.requireRunning(tasks), c.refuseSuspended(tasks))
 	default:
 		act = hold
 		tasks, err = c.setHold(tx, m, control, r, tasks)

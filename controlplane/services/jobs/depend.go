@@ -216,6 +216,9 @@ func (s *server) runBeginTimeLoop(ctx context.Context) error {
 		if err == nil && len(ids) > 0 {
 			err = s.h.ProposeAs(ctx, "system:jobs", cmdBegin, ids, "", nil)
 		}
+		if err == nil {
+			err = s.expireOverdue(ctx, v)
+		}
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -143,6 +144,9 @@ func (r *record) unmetDependencies(v barn.View, row *v1.Job) (unmet []string, er
 func remedy(reason string, byNode []*v1.PlacementReason) string {
 	blockedBy := func(dimensions ...string) bool {
 		return slices.ContainsFunc(byNode, func(r *v1.PlacementReason) bool { return slices.Contains(dimensions, r.Dimension) })
+	}
+	if blockedBy(scheduler.OverBudget, scheduler.OverQOSBudget) {
+		return "a shorter --time, the early end of other jobs, the budget's next period, or a larger budget (`runink budget put`)"
 	}
 	var steps []string
 	add := func(applies bool, step string) {

@@ -252,6 +252,7 @@ func (r *record) droppedRows() (rows []*v1.Job) {
 	for _, d := range r.Dropped {
 		row := r.row(d.Indexes.String(), job.Cancelled)
 		row.Ended, row.Message = timestamppb.New(d.At), d.Why
+		showMissedDeadline(row)
 		rows = append(rows, row)
 	}
 	return rows

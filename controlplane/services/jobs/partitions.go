@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/slurm/job"
 )
 
 // ListPartitions implements JobService.
@@ -52,7 +53,20 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 	if who.user == nil && req.GetUsers() {
 		add = addAllUsers
 	}
-	return out, cmp.Or(clusterErr, partitionErr, reservationErr, licenceErr, usedErr, nodeErr, add(v, out))
+	return out, cmp.Or(clusterErr, partitionErr, reservationErr, licenceErr, usedErr, nodeErr, add(v, out), addBudgets(v, who, req, out))
+}
+
+// addBudgets adds the budgets of the herds that the caller may see, and of the QOS in out.
+func addBudgets(v barn.View, who caller, req *v1.ListPartitionsRequest, out *v1.ListPartitionsResponse) error {
+	if !req.GetUsers() {
+		return nil
+	}
+	all, err := site.Budgets(v, time.Now())
+	out.Budgets = slices.DeleteFunc(all, func(b *v1.Budget) bool {
+		herd, _, qos := job.BudgetScope(b.Name)
+		return !who.canSeeHerd(herd) && !slices.ContainsFunc(out.Qos, func(q *v1.QOS) bool { return q.Name == qos })
+	})
+	return err
 }
 
 // addAllUsers adds all accounts, QOS and users to out. For users, it includes only the fields that affect

@@ -67,7 +67,7 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 	if r.FollowedFailed && r.Spec.KillOnInvalidDependency {
 		r.drop(now, neverSatisfied, func(index int) bool { return !r.Ready.Has(index) })
 	}
-	if err := r.endDropped(tx, now); err != nil {
+	if err := cmp.Or(r.endDropped(tx, now), r.trackDeadline(tx)); err != nil {
 		return err
 	}
 	justStarted := !r.Started && len(r.Remaining) == 0 && r.Waiting == 0
@@ -294,6 +294,7 @@ func (t task) withRunStatus(p *lifecycle.ProgramStatus) task {
 		}
 	case t.Nodes == "":
 		t.State, t.Started, t.Message = job.Pending, time.Time{}, p.Run.Regions[0].LastReason
+		t.Suspension = model.Suspension{}
 	case t.State != job.Running:
 		t.State, t.Started, t.Message = job.Running, p.Now, ""
 	}

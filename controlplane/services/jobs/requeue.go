@@ -18,7 +18,9 @@ import (
 // after it has moved to the ledger.
 const requeueWithin = 5 * time.Minute
 
-func (t task) failed() bool { return t.State != job.Completed && t.State != job.Cancelled }
+func (t task) failed() bool {
+	return t.State != job.Completed && t.State != job.Cancelled && t.State != job.Deadline
+}
 
 // requeueEnded makes the finished tasks that the change applies to pending again. For a whole array it requeues only
 // the failed elements, and only if no element is running.

@@ -91,6 +91,8 @@ func (r *record) taskRow(t task) *v1.Job {
 	if !t.Ended.IsZero() {
 		out.Ended = timestamppb.New(t.Ended)
 	}
+	t.showSuspension(out)
+	showMissedDeadline(out)
 	switch t.State {
 	case job.Pending:
 		out.Reason = cmp.Or(r.holdReason(t.Index), reasonResources)

@@ -30,17 +30,19 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/controlplane/services/site/filter"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
 const (
-	cmdSubmit = "jobs.submit"
-	cmdChange = "jobs.change"
-	cmdCancel = "jobs.cancel"
-	cmdEnter  = "jobs.enter"
-	cmdBegin  = "jobs.begin"
-	cmdMove   = "jobs.move"
+	cmdSubmit   = "jobs.submit"
+	cmdChange   = "jobs.change"
+	cmdCancel   = "jobs.cancel"
+	cmdEnter    = "jobs.enter"
+	cmdBegin    = "jobs.begin"
+	cmdDeadline = "jobs.deadline"
+	cmdMove     = "jobs.move"
 )
 
 // Service returns the definition of JobService.
@@ -91,6 +93,9 @@ func register(reg *barn.Registry, control lifecycle.Control) {
 	reg.Handle(cmdCancel, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, ids []uint64) (any, error) {
 		return nil, cancelAll(tx, m, control, ids)
 	}), barn.Since(4))
+	reg.Handle(cmdDeadline, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, ids []uint64) (any, error) {
+		return nil, cancelOverdue(tx, m, control, ids)
+	}), barn.Since(4), barn.Unaudited())
 	reg.Handle(cmdMove, 1, barn.JSONHandler(applyMoves), barn.Since(3), barn.Unaudited())
 	reg.Handle(cmdBegin, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, ids []uint64) (any, error) {
 		return nil, wake(tx, m.Time, ids)
@@ -99,12 +104,13 @@ func register(reg *barn.Registry, control lifecycle.Control) {
 
 type server struct {
 	v1.UnimplementedJobServiceServer
-	h      *service.Host
-	runs   *runs.Manager
-	usage  liveUsage
-	hosts  hostCache
-	briefs briefCache
-	slots  querySlots
+	h       *service.Host
+	runs    *runs.Manager
+	usage   liveUsage
+	hosts   hostCache
+	filters filter.Cache
+	briefs  briefCache
+	slots   querySlots
 }
 
 func newServer(h *service.Host, r *runs.Manager) *server {
@@ -195,4 +201,29 @@ func (s *server) DrainCaller(ctx context.Context, req *v1.DrainCallerRequest) (*
 	c := service.CallerOf(ctx)
 	_, err := s.runs.Drain(ctx, c.String(), "", c.Node(), true, req.GetReason())
 	return &v1.DrainCallerResponse{}, err
+}
+
+// ReadScript implements JobService. Scripts can contain passwords, so only the owner may read them, not operators.
+func (s *server) ReadScript(ctx context.Context, req *v1.ReadJobScriptRequest) (*v1.ReadJobScriptResponse, error) {
+	v, who, err := s.viewAndCaller(ctx, req.GetCallerUid())
+	if err != nil {
+		return nil, err
+	}
+	r, err := who.find(v, req.GetId())
+	switch {
+	case err != nil:
+		return nil, err
+	case who.user == nil || !r.ownedBy(who.user):
+		return nil, errs.E(errs.Denied, accessDenied, "only %s may read the script of job %d", r.User, req.GetId())
+	case r.finished():
+		return nil, errs.E(errs.Conflict, "", "job %d has ended, and the accounting does not store scripts", req.GetId())
+	}
+	var script v1.JobScript
+	data, _, err := s.h.Secrets.ClusterSecret(v, r.Script)
+	if err := cmp.Or(err, proto.Unmarshal(data, &script)); err != nil {
+		return nil, err
+	} else if len(script.Text) == 0 {
+		return nil, errs.E(errs.Invalid, "", "job %d has no script", req.GetId()).WithHint("only jobs submitted with sbatch have a script")
+	}
+	return &v1.ReadJobScriptResponse{Text: script.Text}, nil
 }

@@ -2,6 +2,8 @@ package jobs
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 	"sync"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -9,6 +11,8 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/controlplane/services/site/filter"
+	"github.com/runink/runink/internal/slurm/job"
 )
 
 // siteView is a Barn view that decodes the admission rules once and reuses them for all submissions of a call. It is
@@ -44,4 +48,31 @@ func (v *siteView) herd(name string) (*herdRules, error) {
 	}
 	v.herds[name] = &herdRules{mounts, account, scheduler.ResourcesOf(herd.Quota()).RaisedBy(borrow), licences}
 	return v.herds[name], nil
+}
+
+func (s *server) submitFilters(v barn.View) (filter.Rules, error) {
+	all, err := site.Filters(v)
+	if err != nil {
+		return nil, err
+	}
+	return s.filters.Compile(all)
+}
+
+// rewriteRequest applies the site's submit filters and mail settings to a request, and returns a notice for the user.
+func (s *server) rewriteRequest(v barn.View, u *v1.User, req *v1.SubmitJobRequest) (string, error) {
+	req.Spec.Allocation = req.GetScript().GetKind() == job.KindAllocation
+	rules, rulesErr := s.submitFilters(v)
+	notices, filterErr := rules.Rewrite(u, req.Spec)
+	mailNotice, err := admitMail(v, u, req.Spec)
+	notices = slices.DeleteFunc(append(notices, mailNotice), func(text string) bool { return text == "" })
+	return strings.Join(notices, "; "), cmp.Or(rulesErr, filterErr, err)
+}
+
+// checkFilters returns an error if a submit filter rejects a job that has been sized.
+func (s *server) checkFilters(v barn.View, r *record) error {
+	rules, err := s.submitFilters(v)
+	if len(rules) == 0 {
+		return err
+	}
+	return rules.Check(r.row("", job.Pending))
 }

@@ -39,10 +39,11 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.Subm
 	if err != nil {
 		return nil, err
 	}
-	notice, mailErr := admitMail(v, who.user, req.GetSpec())
+	notice, rewriteErr := s.rewriteRequest(v, who.user, req)
 	out := &v1.SubmitJobResponse{Notice: notice, SwitchesApply: req.GetSpec().GetSwitches() > 0 && v.StateVersion() >= 4}
 	payload, err := s.prepare(readSite(v), who, service.CallerOf(ctx).String(), req)
-	if err = cmp.Or(mailErr, err); err != nil || req.GetDryRun() {
+	if err = cmp.Or(rewriteErr, err); err != nil || req.GetDryRun() {
+		out.StateVersion = uint32(v.StateVersion())
 		return out, err
 	}
 	return out, s.h.ProposeEncoded(ctx, who.principal, cmdSubmit, payload, req.GetRequestId(), &out.Id)
@@ -71,7 +72,7 @@ func (s *server) SubmitMany(ctx context.Context, req *v1.SubmitManyJobsRequest) 
 		}
 		ctx, err := s.h.RequestContext(ctx, v1.JobService_Submit_FullMethodName, j)
 		if err == nil {
-			out.Notices[i], err = admitMail(u.v.View, u.who.user, j.GetSpec())
+			out.Notices[i], err = s.rewriteRequest(u.v.View, u.who.user, j)
 		}
 		if err != nil {
 			continue
@@ -144,7 +145,7 @@ func (s *server) admit(v *siteView, who caller, spec *v1.JobSpec) (r *record, er
 	if err := s.sizeJob(v, r); err != nil {
 		return nil, err
 	}
-	return r, r.checkUserLimits(u.Limits)
+	return r, cmp.Or(r.checkUserLimits(u.Limits), checkDeadline(v.View, spec))
 }
 
 // checkUserLimits rejects a job that by itself exceeds the resource limits of its user.

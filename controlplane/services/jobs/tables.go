@@ -54,6 +54,8 @@ type record struct {
 	// Eligible is when the job first became free of dependencies, begin time and holds. The job's age is measured
 	// from this time.
 	Eligible time.Time `json:"eligible,omitzero"`
+	// LatestStart is the time, in Unix seconds, under which the job is in deadlineJobs, or 0.
+	LatestStart int64 `json:"latest_start,omitempty"`
 
 	// The resources of each task: CPUs summed over all nodes, memory on the first node, and the share on each node.
 	CPUs       int32    `json:"cpus"`
@@ -137,6 +139,8 @@ type task struct {
 	Restarts int32       `json:"restarts,omitempty"`
 	Started  time.Time   `json:"started,omitzero"`
 	Ended    time.Time   `json:"ended,omitzero"`
+
+	Suspension model.Suspension `json:"suspension,omitzero"`
 }
 
 // find returns the record of a job or an array. For the ID of an array element, it returns the array's record.

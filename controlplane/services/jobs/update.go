@@ -87,7 +87,7 @@ func (s *server) updateSpec(v barn.View, who caller, r *record, u *v1.JobUpdate,
 	resized = setIfPresent(&spec.Partition, u.Partition) || resized
 	resized = setIfPresent(&spec.Qos, u.Qos) || resized
 	if resized = setIfPresent(&spec.Nice, u.Nice) || resized; !resized {
-		return out, nil
+		return out, s.checkUpdate(v, who, *r, out)
 	}
 	if r.Choices != nil && u.Partition == nil {
 		spec.Partition = strings.Join(r.Choices.Partitions, ",")
@@ -97,6 +97,16 @@ func (s *server) updateSpec(v barn.View, who caller, r *record, u *v1.JobUpdate,
 		return nil, err
 	}
 	return out, out.Sized.checkUserLimits(who.user.GetLimits())
+}
+
+// checkUpdate applies the submit filters to a user's update that does not resize the job.
+func (s *server) checkUpdate(v barn.View, who caller, r record, u *update) error {
+	if who.user == nil {
+		return nil
+	}
+	r.Spec = proto.CloneOf(u.Spec)
+	setIfPresent(&r.Spec.TimeLimitSeconds, u.Limit)
+	return s.checkFilters(v, &r)
 }
 
 // checkNewHerd validates the new herd in spec as if r were being submitted to that herd.

@@ -134,9 +134,11 @@ func reasonOf(w scheduler.Wait) string {
 	}
 	resource, _, _ := strings.Cut(w.Limit.Wanted, " ")
 	resourceCode := cmp.Or(map[string]string{"cpu": "Cpu", "memory": "Mem"}[resource], "GRES")
+	minutesCode := map[string]string{"cpu": "CPUMinutesLimit", "gpu": "GRESMinutes"}[resource]
 	return map[string]string{
 		scheduler.OverQuota: "AssocGrp" + resourceCode + "Limit", scheduler.OverQOSUsage: "QOSGrp" + resourceCode + "Limit", scheduler.OverQOSUserUsage: "QOSMax" + resourceCode + "PerUserLimit",
 		scheduler.OverQOSUserJobs: "QOSMaxJobsPerUserLimit", scheduler.OverLicences: "Licenses", scheduler.ReservationInactive: "Reservation", scheduler.PartitionClosed: "PartitionDown",
+		scheduler.OverBudget: "AssocGrp" + minutesCode, scheduler.OverQOSBudget: "QOSGrp" + minutesCode,
 		scheduler.OverUserJobLimit: "AssocMaxJobsLimit", scheduler.OverUserUsageLimit: "AssocGrp" + resourceCode + "Limit",
 	}[w.Limit.Dimension]
 }

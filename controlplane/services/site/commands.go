@@ -11,8 +11,10 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/arch"
+	"github.com/runink/runink/internal/slurm/job"
 )
 
 const (
@@ -46,7 +48,7 @@ func put(tx *barn.Tx, meta barn.Meta, s *v1.Site) (any, error) {
 			return nil, err
 		}
 	}
-	return nil, putRules(tx, meta.Time, s)
+	return nil, cmp.Or(putRules(tx, meta.Time, s), putBudgets(tx, meta.Time, s.Budgets))
 }
 
 func requireHerds(tx *barn.Tx, op string, herds []string) error {
@@ -152,7 +154,7 @@ func remove(tx *barn.Tx, _ barn.Meta, req *v1.DeleteFromSiteRequest) (any, error
 	key := Prefix + req.Kind + "/" + req.Name
 	if _, ok := tx.Get(key); !ok {
 		return nil, errs.E(errs.NotFound, "delete "+req.Kind, "%s %q not found", req.Kind, req.Name).
-			WithHint("list them with `runink %s list`", strings.Replace(req.Kind, "account", "job-account", 1))
+			WithHint("list them with `runink %s list`", strings.NewReplacer("account", "job-account", "filter", "submit-filter").Replace(req.Kind))
 	}
 	if req.Kind == "user" {
 		if err := releaseUID(tx, req.Name); err != nil {
@@ -163,6 +165,9 @@ func remove(tx *barn.Tx, _ barn.Meta, req *v1.DeleteFromSiteRequest) (any, error
 		if err := checkQOSUnused(tx, req.Name); err != nil {
 			return nil, err
 		}
+	}
+	if req.Kind == "budget" {
+		model.Meters.Delete(tx, req.Name)
 	}
 	tx.Delete(key)
 	return nil, nil
@@ -186,5 +191,12 @@ func herdInUse(tx *barn.Tx, herd string) (reasons []string) {
 	if slices.ContainsFunc(s.Accounts, func(a *v1.JobAccount) bool { return a.Name == herd }) {
 		reasons = append(reasons, "account "+herd+" has rules for its jobs")
 	}
+	tx.Range(string(budgets), func(key string, _ barn.Value) bool {
+		name := strings.TrimPrefix(key, string(budgets))
+		if owner, _, _ := job.BudgetScope(name); owner == herd {
+			reasons = append(reasons, "budget "+name+" applies to it")
+		}
+		return true
+	})
 	return reasons
 }

@@ -84,6 +84,9 @@ func Policy(r barn.Reader, now time.Time) (*scheduler.Policy, error) {
 	if _, p.Licences, err = Allowance(r, ""); err != nil {
 		return nil, err
 	}
+	if p.Budgets, err = balances(r, now); err != nil {
+		return nil, err
+	}
 	_, _, p.FairShare, err = Standings(r, s, now)
 	return p, err
 }

@@ -18,6 +18,7 @@ import (
 const (
 	accounts     barn.Table[*v1.JobAccount]      = Prefix + "account/"
 	qosTable     barn.Table[*v1.QOS]             = Prefix + "qos/"
+	filters      barn.Table[*v1.SubmitFilter]    = Prefix + "filter/"
 	licences     barn.Table[*v1.Licence]         = Prefix + "licence/"
 	reservations barn.Table[*v1.Reservation]     = Prefix + "reservation/"
 	weights      barn.Table[*v1.PriorityWeights] = Prefix + "priority" // a single record
@@ -90,6 +91,9 @@ func QOSOfHerd(r barn.Reader, herd, name string) (*v1.QOS, error) {
 	return QOSOfAccount(r, account, herd, name)
 }
 
+// Filters returns all submit filters, sorted by name.
+func Filters(r barn.Reader) ([]*v1.SubmitFilter, error) { return filters.List(r, "") }
+
 // Licences returns all licences, sorted by name.
 func Licences(r barn.Reader) ([]*v1.Licence, error) { return licences.List(r, "") }
 
@@ -128,6 +132,10 @@ func putRules(tx *barn.Tx, now time.Time, s *v1.Site) (err error) {
 	}
 	for _, a := range s.Accounts {
 		err = cmp.Or(err, putAccount(tx, a))
+	}
+	for _, f := range s.Filters {
+		tx.Audit(map[string]string{"filter " + f.Name: fmt.Sprint(f.When, " ", f.Set)})
+		err = cmp.Or(err, filters.Put(tx, f.Name, f))
 	}
 	for _, l := range s.Licences {
 		tx.Audit(map[string]string{"licence " + l.Name: fmt.Sprint(l.Count)})

@@ -3,13 +3,17 @@
 package site
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/site/filter"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -28,7 +32,11 @@ func Service() service.Definition {
 		Commands:  register,
 		HerdInUse: herdInUse,
 		// A restore must not bring back a user or a mount that was removed after the backup.
-		Restoring: func(backup *barn.Tx, current barn.View) { service.PreservePrefix(backup, current, Prefix) },
+		Restoring: func(backup *barn.Tx, current barn.View) {
+			service.PreservePrefix(backup, current, Prefix)
+			service.PreservePrefix(backup, current, string(model.Meters))
+		},
+		FromBackup: RestartMeters,
 	}
 }
 
@@ -43,7 +51,11 @@ func (s *server) Get(ctx context.Context, _ *v1.GetSiteRequest) (*v1.Site, error
 	if err != nil {
 		return nil, err
 	}
-	return Read(v)
+	out, err := Read(v)
+	var budgetErr, filterErr error
+	out.Budgets, budgetErr = Budgets(v, time.Now())
+	out.Filters, filterErr = Filters(v)
+	return out, cmp.Or(err, budgetErr, filterErr)
 }
 
 // Put implements SiteService.
@@ -56,7 +68,14 @@ func (s *server) Put(ctx context.Context, req *v1.PutSiteRequest) (*v1.PutSiteRe
 		return nil, errs.E(errs.Unimplemented, "", "%s requires state version 3, but the cluster is at version %d", feature, v.StateVersion()).
 			WithHint("upgrade all control nodes first")
 	}
-	return &v1.PutSiteResponse{}, s.h.Propose(ctx, cmdPut, req.GetSite(), req.GetRequestId(), nil)
+	if len(req.GetSite().GetBudgets())+len(req.GetSite().GetFilters()) > 0 && v.StateVersion() < 4 {
+		return nil, errs.E(errs.Unimplemented, "", "budgets and submit filters require state version 4, but the cluster is at version %d", v.StateVersion()).
+			WithHint("upgrade all control nodes first")
+	}
+	if _, err := filter.Compile(req.GetSite().GetFilters()); err != nil {
+		return nil, err
+	}
+	return &v1.PutSiteResponse{StateVersion: uint32(v.StateVersion())}, s.h.Propose(ctx, cmdPut, req.GetSite(), req.GetRequestId(), nil)
 }
 
 // featureNeedingV3 describes a setting in s that requires state version 3, or returns "" if there is none. Replicas

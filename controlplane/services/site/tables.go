@@ -66,7 +66,7 @@ func Mounts(r barn.Reader, herd string) ([]*v1.Mount, error) {
 // Partitions returns all partitions, sorted by name.
 func Partitions(r barn.Reader) ([]*v1.Partition, error) { return partitions.List(r, "") }
 
-// Read returns the entire site configuration.
+// Read returns the site configuration, except for Budgets and Filters.
 func Read(r barn.Reader) (*v1.Site, error) {
 	u, userErr := users.List(r, "")
 	m, mountErr := mounts.List(r, "")

@@ -1,0 +1,71 @@
+package jobs
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slurm/job"
+)
+
+// isSuspended reports whether a task is shown as SUSPENDED. Its stored state stays RUNNING, because it keeps its nodes.
+func (t task) isSuspended() bool { return t.State == job.Running && t.Suspension.Since != 0 }
+
+// checkMaySuspend validates the actions suspend and resume. A user could otherwise keep memory and GPUs for free, beyond
+// the time limit.
+func (c change) checkMaySuspend(v barn.View) error {
+	switch {
+	case c.Action != "suspend" && c.Action != "resume":
+	case !c.Operator:
+		return errs.E(errs.Denied, accessDenied, "only an operator can %s a job", c.Action).WithHint("ask an operator, or send STOP and CONT with `scancel --full --signal`")
+	case v.StateVersion() < 4:
+		return errNeedsVersion(4, "suspending a job")
+	}
+	return nil
+}
+
+// toggleSuspension suspends the running tasks, or resumes the suspended tasks.
+func (c change) toggleSuspension(tx *barn.Tx, m barn.Meta, control lifecycle.Control, r *record, tasks []task) error {
+	resume, problem := c.Action == "resume", "Job is not running"
+	if resume {
+		problem = "Job is not suspended"
+	} else if !r.finished() && !slices.ContainsFunc(tasks, task.hasNodes) {
+		problem = "Job is pending execution"
+	}
+	tasks = slices.DeleteFunc(tasks, func(t task) bool { return t.State != job.Running || t.isSuspended() != resume })
+	if len(tasks) == 0 {
+		return errs.E(errs.Conflict, problem, "cannot %s job %d", c.Action, c.ID).WithHint("run `sacct -j %d` to see its state", c.ID)
+	}
+	for _, t := range tasks {
+		t.Suspension = t.Suspension.Toggled(m.Time)
+		sized := r.forIndex(t.Index)
+		sharesNodes := !sized.WholeNodes && !sized.Spec.Exclusive
+		if err := cmp.Or(control.SetSuspension(tx, m, t.Run, t.Suspension, sharesNodes), activeTasks.Put(tx, key(r.ID, t.ID), t)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// refuseSuspended returns an error if a task is suspended. A signal could continue its processes.
+func (c change) refuseSuspended(tasks []task) error {
+	if slices.ContainsFunc(tasks, task.isSuspended) {
+		return errs.E(errs.Conflict, disabled, "job %d is suspended", c.ID).WithHint("ask an operator to resume the job, or cancel it")
+	}
+	return nil
+}
+
+func (t task) showSuspension(row *v1.Job) {
+	row.SuspendedSeconds = t.Suspension.Earlier
+	if t.Suspension.Since != 0 {
+		row.Suspended = &timestamppb.Timestamp{Seconds: t.Suspension.Since}
+	}
+	if t.isSuspended() {
+		row.State = job.Suspended
+	}
+}
