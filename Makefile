@@ -38,7 +38,7 @@ include tools/servers/servers.mk
 QEMU_PACKAGES := qemu-system-x86 xz-utils
 MEDIA_PACKAGES := xorriso mtools grub-common grub-pc-bin grub-efi-amd64-bin ipxe
 TEST_PACKAGES := curl iproute2 nftables e2fsprogs wireguard-tools wireguard-go ovmf swtpm sbsigntool dosfstools ipxe-qemu debootstrap squashfs-tools cryptsetup-bin skopeo strace \
-  slurmctld slurmd slurmdbd slurm-client munge \
+  slurmctld slurmd slurmdbd slurm-client munge openssh-client \
   bash-completion zsh fish neovim jq python3-minimal snakemake toil mpich netpipe-mpich2 netpipe-openmpi openipmi redfishtool qemu-system-arm qemu-efi-aarch64 libelf1 ibverbs-providers
 
 # Install Debian's nodejs and npm only if npm is missing. Other Node.js packages include npm and conflict with Debian's.

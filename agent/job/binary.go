@@ -74,6 +74,9 @@ func (j *jobTools) ensureDir(agentDir, engine string) (string, error) {
 			return "", err
 		}
 	}
+	if err := os.Symlink(job.InitName, filepath.Join(dir, job.SSHServerName)); err != nil && !errors.Is(err, os.ErrExist) {
+		return "", err
+	}
 	j.ready = true
 	return dir, nil
 }

@@ -31,12 +31,18 @@ func (t *Job) claimResources(l *apiv1.JobLaunch, r *workload.JobRecord) error {
 	defer c.mu.Unlock()
 	delete(c.byJob, t)
 	if l.OwnCpus {
-		var taken []int32
-		for _, otherJob := range c.byJob {
+		var taken, busy []int32
+		for other, otherJob := range c.byJob {
 			taken = append(taken, otherJob.CPUs...)
+			if !other.suspended.Load() {
+				busy = append(busy, otherJob.CPUs...)
+			}
 		}
 		gpuNUMANodes := t.runner.deps.GPUs.NUMANodes(l.Gpus)
 		r.CPUs = cores.Choose(c.cpus, taken, int(l.Job.Shares[l.Share].Cpus), gpuNUMANodes)
+		if r.CPUs == nil { // Use the CPUs of suspended jobs last, because those jobs may be resumed.
+			r.CPUs = cores.Choose(c.cpus, busy, int(l.Job.Shares[l.Share].Cpus), gpuNUMANodes)
+		}
 	}
 	c.byJob[t] = r
 	if r.Network == job.NodeNetwork {

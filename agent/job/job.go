@@ -46,7 +46,8 @@ type Job struct {
 	system      systems.Mount // set if this agent launched the job on a system
 
 	signals   chan []slicechan.Signal // the latest signal list, if not sent yet
-	timeLimit chan int64              // the latest time limit, in seconds
+	timeLimit chan timeLimit          // the latest time limit
+	suspended atomic.Bool
 
 	prepared     chan struct{}           // closed once the job is being served, or has ended without being served
 	preparedOnce sync.Once               // closes prepared
@@ -58,7 +59,7 @@ func (rn *Runner) NewJob(t workload.Attempt, assignment *apiv1.SliceAssignment) 
 	j := &Job{
 		Attempt: t, runner: rn, node: rn.node, herd: assignment.Herd, address: assignment.Address,
 		egressRules: assignment.GetEgress().GetAllowed(), scratchSize: assignment.GetLimits().GetDisk(),
-		signals: make(chan []slicechan.Signal, 1), timeLimit: make(chan int64, 1), prepared: make(chan struct{}),
+		signals: make(chan []slicechan.Signal, 1), timeLimit: make(chan timeLimit, 1), prepared: make(chan struct{}),
 	}
 	j.restoreClaim()
 	return j
@@ -66,7 +67,8 @@ func (rn *Runner) NewJob(t workload.Attempt, assignment *apiv1.SliceAssignment) 
 
 // UpdateAssignment implements workload.Workload.
 func (t *Job) UpdateAssignment(assignment *apiv1.SliceAssignment) {
-	t.setTimeLimit(assignment.TimeLimitSeconds)
+	t.suspended.Store(assignment.Suspended)
+	t.setTimeLimit(timeLimit{assignment.TimeLimitSeconds, assignment.Suspended})
 	t.setSignals(assignment.Signals)
 }
 

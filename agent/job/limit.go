@@ -9,11 +9,17 @@ import (
 	"github.com/runink/runink/slice/keeper"
 )
 
-// setTimeLimit queues the leader's latest time limit for the job, in seconds.
-func (t *Job) setTimeLimit(seconds int64) {
+// timeLimit says how long a job may run. The leader has already added the time for which the job was suspended.
+type timeLimit struct {
+	seconds   int64 // from the launch; 0 means no limit
+	suspended bool
+}
+
+// setTimeLimit queues the leader's latest time limit for the job.
+func (t *Job) setTimeLimit(limit timeLimit) {
 	for {
 		select {
-		case t.timeLimit <- seconds:
+		case t.timeLimit <- limit:
 			return
 		case <-t.timeLimit:
 		}
@@ -35,19 +41,19 @@ func (t *Job) enforceTimeLimit(ctx context.Context, conn *slicechan.Conn) {
 		return
 	}
 	var expired <-chan time.Time
-	for sent := int64(-1); ; {
+	for sent := (timeLimit{seconds: -1}); ; {
 		select {
 		case <-ctx.Done():
 			return
-		case seconds := <-t.timeLimit:
-			if seconds == sent {
+		case limit := <-t.timeLimit:
+			if limit == sent {
 				continue
 			}
-			sent, expired = seconds, nil
-			if seconds > 0 {
-				expired = time.After(max(0, r.Launched+time.Duration(seconds)*time.Second-keeper.Boottime()) + t.node.Scaled(jobGrace))
+			sent, expired = limit, nil
+			if limit.seconds > 0 {
+				expired = time.After(max(0, r.Launched+time.Duration(limit.seconds)*time.Second-keeper.Boottime()) + t.node.Scaled(jobGrace))
 			}
-			if err := conn.Send(slicechan.Down{TimeLimit: &seconds}); err != nil && !workload.IsSocketClosed(err) {
+			if err := conn.Send(slicechan.Down{TimeLimit: &limit.seconds, Suspended: limit.suspended}); err != nil && !workload.IsSocketClosed(err) {
 				t.Log().Warn("failed to send the time limit", "err", err)
 			}
 		case <-expired:

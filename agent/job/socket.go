@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
@@ -156,6 +157,17 @@ func withStatus[T any](resp T, err error) (T, error) { return resp, apiclient.St
 
 func (p jobProxy) Submit(ctx context.Context, req *apiv1.SubmitJobRequest) (*apiv1.SubmitJobResponse, error) {
 	req.CallerUid = callerUID(ctx)
+	if req.GetSpec().GetDeadline() != 0 { // A leader of an earlier release would ignore the deadline.
+		probe := proto.CloneOf(req)
+		probe.DryRun = true
+		resp, err := p.leader.Submit(ctx, probe)
+		if err == nil && resp.StateVersion == 0 {
+			err = errs.E(errs.Unimplemented, "", "the leader's release does not support --deadline").WithHint("ask an operator to upgrade all control nodes first")
+		}
+		if err != nil {
+			return nil, apiclient.Status(err, nil)
+		}
+	}
 	resp, err := p.submitter.submit(ctx, req)
 	if err == nil && req.GetSpec().GetSwitches() > 0 && !resp.SwitchesApply { // a leader of an earlier release drops the field without a notice
 		resp.Notice = strings.TrimPrefix(resp.Notice+"; Runink ignores --switches until all control nodes are upgraded", "; ")

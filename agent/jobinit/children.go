@@ -19,9 +19,13 @@ const allProcesses = -1
 // for any child. That call would also collect the exit statuses that package os/exec waits for, so os/exec cannot be
 // used. The zero value is ready to use.
 type Children struct {
-	mu      sync.Mutex
-	running map[int]*child
-	closed  bool
+	mu        sync.Mutex
+	running   map[int]*child
+	closed    bool
+	suspended bool // new children are stopped too
+	expected  int  // see expect
+
+	recent recentProcesses
 }
 
 // child is a child process. It leads its own session and process group.
@@ -78,6 +82,11 @@ func (c *Children) start(p processSpec) (*child, error) {
 	} else if restoreErr != nil {
 		return nil, errors.Join(restoreErr, kill(pid, syscall.SIGKILL))
 	}
+	if c.suspended {
+		if err := kill(-pid, syscall.SIGSTOP); err != nil {
+			return nil, err
+		}
+	}
 	if c.running == nil {
 		c.running = map[int]*child{}
 	}
@@ -95,7 +104,7 @@ func (c *Children) Reap() (childrenRemain bool, err error) {
 		pid, err := syscall.Wait4(allProcesses, &status, syscall.WNOHANG, &rusage)
 		switch {
 		case errors.Is(err, syscall.ECHILD):
-			return false, nil
+			return c.expected > 0, nil
 		case err != nil || pid == 0:
 			return true, os.NewSyscallError("wait4", err)
 		}
@@ -113,6 +122,20 @@ func (c *Children) Reap() (childrenRemain bool, err error) {
 		if err != nil {
 			return true, err
 		}
+	}
+}
+
+// expect makes Reap report that children remain until done is called, so that the job does not end between a task and
+// its epilog.
+func (c *Children) expect() (done func() error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.expected++
+	return func() error {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.expected--
+		return kill(os.Getpid(), syscall.SIGCHLD)
 	}
 }
 

@@ -28,8 +28,13 @@ import (
 	"github.com/runink/runink/internal/slurm/job"
 )
 
-// Main runs the job and returns this process's exit code.
-func Main() int {
+// Program returns the main function of the program that runs inside jobs under the given name, or nil if there is
+// no such program. The function returns the exit code.
+func Program(name string) func() int {
+	return map[string]func() int{job.InitName: initMain, job.SSHServerName: sshMain, prologRunner: prologMain}[name]
+}
+
+func initMain() int {
 	// Refuse to run unless this process is PID 1 of a sandbox. It signals every process that it can see, and outside
 	// a sandbox that would include the user's other programs.
 	if os.Getpid() != 1 {

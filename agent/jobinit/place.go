@@ -16,15 +16,16 @@ import (
 // maxTasks limits the tasks in a step, and thus the memory that a request can consume.
 const maxTasks = 65536
 
-// resources is a set of the job's CPUs and GPUs on one node.
+// resources is a set of the job's CPUs, GPUs and memory on one node.
 type resources struct {
 	cpus, gpus []int32 // indexes into the job's CPUs and GPUs
+	memory     int64
 }
 
 // jobResources returns all of a job's resources, indexed by share. A share is the part of a job that is on one node.
 func jobResources(j *v1.Job) (all []resources) {
 	for _, s := range j.Shares {
-		all = append(all, resources{cores.UpTo(int(s.Cpus)), cores.UpTo(int(job.GPUs(s.Named)))})
+		all = append(all, resources{cores.UpTo(int(s.Cpus)), cores.UpTo(int(job.GPUs(s.Named))), s.Memory})
 	}
 	return all
 }
@@ -35,6 +36,7 @@ type request struct {
 	job     *v1.Job
 	allowed []int32 // candidate shares; those that the step names explicitly come first
 	ranks   []int32 // the share of each rank, if the step specifies them
+	notice  string  // a warning for the user
 }
 
 func invalid(format string, args ...any) *errs.Error {
@@ -70,10 +72,11 @@ func newRequest(j *v1.Job, shape *v1.StepShape) (*request, error) {
 	if r.GpusPerNode == 0 && !r.Overlap && !r.NoGpus {
 		r.GpusPerTask = cmp.Or(r.GpusPerTask, job.GPUs(j.Spec.PerTask))
 	}
+	r.fitMemory()
 	if r.taskCounts(jobResources(j)) != nil {
 		return r, nil
 	}
-	noGPUs := request{proto.CloneOf(r.StepShape), j, r.allowed, r.ranks}
+	noGPUs := request{StepShape: proto.CloneOf(r.StepShape), job: j, allowed: r.allowed, ranks: r.ranks}
 	noGPUs.GpusPerNode, noGPUs.GpusPerTask = 0, 0
 	if noGPUs.taskCounts(jobResources(j)) != nil {
 		return nil, invalid("the step requests more GPUs than the job has").WithHint("raise the job's --gres or --gpus")
@@ -167,6 +170,9 @@ func (r *request) capacity(free resources) int32 {
 	if int(r.GpusPerNode) > len(free.gpus) {
 		n = 0
 	}
+	for n > 0 && r.memoryFor(n, free) > free.memory {
+		n--
+	}
 	return min(n, cmp.Or(r.TasksPerNode, n))
 }
 
@@ -237,8 +243,8 @@ func (r *request) allocate(free []resources) (tasks []*v1.StepTask, taken []reso
 		f, gpus := &free[share], max(r.GpusPerNode, n*r.GpusPerTask)
 		cpusPerTask := min(int(max(1, r.CpusPerTask)), len(f.cpus))
 		cpus := min(len(f.cpus), int(n)*cpusPerTask)
-		taken[share] = resources{slices.Clone(f.cpus[:cpus]), slices.Clone(f.gpus[:gpus])}
-		f.cpus, f.gpus = f.cpus[cpus:], f.gpus[gpus:]
+		taken[share] = resources{slices.Clone(f.cpus[:cpus]), slices.Clone(f.gpus[:gpus]), r.memoryFor(n, *f)}
+		f.cpus, f.gpus, f.memory = f.cpus[cpus:], f.gpus[gpus:], f.memory-taken[share].memory
 		for i := range n {
 			t := &v1.StepTask{Node: r.job.Shares[share].Node, Share: int32(share), Gpus: taken[share].gpus}
 			for k := range cpusPerTask { // With --overcommit, the assignment wraps around and tasks share CPUs.
@@ -273,7 +279,7 @@ func orderByRank(shares []int32, tasks []*v1.StepTask) (ranked []*v1.StepTask) {
 
 func releaseResources(free, taken []resources) {
 	for i, t := range taken {
-		free[i] = resources{slices.Sorted(slices.Values(slices.Concat(free[i].cpus, t.cpus))), slices.Sorted(slices.Values(slices.Concat(free[i].gpus, t.gpus)))}
+		free[i] = resources{slices.Sorted(slices.Values(slices.Concat(free[i].cpus, t.cpus))), slices.Sorted(slices.Values(slices.Concat(free[i].gpus, t.gpus))), free[i].memory + t.memory}
 	}
 }
 

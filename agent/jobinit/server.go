@@ -28,6 +28,9 @@ const terminateTimeout = 5 * time.Second
 // their tasks.
 type Server struct {
 	v1.UnimplementedStepServiceServer
+	// HookDir holds the site's task prolog and epilog. It may be changed before Serve is called.
+	HookDir string
+
 	env       environment
 	children  *Children
 	addresses []string // addresses of the job's servers, by share
@@ -57,8 +60,8 @@ func NewServer(l *v1.JobLaunch, children *Children, addresses []string) (*Server
 	env, err := newEnvironment(l, time.Now())
 	creds, keyErr := job.Credentials(l.Script.GetKey())
 	s := &Server{
-		creds: creds,
-		env:   env, children: children, addresses: addresses, rpc: grpc.NewServer(grpc.Creds(creds)),
+		HookDir: siteHookDir, creds: creds,
+		env: env, children: children, addresses: addresses, rpc: grpc.NewServer(grpc.Creds(creds)),
 		terminateRequested: make(chan struct{}, 1), ended: make(chan struct{}), allocation: allocation{released: make(chan *v1.JobEnd, 1)},
 		peers: map[int32]*grpc.ClientConn{}, free: jobResources(l.Job), stepCounts: make([]int, len(l.Job.Shares)), freed: make(chan struct{}), steps: map[*step]bool{},
 		subscribers: map[*lockedCaller]bool{}, sessions: map[string]*session{},

@@ -10,7 +10,10 @@ import (
 )
 
 // process is an entry in the process table.
-type process struct{ parent, group, session int }
+type process struct {
+	parent, group, session int
+	resident               int64 // bytes
+}
 
 // processTable maps the PID of every visible process to its entry.
 type processTable map[int]process
@@ -23,16 +26,16 @@ func listProcesses() (processTable, error) {
 		if parseErr != nil {
 			continue
 		}
-		// Parse fields 4 to 6 of proc_pid_stat(5). If they are missing, the process has exited since /proc was
+		// Parse fields 4 to 6 and 24 of proc_pid_stat(5). If they are missing, the process has exited since /proc was
 		// listed.
-		if fields, err := statFields(pid); err == nil && len(fields) > 6-firstStatField {
-			var n [3]int
-			for i := range n {
-				if n[i], err = strconv.Atoi(string(fields[4-firstStatField+i])); err != nil {
+		if fields, err := statFields(pid); err == nil && len(fields) > 24-firstStatField {
+			var n [4]int
+			for i, field := range [...]int{4, 5, 6, 24} {
+				if n[i], err = strconv.Atoi(string(fields[field-firstStatField])); err != nil {
 					return nil, err
 				}
 			}
-			all[pid] = process{n[0], n[1], n[2]}
+			all[pid] = process{n[0], n[1], n[2], int64(n[3]) * int64(os.Getpagesize())}
 		}
 	}
 	return all, err
@@ -71,7 +74,7 @@ func (c *Children) signalTasks(tasks []*child, sig syscall.Signal) error {
 			leaders[x.pid] = true
 		}
 	}
-	if len(leaders) == 0 {
+	if len(leaders) == 0 || c.suspended && sig == syscall.SIGCONT {
 		return nil
 	}
 	all, err := listProcesses()
@@ -113,6 +116,20 @@ func (c *Children) signalScriptGroup(x *child, sig syscall.Signal) error {
 		}
 	}
 	return err
+}
+
+// setSuspended stops or continues all of the job's processes, and reports whether that changed anything.
+func (c *Children) setSuspended(suspended bool) (changed bool, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.suspended == suspended {
+		return false, nil
+	}
+	c.suspended = suspended
+	if suspended {
+		return true, kill(allProcesses, syscall.SIGSTOP)
+	}
+	return true, kill(allProcesses, syscall.SIGCONT)
 }
 
 // isSrun reports whether a process is srun. It returns false if the process has exited.

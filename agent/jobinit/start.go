@@ -22,6 +22,7 @@ type script struct {
 	console *console
 	stdout  *os.File
 	stderr  *os.File
+	epilogs <-chan error // see taskHooks.start
 }
 
 // prepareScript opens the script's files and builds its environment.
@@ -61,8 +62,8 @@ func prepareScript(e environment) (*script, error) {
 }
 
 // start starts the script. The script gets its own session, so that "kill 0" in it does not reach this process.
-func (s *script) start(children *Children, l *v1.JobLaunch) (*child, error) {
-	c, err := children.start(s.processSpec)
+func (s *script) start(children *Children, l *v1.JobLaunch, hooks taskHooks) (c *child, err error) {
+	c, s.epilogs, err = hooks.start(children, s.processSpec)
 	switch line, _, _ := bytes.Cut(l.Script.Text, []byte("\n")); {
 	case err != nil && l.Script.Kind == job.KindProgram:
 		return nil, errs.E(errs.Invalid, "", "%s cannot start: %w", s.args[0], err).WithHint("specify a program that is visible to the job on node %s", l.Job.Node)

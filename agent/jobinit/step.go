@@ -50,6 +50,9 @@ func signalInput(sig syscall.Signal) *v1.StepInput {
 // serveStep runs a step until all of its tasks have exited. It kills the tasks if the caller disconnects.
 func (s *Server) serveStep(ctx context.Context, shape *v1.StepShape, c *lockedCaller) error {
 	r, err := newRequest(s.env.Job, shape)
+	if err == nil && r.notice != "" {
+		err = c.notice(r.notice)
+	}
 	if err != nil {
 		return err
 	}
@@ -110,7 +113,7 @@ func passInput(c job.Caller, send func(*v1.StepInput) error) {
 
 func receiveLaunch(c job.Caller, g *v1.StepGrant) (*v1.StepInput, error) {
 	m, err := c.Recv()
-	if l := m.GetLaunch(); err == nil && (len(l.GetArgs()) == 0 || len(l.Inputs) != 0 && len(l.Inputs) != len(g.Tasks)) {
+	if l := m.GetLaunch(); err == nil && (len(l.GetArgs())+len(l.GetPrograms().GetArgs())+len(l.GetPrograms().GetConfiguration()) == 0 || len(l.Inputs) != 0 && len(l.Inputs) != len(g.Tasks)) {
 		err = invalid("the step must specify a program, and inputs for either all tasks or none")
 	}
 	return m, err
@@ -127,7 +130,7 @@ func (s *Server) reserve(ctx context.Context, r *request, c *lockedCaller) (*v1.
 		}
 		r.preferIdle(s.stepCounts)
 		tasks, taken := r.allocate(free)
-		g := &v1.StepGrant{Number: s.nextStepNumber, Tasks: tasks, CpusPerTask: r.CpusPerTask, Pmix: true}
+		g := &v1.StepGrant{Number: s.nextStepNumber, Tasks: tasks, CpusPerTask: r.CpusPerTask, Pmix: true, Programs: true, Memory: r.memoryLimits(taken)}
 		if tasks != nil {
 			s.nextStepNumber++
 			s.countStep(g, 1)
@@ -145,7 +148,7 @@ func (s *Server) reserve(ctx context.Context, r *request, c *lockedCaller) (*v1.
 			}, nil
 		}
 		if !notified {
-			if err := c.notice("waiting for other steps to release the job's CPUs or GPUs (use --overlap to share them)"); err != nil {
+			if err := c.notice("waiting for other steps to release the job's CPUs, GPUs or memory (use --overlap to share them)"); err != nil {
 				return nil, nil, err
 			}
 		}

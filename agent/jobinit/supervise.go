@@ -38,7 +38,7 @@ type supervisor struct {
 	lastSignalSeq uint64 // sequence number of the last signal from the agent that was delivered
 
 	end                                             *v1.JobEnd // nil while the job is running
-	timedOut                                        bool
+	timedOut, warned                                bool
 	limitSeconds                                    int64 // the time limit
 	limitTimer, warningTimer, killTimer, flushTimer <-chan time.Time
 }
@@ -119,16 +119,27 @@ func (s *supervisor) run() (*v1.JobEnd, error) {
 			s.timedOut = true
 			s.handleStop()
 		case <-s.warningTimer:
+			s.warned = true
 			w := s.Job.Spec.Signal
 			s.deliver(slicechan.Signal{Number: w.Number, Script: w.Batch, Steps: !w.Batch})
 		case d := <-s.messages:
 			s.deliverNew(d.Signals)
-			if d.TimeLimit != nil && *d.TimeLimit != s.limitSeconds {
-				s.setLimit(*d.TimeLimit)
+			if d.TimeLimit != nil {
+				s.updateClock(*d.TimeLimit, d.Suspended)
 			}
 		case <-s.killTimer:
 			s.killAll()
 		}
+	}
+}
+
+// updateClock applies the agent's latest time limit, and suspends or resumes the job.
+func (s *supervisor) updateClock(limitSeconds int64, suspended bool) {
+	toggled, err := s.children.setSuspended(suspended && !s.server.terminating.Load())
+	s.report(err)
+	if limitSeconds != s.limitSeconds {
+		s.warned = s.warned && toggled // A new limit gets a new warning, but a suspension only shifts the old limit.
+		s.setLimit(limitSeconds)
 	}
 }
 
@@ -144,7 +155,7 @@ func (s *supervisor) setLimit(seconds int64) {
 	}
 	remaining := time.Until(s.server.env.started.Add(time.Duration(seconds) * time.Second))
 	s.limitTimer = time.After(remaining)
-	if w := s.Job.Spec.Signal; w != nil {
+	if w := s.Job.Spec.Signal; w != nil && !s.warned {
 		s.warningTimer = time.After(max(earliestWarning, remaining-time.Duration(w.BeforeSeconds)*time.Second))
 	}
 }
@@ -170,13 +181,14 @@ func (s *supervisor) start() (_ <-chan *v1.JobEnd, err error) {
 			return nil, nil
 		}
 	}
-	if s.process, err = s.script.start(&s.children, s.JobLaunch); err != nil {
+	if s.process, err = s.script.start(&s.children, s.JobLaunch, s.server.taskHooks(nil)); err != nil {
 		return nil, err
 	}
 	ended := make(chan *v1.JobEnd, 1)
 	go func() {
 		s.report(s.script.copyTerminal(s.process))
 		<-s.process.ended
+		s.report(<-s.script.epilogs)
 		ended <- s.process.end
 	}()
 	return ended, nil
@@ -222,7 +234,11 @@ func (s *supervisor) terminate(reason string) {
 		}
 		s.server.announceEnd(text, s.report)
 	}
-	s.report(kill(allProcesses, syscall.SIGCONT))
+	resumed, err := s.children.setSuspended(false)
+	if !resumed {
+		err = kill(allProcesses, syscall.SIGCONT)
+	}
+	s.report(err)
 	s.report(kill(allProcesses, syscall.SIGTERM))
 	s.limitTimer, s.warningTimer, s.killTimer = nil, nil, time.After(job.KillWait)
 }

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/cores"
 	"github.com/runink/runink/internal/slurm/job/pmix"
+	"github.com/runink/runink/internal/slurm/multiprog"
 )
 
 // pmiFD is the descriptor that an MPI task uses to talk to srun.
@@ -32,13 +34,17 @@ type taskGroup struct {
 	pmix       *pmix.Local // nil if the step does not use PMIx
 	running    sync.WaitGroup
 	callerGone atomic.Bool // the caller has disconnected
+
+	memoryLimit int64 // bytes; 0 if only the job's limit applies
+	outOfMemory atomic.Bool
 }
 
 type task struct {
 	*child
 	rank        int32
-	outputs     []*os.File // stdout, and stderr unless the task has a terminal
-	stdin       *os.File   // nil if the task reads from a file
+	epilogs     <-chan error // see taskHooks.start
+	outputs     []*os.File   // stdout, and stderr unless the task has a terminal
+	stdin       *os.File     // nil if the task reads from a file
 	terminal    *os.File
 	pmi         *os.File
 	parentFiles []*os.File // this process's ends of the descriptors, closed when the task exits
@@ -47,10 +53,15 @@ type task struct {
 // startTasks starts the step's tasks on this node. As in Slurm, a task that fails to start gets the errno as its
 // exit code.
 func (s *Server) startTasks(g *v1.StepGrant, l *v1.StepLaunch, c *lockedCaller) *taskGroup {
-	p := &taskGroup{children: s.children, caller: c, tasks: map[int32]*task{}}
+	p := &taskGroup{children: s.children, caller: c, tasks: map[int32]*task{}, memoryLimit: g.Memory[s.env.Share]}
 	p.input = newInputFanout(func(n int64) { p.send(&v1.StepOutput{Message: &v1.StepOutput_InputTaken{InputTaken: n}}) })
 	stepVars, binder, localRank := s.env.stepVars(g, l), s.env.binder(g, l), 0
 	pmixErr := p.servePMIx(g, l, s.env.Job.Shares[s.env.Share].Node)
+	argsOf, programErr := programsOf(l, len(g.Tasks))
+	var hooks taskHooks
+	if !l.Inherit { // `runink exec` and SSH get no hooks, because a prolog's output would corrupt their streams.
+		hooks = s.taskHooks(l.Programs)
+	}
 	for rank, placement := range g.Tasks {
 		if placement.Share != s.env.Share {
 			continue
@@ -68,12 +79,13 @@ func (s *Server) startTasks(g *v1.StepGrant, l *v1.StepLaunch, c *lockedCaller) 
 			line := fmt.Appendf(nil, "%s: task %d has CPUs %s and GPUs %s\n", placement.Node, rank, cmp.Or(cores.List(cpus), "all"), cmp.Or(cores.List(gpus), "none"))
 			p.send(&v1.StepOutput{Message: &v1.StepOutput_Stderr{Stderr: &v1.TaskData{Rank: t.rank, Data: line}}})
 		}
-		run := processSpec{args: toStrings(l.Args), env: vars.list(), dir: cmp.Or(l.Dir, s.env.Job.Spec.WorkDir), task: true, umask: l.Umask, stack: l.Stack, cpus: cpus}
+		run := processSpec{env: vars.list(), dir: cmp.Or(l.Dir, s.env.Job.Spec.WorkDir), task: true, umask: l.Umask, stack: l.Stack, cpus: cpus}
 		if l.Inherit {
 			run.umask = s.env.Script.Umask
 		}
-		if err = cmp.Or(err, pmixErr); err == nil {
-			err = t.start(s.children, run, vars["PATH"], l)
+		if err = cmp.Or(err, pmixErr, programErr); err == nil {
+			run.args = argsOf(rank)
+			err = t.start(s.children, hooks, run, vars["PATH"], l)
 		}
 		if err != nil {
 			errno, _ := errors.AsType[syscall.Errno](err)
@@ -86,7 +98,30 @@ func (s *Server) startTasks(g *v1.StepGrant, l *v1.StepLaunch, c *lockedCaller) 
 		}
 		p.running.Go(func() { p.relayOutput(t) })
 	}
+	if p.memoryLimit > 0 {
+		p.running.Go(func() { p.limitMemory(fmt.Sprint(s.env.Job.Id, ".", g.Number)) })
+	}
 	return p
+}
+
+// programsOf returns a function that gives the program and arguments for each rank.
+func programsOf(l *v1.StepLaunch, tasks int) (func(rank int) []string, error) {
+	args, text := toStrings(slices.Concat(l.Args, l.Programs.GetArgs())), l.Programs.GetConfiguration()
+	if len(text) == 0 {
+		return func(int) []string { return args }, nil
+	}
+	config, err := multiprog.Parse(string(text))
+	if err != nil {
+		return nil, err
+	}
+	return func(rank int) []string { return append(config.Args(rank), args...) }, config.Check(tasks)
+}
+
+func (p *taskGroup) processes() (all []*child) {
+	for _, t := range p.tasks {
+		all = append(all, t.child)
+	}
+	return all
 }
 
 func (p *taskGroup) servePMIx(g *v1.StepGrant, l *v1.StepLaunch, node string) (err error) {
@@ -110,14 +145,14 @@ func toStrings(all [][]byte) (out []string) {
 	return out
 }
 
-func (t *task) start(children *Children, run processSpec, searchPath string, l *v1.StepLaunch) (err error) {
+func (t *task) start(children *Children, hooks taskHooks, run processSpec, searchPath string, l *v1.StepLaunch) (err error) {
 	if _, err := os.Stat(run.dir); err != nil { // check first, because exec's error would suggest that the program is missing
 		return fmt.Errorf("the working directory is not visible to the job: %w", err)
 	}
 	err = t.openFiles(&run, l)
 	if err == nil {
 		run.path = lookPath(run.args[0], searchPath, run.dir)
-		if t.child, err = children.start(run); err != nil {
+		if t.child, t.epilogs, err = hooks.start(children, run); err != nil {
 			err = fmt.Errorf("execute %s: %w", run.args[0], err)
 		}
 	}
@@ -218,6 +253,10 @@ func (p *taskGroup) relayOutput(t *task) {
 	wg.Wait()
 	<-t.ended
 	end := &v1.TaskEnd{Code: t.end.Code, Signal: t.end.Signal, Usage: t.usage}
+	end.OutOfMemory = p.outOfMemory.Load() && end.Signal == int32(syscall.SIGKILL)
+	if err := <-t.epilogs; err != nil {
+		p.notice(err)
+	}
 	if err := errors.Join(failures...); err != nil {
 		end.Code, end.Error = max(1, end.Code), err.Error()
 	}
@@ -242,7 +281,7 @@ func (p *taskGroup) reportExit(t *task, end *v1.TaskEnd) {
 	if err := closeAll(t.parentFiles); err != nil && end.Error == "" {
 		end.Code, end.Error = max(1, end.Code), err.Error()
 	}
-	end.Rank = t.rank
+	end.Rank, end.MemoryLimited = t.rank, p.memoryLimit > 0
 	p.send(&v1.StepOutput{Message: &v1.StepOutput_TaskEnd{TaskEnd: end}})
 }
 
@@ -271,11 +310,7 @@ func (p *taskGroup) receive(m *v1.StepInput) error {
 	case *v1.StepInput_Input:
 		p.input.add(m.Input)
 	case *v1.StepInput_Signal:
-		var all []*child
-		for _, t := range p.tasks {
-			all = append(all, t.child)
-		}
-		err = p.children.signalTasks(all, syscall.Signal(m.Signal))
+		err = p.children.signalTasks(p.processes(), syscall.Signal(m.Signal))
 	case *v1.StepInput_Resize:
 		if t := p.tasks[0]; t != nil && t.terminal != nil {
 			err = resize(t.terminal, m.Resize)

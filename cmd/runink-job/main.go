@@ -15,8 +15,8 @@ import (
 
 func main() {
 	switch name := filepath.Base(os.Args[0]); {
-	case name == job.InitName:
-		os.Exit(jobinit.Main())
+	case jobinit.Program(name) != nil:
+		os.Exit(jobinit.Program(name)())
 	case name == job.Program && slices.Equal(os.Args[1:], []string{job.LaunchProbeArg}):
 		return
 	case slices.Contains(job.Commands(), name):

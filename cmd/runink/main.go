@@ -16,8 +16,8 @@ import (
 
 func main() {
 	switch name := filepath.Base(os.Args[0]); {
-	case name == job.InitName:
-		os.Exit(jobinit.Main())
+	case jobinit.Program(name) != nil:
+		os.Exit(jobinit.Program(name)())
 	case slices.Contains(job.Commands(), name):
 		os.Exit(slurm.Main(name, os.Args[1:], clibase.SafeWriter(os.Stdout), clibase.SafeWriter(os.Stderr)))
 	}

@@ -23,6 +23,7 @@ type JobDown struct {
 	Ack       uint64   `json:"ack"`
 	Signals   []Signal `json:"signals"`
 	TimeLimit *int64   `json:"time_limit"`
+	Suspended bool     `json:"suspended"`
 }
 
 // JobUp is the subset of Up that a batch job writes.

@@ -45,6 +45,7 @@ type Down struct {
 	Token   *Token   `json:"token,omitempty"`
 	// TimeLimit is a batch job's time limit, in seconds from its start. Zero means no limit.
 	TimeLimit    *int64            `json:"time_limit,omitempty"`
+	Suspended    bool              `json:"suspended,omitempty"` // valid together with TimeLimit
 	Order        *checkpoint.Order `json:"order,omitempty"`
 	FileResponse *FileResponse     `json:"answer,omitempty"`
 	Workers      *Workers          `json:"workers,omitempty"`
