@@ -44,7 +44,7 @@ func (p *process) elapsed(j *v1.Job) int64 {
 	if j.Started == nil || j.State == job.Pending {
 		return 0
 	}
-	return max(0, cmp.Or(j.Ended.GetSeconds(), p.Now.Unix())-j.Started.Seconds)
+	return max(0, cmp.Or(j.Ended.GetSeconds(), p.Now.Unix())-j.Started.Seconds-job.SuspendedSeconds(j, p.Now))
 }
 
 // expectedStart returns the job's actual start time or else the scheduler's estimate. If there is no estimate and
@@ -59,7 +59,7 @@ func expectedStart(j *v1.Job) *timestamppb.Timestamp {
 // expectedEnd returns when a job ended, or when it will reach its time limit.
 func expectedEnd(j *v1.Job) *timestamppb.Timestamp {
 	if start := cmp.Or(j.Started, j.ExpectedStart); j.Ended == nil && start != nil && j.Spec.TimeLimitSeconds > 0 {
-		return &timestamppb.Timestamp{Seconds: start.Seconds + j.Spec.TimeLimitSeconds}
+		return &timestamppb.Timestamp{Seconds: start.Seconds + j.Spec.TimeLimitSeconds + j.SuspendedSeconds}
 	}
 	return j.Ended
 }
@@ -175,4 +175,11 @@ func featureText(j *v1.Job) string { return cmp.Or(strings.Join(j.Spec.Labels, "
 // partitionText returns the job's partition, or all candidates if the job may still start in several.
 func partitionText(j *v1.Job) string {
 	return cmp.Or(strings.Join(j.Partitions, ","), j.Spec.Partition)
+}
+
+func (p *process) deadlineText(j *v1.Job) string {
+	if j.Spec.Deadline == 0 {
+		return "N/A"
+	}
+	return p.timeText(&timestamppb.Timestamp{Seconds: j.Spec.Deadline}, "")
 }

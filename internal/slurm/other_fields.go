@@ -61,6 +61,7 @@ func (p *process) otherQueueFields(memory func(int64) string) (fields []field[*v
 	add("PendingTime=PENDING_TIME", func(j *v1.Job) string {
 		return decimal(cmp.Or(j.Started.GetSeconds(), j.Ended.GetSeconds(), p.Now.Unix()) - j.Submitted.GetSeconds())
 	})
+	add("Deadline", p.deadlineText)
 	add("Requeue", func(j *v1.Job) string { return oneIf(!j.Spec.NoRequeue) })
 	add("StdIn", func(j *v1.Job) string { name, _, _ := job.Files(j); return name })
 	add("system_comment", func(j *v1.Job) string { return cmp.Or(j.Message, null) })
@@ -70,7 +71,7 @@ func (p *process) otherQueueFields(memory func(int64) string) (fields []field[*v
 	add("SCT%z=S:C:T", constantText[*v1.Job]("*:*:*"))
 	add(`Contiguous%O BoardsPerNode=BOARDS_PER_NODE DelayBoot=DELAY_BOOT MinTime=TIME_MIN NTPerBoard=NTASKS_PER_BOARD Reboot
 		ReqSwitch=REQ_SWITCH SPerBoard=SOCKETS_PER_BOARD Wait4Switch`, constantText[*v1.Job]("0"))
-	add(`CoreSpec%X=CORE_SPEC cpus-per-tres=CPUS_PER_TRES Deadline HetJobID=HET_JOB_ID HetJobIDSet=HET_JOB_ID_SET HetJobOffset=HET_JOB_OFFSET
+	add(`CoreSpec%X=CORE_SPEC cpus-per-tres=CPUS_PER_TRES HetJobID=HET_JOB_ID HetJobIDSet=HET_JOB_ID_SET HetJobOffset=HET_JOB_OFFSET
 		mem-per-tres=MEM_PER_TRES MCSLabel NTPerCore=NTASKS_PER_CORE NTPerSocket=NTASKS_PER_SOCKET Origin OriginRaw=ORIGIN_RAW
 		PackJobID=HET_JOB_ID PackJobIDSet=HET_JOB_ID_SET PackJobOffset=HET_JOB_OFFSET ResizeTime=RESIZE_TIME tres-bind=TRES_BIND
 		tres-freq=TRES_FREQ tres-per-socket=TRES_PER_SOCKET tres-per-step=TRES_PER_STEP`, constantText[*v1.Job]("N/A"))
@@ -125,7 +126,7 @@ func (p *process) addOtherAccountFields(add, addForJob func(names string, width 
 	addForJob("StdIn", 20, func(r accountRow) string { name, _, _ := job.Files(r.Job); return name })
 	addForJob("StdOut", 20, func(r accountRow) string { _, name, _ := job.Files(r.Job); return name })
 	addForJob("StdErr", 20, func(r accountRow) string { _, _, name := job.Files(r.Job); return name })
-	add("Suspended", 10, constantText[accountRow]("00:00:00"))
+	add("Suspended", 10, func(r accountRow) string { return longDuration(job.SuspendedSeconds(r.period(), p.Now)) })
 	add("TRESUsageInTot", 14, func(r accountRow) string {
 		cpu := "cpu=" + longDuration(r.cpuMicros()/1e6)
 		return strings.Trim(byRowKind(r, "", cpu, cpu)+","+r.gpuUsage(), ",")

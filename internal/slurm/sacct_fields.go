@@ -74,6 +74,8 @@ func (r accountRow) state() string {
 	switch step := r.step; {
 	case step != nil && step.Ended == nil && r.Ended == nil:
 		return job.Running
+	case step.GetExitSignal() == job.OOMSignal:
+		return job.OutOfMemory
 	case step != nil && (step.Ended == nil || step.ExitSignal != 0), r.batch && r.stopped():
 		return job.Cancelled
 	case step != nil && step.ExitCode != 0:

@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/slurm/cmdline"
+	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
 )
 
@@ -76,7 +77,7 @@ func (p *process) sacctmgr(ctx context.Context, o *options, args []string) error
 	if !matchesFilter(l.names["cluster"], site.Cluster) {
 		return cmdline.Invalid("the cluster condition does not match this cluster, %s", site.Cluster).WithHint("omit the condition")
 	} else if l.entity == "qos" {
-		return printListing(p, o, qosFields(), cmp.Or(l.format, "Name,Priority,GraceTime,PreemptMode,GrpTRES,MaxWall,MaxTRESPU,MaxJobsPU"),
+		return printListing(p, o, qosFields(site), cmp.Or(l.format, "Name,Priority,GraceTime,PreemptMode,GrpTRES,MaxWall,MaxTRESPU,MaxJobsPU"),
 			slices.DeleteFunc(site.Qos, func(q *v1.QOS) bool { return !matchesFilter(l.names["qos"], q.Name) }))
 	}
 	if caller := site.Caller; caller != nil {
@@ -141,7 +142,7 @@ func printListing[T any](p *process, o *options, fields []field[T], format strin
 
 // absentLimits lists the Slurm limits that Runink does not have. They are printed as empty, like unset limits in
 // Slurm.
-const absentLimits = "GrpCPUs GrpCPUMins GrpJobs GrpJobsAccrue GrpNodes GrpSubmit GrpTRESMins GrpTRESRunMins GrpWall MaxCPUs MaxCPUMins MaxJobsAccrue " +
+const absentLimits = "GrpCPUs GrpCPUMins GrpJobs GrpJobsAccrue GrpNodes GrpSubmit GrpTRESRunMins GrpWall MaxCPUs MaxCPUMins MaxJobsAccrue " +
 	"MaxNodes MaxTRES MaxTRESMins MaxTRESPerNode GrpMem GrpMemory GrpCPURunMins MaxCPUsPU MaxNodesPU MaxJobsAccruePU MaxJobsAccruePA MaxTRESRunMinsPU " +
 	"MinCPUs MinPrioThreshold"
 
@@ -171,19 +172,21 @@ func associationFields(site *v1.ListPartitionsResponse) []field[association] {
 		{name: "MaxJobs", text: func(r association) string { return ifSet(r.user.GetLimits().GetJobs(), decimal) }},
 		{name: "MaxSubmit", text: func(r association) string { return ifSet(r.user.GetLimits().GetSubmitted(), decimal) }},
 		{name: "GrpTRES", text: func(r association) string { return limitsText(r.user.GetLimits().GetRunning()) }},
+		{name: "GrpTRESMins", text: func(r association) string { return budgetText(site, job.BudgetName(r.account, r.user.GetName())) }},
 	},
 		fieldsFromList(func(r association) string { return r.account }, "Account Descr Org"),
 		fieldsFromList(constantText[association]("None"), "AdminLevel"),
 		fieldsFromList(constantText[association](""), "Partition ParentName Priority MaxWall MaxTRESPU MaxTRESPA MinTRES "+absentLimits))
 }
 
-func qosFields() []field[*v1.QOS] {
+func qosFields(site *v1.ListPartitionsResponse) []field[*v1.QOS] {
 	return append([]field[*v1.QOS]{
 		{name: "Name", text: (*v1.QOS).GetName},
 		{name: "Priority", text: func(q *v1.QOS) string { return decimal(q.Class.GetPriority()) }},
 		{name: "GraceTime", text: func(q *v1.QOS) string { return longDuration(q.Class.GetGraceSeconds()) }},
 		{name: "PreemptMode", text: func(q *v1.QOS) string { return cmp.Or(q.Class.GetPreempt(), "cluster") }},
 		{name: "GrpTRES", text: func(q *v1.QOS) string { return limitsText(q.MaxTotal) }},
+		{name: "GrpTRESMins", text: func(q *v1.QOS) string { return budgetText(site, job.QOSBudgetPrefix+q.Name) }},
 		{name: "MaxWall", text: func(q *v1.QOS) string { return ifSet(q.MaxTimeSeconds, longDuration) }},
 		{name: "MaxTRESPU", text: func(q *v1.QOS) string { return limitsText(q.MaxPerUser) }},
 		{name: "MaxJobsPU", text: func(q *v1.QOS) string { return ifSet(q.MaxJobsPerUser, decimal) }},
@@ -203,6 +206,25 @@ func limitsText(r *v1.Resources) string {
 		ifSet(r.GetMemory(), func(n int64) string { return ",mem=" + memoryText(n) })
 	for _, name := range slices.Sorted(maps.Keys(r.GetNamed())) {
 		text += "," + resourceName(name) + "=" + decimal(r.Named[name])
+	}
+	return strings.TrimPrefix(text, ",")
+}
+
+// findBudget returns the named budget, or nil.
+func findBudget(site *v1.ListPartitionsResponse, name string) *v1.Budget {
+	if at := slices.IndexFunc(site.Budgets, func(b *v1.Budget) bool { return b.Name == name }); at >= 0 {
+		return site.Budgets[at]
+	}
+	return nil
+}
+
+func budgetText(site *v1.ListPartitionsResponse, name string) (text string) {
+	b := cmp.Or(findBudget(site, name), &v1.Budget{})
+	if b.CpuSeconds != nil {
+		text = "cpu=" + decimal(*b.CpuSeconds/60)
+	}
+	if b.GpuSeconds != nil {
+		text += ",gres/gpu=" + decimal(*b.GpuSeconds/60)
 	}
 	return strings.TrimPrefix(text, ",")
 }

@@ -23,10 +23,10 @@ import (
 // Options that srun and salloc share.
 const (
 	// allocationOptions are the options that have no effect on a step in an existing job.
-	allocationOptions = ` account|A= begin|b= clusters|M= comment= constraint|C= container= dependency|d= hold|H licenses|L= mem=
-		cpus-per-gpu= mem-per-cpu= mem-per-gpu= mail-type= mail-user= mincpus= nice? partition|p= qos|q= reservation= signal= tmp= switches= max-switch-wait= `
+	allocationOptions = ` account|A= begin|b= clusters|M= comment= constraint|C= container= dependency|d= hold|H licenses|L= deadline=
+		cpus-per-gpu= mail-type= mail-user= mincpus= nice? partition|p= qos|q= reservation= signal= tmp= switches= max-switch-wait= `
 	shapeOptions = ` exclude|x= exclusive? gpus|G= gpus-per-node= gpus-per-task= gres= job-name|J= nodelist|w= nodes|N= ntasks|n= immediate|I?
-		cpus-per-task|c= gpu-bind= overcommit|O nodefile|F= ntasks-per-gpu= ntasks-per-node|tasks-per-node= quiet|Q time|t= help|h `
+		cpus-per-task|c= gpu-bind= overcommit|O nodefile|F= ntasks-per-gpu= ntasks-per-node|tasks-per-node= mem= mem-per-cpu= mem-per-gpu= quiet|Q time|t= help|h `
 )
 
 // pendingNoticeDelay is how long a job may be pending before a message is printed. On an idle cluster, a job starts
@@ -116,6 +116,19 @@ func (p *process) allocate(ctx context.Context, o *options, spec *v1.JobSpec) (_
 		go a.hold(ctx, call)
 	}
 	return a, nil
+}
+
+// testAllocation implements srun --test-only.
+func (p *process) testAllocation(ctx context.Context, spec *v1.JobSpec, defaultName string) error {
+	spec.Name, spec.Input, spec.Output, spec.Error = cmp.Or(spec.Name, defaultName), "", os.DevNull, ""
+	req := &v1.SubmitJobRequest{RequestId: rand.Text(), Spec: spec, Script: &v1.JobScript{Kind: job.KindAllocation}, DryRun: true}
+	return errs.Wrap("allocation failure", p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
+		_, err := c.Submit(ctx, req)
+		if err == nil {
+			fmt.Fprintln(p.Stderr, "srun:", cmdline.WouldBeAccepted)
+		}
+		return err
+	}))
 }
 
 // await waits for the job to start, even if the cluster is unavailable for a long time. It then opens the call that

@@ -11,11 +11,12 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/cmdline"
+	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
 )
 
 const scontrolVerbs = "show job|step|node|partition|reservation|licenses|topology|config|hostnames|hostlist|hostlistsorted [NAME], " +
-	"hold|release|requeue|requeuehold JOB..., update JobId=JOB KEY=VALUE..., write batch_script JOB [FILE], explain JOB, ping or version"
+	"hold|release|requeue|requeuehold|suspend|resume|top|wait_job JOB..., update JobId=JOB KEY=VALUE..., write batch_script JOB [FILE], explain JOB, ping or version"
 
 func scontrolCommand() command {
 	return command{
@@ -51,7 +52,7 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 	case "version":
 		fmt.Fprintln(p.Stdout, cmdline.VersionLine)
 		return nil
-	case "hold", "uhold", "release", "requeue", "requeuehold":
+	case "hold", "uhold", "release", "requeue", "requeuehold", "suspend", "resume", "top", "wait_job":
 		refs, err := p.namedJobs(ctx, args[1:])
 		if err := cmp.Or(err, rejectSteps(refs)); err != nil {
 			return err
@@ -59,8 +60,13 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 		if len(refs) == 0 {
 			return cmdline.Invalid("%s requires a job ID", verb)
 		}
-		if verb == "requeuehold" {
+		switch verb {
+		case "requeuehold":
 			return p.requeueHeld(ctx, refs)
+		case "top":
+			return p.moveToTop(ctx, refs)
+		case "wait_job":
+			return p.waitUntilRunning(ctx, refs)
 		}
 		if verb == "uhold" && p.uid != 0 {
 			// For a user other than root, uhold has the same effect as hold. Send hold, because a leader that runs an
@@ -129,6 +135,25 @@ func (p *process) requeueHeld(ctx context.Context, refs []reference) error {
 		}
 		if err := cmp.Or(err, rejection); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// waitUntilRunning implements scontrol wait_job.
+func (p *process) waitUntilRunning(ctx context.Context, refs []reference) error {
+	for backoff := cmdline.NewBackoff(); len(refs) > 0; {
+		switch jobs, err := p.fetch(ctx, selection{refs: refs[:1]}); {
+		case err != nil:
+			return err
+		case len(jobs) == 0:
+			return cmdline.Invalid("%s: job %s not found", invalidJobID, refs[0])
+		case slices.ContainsFunc(jobs, func(j *v1.Job) bool { return j.State == job.Running }):
+			refs = refs[1:]
+		case !slices.ContainsFunc(jobs, func(j *v1.Job) bool { return j.Ended == nil }):
+			return cmdline.Invalid("Job %s no longer running", refs[0])
+		case backoff.Wait(ctx) != nil:
+			return ctx.Err()
 		}
 	}
 	return nil

@@ -85,8 +85,12 @@ func (p *process) jobRecord(j *v1.Job, details bool) (r record) {
 	r.add("RunTime=%s TimeLimit=%s TimeMin=N/A", longDuration(p.elapsed(j)), limitText(s.TimeLimitSeconds, longDuration))
 	r.add("SubmitTime=%s EligibleTime=%s", p.timeText(j.Submitted, "Unknown"), p.timeText(j.Eligible, "Unknown"))
 	r.add("AccrueTime=%s", p.timeText(j.Eligible, "Unknown"))
-	r.add("StartTime=%s EndTime=%s Deadline=N/A", p.timeText(expectedStart(j), "Unknown"), p.timeText(expectedEnd(j), "Unknown"))
-	r.add("SuspendTime=None SecsPreSuspend=0")
+	r.add("StartTime=%s EndTime=%s Deadline=%s", p.timeText(expectedStart(j), "Unknown"), p.timeText(expectedEnd(j), "Unknown"), p.deadlineText(j))
+	beforeSuspension := int64(0)
+	if j.Suspended != nil {
+		beforeSuspension = p.elapsed(j)
+	}
+	r.add("SuspendTime=%s SecsPreSuspend=%d", p.timeText(j.Suspended, "None"), beforeSuspension)
 	r.add("Partition=%s", partitionText(j))
 	r.add("ReqNodeList=%s ExcNodeList=%s", cmp.Or(notation.CompressHosts(s.NodeNames), null), cmp.Or(notation.CompressHosts(s.ExcludedNodes), null))
 	r.add("NodeList=%s", cmp.Or(nodeList(j), null))

@@ -29,10 +29,7 @@ func (p *process) showReservations(ctx context.Context, o *options, name string)
 	}
 	formatUnix := func(seconds int64) string { return p.timeText(&timestamppb.Timestamp{Seconds: seconds}, "") }
 	for _, x := range matching {
-		state, flags := "INACTIVE", "SPEC_NODES"
-		if x.Start <= p.Now.Unix() {
-			state = "ACTIVE"
-		}
+		state, flags := p.reservationState(x), "SPEC_NODES"
 		if x.Maintenance {
 			flags = "MAINT," + flags
 		}
@@ -43,6 +40,29 @@ func (p *process) showReservations(ctx context.Context, o *options, name string)
 		p.printRecord(o, r)
 	}
 	return nil
+}
+
+func (p *process) reservationState(x *v1.Reservation) string {
+	if x.Start <= p.Now.Unix() {
+		return "ACTIVE"
+	}
+	return "INACTIVE"
+}
+
+// printReservations implements sinfo --reservation.
+func (p *process) printReservations(o *options, all []*v1.Reservation) {
+	const format = "%-*s  %8s  %19s  %19s  %11s  %s\n"
+	width := len("RESV_NAME")
+	for _, x := range all {
+		width = max(width, len(x.Name))
+	}
+	if len(all) > 0 && !o.Has("noheader") {
+		fmt.Fprintf(p.Stdout, format, width, "RESV_NAME", "STATE", "START_TIME", "END_TIME", "DURATION", "NODELIST")
+	}
+	for _, x := range all {
+		start, end := p.timeText(&timestamppb.Timestamp{Seconds: x.Start}, ""), p.timeText(&timestamppb.Timestamp{Seconds: x.End}, "")
+		fmt.Fprintf(p.Stdout, format, width, x.Name, p.reservationState(x), start, end, longDuration(x.End-x.Start), notation.CompressHosts(x.Nodes))
+	}
 }
 
 func (p *process) showLicences(ctx context.Context, o *options, name string) error {

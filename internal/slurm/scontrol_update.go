@@ -3,11 +3,13 @@ package slurm
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/slurm/cmdline"
+	"github.com/runink/runink/internal/slurm/job"
 )
 
 const updateKeys = "JobId JobName Name Comment ArrayTaskThrottle TimeLimit StartTime EligibleTime Dependency Account Partition QOS Nice ReservationName " +
@@ -154,4 +156,56 @@ func parseDependencies(text string) (*v1.JobDependencies, error) {
 func parseToPointer[T any](text string, parse func(string) (T, error)) (*T, error) {
 	v, err := parse(text)
 	return &v, err
+}
+
+// moveToTop implements scontrol top. It only raises the nice values of the owner's other jobs, so no other user's job
+// falls behind.
+func (p *process) moveToTop(ctx context.Context, refs []reference) error {
+	for _, r := range slices.Backward(refs) {
+		jobs, err := p.fetch(ctx, selection{refs: []reference{r}})
+		switch at := slices.IndexFunc(jobs, func(j *v1.Job) bool { return j.State == job.Pending }); {
+		case err != nil:
+		case len(jobs) == 0:
+			err = cmdline.Invalid("%s: job %s not found", invalidJobID, r)
+		case at < 0:
+			err = cmdline.Invalid("Job is no longer pending execution: job %s", r)
+		case r.indexes != nil:
+			err = cmdline.Unsupported("scontrol top for elements of an array").WithHint("specify the whole array, %d", r.id)
+		default:
+			err = p.queueOthersBehind(ctx, jobs[at])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *process) queueOthersBehind(ctx context.Context, top *v1.Job) error {
+	if top.Priority == 0 {
+		return cmdline.Invalid("Job is in held state, pending scheduler release: job %d", top.Id)
+	}
+	others, err := p.list(ctx, &v1.ListJobsRequest{Users: []string{top.User}})
+	others = slices.DeleteFunc(others, func(j *v1.Job) bool {
+		return j.State != job.Pending || j.Priority == 0 || cmp.Or(j.ArrayId, j.Id) == cmp.Or(top.ArrayId, top.Id) ||
+			j.Spec.Partition != top.Spec.Partition || j.Spec.Herd != top.Spec.Herd || j.Spec.Qos != top.Spec.Qos
+	})
+	// All jobs get the same increase, which keeps their order. The margin covers the rounding of their ages.
+	const margin = 3
+	increase := int64(0)
+	for _, j := range others {
+		increase = max(increase, j.Priority-top.Priority+margin, int64(top.Spec.Nice-j.Spec.Nice)+margin)
+	}
+	for i := 0; err == nil && increase > 0 && i < len(others); i++ {
+		j := others[i]
+		r := reference{id: cmp.Or(j.ArrayId, j.Id)}
+		if j.ArrayId != 0 {
+			if r.indexes, err = job.ParseIndexes(j.Indexes); err != nil {
+				return err
+			}
+		}
+		nice := int32(min(int64(j.Spec.Nice)+increase, math.MaxInt32))
+		err = p.change(ctx, &v1.ChangeJobRequest{Action: "update", Update: &v1.JobUpdate{Nice: &nice}}, []reference{r})
+	}
+	return err
 }

@@ -56,6 +56,6 @@ func (p *process) sdiag(ctx context.Context, o *options, args []string) error {
 // caused the failure.
 func sdiagCategory(j *v1.Job) string {
 	return cmp.Or(map[string]string{
-		job.Pending: "pending", job.Running: "running", job.Completing: "running", job.Cancelled: "canceled", job.NodeFail: "failed",
+		job.Pending: "pending", job.Running: "running", job.Suspended: "running", job.Completing: "running", job.Cancelled: "canceled", job.NodeFail: "failed",
 	}[j.State], "completed")
 }

@@ -47,6 +47,9 @@ func parseReferences(lists ...string) (refs []reference, err error) {
 			indexes, _, _ = strings.Cut(strings.Trim(indexes, "[]"), "%")
 			r.indexes, err = job.ParseIndexes(indexes)
 		}
+		if strings.Index(id, "+") > 0 {
+			return nil, cmdline.Heterogeneous()
+		}
 		if err != nil || r.id == 0 {
 			return nil, cmdline.Invalid("Invalid job id %q", item).WithHint("use the form 12, 12_3 or 12_[1-3]")
 		}
@@ -267,7 +270,7 @@ func stateCodes() map[string]string {
 	return map[string]string{
 		job.Pending: "PD", job.Running: "R", job.Completing: "CG", job.Completed: "CD", job.Failed: "F", job.Cancelled: "CA",
 		job.Timeout: "TO", job.OutOfMemory: "OOM", job.NodeFail: "NF",
-		"CONFIGURING": "CF", "SUSPENDED": "S", job.Preempted: "PR", job.Requeued: "RQ", "BOOT_FAIL": "BF", "DEADLINE": "DL",
+		"CONFIGURING": "CF", job.Suspended: "S", job.Preempted: "PR", job.Requeued: "RQ", "BOOT_FAIL": "BF", job.Deadline: "DL",
 		"SPECIAL_EXIT": "SE", "STOPPED": "ST", "RESIZING": "RS", "REVOKED": "RV", "SIGNALING": "SI", "STAGE_OUT": "SO",
 		"REQUEUE_FED": "RF", "REQUEUE_HOLD": "RH", "RESV_DEL_HOLD": "RD",
 	}

@@ -27,9 +27,9 @@ func sinfoCommand() command {
 		run:   (*process).sinfo,
 		options: cmdline.Syntax{
 			Supported: `all|a clusters|cluster|M= dead|d exact|e Format|O= format|o= helpformat hide json? list-reasons|R local long|l noconvert
-				Node|N nodes|n= noheader|h partition|p= responding|r sort|S= states|t= summarize|s help`,
+				Node|N nodes|n= noheader|h partition|p= reservation|T responding|r sort|S= states|t= summarize|s help`,
 			Ignored:   `verbose|v`,
-			Rejected:  `federation iterate|i= reservation|T yaml?`,
+			Rejected:  `federation iterate|i= yaml?`,
 			Variables: `SINFO_FORMAT SINFO_PARTITION SINFO_SORT`,
 		},
 	}
@@ -49,6 +49,10 @@ func (p *process) sinfo(ctx context.Context, o *options, args []string) error {
 	site, err := p.site(ctx)
 	if err != nil {
 		return err
+	}
+	if o.Has("reservation") {
+		p.printReservations(o, site.Reservations)
+		return nil
 	}
 	var rows []nodeGroup
 	for _, x := range site.Partitions {

@@ -49,7 +49,7 @@ func (p *process) squeue(ctx context.Context, o *options, args []string) error {
 		printFields(p, fields)
 		return nil
 	}
-	format, states := "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R", []string{job.Pending, job.Running, job.Completing}
+	format, states := "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R", []string{job.Pending, job.Running, job.Suspended, job.Completing}
 	order := "P,t,-p"
 	if o.Has("start") {
 		format, states, order = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R", []string{job.Pending}, "S"

@@ -121,6 +121,7 @@ func (r report) secondsOf(j *v1.Job, now time.Time) float64 {
 	if j.Slice == "" {
 		from, to = from.Truncate(time.Second), to.Truncate(time.Second)
 	}
+	to = to.Add(-time.Duration(job.SuspendedSeconds(j, now)) * time.Second) // Only the total is recorded, so count it at the end.
 	return float64(min(to.UnixMilli(), 1000*r.until.Unix())-max(from.UnixMilli(), 1000*r.since.Unix())) / 1000
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/pmix"
 	"github.com/runink/runink/internal/slurm/jobcall"
+	"github.com/runink/runink/internal/slurm/multiprog"
 )
 
 func srunCommand() command {
@@ -31,10 +32,11 @@ func srunCommand() command {
 			InOrder: true,
 			// srun always forwards SIGINT immediately, which is the behaviour that --disable-status requests.
 			Supported: allocationOptions + shapeOptions + cmdline.SupportedOptions + `chdir|D= cpu-bind|cpu_bind= disable-status|X error|e= exact export= input|i= jobid=
-				kill-on-bad-exit|K? label|l mpi= open-mode= output|o= overlap preserve-env|E propagate? pty relative|r= unbuffered|u wait|W= whole`,
+				kill-on-bad-exit|K? label|l mpi= open-mode= output|o= overlap preserve-env|E propagate? pty relative|r= unbuffered|u wait|W= whole
+				multi-prog task-epilog= task-prolog= test-only`,
 			Ignored: cmdline.IgnoredOptions + `accel-bind= external-launcher msg-timeout= quit-on-interrupt slurmd-debug= threads|T=`,
-			Rejected: cmdline.RejectedOptions + `x11? bcast? epilog= het-group= multi-prog prolog= task-epilog= bcast-exclude= compress?
-				no-allocate|Z resv-ports? send-libs? task-prolog= test-only`,
+			Rejected: cmdline.RejectedOptions + `x11? bcast? epilog= het-group= prolog= bcast-exclude= compress?
+				no-allocate|Z resv-ports? send-libs?`,
 			Variables: cmdline.SubmissionVariables("SLURM") + `SLURM_BCAST SLURM_BCAST_EXCLUDE SLURM_COMPRESS SLURM_CPU_BIND SLURM_DEPENDENCY SLURM_DISABLE_STATUS
 				SLURM_DISTRIBUTION SLURM_EPILOG SLURM_EXACT SLURM_EXPORT_ENV=export SRUN_EXPORT_ENV=export SLURM_IMMEDIATE SLURM_JOB_ID=jobid SLURM_JOB_NAME
 				SLURM_NNODES=nodes SLURM_JOB_NUM_NODES=nodes SLURM_KILL_BAD_EXIT=kill-on-bad-exit SLURM_LABELIO=label SLURM_MPI_TYPE=mpi
@@ -55,6 +57,9 @@ type step struct {
 	vars cmdline.Environment
 	spec *v1.JobSpec // built from srun's options
 	job  uint64
+
+	programs *v1.StepPrograms  // nil unless the step has --multi-prog, a task prolog or a task epilog
+	config   *multiprog.Config // nil without --multi-prog
 
 	call   *jobcall.Call
 	grant  *v1.StepGrant
@@ -78,6 +83,9 @@ func (p *process) srun(ctx context.Context, o *options, args []string) error {
 	s, shape, err := p.newStep(ctx, o, args)
 	if err != nil {
 		return err
+	}
+	if o.Has("test-only") {
+		return p.testAllocation(ctx, s.spec, stepName(args))
 	}
 	if s.job != 0 {
 		s.applyJobDefaults(shape)
@@ -161,6 +169,9 @@ func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
 	if len(shape.TaskNodes) > 0 && !slices.Equal(shape.TaskNodes, job.NodesOf(s.grant)) {
 		return cmdline.Unsupported("host files on nodes that run an earlier release").WithHint("specify the nodes with --nodelist")
 	}
+	if err := s.checkGrant(shape); err != nil {
+		return err
+	}
 	streams, err := s.openStreams()
 	if err != nil {
 		return errors.Join(err, streams.close())
@@ -174,6 +185,9 @@ func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
 		Inputs: streams.inputs, CpuBind: s.cpuBinding(), GpuBind: cmdline.GPUBinding(s.o),
 		PreserveEnv: s.o.Has("preserve-env"), Exact: s.isExact() && (s.o.Has("jobid") || !s.o.Has("exclusive")), NoGpus: shape.NoGpus,
 	}
+	if s.programs != nil {
+		launch.Args, launch.Programs = nil, s.programs
+	}
 	if err := s.serveMPI(launch); err != nil {
 		return errors.Join(err, streams.close())
 	}
@@ -182,6 +196,19 @@ func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
 	}
 	err = s.runTasks(ctx, launch, streams)
 	return cmp.Or(streams.close(), err)
+}
+
+// checkGrant checks that the granted tasks and the job's release suit the step's programs and memory.
+func (s *step) checkGrant(shape *v1.StepShape) error {
+	switch {
+	case !s.grant.Programs && s.programs != nil:
+		return cmdline.Unsupported("--multi-prog, --task-prolog or --task-epilog on nodes that run an earlier release").WithHint("ask an operator to upgrade the nodes")
+	case !s.grant.Programs && max(shape.Memory, shape.MemoryPerCpu, shape.MemoryPerGpu) > 0:
+		s.Notice("the job's nodes run an earlier release, so the step shares the job's memory")
+	case s.config != nil:
+		return s.config.Check(len(s.grant.Tasks))
+	}
+	return nil
 }
 
 // serveMPI offers both PMI and PMIx unless --mpi selects one. MPICH uses PMI, and Open MPI uses PMIx.

@@ -3,6 +3,7 @@ package slurm
 import (
 	"cmp"
 	"context"
+	"io"
 	"os"
 	"os/exec"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/cores"
+	"github.com/runink/runink/internal/slurm/multiprog"
 )
 
 // newStep validates srun's options and program. The returned shape describes a step in an existing job.
@@ -40,6 +42,9 @@ func (p *process) newStep(ctx context.Context, o *options, args []string) (s *st
 	}
 	s.spec = p.jobSpec(o, dir)
 	s.limit = time.Duration(min(s.spec.TimeLimitSeconds, 3650*cmdline.Day)) * time.Second
+	if err := s.readPrograms(inherited); err != nil {
+		return nil, nil, err
+	}
 	s.exportOptions()
 	s.checkValues()
 	shape = &v1.StepShape{
@@ -48,8 +53,40 @@ func (p *process) newStep(ctx context.Context, o *options, args []string) (s *st
 		Cyclic: cmdline.Distribution(o) == "cyclic", Overlap: o.Has("overlap"), Overcommit: o.Has("overcommit"),
 		GpusPerTask: job.GPUs(s.spec.PerTask), GpusPerNode: job.GPUs(s.spec.PerNode), Gpus: job.GPUs(s.spec.PerJob),
 		TaskNodes: p.TaskNodes(o), Inherited: inherited, IdleFirst: true, NoGpus: s.wantsNoGPUs(inherited),
+		Memory: max(0, s.spec.Memory), MemoryPerCpu: s.spec.MemoryPerCpu, MemoryPerGpu: s.spec.MemoryPerGpu,
 	}
 	return s, shape, cmp.Or(o.Err, s.checkProgram())
+}
+
+// readPrograms applies --multi-prog, --task-prolog and --task-epilog.
+func (s *step) readPrograms(inherited *v1.StepShape) error {
+	if !slices.ContainsFunc([]string{"multi-prog", "task-prolog", "task-epilog"}, s.o.Has) {
+		return nil
+	}
+	s.programs = &v1.StepPrograms{
+		Args: cmdline.AsBytes(s.argv), Prolog: cmdline.Value(s.o, "task-prolog", cmdline.ParseText), Epilog: cmdline.Value(s.o, "task-epilog", cmdline.ParseText),
+	}
+	if !s.o.Has("multi-prog") {
+		return nil
+	}
+	f, err := os.Open(s.argv[0])
+	if err != nil {
+		return errs.Wrap("Could not open multi_prog config file", err)
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, multiprog.MaxSize+1))
+	if err == nil {
+		s.config, err = multiprog.Parse(string(text))
+	}
+	if err != nil {
+		return cmdline.Invalid("Configuration file %s invalid: %w", s.argv[0], err)
+	}
+	s.programs.Args, s.programs.Configuration = s.programs.Args[1:], text
+	// As in Slurm, the file determines the number of tasks if nothing else does.
+	if n := int32(s.config.Tasks()); s.spec.Tasks+s.spec.TasksPerNode+inherited.GetTasks() == 0 && (!s.config.HasDefault() || n > max(1, s.spec.Nodes, inherited.GetNodes())) {
+		s.spec.Tasks = n
+	}
+	return nil
 }
 
 // exportOptions sets environment variables for the step options that override the job's options. If srun runs
@@ -65,6 +102,14 @@ func (s *step) exportOptions() {
 	export("job-name", "SLURM_JOB_NAME", s.spec.Name)
 	export("ntasks-per-node", "SLURM_NTASKS_PER_NODE", s.o.Text("ntasks-per-node"))
 	export("overcommit", "SLURM_OVERCOMMIT", "1")
+	if s.job != 0 && max(s.spec.Memory, s.spec.MemoryPerCpu, s.spec.MemoryPerGpu) > 0 {
+		for name, size := range map[string]int64{"SLURM_MEM_PER_NODE": s.spec.Memory, "SLURM_MEM_PER_CPU": s.spec.MemoryPerCpu, "SLURM_MEM_PER_GPU": s.spec.MemoryPerGpu} {
+			delete(s.vars, name)
+			if size > 0 {
+				s.vars[name] = decimal(size >> 20)
+			}
+		}
+	}
 }
 
 // wantsNoGPUs reports whether the step requests --gres=none or zero GPUs. As in Slurm, a count of zero in one GPU
@@ -163,7 +208,7 @@ func (s *step) extractJobVariables() *v1.StepShape {
 		Tasks: count("ntasks"), Nodes: count("nodes"), TasksPerNode: count("ntasks-per-node"),
 		Gpus: count("gpus"), GpusPerNode: count("gpus-per-node"), GpusPerTask: count("gpus-per-task"),
 	}
-	const jobOnlyOptions = ` cores-per-socket gpus gpus-per-node gpus-per-task job-name nodes ntasks ntasks-per-gpu ntasks-per-node sockets-per-node`
+	const jobOnlyOptions = ` cores-per-socket gpus gpus-per-node gpus-per-task job-name mem mem-per-cpu mem-per-gpu nodes ntasks ntasks-per-gpu ntasks-per-node sockets-per-node`
 	// If --ntasks-per-gpu is given without another GPU or task option, it applies to the job's GPUs. In that case,
 	// keep the --gpus and --gpus-per-node values that came from the job's variables.
 	onCommandLine := func(name string) bool { return s.o.Has(name) && !s.o.FromVariable(name) }

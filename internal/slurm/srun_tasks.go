@@ -147,7 +147,7 @@ func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, done <-ch
 			addTaskResult(record, t)
 			code := s.reportEnd(t)
 			highest = max(highest, code)
-			if t.Error != "" || code != 0 && s.killOnFailure {
+			if t.Error != "" || t.OutOfMemory || code != 0 && s.killOnFailure {
 				terminate("a task failed")
 			} else if s.pmi != nil && s.pmi.active[t.Rank].Load() {
 				terminate("a task exited without calling MPI_Finalize")
@@ -161,6 +161,9 @@ func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, done <-ch
 
 func addTaskResult(step *v1.JobStep, t *v1.TaskEnd) {
 	step.ExitCode, step.ExitSignal = max(step.ExitCode, t.Code), cmp.Or(step.ExitSignal, t.Signal)
+	if t.OutOfMemory {
+		step.ExitSignal = job.OOMSignal
+	}
 	step.Usage.UserMicros += t.Usage.GetUserMicros()
 	step.Usage.SystemMicros += t.Usage.GetSystemMicros()
 	step.Usage.PeakMemory = max(step.Usage.PeakMemory, t.Usage.GetPeakMemory())
@@ -173,6 +176,12 @@ func (s *step) reportEnd(t *v1.TaskEnd) cmdline.ExitCode {
 		reason = syscall.Signal(t.Signal).String()
 	}
 	code := cmdline.ExitCode(jobcall.Code(t.Code, t.Signal))
+	if t.OutOfMemory {
+		reason, code = "Out Of Memory", 1
+	}
+	if task := s.grant.Tasks[t.Rank]; s.grant.Memory[task.Share] > 0 && !t.MemoryLimited && t.Error == "" {
+		s.Notice("%s runs an earlier release, and did not limit the memory of task %d", task.Node, t.Rank)
+	}
 	if code != 0 && (!s.o.Has("pty") || t.Error != "") { // an interactive shell exits with the code of its last command, which is not worth reporting
 		s.Report(fmt.Errorf("%s: task %d: %s", s.grant.Tasks[t.Rank].Node, t.Rank, cmp.Or(t.Error, reason)))
 	}

@@ -49,7 +49,7 @@ func startJob(t *testing.T, tasks ...int32) func(options, script, stdin string) 
 			t.Fatal(err)
 		}
 		addresses, listeners = append(addresses, l.Addr().String()), append(listeners, l)
-		launch.Job.Shares = append(launch.Job.Shares, &v1.JobShare{Node: "n" + decimal(i+1), Tasks: n, Cpus: 4, Named: map[string]int64{"gpu": 2}})
+		launch.Job.Shares = append(launch.Job.Shares, &v1.JobShare{Node: "n" + decimal(i+1), Tasks: n, Cpus: 4, Memory: 1 << 30, Named: map[string]int64{"gpu": 2}})
 	}
 	children, agent := reapChildren(t), startAgent(t, &recordingAgent{})
 	for i, l := range listeners {
@@ -59,6 +59,7 @@ func startJob(t *testing.T, tasks ...int32) func(options, script, stdin string) 
 		if err != nil {
 			t.Fatal(err)
 		}
+		s.HookDir = dir
 		go s.Serve(l)
 		t.Cleanup(s.Stop)
 	}

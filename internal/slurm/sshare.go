@@ -8,6 +8,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/slurm/cmdline"
+	"github.com/runink/runink/internal/slurm/job"
 )
 
 func sshareCommand() command {
@@ -23,7 +24,8 @@ func sshareCommand() command {
 }
 
 func (p *process) sshare(ctx context.Context, o *options, args []string) error {
-	fields := shareFields(!o.Has("Users"))
+	var site *v1.ListPartitionsResponse // fetched after the options have been checked
+	fields := shareFields(!o.Has("Users"), func() *v1.ListPartitionsResponse { return site })
 	if o.Has("helpformat") {
 		printFields(p, fields)
 		return nil
@@ -32,7 +34,7 @@ func (p *process) sshare(ctx context.Context, o *options, args []string) error {
 	if o.Has("long") {
 		format += ",LevelFS"
 	}
-	widths := map[string]int{"Account": -20, "User": 10, "RawShares": 10, "NormShares": 11, "RawUsage": 11, "EffectvUsage": 13, "FairShare": 10, "LevelFS": 10}
+	widths := map[string]int{"Account": -20, "User": 10, "RawShares": 10, "NormShares": 11, "RawUsage": 11, "EffectvUsage": 13, "FairShare": 10, "LevelFS": 10, "GrpTRESMins": 30, "GrpTRESRaw": 30}
 	columns, err := accountColumns(o, fields, widths, format)
 	if err := cmp.Or(rejectArguments(args), err, p.CheckCluster(ctx, o)); err != nil {
 		return err
@@ -41,12 +43,11 @@ func (p *process) sshare(ctx context.Context, o *options, args []string) error {
 	if err != nil {
 		return err
 	}
+	if site, err = p.siteWith(ctx, &v1.ListPartitionsRequest{Users: true}); err != nil {
+		return err
+	}
 	users := o.List("users")
 	if !o.Has("all") && len(users) == 0 {
-		site, err := p.site(ctx)
-		if err != nil {
-			return err
-		}
 		users = []string{site.Caller.GetName()}
 	}
 	rows := slices.DeleteFunc(resp.Shares, func(s *v1.FairShare) bool {
@@ -57,7 +58,7 @@ func (p *process) sshare(ctx context.Context, o *options, args []string) error {
 }
 
 // shareFields returns the fields of sshare. If tree is set, user rows are indented below their accounts.
-func shareFields(tree bool) []field[*v1.FairShare] {
+func shareFields(tree bool, site func() *v1.ListPartitionsResponse) []field[*v1.FairShare] {
 	type row = *v1.FairShare
 	fraction := func(get func(row) float64) func(row) string {
 		return func(s row) string { return fmt.Sprintf("%.6f", get(s)) }
@@ -85,6 +86,14 @@ func shareFields(tree bool) []field[*v1.FairShare] {
 				return "inf"
 			}
 			return fmt.Sprintf("%.6f", s.Share/s.UsageShare)
+		}, nil},
+		{0, "GrpTRESMins", "GrpTRESMins", func(s row) string { return budgetText(site(), job.BudgetName(s.Herd, s.User)) }, nil},
+		{0, "GrpTRESRaw", "GrpTRESRaw", func(s row) string {
+			b := findBudget(site(), job.BudgetName(s.Herd, s.User))
+			if b == nil {
+				return ""
+			}
+			return fmt.Sprintf("cpu=%d,gres/gpu=%d", b.GetUsedCpuSeconds()/60, b.GetUsedGpuSeconds()/60)
 		}, nil},
 	}
 }

@@ -50,7 +50,7 @@ func (p *process) sstat(ctx context.Context, o *options, args []string) error {
 	}
 	var rows []accountRow
 	for _, j := range jobs {
-		if j.State != job.Running && j.State != job.Completing {
+		if j.State != job.Running && j.State != job.Suspended && j.State != job.Completing {
 			continue
 		}
 		if j.Usage == nil {

@@ -11,7 +11,7 @@ import (
 // runningSteps returns a row for each batch script and unfinished step in the selected jobs. Only running jobs are
 // included.
 func (p *process) runningSteps(ctx context.Context, s selection) (rows []accountRow, err error) {
-	s.details, s.states = true, []string{job.Running, job.Completing}
+	s.details, s.states = true, []string{job.Running, job.Suspended, job.Completing}
 	jobs, err := p.recentJobs(ctx, s)
 	for _, j := range jobs {
 		rows = append(rows, slices.DeleteFunc(accountRows(j), func(r accountRow) bool { return r.isJob() || r.step.GetEnded() != nil || !s.includesRow(r) })...)

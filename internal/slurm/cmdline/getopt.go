@@ -130,12 +130,21 @@ func (o *Options) findLong(name string) (found option, err error) {
 			found, candidates = opt, append(candidates, "--"+opt.names[0])
 		}
 	}
-	if len(candidates) == 0 {
+	if len(candidates) == 0 && isSPANKOption(name) {
+		err = fmt.Errorf("unrecognized option '--%s': it belongs to a SPANK plugin, and Runink does not support SPANK", name)
+	} else if len(candidates) == 0 {
 		err = fmt.Errorf("unrecognized option '--%s'", name)
 	} else if len(candidates) > 1 {
 		err = fmt.Errorf("option '--%s' is ambiguous; possibilities: %s", name, strings.Join(candidates, " "))
 	}
 	return found, err
+}
+
+// isSPANKOption reports whether an option belongs to a common SPANK plugin, such as Pyxis.
+func isSPANKOption(name string) bool {
+	return name != "container-id" && slices.ContainsFunc([]string{"container-", "no-container-", "singularity-", "auks", "tunnel", "uenv"}, func(prefix string) bool {
+		return strings.HasPrefix(name, prefix)
+	})
 }
 
 // help returns the list of supported options for --help.

@@ -67,6 +67,8 @@ func (p *Process) checkSupport(o *Options) error {
 	for _, opt := range o.table {
 		name := opt.names[0]
 		switch s, ok := o.settings[name]; {
+		case ok && name == "het-group":
+			return Heterogeneous()
 		case ok && opt.support == levelRejected:
 			return fmt.Errorf("%s%w", s.location, Unsupported("--"+name).WithHint("remove the option or its variable; use --help to list the supported options"))
 		case s.from == variable && p.Getenv("SLURM_JOB_ID") != "": // The notice was already printed when the job was submitted.

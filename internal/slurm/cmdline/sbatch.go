@@ -22,9 +22,12 @@ const (
 	IgnoredOptions   = ` acctg-freq= contiguous core-spec|S= cpu-freq= delay-boot= gpu-freq=
 		gres-flags= hint= mem-bind= no-kill|k? ntasks-per-core= ntasks-per-socket= oversubscribe|s prefer= priority=
 		profile= spread-job threads-per-core= time-min= verbose|v wckey= `
-	RejectedOptions = ` bb= bbf= cluster-constraint= deadline= gid= gpus-per-socket= mcs-label=
+	RejectedOptions = ` bb= bbf= cluster-constraint= gid= gpus-per-socket= mcs-label=
 		network= power= reboot thread-spec= tres-per-task= uid= `
 )
+
+// WouldBeAccepted is the answer to --test-only.
+const WouldBeAccepted = "the job would be accepted; Runink does not estimate its start time"
 
 // Sbatch returns the sbatch command.
 func Sbatch() Command {
@@ -36,7 +39,7 @@ func Sbatch() Command {
 			Supported: `account|A= array|a= begin|b= chdir|workdir|D= clusters|cluster|M= comment= constraint|C= cpus-per-task|c= dependency|d= error|e=
 				exclusive? export= hold|H ignore-pbs input|i= job-name|J= kill-on-invalid-dep= mem= mem-per-cpu= no-requeue nodelist|w= nodes|N= ntasks|n=
 				ntasks-per-node|tasks-per-node= open-mode= output|o= parsable partition|p= quiet|Q requeue signal= test-only time|t= wait|W wrap= help|h
-				container= tmp= exclude|x= gpus|G= gpus-per-node= gpus-per-task= gres= cpus-per-gpu= mem-per-gpu= mincpus= nodefile|F= ntasks-per-gpu=
+				container= deadline= tmp= exclude|x= gpus|G= gpus-per-node= gpus-per-task= gres= cpus-per-gpu= mem-per-gpu= mincpus= nodefile|F= ntasks-per-gpu=
 				get-user-env? gpu-bind= mail-type= mail-user= licenses|L= nice? overcommit|O propagate? qos|q= reservation= switches= max-switch-wait=` + SupportedOptions,
 			Ignored:  IgnoredOptions + `wait-all-nodes=`,
 			Rejected: RejectedOptions + `batch= export-file=`,
@@ -63,7 +66,7 @@ func (p *Process) sbatch(ctx context.Context, o *Options, args []string) error {
 	case err != nil:
 		return errs.Wrap("Batch job submission failed", err)
 	case req.DryRun:
-		fmt.Fprintln(p.Stderr, "sbatch: the job would be accepted; Runink does not estimate its start time")
+		fmt.Fprintln(p.Stderr, "sbatch:", WouldBeAccepted)
 		return nil
 	case o.Has("parsable") && p.Cluster != "":
 		fmt.Fprintf(p.Stdout, "%d;%s\n", resp.ID, p.Cluster)

@@ -60,7 +60,7 @@ func (p *Process) readDirectives(o *Options, name, script string) error {
 			p.Notice("%s:%d: an indented #SBATCH line is ignored, as in Slurm", name, i+1)
 		case inHeader && !warnedAboutPBS && !o.Has("ignore-pbs") && (strings.HasPrefix(line, "#PBS") || strings.HasPrefix(line, "#BSUB")):
 			warnedAboutPBS = true
-			p.Notice("%s:%d: Runink ignores #PBS and #BSUB lines", name, i+1)
+			p.Notice("%s:%d: Runink does not support #PBS and #BSUB lines, so the job gets none of their options; rewrite them as #SBATCH lines, or pass --ignore-pbs", name, i+1)
 		case trimmed != "" && trimmed[0] != '#':
 			inHeader = false
 		}

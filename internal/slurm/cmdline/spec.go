@@ -15,7 +15,8 @@ import (
 
 // JobSpec builds a job spec from sbatch's options. It records an invalid value in o.Err.
 func (p *Process) JobSpec(o *Options, dir string) *plain.Spec {
-	begin := Value(o, "begin", func(text string) (time.Time, error) { return ParseTime(text, p.Now, true) })
+	parseTime := func(text string) (time.Time, error) { return ParseTime(text, p.Now, true) }
+	begin, deadline := Value(o, "begin", parseTime), Value(o, "deadline", parseTime)
 	s := &plain.Spec{
 		Name:             Value(o, "job-name", ParseText),
 		Herd:             Value(o, "account", ParseText),
@@ -43,6 +44,7 @@ func (p *Process) JobSpec(o *Options, dir string) *plain.Spec {
 		TimeLimitSeconds: Value(o, "time", ParseLimit),
 		Signal:           Value(o, "signal", parseWarningSignal),
 		Begin:            max(0, begin.Unix()),
+		Deadline:         max(0, deadline.Unix()),
 		NoRequeue:        o.Overrides("no-requeue", "requeue"),
 		Dependencies:     Value(o, "dependency", ParseDependencies),
 		AnyDependency:    strings.Contains(o.Text("dependency"), "?"),

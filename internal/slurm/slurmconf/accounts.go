@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slurm/job"
 )
 
 const rootAccount = "root"
@@ -115,6 +116,8 @@ func (im *importer) importAccount(e entry, parent string, rule qosRule) qosRule 
 			im.reportImported(s, "herd %s", herd)
 		case s.is("Fairshare", "Share", "Shares"):
 			a.Shares = im.shares(s, "herd "+herd)
+		case s.is("GrpTRESMins", "GrpCPUMins"):
+			im.importBudget(s, herd)
 		case s.is("GrpTRES"):
 			im.reportSkipped(s, "a herd's quota also limits its pipelines; set it with `runink herd put`")
 		default:
@@ -179,6 +182,8 @@ func (im *importer) importUsers(f Files) {
 			im.reportImported(e[0], "uid %d in herd %s", u.Uid, herdOf(parent))
 			for _, s := range e[1:] {
 				switch earlierShares, hasShares := shares[u.Name]; {
+				case s.is("GrpTRESMins", "GrpCPUMins") && !slices.ContainsFunc(e, func(s setting) bool { return s.is("Partition") }):
+					im.importBudget(s, job.BudgetName(herdOf(parent), u.Name))
 				case s.is("DefaultAccount"):
 					defaults[u.Name] = herdOf(s.value)
 					im.reportImported(s, "user %s", u.Name)

@@ -62,6 +62,16 @@ func (im *importer) importGlobals() {
 		case s.is("TopologyPlugin") && im.hasTreeTopology(): // readTopology has reported it
 		case s.is("TopologyPlugin"):
 			im.reportSkipped(s, "Runink imports only topology/tree")
+		case s.is("PriorityUsageResetPeriod") && len(im.Site.Budgets) > 0:
+			im.reportImported(s, "period of the budgets; fair share is not reset")
+		case s.is("PlugStackConfig"):
+			im.reportSkipped(s, "Runink does not support SPANK; use a prolog, a task prolog or --container")
+		case s.is("SlurmctldPort"):
+			im.reportSkipped(s, "Runink does not support Slurm's protocol, so programs that use libslurm or DRMAA cannot connect")
+		case s.is("JobSubmitPlugins", "CliFilterPlugins"):
+			im.reportSkipped(s, "rewrite the plugin's rules with `runink submit-filter put`")
+		case s.is("TaskProlog", "TaskEpilog"):
+			im.reportSkipped(s, "install the program as /etc/runink/task-%s", strings.ToLower(s.key[len("Task"):]))
 		case s.is("Licenses"):
 			im.importLicences(s)
 		case s.is("DefMemPerCPU", "PreemptMode") && im.hasPartitions():

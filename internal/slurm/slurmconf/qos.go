@@ -6,6 +6,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/slurm/cmdline"
+	"github.com/runink/runink/internal/slurm/job"
 )
 
 func (im *importer) importQOS() {
@@ -41,6 +42,9 @@ func (im *importer) importQOSSetting(q *v1.QOS, s setting) bool {
 	case s.is("MaxTRESPU", "MaxTRESPerUser"):
 		q.MaxPerUser = im.resources(s)
 		return q.MaxPerUser != nil
+	case s.is("GrpTRESMins", "GrpCPUMins"):
+		im.importBudget(s, job.QOSBudgetPrefix+q.Name)
+		return false
 	case s.is("GrpTRES"):
 		q.MaxTotal = im.resources(s)
 		return q.MaxTotal != nil

@@ -130,3 +130,23 @@ func FuzzTranslate(f *testing.F) {
 		}
 	})
 }
+
+func TestBudgets(t *testing.T) {
+	files := map[string]string{
+		"conf": "PriorityDecayHalfLife=14-0\nPriorityUsageResetPeriod=MONTHLY\n", "passwd": "ada:x:2001:100::/home/ada:/bin/sh\n",
+		"dump": "QOS - 'long':Flags='NoDecay':GrpTRESMins=cpu=3\nParent - 'root'\nAccount - 'my_lab':GrpTRESMins=cpu=2,gres/gpu=0,billing=5\n" +
+			"Parent - 'my_lab'\nUser - 'ada':GrpTRESMins=cpu=-1,gres/gpu=1\n",
+	}
+	p, err := translate(func(name string) ([]byte, error) { return []byte(files[name]), nil }, Files{Conf: "conf", Dumps: []string{"dump"}, Passwd: "passwd", Group: "group"}, Cluster{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const decay = `"period":"monthly","half_life_seconds":1209600}`
+	const want = `[{"name":"qos=long","cpu_seconds":180},{"name":"my-lab","cpu_seconds":120,"gpu_seconds":0,` + decay + `,{"name":"ada@my-lab","gpu_seconds":60,` + decay + `]`
+	if got, err := json.Marshal(p.Site.Budgets); err != nil || string(got) != want {
+		t.Errorf("got %s, %v\nwant %s", got, err, want)
+	}
+	if report := fmt.Sprintf("%#v", p.Report); !strings.Contains(report, "billing=5: budgets count only") {
+		t.Errorf("the report omits the skipped limit: %s", report)
+	}
+}

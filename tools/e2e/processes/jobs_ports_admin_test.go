@@ -105,6 +105,14 @@ func TestCPUBindingAndJobAdministration(t *testing.T) {
 		sh(`srun -Q -G2 --ntasks-per-gpu 2`+show, `0: 0\n1: 0\n2: 1\n3: 1`)
 		sh(`sbatch -QW -G2 --ntasks-per-gpu 2 -o out --wrap 'srun`+show+`'; cat out`, `0: 0\n1: 0\n2: 1\n3: 1`)
 	})
+	t.Run("suspend and resume", func(t *testing.T) {
+		sh := s.shell(t)
+		sh(`sbatch --parsable -J paused -p all -N2 --wrap 'srun sh -c "touch up.\$SLURM_PROCID; until [ -e go ]; do sleep 0.1; done"' >id; await 'ls up.0 up.1'`, "")
+		asRoot(`scontrol suspend $(squeue -hn paused -o %i)`)
+		sh(`squeue -hj $(cat id) -o %T`, "SUSPENDED")
+		asRoot(`scontrol resume $(squeue -hn paused -o %i)`)
+		sh(`touch go; await 'sacct -nXj $(cat id) -o state | grep COMPLETED'`, "")
+	})
 	t.Run("user namespaces", func(t *testing.T) {
 		s.shell(t)(`for p in all whole; do srun -Q -p $p sh -c 'unshare -Urm sh -c "mount -t tmpfs x /tmp && id -u"; unshare -Urn true; touch /usr/x; exit 0' 2>&1 | sed 's/.*: //'; done`,
 			`Operation not permitted\nOperation not permitted\nRead-only file system\n0\nOperation not permitted\nRead-only file system`)
