@@ -96,6 +96,7 @@ var parsedOnly = map[string]string{
 	"runink attach 42":                                         "as above",
 	"runink exec 42 -- bash":                                   "as above",
 	"runink exec 42 --node n3 -- ps -ef":                       "as above",
+	"runink ssh-proxy job-42.n3":                               "as above",
 	"runink lineage --down analytics/file://data/airports.csv": "no run has committed; see TestFlightsOnThreeNodes",
 	"runink lineage 1hkz3v0c8q2m4x7a":                          "as above",
 	"runink logs -f 1hkz3v0c8q2m4x7a":                          "no slice has started; see TestLogsOfEveryAttempt",

@@ -85,29 +85,11 @@ with the program's exit code, and killing the command also kills the program.`,
 			return nil
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := parseJobID(c, args[0])
-			if err != nil {
-				return err
-			}
-			shape := &v1.StepShape{Tasks: 1, Nodes: 1, CpusPerTask: 1, Overlap: true}
-			if node != "" {
-				shape.NodeNames = []string{node}
-			}
-			route, open := routeToJobs(c), &v1.StepOpen{Job: id, Purpose: &v1.StepOpen_Step{Step: shape}}
-			if route.local { // only a local agent can tell the job that this process has died
-				open.Session = rand.Text()
-			}
-			call, _, err := jobcall.Open(c.Context(), route.dial, open, stderrPrinter(c))
-			if err != nil {
-				return err
-			}
-			defer call.Close()
-			defer context.AfterFunc(c.Context(), call.Cancel)()
 			var terminal *os.File
 			if !noTTY && clibase.IsTerminal(c.OutOrStdout()) {
 				terminal = jobcall.Terminal(c.InOrStdin())
 			}
-			return execute(c, call, args[1:], terminal)
+			return execute(c, args[0], node, &v1.StepShape{CpusPerTask: 1}, &v1.StepLaunch{Args: asBytes(args[1:])}, terminal)
 		},
 	}
 	addClientFlags(c)
@@ -116,8 +98,27 @@ with the program's exit code, and killing the command also kills the program.`,
 	return c
 }
 
-func execute(c *cobra.Command, call *jobcall.Call, args []string, terminal *os.File) (err error) {
-	launch := &v1.StepLaunch{Args: asBytes(args), Outside: true, Inherit: true}
+// execute runs one task in a job, on the given node or else on the job's first node.
+func execute(c *cobra.Command, jobID, node string, shape *v1.StepShape, launch *v1.StepLaunch, terminal *os.File) (err error) {
+	id, err := parseJobID(c, jobID)
+	if err != nil {
+		return err
+	}
+	shape.Tasks, shape.Nodes, shape.Overlap = 1, 1, true
+	if node != "" {
+		shape.NodeNames = []string{node}
+	}
+	route, open := routeToJobs(c), &v1.StepOpen{Job: id, Purpose: &v1.StepOpen_Step{Step: shape}}
+	if route.local { // only a local agent can tell the job that this process has died
+		open.Session = rand.Text()
+	}
+	call, _, err := jobcall.Open(c.Context(), route.dial, open, stderrPrinter(c))
+	if err != nil {
+		return err
+	}
+	defer call.Close()
+	defer context.AfterFunc(c.Context(), call.Cancel)()
+	launch.Outside, launch.Inherit = true, true
 	if terminal != nil {
 		launch.Terminal, launch.Env = jobcall.Size(terminal), asBytes(terminalVariables())
 	}

@@ -87,8 +87,11 @@ func applyImport(ctx context.Context, api *apiclient.Client, plan *slurmconf.Pla
 	for users := range slices.Chunk(s.Users, usersPerRequest) {
 		parts = append(parts, &v1.Site{Users: users})
 	}
+	for budgets := range slices.Chunk(s.Budgets, usersPerRequest) {
+		parts = append(parts, &v1.Site{Budgets: budgets})
+	}
 	for _, part := range parts {
-		if _, err := v1.NewSiteServiceClient(api).Put(ctx, &v1.PutSiteRequest{Site: part}); err != nil {
+		if err := putSite(ctx, api, part); err != nil {
 			return err
 		}
 	}

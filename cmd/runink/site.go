@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"math"
@@ -43,7 +44,7 @@ func (k siteKind) commands() (parent, put *cobra.Command) {
 			if err != nil {
 				return err
 			}
-			if _, err := v1.NewSiteServiceClient(api).Put(c.Context(), &v1.PutSiteRequest{Site: s}); err != nil {
+			if err := putSite(c.Context(), api, s); err != nil {
 				return err
 			}
 			return emit(c, s, func(w io.Writer) { k.table(w, s) })
@@ -72,6 +73,15 @@ func (k siteKind) commands() (parent, put *cobra.Command) {
 	addClientFlags(parent)
 	parent.AddCommand(put, list, remove)
 	return parent, put
+}
+
+// putSite stores records, and returns an error if the cluster's release has dropped some of them.
+func putSite(ctx context.Context, api *apiclient.Client, s *v1.Site) error {
+	resp, err := v1.NewSiteServiceClient(api).Put(ctx, &v1.PutSiteRequest{Site: s})
+	if err == nil && resp.StateVersion == 0 && len(s.Budgets)+len(s.Filters) > 0 {
+		return errs.E(errs.Unimplemented, "", "the cluster's release has no budgets or submit filters").WithHint("upgrade all control nodes first")
+	}
+	return err
 }
 
 func newUserCmd() *cobra.Command {
