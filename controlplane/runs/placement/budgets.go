@@ -39,7 +39,11 @@ func (p *placer) enforceBudgets(ctx context.Context, v barn.View) error {
 			} else if err != nil {
 				return err
 			}
-			t := spec.TermsOf(spec.Slice(slice))
+			sl := spec.Slice(slice)
+			if sl == nil { // A requeued job can have fewer slices than its last attempt.
+				continue
+			}
+			t := spec.TermsOf(sl)
 			if t == nil || t.Limit > 0 || t.NoPreempt || pl.Stop || spec.IsWorker(slice) {
 				continue
 			}
