@@ -48,7 +48,6 @@ func (o *optimizer) preaggregate(a *aggregate) *aggregate {
 // findPreaggregation follows the arguments of an aggregate down through its joins. It returns the lowest place at which
 // grouping pays off, or nil.
 func (o *optimizer) findPreaggregation(a *aggregate) (best *preaggregation) {
-	const minRows, rowsPerGroup, maxExtraRows = 100_000, 8, 1.5
 	args, read := resultArgs(a.calls), slices.Clone(a.keys)
 	hasArgs := func(r relation) bool {
 		return len(setOf(outputs(r)).among(columnsOf(args...))) == len(columnsOf(args...))
@@ -64,7 +63,7 @@ func (o *optimizer) findPreaggregation(a *aggregate) (best *preaggregation) {
 			continue
 		case *join:
 			switch {
-			case r.kind != innerJoin && r.kind != leftJoin || !hasKnownSize(r):
+			case r.kind != innerJoin && r.kind != leftJoin || !hasKnownSize(r) && !readsChanges(r):
 				return best
 			case hasArgs(r.left):
 				p.in, p.rebuild = r.left, func(in relation) relation { return above(&join{r.kind, in, r.right, r.conditions, r.at}) }
@@ -78,11 +77,24 @@ func (o *optimizer) findPreaggregation(a *aggregate) (best *preaggregation) {
 			return best
 		}
 		p.keys = setOf(setOf(outputs(p.in)).among(read)).list
-		if rows := o.rows(p.in); rows >= minRows && rows <= maxExtraRows*o.rows(a.in) && canPreaggregateBy(p.keys) && rows >= rowsPerGroup*o.groups(p.in, p.keys) {
+		if canPreaggregateBy(p.keys) && o.paysOff(&p, a) {
 			best = new(p)
 		}
 	}
 	return best
+}
+
+// paysOff reports whether p is likely to make a cheaper.
+func (o *optimizer) paysOff(p *preaggregation, a *aggregate) bool {
+	if readsChanges(a.in) {
+		// Changing tables have no statistics, but a single key is usually a foreign key. The join then stores one row
+		// for each key instead of all rows. Partial sums of floats would be rounded, and incremental sums are exact.
+		return readsChanges(p.in) && len(p.keys) == 1 &&
+			!slices.ContainsFunc(a.calls, func(c result) bool { return c.function == "sum" && hasFloat(c.args) })
+	}
+	const minRows, rowsPerGroup, maxExtraRows = 100_000, 8, 1.5
+	rows := o.rows(p.in)
+	return rows >= minRows && rows <= maxExtraRows*o.rows(a.in) && rows >= rowsPerGroup*o.groups(p.in, p.keys)
 }
 
 // canPreaggregateBy reports whether the number of groups can be estimated, and whether the keys of a group are identical.

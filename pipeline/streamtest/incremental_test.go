@@ -102,6 +102,9 @@ var incrementalCases = []string{
 	`SELECT id, lag(v) OVER w, sum(v) OVER w FROM a WINDOW w AS (PARTITION BY k ORDER BY id)`,
 	`SELECT DISTINCT ON (k) k, s FROM a ORDER BY k, seq DESC`,
 	`SELECT fixed.id, count(a.id) AS n FROM fixed LEFT JOIN a USING (k) GROUP BY fixed.id`,
+	`SELECT b.s, count(*) AS n, count(a.v) AS present, sum(a.v) AS total FROM b LEFT JOIN a USING (k) GROUP BY b.s`,
+	`SELECT b.s, fixed.v, min(a.s), sum(a.v) FROM a LEFT JOIN b USING (k) JOIN fixed ON fixed.k = a.k GROUP BY ALL`,
+	`SELECT b.s, sum(x)::TEXT FROM (SELECT k, max(f::DOUBLE) AS x FROM a WHERE f NOT IN ('inf', 'nan') GROUP BY k, id) JOIN b USING (k) GROUP BY b.s`,
 	`SELECT k, sum(x) AS total FROM a, unnest([v, id]) t(x) GROUP BY k`,
 	`SELECT x.s, max(y.v) AS top, count(DISTINCT y.k) AS n FROM log x JOIN log y USING (id) GROUP BY x.s`,
 	timed + `SELECT window_start, window_end, max(v) FROM tumble(t, at, INTERVAL '1 week') GROUP BY ALL`,
@@ -179,6 +182,24 @@ func (s pipelineDir) runIncrementally(step string, rows int, o local.Options) {
 	r := s.start(s.plan(strings.ReplaceAll(incrementalPipeline(step), "COPIES", "")), o)
 	r.await("log", rows)
 	r.end()
+}
+
+func TestChangingRowsAreAggregatedBeforeAJoin(t *testing.T) {
+	for query, want := range map[string]int{
+		`SELECT b.s, sum(a.v) FROM a JOIN b USING (k) GROUP BY ALL`:      2,
+		`SELECT b.s, a.s, sum(a.v) FROM a JOIN b USING (k) GROUP BY ALL`: 1,
+		`SELECT b.s, sum(a.v) FROM a FULL JOIN b USING (k) GROUP BY ALL`: 1,
+	} {
+		got := 0
+		for _, b := range newChangingTables(t).plan(strings.ReplaceAll(incrementalPipeline(query), "COPIES", "")).Blocks {
+			if b.Step != nil && b.Step.Kind == "aggregate" {
+				got++
+			}
+		}
+		if got != want {
+			t.Errorf("%s has %d aggregates, want %d", query, got, want)
+		}
+	}
 }
 
 // Each run changes all rows in random order, and the changes of one checkpoint are many times the memory.

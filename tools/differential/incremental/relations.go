@@ -33,7 +33,7 @@ func (g *generator) relation(depth int) *relation {
 	in := g.relation(depth - 1)
 	for {
 		r := &relation{name: g.name("r"), inputs: []*relation{in}, rows: in.rows, separate: g.oneIn(3)}
-		pick(g, g.filter, g.project, g.aggregate, g.aggregate, g.join, g.join, g.join, g.subquery, g.subquery, g.distinct, g.setOperation, g.top, g.top, g.window)(r)
+		pick(g, g.filter, g.project, g.aggregate, g.aggregate, g.join, g.join, g.join, g.totalsByDimension, g.subquery, g.subquery, g.distinct, g.setOperation, g.top, g.top, g.window)(r)
 		if strings.Contains(r.sql, "$2") {
 			r.inputs = append(r.inputs, pick(g, in, g.relation(0), g.relation(g.IntN(depth))))
 			r.rows = r.rows * max(r.inputs[1].rows, g.rows) / g.rows
@@ -113,6 +113,13 @@ func (g *generator) join(r *relation) {
 	}
 	r.rows *= matches
 	r.sql = "SELECT " + selectList(func(column string) string { return g.expand("{x.%s|y.%[1]s|coalesce(x.%[1]s, y.%[1]s)}", column) }) + " FROM $1 x " + from
+}
+
+// totalsByDimension groups one side of a join by a column of the other, so the optimizer can aggregate before the join.
+func (g *generator) totalsByDimension(r *relation) {
+	r.key = []string{"a"}
+	r.sql = g.expand("SELECT y.a, {count(*)|count(x.s)|sum(x.b)}::bigint AS b, {sum|min}(x.d) AS d, max(x.f) AS f, min(x.s) AS s, max(x.t) AS t " +
+		"FROM $1 x {INNER|LEFT|RIGHT} JOIN $2 y ON {x.a = y.a|x.a = y.b|x.b < y.a|x.s = y.s|x.d = y.d} GROUP BY y.a")
 }
 
 func (g *generator) subquery(r *relation) {
