@@ -291,7 +291,7 @@ check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules edit
 	@echo "== licences"; go run ./tools/licences
 	@echo "== known vulnerabilities"; tools/vulncheck.sh $(GOVULNCHECK)
 
-PYTHON_SOURCES := clients/python pipeline/execstep examples/classify tools/bench/workloads/python tools/e2e/imagesteps
+PYTHON_SOURCES := clients/python pipeline/execstep examples/classify examples/gpu-site tools/bench/workloads/python tools/e2e/imagesteps
 
 .PHONY: check-python
 check-python: build/python ## format, lint and type-check the Python client and Python steps; needs micromamba

@@ -5,7 +5,9 @@ package smallsystem
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 )
 
@@ -50,4 +52,10 @@ func AddPyarrow(ctx context.Context, dir, python string) error {
 		return fmt.Errorf("add pyarrow to a root file system: %w\n%s", err, out)
 	}
 	return nil
+}
+
+// AddStandInGPU gives each node that uses the system a GPU of type v100, whose device /dev/nvidia0 acts like /dev/zero.
+func AddStandInGPU(dir string) error {
+	const health = "#!/bin/sh\n[ -e /dev/nvidia0 ] || mknod -m 600 /dev/nvidia0 c 1 5\n"
+	return errors.Join(os.WriteFile(dir+"/etc/runink/health", []byte(health), 0o755), os.WriteFile(dir+"/etc/runink/gpus", []byte("v100 /dev/nvidia0\n"), 0o644))
 }

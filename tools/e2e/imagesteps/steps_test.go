@@ -30,9 +30,6 @@ var shared = topology.Shared{
 
 func TestMain(m *testing.M) { shared.Main(m) }
 
-// health stands in for a GPU driver.
-const health = "#!/bin/sh\n[ -e /dev/nvidia0 ] || mknod -m 600 /dev/nvidia0 c 1 5\n"
-
 //test:covers pipeline/execstep agent/pipeline agent/systems slice/sandbox tools/smallsystem
 func TestPythonStepOnAnImageNode(t *testing.T) {
 	python, system := servers.Python(t), filepath.Join(t.TempDir(), "system")
@@ -40,8 +37,7 @@ func TestPythonStepOnAnImageNode(t *testing.T) {
 	ctx := topology.Context(t, c, 8*time.Minute)
 	if err := errors.Join(
 		smallsystem.Make(ctx, system), smallsystem.AddPyarrow(ctx, system, python),
-		os.WriteFile(system+"/etc/runink/health", []byte(health), 0o755), os.WriteFile(system+"/etc/runink/gpus", []byte("v100 /dev/nvidia0\n"), 0o644),
-		c.Join(ctx, "n4"),
+		smallsystem.AddStandInGPU(system), c.Join(ctx, "n4"),
 	); err != nil {
 		t.Fatal(err)
 	}

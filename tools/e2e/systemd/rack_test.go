@@ -36,8 +36,9 @@ const emulationEnv = "export DASK_JOBQUEUE__SLURM__DEATH_TIMEOUT=900 DASK_DISTRI
 
 // TestSlurmMigrationGuide follows docs/jobs/from-slurm.md. A Debian host bootstraps a cluster and boots two diskless
 // machines from the network. A user then runs a job array, an MPI job, a Dask cluster and a Jupyter kernel on them.
+// Finally, the machines become a GPU partition.
 //
-//test:covers controlplane/services/jobs controlplane/services/systems agent netpol image init internal/node/netboot docs/jobs/from-slurm.md
+//test:covers controlplane/services/jobs controlplane/services/systems agent netpol image init internal/node/netboot docs/jobs/from-slurm.md docs/jobs/gpu-site.md examples/gpu-site
 func TestSlurmMigrationGuide(t *testing.T) {
 	if _, err := exec.LookPath("micromamba"); err != nil {
 		t.Skip("micromamba is not installed; it is needed to install the clients from conda-forge")
@@ -131,6 +132,8 @@ func TestSlurmMigrationGuide(t *testing.T) {
 	asAda(line("sbatch .*ipykernel.*")+"\n"+`until ls >/dev/null; grep -qs '}' kernel.json; do sleep 1; done
 		echo 'import socket; print(socket.gethostname())' >cell.py
 		`+line("sed .*")+"\nuntil "+line("jupyter run .*")+"; do squeue -h --me | grep -q .; done; scancel --me", `(?m)^n3$`)
+
+	s.followGPUGuide(ctx, t, home, asRoot, asAda)
 }
 
 // bootFromNetwork boots the machine and returns once it is a ready node. The firmware gives up after a few seconds,
