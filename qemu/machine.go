@@ -70,6 +70,8 @@ type MachineConfig struct {
 	DeadEndNIC bool
 	// SecondSerial puts Console on the second serial port, as many BMCs do. Cmdline must then select that port.
 	SecondSerial bool
+	// SSE4 gives an emulated amd64 machine the instructions of x86-64-v2, which pyarrow and NumPy require.
+	SSE4 bool
 
 	// Devices lists additional devices, in the format of QEMU's -device option.
 	Devices []string
@@ -430,6 +432,8 @@ func (c *MachineConfig) args(dir string) []string {
 		cpu, kernelArgs = "neoverse-n1", "console=ttyAMA0 mitigations=off"
 	} else if c.Accel.KVM {
 		accel, cpu, kernelArgs = "kvm", "host", "console=ttyS0"
+	} else if c.SSE4 {
+		cpu += ",+ssse3,+sse4.1,+sse4.2,+popcnt"
 	}
 	a := []string{
 		"-name", c.Name, "-nodefaults", "-no-user-config", "-display", "none",

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/runink/runink/qemu"
 	"github.com/runink/runink/tools/e2e/topology"
 	"github.com/runink/runink/tools/servers"
 	"github.com/runink/runink/tools/smallsystem"
@@ -37,7 +38,8 @@ func TestPythonStepOnAnImageNode(t *testing.T) {
 	ctx := topology.Context(t, c, 8*time.Minute)
 	if err := errors.Join(
 		smallsystem.Make(ctx, system), smallsystem.AddPyarrow(ctx, system, python),
-		smallsystem.AddStandInGPU(system), c.Join(ctx, "n4"),
+		smallsystem.AddStandInGPU(system),
+		c.Machine("n4").Configure(func(m *qemu.MachineConfig) { m.SSE4 = true }), c.Join(ctx, "n4"),
 	); err != nil {
 		t.Fatal(err)
 	}

@@ -110,7 +110,7 @@ func TestSlurmMigrationGuide(t *testing.T) {
 		var mac string
 		must(s.Machine(name).Configure(func(cfg *qemu.MachineConfig) {
 			cfg.Kernel, cfg.Initrd, cfg.Cmdline, cfg.Disks = "", "", "", nil
-			cfg.Firmware, cfg.NetBoot, mac = qemu.BIOS, true, cfg.MAC.String()
+			cfg.Firmware, cfg.NetBoot, cfg.SSE4, mac = qemu.BIOS, true, true, cfg.MAC.String()
 		}))
 		asRoot(regexp.MustCompile(`52:\S+`).ReplaceAllString(line("runink node admit .* "+name+" .*"), mac), "")
 	}
