@@ -137,6 +137,10 @@ func (p *partitioner) assign(row parquet.Row) ([]byte, error) {
 				return nil, err
 			}
 			s.value = s.Transform.Apply(iceberg.Optional[iceberg.Literal]{Val: literal, Valid: true})
+			if s.overflows(v) {
+				return nil, connector.Invalid("filter out such rows, or partition the table in another way",
+					"a value is out of range for the partition field %s: the transform %s overflows", s.Name, s.Transform)
+			}
 			b, err := s.value.Val.MarshalBinary()
 			if err != nil {
 				return nil, err
@@ -146,6 +150,19 @@ func (p *partitioner) assign(row parquet.Row) ([]byte, error) {
 		p.key = appendValue(p.key, v)
 	}
 	return p.key, nil
+}
+
+// overflows reports whether the transform of v has wrapped around. Readers compute the partition of such a value in
+// different ways, so their filters would miss the row in any partition.
+func (s *partitionSource) overflows(v parquet.Value) bool {
+	result := func() int64 { return integerOf(parquet.ValueOf(s.value.Val.Any())) }
+	switch s.Transform.(type) {
+	case iceberg.TruncateTransform:
+		return s.typ.isInteger() && result() > integerOf(v)
+	case iceberg.HourTransform:
+		return (result() < 0) != (v.Int64() < 0)
+	}
+	return false
 }
 
 // values returns the partition of the last row, by partition field ID.
