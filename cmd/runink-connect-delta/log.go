@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"regexp"
 	"strconv"
 	"time"
@@ -99,6 +100,16 @@ func (t *table) findSegment(ctx context.Context, version int64) (segment, error)
 		return segment{}, connector.InvalidField(optionVersion, "choose an earlier version", "the table has no version %d; its latest version is %d", version, l.last)
 	}
 	return l.segment(min(version, l.last))
+}
+
+// earlierSegment returns a segment of the same version that starts before the checkpoint of s.
+func (t *table) earlierSegment(ctx context.Context, s segment) (segment, error) {
+	l, err := t.listLog(ctx, 0)
+	if err != nil {
+		return segment{}, err
+	}
+	maps.DeleteFunc(l.checkpoints, func(v int64, _ []logFile) bool { return v >= s.version-int64(len(s.commits)) })
+	return l.segment(s.version)
 }
 
 func (l *logListing) segment(version int64) (segment, error) {

@@ -67,7 +67,18 @@ func TestLog(t *testing.T) {
 			f.checkpoint("_delta_log/_sidecars/s.parquet", add("x"), add("y"))
 			f.commit(3, remove("y"))
 		}},
-		"missing sidecar": {error: "s.parquet", change: func(f *fixture) { f.checkpoint(logPath(1, v2+"parquet"), protocolAction, meta, sidecar) }},
+		"missing sidecar":      {want: "2 a b", change: func(f *fixture) { f.checkpoint(logPath(1, v2+"parquet"), protocolAction, meta, add("x"), sidecar) }},
+		"truncated checkpoint": {want: "2 a b", change: func(f *fixture) { f.write(logPath(2, "checkpoint.parquet"), []byte("PAR1")) }},
+		"earlier checkpoint": {want: "3 c x", change: func(f *fixture) {
+			expire(f)
+			f.commit(3, add("c"))
+			f.write(logPath(3, "checkpoint.parquet"), []byte("PAR1"))
+			f.write("_delta_log/_last_checkpoint", []byte(`{"version":3}`))
+		}},
+		"damaged checkpoint without commits": {error: "s.parquet", change: func(f *fixture) {
+			expire(f)
+			f.checkpoint(logPath(2, "checkpoint.parquet"), protocolAction, meta, sidecar)
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)

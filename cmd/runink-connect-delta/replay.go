@@ -3,7 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"log/slog"
 	"net/url"
 	"regexp"
 	"slices"
@@ -35,12 +38,37 @@ type fileKey struct {
 // maxStatsBytes limits the statistics in memory. Further files keep only their row counts.
 const maxStatsBytes = 12 << 20
 
-// replay returns a version, which may be latest.
+// maxSkippedCheckpoints limits the work that is wasted if the damage is in a commit.
+const maxSkippedCheckpoints = 2
+
+// replay returns a version, which may be latest. A checkpoint only repeats commits, so a damaged one is skipped if the
+// log still has them.
 func (t *table) replay(ctx context.Context, version int64) (*snapshot, error) {
 	seg, err := t.findSegment(ctx, version)
 	if err != nil {
 		return nil, err
 	}
+	s, first := t.replaySegment(ctx, seg)
+	err = first
+	for skipped := 0; skipped < maxSkippedCheckpoints && seg.checkpoint != nil && isDamage(err); skipped++ {
+		if seg, err = t.earlierSegment(ctx, seg); err == nil {
+			s, err = t.replaySegment(ctx, seg)
+		}
+	}
+	if isDamage(err) {
+		return nil, first
+	}
+	if err == nil && first != nil {
+		slog.Warn("skipped a damaged checkpoint", "error", first)
+	}
+	return s, err
+}
+
+func isDamage(err error) bool {
+	return errors.Is(err, errCorruptTable) || errors.Is(err, fs.ErrNotExist)
+}
+
+func (t *table) replaySegment(ctx context.Context, seg segment) (*snapshot, error) {
 	s := &snapshot{version: seg.version, decided: map[fileKey]bool{}, live: map[string]bool{}}
 	for _, f := range seg.commits {
 		if err := t.readActions(ctx, f, func(a *action) error { return s.apply(t, a) }); err != nil {

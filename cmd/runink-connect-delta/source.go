@@ -138,6 +138,8 @@ func explainMissing(err error, split connector.Split) error {
 		"version %s of the table needs a file that has been deleted, probably by VACUUM: %w", split.Version, err)
 }
 
+var errCorruptTable = errors.New("the table is corrupt")
+
 func errCorrupt(format string, args ...any) error {
-	return connector.Invalid("restore the table's files, or read an earlier version with version=", "the table is corrupt: %w", fmt.Errorf(format, args...))
+	return connector.Invalid("restore the table's files, or read an earlier version with version=", "%w: %w", errCorruptTable, fmt.Errorf(format, args...))
 }
