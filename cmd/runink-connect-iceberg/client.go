@@ -74,6 +74,7 @@ type client struct {
 	// budget is the memory, in bytes, for each of: the keys, the open data file, and the rows that wait for it.
 	budget  int
 	backoff retry.Backoff
+	swept   time.Time // see sweep
 
 	listed *connector.TableSchema
 	// planned holds the files with deletes of the snapshot that is being read.

@@ -147,7 +147,9 @@ func TestPathInS3(t *testing.T) {
 	s3 := servers.StartS3(t)
 	s3.Bucket(t, "lake")
 	f := &fixture{T: t, sink: connector.Endpoint{URI: "iceberg://s3://lake/t", Auth: s3.Key + ":" + s3.Secret}}
-	testConflicts(f.writer("endpoint="+s3.Endpoint, "region=us-east-1"))
+	f = f.writer("endpoint="+s3.Endpoint, "region=us-east-1")
+	testConflicts(f)
+	testAbandonedFiles(f)
 }
 
 //test:covers internal/lake tools/servers/iceberg.go

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/apache/iceberg-go"
 
@@ -26,8 +27,11 @@ func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.
 	if err := c.prepareTable(ctx, in, p); err != nil {
 		return err
 	}
+	c.store.publication = digestOf(p.ID)
+	var latest *table
 	staged := &stagedRows{options: &c.options, in: in}
 	err = c.change(ctx, func(t *table) (*update, error) {
+		latest = t
 		done, err := t.has(p)
 		if done || err != nil {
 			return nil, err
@@ -39,10 +43,16 @@ func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.
 		return u, err
 	})
 	staged.releaseKeys(ctx)
-	if err != nil || staged.base == nil {
+	if err != nil {
 		return err
 	}
-	// The rows are committed, so the run must not fail now. The next publication tries again.
+	// The rows are committed, so the run must not fail now. A later publication tries again.
+	if err := c.sweep(ctx, latest, time.Now()); err != nil {
+		slog.Warn("cannot look for abandoned temporary files", "error", err)
+	}
+	if staged.base == nil {
+		return nil
+	}
 	if err := errors.Join(c.compact(ctx), c.expire(ctx)); err != nil {
 		slog.Warn("cannot compact the table or expire its snapshots", "error", err)
 	}

@@ -6,8 +6,11 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"log/slog"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/runink/runink/internal/lake"
 )
 
 // spill groups rows into numbered buckets, and keeps their order within each bucket.
@@ -22,8 +25,8 @@ type spill struct {
 }
 
 type spillFile struct {
-	location string
-	buckets  int
+	lake.Temporary
+	buckets int
 }
 
 // record is a row in a spill. The caller defines origin and position.
@@ -65,19 +68,21 @@ func (s *spill) flush(ctx context.Context) error {
 		b := s.take(i)
 		content = append(binary.AppendUvarint(content, uint64(len(b))), b...)
 	}
-	// Some table buckets accept only the extensions of data files.
-	location := s.table.newLocation("data", ownPrefix+"temporary-", ".avro")
-	s.files = append(s.files, spillFile{location, len(s.buckets)})
-	return s.table.store.Write(ctx, location, sectionOf(content))
+	f, err := s.table.writeTemporary(ctx, content)
+	if err == nil {
+		s.files = append(s.files, spillFile{f, len(s.buckets)})
+	}
+	return err
 }
 
 // reset empties the spill and deletes its files.
 func (s *spill) reset(ctx context.Context) {
-	var locations []string
 	for _, f := range s.files {
-		locations = append(locations, f.location)
+		if err := removeTemporary(ctx, f.Temporary); err != nil {
+			slog.Warn("cannot delete temporary files; a later run deletes them", "error", err)
+			break
+		}
 	}
-	s.table.store.discard(ctx, locations)
 	*s = spill{table: s.table}
 }
 
@@ -96,10 +101,7 @@ func (s *spill) open(ctx context.Context) (*spillReader, error) {
 	}
 	r := &spillReader{spill: s}
 	for _, f := range s.files {
-		content, err := s.table.store.Open(ctx, f.location)
-		if err != nil {
-			return nil, err
-		}
+		content := io.NewSectionReader(f, 0, f.Size())
 		r.files = append(r.files, bufio.NewReaderSize(content, max(4<<10, s.table.budget/2/len(s.files))))
 	}
 	return r, nil
@@ -115,7 +117,7 @@ func (r *spillReader) next(visit func(record) error) error {
 		}
 		b, err := readBucket(r.files[i])
 		if err != nil {
-			return fmt.Errorf("read %s: %w", f.location, err)
+			return fmt.Errorf("read a temporary file: %w", err)
 		}
 		if err := eachRecord(b, visit); err != nil {
 			return err

@@ -23,6 +23,8 @@ type storage struct {
 	*lake.Store
 	cache      map[string][]byte
 	cacheBytes int
+	// publication is the digest of the publication that is being written.
+	publication string
 }
 
 const (
@@ -95,7 +97,11 @@ const ownPrefix = "runink-"
 // newLocation returns a unique location in the table's "data" or "metadata" directory. Some catalogs accept only
 // the usual names for manifests and their lists.
 func (t *table) newLocation(dir, prefix, suffix string) string {
-	return strings.TrimRight(t.Properties.Get("write."+dir+".path", t.Location+"/"+dir), "/") + "/" + prefix + uuid.NewString() + suffix
+	return t.directory(dir) + "/" + prefix + uuid.NewString() + suffix
+}
+
+func (t *table) directory(dir string) string {
+	return strings.TrimRight(t.Properties.Get("write."+dir+".path", t.Location+"/"+dir), "/")
 }
 
 // newFile is a data or delete file.

@@ -118,11 +118,7 @@ func testLargeUpsert(f *fixture) {
 	f.write(strings.Join(some, ";"))
 	slices.Sort(want)
 	f.want(strings.Join(want, "; "))
-	for _, file := range must(f.client.store.List(f.Context(), f.load().Location+"/data", "")) {
-		if strings.Contains(file.Name, "temporary") {
-			f.Errorf("%s remains", file.Name)
-		}
-	}
+	f.wantTemporaryFiles(0)
 }
 
 func TestUpsertSkipsFilesBetweenItsKeys(t *testing.T) {

@@ -117,11 +117,15 @@ func (s *Store) Open(ctx context.Context, location string) (*io.SectionReader, e
 	if err != nil {
 		return nil, err
 	}
+	return s.reader(ctx, location, size), nil
+}
+
+func (s *Store) reader(ctx context.Context, location string, size int64) *io.SectionReader {
 	return io.NewSectionReader(readerAt(func(p []byte, offset int64) (int, error) {
 		b := bytes.NewBuffer(p[:0:len(p)])
 		err := s.CopyRange(ctx, location, size, offset, int64(len(p)), struct{ io.Writer }{b}) // Buffer.ReadFrom would reallocate
 		return b.Len(), err
-	}), 0, size), nil
+	}), 0, size)
 }
 
 type readerAt func(p []byte, offset int64) (int, error)
