@@ -43,15 +43,10 @@ func (r *Run) checkMask(b *block) error {
 	return r.checkMaskedKey(b)
 }
 
-// checkMaskedKey refuses an upsert into Iceberg or of an incremental result if its key has the same mask for all values.
+// checkMaskedKey refuses an upsert whose key has the same mask for all values.
 // Only the run knows whether its herd masks sinks, and whether it has a key for tokens.
 func (r *Run) checkMaskedKey(b *block) error {
-	if b.Connector == nil {
-		return nil
-	}
-	schema, _ := r.job.Plan.SchemaOf(b.Block.Block)
-	isIncremental := b.Connector.Options["mode"] == "upsert" && schema.Name == b.Name+".changes"
-	if !isIncremental && plan.Scheme(b.URI) != "iceberg" {
+	if b.Connector == nil || b.Connector.Options["mode"] != "upsert" {
 		return nil
 	}
 	key := strings.Split(b.Connector.Options["key"], ",")
