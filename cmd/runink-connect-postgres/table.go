@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/pipeline/connect/cdcrow"
 	"github.com/runink/runink/sdk/connector"
@@ -45,6 +46,7 @@ type sinkColumn struct {
 	array, composite bool   // the input contains JSON for this column
 	exact            bool   // the input may come from exactExpr
 	interval         bool
+	integer          bool // the input contains decimals such as 5.00, which PostgreSQL does not parse as integers
 	required         bool
 	identity         bool   // GENERATED ALWAYS AS IDENTITY
 	generated        bool   // computed from other columns
@@ -107,6 +109,8 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 		existing[i].composite = existing[i].composite && r.Type == "json" // a text value is already in PostgreSQL's own format
 		existing[i].exact = r.Type == "json" && endpoint.declared[r.Name] != ""
 		existing[i].interval = existing[i].interval && r.Type == "duration"
+		scale, _ := plan.Scale(r.Type)
+		existing[i].integer = scale > 0 && slices.Contains([]string{"smallint", "integer", "bigint"}, existing[i].typeName)
 		if endpoint.operation != "" && !slices.Contains(endpoint.key, r.Name) { // a row that marks a delete needs only its key
 			existing[i].required = false
 		}
@@ -116,7 +120,9 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 }
 
 // needsConversion reports whether the engine's text format for the column differs from PostgreSQL's input format.
-func (x sinkColumn) needsConversion() bool { return x.array || x.composite || x.interval || x.exact }
+func (x sinkColumn) needsConversion() bool {
+	return x.array || x.composite || x.interval || x.exact || x.integer
+}
 
 // stagingDefinition returns the column's definition in the staging table. If PostgreSQL can parse the input
 // directly, the column has the same type as in the target table. An invalid value then fails during COPY, whose
@@ -128,6 +134,8 @@ func (x sinkColumn) stagingDefinition() string {
 		definition = "json"
 	case x.interval:
 		definition = "text"
+	case x.integer:
+		definition = fmt.Sprintf("numeric CONSTRAINT %s CHECK (%s = %[2]s::%s)", quote(x.name+"_is_an_integer"), quote(x.name), x.typeName)
 	}
 	if x.required {
 		definition += " NOT NULL"
@@ -152,6 +160,8 @@ func (x sinkColumn) value() string {
 		return fmt.Sprintf(`(SELECT v FROM json_to_record(json_build_object('v', %s)) AS converted(v %s))`, name, x.typeName)
 	case x.exact:
 		return fmt.Sprintf(`coalesce((%s::text::json ->> %s)::%s, %[1]s)`, name, exactJSON, x.typeName)
+	case x.integer:
+		return name + "::" + x.typeName
 	case x.interval: // PostgreSQL applies the minus sign in -1h30m only to the hours
 		return fmt.Sprintf(`CASE WHEN %s LIKE '-%%' THEN -replace(substr(%[1]s, 2), 'µ', 'u')::interval ELSE replace(%[1]s, 'µ', 'u')::interval END`, name)
 	}
