@@ -146,7 +146,7 @@ func (c *capture) describe(ctx context.Context) error {
 	}
 	c.encoder = newRowEncoder(columns, carrier, added)
 	c.encoder.escapes = c.reader.hasRowStore()
-	return nil
+	return c.endpoint.checkCollations(ctx, conn, c.table.name(), columns)
 }
 
 // inspectIdentity sets deferrable. It prints a warning if the columns by which the replica identifies rows are not

@@ -54,6 +54,7 @@ type parsedEndpoint struct {
 	keepRows     bool
 	addedColumns string
 	declared     map[string]string // see connector.Usage
+	textChecks   []connector.TextCheck
 }
 
 // parseEndpoint parses an endpoint. Missing values come from the environment variables that psql reads.
@@ -69,7 +70,7 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	}
 	o := e.Options
 	p := parsedEndpoint{Location: location, sslmode: cmp.Or(o[optionSSLMode], os.Getenv("PGSSLMODE"), "prefer"), mode: o[optionMode], operation: o[optionOperation]}
-	p.declared = e.Usage.Declared
+	p.declared, p.textChecks = e.Usage.Declared, e.Usage.TextChecks
 	if o[optionKey] != "" {
 		p.key = strings.Split(o[optionKey], ",")
 	}

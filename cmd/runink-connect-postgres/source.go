@@ -141,6 +141,9 @@ func (d *database) list(ctx context.Context, c *pgx.Conn, p *parsedEndpoint) ([]
 	if _, err := c.Exec(ctx, "SELECT "+selectList(columns)+" FROM "+from.text+" LIMIT 0"); err != nil {
 		return nil, err
 	}
+	if err := p.checkCollations(ctx, c, from.text, columns); err != nil {
+		return nil, err
+	}
 	var out []connector.Split
 	for more := true; more; v.From = v.To {
 		v.To = v.From + d.splitBlocks

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -39,7 +40,7 @@ func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector
 	if err := sampleNumericTypes(ctx, d.snapshot, d.relation, unsampled, e.Follow); err != nil {
 		return nil, explain(err, "sample the numeric columns")
 	}
-	if err := d.addCollations(ctx, out); err != nil {
+	if err := addCollations(ctx, d.snapshot, d.relation.text, d.columns, out); err != nil {
 		return nil, explain(err, "inspect the collations")
 	}
 	if !e.Follow {
@@ -59,20 +60,50 @@ func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector
 
 // addCollations marks the text columns that are not compared by their bytes. It tries comparisons, because the catalog
 // describes collations differently in each version. Every nondeterministic collation ignores control characters.
-func (d *database) addCollations(ctx context.Context, columns []connector.Column) error {
+func addCollations(ctx context.Context, c *pgx.Conn, from string, described []sourceColumn, columns []connector.Column) error {
 	const probe = `coalesce(CASE WHEN pg_collation_for($) IS NULL THEN NULL WHEN coalesce($, 'a') = 'a' || chr(1) THEN '` + connector.NativeCollated + `'
 		WHEN coalesce($, 'a') < 'B' THEN '` + connector.NativeSorted + `' END || pg_collation_for($) COLLATE "C", '')`
-	var probes []string
+	var names, probes []string
 	var targets []any
-	for i, x := range d.columns {
+	for i, x := range described {
 		if x.typ.name == "text" || x.typ.name == "varchar" {
+			names = append(names, quote(x.name))
 			probes, targets = append(probes, strings.ReplaceAll(probe, "$", quote(x.name))), append(targets, &columns[i].Native)
 		}
 	}
 	if probes == nil {
 		return nil
 	}
-	return d.snapshot.QueryRow(ctx, "SELECT "+strings.Join(probes, ", ")+" FROM (SELECT) AS one LEFT JOIN (SELECT * FROM "+d.relation.text+" LIMIT 0) AS empty ON true").Scan(targets...)
+	return c.QueryRow(ctx, "SELECT "+strings.Join(probes, ", ")+" FROM (SELECT) AS one LEFT JOIN (SELECT "+strings.Join(names, ", ")+" FROM "+from+" LIMIT 0) AS empty ON true").Scan(targets...)
+}
+
+// checkCollations performs connector.Usage.TextChecks.
+func (p *parsedEndpoint) checkCollations(ctx context.Context, c *pgx.Conn, from string, described []sourceColumn) error {
+	if len(p.textChecks) == 0 {
+		return nil
+	}
+	columns := make([]connector.Column, len(described))
+	if err := addCollations(ctx, c, from, described, columns); err != nil {
+		return err
+	}
+	for i, x := range described {
+		if x.typ.name == "citext" {
+			columns[i].Native = connector.NativeCollated + "of citext"
+		}
+		for _, check := range p.textChecks {
+			collation, differs := strings.CutPrefix(columns[i].Native, check.Prefix)
+			if !differs || !plan.MatchesColumn(x.name, []string{check.Column}) {
+				continue
+			}
+			const hint = "to accept that, give the source collation=binary; use lower(…) where case must not matter"
+			problem := fmt.Sprintf("the database compares column %s by the collation %s, but %q would compare its bytes", x.name, collation, check.Block)
+			if check.Refuses {
+				return connector.Invalid(hint, "%s", problem)
+			}
+			fmt.Fprintf(os.Stderr, "warning: %s; %s\n", problem, hint)
+		}
+	}
+	return nil
 }
 
 // typeEmptyLists assigns the JSON type to array columns that have no value to infer a type from. Only JSON can hold

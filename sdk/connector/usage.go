@@ -6,8 +6,8 @@ import (
 	"maps"
 )
 
-// Usage describes how the pipeline uses an endpoint, as determined by the compiler. It is set only for endpoints
-// with Facts.Operation, Facts.ParsesText or Facts.Releases.
+// Usage describes how the pipeline uses an endpoint, as determined by the compiler. Except for TextChecks, it is set
+// only for endpoints with Facts.Operation, Facts.ParsesText or Facts.Releases.
 type Usage struct {
 	// Identity applies to a pipeline that maintains a replica of the source table. It lists the source columns that
 	// determine a row's key in the replica, and those that determine whether the replica stores the row at all. If an
@@ -28,6 +28,17 @@ type Usage struct {
 	// Releases is a copy of Facts.Releases for a streaming source. It is used by code that has the plan but not the
 	// Facts.
 	Releases bool `json:"releases,omitempty"`
+	// TextChecks is set for a PostgreSQL source with a contract, whose columns the compiler does not inspect.
+	TextChecks []TextCheck `json:"text_checks,omitempty"`
+}
+
+// TextCheck says that a block compares a column by its bytes, which is wrong if the column's Native has a given prefix.
+type TextCheck struct {
+	Block  string `json:"block"`
+	Column string `json:"column"`
+	Prefix string `json:"prefix"` // NativeCollated or NativeSorted
+	// Refuses is true if the source must then fail. Otherwise it prints a warning.
+	Refuses bool `json:"refuses,omitempty"`
 }
 
 // optionUsage is the option that stores a Usage in a plan. The Usage is stored as an option because every engine
