@@ -27,6 +27,11 @@ func TestTableReads(t *testing.T) {
 	t.Run("results", func(t *testing.T) { testResultsFollowTable(t, s) })
 	t.Run("unused", func(t *testing.T) { testUnusedColumnsStayBehind(t, s) })
 	t.Run("masked_key", func(t *testing.T) { testMaskedKey(t, s) })
+	t.Run("collation", func(t *testing.T) { testCollationUnderContract(t, s) })
+	t.Run("numeric_batch", func(t *testing.T) { testBatchOrdersNumericText(t, s) })
+	t.Run("numeric_window", func(t *testing.T) { testWindowsOrderNumericText(t, s) })
+	t.Run("numeric_digits", func(t *testing.T) { testNumericGainsDigits(t, s) })
+	t.Run("numeric_narrow", func(t *testing.T) { testNumericStaysNarrow(t, s) })
 	t.Run("unavailable", func(t *testing.T) { testFailureSelectsNoOtherTypes(t, s) })
 }
 
@@ -81,6 +86,10 @@ func testMaskedKey(t *testing.T, schema *schema) {
 	for _, c := range [][2]string{{"string", "redact"}, {"string", "tokenize"}, {"integer", "redact"}} {
 		t.Log(schema.changingTable(t, c[0], c[1]).start(blocks...).AwaitFailure(`key column "v" equal`))
 	}
+	plain := schema.changingTable(t, "string", "redact")
+	if err := plain.runBatch(followTableT+underContract, blocks[2]); err == nil || !strings.Contains(err.Error(), `key column "v" equal`) {
+		t.Errorf("a batch returned %v, want a refusal", err)
+	}
 	s := schema.changingTable(t, "string", "hash")
 	s.exec(t, "ALTER TABLE t ALTER v TYPE text")
 	r := s.start(blocks...)
@@ -103,5 +112,31 @@ func testFailureSelectsNoOtherTypes(t *testing.T, schema *schema) {
 		if r, err := compile.Source(ctx, s.dir, "p.dsl", []byte(s.dsl(followTableT, countsByV, "UPSERT(c, key=v)"))); err != nil || !r.Diags.HasErrors() {
 			t.Errorf("a failure in pass %d of %d was not reported (error: %v)", failing, pass, err)
 		}
+	}
+}
+
+// runBatch runs the blocks without follow=true.
+func (s *pipelineEnv) runBatch(blocks ...string) error {
+	_, err := connectortest.Run(s.t, s.dir, strings.NewReplacer("follow=true, ", "", "@checkpoint(every=20ms)", "").Replace(s.dsl(blocks...)))
+	return err
+}
+
+func testCollationUnderContract(t *testing.T, schema *schema) {
+	const source, sink, refusal = followTableT + underContract, "UPSERT(c, key=v, name=c)", "would compare its bytes"
+	const counts = "SELECT count(*) AS id, v FROM t GROUP BY v"
+	s := schema.changingTable(t, "string", "hash")
+	s.exec(t, `ALTER TABLE t ALTER v TYPE text COLLATE "und-x-icu"`)
+	t.Log(s.start(source, `@step("top", n=1, by=[v])`, sink).AwaitFailure(refusal))
+	r := s.start(source, countsByV, sink)
+	s.awaitEqual(r, "TABLE c", counts)
+	r.Stop()
+
+	s.exec(t, `CREATE COLLATION caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false); ALTER TABLE t ALTER v TYPE text COLLATE caseless`)
+	t.Log(s.start(source, countsByV, sink).AwaitFailure(refusal))
+	if err := s.runBatch(source, sqlStep(counts), sink); err == nil || !strings.Contains(err.Error(), refusal) {
+		t.Errorf("a batch query returned %v, want a refusal", err)
+	}
+	if err := errors.Join(s.runBatch(source, countsByV, sink), s.runBatch("FOLLOW(t, name=t, collation=binary)"+underContract, sqlStep(counts), sink)); err != nil {
+		t.Error(err)
 	}
 }

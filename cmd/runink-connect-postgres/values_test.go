@@ -45,14 +45,18 @@ func testCollations(t *testing.T, schema *schema) {
 	s.exec(t, `CREATE COLLATION caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false); CREATE TYPE size AS ENUM ('small', 'large');
 		CREATE TABLE t (id int PRIMARY KEY, plain text, ci text COLLATE caseless, sorted varchar COLLATE "und-x-icu", e size, i interval, padded char(4), u uuid)`)
 	for step, want := range map[string]string{
-		`@step("aggregate", key=[sorted, e, padded], a="max(plain)", b="min(u)")`: "",
-		`@step("aggregate", key=[ci], n="count()")`:                               "error",
-		`@step("aggregate", key=[id], n="count_distinct(i)")`:                     "error",
-		`@step("aggregate", key=[id], n="max(sorted)")`:                           "error",
-		`@step("top", n=1, by=["-e"])`:                                            "error",
-		`@step("filter", where="padded == 'ab'")`:                                 "warning",
-		`@step("filter", where="trim(padded) == 'ab'")`:                           "",
-		sqlStep("SELECT max(e::text) FROM t WHERE padded = 'ab'"):                 "",
+		`@step("aggregate", key=[sorted, e, padded], a="max(plain)", b="min(u)")`:      "",
+		`@step("aggregate", key=[ci], n="count()")`:                                    "error",
+		`@step("aggregate", key=[id], n="count_distinct(i)")`:                          "error",
+		`@step("aggregate", key=[id], n="max(sorted)")`:                                "error",
+		`@step("top", n=1, by=["-e"])`:                                                 "error",
+		`@step("filter", where="padded == 'ab'")`:                                      "warning",
+		`@step("filter", where="trim(padded) == 'ab'")`:                                "",
+		`@step("derive", x="1") @quality("duplicateValues", column=ci)`:                "warning",
+		`@step("derive", x="1") @quality("invalidValues", column=ci, validValues=[a])`: "warning",
+		`@step("top", n=1, by=[id]) @quality("range", column=sorted, min=a)`:           "error",
+		`@step("derive", x="1") @quality("nullValues", column=ci)`:                     "",
+		sqlStep("SELECT max(e::text) FROM t WHERE padded = 'ab'"):                      "",
 	} {
 		got := connectortest.Compile(t, s.dir, s.dsl(followTableT, step, `@sink("file://out.jsonl")`), "").Diags.Render()
 		if want == "" && got != "" || want != "" && (!strings.Contains(got, want+"[") || !strings.Contains(got, "collation=binary")) {

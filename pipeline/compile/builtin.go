@@ -124,6 +124,12 @@ func (s *scenario) deriveKeys(b *graph.Block) {
 	if len(derive.Args) == 1 {
 		return
 	}
+	s.prependStep(b, "keys", derive)
+	b.AST.Head.Arg("key").Value = lang.Value{Kind: lang.ValueList, List: names, Pos: key.Value.Pos}
+}
+
+// prependStep inserts a derive step that takes over the inputs and the condition of b. It gives b a copy of its head.
+func (s *scenario) prependStep(b *graph.Block, suffix string, derive *lang.Annotation) {
 	// The syntax tree is compiled several times, and must not change.
 	head := new(*b.AST.Head)
 	b.AST = new(*b.AST)
@@ -134,9 +140,8 @@ func (s *scenario) deriveKeys(b *graph.Block) {
 		}
 		return isCondition
 	})
-	head.Arg("key").Value = lang.Value{Kind: lang.ValueList, List: names, Pos: key.Value.Pos}
-	part := (&expansion{s: s, b: b}).insert(plan.KindStep, b.Name+".keys", derive)
-	part.Prose, part.Inputs = "the keys of "+b.Name, b.Inputs
+	part := (&expansion{s: s, b: b}).insert(plan.KindStep, b.Name+"."+suffix, derive)
+	part.Prose, part.Inputs = "the "+suffix+" of "+b.Name, b.Inputs
 	inheritFlow(part)
 	s.resolveStep(part)
 	b.Inputs = []*graph.Stream{part.Output}

@@ -40,6 +40,7 @@ import (
 	"github.com/runink/runink/pipeline/compile/gotypes"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/compile/lint"
+	"github.com/runink/runink/pipeline/compile/numeric"
 	"github.com/runink/runink/pipeline/compile/placement"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/gomod"
@@ -68,6 +69,7 @@ type Result struct {
 	proposedWidenings graph.Widenings // columns that a recompilation could widen
 	tableReads        []cdc.TableRead
 	decimals          []sourceColumn
+	dependsOnScale    bool // see numeric.DependsOnScale
 	// unavailable is true if an error may be temporary, so that it says nothing about the types that were tried.
 	unavailable bool
 }
@@ -194,7 +196,7 @@ type options struct {
 	alternatives map[graph.Ref]bool
 	widenings    graph.Widenings
 	tableReads   []cdc.TableRead
-	decimals     []sourceColumn // see findNumericText
+	decimals     []sourceColumn // the columns that get their numeric.WideType
 	listings     listings
 	connectors   connect.FactCache
 	query        *Query // set if the pipeline was generated for it
@@ -235,7 +237,8 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		s.proposeCounted()
 		r.tableReads = append(r.tableReads, cdc.FindTableReads(s.Graph)...)
 		used = assumptions{used.derivedNulls || s.derivedNulls, used.unsampledNulls || s.unsampledNulls, used.wideResults || s.wideResults, used.nullElements || s.nullElements, append(used.ambiguous, s.ambiguous...)}
-		r.decimals, r.unavailable = append(r.decimals, s.findNumericText()...), r.unavailable || s.unavailable
+		r.decimals, r.unavailable = slices.Concat(r.decimals, s.proposedDecimals, s.findNumericText()), r.unavailable || s.unavailable
+		r.dependsOnScale = r.dependsOnScale || s.dependsOnScale || slices.ContainsFunc(s.Blocks, numeric.CastsToText)
 		scenarios = append(scenarios, s)
 		maps.Copy(r.proposedWidenings, s.proposedWidenings)
 	}

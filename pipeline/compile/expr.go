@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/compile/lint"
+	"github.com/runink/runink/pipeline/compile/numeric"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
@@ -75,6 +76,7 @@ func (s *scenario) parseExpr(v lang.Value, offset int, src string, in *graph.Sch
 	}
 	e := lint.Expr{Node: n, Stream: stream, In: in, Pos: v.At(offset), Width: len(src)}
 	s.linter.CheckExpr(e, src)
+	s.dependsOnScale = s.dependsOnScale || numeric.DependsOnScale(n)
 	s.NeedsV3, s.NeedsV4 = s.NeedsV3 || n.NeedsVersion3(), s.NeedsV4 || n.NeedsVersion4()
 	return n
 }

@@ -90,7 +90,10 @@ func (s *scenario) asReadBy(b *graph.Block, st *graph.Stream) *graph.Stream {
 	if graph.SchemaOf(st) != nil && st.Block.Operation != "" && slices.Contains(s.tableReads, cdc.TableRead{Source: st.Block.Pos, Reader: b.Index}) {
 		return cdc.TableOf(s.Graph, st.Block)
 	}
-	return st
+	if st != nil {
+		return s.withoutSortKeys(st.Block, st)
+	}
+	return nil
 }
 
 // addOperation adds the operation column to a source that is read as a table, if its contract describes only the table.

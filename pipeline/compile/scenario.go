@@ -50,6 +50,8 @@ type scenario struct {
 	herd, owner, module string
 	schedule            *plan.Schedule
 	unavailable         bool                           // see Result
+	dependsOnScale      bool                           // see Result
+	proposedDecimals    []sourceColumn                 // for the next attempt
 	previousSources     map[string]plan.InferredSource // inferred in the last run; nil until a source needs it
 	proposedWidenings   graph.Widenings                // for the next attempt
 	declaredNames       map[string]bool                // the predicted names of all blocks, for colocate_with
@@ -94,11 +96,11 @@ func (s *scenario) resolve() {
 		}
 	}
 	s.linter.CheckTextOrdering()
-	s.linter.CheckCollations()
 	s.linter.CheckAmbiguousColumns(s.ambiguous)
 	s.checkFileConflicts()
 	access.CheckUsable(s.Graph)
 	s.compileQualityRules()
+	s.linter.CheckCollations()
 	s.checkStreaming()
 	cdc.Check(s.Graph, s.loader, s.proposedWidenings)
 	cdc.PlanFeeds(s.Graph)

@@ -54,6 +54,9 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	steps, err := sql.Translate(x.text, b.Name, x)
 	if e, ok := errors.AsType[*sql.Error](err); ok {
 		s.Diags.Add(lang.CodeSQL, x.pos(e.Offset), e.Width, "%s", e.Message).WithHint("%s", e.Hint)
+		if e.Hint == sql.CastToNumber {
+			x.proposeDecimals()
+		}
 	}
 	if err != nil || !x.checkOptionsApply(steps) {
 		return

@@ -47,6 +47,7 @@ func (s *scenario) connectBlock(b *graph.Block, current *graph.Stream, sources *
 	case plan.KindStep:
 		b.Inputs = s.resolveInputs(b, current, *sources)
 		s.deriveKeys(b)
+		s.orderByValue(b)
 		inheritFlow(b)
 		s.resolveStep(b)
 		cdc.PlanStep(s.Graph, b)
@@ -180,7 +181,7 @@ func (s *scenario) resolveStream(b *graph.Block, v lang.Value) *graph.Stream {
 	case hasPort && target.Query != nil, port == "rejected": // A step with computed keys has a part too.
 		return s.queryPortStream(target, port, b, v)
 	case hasPort:
-		return s.portStream(target, port, b, v)
+		return s.withoutSortKeys(target, s.portStream(target, port, b, v))
 	}
 	return s.asReadBy(b, target.Output)
 }
@@ -281,7 +282,7 @@ func (s *scenario) resolveStep(b *graph.Block) {
 	default:
 		s.checkBuiltinStep(b, arg.Value)
 	}
-	if c := b.AST.Mod("contract"); len(c) > 0 && !b.IsExternal() {
+	if c := b.AST.Mod("contract"); len(c) > 0 && !b.IsExternal() && b.SortKeys == nil { // see withoutSortKeys
 		s.applyOutputContract(b, c[0])
 	}
 	s.propagatePII(b)

@@ -5,9 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/data/pii"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
-	"github.com/runink/runink/pipeline/sql"
+	"github.com/runink/runink/pipeline/compile/numeric"
 )
 
 // A database column can hold values that its pipeline type cannot represent: NaN, infinity, years BC, extra digits
@@ -24,6 +25,14 @@ func compileWidened(ctx context.Context, dir, name string, src []byte, o options
 	}
 	if err != nil || r.Diags.HasErrors() || len(r.proposedWidenings) == 0 {
 		return r, used, err
+	}
+	if more := o.withMoreDigits(r.proposedWidenings); len(more.decimals) > len(o.decimals) {
+		switch wider, _, err := compileOnce(ctx, dir, name, src, more); {
+		case err != nil || wider.unavailable:
+			return wider, assumptions{}, err
+		case !wider.Diags.HasErrors() && !wider.dependsOnScale:
+			r, o = wider, more
+		}
 	}
 	for _, narrow := range []func(*graph.Widening){
 		func(*graph.Widening) {},
@@ -54,11 +63,32 @@ type sourceColumn struct {
 	name   string
 }
 
-// numericScale is the scale of a database's number whose type and values suggest none. BigQuery's NUMERIC has the same.
-const numericScale = 9
+// withMoreDigits returns o with the proposals in graph.Widening.Decimals.
+func (o options) withMoreDigits(proposed graph.Widenings) options {
+	for at, c := range proposed {
+		for _, name := range c.Decimals {
+			o.decimals = append(slices.Clip(o.decimals), sourceColumn{at, name})
+		}
+	}
+	return o
+}
+
+// proposeDecimals is called if a query cannot use a number that is read as text. That happens to a number without a
+// precision in a changing table that has no values yet.
+func (x *expansion) proposeDecimals() {
+	for _, b := range x.blocks {
+		for _, column := range b.OutSchema.Names() {
+			source, name := b.SourceOfColumn(column)
+			isNamed := pii.HasWord(strings.ToLower(x.text), []string{strings.ToLower(column)})
+			if isNamed && numeric.IsText(b, column) && source.Operation != "" && slices.Contains(source.GuessedColumns, name) {
+				x.s.proposedDecimals = append(x.s.proposedDecimals, sourceColumn{source.Pos, name})
+			}
+		}
+	}
+}
 
 // findNumericText returns the database numbers that steps over changing rows would order or group as text, where 9 is
-// above 10 and differs from 9.0. They must be read as decimals. Other steps keep the results of earlier releases.
+// above 10 and differs from 9.0. They must be read as decimals.
 func (s *scenario) findNumericText() (found []sourceColumn) {
 	for _, b := range s.Blocks {
 		compares := b.Properties().Incremental || b.Properties().Aggregates
@@ -66,11 +96,8 @@ func (s *scenario) findNumericText() (found []sourceColumn) {
 			continue
 		}
 		for _, column := range graph.ComputedColumns(b) {
-			source, name := b.Inputs[0].Block.SourceOfColumn(column)
-			if source == nil || source.FileOptions().Types[name] != "" {
-				continue
-			}
-			if shape := source.SampledShapes[name]; shape == sql.NativePrefix+"numeric" || shape == sql.NativePrefix+"money" {
+			if in := b.Inputs[0].Block; numeric.IsText(in, column) {
+				source, name := in.SourceOfColumn(column)
 				found = append(found, sourceColumn{source.Pos, name})
 			}
 		}
@@ -86,8 +113,9 @@ func (s *scenario) widenNumbers(b *graph.Block, sc *graph.Schema) {
 			sc.Fields[i] = plan.Field{Name: x.Name, Type: "json", Nullable: x.Nullable}
 		}
 		if slices.Contains(s.decimals, sourceColumn{b.Pos, x.Name}) {
-			sc.Fields[i] = plan.Field{Name: x.Name, Type: plan.WideDecimal(numericScale), Nullable: x.Nullable}
-			b.NumericTextColumns = slices.DeleteFunc(slices.Clone(b.NumericTextColumns), func(name string) bool { return name == x.Name })
+			sc.Fields[i] = plan.Field{Name: x.Name, Type: numeric.WideType(x.Type), Nullable: x.Nullable}
+			isColumn := func(name string) bool { return name == x.Name }
+			b.NumericTextColumns, b.GuessedColumns = slices.DeleteFunc(slices.Clone(b.NumericTextColumns), isColumn), slices.DeleteFunc(b.GuessedColumns, isColumn)
 			s.registerSchema(sc)
 		}
 	}

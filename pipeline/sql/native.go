@@ -48,12 +48,15 @@ func TextAbilities(native string) (groups, sorts bool) {
 // isCollation reports whether a connector.Column.Native describes ordinary text. The compiler checks collations.
 func isCollation(native string) bool { return strings.Contains(native, ":") }
 
+// CastToNumber is the hint of an Error about a number that is read as text.
+const CastToNumber = "cast it, as in x::decimal(38, 2) or x::double"
+
 const castToList = "cast an array to a list, as in x::json::bigint[] or x::json::text[]"
 
 func nativeHint(t valueType) string {
 	switch t.native {
 	case "numeric", "money":
-		return "cast it, as in x::decimal(38, 2) or x::double"
+		return CastToNumber
 	case "citext":
 		return "write lower(x), or x::text to respect case"
 	case "array":

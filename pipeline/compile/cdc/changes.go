@@ -75,8 +75,8 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
 		warnOfTornTransactions(g, b)
 	}
 	for _, b := range g.Blocks {
-		if b.Operation != "" || b.Releases {
-			usage[b] = &connector.Usage{Releases: b.Releases}
+		if b.Operation != "" || b.Releases || len(b.TextChecks) > 0 {
+			usage[b] = &connector.Usage{Releases: b.Releases, TextChecks: b.TextChecks}
 		}
 		if b.Operation != "" && b.OutSchema != nil {
 			flow := traceChanges(g, loader, b)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/compile/numeric"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -34,7 +35,13 @@ func (f *changeFlow) proposeWidening(usage map[*graph.Block]*connector.Usage, pr
 			c.Text = append(c.Text, x.Name)
 		case guessed && x.Type == "int64" && reachesOnly(writesPlainText):
 			c.Numbers = append(c.Numbers, x.Name)
-		case guessed && (f.computed[x.Name] || len(f.sinksByColumn[x.Name]) > 0):
+		case guessed:
+			if tableStep(f.Graph, b) != nil && numeric.CanWiden(f.Graph, b, x) {
+				c.Decimals = append(c.Decimals, x.Name)
+			}
+			if !f.computed[x.Name] && len(f.sinksByColumn[x.Name]) == 0 {
+				continue
+			}
 			f.Diags.Add(lang.CodeContract, b.Pos, b.Width(), "column %s has no declared precision and is inferred as %s from its current values; later values with more digits will be rejected", x.Name, x.Type).Warn().
 				WithHint(`set its type on the source, as in types=["%s=decimal(38,6)"], or declare its precision in the table`, x.Name)
 		}

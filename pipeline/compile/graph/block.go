@@ -68,6 +68,9 @@ type Block struct {
 
 	Feed Feed
 
+	TextChecks []connector.TextCheck // source: see connector.Usage
+	SortKeys   []string              // step: columns that the compiler has added for by=, and that its readers must not see
+
 	AnswerSchema    *Schema            // @llm or external step: its output contract
 	RowSchema       *Schema            // see plan.Step.Row
 	AnnotatedSchema *Schema            // see plan.Annotates.Reads

@@ -2,8 +2,10 @@ package graph
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/operator"
 )
 
@@ -27,6 +29,9 @@ func (b *Block) IsUnsampledDatabaseText(column string) bool {
 	return f != nil && f.Type == "string" && len(source.AST.Mod("contract")) > 0
 }
 
+// selectingCalls are the aggregate and window functions that return one of the values of their first argument.
+var selectingCalls = []string{"min_by", "max_by", "first", "last", "mode", "percentile_disc", "lag", "lead", "nth_value"}
+
 // SourceOfColumn returns the source from which a column of b has been passed on unchanged, or nil, and its name there.
 func (b *Block) SourceOfColumn(column string) (*Block, string) {
 	if b.Kind == plan.KindSource {
@@ -42,6 +47,9 @@ func (b *Block) SourceOfColumn(column string) (*Block, string) {
 		column = b.Step.Exprs[i].Expr // It names a column of an input if the step copies or renames that.
 		if b.Right != nil {           // The left side may have a column with the same name.
 			return b.Right.Block.SourceOfColumn(column)
+		}
+		if call, ok := expr.SplitCall(column); ok && !b.Step.SQL && len(call.Args) > 0 && slices.Contains(selectingCalls, call.Name) {
+			column = strings.Trim(call.Args[0].Text, "`")
 		}
 	}
 	for _, in := range b.Upstream() {

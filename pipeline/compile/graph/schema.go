@@ -76,6 +76,8 @@ type Widening struct {
 	// Numbers lists the columns that were inferred to be integers, have no declared precision, and reach only
 	// plain-text sinks. They are passed through as JSON, which prints the same but accepts any number.
 	Numbers []string
+	// Decimals lists the numbers of a changing table that have no declared precision, and should get more digits.
+	Decimals []string
 	// Counted lists the text columns that become nullable. It is used only for followed sources other than CDC; see
 	// proposeCounted.
 	Counted []string

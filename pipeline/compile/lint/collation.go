@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/compile/numeric"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
@@ -31,6 +32,8 @@ type databaseText struct {
 	// isType is true if the rule belongs to the column's type. Unlike a collation, it does not apply to text that is
 	// computed from the column. Package sql checks types itself.
 	isType bool
+	// ifNative is set if only the connector can tell whether the rule applies. See connector.TextCheck.Prefix.
+	ifNative string
 }
 
 // CheckCollations reports blocks whose results can differ from the database's, because the engine compares text by its
@@ -39,7 +42,7 @@ func (l *Linter) CheckCollations() {
 	texts, reported := map[graph.Ref][]*databaseText{}, map[*databaseText]bool{}
 	for _, b := range l.Blocks {
 		if len(texts) > 0 && b.InSchema != nil {
-			c := collationCheck{Linter: l, b: b, texts: texts, reported: reported, fields: b.InSchema.Fields}
+			c := collationCheck{Linter: l, b: b, texts: texts, reported: reported, inputs: b.Inputs, fields: b.InSchema.Fields}
 			c.checkBlock()
 		}
 		if b.OutSchema == nil {
@@ -50,8 +53,8 @@ func (l *Linter) CheckCollations() {
 				continue
 			}
 			out := graph.Ref{Block: b.Name, Field: f.Name}
-			if t := databaseTextOf(b, f.Name); t != nil {
-				texts[out] = []*databaseText{t}
+			if own := databaseTextsOf(b, f.Name); own != nil {
+				texts[out] = own
 			}
 			for _, from := range b.FromFields[f.Name] {
 				for _, t := range texts[from] {
@@ -61,11 +64,15 @@ func (l *Linter) CheckCollations() {
 				}
 			}
 		}
+		for _, rule := range b.Quality { // Rules about duplicates and references are blocks of their own.
+			c := collationCheck{Linter: l, b: b, texts: texts, reported: reported, inputs: []*graph.Stream{b.Output}, fields: b.OutSchema.Fields, rule: &rule}
+			c.expression(rule.Condition)
+		}
 	}
 }
 
-// databaseTextOf returns nil unless b is a database source that has its own rule for a string column.
-func databaseTextOf(b *graph.Block, column string) *databaseText {
+// databaseTextsOf returns nil unless b is a database source that has its own rule for a string column.
+func databaseTextsOf(b *graph.Block, column string) []*databaseText {
 	scheme := plan.Scheme(b.URI)
 	if b.Kind != plan.KindSource || scheme != "mysql" && scheme != "postgres" || column == b.Operation || b.AST.Head.Arg("collation") != nil {
 		return nil
@@ -76,7 +83,14 @@ func databaseTextOf(b *graph.Block, column string) *databaseText {
 	switch {
 	case scheme == "mysql" && b.IsUnsampledDatabaseText(column):
 		t.rule = "by a collation, which the @contract hides"
-	case !isNative || native == "numeric" || native == "money" || native == "array": // CheckTextOrdering covers numbers.
+	case b.IsUnsampledDatabaseText(column):
+		return []*databaseText{
+			{source: b, column: column, ifNative: connector.NativeCollated},
+			{source: b, column: column, ifNative: connector.NativeSorted, wrongFrom: ordering},
+		}
+	case numeric.IsText(b, column): // This leaves the comparisons that numeric.OrderByValue does not rewrite.
+		t.rule, t.wrongFrom, t.isType = asNumber, ordering, true
+	case !isNative || native == "numeric" || native == "money" || native == "array":
 		return nil
 	case strings.HasPrefix(native, connector.NativeCollated):
 	case strings.HasPrefix(native, connector.NativeSorted):
@@ -95,13 +109,17 @@ func databaseTextOf(b *graph.Block, column string) *databaseText {
 			t.wrongFrom = ordering
 		}
 	}
-	return t
+	return []*databaseText{t}
 }
+
+const asNumber = "as a number"
 
 // collationCheck examines the comparisons of one block.
 type collationCheck struct {
 	*Linter
 	b        *graph.Block
+	rule     *plan.Quality // set if one of its rules is examined instead
+	inputs   []*graph.Stream
 	texts    map[graph.Ref][]*databaseText
 	reported map[*databaseText]bool // true after an error, and false after a warning
 	fields   []plan.Field           // the columns that expressions can read
@@ -155,7 +173,7 @@ func (c *collationCheck) define(e plan.Named, texts []*databaseText) {
 
 func (c *collationCheck) column(name string) []*databaseText {
 	texts := c.aliases[name]
-	for _, in := range c.b.Inputs {
+	for _, in := range c.inputs {
 		texts = slices.Concat(texts, c.texts[graph.Ref{Block: in.Block.Name, Field: name}])
 	}
 	return texts
@@ -232,7 +250,10 @@ func (c *collationCheck) node(n *expr.Node) (texts []*databaseText) {
 // as does the order of a batch query.
 func (c *collationCheck) use(use textUse, texts []*databaseText) {
 	b := c.b
-	isSQL := b.Step != nil && b.Step.SQL
+	isSQL, name, pos := b.Step != nil && b.Step.SQL, cmp.Or(b.Query, b).Name, b.Pos
+	if c.rule != nil {
+		isSQL, name, pos = false, c.rule.Name, c.rule.Pos
+	}
 	for _, t := range texts {
 		refuses := isSQL && t.wrongFrom < ordering || t.source.Operation != "" && (plan.Scheme(t.source.URI) == "mysql" || b.IsChangelog())
 		refused, reported := c.reported[t]
@@ -240,8 +261,15 @@ func (c *collationCheck) use(use textUse, texts []*databaseText) {
 			continue
 		}
 		c.reported[t] = refuses
-		d := c.Diags.Add(lang.CodeType, b.Pos, b.Width(), "the database compares column %s of %s %s, but %q would compare its bytes", t.column, t.source.Name, t.rule, cmp.Or(b.Query, b).Name).
+		if t.ifNative != "" {
+			t.source.TextChecks = append(t.source.TextChecks, connector.TextCheck{Block: name, Column: t.column, Prefix: t.ifNative, Refuses: refuses})
+			continue
+		}
+		d := c.Diags.Add(lang.CodeType, pos, b.Width(), "the database compares column %s of %s %s, but %q would compare its bytes", t.column, t.source.Name, t.rule, name).
 			WithHint("to accept that, give the source collation=binary, or collation => 'binary' in read(); use lower(…) where case must not matter")
+		if t.rule == asNumber {
+			d.WithHint("convert it with decimal(…) or float(…)")
+		}
 		if !refuses {
 			d.Warn()
 		}

@@ -1,7 +1,9 @@
 package sqlfn
 
 import (
+	"fmt"
 	"math"
+	"strings"
 
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/vector"
@@ -21,6 +23,7 @@ func numberFunctions() map[string]*Func {
 		"shift_right": {"ii>i", 0, nil, shiftRight},
 		"gcd":         {"ii>i", CanFail, nil, func(c *Call) { c.setInt(gcd(c)) }},
 		"lcm":         {"ii>i", CanFail, nil, func(c *Call) { c.setInt(ops.AbsInt(&c.err, ops.MulInt(&c.err, c.int(0)/max(gcd(c), 1), c.int(1)))) }},
+		"numeric_key": {"t>t", ReturnsNull, nil, numericKey},
 		"greatest":    {"a+>a", TakesNulls, nil, func(c *Call) { extreme(c, 1) }},
 		"least":       {"a+>a", TakesNulls, nil, func(c *Call) { extreme(c, -1) }},
 	}
@@ -88,4 +91,30 @@ func extreme(c *Call, sign int) {
 		}
 	}
 	c.Out.Set(c.row, best, c.row)
+}
+
+// numericKey returns text whose bytes have the order of a number of any length, as a database prints it. Infinity, NaN
+// and other text come last. The empty string, which can stand for a null, gives null.
+func numericKey(c *Call) {
+	text := c.text(0)
+	digits, negative := strings.CutPrefix(text, "-")
+	whole, fraction, _ := strings.Cut(digits, ".")
+	whole, fraction = strings.TrimLeft(whole, "0"), strings.TrimRight(fraction, "0")
+	switch {
+	case text == "":
+		c.setNull()
+	case text == "-Infinity":
+		c.setText("a")
+	case strings.Trim(digits, "0123456789.") != "":
+		c.setText("d" + text)
+	case negative && len(whole)+len(fraction) > 0:
+		// The digits are complemented, and the last byte puts -1 after -1.5.
+		data := fmt.Appendf(c.Out.Data, "b%06d%s%s~", len(whole), whole, fraction)
+		for i := len(c.Out.Data) + 1; i < len(data)-1; i++ {
+			data[i] = '0' + '9' - data[i]
+		}
+		c.setAppended(data)
+	default:
+		c.setAppended(fmt.Appendf(c.Out.Data, "c%06d%s%s", len(whole), whole, fraction))
+	}
 }
