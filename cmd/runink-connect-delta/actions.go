@@ -31,6 +31,7 @@ type fileAction struct {
 	Path             string
 	Size             int64
 	ModificationTime int64
+	DataChange       *bool
 	PartitionValues  map[string]string // A null and an empty string both mean null.
 	Stats            string
 	ParsedStats      json.RawMessage `json:"stats_parsed"`

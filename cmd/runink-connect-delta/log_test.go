@@ -31,6 +31,11 @@ func TestLog(t *testing.T) {
 		f.checkpoint(logPath(2, "checkpoint.parquet"), protocolAction, meta, add("x"))
 		check(t, os.Remove(f.path(logPath(0, "json"))))
 	}
+	const compact = `{"remove":{"path":"a","dataChange":false}}`
+	optimize := func(f *fixture) {
+		f.commit(3, remove("a"), withVector)
+		f.commit(4, compact, add("c"))
+	}
 	stamp := commit(`{"commitInfo":{"inCommitTimestamp":50000}}`, add("c"),
 		metadataAction("name", `,"delta.enableInCommitTimestamps":"true","delta.inCommitTimestampEnablementVersion":"3"`))
 	for name, tc := range map[string]struct {
@@ -58,6 +63,16 @@ func TestLog(t *testing.T) {
 		"checkpoint":              {change: expire, want: "2 x"},
 		"expired":                 {change: expire, option: "version=1", error: "version 1 has expired"},
 		"checkpoint lacks a part": {change: firstPart, want: "2 a b"},
+		"compacted with a vector": {change: optimize, want: "4 b c"},
+		"vector in a compaction":  {change: commit(withVector, compact), want: "3 a b"},
+		"compacted after a checkpoint": {want: "4 c", change: func(f *fixture) {
+			optimize(f)
+			f.write(logPath(3, v2+"json"), []byte(protocolAction+"\n"+meta+"\n"+withVector))
+		}},
+		"compacted and restored": {want: "5 a b", change: func(f *fixture) {
+			optimize(f)
+			f.commit(5, remove("c"), withVector)
+		}},
 		"checkpoint in parts": {want: "2 b x y", change: func(f *fixture) {
 			firstPart(f)
 			f.checkpoint(logPath(1, "checkpoint.0000000002.0000000002.parquet"), meta, add("y"))

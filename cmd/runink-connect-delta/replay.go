@@ -27,6 +27,11 @@ type snapshot struct {
 	decided    map[fileKey]bool
 	live       map[string]bool // by location
 	statsBytes int
+
+	// Trino's OPTIMIZE removes a file without naming its deletion vector, which by the protocol removes nothing. The
+	// action also declares that no rows change, and that is true only if it removes the file with any vector.
+	compacted map[string]int // by location: the age of the newest such action
+	age       int            // the number of commits that have been applied
 }
 
 // fileKey identifies a logical file. A commit that deletes rows removes and adds the same path, in either order.
@@ -69,11 +74,12 @@ func isDamage(err error) bool {
 }
 
 func (t *table) replaySegment(ctx context.Context, seg segment) (*snapshot, error) {
-	s := &snapshot{version: seg.version, decided: map[fileKey]bool{}, live: map[string]bool{}}
+	s := &snapshot{version: seg.version, decided: map[fileKey]bool{}, live: map[string]bool{}, compacted: map[string]int{}}
 	for _, f := range seg.commits {
 		if err := t.readActions(ctx, f, func(a *action) error { return s.apply(t, a) }); err != nil {
 			return nil, err
 		}
+		s.age++
 	}
 	for _, f := range seg.checkpoint {
 		if err := t.readActions(ctx, f, func(a *action) error { return s.applyCheckpoint(ctx, t, a) }); err != nil {
@@ -89,7 +95,7 @@ func (t *table) replaySegment(ctx context.Context, seg segment) (*snapshot, erro
 	slices.SortFunc(s.files, func(a, b *fileAction) int {
 		return cmp.Or(cmp.Compare(a.ModificationTime, b.ModificationTime), cmp.Compare(a.Path, b.Path))
 	})
-	s.decided, s.live = nil, nil
+	s.decided, s.live, s.compacted = nil, nil, nil
 	return s, nil
 }
 
@@ -132,6 +138,12 @@ func (s *snapshot) apply(t *table, a *action) (err error) {
 	}
 	s.decided[key] = true
 	if a.Add == nil {
+		if f.DeletionVector == nil && f.DataChange != nil && !*f.DataChange {
+			s.compacted[f.Path] = s.age
+		}
+		return nil
+	}
+	if age, found := s.compacted[f.Path]; found && age < s.age {
 		return nil
 	}
 	if s.live[f.Path] {
