@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"math"
 	"time"
 	"unicode/utf8"
@@ -20,6 +21,8 @@ func (t *table) rangesOf(file iceberg.DataFile, fields []field) []valueRange {
 			ranges[i] = valueRange{low, high}
 		} else if f.Type.unit() > 0 {
 			ranges[i] = t.partitionRange(file, f)
+		} else if f.Type.isInteger() || f.Type.kind == "string" {
+			ranges[i] = t.truncatedRange(file, f)
 		}
 	}
 	return ranges
@@ -52,4 +55,44 @@ func (t *table) partitionRange(file iceberg.DataFile, f field) valueRange {
 		}
 	}
 	return valueRange{}
+}
+
+// truncatedRange returns the bounds that a file's truncate partition implies for an integer or a string.
+func (t *table) truncatedRange(file iceberg.DataFile, f field) valueRange {
+	for _, p := range t.spec(int(file.SpecID())).FieldsBySourceID(f.ID) {
+		truncate, ok := p.Transform.(iceberg.TruncateTransform)
+		if !ok || truncate.Width <= 0 {
+			continue
+		}
+		low, err := partitionValue(file, p, &f.Type)
+		switch width := int64(truncate.Width); {
+		case err != nil || low.IsNull():
+		case f.Type.isInteger():
+			// A value that has wrapped around is not a multiple of the width.
+			if high, err := f.Type.fromInteger(integerOf(low) + width - 1); err == nil && integerOf(low)%width == 0 && f.Type.compare(low, high) <= 0 {
+				return valueRange{low, high}
+			}
+		case utf8.Valid(low.ByteArray()):
+			prefix := bytes.Runes(low.ByteArray())
+			if high := roundUp(append(prefix, 0), len(prefix), utf8.ValidRune); high != nil {
+				return valueRange{low, parquet.ValueOf(string(high))}
+			}
+		}
+	}
+	return valueRange{}
+}
+
+// bucketOf returns the bucket of a field's values in a file. count is 0 if the bucket is unknown, or is that of nulls.
+func (t *table) bucketOf(file iceberg.DataFile, f field) (number, count int32) {
+	for _, p := range t.spec(int(file.SpecID())).FieldsBySourceID(f.ID) {
+		bucket, ok := p.Transform.(iceberg.BucketTransform)
+		if !ok || bucket.NumBuckets <= 0 || bucket.NumBuckets > math.MaxInt32 || file.NullValueCounts()[f.ID] > 0 {
+			continue
+		}
+		v, err := partitionValue(file, p, &dataType{kind: "int"})
+		if err == nil && !v.IsNull() {
+			return v.Int32(), int32(bucket.NumBuckets)
+		}
+	}
+	return 0, 0
 }

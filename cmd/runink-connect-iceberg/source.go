@@ -158,6 +158,9 @@ func (l *lister) add(ctx context.Context, s *snapshot, f *liveFile) error {
 		column := l.fields[i]
 		n, counted := nulls[column.ID]
 		b := connector.Bounds{ID: column.ID, Min: column.Type.toText(r.min), Max: column.Type.toText(r.max), NoNulls: counted && n == 0}
+		if b.Bucket, b.Buckets = t.bucketOf(f, column); b.Buckets > 0 {
+			b.NoNulls = true // nulls have their own partition
+		}
 		switch {
 		case column.Type.nested() || b.Min == nil && !b.NoNulls:
 		case slices.Contains(partitioned, b.ID): // a large listing keeps only the first bounds

@@ -76,6 +76,9 @@ type Bounds struct {
 	Max *string `json:"max,omitempty"`
 	// NoNulls is true if the column is known to have no nulls.
 	NoNulls bool `json:"no_nulls,omitempty"`
+	// If Buckets is positive, Iceberg's transform bucket[Buckets] gives Bucket for every value.
+	Buckets int32 `json:"buckets,omitempty"`
+	Bucket  int32 `json:"bucket,omitempty"`
 }
 
 // Positions is a set of row numbers in a file, which start at 0. Row n is bit n%8 of byte n/8.
@@ -128,6 +131,9 @@ func withFewerBounds(splits []Split, limit int) []Split {
 				sizes = append(sizes, 0)
 			}
 			sizes[i] += len(`{"id":10,"min":"","max":"","no_nulls":true},`)
+			if b.Buckets > 0 {
+				sizes[i] += len(`"buckets":100,"bucket":10,`)
+			}
 			if b.Min != nil && b.Max != nil {
 				sizes[i] += len(*b.Min) + len(*b.Max)
 			}

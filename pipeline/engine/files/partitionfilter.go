@@ -141,13 +141,13 @@ func (f *partitionFilter) excludes(b *plan.Block, condition, schema string, valu
 		i, known := plan.FieldIndex(fields, name), values(name)
 		row.Cols[i], bounds.Cols[i], bounds.Nulls[i] = known.Value, known.Bounds, !known.NoNulls
 	}
-	mayHold, _ := possibleOutcomes(f.setup.Compiler(fields), c.Node, row)
+	mayHold, _ := possibleOutcomes(f.setup.Compiler(fields), c.Node, row, values)
 	return !mayHold || c.excludes(bounds)
 }
 
 // possibleOutcomes reports whether a condition may be true and whether it may be false for a partially known row.
 // Unknown columns are nil.
-func possibleOutcomes(c *eval.Compiler, n *expr.Node, row *vector.Batch) (mayHold, mayNotHold bool) {
+func possibleOutcomes(c *eval.Compiler, n *expr.Node, row *vector.Batch, values partitionValues) (mayHold, mayNotHold bool) {
 	if !slices.ContainsFunc(n.Fields(), func(name string) bool { return row.Cols[plan.FieldIndex(c.Fields, name)] == nil }) {
 		var scope eval.Scope
 		holds := len(c.Test(n)(&scope, scope.Begin(row))) > 0
@@ -156,15 +156,18 @@ func possibleOutcomes(c *eval.Compiler, n *expr.Node, row *vector.Batch) (mayHol
 	}
 	switch n.Op {
 	case expr.OpNot:
-		mayNotHold, mayHold = possibleOutcomes(c, n.Args[0], row)
+		mayNotHold, mayHold = possibleOutcomes(c, n.Args[0], row, values)
 		return mayHold, mayNotHold
 	case expr.OpAnd, expr.OpOr:
-		leftMayHold, leftMayNotHold := possibleOutcomes(c, n.Args[0], row)
-		rightMayHold, rightMayNotHold := possibleOutcomes(c, n.Args[1], row)
+		leftMayHold, leftMayNotHold := possibleOutcomes(c, n.Args[0], row, values)
+		rightMayHold, rightMayNotHold := possibleOutcomes(c, n.Args[1], row, values)
 		if n.Op == expr.OpAnd {
 			return leftMayHold && rightMayHold, leftMayNotHold || rightMayNotHold
 		}
 		return leftMayHold || rightMayHold, leftMayNotHold && rightMayNotHold
+	}
+	if column, constants := c.Lookup(n); len(constants) > 0 {
+		return slices.ContainsFunc(constants, values(column).Bucket.MayContain), true
 	}
 	return true, true
 }

@@ -59,6 +59,29 @@ func (c *Compiler) estimate(n *expr.Node, guarded bool) estimate {
 	return func(*vector.Bounds) possibilities { return possibilities{true, true, fails} }
 }
 
+// Lookup returns the column and the constants of a condition that tests whether the column equals one of them. For
+// any other condition, it returns no constants.
+func (c *Compiler) Lookup(n *expr.Node) (column string, constants []*vector.Vector) {
+	if n.Op != expr.OpEq && n.Op != expr.OpIn {
+		return "", nil
+	}
+	field, others := n.Args[0], n.Args[1:]
+	if n.Op == expr.OpEq && c.field(field) < 0 {
+		field, others = n.Args[1], n.Args[:1]
+	}
+	if c.field(field) < 0 {
+		return "", nil
+	}
+	for _, other := range others {
+		constant := c.constant(other)
+		if constant == nil {
+			return "", nil
+		}
+		constants = append(constants, constant)
+	}
+	return field.Name, constants
+}
+
 // field returns the column index if n is a plain column reference, and -1 otherwise.
 func (c *Compiler) field(n *expr.Node) int {
 	if n.Op != expr.OpField {

@@ -17,6 +17,7 @@ type Known struct {
 	Value   *vector.Vector // one row, if all rows have that value
 	Bounds  *vector.Vector // see vector.Bounds
 	NoNulls bool
+	Bucket  Bucket
 }
 
 // TableStatistics interprets what a table's metadata says about a source's columns, by name.
@@ -58,14 +59,14 @@ func (s TableStatistics) Of(file *connector.DataFile, name string) Known {
 		if value == nil && !c.keepsNulls {
 			return Known{}
 		}
-		return Known{c.vectorOf(value), c.bounds(value, value), value != nil}
+		return Known{Value: c.vectorOf(value), Bounds: c.bounds(value, value), NoNulls: value != nil}
 	}
 	at := slices.IndexFunc(file.Bounds, func(b connector.Bounds) bool { return b.ID == c.id })
 	if at < 0 || !c.keepsNulls && !file.Bounds[at].NoNulls {
 		return Known{}
 	}
 	b := file.Bounds[at]
-	return Known{Bounds: c.bounds(b.Min, b.Max), NoNulls: b.NoNulls}
+	return Known{Bounds: c.bounds(b.Min, b.Max), NoNulls: b.NoNulls, Bucket: c.bucket(b)}
 }
 
 func (c *tableColumn) bounds(low, high *string) *vector.Vector {
