@@ -212,7 +212,8 @@ type Facts struct {
 	Keyed bool `json:"keyed,omitempty"`
 	// Log identifies the transaction log that a Keyed source reads, for example by server and database. Sources with
 	// the same Log, Login and secret are served by one call of Stream (see Feed.Tables), so that no checkpoint divides
-	// a transaction. A log is a single split. If Log is empty, the source has a feed of its own.
+	// a transaction. A log is a single split, unless SourceSplit names its splits. If Log is empty, the source has a
+	// feed of its own.
 	Log string `json:"log,omitempty"`
 	// Login holds the settings that must be equal for sources to share a connection, such as the user and the TLS
 	// mode. It must not contain a password.
@@ -220,7 +221,7 @@ type Facts struct {
 	// Truncates is true if a sink with operation= deletes all its rows when it receives the operation truncate. The
 	// other columns of that row are null.
 	Truncates bool `json:"truncates,omitempty"`
-	// ParsesText is true if the external system converts the text values of a streaming sink to its own column
+	// ParsesText is true if the external system converts the text values of a sink to its own column
 	// types.
 	ParsesText bool `json:"parses_text,omitempty"`
 	// Namespace and Name identify the dataset according to the OpenLineage naming conventions.

@@ -39,13 +39,17 @@ type Feed struct {
 	Committed <-chan map[string]string
 	// Tables lists the source blocks that the feed serves, if the source has Facts.Keyed. The first is the endpoint
 	// that Stream receives. There are several only with Facts.Log. They then share all splits and positions, and the
-	// list may differ from run to run, so the name of a split must not depend on it.
+	// list may differ from run to run, so the name of a split must not depend on it. See also SourceSplit.
 	Tables []Table
 
 	mu  sync.Mutex
 	w   *wire.Writer
 	buf []byte // the data of the last piece with changes
 }
+
+// SourceSplit names a split that belongs to only one source block of a feed. The other sources do not receive its pieces,
+// and their watermarks ignore it. A piece without a position still delays the checkpoint for all of them.
+func SourceSplit(block, split string) string { return block + ": " + split }
 
 // Piece is the next chunk of data from a split.
 type Piece struct {

@@ -63,12 +63,22 @@ func (f *feedFollower) positions() map[string]string {
 	return all
 }
 
+// owns reports whether a split belongs to this source alone.
+func (f *feedFollower) owns(split string) bool {
+	return strings.HasPrefix(split, connector.SourceSplit(f.b.Name, ""))
+}
+
+// isForeign reports whether a split belongs to another member of the feedConn.
+func (f *feedFollower) isForeign(split string) bool {
+	return slices.ContainsFunc(f.conn.members, func(o *feedFollower) bool { return o != f && o.owns(split) })
+}
+
 // ownsConn reports whether this source acts for all members of its feedConn.
 func (f *feedFollower) ownsConn() bool { return f.conn.members[0] == f }
 
 func (f *feedFollower) snapshot() {
 	if f.ownsConn() {
-		f.conn.snapshotPositions = f.positions()
+		f.conn.snapshotPositions = f.conn.positions()
 	}
 }
 
@@ -149,6 +159,8 @@ func (f *feedFollower) begin(p *feedChunk) (lines []byte, err error) {
 			err = f.assignRows(*p.Splits)
 		}
 		return nil, err
+	case f.isForeign(p.Split):
+		return nil, nil
 	}
 	x := f.split(p.Split)
 	f.lastSplit, f.origin = x, x.Position

@@ -19,8 +19,9 @@ type Sharer interface {
 	Share() (json.RawMessage, error)
 }
 
-// feedConn is one running Feeder and the sources that it serves. Every source receives every position. A snapshot is
-// taken only when all of them have processed the same pieces, so a barrier never divides a transaction.
+// feedConn is one running Feeder and the sources that it serves. Every source receives every position, except those of
+// another source's own splits. A snapshot is taken only when all of them have processed the same pieces, so a barrier
+// never divides a transaction.
 type feedConn struct {
 	members []*feedFollower  // the first one's input is the Feeder
 	pieces  chan []feedChunk // one chunk for each member
@@ -37,7 +38,7 @@ type feedConn struct {
 const queuedPieces = 8
 
 // connectFeeds gives each pushed source its feedConn, once the positions are restored. A source stays in the feed that
-// its position belongs to, and a new source joins the first feed of its log.
+// its position belongs to, and a source that is new or has its own splits joins the first feed of its log.
 func (s *Runner) connectFeeds() error {
 	var resumed, added []*feedFollower
 	for _, source := range s.sources {
@@ -50,15 +51,12 @@ func (s *Runner) connectFeeds() error {
 	all := slices.Concat(resumed, added)
 	for i, f := range all {
 		isNew := i >= len(resumed)
+		canJoin := isNew || slices.ContainsFunc(slices.Collect(maps.Keys(f.splits)), f.owns)
 		sameLog := func(o *feedFollower) bool { return o.feedName != "" && o.b.SharedLog() == f.b.SharedLog() }
-		if at := slices.IndexFunc(all[:i], func(o *feedFollower) bool { return sameLog(o) && (isNew || o.feedName == f.feedName) }); at >= 0 {
+		if at := slices.IndexFunc(all[:i], func(o *feedFollower) bool { return sameLog(o) && (canJoin || o.feedName == f.feedName) }); at >= 0 {
 			f.conn, f.feedName = all[at].conn, all[at].feedName
 		} else {
-			f.conn = &feedConn{
-				pieces: make(chan []feedChunk, queuedPieces), acks: make(chan map[string]string, 1),
-				startPositions: f.positions(), snapshotPositions: f.positions(), midPosition: map[string]bool{},
-			}
-			f.conn.acknowledge()
+			f.conn = &feedConn{pieces: make(chan []feedChunk, queuedPieces), acks: make(chan map[string]string, 1), midPosition: map[string]bool{}}
 			if isNew && f.b.SharedLog() != "" {
 				f.feedName = f.b.Name
 			}
@@ -68,11 +66,21 @@ func (s *Runner) connectFeeds() error {
 				WithHint("start from scratch with --reread"))
 		}
 		f.conn.members = append(f.conn.members, f)
+		f.conn.startPositions, f.conn.snapshotPositions = f.conn.positions(), f.conn.positions()
+		f.conn.acknowledge()
 		if f.rows != nil {
 			f.conn.tables = append(f.conn.tables, wire.Table{Wanted: f.rows.wanted, Changelog: f.b.Flow.Changelog, New: isNew})
 		}
 	}
 	return nil
+}
+
+func (c *feedConn) positions() map[string]string {
+	all := map[string]string{}
+	for _, f := range slices.Backward(c.members) {
+		maps.Copy(all, f.positions())
+	}
+	return all
 }
 
 // acknowledge reports the positions of the last snapshot to the Feeder.
@@ -166,6 +174,9 @@ func (c *feedConn) enqueue(ctx context.Context, p feedChunk, data []byte) error 
 	}
 	for i, f := range c.members {
 		f.queued.Add(chunks[i].rows)
+		if p.Splits != nil {
+			chunks[i].Splits = new(slices.DeleteFunc(slices.Clone(*p.Splits), f.isForeign))
+		}
 	}
 	select {
 	case c.pieces <- chunks:

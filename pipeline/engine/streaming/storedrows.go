@@ -3,6 +3,7 @@ package streaming
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/runink/runink/internal/errs"
@@ -89,10 +90,20 @@ func (f *feedFollower) assignRows(splits []string) error {
 		return nil
 	}
 	f.rows.hasForeignRows = false
-	if f.b.SharedLog() != "" && len(splits) > 0 {
-		return nil
+	stored := make([]string, len(splits))
+	for i, split := range splits {
+		stored[i] = f.storedName(split)
 	}
-	return f.rows.Retain(splits)
+	return f.rows.Retain(stored)
+}
+
+// storedName returns the part of a split's name that the keys of its rows need. A log that is a single split needs none.
+func (f *feedFollower) storedName(split string) string {
+	name, own := strings.CutPrefix(split, connector.SourceSplit(f.b.Name, ""))
+	if f.b.SharedLog() != "" && !own {
+		return ""
+	}
+	return name
 }
 
 func (f *feedFollower) consistent() bool {
@@ -101,12 +112,8 @@ func (f *feedFollower) consistent() bool {
 
 // beginChanges gives the changes of a piece to the row store.
 func (f *feedFollower) beginChanges(p *feedChunk) {
-	split := p.Split
-	if f.b.SharedLog() != "" { // A log is a single split, so the keys need not repeat its name.
-		split = ""
-	}
 	f.releaseRows() // A restored store withholds its rows until the splits are known.
-	f.rows.Begin(split, p.changes)
+	f.rows.Begin(f.storedName(p.Split), p.changes)
 	f.unfinished = p
 }
 
