@@ -155,7 +155,7 @@ func (u *batchReader) readBatch(b *kmsg.RecordBatch, f func(*kgo.Record) error) 
 	}
 	records := kbin.Reader{Src: data}
 	m := &u.message
-	m.LeaderEpoch = b.PartitionLeaderEpoch
+	m.LeaderEpoch, m.ProducerID = b.PartitionLeaderEpoch, b.ProducerID
 	for range b.NumRecords {
 		r := kbin.Reader{Src: records.Span(int(records.Varint()))}
 		r.Int8() // record attributes, which are unused

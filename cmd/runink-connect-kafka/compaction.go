@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,6 +33,14 @@ type tablePartition struct {
 	snapshotEnd int64 // the offset at which the table is consistent; -1 until the first response
 	consistent  bool
 	partitioner kgo.TopicPartitioner // nil after a warning
+
+	// ahead is cut.ahead of the last round, and ledgerOffset its ledger.offset. Both are part of the position.
+	ahead        map[int64]int64
+	ledgerOffset int64
+	reported     string          // the position after the last round
+	cut          cut             // the end of the current round
+	high         int64           // the high watermark when that round was planned
+	overwritten  map[string]bool // see needsApplying
 }
 
 // tableMarker precedes a tablePartition in a position.
@@ -41,7 +51,28 @@ func (t *tablePartition) suffix() string {
 	if t == nil {
 		return ""
 	}
-	return fmt.Sprintf("%s%d,%t,%d", tableMarker, t.currentAt, t.incomplete, t.keySchema)
+	parts := []string{fmt.Sprintf("%s%d,%t,%d,%d", tableMarker, t.currentAt, t.incomplete, t.keySchema, t.ledgerOffset)}
+	for _, producer := range slices.Sorted(maps.Keys(t.ahead)) {
+		parts = append(parts, fmt.Sprintf("%d=%d", producer, t.ahead[producer]))
+	}
+	return strings.Join(parts, " ")
+}
+
+// restore is the inverse of suffix.
+func (t *tablePartition) restore(position string) error {
+	_, saved, _ := strings.Cut(position, tableMarker)
+	if _, err := fmt.Sscanf(saved, "%d,%t,%d,%d", &t.currentAt, &t.incomplete, &t.keySchema, &t.ledgerOffset); err != nil {
+		return err
+	}
+	t.ahead = map[int64]int64{}
+	for _, part := range strings.Fields(saved)[1:] {
+		var producer, offset int64
+		if _, err := fmt.Sscanf(part, "%d=%d", &producer, &offset); err != nil {
+			return err
+		}
+		t.ahead[producer] = offset
+	}
+	return nil
 }
 
 // startTable restores or creates a partition's table state, if the source is a table.
@@ -52,7 +83,7 @@ func (f *follower) startTable(t *partitionTail) error {
 	if t.partition >= f.origin.partitions {
 		return connector.Invalid("write the table to a new topic, and read that topic", "the topic has more partitions than before, so the messages of a key are no longer in order")
 	}
-	t.table = &tablePartition{currentAt: time.Now().Unix(), incomplete: t.offset > 0, snapshotEnd: -1, partitioner: kgo.StickyKeyPartitioner(nil).ForTopic(f.endpoint.topic)}
+	t.table = &tablePartition{currentAt: time.Now().Unix(), incomplete: t.offset > 0, snapshotEnd: -1, overwritten: map[string]bool{}, partitioner: kgo.StickyKeyPartitioner(nil).ForTopic(f.endpoint.topic)}
 	position, resumes := f.feed.From[t.name]
 	if !resumes {
 		if t.offset > 0 && f.configs[cleanupPolicyConfig] != "compact" {
@@ -60,10 +91,13 @@ func (f *follower) startTable(t *partitionTail) error {
 		}
 		return nil
 	}
-	_, saved, _ := strings.Cut(position, tableMarker)
-	if _, err := fmt.Sscanf(saved, "%d,%t,%d", &t.table.currentAt, &t.table.incomplete, &t.table.keySchema); err != nil {
-		return connector.Invalid(rereadHint, "earlier runs did not read the topic as a table")
+	if err := t.table.restore(position); err != nil {
+		return connector.Invalid(rereadHint, "invalid position %q: %w", position, err)
 	}
+	if f.endpoint.table.splitsTransactions {
+		t.table.ahead, t.table.ledgerOffset = nil, 0
+	}
+	f.inRounds = f.inRounds || len(t.table.ahead) > 0 || t.table.ledgerOffset > 0
 	f.keySchema.CompareAndSwap(0, t.table.keySchema)
 	return nil
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -37,6 +38,8 @@ const (
 	optionEncodings    = "encodings"
 	optionUnavailable  = "unavailable"
 	optionTransactions = "transactions"
+
+	optionTransactionTopic = "transaction_topic"
 )
 
 // serversEnv is the environment variable that Kafka clients conventionally use for the bootstrap servers.
@@ -86,7 +89,7 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	}
 	names := []string{
 		optionFrom, optionTo, optionKey, optionHeaders, optionTimestamp, optionPartition, optionOffset, optionSASL, optionTLS, optionServers, optionBrokers, optionProtocol,
-		optionRegistry, optionUnknown, optionChanges, optionOperation, optionEncodings, optionUnavailable, optionTransactions,
+		optionRegistry, optionUnknown, optionChanges, optionOperation, optionEncodings, optionUnavailable, optionTransactions, optionTransactionTopic,
 	}
 	if e.Sink {
 		names = []string{optionKey, optionSASL, optionTLS, optionServers, optionBrokers, optionProtocol, optionRegistry, optionMessages, optionType, optionMode, optionOperation}
@@ -217,6 +220,10 @@ func (*kafkaConnector) Plan(e connector.Endpoint) (connector.Facts, error) {
 	}
 	if p.table != nil {
 		facts.Operation, facts.Keyed = p.table.operation.column, true
+		facts.Log, facts.Login = strings.Join(slices.Sorted(slices.Values(p.brokers)), ","), fmt.Sprintf("%s %t %s", p.sasl, p.tls, e.Options[optionProtocol])
+		if p.table.splitsTransactions { // It needs no shared feed. Without any Log, setting the option would invalidate its state.
+			facts.Log += " " + e.Block
+		}
 	}
 	return facts, nil
 }

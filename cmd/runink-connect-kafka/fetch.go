@@ -102,8 +102,14 @@ func (f *fetcher) fetchOnce(ctx context.Context, offset int64) (*kmsg.FetchRespo
 	if idsDiffer(topicID(f.details), f.offsets.topicID) {
 		return nil, connector.Invalid("run the pipeline again", "the topic was recreated after the run started")
 	}
-	leader := f.details.Partitions[f.offsets.partition].Leader
-	partitions, err := f.fetch(ctx, &f.details, leader, []cursor{{f.offsets.partition, offset}})
+	return f.fetchPartition(ctx, &f.details, cursor{f.offsets.partition, offset}, readCommitted)
+}
+
+// The isolation levels of a fetch request.
+const readUncommitted, readCommitted = 0, 1
+
+func (s *session) fetchPartition(ctx context.Context, t *kadm.TopicDetail, c cursor, isolation int8) (*kmsg.FetchResponseTopicPartition, error) {
+	partitions, err := s.fetch(ctx, t, t.Partitions[c.partition].Leader, []cursor{c}, isolation)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +129,7 @@ var errUnexpectedResponse = errors.New("unexpected response from the broker")
 
 // fetch requests messages from the broker that leads the partitions. Each partition in the response has its own
 // error code.
-func (s *session) fetch(ctx context.Context, t *kadm.TopicDetail, leader int32, cursors []cursor) ([]kmsg.FetchResponseTopicPartition, error) {
+func (s *session) fetch(ctx context.Context, t *kadm.TopicDetail, leader int32, cursors []cursor, isolation int8) ([]kmsg.FetchResponseTopicPartition, error) {
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic, topic.TopicID = t.Topic, t.ID
 	for _, c := range cursors {
@@ -136,7 +142,7 @@ func (s *session) fetch(ctx context.Context, t *kadm.TopicDetail, leader int32, 
 	// MaxBytes is above the sum of the partition limits, so that it never takes effect. If MaxBytes truncates a
 	// response, kfake (the fake broker in tests) omits the list of aborted transactions.
 	r.MaxWaitMillis, r.MinBytes, r.MaxBytes, r.Topics = int32(fetchWait.Milliseconds()), 1, 16*fetchSize, []kmsg.FetchRequestTopic{topic}
-	r.IsolationLevel = 1 // read_committed
+	r.IsolationLevel = isolation
 	response, err := s.Broker(int(leader)).RetriableRequest(ctx, r)
 	if err != nil {
 		return nil, err

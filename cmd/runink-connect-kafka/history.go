@@ -114,7 +114,7 @@ func (s *session) peek(ctx context.Context, topic *kadm.TopicDetail, from map[in
 	}
 	for leader, cursors := range byLeader {
 		for len(cursors) > 0 { // Repeat the request for partitions that returned no data. A batch above the size limit is returned only for the first partition in a request.
-			responses, err := s.fetch(ctx, topic, leader, cursors)
+			responses, err := s.fetch(ctx, topic, leader, cursors, readCommitted)
 			if err != nil {
 				return err
 			}

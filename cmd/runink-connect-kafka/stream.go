@@ -13,8 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/runink/runink/sdk/connector"
 )
@@ -22,52 +20,37 @@ import (
 // watchInterval is how often a stream checks for new partitions.
 const watchInterval = 2 * time.Second
 
-// Stream implements connector.Streamer. Each partition is a split. A source can run as several parallel copies, and
-// partition p is read by the copy with index p modulo the number of copies.
-func (*kafkaConnector) Stream(ctx context.Context, e connector.Endpoint, feed *connector.Feed) error {
-	p, err := parseEndpoint(e)
-	if err != nil {
-		return err
-	}
-	s, ctx, err := open(ctx, &p, e.Auth, kgo.MetadataMinAge(watchInterval/4))
-	if err != nil {
-		return err
-	}
-	defer s.Close()
-	f := &follower{session: s, admin: kadm.NewClient(s.Client), endpoint: &p, feed: feed}
-	if p.registryURLs != nil {
-		if f.registry, err = p.openRegistry(e.Auth); err != nil {
-			return err
-		}
-		defer f.registry.close()
-	}
-	if err = f.loadOrigin(ctx); err == nil {
-		err = f.loadTableConfigs(ctx)
-	}
-	if err == nil {
-		g, ctx := errgroup.WithContext(ctx)
-		g.Go(func() error { return f.follow(ctx) })
-		g.Go(func() error { return f.exportOffsets(ctx, idPrefix+feed.ID+"-"+e.Block) })
-		err = g.Wait()
-	}
-	return explain(ctx, err, "follow topic %s", p.topic)
-}
-
 // follower reads the partitions that are assigned to one parallel copy of a source.
 type follower struct {
-	*session
-	admin    *kadm.Client
+	*sourceGroup
+	source   connector.Table
+	index    int // in the group
 	endpoint *parsedEndpoint
 	registry *registry // nil if messages are plain JSON
-	feed     *connector.Feed
 
+	topic   kadm.TopicDetail
 	origin  origin
 	configs map[string]string // the topic's settings, if the source is a table
 	tails   []*partitionTail  // sorted by partition number
 
-	inRounds  bool          // see errTransactional
-	withheld  bool          // the engine still withholds the snapshot, so positions within the round are harmless
-	keySchema atomic.Uint32 // see checkKeySchema
+	ledger        *ledger       // nil unless Debezium's events are read in rounds
+	keySchema     atomic.Uint32 // see checkKeySchema
+	exportFailing bool
+}
+
+// splitName returns the name of a partition's split. Tables share a feed, so their splits also name the source.
+func (f *follower) splitName(partition int32, asTable bool) string {
+	if asTable {
+		return connector.SourceSplit(f.source.Block, f.endpoint.splitName(partition))
+	}
+	return f.endpoint.splitName(partition)
+}
+
+func (f *follower) isTable() bool { return f.endpoint.table != nil }
+
+// section returns the value of Piece.Changes for changes of this source.
+func (f *follower) section(c connector.Changes) []connector.Changes {
+	return append(make([]connector.Changes, f.index, f.index+1), c)
 }
 
 // origin describes the topic at the time the stream started. It is stored in every position, alongside the offset.
@@ -109,7 +92,10 @@ func (f *follower) loadOrigin(ctx context.Context) error {
 	}
 	f.origin = origin{int32(len(topic.Partitions)), topicID(topic)}
 	for partition := range f.origin.partitions {
-		if text, ok := f.feed.From[f.endpoint.splitName(partition)]; ok {
+		if _, ok := f.feed.From[f.splitName(partition, !f.isTable())]; ok {
+			return connector.Invalid(rereadHint, "changes= was added or removed since earlier runs read the topic")
+		}
+		if text, ok := f.feed.From[f.splitName(partition, f.isTable())]; ok {
 			_, f.origin, _, err = parsePosition(text)
 			break
 		}
@@ -118,44 +104,6 @@ func (f *follower) loadOrigin(ctx context.Context) error {
 }
 
 var errTopicChanged = errors.New("the topic's partitions or leaders have changed")
-
-// follow reads messages. After an error, it refreshes the topic's metadata and retries. It returns if the error
-// persists or is not retryable.
-func (f *follower) follow(ctx context.Context) error {
-	const delay, maxFailures = 100 * time.Millisecond, 100
-	for failures := 0; ; failures++ {
-		topic, err := f.refreshTopic(ctx)
-		if err == nil {
-			err = f.assignPartitions(ctx, &topic)
-		}
-		if err != nil {
-			return err
-		}
-		started := time.Now()
-		err = f.read(ctx, &topic)
-		if errors.Is(err, errTransactional) {
-			f.inRounds = true
-			continue
-		}
-		if time.Since(started) > watchInterval {
-			failures = 0
-		}
-		if errors.Is(err, kerr.OffsetOutOfRange) {
-			if rangeErr := f.endpoint.checkOffsetsInRange(ctx, f.admin, f.offsets()); rangeErr != nil {
-				return rangeErr
-			}
-			return errors.New("a broker does not have an offset that is within its partition's range")
-		}
-		if !errors.Is(err, errTopicChanged) && !kerr.IsRetriable(err) || failures == maxFailures {
-			return err
-		}
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-}
 
 func (f *follower) refreshTopic(ctx context.Context) (kadm.TopicDetail, error) {
 	topic, err := describeTopic(ctx, f.admin, f.endpoint.topic)
@@ -173,19 +121,15 @@ func (f *follower) offsets() map[int32]int64 {
 	return out
 }
 
-// assignPartitions tells the feed which partitions this copy of the source reads, and sends the initial position of
-// each new partition.
-func (f *follower) assignPartitions(ctx context.Context, topic *kadm.TopicDetail) (err error) {
-	var names []string
+// assignPartitions refreshes the topic's metadata, and adds a tail for each new partition of this copy.
+func (f *follower) assignPartitions(ctx context.Context) (err error) {
+	if f.topic, err = f.refreshTopic(ctx); err != nil {
+		return err
+	}
 	var ranges []offsetRange
-	numKnown := len(f.tails)
-	for partition := int32(f.feed.Copy); int(partition) < len(topic.Partitions); partition += int32(f.feed.Copies) {
-		name := f.endpoint.splitName(partition)
-		names = append(names, name)
-		if len(names) <= numKnown {
-			continue
-		}
-		t := &partitionTail{cursor: cursor{partition: partition}, name: name}
+	for partition := int32(f.feed.Copy + len(f.tails)*f.feed.Copies); int(partition) < len(f.topic.Partitions); partition += int32(f.feed.Copies) {
+		name := f.splitName(partition, f.isTable())
+		t := &partitionTail{cursor: cursor{partition: partition}, owner: f, name: name}
 		if text, ok := f.feed.From[name]; ok {
 			if t.offset, _, t.last, err = parsePosition(text); err != nil {
 				return err
@@ -207,46 +151,29 @@ func (f *follower) assignPartitions(ctx context.Context, topic *kadm.TopicDetail
 		}
 		f.tails = append(f.tails, t)
 	}
-	if err := f.feed.Splits(names); err != nil {
-		return err
-	}
-	for _, t := range f.tails[numKnown:] {
-		if err := f.feed.Send(connector.Piece{Split: t.name, Position: f.origin.position(t.offset, t.last) + t.table.suffix()}); err != nil {
-			return err
-		}
-	}
 	return nil
 }
 
-// read runs one reader per broker, until a reader fails or the topic changes.
-func (f *follower) read(ctx context.Context, topic *kadm.TopicDetail) error {
+// newReaders verifies the partitions' history, and returns one reader per broker.
+func (f *follower) newReaders(ctx context.Context) (readers []*brokerReader, _ error) {
 	byLeader, lastRead := map[int32][]*partitionTail{}, map[int32]messageStamp{}
 	for _, t := range f.tails {
-		leader := topic.Partitions[t.partition].Leader
+		leader := f.topic.Partitions[t.partition].Leader
 		if leader < 0 {
-			return fmt.Errorf("partition %d: %w", t.partition, kerr.LeaderNotAvailable)
+			return nil, fmt.Errorf("partition %d: %w", t.partition, kerr.LeaderNotAvailable)
 		}
 		byLeader[leader] = append(byLeader[leader], t)
 		if t.last != nil {
 			lastRead[t.partition] = *t.last
 		}
 	}
-	if err := f.verifyHistory(ctx, topic, lastRead, f.offsets()); err != nil {
-		return err
+	for leader, tails := range byLeader {
+		readers = append(readers, f.newReader(leader, tails))
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	if f.inRounds {
-		g.Go(func() error { return f.readInRounds(ctx, topic, byLeader) })
-	} else {
-		for leader, tails := range byLeader {
-			g.Go(func() error { return f.newReader().run(ctx, topic, leader, tails) })
-		}
-	}
-	g.Go(func() error { return f.watch(ctx, topic) })
-	return g.Wait()
+	return readers, f.verifyHistory(ctx, &f.topic, lastRead, f.offsets())
 }
 
-func (f *follower) watch(ctx context.Context, topic *kadm.TopicDetail) error {
+func (f *follower) watch(ctx context.Context) error {
 	for {
 		select {
 		case <-time.After(watchInterval):
@@ -257,7 +184,7 @@ func (f *follower) watch(ctx context.Context, topic *kadm.TopicDetail) error {
 		if err != nil {
 			return err
 		}
-		if !maps.EqualFunc(current.Partitions, topic.Partitions, func(a, b kadm.PartitionDetail) bool { return a.Leader == b.Leader }) {
+		if !maps.EqualFunc(current.Partitions, f.topic.Partitions, func(a, b kadm.PartitionDetail) bool { return a.Leader == b.Leader }) {
 			return errTopicChanged
 		}
 	}
@@ -265,29 +192,22 @@ func (f *follower) watch(ctx context.Context, topic *kadm.TopicDetail) error {
 
 // exportOffsets stores committed positions as consumer group offsets, for the benefit of lag monitors. Runs never
 // read these offsets, so a failure is only logged.
-func (f *follower) exportOffsets(ctx context.Context, group string) error {
-	for failing := false; ; {
-		var committed map[string]string
-		select {
-		case committed = <-f.feed.Committed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+func (f *follower) exportOffsets(ctx context.Context, committed map[string]string) {
+	group := idPrefix + f.feed.ID + "-" + f.source.Block
+	topic, err := f.refreshTopic(ctx)
+	var offsets kadm.Offsets
+	for partition := int32(f.feed.Copy); err == nil && int(partition) < len(topic.Partitions); partition += int32(f.feed.Copies) {
+		if text, ok := committed[f.splitName(partition, f.isTable())]; ok {
+			var offset int64
+			offset, _, _, err = parsePosition(text)
+			offsets.AddOffset(f.endpoint.topic, partition, offset, -1)
 		}
-		topic, err := f.refreshTopic(ctx)
-		var offsets kadm.Offsets
-		for partition := int32(f.feed.Copy); err == nil && int(partition) < len(topic.Partitions); partition += int32(f.feed.Copies) {
-			if text, ok := committed[f.endpoint.splitName(partition)]; ok {
-				var offset int64
-				offset, _, _, err = parsePosition(text)
-				offsets.AddOffset(f.endpoint.topic, partition, offset, -1)
-			}
-		}
-		if err == nil && len(offsets) > 0 {
-			err = f.admin.CommitAllOffsets(ctx, group, offsets)
-		}
-		if err != nil && !failing && ctx.Err() == nil {
-			fmt.Fprintf(os.Stderr, "cannot update the offsets of consumer group %s for topic %s: %v\n", group, f.endpoint.topic, err)
-		}
-		failing = err != nil
 	}
+	if err == nil && len(offsets) > 0 {
+		err = f.admin.CommitAllOffsets(ctx, group, offsets)
+	}
+	if err != nil && !f.exportFailing && ctx.Err() == nil {
+		fmt.Fprintf(os.Stderr, "cannot update the offsets of consumer group %s for topic %s: %v\n", group, f.endpoint.topic, err)
+	}
+	f.exportFailing = err != nil
 }

@@ -23,6 +23,7 @@ type tableOptions struct {
 	encodings          debezium.Schema
 	unavailable        string
 	splitsTransactions bool
+	transactionTopic   string
 	sendsTimes         bool
 }
 
@@ -30,12 +31,12 @@ type tableOptions struct {
 func parseTableOptions(e connector.Endpoint) (t *tableOptions, err error) {
 	changes := e.Options[optionChanges]
 	t = &tableOptions{sendsTimes: e.Usage.CommitTimes, isDebezium: changes == "debezium", operation: newKeyExtractor(cmp.Or(e.Options[optionOperation], "op")), unavailable: e.Options[optionUnavailable]}
-	for _, name := range []string{optionEncodings, optionUnavailable} {
+	for _, name := range []string{optionEncodings, optionUnavailable, optionTransactionTopic} {
 		if e.Options[name] != "" && !t.isDebezium {
 			return nil, connector.InvalidField(name, "add changes=debezium, or remove this option", "%s= applies only to Debezium's events", name)
 		}
 	}
-	t.splitsTransactions = e.Options[optionTransactions] == "split"
+	t.transactionTopic, t.splitsTransactions = e.Options[optionTransactionTopic], e.Options[optionTransactions] == "split"
 	switch {
 	case e.Options[optionTransactions] != "" && (changes == "" || !t.splitsTransactions):
 		return nil, connector.InvalidField(optionTransactions, "write transactions=split together with changes=, or remove this option", "invalid use of transactions=")
@@ -159,8 +160,11 @@ func (r *rowReader) appendSample(ctx context.Context, lines []byte, m *kgo.Recor
 // addChange adds a message to the changes of the next piece.
 func (r *brokerReader) addChange(ctx context.Context, t *partitionTail, m *kgo.Record) error {
 	key, e, err := r.rows.change(ctx, m)
-	if err != nil {
+	if err != nil || !t.table.needsApplying(m, key) {
 		return err
+	}
+	if e.Tagged && r.watchesForTransactions() {
+		return errTransactional
 	}
 	t.table.checkPlacement(r.endpoint.topic, m, r.origin.partitions)
 	if e.Action != debezium.Ignore && e.Action != debezium.Truncate {

@@ -210,17 +210,17 @@ func TestTableStops(t *testing.T) {
 		"routed":         {1, "debezium", truncateEvent, "", "may also hold other tables"},
 		"keyless":        {1, "upsert", "|{}", "", "has no key"},
 		"operation":      {1, "upsert", `1|{"op":1}`, "", "already has a column op"},
-		"compacted":      {1, "debezium", patchEvent, "0 1 #0,true,0", "lacks the unchanged value of column note"},
+		"compacted":      {1, "debezium", patchEvent, "0 1 #0,true,0,0", "lacks the unchanged value of column note"},
 		"new-key-schema": {2, "debezium", `{"schema":{"name":"a"},"payload":1}|` + "\n" + `{"schema":{"name":"b"},"payload":1}|`, "", "another schema"},
 		"no-key-schema":  {2, "debezium", `{"schema":{},"payload":1}|` + "\n1|", "", "another schema"},
-		"old-key-schema": {2, "debezium", "1|", "0 2 #0,false,7", "another schema"},
-		"grown":          {2, "upsert", "1|{}", "0 1 #0,false,0", "more partitions than before"},
+		"old-key-schema": {2, "debezium", "1|", "0 2 #0,false,7,0", "another schema"},
+		"grown":          {2, "upsert", "1|{}", "0 1 #0,false,0,0", "more partitions than before"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o, from := newTopic(t, server, name, tt.partitions), map[string]string{}
 			o.produce(t, tt.message)
 			if tt.position != "" {
-				from[name+", partition 0"] = tt.position
+				from[connector.SourceSplit("in", name+", partition 0")] = tt.position
 			}
 			wantPermanent(t, o.stream(t, wire.Stream{From: from}, "changes", tt.changes).Failure(), tt.want)
 		})

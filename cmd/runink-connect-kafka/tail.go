@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,48 +17,56 @@ import (
 // to the feed.
 type partitionTail struct {
 	cursor
+	owner         *follower
 	name          string
 	last          *messageStamp   // the message before the cursor; nil if no message has been read
 	endReportedAt time.Time       // when the end of the partition was last reported
 	table         *tablePartition // nil unless the source is a table
 }
 
+func (t *partitionTail) position(offset int64) string {
+	return t.owner.origin.position(offset, t.last) + t.table.suffix()
+}
+
 // brokerReader follows the partitions that one broker leads. It fetches them all in one request. Responses on a
 // connection arrive in order, so a separate request for an idle partition would block the other partitions.
 type brokerReader struct {
 	*follower
+	leader   int32
+	led      []*partitionTail
 	messages *batchReader
 	rows     *rowReader
 	lines    []byte
 	changes  connector.Changes // replaces lines if the source is a table
-
-	// roundEnd holds the offsets at which the current round ends, and producers the transactional producers that it has met.
-	roundEnd  map[int32]int64
-	producers map[uint64]bool
 }
 
-func (f *follower) newReader() *brokerReader {
+func (f *follower) newReader(leader int32, led []*partitionTail) *brokerReader {
 	rows := f.endpoint.newRowReader(f.registry)
-	if tables := f.feed.Tables; len(tables) > 0 && tables[0].Wanted != nil {
-		rows.keepOnly(tables[0].Wanted)
+	if f.source.Wanted != nil {
+		rows.keepOnly(f.source.Wanted)
 	}
-	return &brokerReader{follower: f, messages: newBatchReader(), rows: rows}
+	return &brokerReader{follower: f, leader: leader, led: led, messages: newBatchReader(), rows: rows}
 }
 
-func (r *brokerReader) run(ctx context.Context, topic *kadm.TopicDetail, leader int32, tails []*partitionTail) error {
+func (r *brokerReader) run(ctx context.Context) error {
 	for turn := 0; ; turn++ {
-		if err := r.fetchAndForward(ctx, topic, leader, tails, turn); err != nil {
+		if err := r.fetchAndForward(ctx, r.led, turn); err != nil {
 			return err
 		}
 	}
 }
 
-func (r *brokerReader) fetchAndForward(ctx context.Context, topic *kadm.TopicDetail, leader int32, tails []*partitionTail, turn int) error {
+// watchesForTransactions reports whether a transaction must switch the source to rounds.
+func (f *follower) watchesForTransactions() bool {
+	return f.isTable() && !f.endpoint.table.splitsTransactions && !f.inRounds
+}
+
+func (r *brokerReader) fetchAndForward(ctx context.Context, tails []*partitionTail, turn int) error {
 	cursors := make([]cursor, len(tails))
 	for i := range tails { // Rotate the order so that every partition gets a turn at being first. A batch above the size limit is returned only for the first partition that has messages.
 		cursors[i] = tails[(i+turn)%len(tails)].cursor
 	}
-	responses, err := r.fetch(ctx, topic, leader, cursors)
+	responses, err := r.fetch(ctx, &r.topic, r.leader, cursors, readCommitted)
 	if err != nil {
 		return err
 	}
@@ -86,28 +93,23 @@ func (r *brokerReader) forward(ctx context.Context, t *partitionTail, resp *kmsg
 			return err
 		}
 	}
-	if t.table != nil && !r.endpoint.table.splitsTransactions {
-		for _, id := range transactionalProducers(resp.RecordBatches) {
-			if !r.inRounds {
-				return errTransactional
-			}
-			r.producers[id] = true
-		}
+	if r.watchesForTransactions() && slices.Collect(transactionalBatches(resp.RecordBatches)) != nil {
+		return errTransactional
 	}
 	last := messageStamp{Offset: -1}
 	send := func(offset int64, atEnd bool) error {
 		if last.Offset >= 0 {
 			t.last = new(last)
 		}
-		piece := connector.Piece{Split: t.name, Data: r.lines, Position: r.origin.position(offset, t.last), Lag: max(resp.HighWatermark-offset, 0), AtEnd: atEnd}
+		piece := connector.Piece{Split: t.name, Data: r.lines, Lag: max(resp.HighWatermark-offset, 0), AtEnd: atEnd}
 		if t.table != nil {
 			if !r.inRounds {
 				t.table.advance(resp, offset, receivedAt.Unix(), r.tombstoneRetention())
 			}
-			piece.Changes, piece.Consistent, piece.Position = []connector.Changes{r.changes}, t.table.consistent, piece.Position+t.table.suffix()
+			piece.Changes, piece.Consistent = r.section(r.changes), t.table.consistent
 		}
-		if r.inRounds && !r.withheld {
-			piece.Position = ""
+		if !r.inRounds || r.withheld && offset <= t.table.cut.offset {
+			piece.Position = t.position(offset)
 		}
 		err := r.feed.Send(piece)
 		r.changes.Reset()
@@ -116,7 +118,7 @@ func (r *brokerReader) forward(ctx context.Context, t *partitionTail, resp *kmsg
 	}
 	end := nextOffset(resp.RecordBatches, t.offset)
 	if r.inRounds {
-		end = min(end, r.roundEnd[t.partition])
+		end = min(end, t.table.cut.limit())
 	} else if end == t.offset && (t.table == nil || t.table.consistent) {
 		// There are no new messages. Report that the reader has caught up, unless an open transaction is hiding
 		// messages, or backpressure has delayed this response so long that it may be out of date.
@@ -131,7 +133,11 @@ func (r *brokerReader) forward(ctx context.Context, t *partitionTail, resp *kmsg
 		if m.Offset < t.offset || m.Offset >= end {
 			return nil
 		}
-		last = stampOf(m)
+		if !r.inRounds || m.Offset < t.table.cut.offset {
+			last = stampOf(m)
+		} else if !t.table.cut.includes(m) {
+			return nil
+		}
 		if t.table != nil {
 			err = r.addChange(ctx, t, m)
 		} else {

@@ -33,6 +33,7 @@ type Event struct {
 	Row         []byte // for Put and Patch; valid until the next event is parsed
 	Unavailable string // for Patch: a column that Row lacks
 	Table       string // for Truncate
+	Tagged      bool   // the event has transaction metadata
 }
 
 // Parser parses the events of one topic. It is not safe for concurrent use.
@@ -93,8 +94,14 @@ const UnavailableHint = "set REPLICA IDENTITY FULL on the table, or enable Debez
 
 // Parse parses an event, which must be valid JSON without surrounding white space. registered is its schema from a
 // registry, or nil. All errors are permanent.
-func (p *Parser) Parse(value []byte, registered Schema) (e Event, err error) {
+func (p *Parser) Parse(value []byte, registered Schema) (Event, error) {
 	envelope, schemaText := Unwrap(value)
+	e, err := p.parse(envelope, schemaText, registered)
+	e.Tagged = tagOf(envelope).ID != ""
+	return e, err
+}
+
+func (p *Parser) parse(envelope, schemaText []byte, registered Schema) (e Event, err error) {
 	op, after := string(member(envelope, "op")), member(envelope, "after")
 	switch {
 	case op == `"d"` || string(envelope) == "null":

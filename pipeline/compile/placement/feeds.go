@@ -31,6 +31,6 @@ func checkSharedFeed(g *graph.Graph, p *plan.Plan, b *graph.Block) {
 	first := g.Blocks[slices.IndexFunc(g.Blocks, sameDatabase)]
 	if first.SharedLog() != b.SharedLog() || !p.InSameSlice(&first.Block, &b.Block) {
 		g.StreamingError(b, "sources %s and %s cannot share a connection to their database, so results would show parts of transactions", first.Name, b.Name).
-			WithHint("give both sources the same user, TLS settings, @secret, @requires, @affinity and @parallel")
+			WithHint("give both sources the same user, TLS settings, @secret, @requires, @affinity and @parallel, or give a Kafka source transactions=split")
 	}
 }
