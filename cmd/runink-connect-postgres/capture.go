@@ -136,13 +136,13 @@ func (c *capture) describe(ctx context.Context) error {
 		case a.Name == carrier:
 			return errCarrierExists(carrier)
 		case c.wants(a.Name):
-			if c.reader.hasRowStore() && c.Usage.Declared[a.Name] != "" && all[i].typ.isNested() {
-				all[i].expr = exactExpr(a.Name)
-			}
 			columns = append(columns, all[i])
 		case a.Number > c.state.LastColumn && slices.Contains(c.Wanted, carrier):
 			added = append(added, newAddedColumn(&a, c.expressions[a.Name]))
 		}
+	}
+	if c.reader.hasRowStore() {
+		c.endpoint.selectExactly(columns)
 	}
 	c.encoder = newRowEncoder(columns, carrier, added)
 	c.encoder.escapes = c.reader.hasRowStore()

@@ -113,3 +113,12 @@ const exactText, exactJSON = "'runink.text'", "'runink.json'"
 func exactExpr(column string) string {
 	return strings.ReplaceAll(`CASE WHEN $::text COLLATE "C" ~ '[[]|null' THEN json_build_object(`+exactText+`, $::text, `+exactJSON+`, $) ELSE to_json($) END`, "$", quote(column))
 }
+
+// selectExactly gives exactExpr to the nested columns for which the compiler allows it.
+func (p *parsedEndpoint) selectExactly(columns []sourceColumn) {
+	for i, x := range columns {
+		if p.declared[x.name] != "" && x.typ.isNested() {
+			columns[i].expr = exactExpr(x.name)
+		}
+	}
+}

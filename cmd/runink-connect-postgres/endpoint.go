@@ -180,9 +180,9 @@ func (d *database) Plan(e connector.Endpoint) (connector.Facts, error) {
 	facts := serverKind.Facts(e, &p.Location)
 	facts.Options[optionSSLMode], facts.Once, facts.Refuses, facts.Name = p.sslmode, e.Sink, e.Sink, p.dataset()
 	if e.Sink && e.Follow {
-		facts.ParsesText, facts.SinkGroup = true, p.sinkGroup()
+		facts.SinkGroup = p.sinkGroup()
 	}
-	facts.Truncates = p.operation != ""
+	facts.ParsesText, facts.Truncates = e.Sink, p.operation != ""
 	if e.Follow && !e.Sink {
 		facts.Format, facts.Operation = "jsonl", cdcrow.OpColumn
 		facts.Keyed, facts.Log, facts.Login = true, p.Address()+"/"+p.Database, p.User+" "+p.sslmode

@@ -45,7 +45,7 @@ func TestPlan(t *testing.T) {
 			connector.Endpoint{URI: "postgres://writer@[::1]:1/shop", Sink: true, Options: options("table=orders", "mode=upsert", "key=a,b")},
 			nil,
 			connector.Facts{
-				Hosts: []string{"[::1]:1"}, Format: "csv", Once: true, Refuses: true, Namespace: "postgres://[::1]:1", Name: "shop.public.orders",
+				Hosts: []string{"[::1]:1"}, Format: "csv", Once: true, Refuses: true, ParsesText: true, Namespace: "postgres://[::1]:1", Name: "shop.public.orders",
 				Options: options("table=orders", "mode=upsert", "key=a,b", "host=::1", "port=1", "database=shop", "sslmode=prefer"),
 			},
 		},

@@ -54,6 +54,7 @@ func (s session) table(ctx context.Context, p *parsedEndpoint) (*sqldb.Table, er
 	if err := p.checkCollations(ctx, s.conn, from.text, columns); err != nil {
 		return nil, err
 	}
+	p.selectExactly(columns)
 	t := &sqldb.Table{
 		Session: s, From: from.text, Columns: selectList(columns), CursorColumn: quote(p.CursorColumn),
 		ServerID: "concat_ws(' ', pg_postmaster_start_time(), inet_server_addr(), inet_server_port())",

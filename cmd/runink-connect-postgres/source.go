@@ -246,6 +246,7 @@ func copyOut(ctx context.Context, c *pgx.Conn, p *parsedEndpoint, v splitVersion
 	if follow {
 		return writeLines(ctx, c, v.query(from, columns), newRowEncoder(columns, p.addedColumns, nil), w)
 	}
+	p.selectExactly(columns)
 	source := "(" + v.query(from, columns) + ")"
 	if names, ok := copyColumnList(columns); ok && from.supportsCopy && v.isWholeTable() {
 		source = from.text + " (" + names + ")"

@@ -38,6 +38,22 @@ func testNestedValues(t *testing.T, schema *schema) {
 		s.awaitEqual(r, "SELECT id, to_jsonb(a), to_jsonb(j), to_jsonb(p) FROM t", "TABLE d")
 		r.Stop()
 	}
+	source := `@source("postgres://` + s.address + `/postgres", name=t, `
+	for name, blocks := range map[string]string{
+		"table": source + "table=" + s.name + ".t)",
+		"query": source + `query="TABLE ` + s.name + `.t")` + "\n\n" + `@step("sort", by=[id])`,
+		"SQL":   source + "table=" + s.name + ".t)\n\n" + sqlStep("SELECT * FROM t WHERE id > 0"),
+	} {
+		s.exec(t, "TRUNCATE c, d")
+		_, batch, _ := strings.Cut(s.dsl(blocks, "UPSERT(c, key=id, name=c)", "UPSERT(d, key=id, name=d)"), "\n")
+		if _, err := connectortest.Run(t, s.dir, batch); err != nil {
+			t.Fatalf("batch copy of %s: %v", name, err)
+		}
+		got := s.rows(t, "SELECT c::text, d::text FROM c JOIN d USING (id) ORDER BY id")
+		if want := s.rows(t, "SELECT t::text, (id, to_jsonb(a), to_jsonb(j), to_jsonb(p))::text FROM t ORDER BY id"); got != want {
+			t.Errorf("batch copy of %s:\n%swant\n%s", name, got, want)
+		}
+	}
 }
 
 func testCollations(t *testing.T, schema *schema) {

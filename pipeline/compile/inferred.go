@@ -105,7 +105,7 @@ func noteNativeTypes(b *graph.Block, sample *connect.Sample, sc *graph.Schema) *
 	}
 	for _, f := range sc.Fields {
 		native := sample.NativeTypes[f.Name]
-		if f.Type == "json" && b.Operation != "" && (native == "array" || native == "record") {
+		if (f.Type == "json" || strings.HasPrefix(f.Type, "[]")) && (b.Operation != "" || !b.IsStreaming()) && (native == "array" || native == "record") {
 			b.NestedColumns = append(b.NestedColumns, f.Name)
 		}
 		if native != "" && f.Type == "string" {

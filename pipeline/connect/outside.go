@@ -79,6 +79,8 @@ func (o *Connectors) Source(b *plan.Block, uri string) (files.Source, error) {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.clients, o.sources = append(o.clients, k.client), append(o.sources, s)
+	} else if err := o.Prefetcher.discard(b.Name); err != nil {
+		return nil, err
 	}
 	return s, nil
 }

@@ -124,6 +124,22 @@ func (k *Prefetcher) take(endpoint []byte) *openSplit {
 	return b
 }
 
+// discard closes the samples of a block that the run reads with other options, because they may hold locks.
+func (k *Prefetcher) discard(block string) (err error) {
+	if k == nil {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for endpoint, b := range k.open {
+		if b.client.block == block {
+			delete(k.open, endpoint)
+			err = errors.Join(err, b.closeWithClient())
+		}
+	}
+	return err
+}
+
 // Close closes the connectors that no run has taken over.
 func (k *Prefetcher) Close() error {
 	closeErr := k.setIdle(connector.Endpoint{}, nil, false)

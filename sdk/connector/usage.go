@@ -6,7 +6,7 @@ import (
 	"maps"
 )
 
-// Usage describes how the pipeline uses an endpoint, as determined by the compiler. Except for TextChecks, it is set
+// Usage describes how the pipeline uses an endpoint, as determined by the compiler. Except for TextChecks and Declared, it is set
 // only for endpoints with Facts.Operation, Facts.ParsesText or Facts.Releases.
 type Usage struct {
 	// Identity applies to a pipeline that maintains a replica of the source table. It lists the source columns that

@@ -69,7 +69,7 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
 	checkIncremental(g)
 	usage := map[*graph.Block]*connector.Usage{}
 	for _, b := range g.Blocks {
-		if b.ParsesText && b.IsStreaming() {
+		if b.ParsesText {
 			usage[b] = &connector.Usage{}
 		}
 		warnOfTornTransactions(g, b)
@@ -82,6 +82,8 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
 			flow := traceChanges(g, loader, b)
 			usage[b].Identity, usage[b].CommitTimes = flow.identity, flow.needsCommitTimes
 			flow.proposeWidening(usage, proposed)
+		} else if !b.IsStreaming() {
+			widenNested(g, b, usage, proposed)
 		}
 	}
 	for b, u := range usage {

@@ -1,6 +1,7 @@
 package cdc
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
@@ -50,13 +51,79 @@ func (f *changeFlow) proposeWidening(usage map[*graph.Block]*connector.Usage, pr
 	for sink, columns := range f.sourceColumnsBySink {
 		for column, sourceColumn := range columns {
 			if typ, ok := b.Declared[sourceColumn]; ok && usage[sink] != nil {
-				if usage[sink].Declared == nil {
-					usage[sink].Declared = map[string]string{}
-				}
-				usage[sink].Declared[column] = typ
+				declare(usage[sink], column, typ)
 			}
 		}
 	}
+}
+
+func declare(u *connector.Usage, column, typ string) {
+	if u.Declared == nil {
+		u.Declared = map[string]string{}
+	}
+	u.Declared[column] = typ
+}
+
+// widenNested is proposeWidening for a bounded source. It covers only the arrays and records that are copied to the same
+// kind of database, because lists and JSON cannot represent all of their values.
+func widenNested(g *graph.Graph, source *graph.Block, usage map[*graph.Block]*connector.Usage, proposed graph.Widenings) {
+	for _, column := range source.NestedColumns {
+		copies := map[blockColumn]bool{}
+		if source.FileOptions().Types[column] != "" || !onlyCopied(g, blockColumn{source, column}, plan.Scheme(source.URI), copies) {
+			continue
+		}
+		for c := range copies {
+			if c.block.Kind != plan.KindSink {
+				continue
+			}
+			proposed[source.Pos] = graph.Widening{Text: graph.AppendUnique(proposed[source.Pos].Text, column)}
+			if typ, ok := source.Declared[column]; ok {
+				usage[source] = cmp.Or(usage[source], &connector.Usage{})
+				declare(usage[source], column, typ)
+				declare(usage[c.block], c.name, typ)
+			}
+		}
+	}
+}
+
+type blockColumn struct {
+	block *graph.Block
+	name  string
+}
+
+// onlyCopied reports whether nothing reads the values of c except sinks of the given scheme that parse text. It adds c
+// and its copies to visited.
+func onlyCopied(g *graph.Graph, c blockColumn, scheme string, visited map[blockColumn]bool) bool {
+	if visited[c] {
+		return true
+	}
+	visited[c] = true
+	b := c.block
+	if len(b.Quality) > 0 || b.Annotates != nil || b.IsStreaming() || b.AST != nil && len(b.AST.Mod("contract")) > 0 {
+		return false
+	}
+	if b.Kind == plan.KindSink {
+		return b.ParsesText && plan.Scheme(b.URI) == scheme
+	}
+	for _, r := range b.Output.Readers {
+		if r.IsCounter || r.Right == b.Output || slices.Contains(graph.ConditionColumns(r, b.Output), c.name) {
+			return false
+		}
+		names := []string{c.name}
+		if r.Kind != plan.KindSink {
+			if r.Step == nil || r.OutSchema == nil || r.Step.Func != "" || r.Properties().FixedTypes || g.PortStep(r, "unmatched") != nil || slices.Contains(graph.ComputedColumns(r), c.name) {
+				return false
+			}
+			names = slices.DeleteFunc(r.OutSchema.Names(), func(name string) bool {
+				column, copied := graph.CopiedColumn(r, name)
+				return !copied || column != c.name
+			})
+		}
+		if slices.ContainsFunc(names, func(name string) bool { return !onlyCopied(g, blockColumn{r, name}, scheme, visited) }) {
+			return false
+		}
+	}
+	return true
 }
 
 // writesPlainText reports whether a sink writes no schema, so that its output reveals neither column types nor

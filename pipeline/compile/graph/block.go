@@ -62,7 +62,7 @@ type Block struct {
 	ParsesText        bool              // sink: the external system converts text values to its own column types
 	SinkGroup         string            // sink: see connector.Facts
 	GuessedColumns    []string          // source: columns whose types were inferred from their current values
-	NestedColumns     []string          // CDC source: JSON columns that are arrays or records in their database
+	NestedColumns     []string          // source: JSON and list columns that are arrays or records in their database
 	Declared          map[string]string // source: native type of each column that is carried as text or JSON
 	ConditionsCanFail bool              // a reader's when= condition can reject a row
 

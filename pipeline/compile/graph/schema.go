@@ -67,7 +67,7 @@ func (s *Schema) WithDigest() *Schema {
 	return s
 }
 
-// Widening describes how the columns of one streaming source are widened.
+// Widening describes how the columns of one source are widened.
 type Widening struct {
 	Nullable bool
 	// Text lists the columns that reach only sinks that convert text to their own column types (Block.ParsesText).
