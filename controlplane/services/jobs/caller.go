@@ -39,7 +39,7 @@ func callerForUser(v barn.View, u *v1.User) (who caller, err error) {
 // viewAndCallerOrGuest is like viewAndCaller, but also accepts guests. It is for read-only calls.
 func (s *server) viewAndCallerOrGuest(ctx context.Context, uid uint32) (barn.View, caller, error) {
 	v, who, err := s.viewAndCaller(ctx, uid)
-	if errors.Is(err, errs.Denied) {
+	if errors.Is(err, errs.Denied) && service.CallerOf(ctx).IsNode() {
 		if submitHost, labelErr := isSubmitHost(v, service.CallerOf(ctx).Node()); submitHost || labelErr != nil {
 			return v, caller{guest: true}, labelErr
 		}
@@ -53,12 +53,17 @@ func isSubmitHost(v barn.View, node string) (bool, error) {
 }
 
 // viewAndCaller returns a linearizable view of the state and identifies the caller. A submit host may act for any
-// user. Any other node may act only for users who have a job on that node, so that jobs can submit jobs.
+// user. Any other node may act only for users who have a job on that node, so that jobs can submit jobs. A
+// caller that is neither a node nor an operator acts as the user of its login.
 func (s *server) viewAndCaller(ctx context.Context, uid uint32) (barn.View, caller, error) {
 	c := service.CallerOf(ctx)
 	v, err := s.h.Barn.View(ctx, barn.Linearizable)
-	if err != nil || c.Node() == "" {
+	if err != nil || c.IsOperator() {
 		return v, caller{principal: c.String()}, err
+	}
+	if !c.IsNode() {
+		who, err := callerFromLogin(v, c)
+		return v, who, err
 	}
 	who, err := s.callerFromNode(v, c.Node(), uid)
 	return v, who, err
@@ -115,14 +120,12 @@ func (c caller) find(v barn.View, id uint64) (*record, error) {
 // another person.
 func (r *record) ownedBy(u *v1.User) bool { return u.GetName() == r.User && u.GetUid() == r.UID }
 
-// usersRule returns the access rule for calls that run code as a user.
+// usersRule returns the access rule for calls that act as a user.
 func usersRule() service.Rule {
 	return service.Rule{Allow: append(service.NodeRoles(), service.AtLeast(service.Runner)...), Herd: service.InHandler}
 }
 
-// viewAndUser is like viewAndCaller, for the calls that usersRule covers. If the caller is not a node, it acts as
-// the user that an operator has linked to its login. That user is restricted to the herds in which the caller may
-// run work.
+// viewAndUser is like viewAndCaller, for calls that run code. An operator also acts as the user of its login.
 func (s *server) viewAndUser(ctx context.Context, uid uint32) (barn.View, caller, error) {
 	v, who, err := s.viewAndCaller(ctx, uid)
 	if err != nil || who.user != nil {
@@ -133,15 +136,21 @@ func (s *server) viewAndUser(ctx context.Context, uid uint32) (barn.View, caller
 		_, err := site.User(v, uid) // Only root on a submit host gets here. site.User returns the error that rejects root.
 		return v, caller{}, err
 	}
+	who, err = callerFromLogin(v, c)
+	return v, who, err
+}
+
+// callerFromLogin returns the user that an operator has linked to the caller's login. That user is restricted to the
+// herds in which the caller may run work.
+func callerFromLogin(v barn.View, c service.Caller) (caller, error) {
 	u, err := site.UserOfLogin(v, c.String())
 	if err != nil {
-		return v, caller{}, err
+		return caller{}, err
 	}
 	u = proto.CloneOf(u)
 	if u.Herds = slices.DeleteFunc(u.Herds, func(herd string) bool { return !c.InHerd(herd) }); len(u.Herds) == 0 {
-		return v, caller{}, errs.E(errs.Denied, "", "%s may not run work in any herd of user %s", c, u.Name).
+		return caller{}, errs.E(errs.Denied, "", "%s may not run work in any herd of user %s", c, u.Name).
 			WithHint("ask an operator for the runner role in one of those herds")
 	}
-	who, err = callerForUser(v, u)
-	return v, who, err
+	return callerForUser(v, u)
 }
