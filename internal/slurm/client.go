@@ -1,21 +1,28 @@
 package slurm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
 // call calls f, and retries while the agent or the control plane is unavailable. A request that modifies state must
 // keep the same request ID across retries.
 func (p *process) call(ctx context.Context, f func(context.Context, v1.JobServiceClient) error) error {
+	if p.api != nil {
+		return f(ctx, p.api)
+	}
 	return p.Retry(ctx, func() error { return p.callOnce(ctx, f) })
 }
 
@@ -78,4 +85,82 @@ func (p *process) siteWith(ctx context.Context, req *v1.ListPartitionsRequest) (
 		return err
 	})
 	return site, err
+}
+
+// Client applies the rules of squeue, sacct and scancel to one request of a remote user. It uses neither the
+// environment nor the identity of this process, and is not safe for concurrent use.
+//
+// Each method takes options of its command, and a job ID such as 12 or 12_3. In a query, an empty ID selects all jobs.
+type Client struct{ p *process }
+
+// NewClient returns a Client that calls api, which must do its own retries.
+func NewClient(api v1.JobServiceClient, cluster string, now time.Time) Client {
+	return Client{&process{Process: &cmdline.Process{Now: now, Cluster: cluster}, api: api}}
+}
+
+func (c Client) parse(syntax cmdline.Syntax, id string, fields []cmdline.Field) (*options, selection, error) {
+	o, err := syntax.FromFields(fields)
+	if err != nil {
+		return nil, selection{}, errs.WrapAs(errs.Invalid, "", err)
+	}
+	var ids []string
+	if id != "" {
+		ids = append(ids, id)
+	}
+	s, err := c.p.selection(o, ids)
+	if err != nil {
+		return nil, s, errs.WrapAs(errs.Invalid, "", err)
+	}
+	if id != "" && len(s.refs) != 1 || rejectSteps(s.refs) != nil {
+		return nil, s, cmdline.Invalid("expected the ID of one job, such as 12 or 12_3, without a step")
+	}
+	return o, s, nil
+}
+
+// Queue returns the job with the given ID, or else the jobs that have not ended or ended recently.
+func (c Client) Queue(ctx context.Context, id string, fields []cmdline.Field) ([]*v1.Job, error) {
+	_, s, err := c.parse(squeueCommand().options, id, fields)
+	if err != nil {
+		return nil, err
+	}
+	s.since = c.p.Now.Add(-minJobAge)
+	jobs, err := c.p.fetch(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	jobs = slices.DeleteFunc(jobs, s.excludes)
+	return jobs, c.p.loadAwaited(ctx, jobs)
+}
+
+// QueuedJSON describes a job from the last call of Queue as squeue --json does.
+func (c Client) QueuedJSON(j *v1.Job) map[string]any { return c.p.queuedJSON(j) }
+
+// Accounting returns the jobs that sacct --allusers lists.
+func (c Client) Accounting(ctx context.Context, id string, fields []cmdline.Field) ([]*v1.Job, error) {
+	o, s, err := c.parse(sacctCommand().options, id, fields)
+	if err != nil {
+		return nil, err
+	}
+	s.details = true
+	if s.period, err = c.p.accountedPeriod(o, s); err != nil {
+		return nil, errs.WrapAs(errs.Invalid, "", err)
+	}
+	return c.p.accountedAttempts(ctx, s, o.Has("duplicates"))
+}
+
+// AccountedJSON describes a job as sacct --json does.
+func (c Client) AccountedJSON(j *v1.Job) map[string]any { return c.p.accountedJSON(j) }
+
+// Cancel cancels or signals a job. The ID must not be empty.
+func (c Client) Cancel(ctx context.Context, id string, fields []cmdline.Field) error {
+	o, s, err := c.parse(scancelCommand().options, id, fields)
+	if err != nil {
+		return err
+	}
+	req := signalRequest(o, cmdline.Value(o, "signal", cmdline.ParseSignal))
+	if o.Err != nil {
+		return errs.WrapAs(errs.Invalid, "", o.Err)
+	}
+	rejection, err := c.p.changeOne(ctx, req, s.refs[0])
+	return cmp.Or(rejection, err)
 }

@@ -132,7 +132,12 @@ func (p *process) accountedJSON(j *v1.Job) object {
 
 // printNodesJSON prints each node of the given partitions once, with the list of its partitions.
 func (p *process) printNodesJSON(partitions []*v1.PartitionNodes) error {
-	var nodes []*v1.JobNode
+	nodes, convert := NodesJSON(partitions)
+	return printJSON(p, "nodes", nodes, convert)
+}
+
+// NodesJSON returns the distinct nodes of the partitions, and a function that describes a node as sinfo --json does.
+func NodesJSON(partitions []*v1.PartitionNodes) (nodes []*v1.JobNode, convert func(*v1.JobNode) map[string]any) {
 	partitionsByNode := map[string][]string{}
 	for _, x := range partitions {
 		for _, n := range x.Nodes {
@@ -141,19 +146,20 @@ func (p *process) printNodesJSON(partitions []*v1.PartitionNodes) error {
 			}
 		}
 	}
-	return printJSON(p, "nodes", nodes, func(n *v1.JobNode) object {
+	return nodes, func(n *v1.JobNode) object {
 		flags := strings.Split(stateOf(n).flags, "+")
 		return object{
 			"name": n.Name, "hostname": n.Name, "state": strings.ToLower(flags[0]), "state_flags": flags[1:], "reason": nodeReason(n), "partitions": partitionsByNode[n.Name],
 			"cpus": n.Cpus, "alloc_cpus": n.AllocatedCpus, "idle_cpus": n.Cpus - n.AllocatedCpus, "real_memory": n.Memory >> 20, "alloc_memory": n.AllocatedMemory >> 20,
 			"cpu_load": int64(100 * n.Load.GetLoad()), "free_memory": n.Load.GetFreeMemory() >> 20,
 			"features": strings.TrimPrefix(nodeFeatures(n), null),
-			"gres":     strings.TrimPrefix(gresText(n.Named), null), "gres_used": strings.TrimPrefix(usedGresText(n), null),
+			"gres":     GresList(n.Named), "gres_used": strings.TrimPrefix(usedGresText(n), null),
 		}
-	})
+	}
 }
 
-func partitionJSON(x *v1.PartitionNodes) object {
+// PartitionJSON describes a partition as scontrol --json does.
+func PartitionJSON(x *v1.PartitionNodes) map[string]any {
 	flags, cpus := []string{}, int32(0)
 	if x.Partition.IsDefault {
 		flags = append(flags, "default")

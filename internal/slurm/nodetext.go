@@ -109,6 +109,9 @@ func nodeNames(group *v1.PartitionNodes) string {
 // gresText formats a node's resources as sinfo prints them, such as fpga:1,gpu:h100:2.
 func gresText(named map[string]int64) string { return gresCounts(named, named) }
 
+// GresList formats generic resources as sinfo does, but returns "" if there are none.
+func GresList(named map[string]int64) string { return strings.TrimPrefix(gresText(named), null) }
+
 // usedGresText formats how much of each named resource of a node is allocated. An unused resource is listed with a
 // count of 0.
 func usedGresText(n *v1.JobNode) string { return gresCounts(n.Named, usedNamed(n)) }

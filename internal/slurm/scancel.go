@@ -46,10 +46,7 @@ func (p *process) scancel(ctx context.Context, o *options, args []string) (resul
 		}
 		return p.signalSteps(ctx, o, s.refs, cmp.Or(signal, int32(syscall.SIGKILL)))
 	}
-	req := &v1.ChangeJobRequest{Action: "cancel"}
-	if signal != 0 && signal != int32(syscall.SIGKILL) {
-		req = &v1.ChangeJobRequest{Action: "signal", Signal: signal, ToScript: o.Has("batch") || o.Has("full"), ToSteps: !o.Has("batch") || o.Has("full")}
-	}
+	req := signalRequest(o, signal)
 	if hasFilter {
 		if s.refs, err = p.matchingJobs(ctx, s, req.Signal != 0); err != nil {
 			return err
@@ -71,6 +68,14 @@ func (p *process) scancel(ctx context.Context, o *options, args []string) (resul
 		}
 	}
 	return result
+}
+
+// signalRequest returns the request that sends a signal. Without a signal, or with SIGKILL, it cancels the job.
+func signalRequest(o *options, signal int32) *v1.ChangeJobRequest {
+	if signal == 0 || signal == int32(syscall.SIGKILL) {
+		return &v1.ChangeJobRequest{Action: "cancel"}
+	}
+	return &v1.ChangeJobRequest{Action: "signal", Signal: signal, ToScript: o.Has("batch") || o.Has("full"), ToSteps: !o.Has("batch") || o.Has("full")}
 }
 
 // cancelBatch is the most jobs that a CancelManyJobsRequest may have.

@@ -196,7 +196,7 @@ func (p *process) showPartitions(ctx context.Context, o *options, name string) e
 		return cmdline.Invalid("Partition %s not found", name).WithHint("run `sinfo` to list the partitions")
 	}
 	if o.Has("json") {
-		return printJSON(p, "partitions", matching, partitionJSON)
+		return printJSON(p, "partitions", matching, PartitionJSON)
 	}
 	for _, x := range matching {
 		p.printRecord(o, partitionRecord(x))

@@ -28,6 +28,8 @@ type process struct {
 	rawStderr io.Writer
 
 	awaited awaitedJobs // set by loadAwaited
+
+	api v1.JobServiceClient // replaces the agent's socket in a Client
 }
 
 type options = cmdline.Options

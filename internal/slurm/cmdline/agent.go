@@ -69,9 +69,13 @@ func (p *Process) CheckCluster(ctx context.Context, o *Options) error {
 	if err != nil {
 		return err
 	}
-	if name := o.Text("clusters"); name != "all" && name != site.Cluster {
-		o.Fail("clusters", Unsupported("other clusters").WithHint("this cluster is %s", site.Cluster))
-	}
+	checkClusterName(o, site.Cluster)
 	p.Cluster = site.Cluster
 	return o.Err
+}
+
+func checkClusterName(o *Options, cluster string) {
+	if name := o.Text("clusters"); o.Has("clusters") && name != "all" && name != cluster {
+		o.Fail("clusters", Unsupported("other clusters").WithHint("this cluster is %s", cluster))
+	}
 }

@@ -97,9 +97,18 @@ func (p *Process) submission(o *Options, args []string) (*plain.Submission, erro
 		return nil, err
 	}
 	spec, env := p.JobSpec(o, dir), p.ExportedEnv(o, false)
-	p.noteStepExport(o, text)
 	spec.Name = cmp.Or(spec.Name, filepath.Base(name))
 	env["SLURM_SUBMIT_DIR"], env["SLURM_SUBMIT_HOST"] = dir, host
+	script := &plain.Script{Text: text, Umask: umask}
+	if len(args) > 0 {
+		spec.Command, script.Args = Absolute(dir, name), AsBytes(args[1:])
+	}
+	return p.finishSubmission(o, spec, script, env)
+}
+
+// finishSubmission adds the variables that mirror the options to env, and returns the request.
+func (p *Process) finishSubmission(o *Options, spec *plain.Spec, script *plain.Script, env Environment) (*plain.Submission, error) {
+	p.noteStepExport(o, script.Text)
 	p.ExportOptions(o, env)
 	delete(env, "SLURM_OPEN_MODE")
 	if spec.Append {
@@ -108,10 +117,7 @@ func (p *Process) submission(o *Options, args []string) (*plain.Submission, erro
 	if o.Has("get-user-env") || !exportsAll(o) && !strings.EqualFold(o.Text("export"), "NIL") {
 		env[plain.LoginVariable] = "1"
 	}
-	script := &plain.Script{Text: text, Env: AsBytes(env.List()), Umask: umask}
-	if len(args) > 0 {
-		spec.Command, script.Args = Absolute(dir, name), AsBytes(args[1:])
-	}
+	script.Env = AsBytes(env.List())
 	for _, path := range []string{spec.WorkDir, spec.Command, spec.Container} {
 		if !utf8.ValidString(path) { // JSON encoding would corrupt the path
 			return nil, cmp.Or[error](o.Err, Invalid("the path %q is not valid UTF-8", path).WithHint("rename the file or directory"))

@@ -69,9 +69,14 @@ func (p *Process) JobSpec(o *Options, dir string) *plain.Spec {
 	return s
 }
 
+// MailEvents returns the supported events of --mail-type. ALL stands for the first five.
+func MailEvents() []string {
+	return []string{"BEGIN", "END", "FAIL", "REQUEUE", "INVALID_DEPEND", "TIME_LIMIT", "ARRAY_TASKS"}
+}
+
 // setMail applies --mail-type and --mail-user. Like Slurm, it skips unknown events.
 func (p *Process) setMail(s *plain.Spec, o *Options) {
-	known := []string{"BEGIN", "END", "FAIL", "REQUEUE", "INVALID_DEPEND", "TIME_LIMIT", "ARRAY_TASKS"}
+	known := MailEvents()
 	var ignored []string
 	for _, word := range o.List("mail-type") {
 		word = strings.ToUpper(strings.TrimSpace(word))
