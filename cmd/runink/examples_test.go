@@ -56,6 +56,8 @@ var parsedOnly = map[string]string{
 	"runink image sign --keys site-keys runink.cluster=prod runink.role=worker runink.join=10.0.0.11:7460 runink.ca=sha256:…": "needs an image; see TestSecureBoot",
 	"runink image verify build/signed --image build/metal":                                                                    "as above",
 
+	"runink slurmrestd --listen :6820 --cert chain.pem --key key.pem": "runs until interrupted; see TestSlurmrestdUsesOnlyTheCallersToken",
+
 	"runink node reseal n1":                               "covered by TestReseal, with its own machine",
 	"runink image revoke --keys site-keys old/runink.efi": "covered by TestRevokeAnImage, with its own image",
 

@@ -1,0 +1,50 @@
+package restd
+
+import (
+	"maps"
+	"net/url"
+	"strings"
+
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+// listParameters need no options, because a response always has all objects, with all their details.
+func listParameters() map[string]converter {
+	return map[string]converter{
+		"update_time": func(any) ([]string, error) { return nil, nil },
+		"flags":       choices("ALL", "", "DETAIL", "", "MIXED", "", "LOCAL", ""),
+	}
+}
+
+func queueParameters() map[string]converter {
+	all := map[string]converter{"account": option("account")} // not in Slurm's documents, but FirecREST sends it
+	maps.Copy(all, listParameters())
+	return all
+}
+
+func cancelParameters() map[string]converter {
+	return map[string]converter{"signal": option("signal"), "flags": choices("BATCH_JOB", "--batch", "FULL_JOB", "--full")}
+}
+
+func accountingParameters() map[string]converter {
+	return map[string]converter{
+		"account": option("account"), "job_name": option("name"), "node": option("nodelist"), "partition": option("partition"),
+		"qos": option("qos"), "state": option("states"), "step": option("jobs"), "users": option("user"),
+		"start_time": timestamp("starttime"), "end_time": timestamp("endtime"),
+		"show_duplicates": choices("true", "--duplicates", "false", ""), "skip_steps": choices("true", skipSteps, "false", ""),
+	}
+}
+
+const skipSteps = "--allocations"
+
+func parseQuery(raw string, parameters map[string]converter) ([]cmdline.Field, error) {
+	query, err := url.ParseQuery(raw)
+	if err != nil {
+		return nil, cmdline.Invalid("invalid query: %w", err)
+	}
+	values := object{}
+	for name, list := range query {
+		values[name] = strings.Join(list, ",")
+	}
+	return convert(values, "parameter ", parameters)
+}
