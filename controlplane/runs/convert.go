@@ -138,6 +138,9 @@ func toRun(d *model.Cache, r barn.Reader, spec *model.Spec, st *model.State, rev
 	if spec.Trace != nil {
 		out.TraceId = spec.Trace.ID
 	}
+	if p := spec.Program; p != nil {
+		out.JobId, out.ArrayId = p.Task, arrayOf(p)
+	}
 	if summaryOnly {
 		return out, nil
 	}

@@ -35,6 +35,9 @@ func graphOf(p *plan.Plan) []*apiv1.RunBlock {
 	for i, b := range p.Blocks {
 		out[i] = &apiv1.RunBlock{Name: b.Name, Kind: string(b.Kind), Resumes: b.Kind == plan.KindSource && b.Connector != nil && b.Connector.Resume}
 		out[i].Connector = b.Connector != nil
+		if b.Step != nil {
+			out[i].Operation = string(b.Step.Kind)
+		}
 		if b.Kind == plan.KindSink {
 			out[i].Format, out[i].Delimiter, out[i].Compression = b.Format, b.FileOptions().Delimiter, b.FileOptions().Compression
 			out[i].Partitioned = len(b.Files) > 0

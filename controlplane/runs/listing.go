@@ -40,6 +40,7 @@ func (m *Manager) List(ctx context.Context, v barn.View, req *apiv1.ListRunsRequ
 		return &apiv1.ListRunsResponse{}, nil
 	}
 	q := listQuery{listKey: key, search: strings.ToLower(req.Search), owner: req.Owner, order: req.Order, limit: limit}
+	q.foldArrays, q.withoutJobs = req.FoldArrays, req.WithoutJobs
 	if req.Before != "" {
 		spec, st, err := m.tables.Run(v, op, req.Before)
 		if err != nil {
@@ -51,9 +52,20 @@ func (m *Manager) List(ctx context.Context, v barn.View, req *apiv1.ListRunsRequ
 	if err != nil {
 		return nil, err
 	}
-	out := &apiv1.ListRunsResponse{}
+	page, err := m.summaries(v, ids)
+	if err != nil {
+		return nil, err
+	}
+	if req.FoldArrays {
+		m.index.countArrayRuns(page)
+	}
+	return &apiv1.ListRunsResponse{Runs: page}, nil
+}
+
+// summaries returns runs without the details that lists omit.
+func (m *Manager) summaries(v barn.View, ids []string) (out []*apiv1.Run, _ error) {
 	for _, id := range ids {
-		spec, st, err := m.tables.Run(v, op, id)
+		spec, st, err := m.tables.Run(v, "list runs", id)
 		if err != nil {
 			return nil, err
 		}
@@ -66,7 +78,7 @@ func (m *Manager) List(ctx context.Context, v barn.View, req *apiv1.ListRunsRequ
 		if err := m.addStream(v, spec, &st, run, true); err != nil {
 			return nil, err
 		}
-		out.Runs = append(out.Runs, run)
+		out = append(out, run)
 	}
 	return out, nil
 }
@@ -92,6 +104,8 @@ type indexEntry struct {
 	key, herd, phase string
 	name, owner      string
 	duration         time.Duration
+	job              bool   // the run belongs to a batch job
+	array            uint64 // the ID of that job's array, or 0
 }
 
 func (l *indexEntry) sets() []listKey {

@@ -197,3 +197,14 @@ func (m *Manager) HasRunOf(r barn.Reader, node, owner string) (found bool, err e
 	})
 	return found, err
 }
+
+// RunsOn returns summaries of the runs that have a slice on the node, sorted by ID.
+func (m *Manager) RunsOn(r barn.View, node string) ([]*apiv1.Run, error) {
+	var ids []string
+	r.Range(model.PlacedPrefix+node+"/", func(key string, _ barn.Value) bool {
+		_, id, _ := model.SplitPlaced(key)
+		ids = append(ids, id)
+		return true
+	})
+	return m.summaries(r, slices.Compact(ids))
+}

@@ -21,10 +21,12 @@ type listQuery struct {
 	order  string     // as in ListRunsRequest
 	after  indexEntry // the last run of the previous page; zero for the first page
 	limit  int
+
+	foldArrays, withoutJobs bool
 }
 
 func (q *listQuery) matches(r *indexEntry) bool {
-	return (q.owner == "" || q.owner == r.owner) &&
+	return (q.owner == "" || q.owner == r.owner) && (!q.withoutJobs || !r.job) &&
 		(strings.Contains(r.herd, q.search) || strings.Contains(runOfNewest(r.key), q.search) || strings.Contains(strings.ToLower(r.name), q.search))
 }
 
@@ -38,14 +40,21 @@ func (l *runIndex) find(q listQuery) []indexEntry {
 	}
 	compare, from := ordering(q.order), ""
 	presorted := q.order == "" || q.order == "-submitted"
-	if presorted {
+	if presorted && !q.foldArrays { // folding must see the arrays on earlier pages
 		from = q.after.key
 	}
 	var page []indexEntry
+	seenArrays := map[uint64]bool{}
 	full := false // page[:q.limit] is sorted, so a run that sorts after its last element cannot be in the result
 	set.Ascend(from, func(key string) bool {
 		r := l.runs[runOfNewest(key)]
-		if !q.matches(&r) || q.after.key != "" && compare(r, q.after) <= 0 || full && compare(r, page[q.limit-1]) > 0 {
+		if seenArrays[r.array] || !q.matches(&r) {
+			return true
+		}
+		if q.foldArrays && r.array != 0 {
+			seenArrays[r.array] = true
+		}
+		if q.after.key != "" && compare(r, q.after) <= 0 || full && compare(r, page[q.limit-1]) > 0 {
 			return true
 		}
 		page = append(page, r)
@@ -57,6 +66,35 @@ func (l *runIndex) find(q listQuery) []indexEntry {
 	})
 	slices.SortFunc(page, compare)
 	return page[:min(len(page), q.limit)]
+}
+
+// countArrayRuns sets ArrayRuns in the runs that belong to arrays.
+func (l *runIndex) countArrayRuns(page []*apiv1.Run) {
+	counts := map[uint64]map[string]int32{}
+	for _, r := range page {
+		if r.ArrayId != 0 {
+			r.ArrayRuns = map[string]int32{}
+			counts[r.ArrayId] = r.ArrayRuns
+		}
+	}
+	if len(counts) == 0 {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.runs {
+		if byPhase := counts[r.array]; byPhase != nil {
+			byPhase[r.phase]++
+		}
+	}
+}
+
+// arrayOf returns the ID of a job's array, or 0 if the job is not an array element.
+func arrayOf(p *model.Program) uint64 {
+	if p.Task == p.Job {
+		return 0
+	}
+	return p.Job
 }
 
 func ordering(order string) func(a, b indexEntry) int {
@@ -104,10 +142,18 @@ func runDuration(started, ended time.Time) time.Duration {
 	return ended.Sub(started)
 }
 
-// readSpec extracts the name and owner from an encoded Spec. It decodes only the leading fields, for speed, because
+// readSpec extracts the name, owner and job from an encoded Spec. It decodes only those fields, for speed, because
 // a replica reads every run at startup. If the value is deleted or corrupt, the name and owner stay empty. List
 // reports the corruption when it returns the run.
 func (l *indexEntry) readSpec(data []byte) {
+	l.job, l.array = false, 0
+	const programKey = `,"program":`
+	if i := bytes.Index(data, []byte(programKey+`{"job":`)); i >= 0 {
+		var p model.Program
+		if json.NewDecoder(bytes.NewReader(data[i+len(programKey):])).Decode(&p) == nil {
+			l.job, l.array = true, arrayOf(&p)
+		}
+	}
 	if head, _, ok := bytes.Cut(data, []byte(`,"bundle_digest":`)); ok {
 		data = append(slices.Clip(head), '}')
 	}

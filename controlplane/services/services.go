@@ -37,6 +37,7 @@ import (
 	"github.com/runink/runink/controlplane/services/streams"
 	"github.com/runink/runink/controlplane/services/systems"
 	"github.com/runink/runink/controlplane/services/traces"
+	"github.com/runink/runink/controlplane/services/utilization"
 )
 
 // All returns the services of one replica. This list is the only place where they are registered. Every replica,
@@ -77,5 +78,6 @@ func All(externalAddress *address.Manager) service.Set {
 		power.Service(),
 		diagnosis.Service(),
 		push.Service(),
+		utilization.Service(),
 	}
 }

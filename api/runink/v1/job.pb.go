@@ -919,6 +919,7 @@ type Job struct {
 	EarlierAttempts  []*Job                 `protobuf:"bytes,41,rep,name=earlier_attempts,json=earlierAttempts,proto3" json:"earlier_attempts,omitempty"`     // oldest first, each with only the fields that differ between attempts; set only with details
 	Partitions       []string               `protobuf:"bytes,42,rep,name=partitions,proto3" json:"partitions,omitempty"`                                      // candidate partitions, while a job with several of them is waiting
 	Group            *Group                 `protobuf:"bytes,43,opt,name=group,proto3" json:"group,omitempty"`                                                // the user's current primary group; set only by List, and not in brief responses
+	UsageHistory     []*JobUsageSample      `protobuf:"bytes,50,rep,name=usage_history,json=usageHistory,proto3" json:"usage_history,omitempty"`              // of the last attempt, oldest first; set only if requested
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1177,6 +1178,82 @@ func (x *Job) GetGroup() *Group {
 	return nil
 }
 
+func (x *Job) GetUsageHistory() []*JobUsageSample {
+	if x != nil {
+		return x.UsageHistory
+	}
+	return nil
+}
+
+// JobUsageSample is a job's resource usage on all of its nodes.
+type JobUsageSample struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`                               // in Unix seconds
+	Cpus          float64                `protobuf:"fixed64,2,opt,name=cpus,proto3" json:"cpus,omitempty"`                              // mean number of busy CPUs since the previous sample
+	PeakMemory    int64                  `protobuf:"varint,3,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"` // bytes; the highest value so far on a single node
+	Gpus          float64                `protobuf:"fixed64,4,opt,name=gpus,proto3" json:"gpus,omitempty"`                              // mean number of busy GPUs since the attempt started
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobUsageSample) Reset() {
+	*x = JobUsageSample{}
+	mi := &file_runink_v1_job_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobUsageSample) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobUsageSample) ProtoMessage() {}
+
+func (x *JobUsageSample) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobUsageSample.ProtoReflect.Descriptor instead.
+func (*JobUsageSample) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *JobUsageSample) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *JobUsageSample) GetCpus() float64 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *JobUsageSample) GetPeakMemory() int64 {
+	if x != nil {
+		return x.PeakMemory
+	}
+	return 0
+}
+
+func (x *JobUsageSample) GetGpus() float64 {
+	if x != nil {
+		return x.Gpus
+	}
+	return 0
+}
+
 // JobStep is one invocation of srun within a job, as reported by srun.
 type JobStep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1197,7 +1274,7 @@ type JobStep struct {
 
 func (x *JobStep) Reset() {
 	*x = JobStep{}
-	mi := &file_runink_v1_job_proto_msgTypes[8]
+	mi := &file_runink_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1209,7 +1286,7 @@ func (x *JobStep) String() string {
 func (*JobStep) ProtoMessage() {}
 
 func (x *JobStep) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[8]
+	mi := &file_runink_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1222,7 +1299,7 @@ func (x *JobStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStep.ProtoReflect.Descriptor instead.
 func (*JobStep) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JobStep) GetNumber() uint32 {
@@ -1316,7 +1393,7 @@ type JobShare struct {
 
 func (x *JobShare) Reset() {
 	*x = JobShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[9]
+	mi := &file_runink_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1328,7 +1405,7 @@ func (x *JobShare) String() string {
 func (*JobShare) ProtoMessage() {}
 
 func (x *JobShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[9]
+	mi := &file_runink_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1341,7 +1418,7 @@ func (x *JobShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobShare.ProtoReflect.Descriptor instead.
 func (*JobShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JobShare) GetNode() string {
@@ -1393,13 +1470,14 @@ type ListJobsRequest struct {
 	Brief          bool                   `protobuf:"varint,9,opt,name=brief,proto3" json:"brief,omitempty"`                                        // without ids, respond with BriefJobs, which is much faster for a long queue
 	Pipelines      bool                   `protobuf:"varint,10,opt,name=pipelines,proto3" json:"pipelines,omitempty"`                               // without ids and brief, also return attempts of pipeline slices that were placed on a node
 	SizeColumns    bool                   `protobuf:"varint,20,opt,name=size_columns,json=sizeColumns,proto3" json:"size_columns,omitempty"`        // with brief, omit memory and time limits from the kinds, and send them for each job
+	UsageHistory   bool                   `protobuf:"varint,30,opt,name=usage_history,json=usageHistory,proto3" json:"usage_history,omitempty"`     // without brief, include the usage over time that the current leader has recorded
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[10]
+	mi := &file_runink_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1411,7 +1489,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[10]
+	mi := &file_runink_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1424,7 +1502,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListJobsRequest) GetCallerUid() uint32 {
@@ -1504,6 +1582,13 @@ func (x *ListJobsRequest) GetSizeColumns() bool {
 	return false
 }
 
+func (x *ListJobsRequest) GetUsageHistory() bool {
+	if x != nil {
+		return x.UsageHistory
+	}
+	return false
+}
+
 type ListJobsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`   // next batch of jobs
@@ -1514,7 +1599,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[11]
+	mi := &file_runink_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1526,7 +1611,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[11]
+	mi := &file_runink_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1539,7 +1624,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -1576,7 +1661,7 @@ type BriefJobs struct {
 
 func (x *BriefJobs) Reset() {
 	*x = BriefJobs{}
-	mi := &file_runink_v1_job_proto_msgTypes[12]
+	mi := &file_runink_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1673,7 @@ func (x *BriefJobs) String() string {
 func (*BriefJobs) ProtoMessage() {}
 
 func (x *BriefJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[12]
+	mi := &file_runink_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1686,7 @@ func (x *BriefJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BriefJobs.ProtoReflect.Descriptor instead.
 func (*BriefJobs) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BriefJobs) GetKinds() []*Job {
@@ -1685,7 +1770,7 @@ type WaitForJobRequest struct {
 
 func (x *WaitForJobRequest) Reset() {
 	*x = WaitForJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[13]
+	mi := &file_runink_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1697,7 +1782,7 @@ func (x *WaitForJobRequest) String() string {
 func (*WaitForJobRequest) ProtoMessage() {}
 
 func (x *WaitForJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[13]
+	mi := &file_runink_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1710,7 +1795,7 @@ func (x *WaitForJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitForJobRequest.ProtoReflect.Descriptor instead.
 func (*WaitForJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WaitForJobRequest) GetCallerUid() uint32 {
@@ -1743,7 +1828,7 @@ type WaitForJobResponse struct {
 
 func (x *WaitForJobResponse) Reset() {
 	*x = WaitForJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[14]
+	mi := &file_runink_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1755,7 +1840,7 @@ func (x *WaitForJobResponse) String() string {
 func (*WaitForJobResponse) ProtoMessage() {}
 
 func (x *WaitForJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[14]
+	mi := &file_runink_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1768,7 +1853,7 @@ func (x *WaitForJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitForJobResponse.ProtoReflect.Descriptor instead.
 func (*WaitForJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WaitForJobResponse) GetWorst() *Job {
@@ -1791,7 +1876,7 @@ type RecordStepRequest struct {
 
 func (x *RecordStepRequest) Reset() {
 	*x = RecordStepRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[15]
+	mi := &file_runink_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1803,7 +1888,7 @@ func (x *RecordStepRequest) String() string {
 func (*RecordStepRequest) ProtoMessage() {}
 
 func (x *RecordStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[15]
+	mi := &file_runink_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1816,7 +1901,7 @@ func (x *RecordStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStepRequest.ProtoReflect.Descriptor instead.
 func (*RecordStepRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RecordStepRequest) GetRequestId() string {
@@ -1855,7 +1940,7 @@ type RecordStepResponse struct {
 
 func (x *RecordStepResponse) Reset() {
 	*x = RecordStepResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[16]
+	mi := &file_runink_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +1952,7 @@ func (x *RecordStepResponse) String() string {
 func (*RecordStepResponse) ProtoMessage() {}
 
 func (x *RecordStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[16]
+	mi := &file_runink_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +1965,7 @@ func (x *RecordStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStepResponse.ProtoReflect.Descriptor instead.
 func (*RecordStepResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 type ReportUsageRequest struct {
@@ -1893,7 +1978,7 @@ type ReportUsageRequest struct {
 
 func (x *ReportUsageRequest) Reset() {
 	*x = ReportUsageRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[17]
+	mi := &file_runink_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1905,7 +1990,7 @@ func (x *ReportUsageRequest) String() string {
 func (*ReportUsageRequest) ProtoMessage() {}
 
 func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[17]
+	mi := &file_runink_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1918,7 +2003,7 @@ func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageRequest.ProtoReflect.Descriptor instead.
 func (*ReportUsageRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReportUsageRequest) GetJobs() []*AttemptUsage {
@@ -1946,7 +2031,7 @@ type NodeLoad struct {
 
 func (x *NodeLoad) Reset() {
 	*x = NodeLoad{}
-	mi := &file_runink_v1_job_proto_msgTypes[18]
+	mi := &file_runink_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1958,7 +2043,7 @@ func (x *NodeLoad) String() string {
 func (*NodeLoad) ProtoMessage() {}
 
 func (x *NodeLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[18]
+	mi := &file_runink_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1971,7 +2056,7 @@ func (x *NodeLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLoad.ProtoReflect.Descriptor instead.
 func (*NodeLoad) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodeLoad) GetLoad() float64 {
@@ -1998,7 +2083,7 @@ type AttemptUsage struct {
 
 func (x *AttemptUsage) Reset() {
 	*x = AttemptUsage{}
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2010,7 +2095,7 @@ func (x *AttemptUsage) String() string {
 func (*AttemptUsage) ProtoMessage() {}
 
 func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2023,7 +2108,7 @@ func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptUsage.ProtoReflect.Descriptor instead.
 func (*AttemptUsage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AttemptUsage) GetKey() *SliceKey {
@@ -2048,7 +2133,7 @@ type ReportUsageResponse struct {
 
 func (x *ReportUsageResponse) Reset() {
 	*x = ReportUsageResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2145,7 @@ func (x *ReportUsageResponse) String() string {
 func (*ReportUsageResponse) ProtoMessage() {}
 
 func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2158,7 @@ func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageResponse.ProtoReflect.Descriptor instead.
 func (*ReportUsageResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 type ChangeJobRequest struct {
@@ -2097,7 +2182,7 @@ type ChangeJobRequest struct {
 
 func (x *ChangeJobRequest) Reset() {
 	*x = ChangeJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2194,7 @@ func (x *ChangeJobRequest) String() string {
 func (*ChangeJobRequest) ProtoMessage() {}
 
 func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2207,7 @@ func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobRequest.ProtoReflect.Descriptor instead.
 func (*ChangeJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ChangeJobRequest) GetRequestId() string {
@@ -2223,7 +2308,7 @@ type JobUpdate struct {
 
 func (x *JobUpdate) Reset() {
 	*x = JobUpdate{}
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2320,7 @@ func (x *JobUpdate) String() string {
 func (*JobUpdate) ProtoMessage() {}
 
 func (x *JobUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2333,7 @@ func (x *JobUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobUpdate.ProtoReflect.Descriptor instead.
 func (*JobUpdate) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JobUpdate) GetName() string {
@@ -2428,7 +2513,7 @@ type JobNames struct {
 
 func (x *JobNames) Reset() {
 	*x = JobNames{}
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2440,7 +2525,7 @@ func (x *JobNames) String() string {
 func (*JobNames) ProtoMessage() {}
 
 func (x *JobNames) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2453,7 +2538,7 @@ func (x *JobNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNames.ProtoReflect.Descriptor instead.
 func (*JobNames) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *JobNames) GetList() []string {
@@ -2475,7 +2560,7 @@ type JobDependencies struct {
 
 func (x *JobDependencies) Reset() {
 	*x = JobDependencies{}
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2572,7 @@ func (x *JobDependencies) String() string {
 func (*JobDependencies) ProtoMessage() {}
 
 func (x *JobDependencies) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2585,7 @@ func (x *JobDependencies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDependencies.ProtoReflect.Descriptor instead.
 func (*JobDependencies) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *JobDependencies) GetList() []*JobDependency {
@@ -2532,7 +2617,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2544,7 +2629,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2557,7 +2642,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 type CancelManyJobsRequest struct {
@@ -2572,7 +2657,7 @@ type CancelManyJobsRequest struct {
 
 func (x *CancelManyJobsRequest) Reset() {
 	*x = CancelManyJobsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2669,7 @@ func (x *CancelManyJobsRequest) String() string {
 func (*CancelManyJobsRequest) ProtoMessage() {}
 
 func (x *CancelManyJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2682,7 @@ func (x *CancelManyJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelManyJobsRequest.ProtoReflect.Descriptor instead.
 func (*CancelManyJobsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CancelManyJobsRequest) GetRequestId() string {
@@ -2630,7 +2715,7 @@ type CancelManyJobsResponse struct {
 
 func (x *CancelManyJobsResponse) Reset() {
 	*x = CancelManyJobsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2727,7 @@ func (x *CancelManyJobsResponse) String() string {
 func (*CancelManyJobsResponse) ProtoMessage() {}
 
 func (x *CancelManyJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2740,7 @@ func (x *CancelManyJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelManyJobsResponse.ProtoReflect.Descriptor instead.
 func (*CancelManyJobsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CancelManyJobsResponse) GetRemaining() []uint64 {
@@ -2675,7 +2760,7 @@ type ListPartitionsRequest struct {
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2772,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2785,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListPartitionsRequest) GetCallerUid() uint32 {
@@ -2735,7 +2820,7 @@ type ListPartitionsResponse struct {
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +2832,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +2845,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionNodes {
@@ -2843,7 +2928,7 @@ type PartitionNodes struct {
 
 func (x *PartitionNodes) Reset() {
 	*x = PartitionNodes{}
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2855,7 +2940,7 @@ func (x *PartitionNodes) String() string {
 func (*PartitionNodes) ProtoMessage() {}
 
 func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2868,7 +2953,7 @@ func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionNodes.ProtoReflect.Descriptor instead.
 func (*PartitionNodes) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PartitionNodes) GetPartition() *Partition {
@@ -2907,7 +2992,7 @@ type JobNode struct {
 
 func (x *JobNode) Reset() {
 	*x = JobNode{}
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2919,7 +3004,7 @@ func (x *JobNode) String() string {
 func (*JobNode) ProtoMessage() {}
 
 func (x *JobNode) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2932,7 +3017,7 @@ func (x *JobNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNode.ProtoReflect.Descriptor instead.
 func (*JobNode) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *JobNode) GetName() string {
@@ -3043,7 +3128,7 @@ type JobPrioritiesRequest struct {
 
 func (x *JobPrioritiesRequest) Reset() {
 	*x = JobPrioritiesRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3055,7 +3140,7 @@ func (x *JobPrioritiesRequest) String() string {
 func (*JobPrioritiesRequest) ProtoMessage() {}
 
 func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3068,7 +3153,7 @@ func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesRequest.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *JobPrioritiesRequest) GetCallerUid() uint32 {
@@ -3096,7 +3181,7 @@ type JobPrioritiesResponse struct {
 
 func (x *JobPrioritiesResponse) Reset() {
 	*x = JobPrioritiesResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3108,7 +3193,7 @@ func (x *JobPrioritiesResponse) String() string {
 func (*JobPrioritiesResponse) ProtoMessage() {}
 
 func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3121,7 +3206,7 @@ func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesResponse.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *JobPrioritiesResponse) GetWeights() *PriorityWeights {
@@ -3161,7 +3246,7 @@ type FairShare struct {
 
 func (x *FairShare) Reset() {
 	*x = FairShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3173,7 +3258,7 @@ func (x *FairShare) String() string {
 func (*FairShare) ProtoMessage() {}
 
 func (x *FairShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3186,7 +3271,7 @@ func (x *FairShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairShare.ProtoReflect.Descriptor instead.
 func (*FairShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FairShare) GetHerd() string {
@@ -3248,7 +3333,7 @@ type ReadJobScriptRequest struct {
 
 func (x *ReadJobScriptRequest) Reset() {
 	*x = ReadJobScriptRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3260,7 +3345,7 @@ func (x *ReadJobScriptRequest) String() string {
 func (*ReadJobScriptRequest) ProtoMessage() {}
 
 func (x *ReadJobScriptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3273,7 +3358,7 @@ func (x *ReadJobScriptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobScriptRequest.ProtoReflect.Descriptor instead.
 func (*ReadJobScriptRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReadJobScriptRequest) GetCallerUid() uint32 {
@@ -3299,7 +3384,7 @@ type ReadJobScriptResponse struct {
 
 func (x *ReadJobScriptResponse) Reset() {
 	*x = ReadJobScriptResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3311,7 +3396,7 @@ func (x *ReadJobScriptResponse) String() string {
 func (*ReadJobScriptResponse) ProtoMessage() {}
 
 func (x *ReadJobScriptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3324,7 +3409,7 @@ func (x *ReadJobScriptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobScriptResponse.ProtoReflect.Descriptor instead.
 func (*ReadJobScriptResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReadJobScriptResponse) GetText() []byte {
@@ -3336,16 +3421,17 @@ func (x *ReadJobScriptResponse) GetText() []byte {
 
 type ExplainJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	CallerUid     uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
-	Id            uint64                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`                                // ID of a job, an array or an element
-	Index         *int32                 `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"`                    // only this array element
+	CallerUid     uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"`    // set by the agent
+	Id            uint64                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`                                   // ID of a job, an array or an element
+	Index         *int32                 `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"`                       // only this array element
+	NoForecast    bool                   `protobuf:"varint,4,opt,name=no_forecast,json=noForecast,proto3" json:"no_forecast,omitempty"` // faster for a long queue, but only the first jobs get an expected start
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3357,7 +3443,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3370,7 +3456,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExplainJobRequest) GetCallerUid() uint32 {
@@ -3394,6 +3480,13 @@ func (x *ExplainJobRequest) GetIndex() int32 {
 	return 0
 }
 
+func (x *ExplainJobRequest) GetNoForecast() bool {
+	if x != nil {
+		return x.NoForecast
+	}
+	return false
+}
+
 type ExplainJobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Summary       string                 `protobuf:"bytes,1,opt,name=summary,proto3" json:"summary,omitempty"`                                  // what the job is waiting for, or its state
@@ -3407,7 +3500,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3419,7 +3512,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3432,7 +3525,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExplainJobResponse) GetSummary() string {
@@ -3479,7 +3572,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[39]
+	mi := &file_runink_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3491,7 +3584,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[39]
+	mi := &file_runink_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3504,7 +3597,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -3543,7 +3636,7 @@ type JobLaunch struct {
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[40]
+	mi := &file_runink_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3555,7 +3648,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[40]
+	mi := &file_runink_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3568,7 +3661,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -3728,7 +3821,7 @@ type VouchRequest struct {
 
 func (x *VouchRequest) Reset() {
 	*x = VouchRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[41]
+	mi := &file_runink_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3740,7 +3833,7 @@ func (x *VouchRequest) String() string {
 func (*VouchRequest) ProtoMessage() {}
 
 func (x *VouchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[41]
+	mi := &file_runink_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3753,7 +3846,7 @@ func (x *VouchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchRequest.ProtoReflect.Descriptor instead.
 func (*VouchRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *VouchRequest) GetNode() string {
@@ -3778,7 +3871,7 @@ type VouchResponse struct {
 
 func (x *VouchResponse) Reset() {
 	*x = VouchResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[42]
+	mi := &file_runink_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3790,7 +3883,7 @@ func (x *VouchResponse) String() string {
 func (*VouchResponse) ProtoMessage() {}
 
 func (x *VouchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[42]
+	mi := &file_runink_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3803,7 +3896,7 @@ func (x *VouchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchResponse.ProtoReflect.Descriptor instead.
 func (*VouchResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 type DrainCallerRequest struct {
@@ -3815,7 +3908,7 @@ type DrainCallerRequest struct {
 
 func (x *DrainCallerRequest) Reset() {
 	*x = DrainCallerRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[43]
+	mi := &file_runink_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3827,7 +3920,7 @@ func (x *DrainCallerRequest) String() string {
 func (*DrainCallerRequest) ProtoMessage() {}
 
 func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[43]
+	mi := &file_runink_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3840,7 +3933,7 @@ func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerRequest.ProtoReflect.Descriptor instead.
 func (*DrainCallerRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DrainCallerRequest) GetReason() string {
@@ -3858,7 +3951,7 @@ type DrainCallerResponse struct {
 
 func (x *DrainCallerResponse) Reset() {
 	*x = DrainCallerResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[44]
+	mi := &file_runink_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3870,7 +3963,7 @@ func (x *DrainCallerResponse) String() string {
 func (*DrainCallerResponse) ProtoMessage() {}
 
 func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[44]
+	mi := &file_runink_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3883,7 +3976,7 @@ func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerResponse.ProtoReflect.Descriptor instead.
 func (*DrainCallerResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 var File_runink_v1_job_proto protoreflect.FileDescriptor
@@ -3999,7 +4092,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\xbaH\a\x92\x01\x04\b\x01\x10@R\x04jobs\"D\n" +
 	"\x16SubmitManyJobsResponse\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x18\n" +
-	"\anotices\x18\x02 \x03(\tR\anotices\"\xe1\b\n" +
+	"\anotices\x18\x02 \x03(\tR\anotices\"\xa1\t\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x19\n" +
 	"\barray_id\x18\x02 \x01(\x04R\aarrayId\x12\x18\n" +
@@ -4036,7 +4129,14 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18* \x03(\tR\n" +
 	"partitions\x12&\n" +
-	"\x05group\x18+ \x01(\v2\x10.runink.v1.GroupR\x05group\"\x8d\x03\n" +
+	"\x05group\x18+ \x01(\v2\x10.runink.v1.GroupR\x05group\x12>\n" +
+	"\rusage_history\x182 \x03(\v2\x19.runink.v1.JobUsageSampleR\fusageHistory\"m\n" +
+	"\x0eJobUsageSample\x12\x12\n" +
+	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x12\n" +
+	"\x04cpus\x18\x02 \x01(\x01R\x04cpus\x12\x1f\n" +
+	"\vpeak_memory\x18\x03 \x01(\x03R\n" +
+	"peakMemory\x12\x12\n" +
+	"\x04gpus\x18\x04 \x01(\x01R\x04gpus\"\x8d\x03\n" +
 	"\aJobStep\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x1b\n" +
@@ -4060,7 +4160,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"NamedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x86\x03\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xab\x03\n" +
 	"\x0fListJobsRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x1b\n" +
@@ -4075,7 +4175,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x05brief\x18\t \x01(\bR\x05brief\x12\x1c\n" +
 	"\tpipelines\x18\n" +
 	" \x01(\bR\tpipelines\x12!\n" +
-	"\fsize_columns\x18\x14 \x01(\bR\vsizeColumns\"b\n" +
+	"\fsize_columns\x18\x14 \x01(\bR\vsizeColumns\x12#\n" +
+	"\rusage_history\x18\x1e \x01(\bR\fusageHistory\"b\n" +
 	"\x10ListJobsResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.runink.v1.JobR\x04jobs\x12*\n" +
 	"\x05brief\x18\x02 \x01(\v2\x14.runink.v1.BriefJobsR\x05brief\"\xbb\x02\n" +
@@ -4262,12 +4363,14 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\"+\n" +
 	"\x15ReadJobScriptResponse\x12\x12\n" +
-	"\x04text\x18\x01 \x01(\fR\x04text\"g\n" +
+	"\x04text\x18\x01 \x01(\fR\x04text\"\x88\x01\n" +
 	"\x11ExplainJobRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x19\n" +
-	"\x05index\x18\x03 \x01(\x05H\x00R\x05index\x88\x01\x01B\b\n" +
+	"\x05index\x18\x03 \x01(\x05H\x00R\x05index\x88\x01\x01\x12\x1f\n" +
+	"\vno_forecast\x18\x04 \x01(\bR\n" +
+	"noForecastB\b\n" +
 	"\x06_index\"\xf3\x01\n" +
 	"\x12ExplainJobResponse\x12\x18\n" +
 	"\asummary\x18\x01 \x01(\tR\asummary\x12\x16\n" +
@@ -4343,7 +4446,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobSignal)(nil),              // 1: runink.v1.JobSignal
@@ -4353,175 +4456,177 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*SubmitManyJobsRequest)(nil),  // 5: runink.v1.SubmitManyJobsRequest
 	(*SubmitManyJobsResponse)(nil), // 6: runink.v1.SubmitManyJobsResponse
 	(*Job)(nil),                    // 7: runink.v1.Job
-	(*JobStep)(nil),                // 8: runink.v1.JobStep
-	(*JobShare)(nil),               // 9: runink.v1.JobShare
-	(*ListJobsRequest)(nil),        // 10: runink.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),       // 11: runink.v1.ListJobsResponse
-	(*BriefJobs)(nil),              // 12: runink.v1.BriefJobs
-	(*WaitForJobRequest)(nil),      // 13: runink.v1.WaitForJobRequest
-	(*WaitForJobResponse)(nil),     // 14: runink.v1.WaitForJobResponse
-	(*RecordStepRequest)(nil),      // 15: runink.v1.RecordStepRequest
-	(*RecordStepResponse)(nil),     // 16: runink.v1.RecordStepResponse
-	(*ReportUsageRequest)(nil),     // 17: runink.v1.ReportUsageRequest
-	(*NodeLoad)(nil),               // 18: runink.v1.NodeLoad
-	(*AttemptUsage)(nil),           // 19: runink.v1.AttemptUsage
-	(*ReportUsageResponse)(nil),    // 20: runink.v1.ReportUsageResponse
-	(*ChangeJobRequest)(nil),       // 21: runink.v1.ChangeJobRequest
-	(*JobUpdate)(nil),              // 22: runink.v1.JobUpdate
-	(*JobNames)(nil),               // 23: runink.v1.JobNames
-	(*JobDependencies)(nil),        // 24: runink.v1.JobDependencies
-	(*ChangeJobResponse)(nil),      // 25: runink.v1.ChangeJobResponse
-	(*CancelManyJobsRequest)(nil),  // 26: runink.v1.CancelManyJobsRequest
-	(*CancelManyJobsResponse)(nil), // 27: runink.v1.CancelManyJobsResponse
-	(*ListPartitionsRequest)(nil),  // 28: runink.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil), // 29: runink.v1.ListPartitionsResponse
-	(*PartitionNodes)(nil),         // 30: runink.v1.PartitionNodes
-	(*JobNode)(nil),                // 31: runink.v1.JobNode
-	(*JobPrioritiesRequest)(nil),   // 32: runink.v1.JobPrioritiesRequest
-	(*JobPrioritiesResponse)(nil),  // 33: runink.v1.JobPrioritiesResponse
-	(*FairShare)(nil),              // 34: runink.v1.FairShare
-	(*ReadJobScriptRequest)(nil),   // 35: runink.v1.ReadJobScriptRequest
-	(*ReadJobScriptResponse)(nil),  // 36: runink.v1.ReadJobScriptResponse
-	(*ExplainJobRequest)(nil),      // 37: runink.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),     // 38: runink.v1.ExplainJobResponse
-	(*LaunchJobRequest)(nil),       // 39: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 40: runink.v1.JobLaunch
-	(*VouchRequest)(nil),           // 41: runink.v1.VouchRequest
-	(*VouchResponse)(nil),          // 42: runink.v1.VouchResponse
-	(*DrainCallerRequest)(nil),     // 43: runink.v1.DrainCallerRequest
-	(*DrainCallerResponse)(nil),    // 44: runink.v1.DrainCallerResponse
-	nil,                            // 45: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 46: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 47: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 48: runink.v1.JobShare.NamedEntry
-	nil,                            // 49: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 50: runink.v1.JobNode.LabelsEntry
-	nil,                            // 51: runink.v1.JobNode.NamedEntry
-	nil,                            // 52: runink.v1.JobNode.AllocatedNamedEntry
-	(*JobDependency)(nil),          // 53: runink.v1.JobDependency
-	(*timestamppb.Timestamp)(nil),  // 54: google.protobuf.Timestamp
-	(*Usage)(nil),                  // 55: runink.v1.Usage
-	(*Group)(nil),                  // 56: runink.v1.Group
-	(*SliceKey)(nil),               // 57: runink.v1.SliceKey
-	(*User)(nil),                   // 58: runink.v1.User
-	(*Reservation)(nil),            // 59: runink.v1.Reservation
-	(*Licence)(nil),                // 60: runink.v1.Licence
-	(*JobAccount)(nil),             // 61: runink.v1.JobAccount
-	(*QOS)(nil),                    // 62: runink.v1.QOS
-	(*Budget)(nil),                 // 63: runink.v1.Budget
-	(*Partition)(nil),              // 64: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 65: runink.v1.PriorityWeights
-	(*JobPriority)(nil),            // 66: runink.v1.JobPriority
-	(*PlacementReason)(nil),        // 67: runink.v1.PlacementReason
-	(*Mount)(nil),                  // 68: runink.v1.Mount
-	(*SystemVersion)(nil),          // 69: runink.v1.SystemVersion
+	(*JobUsageSample)(nil),         // 8: runink.v1.JobUsageSample
+	(*JobStep)(nil),                // 9: runink.v1.JobStep
+	(*JobShare)(nil),               // 10: runink.v1.JobShare
+	(*ListJobsRequest)(nil),        // 11: runink.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),       // 12: runink.v1.ListJobsResponse
+	(*BriefJobs)(nil),              // 13: runink.v1.BriefJobs
+	(*WaitForJobRequest)(nil),      // 14: runink.v1.WaitForJobRequest
+	(*WaitForJobResponse)(nil),     // 15: runink.v1.WaitForJobResponse
+	(*RecordStepRequest)(nil),      // 16: runink.v1.RecordStepRequest
+	(*RecordStepResponse)(nil),     // 17: runink.v1.RecordStepResponse
+	(*ReportUsageRequest)(nil),     // 18: runink.v1.ReportUsageRequest
+	(*NodeLoad)(nil),               // 19: runink.v1.NodeLoad
+	(*AttemptUsage)(nil),           // 20: runink.v1.AttemptUsage
+	(*ReportUsageResponse)(nil),    // 21: runink.v1.ReportUsageResponse
+	(*ChangeJobRequest)(nil),       // 22: runink.v1.ChangeJobRequest
+	(*JobUpdate)(nil),              // 23: runink.v1.JobUpdate
+	(*JobNames)(nil),               // 24: runink.v1.JobNames
+	(*JobDependencies)(nil),        // 25: runink.v1.JobDependencies
+	(*ChangeJobResponse)(nil),      // 26: runink.v1.ChangeJobResponse
+	(*CancelManyJobsRequest)(nil),  // 27: runink.v1.CancelManyJobsRequest
+	(*CancelManyJobsResponse)(nil), // 28: runink.v1.CancelManyJobsResponse
+	(*ListPartitionsRequest)(nil),  // 29: runink.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil), // 30: runink.v1.ListPartitionsResponse
+	(*PartitionNodes)(nil),         // 31: runink.v1.PartitionNodes
+	(*JobNode)(nil),                // 32: runink.v1.JobNode
+	(*JobPrioritiesRequest)(nil),   // 33: runink.v1.JobPrioritiesRequest
+	(*JobPrioritiesResponse)(nil),  // 34: runink.v1.JobPrioritiesResponse
+	(*FairShare)(nil),              // 35: runink.v1.FairShare
+	(*ReadJobScriptRequest)(nil),   // 36: runink.v1.ReadJobScriptRequest
+	(*ReadJobScriptResponse)(nil),  // 37: runink.v1.ReadJobScriptResponse
+	(*ExplainJobRequest)(nil),      // 38: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 39: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 40: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 41: runink.v1.JobLaunch
+	(*VouchRequest)(nil),           // 42: runink.v1.VouchRequest
+	(*VouchResponse)(nil),          // 43: runink.v1.VouchResponse
+	(*DrainCallerRequest)(nil),     // 44: runink.v1.DrainCallerRequest
+	(*DrainCallerResponse)(nil),    // 45: runink.v1.DrainCallerResponse
+	nil,                            // 46: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 47: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 48: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 49: runink.v1.JobShare.NamedEntry
+	nil,                            // 50: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 51: runink.v1.JobNode.LabelsEntry
+	nil,                            // 52: runink.v1.JobNode.NamedEntry
+	nil,                            // 53: runink.v1.JobNode.AllocatedNamedEntry
+	(*JobDependency)(nil),          // 54: runink.v1.JobDependency
+	(*timestamppb.Timestamp)(nil),  // 55: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 56: runink.v1.Usage
+	(*Group)(nil),                  // 57: runink.v1.Group
+	(*SliceKey)(nil),               // 58: runink.v1.SliceKey
+	(*User)(nil),                   // 59: runink.v1.User
+	(*Reservation)(nil),            // 60: runink.v1.Reservation
+	(*Licence)(nil),                // 61: runink.v1.Licence
+	(*JobAccount)(nil),             // 62: runink.v1.JobAccount
+	(*QOS)(nil),                    // 63: runink.v1.QOS
+	(*Budget)(nil),                 // 64: runink.v1.Budget
+	(*Partition)(nil),              // 65: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 66: runink.v1.PriorityWeights
+	(*JobPriority)(nil),            // 67: runink.v1.JobPriority
+	(*PlacementReason)(nil),        // 68: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 69: runink.v1.Mount
+	(*SystemVersion)(nil),          // 70: runink.v1.SystemVersion
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
-	53, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
+	54, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	1,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	45, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	46, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	47, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	46, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	47, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	48, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
 	2,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
 	3,  // 7: runink.v1.SubmitManyJobsRequest.jobs:type_name -> runink.v1.SubmitJobRequest
 	0,  // 8: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	54, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	54, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	54, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
-	9,  // 12: runink.v1.Job.shares:type_name -> runink.v1.JobShare
-	55, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
-	54, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
-	54, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
-	54, // 16: runink.v1.Job.suspended:type_name -> google.protobuf.Timestamp
-	8,  // 17: runink.v1.Job.steps:type_name -> runink.v1.JobStep
+	55, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	55, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	55, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	10, // 12: runink.v1.Job.shares:type_name -> runink.v1.JobShare
+	56, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	55, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	55, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
+	55, // 16: runink.v1.Job.suspended:type_name -> google.protobuf.Timestamp
+	9,  // 17: runink.v1.Job.steps:type_name -> runink.v1.JobStep
 	7,  // 18: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
-	56, // 19: runink.v1.Job.group:type_name -> runink.v1.Group
-	54, // 20: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
-	54, // 21: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
-	55, // 22: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	48, // 23: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	54, // 24: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	54, // 25: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
-	7,  // 26: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
-	12, // 27: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
-	7,  // 28: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
-	7,  // 29: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
-	8,  // 30: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
-	19, // 31: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
-	18, // 32: runink.v1.ReportUsageRequest.load:type_name -> runink.v1.NodeLoad
-	57, // 33: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
-	55, // 34: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
-	22, // 35: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
-	24, // 36: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
-	23, // 37: runink.v1.JobUpdate.node_names:type_name -> runink.v1.JobNames
-	23, // 38: runink.v1.JobUpdate.excluded_nodes:type_name -> runink.v1.JobNames
-	53, // 39: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
-	30, // 40: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	58, // 41: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	59, // 42: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	60, // 43: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	49, // 44: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	61, // 45: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
-	62, // 46: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
-	58, // 47: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
-	63, // 48: runink.v1.ListPartitionsResponse.budgets:type_name -> runink.v1.Budget
-	64, // 49: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	31, // 50: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	50, // 51: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	51, // 52: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	52, // 53: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	18, // 54: runink.v1.JobNode.load:type_name -> runink.v1.NodeLoad
-	65, // 55: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	66, // 56: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	34, // 57: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	54, // 58: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	66, // 59: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	67, // 60: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	57, // 61: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	7,  // 62: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	2,  // 63: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	58, // 64: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	68, // 65: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	56, // 66: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
-	69, // 67: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
-	3,  // 68: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	5,  // 69: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
-	10, // 70: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	13, // 71: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
-	15, // 72: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
-	17, // 73: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
-	21, // 74: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	26, // 75: runink.v1.JobService.CancelMany:input_type -> runink.v1.CancelManyJobsRequest
-	28, // 76: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	32, // 77: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	37, // 78: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	35, // 79: runink.v1.JobService.ReadScript:input_type -> runink.v1.ReadJobScriptRequest
-	39, // 80: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	43, // 81: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
-	41, // 82: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
-	3,  // 83: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
-	4,  // 84: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	6,  // 85: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
-	11, // 86: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	14, // 87: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	16, // 88: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	20, // 89: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	25, // 90: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	27, // 91: runink.v1.JobService.CancelMany:output_type -> runink.v1.CancelManyJobsResponse
-	29, // 92: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	33, // 93: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	38, // 94: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	36, // 95: runink.v1.JobService.ReadScript:output_type -> runink.v1.ReadJobScriptResponse
-	40, // 96: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	44, // 97: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
-	42, // 98: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
-	4,  // 99: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
-	84, // [84:100] is the sub-list for method output_type
-	68, // [68:84] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	57, // 19: runink.v1.Job.group:type_name -> runink.v1.Group
+	8,  // 20: runink.v1.Job.usage_history:type_name -> runink.v1.JobUsageSample
+	55, // 21: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	55, // 22: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	56, // 23: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	49, // 24: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	55, // 25: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	55, // 26: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	7,  // 27: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
+	13, // 28: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
+	7,  // 29: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
+	7,  // 30: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
+	9,  // 31: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
+	20, // 32: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
+	19, // 33: runink.v1.ReportUsageRequest.load:type_name -> runink.v1.NodeLoad
+	58, // 34: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	56, // 35: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	23, // 36: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
+	25, // 37: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
+	24, // 38: runink.v1.JobUpdate.node_names:type_name -> runink.v1.JobNames
+	24, // 39: runink.v1.JobUpdate.excluded_nodes:type_name -> runink.v1.JobNames
+	54, // 40: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
+	31, // 41: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	59, // 42: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	60, // 43: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	61, // 44: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	50, // 45: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	62, // 46: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
+	63, // 47: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
+	59, // 48: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
+	64, // 49: runink.v1.ListPartitionsResponse.budgets:type_name -> runink.v1.Budget
+	65, // 50: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	32, // 51: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	51, // 52: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	52, // 53: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	53, // 54: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	19, // 55: runink.v1.JobNode.load:type_name -> runink.v1.NodeLoad
+	66, // 56: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	67, // 57: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	35, // 58: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	55, // 59: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	67, // 60: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	68, // 61: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	58, // 62: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	7,  // 63: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	2,  // 64: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	59, // 65: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	69, // 66: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	57, // 67: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
+	70, // 68: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
+	3,  // 69: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	5,  // 70: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
+	11, // 71: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	14, // 72: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
+	16, // 73: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
+	18, // 74: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
+	22, // 75: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	27, // 76: runink.v1.JobService.CancelMany:input_type -> runink.v1.CancelManyJobsRequest
+	29, // 77: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	33, // 78: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	38, // 79: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	36, // 80: runink.v1.JobService.ReadScript:input_type -> runink.v1.ReadJobScriptRequest
+	40, // 81: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	44, // 82: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
+	42, // 83: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
+	3,  // 84: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
+	4,  // 85: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	6,  // 86: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
+	12, // 87: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	15, // 88: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	17, // 89: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	21, // 90: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	26, // 91: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	28, // 92: runink.v1.JobService.CancelMany:output_type -> runink.v1.CancelManyJobsResponse
+	30, // 93: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	34, // 94: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	39, // 95: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	37, // 96: runink.v1.JobService.ReadScript:output_type -> runink.v1.ReadJobScriptResponse
+	41, // 97: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	45, // 98: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
+	43, // 99: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
+	4,  // 100: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
+	85, // [85:101] is the sub-list for method output_type
+	69, // [69:85] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_job_proto_init() }
@@ -4533,18 +4638,18 @@ func file_runink_v1_job_proto_init() {
 	file_runink_v1_run_proto_init()
 	file_runink_v1_site_proto_init()
 	file_runink_v1_systems_proto_init()
-	file_runink_v1_job_proto_msgTypes[22].OneofWrappers = []any{
+	file_runink_v1_job_proto_msgTypes[23].OneofWrappers = []any{
 		(*JobUpdate_Memory)(nil),
 		(*JobUpdate_MemoryPerCpu)(nil),
 	}
-	file_runink_v1_job_proto_msgTypes[37].OneofWrappers = []any{}
+	file_runink_v1_job_proto_msgTypes[38].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   53,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

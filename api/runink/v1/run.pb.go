@@ -51,10 +51,13 @@ type Run struct {
 	// The results of the pipeline's quality rules, available once all rows have been read. They are also set for a
 	// run that a rule stopped.
 	Quality       []*QualityResult `protobuf:"bytes,22,rep,name=quality,proto3" json:"quality,omitempty"`
-	Terms         *RunTerms        `protobuf:"bytes,23,opt,name=terms,proto3" json:"terms,omitempty"`       // the pipeline's queue settings, including the time limit from its QOS; unset if it has none
-	Stream        *StreamStatus    `protobuf:"bytes,24,opt,name=stream,proto3" json:"stream,omitempty"`     // set for a streaming pipeline
-	Scaling       *RunScaling      `protobuf:"bytes,25,opt,name=scaling,proto3" json:"scaling,omitempty"`   // set for a batch run that was resized for a large input; omitted in lists
-	Warnings      []string         `protobuf:"bytes,40,rep,name=warnings,proto3" json:"warnings,omitempty"` // breaking schema changes and deprecated sources; set only in the response to Submit
+	Terms         *RunTerms        `protobuf:"bytes,23,opt,name=terms,proto3" json:"terms,omitempty"`                                                                                                     // the pipeline's queue settings, including the time limit from its QOS; unset if it has none
+	Stream        *StreamStatus    `protobuf:"bytes,24,opt,name=stream,proto3" json:"stream,omitempty"`                                                                                                   // set for a streaming pipeline
+	Scaling       *RunScaling      `protobuf:"bytes,25,opt,name=scaling,proto3" json:"scaling,omitempty"`                                                                                                 // set for a batch run that was resized for a large input; omitted in lists
+	JobId         uint64           `protobuf:"varint,30,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`                                                                                       // ID of the batch job or array element; 0 for a pipeline
+	ArrayId       uint64           `protobuf:"varint,31,opt,name=array_id,json=arrayId,proto3" json:"array_id,omitempty"`                                                                                 // ID of that element's array
+	ArrayRuns     map[string]int32 `protobuf:"bytes,32,rep,name=array_runs,json=arrayRuns,proto3" json:"array_runs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // number of the array's stored runs, by state; set only with ListRunsRequest.fold_arrays
+	Warnings      []string         `protobuf:"bytes,40,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                                               // breaking schema changes and deprecated sources; set only in the response to Submit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -260,6 +263,27 @@ func (x *Run) GetStream() *StreamStatus {
 func (x *Run) GetScaling() *RunScaling {
 	if x != nil {
 		return x.Scaling
+	}
+	return nil
+}
+
+func (x *Run) GetJobId() uint64 {
+	if x != nil {
+		return x.JobId
+	}
+	return 0
+}
+
+func (x *Run) GetArrayId() uint64 {
+	if x != nil {
+		return x.ArrayId
+	}
+	return 0
+}
+
+func (x *Run) GetArrayRuns() map[string]int32 {
+	if x != nil {
+		return x.ArrayRuns
 	}
 	return nil
 }
@@ -1140,6 +1164,7 @@ type RunBlock struct {
 	Compression   string                 `protobuf:"bytes,7,opt,name=compression,proto3" json:"compression,omitempty"`  // a sink's compression: gzip, zstd or empty
 	Connector     bool                   `protobuf:"varint,8,opt,name=connector,proto3" json:"connector,omitempty"`     // a connector reads or writes the rows, so the cluster does not store them
 	Partitioned   bool                   `protobuf:"varint,9,opt,name=partitioned,proto3" json:"partitioned,omitempty"` // the sink writes a separate file for each value of certain columns
+	Operation     string                 `protobuf:"bytes,10,opt,name=operation,proto3" json:"operation,omitempty"`     // what a step does, such as join
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1235,6 +1260,13 @@ func (x *RunBlock) GetPartitioned() bool {
 		return x.Partitioned
 	}
 	return false
+}
+
+func (x *RunBlock) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
 }
 
 type RunInput struct {
@@ -2045,6 +2077,8 @@ type ListRunsRequest struct {
 	// The field to sort by. A leading minus selects descending order. The default is -submitted. Runs with equal
 	// values are listed newest first. An unfinished run has a duration of 0.
 	Order         string `protobuf:"bytes,9,opt,name=order,proto3" json:"order,omitempty"`
+	FoldArrays    bool   `protobuf:"varint,10,opt,name=fold_arrays,json=foldArrays,proto3" json:"fold_arrays,omitempty"`    // return only the newest matching run of each job array
+	WithoutJobs   bool   `protobuf:"varint,11,opt,name=without_jobs,json=withoutJobs,proto3" json:"without_jobs,omitempty"` // omit the runs of batch jobs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2140,6 +2174,20 @@ func (x *ListRunsRequest) GetOrder() string {
 		return x.Order
 	}
 	return ""
+}
+
+func (x *ListRunsRequest) GetFoldArrays() bool {
+	if x != nil {
+		return x.FoldArrays
+	}
+	return false
+}
+
+func (x *ListRunsRequest) GetWithoutJobs() bool {
+	if x != nil {
+		return x.WithoutJobs
+	}
+	return false
 }
 
 type ListRunsResponse struct {
@@ -2881,7 +2929,8 @@ var File_runink_v1_run_proto protoreflect.FileDescriptor
 
 const file_runink_v1_run_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/run.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x16runink/v1/common.proto\"\xdf\b\n" +
+	"\x13runink/v1/run.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x16runink/v1/common.proto\"\x8d\n" +
+	"\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -2908,14 +2957,21 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\aquality\x18\x16 \x03(\v2\x18.runink.v1.QualityResultR\aquality\x12)\n" +
 	"\x05terms\x18\x17 \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x12/\n" +
 	"\x06stream\x18\x18 \x01(\v2\x17.runink.v1.StreamStatusR\x06stream\x12/\n" +
-	"\ascaling\x18\x19 \x01(\v2\x15.runink.v1.RunScalingR\ascaling\x12\x1a\n" +
+	"\ascaling\x18\x19 \x01(\v2\x15.runink.v1.RunScalingR\ascaling\x12\x15\n" +
+	"\x06job_id\x18\x1e \x01(\x04R\x05jobId\x12\x19\n" +
+	"\barray_id\x18\x1f \x01(\x04R\aarrayId\x12<\n" +
+	"\n" +
+	"array_runs\x18  \x03(\v2\x1d.runink.v1.Run.ArrayRunsEntryR\tarrayRuns\x12\x1a\n" +
 	"\bwarnings\x18( \x03(\tR\bwarnings\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aP\n" +
 	"\vCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
-	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\"\x83\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\x1a<\n" +
+	"\x0eArrayRunsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\x83\x02\n" +
 	"\n" +
 	"RunScaling\x12\x1f\n" +
 	"\vinput_bytes\x18\x01 \x01(\x03R\n" +
@@ -3002,7 +3058,7 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	" \x03(\x01R\x06limits\x12\x12\n" +
 	"\x04rows\x18\v \x01(\x03R\x04rows\x12\x14\n" +
 	"\x05place\x18\f \x01(\tR\x05placeB\b\n" +
-	"\x06_value\"\xfa\x01\n" +
+	"\x06_value\"\x98\x02\n" +
 	"\bRunBlock\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
@@ -3012,7 +3068,9 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\tdelimiter\x18\x06 \x01(\tR\tdelimiter\x12 \n" +
 	"\vcompression\x18\a \x01(\tR\vcompression\x12\x1c\n" +
 	"\tconnector\x18\b \x01(\bR\tconnector\x12 \n" +
-	"\vpartitioned\x18\t \x01(\bR\vpartitioned\"\x8f\x01\n" +
+	"\vpartitioned\x18\t \x01(\bR\vpartitioned\x12\x1c\n" +
+	"\toperation\x18\n" +
+	" \x01(\tR\toperation\"\x8f\x01\n" +
 	"\bRunInput\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x12\n" +
@@ -3083,7 +3141,7 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x11DeleteRunResponse\"b\n" +
 	"\rGetRunRequest\x12\x17\n" +
 	"\x02id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\x128\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x16.runink.v1.ConsistencyR\vconsistency\"\x97\x03\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x16.runink.v1.ConsistencyR\vconsistency\"\xdb\x03\n" +
 	"\x0fListRunsRequest\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12f\n" +
 	"\x05state\x18\x02 \x01(\tBP\xbaHM\xd8\x01\x01rHR\apendingR\arunningR\n" +
@@ -3096,7 +3154,11 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x04live\x18\x06 \x01(\bR\x04live\x12 \n" +
 	"\x06search\x18\a \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06search\x12\x14\n" +
 	"\x05owner\x18\b \x01(\tR\x05owner\x12H\n" +
-	"\x05order\x18\t \x01(\tB2\xbaH/r-2+^(-?(submitted|name|herd|state|duration))?$R\x05order\"6\n" +
+	"\x05order\x18\t \x01(\tB2\xbaH/r-2+^(-?(submitted|name|herd|state|duration))?$R\x05order\x12\x1f\n" +
+	"\vfold_arrays\x18\n" +
+	" \x01(\bR\n" +
+	"foldArrays\x12!\n" +
+	"\fwithout_jobs\x18\v \x01(\bR\vwithoutJobs\"6\n" +
 	"\x10ListRunsResponse\x12\"\n" +
 	"\x04runs\x18\x01 \x03(\v2\x0e.runink.v1.RunR\x04runs\"*\n" +
 	"\x0fWatchRunRequest\x12\x17\n" +
@@ -3182,7 +3244,7 @@ func file_runink_v1_run_proto_rawDescGZIP() []byte {
 	return file_runink_v1_run_proto_rawDescData
 }
 
-var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_runink_v1_run_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: runink.v1.Run
 	(*RunScaling)(nil),            // 1: runink.v1.RunScaling
@@ -3219,83 +3281,85 @@ var file_runink_v1_run_proto_goTypes = []any{
 	(*RunLogChunk)(nil),           // 32: runink.v1.RunLogChunk
 	nil,                           // 33: runink.v1.Run.ParamsEntry
 	nil,                           // 34: runink.v1.Run.CountsEntry
-	nil,                           // 35: runink.v1.SubmitRunRequest.ParamsEntry
-	nil,                           // 36: runink.v1.RunLogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil), // 37: google.protobuf.Timestamp
-	(*Stage)(nil),                 // 38: runink.v1.Stage
-	(*SliceWork)(nil),             // 39: runink.v1.SliceWork
-	(*SliceStatus)(nil),           // 40: runink.v1.SliceStatus
-	(*OutputPart)(nil),            // 41: runink.v1.OutputPart
-	(Consistency)(0),              // 42: runink.v1.Consistency
-	(*BlockCount)(nil),            // 43: runink.v1.BlockCount
+	nil,                           // 35: runink.v1.Run.ArrayRunsEntry
+	nil,                           // 36: runink.v1.SubmitRunRequest.ParamsEntry
+	nil,                           // 37: runink.v1.RunLogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil), // 38: google.protobuf.Timestamp
+	(*Stage)(nil),                 // 39: runink.v1.Stage
+	(*SliceWork)(nil),             // 40: runink.v1.SliceWork
+	(*SliceStatus)(nil),           // 41: runink.v1.SliceStatus
+	(*OutputPart)(nil),            // 42: runink.v1.OutputPart
+	(Consistency)(0),              // 43: runink.v1.Consistency
+	(*BlockCount)(nil),            // 44: runink.v1.BlockCount
 }
 var file_runink_v1_run_proto_depIdxs = []int32{
 	33, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
 	11, // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput
 	12, // 2: runink.v1.Run.regions:type_name -> runink.v1.RunRegion
 	14, // 3: runink.v1.Run.outputs:type_name -> runink.v1.RunOutput
-	37, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
-	37, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
-	37, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
+	38, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
+	38, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
+	38, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
 	34, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
 	10, // 8: runink.v1.Run.blocks:type_name -> runink.v1.RunBlock
 	9,  // 9: runink.v1.Run.quality:type_name -> runink.v1.QualityResult
 	17, // 10: runink.v1.Run.terms:type_name -> runink.v1.RunTerms
 	2,  // 11: runink.v1.Run.stream:type_name -> runink.v1.StreamStatus
 	1,  // 12: runink.v1.Run.scaling:type_name -> runink.v1.RunScaling
-	38, // 13: runink.v1.RunScaling.stages:type_name -> runink.v1.Stage
-	39, // 14: runink.v1.RunScaling.slices:type_name -> runink.v1.SliceWork
-	37, // 15: runink.v1.StreamStatus.committed:type_name -> google.protobuf.Timestamp
-	7,  // 16: runink.v1.StreamStatus.sources:type_name -> runink.v1.StreamSource
-	8,  // 17: runink.v1.StreamStatus.steps:type_name -> runink.v1.StreamStep
-	6,  // 18: runink.v1.StreamStatus.history:type_name -> runink.v1.StreamPoint
-	3,  // 19: runink.v1.StreamStatus.checkpoints:type_name -> runink.v1.StreamCheckpoint
-	4,  // 20: runink.v1.StreamStatus.sinks:type_name -> runink.v1.StreamSink
-	5,  // 21: runink.v1.StreamStatus.slices:type_name -> runink.v1.StreamSlice
-	37, // 22: runink.v1.StreamCheckpoint.committed:type_name -> google.protobuf.Timestamp
-	37, // 23: runink.v1.StreamPoint.time:type_name -> google.protobuf.Timestamp
-	37, // 24: runink.v1.StreamSource.slowest_time:type_name -> google.protobuf.Timestamp
-	37, // 25: runink.v1.StreamStep.watermark:type_name -> google.protobuf.Timestamp
-	37, // 26: runink.v1.StreamStep.due:type_name -> google.protobuf.Timestamp
-	13, // 27: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
-	40, // 28: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
-	41, // 29: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
-	35, // 30: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
-	11, // 31: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
-	17, // 32: runink.v1.SubmitRunRequest.terms:type_name -> runink.v1.RunTerms
-	16, // 33: runink.v1.SubmitRunRequest.stream:type_name -> runink.v1.StreamChange
-	18, // 34: runink.v1.RunTerms.dependencies:type_name -> runink.v1.JobDependency
-	42, // 35: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
-	42, // 36: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
-	0,  // 37: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
-	30, // 38: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
-	29, // 39: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
-	28, // 40: runink.v1.ExplainRunResponse.priority:type_name -> runink.v1.JobPriority
-	2,  // 41: runink.v1.ExplainRunResponse.stream:type_name -> runink.v1.StreamStatus
-	1,  // 42: runink.v1.ExplainRunResponse.scaling:type_name -> runink.v1.RunScaling
-	36, // 43: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
-	43, // 44: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
-	15, // 45: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
-	21, // 46: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
-	22, // 47: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
-	24, // 48: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
-	25, // 49: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
-	19, // 50: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
-	26, // 51: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
-	31, // 52: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
-	0,  // 53: runink.v1.RunService.Submit:output_type -> runink.v1.Run
-	0,  // 54: runink.v1.RunService.Get:output_type -> runink.v1.Run
-	23, // 55: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
-	0,  // 56: runink.v1.RunService.Watch:output_type -> runink.v1.Run
-	0,  // 57: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
-	20, // 58: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
-	27, // 59: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
-	32, // 60: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
-	53, // [53:61] is the sub-list for method output_type
-	45, // [45:53] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	35, // 13: runink.v1.Run.array_runs:type_name -> runink.v1.Run.ArrayRunsEntry
+	39, // 14: runink.v1.RunScaling.stages:type_name -> runink.v1.Stage
+	40, // 15: runink.v1.RunScaling.slices:type_name -> runink.v1.SliceWork
+	38, // 16: runink.v1.StreamStatus.committed:type_name -> google.protobuf.Timestamp
+	7,  // 17: runink.v1.StreamStatus.sources:type_name -> runink.v1.StreamSource
+	8,  // 18: runink.v1.StreamStatus.steps:type_name -> runink.v1.StreamStep
+	6,  // 19: runink.v1.StreamStatus.history:type_name -> runink.v1.StreamPoint
+	3,  // 20: runink.v1.StreamStatus.checkpoints:type_name -> runink.v1.StreamCheckpoint
+	4,  // 21: runink.v1.StreamStatus.sinks:type_name -> runink.v1.StreamSink
+	5,  // 22: runink.v1.StreamStatus.slices:type_name -> runink.v1.StreamSlice
+	38, // 23: runink.v1.StreamCheckpoint.committed:type_name -> google.protobuf.Timestamp
+	38, // 24: runink.v1.StreamPoint.time:type_name -> google.protobuf.Timestamp
+	38, // 25: runink.v1.StreamSource.slowest_time:type_name -> google.protobuf.Timestamp
+	38, // 26: runink.v1.StreamStep.watermark:type_name -> google.protobuf.Timestamp
+	38, // 27: runink.v1.StreamStep.due:type_name -> google.protobuf.Timestamp
+	13, // 28: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
+	41, // 29: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
+	42, // 30: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
+	36, // 31: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
+	11, // 32: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
+	17, // 33: runink.v1.SubmitRunRequest.terms:type_name -> runink.v1.RunTerms
+	16, // 34: runink.v1.SubmitRunRequest.stream:type_name -> runink.v1.StreamChange
+	18, // 35: runink.v1.RunTerms.dependencies:type_name -> runink.v1.JobDependency
+	43, // 36: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
+	43, // 37: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
+	0,  // 38: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
+	30, // 39: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
+	29, // 40: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
+	28, // 41: runink.v1.ExplainRunResponse.priority:type_name -> runink.v1.JobPriority
+	2,  // 42: runink.v1.ExplainRunResponse.stream:type_name -> runink.v1.StreamStatus
+	1,  // 43: runink.v1.ExplainRunResponse.scaling:type_name -> runink.v1.RunScaling
+	37, // 44: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
+	44, // 45: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
+	15, // 46: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
+	21, // 47: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
+	22, // 48: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
+	24, // 49: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
+	25, // 50: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
+	19, // 51: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
+	26, // 52: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
+	31, // 53: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
+	0,  // 54: runink.v1.RunService.Submit:output_type -> runink.v1.Run
+	0,  // 55: runink.v1.RunService.Get:output_type -> runink.v1.Run
+	23, // 56: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
+	0,  // 57: runink.v1.RunService.Watch:output_type -> runink.v1.Run
+	0,  // 58: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
+	20, // 59: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
+	27, // 60: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
+	32, // 61: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
+	54, // [54:62] is the sub-list for method output_type
+	46, // [46:54] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_run_proto_init() }
@@ -3313,7 +3377,7 @@ func file_runink_v1_run_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_run_proto_rawDesc), len(file_runink_v1_run_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -47,6 +47,21 @@ func (s *server) viewAndCallerOrGuest(ctx context.Context, uid uint32) (barn.Vie
 	return v, who, err
 }
 
+// viewAndReader lets a caller with a role in some herds read the jobs of those herds. Such a caller needs no User
+// record, and owns no job. The function others identifies nodes and operators.
+func (s *server) viewAndReader(ctx context.Context, uid uint32, others func(context.Context, uint32) (barn.View, caller, error)) (barn.View, caller, error) {
+	c := service.CallerOf(ctx)
+	if c.IsNode() || c.IsOperator() {
+		return others(ctx, uid)
+	}
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return v, caller{}, err
+	}
+	who, err := callerForUser(v, &v1.User{Herds: c.Herds()})
+	return v, who, err
+}
+
 func isSubmitHost(v barn.View, node string) (bool, error) {
 	labels, err := model.Labels(v, node)
 	return labels[model.LabelSubmit] == "true", err

@@ -16,7 +16,7 @@ import (
 
 // Explain implements JobService. For an array, it explains the first pending element.
 func (s *server) Explain(ctx context.Context, req *v1.ExplainJobRequest) (*v1.ExplainJobResponse, error) {
-	v, who, err := s.viewAndCaller(ctx, req.GetCallerUid())
+	v, who, err := s.viewAndReader(ctx, req.GetCallerUid(), s.viewAndCaller)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (s *server) Explain(ctx context.Context, req *v1.ExplainJobRequest) (*v1.Ex
 	case row == nil:
 		return &v1.ExplainJobResponse{Summary: fmt.Sprintf("job %d is not pending", req.GetId()), Remedy: fmt.Sprintf("nothing; run `sacct -j %d` to see its state", req.GetId())}, nil
 	}
-	q, err := s.viewQueue(v, true)
+	q, err := s.viewQueue(v, !req.GetNoForecast())
 	if err != nil {
 		return nil, err
 	}

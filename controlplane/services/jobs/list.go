@@ -25,7 +25,7 @@ const batchBytes = 256 << 10
 
 // List implements JobService.
 func (s *server) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer[v1.ListJobsResponse]) error {
-	v, who, err := s.viewAndCallerOrGuest(stream.Context(), req.GetCallerUid())
+	v, who, err := s.viewAndReader(stream.Context(), req.GetCallerUid(), s.viewAndCallerOrGuest)
 	if err != nil {
 		return err
 	}
@@ -56,6 +56,9 @@ func (s *server) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer
 			queue.addSchedulerInfo(row)
 			if req.GetDetails() && row.Ended == nil {
 				row.Usage = s.usage.forJob(row)
+			}
+			if req.GetUsageHistory() {
+				row.UsageHistory = s.usage.history.Samples(row.Run, uint64(row.Restarts)+1, job.Nodes(row))
 			}
 		}
 		if batch, size = append(batch, row), size+proto.Size(row); size < batchBytes {

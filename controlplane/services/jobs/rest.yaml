@@ -16,3 +16,5 @@ http:
       get: /v1/priorities
     - selector: runink.v1.JobService.Explain
       get: /v1/jobs/{id}/explanation
+    - selector: runink.v1.JobService.ReadScript
+      get: /v1/jobs/{id}/script

@@ -49,6 +49,7 @@ const (
 func Service() service.Definition {
 	nodes := service.Rule{Allow: service.NodeRoles()}
 	nodesAndOperators := service.Rule{Allow: append(service.NodeRoles(), service.Operator)}
+	readers := service.Rule{Allow: service.UserAndNodeRoles(), Herd: service.InHandler}
 	return service.Definition{
 		Desc: &v1.JobService_ServiceDesc,
 		REST: v1.RegisterJobServiceHandler,
@@ -57,17 +58,17 @@ func Service() service.Definition {
 			v1.JobService_SubmitMany_FullMethodName:     nodes,
 			v1.JobService_CancelMany_FullMethodName:     nodes,
 			v1.JobService_Launch_FullMethodName:         nodes,
-			v1.JobService_ReadScript_FullMethodName:     nodes,
+			v1.JobService_ReadScript_FullMethodName:     usersRule(),
 			v1.JobService_DrainCaller_FullMethodName:    nodes,
 			v1.JobService_Vouch_FullMethodName:          nodes,
 			v1.JobService_RecordStep_FullMethodName:     nodes,
 			v1.JobService_ReportUsage_FullMethodName:    nodes,
 			v1.JobService_Wait_FullMethodName:           nodesAndOperators,
-			v1.JobService_List_FullMethodName:           usersRule(),
+			v1.JobService_List_FullMethodName:           readers,
 			v1.JobService_Change_FullMethodName:         usersRule(),
 			v1.JobService_ListPartitions_FullMethodName: usersRule(),
 			v1.JobService_Priorities_FullMethodName:     nodesAndOperators,
-			v1.JobService_Explain_FullMethodName:        nodesAndOperators,
+			v1.JobService_Explain_FullMethodName:        readers,
 		},
 		New:            func(h *service.Host, r *runs.Manager) any { return newServer(h, r) },
 		RunCommands:    register,
@@ -205,7 +206,11 @@ func (s *server) DrainCaller(ctx context.Context, req *v1.DrainCallerRequest) (*
 
 // ReadScript implements JobService. Scripts can contain passwords, so only the owner may read them, not operators.
 func (s *server) ReadScript(ctx context.Context, req *v1.ReadJobScriptRequest) (*v1.ReadJobScriptResponse, error) {
-	v, who, err := s.viewAndCaller(ctx, req.GetCallerUid())
+	identify := s.viewAndUser
+	if service.CallerOf(ctx).IsNode() {
+		identify = s.viewAndCaller
+	}
+	v, who, err := identify(ctx, req.GetCallerUid())
 	if err != nil {
 		return nil, err
 	}

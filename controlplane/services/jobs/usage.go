@@ -8,6 +8,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/jobs/usagehistory"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -16,6 +17,8 @@ import (
 type liveUsage struct {
 	mu     sync.Mutex
 	byNode map[string]nodeReport
+
+	history usagehistory.Store
 }
 
 type nodeReport struct {
@@ -35,6 +38,7 @@ func (s *server) ReportUsage(ctx context.Context, req *v1.ReportUsageRequest) (*
 	for _, j := range req.GetJobs() {
 		all[attemptKey{j.GetKey().GetRun(), j.GetKey().GetEpoch()}] = j.GetUsage()
 	}
+	s.usage.history.Record(service.CallerOf(ctx).Node(), time.Now(), req.GetJobs())
 	s.usage.mu.Lock()
 	defer s.usage.mu.Unlock()
 	if s.usage.byNode == nil {

@@ -71,6 +71,16 @@ func PendingWithoutRuns(v barn.View) (map[string]scheduler.Followers, error) {
 	return queued, err
 }
 
+// Count returns the number of jobs that are waiting, and of those that hold nodes. Each array element counts as a job.
+func Count(v barn.View) (pending, running int64, err error) {
+	err = eachLive(v, func(r *record) error {
+		pending += int64(r.Remaining.Count() + r.Waiting)
+		running += int64(r.Active - r.Waiting)
+		return nil
+	})
+	return pending, running, err
+}
+
 // forecastName returns the name under which a job without a run appears in a forecast.
 func forecastName(id uint64) string { return "job " + strconv.FormatUint(id, 10) }
 

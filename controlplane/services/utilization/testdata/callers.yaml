@@ -1,0 +1,2 @@
+UtilizationService/Get: [viewer, runner, admin, operator]
+UtilizationService/ListRuns: [viewer, runner, admin, operator]
