@@ -26,27 +26,43 @@ func Summary(c *v1.ClusterStatusResponse) (facts []Fact, problems []string) {
 	}, problems
 }
 
+// NodeState returns a node's state, with a tone that shows whether the node needs attention.
+func NodeState(state string) Cell {
+	switch state {
+	case "ready", "asleep":
+		return Cell{Text: state, Tone: Good}
+	case "control":
+		return Cell{Text: state}
+	case "lost", "unhealthy":
+		return Cell{Text: state, Tone: Bad}
+	}
+	return Cell{Text: state, Tone: Warning}
+}
+
+// NodeProblems describes what is wrong with a node, apart from its state.
+func NodeProblems(n *v1.Node) []string {
+	problems := slices.Clone(n.GetFailing())
+	if n.GetCordoned() {
+		problems = append(problems, strings.TrimSuffix("cordoned, so no new slices are placed here: "+n.GetDrainReason(), ": "))
+	} else if n.GetDrainReason() != "" { // the node is unhealthy
+		problems = append(problems, n.GetDrainReason())
+	}
+	if d := n.GetClockAhead(); d != nil {
+		problems = append(problems, fmt.Sprintf("the clock is off by %s", d.AsDuration().Round(time.Second)))
+	}
+	return problems
+}
+
 // Nodes returns a table of nodes with their allocated resources and problems.
 func Nodes(nodes []*v1.Node) Table {
 	t := Table{
 		Columns: append([]Column{{Title: "Node"}, {Title: "State"}, {Title: "Role", Minor: true}}, resourceColumns()...),
 		Empty:   "The cluster has no nodes.",
 	}
-	tones := map[string]Tone{"ready": Good, "asleep": Good, "control": Neutral, "lost": Bad, "unhealthy": Bad}
 	for _, n := range nodes {
-		tone, known := tones[n.GetState()]
-		if !known {
-			tone = Warning
-		}
-		row := Row{ID: n.GetName(), Problems: slices.Clone(n.GetFailing())}
-		row.Cells = append([]Cell{{Text: n.GetName()}, {Text: n.GetState(), Tone: tone}, {Text: n.GetRole()}},
+		row := Row{ID: n.GetName(), Problems: NodeProblems(n)}
+		row.Cells = append([]Cell{{Text: n.GetName()}, NodeState(n.GetState()), {Text: n.GetRole()}},
 			resourceCells(n.GetAllocated(), n.GetCapacity(), "")...)
-		if n.GetCordoned() {
-			row.Problems = append(row.Problems, strings.TrimSuffix("cordoned, so no new slices are placed here: "+n.GetDrainReason(), ": "))
-		}
-		if d := n.GetClockAhead(); d != nil {
-			row.Problems = append(row.Problems, fmt.Sprintf("the clock is off by %s", d.AsDuration().Round(time.Second)))
-		}
 		if namedUsage := FormatNamedUsage(n.GetAllocated(), n.GetCapacity()); namedUsage != "" {
 			row.Notes = append(row.Notes, namedUsage)
 		}

@@ -2,7 +2,7 @@ package ui
 
 import (
 	"net/http"
-	"strings"
+	"slices"
 	"time"
 
 	g "maragu.dev/gomponents"
@@ -13,13 +13,13 @@ import (
 )
 
 // showTable shows a page with a single table that the user can filter and sort.
-func (p *Pages) showTable(w http.ResponseWriter, r *http.Request, s *session, title string, summary g.Node, t overviewTable) error {
+func (p *Pages) showTable(w http.ResponseWriter, r *http.Request, s *session, title string, summary g.Node, t overviewTable, filters ...g.Node) error {
 	view := viewURLOf(r)
 	rows, err := t.browse(view)
 	if err != nil {
 		return err
 	}
-	p.show(w, http.StatusOK, s.frame(title), h.H1(g.Text(title)), refreshed("summary", summary), view.filter(view.field("Contains", "q")), refreshed("table", rows), connectionStatus())
+	p.show(w, http.StatusOK, s.frame(title), h.H1(g.Text(title)), refreshed("summary", summary), view.filter(view.field("Contains", "q"), g.Group(filters)), refreshed("table", rows), connectionStatus())
 	return nil
 }
 
@@ -50,7 +50,12 @@ func (p *Pages) listNodes(w http.ResponseWriter, r *http.Request, s *session) er
 	summary := g.Group{clusterSummary(cluster), g.Map(certificates, func(c overview.Certificate) g.Node {
 		return g.If(c.NeedsAttention(), h.P(h.Class("note pending"), h.A(h.Href("/ui/certificates"), g.Text("A certificate needs attention")), g.Text(". "+c.Name+": "+c.State+".")))
 	})}
-	return p.showTable(w, r, s, "Nodes", summary, overviewTable{Table: overview.Nodes(list.GetNodes()), kind: "node"})
+	state := r.URL.Query().Get("state")
+	t := overviewTable{overview.Nodes(slices.DeleteFunc(list.GetNodes(), func(n *v1.Node) bool { return state != "" && n.GetState() != state })), "node", nodeURL}
+	if state != "" {
+		t.Empty = "No node is in this state."
+	}
+	return p.showTable(w, r, s, "Nodes", summary, t, selectFilter("State", "state", state, nodeStates()))
 }
 
 func (p *Pages) listControl(w http.ResponseWriter, r *http.Request, s *session) error {
@@ -87,20 +92,4 @@ func (p *Pages) listHerds(w http.ResponseWriter, r *http.Request, s *session) er
 
 func herdTable(herds []*v1.Herd) overviewTable {
 	return overviewTable{overview.Herds(herds), "herd", func(name string) string { return link("/ui/", "herd", name) }}
-}
-
-func (p *Pages) showQueue(w http.ResponseWriter, r *http.Request, s *session) error {
-	view, req := viewURLOf(r), overview.QueueRequest(pageSize+1)
-	req.Search, req.Before = strings.TrimSpace(view.Get("q")), view.Get("after")
-	list, err := p.runs.List(s.ctx, req)
-	if err != nil {
-		return err
-	}
-	waiting, lastKey := firstPage(list.GetRuns(), (*v1.Run).GetId)
-	t := overviewTable{overview.Queue(waiting, time.Now()), "run", runURL}
-	if req.Search != "" {
-		t.Empty = "No matching queued runs."
-	}
-	p.show(w, http.StatusOK, s.frame("Queue"), h.H1(g.Text("Queue")), view.filter(view.field("Name, ID or herd", "q")), refreshed("queue", t.html(), view.pagination(lastKey)), connectionStatus())
-	return nil
 }

@@ -89,7 +89,7 @@ func (v *datasetView) html() g.Node {
 	}
 	return g.Group{
 		datasetBreadcrumbs(v.name),
-		h.Div(h.Class("title"), h.H1(g.Text(v.title())), datasetBadges(v.entry), h.Span(h.Class("actions"),
+		h.Div(h.Class("title"), h.H1(breakable(v.title())), datasetBadges(v.entry), h.Span(h.Class("actions"),
 			g.If(v.mayEdit, h.A(h.Class("button"), h.Href(editURL(v.name)), g.Text("Edit…"))))),
 		g.Iff(v.entry != nil, v.about),
 		g.If(len(v.entry.GetColumns()) == 0 && len(v.up.GetColumns()) > 0, h.Nav(h.Class("columns"), h.Aria("label", "Columns"),

@@ -52,7 +52,7 @@ func datasetTable(list []*v1.CatalogDataset) g.Node {
 		herd, uri, _ := strings.Cut(d.GetName(), "/")
 		columns := d.GetMatchedColumns()
 		return h.Tr(
-			cell("text", h.A(h.Href(datasetURL(d.GetName(), "")), g.Text(uri)), datasetBadges(d),
+			cell("text", h.A(h.Href(datasetURL(d.GetName(), "")), breakable(uri)), datasetBadges(d),
 				g.If(d.GetDescription() != "", h.Div(h.Class("subtext"), g.Text(truncate(d.GetDescription(), 200)))),
 				g.If(len(columns) > 0, h.Div(h.Class("subtext"), g.Text("Matching columns: "+truncate(strings.Join(columns, ", "), 200))))),
 			cell("", g.Text(herd)), cell("number wide", lastRows(d.GetLastRun())), cell("wide", qualitySummary(d.GetLastRun().GetAssertions())),

@@ -98,14 +98,15 @@ func draw(blocks []blockRow, vertical bool) *graph {
 			}
 			for _, to := range s.to {
 				end, middle := along(to), along(to)-layerGap/2
+				arrival := across(to) + to.inputOffset(s)
 				line := graphLine{
 					Rejected: to.deadLetter, CarriedRejects: to.deadLetter && s.rejects,
-					Path: "M" + point(along(s)+length, across(s)) + "C" + point(middle, across(s)) + " " + point(middle, across(to)) + " " + point(end, across(to)),
+					Path: "M" + point(along(s)+length, across(s)) + "C" + point(middle, across(s)) + " " + point(middle, arrival) + " " + point(end, arrival),
 				}
 				if to.block < 0 {
 					line.Path += "l" + point(length, 0)
 				} else {
-					line.Head = "M" + point(end-7, across(to)-4) + "l" + point(7, 4) + "l" + point(-7, 4)
+					line.Head = "M" + point(end-7, arrival-4) + "l" + point(7, 4) + "l" + point(-7, 4)
 				}
 				g.Lines = append(g.Lines, line)
 			}
@@ -113,6 +114,20 @@ func draw(blocks []blockRow, vertical bool) *graph {
 	}
 	g.Width, g.Height = xy(2*margin+len(layers)*(length+layerGap)-layerGap, 2*margin+int(last))
 	return g
+}
+
+// inputOffset returns how far from the centre of s the line from an input arrives. Each input has its own point, in
+// the order of the inputs' positions, so that the lines neither merge nor cross.
+func (s *vertex) inputOffset(input *vertex) int {
+	const maxSpacing = 20
+	rank := 0
+	for _, other := range s.from {
+		if other.position < input.position {
+			rank++
+		}
+	}
+	spacing := min(maxSpacing, int(s.breadth)/len(s.from))
+	return (2*rank + 1 - len(s.from)) * spacing / 2
 }
 
 // assignLayers puts each block in a later layer than all the blocks that it reads from. A line that skips layers

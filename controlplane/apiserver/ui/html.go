@@ -45,7 +45,7 @@ func (f frame) userHeader() g.Node {
 	}
 	return g.Group{
 		h.Form(h.Role("search"), h.Action("/ui/search"), h.Input(h.ID("search"), h.Type("search"), h.Name("q"), h.Value(f.Search), h.Required(),
-			h.Aria("label", "Search"), h.Placeholder("Search runs, datasets, herds"), h.SpellCheck("false"))),
+			h.Aria("label", "Search"), h.Placeholder("Search runs, jobs, datasets, herds"), h.SpellCheck("false"))),
 		h.Form(h.Class("who"), h.Method("post"), h.Action("/ui/logout"),
 			h.Span(g.Text(who)), g.Text(" "), h.Button(g.Text("Log out"))),
 		h.Nav(h.Aria("label", "Main"), g.Map(f.navLinks(), func(d navLink) g.Node {
@@ -97,6 +97,25 @@ func elapsed(start, end *timestamppb.Timestamp) g.Node {
 
 // fact renders a name and its value in a description list.
 func fact(name string, value ...g.Node) g.Node { return h.Div(h.Dt(g.Text(name)), h.Dd(value...)) }
+
+// optionalFact renders a fact unless its value is empty.
+func optionalFact(name, value string) g.Node { return g.If(value != "", fact(name, g.Text(value))) }
+
+// factSection renders a description list with a heading.
+func factSection(id, title string, facts ...g.Node) g.Node {
+	return h.Section(h.ID(id), h.H2(g.Text(title)), h.Dl(h.Class("facts"), g.Group(facts)))
+}
+
+// breakable renders an address such that lines break after its separators instead of within words.
+func breakable(address string) (out g.Group) {
+	start := 0
+	for i := 1; i < len(address); i++ {
+		if strings.IndexByte("/?&@_", address[i-1]) >= 0 && address[i] != '/' {
+			out, start = append(out, g.Text(address[start:i]), h.Wbr()), i
+		}
+	}
+	return append(out, g.Text(address[start:]))
+}
 
 // rowHead renders a row's header cell.
 func rowHead(content ...g.Node) g.Node { return h.Th(h.Scope("row"), g.Group(content)) }

@@ -46,9 +46,9 @@ func (t overviewTable) browse(view viewURL) (g.Node, error) {
 			return cmp.Or(cmp.Compare(a.Cells[i].Value, b.Cells[i].Value), cmp.Compare(a.Cells[i].Text, b.Cells[i].Text))
 		})
 	}
-	skip, err := strconv.Atoi(cmp.Or(view.Get("after"), "0"))
-	if err != nil || skip < 0 {
-		return nil, errs.E(errs.Invalid, "", "invalid row number %q", view.Get("after")).WithHint("open %s", view.path)
+	skip, err := view.offset()
+	if err != nil {
+		return nil, err
 	}
 	var lastKey string
 	t.Rows, lastKey = firstPage(t.Rows[min(skip, len(t.Rows)):], func(overview.Row) string { return strconv.Itoa(skip + pageSize) })

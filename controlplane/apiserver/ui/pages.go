@@ -47,6 +47,10 @@ type Pages struct {
 	herds        v1.HerdServiceClient
 	events       v1.EventServiceClient
 	audit        v1.AuditServiceClient
+	jobs         v1.JobServiceClient
+	utilization  v1.UtilizationServiceClient
+	machines     v1.MachineServiceClient
+	power        v1.PowerServiceClient
 	mux          *http.ServeMux
 	crossOrigin  *http.CrossOriginProtection
 	assets       *assets
@@ -70,6 +74,7 @@ func New(o Options) (*Pages, error) {
 		nodes: v1.NewNodeServiceClient(api), cluster: v1.NewClusterServiceClient(api),
 		governance: v1.NewGovernanceServiceClient(api), catalog: v1.NewCatalogServiceClient(api), herds: v1.NewHerdServiceClient(api),
 		annotations: v1.NewAnnotationServiceClient(api), events: v1.NewEventServiceClient(api), audit: v1.NewAuditServiceClient(api),
+		jobs: v1.NewJobServiceClient(api), utilization: v1.NewUtilizationServiceClient(api), machines: v1.NewMachineServiceClient(api), power: v1.NewPowerServiceClient(api),
 		mux: http.NewServeMux(), crossOrigin: http.NewCrossOriginProtection(), assets: static, forms: bounded.NewSlots(maxLargeForms, maxLargeFormsPerAddress),
 	}
 	p.mux.HandleFunc("GET /ui/static/{name}", p.static)
@@ -87,6 +92,11 @@ func New(o Options) (*Pages, error) {
 	p.mux.HandleFunc("GET /ui/lineage", p.requireLogin(p.showDataset))
 	p.mux.HandleFunc("GET /ui/certificates", p.requireLogin(p.listCertificates))
 	p.mux.HandleFunc("GET /ui/nodes", p.requireLogin(p.listNodes))
+	p.mux.HandleFunc("GET /ui/nodes/{name}", p.requireLogin(p.showNode))
+	p.mux.HandleFunc("GET /ui/nodes/{name}/power", p.requireLogin(p.showPower))
+	p.mux.HandleFunc("GET /ui/cluster", p.requireLogin(p.showDashboard))
+	p.mux.HandleFunc("GET /ui/jobs/{id}", p.requireLogin(p.showJob))
+	p.mux.HandleFunc("GET /ui/jobs/{id}/script", p.requireLogin(p.showScript))
 	p.mux.HandleFunc("GET /ui/queue", p.requireLogin(p.showQueue))
 	p.mux.HandleFunc("GET /ui/herds", p.requireLogin(p.listHerds))
 	p.mux.HandleFunc("GET /ui/control", p.requireLogin(p.listControl))

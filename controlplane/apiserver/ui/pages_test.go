@@ -43,7 +43,7 @@ func TestGraph(t *testing.T) {
 		{Name: "orders", Kind: "source"},
 		{Name: "customers", Kind: "source"},
 		{Name: "valid", Kind: "step", Reads: []string{"orders"}},
-		{Name: "joined", Kind: "step", Reads: []string{"valid", "customers"}},
+		{Name: "joined", Kind: "step", Operation: "join", Reads: []string{"valid", "customers"}},
 		{Name: "all", Kind: "sink", Reads: []string{"joined"}},
 		{Name: "some", Kind: "sink", Reads: []string{"orders", "joined"}},
 		{Name: "bad", Kind: "dlq", Reads: []string{"orders", "valid", "joined"}},
@@ -70,6 +70,16 @@ func TestGraph(t *testing.T) {
 				t.Errorf("%s is not placed after %s", b.Name, from)
 			}
 		}
+	}
+	heads := map[string]bool{}
+	for _, l := range g.Lines {
+		if l.Head != "" && heads[l.Head] {
+			t.Errorf("two lines end at %s", l.Head)
+		}
+		heads[l.Head] = true
+	}
+	if !strings.Contains(fmt.Sprint(g.svg()), ">join<") {
+		t.Error("the graph does not say that a step is a join")
 	}
 	passes := regexp.MustCompile(` (\d+) (\d+)l\d+ 0$`)
 	passed := 0

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/url"
@@ -32,7 +33,8 @@ func (v *runView) live() g.Node {
 		v.title(),
 		g.Iff(v.Explanation != "", v.reason),
 		g.Iff(len(v.PlacementReasons) > 0, v.missing),
-		h.Dl(h.Class("facts"), h.ID("facts"), fact("Herd", g.Text(v.GetHerd())), fact("Submitted by", g.Text(v.GetOwner())), fact("Submitted", timestamp(v.GetSubmitted())),
+		h.Dl(h.Class("facts"), h.ID("facts"), g.If(v.GetJobId() != 0, fact("Job", jobLink(v.GetJobId()))),
+			fact("Herd", g.Text(v.GetHerd())), fact("Submitted by", g.Text(v.GetOwner())), fact("Submitted", timestamp(v.GetSubmitted())),
 			fact("Started", timestamp(v.GetStarted())), fact("Duration", elapsed(v.GetStarted(), v.GetEnded())), g.Iff(v.GetTraceId() != "", v.trace)),
 		g.Iff(streaming, v.stream),
 		g.Iff(v.GetScaling() != nil, v.scaling),
@@ -91,7 +93,7 @@ func (v *runView) missing() g.Node {
 	return h.Section(
 		h.ID("missing"), h.H2(g.Text("What is missing")),
 		table([]string{"Slice", "Node", "What", "Wanted", "Available"}, g.Map(v.PlacementReasons, func(r *v1.PlacementReason) g.Node {
-			return h.Tr(cell("", g.Text(r.GetSlice())), cell("", orDash(r.GetNode())), cell("", g.Text(r.GetDimension())), cell("", orDash(r.GetWanted())), cell("", orDash(r.GetAvailable())))
+			return h.Tr(cell("", g.Text(r.GetSlice())), cell("", nodeLink(r.GetNode())), cell("", g.Text(r.GetDimension())), cell("", orDash(r.GetWanted())), cell("", orDash(r.GetAvailable())))
 		})),
 		g.If(v.OmittedReasons > 0, h.P(h.Class("quiet"), g.Textf("%d more; ", v.OmittedReasons), h.Code(g.Text("runink explain "+v.GetId())), g.Text(" lists all of them."))),
 	)
@@ -137,7 +139,7 @@ func (v *runView) outputs() g.Node {
 
 func (s sliceRow) html() g.Node {
 	return g.Group{h.Tr(
-		rowHead(g.Text(s.Name)), cell("", badge(s.State, s.Class)), cell("", orDash(s.Node)),
+		rowHead(g.Text(s.Name)), cell("", badge(s.State, s.Class)), cell("", nodeLink(s.Node)),
 		cell("number wide", g.Text(strconv.Itoa(int(s.Region)))), cell("number", g.Text(strconv.FormatUint(s.Attempt, 10))), cell("text wide", g.Text(s.Message)),
 	), g.If(s.Message != "", h.Tr(h.Class("notes"), h.Td(h.ColSpan("6"), h.Div(h.Class("narrow"), g.Text(s.Message)))))}
 }
@@ -173,7 +175,7 @@ func (d *graph) svg() g.Node {
 			}
 		}),
 		g.Map(d.Boxes, func(b graphBox) g.Node {
-			kind := b.Kind
+			kind := cmp.Or(b.Operation, b.Kind)
 			if kind == "dlq" {
 				kind = "dead letters"
 			}

@@ -2,10 +2,13 @@ package ui
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
@@ -14,11 +17,15 @@ import (
 
 func runURL(id string) string { return "/ui/runs/" + url.PathEscape(id) }
 
+func runStates() []string {
+	return []string{"pending", "running", "committing", "publishing", "succeeded", "failed", "cancelled"}
+}
+
 func (p *Pages) listRuns(w http.ResponseWriter, r *http.Request, s *session) error {
 	view, f := viewURLOf(r), s.frame("Runs")
 	list, err := p.runs.List(s.ctx, &v1.ListRunsRequest{
 		Search: strings.TrimSpace(view.Get("q")), State: view.Get("state"), Herd: view.Get("herd"), Owner: view.Get("owner"),
-		Order: view.Get("sort"), Before: view.Get("after"), Limit: pageSize + 1,
+		Order: view.Get("sort"), Before: view.Get("after"), Limit: pageSize + 1, FoldArrays: true, WithoutJobs: view.Get("jobs") == "no",
 	})
 	if err != nil {
 		return err
@@ -37,9 +44,9 @@ func (p *Pages) listRuns(w http.ResponseWriter, r *http.Request, s *session) err
 		// The URL filters by another user, for example because that user shared the link.
 		owner = view.checkbox("Runs of "+filteredOwner, "owner", filteredOwner)
 	}
-	states := []string{"pending", "running", "committing", "publishing", "succeeded", "failed", "cancelled"}
 	p.show(w, http.StatusOK, f, h.H1(g.Text("Runs")),
-		view.filter(view.field("Name or ID", "q"), selectFilter("State", "state", view.Get("state"), states), f.herdFilter(view.Get("herd")), owner),
+		view.filter(view.field("Name or ID", "q"), selectFilter("State", "state", view.Get("state"), runStates()), f.herdFilter(view.Get("herd")), owner,
+			view.checkbox("Hide jobs", "jobs", "no")),
 		refreshed("runs", rows, view.pagination(lastKey)), connectionStatus())
 	return nil
 }
@@ -48,21 +55,81 @@ func runTable(view viewURL, list []*v1.Run) g.Node {
 	order := cmp.Or(view.Get("sort"), "-submitted")
 	return grid(g.Group{
 		view.sortHead("State", "", "state", order), view.sortHead("Run", "fill", "name", order), view.sortHead("Herd", "wide", "herd", order),
-		view.sortHead("Submitted", "wide", "submitted", order), view.sortHead("Duration", "number", "duration", order),
-	}, g.Map(list, runRow))
+		view.sortHead("Submitted", "wide", "submitted", order), columnHead("wide", g.Text("Timeline")), view.sortHead("Duration", "number", "duration", order),
+	}, g.Map(list, timelineOf(list).row))
 }
 
 // maxReasonLength is the length at which reasons are truncated, so that long reasons cannot bloat the list. A run's
 // own page shows the full reason.
 const maxReasonLength = 200
 
-func runRow(r *v1.Run) g.Node {
+// timeline is the period that a list of runs covers.
+type timeline struct{ from, to time.Time }
+
+func timeOr(t *timestamppb.Timestamp, fallback time.Time) time.Time {
+	if t == nil {
+		return fallback
+	}
+	return t.AsTime()
+}
+
+func timelineOf(list []*v1.Run) timeline {
+	now := time.Now()
+	t := timeline{from: now}
+	for _, r := range list {
+		if submitted := r.GetSubmitted().AsTime(); submitted.Before(t.from) {
+			t.from = submitted
+		}
+		if end := timeOr(r.GetEnded(), now); end.After(t.to) {
+			t.to = end
+		}
+	}
+	return t
+}
+
+// bar draws when a run was running or, if it has not started, when it was waiting.
+func (t timeline) bar(r *v1.Run) g.Node {
+	percent := func(at time.Time) float64 { return 100 * float64(at.Sub(t.from)) / float64(max(t.to.Sub(t.from), 1)) }
+	return span(r.GetState(), r.GetState(), percent(timeOr(r.GetStarted(), r.GetSubmitted().AsTime())), percent(timeOr(r.GetEnded(), t.to)))
+}
+
+func (t timeline) row(r *v1.Run) g.Node {
+	if len(r.GetArrayRuns()) > 0 {
+		return arrayRow(r)
+	}
 	return h.Tr(
 		h.ID("run-"+r.GetId()),
 		cell("", stateBadge(r.GetState())),
-		cell("text", h.A(h.Href(runURL(r.GetId())), g.Text(r.GetName())), g.Text(" "), h.Span(h.Class("id"), g.Text(r.GetId())),
+		cell("text", h.A(h.Href(runURL(r.GetId())), g.Text(r.GetName())), g.Text(" "), runKind(r), g.Text(" "), h.Span(h.Class("id"), g.Text(r.GetId())),
 			h.Div(h.Class("narrow"), timestamp(r.GetSubmitted())),
 			g.If(r.GetReason() != "" && r.GetState() != "succeeded", h.Div(h.Class("subtext"), g.Text(truncate(r.GetReason(), maxReasonLength))))),
-		cell("wide", g.Text(r.GetHerd())), cell("wide", timestamp(r.GetSubmitted())), cell("number", elapsed(r.GetStarted(), r.GetEnded())),
+		cell("wide", g.Text(r.GetHerd())), cell("wide", timestamp(r.GetSubmitted())), cell("wide", t.bar(r)), cell("number", elapsed(r.GetStarted(), r.GetEnded())),
 	)
+}
+
+func runKind(r *v1.Run) g.Node {
+	kind := "pipeline"
+	switch {
+	case r.GetJobId() != 0:
+		return h.A(h.Class("label"), h.Href(jobURL(r.GetJobId())), g.Textf("job\u00a0%d", r.GetJobId()))
+	case r.GetBundleDigest() == "": // a leader of an earlier release sends no job ID
+		kind = "job"
+	case r.GetStream() != nil:
+		kind = "stream"
+	}
+	return h.Span(h.Class("label"), g.Text(kind))
+}
+
+// arrayRow renders all runs of a job array, given the newest one.
+func arrayRow(r *v1.Run) g.Node {
+	var counts []string
+	for _, state := range runStates() {
+		if n := r.GetArrayRuns()[state]; n > 0 {
+			counts = append(counts, formatCount(int64(n))+" "+state)
+		}
+	}
+	return h.Tr(h.ID(fmt.Sprint("array-", r.GetArrayId())), cell("", badge("array", "")),
+		cell("text", h.A(h.Href(jobURL(r.GetArrayId())), g.Text(r.GetName())), g.Text(" "), h.Span(h.Class("label"), g.Textf("array\u00a0%d", r.GetArrayId())),
+			detail("Elements that have a run: %s", strings.Join(counts, ", "))),
+		cell("wide", g.Text(r.GetHerd())), cell("wide", timestamp(r.GetSubmitted())), cell("wide"), cell("number", orDash("")))
 }

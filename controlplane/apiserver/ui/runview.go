@@ -27,6 +27,7 @@ type runView struct {
 
 type blockRow struct {
 	Name, Kind        string
+	Operation         string   // what a step does, such as join
 	Reads             []string // the names of the blocks that this block reads from
 	In, Out, Rejected int64
 	RejectReason      string // the most frequent reason for rejected rows
@@ -48,7 +49,7 @@ func newRunView(run *v1.Run, perms permissions) runView {
 	v.Explanation, v.NextStep = run.GetReason(), run.GetHint()
 	for _, b := range run.GetBlocks() {
 		row := newBlockRow(b.GetName(), run.GetCounts()[b.GetName()])
-		row.Kind, row.Reads = b.GetKind(), b.GetReads()
+		row.Kind, row.Operation, row.Reads = b.GetKind(), b.GetOperation(), b.GetReads()
 		v.Blocks = append(v.Blocks, row)
 	}
 	v.Graph = graphOf(v.Blocks)

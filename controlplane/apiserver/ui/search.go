@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	g "maragu.dev/gomponents"
@@ -19,7 +20,7 @@ const maxResults = 10
 // redirects to that run.
 func (p *Pages) search(w http.ResponseWriter, r *http.Request, s *session) error {
 	text := strings.TrimSpace(r.URL.Query().Get("q"))
-	list, err := p.runs.List(s.ctx, &v1.ListRunsRequest{Search: text, Limit: maxResults + 1})
+	list, err := p.runs.List(s.ctx, &v1.ListRunsRequest{Search: text, Limit: maxResults + 1, FoldArrays: true})
 	if err != nil {
 		return err
 	}
@@ -38,8 +39,10 @@ func (p *Pages) search(w http.ResponseWriter, r *http.Request, s *session) error
 	herds := slices.DeleteFunc(all.GetHerds(), func(x *v1.Herd) bool { return !strings.Contains(x.GetName(), strings.ToLower(text)) })
 	view, f := viewURL{url.Values{"q": {text}}, "/ui/"}, s.frame("Search")
 	f.Search = text
+	id, idErr := strconv.ParseUint(text, 10, 64)
 	p.show(w, http.StatusOK, f, h.H1(g.Text("Results for “"+text+"”")),
 		results("Runs", view.withParams(), list.GetRuns(), func(l []*v1.Run) g.Node { return runTable(view, l) }),
+		h.P(h.A(h.Href(link("/ui/queue", "q", text)), g.Text("Search the queue for jobs")), g.If(idErr == nil, g.Group{g.Text(" · "), h.A(h.Href(jobURL(id)), g.Textf("Open job %d", id))})),
 		results("Datasets", link("/ui/datasets", "q", text), datasets.GetDatasets(), datasetTable),
 		results("Herds", link("/ui/herds", "q", text), herds, func(l []*v1.Herd) g.Node { return herdTable(l).html() }))
 	return nil

@@ -1,14 +1,18 @@
 package ui
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
+
+	"github.com/runink/runink/internal/errs"
 )
 
 // pageSize is the number of rows on one page of a table.
@@ -43,6 +47,27 @@ func (a viewURL) pagination(lastKey string) g.Node {
 	return g.If(pastFirstPage || lastKey != "", h.Nav(h.Class("pages"), h.Aria("label", "Pages"),
 		g.If(pastFirstPage, h.A(h.Href(a.withParams("after", "")), g.Text("First page"))),
 		g.If(lastKey != "", h.A(h.Href(a.withParams("after", lastKey)), h.Rel("next"), g.Text("Next page")))))
+}
+
+// offset returns the number of rows on earlier pages, for a table that is paginated by position.
+func (a viewURL) offset() (int, error) {
+	n, err := strconv.ParseUint(cmp.Or(a.Get("after"), "0"), 10, 31)
+	if err != nil {
+		return 0, errs.E(errs.Invalid, "", "invalid row number %q", a.Get("after")).WithHint("open %s", a.path)
+	}
+	return int(n), nil
+}
+
+// numberedPagination is like pagination, for a table whose length is known.
+func (a viewURL) numberedPagination(offset, total int) g.Node {
+	to := func(text, rel string, offset int) g.Node {
+		return h.A(h.Href(a.withParams("after", strconv.Itoa(offset))), h.Rel(rel), g.Text(text))
+	}
+	end := min(offset+pageSize, total)
+	return g.If(offset > 0 || end < total, h.Nav(h.Class("pages"), h.Aria("label", "Pages"),
+		g.If(offset < end, h.Span(g.Textf("Rows %s to %s of %s", formatCount(int64(offset+1)), formatCount(int64(end)), formatCount(int64(total))))),
+		g.If(offset > 0, g.Group{to("First page", "first", 0), to("Previous page", "prev", max(offset-pageSize, 0))}),
+		g.If(end < total, g.Group{to("Next page", "next", end), to("Last page", "last", (total-1)/pageSize*pageSize)})))
 }
 
 // firstPage truncates rows to one page. If more rows remain, lastKey is the key of the page's last row.
@@ -90,4 +115,9 @@ func table(columns []string, rows ...g.Node) g.Node {
 
 func grid(heads g.Group, rows ...g.Node) g.Node {
 	return h.Div(h.Class("scroll"), h.Table(h.THead(h.Tr(heads)), h.TBody(rows...)))
+}
+
+// pageAt returns the page of rows that starts at offset.
+func pageAt[T any](rows []T, offset int) []T {
+	return rows[min(offset, len(rows)):min(offset+pageSize, len(rows))]
 }

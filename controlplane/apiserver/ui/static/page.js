@@ -217,7 +217,7 @@ if (log?.dataset.log) {
 /** Reloads the page in the background every few seconds, and updates the given parts. @param {Element[]} parts */
 async function refresh(parts) {
   let latency = 0;
-  while (parts.length) {
+  while (parts.some((part) => part.hasAttribute("data-refresh"))) {
     await sleep(Math.min(3000 + 20 * latency, idleTimeout)); // poll a slow server less often
     await visible();
     const start = performance.now();
