@@ -60,7 +60,7 @@ type gpuState struct {
 	Usage       map[string]map[int32]gpuUse `json:"usage,omitempty"`   // by attempt and GPU number
 	LogSequence uint64                      `json:"log_sequence,omitempty"`
 	Conditions  map[string]string           `json:"conditions,omitempty"` // lasting faults that have been noted
-	Pending     []string                    `json:"pending,omitempty"`    // faults that the leader has not heard of
+	Pending     []string                    `json:"pending,omitempty"`    // faults not yet reported to the leader
 }
 
 // Restore loads the state that an earlier agent saved during this boot.
