@@ -28,8 +28,13 @@ func TestPartitionsSkipFiles(t *testing.T) {
 		queries        []query
 	}{
 		{"int", "bucket(16, x)", map[any]string{int32(3): "34", int32(4): "1", int32(8): "-1"}, []query{
-			{"x = 34", "34", 1}, {"-1 = x", "-1", 1}, {"x IN (1, 34)", "1 34", 2}, {"x = 1 OR x < 0", "-1 1", 3},
-			{"x NOT IN (1, 34)", "-1", 3}, {"x = 34.0", "34", 3}, {"x + 1 = 35", "34", 3},
+			{"x = 34", "34", 1},
+			{"-1 = x", "-1", 1},
+			{"x IN (1, 34)", "1 34", 2},
+			{"x = 1 OR x < 0", "-1 1", 3},
+			{"x NOT IN (1, 34)", "-1", 3},
+			{"x = 34.0", "34", 3},
+			{"x + 1 = 35", "34", 3},
 		}},
 		{"long", "bucket(16, x)", map[any]string{int32(3): "34", int32(4): "1", nil: "-"}, []query{{"x = 34 OR x IS NULL", "34 null", 3}}},
 		// The buckets of the emoji and of the UUID are wrong, as those of some writers are.
