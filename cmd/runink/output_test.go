@@ -25,7 +25,7 @@ var withoutOutputFlag = map[string]bool{
 	"runink auth bind": true, "runink auth unbind": true, "runink auth revoke": true,
 	"runink account delete": true, "runink mount delete": true, "runink partition delete": true, "runink user delete": true,
 	"runink job-account delete": true, "runink licence delete": true, "runink qos delete": true, "runink reservation delete": true,
-	"runink budget delete": true, "runink submit-filter delete": true, "runink ssh-proxy": true,
+	"runink budget delete": true, "runink submit-filter delete": true, "runink ssh-proxy": true, "runink slurmrestd": true,
 	"runink system delete": true, "runink extension delete": true, "runink accounting": true, "runink attach": true, "runink exec": true,
 	"runink catalog delete": true, "runink catalog export": true, "runink catalog term put": true, "runink catalog term delete": true,
 	"runink lineage post": true, "runink llm provider delete": true, "runink synth": true, "runink sql": true, "runink lsp": true, "runink stream delete": true,
