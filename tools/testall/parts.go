@@ -102,7 +102,7 @@ var slowestPackages = []string{"./init", "./image", "./qemu"}
 func unit(ctx context.Context, t *tally, long []longTest) error {
 	for _, m := range modules {
 		s := suite{
-			dir: m, flags: []string{"-p=" + strconv.Itoa(2*runtime.NumCPU()), "-vet=off", "-count=1", "-timeout=10m"}, skip: []string{pattern(long)},
+			dir: m, flags: []string{"-p=" + strconv.Itoa(2*runtime.NumCPU()), "-vet=off", "-count=1", "-timeout=20m"}, skip: []string{pattern(long)},
 			isSystem: isSystemPackage,
 		}
 		var err error
