@@ -21,7 +21,7 @@ func commands(text string, tasks int) string {
 	return strings.Join(all, " ")
 }
 
-func TestCommands(t *testing.T) {
+func TestCommandsOfRanks(t *testing.T) {
 	for text, want := range map[string]string{
 		"# comment\r\n2,0\ta %o%t\r\n\r\n* b %o": "a(10) b(1) a(02)",
 		`0-2 a '%t b' \%t x\ y "" '' 5%`:         `a(%t b|%t|x y|""||5%)`,
