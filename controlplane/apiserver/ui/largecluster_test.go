@@ -2,7 +2,9 @@ package ui_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"math"
 	"net/http"
 	"slices"
@@ -83,6 +85,14 @@ func TestPagesOfALargeCluster(t *testing.T) {
 			req.Jobs = append(req.Jobs, jobRequest(uint32(ada+i%3), &v1.JobSpec{Name: fmt.Sprint("simulation-", i), CpusPerTask: int32(1 + i%4)}))
 		}
 		s.must(s.jobs.SubmitMany(s.Context(), req))
+	}
+	// The first listing fills the leader's cache. On a busy machine, that takes longer than a page may wait.
+	listing, err := s.jobs.List(t.Context(), &v1.ListJobsRequest{Brief: true, SizeColumns: true})
+	for err == nil {
+		_, err = listing.Recv()
+	}
+	if !errors.Is(err, io.EOF) {
+		t.Fatal(err)
 	}
 	operator := s.login(s.operator)
 	for _, view := range [][2]string{
