@@ -24,7 +24,7 @@ const ada, bob, eve = 2001, 2002, 2003
 
 const jobMarkup = "<img src=x>"
 
-// jobSite is a cluster whose only node, n1, has 8 CPUs and 4 GPUs, and is in two partitions. Its jobs never end.
+// jobSite is a cluster whose only node, n1, has 8 CPUs and 4 GPUs, and is in two partitions. Its jobs stay running.
 type jobSite struct {
 	*inprocess.Cluster
 	host     *service.Host
