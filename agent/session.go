@@ -248,7 +248,7 @@ func (s *session) heartbeatLoop(ctx context.Context) error {
 	for seq := uint64(1); ; seq++ {
 		nextBeat := time.After(apiclient.AlignInterval(s.heartbeatInterval()))
 		if seq%6 == preconnectAt {
-			s.a.prepareForElection()
+			s.a.prepareForElection(time.Duration(s.welcome.LeaseMs) * time.Millisecond)
 		}
 		now := keeper.Boottime()
 		hb := &apiv1.Heartbeat{Seq: seq, SentBoottime: int64(now), Healthy: true}
@@ -278,9 +278,9 @@ func (s *session) heartbeatLoop(ctx context.Context) error {
 
 // prepareForElection connects to all control nodes in advance if the cluster is large. Otherwise every node would
 // start its handshakes at the moment the leader fails.
-func (a *Agent) prepareForElection() {
-	if api, ok := a.cfg.API.(interface{ PrepareForElection() }); ok && a.peers.isLargeCluster() {
-		api.PrepareForElection()
+func (a *Agent) prepareForElection(lease time.Duration) {
+	if api, ok := a.cfg.API.(interface{ PrepareForElection(time.Duration) }); ok && a.peers.isLargeCluster() {
+		api.PrepareForElection(lease)
 	}
 }
 

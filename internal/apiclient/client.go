@@ -90,6 +90,9 @@ type Client struct {
 	conns     map[string]*grpc.ClientConn
 	retired   []*grpc.ClientConn // see RefreshConnections
 	closed    bool
+
+	redialDelay time.Duration        // see paceDial
+	nextDial    map[string]time.Time // by address
 }
 
 var _ grpc.ClientConnInterface = (*Client)(nil)
@@ -111,7 +114,7 @@ func New(cfg Config) (*Client, error) {
 	}
 	return &Client{
 		cfg: cfg, creds: credentials.NewTLS(cfg.TLS),
-		addrs: slices.Clone(cfg.Addresses), conns: map[string]*grpc.ClientConn{},
+		addrs: slices.Clone(cfg.Addresses), conns: map[string]*grpc.ClientConn{}, nextDial: map[string]time.Time{},
 	}, nil
 }
 
@@ -318,10 +321,11 @@ func (c *Client) failOver(failedAddr string, hint []string) {
 
 // PrepareForElection is for the nodes of a large cluster. It slows down retries, and starts connecting to all control
 // nodes. Without these connections, every node would start TLS handshakes at the moment when the leader fails.
-func (c *Client) PrepareForElection() {
+func (c *Client) PrepareForElection(lease time.Duration) {
 	c.largeCluster.Store(true)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.redialDelay = lease / 6
 	for _, cc := range c.conns {
 		cc.Connect()
 	}

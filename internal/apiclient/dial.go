@@ -2,12 +2,15 @@ package apiclient
 
 import (
 	"context"
+	"math/rand/v2"
 	"net"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+
+	"github.com/runink/runink/internal/retry"
 )
 
 const (
@@ -25,7 +28,22 @@ func (c *Client) nodeDialOptions() []grpc.DialOption {
 	}
 }
 
+// paceDial keeps the connection attempts to one address a sixth to a third of a lease apart, if the cluster is large.
+// With gRPC's backoff alone, thousands of nodes would keep an overloaded control node busy with closing connections.
+// That backoff is fixed before the node learns the size of its cluster.
+func (c *Client) paceDial(ctx context.Context, address string) error {
+	c.mu.Lock()
+	delay := max(0, time.Until(c.nextDial[address]))
+	delay = min(delay, 2*c.redialDelay) // Retired connections dial the same address, and must not build up a queue.
+	c.nextDial[address] = time.Now().Add(delay + c.redialDelay + rand.N(c.redialDelay+1))
+	c.mu.Unlock()
+	return retry.Sleep(ctx, delay)
+}
+
 func (c *Client) dialTCP(ctx context.Context, address string) (conn net.Conn, err error) {
+	if err := c.paceDial(ctx, address); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.TimeScale.Apply(connectTimeout))
 	defer cancel()
 	if c.cfg.Dial != nil {
