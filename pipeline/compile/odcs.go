@@ -7,11 +7,11 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/compile/graph"
-	"github.com/runink/runink/pipeline/contract/member"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/odcs"
 )

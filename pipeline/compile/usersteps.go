@@ -6,11 +6,11 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/external"
 	"github.com/runink/runink/pipeline/compile/gotypes"
 	"github.com/runink/runink/pipeline/compile/graph"
-	"github.com/runink/runink/pipeline/contract/member"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
 )

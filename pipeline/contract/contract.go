@@ -5,10 +5,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
-	"github.com/runink/runink/pipeline/contract/member"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"

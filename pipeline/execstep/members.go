@@ -1,8 +1,8 @@
 package execstep
 
 import (
+	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/contract/member"
 )
 
 // memberSpecs returns the contract for the members of each field, or nil for a field that has none.

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/contract/member"
 )
 
 // Schema returns the JSON Schema of an answer with the given fields. Properties keep the contract's order, because a

@@ -260,7 +260,7 @@ func (c *column) field(e *element) (plan.Field, error) {
 		f.Default = new(custom.text(keyDefault))
 	}
 	err = (&property{Tags: e.Tags, Custom: e.Custom}).readPII(&f)
-	nested := property{Name: f.Name, Items: c.Items, Properties: c.Properties}
-	f.PII = cmp.Or(f.PII, nested.memberPII())
+	nested := property{Name: f.Name, LogicalType: c.LogicalType, Required: c.Required, Items: c.Items, Properties: c.Properties}
+	_ = (&memberReader{loose: true}).addRule(&f, nested) // Describe omits unsupported rules. Read warns about them.
 	return f, err
 }

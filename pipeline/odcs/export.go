@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -72,6 +74,11 @@ func Export(d Dataset, version int, pipelineType func(typ string) string) ([]byt
 		m.Description = cmp.Or(m.Description, f.Doc)
 		p := newExportedElement(f.Name, m)
 		p.setType(&f, pipelineType(f.Type))
+		if spec, err := member.Of(&f); err != nil {
+			return nil, errs.E(errs.Invalid, "write contract", "%w", err).WithHint("import a valid contract for the dataset")
+		} else if spec != nil {
+			p.setParts(spec)
+		}
 		schema.Properties = append(schema.Properties, p)
 	}
 	schema.setQuality(&d)
@@ -118,6 +125,29 @@ func (e *exportedElement) setType(f *plan.Field, typ string) {
 		e.addCustom(keyType, f.Type)
 	}
 	e.addCustom(keyEpoch, f.Epoch)
+}
+
+// setParts adds the members or the items of a nested value.
+func (e *exportedElement) setParts(spec *member.Spec) {
+	e.LogicalType = spec.Type
+	if spec.Items != nil {
+		e.Items = new(exportedPart("", spec.Items))
+	}
+	for _, m := range spec.Members {
+		e.Properties = append(e.Properties, exportedPart(m.Name, m))
+	}
+}
+
+func exportedPart(name string, spec *member.Spec) exportedElement {
+	e, base := exportedElement{Name: name}, logicalTypes[spec.Type]
+	f := plan.Field{Type: cmp.Or(spec.Decimal, base.Type, "json"), Nullable: !spec.Required, Rules: spec.Rules()}
+	if spec.Layout != cmp.Or(base.Layout, time.RFC3339) {
+		f.Layout = spec.Layout
+	}
+	e.setType(&f, f.Type)
+	e.setParts(spec)
+	e.setRules(&f)
+	return e
 }
 
 // setRules adds a field's rules to its property. It omits limits on durations, which the standard cannot express.

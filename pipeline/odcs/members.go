@@ -10,13 +10,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/contract/member"
 )
-
-// maxMembers limits the parts of one column. YAML aliases can repeat a part endlessly.
-const maxMembers = 2000
 
 // ReadStrict is like Read, for the answer of a step. Members must have exactly their types, unlisted members are
 // rejected, and a rule that cannot be enforced is an error.
@@ -36,9 +33,6 @@ func (r *memberReader) readColumns(data []byte, name string) ([]plan.Field, erro
 		return nil, err
 	}
 	for i, p := range o.Properties {
-		if p.Items == nil && p.Properties.IsZero() {
-			continue
-		}
 		if err := r.addRule(&fields[i], p); err != nil && r.loose {
 			r.unenforced = append(r.unenforced, fmt.Errorf("all members of %s: %w", p.Name, err))
 		} else if err != nil {
@@ -49,6 +43,9 @@ func (r *memberReader) readColumns(data []byte, name string) ([]plan.Field, erro
 }
 
 func (r *memberReader) addRule(f *plan.Field, p property) error {
+	if p.Items == nil && p.Properties.IsZero() {
+		return nil
+	}
 	r.column, r.count = f, 0
 	spec, err := r.read(p)
 	if err != nil {
@@ -67,20 +64,13 @@ func (r *memberReader) addRule(f *plan.Field, p property) error {
 	return err
 }
 
-// memberPII returns the PII mark that Read takes from the parts of p, or "".
-func (p property) memberPII() string {
-	var f plan.Field
-	_, _ = (&memberReader{column: &f, loose: true}).read(p) // Read warns about the same error, and keeps the same mark.
-	return f.PII
-}
-
 // shapeOf returns the types that queries and sinks give to the parts of a value.
 func shapeOf(spec *member.Spec) plan.Shape {
 	shape := plan.Shape{Field: logicalTypes[spec.Type]}
 	switch {
 	case spec.Items != nil:
 		shape.Type, shape.Of = plan.List, []plan.Shape{shapeOf(spec.Items)}
-	case spec.Type == "array" || spec.Exact:
+	case spec.Type == "array" || spec.Decimal != "":
 		shape.Type = "json"
 	case spec.Layout != "" && spec.Layout != cmp.Or(shape.Layout, time.RFC3339):
 		shape.Field = logicalTypes["string"]
@@ -101,8 +91,8 @@ type memberReader struct {
 }
 
 func (r *memberReader) read(p property) (_ *member.Spec, err error) {
-	if r.count++; r.count > maxMembers {
-		return nil, fmt.Errorf("it has more than %d members", maxMembers)
+	if r.count++; r.count > member.MaxParts {
+		return nil, fmt.Errorf("it has more than %d members", member.MaxParts)
 	}
 	var marks plan.Field
 	unsupported := []error{p.readPII(&marks)}
@@ -164,7 +154,9 @@ func specOf(p property) (*member.Spec, error) {
 		return nil, err
 	}
 	spec := &member.Spec{Name: f.Name, Type: p.LogicalType, Required: !f.Nullable}
-	_, spec.Exact = plan.Scale(f.Type)
+	if _, exact := plan.Scale(f.Type); exact {
+		spec.Decimal = f.Type
+	}
 	if f.Type == "time" {
 		spec.Layout = cmp.Or(f.Layout, time.RFC3339)
 	}

@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
-	"github.com/runink/runink/pipeline/contract/member"
 )
 
 // maxDraws is how many values are tried before a rule is considered impossible to satisfy or to violate.

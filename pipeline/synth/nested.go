@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"math/rand/v2"
 
+	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/contract/member"
 )
 
 // nestedValue generates a JSON value whose parts satisfy their rules.

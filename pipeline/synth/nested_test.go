@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/runink/runink/pipeline/contract/member"
+	"github.com/runink/runink/internal/data/member"
 )
 
 func TestNestedValuesSatisfyTheirRules(t *testing.T) {

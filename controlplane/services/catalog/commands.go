@@ -144,7 +144,7 @@ func importContract(tx *barn.Tx, m barn.Meta, r Report) (none, error) {
 		return none{}, err
 	}
 	r.Time, r.Reporter, r.Written = m.Time, "import by "+m.Principal, true
-	if len(r.Fields) > 0 && dataset.MostSevereVerdict(dataset.Diff(e.Current.Fields, r.Fields)) > dataset.DocumentationOnly {
+	if len(r.Fields) > 0 && dataset.StoredVerdict(tx.StateVersion(), e.Current.Fields, r.Fields) > dataset.DocumentationOnly {
 		if err := e.addVersion(tx, &r, false); err != nil {
 			return none{}, err
 		}

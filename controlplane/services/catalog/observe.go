@@ -127,7 +127,7 @@ func (e *entry) versionOf(tx *barn.Tx, r *Report) (version, error) {
 	e.LastVersionNumber++
 	v.Number = e.LastVersionNumber
 	if e.Current.Number != 0 {
-		v.Verdict = max(dataset.MostSevereVerdict(dataset.Diff(e.Current.Fields, fields)), dataset.DocumentationOnly).String()
+		v.Verdict = max(dataset.StoredVerdict(tx.StateVersion(), e.Current.Fields, fields), dataset.DocumentationOnly).String()
 	}
 	return v, nil
 }

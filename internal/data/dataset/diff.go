@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -40,14 +41,22 @@ func MostSevereVerdict(changes []Change) Verdict {
 }
 
 // Diff compares two column lists from the point of view of a reader that expects before and receives after.
-func Diff(before, after []plan.Field) (changes []Change) {
+func Diff(before, after []plan.Field) []Change { return diff(before, after, true) }
+
+// StoredVerdict returns the verdict for a Barn command handler. Below state version 4, some replicas may not know the
+// rule for members, so all replicas compare it as text.
+func StoredVerdict(stateVersion uint16, before, after []plan.Field) Verdict {
+	return MostSevereVerdict(diff(before, after, stateVersion >= 4))
+}
+
+func diff(before, after []plan.Field, byMember bool) (changes []Change) {
 	oldByName, newByName := byName(before), byName(after)
 	var oldOrder, newOrder []string
 	for i := range before {
 		old := &before[i]
 		switch cur := newByName[old.Name]; {
 		case cur != nil:
-			changes, oldOrder = append(changes, diffColumn(old, cur)...), append(oldOrder, old.Name)
+			changes, oldOrder = append(changes, diffColumn(old, cur, byMember)...), append(oldOrder, old.Name)
 		case old.Optional:
 			changes = append(changes, Change{old.Name, Compatible, "the optional column " + old.Name + " is removed"})
 		default:
@@ -75,7 +84,7 @@ func byName(fields []plan.Field) map[string]*plan.Field {
 	return m
 }
 
-func diffColumn(old, cur *plan.Field) (changes []Change) {
+func diffColumn(old, cur *plan.Field, byMember bool) (changes []Change) {
 	add := func(v Verdict, format string, args ...any) {
 		changes = append(changes, Change{old.Name, v, "column " + old.Name + " " + fmt.Sprintf(format, args...)})
 	}
@@ -102,7 +111,9 @@ func diffColumn(old, cur *plan.Field) (changes []Change) {
 	}
 	for _, name := range ruleNames(old, cur) {
 		from, to := ruleArgs(old, name), ruleArgs(cur, name)
-		if name != "enum" || !atLeastAsStrict(cur, name, to, from) || !atLeastAsStrict(old, name, from, to) { // the order of enum values is irrelevant
+		if name == member.RuleName && byMember {
+			changes = append(changes, diffMembers(old, cur)...)
+		} else if name != "enum" || !atLeastAsStrict(cur, name, to, from) || !atLeastAsStrict(old, name, from, to) { // the order of enum values is irrelevant
 			changed(breakingUnless(atLeastAsStrict(cur, name, to, from)), "rule "+name, strings.Join(from, "|"), strings.Join(to, "|"))
 		}
 	}

@@ -83,11 +83,10 @@ func fits(typ, target string) bool {
 	return typ == "float32" && target == "float64"
 }
 
-// ruleNames returns the name of each rule that either column has, omitting rules without arguments. It also omits the
-// rule for the members of a nested column, which only compiled contracts have.
+// ruleNames returns the name of each rule that either column has, omitting rules without arguments.
 func ruleNames(a, b *plan.Field) (names []string) {
 	for _, r := range slices.Concat(a.Rules, b.Rules) {
-		if len(r.Args) > 0 && r.Name != "members" && !slices.Contains(names, r.Name) {
+		if len(r.Args) > 0 && !slices.Contains(names, r.Name) {
 			names = append(names, r.Name)
 		}
 	}

@@ -18,12 +18,15 @@ import (
 // RuleName names the plan.Rule whose argument is a Spec in JSON.
 const RuleName = "members"
 
+// MaxParts limits the parts of one column. YAML aliases can repeat a part endlessly.
+const MaxParts = 2000
+
 // Spec describes a JSON value.
 type Spec struct {
 	Name     string         `json:"name,omitempty"`
 	Type     string         `json:"type"` // a logical type of ODCS
 	Layout   string         `json:"layout,omitempty"`
-	Exact    bool           `json:"exact,omitempty"` // a number that must not become a float
+	Decimal  string         `json:"decimal,omitempty"` // the column type of an exact number
 	Required bool           `json:"required,omitempty"`
 	Min      json.Number    `json:"min,omitempty"`
 	Max      json.Number    `json:"max,omitempty"`
@@ -43,8 +46,34 @@ func Of(f *plan.Field) (spec *Spec, err error) {
 		if err := json.Unmarshal([]byte(r.Args[0]), &spec); err != nil {
 			return nil, fmt.Errorf("read the contract of column %q: %w", f.Name, err)
 		}
+		if spec.countParts() > MaxParts {
+			return nil, fmt.Errorf("read the contract of column %q: it has a null member or more than %d members", f.Name, MaxParts)
+		}
 	}
 	return spec, nil
+}
+
+// countParts returns more than MaxParts if a part is nil. Clients of the catalog's API can send any JSON.
+func (s *Spec) countParts() int {
+	if s == nil {
+		return MaxParts + 1
+	}
+	count := 1
+	for _, m := range s.Members {
+		count += m.countParts()
+	}
+	if s.Items != nil {
+		count += s.Items.countParts()
+	}
+	return count
+}
+
+// Member returns the member with the given name, or nil.
+func (s *Spec) Member(name string) *Spec {
+	if i := slices.IndexFunc(s.Members, func(m *Spec) bool { return m.Name == name }); i >= 0 {
+		return s.Members[i]
+	}
+	return nil
 }
 
 // Rules returns the limits and the pattern of s as the rules of a column.
@@ -106,7 +135,7 @@ func (s *Spec) findBroken(value any) (path, rule string) {
 			}
 		}
 		for name := range v { // A sink that stores a struct has no place for other members.
-			if !s.Loose && s.Members != nil && !slices.ContainsFunc(s.Members, func(m *Spec) bool { return m.Name == name }) {
+			if !s.Loose && s.Members != nil && s.Member(name) == nil {
 				return "", "properties"
 			}
 		}
