@@ -43,7 +43,8 @@ func TestServerHardware(t *testing.T) {
 			if node == "n1" { // n1 gets the arguments that an earlier release wrote to the disks that it installed
 				return "console=tty0 console=ttyS0,115200 loglevel=5 console=ttyS1,115200"
 			}
-			return nodecfg.KernelLine("ttyS0", []string{"console=ttyS1,115200"})
+			// At the default log level, a kernel that has no warnings prints nothing.
+			return nodecfg.KernelLine("ttyS0", []string{"console=ttyS1,115200", "loglevel=6"})
 		},
 	})
 	must := func(err error) {
@@ -74,7 +75,7 @@ func TestServerHardware(t *testing.T) {
 		t.Errorf("state file system size = %v, %v; want %v", size, err, diskBytes)
 	}
 	awaitLine("n1", `phase name="state disk"`)
-	awaitLine("n2", `^\[ *\d+\.\d+\] `) // Kernel messages also go to this console.
+	awaitLine("n2", `\[ *\d+\.\d+\] Linux version `) // Kernel messages also go to this console.
 	awaitLine("n2", `phase name=modules`)
 
 	for _, node := range c.Names() {
