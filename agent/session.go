@@ -248,7 +248,7 @@ func (s *session) heartbeatLoop(ctx context.Context) error {
 	for seq := uint64(1); ; seq++ {
 		nextBeat := time.After(apiclient.AlignInterval(s.heartbeatInterval()))
 		if seq%6 == preconnectAt {
-			s.a.prepareForElection(time.Duration(s.welcome.LeaseMs) * time.Millisecond)
+			s.a.prepareForElection(s.leaseDuration())
 		}
 		now := keeper.Boottime()
 		hb := &apiv1.Heartbeat{Seq: seq, SentBoottime: int64(now), Healthy: true}
@@ -284,6 +284,10 @@ func (a *Agent) prepareForElection(lease time.Duration) {
 	}
 }
 
+func (s *session) leaseDuration() time.Duration {
+	return time.Duration(s.welcome.LeaseMs) * time.Millisecond
+}
+
 func (s *session) heartbeatInterval() time.Duration {
 	return time.Duration(s.welcome.HeartbeatMs) * time.Millisecond
 }
@@ -292,7 +296,7 @@ func (s *session) heartbeatInterval() time.Duration {
 // deposed, or a health check may be hanging. The other half of the lease remains for finding a new leader before the
 // slices are killed.
 func (s *session) watchAcks(ctx context.Context) error {
-	timeout := time.Duration(s.welcome.LeaseMs) * time.Millisecond / 2
+	timeout := s.leaseDuration() / 2
 	for {
 		now := keeper.Boottime()
 		elapsed := now - s.lastAck(now)
@@ -473,7 +477,7 @@ func (s *session) renewLease(ctx context.Context, ack *apiv1.HeartbeatAck) error
 	if ack.Authorities > 0 {
 		s.a.cfg.OnAuthorities(ack.Authorities)
 	}
-	lease := time.Duration(s.welcome.LeaseMs) * time.Millisecond
+	lease := s.leaseDuration()
 	if _, err := s.a.cfg.Machine.SetDeadline(ctx, time.Duration(ack.SentBoottime)+lease); err != nil {
 		return err
 	}

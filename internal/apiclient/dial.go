@@ -64,8 +64,8 @@ func (c *Client) awaitsHandshake() bool {
 	return c.cfg.joining && dialed != nil && time.Since(*dialed) < c.cfg.TimeScale.Apply(nodeHandshakeTimeout/4)
 }
 
-// backoffConfig returns the reconnect backoff for a single connection. It rarely matters, because the Client fails
-// over to another address much sooner.
+// backoffConfig returns the reconnect backoff for a single connection. Calls do not wait for it, because the Client
+// fails over to another address. In a large cluster, paceDial lengthens it.
 func backoffConfig() backoff.Config {
 	return backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 3 * time.Second}
 }
