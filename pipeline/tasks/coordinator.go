@@ -42,11 +42,12 @@ type Coordinator struct {
 	list    []Peer        // the latest list of workers
 	newList chan struct{} // capacity 1
 
-	mu      sync.Mutex
-	self    *member
-	members map[Peer]*member // includes self, and those that are gone
-	usable  []*member        // connected and not gone, starting with the homes
-	work    map[string]*slicechan.SliceWork
+	mu         sync.Mutex
+	self       *member
+	members    map[Peer]*member // includes self, and those that are gone
+	usable     []*member        // connected and not gone, starting with the homes
+	connecting int              // the number of workers that have not answered yet
+	work       map[string]*slicechan.SliceWork
 
 	stages []*stage
 	first  int // all earlier stages are complete

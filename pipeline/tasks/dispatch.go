@@ -114,6 +114,11 @@ func (c *Coordinator) accepts(m *member, s *stage) bool {
 	return !m.gone && m.slice == s.slice && (m.isHome() || !s.pinned() && m.failures < maxMemberFailures)
 }
 
+// suits reports whether m accepts a task, and no earlier failure has made the task avoid m.
+func (c *Coordinator) suits(m *member, s *stage, index int) bool {
+	return c.accepts(m, s) && !slices.Contains(s.tasks[index].avoid, m)
+}
+
 func (m *member) hasRoomFor(s *stage) bool {
 	return m.used == 0 || !s.exclusive && m.used < m.Description.Slots
 }
@@ -137,9 +142,8 @@ func (c *Coordinator) pick(s *stage, m *member, steal bool) int {
 	}
 	s.retries = slices.DeleteFunc(s.retries, func(i int) bool { return !s.tasks[i].queued() })
 	for _, i := range s.retries {
-		avoid := s.tasks[i].avoid
-		better := func(other *member) bool { return c.accepts(other, s) && !slices.Contains(avoid, other) }
-		if i < end && (better(m) || !slices.ContainsFunc(c.usable, better)) {
+		better := func(other *member) bool { return c.suits(other, s, i) }
+		if i < end && (better(m) || !slices.ContainsFunc(c.usable, better) && (c.connecting == 0 || s.pinned())) {
 			return i
 		}
 	}
@@ -358,7 +362,7 @@ func (c *Coordinator) speculate() {
 			if t := a.task(); a.stage != s || a.abandoned || len(t.running) > 1 || t.backoff || time.Since(a.began) < limit {
 				continue
 			}
-			i := slices.IndexFunc(c.usable, func(m *member) bool { return m != slow && c.accepts(m, s) && m.hasRoomFor(s) })
+			i := slices.IndexFunc(c.usable, func(m *member) bool { return m != slow && c.suits(m, s, a.index) && m.hasRoomFor(s) })
 			if i < 0 {
 				break
 			}

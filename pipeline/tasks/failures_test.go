@@ -353,6 +353,14 @@ func TestRowThatPanics(t *testing.T) {
 
 // A task that kills each worker that runs it stays away from the coordinator, and fails the run with its place.
 func TestTaskThatKillsItsWorker(t *testing.T) {
+	t.Run("all workers answer", func(t *testing.T) { checkFatalTask(t, func(tasks.Peer) bool { return true }) })
+	t.Run("the other workers are still connecting", func(t *testing.T) {
+		checkFatalTask(t, func(p tasks.Peer) bool { return p.Slice == worker1.Slice })
+	})
+}
+
+func checkFatalTask(t *testing.T, answers func(tasks.Peer) bool) {
+	t.Helper()
 	dir := writeData(t)
 	var killed atomic.Int64
 	c := &taskstest.Cluster{Workers: 6, TaskBytes: taskBytes}
@@ -364,6 +372,12 @@ func TestTaskThatKillsItsWorker(t *testing.T) {
 	}
 	c.Intercept = func(_, to tasks.Peer, client tasks.Client) tasks.Client {
 		h := hooksOf(client)
+		if to != taskstest.Coordinator && !answers(to) {
+			h.describe = func(ctx context.Context) (tasks.Description, error) {
+				<-ctx.Done()
+				return tasks.Description{}, ctx.Err()
+			}
+		}
 		h.run = func(ctx context.Context, req *tasks.Request, started func()) (*tasks.Response, error) {
 			if fatal.CompareAndSwap(0, int64(req.Task.Index)+1); fatal.Load() != int64(req.Task.Index)+1 {
 				return client.Run(ctx, req, func() {})

@@ -65,6 +65,7 @@ func (c *Coordinator) describe(ctx context.Context, m *member, timeout time.Dura
 
 // connect makes a worker usable once it answers.
 func (c *Coordinator) connect(m *member) {
+	c.connecting++
 	c.call(func() func() {
 		d, err := c.describe(c.ctx, m, connectTimeout)
 		i := slices.IndexFunc(c.slices, func(sl *planSlice) bool { return sl.name == d.Slice })
@@ -72,6 +73,9 @@ func (c *Coordinator) connect(m *member) {
 			err = fmt.Errorf("it runs the unknown slice %q", d.Slice)
 		}
 		return func() {
+			if c.connecting--; c.connecting == 0 {
+				c.wake = true // Retries may have been waiting for a more suitable worker.
+			}
 			if err != nil {
 				c.drop(err, m)
 			} else if !m.gone {

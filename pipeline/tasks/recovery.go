@@ -154,7 +154,8 @@ func (c *Coordinator) correctStarts(s *stage, last int) (corrected bool) {
 		}
 		split := t.Share.Splits[0]
 		split.Start = right
-		t.Share.Splits, t.failures, t.avoid, corrected = []files.Split{split}, 0, nil, true
+		// t.avoid stays, because a task that crashed a worker may also do so from the correct offset.
+		t.Share.Splits, t.failures, corrected = []files.Split{split}, 0, true
 		c.reset(s, t)
 	}
 	if corrected {
