@@ -177,7 +177,7 @@ func (d *daemon) applyStatic(link netlink.Link, ip nodecfg.IP) error {
 	if err := netlink.AddrReplace(link, a); err != nil {
 		return errs.E(errs.Internal, "set static address", "%s: %w", ip.Address, err).WithField("runink.ip")
 	}
-	if err := d.routeBySource(link, ip); err != nil {
+	if err := d.rails.add(link, ip.Address); err != nil {
 		return err
 	}
 	if !ip.Gateway.IsValid() {

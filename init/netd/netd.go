@@ -77,6 +77,7 @@ func (o *Options) setDefaults() {
 type daemon struct {
 	Options
 	publisher *publisher
+	rails     rails
 	wg        sync.WaitGroup
 	nics      map[int]*nic // by interface index; owned by the loop in Run
 	reachable *watchedFlag // see reach.go; nil if there is no control node to reach
@@ -318,6 +319,9 @@ func (d *daemon) bind(link netlink.Link, l *lease) error {
 	}
 	if err := applyLease(link, l); err != nil {
 		return err
+	}
+	if err := d.rails.setLease(link, l); err != nil { // The lease is usable without source routes.
+		d.Log.Warn("cannot update the source routes", "interface", name, "err", err)
 	}
 	var state sourceState
 	if l != nil {

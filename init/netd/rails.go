@@ -2,13 +2,14 @@ package netd
 
 import (
 	"errors"
+	"net/netip"
 	"slices"
+	"sync"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/node/nodecfg"
 )
 
 const (
@@ -16,25 +17,81 @@ const (
 	railPriority = 32000 // before the rule for the main table
 )
 
-// routeBySource makes packets from a static address to its subnet leave through the address's own interface, if another
-// interface is in that subnet too. GPU servers have one such interface, or rail, per GPU, and Linux would send
-// everything through the first.
-func (d *daemon) routeBySource(link netlink.Link, ip nodecfg.IP) error {
-	if !slices.ContainsFunc(d.Config.IP, func(o nodecfg.IP) bool {
-		return o.Interface != ip.Interface && o.Address.Masked() == ip.Address.Masked()
-	}) {
+// rails makes packets from an address to its subnet leave through the address's own interface, if another interface
+// is in that subnet too. GPU servers have one such interface, or rail, per GPU, and Linux would send everything through
+// the first. It is safe for concurrent use.
+type rails struct {
+	mu  sync.Mutex
+	all []rail
+}
+
+// rail is an address on the interface with the given index.
+type rail struct {
+	index   int
+	address netip.Prefix
+}
+
+// add records an address, and routes all addresses of its subnet by source if they are on several interfaces.
+func (r *rails) add(link netlink.Link, address netip.Prefix) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	added := rail{link.Attrs().Index, address}
+	if !slices.Contains(r.all, added) {
+		r.all = append(r.all, added)
+	}
+	subnet := slices.DeleteFunc(slices.Clone(r.all), func(o rail) bool { return o.address.Masked() != address.Masked() })
+	if !slices.ContainsFunc(subnet, func(o rail) bool { return o.index != added.index }) {
 		return nil
 	}
-	rule := netlink.NewRule()
-	rule.Src, rule.Table, rule.Priority = netlink.NewIPNet(ip.Address.Addr().AsSlice()), railTables+link.Attrs().Index, railPriority
-	err := netlink.RouteReplace(&netlink.Route{
-		LinkIndex: link.Attrs().Index, Dst: ipNet(ip.Address.Masked()), Table: rule.Table, Scope: netlink.SCOPE_LINK, Protocol: unix.RTPROT_STATIC,
-	})
-	if err == nil {
-		err = netlink.RuleAdd(rule)
-	}
-	if err != nil && !errors.Is(err, unix.EEXIST) { // The rule outlives netd.
-		return errs.E(errs.Internal, "route by source address", "%s: %w", ip.Address, err)
+	for _, o := range subnet {
+		// An interface that is down or gone is added again when it returns.
+		if err := o.route(); err != nil && !errors.Is(err, unix.ENETDOWN) && !errors.Is(err, unix.ENODEV) {
+			return errs.E(errs.Internal, "route by source address", "%s: %w", o.address, err)
+		}
 	}
 	return nil
+}
+
+func (r rail) route() error {
+	rule := netlink.NewRule()
+	rule.Src, rule.Table, rule.Priority = netlink.NewIPNet(r.address.Addr().AsSlice()), railTables+r.index, railPriority
+	if err := netlink.RouteReplace(&netlink.Route{
+		LinkIndex: r.index, Dst: ipNet(r.address.Masked()), Table: rule.Table, Scope: netlink.SCOPE_LINK, Protocol: unix.RTPROT_STATIC,
+	}); err != nil {
+		return err
+	}
+	if err := netlink.RuleAdd(rule); !errors.Is(err, unix.EEXIST) { // The rule outlives netd.
+		return err
+	}
+	return nil
+}
+
+// setLease makes the address of l the interface's only IPv4 address. l may be nil.
+func (r *rails) setLease(link netlink.Link, l *lease) error {
+	if l == nil {
+		return r.removeOthers(rail{index: link.Attrs().Index})
+	}
+	return errors.Join(r.removeOthers(rail{link.Attrs().Index, l.addr}), r.add(link, l.addr))
+}
+
+// removeOthers removes the rules and routes of an interface's earlier leases, whose addresses may go to another
+// interface. It lists them in the kernel, because an earlier netd may have added them.
+func (r *rails) removeOthers(kept rail) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.all = slices.DeleteFunc(r.all, func(o rail) bool { return o.index == kept.index && o.address.Addr().Is4() && o != kept })
+	table := railTables + kept.index
+	rules, ruleErr := netlink.RuleListFiltered(netlink.FAMILY_V4, &netlink.Rule{Table: table}, netlink.RT_FILTER_TABLE)
+	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: table}, netlink.RT_FILTER_TABLE)
+	for _, rule := range rules {
+		if rule.Src != nil && prefixOf(rule.Src).Addr() != kept.address.Addr() {
+			err = errors.Join(err, netlink.RuleDel(&rule))
+		}
+	}
+	for _, route := range routes {
+		if prefixOf(route.Dst) != kept.address.Masked() {
+			err = errors.Join(err, netlink.RouteDel(&route))
+		}
+	}
+	return errs.Wrap("remove the source routes of an earlier lease", errors.Join(ruleErr, err))
 }
