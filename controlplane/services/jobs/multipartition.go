@@ -29,6 +29,8 @@ const (
 	maxPartitionsPerJob = 16
 	// maxMovesPerTick limits how many jobs the leader examines per second. It takes the oldest first.
 	maxMovesPerTick = 100
+	// maxLimitedPerTick is how many jobs at a limit the leader passes over while it looks for those.
+	maxLimitedPerTick = 5000
 )
 
 // partitionChoices holds the partitions in which a job can run, and the time limit that the job requested.
@@ -162,17 +164,48 @@ func (s *server) runMoveLoop(ctx context.Context) error {
 	}
 }
 
-func (s *server) planMoves(v *siteView) (moves []relocation, err error) {
-	var waiting []*record
+// moveCandidates returns the oldest jobs that may move. Jobs that are at a limit come last, because they would claim
+// capacity that they cannot use. They may still move, since a job's size and limits depend on its partition.
+func (s *server) moveCandidates(v *siteView) (waiting []*record, err error) {
+	var limited []*record
+	limitedShapes := map[string]bool{} // The scheduler has not seen the jobs in a shape's backlog.
 	movesElements := func(r *record) bool { return r.isArray() && r.Waiting > 0 && v.StateVersion() >= 4 }
 	eachErr := movableJobs.Each(v, "", func(id uint64) bool {
 		var r *record
-		if r, err = find(v, id); err == nil && r.HoldReason == "" && r.BlockedReason == "" && (!r.Ran || movesElements(r)) {
+		if r, err = find(v, id); err != nil || r.HoldReason != "" || r.BlockedReason != "" || r.Ran && !movesElements(r) {
+			return err == nil
+		}
+		atLimit := limitedShapes[r.Shape]
+		if !r.InBacklog {
+			atLimit, err = s.isAtLimit(v, r)
+		}
+		if atLimit {
+			limited, limitedShapes[r.Shape] = append(limited, r), true
+		} else {
 			waiting = append(waiting, r)
 		}
-		return err == nil && len(waiting) < maxMovesPerTick
+		return err == nil && len(waiting) < maxMovesPerTick && len(limited) < maxLimitedPerTick
 	})
-	if err := cmp.Or(err, eachErr); err != nil || len(waiting) == 0 {
+	waiting = append(waiting, limited...)
+	return waiting[:min(len(waiting), maxMovesPerTick)], cmp.Or(err, eachErr)
+}
+
+// isAtLimit reports whether the first movable element of a job waits for a quota, a licence or a similar limit.
+func (s *server) isAtLimit(v *siteView, r *record) (bool, error) {
+	var wait scheduler.Wait
+	err := activeTasks.Each(v, key(r.ID), func(t task) bool {
+		if !r.isMovable(t) {
+			return true
+		}
+		wait, _ = s.runs.Placement().WaitOf(t.Run)
+		return false
+	})
+	return wait.Limit != nil && wait.Limit.Dimension != scheduler.PartitionClosed && wait.Limit.Dimension != scheduler.PartitionDeleted, err
+}
+
+func (s *server) planMoves(v *siteView) (moves []relocation, err error) {
+	waiting, err := s.moveCandidates(v)
+	if err != nil || len(waiting) == 0 {
 		return nil, err
 	}
 	nodes, nodeErr := s.runs.Nodes(v.View)
