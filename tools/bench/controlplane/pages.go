@@ -20,13 +20,16 @@ import (
 	"github.com/runink/runink/tools/wait"
 )
 
-// slowPipeline tests 10^12 pairs of rows, so it outlasts the measurement on any machine. Its row counts keep growing.
+// slowPipeline tests 2×10^10 pairs of rows, so it outlasts the measurement. Row counts grow only when a chunk of the
+// source is done. The rows are therefore padded to fill many chunks, and the factors are few enough to stay in memory.
 const slowPipeline = `@source("file://slow.csv", name="numbers", on_error=fail)
+
+@source("file://factors.csv", name="factors", on_error=fail)
 
 @step("sql", name="search", on_error=fail)
 When all pairs are tested
   """
-  SELECT max(a.n * b.n % 1000003) AS largest FROM numbers a, numbers b
+  SELECT max(a.n * b.n % 1000003) AS largest FROM numbers a, factors b
   """
 
 @sink("file://found.csv", name="found", on_error=fail)
@@ -74,13 +77,15 @@ func Pages(ctx context.Context, b *measure.Bench) (err error) {
 
 // startSlowRun starts a run that lasts longer than the measurement, and returns its ID.
 func startSlowRun(ctx context.Context, b *measure.Bench, c *devcluster.Cluster) (string, error) {
-	var rows strings.Builder
-	rows.WriteString("n\n")
-	for i := range 1_000_000 {
-		fmt.Fprintln(&rows, i)
+	writeNumbers := func(name string, count int) error {
+		rows := []byte("n,padding\n")
+		for i := range count {
+			rows = fmt.Appendf(rows, "%d,%s\n", i, strings.Repeat("x", 50))
+		}
+		return os.WriteFile(filepath.Join(b.Dir, name), rows, 0o644)
 	}
 	file := filepath.Join(b.Dir, "slow.dsl")
-	if err := errors.Join(os.WriteFile(filepath.Join(b.Dir, "slow.csv"), []byte(rows.String()), 0o644), os.WriteFile(file, []byte(slowPipeline), 0o644)); err != nil {
+	if err := errors.Join(writeNumbers("slow.csv", 1_000_000), writeNumbers("factors.csv", 20_000), os.WriteFile(file, []byte(slowPipeline), 0o644)); err != nil {
 		return "", err
 	}
 	id := filepath.Join(b.Dir, "slow.id")
