@@ -142,6 +142,7 @@ func (c *Coordinator) pick(s *stage, m *member, steal bool) int {
 	}
 	s.retries = slices.DeleteFunc(s.retries, func(i int) bool { return !s.tasks[i].queued() })
 	for _, i := range s.retries {
+		// A task goes to a member that it avoids only if no other member can take it, now or after connecting.
 		better := func(other *member) bool { return c.suits(other, s, i) }
 		if i < end && (better(m) || !slices.ContainsFunc(c.usable, better) && (c.connecting == 0 || s.pinned())) {
 			return i

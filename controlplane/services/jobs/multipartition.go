@@ -29,7 +29,7 @@ const (
 	maxPartitionsPerJob = 16
 	// maxMovesPerTick limits how many jobs the leader examines per second. It takes the oldest first.
 	maxMovesPerTick = 100
-	// maxLimitedPerTick is how many jobs at a limit the leader passes over while it looks for those.
+	// maxLimitedPerTick ends the search for movable jobs after this many that wait for a quota or a licence.
 	maxLimitedPerTick = 5000
 )
 
@@ -197,7 +197,7 @@ func (s *server) isAtLimit(v *siteView, r *record) (bool, error) {
 		if !r.isMovable(t) {
 			return true
 		}
-		wait, _ = s.runs.Placement().WaitOf(t.Run)
+		wait, _ = s.runs.Placement().WaitOf(t.Run) // A run that the scheduler has not evaluated yet has no known limit.
 		return false
 	})
 	return wait.Limit != nil && wait.Limit.Dimension != scheduler.PartitionClosed && wait.Limit.Dimension != scheduler.PartitionDeleted, err

@@ -42,7 +42,7 @@ func Fleet(ctx context.Context, b *measure.Bench) error {
 	}
 	if b.Scale > 1 {
 		f.Sizes = []int{f.Sizes[0], f.Sizes[0] * int(b.Scale)}
-	} else if runtime.NumCPU() < 4 { // The largest cluster and its simulated workers need two CPUs even when idle.
+	} else if runtime.NumCPU() < 4 { // A failover of the largest cluster would overload the machine.
 		f.Sizes = f.Sizes[:2]
 	}
 	if err := os.Mkdir(f.Dir, 0o755); err != nil {
