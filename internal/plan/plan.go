@@ -441,8 +441,8 @@ func (s *Step) IsBlocking() bool {
 //
 // Expressions (Named.Expr, Step.Where, Edge.When) refer to the fields of one input row by name, and to run
 // parameters as typed variables with a $ prefix, as in "mean_delay > $min_delay". All expressions of a derive step
-// see the input row, never each other's results. An aggregate call is count(), or sum, mean, min or max of one
-// field, as in "mean(delay)". An aggregate's output has the key fields in order, followed by the calls.
+// see the input row, never each other's results. In an aggregate step, Expr is a call of a function of
+// pipeline/operator/aggregate, such as "mean(delay)". The output has the key fields in order, followed by the calls.
 type Named struct {
 	Name string `json:"name"`
 	Expr string `json:"expr"`

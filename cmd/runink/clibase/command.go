@@ -16,8 +16,8 @@ func NewRoot() *cobra.Command {
 		Short: "Run batch jobs (Slurm job scripts) and batch and streaming pipelines on bare metal",
 		Long: `Runink runs batch jobs (Slurm job scripts) and batch and streaming pipelines on a bare-metal cluster.
 
-A pipeline is a .dsl file whose steps are built-in operators or Go functions. Write and test it
-locally, then submit it to a cluster:
+A pipeline is a .dsl file whose steps are SQL queries, built-in operators, or Go or Python
+functions. Write and test it locally, then submit it to a cluster:
 
   runink check flights.dsl
   runink run flights.dsl --herd analytics
