@@ -1,7 +1,7 @@
 """MkDocs hooks that build the documentation site from pages written for GitHub.
 
 The site keeps the repository's layout, so relative links between pages work unchanged. README.md is the home page,
-and its table of pages is the navigation.
+and its tables of pages are the navigation.
 """
 
 import posixpath
@@ -27,17 +27,22 @@ LIST_MARKER = re.compile(r"(- |\d+\. )")
 
 
 def on_config(config: MkDocsConfig) -> MkDocsConfig:
-    """Create one navigation section for each row of the README's table of pages."""
-    _, _, table = (ROOT / "README.md").read_text(encoding="utf-8").partition("\n## Documentation\n")
-    sections = [
+    """Create the navigation from the README's tables of pages: the guide and the reference."""
+    _, _, documentation = (ROOT / "README.md").read_text(encoding="utf-8").partition("\n## Documentation\n")
+    parts = documentation.partition("\n## ")[0].split("\n### ")[1:]
+    if not parts:
+        raise PluginError('README.md has no tables of pages under "## Documentation"')
+    config.nav = [{"Home": "README.md"}, *({part.splitlines()[0]: sections(part)} for part in parts)]
+    return config
+
+
+def sections(table: str) -> list[dict[str, list[dict[str, str]]]]:
+    """Return one navigation section for each row of a table of pages."""
+    return [
         {row.split("|")[1].strip(): [{link["text"]: link["url"]} for link in re.finditer(LINK, row)]}
-        for row in table.partition("\n## ")[0].splitlines()
+        for row in table.splitlines()
         if row.startswith("|") and re.search(LINK, row)
     ]
-    if not sections:
-        raise PluginError('README.md has no table of pages under "## Documentation"')
-    config.nav = [{"Home": "README.md"}, *sections]
-    return config
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
