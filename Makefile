@@ -11,6 +11,7 @@ GRPC_GATEWAY := github.com/grpc-ecosystem/grpc-gateway/v2
 GRPC_GATEWAY_VERSION := v2.32.0
 GOFUMPT := mvdan.cc/gofumpt@v0.12.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
+APIDIFF := golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.1.4
 
 # Disable gRPC's tracing, which we do not use. It forces the linker to keep every exported method of every type,
@@ -276,7 +277,7 @@ may-test:
 ALLTAGS := -tags vm,cluster,bench,$(TAGS)
 
 .PHONY: check
-check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules editors/vscode/node_modules generated ## gofumpt, vet, staticcheck, JavaScript types, import matrix, vocabulary, generated code, licences, known vulnerabilities
+check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules editors/vscode/node_modules generated check-api ## gofumpt, vet, staticcheck, JavaScript types, import matrix, vocabulary, generated code, API compatibility, licences, known vulnerabilities
 	@echo "== gofumpt"; out=$$(git ls-files '*.go' | grep -vE '\.pb(\.gw)?\.go$$' | xargs gofumpt -l); \
 	  if [ -n "$$out" ]; then echo "not formatted:"; echo "$$out"; exit 1; fi
 	@if git grep -n -E '^//go:build.*!' -- '*.go'; then echo "these files have negated build constraints, so they are not checked"; exit 1; fi
@@ -290,6 +291,10 @@ check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules edit
 	@echo "== vocabulary"; go test ./tools/vocabulary
 	@echo "== licences"; go run ./tools/licences
 	@echo "== known vulnerabilities"; tools/vulncheck.sh $(GOVULNCHECK)
+
+.PHONY: check-api
+check-api: build/bin/apidiff build/bin/buf ## check that sdk/ and the gRPC API are compatible with the latest release
+	tools/released/check-api.sh
 
 PYTHON_SOURCES := clients/python pipeline/execstep examples/classify examples/gpu-site tools/bench/workloads/python tools/e2e/imagesteps
 
@@ -310,6 +315,9 @@ generate: build/bin/buf build/bin/protoc-gen-go build/bin/protoc-gen-go-grpc bui
 	buf generate
 	go run ./tools/openapi build/openapi/runink.swagger.json api/runink/v1/openapi.json
 
+build/bin/apidiff:
+	@mkdir -p build/bin
+	GOBIN=$(CURDIR)/build/bin go install $(APIDIFF)
 build/bin/buf:
 	@mkdir -p build/bin
 	GOBIN=$(CURDIR)/build/bin go install $(BUF)
