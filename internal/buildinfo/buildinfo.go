@@ -1,7 +1,7 @@
 // Package buildinfo reports the version and build of the running binary.
 //
-// If the build recorded no version information, the values are empty or "devel". The binary's digest always
-// identifies a build, because builds are reproducible. The package reads no file other than the running binary.
+// Different builds can have the same version. The binary's digest always identifies a build, because builds are
+// reproducible. The package reads no file other than the running binary.
 package buildinfo
 
 import (
@@ -11,16 +11,21 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/runink/runink/internal/errs"
 )
 
-// Devel is the version reported by a build without version information.
-const Devel = "devel"
+// Devel is the version of the source between two releases. It is a pre-release of the latest release's first patch,
+// so it sorts before any later release. A pre-release of the next minor version would not: dpkg sorts 0.5.0~dev
+// after 0.5.
+//
+// Tests in tools/packages compare it with the changelog and with the clients' manifests.
+const Devel = "v0.4.1-dev"
 
 // Info describes a binary.
 type Info struct {
-	Version string // version of the main module
+	Version string // semantic version of Runink, with a leading v
 	Go      string // version of the Go toolchain
 	OS      string
 	Arch    string
@@ -29,10 +34,22 @@ type Info struct {
 // Read returns the build information embedded in the running binary.
 func Read() Info {
 	i := Info{Version: Devel, Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
-	if b, ok := debug.ReadBuildInfo(); ok && b.Main.Version != "" && b.Main.Version != "(devel)" {
-		i.Version = b.Main.Version
+	if b, ok := debug.ReadBuildInfo(); ok {
+		i.Version = versionOf(b.Main.Version)
 	}
 	return i
+}
+
+// versionOf returns Runink's version for the module version that the go command recorded.
+func versionOf(module string) string {
+	if module == "" || module == "(devel)" {
+		return Devel
+	}
+	// If no tag precedes a commit, the go command records v0.0.0-TIME-COMMIT, which sorts before every release.
+	if timeAndCommit, ok := strings.CutPrefix(module, "v0.0.0-"); ok {
+		return Devel + "." + timeAndCommit
+	}
+	return module
 }
 
 // Digest returns the "sha256:…" digest of the running binary. It reads the entire file.

@@ -48,11 +48,11 @@ cp -r examples/prometheus "$share/doc/runink/examples"
   go run ./tools/licences -texts
 } >"$share/doc/runink/copyright"
 
-version=$(go version -m "$runink" | awk '$1 == "mod" {print substr($3, 2)}')
-# dpkg treats a hyphen as the start of the Debian revision, and sorts 1.0~rc.1 before 1.0.
+version=$("$runink" version --client | awk '$1 == "version" {print substr($2, 2)}')
+debian_version=$(tools/packages/debian-version.sh "$version")
 cat >"$root/DEBIAN/control" <<END
 Package: runink
-Version: ${version//-/\~}
+Version: $debian_version
 Architecture: $arch
 Maintainer: The authors of Runink <https://github.com/runink/runink/issues>
 Installed-Size: $(du -sk --apparent-size "$root/usr" | cut -f1)

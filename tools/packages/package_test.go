@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/internal/buildinfo"
 	"github.com/runink/runink/tools/e2e/systemd"
 )
 
@@ -26,7 +27,7 @@ func build(t *testing.T, clone string) (deb, archive string) {
 // Two builds of one commit are byte-for-byte identical. On a minimal Debian system, either package is enough to run
 // a pipeline of built-in steps.
 //
-//test:covers cmd internal/node/release Makefile docs/start/install.md
+//test:covers cmd internal/buildinfo internal/node/release Makefile docs/start/install.md
 func TestPackages(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("installing packages in a private Debian root requires root")
@@ -36,7 +37,14 @@ func TestPackages(t *testing.T) {
 		t.Errorf("unexpected version output:\n%s", out)
 	}
 	clone := filepath.Join(dir, "runink")
+	run(t, clone, nil, "git", "tag", "--delete", version) // TestGoInstall covers a tagged commit
+	const commitTime = "20260102030405"                   // set by publish
+	untagged := buildinfo.Devel + "." + commitTime + "-" + run(t, clone, nil, "git", "rev-parse", "HEAD")[:12]
 	deb, archive := build(t, clone)
+	debVersion := strings.TrimSpace(run(t, clone, nil, "dpkg-deb", "--field", deb, "Version"))
+	if want := debianVersion(t, untagged); debVersion != want {
+		t.Errorf("the .deb has version %s, want %s", debVersion, want)
+	}
 	first := map[string][]byte{}
 	for _, file := range []string{deb, archive} {
 		b, err := os.ReadFile(file)
@@ -82,7 +90,7 @@ func TestPackages(t *testing.T) {
 			inside("cd runink; " + page[0])
 			inside("cd runink; " + page[0]) // an upgrade uses the same commands
 			for _, c := range []struct{ commands, want string }{
-				{"runink version --client", version},
+				{"runink version --client", untagged},
 				{"rm -f sales.dsl; printf 'shop;price\nA;1,5\nB;2,25\n' > sales.csv; " + docCommands(t, "Verify the installation")[0], "in herd dev: succeeded"},
 				{"cat out/sales.jsonl", `"price":2.25`},
 				{"cp -r " + method.tree + "/share/doc/runink/examples/flights .; runink run --local flights/states.dsl", "mean_delay"},
@@ -91,7 +99,7 @@ func TestPackages(t *testing.T) {
 				{"runink join --print-units", method.tree + "/lib/runink/runink-engine"},
 				{". " + method.tree + "/share/bash-completion/completions/runink; complete -p runink", "runink"},
 				{docCommands(t, "Completions")[0] + "; complete -p runink", "runink"},
-				{"gzip -dc " + method.tree + "/share/man/man1/runink-run.1.gz", version},
+				{"gzip -dc " + method.tree + "/share/man/man1/runink-run.1.gz", commitTime},
 			} {
 				if out := inside(c.commands); !strings.Contains(out, c.want) {
 					t.Errorf("%s did not print %q:\n%s", c.commands, c.want, out)
