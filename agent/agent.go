@@ -63,7 +63,7 @@ func New(cfg Config) (*Agent, error) {
 		cfg.TimeScale = 1
 	}
 	if cfg.Machine == nil {
-		cfg.Machine = realMachine{cfg.Keeper, cfg.Dir}
+		cfg.Machine = RealMachine{cfg.Dir}
 	}
 	if cfg.OnState == nil {
 		cfg.OnState = func(string, string) {}
@@ -97,7 +97,7 @@ func New(cfg Config) (*Agent, error) {
 			return nil, err
 		}
 	}
-	if err := discardPreviousBoot(cfg.Dir); err != nil {
+	if err := discardPreviousBoot(cfg.Dir, cfg.Machine); err != nil {
 		return nil, err
 	}
 	a := &Agent{cfg: cfg, processID: slicechan.NewAgentID(), reporter: newReporter(), attempts: map[string]*attempt{}}
@@ -109,7 +109,7 @@ func New(cfg Config) (*Agent, error) {
 
 // openComponents creates the parts of the agent that live in other packages.
 func (a *Agent) openComponents() (err error) {
-	cfg, machine := &a.cfg, os.DirFS("/")
+	cfg, machine := &a.cfg, a.cfg.Machine.Files()
 	a.node = node{a}
 	a.blobs.node = a.node
 	a.hardware = hardware.NewChecks(machine)

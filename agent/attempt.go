@@ -256,7 +256,8 @@ func (t *attempt) supervise(ctx context.Context, att *keeper.Attachment) (*keepe
 	var wg sync.WaitGroup
 	logErr := make(chan error, 2)
 	for name, pipe := range map[string]*os.File{"stdout": att.Stdout, "stderr": att.Stderr} {
-		wg.Go(func() { logErr <- t.killOnError(ctx, t.logs.Capture(ctx, name, pipe)) })
+		await := func() error { return t.a.cfg.Machine.AwaitInput(ctx, t.id, pipe) }
+		wg.Go(func() { logErr <- t.killOnError(ctx, t.logs.Capture(ctx, name, pipe, await)) })
 	}
 	defer t.followIdleCPU(ctx)()
 	onMessage, stop := t.work.Serve(ctx, att.PidFD)
@@ -297,12 +298,12 @@ func (t *attempt) killOnError(ctx context.Context, err error) error {
 
 // waitExit waits for the slice to exit and returns the exit. pidfd is nil if the slice has already exited.
 func (t *attempt) waitExit(ctx context.Context, pidfd *os.File) (*keeper.Exit, error) {
+	err := t.a.cfg.Machine.AwaitExit(ctx, t.id, pidfd)
 	if pidfd != nil {
-		err := waitReadable(ctx, pidfd)
 		pidfd.Close()
-		if err != nil {
-			return nil, err
-		}
+	}
+	if err != nil {
+		return nil, err
 	}
 	// The pidfd becomes readable when the process dies, but the keeper may reap it slightly later.
 	for {
@@ -338,6 +339,9 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, onMessage func(*
 	t.work.StartUpdates(serveCtx, conn)
 	tokens := newTokenLimit()
 	for {
+		if err := t.a.cfg.Machine.AwaitInput(ctx, t.id, f); err != nil {
+			return err
+		}
 		var up slicechan.Up
 		err := conn.Recv(&up)
 		switch {

@@ -14,7 +14,6 @@ import (
 	"github.com/runink/runink/internal/node/nodeclock"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/netpol"
-	"github.com/runink/runink/slice/keeper"
 )
 
 // Network is the agent's interface to the node's network. On a real node it is backed by package netpol.
@@ -44,9 +43,9 @@ type Config struct {
 	Image      string          // image digest
 	Addresses  func() []string // returns the node's addresses, without ports
 
-	Keeper  *keeper.Client
+	Keeper  Keeper
 	Network Network
-	Machine Machine // optional; the default is this machine and Keeper
+	Machine Machine // optional; the default is RealMachine
 	// API is the connection to the leader: an apiclient.Client that uses the node's certificate.
 	API grpc.ClientConnInterface
 	// DialServer connects to this node's server process to read its metrics. It is nil on a worker.

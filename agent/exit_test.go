@@ -25,7 +25,7 @@ func TestFinalMessageWithUnreadInput(t *testing.T) {
 	if err := slice.Close(); err != nil {
 		t.Fatal(err)
 	}
-	a := &attempt{a: &Agent{}, dir: t.TempDir(), log: slog.New(slog.DiscardHandler)}
+	a := &attempt{a: &Agent{cfg: Config{Machine: RealMachine{}}}, dir: t.TempDir(), log: slog.New(slog.DiscardHandler)}
 	a.work = new(pipeline.Runner).NewSlice(a, &apiv1.SliceAssignment{})
 	if err := a.serveChannel(t.Context(), agentEnd, func(*slicechan.Up) {}); err != nil {
 		t.Fatal(err)

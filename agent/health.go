@@ -47,7 +47,7 @@ const cpusetNotEnforced = "cores of jobs: the keeper's cgroup has no cpuset cont
 // checkHealth queries the keeper and runs the other health checks. It returns the keeper's capabilities if the
 // keeper responded.
 func (a *Agent) checkHealth(ctx context.Context) (*keeper.Capabilities, error) {
-	caps, err := a.cfg.Machine.Capabilities(ctx)
+	caps, err := a.cfg.Keeper.Capabilities(ctx)
 	if err != nil {
 		return nil, err
 	}

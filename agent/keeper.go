@@ -4,52 +4,27 @@ import (
 	"context"
 	"errors"
 	"os"
+	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/slice/keeper"
 )
 
-// waitReadable waits until f is readable. A pidfd becomes readable when its process exits.
-//
-// The pidfd cannot be registered with the runtime's poller directly. The poller needs a non-blocking descriptor, but
-// the keeper shares the descriptor's flags and needs a blocking descriptor. So the pidfd is added to a private epoll
-// instance, which is registered instead. Calling poll(2) would tie up one thread per slice.
-func waitReadable(ctx context.Context, f *os.File) error {
-	ep, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
-	if err != nil {
-		return err
-	}
-	if err := unix.SetNonblock(ep, true); err != nil { // os.NewFile uses the poller only for non-blocking descriptors
-		return errors.Join(err, unix.Close(ep))
-	}
-	epf := os.NewFile(uintptr(ep), "epoll")
-	defer epf.Close()
-	if err := unix.EpollCtl(ep, unix.EPOLL_CTL_ADD, int(f.Fd()), &unix.EpollEvent{Events: unix.EPOLLIN}); err != nil {
-		return err
-	}
-	stop := context.AfterFunc(ctx, func() { _ = epf.SetReadDeadline(time.Unix(1, 0)) }) // fails only if epf is already closed
-	defer stop()
-	raw, err := epf.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var events [1]unix.EpollEvent
-	var waitErr error
-	readErr := raw.Read(func(fd uintptr) bool {
-		n := 0
-		for n, waitErr = unix.EpollWait(int(fd), events[:], 0); errors.Is(waitErr, unix.EINTR); {
-			n, waitErr = unix.EpollWait(int(fd), events[:], 0)
-		}
-		return n > 0 || waitErr != nil
-	})
-	if readErr != nil && ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return errors.Join(readErr, waitErr)
+// Keeper starts, supervises and kills the node's slices. keeper.Client implements it, and documents the methods. The
+// cluster simulation has a keeper whose slices are goroutines.
+type Keeper interface {
+	Capabilities(context.Context) (*keeper.Capabilities, error)
+	SetDeadline(context.Context, time.Duration) (time.Duration, error)
+	Launch(context.Context, *keeper.LaunchSpec, []*os.File) (*keeper.Handle, error)
+	List(context.Context) ([]keeper.Slice, error)
+	Get(ctx context.Context, id string) (*keeper.Slice, error)
+	Attach(ctx context.Context, id string) (*keeper.Attachment, error)
+	Signal(ctx context.Context, id string, sig syscall.Signal) error
+	SetCPU(ctx context.Context, id string, milli int64) error
+	Kill(ctx context.Context, id, reason string) error
+	Ack(ctx context.Context, id string) error
 }
 
 // retryKeeper calls fn until the keeper responds or ctx is done. A keeper that does not respond is being restarted.

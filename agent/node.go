@@ -22,6 +22,7 @@ type node struct{ a *Agent }
 func (n node) Name() string                         { return n.a.cfg.Node }
 func (n node) API() grpc.ClientConnInterface        { return n.a.cfg.API }
 func (n node) Scaled(d time.Duration) time.Duration { return n.a.cfg.TimeScale.Apply(d) }
+func (n node) Boottime() time.Duration              { return n.a.cfg.Machine.Boottime() }
 func (n node) Context() context.Context             { return n.a.runCtx }
 func (n node) Go(f func())                          { n.a.wg.Go(f) }
 

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/runink/runink/agent/hardware"
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
@@ -21,8 +20,8 @@ import (
 // discardPreviousBoot removes the attempts that were started before the last reboot. The reboot killed them, and the
 // leader treats them as dead as soon as it sees the new boot ID in the agent's first message. The leader then
 // replaces them, so resuming one of them would give its region two live attempts.
-func discardPreviousBoot(dir string) error {
-	boot, err := hardware.BootID()
+func discardPreviousBoot(dir string, m Machine) error {
+	machine, err := m.Describe()
 	if err != nil {
 		return err
 	}
@@ -31,7 +30,7 @@ func discardPreviousBoot(dir string) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	if string(lastBoot) == boot {
+	if string(lastBoot) == machine.BootId {
 		return nil
 	}
 	attempts := filepath.Join(dir, "attempts")
@@ -41,7 +40,7 @@ func discardPreviousBoot(dir string) error {
 	if err := os.Mkdir(attempts, 0o711); err != nil {
 		return err
 	}
-	return fsx.WriteFileAtomic(file, []byte(boot), 0o600)
+	return fsx.WriteFileAtomic(file, []byte(machine.BootId), 0o600)
 }
 
 // recover resumes the attempts that a previous agent left behind. An attempt that was not launched yet waits until

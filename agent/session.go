@@ -250,7 +250,7 @@ func (s *session) heartbeatLoop(ctx context.Context) error {
 		if seq%6 == preconnectAt {
 			s.a.prepareForElection(s.leaseDuration())
 		}
-		now := keeper.Boottime()
+		now := s.a.cfg.Machine.Boottime()
 		hb := &apiv1.Heartbeat{Seq: seq, SentBoottime: int64(now), Healthy: true}
 		caps, err := s.a.checkHealth(ctx)
 		if ctx.Err() == nil {
@@ -298,7 +298,7 @@ func (s *session) heartbeatInterval() time.Duration {
 func (s *session) watchAcks(ctx context.Context) error {
 	timeout := s.leaseDuration() / 2
 	for {
-		now := keeper.Boottime()
+		now := s.a.cfg.Machine.Boottime()
 		elapsed := now - s.lastAck(now)
 		if elapsed > timeout {
 			return errs.E(errs.Timeout, "maintain session", "no heartbeat was acknowledged for %v", elapsed.Round(time.Millisecond))
@@ -472,19 +472,19 @@ func (s *session) receive(ctx context.Context) error {
 // which keeps running while the machine is suspended.
 func (s *session) renewLease(ctx context.Context, ack *apiv1.HeartbeatAck) error {
 	if ack.GetNow() != nil {
-		s.a.cfg.OnClusterTime(nodeclock.NewReading(ack.GetNow().AsTime(), time.Duration(ack.SentBoottime), keeper.Boottime(), ack.ClockConfirmed))
+		s.a.cfg.OnClusterTime(nodeclock.NewReading(ack.GetNow().AsTime(), time.Duration(ack.SentBoottime), s.a.cfg.Machine.Boottime(), ack.ClockConfirmed))
 	}
 	if ack.Authorities > 0 {
 		s.a.cfg.OnAuthorities(ack.Authorities)
 	}
 	lease := s.leaseDuration()
-	if _, err := s.a.cfg.Machine.SetDeadline(ctx, time.Duration(ack.SentBoottime)+lease); err != nil {
+	if _, err := s.a.cfg.Keeper.SetDeadline(ctx, time.Duration(ack.SentBoottime)+lease); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	first := !s.ready
 	s.ready = true
-	s.lastAckAt = keeper.Boottime()
+	s.lastAckAt = s.a.cfg.Machine.Boottime()
 	s.mu.Unlock()
 	if first {
 		s.a.cfg.OnState("ready", "session established, keeper responding, policy loaded, heartbeat acknowledged")
@@ -494,7 +494,7 @@ func (s *session) renewLease(ctx context.Context, ack *apiv1.HeartbeatAck) error
 
 // hello builds the Hello message, which describes the node and lists all known attempts.
 func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
-	caps, err := a.cfg.Machine.Capabilities(ctx)
+	caps, err := a.cfg.Keeper.Capabilities(ctx)
 	if err != nil {
 		return nil, err
 	}

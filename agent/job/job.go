@@ -106,7 +106,7 @@ func (t *Job) recordLaunch(l *apiv1.JobLaunch) error {
 		return errors.New("the job was submitted before the upgrade and has no key for the node's network; resubmit it")
 	}
 	r := *cmp.Or(t.launchRecord(), &workload.JobRecord{})
-	r.UID, r.Nodes, r.Network, r.Key, r.Launched = l.User.GetUid(), job.Nodes(l.Job), l.Network, l.Script.Key, keeper.Boottime()
+	r.UID, r.Nodes, r.Network, r.Key, r.Launched = l.User.GetUid(), job.Nodes(l.Job), l.Network, l.Script.Key, t.node.Boottime()
 	r.Routable = l.RoutableAddresses
 	err := t.claimResources(l, &r)
 	l.Cpus = r.CPUs

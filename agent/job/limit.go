@@ -6,7 +6,6 @@ import (
 
 	"github.com/runink/runink/agent/workload"
 	"github.com/runink/runink/internal/slicechan"
-	"github.com/runink/runink/slice/keeper"
 )
 
 // timeLimit says how long a job may run. The leader has already added the time for which the job was suspended.
@@ -51,7 +50,7 @@ func (t *Job) enforceTimeLimit(ctx context.Context, conn *slicechan.Conn) {
 			}
 			sent, expired = limit, nil
 			if limit.seconds > 0 {
-				expired = time.After(max(0, r.Launched+time.Duration(limit.seconds)*time.Second-keeper.Boottime()) + t.node.Scaled(jobGrace))
+				expired = time.After(max(0, r.Launched+time.Duration(limit.seconds)*time.Second-t.node.Boottime()) + t.node.Scaled(jobGrace))
 			}
 			if err := conn.Send(slicechan.Down{TimeLimit: &limit.seconds, Suspended: limit.suspended}); err != nil && !workload.IsSocketClosed(err) {
 				t.Log().Warn("failed to send the time limit", "err", err)

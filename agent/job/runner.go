@@ -44,6 +44,9 @@ type Config struct {
 	// Peers is the TLS configuration for connections to other nodes, which are used to fetch systems and to proxy
 	// users' connections.
 	Peers *tls.Config
+	// Simulated is set if the keeper runs jobs as goroutines. The agent then installs no commands for them, and
+	// leaves the host's routes and firewall alone.
+	Simulated bool
 }
 
 // Enabled reports whether the node runs batch jobs, either on the host's file system or on systems.
@@ -100,6 +103,7 @@ func New(cfg Config, node workload.Node, deps Deps) (*Runner, error) {
 		mounter: volume.Mounter{Avoid42: !cfg.Host}, // On an ordinary host, prefer the same NFS version as the host's mount.nfs.
 	}
 	rn.ports = rn.newRouter()
+	rn.jobTools.ready = cfg.Simulated
 	if !cfg.Enabled() {
 		return rn, nil
 	}
@@ -133,6 +137,9 @@ func (rn *Runner) Start(ctx context.Context) {
 	}
 	rn.node.Go(func() { rn.health.watch(ctx) })
 	rn.node.Go(func() { rn.sweepRootsLoop(ctx) })
+	if rn.cfg.Simulated {
+		return
+	}
 	rn.node.Go(func() {
 		rn.ports.ServeHost(ctx, func(err error) {
 			if err != nil {

@@ -130,7 +130,7 @@ func (l *logStream) segments() ([]int64, error) {
 
 // capture copies from pipe until all writers have closed it or ctx is done, and then closes pipe. A nil error means
 // that the stream is complete.
-func (l *logStream) capture(ctx context.Context, pipe *os.File) error {
+func (l *logStream) capture(ctx context.Context, pipe *os.File, await func() error) error {
 	defer pipe.Close()
 	raw, err := pipe.SyscallConn()
 	if err != nil {
@@ -139,6 +139,9 @@ func (l *logStream) capture(ctx context.Context, pipe *os.File) error {
 	stop := context.AfterFunc(ctx, func() { _ = pipe.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	for {
+		if err := await(); err != nil {
+			return err
+		}
 		var n int64
 		var serr error
 		rerr := raw.Read(func(fd uintptr) bool {

@@ -61,7 +61,7 @@ func TestLogKeepsEveryByteWithinLimit(t *testing.T) {
 		_, _ = w.Write(all.Bytes()) // a short write shows up as missing bytes below
 		w.Close()
 	}()
-	if err := l.capture(t.Context(), r); err != nil {
+	if err := l.capture(t.Context(), r, noWait); err != nil {
 		t.Fatal(err)
 	}
 	got, first := readAll(t, l, 0)
@@ -90,7 +90,7 @@ func TestLogSurvivesKilledReaders(t *testing.T) {
 		if err := unix.SetNonblock(3, true); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.capture(t.Context(), os.NewFile(3, "pipe")); err != nil {
+		if err := l.capture(t.Context(), os.NewFile(3, "pipe"), noWait); err != nil {
 			t.Fatal(err)
 		}
 		return
@@ -181,7 +181,7 @@ func TestLogFollowEndsWithTheStream(t *testing.T) {
 		})
 	}()
 	captured := make(chan error, 1)
-	go func() { captured <- l.capture(context.Background(), r) }()
+	go func() { captured <- l.capture(context.Background(), r, noWait) }()
 	for _, s := range []string{"one\n", "two\n"} {
 		if _, err := w.WriteString(s); err != nil {
 			t.Fatal(err)
@@ -211,7 +211,7 @@ func TestLogOfASilentSlice(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.Close()
-		if err := logs[stream].capture(t.Context(), r); err != nil {
+		if err := logs[stream].capture(t.Context(), r, noWait); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -230,3 +230,5 @@ func TestLogOfASilentSlice(t *testing.T) {
 		}
 	}
 }
+
+func noWait() error { return nil }

@@ -19,7 +19,7 @@ import (
 type Metrics struct {
 	Node   Node
 	Dir    string // the agent's state directory
-	Keeper *keeper.Client
+	Keeper Keeper
 	Logs   *Logs
 	Log    *slog.Logger
 	// Status returns the latest status of an attempt, or nil.

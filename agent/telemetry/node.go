@@ -1,10 +1,13 @@
 package telemetry
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
 	"google.golang.org/grpc"
+
+	"github.com/runink/runink/slice/keeper"
 )
 
 // Node is the part of the agent that telemetry uses. See workload.Node.
@@ -19,4 +22,10 @@ type Attempt interface {
 	ID() string
 	Key() (run, slice string, epoch uint64)
 	Log() *slog.Logger
+}
+
+// Keeper is the part of keeper.Client that metrics use.
+type Keeper interface {
+	Capabilities(context.Context) (*keeper.Capabilities, error)
+	List(context.Context) ([]keeper.Slice, error)
 }

@@ -15,9 +15,9 @@ type SliceLog struct {
 }
 
 // Capture copies from pipe to a stream, "stdout" or "stderr", until all writers have closed the pipe or ctx is done.
-// It then closes pipe. A nil error means that the stream is complete.
-func (t *SliceLog) Capture(ctx context.Context, stream string, pipe *os.File) error {
-	return t.streams[stream].capture(ctx, pipe)
+// It then closes pipe. A nil error means that the stream is complete. await is called before each read.
+func (t *SliceLog) Capture(ctx context.Context, stream string, pipe *os.File, await func() error) error {
+	return t.streams[stream].capture(ctx, pipe, await)
 }
 
 // Finish marks both streams as complete, so that readers following them return.

@@ -21,6 +21,8 @@ type Node interface {
 	API() grpc.ClientConnInterface
 	// Scaled multiplies a timeout by the machine's time scale.
 	Scaled(time.Duration) time.Duration
+	// Boottime returns the time since the machine booted.
+	Boottime() time.Duration
 	// Context is done when the agent shuts down. It outlives sessions and dropped attempts.
 	Context() context.Context
 	// Go runs f on a goroutine that the agent waits for when it shuts down.

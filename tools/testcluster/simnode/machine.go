@@ -6,14 +6,19 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/runink/runink/agent"
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/netpol"
 	"github.com/runink/runink/slice/keeper"
 )
 
-// machine implements agent.Machine and agent.Network.
-type machine struct{ *Node }
+// machine implements agent.Machine, agent.Network, and the part of agent.Keeper that an idle node uses.
+type machine struct {
+	*Node
+	agent.RealMachine
+	agent.Keeper // nil
+}
 
 func (m machine) Describe() (*v1.Hello, error) {
 	return &v1.Hello{BootId: m.Status().Boot, Capacity: &v1.Resources{}}, nil

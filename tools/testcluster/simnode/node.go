@@ -117,8 +117,9 @@ func (n *Node) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, api.Close()) }()
+	m := machine{Node: n}
 	a, err := agent.New(agent.Config{
-		Node: n.Config.Node, Dir: filepath.Join(n.dir, "agent"), API: api, Machine: machine{n}, Network: machine{n}, Log: log,
+		Node: n.Config.Node, Dir: filepath.Join(n.dir, "agent"), API: api, Machine: m, Keeper: m, Network: m, Log: log,
 		Addresses: func() []string { return []string{n.link.address.String()} }, OnState: n.onState,
 	})
 	if err != nil {
