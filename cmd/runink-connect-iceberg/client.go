@@ -47,6 +47,7 @@ type update struct {
 	snapshot     *snapshot // the new head of the main branch
 	properties   map[string]string
 	expired      []int64
+	expiredRefs  []string
 	// written lists the files that are useless unless this very update is committed.
 	written []string
 	// obsolete lists the data files of earlier attempts that this update does not use.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/apache/iceberg-go"
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/runink/runink/sdk/connector"
 )
 
 const (
@@ -117,8 +119,12 @@ func (c *client) rewrite(ctx context.Context, base *table, groups [][]*liveFile)
 			c.store.discard(ctx, pathsOf(merged))
 		}
 	}()
+	deletes, err := base.newDeleteReader(slices.Concat(groups...))
+	if err != nil {
+		return err
+	}
 	for _, group := range groups {
-		files, err := base.merge(ctx, group)
+		files, err := base.merge(ctx, group, deletes.deletedRows)
 		if err != nil {
 			return err
 		}
@@ -145,7 +151,7 @@ func (c *client) rewrite(ctx context.Context, base *table, groups [][]*liveFile)
 }
 
 // merge writes the live rows of some files to new files.
-func (t *table) merge(ctx context.Context, files []*liveFile) ([]iceberg.DataFile, error) {
+func (t *table) merge(ctx context.Context, files []*liveFile, deletedRows func(context.Context, *liveFile) (connector.Positions, error)) ([]iceberg.DataFile, error) {
 	fields := t.fields()
 	if t.FormatVersion >= 3 {
 		long := dataType{kind: "long"}
@@ -153,7 +159,7 @@ func (t *table) merge(ctx context.Context, files []*liveFile) ([]iceberg.DataFil
 	}
 	return t.writeData(ctx, fields, func(emit rowFunc) error {
 		for _, f := range files {
-			deleted, err := t.deletedRows(ctx, f)
+			deleted, err := deletedRows(ctx, f)
 			if err != nil {
 				return err
 			}

@@ -54,7 +54,7 @@ func (t *table) writeData(ctx context.Context, fields []field, produce func(emit
 }
 
 func (t *table) targetFileBytes() int {
-	return max(1, min(t.budget, t.Properties.GetInt("write.target-file-size-bytes", t.budget)))
+	return max(1, min(t.budget, t.settings.fileBytes))
 }
 
 func pathsOf(files []iceberg.DataFile) (paths []string) {
@@ -119,7 +119,7 @@ func (w *dataWriter) write(ctx context.Context, partition int, row parquet.Row) 
 		w.open = partition
 	}
 	if w.file == nil {
-		w.file = newFileWriter(w.fields)
+		w.file = newFileWriter(w.fields, &w.table.settings.data)
 	}
 	if err := w.file.write(row); err != nil || w.file.content.Len() < w.fileBytes {
 		return err
@@ -141,7 +141,7 @@ func (w *dataWriter) finishFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.file.describe(entry, boundLength)
+	w.file.describe(entry)
 	w.written, w.file = append(w.written, entry.Build()), nil
 	return nil
 }

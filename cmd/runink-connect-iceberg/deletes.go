@@ -3,12 +3,9 @@ package main
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"io"
 	"iter"
-	"math"
 	"math/bits"
-	"slices"
 	"strconv"
 
 	"github.com/apache/iceberg-go"
@@ -52,54 +49,6 @@ func eachPosition(p connector.Positions) iter.Seq[int64] {
 	}
 }
 
-// deletedRows returns the rows of a data file that any kind of delete has removed.
-func (t *table) deletedRows(ctx context.Context, f *liveFile) (connector.Positions, error) {
-	deleted, err := t.deletedByPosition(ctx, f)
-	if err != nil {
-		return nil, err
-	}
-	byColumns := map[string][]*liveFile{}
-	for _, d := range f.deletes {
-		if d.ContentType() == iceberg.EntryContentEqDeletes {
-			columns := fmt.Sprint(d.EqualityFieldIDs())
-			byColumns[columns] = append(byColumns[columns], d)
-		}
-	}
-	for _, deletes := range byColumns {
-		if err := t.applyEqualityDeletes(ctx, f, deletes, &deleted); err != nil {
-			return nil, err
-		}
-	}
-	return deleted, nil
-}
-
-func (t *table) deletedByPosition(ctx context.Context, f *liveFile) (deleted connector.Positions, err error) {
-	add := func(position int64) error {
-		if position >= f.Count() {
-			return corrupt("position %d is deleted in %s, which has %d rows", position, f.FilePath(), f.Count())
-		}
-		return deleted.Add(position)
-	}
-	isVector := func(d *liveFile) bool { return hasFormat(d, iceberg.PuffinFile) }
-	hasVector := slices.ContainsFunc(f.deletes, isVector) // a vector includes all earlier position deletes
-	for _, d := range f.deletes {
-		if isVector(d) {
-			err = t.readVector(ctx, d, add)
-		} else if !hasVector && d.ContentType() == iceberg.EntryContentPosDeletes {
-			err = t.scan(ctx, d, positionDeleteFields, allExcept(nil), func(_ int64, row parquet.Row) error {
-				if string(row[0].ByteArray()) != f.FilePath() {
-					return nil
-				}
-				return add(row[1].Int64())
-			})
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return deleted, nil
-}
-
 func (t *table) readVector(ctx context.Context, d *liveFile, add func(int64) error) error {
 	r, err := t.store.open(ctx, t.locate(d.FilePath()))
 	if err != nil {
@@ -125,37 +74,6 @@ func (t *table) readVector(ctx context.Context, d *liveFile, add func(int64) err
 	return nil
 }
 
-// applyEqualityDeletes applies delete files that all compare the same columns.
-func (t *table) applyEqualityDeletes(ctx context.Context, f *liveFile, deletes []*liveFile, deleted *connector.Positions) error {
-	var fields []field
-	for _, id := range deletes[0].EqualityFieldIDs() {
-		column, err := t.scalarColumn(id)
-		if err != nil {
-			return err
-		}
-		fields = append(fields, column)
-	}
-	if len(fields) == 0 {
-		return corrupt("%s has no equality field IDs", deletes[0].FilePath())
-	}
-	keys := newKeySet(fields)
-	for _, d := range deletes {
-		err := t.scan(ctx, d, fields, allExcept(nil), func(position int64, row parquet.Row) error {
-			keys.add(position, row)
-			if keys.bytes < t.budget {
-				return nil
-			}
-			full := keys
-			keys = newKeySet(fields)
-			return full.search(ctx, t, f, deleted)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return keys.search(ctx, t, f, deleted)
-}
-
 // writeDeletes writes the delete file for one data file. It has the partition spec of the data file, not the table's
 // current one, because readers would otherwise ignore it.
 func (t *table) writeDeletes(ctx context.Context, f *liveFile, deleted connector.Positions) (iceberg.DataFile, error) {
@@ -163,7 +81,7 @@ func (t *table) writeDeletes(ctx context.Context, f *liveFile, deleted connector
 	if t.FormatVersion >= 3 {
 		return t.writeVector(ctx, file, f.FilePath(), deleted)
 	}
-	w, path := newFileWriter(positionDeleteFields), parquet.ByteArrayValue([]byte(f.FilePath())).Level(0, 0, 0)
+	w, path := newFileWriter(positionDeleteFields, &t.settings.deletes), parquet.ByteArrayValue([]byte(f.FilePath())).Level(0, 0, 0)
 	for position := range eachPosition(deleted) {
 		if err := w.write(parquet.Row{path, parquet.Int64Value(position).Level(0, 0, 1)}); err != nil {
 			return nil, err
@@ -177,7 +95,7 @@ func (t *table) writeDeletes(ctx context.Context, f *liveFile, deleted connector
 	if err != nil {
 		return nil, err
 	}
-	w.describe(entry, math.MaxInt) // complete bounds tell readers the data file
+	w.describe(entry)
 	return entry.Build(), nil
 }
 

@@ -200,7 +200,7 @@ func (d *directory) writeHint(ctx context.Context, version int) {
 }
 
 func (d *directory) commit(ctx context.Context, base *table, u *update) error {
-	version, keep := versionOf(base.file)+1, max(1, base.Properties.GetInt("write.metadata.previous-versions-max", 100))
+	version, keep := versionOf(base.file)+1, base.settings.previousVersions
 	m, err := u.apply(base, keep)
 	if err != nil {
 		return err
@@ -217,7 +217,7 @@ func (d *directory) commit(ctx context.Context, base *table, u *update) error {
 		return errConflict
 	}
 	d.writeHint(ctx, versionOf(files[len(files)-1]))
-	if base.Properties.GetBool(propertyDeleteVersions, false) {
+	if base.settings.deletesVersions {
 		d.store.discard(ctx, slices.DeleteFunc(files, func(f string) bool { return versionOf(f) >= version-keep }))
 	}
 	return nil
@@ -261,9 +261,13 @@ func (u *update) apply(base *table, previousVersions int) (object, error) {
 			}
 		}
 	}
+	refs := map[string]reference{}
+	maps.Copy(refs, base.Refs)
+	for _, name := range u.expiredRefs {
+		delete(refs, name)
+		m["refs"] = refs
+	}
 	if s := u.snapshot; s != nil {
-		refs := map[string]reference{}
-		maps.Copy(refs, base.Refs)
 		refs[mainBranch] = u.head(base)
 		m["snapshots"], m["snapshot-log"] = append(list("snapshots"), s), append(list("snapshot-log"), logEntry{s.ID, s.Time})
 		m["refs"], m["current-snapshot-id"], m["last-sequence-number"] = refs, s.ID, s.SequenceNumber

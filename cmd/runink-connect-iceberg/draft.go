@@ -47,9 +47,8 @@ func (d *draft) removeDeletesOf(f *liveFile) {
 	}
 }
 
-// Small manifests are merged once there are mergeCount of a kind, so that frequent commits do not slow down readers.
+// Small manifests are merged once there are enough of a kind, so that frequent commits do not slow down readers.
 const (
-	mergeCount         = 16
 	smallManifestBytes = 256 << 10
 	maxManifestBytes   = 4 << 20
 )
@@ -113,7 +112,7 @@ func (d *draft) writeManifests(ctx context.Context) ([]iceberg.ManifestFile, err
 	}
 	w := &manifestWriter{draft: d, open: map[manifestKind]*openManifest{}}
 	for _, m := range slices.Backward(old) {
-		merges := m.Length() < smallManifestBytes && small[manifestKind{m.PartitionSpecID(), m.ManifestContent()}] >= mergeCount
+		merges := d.table.settings.mergesManifests && m.Length() < smallManifestBytes && small[manifestKind{m.PartitionSpecID(), m.ManifestContent()}] >= d.table.settings.mergeCount
 		lacksCounts := m.AddedRows() < 0 || m.ExistingRows() < 0 // they were optional in format version 1
 		if !merges && !lacksCounts && !d.removesAll && !d.affected[m.FilePath()] {
 			w.done = append(w.done, m)
@@ -217,7 +216,7 @@ func (w *manifestWriter) write(ctx context.Context, e iceberg.ManifestEntry, as 
 	if err := as(m.writer, e); err != nil {
 		return fmt.Errorf("write the manifest entry of %s: %w", e.DataFile().FilePath(), err)
 	}
-	if m.content.Len() < maxManifestBytes {
+	if m.content.Len() < w.table.settings.manifestBytes {
 		return nil
 	}
 	return w.close(ctx, kind)

@@ -1,44 +1,33 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 )
 
+// Snapshots expire in batches, because finding their unused files means reading all manifests.
 const (
-	// propertyRetain is the default for retain=. A table that a stream creates gets streamRetention.
-	propertyRetain  = "runink.retain"
-	streamRetention = "24h"
-	forever         = "forever"
-
-	// Snapshots expire in batches, because finding their unused files means reading all manifests.
 	minExpired = 8
 	maxExpired = 256
 )
 
-// expire removes old snapshots of the main branch, and deletes the files that no other snapshot uses.
+// expire removes what the table's retention policy does not keep, and deletes the files that no other snapshot uses.
 func (c *client) expire(ctx context.Context) error {
 	var expired []*snapshot
 	var tableUUID string
 	err := c.change(ctx, func(t *table) (*update, error) {
-		retain := cmp.Or(c.retain, t.Properties[propertyRetain], forever)
-		if retain == forever || !t.Properties.GetBool("gc.enabled", true) {
-			return nil, nil
-		}
-		age, err := parseRetention(retain)
-		if err != nil {
+		policy, err := newRetention(t, c.retain)
+		if policy == nil || err != nil {
 			return nil, err
 		}
-		old := t.replacedBefore(time.UnixMilli(t.now()).Add(-max(age, time.Duration(t.Refs[mainBranch].MaxSnapshotAge)*time.Millisecond)))
-		if len(old) < minExpired {
+		refs, old := policy.expired()
+		if len(refs) == 0 && len(old) < minExpired {
 			return nil, nil
 		}
-		u := &update{}
-		expired, tableUUID = old[max(0, len(old)-maxExpired):], t.UUID
+		u := &update{expiredRefs: refs}
+		expired, tableUUID = old[:min(len(old), maxExpired)], t.UUID
 		for _, s := range expired {
 			u.expired = append(u.expired, s.ID)
 		}
@@ -56,33 +45,18 @@ func (c *client) expire(ctx context.Context) error {
 	return err
 }
 
-// replacedBefore returns the snapshots that stopped being current before a time, newest first. It omits those that a tag
-// or branch points to.
-func (t *table) replacedBefore(limit time.Time) (old []*snapshot) {
-	named := map[int64]bool{}
-	for _, ref := range t.Refs {
-		named[ref.Snapshot] = true
-	}
-	keep := max(t.Refs[mainBranch].MinSnapshots, t.Properties.GetInt("history.expire.min-snapshots-to-keep", 1))
-	replaced := false
-	for s := range t.ancestry(t.current()) {
-		if replaced && keep <= 0 && !named[s.ID] {
-			old = append(old, s)
-		}
-		replaced = replaced || s.Time < limit.UnixMilli()
-		keep--
-	}
-	return old
-}
-
 // unusedFiles returns the files of expired snapshots that no remaining snapshot uses. Files outside the table's
 // directory may have been imported, and are never returned.
 func (t *table) unusedFiles(ctx context.Context, expired []*snapshot) ([]string, error) {
 	// A snapshot that this connector wrote adds only new files to those of its parent, so it need not be read if the
-	// parent remains. Other writers can add an old file again.
+	// parent remains and no expired snapshot can have inherited those files. Other writers can add an old file again.
+	var lastExpired int64
+	for _, s := range expired {
+		lastExpired = max(lastExpired, s.SequenceNumber)
+	}
 	var remaining []*snapshot
 	for _, s := range t.byID {
-		if s.Summary["engine-name"] != "runink" || t.snapshot(s.Parent) == nil {
+		if s.Summary["engine-name"] != "runink" || t.snapshot(s.Parent) == nil || s.SequenceNumber <= lastExpired {
 			remaining = append(remaining, s)
 		}
 	}

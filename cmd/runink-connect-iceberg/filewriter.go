@@ -8,15 +8,9 @@ import (
 
 	"github.com/apache/iceberg-go"
 	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/compress/zstd"
 )
 
-const (
-	rowGroupRows  = 128 << 10
-	rowGroupBytes = 6 << 20
-	// boundLength is the length at which the bounds of data files are truncated.
-	boundLength = 16
-)
+const rowGroupRows = 128 << 10
 
 // orderedGroup is a group whose fields keep their order. parquet.Group sorts them by name.
 type orderedGroup struct {
@@ -55,19 +49,17 @@ func nodeOf(f field) (n parquet.Node) {
 	return parquet.FieldID(n, f.ID)
 }
 
-// All files share the pools of encoders and buffers.
-var (
-	compression = &zstd.Codec{Level: zstd.SpeedFastest}
-	pageBuffers = parquet.NewChunkBufferPool(16 << 10)
-)
+// pageBuffers is shared by all files.
+var pageBuffers = parquet.NewChunkBufferPool(16 << 10)
 
 // fileWriter builds a Parquet file in memory, and collects its statistics.
 type fileWriter struct {
-	content bytes.Buffer
-	writer  *parquet.GenericWriter[any]
-	columns []columnWriter
-	rows    int64
-	pending int // estimated bytes in columnWriter.pending
+	settings *parquetSettings
+	content  bytes.Buffer
+	writer   *parquet.GenericWriter[any]
+	columns  []columnWriter
+	rows     int64
+	pending  int // estimated bytes in columnWriter.pending
 	// groupStart is the first row of the current row group.
 	groupStart int64
 }
@@ -83,11 +75,11 @@ type columnWriter struct {
 // valueRange holds the least and the greatest of some values. Null means unknown.
 type valueRange struct{ min, max parquet.Value }
 
-func newFileWriter(fields []field) *fileWriter {
-	w := &fileWriter{}
+func newFileWriter(fields []field, s *parquetSettings) *fileWriter {
+	w := &fileWriter{settings: s}
 	w.writer = parquet.NewGenericWriter[any](&w.content, parquet.NewSchema("table", groupOf(fields)),
-		parquet.Compression(compression), parquet.DataPageVersion(1), parquet.DataPageStatistics(false), parquet.WriteBufferSize(0),
-		parquet.PageBufferSize(64<<10), parquet.DictionaryMaxBytes(64<<10), parquet.ColumnPageBuffers(pageBuffers))
+		parquet.Compression(s.codec), parquet.DataPageVersion(1), parquet.DataPageStatistics(false), parquet.WriteBufferSize(0),
+		parquet.PageBufferSize(s.pageBytes), parquet.DictionaryMaxBytes(int64(s.dictionaryBytes)), parquet.ColumnPageBuffers(pageBuffers), parquet.BloomFilters(s.bloomFilters...))
 	for _, leaf := range leavesOf(fields...) {
 		_, single := selectScalar(fields, leaf.ID)
 		w.columns = append(w.columns, columnWriter{field: leaf, hasStats: single})
@@ -127,7 +119,7 @@ func (w *fileWriter) flush() error {
 		}
 		c.pending = c.pending[:0]
 	}
-	if w.rows-w.groupStart < rowGroupRows && w.writer.Size()-int64(w.content.Len()) < rowGroupBytes {
+	if w.rows-w.groupStart < rowGroupRows && w.writer.Size()-int64(w.content.Len()) < int64(w.settings.rowGroupBytes) {
 		return nil
 	}
 	w.groupStart = w.rows
@@ -161,10 +153,14 @@ func (w *fileWriter) close() error {
 }
 
 // describe adds the statistics of the closed file to its manifest entry.
-func (w *fileWriter) describe(b *iceberg.DataFileBuilder, maxBound int) {
+func (w *fileWriter) describe(b *iceberg.DataFileBuilder) {
 	values, nulls, nans, sizes := map[int]int64{}, map[int]int64{}, map[int]int64{}, map[int]int64{}
 	lower, upper := map[int][]byte{}, map[int][]byte{}
 	for i, c := range w.columns {
+		mode := w.settings.metricsOf(c.ID)
+		if mode == noMetrics {
+			continue
+		}
 		for _, group := range w.writer.File().Metadata().RowGroups {
 			sizes[c.ID] += group.Columns[i].MetaData.TotalCompressedSize
 		}
@@ -175,10 +171,10 @@ func (w *fileWriter) describe(b *iceberg.DataFileBuilder, maxBound int) {
 		if c.Type.isFloat() {
 			nans[c.ID] = c.nans
 		}
-		if c.min.IsNull() {
+		if c.min.IsNull() || mode == onlyCounts {
 			continue
 		}
-		if low, high := c.bounds(maxBound); high != nil {
+		if low, high := c.bounds(int(mode)); high != nil {
 			lower[c.ID], upper[c.ID] = low, high
 		}
 	}

@@ -93,7 +93,7 @@ func encode(text string, ids ...int) *fileWriter {
 			fields[i].ID = ids[i]
 		}
 	}
-	w := newFileWriter(fields)
+	w := newFileWriter(fields, &defaultParquet)
 	for _, line := range lines[1:] {
 		var row parquet.Row
 		for i, cell := range strings.Fields(line) {

@@ -1,14 +1,10 @@
 package main
 
 import (
-	"context"
 	"math"
 	"slices"
 
-	"github.com/apache/iceberg-go"
 	"github.com/parquet-go/parquet-go"
-
-	"github.com/runink/runink/sdk/connector"
 )
 
 // keySet holds the keys of an upsert or of equality deletes. Nulls are equal to each other, and so are NaNs.
@@ -106,17 +102,4 @@ func (k *keySet) overlaps(ranges []valueRange) bool {
 		}
 	}
 	return len(k.positions) > 0
-}
-
-// search adds the rows of a data file that have one of the keys to found.
-func (k *keySet) search(ctx context.Context, t *table, file iceberg.DataFile, found *connector.Positions) error {
-	if !k.overlaps(t.rangesOf(file, k.leaves)) {
-		return nil
-	}
-	return t.scan(ctx, file, k.fields, allExcept(nil), func(position int64, row parquet.Row) error {
-		if k.has(row) {
-			return found.Add(position)
-		}
-		return nil
-	})
 }

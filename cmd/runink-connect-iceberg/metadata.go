@@ -34,6 +34,7 @@ type table struct {
 	OnlySchema *schema         `json:"schema"`
 	OnlySpec   json.RawMessage `json:"partition-spec"`
 
+	settings    settings
 	byID        map[int64]*snapshot
 	fileNames   map[int][]string // the name mapping, for files without field IDs
 	unsignedIDs bool             // see withSignedIDs
@@ -128,6 +129,7 @@ func parseTable(text []byte) (*table, error) {
 	}
 	t.addFileNames(mapping)
 	t.Location = strings.TrimRight(t.Location, "/")
+	t.settings = parseSettings(t)
 	return t, nil
 }
 

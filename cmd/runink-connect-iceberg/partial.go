@@ -159,8 +159,12 @@ func (p *partialUpsert) gather(ctx context.Context, files []*liveFile, byKey *sp
 	if err := p.in.scan(p.keys.fields, only(p.deletes, p.added.from), add(deletedKey)); err != nil {
 		return err
 	}
+	deletes, err := p.table.newDeleteReader(files)
+	if err != nil {
+		return err
+	}
 	for _, f := range files {
-		deleted, err := p.table.deletedRows(ctx, f)
+		deleted, err := deletes.deletedRows(ctx, f)
 		if err != nil {
 			return err
 		}

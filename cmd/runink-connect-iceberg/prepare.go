@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -35,6 +36,9 @@ func (s *tables) Check(ctx context.Context, e connector.Endpoint) error {
 		return err
 	} else if err != nil {
 		return err
+	}
+	if unused := t.settings.unused; len(unused) > 0 {
+		slog.Warn("the sink does not apply these table properties", "sink", e.Block, "properties", strings.Join(unused, ", "))
 	}
 	if err := checkCase(t.fields(), columns, ""); err != nil {
 		return err
@@ -110,7 +114,7 @@ func (t *table) checkWritable() error {
 			}
 		}
 	}
-	return t.readOnly
+	return cmp.Or(t.readOnly, t.settings.err)
 }
 
 // checkLayout compares the sink's options and columns with an existing table.

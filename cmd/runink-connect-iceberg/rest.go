@@ -19,7 +19,9 @@ import (
 
 // restCatalog is a client of https://github.com/apache/iceberg/blob/main/open-api/rest-catalog-open-api.yaml.
 type restCatalog struct {
-	http           *http.Client
+	http *http.Client
+	// logIn returns a client without a cached token.
+	logIn          func() (*http.Client, error)
 	url, warehouse string
 	namespace      []string
 	name           string
@@ -42,7 +44,8 @@ func newRESTCatalog(e connector.Endpoint, l login) (r *restCatalog, err error) {
 	if r.namespace, r.name, err = parseIdentifier(e.URI); err != nil {
 		return nil, err
 	}
-	r.http, err = l.client(e, r.url)
+	r.logIn = func() (*http.Client, error) { return l.client(e, r.url) }
+	r.http, err = r.logIn()
 	return r, err
 }
 
@@ -65,6 +68,25 @@ func statusOf(err error) int {
 
 // call sends a POST request, or a GET request if request is nil. response may be nil.
 func (r *restCatalog) call(ctx context.Context, path string, request object, response any) error {
+	err := r.callOnce(ctx, path, request, response)
+	if !rejectsToken(statusOf(err)) {
+		return err
+	}
+	// A catalog that restarts or rotates its keys rejects a token before its stated expiry.
+	client, err := r.logIn()
+	if err != nil {
+		return err
+	}
+	r.http = client
+	return r.callOnce(ctx, path, request, response)
+}
+
+func rejectsToken(status int) bool {
+	const authenticationTimeout = 419 // defined by the catalog's API
+	return status == http.StatusUnauthorized || status == authenticationTimeout
+}
+
+func (r *restCatalog) callOnce(ctx context.Context, path string, request object, response any) error {
 	method, body := http.MethodGet, new(bytes.Buffer)
 	if request != nil {
 		method = http.MethodPost
@@ -107,7 +129,7 @@ func (r *restCatalog) explain(err error) error {
 	switch status := statusOf(err); {
 	case status == http.StatusConflict:
 		return fmt.Errorf("%w: %w", errConflict, err)
-	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+	case rejectsToken(status) || status == http.StatusForbidden:
 		return connector.Invalid(loginHint, "the catalog %s denied access: %w", r.url, err)
 	case status != 0 && !isTemporary(status):
 		return connector.Invalid("check catalog= and warehouse=, and the catalog's log", "the catalog %s rejected a request: %w", r.url, err)
@@ -194,6 +216,14 @@ func (r *restCatalog) commit(ctx context.Context, base *table, u *update) error 
 	}
 	if len(u.properties) > 0 {
 		updates = append(updates, object{"action": "set-properties", "updates": u.properties})
+	}
+	for name, ref := range base.Refs {
+		if name != mainBranch && len(u.expired)+len(u.expiredRefs) > 0 { // What expires depends on every reference.
+			requirements = append(requirements, object{"type": "assert-ref-snapshot-id", "ref": name, "snapshot-id": ref.Snapshot})
+		}
+	}
+	for _, name := range u.expiredRefs {
+		updates = append(updates, object{"action": "remove-snapshot-ref", "ref-name": name})
 	}
 	for _, id := range u.expired { // older catalogs accept only one snapshot for each action
 		updates = append(updates, object{"action": "remove-snapshots", "snapshot-ids": []int64{id}})

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/runink/runink/sdk/connector"
@@ -55,5 +56,30 @@ func TestCatalogLogin(t *testing.T) {
 		f.sink.Auth = secret
 		_, err := f.splits()
 		f.refused(err, want)
+	}
+}
+
+// The catalog accepts each token for one request.
+func TestRejectedTokenIsRenewed(t *testing.T) {
+	for _, status := range []int{http.StatusUnauthorized, 419} {
+		var valid atomic.Int64
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			switch {
+			case r.URL.Path == "/v1/oauth/tokens":
+				fmt.Fprintf(w, `{"access_token":"%d","token_type":"bearer","expires_in":3600}`, valid.Load())
+			case r.Header.Get("Authorization") != fmt.Sprint("Bearer ", valid.Add(1)-1):
+				w.WriteHeader(status)
+			case r.URL.Path == "/v1/config":
+				fmt.Fprint(w, "{}")
+			default:
+				w.WriteHeader(http.StatusNotFound)
+			}
+		}))
+		defer server.Close()
+		f := &fixture{T: t, sink: connector.Endpoint{URI: "iceberg://a.b", Auth: `{"credential":"id:key"}`, Options: map[string]string{optionCatalog: server.URL}}}
+		connectortest.Egress(t, &tables{}, f.endpoint())
+		_, err := f.splits()
+		f.refused(err, "no Iceberg table")
 	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -175,7 +176,7 @@ func (l *lister) add(ctx context.Context, s *snapshot, f *liveFile) error {
 
 // deletePlan holds those data files of a snapshot that have deletes, by their canonical locations.
 type deletePlan struct {
-	table    *table
+	reader   *deleteReader
 	snapshot int64
 	files    map[string]*liveFile
 }
@@ -199,7 +200,11 @@ func (s *tables) Deleted(ctx context.Context, e connector.Endpoint, split connec
 	if f == nil {
 		return nil, corrupt("snapshot %d has changed, and no longer has deletes for %s", id, split.Name)
 	}
-	return c.planned.table.deletedRows(ctx, f)
+	deleted, err := c.planned.reader.deletedRows(ctx, f)
+	if err != nil {
+		c.planned = nil
+	}
+	return deleted, err
 }
 
 func (c *client) planDeletes(ctx context.Context, id int64) (*deletePlan, error) {
@@ -210,7 +215,7 @@ func (c *client) planDeletes(ctx context.Context, id int64) (*deletePlan, error)
 	if t.byID[id] == nil {
 		return nil, errExpired(id)
 	}
-	p := &deletePlan{table: t, snapshot: id, files: map[string]*liveFile{}}
+	p := &deletePlan{snapshot: id, files: map[string]*liveFile{}}
 	err = t.eachFileOf(ctx, t.byID[id], func(f *liveFile) error {
 		if len(f.deletes) > 0 {
 			p.files[canonical(t.locate(f.FilePath()))] = f
@@ -218,6 +223,9 @@ func (c *client) planDeletes(ctx context.Context, id int64) (*deletePlan, error)
 		return nil
 	})
 	if err != nil {
+		return nil, err
+	}
+	if p.reader, err = t.newDeleteReader(slices.Collect(maps.Values(p.files))); err != nil {
 		return nil, err
 	}
 	return p, nil

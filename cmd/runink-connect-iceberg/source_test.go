@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"strings"
 	"testing"
@@ -47,6 +48,42 @@ func TestDeletesOfOtherWriters(t *testing.T) {
 	})
 	f.commit(f.file(equality, 1, nil, "id:long; 4", 1))
 	f.want("1 a; 1 b")
+}
+
+// The table is written as streaming upserts do. The delete files are removed after their first use.
+func TestEqualityDeletesAreReadOnce(t *testing.T) {
+	for _, budget := range []int{500, 1 << 20} {
+		f, random := newTable(t), rand.New(rand.NewPCG(1, 2))
+		f.write("id:long")
+		var ids [][]int
+		var deleteFiles []string
+		lastCommit := map[int]int{}
+		for commit := range 12 {
+			text := "id:long"
+			ids = append(ids, random.Perm(40)[:10])
+			for _, id := range ids[commit] {
+				text += fmt.Sprint(";", id)
+				lastCommit[id] = commit
+			}
+			deletes := f.file(iceberg.EntryContentEqDeletes, 0, nil, text, 1)
+			deleteFiles = append(deleteFiles, deletes.FilePath())
+			f.commit(f.file(iceberg.EntryContentData, 0, nil, text), deletes)
+		}
+		reader := &tables{}
+		c := must(reader.open(f.endpoint()))
+		c.budget = budget
+		for commit, split := range must(f.splits())[:11] {
+			deleted := must(reader.Deleted(t.Context(), f.endpoint(), split))
+			for position, id := range ids[commit] {
+				if want := lastCommit[id] > commit; deleted.Has(int64(position)) != want {
+					t.Errorf("budget %d, commit %d, ID %d: want deleted = %t", budget, commit, id, want)
+				}
+			}
+			c.store.discard(t.Context(), deleteFiles)
+			deleteFiles = nil
+			clear(c.store.cache)
+		}
+	}
 }
 
 func TestGapsInSnapshotLog(t *testing.T) {
@@ -187,7 +224,7 @@ func FuzzMetadata(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, text string) {
 		if t, err := parseTable([]byte(text)); err == nil {
 			t.describe(t.fields())
-			t.replacedBefore(time.Now())
+			(&retention{table: t}).expired()
 		}
 	})
 }

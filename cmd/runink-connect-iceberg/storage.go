@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
+	"math/rand/v2"
 	"path"
 	"strings"
 
@@ -17,8 +19,7 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// storage is a store that caches small immutable files. A stream reads the same manifests for every commit, and one
-// delete file can apply to many data files.
+// storage is a store that caches small immutable files. A stream reads the same manifests for every commit.
 type storage struct {
 	*lake.Store
 	cache      map[string][]byte
@@ -116,7 +117,11 @@ type newFile struct {
 
 // upload stores a file, and begins its manifest entry.
 func (t *table) upload(ctx context.Context, f newFile) (*iceberg.DataFileBuilder, error) {
-	location := t.newLocation("data", ownPrefix, "."+strings.ToLower(string(f.format)))
+	prefix := ownPrefix
+	if t.settings.hashesPaths { // S3 limits the request rate of each prefix.
+		prefix = fmt.Sprintf("%04b/%04b/%04b/%08b/%s", rand.N(16), rand.N(16), rand.N(16), rand.N(256), prefix)
+	}
+	location := t.newLocation("data", prefix, "."+strings.ToLower(string(f.format)))
 	if err := t.store.Write(ctx, location, sectionOf(f.data)); err != nil {
 		return nil, err
 	}

@@ -88,16 +88,21 @@ func (u *upsert) search(ctx context.Context, t *table) (files []*liveFile, err e
 // deleteOldRows adds the deletes for the result of search to a draft. A data file's new delete file replaces its
 // previous one.
 func (u *upsert) deleteOldRows(ctx context.Context, d *draft, files []*liveFile) error {
+	reader, err := d.table.newDeleteReader(files)
+	if err != nil {
+		return err
+	}
+	if d.table.settings.copiesOnWrite {
+		return u.copyOtherRows(ctx, d, files, reader)
+	}
 	for _, f := range files {
-		deleted, err := d.table.deletedByPosition(ctx, f)
+		deleted, err := reader.deletedByPosition(ctx, f)
 		if err != nil {
 			return err
 		}
 		before := countOf(deleted)
-		for position := range u.found[f.FilePath()].Positions() {
-			if err := deleted.Add(int64(position)); err != nil {
-				return err
-			}
+		if err := u.addFound(&deleted, f); err != nil {
+			return err
 		}
 		switch countOf(deleted) {
 		case before:
@@ -113,4 +118,30 @@ func (u *upsert) deleteOldRows(ctx context.Context, d *draft, files []*liveFile)
 		}
 	}
 	return nil
+}
+
+func (u *upsert) addFound(deleted *connector.Positions, f *liveFile) error {
+	for position := range u.found[f.FilePath()].Positions() {
+		if err := deleted.Add(int64(position)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyOtherRows replaces the files by new ones without the old rows, so that the table needs no delete files.
+func (u *upsert) copyOtherRows(ctx context.Context, d *draft, files []*liveFile, reader *deleteReader) error {
+	copies, err := d.table.merge(ctx, files, func(ctx context.Context, f *liveFile) (connector.Positions, error) {
+		deleted, err := reader.deletedRows(ctx, f)
+		if err == nil {
+			err = u.addFound(&deleted, f)
+		}
+		return deleted, err
+	})
+	for _, f := range files {
+		d.remove(f)
+	}
+	d.added = append(d.added, copies...)
+	d.written = append(d.written, pathsOf(copies)...)
+	return err
 }
