@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"path/filepath"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -64,28 +63,4 @@ func TestEpochEnds(t *testing.T) {
 			t.Errorf("epoch end offset %d: error = %v, want an error: %t", end, err, diverged)
 		}
 	}
-}
-
-func TestReleasedPosition(t *testing.T) {
-	var server *servers.Kafka
-	connectortest.Sales(func(t *testing.T, releaseDir string, capturing bool) (string, func(int)) {
-		server = servers.StartKafka(t, servers.KafkaOptions{})
-		o := newTopic(t, server, "sales", 2)
-		put := func(n int) { o.put(t, record(int32(n%2), connectortest.Sale(n))) }
-		for n := 1; n <= 3 && capturing; n++ {
-			put(n)
-		}
-		if !capturing {
-			server.Stop(t)
-			connectortest.CopyDir(t, filepath.Join(releaseDir, "server"), server.Data)
-			server.Restart(t)
-			o.client = clientOf(t, server, o.name)
-		}
-		connectortest.InstallConnector(t, "kafka")
-		t.Setenv(serversEnv, server.Address)
-		return `@source("kafka:///sales", follow=true, name=sales)`, put
-	}, func(t *testing.T, releaseDir string) {
-		server.Stop(t)
-		connectortest.CopyDir(t, server.Data, filepath.Join(releaseDir, "server"))
-	}).Test(t)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/runink/runink/internal/checkpoint"
@@ -18,11 +19,16 @@ func releasedTable(t *testing.T, releaseDir string, capturing bool) (s *schema, 
 	s = newSchema(t, servers.StartPostgres(t), "shop")
 	s.create(t, "id int PRIMARY KEY, shop text NOT NULL, amount numeric NOT NULL, at timestamptz NOT NULL")
 	put = func(n int) {
+		if n < 0 {
+			s.exec(t, fmt.Sprint("DELETE FROM shop.t WHERE id = ", -n))
+			return
+		}
 		s.exec(t, fmt.Sprintf("INSERT INTO shop.t SELECT * FROM json_populate_record(NULL::shop.t, '%s')", connectortest.Sale(n)))
 	}
 	for n := 1; n <= 3; n++ {
 		put(n)
 	}
+	s.exec(t, "CREATE TABLE shop.c (LIKE shop.t INCLUDING ALL)")
 	switches := 2
 	s.install(t)
 	if !capturing {
@@ -30,7 +36,10 @@ func releasedTable(t *testing.T, releaseDir string, capturing bool) (s *schema, 
 		if err != nil {
 			t.Fatal(err)
 		}
-		name := slotOf(last.ID, "sales")
+		name := sharedSlotOf(last.ID, "sales")
+		if strings.HasSuffix(releaseDir, "aeef829d") { // Sources had no shared slots yet.
+			name = slotOf(last.ID, "sales")
+		}
 		s.exec(t, fmt.Sprintf("CREATE PUBLICATION %s FOR TABLE shop.t", name))
 		s.exec(t, fmt.Sprintf("SELECT pg_create_logical_replication_slot('%s', 'pgoutput')", name))
 		switches++
@@ -41,12 +50,14 @@ func releasedTable(t *testing.T, releaseDir string, capturing bool) (s *schema, 
 	return s, put
 }
 
-func TestReleasedPosition(t *testing.T) {
-	connectortest.Sales(func(t *testing.T, releaseDir string, capturing bool) (string, func(int)) {
-		s, put := releasedTable(t, releaseDir, capturing)
-		return `@source("postgres://` + s.server.Address + `/postgres", table=shop.t, follow=true, name=sales)`, put
-	}, nil).Test(t)
+func releasedSource(t *testing.T, releaseDir string, capturing bool) (string, func(int)) {
+	s, put := releasedTable(t, releaseDir, capturing)
+	return `@source("postgres://` + s.server.Address + `/postgres", table=shop.t, follow=true, name=sales)`, put
 }
+
+func TestReleasedPosition(t *testing.T) { connectortest.Sales(releasedSource, nil).Test(t) }
+
+func TestReleasedTotals(t *testing.T) { connectortest.Totals(releasedSource, nil).Test(t) }
 
 // The earlier release's checkpoint has committed rows that its sink has not yet published.
 func TestReleasedCopy(t *testing.T) {
@@ -55,7 +66,6 @@ func TestReleasedCopy(t *testing.T) {
 		Name: "copy",
 		Begin: func(t *testing.T, releaseDir string, capturing bool) string {
 			s, _ = releasedTable(t, releaseDir, capturing)
-			s.exec(t, "CREATE TABLE shop.c (LIKE shop.t INCLUDING ALL)")
 			if capturing {
 				s.exec(t, "BEGIN; LOCK shop.c IN SHARE MODE")
 			}

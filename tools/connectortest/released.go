@@ -4,11 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -49,6 +47,7 @@ func (s Stored) Test(t *testing.T) {
 		t.Run(filepath.Base(releaseDir), func(t *testing.T) {
 			dir := t.TempDir()
 			CopyDir(t, filepath.Join(releaseDir, "state"), filepath.Join(dir, "state"))
+			copyOutput(t, releaseDir, dir)
 			s.Resume(t, dir, s.Begin(t, releaseDir, false))
 		})
 	}
@@ -62,6 +61,7 @@ func (s Stored) capture(t *testing.T, releaseDir, program string) {
 	}
 	var log bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), program, "run", "--local", "--state", state, file)
+	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(program)) // for the release's own connectors
 	cmd.Stderr = &log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -81,6 +81,7 @@ func (s Stored) capture(t *testing.T, releaseDir, program string) {
 		t.Fatalf("%v\n%s", errors.Join(err, exitErr), &log)
 	}
 	CopyDir(t, state, filepath.Join(releaseDir, "state"))
+	copyOutput(t, dir, releaseDir)
 	if s.SaveServerState != nil {
 		s.SaveServerState(t, releaseDir)
 	}
@@ -94,46 +95,16 @@ func CopyDir(t *testing.T, src, dst string) {
 	}
 }
 
-// Sale returns row n of the source that Sales uses. Rows are numbered from 1.
-func Sale(n int) string {
-	return fmt.Sprintf(`{"id":%d,"shop":"%c","amount":%d,"at":"2024-05-01T10:00:%02dZ"}`, n, 'a'+n%2, 10*n, n)
-}
+// outputFile is kept with a checkpoint, because the next run appends to it.
+const outputFile = "out.csv"
 
-// Sales returns a Stored whose checkpoint has a source position and an open window. begin must return the DSL for a
-// streaming source and a function that appends sale n. The source must be named sales and contain the first three
-// sales.
-func Sales(begin func(t *testing.T, releaseDir string, capturing bool) (source string, put func(n int)), saveServerState func(t *testing.T, releaseDir string)) Stored {
-	var put func(n int)
-	return Stored{
-		Name: "sales", SaveServerState: saveServerState,
-		Begin: func(t *testing.T, releaseDir string, capturing bool) string {
-			var source string
-			source, put = begin(t, releaseDir, capturing)
-			return `@checkpoint(every=20ms)
-Scenario: sales
-
-` + source + `
-
-@step("aggregate", key=[shop], n="count()", total="sum(amount)", mean="mean(amount)", ids="count_distinct(id)", name=totals) @window(tumbling=1h, time=at)
-
-@step("select", fields=[shop, n, total, mean, ids])
-
-@sink("file://out.csv")
-
-@dlq("file://rejected.jsonl")`
-		},
-		Captured: func(s *checkpoint.Stream) bool { return s.Counts["sales"].Out == 3 },
-		Resume: func(t *testing.T, dir, dsl string) {
-			for n := 4; n <= 5; n++ { // The second run resumes from a position in the current format.
-				put(n)
-				r := Start(t, dir, dsl, local.StreamOptions{State: filepath.Join(dir, "state"), Drain: n == 5})
-				r.Await("sales", int64(n))
-				r.Stop()
-			}
-			out, err := os.ReadFile(filepath.Join(dir, "out.csv"))
-			if got := slices.Sorted(strings.FieldsSeq(string(out))); err != nil || strings.Join(got, " ") != "a,2,60,30,2 b,3,90,30,3 shop,n,total,mean,ids" {
-				t.Errorf("unexpected totals %q: %v", got, err)
-			}
-		},
+func copyOutput(t *testing.T, fromDir, toDir string) {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join(fromDir, outputFile))
+	if len(data) > 0 {
+		err = os.WriteFile(filepath.Join(toDir, outputFile), data, 0o644)
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		t.Fatal(err)
 	}
 }

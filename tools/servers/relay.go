@@ -17,7 +17,13 @@ type Relay struct {
 // StartRelay starts a relay that runs until the test ends.
 func StartRelay(t Owner, server string) *Relay {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	return StartRelayAt(t, "127.0.0.1:0", server)
+}
+
+// StartRelayAt is like StartRelay, for a given loopback address.
+func StartRelayAt(t Owner, address, server string) *Relay {
+	t.Helper()
+	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
