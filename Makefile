@@ -51,7 +51,7 @@ setup: ## install everything the tests need (Debian packages, Go modules, server
 	go mod download
 	cd examples/flights && go mod download
 	@$(MAKE) --no-print-directory $(SERVERS) tools/duckdb/node_modules
-	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/deltalake build/iceberg build/python; fi
+	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/deltalake build/iceberg build/postgres build/python; fi
 
 # The OpenID provider, the type checker and DuckDB come from npm. None of their packages needs install scripts.
 tools/servers/oidcprovider/node_modules tools/typecheck/node_modules tools/duckdb/node_modules editors/vscode/node_modules: %/node_modules: %/package-lock.json

@@ -154,6 +154,10 @@ func (o *options) parseSink(e connector.Endpoint) (err error) {
 	return err
 }
 
+func (o *options) checkColumns(e connector.Endpoint) error {
+	return cmp.Or(e.CheckColumns(optionKey, o.key...), e.CheckColumns(optionOperation, o.operation), e.CheckColumns(optionAddedColumns, o.addedColumns))
+}
+
 func parseRetention(text string) (time.Duration, error) {
 	age, err := rule.Duration(text)
 	if err != nil || age <= 0 {
@@ -165,6 +169,9 @@ func parseRetention(text string) (time.Duration, error) {
 // Plan implements connector.Connector.
 func (s *tables) Plan(e connector.Endpoint) (facts connector.Facts, err error) {
 	o, err := parseOptions(e)
+	if err == nil {
+		err = o.checkColumns(e)
+	}
 	if err != nil {
 		return facts, err
 	}

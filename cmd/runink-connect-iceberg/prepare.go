@@ -24,8 +24,8 @@ func (s *tables) Check(ctx context.Context, e connector.Endpoint) error {
 	for _, column := range e.Columns {
 		columns = append(columns, field{Name: column.Name, Type: roughType(column)})
 	}
-	if c.addedColumns != "" && indexOfName(columns, c.addedColumns) < 0 {
-		return connector.InvalidField(optionAddedColumns, "give the source the same added_columns=", "the rows have no column %s", c.addedColumns)
+	if err := c.checkColumns(e); err != nil {
+		return err
 	}
 	if columns, err = c.storedColumns(columns); err != nil {
 		return err

@@ -29,7 +29,7 @@ func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.
 	}
 	c.store.publication = digestOf(p.ID)
 	var latest *table
-	staged := &stagedRows{options: &c.options, in: in}
+	staged := &stagedRows{options: &c.options, in: in, replaces: p.Replaces}
 	err = c.change(ctx, func(t *table) (*update, error) {
 		latest = t
 		done, err := t.has(p)
@@ -62,10 +62,11 @@ func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.
 // stagedRows holds the work for a publication that can stay valid after a conflict.
 type stagedRows struct {
 	*options
-	in      input
-	base    *table // the version whose columns the rows have; nil before the first attempt
-	upsert  *upsert
-	partial *partialUpsert
+	in       input
+	replaces bool   // see connector.Publication
+	base     *table // the version whose columns the rows have; nil before the first attempt
+	upsert   *upsert
+	partial  *partialUpsert
 
 	files    []iceberg.DataFile
 	sources  []string // the versions of the files from which a partial upsert took values
@@ -111,10 +112,12 @@ func (s *stagedRows) stage(ctx context.Context, t *table) (replaced []*liveFile,
 	}
 	rows := allExcept(nil)
 	if s.upsert != nil {
+		rows = s.upsert.added
+	}
+	if s.upsert != nil && (!s.replaces || s.partial != nil) {
 		if replaced, err = s.upsert.search(ctx, t); err != nil {
 			return nil, err
 		}
-		rows = s.upsert.added
 	}
 	var sources []string
 	produce := func(emit rowFunc) error { return s.in.scan(t.fields(), rows, emit) }
@@ -141,9 +144,8 @@ func (s *stagedRows) update(ctx context.Context, t *table) (*update, error) {
 		return nil, err
 	}
 	d := newDraft(t, s.files)
-	d.removesAll = s.mode == modeReplace
-	if s.upsert != nil {
-		d.removesAll = s.upsert.truncates
+	d.removesAll = s.mode == modeReplace || s.upsert != nil && (s.upsert.truncates || s.replaces)
+	if s.upsert != nil && !d.removesAll {
 		if err := s.upsert.deleteOldRows(ctx, d, replaced); err != nil {
 			return nil, err
 		}

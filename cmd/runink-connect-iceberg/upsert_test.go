@@ -13,6 +13,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/tools/connectortest"
 	"github.com/runink/runink/tools/testenv"
@@ -180,4 +181,31 @@ func TestMaskedKey(t *testing.T) {
 			t.Errorf("%v: got the error %v", column, err)
 		}
 	}
+}
+
+// --reread removes the other keys in the same snapshot, and keeps the columns that the sink does not write.
+func TestRereadReplacesRows(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	connectortest.InstallConnector(t, "iceberg")
+	from, to := newTable(t, "mode=replace"), newTable(t)
+	to.write(items + " note:string; 1 a stale; 2 b kept")
+	dsl := fmt.Sprintf("@checkpoint(every=20ms)\nScenario: copy\n\n@source(%q, follow=true, on_error=fail)\n\n@sink(%q, mode=upsert, key=id, name=out, on_error=fail)", from.sink.URI, to.sink.URI)
+	for i, c := range [][2]string{{"; 2 c; 3 d", "2 c kept; 3 d -"}, {"", ""}} {
+		from.write(items + c[0])
+		run := connectortest.Start(t, t.TempDir(), dsl, local.StreamOptions{Reread: true})
+		run.Until("a commit", func() bool { return len(to.load().Snapshots) == i+2 })
+		to.want(c[1])
+		run.Stop()
+	}
+}
+
+func TestWidenedColumnIsNotRounded(t *testing.T) {
+	type row struct {
+		ID   int64
+		More string
+	}
+	f := newTable(t, "mode=upsert", "key=ID", "added_columns=More")
+	f.check(publishRows(f, row{1, `{"p":{"type":"numeric(6,2)","value":"1.23"},"d":{"type":"date","value":"2024-05-01"}}`}))
+	f.refused(publishRows(f, row{1, `{"p":{"type":"numeric(9,4)","value":"1.2345"}}`}), "column p")
+	f.refused(publishRows(f, row{1, `{"d":{"type":"timestamp without time zone","value":"2024-05-01 10:00:00"}}`}), "column d")
 }

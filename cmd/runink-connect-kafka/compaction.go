@@ -128,7 +128,7 @@ func (t *tablePartition) inspect(resp *kmsg.FetchResponseTopicPartition, offset,
 	}
 	t.incomplete = true
 	if now-t.currentAt > retention {
-		return connector.Invalid("raise the topic's delete.retention.ms, empty the sinks, and "+rereadHint,
+		return connector.Invalid("raise the topic's delete.retention.ms, and "+rereadHint,
 			"compaction may have removed unread tombstones: the source has not caught up since %s", time.Unix(t.currentAt, 0).UTC().Format(time.RFC3339))
 	}
 	return nil

@@ -114,7 +114,7 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 		return parsedEndpoint{}, err
 	}
 	if e.Sink {
-		err = p.parseSinkOptions(e.Options, e.Columns)
+		err = p.parseSinkOptions(e)
 		return p, err
 	}
 	if p.table, err = parseTableOptions(e); err != nil {

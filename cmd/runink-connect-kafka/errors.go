@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -66,8 +67,14 @@ func hintFor(e *kerr.Error) (hint string, permanent bool) {
 		return "set transaction.max.timeout.ms on the brokers to its default of 15 minutes", true
 	case errors.Is(e, kerr.OffsetOutOfRange):
 		return "run the pipeline again, and set the topic's retention to be longer than a run takes", true
-	case errors.Is(e, kerr.ProducerFenced), errors.Is(e, kerr.InvalidProducerEpoch), errors.Is(e, kerr.TransactionAbortable), errors.Is(e, kerr.UnknownServerError):
-		return "", false
 	}
-	return "", !e.Retriable
+	return "", !e.Retriable && !slices.Contains(producerErrors, e)
+}
+
+// producerErrors end only a producer or its transaction. The next attempt has a new producer, and finds the outcome in
+// the marker.
+var producerErrors = []*kerr.Error{
+	kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping, kerr.UnknownProducerID, kerr.OutOfOrderSequenceNumber,
+	kerr.TransactionAbortable, kerr.ConcurrentTransactions, kerr.InvalidTxnState, kerr.TransactionCoordinatorFenced, kerr.TransactionalIDNotFound,
+	kerr.OperationNotAttempted, kerr.UnknownServerError,
 }

@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -112,24 +115,59 @@ func (m *marker) set(ctx context.Context, pub *connector.Publication) error {
 	if err != nil {
 		return err
 	}
+	if err := retryInTransaction(ctx, func() error { return m.addGroup(ctx, producer, epoch) }); err != nil {
+		return err
+	}
+	return retryInTransaction(ctx, func() error { return m.commitOffset(ctx, producer, epoch) })
+}
+
+// markerVersions lowers the versions of requests to those that set implements. From version 5 on, TxnOffsetCommit
+// belongs to a transaction protocol that brokers may have turned off. limit may be nil.
+func markerVersions(limit *kversion.Versions) *kversion.Versions {
+	var versions kversion.Versions
+	cmp.Or(limit, kversion.Stable()).EachMaxKeyVersion(func(key, version int16) {
+		if key == kmsg.TxnOffsetCommit.Int16() {
+			version = min(version, 4)
+		}
+		versions.SetMaxKeyVersion(key, version)
+	})
+	return &versions
+}
+
+// retryInTransaction repeats a request while the coordinator is busy or lacks metadata. The client library does that
+// only for its own requests.
+func retryInTransaction(ctx context.Context, request func() error) error {
+	const maxRetries = 30
+	for backoff := retry.Jittered(20*time.Millisecond, time.Second); ; {
+		err := request()
+		if !kerr.IsRetriable(err) && !errors.Is(err, kerr.ConcurrentTransactions) || backoff.Retries() == maxRetries {
+			return err
+		}
+		if err := backoff.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (m *marker) addGroup(ctx context.Context, producer int64, epoch int16) error {
 	add := kmsg.NewPtrAddOffsetsToTxnRequest()
 	add.TransactionalID, add.Group = m.name, m.name
 	add.ProducerID, add.ProducerEpoch = producer, epoch
 	added, err := add.RequestWith(ctx, m.Client)
-	if err == nil {
-		err = kerr.ErrorForCode(added.ErrorCode)
-	}
 	if err != nil {
 		return err
 	}
+	return kerr.ErrorForCode(added.ErrorCode)
+}
 
+func (m *marker) commitOffset(ctx context.Context, producer int64, epoch int16) error {
 	commit := kmsg.NewPtrTxnOffsetCommitRequest()
 	commit.TransactionalID, commit.Group = m.name, m.name
 	commit.ProducerID, commit.ProducerEpoch = producer, epoch
 	partition := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 	partition.Offset, partition.Metadata = int64(m.number), &m.id
 	topic := kmsg.NewTxnOffsetCommitRequestTopic()
-	topic.Topic, topic.TopicID = m.topic.Topic, m.topic.ID
+	topic.Topic = m.topic.Topic
 	topic.Partitions = append(topic.Partitions, partition)
 	commit.Topics = append(commit.Topics, topic)
 	committed, err := commit.RequestWith(ctx, m.Client)

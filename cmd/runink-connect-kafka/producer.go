@@ -54,7 +54,7 @@ func newProducer(ctx context.Context, e connector.Endpoint, pub *connector.Publi
 		kgo.MaxBufferedBytes(maxBufferedBytes), kgo.MaxBufferedRecords(maxBuffered),
 	}
 	if !pub.AtLeastOnce {
-		options = append(options, kgo.TransactionalID(transactionalID(pub)), kgo.TransactionTimeout(timeout))
+		options = append(options, kgo.TransactionalID(transactionalID(pub)), kgo.TransactionTimeout(timeout), kgo.MaxVersions(markerVersions(p.maxVersions)))
 	}
 	w := &producer{endpoint: p, limitsReadAt: time.Now(), schema: schema}
 	w.session, w.sessionCtx, err = open(context.WithoutCancel(ctx), &w.endpoint, e.Auth, options...)
@@ -81,7 +81,7 @@ func (w *producer) publish(ctx context.Context, pub connector.Publication) (err 
 	defer cancel(nil)
 	defer context.AfterFunc(w.sessionCtx, func() { cancel(context.Cause(w.sessionCtx)) })()
 	if pub.AtLeastOnce {
-		_, err = w.send(ctx, &w.endpoint, w.schema, pub)
+		_, err = w.send(ctx, &w.endpoint, w.schema, pub, nil)
 	} else {
 		err = w.transact(ctx, pub)
 	}
@@ -102,10 +102,14 @@ func (w *producer) transact(ctx context.Context, pub connector.Publication) (err
 	} else if done {
 		return forEachMessage(ctx, &w.endpoint, w.schema, pub, func(_, _ []byte, _ time.Time) error { return nil }) // only to report the rejected rows again
 	}
+	stale, err := w.staleKeys(ctx, pub)
+	if err != nil {
+		return err
+	}
 	if err := w.BeginTransaction(); err != nil {
 		return err
 	}
-	sent, err := w.send(ctx, &w.endpoint, w.schema, pub)
+	sent, err := w.send(ctx, &w.endpoint, w.schema, pub, stale)
 	if err == nil && sent > 0 {
 		err = w.lastMarker.set(ctx, &pub)
 	} else if err == nil && pub.Series != "" {

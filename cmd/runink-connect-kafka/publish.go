@@ -100,14 +100,19 @@ func (s *session) abort(ctx context.Context) error {
 	return nil
 }
 
-// send produces the messages, waits until the brokers have acknowledged all of them, and returns the message count.
-func (s *session) send(ctx context.Context, p *parsedEndpoint, schema *encoder, pub connector.Publication) (sent int, err error) {
+// send produces a tombstone for each stale key, and then the rows. It waits until the brokers have acknowledged all
+// messages, and returns their number.
+func (s *session) send(ctx context.Context, p *parsedEndpoint, schema *encoder, pub connector.Publication, staleKeys map[string]bool) (sent int, err error) {
 	sendCtx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	acknowledged := func(_ *kgo.Record, err error) {
 		if err != nil {
 			fail(err)
 		}
+	}
+	for key := range staleKeys {
+		s.Produce(ctx, &kgo.Record{Key: []byte(key)}, acknowledged)
+		sent++
 	}
 	var records []kgo.Record // allocated in bulk
 	if err := forEachMessage(ctx, p, schema, pub, func(key, value []byte, timestamp time.Time) error {

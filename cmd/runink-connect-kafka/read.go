@@ -49,16 +49,31 @@ func (p *parsedEndpoint) readRange(ctx context.Context, auth string, offsets off
 
 // copyRange writes the messages of an offset range.
 func (s *session) copyRange(ctx context.Context, rows *rowReader, offsets offsetRange, w io.Writer) error {
+	lines := make([]byte, 0, flushSize+4<<10)
+	if err := s.eachInRange(ctx, rows.topic, offsets, func(m *kgo.Record) (err error) {
+		if lines, err = rows.appendMessage(ctx, lines, m); err == nil && len(lines) >= flushSize {
+			_, err = w.Write(lines)
+			lines = lines[:0]
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	_, err := w.Write(lines)
+	return err
+}
+
+// eachInRange visits the committed messages of an offset range.
+func (s *session) eachInRange(ctx context.Context, topic string, offsets offsetRange, visit func(*kgo.Record) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	results := make(chan fetchResult)
-	go (&fetcher{session: s, topic: rows.topic, offsets: offsets}).fetchAll(ctx, results)
+	go (&fetcher{session: s, topic: topic, offsets: offsets}).fetchAll(ctx, results)
 	defer func() {
 		cancel()
 		for range results { // wait for the fetcher to exit
 		}
 	}()
 	messages := newBatchReader()
-	lines := make([]byte, 0, flushSize+4<<10)
 	for result := range results {
 		if result.err != nil {
 			return result.err
@@ -67,16 +82,10 @@ func (s *session) copyRange(ctx context.Context, rows *rowReader, offsets offset
 			if m.Offset < offsets.from || m.Offset >= offsets.to {
 				return nil
 			}
-			var err error
-			if lines, err = rows.appendMessage(ctx, lines, m); err == nil && len(lines) >= flushSize {
-				_, err = w.Write(lines)
-				lines = lines[:0]
-			}
-			return err
+			return visit(m)
 		}); err != nil {
 			return err
 		}
 	}
-	_, err := w.Write(lines)
-	return err
+	return nil
 }

@@ -16,17 +16,17 @@ type upsert struct {
 	operation keyExtractor // has no column if every row is an upsert
 }
 
-// parseSinkOptions parses mode=, key= and operation=. columns is empty if they are not known yet.
-func (p *parsedEndpoint) parseSinkOptions(options map[string]string, columns []connector.Column) error {
-	p.keyColumn = options[optionKey]
-	mode, operation := options[optionMode], options[optionOperation]
+// parseSinkOptions parses mode=, key= and operation=.
+func (p *parsedEndpoint) parseSinkOptions(e connector.Endpoint) error {
+	p.keyColumn = e.Options[optionKey]
+	mode, operation := e.Options[optionMode], e.Options[optionOperation]
 	switch {
 	case mode != "" && mode != "append" && mode != "upsert":
 		return connector.InvalidField(optionMode, "use append or upsert", "invalid mode %q", mode)
 	case mode != "upsert" && operation != "":
 		return connector.InvalidField(optionOperation, "add mode=upsert and key=", "operation= requires mode=upsert")
 	case mode != "upsert":
-		return checkColumn(optionKey, p.keyColumn, columns)
+		return e.CheckColumns(optionKey, p.keyColumn)
 	}
 	p.upsert = &upsert{operation: newKeyExtractor(operation)}
 	for name := range strings.SplitSeq(p.keyColumn, ",") {
@@ -34,19 +34,12 @@ func (p *parsedEndpoint) parseSinkOptions(options map[string]string, columns []c
 		if name == "" || name == operation {
 			return connector.InvalidField(optionKey, "set key= to the columns that identify a row", "mode=upsert needs a key, which cannot include the operation")
 		}
-		if err := checkColumn(optionKey, name, columns); err != nil {
+		if err := e.CheckColumns(optionKey, name); err != nil {
 			return err
 		}
 		p.upsert.key = append(p.upsert.key, newKeyExtractor(name))
 	}
-	return checkColumn(optionOperation, operation, columns)
-}
-
-func checkColumn(option, name string, columns []connector.Column) error {
-	if name == "" || len(columns) == 0 || slices.ContainsFunc(columns, func(c connector.Column) bool { return c.Name == name }) {
-		return nil
-	}
-	return connector.InvalidField(option, "use a column that the sink receives", "the rows have no column %s", name)
+	return e.CheckColumns(optionOperation, operation)
 }
 
 // storedColumns returns the columns that the messages contain. u may be nil.

@@ -68,7 +68,7 @@ func parsePosition(text string) (p position, err error) {
 }
 
 func errRereadNeeded(format string, args ...any) error {
-	return connector.Invalid("connect to a server that has the complete log, or empty the copies of the tables and run the pipeline once with --reread", format, args...)
+	return connector.Invalid("connect to a server that has the complete log, or run the pipeline once with --reread", format, args...)
 }
 
 func (s *server) identity() string {

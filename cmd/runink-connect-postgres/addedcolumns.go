@@ -69,8 +69,13 @@ type carriedColumn struct {
 func (w *tableWrite) addCarriedColumns(ctx context.Context) (err error) {
 	w.carried = nil
 	at := slices.IndexFunc(w.columns, func(x sinkColumn) bool { return x.carrier })
+	if at < 0 {
+		return nil
+	}
+	carrier := &w.columns[at]
+	carrier.checks = ""
 	var columns []carriedColumn
-	for i := 0; at >= 0 && i < len(w.Parts); i++ {
+	for i := range w.Parts {
 		if columns, err = appendCarriedColumns(columns, w.Parts[i].Reader(ctx), at); err != nil {
 			return err
 		}
@@ -79,15 +84,18 @@ func (w *tableWrite) addCarriedColumns(ctx context.Context) (err error) {
 		if columnType(w.columns, x.name) != "" {
 			return connector.Invalid("rename the pipeline's column", "the source has added column %s, which the rows already have", x.name)
 		}
-		typ, err := w.baseTypeOf(ctx, x.name)
+		typ, err := w.typeOf(ctx, x.name)
 		if errors.Is(err, pgx.ErrNoRows) {
 			typ, err = w.addColumn(ctx, x)
 		}
 		if err != nil {
 			return explain(err, "add column %s", x.name)
 		}
-		value := "(runink_staged." + quote(w.columns[at].name) + " -> " + quoteLiteral(x.name) + " ->> 'value')::" + typ
-		w.carried = append(w.carried, sinkColumn{name: x.name, typeName: typ, unpacked: value})
+		text := quote(carrier.name) + " -> " + quoteLiteral(x.name) + " ->> 'value'"
+		if typ.unrounded != "" {
+			carrier.checks += roundingCheck(x.name, text, typ.unrounded, typ.declared)
+		}
+		w.carried = append(w.carried, sinkColumn{name: x.name, typeName: typ.base, unpacked: "(runink_staged." + text + ")::" + typ.base})
 	}
 	return nil
 }
@@ -123,26 +131,32 @@ func appendCarriedColumns(columns []carriedColumn, part io.Reader, at int) ([]ca
 	}
 }
 
-// baseTypeOf returns a column's type without its length, because a cast to that length would cut values short.
-func (w *writer) baseTypeOf(ctx context.Context, column string) (typ string, err error) {
-	err = w.conn.QueryRow(ctx, "SELECT format_type(atttypid, -1) FROM pg_attribute WHERE attrelid = $1 AND attname = $2 AND attnum > 0", w.table.oid, column).Scan(&typ)
-	return typ, err
+// carriedType is the type that a carried column has in the sink's table.
+type carriedType struct {
+	declared  string
+	base      string // without the length, because a cast to that length would cut values short
+	unrounded string // see unroundedType
 }
 
-// addColumn adds a column to the table and returns its base type.
-func (w *writer) addColumn(ctx context.Context, x carriedColumn) (string, error) {
+func (w *writer) typeOf(ctx context.Context, column string) (t carriedType, err error) {
+	err = w.conn.QueryRow(ctx, "SELECT format_type(atttypid, atttypmod), format_type(atttypid, -1), "+unroundedType+
+		" FROM pg_attribute a WHERE attrelid = $1 AND attname = $2 AND attnum > 0", w.table.oid, column).Scan(&t.declared, &t.base, &t.unrounded)
+	return t, err
+}
+
+func (w *writer) addColumn(ctx context.Context, x carriedColumn) (carriedType, error) {
 	// The cast accepts nothing but a type. A comment may follow it, so the type ends its statement.
 	if _, err := w.conn.Exec(ctx, "SELECT $1::text::regtype", x.Type); err != nil {
-		return "", err
+		return carriedType{}, err
 	}
 	alter := "ALTER TABLE " + w.table.name()
 	if _, err := w.conn.Exec(ctx, alter+" ADD COLUMN "+quote(x.name)+" "+x.Type); err != nil {
-		return "", err
+		return carriedType{}, err
 	}
 	if x.Default != nil {
 		if _, err := w.conn.Exec(ctx, alter+" ALTER COLUMN "+quote(x.name)+" SET DEFAULT "+quoteLiteral(*x.Default)); err != nil {
-			return "", err
+			return carriedType{}, err
 		}
 	}
-	return w.baseTypeOf(ctx, x.name)
+	return w.typeOf(ctx, x.name)
 }

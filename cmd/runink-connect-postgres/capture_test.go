@@ -20,7 +20,8 @@ func TestCapture(t *testing.T) {
 		"stateless": testPlainCopyStoresNoRows, "identity": testUpdatesKeepWorking, "added": testAddedColumns, "events": testEventsSurviveAlteredTables,
 		"totals": testTotalsOverAJoin, "busy": testSnapshotsOfBusyTables, "foreign_keys": testCopiesWithForeignKeys,
 		"before_alter": testReadBeforeAlter, "after_alter": testReadAfterAlter, "json_null": testJSONNull, "nested": testNestedValues, "collations": testCollations,
-		"result_key": testResultKeyMustBeUnique,
+		"result_key": testResultKeyMustBeUnique, "rounding": testWidenedColumns, "diagnostics": testDiagnosticsOfCopies,
+		"reread": testRereadReplacesRows, "reread_commit": testRereadIsOneCommit, "reread_files": testRereadOfFiles,
 		"not_unique": testCopyKeyIsNotUnique, "numeric_sum": testSumOfUnconstrainedNumeric, "numeric_order": testOrderOfNumericText,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -114,7 +115,6 @@ func testSharedSlot(t *testing.T, schema *schema) {
 	run(blocks, "TABLE t UNION TABLE u", "TABLE c UNION TABLE d")
 	s.options.Dropped = []string{"t"}
 	run(blocks[2:], "TABLE u", "TABLE d")
-	s.exec(t, "TRUNCATE d")
 	s.options.Dropped, s.options.Reread = nil, true
 	run(blocks[2:], "TABLE u", "TABLE d")
 	s.options.Reread = false

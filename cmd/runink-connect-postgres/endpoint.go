@@ -54,6 +54,7 @@ type parsedEndpoint struct {
 	keepRows     bool
 	addedColumns string
 	declared     map[string]string // see connector.Usage
+	copied       []string
 	textChecks   []connector.TextCheck
 }
 
@@ -70,7 +71,7 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	}
 	o := e.Options
 	p := parsedEndpoint{Location: location, sslmode: cmp.Or(o[optionSSLMode], os.Getenv("PGSSLMODE"), "prefer"), mode: o[optionMode], operation: o[optionOperation]}
-	p.declared, p.textChecks = e.Usage.Declared, e.Usage.TextChecks
+	p.declared, p.copied, p.textChecks = e.Usage.Declared, e.Usage.Copied, e.Usage.TextChecks
 	if o[optionKey] != "" {
 		p.key = strings.Split(o[optionKey], ",")
 	}
@@ -84,7 +85,10 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	if !e.Sink {
 		return p, p.checkFollow(e.Follow)
 	}
-	return p, p.checkMode(e.Follow)
+	if err := p.checkMode(e.Follow); err != nil {
+		return parsedEndpoint{}, err
+	}
+	return p, cmp.Or(e.CheckColumns(optionKey, p.key...), e.CheckColumns(optionOperation, p.operation), e.CheckColumns(optionAddedColumns, p.addedColumns))
 }
 
 func (p *parsedEndpoint) parseCaptureOptions(e connector.Endpoint) error {
@@ -123,7 +127,7 @@ func (p *parsedEndpoint) checkMode(follow bool) error {
 		return connector.InvalidField(optionMode, "use append, replace or upsert", "invalid mode %q", p.mode)
 	}
 	switch {
-	case p.mode == modeUpsert && len(p.key) == 0:
+	case p.mode == modeUpsert && (len(p.key) == 0 || slices.Contains(p.key, "")):
 		return connector.InvalidField(optionMode, "set key= to the columns that identify a row", "mode=upsert requires a key")
 	case p.mode != modeUpsert && len(p.key) > 0:
 		return connector.InvalidField(optionKey, "set mode=upsert, or remove key=", "key= requires mode=upsert")
@@ -141,32 +145,6 @@ func (p *parsedEndpoint) isOperationColumn(c connector.Column) bool {
 	return p.operation != "" && c.Name == p.operation
 }
 
-// checkValues performs the checks that only Plan makes: the options must contain no parameters, and the columns that
-// they name must exist.
-func (p *parsedEndpoint) checkValues(e connector.Endpoint) error {
-	if err := sqldb.RejectParameters(e); err != nil {
-		return err
-	}
-	if len(e.Columns) == 0 { // the columns are not known yet
-		return nil
-	}
-	hasColumn := func(name string) bool {
-		return slices.ContainsFunc(e.Columns, func(c connector.Column) bool { return c.Name == name })
-	}
-	for _, key := range p.key {
-		if !hasColumn(key) {
-			return connector.InvalidField(optionKey, "use columns that the sink receives", "the rows have no column %s", key)
-		}
-	}
-	if e.Sink && p.addedColumns != "" && !hasColumn(p.addedColumns) {
-		return connector.InvalidField(optionAddedColumns, "give the source the same added_columns=", "the rows have no column %s", p.addedColumns)
-	}
-	if p.operation != "" && !hasColumn(p.operation) {
-		return connector.InvalidField(optionOperation, "use a column that the sink receives", "the rows have no column %s", p.operation)
-	}
-	return nil
-}
-
 // Plan implements connector.Connector. A sink is exactly-once (Facts.Once) and may reject individual rows
 // (Facts.Refuses).
 func (d *database) Plan(e connector.Endpoint) (connector.Facts, error) {
@@ -174,7 +152,7 @@ func (d *database) Plan(e connector.Endpoint) (connector.Facts, error) {
 	if err != nil {
 		return connector.Facts{}, err
 	}
-	if err := p.checkValues(e); err != nil {
+	if err := sqldb.RejectParameters(e); err != nil {
 		return connector.Facts{}, err
 	}
 	facts := serverKind.Facts(e, &p.Location)

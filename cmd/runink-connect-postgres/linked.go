@@ -107,7 +107,7 @@ func (l *linkedWrites) writeTogether(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if w.lastTruncate != nil {
+		if w.isComplete() {
 			statements = append(statements, m.replacement()...)
 		} else {
 			statements = append(statements, m.statements(anyRow)...)
@@ -204,9 +204,9 @@ func (l *linkedWrites) writeSeparately(ctx context.Context) (err error) {
 	}
 	for i, w := range slices.Backward(l.writes) {
 		switch {
-		case w.endpoint.operation == "":
-		case w.lastTruncate != nil:
+		case w.isComplete():
 			err = l.execAsOne(ctx, merges[i].replacement())
+		case w.endpoint.operation == "":
 		case w.strict():
 			err = l.execAsOne(ctx, merges[i].deletes(anyRow))
 		default:

@@ -71,11 +71,7 @@ func (f *cdcReader) publishTables(ctx context.Context) error {
 		if tables != "" {
 			statement += " FOR TABLE " + tables
 		}
-		var version int
-		if err := f.conn.QueryRow(ctx, "SELECT current_setting('server_version_num')::int").Scan(&version); err != nil {
-			return err
-		}
-		if version >= 180000 { // These servers refuse updates if the replica identity has an unpublished column.
+		if majorVersion(f.conn.PgConn()) >= 18 { // These servers refuse updates if the replica identity has an unpublished column.
 			statement += " WITH (publish_generated_columns = stored)"
 		}
 		if f.publication.version != 0 {

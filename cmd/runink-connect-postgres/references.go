@@ -27,10 +27,11 @@ const foreignKeysQuery = `SELECT conrelid, confrelid, CASE
 	FROM pg_constraint WHERE contype = 'f' AND confrelid = ANY($1::oid[]) ORDER BY oid`
 
 // findLinked separates the writes whose order matters to a foreign key from the others. It matters if the key
-// connects two writes, or if it references a table from which the sink deletes.
+// connects two writes, or if it references a table from which the sink deletes. A replacement needs the single
+// statement of the linked writes too.
 func findLinked(ctx context.Context, c *pgx.Conn, writes []*tableWrite) (l *linkedWrites, independent []*tableWrite, err error) {
 	l = &linkedWrites{conn: c}
-	if len(writes) == 0 || len(writes) == 1 && writes[0].endpoint.operation == "" {
+	if len(writes) == 0 || len(writes) == 1 && writes[0].endpoint.operation == "" && !writes[0].replaces() {
 		return l, writes, nil
 	}
 	var tables []uint32
@@ -49,7 +50,7 @@ func findLinked(ctx context.Context, c *pgx.Conn, writes []*tableWrite) (l *link
 		isLinked := slices.ContainsFunc(l.keys, func(k foreignKey) bool {
 			return k.child == w.table.oid || k.parent == w.table.oid && (w.endpoint.operation != "" || slices.Contains(tables, k.child))
 		})
-		if isLinked {
+		if isLinked || w.replaces() {
 			l.writes = append(l.writes, w)
 		} else {
 			independent = append(independent, w)

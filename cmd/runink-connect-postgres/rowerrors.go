@@ -8,6 +8,7 @@ import (
 	"io"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -52,6 +53,9 @@ func rejectionReason(e *pgconn.PgError, typeName string) string {
 		}
 		return text + " for " + typeName
 	}
+	if column, ok := strings.CutPrefix(e.ConstraintName, roundingConstraint); ok {
+		return "would be rounded in column " + column
+	}
 	if name := e.ConstraintName; name != "" && e.Code != notNullViolation {
 		switch e.Code {
 		case foreignKeyViolation:
@@ -78,6 +82,9 @@ func rejectionReason(e *pgconn.PgError, typeName string) string {
 
 // fullMessage returns the message of a PostgreSQL error together with its detail.
 func fullMessage(e *pgconn.PgError) string {
+	if column, ok := strings.CutPrefix(e.ConstraintName, roundingConstraint); ok {
+		return "column " + column + " would round a value, because its type is narrower than in the source"
+	}
 	if e.Detail == "" {
 		return e.Message
 	}

@@ -35,7 +35,7 @@ func slotPrefix(stream string) string {
 }
 
 // rereadHint is the hint for errors that mean that changes were lost.
-const rereadHint = "run the pipeline once with --reread, which reads the whole table again; empty its replica tables first, or they will keep rows that have since been deleted"
+const rereadHint = "run the pipeline once with --reread, which reads the whole table again and replaces the rows of its copies"
 
 func errRereadNeeded(format string, args ...any) error {
 	return connector.Invalid(rereadHint, format, args...)
@@ -121,7 +121,11 @@ func (s slot) create(ctx context.Context, replication *pgconn.PgConn, temporary 
 			"databases; pg_stat_activity and pg_prepared_xacts list them\n", s)
 	})
 	defer warning.Stop()
-	created, err := pglogrepl.CreateReplicationSlot(ctx, replication, string(s), "pgoutput", pglogrepl.CreateReplicationSlotOptions{Temporary: temporary, SnapshotAction: "EXPORT_SNAPSHOT"})
+	options := pglogrepl.CreateReplicationSlotOptions{Temporary: temporary, SnapshotAction: "EXPORT_SNAPSHOT"}
+	if !temporary && majorVersion(replication) >= failoverVersion {
+		options.SnapshotAction = "(SNAPSHOT 'export', FAILOVER)"
+	}
+	created, err := pglogrepl.CreateReplicationSlot(ctx, replication, string(s), "pgoutput", options)
 	if hasCode(err, configurationLimitExceeded) {
 		return 0, "", connector.Invalid("drop unused slots (pg_replication_slots lists them), or raise max_replication_slots", "the server has no free replication slots")
 	}
@@ -130,6 +134,25 @@ func (s slot) create(ctx context.Context, replication *pgconn.PgConn, temporary 
 	}
 	lsn, err = pglogrepl.ParseLSN(created.ConsistentPoint)
 	return lsn, created.SnapshotName, err
+}
+
+// failoverVersion is the first version of PostgreSQL whose standbys can synchronize a slot.
+const failoverVersion = 17
+
+// majorVersion returns 0 if the server has not reported its version.
+func majorVersion(c *pgconn.PgConn) (major int) {
+	if _, err := fmt.Sscanf(c.ParameterStatus("server_version"), "%d", &major); err != nil {
+		return 0
+	}
+	return major
+}
+
+// enableFailover lets standbys synchronize a slot that an earlier release created.
+func (s slot) enableFailover(ctx context.Context, replication *pgconn.PgConn) error {
+	if majorVersion(replication) < failoverVersion {
+		return nil
+	}
+	return replication.Exec(ctx, "ALTER_REPLICATION_SLOT "+string(s)+" (FAILOVER)").Close()
 }
 
 // SQLSTATE codes.

@@ -77,7 +77,12 @@ func (m merge) deletedRows() []string {
 	return conditions
 }
 
-func (m merge) isDelete() string { return quote(m.endpoint.operation) + " = '" + opDelete + "'" }
+func (m merge) isDelete() string {
+	if m.endpoint.operation == "" {
+		return "false"
+	}
+	return quote(m.endpoint.operation) + " = '" + opDelete + "'"
+}
 
 // Formats that compare a key column of the rows old and new.
 const (

@@ -165,6 +165,8 @@ func (f *cdcReader) run(ctx context.Context) error {
 			return err
 		}
 		state.confirmed = f.pos.lsn
+	} else if err := f.pos.Slot.enableFailover(ctx, replication.PgConn()); err != nil {
+		return err
 	}
 	return f.replicate(ctx, replication.PgConn(), state.confirmed)
 }

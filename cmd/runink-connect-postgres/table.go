@@ -20,6 +20,7 @@ type table struct {
 	oid             uint32
 	schema, relname string
 	supportsCopy    bool // COPY can write to it; false for views and for tables with row security
+	hasOtherColumns bool // the sink does not write all of them
 }
 
 func (t *table) name() string { return quote(t.schema, t.relname) }
@@ -53,6 +54,8 @@ type sinkColumn struct {
 	operation        bool   // the CDC operation column, set by the operation= option; present in the input but not in the target table
 	carrier          bool   // likewise for the column that added_columns= names
 	unpacked         string // the expression that takes the column's value from the carrier, if it comes from there
+	unrounded        string // see unroundedType; set only if values must not be rounded
+	checks           string // more constraints for the staging table
 }
 
 // columnType returns the type of the named column, or "" if there is no such column.
@@ -69,18 +72,21 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 	// The category check also covers domains, because a domain has the category of its base type. attgenerated is
 	// read through to_jsonb, because servers before version 12 do not have that column.
 	found, err := c.Query(ctx, `SELECT a.attname::text, format_type(a.atttypid, a.atttypmod), a.attnotnull, t.typoutput = 'interval_out'::regproc,
-			t.typcategory = 'A', t.typcategory = 'C', a.attidentity = 'a', coalesce(to_jsonb(a) ->> 'attgenerated', '') <> ''
+			t.typcategory = 'A', t.typcategory = 'C', a.attidentity = 'a', coalesce(to_jsonb(a) ->> 'attgenerated', '') <> '', `+unroundedType+`
 		FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
 		WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, t.oid)
 	if err != nil {
 		return nil, err
 	}
 	existing, err := pgx.CollectRows(found, func(r pgx.CollectableRow) (x sinkColumn, err error) {
-		return x, r.Scan(&x.name, &x.typeName, &x.required, &x.interval, &x.array, &x.composite, &x.identity, &x.generated)
+		return x, r.Scan(&x.name, &x.typeName, &x.required, &x.interval, &x.array, &x.composite, &x.identity, &x.generated, &x.unrounded)
 	})
 	if err != nil {
 		return nil, err
 	}
+	t.hasOtherColumns = slices.ContainsFunc(existing, func(x sinkColumn) bool {
+		return !x.generated && !slices.ContainsFunc(inputColumns, func(c connector.Column) bool { return c.Name == x.name })
+	})
 	out := make([]sinkColumn, 0, len(inputColumns))
 	for _, r := range inputColumns {
 		if endpoint.isOperationColumn(r) {
@@ -109,6 +115,9 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 		existing[i].composite = existing[i].composite && r.Type == "json" // a text value is already in PostgreSQL's own format
 		existing[i].exact = r.Type == "json" && endpoint.declared[r.Name] != ""
 		existing[i].interval = existing[i].interval && r.Type == "duration"
+		if !slices.Contains(endpoint.copied, r.Name) || existing[i].interval {
+			existing[i].unrounded = ""
+		}
 		scale, _ := plan.Scale(r.Type)
 		existing[i].integer = scale > 0 && slices.Contains([]string{"smallint", "integer", "bigint"}, existing[i].typeName)
 		if endpoint.operation != "" && !slices.Contains(endpoint.key, r.Name) { // a row that marks a delete needs only its key
@@ -130,6 +139,10 @@ func (x sinkColumn) needsConversion() bool {
 func (x sinkColumn) stagingDefinition() string {
 	definition := x.typeName
 	switch {
+	case x.unrounded != "" && x.array:
+		definition = "json" + roundingCheck(x.name, arrayText(x.name), x.unrounded, x.typeName)
+	case x.unrounded != "":
+		definition = x.unrounded + roundingCheck(x.name, quote(x.name), x.unrounded, x.typeName)
 	case x.array, x.composite:
 		definition = "json"
 	case x.interval:
@@ -143,7 +156,7 @@ func (x sinkColumn) stagingDefinition() string {
 	if x.operation {
 		definition += fmt.Sprintf(" CONSTRAINT operation_is_insert_update_or_delete CHECK (%s IN ('%s', '%s', '%s'))", quote(x.name), opInsert, opUpdate, opDelete)
 	}
-	return quote(x.name) + " " + definition
+	return quote(x.name) + " " + definition + x.checks
 }
 
 // value returns the expression that converts the staged value to the target column's type.
@@ -160,7 +173,7 @@ func (x sinkColumn) value() string {
 		return fmt.Sprintf(`(SELECT v FROM json_to_record(json_build_object('v', %s)) AS converted(v %s))`, name, x.typeName)
 	case x.exact:
 		return fmt.Sprintf(`coalesce((%s::text::json ->> %s)::%s, %[1]s)`, name, exactJSON, x.typeName)
-	case x.integer:
+	case x.integer, x.unrounded != "":
 		return name + "::" + x.typeName
 	case x.interval: // PostgreSQL applies the minus sign in -1h30m only to the hours
 		return fmt.Sprintf(`CASE WHEN %s LIKE '-%%' THEN -replace(substr(%[1]s, 2), 'µ', 'u')::interval ELSE replace(%[1]s, 'µ', 'u')::interval END`, name)

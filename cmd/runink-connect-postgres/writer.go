@@ -88,6 +88,12 @@ type tableWrite struct {
 // strict reports whether a rejected row fails the transaction.
 func (w *tableWrite) strict() bool { return w.Refuse == nil }
 
+// replaces reports whether the publication is the first of an upsert after --reread.
+func (w *tableWrite) replaces() bool { return w.Replaces && w.endpoint.mode == modeUpsert }
+
+// isComplete reports whether only the rows of this publication may remain in the table.
+func (w *tableWrite) isComplete() bool { return w.lastTruncate != nil || w.replaces() }
+
 // write loads the rows into the table, regardless of the other tables.
 func (w *tableWrite) write(ctx context.Context) error {
 	if w.endpoint.mode == modeReplace {
@@ -110,10 +116,11 @@ func (w *tableWrite) write(ctx context.Context) error {
 	return err
 }
 
-// truncate deletes the rows that satisfy a condition (see anyRow) if the publication has a truncate. It does not use
-// TRUNCATE, which would block readers and show an empty table to their older snapshots.
+// truncate deletes the rows that satisfy a condition (see anyRow) if the publication is complete. It does not use
+// TRUNCATE, which would block readers and show an empty table to their older snapshots. A replacement must keep the
+// values of the columns that the sink does not write.
 func (w *tableWrite) truncate(ctx context.Context, deletable string) error {
-	if w.lastTruncate == nil {
+	if w.lastTruncate == nil && (!w.replaces() || w.table.hasOtherColumns) {
 		return nil
 	}
 	_, err := w.conn.Exec(ctx, w.deleteWhere(deletable))

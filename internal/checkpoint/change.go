@@ -128,7 +128,7 @@ func (s *Stream) checkIncremental(l Layout, changes []Change) error {
 	for _, c := range changes {
 		if state := l.States[c.Block]; state.IsIncremental() && c.State != Kept || state.IsSourcePosition() && c.State == Lost {
 			return errs.E(errs.Invalid, opResume, "%s is new or has changed, so the incremental results must be computed again from all rows", c.Block).
-				WithHint("undo the change, or empty the sinks and run with --reread; the checkpoint has not been modified")
+				WithHint("undo the change, or run with --reread, which replaces the rows of sinks with mode=upsert; the checkpoint has not been modified")
 		}
 	}
 	return nil

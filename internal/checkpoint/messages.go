@@ -47,6 +47,9 @@ type Part struct {
 	Blob
 	Rows   int64 `json:"rows"`
 	Header int64 `json:"header,omitempty"` // length in bytes of the header that every part starts with
+	// Replaces marks the first part of a keyed sink after --reread. It may have no rows. The publication that has it
+	// replaces the sink's rows.
+	Replaces bool `json:"replaces,omitempty"`
 }
 
 // SliceState is the checkpointed state of one slice.
@@ -71,6 +74,8 @@ type Report struct {
 	StoreTime time.Duration `json:"storing,omitempty"`
 	// SourcesStopped is true if the slice's sources had stopped permanently before the cut.
 	SourcesStopped bool `json:"quiet,omitempty"`
+	// Rereading is true until the slice's sources have delivered the rows for all replacements; see Part.Replaces.
+	Rereading bool `json:"rereading,omitempty"`
 }
 
 // Start is the checkpoint that a slice resumes from.
@@ -85,6 +90,8 @@ type Start struct {
 	Replaced []string `json:"replaced,omitempty"`
 	// ReleaseOnly makes the sources exit after they have released those resources.
 	ReleaseOnly bool `json:"release_only,omitempty"`
+	// Rereading is as in Stream.
+	Rereading bool `json:"rereading,omitempty"`
 }
 
 // Order holds the coordinator's current instructions to a slice.

@@ -45,6 +45,9 @@ func (s *Stream) LastPublished(sinks ...string) (number uint64) {
 // Sink returns the name of the output that p is for. p must not have members.
 func (p *Publication) Sink() string { return p.Parts[0].Block }
 
+// Replaces reports whether the rows of p replace those of its sink.
+func (p *Publication) Replaces() bool { return hasReplacement(p.Parts) }
+
 // BySink returns the members of p, or p itself if it has none.
 func (p *Publication) BySink() []Publication {
 	if len(p.Members) > 0 {

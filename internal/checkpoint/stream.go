@@ -24,6 +24,8 @@ type Stream struct {
 	Counts  map[string]Count      `json:"counts,omitempty"` // by block, summed over all runs
 	// Finished is true if N is the final checkpoint of its run.
 	Finished bool `json:"over,omitempty"`
+	// Rereading is true from --reread until a checkpoint has all rows that replace those of the keyed sinks.
+	Rereading bool `json:"rereading,omitempty"`
 }
 
 // Output tracks the committed rows of a sink or a dead-letter file.
@@ -97,7 +99,7 @@ func NewID() string { return strings.ToLower(rand.Text()[:16]) }
 
 // Start returns the checkpoint that the slices of the next attempt resume from.
 func (s *Stream) Start(dropped []string) Start {
-	return Start{ID: s.ID, N: s.N, Slices: s.Slices, Dropped: dropped}
+	return Start{ID: s.ID, N: s.N, Slices: s.Slices, Dropped: dropped, Rereading: s.Rereading}
 }
 
 // Adopt switches the stream to the layout of a pipeline version. It must be called before the first Commit of each
@@ -141,8 +143,9 @@ func (s *Stream) Commit(now time.Time, states map[string]plan.State, reports []R
 			s.count(block, c)
 		}
 	}
+	s.Rereading = s.Rereading && slices.ContainsFunc(reports, func(r Report) bool { return r.Rereading })
 	for _, o := range s.Outputs {
-		if s.Finished || o.due(now) {
+		if held := o.Held(); held && !s.Rereading || !held && s.Finished || o.due(now) {
 			o.close(s.N)
 		}
 	}
@@ -163,6 +166,13 @@ func (o *Output) add(now time.Time, p Part) {
 	o.Open = append(o.Open, p)
 }
 
+// Held reports whether the open parts are an incomplete replacement, which is not published even if the run stops.
+func (o *Output) Held() bool { return hasReplacement(o.Open) }
+
+func hasReplacement(parts []Part) bool {
+	return slices.ContainsFunc(parts, func(p Part) bool { return p.Replaces })
+}
+
 // due reports whether the open parts should now be closed into a publication.
 func (o *Output) due(now time.Time) bool {
 	size := int64(0)
@@ -170,7 +180,7 @@ func (o *Output) due(now time.Time) bool {
 		size += p.Size
 	}
 	oldEnough, largeEnough := o.RollAfter > 0 && now.Sub(o.Opened) >= o.RollAfter, o.RollSize > 0 && size >= o.RollSize
-	return len(o.Open) > 0 && (o.RollAfter == 0 && o.RollSize == 0 || oldEnough || largeEnough || len(o.Open) >= maxOpenParts)
+	return len(o.Open) > 0 && !o.Held() && (o.RollAfter == 0 && o.RollSize == 0 || oldEnough || largeEnough || len(o.Open) >= maxOpenParts)
 }
 
 func (o *Output) close(checkpoint uint64) {
@@ -234,7 +244,7 @@ func (o *Output) Rewrite(change func(p *Part, offered bool)) {
 		for i := range parts {
 			change(&parts[i], offered)
 		}
-		return slices.DeleteFunc(parts, func(p Part) bool { return p.Rows == 0 && !offered })
+		return slices.DeleteFunc(parts, func(p Part) bool { return p.Rows == 0 && !offered && !p.Replaces })
 	}
 	queue := o.Queue
 	o.Queue, o.LastNumber = nil, o.LastNumber-uint64(len(queue))
@@ -248,9 +258,9 @@ func (o *Output) Rewrite(change func(p *Part, offered bool)) {
 	o.Open = rewriteParts(o.Open, false)
 }
 
-// Unpublished reports whether any sink has yet to receive committed rows.
+// Unpublished reports whether any sink has yet to receive committed rows, other than those that are Held.
 func (s *Stream) Unpublished() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(s.Outputs)), func(o *Output) bool { return len(o.Open)+len(o.Queue) > 0 })
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.Outputs)), func(o *Output) bool { return len(o.Queue) > 0 || len(o.Open) > 0 && !o.Held() })
 }
 
 // Blocked returns the name of an output whose publication queue is full, or "" if there is none.

@@ -75,6 +75,9 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		s.reportConnectorError(b, err, uriError)
 		return
 	}
+	if e.Sink && len(e.Options) > 0 {
+		s.sinkChecks = append(s.sinkChecks, func() { s.checkSinkColumns(b, e, uriError) })
+	}
 	b.Connector = &plan.ConnectorInfo{
 		Options: facts.Options, Hosts: slices.Sorted(slices.Values(facts.Hosts)),
 		ExactlyOnce: facts.Once, Namespace: facts.Namespace, Name: facts.Name,
@@ -107,6 +110,17 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "format= is not supported for %s://", scheme).WithHint("remove it")
 	}
 	b.Format = facts.Format
+}
+
+// checkSinkColumns lets a connector compare a sink's options with the columns that the sink finally receives.
+func (s *scenario) checkSinkColumns(b *graph.Block, e connector.Endpoint, uriError func(string, ...any) *lang.Diagnostic) {
+	if b.InSchema == nil || s.Diags.HasErrors() {
+		return
+	}
+	e.Columns = connect.SinkColumns(b.InSchema.Fields)
+	if _, err := s.connectors.Facts(s.ctx, e); err != nil {
+		s.reportConnectorError(b, err, uriError)
+	}
 }
 
 // parseResume parses the resume= argument of a source.

@@ -41,6 +41,8 @@ type scenario struct {
 	ast    *lang.Scenario
 	loader *gotypes.Loader
 	linter *lint.Linter
+	// sinkChecks run once all columns are known.
+	sinkChecks []func()
 	options
 	assumptions
 	nulls        string // the value of @nulls
@@ -104,6 +106,9 @@ func (s *scenario) resolve() {
 	s.checkStreaming()
 	cdc.Check(s.Graph, s.loader, s.proposedWidenings)
 	cdc.PlanFeeds(s.Graph)
+	for _, check := range s.sinkChecks {
+		check()
+	}
 	routing.Route(s.Graph)
 	s.resolveExamples()
 }

@@ -35,6 +35,8 @@ type expansion struct {
 	sources int
 	tables  map[string]*sql.Table
 	blocks  map[string]*graph.Block // by Table.Stream
+
+	differences []difference
 }
 
 // errReported ends a translation whose cause has a diagnostic already.
@@ -61,6 +63,7 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	if err != nil || !x.checkOptionsApply(steps) {
 		return
 	}
+	x.warnOfDialect()
 	x.warnOfTextOrder()
 	// The steps record their own null semantics, so they must not change those of the plan.
 	defer func(nulls string, used bool) { s.nulls, s.usesSQLNulls = nulls, used }(s.nulls, s.usesSQLNulls)

@@ -57,12 +57,18 @@ func (o *Connectors) newClient(b *plan.Block, uri string, files ...*os.File) (*C
 func (o *Connectors) endpoint(b *plan.Block, uri string) connector.Endpoint {
 	e := connector.Endpoint{Block: b.Name, Sink: b.Kind == plan.KindSink, URI: uri, Options: b.Connector.Options, Auth: o.Secrets[b.Auth()], Resume: b.Connector.Resume}
 	if e.Sink && len(b.In) > 0 {
-		for _, f := range o.Plan.Schemas[b.In[0]].Fields {
-			e.Columns = append(e.Columns, connector.Column{Name: f.Name, Type: f.Type, Nullable: f.Nullable, Layout: f.TextLayout()})
-		}
+		e.Columns = SinkColumns(o.Plan.Schemas[b.In[0]].Fields)
 	}
 	e.Follow = b.IsStreaming()
 	return e
+}
+
+// SinkColumns returns connector.Endpoint.Columns for the fields of a sink.
+func SinkColumns(fields []plan.Field) (columns []connector.Column) {
+	for _, f := range fields {
+		columns = append(columns, connector.Column{Name: f.Name, Type: f.Type, Nullable: f.Nullable, Layout: f.TextLayout()})
+	}
+	return columns
 }
 
 // Source implements local.Connectors.

@@ -74,7 +74,7 @@ func (t *target) DeliverGroup(ctx context.Context, group []*streaming.Delivery) 
 
 func publishRequest(b *plan.Block, d *streaming.Delivery) wire.Request {
 	return wire.Request{
-		Publication: d.ID, Series: d.Series, Number: d.Number, Follows: d.Offset > 0, AtLeastOnce: d.AtLeastOnce,
+		Publication: d.ID, Series: d.Series, Number: d.Number, Follows: d.Offset > 0, AtLeastOnce: d.AtLeastOnce, Replaces: d.Replaces,
 		Parts: partsOf(b, []files.PartFile{d.PartFile}), Refusals: !strict(b),
 	}
 }

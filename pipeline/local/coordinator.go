@@ -156,6 +156,7 @@ func (c *coordinator) loadCheckpoint(ctx context.Context) (err error) {
 	}
 	if c.manifest == nil || opt.Reread {
 		c.manifest = c.manifest.successor(c.plan.Name)
+		c.manifest.Rereading = opt.Reread
 	}
 	var warnings []string
 	if opt.Dropped, warnings, err = c.manifest.CheckRun(c.layout, opt.Dropped); err != nil {

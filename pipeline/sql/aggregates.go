@@ -99,7 +99,7 @@ func sortable(s *scalar) {
 
 func (e *exprBinder) orderings(list []*pg.Node) (orderings []ordering) {
 	for _, n := range list {
-		orderings = append(orderings, orderingOf(n.GetSortBy(), e.bind(n.GetSortBy().Node)))
+		orderings = append(orderings, e.orderingOf(n.GetSortBy(), e.bind(n.GetSortBy().Node)))
 	}
 	return orderings
 }

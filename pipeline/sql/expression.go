@@ -82,7 +82,9 @@ func (e *exprBinder) bind(node *pg.Node) *scalar {
 	case *pg.Node_CoalesceExpr:
 		return coalesce(at, e.bindAll(n.CoalesceExpr.Args)...)
 	case *pg.Node_MinMaxExpr:
-		return extreme(at, n.MinMaxExpr.Op == pg.MinMaxOp_IS_GREATEST, e.bindAll(n.MinMaxExpr.Args))
+		args := e.bindAll(n.MinMaxExpr.Args)
+		e.compareCall(at, "greatest", args)
+		return extreme(at, n.MinMaxExpr.Op == pg.MinMaxOp_IS_GREATEST, args)
 	case *pg.Node_TypeCast:
 		if v, ok := intervalLiteral(node); ok {
 			return v.duration(n.TypeCast.TypeName.Location)
@@ -334,9 +336,10 @@ func (e *exprBinder) binary(at offset, name string, l, r *scalar) *scalar {
 		}
 		return call(at, what, "({0} + {1})", cast(at, l, textType), cast(at, r, textType))
 	case "+", "-", "*", "/", "%", "^":
-		if s, ok := e.catalog.(Session); ok && name == "/" && s.DividesIntegers() && l.typ.orInt().kind() == expr.Int && r.typ.orInt().kind() == expr.Int {
+		if s, ok := e.catalog.(Session); ok && name == "/" && s.DividesIntegers() && areIntegers(l, r) {
 			return call(at, what, "div({0}, {1})", l, r)
 		}
+		e.differsIf(name == "/" && areIntegers(l, r), integerDivision, at)
 		return arithmetic(at, name, l, r)
 	case "&", "|", "#", "<<", ">>":
 		return call(at, what, "sql_"+bitOperators[name]+"({0}, {1})", l, r)

@@ -171,6 +171,7 @@ func (e *exprBinder) function(f *pg.FuncCall) *scalar {
 	if builtinName(f.Funcname) == "substring" && len(args) == 2 && args[1].typ.kind() == expr.String {
 		return firstMatch(at, args[0], args[1])
 	}
+	e.compareCall(at, builtinName(f.Funcname), args)
 	return scalarCall(at, name, args)
 }
 

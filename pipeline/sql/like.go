@@ -16,6 +16,7 @@ func (e *exprBinder) patternTest(n *pg.A_Expr, operator string) *scalar {
 		nodes = f.Args
 	}
 	value, args := e.bind(n.Lexpr), e.bindAll(nodes)
+	e.comparePattern(n, args)
 	// SIMILAR TO takes a regular expression in DuckDB. In PostgreSQL, % is a wildcard.
 	if n.Kind == pg.A_Expr_Kind_AEXPR_SIMILAR {
 		if len(args) > 1 || strings.Contains(args[0].literal, "%") {

@@ -98,7 +98,7 @@ func (b *binder) selectFrom(s *pg.SelectStmt, rel relation, e *exprBinder) query
 	}
 	var orderings []ordering
 	for _, n := range s.SortClause {
-		orderings = append(orderings, orderingOf(n.GetSortBy(), e.sortValue(n.GetSortBy().Node, targets)))
+		orderings = append(orderings, e.orderingOf(n.GetSortBy(), e.sortValue(n.GetSortBy().Node, targets)))
 	}
 	values := make([]*scalar, len(targets))
 	for i, t := range targets {
@@ -280,7 +280,8 @@ func (e *exprBinder) sortValue(n *pg.Node, targets []target) *scalar {
 	return e.bind(n)
 }
 
-func orderingOf(by *pg.SortBy, value *scalar) ordering {
+func (b *binder) orderingOf(by *pg.SortBy, value *scalar) ordering {
+	b.compareOrdering(by, value)
 	if by.SortbyDir == pg.SortByDir_SORTBY_USING {
 		refuse(value.at, "use ASC or DESC", "ORDER BY with USING")
 	}

@@ -21,12 +21,14 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 )
 
 // Connector is the interface that every connector implements. A connector also implements Source, Sink or both.
 type Connector interface {
 	// Plan validates and describes an endpoint without contacting the external system. If it returns an error, the
-	// pipeline is rejected.
+	// pipeline is rejected. For a sink with options, Plan is called again once Endpoint.Columns is known.
 	Plan(e Endpoint) (Facts, error)
 }
 
@@ -141,6 +143,21 @@ type Endpoint struct {
 	Auth string `json:"auth,omitempty"`
 	// Usage is empty in Plan and while the compiler is inspecting a source.
 	Usage Usage `json:"usage,omitzero"`
+}
+
+// CheckColumns returns an error if a sink's rows lack one of the columns that an option names. It ignores empty names,
+// and returns nil while the columns are not known.
+func (e Endpoint) CheckColumns(option string, names ...string) error {
+	var known []string
+	for _, c := range e.Columns {
+		known = append(known, c.Name)
+	}
+	for _, name := range names {
+		if name != "" && known != nil && !slices.Contains(known, name) {
+			return InvalidField(option, "the sink receives "+strings.Join(known, ", "), "the rows have no column %s, which %s= names", name, option)
+		}
+	}
+	return nil
 }
 
 // Column is a column of a source or sink. The types are listed in docs/pipelines/files.md.
@@ -273,6 +290,9 @@ type Publication struct {
 	// AtLeastOnce is true if rows may be written again after a failure, so the connector need not record the
 	// publication. Many small publications arrive in succession, and each call to Publish has a new ID.
 	AtLeastOnce bool
+	// Replaces is true for the first publication to a sink with mode=upsert after --reread. In the same commit, the sink
+	// must delete the keys that the publication does not have. The publication may have no rows.
+	Replaces bool
 	// Refuse reports a row that the external system rejected. All other rows are published. The successful call to
 	// Publish must report every skipped row, including rows that an earlier attempt skipped.
 	//

@@ -15,7 +15,7 @@ import (
 // publicationOf decodes a publication. Its rejected rows are sent as the data of the response, with firstPart added to
 // their part numbers.
 func (s *service) publicationOf(req *wire.Request, firstPart int) Publication {
-	p := Publication{ID: req.Publication, Series: req.Series, Number: req.Number, Follows: req.Follows, AtLeastOnce: req.AtLeastOnce}
+	p := Publication{ID: req.Publication, Series: req.Series, Number: req.Number, Follows: req.Follows, AtLeastOnce: req.AtLeastOnce, Replaces: req.Replaces}
 	if p.AtLeastOnce { // a retry may contain different rows; if it reused the ID, they would be dropped as duplicates
 		p.ID = rand.Text()
 	}

@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"syscall"
@@ -26,6 +27,8 @@ type KafkaOptions struct {
 	// SecondName is the host name by which clients on another network reach this machine. The server needs it
 	// because Kafka brokers advertise their address to clients.
 	SecondName string
+	// The first request with the key FailRequest gets the error FailCode. It must be AddOffsetsToTxn or TxnOffsetCommit.
+	FailRequest, FailCode int16
 }
 
 // StartKafka starts a server with no topics that runs until the test ends.
@@ -40,6 +43,9 @@ func StartKafka(t Owner, o KafkaOptions) *Kafka {
 		k.Key = filepath.Join(dir, "server.key")
 		writeCertificate(t, k.Certificate, k.Key)
 		k.args = append(k.args, "-certificate", k.Certificate, "-key", k.Key)
+	}
+	if o.FailCode != 0 {
+		k.args = append(k.args, fmt.Sprint("-fail-request=", o.FailRequest), fmt.Sprint("-fail-code=", o.FailCode))
 	}
 	if o.Mutual {
 		k.args = append(k.args, "-mutual")

@@ -20,7 +20,7 @@ type Postgres struct {
 	// Certificate is the path of the server's self-signed certificate. The user "certified" must present it as a
 	// client certificate.
 	Certificate, Key string
-	dir              string
+	dir, binDir      string
 	process          *process
 }
 
@@ -28,8 +28,20 @@ type Postgres struct {
 func StartPostgres(t Owner) *Postgres {
 	t.Helper()
 	needs(t, "PostgreSQL")
+	return startPostgres(t, PostgresBinDir)
+}
+
+// StartNewestPostgres is like StartPostgres, for version 18.
+func StartNewestPostgres(t Owner) *Postgres {
+	t.Helper()
+	needs(t, "PostgreSQL")
+	return startPostgres(t, filepath.Dir(installedPath(t, "build/postgres/bin/postgres")))
+}
+
+func startPostgres(t Owner, binDir string) *Postgres {
+	t.Helper()
 	dir := t.TempDir()
-	s := &Postgres{Address: freeAddress(t), User: "runink", Password: "testsecret", dir: filepath.Join(dir, "data")}
+	s := &Postgres{Address: freeAddress(t), User: "runink", Password: "testsecret", dir: filepath.Join(dir, "data"), binDir: binDir}
 	password := filepath.Join(dir, "password")
 	if err := os.WriteFile(password, []byte(s.Password), 0o644); err != nil {
 		t.Fatal(err)
@@ -38,7 +50,7 @@ func StartPostgres(t Owner) *Postgres {
 	if err := os.Chmod(filepath.Dir(dir), 0o711); err != nil {
 		t.Fatal(err)
 	}
-	initdb := postgresCommand(t, dir, "initdb", "-D", s.dir, "-A", "scram-sha-256", "-U", s.User, "--pwfile="+password, "--no-sync", "-E", "UTF8", "--locale=C")
+	initdb := s.command(t, dir, "initdb", "-D", s.dir, "-A", "scram-sha-256", "-U", s.User, "--pwfile="+password, "--no-sync", "-E", "UTF8", "--locale=C")
 	if out, err := initdb.CombinedOutput(); err != nil {
 		t.Fatalf("initdb: %v; run `make setup` to install PostgreSQL\n%s", err, out)
 	}
@@ -74,8 +86,8 @@ func (s *Postgres) Standby(t Owner) *Postgres {
 	}
 	standby := *s
 	standby.Address, standby.dir = freeAddress(t), filepath.Join(dir, "data")
-	backup := postgresCommand(t, dir, "pg_basebackup", "-D", standby.dir, "--write-recovery-conf", "--checkpoint=fast", "--no-sync",
-		"-d", "postgres://"+s.User+":"+s.Password+"@"+s.Address+"?sslmode=disable")
+	backup := s.command(t, dir, "pg_basebackup", "-D", standby.dir, "--write-recovery-conf", "--checkpoint=fast", "--no-sync",
+		"-d", "postgres://"+s.User+":"+s.Password+"@"+s.Address+"/postgres?sslmode=disable")
 	if out, err := backup.CombinedOutput(); err != nil {
 		t.Fatalf("pg_basebackup: %v\n%s", err, out)
 	}
@@ -92,11 +104,11 @@ func (s *Postgres) Stop(t Owner) {
 // Restart restarts a stopped server with the same data and address.
 func (s *Postgres) Restart(t Owner) {
 	t.Helper()
-	cmd := postgresCommand(t, s.dir, "postgres", "-D", s.dir, "-p", port(s.Address),
+	cmd := s.command(t, s.dir, "postgres", "-D", s.dir, "-p", port(s.Address),
 		"-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories=", "-c", "fsync=off", "-c", "ssl=on", "-c", "ssl_ca_file=server.crt")
 	s.process = start(t, s.Address, cmd, syscall.SIGQUIT)
 	for { // the server listens before crash recovery has finished
-		err := postgresCommand(t, s.dir, "pg_isready", "-q", "-h", "127.0.0.1", "-p", port(s.Address)).Run()
+		err := s.command(t, s.dir, "pg_isready", "-q", "-h", "127.0.0.1", "-p", port(s.Address)).Run()
 		if err == nil {
 			return
 		}
@@ -108,11 +120,11 @@ func (s *Postgres) Restart(t Owner) {
 	}
 }
 
-// postgresCommand returns a command for a PostgreSQL binary. It also changes the owner of dir to the user that the
+// command returns a command for a PostgreSQL binary. It also changes the owner of dir to the user that the
 // command runs as.
-func postgresCommand(t Owner, dir, name string, args ...string) *exec.Cmd {
+func (s *Postgres) command(t Owner, dir, name string, args ...string) *exec.Cmd {
 	t.Helper()
-	cmd := exec.Command(filepath.Join(PostgresBinDir, name), args...)
+	cmd := exec.Command(filepath.Join(s.binDir, name), args...)
 	cmd.Dir, cmd.Env = dir, environment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: chownToPostgres(t, dir)}
 	return cmd

@@ -72,6 +72,10 @@ build/mysql:
 	@command -v micromamba >/dev/null || { echo "MySQL comes from conda-forge: install micromamba first" >&2; exit 1; }
 	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge mysql-server=9.6.0
 
+build/postgres:
+	@command -v micromamba >/dev/null || { echo "PostgreSQL 18 comes from conda-forge: install micromamba first" >&2; exit 1; }
+	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge postgresql=18
+
 build/ceph:
 	tools/servers/unpack.sh $@ ceph-base ceph-common ceph-mon ceph-osd radosgw
 

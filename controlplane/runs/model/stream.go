@@ -124,12 +124,15 @@ func (d *Cache) StreamOf(r barn.Reader, s *Spec) (*Stream, error) {
 	return stream, nil
 }
 
-// Handover returns the stream in the state in which the next run will find it. The result has no unpublished parts,
-// because the current run publishes all of them before it finishes. Handover modifies s.
+// Handover returns the stream in the state in which the next run will find it. The result has only held parts,
+// because the current run publishes all others before it finishes. Handover modifies s.
 func (s *Stream) Handover() *checkpoint.Stream {
 	if s.Live {
 		for _, o := range s.Outputs {
-			o.Open, o.Queue = nil, nil
+			o.Queue = nil
+			if !o.Held() {
+				o.Open = nil
+			}
 		}
 	}
 	return &s.Stream

@@ -82,6 +82,7 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
 			flow := traceChanges(g, loader, b)
 			usage[b].Identity, usage[b].CommitTimes = flow.identity, flow.needsCommitTimes
 			flow.proposeWidening(usage, proposed)
+			flow.markCopiedColumns(usage)
 		} else if !b.IsStreaming() {
 			widenNested(g, b, usage, proposed)
 		}
@@ -149,6 +150,7 @@ func (f *changeFlow) visitBlock(b, from *graph.Block, p changePath) {
 	p.addConditionColumns(b, condition)
 	if b.Kind == plan.KindSink {
 		f.checkSink(b, p)
+		f.warnOfStoredDeletes(b, p)
 	}
 	if b.Kind != plan.KindStep || b.OutSchema == nil {
 		return

@@ -151,7 +151,7 @@ func (f *feedFollower) begin(p *feedChunk) (lines []byte, err error) {
 		f.failLater(p.err)
 		return nil, nil
 	case p.end:
-		f.ended = true
+		f.ended, f.exhausted = true, true
 		return nil, nil
 	case p.Splits != nil:
 		f.assign(*p.Splits...)

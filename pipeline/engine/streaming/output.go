@@ -22,6 +22,7 @@ type Output struct {
 	part       *files.PartWriter // nil until the part's first row
 	blob       blobWriter
 	buffer     *bufio.Writer
+	replaces   bool // the current part gets checkpoint.Part.Replaces
 }
 
 // AddOutput adds an output. newEncoder returns the encoder for a block, or nil if the block is not a sink.
@@ -74,10 +75,24 @@ func (o *Output) open(ctx context.Context) (err error) {
 	return err
 }
 
-// finishPart finishes the current part. If the part has rows, the caller must close its blob.
-func (o *Output) finishPart() (checkpoint.Part, blobFile, error) {
-	x := o.part
-	o.part = nil
+// openEmpty is like open, but creates the blob even if the format writes no bytes without rows.
+func (o *Output) openEmpty(ctx context.Context) error {
+	if err := o.open(ctx); err != nil {
+		return err
+	}
+	_, err := o.blob.Write(nil)
+	return err
+}
+
+// finishPart finishes the current part. If the part has rows or is a replacement, the caller must close its blob.
+func (o *Output) finishPart(ctx context.Context) (checkpoint.Part, blobFile, error) {
+	if o.replaces && o.part == nil {
+		if err := o.openEmpty(ctx); err != nil {
+			return checkpoint.Part{}, blobFile{}, o.s.blockError(o.b, err)
+		}
+	}
+	x, replaces := o.part, o.replaces
+	o.part, o.replaces = nil, false
 	if x == nil {
 		return checkpoint.Part{}, blobFile{}, o.prepareEncoder()
 	}
@@ -85,7 +100,7 @@ func (o *Output) finishPart() (checkpoint.Part, blobFile, error) {
 		return checkpoint.Part{}, blobFile{}, o.s.blockError(o.b, err)
 	}
 	blob, written := o.blob.finish(), x.Part()
-	return checkpoint.Part{Block: o.b.Name, Blob: blob.Blob, Rows: written.Rows, Header: written.Header}, blob, nil
+	return checkpoint.Part{Block: o.b.Name, Blob: blob.Blob, Rows: written.Rows, Header: written.Header, Replaces: replaces}, blob, nil
 }
 
 // flushDirect delivers the rows of the last round to a direct (at-least-once) sink.

@@ -40,7 +40,7 @@ type GroupTarget interface {
 // anyFileTarget marks a Target that accepts each delivery in a different file.
 type anyFileTarget interface{ TakesAnyFile() }
 
-// Delivery is a batch of rows for a Target. ID, Series, Number and AtLeastOnce are as in connector.Publication.
+// Delivery is a batch of rows for a Target. ID, Series, Number, AtLeastOnce and Replaces are as in connector.Publication.
 type Delivery struct {
 	files.PartFile
 	Sink        *plan.Block
@@ -48,6 +48,7 @@ type Delivery struct {
 	ID, Series  string
 	Number      uint64
 	AtLeastOnce bool
+	Replaces    bool
 	Offset      int64 // as in checkpoint.Publication
 }
 
@@ -167,6 +168,7 @@ func (p *Publisher) publisherOf(sink string) *Publisher {
 // prepare returns the delivery for a publication of the publisher's own sink.
 func (p *Publisher) prepare(ctx context.Context, publication *checkpoint.Publication) (d *Delivery, err error) {
 	d = &Delivery{Sink: p.Block, URI: p.URI, Series: p.Start.ID + "/" + p.Block.Name, Number: publication.Number, Offset: publication.Offset}
+	d.Replaces = publication.Replaces()
 	if d.PartFile, err = p.assembleParts(ctx, publication.Parts); err != nil {
 		return nil, err
 	}
@@ -200,6 +202,10 @@ func (p *Publisher) refusal(d *Delivery, rows []connector.Refused) *files.Refusa
 // assembleParts concatenates parts in the publisher's file. If there is only one part and the Target accepts any
 // file, it returns the stored part without copying it.
 func (p *Publisher) assembleParts(ctx context.Context, parts []checkpoint.Part) (rows files.PartFile, err error) {
+	// An empty part may lack the types that a format takes from the values.
+	if filled := slices.DeleteFunc(slices.Clone(parts), func(x checkpoint.Part) bool { return x.Rows == 0 }); len(filled) > 0 {
+		parts = filled
+	}
 	rows.Header = parts[0].Header
 	if _, ok := p.Target.(anyFileTarget); ok && len(parts) == 1 {
 		rows.Rows, rows.Size = parts[0].Rows, parts[0].Size

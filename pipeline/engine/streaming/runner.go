@@ -101,6 +101,7 @@ func (s *Runner) Run(ctx context.Context) (err error) {
 	if err := s.restore(ctx); err != nil {
 		return err
 	}
+	s.planReplacement()
 	for _, f := range s.sources {
 		if !f.ended {
 			s.spawn(func() error { return s.blockError(f.b, f.reader.listen(ctx)) })

@@ -34,6 +34,7 @@ type snapshotState struct {
 	segments        []blobFile
 	needsFull       bool // the next segment must be a full snapshot
 	sourcesWereDone bool
+	awaitsSources   bool  // the coordinator holds a replacement until this slice reports that it is complete
 	rows            int64 // total input and output rows of all blocks
 	shapes          map[string]string
 }
@@ -53,7 +54,7 @@ func (s *Runner) sliceState() checkpoint.SliceState {
 
 // changed reports whether a checkpoint would differ from the last one.
 func (s *Runner) changed() bool {
-	return s.needsFull || s.engine.Rows() != s.rows || slices.ContainsFunc(s.sources, func(f *streamSource) bool { return f.moved }) ||
+	return s.needsFull || s.awaitsSources && !s.rereading() || s.engine.Rows() != s.rows || slices.ContainsFunc(s.sources, func(f *streamSource) bool { return f.moved }) ||
 		slices.ContainsFunc(s.steps, func(b *block) bool {
 			return b.keyed.Store().Changed() || b.keyed.NeedsFlush != nil && b.keyed.NeedsFlush()
 		})
@@ -62,7 +63,7 @@ func (s *Runner) changed() bool {
 // takeSnapshot takes the slice's snapshot for the next checkpoint, and sends the barrier downstream. The blobs are
 // stored in the background while the slice continues.
 func (s *Runner) takeSnapshot(ctx context.Context) error {
-	report := &checkpoint.Report{N: s.n + 1, SourcesStopped: s.sourcesDone()}
+	report := &checkpoint.Report{N: s.n + 1, SourcesStopped: s.sourcesDone(), Rereading: s.rereading()}
 	err := s.eachOutgoing(func(x *edgeOutput) error { return x.SendControl(ctx, frame.Barrier, int64(report.N), 0) })
 	if err != nil {
 		return err
@@ -76,14 +77,15 @@ func (s *Runner) takeSnapshot(ctx context.Context) error {
 		return err
 	}
 	s.n, s.sourcesWereDone, s.rows = report.N, report.SourcesStopped, s.engine.Rows()
+	s.awaitsSources = report.Rereading
 	s.pacer.startInterval()
 	var parts []blobFile
 	for _, o := range s.outputs {
-		part, blob, err := o.finishPart()
+		part, blob, err := o.finishPart(ctx)
 		if err != nil {
 			return errors.Join(err, closeBlobs(parts))
 		}
-		if part.Rows > 0 {
+		if part.Rows > 0 || part.Replaces {
 			report.Parts, parts = append(report.Parts, part), append(parts, blob)
 		}
 	}

@@ -26,6 +26,8 @@ type streamSource struct {
 	assigned        []*Split
 	assignmentKnown bool // assigned lists all splits of this copy
 	ended           bool
+	exhausted       bool // it has ended because it has no more rows
+	refillsSink     bool // its rows replace those of a sink
 	moved           bool // a position has changed since the last snapshot
 
 	failure error // fails the slice once checkpoint failAt is committed

@@ -111,7 +111,7 @@ func (s *Step) CheckCount(n int64) (int64, error) {
 		return max(n, 0), nil
 	}
 	return 0, errs.E(errs.Invalid, "", "a change retracts a row that the step has not received").
-		WithHint("the source has lost a change, or `runink forget` erased rows that still exist there; empty the sinks and run with --reread")
+		WithHint("the source has lost a change, or `runink forget` erased rows that still exist there; run with --reread")
 }
 
 // CheckFits returns an error if the rows of one key, which must be in memory together, are too large.

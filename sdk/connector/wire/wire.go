@@ -79,11 +79,12 @@ type Request struct {
 	// Refusals is true if rejected rows are to be skipped and reported. Otherwise the first rejected row fails the
 	// publication.
 	Refusals bool `json:"refusals,omitempty"`
-	// Series, Number, Follows and AtLeastOnce correspond to the fields of connector.Publication.
+	// Series, Number, Follows, AtLeastOnce and Replaces correspond to the fields of connector.Publication.
 	Series      string  `json:"series,omitempty"`
 	Number      uint64  `json:"number,omitempty"`
 	Follows     bool    `json:"follows,omitempty"`
 	AtLeastOnce bool    `json:"at_least_once,omitempty"`
+	Replaces    bool    `json:"replaces,omitempty"`
 	Stream      *Stream `json:"stream,omitempty"`
 }
 

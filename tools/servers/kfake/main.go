@@ -32,6 +32,8 @@ func run() error {
 	mutual := flag.Bool("mutual", false, "require clients to present the same certificate")
 	second := flag.Int("second-port", 0, "second port at 127.0.0.1, for clients that reach the server as -second-name")
 	name := flag.String("second-name", "", "host name to advertise on -second-port")
+	failKey := flag.Int("fail-request", 0, "key of a request that fails once; see failOnce")
+	failCode := flag.Int("fail-code", 0, "error code for -fail-request")
 	flag.Parse()
 
 	options := []kfake.Opt{kfake.Ports(*port), kfake.NumBrokers(1), kfake.DataDir(*dir)}
@@ -59,6 +61,9 @@ func run() error {
 		return err
 	}
 	defer c.Close()
+	if *failCode != 0 {
+		failOnce(c, int16(*failKey), int16(*failCode))
+	}
 	if *second != 0 {
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", *second))
 		if err != nil {

@@ -1,0 +1,70 @@
+package sql
+
+import (
+	"slices"
+	"strings"
+
+	pg "github.com/sqlc-dev/oliphant"
+
+	"github.com/runink/runink/pipeline/expr"
+)
+
+// Difference is a construct that has another result in some databases.
+type Difference struct {
+	Schemes       []string // of those databases
+	Message, Hint string
+}
+
+// DialectObserver is a Catalog that is told where a query has a Difference. One place may be reported repeatedly.
+type DialectObserver interface {
+	Differs(d *Difference, at, width int)
+}
+
+var (
+	inPostgres, inMySQL = []string{"postgres"}, []string{"mysql"}
+
+	integerDivision = &Difference{inPostgres, "/ returns a float here, but the source database drops the remainder of integers", "write div(a, b) for the database's result, or cast an operand to double precision"}
+	descendingNulls = &Difference{inPostgres, "nulls sort last here, but the source database puts them first in descending order", "add NULLS FIRST or NULLS LAST"}
+	ascendingNulls  = &Difference{inMySQL, "nulls sort last here, but the source database puts them first in ascending order", "add NULLS FIRST or NULLS LAST"}
+	likeEscape      = &Difference{slices.Concat(inPostgres, inMySQL), "a backslash is an ordinary character here, but an escape character in the source database", `add ESCAPE '\' or ESCAPE ''`}
+	similarTo       = &Difference{inPostgres, "this pattern is a regular expression here, but in the source database _ is a wildcard and . is not", "use ~ or LIKE"}
+	nullArguments   = &Difference{inMySQL, "this function skips nulls here, but returns null for them in the source database", "wrap the arguments in coalesce"}
+	lengthInBytes   = &Difference{inMySQL, "length counts characters here, but bytes in the source database", "write char_length or octet_length"}
+	negativeStart   = &Difference{inMySQL, "a negative start lies before the text here, but counts from its end in the source database", "use right(text, n)"}
+)
+
+func (b *binder) differsIf(applies bool, d *Difference, at offset) {
+	if o, ok := b.catalog.(DialectObserver); ok && applies {
+		o.Differs(d, int(at), tokenWidth(b.text, int(at)))
+	}
+}
+
+func areIntegers(l, r *scalar) bool {
+	return l.typ.orInt().kind() == expr.Int && r.typ.orInt().kind() == expr.Int
+}
+
+func (b *binder) compareOrdering(by *pg.SortBy, value *scalar) {
+	d := ascendingNulls
+	if by.SortbyDir == pg.SortByDir_SORTBY_DESC {
+		d = descendingNulls
+	}
+	isExplicit := by.SortbyNulls == pg.SortByNulls_SORTBY_NULLS_FIRST || by.SortbyNulls == pg.SortByNulls_SORTBY_NULLS_LAST
+	b.differsIf(!isExplicit && value.nullable(), d, positionOf(by.Node))
+}
+
+// comparePattern takes the pattern, and the escape character if there is one.
+func (b *binder) comparePattern(n *pg.A_Expr, args []*scalar) {
+	b.differsIf(n.Kind == pg.A_Expr_Kind_AEXPR_SIMILAR && strings.ContainsAny(args[0].literal, "_."), similarTo, n.Location)
+	b.differsIf(n.Kind != pg.A_Expr_Kind_AEXPR_SIMILAR && len(args) == 1 && strings.Contains(args[0].literal, `\`), likeEscape, n.Location)
+}
+
+func (b *binder) compareCall(at offset, name string, args []*scalar) {
+	switch name {
+	case "concat", "greatest", "least":
+		b.differsIf(slices.ContainsFunc(args, (*scalar).nullable), nullArguments, at)
+	case "length":
+		b.differsIf(len(args) == 1 && args[0].typ == textType, lengthInBytes, at)
+	case "substring", "substr":
+		b.differsIf(len(args) > 1 && strings.HasPrefix(args[1].literal, "-"), negativeStart, at)
+	}
+}
