@@ -9,12 +9,32 @@ import (
 )
 
 // cascade is a foreign key through which a change of the parent table can change a followed table, directly or through
-// other tables. InnoDB makes such changes without logging them.
+// other tables. InnoDB makes such changes without logging them. The row store repeats them where it can, and a new
+// snapshot finds the others.
 type cascade struct {
 	Parent   tableName `json:"parent"`
 	Columns  []string  `json:"columns"` // of the parent
 	OnDelete bool      `json:"on_delete,omitempty"`
 	OnUpdate bool      `json:"on_update,omitempty"`
+
+	Child         tableName `json:"child"`
+	Fields        []field   `json:"fields"` // of the child
+	NullsOnDelete bool      `json:"nulls_on_delete,omitempty"`
+	NullsOnUpdate bool      `json:"nulls_on_update,omitempty"`
+	// Patches is true if new values in Fields change nothing else.
+	Patches bool `json:"patches,omitempty"`
+}
+
+func (c *cascade) parentFields() []field {
+	fields := slices.Clone(c.Fields)
+	for i := range fields {
+		fields[i].Name = c.Columns[i]
+	}
+	return fields
+}
+
+func (c *cascade) cause() string {
+	return "a change of table " + c.Parent.String() + " may have cascaded through a foreign key"
 }
 
 // cascadesInto returns the cascades that can reach a table. It reads CREATE TABLE statements, because MariaDB's
@@ -30,7 +50,7 @@ func (s *server) cascadesInto(ctx context.Context, name tableName) (all []cascad
 			return nil, err
 		}
 		for _, c := range parseCascades(tokenize(create, true), tables[i].Database) {
-			c.Parent = s.canonical(c.Parent)
+			c.Parent, c.Child = s.canonical(c.Parent), tables[i]
 			all = append(all, c)
 			if !slices.Contains(tables, c.Parent) {
 				tables = append(tables, c.Parent)
@@ -42,21 +62,27 @@ func (s *server) cascadesInto(ctx context.Context, name tableName) (all []cascad
 
 // parseCascades returns the foreign keys of a CREATE TABLE statement that change rows.
 func parseCascades(ts tokens, database string) (all []cascade) {
-	for ts.skipPast("REFERENCES") {
-		c := cascade{Parent: ts.tableName(database)}
+	for ts.skipPast("FOREIGN") {
+		var c cascade
+		ts.accept("KEY")
+		for ts.accept("(") || ts.accept(",") {
+			c.Fields = append(c.Fields, field{Name: ts.pop()})
+		}
+		ts.skipPast("REFERENCES")
+		c.Parent = ts.tableName(database)
 		for ts.accept("(") || ts.accept(",") {
 			c.Columns = append(c.Columns, ts.pop())
 		}
 		ts.accept(")")
 		for ts.accept("ON") {
 			event, action := ts.pop(), ts.pop()
-			if action == "SET" || action == "NO" {
-				ts.pop()
+			if (action == "SET" || action == "NO") && ts.pop() == "DEFAULT" {
+				action = "RESTRICT" // as InnoDB treats it
 			}
 			if changesRows := action == "CASCADE" || action == "SET"; event == "DELETE" {
-				c.OnDelete = changesRows
+				c.OnDelete, c.NullsOnDelete = changesRows, action == "SET"
 			} else {
-				c.OnUpdate = changesRows
+				c.OnUpdate, c.NullsOnUpdate = changesRows, action == "SET"
 			}
 		}
 		if c.OnDelete || c.OnUpdate {
@@ -68,6 +94,10 @@ func parseCascades(ts tokens, database string) (all []cascade) {
 
 // firedBy reports whether rows of the parent table may have set off the cascade.
 func (c *cascade) firedBy(e *replication.RowsEvent) bool {
+	const noForeignKeyChecks = 2
+	if e.Flags&noForeignKeyChecks != 0 {
+		return false
+	}
 	switch e.Type() {
 	case replication.EnumRowsEventTypeInsert:
 		return false

@@ -43,10 +43,8 @@ func (r *cdcReader) apply(ctx context.Context, events []*replication.RowsEvent) 
 	for _, e := range events {
 		name := r.nameOf(e.Table)
 		for _, t := range r.tables {
-			if t.Name == name && t.Stage != stageStale {
-				if err := r.applyTo(ctx, t, e); err != nil {
-					return explain(err, "read a change of table %s", name)
-				}
+			if err := r.applyEvent(ctx, t, name, e); err != nil {
+				return explain(err, "read a change of table %s", name)
 			}
 		}
 	}
@@ -55,30 +53,52 @@ func (r *cdcReader) apply(ctx context.Context, events []*replication.RowsEvent) 
 
 // gapIn returns the reason why an event of the named table does not show all that happened to t, or "".
 func (r *cdcReader) gapIn(e *replication.RowsEvent, name tableName, t *followedTable) string {
-	if t.Name == name && !hasCompleteRows(e) {
+	if t.part(name) != nil && !hasCompleteRows(e) {
 		return "a session has logged incomplete rows (binlog_row_image or binlog_row_value_options)"
 	}
 	for _, c := range t.Cascades {
-		if c.Parent == name && !r.server.logsCascades() && c.firedBy(e) {
-			return "a change of table " + name.String() + " may have cascaded through a foreign key"
+		if r.fires(e, name, &c) && !r.canApply(t, &c, e) {
+			return c.cause()
 		}
 	}
 	return ""
 }
 
-func (r *cdcReader) applyTo(ctx context.Context, t *followedTable, e *replication.RowsEvent) error {
-	if t.decoder == nil || t.decoder.tableID != e.TableID {
-		columns, err := r.server.logColumns(ctx, e.Table, &t.definition)
+// fires reports whether an event of the named table may have changed rows through c without logging them.
+func (r *cdcReader) fires(e *replication.RowsEvent, name tableName, c *cascade) bool {
+	return c.Parent == name && !r.server.logsCascades() && c.firedBy(e)
+}
+
+func (r *cdcReader) applyEvent(ctx context.Context, t *followedTable, name tableName, e *replication.RowsEvent) (err error) {
+	if part := t.part(name); part != nil && t.Stage != stageStale {
+		err = r.applyTo(ctx, t, part, e)
+	}
+	for i := 0; i < len(t.Cascades) && t.Stage != stageStale && err == nil; i++ {
+		switch c := &t.Cascades[i]; {
+		case !r.fires(e, name, c):
+		case t.InexactLinks: // since an earlier row of this transaction
+			err = r.repair(c.cause(), t)
+		default:
+			err = r.applyCascade(ctx, t, i, e)
+		}
+	}
+	return err
+}
+
+func (r *cdcReader) applyTo(ctx context.Context, t *followedTable, part *definition, e *replication.RowsEvent) error {
+	d := t.decoders[part.Name]
+	if d == nil || d.tableID != e.TableID {
+		columns, err := r.server.logColumns(ctx, e.Table, part.selected())
 		if errors.Is(err, errColumnNotLogged) {
 			return r.repair(err.Error(), t)
 		}
 		if err != nil {
 			return err
 		}
-		t.decoder = &logDecoder{tableID: e.TableID, columns: columns, encoder: newRowEncoder(&t.definition, t.source.Usage.NotNull), values: make([]driver.Value, len(columns))}
+		d = &logDecoder{tableID: e.TableID, columns: columns, encoder: newRowEncoder(part, t.source.Usage.NotNull)}
+		t.decoders[part.Name] = d
 	}
 	r.tx.applied = true
-	d := t.decoder
 	for i, logged := range e.Rows {
 		if err := d.decode(ctx, logged); err != nil {
 			return err
@@ -109,11 +129,8 @@ type logDecoder struct {
 }
 
 func (d *logDecoder) decode(ctx context.Context, logged []any) (err error) {
-	for i := range d.columns {
-		c := &d.columns[i]
-		if d.values[i], err = c.convert(ctx, logged[c.index]); err != nil {
-			return explain(err, "column %s", c.Name)
-		}
+	if d.values, err = appendConverted(ctx, d.values[:0], d.columns, logged); err != nil {
+		return err
 	}
 	d.previous, d.row = d.row, d.previous
 	return d.encoder.encode(&d.row, d.values)
@@ -121,11 +138,12 @@ func (d *logDecoder) decode(ctx context.Context, logged []any) (err error) {
 
 func (r *cdcReader) forgetDecoders() {
 	for _, t := range r.tables {
-		t.decoder = nil
+		clear(t.decoders)
 	}
 }
 
 func (t *followedTable) insert(row *encodedRow) {
+	t.InexactLinks = t.InexactLinks || row.inexact
 	if t.Key == nil {
 		t.changes.Add(row.object)
 	} else {

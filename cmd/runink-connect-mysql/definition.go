@@ -36,6 +36,42 @@ type definition struct {
 	// Chunked is true if the snapshot can read ranges of the key, and can therefore resume.
 	Chunked  bool      `json:"chunked,omitempty"`
 	Cascades []cascade `json:"cascades,omitempty"`
+	// Links is nil unless the row store applies the cascades. It then also holds the links of the Ancestors, which are the
+	// tables through which a delete can reach this one. Their rows are Hidden from the pipeline.
+	Links     []link       `json:"links,omitempty"`
+	Ancestors []definition `json:"ancestors,omitempty"`
+	Hidden    bool         `json:"hidden,omitempty"`
+
+	// These describe all columns, and are not stored.
+	byName       map[string]field // in lower case
+	hasGenerated bool
+}
+
+// parts returns the tables whose rows are stored for d, parents first.
+func (d *definition) parts() (parts []*definition) {
+	for i := range d.Ancestors {
+		parts = append(parts, &d.Ancestors[i])
+	}
+	return append(parts, d)
+}
+
+// part returns nil if the named table is not one of the parts.
+func (d *definition) part(name tableName) *definition {
+	for _, p := range d.parts() {
+		if p.Name == name {
+			return p
+		}
+	}
+	return nil
+}
+
+// selected returns the fields whose values a rowEncoder takes.
+func (d *definition) selected() []field {
+	fields := slices.Concat(d.Columns, d.Key)
+	for _, l := range d.Links {
+		fields = append(fields, l.Fields...)
+	}
+	return fields
 }
 
 // field is a column of a followed table.
@@ -44,7 +80,8 @@ type field struct {
 	Type string `json:"type"` // without length or attributes
 	// Charset is set only for a text column in a key. Such a value is used as stored, because two stored characters
 	// can convert to the same Unicode character.
-	Charset string `json:"charset,omitempty"`
+	Charset  string   `json:"charset,omitempty"`
+	Equality equality `json:"equality,omitempty"` // set only in a foreign key
 }
 
 // hasField reports whether the pipeline's name for a column is a spelling of one of the fields.
@@ -62,12 +99,13 @@ func (s *server) inspect(ctx context.Context, name tableName, wanted []string) (
 	if err := s.checkTable(ctx, name); err != nil {
 		return d, err
 	}
-	columns, err := s.queryStrings(ctx, "SELECT column_name, data_type, column_type, character_set_name, extra FROM information_schema.columns WHERE "+name.condition()+" ORDER BY ordinal_position")
+	columns, err := s.queryStrings(ctx, "SELECT column_name, data_type, column_type, character_set_name, extra, collation_name FROM information_schema.columns WHERE "+name.condition()+" ORDER BY ordinal_position")
 	if err != nil {
 		return d, err
 	}
 	byName := map[string]field{}
-	for row := range slices.Chunk(columns, 5) {
+	d.byName = map[string]field{}
+	for row := range slices.Chunk(columns, 6) {
 		f, declared, charset, extra := field{Name: row[0], Type: row[1]}, row[2], row[3], row[4]
 		if strings.Contains(create, "CHECK (json_valid("+quote(f.Name)+"))") && s.isMariaDB() && f.Type == "longtext" {
 			f.Type = "json"
@@ -78,6 +116,8 @@ func (s *server) inspect(ctx context.Context, name tableName, wanted []string) (
 		if plan.MatchesColumn(f.Name, wanted) || wanted == nil && !strings.Contains(extra, "INVISIBLE") {
 			d.Columns = append(d.Columns, f)
 		}
+		d.byName[strings.ToLower(f.Name)] = field{Name: f.Name, Type: f.Type, Equality: equalityOf(f.Type, row[5])}
+		d.hasGenerated = d.hasGenerated || strings.Contains(extra, " GENERATED")
 		if f.Type == "char" || f.Type == "varchar" {
 			f.Charset = charset
 		}

@@ -105,7 +105,8 @@ func (s *testDB) newFollower(t *testing.T, tables ...string) *follower {
 
 func (f *follower) add(table string) {
 	words := strings.Fields(table)
-	store := rowstore.New(state.New(nil, 0, true), rowstore.Config{Operation: "op", Changelog: true, OnWithhold: func() {}})
+	newIndex := func() *state.Table { return state.New(nil, 0, false) }
+	store := rowstore.New(state.New(nil, 0, true), rowstore.Config{Operation: "op", Changelog: true, OnWithhold: func() {}, NewIndex: newIndex})
 	f.tables = append(f.tables, &tableCopy{name: words[0], columns: words[1:], store: store, rows: map[string]int{}})
 }
 
@@ -120,7 +121,7 @@ func (f *follower) reconnect() {
 		e.Block, e.Follow, e.Options = fmt.Sprint("block", i), true, options("table="+c.name)
 		encoded, err := json.Marshal(e)
 		f.must(err)
-		from.Tables = append(from.Tables, wire.Table{Endpoint: encoded, Wanted: c.columns})
+		from.Tables = append(from.Tables, wire.Table{Endpoint: encoded, Wanted: c.columns, Cascades: true})
 	}
 	f.stream = connectortest.Follow(f.t, f.db.database, f.endpoint, from)
 }

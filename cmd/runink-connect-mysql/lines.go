@@ -11,6 +11,7 @@ import (
 
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/wire"
 )
 
 // notation specifies how a value that the driver returns as bytes is written in JSON.
@@ -48,14 +49,18 @@ type rowEncoder struct {
 	names     [][]byte   // of the columns, JSON-encoded and followed by a colon
 	notations []notation // of the columns, and then of the key
 	notNull   []bool     // by column, from connector.Usage
+	table     *definition
 	scratch   []byte
 }
 
 // encodedRow is a row as the engine's row store takes it.
-type encodedRow struct{ key, object []byte }
+type encodedRow struct {
+	key, object []byte
+	inexact     bool // see link.id
+}
 
 func newRowEncoder(d *definition, notNull []string) *rowEncoder {
-	e := &rowEncoder{}
+	e := &rowEncoder{table: d}
 	for _, f := range d.Columns {
 		e.names = append(e.names, append(jsonl.AppendString(nil, f.Name), ':'))
 		e.notNull = append(e.notNull, slices.Contains(notNull, f.Name))
@@ -71,15 +76,18 @@ func newRowEncoder(d *definition, notNull []string) *rowEncoder {
 	return e
 }
 
-// encode overwrites row. values holds the definition's columns, and then its key.
+// encode overwrites row. values corresponds to definition.selected.
 func (e *rowEncoder) encode(row *encodedRow, values []driver.Value) (err error) {
 	row.key, row.object = row.key[:0], append(row.object[:0], '{')
+	if err := e.encodeLinks(row, values[len(e.notations):]); err != nil {
+		return fmt.Errorf("foreign key: %w", err)
+	}
 	for i, name := range e.names {
 		if values[i] == nil && e.notNull[i] {
 			return connector.Invalid("give the source a @contract in which the column is not required, and make the steps and sinks accept nulls",
 				"column %s the value is null, but the pipeline was compiled for a NOT NULL column", name)
 		}
-		if row.object, err = appendJSON(append(appendComma(row.object, i), name...), values[i], e.notations[i]); err != nil {
+		if row.object, err = appendJSON(append(appendSeparator(row.object), name...), values[i], e.notations[i]); err != nil {
 			return fmt.Errorf("column %s %w", name, err)
 		}
 	}
@@ -89,6 +97,24 @@ func (e *rowEncoder) encode(row *encodedRow, values []driver.Value) (err error) 
 			return fmt.Errorf("primary key: %w", err)
 		}
 		row.key = connector.AppendKey(row.key, e.scratch)
+	}
+	return nil
+}
+
+func (e *rowEncoder) encodeLinks(row *encodedRow, values []driver.Value) error {
+	row.inexact = false
+	if e.table.Hidden { // The name is not JSON, so it tells these keys from those of the followed table.
+		row.key = connector.AppendKey(row.key, []byte(e.table.Name.quoted()))
+		row.object = append(row.object, `"`+wire.LinkHidden+`":true`...)
+	}
+	for _, l := range e.table.Links {
+		id, exact, err := l.id(values)
+		if err != nil {
+			return err
+		}
+		row.object = l.appendMember(row.object, id)
+		row.inexact = row.inexact || !exact
+		values = values[len(l.Fields):]
 	}
 	return nil
 }

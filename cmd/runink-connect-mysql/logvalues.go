@@ -37,14 +37,14 @@ func columnIndex(m *replication.TableMapEvent, name string) int {
 	return slices.IndexFunc(names, func(s string) bool { return strings.EqualFold(s, name) })
 }
 
-// logColumns locates a definition's columns, and then its key, in the rows that follow m.
-func (s *server) logColumns(ctx context.Context, m *replication.TableMapEvent, d *definition) (columns []logColumn, err error) {
+// logColumns locates fields in the rows that follow m.
+func (s *server) logColumns(ctx context.Context, m *replication.TableMapEvent, fields []field) (columns []logColumn, err error) {
 	// The log has a collation for each VECTOR, as for a BLOB. The library would assign it to the next text column.
 	withBlobs := *m
 	withBlobs.ColumnType = bytes.ReplaceAll(m.ColumnType, []byte{gomysql.MYSQL_TYPE_VECTOR}, []byte{gomysql.MYSQL_TYPE_BLOB})
 	collations, labelCollations := withBlobs.CollationMap(), m.EnumSetCollationMap()
 	enums, sets := m.EnumStrValueMap(), m.SetStrValueMap()
-	for _, f := range slices.Concat(d.Columns, d.Key) {
+	for _, f := range fields {
 		i := columnIndex(m, f.Name)
 		if i < 0 {
 			return nil, errColumnNotLogged
@@ -61,6 +61,18 @@ func (s *server) logColumns(ctx context.Context, m *replication.TableMapEvent, d
 		columns = append(columns, c)
 	}
 	return columns, nil
+}
+
+func appendConverted(ctx context.Context, values []driver.Value, columns []logColumn, logged []any) ([]driver.Value, error) {
+	for i := range columns {
+		c := &columns[i]
+		value, err := c.convert(ctx, logged[c.index])
+		if err != nil {
+			return nil, explain(err, "column %s", c.Name)
+		}
+		values = append(values, value)
+	}
+	return values, nil
 }
 
 func (c *logColumn) convert(ctx context.Context, value any) (driver.Value, error) {

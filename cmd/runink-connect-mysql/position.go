@@ -40,6 +40,10 @@ type tableState struct {
 	Stage stage `json:"stage"`
 	// Cursor holds the key of the last row that the snapshot has read, as SQL literals.
 	Cursor []string `json:"cursor,omitempty"`
+	// Part is the index of the definition's part that the snapshot is reading.
+	Part int `json:"part,omitempty"`
+	// InexactLinks is true if a stored link may not be found by its ID.
+	InexactLinks bool `json:"inexact_links,omitempty"`
 }
 
 // stage is the progress of a table's snapshot.

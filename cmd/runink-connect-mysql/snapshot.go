@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -46,6 +45,7 @@ func isTransient(err error) bool {
 // markStale schedules a new snapshot of a table.
 func (r *cdcReader) markStale(t *followedTable) {
 	t.Stage, t.Cursor = stageStale, nil
+	t.Part, t.InexactLinks = 0, false
 	if r.pos.Withheld {
 		return
 	}
@@ -165,8 +165,16 @@ func (r *cdcReader) define(ctx context.Context, t *followedTable) error {
 			return connector.Invalid("restore the column, or remove it from the pipeline and run it once with --reread", "column %s, which the pipeline reads, was dropped or renamed", name)
 		}
 	}
-	if t.Cascades == nil && d.Cascades != nil && !r.server.logsCascades() {
-		fmt.Fprintf(os.Stderr, "warning: the server does not log the rows of table %s that its foreign key to %s changes, so each cascade causes a new snapshot\n", d.Name, d.Cascades[0].Parent)
+	if d.Cascades != nil && !r.server.logsCascades() {
+		obstacle := "the pipeline was built by an earlier release"
+		if t.source.Cascades {
+			if obstacle, err = r.server.planCascades(ctx, &d); err != nil {
+				return err
+			}
+		}
+		if obstacle != "" && t.Cascades == nil {
+			fmt.Fprintf(os.Stderr, "warning: each cascade from table %s causes a new snapshot of table %s, because the server does not log it and %s\n", d.Cascades[0].Parent, d.Name, obstacle)
+		}
 	}
 	if d.Cascades != nil {
 		for _, tx := range r.prepared { // their rows of the parent tables may not have been kept
@@ -174,7 +182,8 @@ func (r *cdcReader) define(ctx context.Context, t *followedTable) error {
 			tx.touch(d.Name)
 		}
 	}
-	t.definition, t.inspected, t.decoder = d, true, nil
+	t.definition, t.inspected = d, true
+	clear(t.decoders)
 	return nil
 }
 
@@ -182,16 +191,17 @@ func (r *cdcReader) define(ctx context.Context, t *followedTable) error {
 func (r *cdcReader) readChunk(ctx context.Context, t *followedTable) error {
 	var row encodedRow
 	var cursor []string
-	encoder, count := newRowEncoder(&t.definition, t.source.Usage.NotNull), 0
-	err := r.server.eachRow(ctx, t.chunkQuery(t.Cursor), func(values []driver.Value) error {
+	part := t.parts()[t.Part]
+	encoder, count := newRowEncoder(part, t.source.Usage.NotNull), 0
+	err := r.server.eachRow(ctx, part.chunkQuery(t.Cursor), func(values []driver.Value) error {
 		if err := encoder.encode(&row, values); err != nil {
 			return err
 		}
 		t.insert(&row)
 		count++
-		if t.Chunked && count == chunkRows {
-			for i, f := range t.Key {
-				cursor = append(cursor, f.literal(values[len(t.Columns)+i]))
+		if part.Chunked && count == chunkRows {
+			for i, f := range part.Key {
+				cursor = append(cursor, f.literal(values[len(part.Columns)+i]))
 			}
 		}
 		return r.flushIfFull(t)
@@ -200,7 +210,9 @@ func (r *cdcReader) readChunk(ctx context.Context, t *followedTable) error {
 		return err
 	}
 	t.Stage, t.Cursor = stageScanning, cursor
-	if cursor == nil {
+	if cursor == nil && part.Hidden {
+		t.Part++
+	} else if cursor == nil {
 		t.Stage = stageComplete
 	}
 	return r.send(connector.Piece{})
@@ -209,7 +221,7 @@ func (r *cdcReader) readChunk(ctx context.Context, t *followedTable) error {
 // chunkQuery selects the values that rowEncoder takes, from the rows after cursor.
 func (d *definition) chunkQuery(cursor []string) string {
 	var list, key, alternatives []string
-	for _, f := range slices.Concat(d.Columns, d.Key) {
+	for _, f := range d.selected() {
 		if f.Charset != "" {
 			list = append(list, "CAST("+quote(f.Name)+" AS BINARY)")
 		} else {

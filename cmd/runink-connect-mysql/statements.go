@@ -33,9 +33,9 @@ func effectOf(s statement, d *definition) effect {
 	switch {
 	case s.accept("TRUNCATE"):
 		s.accept("TABLE")
-		if name := s.name(); name == d.Name {
+		if name := s.name(); name == d.Name && d.Ancestors == nil {
 			return effectTruncate
-		} else if mayEqual(name, d.Name) {
+		} else if slices.ContainsFunc(d.parts(), func(p *definition) bool { return mayEqual(name, p.Name) }) {
 			return effectRedefine
 		}
 	case s.acceptAny("INSERT", "REPLACE", "UPDATE", "DELETE"):

@@ -47,7 +47,7 @@ type followedTable struct {
 	changes   *connector.Changes
 	inspected bool // no statement has changed the definition since it was read from the catalog
 	restarts  int  // snapshots that unlogged rows have made necessary since the tables were last consistent
-	decoder   *logDecoder
+	decoders  map[tableName]*logDecoder
 }
 
 // Stream implements connector.Streamer, using change data capture.
@@ -118,7 +118,7 @@ func (r *cdcReader) loadTables(ctx context.Context) error {
 		if err := r.server.checkLogged(ctx, name.Database); err != nil {
 			return err
 		}
-		t := &followedTable{tableState: stored[source.Block], source: source, changes: &r.changes[i]}
+		t := &followedTable{tableState: stored[source.Block], source: source, changes: &r.changes[i], decoders: map[tableName]*logDecoder{}}
 		if source.New || t.tableState == nil || t.Name != name {
 			t.tableState = &tableState{definition: definition{Name: name}}
 			r.markStale(t)

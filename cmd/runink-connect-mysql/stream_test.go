@@ -30,6 +30,8 @@ func TestChangeDataCapture(t *testing.T) {
 		{"XA", testXA},
 		{"commit times", testCommitTimes},
 		{"cascades", testCascades},
+		{"random cascades", testRandomCascades},
+		{"cascade of accents", testCascadeOfAccents},
 		{"resumed snapshot", testResumedSnapshot},
 		{"concurrent writers", testConcurrentWriters},
 		{"changed pipeline", testChangedPipeline},

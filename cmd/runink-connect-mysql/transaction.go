@@ -28,6 +28,7 @@ type transaction struct {
 	gtid       string
 	header     *replication.EventHeader
 	standalone bool // a single statement without COMMIT
+	replayed   bool // a snapshot may have seen it already
 	isXA       bool
 	xid        string
 
@@ -114,6 +115,13 @@ func (r *cdcReader) begin(h *replication.EventHeader, e gomysql.BinlogGTIDEvent)
 		return connector.Invalid("give each server that accepts writes its own gtid_domain_id, and run the pipeline once with --reread", "the binary log is out of order: %s follows %s", gtid, r.pos.gtids)
 	}
 	r.tx = &transaction{gtid: gtid.String(), header: h, standalone: true, savepoints: map[string]int{}}
+	if r.pos.Seen != "" {
+		seen, err := gomysql.ParseGTIDSet(r.pos.Flavour, r.pos.Seen)
+		if err != nil {
+			return err
+		}
+		r.tx.replayed = seen.Contain(gtid)
+	}
 	if e, ok := e.(*replication.MariadbGTIDEvent); ok { // MySQL logs BEGIN or XA START instead
 		r.tx.standalone, r.tx.isXA = e.IsStandalone(), e.Flags&mariaDBPreparedXA != 0
 	}

@@ -20,6 +20,8 @@ type Table struct {
 	// New is true if the pipeline has no rows of this table, so that it needs a snapshot whatever Feed.From says.
 	// This happens at the first start, after a source is added, and after --drop-state.
 	New bool
+	// Cascades is true if the engine supports Changes.Cascade.
+	Cascades bool
 }
 
 // Changes collects the changes of one table for a Piece. It is for sources with Facts.Keyed, whose external system
@@ -63,6 +65,13 @@ func (c *Changes) Remove(row []byte) { c.add(wire.Remove, nil, nil, row) }
 
 // Replace is like Remove followed by Add, but the pipeline sees an update.
 func (c *Changes) Replace(oldRow, row []byte) { c.add(wire.Replace, oldRow, nil, row) }
+
+// Cascade repeats the action of a foreign key. It patches the rows that reference id, which is a JSON string, or deletes
+// them if patch is nil. The rows must have keys, which a patch does not change.
+//
+// A row's references are among its links (see wire.LinkPrefix), which the pipeline does not see. They must be its first
+// members, without white space. The first cascade of a run scans the store; later ones visit only the affected rows.
+func (c *Changes) Cascade(id, patch []byte) { c.add(wire.Cascade, nil, id, patch) }
 
 // Truncate deletes the split's rows in Partition, or in all partitions if Partition is empty. It scans the table's
 // whole store.
@@ -113,7 +122,7 @@ func decodeTables(encoded []wire.Table) (tables []Table, err error) {
 		if err != nil {
 			return nil, err
 		}
-		tables = append(tables, Table{Endpoint: e, Wanted: t.Wanted, Changelog: t.Changelog, New: t.New})
+		tables = append(tables, Table{Endpoint: e, Wanted: t.Wanted, Changelog: t.Changelog, New: t.New, Cascades: t.Cascades})
 	}
 	return tables, nil
 }

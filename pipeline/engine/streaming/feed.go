@@ -221,5 +221,5 @@ func (f *feedFollower) release() error {
 	if f.rows == nil {
 		return nil
 	}
-	return f.rows.Table.Close()
+	return f.rows.Close()
 }

@@ -69,7 +69,7 @@ func (s *Runner) connectFeeds() error {
 		f.conn.startPositions, f.conn.snapshotPositions = f.conn.positions(), f.conn.positions()
 		f.conn.acknowledge()
 		if f.rows != nil {
-			f.conn.tables = append(f.conn.tables, wire.Table{Wanted: f.rows.wanted, Changelog: f.b.Flow.Changelog, New: isNew})
+			f.conn.tables = append(f.conn.tables, wire.Table{Wanted: f.rows.wanted, Changelog: f.b.Flow.Changelog, New: isNew, Cascades: true})
 		}
 	}
 	return nil

@@ -38,6 +38,7 @@ func (s *Runner) openRowStores() error {
 		memory, reserve := s.budget.StateMemory(operator.StatefulBlocks(s.slice.Plan, f.b.Block.Block))
 		store := rowstore.New(state.New(s.budget.Disk, memory, true).Borrowing(reserve), rowstore.Config{
 			Operation: f.b.Flow.Changes.Operation, Changelog: f.b.Flow.Changelog, Identity: usage.Identity,
+			NewIndex:   func() *state.Table { return state.New(s.budget.Disk, memory/8, false).Borrowing(reserve) },
 			OnWithhold: func() { f.lastSplit.Consistent = false },
 			OnMissing: sync.OnceFunc(func() {
 				s.log.Warn("skipping partial updates of rows that are not in the state; this is expected only after runink forget", "source", f.b.Name)

@@ -36,6 +36,7 @@ func (w *lineWriter) full() bool { return len(w.lines) >= connector.PieceSize }
 
 // change writes the change of one row. A count of 0 means that the row does not exist.
 func (w *lineWriter) change(before, after version) {
+	before, after = before.visible(), after.visible()
 	switch {
 	case before.count == 0 && after.count == 0:
 	case before.count == 0:

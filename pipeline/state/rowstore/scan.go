@@ -22,6 +22,7 @@ const (
 	truncating
 	retracting
 	inserting
+	indexing
 )
 
 // scanRecord processes the next record of the scan.
@@ -38,6 +39,9 @@ func (s *Store) scanRecord() {
 			s.unsettled = true
 			s.save(record{emitted: r.emitted})
 		}
+	case s.scan.phase == indexing:
+		s.index.add(s.Table.Key(), version{}, r.current)
+		s.index.builtLen = s.index.Len()
 	case r.settled():
 	case s.scan.phase == retracting:
 		s.retract(r)
@@ -51,7 +55,7 @@ func (s *Store) scanRecord() {
 
 func (s *Store) nextPhase() {
 	s.unsettled = s.unsettled && s.scan.phase != inserting
-	if s.withholding || !s.unsettled {
+	if s.withholding || !s.unsettled || s.scan.phase == indexing {
 		s.scan = scan{}
 	} else {
 		s.scan = scan{phase: s.scan.phase + 1}
@@ -60,7 +64,7 @@ func (s *Store) nextPhase() {
 
 func (s *Store) retract(r record) {
 	keep := r.current.count
-	if !r.sameRow() && s.out.splitsUpdate(r.emitted.row, r.current.row) {
+	if !r.sameRow() && s.out.splitsUpdate(r.emitted.visible().row, r.current.visible().row) {
 		keep = 0
 	}
 	if r.emitted.count <= keep {
@@ -74,7 +78,9 @@ func (s *Store) retract(r record) {
 
 func (s *Store) insert(r record) {
 	if !r.sameRow() {
-		s.out.change(r.emitted, r.current)
+		if !bytes.Equal(r.emitted.visible().row, r.current.visible().row) {
+			s.out.change(r.emitted, r.current)
+		}
 		r.emitted = r.current
 	}
 	for ; r.emitted.count < r.current.count && !s.out.full(); r.emitted.count++ {

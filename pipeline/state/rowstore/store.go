@@ -9,6 +9,8 @@
 package rowstore
 
 import (
+	"errors"
+
 	"github.com/runink/runink/pipeline/state"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/sdk/connector/wire"
@@ -22,6 +24,8 @@ type Config struct {
 	// OnWithhold is called when a change makes the store withhold its rows. OnMissing is called for a patch of a row
 	// that the store does not have.
 	OnWithhold, OnMissing func()
+	// NewIndex returns an empty table that is not checkpointed.
+	NewIndex func() *state.Table
 }
 
 // Store holds the rows of one source.
@@ -40,6 +44,8 @@ type Store struct {
 	keys      [state.MaxPrefetch][]byte
 	next, end int
 	scan      scan
+	cascades  []cascade
+	index     *referenceIndex // nil until a cascade needs it
 
 	key, value, encoded, patched []byte
 }
@@ -48,6 +54,9 @@ type Store struct {
 func New(table *state.Table, cfg Config) *Store {
 	return &Store{Table: table, cfg: cfg, out: newLineWriter(cfg), withholding: true}
 }
+
+// Close closes the tables.
+func (s *Store) Close() error { return errors.Join(s.dropIndex(), s.Table.Close()) }
 
 // Restore applies a record of a checkpoint. It must run under state.Catch.
 func (s *Store) Restore(r *state.Record) {
@@ -77,7 +86,9 @@ func (s *Store) Release() {
 }
 
 // Busy reports whether Next has work to do.
-func (s *Store) Busy() bool { return len(s.changes) > 0 || s.next < s.end || s.scan.phase != idle }
+func (s *Store) Busy() bool {
+	return len(s.changes) > 0 || s.next < s.end || s.scan.phase != idle || len(s.cascades) > 0
+}
 
 // maxSteps limits the work of one call of Next that emits little, so that the slice stays responsive.
 const maxSteps = 16 << 10
@@ -95,8 +106,12 @@ func (s *Store) Next() (lines []byte, err error) {
 			s.scanRecord()
 			continue
 		}
+		if len(s.cascades) > 0 {
+			s.continueCascade()
+			continue
+		}
 		if s.next == s.end {
-			if err := s.decodeAhead(); err != nil {
+			if err := errors.Join(s.dropOutdatedIndex(), s.decodeAhead()); err != nil {
 				return nil, err
 			}
 		}
@@ -146,6 +161,8 @@ func (s *Store) apply(c *wire.Change, key []byte) {
 		if len(c.Partition) > 0 {
 			s.scan.prefix = appendName(s.scan.prefix, c.Partition)
 		}
+	case wire.Cascade:
+		s.beginCascade(c.Key, c.Row)
 	case wire.Withhold:
 		s.Withhold()
 		s.cfg.OnWithhold()
@@ -185,6 +202,9 @@ func (s *Store) save(r record) {
 
 // update makes v the current version of the selected key, whose record is r. The caller emits the change.
 func (s *Store) update(r record, v version) {
+	if s.index != nil {
+		s.index.add(s.Table.Key(), r.current, v)
+	}
 	r.current = v
 	if s.withholding {
 		s.unsettled = true

@@ -14,6 +14,7 @@ type Table struct {
 	Wanted    []string        `json:"wanted,omitzero"`
 	Changelog bool            `json:"changelog,omitempty"`
 	New       bool            `json:"new,omitempty"`
+	Cascades  bool            `json:"cascades,omitempty"`
 }
 
 // Section describes the encoded changes of one table in a piece.
@@ -37,6 +38,18 @@ const (
 	Withhold
 	Pass
 	SetTime // Row holds the result of DeleteAt
+	Cascade // Key holds the ID, and Row the patch
+)
+
+// A link is a member of a row whose name starts with one of the last three constants; see connector.Changes.Cascade.
+const (
+	LinkPrefix = "runink.link."
+	// LinkReference holds the ID of a parent, or null.
+	LinkReference = LinkPrefix + "r"
+	// LinkOnDelete holds an object that maps IDs to patches or nulls. If a cascade deletes the row, these cascade in turn.
+	LinkOnDelete = LinkPrefix + "d"
+	// LinkHidden marks a row that only passes cascades on.
+	LinkHidden = LinkPrefix + "h"
 )
 
 const deleteAt = "delete at "
@@ -76,7 +89,7 @@ var errMalformedChange = errors.New("the connector sent a malformed change")
 
 // Decode sets c to the first change in data, and returns the remaining bytes. The fields of c point into data.
 func (c *Change) Decode(data []byte) (rest []byte, err error) {
-	if len(data) == 0 || data[0] < byte(Put) || data[0] > byte(SetTime) {
+	if len(data) == 0 || data[0] < byte(Put) || data[0] > byte(Cascade) {
 		return nil, errMalformedChange
 	}
 	c.Kind, data = ChangeKind(data[0]), data[1:]
