@@ -47,7 +47,7 @@ func (s *scenario) parseReadOptions(b *graph.Block) {
 				s.reportCSVOnly(b, a)
 			}
 		}
-		if f := formats.Find(b.Format); (a.Key == "encoding" || a.Key == "compression" || a.Key == "member" && b.Connector == nil) && f != nil && (f.Columns != nil || f.Name == "xlsx") {
+		if f := formats.Find(b.Format); (a.Key == "encoding" || a.Key == "compression" || a.Key == "member" && b.Connector == nil && (b.Format != "xlsx" || !formats.IsPacked(b.URI))) && f != nil && (f.Columns != nil || f.Name == "xlsx") {
 			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s= applies only to text files, but %q has format %s", a.Key, b.URI, b.Format).WithHint("remove it")
 		}
 		if keyFormat, ok := formatKeys[a.Key]; ok && keyFormat != b.Format {

@@ -95,6 +95,7 @@ func formatInArchive(file, member string) (string, error) {
 			WithHint("the file is truncated or corrupt; copy it again")
 	}
 	defer z.Close()
+	unpack.NormalizeNames(&z.Reader)
 	if unpack.IsWorkbook(&z.Reader) {
 		return xlsx.Def.Name, nil
 	}

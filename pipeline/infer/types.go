@@ -60,6 +60,7 @@ type column struct {
 	firstString    string // the first JSON string
 	candidates     []*candidateType
 	markers        map[string]bool // the common null markers that occur in the column
+	blanks         []string        // the JSON strings of only spaces, with their quotes; see resolveBlanks
 	styles         styleTracker
 	textCause      textCause
 	numericStrings numericStrings
@@ -209,15 +210,11 @@ var nullMarkers = []string{
 
 // classify classifies a value and updates the column's candidate types.
 func (c *column) classify(s string) valueClass {
-	trimmed := strings.TrimSpace(s)
-	if number, typographic := strings.CutPrefix(trimmed, "\u2212"); typographic {
-		trimmed = "-" + number
-	}
+	trimmed := text.Respell(strings.TrimSpace(s))
 	if slices.Contains(nullMarkers, trimmed) {
 		c.markers[trimmed] = true
 		return isMarker
 	}
-	trimmed = addLeadingZero(trimmed)
 	if trimmed == "" {
 		c.empty++
 		return isEmpty
@@ -250,15 +247,6 @@ func (c *column) narrow(s string, unfit func(*candidateType) bool) {
 	})
 }
 
-// addLeadingZero restores the zero that Oracle and SAS omit before a fraction, turning .5 into 0.5.
-func addLeadingZero(s string) string {
-	digits := strings.TrimPrefix(s, "-")
-	if len(digits) < 2 || digits[0] != '.' && digits[0] != ',' || strings.Trim(digits[1:], "0123456789") != "" {
-		return s
-	}
-	return s[:len(s)-len(digits)] + "0" + digits
-}
-
 // textOf returns a JSON value as text, unquoted if it is a string.
 func textOf(raw []byte) string {
 	var s string
@@ -275,9 +263,27 @@ func (c *column) addJSON(raw []byte) {
 		c.values++
 	case c.seen[string(raw)] == isMarker:
 		c.markerCount++
+	case raw[0] == '"' && len(bytes.Trim(raw, "\" \u00a0\u3000")) == 0:
+		c.blanks = append(c.blanks, string(raw))
 	default:
 		c.remember(raw, c.classifyJSON(raw))
 	}
+}
+
+// resolveBlanks decides whether a column's blank JSON strings are missing values, as in CSV, or text. Outside a workbook,
+// they are missing only among numbers, which would otherwise become strings.
+func (c *column) resolveBlanks(inWorkbook bool) {
+	isTyped := c.values > 0 && len(c.candidates) > 0 && c.candidates[0].name != "json"
+	missing := isTyped && (inWorkbook || c.isPlainNumeric())
+	for _, raw := range c.blanks {
+		if missing {
+			c.markers[strings.Trim(raw, `"`)] = true
+			c.markerCount++
+		} else {
+			c.classifyJSON([]byte(raw))
+		}
+	}
+	c.blanks = nil
 }
 
 // classifyJSON is like classify, for a raw JSON value.
@@ -335,6 +341,7 @@ func (t *Table) assignTypes(cols *columns) {
 		t.ReadOptions.Decimal, t.ReadOptions.Thousands = cols.styles[style].options()
 	}
 	for _, c := range cols.list {
+		c.resolveBlanks(t.ReadOptions.SourceFormat == "xlsx")
 		if !c.nested { // JSON is not a candidate here, so a mix of strings and numbers becomes text
 			c.candidates = slices.DeleteFunc(c.candidates, func(t *candidateType) bool { return t.name == "json" })
 		}

@@ -55,7 +55,7 @@ func Convert(t *plaintext.Text, file plaintext.File, opts *plan.ReadOptions) (io
 	if len(l.cuts) == 0 {
 		return nil, errs.E(errs.Invalid, op, "cannot detect the columns, because no spaces separate them").WithHint("set the widths on @source, for example widths=[10, 4, 8]")
 	}
-	c.cuts, c.titleLines = l.cuts, l.titleLines
+	c.layout, c.shiftNotes = l, &t.LateNotes
 	if l.titleLines > 0 {
 		t.Note("the header is on line %d", l.titleLines+1)
 	}
@@ -65,17 +65,17 @@ func Convert(t *plaintext.Text, file plaintext.File, opts *plan.ReadOptions) (io
 
 // converter splits lines into fields and writes them as CSV.
 type converter struct {
+	layout
 	lines      *bufio.Scanner
 	lineNumber int
-	titleLines int   // number of lines above the header
-	cuts       []int // start offset, in characters, of each column except the first
-	end        int   // end of the last column; 0 if the widths were detected
+	end        int // end of the last column; 0 if the widths were detected
 	fields     []string
 
 	// bytesOf returns the size of a character in the file's encoding. inBytes is true if the widths count bytes.
-	bytesOf   func(rune) int
-	inBytes   bool
-	lateNotes *format.LateNotes // receives a note about the width unit; nil if the unit was specified or detected
+	bytesOf    func(rune) int
+	inBytes    bool
+	lateNotes  *format.LateNotes // receives a note about the width unit; nil if the unit was specified or detected
+	shiftNotes *format.LateNotes // receives a warning about a shifted value; nil if the widths were specified
 }
 
 func (c *converter) next(dst []byte) ([]byte, error) {
@@ -94,6 +94,7 @@ func (c *converter) next(dst []byte) ([]byte, error) {
 		if !c.split(line) {
 			c.fields = append(c.fields[:0], line)
 		}
+		c.warnOfShift()
 		for i, f := range c.fields {
 			if i > 0 {
 				dst = append(dst, ',')
@@ -114,21 +115,39 @@ func (c *converter) next(dst []byte) ([]byte, error) {
 	return nil, io.EOF
 }
 
+func (c *converter) measureOf(line string) measure {
+	switch {
+	case c.inBytes:
+		return c.bytesOf
+	case c.measure != nil:
+		return c.measure
+	case c.end > 0 || isASCII(line):
+		return inCharacters
+	}
+	return bestMeasure(c.firstLine, []string{line})
+}
+
+// warnOfShift warns once if a field seems to have swallowed the value of its empty neighbour.
+func (c *converter) warnOfShift() {
+	for i := 1; i < len(c.fields) && c.shiftNotes != nil; i++ {
+		if left, right := c.fields[i-1], c.fields[i]; left == "" && hasGap(right) || right == "" && hasGap(left) {
+			c.shiftNotes.Warn(fmt.Sprintf("line %d may not fit the detected columns: of columns %d and %d, one is empty and the other has two values; align the line, or set widths= on @source", c.lineNumber, i, i+1))
+			c.shiftNotes = nil
+		}
+	}
+}
+
 // split splits a line into c.fields. It returns false if the line continues after the last column, if a value
 // crosses a detected column boundary, or if a character crosses a boundary that is counted in bytes.
 func (c *converter) split(line string) bool {
 	c.fields = c.fields[:0]
-	pos := 0
+	pos, widthOf := 0, c.measureOf(line)
 	take := func(to int) string {
 		n := 0
 		for pos < to && n < len(line) {
 			r, size := utf8.DecodeRuneInString(line[n:])
 			n += size
-			if c.inBytes {
-				pos += c.bytesOf(r)
-			} else {
-				pos++
-			}
+			pos += widthOf(r)
 		}
 		field := line[:n]
 		line = line[n:]

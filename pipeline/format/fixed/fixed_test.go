@@ -34,6 +34,10 @@ func TestColumns(t *testing.T) {
 		{"values of two words", "ID  NAME     N\n1   Carl Ek  1\n2   Anna Ox  2\n", plan.ReadOptions{}, "ID,NAME,N|1,Carl Ek,1|2,Anna Ox,2"},
 		{"title, horizontal rule and trailer", "Sales of May\n\nid  name\n--- -----\n  1 a b c\n  2 d\n\n(2 rows)\n", plan.ReadOptions{}, "id,name|1,a b c|2,d|(2 rows)"},
 		{"misaligned line", "ID  NAME  N\n1   Al    1\n2   Annabel\n", plan.ReadOptions{}, "ID,NAME,N|1,Al,1|2   Annabel"},
+		{"padded by cells", "name    town    n\n山田    京都    1\nEk      Lund    2\n", plan.ReadOptions{}, "name,town,n|山田,京都,1|Ek,Lund,2"},
+		{"padded by characters", "name    town    n\n山田      京都      1\nEk      Lund    2\n", plan.ReadOptions{}, "name,town,n|山田,京都,1|Ek,Lund,2"},
+		{"padded by bytes", "name      town      n\nИван  Омск  1\nEk        Lund      2\n", plan.ReadOptions{}, "name,town,n|Иван,Омск,1|Ek,Lund,2"},
+		{"wide header and combining marks", "名前  数\nZoe\u0308    1\nEk    22\n", plan.ReadOptions{}, "名前,数|Zoe\u0308,1|Ek,22"},
 		{"no header", "1   a\n22  b\n", plan.ReadOptions{NoHeader: true}, "1,a|22,b"},
 		{"explicit widths", "001Ada12\n002Bö\n003Cy 12rest\n", plan.ReadOptions{Widths: []int{3, 3, 2}}, "001,Ada,12|002,Bö,|003Cy 12rest"},
 	} {
@@ -48,9 +52,9 @@ func TestColumns(t *testing.T) {
 // A value after the sampled lines may extend into the spaces next to its column. If the value reaches into the next
 // column, its line is not split.
 func TestLaterLines(t *testing.T) {
-	got, _, err := read("A    B\n"+strings.Repeat("a    b\n", 40_000)+"aaaa bbbb\naaaaaa b\n", plan.ReadOptions{})
-	if err != nil || !strings.HasSuffix(got, "a,b\naaaa,bbbb\naaaaaa b") {
-		t.Errorf("end of output = %q, %v; want %q", got[max(len(got)-30, 0):], err, "a,b\naaaa,bbbb\naaaaaa b")
+	got, _, err := read("A    B\n"+strings.Repeat("a    b\n", 40_000)+"京都 b\naaaa bbbb\naaaaaa b\n", plan.ReadOptions{})
+	if err != nil || !strings.HasSuffix(got, "京都,b\naaaa,bbbb\naaaaaa b") {
+		t.Errorf("end of output = %q, %v; want %q", got[max(len(got)-30, 0):], err, "京都,b\naaaa,bbbb\naaaaaa b")
 	}
 }
 

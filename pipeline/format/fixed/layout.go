@@ -12,6 +12,8 @@ type layout struct {
 	cuts       []int // start offset, in characters, of each column except the first
 	// confident is true if the header and the lines below it are very unlikely to be a single text column.
 	confident bool
+	firstLine string
+	measure   measure // nil if the lines are ASCII, and so do not show it
 }
 
 // Detect reports whether head is clearly the start of a fixed-width text with a header.
@@ -52,6 +54,13 @@ func layoutOf(head []byte, header bool) layout {
 	lines = slices.DeleteFunc(lines, func(s string) bool { return s == "" || isRuling(s) })
 	if len(lines) == 0 {
 		return l
+	}
+	l.firstLine = lines[0]
+	if !isASCII(string(head)) {
+		l.measure = bestMeasure(lines[0], lines[1:])
+		for i, line := range lines {
+			lines[i] = l.measure.flatten(line)
+		}
 	}
 	if !hasRuling {
 		spans = spansOf(lines)

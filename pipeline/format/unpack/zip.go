@@ -8,6 +8,9 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -60,12 +63,29 @@ func OpenArchive(t *plaintext.Text, in plaintext.File) (*zip.Reader, error) {
 		return nil, errs.E(errs.Corrupt, op, "cannot read the central directory at the end of the ZIP archive, byte %d: %w", in.RandomAccess.Size(), err).
 			WithHint("the file is truncated or corrupt; copy it again")
 	}
+	NormalizeNames(z)
 	return z, nil
 }
 
+// NormalizeNames rewrites the names that Windows programs store, which may have backslashes and a DOS code page.
+func NormalizeNames(z *zip.Reader) {
+	for _, f := range z.File {
+		if !utf8.ValidString(f.Name) {
+			var name []rune
+			for _, b := range []byte(f.Name) {
+				name = append(name, charmap.CodePage437.DecodeByte(b)) // PKWARE APPNOTE.TXT, appendix D
+			}
+			f.Name = string(name)
+		}
+		f.Name = withSlashes(f.Name)
+	}
+}
+
+func withSlashes(name string) string { return strings.ReplaceAll(name, `\`, "/") }
+
 // IsWorkbook reports whether an archive is an Excel workbook.
 func IsWorkbook(z *zip.Reader) bool {
-	return slices.ContainsFunc(z.File, func(f *zip.File) bool { return strings.HasPrefix(f.Name, "xl/workbook.") })
+	return slices.ContainsFunc(z.File, func(f *zip.File) bool { return strings.HasPrefix(strings.ToLower(f.Name), "xl/workbook.") })
 }
 
 // Member returns the file with the given name in an archive. If name is "", it returns the only file, ignoring
@@ -81,7 +101,7 @@ func Member(z *zip.Reader, name string) (*zip.File, error) {
 		if !ignored && len(names) < maxListed {
 			names = append(names, f.Name)
 		}
-		if f.Name == name || name == "" && !ignored {
+		if f.Name == withSlashes(name) || name == "" && !ignored {
 			matches = append(matches, f)
 		}
 	}
@@ -97,8 +117,11 @@ func Member(z *zip.Reader, name string) (*zip.File, error) {
 	return nil, errs.E(errs.NotFound, op, "file %q not found in the ZIP archive", name).WithHint("its files include %s", format.Quote(names))
 }
 
-// isIgnored reports whether an entry is a directory, a hidden file, or a file that macOS or Spark adds.
+// isIgnored reports whether an entry is a directory, a hidden file, or a file that macOS, Windows, Office or Spark adds.
 func isIgnored(f *zip.File) bool {
+	if base := strings.ToLower(path.Base(f.Name)); base == "thumbs.db" || base == "desktop.ini" || strings.HasPrefix(base, "~$") {
+		return true
+	}
 	return strings.HasSuffix(f.Name, "/") || strings.HasPrefix(f.Name, "__MACOSX/") || path.Base(f.Name) == "_SUCCESS" ||
 		strings.Contains("/"+strings.TrimPrefix(f.Name, "./"), "/.")
 }

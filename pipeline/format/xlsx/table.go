@@ -25,6 +25,7 @@ type table struct {
 	options *plan.TableOptions
 	merges  mergeFiller
 	totals  []plan.Range
+	header  [][]string // the texts of the header's rows
 
 	lookahead []row // rows that were read ahead and not yet returned
 	ended     bool
@@ -75,6 +76,11 @@ func (t *table) readHeader(opts *plan.ReadOptions) ([]string, error) {
 		}
 	default:
 		chosen = t.findHeader(h, opts)
+	}
+	for _, r := range t.lookahead {
+		if chosen.top <= r.number && r.number <= chosen.bottom {
+			t.header = append(t.header, r.texts())
+		}
 	}
 	t.lookahead = slices.DeleteFunc(t.lookahead, func(r row) bool { return r.number <= chosen.bottom })
 	t.merges.dropHeader(chosen)
@@ -135,6 +141,10 @@ func (t *table) next() (row, error) {
 		if t.clearTotals(&r); len(r.values) == 0 {
 			continue
 		}
+		if t.repeatsHeader(r) {
+			t.warn("header", "row %d repeats the header, and is skipped like any later repetition; set range= on @source to read only one table", r.number)
+			continue
+		}
 		t.fillMerged(&r)
 		t.hasValues = append(t.hasValues, make([]bool, max(len(r.values)-len(t.hasValues), 0))...)
 		for i, v := range r.values {
@@ -142,6 +152,16 @@ func (t *table) next() (row, error) {
 		}
 		return r, nil
 	}
+}
+
+// repeatsHeader reports whether r equals a row of the header. A single label, or numbers such as years, could be a record.
+func (t *table) repeatsHeader(r row) bool {
+	matches := func(v value, name string) bool { return strings.TrimSpace(v.text) == name }
+	if !slices.ContainsFunc(t.header, func(names []string) bool { return slices.EqualFunc(r.values, names, matches) }) {
+		return false
+	}
+	filled := slices.DeleteFunc(slices.Clone(r.values), value.isBlank)
+	return len(filled) > 1 && slices.ContainsFunc(filled, func(v value) bool { return v.kind == kindLabel })
 }
 
 // atFooter reports whether no records remain, because the remaining rows are a footer or footnotes.

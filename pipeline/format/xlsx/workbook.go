@@ -85,7 +85,7 @@ func relationsPart(part string) string {
 func (b *workbook) relationsOf(part string) (map[string]relation, error) {
 	relations := map[string]relation{}
 	return relations, b.eachElement(relationsPart(part), func(_ *xmlrows.Tokens, e xml.StartElement) error {
-		target := attribute(e, "Target")
+		target := strings.ReplaceAll(attribute(e, "Target"), `\`, "/")
 		if !path.IsAbs(target) {
 			target = path.Join(path.Dir(part), target)
 		}

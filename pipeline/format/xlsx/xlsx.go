@@ -6,8 +6,10 @@
 package xlsx
 
 import (
+	"archive/zip"
 	"errors"
 	"io"
+	"path"
 	"slices"
 	"strings"
 
@@ -29,10 +31,10 @@ const op = "read source"
 
 // Convert converts a sheet of a workbook to JSON lines. It is a plaintext.Extra.
 func Convert(t *plaintext.Text, in plaintext.File, opts *plan.ReadOptions) (io.Reader, error) {
-	if err := checkArchive(&in); err != nil {
-		return nil, err
+	z, err := openArchive(t, in)
+	if err == nil && !unpack.IsWorkbook(z) && slices.ContainsFunc(z.File, hasWorkbookName) {
+		z, err = openMember(t, z, opts.Member)
 	}
-	z, err := unpack.OpenArchive(t, in)
 	if err != nil {
 		return nil, err
 	}
@@ -72,6 +74,34 @@ func Convert(t *plaintext.Text, in plaintext.File, opts *plan.ReadOptions) (io.R
 		c.nameByPosition()
 	}
 	return plaintext.Records(c.appendLine), nil
+}
+
+func openArchive(t *plaintext.Text, in plaintext.File) (*zip.Reader, error) {
+	if err := checkArchive(&in); err != nil {
+		return nil, err
+	}
+	return unpack.OpenArchive(t, in)
+}
+
+func hasWorkbookName(f *zip.File) bool {
+	return slices.Contains([]string{".xlsx", ".xlsm"}, strings.ToLower(path.Ext(f.Name)))
+}
+
+// openMember opens a workbook that is inside another archive.
+func openMember(t *plaintext.Text, outer *zip.Reader, name string) (*zip.Reader, error) {
+	f, err := unpack.Member(outer, name)
+	if err != nil {
+		return nil, err
+	}
+	if e := unpack.CheckExpansion(f); e != nil {
+		return nil, e.WithHint("extract the workbook first")
+	}
+	r, err := unpack.Open(f)
+	if err != nil {
+		return nil, err
+	}
+	t.Note("extracted from the ZIP archive: %q", f.Name)
+	return openArchive(t, plaintext.File{Reader: r})
 }
 
 // checkArchive returns an error if the file is named like a workbook but is not a ZIP archive.
@@ -152,7 +182,7 @@ func (c *converter) appendLine(dst []byte) ([]byte, error) {
 		c.observe(v, i, r.number)
 		dst, separator = append(append(dst, separator), col.key...), ','
 		switch {
-		case v.text == "":
+		case v.text == "", col.wantsNumber && strings.TrimSpace(v.text) == "":
 			dst = append(dst, "null"...)
 		case v.kind == kindCode && col.wantsNumber:
 			dst = append(dst, v.number...)

@@ -2,6 +2,7 @@ package xmlrows
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
@@ -12,6 +13,9 @@ import (
 
 // encoder encodes elements as JSON, using one consistent shape for each path.
 type encoder struct {
+	naming naming
+	// numbers holds the numeric columns. It is nil while the columns are being inferred.
+	numbers               map[string]bool
 	lists, objects, mixed map[string]bool
 	names                 map[string]string
 	// scalars holds the columns that the source reads as single values, regardless of their shape in other rows.
@@ -35,6 +39,10 @@ func newEncoder(shapes *plan.XMLShapes, wanted []plan.Field, lateNotes *format.L
 	if shapes != nil {
 		c.lists, c.objects, c.mixed, c.names = set(shapes.Lists), set(shapes.Objects), set(shapes.Mixed), shapes.Names
 		c.objectsKnown = len(shapes.Objects) > 0
+		prefixed := slices.Collect(maps.Values(shapes.Names))
+		for _, path := range shapes.Lists {
+			c.lists[withoutPrefixes(path, prefixed)] = true
+		}
 		for _, path := range shapes.SingleValues {
 			c.lists[path], c.reported[path] = false, true
 		}
@@ -42,7 +50,11 @@ func newEncoder(shapes *plan.XMLShapes, wanted []plan.Field, lateNotes *format.L
 			c.objects[path], c.reported[path] = false, true
 		}
 	}
+	if wanted != nil {
+		c.numbers = map[string]bool{}
+	}
 	for _, f := range wanted {
+		c.numbers[f.Name] = plan.IsNumber(f.Type)
 		if _, isList := plan.Element(f.Type); isList {
 			c.lists[f.Name] = true
 		} else {
@@ -58,14 +70,6 @@ func (c *encoder) reportShape(path, format string) {
 		c.reported[path] = true
 		c.lateNotes.Add(fmt.Sprintf(format, path))
 	}
-}
-
-// asRow returns e as an element with columns. If e has only text, the text becomes a column with the name of e.
-func asRow(e *element) *element {
-	if e.isValue() && e.value() != "" {
-		return &element{children: []*element{e}}
-	}
-	return e
 }
 
 // members returns the attributes and children of e, grouped by their JSON names, followed by the text of e.
@@ -84,8 +88,8 @@ func (c *encoder) members(e *element, path string) []group {
 		usedNames[g.name] = true
 	}
 	for i, g := range attributes {
-		if usedNames[g.name] {
-			attributes[i].name = "attribute " + g.name // cannot collide, because XML names contain no spaces
+		if usedNames[g.name] || c.naming.children[pathOf(path, g.name)] {
+			attributes[i].name = attributePrefix + g.name
 		}
 		usedNames[g.name] = true
 	}
@@ -97,10 +101,7 @@ func (c *encoder) members(e *element, path string) []group {
 	if ownText.value() == "" {
 		return members
 	}
-	if usedNames["text"] {
-		return append(members, group{"own text", []*element{ownText}})
-	}
-	return append(members, group{"text", []*element{ownText}})
+	return append(members, group{c.naming.ofText(path, usedNames), []*element{ownText}})
 }
 
 // appendMembers appends the members of e, each preceded by a comma.
@@ -124,7 +125,7 @@ func enclose(dst []byte, start int) []byte {
 func (c *encoder) appendGroup(dst []byte, g group, path string) []byte {
 	first := g.elements[0]
 	isList, known := c.lists[path]
-	isList = (isList || !known && c.lists[g.name]) && !c.scalars[path] && first.name != ""
+	isList = (isList || !known && c.lists[g.name]) && !c.scalars[path] && (first.name != "" || path == c.naming.rowText)
 	switch {
 	case len(g.elements) == 1 && (!isList || first.isValue() && first.value() == ""):
 		return c.appendElement(dst, first, path)
@@ -151,6 +152,8 @@ func (c *encoder) appendElement(dst []byte, e *element, path string) []byte {
 		return append(dst, "null"...)
 	case text.IsNumber([]byte(s)): // writing it unquoted is safe, because a text column reads a JSON number exactly as written
 		return append(dst, s...)
+	case text.IsNumber([]byte(text.Respell(s))) && (c.numbers[path] || c.numbers == nil && !c.lists[path]):
+		return append(dst, text.Respell(s)...)
 	default:
 		return jsonl.AppendString(dst, s)
 	}

@@ -25,6 +25,7 @@ const (
 type rowReader struct {
 	tokens *Tokens
 	name   string
+	prefix string // of the rows' namespace; empty for any
 	// wrapped is true if the root element has the same name as the rows inside it.
 	wrapped  bool
 	foundRow bool
@@ -65,6 +66,8 @@ func (r *rowReader) next(dst []byte) ([]byte, error) {
 	}
 	if len(r.buffered) == 0 && r.foundRow {
 		return nil, io.EOF
+	} else if len(r.buffered) == 0 && r.prefix != "" {
+		return nil, errs.E(errs.Invalid, op, "%w: no <%s> element has the namespace prefix %s", format.ErrEmpty, r.name, r.prefix).WithHint("check element= on @source; without a prefix, it matches every namespace")
 	} else if len(r.buffered) == 0 {
 		return nil, errs.E(errs.Invalid, op, "%w: no <%s> element found", format.ErrEmpty, r.name).WithHint("set element= on @source to the name of the row elements")
 	}
@@ -86,7 +89,7 @@ func (r *rowReader) readToken() error {
 			r.current.text = append(r.current.text, token...)
 		}
 	case xml.StartElement:
-		if token.Name.Local == r.name && (r.tokens.Depth() > 1 || !r.wrapped) {
+		if token.Name.Local == r.name && r.tokens.hasPrefix(token.Name, r.prefix) && (r.tokens.Depth() > 1 || !r.wrapped) {
 			return r.readRow(token)
 		}
 		if r.includeParents {
@@ -105,7 +108,6 @@ func (r *rowReader) readRow(start xml.StartElement) error {
 	if err != nil {
 		return err
 	}
-	e = asRow(e)
 	if r.observer != nil {
 		r.observer.add(e)
 	}

@@ -25,6 +25,7 @@ type Tokens struct {
 	depth int
 	// prefixes maps each namespace to the first prefix declared for it, or to "" for a default namespace.
 	prefixes map[string]string
+	declared map[xml.Name]bool // each namespace with each of its prefixes
 }
 
 // NewTokens returns a token reader for r. label describes the document in error messages.
@@ -32,7 +33,7 @@ func NewTokens(r io.Reader, label string) *Tokens {
 	in := &limitedReader{r: bufio.NewReaderSize(r, 32<<10), remaining: maxRow}
 	d := xml.NewDecoder(in)
 	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // the input is already UTF-8
-	return &Tokens{d: d, in: in, label: label, prefixes: map[string]string{"http://www.w3.org/XML/1998/namespace": "xml"}}
+	return &Tokens{d: d, in: in, label: label, declared: map[xml.Name]bool{}, prefixes: map[string]string{"http://www.w3.org/XML/1998/namespace": "xml"}}
 }
 
 // Mark resets the read limit. The caller calls it when it no longer holds any of the data read so far. Reading more
@@ -72,10 +73,19 @@ func (t *Tokens) notePrefixes(start xml.StartElement) {
 		if a.Name.Space != "xmlns" && a.Name.Local != "xmlns" {
 			continue
 		}
+		if len(t.declared) < maxObserved {
+			t.declared[xml.Name{Space: a.Value, Local: a.Name.Local}] = true
+		}
 		if _, known := t.prefixes[a.Value]; !known && len(t.prefixes) < maxObserved {
 			t.prefixes[a.Value] = strings.TrimPrefix(a.Name.Local, "xmlns")
 		}
 	}
+}
+
+// hasPrefix reports whether prefix is empty or stands for the namespace of name. The decoder takes an undeclared prefix
+// for the namespace itself.
+func (t *Tokens) hasPrefix(name xml.Name, prefix string) bool {
+	return prefix == "" || prefix == name.Space || t.declared[xml.Name{Space: name.Space, Local: prefix}]
 }
 
 // Errorf returns an error that includes the current position in the document.

@@ -49,16 +49,21 @@ func Convert(t *plaintext.Text, file plaintext.File, opts *plan.ReadOptions) (io
 		t.Element = detectRowElement(root)
 	}
 	t.Note("each <%s> element is a row", t.Element)
-	if ignored := appendOutsideRows(root, t.Element, nil); len(ignored) > 0 && !opts.Parents {
+	prefix, name := splitName(t.Element)
+	firstRows := appendRows(nil, root, name, true)
+	if ignored := appendOutsideRows(root, name, nil); len(ignored) > 0 && !opts.Parents {
 		t.Note("elements %s are outside the rows and are ignored; set parents=true on @source to add their values to each row, or element= to choose other rows", format.Quote(ignored))
 	}
 	t.UsedShapes = opts.XML
 	if opts.XML != nil && opts.XML.Infer {
 		var o observer
-		observeRows(&o, root, t.Element, true)
+		for _, row := range firstRows {
+			o.add(row)
+		}
 		t.UsedShapes = MergeShapes(opts.XML, o.shapes(headTokens.prefixes))
 	}
-	r := &rowReader{tokens: NewTokens(in, documentLabel), name: t.Element, wrapped: root.wrapsSameName(), includeParents: opts.Parents, encoder: newEncoder(t.UsedShapes, t.SourceColumns, &t.LateNotes)}
+	r := &rowReader{tokens: NewTokens(in, documentLabel), prefix: prefix, name: name, wrapped: root.wrapsSameName(), includeParents: opts.Parents, encoder: newEncoder(t.UsedShapes, t.SourceColumns, &t.LateNotes)}
+	r.encoder.naming = newNaming(firstRows, name, t.SourceColumns)
 	if t.SourceColumns == nil {
 		r.observer = &observer{}
 		t.Shapes = func() *plan.XMLShapes { return MergeShapes(t.UsedShapes, r.observer.shapes(r.tokens.prefixes)) }
@@ -140,13 +145,13 @@ func appendOutsideRows(e *element, row string, names []string) []string {
 	return names
 }
 
-// observeRows adds the rows at and below e to the observer.
-func observeRows(o *observer, e *element, name string, isRoot bool) {
+// appendRows appends the rows at and below e.
+func appendRows(rows []*element, e *element, name string, isRoot bool) []*element {
 	if e.name == name && !(isRoot && e.wrapsSameName()) {
-		o.add(asRow(e))
-		return
+		return append(rows, e)
 	}
 	for _, c := range e.children {
-		observeRows(o, c, name, false)
+		rows = appendRows(rows, c, name, false)
 	}
+	return rows
 }
