@@ -20,7 +20,7 @@ import (
 )
 
 // Commits lists the releases, oldest first.
-var Commits = []string{"76f79f6", "70f593ee", "aeef829d"}
+var Commits = []string{"76f79f6", "70f593ee", "aeef829d", "7f52570b"}
 
 // Newest returns the latest release, which can run in the same cluster as the current tree.
 func Newest() string { return Commits[len(Commits)-1] }

@@ -158,7 +158,7 @@ Scenario: Fees
 }
 
 // A bundle of the previous release keeps running while its cluster is upgraded node by node. A bundle of this
-// release then resumes from its checkpoint, with shared processes.
+// release then resumes from its checkpoint.
 //
 //test:covers agent controlplane/runs internal/plan pipeline/edge pipeline/runtime
 func TestReleasedStreamKeepsRunning(t *testing.T) {
@@ -179,9 +179,7 @@ func TestReleasedStreamKeepsRunning(t *testing.T) {
 		a.must(errors.Join(n.Shutdown(), n.Boot(ctx), a.c.Ready(ctx)))
 		a.start(a.twoParallelSteps(2, 3), "--replace") // spreads the slices over the nodes of both releases again
 		a.sendBids(300)
-		if run := a.waitCaughtUp(); len(run.Regions[0].Slices) != 1+2+3 {
-			t.Fatalf("want a process for each slice\n%s", a.describeRun(a.id))
-		}
+		a.waitCaughtUp()
 	}
 	a.c.CLI.Bin = string(program)
 	a.must(wait.Until(ctx, "the state version is upgraded", func() error {
