@@ -80,7 +80,7 @@ type converter struct {
 
 func (c *converter) next(dst []byte) ([]byte, error) {
 	for c.lines.Scan() {
-		line := strings.TrimRight(c.lines.Text(), " \r\x1a")
+		line := strings.TrimRight(c.withSpaces(c.lines.Text()), " \r\x1a")
 		if c.lineNumber++; c.lineNumber <= c.titleLines || line == "" || isRuling(line) {
 			continue
 		}

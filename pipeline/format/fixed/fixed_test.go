@@ -38,6 +38,7 @@ func TestColumns(t *testing.T) {
 		{"padded by characters", "name    town    n\n山田      京都      1\nEk      Lund    2\n", plan.ReadOptions{}, "name,town,n|山田,京都,1|Ek,Lund,2"},
 		{"padded by bytes", "name      town      n\nИван  Омск  1\nEk        Lund      2\n", plan.ReadOptions{}, "name,town,n|Иван,Омск,1|Ek,Lund,2"},
 		{"wide header and combining marks", "名前  数\nZoe\u0308    1\nEk    22\n", plan.ReadOptions{}, "名前,数|Zoe\u0308,1|Ek,22"},
+		{"no-break spaces", strings.ReplaceAll("id  name\n1   Ada\n", " ", "\u00a0"), plan.ReadOptions{}, "id,name|1,Ada"},
 		{"no header", "1   a\n22  b\n", plan.ReadOptions{NoHeader: true}, "1,a|22,b"},
 		{"explicit widths", "001Ada12\n002Bö\n003Cy 12rest\n", plan.ReadOptions{Widths: []int{3, 3, 2}}, "001,Ada,12|002,Bö,|003Cy 12rest"},
 	} {

@@ -12,6 +12,7 @@ type layout struct {
 	cuts       []int // start offset, in characters, of each column except the first
 	// confident is true if the header and the lines below it are very unlikely to be a single text column.
 	confident bool
+	noBreak   bool // see padsWithNoBreak
 	firstLine string
 	measure   measure // nil if the lines are ASCII, and so do not show it
 }
@@ -20,7 +21,25 @@ type layout struct {
 func Detect(head []byte) bool {
 	head = head[:min(len(head), headSize)]
 	// Most texts are not fixed-width, and their first lines are enough to show that.
-	return bytes.Contains(head[:min(len(head), 4<<10)], []byte("  ")) && layoutOf(head, true).confident
+	return (startHas(head, "  ") || padsWithNoBreak(head)) && layoutOf(head, true).confident
+}
+
+func startHas(head []byte, s string) bool {
+	return bytes.Contains(head[:min(len(head), 4<<10)], []byte(s))
+}
+
+const noBreakSpace = "\u00a0"
+
+// padsWithNoBreak recognizes a table that was copied from a web page or an email.
+func padsWithNoBreak(head []byte) bool {
+	return startHas(head, noBreakSpace+noBreakSpace) && !startHas(head, "  ")
+}
+
+func (l *layout) withSpaces(text string) string {
+	if l.noBreak {
+		return strings.ReplaceAll(text, noBreakSpace, " ")
+	}
+	return text
 }
 
 // span is a range of character positions [from, to), each of which has a non-space character in at least one line.
@@ -34,11 +53,11 @@ func layoutOf(head []byte, header bool) layout {
 	if len(head) == headSize { // the last line is truncated
 		head = head[:bytes.LastIndexByte(head, '\n')+1]
 	}
-	lines := strings.Split(strings.TrimRight(string(head), " \r\n\x1a"), "\n")
+	l := layout{noBreak: padsWithNoBreak(head)}
+	lines := strings.Split(strings.TrimRight(l.withSpaces(string(head)), " \r\n\x1a"), "\n")
 	for i := range lines {
 		lines[i] = strings.TrimRight(lines[i], " \r")
 	}
-	var l layout
 	if header {
 		l.titleLines = countTitleLines(lines)
 	}
