@@ -3,8 +3,13 @@ package main
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/runink/runink/pipeline/local"
+	"github.com/runink/runink/tools/connectortest"
 )
 
 // Random statements change a chain of tables. Only the last is followed, and it is never read again.
@@ -79,5 +84,44 @@ func testCascadeOfAccents(t *testing.T, s *testDB) {
 		db.exec(t, "BEGIN", "INSERT INTO t VALUES (1, '"+keys[1]+"'), (2, NULL)", "DELETE FROM a", "COMMIT")
 		f.verify()
 		f.stream.Close()
+	}
+}
+
+// Parents are deleted during the snapshot and after a restart. The query does not read the foreign key.
+func testCascadesInPipeline(t *testing.T, s *testDB) {
+	s = s.fresh(t, "CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a SELECT n FROM "+numbers(1000),
+		"CREATE TABLE t (id int PRIMARY KEY, p int, v int, FOREIGN KEY (p) REFERENCES a (id) ON DELETE CASCADE)",
+		"INSERT INTO t SELECT n, n % 1000, 1 FROM "+numbers(100_000))
+	connectortest.InstallConnector(t, "mysql")
+	t.Setenv("MYSQL_PWD", s.server.Password)
+	dir, parents := t.TempDir(), 1000
+	dsl := fmt.Sprintf(`@checkpoint(every=20ms)
+Scenario: test
+
+@source("mysql://%s@%s/shop", follow=true, table=t, name=t)
+
+@step("sql")
+"""
+SELECT sum(greatest(v, 0)) AS n FROM t
+"""
+
+@sink("file://out.csv")
+
+@dlq("file://rejected.jsonl")`, s.server.User, s.server.Address)
+	for range 2 {
+		r := connectortest.Start(t, dir, dsl, local.StreamOptions{State: filepath.Join(dir, "state")})
+		last := parents - 100
+		r.Until("the total is right", func() bool {
+			if parents > last {
+				parents--
+				s.exec(t, fmt.Sprint("DELETE FROM a WHERE id = ", parents))
+			}
+			out, err := os.ReadFile(filepath.Join(dir, "out.csv"))
+			return err == nil && strings.HasSuffix(string(out), fmt.Sprintf("\n%d,insert\n", 100*last))
+		})
+		r.Stop()
+		if log := r.Log(); strings.Contains(log, "again") || strings.Contains(log, "runink.link") || !strings.Contains(log, "skips nulls here") {
+			t.Errorf("want only a warning about greatest:\n%s", log)
+		}
 	}
 }

@@ -32,6 +32,7 @@ func TestChangeDataCapture(t *testing.T) {
 		{"cascades", testCascades},
 		{"random cascades", testRandomCascades},
 		{"cascade of accents", testCascadeOfAccents},
+		{"cascades in a pipeline", testCascadesInPipeline},
 		{"resumed snapshot", testResumedSnapshot},
 		{"concurrent writers", testConcurrentWriters},
 		{"changed pipeline", testChangedPipeline},

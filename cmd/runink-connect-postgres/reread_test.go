@@ -48,12 +48,26 @@ func testRereadIsOneCommit(t *testing.T, schema *schema) {
 	r := s.start(followTableT, copyToTableC)
 	r.Await("t", 1)
 	r.Stop()
-	t.Log("rows after the stop:", s.rows(t, "SELECT count(*) FROM c"))
+	s.want(t, "SELECT count(*) FROM c HAVING count(*) NOT IN (2, 4000)", "")
 	s.options.Reread = false
 	r = s.start(followTableT, copyToTableC)
 	s.awaitEqual(r, "SELECT count(*) FROM t", "SELECT count(*) FROM c")
 	r.Stop()
 	s.want(t, "SELECT string_agg(note, '') || count(DISTINCT xmin::text) FROM c", "kept1\n")
+}
+
+// The replacement must not wait for a pause in the source's changes.
+func testRereadOfBusyTable(t *testing.T, schema *schema) {
+	s := schema.pipelineEnv(t)
+	s.create(t, "id serial PRIMARY KEY")
+	s.exec(t, "CREATE TABLE c (id int PRIMARY KEY); INSERT INTO c VALUES (0)")
+	s.options.Reread = true
+	r := s.start(followTableT, copyToTableC)
+	r.Until("the rows are replaced", func() bool {
+		s.exec(t, "INSERT INTO t DEFAULT VALUES")
+		return s.rows(t, "SELECT min(id) FROM c") == "1\n"
+	})
+	r.Stop()
 }
 
 func testRereadOfFiles(t *testing.T, schema *schema) {

@@ -63,3 +63,22 @@ func TestGroupPublishesOneCheckpointAtATime(t *testing.T) {
 		t.Errorf("published %s, want %s", got, want)
 	}
 }
+
+// A replacement is held through a stop, until no slice is rereading.
+func TestReplacementIsHeld(t *testing.T) {
+	s := &Stream{Rereading: true, Outputs: map[string]*Output{"table": {}}}
+	for i, rereading := range []bool{true, true, false} {
+		if s.Next("table") != nil || s.Unpublished() || !s.Start(nil).Rereading {
+			t.Fatalf("after %d checkpoints, the replacement is not held", i)
+		}
+		sink := Report{N: s.N + 1, SourcesStopped: true, Parts: []Part{{Block: "table", Rows: int64(i), Replaces: i == 0}}}
+		source := Report{N: s.N + 1, SourcesStopped: i == 1, Rereading: rereading}
+		if err := s.Commit(time.Now(), nil, []Report{sink, source}); err != nil {
+			t.Fatal(err)
+		}
+		s.Outputs["table"].Rewrite(func(*Part, bool) {})
+	}
+	if p := s.Next("table"); p == nil || !p.Replaces() || len(p.Parts) != 3 || s.Rereading {
+		t.Errorf("got %+v, want one replacement with all parts", p)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,10 +28,11 @@ type dirFollower struct {
 	unread      map[string]*unreadFile // the state of the files that may have new rows, by ID
 	sum         uint32                 // checksum of the chunks read from the open file
 
-	namesWithUnreadRows map[string]bool     // names of matching files that were listed with unread rows
-	shrunk              map[string]bool     // IDs of files that are now shorter than when they were read
-	byName              map[string][]string // entry IDs by logName.keys, possibly stale; built on first use
-	indexed             int                 // number of IDs in byName
+	namesWithUnreadRows map[string]bool        // names of matching files that were listed with unread rows
+	firstUnread         map[string]*unreadFile // unread, as of the first listing
+	shrunk              map[string]bool        // IDs of files that are now shorter than when they were read
+	byName              map[string][]string    // entry IDs by logName.keys, possibly stale; built on first use
+	indexed             int                    // number of IDs in byName
 }
 
 // unreadFile tracks a file that is incomplete or was skipped.
@@ -186,6 +188,16 @@ func (w *dirFollower) enqueueChanged(files []dirFile) {
 	if !slices.ContainsFunc(w.queue, func(f dirFile) bool { return !w.unread[f.id].warned }) {
 		w.filesSplit.markAtEnd(5 * time.Second)
 	}
+	if w.firstUnread == nil {
+		w.firstUnread = maps.Clone(w.unread)
+	}
+	w.loaded = w.loaded || !slices.ContainsFunc(w.queue, w.awaitsFirstRead)
+}
+
+// awaitsFirstRead reports whether a readable file of the first listing has never been read to its end.
+func (w *dirFollower) awaitsFirstRead(f dirFile) bool {
+	entry := w.position[f.id]
+	return w.firstUnread[f.id] != nil && !w.unread[f.id].warned && (entry == nil || entry.unfinished())
 }
 
 // matchEntries matches each file to its entry, by ID or else by name, and records which files have disappeared.

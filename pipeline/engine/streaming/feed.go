@@ -151,7 +151,7 @@ func (f *feedFollower) begin(p *feedChunk) (lines []byte, err error) {
 		f.failLater(p.err)
 		return nil, nil
 	case p.end:
-		f.ended, f.exhausted = true, true
+		f.ended, f.loaded = true, true
 		return nil, nil
 	case p.Splits != nil:
 		f.assign(*p.Splits...)
@@ -175,6 +175,8 @@ func (f *feedFollower) begin(p *feedChunk) (lines []byte, err error) {
 		f.beginChanges(p)
 	} else if p.AtEnd {
 		x.markAtEnd(maxAtEndGap)
+	} else if p.rows > 0 && p.Lag == 0 && !p.Unordered {
+		x.loaded = true
 	}
 	if c := f.b.Flow.Changes; c != nil && !c.Keyed {
 		return rowstore.DropUpdates(p.data, c.Operation), nil

@@ -27,6 +27,7 @@ type pollFollower struct {
 	listings chan connector.Listing
 	from     connector.Position // the position to poll from
 	stale    bool               // position.Files comes from a checkpoint, and must be checked against a full listing
+	listed   bool               // a listing has been applied
 	retryAt  time.Time
 	retry    *retrier
 }
@@ -147,6 +148,8 @@ func (p *pollFollower) dropMissing(listing connector.Listing) {
 
 func (p *pollFollower) applyListing(l connector.Listing) {
 	next := connector.Position{At: l.Position, Note: l.Note}
+	p.loaded = p.listed // The files of the previous listing have been read.
+	p.listed = true
 	if len(l.Splits) == 0 {
 		p.filesSplit.markAtEnd(max(2*p.s.pacer.interval, time.Second))
 	}

@@ -31,6 +31,7 @@ func (s *Runner) planReplacement() {
 		case at < 0 || s.n > 0:
 		case obstacle == "":
 			s.outputs[at].replaces = true
+			s.log.Info("the sink's rows will be replaced once its sources have been read", "sink", sink.Name)
 		default:
 			s.log.Warn("--reread keeps the sink's earlier rows, because "+obstacle, "sink", sink.Name, "hint", "delete the rows that the sources no longer have, if they are outdated")
 		}
@@ -84,5 +85,5 @@ func (s *Runner) rereading() bool {
 
 // caughtUp reports whether the source has delivered all rows that existed when it started. A drained source may not have.
 func (f *streamSource) caughtUp() bool {
-	return f.exhausted || f.assignmentKnown && !slices.ContainsFunc(f.assigned, func(x *Split) bool { return !x.ready })
+	return f.loaded || f.assignmentKnown && !slices.ContainsFunc(f.assigned, func(x *Split) bool { return !x.loaded })
 }

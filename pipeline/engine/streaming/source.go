@@ -26,7 +26,7 @@ type streamSource struct {
 	assigned        []*Split
 	assignmentKnown bool // assigned lists all splits of this copy
 	ended           bool
-	exhausted       bool // it has ended because it has no more rows
+	loaded          bool // like Split.loaded, for all splits
 	refillsSink     bool // its rows replace those of a sink
 	moved           bool // a position has changed since the last snapshot
 
@@ -72,6 +72,8 @@ type Split struct {
 	name  string
 	lag   int64
 	ready bool
+	// loaded is true once the rows that existed at the start have been read. Unlike ready, it needs no pause in the rows.
+	loaded bool
 	// idleFor is how long the split has been caught up, according to the connector's reports. lastAtEnd is the time
 	// of the last report, or zero if a row has arrived since.
 	idleFor   time.Duration
@@ -139,7 +141,8 @@ func (x *Split) markAtEnd(maxGap time.Duration) {
 	if !x.lastAtEnd.IsZero() {
 		x.idleFor += min(now.Sub(x.lastAtEnd), maxGap)
 	}
-	x.lastAtEnd, x.ready, x.lag = now, true, 0
+	x.lastAtEnd, x.lag = now, 0
+	x.ready, x.loaded = true, true
 }
 
 // failLater delays a failure until the rows that were read before it are committed. Failing immediately could lose

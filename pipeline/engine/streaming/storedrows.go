@@ -144,6 +144,7 @@ func (f *feedFollower) finishChanges() {
 	if f.rows.Withholding() {
 		return
 	}
+	f.loaded = true
 	x.ready = x.ready || f.b.Flow.Changelog // Its rows are a complete table, even if the source never catches up.
 	if p.AtEnd {
 		x.markAtEnd(maxAtEndGap)
