@@ -26,7 +26,7 @@ func testCollations(t *testing.T, s *testDB) {
 		{follow, query("SELECT string_agg(exact, ',' ORDER BY s DESC) FROM t"), "error"},
 		{follow, query("SELECT rank() OVER (PARTITION BY s ORDER BY id) FROM t"), "error"},
 		{follow, query("SELECT id FROM t WHERE strpos(s, 'a') > 0"), "error"},
-		{follow, query("SELECT exact, e, u, count(s), max(length(s)) FROM t WHERE s IS NOT NULL GROUP BY exact, e, u"), ""},
+		{follow, query("SELECT exact, e, u, count(s), max(char_length(s)) FROM t WHERE s IS NOT NULL GROUP BY exact, e, u"), ""},
 		{follow, query("SELECT a.s || b.s AS two FROM t a JOIN t b ON a.id = b.id"), ""},
 		{follow + ", collation=binary", groups, ""},
 		{"", query("SELECT max(s) FROM t"), "error"},
