@@ -86,7 +86,7 @@ func (s *server) compareClock(ctx context.Context) error {
 // of the peer's certificate.
 func (s *server) queryClockAnonymously(ctx context.Context, addr string) (hasLeader bool, err error) {
 	cfg := pki.ClientTLS(pki.ClientOptions{Roots: s.o.NodeDir.Roots, Trusts: s.o.NodeDir.Trusts})
-	conn, err := apiclient.Dial(addr, credentials.NewTLS(cfg), "", s.o.Config.TimeScale)
+	conn, err := apiclient.Dial(addr, credentials.NewTLS(cfg), "", s.o.Config.TimeScale, s.o.dialOptions()...)
 	if err != nil {
 		return false, err
 	}

@@ -79,6 +79,8 @@ type Options struct {
 	// default reports true.
 	AgentReceivesTime func() bool
 	Log               *slog.Logger // optional
+	// Network replaces TCP, for the API and for Raft. Optional, for tests.
+	Network barn.Network
 	// Tune may modify Barn's configuration. Optional, for tests.
 	Tune func(*barn.Config)
 	// TuneBlobs may modify the blob store's configuration. Optional, for tests.
@@ -122,18 +124,14 @@ func Run(ctx context.Context, o Options) (err error) {
 		return errs.Wrap(op, err)
 	}
 
-	pacer, err := accept.NewPacer()
-	if err != nil {
-		return errs.E(errs.Unavailable, op, "API port: %w", err)
-	}
-	defer func() { err = errors.Join(err, pacer.Close()) }()
-	ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", o.Listen)
+	ln, stopPacing, err := o.listen(ctx)
 	if err != nil {
 		return errs.E(errs.Unavailable, op, "API port: %w", err).WithField("listen")
 	}
+	defer func() { err = errors.Join(err, stopPacing()) }()
 	s := &server{o: o, key: key, fingerprint: fingerprint, log: o.Log, handshakeLogLimit: bounded.NewRates(1.0/60, 1)}
 	s.status(nodecfg.StateStarting, "starting", "")
-	s.ln = newALPNListener(pacer.Listener(ln), s.o.Config.TimeScale.Apply(10*time.Second), o.Log, s.handshakeFailed)
+	s.ln = newALPNListener(ln, s.o.Config.TimeScale.Apply(10*time.Second), o.Log, s.handshakeFailed)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer s.ln.close()
@@ -250,7 +248,7 @@ func (s *server) runMember(ctx context.Context, m pki.Member, f *bootstrapper) e
 			s.log.Error("cannot close Barn", "err", cerr)
 		}
 	}()
-	ps := replica.NewPeers(b, s.o.NodeDir.Roots, iss.Certificate, s.o.CertificateTime, s.o.NodeDir.Trusts, s.o.Config.TimeScale)
+	ps := replica.NewPeers(b, s.o.NodeDir.Roots, iss.Certificate, s.o.CertificateTime, s.o.NodeDir.Trusts, s.o.Config.TimeScale, s.o.dialOptions()...)
 	defer ps.Close()
 	h.Barn, h.Secrets, h.Peers = b, secrets.New(b, h.Keys), ps
 	s.membership, s.host = m, h
@@ -292,7 +290,7 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, reg *barn.Registry,
 		ID: m.RaftID, Dir: s.o.BarnDir, Registry: reg, TimeScale: s.o.Config.TimeScale, Logger: s.log,
 		Fatal: func(err error) { cancel(err) },
 		Transport: barn.Transport{
-			Listen: s.o.RaftListen, Server: srv, Client: cli,
+			Listen: s.o.RaftListen, Server: srv, Client: cli, Network: s.o.Network,
 			Reverify: func(c tls.ConnectionState) error {
 				id, err := pki.Recheck(c.PeerCertificates, time.Time{}) // ignore expiry, because the connection may outlive its certificate
 				if err != nil {

@@ -125,7 +125,7 @@ func (f *follower) follow(ctx context.Context, from barn.Cursor) error {
 		for _, e := range evs {
 			f.handleEvent(ctx, e)
 		}
-		if time.Now().After(retryAt) {
+		if !time.Now().Before(retryAt) {
 			for _, digest := range f.failures.digests() {
 				f.fetch(ctx, digest)
 			}

@@ -154,7 +154,7 @@ func TestInterruptedRestore(t *testing.T) {
 			}
 			mustPropose(t, l.barn(), cmd("put", "a=2"))
 			_, err := l.barn().Restore(t.Context(), bytes.NewReader(saved), cmd("put", "by=operator"), func(*Tx, View) error {
-				l.disk.failSync(fileLog, 1)
+				l.disk.FailSync(fileLog, 1)
 				return nil
 			})
 			if !errors.Is(err, ErrUnknownOutcome) {

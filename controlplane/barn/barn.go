@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/iolock"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -39,6 +40,8 @@ type Config struct {
 	Fatal func(error)
 	// Disk lets tests inject disk faults. Optional.
 	Disk Disk
+	// OnElected is called on Raft's goroutine when this replica wins an election. Optional, for tests.
+	OnElected func(term uint64)
 	// DiskReserve is the number of bytes that must be free, in addition to the space for the next snapshot, for a
 	// command to be accepted. An Essential command needs only a quarter of that total. Optional; the default is 64
 	// MiB.
@@ -87,7 +90,7 @@ type Barn struct {
 	leader *leader
 
 	proposals proposalQueue
-	restoreMu sync.RWMutex // proposals hold the read lock, so the state cannot change during a restore
+	restoreMu iolock.Mutex // proposals hold the read lock, so the state cannot change during a restore
 
 	diskTimeout    time.Duration // see Config.DiskTimeout
 	reserve        uint64
@@ -203,6 +206,9 @@ func (b *Barn) open(ctx context.Context, c *Config) (err error) {
 	b.leader = newLeader(raft.ServerID(c.ID), b.acks, c.TimeScale, b.health)
 	if b.raft, err = raft.NewRaft(b.raftConfig(c), b.fsm, batchingLogStore{b.store, &b.proposals}, b.store, b.snaps, b.acks); err != nil {
 		return errs.E(errs.Corrupt, op, "raft: %w", err)
+	}
+	if c.OnElected != nil {
+		b.observeElections(c.OnElected)
 	}
 	b.leader.raft = b.raft
 	b.proposals.apply = func(data []byte) raft.ApplyFuture { return b.raft.Apply(data, 0) }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/runink/runink/controlplane/barn/simdisk"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/tools/wait"
 )
@@ -31,7 +32,7 @@ type cluster struct {
 type node struct {
 	c    *cluster
 	id   string
-	disk *simDisk
+	disk *simdisk.Disk
 
 	// guarded by c.mu
 	b      *Barn
@@ -47,7 +48,7 @@ func newCluster(t testing.TB, n int, scale retry.Scale) *cluster {
 	var members []Member
 	for i := range n {
 		id := fmt.Sprintf("n%d", i+1)
-		c.nodes = append(c.nodes, &node{c: c, id: id, disk: newSimDisk()})
+		c.nodes = append(c.nodes, &node{c: c, id: id, disk: simdisk.New()})
 		members = append(members, Member{ID: id, Addr: id})
 	}
 	for _, nd := range c.nodes {
@@ -87,7 +88,7 @@ func (n *node) config() (Config, *lateTransport) {
 	cfg := testConfig(n.c.t, n.id, filepath.Join(n.c.dir, n.id))
 	cfg.Transport = Transport{Custom: late}
 	cfg.TimeScale = n.c.scale
-	cfg.Disk = n.disk.disk()
+	cfg.Disk = diskOf(n.disk)
 	cfg.SegmentSize = 32 << 10
 	cfg.SnapshotEvery = 64
 	return cfg, late
@@ -122,25 +123,23 @@ func (n *node) crash(rng *rand.Rand) {
 	n.b = nil
 	n.c.mu.Unlock()
 	if b != nil && rng.IntN(2) == 0 {
-		n.disk.failSync(fileLog, 1)
+		n.disk.FailSync(fileLog, 1)
 		select {
 		case <-dead:
 		case <-time.After(n.c.scale.Apply(500 * time.Millisecond)):
 		}
 	}
-	n.disk.powerOff()
+	n.disk.PowerOff()
 	if b != nil {
-		_ = b.health.report(errPowerOff)
+		_ = b.health.report(simdisk.ErrPowerOff)
 		_ = b.Close() // errors are expected, because the disk has no power
 	}
-	n.disk.powerOn(rng)
+	n.disk.PowerOn(rng)
 }
 
 // failed reports whether the replica has stopped, or is about to stop because its disk is off.
 func (n *node) failed() bool {
-	n.disk.mu.Lock()
-	off := n.disk.off
-	n.disk.mu.Unlock()
+	off := n.disk.IsOff()
 	b := n.barn()
 	return off || b == nil || !b.health.ok()
 }
@@ -247,3 +246,5 @@ func eventually(t testing.TB, what string, ok func() bool) {
 		return nil
 	})
 }
+
+func diskOf(d *simdisk.Disk) Disk { return Disk{LogFiles: d, BeforeSync: d.BeforeSync} }

@@ -263,7 +263,7 @@ func nemesis(c *cluster, rng *rand.Rand, done *atomic.Int64, ops int64, finished
 	repair := func() {
 		c.heal()
 		for _, n := range c.nodes {
-			n.disk.clearFaults()
+			n.disk.ClearFaults()
 			if n.failed() {
 				n.crash(rng)
 				n.start()
@@ -284,7 +284,7 @@ func nemesis(c *cluster, rng *rand.Rand, done *atomic.Int64, ops int64, finished
 		case 2:
 			c.isolate(victim, true, false)
 		case 3:
-			victim.disk.failSync([]string{fileLog, fileLog, fileLogMeta, fileTables}[rng.IntN(4)], 1+rng.IntN(4))
+			victim.disk.FailSync([]string{fileLog, fileLog, fileLogMeta, fileTables}[rng.IntN(4)], 1+rng.IntN(4))
 		case 4:
 			if b := victim.barn(); b != nil {
 				_ = b.raft.Snapshot().Error() // fails harmlessly if there is nothing new to snapshot
@@ -333,7 +333,7 @@ func TestHistories(t *testing.T) {
 			starts, torn := 0, 0
 			for _, n := range c.nodes {
 				starts += n.starts
-				torn += n.disk.lost
+				torn += n.disk.LostWrites()
 			}
 			lost.Add(int64(torn))
 			t.Logf("%d operations, %d starts, %d unsynced writes lost or torn", len(h), starts, torn)

@@ -318,3 +318,13 @@ func (b *Barn) VerifyLeader(ctx context.Context) error {
 		return closedError("verify leadership")
 	}
 }
+
+// observeElections uses an observer's filter, because Raft calls it before the term can change again.
+func (b *Barn) observeElections(onElected func(term uint64)) {
+	b.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		if o.Data == raft.Leader {
+			onElected(o.Raft.CurrentTerm())
+		}
+		return false
+	}))
+}

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/runink/runink/controlplane/barn/simdisk"
 )
 
 // After any sequence of appends and truncations, a cached read returns the same entry as the underlying log.
 func TestLogCacheMatchesLog(t *testing.T) {
-	d := newSimDisk()
+	d := simdisk.New()
 	s, _ := testLog(t, t.TempDir(), d)
 	defer func() {
 		if err := s.close(); err != nil {

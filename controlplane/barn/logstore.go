@@ -2,7 +2,6 @@ package barn
 
 import (
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/iolock"
 )
 
 // logStore implements Raft's log store and stable store on top of raft-wal. If a write fails, logStore stops the
@@ -23,7 +23,7 @@ type logStore struct {
 	cache      logCache
 	meta       *logMeta
 	health     *health
-	writeMu    sync.Mutex   // serializes log changes, so that a full segment is rotated before the next change
+	writeMu    iolock.Mutex // serializes log changes, so that a full segment is rotated before the next change
 	writeStart atomic.Int64 // start of the current write, in nanoseconds since base; 0 if idle
 	base       time.Time
 }

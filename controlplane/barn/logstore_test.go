@@ -8,13 +8,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/runink/runink/controlplane/barn/simdisk"
 	"github.com/runink/runink/tools/testenv"
 )
 
-func testLog(t *testing.T, dir string, d *simDisk) (*logStore, *health) {
+func testLog(t *testing.T, dir string, d *simdisk.Disk) (*logStore, *health) {
 	t.Helper()
 	h := newHealth(func(error) {}, testLogger(t))
-	disk := d.disk()
+	disk := diskOf(d)
 	s, err := openLog(dir, 4<<10, &disk, h, newHCLogger(testLogger(t)))
 	if err != nil {
 		t.Fatal(err)
@@ -40,10 +41,10 @@ func TestCrashAroundSegmentEnds(t *testing.T) {
 	for _, file := range []string{fileLog, fileLogMeta} {
 		for nth := 1; nth <= 30; nth++ {
 			for seed := range uint64(6) {
-				d := newSimDisk()
+				d := simdisk.New()
 				dir := t.TempDir()
 				s, h := testLog(t, dir, d)
-				d.failSync(file, nth)
+				d.FailSync(file, nth)
 				rng := rand.New(rand.NewPCG(uint64(nth), seed))
 				stored, attempted := uint64(0), uint64(0) // highest acknowledged index, and highest attempted index
 				truncated := false
@@ -69,9 +70,9 @@ func TestCrashAroundSegmentEnds(t *testing.T) {
 					}
 				})
 				failed := !h.ok()
-				d.powerOff()
+				d.PowerOff()
 				_ = s.close()
-				d.powerOn(rng)
+				d.PowerOn(rng)
 
 				s, h = testLog(t, dir, d)
 				name := fmt.Sprintf("%s, sync %d, seed %d, failed %v", file, nth, seed, failed)

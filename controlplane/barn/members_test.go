@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/runink/runink/controlplane/barn/simdisk"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/tools/testenv"
 )
@@ -25,7 +26,7 @@ func ids(ms []Member) (s string) {
 
 // join starts an additional replica that does not belong to a group yet.
 func (c *cluster) join(id string) *node {
-	n := &node{c: c, id: id, disk: newSimDisk()}
+	n := &node{c: c, id: id, disk: simdisk.New()}
 	c.mu.Lock()
 	c.nodes = append(c.nodes, n)
 	c.mu.Unlock()

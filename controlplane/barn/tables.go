@@ -19,6 +19,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/iolock"
 )
 
 // tables is the on-disk copy of the map: a bbolt file that holds the state at one log index. Each transaction
@@ -27,9 +28,9 @@ type tables struct {
 	db   *bbolt.DB
 	disk *Disk
 
-	writeMu sync.Mutex // held while a caller decides what to write and writes it
-	applied uint64     // log index of the state in the file; guarded by writeMu
-	keys    int        // number of keys in the file; guarded by writeMu
+	writeMu iolock.Mutex // held while a caller decides what to write and writes it
+	applied uint64       // log index of the state in the file; guarded by writeMu
+	keys    int          // number of keys in the file; guarded by writeMu
 
 	memoryLimit int         // approximate limit on the bytes of keys and values kept in memory
 	fail        func(error) // does not return (see health); must be set before a tablesVersion is read

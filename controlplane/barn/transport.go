@@ -1,6 +1,7 @@
 package barn
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -34,9 +35,27 @@ type Transport struct {
 	// Reverify, if not nil, periodically re-verifies the peer of a connection that is in use. If it returns an error,
 	// the connection is closed and Raft opens a new one.
 	Reverify func(tls.ConnectionState) error
+	// Network opens the sockets. If it is nil, TCP is used.
+	Network Network
 
 	// Custom overrides all of the above. It is for in-process tests.
 	Custom raft.Transport
+}
+
+// Network opens a node's sockets. The cluster simulation has one in memory.
+type Network interface {
+	Listen(ctx context.Context, address string) (net.Listener, error)
+	Dial(ctx context.Context, address string) (net.Conn, error)
+}
+
+type tcpNetwork struct{}
+
+func (tcpNetwork) Listen(ctx context.Context, address string) (net.Listener, error) {
+	return new(net.ListenConfig).Listen(ctx, "tcp", address)
+}
+
+func (tcpNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }
 
 // Pool size and timeouts for connections between replicas. raftConnTimeout applies to one append of at most
@@ -58,12 +77,13 @@ func (t *Transport) open(ctx context.Context, id string, scale retry.Scale, log 
 	case t.Server.ClientAuth < tls.RequireAnyClientCert:
 		return nil, errs.E(errs.Invalid, op, "the server TLS configuration must require client certificates").WithField("transport.server")
 	}
-	ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", t.Listen)
+	network := cmp.Or[Network](t.Network, tcpNetwork{})
+	ln, err := network.Listen(ctx, t.Listen)
 	if err != nil {
 		return nil, errs.E(errs.Unavailable, op, "raft port: %w", err).WithField("transport.listen")
 	}
 	timeout := scale.Apply(raftConnTimeout)
-	layer := &tlsLayer{Listener: accept.TLS(ln, t.Server, timeout, log), client: t.Client, reverify: t.Reverify, advertise: ln.Addr()}
+	layer := &tlsLayer{Listener: accept.TLS(ln, t.Server, timeout, log), network: network, client: t.Client, reverify: t.Reverify, advertise: ln.Addr()}
 	if t.Advertise != "" {
 		layer.advertise = advertisedAddr(t.Advertise)
 	}
@@ -97,6 +117,7 @@ func (a addressProvider) ServerAddr(id raft.ServerID) (raft.ServerAddress, error
 // TLS handshake before it passes a connection to Raft.
 type tlsLayer struct {
 	net.Listener
+	network   Network
 	client    *tls.Config
 	reverify  func(tls.ConnectionState) error // may be nil
 	advertise net.Addr
@@ -151,8 +172,15 @@ func (l *tlsLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Con
 		c = c.Clone()
 		c.ServerName = host
 	}
-	conn, err := tls.DialWithDialer(&net.Dialer{Timeout: timeout}, "tcp", string(addr), c)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	socket, err := l.network.Dial(ctx, string(addr))
 	if err != nil {
+		return nil, fmt.Errorf("dial replica %s: %w", addr, err)
+	}
+	conn := tls.Client(socket, c)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		socket.Close()
 		return nil, fmt.Errorf("dial replica %s: %w", addr, err)
 	}
 	return l.withReverify(conn), nil

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/runink/runink/controlplane/barn/simdisk"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/tools/testenv"
 )
@@ -20,7 +21,7 @@ func TestHungDiskGivesUpLeadership(t *testing.T) {
 	l := c.leader(nil)
 	mustPropose(t, l.barn(), cmd("add", "n"))
 	leadership := waitLeadership(t, l.barn())
-	resume := l.disk.hangSyncs()
+	resume := l.disk.HangSyncs()
 	defer resume()
 
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -52,12 +53,12 @@ func TestHungDiskGivesUpLeadership(t *testing.T) {
 // A leader with a long DiskTimeout stays the leader while its disk hangs for much longer than the default timeout.
 func TestLongDiskTimeoutKeepsLeadership(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
-	d := newSimDisk()
+	d := simdisk.New()
 	cfg := testConfig(t, "n1", t.TempDir())
-	cfg.Disk, cfg.DiskTimeout = d.disk(), time.Hour
+	cfg.Disk, cfg.DiskTimeout = diskOf(d), time.Hour
 	b := openSingle(t, cfg)
 	leadership := waitLeadership(t, b)
-	resume := d.hangSyncs()
+	resume := d.HangSyncs()
 	defer resume()
 	answered := make(chan error, 1)
 	go func() {
@@ -81,9 +82,9 @@ func TestFailedSyncStopsTheReplica(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	for _, file := range []string{fileLog, fileTables} {
 		t.Run(file, func(t *testing.T) {
-			d := newSimDisk()
+			d := simdisk.New()
 			cfg := testConfig(t, "n1", t.TempDir())
-			cfg.Disk = d.disk()
+			cfg.Disk = diskOf(d)
 			ended := make(chan error, 1)
 			cfg.Fatal = func(err error) { ended <- err }
 			b, err := Open(t.Context(), cfg)
@@ -95,13 +96,13 @@ func TestFailedSyncStopsTheReplica(t *testing.T) {
 			}
 			waitLeadership(t, b)
 			mustPropose(t, b, cmd("put", "a=1"))
-			d.failSync(file, 1)
+			d.FailSync(file, 1)
 			_, err = b.Propose(t.Context(), cmd("put", "a=2"))
 			if file == fileLog && !errors.Is(err, ErrUnknownOutcome) {
 				t.Errorf("Propose returned %v, want ErrUnknownOutcome", err)
 			}
-			if err := <-ended; !errors.Is(err, errSync) {
-				t.Errorf("the replica stopped with %v, want errSync", err)
+			if err := <-ended; !errors.Is(err, simdisk.ErrSync) {
+				t.Errorf("the replica stopped with %v, want simdisk.ErrSync", err)
 			}
 			if _, err := b.View(t.Context(), Stale); !errors.Is(err, ErrClosed) {
 				t.Errorf("read after the failure: got %v, want ErrClosed", err)
@@ -116,9 +117,9 @@ func TestFailedSyncStopsTheReplica(t *testing.T) {
 
 // Close must not block after a snapshot has failed.
 func TestCloseAfterAFailedSnapshot(t *testing.T) {
-	d := newSimDisk()
+	d := simdisk.New()
 	cfg := testConfig(t, "n1", t.TempDir())
-	cfg.Disk = d.disk()
+	cfg.Disk = diskOf(d)
 	ended := make(chan error, 1)
 	cfg.Fatal = func(err error) { ended <- err }
 	b, err := Open(t.Context(), cfg)
@@ -131,14 +132,14 @@ func TestCloseAfterAFailedSnapshot(t *testing.T) {
 	waitLeadership(t, b)
 	b.tables.writeMu.Lock() // prevent flushLoop from flushing first
 	mustPropose(t, b, cmd("put", "a=1"))
-	d.failSync(fileTables, 1)
+	d.FailSync(fileTables, 1)
 	snapshot := b.raft.Snapshot()
 	b.tables.writeMu.Unlock()
 	if err := snapshot.Error(); err == nil {
 		t.Log("flushLoop hit the failure before the snapshot did")
 	}
-	if err := <-ended; !errors.Is(err, errSync) {
-		t.Errorf("the replica stopped with %v, want errSync", err)
+	if err := <-ended; !errors.Is(err, simdisk.ErrSync) {
+		t.Errorf("the replica stopped with %v, want simdisk.ErrSync", err)
 	}
 	_ = b.Close()
 }

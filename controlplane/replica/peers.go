@@ -24,13 +24,14 @@ import (
 
 // Peers manages the connections to the other control nodes, which are authenticated with this node's certificate.
 type Peers struct {
-	barn   *barn.Barn
-	roots  pki.RootsFunc
-	cert   func() (*tls.Certificate, error)
-	now    func() time.Time                // for checking certificate expiry
-	trusts func([]*x509.Certificate) error // pki.NodeDir.Trusts
-	scale  retry.Scale
-	nodes  identity.NodeCache // each forwarded call polls the leader's record
+	barn    *barn.Barn
+	roots   pki.RootsFunc
+	cert    func() (*tls.Certificate, error)
+	now     func() time.Time                // for checking certificate expiry
+	trusts  func([]*x509.Certificate) error // pki.NodeDir.Trusts
+	scale   retry.Scale
+	options []grpc.DialOption
+	nodes   identity.NodeCache // each forwarded call polls the leader's record
 
 	mu    sync.Mutex
 	conns map[string]peerConn // by node name
@@ -43,8 +44,8 @@ type peerConn struct {
 }
 
 // NewPeers returns a Peers that has no connections yet.
-func NewPeers(b *barn.Barn, roots pki.RootsFunc, cert func() (*tls.Certificate, error), now func() time.Time, trusts func([]*x509.Certificate) error, scale retry.Scale) *Peers {
-	return &Peers{barn: b, roots: roots, cert: cert, now: now, trusts: trusts, scale: scale, conns: map[string]peerConn{}}
+func NewPeers(b *barn.Barn, roots pki.RootsFunc, cert func() (*tls.Certificate, error), now func() time.Time, trusts func([]*x509.Certificate) error, scale retry.Scale, options ...grpc.DialOption) *Peers {
+	return &Peers{barn: b, roots: roots, cert: cert, now: now, trusts: trusts, scale: scale, options: options, conns: map[string]peerConn{}}
 }
 
 // Close closes all connections.
@@ -96,7 +97,7 @@ func (p *Peers) Conn(node string) (grpc.ClientConnInterface, error) {
 			return pki.ControlNode(id)
 		},
 	})
-	cc, err := apiclient.Dial(addr, credentials.NewTLS(cfg), "", p.scale)
+	cc, err := apiclient.Dial(addr, credentials.NewTLS(cfg), "", p.scale, p.options...)
 	if err != nil {
 		return nil, err
 	}

@@ -235,7 +235,7 @@ func (c *Client) candidates() (addrs []string, conns []*grpc.ClientConn, abandon
 			if c.cfg.LongLived {
 				extraOpts = append(extraOpts, grpc.WithStaticStreamWindowSize(agentWindow), grpc.WithStaticConnWindowSize(agentWindow))
 			}
-			if c.cfg.LongLived || c.cfg.joining {
+			if c.cfg.LongLived || c.cfg.joining || c.cfg.Dial != nil {
 				extraOpts = append(extraOpts, c.nodeDialOptions()...)
 			}
 			cc, err := Dial(addr, c.creds, c.cfg.APIKey, c.cfg.TimeScale, extraOpts...)

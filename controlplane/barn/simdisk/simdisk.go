@@ -1,4 +1,5 @@
-package barn
+// Package simdisk is a disk in memory for the Raft log, for Barn's tests and the cluster simulation.
+package simdisk
 
 import (
 	"errors"
@@ -12,16 +13,15 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// simDisk simulates the disk of the Raft log, including power failures, after which each unsynced write may be
+// Disk simulates the disk of the Raft log, including power failures, after which each unsynced write may be
 // intact, torn or lost. The small bbolt files (tables and log-meta) are real files with atomic commits. An error
 // from BeforeSync aborts such a commit.
-type simDisk struct {
+type Disk struct {
 	mu    sync.Mutex
 	files map[string]*simFile
 	off   bool
 	fail  map[string]int // by file kind, the number of syncs until one fails; no entry means no failure
 	hang  chan struct{}  // if not nil, syncs block until it is closed
-	syncs map[string]int // for assertions
 	lost  int            // number of unsynced writes that crashes lost or tore
 }
 
@@ -37,33 +37,58 @@ type simWrite struct {
 	data []byte
 }
 
+// The errors of a disk that has failed.
 var (
-	errPowerOff = errors.New("the power is off")
-	errSync     = errors.New("input/output error (injected)")
+	ErrPowerOff = errors.New("the power is off")
+	ErrSync     = errors.New("input/output error (injected)")
 )
 
-func newSimDisk() *simDisk {
-	return &simDisk{files: map[string]*simFile{}, fail: map[string]int{}, syncs: map[string]int{}}
+// New returns an empty disk.
+func New() *Disk {
+	return &Disk{files: map[string]*simFile{}, fail: map[string]int{}}
 }
 
-func (d *simDisk) disk() Disk { return Disk{LogFiles: d, BeforeSync: d.beforeSync} }
+// Clone returns a disk without faults that has the same files, including their unsynced writes.
+func (d *Disk) Clone() *Disk {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	clone := New()
+	for name, f := range d.files {
+		clone.files[name] = &simFile{durable: f.durable, data: slices.Clone(f.data), synced: slices.Clone(f.synced), pending: slices.Clone(f.pending)}
+	}
+	return clone
+}
 
-// failSync makes the nth next sync of the given kind of file fail.
-func (d *simDisk) failSync(kind string, nth int) {
+// IsOff reports whether the power is off or a sync has failed.
+func (d *Disk) IsOff() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.off
+}
+
+// LostWrites returns the number of writes that power failures have lost or torn.
+func (d *Disk) LostWrites() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.lost
+}
+
+// FailSync makes the nth next sync of the given kind of file fail.
+func (d *Disk) FailSync(kind string, nth int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.fail[kind] = nth
 }
 
-// clearFaults cancels any failSync that has not triggered yet.
-func (d *simDisk) clearFaults() {
+// ClearFaults cancels any FailSync that has not triggered yet.
+func (d *Disk) ClearFaults() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	clear(d.fail)
 }
 
-// hangSyncs makes every sync wait until the returned function is called.
-func (d *simDisk) hangSyncs() (resume func()) {
+// HangSyncs makes every sync wait until the returned function is called.
+func (d *Disk) HangSyncs() (resume func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	ch := make(chan struct{})
@@ -76,16 +101,16 @@ func (d *simDisk) hangSyncs() (resume func()) {
 	})
 }
 
-// powerOff cuts the power, so that all later writes and syncs fail.
-func (d *simDisk) powerOff() {
+// PowerOff cuts the power, so that all later writes and syncs fail.
+func (d *Disk) PowerOff() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.off = true
 }
 
-// powerOn restores the power. Each unsynced write is randomly kept, torn or lost, and a file whose directory entry
+// PowerOn restores the power. Each unsynced write is randomly kept, torn or lost, and a file whose directory entry
 // was not synced may disappear.
-func (d *simDisk) powerOn(rng *rand.Rand) {
+func (d *Disk) PowerOn(rng *rand.Rand) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.off, d.hang = false, nil
@@ -126,7 +151,8 @@ func writeAt(b, p []byte, off int64) []byte {
 	return b
 }
 
-func (d *simDisk) beforeSync(kind string) error {
+// BeforeSync is the function for barn.Disk.BeforeSync.
+func (d *Disk) BeforeSync(kind string) error {
 	d.mu.Lock()
 	hang := d.hang
 	d.mu.Unlock()
@@ -135,9 +161,8 @@ func (d *simDisk) beforeSync(kind string) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.syncs[kind]++
 	if d.off {
-		return errPowerOff
+		return ErrPowerOff
 	}
 	if n, armed := d.fail[kind]; armed {
 		if n > 1 {
@@ -145,15 +170,14 @@ func (d *simDisk) beforeSync(kind string) error {
 			return nil
 		}
 		delete(d.fail, kind)
-		d.off = true // powerOn later decides which unsynced writes the kernel dropped
-		return errSync
+		d.off = true // PowerOn later decides which unsynced writes the kernel dropped
+		return ErrSync
 	}
 	return nil
 }
 
-// The following methods implement types.VFS.
-
-func (d *simDisk) ListDir(string) ([]string, error) {
+// ListDir implements types.VFS.
+func (d *Disk) ListDir(string) ([]string, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	names := make([]string, 0, len(d.files))
@@ -164,11 +188,12 @@ func (d *simDisk) ListDir(string) ([]string, error) {
 	return names, nil
 }
 
-func (d *simDisk) Create(_, name string, size uint64) (types.WritableFile, error) {
+// Create implements types.VFS.
+func (d *Disk) Create(_, name string, size uint64) (types.WritableFile, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.off {
-		return nil, errPowerOff
+		return nil, ErrPowerOff
 	}
 	if d.files[name] != nil {
 		return nil, fmt.Errorf("%s: %w", name, os.ErrExist)
@@ -177,17 +202,18 @@ func (d *simDisk) Create(_, name string, size uint64) (types.WritableFile, error
 	return &simHandle{d, d.files[name]}, nil
 }
 
-func (d *simDisk) Delete(_, name string) error {
+// Delete implements types.VFS.
+func (d *Disk) Delete(_, name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.off {
-		return errPowerOff
+		return ErrPowerOff
 	}
 	delete(d.files, name)
 	return nil
 }
 
-func (d *simDisk) open(name string) (*simHandle, error) {
+func (d *Disk) open(name string) (*simHandle, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.files[name] == nil {
@@ -196,11 +222,14 @@ func (d *simDisk) open(name string) (*simHandle, error) {
 	return &simHandle{d, d.files[name]}, nil
 }
 
-func (d *simDisk) OpenReader(_, name string) (types.ReadableFile, error) { return d.open(name) }
-func (d *simDisk) OpenWriter(_, name string) (types.WritableFile, error) { return d.open(name) }
+// OpenReader implements types.VFS.
+func (d *Disk) OpenReader(_, name string) (types.ReadableFile, error) { return d.open(name) }
+
+// OpenWriter implements types.VFS.
+func (d *Disk) OpenWriter(_, name string) (types.WritableFile, error) { return d.open(name) }
 
 type simHandle struct {
-	d *simDisk
+	d *Disk
 	f *simFile
 }
 
@@ -223,7 +252,7 @@ func (h *simHandle) WriteAt(p []byte, off int64) (int, error) {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
 	if h.d.off {
-		return 0, errPowerOff
+		return 0, ErrPowerOff
 	}
 	h.f.data = writeAt(h.f.data, p, off)
 	h.f.pending = append(h.f.pending, simWrite{off, slices.Clone(p)})
@@ -234,7 +263,7 @@ func (h *simHandle) Sync() error {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
 	if h.d.off {
-		return errPowerOff
+		return ErrPowerOff
 	}
 	for _, w := range h.f.pending {
 		h.f.synced = writeAt(h.f.synced, w.data, w.off)
