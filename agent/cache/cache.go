@@ -20,6 +20,7 @@ import (
 	"github.com/runink/runink/internal/blobdir"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/iolock"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
@@ -47,7 +48,7 @@ type Cache struct {
 	leftovers []string
 
 	mu    sync.Mutex
-	locks map[string]*sync.Mutex // blobLock and bundleLock of each digest
+	locks map[string]*iolock.Mutex // blobLock and bundleLock of each digest
 
 	engineCopies sync.Map // the latest engineCopy of each built-in engine, by the engine's path
 	inherited    sync.Map // hex digests of the bundles that an earlier agent unpacked, until refreshEngines has seen them
@@ -79,7 +80,7 @@ func New(dir, engine string, inUse func() map[string]bool, log *slog.Logger) (*C
 	if err != nil {
 		return nil, err
 	}
-	c := &Cache{available: availableAt, dir: dir, limit: limit, engine: engine, inUse: inUse, log: log, locks: map[string]*sync.Mutex{}, sizes: map[string]int64{}}
+	c := &Cache{available: availableAt, dir: dir, limit: limit, engine: engine, inUse: inUse, log: log, locks: map[string]*iolock.Mutex{}, sizes: map[string]int64{}}
 	bundles, err := os.ReadDir(filepath.Join(dir, "bundles"))
 	if err != nil {
 		return nil, err
@@ -108,12 +109,12 @@ func DigestHex(digest string) (string, error) {
 func blobLock(name string) string   { return name }
 func bundleLock(name string) string { return "bundle " + name }
 
-func (c *Cache) mutexFor(name string) *sync.Mutex {
+func (c *Cache) mutexFor(name string) *iolock.Mutex {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.locks[name]
 	if l == nil {
-		l = &sync.Mutex{}
+		l = &iolock.Mutex{}
 		c.locks[name] = l
 	}
 	return l
