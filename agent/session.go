@@ -474,6 +474,9 @@ func (s *session) renewLease(ctx context.Context, ack *apiv1.HeartbeatAck) error
 	if ack.GetNow() != nil {
 		s.a.cfg.OnClusterTime(nodeclock.NewReading(ack.GetNow().AsTime(), time.Duration(ack.SentBoottime), s.a.cfg.Machine.Boottime(), ack.ClockConfirmed))
 	}
+	if api, ok := s.a.cfg.API.(interface{ LearnControlNodes([]string) }); ok && len(ack.ControlNodes) > 0 {
+		s.a.wg.Go(func() { api.LearnControlNodes(ack.ControlNodes) }) // writes to the disk
+	}
 	if ack.Authorities > 0 {
 		s.a.cfg.OnAuthorities(ack.Authorities)
 	}

@@ -143,12 +143,30 @@ func dialAs(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *clie
 	}
 	opts.Certificate = cert
 	return apiclient.New(apiclient.Config{
-		Addresses: addrs, Nodes: ctx.Nodes, TLS: pki.ClientTLS(opts), APIKey: key, TimeScale: ctx.TimeScale,
+		Addresses: addrs, Store: controlNodeStore(cmd, cfg, name, ctx), Nodes: ctx.Nodes, TLS: pki.ClientTLS(opts), APIKey: key, TimeScale: ctx.TimeScale,
 		Waiting: func(cause error, remaining time.Duration) {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%v; retrying for another %s\n", cause, remaining.Round(time.Second))
 		},
 		Log: clientLog(cmd),
 	})
+}
+
+// controlNodeStore returns the directory for the control nodes that a command learns. A command learns none if the
+// user has chosen the addresses for it, or if the nodes' own addresses are unreachable from this machine.
+func controlNodeStore(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *clientconfig.Context) pki.NodeDir {
+	if flagOrEnv(cmd, "address", envAddress) != "" || len(ctx.Nodes) > 0 {
+		return ""
+	}
+	return pki.NodeDir(cfg.File(name, ""))
+}
+
+// withLearned adds the control nodes in store to the configured addresses, for uses other than an API client.
+func withLearned(store pki.NodeDir, configured []string) ([]string, error) {
+	if store == "" {
+		return configured, nil
+	}
+	learned, err := store.ControlNodes()
+	return learned.Addresses(configured), err
 }
 
 // clientLog returns the logger for retries, or nil unless RUNINK_DEBUG is set.

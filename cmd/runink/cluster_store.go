@@ -142,11 +142,11 @@ func (m storeMove) wait(ctx context.Context, st *v1.BlobStore) (*v1.BlobStore, e
 func printStore(w io.Writer, st *v1.BlobStore) {
 	if st.GetUri() == "" {
 		row(w, "store", "embedded, on the control nodes")
-		return
+	} else {
+		row(w, "store", st.GetUri())
+		row(w, "endpoint", st.GetEndpoint())
+		row(w, "region", st.GetRegion())
 	}
-	row(w, "store", st.GetUri())
-	row(w, "endpoint", st.GetEndpoint())
-	row(w, "region", st.GetRegion())
 	if st.GetLeaving() {
 		row(w, "moving to", "the embedded store")
 	}
@@ -160,9 +160,13 @@ func printStore(w io.Writer, st *v1.BlobStore) {
 		}
 	}
 	problem("problem", st.GetProblem(), st.GetHint())
+	label := "left on "
+	if st.GetUri() == "" {
+		label = "not yet copied to "
+	}
 	for _, b := range st.GetBacklogs() {
 		if b.Blobs > 0 {
-			row(w, "left on "+b.Node, fmt.Sprintf("%d files, %s", b.Blobs, units.Size(b.Bytes)))
+			row(w, label+b.Node, fmt.Sprintf("%d files, %s", b.Blobs, units.Size(b.Bytes)))
 		}
 		problem("problem on "+b.Node, b.Problem, b.Hint)
 	}

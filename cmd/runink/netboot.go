@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -77,6 +78,11 @@ key and creates no tokens.`,
 			cfg.Ask = func(ctx context.Context, r netboot.Request) (netboot.Answer, error) {
 				return nodecmd.RequestBootInstructions(ctx, v1.NewMachineServiceClient(api), r)
 			}
+			var learner sync.WaitGroup
+			defer learner.Wait()
+			ctx, stop := context.WithCancel(c.Context())
+			defer stop()
+			learner.Go(func() { api.KeepLearning(ctx) })
 			return serveNetboot(c, cfg)
 		},
 	}

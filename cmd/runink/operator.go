@@ -84,8 +84,12 @@ The new operator runs "runink operator accept FILE" and then deletes the file.`,
 			if err != nil {
 				return err
 			}
+			addresses, err := withLearned(controlNodeStore(c, cfg, name, cc), cc.Addresses)
+			if err != nil {
+				return err
+			}
 			f := operatorFile{Name: args[0], Context: &clientconfig.Context{
-				Cluster: cc.Cluster, Addresses: cc.Addresses, Nodes: cc.Nodes, CA: cc.CA, Operator: pki.CertFingerprint(cert), TimeScale: cc.TimeScale,
+				Cluster: cc.Cluster, Addresses: addresses, Nodes: cc.Nodes, CA: cc.CA, Operator: pki.CertFingerprint(cert), TimeScale: cc.TimeScale,
 			}, Chain: [][]byte{cert.Raw, root.Cert().Raw}}
 			if f.Key, err = pki.EncodeKey(key); err != nil {
 				return err

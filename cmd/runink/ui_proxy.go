@@ -44,6 +44,9 @@ func newUIProxy(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *
 	if err != nil {
 		return nil, err
 	}
+	if addrs, err = withLearned(controlNodeStore(cmd, cfg, name, ctx), addrs); err != nil {
+		return nil, err
+	}
 	opts, err := tlsOptions(cfg, name, ctx)
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -14,6 +15,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/traceparent"
 )
@@ -57,7 +59,8 @@ func (r *router) forward(ctx context.Context, md metadata.MD, p service.Caller, 
 		octx, stop = r.peers.CancelOnLeaderChange(octx, leader)
 		defer stop()
 	}
-	if err := conn.Invoke(octx, method, req, resp); err != nil {
+	var header metadata.MD
+	if err := conn.Invoke(octx, method, req, resp, grpc.Header(&header)); err != nil {
 		if octx.Err() != nil && ctx.Err() == nil {
 			return nil, context.Cause(octx)
 		}
@@ -66,6 +69,7 @@ func (r *router) forward(ctx context.Context, md metadata.MD, p service.Caller, 
 		}
 		return nil, err // the leader's error, unchanged
 	}
+	r.setHeader(ctx, metadata.MD{apiclient.ControlNodesHeader: header.Get(apiclient.ControlNodesHeader)})
 	return resp, nil
 }
 

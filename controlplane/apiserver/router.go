@@ -88,7 +88,23 @@ func (r *router) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 	if ctx, err = r.withRequestDigest(ctx, info.FullMethod, msg); err != nil {
 		return nil, err
 	}
+	r.setHeader(ctx, r.controlNodes(p))
 	return handle(ctx, req)
+}
+
+// controlNodes returns the header that tells an authenticated caller where the control nodes are. Only the leader
+// tells, because another replica's list may be arbitrarily old.
+func (r *router) controlNodes(p service.Caller) metadata.MD {
+	if p.Name == "" || !r.isLeader() {
+		return metadata.MD{}
+	}
+	return metadata.MD{apiclient.ControlNodesHeader: r.peers.ControlAddresses()}
+}
+
+func (r *router) setHeader(ctx context.Context, header metadata.MD) {
+	if err := grpc.SetHeader(ctx, header); err != nil {
+		r.log.Debug("the caller left before the response", "err", err)
+	}
 }
 
 // withRequestDigest attaches a digest of the request to ctx, so that Barn can distinguish a retry from a different
@@ -145,7 +161,7 @@ func (r *router) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 		return err
 	}
 	ctx = service.WithCaller(ctx, p)
-	if err := ss.SendHeader(metadata.MD{}); err != nil {
+	if err := ss.SendHeader(r.controlNodes(p)); err != nil {
 		return err
 	}
 	return handle(srv, &serverStream{ServerStream: r.registrar.Stream(ss, info), ctx: ctx, r: r, rule: rule, p: p, singleRequest: !info.IsClientStream})

@@ -76,7 +76,7 @@ func (s *server) openStores() (err error) {
 		Barn: h.Barn, Blobs: h.Blobs, Directory: directory(), Lineage: lineage.Record, HerdKey: h.Secrets.HerdKey,
 		Timing: s.o.Leases, TimeScale: h.TimeScale, OneNode: s.o.OneNode, Log: h.Log,
 		Node: h.Node, ClockConfirmed: s.o.ClockConfirmed, ClusterTime: s.o.ClusterTime,
-		CAGeneration: h.Issuer.Generation,
+		CAGeneration: h.Issuer.Generation, ControlNodes: h.Peers.ControlAddresses,
 	})
 	return nil
 }

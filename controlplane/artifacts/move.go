@@ -149,8 +149,8 @@ func (s *Store) pullObject(ctx context.Context, b *bucket.Bucket, digest string)
 	return s.receive(ctx, incoming{digest: digest, size: size, registered: true}, SourceOf(r, size))
 }
 
-// Backlog returns the blobs that this node still has to move. While the cluster is leaving its S3 store, these are
-// the blobs that were registered at or before the log index maxIndex and are missing on this node. Lost blobs are
+// Backlog returns the blobs that this node still has to move. If the cluster has no S3 store or is leaving it, these
+// are the blobs that were registered at or before the log index maxIndex and are missing on this node. Lost blobs are
 // excluded.
 func (s *Store) Backlog(ctx context.Context, maxIndex uint64) (*apiv1.BlobBacklog, error) {
 	v, err := s.committedView(ctx)
@@ -160,8 +160,8 @@ func (s *Store) Backlog(ctx context.Context, maxIndex uint64) (*apiv1.BlobBacklo
 	setting, rev, err := ReadSetting(v)
 	var remaining []Blob
 	switch {
-	case err != nil || setting == nil:
-	case setting.MigratingAway:
+	case err != nil:
+	case !setting.writesObjects():
 		remaining, err = s.missingBlobs(v, maxIndex)
 	default:
 		remaining, err = s.localBlobs(v)
@@ -172,7 +172,7 @@ func (s *Store) Backlog(ctx context.Context, maxIndex uint64) (*apiv1.BlobBacklo
 	out := &apiv1.BlobBacklog{Node: s.cfg.Node}
 	for _, b := range remaining {
 		err := s.failures.get(b.Digest, rev)
-		if setting.MigratingAway && isNotFound(err) {
+		if !setting.writesObjects() && isNotFound(err) {
 			continue
 		}
 		out.Blobs, out.Bytes = out.Blobs+1, out.Bytes+b.Size

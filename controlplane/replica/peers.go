@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -189,6 +190,17 @@ func (p *Peers) Members() []string {
 		out = append(out, name)
 	}
 	return out
+}
+
+// ControlAddresses returns one API address of each member of the Raft group, sorted.
+func (p *Peers) ControlAddresses() (all []string) {
+	for _, m := range p.barn.Members() {
+		if n, ok := p.ByRaftID(m.ID); ok && len(n.Addresses) > 0 {
+			all = append(all, APIAddresses(n)[0])
+		}
+	}
+	slices.Sort(all)
+	return all
 }
 
 // APIAddresses returns the host:port addresses of a control node's API.

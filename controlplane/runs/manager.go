@@ -63,6 +63,8 @@ type Config struct {
 	ClusterTime    func(nodeclock.Reading)
 	// CAGeneration returns the generation of the cluster's CAs, which is sent to nodes. It is optional.
 	CAGeneration func() uint64
+	// ControlNodes returns the API addresses of the control nodes, which are sent to nodes. It is optional.
+	ControlNodes func() []string
 
 	Clock Clock        // optional
 	Log   *slog.Logger // optional
@@ -108,6 +110,9 @@ func New(cfg Config) *Manager {
 	}
 	if cfg.ClockConfirmed == nil {
 		cfg.ClockConfirmed = func() bool { return false }
+	}
+	if cfg.ControlNodes == nil {
+		cfg.ControlNodes = func() []string { return nil }
 	}
 	if cfg.CAGeneration == nil {
 		cfg.CAGeneration = func() uint64 { return 0 }

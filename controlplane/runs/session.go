@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -344,6 +345,7 @@ func (s *session) recordHealth(ctx context.Context) error {
 
 // write sends the contents of the outbox.
 func (s *session) write(ctx context.Context, stream AgentStream) error {
+	var sentControlNodes []string
 	for {
 		select {
 		case <-s.outboxReady:
@@ -360,6 +362,9 @@ func (s *session) write(ctx context.Context, stream AgentStream) error {
 				o.beat.Now, o.beat.ClockConfirmed = timestamppb.Now(), m.cfg.ClockConfirmed()
 			}
 			o.beat.Authorities = s.t.m.cfg.CAGeneration()
+			if current := s.t.m.cfg.ControlNodes(); !slices.Equal(current, sentControlNodes) {
+				o.beat.ControlNodes, sentControlNodes = current, current
+			}
 			msgs = append(msgs, &apiv1.ControllerMessage{Message: &apiv1.ControllerMessage_HeartbeatAck{HeartbeatAck: o.beat}})
 		}
 		if o.status > 0 {

@@ -62,15 +62,15 @@ func (d *daemon) connectedToCluster() bool {
 	})
 }
 
-// controlNodes returns the configured control nodes, plus the control nodes that were recorded when this node
-// joined. An error in reading that record is ignored here, because the agent also needs the record and reports the
+// controlNodes returns the configured control nodes, plus the control nodes that this node has
+// learned. An error in reading that record is ignored here, because the agent also needs the record and reports the
 // error.
 func (d *daemon) controlNodes() []string {
-	m, err := pki.NodeDir(d.NodeDir).Member()
+	known, err := pki.NodeDir(d.NodeDir).ControlNodes()
 	if err != nil {
 		return d.Config.Join
 	}
-	return slices.Concat(d.Config.Join, m.API)
+	return known.Addresses(d.Config.Join)
 }
 
 // dial reports whether a TCP connection to any control node succeeds.

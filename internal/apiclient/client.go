@@ -27,12 +27,16 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/trust/pki"
 )
 
 // Config specifies where the control plane is and how to connect to it.
 type Config struct {
 	// Addresses lists the host:port of one or more control nodes, in any order.
 	Addresses []string
+	// Store is the directory in which the client keeps the control nodes that it learns from the leader. It tries them
+	// in addition to Addresses. If Store is empty, the client learns nothing.
+	Store pki.NodeDir
 	// Nodes maps control node names to addresses that are reachable from this client. If it is set, the leader is
 	// looked up here by name, and the cluster-internal addresses in leader hints are never dialed.
 	Nodes map[string]string
@@ -80,11 +84,12 @@ type Client struct {
 	cfg   Config
 	creds credentials.TransportCredentials
 
+	learned      learnedNodes
 	largeCluster atomic.Bool               // see PrepareForElection
 	lastDialed   atomic.Pointer[time.Time] // when dialTCP last succeeded
 
 	mu        sync.Mutex
-	addrs     []string // configured addresses, followed by those learned from leader hints
+	addrs     []string // configured and learned addresses, followed by those from leader hints
 	current   int
 	abandoned string // see AbandonAddress; may be empty
 	conns     map[string]*grpc.ClientConn
@@ -99,10 +104,6 @@ var _ grpc.ClientConnInterface = (*Client)(nil)
 
 // New returns a client, which connects on the first call.
 func New(cfg Config) (*Client, error) {
-	if len(cfg.Addresses) == 0 {
-		return nil, errs.E(errs.Invalid, "reach the control plane", "no control node address is configured").
-			WithHint("pass --address HOST:7460, or create a context with `runink cluster init`")
-	}
 	if cfg.TimeScale == 0 {
 		cfg.TimeScale = 1
 	}
@@ -112,10 +113,13 @@ func New(cfg Config) (*Client, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Client{
-		cfg: cfg, creds: credentials.NewTLS(cfg.TLS),
-		addrs: slices.Clone(cfg.Addresses), conns: map[string]*grpc.ClientConn{}, nextDial: map[string]time.Time{},
-	}, nil
+	c := &Client{cfg: cfg, creds: credentials.NewTLS(cfg.TLS), conns: map[string]*grpc.ClientConn{}, nextDial: map[string]time.Time{}}
+	c.loadControlNodes()
+	if len(c.addrs) == 0 {
+		return nil, errs.E(errs.Invalid, "reach the control plane", "no control node address is configured").
+			WithHint("pass --address HOST:7460, or create a context with `runink cluster init`")
+	}
+	return c, nil
 }
 
 // Close closes all connections. Calls in progress fail with Unavailable.
@@ -261,8 +265,8 @@ func (c *Client) addresses() []string {
 func (c *Client) switchAddress(oldAddr, newAddr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.addrs[c.current] == oldAddr {
-		c.current = slices.Index(c.addrs, newAddr)
+	if i := slices.Index(c.addrs, newAddr); i >= 0 && c.addrs[c.current] == oldAddr {
+		c.current = i
 		c.abandoned = ""
 	}
 }
@@ -345,6 +349,8 @@ func (c *Client) AbandonAddress() {
 // request_id, Invoke first sets a random one.
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	setRequestID(args)
+	var header metadata.MD
+	opts = append(slices.Clip(opts), grpc.Header(&header))
 	r := c.retrier(ctx, method)
 	for {
 		addr, cc, err := c.conn(ctx)
@@ -356,6 +362,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 		timedOut := actx.Err() != nil && ctx.Err() == nil
 		cancel()
 		if err == nil {
+			c.LearnControlNodes(header.Get(ControlNodesHeader))
 			return nil
 		}
 		if !timedOut && !retryable(err) && !r.skipForeignPeer(err) || !r.prepareRetry(addr, err) {
@@ -377,7 +384,7 @@ func (c *Client) NewStream(ctx context.Context, desc *grpc.StreamDesc, method st
 		sctx, cancel := context.WithCancel(ctx)
 		s, err := cc.NewStream(sctx, desc, method, opts...)
 		if err == nil {
-			if err = waitAccepted(s); err == nil {
+			if err = c.waitAccepted(s); err == nil {
 				return &stream{ClientStream: s, method: method, cancel: cancel}, nil
 			}
 		}
@@ -389,12 +396,13 @@ func (c *Client) NewStream(ctx context.Context, desc *grpc.StreamDesc, method st
 }
 
 // waitAccepted waits for a stream's header. If the stream ends without one, it returns the stream's status.
-func waitAccepted(s grpc.ClientStream) error {
+func (c *Client) waitAccepted(s grpc.ClientStream) error {
 	md, err := s.Header()
 	if err != nil {
 		return err
 	}
 	if md != nil {
+		c.LearnControlNodes(md.Get(ControlNodesHeader))
 		return nil
 	}
 	// The stream has no header, so the server rejected it. RecvMsg returns the status with the reason.

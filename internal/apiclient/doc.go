@@ -7,6 +7,9 @@
 // until its context is done or the retry timeout expires. Retries keep the original request ID, so the call takes
 // effect only once.
 //
+// The leader lists the control nodes in its responses. A client with a Config.Store keeps that list, so it still finds
+// the cluster after all of its configured control nodes have been replaced.
+//
 // The package also maps between errs and gRPC statuses, for both clients and servers.
 //
 // A client that reaches nodes through forwarded ports looks them up by name, and does not dial the addresses in

@@ -123,10 +123,10 @@ func (o JoinOptions) join(ctx context.Context) (pki.Member, error) {
 	if err != nil {
 		return pki.Member{}, err
 	}
-	if err := o.setClock(ctx, pki.ClientOptions{Pin: o.Config.CA}, o.Config.Join); err != nil {
+	if err := o.setClock(ctx, pki.ClientOptions{Pin: o.Config.CA}); err != nil {
 		return pki.Member{}, err
 	}
-	c, err := o.client(pki.ClientOptions{Pin: o.Config.CA, Now: o.certificateTime}, o.Config.Join)
+	c, err := o.client(pki.ClientOptions{Pin: o.Config.CA, Now: o.certificateTime})
 	if err != nil {
 		return pki.Member{}, err
 	}
@@ -181,6 +181,9 @@ func (o JoinOptions) join(ctx context.Context) (pki.Member, error) {
 	if err := o.saveIssued(chain, resp.GetRevoked()); err != nil {
 		return pki.Member{}, err
 	}
+	if err := o.NodeDir.SaveControlNodes(pki.ControlNodes{Current: m.API}); err != nil { // overwrite an earlier cluster's list
+		return pki.Member{}, err
+	}
 	return m, o.NodeDir.SaveMember(m)
 }
 
@@ -217,14 +220,10 @@ func Renew(ctx context.Context, o JoinOptions) error {
 	if err != nil {
 		return err
 	}
-	addrs, err := o.controlNodes()
-	if err != nil {
+	if err := o.setClock(ctx, pki.ClientOptions{Roots: o.NodeDir.Roots, Trusts: o.NodeDir.Trusts}); err != nil {
 		return err
 	}
-	if err := o.setClock(ctx, pki.ClientOptions{Roots: o.NodeDir.Roots, Trusts: o.NodeDir.Trusts}, addrs); err != nil {
-		return err
-	}
-	c, err := o.client(pki.ClientOptions{Roots: o.NodeDir.Roots, Trusts: o.NodeDir.Trusts, Now: o.certificateTime, Certificate: o.NodeDir.TLSCertificate}, addrs)
+	c, err := o.client(pki.ClientOptions{Roots: o.NodeDir.Roots, Trusts: o.NodeDir.Trusts, Now: o.certificateTime, Certificate: o.NodeDir.TLSCertificate})
 	if err != nil {
 		return err
 	}
@@ -324,25 +323,6 @@ func renewIn(c *x509.Certificate, startedAt, renewedAt time.Time) time.Duration 
 	return min(dueByDates, renewAfter-time.Since(startedAt))
 }
 
-// controlNodes returns the control node addresses from the command line, followed by those learned at admission.
-func (o JoinOptions) controlNodes() ([]string, error) {
-	m, err := o.NodeDir.Member()
-	if err != nil {
-		return nil, err
-	}
-	out := append([]string(nil), o.Config.Join...)
-	for _, a := range m.API {
-		known := false
-		for _, b := range out {
-			known = known || a == b
-		}
-		if !known {
-			out = append(out, a)
-		}
-	}
-	return out, nil
-}
-
 func (o JoinOptions) withDefaults() JoinOptions {
 	if o.RetryTimeout == 0 {
 		o.RetryTimeout = 60 * time.Second
@@ -353,9 +333,9 @@ func (o JoinOptions) withDefaults() JoinOptions {
 	return o
 }
 
-func (o JoinOptions) client(t pki.ClientOptions, addrs []string) (*Client, error) {
+func (o JoinOptions) client(t pki.ClientOptions) (*Client, error) {
 	o = o.withDefaults()
-	return New(Config{Addresses: addrs, TLS: pki.ClientTLS(t), TimeScale: o.Config.TimeScale, RetryTimeout: o.RetryTimeout, Dial: o.Dial, Log: o.Log, joining: true})
+	return New(Config{Addresses: o.Config.Join, Store: o.NodeDir, TLS: pki.ClientTLS(t), TimeScale: o.Config.TimeScale, RetryTimeout: o.RetryTimeout, Dial: o.Dial, Log: o.Log, joining: true})
 }
 
 func (o JoinOptions) certificateTime() time.Time {
@@ -370,20 +350,16 @@ func (o JoinOptions) certificateTime() time.Time {
 // here. If the local clock is confirmed, the control node's clock must be wrong, and FetchClusterTime sends the
 // correct time to the control node.
 func (o JoinOptions) FetchClusterTime(ctx context.Context) error {
-	addrs, err := o.controlNodes()
-	if err != nil {
+	if _, err := o.fetchTime(ctx, pki.ClientOptions{Roots: o.NodeDir.Roots, Trusts: o.NodeDir.Trusts}, &v1.ClockRequest{}); err != nil || o.ClockConfirmed == nil || !o.ClockConfirmed() {
 		return err
 	}
-	if _, err = o.fetchTime(ctx, pki.ClientOptions{Roots: o.NodeDir.Roots, Trusts: o.NodeDir.Trusts}, addrs, &v1.ClockRequest{}); err != nil || o.ClockConfirmed == nil || !o.ClockConfirmed() {
-		return err
-	}
-	_, err = o.fetchTime(ctx, pki.ClientOptions{Roots: o.NodeDir.Roots, Trusts: o.NodeDir.Trusts, Certificate: o.NodeDir.TLSCertificate}, addrs, &v1.ClockRequest{Now: timestamppb.Now()})
+	_, err := o.fetchTime(ctx, pki.ClientOptions{Roots: o.NodeDir.Roots, Trusts: o.NodeDir.Trusts, Certificate: o.NodeDir.TLSCertificate}, &v1.ClockRequest{Now: timestamppb.Now()})
 	return err
 }
 
 // fetchTime returns the time of a server whose certificate chain verifies, ignoring expiry.
-func (o JoinOptions) fetchTime(ctx context.Context, t pki.ClientOptions, addrs []string, req *v1.ClockRequest) (time.Time, error) {
-	c, err := o.client(t, addrs)
+func (o JoinOptions) fetchTime(ctx context.Context, t pki.ClientOptions, req *v1.ClockRequest) (time.Time, error) {
+	c, err := o.client(t)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -402,8 +378,8 @@ func (o JoinOptions) fetchTime(ctx context.Context, t pki.ClientOptions, addrs [
 
 // setClock compares this machine's clock with the clock of a verified server, and corrects the local clock if
 // SetClock is set.
-func (o JoinOptions) setClock(ctx context.Context, t pki.ClientOptions, addrs []string) error {
-	serverTime, err := o.fetchTime(ctx, t, addrs, &v1.ClockRequest{})
+func (o JoinOptions) setClock(ctx context.Context, t pki.ClientOptions) error {
+	serverTime, err := o.fetchTime(ctx, t, &v1.ClockRequest{})
 	if err != nil {
 		return err
 	}

@@ -70,15 +70,15 @@ func reportUnusedSubnet(c *agent.Config, subnet netip.Prefix) {
 }
 
 func (s addressSource) peers(cfg nodecfg.Config, log *slog.Logger) []string {
-	peers := cfg.Join
-	if member, err := s.dir.Member(); err == nil { // A node that has not joined yet has no membership record.
-		peers = slices.Concat(peers, member.API)
+	known, err := s.dir.ControlNodes()
+	if err != nil {
+		log.Warn("cannot read the addresses of the control nodes", "err", err)
 	}
 	text, err := os.ReadFile(neighboursFile(s.dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("cannot read the addresses of other nodes", "err", err)
 	}
-	return slices.Concat(peers, strings.Fields(string(text)))
+	return slices.Concat(known.Addresses(cfg.Join), strings.Fields(string(text)))
 }
 
 // neighboursFile returns the path of the file that lists other nodes' addresses. The server on a control node writes

@@ -97,7 +97,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	}
 	sessions := &sessionTime{forward: onClusterTime}
 	client := apiclient.Config{
-		Addresses: controlAddresses(cfg, member),
+		Addresses: controlAddresses(cfg), Store: dir,
 		TLS:       pki.ClientTLS(pki.ClientOptions{Roots: dir.Roots, Trusts: dir.Trusts, Now: certificateTime, Certificate: dir.TLSCertificate}),
 		TimeScale: cfg.TimeScale, Log: log, LongLived: true,
 	}
@@ -266,15 +266,14 @@ func awaitAdmission(ctx context.Context, dir pki.NodeDir, cfg nodecfg.Config, st
 	}
 }
 
-// controlAddresses returns the control plane addresses in the order in which to try them: localhost on a control
-// node, then the addresses from the command line, then those received on admission.
-func controlAddresses(cfg nodecfg.Config, m pki.Member) []string {
+// controlAddresses returns the configured addresses in the order in which to try them: localhost on a control
+// node, then the addresses from the command line.
+func controlAddresses(cfg nodecfg.Config) []string {
 	var out []string
 	if cfg.Role.Control() {
 		out = append(out, net.JoinHostPort("localhost", strconv.Itoa(nodecfg.PortAPI)))
 	}
-	out = append(out, cfg.Join...)
-	return append(out, m.API...)
+	return append(out, cfg.Join...)
 }
 
 // agentAddresses returns a function that lists the node's addresses as strings. The addresses that a host advertises

@@ -115,7 +115,7 @@ func (n *nodeNetboot) fail(ctx context.Context, err error) error {
 // client waits until the node is a cluster member and has its netboot address. It then returns an API client that
 // authenticates as the node. The node's server renews the certificate, so the client reloads it for each connection.
 func (n *nodeNetboot) client(ctx context.Context) (*apiclient.Client, error) {
-	member, err := awaitAdmission(ctx, n.node, n.cfg, func(_, message string) {
+	_, err := awaitAdmission(ctx, n.node, n.cfg, func(_, message string) {
 		n.report(nodecfg.Status{State: nodecfg.StateWaiting, Message: message})
 	})
 	if err != nil {
@@ -125,7 +125,7 @@ func (n *nodeNetboot) client(ctx context.Context) (*apiclient.Client, error) {
 		return nil, err
 	}
 	return apiclient.New(apiclient.Config{
-		Addresses: controlAddresses(n.cfg, member),
+		Addresses: controlAddresses(n.cfg), Store: n.node,
 		TLS:       pki.ClientTLS(pki.ClientOptions{Roots: n.node.Roots, Trusts: n.node.Trusts, Now: nodeclock.NodeFiles().CertificateClock(), Certificate: n.node.TLSCertificate}),
 		TimeScale: n.cfg.TimeScale, Log: n.log,
 	})

@@ -38,8 +38,11 @@ func (s *server) GetStore(ctx context.Context, _ *v1.GetBlobStoreRequest) (*v1.B
 		return nil, err
 	}
 	b, setting, err := s.h.Blobs.Bucket(v)
-	if err != nil || b == nil {
-		return &v1.BlobStore{}, err
+	if err != nil {
+		return nil, err
+	}
+	if b == nil {
+		return &v1.BlobStore{Backlogs: s.backlogs(ctx, v.Index())}, nil
 	}
 	out := &v1.BlobStore{
 		Uri: setting.URI(""), Endpoint: setting.Endpoint, Region: setting.Region, Leaving: setting.MigratingAway, Inherited: setting.Inherited,

@@ -185,14 +185,17 @@ func AwaitFingerprint(ctx context.Context, statusDir string) (fingerprint string
 }
 
 // Join creates a join token for a machine and boots the machine with it.
-func (c *Cluster) Join(ctx context.Context, n *Node) error {
+func (c *Cluster) Join(ctx context.Context, n *Node) error { return c.JoinThrough(ctx, n, c.Nodes[0]) }
+
+// JoinThrough is like Join, but the machine contacts the given control node instead of the first.
+func (c *Cluster) JoinThrough(ctx context.Context, n, control *Node) error {
 	var tok struct {
 		Token string `json:"token"`
 	}
 	if err := c.CLI.JSON(ctx, &tok, "token", "create", "--node", n.Name, "--role", string(n.Config.Role)); err != nil {
 		return err
 	}
-	n.Config.Token, n.Config.Join = tok.Token, []string{c.Nodes[0].api()}
+	n.Config.Token, n.Config.Join = tok.Token, []string{control.api()}
 	return n.Boot(ctx)
 }
 

@@ -110,7 +110,7 @@ func (n *Node) run(ctx context.Context) (err error) {
 	}
 	id, log := n.identity(), slog.New(slog.DiscardHandler)
 	api, err := apiclient.New(apiclient.Config{
-		Addresses: n.Config.Join, LongLived: true, Dial: n.link.dial,
+		Addresses: n.Config.Join, Store: id, LongLived: true, Dial: n.link.dial,
 		TLS: pki.ClientTLS(pki.ClientOptions{Roots: id.Roots, Trusts: id.Trusts, Certificate: id.TLSCertificate}),
 	})
 	if err != nil {
