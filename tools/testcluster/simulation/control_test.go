@@ -1,0 +1,146 @@
+package simulation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/apiserver"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/barn/simdisk"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/retry"
+)
+
+const (
+	diskSize = 1 << 30
+	syncTime = 2 * time.Millisecond // of a healthy disk
+)
+
+// controlNode runs the real server.
+type controlNode struct {
+	*node
+	disk      *simdisk.Disk
+	syncDelay atomic.Int64 // nanoseconds, in addition to syncTime
+	fillers   atomic.Int32 // the number of faults that keep the disk full
+}
+
+func (c *cluster) newControl() *controlNode {
+	n := &controlNode{node: c.newNode(fmt.Sprint("c", c.hosts+1), nodecfg.RoleControl), disk: simdisk.New()}
+	n.config.StateVersion = cmp.Or(c.stateVersion, barn.StateVersion)
+	c.controls = append(c.controls, n)
+	return n
+}
+
+func (c *cluster) addControl() {
+	n := c.newControl()
+	c.event("%s joins", n.name)
+	n.join()
+	n.startProcess()
+}
+
+// removeControl removes a control node from the cluster, and switches it off for good.
+func (c *cluster) removeControl(n *controlNode) {
+	c.event("%s is removed", n.name)
+	_, err := v1.NewNodeServiceClient(c.api).Remove(c.t.Context(), &v1.RemoveNodeRequest{Name: n.name})
+	c.must(err)
+	c.controls = slices.DeleteFunc(c.controls, func(other *controlNode) bool { return other == n })
+	n.powerOff()
+}
+
+func (n *controlNode) startProcess() {
+	p := n.newProcess()
+	n.config.StateVersion = n.c.stateVersion
+	disk := barn.Disk{LogFiles: n.disk, Free: n.freeSpace, BeforeSync: func(file string) error { return n.beforeSync(p.ctx, file) }}
+	o := apiserver.Options{
+		Config: n.config, NodeDir: n.identity(), KEKFile: n.kekFile(), BarnDir: filepath.Join(n.dir, "barn"), BlobDir: filepath.Join(n.dir, "blobs"),
+		Listen: fmt.Sprint("[::]:", nodecfg.PortAPI), RaftListen: fmt.Sprint("[::]:", nodecfg.PortRaft), Network: p.sockets,
+		Addresses: n.addresses, CertificateTime: n.certificateTime, OnTrial: func() bool { return false }, Log: p.log,
+		Tune: func(b *barn.Config) {
+			// With these sizes, a few minutes are enough to rotate segments and to send snapshots.
+			b.SegmentSize, b.SnapshotEvery, b.DiskReserve = 64<<10, 32, 256<<10
+			b.Disk = disk
+			b.OnElected = func(term uint64) { n.c.oracle.elected(n.name, term) }
+		},
+		TuneServices: func(all service.Set) {
+			create := all[0].New
+			all[0].New = func(h *service.Host, m *runs.Manager) any {
+				n.c.background.Go(func() { n.watchState(p.ctx, h.Barn) })
+				return create(h, m)
+			}
+		},
+	}
+	n.run(p, func() error {
+		for {
+			// A replica can neither start nor install a snapshot on a full disk. PID 1 keeps restarting it.
+			if err := apiserver.Run(p.ctx, o); !errors.Is(err, syscall.ENOSPC) || retry.Sleep(p.ctx, time.Second) != nil {
+				return err
+			}
+			p.sockets.CloseAll()
+		}
+	})
+}
+
+func (n *controlNode) beforeSync(ctx context.Context, file string) error {
+	if file == "log-meta" {
+		return nil // raft-wal holds a sync.Mutex, so time cannot pass
+	}
+	if file == "tables" && n.fillers.Load() > 0 { // the log's segments are allocated in advance
+		return syscall.ENOSPC
+	}
+	select {
+	case <-time.After(syncTime + time.Duration(n.syncDelay.Load())):
+	case <-ctx.Done():
+	}
+	return nil
+}
+
+func (n *controlNode) freeSpace(string) (free, total uint64, err error) {
+	if n.fillers.Load() > 0 {
+		return 0, diskSize, nil
+	}
+	return diskSize, diskSize, nil
+}
+
+// watchState shows the replica's state to the oracle. All replicas do so at the same instants, when they are most
+// likely to be at the same index.
+func (n *controlNode) watchState(ctx context.Context, b *barn.Barn) {
+	const interval = 2 * time.Second
+	var lastIndex uint64
+	for retry.Sleep(ctx, time.Until(time.Now().Truncate(interval).Add(interval))) == nil {
+		v, err := b.View(ctx, barn.Stale)
+		if err != nil {
+			return // the replica has stopped, which node.run reports
+		}
+		if v.Index() != lastIndex {
+			lastIndex = v.Index()
+			n.c.oracle.applied(n.name, v)
+		}
+	}
+}
+
+func (n *controlNode) killProcess() {
+	n.moveToCopy()
+	n.disk = n.disk.Clone()
+	n.process.kill()
+}
+
+func (n *controlNode) powerOff() {
+	n.c.network.SetPower(n.address, false)
+	n.killProcess()
+}
+
+func (n *controlNode) powerOn() {
+	n.disk.PowerOn(n.c.newRandom())
+	n.c.network.SetPower(n.address, true)
+	n.startProcess()
+}
