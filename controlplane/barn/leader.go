@@ -198,16 +198,16 @@ func (l *leader) check(ctx context.Context) error {
 	defer cancel()
 	stop := context.AfterFunc(active.ctx, cancel)
 	defer stop()
-	for {
-		// VerifyLeader makes Raft send heartbeats immediately. Its result alone is not sufficient; see ackTransport.
-		f := l.raft.VerifyLeader()
-		l.rounds.Add(1)
-		if err := await(ctx, f); err != nil {
-			return l.notLeader("verify leadership")
-		}
+	for first := true; ; first = false {
 		ok, changed := l.acks.hasQuorum(l.raft.GetConfiguration().Configuration().Servers, l.self, active.Term, since)
 		if ok {
 			break
+		}
+		if first {
+			// VerifyLeader makes Raft send heartbeats early. Its result proves nothing (see ackTransport), and queues
+			// behind writes to the log. While those are slow, the regular heartbeats complete the check.
+			l.raft.VerifyLeader()
+			l.rounds.Add(1)
 		}
 		select {
 		case <-changed:
@@ -216,7 +216,7 @@ func (l *leader) check(ctx context.Context) error {
 		}
 	}
 	// The term that the quorum confirmed must be the term of the active Leadership, whose barrier has been applied.
-	if l.raft.CurrentTerm() != active.Term || active.ctx.Err() != nil {
+	if l.raft.State() != raft.Leader || l.raft.CurrentTerm() != active.Term || active.ctx.Err() != nil {
 		return l.notLeader("verify leadership")
 	}
 	return nil
