@@ -14,12 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
-	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
 // Limits for each local user. Connections beyond userConnections are closed.
@@ -158,45 +156,11 @@ func withStatus[T any](resp T, err error) (T, error) { return resp, apiclient.St
 
 func (p jobProxy) Submit(ctx context.Context, req *apiv1.SubmitJobRequest) (*apiv1.SubmitJobResponse, error) {
 	req.CallerUid = callerUID(ctx)
-	if err := p.adaptUnlimited(ctx, req); err != nil {
-		return nil, apiclient.Status(err, nil)
-	}
-	if req.GetSpec().GetDeadline() != 0 { // A leader of an earlier release would ignore the deadline.
-		probe := proto.CloneOf(req)
-		probe.DryRun = true
-		resp, err := p.leader.Submit(ctx, probe)
-		if err == nil && resp.StateVersion == 0 {
-			err = errs.E(errs.Unimplemented, "", "the leader's release does not support --deadline").WithHint("ask an operator to upgrade all control nodes first")
-		}
-		if err != nil {
-			return nil, apiclient.Status(err, nil)
-		}
-	}
 	resp, err := p.submitter.submit(ctx, req)
 	if err == nil && req.GetSpec().GetSwitches() > 0 && !resp.SwitchesApply { // a leader of an earlier release drops the field without a notice
 		resp.Notice = strings.TrimPrefix(resp.Notice+"; Runink ignores --switches until all control nodes are upgraded", "; ")
 	}
 	return withStatus(resp, err)
-}
-
-// adaptUnlimited replaces plain.Unlimited with 0 before state version 4, because a leader of an earlier release would
-// reject it as too long.
-func (p jobProxy) adaptUnlimited(ctx context.Context, req *apiv1.SubmitJobRequest) error {
-	if req.GetSpec().GetTimeLimitSeconds() != plain.Unlimited {
-		return nil
-	}
-	probe := proto.CloneOf(req)
-	probe.DryRun = true
-	// Try the real request first, because submit filters would treat 0 as an omitted limit.
-	if resp, err := p.leader.Submit(ctx, probe); err == nil && resp.StateVersion >= 4 {
-		return nil
-	}
-	probe.Spec.TimeLimitSeconds = 0
-	resp, err := p.leader.Submit(ctx, probe)
-	if err == nil && resp.StateVersion < 4 {
-		req.Spec.TimeLimitSeconds = 0
-	}
-	return err
 }
 
 func (p jobProxy) CancelMany(ctx context.Context, req *apiv1.CancelManyJobsRequest) (*apiv1.CancelManyJobsResponse, error) {

@@ -79,14 +79,12 @@ func (k siteKind) commands() (parent, put *cobra.Command) {
 // putSite stores records, and returns an error if the cluster's release has dropped some of them.
 func putSite(ctx context.Context, api *apiclient.Client, s *v1.Site) error {
 	resp, err := v1.NewSiteServiceClient(api).Put(ctx, &v1.PutSiteRequest{Site: s})
-	if err == nil && resp.StateVersion == 0 && len(s.Budgets)+len(s.Filters) > 0 {
-		return errs.E(errs.Unimplemented, "", "the cluster's release has no budgets or submit filters").WithHint("upgrade all control nodes first")
+	if err != nil {
+		return err
 	}
-	if feature := site.NodeFeature(s); err == nil && resp.StateVersion == 0 && feature != "" {
-		return errs.E(errs.Unimplemented, "", "the cluster's release does not support %s, and has stored the record without it", feature).
-			WithHint("upgrade all control nodes, and run the command again")
-	}
-	return err
+	const lastUnreported = 3 // Servers report their state version since release 0.4.
+	err = site.CheckFeatures(s, uint16(cmp.Or(resp.StateVersion, lastUnreported)))
+	return errs.Wrap("the cluster has stored the records without a setting", err)
 }
 
 func newUserCmd() *cobra.Command {

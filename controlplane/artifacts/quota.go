@@ -16,6 +16,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/units"
 )
 
@@ -61,7 +62,7 @@ func readUsage(r barn.Reader, herd string) (int64, error) {
 
 // addUsage adds size to the total of each given herd. It must be called before the blob's record is changed.
 func addUsage(tx *barn.Tx, size int64, herds ...string) error {
-	if tx.StateVersion() < 3 {
+	if !tx.Has(feature.StorageQuotas) {
 		return nil
 	}
 	put := func(herd string, sum int64) {

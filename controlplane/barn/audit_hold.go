@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/runink/runink/internal/feature"
 )
 
 // A held record is an audit record that is retained beyond the normal limit. It keeps its key in the audit log. It
@@ -38,7 +40,7 @@ func (r *AuditRecord) series() string {
 func holdAuditRecord(tx *Tx, key string, guarded []string, limit int) bool {
 	v, _ := tx.kv.Get(key)
 	record, err := ParseAudit(v.Data)
-	if err != nil || !slices.ContainsFunc(guarded, func(prefix string) bool { return strings.HasPrefix(record.Kind, prefix) }) || tx.StateVersion() < 3 {
+	if err != nil || !slices.ContainsFunc(guarded, func(prefix string) bool { return strings.HasPrefix(record.Kind, prefix) }) || !tx.Has(feature.HerdAudit) {
 		return false
 	}
 	series, n := record.series(), 0

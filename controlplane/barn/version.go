@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/internal/buildinfo"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // StateVersion is the newest state version that this release supports.
@@ -18,15 +19,8 @@ import (
 // A single command raises it once all control nodes support the next version. Replicas of two releases can therefore
 // run in one group, and no replica has to read data that it does not support.
 //
-// The versions add the following:
-//   - 2: the state version record in tables and snapshots; retention, deletion of runs, operator records, schedules,
-//     notifications, login sessions, rotation of CAs and key-encryption keys, and logs stored with their runs.
-//   - 3: storage quotas, per-herd retention of audit records, deletion of a herd with everything it owns, time and
-//     memory usage of blocks, and the scheduling terms, usage, GPUs and accounting of pipelines in the queue.
-//   - 4: holds and updates of individual job array elements, jobs with routable addresses, release of a stream's
-//     external resources (such as replication slots), resealing of disks, revocation of boot programs, and long
-//     leases.
-const StateVersion = 4
+// Package feature lists what each version adds.
+const StateVersion = 5
 
 const (
 	cmdVersion = "barn.version"
@@ -95,6 +89,12 @@ func (v View) StateVersion() uint16 { return versionOf(v.s.kv).Version }
 
 // StateVersion returns the state version under which the command is applied.
 func (tx *Tx) StateVersion() uint16 { return versionOf(tx.kv).Version }
+
+// Has reports whether all control nodes support a feature.
+func (v View) Has(f feature.Feature) bool { return f.In(v.StateVersion()) }
+
+// Has is the same as View.Has, for use in a handler.
+func (tx *Tx) Has(f feature.Feature) bool { return f.In(tx.StateVersion()) }
 
 // Versioned returns the log index at which the state version was first raised above 1, or 0 if it is still 1.
 func (v View) Versioned() uint64 { return versionedAt(v.s.kv) }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Lifetimes of API keys.
@@ -97,7 +98,7 @@ func keyRevoke(tx *barn.Tx, _ barn.Meta, p KeyRevoke) (Key, error) {
 	if err != nil {
 		return k, err
 	}
-	if herd := cmp.Or(p.Herd, k.Herd); herd != "" && tx.StateVersion() >= 3 { // record the herd, because the audit log retains records per herd
+	if herd := cmp.Or(p.Herd, k.Herd); herd != "" && tx.Has(feature.HerdAudit) { // record the herd, because the audit log retains records per herd
 		tx.Audit(map[string]string{"herd": herd})
 	}
 	if !ok || p.Herd != "" && k.Herd != p.Herd {

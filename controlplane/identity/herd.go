@@ -9,6 +9,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // HerdExists reports whether a herd exists. It is for the command handlers of other packages.
@@ -33,7 +34,7 @@ func (o Options) herdPut(tx *barn.Tx, m barn.Meta, p Herd) (Herd, error) {
 			return p, errs.E(errs.Invalid, op, "%d is negative", d.v).WithField(d.field).WithHint("use 0 for no limit")
 		}
 	}
-	if !HerdExists(tx, p.Name) && tx.StateVersion() >= 3 {
+	if !HerdExists(tx, p.Name) && tx.Has(feature.HerdPurge) {
 		// An older release may have deleted a herd with this name and left some of its data behind.
 		n, err := o.herdRuns(tx, p.Name, false)
 		if err != nil {
@@ -81,7 +82,7 @@ func (o Options) herdDelete(tx *barn.Tx, m barn.Meta, p HerdDelete) (struct{}, e
 			return struct{}{}, errs.Wrap(op, err)
 		}
 	}
-	if tx.StateVersion() >= 2 { // Replicas of release 0.1 would not delete this data, and would diverge.
+	if tx.Has(feature.HerdDataDeleted) { // Replicas of release 0.1 would not delete this data, and would diverge.
 		if err := o.herdDeleted(tx, m, p.Name); err != nil {
 			return struct{}{}, errs.Wrap(op, err)
 		}
@@ -111,7 +112,7 @@ func (o Options) checkHerdUnused(tx *barn.Tx, m barn.Meta, p HerdDelete, keys []
 	for _, inUse := range o.HerdInUse {
 		reasons = append(reasons, inUse(tx, p.Name)...)
 	}
-	if tx.StateVersion() < 3 {
+	if !tx.Has(feature.HerdPurge) {
 		reasons = reasons[:min(len(reasons), 1)]
 	}
 	hint := append(hints, "remove it first")[0]
@@ -143,7 +144,7 @@ func countRuns(n int) string {
 }
 
 func (o Options) herdRuns(tx *barn.Tx, herd string, remove bool) (int, error) {
-	if o.HerdRuns == nil || tx.StateVersion() < 3 {
+	if o.HerdRuns == nil || !tx.Has(feature.HerdPurge) {
 		return 0, nil
 	}
 	return o.HerdRuns(tx, herd, remove)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/trust/seal"
 )
 
@@ -282,7 +283,7 @@ const expiryScanLimit = 32
 // match release 0.1.
 func expiryCandidates[T any](tx *barn.Tx, prefix, id string, before time.Time) (candidates []T, err error) {
 	mayMatch := mayExpireBefore(before)
-	if tx.StateVersion() < 2 {
+	if !tx.Has(feature.BoundedExpiry) {
 		return listMatching[T](tx, prefix, mayMatch)
 	}
 	remaining := expiryScanLimit

@@ -10,6 +10,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // MaxTokenLife is the maximum lifetime of a join token.
@@ -216,7 +217,7 @@ func join(tx *barn.Tx, m barn.Meta, p Join) (Node, error) {
 	}
 	// A diskless node joins at every boot, so a new prefix each time would use up the cluster's prefixes. The node's
 	// state outlives the join, so its slices still get new addresses.
-	if exists && tx.StateVersion() >= 4 {
+	if exists && tx.Has(feature.StablePrefixes) {
 		n.Prefix = old.Prefix
 	} else if n.Prefix, err = nextPrefix(tx, c.Prefix); err != nil {
 		return Node{}, err

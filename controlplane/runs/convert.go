@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -43,32 +44,32 @@ func toTime(t time.Time) *timestamppb.Timestamp {
 func fromStatus(s *apiv1.SliceStatus, version uint16) lifecycle.SliceReport {
 	r := lifecycle.SliceReport{
 		Run: s.Run, Slice: s.Slice, Epoch: s.Epoch, Phase: s.Phase, Detail: s.Detail,
-		Started: fromTime(s.Started), Ended: fromTime(s.Ended), Silent: s.Silent && version >= 2,
+		Started: fromTime(s.Started), Ended: fromTime(s.Ended), Silent: s.Silent && feature.StoredLogs.In(version),
 	}
 	if e := s.Exit; e != nil {
 		r.Exit = &model.Exit{Reason: e.Reason, Code: e.Code, Signal: e.Signal, Message: e.Message, Hint: e.Hint, Block: e.Block, Kind: e.Kind}
-		if version >= 2 {
+		if feature.ExitUsage.In(version) {
 			r.Exit.Usage = model.UsageOf(e.Usage)
 		}
-		if version < 4 {
+		if !feature.GPUAccounting.In(version) {
 			r.Exit.Usage.GPUs = model.GPUUsage{}
 		}
-		if x := e.Resize; x != nil && version >= model.ScalingVersion {
+		if x := e.Resize; x != nil && feature.Scaling.In(version) {
 			r.Resize = &slicechan.Resize{InputBytes: x.InputBytes, Unsplittable: x.Unsplittable}
 		}
-		if s.Tasks != nil && version >= model.ScalingVersion {
+		if s.Tasks != nil && feature.Scaling.In(version) {
 			r.Tasks = &apiv1.TaskReport{Stages: s.Tasks.Stages, Slices: s.Tasks.Slices}
 		}
 	}
 	for b, c := range s.Counts {
-		if c.Snapshot != "" && version < 4 {
+		if c.Snapshot != "" && !feature.TableSnapshots.In(version) {
 			continue
 		}
 		if r.Counts == nil {
 			r.Counts = map[string]model.Count{}
 		}
 		n := model.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, TopReason: c.Why, TopReasonRows: c.WhyRows, Measures: c.Measures, Snapshot: c.Snapshot}
-		if version >= 3 {
+		if feature.BlockUsage.In(version) {
 			n.Usage = model.BlockUsage{BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled}
 		}
 		r.Counts[b] = n

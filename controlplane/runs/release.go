@@ -10,11 +10,9 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
-
-// releaseVersion is the state version that introduced StreamSpec.Replaced and StreamSpec.ReleaseOnly.
-const releaseVersion = 4
 
 // lastRun returns a pipeline's stream and its most recent run. The run is nil if retention has deleted it.
 func lastRun(v barn.View, herd, name string) (stream model.Stream, last *model.Spec, err error) {
@@ -33,7 +31,7 @@ func lastRun(v barn.View, herd, name string) (stream model.Stream, last *model.S
 // from scratch instead of resuming. addReplaced rejects a rollback to a stream that has been replaced.
 func addReplaced(v barn.View, s *model.Spec, releaseOnly bool) error {
 	stream, lastSpec, err := lastRun(v, s.Herd, s.Name)
-	if err != nil || s.Stream == nil || stream.ID == "" || v.StateVersion() < releaseVersion {
+	if err != nil || s.Stream == nil || stream.ID == "" || !v.Has(feature.StreamRelease) {
 		return err
 	}
 	var alreadyReplaced []string
@@ -107,7 +105,7 @@ func (m *Manager) Release(ctx context.Context, v barn.View, principal string, re
 	p, err := m.plan(ctx, "release stream", last.BundleDigest)
 	switch {
 	case err != nil:
-	case checkpoint.HasReleasableSources(p) && v.StateVersion() >= releaseVersion:
+	case checkpoint.HasReleasableSources(p) && v.Has(feature.StreamRelease):
 		var run *apiv1.Run
 		if run, err = m.submit(ctx, principal, &apiv1.SubmitRunRequest{
 			RequestId: req.RequestId, Herd: last.Herd, BundleDigest: last.BundleDigest, Params: last.Params, Inputs: inputsOf(last), Terms: termsOf(last), Reread: true,

@@ -20,6 +20,7 @@ import (
 	"github.com/runink/runink/internal/data/annotation"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -127,7 +128,7 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req
 	if err != nil {
 		return nil, err
 	}
-	if p.Stream != nil && v.StateVersion() < 3 {
+	if p.Stream != nil && !v.Has(feature.Streams) {
 		return nil, errs.E(errs.Unimplemented, "submit run", "streaming pipelines require state version 3").WithField("bundle_digest").
 			WithHint("upgrade all control nodes")
 	}
@@ -148,21 +149,21 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req
 	if check := m.cfg.Directory.Providers; err == nil && check != nil {
 		err = check(v, s, p)
 	}
-	if err == nil && v.StateVersion() >= 2 { // A replica of release 0.1 would drop the field.
+	if err == nil && v.Has(feature.MaskKeys) { // A replica of release 0.1 would drop the field.
 		s.MaskKey = p.Version >= 2 && slices.ContainsFunc(slices.Collect(maps.Values(p.Schemas)), plan.Schema.HasTokens)
 	}
 	var qos *apiv1.QOS
-	if err == nil && v.StateVersion() >= 3 { // Replicas of earlier releases would drop the fields.
+	if err == nil && v.Has(feature.QueuedPipelines) { // Replicas of earlier releases would drop the fields.
 		admission.AllowIdle(s, p)
 		qos, err = admission.SetTerms(m.cfg.Directory, v, s, principal, req.Terms)
 		err = cmp.Or(err, admission.ChooseArch(s, p))
 	} else if err == nil {
 		err = admission.RejectTerms(s, req.Terms)
 	}
-	if err == nil && v.StateVersion() >= model.ScalingVersion {
+	if err == nil && v.Has(feature.Scaling) {
 		admission.AllowScaling(s, p, req.TaskBytes)
 	} else if err == nil && req.TaskBytes > 0 {
-		err = errs.E(errs.Unimplemented, "submit run", "a task size requires state version %d", model.ScalingVersion).
+		err = errs.E(errs.Unimplemented, "submit run", "a task size requires state version %d", feature.Scaling.Version()).
 			WithField("task_bytes").WithHint("ask an operator to upgrade all control nodes")
 	}
 	if err == nil && m.cfg.OneNode {

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/arch"
 )
 
@@ -184,12 +185,12 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 	}
 	version := uint16(1)
 	p.Capacity.Named = ""
-	if len(hello.Gpus) > 0 && v.StateVersion() >= 2 {
+	if len(hello.Gpus) > 0 && v.Has(feature.NodeGPUs) {
 		version, p.GPUs = 2, hello.Gpus
 	}
 	if s.longLease = s.t.grantsLongLeases(v); s.longLease {
 		s.t.leases.lengthen()
-		version, p.LongLease = lifecycle.LongLeaseVersion, true
+		version, p.LongLease = feature.LongLeases.Version(), true
 	}
 	// After an election or an overload all nodes reconnect, and nearly all are unchanged. They need no entries, unless
 	// an earlier session could have a proposal in flight that v does not show.

@@ -21,6 +21,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/runs/runstest"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/tools/wait"
 )
 
@@ -157,7 +158,7 @@ func TestReconnectingNodeNeedsNeitherATurnNorAnEntry(t *testing.T) {
 
 func TestEveryLeaderWaitsForALongLease(t *testing.T) {
 	mgr := New(Config{Barn: runstest.New(t).Barn, Directory: runstest.Directory()})
-	if err := mgr.cfg.Barn.RaiseStateVersion(t.Context(), lifecycle.LongLeaseVersion); err != nil {
+	if err := mgr.cfg.Barn.RaiseStateVersion(t.Context(), feature.LongLeases.Version()); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // only bounds a failing test

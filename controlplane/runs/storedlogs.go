@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // WantsLog checks a node's request to store a log. It returns the herd that owns the log and whether the log is
@@ -25,7 +26,7 @@ func (m *Manager) WantsLog(ctx context.Context, node string, req *apiv1.StoreLog
 	if err != nil {
 		return "", false, err
 	}
-	if v.StateVersion() < 2 {
+	if !v.Has(feature.StoredLogs) {
 		return "", false, errs.E(errs.Unavailable, "store log", "a control node runs a release that cannot store logs").WithHint("upgrade every control node")
 	}
 	return lifecycle.LogWanted(v, node, req.Key.Run, req.Key.Slice, req.Key.Epoch)

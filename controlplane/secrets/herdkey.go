@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/trust/seal"
 )
 
@@ -129,7 +130,7 @@ func putHerdKey(tx *barn.Tx, payload []byte, herdExists func(*barn.Tx, string) b
 // HerdDeleted deletes a herd's key, from state version 3 on. A new herd with the same name then cannot open the old
 // rows, and produces different masking tokens.
 func HerdDeleted(tx *barn.Tx, _ barn.Meta, herd string) error {
-	if tx.StateVersion() >= 3 {
+	if tx.Has(feature.HerdPurge) {
 		tx.Delete(herdKeyPrefix + herd)
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Set is the list of a server's services. Its methods call the services in list order, which must be the same on
@@ -57,7 +58,7 @@ func (s Set) HerdDeleted(tx *barn.Tx, m barn.Meta, herd string) (err error) {
 // RunCommitted calls Definition.RunCommitted for each service, and stops at the first error.
 func (s Set) RunCommitted(tx *barn.Tx, m barn.Meta, spec *model.Spec, outputs []model.Output) (err error) {
 	for _, d := range s {
-		if err == nil && d.RunCommitted != nil && tx.StateVersion() >= 2 {
+		if err == nil && d.RunCommitted != nil && tx.Has(feature.CommitHooks) {
 			err = d.RunCommitted(tx, m, spec, outputs)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -24,10 +25,10 @@ func addLinks(s *model.Spec, p *plan.Plan) {
 
 // CheckLinks rejects a run that older replicas would place as one process for each slice, without its links.
 func CheckLinks(s *model.Spec, stateVersion uint16) error {
-	if !s.Linked || stateVersion >= model.LinksVersion {
+	if !s.Linked || feature.Links.In(stateVersion) {
 		return nil
 	}
-	return errs.E(errs.Unimplemented, "submit run", "the way in which the bundle's slices are connected requires state version %d", model.LinksVersion).
+	return errs.E(errs.Unimplemented, "submit run", "the way in which the bundle's slices are connected requires state version %d", feature.Links.Version()).
 		WithField("bundle_digest").WithHint("ask an operator to upgrade all control nodes, or build the bundle with the previous release")
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Command kinds. All of them have a version 1. Version 2 is not supported by replicas of release 0.1. It is used for
@@ -92,7 +93,7 @@ func Register(reg *barn.Registry, h Hooks) Control {
 	reg.Handle(CmdCancel, 1, barn.JSONHandler(h.cancel))
 	reg.Handle(CmdEvict, 1, barn.JSONHandler(h.evict))
 	reg.Handle(CmdPreempt, 1, barn.JSONHandler(h.preempt), barn.Since(2))
-	reg.Handle(CmdWorkers, 1, barn.JSONHandler(h.changeWorkers), barn.Since(model.ScalingVersion))
+	reg.Handle(CmdWorkers, 1, barn.JSONHandler(h.changeWorkers), barn.Since(feature.Scaling.Version()))
 	reg.Handle(CmdFail, 1, barn.JSONHandler(h.failRun))
 	reg.Handle(CmdDelete, 1, barn.JSONHandler(h.deleteRuns), barn.Since(2))
 	reg.Handle(CmdForget, 1, barn.JSONHandler(h.deleteLineage), barn.Since(2))
@@ -100,7 +101,7 @@ func Register(reg *barn.Registry, h Hooks) Control {
 	reg.Handle(CmdLogReceiver, 1, barn.JSONHandler(setReceiver), barn.Since(2))
 	reg.Handle(CmdNodeSession, 1, barn.JSONHandler(h.nodeSession))
 	reg.Handle(CmdNodeSession, 2, barn.JSONHandler(h.nodeSession), barn.Since(2))
-	reg.Handle(CmdNodeSession, LongLeaseVersion, barn.JSONHandler(h.nodeSession), barn.Since(LongLeaseVersion))
+	reg.Handle(CmdNodeSession, feature.LongLeases.Version(), barn.JSONHandler(h.nodeSession), barn.Since(feature.LongLeases.Version()))
 	reg.Handle(CmdNodeHealth, 1, barn.JSONHandler(nodeHealth))
 	reg.Handle(CmdNodeLost, 1, barn.JSONHandler(h.nodeLost))
 	reg.Handle(CmdNodeDrain, 1, barn.JSONHandler(h.nodeDrain))

@@ -17,9 +17,6 @@ import (
 // maxPastBoots is how many previous boot IDs are remembered in order to reject sessions from them.
 const maxPastBoots = 8
 
-// LongLeaseVersion is the version of the state, and of CmdNodeSession, that introduces NodeHello.LongLease.
-const LongLeaseVersion = 4
-
 // NodeHello is the payload of CmdNodeSession. It carries an agent's Hello.
 type NodeHello struct {
 	Node        string              `json:"node"`

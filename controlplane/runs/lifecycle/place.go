@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Placement is the payload of CmdPlace. It places whole regions. The state may have changed between the leader's
@@ -127,7 +128,7 @@ func (h Hooks) placeGroup(tx *barn.Tx, open *openRuns, g *PlacedGroup, used map[
 		used[as.Node] = used[as.Node].Plus(reserved)
 	}
 	a.changed = true
-	if err := a.countUse(g.Region, 1); err != nil || spec.Program == nil || tx.StateVersion() < 4 {
+	if err := a.countUse(g.Region, 1); err != nil || spec.Program == nil || !tx.Has(feature.ArrayElements) {
 		return "", err
 	}
 	// Report a job's start at once. If it reaches an array's throttle, the hook withdraws runs that follow in this entry.

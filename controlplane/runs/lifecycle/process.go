@@ -6,7 +6,7 @@ import (
 )
 
 // processesOf combines the slices of a placement into processes. It returns the members of each process that has
-// several, by the name of every one of them. See model.LinksVersion.
+// several, by the name of every one of them. See model.Spec.Linked.
 func processesOf(spec *model.Spec, g *PlacedGroup) map[string][]string {
 	if !spec.Linked {
 		return nil

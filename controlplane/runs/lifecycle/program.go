@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -161,7 +162,7 @@ func LimitProgram(tx *barn.Tx, run string, seconds int64) error {
 	if err != nil {
 		return err
 	}
-	unpaid := spec.Terms.Limit == 0 && tx.StateVersion() >= 4
+	unpaid := spec.Terms.Limit == 0 && tx.Has(feature.Budgets)
 	spec.Terms.Limit = seconds
 	for i := range spec.Slices {
 		spec.Slices[i].TimeSec = seconds

@@ -6,13 +6,10 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
-// LinksVersion is the state version that introduced Spec.Linked and everything that follows from it.
-//
-// The scheduler places each slice of a plan by itself, so copies spread over the nodes as far as they fit. The entry
+// The scheduler places each slice of a Spec.Linked run by itself, so copies spread over the nodes as far as they fit. The entry
 // that records the placement then combines the slices of each node that have the same SliceSpec.Group into one
 // process. The first of them is the host, and gives the process its name. Only the host has a Placed, an address, a
 // log and an exit. The SliceState of any other member just names its node and its host.
-const LinksVersion = 4
 
 // Limits on one process. A node starts another process for the slices that exceed them.
 const (

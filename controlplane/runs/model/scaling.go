@@ -10,9 +10,6 @@ import (
 	"github.com/runink/runink/internal/slicechan"
 )
 
-// ScalingVersion is the state version that introduced Spec.Scaling and everything that follows from it.
-const ScalingVersion = 4
-
 // ScalingSpec marks a batch run that can be resized, and then divided among a coordinator and workers. Package
 // slicechan describes the roles.
 //

@@ -54,7 +54,7 @@ type Spec struct {
 	// Scaling is set for a batch run that can scale, from state version 4 on.
 	Scaling *ScalingSpec `json:"scaling,omitempty"`
 	// Linked is set if the slices may share processes, and two processes have one connection for all of their edges.
-	// See LinksVersion.
+	// See process.go.
 	Linked bool `json:"linked,omitempty"`
 
 	HasDeadLetterFile bool `json:"-"` // the plan has a dead-letter file; valid only during admission

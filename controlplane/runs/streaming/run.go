@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -89,7 +90,7 @@ func (c *Coordinator) advanceRun(v barn.View, r *run) (*lifecycle.Checkpoint, er
 	}
 	if len(r.round.Missing(&s.Stream)) == 0 {
 		ready.Epochs[0], ready.Reports = r.epoch, r.round.Reported(&s.Stream)
-		if v.StateVersion() < 4 {
+		if !v.Has(feature.TableSnapshots) {
 			dropSnapshots(ready.Reports)
 		}
 		if ready.Recent, r.quality, err = s.Recent.Evaluate(r.plan, now, ready.Reports); err != nil {

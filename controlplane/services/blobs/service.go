@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/release"
 	"github.com/runink/runink/internal/node/system"
 	"github.com/runink/runink/internal/retry"
@@ -47,7 +48,7 @@ func Service() service.Definition {
 		FromBackup: artifacts.Inherit,
 		Restoring:  keepStore,
 		HerdDeleted: func(tx *barn.Tx, _ barn.Meta, herd string) error {
-			if tx.StateVersion() < 3 {
+			if !tx.Has(feature.HerdPurge) {
 				return nil
 			}
 			return artifacts.Disown(tx, herd)

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/spell"
 )
@@ -28,18 +29,15 @@ const (
 	opTerm   = "define term"
 )
 
-// minStateVersion is the state version that introduced the catalog.
-const minStateVersion = 2
-
 type none struct{}
 
 func register(reg *barn.Registry) {
-	reg.Handle(cmdLearn, 1, barn.JSONHandler(applyIngest), barn.Since(minStateVersion), barn.Unaudited())
-	reg.Handle(cmdSet, 1, barn.JSONHandler(setMetadata), barn.Since(minStateVersion))
-	reg.Handle(cmdImport, 1, barn.JSONHandler(importContract), barn.Since(minStateVersion))
-	reg.Handle(cmdDelete, 1, barn.JSONHandler(deleteDataset), barn.Since(minStateVersion))
-	reg.Handle(cmdTerm, 1, barn.JSONHandler(setTerm), barn.Since(minStateVersion))
-	reg.Handle(cmdExpire, 1, barn.JSONHandler(expire), barn.Since(minStateVersion), barn.Unaudited())
+	reg.Handle(cmdLearn, 1, barn.JSONHandler(applyIngest), barn.Since(feature.Catalog.Version()), barn.Unaudited())
+	reg.Handle(cmdSet, 1, barn.JSONHandler(setMetadata), barn.Since(feature.Catalog.Version()))
+	reg.Handle(cmdImport, 1, barn.JSONHandler(importContract), barn.Since(feature.Catalog.Version()))
+	reg.Handle(cmdDelete, 1, barn.JSONHandler(deleteDataset), barn.Since(feature.Catalog.Version()))
+	reg.Handle(cmdTerm, 1, barn.JSONHandler(setTerm), barn.Since(feature.Catalog.Version()))
+	reg.Handle(cmdExpire, 1, barn.JSONHandler(expire), barn.Since(feature.Catalog.Version()), barn.Unaudited())
 }
 
 // setPayload is the payload of cmdSet. Nil fields are left unchanged.

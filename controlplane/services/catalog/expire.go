@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 const (
@@ -47,7 +48,7 @@ type cutoffs struct{ lineage, jobRuns retention.Cutoff }
 // expireOld deletes the records that are older than the lineage retention period.
 func (s *Server) expireOld(ctx context.Context, c *cutoffs) error {
 	v, err := s.host.Barn.View(ctx, barn.Stale)
-	if err != nil || v.StateVersion() < minStateVersion {
+	if err != nil || !v.Has(feature.Catalog) {
 		return err
 	}
 	periods, err := retention.Read(v)

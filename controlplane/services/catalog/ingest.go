@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -90,7 +91,7 @@ func (s *Server) ingestNext(ctx context.Context) (more bool, err error) {
 		return false, ctx.Err()
 	}
 	v, err := s.host.Barn.View(ctx, barn.Stale)
-	if err != nil || v.StateVersion() < minStateVersion {
+	if err != nil || !v.Has(feature.Catalog) {
 		return false, err
 	}
 	after, _, err := ingestedIndex.Get(v, "")

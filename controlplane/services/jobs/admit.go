@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/arch"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/plain"
@@ -149,7 +150,7 @@ func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, 
 		}
 	}
 	r.Division = nil
-	if version >= 4 {
+	if feature.DividedJobs.In(version) {
 		r.Division = z.division(maxLabels / len(r.Labels))
 	}
 	if r.Shares, err = z.shares(r.Division); err != nil {
@@ -247,7 +248,7 @@ const defaultSwitchWait = 300
 // applySwitchWait sets the default wait for switches. It removes the request before state version 4, because a control
 // node of an earlier release would drop it.
 func applySwitchWait(spec *v1.JobSpec, version uint16) {
-	if version < 4 || spec.Switches == 0 {
+	if !feature.Switches.In(version) || spec.Switches == 0 {
 		spec.Switches, spec.SwitchWaitSeconds = 0, 0
 	} else {
 		spec.SwitchWaitSeconds = cmp.Or(spec.SwitchWaitSeconds, defaultSwitchWait)

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/internal/slurm/job"
 )
@@ -39,8 +40,8 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 	if !c.Operator && !r.ownedBy(who.user) {
 		return nil, errs.E(errs.Denied, accessDenied, "job %d belongs to %s", c.ID, r.User).WithHint("ask the job's owner or an operator")
 	}
-	if c.Action == "requeuehold" && v.StateVersion() < 3 {
-		return nil, errNeedsVersion(3, "requeuing a job that has ended")
+	if c.Action == "requeuehold" && !v.Has(feature.RequeueEnded) {
+		return nil, feature.RequeueEnded.Missing("requeuing a job that has ended")
 	}
 	if err := c.checkMaySuspend(v); err != nil {
 		return nil, err
@@ -182,7 +183,7 @@ func (c change) coversRemaining(r *record, index int) bool {
 // another. It omits arrays, because each of them could make the entry arbitrarily expensive.
 func (s *server) CancelMany(ctx context.Context, req *v1.CancelManyJobsRequest) (*v1.CancelManyJobsResponse, error) {
 	v, who, err := s.viewAndCaller(ctx, req.GetCallerUid())
-	if err != nil || v.StateVersion() < 4 {
+	if err != nil || !v.Has(feature.BulkCancel) {
 		return &v1.CancelManyJobsResponse{Remaining: req.GetIds()}, err
 	}
 	out := &v1.CancelManyJobsResponse{}

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -24,8 +25,8 @@ const missedDeadline = "the job can no longer end before its deadline"
 func checkDeadline(v barn.View, spec *v1.JobSpec) error {
 	switch {
 	case spec.Deadline == 0:
-	case v.StateVersion() < 4:
-		return errNeedsVersion(4, "--deadline")
+	case !v.Has(feature.Deadlines):
+		return feature.Deadlines.Missing("--deadline")
 	case spec.TimeLimitSeconds == 0:
 		return errs.E(errs.Invalid, invalidTimeLimit, "a job with a deadline requires a time limit").WithHint("add --time")
 	case max(time.Now().Unix(), spec.Begin) > spec.Deadline-spec.TimeLimitSeconds:

@@ -10,6 +10,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -72,7 +73,7 @@ func recordAttempt(tx *barn.Tx, row *v1.Job, ended *timestamppb.Timestamp, state
 		State: state, Message: reason, Node: row.Node, Shares: row.Shares, Restarts: row.Restarts, Started: row.Started, Ended: ended, Usage: usage,
 		Suspended: row.Suspended, SuspendedSeconds: row.SuspendedSeconds, Suspensions: row.Suspensions,
 	}
-	if row.Ended != nil && tx.StateVersion() >= 4 {
+	if row.Ended != nil && tx.Has(feature.AttemptDetails) {
 		attempt.ExitCode, attempt.ExitSignal, attempt.Reason = row.ExitCode, row.ExitSignal, row.Reason
 	}
 	return putDetail(tx, key(row.Id, uint64(row.Restarts)), &v1.Job{EarlierAttempts: []*v1.Job{attempt}})
@@ -101,7 +102,7 @@ func (s *server) RecordStep(ctx context.Context, req *v1.RecordStepRequest) (*v1
 	if req.GetStep().GetUsage().GetGpus() != nil { // older replicas would drop the field
 		return nil, errs.E(errs.Invalid, "", "GPU usage is recorded for jobs, not for steps").WithField("step.usage.gpus")
 	}
-	if v.StateVersion() < 4 { // older replicas would drop the fields
+	if !v.Has(feature.AttemptDetails) { // older replicas would drop the fields
 		req.Step.Memory, req.Step.Gpus = 0, 0
 	}
 	return &v1.RecordStepResponse{}, s.h.ProposeAs(ctx, who.principal, cmdStep, stepReport{r.ID, req.GetId(), req.GetStep()}, req.GetRequestId(), nil)

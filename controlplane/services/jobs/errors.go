@@ -37,7 +37,3 @@ func errElementNotFound(array uint64, index int) error {
 func errJobEnded(id uint64) error {
 	return errs.E(errs.Conflict, alreadyFinished, "job %d has ended", id).WithHint("run `sacct -j %d` to see its final state", id)
 }
-
-func errNeedsVersion(version int, feature string) error {
-	return errs.E(errs.Unimplemented, "", "%s requires state version %d", feature, version).WithHint("ask an operator to upgrade all control nodes first")
-}

@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -39,11 +40,11 @@ func (r *record) updateParked(t task) {
 func (c change) setHold(tx *barn.Tx, m barn.Meta, control lifecycle.Control, r *record, tasks []task) (_ []task, err error) {
 	isRelease := c.Action == "release"
 	switch {
-	case !c.coversWholeJob(r) && tx.StateVersion() < 4:
-		return nil, errNeedsVersion(4, "holding individual elements of an array")
+	case !c.coversWholeJob(r) && !tx.Has(feature.ArrayElements):
+		return nil, feature.ArrayElements.Missing("holding individual elements of an array")
 	case r.HoldReason == reasonHeldAdmin && !c.Operator:
 		return nil, errHeldByOperator(c.ID)
-	case r.finished() && (!isRelease || tx.StateVersion() >= 4):
+	case r.finished() && (!isRelease || tx.Has(feature.ArrayElements)):
 		return nil, errJobEnded(c.ID)
 	case !c.coversWholeJob(r):
 		err = c.holdElements(tx, r, tasks)

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -64,7 +65,7 @@ func (s *server) sizeJob(v *siteView, r *record) error {
 		return err
 	}
 	r.Spec.Partition = c.Partitions[0]
-	if len(c.Partitions) > 1 && v.StateVersion() >= 3 {
+	if len(c.Partitions) > 1 && v.Has(feature.PartitionChoices) {
 		r.Choices = c
 	}
 	return s.sizeForPartition(v, r)
@@ -169,7 +170,7 @@ func (s *server) runMoveLoop(ctx context.Context) error {
 func (s *server) moveCandidates(v *siteView) (waiting []*record, err error) {
 	var limited []*record
 	limitedShapes := map[string]bool{} // The scheduler has not seen the jobs in a shape's backlog.
-	movesElements := func(r *record) bool { return r.isArray() && r.Waiting > 0 && v.StateVersion() >= 4 }
+	movesElements := func(r *record) bool { return r.isArray() && r.Waiting > 0 && v.Has(feature.ArrayElements) }
 	eachErr := movableJobs.Each(v, "", func(id uint64) bool {
 		var r *record
 		if r, err = find(v, id); err != nil || r.HoldReason != "" || r.BlockedReason != "" || r.Ran && !movesElements(r) {

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -78,7 +79,7 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 	r.Started = r.Started || justStarted
 	if len(r.Remaining) == 0 && r.Active == 0 {
 		r.Ended = now
-		if !r.Failed || tx.StateVersion() < 3 { // a failed job keeps its script, because it can be requeued until it moves to the ledger
+		if !r.Failed || !tx.Has(feature.RequeueEnded) { // a failed job keeps its script, because it can be requeued until it moves to the ledger
 			secrets.Detach(tx, r.Script)
 		}
 		liveJobs.Delete(tx, key(r.ID))
@@ -248,7 +249,7 @@ func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 	}
 	if t.hasNodes() != before.hasNodes() {
 		r.Ran = true
-		if !r.isArray() || tx.StateVersion() < 4 {
+		if !r.isArray() || !tx.Has(feature.ArrayElements) {
 			movableJobs.Delete(tx, key(r.ID))
 		}
 	}
@@ -282,7 +283,7 @@ func (t *task) recordPlacement(tx *barn.Tx, r *record, nodes []string) error {
 		return err
 	}
 	// A batch script on a single node needs no routable address, and starts faster without one.
-	t.Routable = tx.StateVersion() >= 4 && (len(nodes) > 1 || r.Spec.Allocation)
+	t.Routable = tx.Has(feature.RoutableJobs) && (len(nodes) > 1 || r.Spec.Allocation)
 	for i := 0; t.Routable && i < len(nodes); i++ {
 		n, _, err := barn.Get[model.NodeState](tx, model.NodePrefix+nodes[i])
 		if err != nil {
@@ -340,7 +341,7 @@ func endState(p *lifecycle.ProgramStatus) string {
 
 // requeuedState returns the state of an attempt that is followed by another one.
 func requeuedState(tx *barn.Tx, e *model.Exit) string {
-	if tx.StateVersion() >= 4 && e != nil && (e.Reason == model.ExitLost || e.Reason == model.ExitFenced) {
+	if tx.Has(feature.AttemptDetails) && e != nil && (e.Reason == model.ExitLost || e.Reason == model.ExitFenced) {
 		return job.NodeFail
 	}
 	return job.Requeued

@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -28,7 +29,7 @@ func (t task) failed() bool {
 func (c change) requeueEnded(tx *barn.Tx, m barn.Meta, control lifecycle.Control, r *record, active []task) error {
 	wholeArray := r.isArray() && c.coversWholeJob(r)
 	notRunningErr := c.requireRunning(active)
-	if tx.StateVersion() < 3 || wholeArray && notRunningErr == nil {
+	if !tx.Has(feature.RequeueEnded) || wholeArray && notRunningErr == nil {
 		return notRunningErr
 	}
 	ended, err := endedTasks.List(tx, c.prefix(r))
@@ -109,7 +110,7 @@ func (r *record) forgetPending(tx *barn.Tx, t task) {
 // starts every run that fits.
 func (r *record) enforceThrottle(tx *barn.Tx) error {
 	allowed := r.allowedStarts()
-	if tx.StateVersion() < 4 || r.Waiting-r.Parked.Count() <= allowed {
+	if !tx.Has(feature.ArrayElements) || r.Waiting-r.Parked.Count() <= allowed {
 		return nil
 	}
 	tasks, err := activeTasks.List(tx, key(r.ID))

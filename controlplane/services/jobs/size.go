@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -382,7 +383,7 @@ func (t *task) recordDivision(state barn.Reader, r *record) error {
 // placement itself is deleted when the task ends, but the accounting needs the types.
 func (t *task) recordGPUTypes(tx *barn.Tx, r *record, nodes []string) (err error) {
 	r = r.forTask(*t)
-	if tx.StateVersion() < 4 || len(nodes) != nodesIn(r.Shares) || r.needs().Get(model.GPU) == 0 {
+	if !tx.Has(feature.GPUAccounting) || len(nodes) != nodesIn(r.Shares) || r.needs().Get(model.GPU) == 0 {
 		return nil
 	}
 	var resolved []share

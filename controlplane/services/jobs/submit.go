@@ -24,6 +24,7 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/plain"
 	"github.com/runink/runink/internal/trust/seal"
@@ -40,7 +41,7 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.Subm
 		return nil, err
 	}
 	notice, rewriteErr := s.rewriteRequest(v, who.user, req)
-	out := &v1.SubmitJobResponse{Notice: notice, SwitchesApply: req.GetSpec().GetSwitches() > 0 && v.StateVersion() >= 4}
+	out := &v1.SubmitJobResponse{Notice: notice, SwitchesApply: req.GetSpec().GetSwitches() > 0 && v.Has(feature.Switches)}
 	payload, err := s.prepare(readSite(v), who, service.CallerOf(ctx).String(), req)
 	if err = cmp.Or(rewriteErr, err); err != nil || req.GetDryRun() {
 		out.StateVersion = uint32(v.StateVersion())
@@ -131,7 +132,7 @@ func (s *server) admit(v *siteView, who caller, spec *v1.JobSpec) (r *record, er
 	}
 	// Ignore Overcommit before state version 3, because a control node that runs an earlier release would drop the
 	// field. The job then gets CPUs for all its tasks.
-	spec.Overcommit = spec.Overcommit && v.StateVersion() >= 3
+	spec.Overcommit = spec.Overcommit && v.Has(feature.Overcommit)
 	r = &record{User: u.Name, UID: u.Uid, Spec: spec}
 	if r.Remaining, err = job.ParseIndexes(cmp.Or(spec.Array, "0")); err != nil {
 		return nil, errs.E(errs.Invalid, "", "%w", err).WithField("array")
@@ -160,7 +161,7 @@ func (r *record) checkUserLimits(limits *v1.UserLimits) error {
 
 // checkSubmitLimit rejects a job if its user already has the maximum number of jobs in the queue.
 func checkSubmitLimit(tx *barn.Tx, uid uint32) error {
-	if tx.StateVersion() < 3 {
+	if !tx.Has(feature.UserSettings) {
 		return nil
 	}
 	u, err := site.User(tx, uid)
@@ -177,8 +178,8 @@ func checkDependencies(v barn.View, who caller, spec *v1.JobSpec) error {
 	hasAfterCorr := false
 	for _, d := range spec.Dependencies {
 		if d.Run != "" {
-			if v.StateVersion() < 3 {
-				return errNeedsVersion(3, "waiting for a pipeline")
+			if !v.Has(feature.QueuedPipelines) {
+				return feature.QueuedPipelines.Missing("waiting for a pipeline")
 			}
 			if _, err := admission.RunDependencyProgress(v, spec.Herd, d); err != nil {
 				return err

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -23,8 +24,8 @@ func (c change) checkMaySuspend(v barn.View) error {
 	case c.Action != "suspend" && c.Action != "resume":
 	case !c.Operator:
 		return errs.E(errs.Denied, accessDenied, "only an operator can %s a job", c.Action).WithHint("ask an operator, or send STOP and CONT with `scancel --full --signal`")
-	case v.StateVersion() < 4:
-		return errNeedsVersion(4, "suspending a job")
+	case !v.Has(feature.Suspension):
+		return feature.Suspension.Missing("suspending a job")
 	}
 	return nil
 }

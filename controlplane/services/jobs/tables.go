@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/jobs/ledger"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -219,7 +220,7 @@ func herdDeleted(tx *barn.Tx, m barn.Meta, herd string) error {
 		}
 	}
 	last, ok, err := lastID.Get(tx, "")
-	if err != nil || !ok || tx.StateVersion() < 3 {
+	if err != nil || !ok || !tx.Has(feature.HerdPurge) {
 		return err
 	}
 	return formerJobs.Put(tx, herd, last)

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
@@ -41,12 +42,12 @@ func (s *server) prepareUpdate(v barn.View, who caller, r *record, c change, u *
 		return nil, errs.E(errs.Invalid, "", "the update is empty").WithField("update").WithHint("set the fields to change")
 	case r.finished():
 		return nil, errJobEnded(c.ID)
-	case v.StateVersion() < 4 && u.Switches != nil:
-		return nil, errNeedsVersion(4, "an update of Switches")
+	case !v.Has(feature.Switches) && u.Switches != nil:
+		return nil, feature.Switches.Missing("an update of Switches")
 	case !c.coversWholeJob(r):
 		return s.prepareElements(v, who, r, c, u)
-	case v.StateVersion() < 3 && (u.Dependencies != nil || u.Begin != nil || u.Herd != nil):
-		return nil, errNeedsVersion(3, "this update")
+	case !v.Has(feature.JobUpdates) && (u.Dependencies != nil || u.Begin != nil || u.Herd != nil):
+		return nil, feature.JobUpdates.Missing("this update")
 	}
 	out, err := s.updateSpec(v, who, r, u, r.hasStarted())
 	for i := 0; err == nil && i < len(r.Variants); i++ {
@@ -85,7 +86,7 @@ func (s *server) updateSpec(v barn.View, who caller, r *record, u *v1.JobUpdate,
 			return nil, err
 		}
 	}
-	if v.StateVersion() >= 3 && (who.user == nil || started) {
+	if v.Has(feature.JobUpdates) && (who.user == nil || started) {
 		out.Limit = u.TimeLimitSeconds
 	} else {
 		resized = setIfPresent(&spec.TimeLimitSeconds, u.TimeLimitSeconds) || resized
@@ -99,10 +100,10 @@ func (s *server) updateSpec(v barn.View, who caller, r *record, u *v1.JobUpdate,
 		spec.Partition = strings.Join(r.Choices.Partitions, ",")
 	}
 	// In an update, and in a job that stays in its partition, 0 means no limit. Sizing would read it as the default.
-	if v.StateVersion() >= 4 && (u.TimeLimitSeconds != nil || spec.Partition == r.Spec.Partition) {
+	if v.Has(feature.UnlimitedTime) && (u.TimeLimitSeconds != nil || spec.Partition == r.Spec.Partition) {
 		spec.TimeLimitSeconds = cmp.Or(spec.TimeLimitSeconds, plain.Unlimited)
 	}
-	out.ResetLimits = v.StateVersion() >= 4 && u.TimeLimitSeconds != nil && out.Limit == nil
+	out.ResetLimits = v.Has(feature.ArrayElements) && u.TimeLimitSeconds != nil && out.Limit == nil
 	out.Sized = &record{User: r.User, UID: r.UID, Spec: spec}
 	if err := s.sizeJob(readSite(v), out.Sized); err != nil {
 		return nil, err
@@ -276,7 +277,7 @@ func (r *record) resetLimits(tx *barn.Tx, tasks []task) error {
 // setTimeLimit sets the time limit of a job, or of some of its elements.
 func (c change) setTimeLimit(tx *barn.Tx, now time.Time, r *record, tasks []task) error {
 	seconds, wholeJob := *c.Update.Limit, c.coversWholeJob(r)
-	if !wholeJob && tx.StateVersion() < 4 && len(tasks) < max(1, c.Indexes.Count()) {
+	if !wholeJob && !tx.Has(feature.ArrayElements) && len(tasks) < max(1, c.Indexes.Count()) {
 		return errs.E(errs.Conflict, "", "not all of these elements are running or about to start").WithHint("specify the whole array, %d", r.ID)
 	}
 	isForbiddenRaise := func(current int64) bool { return !c.Operator && current > 0 && (seconds == 0 || seconds > current) }
@@ -319,7 +320,7 @@ func (r *record) replaceConditions(tx *barn.Tx, m barn.Meta, control lifecycle.C
 			return err
 		}
 		r.Remaining.Add(t.Index)
-		if t.Restarts > 0 || t.Limit != nil && tx.StateVersion() >= 4 {
+		if t.Restarts > 0 || t.Limit != nil && tx.Has(feature.ArrayElements) {
 			r.putBack(t)
 		} else {
 			arrayOf.Delete(tx, key(t.ID))

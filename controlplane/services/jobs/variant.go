@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -120,10 +121,10 @@ func (s *server) prepareElements(v barn.View, who caller, r *record, c change, u
 		return nil, errs.E(errs.Unimplemented, "", "all elements of an array must have the same account and throttle").WithHint("specify the whole array, %d", r.ID)
 	case u.Dependencies.GetSingleton() || slices.ContainsFunc(u.Dependencies.GetList(), isAfterCorresponding):
 		return nil, errs.E(errs.Unimplemented, "", "singleton and aftercorr apply only to a whole array").WithHint("specify the whole array, %d, or use afterok", r.ID)
-	case v.StateVersion() >= 3 && len(tasks) == affected.Count() && proto.Equal(u, &v1.JobUpdate{TimeLimitSeconds: u.TimeLimitSeconds}):
+	case v.Has(feature.JobUpdates) && len(tasks) == affected.Count() && proto.Equal(u, &v1.JobUpdate{TimeLimitSeconds: u.TimeLimitSeconds}):
 		return out, nil
-	case v.StateVersion() < 4:
-		return nil, errNeedsVersion(4, "this update of individual elements of an array")
+	case !v.Has(feature.ArrayElements):
+		return nil, feature.ArrayElements.Missing("this update of individual elements of an array")
 	}
 	var running job.Indexes
 	for _, t := range tasks {
@@ -198,7 +199,7 @@ func (r *record) addVariant(x variant) error {
 func (r *record) amendRuns(tx *barn.Tx, now time.Time, tasks []task) error {
 	for _, t := range tasks {
 		err := lifecycle.AmendProgram(tx, t.Run, r.forIndex(t.Index).runSpec(t.ID, now))
-		if err == nil && t.Limit != nil && tx.StateVersion() >= 4 {
+		if err == nil && t.Limit != nil && tx.Has(feature.ArrayElements) {
 			err = lifecycle.LimitProgram(tx, t.Run, *t.Limit)
 		}
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/llmhost"
 )
 
@@ -137,7 +138,7 @@ func dropCache(backup *barn.Tx) error {
 }
 
 func dropHerdCache(tx *barn.Tx, _ barn.Meta, herd string) error {
-	if tx.StateVersion() >= 3 {
+	if tx.Has(feature.HerdPurge) {
 		answers.DeleteAll(tx, herd+"/")
 		answersByAge.DeleteAll(tx, herd+"/")
 		cacheSizes.Delete(tx, herd)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 const (
@@ -59,7 +60,7 @@ func (h Hooks) putMail(tx *barn.Tx, s MailServer) error {
 	if err := checkEmailAddress(op, "from", s.From); err != nil {
 		return err
 	}
-	if len(s.JobDomains) > 0 && tx.StateVersion() < 3 {
+	if len(s.JobDomains) > 0 && !tx.Has(feature.JobMail) {
 		return errs.E(errs.Unimplemented, op, "job emails require state version 3").WithHint("upgrade all control nodes first")
 	}
 	if (s.User == "") != (s.Secret == "") {

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Service defines RunService. warnings returns the warnings for a newly submitted run.
@@ -35,7 +36,7 @@ func Service(warnings func(context.Context, *v1.Run) []string) service.Definitio
 		New:       func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, warnings: warnings} },
 		HerdInUse: lifecycle.HerdInUse,
 		HerdDeleted: func(tx *barn.Tx, _ barn.Meta, herd string) error {
-			if tx.StateVersion() >= 3 {
+			if tx.Has(feature.HerdPurge) {
 				lifecycle.HerdDeleted(tx, herd)
 			}
 			return nil
@@ -76,7 +77,7 @@ func (s *server) Get(ctx context.Context, req *v1.GetRunRequest) (*v1.Run, error
 }
 
 func checkListForward(req any, stateVersion uint16) error {
-	if list, ok := req.(*v1.ListRunsRequest); ok && stateVersion < 4 && (list.FoldArrays || list.WithoutJobs) {
+	if list, ok := req.(*v1.ListRunsRequest); ok && !feature.RunListFilters.In(stateVersion) && (list.FoldArrays || list.WithoutJobs) {
 		return errs.E(errs.Unimplemented, "list runs", "before state version 4, the leader may not support fold_arrays and without_jobs").
 			WithHint("request a stale read, or upgrade all control nodes")
 	}

@@ -65,17 +65,8 @@ func (s *server) Put(ctx context.Context, req *v1.PutSiteRequest) (*v1.PutSiteRe
 	if err != nil {
 		return nil, err
 	}
-	if feature := featureNeedingV3(req.GetSite()); feature != "" && v.StateVersion() < 3 {
-		return nil, errs.E(errs.Unimplemented, "", "%s requires state version 3, but the cluster is at version %d", feature, v.StateVersion()).
-			WithHint("upgrade all control nodes first")
-	}
-	if len(req.GetSite().GetBudgets())+len(req.GetSite().GetFilters()) > 0 && v.StateVersion() < 4 {
-		return nil, errs.E(errs.Unimplemented, "", "budgets and submit filters require state version 4, but the cluster is at version %d", v.StateVersion()).
-			WithHint("upgrade all control nodes first")
-	}
-	if feature := NodeFeature(req.GetSite()); feature != "" && v.StateVersion() < 4 {
-		return nil, errs.E(errs.Unimplemented, "", "%s requires state version 4, but the cluster is at version %d", feature, v.StateVersion()).
-			WithHint("upgrade all control nodes first")
+	if err := CheckFeatures(req.GetSite(), v.StateVersion()); err != nil {
+		return nil, err
 	}
 	if slices.ContainsFunc(req.GetSite().GetMounts(), usesUDP) {
 		return nil, errs.E(errs.Invalid, "", "NFS over UDP is not supported").WithField("nfs_options").WithHint("remove the option to use TCP")
@@ -105,33 +96,6 @@ func NodeFeature(s *v1.Site) string {
 
 // NodeFeatureLabel reuses a label that all agents have set since the release that added the settings of NodeFeature.
 const NodeFeatureLabel = model.LabelLinks
-
-// featureNeedingV3 describes a setting in s that requires state version 3, or returns "" if there is none. Replicas
-// at state version 2 would drop the setting.
-func featureNeedingV3(s *v1.Site) string {
-	if slices.ContainsFunc(s.GetPartitions(), func(p *v1.Partition) bool { return p.System != "" }) {
-		return "setting a partition's system"
-	}
-	if slices.ContainsFunc(s.GetPartitions(), func(p *v1.Partition) bool { return p.Network != "" || p.UserNamespaces }) {
-		return "setting a partition's network or user namespaces"
-	}
-	if slices.ContainsFunc(s.GetPartitions(), func(p *v1.Partition) bool { return p.SleepAfterSeconds > 0 || p.KeepAwake > 0 }) {
-		return "putting idle workers to sleep"
-	}
-	if slices.ContainsFunc(s.GetPartitions(), func(p *v1.Partition) bool { return p.Arch != "" }) {
-		return "setting a partition's architecture"
-	}
-	if slices.ContainsFunc(s.GetPartitions(), (*v1.Partition).GetRdma) {
-		return "enabling RDMA in a partition"
-	}
-	if slices.ContainsFunc(s.GetUsers(), func(u *v1.User) bool { return u.Limits != nil }) {
-		return "setting per-user limits"
-	}
-	if len(s.GetGroups()) > 0 {
-		return "naming a group"
-	}
-	return ""
-}
 
 // Delete implements SiteService.
 func (s *server) Delete(ctx context.Context, req *v1.DeleteFromSiteRequest) (*v1.DeleteFromSiteResponse, error) {

@@ -9,12 +9,12 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/jobs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/retry"
 )
 
 const (
-	cmdSample      = "utilization.sample"
-	historyVersion = 4 // the state version that introduces cmdSample
+	cmdSample = "utilization.sample"
 
 	sampleSeconds = 300
 	ringSize      = 30 * 24 * 3600 / sampleSeconds
@@ -51,7 +51,7 @@ func (s *server) Lead(ctx context.Context) error {
 
 func (s *server) sample(ctx context.Context, at time.Time) error {
 	v, err := s.h.Barn.View(ctx, barn.Linearizable)
-	if err != nil || v.StateVersion() < historyVersion {
+	if err != nil || !v.Has(feature.UtilizationHistory) {
 		return err
 	}
 	nodes, err := s.nodes(v)

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/jobs"
 	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -30,7 +31,7 @@ func Service() service.Definition {
 		},
 		New: func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
 		Commands: func(reg *barn.Registry) {
-			reg.Handle(cmdSample, 1, barn.JSONHandler(putSample), barn.Since(historyVersion), barn.Unaudited())
+			reg.Handle(cmdSample, 1, barn.JSONHandler(putSample), barn.Since(feature.UtilizationHistory.Version()), barn.Unaudited())
 		},
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
@@ -31,7 +30,7 @@ func (r *request) submit(ctx context.Context) (object, error) {
 	if err != nil {
 		return nil, errs.WrapAs(errs.Invalid, "", err)
 	}
-	resp, err := r.send(ctx, req)
+	resp, err := r.jobs.Submit(ctx, req)
 	if errors.Is(err, errs.NotFound) { // such as an unknown partition; a 404 would mean that the route does not exist
 		return nil, cmdline.Invalid("%w", err)
 	} else if err != nil {
@@ -39,6 +38,9 @@ func (r *request) submit(ctx context.Context) (object, error) {
 	}
 	if resp.Notice != "" {
 		r.warnings = append(r.warnings, resp.Notice)
+	}
+	if req.Spec.Switches > 0 && !resp.SwitchesApply {
+		r.warnings = append(r.warnings, "Runink ignores required_switches until all control nodes are upgraded")
 	}
 	if req.DryRun {
 		r.warnings = append(r.warnings, cmdline.WouldBeAccepted)
@@ -48,21 +50,6 @@ func (r *request) submit(ctx context.Context) (object, error) {
 		out["result"] = maps.Clone(out)
 	}
 	return out, nil
-}
-
-func (r *request) send(ctx context.Context, req *v1.SubmitJobRequest) (*v1.SubmitJobResponse, error) {
-	if req.Spec.Deadline != 0 || req.Spec.Switches != 0 { // A leader of an earlier release would drop these fields.
-		probe := proto.CloneOf(req)
-		probe.DryRun = true
-		resp, err := r.jobs.Submit(ctx, probe)
-		if err != nil {
-			return nil, err
-		}
-		if resp.StateVersion < 4 {
-			return nil, cmdline.Unsupported("deadline or required_switches before state version 4").WithHint("ask an operator to upgrade all control nodes first")
-		}
-	}
-	return r.jobs.Submit(ctx, req)
 }
 
 // submission translates the body of a request.

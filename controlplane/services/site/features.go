@@ -1,0 +1,33 @@
+package site
+
+import (
+	"slices"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/feature"
+)
+
+// CheckFeatures returns errs.Unimplemented if a cluster with the given state version would drop a setting in s.
+func CheckFeatures(s *v1.Site, stateVersion uint16) error {
+	anyPartition := func(uses func(*v1.Partition) bool) bool { return slices.ContainsFunc(s.GetPartitions(), uses) }
+	for _, setting := range []struct {
+		name  string
+		needs feature.Feature
+		used  bool
+	}{
+		{"setting a partition's system", feature.PartitionSettings, anyPartition(func(p *v1.Partition) bool { return p.System != "" })},
+		{"setting a partition's network or user namespaces", feature.PartitionSettings, anyPartition(func(p *v1.Partition) bool { return p.Network != "" || p.UserNamespaces })},
+		{"putting idle workers to sleep", feature.PartitionSettings, anyPartition(func(p *v1.Partition) bool { return p.SleepAfterSeconds > 0 || p.KeepAwake > 0 })},
+		{"setting a partition's architecture", feature.PartitionSettings, anyPartition(func(p *v1.Partition) bool { return p.Arch != "" })},
+		{"enabling RDMA in a partition", feature.PartitionSettings, anyPartition((*v1.Partition).GetRdma)},
+		{"setting per-user limits", feature.UserSettings, slices.ContainsFunc(s.GetUsers(), func(u *v1.User) bool { return u.Limits != nil })},
+		{"naming a group", feature.UserSettings, len(s.GetGroups()) > 0},
+		{"a budget or submit filter", feature.Budgets, len(s.GetBudgets())+len(s.GetFilters()) > 0},
+		{NodeFeature(s), feature.SiteStorage, NodeFeature(s) != ""},
+	} {
+		if setting.used && !setting.needs.In(stateVersion) {
+			return setting.needs.Missing(setting.name)
+		}
+	}
+	return nil
+}
