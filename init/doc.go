@@ -8,8 +8,8 @@
 //     changed.
 //   - Every process that exits is reaped, in a single place (reaper.go).
 //   - No slice outlives the keeper. When the keeper dies, all processes in /herds are killed before the keeper is
-//     restarted. If a process survives, or the keeper reports a survivor through its exit code
-//     (nodecfg.ExitDeadman), the machine reboots immediately.
+//     restarted. If a pipeline or a fenced job survives, or the keeper reports such a survivor through its exit
+//     code (nodecfg.ExitDeadman), the machine reboots immediately. Deadlines also apply while the keeper hangs.
 //   - On a shutdown request (the power button, Ctrl-Alt-Del, or a signal from one of the node's processes), all
 //     processes stop in order and within a deadline, the state disk is unmounted, and the machine powers off or
 //     reboots.

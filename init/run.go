@@ -45,6 +45,9 @@ func (m *machine) run(ctx context.Context) shutdownRequest {
 	m.spawn("disk key", func() { m.escrowKeyLoop(helpers) })
 	m.spawn("announcements", func() { m.serveAnnouncements(helpers) })
 	m.spawn("watchdog", func() { m.feedWatchdog(helpers) })
+	if m.cfg.Role.Worker() {
+		m.spawn("fencing", func() { m.enforceDeadlines(helpers) })
+	}
 	m.spawn("upgrade", func() { m.runImageTrial(helpers, nodecfg.UpgradeFile, nodecfg.StatusDir) })
 	m.log.Info("booted", "node", m.cfg.Node, "role", m.cfg.Role, "state", m.state)
 
@@ -97,16 +100,5 @@ func (m *machine) services() []*service {
 }
 
 func argv(command string) []string { return []string{"runink", command} }
-
-// handleKeeperExit ensures that no slice outlives the keeper that supervised it.
-func (m *machine) handleKeeperExit(ctx context.Context, c *child) {
-	if c.status.Exited() && c.status.ExitStatus() == nodecfg.ExitDeadman {
-		m.rebootNow("the keeper's deadman found a slice still alive after it was killed")
-	}
-	m.log.Warn("the keeper exited: killing all slices")
-	if err := killGroup(ctx, nodecfg.CgroupHerds, m.scaled(killDeadline)); err != nil {
-		m.rebootNow("slices outlived the keeper: " + err.Error())
-	}
-}
 
 func cgroupOf(name string) string { return filepath.Join(nodecfg.CgroupSystem, name) }

@@ -26,6 +26,7 @@ import (
 
 	pid1 "github.com/runink/runink/init"
 	"github.com/runink/runink/init/netd"
+	"github.com/runink/runink/internal/node/fence"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
@@ -85,6 +86,9 @@ func runKeeper(ctx context.Context) error {
 	slice.SysProcAttr = &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: int(dir.Fd())}
 	ready, err := slice.StderrPipe()
 	if err != nil {
+		return err
+	}
+	if err := fence.SaveDeadline(nodecfg.DeadlineFile, fence.Never); err != nil {
 		return err
 	}
 	if err := slice.Start(); err != nil {

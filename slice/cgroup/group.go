@@ -119,6 +119,18 @@ func cpuWeight(milli int64) string { return strconv.FormatInt(min(max(milli/50, 
 // Kill kills every process in the cgroup, including those that are being forked.
 func (g *Group) Kill() error { return writeControl(g.dir, "cgroup.kill", "1") }
 
+// Freeze begins to stop every process in the cgroup. Frozen processes can still be killed.
+func (g *Group) Freeze() error { return writeControl(g.dir, "cgroup.freeze", "1") }
+
+// Thaw undoes Freeze.
+func (g *Group) Thaw() error { return writeControl(g.dir, "cgroup.freeze", "0") }
+
+// Frozen reports whether Freeze has stopped every process.
+func (g *Group) Frozen() (bool, error) {
+	frozen, err := g.readCounter("cgroup.events", "frozen")
+	return frozen == 1, err
+}
+
 // WaitEmpty blocks until the cgroup has no processes. It returns ctx's error if ctx is done first.
 func (g *Group) WaitEmpty(ctx context.Context) error { return waitEmpty(ctx, g.dir) }
 

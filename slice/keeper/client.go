@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -209,7 +210,7 @@ func (c *Client) Ack(ctx context.Context, id string) error {
 	return errs.Wrap("acknowledge "+id, err)
 }
 
-// SetDeadline sets the time at which the keeper kills all slices (see deadman), and returns the deadline now in
+// SetDeadline sets the end of the node's lease (see LaunchSpec.Fence), and returns the deadline now in
 // effect. t is on CLOCK_BOOTTIME (see Boottime). The deadline never moves backwards, so late replies to old
 // heartbeats are harmless. No slice can be launched before the first call.
 func (c *Client) SetDeadline(ctx context.Context, t time.Duration) (time.Duration, error) {
@@ -219,6 +220,19 @@ func (c *Client) SetDeadline(ctx context.Context, t time.Duration) (time.Duratio
 		return 0, errs.Wrap("set the deadline", err)
 	}
 	return rep.Deadline, nil
+}
+
+// Thaw lets the given slices continue if they are frozen and the node has a lease. The caller must know that the
+// leader that granted the lease still wants them. Unknown slices are ignored.
+func (c *Client) Thaw(ctx context.Context, ids []string) error {
+	for page := range slices.Chunk(ids, listPageSize) {
+		_, received, err := c.call(ctx, &request{Op: opThaw, IDs: page}, nil)
+		closeAll(received)
+		if err != nil {
+			return errs.Wrap("thaw slices", err)
+		}
+	}
+	return nil
 }
 
 // SetCPU changes a slice's CPU limit, in thousandths of a CPU. The limit never drops below the limit given at

@@ -16,33 +16,37 @@ import (
 	"github.com/runink/runink/internal/node/fence"
 )
 
-// deadman is the node's dead man's switch: a timer that kills all slices when the node's lease expires. The leader
-// eventually reschedules the slices of a node that has stopped renewing its lease, so a slice that survived here
-// would run at the same time as its replacement. Four rules prevent that:
+// deadman is the node's dead man's switch: a timer that applies each slice's fence.Policy when the node's lease has
+// expired. The leader eventually replaces the slices of a node that has stopped renewing its lease. Four rules keep an
+// exclusive slice from running at the same time as its replacement:
 //
 //   - The deadman depends only on this process and the kernel. It works even if the agent, the API and the disk have
 //     all failed.
-//   - A launch can race with the kill. A process is therefore placed in its cgroup before it is released to run, and
-//     the launch checks the deadline again just before the release. If the first kill misses a process, that process
-//     has not been released yet, and the deadline check stops it.
-//   - No slice is launched until the kill has finished, even if the lease is renewed in the meantime. Otherwise new
-//     slices would be killed along with the old ones. On a node with frequent launches, some slice would then always
-//     be alive, and the kill would never finish.
-//   - Killing comes before bookkeeping, and the deadline is not guarded by Keeper.mu.
+//   - A launch can race with the deadline. A slice is therefore in the table before its process exists, and the launch
+//     checks the deadline again just before it releases the process.
+//   - A renewal first applies whatever the old lease made due. A keeper that was paused cannot skip a deadline.
+//   - A renewal thaws nothing. Only the agent knows whether the leader still wants a frozen slice.
 type deadman struct {
 	timer *os.File // timerfd on CLOCK_BOOTTIME, which keeps counting while the machine is suspended
-	file  string   // file from which a separate watchdog process reads the deadline; "" if there is none
+	file  string   // file from which the watchdog reads the deadline; "" if there is none
 
-	mu            sync.Mutex   // serializes deadline updates
-	deadlineNanos atomic.Int64 // the deadline; 0 if never set
+	// mu serializes renewals, thawing and the enforcement of policies. It is acquired before Keeper.mu.
+	mu            sync.Mutex
+	overdue       map[*slice]time.Time // slices that were told to stop, and when; until they are dead or frozen
+	deadlineNanos atomic.Int64         // the end of the lease; 0 if never set
 }
 
 func newDeadman(file string) (*deadman, error) {
+	if file != "" {
+		if err := fence.PoliciesOf(file).Reset(); err != nil {
+			return nil, fmt.Errorf("create the directory of policies: %w", err)
+		}
+	}
 	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
 		return nil, fmt.Errorf("create the deadman timer: %w", err)
 	}
-	return &deadman{timer: os.NewFile(uintptr(fd), "deadman"), file: file}, nil
+	return &deadman{timer: os.NewFile(uintptr(fd), "deadman"), file: file, overdue: map[*slice]time.Time{}}, nil
 }
 
 func (d *deadman) close() { _ = d.timer.Close() }
@@ -53,13 +57,48 @@ func (d *deadman) deadline() time.Duration { return time.Duration(d.deadlineNano
 // passed reports whether the deadline has passed or was never set. In both cases no slice may start.
 func (d *deadman) passed() bool { return Boottime() >= d.deadline() }
 
-// set moves the deadline forward to t, never backwards, and returns the deadline in effect.
-func (d *deadman) set(t time.Duration) (time.Duration, error) {
+// publish tells the watchdog a slice's policy.
+func (d *deadman) publish(s *slice) error {
+	if d.file == "" {
+		return nil
+	}
+	return fence.PoliciesOf(d.file).Save(s.group.Name(), s.spec.Fence)
+}
+
+func (d *deadman) withdraw(s *slice) error {
+	if d.file == "" {
+		return nil
+	}
+	return fence.PoliciesOf(d.file).Remove(s.group.Name())
+}
+
+// confirmInterval is how often the deadman checks whether overdue slices have stopped.
+const confirmInterval = 20 * time.Millisecond
+
+// arm sets the timer to t, or earlier while slices are overdue. The caller must hold mu.
+func (d *deadman) arm(t time.Duration) error {
+	if len(d.overdue) > 0 {
+		t = min(t, Boottime()+confirmInterval)
+	}
+	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(t))}
+	raw, err := d.timer.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var setErr error
+	err = raw.Control(func(fd uintptr) { setErr = unix.TimerfdSettime(int(fd), unix.TFD_TIMER_ABSTIME, &spec, nil) })
+	return errors.Join(err, os.NewSyscallError("timerfd_settime", setErr))
+}
+
+// renewLease moves the deadline forward to t, never backwards, and returns the deadline in effect.
+func (k *Keeper) renewLease(t time.Duration) (time.Duration, error) {
+	d := k.deadman
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if t <= d.deadline() {
 		return d.deadline(), nil
 	}
+	k.applyPolicies()
 	if d.file != "" {
 		// Write the file before setting the timer, so that the watchdog's deadline is never earlier than the
 		// keeper's. With an earlier deadline, the watchdog would kill slices that are still allowed to run. A later
@@ -68,115 +107,100 @@ func (d *deadman) set(t time.Duration) (time.Duration, error) {
 			return 0, fmt.Errorf("save the deadline for the watchdog: %w", err)
 		}
 	}
-	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(t))}
-	raw, err := d.timer.SyscallConn()
-	if err != nil {
+	if err := d.arm(t); err != nil {
 		return 0, err
-	}
-	var serr error
-	if err := raw.Control(func(fd uintptr) {
-		serr = unix.TimerfdSettime(int(fd), unix.TFD_TIMER_ABSTIME, &spec, nil)
-	}); err != nil {
-		return 0, err
-	}
-	if serr != nil {
-		return 0, fmt.Errorf("set the deadman timer: %w", serr)
 	}
 	d.deadlineNanos.Store(int64(t))
 	return t, nil
 }
 
-// runDeadman fences the node each time the deadline passes. It returns ErrFenced if fencing fails, or nil when ctx
-// is done.
+// runDeadman enforces the slices' policies. It returns ErrFenced if that fails, or nil when ctx is done.
 func (k *Keeper) runDeadman(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { _ = k.deadman.timer.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	buf := make([]byte, 8)
 	for {
-		if _, err := k.deadman.timer.Read(buf); err != nil {
-			if ctx.Err() != nil || errors.Is(err, unix.ECANCELED) {
-				return nil
-			}
-			// Without the timer, it is not safe to run any slice here.
-			k.log.Error("deadman timer failed", "err", err)
+		_, err := k.deadman.timer.Read(buf)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err == nil {
+			err = fault.Hit("keeper.fence")
+		}
+		if err == nil {
+			err = k.fence()
+		}
+		if err != nil {
+			k.log.Error("fencing failed", "err", err)
 			return ErrFenced
 		}
-		if !k.beginFence() {
-			continue // the deadline was extended after the timer fired
-		}
-		if err := k.fence(ctx); err != nil {
-			return err
-		}
 	}
 }
 
-// beginFence blocks new launches if the deadline has passed, and reports whether it blocked them. It takes the same
-// lock as reserve. A concurrent launch therefore either adds its slice to the table before the kill starts, or is
-// rejected.
-func (k *Keeper) beginFence() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.fencing = k.deadman.passed()
-	return k.fencing
+// fence handles one expiry of the timer, and sets the timer again.
+func (k *Keeper) fence() error {
+	k.deadman.mu.Lock()
+	defer k.deadman.mu.Unlock()
+	next := k.applyPolicies()
+	if survivors := k.confirmStopped(); len(survivors) > 0 {
+		k.writeFenceMarker(survivors)
+		return fmt.Errorf("slices are still alive after the deadline: %v", survivors)
+	}
+	return k.deadman.arm(next)
 }
 
-// fence kills all slices and waits until they are dead. After an error, launches stay blocked.
-func (k *Keeper) fence(ctx context.Context) error {
-	k.fencedAt.Store(int64(Boottime()))
-	began := time.Now()
-	if k.tree != nil {
-		if err := k.tree.Kill(); err != nil {
-			k.log.Error("fence: cannot kill the herds cgroup", "err", err)
+const leaseExpired = "the node's lease expired"
+
+// applyPolicies freezes and kills the slices that are due, and returns when the next one is due. The caller must hold
+// deadman.mu.
+func (k *Keeper) applyPolicies() (next time.Duration) {
+	leaseEnd, now := k.deadman.deadline(), Boottime()
+	if now < leaseEnd {
+		return leaseEnd
+	}
+	next = fence.Never
+	for _, s := range k.allSlices() {
+		action, _, until := s.spec.Fence.At(leaseEnd, now)
+		next = min(next, until)
+		if action <= s.fenced {
+			continue
+		}
+		frozen := action == fence.Freeze && k.freeze(s)
+		if frozen || k.kill(s, ReasonFenced, leaseExpired) {
+			k.deadman.overdue[s] = time.Now()
+			k.log.Warn("deadline passed, stopping slice", "slice", s.spec.ID, "frozen", frozen)
+		}
+		s.fenced = fence.Kill
+		if frozen {
+			s.fenced = fence.Freeze
 		}
 	}
-	k.log.Warn("deadline passed, killing all slices", "deadline", k.deadman.deadline())
 	k.dropParked()
-	if err := fault.Hit("keeper.fence"); err != nil {
-		return err
-	}
-	grace := time.NewTimer(k.cfg.FenceGrace)
-	defer grace.Stop()
-	for {
-		var survivors []string
-		for _, s := range k.allSlices() {
-			if k.kill(s, ReasonFenced, "the node's lease expired") {
-				survivors = append(survivors, s.spec.ID)
-			}
-		}
-		if len(survivors) == 0 && k.treeIsEmpty() {
-			k.mu.Lock()
-			k.fencing = false
-			k.mu.Unlock()
-			k.log.Info("fenced", "took", time.Since(began))
-			return nil
-		}
-		select {
-		case <-grace.C:
-			k.log.Error("slices are still alive after the deadline", "slices", survivors)
-			k.writeFenceMarker(survivors)
-			return ErrFenced
-		case <-ctx.Done():
-			return nil
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
+	return next
 }
 
-func (k *Keeper) treeIsEmpty() bool {
-	if k.tree == nil {
-		return true
+// confirmStopped returns the overdue slices that are neither dead nor frozen after the grace period. It kills a slice
+// that has not frozen in half of that period. The caller must hold deadman.mu.
+func (k *Keeper) confirmStopped() (survivors []string) {
+	for s, since := range k.deadman.overdue {
+		switch waited := time.Since(since); {
+		case k.hasStopped(s):
+			delete(k.deadman.overdue, s)
+		case s.fenced == fence.Freeze && waited > k.cfg.FenceGrace/2:
+			s.fenced = fence.Kill
+			k.kill(s, ReasonFenced, leaseExpired)
+		case waited > k.cfg.FenceGrace:
+			survivors = append(survivors, s.spec.ID)
+		}
 	}
-	expiredCtx, cancel := context.WithCancel(context.Background())
-	cancel() // check once, without waiting
-	return k.tree.WaitEmpty(expiredCtx) == nil
+	return survivors
 }
 
 // MarkerName is the file in Config.StateDir that records why the keeper exited with ExitFenced.
 const MarkerName = "fenced"
 
 func (k *Keeper) writeFenceMarker(survivors []string) {
-	text := fmt.Sprintf("deadline %s passed at %s; still alive: %v\n",
-		k.deadman.deadline(), time.Duration(k.fencedAt.Load()), survivors)
+	text := fmt.Sprintf("deadline %s; still alive at %s: %v\n", k.deadman.deadline(), Boottime(), survivors)
 	if err := os.WriteFile(filepath.Join(k.cfg.StateDir, MarkerName), []byte(text), 0o600); err != nil {
 		k.log.Error("cannot write the fence marker file", "err", err)
 	}

@@ -13,11 +13,9 @@
 //   - At most one epoch of a slice runs on the node. A new epoch is rejected while another epoch is running. A
 //     delayed request cannot revive an old epoch either, because the keeper remembers each slice's lowest valid
 //     epoch.
-//   - No slice starts after the deadline, and no slice outlives the deadline by more than Config.FenceGrace. The
-//     agent extends the deadline, on CLOCK_BOOTTIME, after each acknowledged heartbeat. If the deadline passes, the
-//     deadman kills everything under the herds cgroup. If a process is still alive after the grace period, the
-//     keeper exits with ExitFenced and PID 1 reboots the machine. See deadman for the race between a launch and this
-//     kill.
+//   - No slice starts without a lease. The agent extends the lease, on CLOCK_BOOTTIME, after each acknowledged
+//     heartbeat. When it ends, the deadman freezes or kills each slice as LaunchSpec.Fence requires. If such a slice is
+//     neither frozen nor dead Config.FenceGrace later, the keeper exits with ExitFenced and the machine is rebooted.
 //   - An exit is reported until it is acknowledged. The slice's record is written before the bundle runs, so the
 //     record exists even if the keeper dies during the launch.
 //   - A uid is reused only after the previous slice's cgroup and network have been removed. If that cleanup fails,

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/node/fence"
 )
 
 // watch waits for a slice's process, reaps it and records its exit. No other code waits for this pid. The kernel
@@ -34,7 +35,7 @@ func (k *Keeper) watch(s *slice) {
 		e.Detail = k.explainOOM(s, e.Usage.MemoryPeak)
 	}
 	k.mu.Lock()
-	s.classifyExit(e, status, err, oomKills, time.Duration(k.fencedAt.Load()))
+	s.classifyExit(e, status, err, oomKills, k.deadman.deadline())
 	if e.Reason == ReasonOOM && ownOOMs == 0 && s.spec.Host != nil && s.spec.Limits.Memory > 0 {
 		// The node ran out of memory while the job was within its own limit. Do not report ReasonOOM, because
 		// raising the job's limit would not help, whereas a retry might.
@@ -56,7 +57,7 @@ func (k *Keeper) watch(s *slice) {
 
 // classifyExit sets the reason for the exit in e. Only a SIGKILL can have come from the keeper or the OOM killer. A
 // slice that exited on its own just before a kill is reported as a normal exit.
-func (s *slice) classifyExit(e *Exit, status unix.WaitStatus, err error, oomKills int64, fencedAt time.Duration) {
+func (s *slice) classifyExit(e *Exit, status unix.WaitStatus, err error, oomKills int64, leaseEnd time.Duration) {
 	switch {
 	case err != nil:
 		e.Reason, e.Detail = ReasonLost, err.Error()
@@ -70,14 +71,14 @@ func (s *slice) classifyExit(e *Exit, status unix.WaitStatus, err error, oomKill
 		if status.Signal() != unix.SIGKILL {
 			return
 		}
+		due, _, _ := s.spec.Fence.At(leaseEnd, Boottime())
 		switch {
 		case s.killCause != nil:
 			e.Reason, e.Detail = s.killCause.reason, s.killCause.detail
 		case oomKills > 0:
 			e.Reason = ReasonOOM
-		case fencedAt > s.startedBoot:
-			// The deadman killed the whole cgroup tree before it could record a kill reason for this slice.
-			e.Reason, e.Detail = ReasonFenced, "the node's lease expired"
+		case due != fence.Run: // The watchdog was faster than the deadman.
+			e.Reason, e.Detail = ReasonFenced, leaseExpired
 		}
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -40,7 +39,7 @@ type Config struct {
 	// reports an isolation gap while the lock is not held. If WatchdogLock is empty, there is no watchdog unit and
 	// only Watchdog applies.
 	WatchdogLock string
-	// DeadlineFile is the file from which the watchdog unit reads the deadline. If it is empty, no file is written.
+	// DeadlineFile is the file from which the watchdog reads the deadline. If it is empty, no file is written.
 	DeadlineFile string
 
 	// SharedDisk is a directory on the disk that slices share with the node's own processes. Slices get a lower I/O
@@ -76,12 +75,8 @@ type Keeper struct {
 	deadman      *deadman
 	records      recordStore
 
-	// fencedAt is when the deadman last fired, on CLOCK_BOOTTIME.
-	fencedAt atomic.Int64
-
 	// mu guards the fields below. The deadman needs this lock, so never block while holding it.
 	mu         sync.Mutex
-	fencing    bool // the deadman is killing all slices, so launches are blocked
 	slices     map[string]*slice
 	minEpochs  map[sliceKey]uint64 // for each slice, the lowest epoch that may still be launched
 	ids        *idPool
@@ -183,7 +178,10 @@ func (k *Keeper) shutdown() error {
 	select {
 	case <-done:
 	case <-time.After(k.cfg.FenceGrace):
-		return ErrFenced
+		if slices.ContainsFunc(k.allSlices(), func(s *slice) bool { return s.spec.Fence.Exclusive() && !k.hasStopped(s) }) {
+			return ErrFenced
+		}
+		return errs.E(errs.Timeout, "stop keeper", "a slice has not exited yet")
 	}
 	for _, s := range k.allSlices() {
 		s.closeStreams()

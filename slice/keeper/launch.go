@@ -68,10 +68,6 @@ func (k *Keeper) reserve(spec *LaunchSpec) (*slice, bool, error) {
 		return nil, false, errs.E(errs.Fenced, "", "the node's lease has expired or was never granted").
 			WithHint("call SetDeadline with a future time before launching slices")
 	}
-	if k.fencing {
-		return nil, false, errs.E(errs.Fenced, "", "slices are still being killed after the lease expired").
-			WithHint("try again after they have exited")
-	}
 	base := 0
 	if k.perSliceUIDs {
 		var ok bool
@@ -151,7 +147,7 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) (err error)
 	k.mu.Lock()
 	s.pid = p.PID
 	s.pidfd = os.NewFile(uintptr(p.PidFD), "pidfd")
-	s.started, s.startedBoot = time.Now(), Boottime()
+	s.started = time.Now()
 	rec := s.record()
 	k.mu.Unlock()
 	put := k.records.put
@@ -173,7 +169,7 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) (err error)
 		}
 	}
 	if s.group != nil {
-		if err := s.group.PinCPUs(spec.CPUs); err != nil {
+		if err := errors.Join(s.group.PinCPUs(spec.CPUs), k.deadman.publish(s)); err != nil {
 			p.Abandon()
 			return err
 		}
@@ -217,7 +213,8 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) (err error)
 	s.running = true
 	k.parkNext(shape, s)
 	if spec.TimeLimit > 0 && s.exit == nil {
-		s.timer = time.AfterFunc(spec.TimeLimit-time.Since(s.started), func() {
+		s.timesOut = s.started.Add(spec.TimeLimit)
+		s.timer = time.AfterFunc(time.Until(s.timesOut), func() {
 			k.kill(s, ReasonTimeLimit, "its time limit of "+spec.TimeLimit.String()+" has passed")
 		})
 	}
@@ -360,7 +357,7 @@ func (k *Keeper) cleanup(s *slice) error {
 		if err := s.group.WaitEmpty(ctx); err != nil {
 			return fmt.Errorf("wait for the slice's cgroup to become empty: %w", err)
 		}
-		if err := s.group.Remove(ctx); err != nil {
+		if err := errors.Join(s.group.Remove(ctx), k.deadman.withdraw(s)); err != nil {
 			return err
 		}
 	}

@@ -22,7 +22,8 @@ func TestVMReasons(t *testing.T)                   { TestReasons(t) }
 func TestVMLocalEdge(t *testing.T)                 { TestLocalEdge(t) }
 func TestVMKeeperRestart(t *testing.T)             { TestKeeperRestart(t) }
 func TestVM32BitSystemCallIsReported(t *testing.T) { Test32BitSystemCallIsReported(t) }
-func TestVMNoLaunchDuringFence(t *testing.T)       { TestNoLaunchDuringFence(t) }
+func TestVMLateRenewal(t *testing.T)               { TestLateRenewal(t) }
+func TestVMFrozenSlice(t *testing.T)               { TestFrozenSliceNeedsLeaseAndThaw(t) }
 func TestVMDeadlineDuringLaunch(t *testing.T)      { TestDeadlineDuringLaunch(t) }
 func TestVMBadRequestsChangeNothing(t *testing.T)  { TestBadRequestsChangeNothing(t) }
 func TestVMThirtyExitsWhileAgentsDie(t *testing.T) { TestThirtyExitsWhileAgentsDie(t) }
@@ -307,7 +308,9 @@ func TestVMUnkillableSliceFences(t *testing.T) {
 		t.Errorf("fence marker = %q, %v; want it to name the slice", b, rerr)
 	}
 	thaw() // the slice dies now, because the kill is still pending
-	n.eventually("the slice's cgroup is empty", n.k.treeIsEmpty)
+	if err := n.k.tree.WaitEmpty(t.Context()); err != nil {
+		t.Error(err)
+	}
 	n.stop = func() error { return nil }
 }
 

@@ -108,7 +108,7 @@ func (k *Keeper) parkNext(shape sandboxShape, lastSlice *slice) {
 		maps.DeleteFunc(k.lastLaunch, func(_ sandboxShape, at time.Time) bool { return now.Sub(at) >= k.cfg.ParkFor })
 	}
 	k.lastLaunch[shape] = now
-	if !repeated || k.parked[shape] != nil || len(k.parked) >= maxParked || k.fencing || k.deadman.passed() {
+	if !repeated || k.parked[shape] != nil || len(k.parked) >= maxParked || k.deadman.passed() {
 		return
 	}
 	base, ok := k.ids.take(sandbox.IDs)

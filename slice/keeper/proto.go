@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/runink/runink/internal/node/fence"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/slice/sandbox"
@@ -14,7 +15,7 @@ import (
 // spec and environment) is rejected with errs.Invalid.
 const MaxPacket = 384 << 10
 
-// ExitFenced is the keeper's exit status if a process in /herds was still alive FenceGrace after the deadman fired.
+// ExitFenced is the keeper's exit status if a slice was neither dead nor frozen FenceGrace after its deadline.
 // PID 1 responds by rebooting the machine.
 const ExitFenced = nodecfg.ExitDeadman
 
@@ -73,6 +74,9 @@ type LaunchSpec struct {
 
 	// TimeLimit is how long the slice may run before it is killed. 0 means no limit.
 	TimeLimit time.Duration `json:"time_limit,omitempty"`
+
+	// Fence says what happens to the slice when the lease ends. A slice that cannot be frozen is killed instead.
+	Fence fence.Policy `json:"fence,omitzero"`
 }
 
 // SecretsDir is where a slice finds LaunchSpec.Secrets.
@@ -195,6 +199,8 @@ type Capabilities struct {
 	// Deadline is the deadman's deadline on CLOCK_BOOTTIME. It is 0 until SetDeadline is first called, and no slice
 	// can be launched while it is 0.
 	Deadline time.Duration `json:"deadline"`
+	// Policies is false for a keeper of release 0.4, which ignores LaunchSpec.Fence and has no Thaw.
+	Policies bool `json:"policies,omitempty"`
 }
 
 // op is the operation of a request. On the wire, requests and replies alternate, so a connection carries one call at
@@ -210,6 +216,7 @@ const (
 	opKill         op = "kill"
 	opAck          op = "ack"
 	opSetDeadline  op = "set-deadline"
+	opThaw         op = "thaw"
 	opSetHerd      op = "set-herd"
 	opSetCPU       op = "set-cpu"
 	opCapabilities op = "capabilities"
@@ -217,7 +224,8 @@ const (
 
 type request struct {
 	Op       op            `json:"op"`
-	ID       string        `json:"id,omitempty"` // for list: return only this slice
+	ID       string        `json:"id,omitempty"`  // for list: return only this slice
+	IDs      []string      `json:"ids,omitempty"` // for thaw
 	Launch   *LaunchSpec   `json:"launch,omitempty"`
 	After    string        `json:"after,omitempty"`  // for list: the last ID already received
 	Signal   int           `json:"signal,omitempty"` // for signal

@@ -144,12 +144,14 @@ func (k *Keeper) dispatch(ctx context.Context, req *request, files []*os.File) (
 	case opAck:
 		return rep, nil, k.ack(ctx, req.ID)
 	case opSetDeadline:
-		t, err := k.deadman.set(req.Deadline)
+		t, err := k.renewLease(req.Deadline)
 		if err != nil {
 			return nil, nil, errs.E(errs.Internal, "", "%w", err)
 		}
 		rep.Deadline = t
 		return rep, nil, nil
+	case opThaw:
+		return rep, nil, k.thaw(req.IDs)
 	case opSetHerd:
 		return rep, nil, k.setHerd(req.Herd, req.Limits)
 	case opSetCPU:
@@ -158,7 +160,7 @@ func (k *Keeper) dispatch(ctx context.Context, req *request, files []*os.File) (
 		k.mu.Lock()
 		n, parked := len(k.slices), k.countParked()
 		k.mu.Unlock()
-		rep.Capabilities = &Capabilities{NotEnforced: k.currentGaps(), Boot: k.instanceID, Slices: n, Parked: parked, Deadline: k.deadman.deadline()}
+		rep.Capabilities = &Capabilities{NotEnforced: k.currentGaps(), Boot: k.instanceID, Slices: n, Parked: parked, Deadline: k.deadman.deadline(), Policies: true}
 		rep.Capabilities.Unconfined = k.tree != nil && k.tree.Enforces("cpu") && !k.tree.Enforces("cpuset")
 		return rep, nil, nil
 	}

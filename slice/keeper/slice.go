@@ -4,12 +4,13 @@ import (
 	"os"
 	"time"
 
+	"github.com/runink/runink/internal/node/fence"
 	"github.com/runink/runink/netpol"
 	"github.com/runink/runink/slice/cgroup"
 )
 
 // slice is the keeper's state for one attempt. The launch writes the fields before it closes built. After that, only
-// the fields marked as guarded by Keeper.mu change.
+// the fields marked as guarded change.
 type slice struct {
 	spec LaunchSpec // without Secrets, Spec and Env
 
@@ -20,8 +21,7 @@ type slice struct {
 
 	channel, stdout, stderr *os.File // the node's ends
 
-	started     time.Time
-	startedBoot time.Duration
+	started time.Time
 
 	built chan struct{} // closed when the launch has succeeded or failed
 	done  chan struct{} // closed when the process has been reaped and exit is set
@@ -33,7 +33,11 @@ type slice struct {
 	killCause *killCause
 	exit      *Exit
 	acking    bool
-	timer     *time.Timer
+	timer     *time.Timer   // enforces the time limit
+	timesOut  time.Time     // when timer fires
+	timeLeft  time.Duration // of the time limit, while the slice is frozen
+
+	fenced fence.Action // what the deadman has done to the slice; guarded by deadman.mu
 }
 
 // killCause records why the keeper killed a slice. Only the first cause is kept.

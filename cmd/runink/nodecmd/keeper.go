@@ -44,6 +44,7 @@ func newKeeperCmd() *cobra.Command {
 			}
 			if cfg.Watchdog && keeper.OnAppliance() { // Under `runink dev`, this binary is also PID 1, but the disk belongs to the host.
 				cfg.SharedDisk = nodecfg.StateDir
+				cfg.DeadlineFile = nodecfg.DeadlineFile
 			}
 			if scale == 0 {
 				node, err := nodecfg.Load(config)

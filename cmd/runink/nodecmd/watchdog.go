@@ -38,7 +38,7 @@ func newWatchdogCmd() *cobra.Command {
 			}
 			var polls atomic.Int64
 			start := time.Now()
-			w := host.Watchdog{
+			w := fence.Watchdog{
 				Herds: filepath.Join(group, cgroup.HerdsName), Keeper: filepath.Join(group, cgroup.KeeperLeaf),
 				DeadlineFile: nodecfg.DeadlineFile, K: cfg.TimeScale.Apply(fenceGrace), Log: log,
 				Boottime: keeper.Boottime, Running: func() time.Duration { return time.Since(start) }, Reboot: host.RebootNow(log), Alive: func() { polls.Add(1) },
@@ -54,9 +54,7 @@ func newWatchdogCmd() *cobra.Command {
 			})
 			defer stop()
 			log.Info("watching", "group", group, "k", w.K)
-			if err := w.Run(c.Context()); err != nil {
-				return err
-			}
+			w.Run(c.Context())
 			return release()
 		},
 	}

@@ -1,13 +1,10 @@
-// Package fence holds the state that the keeper and the watchdog share on an ordinary host: the keeper's deadline,
-// and whether a watchdog is running.
+// Package fence decides what happens to a slice when its node's lease ends. It also has the watchdog, and the state
+// that the keeper shares with it: the lease's deadline, each slice's policy, and whether a watchdog is running.
 //
 // The watchdog must enforce the lease when the keeper cannot, so each process must be able to read this state even
 // if the other does not respond. The deadline is therefore stored in a file. The keeper replaces the file atomically
 // before it acts on a new deadline, and the file stays readable if the keeper dies or hangs. The watchdog shows that
 // it is running by holding a file lock, which the kernel releases when the watchdog process exits.
-//
-// The package makes no decisions and kills nothing. An appliance does not need it, because there the watchdog is PID
-// 1, which is the keeper's parent.
 package fence
 
 import (

@@ -27,7 +27,7 @@ const (
 	// long as the node provides network boot.
 	MediumDir = RunDir + "/medium"
 
-	// WatchdogLock and DeadlineFile are shared by the keeper and the watchdog on an ordinary host (package fence).
+	// WatchdogLock and DeadlineFile are shared by the keeper and the watchdog (package fence).
 	WatchdogLock = RunDir + "/watchdog.lock"
 	DeadlineFile = RunDir + "/deadline"
 

@@ -1,6 +1,7 @@
-package host
+package fence
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"os"
@@ -8,8 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/runink/runink/internal/node/fence"
 )
 
 // watchdogFixture is a watchdog that uses regular files and a fake clock.
@@ -63,7 +62,7 @@ func (s *watchdogFixture) setKeeperAlive(alive bool) { s.populate(s.Watchdog.Kee
 
 func (s *watchdogFixture) renewLease(duration time.Duration) {
 	s.t.Helper()
-	if err := fence.SaveDeadline(s.DeadlineFile, s.now+duration); err != nil {
+	if err := SaveDeadline(s.DeadlineFile, s.now+duration); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -255,4 +254,85 @@ func TestWatchdogReportsErrors(t *testing.T) {
 	if _, err := s.poll(); err == nil {
 		t.Error("a failed reboot was not reported")
 	}
+}
+
+// addSlice creates the populated cgroup of a slice.
+func (s *watchdogFixture) addSlice(name string, p Policy) (dir string) {
+	dir = filepath.Join(s.Herds, name)
+	policies := PoliciesOf(s.DeadlineFile)
+	if err := errors.Join(os.Mkdir(dir, 0o755), os.MkdirAll(string(policies), 0o700), policies.Save(name, p)); err != nil {
+		s.t.Fatal(err)
+	}
+	s.write(dir, "cgroup.kill", "")
+	s.write(dir, "cgroup.freeze", "")
+	s.populate(dir, true)
+	return dir
+}
+
+func (s *watchdogFixture) triggered(dir, file string) bool {
+	data, err := os.ReadFile(filepath.Join(dir, file))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return string(data) == "1"
+}
+
+// The lease ends after 10 s. The slice never dies, and a second slice must never be touched.
+func TestWatchdogPolicies(t *testing.T) {
+	type times struct{ frozen, killed, rebooted time.Duration }
+	for name, tt := range map[string]struct {
+		policy  Policy
+		freezes bool
+		want    times
+	}{
+		"stream":                           {want: times{0, 10000 * ms, 15000 * ms}},
+		"job that continues":               {policy: Policy{Grace: Never}},
+		"fenced job":                       {policy: Policy{Grace: 20 * time.Second}, want: times{0, 30000 * ms, 35000 * ms}},
+		"batch slice":                      {policy: Policy{Grace: 20 * time.Second, Freeze: true}, freezes: true, want: times{10000 * ms, 30000 * ms, 0}},
+		"batch slice that does not freeze": {policy: Policy{Grace: time.Hour, Freeze: true}, want: times{10000 * ms, 12500 * ms, 15000 * ms}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newWatchdogFixture(t)
+			dir := s.addSlice("slice", tt.policy)
+			bystander := s.addSlice("bystander", Policy{Grace: Never})
+			var got times
+			for at := time.Duration(0); at < time.Minute && got.rebooted == 0; {
+				s.now = time.Hour + at
+				delay, err := s.poll()
+				if err != nil {
+					t.Fatal(err)
+				}
+				if s.triggered(dir, "cgroup.freeze") {
+					got.frozen = cmp.Or(got.frozen, at)
+				}
+				if got.frozen > 0 && tt.freezes {
+					s.write(dir, "cgroup.events", "populated 1\nfrozen 1\n")
+				}
+				if s.triggered(dir, "cgroup.kill") {
+					got.killed = cmp.Or(got.killed, at)
+				}
+				if len(s.reboots) > 0 {
+					got.rebooted = at
+				}
+				at += delay
+			}
+			if got != tt.want {
+				t.Errorf("got %+v, want %+v", got, tt.want)
+			}
+			if s.triggered(s.Herds, "cgroup.kill") || s.triggered(bystander, "cgroup.kill") || s.triggered(bystander, "cgroup.freeze") {
+				t.Error("the other slice was stopped too")
+			}
+		})
+	}
+}
+
+func TestWatchdogRebootsOnlyForExclusiveOrphans(t *testing.T) {
+	s := newWatchdogFixture(t)
+	s.renewLease(time.Hour)
+	s.addSlice("continues", Policy{Grace: Never})
+	s.setKeeperAlive(false)
+	s.pollAt(0, true, 0)
+	s.pollAt(time.Minute, false, 0)
+	s.addSlice("fenced", Policy{Grace: time.Minute})
+	s.pollAt(2*time.Minute, false, 1)
 }
