@@ -286,7 +286,7 @@ func grpcEdge(t *testing.T, h pairwise.Hello) (exchange.Sender, exchange.Receive
 	check(err)
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	check(err)
-	id := pairwise.TLS{Cert: pki.EncodeCerts(cert), Key: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), CA: pki.EncodeCerts(ca.Cert())}
+	id := pairwise.Endpoint{Cert: pki.EncodeCerts(cert), Key: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), CA: pki.EncodeCerts(ca.Cert())}
 	addr, err := freeport.Loopback()
 	check(err)
 	uri := slicechan.SliceURI(h.Run, h.Slice, h.Epoch)

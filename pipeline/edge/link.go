@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pause"
 )
 
 // A message starts with its kind in one byte. The channel and a number follow, each in four little-endian bytes.
@@ -40,6 +41,8 @@ type Options struct {
 	// Timeout is how long the peer may be silent before the link fails. It must be the same at both ends. Zero means
 	// no limit, which suits a socket within a node because the kernel reports the exit of the peer.
 	Timeout time.Duration
+	// Pauses extends Timeout after this process was frozen. It may be nil.
+	Pauses *pause.Detector
 }
 
 // Link is one end of the connection between two processes. Add the channels with Sender and Receiver, and then call
@@ -235,21 +238,19 @@ func (l *Link) ping(written <-chan struct{}) {
 
 // timedReader fails a read that receives nothing within the timeout.
 type timedReader struct {
-	c       Conn
-	timeout time.Duration
+	c   Conn
+	opt Options
 }
 
 func (r timedReader) Read(p []byte) (int, error) {
-	if r.timeout > 0 {
-		if err := r.c.SetReadDeadline(time.Now().Add(r.timeout)); err != nil {
-			return 0, err
-		}
+	if r.opt.Timeout > 0 {
+		return r.opt.Pauses.Read(r.c, p, r.opt.Timeout)
 	}
 	return r.c.Read(p)
 }
 
 func (l *Link) read(c Conn) error {
-	r := bufio.NewReaderSize(timedReader{c, l.opt.Timeout}, ioBuffer)
+	r := bufio.NewReaderSize(timedReader{c, l.opt}, ioBuffer)
 	var header [headerSize]byte
 	for {
 		if _, err := io.ReadFull(r, header[:]); err != nil {

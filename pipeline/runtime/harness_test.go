@@ -96,7 +96,7 @@ func newTestCA(t testing.TB) *testCA {
 	return &testCA{key, cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})}
 }
 
-func (a *testCA) issue(t testing.TB, uri string) pairwise.TLS {
+func (a *testCA) issue(t testing.TB, uri string) pairwise.Endpoint {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -118,7 +118,7 @@ func (a *testCA) issue(t testing.TB, uri string) pairwise.TLS {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return pairwise.TLS{
+	return pairwise.Endpoint{
 		Cert: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
 		Key:  pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: kder}), CA: a.pem,
 	}

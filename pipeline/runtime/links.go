@@ -63,7 +63,7 @@ func (s *slice) openLinks(ctx context.Context, fail context.CancelCauseFunc, job
 	ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	all, linkTo := make([]*edge.Link, len(s.spec.Edges)), map[string]*edge.Link{}
 	for i, e := range s.spec.Edges {
-		opt := edge.Options{Peer: e.Peer, QueueBytes: sendQueue / max(len(all), 4)}
+		opt := edge.Options{Peer: e.Peer, Pauses: s.pauses, QueueBytes: sendQueue / max(len(all), 4)}
 		if e.Address != "" {
 			opt.Pack, opt.Timeout = true, s.spec.TimeScale.Apply(linkTimeout)
 		}
@@ -167,7 +167,7 @@ func (s *slice) connect(ctx context.Context, listener edge.Listener, e slicechan
 	case !e.Out:
 		return listener.Accept(ctx, s.peerURI(e))
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.spec.TimeScale.Apply(connectTimeout))
+	ctx, cancel := s.pauses.WithTimeout(ctx, s.spec.TimeScale.Apply(connectTimeout))
 	defer cancel()
 	return s.cfg.Links.Dial(ctx, e.Address, s.identity(), s.peerURI(e))
 }

@@ -45,12 +45,12 @@ func (e *pairwiseEdges) close(context.Context) error {
 // in a different order. On error, it still returns the edges that were opened.
 func (s *slice) openPairwise(ctx context.Context, job *engine.Job) (*pairwiseEdges, error) {
 	e := &pairwiseEdges{}
-	connectCtx, cancel := context.WithTimeoutCause(ctx, s.spec.TimeScale.Apply(connectTimeout),
+	connectCtx, cancel := s.pauses.WithTimeoutCause(ctx, s.spec.TimeScale.Apply(connectTimeout),
 		errs.E(errs.Timeout, "open edges", "a peer slice did not connect within %s", s.spec.TimeScale.Apply(connectTimeout)))
 	defer cancel()
-	var id pairwise.TLS
+	var id pairwise.Endpoint
 	if s.spec.TLS != nil {
-		id = pairwise.TLS{Cert: []byte(s.spec.TLS.Cert), Key: []byte(s.spec.TLS.Key), CA: []byte(s.spec.TLS.CA)}
+		id = pairwise.Endpoint{Cert: []byte(s.spec.TLS.Cert), Key: []byte(s.spec.TLS.Key), CA: []byte(s.spec.TLS.CA), Pauses: s.pauses}
 	}
 	if err := s.listen(ctx, e, job, id); err != nil {
 		return e, err
@@ -103,7 +103,7 @@ func (s *slice) network(se slicechan.Edge) (pairwise.Network, error) {
 	return s.cfg.Pairwise, nil
 }
 
-func (s *slice) listen(ctx context.Context, e *pairwiseEdges, job *engine.Job, id pairwise.TLS) error {
+func (s *slice) listen(ctx context.Context, e *pairwiseEdges, job *engine.Job, id pairwise.Endpoint) error {
 	var peers []pairwise.Peer
 	addr := ""
 	for _, se := range s.spec.Edges {
@@ -133,7 +133,7 @@ func (s *slice) listen(ctx context.Context, e *pairwiseEdges, job *engine.Job, i
 	return nil
 }
 
-func (s *slice) openEdge(ctx, connectCtx context.Context, se slicechan.Edge, id pairwise.TLS) (pairwise.Sender, *pairwise.Consumer, error) {
+func (s *slice) openEdge(ctx, connectCtx context.Context, se slicechan.Edge, id pairwise.Endpoint) (pairwise.Sender, *pairwise.Consumer, error) {
 	if se.Address != "" {
 		n, err := s.network(se)
 		if err != nil {

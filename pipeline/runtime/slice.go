@@ -16,6 +16,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/pause"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/running"
 	"github.com/runink/runink/internal/slicechan"
@@ -89,6 +90,11 @@ func Slice(ctx context.Context, cfg Config, conn *slicechan.Conn) error {
 	defer closeOnce() // makes listen return; runs before wg.Wait
 
 	s := &slice{cfg: cfg, spec: spec, out: out, log: log}
+	if !spec.Stream { // Streams are never frozen.
+		s.pauses = &pause.Detector{}
+		wg.Go(func() { s.pauses.Run(runCtx) })
+		defer cancel(nil) // runs before wg.Wait
+	}
 	done, err := s.run(runCtx)
 	if err == nil {
 		err = fault.Hit("slice.before-done")
@@ -153,10 +159,11 @@ func failOf(err error) *slicechan.Fail {
 
 // slice is one attempt to run a slice, and any other members of its process.
 type slice struct {
-	cfg  Config
-	spec *slicechan.Spec
-	out  *outbox
-	log  *slog.Logger
+	pauses *pause.Detector
+	cfg    Config
+	spec   *slicechan.Spec
+	out    *outbox
+	log    *slog.Logger
 
 	plan           *plan.Plan
 	inputs         map[string]inputFile // by block

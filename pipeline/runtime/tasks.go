@@ -16,8 +16,7 @@ import (
 	"github.com/runink/runink/pipeline/tasks"
 )
 
-// pingAfter is tasks.Endpoint.PingAfter, before the time scale is applied. A silent peer is given up after twice this
-// time, which is about when its node's lease ends.
+// pingAfter is tasks.Endpoint.PingAfter, before the time scale is applied.
 const pingAfter = 5 * time.Second
 
 // plannedName returns the name that a slice has in the plan.
@@ -82,7 +81,7 @@ func (s *slice) runTasks(ctx context.Context, job engine.Job, connectors *connec
 		return nil, err
 	}
 	defer func() { err = errs.Join(err, worker.Close()) }()
-	endpoint := tasks.Endpoint{Run: s.spec.Run, Self: scaling.Self, Coordinator: coordinator, TLS: *s.spec.TLS, PingAfter: s.spec.TimeScale.Apply(pingAfter)}
+	endpoint := tasks.Endpoint{Run: s.spec.Run, Self: scaling.Self, Coordinator: coordinator, TLS: *s.spec.TLS, PingAfter: s.spec.TimeScale.Apply(pingAfter), Pauses: s.pauses}
 	if network, err = s.cfg.Tasks(ctx, endpoint, worker); err != nil {
 		return nil, err
 	}
@@ -118,7 +117,7 @@ func (s *slice) leaveMemoryForConnectors() {
 }
 
 func (s *slice) coordinate(ctx context.Context, job engine.Job, worker *tasks.Worker) (_ *slicechan.Done, err error) {
-	c, err := tasks.NewCoordinator(ctx, tasks.Config{TaskBytes: s.spec.Scaling.TaskBytes, TimeScale: s.spec.TimeScale, Log: s.log}, worker)
+	c, err := tasks.NewCoordinator(ctx, tasks.Config{TaskBytes: s.spec.Scaling.TaskBytes, TimeScale: s.spec.TimeScale, Pauses: s.pauses, Log: s.log}, worker)
 	if err != nil {
 		return nil, err
 	}

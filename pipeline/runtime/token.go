@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pause"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/engine"
@@ -23,7 +24,7 @@ func (s *slice) enableTokens(ctx context.Context, env *engine.Env, fail context.
 	if err != nil || len(audiences) == 0 {
 		return err
 	}
-	cache := &tokenCache{request: s.out.requestToken, timeout: s.spec.TimeScale.Apply(tokenTimeout), tokens: map[string]cachedToken{}}
+	cache := &tokenCache{pauses: s.pauses, request: s.out.requestToken, timeout: s.spec.TimeScale.Apply(tokenTimeout), tokens: map[string]cachedToken{}}
 	env.Ctx.WithTokens(audiences, func(audience string) (string, error) {
 		jwt, err := cache.get(ctx, audience)
 		if err != nil {
@@ -60,6 +61,7 @@ const (
 // tokenCache reuses each token for the first half of its lifetime. It measures that time locally, so clock skew
 // between the node and the leader does not matter.
 type tokenCache struct {
+	pauses  *pause.Detector
 	request func(ctx context.Context, audience string) (slicechan.Token, error)
 	timeout time.Duration
 
@@ -91,7 +93,7 @@ func (c *tokenCache) get(ctx context.Context, audience string) (string, error) {
 			return t.JWT, nil
 		case t.Refused:
 			return "", errs.E(errs.Denied, op, "%s", t.Error).WithHint("%s", t.Hint)
-		case time.Since(began) >= c.timeout:
+		case time.Since(began) >= c.timeout && c.pauses.Grace() == 0:
 			return "", errs.E(errs.Unavailable, op, "%s", t.Error).WithHint("%s", t.Hint)
 		}
 		select {

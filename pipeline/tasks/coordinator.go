@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pause"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/engine"
@@ -18,7 +19,8 @@ type Config struct {
 	// TaskBytes is the amount of input that one task reads. Zero means slicechan.DefaultTaskBytes.
 	TaskBytes int64
 	TimeScale retry.Scale
-	Log       *slog.Logger // may be nil
+	Pauses    *pause.Detector // may be nil
+	Log       *slog.Logger    // may be nil
 }
 
 // Coordinator runs the stages of all slices of a plan.

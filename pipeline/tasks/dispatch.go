@@ -265,7 +265,7 @@ func (c *Coordinator) copyOutputs(ctx context.Context, m *member, req *Request, 
 const probeTimeout = 2 * time.Second
 
 func (c *Coordinator) answers(ctx context.Context, p Peer) bool {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.TimeScale.Apply(probeTimeout))
+	ctx, cancel := c.cfg.Pauses.WithTimeout(ctx, c.cfg.TimeScale.Apply(probeTimeout))
 	defer cancel()
 	_, err := c.local.client(p).Describe(ctx)
 	return err == nil

@@ -53,7 +53,7 @@ func (c *Coordinator) updateMembers() {
 
 // describe waits until a member answers.
 func (c *Coordinator) describe(ctx context.Context, m *member, timeout time.Duration) (Description, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.TimeScale.Apply(timeout))
+	ctx, cancel := c.cfg.Pauses.WithTimeout(ctx, c.cfg.TimeScale.Apply(timeout))
 	defer cancel()
 	d, err := m.client.Describe(ctx)
 	for backoff := retry.Exponential(10*time.Millisecond, time.Second); err != nil && backoff.Wait(ctx) == nil; {

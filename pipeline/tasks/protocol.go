@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pause"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/shuffle"
@@ -66,8 +67,9 @@ type Endpoint struct {
 	Run               string
 	Self, Coordinator Peer
 	TLS               slicechan.TLS
-	// PingAfter is how long a connection may be silent before it is checked, and how long the check may take.
+	// PingAfter is how long a connection may be silent before it is checked.
 	PingAfter time.Duration
+	Pauses    *pause.Detector // may be nil
 }
 
 // Listen returns a Network that passes the requests of the run's other processes to server.

@@ -1,6 +1,10 @@
 package pairwise
 
-import "context"
+import (
+	"context"
+
+	"github.com/runink/runink/internal/pause"
+)
 
 // Sender and Receiver are the engine's view of the two ends of an edge.
 type (
@@ -13,8 +17,11 @@ type (
 	}
 )
 
-// TLS holds a slice's certificate and key, and the CA certificate for its peers, all in PEM format.
-type TLS struct{ Cert, Key, CA []byte }
+// Endpoint is this slice's end of its edges between nodes.
+type Endpoint struct {
+	Cert, Key, CA []byte          // the slice's certificate and key, and the CA certificate for its peers, in PEM format
+	Pauses        *pause.Detector // may be nil
+}
 
 // Peer identifies the remote end of an edge between nodes. The peer must send this Hello, and its certificate must
 // contain this URI.
@@ -27,9 +34,9 @@ type Peer struct {
 // an implementation.
 type Network interface {
 	// Listen accepts the producers of all incoming edges on one address.
-	Listen(ctx context.Context, addr string, id TLS, producers []Peer) (Listener, error)
+	Listen(ctx context.Context, addr string, id Endpoint, producers []Peer) (Listener, error)
 	// Dial opens an outgoing edge, retrying until connectCtx is done. The edge stays open until ctx is done.
-	Dial(ctx, connectCtx context.Context, addr string, id TLS, self Hello, consumerURI string) (Sender, error)
+	Dial(ctx, connectCtx context.Context, addr string, id Endpoint, self Hello, consumerURI string) (Sender, error)
 }
 
 // Listener holds a slice's incoming edges. A Receiver blocks until its producer connects.

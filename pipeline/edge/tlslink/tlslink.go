@@ -22,6 +22,9 @@ import (
 // peer's network policy, and TCP doubles the time between its retransmissions.
 const dialTimeout = 5 * time.Second
 
+// noKeepAlive lets a connection survive while both ends are frozen and the network is down. A link has its own pings.
+const noKeepAlive = -1
+
 // Network implements edge.Network.
 type Network struct{}
 
@@ -56,7 +59,7 @@ func (Network) Dial(ctx context.Context, addr string, id edge.TLS, peer string) 
 }
 
 func dial(ctx context.Context, addr string, config *tls.Config) (edge.Conn, error) {
-	raw, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
+	raw, err := (&net.Dialer{Timeout: dialTimeout, KeepAlive: noKeepAlive}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +93,7 @@ func (Network) Listen(ctx context.Context, addr string, id edge.TLS, peers []str
 	if err != nil {
 		return nil, err
 	}
-	tcp, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
+	tcp, err := (&net.ListenConfig{KeepAlive: noKeepAlive}).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return nil, errs.E(errs.Unavailable, op, "%w", err)
 	}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pause"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/edge/slicetls"
@@ -33,6 +34,9 @@ const (
 	streamWindow = 1 << 20
 	frameSize    = 256 << 10
 	maxRequest   = 64 << 20
+	// silentPings is how many ping intervals a peer may be silent. That is longer than a lease, so that a failure of
+	// the whole network freezes both ends before they give each other up.
+	silentPings = 4
 	// readError is the trailer that says why a peer could not read its own file.
 	readError = "Runink-Read-Error"
 )
@@ -63,13 +67,13 @@ func Listen(ctx context.Context, e tasks.Endpoint, server tasks.Client) (tasks.N
 	if err != nil {
 		return nil, err
 	}
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", e.Self.Address)
+	l, err := e.Pauses.Listen(ctx, e.Self.Address, silentPings*e.PingAfter)
 	if err != nil {
 		return nil, errs.E(errs.Unavailable, "listen for tasks", "%w", err)
 	}
 	n := &network{Endpoint: e, identity: identity, served: make(chan error, 1), clients: map[tasks.Peer]*client{}}
 	n.server = &http.Server{
-		Handler: n.handler(server), TLSConfig: identity.Server(), Protocols: onlyHTTP2(), HTTP2: n.http2(), ReadHeaderTimeout: 2 * e.PingAfter,
+		Handler: n.handler(server), TLSConfig: identity.Server(), Protocols: onlyHTTP2(), HTTP2: n.http2(),
 		ErrorLog: slog.NewLogLogger(slog.Default().Handler(), slog.LevelDebug), // peers come and go
 	}
 	go func() { n.served <- n.server.ServeTLS(l, "", "") }()
@@ -85,7 +89,7 @@ func onlyHTTP2() *http.Protocols {
 func (n *network) http2() *http.HTTP2Config {
 	return &http.HTTP2Config{
 		MaxConcurrentStreams: 10_000, MaxReadFrameSize: frameSize, MaxReceiveBufferPerStream: streamWindow,
-		SendPingTimeout: n.PingAfter, PingTimeout: n.PingAfter,
+		SendPingTimeout: n.PingAfter, PingTimeout: pause.NoPingTimeout,
 	}
 }
 
@@ -189,8 +193,8 @@ func (n *network) Dial(p tasks.Peer) tasks.Client {
 	if n.clients[p] == nil {
 		n.clients[p] = &client{url: "https://" + p.Address, transport: &http.Transport{
 			DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return n.connect(ctx, p) },
-			TLSClientConfig: n.identity.Client(n.uriOf(p)), TLSHandshakeTimeout: 2 * n.PingAfter,
-			Protocols: onlyHTTP2(), HTTP2: n.http2(), MaxConnsPerHost: 1, DisableCompression: true,
+			TLSClientConfig: n.identity.Client(n.uriOf(p)),
+			Protocols:       onlyHTTP2(), HTTP2: n.http2(), MaxConnsPerHost: 1, DisableCompression: true,
 		}}
 	}
 	return n.clients[p]
@@ -211,7 +215,9 @@ func (n *network) connect(ctx context.Context, p tasks.Peer) (net.Conn, error) {
 			return nil, err
 		}
 	}
-	return (&net.Dialer{Timeout: 2 * n.PingAfter}).DialContext(ctx, "tcp", p.Address)
+	ctx, cancel := n.Pauses.WithTimeout(ctx, 2*n.PingAfter)
+	defer cancel()
+	return n.Pauses.Dial(ctx, p.Address, silentPings*n.PingAfter)
 }
 
 // Drain implements tasks.Network.

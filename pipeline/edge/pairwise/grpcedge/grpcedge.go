@@ -32,6 +32,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pause"
 	"github.com/runink/runink/pipeline/edge"
 	"github.com/runink/runink/pipeline/edge/pairwise"
 	"github.com/runink/runink/pipeline/edge/slicetls"
@@ -50,11 +51,11 @@ const (
 	// ackTimeout limits how long Close waits for producers to receive their acknowledgements. If a producer has died
 	// in the meantime, its region fails anyway.
 	ackTimeout = 10 * time.Second
-	// If nothing is received for pingAfter, a keepalive ping is sent. The connection is closed if there is no
-	// response within pingTimeout. Two workers that are partitioned only from each other keep their leases, so
+	// If nothing is received for pingAfter, a keepalive ping is sent. The connection is closed if nothing
+	// arrives for maxSilence. Two workers that are partitioned only from each other keep their leases, so
 	// without keepalives they would wait 15 minutes for TCP to time out.
-	pingAfter   = 10 * time.Second
-	pingTimeout = 10 * time.Second
+	pingAfter  = 10 * time.Second
+	maxSilence = 22 * time.Second
 	// maxBatch is the maximum number of bytes of small frames that are combined into one message.
 	maxBatch = 512 << 10
 	// backChannelHeader signals that the consumer can send messages back and unpack packed frames. Consumers from
@@ -120,12 +121,12 @@ type incoming struct {
 }
 
 // Listen implements pairwise.Network.
-func (Network) Listen(ctx context.Context, addr string, id pairwise.TLS, producers []pairwise.Peer) (pairwise.Listener, error) {
+func (Network) Listen(ctx context.Context, addr string, id pairwise.Endpoint, producers []pairwise.Peer) (pairwise.Listener, error) {
 	identity, err := slicetls.Load(id.Cert, id.Key, id.CA)
 	if err != nil {
 		return nil, err
 	}
-	lis, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
+	lis, err := id.Pauses.Listen(ctx, addr, maxSilence)
 	if err != nil {
 		return nil, errs.E(errs.Unavailable, "listen for edges", "%w", err)
 	}
@@ -137,7 +138,7 @@ func (Network) Listen(ctx context.Context, addr string, id pairwise.TLS, produce
 		grpc.Creds(credentials.NewTLS(identity.Server())), grpc.ForceServerCodecV2(codec{}), grpc.MaxRecvMsgSize(maxMessage),
 		grpc.InitialWindowSize(connWindow/int32(max(len(producers), 2))), grpc.InitialConnWindowSize(connWindow),
 		grpc.ReadBufferSize(ioBuffer), grpc.WriteBufferSize(ioBuffer),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pingTimeout}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pause.NoPingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingAfter / 2}),
 	)
 	l.srv.RegisterService(&grpc.ServiceDesc{
@@ -361,7 +362,7 @@ func (p *producer) receive() (msg []byte, err error) {
 }
 
 // Dial implements pairwise.Network.
-func (Network) Dial(ctx, connectCtx context.Context, addr string, id pairwise.TLS, self pairwise.Hello, consumerURI string) (pairwise.Sender, error) {
+func (Network) Dial(ctx, connectCtx context.Context, addr string, id pairwise.Endpoint, self pairwise.Hello, consumerURI string) (pairwise.Sender, error) {
 	const op = "open edge"
 	identity, err := slicetls.Load(id.Cert, id.Key, id.CA)
 	if err != nil {
@@ -372,7 +373,8 @@ func (Network) Dial(ctx, connectCtx context.Context, addr string, id pairwise.TL
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec{}), grpc.WaitForReady(true), grpc.MaxCallSendMsgSize(maxMessage)),
 		grpc.WithInitialWindowSize(streamWindow), grpc.WithInitialConnWindowSize(connWindow),
 		grpc.WithReadBufferSize(ioBuffer), grpc.WithWriteBufferSize(ioBuffer),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout}),
+		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return id.Pauses.Dial(ctx, addr, maxSilence) }),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pause.NoPingTimeout}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			MinConnectTimeout: 5 * time.Second,
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},

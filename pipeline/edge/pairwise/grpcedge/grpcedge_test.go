@@ -16,13 +16,13 @@ import (
 	"github.com/runink/runink/sdk/frame"
 )
 
-func sliceTLS(t *testing.T, ca *pki.Authority, slice string) pairwise.TLS {
+func sliceTLS(t *testing.T, ca *pki.Authority, slice string) pairwise.Endpoint {
 	t.Helper()
 	return issuedAt(t, ca, slice, time.Now())
 }
 
 // issuedAt returns credentials for a slice, issued at the given time on the leader's clock.
-func issuedAt(t *testing.T, ca *pki.Authority, slice string, leader time.Time) pairwise.TLS {
+func issuedAt(t *testing.T, ca *pki.Authority, slice string, leader time.Time) pairwise.Endpoint {
 	t.Helper()
 	key, err := pki.NewKey()
 	if err != nil {
@@ -36,7 +36,7 @@ func issuedAt(t *testing.T, ca *pki.Authority, slice string, leader time.Time) p
 	if err != nil {
 		t.Fatal(err)
 	}
-	return pairwise.TLS{
+	return pairwise.Endpoint{
 		Cert: pki.EncodeCerts(cert),
 		Key:  pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}),
 		CA:   pki.EncodeCerts(ca.Cert()),
@@ -109,7 +109,7 @@ func TestClockSkew(t *testing.T) {
 		{"expired before this one was issued", leader.Add(-2 * time.Hour), false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			server := func(id pairwise.TLS) *tls.Config {
+			server := func(id pairwise.Endpoint) *tls.Config {
 				identity, err := slicetls.Load(id.Cert, id.Key, id.CA)
 				if err != nil {
 					t.Fatal(err)
