@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -24,7 +24,6 @@ import (
 	"github.com/runink/runink/internal/node/nodeclock"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slicechan"
-	"github.com/runink/runink/slice/keeper"
 )
 
 // Agent runs slices on behalf of the control plane. Create it with New, then call Run once.
@@ -37,6 +36,8 @@ type Agent struct {
 	knownBlobs knownBlobs
 	upgrade    upgradeState
 	peers      peerTable
+	savedPeers []byte      // the contents of peersFile
+	connected  atomic.Bool // a session is open, and has renewed the lease
 
 	cache     *cache.Cache
 	hardware  *hardware.Checks
@@ -153,6 +154,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	if err := a.waitKeeper(ctx); err != nil {
 		return err
 	}
+	if err := a.restorePeers(); err != nil {
+		a.cfg.Log.Warn("cannot restore the list of peers", "err", err)
+	}
 	if err := a.recover(ctx); err != nil {
 		return err
 	}
@@ -196,6 +200,10 @@ func (a *Agent) start(t *attempt, assignment *apiv1.SliceAssignment, phase strin
 		return err
 	}
 	t.gpus = assignment.Gpus
+	t.fence = fencePolicy(assignment)
+	if assignment.Job {
+		t.reserveRecord()
+	}
 	t.work = a.newWorkload(t, assignment)
 	t.work.UpdateAssignment(assignment)
 	if assignment.IdleMilliCpu > 0 {
@@ -214,25 +222,14 @@ func (a *Agent) start(t *attempt, assignment *apiv1.SliceAssignment, phase strin
 
 // reconcile starts and stops attempts so that the node matches the leader's desired state.
 func (a *Agent) reconcile(ctx context.Context, d *apiv1.DesiredState) error {
-	if err := a.cfg.Network.SetPeers(a.peers.update(d)); err != nil {
+	if err := a.applyPeers(d); err != nil {
 		return err
-	}
-	if a.cfg.Jobs.Enabled() {
-		a.jobs.SetNodes(append(slices.Clip(d.Peers), &apiv1.Peer{Node: a.cfg.Node, Addresses: a.cfg.Addresses(), Prefix: a.cfg.Prefix.String(), SubmitHost: d.SubmitHost}))
 	}
 	want := map[string]*apiv1.SliceAssignment{}
 	for _, assignment := range d.Slices {
-		want[keeper.Key(assignment.Key.Run, assignment.Key.Slice, assignment.Key.Epoch)] = assignment
+		want[idOf(assignment.Key)] = assignment
 	}
-	a.mu.Lock()
-	var unwanted []*attempt
-	for id, t := range a.attempts {
-		if want[id] == nil && !t.finished() {
-			unwanted = append(unwanted, t)
-		}
-	}
-	a.mu.Unlock()
-	for _, t := range unwanted {
+	for _, t := range a.unfinishedAttempts(func(t *attempt) bool { return want[t.id] == nil }) {
 		t.drop(ctx, "no longer assigned to this node")
 	}
 	for id, assignment := range want {
@@ -253,6 +250,18 @@ func (a *Agent) reconcile(ctx context.Context, d *apiv1.DesiredState) error {
 		}
 	}
 	return nil
+}
+
+// unfinishedAttempts returns the selected attempts whose exit has not been reported.
+func (a *Agent) unfinishedAttempts(selected func(*attempt) bool) (all []*attempt) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, t := range a.attempts {
+		if selected(t) && !t.finished() {
+			all = append(all, t)
+		}
+	}
+	return all
 }
 
 // startAssignment saves a new assignment to disk and starts its attempt.
@@ -282,7 +291,7 @@ func (a *Agent) startAssignment(id string, assignment *apiv1.SliceAssignment) er
 func (a *Agent) forgetAll(ctx context.Context, keys []*apiv1.SliceKey) (removed int) {
 	allRemoved := true
 	for i, k := range keys {
-		id := keeper.Key(k.Run, k.Slice, k.Epoch)
+		id := idOf(k)
 		attemptRemoved, err := a.forget(ctx, id)
 		if err != nil && ctx.Err() == nil {
 			a.cfg.Log.Error("failed to clean up finished slice; will retry", "slice", id, "err", err)

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/node/fence"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/slice/keeper"
@@ -46,6 +48,9 @@ type attempt struct {
 	address       string // the slice's overlay address, which remote edges use
 
 	work workload.Workload
+
+	fence      fence.Policy
+	superseded atomic.Bool // see killSuperseded
 
 	idleCPU chan int64 // the latest SliceAssignment.IdleMilliCpu; nil if the slice has a hard limit
 
@@ -413,7 +418,7 @@ func (t *attempt) recordMessage(up *slicechan.Up) error {
 // it is running. The exit is still reported.
 func (t *attempt) drop(ctx context.Context, reason string) {
 	t.mu.Lock()
-	if t.dropping { // rec.Dropped is not checked, because a previous agent may have died between saving it and killing the slice
+	if t.dropping && !t.Superseded() { // rec.Dropped is not checked, because a previous agent may have died between saving it and killing the slice
 		t.mu.Unlock()
 		return
 	}
@@ -439,7 +444,7 @@ func (t *attempt) drop(ctx context.Context, reason string) {
 		}
 		return err
 	}
-	if t.work.StopGracefully(ctx, kill) {
+	if !t.Superseded() && t.work.StopGracefully(ctx, kill) {
 		return
 	}
 	if err := kill(ctx); err != nil {
@@ -451,7 +456,7 @@ func (t *attempt) drop(ctx context.Context, reason string) {
 // RetryKill retries kill until the keeper responds.
 func (t *attempt) RetryKill(kill func(context.Context) error) {
 	if err := t.a.retryKeeper(t.a.runCtx, "kill", func() error { return kill(t.a.runCtx) }); err != nil {
-		t.log.Warn("failed to kill slice; the keeper's deadline still applies", "err", err)
+		t.log.Warn("failed to kill slice", "err", err)
 	}
 }
 

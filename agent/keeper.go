@@ -17,6 +17,7 @@ import (
 type Keeper interface {
 	Capabilities(context.Context) (*keeper.Capabilities, error)
 	SetDeadline(context.Context, time.Duration) (time.Duration, error)
+	Thaw(ctx context.Context, ids []string) error
 	Launch(context.Context, *keeper.LaunchSpec, []*os.File) (*keeper.Handle, error)
 	List(context.Context) ([]keeper.Slice, error)
 	Get(ctx context.Context, id string) (*keeper.Slice, error)

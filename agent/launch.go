@@ -30,6 +30,7 @@ func (t *attempt) prepareAndLaunch(ctx context.Context, assignment *apiv1.SliceA
 // the keeper is restarting, while the lease is expired (the next heartbeat renews it), and after errors of the given
 // retryable kinds.
 func (t *attempt) StartSlice(ctx context.Context, ls *keeper.LaunchSpec, files []*os.File, retryable ...errs.Kind) (*keeper.Handle, error) {
+	ls.Fence = t.fence
 	retryable = append(retryable, errs.Unavailable, errs.Timeout, errs.Fenced)
 	b := retry.Jittered(t.a.cfg.TimeScale.Apply(20*time.Millisecond), t.a.cfg.TimeScale.Apply(time.Second))
 	for {
@@ -54,9 +55,12 @@ func (t *attempt) StartSlice(ctx context.Context, ls *keeper.LaunchSpec, files [
 // isStaleEpoch reports whether the keeper rejected a launch because the attempt's epoch has already ended. This
 // happens if the control plane was restored from an older state, and so assigns an attempt that has already run. The
 // agent must then report the exit again, so that the leader moves on to the next epoch.
-func isStaleEpoch(err error) bool {
+func isStaleEpoch(err error) bool { return isFencedBy(err, keeper.FieldEpoch) }
+
+// isFencedBy reports whether err wraps an errs.Fenced that names the field.
+func isFencedBy(err error, field string) bool {
 	for e, ok := errors.AsType[*errs.Error](err); ok; e, ok = errors.AsType[*errs.Error](e.Err) {
-		if e.Kind == errs.Fenced && e.Field == keeper.FieldEpoch {
+		if e.Kind == errs.Fenced && e.Field == field {
 			return true
 		}
 	}

@@ -24,10 +24,11 @@ func (n node) API() grpc.ClientConnInterface        { return n.a.cfg.API }
 func (n node) Scaled(d time.Duration) time.Duration { return n.a.cfg.TimeScale.Apply(d) }
 func (n node) Boottime() time.Duration              { return n.a.cfg.Machine.Boottime() }
 func (n node) Context() context.Context             { return n.a.runCtx }
+func (n node) Connected() bool                      { return n.a.connected.Load() }
 func (n node) Go(f func())                          { n.a.wg.Go(f) }
 
-// Retry calls fn until it succeeds, fails permanently, or ctx is done. Errors that a new leader, a repaired network
-// or freed disk space can resolve are retried indefinitely, because an output must not be lost just because it
+// Retry calls fn until it succeeds, fails permanently, or ctx is done. Errors that a new leader, a repaired network,
+// a renewed certificate or freed disk space can resolve are retried indefinitely, because an output must not be lost just because it
 // cannot be stored right now.
 func (n node) Retry(ctx context.Context, log *slog.Logger, op string, fn func(context.Context) error) error {
 	b := retry.Jittered(n.Scaled(100*time.Millisecond), n.Scaled(5*time.Second))
@@ -40,7 +41,7 @@ func (n node) Retry(ctx context.Context, log *slog.Logger, op string, fn func(co
 			return ctx.Err()
 		}
 		switch errs.KindOf(err) {
-		case errs.Unavailable, errs.Timeout, errs.Exhausted, errs.Internal, errs.Conflict:
+		case errs.Unavailable, errs.Timeout, errs.Unauthenticated, errs.Exhausted, errs.Internal, errs.Conflict:
 		default:
 			return errs.Wrap(op, err)
 		}

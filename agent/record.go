@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/runink/runink/agent/workload"
@@ -44,6 +45,19 @@ func (t *attempt) save() error {
 	}
 	t.saved, t.savedSize = t.rec, t.savedSize+int64(len(b))
 	return nil
+}
+
+// reserveRecord allocates disk space for the rest of a job's record. A job writes its output elsewhere, so it should
+// keep its result if this disk fills up while it runs.
+func (t *attempt) reserveRecord() {
+	const reserve = 32 << 10
+	f, err := os.OpenFile(filepath.Join(t.dir, recordFile), os.O_WRONLY, 0)
+	if err == nil {
+		err = errors.Join(unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, t.savedSize, reserve), f.Close())
+	}
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		t.log.Warn("cannot reserve space for the attempt record", "err", err)
+	}
 }
 
 // load reads the record that a previous agent left behind. A truncated last line is discarded, which is safe because

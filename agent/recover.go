@@ -34,7 +34,7 @@ func discardPreviousBoot(dir string, m Machine) error {
 		return nil
 	}
 	attempts := filepath.Join(dir, "attempts")
-	if err := os.RemoveAll(attempts); err != nil {
+	if err := errors.Join(os.RemoveAll(attempts), os.RemoveAll(filepath.Join(dir, peersFile))); err != nil {
 		return err
 	}
 	if err := os.Mkdir(attempts, 0o711); err != nil {

@@ -18,6 +18,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/nodeclock"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/slice/keeper"
@@ -66,6 +67,9 @@ func (a *Agent) maintainSession(ctx context.Context) error {
 		if l, ok := a.cfg.API.(interface{ AbandonAddress() }); ok {
 			l.AbandonAddress() // another control node may be the leader by now, or know the new leader
 		}
+		if isBootRefused(err) {
+			a.killSuperseded(ctx, 0, func(string) bool { return true })
+		}
 		if errors.Is(err, errs.Unauthenticated) {
 			a.cfg.OnRefused()
 		}
@@ -107,8 +111,8 @@ func (a *Agent) runSession(ctx context.Context, timeout time.Duration, onWelcome
 	hello.Capacity.Memory = max(0, hello.Capacity.Memory-inMemory)
 	s := &session{
 		a: a, stream: stream, notEnforced: hello.NotEnforced, failing: hello.Failing, program: hello.Program, systemsMemory: inMemory, gpus: hello.Gpus,
-		addresses: hello.Addresses,
-		desired:   make(chan *apiv1.DesiredState, 1), cleanup: make(chan *apiv1.DesiredState, 1),
+		addresses: hello.Addresses, keeperHasPolicies: slices.Contains(hello.Features, feature.NodeOutages), renewed: make(chan struct{}, 1),
+		desired: make(chan *apiv1.DesiredState, 1), cleanup: make(chan *apiv1.DesiredState, 1),
 		reportAcks: make(chan uint64, 1), logs: map[string]context.CancelFunc{},
 	}
 	if err := s.send(&apiv1.AgentMessage{Message: &apiv1.AgentMessage_Hello{Hello: hello}}); err != nil {
@@ -131,6 +135,10 @@ func (a *Agent) runSession(ctx context.Context, timeout time.Duration, onWelcome
 	}
 	onWelcome()
 	a.cfg.OnState("session", "established with the leader")
+	a.killSuperseded(ctx, s.heartbeatInterval(), func(id string) bool {
+		return slices.ContainsFunc(s.welcome.Superseded, func(k *apiv1.SliceKey) bool { return idOf(k) == id })
+	})
+	defer a.connected.Store(false)
 
 	var wg sync.WaitGroup
 	run := func(f func(context.Context) error) {
@@ -175,8 +183,8 @@ func (a *Agent) runSession(ctx context.Context, timeout time.Duration, onWelcome
 // session is one stream to the leader. It carries heartbeats, status reports and desired states, and it renews the
 // node's lease.
 //
-// The invariant is that the node's slices are dead before the leader replaces them. The agent can hang or be cut off,
-// so it does not enforce the lease itself. Instead, the keeper kills all slices at a deadline that only an
+// The invariant is that the node's pipelines and fenced jobs have stopped before the leader replaces them. The agent
+// can hang or be cut off, so it does not enforce the lease itself. Instead, the keeper stops them at a deadline that only an
 // acknowledged heartbeat can move. The new deadline is measured from when the heartbeat was sent, not from when the
 // acknowledgement arrived. The leader received the heartbeat after it was sent, so a delay in either direction can
 // only shorten the lease (see heartbeatLoop and renewLease).
@@ -192,16 +200,18 @@ type session struct {
 	stream  grpc.BidiStreamingClient[apiv1.AgentMessage, apiv1.ControllerMessage]
 	sendMu  sync.Mutex
 	welcome *apiv1.Welcome
+	renewed chan struct{} // capacity 1; signals that this session has renewed the lease
 	// notEnforced and the fields below it hold what the Hello reported about this node.
-	notEnforced   []string
-	failing       []string
-	addresses     []string
-	program       *apiv1.Program
-	gpus          []string
-	systemsMemory int64                    // memory withheld from the node's capacity for systems
-	desired       chan *apiv1.DesiredState // capacity 1; the latest wins, because each state is complete
-	cleanup       chan *apiv1.DesiredState // capacity 1, latest wins; carries states to cleanupLoop, which handles their acknowledged exits
-	reportAcks    chan uint64              // capacity 1, latest wins; sequence number of the latest acknowledged report
+	notEnforced       []string
+	failing           []string
+	addresses         []string
+	program           *apiv1.Program
+	gpus              []string
+	keeperHasPolicies bool
+	systemsMemory     int64                    // memory withheld from the node's capacity for systems
+	desired           chan *apiv1.DesiredState // capacity 1; the latest wins, because each state is complete
+	cleanup           chan *apiv1.DesiredState // capacity 1, latest wins; carries states to cleanupLoop, which handles their acknowledged exits
+	reportAcks        chan uint64              // capacity 1, latest wins; sequence number of the latest acknowledged report
 
 	mu        sync.Mutex
 	ready     bool
@@ -234,7 +244,7 @@ func (s *session) detectChange(caps *keeper.Capabilities) nodeChange {
 		return "the memory used by systems has changed"
 	case !slices.Equal(s.a.gpus.Kinds(), s.gpus):
 		return "this node's GPUs have changed"
-	case !proto.Equal(s.a.programState(), s.program):
+	case !proto.Equal(s.a.programState(), s.program) || caps.Policies != s.keeperHasPolicies:
 		return "this node's version or upgrade status has changed"
 	}
 	return ""
@@ -333,7 +343,7 @@ func (s *session) reportLoop(ctx context.Context) error {
 		}
 		rep := &apiv1.StatusReport{Seq: seq}
 		for _, st := range statuses {
-			rep.Slices = append(rep.Slices, st)
+			rep.Slices = append(rep.Slices, withAge(st))
 		}
 		err := s.send(&apiv1.AgentMessage{Message: &apiv1.AgentMessage_Status{Status: rep}})
 		for ackedSeq := uint64(0); err == nil && ackedSeq < seq; {
@@ -373,9 +383,16 @@ func (s *session) waitForBatch(ctx context.Context) error {
 // reconcileLoop applies the leader's desired states. It runs on its own goroutine, so that a slow disk or a slice
 // that will not die never delays the handling of a heartbeat acknowledgement.
 func (s *session) reconcileLoop(ctx context.Context) error {
+	var d *apiv1.DesiredState
+	var renewed <-chan struct{} // nil until there is a desired state
 	for {
 		select {
-		case d := <-s.desired:
+		case <-renewed:
+			if err := s.thaw(ctx, d); err != nil {
+				return err
+			}
+		case d = <-s.desired:
+			renewed = s.renewed
 			s.a.logs.Configure(d.GetLogBytes(), d.GetLogReceiver())
 			if err := s.a.reconcile(ctx, d); err != nil {
 				return err
@@ -484,6 +501,11 @@ func (s *session) renewLease(ctx context.Context, ack *apiv1.HeartbeatAck) error
 	if _, err := s.a.cfg.Keeper.SetDeadline(ctx, time.Duration(ack.SentBoottime)+lease); err != nil {
 		return err
 	}
+	s.a.connected.Store(true)
+	select {
+	case s.renewed <- struct{}{}:
+	default:
+	}
 	s.mu.Lock()
 	first := !s.ready
 	s.ready = true
@@ -518,6 +540,9 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 	h.Workers, h.Links = true, true
 	h.WireguardKey = a.cfg.Network.PublicKey()
 	h.PartialPeers = true
+	if caps.Policies {
+		h.Features = append(h.Features, feature.NodeOutages)
+	}
 	h.Slices = a.reporter.snapshot()
 	a.reporter.skipDelay()
 	a.reporter.notify()

@@ -38,6 +38,7 @@ func (t *attempt) Dir() string                { return t.dir }
 func (t *attempt) Log() *slog.Logger          { return t.log }
 func (t *attempt) Adopted() bool              { return !t.createdHere }
 func (t *attempt) Confirmed() <-chan struct{} { return t.confirmed }
+func (t *attempt) Superseded() bool           { return t.superseded.Load() }
 func (t *attempt) Done() <-chan struct{}      { return t.done }
 func (t *attempt) MarkFetched()               { t.times.fetched.mark() }
 func (t *attempt) MarkLaunched()              { t.times.launched.mark() }

@@ -38,11 +38,6 @@ func (p jobProxy) Wait(ctx context.Context, req *apiv1.WaitForJobRequest) (*apiv
 	return withStatus(p.leader.Wait(ctx, req))
 }
 
-func (p jobProxy) RecordStep(ctx context.Context, req *apiv1.RecordStepRequest) (*apiv1.RecordStepResponse, error) {
-	req.CallerUid = callerUID(ctx)
-	return withStatus(p.leader.RecordStep(ctx, req))
-}
-
 // earlyUsageInterval is how often usage is reported while any job is younger than job.UsageInterval.
 const earlyUsageInterval = 5 * time.Second
 
@@ -55,6 +50,9 @@ func (rn *Runner) ReportUsage(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick:
+		}
+		if !rn.node.Connected() {
+			continue
 		}
 		req, hasYoungJob, err := rn.jobUsage(ctx)
 		if err == nil && (hasYoungJob || time.Since(lastReport) >= job.UsageInterval) {

@@ -46,8 +46,11 @@ type Job struct {
 	system      systems.Mount // set if this agent launched the job on a system
 
 	signals   chan []slicechan.Signal // the latest signal list, if not sent yet
-	timeLimit chan timeLimit          // the latest time limit
+	timeLimit chan workload.TimeLimit // the latest time limit
 	suspended atomic.Bool
+
+	latestLimit *workload.TimeLimit // used only by UpdateAssignment
+	spool       stepSpool
 
 	prepared     chan struct{}           // closed once the job is being served, or has ended without being served
 	preparedOnce sync.Once               // closes prepared
@@ -59,7 +62,7 @@ func (rn *Runner) NewJob(t workload.Attempt, assignment *apiv1.SliceAssignment) 
 	j := &Job{
 		Attempt: t, runner: rn, node: rn.node, herd: assignment.Herd, address: assignment.Address,
 		egressRules: assignment.GetEgress().GetAllowed(), scratchSize: assignment.GetLimits().GetDisk(),
-		signals: make(chan []slicechan.Signal, 1), timeLimit: make(chan timeLimit, 1), prepared: make(chan struct{}),
+		signals: make(chan []slicechan.Signal, 1), timeLimit: make(chan workload.TimeLimit, 1), prepared: make(chan struct{}),
 	}
 	j.restoreClaim()
 	return j
@@ -67,8 +70,7 @@ func (rn *Runner) NewJob(t workload.Attempt, assignment *apiv1.SliceAssignment) 
 
 // UpdateAssignment implements workload.Workload.
 func (t *Job) UpdateAssignment(assignment *apiv1.SliceAssignment) {
-	t.suspended.Store(assignment.Suspended)
-	t.setTimeLimit(timeLimit{assignment.TimeLimitSeconds, assignment.Suspended})
+	t.setTimeLimit(workload.TimeLimit{Seconds: assignment.TimeLimitSeconds, Suspended: assignment.Suspended})
 	t.setSignals(assignment.Signals)
 }
 
@@ -83,6 +85,12 @@ func (t *Job) Finish(ctx context.Context, exit *keeper.Exit) (*slicechan.Fail, e
 	if exit.Reason == keeper.ReasonOOM {
 		t.notifyOwner(ctx, "out of memory on node "+t.node.Name()+": "+exit.Detail+"; raise --mem")
 	}
+	// The init process waits for an agent before it exits, so without one the job seems to end too late.
+	if done := t.Record().Done; t.Adopted() && done != nil && done.Script != nil {
+		if ended := time.Unix(0, done.Script.Ended); ended.After(exit.Started) && ended.Before(exit.Ended) {
+			exit.Ended = ended
+		}
+	}
 	return nil, t.afterJob(ctx, exit)
 }
 
@@ -91,6 +99,7 @@ func (t *Job) Release() {
 	t.preparedOnce.Do(func() { close(t.prepared) })
 	t.runner.ReleaseSystem(t)
 	t.releaseClaim()
+	t.flushSteps(t.node.Context()) // The leader accepts steps only until it learns of the exit.
 }
 
 // launchRecord returns the job's record. It returns nil before the launch, and for a job launched by an older release.
@@ -107,6 +116,7 @@ func (t *Job) recordLaunch(l *apiv1.JobLaunch) error {
 	}
 	r := *cmp.Or(t.launchRecord(), &workload.JobRecord{})
 	r.UID, r.Nodes, r.Network, r.Key, r.Launched = l.User.GetUid(), job.Nodes(l.Job), l.Network, l.Script.Key, t.node.Boottime()
+	r.ID = l.Job.Id
 	r.Routable = l.RoutableAddresses
 	err := t.claimResources(l, &r)
 	l.Cpus = r.CPUs
@@ -125,6 +135,7 @@ func (t *Job) Launch(ctx context.Context, assignment *apiv1.SliceAssignment) (*k
 		return nil, err
 	}
 	l.Gpus = assignment.Gpus
+	l.OutageGraceMs = assignment.Outage.GetGraceMs()
 	root, err := t.beforeJob(ctx, l)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -8,14 +9,18 @@ import (
 	"github.com/runink/runink/internal/slicechan"
 )
 
-// timeLimit says how long a job may run. The leader has already added the time for which the job was suspended.
-type timeLimit struct {
-	seconds   int64 // from the launch; 0 means no limit
-	suspended bool
-}
-
-// setTimeLimit queues the leader's latest time limit for the job.
-func (t *Job) setTimeLimit(limit timeLimit) {
+// setTimeLimit queues the leader's latest time limit for the job. It also saves a changed limit, because the next
+// agent may have no leader to ask.
+func (t *Job) setTimeLimit(limit workload.TimeLimit) {
+	if t.latestLimit == nil { // This is the assignment with which the job started.
+		limit = *cmp.Or(t.Record().Limit, &limit)
+	} else if limit != *t.latestLimit {
+		if err := t.Update(func(r *workload.Record) { r.Limit = &limit }); err != nil {
+			t.Log().Error("failed to save attempt record", "err", err)
+		}
+	}
+	t.latestLimit = &limit
+	t.suspended.Store(limit.Suspended)
 	for {
 		select {
 		case t.timeLimit <- limit:
@@ -27,20 +32,22 @@ func (t *Job) setTimeLimit(limit timeLimit) {
 
 // enforceTimeLimit sends each new time limit to the job's init process, and kills the job if it exceeds the limit.
 // It runs until ctx is done. The init process cannot be trusted to enforce the limit, because the job's user can
-// suspend that process. The keeper does not need to enforce the limit while the agent is down, because it kills all
-// slices anyway if the agent stays down.
+// suspend that process.
 func (t *Job) enforceTimeLimit(ctx context.Context, conn *slicechan.Conn) {
 	r := t.launchRecord()
 	if r == nil { // An older release launched the job, and the keeper enforces its limit.
 		return
 	}
-	select {
-	case <-t.Confirmed(): // Wait for the leader, because the limit in the record may be stale.
-	case <-ctx.Done():
-		return
+	// An agent of release 0.4 did not save changed limits. Its jobs end with the lease, so they can wait for a leader.
+	if r.ID == 0 {
+		select {
+		case <-t.Confirmed():
+		case <-ctx.Done():
+			return
+		}
 	}
 	var expired <-chan time.Time
-	for sent := (timeLimit{seconds: -1}); ; {
+	for sent := (workload.TimeLimit{Seconds: -1}); ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -49,10 +56,10 @@ func (t *Job) enforceTimeLimit(ctx context.Context, conn *slicechan.Conn) {
 				continue
 			}
 			sent, expired = limit, nil
-			if limit.seconds > 0 {
-				expired = time.After(max(0, r.Launched+time.Duration(limit.seconds)*time.Second-t.node.Boottime()) + t.node.Scaled(jobGrace))
+			if limit.Seconds > 0 {
+				expired = time.After(max(0, r.Launched+time.Duration(limit.Seconds)*time.Second-t.node.Boottime()) + t.node.Scaled(jobGrace))
 			}
-			if err := conn.Send(slicechan.Down{TimeLimit: &limit.seconds, Suspended: limit.suspended}); err != nil && !workload.IsSocketClosed(err) {
+			if err := conn.Send(slicechan.Down{TimeLimit: &limit.Seconds, Suspended: limit.Suspended}); err != nil && !workload.IsSocketClosed(err) {
 				t.Log().Warn("failed to send the time limit", "err", err)
 			}
 		case <-expired:

@@ -161,6 +161,7 @@ func (t *Job) Serve(ctx context.Context, pidfd *os.File) (onMessage func(*slicec
 	defer t.preparedOnce.Do(func() { close(t.prepared) })
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
+	wg.Go(func() { t.keepFlushingSteps(ctx) })
 	r, closePorts := cmp.Or(t.launchRecord(), &workload.JobRecord{}), func() {}
 	if pidfd != nil && r.UID != 0 && r.Network != job.NodeNetwork {
 		if stop, err := t.servePorts(ctx, pidfd, r); err == nil {
@@ -216,7 +217,7 @@ func (t *Job) jobDialer(rules ...egress.Rule) *egress.Dialer {
 func (rn *Runner) newRouter() *ports.Router {
 	return ports.New(ports.Config{
 		Node: rn.node.Name(), TLS: rn.cfg.Peers, Timeout: rn.node.Scaled(3 * time.Second), Log: rn.deps.Log,
-		FindPeer: rn.node.FindUnlistedPeer,
+		FindPeer: rn.node.FindUnlistedPeer, Connected: rn.node.Connected,
 		Authorize: func(ctx context.Context, node string, uid uint32) error {
 			_, err := apiv1.NewJobServiceClient(rn.node.API()).Vouch(ctx, &apiv1.VouchRequest{Node: node, Uid: uid})
 			return err

@@ -42,8 +42,8 @@ func (rn *Runner) Serve(ctx context.Context, socket string) error {
 	// stack for each call.
 	s := grpc.NewServer(append(limitUserCalls(), grpc.MaxRecvMsgSize(userRequestSize), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
 		grpc.StaticStreamWindowSize(socketWindow), grpc.StaticConnWindowSize(socketWindow), grpc.NumStreamWorkers(callWorkers))...)
-	leader := apiv1.NewJobServiceClient(rn.node.API())
-	jobs := jobProxy{leader: leader, submitter: &submitter{leader: leader}, waits: make(chan struct{}, maxBlockingWaits)}
+	leader := apiv1.NewJobServiceClient(onBehalf{rn.node.API()})
+	jobs := jobProxy{leader: leader, jobs: rn.deps.Jobs, submitter: &submitter{leader: leader}, waits: make(chan struct{}, maxBlockingWaits)}
 	stopPlain, err := servePlain(ctx, socket, rn.cfg.OwnUser, jobs)
 	if err != nil {
 		return errors.Join(err, l.Close())
@@ -51,7 +51,7 @@ func (rn *Runner) Serve(ctx context.Context, socket string) error {
 	defer stopPlain()
 	apiv1.RegisterJobServiceServer(s, jobs)
 	apiv1.RegisterJobStreamServiceServer(s, jobStream{jobs: jobs})
-	apiv1.RegisterStepServiceServer(s, stepProxy{ctx: ctx, leader: apiv1.NewStepServiceClient(rn.node.API()), calls: make(chan struct{}, maxStepCalls)})
+	apiv1.RegisterStepServiceServer(s, stepProxy{ctx: ctx, leader: apiv1.NewStepServiceClient(onBehalf{rn.node.API()}), calls: make(chan struct{}, maxStepCalls)})
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	stepCtx, stop := context.WithCancel(ctx)
@@ -149,6 +149,7 @@ type jobProxy struct {
 	apiv1.UnimplementedJobServiceServer
 	leader    apiv1.JobServiceClient
 	submitter *submitter
+	jobs      func() []*Job
 	waits     chan struct{} // semaphore for blocking Wait calls
 }
 

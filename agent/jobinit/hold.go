@@ -3,25 +3,21 @@ package jobinit
 import (
 	"sync"
 	"syscall"
-	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
-// callerTimeout is how long a job waits for the submitting command to connect or reconnect. It is long enough for an
-// agent restart and a leader election.
-const callerTimeout = 90 * time.Second
-
 // allocation tracks the holders of a job that has no script. A holder is a connected command, such as salloc, that
-// keeps the job alive. The job ends when a holder releases it, or when it has had no holder for callerTimeout.
+// keeps the job alive. The job ends when a holder releases it, or when it has had no holder for too long.
 type allocation struct {
 	released chan *v1.JobEnd
+	absence  absence
 
-	mu        sync.Mutex
-	holders   int
-	abandoned *time.Timer
+	mu          sync.Mutex
+	holders     int
+	stopWaiting func() // nil at first
 }
 
 func (a *allocation) release(end *v1.JobEnd) {
@@ -34,11 +30,11 @@ func (a *allocation) release(end *v1.JobEnd) {
 func (a *allocation) addHolders(holders int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.abandoned != nil {
-		a.abandoned.Stop()
+	if a.stopWaiting != nil {
+		a.stopWaiting()
 	}
 	if a.holders += holders; a.holders == 0 {
-		a.abandoned = time.AfterFunc(callerTimeout, func() { a.release(&v1.JobEnd{Signal: int32(syscall.SIGHUP)}) })
+		a.stopWaiting = a.absence.await(func() { a.release(&v1.JobEnd{Signal: int32(syscall.SIGHUP)}) })
 	}
 }
 

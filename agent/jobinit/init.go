@@ -21,6 +21,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
@@ -79,7 +80,7 @@ func run(stop <-chan os.Signal, messages <-chan slicechan.JobDown) (*slicechan.S
 		return nil, err
 	}
 	end, err := s.run()
-	return &slicechan.ScriptEnd{Code: end.GetCode(), Signal: end.GetSignal(), TimedOut: end.GetTimedOut()}, err
+	return &slicechan.ScriptEnd{Code: end.GetCode(), Signal: end.GetSignal(), TimedOut: end.GetTimedOut(), Ended: time.Now().UnixNano()}, err
 }
 
 // agentChannel is the channel to the node's agent.

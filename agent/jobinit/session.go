@@ -3,7 +3,6 @@ package jobinit
 import (
 	"context"
 	"sync"
-	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
@@ -14,19 +13,21 @@ import (
 // leader change, and after a few hours. Both sides number their messages and buffer them until the other side
 // confirms them, so the step sees only a pause.
 type session struct {
-	ctx    context.Context // done once the caller has left, or has been disconnected for callerTimeout
-	cancel context.CancelFunc
+	ctx     context.Context // done once the caller has left, or has been disconnected for too long
+	absence absence
+	cancel  context.CancelFunc
 
-	mu              sync.Mutex
-	changed         *sync.Cond
-	inputs          []*v1.StepInput
-	received        int64            // number of inputs received
-	outputs         []*v1.StepOutput // outputs that the caller has not confirmed yet
-	confirmed       int64            // number of confirmed outputs
-	stream          *int             // identifies the current stream; nil while disconnected
-	disconnectTimer *time.Timer
-	ended           bool  // the step has ended
-	err             error // the step's result
+	mu          sync.Mutex
+	changed     *sync.Cond
+	inputs      []*v1.StepInput
+	received    int64            // number of inputs received
+	outputs     []*v1.StepOutput // outputs that the caller has not confirmed yet
+	confirmed   int64            // number of confirmed outputs
+	stream      *int             // identifies the current stream; nil while disconnected
+	stopWaiting func()           // ends the wait for the caller
+	outputBytes int              // size of outputs
+	ended       bool             // the step has ended
+	err         error            // the step's result
 }
 
 // serveSession starts the step of a new session, or resumes an existing session.
@@ -35,13 +36,12 @@ func (s *Server) serveSession(first *v1.StepInput, c job.Caller) error {
 	s.mu.Lock()
 	x := s.sessions[open.Session]
 	if x == nil && first.Received == 0 {
-		x = &session{}
+		x = &session{absence: s.allocation.absence, stopWaiting: func() {}}
 		x.changed = sync.NewCond(&x.mu)
 		x.ctx, x.cancel = context.WithCancel(context.Background())
-		x.disconnectTimer = time.AfterFunc(callerTimeout, x.cancel)
 		s.sessions[open.Session] = x
 		context.AfterFunc(x.ctx, func() {
-			x.update(func() {})
+			x.update(func() { x.stopWaiting() })
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			delete(s.sessions, open.Session)
@@ -53,7 +53,7 @@ func (s *Server) serveSession(first *v1.StepInput, c job.Caller) error {
 	}
 	s.mu.Unlock()
 	if x == nil {
-		return errs.E(errs.Conflict, "", "the step's caller was disconnected for more than %v", callerTimeout)
+		return errs.E(errs.Conflict, "", "the step's caller was disconnected for more than %v", s.allocation.absence.timeout)
 	}
 	x.handleInput(first)
 	return x.serveStream(c, first.Received)
@@ -74,12 +74,24 @@ func (x *session) await(ready func() bool) error {
 	return x.ctx.Err()
 }
 
+// maxAbsentOutput is how much output is buffered for a disconnected caller before the tasks block. It counts towards
+// the job's memory.
+const maxAbsentOutput = 4 << 20
+
+// memoryOf estimates the bytes that a buffered message occupies.
+func memoryOf(m *v1.StepOutput) int {
+	return 200 + cap(m.GetStdout().GetData()) + cap(m.GetStderr().GetData())
+}
+
 // Send implements job.Caller.
 func (x *session) Send(m *v1.StepOutput) error {
-	err := x.await(func() bool { return len(x.outputs) < 4*job.AckInterval })
+	err := x.await(func() bool {
+		return len(x.outputs) < 4*job.AckInterval || x.stream == nil && x.outputBytes < maxAbsentOutput
+	})
 	defer x.mu.Unlock()
 	if err == nil {
 		m.Received, x.outputs = x.received, append(x.outputs, m)
+		x.outputBytes += memoryOf(m)
 		x.changed.Broadcast()
 	}
 	return err
@@ -100,13 +112,15 @@ func (x *session) serveStream(c job.Caller, sent int64) error {
 	stream := new(int)
 	x.update(func() {
 		x.stream = stream
-		x.disconnectTimer.Stop()
+		x.stopWaiting()
 	})
 	leave := func() {
 		x.update(func() {
 			if x.stream == stream {
 				x.stream = nil
-				x.disconnectTimer.Reset(callerTimeout)
+				if x.ctx.Err() == nil {
+					x.stopWaiting = x.absence.await(x.cancel)
+				}
 			}
 		})
 	}
@@ -153,6 +167,9 @@ func (x *session) handleInput(m *v1.StepInput) {
 	}
 	x.update(func() {
 		if n := min(m.Received-x.confirmed, int64(len(x.outputs))); n > 0 {
+			for _, confirmed := range x.outputs[:n] {
+				x.outputBytes -= memoryOf(confirmed)
+			}
 			clear(x.outputs[:n])
 			x.outputs, x.confirmed = x.outputs[n:], x.confirmed+n
 		}

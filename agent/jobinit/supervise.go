@@ -1,6 +1,7 @@
 package jobinit
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -66,7 +67,8 @@ func newSupervisor(l *v1.JobLaunch, stop <-chan os.Signal, messages <-chan slice
 			return nil, err
 		}
 	}
-	listener, err := net.Listen("tcp", ":"+job.StepPort)
+	// Go's keepalives would end steps after 150 s without a network, but the outage timeout decides when a node is lost.
+	listener, err := (&net.ListenConfig{KeepAlive: -1}).Listen(context.Background(), "tcp", ":"+job.StepPort)
 	if err != nil {
 		return nil, err
 	}

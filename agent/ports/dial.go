@@ -227,9 +227,9 @@ func (r *Router) authorize(ctx context.Context, node string, uid uint32) error {
 		return nil
 	}
 	r.mu.Lock()
-	since := time.Since(r.authorized[authorizationKey{node, uid}])
+	at, authorized := r.authorized[authorizationKey{node, uid}]
 	r.mu.Unlock()
-	if since < authorizationTTL {
+	if authorized && (time.Since(at) < authorizationTTL || !r.cfg.Connected()) {
 		return nil
 	}
 	if err := r.cfg.Authorize(ctx, node, uid); err != nil {

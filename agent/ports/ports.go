@@ -44,6 +44,8 @@ type Config struct {
 	Authorize func(ctx context.Context, node string, uid uint32) error
 	Timeout   time.Duration // for a request to another agent
 	Log       *slog.Logger
+	// Connected reports whether the node has a leader. Without one, earlier authorizations stay valid.
+	Connected func() bool
 }
 
 // Router proxies users' connections on one node.

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net/netip"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
 )
 
 // Node is a workload's view of the agent. All methods are safe for concurrent use.
@@ -19,6 +21,8 @@ type Node interface {
 	Name() string
 	// API returns the connection to the leader.
 	API() grpc.ClientConnInterface
+	// Connected reports whether the node has a session with a leader.
+	Connected() bool
 	// Scaled multiplies a timeout by the machine's time scale.
 	Scaled(time.Duration) time.Duration
 	// Boottime returns the time since the machine booted.
@@ -46,4 +50,10 @@ type Blobs interface {
 	Fetch(ctx context.Context, log *slog.Logger, req *apiv1.DownloadBlobRequest, w io.Writer, onStall func(error)) error
 	// PutTemporary stores a checkpoint blob. The blob expires unless a committed checkpoint references it.
 	PutTemporary(ctx context.Context, log *slog.Logger, herd string, f *os.File, digest string, size int64, onStall func(error)) error
+}
+
+// IsOutage reports whether a call to the leader failed only because the node has none. That includes a certificate
+// that expired during the outage, and is about to be renewed.
+func IsOutage(err error) bool {
+	return errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Timeout) || errors.Is(err, errs.Unauthenticated)
 }

@@ -30,6 +30,8 @@ type Record struct {
 	Peers *Peers `json:"peers,omitempty"`
 	// Fault describes the node fault that ended a job.
 	Fault string `json:"fault,omitempty"`
+	// Limit is a job's latest time limit, if it has ever differed from the one in Assignment.
+	Limit *TimeLimit `json:"limit,omitempty"`
 	// TimedOut is true if the agent killed a job for exceeding its time limit.
 	TimedOut bool `json:"timed_out,omitempty"`
 	// Stored is true once every part listed in Done is stored on a majority of the control nodes.
@@ -57,6 +59,7 @@ func (r *Record) Merge(update *Record) {
 		r.Exit = update.Exit
 	}
 	r.Job, r.Fault = cmp.Or(update.Job, r.Job), cmp.Or(update.Fault, r.Fault)
+	r.Limit = cmp.Or(update.Limit, r.Limit)
 	r.Peers = cmp.Or(update.Peers, r.Peers)
 	r.Stored, r.TimedOut = r.Stored || update.Stored, r.TimedOut || update.TimedOut
 }
@@ -98,6 +101,7 @@ type JobRecord struct {
 	System *apiv1.SystemVersion `json:"system,omitempty"`
 	Env    []string             `json:"env,omitempty"` // environment for hooks; nil if the job has neither hooks nor a system
 
+	ID       uint64        `json:"id,omitempty"` // of the job, or of the array element
 	UID      uint32        `json:"uid,omitempty"`
 	Nodes    []string      `json:"nodes,omitempty"`
 	Routable []string      `json:"routable,omitempty"` // same as JobLaunch.routable_addresses
@@ -105,4 +109,10 @@ type JobRecord struct {
 	Key      []byte        `json:"key,omitempty"` // set only if the job uses the node's network
 	CPUs     []int32       `json:"cpus,omitempty"`
 	Launched time.Duration `json:"launched,omitempty"` // time since boot
+}
+
+// TimeLimit says how long a job may run. The leader has already added the time for which the job was suspended.
+type TimeLimit struct {
+	Seconds   int64 `json:"seconds"` // from the launch; 0 means no limit
+	Suspended bool  `json:"suspended,omitempty"`
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/slurm"
 )
@@ -99,13 +100,13 @@ func remedies(reasons []*v1.PlacementReason) []string {
 		dimension, _, _ := strings.Cut(r.Dimension, "/") // for example, gpu/h100
 		step, ok := byDimension[dimension]
 		switch {
-		case r.Dimension == "label" && r.Wanted == model.LabelGPUs:
+		case r.Dimension == "label" && r.Wanted == feature.NodePipelineGPUs:
 			step = "add a worker with GPUs, upgrade the workers that have GPUs, or remove gpu= from @requires and resubmit"
-		case r.Dimension == "label" && r.Wanted == model.LabelSystems:
+		case r.Dimension == "label" && r.Wanted == feature.NodeSystems:
 			step = "add a worker that can mount systems: one that boots the image, or a host that runs jobs"
-		case r.Dimension == "label" && r.Wanted == model.LabelStreams:
+		case r.Dimension == "label" && r.Wanted == feature.NodeStreams:
 			step = "upgrade the workers, because their release does not support streaming pipelines"
-		case r.Dimension == "label" && r.Wanted == model.LabelLinks:
+		case r.Dimension == "label" && r.Wanted == feature.NodeLinks:
 			step = "upgrade the workers, because their release cannot connect the slices of this bundle"
 		case r.Dimension == "label" && strings.TrimPrefix(r.Wanted, "!") == model.LabelARM64:
 			step = "to also use nodes of the other architecture, run the pipeline with --arch amd64,arm64"

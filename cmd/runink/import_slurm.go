@@ -65,6 +65,11 @@ func siteBeforeImport(ctx context.Context, api *apiclient.Client) (c slurmconf.C
 	if err != nil {
 		return c, err
 	}
+	status, err := v1.NewClusterServiceClient(api).Status(ctx, &v1.ClusterStatusRequest{})
+	if err != nil {
+		return c, err
+	}
+	c.StateVersion = uint16(status.StateVersion)
 	herds, err := v1.NewHerdServiceClient(api).List(ctx, &v1.ListHerdsRequest{})
 	for _, h := range herds.GetHerds() {
 		c.Herds = append(c.Herds, h.Name)

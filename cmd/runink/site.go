@@ -184,7 +184,7 @@ func newMountCmd() *cobra.Command {
 
 func newPartitionCmd() *cobra.Command {
 	p := &v1.Partition{}
-	var maxTime, defaultTime, sleepAfter time.Duration
+	var maxTime, defaultTime, sleepAfter, outageTimeout time.Duration
 	var class func() *v1.JobClass
 	var memory string
 	var share float64
@@ -194,15 +194,18 @@ func newPartitionCmd() *cobra.Command {
 		build: func(name string) (_ *v1.Site, err error) {
 			p.Name, p.MaxTimeSeconds, p.MilliCpu = name, wholeSeconds(maxTime), int64(math.Round(share*1000))
 			p.DefaultTimeSeconds, p.SleepAfterSeconds, p.Class = wholeSeconds(defaultTime), wholeSeconds(sleepAfter), class()
+			p.OutageTimeoutSeconds = wholeSeconds(outageTimeout)
 			p.MemoryPerCpu, err = parseSize("--memory-per-cpu", memory)
 			return &v1.Site{Partitions: []*v1.Partition{p}}, err
 		},
 		filter: func(s *v1.Site) *v1.Site { return &v1.Site{Partitions: s.Partitions} },
 		table: func(w io.Writer, s *v1.Site) {
-			row(w, "NAME", "NODES WITH", "DEFAULT", "MAX TIME", "MEMORY PER CPU", "CPU SHARE", "RANK", "HERDS", "DOWN", "SYSTEM", "NOT ENFORCED", "SLEEP AFTER")
+			row(w, "NAME", "NODES WITH", "DEFAULT", "MAX TIME", "MEMORY PER CPU", "CPU SHARE", "RANK", "HERDS", "DOWN", "SYSTEM", "NOT ENFORCED", "SLEEP AFTER", "OUTAGE POLICY", "OUTAGE TIMEOUT")
 			for _, p := range s.Partitions {
+				policy, timeout := site.OutagePolicy(p)
 				row(w, p.Name, p.Selector, p.IsDefault, secondsText(p.MaxTimeSeconds), fmt.Sprint(p.MemoryPerCpu>>20, "Mi"), float64(p.MilliCpu)/1000,
-					classText(p.Class), cmp.Or(strings.Join(p.Herds, ","), "*"), p.Down, cmp.Or(p.System, "host"), notEnforcedIn(p), secondsText(p.SleepAfterSeconds))
+					classText(p.Class), cmp.Or(strings.Join(p.Herds, ","), "*"), p.Down, cmp.Or(p.System, "host"), notEnforcedIn(p), secondsText(p.SleepAfterSeconds),
+					policy, secondsText(timeout))
 			}
 		},
 	}.commands()
@@ -221,6 +224,8 @@ func newPartitionCmd() *cobra.Command {
 	f.StringSliceVar(&p.Herds, "herds", nil, "herds (Slurm accounts) that can use the partition (default: all)")
 	f.BoolVar(&p.Down, "down", false, "accept jobs but do not start them")
 	f.DurationVar(&sleepAfter, "sleep-after", 0, "idle time after which workers with a BMC are powered off until work is pending (0 for never)")
+	f.StringVar(&p.OutagePolicy, "outage-policy", "", "`POLICY` of a node without a leader: continue keeps its jobs running; fence kills them at the timeout (default: unchanged, or continue)")
+	f.DurationVar(&outageTimeout, "outage-timeout", 0, "how long a node may be silent before its jobs are requeued (default: unchanged, or 5m)")
 	f.Int32Var(&p.KeepAwake, "keep-awake", 0, "number of nodes to keep powered on (with --sleep-after)")
 	class = classFlags(f)
 	f.StringVar(&memory, "memory-per-cpu", "512Mi", "memory per CPU for jobs that do not request memory")

@@ -118,6 +118,6 @@ func directory() model.Directory {
 
 		Providers: llm.Admit, System: site.SystemForPipelines,
 
-		User: site.AccountingName, QOS: site.QOSOfHerd, Job: jobs.Progress, HalfLife: site.HalfLife, Allowance: site.Allowance, Policy: site.Policy, PolicyKeys: site.Prefix,
+		User: site.AccountingName, QOS: site.QOSOfHerd, Job: jobs.Progress, HalfLife: site.HalfLife, Allowance: site.Allowance, Outage: site.Outage, Policy: site.Policy, PolicyKeys: site.Prefix,
 	}
 }

@@ -17,6 +17,9 @@ import (
 	"github.com/runink/runink/internal/slicechan"
 )
 
+// lateReport is the delay from which accounting uses the node's time of an exit instead of the time of the report.
+const lateReport = 2 * time.Second
+
 func keyOf(s *apiv1.SliceStatus) lifecycle.AttemptKey {
 	return lifecycle.AttemptKey{Run: s.Run, Slice: s.Slice, Epoch: s.Epoch}
 }
@@ -48,6 +51,9 @@ func fromStatus(s *apiv1.SliceStatus, version uint16) lifecycle.SliceReport {
 	}
 	if e := s.Exit; e != nil {
 		r.Exit = &model.Exit{Reason: e.Reason, Code: e.Code, Signal: e.Signal, Message: e.Message, Hint: e.Hint, Block: e.Block, Kind: e.Kind}
+		if late := time.Duration(s.EndedAgoMs) * time.Millisecond; late > lateReport && feature.OutagePolicies.In(version) {
+			r.Late = late
+		}
 		if feature.ExitUsage.In(version) {
 			r.Exit.Usage = model.UsageOf(e.Usage)
 		}

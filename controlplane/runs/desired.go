@@ -159,6 +159,9 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 // addJobConfig adds the signals, peers and egress rules of a batch job's slice to its assignment.
 func (s *session) addJobConfig(v barn.View, spec *model.Spec, p model.Placed, a *apiv1.SliceAssignment) error {
 	a.Job = true
+	if p.Outage.Seconds > 0 {
+		a.Outage = &apiv1.OutagePolicy{Fenced: p.Outage.Fenced, GraceMs: p.Outage.Grace(s.timing().Lease).Milliseconds()}
+	}
 	a.Suspended, a.TimeLimitSeconds = p.Suspension.Since != 0, p.Suspension.Extend(a.TimeLimitSeconds)
 	a.Limits.MilliCpu += p.LentMilliCPU
 	for _, x := range p.Signals {

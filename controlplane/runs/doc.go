@@ -12,7 +12,8 @@
 //   - One live attempt. A slice is considered dead only when its node's agent has reported its exit, the node has
 //     reconnected with a new boot ID, or the node has been silent for Timing.LostAfter on this leader's monotonic
 //     clock. The silence is measured from the last acknowledged heartbeat or from the Raft barrier that began this
-//     leader's term, whichever is later. See leaseTable for the protocol.
+//     leader's term, whichever is later. See leaseTable for the protocol. A job is given up only after its
+//     outage timeout, and may then still be running unless it is fenced (see model.Outage).
 //   - A submission is a single Raft entry. Repeating a request ID as the same principal returns the same run.
 //
 // Node state is level-triggered: a DesiredState is always the complete list of slices, computed from Barn. The

@@ -16,7 +16,7 @@ func TestLeaseExpiresAfterLPlusKWithDrift(t *testing.T) {
 		t.Fatalf("LostAfter = %s, want 15.15s", got)
 	}
 	l := newLeaseTable(tm)
-	if err := l.grant("n", "b", "k", false, 0); err != nil {
+	if _, err := l.grant("n", "b", "k", false, 0); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.renew("n", "b", 4*time.Second); err != nil {
@@ -31,14 +31,14 @@ func TestLeaseExpiresAfterLPlusKWithDrift(t *testing.T) {
 	if err := l.renew("n", "b", 30*time.Second); !errors.Is(err, errs.Fenced) {
 		t.Errorf("renewing an expired lease: got %v, want Fenced", err)
 	}
-	if err := l.grant("n", "b", "k", false, 30*time.Second); !errors.Is(err, errs.Unavailable) {
+	if _, err := l.grant("n", "b", "k", false, 30*time.Second); !errors.Is(err, errs.Unavailable) {
 		t.Errorf("grant before the loss is recorded: got %v, want Unavailable", err)
 	}
 	if g := l.expire(30 * time.Second); len(g) != 1 {
 		t.Errorf("the expired lease was not returned again: %v", g)
 	}
 	l.remove("n")
-	if err := l.grant("n", "b2", "k", true, 31*time.Second); err != nil {
+	if _, err := l.grant("n", "b2", "k", true, 31*time.Second); err != nil {
 		t.Error(err)
 	}
 	if err := l.renew("n", "b", 32*time.Second); !errors.Is(err, errs.Fenced) {
@@ -57,7 +57,7 @@ func TestNoNodeOutlivesItsLease(t *testing.T) {
 		nodeClock := func(trueTime time.Duration) time.Duration { return time.Duration(float64(trueTime) / (1 + drift)) }
 		l := newLeaseTable(tm)
 		now := time.Duration(0)
-		if err := l.grant("n", "b", "k", false, now); err != nil {
+		if _, err := l.grant("n", "b", "k", false, now); err != nil {
 			t.Fatal(err)
 		}
 		// A node runs nothing before its first acknowledgement.
@@ -113,7 +113,7 @@ func TestOtherMachineWaitsForTheLease(t *testing.T) {
 			if !l.isInherited("n") {
 				t.Error("a lease from the previous leadership is not marked as inherited")
 			}
-			err := l.grant("n", tt.boot, tt.key, tt.busy, tt.at)
+			_, err := l.grant("n", tt.boot, tt.key, tt.busy, tt.at)
 			if !errors.Is(err, tt.want) {
 				t.Fatalf("grant = %v, want %v", err, tt.want)
 			}
@@ -131,11 +131,11 @@ func TestOtherMachineWaitsForTheLease(t *testing.T) {
 			if got := l.expire(tm.LostAfter() + 1); len(got) != 1 || got[0].bootID != "b" {
 				t.Fatalf("expired leases = %v, want one for boot b", got)
 			}
-			if err := l.grant("n", tt.boot, tt.key, tt.busy, tm.LostAfter()+1); !errors.Is(err, errs.Unavailable) {
+			if _, err := l.grant("n", tt.boot, tt.key, tt.busy, tm.LostAfter()+1); !errors.Is(err, errs.Unavailable) {
 				t.Fatalf("grant before the loss is recorded: got %v, want Unavailable", err)
 			}
 			l.remove("n")
-			if err := l.grant("n", tt.boot, tt.key, tt.busy, tm.LostAfter()+2); err != nil {
+			if _, err := l.grant("n", tt.boot, tt.key, tt.busy, tm.LostAfter()+2); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -143,7 +143,7 @@ func TestOtherMachineWaitsForTheLease(t *testing.T) {
 	// A lease with an unknown key, from before keys were recorded, does not block a new session.
 	l := newLeaseTable(tm)
 	l.inherit("n", "b", "", 0)
-	if err := l.grant("n", "b2", "k", true, time.Second); err != nil {
+	if _, err := l.grant("n", "b2", "k", true, time.Second); err != nil {
 		t.Error(err)
 	}
 }

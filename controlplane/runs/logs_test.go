@@ -140,7 +140,7 @@ func TestLogWaitsForItsNode(t *testing.T) {
 		read <- err
 	}
 	for _, node := range []string{"n1", "n2"} {
-		if err := tm.leases.grant(node, "boot", "key", false, 0); err != nil {
+		if _, err := tm.leases.grant(node, "boot", "key", false, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -153,7 +153,7 @@ func TestLogWaitsForItsNode(t *testing.T) {
 	}
 
 	tm.leases.remove("n1")
-	if err := tm.leases.grant("n1", "boot", "key", false, 0); err != nil {
+	if _, err := tm.leases.grant("n1", "boot", "key", false, 0); err != nil {
 		t.Fatal(err)
 	}
 	go readFrom("n1")

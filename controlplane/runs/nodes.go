@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
@@ -69,6 +70,9 @@ func (m *Manager) node(r barn.Reader, mem model.Member) (*apiv1.Node, error) {
 	if ns.BMC != "" {
 		n.Failing = append(n.Failing, "power: "+ns.BMC)
 	}
+	if duplicate := m.DuplicateOf(mem.Name); duplicate != "" {
+		n.Failing = append(n.Failing, duplicate)
+	}
 	if len(ns.Addresses) > 0 {
 		n.Addresses = ns.Addresses
 	}
@@ -95,9 +99,9 @@ func (m *Manager) Alive(node string) bool {
 	return t.session(node) != nil || t.leases.isInherited(node)
 }
 
-// admittedKey returns the fingerprint of the key that a node was last admitted with, and whether slices are placed
-// on the node.
-func (m *Manager) admittedKey(r barn.Reader, node string) (key string, busy bool, err error) {
+// admittedKey returns the fingerprint of the key that a node was last admitted with, and whether the node has slices that
+// must never run twice.
+func (m *Manager) admittedKey(r barn.Reader, node string) (key string, exclusive bool, err error) {
 	mem, ok, err := m.cfg.Directory.Node(r, node)
 	if err != nil {
 		return "", false, err
@@ -105,7 +109,11 @@ func (m *Manager) admittedKey(r barn.Reader, node string) (key string, busy bool
 	if !ok {
 		return "", false, errs.E(errs.Denied, "open session", "node %s is not admitted", node).WithField("node").WithHint("join the node again with a new token")
 	}
-	return mem.Fingerprint, model.HasPlacedSlices(r, node), nil
+	err = barn.Each(r, model.PlacedPrefix+node+"/", func(_ string, p model.Placed) error {
+		exclusive = exclusive || p.Outage.Exclusive()
+		return nil
+	})
+	return mem.Fingerprint, exclusive, err
 }
 
 // Drain cordons a node and moves its regions elsewhere. If drain is false, it uncordons the node.
@@ -178,7 +186,7 @@ type Host struct {
 func Hosts(r barn.Reader) (all []Host, err error) {
 	err = barn.Each(r, model.NodePrefix, func(key string, ns model.NodeState) error {
 		name := strings.TrimPrefix(key, model.NodePrefix)
-		if labels := ns.SchedulingLabels(name); scheduler.HasLabel(labels, model.LabelJobs) || scheduler.HasLabel(labels, model.LabelSystems) {
+		if labels := ns.SchedulingLabels(name); scheduler.HasLabel(labels, feature.NodeJobs) || scheduler.HasLabel(labels, feature.NodeSystems) {
 			all = append(all, Host{name, ns.ExclusionReason() == "", labels, ns.Allocatable()})
 		}
 		return nil

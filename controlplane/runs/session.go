@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -17,7 +18,6 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
-	"github.com/runink/runink/internal/node/arch"
 )
 
 // AgentStream is the server side of AgentService.Session.
@@ -45,6 +45,8 @@ type session struct {
 	program *apiv1.Program
 	end     context.CancelCauseFunc
 	done    chan struct{} // closed when Session returns
+
+	heardAt atomic.Pointer[time.Time] // when the Hello or the latest heartbeat arrived
 
 	partialPeers bool // from the Hello
 	longLease    bool
@@ -115,7 +117,11 @@ func (m *Manager) Session(stream AgentStream, node, key string) error {
 		pending: map[lifecycle.AttemptKey]*apiv1.SliceStatus{}, agentKnows: map[lifecycle.AttemptKey]bool{}, ackedSet: map[lifecycle.AttemptKey]bool{},
 		progress: map[lifecycle.AttemptKey]*apiv1.SliceStatus{}, partialPeers: hello.PartialPeers,
 	}
+	s.heardAt.Store(new(time.Now()))
 	defer close(s.done)
+	if err := s.refuseDuplicate(ctx, hello); err != nil {
+		return err
+	}
 	if err := t.attach(ctx, s); err != nil {
 		return err
 	}
@@ -123,7 +129,11 @@ func (m *Manager) Session(stream AgentStream, node, key string) error {
 	if err := s.open(ctx, hello); err != nil {
 		return err
 	}
-	err = s.serve(ctx, stream)
+	welcome, err := s.welcome(ctx, hello)
+	if err != nil {
+		return err
+	}
+	err = s.serve(ctx, stream, welcome)
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Canceled) {
 		return cause
 	}
@@ -132,7 +142,7 @@ func (m *Manager) Session(stream AgentStream, node, key string) error {
 
 // open registers the session, first in the lease table and then in Barn. This order ensures that the node already
 // has a lease when it becomes eligible for work.
-func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
+func (s *session) open(ctx context.Context, hello *apiv1.Hello) (err error) {
 	reconnecting := s.t.leases.isHeldBy(s.node, s.boot)
 	if !reconnecting {
 		select {
@@ -146,7 +156,7 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 	if err != nil {
 		return err
 	}
-	key, busy, err := s.t.m.admittedKey(v, s.node)
+	key, exclusive, err := s.t.m.admittedKey(v, s.node)
 	if err != nil {
 		return err
 	}
@@ -156,27 +166,19 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 		return errs.E(errs.Unavailable, "open session", "node %s has since joined with a different key", s.node).WithField("node").
 			WithHint("try again; only the node's current key is accepted")
 	}
-	if err := s.t.leases.grant(s.node, s.boot, key, busy, s.t.m.cfg.Clock.Now()); err != nil {
+	undoGrant, err := s.t.leases.grant(s.node, s.boot, key, exclusive, s.t.m.cfg.Clock.Now())
+	if err != nil {
 		return err
 	}
+	defer func() {
+		if err != nil {
+			undoGrant()
+		}
+	}()
 	p := lifecycle.NodeHello{
 		Node: s.node, Boot: s.boot, Key: key, Version: hello.Version, Image: hello.ImageDigest,
 		Capacity: scheduler.ResourcesOf(hello.Capacity), NotEnforced: hello.NotEnforced, Failing: hello.Failing,
-		Addresses: hello.Addresses, WireGuard: hello.WireguardKey,
-	}
-	for label, supported := range map[string]bool{
-		model.LabelJobs: hello.Jobs, model.LabelSystems: hello.Systems, model.LabelHooks: hello.Systems && hello.Hooks,
-		model.LabelGPUs: hello.PipelineGpus && len(hello.Gpus) > 0, model.LabelStreams: hello.Streams,
-		model.LabelRoutable: hello.RoutableJobs, model.LabelLinks: hello.Links,
-		model.LabelWorkers: hello.Workers && !(&model.NodeState{NotEnforced: hello.NotEnforced}).Unlinked(),
-		model.LabelARM64:   hello.Program.GetSystem() == "linux/"+arch.ARM64,
-	} {
-		if supported && p.Labels == nil {
-			p.Labels = map[string]string{}
-		}
-		if supported {
-			p.Labels[label] = "true"
-		}
+		Addresses: hello.Addresses, WireGuard: hello.WireguardKey, Labels: announcedLabels(hello),
 	}
 	for _, st := range hello.Slices {
 		k := keyOf(st)
@@ -202,9 +204,10 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 	} else if err := s.propose(ctx, version, lifecycle.CmdNodeSession, p); err != nil {
 		return err
 	}
+	s.t.massLoss.forget(s.node)
 	s.t.m.log.Info("session opened", "node", s.node, "boot", s.boot, "slices", len(hello.Slices))
 	s.addReport(&apiv1.StatusReport{Slices: hello.Slices})
-	if s.partialPeers || busy || len(hello.Slices) > 0 || !s.t.isLargeCluster() {
+	if s.partialPeers || model.HasPlacedSlices(v, s.node) || len(hello.Slices) > 0 || !s.t.isLargeCluster() {
 		s.queueDesired()
 	} else { // After an election all nodes reconnect at once. Grant their leases first, and send complete lists to idle nodes later.
 		s.t.peers.sendLater(s)
@@ -221,14 +224,8 @@ func (s *session) propose(ctx context.Context, version uint16, kind string, payl
 	return err
 }
 
-func (s *session) serve(ctx context.Context, stream AgentStream) error {
-	tm := s.t.m.cfg.Timing
-	if s.longLease {
-		tm = tm.Long()
-	}
-	if err := send(ctx, stream, &apiv1.ControllerMessage{Message: &apiv1.ControllerMessage_Welcome{Welcome: &apiv1.Welcome{
-		LeaseMs: tm.Lease.Milliseconds(), KillMs: tm.Kill.Milliseconds(), HeartbeatMs: max(1, (tm.Lease / 5).Milliseconds()),
-	}}}); err != nil {
+func (s *session) serve(ctx context.Context, stream AgentStream, welcome *apiv1.Welcome) error {
+	if err := send(ctx, stream, &apiv1.ControllerMessage{Message: &apiv1.ControllerMessage_Welcome{Welcome: welcome}}); err != nil {
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
@@ -267,6 +264,7 @@ func (s *session) read(stream AgentStream) error {
 		}
 		switch {
 		case msg.GetHeartbeat() != nil:
+			s.heardAt.Store(new(time.Now()))
 			b := heartbeat{msg.GetHeartbeat(), s.t.m.cfg.Clock.Now()}
 			if now := b.msg.GetNow(); now != nil {
 				s.t.m.RecordClock(s.node, now.AsTime(), b.msg.ClockConfirmed)

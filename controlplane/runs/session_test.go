@@ -96,7 +96,7 @@ func within[T any](t *testing.T, what string, c <-chan T) (v T) {
 // node's next session nor the end of the leadership.
 func TestStalledAgentBlocksNothing(t *testing.T) {
 	mgr := New(Config{Barn: runstest.New(t).Barn, Directory: runstest.Directory()})
-	tm := &term{m: mgr, ctx: t.Context(), leases: newLeaseTable(mgr.cfg.Timing), logs: newLogRelay(), sessions: map[string]*session{}}
+	tm := &term{m: mgr, ctx: t.Context(), leases: newLeaseTable(mgr.cfg.Timing), massLoss: newMassLoss(mgr.cfg.Timing), logs: newLogRelay(), sessions: map[string]*session{}}
 	mgr.setTerm(tm)
 
 	for name, reads := range map[string]int{"before the welcome": 0, "after the welcome": 1} {
@@ -123,7 +123,7 @@ func TestStalledAgentBlocksNothing(t *testing.T) {
 
 func TestReconnectingNodeNeedsNeitherATurnNorAnEntry(t *testing.T) {
 	mgr := New(Config{Barn: runstest.New(t).Barn, Directory: runstest.Directory()})
-	tm := &term{m: mgr, ctx: t.Context(), elected: true, leases: newLeaseTable(mgr.cfg.Timing), logs: newLogRelay(), sessions: map[string]*session{}}
+	tm := &term{m: mgr, ctx: t.Context(), elected: true, leases: newLeaseTable(mgr.cfg.Timing), massLoss: newMassLoss(mgr.cfg.Timing), logs: newLogRelay(), sessions: map[string]*session{}}
 	mgr.setTerm(tm)
 	defer tm.closeSessions()
 	connect := func() (index uint64) {
@@ -165,7 +165,7 @@ func TestEveryLeaderWaitsForALongLease(t *testing.T) {
 	defer cancel()
 	short, long := mgr.cfg.Timing, mgr.cfg.Timing.Long()
 	newTerm := func() *term {
-		tm := &term{m: mgr, ctx: t.Context(), leases: newLeaseTable(short), logs: newLogRelay(), sessions: map[string]*session{}}
+		tm := &term{m: mgr, ctx: t.Context(), leases: newLeaseTable(short), massLoss: newMassLoss(short), logs: newLogRelay(), sessions: map[string]*session{}}
 		mgr.setTerm(tm)
 		t.Cleanup(tm.closeSessions)
 		return tm
@@ -230,7 +230,7 @@ func (o sessionServer) Session(stream grpc.BidiStreamingServer[apiv1.AgentMessag
 // Send is blocked by flow control, it returns once the handler has returned.
 func TestStalledAgentOverGRPC(t *testing.T) {
 	mgr := New(Config{Barn: runstest.New(t).Barn, Directory: runstest.Directory()})
-	tm := &term{m: mgr, ctx: t.Context(), leases: newLeaseTable(mgr.cfg.Timing), logs: newLogRelay(), sessions: map[string]*session{}}
+	tm := &term{m: mgr, ctx: t.Context(), leases: newLeaseTable(mgr.cfg.Timing), massLoss: newMassLoss(mgr.cfg.Timing), logs: newLogRelay(), sessions: map[string]*session{}}
 	mgr.setTerm(tm)
 	o := sessionServer{m: mgr, result: make(chan error, 4)}
 	gs := grpc.NewServer()
@@ -325,7 +325,7 @@ func TestReportsFitIntoEntries(t *testing.T) {
 // session must not get a lease, and its boot must not be recorded with the new machine's key.
 func TestSessionOfAKeyThatWasReplaced(t *testing.T) {
 	mgr := New(Config{Barn: runstest.New(t).Barn, Directory: runstest.Directory()})
-	tm := &term{m: mgr, ctx: t.Context(), leases: newLeaseTable(mgr.cfg.Timing), logs: newLogRelay(), sessions: map[string]*session{}}
+	tm := &term{m: mgr, ctx: t.Context(), leases: newLeaseTable(mgr.cfg.Timing), massLoss: newMassLoss(mgr.cfg.Timing), logs: newLogRelay(), sessions: map[string]*session{}}
 	mgr.setTerm(tm)
 	e := &fakeSessionStream{began: make(chan struct{}), full: make(chan struct{})}
 	e.ctx, e.end = context.WithCancel(t.Context())

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/runs/placement"
 	"github.com/runink/runink/controlplane/runs/streaming"
@@ -35,10 +34,14 @@ type term struct {
 	// uncertain has the names of the nodes for which a proposal failed. The proposal may still be committed.
 	uncertain sync.Map
 
-	clocks  nodeClocks
-	idle    idleShares
-	peers   peerLists
-	workers workerChanges
+	// duplicates maps a node's name to the duplicate that was last refused.
+	duplicates sync.Map
+
+	massLoss *massLoss
+	clocks   nodeClocks
+	idle     idleShares
+	peers    peerLists
+	workers  workerChanges
 
 	mu       sync.Mutex
 	sessions map[string]*session // by node
@@ -48,7 +51,7 @@ type term struct {
 func (m *Manager) Lead(ctx context.Context) error {
 	g, gctx := errgroup.WithContext(ctx)
 	t := &term{
-		m: m, ctx: gctx, leases: newLeaseTable(m.cfg.Timing),
+		m: m, ctx: gctx, leases: newLeaseTable(m.cfg.Timing), massLoss: newMassLoss(m.cfg.Timing),
 		logs: newLogRelay(), sessions: map[string]*session{}, placement: m.newLoop(),
 		peers:   peerLists{changed: make(chan struct{}, 1)},
 		workers: workerChanges{ready: make(chan struct{}, 1), runs: map[string]bool{}},
@@ -124,64 +127,6 @@ func (t *term) inheritLeases(v barn.View, now time.Duration) error {
 	})
 }
 
-// maxConcurrentLosses is how many losses are proposed at a time, so that they share disk writes. A node cannot
-// reconnect until its loss is recorded, and after a power cut all leases expire together.
-const maxConcurrentLosses = 64
-
-// expireLeases periodically marks nodes whose lease has expired as lost.
-func (t *term) expireLeases(ctx context.Context) error {
-	tick := max(t.m.cfg.Timing.Lease/50, time.Millisecond)
-	for {
-		select {
-		case <-t.m.cfg.Clock.After(tick):
-		case <-ctx.Done():
-			return nil
-		}
-		var g errgroup.Group
-		g.SetLimit(maxConcurrentLosses)
-		for _, expired := range t.leases.expire(t.m.cfg.Clock.Now()) {
-			t.endSession(expired.node, errs.E(errs.Fenced, "keep session", "node %s was silent for %s and is considered lost", expired.node, expired.silentFor.Round(time.Millisecond)))
-			g.Go(func() error { return errs.Wrap("node "+expired.node, t.markLost(ctx, expired)) })
-		}
-		if err := g.Wait(); err != nil {
-			t.m.log.Warn("cannot record node as lost; retrying", "err", err)
-		}
-	}
-}
-
-// markLost records the loss of a node in Barn and then removes its lease. Until it succeeds, the lease table keeps
-// reporting the node as expired and rejects its sessions.
-func (t *term) markLost(ctx context.Context, expired expiredLease) error {
-	v, err := t.m.localView(ctx)
-	if err != nil {
-		return err
-	}
-	ns, ok, err := barn.Get[model.NodeState](v, model.NodePrefix+expired.node)
-	if err != nil {
-		return err
-	}
-	if ok && ns.State != model.NodeLost {
-		// Use the boot ID recorded in Barn. The lease may have a newer boot ID, if the node rebooted and the entry
-		// for its new session was rejected or lost. In that case the reboot proves that the recorded boot has ended
-		// too.
-		t.m.log.Warn("node lost", "node", expired.node, "silent", expired.silentFor)
-		if err := t.m.propose(ctx, lifecycle.Principal, lifecycle.CmdNodeLost, "", true, lifecycle.NodeLoss{Node: expired.node, Boot: ns.Boot, Reason: "no heartbeat before its lease expired"}, nil); err != nil {
-			return err
-		}
-		if v, err = t.m.localView(ctx); err != nil {
-			return err
-		}
-		if ns, _, err = barn.Get[model.NodeState](v, model.NodePrefix+expired.node); err != nil {
-			return err
-		}
-		if ns.State != model.NodeLost {
-			return errs.E(errs.Conflict, "mark node lost", "a session from another boot was recorded in the meantime")
-		}
-	}
-	t.leases.remove(expired.node)
-	return nil
-}
-
 // observe watches all of Barn and dispatches each change. It refreshes a node's session when the node's slices
 // change, wakes announcePeers when a peer changes, and passes run states to the committer and the publishRetrier.
 func (t *term) observe(ctx context.Context) error {
@@ -235,10 +180,14 @@ func (t *term) observe(ctx context.Context) error {
 				case strings.HasPrefix(e.Key, "/nodes/") && e.Deleted:
 					node := strings.TrimPrefix(e.Key, "/nodes/")
 					t.endSession(node, errs.E(errs.Denied, "keep session", "node %s was removed", node))
+					t.massLoss.forget(node)
 					signal(t.peers.changed)
 				case strings.HasPrefix(e.Key, model.NodePrefix):
 					node := strings.TrimPrefix(e.Key, model.NodePrefix)
 					affectsSelf, affectsPeers := summaries.update(node, e)
+					if summaries[node].draining {
+						t.massLoss.forget(node)
+					}
 					if affectsPeers {
 						signal(t.peers.changed)
 					}

@@ -235,3 +235,27 @@ tests:
             exp_annotations:
               summary: "herd shop has too many series on node n1"
               next_step: "have the herd's steps report fewer series"
+
+  - interval: 1m
+    input_series:
+      - series: runink_nodes_lost_together
+        values: 0 40
+      - series: runink_nodes_duplicated
+        values: 0 1
+    alert_rule_test:
+      - eval_time: 0m
+        alertname: RuninkManyNodesLost
+      - eval_time: 1m
+        alertname: RuninkManyNodesLost
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "40 nodes fell silent together; their jobs are requeued slowly"
+              next_step: "check the network; drain the nodes that are really down"
+      - eval_time: 1m
+        alertname: RuninkDuplicateNode
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "two machines have the identity of one node"
+              next_step: "runink doctor"

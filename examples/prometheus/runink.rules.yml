@@ -9,6 +9,20 @@ groups:
           summary: "node {{ $labels.node }} does not answer"
           next_step: "runink node get {{ $labels.node }}"
 
+      - alert: RuninkManyNodesLost
+        expr: runink_nodes_lost_together > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} nodes fell silent together; their jobs are requeued slowly"
+          next_step: "check the network; drain the nodes that are really down"
+
+      - alert: RuninkDuplicateNode
+        expr: runink_nodes_duplicated > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "two machines have the identity of one node"
+          next_step: "runink doctor"
+
       - alert: RuninkKeeperDown
         expr: runink_keeper_up == 0
         for: 1m

@@ -5,6 +5,7 @@ type ScriptEnd struct {
 	Code     int32 `json:"code,omitempty"`
 	Signal   int32 `json:"signal,omitempty"`
 	TimedOut bool  `json:"timed_out,omitempty"`
+	Ended    int64 `json:"ended,omitempty"` // in Unix nanoseconds
 }
 
 // Signal is a signal to deliver to a batch job's script, its steps, or both. The agent may resend it. Seq increases

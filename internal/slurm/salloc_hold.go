@@ -177,14 +177,17 @@ func (a *allocation) open(ctx context.Context) (*jobcall.Call, error) {
 	return call, err
 }
 
-// hold keeps the job alive until it ends. It reconnects after an agent restart or a leader change.
+// hold keeps the job alive until it ends. It reconnects after an agent restart, a leader change or an outage.
 func (a *allocation) hold(ctx context.Context, call *jobcall.Call) {
 	defer close(a.done)
 	for {
 		if a.lostErr = a.watchCall(call); !cmdline.Transient(a.lostErr) {
 			return
 		}
-		if call, a.lostErr = a.open(ctx); a.lostErr != nil {
+		for cmdline.Transient(a.lostErr) && ctx.Err() == nil {
+			call, a.lostErr = a.open(ctx)
+		}
+		if a.lostErr != nil {
 			return
 		}
 	}
@@ -219,13 +222,33 @@ func (a *allocation) release(ctx context.Context, result error) error {
 		code = 1
 	}
 	a.end <- &v1.JobEnd{Code: int32(code)}
-	<-a.done
+	if !a.awaitRelease(ctx) {
+		return result
+	}
 	if a.lostErr != nil && !errors.Is(a.lostErr, errs.Conflict) {
 		if err := a.cancel(ctx); err != nil {
 			a.Report(errs.Wrap(fmt.Sprint("release job ", a.id), err))
 		}
 	}
 	return result
+}
+
+// awaitRelease waits until the job has ended. During an outage, the user can interrupt the wait, and it then returns false.
+func (a *allocation) awaitRelease(ctx context.Context) bool {
+	select {
+	case <-a.done:
+		return true
+	case <-time.After(cmdline.RetryNoticeDelay):
+	}
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	a.printStatus("waiting for the cluster to release job %d; press Ctrl-C to leave it to time out", a.id)
+	select {
+	case <-a.done:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 func (a *allocation) cancel(ctx context.Context) error {

@@ -154,6 +154,7 @@ func (s *step) receive(streams *streams, ended chan<- *v1.TaskEnd) error {
 // supervise forwards signals and enforces time limits until the step finishes.
 func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, done <-chan error, signals <-chan os.Signal) (highest cmdline.ExitCode, _ error) {
 	var stragglers, kill <-chan time.Time
+	interrupted := false // while disconnected
 	running := len(s.grant.Tasks)
 	terminate := func(reason string) {
 		if kill == nil && running > 0 {
@@ -168,6 +169,14 @@ func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, done <-ch
 			return highest, err
 		case sig := <-signals:
 			s.call.Signal(int(sig.(syscall.Signal)))
+			switch {
+			case sig != syscall.SIGINT || !s.call.Disconnected():
+			case interrupted:
+				s.call.Cancel()
+			default:
+				interrupted = true
+				s.Notice("the cluster is unavailable, so the tasks get the signal later; press Ctrl-C again to abandon step %s", s.fullID())
+			}
 		case <-stragglers:
 			terminate("--wait timeout expired")
 		case reason := <-s.aborts:

@@ -300,17 +300,19 @@ type Hello struct {
 	// All slices that the keeper still tracks: running slices and unacknowledged exits.
 	Slices []*SliceStatus `protobuf:"bytes,9,rep,name=slices,proto3" json:"slices,omitempty"`
 	// Configured auxiliary functions of the node that are not working, one sentence each.
-	Failing       []string `protobuf:"bytes,11,rep,name=failing,proto3" json:"failing,omitempty"`
-	Program       *Program `protobuf:"bytes,12,opt,name=program,proto3" json:"program,omitempty"`
-	Jobs          bool     `protobuf:"varint,13,opt,name=jobs,proto3" json:"jobs,omitempty"`                                     // the node can run batch jobs on its own root file system
-	Systems       bool     `protobuf:"varint,15,opt,name=systems,proto3" json:"systems,omitempty"`                               // the node can run batch jobs on systems (root file systems)
-	Hooks         bool     `protobuf:"varint,16,opt,name=hooks,proto3" json:"hooks,omitempty"`                                   // the node runs the hooks of systems
-	Gpus          []string `protobuf:"bytes,14,rep,name=gpus,proto3" json:"gpus,omitempty"`                                      // type of each GPU, such as h100, indexed by GPU number
-	PipelineGpus  bool     `protobuf:"varint,17,opt,name=pipeline_gpus,json=pipelineGpus,proto3" json:"pipeline_gpus,omitempty"` // the node can also assign GPUs to pipeline slices
-	Streams       bool     `protobuf:"varint,18,opt,name=streams,proto3" json:"streams,omitempty"`                               // the node can run streaming pipelines
-	Workers       bool     `protobuf:"varint,19,opt,name=workers,proto3" json:"workers,omitempty"`                               // the node can run the coordinators and workers of batch runs
-	Links         bool     `protobuf:"varint,31,opt,name=links,proto3" json:"links,omitempty"`                                   // the node can run several slices in one process, and link processes
-	RoutableJobs  bool     `protobuf:"varint,30,opt,name=routable_jobs,json=routableJobs,proto3" json:"routable_jobs,omitempty"` // the node can give a job's slices addresses that are reachable from submit hosts
+	Failing      []string `protobuf:"bytes,11,rep,name=failing,proto3" json:"failing,omitempty"`
+	Program      *Program `protobuf:"bytes,12,opt,name=program,proto3" json:"program,omitempty"`
+	Jobs         bool     `protobuf:"varint,13,opt,name=jobs,proto3" json:"jobs,omitempty"`                                     // the node can run batch jobs on its own root file system
+	Systems      bool     `protobuf:"varint,15,opt,name=systems,proto3" json:"systems,omitempty"`                               // the node can run batch jobs on systems (root file systems)
+	Hooks        bool     `protobuf:"varint,16,opt,name=hooks,proto3" json:"hooks,omitempty"`                                   // the node runs the hooks of systems
+	Gpus         []string `protobuf:"bytes,14,rep,name=gpus,proto3" json:"gpus,omitempty"`                                      // type of each GPU, such as h100, indexed by GPU number
+	PipelineGpus bool     `protobuf:"varint,17,opt,name=pipeline_gpus,json=pipelineGpus,proto3" json:"pipeline_gpus,omitempty"` // the node can also assign GPUs to pipeline slices
+	Streams      bool     `protobuf:"varint,18,opt,name=streams,proto3" json:"streams,omitempty"`                               // the node can run streaming pipelines
+	Workers      bool     `protobuf:"varint,19,opt,name=workers,proto3" json:"workers,omitempty"`                               // the node can run the coordinators and workers of batch runs
+	Links        bool     `protobuf:"varint,31,opt,name=links,proto3" json:"links,omitempty"`                                   // the node can run several slices in one process, and link processes
+	RoutableJobs bool     `protobuf:"varint,30,opt,name=routable_jobs,json=routableJobs,proto3" json:"routable_jobs,omitempty"` // the node can give a job's slices addresses that are reachable from submit hosts
+	// The names of further features of the node. The leader ignores those that it does not know.
+	Features      []string `protobuf:"bytes,50,rep,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -492,6 +494,13 @@ func (x *Hello) GetRoutableJobs() bool {
 	return false
 }
 
+func (x *Hello) GetFeatures() []string {
+	if x != nil {
+		return x.Features
+	}
+	return nil
+}
+
 type Heartbeat struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
@@ -646,6 +655,7 @@ type SliceStatus struct {
 	Silent        bool                   `protobuf:"varint,11,opt,name=silent,proto3" json:"silent,omitempty"`                                                                         // in phase exited, true if the slice wrote nothing to stdout or stderr
 	Times         *SliceTimes            `protobuf:"bytes,12,opt,name=times,proto3" json:"times,omitempty"`                                                                            // for the run's trace; set only in agent reports
 	Tasks         *TaskReport            `protobuf:"bytes,13,opt,name=tasks,proto3" json:"tasks,omitempty"`                                                                            // a coordinator's latest report; set only in agent reports
+	EndedAgoMs    int64                  `protobuf:"varint,14,opt,name=ended_ago_ms,json=endedAgoMs,proto3" json:"ended_ago_ms,omitempty"`                                             // time from the exit until the report was sent; set only in agent reports
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -769,6 +779,13 @@ func (x *SliceStatus) GetTasks() *TaskReport {
 		return x.Tasks
 	}
 	return nil
+}
+
+func (x *SliceStatus) GetEndedAgoMs() int64 {
+	if x != nil {
+		return x.EndedAgoMs
+	}
+	return 0
 }
 
 // TaskReport is the progress of a coordinator, and its demand for workers.
@@ -1906,10 +1923,13 @@ func (x *ReplaceProgram) GetRelease() string {
 }
 
 type Welcome struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	LeaseMs       int64                  `protobuf:"varint,1,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"` // lease duration (L in ARCHITECTURE.md)
-	KillMs        int64                  `protobuf:"varint,2,opt,name=kill_ms,json=killMs,proto3" json:"kill_ms,omitempty"`    // time allowed for killing slices after the lease expires (K)
-	HeartbeatMs   int64                  `protobuf:"varint,3,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	LeaseMs     int64                  `protobuf:"varint,1,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"` // lease duration (L in ARCHITECTURE.md)
+	KillMs      int64                  `protobuf:"varint,2,opt,name=kill_ms,json=killMs,proto3" json:"kill_ms,omitempty"`    // time allowed for killing slices after the lease expires (K)
+	HeartbeatMs int64                  `protobuf:"varint,3,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	// Attempts in the Hello that the cluster has given up. Their replacements may be running, so the node kills them
+	// without a warning signal, and accepts no work until they are dead.
+	Superseded    []*SliceKey `protobuf:"bytes,10,rep,name=superseded,proto3" json:"superseded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1965,6 +1985,13 @@ func (x *Welcome) GetHeartbeatMs() int64 {
 	return 0
 }
 
+func (x *Welcome) GetSuperseded() []*SliceKey {
+	if x != nil {
+		return x.Superseded
+	}
+	return nil
+}
+
 // HeartbeatAck is sent only after a leadership check that started after the heartbeat arrived.
 type HeartbeatAck struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -1976,9 +2003,7 @@ type HeartbeatAck struct {
 	ClockConfirmed bool                   `protobuf:"varint,4,opt,name=clock_confirmed,json=clockConfirmed,proto3" json:"clock_confirmed,omitempty"` // the leader has confirmed that its clock is correct
 	// The current RevokedAuthorities.generation, or 0 if not reported. A worker that knows only a lower generation
 	// renews its certificate.
-	Authorities uint64 `protobuf:"varint,5,opt,name=authorities,proto3" json:"authorities,omitempty"`
-	// The API addresses (host:port) of all control nodes. Set in a session's first acknowledgement, and after a change.
-	ControlNodes  []string `protobuf:"bytes,6,rep,name=control_nodes,json=controlNodes,proto3" json:"control_nodes,omitempty"`
+	Authorities   uint64 `protobuf:"varint,5,opt,name=authorities,proto3" json:"authorities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2046,13 +2071,6 @@ func (x *HeartbeatAck) GetAuthorities() uint64 {
 		return x.Authorities
 	}
 	return 0
-}
-
-func (x *HeartbeatAck) GetControlNodes() []string {
-	if x != nil {
-		return x.ControlNodes
-	}
-	return nil
 }
 
 type StatusAck struct {
@@ -2408,8 +2426,10 @@ type SliceAssignment struct {
 	Scaling      *SliceScaling    `protobuf:"bytes,28,opt,name=scaling,proto3" json:"scaling,omitempty"`                                                                          // set if the slice belongs to a batch run that can scale
 	// The slices of the plan that share the process, beginning with the one in key. It is empty if that slice is the
 	// only one. The other fields then describe all members together, and each name in outputs is "SLICE/BLOCK".
-	Members       []*SliceMember `protobuf:"bytes,31,rep,name=members,proto3" json:"members,omitempty"`
-	System        *SystemVersion `protobuf:"bytes,40,opt,name=system,proto3" json:"system,omitempty"` // the root file system of a pipeline slice with a Python step or an exec step
+	Members []*SliceMember `protobuf:"bytes,31,rep,name=members,proto3" json:"members,omitempty"`
+	System  *SystemVersion `protobuf:"bytes,40,opt,name=system,proto3" json:"system,omitempty"` // the root file system of a pipeline slice with a Python step or an exec step
+	// What happens to a job when the node's lease ends. If it is absent, the job is killed then.
+	Outage        *OutagePolicy `protobuf:"bytes,60,opt,name=outage,proto3" json:"outage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2654,6 +2674,66 @@ func (x *SliceAssignment) GetSystem() *SystemVersion {
 	return nil
 }
 
+func (x *SliceAssignment) GetOutage() *OutagePolicy {
+	if x != nil {
+		return x.Outage
+	}
+	return nil
+}
+
+// OutagePolicy says what a node does with a job while it hears nothing from a leader.
+type OutagePolicy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Fenced        bool                   `protobuf:"varint,1,opt,name=fenced,proto3" json:"fenced,omitempty"`                  // the node kills the job after grace_ms; otherwise it keeps the job running
+	GraceMs       int64                  `protobuf:"varint,2,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"` // from the end of the lease until the partition's timeout
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutagePolicy) Reset() {
+	*x = OutagePolicy{}
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutagePolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutagePolicy) ProtoMessage() {}
+
+func (x *OutagePolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutagePolicy.ProtoReflect.Descriptor instead.
+func (*OutagePolicy) Descriptor() ([]byte, []int) {
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *OutagePolicy) GetFenced() bool {
+	if x != nil {
+		return x.Fenced
+	}
+	return false
+}
+
+func (x *OutagePolicy) GetGraceMs() int64 {
+	if x != nil {
+		return x.GraceMs
+	}
+	return 0
+}
+
 // SliceMember is one of several slices that run in one process.
 type SliceMember struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2666,7 +2746,7 @@ type SliceMember struct {
 
 func (x *SliceMember) Reset() {
 	*x = SliceMember{}
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2678,7 +2758,7 @@ func (x *SliceMember) String() string {
 func (*SliceMember) ProtoMessage() {}
 
 func (x *SliceMember) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2691,7 +2771,7 @@ func (x *SliceMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceMember.ProtoReflect.Descriptor instead.
 func (*SliceMember) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SliceMember) GetSlice() string {
@@ -2732,7 +2812,7 @@ type SliceScaling struct {
 
 func (x *SliceScaling) Reset() {
 	*x = SliceScaling{}
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2744,7 +2824,7 @@ func (x *SliceScaling) String() string {
 func (*SliceScaling) ProtoMessage() {}
 
 func (x *SliceScaling) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2757,7 +2837,7 @@ func (x *SliceScaling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceScaling.ProtoReflect.Descriptor instead.
 func (*SliceScaling) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SliceScaling) GetRole() string {
@@ -2821,7 +2901,7 @@ type SlicePeer struct {
 
 func (x *SlicePeer) Reset() {
 	*x = SlicePeer{}
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2833,7 +2913,7 @@ func (x *SlicePeer) String() string {
 func (*SlicePeer) ProtoMessage() {}
 
 func (x *SlicePeer) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2846,7 +2926,7 @@ func (x *SlicePeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlicePeer.ProtoReflect.Descriptor instead.
 func (*SlicePeer) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SlicePeer) GetSlice() string {
@@ -2882,7 +2962,7 @@ type ProgramSignal struct {
 
 func (x *ProgramSignal) Reset() {
 	*x = ProgramSignal{}
-	mi := &file_runink_v1_agent_proto_msgTypes[31]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +2974,7 @@ func (x *ProgramSignal) String() string {
 func (*ProgramSignal) ProtoMessage() {}
 
 func (x *ProgramSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[31]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +2987,7 @@ func (x *ProgramSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgramSignal.ProtoReflect.Descriptor instead.
 func (*ProgramSignal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ProgramSignal) GetSeq() uint64 {
@@ -2950,7 +3030,7 @@ type Egress struct {
 
 func (x *Egress) Reset() {
 	*x = Egress{}
-	mi := &file_runink_v1_agent_proto_msgTypes[32]
+	mi := &file_runink_v1_agent_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2962,7 +3042,7 @@ func (x *Egress) String() string {
 func (*Egress) ProtoMessage() {}
 
 func (x *Egress) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[32]
+	mi := &file_runink_v1_agent_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2975,7 +3055,7 @@ func (x *Egress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Egress.ProtoReflect.Descriptor instead.
 func (*Egress) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Egress) GetHosts() []string {
@@ -3012,7 +3092,7 @@ type SecretUse struct {
 
 func (x *SecretUse) Reset() {
 	*x = SecretUse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[33]
+	mi := &file_runink_v1_agent_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3024,7 +3104,7 @@ func (x *SecretUse) String() string {
 func (*SecretUse) ProtoMessage() {}
 
 func (x *SecretUse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[33]
+	mi := &file_runink_v1_agent_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3037,7 +3117,7 @@ func (x *SecretUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUse.ProtoReflect.Descriptor instead.
 func (*SecretUse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SecretUse) GetPath() string {
@@ -3082,7 +3162,7 @@ type InputFile struct {
 
 func (x *InputFile) Reset() {
 	*x = InputFile{}
-	mi := &file_runink_v1_agent_proto_msgTypes[34]
+	mi := &file_runink_v1_agent_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3094,7 +3174,7 @@ func (x *InputFile) String() string {
 func (*InputFile) ProtoMessage() {}
 
 func (x *InputFile) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[34]
+	mi := &file_runink_v1_agent_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3107,7 +3187,7 @@ func (x *InputFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputFile.ProtoReflect.Descriptor instead.
 func (*InputFile) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *InputFile) GetBlock() string {
@@ -3168,7 +3248,7 @@ type EdgeEnd struct {
 
 func (x *EdgeEnd) Reset() {
 	*x = EdgeEnd{}
-	mi := &file_runink_v1_agent_proto_msgTypes[35]
+	mi := &file_runink_v1_agent_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3180,7 +3260,7 @@ func (x *EdgeEnd) String() string {
 func (*EdgeEnd) ProtoMessage() {}
 
 func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[35]
+	mi := &file_runink_v1_agent_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3193,7 +3273,7 @@ func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeEnd.ProtoReflect.Descriptor instead.
 func (*EdgeEnd) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *EdgeEnd) GetId() int32 {
@@ -3248,7 +3328,7 @@ type SliceGrantRequest struct {
 
 func (x *SliceGrantRequest) Reset() {
 	*x = SliceGrantRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[36]
+	mi := &file_runink_v1_agent_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3260,7 +3340,7 @@ func (x *SliceGrantRequest) String() string {
 func (*SliceGrantRequest) ProtoMessage() {}
 
 func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[36]
+	mi := &file_runink_v1_agent_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3273,7 +3353,7 @@ func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantRequest.ProtoReflect.Descriptor instead.
 func (*SliceGrantRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SliceGrantRequest) GetKey() *SliceKey {
@@ -3302,7 +3382,7 @@ type SliceGrantResponse struct {
 
 func (x *SliceGrantResponse) Reset() {
 	*x = SliceGrantResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[37]
+	mi := &file_runink_v1_agent_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3314,7 +3394,7 @@ func (x *SliceGrantResponse) String() string {
 func (*SliceGrantResponse) ProtoMessage() {}
 
 func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[37]
+	mi := &file_runink_v1_agent_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3327,7 +3407,7 @@ func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantResponse.ProtoReflect.Descriptor instead.
 func (*SliceGrantResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SliceGrantResponse) GetSecrets() map[string][]byte {
@@ -3373,7 +3453,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[38]
+	mi := &file_runink_v1_agent_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3385,7 +3465,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[38]
+	mi := &file_runink_v1_agent_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3398,7 +3478,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LogRequest) GetId() string {
@@ -3463,7 +3543,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_runink_v1_agent_proto_msgTypes[39]
+	mi := &file_runink_v1_agent_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3475,7 +3555,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[39]
+	mi := &file_runink_v1_agent_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3488,7 +3568,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LogChunk) GetId() string {
@@ -3534,7 +3614,7 @@ type PushLogResponse struct {
 
 func (x *PushLogResponse) Reset() {
 	*x = PushLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[40]
+	mi := &file_runink_v1_agent_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3546,7 +3626,7 @@ func (x *PushLogResponse) String() string {
 func (*PushLogResponse) ProtoMessage() {}
 
 func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[40]
+	mi := &file_runink_v1_agent_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3559,7 +3639,7 @@ func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushLogResponse.ProtoReflect.Descriptor instead.
 func (*PushLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{40}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{41}
 }
 
 // LogRefusal is the response to a LogRequest that could not be served with a PushLog call.
@@ -3573,7 +3653,7 @@ type LogRefusal struct {
 
 func (x *LogRefusal) Reset() {
 	*x = LogRefusal{}
-	mi := &file_runink_v1_agent_proto_msgTypes[41]
+	mi := &file_runink_v1_agent_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3585,7 +3665,7 @@ func (x *LogRefusal) String() string {
 func (*LogRefusal) ProtoMessage() {}
 
 func (x *LogRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[41]
+	mi := &file_runink_v1_agent_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3598,7 +3678,7 @@ func (x *LogRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRefusal.ProtoReflect.Descriptor instead.
 func (*LogRefusal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{41}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LogRefusal) GetId() string {
@@ -3629,7 +3709,7 @@ type StoreLogRequest struct {
 
 func (x *StoreLogRequest) Reset() {
 	*x = StoreLogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[42]
+	mi := &file_runink_v1_agent_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3641,7 +3721,7 @@ func (x *StoreLogRequest) String() string {
 func (*StoreLogRequest) ProtoMessage() {}
 
 func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[42]
+	mi := &file_runink_v1_agent_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3654,7 +3734,7 @@ func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogRequest.ProtoReflect.Descriptor instead.
 func (*StoreLogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{42}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StoreLogRequest) GetKey() *SliceKey {
@@ -3705,7 +3785,7 @@ type StoredStream struct {
 
 func (x *StoredStream) Reset() {
 	*x = StoredStream{}
-	mi := &file_runink_v1_agent_proto_msgTypes[43]
+	mi := &file_runink_v1_agent_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3717,7 +3797,7 @@ func (x *StoredStream) String() string {
 func (*StoredStream) ProtoMessage() {}
 
 func (x *StoredStream) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[43]
+	mi := &file_runink_v1_agent_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3730,7 +3810,7 @@ func (x *StoredStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredStream.ProtoReflect.Descriptor instead.
 func (*StoredStream) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{43}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *StoredStream) GetStream() string {
@@ -3769,7 +3849,7 @@ type StoreLogResponse struct {
 
 func (x *StoreLogResponse) Reset() {
 	*x = StoreLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[44]
+	mi := &file_runink_v1_agent_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3781,7 +3861,7 @@ func (x *StoreLogResponse) String() string {
 func (*StoreLogResponse) ProtoMessage() {}
 
 func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[44]
+	mi := &file_runink_v1_agent_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3794,7 +3874,7 @@ func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogResponse.ProtoReflect.Descriptor instead.
 func (*StoreLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{44}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{45}
 }
 
 var File_runink_v1_agent_proto protoreflect.FileDescriptor
@@ -3815,7 +3895,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\tforgotten\x18\x05 \x01(\v2\x14.runink.v1.ForgottenH\x00R\tforgottenB\t\n" +
 	"\amessage\"4\n" +
 	"\tForgotten\x12'\n" +
-	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\x98\x05\n" +
+	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\xb4\x05\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x18\n" +
@@ -3837,7 +3917,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\astreams\x18\x12 \x01(\bR\astreams\x12\x18\n" +
 	"\aworkers\x18\x13 \x01(\bR\aworkers\x12\x14\n" +
 	"\x05links\x18\x1f \x01(\bR\x05links\x12#\n" +
-	"\rroutable_jobs\x18\x1e \x01(\bR\froutableJobsJ\x04\b\n" +
+	"\rroutable_jobs\x18\x1e \x01(\bR\froutableJobs\x12\x1a\n" +
+	"\bfeatures\x182 \x03(\tR\bfeaturesJ\x04\b\n" +
 	"\x10\v\"\xde\x01\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12#\n" +
@@ -3848,7 +3929,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x0fclock_confirmed\x18\x06 \x01(\bR\x0eclockConfirmed\"P\n" +
 	"\fStatusReport\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12.\n" +
-	"\x06slices\x18\x02 \x03(\v2\x16.runink.v1.SliceStatusR\x06slices\"\xb8\x04\n" +
+	"\x06slices\x18\x02 \x03(\v2\x16.runink.v1.SliceStatusR\x06slices\"\xda\x04\n" +
 	"\vSliceStatus\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05slice\x18\x02 \x01(\tR\x05slice\x12\x14\n" +
@@ -3863,7 +3944,9 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	" \x01(\tR\x06detail\x12\x16\n" +
 	"\x06silent\x18\v \x01(\bR\x06silent\x12+\n" +
 	"\x05times\x18\f \x01(\v2\x15.runink.v1.SliceTimesR\x05times\x12+\n" +
-	"\x05tasks\x18\r \x01(\v2\x15.runink.v1.TaskReportR\x05tasks\x1aP\n" +
+	"\x05tasks\x18\r \x01(\v2\x15.runink.v1.TaskReportR\x05tasks\x12 \n" +
+	"\fended_ago_ms\x18\x0e \x01(\x03R\n" +
+	"endedAgoMs\x1aP\n" +
 	"\vCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
 	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\"\xbb\x01\n" +
@@ -3975,18 +4058,21 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\amessage\":\n" +
 	"\x0eReplaceProgram\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
-	"\arelease\x18\x02 \x01(\tR\arelease\"`\n" +
+	"\arelease\x18\x02 \x01(\tR\arelease\"\x95\x01\n" +
 	"\aWelcome\x12\x19\n" +
 	"\blease_ms\x18\x01 \x01(\x03R\aleaseMs\x12\x17\n" +
 	"\akill_ms\x18\x02 \x01(\x03R\x06killMs\x12!\n" +
-	"\fheartbeat_ms\x18\x03 \x01(\x03R\vheartbeatMs\"\xe3\x01\n" +
+	"\fheartbeat_ms\x18\x03 \x01(\x03R\vheartbeatMs\x123\n" +
+	"\n" +
+	"superseded\x18\n" +
+	" \x03(\v2\x13.runink.v1.SliceKeyR\n" +
+	"superseded\"\xbe\x01\n" +
 	"\fHeartbeatAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12#\n" +
 	"\rsent_boottime\x18\x02 \x01(\x03R\fsentBoottime\x12,\n" +
 	"\x03now\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12'\n" +
 	"\x0fclock_confirmed\x18\x04 \x01(\bR\x0eclockConfirmed\x12 \n" +
-	"\vauthorities\x18\x05 \x01(\x04R\vauthorities\x12#\n" +
-	"\rcontrol_nodes\x18\x06 \x03(\tR\fcontrolNodes\"\x1d\n" +
+	"\vauthorities\x18\x05 \x01(\x04R\vauthorities\"\x1d\n" +
 	"\tStatusAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xa8\x03\n" +
 	"\fDesiredState\x12\x1a\n" +
@@ -4012,7 +4098,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubmit_host\x18\x05 \x01(\bR\n" +
-	"submitHost\"\xe1\t\n" +
+	"submitHost\"\x92\n" +
+	"\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\x05R\x06region\x12\x12\n" +
@@ -4045,13 +4132,17 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x06copies\x18\x1b \x03(\v2&.runink.v1.SliceAssignment.CopiesEntryR\x06copies\x121\n" +
 	"\ascaling\x18\x1c \x01(\v2\x17.runink.v1.SliceScalingR\ascaling\x120\n" +
 	"\amembers\x18\x1f \x03(\v2\x16.runink.v1.SliceMemberR\amembers\x120\n" +
-	"\x06system\x18( \x01(\v2\x18.runink.v1.SystemVersionR\x06system\x1a9\n" +
+	"\x06system\x18( \x01(\v2\x18.runink.v1.SystemVersionR\x06system\x12/\n" +
+	"\x06outage\x18< \x01(\v2\x17.runink.v1.OutagePolicyR\x06outage\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\vCopiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01J\x04\b\f\x10\r\"q\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01J\x04\b\f\x10\r\"A\n" +
+	"\fOutagePolicy\x12\x16\n" +
+	"\x06fenced\x18\x01 \x01(\bR\x06fenced\x12\x19\n" +
+	"\bgrace_ms\x18\x02 \x01(\x03R\agraceMs\"q\n" +
 	"\vSliceMember\x12\x14\n" +
 	"\x05slice\x18\x01 \x01(\tR\x05slice\x12,\n" +
 	"\x06limits\x18\x02 \x01(\v2\x14.runink.v1.ResourcesR\x06limits\x12\x1e\n" +
@@ -4163,7 +4254,7 @@ func file_runink_v1_agent_proto_rawDescGZIP() []byte {
 	return file_runink_v1_agent_proto_rawDescData
 }
 
-var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_runink_v1_agent_proto_goTypes = []any{
 	(*FindPeerRequest)(nil),       // 0: runink.v1.FindPeerRequest
 	(*FindPeerResponse)(nil),      // 1: runink.v1.FindPeerResponse
@@ -4193,110 +4284,113 @@ var file_runink_v1_agent_proto_goTypes = []any{
 	(*SliceKey)(nil),              // 25: runink.v1.SliceKey
 	(*Peer)(nil),                  // 26: runink.v1.Peer
 	(*SliceAssignment)(nil),       // 27: runink.v1.SliceAssignment
-	(*SliceMember)(nil),           // 28: runink.v1.SliceMember
-	(*SliceScaling)(nil),          // 29: runink.v1.SliceScaling
-	(*SlicePeer)(nil),             // 30: runink.v1.SlicePeer
-	(*ProgramSignal)(nil),         // 31: runink.v1.ProgramSignal
-	(*Egress)(nil),                // 32: runink.v1.Egress
-	(*SecretUse)(nil),             // 33: runink.v1.SecretUse
-	(*InputFile)(nil),             // 34: runink.v1.InputFile
-	(*EdgeEnd)(nil),               // 35: runink.v1.EdgeEnd
-	(*SliceGrantRequest)(nil),     // 36: runink.v1.SliceGrantRequest
-	(*SliceGrantResponse)(nil),    // 37: runink.v1.SliceGrantResponse
-	(*LogRequest)(nil),            // 38: runink.v1.LogRequest
-	(*LogChunk)(nil),              // 39: runink.v1.LogChunk
-	(*PushLogResponse)(nil),       // 40: runink.v1.PushLogResponse
-	(*LogRefusal)(nil),            // 41: runink.v1.LogRefusal
-	(*StoreLogRequest)(nil),       // 42: runink.v1.StoreLogRequest
-	(*StoredStream)(nil),          // 43: runink.v1.StoredStream
-	(*StoreLogResponse)(nil),      // 44: runink.v1.StoreLogResponse
-	nil,                           // 45: runink.v1.SliceStatus.CountsEntry
-	nil,                           // 46: runink.v1.SliceTimes.BlocksEntry
-	nil,                           // 47: runink.v1.BlockCount.RejectedEntry
-	nil,                           // 48: runink.v1.SliceAssignment.ParamsEntry
-	nil,                           // 49: runink.v1.SliceAssignment.CopiesEntry
-	nil,                           // 50: runink.v1.SliceGrantResponse.SecretsEntry
-	(*Resources)(nil),             // 51: runink.v1.Resources
-	(*Program)(nil),               // 52: runink.v1.Program
-	(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
-	(*SystemVersion)(nil),         // 54: runink.v1.SystemVersion
+	(*OutagePolicy)(nil),          // 28: runink.v1.OutagePolicy
+	(*SliceMember)(nil),           // 29: runink.v1.SliceMember
+	(*SliceScaling)(nil),          // 30: runink.v1.SliceScaling
+	(*SlicePeer)(nil),             // 31: runink.v1.SlicePeer
+	(*ProgramSignal)(nil),         // 32: runink.v1.ProgramSignal
+	(*Egress)(nil),                // 33: runink.v1.Egress
+	(*SecretUse)(nil),             // 34: runink.v1.SecretUse
+	(*InputFile)(nil),             // 35: runink.v1.InputFile
+	(*EdgeEnd)(nil),               // 36: runink.v1.EdgeEnd
+	(*SliceGrantRequest)(nil),     // 37: runink.v1.SliceGrantRequest
+	(*SliceGrantResponse)(nil),    // 38: runink.v1.SliceGrantResponse
+	(*LogRequest)(nil),            // 39: runink.v1.LogRequest
+	(*LogChunk)(nil),              // 40: runink.v1.LogChunk
+	(*PushLogResponse)(nil),       // 41: runink.v1.PushLogResponse
+	(*LogRefusal)(nil),            // 42: runink.v1.LogRefusal
+	(*StoreLogRequest)(nil),       // 43: runink.v1.StoreLogRequest
+	(*StoredStream)(nil),          // 44: runink.v1.StoredStream
+	(*StoreLogResponse)(nil),      // 45: runink.v1.StoreLogResponse
+	nil,                           // 46: runink.v1.SliceStatus.CountsEntry
+	nil,                           // 47: runink.v1.SliceTimes.BlocksEntry
+	nil,                           // 48: runink.v1.BlockCount.RejectedEntry
+	nil,                           // 49: runink.v1.SliceAssignment.ParamsEntry
+	nil,                           // 50: runink.v1.SliceAssignment.CopiesEntry
+	nil,                           // 51: runink.v1.SliceGrantResponse.SecretsEntry
+	(*Resources)(nil),             // 52: runink.v1.Resources
+	(*Program)(nil),               // 53: runink.v1.Program
+	(*timestamppb.Timestamp)(nil), // 54: google.protobuf.Timestamp
+	(*SystemVersion)(nil),         // 55: runink.v1.SystemVersion
 }
 var file_runink_v1_agent_proto_depIdxs = []int32{
 	26, // 0: runink.v1.FindPeerResponse.peer:type_name -> runink.v1.Peer
 	4,  // 1: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello
 	5,  // 2: runink.v1.AgentMessage.heartbeat:type_name -> runink.v1.Heartbeat
 	6,  // 3: runink.v1.AgentMessage.status:type_name -> runink.v1.StatusReport
-	41, // 4: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
+	42, // 4: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
 	3,  // 5: runink.v1.AgentMessage.forgotten:type_name -> runink.v1.Forgotten
-	51, // 6: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
+	52, // 6: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
 	7,  // 7: runink.v1.Hello.slices:type_name -> runink.v1.SliceStatus
-	52, // 8: runink.v1.Hello.program:type_name -> runink.v1.Program
-	53, // 9: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
+	53, // 8: runink.v1.Hello.program:type_name -> runink.v1.Program
+	54, // 9: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
 	7,  // 10: runink.v1.StatusReport.slices:type_name -> runink.v1.SliceStatus
-	53, // 11: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
-	53, // 12: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
+	54, // 11: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
+	54, // 12: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
 	13, // 13: runink.v1.SliceStatus.exit:type_name -> runink.v1.SliceExit
-	45, // 14: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
+	46, // 14: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
 	18, // 15: runink.v1.SliceStatus.parts:type_name -> runink.v1.OutputPart
 	11, // 16: runink.v1.SliceStatus.times:type_name -> runink.v1.SliceTimes
 	8,  // 17: runink.v1.SliceStatus.tasks:type_name -> runink.v1.TaskReport
 	25, // 18: runink.v1.TaskReport.release:type_name -> runink.v1.SliceKey
 	9,  // 19: runink.v1.TaskReport.stages:type_name -> runink.v1.Stage
 	10, // 20: runink.v1.TaskReport.slices:type_name -> runink.v1.SliceWork
-	46, // 21: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
+	47, // 21: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
 	15, // 22: runink.v1.SliceExit.usage:type_name -> runink.v1.Usage
 	14, // 23: runink.v1.SliceExit.resize:type_name -> runink.v1.Resize
 	16, // 24: runink.v1.Usage.gpus:type_name -> runink.v1.GPUUsage
-	47, // 25: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
+	48, // 25: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
 	21, // 26: runink.v1.ControllerMessage.welcome:type_name -> runink.v1.Welcome
 	22, // 27: runink.v1.ControllerMessage.heartbeat_ack:type_name -> runink.v1.HeartbeatAck
 	23, // 28: runink.v1.ControllerMessage.status_ack:type_name -> runink.v1.StatusAck
 	24, // 29: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
-	38, // 30: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
+	39, // 30: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
 	20, // 31: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
-	53, // 32: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
-	27, // 33: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
-	26, // 34: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
-	25, // 35: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
-	25, // 36: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
-	51, // 37: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
-	48, // 38: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
-	34, // 39: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
-	35, // 40: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
-	51, // 41: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
-	33, // 42: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
-	32, // 43: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
-	31, // 44: runink.v1.SliceAssignment.signals:type_name -> runink.v1.ProgramSignal
-	49, // 45: runink.v1.SliceAssignment.copies:type_name -> runink.v1.SliceAssignment.CopiesEntry
-	29, // 46: runink.v1.SliceAssignment.scaling:type_name -> runink.v1.SliceScaling
-	28, // 47: runink.v1.SliceAssignment.members:type_name -> runink.v1.SliceMember
-	54, // 48: runink.v1.SliceAssignment.system:type_name -> runink.v1.SystemVersion
-	51, // 49: runink.v1.SliceMember.limits:type_name -> runink.v1.Resources
-	30, // 50: runink.v1.SliceScaling.coordinator:type_name -> runink.v1.SlicePeer
-	30, // 51: runink.v1.SliceScaling.workers:type_name -> runink.v1.SlicePeer
-	30, // 52: runink.v1.SliceScaling.homes:type_name -> runink.v1.SlicePeer
-	25, // 53: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
-	50, // 54: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
-	25, // 55: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
-	25, // 56: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
-	43, // 57: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
-	17, // 58: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
-	12, // 59: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
-	2,  // 60: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
-	36, // 61: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
-	39, // 62: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
-	42, // 63: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
-	0,  // 64: runink.v1.AgentService.FindPeer:input_type -> runink.v1.FindPeerRequest
-	19, // 65: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
-	37, // 66: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
-	40, // 67: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
-	44, // 68: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
-	1,  // 69: runink.v1.AgentService.FindPeer:output_type -> runink.v1.FindPeerResponse
-	65, // [65:70] is the sub-list for method output_type
-	60, // [60:65] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	25, // 32: runink.v1.Welcome.superseded:type_name -> runink.v1.SliceKey
+	54, // 33: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
+	27, // 34: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
+	26, // 35: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
+	25, // 36: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
+	25, // 37: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
+	52, // 38: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
+	49, // 39: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
+	35, // 40: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
+	36, // 41: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
+	52, // 42: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
+	34, // 43: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
+	33, // 44: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
+	32, // 45: runink.v1.SliceAssignment.signals:type_name -> runink.v1.ProgramSignal
+	50, // 46: runink.v1.SliceAssignment.copies:type_name -> runink.v1.SliceAssignment.CopiesEntry
+	30, // 47: runink.v1.SliceAssignment.scaling:type_name -> runink.v1.SliceScaling
+	29, // 48: runink.v1.SliceAssignment.members:type_name -> runink.v1.SliceMember
+	55, // 49: runink.v1.SliceAssignment.system:type_name -> runink.v1.SystemVersion
+	28, // 50: runink.v1.SliceAssignment.outage:type_name -> runink.v1.OutagePolicy
+	52, // 51: runink.v1.SliceMember.limits:type_name -> runink.v1.Resources
+	31, // 52: runink.v1.SliceScaling.coordinator:type_name -> runink.v1.SlicePeer
+	31, // 53: runink.v1.SliceScaling.workers:type_name -> runink.v1.SlicePeer
+	31, // 54: runink.v1.SliceScaling.homes:type_name -> runink.v1.SlicePeer
+	25, // 55: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
+	51, // 56: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
+	25, // 57: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
+	25, // 58: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
+	44, // 59: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
+	17, // 60: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
+	12, // 61: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
+	2,  // 62: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
+	37, // 63: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
+	40, // 64: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
+	43, // 65: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
+	0,  // 66: runink.v1.AgentService.FindPeer:input_type -> runink.v1.FindPeerRequest
+	19, // 67: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
+	38, // 68: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
+	41, // 69: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
+	45, // 70: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
+	1,  // 71: runink.v1.AgentService.FindPeer:output_type -> runink.v1.FindPeerResponse
+	67, // [67:72] is the sub-list for method output_type
+	62, // [62:67] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_agent_proto_init() }
@@ -4327,7 +4421,7 @@ func file_runink_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_agent_proto_rawDesc), len(file_runink_v1_agent_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   51,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -3771,6 +3771,7 @@ type JobLaunch struct {
 	UserNamespaces    bool                   `protobuf:"varint,28,opt,name=user_namespaces,json=userNamespaces,proto3" json:"user_namespaces,omitempty"`         // copied from the Partition
 	Rdma              bool                   `protobuf:"varint,29,opt,name=rdma,proto3" json:"rdma,omitempty"`                                                   // copied from the Partition
 	Subnet            string                 `protobuf:"bytes,45,opt,name=subnet,proto3" json:"subnet,omitempty"`                                                // copied from the Partition
+	OutageGraceMs     int64                  `protobuf:"varint,50,opt,name=outage_grace_ms,json=outageGraceMs,proto3" json:"outage_grace_ms,omitempty"`          // how long the job outlives the lease of a silent node; set by the agent
 	Routable          bool                   `protobuf:"varint,30,opt,name=routable,proto3" json:"routable,omitempty"`                                           // the job's nodes get addresses that are reachable from submit hosts
 	RoutableAddresses []string               `protobuf:"bytes,31,rep,name=routable_addresses,json=routableAddresses,proto3" json:"routable_addresses,omitempty"` // those addresses, in the order of job.shares; set by the agent
 	unknownFields     protoimpl.UnknownFields
@@ -3952,6 +3953,13 @@ func (x *JobLaunch) GetSubnet() string {
 		return x.Subnet
 	}
 	return ""
+}
+
+func (x *JobLaunch) GetOutageGraceMs() int64 {
+	if x != nil {
+		return x.OutageGraceMs
+	}
+	return 0
 }
 
 func (x *JobLaunch) GetRoutable() bool {
@@ -4552,7 +4560,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\bpriority\x18\x04 \x01(\v2\x16.runink.v1.JobPriorityR\bpriority\x124\n" +
 	"\areasons\x18\x05 \x03(\v2\x1a.runink.v1.PlacementReasonR\areasons\"A\n" +
 	"\x10LaunchJobRequest\x12-\n" +
-	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\xe4\x05\n" +
+	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\x8c\x06\n" +
 	"\tJobLaunch\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.runink.v1.JobR\x03job\x12,\n" +
 	"\x06script\x18\x02 \x01(\v2\x14.runink.v1.JobScriptR\x06script\x12#\n" +
@@ -4574,7 +4582,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\anetwork\x18\x1b \x01(\tR\anetwork\x12'\n" +
 	"\x0fuser_namespaces\x18\x1c \x01(\bR\x0euserNamespaces\x12\x12\n" +
 	"\x04rdma\x18\x1d \x01(\bR\x04rdma\x12\x16\n" +
-	"\x06subnet\x18- \x01(\tR\x06subnet\x12\x1a\n" +
+	"\x06subnet\x18- \x01(\tR\x06subnet\x12&\n" +
+	"\x0foutage_grace_ms\x182 \x01(\x03R\routageGraceMs\x12\x1a\n" +
 	"\broutable\x18\x1e \x01(\bR\broutable\x12-\n" +
 	"\x12routable_addresses\x18\x1f \x03(\tR\x11routableAddresses\"?\n" +
 	"\fVouchRequest\x12\x1d\n" +

@@ -508,9 +508,16 @@ type Partition struct {
 	Arch              string `protobuf:"bytes,18,opt,name=arch,proto3" json:"arch,omitempty"`                                                       // architecture of the nodes; defaults to amd64
 	// With the network mode "node", the names of a job's nodes resolve to their addresses in this subnet (ADDR/LEN).
 	// It requires state version 4.
-	Subnet        string `protobuf:"bytes,19,opt,name=subnet,proto3" json:"subnet,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Subnet string `protobuf:"bytes,19,opt,name=subnet,proto3" json:"subnet,omitempty"`
+	// What a node does with its jobs while it hears nothing from a leader. With "continue", it keeps them running. With
+	// "fence", it kills them at the timeout, so that a job never runs twice at once. If a request omits it, an existing
+	// partition keeps its policy, and a new one gets "continue". A stored partition without one is fenced. It requires
+	// state version 5.
+	OutagePolicy string `protobuf:"bytes,20,opt,name=outage_policy,json=outagePolicy,proto3" json:"outage_policy,omitempty"`
+	// How long a node may be silent before its jobs are requeued. 0 keeps the current value, which is 300 at first.
+	OutageTimeoutSeconds int64 `protobuf:"varint,21,opt,name=outage_timeout_seconds,json=outageTimeoutSeconds,proto3" json:"outage_timeout_seconds,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Partition) Reset() {
@@ -674,6 +681,20 @@ func (x *Partition) GetSubnet() string {
 		return x.Subnet
 	}
 	return ""
+}
+
+func (x *Partition) GetOutagePolicy() string {
+	if x != nil {
+		return x.OutagePolicy
+	}
+	return ""
+}
+
+func (x *Partition) GetOutageTimeoutSeconds() int64 {
+	if x != nil {
+		return x.OutageTimeoutSeconds
+	}
+	return 0
 }
 
 // JobClass is the priority class that a partition or a QOS assigns to its jobs.
@@ -1588,7 +1609,7 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"nfsOptions\x12,\n" +
 	"\x04type\x18\a \x01(\tB\x18\xbaH\x15r\x132\x11^[a-z0-9_]{0,32}$R\x04type\x12*\n" +
 	"\x06source\x18\b \x01(\tB\x12\xbaH\x0fr\r\x18\x80\b2\b^[!-~]*$R\x06source\x12,\n" +
-	"\aoptions\x18\t \x01(\tB\x12\xbaH\x0fr\r\x18\x80\b2\b^[!-~]*$R\aoptions\"\xb5\x06\n" +
+	"\aoptions\x18\t \x01(\tB\x12\xbaH\x0fr\r\x18\x80\b2\b^[!-~]*$R\aoptions\"\xb9\a\n" +
 	"\tPartition\x12<\n" +
 	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x127\n" +
 	"\bselector\x18\x02 \x01(\tB\x1b\xbaH\x18r\x162\x14^[^=, ]+(=[^=, ]+)?$R\bselector\x12\x1d\n" +
@@ -1616,7 +1637,10 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\n" +
 	"keep_awake\x18\x11 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\tkeepAwake\x12)\n" +
 	"\x04arch\x18\x12 \x01(\tB\x15\xbaH\x12r\x10R\x00R\x05amd64R\x05arm64R\x04arch\x12\x1f\n" +
-	"\x06subnet\x18\x13 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06subnet\"\xbc\x01\n" +
+	"\x06subnet\x18\x13 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06subnet\x12=\n" +
+	"\routage_policy\x18\x14 \x01(\tB\x18\xbaH\x15r\x13R\x00R\bcontinueR\x05fenceR\foutagePolicy\x12C\n" +
+	"\x16outage_timeout_seconds\x18\x15 \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x14outageTimeoutSeconds\"\xbc\x01\n" +
 	"\bJobClass\x12)\n" +
 	"\bpriority\x18\x01 \x01(\x03B\r\xbaH\n" +
 	"\"\b\x18\xff\xff\xff\xff\x0f(\x00R\bpriority\x12\x1f\n" +

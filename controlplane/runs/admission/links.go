@@ -16,7 +16,7 @@ func addLinks(s *model.Spec, p *plan.Plan) {
 	s.Linked = !p.Pairwise() && (len(s.Edges) > 0 || slices.Max(groups) > 0 || p.HasSinkGroups())
 	for i := 0; i < len(s.Slices) && s.Linked; i++ {
 		sl := &s.Slices[i]
-		sl.Group, sl.Labels = groups[i], append(sl.Labels, model.LabelLinks)
+		sl.Group, sl.Labels = groups[i], append(sl.Labels, feature.NodeLinks)
 		if n := p.Slices[i].Copy; n > 0 {
 			sl.CopyOf = p.Slices[i-n].Name
 		}

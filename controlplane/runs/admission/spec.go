@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/internal/slicechan"
@@ -240,7 +241,7 @@ func sliceSpec(p *plan.Plan, sl *plan.Slice, kinds map[string]plan.BlockKind) mo
 		if r.GPUType != "" {
 			counts[model.GPU+"/"+r.GPUType] = r.GPUs
 		}
-		out.Needs.Named, out.Labels = scheduler.NamedOf(counts), append(out.Labels, model.LabelGPUs)
+		out.Needs.Named, out.Labels = scheduler.NamedOf(counts), append(out.Labels, feature.NodePipelineGPUs)
 	}
 	for _, b := range sl.Blocks {
 		switch kinds[b] {

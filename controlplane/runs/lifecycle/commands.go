@@ -13,26 +13,28 @@ import (
 // submissions with connectors or a trace, sessions of nodes with GPUs, and status reports that may set
 // SliceReport.Silent.
 const (
-	CmdSubmit      = "runs.submit"
-	CmdPlace       = "runs.place"
-	CmdStatus      = "runs.status"
-	CmdCommit      = "runs.commit"
-	CmdPublish     = "runs.publish"
-	CmdCancel      = "runs.cancel"
-	CmdEvict       = "runs.evict"
-	CmdPreempt     = "runs.preempt"
-	CmdWorkers     = "runs.workers"
-	CmdFail        = "runs.fail"
-	CmdDelete      = "runs.delete"
-	CmdForget      = "runs.forget"
-	CmdLog         = "runs.log"
-	CmdLogReceiver = "runs.logreceiver"
-	CmdNodeSession = "nodes.session"
-	CmdNodeHealth  = "nodes.health"
-	CmdNodeLost    = "nodes.lost"
-	CmdNodeDrain   = "nodes.drain"
-	CmdNodeLabel   = "nodes.label"
-	CmdNodeUpgrade = "nodes.upgrade"
+	CmdSubmit        = "runs.submit"
+	CmdPlace         = "runs.place"
+	CmdStatus        = "runs.status"
+	CmdCommit        = "runs.commit"
+	CmdPublish       = "runs.publish"
+	CmdCancel        = "runs.cancel"
+	CmdEvict         = "runs.evict"
+	CmdPreempt       = "runs.preempt"
+	CmdWorkers       = "runs.workers"
+	CmdFail          = "runs.fail"
+	CmdDelete        = "runs.delete"
+	CmdForget        = "runs.forget"
+	CmdLog           = "runs.log"
+	CmdLogReceiver   = "runs.logreceiver"
+	CmdNodeSession   = "nodes.session"
+	CmdNodeHealth    = "nodes.health"
+	CmdNodeLost      = "nodes.lost"
+	CmdJobsLost      = "nodes.jobs_lost"
+	CmdNodeDuplicate = "nodes.duplicate"
+	CmdNodeDrain     = "nodes.drain"
+	CmdNodeLabel     = "nodes.label"
+	CmdNodeUpgrade   = "nodes.upgrade"
 
 	CmdCheckpoint     = "streams.checkpoint"
 	CmdJoinParts      = "streams.join"
@@ -104,6 +106,8 @@ func Register(reg *barn.Registry, h Hooks) Control {
 	reg.Handle(CmdNodeSession, feature.LongLeases.Version(), barn.JSONHandler(h.nodeSession), barn.Since(feature.LongLeases.Version()))
 	reg.Handle(CmdNodeHealth, 1, barn.JSONHandler(nodeHealth))
 	reg.Handle(CmdNodeLost, 1, barn.JSONHandler(h.nodeLost))
+	reg.Handle(CmdJobsLost, 1, barn.JSONHandler(h.jobsLost), barn.Since(feature.OutagePolicies.Version()))
+	reg.Handle(CmdNodeDuplicate, 1, barn.JSONHandler(nodeDuplicate), barn.Since(feature.DuplicateNodes.Version()))
 	reg.Handle(CmdNodeDrain, 1, barn.JSONHandler(h.nodeDrain))
 	reg.Handle(CmdNodeLabel, 1, barn.JSONHandler(h.nodeLabel))
 	reg.Handle(CmdNodeUpgrade, 1, barn.JSONHandler(h.nodeUpgrade), barn.Since(2))

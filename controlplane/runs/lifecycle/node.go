@@ -17,6 +17,11 @@ import (
 // maxPastBoots is how many previous boot IDs are remembered in order to reject sessions from them.
 const maxPastBoots = 8
 
+// rememberBoot adds a boot ID to the front of a list of at most maxPastBoots.
+func rememberBoot(boots []string, boot string) []string {
+	return append([]string{boot}, boots[:min(len(boots), maxPastBoots-1)]...)
+}
+
 // NodeHello is the payload of CmdNodeSession. It carries an agent's Hello.
 type NodeHello struct {
 	Node        string              `json:"node"`
@@ -72,8 +77,7 @@ func (h Hooks) nodeSession(tx *barn.Tx, m barn.Meta, p NodeHello) (none, error) 
 	newBoot := ns.Boot != p.Boot
 	if newBoot {
 		if ns.Boot != "" {
-			ns.PreviousBoots = slices.Insert(ns.PreviousBoots, 0, ns.Boot)
-			ns.PreviousBoots = ns.PreviousBoots[:min(len(ns.PreviousBoots), maxPastBoots)]
+			ns.PreviousBoots = rememberBoot(ns.PreviousBoots, ns.Boot)
 		}
 		ns.Boot = p.Boot
 	}
@@ -208,8 +212,8 @@ type NodeLoss struct {
 	Reason string `json:"why"`
 }
 
-// nodeLost marks a node as lost. Because the node's lease has expired, every slice that was placed on the node under
-// that boot ID is dead.
+// nodeLost marks a node as lost. Because the node's lease has expired, its slices are dead or frozen, except for
+// jobs with an outage policy. Those keep their resources until the node returns or CmdJobsLost ends them.
 func (h Hooks) nodeLost(tx *barn.Tx, m barn.Meta, p NodeLoss) (none, error) {
 	tx.Audit(map[string]string{"node": p.Node, "boot": p.Boot, "why": p.Reason})
 	ns, ok, err := barn.Get[model.NodeState](tx, model.NodePrefix+p.Node)
@@ -220,7 +224,7 @@ func (h Hooks) nodeLost(tx *barn.Tx, m barn.Meta, p NodeLoss) (none, error) {
 	if err := barn.Put(tx, model.NodePrefix+p.Node, ns); err != nil {
 		return none{}, err
 	}
-	return none{}, h.markSlicesLost(tx, m, p.Node, func(string, string, model.Placed, model.SliceState) string { return p.Reason })
+	return none{}, h.markSlicesLost(tx, m, p.Node, lostAfter(0, p.Reason))
 }
 
 // DrainRequest is the payload of CmdNodeDrain.

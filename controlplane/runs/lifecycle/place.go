@@ -28,6 +28,8 @@ type PlacedGroup struct {
 	Size *model.Size `json:"size,omitempty"`
 	// Tasks is scheduler.Placement.Tasks. Only a run with a Spec.Division has it.
 	Tasks []int `json:"tasks,omitempty"`
+
+	outage model.Outage // determined when the entry is applied
 }
 
 // PlacementResult gives the reason why each group was rejected, or "" if it was placed.
@@ -100,6 +102,9 @@ func (h Hooks) placeGroup(tx *barn.Tx, open *openRuns, g *PlacedGroup, used map[
 		if err := replaceSpec(tx, submitted, spec); err != nil {
 			return "", err
 		}
+	}
+	if g.outage, err = h.outageOf(tx, spec, g); err != nil {
+		return "", err
 	}
 	r.Phase = model.RegionPlaced
 	if g.Size != nil {
@@ -237,7 +242,7 @@ func (h Hooks) placeSlice(tx *barn.Tx, now time.Time, spec *model.Spec, g *Place
 	if err := barn.Put(tx, model.NodePrefix+as.Node, ns); err != nil {
 		return reserved, err
 	}
-	p := model.Placed{Region: g.Region, Epoch: g.Epoch, Herd: spec.Herd, Boot: ns.Boot, Address: addr.String(), Needs: spec.Process(as.Slice, members).Needs, Members: members}
+	p := model.Placed{Region: g.Region, Epoch: g.Epoch, Herd: spec.Herd, Boot: ns.Boot, Address: addr.String(), Needs: spec.Process(as.Slice, members).Needs, Members: members, Outage: g.outage}
 	p.Program, p.Role = spec.Program != nil, roleOf(spec, g, as.Slice)
 	if p.Program || spec.Terms != nil {
 		p.Started = now.Unix()

@@ -29,10 +29,11 @@ type Attempt struct {
 	Addresses []string
 	Exit      *model.Exit // see programExit; nil until all slices have ended
 	Usage     model.Usage
+	LateEnd   time.Time // of the slice that ran the script
 }
 
 func attemptOf(all []model.NamedSlice) *Attempt {
-	a, ended := &Attempt{Epoch: all[0].Epoch}, 0
+	a, ended := &Attempt{Epoch: all[0].Epoch, LateEnd: all[0].LateEnd}, 0
 	for _, s := range all {
 		if s.Node != "" {
 			a.Nodes, a.Addresses = append(a.Nodes, s.Node), append(a.Addresses, s.Address)

@@ -152,7 +152,11 @@ func (a *runAttempts) recordExit(name string, s model.SliceState, ended time.Tim
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(a.stopCharging(name, &p), a.reportSliceEnded(name, s, p)); err != nil {
+	end, err := a.accountedEnd(&s)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(a.stopCharging(name, &p, end), a.reportSliceEnded(name, s, p)); err != nil {
 		return err
 	}
 	if s.Role == slicechan.RoleWorker {

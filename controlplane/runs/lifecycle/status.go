@@ -34,6 +34,8 @@ type SliceReport struct {
 	// These are set only with an exit, from state version 4 on.
 	Resize *slicechan.Resize `json:"resize,omitempty"`
 	Tasks  *apiv1.TaskReport `json:"tasks,omitempty"`
+	// Late is how long ago the slice exited, if an outage has delayed the report. See feature.OutagePolicies.
+	Late time.Duration `json:"late,omitempty"`
 }
 
 // status records a status report. A slice is ignored if its current attempt has already exited or is not on the
@@ -81,6 +83,15 @@ func (a *runAttempts) applyReport(s model.SliceState, r SliceReport) error {
 			}
 		}
 		s.EmptyLog = r.Silent
+		if r.Late > 0 {
+			p, _, err := barn.Get[model.Placed](a.tx, model.PlacedKey(s.Node, a.run, r.Slice))
+			if err != nil {
+				return err
+			}
+			// Whatever a node reports, an attempt cannot end before it was placed. Started is rounded down.
+			sincePlaced := max(0, a.now.Sub(time.Unix(p.Started+1, 0)))
+			s.LateEnd = a.now.Add(-min(r.Late, sincePlaced))
+		}
 		if s.Role == slicechan.RoleCoordinator {
 			s.Tasks = r.Tasks
 		}

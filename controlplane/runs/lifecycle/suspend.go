@@ -6,6 +6,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // SetSuspension suspends a running program, or resumes a suspended program. With lendCPUs, other runs may use its CPUs
@@ -30,7 +31,7 @@ func (c Control) SetSuspension(tx *barn.Tx, m barn.Meta, run string, to model.Su
 		if err := cmp.Or(nodeErr, err); err != nil {
 			return err
 		}
-		if suspended && node.AgentLabels[model.LabelLinks] == "" { // Links and suspension are from the same release.
+		if suspended && !node.Has(feature.NodeSuspension) {
 			return errs.E(errs.Unimplemented, "", "node %s runs an earlier release, which cannot suspend jobs", s.Node).WithHint("upgrade the node")
 		}
 		p := before
@@ -38,7 +39,7 @@ func (c Control) SetSuspension(tx *barn.Tx, m barn.Meta, run string, to model.Su
 		if suspended && lendCPUs {
 			p.Needs.MilliCPU, p.LentMilliCPU = 0, p.Needs.MilliCPU
 		}
-		if err := cmp.Or(addPlacement(tx, s.Node, run, s.Name, p), a.stopCharging(s.Name, &before), model.Charge(tx, a.now, spec, s.Name, &p, 1)); err != nil {
+		if err := cmp.Or(addPlacement(tx, s.Node, run, s.Name, p), a.stopCharging(s.Name, &before, a.now), model.Charge(tx, a.now, spec, s.Name, &p, 1)); err != nil {
 			return err
 		}
 	}

@@ -29,12 +29,20 @@ func (a *runAttempts) countUse(region int, sign int64) error {
 		u.MilliCPU += sign * spec.Needs(region).MilliCPU
 	} else {
 		u.CPUs += sign * spec.Terms.CPUs
+		ended, err := a.accountedEnd(&model.SliceState{})
+		if err != nil {
+			return err
+		}
+		if sign < 0 && ended.Before(a.now) {
+			excess := scheduler.Usage{At: ended.Unix(), CPUs: spec.Terms.CPUs}.AdvancedTo(a.now.Unix(), halfLife)
+			u.Seconds = max(0, u.Seconds-excess.Seconds)
+		}
 	}
 	return barn.Put(a.tx, key, u)
 }
 
-// stopCharging stops charging a slice to its budgets.
-func (a *runAttempts) stopCharging(slice string, p *model.Placed) error {
+// stopCharging stops charging a slice to its budgets, as of the time at which it ended.
+func (a *runAttempts) stopCharging(slice string, p *model.Placed, ended time.Time) error {
 	if p.Started == 0 { // The slice had no placement of its own, or its run has no Terms.
 		return nil
 	}
@@ -42,7 +50,10 @@ func (a *runAttempts) stopCharging(slice string, p *model.Placed) error {
 	if err != nil {
 		return err
 	}
-	return model.Charge(a.tx, a.now, spec, slice, p, -1)
+	if err := model.Charge(a.tx, a.now, spec, slice, p, -1); err != nil || ended.Equal(a.now) {
+		return err
+	}
+	return model.Refund(a.tx, ended, a.now, spec, slice, p)
 }
 
 // EndedSlice is an attempt of a pipeline's slice that has released its resources.

@@ -68,6 +68,21 @@ func (p *Placed) Billed(spec *Spec, slice string) scheduler.Billed {
 
 // Charge starts charging a placed slice to its budgets if sign is 1, and stops if sign is -1.
 func Charge(tx *barn.Tx, now time.Time, spec *Spec, slice string, p *Placed, sign int64) error {
+	return updateMeters(tx, now, spec, func(m *Meter) { m.Rate = m.Rate.Plus(p.Billed(spec, slice), sign) })
+}
+
+// Refund takes back what a slice was charged between its end and now.
+func Refund(tx *barn.Tx, ended, now time.Time, spec *Spec, slice string, p *Placed) error {
+	return updateMeters(tx, now, spec, func(m *Meter) {
+		excess := Meter{Period: m.Period, HalfLife: m.HalfLife, At: ended.UnixMilli(), Rate: p.Billed(spec, slice)}.AdvancedTo(now)
+		for i := range m.Seconds {
+			m.Seconds[i] = max(0, m.Seconds[i]-excess.Seconds[i])
+		}
+	})
+}
+
+// updateMeters advances the meters of a run's budgets to now, and then changes them.
+func updateMeters(tx *barn.Tx, now time.Time, spec *Spec, change func(*Meter)) error {
 	if spec.Terms == nil {
 		return nil
 	}
@@ -75,7 +90,7 @@ func Charge(tx *barn.Tx, now time.Time, spec *Spec, slice string, p *Placed, sig
 		m, exists, err := Meters.Get(tx, name)
 		if exists && err == nil {
 			m = m.AdvancedTo(now)
-			m.Rate = m.Rate.Plus(p.Billed(spec, slice), sign)
+			change(&m)
 			err = Meters.Put(tx, name, m)
 		}
 		if err != nil {

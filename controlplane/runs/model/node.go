@@ -60,6 +60,8 @@ type Directory struct {
 	HalfLife func(r barn.Reader) (int64, error)
 	// Allowance returns how much a herd's jobs may borrow beyond its quota, and the cluster's licences.
 	Allowance func(r barn.Reader, herd string) (borrow scheduler.Resources, licences scheduler.Named, err error)
+	// Outage returns the outage policy of a partition.
+	Outage func(r barn.Reader, partition string) (Outage, error)
 	// Policy returns the scheduling policy. It is called only on the leader, periodically and whenever a key under
 	// PolicyKeys changes.
 	Policy     func(r barn.Reader, now time.Time) (*scheduler.Policy, error)
@@ -81,7 +83,7 @@ type NodeState struct {
 	Capacity      scheduler.Resources `json:"capacity"`
 	GPUs          []string            `json:"gpus,omitempty"`         // GPU types, by index
 	Labels        map[string]string   `json:"labels,omitempty"`       // set by operators
-	AgentLabels   map[string]string   `json:"agent_labels,omitempty"` // only capability labels such as LabelJobs; operators alone decide where work is placed
+	AgentLabels   map[string]string   `json:"agent_labels,omitempty"` // only announced features and the architecture; operators alone decide where work is placed
 	NotEnforced   []string            `json:"not_enforced,omitempty"`
 	Failing       []string            `json:"failing,omitempty"` // auxiliary tasks, such as network boot, that are failing
 	Addresses     []string            `json:"addresses,omitempty"`
@@ -94,7 +96,13 @@ type NodeState struct {
 	// The remaining fields are set from state version 3 on.
 	Sleep Sleep  `json:"sleep,omitzero"`
 	BMC   string `json:"bmc,omitempty"` // the current BMC problem and how to fix it
+
+	// DuplicateBoots has the boot IDs of other machines with this node's key, newest first. See feature.DuplicateNodes.
+	DuplicateBoots []string `json:"duplicates,omitempty"`
 }
+
+// Has reports whether the node's agent has announced a feature, such as feature.NodeLinks.
+func (n *NodeState) Has(name string) bool { return n.AgentLabels[name] != "" }
 
 // Sleep is the power state of an idle node. It is set when the leader decides to power off the node, and cleared
 // when the node reports with a new boot ID.
@@ -171,6 +179,9 @@ type Placed struct {
 	Started int64              `json:"started,omitempty"`
 	StopAt  int64              `json:"leaves,omitempty"` // when the attempt was, or will be, told to stop
 
+	// Outage is fixed when the attempt is placed, because a node without a leader cannot learn of a change.
+	Outage Outage `json:"outage,omitzero"`
+
 	Suspension   Suspension `json:"suspension,omitzero"`
 	LentMilliCPU int64      `json:"lent,omitempty"` // taken out of Needs during the suspension
 
@@ -218,17 +229,3 @@ func UsedOn(r barn.Reader, node string) (scheduler.Resources, error) {
 	})
 	return sum, err
 }
-
-// Capability labels that an agent can set on its own node. They only keep work away from nodes that lack the
-// capability. An agent cannot use them to attract work that operators have restricted to other nodes.
-const (
-	LabelSystems = "runs-systems"       // can run jobs on systems (root file systems)
-	LabelHooks   = "runs-hooks"         // can run the hooks of systems
-	LabelJobs    = "runs-jobs"          // can run jobs on the host's own directories
-	LabelGPUs    = "gpus-for-pipelines" // has GPUs, and its release can assign them to pipelines
-	LabelStreams = "runs-streams"       // can run streaming pipelines
-	LabelWorkers = "runs-workers"       // can run coordinators and workers, and can reach other nodes
-	LabelLinks   = "runs-links"         // can run the slices of a Spec.Linked run
-	// LabelRoutable marks a node that can give jobs addresses that are reachable from submit hosts.
-	LabelRoutable = "runs-routable-jobs"
-)

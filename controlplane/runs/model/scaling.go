@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -72,7 +73,7 @@ func (s *Spec) Resized(size Size) *Spec {
 			sl.Needs.Memory = max(sl.Needs.Memory, size.Memory)
 		}
 		if size.SingleReason == "" {
-			sl.Labels = append(slices.Clip(sl.Labels), LabelWorkers)
+			sl.Labels = append(slices.Clip(sl.Labels), feature.NodeWorkers)
 		}
 	}
 	return &resized

@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/feature"
 )
 
 // A resized region waits in the Queue with the memory that it was submitted with, so it never waits longer than it
@@ -100,7 +101,7 @@ func (p *placer) sizeChoices(v barn.View, spec *model.Spec, scaling *model.Scali
 			continue
 		}
 		largest = max(largest, ns.Capacity.Memory)
-		if scheduler.HasLabel(labels, model.LabelWorkers) {
+		if scheduler.HasLabel(labels, feature.NodeWorkers) {
 			helpers = append(helpers, ns.Capacity.Memory)
 		}
 	}

@@ -90,9 +90,13 @@ func (s *server) addNodes(v barn.View, out *gaugeList) error {
 		return err
 	}
 	states := map[string]float64{model.NodeJoining: 0, model.NodeReady: 0, model.NodeUnhealthy: 0, model.NodeLost: 0}
+	duplicated := 0.0
 	for _, n := range nodes {
 		states[n.GetState()]++
+		duplicated += boolToFloat(s.runs.DuplicateOf(n.Name) != "")
 	}
+	out.add("nodes_duplicated", "Number of nodes whose identity a second machine is using.", duplicated, nil)
+	out.add("nodes_lost_together", "Number of nodes that fell silent together with many others, and have not returned.", float64(s.runs.NodesLostTogether()), nil)
 	for state, n := range states {
 		out.add("nodes", "Number of nodes in the cluster, by state.", n, labels{"state": state})
 	}

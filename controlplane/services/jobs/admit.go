@@ -89,18 +89,18 @@ func (r *record) chooseNodes(v barn.View, p *v1.Partition, mounts []*v1.Mount) e
 		r.Labels = append(r.Labels, scheduler.SubnetSelector+p.Subnet)
 	}
 	if site.NodeFeature(&v1.Site{Partitions: []*v1.Partition{p}, Mounts: mounts}) != "" {
-		r.Labels = append(r.Labels, site.NodeFeatureLabel)
+		r.Labels = append(r.Labels, feature.NodeSiteStorage)
 	}
 	if p.System == "" {
 		return nil
 	}
 	s, err := site.System(v, p.System)
 	if s.GetCurrent().GetHooks() || s.GetNext().GetHooks() {
-		r.Labels = append(r.Labels, model.LabelHooks)
+		r.Labels = append(r.Labels, feature.NodeHooks)
 	}
 	// Only a systemd host has local directories to share with jobs.
 	if slices.ContainsFunc(mounts, func(m *v1.Mount) bool { return m.Nfs == "" && m.Type == "" }) {
-		r.Labels = append(r.Labels, model.LabelJobs)
+		r.Labels = append(r.Labels, feature.NodeJobs)
 	}
 	return err
 }
@@ -135,7 +135,7 @@ func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, 
 			where = " of reservation " + reservation.Name
 		}
 		hint := "run `sinfo -N -l` to list the nodes"
-		if slices.Contains(r.Labels, model.LabelJobs) {
+		if slices.Contains(r.Labels, feature.NodeJobs) {
 			hint += "; a node that boots the image needs a partition with --system, and --nfs or --type for each mount of the account"
 		}
 		if p.Arch != arch.ARM64 && slices.ContainsFunc(all, func(h runs.Host) bool { return scheduler.HasLabel(h.Labels, model.LabelARM64) }) {

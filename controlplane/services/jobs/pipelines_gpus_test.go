@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 )
@@ -85,7 +85,7 @@ func TestGPUsOfPipelines(t *testing.T) {
 	q.pipelineSubtest(t, "a node of the previous release gets no GPU slices", func(t *testing.T) {
 		run := submit("v100")
 		q.waitRunState(run, "pending", "fits on none")
-		if e := q.explainRun(run); !slices.ContainsFunc(e.Reasons, func(r *v1.PlacementReason) bool { return r.Node == "old" && r.Wanted == model.LabelGPUs }) {
+		if e := q.explainRun(run); !slices.ContainsFunc(e.Reasons, func(r *v1.PlacementReason) bool { return r.Node == "old" && r.Wanted == feature.NodePipelineGPUs }) {
 			t.Errorf("unexpected explanation %v", e)
 		}
 	})

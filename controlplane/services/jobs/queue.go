@@ -240,7 +240,7 @@ func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 		r.Waiting++
 	}
 	if a := p.Requeued; a != nil {
-		if err := recordAttempt(tx, r.taskRow(before), timestamppb.New(p.Now), requeuedState(tx, a.Exit), p.Run.Regions[0].LastReason, a.Usage.API()); err != nil {
+		if err := recordAttempt(tx, r.taskRow(before), timestamppb.New(cmp.Or(a.LateEnd, p.Now)), requeuedState(tx, a.Exit), p.Run.Regions[0].LastReason, a.Usage.API()); err != nil {
 			return err
 		}
 	}
@@ -289,7 +289,7 @@ func (t *task) recordPlacement(tx *barn.Tx, r *record, nodes []string) error {
 		if err != nil {
 			return err
 		}
-		t.Routable = n.AgentLabels[model.LabelRoutable] != ""
+		t.Routable = n.Has(feature.NodeRoutableJobs)
 	}
 	if r.System == "" {
 		return nil
@@ -312,7 +312,7 @@ func (t task) withRunStatus(p *lifecycle.ProgramStatus) task {
 	case p.Stopping():
 		t.State = job.Completing
 	case p.Run.Final():
-		t.State, t.Message, t.Ended = endState(p), p.Run.Reason, p.Now
+		t.State, t.Message, t.Ended = endState(p), p.Run.Reason, cmp.Or(p.Attempt.LateEnd, p.Now)
 		if e := p.Attempt.Exit; e != nil {
 			t.Code, t.Signal, t.Usage = max(e.Code, 0), e.Signal, p.Attempt.Usage
 		}

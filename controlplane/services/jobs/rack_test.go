@@ -20,9 +20,9 @@ import (
 	"github.com/runink/runink/agent/systems"
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs"
-	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/system"
 	"github.com/runink/runink/tools/testcluster/inprocess"
@@ -137,7 +137,7 @@ func bootRack(t *testing.T, workers, concurrency int) (copies int64) {
 	r.must(inprocess.ErrOf(v1.NewSiteServiceClient(c.Operator()).Put(c.Context(), &v1.PutSiteRequest{Site: &v1.Site{
 		Users:      []*v1.User{{Name: "ada", Uid: ada, Gid: 100, Home: "/home/ada", Herds: []string{"analytics"}}},
 		Mounts:     []*v1.Mount{{Name: "home", Path: "/home", Nfs: "filer:/home"}},
-		Partitions: []*v1.Partition{{Name: "batch", Selector: model.LabelSystems, System: "debian", IsDefault: true, MemoryPerCpu: 64 << 20, MilliCpu: 1000}},
+		Partitions: []*v1.Partition{{Name: "batch", Selector: feature.NodeSystems, System: "debian", IsDefault: true, MemoryPerCpu: 64 << 20, MilliCpu: 1000}},
 	}})))
 	r.must(inprocess.ErrOf(v1.NewNodeServiceClient(c.Operator()).Label(c.Context(), &v1.LabelNodeRequest{Name: "n1", Set: map[string]string{"submit-host": "true"}})))
 

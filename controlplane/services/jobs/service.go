@@ -32,6 +32,7 @@ import (
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/controlplane/services/site/filter"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -189,13 +190,13 @@ func (s *server) Launch(ctx context.Context, req *v1.LaunchJobRequest) (*v1.JobL
 
 // checkAgentSupports keeps an old agent from ignoring a setting that was added after the job was submitted.
 func checkAgentSupports(v barn.View, node string, l *v1.JobLaunch) error {
-	feature := site.NodeFeature(&v1.Site{Partitions: []*v1.Partition{{Subnet: l.Subnet}}, Mounts: l.Mounts})
-	if feature == "" {
+	setting := site.NodeFeature(&v1.Site{Partitions: []*v1.Partition{{Subnet: l.Subnet}}, Mounts: l.Mounts})
+	if setting == "" {
 		return nil
 	}
 	ns, _, err := barn.Get[model.NodeState](v, model.NodePrefix+node)
-	if err == nil && ns.AgentLabels[site.NodeFeatureLabel] == "" {
-		return errs.E(errs.Invalid, "", "the release of node %s does not support %s", node, feature).WithHint("upgrade the node, or submit the job again")
+	if err == nil && !ns.Has(feature.NodeSiteStorage) {
+		return errs.E(errs.Invalid, "", "the release of node %s does not support %s", node, setting).WithHint("upgrade the node, or submit the job again")
 	}
 	return err
 }

@@ -143,7 +143,7 @@ func putPartition(tx *barn.Tx, p *v1.Partition) error {
 	if p.Network != "" || p.UserNamespaces || p.Rdma {
 		tx.Audit(map[string]string{"not enforced in " + p.Name: fmt.Sprintf("network %q, user namespaces %t, RDMA %t", p.Network, p.UserNamespaces, p.Rdma)})
 	}
-	if err := checkSubnet(p); err != nil {
+	if err := cmp.Or(checkSubnet(p), completeOutagePolicy(tx, p)); err != nil {
 		return err
 	}
 	if p.MaxTimeSeconds > 0 && p.DefaultTimeSeconds > p.MaxTimeSeconds {

@@ -24,6 +24,7 @@ func CheckFeatures(s *v1.Site, stateVersion uint16) error {
 		{"naming a group", feature.UserSettings, len(s.GetGroups()) > 0},
 		{"a budget or submit filter", feature.Budgets, len(s.GetBudgets())+len(s.GetFilters()) > 0},
 		{NodeFeature(s), feature.SiteStorage, NodeFeature(s) != ""},
+		{"setting a partition's outage policy", feature.OutagePolicies, anyPartition(func(p *v1.Partition) bool { return p.OutagePolicy != "" || p.OutageTimeoutSeconds != 0 })},
 	} {
 		if setting.used && !setting.needs.In(stateVersion) {
 			return setting.needs.Missing(setting.name)

@@ -83,7 +83,7 @@ func usesUDP(m *v1.Mount) bool {
 }
 
 // NodeFeature describes a setting in s that servers and agents of release 0.3 would ignore, or returns "" if there is
-// none. Agents with NodeFeatureLabel support these settings.
+// none. Agents with feature.NodeSiteStorage support these settings.
 func NodeFeature(s *v1.Site) string {
 	if slices.ContainsFunc(s.GetPartitions(), func(p *v1.Partition) bool { return p.Subnet != "" }) {
 		return "a partition's subnet"
@@ -93,9 +93,6 @@ func NodeFeature(s *v1.Site) string {
 	}
 	return ""
 }
-
-// NodeFeatureLabel reuses a label that all agents have set since the release that added the settings of NodeFeature.
-const NodeFeatureLabel = model.LabelLinks
 
 // Delete implements SiteService.
 func (s *server) Delete(ctx context.Context, req *v1.DeleteFromSiteRequest) (*v1.DeleteFromSiteResponse, error) {

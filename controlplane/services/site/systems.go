@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/arch"
 )
 
@@ -66,11 +67,11 @@ func Versions(s *v1.System) []*v1.SystemVersion {
 
 // NodeLabels returns the label selectors that a partition's nodes must match. If the partition has a system (root
 // file system), its nodes must support systems. Otherwise its jobs use the host's own directories, so its nodes must
-// have model.LabelJobs.
+// have feature.NodeJobs.
 func NodeLabels(p *v1.Partition) []string {
-	labels := []string{p.Selector, model.LabelSystems}
+	labels := []string{p.Selector, feature.NodeSystems}
 	if p.System == "" {
-		labels[1] = model.LabelJobs
+		labels[1] = feature.NodeJobs
 	}
 	if p.Arch == arch.ARM64 {
 		labels = append(labels, model.LabelARM64)

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/feature"
 )
 
 func TestOnlyNewNodesMonitorOtherFileSystems(t *testing.T) {
@@ -12,7 +12,7 @@ func TestOnlyNewNodesMonitorOtherFileSystems(t *testing.T) {
 	if got := exportsFor(mounts, nil); len(got) != 1 || got[0].Mount != "home" {
 		t.Errorf("an old node monitors %v, want only home", got)
 	}
-	if got := exportsFor(mounts, map[string]string{site.NodeFeatureLabel: "true"}); len(got) != 2 || got[1].Type != "lustre" {
+	if got := exportsFor(mounts, map[string]string{feature.NodeSiteStorage: "true"}); len(got) != 2 || got[1].Type != "lustre" {
 		t.Errorf("a new node monitors %v, want home and work", got)
 	}
 }

@@ -11,9 +11,9 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
-	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
@@ -108,7 +108,7 @@ func (s *server) Sync(ctx context.Context, req *v1.SyncSystemsRequest) (*v1.Sync
 	}
 	// A node that calls Sync evidently supports systems, but it reports that label only in its first session, which
 	// may not have started yet.
-	node.Labels[model.LabelSystems] = "true"
+	node.Labels[feature.NodeSystems] = "true"
 	for _, name := range systemsOf(partitions, node.Labels) {
 		if x, ok, err := site.Systems.Get(v, name); err != nil {
 			return nil, err
@@ -148,7 +148,7 @@ func exportsFor(mounts []*v1.Mount, labels map[string]string) (all []*v1.NFSExpo
 	for _, m := range mounts {
 		if m.Nfs != "" {
 			all = append(all, &v1.NFSExport{Mount: m.Name, Source: m.Nfs, Options: m.NfsOptions})
-		} else if m.Type != "" && labels[site.NodeFeatureLabel] != "" { // Release 0.3 would mount it as NFS.
+		} else if m.Type != "" && labels[feature.NodeSiteStorage] != "" { // Release 0.3 would mount it as NFS.
 			all = append(all, &v1.NFSExport{Mount: m.Name, Type: m.Type, Source: m.Source, Options: m.Options})
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -20,7 +21,8 @@ import (
 	"github.com/runink/runink/internal/slurm/job"
 )
 
-// reconnectTimeout is long enough for a job to start, an agent to restart or a leader to be elected.
+// reconnectTimeout is long enough for a job to start, an agent to restart or a leader to be elected. A call with
+// a session has no timeout, because the job keeps its step through an outage.
 const reconnectTimeout = time.Minute
 
 // Dialer returns a connection for one call, and a function that releases the connection.
@@ -48,6 +50,7 @@ type Call struct {
 	closeStream   func() error  // closes the current stream
 	inputWanted   chan struct{} // signalled when the job is ready for more input
 	inputConsumed int64         // the highest count of consumed input that a node has reported
+	disconnected  atomic.Bool
 
 	sendMu   sync.Mutex
 	stream   grpc.BidiStreamingClient[v1.StepInput, v1.StepOutput]
@@ -84,6 +87,8 @@ func Open(ctx context.Context, dial Dialer, open *v1.StepOpen, onNotice func(str
 // reconnect opens new streams until one gets a response, and returns that response. If the call has a session, this
 // first response is an empty message.
 func (c *Call) reconnect() (*v1.StepOutput, error) {
+	c.disconnected.Store(true)
+	defer c.disconnected.Store(false)
 	backoff := retry.Exponential(2*time.Millisecond, time.Second)
 	for start := time.Now(); ; {
 		var m *v1.StepOutput
@@ -91,7 +96,7 @@ func (c *Call) reconnect() (*v1.StepOutput, error) {
 		if err == nil {
 			m, err = c.stream.Recv()
 		}
-		if err = apiclient.FromStatus("connect to the job", err); !Transient(err) || time.Since(start) > reconnectTimeout {
+		if err = apiclient.FromStatus("connect to the job", err); !Transient(err) || c.open.Session == "" && time.Since(start) > reconnectTimeout {
 			return m, err
 		}
 		if err := backoff.Wait(c.ctx); err != nil {
@@ -185,6 +190,9 @@ func (c *Call) Recv() (*v1.StepOutput, error) {
 		}
 	}
 }
+
+// Disconnected reports whether the call is waiting for a new stream. It may be called from any goroutine.
+func (c *Call) Disconnected() bool { return c.disconnected.Load() }
 
 // Cancel makes Recv fail. It may be called from any goroutine.
 func (c *Call) Cancel() { c.cancel() }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/feature"
 )
 
 const week = 7 * 24 * 60 * 60
@@ -74,6 +75,10 @@ func (im *importer) importGlobals() {
 			im.reportSkipped(s, "rewrite the plugin's rules with `runink submit-filter put`")
 		case s.is("TaskProlog", "TaskEpilog"):
 			im.reportSkipped(s, "install the program as /etc/runink/task-%s", strings.ToLower(s.key[len("Task"):]))
+		case s.is("SlurmdTimeout") && !feature.OutagePolicies.In(im.cluster.StateVersion):
+			im.reportSkipped(s, "upgrade all control nodes, and import it again")
+		case s.is("SlurmdTimeout") && im.hasPartitions():
+			im.reportImported(s, "outage timeout of the partitions")
 		case s.is("Licenses"):
 			im.importLicences(s)
 		case s.is("DefMemPerCPU", "PreemptMode") && im.hasPartitions():

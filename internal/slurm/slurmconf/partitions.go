@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
@@ -172,6 +173,10 @@ func (n *nodeImporter) importPartition(e entry) {
 	p.IsDefault, p.Down, p.Herds, p.MaxNodes, p.MaxTimeSeconds, p.DefaultTimeSeconds = false, false, nil, 0, 0, 0
 	if s := n.global("DefMemPerCPU"); s.key != "" {
 		p.MemoryPerCpu = cmp.Or(n.read(s, cmdline.ParseMemory), p.MemoryPerCpu)
+	}
+	if s := n.global("SlurmdTimeout"); s.key != "" && feature.OutagePolicies.In(n.cluster.StateVersion) {
+		const tenYears = 3650 * cmdline.Day // With 0, Slurm never gives up a node.
+		p.OutageTimeoutSeconds = cmp.Or(n.count(s), tenYears)
 	}
 	if s := n.global("PreemptMode"); s.key != "" && n.preemptsByPartition() && !slices.ContainsFunc(e, func(s setting) bool { return s.is("PreemptMode") }) {
 		e = append(e, s)

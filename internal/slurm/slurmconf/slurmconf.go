@@ -31,9 +31,10 @@ type Files struct {
 
 // Cluster describes the state of the cluster before the import.
 type Cluster struct {
-	Site  *v1.Site
-	Herds []string
-	Nodes []*v1.Node
+	Site         *v1.Site
+	Herds        []string
+	Nodes        []*v1.Node
+	StateVersion uint16
 }
 
 // Plan lists the changes that an import makes. The herds must be added before the site is updated.

@@ -1,0 +1,27 @@
+package feature
+
+// The features that an agent can announce. The leader stores each as a label of the node, so that the scheduler keeps
+// work away from nodes that lack it. Several features of one release may share a name.
+const (
+	NodeHooks        = "runs-hooks"           // runs the hooks of systems
+	NodeJobs         = "runs-jobs"            // runs jobs on the host's own directories
+	NodeLinks        = "runs-links"           // runs slices that share processes and connections
+	NodeOutages      = "runs-through-outages" // enforces the outage policy of each job
+	NodePipelineGPUs = "gpus-for-pipelines"   // has GPUs, and assigns them to pipelines
+	NodeRoutableJobs = "runs-routable-jobs"   // gives jobs addresses that are reachable from submit hosts
+	NodeSiteStorage  = NodeLinks              // see SiteStorage
+	NodeStreams      = "runs-streams"
+	NodeSuspension   = NodeLinks
+	NodeSystems      = "runs-systems" // runs jobs on systems (root file systems)
+	NodeWorkers      = "runs-workers" // runs coordinators and workers, and can reach other nodes
+)
+
+// IsNodeFeature reports whether an agent may announce name. Any other label could attract work that operators have
+// restricted to other nodes.
+func IsNodeFeature(name string) bool {
+	switch name {
+	case NodeHooks, NodeJobs, NodeLinks, NodeOutages, NodePipelineGPUs, NodeRoutableJobs, NodeStreams, NodeSystems, NodeWorkers:
+		return true
+	}
+	return false
+}
