@@ -147,3 +147,34 @@ func TestOtherMachineWaitsForTheLease(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestRefusedSessionRenewsNothing(t *testing.T) {
+	tm := DefaultTiming(1)
+	l := newLeaseTable(tm)
+	l.inherit("n", "b", "k", 0)
+	undo, err := l.grant("n", "b2", "k", true, tm.LostAfter())
+	if err != nil {
+		t.Fatal(err)
+	}
+	undo()
+	if lost := l.expire(tm.LostAfter() + 1); len(lost) != 1 || lost[0].bootID != "b" {
+		t.Errorf("expired leases = %v, want that of boot b", lost)
+	}
+}
+
+func TestLostNodeWithJobsExpiresAgain(t *testing.T) {
+	const grace, stall = time.Minute, time.Hour
+	tm := DefaultTiming(1)
+	l := newLeaseTable(tm)
+	l.inherit("n", "b", "k", 0)
+	l.expire(tm.LostAfter() + 1)
+	l.awaitJobs("n", grace)
+	if err := l.renew("n", "b", tm.LostAfter()+2); !errors.Is(err, errs.Fenced) {
+		t.Errorf("renew without a new session = %v, want Fenced", err)
+	}
+	l.extendAll(stall, tm.LostAfter()+stall)
+	due := tm.LostAfter() + stall + grace
+	if early, lost := l.expire(due), l.expire(due+1); len(early) != 0 || len(lost) != 1 || lost[0].overdue <= grace {
+		t.Errorf("expired leases = %v and then %v, want one only after the grace period", early, lost)
+	}
+}

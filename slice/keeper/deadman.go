@@ -185,6 +185,9 @@ func (k *Keeper) confirmStopped() (survivors []string) {
 	for s, since := range k.deadman.overdue {
 		switch waited := time.Since(since); {
 		case k.hasStopped(s):
+			if s.fenced == fence.Freeze {
+				k.log.Info("slice frozen", "slice", s.spec.ID, "reason", ReasonFenced)
+			}
 			delete(k.deadman.overdue, s)
 		case s.fenced == fence.Freeze && waited > k.cfg.FenceGrace/2:
 			s.fenced = fence.Kill

@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -170,7 +171,7 @@ type attemptEvent struct {
 	reason  string
 }
 
-var attemptEventLine = regexp.MustCompile(`keeper: .*msg="slice (started|ended)".* slice=([a-z0-9]+)/(\S+)@(\d+)(?: .*reason=(\w+))?`)
+var attemptEventLine = regexp.MustCompile(`keeper: .*msg="slice (started|ended|frozen|thawed)".* slice=([a-z0-9]+)/(\S+)@(\d+)(?: .*reason=(\w+))?`)
 
 // consoleLines returns a node's console lines after a mark, with the times at which the node logged them.
 func consoleLines(c *vm.Cluster, node string, from qemu.Mark) []qemu.Line {
@@ -178,9 +179,10 @@ func consoleLines(c *vm.Cluster, node string, from qemu.Mark) []qemu.Line {
 }
 
 // attemptEvents returns the keepers' events for a run from all consoles, in chronological order. The latest events
-// may not have arrived yet; see awaitAttemptEvents.
+// may not have arrived yet; see awaitAttemptEvents. A slice that was frozen and never thawed ended when it froze.
 func attemptEvents(c *vm.Cluster, run string) []attemptEvent {
 	var events []attemptEvent
+	frozen := map[string]attemptEvent{}
 	for _, n := range c.Names() {
 		for _, l := range consoleLines(c, n, 0) {
 			m := attemptEventLine.FindStringSubmatch(l.Text)
@@ -191,9 +193,19 @@ func attemptEvents(c *vm.Cluster, run string) []attemptEvent {
 			if err != nil {
 				continue // the epoch overflows an int, so the line is not from a keeper
 			}
-			events = append(events, attemptEvent{l.At, n, m[1] == "started", m[3], epoch, m[5]})
+			id := m[3] + "@" + m[4]
+			event := attemptEvent{l.At, n, m[1] == "started", m[3], epoch, m[5]}
+			switch _, isFrozen := frozen[id]; {
+			case m[1] == "frozen":
+				frozen[id] = event
+			case m[1] == "thawed":
+				delete(frozen, id)
+			case !isFrozen || event.started:
+				events = append(events, event)
+			}
 		}
 	}
+	events = slices.AppendSeq(events, maps.Values(frozen))
 	slices.SortStableFunc(events, func(a, b attemptEvent) int { return int(a.at - b.at) })
 	return events
 }

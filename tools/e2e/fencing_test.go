@@ -19,7 +19,7 @@ import (
 )
 
 // A node's agent is stopped (SIGSTOP) while the node runs a slice, and its network link is cut. The slice must be
-// dead before its replacement starts, as measured on the harness's clock. The link is then restored and the agent
+// frozen before its replacement starts, as measured on the harness's clock. The link is then restored and the agent
 // resumes. The region must never have two live attempts, and the run must produce its output once.
 //
 //test:covers agent controlplane/runs slice/keeper internal/node/fence

@@ -226,6 +226,7 @@ func (s *jobSite) testEgress(t *testing.T) {
 //test:covers controlplane/runs slice/keeper
 func TestJobsUnderFaults(t *testing.T) {
 	s := newJobSite(t.Context(), t)
+	s.shortenOutageTimeouts()
 	ignoresSignals, multiNode, noRequeue, array := s.shell(t), s.shell(t), s.shell(t), s.shell(t)
 	const hold = `touch up.$SLURMD_NODENAME.${SLURM_RESTART_COUNT:-0}; test -n "$SLURM_RESTART_COUNT" || sleep 999`
 	ignoresSignals(`echo 'trap "" TERM INT HUP; exec 9>lock.$SLURMD_NODENAME; flock 9; touch up.$SLURMD_NODENAME; sleep 999' >deaf
