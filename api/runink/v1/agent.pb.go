@@ -2003,7 +2003,9 @@ type HeartbeatAck struct {
 	ClockConfirmed bool                   `protobuf:"varint,4,opt,name=clock_confirmed,json=clockConfirmed,proto3" json:"clock_confirmed,omitempty"` // the leader has confirmed that its clock is correct
 	// The current RevokedAuthorities.generation, or 0 if not reported. A worker that knows only a lower generation
 	// renews its certificate.
-	Authorities   uint64 `protobuf:"varint,5,opt,name=authorities,proto3" json:"authorities,omitempty"`
+	Authorities uint64 `protobuf:"varint,5,opt,name=authorities,proto3" json:"authorities,omitempty"`
+	// The API addresses (host:port) of all control nodes. Set in a session's first acknowledgement, and after a change.
+	ControlNodes  []string `protobuf:"bytes,6,rep,name=control_nodes,json=controlNodes,proto3" json:"control_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2071,6 +2073,13 @@ func (x *HeartbeatAck) GetAuthorities() uint64 {
 		return x.Authorities
 	}
 	return 0
+}
+
+func (x *HeartbeatAck) GetControlNodes() []string {
+	if x != nil {
+		return x.ControlNodes
+	}
+	return nil
 }
 
 type StatusAck struct {
@@ -4066,13 +4075,14 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\n" +
 	"superseded\x18\n" +
 	" \x03(\v2\x13.runink.v1.SliceKeyR\n" +
-	"superseded\"\xbe\x01\n" +
+	"superseded\"\xe3\x01\n" +
 	"\fHeartbeatAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12#\n" +
 	"\rsent_boottime\x18\x02 \x01(\x03R\fsentBoottime\x12,\n" +
 	"\x03now\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12'\n" +
 	"\x0fclock_confirmed\x18\x04 \x01(\bR\x0eclockConfirmed\x12 \n" +
-	"\vauthorities\x18\x05 \x01(\x04R\vauthorities\"\x1d\n" +
+	"\vauthorities\x18\x05 \x01(\x04R\vauthorities\x12#\n" +
+	"\rcontrol_nodes\x18\x06 \x03(\tR\fcontrolNodes\"\x1d\n" +
 	"\tStatusAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xa8\x03\n" +
 	"\fDesiredState\x12\x1a\n" +

@@ -408,7 +408,7 @@ type BlobStore struct {
 	Inherited     bool           `protobuf:"varint,5,opt,name=inherited,proto3" json:"inherited,omitempty"`
 	Problem       string         `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`   // why the leader cannot use the store; empty if there is no problem
 	Hint          string         `protobuf:"bytes,7,opt,name=hint,proto3" json:"hint,omitempty"`         // suggested next step for the problem
-	Backlogs      []*BlobBacklog `protobuf:"bytes,8,rep,name=backlogs,proto3" json:"backlogs,omitempty"` // one per control node that has not finished migrating
+	Backlogs      []*BlobBacklog `protobuf:"bytes,8,rep,name=backlogs,proto3" json:"backlogs,omitempty"` // one per control node that still has blobs to move or copy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
