@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // record is a row of the stream or rollback table, opened for modification.
@@ -183,6 +184,9 @@ func (a *runAttempts) acquireStream(stream *streamRecord) error {
 		if err := keepForRollback(a.tx, a.now, spec, old.Stream); err != nil {
 			return err
 		}
+	}
+	if spec.Reread && !spec.Stream.ReleaseOnly { // A run that only releases resources reads no rows, and would empty the sinks.
+		start.Rereading = a.tx.Has(feature.ReplacedSinks)
 	}
 	start.Adopt(spec.Stream.Layout, spec.Stream.Dropped)
 	stream.value = model.Stream{Stream: start, Run: a.run, Live: true, Version: old.Version, Recent: old.Recent, Progress: model.Progress{ID: start.ID}}

@@ -368,13 +368,19 @@ Scenario: Copy
 	a.sql("INSERT INTO t VALUES (2, 10.5)", nil)
 	waitForTrue("EXISTS (SELECT FROM totals WHERE n = 2) AND EXISTS (SELECT FROM c WHERE v = 10.5)")
 
+	a.sql("INSERT INTO c VALUES (3, 0); INSERT INTO totals VALUES ('stale')", nil)
 	a.start(pipeline(`m="count()"`), "--replace", "--reread")
+	waitForTrue("(SELECT sum(id) FROM c) = 3 AND (SELECT string_agg(op, '') FROM totals) = 'insert'")
 	a.waitFor("the run has read the table", func(r *v1.Run) bool { return r.Counts["t"].GetIn() == 2 })
 	waitForTrue(slotsAndPublications + " = 2")
 	a.expectError("--reread dropped the replication slots", "run", pipeline(`n="count(id)", m="count()"`), "--herd", "sales", "--replace", "--rollback")
 	a.mustRun("stop", a.id)
 	a.sql("DROP TABLE c", nil)
 	a.mustRun("stream", "delete", "copy", "--herd", "sales")
+	var totals int
+	if a.sql("SELECT count(*) FROM totals", &totals); totals != 1 {
+		t.Errorf("after the stream was deleted, its sink has %d rows; want 1", totals)
+	}
 	var remainingCount int
 	if a.sql("SELECT "+slotsAndPublications, &remainingCount); remainingCount != 0 || strings.Contains(a.mustRun("stream", "list"), "copy") {
 		t.Errorf("%d replication slots and publications remain; want 0, and the stream deleted\n%s", remainingCount, a.mustRun("ps", "--all"))
