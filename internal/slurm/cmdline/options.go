@@ -69,8 +69,11 @@ func (p *Process) checkSupport(o *Options) error {
 		switch s, ok := o.settings[name]; {
 		case ok && name == "het-group":
 			return Heterogeneous()
+		case opt.support == levelRejected && s.from == variable: // A site's profile may set it for every command.
+			ignored = append(ignored, "--"+name+" "+s.variableText())
+			o.Remove(name)
 		case ok && opt.support == levelRejected:
-			return fmt.Errorf("%s%w", s.location, Unsupported("--"+name).WithHint("remove the option or its variable; use --help to list the supported options"))
+			return fmt.Errorf("%s%w", s.location, Unsupported("--"+name).WithHint("remove the option; use --help to list the supported options"))
 		case s.from == variable && p.Getenv("SLURM_JOB_ID") != "": // The notice was already printed when the job was submitted.
 		case ok && opt.support == levelIgnored && !s.reported:
 			s.reported = true

@@ -2,11 +2,9 @@ package cmdline
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 )
 
@@ -48,43 +46,22 @@ func (p *Process) readDirectives(o *Options, name, script string) error {
 	if err := p.readSlurmDirectives(o, name, script); err != nil || o.Has("ignore-pbs") {
 		return err
 	}
-	return p.checkForeignDirectives(o, name, script)
-}
-
-// foreignRequests lists the options with which the directives of other schedulers request resources.
-var foreignRequests = map[string][]string{
-	"#PBS":  {"-l", "-q", "-t", "-J"},
-	"#BSUB": {"-n", "-q", "-m", "-x", "-M", "-R", "-W", "-gpu"},
-}
-
-// checkForeignDirectives rejects a job that requests resources only in #PBS or #BSUB lines. Other scripts with such
-// lines get a warning, because a script may be written for several schedulers.
-func (p *Process) checkForeignDirectives(o *Options, name, script string) error {
-	const resources = "nodes ntasks ntasks-per-node cpus-per-task exclusive mem mem-per-cpu gres gpus gpus-per-node gpus-per-task time"
-	forSlurm := slices.ContainsFunc(strings.Fields(resources), func(option string) bool { return o.Has(option) && !o.FromVariable(option) })
-	firstLine, firstRequest := 0, 0
-	for i, line := range strings.Split(script, "\n") {
-		words := strings.Fields(line)
-		if len(words) == 0 {
-			continue
-		} else if words[0][0] != '#' {
-			break
-		}
-		forSlurm = forSlurm || strings.HasPrefix(line, "#SBATCH")
-		for _, option := range foreignRequests[words[0]] {
-			firstLine = cmp.Or(firstLine, i+1)
-			if slices.ContainsFunc(words, func(word string) bool { return strings.HasPrefix(word, option) }) {
-				firstRequest = cmp.Or(firstRequest, i+1)
-			}
-		}
-	}
-	const unsupported, hint = "Runink does not support #PBS and #BSUB lines", "rewrite them as #SBATCH lines, or pass --ignore-pbs"
-	if firstRequest > 0 && !forSlurm {
-		return Invalid("%s:%d: %s, and the script requests its resources only in such lines", name, firstRequest, unsupported).WithHint(hint)
-	} else if firstLine > 0 {
-		p.Notice("%s:%d: %s, so the job gets none of their options; %s", name, firstLine, unsupported, hint)
-	}
+	p.noteForeignDirectives(name, script)
 	return nil
+}
+
+// noteForeignDirectives prints a notice if the script's header has the directives of another scheduler.
+func (p *Process) noteForeignDirectives(name, script string) {
+	for i, line := range strings.Split(script, "\n") {
+		switch words := strings.Fields(line); {
+		case len(words) == 0:
+		case words[0][0] != '#':
+			return
+		case words[0] == "#PBS" || words[0] == "#BSUB":
+			p.Notice("%s:%d: Runink does not support #PBS and #BSUB lines, so the job gets none of their options; rewrite them as #SBATCH lines, or pass --ignore-pbs", name, i+1)
+			return
+		}
+	}
 }
 
 func (p *Process) readSlurmDirectives(o *Options, name, script string) error {
