@@ -51,7 +51,7 @@ func Build(ctx context.Context, commit string, adjustableClock bool) (namespaces
 	}
 	if commit != "" {
 		b.sourceDir = filepath.Join(tmp, "tree")
-		if err := extractSource(ctx, root, commit, b.sourceDir); err != nil {
+		if err := released.ExtractSource(ctx, commit, b.sourceDir); err != nil {
 			return "", err
 		}
 	}
@@ -62,32 +62,18 @@ func Build(ctx context.Context, commit string, adjustableClock bool) (namespaces
 // external network.
 func fetchReleases() error {
 	ctx := context.Background()
-	root, err := output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}", "github.com/runink/runink")
-	if err != nil {
-		return err
-	}
 	for _, commit := range released.Commits {
 		tmp, err := os.MkdirTemp("", "release-")
 		if err != nil {
 			return err
 		}
 		defer os.RemoveAll(tmp)
-		if err := extractSource(ctx, root, commit, filepath.Join(tmp, "tree"), "go.mod", "go.sum", "sdk"); err != nil {
+		if err := released.ExtractSource(ctx, commit, filepath.Join(tmp, "tree"), "go.mod", "go.sum", "sdk"); err != nil {
 			return err
 		}
 		if _, err := output(ctx, filepath.Join(tmp, "tree"), "go", "mod", "download"); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// extractSource writes the given files of a commit to the new directory destDir. If no files are given, it writes
-// the whole tree.
-func extractSource(ctx context.Context, root, commit, destDir string, files ...string) error {
-	script := `to=$1 commit=$2; shift 2; mkdir "$to" && git archive "$commit" "$@" > "$to.tar" && tar xf "$to.tar" -C "$to"`
-	if _, err := output(ctx, root, "sh", append([]string{"-c", script, "archive", destDir, commit}, files...)...); err != nil {
-		return fmt.Errorf("cannot extract the source of release %s (in a shallow clone, run git fetch --unshallow): %w", commit, err)
 	}
 	return nil
 }
