@@ -79,7 +79,7 @@ followed by COMPLETE, FAIL or ABORT once the run has finished.`,
 			if err != nil {
 				return err
 			}
-			return emit(c, l, func(w io.Writer) { newLineageTree(l, req.Direction == "down").print(w) })
+			return emit(c, l, func(w io.Writer) { newLineageTree(l, req.GetDataset(), req.Direction == "down").print(w) })
 		}),
 	}
 	addClientFlags(c)
@@ -131,7 +131,7 @@ type lineageTree struct {
 	runsWithoutColumns []string // runs whose column lineage is unknown
 }
 
-func newLineageTree(l *v1.LineageResponse, down bool) *lineageTree {
+func newLineageTree(l *v1.LineageResponse, dataset string, down bool) *lineageTree {
 	t := &lineageTree{nodes: map[string]*v1.LineageNode{}, runs: map[string][]string{}, edges: map[string][]*v1.LineageEdge{}, down: down, seen: map[string]bool{}, truncated: l.Truncated, runsWithoutColumns: l.RunsWithoutColumns}
 	hasParent := map[string]bool{}
 	for _, n := range l.Nodes {
@@ -158,12 +158,21 @@ func newLineageTree(l *v1.LineageResponse, down bool) *lineageTree {
 			t.roots = append(t.roots, n.Id)
 		}
 	}
+	for _, isRequested := range []bool{true, false} { // A cycle has no root, so it starts at the requested dataset, or at any.
+		for _, n := range l.Nodes {
+			if hasParent[n.Id] && n.Kind == "dataset" && (n.Name == dataset) == isRequested {
+				t.roots = append(t.roots, n.Id)
+			}
+		}
+	}
 	return t
 }
 
 func (t *lineageTree) print(w io.Writer) {
 	for _, id := range t.roots {
-		t.node(w, id, "", "", -1, t.runs[id])
+		if !t.seen[id] {
+			t.node(w, id, "", "", -1, t.runs[id])
+		}
 	}
 	if len(t.runsWithoutColumns) > 0 {
 		fmt.Fprintln(w, "these runs are omitted because their bundles were deleted or are unavailable: "+strings.Join(t.runsWithoutColumns, ", "))

@@ -45,7 +45,7 @@ h/late.csv  2 rows  run r2
 	} {
 		t.Run(name, func(t *testing.T) {
 			var b strings.Builder
-			newLineageTree(response, tc.down).print(&b)
+			newLineageTree(response, "", tc.down).print(&b)
 			if b.String() != tc.want {
 				t.Errorf("got\n%swant\n%s", b.String(), tc.want)
 			}
@@ -85,7 +85,7 @@ func TestLineageOfEqualOutput(t *testing.T) {
 `,
 	} {
 		var b strings.Builder
-		newLineageTree(response, down).print(&b)
+		newLineageTree(response, "", down).print(&b)
 		if b.String() != want {
 			t.Errorf("down %t: got\n%swant\n%s", down, b.String(), want)
 		}

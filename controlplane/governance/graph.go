@@ -50,7 +50,7 @@ func Walk(r barn.Reader, q Query) (*apiv1.LineageResponse, error) {
 	}
 	w := &walk{
 		r: r, q: q, out: &apiv1.LineageResponse{}, nodes: map[string]bool{}, edges: map[[2]string]bool{}, seen: map[visitKey]bool{},
-		records: map[string]*Record{}, jobs: map[string]*jobInGraph{}, merged: map[string]string{},
+		records: map[string]*Record{}, jobs: map[string]*jobInGraph{}, merged: map[string]string{}, firstReaders: map[[2]string]string{},
 	}
 	var err error
 	if q.Run != "" {
@@ -80,6 +80,8 @@ type walk struct {
 	sameDataset [][2]string            // pairs of nodes for the same dataset: {written, read}
 	merged      map[string]string      // maps a merged node to the node that replaced it
 	snapshots   []snapshotRead
+
+	firstReaders map[[2]string]string // cache by dataset and digest
 }
 
 // visitKey identifies one step of the walk, which either enters a run or follows a dataset by name.
@@ -201,12 +203,9 @@ func (w *walk) addDatasetOnly(run string, u datasetUse) error {
 }
 
 // visit adds the nodes of a run that are upstream (if up is set) or downstream of one of its datasets, and continues
-// the walk from them. The dataset is identified by digest, or by URI if it has no digest.
+// the walk from them.
 func (w *walk) visit(run, uri, digest string, up bool, depth int) error {
-	key := visitKey{run: run, digest: digest, up: up}
-	if digest == "" {
-		key.name = uri
-	}
+	key := visitKey{run: run, name: uri, digest: digest, up: up}
 	if w.seen[key] {
 		return nil
 	}
@@ -217,7 +216,7 @@ func (w *walk) visit(run, uri, digest string, up bool, depth int) error {
 	}
 	keep := make([]bool, len(rec.Nodes))
 	for i, n := range rec.Nodes {
-		keep[i] = n.Kind == KindDataset && n.Written == up && n.Digest == digest && (digest != "" || n.Name == uri)
+		keep[i] = n.Kind == KindDataset && n.Written == up && n.Digest == digest && n.Name == uri
 	}
 	rec.markReachable(keep, up)
 	w.addRecord(rec, keep)
@@ -258,24 +257,8 @@ func (w *walk) followDatasets(rec *Record, keep []bool, depth int) error {
 		if n.Digest == "" {
 			continue
 		}
-		var runs []string
-		prefix := dataKey(n.Digest, up)
-		w.r.Range(prefix, func(key string, _ barn.Value) bool {
-			runs = append(runs, strings.TrimPrefix(key, prefix))
-			return len(runs) < maxVersions
-		})
-		for _, run := range runs {
-			if run == rec.Run {
-				continue
-			}
-			if depth >= w.q.Depth || len(w.out.Nodes) >= maxNodes {
-				w.out.Truncated = true
-				return nil
-			}
-			if err := w.visit(run, n.Name, n.Digest, up, depth+1); err != nil {
-				return err
-			}
-			if err := w.linkRenamed(rec, &n, run); err != nil {
+		for _, run := range runsWithContent(w.r, n.Digest, up) {
+			if err := w.followContent(rec, &n, run, depth); err != nil {
 				return err
 			}
 		}
@@ -283,22 +266,34 @@ func (w *walk) followDatasets(rec *Record, keep []bool, depth int) error {
 	return nil
 }
 
-// linkRenamed adds an edge if the given run uses the content of n under a different name.
-func (w *walk) linkRenamed(rec *Record, n *Node, run string) error {
-	otherRec, err := w.record(run)
-	if otherRec == nil {
+// followContent continues the walk in another run that has written the input n, or has read the output n.
+func (w *walk) followContent(rec *Record, n *Node, run string, depth int) error {
+	other, err := w.record(run)
+	if other == nil || run == rec.Run {
 		return err
 	}
-	for i := range otherRec.Nodes {
-		o := &otherRec.Nodes[i]
+	for i := range other.Nodes {
+		o := &other.Nodes[i]
 		if o.Kind != KindDataset || o.Digest != n.Digest || o.Written == n.Written {
 			continue
 		}
-		from, to := w.nodeID(otherRec, o), w.nodeID(rec, n)
+		writer, output, reader, input := other, o, rec, n
 		if n.Written {
-			from, to = to, from
+			writer, output, reader, input = rec, n, other, o
 		}
-		if from != to && w.nodes[from] && w.nodes[to] {
+		switch linked, err := w.supplies(writer, output, reader, input); {
+		case err != nil:
+			return err
+		case !linked:
+			continue
+		case depth >= w.q.Depth || len(w.out.Nodes) >= maxNodes:
+			w.out.Truncated = true
+			return nil
+		}
+		if err := w.visit(run, o.Name, o.Digest, o.Written, depth+1); err != nil {
+			return err
+		}
+		if from, to := w.nodeID(writer, output), w.nodeID(reader, input); from != to && w.nodes[from] && w.nodes[to] {
 			w.addEdge(from, to, n.Rows)
 		}
 	}
