@@ -75,12 +75,12 @@ func testChangesAreNotNewRows(t *testing.T, schema *schema) {
 		want   string // "" means no diagnostic
 	}{
 		{[]string{totals, byShop}, ""},
-		{[]string{`@step("rename", what=op)`, `@step("filter", where="amount > 1")`, totals, byShop}, `"op"`},
+		{[]string{`@step("rename", what=op)`, `@step("filter", where="amount > 1")`, totals, byShop}, `warning[E219]: step "aggregate" would treat`},
 		{[]string{`@step("distinct", key=[id], within=1h)`, copyToTableC}, `step "distinct" would treat`},
 		{[]string{`@step("sample", fraction=0.5)`, copyToTableC}, `step "sample" would treat`},
-		{[]string{noOp, file}, ""},
+		{[]string{noOp, file}, `warning[E219]: sink "out" gets the additional column op`},
 		{[]string{noOp, "UPSERT(c, key=id, name=c)"}, ""},
-		{[]string{`@step("derive", op="'insert'")`, copyToTableC}, "the rows already have one"},
+		{[]string{`@step("derive", op="'insert'")`, copyToTableC}, `warning[E219]: sink "c" would treat`},
 		{[]string{`@step("filter", where="amount > 1", name=a)`, `@step("filter", where="amount <= 1", from=t, name=b)`, `@step("union", from=[a, b])`, copyToTableC}, "through several branches"},
 		{[]string{`@step("filter", where="amount > 1 || op == 'delete'")`, copyToTableC}, "warning[E219]: a row stays in replica"},
 		{[]string{file, `@step("filter", where="amount > 1")`, copyToTableC}, "warning[E219]: to keep the replica correct, t sends updates of amount, id as a delete plus an insert"},

@@ -68,13 +68,14 @@ func (f *streamFlags) checkpointOptions(c *cobra.Command, p *plan.Plan, inputFil
 
 // compile compiles a pipeline for a local run. Its sources keep the columns that they had at the last checkpoint.
 func (f *streamFlags) compile(ctx context.Context, w io.Writer, file string, reread bool) (*compile.Result, error) {
+	var found map[string]plan.InferredSource
 	if f.state != "" {
-		found, err := local.ReadInferredSources(f.state)
-		if err != nil {
+		var err error
+		if found, err = local.ReadInferredSources(f.state); err != nil {
 			return nil, err
 		}
-		ctx = f.keepColumns(ctx, reread, func(string, string) (map[string]plan.InferredSource, error) { return found, nil })
 	}
+	ctx = f.keepColumns(ctx, reread, func(string, string) (map[string]plan.InferredSource, error) { return found, nil })
 	return compileFile(ctx, w, file)
 }
 

@@ -110,7 +110,7 @@ func newScheduleAddCmd() *cobra.Command {
 		Use:   "add FILE.dsl|FILE.bundle",
 		Short: "Schedule a pipeline according to its @schedule",
 		Long: `Build a pipeline, upload it with its inputs, and schedule it to run at the times in its @schedule. This
-replaces any scheduled pipeline with the same name in the herd.
+replaces an earlier version of the pipeline. Another pipeline with the same file name needs its own @name.
 
 Input files are uploaded once, so every run reads them as they are now. Add the pipeline again when they
 change, or read from an external system such as S3 or PostgreSQL.`,

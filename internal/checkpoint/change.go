@@ -141,6 +141,18 @@ func (s *Stream) CheckCompatible(l Layout, dropped []string) error {
 	return cmp.Or(s.checkDropped(l, dropped), checkLosses(s.blockChanges(l, dropped), dropped))
 }
 
+// AdoptState is plan.Identity.Adopt for the state of a run, which --reread discards.
+func AdoptState(id *plan.Identity, a plan.Adoption) (warnings []string, err error) {
+	warning, refusal := id.Adopt(a)
+	if refusal != nil {
+		return nil, errs.E(errs.Invalid, "", "%w", refusal).WithHint("%s; or discard the saved state with --reread", refusal.Hint)
+	}
+	if warning == "" {
+		return nil, nil
+	}
+	return []string{warning}, nil
+}
+
 const opResume = "resume from the last checkpoint"
 
 func (s *Stream) checkDropped(l Layout, dropped []string) error {

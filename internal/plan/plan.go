@@ -38,13 +38,17 @@ const Version = 4
 // Plan is one compiled scenario.
 type Plan struct {
 	Version  int    `json:"version"`
-	Name     string `json:"name"`    // file stem, plus the scenario slug if the file has several scenarios
+	Name     string `json:"name"`    // from @name, or the file stem plus the scenario slug if the file has several scenarios
 	Feature  string `json:"feature"` // text of the Feature header; may be empty
 	Scenario string `json:"scenario"`
 	Herd     string `json:"herd"`
 	Owner    string `json:"owner,omitempty"`
 	Module   string `json:"module,omitempty"` // from @module: a catalog layer such as "bronze"
 	Source   string `json:"source"`           // base name of the .dsl file
+
+	// Named is true if Name comes from @name. It needs no plan version: it only relaxes Identity.Adopt, which older
+	// releases do not have.
+	Named bool `json:"named,omitempty"`
 
 	// Nulls is NullsSQL if expressions use SQL's three-valued logic.
 	Nulls string `json:"nulls,omitempty"`

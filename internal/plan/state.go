@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"strings"
 )
 
@@ -21,6 +22,35 @@ const positionsPrefix = "positions in "
 
 // IsSourcePosition reports whether the state is only the read position of a source.
 func (s State) IsSourcePosition() bool { return !s.Rows && strings.HasPrefix(s.Shape, positionsPrefix) }
+
+const changelogInfix = " and a changelog of "
+
+// SavedAs says how the pipeline that wrote a checkpoint read a source.
+type SavedAs string
+
+// The values of SavedAs.
+const (
+	SavedAsRows  SavedAs = "rows"
+	SavedAsTable SavedAs = "table" // see Flow.Changelog
+)
+
+// WithSavedStates returns a copy of inferred in which each source that has one of the states has SavedAs.
+func WithSavedStates(inferred map[string]InferredSource, states map[string]State) map[string]InferredSource {
+	all := map[string]InferredSource{}
+	maps.Copy(all, inferred)
+	for block, state := range states {
+		if !strings.HasPrefix(state.Shape, positionsPrefix) {
+			continue
+		}
+		source := all[block]
+		source.SavedAs = SavedAsRows
+		if strings.Contains(state.Shape, changelogInfix) {
+			source.SavedAs = SavedAsTable
+		}
+		all[block] = source
+	}
+	return all
+}
 
 const incrementalPrefix = "incremental "
 
@@ -44,7 +74,7 @@ func (p *Plan) StateOf(b *Block) *State {
 		}
 		switch {
 		case b.Flow.Changelog:
-			name += " and a changelog of " + FormatFields(p.Schemas[b.Out].Fields, nil)
+			name += changelogInfix + FormatFields(p.Schemas[b.Out].Fields, nil)
 		case b.StoresRows() && b.SharedLog() == "": // The position in a log records which tables are stored.
 			name += " and the last row of each key"
 		}

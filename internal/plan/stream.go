@@ -33,6 +33,9 @@ type InferredSource struct {
 	SampledShapes map[string]string `json:"sampled_shapes,omitempty"`
 	// NestedColumns lists the JSON columns of a CDC source that are arrays or records in their database.
 	NestedColumns []string `json:"nested_columns,omitempty"`
+
+	// SavedAs is derived from the checkpoint by WithSavedStates. It is never part of a plan or of stored state.
+	SavedAs SavedAs `json:"saved_as,omitempty"`
 }
 
 // Flow holds the streaming settings of a block with unbounded rows: a streaming source or any block downstream of

@@ -106,10 +106,13 @@ func TestMembersOfStructs(t *testing.T) {
 		{"copied", "in.parquet", file, "", x("bill.total"), `{"x":"9"} {"x":"100"}`, `types=["bill=struct"]`},
 		{"copied with types", "in.parquet", file, `, types=["bill=struct"]`, x("bill.total"), `{"x":9} {"x":100}`, ""},
 		{"used as text", "in.parquet", file, "", x("bill.total == '9'"), `{"x":true} {"x":false}`, ""},
-		{"misspelt", "in.parquet", file, "", x("bill.totl"), "", `did you mean "total"`},
-		{"misspelt further down", "in.parquet", file, "", x("bill.lines[0].prise"), "", `did you mean "price"`},
+		{"misspelt", "in.parquet", file, "", x("bill.totl"), `{"x":null} {"x":null}`, `did you mean "total"`},
+		{"misspelt further down", "in.parquet", file, "", x("bill.lines[0].prise"), `{"x":null} {"x":null}`, `did you mean "price"`},
 		{"of later files", "in.parquet", file, "", x("bill.customer"), `{"x":null} {"x":null}`, `no member "customer"`},
 	})
+	dir := t.TempDir()
+	write(t, dir, "in.parquet", file)
+	run(t, dir, "@language(0.5) "+readPipeline("in.parquet", "", x("bill.totl")...)).wantError(t, `did you mean "total"`)
 }
 
 // The type of a list does not depend on its values, and null, NaN and infinity survive a copy to each format.

@@ -132,6 +132,9 @@ func (s *scenario) applyAlternatives(b *graph.Block, t *infer.Table) {
 	t.ReadOptions.SimpleHeader = false
 	for _, alternative := range t.Alternatives() {
 		a := &lint.AmbiguousColumn{Alternative: alternative, Source: b}
+		if a.IsSectionNumber() && !s.Language.GuessesSectionNumbers {
+			a.Likely = false
+		}
 		if a.Chosen = s.alternatives[alternativeKey(a)]; a.Chosen && a.Kind == infer.PaddedNumber {
 			t.Retype(a.Field, a.Field.Type) // decoders reject 09 unless the type is declared explicitly
 		} else if a.Chosen && a.Kind != infer.SimpleHeader && a.Path == "" {

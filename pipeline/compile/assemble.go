@@ -13,7 +13,7 @@ func (s *scenario) buildPlan() *plan.Plan {
 	slices, regions := placement.Place(s.Graph)
 	s.computeLineage()
 	p := &plan.Plan{
-		Feature: s.file.Feature.Title(), Scenario: s.ast.Title(),
+		Name: s.name, Named: s.nameAt != nil, Feature: s.file.Feature.Title(), Scenario: s.ast.Title(),
 		Herd: s.herd, Owner: s.owner, Module: s.module, Source: s.file.Name, Schedule: s.schedule, Stream: s.Stream,
 		Params: s.Params.List, Schemas: map[string]plan.Schema{}, Columns: s.columns,
 		Edges: s.Edges, Slices: slices, Regions: regions,

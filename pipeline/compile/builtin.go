@@ -69,6 +69,9 @@ func (s *scenario) checkBuiltinStep(b *graph.Block, name lang.Value) {
 	c.Streaming, c.Changelog = b.IsStreaming(), b.IsChangelog()
 	if b.Window != nil {
 		c.Window = new(b.Window.Timed)
+		if a := b.Window.AST.Arg("time"); a != nil && len(a.Value.Elems()) > 0 {
+			c.WindowTime = a.Value.Elems()[0].Text
+		}
 	}
 	if b.InSchema != nil {
 		c.In = plainFields(b.InSchema)

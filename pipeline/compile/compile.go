@@ -32,7 +32,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -68,6 +67,7 @@ type Result struct {
 
 	proposedWidenings graph.Widenings // columns that a recompilation could widen
 	tableReads        []cdc.TableRead
+	changeReaders     []changeReader
 	decimals          []sourceColumn
 	dependsOnScale    bool // see numeric.DependsOnScale
 	// unavailable is true if an error may be temporary, so that it says nothing about the types that were tried.
@@ -151,7 +151,9 @@ func compileSource(ctx context.Context, dir, name string, src []byte, o options)
 	o.listings, o.connectors = listings{}, connect.FactCache{}
 	return chooseAlternatives(src, func(alternatives map[graph.Ref]bool) (*Result, assumptions, error) {
 		o.alternatives = alternatives
-		return compileWithFallbacks(ctx, dir, name, src, o)
+		return chooseChangeReading(ctx, o, func(o options) (*Result, assumptions, error) {
+			return compileWithFallbacks(ctx, dir, name, src, o)
+		})
 	})
 }
 
@@ -193,13 +195,14 @@ type options struct {
 	strictLists      bool // lists in a file with a schema do not accept null elements
 	// alternatives holds the source columns that get their alternative interpretation. An entry with an empty field
 	// name refers to the source's header.
-	alternatives map[graph.Ref]bool
-	widenings    graph.Widenings
-	tableReads   []cdc.TableRead
-	decimals     []sourceColumn // the columns that get their numeric.WideType
-	listings     listings
-	connectors   connect.FactCache
-	query        *Query // set if the pipeline was generated for it
+	alternatives  map[graph.Ref]bool
+	widenings     graph.Widenings
+	tableReads    []cdc.TableRead
+	changesAsRows []int          // the scenarios that get graph.Graph.ChangesAsRows
+	decimals      []sourceColumn // the columns that get their numeric.WideType
+	listings      listings
+	connectors    connect.FactCache
+	query         *Query // set if the pipeline was generated for it
 }
 
 // assumptions records which permissive types a compilation used. Each of them can be disabled by a field of options.
@@ -222,7 +225,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 	}
 	loader := gotypes.NewLoader(ctx, dir, hasGoSteps(r.File), r.Diags)
 	var scenarios []*scenario
-	for _, sc := range r.File.Scenarios {
+	for i, sc := range r.File.Scenarios {
 		if len(sc.Blocks) == 0 {
 			d := r.Diags.Add(lang.CodeBlock, headerPos(r.File, sc), 1, "pipeline has no blocks")
 			d.WithHint("start the pipeline with a @source")
@@ -233,7 +236,12 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 			r.Graphs[sc] = s.Graph
 		}
 		s.options = o
+		s.ChangesAsRows = slices.Contains(o.changesAsRows, i)
+		errorsBefore, _ := r.Diags.Errors()
 		s.resolve()
+		if errorsAfter, _ := r.Diags.Errors(); s.mayReadChangesAsRows() {
+			r.changeReaders = append(r.changeReaders, changeReader{scenario: s, index: i, failed: errorsAfter > errorsBefore})
+		}
 		s.proposeCounted()
 		r.tableReads = append(r.tableReads, cdc.FindTableReads(s.Graph)...)
 		used = assumptions{used.derivedNulls || s.derivedNulls, used.unsampledNulls || s.unsampledNulls, used.wideResults || s.wideResults, used.nullElements || s.nullElements, append(used.ambiguous, s.ambiguous...)}
@@ -241,6 +249,9 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		r.dependsOnScale = r.dependsOnScale || s.dependsOnScale || slices.ContainsFunc(s.Blocks, numeric.CastsToText)
 		scenarios = append(scenarios, s)
 		maps.Copy(r.proposedWidenings, s.proposedWidenings)
+	}
+	for _, s := range scenarios {
+		s.checkNameIsUnique(scenarios)
 	}
 	if r.unavailable {
 		used = assumptions{}
@@ -258,7 +269,6 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 			r.Plans, r.Examples = nil, nil
 			return r, used, nil
 		}
-		p.Name = planName(name, s.ast, len(scenarios) > 1)
 		p.CodeDigest = codeDigest(name, src, loader, s.queryFiles, s.stepFiles)
 		if err := errors.Join(placement.PruneEdgeColumns(p), p.Validate()); err != nil {
 			return nil, used, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
@@ -282,14 +292,6 @@ func headerPos(f *lang.File, sc *lang.Scenario) plan.Pos {
 		return sc.Header.Pos
 	}
 	return plan.Pos{File: f.Name, Line: 1, Col: 1}
-}
-
-func planName(file string, sc *lang.Scenario, hasSeveralScenarios bool) string {
-	stem := strings.TrimSuffix(file, filepath.Ext(file))
-	if hasSeveralScenarios {
-		return graph.Slug(stem + " " + sc.Title())
-	}
-	return graph.Slug(stem)
 }
 
 // codeDigest returns a digest of the names and contents of the .dsl file, and of the files that its steps use.

@@ -48,8 +48,16 @@ func argsFingerprint(b *graph.Block) string {
 // previousInference returns the format and columns that a source had in the last run. It returns the zero value if
 // the source must be sampled.
 func (s *scenario) previousInference(b *graph.Block) plan.InferredSource {
+	if inferred := s.previousSource(b); inferred.Arguments == argsFingerprint(b) {
+		return inferred
+	}
+	return plan.InferredSource{}
+}
+
+// previousSource returns what the last run recorded about the source with the name of b.
+func (s *scenario) previousSource(b *graph.Block) plan.InferredSource {
 	if lookup, ok := s.ctx.Value(inferenceLookupKey{}).(InferredSourcesLookup); ok && s.previousSources == nil && b.IsStreaming() {
-		inferred, err := lookup(s.herd, planName(s.file.Name, s.ast, len(s.file.Scenarios) > 1))
+		inferred, err := lookup(s.herd, s.name)
 		if err != nil {
 			s.unavailable = true
 			s.Diags.Add(lang.CodeContract, b.AST.Head.Pos, b.Width(), "cannot load the columns that source %q had in its last run: %v", b.Name, err).
@@ -58,10 +66,7 @@ func (s *scenario) previousInference(b *graph.Block) plan.InferredSource {
 		s.previousSources = map[string]plan.InferredSource{}
 		maps.Copy(s.previousSources, inferred)
 	}
-	if inferred, ok := s.previousSources[b.Name]; ok && inferred.Arguments == argsFingerprint(b) {
-		return inferred
-	}
-	return plan.InferredSource{}
+	return s.previousSources[b.Name]
 }
 
 // recordInference updates a source's entry in plan.Stream.InferredSources, which the next compilation reuses.

@@ -153,6 +153,7 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 		return fail("its file is not valid UTF-8", "if it was saved by a Windows program, add encoding=%q to @source", t.ReadOptions.Encoding)
 	}
 	s.applyAlternatives(b, t)
+	s.recordChangedDefaults(b, t)
 	if b.Query != nil && b.Format == "parquet" { // As in other SQL engines, a column's type does not depend on its values.
 		t.ReadBinaryAsBytes(b.FileOptions().Types)
 	}

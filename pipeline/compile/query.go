@@ -20,7 +20,8 @@ import (
 
 // Query is a pipeline that consists of one SQL query and one sink. Any rejected row fails its run.
 type Query struct {
-	File, Text string // File names the text in messages
+	File, Text string       // File names the text in messages
+	Language   lang.Version // the zero value states no version
 	// Table returns the URI of a table that the query names, or "" if there is none.
 	Table            func(name string) string
 	TableNames       []string
@@ -72,7 +73,7 @@ func (q *Query) FindTables(dir string, defined map[string]string) error {
 
 // Compile compiles the query. Relative paths start at dir.
 func (q *Query) Compile(ctx context.Context, dir string) (*Result, error) {
-	src := []byte("@nulls(sql)\n")
+	src := []byte(q.Language.Annotation() + "@nulls(sql)\n")
 	for _, p := range q.Params {
 		src = fmt.Appendf(src, "@param(%s, type=%s)\n", lang.Quote(p.Name), p.Type)
 	}
@@ -121,7 +122,7 @@ func (q *Query) Columns(ctx context.Context, dir, table string) []plan.Field {
 // herd may be empty.
 func (q *Query) Pipeline(compiled *plan.Plan, tables []string, herd string) ([]byte, error) {
 	const op = "write pipeline"
-	src := []byte("@nulls(sql)\n")
+	src := []byte(q.Language.Annotation() + "@nulls(sql)\n")
 	if herd != "" {
 		src = fmt.Appendf(src, "@herd(%s)\n", lang.Quote(herd))
 	}

@@ -49,6 +49,10 @@ type scenario struct {
 	hasQuery     bool   // there is a SQL step, which must see the nulls of its sources
 	usesSQLNulls bool   // SQL null semantics change the result of some expression
 
+	name            string
+	nameAt          *lang.Value // the value of @name, or nil
+	changedDefaults []sourceNote
+
 	herd, owner, module string
 	schedule            *plan.Schedule
 	unavailable         bool                           // see Result
@@ -78,6 +82,8 @@ func (s *scenario) notImplemented(pos plan.Pos, width int, format string, args .
 // resolve runs all analysis passes. After an error, each pass continues as far as the results of the earlier passes
 // allow.
 func (s *scenario) resolve() {
+	s.parseLanguage()
+	s.parseName()
 	s.parseSectionAnnotations()
 	s.parseCheckpoint()
 	s.collectBlocks()
@@ -99,6 +105,7 @@ func (s *scenario) resolve() {
 	}
 	s.linter.CheckTextOrdering()
 	s.linter.CheckAmbiguousColumns(s.ambiguous)
+	s.warnOfChangedDefaults()
 	s.checkFileConflicts()
 	access.CheckUsable(s.Graph)
 	s.compileQualityRules()
@@ -147,6 +154,20 @@ func (s *scenario) parseSectionAnnotations() {
 		}
 	}
 	s.checkScheduledParam()
+}
+
+// singleValue returns the value of an annotation that a section may have only once, or nil if it is absent.
+func (s *scenario) singleValue(section []*lang.Annotation, name string) (v *lang.Value) {
+	for _, a := range section {
+		switch arg := a.Positional(0); {
+		case a.Name != name || arg == nil:
+		case v != nil:
+			s.Diags.Add(lang.CodeArgs, a.Pos, a.Width(), "section has more than one @%s annotation", name).Note("the first one is at %s", v.Pos).WithHint("remove one of them")
+		default:
+			v = &arg.Value
+		}
+	}
+	return v
 }
 
 func (s *scenario) parseParam(a *lang.Annotation, name lang.Value) {

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator/series"
 	"github.com/runink/runink/pipeline/sql"
+	"github.com/runink/runink/pipeline/sql/sqltext"
 )
 
 // A SQL step is replaced with the built-in steps that package sql translates it into, and with a source for each call
@@ -53,6 +54,7 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	if !x.checkAnnotations() || !x.load() {
 		return
 	}
+	x.warnOfQuotedParams()
 	steps, err := sql.Translate(x.text, b.Name, x)
 	if e, ok := errors.AsType[*sql.Error](err); ok {
 		s.Diags.Add(lang.CodeSQL, x.pos(e.Offset), e.Width, "%s", e.Message).WithHint("%s", e.Hint)
@@ -78,6 +80,16 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	b.AST.Mods = slices.DeleteFunc(slices.Clone(x.written.Mods), func(m *lang.Annotation) bool { return m.Name == "parallel" || m.Name == "window" })
 	b.AST.Head.Pos, b.Estimate = b.Pos, last.Rows
 	s.connectBlock(b, nil, new(int))
+}
+
+// warnOfQuotedParams warns of '${name}', which tools that use text templates would substitute.
+func (x *expansion) warnOfQuotedParams() {
+	for _, p := range x.Params() {
+		for _, at := range sqltext.QuotedParameters(x.text, p.Name) {
+			x.s.Diags.Add(lang.CodeParam, x.pos(at), len("${}")+len(p.Name), "parameter %s is not substituted inside a string", p.Name).Warn().
+				WithHint("write ${%s} without quotes, or concatenate it: '…' || ${%[1]s}", p.Name)
+		}
+	}
 }
 
 func (x *expansion) checkAnnotations() (ok bool) {

@@ -1,6 +1,7 @@
 package compile
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -110,13 +111,28 @@ var TableOptions = []TableOption{
 		"lists", "XML elements to read as lists even if they occur only once", `write element names, or paths relative to the row: lists=[item, "shipment/parcel"]`,
 		[]string{"xml"},
 		func(o *plan.TableOptions, values []string) bool {
-			o.XML = &plan.XMLShapes{Infer: true, Lists: values}
+			o.XML = cmp.Or(o.XML, &plan.XMLShapes{Infer: true})
+			o.XML.Lists = values
 			return len(values) > 0 && !slices.Contains(values, "")
 		}, func(o *plan.TableOptions) string {
 			if o.XML == nil {
 				return ""
 			}
 			return quotedList(o.XML.Lists)
+		},
+	},
+	{
+		"as_written", "XML elements that keep the shape that they have in each row", `write paths relative to the row: as_written=[author, "shipment/parcel"]`,
+		[]string{"xml"},
+		func(o *plan.TableOptions, values []string) bool {
+			o.XML = cmp.Or(o.XML, &plan.XMLShapes{Infer: true})
+			o.XML.SingleValues, o.XML.PlainValues = values, slices.Clone(values)
+			return len(values) > 0 && !slices.Contains(values, "")
+		}, func(o *plan.TableOptions) string {
+			if o.XML == nil {
+				return ""
+			}
+			return quotedList(o.XML.SingleValues)
 		},
 	},
 	{

@@ -23,6 +23,11 @@ func (l *LateNotes) Add(text string) { l.add(Note{Text: text}) }
 // Warn is like Add, but marks the note as a warning.
 func (l *LateNotes) Warn(text string) { l.add(Note{Text: text, Warning: true}) }
 
+// AddAbout is like Add, for a note with a topic.
+func (l *LateNotes) AddAbout(topic Topic, column, text string) {
+	l.add(Note{Text: text}.About(topic, column))
+}
+
 func (l *LateNotes) add(note Note) {
 	if note.Text == "" {
 		return

@@ -21,6 +21,9 @@ const (
 	OtherTopic       Topic = iota
 	ReadAsText             // explains why the column is text
 	OnlyInLaterFiles       // the column is ignored because only later files have it
+	// ChangedDefault means that release 0.3 read the file differently. The text names the option that gives that
+	// result. Column may be the path of an XML element, and is empty if all columns are affected.
+	ChangedDefault
 )
 
 // Warningf formats a note and marks it as a warning.

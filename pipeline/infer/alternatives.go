@@ -33,6 +33,11 @@ type Alternative struct {
 	Uneven bool
 }
 
+// IsSectionNumber reports whether the alternative reads values such as 1.10 as text.
+func (a Alternative) IsSectionNumber() bool {
+	return a.Kind == Identifier && strings.Contains(a.Example, ".")
+}
+
 // AlternativeKind identifies the two interpretations.
 type AlternativeKind uint8
 

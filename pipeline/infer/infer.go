@@ -213,10 +213,16 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 	if t.Sampled == 0 && len(cols.list) > 0 {
 		t.warn("column types are unknown because the file has no rows; declare them in a contract")
 	}
+	if t.revisedHeader && !opts.NoHeader && opts.HeaderHeight() == 0 {
+		t.noteChangedDefault("", "more than one row could be the header; set header_row= on @source to choose another")
+	}
 	t.assignTypes(cols)
 	for _, name := range plain.Durations {
 		if f, s := t.findField(name), t.notations[name]; s != nil && s.clocks == s.values {
 			t.Retype(plan.Field{Name: name, Type: "duration", Nullable: f.Nullable, Stored: plan.Elapsed}, "")
+			if opts.Types[name] == "" {
+				t.noteChangedDefault(name, fmt.Sprintf(`column %[1]q is read as a duration; set types=["%[1]s=string"] on @source to read it as text`, name))
+			}
 		}
 	}
 	for _, f := range t.Fields {

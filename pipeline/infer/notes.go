@@ -36,3 +36,8 @@ func (t *Table) dropTextWarnings(column string) {
 func isAbout(topic format.Topic, column string) func(format.Note) bool {
 	return func(n format.Note) bool { return n.Topic == topic && n.Column == column }
 }
+
+// noteChangedDefault adds a note with the topic format.ChangedDefault.
+func (t *Table) noteChangedDefault(column, text string) {
+	t.Notes = append(t.Notes, format.Note{Text: text}.About(format.ChangedDefault, column))
+}

@@ -1,6 +1,7 @@
 package infer
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -41,6 +42,9 @@ func (t *Table) AddPartitions(paths []string, options plan.ReadOptions) {
 			f.Nullable = true
 		} else if f.Type == "string" && inferred.markers[f.Name]["NULL"] {
 			t.warn("column %q has the text NULL in a directory name; if that means a missing value, add null=[NULL] to @source", f.Name)
+		}
+		if f.Type == "string" && slices.ContainsFunc(rows, func(row []*string) bool { return col < len(row) && row[col] != nil && *row[col] == "" }) {
+			t.noteChangedDefault(f.Name, fmt.Sprintf(`the directory %s= is read as an empty string; set null=[""] on @source to read it as null`, f.Name))
 		}
 		for _, word := range slices.Sorted(maps.Keys(inferred.markers[f.Name])) {
 			if f.Type != "string" && options.Types[f.Name] == "" && !strings.EqualFold(word, "null") {

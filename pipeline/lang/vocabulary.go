@@ -67,6 +67,7 @@ var vocabulary = map[string]*annotationSpec{
 			{"merged", "How merged cells in a workbook are read. `fill`: every cell has the value. `blank`: only the first cell has it"},
 			{"element", "The name of the XML elements to read as rows"},
 			{"lists", "XML elements that are read as a list even if they occur only once: `lists=[item]`"},
+			{"as_written", "XML elements that are a list only where they repeat, and an object only where they have members: `as_written=[author]`"},
 			{"parents", "`true`: each XML row also includes the attributes and values of its enclosing elements"},
 			{"widths", "The width of each column in a fixed-width file: `widths=[10, 4, 8]`"},
 			{"width_unit", "The unit of the widths: `bytes` or `characters`"},
@@ -221,9 +222,17 @@ var vocabulary = map[string]*annotationSpec{
 	"herd":   {doc: "The herd that the pipeline belongs to. The pipeline uses that herd's quota and secrets", allowedInBlock: true, allowedInSection: true, implemented: true, positional: []Key{{"name", "The name of the herd"}}},
 	"secret": {doc: "Passes one of the herd's secrets to a Go step, an `@llm` step, or a source or sink that uses a connector", allowedInBlock: true, implemented: true, positional: []Key{{"path", "The path of the secret, such as `warehouse/password`"}}, keys: []Key{{"as", "`env:NAME` for an environment variable, `file`, or `auth` for a connector or a language model. By default, the step reads the secret with `ctx.Secret`"}}},
 	"egress": {doc: "Allows a Go step to connect to a host outside the cluster with `ctx.Dial` ([go-steps.md](../pipelines/go-steps.md#connections))", allowedInBlock: true, implemented: true, positional: []Key{{"address", "`HOST:PORT`, such as `api.example.org:443`"}}},
-	"nulls":  {doc: "Sets how expressions handle nulls ([expressions.md](../pipelines/expressions.md#nulls))", allowedInSection: true, implemented: true, positional: []Key{{"rules", "`sql`: an operator returns null for a null operand, and a null condition counts as false. `reject` (default): a null operand rejects the row"}}},
+	"nulls":  {doc: "Sets how expressions handle nulls ([expressions.md](../pipelines/expressions.md#nulls))", allowedInSection: true, implemented: true, positional: []Key{{"rules", "`sql`: an operator returns null for a null operand, and a null condition counts as false. `reject`: a null operand rejects the row. The default depends on `@language`"}}},
 	"owner":  {doc: "The person or team responsible for the pipeline", allowedInSection: true, implemented: true, positional: []Key{{"mail", "An email address"}}},
 	"module": {doc: "The layer that the pipeline belongs to", allowedInSection: true, implemented: true, positional: []Key{{"layer", "The name of the layer"}}},
+	"language": {
+		doc:              "The [language version](../pipelines/language.md#language-versions), which selects the pipeline's defaults",
+		allowedInSection: true, implemented: true, positional: []Key{{"version", "One of " + joinNames(VersionNames()) + ". Defaults to the oldest"}},
+	},
+	"name": {
+		doc:              "The [name](../pipelines/language.md#pipeline-names) under which the pipeline's read positions, checkpoints, row counts and schedule are stored",
+		allowedInSection: true, implemented: true, positional: []Key{{"name", "At most 40 lower-case letters, digits and hyphens. Defaults to the file name"}},
+	},
 	"token": {
 		doc:            "Allows a Go step to prove its identity to another system with `ctx.Token` ([go-steps.md](../pipelines/go-steps.md#tokens))",
 		allowedInBlock: true, implemented: true, positional: []Key{{"audience", "The value that the other system expects in the `aud` claim"}},

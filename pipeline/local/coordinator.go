@@ -154,6 +154,13 @@ func (c *coordinator) loadCheckpoint(ctx context.Context) (err error) {
 	if c.manifest != nil {
 		abandoned = checkpoint.AbandonedSourceWarnings(c.manifest.Releasing, c.plan)
 	}
+	var adopted []string
+	if c.manifest != nil && c.manifest.N > 0 {
+		adoption := plan.Adoption{State: "the checkpoint", Pipeline: c.plan.Name, Saved: c.manifest.Identity, Forced: opt.Reread, Dropped: opt.Dropped}
+		if adopted, err = checkpoint.AdoptState(c.plan.Identity(), adoption); err != nil {
+			return err
+		}
+	}
 	if c.manifest == nil || opt.Reread {
 		c.manifest = c.manifest.successor(c.plan.Name)
 		c.manifest.Rereading = opt.Reread
@@ -163,7 +170,7 @@ func (c *coordinator) loadCheckpoint(ctx context.Context) (err error) {
 		return err
 	}
 	c.manifest.Releasing = checkpoint.ReleasableSources(c.plan)
-	for _, warning := range append(warnings, abandoned...) {
+	for _, warning := range slices.Concat(adopted, warnings, abandoned) {
 		c.log().Warn(warning)
 	}
 	for i := range c.plan.Blocks {
@@ -173,6 +180,7 @@ func (c *coordinator) loadCheckpoint(ctx context.Context) (err error) {
 			}
 		}
 	}
+	c.manifest.Identity = c.plan.Identity()
 	c.manifest.Found = c.plan.Stream.InferredSources
 	c.manifest.Adopt(c.layout, opt.Dropped)
 	if opt.Accept {

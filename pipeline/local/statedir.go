@@ -38,8 +38,9 @@ type stateDir struct {
 
 // manifest is the file that references all other files in the state directory.
 type manifest struct {
-	Version  int    `json:"version"`
-	Pipeline string `json:"pipeline"`
+	Version  int            `json:"version"`
+	Pipeline string         `json:"pipeline"`
+	Identity *plan.Identity `json:"identity,omitempty"`
 	checkpoint.Stream
 	Recent checkpoint.RecentCounts        `json:"recent,omitzero"`
 	Found  map[string]plan.InferredSource `json:"found,omitempty"`
@@ -77,7 +78,7 @@ func ReadState(dir, pipeline string) (*checkpoint.Stream, error) {
 }
 
 // ReadInferredSources returns the inferred formats and columns that are saved in a --state directory, by source. Sources that
-// have produced no rows are omitted, unless there are incremental results, which cannot resume with other columns.
+// have produced no rows get no columns, unless there are incremental results, which cannot resume with other columns.
 func ReadInferredSources(dir string) (map[string]plan.InferredSource, error) {
 	m, err := readManifest(dir, "")
 	if m == nil {
@@ -85,11 +86,11 @@ func ReadInferredSources(dir string) (map[string]plan.InferredSource, error) {
 	}
 	for _, state := range m.States {
 		if state.IsIncremental() && len(m.Slices) > 0 {
-			return m.Found, nil
+			return plan.WithSavedStates(m.Found, m.States), nil
 		}
 	}
 	maps.DeleteFunc(m.Found, func(block string, _ plan.InferredSource) bool { return m.Counts[block].Out == 0 })
-	return m.Found, nil
+	return plan.WithSavedStates(m.Found, m.States), nil
 }
 
 // readManifest reads the manifest in dir. If pipeline is empty, it accepts the manifest of any pipeline.
@@ -109,7 +110,8 @@ func readManifest(dir, pipeline string) (*manifest, error) {
 	case m.Version != manifestVersion:
 		return nil, errs.E(errs.Unimplemented, op, "%s has format version %d, but this binary reads version %d", file, m.Version, manifestVersion).WithHint("use the release that wrote it")
 	case m.Pipeline != pipeline && pipeline != "":
-		return nil, errs.E(errs.Invalid, op, "%s contains the state of pipeline %s", dir, m.Pipeline).WithField("--state").WithHint("use a separate directory for each pipeline")
+		return nil, errs.E(errs.Invalid, op, "%s contains the state of pipeline %s", dir, m.Pipeline).WithField("--state").
+			WithHint("use a separate directory for each pipeline; if the file was renamed, add @name(%q)", m.Pipeline)
 	}
 	return m, nil
 }

@@ -28,6 +28,8 @@ type Call struct {
 	// Window is the window definition from the step's @window, or nil if there is none. A step that uses the window
 	// sets Step.Timed.
 	Window *plan.Timed
+	// WindowTime is the time= of that @window for the first input.
+	WindowTime string
 	// Streaming is true if the input is an unbounded stream.
 	Streaming bool
 	// Changelog is true if its rows can also be retracted.
@@ -219,7 +221,11 @@ func (c *Call) Windowed(fields []plan.Field) []plan.Field {
 		if plan.FieldIndex(fields, f.Name) >= 0 {
 			c.Diags.Add(lang.CodeDuplicate, c.Head.Pos, c.Head.Width(), "the window adds column %q, which already exists", f.Name).WithHint("rename the existing column before this step")
 		}
-		c.SetLineage(f.Name)
+		if f.Type == "time" && plan.FieldIndex(c.In, c.WindowTime) >= 0 {
+			c.SetLineage(f.Name, c.WindowTime)
+		} else {
+			c.SetLineage(f.Name)
+		}
 	}
 	return append(fields, c.Window.WindowFields()...)
 }

@@ -23,15 +23,16 @@ import (
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/sql"
 	"github.com/runink/runink/pipeline/sql/sqltext"
 )
 
 type sqlFlags struct {
-	file, dir, out, format, herd     string
-	tables, params, secrets, outKeys []string
-	rows                             int
-	dsl                              bool
+	file, dir, out, format, herd, language string
+	tables, params, secrets, outKeys       []string
+	rows                                   int
+	dsl                                    bool
 }
 
 // Root returns a root command for a process that runs only c, the result of New. It postpones garbage collection,
@@ -81,6 +82,7 @@ pipeline with --dsl.`,
 	if cluster != nil {
 		fl.StringVar(&f.herd, "herd", "", "run on the cluster, in this herd")
 	}
+	fl.StringVar(&f.language, "language", "", "the language version, as in @language: "+strings.Join(lang.VersionNames(), " or ")+" (default: the oldest)")
 	fl.BoolVar(&f.dsl, "dsl", false, "print the equivalent pipeline instead of running the query")
 	return c
 }
@@ -145,6 +147,12 @@ func newSQLSession(c *cobra.Command, f sqlFlags, cluster Cluster) (*sqlSession, 
 		return nil, clibase.BadUsage(c, "--out-key requires --out or --format")
 	}
 	s := &sqlSession{flags: f, cluster: cluster, params: map[string]string{}, base: compile.Query{Constants: map[string]plan.Param{}}}
+	if c.Flags().Changed("language") {
+		var err error
+		if s.base.Language, err = lang.ParseVersion(f.language); err != nil {
+			return nil, errs.E(errs.Invalid, opSQL, "%w", err).WithField("--language").WithHint("%s", lang.VersionHint())
+		}
+	}
 	var dirErr, tablesErr, keysErr, secretsErr error
 	s.workDir, dirErr = os.Getwd()
 	s.tables, tablesErr = clibase.ParsePairs("--table", f.tables)

@@ -107,9 +107,14 @@ func (s *server) Compare(ctx context.Context, req *v1.CompareStreamRequest) (*v1
 		out.Changes = append(out.Changes, &v1.StateChange{Block: c.Block, State: c.State, Why: c.Reason})
 	}
 	lastSpec, runExists, err := barn.Get[model.Spec](v, model.SpecPrefix+stream.Run)
-	if err == nil && runExists && stream.N > 0 {
-		out.Found, err = json.Marshal(lastSpec.Stream.InferredSources)
+	if err != nil || stream.N == 0 {
+		return out, err
 	}
+	var inferred map[string]plan.InferredSource
+	if runExists {
+		inferred = lastSpec.Stream.InferredSources
+	}
+	out.Found, err = json.Marshal(plan.WithSavedStates(inferred, stream.States))
 	return out, err
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // A change data capture (CDC) source emits inserts, updates and deletes. Its operation column tells them apart. Every
-// path from such a source to a sink must be one of the following, and this file rejects all others:
+// path from such a source to a sink must be one of the following, and this file reports all others:
 //
 //   - Replica: the operation column reaches the sink's operation= through steps that process one row at a time. The
 //     compiler tells the source which columns are used in the replica's key or in a condition. The source sends an
@@ -63,6 +63,7 @@ type changePath struct {
 func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
 	guardReplicas(g)
 	explainMissingOperation(g)
+	checkChangesAsRows(g)
 	if g.Diags.HasErrors() || slices.ContainsFunc(g.Blocks, (*graph.Block).IsUnbound) {
 		return
 	}
@@ -263,10 +264,10 @@ func (f *changeFlow) checkSink(sink *graph.Block, p changePath) {
 	case p.treatedAsEvents || storesOperation:
 		f.checkEvents(sink, p, storesOperation)
 	case p.statefulBlock != nil:
-		f.errorOnce(p.statefulBlock, "step %q would treat updates and deletes from %s as new rows", p.statefulBlock.Name, f.source.Name).
-			WithHint(`to compute over the table's current rows, use built-in steps without within=; to count changes deliberately, use column %s, as in filter(where="%[1]s == 'insert'") or key=[%[1]s]`, op)
+		f.reportInsertOnly(p.statefulBlock, "step %q would treat updates and deletes from %s as new rows", p.statefulBlock.Name, f.source.Name).
+			WithHint(`to compute over the table's current rows, use built-in steps without within= or ttl=, and run once with --reread; to count changes deliberately, use column %s, as in filter(where="%[1]s == 'insert'") or key=[%[1]s]`, op)
 	default:
-		f.errorOnce(sink, "sink %q would treat updates and deletes from %s as new rows because it does not receive column %s", sink.Name, f.source.Name, op).
+		f.reportInsertOnly(sink, "sink %q would treat updates and deletes from %s as new rows because it does not receive column %s", sink.Name, f.source.Name, op).
 			WithHint(`keep column %s in contracts and steps: a replica needs it for operation=%[1]s, and a change log stores it as a column. To process only new rows, start with filter(where="%[1]s == 'insert'")`, op)
 	}
 }
@@ -283,7 +284,7 @@ func (f *changeFlow) checkReplica(sink *graph.Block, p changePath) {
 		f.errorOnce(p.conditionBlock, "a row stays in replica %q when an update of %s makes it fail this condition", sink.Name, strings.Join(nonKeyColumns, ", ")).Warn().
 			WithHint("do not read column %s in any step before the replica; the source can then delete such rows", f.source.Operation)
 	case f.conditionalPaths[table] > 0:
-		f.errorOnce(sink, "changes to the same row can reach %s through several branches and arrive out of order", sink.Connector.Name).
+		f.reportInsertOnly(sink, "changes to the same row can reach %s through several branches and arrive out of order", sink.Connector.Name).
 			WithHint("use a single branch: combine the conditions with or, and choose values in a derive step with the ?: operator")
 	default:
 		f.conditionalPaths[table]++

@@ -18,6 +18,9 @@ type TableRead struct {
 
 // FindTableReads returns the reads that need a table. The graph may have errors.
 func FindTableReads(g *graph.Graph) (reads []TableRead) {
+	if g.ChangesAsRows {
+		return nil
+	}
 	for _, source := range g.Blocks {
 		if source.Operation == "" || source.OutSchema == nil {
 			continue

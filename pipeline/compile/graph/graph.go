@@ -7,7 +7,11 @@ import (
 
 // Graph is one pipeline that is being compiled. It is not safe for concurrent use.
 type Graph struct {
-	Diags *lang.Diagnostics
+	Diags    *lang.Diagnostics
+	Language lang.Version
+	// ChangesAsRows makes the blocks that ignore the operation column of a CDC source take each change for a new row,
+	// instead of reading the source as a table.
+	ChangesAsRows bool
 
 	Blocks []*Block // in file order, including the blocks that the compiler inserts
 	ByName map[string]*Block

@@ -25,6 +25,8 @@ type encoder struct {
 	objectsKnown bool
 	lateNotes    *format.LateNotes
 	reported     map[string]bool // paths that already have a note
+	// reshaped holds the paths and names for which reportReshaped adds no note. If it is nil, it never adds one.
+	reshaped map[string]bool
 }
 
 func newEncoder(shapes *plan.XMLShapes, wanted []plan.Field, lateNotes *format.LateNotes) *encoder {
@@ -44,9 +46,11 @@ func newEncoder(shapes *plan.XMLShapes, wanted []plan.Field, lateNotes *format.L
 			c.lists[withoutPrefixes(path, prefixed)] = true
 		}
 		for _, path := range shapes.SingleValues {
+			path = withoutPrefixes(path, prefixed)
 			c.lists[path], c.reported[path] = false, true
 		}
 		for _, path := range shapes.PlainValues {
+			path = withoutPrefixes(path, prefixed)
 			c.objects[path], c.reported[path] = false, true
 		}
 	}
@@ -69,6 +73,28 @@ func (c *encoder) reportShape(path, format string) {
 	if !c.reported[path] && len(c.reported) < maxObserved {
 		c.reported[path] = true
 		c.lateNotes.Add(fmt.Sprintf(format, path))
+	}
+}
+
+// reportReshaped adds a note, once per path, about an element that gets the shape that it has in other rows.
+func (c *encoder) reportReshaped(path, name, shape string) {
+	if c.reshaped == nil || c.reshaped[path] || c.reshaped[name] {
+		return
+	}
+	c.reshaped[path] = true
+	c.lateNotes.AddAbout(format.ChangedDefault, path, fmt.Sprintf("element %[1]q is %[2]s in all rows, because it is one in some; set as_written=[%[1]q] on @source to keep its shape in each row", path, shape))
+}
+
+// noteInferredShapes enables reportReshaped, except for the lists that the source or its contract requests.
+func (c *encoder) noteInferredShapes(requested *plan.XMLShapes, wanted []plan.Field) {
+	c.reshaped = map[string]bool{}
+	for _, f := range wanted {
+		c.reshaped[f.Name] = f.Type != "json"
+	}
+	if requested.Infer { // Otherwise the lists come from an earlier pass over the sample.
+		for _, path := range requested.Lists {
+			c.reshaped[withoutPrefixes(path, slices.Collect(maps.Values(c.names)))] = true
+		}
 	}
 }
 
@@ -129,6 +155,8 @@ func (c *encoder) appendGroup(dst []byte, g group, path string) []byte {
 	switch {
 	case len(g.elements) == 1 && (!isList || first.isValue() && first.value() == ""):
 		return c.appendElement(dst, first, path)
+	case len(g.elements) == 1:
+		c.reportReshaped(path, g.name, "a list")
 	case slices.ContainsFunc(g.elements, func(e *element) bool { return e.namespace != first.namespace }):
 		c.reportShape(path, "elements named %q from two namespaces are read as one column, because the sampled rows had only one of the namespaces")
 	case !isList:
@@ -146,6 +174,9 @@ func (c *encoder) appendElement(dst []byte, e *element, path string) []byte {
 	case !e.isValue() || s != "" && c.objects[path] && !c.scalars[path] && e.name != "":
 		if c.objectsKnown && !c.objects[path] {
 			c.reportShape(path, "element %q has attributes or children only in rows that were not sampled, so it is an object in those rows and a plain value elsewhere")
+		}
+		if e.isValue() {
+			c.reportReshaped(path, e.name, "an object")
 		}
 		return enclose(c.appendMembers(dst, e, path), len(dst))
 	case s == "":

@@ -64,6 +64,9 @@ func Convert(t *plaintext.Text, file plaintext.File, opts *plan.ReadOptions) (io
 	}
 	r := &rowReader{tokens: NewTokens(in, documentLabel), prefix: prefix, name: name, wrapped: root.wrapsSameName(), includeParents: opts.Parents, encoder: newEncoder(t.UsedShapes, t.SourceColumns, &t.LateNotes)}
 	r.encoder.naming = newNaming(firstRows, name, t.SourceColumns)
+	if opts.XML != nil && (opts.XML.Infer || t.SourceColumns == nil) {
+		r.encoder.noteInferredShapes(opts.XML, t.SourceColumns)
+	}
 	if t.SourceColumns == nil {
 		r.observer = &observer{}
 		t.Shapes = func() *plan.XMLShapes { return MergeShapes(t.UsedShapes, r.observer.shapes(r.tokens.prefixes)) }

@@ -1,0 +1,125 @@
+package plan
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// Marks holds, by source block, the PII columns of the dataset that the source reads. Only their Name, PII and Mask count.
+type Marks map[string][]Field
+
+// WithMarks returns a plan in which the marked source columns, and all columns that derive from them, are PII. It differs
+// from p only in Schemas and Version. If p lacks none of the marks, it returns p.
+//
+// Like a mark in a contract, a mark applies to all blocks that share the schema.
+func (p *Plan) WithMarks(marks Marks) *Plan {
+	if len(marks) == 0 {
+		return p
+	}
+	m := &marker{Plan: new(*p), added: map[schemaColumn]Field{}}
+	m.Schemas = maps.Clone(p.Schemas)
+	for _, b := range p.Blocks {
+		for _, mark := range marks[b.Name] {
+			for _, f := range p.Schemas[b.Out].Fields {
+				if FoldName(f.Name) == FoldName(mark.Name) {
+					m.add(schemaColumn{b.Out, f.Name}, mark)
+				}
+			}
+		}
+	}
+	if len(m.added) == 0 {
+		return p
+	}
+	m.propagate()
+	if !p.Native { // See SetVersion. A bundle's own binary cannot be replaced by a newer one.
+		m.Version = max(p.Version, 2)
+	}
+	return m.Plan
+}
+
+type schemaColumn struct{ schema, name string }
+
+// marker adds marks to a copy of a plan.
+type marker struct {
+	*Plan
+	added   map[schemaColumn]Field
+	pending []schemaColumn
+}
+
+func (m *marker) add(c schemaColumn, mark Field) {
+	s := m.Schemas[c.schema]
+	i := FieldIndex(s.Fields, c.name)
+	if i < 0 || isPII(s.Fields[i]) {
+		return
+	}
+	s.Fields = slices.Clone(s.Fields)
+	s.Fields[i].PII, s.Fields[i].Mask = mark.PII, cmp.Or(s.Fields[i].Mask, mark.Mask)
+	m.Schemas[c.schema] = s
+	m.added[c] = s.Fields[i]
+	m.pending = append(m.pending, c)
+}
+
+func (m *marker) propagate() {
+	copies, derived := m.schemaCopies(), m.derivedColumns()
+	for ; len(m.pending) > 0; m.pending = m.pending[1:] {
+		c := m.pending[0]
+		for _, schema := range copies[c.schema] {
+			m.add(schemaColumn{schema, c.name}, m.added[c])
+		}
+		for _, to := range derived[c] {
+			m.add(to, m.added[c])
+		}
+	}
+}
+
+// schemaCopies returns, for each schema, the schemas that describe the same rows elsewhere in the plan.
+func (p *Plan) schemaCopies() map[string][]string {
+	copies := map[string][]string{}
+	for _, e := range p.Edges {
+		if from, to := p.Find(e.From), p.Find(e.To); e.Port == "" && e.Input < len(to.In) {
+			copies[from.Out] = append(copies[from.Out], e.Schema, to.In[e.Input])
+		}
+	}
+	for _, b := range p.Blocks {
+		copies[b.Out] = append(copies[b.Out], b.Contract)
+		if b.Annotates != nil && len(b.In) > 0 {
+			copies[b.In[0]] = append(copies[b.In[0]], b.Annotates.Reads)
+		}
+	}
+	return copies
+}
+
+// derivedColumns returns, for each column, the output columns of steps that inherit its mark.
+func (p *Plan) derivedColumns() map[schemaColumn][]schemaColumn {
+	derived := map[schemaColumn][]schemaColumn{}
+	for _, c := range p.Columns {
+		b := p.Find(c.Block)
+		if b == nil || b.Step == nil || b.Step.IsCount(c.Field) {
+			continue
+		}
+		inherit := func(from schemaColumn) { derived[from] = append(derived[from], schemaColumn{b.Out, c.Field}) }
+		if c.Unknown || b.UsesLLM() { // as in SuspectedPII
+			for _, in := range b.In {
+				inherit(schemaColumn{in, c.Field})
+			}
+			continue
+		}
+		for _, ref := range c.From {
+			if from := p.Find(ref.Block); from != nil {
+				inherit(schemaColumn{from.Out, ref.Field})
+			}
+		}
+	}
+	return derived
+}
+
+// AddedMarks returns the columns of a schema that are PII in p, a result of built.WithMarks, but not in built.
+func (p *Plan) AddedMarks(built *Plan, schema string) (columns []string) {
+	for i, f := range p.Schemas[schema].Fields {
+		if isPII(f) && !isPII(built.Schemas[schema].Fields[i]) {
+			columns = append(columns, f.Name)
+		}
+	}
+	return columns
+}

@@ -1,0 +1,91 @@
+package acceptance
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/lang"
+)
+
+func TestLanguageVersionSelectsDefaults(t *testing.T) {
+	const (
+		prices  = "p\n1.1\n1.10\n"
+		group   = `@step("aggregate", key=[p], n="count()")`
+		nulls   = "a,b\n1,\n2,3\n"
+		add     = `@step("derive", b="a + b")`
+		books   = "<l><b><au>x</au></b><b><au>y</au><au>z</au></b></l>"
+		titles  = `<l><b><t>x</t></b><b><t id="1">y</t></b></l>`
+		v4, v5  = `@language("0.4")`, `@language(0.5)`
+		day     = `@param("day", default=x)`
+		queryAt = "@step(\"sql\")\n\"\"\"\nSELECT %s AS v FROM src LIMIT 1\n\"\"\""
+	)
+	query := func(value string) string { return strings.Replace(queryAt, "%s", value, 1) }
+	for name, c := range map[string]struct{ section, file, data, keys, step, rows, warning string }{
+		"section numbers":         {"", "in.csv", prices, "", group, `{"p":"1.1","n":1} {"p":"1.10","n":1}`, `types=["p=float64"]`},
+		"section numbers in 0.4":  {v4, "in.csv", prices, "", group, `{"p":"1.1","n":1} {"p":"1.10","n":1}`, `types=["p=float64"]`},
+		"prices by option":        {"", "in.csv", prices, `, types=["p=float64"]`, group, `{"p":1.1,"n":2}`, ""},
+		"prices in 0.5":           {v5, "in.csv", prices, "", group, `{"p":1.1,"n":2}`, `types=["p=string"]`},
+		"nulls":                   {"", "in.csv", nulls, "", add, `{"a":2,"b":5}`, ""},
+		"nulls in 0.5":            {v5, "in.csv", nulls, "", add, `{"a":1,"b":null} {"a":2,"b":5}`, ""},
+		"stated nulls":            {"@nulls(reject) " + v5, "in.csv", nulls, "", add, `{"a":2,"b":5}`, ""},
+		"list":                    {"", "in.xml", books, "", "", `{"au":["x"]} {"au":["y","z"]}`, `as_written=["au"]`},
+		"list in 0.4":             {v4, "in.xml", books, "", "", `{"au":["x"]} {"au":["y","z"]}`, ""},
+		"requested list":          {"", "in.xml", books, ", lists=[au]", "", `{"au":["x"]} {"au":["y","z"]}`, ""},
+		"list as written":         {"", "in.xml", books, ", as_written=[au]", "", `{"au":"x"} {"au":["y","z"]}`, ""},
+		"exploded list":           {"", "in.xml", books, "", `@step("explode", field=au)`, `{"au":"x"} {"au":"y"} {"au":"z"}`, ""},
+		"object":                  {"", "in.xml", titles, "", "", `{"t":{"text":"x"}} {"t":{"id":1,"text":"y"}}`, `as_written=["t"]`},
+		"object as written":       {"", "in.xml", titles, ", as_written=[t]", "", `{"t":"x"} {"t":{"id":1,"text":"y"}}`, ""},
+		"header":                  {"", "in.csv", "Account:,A-17\nitem,n\nx,1\ny,2\n", "", "", `{"item":"x","n":1} {"item":"y","n":2}`, "header_row="},
+		"empty partition":         {"", "shop=/in.csv", "a\n1\n", ", hive_partitioning=true", "", `{"a":1,"shop":""}`, `null=[""]`},
+		"null partition":          {"", "shop=/in.csv", "a\n1\n", `, hive_partitioning=true, null=[""]`, "", `{"a":1,"shop":null}`, ""},
+		"quoted parameter":        {day, "in.csv", nulls, "", query("'${day}'"), `{"v":"${day}"}`, "day is not substituted"},
+		"parameter in a pattern":  {day, "in.csv", nulls, "", query("E'%${day}%'"), `{"v":"%${day}%"}`, "day is not substituted"},
+		"dollar-quoted parameter": {day, "in.csv", nulls, "", query("$q$ ${day}$q$"), `{"v":" ${day}"}`, "day is not substituted"},
+		"no quoted parameter":     {day, "in.csv", nulls, "", query("${day} || '${other}' /* '${day}' */"), `{"v":"x${other}"}`, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			write(t, dir, c.file, c.data)
+			got := run(t, dir, c.section+"\nFeature: F\n\n@source(\"file://"+c.file+"\", name=src"+c.keys+")\n\n"+c.step+"\n\n@sink(\"file://out.jsonl\")\n\n@dlq(\"file://bad.jsonl\")\n")
+			if rows := strings.Join(got.rows, " "); got.err != nil || rows != c.rows {
+				t.Errorf("got %s, %v; want %s", rows, got.err, c.rows)
+			}
+			if text := warnings(t, dir); !strings.Contains(text, c.warning) || c.warning == "" && text != "" {
+				t.Errorf("got warnings %q, want %q", text, c.warning)
+			}
+		})
+	}
+}
+
+func TestNameAndLanguageAnnotations(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "in.csv", "a\n1\n")
+	scenario := func(annotations, title string) string {
+		return annotations + "\nScenario: " + title + "\n\n@source(\"file://in.csv\", on_error=fail)\n\n@sink(\"file://out.csv\")\n\n"
+	}
+	for dsl, want := range map[string]string{
+		scenario("", "A"): "[load]",
+		scenario(`@language(0.5) @name("hr-load")`, "A"):                          "[hr-load]",
+		"@name(hr)\nFeature: F\n" + scenario("", "A") + scenario("@name(x)", "B"): "[hr-a][x]",
+		scenario("@name(load-b)", "A") + scenario("", "B"):                        `two scenarios are named "load-b"`,
+		scenario(`@name("hr/load")`, "A"):                                         `as in "hr-load"`,
+		scenario(`@name("")`, "A"):                                                "invalid pipeline name",
+		scenario("@name(a) @name(b)", "A"):                                        "more than one @name",
+		scenario("@language(9.0)", "A"):                                           `unknown language version "9.0"`,
+		scenario("@language([0.5])", "A"):                                         "unknown language version",
+	} {
+		formatted := lang.Format(lang.Parse("load.dsl", []byte(dsl), &lang.Diagnostics{}))
+		r, err := compile.Source(t.Context(), dir, "load.dsl", formatted)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := r.Diags.Render()
+		for _, p := range r.Plans {
+			got += "[" + p.Name + "]"
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", formatted, got, want)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package lang
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Version is a version of the language. All versions share one compiler and one engine, and a version only selects the
+// defaults below. The compiler reads these fields and never compares names.
+//
+// A released version never changes. A wrong result is corrected in every version, but a better default needs a new one.
+type Version struct {
+	// Name is the release that introduced the version. It is empty for a pipeline that states no version.
+	Name string
+	// Nulls is the default of @nulls.
+	Nulls string
+	// GuessesSectionNumbers reads a column as text if its sample has values such as 1.1 and 1.10.
+	GuessesSectionNumbers bool
+	// AllowsChangesAsRows lets a pipeline that ignores the operation column of a CDC source take each change for a new
+	// row, if it cannot run or resume otherwise.
+	AllowsChangesAsRows bool
+	// AllowsMisspeltMembers makes an unknown struct member a warning, even if it resembles a known one.
+	AllowsMisspeltMembers bool
+}
+
+// Versions returns all versions, oldest first.
+func Versions() []Version {
+	return []Version{
+		{Name: "0.4", Nulls: "reject", GuessesSectionNumbers: true, AllowsChangesAsRows: true, AllowsMisspeltMembers: true},
+		{Name: "0.5", Nulls: "sql"},
+	}
+}
+
+// NewestVersion returns the version for new pipelines.
+func NewestVersion() Version {
+	all := Versions()
+	return all[len(all)-1]
+}
+
+// UnstatedVersion returns the version of a pipeline without @language.
+func UnstatedVersion() Version {
+	v := Versions()[0]
+	v.Name = ""
+	return v
+}
+
+// VersionNames returns the names of all versions, oldest first.
+func VersionNames() (names []string) {
+	for _, v := range Versions() {
+		names = append(names, v.Name)
+	}
+	return names
+}
+
+// ParseVersion returns the version with the given name.
+func ParseVersion(name string) (Version, error) {
+	for _, v := range Versions() {
+		if v.Name == name {
+			return v, nil
+		}
+	}
+	return UnstatedVersion(), fmt.Errorf("unknown language version %q", name)
+}
+
+// VersionHint is the hint for an error from ParseVersion.
+func VersionHint() string {
+	return "use " + strings.Join(VersionNames(), " or ") + "; a later version needs a newer runink"
+}
+
+// IsStated reports whether the pipeline has @language.
+func (v Version) IsStated() bool { return v.Name != "" }
+
+// Annotation returns the line that states the version, or "" if it is not stated.
+func (v Version) Annotation() string {
+	if !v.IsStated() {
+		return ""
+	}
+	return "@language(" + Quote(v.Name) + ")\n"
+}
