@@ -119,6 +119,9 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 			return errs.Wrap(op, err)
 		}
 	}
+	if m.catalog != nil && len(spec.Dependencies) > 0 { // Their PII marks must apply as soon as the outputs are visible.
+		m.catalog.CatchUp(ctx)
+	}
 	if err := fault.Hit("runs.commit.before", spec.Herd); err != nil {
 		return err
 	}

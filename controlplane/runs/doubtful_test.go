@@ -25,10 +25,10 @@ func TestViewersCopyMasksDoubtfulColumns(t *testing.T) {
 		Edges:   []plan.Edge{{From: "in", To: "step"}, {From: "step", To: "out"}},
 		Columns: []plan.ColumnLineage{{Block: "step", Field: "contact", Unknown: true}, {Block: "step", Field: "kind", Unknown: true, NotPII: true}},
 	}
-	for masks, want := range map[bool][]string{false: {"email", "contact"}, true: {"contact"}} {
-		x := personalOf(p, &model.Spec{Mask: masks, Sinks: []model.Sink{{Block: "out", URI: "file://out.csv"}}}, p.Find("out"))
+	for masked, want := range map[string][]string{"": {"email", "contact"}, "email": {"contact"}} {
+		x := personalOf(p, &model.Spec{Sinks: []model.Sink{{Block: "out", URI: "file://out.csv"}}}, p.Find("out"), []string{masked})
 		if !slices.Equal(x.Columns, want) || !slices.Equal(piiColumns(plan.Schema{Fields: x.Masked.Fields}), want) {
-			t.Errorf("personalOf with Mask=%v = %+v, want PII columns %v", masks, x, want)
+			t.Errorf("personalOf with %q masked = %+v, want PII columns %v", masked, x, want)
 		}
 	}
 }

@@ -90,6 +90,8 @@ type Manager struct {
 	plans  planCache
 	index  runIndex
 
+	catalog Catalog // nil until UseCatalog
+
 	arrivals chan struct{} // a semaphore; see maxArrivals
 	ledTerm  atomic.Uint64 // the Raft term in which Lead was last called
 

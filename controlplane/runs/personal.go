@@ -107,25 +107,26 @@ func (m *Manager) usesOf(ctx context.Context, r barn.Reader, spec *model.Spec, s
 	if len(blocks) == 0 {
 		return nil, nil
 	}
-	p, err := m.Plan(ctx, spec.BundleDigest)
+	p, err := m.planOf(ctx, r, spec)
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range blocks {
-		b := p.Find(name)
+		b := p.built.Find(name)
 		if b == nil {
 			continue
 		}
-		u := blobUse{PersonalData: personalOf(p, spec, b), input: b.Kind == plan.KindSource}
-		if schema, _ := p.SchemaOf(b); b.Kind == plan.KindSink && (b.Mask || spec.Mask) {
+		u := blobUse{input: b.Kind == plan.KindSource}
+		if schema, _ := p.built.SchemaOf(b); b.Kind == plan.KindSink && (b.Mask || spec.Mask) {
 			u.masked = piiColumns(schema)
 		}
+		u.PersonalData = personalOf(p.marked, spec, b, u.masked)
 		uses = append(uses, u)
 	}
 	return uses, nil
 }
 
-func personalOf(p *plan.Plan, spec *model.Spec, b *plan.Block) PersonalData {
+func personalOf(p *plan.Plan, spec *model.Spec, b *plan.Block, masked []string) PersonalData {
 	schema, _ := p.SchemaOf(b)
 	switch b.Kind {
 	case plan.KindSource: // an input, or a connector's listing, which can contain keys
@@ -157,7 +158,7 @@ func personalOf(p *plan.Plan, spec *model.Spec, b *plan.Block) PersonalData {
 		return PersonalData{}
 	}
 	req := rewrite.NewRequest(p, b, spec.Sinks[sinkIndex].URI)
-	req.Mask, req.Fields = true, p.FieldsForViewers(b, b.Mask || spec.Mask)
+	req.Mask, req.Fields = true, p.FieldsForViewers(b, masked)
 	x := PersonalData{Columns: piiColumns(plan.Schema{Fields: req.Fields}), Description: "the output " + b.Name, Masked: &req}
 	if len(x.Columns) == 0 {
 		return PersonalData{}

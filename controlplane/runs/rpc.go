@@ -65,15 +65,21 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 		}
 		return nil, err
 	}
-	spec, err := m.specOf(ctx, v, principal, req, opts)
+	p, err := m.planToRun(ctx, req, opts)
 	if err != nil {
 		return nil, err
 	}
-	warnings, changeErr := lifecycle.AdmitChange(v, spec)
-	if err := cmp.Or(admission.Check(m.cfg.Directory, v, spec), changeErr, lifecycle.CheckResume(v, spec)); err != nil {
+	spec, err := m.specOf(v, principal, req, p.marked, opts)
+	if err != nil {
 		return nil, err
 	}
-	warnings = append(warnings, m.abandonedSources(ctx, v, spec)...)
+	markWarnings, markErr := admission.CheckMarks(spec, p.built, p.marked)
+	stateWarnings, stateErr := lifecycle.AdmitIdentity(v, spec, p.built)
+	warnings, changeErr := lifecycle.AdmitChange(v, spec)
+	if err := cmp.Or(admission.Check(m.cfg.Directory, v, spec), markErr, stateErr, changeErr, lifecycle.CheckResume(v, spec)); err != nil {
+		return nil, err
+	}
+	warnings = slices.Concat(markWarnings, stateWarnings, warnings, m.abandonedSources(ctx, v, spec))
 	withWarnings := func(run *apiv1.Run, err error) (*apiv1.Run, error) {
 		if err == nil {
 			run.Warnings = warnings
@@ -82,6 +88,11 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 	}
 	if req.DryRun {
 		return withWarnings(m.dryRun(v, principal, spec))
+	}
+	if p.marked != p.built {
+		if spec.BundleDigest, err = m.catalog.StoreMarked(ctx, spec.Herd, spec.BundleDigest, p.marked); err != nil {
+			return nil, err
+		}
 	}
 	if spec.ID, err = model.NewRunID(time.Now()); err != nil {
 		return nil, err
@@ -123,11 +134,7 @@ func (m *Manager) submittedRun(v barn.View, result []byte) (*apiv1.Run, error) {
 func isAnnotations(s model.Sink) bool { return s.URI == annotation.OutputURI }
 
 // specOf builds a run's spec from a request and the plan of the request's bundle.
-func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req *apiv1.SubmitRunRequest, opts submitOptions) (*model.Spec, error) {
-	p, err := m.plan(ctx, "submit run", req.BundleDigest)
-	if err != nil {
-		return nil, err
-	}
+func (m *Manager) specOf(v barn.View, principal string, req *apiv1.SubmitRunRequest, p *plan.Plan, opts submitOptions) (*model.Spec, error) {
 	if p.Stream != nil && !v.Has(feature.Streams) {
 		return nil, errs.E(errs.Unimplemented, "submit run", "streaming pipelines require state version 3").WithField("bundle_digest").
 			WithHint("upgrade all control nodes")

@@ -91,7 +91,11 @@ func (m *Manager) rescale(ctx context.Context, old *model.Spec, copies map[strin
 		RequestId: rand.Text(), Herd: old.Herd, BundleDigest: old.BundleDigest, Params: old.Params, Inputs: inputsOf(old),
 		Terms: termsOf(old), Stream: &apiv1.StreamChange{Replace: true},
 	}
-	added, err := m.specOf(ctx, v, old.Owner, req, submitOptions{copies: copies})
+	p, err := m.Plan(ctx, old.BundleDigest)
+	if err != nil {
+		return err
+	}
+	added, err := m.specOf(v, old.Owner, req, p, submitOptions{copies: copies})
 	if err != nil {
 		return err
 	}

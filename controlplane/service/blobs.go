@@ -32,6 +32,11 @@ func (h *Host) ReserveBlob(ctx context.Context, herd, digest string, size int64)
 // WriteBlob durably stores the output of write as a blob that belongs to herd. The blob is garbage-collected unless
 // a command references it soon.
 func (h *Host) WriteBlob(ctx context.Context, herd string, write func(io.Writer) error) (digest string, size int64, err error) {
+	return h.WriteBlobAs(ctx, CallerOf(ctx).String(), herd, write)
+}
+
+// WriteBlobAs is like WriteBlob, but audits the given principal instead of the caller.
+func (h *Host) WriteBlobAs(ctx context.Context, principal, herd string, write func(io.Writer) error) (digest string, size int64, err error) {
 	f, err := h.Blobs.Scratch()
 	if err != nil {
 		return "", 0, err
@@ -48,6 +53,6 @@ func (h *Host) WriteBlob(ctx context.Context, herd string, write func(io.Writer)
 		return "", 0, errs.E(errs.Exhausted, "write blob", "%w", err)
 	}
 	digest = "sha256:" + hex.EncodeToString(sum.Sum(nil))
-	_, err = h.Blobs.Upload(ctx, CallerOf(ctx).String(), herd, digest, size, 0, artifacts.SourceOf(io.NewSectionReader(f, 0, size), size))
+	_, err = h.Blobs.Upload(ctx, principal, herd, digest, size, 0, artifacts.SourceOf(io.NewSectionReader(f, 0, size), size))
 	return digest, size, err
 }

@@ -72,6 +72,7 @@ const (
 	DuplicateNodes Feature = 5 // Barn remembers machines that have a copy of a node's key
 	OutagePolicies Feature = 5 // jobs outlive their node's lease, and accounting uses the node's time of exit
 	ReplacedSinks  Feature = 5 // --reread replaces the rows of keyed sinks
+	StateIdentity  Feature = 5 // positions, checkpoints and row counts record the sources and sinks of their pipeline
 )
 
 // Version returns the state version that introduced the feature.

@@ -80,15 +80,14 @@ func (p *Plan) SuspectedPII() map[ColumnRef]bool {
 }
 
 // FieldsForViewers returns the fields of a block's rows, with a PII mark on every field that a viewer must not see.
-// Set masked if the declared PII columns have already been masked. The result then marks only the columns in
-// SuspectedPII.
-func (p *Plan) FieldsForViewers(b *Block, masked bool) []Field {
+// masked lists the columns that a sink has already masked.
+func (p *Plan) FieldsForViewers(b *Block, masked []string) []Field {
 	schema, _ := p.SchemaOf(b)
 	fields, suspected := slices.Clone(schema.Fields), p.SuspectedPII()
 	for i := range fields {
 		if _, ok := suspected[ColumnRef{b.Name, fields[i].Name}]; ok {
 			fields[i].PII = UnknownPII
-		} else if masked {
+		} else if slices.Contains(masked, fields[i].Name) {
 			fields[i].PII = ""
 		}
 	}

@@ -115,7 +115,7 @@ func TestColumnOfUnknownOriginIsHiddenFromViewers(t *testing.T) {
 		if p.WritesPII(p.Find("out")) {
 			t.Errorf("%+v: WritesPII = true, want false", c)
 		}
-		for _, masked := range []bool{false, true} {
+		for _, masked := range [][]string{nil, {"email"}} {
 			var hidden []string
 			for _, f := range p.FieldsForViewers(p.Find("out"), masked) {
 				if f.PII != "" {
@@ -182,7 +182,7 @@ func TestOlderPlanHidesColumnsOfUnknownOrigin(t *testing.T) {
 
 @sink("file://out.csv")
 `)
-	fields := p.FieldsForViewers(p.Find("out"), false)
+	fields := p.FieldsForViewers(p.Find("out"), nil)
 	if p.Version > 2 || fields[0].PII != "" || fields[1].PII == "" || fields[2].PII == "" {
 		t.Errorf("plan version = %d, fields for viewers = %+v; want version 2 or lower and all fields except the first masked", p.Version, fields)
 	}

@@ -48,7 +48,7 @@ func TestPortsKeepPersonalDataFromViewers(t *testing.T) {
 	}
 	for sink, want := range map[string][]string{"alone": {"email", "loud"}, "bad": {"error", "original", "original_base64", "copy"}} {
 		var hidden []string
-		for _, f := range p.FieldsForViewers(p.Find(sink), false) {
+		for _, f := range p.FieldsForViewers(p.Find(sink), nil) {
 			if f.PII != "" {
 				hidden = append(hidden, f.Name)
 			}

@@ -47,13 +47,13 @@ func (h Hooks) HerdRuns(tx *barn.Tx, herd string, remove bool) (n int, err error
 // runs. It requires state version 3.
 func HerdDeleted(tx *barn.Tx, herd string) {
 	for _, prefix := range []string{model.RowCountPrefix, model.UsePrefix} {
-		tx.Range(prefix+herd+"/", func(key string, _ barn.Value) bool { tx.Delete(key); return true })
+		tx.Range(prefix+herd+"/", func(key string, _ barn.Value) bool { deleteState(tx, key); return true })
 	}
 	tx.Range(model.PositionPrefix+herd+"/", func(key string, _ barn.Value) bool {
 		if position, ok, err := barn.Get[model.Position](tx, key); ok && err == nil { // A corrupt record references no listing.
 			artifacts.Unref(tx, position.Digest, PositionOwner(key))
 		}
-		tx.Delete(key)
+		deleteState(tx, key)
 		return true
 	})
 }

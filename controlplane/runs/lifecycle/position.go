@@ -46,6 +46,9 @@ func (h Hooks) advancePositions(tx *barn.Tx, spec *model.Spec, st *model.State, 
 		if !sl.Resume {
 			continue
 		}
+		if err := positionState(spec, sl.List).claim(tx, spec); err != nil {
+			return err
+		}
 		key := positionKey(spec, sl.List)
 		current, _, err := barn.Get[model.Position](tx, key)
 		if err != nil {

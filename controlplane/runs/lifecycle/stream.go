@@ -70,7 +70,7 @@ func (r *record[T]) delete(tx *barn.Tx) error {
 	if !r.found {
 		return nil
 	}
-	defer tx.Delete(r.key)
+	defer deleteState(tx, r.key)
 	return r.save(tx, time.Time{}, nil)
 }
 
@@ -102,6 +102,9 @@ func CheckResume(r barn.Reader, s *model.Spec) error {
 	const op = "submit run"
 	if s.Stream == nil {
 		return nil
+	}
+	if _, err := streamState(s).check(r, s, s.Identity); err != nil {
+		return err
 	}
 	stream, err := openStream(r, s.Herd, s.Name)
 	switch current := &stream.value; {
@@ -187,6 +190,9 @@ func (a *runAttempts) acquireStream(stream *streamRecord) error {
 	}
 	if spec.Reread && !spec.Stream.ReleaseOnly { // A run that only releases resources reads no rows, and would empty the sinks.
 		start.Rereading = a.tx.Has(feature.ReplacedSinks)
+	}
+	if err := streamState(spec).record(a.tx, spec); err != nil {
+		return err
 	}
 	start.Adopt(spec.Stream.Layout, spec.Stream.Dropped)
 	stream.value = model.Stream{Stream: start, Run: a.run, Live: true, Version: old.Version, Recent: old.Recent, Progress: model.Progress{ID: start.ID}}

@@ -18,6 +18,8 @@ const (
 	NewestPrefix   = "/run/newest/"
 	PositionPrefix = "/position/"
 	RowCountPrefix = "/rowcounts/"
+	// IdentityPrefix is followed by the key of a position, of row counts or of a stream. The value is a plan.Identity.
+	IdentityPrefix = "/saved-for"
 	RunPrefix      = "/run/"
 	PlacedPrefix   = "/placed/"
 	HerdUsedPrefix = "/herdused/"

@@ -9,6 +9,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 // Spec describes a submitted run. It changes only while the run is waiting, except for a job's time limit and
@@ -56,6 +57,8 @@ type Spec struct {
 	// Linked is set if the slices may share processes, and two processes have one connection for all of their edges.
 	// See process.go.
 	Linked bool `json:"linked,omitempty"`
+	// Identity is set for a pipeline that keeps state between runs. It requires feature.StateIdentity.
+	Identity *plan.Identity `json:"identity,omitempty"`
 
 	HasDeadLetterFile bool `json:"-"` // the plan has a dead-letter file; valid only during admission
 }

@@ -14,5 +14,5 @@
 // afterwards, in batches, so runs recorded by an earlier release are picked up in the same way as new runs. A read
 // first ingests pending records, so it includes a run that has just finished.
 //
-// The package never reads the data itself and never rejects a run.
+// The package never reads the data itself. It gives a dataset's PII marks to the runs that read it (see runs.Catalog).
 package catalog

@@ -22,8 +22,8 @@ func (s *Server) Check(ctx context.Context, req *v1.CheckCatalogRequest) (*v1.Ch
 	return &v1.CheckCatalogResponse{Impacts: impacts}, err
 }
 
-// warnings returns the breaking changes that a newly submitted run will cause, and the deprecated sources that it
-// reads.
+// warnings returns the breaking changes that a newly submitted run will cause, and the deprecated or stale
+// sources that it reads.
 func (s *Server) warnings(ctx context.Context, run *v1.Run) ([]string, error) {
 	p, err := s.runs.Plan(ctx, run.GetBundleDigest())
 	if err != nil {
@@ -33,18 +33,12 @@ func (s *Server) warnings(ctx context.Context, run *v1.Run) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Bringing the catalog up to date costs a Raft entry, so skip the update if the bundle is the same as in the
-	// pipeline's last run.
-	lastRun, _, err := pipelines.Get(v, pipelineKey(run.GetHerd(), p.Name))
-	if err == nil && lastRun.Bundle != run.GetBundleDigest() {
-		s.catchUp(ctx)
-		v, err = s.host.Barn.View(ctx, barn.Stale)
-	}
+	stale, err := staleInputs(v, run)
 	if err != nil {
 		return nil, err
 	}
 	impacts, err := impactsOf(v, dataset.CheckRequest(run.GetHerd(), p, run.GetParams()))
-	return dataset.Warnings(impacts), err
+	return append(stale, dataset.Warnings(impacts)...), err
 }
 
 func impactsOf(r barn.Reader, req *v1.CheckCatalogRequest) (impacts []*v1.CatalogImpact, err error) {

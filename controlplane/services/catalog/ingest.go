@@ -138,7 +138,13 @@ func (s *Server) collectRun(ctx context.Context, v barn.View, run string, b *ing
 		return err
 	}
 	var blocks []*plan.Block
+	built := p
 	if p != nil {
+		marks, err := marksOf(v, &spec, p, b.Uses)
+		if err != nil {
+			return err
+		}
+		p = p.WithMarks(marks)
 		blocks = governance.Blocks(p)
 	}
 	lastRun := pipeline{Time: rec.Time, Run: run, Bundle: spec.BundleDigest, Read: map[string]string{}, Written: map[string]string{}}
@@ -152,7 +158,7 @@ func (s *Server) collectRun(ctx context.Context, v barn.View, run string, b *ing
 		}
 		if len(blocks) == len(rec.Nodes) {
 			u.describe(p, dataset.PortOf(p, blocks[i], spec.Params))
-			u.Masked = p.WritesPII(blocks[i]) && (blocks[i].Mask || spec.Mask)
+			u.Masked = p.WritesPII(blocks[i]) && (blocks[i].Mask || spec.Mask) && p.AddedMarks(built, u.Contract) == nil
 		}
 		if len(u.URI) > dataset.MaxURI {
 			s.host.Log.Warn("dataset omitted from the catalog: URI is too long", "run", run, "limit", dataset.MaxURI)

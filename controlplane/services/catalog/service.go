@@ -47,6 +47,7 @@ func Service(s *Server) service.Definition {
 		New: func(h *service.Host, r *runs.Manager) any {
 			s.host, s.runs, s.ingestLock = h, r, make(chan struct{}, 1)
 			s.records = governance.Feed{Barn: h.Barn, Prefix: governance.RecordPrefix}
+			r.UseCatalog(s)
 			return s
 		},
 		Commands:    register,
@@ -105,11 +106,25 @@ func (s *Server) ingestAll(ctx context.Context) (err error) {
 // FreshView returns a view in which the catalog includes all runs that have succeeded so far. The most recent runs may
 // be missing while a long history is being ingested after an upgrade, or while Barn cannot accept writes.
 func (s *Server) FreshView(ctx context.Context) (barn.View, error) {
-	s.catchUp(ctx)
+	s.CatchUp(ctx)
 	return s.host.Barn.View(ctx, barn.Linearizable)
 }
 
-func (s *Server) catchUp(ctx context.Context) {
+// CatchUpFor implements runs.Catalog.
+func (s *Server) CatchUpFor(ctx context.Context, herd, pipeline, bundle string) error {
+	v, err := s.host.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return err
+	}
+	lastRun, _, err := pipelines.Get(v, pipelineKey(herd, pipeline))
+	if err == nil && lastRun.Bundle != bundle {
+		s.CatchUp(ctx)
+	}
+	return err
+}
+
+// CatchUp implements runs.Catalog.
+func (s *Server) CatchUp(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if _, err := s.ingestNext(limited); err != nil && ctx.Err() == nil {

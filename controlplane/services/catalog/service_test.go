@@ -109,7 +109,8 @@ func TestSubmissionWarnsOfBreakingChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.WaitSucceeded(run.Id)
-		return strings.Join(run.Warnings, "\n")
+		isAboutUpload := func(w string) bool { return strings.Contains(w, "reads the uploaded file") } // The inputs are made up.
+		return strings.Join(slices.DeleteFunc(run.Warnings, isAboutUpload), "\n")
 	}
 	for i, p := range []*plan.Plan{
 		inprocess.CopyPlan("clean", "file://raw", "file://orders-${min}", "id", "mail"),

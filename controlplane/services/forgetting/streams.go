@@ -185,7 +185,7 @@ func (s *streamSweep) readRun(ctx context.Context, v barn.View, id string) error
 		return nil
 	} else if err == nil {
 		s.spec = &spec
-		s.plan, err = s.runs.Plan(ctx, spec.BundleDigest)
+		s.plan, err = s.runs.MarkedPlan(ctx, v, &spec)
 	}
 	return err
 }

@@ -113,7 +113,7 @@ func (w *sweep) searchRun(ctx context.Context, id string, mode barn.ReadMode) er
 	case len(st.Outputs) == 0 && spec.Stream == nil:
 		return nil
 	}
-	p, err := w.runs.Plan(ctx, spec.BundleDigest)
+	p, err := w.runs.MarkedPlan(ctx, v, &spec)
 	if err != nil {
 		return err
 	}

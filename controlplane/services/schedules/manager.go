@@ -232,6 +232,9 @@ func (m *Manager) submit(ctx context.Context, s *Schedule, due time.Time, progre
 	if err != nil {
 		return err
 	}
+	for _, warning := range r.Warnings {
+		m.cfg.Log.Warn(warning, "herd", s.Herd, "schedule", s.Name, "run", r.Id)
+	}
 	progress.Run, progress.RunTime, progress.SkipReason = r.Id, due, ""
 	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -36,7 +38,8 @@ func (m *Manager) Put(ctx context.Context, o Owner, req *apiv1.PutScheduleReques
 	}
 	dryRun := d.request(m.cfg.Clock.Now().Truncate(time.Minute))
 	dryRun.DryRun = true
-	if _, err := m.cfg.Runs.Submit(ctx, o.Principal, dryRun); err != nil {
+	trial, err := m.cfg.Runs.Submit(ctx, o.Principal, dryRun)
+	if err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
@@ -44,15 +47,48 @@ func (m *Manager) Put(ctx context.Context, o Owner, req *apiv1.PutScheduleReques
 	if v, err = m.view(ctx); err != nil {
 		return nil, err
 	}
-	// Submit any run that is due under the old definition before replacing it.
+	warnings := trial.GetWarnings()
 	if old, err := Read(v, "add schedule", d.Herd, d.Name); err == nil {
+		replaced, err := m.checkReplacement(ctx, &old.Definition, d)
+		if err != nil {
+			return nil, err
+		}
+		warnings = append(warnings, replaced...)
+		// Submit any run that is due under the old definition before replacing it.
 		if _, err := m.processSchedule(ctx, v, &old); err != nil {
 			m.cfg.Log.Warn("failed to submit a due run before replacing its schedule", "herd", d.Herd, "schedule", d.Name, "err", err)
 		}
 	} else if !errors.Is(err, errs.NotFound) {
 		return nil, err
 	}
-	return m.change(ctx, cmp.Or(o.By, o.Principal), CmdPut, req.RequestId, putPayload{*d, o})
+	added, err := m.change(ctx, cmp.Or(o.By, o.Principal), CmdPut, req.RequestId, putPayload{*d, o})
+	if err == nil {
+		added.Warnings = warnings
+	}
+	return added, err
+}
+
+// checkReplacement refuses to replace the schedule of another pipeline that has the same name. It announces any other
+// replacement, because pipelines in two directories can have the same relative URIs.
+func (m *Manager) checkReplacement(ctx context.Context, old, d *Definition) (warnings []string, err error) {
+	if slices.Equal(old.blobs(), d.blobs()) && maps.Equal(old.Params, d.Params) {
+		return nil, nil
+	}
+	p, err := m.cfg.Runs.Plan(ctx, d.Bundle)
+	if err != nil {
+		return nil, err
+	}
+	adoption := plan.Adoption{State: "the schedule", Pipeline: d.Name}
+	if oldPlan, err := m.cfg.Runs.Plan(ctx, old.Bundle); err == nil {
+		adoption.Saved = oldPlan.Identity()
+	} else if !errors.Is(err, errs.NotFound) { // Adding the schedule again is how a lost bundle is repaired.
+		return nil, err
+	}
+	warning, refusal := p.Identity().Adopt(adoption)
+	if refusal != nil {
+		return nil, errs.E(errs.Conflict, "add schedule", "%w", refusal).WithHint("%s; or first run `runink schedule remove %s`", refusal.Hint, d.Name)
+	}
+	return []string{cmp.Or(warning, "this replaces the existing schedule "+d.Name+"; to keep two schedules, give each pipeline its own @name")}, nil
 }
 
 // buildDefinition builds a schedule's definition from the request and the bundle's plan.

@@ -58,7 +58,7 @@ func (s *server) Put(ctx context.Context, req *v1.PutScheduleRequest) (*v1.Sched
 	}
 	added, err := s.m.Put(ctx, owner, req)
 	if err == nil {
-		added.Warnings = s.warnings(ctx, &v1.Run{Herd: added.Herd, BundleDigest: added.BundleDigest, Params: added.Params})
+		added.Warnings = append(added.Warnings, s.warnings(ctx, &v1.Run{Herd: added.Herd, BundleDigest: added.BundleDigest, Params: added.Params})...)
 	}
 	return added, err
 }

@@ -101,7 +101,7 @@ func Evaluate(p *plan.Plan, counts map[string][]Count, earlier History, now time
 }
 
 func hasPIIColumn(p *plan.Plan, b *plan.Block, columns []string) bool {
-	return slices.ContainsFunc(p.FieldsForViewers(b, false), func(f plan.Field) bool { return f.PII != "" && slices.Contains(columns, f.Name) })
+	return slices.ContainsFunc(p.FieldsForViewers(b, nil), func(f plan.Field) bool { return f.PII != "" && slices.Contains(columns, f.Name) })
 }
 
 func formatPos(p plan.Pos) string {

@@ -1,0 +1,67 @@
+package runs
+
+import (
+	"context"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/plan"
+)
+
+// The catalog's PII marks apply to every run that reads the dataset, in two ways. A submission gets a copy of its bundle
+// with the marks, so that its slices see them and its outputs keep them. Marks that the catalog learns later are added
+// whenever the outputs are masked or searched.
+
+// Catalog knows which columns of a dataset are personal data.
+type Catalog interface {
+	// Marks returns the marks for the sources of a run. It uses only the herd, parameters and inputs of s.
+	Marks(r barn.Reader, s *model.Spec, p *plan.Plan) (plan.Marks, error)
+	// CatchUp ingests the runs that have just finished, if it can. CatchUpFor skips that if the bundle is that of the
+	// pipeline's last run, because it costs a Raft entry.
+	CatchUp(ctx context.Context)
+	CatchUpFor(ctx context.Context, herd, pipeline, bundle string) error
+	// StoreMarked stores a copy of a bundle with the marks of a plan, and returns its digest.
+	StoreMarked(ctx context.Context, herd, bundle string, marked *plan.Plan) (string, error)
+}
+
+// UseCatalog sets the catalog. It must be called before the Manager serves requests.
+func (m *Manager) UseCatalog(c Catalog) { m.catalog = c }
+
+// runPlan is the plan of a bundle, without and with the catalog's marks. The pointers are equal if it lacks none.
+type runPlan struct{ built, marked *plan.Plan }
+
+// MarkedPlan returns the plan of a run with the catalog's current marks. The caller must not modify it.
+func (m *Manager) MarkedPlan(ctx context.Context, r barn.Reader, s *model.Spec) (*plan.Plan, error) {
+	p, err := m.planOf(ctx, r, s)
+	return p.marked, err
+}
+
+func (m *Manager) planOf(ctx context.Context, r barn.Reader, s *model.Spec) (runPlan, error) {
+	p, err := m.Plan(ctx, s.BundleDigest)
+	if err != nil || m.catalog == nil {
+		return runPlan{p, p}, err
+	}
+	marks, err := m.catalog.Marks(r, s, p)
+	return runPlan{p, p.WithMarks(marks)}, err
+}
+
+// planToRun returns the plan for a submission.
+func (m *Manager) planToRun(ctx context.Context, req *apiv1.SubmitRunRequest, opts submitOptions) (runPlan, error) {
+	p, err := m.plan(ctx, "submit run", req.BundleDigest)
+	if err != nil || m.catalog == nil || opts.releaseOnly {
+		return runPlan{p, p}, err
+	}
+	if err := m.catalog.CatchUpFor(ctx, req.Herd, p.Name, req.BundleDigest); err != nil {
+		return runPlan{}, err
+	}
+	v, err := m.localView(ctx)
+	if err != nil {
+		return runPlan{}, err
+	}
+	s := &model.Spec{Herd: req.Herd, BundleDigest: req.BundleDigest, Params: req.Params}
+	for _, in := range req.Inputs {
+		s.Inputs = append(s.Inputs, model.Input{Block: in.Block, Digest: in.Digest, URI: in.Uri})
+	}
+	return m.planOf(ctx, v, s)
+}

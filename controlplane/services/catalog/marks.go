@@ -1,0 +1,169 @@
+package catalog
+
+import (
+	"cmp"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/data/dataset"
+	"github.com/runink/runink/internal/plan"
+)
+
+// Marks implements runs.Catalog.
+func (*Server) Marks(r barn.Reader, spec *model.Spec, p *plan.Plan) (plan.Marks, error) {
+	return marksOf(r, spec, p, nil)
+}
+
+// marksOf returns the marks for the sources of a run. pending holds the uses that are not in the catalog yet.
+func marksOf(r barn.Reader, spec *model.Spec, p *plan.Plan, pending []datasetUse) (plan.Marks, error) {
+	marks := plan.Marks{}
+	for i := range p.Blocks {
+		b := &p.Blocks[i]
+		if b.Kind != plan.KindSource {
+			continue
+		}
+		uris, err := urisRead(r, spec, dataset.PortOf(p, b, spec.Params))
+		if err != nil {
+			return nil, err
+		}
+		// A pipeline can withdraw the marks that only its own contract has put on its source.
+		isDeclared := b.Contract != b.Name // An inferred schema has the name of its block.
+		isOwn := func(e *entry) bool {
+			return !e.HasWriter && e.Reporter == governance.KindPipeline+" "+p.Name && e.Current.Contract == b.Contract && isDeclared
+		}
+		for _, uri := range uris {
+			columns, err := personalColumns(r, spec.Herd, uri, pending, isOwn)
+			if err != nil {
+				return nil, err
+			}
+			if len(columns) > 0 {
+				marks[b.Name] = append(marks[b.Name], columns...)
+			}
+		}
+	}
+	return marks, nil
+}
+
+// urisRead returns the names of the data that a source reads. An uploaded file also has the names under which runs have
+// written the same content.
+func urisRead(r barn.Reader, spec *model.Spec, port dataset.Port) ([]string, error) {
+	for _, in := range spec.Inputs {
+		if in.Block == port.Block.Name {
+			uris, err := governance.WrittenAs(r, spec.Herd, in.Digest)
+			if uri := cmp.Or(in.URI, port.URI); uri != "" {
+				uris = append(uris, uri)
+			}
+			return uris, err
+		}
+	}
+	return port.ReadURIs(), nil
+}
+
+// personalColumns returns the PII columns of all datasets that overlap uri.
+func personalColumns(r barn.Reader, herd, uri string, pending []datasetUse, isOwn func(*entry) bool) (columns []plan.Field, err error) {
+	add := func(fields []plan.Field) {
+		for _, f := range fields {
+			if f.PII != "" && plan.FieldIndex(columns, f.Name) < 0 {
+				columns = append(columns, f)
+			}
+		}
+	}
+	for i := range pending {
+		if u := &pending[i]; u.Written && !u.Masked && u.Herd == herd && dataset.Overlap(u.URI, uri) {
+			add(u.Fields)
+		}
+	}
+	for _, key := range candidateKeys(r, herd, uri) {
+		name, err := url.QueryUnescape(key)
+		if err != nil {
+			return nil, err
+		}
+		if !dataset.Overlap(name, governance.DatasetID(herd, uri)) {
+			continue
+		}
+		e, ok, err := entries.Get(r, key)
+		if err != nil {
+			return nil, err
+		}
+		if !ok {
+			continue
+		}
+		if !isOwn(&e) {
+			fields, err := e.reportedColumns(r)
+			if err != nil {
+				return nil, err
+			}
+			add(fields)
+		}
+		add(e.taggedColumns())
+	}
+	return columns, nil
+}
+
+// candidateKeys returns the keys of the entries that may overlap uri, without scanning the catalog: uri itself, the
+// directories above it, the patterns that start like it, and everything below it.
+func candidateKeys(r barn.Reader, herd, uri string) (keys []string) {
+	keyOf := func(uri string) string { return governance.DatasetKey(governance.DatasetID(herd, uri)) }
+	addAll := func(prefix string) {
+		r.Range(string(entries)+keyOf(prefix), func(key string, _ barn.Value) bool {
+			keys = append(keys, strings.TrimPrefix(key, string(entries)))
+			return true
+		})
+	}
+	literal := dataset.LiteralPrefix(uri)
+	for i := strings.Index(literal, "://") + len("://"); i < min(len(literal), dataset.MaxURI); i++ {
+		for _, start := range dataset.PatternStarts {
+			addAll(literal[:i] + string(start))
+		}
+		if literal[i] == '/' {
+			keys = append(keys, keyOf(literal[:i]), keyOf(literal[:i+1]))
+		}
+	}
+	if literal == uri {
+		keys = append(keys, keyOf(uri))
+		literal = strings.TrimSuffix(uri, "/") + "/"
+	}
+	addAll(literal)
+	return keys
+}
+
+// reportedColumns returns each column as each reporter last described it. A writer without a contract therefore does not
+// remove the marks of another writer.
+func (e *entry) reportedColumns(r barn.Reader) (columns []plan.Field, err error) {
+	all, err := versions.List(r, e.key()+"/")
+	if err != nil {
+		return nil, err
+	}
+	current := e.Current
+	current.Origin = e.Reporter
+	described := map[[2]string]bool{}
+	for _, v := range slices.Backward(append(all, current)) {
+		if e.Masked && v.Origin == e.Reporter {
+			continue
+		}
+		for _, f := range v.Fields {
+			if key := [2]string{v.Origin, f.Name}; !described[key] {
+				described[key] = true
+				columns = append(columns, f)
+			}
+		}
+	}
+	return columns, nil
+}
+
+// taggedColumns returns the unmasked columns that a user has tagged pii. The tag of a contract is already a mark.
+func (e *entry) taggedColumns() (columns []plan.Field) {
+	isPII := func(tag string) bool { return strings.EqualFold(tag, "pii") }
+	for _, name := range sortedKeys(e.Metadata.Columns) {
+		isTagged := slices.ContainsFunc(e.Metadata.Columns[name].Tags, isPII) && !slices.ContainsFunc(e.DeclaredMetadata.Columns[name].Tags, isPII)
+		isMasked := e.Masked && slices.ContainsFunc(e.Current.Fields, func(f plan.Field) bool { return f.Name == name && f.PII != "" })
+		if isTagged && !isMasked {
+			columns = append(columns, plan.Field{Name: name, PII: "personal"})
+		}
+	}
+	return columns
+}
