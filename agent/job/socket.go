@@ -43,7 +43,7 @@ func (rn *Runner) Serve(ctx context.Context, socket string) error {
 	s := grpc.NewServer(append(limitUserCalls(), grpc.MaxRecvMsgSize(userRequestSize), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
 		grpc.StaticStreamWindowSize(socketWindow), grpc.StaticConnWindowSize(socketWindow), grpc.NumStreamWorkers(callWorkers))...)
 	leader := apiv1.NewJobServiceClient(onBehalf{rn.node.API()})
-	jobs := jobProxy{leader: leader, jobs: rn.deps.Jobs, submitter: &submitter{leader: leader}, waits: make(chan struct{}, maxBlockingWaits)}
+	jobs := jobProxy{leader: leader, runner: rn, submitter: &submitter{leader: leader}, waits: make(chan struct{}, maxBlockingWaits)}
 	stopPlain, err := servePlain(ctx, socket, rn.cfg.OwnUser, jobs)
 	if err != nil {
 		return errors.Join(err, l.Close())
@@ -149,7 +149,7 @@ type jobProxy struct {
 	apiv1.UnimplementedJobServiceServer
 	leader    apiv1.JobServiceClient
 	submitter *submitter
-	jobs      func() []*Job
+	runner    *Runner
 	waits     chan struct{} // semaphore for blocking Wait calls
 }
 

@@ -11,16 +11,22 @@ import (
 )
 
 // fakeAttempt is an attempt of run "r" with an empty record.
-type fakeAttempt struct{ workload.Attempt }
+type fakeAttempt struct {
+	workload.Attempt
+	dir        string
+	superseded bool
+}
 
+func (a fakeAttempt) Dir() string                          { return a.dir }
+func (a fakeAttempt) Superseded() bool                     { return a.superseded }
 func (fakeAttempt) Key() (run, slice string, epoch uint64) { return "r", "s", 1 }
 func (fakeAttempt) Record() workload.Record                { return workload.Record{} }
 
 func TestACallWaitsWhileItsJobIsPrepared(t *testing.T) {
 	for _, starts := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			rn := &Runner{}
-			j := rn.NewJob(fakeAttempt{}, &apiv1.SliceAssignment{Job: true})
+			rn := &Runner{node: &fakeNode{ctx: t.Context()}}
+			j := rn.NewJob(fakeAttempt{dir: t.TempDir()}, &apiv1.SliceAssignment{Job: true})
 			rn.deps.Jobs = func() []*Job { return []*Job{j} }
 			if pidfd, _ := rn.jobProcess(t.Context(), "r", false); pidfd != nil {
 				t.Fatal("the job has a process before its launch")

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/agent/statedisk"
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 )
@@ -41,13 +42,18 @@ type stepSpool struct {
 // RecordStep passes a step's record to the leader, or to its job's spool.
 func (p jobProxy) RecordStep(ctx context.Context, req *apiv1.RecordStepRequest) (*apiv1.RecordStepResponse, error) {
 	req.CallerUid = callerUID(ctx)
-	for _, t := range p.jobs() {
+	for _, t := range p.runner.deps.Jobs() {
 		if r := t.launchRecord(); r != nil && r.ID == req.Id && r.UID == req.CallerUid && t.process.Load() != nil {
 			return withStatus(&apiv1.RecordStepResponse{}, t.recordStep(ctx, req))
 		}
 	}
+	if !p.runner.node.Connected() { // A new agent may not have adopted the job yet, so let the caller try again.
+		return nil, apiclient.Status(errNoLeader(), nil)
+	}
 	return withStatus(p.leader.RecordStep(ctx, req))
 }
+
+func errNoLeader() error { return errs.E(errs.Unavailable, "", "the node has no leader") }
 
 func (t *Job) spoolPath() string { return filepath.Join(t.Dir(), spoolFile) }
 
@@ -86,7 +92,7 @@ func (t *Job) sendStep(ctx context.Context, req *apiv1.RecordStepRequest) error 
 		return nil // The leader would add the step to the attempt's replacement.
 	}
 	if !connected {
-		return errs.E(errs.Unavailable, "", "the node has no leader")
+		return errNoLeader()
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()

@@ -140,7 +140,8 @@ func TestParkedSandboxIsRemoved(t *testing.T) {
 		n := startNode(t, nil)
 		n.lease(time.Hour)
 		n.park(unchanged)
-		if err := n.k.fence(t.Context()); err != nil {
+		n.endLease()
+		if err := n.k.fence(); err != nil {
 			t.Fatal(err)
 		}
 		n.checkNoLeftovers()
@@ -151,7 +152,9 @@ func TestParkedSandboxIsRemoved(t *testing.T) {
 		if err := unix.Kill(n.park(unchanged), unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		n.eventually("the parked process has exited", n.k.treeIsEmpty)
+		if err := n.k.tree.WaitEmpty(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 		if got := n.try("s", inRun("c"), "uid"); !got["uid"].OK {
 			t.Errorf("results = %+v, want the uid attempt to succeed", got)
 		}
