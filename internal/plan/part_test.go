@@ -60,7 +60,7 @@ func TestCodecRoundTripsEveryField(t *testing.T) {
 	if r.plan(got); r.err != nil || r.in != "" {
 		t.Fatalf("decode: error %v and %d bytes left over, want no error and 0 bytes", r.err, len(r.in))
 	}
-	p.Columns, p.Schedule, p.Archs = nil, nil, nil // parts never include these
+	p.Columns, p.Schedule, p.Archs, p.Named = nil, nil, nil, false // parts never include these
 	for name, s := range p.Schemas {
 		s.About = nil
 		p.Schemas[name] = s
