@@ -6,6 +6,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -83,7 +84,8 @@ func (a *runAttempts) applyReport(s model.SliceState, r SliceReport) error {
 			}
 		}
 		s.EmptyLog = r.Silent
-		if r.Late > 0 {
+		// A job ends with its script, however long its other nodes take to report.
+		if r.Late > 0 || a.st.Program != nil && feature.OutagePolicies.In(a.tx.StateVersion()) {
 			p, _, err := barn.Get[model.Placed](a.tx, model.PlacedKey(s.Node, a.run, r.Slice))
 			if err != nil {
 				return err

@@ -158,7 +158,7 @@ type SliceState struct {
 	Counts   map[string]Count `json:"counts,omitempty"`
 	Parts    []Part           `json:"parts,omitempty"`
 	EmptyLog bool             `json:"silent,omitempty"` // the attempt exited without writing to its log
-	// LateEnd is the time of the exit on the leader's clock. It is set only if the exit was reported late.
+	// LateEnd is the time of the exit on the leader's clock. It is set for a job, and after a late report.
 	LateEnd time.Time `json:"late_end,omitzero"`
 	// EarlierAttempts lists up to maxFormer earlier attempts that were placed, oldest first.
 	EarlierAttempts []FormerAttempt `json:"former,omitempty"`
