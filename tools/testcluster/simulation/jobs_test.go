@@ -15,7 +15,17 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 )
 
-const fencedPartition = "fence"
+// The partitions all have all workers. Two are named after their outage policies. A cluster that starts with the
+// previous release has only the third.
+const (
+	fencedPartition     = "fence"
+	continuingPartition = "continue"
+	earlierPartition    = "earlier"
+	outageTimeout       = 40 * time.Second
+)
+
+// endTolerance is how much later than its work a job may be recorded as ended.
+const endTolerance = 10 * time.Second
 
 func jobName(id uint64) string { return fmt.Sprint("job ", id) }
 
@@ -24,9 +34,16 @@ func (w *workload) putSite() {
 		Users:  []*v1.User{{Name: "ada", Uid: userID, Gid: 100, Home: "/home/ada", Herds: []string{herd}}},
 		Mounts: []*v1.Mount{{Name: "home", Path: "/home"}},
 	}
-	w.partitions = []string{fencedPartition}
+	w.partitions = []string{fencedPartition, continuingPartition}
+	if w.stateVersion != 0 {
+		w.partitions = []string{earlierPartition}
+	}
 	for _, name := range w.partitions {
 		p := &v1.Partition{Name: name, Selector: "compute", MemoryPerCpu: 64 << 20, MilliCpu: 1000}
+		if name != earlierPartition {
+			p.OutagePolicy = name
+			p.OutageTimeoutSeconds = int64(outageTimeout.Seconds())
+		}
 		site.Partitions = append(site.Partitions, p)
 	}
 	_, err := call(w.t.Context(), v1.NewSiteServiceClient(w.api).Put, &v1.PutSiteRequest{Site: site})
@@ -123,8 +140,17 @@ func (w *workload) checkJob(j *v1.Job) {
 			last = &e
 		}
 	}
+	hasPolicy := j.Spec.Partition != earlierPartition
+	if hasPolicy && !w.oracle.anyNodeWasSilentFor(outageTimeout) {
+		if n := w.oracle.attemptsOf(name); n > 1 {
+			w.violation("%s has run %d times, although no node was silent for the timeout", name, n)
+		}
+	}
 	switch {
 	case j.State == "COMPLETED" && last != nil:
+		if ended := j.Ended.AsTime(); hasPolicy && (ended.Before(last.completed.Add(-time.Second)) || ended.After(last.exit.Ended.Add(endTolerance))) {
+			w.violation("%s ended at %v, but accounting shows %v", name, last.exit.Ended, ended)
+		}
 	case j.State == "CANCELLED" && w.cancelled[name]:
 	default:
 		w.violation("%s is %s, and its last attempt completed: %t: %v", name, j.State, last != nil, j)

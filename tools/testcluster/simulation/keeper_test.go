@@ -12,6 +12,7 @@ import (
 
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/node/fence"
 	"github.com/runink/runink/slice/keeper"
 )
 
@@ -56,6 +57,7 @@ func (k *simKeeper) hasLease() bool {
 
 // crash kills all slices, and forgets the lease.
 func (k *simKeeper) crash() {
+	k.c.oracle.nodeWasSilent(fence.Never)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.deadline = 0
@@ -64,13 +66,21 @@ func (k *simKeeper) crash() {
 	}
 }
 
-// applyPolicies kills the slices if the lease has ended.
+// applyPolicies freezes and kills the slices that are due, and sets the timer for the next one.
 func (k *simKeeper) applyPolicies() {
-	if k.Boottime() < k.deadline {
-		return
-	}
+	next := fence.Never
 	for _, s := range k.slices {
-		s.kill(keeper.ReasonFenced, "the node's lease expired")
+		action, _, until := s.spec.Fence.At(k.deadline, k.Boottime())
+		next = min(next, until)
+		switch action {
+		case fence.Freeze:
+			s.setFrozen(true)
+		case fence.Kill:
+			s.kill(keeper.ReasonFenced, "the node's lease expired")
+		}
+	}
+	if next != fence.Never {
+		k.deadman.Reset(k.until(next))
 	}
 }
 
@@ -125,7 +135,7 @@ func (k keeperClient) callOn(ctx context.Context, id string, f func(*simSlice)) 
 
 func (k keeperClient) Capabilities(ctx context.Context) (caps *keeper.Capabilities, err error) {
 	err = k.call(ctx, func() error {
-		caps = &keeper.Capabilities{Boot: k.bootID, Slices: len(k.slices), Deadline: k.deadline}
+		caps = &keeper.Capabilities{Boot: k.bootID, Slices: len(k.slices), Deadline: k.deadline, Policies: true}
 		return nil
 	})
 	return caps, err
@@ -134,12 +144,26 @@ func (k keeperClient) Capabilities(ctx context.Context) (caps *keeper.Capabiliti
 func (k keeperClient) SetDeadline(ctx context.Context, t time.Duration) (inEffect time.Duration, err error) {
 	err = k.call(ctx, func() error {
 		k.applyPolicies()
+		if k.deadline > 0 {
+			k.c.oracle.nodeWasSilent(k.Boottime() - k.deadline + runs.DefaultTiming(1).Lease)
+		}
 		k.deadline = max(k.deadline, t)
 		k.deadman.Reset(k.until(k.deadline))
 		inEffect = k.deadline
 		return nil
 	})
 	return inEffect, err
+}
+
+func (k keeperClient) Thaw(ctx context.Context, ids []string) error {
+	return k.call(ctx, func() error {
+		for _, id := range ids {
+			if s := k.slices[id]; s != nil && k.Boottime() < k.deadline {
+				s.setFrozen(false)
+			}
+		}
+		return nil
+	})
 }
 
 func (k keeperClient) Launch(ctx context.Context, spec *keeper.LaunchSpec, files []*os.File) (*keeper.Handle, error) {

@@ -18,13 +18,14 @@ type oracle struct {
 	*history
 	hashSeed maphash.Seed
 
-	mu          sync.Mutex
-	leaders     map[uint64]string // by term
-	lastLeader  string
-	states      map[uint64]replicaState // by log index
-	executions  map[string][]*execution // by work
-	disruptions int
-	calmSince   time.Time
+	mu             sync.Mutex
+	leaders        map[uint64]string // by term
+	lastLeader     string
+	states         map[uint64]replicaState // by log index
+	executions     map[string][]*execution // by work
+	disruptions    int
+	calmSince      time.Time
+	longestSilence time.Duration // of any worker
 }
 
 type replicaState struct {
@@ -111,6 +112,17 @@ func (o *oracle) execute(e *execution) {
 	}
 }
 
+func (o *oracle) setFrozen(e *execution, frozen bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.event("%s sets %s to frozen=%t", e.node, e.id, frozen)
+	if frozen {
+		e.executing = false
+	} else {
+		o.execute(e)
+	}
+}
+
 func (o *oracle) completed(e *execution) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -135,6 +147,28 @@ func (o *oracle) executionsOf(work string) (all []execution) {
 		all = append(all, *e)
 	}
 	return all
+}
+
+// attemptsOf returns the number of attempts that have started a process.
+func (o *oracle) attemptsOf(work string) int {
+	attempts := map[uint64]bool{}
+	for _, e := range o.executionsOf(work) {
+		attempts[e.attempt] = true
+	}
+	return len(attempts)
+}
+
+// nodeWasSilent records the time between two renewals of a lease.
+func (o *oracle) nodeWasSilent(d time.Duration) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.longestSilence = max(o.longestSilence, d)
+}
+
+func (o *oracle) anyNodeWasSilentFor(d time.Duration) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.longestSilence >= d
 }
 
 // disrupt announces a fault that may break sessions.

@@ -23,6 +23,7 @@ func (s *simSlice) loadProgram() (func() error, error) {
 			return nil, err
 		}
 		s.execution.work, s.execution.attempt = jobName(l.Job.Id), uint64(l.Job.Restarts)
+		s.execution.exclusive = l.Job.Spec.Partition != continuingPartition
 		return func() error { return s.runJob(&l) }, nil
 	}
 	var first slicechan.Down

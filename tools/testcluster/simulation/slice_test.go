@@ -35,6 +35,7 @@ type simSlice struct {
 	// These fields are guarded by k.mu.
 	execution *execution
 	changed   chan struct{} // closed and replaced after each write, and at the exit
+	frozen    bool
 	killed    *keeper.Exit
 	exit      *keeper.Exit
 }
@@ -98,6 +99,14 @@ func (s *simSlice) kill(reason keeper.Reason, detail string) {
 	}
 }
 
+// setFrozen freezes or thaws the slice. The caller must hold k.mu.
+func (s *simSlice) setFrozen(frozen bool) {
+	if s.frozen != frozen && s.exit == nil && (frozen || s.killed == nil) {
+		s.frozen = frozen
+		s.k.c.oracle.setFrozen(s.execution, frozen)
+	}
+}
+
 func (s *simSlice) notify() {
 	close(s.changed)
 	s.changed = make(chan struct{})
@@ -123,7 +132,7 @@ func (s *simSlice) send(up slicechan.Up) error {
 func (s *simSlice) mayRun() bool {
 	s.k.mu.Lock()
 	defer s.k.mu.Unlock()
-	return s.killed == nil
+	return s.killed == nil && !s.frozen
 }
 
 // message is a message from the agent, with the file that it passes.
