@@ -39,7 +39,7 @@ func (v View) Backup(ctx context.Context, w io.Writer) error {
 // A restore ends the current Leadership and begins a new one, because code that runs on the leader still remembers
 // the state from before the restore.
 //
-// Errors: errs.Corrupt, or the error returned by edit or by the command, in which case nothing was changed;
+// Errors: errs.Corrupt, errs.Exhausted, or the error returned by edit or by the command, in which case nothing was changed;
 // errs.Unavailable with *NotLeaderError; errs.Timeout with ErrUnknownOutcome.
 func (b *Barn) Restore(ctx context.Context, r io.Reader, c Command, edit func(backup *Tx, current View) error) (Result, error) {
 	const op = "restore"
@@ -118,6 +118,13 @@ func (b *Barn) Restore(ctx context.Context, r io.Reader, c Command, edit func(ba
 	if err := b.VerifyLeader(ctx); err != nil {
 		return Result{}, errs.Wrap(op, err)
 	}
+	if b.isClosed() {
+		return Result{}, closedError(op)
+	}
+	if err := b.checkFreeSpace(&c); err != nil {
+		return Result{}, errs.Wrap(op, err)
+	}
+	lastIndex := b.raft.LastIndex()
 	marker := filepath.Join(b.dir, restoringFile)
 	if err := fsx.WriteFileAtomic(marker, nil, 0o600); err != nil {
 		return Result{}, errs.E(errs.Unavailable, op, "%w", err)
@@ -131,8 +138,7 @@ func (b *Barn) Restore(ctx context.Context, r io.Reader, c Command, edit func(ba
 	case err = <-restored:
 	case <-b.health.failed:
 		err = ErrClosed
-	case <-b.done:
-		err = ErrClosed
+		b.restoreStuck = b.fsm.published.Load().index <= lastIndex
 	}
 	b.leader.restart(ctx) // even after an error, because the state may already have been replaced
 	if err != nil {
@@ -142,6 +148,21 @@ func (b *Barn) Restore(ctx context.Context, r io.Reader, c Command, edit func(ba
 		b.log.Warn("cannot remove the restore marker; it will be removed at the next start", "err", err)
 	}
 	return result, nil
+}
+
+// stopRaft shuts Raft down. Raft panics if that happens while it waits for the tables to be restored, so stopRaft lets
+// a restore finish. If the restore never will, because the replica has failed, stopRaft only silences Raft.
+func (b *Barn) stopRaft() error {
+	b.restoreMu.Lock()
+	stuck := b.restoreStuck
+	b.restoreMu.Unlock()
+	if stuck {
+		b.stop() // the disk's watchdog would reset hung
+		b.wg.Wait()
+		b.acks.hung.Store(true)
+		return b.acks.Close()
+	}
+	return b.raft.Shutdown().Error()
 }
 
 // restoringFile is a marker file. It is created before this replica starts to restore a backup, and removed once a

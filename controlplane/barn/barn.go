@@ -89,8 +89,9 @@ type Barn struct {
 	raft   *raft.Raft
 	leader *leader
 
-	proposals proposalQueue
-	restoreMu iolock.Mutex // proposals hold the read lock, so the state cannot change during a restore
+	proposals    proposalQueue
+	restoreMu    iolock.Mutex // proposals hold the read lock, so the state cannot change during a restore
+	restoreStuck bool         // the replica failed before it had installed a backup; guarded by restoreMu
 
 	diskTimeout    time.Duration // see Config.DiskTimeout
 	reserve        uint64
@@ -323,7 +324,7 @@ func (b *Barn) Close() error {
 	b.closeOnce.Do(func() {
 		b.log.Debug("closing barn")
 		close(b.done)
-		err := b.raft.Shutdown().Error() // shut down Raft first, so that no more entries are applied
+		err := b.stopRaft() // shut down Raft first, so that no more entries are applied
 		b.stop()
 		b.wg.Wait()
 		if b.health.ok() && err == nil {

@@ -94,12 +94,12 @@ func (n *controlNode) beforeSync(ctx context.Context, file string) error {
 	if file == "log-meta" {
 		return nil // raft-wal holds a sync.Mutex, so time cannot pass
 	}
-	if file == "tables" && n.fillers.Load() > 0 { // the log's segments are allocated in advance
-		return syscall.ENOSPC
-	}
 	select {
 	case <-time.After(syncTime + time.Duration(n.syncDelay.Load())):
 	case <-ctx.Done():
+	}
+	if file == "tables" && n.fillers.Load() > 0 { // the log's segments are allocated in advance
+		return syscall.ENOSPC
 	}
 	return nil
 }

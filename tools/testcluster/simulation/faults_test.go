@@ -163,8 +163,9 @@ func hangDisk(c *cluster) repairs {
 	return append(c.slowDown([]*controlNode{c.pickControl()}, 2*time.Second+upTo(c.random, 10*time.Second)), c.oracle.disrupt())
 }
 
-func fillDisk(c *cluster) repairs {
-	n := c.pickControl()
+func fillDisk(c *cluster) repairs { return c.fill(c.pickControl()) }
+
+func (c *cluster) fill(n *controlNode) repairs {
 	c.event("the disk of %s is full", n)
 	r := repairs{c.oracle.disrupt(), func() { n.fillers.Add(-1) }}
 	n.fillers.Add(1)

@@ -4,15 +4,38 @@ import (
 	"context"
 	"errors"
 	"io"
+	"testing"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 )
 
-// restoreUnderFaults takes a backup, changes the state, and restores the backup while faults occur. It comes last,
-// because a restore takes back requests that the other checks rely on.
-func (w *workload) restoreUnderFaults(s schedule) {
+// The fault strikes the leader while it writes the backup to its tables, before any other replica has it.
+func TestFaultDuringRestore(t *testing.T) {
+	for name, strike := range map[string]func(*cluster, *controlNode) repairs{
+		"power cut": func(c *cluster, n *controlNode) repairs { return c.switchOff(n) },
+		"full disk": (*cluster).fill,
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 1, func(c *cluster) {
+				c.start(3, 2)
+				c.newWorkload().restoreUnderFaults(5*time.Second, func() {
+					time.Sleep(4 * time.Second)
+					slow := c.slowDown(c.controls[:1], time.Second)
+					time.Sleep(1500 * time.Millisecond)
+					slow.run()
+					defer strike(c, c.controls[0]).run()
+					time.Sleep(10 * time.Second)
+				})
+			})
+		})
+	}
+}
+
+// restoreUnderFaults takes a backup, changes the state, and restores the backup after delay, while inject runs. It comes
+// last, because a restore takes back requests that the other checks rely on.
+func (w *workload) restoreUnderFaults(delay time.Duration, inject func()) {
 	defer w.oracle.disrupt()()
 	ctx, herds := w.t.Context(), v1.NewHerdServiceClient(w.api)
 	setRegister := func(value int64) {
@@ -27,7 +50,7 @@ func (w *workload) restoreUnderFaults(s schedule) {
 	})
 	setRegister(2)
 
-	restored, delay := make(chan error, 1), upTo(w.random, 10*time.Second)
+	restored := make(chan error, 1)
 	w.background.Go(func() {
 		time.Sleep(delay)
 		ctx, cancel := context.WithTimeout(ctx, settleTimeout)
@@ -36,7 +59,7 @@ func (w *workload) restoreUnderFaults(s schedule) {
 		_, err := untilAnswered(ctx, func() (*v1.RestoreResponse, error) { return w.restore(ctx, id, backup) })
 		restored <- err
 	})
-	w.injectFaults(s, 20*time.Second)
+	inject()
 	w.must(<-restored)
 	w.awaitHealthy()
 	h, err := call(ctx, herds.Get, &v1.GetHerdRequest{Name: registerHerd})

@@ -58,7 +58,9 @@ func (c *cluster) runSeed() {
 	w.checkJobs()
 	w.awaitIdle()
 	if c.random.IntN(3) == 0 {
-		w.restoreUnderFaults(s)
+		// A replica that loses the leadership during a restore may never catch up (docs/operate/control-nodes.md).
+		s.faults = []fault{isolateWorker, crashKeeper, failHealthCheck}
+		w.restoreUnderFaults(upTo(c.random, 10*time.Second), func() { c.injectFaults(s, 20*time.Second) })
 	}
 	c.t.Logf("%d faults, %d jobs, %d runs and %d calls on the register in %v", c.faults, len(w.jobs), len(w.runs), len(w.operations), time.Since(began).Round(time.Second))
 }
