@@ -223,7 +223,8 @@ func testTotalsOverAJoin(t *testing.T, schema *schema) {
 		r.Stop()
 	}
 	s.wantSmallState() // Column note is not used.
-	s.start(followTableT, `@sink("file://out.csv")`).AwaitFailure("the state of t would be lost")
+	s.start(followTableT, `@sink("file://out.csv")`).AwaitFailure("not for sink file://out.csv")
+	s.start(followTableT, "UPSERT(c, key=id, name=c)").AwaitFailure("the state of t would be lost")
 	blocks[1] = "FOLLOW(shops, name=shops, sslmode=require)"
 	if got := connectortest.Compile(t, s.dir, s.dsl(blocks...), "").Diags.Render(); !strings.Contains(got, "cannot share a connection") {
 		t.Errorf("diagnostics = %q", got)

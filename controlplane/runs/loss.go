@@ -29,7 +29,7 @@ func (t *term) expireLeases(ctx context.Context) error {
 			return nil
 		}
 		now := clock.Now()
-		// A leader that was paused or blocked could not hear the nodes, so their silence says nothing.
+		// A leader that was paused or blocked could not receive heartbeats, so silence says nothing.
 		if stalled := time.Since(lastCheck); stalled > lease/2 {
 			t.m.log.Warn("the leader was stalled, so it extends all leases", "for", stalled)
 			t.leases.extendAll(stalled, now)

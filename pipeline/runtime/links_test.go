@@ -10,6 +10,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/edge"
+	"github.com/runink/runink/pipeline/edge/pairwise"
 	"github.com/runink/runink/pipeline/edge/tlslink"
 	"github.com/runink/runink/tools/testenv"
 )
@@ -18,13 +19,13 @@ import (
 func TestLinkIdentity(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	ctx, ca, addr := t.Context(), newTestCA(t), freeAddress(t)
-	l, err := tlslink.Network{}.Listen(ctx, addr, edge.TLS(ca.issue(t, uri("sum", 5))), []string{uri("read", 5)})
+	l, err := tlslink.Network{}.Listen(ctx, addr, linkIdentity(ca.issue(t, uri("sum", 5))), []string{uri("read", 5)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
 	dial := func(ctx context.Context, issuer *testCA, self, peer string) (edge.Conn, error) {
-		id := edge.TLS(issuer.issue(t, self))
+		id := linkIdentity(issuer.issue(t, self))
 		id.CA = ca.pem
 		return tlslink.Network{}.Dial(ctx, addr, id, peer)
 	}
@@ -65,3 +66,5 @@ func TestLinkIdentity(t *testing.T) {
 		t.Errorf("the listener read %q with errors %v and %v, want the bytes of the expected peer", got, writeErr, err)
 	}
 }
+
+func linkIdentity(e pairwise.Endpoint) edge.TLS { return edge.TLS{Cert: e.Cert, Key: e.Key, CA: e.CA} }

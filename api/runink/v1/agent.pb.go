@@ -2690,7 +2690,7 @@ func (x *SliceAssignment) GetOutage() *OutagePolicy {
 	return nil
 }
 
-// OutagePolicy says what a node does with a job while it hears nothing from a leader.
+// OutagePolicy says what a node does with a job while it receives nothing from a leader.
 type OutagePolicy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fenced        bool                   `protobuf:"varint,1,opt,name=fenced,proto3" json:"fenced,omitempty"`                  // the node kills the job after grace_ms; otherwise it keeps the job running

@@ -509,7 +509,7 @@ type Partition struct {
 	// With the network mode "node", the names of a job's nodes resolve to their addresses in this subnet (ADDR/LEN).
 	// It requires state version 4.
 	Subnet string `protobuf:"bytes,19,opt,name=subnet,proto3" json:"subnet,omitempty"`
-	// What a node does with its jobs while it hears nothing from a leader. With "continue", it keeps them running. With
+	// What a node does with its jobs while it receives nothing from a leader. With "continue", it keeps them running. With
 	// "fence", it kills them at the timeout, so that a job never runs twice at once. If a request omits it, an existing
 	// partition keeps its policy, and a new one gets "continue". A stored partition without one is fenced. It requires
 	// state version 5.

@@ -5,7 +5,7 @@ import "time"
 // Outage says what happens to an attempt when its node and the leader lose contact. With the zero value, the attempt
 // is replaced when the node's lease expires.
 type Outage struct {
-	// Seconds is how long a leader must hear nothing from the node before it replaces the attempt.
+	// Seconds is how long a leader must receive nothing from the node before it replaces the attempt.
 	Seconds int64 `json:"seconds"`
 	// Fenced means that the node kills the attempt before it can be replaced. Otherwise the node keeps it running.
 	Fenced bool `json:"fenced,omitempty"`
