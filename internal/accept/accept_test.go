@@ -57,7 +57,7 @@ func TestSilentClientIsDisconnected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := TLS(inner, serverConfig(t), 20*time.Millisecond, slog.New(slog.DiscardHandler))
+	l := TLS(inner, serverConfig(t), 3*time.Second, slog.New(slog.DiscardHandler)) // also limits the second client
 	defer l.Close()
 	silent, err := net.Dial("tcp", inner.Addr().String())
 	if err != nil {
