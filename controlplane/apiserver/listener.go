@@ -197,8 +197,8 @@ func (l *alpnListener) serve(ctx context.Context, conn net.Conn) {
 				l.log.Debug("cannot tell a plain HTTP client to use TLS", "remote", conn.RemoteAddr().String(), "err", aerr)
 			}
 		}
-		conn.Close()
 		l.onHandshakeError(conn.RemoteAddr(), err)
+		accept.Refuse(ctx, conn)
 		return
 	}
 	queue := st.grpc

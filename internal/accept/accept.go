@@ -62,6 +62,24 @@ func Run(ctx context.Context, l net.Listener, handshakeTimeout time.Duration, lo
 	}
 }
 
+// lingerTimeout limits how long a refused client may take to close its connection.
+const lingerTimeout = time.Second
+
+// Refuse closes a connection whose handshake has failed, once the client has had time to read why. In TLS 1.3 a client
+// starts sending before the server has checked its certificate. Closing at once would answer that data with a reset,
+// and the client would see "broken pipe" instead of the alert (RFC 9112, section 9.6).
+func Refuse(ctx context.Context, conn net.Conn) {
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, lingerTimeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	for discarded := make([]byte, 4<<10); ; {
+		if _, err := conn.Read(discarded); err != nil {
+			return
+		}
+	}
+}
+
 // Queue is a net.Listener that returns the connections passed to Put.
 type Queue struct {
 	addr   net.Addr
@@ -123,7 +141,7 @@ func TLS(l net.Listener, config *tls.Config, handshakeTimeout time.Duration, log
 			c := tls.Server(conn, config)
 			if err := c.HandshakeContext(handshakeCtx); err != nil {
 				log.Debug("TLS handshake failed", "remote", conn.RemoteAddr().String(), "err", err)
-				conn.Close()
+				Refuse(handshakeCtx, conn)
 			} else if !t.Put(ctx, c) {
 				c.Close()
 			}
