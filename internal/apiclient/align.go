@@ -13,8 +13,11 @@ func AlignInterval(interval time.Duration) time.Duration {
 	return interval - time.Duration(time.Now().UnixNano())%max(interval/8, 1)
 }
 
-// InLargeCluster reports whether conn is the Client of a node in a large cluster. See Client.PrepareForElection.
+// InLargeCluster reports whether conn is or embeds the Client of a node in a large cluster. See
+// Client.PrepareForElection.
 func InLargeCluster(conn grpc.ClientConnInterface) bool {
-	c, ok := conn.(*Client)
-	return ok && c.largeCluster.Load()
+	c, ok := conn.(interface{ inLargeCluster() bool })
+	return ok && c.inLargeCluster()
 }
+
+func (c *Client) inLargeCluster() bool { return c.largeCluster.Load() }
