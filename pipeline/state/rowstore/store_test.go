@@ -17,6 +17,7 @@ import (
 
 func newStore(cfg Config) *Store {
 	cfg.Operation, cfg.OnWithhold, cfg.OnMissing = "op", func() {}, func() {}
+	cfg.NewIndex = func() *state.Table { return state.New(nil, 0, false) }
 	return New(state.New(nil, 0, true), cfg)
 }
 
@@ -143,6 +144,10 @@ func TestDropUpdates(t *testing.T) {
 func FuzzChanges(f *testing.F) {
 	for _, row := range []string{`{"id":1}`, `{"id":`, `{"id`, `{"id":"\`, `{"id":[{`, ""} {
 		f.Add(append(encode(wire.Put, "", "", "k", row), encode(wire.Patch, "", "k", "k", row)...))
+	}
+	child := `{"` + wire.LinkReference + `":"p","` + wire.LinkOnDelete + `":{"c":null},"id":1}`
+	for _, patch := range []string{"", `{"id":2}`} {
+		f.Add(append(encode(wire.Put, "", "", "k", child), encode(wire.Cascade, "", "", `"p"`, patch)...))
 	}
 	f.Fuzz(func(_ *testing.T, changes []byte) {
 		s := newStore(Config{Identity: []string{"id"}})
