@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/node/fence"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
@@ -143,12 +144,8 @@ func killGroup(ctx context.Context, dir string, d time.Duration) error {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		events, err := os.ReadFile(filepath.Join(dir, "cgroup.events"))
-		if err != nil {
+		if populated, _, err := fence.ReadEvents(dir); err != nil || !populated {
 			return err
-		}
-		if !populated(string(events)) {
-			return nil
 		}
 		select {
 		case <-tick.C:
@@ -158,15 +155,4 @@ func killGroup(ctx context.Context, dir string, d time.Duration) error {
 			return fmt.Errorf("%s still has processes %s after cgroup.kill", dir, d)
 		}
 	}
-}
-
-// populated reports whether a cgroup has processes, given the content of its cgroup.events file. It returns true if
-// it cannot parse the content.
-func populated(events string) bool {
-	for line := range strings.Lines(events) {
-		if v, ok := strings.CutPrefix(strings.TrimSpace(line), "populated "); ok {
-			return v != "0"
-		}
-	}
-	return true
 }

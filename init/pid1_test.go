@@ -264,14 +264,6 @@ func TestReserve(t *testing.T) {
 	}
 }
 
-func TestPopulated(t *testing.T) {
-	for text, want := range map[string]bool{"populated 0\nfrozen 0\n": false, "populated 1\nfrozen 0\n": true, "frozen 0\npopulated 0\n": false, "": true, "populated x": true} {
-		if got := populated(text); got != want {
-			t.Errorf("populated(%q) = %v, want %v", text, got, want)
-		}
-	}
-}
-
 func TestPowerKey(t *testing.T) {
 	event := func(typ, code uint16, value uint32) []byte {
 		b := make([]byte, inputEventSize)

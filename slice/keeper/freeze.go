@@ -37,7 +37,8 @@ func (k *Keeper) hasStopped(s *slice) bool {
 	if err != nil {
 		k.log.Error("cannot tell whether slice is frozen", "slice", s.spec.ID, "err", err)
 	}
-	return frozen
+	s.frozen = s.frozen || frozen // Killed tasks leave the freezer in order to exit.
+	return s.frozen
 }
 
 // thaw lets slices continue, unless the lease has expired. It also thaws slices that this keeper has not frozen,
@@ -57,6 +58,7 @@ func (k *Keeper) thaw(ids []string) (err error) {
 			continue
 		}
 		s.fenced = fence.Run
+		s.frozen = false
 		delete(k.deadman.overdue, s)
 		if s.timer != nil {
 			s.timesOut = time.Now().Add(s.timeLeft)

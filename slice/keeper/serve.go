@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/node/fence"
 	"github.com/runink/runink/slice/cgroup"
 )
 
@@ -157,10 +158,14 @@ func (k *Keeper) dispatch(ctx context.Context, req *request, files []*os.File) (
 	case opSetCPU:
 		return rep, nil, k.setCPU(ctx, req.ID, req.Limits)
 	case opCapabilities:
+		policies, err := fence.HonorsPolicies(k.cfg.WatchdogLock)
+		if err != nil {
+			k.log.Warn("cannot determine the watchdog's release", "err", err)
+		}
 		k.mu.Lock()
 		n, parked := len(k.slices), k.countParked()
 		k.mu.Unlock()
-		rep.Capabilities = &Capabilities{NotEnforced: k.currentGaps(), Boot: k.instanceID, Slices: n, Parked: parked, Deadline: k.deadman.deadline(), Policies: true}
+		rep.Capabilities = &Capabilities{NotEnforced: k.currentGaps(), Boot: k.instanceID, Slices: n, Parked: parked, Deadline: k.deadman.deadline(), Policies: policies}
 		rep.Capabilities.Unconfined = k.tree != nil && k.tree.Enforces("cpu") && !k.tree.Enforces("cpuset")
 		return rep, nil, nil
 	}

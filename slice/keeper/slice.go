@@ -38,6 +38,7 @@ type slice struct {
 	timeLeft  time.Duration // of the time limit, while the slice is frozen
 
 	fenced fence.Action // what the deadman has done to the slice; guarded by deadman.mu
+	frozen bool         // the kernel has confirmed the freeze, and nothing has thawed the slice; guarded by deadman.mu
 }
 
 // killCause records why the keeper killed a slice. Only the first cause is kept.

@@ -51,6 +51,30 @@ func LoadDeadline(file string) (time.Duration, error) {
 // Hold locks file to register this process as the watchdog, until release is called or the process exits. Errors:
 // Conflict if another process holds the lock.
 func Hold(file string) (release func() error, err error) {
+	releaseMark, err := hold(file + policiesSuffix)
+	if err != nil {
+		return nil, err
+	}
+	releaseLock, err := hold(file)
+	if err != nil {
+		return nil, errors.Join(err, releaseMark())
+	}
+	return func() error { return errors.Join(releaseLock(), releaseMark()) }, nil
+}
+
+// policiesSuffix names a second lock, which a watchdog of release 0.4 does not hold.
+const policiesSuffix = ".policies"
+
+// HonorsPolicies reports whether slices may outlive the lease. They may not while a watchdog of release 0.4 holds the
+// lock on file, because it kills them all.
+func HonorsPolicies(file string) (bool, error) {
+	if held, err := Held(file); !held {
+		return err == nil, err
+	}
+	return Held(file + policiesSuffix)
+}
+
+func hold(file string) (release func() error, err error) {
 	const op = "acquire the watchdog lock"
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return nil, errs.E(errs.Unavailable, op, "%w", err)

@@ -104,3 +104,25 @@ func TestHold(t *testing.T) {
 	}
 	held(false, "after that process was killed")
 }
+
+func TestHonorsPolicies(t *testing.T) {
+	for name, tt := range map[string]struct {
+		start func(string) (func() error, error)
+		want  bool
+	}{"current": {Hold, true}, "release 0.4": {hold, false}} {
+		file := filepath.Join(t.TempDir(), "lock")
+		release, err := tt.start(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := HonorsPolicies(file); got != tt.want || err != nil {
+			t.Errorf("%s: got %t, %v", name, got, err)
+		}
+		if err := release(); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := HonorsPolicies(file); !got {
+			t.Errorf("%s has exited: got false, %v", name, err)
+		}
+	}
+}

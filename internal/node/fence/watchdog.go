@@ -39,6 +39,7 @@ type Watchdog struct {
 
 	orphanKill      *pendingKill                  // kill issued because the keeper is gone; nil while there is a keeper
 	overdue         map[overdueSlice]*pendingKill // slices that were told to stop and have not
+	frozen          map[overdueSlice]bool         // slices that were seen frozen, by the end of the lease
 	assumedDeadline time.Duration                 // stands in for a deadline that cannot be read
 	suspendedTotal  time.Duration                 // Boottime minus Running at the last poll
 	polled          bool                          // at least one poll has happened
@@ -165,6 +166,8 @@ func (w *Watchdog) leaseEnd(now time.Duration) time.Duration {
 func (w *Watchdog) checkLease(now, running, slept time.Duration) (time.Duration, error) {
 	earlier := w.overdue
 	w.overdue = map[overdueSlice]*pendingKill{}
+	wasFrozen := w.frozen
+	w.frozen = map[overdueSlice]bool{}
 	leaseEnd := w.leaseEnd(now)
 	if now < leaseEnd {
 		return leaseEnd - now, nil
@@ -172,6 +175,9 @@ func (w *Watchdog) checkLease(now, running, slept time.Duration) (time.Duration,
 	delay := Never
 	groups, err := PoliciesOf(w.DeadlineFile).liveGroups(w.Herds)
 	for _, g := range groups {
+		// Killed tasks leave the freezer in order to exit, but none can run its program again without a new lease.
+		g.frozen = g.frozen || wasFrozen[overdueSlice{g.dir, leaseEnd}]
+		w.frozen[overdueSlice{g.dir, leaseEnd}] = g.frozen
 		action, since, until := g.policy.At(leaseEnd, now)
 		if action == Run || action == Freeze && g.frozen {
 			delay = min(delay, until-now)

@@ -336,3 +336,20 @@ func TestWatchdogRebootsOnlyForExclusiveOrphans(t *testing.T) {
 	s.addSlice("fenced", Policy{Grace: time.Minute})
 	s.pollAt(2*time.Minute, false, 1)
 }
+
+// A frozen slice is killed by the agent before its deadline, or by the watchdog at its deadline.
+func TestFrozenSliceMayDieSlowly(t *testing.T) {
+	for _, killedAt := range []time.Duration{20 * time.Second, 70 * time.Second} {
+		s := newWatchdogFixture(t)
+		dir := s.addSlice("batch", Policy{Grace: time.Minute, Freeze: true})
+		s.write(dir, "cgroup.events", "populated 1\nfrozen 1\n")
+		s.pollAt(killedAt, false, 0)
+		s.populate(dir, true)
+		s.pollAt(killedAt+time.Second, false, 0)
+		s.pollAt(killedAt+10*time.Second, false, 0)
+
+		s.renewLease(10 * time.Second) // The slice may have been thawed, so it must freeze again.
+		s.pollAt(killedAt+20*time.Second, false, 0)
+		s.pollAt(killedAt+25*time.Second, false, 1)
+	}
+}
