@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -53,31 +54,47 @@ func TestUnfinishedHandshakesOfOneAddress(t *testing.T) {
 
 // A silent client is disconnected after the handshake timeout, and Accept never returns its connection.
 func TestSilentClientIsDisconnected(t *testing.T) {
-	inner, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := TLS(inner, serverConfig(t), 3*time.Second, slog.New(slog.DiscardHandler)) // also limits the second client
-	defer l.Close()
-	silent, err := net.Dial("tcp", inner.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	if _, err := silent.Read(make([]byte, 1)); err != io.EOF {
-		t.Fatalf("Read = %v, want io.EOF", err)
-	}
-	client, err := tls.Dial("tcp", inner.Addr().String(), &tls.Config{InsecureSkipVerify: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	accepted, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer accepted.Close()
-	if accepted.RemoteAddr().String() != client.LocalAddr().String() || !accepted.(*tls.Conn).ConnectionState().HandshakeComplete {
-		t.Errorf("%v was accepted, want %v after its handshake", accepted.RemoteAddr(), client.LocalAddr())
-	}
+	config := serverConfig(t)
+	synctest.Test(t, func(t *testing.T) {
+		inner := NewQueue(nil)
+		l := TLS(inner, config, time.Minute, slog.New(slog.DiscardHandler))
+		defer l.Close()
+		dial := func() (client, server net.Conn) {
+			client, server = net.Pipe()
+			t.Cleanup(func() { client.Close() })
+			inner.Put(t.Context(), server)
+			return client, server
+		}
+		silent, _ := dial()
+		if _, err := silent.Read(make([]byte, 1)); err != io.EOF {
+			t.Fatalf("Read = %v, want io.EOF", err)
+		}
+		client, server := dial()
+		if err := tls.Client(client, &tls.Config{InsecureSkipVerify: true}).Handshake(); err != nil {
+			t.Fatal(err)
+		}
+		accepted, err := l.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c := accepted.(*tls.Conn); c.NetConn() != server || !c.ConnectionState().HandshakeComplete {
+			t.Error("the accepted connection is not the one that completed its handshake")
+		}
+	})
+}
+
+// A TLS 1.3 client sends its request before it learns that its certificate was refused.
+func TestRefusedClientReadsTheAlert(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := net.Pipe()
+		defer client.Close()
+		go Refuse(t.Context(), server)
+		synctest.Wait()
+		if _, err := client.Write(make([]byte, 1<<20)); err != nil {
+			t.Errorf("the request failed before the client could read the alert: %v", err)
+		}
+		if _, err := client.Read(make([]byte, 1)); err != io.EOF {
+			t.Errorf("a client that stays connected got %v, want io.EOF", err)
+		}
+	})
 }
