@@ -34,7 +34,7 @@ type fleetBench struct {
 	results *json.Encoder
 }
 
-// Fleet measures the load that many idle workers put on three control nodes.
+// Fleet measures the load that many workers put on three control nodes.
 func Fleet(ctx context.Context, b *measure.Bench) error {
 	f := fleetBench{
 		Dir: filepath.Join(b.Dir, "fleet"), Bin: filepath.Join(b.Root, "bin", "runink"),
@@ -160,7 +160,19 @@ func (f *fleetBench) rest(ctx context.Context, baseline float64) (perNode float6
 		measure.Result{Name: "rest/memory", Value: float64(memory >> 20), Unit: "MiB", Note: "the largest server"})
 }
 
+// startJobs gives every worker a job.
+func (f *fleetBench) startJobs(ctx context.Context) error {
+	if err := f.site.SubmitJobs(ctx, f.workers()); err != nil {
+		return err
+	}
+	return f.await(ctx, "the jobs", func(sum simnode.Summary) error { return sum.CheckJobs(f.workers()) })
+}
+
+// election kills the leader of a busy cluster.
 func (f *fleetBench) election(ctx context.Context) error {
+	if err := f.measureEvent("start-jobs", func() error { return f.startJobs(ctx) }); err != nil {
+		return err
+	}
 	leader, err := f.c.Leader(ctx)
 	if err != nil {
 		return err
@@ -168,7 +180,17 @@ func (f *fleetBench) election(ctx context.Context) error {
 	if err := errors.Join(leader.Plug(false), leader.PowerOff()); err != nil {
 		return err
 	}
-	return f.measureEvent("election", func() error { return f.awaitLeases(ctx) })
+	if err := f.measureEvent("election", func() error { return f.awaitLeases(ctx) }); err != nil {
+		return err
+	}
+	if err := f.await(ctx, "the new leader's assignments", simnode.Summary.CheckAssignments); err != nil {
+		return err
+	}
+	sum, err := f.summary(0)
+	if err != nil {
+		return err
+	}
+	return f.report(measure.Result{Name: "election/jobs-lost", Value: float64(sum.JobsLost), Unit: "jobs", Note: fmt.Sprint(sum.Jobs, " are running")})
 }
 
 // measureServers returns the CPU time that all servers use while run runs, and the elapsed wall time.
@@ -199,6 +221,9 @@ func (f *fleetBench) summary(since time.Duration) (sum simnode.Summary, err erro
 		}
 		sum.Expiries += part.Expiries
 		sum.Sessions += part.Sessions
+		sum.Jobs += part.Jobs
+		sum.JobsLost += part.JobsLost
+		sum.Outdated += part.Outdated
 		sum.Waiting += part.Waiting
 		sum.Example = cmp.Or(sum.Example, part.Example)
 	}
@@ -207,12 +232,16 @@ func (f *fleetBench) summary(since time.Duration) (sum simnode.Summary, err erro
 
 // awaitLeases waits until every worker has renewed its lease with a heartbeat that was sent after this call began.
 func (f *fleetBench) awaitLeases(ctx context.Context) error {
+	return f.await(ctx, "the workers' leases", simnode.Summary.Err)
+}
+
+func (f *fleetBench) await(ctx context.Context, what string, check func(simnode.Summary) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
 	began := keeper.Boottime()
-	if err := wait.Until(ctx, "the workers' leases", func() error {
+	if err := wait.Until(ctx, what, func() error {
 		sum, err := f.summary(began)
-		return cmp.Or(err, sum.Err())
+		return cmp.Or(err, check(sum))
 	}); err != nil {
 		return fmt.Errorf("%w\n%s", err, f.c.Logs())
 	}

@@ -28,7 +28,7 @@ func noError(t *testing.T, all ...error) {
 }
 
 // simulatedFleet returns workers that have tokens and are powered off.
-func simulatedFleet(t *testing.T, c *namespaces.Cluster, count int) simnode.Fleet {
+func simulatedFleet(t *testing.T, c *namespaces.Cluster, count int) (simnode.Site, simnode.Fleet) {
 	t.Helper()
 	site, err := simnode.NewSite(t.Context(), c, t.TempDir())
 	noError(t, err)
@@ -38,13 +38,14 @@ func simulatedFleet(t *testing.T, c *namespaces.Cluster, count int) simnode.Flee
 		noError(t, site.Close())
 	})
 	noError(t, err)
-	return fleet
+	return site, fleet
 }
 
 // usePartialPeerLists admits enough nodes to make the cluster large.
 func usePartialPeerLists(t *testing.T, c *namespaces.Cluster) {
 	t.Helper()
-	for _, n := range simulatedFleet(t, c, nodecfg.LargeCluster) {
+	_, fleet := simulatedFleet(t, c, nodecfg.LargeCluster)
+	for _, n := range fleet {
 		noError(t, n.Join(t.Context()))
 	}
 }
@@ -53,6 +54,7 @@ func usePartialPeerLists(t *testing.T, c *namespaces.Cluster) {
 type largeCluster struct {
 	*namespaces.Cluster
 	t     *testing.T
+	site  simnode.Site
 	fleet simnode.Fleet
 	api   *apiclient.Client
 }
@@ -118,8 +120,30 @@ func (c largeCluster) bootWhileLeaderFails(ctx context.Context, event string) ma
 	return listed
 }
 
+// keepsJobs gives every worker a job. It then disconnects the leader together with half of the workers.
+func (c largeCluster) keepsJobs(ctx context.Context) {
+	c.t.Helper()
+	noError(c.t, c.site.SubmitJobs(ctx, len(c.fleet)))
+	checkJobs := func() error { return c.fleet.Summary(0).CheckJobs(len(c.fleet)) }
+	wait.For(ctx, c.t, "a job on every worker", checkJobs)
+	leader, err := c.Leader(ctx)
+	noError(c.t, err)
+	noError(c.t, leader.Plug(false), leader.PowerOff())
+	silent := c.fleet[:len(c.fleet)/2]
+	for _, n := range silent {
+		n.Plug(false)
+	}
+	c.awaitState(ctx, silent, "lost")
+	for _, n := range silent {
+		n.Plug(true)
+	}
+	c.converge(ctx, "a failover under jobs")
+	wait.For(ctx, c.t, "the new leader's assignments", func() error { return c.fleet.Summary(0).CheckAssignments() })
+	noError(c.t, checkJobs())
+}
+
 // A large cluster recovers without an operator when all nodes boot at once, even if the leader fails meanwhile. Nodes
-// that flap do not disturb the others.
+// that flap do not disturb the others, and a failover loses no job.
 //
 //test:covers controlplane/runs controlplane/apiserver internal/apiclient agent/session.go tools/testcluster/simnode
 func TestLargeClusterRecovers(t *testing.T) {
@@ -131,7 +155,7 @@ func TestLargeClusterRecovers(t *testing.T) {
 	c.api, err = apiclient.New(cfg)
 	noError(t, err)
 	defer c.api.Close()
-	c.fleet = simulatedFleet(t, c.Cluster, 500)
+	c.site, c.fleet = simulatedFleet(t, c.Cluster, 500)
 
 	prefixes := map[string]bool{}
 	for _, n := range c.bootWhileLeaderFails(ctx, "the first join") {
@@ -192,6 +216,7 @@ func TestLargeClusterRecovers(t *testing.T) {
 			t.Errorf("the state of %s was rewritten while others flapped", name)
 		}
 	}
+	c.keepsJobs(ctx)
 }
 
 // One user submits a million array elements and polls squeue in many loops. Another user's commands and jobs still

@@ -23,9 +23,10 @@ import (
 
 // Site describes the cluster that simulated nodes join. It can be passed to a child process as JSON.
 type Site struct {
-	Dir            string // holds the nodes' disks
-	OperatorConfig string
-	Config         nodecfg.Config
+	Dir             string // holds the nodes' disks
+	OperatorProgram string
+	OperatorConfig  string
+	Config          nodecfg.Config
 }
 
 // NewSite routes the addresses of simulated nodes from the cluster's machines to this process. It creates dir as a
@@ -33,7 +34,7 @@ type Site struct {
 func NewSite(ctx context.Context, c *namespaces.Cluster, dir string) (Site, error) {
 	const network = "10.78.0.0/16"
 	first := c.Nodes[0].Config
-	s := Site{dir, c.CLI.Config, nodecfg.Config{Cluster: first.Cluster, CA: first.CA, Role: nodecfg.RoleWorker, TimeScale: 1}}
+	s := Site{dir, c.CLI.Bin, c.CLI.Config, nodecfg.Config{Cluster: first.Cluster, CA: first.CA, Role: nodecfg.RoleWorker, TimeScale: 1}}
 	commands := []*exec.Cmd{exec.CommandContext(ctx, "ip", "route", "replace", "local", network, "dev", "lo")}
 	for _, n := range c.Nodes {
 		if n.Config.Role.Control() {
@@ -103,6 +104,7 @@ func (f Fleet) PowerOff() {
 // Summary adds up the Status of several nodes.
 type Summary struct {
 	Expiries, Sessions, Updates int
+	Outdated, Jobs, JobsLost    int
 
 	Waiting int    // nodes that have not renewed their lease
 	Example string // the message of one of those
@@ -116,6 +118,15 @@ func (f Fleet) Summary(since time.Duration) (sum Summary) {
 		sum.Expiries += s.Expiries
 		sum.Sessions += s.Sessions
 		sum.Updates += s.Updates
+		if s.Outdated {
+			sum.Outdated++
+		}
+		if s.Job != nil {
+			sum.Jobs++
+		}
+		if s.JobLost {
+			sum.JobsLost++
+		}
 		if s.Renewed <= since {
 			sum.Waiting++
 			sum.Example = n.Config.Node + ": " + s.Message
@@ -128,6 +139,22 @@ func (f Fleet) Summary(since time.Duration) (sum Summary) {
 func (s Summary) Err() error {
 	if s.Waiting > 0 {
 		return fmt.Errorf("%d nodes have no new lease, such as %s", s.Waiting, s.Example)
+	}
+	return nil
+}
+
+// CheckJobs returns an error unless want jobs are running and none was lost.
+func (s Summary) CheckJobs(want int) error {
+	if s.Jobs != want || s.JobsLost > 0 {
+		return fmt.Errorf("%d of %d jobs are running, and %d were lost", s.Jobs, want, s.JobsLost)
+	}
+	return nil
+}
+
+// CheckAssignments returns an error while a node does not know whether the leader still wants its job.
+func (s Summary) CheckAssignments() error {
+	if s.Outdated > 0 {
+		return fmt.Errorf("%d nodes have no desired state from their current session", s.Outdated)
 	}
 	return nil
 }

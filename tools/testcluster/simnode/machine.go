@@ -21,17 +21,20 @@ type machine struct {
 }
 
 func (m machine) Describe() (*v1.Hello, error) {
-	return &v1.Hello{BootId: m.Status().Boot, Capacity: &v1.Resources{}}, nil
+	return &v1.Hello{BootId: m.Status().Boot, Capacity: &v1.Resources{MilliCpu: 1000, Memory: 1 << 30}}, nil
 }
 
 func (machine) Capabilities(context.Context) (*keeper.Capabilities, error) {
-	return &keeper.Capabilities{}, nil
+	return &keeper.Capabilities{Policies: true}, nil
 }
 
 func (m machine) SetDeadline(_ context.Context, deadline time.Duration) (time.Duration, error) {
 	m.update(func(s *Status) {
 		if s.Deadline != 0 && s.Deadline < keeper.Boottime() {
 			s.Expiries++
+		}
+		if s.Job != nil && s.Deadline+s.Grace < keeper.Boottime() {
+			s.JobLost = true
 		}
 		timing := runs.DefaultTiming(1)
 		if deadline > keeper.Boottime()+timing.Lease {
@@ -43,7 +46,10 @@ func (m machine) SetDeadline(_ context.Context, deadline time.Duration) (time.Du
 }
 
 func (m machine) SetPeers([]*v1.Peer) error {
-	m.update(func(s *Status) { s.Updates++ })
+	m.update(func(s *Status) {
+		s.Updates++
+		s.Outdated = false
+	})
 	return nil
 }
 

@@ -1,8 +1,8 @@
-// Package simnode simulates idle workers, thousands in one process.
+// Package simnode simulates workers, thousands in one process.
 //
 // A simulated node joins, connects and keeps its session with the agent's own code, over TLS and from its own address.
 // It also makes the other calls of an idle agent: it polls for systems, reports its load and listens for job steps.
-// Only the machine is simulated. The node offers no capacity, so it is never assigned a slice.
+// The machine is simulated, and so is the one job for which it has capacity.
 package simnode
 
 import (
@@ -43,9 +43,14 @@ type Status struct {
 	Message  string        // the agent's last state, or the last error
 	Deadline time.Duration // end of the lease, as a keeper.Boottime; 0 before the first lease
 	Renewed  time.Duration // when the last acknowledged heartbeat was sent
-	Expiries int           // renewals that came too late, so that a keeper would have killed the slices
+	Expiries int           // renewals that came too late, so that a keeper would have stopped the pipelines
 	Sessions int           // sessions opened
 	Updates  int           // desired states received
+	Outdated bool          // the current session has not received a desired state
+
+	Job     *v1.SliceKey  // nil while the node is idle
+	Grace   time.Duration // how long the job may outlive the lease
+	JobLost bool          // the leader withdrew a job, or a keeper would have killed it
 }
 
 // Status returns the node's current status.
@@ -104,22 +109,27 @@ func (n *Node) Join(ctx context.Context) error {
 	return err
 }
 
+func (n *Node) connect() (*apiclient.Client, error) {
+	id := n.identity()
+	return apiclient.New(apiclient.Config{
+		Addresses: n.Config.Join, Store: id, LongLived: true, Dial: n.link.dial,
+		TLS: pki.ClientTLS(pki.ClientOptions{Roots: id.Roots, Trusts: id.Trusts, Certificate: id.TLSCertificate}),
+	})
+}
+
 func (n *Node) run(ctx context.Context) (err error) {
 	if err := n.Join(ctx); err != nil {
 		return err
 	}
-	id, log := n.identity(), slog.New(slog.DiscardHandler)
-	api, err := apiclient.New(apiclient.Config{
-		Addresses: n.Config.Join, Store: id, LongLived: true, Dial: n.link.dial,
-		TLS: pki.ClientTLS(pki.ClientOptions{Roots: id.Roots, Trusts: id.Trusts, Certificate: id.TLSCertificate}),
-	})
+	log := slog.New(slog.DiscardHandler)
+	api, err := n.connect()
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, api.Close()) }()
 	m := machine{Node: n}
 	a, err := agent.New(agent.Config{
-		Node: n.Config.Node, Dir: filepath.Join(n.dir, "agent"), API: api, Machine: m, Keeper: m, Network: m, Log: log,
+		Node: n.Config.Node, Dir: filepath.Join(n.dir, "agent"), API: leaderConn{api, n}, Machine: m, Keeper: m, Network: m, Log: log,
 		Addresses: func() []string { return []string{n.link.address.String()} }, OnState: n.onState,
 	})
 	if err != nil {
@@ -145,6 +155,7 @@ func (n *Node) onState(state, message string) {
 		s.Message = state + ": " + message
 		if state == "session" {
 			s.Sessions++
+			s.Outdated = true
 		}
 	})
 }
