@@ -168,6 +168,7 @@ func emitNode(c *cobra.Command, n *v1.Node) error {
 
 func newNodeDrainCmd() *cobra.Command {
 	var reason string
+	var down bool
 	c := &cobra.Command{
 		Use: "drain NAME --reason TEXT", Short: "Move work off a node and stop scheduling on it", Args: exactArgs(1, "NAME"),
 		Example: "  runink node drain n2 --reason 'new disk'",
@@ -176,7 +177,7 @@ func newNodeDrainCmd() *cobra.Command {
 				return errs.E(errs.Invalid, "node drain", "a value is required").WithField("--reason").
 					WithHint("record the reason for other operators, such as --reason 'new disk'")
 			}
-			n, err := v1.NewNodeServiceClient(api).Drain(c.Context(), &v1.DrainNodeRequest{Name: args[0], Reason: reason})
+			n, err := v1.NewNodeServiceClient(api).Drain(c.Context(), &v1.DrainNodeRequest{Name: args[0], Reason: reason, Down: down})
 			if err != nil {
 				return err
 			}
@@ -184,6 +185,7 @@ func newNodeDrainCmd() *cobra.Command {
 		}),
 	}
 	c.Flags().StringVar(&reason, "reason", "", "reason for the drain, shown to other operators")
+	c.Flags().BoolVar(&down, "down", false, "requeue the jobs of a lost node now; make sure that the machine is off")
 	addOutputFlag(c)
 	return c
 }

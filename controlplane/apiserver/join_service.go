@@ -29,10 +29,11 @@ func (s *server) joinService() service.Definition {
 	return service.Definition{
 		Desc: &v1.JoinService_ServiceDesc,
 		Rules: map[string]service.Rule{
-			v1.JoinService_Clock_FullMethodName:   {Allow: service.AllRoles(), Route: service.ToAny},
-			v1.JoinService_Join_FullMethodName:    {Allow: []service.Role{service.Anonymous}},
-			v1.JoinService_Renew_FullMethodName:   {Allow: service.NodeRoles()},
-			v1.JoinService_Certify_FullMethodName: {Allow: []service.Role{service.Control}, Route: service.ToAny},
+			v1.JoinService_CheckKey_FullMethodName: {Allow: service.AllRoles()},
+			v1.JoinService_Clock_FullMethodName:    {Allow: service.AllRoles(), Route: service.ToAny},
+			v1.JoinService_Join_FullMethodName:     {Allow: []service.Role{service.Anonymous}},
+			v1.JoinService_Renew_FullMethodName:    {Allow: service.NodeRoles()},
+			v1.JoinService_Certify_FullMethodName:  {Allow: []service.Role{service.Control}, Route: service.ToAny},
 		},
 		New: func(*service.Host, *runs.Manager) any {
 			return &joinService{s: s, attemptLimit: bounded.NewRates(2, 20), spentTokenLimit: bounded.NewRates(1.0/600, 5)}
@@ -56,6 +57,16 @@ func (j *joinService) Clock(ctx context.Context, req *v1.ClockRequest) (*v1.Cloc
 	}
 	_, hasLeader := j.s.host.Peers.LeaderNode()
 	return &v1.ClockResponse{Now: timestamppb.Now(), Confirmed: j.s.o.ClockConfirmed(), Led: hasLeader}, nil
+}
+
+// CheckKey implements JoinService.
+func (j *joinService) CheckKey(ctx context.Context, req *v1.CheckKeyRequest) (*v1.CheckKeyResponse, error) {
+	v, err := j.s.host.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
+	_, revoked, err := identity.Revoked(v, req.GetKey())
+	return &v1.CheckKeyResponse{Revoked: revoked}, err
 }
 
 // Join implements JoinService. The token is validated in the same Barn entry that consumes it. A caller that does

@@ -406,6 +406,9 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 	if err := apiclient.Renew(c.Context(), o); !errors.Is(err, errs.Unauthenticated) {
 		t.Errorf("renewal: got %v, want Unauthenticated", err)
 	}
+	if revoked, err := o.IsRevoked(c.Context()); !revoked {
+		t.Errorf("the removed node does not learn that its key is revoked: %v", err)
+	}
 	// A new node with the same name and a new key can join. The old key remains locked out.
 	if err := os.RemoveAll(string(o.NodeDir)); err != nil {
 		t.Fatal(err)
@@ -416,6 +419,9 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 	}
 	if err := status(c.AsNode(o.NodeDir)); err != nil {
 		t.Errorf("status from the replacement node: %v", err)
+	}
+	if revoked, err := o.IsRevoked(c.Context()); revoked || err != nil {
+		t.Errorf("the replacement's key: revoked is %t, with error %v", revoked, err)
 	}
 }
 

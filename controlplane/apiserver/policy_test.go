@@ -281,7 +281,8 @@ var internalRPCs = map[string]bool{
 	"BootstrapService/Offer": true, "BootstrapService/Bootstrap": true,
 	"LoginService/Begin": true, "LoginService/Finish": true, "LoginService/Renew": true, "LoginService/Open": true, // an unauthenticated REST request cannot have a body
 	"JoinService/Clock": true, "JoinService/Join": true, "MachineService/Boot": true, "MachineService/Challenge": true, "MachineService/Attest": true,
-	"StepService/Open": true, // a bidirectional stream
+	"JoinService/CheckKey": true,
+	"StepService/Open":     true, // a bidirectional stream
 }
 
 // This test fails when a new RPC has no REST route and is not listed as internal. It also checks an assumption of

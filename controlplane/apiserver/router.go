@@ -147,7 +147,8 @@ func (r *router) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	if !r.isLeader() {
 		switch {
 		case rule.Route != service.ToAny:
-			return errs.E(errs.Unavailable, info.FullMethod, "this control node is not the leader")
+			return errs.E(errs.Unavailable, "reach the leader", "this control node is not the leader").
+				WithHint("if this lasts, check that a majority of the control nodes is running")
 		case !known:
 			if p, err = r.authenticateAtLeader(ctx, md, p); err != nil {
 				return err

@@ -6,10 +6,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/fence"
 )
 
@@ -117,4 +119,28 @@ func (t *term) readNode(ctx context.Context, node string) (barn.View, model.Node
 	}
 	ns, _, err := barn.Get[model.NodeState](v, model.NodePrefix+node)
 	return v, ns, err
+}
+
+// DeclareDown drains a lost node, and gives up its jobs without waiting for their outage timeouts.
+func (m *Manager) DeclareDown(ctx context.Context, principal, requestID, node, reason string) (*apiv1.Node, error) {
+	v, err := m.localView(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// Without outage policies, a lost node has no jobs.
+	drain := lifecycle.DrainRequest{Node: node, Drain: true, Reason: reason, Down: v.Has(feature.OutagePolicies)}
+	if err := m.propose(ctx, principal, lifecycle.CmdNodeDrain, requestID, false, drain, nil); err != nil {
+		return nil, err
+	}
+	return m.reloadNode(ctx, node)
+}
+
+// reportedUntil implements placement.Config.ReportedUntil. A node sends its delayed reports within a lease.
+func (m *Manager) reportedUntil(node string, placed, until time.Time) bool {
+	t, err := m.currentTerm("find session")
+	if err != nil {
+		return false
+	}
+	s := t.session(node)
+	return s != nil && (placed.Unix() >= s.opened.Unix() || until.Sub(s.opened) >= s.t.leases.currentTiming().Lease)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/runink/runink/internal/retry"
 )
 
-// publishRetrier retries failed publications with exponential backoff, capped at a few minutes, until they succeed
-// or the run ends. Its timers exist only in the leader's memory, so a new leader schedules the retries again.
+// publishRetrier retries failed publications and paused regions with exponential backoff, capped at a few minutes.
+// Its timers exist only in the leader's memory, so a new leader schedules the retries again.
 type publishRetrier struct {
 	t         *term
 	mu        sync.Mutex
@@ -46,13 +46,13 @@ func (p *publishRetrier) handleState(run string, data []byte) {
 		return // the common case; skip decoding
 	}
 	var st model.State
-	if json.Unmarshal(data, &st) != nil || st.Phase != model.RunPublishing && st.Stream == nil {
+	if json.Unmarshal(data, &st) != nil {
 		return // the committer logs decoding errors
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range st.Regions {
-		if _, ok := p.nextRetry[run]; !ok && r.Phase == model.RegionWaiting && (st.Stream == nil || r.Paused) {
+		if _, ok := p.nextRetry[run]; !ok && st.AwaitsRetry(r) {
 			backoff := retry.Exponential(publishBackoff, maxPublishBackoff).Delay(r.Retries)
 			p.nextRetry[run] = p.t.m.cfg.Clock.Now() + p.t.m.cfg.TimeScale.Apply(backoff)
 		}

@@ -46,6 +46,7 @@ type session struct {
 	end     context.CancelCauseFunc
 	done    chan struct{} // closed when Session returns
 
+	opened  time.Time
 	heardAt atomic.Pointer[time.Time] // when the Hello or the latest heartbeat arrived
 
 	partialPeers bool // from the Hello
@@ -115,7 +116,7 @@ func (m *Manager) Session(stream AgentStream, node, key string) error {
 		t: t, node: node, key: key, boot: hello.BootId, program: hello.Program, end: end, done: make(chan struct{}),
 		beats: make(chan heartbeat, 1), health: make(chan *apiv1.Heartbeat, 1), outboxReady: make(chan struct{}, 1), reportReady: make(chan struct{}, 1),
 		pending: map[lifecycle.AttemptKey]*apiv1.SliceStatus{}, agentKnows: map[lifecycle.AttemptKey]bool{}, ackedSet: map[lifecycle.AttemptKey]bool{},
-		progress: map[lifecycle.AttemptKey]*apiv1.SliceStatus{}, partialPeers: hello.PartialPeers,
+		progress: map[lifecycle.AttemptKey]*apiv1.SliceStatus{}, partialPeers: hello.PartialPeers, opened: time.Now(),
 	}
 	s.heardAt.Store(new(time.Now()))
 	defer close(s.done)

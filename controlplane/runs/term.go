@@ -88,8 +88,9 @@ func (m *Manager) Lead(ctx context.Context) error {
 func (m *Manager) newLoop() *placement.Loop {
 	return placement.NewLoop(placement.Config{
 		Barn: m.cfg.Barn, Directory: m.cfg.Directory, Tables: &m.tables, Retry: m.cfg.TimeScale.Apply(time.Second), Log: m.log,
-		Propose: m.proposeAsLeader,
-		Demand:  m.demandOf,
+		Propose:       m.proposeAsLeader,
+		Demand:        m.demandOf,
+		ReportedUntil: m.reportedUntil,
 	})
 }
 

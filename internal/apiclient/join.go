@@ -248,6 +248,21 @@ func Renew(ctx context.Context, o JoinOptions) error {
 	return o.saveIssued(chain, resp.GetRevoked())
 }
 
+// IsRevoked reports whether the cluster has revoked the node's key, because the node was removed or replaced.
+func (o JoinOptions) IsRevoked(ctx context.Context) (bool, error) {
+	chain, err := o.NodeDir.Chain()
+	if err != nil {
+		return false, err
+	}
+	c, err := o.client(pki.ClientOptions{Roots: o.NodeDir.Roots, Trusts: o.NodeDir.Trusts, Now: o.certificateTime})
+	if err != nil {
+		return false, err
+	}
+	defer c.Close()
+	resp, err := v1.NewJoinServiceClient(c).CheckKey(ctx, &v1.CheckKeyRequest{Key: pki.CertFingerprint(chain[0])})
+	return resp.GetRevoked(), err
+}
+
 // saveIssued stores a new certificate, and then the list of revoked CAs. If the node stops between the two writes,
 // it renews again, because it has not yet recorded the list's new generation.
 func (o JoinOptions) saveIssued(chain []*x509.Certificate, revoked *v1.RevokedAuthorities) error {

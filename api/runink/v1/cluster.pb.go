@@ -2475,6 +2475,94 @@ func (x *RevokedAuthorities) GetKeys() []string {
 	return nil
 }
 
+type CheckKeyRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"` // fingerprint of the public key
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckKeyRequest) Reset() {
+	*x = CheckKeyRequest{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckKeyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckKeyRequest) ProtoMessage() {}
+
+func (x *CheckKeyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckKeyRequest.ProtoReflect.Descriptor instead.
+func (*CheckKeyRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *CheckKeyRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+type CheckKeyResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revoked       bool                   `protobuf:"varint,1,opt,name=revoked,proto3" json:"revoked,omitempty"` // false for an unknown key
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckKeyResponse) Reset() {
+	*x = CheckKeyResponse{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckKeyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckKeyResponse) ProtoMessage() {}
+
+func (x *CheckKeyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckKeyResponse.ProtoReflect.Descriptor instead.
+func (*CheckKeyResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *CheckKeyResponse) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
+}
+
 type ClockRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Now           *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=now,proto3" json:"now,omitempty"` // the caller's time, if it is a control node or a worker with a confirmed clock
@@ -2484,7 +2572,7 @@ type ClockRequest struct {
 
 func (x *ClockRequest) Reset() {
 	*x = ClockRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[41]
+	mi := &file_runink_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2496,7 +2584,7 @@ func (x *ClockRequest) String() string {
 func (*ClockRequest) ProtoMessage() {}
 
 func (x *ClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[41]
+	mi := &file_runink_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2509,7 +2597,7 @@ func (x *ClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockRequest.ProtoReflect.Descriptor instead.
 func (*ClockRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ClockRequest) GetNow() *timestamppb.Timestamp {
@@ -2530,7 +2618,7 @@ type ClockResponse struct {
 
 func (x *ClockResponse) Reset() {
 	*x = ClockResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[42]
+	mi := &file_runink_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2542,7 +2630,7 @@ func (x *ClockResponse) String() string {
 func (*ClockResponse) ProtoMessage() {}
 
 func (x *ClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[42]
+	mi := &file_runink_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2555,7 +2643,7 @@ func (x *ClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockResponse.ProtoReflect.Descriptor instead.
 func (*ClockResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ClockResponse) GetNow() *timestamppb.Timestamp {
@@ -2601,7 +2689,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[43]
+	mi := &file_runink_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2613,7 +2701,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[43]
+	mi := &file_runink_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2626,7 +2714,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *JoinRequest) GetRequestId() string {
@@ -2729,7 +2817,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[44]
+	mi := &file_runink_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2741,7 +2829,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[44]
+	mi := &file_runink_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2754,7 +2842,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -2827,7 +2915,7 @@ type ControlGrant struct {
 
 func (x *ControlGrant) Reset() {
 	*x = ControlGrant{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[45]
+	mi := &file_runink_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2839,7 +2927,7 @@ func (x *ControlGrant) String() string {
 func (*ControlGrant) ProtoMessage() {}
 
 func (x *ControlGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[45]
+	mi := &file_runink_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2852,7 +2940,7 @@ func (x *ControlGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlGrant.ProtoReflect.Descriptor instead.
 func (*ControlGrant) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ControlGrant) GetKek() []byte {
@@ -2899,7 +2987,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[46]
+	mi := &file_runink_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2911,7 +2999,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[46]
+	mi := &file_runink_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2924,7 +3012,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RenewRequest) GetCsr() []byte {
@@ -2986,7 +3074,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[47]
+	mi := &file_runink_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2998,7 +3086,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[47]
+	mi := &file_runink_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3011,7 +3099,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RenewResponse) GetChain() [][]byte {
@@ -3037,7 +3125,7 @@ type CertifyRequest struct {
 
 func (x *CertifyRequest) Reset() {
 	*x = CertifyRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[48]
+	mi := &file_runink_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3049,7 +3137,7 @@ func (x *CertifyRequest) String() string {
 func (*CertifyRequest) ProtoMessage() {}
 
 func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[48]
+	mi := &file_runink_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3062,7 +3150,7 @@ func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifyRequest.ProtoReflect.Descriptor instead.
 func (*CertifyRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CertifyRequest) GetCsr() []byte {
@@ -3082,7 +3170,7 @@ type CertifyResponse struct {
 
 func (x *CertifyResponse) Reset() {
 	*x = CertifyResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[49]
+	mi := &file_runink_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3094,7 +3182,7 @@ func (x *CertifyResponse) String() string {
 func (*CertifyResponse) ProtoMessage() {}
 
 func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[49]
+	mi := &file_runink_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3107,7 +3195,7 @@ func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifyResponse.ProtoReflect.Descriptor instead.
 func (*CertifyResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CertifyResponse) GetChain() [][]byte {
@@ -3330,7 +3418,11 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x12\n" +
-	"\x04keys\x18\x02 \x03(\tR\x04keys\"<\n" +
+	"\x04keys\x18\x02 \x03(\tR\x04keys\"A\n" +
+	"\x0fCheckKeyRequest\x12.\n" +
+	"\x03key\x18\x01 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x03key\",\n" +
+	"\x10CheckKeyResponse\x12\x18\n" +
+	"\arevoked\x18\x01 \x01(\bR\arevoked\"<\n" +
 	"\fClockRequest\x12,\n" +
 	"\x03now\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\"m\n" +
 	"\rClockResponse\x12,\n" +
@@ -3410,9 +3502,10 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\x0fRotateAuthority\x12!.runink.v1.RotateAuthorityRequest\x1a\x14.runink.v1.Authority\x12R\n" +
 	"\rRotateSecrets\x12\x1f.runink.v1.RotateSecretsRequest\x1a .runink.v1.RotateSecretsResponse\x12C\n" +
 	"\bHoldKeys\x12\x1a.runink.v1.HoldKeysRequest\x1a\x1b.runink.v1.HoldKeysResponse\x12R\n" +
-	"\rRecordRefusal\x12\x1f.runink.v1.RecordRefusalRequest\x1a .runink.v1.RecordRefusalResponse2\x80\x02\n" +
+	"\rRecordRefusal\x12\x1f.runink.v1.RecordRefusalRequest\x1a .runink.v1.RecordRefusalResponse2\xc5\x02\n" +
 	"\vJoinService\x12:\n" +
-	"\x05Clock\x12\x17.runink.v1.ClockRequest\x1a\x18.runink.v1.ClockResponse\x127\n" +
+	"\x05Clock\x12\x17.runink.v1.ClockRequest\x1a\x18.runink.v1.ClockResponse\x12C\n" +
+	"\bCheckKey\x12\x1a.runink.v1.CheckKeyRequest\x1a\x1b.runink.v1.CheckKeyResponse\x127\n" +
 	"\x04Join\x12\x16.runink.v1.JoinRequest\x1a\x17.runink.v1.JoinResponse\x12:\n" +
 	"\x05Renew\x12\x17.runink.v1.RenewRequest\x1a\x18.runink.v1.RenewResponse\x12@\n" +
 	"\aCertify\x12\x19.runink.v1.CertifyRequest\x1a\x1a.runink.v1.CertifyResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
@@ -3429,7 +3522,7 @@ func file_runink_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_runink_v1_cluster_proto_rawDescData
 }
 
-var file_runink_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_runink_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_runink_v1_cluster_proto_goTypes = []any{
 	(*OfferRequest)(nil),               // 0: runink.v1.OfferRequest
 	(*OfferResponse)(nil),              // 1: runink.v1.OfferResponse
@@ -3472,40 +3565,42 @@ var file_runink_v1_cluster_proto_goTypes = []any{
 	(*RecordRefusalRequest)(nil),       // 38: runink.v1.RecordRefusalRequest
 	(*RecordRefusalResponse)(nil),      // 39: runink.v1.RecordRefusalResponse
 	(*RevokedAuthorities)(nil),         // 40: runink.v1.RevokedAuthorities
-	(*ClockRequest)(nil),               // 41: runink.v1.ClockRequest
-	(*ClockResponse)(nil),              // 42: runink.v1.ClockResponse
-	(*JoinRequest)(nil),                // 43: runink.v1.JoinRequest
-	(*JoinResponse)(nil),               // 44: runink.v1.JoinResponse
-	(*ControlGrant)(nil),               // 45: runink.v1.ControlGrant
-	(*RenewRequest)(nil),               // 46: runink.v1.RenewRequest
-	(*RenewResponse)(nil),              // 47: runink.v1.RenewResponse
-	(*CertifyRequest)(nil),             // 48: runink.v1.CertifyRequest
-	(*CertifyResponse)(nil),            // 49: runink.v1.CertifyResponse
-	nil,                                // 50: runink.v1.RecordRefusalRequest.DetailEntry
-	(*timestamppb.Timestamp)(nil),      // 51: google.protobuf.Timestamp
-	(Consistency)(0),                   // 52: runink.v1.Consistency
+	(*CheckKeyRequest)(nil),            // 41: runink.v1.CheckKeyRequest
+	(*CheckKeyResponse)(nil),           // 42: runink.v1.CheckKeyResponse
+	(*ClockRequest)(nil),               // 43: runink.v1.ClockRequest
+	(*ClockResponse)(nil),              // 44: runink.v1.ClockResponse
+	(*JoinRequest)(nil),                // 45: runink.v1.JoinRequest
+	(*JoinResponse)(nil),               // 46: runink.v1.JoinResponse
+	(*ControlGrant)(nil),               // 47: runink.v1.ControlGrant
+	(*RenewRequest)(nil),               // 48: runink.v1.RenewRequest
+	(*RenewResponse)(nil),              // 49: runink.v1.RenewResponse
+	(*CertifyRequest)(nil),             // 50: runink.v1.CertifyRequest
+	(*CertifyResponse)(nil),            // 51: runink.v1.CertifyResponse
+	nil,                                // 52: runink.v1.RecordRefusalRequest.DetailEntry
+	(*timestamppb.Timestamp)(nil),      // 53: google.protobuf.Timestamp
+	(Consistency)(0),                   // 54: runink.v1.Consistency
 }
 var file_runink_v1_cluster_proto_depIdxs = []int32{
-	51, // 0: runink.v1.BootstrapRequest.now:type_name -> google.protobuf.Timestamp
-	51, // 1: runink.v1.OutsideAddress.expires:type_name -> google.protobuf.Timestamp
-	51, // 2: runink.v1.OutsideAddress.next_order:type_name -> google.protobuf.Timestamp
+	53, // 0: runink.v1.BootstrapRequest.now:type_name -> google.protobuf.Timestamp
+	53, // 1: runink.v1.OutsideAddress.expires:type_name -> google.protobuf.Timestamp
+	53, // 2: runink.v1.OutsideAddress.next_order:type_name -> google.protobuf.Timestamp
 	6,  // 3: runink.v1.OutsideAddress.failure:type_name -> runink.v1.OrderFailure
-	51, // 4: runink.v1.OrderFailure.time:type_name -> google.protobuf.Timestamp
+	53, // 4: runink.v1.OrderFailure.time:type_name -> google.protobuf.Timestamp
 	8,  // 5: runink.v1.SetAddressRequest.acme:type_name -> runink.v1.AcmeSettings
-	52, // 6: runink.v1.ClusterStatusRequest.consistency:type_name -> runink.v1.Consistency
+	54, // 6: runink.v1.ClusterStatusRequest.consistency:type_name -> runink.v1.Consistency
 	40, // 7: runink.v1.ClusterStatusResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	51, // 8: runink.v1.ClusterStatusResponse.certificate_ends:type_name -> google.protobuf.Timestamp
+	53, // 8: runink.v1.ClusterStatusResponse.certificate_ends:type_name -> google.protobuf.Timestamp
 	12, // 9: runink.v1.Member.health:type_name -> runink.v1.MemberHealth
-	51, // 10: runink.v1.MemberHealth.certificate_ends:type_name -> google.protobuf.Timestamp
+	53, // 10: runink.v1.MemberHealth.certificate_ends:type_name -> google.protobuf.Timestamp
 	11, // 11: runink.v1.ListMembersResponse.members:type_name -> runink.v1.Member
-	51, // 12: runink.v1.RotateSecretsResponse.began:type_name -> google.protobuf.Timestamp
+	53, // 12: runink.v1.RotateSecretsResponse.began:type_name -> google.protobuf.Timestamp
 	28, // 13: runink.v1.SetRetentionRequest.retention:type_name -> runink.v1.Retention
 	31, // 14: runink.v1.SetLogReceiverRequest.receiver:type_name -> runink.v1.LogReceiver
-	51, // 15: runink.v1.Authority.since:type_name -> google.protobuf.Timestamp
-	50, // 16: runink.v1.RecordRefusalRequest.detail:type_name -> runink.v1.RecordRefusalRequest.DetailEntry
-	51, // 17: runink.v1.ClockRequest.now:type_name -> google.protobuf.Timestamp
-	51, // 18: runink.v1.ClockResponse.now:type_name -> google.protobuf.Timestamp
-	45, // 19: runink.v1.JoinResponse.control:type_name -> runink.v1.ControlGrant
+	53, // 15: runink.v1.Authority.since:type_name -> google.protobuf.Timestamp
+	52, // 16: runink.v1.RecordRefusalRequest.detail:type_name -> runink.v1.RecordRefusalRequest.DetailEntry
+	53, // 17: runink.v1.ClockRequest.now:type_name -> google.protobuf.Timestamp
+	53, // 18: runink.v1.ClockResponse.now:type_name -> google.protobuf.Timestamp
+	47, // 19: runink.v1.JoinResponse.control:type_name -> runink.v1.ControlGrant
 	11, // 20: runink.v1.JoinResponse.peers:type_name -> runink.v1.Member
 	40, // 21: runink.v1.JoinResponse.revoked:type_name -> runink.v1.RevokedAuthorities
 	11, // 22: runink.v1.ControlGrant.peers:type_name -> runink.v1.Member
@@ -3531,36 +3626,38 @@ var file_runink_v1_cluster_proto_depIdxs = []int32{
 	23, // 42: runink.v1.ClusterService.RotateSecrets:input_type -> runink.v1.RotateSecretsRequest
 	25, // 43: runink.v1.ClusterService.HoldKeys:input_type -> runink.v1.HoldKeysRequest
 	38, // 44: runink.v1.ClusterService.RecordRefusal:input_type -> runink.v1.RecordRefusalRequest
-	41, // 45: runink.v1.JoinService.Clock:input_type -> runink.v1.ClockRequest
-	43, // 46: runink.v1.JoinService.Join:input_type -> runink.v1.JoinRequest
-	46, // 47: runink.v1.JoinService.Renew:input_type -> runink.v1.RenewRequest
-	48, // 48: runink.v1.JoinService.Certify:input_type -> runink.v1.CertifyRequest
-	1,  // 49: runink.v1.BootstrapService.Offer:output_type -> runink.v1.OfferResponse
-	3,  // 50: runink.v1.BootstrapService.Bootstrap:output_type -> runink.v1.BootstrapResponse
-	10, // 51: runink.v1.ClusterService.Status:output_type -> runink.v1.ClusterStatusResponse
-	14, // 52: runink.v1.ClusterService.ListMembers:output_type -> runink.v1.ListMembersResponse
-	16, // 53: runink.v1.ClusterService.RemoveMember:output_type -> runink.v1.RemoveMemberResponse
-	18, // 54: runink.v1.ClusterService.TransferLeadership:output_type -> runink.v1.TransferLeadershipResponse
-	20, // 55: runink.v1.ClusterService.Snapshot:output_type -> runink.v1.SnapshotChunk
-	22, // 56: runink.v1.ClusterService.Restore:output_type -> runink.v1.RestoreResponse
-	28, // 57: runink.v1.ClusterService.GetRetention:output_type -> runink.v1.Retention
-	28, // 58: runink.v1.ClusterService.SetRetention:output_type -> runink.v1.Retention
-	5,  // 59: runink.v1.ClusterService.GetAddress:output_type -> runink.v1.OutsideAddress
-	5,  // 60: runink.v1.ClusterService.SetAddress:output_type -> runink.v1.OutsideAddress
-	31, // 61: runink.v1.ClusterService.GetLogReceiver:output_type -> runink.v1.LogReceiver
-	31, // 62: runink.v1.ClusterService.SetLogReceiver:output_type -> runink.v1.LogReceiver
-	34, // 63: runink.v1.ClusterService.GetAuthority:output_type -> runink.v1.Authority
-	36, // 64: runink.v1.ClusterService.OfferAuthority:output_type -> runink.v1.OfferAuthorityResponse
-	34, // 65: runink.v1.ClusterService.RotateAuthority:output_type -> runink.v1.Authority
-	24, // 66: runink.v1.ClusterService.RotateSecrets:output_type -> runink.v1.RotateSecretsResponse
-	26, // 67: runink.v1.ClusterService.HoldKeys:output_type -> runink.v1.HoldKeysResponse
-	39, // 68: runink.v1.ClusterService.RecordRefusal:output_type -> runink.v1.RecordRefusalResponse
-	42, // 69: runink.v1.JoinService.Clock:output_type -> runink.v1.ClockResponse
-	44, // 70: runink.v1.JoinService.Join:output_type -> runink.v1.JoinResponse
-	47, // 71: runink.v1.JoinService.Renew:output_type -> runink.v1.RenewResponse
-	49, // 72: runink.v1.JoinService.Certify:output_type -> runink.v1.CertifyResponse
-	49, // [49:73] is the sub-list for method output_type
-	25, // [25:49] is the sub-list for method input_type
+	43, // 45: runink.v1.JoinService.Clock:input_type -> runink.v1.ClockRequest
+	41, // 46: runink.v1.JoinService.CheckKey:input_type -> runink.v1.CheckKeyRequest
+	45, // 47: runink.v1.JoinService.Join:input_type -> runink.v1.JoinRequest
+	48, // 48: runink.v1.JoinService.Renew:input_type -> runink.v1.RenewRequest
+	50, // 49: runink.v1.JoinService.Certify:input_type -> runink.v1.CertifyRequest
+	1,  // 50: runink.v1.BootstrapService.Offer:output_type -> runink.v1.OfferResponse
+	3,  // 51: runink.v1.BootstrapService.Bootstrap:output_type -> runink.v1.BootstrapResponse
+	10, // 52: runink.v1.ClusterService.Status:output_type -> runink.v1.ClusterStatusResponse
+	14, // 53: runink.v1.ClusterService.ListMembers:output_type -> runink.v1.ListMembersResponse
+	16, // 54: runink.v1.ClusterService.RemoveMember:output_type -> runink.v1.RemoveMemberResponse
+	18, // 55: runink.v1.ClusterService.TransferLeadership:output_type -> runink.v1.TransferLeadershipResponse
+	20, // 56: runink.v1.ClusterService.Snapshot:output_type -> runink.v1.SnapshotChunk
+	22, // 57: runink.v1.ClusterService.Restore:output_type -> runink.v1.RestoreResponse
+	28, // 58: runink.v1.ClusterService.GetRetention:output_type -> runink.v1.Retention
+	28, // 59: runink.v1.ClusterService.SetRetention:output_type -> runink.v1.Retention
+	5,  // 60: runink.v1.ClusterService.GetAddress:output_type -> runink.v1.OutsideAddress
+	5,  // 61: runink.v1.ClusterService.SetAddress:output_type -> runink.v1.OutsideAddress
+	31, // 62: runink.v1.ClusterService.GetLogReceiver:output_type -> runink.v1.LogReceiver
+	31, // 63: runink.v1.ClusterService.SetLogReceiver:output_type -> runink.v1.LogReceiver
+	34, // 64: runink.v1.ClusterService.GetAuthority:output_type -> runink.v1.Authority
+	36, // 65: runink.v1.ClusterService.OfferAuthority:output_type -> runink.v1.OfferAuthorityResponse
+	34, // 66: runink.v1.ClusterService.RotateAuthority:output_type -> runink.v1.Authority
+	24, // 67: runink.v1.ClusterService.RotateSecrets:output_type -> runink.v1.RotateSecretsResponse
+	26, // 68: runink.v1.ClusterService.HoldKeys:output_type -> runink.v1.HoldKeysResponse
+	39, // 69: runink.v1.ClusterService.RecordRefusal:output_type -> runink.v1.RecordRefusalResponse
+	44, // 70: runink.v1.JoinService.Clock:output_type -> runink.v1.ClockResponse
+	42, // 71: runink.v1.JoinService.CheckKey:output_type -> runink.v1.CheckKeyResponse
+	46, // 72: runink.v1.JoinService.Join:output_type -> runink.v1.JoinResponse
+	49, // 73: runink.v1.JoinService.Renew:output_type -> runink.v1.RenewResponse
+	51, // 74: runink.v1.JoinService.Certify:output_type -> runink.v1.CertifyResponse
+	50, // [50:75] is the sub-list for method output_type
+	25, // [25:50] is the sub-list for method input_type
 	25, // [25:25] is the sub-list for extension type_name
 	25, // [25:25] is the sub-list for extension extendee
 	0,  // [0:25] is the sub-list for field type_name
@@ -3579,7 +3676,7 @@ func file_runink_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_cluster_proto_rawDesc), len(file_runink_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   51,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

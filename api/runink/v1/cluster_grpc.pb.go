@@ -974,10 +974,11 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	JoinService_Clock_FullMethodName   = "/runink.v1.JoinService/Clock"
-	JoinService_Join_FullMethodName    = "/runink.v1.JoinService/Join"
-	JoinService_Renew_FullMethodName   = "/runink.v1.JoinService/Renew"
-	JoinService_Certify_FullMethodName = "/runink.v1.JoinService/Certify"
+	JoinService_Clock_FullMethodName    = "/runink.v1.JoinService/Clock"
+	JoinService_CheckKey_FullMethodName = "/runink.v1.JoinService/CheckKey"
+	JoinService_Join_FullMethodName     = "/runink.v1.JoinService/Join"
+	JoinService_Renew_FullMethodName    = "/runink.v1.JoinService/Renew"
+	JoinService_Certify_FullMethodName  = "/runink.v1.JoinService/Certify"
 )
 
 // JoinServiceClient is the client API for JoinService service.
@@ -989,6 +990,9 @@ type JoinServiceClient interface {
 	// Clock returns the current time and requires no credentials. A joining node first verifies the pin and signature
 	// while ignoring validity dates, then sets its time from this response, and then verifies again with dates.
 	Clock(ctx context.Context, in *ClockRequest, opts ...grpc.CallOption) (*ClockResponse, error)
+	// CheckKey reports whether a key is revoked, and requires no credentials. A node whose certificate is refused cannot
+	// otherwise tell its removal from a temporary fault, such as a wrong clock.
+	CheckKey(ctx context.Context, in *CheckKeyRequest, opts ...grpc.CallOption) (*CheckKeyResponse, error)
 	// Join consumes a single-use token and admits the node that the token is bound to.
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
 	// Renew issues a new certificate for the caller's key. It accepts an expired certificate if its key matches the
@@ -1011,6 +1015,16 @@ func (c *joinServiceClient) Clock(ctx context.Context, in *ClockRequest, opts ..
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ClockResponse)
 	err := c.cc.Invoke(ctx, JoinService_Clock_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *joinServiceClient) CheckKey(ctx context.Context, in *CheckKeyRequest, opts ...grpc.CallOption) (*CheckKeyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckKeyResponse)
+	err := c.cc.Invoke(ctx, JoinService_CheckKey_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1056,6 +1070,9 @@ type JoinServiceServer interface {
 	// Clock returns the current time and requires no credentials. A joining node first verifies the pin and signature
 	// while ignoring validity dates, then sets its time from this response, and then verifies again with dates.
 	Clock(context.Context, *ClockRequest) (*ClockResponse, error)
+	// CheckKey reports whether a key is revoked, and requires no credentials. A node whose certificate is refused cannot
+	// otherwise tell its removal from a temporary fault, such as a wrong clock.
+	CheckKey(context.Context, *CheckKeyRequest) (*CheckKeyResponse, error)
 	// Join consumes a single-use token and admits the node that the token is bound to.
 	Join(context.Context, *JoinRequest) (*JoinResponse, error)
 	// Renew issues a new certificate for the caller's key. It accepts an expired certificate if its key matches the
@@ -1076,6 +1093,9 @@ type UnimplementedJoinServiceServer struct{}
 
 func (UnimplementedJoinServiceServer) Clock(context.Context, *ClockRequest) (*ClockResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Clock not implemented")
+}
+func (UnimplementedJoinServiceServer) CheckKey(context.Context, *CheckKeyRequest) (*CheckKeyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckKey not implemented")
 }
 func (UnimplementedJoinServiceServer) Join(context.Context, *JoinRequest) (*JoinResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Join not implemented")
@@ -1121,6 +1141,24 @@ func _JoinService_Clock_Handler(srv interface{}, ctx context.Context, dec func(i
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(JoinServiceServer).Clock(ctx, req.(*ClockRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _JoinService_CheckKey_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckKeyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JoinServiceServer).CheckKey(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JoinService_CheckKey_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JoinServiceServer).CheckKey(ctx, req.(*CheckKeyRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1189,6 +1227,10 @@ var JoinService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Clock",
 			Handler:    _JoinService_Clock_Handler,
+		},
+		{
+			MethodName: "CheckKey",
+			Handler:    _JoinService_CheckKey_Handler,
 		},
 		{
 			MethodName: "Join",

@@ -511,9 +511,12 @@ func (x *GetNodeRequest) GetName() string {
 type DrainNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
-	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`     // node name
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"` // shown to users and recorded
+	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Name      string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`     // node name
+	Reason    string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"` // shown to users and recorded
+	// The machine is known to be off, so its jobs are requeued without waiting for their outage timeout. The node must
+	// be lost.
+	Down          bool `protobuf:"varint,4,opt,name=down,proto3" json:"down,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -567,6 +570,13 @@ func (x *DrainNodeRequest) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *DrainNodeRequest) GetDown() bool {
+	if x != nil {
+		return x.Down
+	}
+	return false
 }
 
 type ResumeNodeRequest struct {
@@ -1320,12 +1330,13 @@ const file_runink_v1_node_proto_rawDesc = "" +
 	"\x11ListNodesResponse\x12%\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x0f.runink.v1.NodeR\x05nodes\"-\n" +
 	"\x0eGetNodeRequest\x12\x1b\n" +
-	"\x04name\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"x\n" +
+	"\x04name\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"\x8c\x01\n" +
 	"\x10DrainNodeRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04name\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12\x1f\n" +
-	"\x06reason\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x06reason\"X\n" +
+	"\x06reason\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x06reason\x12\x12\n" +
+	"\x04down\x18\x04 \x01(\bR\x04down\"X\n" +
 	"\x11ResumeNodeRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +

@@ -338,6 +338,7 @@ type StepOpen struct {
 	// A random session name, for a step that must survive the loss of its stream. A later call with the same name
 	// resumes the session.
 	Session       string `protobuf:"bytes,9,opt,name=session,proto3" json:"session,omitempty"`
+	LastStep      bool   `protobuf:"varint,11,opt,name=last_step,json=lastStep,proto3" json:"last_step,omitempty"` // with session: the caller holds the allocation, and will release it after this step
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -461,6 +462,13 @@ func (x *StepOpen) GetSession() string {
 		return x.Session
 	}
 	return ""
+}
+
+func (x *StepOpen) GetLastStep() bool {
+	if x != nil {
+		return x.LastStep
+	}
+	return false
 }
 
 type isStepOpen_Purpose interface {
@@ -1671,6 +1679,7 @@ type TaskEnd struct {
 	Usage         *Usage                 `protobuf:"bytes,5,opt,name=usage,proto3" json:"usage,omitempty"`                                       // usage of the task and the children that it waited for
 	MemoryLimited bool                   `protobuf:"varint,6,opt,name=memory_limited,json=memoryLimited,proto3" json:"memory_limited,omitempty"` // the node enforced StepGrant.memory
 	OutOfMemory   bool                   `protobuf:"varint,7,opt,name=out_of_memory,json=outOfMemory,proto3" json:"out_of_memory,omitempty"`     // the task was killed because the step exceeded that limit
+	EndedUnixMs   int64                  `protobuf:"varint,8,opt,name=ended_unix_ms,json=endedUnixMs,proto3" json:"ended_unix_ms,omitempty"`     // when the task ended, which is long ago after an outage; 0 if unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1754,6 +1763,13 @@ func (x *TaskEnd) GetOutOfMemory() bool {
 	return false
 }
 
+func (x *TaskEnd) GetEndedUnixMs() int64 {
+	if x != nil {
+		return x.EndedUnixMs
+	}
+	return 0
+}
+
 type Attached struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Offset        int64                  `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`     // offset of the output that follows
@@ -1828,7 +1844,7 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	" \x01(\v2\x1a.runink.v1.LLMRouteRequestH\x00R\bprovider\x12\x1a\n" +
 	"\bsequence\x18\b \x01(\x03R\bsequence\x12\x1a\n" +
 	"\breceived\x18\t \x01(\x03R\breceivedB\t\n" +
-	"\amessage\"\xcf\x02\n" +
+	"\amessage\"\xec\x02\n" +
 	"\bStepOpen\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x10\n" +
@@ -1841,7 +1857,8 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x06signal\x18\b \x01(\v2\x15.runink.v1.StepSignalH\x00R\x06signal\x12\x14\n" +
 	"\x04port\x18\n" +
 	" \x01(\rH\x00R\x04port\x12\x18\n" +
-	"\asession\x18\t \x01(\tR\asessionB\t\n" +
+	"\asession\x18\t \x01(\tR\asession\x12\x1b\n" +
+	"\tlast_step\x18\v \x01(\bR\blastStepB\t\n" +
 	"\apurpose\"8\n" +
 	"\n" +
 	"StepSignal\x12\x12\n" +
@@ -1953,7 +1970,7 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\vStepFailure\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x12\n" +
-	"\x04hint\x18\x03 \x01(\tR\x04hint\"\xd2\x01\n" +
+	"\x04hint\x18\x03 \x01(\tR\x04hint\"\xf6\x01\n" +
 	"\aTaskEnd\x12\x12\n" +
 	"\x04rank\x18\x01 \x01(\x05R\x04rank\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\x05R\x04code\x12\x16\n" +
@@ -1961,7 +1978,8 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12&\n" +
 	"\x05usage\x18\x05 \x01(\v2\x10.runink.v1.UsageR\x05usage\x12%\n" +
 	"\x0ememory_limited\x18\x06 \x01(\bR\rmemoryLimited\x12\"\n" +
-	"\rout_of_memory\x18\a \x01(\bR\voutOfMemory\">\n" +
+	"\rout_of_memory\x18\a \x01(\bR\voutOfMemory\x12\"\n" +
+	"\rended_unix_ms\x18\b \x01(\x03R\vendedUnixMs\">\n" +
 	"\bAttached\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x1a\n" +
 	"\bterminal\x18\x02 \x01(\bR\bterminal2\x80\x02\n" +

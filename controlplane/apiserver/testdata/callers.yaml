@@ -1,6 +1,7 @@
 BootstrapService/Offer: [operator]
 BootstrapService/Bootstrap: [operator]
 JoinService/Clock: [anonymous, viewer, runner, admin, node, control, operator, netboot]
+JoinService/CheckKey: [anonymous, viewer, runner, admin, node, control, operator, netboot]
 JoinService/Join: [anonymous]
 JoinService/Renew: [node, control]
 JoinService/Certify: [control]

@@ -231,17 +231,25 @@ func (h Hooks) nodeLost(tx *barn.Tx, m barn.Meta, p NodeLoss) (none, error) {
 type DrainRequest struct {
 	Node   string `json:"node"`
 	Drain  bool   `json:"drain"`
+	Down   bool   `json:"down,omitempty"` // see nodeDown; needs feature.OutagePolicies
 	Reason string `json:"reason,omitempty"`
 }
 
 func (h Hooks) nodeDrain(tx *barn.Tx, m barn.Meta, p DrainRequest) (none, error) {
-	tx.Audit(map[string]string{"node": p.Node, "drain": fmt.Sprint(p.Drain), "reason": p.Reason})
+	audited := map[string]string{"node": p.Node, "drain": fmt.Sprint(p.Drain), "reason": p.Reason}
+	if p.Down {
+		audited["down"] = "true"
+	}
+	tx.Audit(audited)
 	ns, err := h.admittedNode(tx, "drain node", p.Node)
 	if err != nil {
 		return none{}, err
 	}
 	ns.Draining, ns.DrainReason, ns.Changed = p.Drain, p.Reason, m.Time
-	return none{}, barn.Put(tx, model.NodePrefix+p.Node, ns)
+	if err := barn.Put(tx, model.NodePrefix+p.Node, ns); err != nil || !p.Down {
+		return none{}, err
+	}
+	return none{}, h.nodeDown(tx, m, p.Node, ns)
 }
 
 // LabelRequest is the payload of CmdNodeLabel.
@@ -288,7 +296,7 @@ func (h Hooks) admittedNode(r barn.Reader, op, node string) (model.NodeState, er
 func NodeRemoved(tx *barn.Tx, node string) error {
 	if model.HasPlacedSlices(tx, node) {
 		return errs.E(errs.Conflict, "remove node", "slices are placed on node %s", node).WithField("name").
-			WithHint("run `runink node drain %s --reason …` and wait until the node is drained", node)
+			WithHint("run `runink node drain %s --reason …` and wait until the node is drained; add --down if the machine is dead", node)
 	}
 	tx.Delete(model.NodePrefix + node)
 	return nil

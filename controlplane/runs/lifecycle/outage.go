@@ -3,10 +3,12 @@ package lifecycle
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
 )
 
@@ -40,6 +42,15 @@ func (h Hooks) jobsLost(tx *barn.Tx, m barn.Meta, p JobsLoss) (none, error) {
 		return none{}, err
 	}
 	return none{}, h.markSlicesLost(tx, m, p.Node, lostAfter(p.Seconds, fmt.Sprintf("no heartbeat for %d seconds", p.Seconds)))
+}
+
+// nodeDown gives up all jobs of a lost node, because an operator knows that the machine is off.
+func (h Hooks) nodeDown(tx *barn.Tx, m barn.Meta, node string, ns model.NodeState) error {
+	if ns.State != model.NodeLost {
+		return errs.E(errs.Conflict, "drain node", "node %s is not lost, so it may still run its jobs", node).WithField("down").
+			WithHint("switch the machine off, and wait until `runink node list` shows it as lost")
+	}
+	return h.markSlicesLost(tx, m, node, lostAfter(math.MaxInt64, "an operator declared the node down"))
 }
 
 // lostAfter selects the attempts whose outage timeout is at most the given one.
@@ -80,4 +91,14 @@ func (a *runAttempts) accountedEnd(s *model.SliceState) (time.Time, error) {
 	}
 	script, _, err := a.tables.Slice(a.tx, a.run, spec.Slices[0].Name)
 	return cmp.Or(script.LateEnd, s.LateEnd, a.now), err
+}
+
+// endUncertainty is by how much the recorded ends of two slices may differ if they really ended together.
+const endUncertainty = 10 * time.Second
+
+// outlivedScript reports whether a job's slice was stopped by its own node long after the script had ended. That
+// happens when no leader is there to stop it, and says nothing about the job.
+func outlivedScript(s, script model.NamedSlice) bool {
+	stoppedByNode := s.Exit.Reason == model.ExitFenced || s.Exit.Reason == model.ExitTimeLimit
+	return stoppedByNode && !script.LateEnd.IsZero() && s.LateEnd.After(script.LateEnd.Add(endUncertainty))
 }

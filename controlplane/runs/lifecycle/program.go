@@ -66,8 +66,10 @@ func AttemptOf(r barn.Reader, run string) (*Attempt, error) {
 // or if the script failed and that exit explains the failure.
 func programExit(all []model.NamedSlice) *model.Exit {
 	script := all[0].Exit
-	weight := func(e *model.Exit) int {
-		switch {
+	weight := func(s model.NamedSlice) int {
+		switch e := s.Exit; {
+		case outlivedScript(s, all[0]):
+			return -1
 		case e.Reason == "oom":
 			return 6
 		case e == script && (e.Reason == model.ExitSuccess || e.Reason == model.ExitTimeLimit):
@@ -83,7 +85,7 @@ func programExit(all []model.NamedSlice) *model.Exit {
 		}
 		return 1
 	}
-	return slices.MaxFunc(all, func(a, b model.NamedSlice) int { return weight(a.Exit) - weight(b.Exit) }).Exit
+	return slices.MaxFunc(all, func(a, b model.NamedSlice) int { return weight(a) - weight(b) }).Exit
 }
 
 // updateProgram is the part of updateRegion that is specific to programs.

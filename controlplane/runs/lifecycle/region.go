@@ -375,13 +375,16 @@ func (a *runAttempts) retryOrFail(region int, all []model.NamedSlice) error {
 		if classifyExit(c.Exit) != exitInfrastructure {
 			r.Retries++
 		}
-		var err error
+		waits, err := a.waitsOutFailure(r, c.Exit)
+		if err != nil {
+			return err
+		}
 		if relisted, err = a.relistIfStale(c, r.Retries); err != nil {
 			return err
 		}
 		if a.st.Phase == model.RunPublishing { // publishing is retried until it succeeds or the run is cancelled
 			a.st.Reason, a.st.Hint = "not published yet: "+r.LastReason, c.Exit.Hint
-		} else if a.st.Stream != nil && classifyExit(c.Exit) == exitSecondary { // An outage of an external system never fails a streaming run.
+		} else if waits {
 			r.Paused = r.Retries > MaxRetries
 		} else if classifyExit(c.Exit) == exitPermanent && !relisted || r.Retries > MaxRetries {
 			r.Phase = model.RegionFailed

@@ -105,12 +105,22 @@ func (s *State) HasOutput(block, digest string) bool {
 	})
 }
 
-// WaitReason returns the reasons in Waits as one string, or "" unless the run is running.
+// WaitReason says why an unfinished run makes no progress, or returns "".
 func (s *State) WaitReason() string {
+	for _, r := range s.Regions {
+		if r.Paused && s.Stream == nil && !s.Final() {
+			return "will retry: " + r.LastReason
+		}
+	}
 	if s.Phase != RunRunning || len(s.Waits) == 0 {
 		return ""
 	}
 	return strings.Join(slices.Sorted(maps.Values(s.Waits)), "; ")
+}
+
+// AwaitsRetry reports whether a region of the run has failed, and starts again after a backoff.
+func (s *State) AwaitsRetry(r RegionState) bool {
+	return r.Phase == RegionWaiting && (r.Paused || s.Phase == RunPublishing && s.Stream == nil)
 }
 
 // Final reports whether the run has reached a terminal phase.
@@ -129,8 +139,7 @@ type RegionState struct {
 	// the attempt stops. Otherwise the run ends.
 	Preempted bool  `json:"preempted,omitempty"`
 	Queued    Nanos `json:"queued,omitempty"` // traced runs only: when the region became pending, if later than the submission
-	// Paused is set while a streaming run's region backs off before its next attempt, because an external system is
-	// unavailable.
+	// Paused is set while the region backs off before its next attempt, because an external system is unavailable.
 	Paused bool `json:"paused,omitempty"`
 	// Suspended is set while a batch job is suspended, and so does not count towards fair share.
 	Suspended bool `json:"suspended,omitempty"`

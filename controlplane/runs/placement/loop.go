@@ -24,8 +24,11 @@ type Config struct {
 	Propose func(ctx context.Context, kind string, essential bool, payload, out any) error
 	// Demand returns the demand of a coordinator on a node. It is the zero value if it is not known.
 	Demand func(node string, coordinator lifecycle.AttemptKey) Demand
-	Retry  time.Duration // delay after a rejected placement or an error
-	Log    *slog.Logger
+	// ReportedUntil reports whether a slice that was placed on a node at one time is known not to have ended long before
+	// another. After an outage, that takes until the node has sent its reports.
+	ReportedUntil func(node string, placed, until time.Time) bool
+	Retry         time.Duration // delay after a rejected placement or an error
+	Log           *slog.Logger
 }
 
 // Loop is the placement loop for one term as leader. It also answers queries about waiting runs. Its queue is empty

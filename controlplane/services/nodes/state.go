@@ -70,6 +70,9 @@ func (s *server) Get(ctx context.Context, req *v1.GetNodeRequest) (*v1.Node, err
 
 // Drain implements NodeService.
 func (s *server) Drain(ctx context.Context, req *v1.DrainNodeRequest) (*v1.Node, error) {
+	if req.Down {
+		return s.runs.DeclareDown(ctx, service.CallerOf(ctx).String(), req.RequestId, req.Name, req.Reason)
+	}
 	return s.runs.Drain(ctx, service.CallerOf(ctx).String(), req.RequestId, req.Name, true, req.Reason)
 }
 

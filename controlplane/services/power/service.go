@@ -167,6 +167,9 @@ func (s *server) Switch(ctx context.Context, req *v1.SwitchPowerRequest) (*v1.Po
 	if bmc.Action(cmd.Action) != bmc.On && !cmd.Force && s.runs.Alive(rec.Node) {
 		return nil, errs.E(errs.Conflict, "", "node %s is up, and cutting its power would kill everything running on it", rec.Node).WithHint("drain the node, then add --force")
 	}
+	if bmc.Action(cmd.Action) != bmc.On && !cmd.Force && model.HasPlacedSlices(v, rec.Node) {
+		return nil, errs.E(errs.Conflict, "", "node %s is silent, but its jobs may still be running", rec.Node).WithHint("add --force to kill them")
+	}
 	var firstCallID string
 	if err := s.h.Propose(ctx, cmdSwitch, cmd, req.GetRequestId(), &firstCallID); err != nil {
 		return nil, err
