@@ -36,8 +36,9 @@ type Agent struct {
 	knownBlobs knownBlobs
 	upgrade    upgradeState
 	peers      peerTable
-	savedPeers []byte      // the contents of peersFile
-	connected  atomic.Bool // a session is open, and has renewed the lease
+	diskFault  atomic.Pointer[diskFault] // the latest; see refuse
+	savedPeers []byte                    // the contents of peersFile
+	connected  atomic.Pointer[time.Time] // when the open session first renewed the lease; nil without one
 
 	cache     *cache.Cache
 	hardware  *hardware.Checks
@@ -245,8 +246,11 @@ func (a *Agent) reconcile(ctx context.Context, d *apiv1.DesiredState) error {
 			t.setIdleCPU(assignment)
 			continue
 		}
+		if a.reporter.status(id) != nil { // It was refused, and its exit may be on its way to the leader.
+			continue
+		}
 		if err := a.startAssignment(id, assignment); err != nil {
-			return err
+			a.refuse(assignment.Key, err)
 		}
 	}
 	return nil
@@ -264,13 +268,17 @@ func (a *Agent) unfinishedAttempts(selected func(*attempt) bool) (all []*attempt
 	return all
 }
 
+func (a *Agent) attemptDir(id string) string {
+	return filepath.Join(a.cfg.Dir, "attempts", url.PathEscape(id))
+}
+
 // startAssignment saves a new assignment to disk and starts its attempt.
 func (a *Agent) startAssignment(id string, assignment *apiv1.SliceAssignment) error {
 	b, err := protojson.Marshal(assignment)
 	if err != nil {
 		return err
 	}
-	t := a.newAttempt(id, filepath.Join(a.cfg.Dir, "attempts", url.PathEscape(id)))
+	t := a.newAttempt(id, a.attemptDir(id))
 	switch err := os.Mkdir(t.dir, 0o700); {
 	case err == nil:
 		t.createdHere = true
@@ -310,8 +318,9 @@ func (a *Agent) forget(ctx context.Context, id string) (gone bool, err error) {
 	a.mu.Lock()
 	t := a.attempts[id]
 	a.mu.Unlock()
-	if t == nil {
-		return true, nil // duplicate acknowledgement
+	if t == nil { // a refused slice, or a duplicate acknowledgement
+		a.reporter.forget(id)
+		return true, os.RemoveAll(a.attemptDir(id))
 	}
 	if !t.finished() {
 		return false, nil // acknowledged before we reported the exit: the leader has given up on the attempt

@@ -174,12 +174,11 @@ func (t *attempt) killAndWait(cause error) error {
 // runToExit resumes the slice from the state in its record, waits for it to exit, and stores its outputs.
 func (t *attempt) runToExit(ctx context.Context, assignment *apiv1.SliceAssignment) (*keeper.Exit, error) {
 	t.mu.Lock()
-	exit := t.rec.Exit
+	exit, known := t.rec.Exit, t.rec.Launched
 	t.mu.Unlock()
 	if exit == nil {
 		var h *keeper.Handle
-		known := false
-		if !t.createdHere {
+		if !known && !t.createdHere {
 			var err error
 			if known, err = t.a.keeperKnows(ctx, t.id); err != nil {
 				return nil, err
@@ -423,7 +422,8 @@ func (t *attempt) drop(ctx context.Context, reason string) {
 		return
 	}
 	t.dropping = true
-	if t.rec.Dropped == "" {
+	scriptEnded := t.rec.Done != nil && t.rec.Done.Script != nil // Its result stands, even if it was not reported yet.
+	if t.rec.Dropped == "" && !scriptEnded {
 		t.rec.Dropped = reason
 		if err := t.save(); err != nil {
 			t.log.Error("failed to save attempt record", "err", err)

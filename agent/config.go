@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"log/slog"
 	"net/netip"
 	"time"
@@ -77,6 +78,8 @@ type Config struct {
 	OnAuthorities func(generation uint64)
 	// OnRefused is called when the leader rejects this node's certificate. Optional.
 	OnRefused func()
+	// IsRevoked asks the cluster whether this node was removed or replaced. Optional.
+	IsRevoked func(context.Context) (bool, error)
 	// Health runs additional node health checks, and returns nil if the node is healthy.
 	Health func() error
 	// OnHealth is called with the result of the health checks before each heartbeat. Optional.

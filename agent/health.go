@@ -51,7 +51,7 @@ func (a *Agent) checkHealth(ctx context.Context) (*keeper.Capabilities, error) {
 	if err != nil {
 		return nil, err
 	}
-	return caps, cmp.Or(a.cfg.Health(), a.checkSuperseded(), a.hardware.Err(), a.jobs.Health(), a.gpus.Err(), a.gpuMonitor.Err())
+	return caps, cmp.Or(a.cfg.Health(), a.checkSuperseded(), a.checkDisk(), a.hardware.Err(), a.jobs.Health(), a.gpus.Err(), a.gpuMonitor.Err())
 }
 
 // notEnforced asks each component which guarantees it does not enforce on this node, and combines the lists.

@@ -24,7 +24,7 @@ func (n node) API() grpc.ClientConnInterface        { return n.a.cfg.API }
 func (n node) Scaled(d time.Duration) time.Duration { return n.a.cfg.TimeScale.Apply(d) }
 func (n node) Boottime() time.Duration              { return n.a.cfg.Machine.Boottime() }
 func (n node) Context() context.Context             { return n.a.runCtx }
-func (n node) Connected() bool                      { return n.a.connected.Load() }
+func (n node) Connected() bool                      { return n.a.connected.Load() != nil }
 func (n node) Go(f func())                          { n.a.wg.Go(f) }
 
 // Retry calls fn until it succeeds, fails permanently, or ctx is done. Errors that a new leader, a repaired network,
@@ -76,10 +76,17 @@ func (n node) ClusterAddressMatcher() func(netip.Addr) bool {
 }
 
 func (n node) FindUnlistedPeer(ctx context.Context, a netip.Addr) (*apiv1.Peer, error) {
-	return n.a.peers.findUnlisted(ctx, n.API(), a)
+	return n.a.peers.findUnlisted(ctx, n.API(), n.Connected(), a)
 }
 
 func (n node) IsUnlistedPeer(ctx context.Context, a netip.Addr) (bool, error) {
 	p, err := n.FindUnlistedPeer(ctx, a)
 	return p != nil, err
+}
+
+func (n node) ConnectedFor() time.Duration {
+	if since := n.a.connected.Load(); since != nil {
+		return time.Since(*since)
+	}
+	return 0
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/fence"
 	"github.com/runink/runink/slice/keeper"
 )
@@ -75,9 +76,23 @@ func (a *Agent) checkSuperseded() error {
 	return nil
 }
 
-// isBootRefused reports whether the leader has answered that another boot has this node's identity. It has then given
-// up all attempts of this boot.
-func isBootRefused(err error) bool { return isFencedBy(err, "boot_id") }
+// isGivenUp reports whether a session failed because the cluster has given up all attempts on this machine. That is
+// so if another boot has the node's identity, or if the node was removed.
+func (a *Agent) isGivenUp(ctx context.Context, sessionErr error) bool {
+	if !errors.Is(sessionErr, errs.Unauthenticated) {
+		return isFencedBy(sessionErr, "boot_id")
+	}
+	if a.cfg.IsRevoked == nil || len(a.unfinishedAttempts(func(t *attempt) bool { return !t.Superseded() })) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.cfg.TimeScale.Apply(minWelcomeTimeout))
+	defer cancel()
+	revoked, err := a.cfg.IsRevoked(ctx)
+	if err != nil {
+		a.cfg.Log.Warn("cannot determine whether this node was removed", "err", err)
+	}
+	return revoked
+}
 
 // withAge returns a status that says how long ago its slice exited. The leader needs no synchronized clocks for that.
 func withAge(st *apiv1.SliceStatus) *apiv1.SliceStatus {

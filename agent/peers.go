@@ -21,9 +21,11 @@ const (
 	// end discarded the tunnel between two jobs, the other end would keep sending with the old session key, and the
 	// second job would stall for 15 s. WireGuard stops using a key after 180 s (Reject-After-Time).
 	tunnelLinger = 4 * time.Minute
-	// lookupTTL is how long the leader's answers to FindPeer are cached, and maxLookups is how many.
+	// lookupTTL is how long the leader's answers to FindPeer are current, and maxLookups is how many are cached.
 	lookupTTL  = 10 * time.Second
 	maxLookups = 4096
+	// refreshTimeout is how long a connection waits for the leader before it uses an outdated answer.
+	refreshTimeout = 2 * time.Second
 )
 
 // peerTable holds what this node knows about the other nodes. The zero value is ready to use, and it is safe for
@@ -35,8 +37,13 @@ type peerTable struct {
 	networks []string // see DesiredState.node_networks
 	unlisted map[*apiv1.Peer]time.Time
 
-	lookups      map[netip.Addr]*apiv1.Peer // nil for an address that belongs to no node
-	lookupsSince time.Time
+	lookups map[netip.Addr]peerLookup
+}
+
+// peerLookup is the leader's answer to FindPeer.
+type peerLookup struct {
+	peer *apiv1.Peer // nil for an address that belongs to no node
+	at   time.Time
 }
 
 // update stores the peers of a desired state, and returns the peers that need a tunnel.
@@ -80,23 +87,36 @@ func (t *peerTable) isLargeCluster() bool {
 	return t.partial || len(t.listed) >= nodecfg.LargeCluster
 }
 
-// findUnlisted implements workload.Node.FindUnlistedPeer.
-func (t *peerTable) findUnlisted(ctx context.Context, leader grpc.ClientConnInterface, a netip.Addr) (*apiv1.Peer, error) {
-	if p, ok := t.cached(a); ok {
-		return p, nil
+// findUnlisted implements workload.Node.FindUnlistedPeer. Without a leader it uses outdated answers, so that a running
+// job can still reconnect to its servers.
+func (t *peerTable) findUnlisted(ctx context.Context, leader grpc.ClientConnInterface, connected bool, a netip.Addr) (*apiv1.Peer, error) {
+	last, known := t.cached(a)
+	if known && (!connected || time.Since(last.at) <= lookupTTL) {
+		return last.peer, nil
+	}
+	if known {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, refreshTimeout)
+		defer cancel()
 	}
 	resp, err := apiv1.NewAgentServiceClient(leader).FindPeer(ctx, &apiv1.FindPeerRequest{Address: a.String()})
-	if err != nil {
+	switch {
+	case err != nil && known:
+		return last.peer, nil
+	case err != nil:
 		return nil, errs.E(errs.Unavailable, "ask the leader whether "+a.String()+" belongs to a node", "%w", err)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.lookups[a] = resp.Peer
+	if t.lookups == nil || len(t.lookups) >= maxLookups {
+		t.lookups = map[netip.Addr]peerLookup{}
+	}
+	t.lookups[a] = peerLookup{resp.Peer, time.Now()}
 	return resp.Peer, nil
 }
 
-// cached returns the result of findUnlisted, if it is known without asking the leader.
-func (t *peerTable) cached(a netip.Addr) (*apiv1.Peer, bool) {
+// cached returns what is known about an address without asking the leader.
+func (t *peerTable) cached(a netip.Addr) (peerLookup, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	mayContain := func(text string) bool {
@@ -104,10 +124,7 @@ func (t *peerTable) cached(a netip.Addr) (*apiv1.Peer, bool) {
 		return err != nil || network.Contains(a)
 	}
 	if !t.partial || len(t.networks) > 0 && !slices.ContainsFunc(t.networks, mayContain) {
-		return nil, true
-	}
-	if time.Since(t.lookupsSince) > lookupTTL || len(t.lookups) >= maxLookups {
-		t.lookups, t.lookupsSince = map[netip.Addr]*apiv1.Peer{}, time.Now()
+		return peerLookup{at: time.Now()}, true
 	}
 	p, ok := t.lookups[a]
 	return p, ok

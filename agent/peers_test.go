@@ -74,10 +74,11 @@ func TestFindUnlistedPeer(t *testing.T) {
 			{"no leader", "192.0.2.1", 0, down, nil, errs.Unavailable},
 			{"not a node", "192.0.2.1", 0, peerFinder{}, nil, nil},
 			{"a node has joined", "192.0.2.1", 2 * lookupTTL, peerFinder{peer: peer}, peer, nil},
-			{"cached", "192.0.2.1", 0, down, peer, nil},
+			{"cached", "192.0.2.1", 0, peerFinder{}, peer, nil},
+			{"outdated, but no leader", "192.0.2.1", time.Hour, down, peer, nil},
 		} {
 			time.Sleep(step.after)
-			if got, err := table.findUnlisted(t.Context(), step.leader, netip.MustParseAddr(step.address)); got != step.want || !errors.Is(err, step.wantErr) {
+			if got, err := table.findUnlisted(t.Context(), step.leader, true, netip.MustParseAddr(step.address)); got != step.want || !errors.Is(err, step.wantErr) {
 				t.Errorf("%s: got %v, %v; want %v, %v", step.name, got, err, step.want, step.wantErr)
 			}
 		}

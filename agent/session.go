@@ -67,11 +67,11 @@ func (a *Agent) maintainSession(ctx context.Context) error {
 		if l, ok := a.cfg.API.(interface{ AbandonAddress() }); ok {
 			l.AbandonAddress() // another control node may be the leader by now, or know the new leader
 		}
-		if isBootRefused(err) {
-			a.killSuperseded(ctx, 0, func(string) bool { return true })
-		}
 		if errors.Is(err, errs.Unauthenticated) {
 			a.cfg.OnRefused()
+		}
+		if a.isGivenUp(ctx, err) {
+			a.killSuperseded(ctx, 0, func(string) bool { return true })
 		}
 		switch {
 		case errors.As(err, new(nodeChange)):
@@ -138,7 +138,7 @@ func (a *Agent) runSession(ctx context.Context, timeout time.Duration, onWelcome
 	a.killSuperseded(ctx, s.heartbeatInterval(), func(id string) bool {
 		return slices.ContainsFunc(s.welcome.Superseded, func(k *apiv1.SliceKey) bool { return idOf(k) == id })
 	})
-	defer a.connected.Store(false)
+	defer a.connected.Store(nil)
 
 	var wg sync.WaitGroup
 	run := func(f func(context.Context) error) {
@@ -501,7 +501,7 @@ func (s *session) renewLease(ctx context.Context, ack *apiv1.HeartbeatAck) error
 	if _, err := s.a.cfg.Keeper.SetDeadline(ctx, time.Duration(ack.SentBoottime)+lease); err != nil {
 		return err
 	}
-	s.a.connected.Store(true)
+	s.a.connected.CompareAndSwap(nil, new(time.Now()))
 	select {
 	case s.renewed <- struct{}{}:
 	default:

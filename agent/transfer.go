@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -23,13 +24,14 @@ type blobClient struct {
 	// objects is the client for the cluster's S3 store. The agent has no credentials, so a control node signs each
 	// request.
 	objects      bucket.Client
-	lastBlobInS3 atomic.Bool // the last checkpoint blob went to the S3 store
+	lastBlobInS3 atomic.Bool               // the last checkpoint blob went to the S3 store
+	diskFault    atomic.Pointer[diskFault] // the latest download that found no space
 }
 
 // Fetch downloads a blob starting at req.Offset, resuming after interruptions. It calls onStall whenever a write to
 // w fails or the S3 store is unavailable.
 func (c *blobClient) Fetch(ctx context.Context, log *slog.Logger, req *apiv1.DownloadBlobRequest, w io.Writer, onStall func(error)) error {
-	dst := &download{req: req, w: w, onStall: onStall}
+	dst := &download{req: req, w: w, onStall: onStall, fault: &c.diskFault}
 	return c.node.Retry(ctx, log, "fetch blob", func(ctx context.Context) error {
 		req.Direct = true
 		signedReq, err := c.downloadFromControlNode(ctx, dst)
@@ -50,11 +52,15 @@ type download struct {
 	req     *apiv1.DownloadBlobRequest
 	w       io.Writer
 	onStall func(error)
+	fault   *atomic.Pointer[diskFault]
 }
 
 func (d *download) Write(p []byte) (int, error) {
 	n, err := d.w.Write(p)
 	d.req.Offset += int64(n)
+	if errors.Is(err, errs.Exhausted) {
+		d.fault.Store(&diskFault{err, time.Now()})
+	}
 	if err != nil {
 		err = errs.E(errs.Exhausted, "", "write to the cache: %w", err)
 		d.onStall(err)

@@ -184,7 +184,7 @@ func (t *Job) mount(ctx context.Context, m *apiv1.Mount) (*os.File, error) {
 	if m.Nfs != "" {
 		return t.mountExport(ctx, volume.Export{Source: m.Nfs, Options: m.NfsOptions})
 	} else if m.Type == "" || t.runner.cfg.Kernel == nil {
-		return nil, nil
+		return nil, t.awaitHostDir(ctx, m.Path)
 	}
 	if err := t.runner.requireModule(m.Type); err != nil {
 		return nil, err

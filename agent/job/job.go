@@ -85,14 +85,21 @@ func (t *Job) Finish(ctx context.Context, exit *keeper.Exit) (*slicechan.Fail, e
 	if exit.Reason == keeper.ReasonOOM {
 		t.notifyOwner(ctx, "out of memory on node "+t.node.Name()+": "+exit.Detail+"; raise --mem")
 	}
-	// The init process waits for an agent before it exits, so without one the job seems to end too late.
-	if done := t.Record().Done; t.Adopted() && done != nil && done.Script != nil {
+	// The init process waits for an agent and for srun before it exits, so after an outage the job seems to end too late.
+	if done := t.Record().Done; t.callersMayBeAbsent() && done != nil && done.Script != nil {
 		if ended := time.Unix(0, done.Script.Ended); ended.After(exit.Started) && ended.Before(exit.Ended) {
 			exit.Ended = ended
 		}
 	}
 	return nil, t.afterJob(ctx, exit)
 }
+
+// reconnectTime is how long commands on submit hosts may take to reach their jobs again after an outage.
+const reconnectTime = 2 * time.Minute
+
+// callersMayBeAbsent reports whether there is an outage, or one has just ended. Only then is the init process, which
+// the job's user controls, trusted to say that the work ended before the process did.
+func (t *Job) callersMayBeAbsent() bool { return t.node.ConnectedFor() < t.node.Scaled(reconnectTime) }
 
 // Release implements workload.Workload.
 func (t *Job) Release() {
@@ -117,6 +124,7 @@ func (t *Job) recordLaunch(l *apiv1.JobLaunch) error {
 	r := *cmp.Or(t.launchRecord(), &workload.JobRecord{})
 	r.UID, r.Nodes, r.Network, r.Key, r.Launched = l.User.GetUid(), job.Nodes(l.Job), l.Network, l.Script.Key, t.node.Boottime()
 	r.ID = l.Job.Id
+	r.Held = l.Script.Kind == job.KindAllocation && !l.Script.Unheld
 	r.Routable = l.RoutableAddresses
 	err := t.claimResources(l, &r)
 	l.Cpus = r.CPUs
@@ -165,6 +173,9 @@ func (t *Job) Launch(ctx context.Context, assignment *apiv1.SliceAssignment) (*k
 	h, err := t.StartSlice(ctx, ls, files, errs.Conflict)
 	if err != nil {
 		return nil, t.nodeFault(err)
+	}
+	if err := t.Update(func(r *workload.Record) { r.Launched = true }); err != nil {
+		t.Log().Error("failed to save attempt record", "err", err)
 	}
 	return h, nil
 }

@@ -63,6 +63,10 @@ func (t *Job) enforceTimeLimit(ctx context.Context, conn *slicechan.Conn) {
 				t.Log().Warn("failed to send the time limit", "err", err)
 			}
 		case <-expired:
+			if r.Held && t.callersMayBeAbsent() { // The init process may be keeping the output of finished tasks for srun.
+				expired = time.After(t.node.Scaled(jobGrace))
+				continue
+			}
 			if err := t.Update(func(r *workload.Record) { r.TimedOut = true }); err != nil {
 				t.Log().Error("failed to save attempt record", "err", err)
 			}

@@ -85,6 +85,7 @@ type Runner struct {
 	mounter  volume.Mounter
 	scratch  hardware.LatestCheck
 	exports  exportChecks
+	hostDirs hostDirs
 	health   healthProgram
 	claims   claims
 	ports    *ports.Router
@@ -173,7 +174,7 @@ func (rn *Runner) RefreshSystems(ctx context.Context) error {
 // Health returns an error if the node should accept no new work because of the health program, a system, a file
 // server or the scratch drives.
 func (rn *Runner) Health() error {
-	return cmp.Or(rn.health.err(), rn.checkSystems(), rn.exports.Err(), rn.scratch.Err())
+	return cmp.Or(rn.health.err(), rn.checkSystems(), rn.exports.Err(), rn.hostDirs.check(rn.node.Scaled(exportTimeout)), rn.scratch.Err())
 }
 
 // UnverifiedSystems reports whether the node has systems but cannot verify their blocks as they are read, because

@@ -13,11 +13,23 @@ import (
 // keeps the job alive. The job ends when a holder releases it, or when it has had no holder for too long.
 type allocation struct {
 	released chan *v1.JobEnd
+	finished chan struct{} // capacity 1; the holder's last step has ended
 	absence  absence
 
 	mu          sync.Mutex
 	holders     int
 	stopWaiting func() // nil at first
+}
+
+func newAllocation(l *v1.JobLaunch) *allocation {
+	return &allocation{absence: absenceFor(l), released: make(chan *v1.JobEnd, 1), finished: make(chan struct{}, 1)}
+}
+
+func (a *allocation) finishLastStep() {
+	select {
+	case a.finished <- struct{}{}:
+	default:
+	}
 }
 
 func (a *allocation) release(end *v1.JobEnd) {

@@ -14,6 +14,7 @@
 package jobinit
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -80,7 +81,7 @@ func run(stop <-chan os.Signal, messages <-chan slicechan.JobDown) (*slicechan.S
 		return nil, err
 	}
 	end, err := s.run()
-	return &slicechan.ScriptEnd{Code: end.GetCode(), Signal: end.GetSignal(), TimedOut: end.GetTimedOut(), Ended: time.Now().UnixNano()}, err
+	return &slicechan.ScriptEnd{Code: end.GetCode(), Signal: end.GetSignal(), TimedOut: end.GetTimedOut(), Ended: cmp.Or(s.workEnded, time.Now()).UnixNano()}, err
 }
 
 // agentChannel is the channel to the node's agent.

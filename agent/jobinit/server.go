@@ -38,7 +38,7 @@ type Server struct {
 	creds     credentials.TransportCredentials
 	console   *console // the script's console; nil if this node runs no script
 
-	allocation         allocation
+	allocation         *allocation
 	terminating        atomic.Bool   // set once SIGTERM is being sent to all of the job's processes on this node
 	terminateRequested chan struct{} // signalled when the first node announces that the job is terminating
 	ended              chan struct{} // closed when end is set
@@ -62,7 +62,7 @@ func NewServer(l *v1.JobLaunch, children *Children, addresses []string) (*Server
 	s := &Server{
 		HookDir: siteHookDir, creds: creds,
 		env: env, children: children, addresses: addresses, rpc: grpc.NewServer(grpc.Creds(creds)),
-		terminateRequested: make(chan struct{}, 1), ended: make(chan struct{}), allocation: allocation{absence: absenceFor(l), released: make(chan *v1.JobEnd, 1)},
+		terminateRequested: make(chan struct{}, 1), ended: make(chan struct{}), allocation: newAllocation(l),
 		peers: map[int32]*grpc.ClientConn{}, free: jobResources(l.Job), stepCounts: make([]int, len(l.Job.Shares)), freed: make(chan struct{}), steps: map[*step]bool{},
 		subscribers: map[*lockedCaller]bool{}, sessions: map[string]*session{},
 	}

@@ -48,6 +48,9 @@ func (s *Server) serveSession(first *v1.StepInput, c job.Caller) error {
 		})
 		go func() {
 			err := s.serveStep(x.ctx, open.GetStep(), &lockedCaller{Caller: x})
+			if open.LastStep {
+				s.allocation.finishLastStep()
+			}
 			x.update(func() { x.ended, x.err = true, err })
 		}()
 	}

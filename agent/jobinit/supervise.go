@@ -39,6 +39,7 @@ type supervisor struct {
 	lastSignalSeq uint64 // sequence number of the last signal from the agent that was delivered
 
 	end                                             *v1.JobEnd // nil while the job is running
+	workEnded                                       time.Time  // see endWork
 	timedOut, warned                                bool
 	limitSeconds                                    int64 // the time limit
 	limitTimer, warningTimer, killTimer, flushTimer <-chan time.Time
@@ -113,6 +114,8 @@ func (s *supervisor) run() (*v1.JobEnd, error) {
 			return s.end, startErr
 		case end := <-ended:
 			s.finish(end)
+		case <-s.server.allocation.finished:
+			s.endWork()
 		case <-s.stop:
 			s.handleStop()
 		case <-s.server.terminateRequested:
@@ -148,7 +151,7 @@ func (s *supervisor) updateClock(limitSeconds int64, suspended bool) {
 // setLimit schedules the job's timeout and the warning signal before it. Only the job's first node does this.
 func (s *supervisor) setLimit(seconds int64) {
 	s.limitSeconds = seconds
-	if s.Share != 0 || s.end != nil || s.server.terminating.Load() {
+	if s.Share != 0 || s.end != nil || !s.workEnded.IsZero() || s.server.terminating.Load() {
 		return
 	}
 	s.limitTimer, s.warningTimer = nil, nil
@@ -206,6 +209,17 @@ func (s *supervisor) finish(end *v1.JobEnd) {
 	if !s.server.terminating.Load() {
 		s.killAll()
 	}
+}
+
+// endWork stops the job's clock when the step for which srun created the allocation has ended. The job then only keeps
+// the step's output and exit codes until srun has them, which can take as long as an outage.
+func (s *supervisor) endWork() {
+	if s.end != nil || s.server.terminating.Load() {
+		return
+	}
+	s.workEnded = time.Now()
+	s.limitTimer, s.warningTimer = nil, nil
+	s.killAll()
 }
 
 // handleStop handles both the time limit and a SIGTERM from the agent. If no script is running, it ends the job on

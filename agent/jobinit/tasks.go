@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/slurm/job"
@@ -266,7 +267,7 @@ func (p *taskGroup) relayOutput(t *task) {
 	}
 	wg.Wait()
 	<-t.ended
-	end := &v1.TaskEnd{Code: t.end.Code, Signal: t.end.Signal, Usage: t.usage}
+	end := &v1.TaskEnd{Code: t.end.Code, Signal: t.end.Signal, Usage: t.usage, EndedUnixMs: time.Now().UnixMilli()}
 	end.OutOfMemory = p.outOfMemory.Load() && end.Signal == int32(syscall.SIGKILL)
 	if err := <-t.epilogs; err != nil {
 		p.notice(err)

@@ -27,6 +27,9 @@ type Space struct {
 // Available returns how many bytes can be written before the reserve is reached.
 func (s Space) Available() int64 { return s.Free - Reserve(s.Size) }
 
+// Full reports whether nearly all of the reserve is used too. Slices are stopped long before that.
+func (s Space) Full() bool { return s.Free < Reserve(s.Size)/32 }
+
 // Capacity returns the most that slices can ever store on the file system.
 func (s Space) Capacity() int64 {
 	if s.InRAM {

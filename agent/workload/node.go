@@ -23,6 +23,8 @@ type Node interface {
 	API() grpc.ClientConnInterface
 	// Connected reports whether the node has a session with a leader.
 	Connected() bool
+	// ConnectedFor returns how long Connected has been true.
+	ConnectedFor() time.Duration
 	// Scaled multiplies a timeout by the machine's time scale.
 	Scaled(time.Duration) time.Duration
 	// Boottime returns the time since the machine booted.

@@ -32,6 +32,8 @@ type Record struct {
 	Fault string `json:"fault,omitempty"`
 	// Limit is a job's latest time limit, if it has ever differed from the one in Assignment.
 	Limit *TimeLimit `json:"limit,omitempty"`
+	// Launched is true once a job has started. It must not start again if the keeper loses its state.
+	Launched bool `json:"launched,omitempty"`
 	// TimedOut is true if the agent killed a job for exceeding its time limit.
 	TimedOut bool `json:"timed_out,omitempty"`
 	// Stored is true once every part listed in Done is stored on a majority of the control nodes.
@@ -59,6 +61,7 @@ func (r *Record) Merge(update *Record) {
 		r.Exit = update.Exit
 	}
 	r.Job, r.Fault = cmp.Or(update.Job, r.Job), cmp.Or(update.Fault, r.Fault)
+	r.Launched = r.Launched || update.Launched
 	r.Limit = cmp.Or(update.Limit, r.Limit)
 	r.Peers = cmp.Or(update.Peers, r.Peers)
 	r.Stored, r.TimedOut = r.Stored || update.Stored, r.TimedOut || update.TimedOut
@@ -109,6 +112,7 @@ type JobRecord struct {
 	Key      []byte        `json:"key,omitempty"` // set only if the job uses the node's network
 	CPUs     []int32       `json:"cpus,omitempty"`
 	Launched time.Duration `json:"launched,omitempty"` // time since boot
+	Held     bool          `json:"held,omitempty"`     // a command on a submit host, such as srun, holds the job
 }
 
 // TimeLimit says how long a job may run. The leader has already added the time for which the job was suspended.

@@ -46,6 +46,8 @@ func stateOf(n *v1.JobNode) nodeState {
 		return nodeState{"idle~", "idle~", "IDLE+POWERED_DOWN"}
 	case n.State == "waking":
 		return nodeState{"idle#", "idle#", "IDLE+POWERING_UP"}
+	case n.State == "lost" && busy: // Its jobs have not reached their outage timeout.
+		return nodeState{usageState.short + "*", usageState.long + "*", usageState.flags + "+NOT_RESPONDING"}
 	case n.State == "lost":
 		return nodeState{"down*", "down*", "DOWN+NOT_RESPONDING"}
 	}

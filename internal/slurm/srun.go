@@ -58,6 +58,8 @@ type step struct {
 	spec *v1.JobSpec // built from srun's options
 	job  uint64
 
+	ownsJob bool // srun has created the job for this step
+
 	programs *v1.StepPrograms  // nil unless the step has --multi-prog, a task prolog or a task epilog
 	config   *multiprog.Config // nil without --multi-prog
 
@@ -104,6 +106,7 @@ func (p *process) srun(ctx context.Context, o *options, args []string) error {
 		return err
 	}
 	s.job, s.vars["SLURM_SUBMIT_DIR"], s.vars["SLURM_SUBMIT_HOST"] = a.id, a.submitDir, a.submitHost
+	s.ownsJob = true
 	return a.release(ctx, s.run(ctx, shape))
 }
 
@@ -142,6 +145,7 @@ func (s *step) open(ctx context.Context, shape *v1.StepShape, giveUp context.Can
 	}
 	if !inside {
 		open.Session = rand.Text()
+		open.LastStep = s.ownsJob
 		s.call, resp, err = s.openCall(ctx, open, onNotice)
 	}
 	s.grant = resp.GetGrant()

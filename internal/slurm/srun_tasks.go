@@ -56,7 +56,10 @@ func (s *step) runTasks(ctx context.Context, launch *v1.StepLaunch, streams *str
 	stopTiming()
 	err = errors.Join(err, restore())
 	recording.Wait()
-	record.Ended = timestamppb.Now()
+	// The tasks' own times matter only if an outage has delayed them. Otherwise one clock times the whole step.
+	if err != nil || record.Ended.AsTime().Before(record.Started.AsTime()) || time.Since(record.Ended.AsTime()) < cmdline.RetryNoticeDelay {
+		record.Ended = timestamppb.Now()
+	}
 	s.recordStep(ctx, s.job, record)
 	return cmp.Or[error](err, code)
 }
@@ -170,7 +173,9 @@ func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, done <-ch
 		case sig := <-signals:
 			s.call.Signal(int(sig.(syscall.Signal)))
 			switch {
-			case sig != syscall.SIGINT || !s.call.Disconnected():
+			case !s.call.Disconnected():
+			case sig != syscall.SIGINT:
+				s.Notice("the cluster is unavailable, so the tasks get signal %d later", sig)
 			case interrupted:
 				s.call.Cancel()
 			default:
@@ -186,6 +191,7 @@ func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, done <-ch
 		case t := <-ended:
 			running--
 			addTaskResult(record, t)
+			record.Ended = timestamppb.New(time.UnixMilli(t.EndedUnixMs))
 			code := s.reportEnd(t)
 			highest = max(highest, code)
 			if t.Error != "" || t.OutOfMemory || code != 0 && s.killOnFailure {

@@ -161,6 +161,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	if _, err := os.Stat("/dev/loop-control"); err == nil && f.ownUser == 0 && (config.Jobs.Host || keeper.OnAppliance()) {
 		config.Jobs.Systems = filepath.Join(nodecfg.RunDir, "systems")
 	}
+	config.IsRevoked = apiclient.JoinOptions{Config: cfg, NodeDir: dir, CertificateTime: certificateTime, Log: log}.IsRevoked
 	config.Jobs.Signer = cfg.Signer
 	if keeper.OnAppliance() {
 		config.Jobs.HookGroup, config.OnHealth = nodecfg.CgroupHooks, healthStatus(log)

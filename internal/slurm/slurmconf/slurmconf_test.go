@@ -83,6 +83,30 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+func TestSlurmdTimeout(t *testing.T) {
+	for _, tc := range []struct {
+		line    string
+		cluster Cluster
+		want    int64
+	}{
+		{"SlurmdTimeout=600", Cluster{StateVersion: 5}, 600},
+		{"slurmdtimeout=0", Cluster{StateVersion: 5}, 3650 * 86400},
+		{"", Cluster{StateVersion: 5}, 0},
+		{"SlurmdTimeout=600", Cluster{StateVersion: 4}, 0},
+	} {
+		read := func(string) ([]byte, error) {
+			return []byte("NodeName=n1\nPartitionName=batch Nodes=n1\n" + tc.line), nil
+		}
+		p, err := translate(read, Files{"slurm.conf", nil, "", ""}, tc.cluster)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := p.Site.Partitions[0].OutageTimeoutSeconds; got != tc.want {
+			t.Errorf("%q at state version %d: the timeout is %d, want %d", tc.line, tc.cluster.StateVersion, got, tc.want)
+		}
+	}
+}
+
 func TestErrorsIncludeFileAndLine(t *testing.T) {
 	for _, tc := range [][3]string{
 		{"MaxTime=2-00:00:00", "MaxTime=2days", "slurm.conf:15: MaxTime=2days: expected minutes"},

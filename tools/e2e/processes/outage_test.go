@@ -60,16 +60,28 @@ func TestJobsWithoutControlPlane(t *testing.T) {
 		srun echo second; touch stepped; `+untilEvent("back")+`' >id; await 'ls up.0 up.1'`, "")
 	ends(`sbatch --parsable -p all -N2 --wrap 'srun touch up; `+untilEvent("down")+`; srun true; touch ended; exit 3' >id; await 'ls up'`, "")
 	fenced(`sbatch --parsable -p fenced --wrap 'touch up; test -n "$SLURM_RESTART_COUNT" || sleep 999' >id; await 'ls up'`, "")
-	login(`{ srun -Q sh -c 'touch up; `+untilEvent("down")+`; seq 50000; touch printed' | wc -l; touch done.srun; } >srun.out 2>&1 </dev/null &
+	// The scripts end early. Their second nodes are fenced later, because no leader stops them.
+	succeeds, fails := s.shell(t), s.shell(t)
+	endsEarly := `sbatch --parsable -p fenced -N2 -x n2 --wrap 'touch up; ` + untilEvent("early") + `; srun true; exit $CODE' >id; await 'ls up'`
+	succeeds("CODE=0 "+endsEarly, "")
+	fails("CODE=3 "+endsEarly, "")
+	login(`{ srun -Q -t 1 -J prints sh -c 'touch up; `+untilEvent("down")+`; seq 50000; touch printed' | wc -l; touch done.srun; } >srun.out 2>&1 </dev/null &
 		{ salloc -Q -p all sh -c 'touch held; `+untilEvent("down")+`; srun echo step'; echo $?; touch done.salloc; } >salloc.out 2>&1 </dev/null &
 		await 'ls up held'`, "")
+	// Rank 0 waits in MPI_Init when the outage begins, so the ranks find each other and communicate without a leader.
+	mpi := s.shell(t)
+	mpi(`export OMPI_MCA_mpi_yield_when_idle=1; sbatch --parsable -p all -N2 -x n2 --mem 256M -o out --wrap 'srun sh -c "touch up.\$SLURM_PROCID
+		test \$SLURM_PROCID = 0 || `+untilEvent("late")+`; exec NPopenmpi -i -u 1000 -n 2 -o np.out"; touch exchanged' >id; await 'ls up.0 up.1'`, "")
 	limited(`sbatch --parsable -t 2 --wrap 'trap "touch expired; exit" TERM; touch up; sleep 999 & wait' >id; await 'ls up'`, "")
 
 	control := s.c.Nodes[0]
 	noError(t, control.Signal(namespaces.Server, syscall.SIGKILL))
+	s.announce(t, "early")
 	s.restartAgent(t)
 	s.announce(t, "down")
 	s.awaitFiles(t, "stepped", "ended", "printed", "expired")
+	s.announce(t, "late")
+	s.awaitFiles(t, "exchanged")
 	noError(t, control.Start(namespaces.Server))
 	s.announce(t, "back")
 
@@ -82,10 +94,17 @@ func TestJobsWithoutControlPlane(t *testing.T) {
 		ends(jobEnded+stepStates+`; late=$(($(date +%s -d $(sacct -nXP -o end -j $(cat id))) - $(date +%s -r ended))); test $late -ge -1 -a $late -lt 30 || echo $late`,
 			`FAILED\|3:0\n.0\|COMPLETED\n.1\|COMPLETED`)
 	})
+	t.Run("MPI", func(*testing.T) { mpi(jobEnded+`grep -c 'Integrity check passed' out`, `COMPLETED\|0:0\n\d\d`) })
 	t.Run("the node enforces the time limit", func(*testing.T) { limited(jobEnded, `TIMEOUT.*`) })
 	t.Run("a fenced job starts again", func(*testing.T) { fenced(jobEnded+attempts, `COMPLETED\|0:0\nNODE_FAIL\nCOMPLETED`) })
 	t.Run("srun and salloc on the login node wait", func(*testing.T) {
 		login(`await 'ls done.srun done.salloc'; tail -n1 srun.out; tail -n2 salloc.out`, `50000\nstep\n0`)
+		login(`await 'sacct -nX --name prints | grep COMPLETED'; for end in $(sacct -nP -o end --name prints); do
+			echo $(($(date +%s -d $end) - $(date +%s -r printed) < 30)); done | sort -u`, "1")
+	})
+	t.Run("the script's result outlasts the fencing of an idle node", func(*testing.T) {
+		succeeds(jobEnded+attempts, `COMPLETED\|0:0\nCOMPLETED`)
+		fails(jobEnded+attempts, `FAILED\|3:0\nFAILED`)
 	})
 }
 
@@ -93,7 +112,9 @@ func TestJobsWithoutControlPlane(t *testing.T) {
 func TestJobsOnSilentNode(t *testing.T) {
 	s := newJobSite(t.Context(), t)
 	s.shortenOutageTimeouts()
-	s.mustRun("partition", "put", "patient", "--nodes-with", "compute", "--cpu-share", "0.1", "--memory-per-cpu", "64Mi")
+	if out := s.mustRun("partition", "put", "patient", "--nodes-with", "compute", "--cpu-share", "0.1", "--memory-per-cpu", "64Mi"); !strings.Contains(out, "continue") {
+		t.Errorf("a new partition is shown with another policy:\n%s", out)
+	}
 	continues, fenced, patient := s.shell(t), s.shell(t), s.shell(t)
 	// The first attempt holds a lock for as long as it lives, and the second reports whether it is free.
 	const submit = `sbatch --parsable -x n2 --wrap 'if test -n "$SLURM_RESTART_COUNT"; then flock -n lock echo alone >second; exit 0; fi
@@ -115,6 +136,29 @@ func TestJobsOnSilentNode(t *testing.T) {
 	continues(`sbatch -QW -p all -w n4 --wrap 'flock -n lock true' && test ! -e warned`, "")
 	s.announce(t, "back")
 	patient(jobEnded+`cat up`, `COMPLETED\|0:0\nstarted`)
+}
+
+// An operator wrongly believes that a silent node is dead.
+//
+//test:covers agent controlplane/runs controlplane/services/nodes internal/apiclient
+func TestRemovedNodeKillsItsJobs(t *testing.T) {
+	s := newJobSite(t.Context(), t)
+	user := s.shell(t)
+	s.mustRun("node", "drain", "n3", "--reason", "the job starts on n4")
+	user(`sbatch --parsable -p all -x n2 --wrap 'test -n "$SLURM_RESTART_COUNT" || flock lock sh -c "touch up; sleep 999"' >id; await 'ls up'`, "")
+	s.mustRun("node", "resume", "n3")
+	declareDown := []string{"node", "drain", "n4", "--down", "--reason", "dead"}
+	if _, err := s.c.Run(t.Context(), declareDown...); err == nil || !strings.Contains(err.Error(), "not lost") {
+		t.Errorf("a healthy node was declared down: %v", err)
+	}
+	silent := s.hosts[2]
+	noError(t, silent.Plug(false))
+	user(`await 'sinfo -hn n4 -p all -o %t | grep -Fx "mix*"'`, "")
+	s.mustRun(declareDown...)
+	user(jobEnded+`! flock -n lock true && { { flock lock touch killed; } >/dev/null 2>&1 </dev/null & }`, `COMPLETED\|0:0`)
+	s.mustRun("node", "remove", "n4")
+	noError(t, silent.Plug(true))
+	s.awaitFiles(t, "killed")
 }
 
 // The quorum is lost in the middle of a shuffle, for longer than the timeouts between slices. RUNINK_OUTAGE sets

@@ -74,17 +74,18 @@ func TestRotateRoot(t *testing.T) {
 	}
 	updatedCLI, staleCLI, oldReleaseCLI := copyCLI(program), copyCLI(program), copyCLI(oldBinary)
 
+	noError(t, oldWorker.Shutdown()) // It must miss the start of the rotation.
 	l := u.Load(ctx)
 	defer l.Stop()
 	t.Log(u.MustExec("cluster", "rotate", "root", "--wait", "3s"))
 	if err := errors.Join(status(updatedCLI), status(oldReleaseCLI)); err != nil {
 		t.Errorf("a client with the old root CA pinned cannot connect: %v", err)
 	}
-	reboot(oldWorker)
-	reboot(c.Nodes[1])
 	if out, err := c.Run(ctx, "cluster", "rotate", "root", "--finish"); err == nil || !strings.Contains(err.Error(), oldWorker.Name) {
 		t.Errorf("rotation finished although %s has no new certificate: %v\n%s", oldWorker.Name, err, out)
 	}
+	noError(t, oldWorker.Boot(ctx), c.Ready(ctx))
+	reboot(c.Nodes[1])
 	oldWorker.Program = program
 	reboot(oldWorker)
 	if out := u.MustExec("cluster", "rotate", "authority"); !strings.Contains(out, "is revoked") {
