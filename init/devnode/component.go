@@ -11,11 +11,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/slice/cgroup"
 )
@@ -25,6 +27,8 @@ type component struct {
 	name  string
 	argv  []string
 	relay *os.File // socket over which the component asks the foreground process to open outbound connections; may be nil
+	// restarts is set if the node's slices survive the end of the process.
+	restarts bool
 
 	log  string // path of the file that receives its output
 	cmd  *exec.Cmd
@@ -37,21 +41,25 @@ const stopTimeout = 10 * time.Second
 
 func (c *component) start(logs string) error {
 	c.log = filepath.Join(logs, c.name+".log")
-	f, err := os.Create(c.log)
+	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
+	if c.cmd == nil {
+		flags |= os.O_TRUNC
+	}
+	f, err := os.OpenFile(c.log, flags, 0o666)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	c.cmd = exec.Command(c.argv[0], c.argv[1:]...)
-	c.cmd.Stdout, c.cmd.Stderr = f, f
+	cmd := exec.Command(c.argv[0], c.argv[1:]...)
+	cmd.Stdout, cmd.Stderr = f, f
 	if c.relay != nil {
-		defer c.relay.Close()
-		c.cmd.ExtraFiles = []*os.File{c.relay}
-		c.cmd.Env = append(os.Environ(), connector.EgressEnv+"=3")
+		cmd.ExtraFiles = []*os.File{c.relay}
+		cmd.Env = append(os.Environ(), connector.EgressEnv+"=3")
 	}
-	if err := c.cmd.Start(); err != nil {
+	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start the %s: %w", c.name, err)
 	}
+	c.cmd = cmd
 	c.done = make(chan struct{})
 	go func() {
 		c.err = c.cmd.Wait()
@@ -72,6 +80,9 @@ func (c *component) stop() {
 		<-c.done
 	}
 }
+
+// wasStopped reports whether the process has ended because of a signal, and not because of an error of its own.
+func (c *component) wasStopped() bool { return c.cmd.ProcessState.ExitCode() <= 0 }
 
 // exitError returns an error that reports the exit of the process, with the last lines of its log.
 func (c *component) exitError() error {
@@ -125,4 +136,47 @@ func rmdir(dir string) error {
 		return nil
 	}
 	return &os.PathError{Op: "rmdir", Path: dir, Err: err}
+}
+
+// restartDelay limits how often a component is started.
+const restartDelay = time.Second
+
+// supervise runs the components until ctx is done or one of them fails. It starts all processes on the calling thread.
+func supervise(ctx context.Context, components []*component, logs string) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	exited := make(chan *component, len(components))
+	start := func(c *component) error {
+		if err := c.start(logs); err != nil {
+			return err
+		}
+		wg.Go(func() {
+			<-c.done
+			exited <- c
+		})
+		return nil
+	}
+	for _, c := range components {
+		if err := start(c); err != nil {
+			return err
+		}
+		// Stop in reverse order. The agent exits first and leaves its slices running, and the keeper then kills them.
+		defer c.stop()
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case c := <-exited:
+			if !c.restarts || !c.wasStopped() {
+				return c.exitError()
+			}
+			if err := retry.Sleep(ctx, restartDelay); err != nil {
+				return err
+			}
+			if err := start(c); err != nil {
+				return err
+			}
+		}
+	}
 }

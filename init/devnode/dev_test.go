@@ -463,10 +463,9 @@ func TestDevKilled(t *testing.T) {
 	d.eventually("the node to stop on its own", func() bool { return len(w.remaining(t)) == 0 })
 }
 
-// When a component dies, the others are stopped and the error names the component.
+// When a component dies that slices depend on, the others are stopped and the error names the component.
 func TestDevComponentDies(t *testing.T) {
 	for _, c := range []struct{ victim, want string }{
-		{"agent", `the agent exited \(signal: killed\); last lines`},
 		{"keeper", `the keeper exited \(signal: killed\); last lines`},
 		{Command, `the processes exited: signal: killed`},
 	} {

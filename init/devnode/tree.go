@@ -146,25 +146,8 @@ func (t *initProcess) run(ctx context.Context) error {
 	}
 	defer stopForward()
 
-	var started []*component
-	// Stop in reverse order. The agent exits first and leaves its slices running, and the keeper then kills them.
-	defer func() {
-		for i := range started {
-			started[len(started)-1-i].stop()
-		}
-	}()
-	for _, c := range t.components() {
-		if err := c.start(filepath.Join(t.cfg.Dir, logDir)); err != nil {
-			return err
-		}
-		started = append(started, c)
-		wg.Go(func() {
-			<-c.done
-			cancel(c.exitError())
-		})
-	}
 	wg.Go(func() { t.watchStatus(ctx) })
-	<-ctx.Done()
+	cancel(supervise(ctx, t.components(), filepath.Join(t.cfg.Dir, logDir)))
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) && !errors.Is(err, errOrphan) {
 		return err
 	}
@@ -264,11 +247,11 @@ func (t *initProcess) components() []*component {
 	inStateDir := func(path string) string { return state + strings.TrimPrefix(path, nodecfg.StateDir) }
 	return []*component{
 		{name: "keeper", argv: []string{t.cfg.Binary, "keeper", "--unenforced", "--watchdog=false", "--cgroup-root", herds}},
-		{name: "server", argv: []string{
+		{name: "server", restarts: true, argv: []string{
 			t.cfg.Binary, "server", "--cluster", n.Cluster, "--node", n.Node, "--role", string(n.Role), "--ca", n.CA,
 			"--operator", n.Operator, "--state-dir", state, "--advertise", "127.0.0.1", "--one-node",
 		}},
-		{name: "agent", argv: []string{
+		{name: "agent", restarts: true, argv: []string{
 			t.cfg.Binary, "agent", "--unenforced", "--node-dir", inStateDir(nodecfg.NodeDir), "--dir", inStateDir(nodecfg.AgentDir), "--engine", t.cfg.Engine,
 			"--jobs", "--own-user", fmt.Sprint(t.cfg.OwnUser), "--settings", state,
 		}, relay: os.NewFile(relayFD, "relay")},
