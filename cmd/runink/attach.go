@@ -60,15 +60,19 @@ func attach(c *cobra.Command, route jobRoute, id uint64, offset int64) error {
 	ctx, detach := context.WithCancel(c.Context())
 	defer detach()
 	a := &attachment{c: c, offset: offset, detach: detach}
+	reached := false // Once the cluster has answered, the command waits through outages, as the job does.
 	for start, printed, delay := time.Now(), false, 10*time.Millisecond; ; delay = min(delay+delay/4, 2*time.Second) {
 		call, response, err := jobcall.Open(ctx, route.dial, &v1.StepOpen{Job: id, Purpose: &v1.StepOpen_Attach{Attach: a.offset}}, stderrPrinter(c))
 		retry := errors.Is(err, errs.Exhausted)
+		reached = reached || retry || err == nil
 		if err == nil {
 			err = a.follow(ctx, call, response.GetAttached())
 			retry = jobcall.Transient(err)
 		} else if retry && !printed && time.Since(start) > time.Second {
 			printed = true
 			fmt.Fprintf(c.ErrOrStderr(), "job %d is waiting in the queue\n", id)
+		} else if reached && jobcall.Transient(err) {
+			retry = true
 		}
 		if !retry && ctx.Err() == nil {
 			return err

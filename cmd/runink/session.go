@@ -9,6 +9,8 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
 )
 
 // renewBefore is how long before expiry a session is renewed.
@@ -41,18 +43,22 @@ func dialWithSession(cmd *cobra.Command, cfg *clientconfig.Config, name string, 
 		return nil, err
 	}
 	if s.Renewal != "" {
-		go func(s *clientconfig.Session) {
-			for err == nil { // after a failed renewal, the next API call reports the expired session
-				select {
-				case <-time.After(max(time.Until(s.Expires)-renewBefore, time.Minute)):
-				case <-cmd.Context().Done():
-					return
-				}
-				s, err = renewSession(cmd, cfg, name, ctx, s)
-			}
-		}(s)
+		go keepSessionRenewed(cmd, cfg, name, ctx, s)
 	}
 	return dialAs(cmd, cfg, name, ctx, s.Token, nil)
+}
+
+// keepSessionRenewed runs until the command ends or a renewal is refused. The next API call then reports the expired
+// session.
+func keepSessionRenewed(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *clientconfig.Context, s *clientconfig.Session) {
+	for retry.Sleep(cmd.Context(), max(time.Until(s.Expires)-renewBefore, time.Minute)) == nil {
+		switch renewed, err := renewSession(cmd, cfg, name, ctx, s); {
+		case err == nil:
+			s = renewed
+		case errs.KindOf(err) != errs.Unavailable && errs.KindOf(err) != errs.Timeout:
+			return
+		}
+	}
 }
 
 // renewSession renews s if it expires soon, and returns the current session.

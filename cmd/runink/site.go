@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,6 +49,9 @@ func (k siteKind) commands() (parent, put *cobra.Command) {
 			if err := putSite(c.Context(), api, s); err != nil {
 				return err
 			}
+			if err := readStoredPartitions(c.Context(), api, s.Partitions); err != nil {
+				return err
+			}
 			return emit(c, s, func(w io.Writer) { k.table(w, s) })
 		}),
 	}
@@ -85,6 +89,20 @@ func putSite(ctx context.Context, api *apiclient.Client, s *v1.Site) error {
 	const lastUnreported = 3 // Servers report their state version since release 0.4.
 	err = site.CheckFeatures(s, uint16(cmp.Or(resp.StateVersion, lastUnreported)))
 	return errs.Wrap("the cluster has stored the records without a setting", err)
+}
+
+// readStoredPartitions replaces partitions with the stored ones, which have the settings that a request may omit.
+func readStoredPartitions(ctx context.Context, api *apiclient.Client, partitions []*v1.Partition) error {
+	if len(partitions) == 0 {
+		return nil
+	}
+	stored, err := v1.NewSiteServiceClient(api).Get(ctx, &v1.GetSiteRequest{})
+	for _, s := range stored.GetPartitions() {
+		if i := slices.IndexFunc(partitions, func(p *v1.Partition) bool { return p.Name == s.Name }); i >= 0 {
+			partitions[i] = s
+		}
+	}
+	return err
 }
 
 func newUserCmd() *cobra.Command {
