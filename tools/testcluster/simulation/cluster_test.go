@@ -80,6 +80,7 @@ func (c *cluster) close() {
 	c.desk.Kill()
 	c.background.Wait()
 	time.Sleep(time.Minute) // lets the libraries' goroutines reach their timeouts
+	c.checkGoroutines()
 	c.must(os.RemoveAll(c.dir))
 }
 

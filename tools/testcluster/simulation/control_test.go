@@ -32,6 +32,7 @@ type controlNode struct {
 	disk      *simdisk.Disk
 	syncDelay atomic.Int64 // nanoseconds, in addition to syncTime
 	fillers   atomic.Int32 // the number of faults that keep the disk full
+	defects   atomic.Int32 // the number of faults that make syncs fail
 }
 
 func (c *cluster) newControl() *controlNode {
@@ -81,8 +82,9 @@ func (n *controlNode) startProcess() {
 	}
 	n.run(p, func() error {
 		for {
-			// A replica can neither start nor install a snapshot on a full disk. PID 1 keeps restarting it.
-			if err := apiserver.Run(p.ctx, o); !errors.Is(err, syscall.ENOSPC) || retry.Sleep(p.ctx, time.Second) != nil {
+			// A replica can neither start nor install a snapshot on a full or failing disk. PID 1 keeps restarting it.
+			err := apiserver.Run(p.ctx, o)
+			if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EIO) || retry.Sleep(p.ctx, time.Second) != nil {
 				return err
 			}
 			p.sockets.CloseAll()
@@ -97,6 +99,9 @@ func (n *controlNode) beforeSync(ctx context.Context, file string) error {
 	select {
 	case <-time.After(syncTime + time.Duration(n.syncDelay.Load())):
 	case <-ctx.Done():
+	}
+	if n.defects.Load() > 0 {
+		return syscall.EIO
 	}
 	if file == "tables" && n.fillers.Load() > 0 { // the log's segments are allocated in advance
 		return syscall.ENOSPC

@@ -3,6 +3,8 @@ package simulation
 import (
 	"slices"
 	"time"
+
+	"github.com/runink/runink/internal/node/nodecfg"
 )
 
 // A fault breaks something, and returns the steps that repair it. It returns none if it found nothing to break.
@@ -16,10 +18,16 @@ func (r repairs) run() {
 	}
 }
 
+func (c *cluster) isLeader(n *controlNode) bool { return n.name == c.oracle.leader() }
+
+func controlsAmong(nodes []*node) []*node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return n.config.Role != nodecfg.RoleControl })
+}
+
 // pickControl returns the leader half of the time.
 func (c *cluster) pickControl() *controlNode {
 	n := pick(c.random, c.controls)
-	leader := slices.IndexFunc(c.controls, func(n *controlNode) bool { return n.name == c.oracle.leader() })
+	leader := slices.IndexFunc(c.controls, c.isLeader)
 	if c.random.IntN(2) == 0 && leader >= 0 {
 		return c.controls[leader]
 	}
@@ -44,7 +52,11 @@ func (c *cluster) cut(from, to []*node) repairs {
 
 func (c *cluster) cutOneWay(from, to []*node) repairs {
 	c.event("cut from %v to %v", from, to)
-	r := repairs{c.oracle.disrupt()}
+	minority := from
+	if len(controlsAmong(to)) < len(controlsAmong(from)) {
+		minority = to
+	}
+	r := repairs{c.oracle.disrupt(), c.oracle.impair(minority...)}
 	for _, a := range from {
 		for _, b := range to {
 			r = append(r, c.network.Cut(a.address, b.address))
@@ -79,7 +91,7 @@ func delayPackets(c *cluster) repairs {
 
 func (c *cluster) delay(n *node, limit time.Duration) repairs {
 	c.event("packets of %s are delayed by up to %v", n, limit)
-	r := repairs{c.oracle.disrupt()}
+	r := repairs{c.oracle.disrupt(), c.oracle.impair(n)}
 	for _, other := range c.nodes() {
 		r = append(r, c.network.Delay(n.address, other.address, limit), c.network.Delay(other.address, n.address, limit))
 	}
@@ -95,7 +107,7 @@ func splitControls(c *cluster) repairs {
 func resetConnections(c *cluster) repairs {
 	n := c.pickMachine().base()
 	c.event("the connections of %s are reset", n)
-	r := repairs{c.oracle.disrupt()}
+	r := repairs{c.oracle.disrupt(), c.oracle.impair(n)}
 	c.network.Reset(n.address)
 	return r
 }
@@ -106,7 +118,7 @@ func crashProcess(c *cluster) repairs {
 		return nil
 	}
 	c.event("the process of %s crashes", m.base())
-	r := repairs{c.oracle.disrupt(), m.startProcess}
+	r := repairs{c.oracle.disrupt(), c.oracle.impair(m.base()), m.startProcess}
 	m.killProcess()
 	return r
 }
@@ -125,7 +137,7 @@ func (c *cluster) switchOff(m machine) repairs {
 		return nil
 	}
 	c.event("%s loses power", m.base())
-	r := repairs{c.oracle.disrupt(), m.powerOn}
+	r := repairs{c.oracle.disrupt(), c.oracle.impair(m.base()), m.powerOn}
 	m.powerOff()
 	return r
 }
@@ -145,7 +157,7 @@ func (c *cluster) slowDown(nodes []*controlNode, delay time.Duration) (r repairs
 	c.event("each sync on %v takes %v longer", nodes, delay)
 	for _, n := range nodes {
 		n.syncDelay.Add(int64(delay))
-		r = append(r, func() { n.syncDelay.Add(-int64(delay)) })
+		r = append(r, c.oracle.impair(n.node), func() { n.syncDelay.Add(-int64(delay)) })
 	}
 	return r
 }
@@ -159,6 +171,10 @@ func slowDisks(c *cluster) repairs {
 	return c.slowDown(c.controls, delay)
 }
 
+func slowOneDisk(c *cluster) repairs {
+	return append(c.slowDown([]*controlNode{c.pickControl()}, upTo(c.random, 3*time.Second)), c.oracle.disrupt())
+}
+
 func hangDisk(c *cluster) repairs {
 	return append(c.slowDown([]*controlNode{c.pickControl()}, 2*time.Second+upTo(c.random, 10*time.Second)), c.oracle.disrupt())
 }
@@ -167,9 +183,17 @@ func fillDisk(c *cluster) repairs { return c.fill(c.pickControl()) }
 
 func (c *cluster) fill(n *controlNode) repairs {
 	c.event("the disk of %s is full", n)
-	r := repairs{c.oracle.disrupt(), func() { n.fillers.Add(-1) }}
+	r := repairs{c.oracle.disrupt(), c.oracle.impair(n.node), func() { n.fillers.Add(-1) }}
 	n.fillers.Add(1)
 	return r
+}
+
+func failDisk(c *cluster) repairs { return c.failSyncs(c.pickControl()) }
+
+func (c *cluster) failSyncs(n *controlNode) repairs {
+	c.event("the disk of %s fails", n)
+	n.defects.Add(1)
+	return repairs{c.oracle.disrupt(), c.oracle.impair(n.node), func() { n.defects.Add(-1) }}
 }
 
 func failHealthCheck(c *cluster) repairs {

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -58,15 +57,6 @@ func simulate(t *testing.T, seed uint64, f func(*cluster)) {
 		})
 		f(c)
 	})
-}
-
-// allowAbandonedGoroutines recovers from synctest's complaint about goroutines that outlive a finished simulation. Raft
-// never completes some futures when it shuts down. A server or an agent that does not stop is still found, because
-// cluster.close waits for it.
-func allowAbandonedGoroutines() {
-	if p := recover(); p != nil && !strings.Contains(fmt.Sprint(p), "main bubble goroutine has exited") {
-		panic(p)
-	}
 }
 
 func logFile(t *testing.T, dir, name string) slog.Handler {

@@ -23,6 +23,7 @@ type oracle struct {
 	lastLeader     string
 	states         map[uint64]replicaState // by log index
 	executions     map[string][]*execution // by work
+	impairments    map[*node]impairment
 	disruptions    int
 	calmSince      time.Time
 	longestSilence time.Duration // of any worker
@@ -46,7 +47,7 @@ type execution struct {
 
 func newOracle(h *history) *oracle {
 	return &oracle{
-		history: h, hashSeed: maphash.MakeSeed(),
+		history: h, hashSeed: maphash.MakeSeed(), impairments: map[*node]impairment{},
 		leaders: map[uint64]string{}, states: map[uint64]replicaState{}, executions: map[string][]*execution{},
 	}
 }

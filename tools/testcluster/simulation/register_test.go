@@ -19,10 +19,18 @@ type registerAccess struct {
 	value int64
 }
 
+func (w *workload) startRegisterUsers() {
+	for client := range 3 {
+		api := w.dialAsOperator()
+		w.repeat(4*time.Second, func(ctx context.Context, r *rand.Rand) error { return w.useRegister(ctx, r, api, client) })
+	}
+}
+
 func (w *workload) useRegister(ctx context.Context, r *rand.Rand, api *apiclient.Client, client int) (err error) {
 	herds, began := v1.NewHerdServiceClient(api), time.Now()
 	access := registerAccess{write: r.IntN(2) == 0}
 	if access.write {
+		defer w.timeWrite(ctx)()
 		access.value = 1 + r.Int64N(1<<40)
 		_, err = call(ctx, herds.Put, &v1.PutHerdRequest{Herd: &v1.Herd{Name: registerHerd, Quota: &v1.Resources{Memory: access.value}}})
 	} else {

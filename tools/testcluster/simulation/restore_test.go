@@ -11,21 +11,32 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 )
 
-// The fault strikes the leader while it writes the backup to its tables, before any other replica has it.
+// The leader's disk is slow, so that each step of the restore takes a second. The fault strikes during the given step.
 func TestFaultDuringRestore(t *testing.T) {
-	for name, strike := range map[string]func(*cluster, *controlNode) repairs{
-		"power cut": func(c *cluster, n *controlNode) repairs { return c.switchOff(n) },
-		"full disk": (*cluster).fill,
+	powerCut := func(c *cluster, n *controlNode) repairs { return c.switchOff(n) }
+	partition := func(c *cluster, n *controlNode) repairs { return c.cutOneWay([]*node{n.node}, c.nodes()) }
+	for name, test := range map[string]struct {
+		strike       func(*cluster, *controlNode) repairs
+		step         time.Duration
+		stateVersion uint16
+	}{
+		"partition at the start":      {strike: partition},
+		"partition before the commit": {strike: partition, step: 2},
+		"power cut after the commit":  {strike: powerCut, step: 3},
+		"full disk after the commit":  {strike: (*cluster).fill, step: 3},
+		"power cut during an upgrade": {strike: powerCut, stateVersion: releasedVersion},
+		"full disk during an upgrade": {strike: (*cluster).fill, stateVersion: releasedVersion},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 1, func(c *cluster) {
+				c.stateVersion = test.stateVersion
 				c.start(3, 2)
 				c.newWorkload().restoreUnderFaults(5*time.Second, func() {
 					time.Sleep(4 * time.Second)
 					slow := c.slowDown(c.controls[:1], time.Second)
-					time.Sleep(1500 * time.Millisecond)
+					time.Sleep(1500*time.Millisecond + test.step*time.Second)
 					slow.run()
-					defer strike(c, c.controls[0]).run()
+					defer test.strike(c, c.controls[0]).run()
 					time.Sleep(10 * time.Second)
 				})
 			})

@@ -19,7 +19,7 @@ func (c *cluster) chooseSchedule() schedule {
 	const s = time.Second
 	all := []fault{
 		isolateControl, isolateWorker, cutLink, splitNetwork, splitControls, delayPackets, resetConnections,
-		crashProcess, crashKeeper, cutPower, tearWrites, slowDisks, hangDisk, fillDisk, failHealthCheck,
+		crashProcess, crashKeeper, cutPower, tearWrites, slowDisks, slowOneDisk, hangDisk, fillDisk, failDisk, failHealthCheck,
 	}
 	switch c.seed % 8 {
 	case 0: // contested elections
@@ -30,7 +30,10 @@ func (c *cluster) chooseSchedule() schedule {
 		return schedule{faults: append(all, isolateWorker, isolateWorker), maxGap: 12 * s, durations: []time.Duration{5 * s, 20 * s, 90 * s}}
 	case 3:
 		return schedule{faults: all, maxGap: 3 * s, durations: []time.Duration{s, 4 * s, 20 * s}}
-	case 4, 5:
+	case 4: // single faults that outlast writeBound
+		faults := []fault{slowOneDisk, hangDisk, fillDisk, failDisk, isolateControl, cutLink, delayPackets}
+		return schedule{faults: faults, maxGap: 60 * s, durations: []time.Duration{70 * s}}
+	case 5:
 		return schedule{faults: shuffled(c.random, all)[:4], maxGap: 3 * s, durations: []time.Duration{s, s, 4 * s, 25 * s}}
 	}
 	// Short faults that interrupt the recovery from earlier ones.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/tools/testenv"
 )
 
@@ -58,8 +59,7 @@ func (c *cluster) runSeed() {
 	w.checkJobs()
 	w.awaitIdle()
 	if c.random.IntN(3) == 0 {
-		// A replica that loses the leadership during a restore may never catch up (docs/operate/control-nodes.md).
-		s.faults = []fault{isolateWorker, crashKeeper, failHealthCheck}
+		c.finishUpgrade()
 		w.restoreUnderFaults(upTo(c.random, 10*time.Second), func() { c.injectFaults(s, 20*time.Second) })
 	}
 	c.t.Logf("%d faults, %d jobs, %d runs and %d calls on the register in %v", c.faults, len(w.jobs), len(w.runs), len(w.operations), time.Since(began).Round(time.Second))
@@ -79,4 +79,22 @@ func (c *cluster) replaceControl(old *controlNode) {
 		return err
 	})
 	c.removeControl(old)
+}
+
+// finishUpgrade restarts the control nodes that still run the previous release, whose restores are not atomic.
+func (c *cluster) finishUpgrade() {
+	defer c.oracle.disrupt()()
+	for _, n := range c.controls {
+		if n.config.StateVersion == releasedVersion {
+			n.killProcess()
+			n.startProcess()
+		}
+	}
+	c.await("the newest state version", func(ctx context.Context) error {
+		status, err := v1.NewClusterServiceClient(c.api).Status(ctx, &v1.ClusterStatusRequest{})
+		if err == nil && status.StateVersion != barn.StateVersion {
+			return fmt.Errorf("it is %d", status.StateVersion)
+		}
+		return err
+	})
 }

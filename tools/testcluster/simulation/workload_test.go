@@ -53,10 +53,7 @@ func (c *cluster) newWorkload() *workload {
 // start starts the users. If maintenance is set, the operator also moves the leadership.
 func (w *workload) start(maintenance bool) {
 	w.submitStream()
-	for client := range 3 {
-		api := w.dialAsOperator()
-		w.repeat(4*time.Second, func(ctx context.Context, r *rand.Rand) error { return w.useRegister(ctx, r, api, client) })
-	}
+	w.startRegisterUsers()
 	w.repeat(20*time.Second, w.submitRandomJob)
 	w.repeat(20*time.Second, w.submitRandomRun)
 	w.repeat(6*time.Second, w.checkAllocations)
