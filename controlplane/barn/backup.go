@@ -1,19 +1,15 @@
 package barn
 
 import (
-	"bufio"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"io"
-	"io/fs"
 	"os"
-	"path/filepath"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Backup writes a backup of the state in this view to w. It does not block reads or writes.
@@ -65,7 +61,6 @@ func (b *Barn) Restore(ctx context.Context, r io.Reader, c Command, edit func(ba
 	if result, ok, err := b.replayRestore(&c); ok {
 		return result, err
 	}
-	// Raft panics if it cannot restore a snapshot, so validate the whole backup first.
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return Result{}, errs.E(errs.Unavailable, op, "%w", err)
 	}
@@ -82,11 +77,18 @@ func (b *Barn) Restore(ctx context.Context, r io.Reader, c Command, edit func(ba
 	if !b.IsLeader() {
 		return Result{}, b.leader.notLeader(op)
 	}
+	var begin uint64
+	throughLog := feature.AtomicRestore.In(b.fsm.version())
+	if throughLog {
+		if begin, err = b.proposeRestoreStep(ctx, cmdRestoreBegin, nil); err != nil {
+			return Result{}, errs.Wrap(op, err)
+		}
+	}
 	if err := b.alignStateVersion(s); err != nil {
 		return Result{}, errs.Wrap(op, err)
 	}
 	if edit != nil {
-		tx := &Tx{kv: s.kv, index: s.index + 1, time: c.Time}
+		tx := &Tx{kv: s.kv, index: View{s}.Index() + 1, time: c.Time}
 		if err := edit(tx, View{b.fsm.published.Load()}); err != nil {
 			return Result{}, errs.Wrap(op, err)
 		}
@@ -112,110 +114,15 @@ func (b *Barn) Restore(ctx context.Context, r io.Reader, c Command, edit func(ba
 	if err != nil {
 		return Result{}, errs.E(errs.Unavailable, op, "%w", err)
 	}
-	// Verify leadership first, because Raft replaces this replica's state before it contacts the other replicas. If
-	// this replica were a partitioned leader, it alone would have the restored state, and it would be unable to
-	// follow the next leader.
-	if err := b.VerifyLeader(ctx); err != nil {
-		return Result{}, errs.Wrap(op, err)
+	if throughLog {
+		err = b.restoreThroughLog(ctx, begin, f, size)
+	} else {
+		err = b.restoreAsSnapshot(ctx, s.index, f, size)
 	}
-	if b.isClosed() {
-		return Result{}, closedError(op)
-	}
-	if err := b.checkFreeSpace(&c); err != nil {
-		return Result{}, errs.Wrap(op, err)
-	}
-	lastIndex := b.raft.LastIndex()
-	marker := filepath.Join(b.dir, restoringFile)
-	if err := fsx.WriteFileAtomic(marker, nil, 0o600); err != nil {
-		return Result{}, errs.E(errs.Unavailable, op, "%w", err)
-	}
-	restored := make(chan error, 1)
-	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: s.index, Size: size}
-	// Pass no timeout to Raft. The time spent on the restore itself would count towards the timeout, so after a long
-	// restore Raft would stop waiting for the followers.
-	go func() { restored <- b.raft.Restore(meta, bufio.NewReader(f), 0) }() // see await
-	select {
-	case err = <-restored:
-	case <-b.health.failed:
-		err = ErrClosed
-		b.restoreStuck = b.fsm.published.Load().index <= lastIndex
-	}
-	b.leader.restart(ctx) // even after an error, because the state may already have been replaced
 	if err != nil {
-		return Result{}, unknownOutcomeError(op, err)
-	}
-	if err := os.Remove(marker); err != nil {
-		b.log.Warn("cannot remove the restore marker; it will be removed at the next start", "err", err)
+		return Result{}, errs.Wrap(op, err)
 	}
 	return result, nil
-}
-
-// stopRaft shuts Raft down. Raft panics if that happens while it waits for the tables to be restored, so stopRaft lets
-// a restore finish. If the restore never will, because the replica has failed, stopRaft only silences Raft.
-func (b *Barn) stopRaft() error {
-	b.restoreMu.Lock()
-	stuck := b.restoreStuck
-	b.restoreMu.Unlock()
-	if stuck {
-		b.stop() // the disk's watchdog would reset hung
-		b.wg.Wait()
-		b.acks.hung.Store(true)
-		return b.acks.Close()
-	}
-	return b.raft.Shutdown().Error()
-}
-
-// restoringFile is a marker file. It is created before this replica starts to restore a backup, and removed once a
-// majority has the restored state.
-const restoringFile = "restoring"
-
-// undoRestore rolls back an interrupted restore. A restore is interrupted if the process exited before it wrote any
-// log entry after the restore. In that case no other replica has confirmed the restore, so the next leader may still
-// have the old state. Without the rollback, this replica would apply that leader's entries on top of the backup.
-//
-// After the rollback, the replica recovers from the older snapshot and the log, or from the other replicas. A sole
-// voter needs no rollback, and keeps the restored backup.
-func (b *Barn) undoRestore() error {
-	const op = "roll back restore"
-	marker := filepath.Join(b.dir, restoringFile)
-	if _, err := os.Stat(marker); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return errs.E(errs.Unavailable, op, "%w", err)
-	}
-	last, err := b.store.LastIndex()
-	if err != nil {
-		return errs.E(errs.Corrupt, op, "raft log: %w", err)
-	}
-	s, err := b.snaps.newest()
-	if err != nil {
-		return errs.E(errs.Corrupt, op, "list snapshots: %w", err)
-	}
-	if s != nil && s.Index > last && countVoters(s.Configuration) > 1 {
-		b.log.Warn("rolling back an interrupted restore", "index", s.Index)
-		if b.fsm.applied >= s.Index { // Reset the tables before removing the snapshot, which is the only sign that they hold the backup.
-			if err := b.fsm.replace(&state{kv: newMap()}); err != nil {
-				return errs.E(errs.Unavailable, op, "%w", err)
-			}
-			b.fsm.ring.reset(0)
-		}
-		if err := os.RemoveAll(filepath.Join(b.snaps.dir, s.ID)); err != nil {
-			return errs.E(errs.Unavailable, op, "%w", err)
-		}
-	}
-	if err := os.Remove(marker); err != nil {
-		return errs.E(errs.Unavailable, op, "%w", err)
-	}
-	return nil
-}
-
-func countVoters(c raft.Configuration) (n int) {
-	for _, s := range c.Servers {
-		if s.Suffrage == raft.Voter {
-			n++
-		}
-	}
-	return n
 }
 
 // replayRestore returns the stored response if the restore request c has already been processed.
@@ -254,7 +161,7 @@ func (f *fsm) applyDetached(s *state, c *Command) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	detached := &fsm{reg: f.reg, log: f.log, kv: s.kv, retention: computeRetention(s, f.retention.limits)}
+	detached := &fsm{reg: f.reg, log: f.log, kv: s.kv, offset: s.offset, retention: computeRetention(s, f.retention.limits)}
 	if _, ok := f.reg.lookup(c.Kind, c.Version); !ok {
 		return Result{}, errs.E(errs.Unimplemented, "propose", "no handler for version %d", c.Version).WithField(c.Kind)
 	}

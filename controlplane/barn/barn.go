@@ -244,7 +244,6 @@ func (b *Barn) reconcile() error {
 		if err := b.fsm.replace(s); err != nil {
 			return errs.E(errs.Unavailable, op, "restore snapshot %s: %w", meta.ID, err)
 		}
-		b.fsm.ring.reset(s.index)
 	}
 	first, err := b.store.FirstIndex()
 	if err != nil {
@@ -421,13 +420,14 @@ func (b *Barn) Propose(ctx context.Context, c Command) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	b.restoreMu.RLock()
+	defer b.restoreMu.RUnlock()
 	return b.propose(ctx, &c, data)
 }
 
+// propose replicates the encoded command. The caller must hold b.restoreMu.
 func (b *Barn) propose(ctx context.Context, c *Command, data []byte) (Result, error) {
 	const op = "propose"
-	b.restoreMu.RLock()
-	defer b.restoreMu.RUnlock()
 	// Check ctx after waiting for any restore, because a restore cancels the leader's context. Commands issued under
 	// that context must not be applied to the restored state.
 	if err := ctx.Err(); err != nil {
@@ -499,8 +499,8 @@ func (b *Barn) Stats() Stats {
 	onDisk := b.tables.applied
 	b.tables.writeMu.Unlock()
 	return Stats{
-		Applied: s.index, Committed: b.raft.CommitIndex(), LastLog: b.raft.LastIndex(), Term: b.raft.CurrentTerm(),
-		Keys: s.kv.Len(), TablesIndex: onDisk, FreeBytes: b.freeBytes.Load(), DiskHung: b.acks.hung.Load(),
+		Applied: s.index + s.offset, Committed: b.raft.CommitIndex() + s.offset, LastLog: b.raft.LastIndex() + s.offset, Term: b.raft.CurrentTerm(),
+		Keys: s.kv.Len(), TablesIndex: onDisk + s.offset, FreeBytes: b.freeBytes.Load(), DiskHung: b.acks.hung.Load(),
 		State: b.raft.State().String(), LeaderChecks: b.leader.rounds.Load(),
 	}
 }

@@ -29,6 +29,7 @@ type fsm struct {
 
 	kv        *keymap
 	applied   uint64
+	offset    uint64 // see state.offset
 	retention retentionState
 
 	published atomic.Pointer[state]
@@ -61,7 +62,7 @@ func newFSM(reg *Registry, log *slog.Logger, t *tables, h *health, kv *keymap, a
 	t.fail = func(err error) { panic(loadPanic{err}) }
 	f.setState(kv, applied)
 	t.fail = h.fail
-	f.ring = newRing(applied, reg.isolatedPrefixes...)
+	f.ring = newRing(applied+f.offset, reg.isolatedPrefixes...)
 	return f
 }
 
@@ -71,8 +72,8 @@ type loadPanic struct{ err error }
 
 // setState replaces the entire state with kv and publishes it.
 func (f *fsm) setState(kv *keymap, applied uint64) {
-	f.kv, f.applied = kv, applied
-	s := &state{kv: kv.Copy(), index: applied}
+	f.kv, f.applied, f.offset = kv, applied, uintAt(kv, offsetKey)
+	s := &state{kv: kv.Copy(), index: applied, offset: f.offset}
 	f.retention = computeRetention(s, f.retention.limits)
 	f.published.Store(s)
 }
@@ -126,6 +127,11 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		n++
 		r, tx := f.apply(l)
 		out[i] = r
+		if tx.restored != nil {
+			f.switchTo(tx.restored)
+			evs, touched, n = evs[:0], touched[:0], 0
+			continue
+		}
 		evs = tx.appendEvents(evs)
 		for _, u := range tx.undo {
 			touched = append(touched, u.key)
@@ -139,7 +145,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		for _, prefix := range f.reg.unwatchedPrefixes {
 			evs = slices.DeleteFunc(evs, func(e Event) bool { return strings.HasPrefix(e.Key, prefix) })
 		}
-		f.ring.append(evs, f.applied)
+		f.ring.append(evs, f.applied+f.offset)
 	}
 	if err := fault.Hit("barn.apply.after"); err != nil {
 		f.fail(err)
@@ -147,19 +153,20 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return out
 }
 
-// trim enforces the audit log's retention limit after a command, and returns the changes that it made. These changes
-// must not emit watch events or be rolled back, so trim runs after any rollback and after the command's events have
-// been collected.
+// trim removes old audit records and an interrupted restore after a command, and returns the changes that it made.
+// These changes must not emit watch events or be rolled back, so trim runs after any rollback and after the command's
+// events have been collected.
 func (f *fsm) trim(tx *Tx) []undo {
 	alreadyRecorded := len(tx.undo)
 	f.retention.trimAudit(tx, f.reg.guardedKinds)
+	discardInterruptedRestore(tx)
 	return tx.undo[alreadyRecorded:]
 }
 
 // publish makes the working map visible to readers and marks the touched keys for the next flush. If flushing has
 // fallen far behind, publish flushes synchronously, which limits the memory used by unflushed changes.
 func (f *fsm) publish(touched []string, entries int) {
-	s := &state{kv: f.kv.Copy(), index: f.applied}
+	s := &state{kv: f.kv.Copy(), index: f.applied, offset: f.offset}
 	f.mu.Lock()
 	f.published.Store(s)
 	for _, k := range touched {
@@ -182,7 +189,7 @@ func (f *fsm) publish(touched []string, entries int) {
 // apply runs one command. It also returns the transaction, from which the caller collects the events and the touched
 // keys.
 func (f *fsm) apply(l *raft.Log) (applyResult, *Tx) {
-	tx := &Tx{kv: f.kv, index: l.Index, undo: make([]undo, 0, 4)}
+	tx := &Tx{kv: f.kv, index: l.Index + f.offset, undo: make([]undo, 0, 4)}
 	c, err := decodeCommand(l.Data)
 	if err != nil {
 		f.fail(errs.Wrap(fmt.Sprintf("apply entry %d", l.Index), err))
@@ -204,12 +211,12 @@ func (f *fsm) apply(l *raft.Log) (applyResult, *Tx) {
 		f.log.Warn("ignored an unknown command", "kind", c.Kind, "version", c.Version, "index", l.Index)
 		f.retention.audit(tx, &c, outcomeIgnored, "")
 		return applyResult{
-			res: Result{Index: l.Index},
+			res: Result{Index: tx.index},
 			err: errs.E(errs.Unimplemented, "propose", "command %s version %d is unknown to this replica", c.Kind, c.Version),
 		}, tx
 	}
 
-	response := &storedResponse{Index: l.Index, Kind: c.Kind, Request: c.Request}
+	response := &storedResponse{Index: tx.index, Kind: c.Kind, Request: c.Request}
 	data, err := f.runHandler(reg.run, tx, &c)
 	outcome, reason := outcomeOK, ""
 	if err != nil {
@@ -223,7 +230,7 @@ func (f *fsm) apply(l *raft.Log) (applyResult, *Tx) {
 	if !reg.unaudited {
 		f.retention.audit(tx, &c, outcome, reason)
 	}
-	r := applyResult{res: Result{Index: l.Index, Data: response.Data}}
+	r := applyResult{res: Result{Index: tx.index, Data: response.Data}}
 	if response.Failure != nil {
 		r.err = response.Failure.toError()
 	}

@@ -174,6 +174,7 @@ func parseSnapshot(r *bufio.Reader) (*state, error) {
 	if v, ok := s.kv.Get(versionKey); ok != (format > 1) || !bytes.Equal(v.Data, version) {
 		return nil, errors.New("the state version in the header does not match the content")
 	}
+	s.offset = uintAt(s.kv, offsetKey)
 	return s, nil
 }
 
@@ -258,7 +259,7 @@ func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot. It does nothing, because the state is garbage collected.
 func (s *fsmSnapshot) Release() {}
 
-// Restore implements raft.FSM. Raft calls it when the leader has sent a snapshot or an operator restores a backup.
+// Restore implements raft.FSM. Raft calls it when the leader has sent a snapshot, and for restoreAsSnapshot.
 // The tables are durable when it returns. If the process exits before then, Open finds a snapshot that is newer than
 // the tables, and restores it.
 func (f *fsm) Restore(r io.ReadCloser) error {
@@ -275,10 +276,10 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if err := f.replace(s); err != nil {
 		f.fail(errs.Wrap("restore snapshot", err))
 	}
-	f.ring.reset(s.index)
 	return nil
 }
 
+// replace makes s the state, in the tables and in memory, and ends all watches.
 func (f *fsm) replace(s *state) error {
 	f.tables.writeMu.Lock()
 	defer f.tables.writeMu.Unlock()
@@ -300,5 +301,6 @@ func (f *fsm) replace(s *state) error {
 	f.dirty, f.unflushed = map[string]struct{}{}, 0
 	f.setState(kv, s.index)
 	f.mu.Unlock()
+	f.ring.reset(f.applied + f.offset)
 	return fault.Hit("barn.restore.after")
 }

@@ -16,6 +16,8 @@ type Tx struct {
 	undo   []undo    // in write order
 	detail map[string]string
 	gen    int // incremented on each write, so that a running Range can detect changes
+
+	restored *state // replaces the whole state after the command
 }
 
 // undo records a key's value before a write. A command writes directly to the live map, and if it is rejected, its

@@ -31,13 +31,16 @@ type View struct{ s *state }
 type state struct {
 	kv    *keymap
 	index uint64 // log index of the last command included
+	// offset is added to Raft's indexes wherever they leave this package or become revisions. Indexes must only grow, but
+	// a restored backup can come from a longer log than this cluster's. It is the value of offsetKey.
+	offset uint64
 }
 
 // Index returns the log index of the last command that the View includes.
-func (v View) Index() uint64 { return v.s.index }
+func (v View) Index() uint64 { return v.s.index + v.s.offset }
 
 // Cursor returns the position from which a Watch sees every change made after this View.
-func (v View) Cursor() Cursor { return Cursor{Index: v.s.index, Seq: endOfEntry} }
+func (v View) Cursor() Cursor { return Cursor{Index: v.Index(), Seq: endOfEntry} }
 
 // Get returns the value of a key.
 func (v View) Get(key string) (Value, bool) {

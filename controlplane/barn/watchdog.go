@@ -71,11 +71,15 @@ func (b *Barn) checkFreeSpace(c *Command) error {
 	if c.Essential {
 		need /= 4 // half of the space that deleting the ballast frees; see adjustBallast
 	}
+	return b.requireFreeSpace(need)
+}
+
+func (b *Barn) requireFreeSpace(need uint64) error {
 	if b.freeBytes.Load() < need {
 		b.refreshFreeSpace() // space may have been freed since the last check
 	}
 	if free := b.freeBytes.Load(); free < need {
-		return errs.E(errs.Exhausted, "propose", "this control node's disk has %d MiB free, but %d MiB are reserved", free>>20, need>>20).
+		return errs.E(errs.Exhausted, "propose", "the disk of control node %s has %d MiB free, but needs %d MiB", b.id, free>>20, need>>20).
 			WithField("disk").WithHint("delete runs or artifacts, or give the control nodes larger disks")
 	}
 	return nil

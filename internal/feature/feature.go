@@ -69,6 +69,7 @@ const (
 
 // Release 0.5.
 const (
+	AtomicRestore  Feature = 5 // a backup is restored through the Raft log
 	BatchBackoff   Feature = 5 // a batch run waits for a source or sink that is unavailable
 	DuplicateNodes Feature = 5 // Barn remembers machines that have a copy of a node's key
 	OutagePolicies Feature = 5 // jobs outlive their node's lease, and accounting uses the node's time of exit
