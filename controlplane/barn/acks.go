@@ -34,6 +34,7 @@ type ack struct {
 	term    uint64
 	sent    time.Time
 	lastLog uint64 // last index in the peer's log when it responded
+	disk    diskReport
 }
 
 var (
@@ -60,16 +61,20 @@ func (t *ackTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress
 		return err
 	}
 	if resp.Term == args.Term { // the peer was in our term when it responded
-		t.record(id, ack{args.Term, sent, resp.LastLog})
+		isHeartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0
+		t.record(id, ack{args.Term, sent, resp.LastLog, decodeDiskReport(resp.Addr)}, isHeartbeat)
 	}
 	return nil
 }
 
-func (t *ackTransport) record(id raft.ServerID, a ack) {
+func (t *ackTransport) record(id raft.ServerID, a ack, isHeartbeat bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if old := t.peers[id]; old.term > a.term || old.term == a.term && old.sent.After(a.sent) {
 		return
+	}
+	if !isHeartbeat { // other responses have no report
+		a.disk = t.peers[id].disk
 	}
 	t.peers[id] = a
 	close(t.changed)
@@ -94,14 +99,14 @@ func (t *ackTransport) hasQuorum(servers []raft.Server, self raft.ServerID, term
 	return voters > 0 && acked > voters/2, t.changed
 }
 
-// lastLog returns the last log index that a peer reported in the given term, or 0 if it has not reported one.
-func (t *ackTransport) lastLog(id raft.ServerID, term uint64) (index uint64, changed <-chan struct{}) {
+// latest returns a peer's latest acknowledgement in the given term, or the zero value.
+func (t *ackTransport) latest(id raft.ServerID, term uint64) (latest ack, changed <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if a := t.peers[id]; a.term == term {
-		index = a.lastLog
+		latest = a
 	}
-	return index, t.changed
+	return latest, t.changed
 }
 
 // AppendEntriesPipeline implements raft.Transport.

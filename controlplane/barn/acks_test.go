@@ -141,7 +141,7 @@ func TestQuorumCountsOnlyLaterAcksOfTheTerm(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			tr := newAckTransport(nil)
 			for id, a := range tc.acks {
-				tr.record(id, a)
+				tr.record(id, a, true)
 			}
 			if got, _ := tr.hasQuorum(tc.servers, "a", 5, now); got != tc.want {
 				t.Errorf("hasQuorum = %v, want %v", got, tc.want)

@@ -32,8 +32,20 @@ func backup(t testing.TB, b *Barn) []byte {
 
 func TestRestoreReplacesTheClusterState(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
+	for _, version := range []uint16{4, StateVersion} {
+		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
+			t.Parallel()
+			testRestoreReplaces(t, version)
+		})
+	}
+}
+
+func testRestoreReplaces(t *testing.T, version uint16) {
 	c := newCluster(t, 3, 2) // With the race detector, a restore takes longer than the election timeout at testScale.
 	l := c.leader(nil)
+	if err := l.barn().RaiseStateVersion(t.Context(), version); err != nil {
+		t.Fatal(err)
+	}
 	mustPropose(t, l.barn(), cmd("put", "a=1"))
 	mustPropose(t, l.barn(), cmd("put", "b=1"))
 	saved := backup(t, l.barn())
@@ -220,6 +232,9 @@ func TestInterruptedRestoreWithIntactLog(t *testing.T) {
 func TestRestoreRejectsInFlightProposals(t *testing.T) {
 	b := openSingle(t, testConfig(t, "n1", t.TempDir()))
 	mustPropose(t, b, cmd("put", "a=1"))
+	if err := b.RaiseStateVersion(t.Context(), StateVersion); err != nil {
+		t.Fatal(err)
+	}
 	leadership, err := b.WaitLeadership(t.Context())
 	if err != nil {
 		t.Fatal(err)

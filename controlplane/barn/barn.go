@@ -205,7 +205,7 @@ func (b *Barn) open(ctx context.Context, c *Config) (err error) {
 	}
 	b.acks = newAckTransport(trans)
 	b.leader = newLeader(raft.ServerID(c.ID), b.acks, c.TimeScale, b.health)
-	if b.raft, err = raft.NewRaft(b.raftConfig(c), b.fsm, batchingLogStore{b.store, &b.proposals}, b.store, b.snaps, b.acks); err != nil {
+	if b.raft, err = raft.NewRaft(b.raftConfig(c), b.fsm, batchingLogStore{b.store, &b.proposals}, b.store, b.snaps, newReportingTransport(b)); err != nil {
 		return errs.E(errs.Corrupt, op, "raft: %w", err)
 	}
 	if c.OnElected != nil {
@@ -311,6 +311,7 @@ func (b *Barn) start() {
 	b.wg.Go(func() { b.leader.verifyLeaderLoop(ctx) })
 	b.wg.Go(func() { b.watchDisk(ctx) })
 	b.wg.Go(func() { b.watchFreeSpace(ctx) })
+	b.wg.Go(func() { b.handOverLoop(ctx) })
 	b.wg.Go(func() { b.paceSnapshots(ctx) })
 	if b.isSoleVoter() {
 		b.wg.Go(b.triggerElection)

@@ -96,6 +96,11 @@ func crashChild(dir string) error {
 		if err := add(10 + round); err != nil {
 			return err
 		}
+		if round == 1 { // only the first restore uses restoreAsSnapshot
+			if err := retryNotLeader(ctx, b, func() error { return b.RaiseStateVersion(ctx, StateVersion) }); err != nil {
+				return err
+			}
+		}
 		fmt.Printf("restoring %d\n", len(val.Data))
 		if err := retryNotLeader(ctx, b, func() error {
 			_, err := b.Restore(ctx, bytes.NewReader(backup.Bytes()), cmd("put", "by=operator"), nil)

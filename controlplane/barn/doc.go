@@ -15,7 +15,8 @@
 //   - A command and its audit record are a single log entry. A rejected command changes nothing, but still gets an
 //     audit record.
 //   - A failed fsync terminates the process (Config.Fatal) before any write that depended on it is acknowledged. A
-//     hung fsync makes the replica give up leadership.
+//     hung fsync makes the replica give up leadership. So does a slow or nearly full disk, if another is much better.
+//   - From state version 5 on, a backup is restored on all replicas or on none.
 //
 // Barn never reads a clock, a random number or the network while it applies a command. It interprets only its own
 // keys, which start with /audit/ or \x00.

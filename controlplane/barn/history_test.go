@@ -362,7 +362,7 @@ func requireConverged(t testing.TB, c *cluster) {
 	var want string
 	for _, n := range c.nodes {
 		b := n.barn()
-		eventually(t, n.id+" applies everything", func() bool { return b.fsm.published.Load().index >= goal })
+		eventually(t, n.id+" applies everything", func() bool { return View{b.fsm.published.Load()}.Index() >= goal })
 		var sb strings.Builder
 		if err := writeSnapshot(&sb, &state{kv: b.fsm.published.Load().kv, index: goal}); err != nil {
 			t.Fatal(err)

@@ -148,6 +148,9 @@ func (l *leader) establish(tctx context.Context) {
 			if errors.Is(err, raft.ErrEnqueueTimeout) {
 				continue // Raft is busy; the barrier did not enter the log
 			}
+			if errors.Is(err, raft.ErrLeadershipTransferInProgress) && retry.Sleep(tctx, l.scale.Apply(commitTimeout)) == nil {
+				continue // if the transfer fails, this replica stays the leader without another election
+			}
 			return // no longer the leader; trackElections gets the next election result
 		}
 		// Terms only increase, and a replica becomes leader at most once per term. So if the term has not changed,

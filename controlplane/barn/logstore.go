@@ -2,6 +2,7 @@ package barn
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,9 @@ type logStore struct {
 	writeMu    iolock.Mutex // serializes log changes, so that a full segment is rotated before the next change
 	writeStart atomic.Int64 // start of the current write, in nanoseconds since base; 0 if idle
 	base       time.Time
+
+	appends       int             // guarded by writeMu
+	recentAppends [5]atomic.Int64 // a ring of durations
 }
 
 // durableLog is implemented by *wal.WAL. If the field had the type *wal.WAL, every importer of this package would
@@ -88,6 +92,16 @@ func (s *logStore) writeDuration() time.Duration {
 	return 0
 }
 
+// appendTimes returns the durations of the recent appends. slowest includes a write that is still running.
+func (s *logStore) appendTimes() (median, slowest time.Duration) {
+	var times [len(s.recentAppends)]time.Duration
+	for i := range times {
+		times[i] = time.Duration(s.recentAppends[i].Load())
+	}
+	slices.Sort(times[:])
+	return times[len(times)/2], max(times[len(times)-1], s.writeDuration())
+}
+
 func (s *logStore) FirstIndex() (uint64, error)          { return s.wal.FirstIndex() }
 func (s *logStore) LastIndex() (uint64, error)           { return s.wal.LastIndex() }
 func (s *logStore) StoreLog(l *raft.Log) error           { return s.StoreLogs([]*raft.Log{l}) }
@@ -104,6 +118,7 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+	began := time.Now()
 	return s.trackWrite("append to log", func() error {
 		if err := fault.Hit("barn.log.append"); err != nil {
 			return err
@@ -115,6 +130,8 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 			return err
 		}
 		s.cache.put(logs)
+		s.recentAppends[s.appends%len(s.recentAppends)].Store(int64(time.Since(began)))
+		s.appends++
 		return nil
 	})
 }

@@ -112,8 +112,8 @@ func (b *Barn) Promote(ctx context.Context, id string) error {
 	}
 	targetIndex := b.raft.LastIndex()
 	for {
-		memberIndex, changed := b.acks.lastLog(raft.ServerID(id), leadership.Term)
-		if memberIndex >= targetIndex {
+		member, changed := b.acks.latest(raft.ServerID(id), leadership.Term)
+		if member.lastLog >= targetIndex {
 			break
 		}
 		select {
@@ -121,7 +121,7 @@ func (b *Barn) Promote(ctx context.Context, id string) error {
 		case <-leadership.Context().Done():
 			return b.leader.notLeader(op)
 		case <-ctx.Done():
-			return errs.E(errs.Timeout, op, "%s has %d of %d log entries", id, memberIndex, targetIndex).WithField(id).
+			return errs.E(errs.Timeout, op, "%s has %d of %d log entries", id, member.lastLog, targetIndex).WithField(id).
 				WithHint("try again when it has caught up")
 		}
 	}
@@ -147,6 +147,9 @@ func (b *Barn) RemoveMember(ctx context.Context, id string) error {
 func (b *Barn) TransferLeadership(ctx context.Context, id string) error {
 	const op = "transfer leadership"
 	leadership, isLeader := b.Leadership()
+	if id == "" && b.findFollower(func(a ack) bool { return !b.isGood(a.disk) }) != "" { // Raft's choice ignores disks
+		id = b.findFollower(func(a ack) bool { return b.isGood(a.disk) })
+	}
 	if id == "" {
 		return b.awaitStepDown(ctx, op, leadership, isLeader, b.raft.LeadershipTransfer())
 	}

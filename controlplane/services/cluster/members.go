@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/replica"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -84,7 +85,7 @@ func (s *server) TransferLeadership(ctx context.Context, req *v1.TransferLeaders
 	// leadership again. This node is the new leader in two cases: it is the requested target, or no target was given
 	// and another node handled the original request.
 	var original identity.Leadership
-	if err := h.Propose(ctx, identity.CmdLeadership, identity.Leadership{From: self, To: req.GetNode()}, req.GetRequestId(), &original); err != nil {
+	if err := h.Propose(service.Essential(ctx), identity.CmdLeadership, identity.Leadership{From: self, To: req.GetNode()}, req.GetRequestId(), &original); err != nil {
 		return nil, err
 	}
 	if id == self || id == "" && original.From != self {

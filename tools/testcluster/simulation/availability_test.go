@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -163,5 +164,29 @@ func TestFullDiskLosesElections(t *testing.T) {
 			outage.run()
 			c.awaitHealthy()
 		}
+	})
+}
+
+func TestCancelAndTransferOnFullDisks(t *testing.T) {
+	simulate(t, 1, func(c *cluster) {
+		c.start(3, 1)
+		ctx, w, jobs := c.t.Context(), c.newWorkload(), v1.NewJobServiceClient(c.login)
+		first, err := w.submitJob(ctx, fencedPartition, 1, time.Hour)
+		c.must(err)
+		second, err := w.submitJob(ctx, fencedPartition, 1, time.Hour)
+		c.must(err)
+		time.Sleep(2 * time.Second)
+		for _, n := range c.controls {
+			n.ballast.Store(diskReserve / 2)
+			c.fill(n)
+		}
+		time.Sleep(2 * time.Second)
+		_, err = v1.NewClusterServiceClient(c.api).TransferLeadership(ctx, &v1.TransferLeadershipRequest{})
+		c.must(err)
+		_, err = jobs.Change(ctx, &v1.ChangeJobRequest{CallerUid: userID, Id: first, Action: "cancel"})
+		c.must(err)
+		_, err = jobs.CancelMany(ctx, &v1.CancelManyJobsRequest{CallerUid: userID, Ids: []uint64{second}})
+		c.must(err)
+		w.awaitIdle()
 	})
 }

@@ -22,17 +22,19 @@ import (
 )
 
 const (
-	diskSize = 1 << 30
-	syncTime = 2 * time.Millisecond // of a healthy disk
+	diskSize    = 1 << 30
+	diskReserve = 256 << 10
+	syncTime    = 2 * time.Millisecond // of a healthy disk
 )
 
 // controlNode runs the real server.
 type controlNode struct {
 	*node
 	disk      *simdisk.Disk
-	syncDelay atomic.Int64 // nanoseconds, in addition to syncTime
-	fillers   atomic.Int32 // the number of faults that keep the disk full
-	defects   atomic.Int32 // the number of faults that make syncs fail
+	syncDelay atomic.Int64  // nanoseconds, in addition to syncTime
+	fillers   atomic.Int32  // the number of faults that keep the disk full
+	defects   atomic.Int32  // the number of faults that make syncs fail
+	ballast   atomic.Uint64 // the bytes that remain free on a full disk
 }
 
 func (c *cluster) newControl() *controlNode {
@@ -68,7 +70,7 @@ func (n *controlNode) startProcess() {
 		Addresses: n.addresses, CertificateTime: n.certificateTime, OnTrial: func() bool { return false }, Log: p.log,
 		Tune: func(b *barn.Config) {
 			// With these sizes, a few minutes are enough to rotate segments and to send snapshots.
-			b.SegmentSize, b.SnapshotEvery, b.DiskReserve = 64<<10, 32, 256<<10
+			b.SegmentSize, b.SnapshotEvery, b.DiskReserve = 64<<10, 32, diskReserve
 			b.Disk = disk
 			b.OnElected = func(term uint64) { n.c.oracle.elected(n.name, term) }
 		},
@@ -111,7 +113,7 @@ func (n *controlNode) beforeSync(ctx context.Context, file string) error {
 
 func (n *controlNode) freeSpace(string) (free, total uint64, err error) {
 	if n.fillers.Load() > 0 {
-		return 0, diskSize, nil
+		return n.ballast.Load(), diskSize, nil
 	}
 	return diskSize, diskSize, nil
 }
