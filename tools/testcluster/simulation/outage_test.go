@@ -55,6 +55,8 @@ func TestOutageOfFiveMinutes(t *testing.T) {
 
 // All certificates expire during the outage. One job ends after that, and the other outlasts the outage. checkJobs
 // compares their recorded ends with the true ones.
+//
+//test:covers agent controlplane/apiserver controlplane/identity controlplane/runs internal/apiclient internal/trust
 func TestOutageOf48Hours(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates two days")

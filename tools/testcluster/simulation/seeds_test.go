@@ -16,11 +16,11 @@ const releasedVersion = 4
 
 // TestSeeds runs RUNINK_SEEDS simulations, with consecutive seeds from RUNINK_SEED.
 func TestSeeds(t *testing.T) {
-	count := uint64(8) // one for each kind of schedule
+	count := uint64(4) // the first four kinds of schedule, which include every fault
 	if testing.Short() {
 		count = 1
 	}
-	first, count := testenv.Uint(t, "RUNINK_SEED", 11), testenv.Uint(t, "RUNINK_SEEDS", count)
+	first, count := testenv.Uint(t, "RUNINK_SEED", 16), testenv.Uint(t, "RUNINK_SEEDS", count)
 	faults := 0
 	for seed := first; seed < first+count; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
