@@ -61,12 +61,16 @@ func newRequest(j *v1.Job, shape *v1.StepShape) (*request, error) {
 		r.ranks = append(r.ranks, int32(slices.IndexFunc(j.Shares, func(s *v1.JobShare) bool { return s.Node == node })))
 	}
 	if r.Tasks == 0 {
+		var allocated int32
 		for _, share := range r.allowed[:cmp.Or(int(r.Nodes), len(r.allowed))] {
+			allocated = min(maxTasks, allocated+cmp.Or(r.TasksPerNode, j.Shares[share].Tasks, 1))
 			r.Tasks = min(maxTasks, r.Tasks+r.defaultTasks(j.Shares[share]))
 		}
 		if all := r.withAllTasks(shape); all != nil {
+			all.noteTaskCount(allocated)
 			return all, nil
 		}
+		r.noteTaskCount(allocated)
 	}
 	if int(r.Tasks) < len(r.NodeNames) {
 		return nil, invalid("the step has only %d tasks for %d nodes", r.Tasks, len(r.NodeNames)).WithHint("specify fewer nodes, or raise --ntasks")
@@ -93,6 +97,14 @@ func newRequest(j *v1.Job, shape *v1.StepShape) (*request, error) {
 	}
 	return nil, invalid("More processors requested than permitted: the job cannot hold %d tasks with %d CPUs each on the nodes of the step", r.Tasks, max(1, r.CpusPerTask)).
 		WithHint("raise the job's --ntasks or --cpus-per-task, check --ntasks-per-node, or use srun --overcommit")
+}
+
+// noteTaskCount warns if a step without a task count runs other tasks than the job was allocated on the step's nodes,
+// which is what release 0.3 ran.
+func (r *request) noteTaskCount(allocated int32) {
+	if r.Tasks != allocated {
+		r.notices = append(r.notices, fmt.Sprintf("as in Slurm, the step runs %d tasks; set --ntasks=%d for only those that the job has on its nodes", r.Tasks, allocated))
+	}
 }
 
 // withAllTasks returns the request for a step that has --nodes but no task count. As in Slurm, that step runs

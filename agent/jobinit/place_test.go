@@ -32,9 +32,9 @@ func TestStepSize(t *testing.T) {
 	}
 	six := &v1.StepShape{Tasks: 6}
 	for shape, want := range map[*v1.StepShape]string{ // tasks, memory, GPUs and warnings
-		{Nodes: 2, Inherited: six}:                   "6 200 4 0",
-		{Nodes: 2, Inherited: six, MemoryPerCpu: 10}: "6 60 4 0",
-		{Nodes: 1, Inherited: six, Overcommit: true}: "6 100 2 0",
+		{Nodes: 2, Inherited: six}:                   "6 200 4 1",
+		{Nodes: 2, Inherited: six, MemoryPerCpu: 10}: "6 60 4 1",
+		{Nodes: 1, Inherited: six, Overcommit: true}: "6 100 2 1",
 		{Nodes: 1, Inherited: six}:                   "2 100 2 1",
 		{Nodes: 2, Inherited: six, GpusPerTask: 1}:   "4 200 4 1",
 		{Nodes: 2, Inherited: six, TasksPerNode: 1}:  "2 200 4 0",

@@ -106,6 +106,9 @@ func (a *recordingAgent) Change(_ context.Context, req *v1.ChangeJobRequest) (*v
 	if req.Id == 999 {
 		return nil, status.Error(codes.NotFound, "job 999 not found")
 	}
+	if req.Id == 998 {
+		return nil, status.Error(codes.FailedPrecondition, job.AlreadyFinished)
+	}
 	a.changed = append(a.changed, req)
 	return &v1.ChangeJobResponse{SwitchesApply: req.Id == 4}, nil // For other jobs, it acts like an earlier release.
 }

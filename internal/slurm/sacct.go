@@ -57,7 +57,7 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 	}
 	jobs, err := p.accountedAttempts(ctx, s, o.Has("duplicates"))
 	if err == nil {
-		err = p.checkUsers(ctx, s.users, jobs)
+		p.reportUnknownUsers(ctx, s.users, jobs)
 	}
 	if err == nil && o.Has("array") {
 		jobs, err = expandArrays(jobs)

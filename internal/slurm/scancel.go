@@ -215,7 +215,8 @@ func (p *process) eachSelected(ctx context.Context, s selection, visit func(*v1.
 				visit(j)
 			}
 		}
-		return p.checkUsers(ctx, s.users, jobs)
+		p.reportUnknownUsers(ctx, s.users, jobs)
+		return nil
 	}
 	batches, kinds, err := p.listBriefly(ctx, s)
 	if err != nil {
@@ -225,7 +226,8 @@ func (p *process) eachSelected(ctx context.Context, s selection, visit func(*v1.
 	for _, row := range rows {
 		visit(row.load())
 	}
-	return p.checkUsers(ctx, s.users, kinds)
+	p.reportUnknownUsers(ctx, s.users, kinds)
+	return nil
 }
 
 // signalSteps sends a signal to each step. If signalling a step fails, it prints the error and continues with the
@@ -295,6 +297,8 @@ func (p *process) change(ctx context.Context, req *v1.ChangeJobRequest, refs []r
 		rejection, err := p.changeOne(ctx, req, r)
 		if err != nil {
 			return err
+		} else if req.Action == "release" && errors.Is(rejection, errs.Conflict) && strings.Contains(rejection.Error(), job.AlreadyFinished) {
+			p.Notice("%v", rejection) // The job is not held, which is what the caller wants.
 		} else if rejection != nil {
 			p.Report(rejection)
 			result = cmdline.ExitCode(1)

@@ -97,17 +97,6 @@ func (p *process) selection(o *options, ids []string) (s selection, err error) {
 	return s, o.Err
 }
 
-// checkUsers rejects unknown names in --user. A name is known if it owns one of the jobs or exists on this host.
-// Without this check, a typo would silently select nothing.
-func (p *process) checkUsers(ctx context.Context, names []string, jobs []*v1.Job) error {
-	for _, name := range names {
-		if p.isUnknownUser(ctx, name, jobs) {
-			return cmdline.Invalid("Invalid user name: %s", name).WithHint(unknownUserHint)
-		}
-	}
-	return nil
-}
-
 const unknownUserHint = "check the spelling; if the user does not exist on this host, use the uid"
 
 func (p *process) isUnknownUser(ctx context.Context, name string, jobs []*v1.Job) bool {
@@ -118,8 +107,8 @@ func (p *process) isUnknownUser(ctx context.Context, name string, jobs []*v1.Job
 	return !known && getent.UserUnknown(ctx, name)
 }
 
-// reportUnknownUsers prints an error for each name that checkUsers would reject. As in Slurm's squeue, the command
-// continues.
+// reportUnknownUsers prints an error for each name that neither owns one of the jobs nor exists on this host,
+// because a typo would silently select nothing. The command continues: the user may exist on another host.
 func (p *process) reportUnknownUsers(ctx context.Context, names []string, jobs []*v1.Job) {
 	for _, name := range names {
 		if p.isUnknownUser(ctx, name, jobs) {

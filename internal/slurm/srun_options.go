@@ -3,6 +3,7 @@ package slurm
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -155,7 +156,11 @@ func (s *step) checkValues() {
 	}
 	cmdline.Value(o, "cpu-bind", cores.ParseCPUs)
 	cmdline.Value(o, "gpu-bind", cores.ParseGPUs)
-	if !slices.Contains([]string{"", "*", "block", "cyclic", "arbitrary"}, cmdline.Distribution(o)) {
+	switch {
+	case slices.Contains([]string{"", "*", "block", "cyclic", "arbitrary"}, cmdline.Distribution(o)):
+	case s.MayIgnore(o, "distribution"):
+		s.Notice("Runink ignores SLURM_DISTRIBUTION=%.40s", o.Text("distribution"))
+	default:
 		o.Fail("distribution", cmdline.Unsupported("this distribution").WithHint("use block, cyclic or arbitrary"))
 	}
 	if slices.Contains(strings.Split(strings.ToLower(o.Text("distribution")), ","), "pack") {
@@ -164,14 +169,14 @@ func (s *step) checkValues() {
 }
 
 // checkProgram rejects heterogeneous steps. Slurm treats every lone colon as the start of another component. Runink
-// does so only if the colon is followed by a program or an srun option. Otherwise the colon is kept as an argument,
-// as in "cut -d : -f1".
+// does so only if the colon is followed by a program or an srun option, and the command does not expect a colon.
+// Otherwise the colon is kept as an argument, as in "cut -d : -f1".
 func (s *step) checkProgram() error {
 	for i, arg := range s.argv {
 		if arg != ":" {
 			continue
 		}
-		if i == 0 || isComponent(s.argv[i+1:]) {
+		if i == 0 || !takesColon(s.argv[:i]) && isComponent(s.argv[i+1:]) {
 			return cmdline.Heterogeneous()
 		}
 		s.noticeUnlessQuiet("the colon is passed to the program as an argument; Slurm would start a second component there")
@@ -180,6 +185,13 @@ func (s *step) checkProgram() error {
 		return errs.Wrap("SLURM_TEST_EXEC", err)
 	}
 	return nil
+}
+
+// takesColon reports whether a command evidently continues with a colon: it ends in one of the usual options for a
+// separator, or its program has colons in its own syntax.
+func takesColon(command []string) bool {
+	return slices.Contains([]string{"-d", "-F", "-s", "-t", "--delimiter", "--field-separator", "--sep", "--separator"}, command[len(command)-1]) ||
+		slices.Contains([]string{"expr", "grep", "mpiexec", "mpirun", "tr"}, stepName(command))
 }
 
 func isComponent(words []string) bool {
@@ -260,6 +272,9 @@ func (s *step) applyJobDefaults(shape *v1.StepShape) {
 	}
 	if len(shape.ExcludedNodes) == 0 && shape.Relative == 0 { // If a range of nodes is given, the step uses as many nodes as the job has, up to the maximum.
 		shape.Nodes = max(shape.Nodes, min(s.spec.MaxNodes, s.lastCount("nodes", s.Getenv("SLURM_JOB_NUM_NODES"))))
+		if shape.Nodes > s.spec.Nodes && (shape.Tasks == 0 || shape.Tasks > s.spec.Nodes) {
+			s.noticeUnlessQuiet(fmt.Sprintf("the step uses up to %d nodes of its range; set --nodes=%d for the fewest", shape.Nodes, s.spec.Nodes))
+		}
 	}
 	// A step that is started from inside another step always overlaps. Otherwise it would wait for the CPUs that its
 	// parent step holds.

@@ -90,6 +90,22 @@ func (a *recordingAgent) RecordStep(context.Context, *v1.RecordStepRequest) (*v1
 	return &v1.RecordStepResponse{}, nil
 }
 
+func TestNoticesAboutEarlierBehaviour(t *testing.T) {
+	srun := startJob(t, 1, 1)
+	for options, want := range map[string]string{
+		"-c2":               "runs 4 tasks; set --ntasks=2",
+		"-c4":               "",
+		"-c2 -n4":           "",
+		"-c2 -Q":            "",
+		"-n1 echo -d : -n1": "-d : -n1 bash",
+		"-n1 echo -F :":     "the colon is passed to the program",
+	} {
+		if out, code := srun(options, "true", ""); code != 0 || !strings.Contains(out, want) || want == "" && out != "" {
+			t.Errorf("srun %s: exit %d with %q, want %q", options, code, out, want)
+		}
+	}
+}
+
 func TestStepsOnSeveralNodes(t *testing.T) {
 	const where = "echo $SLURMD_NODENAME.$SLURM_LOCALID"
 	srun := startJob(t, 2, 2, 1)

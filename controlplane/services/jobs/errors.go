@@ -1,12 +1,14 @@
 package jobs
 
-import "github.com/runink/runink/internal/errs"
+import (
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slurm/job"
+)
 
 // Errors begin with Slurm's text for the same condition, because Slurm clients match on that text to decide what to
 // do next.
 const (
 	accessDenied       = "Access/permission denied"
-	alreadyFinished    = "Job has already finished"
 	disabled           = "Requested operation is presently disabled"
 	invalidAccount     = "Invalid account or account/partition combination specified"
 	invalidFeature     = "Invalid feature specification"
@@ -35,5 +37,5 @@ func errElementNotFound(array uint64, index int) error {
 }
 
 func errJobEnded(id uint64) error {
-	return errs.E(errs.Conflict, alreadyFinished, "job %d has ended", id).WithHint("run `sacct -j %d` to see its final state", id)
+	return errs.E(errs.Conflict, job.AlreadyFinished, "job %d has ended", id).WithHint("run `sacct -j %d` to see its final state", id)
 }

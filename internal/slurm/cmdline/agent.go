@@ -60,7 +60,7 @@ func (p *Process) callAgentOnce(ctx context.Context, req plain.Request) (plain.R
 	return plain.Call(ctx, plain.SocketPath(p.Socket), req)
 }
 
-// CheckCluster rejects a --clusters value that refers to another cluster.
+// CheckCluster rejects a --clusters value that refers to another cluster, unless MayIgnore allows it.
 func (p *Process) CheckCluster(ctx context.Context, o *Options) error {
 	if !o.Has("clusters") {
 		return nil
@@ -69,14 +69,23 @@ func (p *Process) CheckCluster(ctx context.Context, o *Options) error {
 	if err != nil {
 		return err
 	}
+	if namesOtherCluster(o, site.Cluster) && p.MayIgnore(o, "clusters") {
+		p.Notice("Runink ignores --clusters=%.80s %s and uses this cluster, %s", o.Text("clusters"), o.settings["clusters"].variableText(), site.Cluster)
+		o.Remove("clusters")
+		return o.Err
+	}
 	CheckClusterName(o, site.Cluster)
 	p.Cluster = site.Cluster
 	return o.Err
 }
 
+func namesOtherCluster(o *Options, cluster string) bool {
+	return o.Has("clusters") && o.Text("clusters") != "all" && o.Text("clusters") != cluster
+}
+
 // CheckClusterName records an error in o.Err if --clusters names another cluster.
 func CheckClusterName(o *Options, cluster string) {
-	if name := o.Text("clusters"); o.Has("clusters") && name != "all" && name != cluster {
+	if namesOtherCluster(o, cluster) {
 		o.Fail("clusters", Unsupported("other clusters").WithHint("this cluster is %s", cluster))
 	}
 }

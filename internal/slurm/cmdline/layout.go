@@ -195,5 +195,8 @@ func (p *Process) setTasksPerCore(s *plain.Spec, o *Options) {
 	fixedNodeCount := (s.Nodes > 0 || len(s.NodeNames) > 0 || o.Has("extra-node-info")) && s.MaxNodes <= s.Nodes
 	if fixedNodeCount && s.Tasks == 0 && s.TasksPerNode == 0 && levelsSet > 0 && (p.Name != "srun" || levelsSet == 3) {
 		s.Tasks = int32(tasks)
+		if s.Tasks > max(1, s.Nodes, int32(len(s.NodeNames))) {
+			p.Notice("the socket and core counts give the job %d tasks; set --ntasks-per-node=1 for one on each node", s.Tasks)
+		}
 	}
 }

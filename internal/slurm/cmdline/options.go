@@ -69,11 +69,11 @@ func (p *Process) checkSupport(o *Options) error {
 		switch s, ok := o.settings[name]; {
 		case ok && name == "het-group":
 			return Heterogeneous()
-		case opt.support == levelRejected && s.from == variable: // A site's profile may set it for every command.
+		case opt.support == levelRejected && p.MayIgnore(o, name):
 			ignored = append(ignored, "--"+name+" "+s.variableText())
 			o.Remove(name)
 		case ok && opt.support == levelRejected:
-			return fmt.Errorf("%s%w", s.location, Unsupported("--"+name).WithHint("remove the option; use --help to list the supported options"))
+			return fmt.Errorf("%s%w", s.location, Unsupported("--"+name).WithHint("remove the option or its variable; use --help to list the supported options"))
 		case s.from == variable && p.Getenv("SLURM_JOB_ID") != "": // The notice was already printed when the job was submitted.
 		case ok && opt.support == levelIgnored && !s.reported:
 			s.reported = true
@@ -84,6 +84,12 @@ func (p *Process) checkSupport(o *Options) error {
 		p.Notice("Runink ignores %s", strings.Join(ignored, ", "))
 	}
 	return nil
+}
+
+// MayIgnore reports whether an unsupported option or value causes only a notice. That is so for a variable, which a
+// site's profile may set for every command. scancel is the exception, because it would cancel other jobs than intended.
+func (p *Process) MayIgnore(o *Options, name string) bool {
+	return o.FromVariable(name) && p.Name != "scancel"
 }
 
 // Has reports whether an option was given.

@@ -66,3 +66,6 @@ func IsFeature(label string) bool {
 	return !slices.Contains([]string{"node", "submit-host", "gpus-for-pipelines"}, label) && !strings.HasPrefix(label, "runs-") && !strings.HasPrefix(label, "resource/") &&
 		!topology.IsLabel(label)
 }
+
+// AlreadyFinished is Slurm's text for a change to a job that has ended.
+const AlreadyFinished = "Job has already finished"
