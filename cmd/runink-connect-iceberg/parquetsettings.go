@@ -115,6 +115,7 @@ func (p *propertyReader) metricsMode(name string, fallback metricsMode) metricsM
 	}
 	if _, err := fmt.Sscanf(text, "truncate(%d)", &mode); err != nil || mode <= 0 {
 		p.refuse(name, "none, counts, truncate(LENGTH) or full")
+		return fallback
 	}
 	return mode
 }

@@ -114,7 +114,7 @@ func (t *table) checkWritable() error {
 			}
 		}
 	}
-	return cmp.Or(t.readOnly, t.settings.err)
+	return t.readOnly
 }
 
 // checkLayout compares the sink's options and columns with an existing table.

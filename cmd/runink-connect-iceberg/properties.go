@@ -26,9 +26,9 @@ type settings struct {
 	deletesVersions  bool
 	previousVersions int
 
-	// unused names the properties for writers that have no effect here. err is the first that cannot be obeyed.
+	// unused names the properties for writers that have no effect here. The table stays valid without them: each
+	// file states its own format, codec and location.
 	unused []string
-	err    error
 }
 
 func parseSettings(t *table) settings {
@@ -51,18 +51,16 @@ func parseSettings(t *table) settings {
 	}
 	p.choice("write.format.default", "parquet")
 	p.choice("write.delete.format.default", "parquet", "puffin")
-	if name := "write.location-provider.impl"; p.text(name) != "" {
-		p.refuse(name, "an empty value")
-	}
-	s.unused, s.err = p.unused(), p.err
+	s.unused = p.unused()
 	return s
 }
 
-// propertyReader parses table properties. Unlike the library, it never takes a default in place of an invalid value.
+// propertyReader parses table properties. Unlike the library, it records where it takes a default in place of an invalid value.
 type propertyReader struct {
-	values map[string]string
-	read   map[string]bool
-	err    error
+	values  map[string]string
+	read    map[string]bool
+	refused []string
+	err     error // about the first of refused
 }
 
 func newPropertyReader(values map[string]string) *propertyReader {
@@ -75,6 +73,7 @@ func (p *propertyReader) text(name string) string {
 }
 
 func (p *propertyReader) refuse(name, expected string) {
+	p.refused = append(p.refused, name)
 	if p.err == nil {
 		p.err = connector.Invalid("remove the property, or set it to "+expected, "the table property %s=%s is not supported", name, p.values[name])
 	}
@@ -90,8 +89,9 @@ func (p *propertyReader) choice(name string, choices ...string) string {
 	return value
 }
 
+// flag reads an invalid value as false, like the Java library.
 func (p *propertyReader) flag(name string, fallback bool) bool {
-	return p.choice(name, strconv.FormatBool(fallback), strconv.FormatBool(!fallback)) == "true"
+	return p.choice(name, strconv.FormatBool(fallback), strconv.FormatBool(!fallback)) == "true" && !slices.Contains(p.refused, name)
 }
 
 func (p *propertyReader) number(name string, fallback int) int {
@@ -110,6 +110,6 @@ var needsNoSetting = regexp.MustCompile(`^write\.((data|metadata)\.path|(delete\
 func (p *propertyReader) unused() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.values)), func(name string) bool {
 		forWriters := strings.HasPrefix(name, "write.") || strings.HasPrefix(name, "commit.")
-		return !forWriters || p.read[name] || needsNoSetting.MatchString(name)
+		return !slices.Contains(p.refused, name) && (!forWriters || p.read[name] || needsNoSetting.MatchString(name))
 	})
 }

@@ -121,13 +121,20 @@ func TestWriteProperties(t *testing.T) {
 	}
 }
 
-func TestRefusedProperties(t *testing.T) {
-	for _, property := range []string{"write.format.default=orc", "write.parquet.compression-codec=lzo", "gc.enabled=no", "write.metadata.metrics.default=some"} {
+func TestUnsupportedProperties(t *testing.T) {
+	for _, property := range []string{
+		"write.format.default=orc", "write.delete.format.default=avro", "write.location-provider.impl=org.example.Paths",
+		"write.parquet.compression-codec=lzo", "gc.enabled=no", "write.metadata.metrics.default=some",
+	} {
 		f := newTable(t)
 		f.write(items + "; 1 a")
 		f.set(property)
-		f.refused(f.publish(f.publication(items+"; 2 b")), property)
-		f.want("1 a")
+		f.write(items + "; 2 b")
+		f.want("1 a; 2 b")
+		name, _, _ := strings.Cut(property, "=")
+		if s := f.load().settings; !slices.Equal(s.unused, []string{name}) || s.collectsGarbage == (name == "gc.enabled") {
+			t.Errorf("%s: the sink warns of %q, and collects garbage: %t", property, s.unused, s.collectsGarbage)
+		}
 	}
 	f := newTable(t, "retain=1ms")
 	f.write(items)
