@@ -50,6 +50,42 @@ func TestSQLCommand(t *testing.T) {
 	}
 }
 
+func TestLanguageVersionsOnTheCommandLine(t *testing.T) {
+	t.Chdir(t.TempDir())
+	saveByRename(t, "prices.csv", "p\n1.1\n1.10\n")
+	saveByRename(t, "none.dsl", `@nulls(sql)
+Scenario: None
+
+@source("file://prices.csv", on_error=fail)
+
+@step("filter", where="p > 2")
+
+@step("aggregate", key=[], n="count()")
+
+@sink("file://n.csv")
+`)
+	query := func(flags ...string) []string {
+		return append([]string{"sql", "SELECT count(*) AS n FROM (SELECT p FROM prices GROUP BY p) s", "--format=csv"}, flags...)
+	}
+	for _, tt := range []struct {
+		args  []string
+		want  string
+		fails bool
+	}{
+		{query(), "n\n2\n", false},
+		{query("--language=0.4"), "n\n2\n", false},
+		{query("--language=0.5"), "n\n1\n", false},
+		{query("--language=0.5", "--dsl"), `@language("0.5")`, false},
+		{query("--language=9"), "use 0.4 or 0.5", true},
+		{query("--language="), "unknown language version", true},
+		{[]string{"run", "--local", "none.dsl"}, "with @nulls(reject) it emits none", false},
+	} {
+		if stdout, stderr, status := runink(t, "", tt.args...); !strings.Contains(stdout+stderr, tt.want) || (status != 0) != tt.fails {
+			t.Errorf("%q: got %q, %q and status %d; want %q", tt.args, stdout, stderr, status, tt.want)
+		}
+	}
+}
+
 func TestSQLKeepsValuesOrSaysWhyNot(t *testing.T) {
 	t.Chdir(t.TempDir())
 	saveByRename(t, "days.csv", "d,t\n2024-01-02,2024-01-02 10:00:00\n")

@@ -14,6 +14,7 @@ func TestLanguageVersionSelectsDefaults(t *testing.T) {
 		group   = `@step("aggregate", key=[p], n="count()")`
 		nulls   = "a,b\n1,\n2,3\n"
 		add     = `@step("derive", b="a + b")`
+		blanks  = `{"n":1}` + "\n" + `{"n":""}`
 		books   = "<l><b><au>x</au></b><b><au>y</au><au>z</au></b></l>"
 		titles  = `<l><b><t>x</t></b><b><t id="1">y</t></b></l>`
 		v4, v5  = `@language("0.4")`, `@language(0.5)`
@@ -22,27 +23,34 @@ func TestLanguageVersionSelectsDefaults(t *testing.T) {
 	)
 	query := func(value string) string { return strings.Replace(queryAt, "%s", value, 1) }
 	for name, c := range map[string]struct{ section, file, data, keys, step, rows, warning string }{
-		"section numbers":         {"", "in.csv", prices, "", group, `{"p":"1.1","n":1} {"p":"1.10","n":1}`, `types=["p=float64"]`},
-		"section numbers in 0.4":  {v4, "in.csv", prices, "", group, `{"p":"1.1","n":1} {"p":"1.10","n":1}`, `types=["p=float64"]`},
-		"prices by option":        {"", "in.csv", prices, `, types=["p=float64"]`, group, `{"p":1.1,"n":2}`, ""},
-		"prices in 0.5":           {v5, "in.csv", prices, "", group, `{"p":1.1,"n":2}`, `types=["p=string"]`},
-		"nulls":                   {"", "in.csv", nulls, "", add, `{"a":2,"b":5}`, ""},
-		"nulls in 0.5":            {v5, "in.csv", nulls, "", add, `{"a":1,"b":null} {"a":2,"b":5}`, ""},
-		"stated nulls":            {"@nulls(reject) " + v5, "in.csv", nulls, "", add, `{"a":2,"b":5}`, ""},
-		"list":                    {"", "in.xml", books, "", "", `{"au":["x"]} {"au":["y","z"]}`, `as_written=["au"]`},
-		"list in 0.4":             {v4, "in.xml", books, "", "", `{"au":["x"]} {"au":["y","z"]}`, ""},
-		"requested list":          {"", "in.xml", books, ", lists=[au]", "", `{"au":["x"]} {"au":["y","z"]}`, ""},
-		"list as written":         {"", "in.xml", books, ", as_written=[au]", "", `{"au":"x"} {"au":["y","z"]}`, ""},
-		"exploded list":           {"", "in.xml", books, "", `@step("explode", field=au)`, `{"au":"x"} {"au":"y"} {"au":"z"}`, ""},
-		"object":                  {"", "in.xml", titles, "", "", `{"t":{"text":"x"}} {"t":{"id":1,"text":"y"}}`, `as_written=["t"]`},
-		"object as written":       {"", "in.xml", titles, ", as_written=[t]", "", `{"t":"x"} {"t":{"id":1,"text":"y"}}`, ""},
-		"header":                  {"", "in.csv", "Account:,A-17\nitem,n\nx,1\ny,2\n", "", "", `{"item":"x","n":1} {"item":"y","n":2}`, "header_row="},
-		"empty partition":         {"", "shop=/in.csv", "a\n1\n", ", hive_partitioning=true", "", `{"a":1,"shop":""}`, `null=[""]`},
-		"null partition":          {"", "shop=/in.csv", "a\n1\n", `, hive_partitioning=true, null=[""]`, "", `{"a":1,"shop":null}`, ""},
-		"quoted parameter":        {day, "in.csv", nulls, "", query("'${day}'"), `{"v":"${day}"}`, "day is not substituted"},
-		"parameter in a pattern":  {day, "in.csv", nulls, "", query("E'%${day}%'"), `{"v":"%${day}%"}`, "day is not substituted"},
-		"dollar-quoted parameter": {day, "in.csv", nulls, "", query("$q$ ${day}$q$"), `{"v":" ${day}"}`, "day is not substituted"},
-		"no quoted parameter":     {day, "in.csv", nulls, "", query("${day} || '${other}' /* '${day}' */"), `{"v":"x${other}"}`, ""},
+		"section numbers":            {"", "in.csv", prices, "", group, `{"p":"1.1","n":1} {"p":"1.10","n":1}`, `types=["p=float64"]`},
+		"section numbers in 0.4":     {v4, "in.csv", prices, "", group, `{"p":"1.1","n":1} {"p":"1.10","n":1}`, `types=["p=float64"]`},
+		"prices by option":           {"", "in.csv", prices, `, types=["p=float64"]`, group, `{"p":1.1,"n":2}`, ""},
+		"prices in 0.5":              {v5, "in.csv", prices, "", group, `{"p":1.1,"n":2}`, `types=["p=string"]`},
+		"nulls":                      {"", "in.csv", nulls, "", add, `{"a":2,"b":5}`, ""},
+		"nulls in 0.5":               {v5, "in.csv", nulls, "", add, `{"a":1,"b":null} {"a":2,"b":5}`, ""},
+		"stated nulls":               {"@nulls(reject) " + v5, "in.csv", nulls, "", add, `{"a":2,"b":5}`, ""},
+		"blanks":                     {"", "in.jsonl", blanks, "", "", `{"n":1} {"n":null}`, `types=["n=string"]`},
+		"blanks in 0.5":              {v5, "in.jsonl", blanks, "", "", `{"n":1} {"n":null}`, ""},
+		"blanks declared as text":    {"", "in.jsonl", blanks, `, types=["n=string"]`, "", `{"n":"1"} {"n":""}`, ""},
+		"blanks declared as numbers": {"", "in.jsonl", blanks, `, types=["n=int64"]`, "", `{"n":1} {"n":null}`, ""},
+		"blanks that a step tests":   {"", "in.jsonl", blanks, "", `@step("derive", n="n == '' ? 0 : int(n)")`, `{"n":1} {"n":0}`, ""},
+		"blanks that a query tests":  {"", "in.jsonl", blanks, "", query("count(nullif(n, ''))"), `{"v":1}`, ""},
+		"exploded object":            {"", "in.jsonl", `{"o":{"a":1}}`, "", `@step("explode", field=o)`, `{"o":{"a":1}}`, "values(o)"},
+		"list":                       {"", "in.xml", books, "", "", `{"au":["x"]} {"au":["y","z"]}`, `as_written=["au"]`},
+		"list in 0.4":                {v4, "in.xml", books, "", "", `{"au":["x"]} {"au":["y","z"]}`, ""},
+		"requested list":             {"", "in.xml", books, ", lists=[au]", "", `{"au":["x"]} {"au":["y","z"]}`, ""},
+		"list as written":            {"", "in.xml", books, ", as_written=[au]", "", `{"au":"x"} {"au":["y","z"]}`, ""},
+		"exploded list":              {"", "in.xml", books, "", `@step("explode", field=au)`, `{"au":"x"} {"au":"y"} {"au":"z"}`, ""},
+		"object":                     {"", "in.xml", titles, "", "", `{"t":{"text":"x"}} {"t":{"id":1,"text":"y"}}`, `as_written=["t"]`},
+		"object as written":          {"", "in.xml", titles, ", as_written=[t]", "", `{"t":"x"} {"t":{"id":1,"text":"y"}}`, ""},
+		"header":                     {"", "in.csv", "Account:,A-17\nitem,n\nx,1\ny,2\n", "", "", `{"item":"x","n":1} {"item":"y","n":2}`, "header_row="},
+		"empty partition":            {"", "shop=/in.csv", "a\n1\n", ", hive_partitioning=true", "", `{"a":1,"shop":""}`, `null=[""]`},
+		"null partition":             {"", "shop=/in.csv", "a\n1\n", `, hive_partitioning=true, null=[""]`, "", `{"a":1,"shop":null}`, ""},
+		"quoted parameter":           {day, "in.csv", nulls, "", query("'${day}'"), `{"v":"${day}"}`, "day is not substituted"},
+		"parameter in a pattern":     {day, "in.csv", nulls, "", query("E'%${day}%'"), `{"v":"%${day}%"}`, "day is not substituted"},
+		"dollar-quoted parameter":    {day, "in.csv", nulls, "", query("$q$ ${day}$q$"), `{"v":" ${day}"}`, "day is not substituted"},
+		"no quoted parameter":        {day, "in.csv", nulls, "", query("${day} || '${other}' /* '${day}' */"), `{"v":"x${other}"}`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -92,7 +92,7 @@ func candidateGroups(ambiguous []*lint.AmbiguousColumn, hasErrors bool, src []by
 		case a.IsLikelyMisread():
 			misread, singles = append(misread, alternativeKey(a)), append(singles, []graph.Ref{alternativeKey(a)})
 		case a.Path != "" || a.Kind == infer.ShortClock:
-		case hasErrors && (bytes.Contains(src, []byte(a.Field.Name)) || a.Kind == infer.ListAsJSON || a.Kind == infer.DurationText || a.Kind == infer.DecimalText):
+		case hasErrors && (bytes.Contains(src, []byte(a.Field.Name)) || a.Kind == infer.ListAsJSON || a.Kind == infer.DurationText || a.Kind == infer.DecimalText || a.Kind == infer.BlankText):
 			singles, byKind[a.Kind] = append(singles, []graph.Ref{alternativeKey(a)}), append(byKind[a.Kind], alternativeKey(a))
 		}
 	}

@@ -56,6 +56,7 @@ const (
 	PlainValue                               // default: an XML element is an object in all rows; alternative: only where it has members
 	ShortClock                               // default: text such as 9:05, which may be hours or minutes; no alternative type
 	SimpleHeader                             // default: the detected header; alternative: the header with plan.TableOptions.SimpleHeader
+	BlankText                                // default: blank strings are missing values of a typed column; alternative: text
 )
 
 // maxFractions is the maximum number of distinct fractional numbers that are remembered per column.
@@ -77,6 +78,7 @@ type notation struct {
 	unevenDate             string // an example that lacks a leading zero
 	lists, nonLists        bool   // whether the JSON values include lists, and whether they include non-lists
 	nullElements           bool
+	blanks, nulls          bool            // whether values are missing because they are blank strings, and for other reasons
 	listPaths              map[string]bool // see Table.ListPaths; true if some element is a string
 	nested                 int             // count of lists and objects so far
 	part                   part            // see Table.SampledShapes
@@ -195,6 +197,7 @@ func (s *notation) addListPaths(raw []byte, path string) {
 // merge adds the statistics from another file.
 func (s *notation) merge(o *notation) {
 	s.part.merge(&o.part)
+	s.blanks, s.nulls = s.blanks || o.blanks, s.nulls || o.nulls
 	s.dates, s.unevenDate = s.dates+o.dates, cmp.Or(s.unevenDate, o.unevenDate)
 	if s.fractions == nil {
 		s.fractions = map[string]bool{}
@@ -335,6 +338,8 @@ func (t *Table) alternativeOf(f plan.Field) (a Alternative, ok bool) {
 	case plan.IsWide(f.Type):
 		return Alternative{Kind: DecimalText, Field: withType("string")}, true
 	case t.declared[f.Name] && f.Type != "json": // a database has declared the type
+	case s.blanks && f.Type != "string" && f.Type != "json" && s.padded+s.exponent == "":
+		return Alternative{Kind: BlankText, Field: plan.Field{Name: f.Name, Type: "string", Nullable: s.nulls}}, true
 	case f.Type == "float64" && t.ReadOptions.Decimal == "":
 		a, ok = s.asIdentifier()
 		a.Field = withType("string")

@@ -275,6 +275,7 @@ func (c *column) addJSON(raw []byte) {
 func (c *column) resolveBlanks(inWorkbook bool) {
 	isTyped := c.values > 0 && len(c.candidates) > 0 && c.candidates[0].name != "json"
 	missing := isTyped && (inWorkbook || c.isPlainNumeric())
+	c.notation.blanks, c.notation.nulls = missing && len(c.blanks) > 0, c.missing > 0
 	for _, raw := range c.blanks {
 		if missing {
 			c.markers[strings.Trim(raw, `"`)] = true
