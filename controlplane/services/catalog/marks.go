@@ -26,7 +26,8 @@ func marksOf(r barn.Reader, spec *model.Spec, p *plan.Plan, pending []datasetUse
 		if b.Kind != plan.KindSource {
 			continue
 		}
-		uris, err := urisRead(r, spec, dataset.PortOf(p, b, spec.Params))
+		port := dataset.PortOf(p, b, spec.Params)
+		uris, err := urisRead(r, spec, port)
 		if err != nil {
 			return nil, err
 		}
@@ -39,6 +40,11 @@ func marksOf(r barn.Reader, spec *model.Spec, p *plan.Plan, pending []datasetUse
 			columns, err := personalColumns(r, spec.Herd, uri, pending, isOwn)
 			if err != nil {
 				return nil, err
+			}
+			if port.Query() != "" && uri == port.URI { // All queries of a database share this entry, but not their aliases.
+				columns = slices.DeleteFunc(columns, func(f plan.Field) bool { return f.PII == dataset.DerivedPII })
+			} else {
+				columns = append(columns, port.DerivedMarks(columns)...)
 			}
 			if len(columns) > 0 {
 				marks[b.Name] = append(marks[b.Name], columns...)

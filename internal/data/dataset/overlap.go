@@ -41,7 +41,7 @@ func segmentsOverlap(a, b string) bool {
 	return a == b || startsMatch && endsMatch
 }
 
-var tableReference = regexp.MustCompile("(?i)(?:\\bfrom\\b|\\bjoin\\b|,)[\\s(]*([\\w.\"`]+)")
+var tableReference = regexp.MustCompile("(?i)(?:\\bfrom\\b|\\bjoin\\b|,)[\\s(]*(?:only\\s+)?([\\w.\"`]+)")
 
 // ReadURIs returns the URIs of the datasets that a source may read. For a database source with query=, whose own URI
 // names only the database, it includes a URI for each word that could name a table.
@@ -54,7 +54,7 @@ func (p Port) ReadURIs() []string {
 		return uris
 	}
 	database := strings.TrimSuffix(p.URI, ".")
-	for _, match := range tableReference.FindAllStringSubmatch(p.Block.Connector.Options["query"], -1) {
+	for _, match := range tableReference.FindAllStringSubmatch(p.Query(), -1) {
 		written := strings.NewReplacer(`"`, "", "`", "").Replace(match[1])
 		for _, table := range []string{written, strings.ToLower(written)} {
 			uris = append(uris, database+"."+table, database+".public."+table, URI(p.Block.Connector.Namespace, table))
