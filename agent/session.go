@@ -538,6 +538,7 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 	h.RoutableJobs = a.cfg.Jobs.Enabled() && a.cfg.Jobs.OwnUser == 0
 	h.Gpus, h.PipelineGpus, h.Streams, h.Addresses = a.gpus.Kinds(), true, true, a.cfg.Addresses()
 	h.Workers, h.Links = true, true
+	h.Features = append(h.Features, feature.NodePlanVersion5)
 	h.WireguardKey = a.cfg.Network.PublicKey()
 	h.PartialPeers = true
 	if caps.Policies {

@@ -125,7 +125,7 @@ func TestFetchOutputWithTwoParts(t *testing.T) {
 // planWithSink returns a plan that has a sink named "s".
 func planWithSink(uri, format string) *plan.Plan {
 	return &plan.Plan{
-		Version: plan.Version, Name: "p", Source: "p.dsl", Schemas: map[string]plan.Schema{"row": {Name: "row"}},
+		Version: 4, Name: "p", Source: "p.dsl", Schemas: map[string]plan.Schema{"row": {Name: "row"}},
 		Blocks: []plan.Block{
 			{Name: "in", Kind: plan.KindSource, URI: "file://in.csv", Format: "csv", Out: "row"},
 			{Name: "s", Kind: plan.KindSink, URI: uri, Format: format, In: []string{"row"}},

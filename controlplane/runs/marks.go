@@ -21,6 +21,8 @@ type Catalog interface {
 	// pipeline's last run, because it costs a Raft entry.
 	CatchUp(ctx context.Context)
 	CatchUpFor(ctx context.Context, herd, pipeline, bundle string) error
+	// ProgramReadsMarks reports whether a bundle with Go steps has plan.ProgramReadsMarks.
+	ProgramReadsMarks(ctx context.Context, bundle string) (bool, error)
 	// StoreMarked stores a copy of a bundle with the marks of a plan, and returns its digest.
 	StoreMarked(ctx context.Context, herd, bundle string, marked *plan.Plan) (string, error)
 }
@@ -64,4 +66,15 @@ func (m *Manager) planToRun(ctx context.Context, req *apiv1.SubmitRunRequest, op
 		s.Inputs = append(s.Inputs, model.Input{Block: in.Block, Digest: in.Digest, URI: in.Uri})
 	}
 	return m.planOf(ctx, v, s)
+}
+
+// effectivePlan returns the plan that the slices of a bundle can be made to obey. If that lacks the marks, they are
+// treated like marks that the catalog learns later.
+func (m *Manager) effectivePlan(ctx context.Context, bundle string, p runPlan) (*plan.Plan, error) {
+	if p.built.Native && p.marked != p.built {
+		if ok, err := m.catalog.ProgramReadsMarks(ctx, bundle); !ok {
+			return p.built, err
+		}
+	}
+	return p.marked, nil
 }

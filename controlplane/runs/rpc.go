@@ -69,17 +69,26 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 	if err != nil {
 		return nil, err
 	}
-	spec, err := m.specOf(v, principal, req, p.marked, opts)
+	effective, err := m.effectivePlan(ctx, req.BundleDigest, p)
 	if err != nil {
 		return nil, err
 	}
-	markWarnings, markErr := admission.CheckMarks(spec, p.built, p.marked)
+	spec, err := m.specOf(v, principal, req, effective, opts)
+	if err != nil {
+		return nil, err
+	}
+	markWarnings, markErr := admission.CheckMarks(spec, p.built, p.marked, effective == p.marked)
 	stateWarnings, stateErr := lifecycle.AdmitIdentity(v, spec, p.built)
 	warnings, changeErr := lifecycle.AdmitChange(v, spec)
 	if err := cmp.Or(admission.Check(m.cfg.Directory, v, spec), markErr, stateErr, changeErr, lifecycle.CheckResume(v, spec)); err != nil {
 		return nil, err
 	}
 	warnings = slices.Concat(markWarnings, stateWarnings, warnings, m.abandonedSources(ctx, v, spec))
+	if spec.Reread && !opts.releaseOnly && v.Has(feature.ReplacedSinks) {
+		for _, r := range p.built.Replacements() {
+			warnings = append(warnings, r.Warning())
+		}
+	}
 	withWarnings := func(run *apiv1.Run, err error) (*apiv1.Run, error) {
 		if err == nil {
 			run.Warnings = warnings
@@ -89,7 +98,7 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 	if req.DryRun {
 		return withWarnings(m.dryRun(v, principal, spec))
 	}
-	if p.marked != p.built {
+	if effective != p.built {
 		if spec.BundleDigest, err = m.catalog.StoreMarked(ctx, spec.Herd, spec.BundleDigest, p.marked); err != nil {
 			return nil, err
 		}
@@ -142,7 +151,7 @@ func (m *Manager) specOf(v barn.View, principal string, req *apiv1.SubmitRunRequ
 	p = p.Scaled(opts.copies)
 	s, err := admission.NewSpec(req, p)
 	if err == nil {
-		err = admission.CheckLinks(s, v.StateVersion())
+		err = cmp.Or(admission.RequirePlanVersion(s, p, v.StateVersion()), admission.CheckLinks(s, v.StateVersion()))
 	}
 	if err == nil {
 		err = admission.PinSystems(m.cfg.Directory, v, s, p)

@@ -138,6 +138,7 @@ func TestDatasetsBetweenPipelines(t *testing.T) {
 		"@source(DB, table=copy)",
 		`@source("iceberg://s3://lake/people` + inLake,
 		`@source(DB, query="SELECT mail FROM people")`,
+		`@source(DB, query="SELECT lower(mail) AS address FROM people")`,
 		`@source("file://by/7.csv")`,
 		`@source("file://fetched.jsonl")`,
 	} {
@@ -154,6 +155,11 @@ func TestDatasetsBetweenPipelines(t *testing.T) {
 	}
 	m.runCLI("herd", "mask", "dev", "on")
 	m.expect(` m \*\*\* exit`, "sql", "--herd", "dev", "--format", "csv", "SELECT max(upper(mail)) AS m FROM read('"+m.database+"', table => 'people', secret => 'db')")
+	m.write("go/go.mod", "module example.com/team\n\ngo 1.26\n")
+	m.write("go/steps.go", "package team\n\ntype Person struct{ Mail string }\n\nfunc Keep(p Person) (Person, error) { return Person{Mail: p.Mail}, nil }\n")
+	m.write("go/fetched.jsonl", m.runCLI("artifact", "get", writer+"/all"))
+	inGo := m.pipeline("go/steps.dsl", "", `@source("file://fetched.jsonl")`, `@step("Keep")`, toOutput)
+	m.expect(`^mail \*\*\* exit`, "artifact", "get", m.finish("so the sink masks it", inGo)+"/out")
 
 	m.write("orders.odcs.yaml", strings.Replace(ordersContract, ", tags: [pii]", "", 1))
 	m.write("raw.csv", "id,mail\n3,bob@example.org\n")

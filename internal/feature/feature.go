@@ -73,6 +73,7 @@ const (
 	BatchBackoff   Feature = 5 // a batch run waits for a source or sink that is unavailable
 	DuplicateNodes Feature = 5 // Barn remembers machines that have a copy of a node's key
 	OutagePolicies Feature = 5 // jobs outlive their node's lease, and accounting uses the node's time of exit
+	PlanVersion5   Feature = 5 // every control node can read such a plan
 	ReplacedSinks  Feature = 5 // --reread replaces the rows of keyed sinks
 	StateIdentity  Feature = 5 // positions, checkpoints and row counts record the sources and sinks of their pipeline
 )

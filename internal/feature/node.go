@@ -8,8 +8,9 @@ const (
 	NodeLinks        = "runs-links"           // runs slices that share processes and connections
 	NodeOutages      = "runs-through-outages" // enforces the outage policy of each job
 	NodePipelineGPUs = "gpus-for-pipelines"   // has GPUs, and assigns them to pipelines
-	NodeRoutableJobs = "runs-routable-jobs"   // gives jobs addresses that are reachable from submit hosts
-	NodeSiteStorage  = NodeLinks              // see SiteStorage
+	NodePlanVersion5 = "runs-plan-5"
+	NodeRoutableJobs = "runs-routable-jobs" // gives jobs addresses that are reachable from submit hosts
+	NodeSiteStorage  = NodeLinks            // see SiteStorage
 	NodeStreams      = "runs-streams"
 	NodeSuspension   = NodeLinks
 	NodeSystems      = "runs-systems" // runs jobs on systems (root file systems)
@@ -20,7 +21,7 @@ const (
 // restricted to other nodes.
 func IsNodeFeature(name string) bool {
 	switch name {
-	case NodeHooks, NodeJobs, NodeLinks, NodeOutages, NodePipelineGPUs, NodeRoutableJobs, NodeStreams, NodeSystems, NodeWorkers:
+	case NodeHooks, NodeJobs, NodeLinks, NodeOutages, NodePipelineGPUs, NodePlanVersion5, NodeRoutableJobs, NodeStreams, NodeSystems, NodeWorkers:
 		return true
 	}
 	return false

@@ -9,6 +9,11 @@ import (
 // Marks holds, by source block, the PII columns of the dataset that the source reads. Only their Name, PII and Mask count.
 type Marks map[string][]Field
 
+// ProgramReadsMarks is the comment in the SBOM of a bundle whose own program always obeys the marks in plan.json.
+// Programs of release 0.4 and earlier may use the plan that they embed. It is not a field of the plan, because that
+// would keep all Go steps off the workers of release 0.4.
+const ProgramReadsMarks = "The program reads plan.json from its bundle."
+
 // WithMarks returns a plan in which the marked source columns, and all columns that derive from them, are PII. It differs
 // from p only in Schemas and Version. If p lacks none of the marks, it returns p.
 //
@@ -32,9 +37,7 @@ func (p *Plan) WithMarks(marks Marks) *Plan {
 		return p
 	}
 	m.propagate()
-	if !p.Native { // See SetVersion. A bundle's own binary cannot be replaced by a newer one.
-		m.Version = max(p.Version, 2)
-	}
+	m.Version = max(p.Version, 2) // see SetVersion
 	return m.Plan
 }
 

@@ -33,7 +33,9 @@ import (
 //	   aggregates over empty input; file names on the edges between slices; more functions;
 //	   slices that share a process; one entry for all copies of a slice, and one edge for all
 //	   pairs of copies; Python and exec steps
-const Version = 4
+//	5  stated pipeline names; sinks that keep their rows after --reread; workbooks in archives;
+//	   namespace prefixes of XML rows
+const Version = 5
 
 // Plan is one compiled scenario.
 type Plan struct {
@@ -46,8 +48,7 @@ type Plan struct {
 	Module   string `json:"module,omitempty"` // from @module: a catalog layer such as "bronze"
 	Source   string `json:"source"`           // base name of the .dsl file
 
-	// Named is true if Name comes from @name. It needs no plan version: it only relaxes Identity.Adopt, which older
-	// releases do not have.
+	// Named is true if Name comes from @name. It requires plan version 5.
 	Named bool `json:"named,omitempty"`
 
 	// Nulls is NullsSQL if expressions use SQL's three-valued logic.
@@ -210,6 +211,8 @@ const (
 	// StepConvert converts numeric columns to the types in its output schema without changing their values. The
 	// compiler inserts it before a union or a join.
 	StepConvert StepKind = "convert-numbers"
+	// StepChanges turns the changelog of an incremental result into rows for a sink.
+	StepChanges StepKind = "changes"
 )
 
 // Block is a node in the plan's graph.

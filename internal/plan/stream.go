@@ -53,6 +53,8 @@ type Flow struct {
 	Numbered bool `json:"numbered,omitempty"`
 	// AtLeastOnce is true if a sink's connector receives rows immediately instead of after their checkpoint commits.
 	AtLeastOnce bool `json:"at_least_once,omitempty"`
+	// MergesReread is true if a keyed sink keeps its earlier rows after --reread. It requires plan version 5.
+	MergesReread bool `json:"merges_reread,omitempty"`
 	// A numbered sink collects checkpoints in one file until the file's age reaches RollAfter or its size reaches
 	// RollSize bytes.
 	RollAfter time.Duration `json:"roll_after,omitempty"`

@@ -1,6 +1,9 @@
 package plan
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // version1Steps lists the step kinds that exist in plan version 1.
 var version1Steps = []StepKind{StepMap, StepPred, StepFlatMap, StepJoin, StepFilter, StepSelect, StepDerive, StepAggregate}
@@ -59,6 +62,9 @@ func (p *Plan) SetVersion(minimum int) {
 	if p.HasSinkGroups() || p.exchangesBetweenCopies() || p.Stream != nil && slices.ContainsFunc(p.groupByDemands(), func(group int) bool { return group != 0 }) {
 		p.Version = 4
 	}
+	if p.Named || slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.needsVersion5() }) {
+		p.Version = 5
+	}
 	p.Version = max(p.Version, minimum)
 }
 
@@ -81,4 +87,11 @@ func (b *Block) needsVersion4() bool {
 	}
 	opts := b.FileOptions()
 	return b.ReceivesPushes() || b.OmitsPartitionColumns() || b.Kind == KindSink && b.Format == "xlsx" || opts.HasMemberPattern() || !opts.isZero()
+}
+
+// needsVersion5 reports whether a block has an option that release 0.4 would ignore or misread.
+func (b *Block) needsVersion5() bool {
+	opts := b.FileOptions()
+	isPackedWorkbook := opts.SourceFormat == "xlsx" && (opts.Member != "" || strings.HasSuffix(strings.ToLower(b.URI), ".zip"))
+	return b.Flow != nil && b.Flow.MergesReread || isPackedWorkbook || strings.Contains(opts.Element, ":")
 }

@@ -24,7 +24,11 @@ func TestSetVersion(t *testing.T) {
 		"an enum of booleans": {func(p *Plan) {
 			p.Schemas["T"].Fields[0].Type, p.Schemas["T"].Fields[0].Rules = "bool", []Rule{{Name: "enum", Args: []string{"true"}}}
 		}, 2},
-		"egress": {func(p *Plan) { p.Blocks[0].Egress = []string{"api.example.org:443"} }, 2},
+		"a stated name":     {func(p *Plan) { p.Named = true }, 5},
+		"reread=merge":      {func(p *Plan) { p.Blocks[0].Flow = &Flow{MergesReread: true} }, 5},
+		"a packed workbook": {func(p *Plan) { p.Blocks[0].ReadOptions = &ReadOptions{SourceFormat: "xlsx", Member: "a.xlsx"} }, 5},
+		"an XML prefix":     {func(p *Plan) { p.Blocks[0].ReadOptions = &ReadOptions{SourceFormat: "xml", Element: "s:p"} }, 5},
+		"egress":            {func(p *Plan) { p.Blocks[0].Egress = []string{"api.example.org:443"} }, 2},
 		"a step of a new kind": {func(p *Plan) {
 			p.Blocks[0].Step = &Step{Kind: "sort"}
 		}, 2},

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 // SBOM describes a Go program as SPDX 2.3 JSON, with one package for the program and one for each module linked into
@@ -42,6 +43,7 @@ func SBOM(program, name string) ([]byte, error) {
 		ID        string `json:"SPDXID"`
 		Name      string `json:"name"`
 		Namespace string `json:"documentNamespace"`
+		Comment   string `json:"comment"`
 		Creation  struct {
 			Created  string   `json:"created"`
 			Creators []string `json:"creators"`
@@ -49,6 +51,7 @@ func SBOM(program, name string) ([]byte, error) {
 		Packages  []pkg      `json:"packages"`
 		Relations []relation `json:"relationships"`
 	}{Version: "SPDX-2.3", License: "CC0-1.0", ID: "SPDXRef-DOCUMENT", Name: name, Namespace: "https://runink.github.io/sbom/" + name}
+	doc.Comment = plan.ProgramReadsMarks
 	doc.Creation.Created = "1970-01-01T00:00:00Z"
 	doc.Creation.Creators = []string{"Tool: runink"}
 	const root = "SPDXRef-program"

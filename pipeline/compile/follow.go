@@ -205,7 +205,7 @@ func (s *scenario) checkUpdatesUpserted(aggregate, b *graph.Block) {
 
 // streamingSinkKeys are the keys that apply only to sinks of a streaming run. In a batch pipeline, a connector may
 // define its own keys with these names.
-var streamingSinkKeys = []string{"delivery", "every", "size"}
+var streamingSinkKeys = []string{"delivery", "every", "size", "reread"}
 
 func (s *scenario) checkBatchSink(b *graph.Block) {
 	if b.Kind == plan.KindSink && b.Connector == nil {
@@ -220,6 +220,14 @@ func (s *scenario) parseSinkFlow(b *graph.Block, f *plan.Flow) {
 		var err error
 		if f.RollSize, err = units.ParseSize(a.Value.Text); err != nil {
 			s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "size: %v", err).WithHint("write size=128Mi")
+		}
+	}
+	if a := head.Arg("reread"); a != nil {
+		f.MergesReread = a.Value.Text == "merge"
+		if !f.MergesReread && a.Value.Text != "replace" {
+			s.badValue(a.Value, "reread must be replace or merge, not %q", a.Value.Text).WithHint("write reread=merge, or omit reread=")
+		} else if !b.Upserts() {
+			s.badValue(a.Value, "reread= applies only to a sink with mode=upsert").WithHint("remove it")
 		}
 	}
 	if a := head.Arg("delivery"); a != nil {

@@ -264,13 +264,16 @@ func (b Bundle) load(file string) (*plan.Plan, engine.Program, error) {
 // generated. For a plan with hundreds of slices, reading the entire plan would take most of a slice's run time.
 // loadPart falls back to the entire plan if there is no parts file or if file is set.
 func (b Bundle) loadPart(file, slice string) (*plan.Plan, engine.Program, error) {
-	if file != "" || slice == "" {
+	if file != "" {
 		return b.load(file)
+	}
+	if slice == "" {
+		return b.loadFromBundle()
 	}
 	name := filepath.Join(filepath.Dir(os.Args[0]), "..", plan.PartsFile)
 	f, err := os.Open(name)
 	if errors.Is(err, os.ErrNotExist) {
-		return b.load("")
+		return b.loadFromBundle()
 	}
 	if err != nil {
 		return nil, b.Program, errs.E(errs.Unavailable, "read plan", "%w", err)
@@ -280,10 +283,21 @@ func (b Bundle) loadPart(file, slice string) (*plan.Plan, engine.Program, error)
 		return nil, b.Program, errs.E(errs.Corrupt, "read plan", "%s: %w", name, err).WithHint("the node generates this file from the bundle; make the node fetch the bundle again")
 	}
 	if p == nil {
-		return b.load("")
+		return b.loadFromBundle()
 	}
 	p.Index()
 	return p, b.Program, nil
+}
+
+// loadFromBundle is like load, but prefers the bundle's plan.json to the embedded plan, which lacks the catalog's PII
+// marks. See plan.ProgramReadsMarks.
+func (b Bundle) loadFromBundle() (*plan.Plan, engine.Program, error) {
+	name := filepath.Join(filepath.Dir(os.Args[0]), "..", "plan.json")
+	if _, err := os.Stat(name); b.Plan == nil || errors.Is(err, os.ErrNotExist) {
+		return b.load("")
+	}
+	b.Plan = nil
+	return b.load(name)
 }
 
 // openResults returns the file to write a command's result to. If that is standard output, it redirects descriptor 1

@@ -33,12 +33,11 @@ func Mask(s *model.Spec, p *plan.Plan) error {
 }
 
 // CheckMarks rejects a run that would expose a column that the catalog marks as PII. marked is built with those marks.
-// A pipeline with Go steps has its plan in its binary, so its slices do not see them.
-func CheckMarks(s *model.Spec, built, marked *plan.Plan) (warnings []string, err error) {
+// applied is false if the slices will not see them; see plan.ProgramReadsMarks.
+func CheckMarks(s *model.Spec, built, marked *plan.Plan, applied bool) (warnings []string, err error) {
 	if built == marked {
 		return nil, nil
 	}
-	const markInContract = "mark the column as PII in its source's contract"
 	for i := range marked.Blocks {
 		b := &marked.Blocks[i]
 		for _, in := range b.In {
@@ -51,15 +50,14 @@ func CheckMarks(s *model.Spec, built, marked *plan.Plan) (warnings []string, err
 				switch {
 				case b.UsesLLM() && slices.Contains(b.Step.LLM.Input, column) && !slices.Contains(b.Step.LLM.AllowPII, column):
 					return nil, refuse("and would be sent to a language model").WithHint("remove it from input=, or allow it with allow_pii=[%s]", column)
+				case !applied:
+					if b.Kind == plan.KindSink || b.Annotates != nil || b.IsStreaming() && marked.StateOf(b) != nil {
+						warnings = append(warnings, subject+", but a bundle with Go steps from an earlier release stores it like any other column; rebuild the bundle")
+					}
 				case masks && plan.CheckMask(marked.Schemas[in].Fields) != nil:
 					return nil, refuse("but only strings and nullable columns can be masked").WithHint("%s", plan.MaskHint)
-				case masks && !built.Native:
+				case masks:
 					warnings = append(warnings, subject+", so the sink masks it")
-				case !built.Native:
-				case masks, b.Annotates != nil && slices.Contains(b.Annotates.Key, column):
-					return nil, refuse("but a pipeline with Go steps masks only what its contracts mark").WithHint(markInContract)
-				case b.IsStreaming() && marked.StateOf(b) != nil:
-					warnings = append(warnings, subject+", but `runink forget` needs --column to find it in the step's state; "+markInContract)
 				}
 			}
 		}

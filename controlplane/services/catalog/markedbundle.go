@@ -12,6 +12,30 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
+// ProgramReadsMarks implements runs.Catalog.
+func (s *Server) ProgramReadsMarks(ctx context.Context, bundle string) (bool, error) {
+	const op, maxSBOM = "read the bundle's SBOM", 16 << 20
+	blob, err := s.host.Blobs.Open(ctx, bundle)
+	if err != nil {
+		return false, errs.Wrap(op, err)
+	}
+	defer blob.Close()
+	for archive := tar.NewReader(blob); ; {
+		switch h, err := archive.Next(); {
+		case errors.Is(err, io.EOF):
+			return false, nil
+		case err != nil:
+			return false, errs.E(errs.Invalid, op, "%w", err)
+		case h.Name == "sbom.json":
+			var sbom struct{ Comment string }
+			if err := json.NewDecoder(io.LimitReader(archive, maxSBOM)).Decode(&sbom); err != nil {
+				return false, errs.E(errs.Invalid, op, "%w", err)
+			}
+			return sbom.Comment == plan.ProgramReadsMarks, nil
+		}
+	}
+}
+
 // StoreMarked implements runs.Catalog. The same bundle and marks give the same digest, so runs share one copy.
 func (s *Server) StoreMarked(ctx context.Context, herd, bundle string, marked *plan.Plan) (string, error) {
 	const op = "add the catalog's PII marks to the bundle"

@@ -1,11 +1,6 @@
 package streaming
 
-import (
-	"slices"
-
-	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/operator/changelog"
-)
+import "slices"
 
 // After --reread, a keyed sink may have rows that the new stream will never delete. The sink's first part is therefore
 // marked as a replacement. The coordinator holds it back, together with the later parts, until the sources have caught
@@ -17,65 +12,16 @@ func (s *Runner) planReplacement() {
 		return
 	}
 	p := s.slice.Plan
-	for i := range p.Blocks {
-		sink := &p.Blocks[i]
-		if sink.Kind != plan.KindSink || sink.Connector == nil || sink.Connector.Options["mode"] != "upsert" {
-			continue
-		}
-		upstream := upstreamOf(p, sink)
-		obstacle := obstacleToReplacing(p, sink, upstream)
+	for _, r := range p.Replacements() {
 		for _, f := range s.sources {
-			f.refillsSink = f.refillsSink || obstacle == "" && slices.Contains(upstream, p.Find(f.b.Name))
+			f.refillsSink = f.refillsSink || r.Obstacle == "" && slices.Contains(r.Upstream, p.Find(f.b.Name))
 		}
-		switch at := slices.IndexFunc(s.outputs, func(o *Output) bool { return o.b.Name == sink.Name }); {
-		case at < 0 || s.n > 0:
-		case obstacle == "":
-			s.outputs[at].replaces = true
-			s.log.Info("the sink's rows will be replaced once its sources have been read", "sink", sink.Name)
-		default:
-			s.log.Warn("--reread keeps the sink's earlier rows, because "+obstacle, "sink", sink.Name, "hint", "delete the rows that the sources no longer have, if they are outdated")
+		if at := slices.IndexFunc(s.outputs, func(o *Output) bool { return o.b.Name == r.Sink.Name }); at >= 0 && s.n == 0 {
+			s.outputs[at].replaces = r.Obstacle == ""
+			s.log.Warn(r.Warning())
 		}
 	}
 	s.awaitsSources = true
-}
-
-// upstreamOf returns a block and the unbounded blocks whose rows reach it.
-func upstreamOf(p *plan.Plan, b *plan.Block) []*plan.Block {
-	blocks := []*plan.Block{b}
-	for i := 0; i < len(blocks); i++ {
-		for _, e := range p.Edges {
-			if e.To != blocks[i].Name {
-				continue
-			}
-			if from := p.Find(e.From); from.IsStreaming() && !slices.Contains(blocks, from) {
-				blocks = append(blocks, from)
-			}
-		}
-	}
-	return blocks
-}
-
-// obstacleToReplacing returns the reason why replacing a sink's rows could lose some, or "".
-func obstacleToReplacing(p *plan.Plan, sink *plan.Block, upstream []*plan.Block) string {
-	if sink.Flow.AtLeastOnce {
-		return "it has delivery=at_least_once"
-	}
-	for i := range p.Blocks {
-		o := &p.Blocks[i]
-		if o != sink && o.Kind == plan.KindSink && o.Connector != nil && o.Connector.Namespace == sink.Connector.Namespace && o.Connector.Name == sink.Connector.Name {
-			return "sink " + o.Name + " writes there too"
-		}
-	}
-	// An incremental result is by definition that of the rows that were read.
-	if slices.ContainsFunc(upstream, func(b *plan.Block) bool { return b.Step != nil && string(b.Step.Kind) == changelog.Changes.Name }) {
-		return ""
-	}
-	for _, b := range upstream {
-		if b.Kind == plan.KindSource && !b.Flow.Polled && b.Flow.Changes == nil {
-			return "source " + b.Name + " may no longer have their messages"
-		}
-	}
-	return ""
 }
 
 // rereading reports whether a sink's replacement still lacks rows from this slice's sources.

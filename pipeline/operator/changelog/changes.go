@@ -14,7 +14,7 @@ import (
 
 // Changes defines the step that turns a changelog into the rows of a sink, with the operation in an additional last
 // column. A checkpoint's deletes come first. With a key, a retraction and an insertion of the same key are one update.
-var Changes = operator.Def{Name: "changes", Bind: bindChanges, Properties: func(*plan.Step) operator.Properties {
+var Changes = operator.Def{Name: string(plan.StepChanges), Bind: bindChanges, Properties: func(*plan.Step) operator.Properties {
 	return operator.Properties{Auxiliary: true}
 }}
 

@@ -18,7 +18,7 @@ import (
 // "in", and the last slice writes the sink "out".
 func SlicesPlan(n int, req plan.Requires, aff plan.Affinity) *plan.Plan {
 	p := &plan.Plan{
-		Version: plan.Version, Name: "test", Herd: "analytics", Source: "test.dsl", CodeDigest: "sha256:c0de",
+		Version: 4, Name: "test", Herd: "analytics", Source: "test.dsl", CodeDigest: "sha256:c0de",
 		Schemas: map[string]plan.Schema{"row": {Name: "row", Digest: "sha256:5c", Fields: []plan.Field{{Name: "a", Type: "string"}}}},
 		Params:  []plan.Param{{Name: "min", Type: "float", Default: "15"}},
 		Blocks:  []plan.Block{{Name: "in", Kind: plan.KindSource, URI: "file://in.jsonl", Format: "jsonl", Out: "row"}},

@@ -1,0 +1,22 @@
+package admission
+
+import (
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/plan"
+)
+
+// RequirePlanVersion keeps a run off the workers that cannot read its plan. It rejects the run while a control node
+// that cannot read the plan could become the leader.
+func RequirePlanVersion(s *model.Spec, p *plan.Plan, stateVersion uint16) error {
+	if p.Version < 5 {
+		return nil
+	}
+	if !feature.PlanVersion5.In(stateVersion) {
+		return feature.PlanVersion5.Missing("a pipeline with @name or another feature of plan version 5").WithField("bundle_digest")
+	}
+	for i := range s.Slices {
+		s.Slices[i].Labels = append(s.Slices[i].Labels, feature.NodePlanVersion5)
+	}
+	return nil
+}
