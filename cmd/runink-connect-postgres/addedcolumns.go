@@ -92,7 +92,7 @@ func (w *tableWrite) addCarriedColumns(ctx context.Context) (err error) {
 			return explain(err, "add column %s", x.name)
 		}
 		text := quote(carrier.name) + " -> " + quoteLiteral(x.name) + " ->> 'value'"
-		if typ.unrounded != "" {
+		if typ.unrounded != "" && !w.endpoint.rounds {
 			carrier.checks += roundingCheck(x.name, text, typ.unrounded, typ.declared)
 		}
 		w.carried = append(w.carried, sinkColumn{name: x.name, typeName: typ.base, unpacked: "(runink_staged." + text + ")::" + typ.base})

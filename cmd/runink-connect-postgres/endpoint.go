@@ -20,6 +20,8 @@ const (
 	optionOperation = "operation"
 	// optionKeepRows makes a followed source use the row store even if the log has complete rows.
 	optionKeepRows = "keep_rows"
+	// optionRound lets a copy round values to the types of its columns.
+	optionRound = "round"
 	// optionAddedColumns names the column that carries the columns that a followed table gains.
 	optionAddedColumns = "added_columns"
 )
@@ -54,7 +56,8 @@ type parsedEndpoint struct {
 	keepRows     bool
 	addedColumns string
 	declared     map[string]string // see connector.Usage
-	copied       []string
+	copied       []connector.Column
+	rounds       bool
 	textChecks   []connector.TextCheck
 }
 
@@ -62,7 +65,7 @@ type parsedEndpoint struct {
 func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	options := []string{optionSSLMode, optionKeepRows, optionAddedColumns}
 	if e.Sink {
-		options = []string{optionMode, optionKey, optionOperation, optionSSLMode, optionAddedColumns}
+		options = []string{optionMode, optionKey, optionOperation, optionSSLMode, optionAddedColumns, optionRound}
 	}
 	defaults := sqldb.Location{Host: os.Getenv("PGHOST"), Port: cmp.Or(os.Getenv("PGPORT"), "5432"), Database: os.Getenv("PGDATABASE")}
 	location, err := serverKind.ParseEndpoint(e, defaults, options...)
@@ -94,7 +97,11 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 func (p *parsedEndpoint) parseCaptureOptions(e connector.Endpoint) error {
 	keepRows := cmp.Or(e.Options[optionKeepRows], "false")
 	p.keepRows, p.addedColumns = keepRows == "true", e.Options[optionAddedColumns]
+	round := cmp.Or(e.Options[optionRound], "false")
+	p.rounds = round == "true"
 	switch {
+	case !p.rounds && round != "false":
+		return connector.InvalidField(optionRound, "use true or false", "invalid round %q", round)
 	case !p.keepRows && keepRows != "false":
 		return connector.InvalidField(optionKeepRows, "use true or false", "invalid keep_rows %q", keepRows)
 	case p.addedColumns == "":

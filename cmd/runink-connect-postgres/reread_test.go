@@ -82,7 +82,12 @@ func testRereadOfFiles(t *testing.T, schema *schema) {
 	r.AwaitLog("keeps the sink's earlier rows")
 	s.awaitEqual(r, "VALUES (1), (2)", "TABLE c")
 	r.Stop()
+	s.exec(t, "DELETE FROM c WHERE id = 2")
+	r = s.start(blocks[0], "UPSERT(c, key=id, name=c, reread=merge)")
+	s.awaitEqual(r, "VALUES (1), (2)", "TABLE c")
+	r.Stop()
 	r = s.start(blocks[:2]...)
+	r.AwaitLog("including rows that others wrote")
 	s.awaitEqual(r, "VALUES (2)", "TABLE c")
 	r.Stop()
 }
@@ -124,6 +129,33 @@ func testWidenedColumns(t *testing.T, schema *schema) {
 	}
 }
 
+// A column that has always been narrower than its source rounds, as in release 0.4.
+func testNarrowerColumns(t *testing.T, schema *schema) {
+	for _, c := range []struct{ source, copy, value, option string }{
+		{"numeric(9,4)", "numeric(6,2)", "1.2345", ""},
+		{"numeric", "numeric(6,2)", "1.2345", ""},
+		{"float8", "numeric(6,2)", "1.2345", ""},
+		{"numeric(15,12)", "real", "0.123456789012", ""},
+		{"timestamp", "timestamp(0)", "2024-05-01 10:00:00.7", ""},
+		{"timestamptz", "date", "2024-05-01 10:00:00", ""},
+		{"float8", "real", "0.123456789012", ", round=true"},
+	} {
+		t.Run(c.source+" to "+c.copy, func(t *testing.T) {
+			s := schema.pipelineEnv(t)
+			s.dropSlots(t)
+			s.exec(t, "DROP TABLE IF EXISTS t, c; CREATE TABLE c (id int PRIMARY KEY, v "+c.copy+")")
+			s.create(t, "id int PRIMARY KEY, v "+c.source)
+			s.exec(t, "INSERT INTO t VALUES (1, '"+c.value+"')")
+			r := s.start(followTableT, "COPY(c, key=id, name=c"+c.option+")")
+			s.awaitEqual(r, "SELECT v::"+c.copy+" FROM t", "SELECT v FROM c")
+			if c.option == "" {
+				r.AwaitLog("rounds the values")
+			}
+			r.Stop()
+		})
+	}
+}
+
 func testDiagnosticsOfCopies(t *testing.T, schema *schema) {
 	s := schema.pipelineEnv(t)
 	s.create(t, "id int PRIMARY KEY, y int, s text")
@@ -134,6 +166,9 @@ func testDiagnosticsOfCopies(t *testing.T, schema *schema) {
 		"COPY(c, key=[id, dya])":                                       "no column dya",
 		"UPSERT(c, key=id, operation=po)":                              "no column po",
 		"COPY(c, key=id, added_columns=more)":                          "no column more",
+		"COPY(c, key=id, reread=keep)":                                 "must be replace or merge",
+		"COPY(c, key=id, round=yes)":                                   "invalid round",
+		`@sink("file://out.csv", reread=merge)`:                        "only to a sink with mode=upsert",
 		"UPSERT(c, key=id)":                                            "keeps the rows that are deleted",
 		"UPSERT(c, key=[id, op])":                                      "",
 		query("SELECT sum(y / 2) AS n FROM t"):                         "drops the remainder",

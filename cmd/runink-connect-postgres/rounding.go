@@ -2,7 +2,13 @@ package main
 
 import (
 	"fmt"
+	"os"
+	"slices"
 	"strings"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/sqldb"
+	"github.com/runink/runink/sdk/connector"
 )
 
 // PostgreSQL silently rounds a value to its column's precision. A copy would then differ from a source whose column
@@ -16,6 +22,43 @@ const unroundedType = `coalesce((WITH RECURSIVE inner_type(id, modifier, suffix)
 	SELECT CASE typname WHEN 'float4' THEN 'float8' WHEN 'date' THEN 'timestamp' ELSE typname::text END || suffix
 	FROM inner_type JOIN pg_type ON pg_type.oid = id
 	WHERE typname IN ('float4', 'date') OR modifier >= 0 AND typname IN ('numeric', 'timestamp', 'timestamptz', 'time', 'timetz', 'interval')), '')`
+
+// mayRound reports whether the sink lets PostgreSQL round the values of a column.
+func (p *parsedEndpoint) mayRound(x sinkColumn) bool {
+	return p.rounds || !slices.ContainsFunc(p.copied, func(c connector.Column) bool { return c.Name == x.name && !isNarrower(x.typeName, c) })
+}
+
+// isNarrower reports whether a type is known to be narrower than a source column was when the stream started. The
+// table's owner has then chosen to round. The engine's types do not tell real from double precision, or give the digits
+// of a time's fraction. Such a source column may have been widened since, so the result is false.
+func isNarrower(typeName string, source connector.Column) bool {
+	sourceScale, isDecimal := plan.Scale(source.Type)
+	var precision, scale int
+	if _, err := fmt.Sscanf(typeName, "numeric(%d,%d)", &precision, &scale); err == nil {
+		return isDecimal && sourceScale > scale || source.Type == "float64"
+	}
+	switch {
+	case typeName == "real":
+		return isDecimal || source.Type == "int64"
+	case typeName == "date":
+		return source.Type == "time" && source.Layout != sqldb.DateLayout
+	}
+	return strings.HasPrefix(typeName, "timestamp(0)") && source.Layout == sqldb.TimeLayout
+}
+
+// warnOfConversions names the columns of a copy that round their values, or spell them differently than release 0.3.
+func (w *writer) warnOfConversions() {
+	for _, c := range w.endpoint.copied {
+		typeName := columnType(w.columns, c.Name)
+		isText := typeName == "text" || strings.HasPrefix(typeName, "character")
+		subject := fmt.Sprintf("warning: column %s of table %s is %s", c.Name, w.table.name(), typeName)
+		if isNarrower(typeName, c) && !w.endpoint.rounds {
+			fmt.Fprintln(os.Stderr, subject+", so it rounds the values of its source; widen it, or confirm that with round=true on the sink")
+		} else if isText && c.Type == "time" && c.Layout == "" && w.endpoint.declared[c.Name] != "" {
+			fmt.Fprintln(os.Stderr, subject+", and gets timestamps in PostgreSQL's format; give the source a @contract to get RFC 3339")
+		}
+	}
+}
 
 // roundingConstraint starts the name of such a constraint. The column's name follows.
 const roundingConstraint = "no rounding of "

@@ -83,7 +83,7 @@ func rejectionReason(e *pgconn.PgError, typeName string) string {
 // fullMessage returns the message of a PostgreSQL error together with its detail.
 func fullMessage(e *pgconn.PgError) string {
 	if column, ok := strings.CutPrefix(e.ConstraintName, roundingConstraint); ok {
-		return "column " + column + " would round a value, because its type is narrower than in the source"
+		return "column " + column + " would round a value, because its type is narrower than in the source; widen it, or set round=true on the sink"
 	}
 	if e.Detail == "" {
 		return e.Message

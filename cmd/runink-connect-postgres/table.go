@@ -115,7 +115,7 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 		existing[i].composite = existing[i].composite && r.Type == "json" // a text value is already in PostgreSQL's own format
 		existing[i].exact = r.Type == "json" && endpoint.declared[r.Name] != ""
 		existing[i].interval = existing[i].interval && r.Type == "duration"
-		if !slices.Contains(endpoint.copied, r.Name) || existing[i].interval {
+		if existing[i].interval || endpoint.mayRound(existing[i]) {
 			existing[i].unrounded = ""
 		}
 		scale, _ := plan.Scale(r.Type)

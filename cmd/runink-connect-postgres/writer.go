@@ -33,6 +33,7 @@ func (s *sinkSession) newWriter(ctx context.Context, e connector.Endpoint) (*wri
 	}
 	w := &writer{conn: s.conn, endpoint: endpoint, staging: stagingTable(len(s.writers))}
 	if err = w.loadMetadata(ctx, e.Columns); err == nil {
+		w.warnOfConversions()
 		return w, nil
 	}
 	if errors.Is(err, errNoTable) {

@@ -68,6 +68,10 @@ func (s *Stream) blockChanges(l Layout, dropped []string) (all []Change) {
 	return all
 }
 
+// ColumnRemoved is the reason for the only loss that needs no --drop-state: that of a column whose block gains none. No
+// result needs its state, whereas a renamed column would start again from zero.
+const ColumnRemoved = "it was removed from the pipeline"
+
 func columnChanges(block string, old, current []string) (all []Change) {
 	missing := func(fields []string, field string) bool {
 		return !slices.ContainsFunc(fields, func(other string) bool { return plan.SameStateField(field, other) })
@@ -75,10 +79,14 @@ func columnChanges(block string, old, current []string) (all []Change) {
 	indexOf := func(fields []string, column string) int {
 		return slices.IndexFunc(fields, func(field string) bool { return plan.StateColumn(field) == column })
 	}
+	whyAbsent := ColumnRemoved
+	if slices.ContainsFunc(current, func(field string) bool { return indexOf(old, plan.StateColumn(field)) < 0 }) {
+		whyAbsent = "the pipeline no longer has this column"
+	}
 	for _, field := range old {
 		column := plan.StateColumn(field)
 		if at := indexOf(current, column); at < 0 {
-			all = append(all, Change{block + "." + column, Lost, "the pipeline no longer has this column"})
+			all = append(all, Change{block + "." + column, Lost, whyAbsent})
 		} else if missing(current, field) {
 			all = append(all, Change{block + "." + column, Lost, fmt.Sprintf("the checkpoint has %s, but the pipeline has %s", field, current[at])})
 		}
@@ -92,7 +100,8 @@ func columnChanges(block string, old, current []string) (all []Change) {
 }
 
 // CheckRun validates a run before it is recorded. The run is rejected if a block or column would lose its state and
-// is not listed in dropped. New columns produce warnings, because they do not include earlier rows.
+// is not listed in dropped. New columns produce warnings, because they do not include earlier rows. So do columns
+// that are only removed.
 //
 // dropped may name both blocks and columns. The other methods expect only block names, so CheckRun returns those in
 // blocks.
@@ -115,6 +124,9 @@ func (s *Stream) CheckRun(l Layout, dropped []string) (blocks, warnings []string
 	for _, c := range changes {
 		if _, isBlock := l.States[c.Block]; c.State == New && !isBlock {
 			warnings = append(warnings, fmt.Sprintf("column %s is new: %s", c.Block, c.Reason))
+		} else if c.Reason == ColumnRemoved && !slices.Contains(dropped, c.Block) {
+			warnings = append(warnings, fmt.Sprintf("column %s loses its state: %s", c.Block, c.Reason))
+			dropped = append(slices.Clip(dropped), c.Block)
 		}
 	}
 	return blocks, warnings, cmp.Or(s.checkDropped(l, blocks), s.checkIncremental(l, changes), checkLosses(changes, dropped))

@@ -128,7 +128,7 @@ func (s *scenario) widenColumns(b *graph.Block, sc *graph.Schema) *graph.Schema 
 	if !ok {
 		return sc
 	}
-	b.Declared = map[string]string{}
+	b.Declared, b.UnwidenedFields = map[string]string{}, slices.Clone(sc.Fields)
 	for i, x := range sc.Fields {
 		if slices.Contains(c.Text, x.Name) {
 			b.Declared[x.Name], x = x.Type, plan.Field{Name: x.Name, Type: "string", Nullable: x.Nullable}

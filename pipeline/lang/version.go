@@ -21,12 +21,14 @@ type Version struct {
 	AllowsChangesAsRows bool
 	// AllowsMisspeltMembers makes an unknown struct member a warning, even if it resembles a known one.
 	AllowsMisspeltMembers bool
+	// AllowsNarrowerCopies lets a copy of a table round the values of a column that has always been narrower than its source.
+	AllowsNarrowerCopies bool
 }
 
 // Versions returns all versions, oldest first.
 func Versions() []Version {
 	return []Version{
-		{Name: "0.4", Nulls: "reject", GuessesSectionNumbers: true, AllowsChangesAsRows: true, AllowsMisspeltMembers: true},
+		{Name: "0.4", Nulls: "reject", GuessesSectionNumbers: true, AllowsChangesAsRows: true, AllowsMisspeltMembers: true, AllowsNarrowerCopies: true},
 		{Name: "0.5", Nulls: "sql"},
 	}
 }

@@ -99,7 +99,7 @@ func TestNewStepAndColumnKeepState(t *testing.T) {
 	s.wantLines("out.jsonl", strings.Replace(countRow("a", 0, 2), "}", `,"since":1}`, 1))
 }
 
-func TestAggregateColumnIsDroppedOnlyOnRequest(t *testing.T) {
+func TestAggregateColumnIsNotDroppedSilently(t *testing.T) {
 	t.Parallel()
 	s, b := newPipelineDir(t), newBroker()
 	planWith := func(calls string) *plan.Plan {
@@ -127,6 +127,15 @@ func TestAggregateColumnIsDroppedOnlyOnRequest(t *testing.T) {
 	s.wantLines("out.jsonl", strings.Replace(countRow("a", 0, 4), "}", `,"k":1,"since":1}`, 1))
 	if len(log) != 1 || !strings.Contains(<-log, "column counts.since is new") {
 		t.Error("want exactly one warning about the new column")
+	}
+
+	b.send("in/0", events("a", 60))
+	o.Stream.Dropped = nil
+	r = s.start(planWith(`n="sum(len(key)+1)", since="count()"`), o)
+	r.await("in", 1)
+	r.end()
+	if len(log) != 1 || !strings.Contains(<-log, "column counts.k loses its state") {
+		t.Error("want exactly one warning about the removed column")
 	}
 }
 

@@ -25,8 +25,10 @@ type Usage struct {
 	// Declared maps column names to their native types in the source. It covers the columns that the pipeline
 	// carries as text or JSON.
 	Declared map[string]string `json:"declared,omitempty"`
-	// Copied lists the columns of a sink that hold the unchanged values of a captured table. They must not be rounded.
-	Copied []string `json:"copied,omitempty"`
+	// Copied lists the columns of a sink that hold the unchanged values of a captured table. They must not be rounded,
+	// unless the sink's column is narrower than Type and Layout. If set, those are what the source column had when
+	// the stream started.
+	Copied []Column `json:"copied,omitempty"`
 	// Releases is a copy of Facts.Releases for a streaming source. It is used by code that has the plan but not the
 	// Facts.
 	Releases bool `json:"releases,omitempty"`

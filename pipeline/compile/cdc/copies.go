@@ -1,9 +1,11 @@
 package cdc
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -13,15 +15,19 @@ func SourcesOf(b *graph.Block) []*graph.Block { return changeSources(b, true) }
 
 // markCopiedColumns sets connector.Usage.Copied for the source's upserting sinks.
 func (f *changeFlow) markCopiedColumns(usage map[*graph.Block]*connector.Usage) {
+	original := slices.Concat(f.source.UnwidenedFields, f.source.OutSchema.Fields)
 	for sink, columns := range f.sourceColumnsBySink {
 		u := usage[sink]
 		if u == nil || !sink.Upserts() {
 			continue
 		}
-		for column := range columns {
-			u.Copied = graph.AppendUnique(u.Copied, column)
+		for _, name := range slices.Sorted(maps.Keys(columns)) {
+			c := connector.Column{Name: name}
+			if i := plan.FieldIndex(original, columns[name]); i >= 0 && f.Language.AllowsNarrowerCopies {
+				c.Type, c.Layout = original[i].Type, original[i].Layout
+			}
+			u.Copied = append(u.Copied, c)
 		}
-		slices.Sort(u.Copied)
 	}
 }
 

@@ -63,6 +63,7 @@ type Block struct {
 	SinkGroup         string            // sink: see connector.Facts
 	GuessedColumns    []string          // source: columns whose types were inferred from their current values
 	NestedColumns     []string          // source: JSON and list columns that are arrays or records in their database
+	UnwidenedFields   []plan.Field      // source: its columns before a Widening, if it has one
 	Declared          map[string]string // source: native type of each column that is carried as text or JSON
 	ConditionsCanFail bool              // a reader's when= condition can reject a row
 
