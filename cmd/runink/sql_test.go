@@ -76,7 +76,7 @@ Scenario: None
 		{query("--language=0.4"), "n\n2\n", false},
 		{query("--language=0.5"), "n\n1\n", false},
 		{query("--language=0.5", "--dsl"), `@language("0.5")`, false},
-		{query("--language=9"), "use 0.4 or 0.5", true},
+		{query("--language=9"), "unknown language version", true},
 		{query("--language="), "unknown language version", true},
 		{[]string{"run", "--local", "none.dsl"}, "with @nulls(reject) it emits none", false},
 	} {
