@@ -77,6 +77,8 @@ func (im *importer) importGlobals() {
 			im.reportSkipped(s, "install the program as /etc/runink/task-%s", strings.ToLower(s.key[len("Task"):]))
 		case s.is("SlurmdTimeout") && !feature.OutagePolicies.In(im.cluster.StateVersion):
 			im.reportSkipped(s, "upgrade all control nodes, and import it again")
+		case s.is("SlurmdTimeout") && im.hasPartitions() && s.value == "0":
+			im.reportImported(s, "the jobs of a lost node are requeued only by `runink node drain --down`")
 		case s.is("SlurmdTimeout") && im.hasPartitions():
 			im.reportImported(s, "outage timeout of the partitions")
 		case s.is("Licenses"):
