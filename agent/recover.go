@@ -19,7 +19,7 @@ import (
 
 // discardPreviousBoot removes the attempts that were started before the last reboot. The reboot killed them, and the
 // leader treats them as dead as soon as it sees the new boot ID in the agent's first message. The leader then
-// replaces them, so resuming one of them would give its region two live attempts.
+// replaces them, so resuming one of them would give its region two live attempts. Only the results of jobs stay.
 func discardPreviousBoot(dir string, m Machine) error {
 	machine, err := m.Describe()
 	if err != nil {
@@ -34,13 +34,28 @@ func discardPreviousBoot(dir string, m Machine) error {
 		return nil
 	}
 	attempts := filepath.Join(dir, "attempts")
-	if err := errors.Join(os.RemoveAll(attempts), os.RemoveAll(filepath.Join(dir, peersFile))); err != nil {
-		return err
+	entries, err := os.ReadDir(attempts)
+	for _, e := range entries {
+		if path := filepath.Join(attempts, e.Name()); !holdsJobResult(path) {
+			err = errors.Join(err, os.RemoveAll(path))
+		}
 	}
-	if err := os.Mkdir(attempts, 0o711); err != nil {
+	if err := errors.Join(err, os.RemoveAll(filepath.Join(dir, peersFile))); err != nil {
 		return err
 	}
 	return fsx.WriteFileAtomic(file, []byte(machine.BootId), 0o600)
+}
+
+// holdsJobResult reports whether an attempt's directory belongs to a job whose script ended by itself, perhaps during an
+// outage. Records are not synced, so a power cut may have damaged it. The job then runs again.
+func holdsJobResult(dir string) bool {
+	t := &attempt{dir: dir}
+	if t.load() != nil || t.rec.Exit == nil || t.rec.Done == nil || t.rec.Done.Script == nil {
+		return false
+	}
+	assignment, err := t.assignment()
+	script := t.rec.Done.Script
+	return err == nil && assignment.Outage != nil && (script.Signal == 0 || script.TimedOut)
 }
 
 // recover resumes the attempts that a previous agent left behind. An attempt that was not launched yet waits until
@@ -92,12 +107,13 @@ func (a *Agent) recover(ctx context.Context) error {
 				return err
 			}
 		}
+		gone := t.rec.Exit != nil && !inKeeper[id] // Its address may be assigned again.
 		if p, ok, err := t.Link(assignment); err != nil {
 			return err
-		} else if ok {
+		} else if ok && !gone {
 			policies = append(policies, t.policy(assignment, p, t.rec.Peers))
 		}
-		recovered = append(recovered, recoveredAttempt{t, assignment})
+		recovered = append(recovered, recoveredAttempt{t, assignment, gone})
 	}
 	if err := a.cfg.Network.Adopt(policies); err != nil {
 		return err
@@ -110,6 +126,9 @@ func (a *Agent) recover(ctx context.Context) error {
 		if err := a.start(r.t, r.assignment, phase); err != nil {
 			return err
 		}
+		if r.gone {
+			r.t.hasRemoteEdge = false
+		}
 	}
 	return nil
 }
@@ -117,4 +136,5 @@ func (a *Agent) recover(ctx context.Context) error {
 type recoveredAttempt struct {
 	t          *attempt
 	assignment *apiv1.SliceAssignment
+	gone       bool // it has exited, and the keeper no longer has its link
 }

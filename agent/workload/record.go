@@ -11,7 +11,7 @@ import (
 )
 
 // Record holds the state that a new agent needs to resume an attempt. It is saved before each action that a new
-// agent must know about. It has to survive an agent restart but not a reboot, because the leader knows that nothing
+// agent must know about. It has to survive an agent restart but not a power cut, because the leader knows that nothing
 // is running after a reboot.
 //
 // Each save appends one line of JSON with the fields that changed, and the last line that contains a field

@@ -38,7 +38,7 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 		_, run, name := model.SplitPlaced(key)
 		k := lifecycle.AttemptKey{Run: run, Slice: name, Epoch: p.Epoch}
 		if p.Boot != s.boot {
-			return nil // placed in an earlier boot; its loss is being recorded
+			return nil // placed in an earlier boot; its loss or result is being recorded
 		}
 		if p.Stop {
 			if !s.agentKnows[k] {

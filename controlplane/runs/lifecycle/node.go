@@ -123,6 +123,7 @@ func (p NodeHello) lossReason() lossFunc {
 	}
 	return func(run, slice string, pl model.Placed, s model.SliceState) string {
 		switch {
+		case pl.Outage.Seconds > 0 && known[AttemptKey{run, slice, pl.Epoch}]: // After a reboot, the node has the job's result.
 		case pl.Boot != p.Boot:
 			return "the node restarted"
 		case s.Phase == model.SliceRunning && !known[AttemptKey{run, slice, pl.Epoch}]:

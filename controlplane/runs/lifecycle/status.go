@@ -48,7 +48,12 @@ func (h Hooks) status(tx *barn.Tx, m barn.Meta, p StatusReport) (none, error) {
 		if err != nil {
 			return none{}, err
 		}
-		if !ok || s.Epoch != r.Epoch || s.Node != p.Node || s.Boot != p.Boot || s.Host != "" || s.Phase == model.SliceExited || s.Phase == model.SlicePending {
+		if !ok || s.Epoch != r.Epoch || s.Node != p.Node || s.Host != "" || s.Phase == model.SliceExited || s.Phase == model.SlicePending {
+			continue
+		}
+		if current, err := h.reportsFor(tx, p, s.Boot); err != nil {
+			return none{}, err
+		} else if !current {
 			continue
 		}
 		a, err := open.get(r.Run)
@@ -111,4 +116,14 @@ func (a *runAttempts) applyReport(s model.SliceState, r SliceReport) error {
 		return a.updateRegion(s.Region)
 	}
 	return nil
+}
+
+// reportsFor tells whether a report counts for an attempt of the given boot. A node's current boot also reports the
+// results of jobs that ended before it. nodeSession has marked all other attempts of earlier boots as lost.
+func (h Hooks) reportsFor(tx *barn.Tx, p StatusReport, boot string) (bool, error) {
+	if boot == p.Boot || !tx.Has(feature.OutagePolicies) {
+		return boot == p.Boot, nil
+	}
+	ns, _, err := h.tables.Node(tx, p.Node)
+	return ns.Boot == p.Boot, err
 }

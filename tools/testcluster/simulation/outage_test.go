@@ -89,3 +89,32 @@ func TestOutageOf48Hours(t *testing.T) {
 		w.awaitIdle()
 	})
 }
+
+// Two jobs end during an outage, and a third is still running when their node reboots.
+func TestRebootDuringOutage(t *testing.T) {
+	simulate(t, 1, func(c *cluster) {
+		c.start(1, 1)
+		w := c.newWorkload()
+		submit := func(partition string, length time.Duration) string {
+			id, err := w.submitJob(c.t.Context(), partition, 1, length)
+			c.must(err)
+			return jobName(id)
+		}
+		continuing, fenced := submit(continuingPartition, 10*time.Second), submit(fencedPartition, 10*time.Second)
+		interrupted := submit(continuingPartition, time.Minute)
+		time.Sleep(5 * time.Second)
+
+		outage := c.loseQuorum(1)
+		time.Sleep(30 * time.Second)
+		c.switchOff(c.workers[0]).run()
+		outage.run()
+
+		w.checkJobs()
+		c.checkRanOnce(continuing)
+		c.checkRanOnce(fenced)
+		if n := c.oracle.attemptsOf(interrupted); n != 2 {
+			c.violation("the interrupted job has run %d times", n)
+		}
+		w.awaitIdle()
+	})
+}
