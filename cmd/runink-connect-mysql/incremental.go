@@ -58,6 +58,9 @@ func (s session) table(ctx context.Context, p *parsedEndpoint) (*sqldb.Table, er
 	if p.Table == "" {
 		return t, nil
 	}
+	if t.Generation, err = s.Value(ctx, "SELECT create_time FROM information_schema.tables WHERE table_type <> 'VIEW' AND "+p.tableName().condition()); err != nil {
+		return nil, err
+	}
 	key, err := s.c.queryStrings(ctx, "SELECT column_name FROM information_schema.statistics WHERE index_name = 'PRIMARY' AND "+p.tableName().condition()+" ORDER BY seq_in_index")
 	for _, name := range key {
 		t.Key = append(t.Key, quote(name))

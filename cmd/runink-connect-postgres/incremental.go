@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"strings"
 
@@ -64,6 +65,10 @@ func (s session) table(ctx context.Context, p *parsedEndpoint) (*sqldb.Table, er
 		if x.name == p.CursorColumn {
 			t.Type = x.typ.name
 		}
+	}
+	// Unlike the OID, the file also changes with TRUNCATE. A partitioned table has no file.
+	if t.Generation, err = s.Value(ctx, fmt.Sprintf("SELECT coalesce(pg_relation_filenode(oid), oid) FROM pg_class WHERE oid = %d AND relkind <> 'v'", from.oid)); err != nil {
+		return nil, err
 	}
 	t.Key, err = queryStrings(ctx, s.conn, `SELECT quote_ident(attname) FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY(indkey)
 		WHERE indrelid = $1 AND indisprimary ORDER BY attnum`, from.oid)

@@ -53,11 +53,13 @@ const maxCounted = 1_000_000
 
 // cursorNote describes the rows up to a position. It is stored as connector.Position.Note.
 type cursorNote struct {
-	Signature    string          `json:"of"` // from Table.signature
-	Base         string          `json:"base,omitempty"`
-	Counted      int64           `json:"counted,omitempty"`
-	Floor        string          `json:"floor,omitempty"`
-	Fingerprints fingerprintList `json:"marks,omitempty"`
+	Signature    string            `json:"of"` // from Table.signature
+	Base         string            `json:"base,omitempty"`
+	Counted      int64             `json:"counted,omitempty"`
+	Floor        string            `json:"floor,omitempty"`
+	Fingerprints fingerprintList   `json:"marks,omitempty"`
+	Generation   string            `json:"generation,omitempty"` // as in Table
+	LastRow      map[string]string `json:"last_row,omitempty"`   // from Table.columnHashes
 }
 
 // Continue implements connector.Continuer.
@@ -73,6 +75,12 @@ func (g *IncrementalReader) Continue(ctx context.Context, from connector.Positio
 		return nil, from, err
 	}
 	defer t.Close()
+	if err := g.checkSameTable(ctx, t, oldNote, from.At); err != nil {
+		return nil, from, err
+	}
+	if err := g.warnOfNulls(ctx, t); err != nil {
+		return nil, from, err
+	}
 	upTo, err := t.nthLargest(ctx, cursorRange{}, 0)
 	if err != nil || upTo == "" {
 		return nil, from, err
@@ -81,7 +89,7 @@ func (g *IncrementalReader) Continue(ctx context.Context, from connector.Positio
 	if reached, err := t.reaches(ctx, from.At); err != nil {
 		return nil, from, err
 	} else if !reached {
-		fmt.Fprintf(os.Stderr, "%s has no rows at or above the last value of %s that was read: the server is lagging, or rows were deleted. If the values were reset, %s.\n", g.Location.SourceName(), g.Location.CursorColumn, rereadHint)
+		fmt.Fprintf(os.Stderr, "warning: %s has no rows at or above the last value of %s that was read: the server is lagging, or rows were deleted. If the values were reset, %s.\n", g.Location.SourceName(), g.Location.CursorColumn, rereadHint)
 		return nil, from, nil
 	}
 	if err := g.awaitWriters(ctx, t, cursorRange{from.At, upTo}); err != nil {
@@ -104,6 +112,14 @@ func (g *IncrementalReader) Continue(ctx context.Context, from connector.Positio
 }
 
 const rereadHint = "run the pipeline once with --reread"
+
+func (g *IncrementalReader) warnOfNulls(ctx context.Context, t *Table) error {
+	count, err := t.queryString(ctx, "SELECT count(*) FROM "+t.From+" WHERE "+t.CursorColumn+" IS NULL")
+	if err == nil && count != "0" {
+		fmt.Fprintf(os.Stderr, "warning: %s rows of %s are not read, because their cursor column %s is null. Give them a value, or use another column in growing=\n", count, g.Location.SourceName(), g.Location.CursorColumn)
+	}
+	return err
+}
 
 // awaitWriters waits for transactions that may still add rows to newRows, and then takes a new snapshot. It does
 // nothing if the range has only a few rows.
@@ -214,7 +230,7 @@ func (g *IncrementalReader) hasLateRows(ctx context.Context, t *Table, oldNote c
 // buildNote returns the note for the rows up to the value upTo. The floor never moves down, because rows below it
 // have no fingerprints.
 func (g *IncrementalReader) buildNote(ctx context.Context, t *Table, oldNote cursorNote, upTo string) (cursorNote, error) {
-	n := cursorNote{Signature: t.signature(), Base: oldNote.Base, Floor: oldNote.Floor}
+	n := cursorNote{Signature: t.signature(), Base: oldNote.Base, Floor: oldNote.Floor, Generation: t.Generation}
 	floor, err := t.nthLargest(ctx, cursorRange{oldNote.Floor, upTo}, g.Window)
 	if err != nil {
 		return n, err
@@ -224,6 +240,9 @@ func (g *IncrementalReader) buildNote(ctx context.Context, t *Table, oldNote cur
 		if oldNote.Counted > maxCounted {
 			n.Base = oldNote.Floor
 		}
+	}
+	if n.LastRow, err = t.columnHashes(ctx, upTo); err != nil {
+		return n, err
 	}
 	if n.Counted, err = t.countBelowFloor(ctx, n); err != nil {
 		return n, err

@@ -46,6 +46,8 @@ type Table struct {
 	Key, ColumnNames []string
 	// ServerID is an expression whose value differs between the servers that share an address.
 	ServerID string
+	// Generation is a value, not SQL, that changes when the table is created again. It is empty for a view or query.
+	Generation string
 }
 
 // cursorRange selects the rows whose cursor value is greater than After and at most UpTo. An empty string means no

@@ -32,11 +32,12 @@ func IncrementalReads(t *testing.T, d Database) {
 	for name, test := range map[string]func(*cursorTest){
 		"late commit": lateCommit, "equal times": equalTimes, "equal times without a key": equalTimesWithoutKey,
 		"concurrent writers": concurrentWriters, "open writer": openWriter, "too late": tooLate, "position without a note": positionWithoutNote,
+		"recreated table": recreatedTable,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := &cursorTest{T: t, Database: d, limits: sqldb.DefaultLimits(), cursorColumn: "id"}
 			r.exec = r.session()
-			r.exec("DROP TABLE IF EXISTS t", "CREATE TABLE t (id "+d.Serial+" PRIMARY KEY, changed timestamp(0) NULL, state int)")
+			r.createTable()
 			test(r)
 		})
 	}
@@ -50,6 +51,10 @@ type cursorTest struct {
 	cursorColumn string
 	position     connector.Position
 	exec         func(statements ...string)
+}
+
+func (r *cursorTest) createTable() {
+	r.exec("DROP TABLE IF EXISTS t", "CREATE TABLE t (id "+r.Serial+" PRIMARY KEY, changed timestamp(0) NULL, state int)")
 }
 
 func (r *cursorTest) session() func(statements ...string) {
@@ -200,6 +205,40 @@ func tooLate(r *cursorTest) {
 	r.want(r.nextRun(), 2, 3, 4, 5, 6, 7)
 	r.exec(insert(1))
 	r.wantError("1 rows have appeared")
+}
+
+// recreatedTable applies one position to several successors of its table.
+func recreatedTable(r *cursorTest) {
+	r.exec(insert(1, 2, 3))
+	r.want(r.nextRun(), 1, 2, 3)
+	saved := r.position
+	const otherTime, otherRows = "UPDATE t SET changed = '2025-01-01'", "UPDATE t SET changed = '2025-01-01', state = 7"
+	r.exec(insert(4), otherRows) // still the same table
+	r.want(r.nextRun(), 4)
+	time.Sleep(time.Second) // MySQL records when a table was created in whole seconds.
+	for _, c := range []struct {
+		statements []string
+		refused    bool
+	}{
+		{[]string{insert(1, 2, 3, 4)}, false},
+		{[]string{insert(4), otherRows}, false},
+		{[]string{insert(1, 2, 3, 4), otherTime}, false},
+		{[]string{insert(1, 2, 4), otherTime}, false},
+		{[]string{insert(1, 2, 3, 4), otherRows + " WHERE id > 1"}, false},
+		{[]string{insert(1, 2, 3, 4), "ALTER TABLE t ADD added int"}, false},
+		{[]string{insert(1, 2, 3, 4), otherRows}, true},
+		{[]string{insert(1, 2, 3), otherRows}, true},
+		{[]string{insert(1), otherRows}, true},
+	} {
+		r.Log(c.statements)
+		r.createTable()
+		r.exec(c.statements...)
+		if r.position = saved; c.refused {
+			r.wantError("was recreated with other rows")
+		} else {
+			r.want(r.nextRun(), 4)
+		}
+	}
 }
 
 // positionWithoutNote resumes from a position written by an older release, which stored only the cursor column's
