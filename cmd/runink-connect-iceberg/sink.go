@@ -53,6 +53,9 @@ func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.
 	if staged.base == nil {
 		return nil
 	}
+	if isFirst := p.Series != "" && !p.Follows && !p.AtLeastOnce; isFirst && c.operation != "" && staged.keepsRows {
+		slog.Warn("the table has rows from before this stream, which stay even if the source has deleted them", "sink", e.Block, "hint", "if the table has no other writer, replace them with --reread")
+	}
 	if err := errors.Join(c.compact(ctx), c.expire(ctx)); err != nil {
 		slog.Warn("cannot compact the table or expire its snapshots", "error", err)
 	}
@@ -68,9 +71,10 @@ type stagedRows struct {
 	upsert   *upsert
 	partial  *partialUpsert
 
-	files    []iceberg.DataFile
-	sources  []string // the versions of the files from which a partial upsert took values
-	obsolete []string // see update
+	files     []iceberg.DataFile
+	sources   []string // the versions of the files from which a partial upsert took values
+	obsolete  []string // see update
+	keepsRows bool     // the table had a snapshot, and the commit does not replace its rows
 }
 
 func (s *stagedRows) releaseKeys(ctx context.Context) {
@@ -145,6 +149,7 @@ func (s *stagedRows) update(ctx context.Context, t *table) (*update, error) {
 	}
 	d := newDraft(t, s.files)
 	d.removesAll = s.mode == modeReplace || s.upsert != nil && (s.upsert.truncates || s.replaces)
+	s.keepsRows = !d.removesAll && t.current() != nil
 	if s.upsert != nil && !d.removesAll {
 		if err := s.upsert.deleteOldRows(ctx, d, replaced); err != nil {
 			return nil, err

@@ -199,6 +199,22 @@ func TestRereadReplacesRows(t *testing.T) {
 	}
 }
 
+func TestStartWithoutStateWarns(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	connectortest.InstallConnector(t, "iceberg")
+	from, to := newTable(t), newTable(t)
+	from.write("id:long op:string; 1 insert")
+	dsl := fmt.Sprintf("@checkpoint(every=20ms)\nScenario: copy\n\n@source(%q, name=in, follow=true, on_error=fail)\n\n@sink(%q, mode=upsert, key=id, operation=op, every=1s, name=out, on_error=fail)", from.sink.URI, to.sink.URI)
+	for i, warns := range []bool{false, true, false} {
+		run := connectortest.Start(t, t.TempDir(), dsl, local.StreamOptions{Reread: i == 2})
+		run.Await("in", 1)
+		run.Stop()
+		if strings.Contains(run.Log(), "rows from before this stream") != warns {
+			t.Errorf("run %d logged %q; want a warning: %t", i, run.Log(), warns)
+		}
+	}
+}
+
 func TestWidenedColumnIsNotRounded(t *testing.T) {
 	type row struct {
 		ID   int64

@@ -1,6 +1,9 @@
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func testDeferrableKey(t *testing.T, schema *schema) {
 	s := schema.pipelineEnv(t)
@@ -56,4 +59,20 @@ func testRenamedSourceLeavesSlot(t *testing.T, schema *schema) {
 	r.AwaitLog("no longer has the source u at postgres://")
 	r.Await("v", 1)
 	r.Stop()
+}
+
+func testStartWithoutState(t *testing.T, schema *schema) {
+	s := schema.pipelineEnv(t)
+	s.create(t, "id int PRIMARY KEY, n int")
+	s.exec(t, "CREATE TABLE c (n int PRIMARY KEY, k int)")
+	for i, warns := range []bool{false, true, false} {
+		s.exec(t, "INSERT INTO t SELECT count(*), 1 FROM t")
+		s.options.State, s.options.Reread = t.TempDir(), i == 2
+		r := s.start(followTableT, `@step("aggregate", key=[n], k="count()")`, "UPSERT(c, key=n, name=c)")
+		s.awaitEqual(r, "SELECT n, count(*) FROM t GROUP BY n", "TABLE c")
+		r.Stop()
+		if strings.Contains(r.Log(), "rows from before this stream") != warns {
+			t.Errorf("run %d logged %q; want a warning: %t", i, r.Log(), warns)
+		}
+	}
 }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"os"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -81,7 +83,10 @@ func (s *sinkSession) publish(ctx context.Context, writes []*tableWrite) error {
 		if err := w.addCarriedColumns(ctx); err != nil {
 			return err
 		}
-		return w.findTruncate(ctx)
+		if err := w.findTruncate(ctx); err != nil {
+			return err
+		}
+		return w.warnAboutEarlierRows(ctx)
 	})
 	if err != nil {
 		return err
@@ -94,6 +99,19 @@ func (s *sinkSession) publish(ctx context.Context, writes []*tableWrite) error {
 		err = pgx.ErrTxCommitRollback
 	}
 	return explainWrites(err, writes)
+}
+
+// warnAboutEarlierRows warns if a new stream of changes starts on a table that has rows, as after its state was lost.
+func (w *tableWrite) warnAboutEarlierRows(ctx context.Context) error {
+	if w.Series == "" || w.Follows || w.AtLeastOnce || w.endpoint.operation == "" || w.isComplete() {
+		return nil
+	}
+	var hasRows bool
+	err := w.conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM "+w.table.name()+")").Scan(&hasRows)
+	if hasRows {
+		fmt.Fprintf(os.Stderr, "warning: table %s has rows from before this stream, which stay even if the source has deleted them; if the table has no other writer, replace them with --reread\n", w.endpoint.Table)
+	}
+	return err
 }
 
 func (s *sinkSession) write(ctx context.Context, writes []*tableWrite) error {

@@ -31,7 +31,7 @@ func TestFollow(t *testing.T) {
 		"unlogged": testUnloggedChanges, "restored_sink": testRestoredSink, "restored_copy": testRestoredCopy, "silent": testStalledConnection,
 		"unique_values": testUniqueValuesMove, "deferred_key": testDeferrableKey, "null_keys": testNullKeys, "renamed": testRenamedSourceLeavesSlot,
 		"early": testEarlyResults, "versions": testDeleteEndsVersion, "star": testStarOmitsOperation,
-		"interrupted": testInterrupted, "slots": testSlotsAreDropped,
+		"interrupted": testInterrupted, "slots": testSlotsAreDropped, "lost_state": testStartWithoutState,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSchema(t, server, name)
