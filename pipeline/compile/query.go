@@ -81,6 +81,18 @@ func (q *Query) Compile(ctx context.Context, dir string) (*Result, error) {
 	return compileSource(ctx, dir, QueryFile, src, options{query: q})
 }
 
+// sinkValue quotes the value of a sink's key, or each of its elements if it is a list such as [id, day].
+func sinkValue(value string) string {
+	if !strings.HasPrefix(value, "[") || !strings.HasSuffix(value, "]") {
+		return lang.Quote(value)
+	}
+	var elements []string
+	for element := range strings.SplitSeq(value[1:len(value)-1], ",") {
+		elements = append(elements, lang.Quote(strings.Trim(element, ` "`)))
+	}
+	return "[" + strings.Join(elements, ", ") + "]"
+}
+
 // sink returns the annotations of the sink.
 func (q *Query) sink(name string) string {
 	keys, secret := "", ""
@@ -91,7 +103,7 @@ func (q *Query) sink(name string) string {
 		if value := q.SinkKeys[key]; key == secretKey {
 			secret = fmt.Sprintf(` @secret(%s, as="auth")`, lang.Quote(value))
 		} else {
-			keys += ", " + key + "=" + lang.Quote(value)
+			keys += ", " + key + "=" + sinkValue(value)
 		}
 	}
 	return fmt.Sprintf("@sink(%s, name=%q%s, on_error=fail)%s", lang.Quote(uriOf(q.Sink)), name, keys, secret)

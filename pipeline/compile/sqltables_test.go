@@ -37,3 +37,12 @@ func TestOrderingDatabaseTextOfAContractWarns(t *testing.T) {
 		}
 	}
 }
+
+func TestListInSinkKey(t *testing.T) {
+	for value, want := range map[string]string{"[id,day]": `["id", "day"]`, `[ "order id" ]`: `["order id"]`, "id,day": `"id,day"`, "[": `"["`} {
+		q := Query{Sink: "postgres://h/d", SinkKeys: map[string]string{"key": value}}
+		if got := q.sink("out"); !strings.Contains(got, "key="+want+",") {
+			t.Errorf("key=%s: got %s, want key=%s", value, got, want)
+		}
+	}
+}
