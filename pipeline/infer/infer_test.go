@@ -168,6 +168,7 @@ func TestSpecifiedNumberStyle(t *testing.T) {
 func TestNoteMessages(t *testing.T) {
 	for _, tc := range []struct{ name, text, want string }{
 		{"one word among numbers", "x\n1.5\nabout 2\n3\n", `column "x" is text because "about 2" is not a number; if it means a missing value, add null="about 2" to @source`},
+		{"plus sign", "x\n1\n +7 \n3\n", `column "x" is text because +7 may be a number or a phone number; declare the type in a contract`},
 		{"invalid date", "x\n2024-02-29\n2023-02-29\n2024-01-01\n", `column "x" is text because "2023-02-29" is not a date; if it means a missing value, add null="2023-02-29" to @source`},
 		{"a currency", "x\n$1.50\n$2.00\n", `column "x" is text because its numbers contain the symbol '$'; remove it with the replace function`},
 		{"a bad row", "a,b\n1,x\n2\n", "a run would reject 1 of the rows; first error: the record has 1 fields, but the header has 2"},

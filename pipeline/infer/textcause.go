@@ -86,6 +86,9 @@ func (o *textCause) reason() string {
 		return ""
 	case o.otherCount > 0:
 		s := o.others[0]
+		if digits, signed := strings.CutPrefix(s, "+"); signed && kind == "number" && isFloat(digits) {
+			return fmt.Sprintf(" because %.40s may be a number or a phone number; declare the type in a contract", s)
+		}
 		return fmt.Sprintf(" because %.40q is not a %s; if it means a missing value, add null=%.40q to @source", s, kind, s)
 	case o.withSymbol > 0:
 		return fmt.Sprintf(" because its numbers contain the symbol %q; remove it with the replace function", o.symbol)
