@@ -13,9 +13,10 @@ import (
 // compared with that of later runs, so its wording must not change.
 type Identity struct {
 	// Sources and Sinks hold the dataset of each block, by block name. Parameters are not substituted.
-	Sources map[string]string `json:"sources,omitempty"`
-	Sinks   map[string]string `json:"sinks,omitempty"`
-	Named   bool              `json:"named,omitempty"` // see Plan.Named
+	Sources    map[string]string `json:"sources,omitempty"`
+	Sinks      map[string]string `json:"sinks,omitempty"`
+	Named      bool              `json:"named,omitempty"` // see Plan.Named
+	RunDetails                   // set only by Plan.RunIdentity
 }
 
 // Identity returns the plan's identity.
@@ -60,10 +61,15 @@ type Adoption struct {
 	State    string // for messages, such as "the checkpoint"
 	Pipeline string
 	Saved    *Identity // nil if the release that saved the state recorded none
+	// SkipsRows is true if the state has read positions. Source is set if it is the position of one batch source.
+	SkipsRows bool
+	Source    string
 	// Forced is true if the user has asked to replace all of the state. Dropped lists the blocks for which that is so.
 	Forced  bool
 	Dropped []string
 }
+
+const ownNameHint = `if this is another pipeline, give it its own @name("…") above Feature: or Scenario:`
 
 // Adopt decides whether the pipeline may use stored state. Any difference in its datasets produces a warning or an error.
 //
@@ -77,20 +83,32 @@ func (id *Identity) Adopt(a Adoption) (warning string, refusal *ForeignStateErro
 		}
 		return subject + " was saved without a record of its sources and sinks; if another pipeline has the same name, give one of them a different @name", nil
 	}
+	if refusal := id.checkCursor(subject, a); refusal != nil {
+		return "", refusal
+	}
 	saved, current := a.Saved.datasets(a.Dropped), id.datasets(a.Dropped)
 	lost, gained := without(saved, current), without(current, saved)
-	if len(lost)+len(gained) == 0 {
+	var differences []string
+	if len(lost)+len(gained) > 0 {
+		differences = append(differences, describeDifference(lost, gained))
+	}
+	consequence := "this pipeline takes it over"
+	if a.SkipsRows && !a.Forced {
+		differences = append(differences, id.runDifferences(a)...)
+		consequence = "the run skips the rows before the saved position, so its sinks may lack them; run with --reread to process them, or, " + ownNameHint
+	}
+	if len(differences) == 0 {
 		return "", nil
 	}
-	message := subject + " was saved " + describeDifference(lost, gained)
+	message := subject + " was saved " + strings.Join(differences, ", and ")
 	switch {
 	case a.Forced || len(lost) == 0 || len(gained) == 0:
 	case !id.Named:
-		return "", &ForeignStateError{message, fmt.Sprintf(`if this is another pipeline, give it its own @name("…") above Feature: or Scenario:; if it is the same one, confirm that with @name(%q)`, a.Pipeline)}
+		return "", &ForeignStateError{message, fmt.Sprintf("%s; if it is the same one, confirm that with @name(%q)", ownNameHint, a.Pipeline)}
 	case a.Saved.Named && !slices.ContainsFunc(saved, func(s string) bool { return hasOnAnyServer(current, s) }):
 		return "", &ForeignStateError{message, "two pipelines have the same @name, so change one of them"}
 	}
-	return message + "; this pipeline takes it over", nil
+	return message + "; " + consequence, nil
 }
 
 // datasets returns a sorted description of the sources and sinks, apart from the given blocks.

@@ -110,6 +110,7 @@ func (s *scenario) resolve() {
 	access.CheckUsable(s.Graph)
 	s.compileQualityRules()
 	s.linter.CheckCollations()
+	s.linter.CheckIncrementalReads()
 	s.checkStreaming()
 	cdc.Check(s.Graph, s.loader, s.proposedWidenings)
 	cdc.PlanFeeds(s.Graph)

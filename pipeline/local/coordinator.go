@@ -154,10 +154,15 @@ func (c *coordinator) loadCheckpoint(ctx context.Context) (err error) {
 	if c.manifest != nil {
 		abandoned = checkpoint.AbandonedSourceWarnings(c.manifest.Releasing, c.plan)
 	}
+	dir, err := filepath.Abs(c.localRun.dir)
+	if err != nil {
+		return files.WrapError("find the pipeline's directory", err)
+	}
+	identity := c.plan.RunIdentity(c.params, files.ResolveLinks(dir))
 	var adopted []string
 	if c.manifest != nil && c.manifest.N > 0 {
-		adoption := plan.Adoption{State: "the checkpoint", Pipeline: c.plan.Name, Saved: c.manifest.Identity, Forced: opt.Reread, Dropped: opt.Dropped}
-		if adopted, err = checkpoint.AdoptState(c.plan.Identity(), adoption); err != nil {
+		adoption := plan.Adoption{State: "the checkpoint", Pipeline: c.plan.Name, Saved: c.manifest.Identity, SkipsRows: true, Forced: opt.Reread, Dropped: opt.Dropped}
+		if adopted, err = checkpoint.AdoptState(identity, adoption); err != nil {
 			return err
 		}
 	}
@@ -180,7 +185,7 @@ func (c *coordinator) loadCheckpoint(ctx context.Context) (err error) {
 			}
 		}
 	}
-	c.manifest.Identity = c.plan.Identity()
+	c.manifest.Identity = identity
 	c.manifest.Found = c.plan.Stream.InferredSources
 	c.manifest.Adopt(c.layout, opt.Dropped)
 	if opt.Accept {

@@ -1,6 +1,10 @@
 package streamtest
 
 import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/runink/runink/pipeline/local"
@@ -21,4 +25,30 @@ func TestCheckpointOfAnotherPipeline(t *testing.T) {
 	r.await("in", 2)
 	r.end()
 	s.wantLines("moved.csv", "n", "2")
+}
+
+func TestCheckpointOfAnEditedPipeline(t *testing.T) {
+	s := newPipelineDir(t)
+	rows := 0
+	run := func(where, want string) {
+		t.Helper()
+		rows++
+		s.put("in/"+strings.Repeat("x", rows)+".csv", "n\n1\n")
+		var log strings.Builder
+		blocks := []string{`@source("file://in/", name=in, follow=true, on_error=fail)`, `@step("filter", where="` + where + `")`, `@sink("file://out.csv")`}
+		r := s.start(s.plan(withFastCheckpoints(strings.Join(blocks, "\n\n"))), local.Options{Log: slog.New(slog.NewTextHandler(&log, nil))})
+		r.await("in", rows)
+		r.end()
+		if got := log.String(); !strings.Contains(got, want) || strings.Contains(got, "--reread") != (want != "") {
+			t.Errorf("run %d logged %q, want the warning %q", rows, got, want)
+		}
+	}
+	run("n > 1", "")
+	run("n>1", "")
+	run("n > 0", "with other steps")
+	run("n > 0", "")
+	moved := filepath.Join(t.TempDir(), "moved")
+	s.must(os.Rename(s.dir, moved))
+	s.dir = moved
+	run("n > 0", "for the files in")
 }

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -15,18 +16,21 @@ import (
 // pipeline may have written it in between.
 
 // savedState is a record that a pipeline keeps between runs.
-type savedState struct{ key, description string }
+type savedState struct {
+	key, description string
+	source           string // set for a read position
+}
 
 func positionState(s *model.Spec, source string) savedState {
-	return savedState{positionKey(s, source), "the read position in source " + source}
+	return savedState{positionKey(s, source), "the read position in source " + source, source}
 }
 
 func rowCountState(s *model.Spec) savedState {
-	return savedState{historyKey(s), "the row count history"}
+	return savedState{key: historyKey(s), description: "the row count history"}
 }
 
 func streamState(s *model.Spec) savedState {
-	return savedState{model.StreamKey(model.StreamPrefix, s.Herd, s.Name), "the checkpoint"}
+	return savedState{key: model.StreamKey(model.StreamPrefix, s.Herd, s.Name), description: "the checkpoint"}
 }
 
 func savedStates(s *model.Spec, p *plan.Plan) (all []savedState) {
@@ -45,20 +49,32 @@ func savedStates(s *model.Spec, p *plan.Plan) (all []savedState) {
 	return all
 }
 
-// AdmitIdentity checks that a run that is about to be proposed may use its pipeline's state, and sets s.Identity.
+// AdmitIdentity checks that a run that is about to be proposed may use its pipeline's state, and sets s.Identity and
+// s.PositionSuffixes.
 func AdmitIdentity(v barn.View, s *model.Spec, p *plan.Plan) (warnings []string, err error) {
-	for _, state := range savedStates(s, p) {
-		id := p.Identity()
-		more, err := state.check(v, s, id)
-		if err != nil {
+	states := savedStates(s, p)
+	if len(states) == 0 {
+		return nil, nil
+	}
+	id := p.RunIdentity(s.Params, "")
+	if v.Has(feature.StateIdentity) {
+		s.Identity = id
+	}
+	for _, state := range states {
+		if state.source != "" && s.Identity != nil {
+			if err := selectPosition(v, s, p, state.source); err != nil {
+				return nil, err
+			}
+			state = positionState(s, state.source)
+		}
+		adopted, checkErr := state.check(v, s, id)
+		repeated, err := state.warnOfRepeatedRows(v, s, id)
+		if err := cmp.Or(checkErr, err); err != nil {
 			return nil, err
 		}
-		warnings = append(warnings, more...)
-		if v.Has(feature.StateIdentity) {
-			s.Identity = id
-		}
+		warnings = slices.Concat(warnings, adopted, repeated)
 	}
-	return warnings, nil
+	return append(warnings, warnOfKeptRows(s, p)...), nil
 }
 
 // check compares id with the identity of the record. id is nil for a run that predates feature.StateIdentity.
@@ -66,7 +82,7 @@ func (state savedState) check(r barn.Reader, s *model.Spec, id *plan.Identity) (
 	if _, exists := r.Get(state.key); !exists || id == nil {
 		return nil, nil
 	}
-	a := plan.Adoption{State: state.description, Pipeline: s.Name, Forced: s.Reread}
+	a := plan.Adoption{State: state.description, Pipeline: s.Name, Source: state.source, SkipsRows: state.source != "" || s.Stream != nil, Forced: s.Reread}
 	if s.Stream != nil {
 		stream, _, err := barn.Get[model.Stream](r, state.key)
 		if err != nil || stream.N == 0 && !stream.Live {

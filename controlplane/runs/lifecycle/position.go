@@ -10,8 +10,10 @@ import (
 )
 
 func positionKey(s *model.Spec, source string) string {
-	return model.PositionPrefix + s.Herd + "/" + s.Name + "/" + source
+	return positionsOf(s) + source + s.PositionSuffixes[source]
 }
+
+func positionsOf(s *model.Spec) string { return model.PositionPrefix + s.Herd + "/" + s.Name + "/" }
 
 // PositionOwner returns the owner name for a position's reference to its listing blob. The reference protects the
 // blob from garbage collection, like a run's references to its blobs.

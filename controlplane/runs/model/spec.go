@@ -59,6 +59,9 @@ type Spec struct {
 	Linked bool `json:"linked,omitempty"`
 	// Identity is set for a pipeline that keeps state between runs. It requires feature.StateIdentity.
 	Identity *plan.Identity `json:"identity,omitempty"`
+	// PositionSuffixes holds, by source, the end of the key of a position that is stored per table. It is set only
+	// together with Identity.
+	PositionSuffixes map[string]string `json:"position_suffixes,omitempty"`
 
 	HasDeadLetterFile bool `json:"-"` // the plan has a dead-letter file; valid only during admission
 }

@@ -1,0 +1,125 @@
+package plan
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// RunDetails is the part of an Identity that decides which rows lie before a read position, and where they went.
+type RunDetails struct {
+	// Tables holds the table or topic of each source and sink that has one, by block name.
+	Tables map[string]TableUse `json:"tables,omitempty"`
+	// Steps is a digest of what the steps compute. It counts only if Code, which is Plan.CodeDigest, differs too, because
+	// the same SQL can be planned in several ways.
+	Steps string `json:"steps,omitempty"`
+	Code  string `json:"code,omitempty"`
+	// Filters holds a digest of the value of each parameter that a condition reads.
+	Filters map[string]string `json:"filters,omitempty"`
+	// Dir is the directory of a local run that has relative paths.
+	Dir string `json:"dir,omitempty"`
+}
+
+// TableUse describes the table or topic of a block.
+type TableUse struct {
+	Name   string `json:"name"`             // with parameters substituted, and without the server
+	Cursor string `json:"cursor,omitempty"` // the cursor column of an incremental read
+	Query  bool   `json:"query,omitempty"`  // Name is only the database of a query
+}
+
+// tableSchemes omits the connectors for files: a position names each file, and every run usually writes a new one.
+var tableSchemes = []string{"postgres", "mysql", "iceberg", "kafka", "nats"}
+
+var (
+	paramInExpr = regexp.MustCompile(`\$\{?(\w+)`)
+	dateInText  = regexp.MustCompile(`(19|20)\d\d[-_./]?[01]\d[-_./:+TZ\d]*`)
+)
+
+// withoutDates hides the part of a value that is expected to change from run to run.
+func withoutDates(s string) string { return dateInText.ReplaceAllString(s, "DATE") }
+
+// RunIdentity returns the identity of one run of the plan. dir is the absolute directory of a local run, or "".
+func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
+	id := p.Identity()
+	id.RunDetails = RunDetails{Tables: map[string]TableUse{}, Filters: map[string]string{}, Code: p.CodeDigest}
+	var values, steps, conditions []string
+	for name, value := range params {
+		values = append(values, "${"+name+"}", value)
+	}
+	substitute := strings.NewReplacer(values...).Replace
+	for i := range p.Blocks {
+		b := &p.Blocks[i]
+		switch c, s := b.Connector, b.Step; {
+		case s != nil:
+			steps = append(steps, fmt.Sprintln(s.Kind, s.Func, s.Settings, s.Fields, s.Exprs, s.Formulas, s.Key, s.On, s.JoinKind, s.By, s.N, s.Offset, s.Fraction))
+			if e := s.External; e != nil {
+				steps = append(steps, fmt.Sprintln(e.Script, e.Target, e.Command))
+			}
+			conditions = append(conditions, s.Where)
+		case c != nil && slices.Contains(tableSchemes, Scheme(b.URI)):
+			id.Tables[b.Name] = TableUse{substitute(cmp.Or(c.Name, b.URI)), c.Options["growing"], c.Options["query"] != ""}
+		case b.Kind != KindDLQ && strings.HasPrefix(b.URI, "file://") && !strings.HasPrefix(substitute(b.URI), "file:///"):
+			id.Dir = dir
+		}
+	}
+	for _, e := range p.Edges {
+		if e.When != "" {
+			conditions = append(conditions, e.When)
+		}
+	}
+	conditions = slices.Compact(conditions) // A pairwise plan repeats an edge for each copy.
+	for _, ref := range paramInExpr.FindAllStringSubmatch(strings.Join(conditions, " "), -1) {
+		if value, ok := params[ref[1]]; ok {
+			id.Filters[ref[1]] = shortDigest(withoutDates(value))
+		}
+	}
+	id.Steps = shortDigest(strings.ReplaceAll(fmt.Sprintf("%q%q", steps, conditions), " ", ""))
+	return id
+}
+
+func shortDigest(s string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(s))) }
+
+// checkCursor refuses to apply a cursor value to another table, even with @name. Other positions need no such check,
+// because their connectors recognize the topic, snapshot or files.
+func (id *Identity) checkCursor(subject string, a Adoption) *ForeignStateError {
+	old, now := a.Saved.Tables[a.Source], id.Tables[a.Source]
+	if a.Forced || old.Cursor == "" || now.Cursor == "" || old.Name == now.Name || old.Query != now.Query {
+		return nil
+	}
+	return &ForeignStateError{
+		fmt.Sprintf("%s was saved for %s, not for %s", subject, old.Name, now.Name),
+		ownNameHint + "; if it is the same one, give the source a new name= to read it from the start",
+	}
+}
+
+// runDifferences describes how the run that saved a position differed, apart from its datasets. Each difference can be
+// intended, so none is an error.
+func (id *Identity) runDifferences(a Adoption) (all []string) {
+	saved := a.Saved
+	for _, block := range slices.Sorted(maps.Keys(id.Tables)) {
+		old, now := saved.Tables[block], id.Tables[block]
+		switch sink := id.Sinks[block]; {
+		case old.Name == "" || slices.Contains(a.Dropped, block):
+		case block == a.Source && old.Cursor != now.Cursor:
+			all = append(all, fmt.Sprintf("for the cursor column %s, not for %s", old.Cursor, now.Cursor))
+		case sink != "" && sink == saved.Sinks[block] && withoutDates(old.Name) != withoutDates(now.Name):
+			all = append(all, fmt.Sprintf("when sink %s wrote to %s, not to %s", block, old.Name, now.Name))
+		}
+	}
+	if saved.Steps != id.Steps && (saved.Code != id.Code || id.Code == "") {
+		all = append(all, "with other steps")
+	}
+	for _, name := range slices.Sorted(maps.Keys(id.Filters)) {
+		if old, ok := saved.Filters[name]; ok && old != id.Filters[name] {
+			all = append(all, "with another value of the parameter "+name)
+		}
+	}
+	if saved.Dir != id.Dir && saved.Dir != "" && id.Dir != "" {
+		all = append(all, fmt.Sprintf("for the files in %s, not in %s", saved.Dir, id.Dir))
+	}
+	return all
+}
