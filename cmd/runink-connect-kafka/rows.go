@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"github.com/runink/runink/pipeline/format/avro"
@@ -27,7 +28,7 @@ func forEachMessage(ctx context.Context, p *parsedEndpoint, schema *encoder, pub
 		row := int64(0)
 		if err := forEachLine(ctx, part, func(line []byte, timestamp time.Time) error {
 			row++
-			rejection := connector.Refused{Part: i, Row: row, Reason: "does not fit the schema"}
+			rejection := connector.Refused{Part: i, Row: row, Reason: reasonSchema}
 			key, value, err := split(line)
 			switch {
 			case errors.Is(err, errOperation):
@@ -44,15 +45,15 @@ func forEachMessage(ctx context.Context, p *parsedEndpoint, schema *encoder, pub
 				err = errNoKey(p.keyColumn)
 				rejection.Column, rejection.Reason = p.keyColumn, "is missing"
 			}
-			switch {
-			case err == nil:
+			if err == nil {
 				return f(key, value, timestamp)
-			case pub.Refuse == nil:
-				return fmt.Errorf("row %d: %w", row, err)
 			}
 			rejection.Message = err.Error()
 			if e, ok := errors.AsType[*avro.FieldError](err); ok {
 				rejection.Column = e.Field
+			}
+			if pub.Refuse == nil {
+				return rowError(rejection, err)
 			}
 			return pub.Refuse(rejection)
 		}); err != nil {
@@ -60,6 +61,21 @@ func forEachMessage(ctx context.Context, p *parsedEndpoint, schema *encoder, pub
 		}
 	}
 	return nil
+}
+
+const reasonSchema = "does not fit the schema"
+
+// rowError returns the error of an all-or-nothing sink. In a cluster, where viewers can read it, it omits the encoder's
+// message, which may quote a value.
+func rowError(r connector.Refused, cause error) error {
+	place := fmt.Sprintf("row %d", r.Row)
+	if r.Reason != reasonSchema || os.Getenv(connector.EgressEnv) == "" {
+		return fmt.Errorf("%s: %w", place, cause)
+	}
+	if r.Column != "" {
+		place += ", column " + r.Column
+	}
+	return connector.Invalid("use on_error=dlq to store the details with the row", "%s: %s", place, r.Reason)
 }
 
 // blockSize is the number of bytes read from a part at a time. A block stays in memory until the brokers have

@@ -4,6 +4,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -46,7 +47,16 @@ func serverError(err error) *connector.Error {
 	if !ok {
 		return nil
 	}
-	return &connector.Error{Err: fmt.Errorf("%s (%d)", e.Message, e.Number), Hint: hintFor(e.Number), Permanent: isPermanent(e)}
+	message := e.Message
+	if os.Getenv(connector.EgressEnv) != "" && mayQuoteRow(e) { // Viewers can read the logs and errors of a cluster.
+		message = "invalid value; a local run shows the details, which may quote the row"
+	}
+	return &connector.Error{Err: fmt.Errorf("%s (%d)", message, e.Number), Hint: hintFor(e.Number), Permanent: isPermanent(e)}
+}
+
+// mayQuoteRow reports whether an error concerns a value or a constraint, or was raised by a stored function.
+func mayQuoteRow(e *mysql.MySQLError) bool {
+	return slices.Contains([]string{"22", "23", "45"}, string(e.SQLState[:2])) || e.Number == erWrongValue || e.Number == erWrongArgument
 }
 
 // Error numbers, from the MySQL and MariaDB manuals.
@@ -63,6 +73,8 @@ const (
 	erNoSuchTable       = 1146
 	erPrivilegeDenied   = 1227
 	erLogUnavailable    = 1236
+	erWrongValue        = 1366
+	erWrongArgument     = 1411
 	erDefinitionChanged = 1412
 	erSocketOnly        = 1698
 	erReadOnly          = 1792

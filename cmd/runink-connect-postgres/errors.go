@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -22,7 +23,12 @@ func serverError(err error) *connector.Error {
 	if !ok {
 		return nil
 	}
-	return &connector.Error{Err: fmt.Errorf("%s (%s)", fullMessage(pg), pg.Code), Hint: hintFor(pg), Permanent: isPermanent(pg.Code)}
+	message := fullMessage(pg)
+	// Viewers can read the logs and errors of a cluster. The message about rounding is the connector's own.
+	if os.Getenv(connector.EgressEnv) != "" && isRowError(pg) && !strings.HasPrefix(pg.ConstraintName, roundingConstraint) {
+		message = strings.TrimSpace(pg.ColumnName+" "+rejectionReason(pg, "")) + "; the server's log has the details, which may quote the row"
+	}
+	return &connector.Error{Err: fmt.Errorf("%s (%s)", message, pg.Code), Hint: hintFor(pg), Permanent: isPermanent(pg.Code)}
 }
 
 // hintFor returns the hint for a server error, based on its SQLSTATE code.
