@@ -51,14 +51,16 @@ func (s *scenario) buildPlan() *plan.Plan {
 	}
 	placement.CheckSameSlice(s.Graph, p)
 	placement.CheckKeyOrder(s.Graph, p)
-	p.SetVersion(s.minimumVersion())
+	p.SetVersion(s.minimumVersion(p))
 	return p
 }
 
 // minimumVersion returns the oldest plan version that supports every step, argument and function that the pipeline
 // uses.
-func (s *scenario) minimumVersion() int {
+func (s *scenario) minimumVersion(p *plan.Plan) int {
 	switch {
+	case slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.Mask && !p.WritesPII(&b) }):
+		return 5 // Earlier releases lack the catalog's marks, and would write the values unmasked.
 	case s.NeedsV4:
 		return 4
 	case s.NeedsV3:

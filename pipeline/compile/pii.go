@@ -126,9 +126,8 @@ func (s *scenario) parseMask(b *graph.Block) {
 		s.badValue(a.Value, "mask must be true or false, not %q", a.Value.Text).WithHint("write mask=true; the contract defines how each column is masked")
 		return
 	case !slices.ContainsFunc(b.InSchema.Fields, isPII):
-		s.Diags.Add(lang.CodePII, a.KeyPos, len(a.Key), "sink %q has no PII columns to mask", b.Name).
-			WithHint("mark the columns as PII in their contract, or remove mask=")
-		return
+		s.Diags.Add(lang.CodePII, a.KeyPos, len(a.Key), "sink %q has no PII columns to mask", b.Name).Warn().
+			WithHint("the pipeline runs only in a cluster whose catalog marks one of the columns; otherwise mark them in their contract, or remove mask=")
 	}
 	b.Mask = true
 	if err := plan.CheckMask(b.InSchema.Fields); err != nil {

@@ -33,6 +33,10 @@ func (r *Run) storedFields(b *planner.Block) []plan.Field {
 
 func (r *Run) checkMask(b *block) error {
 	if !r.masks(b.Block) {
+		if b.Mask {
+			return errs.E(errs.Invalid, "mask personal data", "the sink has no PII columns to mask").
+				WithHint("mark the columns as PII in their contract; the catalog's marks apply only in a cluster")
+		}
 		return nil
 	}
 	b.masked = true

@@ -35,11 +35,12 @@ func Mask(s *model.Spec, p *plan.Plan) error {
 // CheckMarks rejects a run that would expose a column that the catalog marks as PII. marked is built with those marks.
 // applied is false if the slices will not see them; see plan.ProgramReadsMarks.
 func CheckMarks(s *model.Spec, built, marked *plan.Plan, applied bool) (warnings []string, err error) {
-	if built == marked {
-		return nil, nil
-	}
 	for i := range marked.Blocks {
 		b := &marked.Blocks[i]
+		if b.Mask && !marked.WritesPII(b) {
+			return nil, errs.E(errs.Invalid, "submit run", "sink %s has no PII columns to mask", b.Name).At(formatPos(b.Pos)).
+				WithHint("mark the columns as PII in their contract or in the catalog, or remove mask=")
+		}
 		for _, in := range b.In {
 			for _, column := range marked.AddedMarks(built, in) {
 				subject := fmt.Sprintf("column %q of %s %s is personal data according to the catalog", column, b.Kind, b.Name)

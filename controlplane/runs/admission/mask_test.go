@@ -22,6 +22,7 @@ func TestCheckMarks(t *testing.T) {
 		"prompt":                   {ask(), false, "mail", "would be sent to a language model"},
 		"allowed prompt":           {ask("mail"), false, "mail", silent},
 		"masked sink":              {plan.Block{Kind: plan.KindSink, Mask: true}, false, "MAIL", "so the sink masks it] <nil>"},
+		"nothing to mask":          {plan.Block{Kind: plan.KindSink, Mask: true}, false, "other", "no PII columns to mask"},
 		"masked number":            {plan.Block{Kind: plan.KindSink, Mask: true}, false, "id", "only strings and nullable"},
 		"old program and a prompt": {ask(), true, "mail", "would be sent to a language model"},
 		"old program and a mask":   {plan.Block{Kind: plan.KindSink, Mask: true}, true, "mail", "rebuild the bundle] <nil>"},
