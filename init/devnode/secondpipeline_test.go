@@ -133,9 +133,13 @@ func TestDatasetsBetweenPipelines(t *testing.T) {
 		`@sink("iceberg://s3://lake/people`+inLake))
 	m.write("by/7.csv", "id,mail\n7,ann@example.org\n")
 	m.write("fetched.jsonl", m.runCLI("artifact", "get", writer+"/all"))
+	masking := m.pipeline("write.dsl", "", "@source(DB, table=people, name=in)", "@sink(DB, table=people, mask=true, name=out)")
+	m.expect("the sink has no PII columns to mask.*status [^0]", "run", "--local", masking)
+	m.expect(`^id,mail( \d,\*\*\*)+ exit`, "artifact", "get", m.finish("so the sink masks it", masking)+"/out")
 	for i, blocks := range []string{
 		people + "\n\n" + `@step("rename", contact=mail)` + "\n\n@sink(DB, table=copy, name=copy)",
-		"@source(DB, table=copy)",
+		"@source(DB, table=COPY)",
+		`@source("file://by/7.csv", header=false)`,
 		`@source("iceberg://s3://lake/people` + inLake,
 		`@source(DB, query="SELECT mail FROM people")`,
 		`@source(DB, query="SELECT lower(mail) AS address FROM people")`,
@@ -153,6 +157,7 @@ func TestDatasetsBetweenPipelines(t *testing.T) {
 		}
 		m.expect(id, "forget", "ann@example.org", "--herd", "dev", "--dry-run")
 	}
+	m.expect(`^[^@]*22P02[^@]*$`, "run", "--wait", m.pipeline("cast.dsl", "", `@source(DB, query="SELECT id, mail::int::text FROM people") @contract("orders.odcs.yaml")`, toOutput))
 	m.runCLI("herd", "mask", "dev", "on")
 	m.expect(` m \*\*\* exit`, "sql", "--herd", "dev", "--format", "csv", "SELECT max(upper(mail)) AS m FROM read('"+m.database+"', table => 'people', secret => 'db')")
 	m.write("go/go.mod", "module example.com/team\n\ngo 1.26\n")

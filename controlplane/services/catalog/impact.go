@@ -48,7 +48,8 @@ func impactsOf(r barn.Reader, req *v1.CheckCatalogRequest) (impacts []*v1.Catalo
 	}
 	for _, port := range req.GetPorts() {
 		e, ok, err := find(r, governance.DatasetID(req.GetHerd(), port.GetUri()))
-		if uri := lastRun.datasets(port.GetWritten())[port.GetTemplate()]; err == nil && !ok && uri != "" {
+		// Without a parameter, an equal template means another table of the same database.
+		if uri := lastRun.datasets(port.GetWritten())[port.GetTemplate()]; err == nil && !ok && uri != "" && strings.Contains(port.GetTemplate(), "${") {
 			e, ok, err = find(r, governance.DatasetID(req.GetHerd(), uri))
 		}
 		if err != nil {

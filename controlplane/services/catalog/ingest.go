@@ -35,6 +35,9 @@ type ingestBatch struct {
 type datasetUse struct {
 	Report
 	User governance.DatasetUsage `json:"user"`
+
+	replaces  bool     // the write left no earlier rows
+	lateMarks []string // the columns whose marks the run did not have
 }
 
 func applyIngest(tx *barn.Tx, _ barn.Meta, b ingestBatch) (none, error) {
@@ -153,16 +156,20 @@ func (s *Server) collectRun(ctx context.Context, v barn.View, run string, b *ing
 			continue
 		}
 		u := datasetUse{
-			Report{Herd: rec.Herd, URI: n.Name, Time: rec.Time, Reporter: governance.KindPipeline + " " + rec.Name, Written: n.Written},
-			governance.DatasetUsage{Kind: governance.KindPipeline, Name: rec.Name, Run: run, Time: rec.Time, Succeeded: true, URI: n.Name, Template: n.Name, Digest: n.Digest},
+			Report: Report{Herd: rec.Herd, URI: n.Name, Time: rec.Time, Reporter: governance.KindPipeline + " " + rec.Name, Written: n.Written},
+			User:   governance.DatasetUsage{Kind: governance.KindPipeline, Name: rec.Name, Run: run, Time: rec.Time, Succeeded: true, URI: n.Name, Template: n.Name, Digest: n.Digest},
 		}
 		if len(blocks) == len(rec.Nodes) {
 			u.describe(p, dataset.PortOf(p, blocks[i], spec.Params))
-			u.Masked = p.WritesPII(blocks[i]) && (blocks[i].Mask || spec.Mask) && p.AddedMarks(built, u.Contract) == nil
+			u.lateMarks = p.AddedMarks(built, u.Contract)
+			u.Masked = p.WritesPII(blocks[i]) && (blocks[i].Mask || spec.Mask) && u.lateMarks == nil
 		}
 		if len(u.URI) > dataset.MaxURI {
 			s.host.Log.Warn("dataset omitted from the catalog: URI is too long", "run", run, "limit", dataset.MaxURI)
 			continue
+		}
+		if err := u.includeEarlierRows(v, b.Uses); err != nil {
+			return err
 		}
 		b.Uses, lastRun.datasets(n.Written)[u.User.Template] = append(b.Uses, u), u.URI
 	}
@@ -181,6 +188,7 @@ func (u *datasetUse) describe(p *plan.Plan, port dataset.Port) {
 		u.URI = port.URI
 	}
 	u.User.Template, u.Contract, u.Fields = port.Block.URI, port.Schema.Name, port.Schema.Fields
+	u.replaces = u.Written && replacesAllRows(port)
 	if port.Schema.About != nil {
 		u.About = *port.Schema.About
 	}

@@ -31,13 +31,16 @@ func marksOf(r barn.Reader, spec *model.Spec, p *plan.Plan, pending []datasetUse
 		if err != nil {
 			return nil, err
 		}
+		if uris, err = withOtherSpellings(r, spec.Herd, b, uris, pending); err != nil {
+			return nil, err
+		}
 		// A pipeline can withdraw the marks that only its own contract has put on its source.
 		isDeclared := b.Contract != b.Name // An inferred schema has the name of its block.
 		isOwn := func(e *entry) bool {
 			return !e.HasWriter && e.Reporter == governance.KindPipeline+" "+p.Name && e.Current.Contract == b.Contract && isDeclared
 		}
 		for _, uri := range uris {
-			columns, err := personalColumns(r, spec.Herd, uri, pending, isOwn)
+			columns, err := personalColumns(r, spec.Herd, uri, port, pending, isOwn)
 			if err != nil {
 				return nil, err
 			}
@@ -69,18 +72,15 @@ func urisRead(r barn.Reader, spec *model.Spec, port dataset.Port) ([]string, err
 	return port.ReadURIs(), nil
 }
 
-// personalColumns returns the PII columns of all datasets that overlap uri.
-func personalColumns(r barn.Reader, herd, uri string, pending []datasetUse, isOwn func(*entry) bool) (columns []plan.Field, err error) {
-	add := func(fields []plan.Field) {
-		for _, f := range fields {
-			if f.PII != "" && plan.FieldIndex(columns, f.Name) < 0 {
-				columns = append(columns, f)
-			}
-		}
+// personalColumns returns the PII columns of all datasets that overlap uri, also under the names that a source gives them.
+func personalColumns(r barn.Reader, herd, uri string, source dataset.Port, pending []datasetUse, isOwn func(*entry) bool) (columns []plan.Field, err error) {
+	add := func(fields, written []plan.Field) {
+		marks := addMarks(nil, fields)
+		columns = addMarks(addMarks(columns, marks), renamedMarks(source, marks, written))
 	}
 	for i := range pending {
 		if u := &pending[i]; u.Written && !u.Masked && u.Herd == herd && dataset.Overlap(u.URI, uri) {
-			add(u.Fields)
+			add(u.Fields, u.Fields)
 		}
 	}
 	for _, key := range candidateKeys(r, herd, uri) {
@@ -98,16 +98,58 @@ func personalColumns(r barn.Reader, herd, uri string, pending []datasetUse, isOw
 		if !ok {
 			continue
 		}
+		var written []plan.Field
+		if e.HasWriter {
+			written = e.Current.Fields
+		}
 		if !isOwn(&e) {
 			fields, err := e.reportedColumns(r)
 			if err != nil {
 				return nil, err
 			}
-			add(fields)
+			add(fields, written)
 		}
-		add(e.taggedColumns())
+		add(e.taggedColumns(), written)
 	}
 	return columns, nil
+}
+
+// addMarks appends the marked fields that marks lacks.
+func addMarks(marks, fields []plan.Field) []plan.Field {
+	for _, f := range fields {
+		if f.PII != "" && plan.FieldIndex(marks, f.Name) < 0 {
+			marks = append(marks, f)
+		}
+	}
+	return marks
+}
+
+// markOf returns the marked field that a source would read as the given column, or nil.
+func markOf(fields []plan.Field, column string) *plan.Field {
+	for i := range fields {
+		if f := &fields[i]; f.PII != "" && plan.NormalizeName(f.Name) == plan.NormalizeName(column) {
+			return f
+		}
+	}
+	return nil
+}
+
+// renamedMarks returns a dataset's marks under the column names of a source. written holds the dataset's columns in
+// their stored order, if that is known.
+func renamedMarks(source dataset.Port, marks, written []plan.Field) (renamed []plan.Field) {
+	fields, options := source.Schema.Fields, source.Block.ReadOptions
+	for _, mark := range marks {
+		name, position := plan.NormalizeName(mark.Name), plan.FieldIndex(written, mark.Name)
+		hasName := func(f plan.Field) bool { return plan.NormalizeName(f.Name) == name }
+		byPosition := options != nil && options.NoHeader && !slices.ContainsFunc(fields, hasName)
+		anywhere := position < 0 || len(written) != len(fields)
+		for i, f := range fields {
+			if hasName(f) || byPosition && (i == position || anywhere) {
+				renamed = append(renamed, plan.Field{Name: f.Name, PII: mark.PII, Mask: mark.Mask})
+			}
+		}
+	}
+	return renamed
 }
 
 // candidateKeys returns the keys of the entries that may overlap uri, without scanning the catalog: uri itself, the
@@ -137,35 +179,30 @@ func candidateKeys(r barn.Reader, herd, uri string) (keys []string) {
 	return keys
 }
 
-// reportedColumns returns each column as each reporter last described it. A writer without a contract therefore does not
-// remove the marks of another writer.
+// reportedColumns returns the marked columns of all versions. Only the current version withdraws marks, because version
+// numbers are reused and give no order. It withdraws only those of its own reporter.
 func (e *entry) reportedColumns(r barn.Reader) (columns []plan.Field, err error) {
 	all, err := versions.List(r, e.key()+"/")
 	if err != nil {
 		return nil, err
 	}
-	current := e.Current
-	current.Origin = e.Reporter
-	described := map[[2]string]bool{}
-	for _, v := range slices.Backward(append(all, current)) {
-		if e.Masked && v.Origin == e.Reporter {
-			continue
-		}
-		for _, f := range v.Fields {
-			if key := [2]string{v.Origin, f.Name}; !described[key] {
-				described[key] = true
-				columns = append(columns, f)
-			}
-		}
+	if !e.Masked {
+		columns = addMarks(nil, e.Current.Fields)
+	}
+	for _, v := range slices.Backward(all) {
+		columns = addMarks(columns, slices.DeleteFunc(addMarks(nil, v.Fields), func(f plan.Field) bool {
+			return v.Origin == e.Reporter && (e.Masked || plan.FieldIndex(e.Current.Fields, f.Name) >= 0)
+		}))
 	}
 	return columns, nil
 }
 
+func isPIITag(tag string) bool { return strings.EqualFold(tag, "pii") }
+
 // taggedColumns returns the unmasked columns that a user has tagged pii. The tag of a contract is already a mark.
 func (e *entry) taggedColumns() (columns []plan.Field) {
-	isPII := func(tag string) bool { return strings.EqualFold(tag, "pii") }
 	for _, name := range sortedKeys(e.Metadata.Columns) {
-		isTagged := slices.ContainsFunc(e.Metadata.Columns[name].Tags, isPII) && !slices.ContainsFunc(e.DeclaredMetadata.Columns[name].Tags, isPII)
+		isTagged := slices.ContainsFunc(e.Metadata.Columns[name].Tags, isPIITag) && !slices.ContainsFunc(e.DeclaredMetadata.Columns[name].Tags, isPIITag)
 		isMasked := e.Masked && slices.ContainsFunc(e.Current.Fields, func(f plan.Field) bool { return f.Name == name && f.PII != "" })
 		if isTagged && !isMasked {
 			columns = append(columns, plan.Field{Name: name, PII: "personal"})

@@ -137,6 +137,12 @@ func (s *Server) Set(ctx context.Context, req *v1.SetCatalogRequest) (*v1.Catalo
 	if err := s.host.Propose(ctx, cmdSet, c, req.GetRequestId(), nil); err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(c.Edits, func(d edit) bool { return slices.ContainsFunc(d.AddTags, isPIITag) }) {
+		herd, _, _ := strings.Cut(c.Name, "/")
+		if err := s.markCopies(ctx, herd); err != nil {
+			return nil, err
+		}
+	}
 	return s.Get(ctx, &v1.GetCatalogRequest{Name: req.GetName()})
 }
 
@@ -164,6 +170,9 @@ func (s *Server) Import(ctx context.Context, req *v1.ImportCatalogRequest) (*v1.
 	}
 	if err == nil {
 		err = s.host.Propose(ctx, cmdImport, r, req.GetRequestId(), nil)
+	}
+	if err == nil && addMarks(nil, r.Fields) != nil {
+		err = s.markCopies(ctx, r.Herd)
 	}
 	if err == nil {
 		out.Dataset, err = s.Get(ctx, &v1.GetCatalogRequest{Name: governance.DatasetID(r.Herd, r.URI)})

@@ -228,3 +228,23 @@ func TestCatalogShowsMaskedDatasets(t *testing.T) {
 		}
 	}
 }
+
+func TestLateMarksReachExistingCopies(t *testing.T) {
+	c := inprocess.OneNode(t)
+	c.StartOutputWorker()
+	for _, hop := range []string{"ab", "bc", "ab", "xy"} {
+		c.WaitSucceeded(c.Submit(inprocess.CopyPlan(hop, "file://"+hop[:1], "file://"+hop[1:], "id", "mail")).Id)
+	}
+	check := func(err error, want string) {
+		t.Helper()
+		if got := c.SearchCatalog(c.Catalog(), &v1.SearchCatalogRequest{Pii: true}); err != nil || got != want {
+			t.Errorf("the marked datasets are %q, want %q: %v", got, want, err)
+		}
+	}
+	_, err := c.Catalog().Set(c.Context(), &v1.SetCatalogRequest{Name: "analytics/file://a", Edits: []*v1.CatalogEdit{{Column: "mail", AddTags: []string{"PII"}}}})
+	check(err, "b c")
+	x := c.Dataset("analytics/file://x")
+	x.Columns[1].Pii = "email"
+	_, err = c.Catalog().Import(c.Context(), &v1.ImportCatalogRequest{Dataset: x})
+	check(err, "b c x y")
+}

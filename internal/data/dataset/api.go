@@ -3,6 +3,7 @@ package dataset
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -85,8 +86,12 @@ func Impact(changes []Change) *v1.CatalogImpact {
 func CheckRequest(herd string, p *plan.Plan, params map[string]string) *v1.CheckCatalogRequest {
 	req := &v1.CheckCatalogRequest{Herd: herd, Pipeline: p.Name}
 	for _, port := range Ports(p, params) {
+		if port.Query() != "" { // Its columns are not those of any dataset.
+			continue
+		}
+		stored := slices.DeleteFunc(slices.Clone(port.Schema.Fields), port.describesChange)
 		req.Ports = append(req.Ports, &v1.CatalogPort{
-			Block: port.Block.Name, Uri: port.URI, Template: port.Block.URI, Written: port.Written, Columns: Columns(port.Schema.Fields, nil),
+			Block: port.Block.Name, Uri: port.URI, Template: port.Block.URI, Written: port.Written, Columns: Columns(stored, nil),
 		})
 	}
 	return req

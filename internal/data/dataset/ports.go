@@ -44,6 +44,15 @@ func PortOf(p *plan.Plan, b *plan.Block, params map[string]string) Port {
 	return port
 }
 
+// describesChange reports whether a column comes from change data capture, and not from the table.
+func (p Port) describesChange(f plan.Field) bool {
+	b := p.Block
+	if b.Connector == nil || b.Flow == nil || b.Flow.Changes == nil {
+		return false
+	}
+	return f.Name == b.Flow.Changes.Operation || f.Name == b.Connector.Options["added_columns"]
+}
+
 // Ports returns the plan's sources and sinks that have columns.
 func Ports(p *plan.Plan, params map[string]string) (ports []Port) {
 	for i := range p.Blocks {
