@@ -24,7 +24,7 @@ type incrementalLoad struct {
 func (l incrementalLoad) plan(named, sourceParam bool) *plan.Plan {
 	from := l.from
 	if sourceParam {
-		from = "${from}"
+		from = "${from}_${day}" // daily copies of one database
 	}
 	return &plan.Plan{Named: named, Blocks: []plan.Block{
 		{Name: l.source, Kind: plan.KindSource, URI: "postgres://h/" + from, Connector: &plan.ConnectorInfo{

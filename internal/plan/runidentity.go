@@ -26,7 +26,7 @@ type RunDetails struct {
 
 // TableUse describes the table or topic of a block.
 type TableUse struct {
-	Name   string `json:"name"`             // with parameters substituted, and without the server
+	Name   string `json:"name"`             // with parameters substituted, but without their dates and the server
 	Cursor string `json:"cursor,omitempty"` // the cursor column of an incremental read
 	Query  bool   `json:"query,omitempty"`  // Name is only the database of a query
 }
@@ -48,7 +48,7 @@ func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
 	id.RunDetails = RunDetails{Tables: map[string]TableUse{}, Filters: map[string]string{}, Code: p.CodeDigest}
 	var values, steps, conditions []string
 	for name, value := range params {
-		values = append(values, "${"+name+"}", value)
+		values = append(values, "${"+name+"}", withoutDates(value))
 	}
 	substitute := strings.NewReplacer(values...).Replace
 	for i := range p.Blocks {
@@ -106,7 +106,7 @@ func (id *Identity) runDifferences(a Adoption) (all []string) {
 		case old.Name == "" || slices.Contains(a.Dropped, block):
 		case block == a.Source && old.Cursor != now.Cursor:
 			all = append(all, fmt.Sprintf("for the cursor column %s, not for %s", old.Cursor, now.Cursor))
-		case sink != "" && sink == saved.Sinks[block] && withoutDates(old.Name) != withoutDates(now.Name):
+		case sink != "" && sink == saved.Sinks[block] && old.Name != now.Name:
 			all = append(all, fmt.Sprintf("when sink %s wrote to %s, not to %s", block, old.Name, now.Name))
 		}
 	}
