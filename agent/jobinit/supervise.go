@@ -218,8 +218,8 @@ func (s *supervisor) endWork() {
 		return
 	}
 	s.workEnded = time.Now()
-	s.limitTimer, s.warningTimer = nil, nil
 	s.killAll()
+	s.limitTimer, s.warningTimer, s.flushTimer = nil, nil, nil
 }
 
 // handleStop handles both the time limit and a SIGTERM from the agent. If no script is running, it ends the job on
