@@ -31,7 +31,7 @@ func TestRestoreFromALongerLog(t *testing.T) {
 	last := uint64(1 << 40)
 	saved := backupAt(t, last)
 	for _, replicas := range []int{3, 1} {
-		c := newCluster(t, replicas, 1)
+		c := newCluster(t, replicas, 2) // A restore is slow under the race detector.
 		b := c.leader(nil).barn()
 		if err := b.RaiseStateVersion(t.Context(), StateVersion); err != nil {
 			t.Fatal(err)

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -33,17 +34,19 @@ func TestBatchRunWaitsForExternalSystems(t *testing.T) {
 				ID: "r", Name: "t", Herd: "h", BundleDigest: runstest.Bundle, Regions: 1, Slices: []model.SliceSpec{{Name: "s"}},
 				ConnectorSources: []model.Sink{{Block: "in"}}, Sinks: []model.Sink{{Block: "out"}},
 			}})
-			exit := &model.Exit{Reason: "exit", Code: 1, Block: tt.block, Kind: tt.kind, Message: "no answer"}
+			outage := &model.Exit{Reason: "exit", Code: 1, Block: tt.block, Kind: tt.kind, Message: "no answer"}
 			pauses := 0
 			for _, st := m.Run(t); !st.Final() && pauses <= tt.wantPauses; _, st = m.Run(t) {
 				r := st.Regions[0]
 				if st.AwaitsRetry(r) {
 					pauses++
-					if !strings.Contains(st.WaitReason(), exit.Message) {
+					if !strings.Contains(st.WaitReason(), outage.Message) {
 						t.Errorf("the run waits with the reason %q", st.WaitReason())
 					}
 					m.Must(t, lifecycle.CmdPublish, lifecycle.Publication{Run: "r"})
 				}
+				// Other failures between the outages keep their own retries.
+				exit := cmp.Or(map[uint64]*model.Exit{5: {Reason: model.ExitLost}, 7: {Reason: "signal", Signal: 11}}[r.Epoch], outage)
 				m.Must(t, lifecycle.CmdPlace, lifecycle.Placement{Groups: []lifecycle.PlacedGroup{{Run: "r", Epoch: r.Epoch, Assign: []scheduler.Assignment{{Slice: "s", Node: "a"}}}}})
 				m.Must(t, lifecycle.CmdStatus, lifecycle.StatusReport{Node: "a", Boot: "b", Slices: []lifecycle.SliceReport{{Run: "r", Slice: "s", Epoch: r.Epoch, Phase: model.SliceExited, Exit: exit}}})
 			}

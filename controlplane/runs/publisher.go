@@ -53,7 +53,7 @@ func (p *publishRetrier) handleState(run string, data []byte) {
 	defer p.mu.Unlock()
 	for _, r := range st.Regions {
 		if _, ok := p.nextRetry[run]; !ok && st.AwaitsRetry(r) {
-			backoff := retry.Exponential(publishBackoff, maxPublishBackoff).Delay(r.Retries)
+			backoff := retry.Exponential(publishBackoff, maxPublishBackoff).Delay(max(r.Retries, r.Outages))
 			p.nextRetry[run] = p.t.m.cfg.Clock.Now() + p.t.m.cfg.TimeScale.Apply(backoff)
 		}
 	}

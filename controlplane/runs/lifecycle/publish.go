@@ -32,15 +32,9 @@ func (h Hooks) retryPublish(tx *barn.Tx, m barn.Meta, p Publication) (none, erro
 // the first MaxRetries add up to eight minutes.
 const maxOutageRetries = MaxRetries + 4
 
-// waitsOutFailure reports whether a region's failure looks like an outage of an external system, for which the run
-// waits. A streaming run waits for any time.
-func (a *runAttempts) waitsOutFailure(r *model.RegionState, cause *model.Exit) (bool, error) {
-	switch {
-	case classifyExit(cause) != exitSecondary:
-		return false, nil
-	case a.st.Stream != nil:
-		return true, nil
-	case !a.tx.Has(feature.BatchBackoff) || r.Retries > maxOutageRetries:
+// isBatchOutage reports whether a batch run has failed before its commit because a source or sink is unavailable.
+func (a *runAttempts) isBatchOutage(cause *model.Exit) (bool, error) {
+	if classifyExit(cause) != exitSecondary || a.st.Stream != nil || a.st.Phase == model.RunPublishing || !a.tx.Has(feature.BatchBackoff) {
 		return false, nil
 	}
 	spec, err := a.tables.Spec(a.tx, a.run)

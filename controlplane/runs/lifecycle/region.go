@@ -372,21 +372,25 @@ func (a *runAttempts) retryOrFail(region int, all []model.NamedSlice) error {
 		// fail because its peer was stopped first, or because the checkpoint that it needs was rewritten.
 		r.LastReason = describeCause(c, all)
 		a.resetRetriesIfStable(r, c)
-		if classifyExit(c.Exit) != exitInfrastructure {
-			r.Retries++
-		}
-		waits, err := a.waitsOutFailure(r, c.Exit)
+		outage, err := a.isBatchOutage(c.Exit)
 		if err != nil {
 			return err
+		}
+		if outage {
+			r.Outages++
+		} else if classifyExit(c.Exit) != exitInfrastructure {
+			r.Retries++
 		}
 		if relisted, err = a.relistIfStale(c, r.Retries); err != nil {
 			return err
 		}
 		if a.st.Phase == model.RunPublishing { // publishing is retried until it succeeds or the run is cancelled
 			a.st.Reason, a.st.Hint = "not published yet: "+r.LastReason, c.Exit.Hint
-		} else if waits {
+		} else if a.st.Stream != nil && classifyExit(c.Exit) == exitSecondary { // An outage of an external system never fails a streaming run.
 			r.Paused = r.Retries > MaxRetries
-		} else if classifyExit(c.Exit) == exitPermanent && !relisted || r.Retries > MaxRetries {
+		} else if outage && r.Outages <= maxOutageRetries {
+			r.Paused = r.Outages > MaxRetries
+		} else if outage || classifyExit(c.Exit) == exitPermanent && !relisted || r.Retries > MaxRetries {
 			r.Phase = model.RegionFailed
 			return a.endRun(model.RunFailed, r.LastReason, c.Exit.Hint)
 		}

@@ -141,6 +141,8 @@ type RegionState struct {
 	Queued    Nanos `json:"queued,omitempty"` // traced runs only: when the region became pending, if later than the submission
 	// Paused is set while the region backs off before its next attempt, because an external system is unavailable.
 	Paused bool `json:"paused,omitempty"`
+	// Outages counts the attempts of a batch run that found a source or sink unavailable. Retries does not include them.
+	Outages int `json:"outages,omitempty"`
 	// Suspended is set while a batch job is suspended, and so does not count towards fair share.
 	Suspended bool `json:"suspended,omitempty"`
 }
