@@ -1,6 +1,7 @@
 package barn
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -55,15 +56,20 @@ func repairTail(dir string, meta *logMeta, files types.VFS, segmentSize int) err
 		return fmt.Errorf("read last segment: %w", err)
 	}
 	t := walkSegment(data)
-	switch {
-	case t.indexAt == 0:
-		return nil // the segment is not sealed, so raft-wal can recover it
-	case t.indexAt < t.end:
-		return finishRotation(&st, meta, t, segmentSize)
+	if err := settleTail(f, data, t); err != nil || t.indexAt == 0 || t.indexAt >= t.end {
+		return err
 	}
-	// The index was never committed. Zero everything after the last commit, so that it cannot be read again.
-	if _, err := f.WriteAt(make([]byte, len(data)-t.end), int64(t.end)); err != nil && err != io.EOF {
-		return fmt.Errorf("clear torn append: %w", err)
+	return finishRotation(&st, meta, t, segmentSize)
+}
+
+// settleTail makes the last commit of a segment durable, and zeroes a torn append after it. If the previous process
+// died before its sync, that commit is only in the page cache, but Raft acknowledges all that it finds in the log. The
+// commit is written again, because a failed sync leaves its pages marked as clean.
+func settleTail(f types.WritableFile, data []byte, t tailState) error {
+	torn := bytes.TrimRight(data[t.end:], "\x00")
+	clear(torn)
+	if _, err := f.WriteAt(data[t.start:t.end+len(torn)], int64(t.start)); err != nil && err != io.EOF {
+		return fmt.Errorf("rewrite last append: %w", err)
 	}
 	return f.Sync()
 }
@@ -85,6 +91,7 @@ func finishRotation(st *types.PersistentState, meta *logMeta, t tailState, segme
 
 // tailState describes the contents of a segment.
 type tailState struct {
+	start   int // offset of the data that the last valid commit frame covers
 	end     int // offset just after the last valid commit frame
 	entries int // number of entries before end
 	indexAt int // offset of the index frame, or 0 if there is none; the index is committed if indexAt < end
@@ -127,7 +134,7 @@ func walkSegment(data []byte) (t tailState) {
 		}
 	}
 	if last.at != 0 {
-		t.end, t.entries = last.at+frameHeader, last.entries
+		t.start, t.end, t.entries = last.start, last.at+frameHeader, last.entries
 	}
 	return t
 }

@@ -60,6 +60,9 @@ func openLog(dir string, segmentSize int, disk *Disk, h *health, log hclog.Logge
 	}
 	if err != nil {
 		_ = meta.Close()
+		if !h.ok() {
+			return nil, errs.E(errs.Unavailable, "open barn", "raft log in %s: %w", dir, err).WithHint("check the disk and its free space")
+		}
 		return nil, errs.E(errs.Corrupt, "open barn", "raft log in %s: %w", dir, err).
 			WithHint("replace this replica: remove it from the cluster, wipe its disk and let it rejoin")
 	}

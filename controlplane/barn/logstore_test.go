@@ -113,3 +113,48 @@ func TestCrashAroundSegmentEnds(t *testing.T) {
 		}
 	}
 }
+
+// The process dies before each sync in turn, and the next one reads the append from the page cache. Raft treats all
+// that it finds as durable, so it must survive a power cut.
+func TestPowerCutAfterRestart(t *testing.T) {
+	for nth := range 8 {
+		for seed := range uint64(3) {
+			d, dir, syncs := simdisk.New(), t.TempDir(), 0
+			dying := Disk{LogFiles: d, BeforeSync: func(file string) error {
+				if file == fileLog {
+					if syncs++; syncs > nth {
+						return simdisk.ErrSync
+					}
+				}
+				return nil
+			}}
+			s, err := openLog(dir, 4<<10, &dying, newHealth(func(error) {}, testLogger(t)), newHCLogger(testLogger(t)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			runInGoroutine(func() {
+				for i := uint64(1); s.StoreLog(&raft.Log{Index: i, Term: 1, Data: bytes.Repeat([]byte{byte(i)}, 1500)}) == nil; {
+					i++
+				}
+			})
+			for _, after := range []string{"the restart", "the power cut"} {
+				if err := s.close(); err != nil {
+					t.Fatal(err)
+				}
+				if after == "the power cut" {
+					d.PowerOn(rand.New(rand.NewPCG(uint64(nth), seed)))
+				}
+				s, _ = testLog(t, dir, d)
+				for i := uint64(1); i <= uint64(syncs); i++ {
+					var l raft.Log
+					if err := s.GetLog(i, &l); err != nil || !bytes.Equal(l.Data, bytes.Repeat([]byte{byte(i)}, 1500)) {
+						t.Errorf("seed %d: entry %d of %d is damaged after %s: %v", seed, i, syncs, after, err)
+					}
+				}
+			}
+			if err := s.close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
