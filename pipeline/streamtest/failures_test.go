@@ -125,18 +125,23 @@ func TestAggregateColumnIsNotDroppedSilently(t *testing.T) {
 	r.await("counts", 1)
 	r.end()
 	s.wantLines("out.jsonl", strings.Replace(countRow("a", 0, 4), "}", `,"k":1,"since":1}`, 1))
-	if len(log) != 1 || !strings.Contains(<-log, "column counts.since is new") {
-		t.Error("want exactly one warning about the new column")
+	wantWarning := func(aboutColumn string) {
+		t.Helper()
+		if len(log) != 2 {
+			t.Fatalf("got %d warnings, want 2", len(log))
+		}
+		if got := <-log + <-log; !strings.Contains(got, "saved with other steps") || !strings.Contains(got, aboutColumn) {
+			t.Errorf("want a warning about the steps, and %q:\n%s", aboutColumn, got)
+		}
 	}
+	wantWarning("column counts.since is new")
 
 	b.send("in/0", events("a", 60))
 	o.Stream.Dropped = nil
 	r = s.start(planWith(`n="sum(len(key)+1)", since="count()"`), o)
 	r.await("in", 1)
 	r.end()
-	if len(log) != 1 || !strings.Contains(<-log, "column counts.k loses its state") {
-		t.Error("want exactly one warning about the removed column")
-	}
+	wantWarning("column counts.k loses its state")
 }
 
 func TestSumKeepsItsStateWhenItsColumnCanBeNull(t *testing.T) {
