@@ -57,6 +57,13 @@ func (c *cluster) removeControl(n *controlNode) {
 	_, err := v1.NewNodeServiceClient(c.api).Remove(c.t.Context(), &v1.RemoveNodeRequest{Name: n.name})
 	c.must(err)
 	c.controls = slices.DeleteFunc(c.controls, func(other *controlNode) bool { return other == n })
+	c.await("the removal of the voter", func(ctx context.Context) error {
+		status, err := v1.NewClusterServiceClient(c.api).Status(ctx, &v1.ClusterStatusRequest{})
+		if err == nil && int(status.Voters) > len(c.controls) {
+			return fmt.Errorf("there are %d voters", status.Voters)
+		}
+		return err
+	})
 	n.powerOff()
 }
 
