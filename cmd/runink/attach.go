@@ -41,7 +41,7 @@ detach from such a job.`,
 			if err != nil {
 				return err
 			}
-			return attach(c, routeToJobs(c), id, -recentOutput)
+			return attach(c, routeToJobs(c), id, -recentOutput, false)
 		},
 	}
 	addClientFlags(c)
@@ -56,11 +56,12 @@ type attachment struct {
 	detach context.CancelFunc
 }
 
-func attach(c *cobra.Command, route jobRoute, id uint64, offset int64) error {
+// attach follows a job's output until it ends. reached is true if the cluster has already answered. From then on the
+// command waits through outages, as the job does.
+func attach(c *cobra.Command, route jobRoute, id uint64, offset int64, reached bool) error {
 	ctx, detach := context.WithCancel(c.Context())
 	defer detach()
 	a := &attachment{c: c, offset: offset, detach: detach}
-	reached := false // Once the cluster has answered, the command waits through outages, as the job does.
 	for start, printed, delay := time.Now(), false, 10*time.Millisecond; ; delay = min(delay+delay/4, 2*time.Second) {
 		call, response, err := jobcall.Open(ctx, route.dial, &v1.StepOpen{Job: id, Purpose: &v1.StepOpen_Attach{Attach: a.offset}}, stderrPrinter(c))
 		retry := errors.Is(err, errs.Exhausted)

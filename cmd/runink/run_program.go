@@ -164,7 +164,7 @@ func runProgram(c *cobra.Command, args []string, run runFlags, f *programFlags) 
 		}
 	}
 	if run.wait {
-		return attach(c, route, resp.Id, 0)
+		return attach(c, route, resp.Id, 0, true)
 	}
 	return emit(c, resp, func(w io.Writer) {
 		fmt.Fprintln(w, resp.Id)
