@@ -190,7 +190,7 @@ func (f *fleetBench) election(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return f.report(measure.Result{Name: "election/jobs-lost", Value: float64(sum.JobsLost), Unit: "jobs", Note: fmt.Sprint(sum.Jobs, " are running")})
+	return f.report(measure.Result{Name: "election/jobs-kept", Value: float64(f.workers() - sum.JobsLost), Unit: "jobs", Note: fmt.Sprint(sum.JobsLost, " were lost")})
 }
 
 // measureServers returns the CPU time that all servers use while run runs, and the elapsed wall time.
