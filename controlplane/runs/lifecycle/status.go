@@ -40,7 +40,7 @@ type SliceReport struct {
 }
 
 // status records a status report. A slice is ignored if its current attempt has already exited or is not on the
-// reporting node and boot. Its report is then a duplicate or belongs to an old epoch.
+// reporting node and boot (see reportsFor). Its report is then a duplicate or belongs to an old epoch.
 func (h Hooks) status(tx *barn.Tx, m barn.Meta, p StatusReport) (none, error) {
 	open := openRuns{h: h, tx: tx, now: m.Time}
 	for _, r := range p.Slices {

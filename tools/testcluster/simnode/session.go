@@ -27,7 +27,7 @@ func (c leaderConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method
 }
 
 // jobSession hides a node's job from its agent, and tells the leader that the job is running. A real attempt would
-// need files and pipes, of which one process cannot have enough. The job never ends.
+// need files and pipes, of which one process cannot have enough. The job runs until the leader withdraws it.
 type jobSession struct {
 	grpc.ClientStream
 	node   *Node
