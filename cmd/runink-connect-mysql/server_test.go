@@ -96,6 +96,7 @@ func TestServer(t *testing.T) {
 		{"late rows", testLateRows},
 		{"replica", testReplica},
 		{"declared", testDeclaredTypes},
+		{"relations", testRelations},
 		{"mutual TLS", testMutualTLS},
 		{"restart", testRestart},
 	} {

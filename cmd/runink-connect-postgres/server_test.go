@@ -123,7 +123,7 @@ func TestPostgresServer(t *testing.T) {
 		"written": testWrittenValues, "values": testInvalidValues, "killed": testKilled, "refused": testAccessErrors, "environment": testEnvironment, "tls": testTLS, "together": testConcurrentPublishers, "view": testView, "growing": testIncrementalRead,
 		"sieve": testRejectedRows, "sieve_order": testForwardReferences, "sieve_many": testTooManyRejectedRows, "sieve_killed": testRejectedRowsKilled, "local": testLocal, "failing_run": testFailingRun, "read_on": testReadAfterSample, "known_types": testKnownTypes,
 		"late_rows": testLateRows, "standby": testStandby, "declared": testDeclaredTypes, "cascade": testCascade, "identity": testIdentity, "private": testMutualTLS,
-		"series": testSeries, "series_killed": testSeriesKilled, "at_least_once": testAtLeastOnce, "deletes": testDeletes,
+		"series": testSeries, "series_killed": testSeriesKilled, "at_least_once": testAtLeastOnce, "deletes": testDeletes, "relations": testRelations,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newSchema(t, server, name)) })
 	}

@@ -75,6 +75,7 @@ func buildBundle(ctx context.Context, stderr io.Writer, file, scenario, out stri
 	if out == "" {
 		out = filepath.Join(filepath.Dir(file), p.Name+".bundle")
 	}
+	recordOrigins(ctx, stderr, p, nil)
 	return writeBundle(ctx, p, r.Dir, out, archs)
 }
 

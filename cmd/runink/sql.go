@@ -73,6 +73,7 @@ func submitQuery(c *cobra.Command, api *apiclient.Client, q *sqlcmd.ClusterQuery
 	ctx := c.Context()
 	open := func() (*bundleFile, error) {
 		return temporaryBundle(func(out string) (*builtBundle, error) {
+			recordOrigins(ctx, c.ErrOrStderr(), q.Plan, q.Secrets)
 			return writeBundle(ctx, q.Plan, q.Dir, out, nil)
 		})
 	}

@@ -116,9 +116,14 @@ func TestPipelinesWithTheSameFileName(t *testing.T) {
 	m.interrupt()
 }
 
-//test:covers controlplane/services/catalog controlplane/services/forgetting controlplane/governance
+//test:covers controlplane/services/catalog controlplane/services/forgetting controlplane/governance internal/data/dataset
 func TestDatasetsBetweenPipelines(t *testing.T) {
-	m := newTeam(t, "CREATE TABLE people (id bigint, mail text); CREATE TABLE copy (id bigint, contact text); INSERT INTO people VALUES (2, 'ann@example.org')")
+	m := newTeam(t, `CREATE TABLE everyone (id bigint, mail text) PARTITION BY RANGE (id);
+		CREATE TABLE people PARTITION OF everyone DEFAULT PARTITION BY RANGE (id); CREATE TABLE part PARTITION OF people DEFAULT;
+		CREATE TABLE copy (id bigint, contact text); INSERT INTO people VALUES (2, 'ann@example.org');
+		CREATE VIEW renamed (k, address) AS TABLE people; CREATE MATERIALIZED VIEW stored AS SELECT k, lower(address) AS low FROM renamed;
+		CREATE VIEW declared AS TABLE people; CREATE VIEW early AS SELECT id, mail AS early FROM people; CREATE VIEW queried (k, m) AS TABLE people`)
+	m.write("plain.odcs.yaml", strings.Replace(ordersContract, ", tags: [pii]", "", 1))
 	m.write("orders.odcs.yaml", ordersContract)
 	m.write("raw.csv", "id,mail\n1,ann@example.org\n")
 	const people, raw = "@source(DB, table=people)", `@source("file://raw.csv") @contract("orders.odcs.yaml")`
@@ -129,6 +134,7 @@ func TestDatasetsBetweenPipelines(t *testing.T) {
 	m.runCLI("herd", "egress", "allow", "dev", strings.TrimPrefix(s3.Endpoint, "http://"))
 	inLake := `", endpoint="` + s3.Endpoint + `", region="us-east-1") @secret("lake", as="auth")`
 	readers := map[string]string{"before the mark": m.finish("", m.pipeline("early.dsl", "", people, `@sink("file://early.csv", name=out)`))}
+	readers["a view before the mark"] = m.finish(noWarning, m.pipeline("view.dsl", "", "@source(DB, table=early, resume=true, growing=id)", `@sink("file://view.csv", name=out)`))
 	writer := m.finish("", m.pipeline("write.dsl", "", raw, "@sink(DB, table=people, name=table)", `@sink("file://by/{id}.csv", name=parts)`, `@sink("file://all.jsonl")`,
 		`@sink("iceberg://s3://lake/people`+inLake))
 	m.write("by/7.csv", "id,mail\n7,ann@example.org\n")
@@ -139,6 +145,11 @@ func TestDatasetsBetweenPipelines(t *testing.T) {
 	for i, blocks := range []string{
 		people + "\n\n" + `@step("rename", contact=mail)` + "\n\n@sink(DB, table=copy, name=copy)",
 		"@source(DB, table=COPY)",
+		"@source(DB, table=part)",
+		"@source(DB, table=everyone)",
+		"@source(DB, table=stored)",
+		`@source(DB, query="SELECT address AS a FROM renamed")`,
+		`@source(DB, table=declared) @contract("plain.odcs.yaml")`,
 		`@source("file://by/7.csv", header=false)`,
 		`@source("iceberg://s3://lake/people` + inLake,
 		`@source(DB, query="SELECT mail FROM people")`,
@@ -160,6 +171,14 @@ func TestDatasetsBetweenPipelines(t *testing.T) {
 	m.expect(`^[^@]*22P02[^@]*$`, "run", "--wait", m.pipeline("cast.dsl", "", `@source(DB, query="SELECT id, mail::int::text FROM people") @contract("orders.odcs.yaml")`, toOutput))
 	m.runCLI("herd", "mask", "dev", "on")
 	m.expect(` m \*\*\* exit`, "sql", "--herd", "dev", "--format", "csv", "SELECT max(upper(mail)) AS m FROM read('"+m.database+"', table => 'people', secret => 'db')")
+	login := m.write("login", os.Getenv("RUNINK_SECRET_DB"))
+	t.Setenv("RUNINK_SECRET_DB", "wrong:password")
+	m.expect(` k,m 2,\*\*\* exit`, "sql", "--herd", "dev", "--format", "csv", "--secret", "db=@"+login,
+		"SELECT * FROM read('"+m.database+"', table => 'queried', secret => 'db') WHERE k = 2 LIMIT 1")
+	declared := m.pipeline("declared.dsl", "", `@source(DB, table=declared) @contract("plain.odcs.yaml")`, toOutput)
+	m.expect("^warning: PII marks do not reach.*status 0", "build", declared)
+	t.Setenv("RUNINK_SECRET_DB", "")
+	m.expect(`^\S+declared.bundle.*status 0`, "build", declared)
 	m.write("go/go.mod", "module example.com/team\n\ngo 1.26\n")
 	m.write("go/steps.go", "package team\n\ntype Person struct{ Mail string }\n\nfunc Keep(p Person) (Person, error) { return Person{Mail: p.Mail}, nil }\n")
 	m.write("go/fetched.jsonl", m.runCLI("artifact", "get", writer+"/all"))

@@ -293,6 +293,13 @@ func (c *Client) Types(ctx context.Context) ([]connector.Column, error) {
 	return columns, err
 }
 
+// Relations returns the tables and views that the source reads.
+func (c *Client) Relations(ctx context.Context) ([]connector.Relation, error) {
+	var relations []connector.Relation
+	err := c.call(ctx, wire.Request{Op: wire.OpRelations}, &relations)
+	return relations, err
+}
+
 // Resume lists the splits that come after a position.
 func (c *Client) Resume(ctx context.Context, from connector.Position) (connector.Listing, error) {
 	return c.list(ctx, wire.Request{Op: wire.OpSplits, Position: &from.At, Note: from.Note})

@@ -138,6 +138,11 @@ func (s *service) handle(ctx context.Context, req *wire.Request) (any, error) {
 			return t.Types(ctx, e)
 		}
 		return nil, nil
+	case wire.OpRelations:
+		if r, ok := c.(Relational); ok {
+			return r.Relations(ctx, e)
+		}
+		return nil, nil
 	case wire.OpRead:
 		var s Split
 		if err := json.Unmarshal(req.Split, &s); err != nil {

@@ -6,8 +6,8 @@ import (
 	"maps"
 )
 
-// Usage describes how the pipeline uses an endpoint, as determined by the compiler. Except for TextChecks and Declared, it is set
-// only for endpoints with Facts.Operation, Facts.ParsesText or Facts.Releases.
+// Usage describes how the pipeline uses an endpoint, as determined by the compiler. Except for TextChecks, Declared and
+// Origins, it is set only for endpoints with Facts.Operation, Facts.ParsesText or Facts.Releases.
 type Usage struct {
 	// Identity applies to a pipeline that maintains a replica of the source table. It lists the source columns that
 	// determine a row's key in the replica, and those that determine whether the replica stores the row at all. If an
@@ -34,6 +34,8 @@ type Usage struct {
 	Releases bool `json:"releases,omitempty"`
 	// TextChecks is set for a PostgreSQL source with a contract, whose columns the compiler does not inspect.
 	TextChecks []TextCheck `json:"text_checks,omitempty"`
+	// Origins is derived from Relational.Relations. Only the catalog uses it.
+	Origins []Origin `json:"origins,omitempty"`
 }
 
 // TextCheck says that a block compares a column by its bytes, which is wrong if the column's Native has a given prefix.

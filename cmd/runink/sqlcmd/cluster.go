@@ -18,7 +18,8 @@ type ClusterQuery struct {
 	Plan      *plan.Plan
 	Dir       string // where the plan's paths start
 	Params    map[string]string
-	Herd, Out string // the values of the flags
+	Secrets   map[string][]byte // for use on this machine
+	Herd, Out string            // the values of the flags
 	Preview   bool
 	MaxRows   int
 
@@ -31,7 +32,7 @@ func (r *queryRun) runOnCluster(ctx context.Context, c *cobra.Command, q *compil
 	if err := r.compile(ctx, c, q); err != nil {
 		return err
 	}
-	remote := &ClusterQuery{Plan: r.compiled.Plans[0], Dir: r.workDir, Params: r.params, Herd: r.flags.herd, Out: r.flags.out, Preview: r.preview, MaxRows: r.maxRows}
+	remote := &ClusterQuery{Plan: r.compiled.Plans[0], Dir: r.workDir, Params: r.params, Secrets: q.Secrets, Herd: r.flags.herd, Out: r.flags.out, Preview: r.preview, MaxRows: r.maxRows}
 	err := r.cluster(c, remote)
 	r.table, r.counts = remote.Table, remote.Counts
 	return err

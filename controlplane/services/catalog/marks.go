@@ -53,8 +53,32 @@ func marksOf(r barn.Reader, spec *model.Spec, p *plan.Plan, pending []datasetUse
 				marks[b.Name] = append(marks[b.Name], columns...)
 			}
 		}
+		inherited, err := port.OriginMarks(func(uris []string) ([]plan.Field, error) {
+			return originColumns(r, spec.Herd, b, uris, pending, isOwn)
+		})
+		if err != nil {
+			return nil, err
+		}
+		if len(inherited) > 0 {
+			marks[b.Name] = append(marks[b.Name], inherited...)
+		}
 	}
 	return marks, nil
+}
+
+// originColumns returns the PII columns of the tables that a source reads through a view or a partition.
+func originColumns(r barn.Reader, herd string, source *plan.Block, uris []string, pending []datasetUse, isOwn func(*entry) bool) (all []plan.Field, err error) {
+	if uris, err = withOtherSpellings(r, herd, source, uris, pending); err != nil {
+		return nil, err
+	}
+	for _, uri := range uris {
+		columns, err := personalColumns(r, herd, uri, dataset.Port{Block: source}, pending, isOwn)
+		if err != nil {
+			return nil, err
+		}
+		all = addMarks(all, columns)
+	}
+	return all, nil
 }
 
 // urisRead returns the names of the data that a source reads. An uploaded file also has the names under which runs have

@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -36,13 +37,10 @@ func (a tableName) mayResolveTo(b tableName) bool {
 
 // withOtherSpellings adds the URIs that may name the same tables as uris, which all belong to the source's server.
 func withOtherSpellings(r barn.Reader, herd string, source *plan.Block, uris []string, pending []datasetUse) ([]string, error) {
-	if source.Connector == nil || len(uris) == 0 {
+	if source.Connector == nil || len(uris) == 0 || !dataset.IsSQLDatabase(uris[0]) {
 		return uris, nil
 	}
 	scheme, rest, _ := strings.Cut(uris[0], "://")
-	if scheme != "postgres" && scheme != "mysql" {
-		return uris, nil
-	}
 	host, _, _ := strings.Cut(rest, "/")
 	server := scheme + "://" + host + "/"
 	known, err := tablesOn(r, herd, server, pending)

@@ -41,24 +41,31 @@ func (p Port) DerivedMarks(personal []plan.Field) (marks []plan.Field) {
 
 // follow returns a function that reports whether an output column may hold values of the given table column.
 func (q *outline) follow(column string) func(output string) bool {
-	personal, unnamed, selected := map[string]bool{column: true}, false, q.hasStar
-	for known := 0; known < len(personal); {
-		known = len(personal)
+	personal, derived, positions, unnamed := map[string]bool{column: true}, map[string]bool{}, map[int]bool{}, false
+	for known := 0; known < len(personal)+len(positions); {
+		known = len(personal) + len(positions)
 		for _, item := range q.items {
-			if !q.reads(item, personal) {
-				continue
+			if q.positional && positions[item.position] || q.reads(item.tokens, personal) {
+				derived[item.name()], positions[item.position] = true, true
+				unnamed = unnamed || !isNamed(item.tokens)
+				if q.lists > 1 {
+					personal[item.name()] = true
+				}
 			}
-			selected, personal[item[len(item)-1].name] = true, true
-			unnamed = unnamed || !isNamed(item)
 		}
 	}
 	return func(output string) bool {
-		if q.opaque || q.positional && selected || personal[output] {
+		if q.opaque || q.positional && q.hasStar || derived[output] || output == column && (q.hasStar || unnamed) {
 			return true
 		}
 		// The database names an expression without an alias, and another select list could rename it again.
-		return unnamed && (q.lists > 1 || !slices.ContainsFunc(q.items, func(item []token) bool { return item[len(item)-1].name == output }))
+		return unnamed && (q.lists > 1 || !slices.ContainsFunc(q.items, func(item selectItem) bool { return item.name() == output }))
 	}
+}
+
+// isOtherTable reports whether a name stands for one of otherTables in every FROM clause that has it.
+func (q *outline) isOtherTable(name string) bool {
+	return name != "" && !q.hasWith && q.tables[name] != nil && !slices.ContainsFunc(q.tables[name], func(table string) bool { return !q.otherTables[table] })
 }
 
 // reads reports whether an expression uses a personal column or a whole row, other than by counting it.
@@ -70,10 +77,11 @@ func (q *outline) reads(expression []token, personal map[string]bool) bool {
 			if !before.is("count") && q.reads(t.group, personal) {
 				return true
 			}
+		case before.is(".") && q.isOtherTable(at(expression, i-2).name):
 		case t.is("*") && before.is(".", "select"):
 			return true
 		case t.name == "" || before.is("as") || after.is(".", "("):
-		case personal[t.name] || q.tables[t.name]:
+		case personal[t.name] || q.tables[t.name] != nil && !before.is(".") && !q.isOtherTable(t.name):
 			return true
 		}
 	}
@@ -89,18 +97,28 @@ func isNamed(item []token) bool {
 
 // outline holds the parts of a query and its subqueries that determine the values of its columns.
 type outline struct {
-	items      [][]token       // of all select lists, without the stars
-	tables     map[string]bool // the names in FROM, which stand for whole rows in an expression
-	lists      int             // the number of select lists
+	items      []selectItem        // of all select lists, without the stars
+	tables     map[string][]string // the names in FROM, which stand for whole rows in an expression, and their tables
+	lists      int                 // the number of select lists
 	hasStar    bool
+	hasWith    bool // a name in FROM may be that of a subquery
 	positional bool // UNION or the like matches columns by position
 	opaque     bool // the query may name columns outside its select lists
+
+	otherTables map[string]bool // the tables that are known not to be the table of the followed column
 }
+
+type selectItem struct {
+	tokens   []token
+	position int // in its select list
+}
+
+func (s selectItem) name() string { return s.tokens[len(s.tokens)-1].name }
 
 func outlineOf(query string) *outline {
 	const maxTokens = 5000 // follow takes quadratic time at worst
 	words := tokenPattern.FindAllString(query, maxTokens)
-	q := &outline{tables: map[string]bool{}, opaque: len(words) == maxTokens || dialectQuoting.MatchString(query)}
+	q := &outline{tables: map[string][]string{}, opaque: len(words) == maxTokens || dialectQuoting.MatchString(query)}
 	if !q.opaque {
 		tokens, _ := nest(words)
 		q.add(tokens)
@@ -109,32 +127,39 @@ func outlineOf(query string) *outline {
 }
 
 func (q *outline) add(tokens []token) {
-	clause, start := "from", 0
+	clause, start, position := "from", 0, 0
 	for i, t := range append(slices.Clip(tokens), token{text: ";"}) {
 		before := at(tokens, i-1)
-		startsClause := t.is("select", "from", "join", "on", "using", "where", "by", "having", "union", "intersect", "except", ";") && !before.is(".", "as", "distinct")
+		startsClause := t.is("select", "from", "join", "on", "using", "where", "by", "having", "union", "intersect", "except", ";") &&
+			!before.is(".", "as") && (!before.is("distinct") || t.is("select"))
+		q.hasWith = q.hasWith || t.is("with") && clause != "select"
 		if clause == "select" && (startsClause || t.is(",")) {
-			q.addItem(tokens[start:i])
-			start = i + 1
+			q.addItem(tokens[start:i], position)
+			start, position = i+1, position+1
 		}
 		switch {
 		case startsClause:
-			clause, start = t.text, i+1
+			clause, start, position = t.text, i+1, 0
 			q.positional = q.positional || t.is("union", "intersect", "except")
 			if t.is("select") {
 				q.lists++
 			}
-		case t.is(",") && (clause == "on" || clause == "using"):
+		case t.is(",", "straight_join") && (clause == "on" || clause == "using"):
 			clause = "from"
 		case clause == "select":
 			q.addSubqueries(t)
 		case slices.Contains([]string{"on", "using", "where", "by", "having"}, clause): // These only choose and order rows.
-		case t.isQuery():
+		case t.isQuery(), t.is("(") && before.is("", "from", "join"): // Servers print joins in parentheses.
 			q.add(t.group)
 		case t.is("(", "table"):
 			q.opaque = true
-		case !t.is("as", "with", "all", "order", "group"):
-			q.tables[t.name] = true
+		case t.is("as", "with", "all", "order", "group"):
+		case before.is("", "from", "join", "only", ",", "."):
+			q.tables[t.name] = append(q.tables[t.name], t.name)
+		case before.is("as"):
+			q.tables[t.name] = append(q.tables[t.name], at(tokens, i-2).name)
+		default:
+			q.tables[t.name] = append(q.tables[t.name], before.name)
 		}
 	}
 }
@@ -149,7 +174,7 @@ func (q *outline) addSubqueries(t token) {
 	}
 }
 
-func (q *outline) addItem(item []token) {
+func (q *outline) addItem(item []token, position int) {
 	if at(item, 0).is("distinct", "all") {
 		item = item[1:]
 	}
@@ -157,7 +182,7 @@ func (q *outline) addItem(item []token) {
 		q.hasStar = true
 		q.opaque = q.opaque || at(item, len(item)-3).is("(") // as in (address).*
 	} else if len(item) > 0 {
-		q.items = append(q.items, item)
+		q.items = append(q.items, selectItem{item, position})
 	}
 }
 

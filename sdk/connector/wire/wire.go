@@ -58,6 +58,8 @@ const (
 	OpAck    = "ack"
 	// OpRelease releases the resources of the stream identified by the request's Stream.ID. Result: null
 	OpRelease = "release"
+	// OpRelations asks what a source reads. Result: []connector.Relation
+	OpRelations = "relations"
 )
 
 // Request is a single request to a connector. Endpoint and Split hold the JSON encodings of the corresponding types
