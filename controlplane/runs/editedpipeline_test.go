@@ -15,23 +15,24 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
-// incrementalLoad is one run of a pipeline that copies new rows. The second line holds its parameters.
+// incrementalLoad is one run of a pipeline that copies new rows. The last two lines hold its parameters.
 type incrementalLoad struct {
 	source, table, cursor, where, target string
 	from, to, region                     string
+	backfill                             bool // the scheduled time is before that of the earlier runs
 }
 
 func (l incrementalLoad) plan(named, sourceParam bool) *plan.Plan {
 	from := l.from
 	if sourceParam {
-		from = "${from}_${day}" // daily copies of one database
+		from = "${from}"
 	}
 	return &plan.Plan{Named: named, Blocks: []plan.Block{
 		{Name: l.source, Kind: plan.KindSource, URI: "postgres://h/" + from, Connector: &plan.ConnectorInfo{
 			Namespace: "postgres://h", Name: from + "." + l.table, Resume: true, Options: map[string]string{"growing": l.cursor},
 		}},
-		{Name: "filter", Kind: plan.KindStep, Step: &plan.Step{Kind: plan.StepFilter, Where: "region == $region && day <= $day && " + l.where}},
-		{Name: "out", Kind: plan.KindSink, URI: "postgres://h/${to}_${day}", Connector: &plan.ConnectorInfo{Namespace: "postgres://h", Name: "${to}_${day}." + l.target}},
+		{Name: "filter", Kind: plan.KindStep, Step: &plan.Step{Kind: plan.StepFilter, Where: "region == $region && at <= $scheduled && " + l.where}},
+		{Name: "out", Kind: plan.KindSink, URI: "postgres://h/${to}_${scheduled}", Connector: &plan.ConnectorInfo{Namespace: "postgres://h", Name: "${to}_${scheduled}." + l.target}},
 	}}
 }
 
@@ -76,7 +77,10 @@ func TestEditsOfAnIncrementalLoad(t *testing.T) {
 			s := model.Spec{
 				ID: fmt.Sprint("r", pipelines, "x", n), Name: fmt.Sprint("p", pipelines), Herd: "h", BundleDigest: runstest.Bundle, Regions: 1,
 				Slices: []model.SliceSpec{{Name: "list", List: l.source, Resume: true}},
-				Params: map[string]string{"from": l.from, "to": l.to, "region": l.region, "day": fmt.Sprint("2025-03-1", n)},
+				Params: map[string]string{"from": l.from, "to": l.to, "region": l.region, plan.Scheduled: fmt.Sprintf("2025-03-1%dT00:00:00Z", n)},
+			}
+			if l.backfill {
+				s.Params[plan.Scheduled] = "2025-03-01T00:00:00Z"
 			}
 			var warnings []string
 			var err error
@@ -94,7 +98,7 @@ func TestEditsOfAnIncrementalLoad(t *testing.T) {
 			}
 			said := strings.Join(warnings, "\n")
 			switch earlier, resumed := done[finish(s)]; {
-			case resumed && (earlier.from != l.from || earlier.table != l.table):
+			case resumed && (earlier.from != l.from && !strings.HasPrefix(l.from, "copy_") || earlier.table != l.table):
 				fail("has the position of another table")
 			case resumed && earlier != l && !strings.Contains(said, "--reread"):
 				fail("skips rows without the next step")
@@ -108,7 +112,7 @@ func TestEditsOfAnIncrementalLoad(t *testing.T) {
 			done[s.ID] = l
 		}
 	}
-	first := incrementalLoad{"in", "orders", "id", "id > 5", "copy", "shop", "lake", "eu"}
+	first := incrementalLoad{"in", "orders", "id", "id > 5", "copy", "shop", "lake", "eu", false}
 	var second incrementalLoad
 	fields := []*string{new(string), &second.source, &second.table, &second.cursor, &second.where, &second.target, &second.from, &second.to, &second.region}
 	for i, a := range fields {
@@ -120,6 +124,24 @@ func TestEditsOfAnIncrementalLoad(t *testing.T) {
 			}
 		}
 	}
+	for _, values := range [][2]string{
+		{"copy_2025-03-10", "copy_2025-03-11"},
+		{"copy_2025_03", "copy_2025_04"},
+		{"copy_20250310", "copy_20250311"},
+		{"tenant_200101", "tenant_200102"},
+		{"tenant_720250310", "tenant_720250311"},
+		{"tenant_20251340", "tenant_20251341"},
+	} {
+		a, b := first, first
+		a.region, b.region = values[0], values[1]
+		check(false, true, false, a, b, a)
+		a, b = first, first
+		a.from, b.from = values[0], values[1]
+		check(false, true, false, a, b, a)
+	}
+	second = first
+	second.backfill = true
+	check(false, true, false, first, second)
 	second = first
 	second.from = "other"
 	check(false, true, true, first, second, first, second, first)

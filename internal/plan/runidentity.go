@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // RunDetails is the part of an Identity that decides which rows lie before a read position, and where they went.
@@ -18,8 +19,10 @@ type RunDetails struct {
 	// the same SQL can be planned in several ways.
 	Steps string `json:"steps,omitempty"`
 	Code  string `json:"code,omitempty"`
-	// Filters holds a digest of the value of each parameter that a condition reads.
+	// Filters holds a digest of the value of each parameter that a condition reads, except for the scheduled time.
 	Filters map[string]string `json:"filters,omitempty"`
+	// Scheduled is the scheduled time, if a condition reads it. It is expected to advance from run to run.
+	Scheduled time.Time `json:"scheduled,omitzero"`
 	// Dir is the directory of a local run that has relative paths.
 	Dir string `json:"dir,omitempty"`
 }
@@ -27,6 +30,7 @@ type RunDetails struct {
 // TableUse describes the table or topic of a block.
 type TableUse struct {
 	Name   string `json:"name"`             // with parameters substituted, but without their dates and the server
+	Dated  string `json:"dated"`            // Name with the dates
 	Cursor string `json:"cursor,omitempty"` // the cursor column of an incremental read
 	Query  bool   `json:"query,omitempty"`  // Name is only the database of a query
 }
@@ -36,21 +40,24 @@ var tableSchemes = []string{"postgres", "mysql", "iceberg", "kafka", "nats"}
 
 var (
 	paramInExpr = regexp.MustCompile(`\$\{?(\w+)`)
-	dateInText  = regexp.MustCompile(`(19|20)\d\d[-_./]?[01]\d[-_./:+TZ\d]*`)
+	// dateInText matches 2025-03 and 20250310, and what follows of a day and a time. 202503 is as likely to be an ID.
+	dateInText = regexp.MustCompile(`(^|\D)(19|20)\d\d([-_./](0[1-9]|1[0-2])|(0[1-9]|1[0-2])(0[1-9]|[12]\d|3[01]))[-_./:+TZ\d]*`)
 )
 
-// withoutDates hides the part of a value that is expected to change from run to run.
-func withoutDates(s string) string { return dateInText.ReplaceAllString(s, "DATE") }
+// withoutDates hides the part of a table's name that is expected to change from run to run.
+func withoutDates(s string) string { return dateInText.ReplaceAllString(s, "${1}DATE") }
 
 // RunIdentity returns the identity of one run of the plan. dir is the absolute directory of a local run, or "".
 func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
 	id := p.Identity()
 	id.RunDetails = RunDetails{Tables: map[string]TableUse{}, Filters: map[string]string{}, Code: p.CodeDigest}
-	var values, steps, conditions []string
+	var values, undated, steps, conditions []string
 	for name, value := range params {
-		values = append(values, "${"+name+"}", withoutDates(value))
+		values = append(values, "${"+name+"}", value)
+		undated = append(undated, "${"+name+"}", withoutDates(value))
 	}
 	substitute := strings.NewReplacer(values...).Replace
+	substituteUndated := strings.NewReplacer(undated...).Replace
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
 		switch c, s := b.Connector, b.Step; {
@@ -61,7 +68,8 @@ func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
 			}
 			conditions = append(conditions, s.Where)
 		case c != nil && slices.Contains(tableSchemes, Scheme(b.URI)):
-			id.Tables[b.Name] = TableUse{substitute(cmp.Or(c.Name, b.URI)), c.Options["growing"], c.Options["query"] != ""}
+			name := cmp.Or(c.Name, b.URI)
+			id.Tables[b.Name] = TableUse{Name: substituteUndated(name), Dated: substitute(name), Cursor: c.Options["growing"], Query: c.Options["query"] != ""}
 		case b.Kind != KindDLQ && strings.HasPrefix(b.URI, "file://") && !strings.HasPrefix(substitute(b.URI), "file:///"):
 			id.Dir = dir
 		}
@@ -73,8 +81,11 @@ func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
 	}
 	conditions = slices.Compact(conditions) // A pairwise plan repeats an edge for each copy.
 	for _, ref := range paramInExpr.FindAllStringSubmatch(strings.Join(conditions, " "), -1) {
-		if value, ok := params[ref[1]]; ok {
-			id.Filters[ref[1]] = shortDigest(withoutDates(value))
+		name := ref[1]
+		if at, err := time.Parse(time.RFC3339, params[name]); err == nil && name == Scheduled {
+			id.Scheduled = at
+		} else if value, ok := params[name]; ok {
+			id.Filters[name] = shortDigest(value)
 		}
 	}
 	id.Steps = shortDigest(strings.ReplaceAll(fmt.Sprintf("%q%q", steps, conditions), " ", ""))
@@ -106,6 +117,8 @@ func (id *Identity) runDifferences(a Adoption) (all []string) {
 		case old.Name == "" || slices.Contains(a.Dropped, block):
 		case block == a.Source && old.Cursor != now.Cursor:
 			all = append(all, fmt.Sprintf("for the cursor column %s, not for %s", old.Cursor, now.Cursor))
+		case block == a.Source && old.Name == now.Name && old.Dated != now.Dated:
+			all = append(all, fmt.Sprintf("for %s, and %s is taken for a newer copy of it", old.Dated, now.Dated))
 		case sink != "" && sink == saved.Sinks[block] && old.Name != now.Name:
 			all = append(all, fmt.Sprintf("when sink %s wrote to %s, not to %s", block, old.Name, now.Name))
 		}
@@ -117,6 +130,9 @@ func (id *Identity) runDifferences(a Adoption) (all []string) {
 		if old, ok := saved.Filters[name]; ok && old != id.Filters[name] {
 			all = append(all, "with another value of the parameter "+name)
 		}
+	}
+	if id.Scheduled.Before(saved.Scheduled) {
+		all = append(all, "for the scheduled time "+saved.Scheduled.Format(time.RFC3339))
 	}
 	if saved.Dir != id.Dir && saved.Dir != "" && id.Dir != "" {
 		all = append(all, fmt.Sprintf("for the files in %s, not in %s", saved.Dir, id.Dir))
