@@ -1,12 +1,14 @@
 package jobs_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 )
 
@@ -33,6 +35,30 @@ func TestDefaultOutagePolicy(t *testing.T) {
 		}
 		q.must(put("fence", 60))
 		expectAfterPlainPut("fence 60")
+	}
+}
+
+// w1 runs the previous release, which kills a job when its lease ends.
+func TestOutagePolicyNeedsAllNodesOfTheJob(t *testing.T) {
+	q := newJobQueue(t)
+	policies := make(chan *v1.OutagePolicy, 1)
+	upgraded := q.Worker("w2", inprocess.NewLiveSet())
+	upgraded.Jobs = true
+	upgraded.Features = []string{feature.NodeOutages}
+	upgraded.Work = func(ctx context.Context, as *v1.SliceAssignment) inprocess.Exit {
+		policies <- as.Outage
+		<-ctx.Done()
+		return inprocess.Success(nil)
+	}
+	upgraded.Start()
+	q.WaitReady("w2")
+	q.putSite(&v1.Site{Partitions: []*v1.Partition{{Name: "both", Selector: feature.NodeJobs, MemoryPerCpu: 1 << 20, MilliCpu: 500}}})
+	for nodes, want := range map[int32]bool{1: true, 2: false} {
+		id := q.sbatch(&v1.JobSpec{Partition: "both", Nodes: nodes, Tasks: nodes, NodeNames: []string{"w2"}})
+		q.waitState(id, "RUNNING")
+		if policy := <-policies; (policy != nil) != want {
+			t.Errorf("a job on %d nodes has the policy %v", nodes, policy)
+		}
 	}
 }
 

@@ -50,10 +50,10 @@ func (w *workload) putSite() {
 	w.must(err)
 }
 
-func (w *workload) submitJob(ctx context.Context, partition string, nodes int32, length time.Duration) (uint64, error) {
+func (w *workload) submitJob(ctx context.Context, partition string, nodes int32, length time.Duration, on ...string) (uint64, error) {
 	resp, err := call(ctx, v1.NewJobServiceClient(w.login).Submit, &v1.SubmitJobRequest{
 		CallerUid: userID,
-		Spec:      &v1.JobSpec{Name: "work", Partition: partition, Nodes: nodes, Tasks: nodes, WorkDir: "/home/ada", Output: "/dev/null"},
+		Spec:      &v1.JobSpec{Name: "work", Partition: partition, Nodes: nodes, Tasks: nodes, NodeNames: on, WorkDir: "/home/ada", Output: "/dev/null"},
 		Script:    &v1.JobScript{Text: []byte("#!/bin/sh\n"), Args: [][]byte{[]byte(length.String())}},
 	})
 	if err != nil {

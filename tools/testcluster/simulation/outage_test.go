@@ -3,6 +3,8 @@ package simulation
 import (
 	"testing"
 	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
 )
 
 // loseQuorum switches off the given number of control nodes.
@@ -116,5 +118,39 @@ func TestRebootDuringOutage(t *testing.T) {
 			c.violation("the interrupted job has run %d times", n)
 		}
 		w.awaitIdle()
+	})
+}
+
+// The partitions exchange their policies under running jobs, and the restarted agent gets its assignments again.
+func TestAttemptKeepsItsPolicy(t *testing.T) {
+	simulate(t, 1, func(c *cluster) {
+		ctx := c.t.Context()
+		c.start(1, 1)
+		w, sites := c.newWorkload(), v1.NewSiteServiceClient(c.api)
+		continuing, err := w.submitJob(ctx, continuingPartition, 1, 3*outageTimeout)
+		c.must(err)
+		fenced, err := w.submitJob(ctx, fencedPartition, 1, 3*outageTimeout)
+		c.must(err)
+		time.Sleep(5 * time.Second)
+
+		site, err := call(ctx, sites.Get, &v1.GetSiteRequest{})
+		c.must(err)
+		a, b := site.Partitions[0], site.Partitions[1]
+		a.OutagePolicy, b.OutagePolicy = b.OutagePolicy, a.OutagePolicy
+		_, err = call(ctx, sites.Put, &v1.PutSiteRequest{Site: &v1.Site{Partitions: site.Partitions}})
+		c.must(err)
+		defer c.oracle.disrupt()()
+		c.workers[0].killProcess()
+		c.workers[0].startProcess()
+		time.Sleep(5 * time.Second)
+
+		outage := c.loseQuorum(1)
+		time.Sleep(2 * outageTimeout)
+		if c.oracle.executionsOf(jobName(fenced))[0].exit == nil {
+			c.violation("the job that started as fenced has outlived its timeout")
+		}
+		outage.run()
+		w.checkJobs()
+		c.checkRanOnce(jobName(continuing))
 	})
 }
