@@ -298,7 +298,7 @@ func (p *process) change(ctx context.Context, req *v1.ChangeJobRequest, refs []r
 		if err != nil {
 			return err
 		} else if req.Action == "release" && errors.Is(rejection, errs.Conflict) && strings.Contains(rejection.Error(), job.AlreadyFinished) {
-			p.Notice("%v", rejection) // The job is not held, which is what the caller wants.
+			p.Report(rejection) // This is no failure: the job is not held, which is what the caller wants.
 		} else if rejection != nil {
 			p.Report(rejection)
 			result = cmdline.ExitCode(1)
