@@ -34,7 +34,8 @@ func newClusterCmd() *cobra.Command {
 	addClientFlags(c)
 	c.AddCommand(
 		newClusterInitCmd(), newClusterBootstrapCmd(), newClusterStatusCmd(), newClusterMembersCmd(),
-		newClusterRemoveMemberCmd(), newClusterTransferCmd(), newClusterSnapshotCmd(), newClusterRestoreCmd(), newClusterRetentionCmd(), newClusterAddressCmd(), newClusterTracesCmd(), newClusterStoreCmd(), newClusterLogsCmd(), newClusterRotateCmd(),
+		newClusterRemoveMemberCmd(), newClusterTransferCmd(), newClusterSnapshotCmd(), newClusterRestoreCmd(), newClusterRecoverCmd(),
+		newClusterRetentionCmd(), newClusterAddressCmd(), newClusterTracesCmd(), newClusterStoreCmd(), newClusterLogsCmd(), newClusterRotateCmd(),
 	)
 	return c
 }
@@ -314,6 +315,9 @@ func newClusterStatusCmd() *cobra.Command {
 				row(w, "voters", describeVoters(st))
 				row(w, "nodes", fmt.Sprintf("%d, %d ready", st.GetNodes(), st.GetNodesReady()))
 				row(w, "applied", fmt.Sprintf("%d in term %d, answered by %s", st.GetApplied(), st.GetTerm(), st.GetAnsweredBy()))
+				if e := st.GetLastEntry(); e != nil {
+					row(w, "last entry", fmt.Sprintf("term %d, index %d", e.Term, e.Index))
+				}
 				row(w, "keys at rest", st.GetKekProtection())
 				if st.GetSealingKey() != "" { // release 0.1 does not report the key
 					row(w, "secrets", describeSealingKey(st))

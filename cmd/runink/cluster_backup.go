@@ -14,7 +14,7 @@ import (
 )
 
 func newClusterSnapshotCmd() *cobra.Command {
-	var withArtifacts bool
+	var withArtifacts, stale bool
 	var s backup.Schedule
 	c := &cobra.Command{
 		Use: "snapshot FILE", Short: "Back up the cluster state", Args: exactArgs(1, "FILE"),
@@ -36,17 +36,20 @@ With --every, take backups periodically until interrupted, adding a timestamp to
 			take := func(path string) error {
 				ctx, cancel := context.WithCancel(c.Context())
 				defer cancel() // the leader keeps the artifacts until ctx is cancelled
-				size, err := backup.Take(ctx, api, path, withArtifacts)
+				taken, err := backup.Take(ctx, api, path, backup.TakeOptions{Hold: withArtifacts, Stale: stale})
 				if err != nil {
 					return err
 				}
-				err = emitJSON(c, map[string]any{"path": path, "bytes": size}, func(w io.Writer) {
-					fmt.Fprintf(w, "%s: %s\n", path, units.Size(size))
+				err = emitJSON(c, map[string]any{"path": path, "bytes": taken.Size}, func(w io.Writer) {
+					fmt.Fprintf(w, "%s: %s\n", path, units.Size(taken.Size))
 				})
 				if err != nil || !withArtifacts {
 					return err
 				}
 				download := func(ctx context.Context, digest string, w io.Writer) error {
+					if taken.Unreachable[digest] {
+						return errs.E(errs.NotFound, "save artifact", "the control node has no copy of %s", digest)
+					}
 					return fetchBlob(ctx, api, "", digest, w)
 				}
 				return backup.SaveArtifacts(ctx, path, download, c.ErrOrStderr())
@@ -59,6 +62,7 @@ With --every, take backups periodically until interrupted, adding a timestamp to
 		}),
 	}
 	c.Flags().BoolVar(&withArtifacts, "with-artifacts", false, "also back up bundles, inputs and outputs")
+	c.Flags().BoolVar(&stale, "stale", false, "back up any control node that responds, even without a leader; it may lack the latest changes")
 	c.Flags().DurationVar(&s.Every, "every", 0, "interval at which to repeat the backup until interrupted")
 	c.Flags().IntVar(&s.Keep, "keep", 0, "with --every, keep only this many of the newest backups and their artifacts (0 keeps all)")
 	addOutputFlag(c)

@@ -70,7 +70,9 @@ func (a *authenticator) verifyConnection(s tls.ConnectionState) error {
 		err, renewable = terr, true
 	}
 	r, verr := a.view()
-	if verr != nil {
+	if errors.Is(verr, barn.ErrClosed) {
+		return nil // Every call fails as unavailable. A client would not retry after a rejected certificate.
+	} else if verr != nil {
 		return verr
 	}
 	key := pki.CertFingerprint(leaf)

@@ -65,8 +65,12 @@ func (j *joinService) CheckKey(ctx context.Context, req *v1.CheckKeyRequest) (*v
 	if err != nil {
 		return nil, err
 	}
+	c, _, err := identity.ReadCluster(v)
+	if err != nil {
+		return nil, err
+	}
 	_, revoked, err := identity.Revoked(v, req.GetKey())
-	return &v1.CheckKeyResponse{Revoked: revoked}, err
+	return &v1.CheckKeyResponse{Revoked: revoked, GivenUp: revoked && slices.Contains(c.Revoked, req.GetKey())}, err
 }
 
 // Join implements JoinService. The token is validated in the same Barn entry that consumes it. A caller that does

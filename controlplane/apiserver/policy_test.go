@@ -281,6 +281,7 @@ var internalRPCs = map[string]bool{
 	"BootstrapService/Offer": true, "BootstrapService/Bootstrap": true,
 	"LoginService/Begin": true, "LoginService/Finish": true, "LoginService/Renew": true, "LoginService/Open": true, // an unauthenticated REST request cannot have a body
 	"JoinService/Clock": true, "JoinService/Join": true, "MachineService/Boot": true, "MachineService/Challenge": true, "MachineService/Attest": true,
+	"ClusterService/Recover": true, "ClusterService/SnapshotReplica": true, // they are for one replica, but the external address leads to any
 	"JoinService/CheckKey": true,
 	"StepService/Open":     true, // a bidirectional stream
 }

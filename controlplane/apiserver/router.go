@@ -64,7 +64,8 @@ func (r *router) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 	}
 	if !r.isLeader() {
 		switch {
-		case rule.Route == service.ToLeader, rule.Route == service.ToLeaderOrStale && !wantsStale(msg):
+		case rule.Route == service.ToLeader, rule.Route == service.ToLeaderOrStale && !wantsStale(msg),
+			rule.Route == service.ToLeaderIfKnown && r.barn.Leader() != "":
 			return r.forward(ctx, md, p, info.FullMethod, msg)
 		case !known:
 			if p, err = r.authenticateAtLeader(ctx, md, p); err != nil {

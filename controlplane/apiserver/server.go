@@ -100,9 +100,27 @@ type Options struct {
 //
 // Errors: Conflict if the node must join first, or if the node directory belongs to another node or cluster;
 // Unavailable if a port cannot be opened. Errors from Barn and the node directory keep their kind.
-func Run(ctx context.Context, o Options) (err error) {
-	const op = "run server"
+func Run(ctx context.Context, o Options) error {
 	setDefaults(&o)
+	for next := new(restart); ; {
+		err := run(ctx, o, next.recovery)
+		if errors.Is(err, errGivenUp) {
+			o.stayOut(ctx)
+			return nil
+		}
+		if !errors.As(err, &next) {
+			return err
+		}
+	}
+}
+
+// restart is the cause with which the server stops in order to start again.
+type restart struct{ recovery *barn.Recovery }
+
+func (*restart) Error() string { return "the server is restarting" }
+
+func run(ctx context.Context, o Options, recovery *barn.Recovery) (err error) {
+	const op = "run server"
 	key, err := o.NodeDir.Key()
 	if err != nil {
 		return err
@@ -124,12 +142,12 @@ func Run(ctx context.Context, o Options) (err error) {
 		return errs.Wrap(op, err)
 	}
 
+	s := &server{o: o, key: key, fingerprint: fingerprint, recovery: recovery, log: o.Log, handshakeLogLimit: bounded.NewRates(1.0/60, 1)}
 	ln, stopPacing, err := o.listen(ctx)
 	if err != nil {
 		return errs.E(errs.Unavailable, op, "API port: %w", err).WithField("listen")
 	}
 	defer func() { err = errors.Join(err, stopPacing()) }()
-	s := &server{o: o, key: key, fingerprint: fingerprint, log: o.Log, handshakeLogLimit: bounded.NewRates(1.0/60, 1)}
 	s.status(nodecfg.StateStarting, "starting", "")
 	s.ln = newALPNListener(ln, s.o.Config.TimeScale.Apply(10*time.Second), o.Log, s.handshakeFailed)
 	var wg sync.WaitGroup
@@ -191,6 +209,9 @@ type server struct {
 	fingerprint string
 	log         *slog.Logger
 	ln          *alpnListener
+	recovery    *barn.Recovery // may be nil
+	stop        context.CancelCauseFunc
+	peers       atomic.Pointer[replica.Peers] // nil while Barn is opening
 
 	host *service.Host
 	runs *runs.Manager
@@ -218,6 +239,7 @@ func (s *server) status(state nodecfg.State, msg, hint string, details ...string
 func (s *server) runMember(ctx context.Context, m pki.Member, f *bootstrapper) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	s.stop = cancel
 	ring, err := seal.LoadRing(s.o.KEKFile)
 	if err != nil {
 		return errs.E(errs.KindOf(err), "run server", "%w", err).WithHint("join again with a token, or restore the key from the operator's recovery copy: runink server recover-kek")
@@ -232,6 +254,7 @@ func (s *server) runMember(ctx context.Context, m pki.Member, f *bootstrapper) e
 	h := &service.Host{
 		Node: m.Node, Engine: s.o.Engine, TimeScale: s.o.Config.TimeScale, Log: s.log, Queries: service.NewQuerySlots(),
 		Keys: &replica.Keyring{Ring: ring}, Issuer: iss, StateVersion: s.o.Config.StateVersion, Image: s.o.Image, OnTrial: s.o.OnTrial,
+		Location: s.location, Recover: func(r *barn.Recovery) { s.stop(&restart{r}) },
 	}
 	s.address = address.New(h, iss.Certificate)
 	h.Services = append(services.All(s.address), s.bootstrapService(), s.joinService())
@@ -239,7 +262,7 @@ func (s *server) runMember(ctx context.Context, m pki.Member, f *bootstrapper) e
 		s.o.TuneServices(h.Services)
 	}
 	h.Policy, h.NodeGone = h.Services.Policy(), runHooks(h.Services).RemoveLostNode
-	b, err := s.openBarn(ctx, m, commands(h.Services), iss, cancel)
+	b, err := s.openBarn(ctx, m, commands(h.Services), iss)
 	if err != nil {
 		return err
 	}
@@ -250,6 +273,7 @@ func (s *server) runMember(ctx context.Context, m pki.Member, f *bootstrapper) e
 	}()
 	ps := replica.NewPeers(b, s.o.NodeDir.Roots, iss.Certificate, s.o.CertificateTime, s.o.NodeDir.Trusts, s.o.Config.TimeScale, s.o.dialOptions()...)
 	defer ps.Close()
+	s.peers.Store(ps)
 	h.Barn, h.Secrets, h.Peers = b, secrets.New(b, h.Keys), ps
 	s.membership, s.host = m, h
 	if m.Bootstrapping {
@@ -261,7 +285,7 @@ func (s *server) runMember(ctx context.Context, m pki.Member, f *bootstrapper) e
 }
 
 // openBarn opens this node's Barn replica. Its Raft port admits control nodes whose key is not revoked.
-func (s *server) openBarn(ctx context.Context, m pki.Member, reg *barn.Registry, iss *replica.Issuer, cancel context.CancelCauseFunc) (*barn.Barn, error) {
+func (s *server) openBarn(ctx context.Context, m pki.Member, reg *barn.Registry, iss *replica.Issuer) (*barn.Barn, error) {
 	var opened atomic.Pointer[barn.Barn]
 	accept := func(id pki.Identity, chain []*x509.Certificate) error {
 		if err := errors.Join(pki.ControlNode(id), s.o.NodeDir.Trusts(chain)); err != nil {
@@ -288,7 +312,7 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, reg *barn.Registry,
 	srv, cli := pki.MutualTLS(s.o.NodeDir.Roots, iss.Certificate, s.o.CertificateTime, accept)
 	conf := barn.Config{
 		ID: m.RaftID, Dir: s.o.BarnDir, Registry: reg, TimeScale: s.o.Config.TimeScale, Logger: s.log,
-		Fatal: func(err error) { cancel(err) },
+		Fatal: s.stop, Recovery: s.recovery,
 		Transport: barn.Transport{
 			Listen: s.o.RaftListen, Server: srv, Client: cli, Network: s.o.Network,
 			Reverify: func(c tls.ConnectionState) error {
@@ -298,7 +322,8 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, reg *barn.Registry,
 				}
 				return accept(id, c.PeerCertificates)
 			},
-			Address: func(id string) (string, error) { return raftAddress(opened.Load(), id) },
+			Address:       func(id string) (string, error) { return s.peers.Load().RaftAddress(id) },
+			VerifyReplica: func(id string, c tls.ConnectionState) error { return s.peers.Load().VerifyReplica(id, c) },
 		},
 	}
 	if s.o.Tune != nil {
@@ -310,26 +335,6 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, reg *barn.Registry,
 	}
 	opened.Store(b)
 	return b, nil
-}
-
-// raftAddress resolves a Raft ID to an address, using the node's record.
-func raftAddress(b *barn.Barn, id string) (string, error) {
-	const op = "resolve replica"
-	if b == nil {
-		return "", errs.E(errs.Unavailable, op, "Barn is not open yet")
-	}
-	v, err := b.View(context.Background(), barn.Stale)
-	if err != nil {
-		return "", err
-	}
-	n, _, err := new(identity.NodeCache).ByRaftID(v, id)
-	if err != nil {
-		return "", err
-	}
-	if len(n.Addresses) > 0 {
-		return replica.RaftAddresses(n)[0], nil
-	}
-	return "", errs.E(errs.NotFound, op, "no node has Raft ID %q", id)
 }
 
 // serve serves the API and runs the replica's background loops until ctx ends.
@@ -379,6 +384,7 @@ func (s *server) serve(ctx context.Context, f *bootstrapper) error {
 	wg.Go(func() { s.lead(ctx) })
 	wg.Go(func() { s.maintainIdentity(ctx) })
 	wg.Go(func() { s.recertifyLoop(ctx) })
+	wg.Go(func() { s.retryLoop(ctx, "contact", func() error { return s.keepContact(ctx) }) })
 	wg.Go(func() {
 		s.retryLoop(ctx, "cluster keys", func() error { return s.dropRetiredKeys(ctx) })
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/cluster"
 	"github.com/runink/runink/controlplane/services/jobs"
 	"github.com/runink/runink/controlplane/services/lineage"
 	"github.com/runink/runink/controlplane/services/llm"
@@ -27,6 +28,7 @@ func commands(serviceSet service.Set) *barn.Registry {
 	reg.GuardAuditRecords("identity.", "secrets.", "tokens.", "site.", "jobs.enter", "forgetting.record", "retention.", "barn.")
 	hooks := runHooks(serviceSet)
 	serviceSet.Commands(reg, lifecycle.Register(reg, hooks))
+	cluster.RegisterRecovery(reg, serviceSet, hooks.RemoveLostNode)
 	identity.Register(reg, identity.Options{
 		HerdInUse:   []func(*barn.Tx, string) []string{serviceSet.HerdInUse},
 		HerdRuns:    hooks.HerdRuns,

@@ -7,19 +7,31 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 )
 
-// Hold returns the latest view of Barn, and keeps this node's copy of every blob that is registered in that view
-// until release is called. It is used for backups, and must be called on the leader. Other control nodes may delete
+// Hold returns a view of Barn, and keeps this node's copy of every blob that is registered in that view
+// until release is called. It is used for backups. Other control nodes may delete
 // their copies in the meantime, and pull them again if needed.
-func (s *Store) Hold(ctx context.Context) (v barn.View, release func(), err error) {
+func (s *Store) Hold(ctx context.Context, mode barn.ReadMode) (v barn.View, release func(), err error) {
 	h := &hold{}
 	s.holds.put(h, nil) // hold everything first, so that no blob is deleted between taking the view and holding it
 	release = func() { s.holds.remove(h) }
-	if v, err = s.cfg.Barn.View(ctx, barn.Linearizable); err != nil {
+	if v, err = s.cfg.Barn.View(ctx, mode); err != nil {
 		release()
 		return v, nil, err
 	}
 	s.holds.put(h, v)
 	return v, release, nil
+}
+
+// Missing returns the digests of the blobs that only other control nodes have. With an S3 store, it returns none.
+func (s *Store) Missing(v barn.View) (digests []string, err error) {
+	if setting, _, err := ReadSetting(v); err != nil || setting != nil {
+		return nil, err
+	}
+	missing, err := s.missingBlobs(v, v.Index())
+	for _, b := range missing {
+		digests = append(digests, b.Digest)
+	}
+	return digests, err
 }
 
 // holds is the set of active holds. The zero value is ready to use. It is safe for concurrent use.

@@ -154,7 +154,7 @@ func TestBackupHoldsOnlyItsBlobs(t *testing.T) {
 	w := newManualStore(t)
 	w.uploadTemporary("before")
 	w.do("adopt", "before")
-	_, release, err := w.Hold(t.Context())
+	_, release, err := w.Hold(t.Context(), barn.Linearizable)
 	w.must(err)
 	w.uploadTemporary("after")
 	w.do("adopt", "after")

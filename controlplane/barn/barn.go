@@ -30,6 +30,8 @@ type Config struct {
 	Registry *Registry
 	// Transport configures the connections to the other replicas.
 	Transport Transport
+	// Recovery is optional.
+	Recovery *Recovery
 	// TimeScale multiplies every timeout. Optional; the default is 1.
 	TimeScale retry.Scale
 	// Logger is optional.
@@ -199,6 +201,11 @@ func (b *Barn) open(ctx context.Context, c *Config) (err error) {
 	if err := b.reconcile(); err != nil {
 		return err
 	}
+	if c.Recovery != nil {
+		if err := b.appendRecovery(c.Recovery); err != nil {
+			return err
+		}
+	}
 	trans, err := c.Transport.open(ctx, c.ID, c.TimeScale, c.Logger)
 	if err != nil {
 		return err
@@ -266,7 +273,7 @@ func (b *Barn) reconcile() error {
 // term 1, no vote and an empty log was never part of a group.
 func (b *Barn) undoPartialBootstrap() error {
 	const op = "open barn"
-	term, vote := []byte("CurrentTerm"), []byte("LastVoteTerm") // Raft's stable store keys
+	term, vote := []byte(currentTermKey), []byte("LastVoteTerm") // Raft's stable store keys
 	last, err1 := b.store.LastIndex()
 	t, err2 := b.store.GetUint64(term)
 	v, err3 := b.store.GetUint64(vote)

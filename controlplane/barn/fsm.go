@@ -127,6 +127,11 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		n++
 		r, tx := f.apply(l)
 		out[i] = r
+		if tx.skipped > 0 {
+			f.offset += tx.skipped
+			f.ring.reset(f.applied + f.offset) // Watchers may have seen changes that are lost.
+			evs = evs[:0]
+		}
 		if tx.restored != nil {
 			f.switchTo(tx.restored)
 			evs, touched, n = evs[:0], touched[:0], 0

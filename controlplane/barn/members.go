@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -79,6 +80,17 @@ func (b *Barn) Members() []Member {
 		})
 	}
 	return out
+}
+
+// IsInContact reports whether this replica has a leader or, if it is the leader, hears from every member.
+func (b *Barn) IsInContact() bool {
+	if leader := b.Leader(); leader != b.id {
+		return leader != ""
+	}
+	return !slices.ContainsFunc(b.Members(), func(m Member) bool {
+		a, _ := b.acks.latest(raft.ServerID(m.ID), b.raft.CurrentTerm())
+		return m.ID != b.id && time.Since(a.sent) > b.scale.Apply(heartbeatTimeout)
+	})
 }
 
 // AddNonvoter adds a replica that receives the log but does not vote, or updates the address of an existing member.

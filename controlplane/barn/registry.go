@@ -97,6 +97,8 @@ func (r *Registry) lookup(kind string, version uint16) (registration, bool) {
 		switch kind {
 		case cmdVersion:
 			return registration{run: applyRaise}, true
+		case cmdSkipIndexes:
+			return registration{run: applySkipIndexes, unaudited: true}, true
 		case cmdRestoreBegin:
 			return registration{run: applyRestoreBegin, unaudited: true}, true
 		case cmdRestoreChunk:

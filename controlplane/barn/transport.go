@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -28,6 +29,9 @@ type Transport struct {
 	// with which the member was added is used. It is called concurrently, once for each new connection, and must not
 	// perform linearizable reads on Barn.
 	Address func(id string) (string, error)
+	// VerifyReplica, if not nil, checks that the peer at a result of Address is the replica with that ID. Raft does not,
+	// so it would count a replica twice that has taken over the address of another.
+	VerifyReplica func(id string, s tls.ConnectionState) error
 	// Server and Client configure the two sides of mutual TLS. Server must require and verify client certificates,
 	// and Client must verify server certificates. Both must accept only control nodes. If Client.ServerName is
 	// empty, the host of the dialled address is used.
@@ -83,7 +87,7 @@ func (t *Transport) open(ctx context.Context, id string, scale retry.Scale, log 
 		return nil, errs.E(errs.Unavailable, op, "raft port: %w", err).WithField("transport.listen")
 	}
 	timeout := scale.Apply(raftConnTimeout)
-	layer := &tlsLayer{Listener: accept.TLS(ln, t.Server, timeout, log), network: network, client: t.Client, reverify: t.Reverify, advertise: ln.Addr()}
+	layer := &tlsLayer{Listener: accept.TLS(ln, t.Server, timeout, log), network: network, client: t.Client, verifyReplica: t.VerifyReplica, reverify: t.Reverify, advertise: ln.Addr()}
 	if t.Advertise != "" {
 		layer.advertise = advertisedAddr(t.Advertise)
 	}
@@ -110,8 +114,11 @@ func (a addressProvider) ServerAddr(id raft.ServerID) (raft.ServerAddress, error
 		return a.selfAddr, nil
 	}
 	addr, err := a.resolve(string(id))
-	return raft.ServerAddress(addr), err
+	return raft.ServerAddress(addr + idSeparator + string(id)), err
 }
+
+// idSeparator joins an address and the ID that is expected there, because Raft passes only an address to Dial.
+const idSeparator = " of "
 
 // tlsLayer implements raft.StreamLayer. Raft sets no deadline on accepted connections, so the listener completes the
 // TLS handshake before it passes a connection to Raft.
@@ -121,6 +128,8 @@ type tlsLayer struct {
 	client    *tls.Config
 	reverify  func(tls.ConnectionState) error // may be nil
 	advertise net.Addr
+
+	verifyReplica func(string, tls.ConnectionState) error // may be nil
 }
 
 func (l *tlsLayer) Accept() (net.Conn, error) {
@@ -162,10 +171,11 @@ func (c *reverifyingConn) Read(p []byte) (int, error) {
 
 func (l *tlsLayer) Addr() net.Addr { return l.advertise }
 
-func (l *tlsLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (l *tlsLayer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	addr, id, hasID := strings.Cut(string(target), idSeparator)
 	c := l.client
 	if c.ServerName == "" {
-		host, _, err := net.SplitHostPort(string(addr))
+		host, _, err := net.SplitHostPort(addr)
 		if err != nil {
 			return nil, fmt.Errorf("dial replica: %w", err)
 		}
@@ -174,12 +184,16 @@ func (l *tlsLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Con
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	socket, err := l.network.Dial(ctx, string(addr))
+	socket, err := l.network.Dial(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial replica %s: %w", addr, err)
 	}
 	conn := tls.Client(socket, c)
-	if err := conn.HandshakeContext(ctx); err != nil {
+	err = conn.HandshakeContext(ctx)
+	if err == nil && hasID && l.verifyReplica != nil {
+		err = l.verifyReplica(id, conn.ConnectionState())
+	}
+	if err != nil {
 		socket.Close()
 		return nil, fmt.Errorf("dial replica %s: %w", addr, err)
 	}

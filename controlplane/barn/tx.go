@@ -18,6 +18,7 @@ type Tx struct {
 	gen    int // incremented on each write, so that a running Range can detect changes
 
 	restored *state // replaces the whole state after the command
+	skipped  uint64 // is added to state.offset after the command
 }
 
 // undo records a key's value before a write. A command writes directly to the live map, and if it is rejected, its

@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // permissionPrefixes lists the tables that hold identities and permissions. A restore into a running cluster leaves
@@ -129,19 +130,9 @@ func BootstrapFrom(backup *barn.Tx, currentState barn.Reader, m barn.Meta, exclu
 		default:
 			continue
 		}
-		if err := removeNode(backup, m, n.Name, reason); err != nil {
+		if err := dropLostNode(backup, m, n, bootstrapNode, reason, removeNode); err != nil {
 			return err
 		}
-		if n.Key != bootstrapNode.Key {
-			if err := revoke(backup, m, n, reason); err != nil {
-				return err
-			}
-		}
-		// Otherwise a machine that boots from the network would rejoin on its next boot.
-		if err := forgetMachinesOf(backup, n.Name); err != nil {
-			return err
-		}
-		backup.Delete(nodePrefix + n.Name)
 	}
 	for _, id := range exclude.Keys {
 		if _, ok := backup.Get(keyPrefix + id); !ok {
@@ -190,6 +181,9 @@ func BootstrapFrom(backup *barn.Tx, currentState barn.Reader, m barn.Meta, exclu
 		}
 		backupCluster.Generation = max(backupCluster.Generation, currentCluster.Generation)
 		backupCluster.Generation = backupCluster.NextGeneration(m.Time)
+	}
+	if backup.Has(feature.Recovery) {
+		backupCluster.distrustControlNodes(nodes, bootstrapNode, m)
 	}
 	return barn.Put(backup, clusterKey, backupCluster)
 }

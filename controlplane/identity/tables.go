@@ -50,7 +50,7 @@ type Cluster struct {
 	// CAs. It is 0 for the initial CAs.
 	Generation uint64     `json:"generation,omitempty"`
 	FormerCAs  []FormerCA `json:"former,omitempty"`  // oldest first
-	Revoked    []string   `json:"revoked,omitempty"` // key fingerprints of revoked intermediates
+	Revoked    []string   `json:"revoked,omitempty"` // key fingerprints of revoked intermediates and given-up control nodes
 	Rotation   Rotation   `json:"rotation,omitzero"`
 	Revision   uint64     `json:"-"` // log index of the last change
 }

@@ -34,6 +34,8 @@ type Peers struct {
 	options []grpc.DialOption
 	nodes   identity.NodeCache // each forwarded call polls the leader's record
 
+	locations locations
+
 	mu    sync.Mutex
 	conns map[string]peerConn // by node name
 }
@@ -73,7 +75,7 @@ func (p *Peers) Conn(node string) (grpc.ClientConnInterface, error) {
 	if !ok || !n.Control() || len(n.Addresses) == 0 {
 		return nil, errs.E(errs.NotFound, op, "control node %q does not exist or has no address", node)
 	}
-	addr, key := APIAddresses(n)[0], n.Key
+	addr, key := APIAddresses(p.locations.apply(n))[0], n.Key
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c, ok := p.conns[node]; ok {
@@ -164,7 +166,7 @@ func (p *Peers) LeaderNode() (identity.Node, bool) {
 	return p.ByRaftID(id)
 }
 
-// ByRaftID returns the node with the given Raft ID.
+// ByRaftID returns the node with the given Raft ID, at the address that it last announced.
 func (p *Peers) ByRaftID(id string) (identity.Node, bool) {
 	if id == "" {
 		return identity.Node{}, false
@@ -174,7 +176,7 @@ func (p *Peers) ByRaftID(id string) (identity.Node, bool) {
 		return identity.Node{}, false
 	}
 	n, ok, err := p.nodes.ByRaftID(v, id)
-	return n, ok && err == nil
+	return p.locations.apply(n), ok && err == nil
 }
 
 // Members returns the node names of all Raft group members. A member may have no node record on this replica,

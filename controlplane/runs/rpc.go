@@ -354,8 +354,8 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 		out.Priority.User, out.Priority.Herd, out.Priority.QosName = spec.Terms.User, spec.Herd, spec.Terms.QOS
 	}
 	for i, r := range st.Regions {
-		if r.LastReason != "" && r.Epoch > 1 && !r.Moving && !r.Preempted && r.Phase != model.RegionFailed {
-			out.Earlier = append(out.Earlier, fmt.Sprintf("attempt %d of region %d ended: %s", r.Epoch-1, i, r.LastReason))
+		if r.LastReason != "" && model.AttemptOf(r.Epoch) > 1 && !r.Moving && !r.Preempted && r.Phase != model.RegionFailed {
+			out.Earlier = append(out.Earlier, fmt.Sprintf("attempt %d of region %d ended: %s", model.AttemptOf(r.Epoch)-1, i, r.LastReason))
 		}
 		switch {
 		case r.Preempted && !st.Final():

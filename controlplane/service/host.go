@@ -49,6 +49,10 @@ type Host struct {
 	// NodeGone is called during a restore for each node that was removed after the backup. It abandons the work that
 	// the backup assigns to that node.
 	NodeGone identity.RemoveNodeFunc
+	// Recover restarts the server, which then carries out the recovery. It returns at once.
+	Recover func(*barn.Recovery)
+	// Location returns where this replica listens now.
+	Location func() *v1.ControlLocation
 	// RequestContext returns the context that req would have if it were sent as a separate call. Barn uses that context
 	// to tell whether a repeated request ID belongs to the same request.
 	RequestContext func(ctx context.Context, method string, req proto.Message) (context.Context, error)

@@ -52,6 +52,7 @@ const (
 	ToLeader        Route = iota // followers forward unary calls and redirect streams
 	ToLeaderOrStale              // the leader, unless the request asks for a stale read
 	ToAny                        // the replica that was called
+	ToLeaderIfKnown              // the leader, or the replica that was called if it knows none; only for unary calls
 )
 
 // HerdCheck specifies where the caller's access to an RPC's herd is checked.

@@ -50,8 +50,10 @@ type Definition struct {
 	// called before a herd is created, to remove anything that an older release left behind.
 	HerdDeleted func(tx *barn.Tx, m barn.Meta, herd string) error
 	// FromBackup edits every backup before it replaces the state, including a backup from which a cluster is
-	// bootstrapped.
+	// bootstrapped. It also edits the state of a replica from which the cluster is recovered.
 	FromBackup func(backup *barn.Tx) error
+	// Recovering follows FromBackup if the current state is lost, from state version 5 on.
+	Recovering func(*barn.Tx) error
 	// Restoring edits a backup that is being restored into the running cluster, in order to preserve parts of the
 	// current state.
 	Restoring func(backup *barn.Tx, now barn.View)

@@ -125,6 +125,16 @@ func (s Set) FromBackup(backup *barn.Tx) (err error) {
 	return err
 }
 
+// Recovering calls Definition.Recovering for each service, and stops at the first error.
+func (s Set) Recovering(tx *barn.Tx) (err error) {
+	for _, d := range s {
+		if err == nil && d.Recovering != nil && tx.Has(feature.Recovery) {
+			err = d.Recovering(tx)
+		}
+	}
+	return err
+}
+
 // Restoring lets each service copy parts of the current state into a backup that is being restored.
 func (s Set) Restoring(backup *barn.Tx, current barn.View) {
 	for _, d := range s {

@@ -700,6 +700,7 @@ type ClusterStatusResponse struct {
 	// its pin.
 	AuthorityChain  [][]byte               `protobuf:"bytes,18,rep,name=authority_chain,json=authorityChain,proto3" json:"authority_chain,omitempty"`
 	CertificateEnds *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"` // expiry time of the responding control node's certificate
+	LastEntry       *LogPosition           `protobuf:"bytes,24,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"`                   // the last entry that the responding replica has stored; set only while it has no leader
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -888,6 +889,66 @@ func (x *ClusterStatusResponse) GetCertificateEnds() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *ClusterStatusResponse) GetLastEntry() *LogPosition {
+	if x != nil {
+		return x.LastEntry
+	}
+	return nil
+}
+
+// LogPosition identifies an entry of the Raft log. Compare terms first, and then indexes.
+type LogPosition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`   // term of the leader that appended the entry
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"` // not comparable with the applied index
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogPosition) Reset() {
+	*x = LogPosition{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogPosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogPosition) ProtoMessage() {}
+
+func (x *LogPosition) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
+func (*LogPosition) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *LogPosition) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *LogPosition) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`                   // node name
@@ -902,7 +963,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[11]
+	mi := &file_runink_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -914,7 +975,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[11]
+	mi := &file_runink_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -927,7 +988,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Member) GetNode() string {
@@ -984,7 +1045,7 @@ type MemberHealth struct {
 
 func (x *MemberHealth) Reset() {
 	*x = MemberHealth{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[12]
+	mi := &file_runink_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -996,7 +1057,7 @@ func (x *MemberHealth) String() string {
 func (*MemberHealth) ProtoMessage() {}
 
 func (x *MemberHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[12]
+	mi := &file_runink_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1009,7 +1070,7 @@ func (x *MemberHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberHealth.ProtoReflect.Descriptor instead.
 func (*MemberHealth) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MemberHealth) GetBehind() int64 {
@@ -1042,7 +1103,7 @@ type ListMembersRequest struct {
 
 func (x *ListMembersRequest) Reset() {
 	*x = ListMembersRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[13]
+	mi := &file_runink_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1054,7 +1115,7 @@ func (x *ListMembersRequest) String() string {
 func (*ListMembersRequest) ProtoMessage() {}
 
 func (x *ListMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[13]
+	mi := &file_runink_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1067,7 +1128,7 @@ func (x *ListMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersRequest.ProtoReflect.Descriptor instead.
 func (*ListMembersRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListMembersRequest) GetHealth() bool {
@@ -1086,7 +1147,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[14]
+	mi := &file_runink_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1098,7 +1159,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[14]
+	mi := &file_runink_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1111,7 +1172,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListMembersResponse) GetMembers() []*Member {
@@ -1132,7 +1193,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[15]
+	mi := &file_runink_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1205,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[15]
+	mi := &file_runink_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1218,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RemoveMemberRequest) GetRequestId() string {
@@ -1182,7 +1243,7 @@ type RemoveMemberResponse struct {
 
 func (x *RemoveMemberResponse) Reset() {
 	*x = RemoveMemberResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[16]
+	mi := &file_runink_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1194,7 +1255,7 @@ func (x *RemoveMemberResponse) String() string {
 func (*RemoveMemberResponse) ProtoMessage() {}
 
 func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[16]
+	mi := &file_runink_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1207,7 +1268,7 @@ func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberResponse.ProtoReflect.Descriptor instead.
 func (*RemoveMemberResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 type TransferLeadershipRequest struct {
@@ -1221,7 +1282,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[17]
+	mi := &file_runink_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1233,7 +1294,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[17]
+	mi := &file_runink_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1246,7 +1307,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TransferLeadershipRequest) GetNode() string {
@@ -1271,7 +1332,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[18]
+	mi := &file_runink_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1344,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[18]
+	mi := &file_runink_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1357,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 type SnapshotRequest struct {
@@ -1310,7 +1371,7 @@ type SnapshotRequest struct {
 
 func (x *SnapshotRequest) Reset() {
 	*x = SnapshotRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[19]
+	mi := &file_runink_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1383,7 @@ func (x *SnapshotRequest) String() string {
 func (*SnapshotRequest) ProtoMessage() {}
 
 func (x *SnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[19]
+	mi := &file_runink_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1396,7 @@ func (x *SnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SnapshotRequest) GetHoldArtifacts() bool {
@@ -1346,16 +1407,17 @@ func (x *SnapshotRequest) GetHoldArtifacts() bool {
 }
 
 type SnapshotChunk struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`  // next chunk of data
-	Last          bool                   `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"` // with hold_artifacts, marks the end of the backup
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Data             []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`                                                 // next chunk of data
+	Last             bool                   `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`                                                // with hold_artifacts, marks the end of the backup
+	MissingArtifacts []string               `protobuf:"bytes,3,rep,name=missing_artifacts,json=missingArtifacts,proto3" json:"missing_artifacts,omitempty"` // from SnapshotReplica: digests of artifacts that only other control nodes have
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[20]
+	mi := &file_runink_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1367,7 +1429,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[20]
+	mi := &file_runink_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1380,7 +1442,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SnapshotChunk) GetData() []byte {
@@ -1395,6 +1457,299 @@ func (x *SnapshotChunk) GetLast() bool {
 		return x.Last
 	}
 	return false
+}
+
+func (x *SnapshotChunk) GetMissingArtifacts() []string {
+	if x != nil {
+		return x.MissingArtifacts
+	}
+	return nil
+}
+
+type RecoverRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Node          string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`                    // name of the surviving control node
+	DryRun        bool   `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // change nothing, and only report what would be lost
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecoverRequest) Reset() {
+	*x = RecoverRequest{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoverRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoverRequest) ProtoMessage() {}
+
+func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
+func (*RecoverRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *RecoverRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *RecoverRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *RecoverRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type RecoverResponse struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	GivenUp          []string               `protobuf:"bytes,1,rep,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`                             // names of the other control nodes
+	LastChange       *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=last_change,json=lastChange,proto3" json:"last_change,omitempty"`                    // the last change that the survivor has; absent if unknown
+	MissingArtifacts int64                  `protobuf:"varint,3,opt,name=missing_artifacts,json=missingArtifacts,proto3" json:"missing_artifacts,omitempty"` // number of bundles, inputs, outputs and checkpoint files that the survivor lacks
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *RecoverResponse) Reset() {
+	*x = RecoverResponse{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoverResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoverResponse) ProtoMessage() {}
+
+func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
+func (*RecoverResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *RecoverResponse) GetGivenUp() []string {
+	if x != nil {
+		return x.GivenUp
+	}
+	return nil
+}
+
+func (x *RecoverResponse) GetLastChange() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastChange
+	}
+	return nil
+}
+
+func (x *RecoverResponse) GetMissingArtifacts() int64 {
+	if x != nil {
+		return x.MissingArtifacts
+	}
+	return 0
+}
+
+// ControlLocation says where a control node listens.
+type ControlLocation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`                          // node name
+	Addresses     []string               `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"`                // best first
+	ApiPort       uint32                 `protobuf:"varint,3,opt,name=api_port,json=apiPort,proto3" json:"api_port,omitempty"`    // 0 means the default
+	RaftPort      uint32                 `protobuf:"varint,4,opt,name=raft_port,json=raftPort,proto3" json:"raft_port,omitempty"` // 0 means the default
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ControlLocation) Reset() {
+	*x = ControlLocation{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ControlLocation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ControlLocation) ProtoMessage() {}
+
+func (x *ControlLocation) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ControlLocation.ProtoReflect.Descriptor instead.
+func (*ControlLocation) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ControlLocation) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ControlLocation) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *ControlLocation) GetApiPort() uint32 {
+	if x != nil {
+		return x.ApiPort
+	}
+	return 0
+}
+
+func (x *ControlLocation) GetRaftPort() uint32 {
+	if x != nil {
+		return x.RaftPort
+	}
+	return 0
+}
+
+type AnnounceRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Location      *ControlLocation       `protobuf:"bytes,1,opt,name=location,proto3" json:"location,omitempty"` // of the caller
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnnounceRequest) Reset() {
+	*x = AnnounceRequest{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnnounceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnnounceRequest) ProtoMessage() {}
+
+func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
+func (*AnnounceRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *AnnounceRequest) GetLocation() *ControlLocation {
+	if x != nil {
+		return x.Location
+	}
+	return nil
+}
+
+type AnnounceResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Location      *ControlLocation       `protobuf:"bytes,1,opt,name=location,proto3" json:"location,omitempty"` // of the called node
+	Members       []string               `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`   // host:port of the API of each member, as far as the called node knows
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnnounceResponse) Reset() {
+	*x = AnnounceResponse{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnnounceResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnnounceResponse) ProtoMessage() {}
+
+func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnnounceResponse.ProtoReflect.Descriptor instead.
+func (*AnnounceResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *AnnounceResponse) GetLocation() *ControlLocation {
+	if x != nil {
+		return x.Location
+	}
+	return nil
+}
+
+func (x *AnnounceResponse) GetMembers() []string {
+	if x != nil {
+		return x.Members
+	}
+	return nil
 }
 
 type RestoreChunk struct {
@@ -1414,7 +1769,7 @@ type RestoreChunk struct {
 
 func (x *RestoreChunk) Reset() {
 	*x = RestoreChunk{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[21]
+	mi := &file_runink_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1426,7 +1781,7 @@ func (x *RestoreChunk) String() string {
 func (*RestoreChunk) ProtoMessage() {}
 
 func (x *RestoreChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[21]
+	mi := &file_runink_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1439,7 +1794,7 @@ func (x *RestoreChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreChunk.ProtoReflect.Descriptor instead.
 func (*RestoreChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RestoreChunk) GetRequestId() string {
@@ -1500,7 +1855,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[22]
+	mi := &file_runink_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1512,7 +1867,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[22]
+	mi := &file_runink_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1525,7 +1880,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RestoreResponse) GetIndex() uint64 {
@@ -1545,7 +1900,7 @@ type RotateSecretsRequest struct {
 
 func (x *RotateSecretsRequest) Reset() {
 	*x = RotateSecretsRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[23]
+	mi := &file_runink_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1912,7 @@ func (x *RotateSecretsRequest) String() string {
 func (*RotateSecretsRequest) ProtoMessage() {}
 
 func (x *RotateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[23]
+	mi := &file_runink_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1925,7 @@ func (x *RotateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*RotateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RotateSecretsRequest) GetRequestId() string {
@@ -1594,7 +1949,7 @@ type RotateSecretsResponse struct {
 
 func (x *RotateSecretsResponse) Reset() {
 	*x = RotateSecretsResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[24]
+	mi := &file_runink_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1961,7 @@ func (x *RotateSecretsResponse) String() string {
 func (*RotateSecretsResponse) ProtoMessage() {}
 
 func (x *RotateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[24]
+	mi := &file_runink_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1974,7 @@ func (x *RotateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*RotateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RotateSecretsResponse) GetRecoveryKey() string {
@@ -1659,7 +2014,7 @@ type HoldKeysRequest struct {
 
 func (x *HoldKeysRequest) Reset() {
 	*x = HoldKeysRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[25]
+	mi := &file_runink_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +2026,7 @@ func (x *HoldKeysRequest) String() string {
 func (*HoldKeysRequest) ProtoMessage() {}
 
 func (x *HoldKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[25]
+	mi := &file_runink_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +2039,7 @@ func (x *HoldKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldKeysRequest.ProtoReflect.Descriptor instead.
 func (*HoldKeysRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *HoldKeysRequest) GetKeys() [][]byte {
@@ -1703,7 +2058,7 @@ type HoldKeysResponse struct {
 
 func (x *HoldKeysResponse) Reset() {
 	*x = HoldKeysResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[26]
+	mi := &file_runink_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +2070,7 @@ func (x *HoldKeysResponse) String() string {
 func (*HoldKeysResponse) ProtoMessage() {}
 
 func (x *HoldKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[26]
+	mi := &file_runink_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +2083,7 @@ func (x *HoldKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldKeysResponse.ProtoReflect.Descriptor instead.
 func (*HoldKeysResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *HoldKeysResponse) GetHeld() []string {
@@ -1746,7 +2101,7 @@ type GetRetentionRequest struct {
 
 func (x *GetRetentionRequest) Reset() {
 	*x = GetRetentionRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[27]
+	mi := &file_runink_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1758,7 +2113,7 @@ func (x *GetRetentionRequest) String() string {
 func (*GetRetentionRequest) ProtoMessage() {}
 
 func (x *GetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[27]
+	mi := &file_runink_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1771,7 +2126,7 @@ func (x *GetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*GetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 // Retention limits how much history is kept. In a request, absent fields are left unchanged. A value of 0 selects
@@ -1790,7 +2145,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[28]
+	mi := &file_runink_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1802,7 +2157,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[28]
+	mi := &file_runink_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1815,7 +2170,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Retention) GetRunSeconds() int64 {
@@ -1871,7 +2226,7 @@ type SetRetentionRequest struct {
 
 func (x *SetRetentionRequest) Reset() {
 	*x = SetRetentionRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[29]
+	mi := &file_runink_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +2238,7 @@ func (x *SetRetentionRequest) String() string {
 func (*SetRetentionRequest) ProtoMessage() {}
 
 func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[29]
+	mi := &file_runink_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +2251,7 @@ func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*SetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetRetentionRequest) GetRequestId() string {
@@ -1921,7 +2276,7 @@ type GetLogReceiverRequest struct {
 
 func (x *GetLogReceiverRequest) Reset() {
 	*x = GetLogReceiverRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[30]
+	mi := &file_runink_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1933,7 +2288,7 @@ func (x *GetLogReceiverRequest) String() string {
 func (*GetLogReceiverRequest) ProtoMessage() {}
 
 func (x *GetLogReceiverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[30]
+	mi := &file_runink_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1946,7 +2301,7 @@ func (x *GetLogReceiverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLogReceiverRequest.ProtoReflect.Descriptor instead.
 func (*GetLogReceiverRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 type LogReceiver struct {
@@ -1958,7 +2313,7 @@ type LogReceiver struct {
 
 func (x *LogReceiver) Reset() {
 	*x = LogReceiver{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[31]
+	mi := &file_runink_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2325,7 @@ func (x *LogReceiver) String() string {
 func (*LogReceiver) ProtoMessage() {}
 
 func (x *LogReceiver) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[31]
+	mi := &file_runink_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2338,7 @@ func (x *LogReceiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogReceiver.ProtoReflect.Descriptor instead.
 func (*LogReceiver) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LogReceiver) GetAddress() string {
@@ -2004,7 +2359,7 @@ type SetLogReceiverRequest struct {
 
 func (x *SetLogReceiverRequest) Reset() {
 	*x = SetLogReceiverRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[32]
+	mi := &file_runink_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2016,7 +2371,7 @@ func (x *SetLogReceiverRequest) String() string {
 func (*SetLogReceiverRequest) ProtoMessage() {}
 
 func (x *SetLogReceiverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[32]
+	mi := &file_runink_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2029,7 +2384,7 @@ func (x *SetLogReceiverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogReceiverRequest.ProtoReflect.Descriptor instead.
 func (*SetLogReceiverRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetLogReceiverRequest) GetRequestId() string {
@@ -2054,7 +2409,7 @@ type GetAuthorityRequest struct {
 
 func (x *GetAuthorityRequest) Reset() {
 	*x = GetAuthorityRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[33]
+	mi := &file_runink_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2421,7 @@ func (x *GetAuthorityRequest) String() string {
 func (*GetAuthorityRequest) ProtoMessage() {}
 
 func (x *GetAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[33]
+	mi := &file_runink_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2434,7 @@ func (x *GetAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*GetAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 type Authority struct {
@@ -2095,7 +2450,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[34]
+	mi := &file_runink_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2107,7 +2462,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[34]
+	mi := &file_runink_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2120,7 +2475,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Authority) GetKey() string {
@@ -2166,7 +2521,7 @@ type OfferAuthorityRequest struct {
 
 func (x *OfferAuthorityRequest) Reset() {
 	*x = OfferAuthorityRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[35]
+	mi := &file_runink_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2178,7 +2533,7 @@ func (x *OfferAuthorityRequest) String() string {
 func (*OfferAuthorityRequest) ProtoMessage() {}
 
 func (x *OfferAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[35]
+	mi := &file_runink_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2191,7 +2546,7 @@ func (x *OfferAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*OfferAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 type OfferAuthorityResponse struct {
@@ -2205,7 +2560,7 @@ type OfferAuthorityResponse struct {
 
 func (x *OfferAuthorityResponse) Reset() {
 	*x = OfferAuthorityResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[36]
+	mi := &file_runink_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2217,7 +2572,7 @@ func (x *OfferAuthorityResponse) String() string {
 func (*OfferAuthorityResponse) ProtoMessage() {}
 
 func (x *OfferAuthorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[36]
+	mi := &file_runink_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2230,7 +2585,7 @@ func (x *OfferAuthorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAuthorityResponse.ProtoReflect.Descriptor instead.
 func (*OfferAuthorityResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *OfferAuthorityResponse) GetCsr() []byte {
@@ -2270,7 +2625,7 @@ type RotateAuthorityRequest struct {
 
 func (x *RotateAuthorityRequest) Reset() {
 	*x = RotateAuthorityRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[37]
+	mi := &file_runink_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2282,7 +2637,7 @@ func (x *RotateAuthorityRequest) String() string {
 func (*RotateAuthorityRequest) ProtoMessage() {}
 
 func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[37]
+	mi := &file_runink_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2295,7 +2650,7 @@ func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*RotateAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RotateAuthorityRequest) GetRequestId() string {
@@ -2337,7 +2692,7 @@ type RecordRefusalRequest struct {
 
 func (x *RecordRefusalRequest) Reset() {
 	*x = RecordRefusalRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[38]
+	mi := &file_runink_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2704,7 @@ func (x *RecordRefusalRequest) String() string {
 func (*RecordRefusalRequest) ProtoMessage() {}
 
 func (x *RecordRefusalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[38]
+	mi := &file_runink_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2717,7 @@ func (x *RecordRefusalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRefusalRequest.ProtoReflect.Descriptor instead.
 func (*RecordRefusalRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RecordRefusalRequest) GetWhat() string {
@@ -2394,7 +2749,7 @@ type RecordRefusalResponse struct {
 
 func (x *RecordRefusalResponse) Reset() {
 	*x = RecordRefusalResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[39]
+	mi := &file_runink_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2406,7 +2761,7 @@ func (x *RecordRefusalResponse) String() string {
 func (*RecordRefusalResponse) ProtoMessage() {}
 
 func (x *RecordRefusalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[39]
+	mi := &file_runink_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2419,10 +2774,10 @@ func (x *RecordRefusalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRefusalResponse.ProtoReflect.Descriptor instead.
 func (*RecordRefusalResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
-// RevokedAuthorities lists the CAs that nodes no longer trust.
+// RevokedAuthorities lists the CAs and the given-up control nodes that nodes no longer trust.
 type RevokedAuthorities struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Generation    uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"` // increases with each change to the cluster's CAs
@@ -2433,7 +2788,7 @@ type RevokedAuthorities struct {
 
 func (x *RevokedAuthorities) Reset() {
 	*x = RevokedAuthorities{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[40]
+	mi := &file_runink_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2445,7 +2800,7 @@ func (x *RevokedAuthorities) String() string {
 func (*RevokedAuthorities) ProtoMessage() {}
 
 func (x *RevokedAuthorities) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[40]
+	mi := &file_runink_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2458,7 +2813,7 @@ func (x *RevokedAuthorities) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedAuthorities.ProtoReflect.Descriptor instead.
 func (*RevokedAuthorities) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RevokedAuthorities) GetGeneration() uint64 {
@@ -2484,7 +2839,7 @@ type CheckKeyRequest struct {
 
 func (x *CheckKeyRequest) Reset() {
 	*x = CheckKeyRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[41]
+	mi := &file_runink_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2496,7 +2851,7 @@ func (x *CheckKeyRequest) String() string {
 func (*CheckKeyRequest) ProtoMessage() {}
 
 func (x *CheckKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[41]
+	mi := &file_runink_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2509,7 +2864,7 @@ func (x *CheckKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckKeyRequest.ProtoReflect.Descriptor instead.
 func (*CheckKeyRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CheckKeyRequest) GetKey() string {
@@ -2521,14 +2876,15 @@ func (x *CheckKeyRequest) GetKey() string {
 
 type CheckKeyResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Revoked       bool                   `protobuf:"varint,1,opt,name=revoked,proto3" json:"revoked,omitempty"` // false for an unknown key
+	Revoked       bool                   `protobuf:"varint,1,opt,name=revoked,proto3" json:"revoked,omitempty"`                // false for an unknown key
+	GivenUp       bool                   `protobuf:"varint,2,opt,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"` // the key belongs to a control node without which the cluster was recovered
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckKeyResponse) Reset() {
 	*x = CheckKeyResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[42]
+	mi := &file_runink_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2896,7 @@ func (x *CheckKeyResponse) String() string {
 func (*CheckKeyResponse) ProtoMessage() {}
 
 func (x *CheckKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[42]
+	mi := &file_runink_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,12 +2909,19 @@ func (x *CheckKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckKeyResponse.ProtoReflect.Descriptor instead.
 func (*CheckKeyResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CheckKeyResponse) GetRevoked() bool {
 	if x != nil {
 		return x.Revoked
+	}
+	return false
+}
+
+func (x *CheckKeyResponse) GetGivenUp() bool {
+	if x != nil {
+		return x.GivenUp
 	}
 	return false
 }
@@ -2572,7 +2935,7 @@ type ClockRequest struct {
 
 func (x *ClockRequest) Reset() {
 	*x = ClockRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[43]
+	mi := &file_runink_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2947,7 @@ func (x *ClockRequest) String() string {
 func (*ClockRequest) ProtoMessage() {}
 
 func (x *ClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[43]
+	mi := &file_runink_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2960,7 @@ func (x *ClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockRequest.ProtoReflect.Descriptor instead.
 func (*ClockRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ClockRequest) GetNow() *timestamppb.Timestamp {
@@ -2618,7 +2981,7 @@ type ClockResponse struct {
 
 func (x *ClockResponse) Reset() {
 	*x = ClockResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[44]
+	mi := &file_runink_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2630,7 +2993,7 @@ func (x *ClockResponse) String() string {
 func (*ClockResponse) ProtoMessage() {}
 
 func (x *ClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[44]
+	mi := &file_runink_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2643,7 +3006,7 @@ func (x *ClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockResponse.ProtoReflect.Descriptor instead.
 func (*ClockResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ClockResponse) GetNow() *timestamppb.Timestamp {
@@ -2689,7 +3052,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[45]
+	mi := &file_runink_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +3064,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[45]
+	mi := &file_runink_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +3077,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *JoinRequest) GetRequestId() string {
@@ -2817,7 +3180,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[46]
+	mi := &file_runink_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2829,7 +3192,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[46]
+	mi := &file_runink_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2842,7 +3205,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -2915,7 +3278,7 @@ type ControlGrant struct {
 
 func (x *ControlGrant) Reset() {
 	*x = ControlGrant{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[47]
+	mi := &file_runink_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2927,7 +3290,7 @@ func (x *ControlGrant) String() string {
 func (*ControlGrant) ProtoMessage() {}
 
 func (x *ControlGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[47]
+	mi := &file_runink_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2940,7 +3303,7 @@ func (x *ControlGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlGrant.ProtoReflect.Descriptor instead.
 func (*ControlGrant) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ControlGrant) GetKek() []byte {
@@ -2987,7 +3350,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[48]
+	mi := &file_runink_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2999,7 +3362,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[48]
+	mi := &file_runink_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3012,7 +3375,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RenewRequest) GetCsr() []byte {
@@ -3074,7 +3437,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[49]
+	mi := &file_runink_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3449,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[49]
+	mi := &file_runink_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3462,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RenewResponse) GetChain() [][]byte {
@@ -3125,7 +3488,7 @@ type CertifyRequest struct {
 
 func (x *CertifyRequest) Reset() {
 	*x = CertifyRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[50]
+	mi := &file_runink_v1_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3137,7 +3500,7 @@ func (x *CertifyRequest) String() string {
 func (*CertifyRequest) ProtoMessage() {}
 
 func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[50]
+	mi := &file_runink_v1_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3150,7 +3513,7 @@ func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifyRequest.ProtoReflect.Descriptor instead.
 func (*CertifyRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CertifyRequest) GetCsr() []byte {
@@ -3170,7 +3533,7 @@ type CertifyResponse struct {
 
 func (x *CertifyResponse) Reset() {
 	*x = CertifyResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[51]
+	mi := &file_runink_v1_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3182,7 +3545,7 @@ func (x *CertifyResponse) String() string {
 func (*CertifyResponse) ProtoMessage() {}
 
 func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[51]
+	mi := &file_runink_v1_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3195,7 +3558,7 @@ func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifyResponse.ProtoReflect.Descriptor instead.
 func (*CertifyResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CertifyResponse) GetChain() [][]byte {
@@ -3265,7 +3628,7 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"eab_key_id\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x04R\beabKeyId\x12!\n" +
 	"\aeab_key\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06eabKey\"P\n" +
 	"\x14ClusterStatusRequest\x128\n" +
-	"\vconsistency\x18\x01 \x01(\x0e2\x16.runink.v1.ConsistencyR\vconsistency\"\x98\x06\n" +
+	"\vconsistency\x18\x01 \x01(\x0e2\x16.runink.v1.ConsistencyR\vconsistency\"\xcf\x06\n" +
 	"\x15ClusterStatusResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3295,7 +3658,12 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\vvoters_away\x18\x16 \x03(\tR\n" +
 	"votersAway\x12'\n" +
 	"\x0fauthority_chain\x18\x12 \x03(\fR\x0eauthorityChain\x12E\n" +
-	"\x10certificate_ends\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\"\xae\x01\n" +
+	"\x10certificate_ends\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\x125\n" +
+	"\n" +
+	"last_entry\x18\x18 \x01(\v2\x16.runink.v1.LogPositionR\tlastEntry\"7\n" +
+	"\vLogPosition\x12\x12\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xae\x01\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
 	"\araft_id\x18\x02 \x01(\tR\x06raftId\x12\x18\n" +
@@ -3322,10 +3690,33 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"request_id\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\"\x1c\n" +
 	"\x1aTransferLeadershipResponse\"8\n" +
 	"\x0fSnapshotRequest\x12%\n" +
-	"\x0ehold_artifacts\x18\x01 \x01(\bR\rholdArtifacts\"7\n" +
+	"\x0ehold_artifacts\x18\x01 \x01(\bR\rholdArtifacts\"d\n" +
 	"\rSnapshotChunk\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
-	"\x04last\x18\x02 \x01(\bR\x04last\"\xfc\x01\n" +
+	"\x04last\x18\x02 \x01(\bR\x04last\x12+\n" +
+	"\x11missing_artifacts\x18\x03 \x03(\tR\x10missingArtifacts\"q\n" +
+	"\x0eRecoverRequest\x12)\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\n" +
+	"\xbaH\ar\x05\x10\b\x18\x80\x01R\trequestId\x12\x1b\n" +
+	"\x04node\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04node\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\x96\x01\n" +
+	"\x0fRecoverResponse\x12\x19\n" +
+	"\bgiven_up\x18\x01 \x03(\tR\agivenUp\x12;\n" +
+	"\vlast_change\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"lastChange\x12+\n" +
+	"\x11missing_artifacts\x18\x03 \x01(\x03R\x10missingArtifacts\"\xa3\x01\n" +
+	"\x0fControlLocation\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12.\n" +
+	"\taddresses\x18\x02 \x03(\tB\x10\xbaH\r\x92\x01\n" +
+	"\b\x01\x10@\"\x04r\x02p\x01R\taddresses\x12$\n" +
+	"\bapi_port\x18\x03 \x01(\rB\t\xbaH\x06*\x04\x18\xff\xff\x03R\aapiPort\x12&\n" +
+	"\traft_port\x18\x04 \x01(\rB\t\xbaH\x06*\x04\x18\xff\xff\x03R\braftPort\"Q\n" +
+	"\x0fAnnounceRequest\x12>\n" +
+	"\blocation\x18\x01 \x01(\v2\x1a.runink.v1.ControlLocationB\x06\xbaH\x03\xc8\x01\x01R\blocation\"d\n" +
+	"\x10AnnounceResponse\x126\n" +
+	"\blocation\x18\x01 \x01(\v2\x1a.runink.v1.ControlLocationR\blocation\x12\x18\n" +
+	"\amembers\x18\x02 \x03(\tR\amembers\"\xfc\x01\n" +
 	"\fRestoreChunk\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -3420,9 +3811,10 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"generation\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\tR\x04keys\"A\n" +
 	"\x0fCheckKeyRequest\x12.\n" +
-	"\x03key\x18\x01 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x03key\",\n" +
+	"\x03key\x18\x01 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x03key\"G\n" +
 	"\x10CheckKeyResponse\x12\x18\n" +
-	"\arevoked\x18\x01 \x01(\bR\arevoked\"<\n" +
+	"\arevoked\x18\x01 \x01(\bR\arevoked\x12\x19\n" +
+	"\bgiven_up\x18\x02 \x01(\bR\agivenUp\"<\n" +
 	"\fClockRequest\x12,\n" +
 	"\x03now\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\"m\n" +
 	"\rClockResponse\x12,\n" +
@@ -3480,15 +3872,17 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\arevoked\x18\x02 \x01(\v2\x1d.runink.v1.RevokedAuthoritiesR\arevoked2\x96\x01\n" +
 	"\x10BootstrapService\x12:\n" +
 	"\x05Offer\x12\x17.runink.v1.OfferRequest\x1a\x18.runink.v1.OfferResponse\x12F\n" +
-	"\tBootstrap\x12\x1b.runink.v1.BootstrapRequest\x1a\x1c.runink.v1.BootstrapResponse2\xed\n" +
-	"\n" +
+	"\tBootstrap\x12\x1b.runink.v1.BootstrapRequest\x1a\x1c.runink.v1.BootstrapResponse2\xbf\f\n" +
 	"\x0eClusterService\x12K\n" +
 	"\x06Status\x12\x1f.runink.v1.ClusterStatusRequest\x1a .runink.v1.ClusterStatusResponse\x12L\n" +
 	"\vListMembers\x12\x1d.runink.v1.ListMembersRequest\x1a\x1e.runink.v1.ListMembersResponse\x12O\n" +
 	"\fRemoveMember\x12\x1e.runink.v1.RemoveMemberRequest\x1a\x1f.runink.v1.RemoveMemberResponse\x12a\n" +
 	"\x12TransferLeadership\x12$.runink.v1.TransferLeadershipRequest\x1a%.runink.v1.TransferLeadershipResponse\x12B\n" +
 	"\bSnapshot\x12\x1a.runink.v1.SnapshotRequest\x1a\x18.runink.v1.SnapshotChunk0\x01\x12@\n" +
-	"\aRestore\x12\x17.runink.v1.RestoreChunk\x1a\x1a.runink.v1.RestoreResponse(\x01\x12D\n" +
+	"\aRestore\x12\x17.runink.v1.RestoreChunk\x1a\x1a.runink.v1.RestoreResponse(\x01\x12I\n" +
+	"\x0fSnapshotReplica\x12\x1a.runink.v1.SnapshotRequest\x1a\x18.runink.v1.SnapshotChunk0\x01\x12@\n" +
+	"\aRecover\x12\x19.runink.v1.RecoverRequest\x1a\x1a.runink.v1.RecoverResponse\x12C\n" +
+	"\bAnnounce\x12\x1a.runink.v1.AnnounceRequest\x1a\x1b.runink.v1.AnnounceResponse\x12D\n" +
 	"\fGetRetention\x12\x1e.runink.v1.GetRetentionRequest\x1a\x14.runink.v1.Retention\x12D\n" +
 	"\fSetRetention\x12\x1e.runink.v1.SetRetentionRequest\x1a\x14.runink.v1.Retention\x12E\n" +
 	"\n" +
@@ -3522,7 +3916,7 @@ func file_runink_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_runink_v1_cluster_proto_rawDescData
 }
 
-var file_runink_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_runink_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_runink_v1_cluster_proto_goTypes = []any{
 	(*OfferRequest)(nil),               // 0: runink.v1.OfferRequest
 	(*OfferResponse)(nil),              // 1: runink.v1.OfferResponse
@@ -3535,132 +3929,148 @@ var file_runink_v1_cluster_proto_goTypes = []any{
 	(*AcmeSettings)(nil),               // 8: runink.v1.AcmeSettings
 	(*ClusterStatusRequest)(nil),       // 9: runink.v1.ClusterStatusRequest
 	(*ClusterStatusResponse)(nil),      // 10: runink.v1.ClusterStatusResponse
-	(*Member)(nil),                     // 11: runink.v1.Member
-	(*MemberHealth)(nil),               // 12: runink.v1.MemberHealth
-	(*ListMembersRequest)(nil),         // 13: runink.v1.ListMembersRequest
-	(*ListMembersResponse)(nil),        // 14: runink.v1.ListMembersResponse
-	(*RemoveMemberRequest)(nil),        // 15: runink.v1.RemoveMemberRequest
-	(*RemoveMemberResponse)(nil),       // 16: runink.v1.RemoveMemberResponse
-	(*TransferLeadershipRequest)(nil),  // 17: runink.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 18: runink.v1.TransferLeadershipResponse
-	(*SnapshotRequest)(nil),            // 19: runink.v1.SnapshotRequest
-	(*SnapshotChunk)(nil),              // 20: runink.v1.SnapshotChunk
-	(*RestoreChunk)(nil),               // 21: runink.v1.RestoreChunk
-	(*RestoreResponse)(nil),            // 22: runink.v1.RestoreResponse
-	(*RotateSecretsRequest)(nil),       // 23: runink.v1.RotateSecretsRequest
-	(*RotateSecretsResponse)(nil),      // 24: runink.v1.RotateSecretsResponse
-	(*HoldKeysRequest)(nil),            // 25: runink.v1.HoldKeysRequest
-	(*HoldKeysResponse)(nil),           // 26: runink.v1.HoldKeysResponse
-	(*GetRetentionRequest)(nil),        // 27: runink.v1.GetRetentionRequest
-	(*Retention)(nil),                  // 28: runink.v1.Retention
-	(*SetRetentionRequest)(nil),        // 29: runink.v1.SetRetentionRequest
-	(*GetLogReceiverRequest)(nil),      // 30: runink.v1.GetLogReceiverRequest
-	(*LogReceiver)(nil),                // 31: runink.v1.LogReceiver
-	(*SetLogReceiverRequest)(nil),      // 32: runink.v1.SetLogReceiverRequest
-	(*GetAuthorityRequest)(nil),        // 33: runink.v1.GetAuthorityRequest
-	(*Authority)(nil),                  // 34: runink.v1.Authority
-	(*OfferAuthorityRequest)(nil),      // 35: runink.v1.OfferAuthorityRequest
-	(*OfferAuthorityResponse)(nil),     // 36: runink.v1.OfferAuthorityResponse
-	(*RotateAuthorityRequest)(nil),     // 37: runink.v1.RotateAuthorityRequest
-	(*RecordRefusalRequest)(nil),       // 38: runink.v1.RecordRefusalRequest
-	(*RecordRefusalResponse)(nil),      // 39: runink.v1.RecordRefusalResponse
-	(*RevokedAuthorities)(nil),         // 40: runink.v1.RevokedAuthorities
-	(*CheckKeyRequest)(nil),            // 41: runink.v1.CheckKeyRequest
-	(*CheckKeyResponse)(nil),           // 42: runink.v1.CheckKeyResponse
-	(*ClockRequest)(nil),               // 43: runink.v1.ClockRequest
-	(*ClockResponse)(nil),              // 44: runink.v1.ClockResponse
-	(*JoinRequest)(nil),                // 45: runink.v1.JoinRequest
-	(*JoinResponse)(nil),               // 46: runink.v1.JoinResponse
-	(*ControlGrant)(nil),               // 47: runink.v1.ControlGrant
-	(*RenewRequest)(nil),               // 48: runink.v1.RenewRequest
-	(*RenewResponse)(nil),              // 49: runink.v1.RenewResponse
-	(*CertifyRequest)(nil),             // 50: runink.v1.CertifyRequest
-	(*CertifyResponse)(nil),            // 51: runink.v1.CertifyResponse
-	nil,                                // 52: runink.v1.RecordRefusalRequest.DetailEntry
-	(*timestamppb.Timestamp)(nil),      // 53: google.protobuf.Timestamp
-	(Consistency)(0),                   // 54: runink.v1.Consistency
+	(*LogPosition)(nil),                // 11: runink.v1.LogPosition
+	(*Member)(nil),                     // 12: runink.v1.Member
+	(*MemberHealth)(nil),               // 13: runink.v1.MemberHealth
+	(*ListMembersRequest)(nil),         // 14: runink.v1.ListMembersRequest
+	(*ListMembersResponse)(nil),        // 15: runink.v1.ListMembersResponse
+	(*RemoveMemberRequest)(nil),        // 16: runink.v1.RemoveMemberRequest
+	(*RemoveMemberResponse)(nil),       // 17: runink.v1.RemoveMemberResponse
+	(*TransferLeadershipRequest)(nil),  // 18: runink.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 19: runink.v1.TransferLeadershipResponse
+	(*SnapshotRequest)(nil),            // 20: runink.v1.SnapshotRequest
+	(*SnapshotChunk)(nil),              // 21: runink.v1.SnapshotChunk
+	(*RecoverRequest)(nil),             // 22: runink.v1.RecoverRequest
+	(*RecoverResponse)(nil),            // 23: runink.v1.RecoverResponse
+	(*ControlLocation)(nil),            // 24: runink.v1.ControlLocation
+	(*AnnounceRequest)(nil),            // 25: runink.v1.AnnounceRequest
+	(*AnnounceResponse)(nil),           // 26: runink.v1.AnnounceResponse
+	(*RestoreChunk)(nil),               // 27: runink.v1.RestoreChunk
+	(*RestoreResponse)(nil),            // 28: runink.v1.RestoreResponse
+	(*RotateSecretsRequest)(nil),       // 29: runink.v1.RotateSecretsRequest
+	(*RotateSecretsResponse)(nil),      // 30: runink.v1.RotateSecretsResponse
+	(*HoldKeysRequest)(nil),            // 31: runink.v1.HoldKeysRequest
+	(*HoldKeysResponse)(nil),           // 32: runink.v1.HoldKeysResponse
+	(*GetRetentionRequest)(nil),        // 33: runink.v1.GetRetentionRequest
+	(*Retention)(nil),                  // 34: runink.v1.Retention
+	(*SetRetentionRequest)(nil),        // 35: runink.v1.SetRetentionRequest
+	(*GetLogReceiverRequest)(nil),      // 36: runink.v1.GetLogReceiverRequest
+	(*LogReceiver)(nil),                // 37: runink.v1.LogReceiver
+	(*SetLogReceiverRequest)(nil),      // 38: runink.v1.SetLogReceiverRequest
+	(*GetAuthorityRequest)(nil),        // 39: runink.v1.GetAuthorityRequest
+	(*Authority)(nil),                  // 40: runink.v1.Authority
+	(*OfferAuthorityRequest)(nil),      // 41: runink.v1.OfferAuthorityRequest
+	(*OfferAuthorityResponse)(nil),     // 42: runink.v1.OfferAuthorityResponse
+	(*RotateAuthorityRequest)(nil),     // 43: runink.v1.RotateAuthorityRequest
+	(*RecordRefusalRequest)(nil),       // 44: runink.v1.RecordRefusalRequest
+	(*RecordRefusalResponse)(nil),      // 45: runink.v1.RecordRefusalResponse
+	(*RevokedAuthorities)(nil),         // 46: runink.v1.RevokedAuthorities
+	(*CheckKeyRequest)(nil),            // 47: runink.v1.CheckKeyRequest
+	(*CheckKeyResponse)(nil),           // 48: runink.v1.CheckKeyResponse
+	(*ClockRequest)(nil),               // 49: runink.v1.ClockRequest
+	(*ClockResponse)(nil),              // 50: runink.v1.ClockResponse
+	(*JoinRequest)(nil),                // 51: runink.v1.JoinRequest
+	(*JoinResponse)(nil),               // 52: runink.v1.JoinResponse
+	(*ControlGrant)(nil),               // 53: runink.v1.ControlGrant
+	(*RenewRequest)(nil),               // 54: runink.v1.RenewRequest
+	(*RenewResponse)(nil),              // 55: runink.v1.RenewResponse
+	(*CertifyRequest)(nil),             // 56: runink.v1.CertifyRequest
+	(*CertifyResponse)(nil),            // 57: runink.v1.CertifyResponse
+	nil,                                // 58: runink.v1.RecordRefusalRequest.DetailEntry
+	(*timestamppb.Timestamp)(nil),      // 59: google.protobuf.Timestamp
+	(Consistency)(0),                   // 60: runink.v1.Consistency
 }
 var file_runink_v1_cluster_proto_depIdxs = []int32{
-	53, // 0: runink.v1.BootstrapRequest.now:type_name -> google.protobuf.Timestamp
-	53, // 1: runink.v1.OutsideAddress.expires:type_name -> google.protobuf.Timestamp
-	53, // 2: runink.v1.OutsideAddress.next_order:type_name -> google.protobuf.Timestamp
+	59, // 0: runink.v1.BootstrapRequest.now:type_name -> google.protobuf.Timestamp
+	59, // 1: runink.v1.OutsideAddress.expires:type_name -> google.protobuf.Timestamp
+	59, // 2: runink.v1.OutsideAddress.next_order:type_name -> google.protobuf.Timestamp
 	6,  // 3: runink.v1.OutsideAddress.failure:type_name -> runink.v1.OrderFailure
-	53, // 4: runink.v1.OrderFailure.time:type_name -> google.protobuf.Timestamp
+	59, // 4: runink.v1.OrderFailure.time:type_name -> google.protobuf.Timestamp
 	8,  // 5: runink.v1.SetAddressRequest.acme:type_name -> runink.v1.AcmeSettings
-	54, // 6: runink.v1.ClusterStatusRequest.consistency:type_name -> runink.v1.Consistency
-	40, // 7: runink.v1.ClusterStatusResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	53, // 8: runink.v1.ClusterStatusResponse.certificate_ends:type_name -> google.protobuf.Timestamp
-	12, // 9: runink.v1.Member.health:type_name -> runink.v1.MemberHealth
-	53, // 10: runink.v1.MemberHealth.certificate_ends:type_name -> google.protobuf.Timestamp
-	11, // 11: runink.v1.ListMembersResponse.members:type_name -> runink.v1.Member
-	53, // 12: runink.v1.RotateSecretsResponse.began:type_name -> google.protobuf.Timestamp
-	28, // 13: runink.v1.SetRetentionRequest.retention:type_name -> runink.v1.Retention
-	31, // 14: runink.v1.SetLogReceiverRequest.receiver:type_name -> runink.v1.LogReceiver
-	53, // 15: runink.v1.Authority.since:type_name -> google.protobuf.Timestamp
-	52, // 16: runink.v1.RecordRefusalRequest.detail:type_name -> runink.v1.RecordRefusalRequest.DetailEntry
-	53, // 17: runink.v1.ClockRequest.now:type_name -> google.protobuf.Timestamp
-	53, // 18: runink.v1.ClockResponse.now:type_name -> google.protobuf.Timestamp
-	47, // 19: runink.v1.JoinResponse.control:type_name -> runink.v1.ControlGrant
-	11, // 20: runink.v1.JoinResponse.peers:type_name -> runink.v1.Member
-	40, // 21: runink.v1.JoinResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	11, // 22: runink.v1.ControlGrant.peers:type_name -> runink.v1.Member
-	40, // 23: runink.v1.RenewResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	40, // 24: runink.v1.CertifyResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	0,  // 25: runink.v1.BootstrapService.Offer:input_type -> runink.v1.OfferRequest
-	2,  // 26: runink.v1.BootstrapService.Bootstrap:input_type -> runink.v1.BootstrapRequest
-	9,  // 27: runink.v1.ClusterService.Status:input_type -> runink.v1.ClusterStatusRequest
-	13, // 28: runink.v1.ClusterService.ListMembers:input_type -> runink.v1.ListMembersRequest
-	15, // 29: runink.v1.ClusterService.RemoveMember:input_type -> runink.v1.RemoveMemberRequest
-	17, // 30: runink.v1.ClusterService.TransferLeadership:input_type -> runink.v1.TransferLeadershipRequest
-	19, // 31: runink.v1.ClusterService.Snapshot:input_type -> runink.v1.SnapshotRequest
-	21, // 32: runink.v1.ClusterService.Restore:input_type -> runink.v1.RestoreChunk
-	27, // 33: runink.v1.ClusterService.GetRetention:input_type -> runink.v1.GetRetentionRequest
-	29, // 34: runink.v1.ClusterService.SetRetention:input_type -> runink.v1.SetRetentionRequest
-	4,  // 35: runink.v1.ClusterService.GetAddress:input_type -> runink.v1.GetAddressRequest
-	7,  // 36: runink.v1.ClusterService.SetAddress:input_type -> runink.v1.SetAddressRequest
-	30, // 37: runink.v1.ClusterService.GetLogReceiver:input_type -> runink.v1.GetLogReceiverRequest
-	32, // 38: runink.v1.ClusterService.SetLogReceiver:input_type -> runink.v1.SetLogReceiverRequest
-	33, // 39: runink.v1.ClusterService.GetAuthority:input_type -> runink.v1.GetAuthorityRequest
-	35, // 40: runink.v1.ClusterService.OfferAuthority:input_type -> runink.v1.OfferAuthorityRequest
-	37, // 41: runink.v1.ClusterService.RotateAuthority:input_type -> runink.v1.RotateAuthorityRequest
-	23, // 42: runink.v1.ClusterService.RotateSecrets:input_type -> runink.v1.RotateSecretsRequest
-	25, // 43: runink.v1.ClusterService.HoldKeys:input_type -> runink.v1.HoldKeysRequest
-	38, // 44: runink.v1.ClusterService.RecordRefusal:input_type -> runink.v1.RecordRefusalRequest
-	43, // 45: runink.v1.JoinService.Clock:input_type -> runink.v1.ClockRequest
-	41, // 46: runink.v1.JoinService.CheckKey:input_type -> runink.v1.CheckKeyRequest
-	45, // 47: runink.v1.JoinService.Join:input_type -> runink.v1.JoinRequest
-	48, // 48: runink.v1.JoinService.Renew:input_type -> runink.v1.RenewRequest
-	50, // 49: runink.v1.JoinService.Certify:input_type -> runink.v1.CertifyRequest
-	1,  // 50: runink.v1.BootstrapService.Offer:output_type -> runink.v1.OfferResponse
-	3,  // 51: runink.v1.BootstrapService.Bootstrap:output_type -> runink.v1.BootstrapResponse
-	10, // 52: runink.v1.ClusterService.Status:output_type -> runink.v1.ClusterStatusResponse
-	14, // 53: runink.v1.ClusterService.ListMembers:output_type -> runink.v1.ListMembersResponse
-	16, // 54: runink.v1.ClusterService.RemoveMember:output_type -> runink.v1.RemoveMemberResponse
-	18, // 55: runink.v1.ClusterService.TransferLeadership:output_type -> runink.v1.TransferLeadershipResponse
-	20, // 56: runink.v1.ClusterService.Snapshot:output_type -> runink.v1.SnapshotChunk
-	22, // 57: runink.v1.ClusterService.Restore:output_type -> runink.v1.RestoreResponse
-	28, // 58: runink.v1.ClusterService.GetRetention:output_type -> runink.v1.Retention
-	28, // 59: runink.v1.ClusterService.SetRetention:output_type -> runink.v1.Retention
-	5,  // 60: runink.v1.ClusterService.GetAddress:output_type -> runink.v1.OutsideAddress
-	5,  // 61: runink.v1.ClusterService.SetAddress:output_type -> runink.v1.OutsideAddress
-	31, // 62: runink.v1.ClusterService.GetLogReceiver:output_type -> runink.v1.LogReceiver
-	31, // 63: runink.v1.ClusterService.SetLogReceiver:output_type -> runink.v1.LogReceiver
-	34, // 64: runink.v1.ClusterService.GetAuthority:output_type -> runink.v1.Authority
-	36, // 65: runink.v1.ClusterService.OfferAuthority:output_type -> runink.v1.OfferAuthorityResponse
-	34, // 66: runink.v1.ClusterService.RotateAuthority:output_type -> runink.v1.Authority
-	24, // 67: runink.v1.ClusterService.RotateSecrets:output_type -> runink.v1.RotateSecretsResponse
-	26, // 68: runink.v1.ClusterService.HoldKeys:output_type -> runink.v1.HoldKeysResponse
-	39, // 69: runink.v1.ClusterService.RecordRefusal:output_type -> runink.v1.RecordRefusalResponse
-	44, // 70: runink.v1.JoinService.Clock:output_type -> runink.v1.ClockResponse
-	42, // 71: runink.v1.JoinService.CheckKey:output_type -> runink.v1.CheckKeyResponse
-	46, // 72: runink.v1.JoinService.Join:output_type -> runink.v1.JoinResponse
-	49, // 73: runink.v1.JoinService.Renew:output_type -> runink.v1.RenewResponse
-	51, // 74: runink.v1.JoinService.Certify:output_type -> runink.v1.CertifyResponse
-	50, // [50:75] is the sub-list for method output_type
-	25, // [25:50] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	60, // 6: runink.v1.ClusterStatusRequest.consistency:type_name -> runink.v1.Consistency
+	46, // 7: runink.v1.ClusterStatusResponse.revoked:type_name -> runink.v1.RevokedAuthorities
+	59, // 8: runink.v1.ClusterStatusResponse.certificate_ends:type_name -> google.protobuf.Timestamp
+	11, // 9: runink.v1.ClusterStatusResponse.last_entry:type_name -> runink.v1.LogPosition
+	13, // 10: runink.v1.Member.health:type_name -> runink.v1.MemberHealth
+	59, // 11: runink.v1.MemberHealth.certificate_ends:type_name -> google.protobuf.Timestamp
+	12, // 12: runink.v1.ListMembersResponse.members:type_name -> runink.v1.Member
+	59, // 13: runink.v1.RecoverResponse.last_change:type_name -> google.protobuf.Timestamp
+	24, // 14: runink.v1.AnnounceRequest.location:type_name -> runink.v1.ControlLocation
+	24, // 15: runink.v1.AnnounceResponse.location:type_name -> runink.v1.ControlLocation
+	59, // 16: runink.v1.RotateSecretsResponse.began:type_name -> google.protobuf.Timestamp
+	34, // 17: runink.v1.SetRetentionRequest.retention:type_name -> runink.v1.Retention
+	37, // 18: runink.v1.SetLogReceiverRequest.receiver:type_name -> runink.v1.LogReceiver
+	59, // 19: runink.v1.Authority.since:type_name -> google.protobuf.Timestamp
+	58, // 20: runink.v1.RecordRefusalRequest.detail:type_name -> runink.v1.RecordRefusalRequest.DetailEntry
+	59, // 21: runink.v1.ClockRequest.now:type_name -> google.protobuf.Timestamp
+	59, // 22: runink.v1.ClockResponse.now:type_name -> google.protobuf.Timestamp
+	53, // 23: runink.v1.JoinResponse.control:type_name -> runink.v1.ControlGrant
+	12, // 24: runink.v1.JoinResponse.peers:type_name -> runink.v1.Member
+	46, // 25: runink.v1.JoinResponse.revoked:type_name -> runink.v1.RevokedAuthorities
+	12, // 26: runink.v1.ControlGrant.peers:type_name -> runink.v1.Member
+	46, // 27: runink.v1.RenewResponse.revoked:type_name -> runink.v1.RevokedAuthorities
+	46, // 28: runink.v1.CertifyResponse.revoked:type_name -> runink.v1.RevokedAuthorities
+	0,  // 29: runink.v1.BootstrapService.Offer:input_type -> runink.v1.OfferRequest
+	2,  // 30: runink.v1.BootstrapService.Bootstrap:input_type -> runink.v1.BootstrapRequest
+	9,  // 31: runink.v1.ClusterService.Status:input_type -> runink.v1.ClusterStatusRequest
+	14, // 32: runink.v1.ClusterService.ListMembers:input_type -> runink.v1.ListMembersRequest
+	16, // 33: runink.v1.ClusterService.RemoveMember:input_type -> runink.v1.RemoveMemberRequest
+	18, // 34: runink.v1.ClusterService.TransferLeadership:input_type -> runink.v1.TransferLeadershipRequest
+	20, // 35: runink.v1.ClusterService.Snapshot:input_type -> runink.v1.SnapshotRequest
+	27, // 36: runink.v1.ClusterService.Restore:input_type -> runink.v1.RestoreChunk
+	20, // 37: runink.v1.ClusterService.SnapshotReplica:input_type -> runink.v1.SnapshotRequest
+	22, // 38: runink.v1.ClusterService.Recover:input_type -> runink.v1.RecoverRequest
+	25, // 39: runink.v1.ClusterService.Announce:input_type -> runink.v1.AnnounceRequest
+	33, // 40: runink.v1.ClusterService.GetRetention:input_type -> runink.v1.GetRetentionRequest
+	35, // 41: runink.v1.ClusterService.SetRetention:input_type -> runink.v1.SetRetentionRequest
+	4,  // 42: runink.v1.ClusterService.GetAddress:input_type -> runink.v1.GetAddressRequest
+	7,  // 43: runink.v1.ClusterService.SetAddress:input_type -> runink.v1.SetAddressRequest
+	36, // 44: runink.v1.ClusterService.GetLogReceiver:input_type -> runink.v1.GetLogReceiverRequest
+	38, // 45: runink.v1.ClusterService.SetLogReceiver:input_type -> runink.v1.SetLogReceiverRequest
+	39, // 46: runink.v1.ClusterService.GetAuthority:input_type -> runink.v1.GetAuthorityRequest
+	41, // 47: runink.v1.ClusterService.OfferAuthority:input_type -> runink.v1.OfferAuthorityRequest
+	43, // 48: runink.v1.ClusterService.RotateAuthority:input_type -> runink.v1.RotateAuthorityRequest
+	29, // 49: runink.v1.ClusterService.RotateSecrets:input_type -> runink.v1.RotateSecretsRequest
+	31, // 50: runink.v1.ClusterService.HoldKeys:input_type -> runink.v1.HoldKeysRequest
+	44, // 51: runink.v1.ClusterService.RecordRefusal:input_type -> runink.v1.RecordRefusalRequest
+	49, // 52: runink.v1.JoinService.Clock:input_type -> runink.v1.ClockRequest
+	47, // 53: runink.v1.JoinService.CheckKey:input_type -> runink.v1.CheckKeyRequest
+	51, // 54: runink.v1.JoinService.Join:input_type -> runink.v1.JoinRequest
+	54, // 55: runink.v1.JoinService.Renew:input_type -> runink.v1.RenewRequest
+	56, // 56: runink.v1.JoinService.Certify:input_type -> runink.v1.CertifyRequest
+	1,  // 57: runink.v1.BootstrapService.Offer:output_type -> runink.v1.OfferResponse
+	3,  // 58: runink.v1.BootstrapService.Bootstrap:output_type -> runink.v1.BootstrapResponse
+	10, // 59: runink.v1.ClusterService.Status:output_type -> runink.v1.ClusterStatusResponse
+	15, // 60: runink.v1.ClusterService.ListMembers:output_type -> runink.v1.ListMembersResponse
+	17, // 61: runink.v1.ClusterService.RemoveMember:output_type -> runink.v1.RemoveMemberResponse
+	19, // 62: runink.v1.ClusterService.TransferLeadership:output_type -> runink.v1.TransferLeadershipResponse
+	21, // 63: runink.v1.ClusterService.Snapshot:output_type -> runink.v1.SnapshotChunk
+	28, // 64: runink.v1.ClusterService.Restore:output_type -> runink.v1.RestoreResponse
+	21, // 65: runink.v1.ClusterService.SnapshotReplica:output_type -> runink.v1.SnapshotChunk
+	23, // 66: runink.v1.ClusterService.Recover:output_type -> runink.v1.RecoverResponse
+	26, // 67: runink.v1.ClusterService.Announce:output_type -> runink.v1.AnnounceResponse
+	34, // 68: runink.v1.ClusterService.GetRetention:output_type -> runink.v1.Retention
+	34, // 69: runink.v1.ClusterService.SetRetention:output_type -> runink.v1.Retention
+	5,  // 70: runink.v1.ClusterService.GetAddress:output_type -> runink.v1.OutsideAddress
+	5,  // 71: runink.v1.ClusterService.SetAddress:output_type -> runink.v1.OutsideAddress
+	37, // 72: runink.v1.ClusterService.GetLogReceiver:output_type -> runink.v1.LogReceiver
+	37, // 73: runink.v1.ClusterService.SetLogReceiver:output_type -> runink.v1.LogReceiver
+	40, // 74: runink.v1.ClusterService.GetAuthority:output_type -> runink.v1.Authority
+	42, // 75: runink.v1.ClusterService.OfferAuthority:output_type -> runink.v1.OfferAuthorityResponse
+	40, // 76: runink.v1.ClusterService.RotateAuthority:output_type -> runink.v1.Authority
+	30, // 77: runink.v1.ClusterService.RotateSecrets:output_type -> runink.v1.RotateSecretsResponse
+	32, // 78: runink.v1.ClusterService.HoldKeys:output_type -> runink.v1.HoldKeysResponse
+	45, // 79: runink.v1.ClusterService.RecordRefusal:output_type -> runink.v1.RecordRefusalResponse
+	50, // 80: runink.v1.JoinService.Clock:output_type -> runink.v1.ClockResponse
+	48, // 81: runink.v1.JoinService.CheckKey:output_type -> runink.v1.CheckKeyResponse
+	52, // 82: runink.v1.JoinService.Join:output_type -> runink.v1.JoinResponse
+	55, // 83: runink.v1.JoinService.Renew:output_type -> runink.v1.RenewResponse
+	57, // 84: runink.v1.JoinService.Certify:output_type -> runink.v1.CertifyResponse
+	57, // [57:85] is the sub-list for method output_type
+	29, // [29:57] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_cluster_proto_init() }
@@ -3669,14 +4079,14 @@ func file_runink_v1_cluster_proto_init() {
 		return
 	}
 	file_runink_v1_common_proto_init()
-	file_runink_v1_cluster_proto_msgTypes[28].OneofWrappers = []any{}
+	file_runink_v1_cluster_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_cluster_proto_rawDesc), len(file_runink_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   53,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

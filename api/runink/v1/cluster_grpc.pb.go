@@ -179,6 +179,9 @@ const (
 	ClusterService_TransferLeadership_FullMethodName = "/runink.v1.ClusterService/TransferLeadership"
 	ClusterService_Snapshot_FullMethodName           = "/runink.v1.ClusterService/Snapshot"
 	ClusterService_Restore_FullMethodName            = "/runink.v1.ClusterService/Restore"
+	ClusterService_SnapshotReplica_FullMethodName    = "/runink.v1.ClusterService/SnapshotReplica"
+	ClusterService_Recover_FullMethodName            = "/runink.v1.ClusterService/Recover"
+	ClusterService_Announce_FullMethodName           = "/runink.v1.ClusterService/Announce"
 	ClusterService_GetRetention_FullMethodName       = "/runink.v1.ClusterService/GetRetention"
 	ClusterService_SetRetention_FullMethodName       = "/runink.v1.ClusterService/SetRetention"
 	ClusterService_GetAddress_FullMethodName         = "/runink.v1.ClusterService/GetAddress"
@@ -212,6 +215,13 @@ type ClusterServiceClient interface {
 	Snapshot(ctx context.Context, in *SnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotChunk], error)
 	// Restore replaces the contents of Barn with a snapshot.
 	Restore(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreChunk, RestoreResponse], error)
+	// SnapshotReplica is like Snapshot, but needs no leader. The snapshot may lack the latest changes.
+	SnapshotReplica(ctx context.Context, in *SnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotChunk], error)
+	// Recover makes the called control node the only one, after the others have been lost for good. It needs no leader.
+	// It fails with UNAVAILABLE until the recovery is complete, so the caller must retry.
+	Recover(ctx context.Context, in *RecoverRequest, opts ...grpc.CallOption) (*RecoverResponse, error)
+	// Announce tells the called control node where the calling one is. It needs no leader, and stores nothing.
+	Announce(ctx context.Context, in *AnnounceRequest, opts ...grpc.CallOption) (*AnnounceResponse, error)
 	// GetRetention returns the retention settings.
 	GetRetention(ctx context.Context, in *GetRetentionRequest, opts ...grpc.CallOption) (*Retention, error)
 	// SetRetention changes the retention settings. Data that exceeds the new limits is deleted shortly afterwards.
@@ -324,6 +334,45 @@ func (c *clusterServiceClient) Restore(ctx context.Context, opts ...grpc.CallOpt
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ClusterService_RestoreClient = grpc.ClientStreamingClient[RestoreChunk, RestoreResponse]
+
+func (c *clusterServiceClient) SnapshotReplica(ctx context.Context, in *SnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotChunk], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ClusterService_ServiceDesc.Streams[2], ClusterService_SnapshotReplica_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[SnapshotRequest, SnapshotChunk]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ClusterService_SnapshotReplicaClient = grpc.ServerStreamingClient[SnapshotChunk]
+
+func (c *clusterServiceClient) Recover(ctx context.Context, in *RecoverRequest, opts ...grpc.CallOption) (*RecoverResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecoverResponse)
+	err := c.cc.Invoke(ctx, ClusterService_Recover_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) Announce(ctx context.Context, in *AnnounceRequest, opts ...grpc.CallOption) (*AnnounceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AnnounceResponse)
+	err := c.cc.Invoke(ctx, ClusterService_Announce_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
 
 func (c *clusterServiceClient) GetRetention(ctx context.Context, in *GetRetentionRequest, opts ...grpc.CallOption) (*Retention, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -464,6 +513,13 @@ type ClusterServiceServer interface {
 	Snapshot(*SnapshotRequest, grpc.ServerStreamingServer[SnapshotChunk]) error
 	// Restore replaces the contents of Barn with a snapshot.
 	Restore(grpc.ClientStreamingServer[RestoreChunk, RestoreResponse]) error
+	// SnapshotReplica is like Snapshot, but needs no leader. The snapshot may lack the latest changes.
+	SnapshotReplica(*SnapshotRequest, grpc.ServerStreamingServer[SnapshotChunk]) error
+	// Recover makes the called control node the only one, after the others have been lost for good. It needs no leader.
+	// It fails with UNAVAILABLE until the recovery is complete, so the caller must retry.
+	Recover(context.Context, *RecoverRequest) (*RecoverResponse, error)
+	// Announce tells the called control node where the calling one is. It needs no leader, and stores nothing.
+	Announce(context.Context, *AnnounceRequest) (*AnnounceResponse, error)
 	// GetRetention returns the retention settings.
 	GetRetention(context.Context, *GetRetentionRequest) (*Retention, error)
 	// SetRetention changes the retention settings. Data that exceeds the new limits is deleted shortly afterwards.
@@ -522,6 +578,15 @@ func (UnimplementedClusterServiceServer) Snapshot(*SnapshotRequest, grpc.ServerS
 }
 func (UnimplementedClusterServiceServer) Restore(grpc.ClientStreamingServer[RestoreChunk, RestoreResponse]) error {
 	return status.Error(codes.Unimplemented, "method Restore not implemented")
+}
+func (UnimplementedClusterServiceServer) SnapshotReplica(*SnapshotRequest, grpc.ServerStreamingServer[SnapshotChunk]) error {
+	return status.Error(codes.Unimplemented, "method SnapshotReplica not implemented")
+}
+func (UnimplementedClusterServiceServer) Recover(context.Context, *RecoverRequest) (*RecoverResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Recover not implemented")
+}
+func (UnimplementedClusterServiceServer) Announce(context.Context, *AnnounceRequest) (*AnnounceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Announce not implemented")
 }
 func (UnimplementedClusterServiceServer) GetRetention(context.Context, *GetRetentionRequest) (*Retention, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetRetention not implemented")
@@ -669,6 +734,53 @@ func _ClusterService_Restore_Handler(srv interface{}, stream grpc.ServerStream) 
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ClusterService_RestoreServer = grpc.ClientStreamingServer[RestoreChunk, RestoreResponse]
+
+func _ClusterService_SnapshotReplica_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(SnapshotRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ClusterServiceServer).SnapshotReplica(m, &grpc.GenericServerStream[SnapshotRequest, SnapshotChunk]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ClusterService_SnapshotReplicaServer = grpc.ServerStreamingServer[SnapshotChunk]
+
+func _ClusterService_Recover_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecoverRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).Recover(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_Recover_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).Recover(ctx, req.(*RecoverRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_Announce_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AnnounceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).Announce(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_Announce_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).Announce(ctx, req.(*AnnounceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
 
 func _ClusterService_GetRetention_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetRetentionRequest)
@@ -910,6 +1022,14 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _ClusterService_TransferLeadership_Handler,
 		},
 		{
+			MethodName: "Recover",
+			Handler:    _ClusterService_Recover_Handler,
+		},
+		{
+			MethodName: "Announce",
+			Handler:    _ClusterService_Announce_Handler,
+		},
+		{
 			MethodName: "GetRetention",
 			Handler:    _ClusterService_GetRetention_Handler,
 		},
@@ -968,6 +1088,11 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "Restore",
 			Handler:       _ClusterService_Restore_Handler,
 			ClientStreams: true,
+		},
+		{
+			StreamName:    "SnapshotReplica",
+			Handler:       _ClusterService_SnapshotReplica_Handler,
+			ServerStreams: true,
 		},
 	},
 	Metadata: "runink/v1/cluster.proto",

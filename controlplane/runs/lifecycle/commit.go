@@ -113,7 +113,7 @@ func (h Hooks) startPublishing(tx *barn.Tx, spec *model.Spec, st *model.State) e
 			continue
 		}
 		r := &st.Regions[sl.Region]
-		r.Epoch, r.Phase, r.Retries, r.LastReason = r.Epoch+1, model.RegionPending, 0, ""
+		r.Epoch, r.Phase, r.Retries, r.LastReason = st.EpochAfter(r.Epoch), model.RegionPending, 0, ""
 		st.Phase, r.Queued = model.RunPublishing, st.Committed
 		s, _, err := h.tables.Slice(tx, spec.ID, sl.Name)
 		if err != nil {

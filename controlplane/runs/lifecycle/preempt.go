@@ -1,10 +1,12 @@
 package lifecycle
 
 import (
+	"strings"
 	"syscall"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -16,6 +18,17 @@ type Preemption struct {
 	Grace  int64  `json:"grace,omitempty"` // seconds
 	Cancel bool   `json:"cancel,omitempty"`
 	Reason string `json:"why,omitempty"`
+}
+
+// BudgetUsedUp ends the Reason of a Preemption that enforces a budget.
+const BudgetUsedUp = " is used up"
+
+// preemptionHint returns the next step for the owner of a run that a preemption has ended.
+func preemptionHint(tx *barn.Tx, reason string) string {
+	if strings.HasSuffix(reason, BudgetUsedUp) && tx.Has(feature.BudgetHints) {
+		return "run it again when the budget has been renewed, or ask an operator to raise it"
+	}
+	return "its QOS cancels preempted runs; run it again, or choose another --qos"
 }
 
 // preempt stops a region's attempt to free capacity for another region. If there is a grace period, preempt only

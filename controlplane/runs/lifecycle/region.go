@@ -362,7 +362,7 @@ func (a *runAttempts) retryOrFail(region int, all []model.NamedSlice) error {
 		a.requeued = all
 	} else if r.Preempted && !r.Moving {
 		r.Phase = model.RegionFailed
-		return a.endRun(model.RunFailed, r.LastReason, "its QOS cancels preempted runs; run it again, or choose another --qos")
+		return a.endRun(model.RunFailed, r.LastReason, preemptionHint(a.tx, r.LastReason))
 	} else if c := causeOf(all); c != nil && a.awaitsResize(all) && classifyExit(c.Exit) == exitSecondary {
 		// The slice has lost its edge to the slice that asked to be resized.
 	} else if c != nil && a.retriesUndivided(c) {
@@ -395,7 +395,7 @@ func (a *runAttempts) retryOrFail(region int, all []model.NamedSlice) error {
 			return a.endRun(model.RunFailed, r.LastReason, c.Exit.Hint)
 		}
 	}
-	r.Epoch++
+	r.Epoch = a.st.EpochAfter(r.Epoch)
 	r.Phase, r.Moving, r.Preempted, r.Queued = model.RegionPending, false, false, a.st.Stamp(a.now)
 	if a.st.Phase == model.RunPublishing || a.st.Held || r.Paused || relisted {
 		r.Phase = model.RegionWaiting // until the leader proposes CmdPublish, the hold is released or the listings are done

@@ -51,7 +51,7 @@ func (a *runAttempts) requeueLister(sl *model.SliceSpec) error {
 		artifacts.Unref(a.tx, p.Digest, a.run)
 	}
 	r := &a.st.Regions[sl.Region]
-	r.Epoch++
+	r.Epoch = a.st.EpochAfter(r.Epoch)
 	r.Phase, r.Queued, r.Retries, r.LastReason = model.RegionPending, a.st.Stamp(a.now), 0, ""
 	return barn.Put(a.tx, model.SliceKey(a.run, sl.Name), s.NextAttempt(r.Epoch))
 }

@@ -90,14 +90,13 @@ func (a *runAttempts) addWorkers(spec *model.Spec, home string, nodes, refused [
 			continue
 		}
 		sl := spec.Slice(model.WorkerName(free))
-		g := &PlacedGroup{Run: a.run, Region: sl.Region, Epoch: 1, Assign: []scheduler.Assignment{{Slice: sl.Name, Node: node}}}
+		g := &PlacedGroup{Run: a.run, Region: sl.Region, Epoch: a.st.EpochAfter(workers[free].Epoch), Assign: []scheduler.Assignment{{Slice: sl.Name, Node: node}}}
 		if refused[i], err = a.hooks.checkFit(a.tx, spec, g, map[string]scheduler.Resources{}); err != nil {
 			return err
 		} else if refused[i] != "" {
 			continue
 		}
 		if previous, ok := workers[free]; ok {
-			g.Epoch += previous.Epoch
 			if err := barn.Put(a.tx, model.SliceKey(a.run, sl.Name), previous.NextAttempt(g.Epoch)); err != nil {
 				return err
 			}

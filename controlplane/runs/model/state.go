@@ -89,6 +89,8 @@ type State struct {
 	Ended          time.Time           `json:"ended,omitzero"`
 	// Stream is non-nil for a streaming run. It is filled in when the run finishes.
 	Stream *Progress `json:"stream,omitempty"`
+	// EpochBase is set if the run has lived through a recovery; see SkipEpochs.
+	EpochBase uint64 `json:"epoch_base,omitempty"`
 	// Scaling is set once the run's first attempt has asked to be resized.
 	Scaling *Scaling `json:"scaling,omitempty"`
 

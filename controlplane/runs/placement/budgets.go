@@ -58,7 +58,7 @@ func (p *placer) enforceBudgets(ctx context.Context, v barn.View) error {
 			}
 			if name := p.policy.Budgets.UsedUp(pl.Herd, t, pl.Billed(spec, slice)); name != "" {
 				budgetOf[regionKey{run, pl.Region}] = name
-				stops[regionKey{run, pl.Region}] = lifecycle.Preemption{Run: run, Region: pl.Region, Epoch: pl.Epoch, Cancel: spec.Stream == nil, Reason: "budget " + name + " is used up"}
+				stops[regionKey{run, pl.Region}] = lifecycle.Preemption{Run: run, Region: pl.Region, Epoch: pl.Epoch, Cancel: spec.Stream == nil, Reason: "budget " + name + lifecycle.BudgetUsedUp}
 			}
 		}
 	}

@@ -113,6 +113,7 @@ func rangeReverse(v barn.View, after, before uint64, fn func(key string, val bar
 		val barn.Value
 	}
 	const chunkRecords = 256 // target number of records per chunk
+	const maxChunkRecords = 4 * chunkRecords
 	begin := auditPrefix
 	if after > 0 {
 		begin = barn.AuditKey(after) + "\x00"
@@ -135,8 +136,12 @@ func rangeReverse(v barn.View, after, before uint64, fn func(key string, val bar
 		chunk = chunk[:0]
 		v.RangeFrom(max(barn.AuditKey(from), oldest), barn.AuditKey(to), func(key string, val barn.Value) bool {
 			chunk = append(chunk, record{key, val})
-			return true
+			return len(chunk) <= maxChunkRecords
 		})
+		if len(chunk) > maxChunkRecords { // The width has grown over the indexes that a recovery skipped.
+			width /= 2
+			continue
+		}
 		for _, r := range slices.Backward(chunk) {
 			if !fn(r.key, r.val) {
 				return

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -21,8 +22,20 @@ import (
 
 // Snapshot implements ClusterService.
 func (s *server) Snapshot(req *v1.SnapshotRequest, stream grpc.ServerStreamingServer[v1.SnapshotChunk]) error {
+	return s.snapshot(req, stream, barn.Linearizable)
+}
+
+// SnapshotReplica implements ClusterService.
+func (s *server) SnapshotReplica(req *v1.SnapshotRequest, stream grpc.ServerStreamingServer[v1.SnapshotChunk]) error {
+	return s.snapshot(req, stream, barn.Stale)
+}
+
+// digestsPerChunk keeps a list of artifacts below the size limit of a message.
+const digestsPerChunk = 10_000
+
+func (s *server) snapshot(req *v1.SnapshotRequest, stream grpc.ServerStreamingServer[v1.SnapshotChunk], mode barn.ReadMode) error {
 	ctx := stream.Context()
-	v, release, err := s.h.Blobs.Hold(ctx)
+	v, release, err := s.h.Blobs.Hold(ctx, mode)
 	if err != nil {
 		return err
 	}
@@ -35,6 +48,17 @@ func (s *server) Snapshot(req *v1.SnapshotRequest, stream grpc.ServerStreamingSe
 	}))
 	if err != nil || !req.GetHoldArtifacts() {
 		return err
+	}
+	if mode == barn.Stale && s.h.Barn.Leader() == "" {
+		missing, err := s.h.Blobs.Missing(v)
+		if err != nil {
+			return err
+		}
+		for digests := range slices.Chunk(missing, digestsPerChunk) {
+			if err := stream.Send(&v1.SnapshotChunk{MissingArtifacts: digests}); err != nil {
+				return err
+			}
+		}
 	}
 	if err := stream.Send(&v1.SnapshotChunk{Last: true}); err != nil {
 		return err
@@ -92,6 +116,9 @@ func (s *server) Restore(stream grpc.ClientStreamingServer[v1.RestoreChunk, v1.R
 			h.Services.Restoring(backup, current)
 			return errors.Join(site.RestartMeters(backup), lifecycle.KeepNodes(backup, current))
 		}
+		if err := h.Services.Recovering(backup); err != nil {
+			return err
+		}
 		return identity.BootstrapFrom(backup, current, m, exclusions, h.NodeGone)
 	})
 	if e, ok := errors.AsType[*errs.Error](err); ok && e.Kind == errs.Conflict && e.Field == "request_id" && first.GetFoundedFrom() {
@@ -132,7 +159,7 @@ func checkBackupAllowed(v barn.View) error {
 	if err != nil || c.Rotation.Old == "" || sealedWith(v, c.Rotation.Old) == "" {
 		return err
 	}
-	return errs.E(errs.Unavailable, "back up", "the cluster's secrets are being resealed with a new key").WithHint("try again in a moment; `runink cluster status` shows when the rotation has finished")
+	return errs.E(errs.Unavailable, "back up", "the cluster's secrets are being resealed with a new key").WithHint("try again in a moment; `runink cluster status` shows when the rotation has finished, which needs a leader")
 }
 
 // resealBackup reseals a backup's secrets with the current key if the backup predates that key. backupCluster is the

@@ -50,6 +50,17 @@ func (s *server) addHealth(ctx context.Context, ms []*v1.Member) error {
 	return nil
 }
 
+// Announce implements ClusterService.
+func (s *server) Announce(ctx context.Context, req *v1.AnnounceRequest) (*v1.AnnounceResponse, error) {
+	if caller := service.CallerOf(ctx).Name; caller != req.Location.Node {
+		return nil, errs.E(errs.Denied, "announce", "%s cannot announce the address of %s", caller, req.Location.Node).WithField("location.node")
+	}
+	if err := s.h.Peers.Learn(ctx, req.Location); err != nil {
+		return nil, err
+	}
+	return &v1.AnnounceResponse{Location: s.h.Location(), Members: s.h.Peers.ControlAddresses()}, nil
+}
+
 // RemoveMember implements ClusterService. It only records the removal; the leader's membership loop then updates the
 // Raft group.
 func (s *server) RemoveMember(ctx context.Context, req *v1.RemoveMemberRequest) (*v1.RemoveMemberResponse, error) {

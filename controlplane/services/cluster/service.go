@@ -17,10 +17,12 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/buildinfo"
+	"github.com/runink/runink/internal/errs"
 )
 
 // Service defines ClusterService.
@@ -46,13 +48,17 @@ func Service(externalAddress *address.Manager) service.Definition {
 			v1.ClusterService_OfferAuthority_FullMethodName:     {Allow: operators},
 			v1.ClusterService_RotateAuthority_FullMethodName:    {Allow: operators},
 			v1.ClusterService_Snapshot_FullMethodName:           {Allow: operators},
+			v1.ClusterService_SnapshotReplica_FullMethodName:    {Allow: operators, Route: service.ToAny},
+			v1.ClusterService_Recover_FullMethodName:            {Allow: operators, Route: service.ToAny},
+			v1.ClusterService_Announce_FullMethodName:           {Allow: control, Route: service.ToAny},
 			v1.ClusterService_Restore_FullMethodName:            {Allow: operators},
 			v1.ClusterService_RotateSecrets_FullMethodName:      {Allow: operators},
 			v1.ClusterService_HoldKeys_FullMethodName:           {Allow: control, Route: service.ToAny},
 			v1.ClusterService_RecordRefusal_FullMethodName:      {Allow: control},
 		},
-		New:      func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, address: externalAddress} },
-		Commands: retention.Register,
+		New:        func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, address: externalAddress} },
+		Commands:   retention.Register,
+		Recovering: lifecycle.SkipEpochs,
 		Restoring: func(backup *barn.Tx, current barn.View) {
 			secrets.KeepClusterSecrets(backup, current, address.SecretPrefix)
 		},
@@ -123,6 +129,10 @@ func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.
 	}
 	if l, ok := h.Peers.LeaderNode(); ok {
 		out.Leader = l.Name
+	} else if last, err := h.Barn.LastEntry(); err != nil {
+		return nil, errs.E(errs.Unavailable, "read the log", "%w", err)
+	} else {
+		out.LastEntry = &v1.LogPosition{Term: last.Term, Index: last.Index}
 	}
 	isVoter := map[string]bool{}
 	for _, m := range h.Barn.Members() {

@@ -23,14 +23,15 @@ const nodeTimeout = 15 * time.Second
 // Service defines DiagnosisService.
 func Service() service.Definition {
 	operators := service.Rule{Allow: service.AtLeast(service.Operator)}
+	reports := service.Rule{Allow: operators.Allow, Route: service.ToLeaderIfKnown}
 	return service.Definition{
 		Desc: &v1.DiagnosisService_ServiceDesc,
 		REST: v1.RegisterDiagnosisServiceHandler,
 		Rules: map[string]service.Rule{
-			v1.DiagnosisService_GetKernelLog_FullMethodName: operators,
-			v1.DiagnosisService_GetHardware_FullMethodName:  operators,
-			v1.DiagnosisService_GetCrash_FullMethodName:     operators,
-			v1.DiagnosisService_GetSupport_FullMethodName:   operators,
+			v1.DiagnosisService_GetKernelLog_FullMethodName: reports,
+			v1.DiagnosisService_GetHardware_FullMethodName:  reports,
+			v1.DiagnosisService_GetCrash_FullMethodName:     reports,
+			v1.DiagnosisService_GetSupport_FullMethodName:   reports,
 			v1.DiagnosisService_Reseal_FullMethodName:       operators,
 			v1.DiagnosisService_GetOwnReport_FullMethodName: {Allow: []service.Role{service.Control}, Route: service.ToAny},
 		},

@@ -100,7 +100,7 @@ func (r *record) whyBlocked(v barn.View, row *v1.Job) (summary, remedy string, e
 	case reasonLaunch:
 		return "the job is held because its node could not launch it: " + row.Message, "a fix for the cause, then " + release, nil
 	case reasonRestored:
-		return "the job was restored from a backup and may already have run", release + " to run it again, or else cancel it", nil
+		return "the cluster was restored or recovered, so the job may already have run", release + " to run it again, or else cancel it", nil
 	case reasonBegin:
 		return "the job is waiting for its begin time", "nothing; the job becomes eligible at that time", nil
 	case reasonThrottle:

@@ -71,7 +71,9 @@ func TestBudgets(t *testing.T) {
 			return nil
 		})
 		q.putSite(budget("analytics", 1))
-		q.waitRunState(run, "failed", "budget analytics is used up")
+		if hint := q.waitRunState(run, "failed", "budget analytics is used up").Hint; !strings.Contains(hint, "budget") {
+			t.Errorf("the hint is %q", hint)
+		}
 	})
 	if now := visible(ada)[0].GetUsedCpuSeconds(); now != used {
 		t.Errorf("ada's usage went from %d to %d after her jobs had ended", used, now)

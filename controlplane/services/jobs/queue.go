@@ -304,7 +304,7 @@ func (t task) hasNodes() bool { return t.State == job.Running || t.State == job.
 // withRunStatus returns the task updated to match the status of its run. All timestamps come from the leader's
 // clock.
 func (t task) withRunStatus(p *lifecycle.ProgramStatus) task {
-	t.Nodes, t.Restarts = strings.Join(p.Attempt.Nodes, ","), int32(p.Attempt.Epoch-1)
+	t.Nodes, t.Restarts = strings.Join(p.Attempt.Nodes, ","), int32(model.AttemptOf(p.Attempt.Epoch)-1)
 	if t.Nodes == "" {
 		t.Divided = nil
 	}

@@ -28,7 +28,7 @@ const (
 // sliceRow returns the row of an attempt that is currently placed on a node.
 func sliceRow(spec *model.Spec, name, node string, p model.Placed) *v1.Job {
 	return &v1.Job{
-		Run: spec.ID, Slice: name, Restarts: int32(p.Epoch - 1), User: spec.Terms.User, State: job.Running,
+		Run: spec.ID, Slice: name, Restarts: int32(model.AttemptOf(p.Epoch)) - 1, User: spec.Terms.User, State: job.Running,
 		Spec:      &v1.JobSpec{Name: spec.Name, Herd: spec.Herd, Qos: spec.Terms.QOS, TimeLimitSeconds: spec.Slice(name).TimeSec},
 		Submitted: timestamppb.New(spec.Submitted), Started: timestamppb.New(time.Unix(0, int64(p.Since))),
 		MilliCpu: p.Needs.MilliCPU, Shares: []*v1.JobShare{{Node: node, Memory: p.Needs.Memory, Named: p.Needs.Named.Map()}},

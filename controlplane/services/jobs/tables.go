@@ -194,6 +194,17 @@ func nextID(tx *barn.Tx) (uint64, error) {
 	return id + 1, lastID.Put(tx, "", id+1)
 }
 
+// skipIDs leaves out the IDs that lost control nodes may have assigned. A job with such an ID would overwrite the
+// output file of another.
+func skipIDs(tx *barn.Tx) error {
+	const skipped = 1_000_000
+	id, _, err := lastID.Get(tx, "")
+	if err != nil {
+		return err
+	}
+	return lastID.Put(tx, "", id+skipped)
+}
+
 func herdInUse(tx *barn.Tx, herd string) (reasons []string) {
 	ids, err := liveJobs.List(tx, "")
 	if err != nil {

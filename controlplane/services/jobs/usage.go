@@ -28,15 +28,15 @@ type nodeReport struct {
 }
 
 type attemptKey struct {
-	run   string
-	epoch uint64
+	run     string
+	attempt uint64
 }
 
 // ReportUsage implements JobService. A report replaces the node's previous one.
 func (s *server) ReportUsage(ctx context.Context, req *v1.ReportUsageRequest) (*v1.ReportUsageResponse, error) {
 	all := map[attemptKey]*v1.Usage{}
 	for _, j := range req.GetJobs() {
-		all[attemptKey{j.GetKey().GetRun(), j.GetKey().GetEpoch()}] = j.GetUsage()
+		all[attemptKey{j.GetKey().GetRun(), model.AttemptOf(j.GetKey().GetEpoch())}] = j.GetUsage()
 	}
 	s.usage.history.Record(service.CallerOf(ctx).Node(), time.Now(), req.GetJobs())
 	s.usage.mu.Lock()

@@ -12,35 +12,54 @@ import (
 	"github.com/runink/runink/internal/fsx"
 )
 
-// Take writes a backup to path and returns its size. If hold is set, the leader retains the backup's artifacts until
-// ctx is done.
-func Take(ctx context.Context, api *apiclient.Client, path string, hold bool) (int64, error) {
+// TakeOptions selects how a backup is taken.
+type TakeOptions struct {
+	Hold  bool // the control node retains the backup's artifacts until the context is done
+	Stale bool // any control node may answer, even without a leader
+}
+
+// Taken describes a new backup.
+type Taken struct {
+	Size int64
+	// Unreachable holds the digests of the artifacts that a control node without a leader cannot provide.
+	Unreachable map[string]bool
+}
+
+// Take writes a backup to path.
+func Take(ctx context.Context, api *apiclient.Client, path string, o TakeOptions) (Taken, error) {
 	const op = "cluster snapshot"
-	stream, err := v1.NewClusterServiceClient(api).Snapshot(ctx, &v1.SnapshotRequest{HoldArtifacts: hold})
+	snapshot := v1.NewClusterServiceClient(api).Snapshot
+	if o.Stale {
+		snapshot = v1.NewClusterServiceClient(api).SnapshotReplica
+	}
+	stream, err := snapshot(ctx, &v1.SnapshotRequest{HoldArtifacts: o.Hold})
 	if err != nil {
-		return 0, err
+		return Taken{}, err
 	}
 	f, err := fsx.CreatePart(path)
 	if err != nil {
-		return 0, errs.E(errs.Invalid, op, "%w", err).WithField("FILE")
+		return Taken{}, errs.E(errs.Invalid, op, "%w", err).WithField("FILE")
 	}
 	defer f.Discard()
-	var n int64
+	taken := Taken{Unreachable: map[string]bool{}}
 	for {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) || m.GetLast() {
 			break
 		}
 		if err != nil {
-			return 0, err
+			return Taken{}, err
 		}
 		k, err := f.Write(m.GetData())
 		if err != nil {
-			return 0, errs.E(errs.Exhausted, op, "%w", err)
+			return Taken{}, errs.E(errs.Exhausted, op, "%w", err)
 		}
-		n += int64(k)
+		taken.Size += int64(k)
+		for _, digest := range m.MissingArtifacts {
+			taken.Unreachable[digest] = true
+		}
 	}
-	return n, commit(op, f)
+	return taken, commit(op, f)
 }
 
 // commit gives f its final name. A failed rename is returned as errs.Internal. Any other failure is returned as

@@ -66,28 +66,30 @@ func checkExpiry(name string, cert *x509.Certificate, now time.Time, nextStep st
 }
 
 func (c Client) checkControlPlane(ctx context.Context, cfg *clientconfig.Config, name string, cc *clientconfig.Context) []Finding {
-	const checkName = "control plane"
 	ctx, cancel := context.WithTimeout(ctx, controlPlaneTimeout)
 	defer cancel()
 	api, err := c.Dial(cfg, name, cc)
 	if err != nil {
-		return []Finding{findingFromError(checkName, "", err)}
+		return []Finding{findingFromError(controlPlaneName, "", err)}
 	}
 	defer api.Close()
-	before := time.Now()
-	st, err := v1.NewClusterServiceClient(api).Status(ctx, &v1.ClusterStatusRequest{})
+	cluster := v1.NewClusterServiceClient(api)
+	replica, err := cluster.Status(ctx, &v1.ClusterStatusRequest{Consistency: v1.Consistency_CONSISTENCY_STALE})
 	if err != nil {
-		x := findingFromError(checkName, "", err)
+		x := findingFromError(controlPlaneName, "", err)
 		if x.NextStep == "" {
 			x.NextStep = "check that the address is correct (runink context list) and that the machine is running"
 		}
 		return []Finding{x}
 	}
-	out := []Finding{{
-		Name: checkName, Result: OK,
-		Reason: fmt.Sprintf("%s responded for %s in %s: %d voting control nodes, %d of %d nodes ready", st.GetAnsweredBy(), st.GetName(),
-			time.Since(before).Round(time.Millisecond), st.GetVoters(), st.GetNodesReady(), st.GetNodes()),
-	}}
+	before := time.Now()
+	st, err := cluster.Status(ctx, &v1.ClusterStatusRequest{})
+	if err != nil && replica.Leader == "" {
+		return []Finding{leaderlessFinding(replica)}
+	} else if err != nil {
+		return []Finding{findingFromError(controlPlaneName, "", err)}
+	}
+	out := []Finding{quorumCheck(st, time.Since(before))}
 	before = time.Now()
 	clock, err := v1.NewJoinServiceClient(api).Clock(ctx, &v1.ClockRequest{})
 	if err != nil {
@@ -101,9 +103,32 @@ func (c Client) checkControlPlane(ctx context.Context, cfg *clientconfig.Config,
 	return append(out, nodeClocksCheck(nodes.GetNodes()))
 }
 
+func leaderlessFinding(replica *v1.ClusterStatusResponse) Finding {
+	return Finding{
+		Name: controlPlaneName, Result: Lacking,
+		Reason:   fmt.Sprintf("%s responds, but has no leader; that needs %d of the %d voting control nodes", replica.AnsweredBy, replica.Voters/2+1, replica.Voters),
+		NextStep: "start or unlock the other control nodes, and check their consoles; if they are lost for good, run `runink cluster recover " + replica.AnsweredBy + "`",
+	}
+}
+
+func quorumCheck(st *v1.ClusterStatusResponse, took time.Duration) Finding {
+	f := Finding{
+		Name: controlPlaneName, Result: OK,
+		Reason: fmt.Sprintf("%s responded for %s in %s: %d voting control nodes, %d of %d nodes ready", st.AnsweredBy, st.Name,
+			took.Round(time.Millisecond), st.Voters, st.NodesReady, st.Nodes),
+	}
+	if len(st.VotersAway) > 0 {
+		f.Result = Lacking
+		f.Reason += "; unavailable: " + strings.Join(st.VotersAway, ", ")
+		f.NextStep = fmt.Sprintf("start %s; if it is lost for good, run `runink node remove %[1]s` and add another control node", st.VotersAway[0])
+	}
+	return f
+}
+
 const (
-	nodeClocksName = "clocks of the nodes"
-	clockFixHint   = "on an appliance, check the console to see why the clock is not synchronised, and set NTP servers with runink.ntp; on a regular host, check its time service"
+	controlPlaneName = "control plane"
+	nodeClocksName   = "clocks of the nodes"
+	clockFixHint     = "on an appliance, check the console to see why the clock is not synchronised, and set NTP servers with runink.ntp; on a regular host, check its time service"
 )
 
 // nodeClocksCheck reports the nodes whose clocks differ from the leader's.

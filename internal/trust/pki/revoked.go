@@ -12,7 +12,7 @@ import (
 // revokedFile is separate from member.json because every handshake reads it.
 const revokedFile = "revoked.json"
 
-// Revoked lists the node CAs that the cluster has replaced and no longer trusts.
+// Revoked lists the node CAs that the cluster has replaced, and the control nodes that a recovery has given up.
 type Revoked struct {
 	// Generation increases whenever the cluster's CAs change. A node whose generation is lower than the leader's
 	// renews its certificate.
@@ -49,7 +49,7 @@ func (d NodeDir) SaveRevoked(r Revoked) error {
 	return d.write(revokedFile, data, 0o600)
 }
 
-// Trusts returns an error if the CA that issued chain has been revoked. Verify must already have accepted the chain.
+// Trusts returns an error if the key or the CA of chain has been revoked. Verify must already have accepted the chain.
 // Trusts reads the node's file, and is cheap enough to call on every handshake.
 func (d NodeDir) Trusts(chain []*x509.Certificate) error {
 	r, err := d.Revoked()
@@ -59,6 +59,10 @@ func (d NodeDir) Trusts(chain []*x509.Certificate) error {
 	if key := AuthorityOf(chain); slices.Contains(r.Keys, key) {
 		return errs.E(errs.Unauthenticated, "verify certificate", "the certificate was issued by CA %s, which was revoked", key).
 			WithHint("cluster nodes renew their certificates automatically")
+	}
+	if len(r.Keys) > 0 && len(chain) > 0 && slices.Contains(r.Keys, CertFingerprint(chain[0])) {
+		return errs.E(errs.Unauthenticated, "verify certificate", "the cluster was recovered without this control node").
+			WithHint("switch it off, or wipe its disk and join it again")
 	}
 	return nil
 }

@@ -64,9 +64,10 @@ func TestWrongClocks(t *testing.T) {
 			return fmt.Errorf("the nodes are %+v", list.Nodes)
 		})
 		// The control nodes agree with each other. Doctor compares the cluster's clock with the operator's.
-		if out, err := c.Run(ctx, "doctor", "--for", "cluster"); err != nil {
-			t.Fatalf("%s: %v\n%s", when, err, out)
-		}
+		wait.For(ctx, t, "doctor to pass "+when, func() error {
+			_, err := c.Run(ctx, "doctor", "--for", "cluster")
+			return err
+		})
 	}
 
 	setClock("n1", 5*time.Hour)   // like a machine whose previous OS kept the clock in local time

@@ -34,6 +34,7 @@ type controlNode struct {
 	syncDelay atomic.Int64  // nanoseconds, in addition to syncTime
 	fillers   atomic.Int32  // the number of faults that keep the disk full
 	defects   atomic.Int32  // the number of faults that make syncs fail
+	waiting   atomic.Bool   // the server has stopped serving, and waits for an operator
 	ballast   atomic.Uint64 // the bytes that remain free on a full disk
 }
 
@@ -75,6 +76,7 @@ func (n *controlNode) startProcess() {
 		Config: n.config, NodeDir: n.identity(), KEKFile: n.kekFile(), BarnDir: filepath.Join(n.dir, "barn"), BlobDir: filepath.Join(n.dir, "blobs"),
 		Listen: fmt.Sprint("[::]:", nodecfg.PortAPI), RaftListen: fmt.Sprint("[::]:", nodecfg.PortRaft), Network: p.sockets,
 		Addresses: n.addresses, CertificateTime: n.certificateTime, OnTrial: func() bool { return false }, Log: p.log,
+		Status: func(s nodecfg.Status) { n.waiting.Store(s.State == nodecfg.StateWaiting) },
 		Tune: func(b *barn.Config) {
 			// With these sizes, a few minutes are enough to rotate segments and to send snapshots.
 			b.SegmentSize, b.SnapshotEvery, b.DiskReserve = 64<<10, 32, diskReserve

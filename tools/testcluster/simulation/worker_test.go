@@ -49,17 +49,23 @@ func (n *workerNode) startProcess() {
 		TLS: pki.ClientTLS(pki.ClientOptions{Roots: id.Roots, Trusts: id.Trusts, Now: n.certificateTime, Certificate: id.TLSCertificate}),
 	})
 	n.c.must(err)
-	refused := make(chan struct{}, 1)
+	due := make(chan struct{}, 1)
+	renew := func() {
+		select {
+		case due <- struct{}{}:
+		default:
+		}
+	}
 	a, err := agent.New(agent.Config{
 		Node: n.name, Dir: filepath.Join(n.dir, "agent"), Settings: n.dir, Engine: n.engine(), Prefix: netip.MustParsePrefix(member.Prefix),
 		API: api, Keeper: keeperClient{n.keeper, p.ctx}, Machine: n.keeper, Network: openNetwork{}, Health: n.health, Log: p.log,
 		Jobs:      job.Config{Host: true, Simulated: true},
 		Addresses: func() []string { return []string{n.address.String()} },
 		Stuck:     func(reason string) { n.c.violation("the agent of %s is stuck: %s", n.name, reason) },
-		OnRefused: func() {
-			select {
-			case refused <- struct{}{}:
-			default:
+		OnRefused: renew,
+		OnAuthorities: func(generation uint64) {
+			if known, err := id.Revoked(); err != nil || known.Generation < generation {
+				renew()
 			}
 		},
 		OnState: func(state, message string) {
@@ -72,7 +78,7 @@ func (n *workerNode) startProcess() {
 	n.c.must(err)
 	renewal := n.joinOptions(p)
 	renewal.Renewed = api.RefreshConnections
-	renewal.Due = refused
+	renewal.Due = due
 	n.run(p, func() error {
 		g, ctx := errgroup.WithContext(p.ctx)
 		g.Go(func() error { return apiclient.KeepRenewed(ctx, renewal) })

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs/model"
 )
 
 const (
@@ -28,7 +29,7 @@ type Store struct {
 
 type key struct {
 	node, run string
-	epoch     uint64
+	attempt   uint64
 }
 
 // point holds cumulative values, so that dropping a point lowers the resolution but loses no usage.
@@ -83,7 +84,7 @@ func (s *Store) Record(node string, now time.Time, jobs []*v1.AttemptUsage) {
 		s.series[k].ended = true
 	}
 	for _, j := range jobs {
-		k, u := key{node, j.GetKey().GetRun(), j.GetKey().GetEpoch()}, j.GetUsage()
+		k, u := key{node, j.GetKey().GetRun(), model.AttemptOf(j.GetKey().GetEpoch())}, j.GetUsage()
 		if s.series[k] == nil {
 			s.series[k] = &series{}
 		}
@@ -101,13 +102,13 @@ func (s *Store) Record(node string, now time.Time, jobs []*v1.AttemptUsage) {
 
 // Samples returns an attempt's total usage on the given nodes. It covers only the period for which all of them have
 // reported, because a partial sum would look like an idle job.
-func (s *Store) Samples(run string, epoch uint64, nodes []string) (out []*v1.JobUsageSample) {
+func (s *Store) Samples(run string, attempt uint64, nodes []string) (out []*v1.JobUsageSample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var all []*series
 	from, to := 0.0, math.Inf(1)
 	for _, node := range nodes {
-		x := s.series[key{node, run, epoch}]
+		x := s.series[key{node, run, attempt}]
 		if x == nil {
 			return nil
 		}

@@ -1,0 +1,41 @@
+package lifecycle
+
+import (
+	"strings"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+)
+
+// SkipEpochs keeps unfinished runs from using an epoch that a lost leader has given to a node. Attempts that are
+// placed keep their epochs, and so keep running.
+func SkipEpochs(tx *barn.Tx) (err error) {
+	tx.Range(model.LivePrefix, func(key string, _ barn.Value) bool {
+		err = skipEpochsOf(tx, strings.TrimPrefix(key, model.LivePrefix))
+		return err == nil
+	})
+	return err
+}
+
+func skipEpochsOf(tx *barn.Tx, run string) error {
+	st, _, err := barn.Get[model.State](tx, model.StatePrefix+run)
+	if err != nil {
+		return err
+	}
+	st.SkipEpochs()
+	for i := range st.Regions {
+		if r := &st.Regions[i]; r.Phase == model.RegionPending || r.Phase == model.RegionWaiting {
+			r.Epoch = st.EpochAfter(r.Epoch - 1)
+		}
+	}
+	if err := barn.Put(tx, model.StatePrefix+run, st); err != nil {
+		return err
+	}
+	return barn.Each(tx, model.SliceKey(run, ""), func(key string, s model.SliceState) error {
+		if s.Phase != model.SlicePending {
+			return nil
+		}
+		s.Epoch = st.Regions[s.Region].Epoch
+		return barn.Put(tx, key, s)
+	})
+}
