@@ -183,21 +183,26 @@ func (b *Barn) open(ctx context.Context, c *Config) (err error) {
 		}
 	}
 	hlog := newHCLogger(c.Logger)
-	if b.tables, err = openTables(c.Dir, b.disk); err != nil {
-		return err
+	var tablesErr error
+	if b.tables, tablesErr = openTables(c.Dir, b.disk); tablesErr != nil && !errors.Is(tablesErr, errs.Corrupt) {
+		return tablesErr
 	}
-	kv, applied, err := b.tables.load()
-	if err != nil {
-		return err
-	}
-	b.fsm = newFSM(c.Registry, c.Logger, b.tables, b.health, kv, applied)
-
 	if b.snaps, err = openSnapshots(c.Dir, b.disk, hlog); err != nil {
 		return errs.E(errs.Unavailable, op, "snapshots: %w", err)
 	}
 	if b.store, err = openLog(logDir, c.SegmentSize, b.disk, b.health, hlog); err != nil {
 		return err
 	}
+	if tablesErr != nil {
+		if err := b.discardDamagedTables(tablesErr); err != nil {
+			return err
+		}
+	}
+	kv, applied, err := b.tables.load()
+	if err != nil {
+		return err
+	}
+	b.fsm = newFSM(c.Registry, c.Logger, b.tables, b.health, kv, applied)
 	if err := b.reconcile(); err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package barn
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/iolock"
 )
 
@@ -28,9 +28,11 @@ type tables struct {
 	db   *bbolt.DB
 	disk *Disk
 
-	writeMu iolock.Mutex // held while a caller decides what to write and writes it
-	applied uint64       // log index of the state in the file; guarded by writeMu
-	keys    int          // number of keys in the file; guarded by writeMu
+	writeMu        iolock.Mutex // held while a caller decides what to write and writes it
+	applied        uint64       // log index of the state in the file; guarded by writeMu
+	keys           int          // number of keys in the file; guarded by writeMu
+	format         tablesFormat // guarded by writeMu
+	migrationTried bool         // guarded by writeMu
 
 	memoryLimit int         // approximate limit on the bytes of keys and values kept in memory
 	fail        func(error) // does not return (see health); must be set before a tablesVersion is read
@@ -61,50 +63,55 @@ var (
 	keyCount   = []byte("keys")    // applied index and number of keys; release 0.1 does not update this key
 )
 
+// openTables opens or creates the tables, and verifies all of their content.
+//
+// Errors: errs.Corrupt only if the file is damaged.
 func openTables(dir string, disk *Disk) (*tables, error) {
+	const op = "open barn"
 	path := filepath.Join(dir, tablesFile)
 	if err := disk.sync(fileTables); err != nil {
 		return nil, err
 	}
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, InitialMmapSize: mmapSize})
-	switch {
-	case errors.Is(err, bberrors.ErrTimeout):
-		return nil, errs.E(errs.Conflict, "open barn", "%s is in use by another process", path).WithHint("stop the other control plane process on this node")
-	case err != nil:
-		return nil, errs.E(errs.Corrupt, "open barn", "%s: %w", path, err).
-			WithHint(hintReplaceReplica)
-	}
-	t := &tables{db: db, disk: disk, memoryLimit: memoryLimit}
-	err = t.update(func(tx *bbolt.Tx) error {
-		if _, err := tx.CreateBucketIfNotExists(bucketKV); err != nil {
+	t := &tables{disk: disk, memoryLimit: memoryLimit}
+	err := catchDamage(func() (err error) {
+		if t.db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, InitialMmapSize: mmapSize}); err != nil {
 			return err
 		}
-		meta, err := tx.CreateBucketIfNotExists(bucketMeta)
-		if err != nil {
-			return err
-		}
-		f, version := meta.Get(keyFormat), meta.Get(keyVersion)
-		if f == nil {
-			return meta.Put(keyFormat, []byte{formatOf(false)})
-		}
-		if version != nil {
-			v, err := parseVersion(version)
-			if err != nil {
-				return errs.E(errs.Corrupt, "open barn", "%s: %w", path, err)
-			}
-			if err := v.checkSupported(path); err != nil {
-				return err
-			}
-		}
-		if !bytes.Equal(f, []byte{formatOf(version != nil)}) {
-			return errs.E(errs.Corrupt, "open barn", "%s has format %x, which does not match state version %q", path, f, version)
-		}
-		return nil
+		return t.db.View(t.verify)
 	})
-	if err != nil {
-		return nil, errors.Join(err, db.Close())
+	switch {
+	case err == nil:
+		err = t.update(t.initialize)
+	case errors.Is(err, bberrors.ErrTimeout):
+		err = errs.E(errs.Conflict, op, "%s is in use by another process", path).WithHint("stop the other control plane process on this node")
+	case errors.As(err, new(unix.Errno)):
+		err = errs.E(errs.Unavailable, op, "%s: %w", path, err).WithHint("check the disk and its free space")
+	case !errors.Is(err, errs.Unimplemented):
+		err = errs.E(errs.Corrupt, op, "%s: %w", path, err).WithHint(hintReplaceReplica)
 	}
-	return t, nil
+	if err == nil {
+		return t, nil
+	}
+	if t.db != nil {
+		err = errors.Join(err, t.db.Close())
+	}
+	return nil, err
+}
+
+// initialize creates the buckets of a new file.
+func (t *tables) initialize(tx *bbolt.Tx) error {
+	if tx.Bucket(bucketMeta) != nil {
+		return nil
+	}
+	if _, err := tx.CreateBucket(bucketKV); err != nil {
+		return err
+	}
+	meta, err := tx.CreateBucket(bucketMeta)
+	if err != nil {
+		return err
+	}
+	t.format = tablesFormat(formatOf(false))
+	return meta.Put(keyFormat, []byte{byte(t.format)})
 }
 
 // update runs fn in a transaction, which is durable if update returns nil. An error from disk.sync is treated as a
@@ -135,15 +142,12 @@ func (t *tables) transact(fn func(tx *bbolt.Tx) error) error {
 func (t *tables) load() (kv *keymap, applied uint64, err error) {
 	kv = newMap()
 	err = t.db.View(func(tx *bbolt.Tx) error {
-		if b := tx.Bucket(bucketMeta).Get(keyApplied); len(b) == 8 {
-			t.applied = binary.BigEndian.Uint64(b)
-		}
 		pages := int(tx.Size())/t.db.Info().PageSize - t.db.Stats().FreePageN
 		if pages*t.db.Info().PageSize > 2*t.memoryLimit { // assumes that pages are at least half full
 			return errTooLarge
 		}
 		return tx.Bucket(bucketKV).ForEach(func(k, b []byte) error {
-			v, err := decodeValue(b)
+			v, err := t.format.decode(k, b)
 			if err != nil {
 				return errs.E(errs.Corrupt, "open barn", "key %.80q: %w", k, err)
 			}
@@ -153,42 +157,35 @@ func (t *tables) load() (kv *keymap, applied uint64, err error) {
 		})
 	})
 	if errors.Is(err, errTooLarge) {
-		var s *tablesVersion
-		if t.keys, err = t.count(); err == nil {
-			s, err = t.version()
-		}
+		s, err := t.version()
 		return newLayeredMap(s), t.applied, err
 	}
-	t.keys = kv.Len()
 	return kv, t.applied, err
 }
 
 var errTooLarge = errors.New("the state is too large to load into memory")
 
-// count returns the number of keys.
-func (t *tables) count() (n int, err error) {
-	err = t.db.View(func(tx *bbolt.Tx) error {
-		if b := tx.Bucket(bucketMeta).Get(keyCount); len(b) == 16 && binary.BigEndian.Uint64(b) == t.applied {
-			n = int(binary.BigEndian.Uint64(b[8:]))
-			return nil
-		}
-		return tx.Bucket(bucketKV).ForEach(func([]byte, []byte) error { n++; return nil })
-	})
-	return n, err
-}
-
 // write stores the values of the given keys in s, and the index of s, in one transaction. It writes the keys in
 // sorted order, for speed. bbolt splits pages only at commit, and until then inserts each key into a growing sorted
 // array, which moves all later keys. In random order, writing 200,000 keys takes 55 s.
 func (t *tables) write(s *state, keys map[string]struct{}) error {
-	return t.advance(s, func(tx *bbolt.Tx) error {
+	if t.format != checksummedFormat && !t.migrationTried && (View{s}).Has(feature.Checksums) {
+		t.migrationTried = true // Without space for a second copy, the tables keep their format until the next start.
+		if err := t.replace(s); !errors.Is(err, unix.ENOSPC) {
+			return err
+		}
+	}
+	_, versioned := s.kv.Get(versionKey)
+	format := max(t.format, tablesFormat(formatOf(versioned)))
+	return t.advance(s, format, func(tx *bbolt.Tx) error {
 		b := tx.Bucket(bucketKV)
 		for _, k := range slices.Sorted(maps.Keys(keys)) {
 			var err error
+			key := []byte(k)
 			if v, ok := s.kv.Get(k); ok {
-				err = b.Put([]byte(k), appendValue(nil, v)) // bbolt retains both slices until the commit
+				err = b.Put(key, format.encode(key, v)) // bbolt retains both slices until the commit
 			} else {
-				err = b.Delete([]byte(k))
+				err = b.Delete(key)
 			}
 			if err != nil {
 				return fmt.Errorf("key %.80q: %w", k, err)
@@ -200,7 +197,12 @@ func (t *tables) write(s *state, keys map[string]struct{}) error {
 
 // replace replaces the entire content with s, in one transaction.
 func (t *tables) replace(s *state) error {
-	return t.advance(s, func(tx *bbolt.Tx) error {
+	_, versioned := s.kv.Get(versionKey)
+	format := tablesFormat(formatOf(versioned))
+	if (View{s}).Has(feature.Checksums) {
+		format = checksummedFormat
+	}
+	return t.advance(s, format, func(tx *bbolt.Tx) error {
 		if err := tx.DeleteBucket(bucketKV); err != nil {
 			return err
 		}
@@ -210,7 +212,8 @@ func (t *tables) replace(s *state) error {
 		}
 		b.FillPercent = 0.9 // the keys are inserted in sorted order
 		s.kv.Scan(func(k string, v Value) bool {
-			err = b.Put([]byte(k), appendValue(nil, v))
+			key := []byte(k)
+			err = b.Put(key, format.encode(key, v))
 			return err == nil
 		})
 		return err
@@ -219,13 +222,13 @@ func (t *tables) replace(s *state) error {
 
 // advance runs fn, which must make the content equal to s, and records the index and state version of s in the same
 // transaction. The caller must hold t.writeMu.
-func (t *tables) advance(s *state, fn func(tx *bbolt.Tx) error) error {
+func (t *tables) advance(s *state, format tablesFormat, fn func(tx *bbolt.Tx) error) error {
 	err := t.update(func(tx *bbolt.Tx) error {
 		if err := fn(tx); err != nil {
 			return err
 		}
 		meta := tx.Bucket(bucketMeta)
-		if err := putVersion(meta, s); err != nil {
+		if err := putVersion(meta, s, format); err != nil {
 			return err
 		}
 		applied := binary.BigEndian.AppendUint64(nil, s.index)
@@ -235,18 +238,15 @@ func (t *tables) advance(s *state, fn func(tx *bbolt.Tx) error) error {
 		return meta.Put(keyApplied, applied)
 	})
 	if err == nil {
-		t.applied, t.keys = s.index, s.kv.Len()
+		t.applied, t.keys, t.format = s.index, s.kv.Len(), format
 	}
 	return err
 }
 
-// putVersion updates the format and state version in the meta bucket if the state version has changed.
-func putVersion(meta *bbolt.Bucket, s *state) error {
+// putVersion stores the format and state version in the meta bucket.
+func putVersion(meta *bbolt.Bucket, s *state, format tablesFormat) error {
 	v, versioned := s.kv.Get(versionKey)
-	if bytes.Equal(meta.Get(keyVersion), v.Data) {
-		return nil
-	}
-	if err := meta.Put(keyFormat, []byte{formatOf(versioned)}); err != nil {
+	if err := meta.Put(keyFormat, []byte{byte(format)}); err != nil {
 		return err
 	}
 	if !versioned {
@@ -261,25 +261,4 @@ func (t *tables) close() error {
 		return true
 	})
 	return t.db.Close()
-}
-
-// appendValue appends the on-disk encoding of v: its two revisions as uvarints, followed by its data.
-
-func appendValue(b []byte, v Value) []byte {
-	b = binary.AppendUvarint(b, v.Rev)
-	b = binary.AppendUvarint(b, v.Created)
-	return append(b, v.Data...)
-}
-
-// decodeValue is the inverse of appendValue. Data aliases b.
-func decodeValue(b []byte) (v Value, err error) {
-	for _, p := range [...]*uint64{&v.Rev, &v.Created} {
-		u, n := binary.Uvarint(b)
-		if n <= 0 {
-			return Value{}, errors.New("truncated revision")
-		}
-		*p, b = u, b[n:]
-	}
-	v.Data = b
-	return v, nil
 }

@@ -26,6 +26,8 @@ type readTx struct {
 	mu sync.Mutex
 	tx *bbolt.Tx // nil after the transaction has ended
 	kv *bbolt.Bucket
+
+	format tablesFormat
 }
 
 // version returns a view of the current content. The caller must hold t.writeMu.
@@ -34,7 +36,7 @@ func (t *tables) version() (*tablesVersion, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &readTx{t: t, tx: tx, kv: tx.Bucket(bucketKV)}
+	r := &readTx{t: t, tx: tx, kv: tx.Bucket(bucketKV), format: t.format}
 	s := &tablesVersion{r, t.applied, t.keys}
 	t.readTxs.Store(r, nil)
 	runtime.AddCleanup(s, func(r *readTx) {
@@ -64,7 +66,7 @@ func (r *readTx) read(fn func(kv *bbolt.Bucket)) {
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			r.t.fail(errs.E(errs.Corrupt, "read tables", "%v", p).WithHint(hintReplaceReplica))
+			r.t.fail(errs.E(errs.Corrupt, "read tables", "%v", p).WithHint("the replica rebuilds its tables when it restarts"))
 		}
 	}()
 	fn(r.kv)
@@ -88,7 +90,7 @@ func (s *tablesVersion) get(key string) (v Value, ok bool) {
 
 // value decodes a value and copies its data out of the memory-mapped file.
 func (r *readTx) value(key string, b []byte) Value {
-	v, err := decodeValue(b)
+	v, err := r.format.decode([]byte(key), b)
 	if err != nil {
 		panic(fmt.Sprintf("key %.80q: %v", key, err))
 	}
