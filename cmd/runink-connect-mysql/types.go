@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
@@ -42,6 +43,9 @@ func (c *connection) types(ctx context.Context, p *parsedEndpoint) ([]connector.
 	var wideColumns, textColumns, collatedColumns []int
 	for i, col := range columns {
 		out[i] = connector.Column{Name: col.name, Nullable: col.nullable, Native: nativeTypes[col.typeName]}
+		if p.captures {
+			out[i].Precision = col.precision()
+		}
 		if out[i].Type, out[i].Layout = col.engineType(); out[i].Type == "" {
 			wideColumns = append(wideColumns, i)
 		} else if strings.HasSuffix(col.typeName, "TEXT") {
@@ -121,6 +125,22 @@ func (c *connection) columns(ctx context.Context, from string) (out []column, er
 		return nil
 	})
 	return out, err
+}
+
+// precision returns the value of connector.Column.Precision.
+func (x column) precision() string {
+	switch x.typeName {
+	case "DECIMAL", "DATETIME", "TIMESTAMP", "TIME":
+		return strconv.Itoa(x.scale)
+	case "DATE":
+		return connector.PrecisionDay
+	case "FLOAT":
+		return connector.PrecisionReal
+	}
+	if strings.HasSuffix(x.typeName, "INT") {
+		return "0"
+	}
+	return connector.PrecisionAny
 }
 
 // engineType returns the type that the engine reads the values as, or "" for numbers that may be too wide for the

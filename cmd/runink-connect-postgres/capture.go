@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -127,6 +128,10 @@ func (c *capture) describe(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
+	precisions, err := precisionsOf(ctx, conn, c.table.oid)
+	if err != nil {
+		return err
+	}
 	var columns []sourceColumn
 	var added []addedColumn
 	for _, a := range c.table.attributes {
@@ -138,7 +143,8 @@ func (c *capture) describe(ctx context.Context) error {
 		case c.wants(a.Name):
 			columns = append(columns, all[i])
 		case a.Number > c.state.LastColumn && slices.Contains(c.Wanted, carrier):
-			added = append(added, newAddedColumn(&a, c.expressions[a.Name]))
+			first := cmp.Or(c.state.Columns[a.Name].FirstPrecision, precisions[a.Name])
+			added = append(added, newAddedColumn(&a, c.expressions[a.Name], first, precisions[a.Name]))
 		}
 	}
 	if c.reader.hasRowStore() {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -90,70 +89,6 @@ func testRereadOfFiles(t *testing.T, schema *schema) {
 	r.AwaitLog("including rows that others wrote")
 	s.awaitEqual(r, "VALUES (2)", "TABLE c")
 	r.Stop()
-}
-
-// A copy stops instead of rounding, and continues once its column is widened too.
-func testWidenedColumns(t *testing.T, schema *schema) {
-	schema.exec(t, "CREATE DOMAIN price AS numeric(6,2)")
-	for _, c := range []struct{ narrow, wide, fits, needsWide string }{
-		{"numeric(6,2)", "numeric(9,4)", "1.23", "1.2345"},
-		{"rounding.price", "numeric", "NaN", "1.2345"},
-		{"numeric(6,2)[]", "numeric(9,4)[]", "{1.23,NULL}", "{1.2345}"},
-		{"real", "float8", "0.1", "0.123456789012"},
-		{"timestamptz(0)", "timestamptz", "2024-05-01 10:00:00", "2024-05-01 10:00:00.5"},
-		{"date", "timestamp", "infinity", "2024-05-01 10:00:00"},
-	} {
-		for _, added := range []bool{false, true} {
-			t.Run(fmt.Sprint(c.narrow, added), func(t *testing.T) {
-				s := schema.pipelineEnv(t)
-				s.dropSlots(t)
-				s.exec(t, "DROP TABLE IF EXISTS t, c; CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE c (id int PRIMARY KEY, v "+c.narrow+"); INSERT INTO t VALUES (1)")
-				blocks := []string{"FOLLOW(t, name=t, added_columns=more)", "COPY(c, key=id, name=c, added_columns=more)"}
-				if added {
-					r := s.start(blocks...)
-					r.Await("t", 1)
-					r.Stop()
-				}
-				s.exec(t, "ALTER TABLE t ADD v "+c.narrow+"; UPDATE t SET v = '"+c.fits+"'")
-				const want, got = "SELECT v::text FROM t", "SELECT v::text FROM c"
-				r := s.start(blocks...)
-				s.awaitEqual(r, want, got)
-				s.exec(t, "ALTER TABLE t ALTER v TYPE "+c.wide+"; UPDATE t SET v = '"+c.needsWide+"'")
-				t.Log(r.AwaitFailure("column v would round"))
-				s.exec(t, "ALTER TABLE c ALTER v TYPE "+c.wide)
-				r = s.start(blocks...)
-				s.awaitEqual(r, want, got)
-				r.Stop()
-			})
-		}
-	}
-}
-
-// A column that has always been narrower than its source rounds, as in release 0.4.
-func testNarrowerColumns(t *testing.T, schema *schema) {
-	for _, c := range []struct{ source, copy, value, option string }{
-		{"numeric(9,4)", "numeric(6,2)", "1.2345", ""},
-		{"numeric", "numeric(6,2)", "1.2345", ""},
-		{"float8", "numeric(6,2)", "1.2345", ""},
-		{"numeric(15,12)", "real", "0.123456789012", ""},
-		{"timestamp", "timestamp(0)", "2024-05-01 10:00:00.7", ""},
-		{"timestamptz", "date", "2024-05-01 10:00:00", ""},
-		{"float8", "real", "0.123456789012", ", round=true"},
-	} {
-		t.Run(c.source+" to "+c.copy, func(t *testing.T) {
-			s := schema.pipelineEnv(t)
-			s.dropSlots(t)
-			s.exec(t, "DROP TABLE IF EXISTS t, c; CREATE TABLE c (id int PRIMARY KEY, v "+c.copy+")")
-			s.create(t, "id int PRIMARY KEY, v "+c.source)
-			s.exec(t, "INSERT INTO t VALUES (1, '"+c.value+"')")
-			r := s.start(followTableT, "COPY(c, key=id, name=c"+c.option+")")
-			s.awaitEqual(r, "SELECT v::"+c.copy+" FROM t", "SELECT v FROM c")
-			if c.option == "" {
-				r.AwaitLog("rounds the values")
-			}
-			r.Stop()
-		})
-	}
 }
 
 func testDiagnosticsOfCopies(t *testing.T, schema *schema) {

@@ -133,7 +133,15 @@ func (m merge) values(include func(sinkColumn) bool) string {
 // fromLastRows returns the clauses that select the last staged row of each key, if it satisfies where. The staging
 // table is new, so its ctid order is the order in which the rows were inserted.
 func (m merge) fromLastRows(where string) string {
-	key := m.formatKeys("%s", ", ")
+	var keys []string
+	for _, x := range m.unpackedColumns() {
+		if m.isKey(x) && x.unrounded != "" && !x.array { // Different keys may round to the same one.
+			keys = append(keys, x.value())
+		} else if m.isKey(x) {
+			keys = append(keys, quote(x.name))
+		}
+	}
+	key := strings.Join(keys, ", ")
 	return " FROM (SELECT DISTINCT ON (" + key + ") * FROM " + m.staged + " ORDER BY " + key + ", ctid DESC) AS runink_staged WHERE " + where
 }
 

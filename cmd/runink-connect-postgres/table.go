@@ -54,7 +54,9 @@ type sinkColumn struct {
 	operation        bool   // the CDC operation column, set by the operation= option; present in the input but not in the target table
 	carrier          bool   // likewise for the column that added_columns= names
 	unpacked         string // the expression that takes the column's value from the carrier, if it comes from there
-	unrounded        string // see unroundedType; set only if values must not be rounded
+	unrounded        string // see unroundedType; set only if checks limits the rounding
+	precision        string // see connector.Column
+	narrowerThan     string // the precision of the source, if the column may round it with a warning
 	checks           string // more constraints for the staging table
 }
 
@@ -72,14 +74,14 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 	// The category check also covers domains, because a domain has the category of its base type. attgenerated is
 	// read through to_jsonb, because servers before version 12 do not have that column.
 	found, err := c.Query(ctx, `SELECT a.attname::text, format_type(a.atttypid, a.atttypmod), a.attnotnull, t.typoutput = 'interval_out'::regproc,
-			t.typcategory = 'A', t.typcategory = 'C', a.attidentity = 'a', coalesce(to_jsonb(a) ->> 'attgenerated', '') <> '', `+unroundedType+`
+			t.typcategory = 'A', t.typcategory = 'C', a.attidentity = 'a', coalesce(to_jsonb(a) ->> 'attgenerated', '') <> '', `+unroundedType+`, `+columnPrecision+`
 		FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
 		WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, t.oid)
 	if err != nil {
 		return nil, err
 	}
 	existing, err := pgx.CollectRows(found, func(r pgx.CollectableRow) (x sinkColumn, err error) {
-		return x, r.Scan(&x.name, &x.typeName, &x.required, &x.interval, &x.array, &x.composite, &x.identity, &x.generated, &x.unrounded)
+		return x, r.Scan(&x.name, &x.typeName, &x.required, &x.interval, &x.array, &x.composite, &x.identity, &x.generated, &x.unrounded, &x.precision)
 	})
 	if err != nil {
 		return nil, err
@@ -115,9 +117,7 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 		existing[i].composite = existing[i].composite && r.Type == "json" // a text value is already in PostgreSQL's own format
 		existing[i].exact = r.Type == "json" && endpoint.declared[r.Name] != ""
 		existing[i].interval = existing[i].interval && r.Type == "duration"
-		if existing[i].interval || endpoint.mayRound(existing[i]) {
-			existing[i].unrounded = ""
-		}
+		endpoint.limitRounding(&existing[i])
 		scale, _ := plan.Scale(r.Type)
 		existing[i].integer = scale > 0 && slices.Contains([]string{"smallint", "integer", "bigint"}, existing[i].typeName)
 		if endpoint.operation != "" && !slices.Contains(endpoint.key, r.Name) { // a row that marks a delete needs only its key
@@ -139,12 +139,10 @@ func (x sinkColumn) needsConversion() bool {
 func (x sinkColumn) stagingDefinition() string {
 	definition := x.typeName
 	switch {
-	case x.unrounded != "" && x.array:
-		definition = "json" + roundingCheck(x.name, arrayText(x.name), x.unrounded, x.typeName)
-	case x.unrounded != "":
-		definition = x.unrounded + roundingCheck(x.name, quote(x.name), x.unrounded, x.typeName)
 	case x.array, x.composite:
 		definition = "json"
+	case x.unrounded != "":
+		definition = x.unrounded
 	case x.interval:
 		definition = "text"
 	case x.integer:

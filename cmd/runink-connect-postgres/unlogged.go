@@ -114,7 +114,11 @@ func (c *capture) watchedColumns() map[string]columnState {
 		if x.KeyOnly && !slices.ContainsFunc(c.table.leaves, func(l *leaf) bool { return slices.Contains(l.key, a.Name) }) {
 			continue
 		}
-		if isAdded := slices.Contains(sent[len(c.encoder.columns):], a.Name); isAdded || a.Generated {
+		added := slices.Index(sent[len(c.encoder.columns):], a.Name)
+		if added >= 0 {
+			x.FirstPrecision = c.encoder.added[added].firstPrecision
+		}
+		if added >= 0 || a.Generated {
 			x.Definition = digest([]string{a.SQL, c.expressions[a.Name]})
 		}
 		columns[a.Name] = x

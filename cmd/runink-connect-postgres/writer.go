@@ -20,6 +20,7 @@ type writer struct {
 	carried  []sinkColumn // the columns in the carrier of the current publication
 	version  string       // the version of the table definition when the columns were looked up
 	staging  string       // the name of the sink's staging table
+	warned   []string     // see warnOfColumn
 }
 
 // newWriter looks up a sink's table.

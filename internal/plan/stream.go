@@ -25,6 +25,9 @@ type Stream struct {
 type InferredSource struct {
 	Arguments string `json:"said"` // the source's arguments
 	Format    string `json:"format,omitempty"`
+	// Precisions holds the connector.Column.Precision that each column of a CDC source had when it was first copied.
+	// Engines do not read it, so it needs no plan version.
+	Precisions map[string]string `json:"precisions,omitempty"`
 	// The remaining fields are set only for a source without a contract.
 	Fields             []Field      `json:"fields,omitempty"`
 	ReadOptions        *ReadOptions `json:"reading,omitempty"`

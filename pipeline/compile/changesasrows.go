@@ -88,11 +88,11 @@ func (c *changeReader) sinksAcceptOnly(ctx context.Context, sinks []*graph.Block
 	})
 }
 
-// sinkCheckTimeout limits the wait for a system that perhaps only the cluster can reach.
-const sinkCheckTimeout = 10 * time.Second
+// probeTimeout limits the wait for a system that perhaps only the cluster can reach.
+const probeTimeout = 10 * time.Second
 
 func checkSink(ctx context.Context, p *plan.Plan, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, sinkCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	b := p.Find(name)
 	connectors := &connect.Connectors{Plan: p, Log: io.Discard, Secrets: map[string]string{b.Auth(): os.Getenv(plan.SecretVariable(b.Auth()))}}

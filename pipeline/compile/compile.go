@@ -148,7 +148,7 @@ func (d *Draft) inlineBuffers(r *Result) {
 }
 
 func compileSource(ctx context.Context, dir, name string, src []byte, o options) (*Result, error) {
-	o.listings, o.connectors = listings{}, connect.FactCache{}
+	o.listings, o.connectors, o.sourceTypes = listings{}, connect.FactCache{}, sourceTypes{}
 	return chooseAlternatives(src, func(alternatives map[graph.Ref]bool) (*Result, assumptions, error) {
 		o.alternatives = alternatives
 		return chooseChangeReading(ctx, o, func(o options) (*Result, assumptions, error) {
@@ -201,6 +201,7 @@ type options struct {
 	changesAsRows []int          // the scenarios that get graph.Graph.ChangesAsRows
 	decimals      []sourceColumn // the columns that get their numeric.WideType
 	listings      listings
+	sourceTypes   sourceTypes
 	connectors    connect.FactCache
 	query         *Query // set if the pipeline was generated for it
 }

@@ -162,23 +162,28 @@ func (s *scenario) sampleSource(b *graph.Block) (connect.Sample, error) {
 		d.SkippedSource = true
 		return connect.Sample{}, errs.E(errs.Unavailable, "", "the pipeline has not been saved")
 	}
+	e := s.sourceEndpoint(b)
+	sampling := Sampling(cmp.Or(b.FileOptions().SourceFormat, b.Format), readsZip(b))
+	sampling.Retry = b.Connector.Retry
+	sample, err := connect.FetchSample(s.ctx, e, sampling)
+	if err != nil && b.Auth() != "" && e.Auth == "" {
+		hint := cmp.Or(errs.HintOf(err), "add a contract")
+		return sample, errs.E(errs.KindOf(err), "read source without its secret", "%w", err).WithHint("%s; or set the environment variable %s to the secret's value", hint, plan.SecretVariable(b.Auth()))
+	}
+	s.sourceTypes[b.Pos] = sample.Types
+	return sample, err
+}
+
+// sourceEndpoint returns the endpoint with which the compiler inspects a source.
+func (s *scenario) sourceEndpoint(b *graph.Block) connector.Endpoint {
 	e := connector.Endpoint{Block: b.Name, URI: b.URI, Options: b.Connector.Options, Follow: b.IsStreaming()}
-	envVar := ""
 	if path := b.Auth(); path != "" {
-		envVar = plan.SecretVariable(path) // a local run reads the same variable
-		e.Auth = os.Getenv(envVar)
+		e.Auth = os.Getenv(plan.SecretVariable(path)) // a local run reads the same variable
 		if s.query != nil {
 			e.Auth = cmp.Or(string(s.query.Secrets[path]), e.Auth)
 		}
 	}
-	sampling := Sampling(cmp.Or(b.FileOptions().SourceFormat, b.Format), readsZip(b))
-	sampling.Retry = b.Connector.Retry
-	sample, err := connect.FetchSample(s.ctx, e, sampling)
-	if err != nil && envVar != "" && e.Auth == "" {
-		hint := cmp.Or(errs.HintOf(err), "add a contract")
-		return sample, errs.E(errs.KindOf(err), "read source without its secret", "%w", err).WithHint("%s; or set the environment variable %s to the secret's value", hint, envVar)
-	}
-	return sample, err
+	return e
 }
 
 // Sampling returns how to sample a source in the given format in order to infer its columns. archive is true if the

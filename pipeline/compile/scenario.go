@@ -112,7 +112,7 @@ func (s *scenario) resolve() {
 	s.linter.CheckCollations()
 	s.linter.CheckIncrementalReads()
 	s.checkStreaming()
-	cdc.Check(s.Graph, s.loader, s.proposedWidenings)
+	cdc.Check(s.Graph, s.loader, s.proposedWidenings, s.firstPrecision)
 	cdc.PlanFeeds(s.Graph)
 	for _, check := range s.sinkChecks {
 		check()

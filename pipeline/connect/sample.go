@@ -36,6 +36,8 @@ type Sample struct {
 	GuessedColumns []string
 	// NativeTypes holds connector.Column.Native by column name.
 	NativeTypes map[string]string
+	// Types holds the columns exactly as the connector reported them.
+	Types []connector.Column
 
 	dir string // directory that contains ExtraFiles
 	// Empty is true if a followed source has no rows yet. Every entry in Columns then has a type.
@@ -110,7 +112,7 @@ func FetchSample(ctx context.Context, e connector.Endpoint, opts Sampling) (s Sa
 	for _, split := range l.Splits {
 		s.Names = append(s.Names, split.Name)
 	}
-	s.NativeTypes = map[string]string{}
+	s.Types, s.NativeTypes = types, map[string]string{}
 	for _, t := range types {
 		s.NativeTypes[t.Name] = t.Native
 		s.Columns = append(s.Columns, plan.Field{Name: t.Name, Type: t.Type, Nullable: t.Nullable, Layout: t.Layout})
@@ -149,6 +151,23 @@ func FetchSample(ctx context.Context, e connector.Endpoint, opts Sampling) (s Sa
 		return s, errors.Join(err, s.Remove())
 	}
 	return s, nil
+}
+
+// FetchTypes returns Sample.Types without fetching any rows.
+func FetchTypes(ctx context.Context, e connector.Endpoint) (_ []connector.Column, err error) {
+	program, err := Find(plan.Scheme(e.URI))
+	if err != nil {
+		return nil, err
+	}
+	c, err := New(program, e, Options{Log: io.Discard})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, c.Close()) }()
+	if _, err := c.Splits(ctx); err != nil {
+		return nil, err
+	}
+	return c.Types(ctx)
 }
 
 // skipsMiddle reports whether the sample of a split omits the middle of the file.

@@ -10,7 +10,6 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -89,7 +88,15 @@ func ReadInferredSources(dir string) (map[string]plan.InferredSource, error) {
 			return plan.WithSavedStates(m.Found, m.States), nil
 		}
 	}
-	maps.DeleteFunc(m.Found, func(block string, _ plan.InferredSource) bool { return m.Counts[block].Out == 0 })
+	for block, found := range m.Found {
+		switch {
+		case m.Counts[block].Out > 0:
+		case found.Precisions != nil && len(m.Slices) > 0:
+			m.Found[block] = plan.InferredSource{Precisions: found.Precisions}
+		default:
+			delete(m.Found, block)
+		}
+	}
 	return plan.WithSavedStates(m.Found, m.States), nil
 }
 

@@ -173,7 +173,19 @@ type Column struct {
 	// "array", or PostgreSQL's name for the type, such as "numeric". SQL queries do not order unknown types.
 	// For text that is not compared by its bytes, it is NativeCollated or NativeSorted and the name of the collation.
 	Native string `json:"native,omitempty"`
+	// Precision says how finely a captured table stores a number or a time, or an array of them. It is the number of
+	// digits after the decimal point, the last field of an interval without seconds, such as "month", or one of the
+	// constants below. In the result of Types, empty means PrecisionAny.
+	Precision string `json:"precision,omitempty"`
 }
+
+// Values of Column.Precision.
+const (
+	PrecisionDay     = "day"     // a date
+	PrecisionReal    = "real"    // a 32-bit float
+	PrecisionAny     = "any"     // a 64-bit float, or a type without a limit
+	PrecisionUnknown = "unknown" // only in Usage.Copied: the compiler could not reach the source
+)
 
 // Prefixes of Column.Native.
 const (

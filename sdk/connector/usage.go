@@ -25,9 +25,9 @@ type Usage struct {
 	// Declared maps column names to their native types in the source. It covers the columns that the pipeline
 	// carries as text or JSON.
 	Declared map[string]string `json:"declared,omitempty"`
-	// Copied lists the columns of a sink that hold the unchanged values of a captured table. They must not be rounded,
-	// unless the sink's column is narrower than Type and Layout. If set, those are what the source column had when
-	// the stream started.
+	// Copied lists the columns of a sink that hold the unchanged values of a captured table. The sink may round a value,
+	// with a warning, only if its column has a Precision and the value fits it. If set, Precision, Type and Layout
+	// are those of the source column when the stream started.
 	Copied []Column `json:"copied,omitempty"`
 	// Releases is a copy of Facts.Releases for a streaming source. It is used by code that has the plan but not the
 	// Facts.

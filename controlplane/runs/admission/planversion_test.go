@@ -29,3 +29,14 @@ func TestRequirePlanVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestPrecisionsNeedStateVersion5(t *testing.T) {
+	inPlan := map[string]plan.InferredSource{"t": {Precisions: map[string]string{"v": "2"}}}
+	for _, state := range []uint16{4, 5} {
+		s := &model.Spec{Stream: &model.StreamSpec{InferredSources: inPlan}}
+		err := RequirePlanVersion(s, &plan.Plan{Version: 4}, state)
+		if got := s.Stream.InferredSources["t"].Precisions; err != nil || (got != nil) != (state == 5) {
+			t.Errorf("state version %d: got %v and %v", state, got, err)
+		}
+	}
+}

@@ -60,7 +60,7 @@ type changePath struct {
 
 // Check checks every path from each CDC source, and passes the resulting connector.Usage to the connectors. If a
 // recompilation could use wider column types, Check adds them to proposed.
-func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
+func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings, firstPrecision PrecisionLookup) {
 	guardReplicas(g)
 	explainMissingOperation(g)
 	checkChangesAsRows(g)
@@ -83,7 +83,7 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
 			flow := traceChanges(g, loader, b)
 			usage[b].Identity, usage[b].CommitTimes = flow.identity, flow.needsCommitTimes
 			flow.proposeWidening(usage, proposed)
-			flow.markCopiedColumns(usage)
+			flow.markCopiedColumns(usage, firstPrecision)
 		} else if !b.IsStreaming() {
 			widenNested(g, b, usage, proposed)
 		}
