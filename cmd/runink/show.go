@@ -81,6 +81,7 @@ The argument can also be:
 func inspectFile(c *cobra.Command, file string, rows int) (*infer.Table, error) {
 	t, err := inferFile(c, file, rows)
 	if err == nil {
+		t.Tidy(func(infer.Alternative) bool { return true })
 		t.PreferIdentifiers()
 	}
 	return t, err

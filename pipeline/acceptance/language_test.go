@@ -17,6 +17,9 @@ func TestLanguageVersionSelectsDefaults(t *testing.T) {
 		blanks  = `{"n":1}` + "\n" + `{"n":""}`
 		books   = "<l><b><au>x</au></b><b><au>y</au><au>z</au></b></l>"
 		titles  = `<l><b><t>x</t></b><b><t id="1">y</t></b></l>`
+		both    = `<r><e a="1"/><e a="2"><a>3</a></e></r>`
+		spaces  = `<r xmlns:s="u"><e><a>1</a><s:a>2</s:a></e><e><a>3</a></e></r>`
+		pickA   = `@step("select", fields=[a])`
 		v4, v5  = `@language("0.4")`, `@language(0.5)`
 		day     = `@param("day", default=x)`
 		queryAt = "@step(\"sql\")\n\"\"\"\nSELECT %s AS v FROM src LIMIT 1\n\"\"\""
@@ -30,10 +33,25 @@ func TestLanguageVersionSelectsDefaults(t *testing.T) {
 		"nulls":                      {"", "in.csv", nulls, "", add, `{"a":2,"b":5}`, ""},
 		"nulls in 0.5":               {v5, "in.csv", nulls, "", add, `{"a":1,"b":null} {"a":2,"b":5}`, ""},
 		"stated nulls":               {"@nulls(reject) " + v5, "in.csv", nulls, "", add, `{"a":2,"b":5}`, ""},
-		"blanks":                     {"", "in.jsonl", blanks, "", "", `{"n":1} {"n":null}`, `types=["n=string"]`},
+		"blanks":                     {"", "in.jsonl", blanks, "", "", `{"n":"1"} {"n":""}`, ""},
+		"summed blanks":              {"", "in.jsonl", blanks, "", query("sum(n)"), `{"v":1}`, ""},
+		"blanks as text in 0.5":      {v5, "in.jsonl", blanks, "", `@step("filter", where="n != ''")`, `{"n":"1"}`, ""},
+		"fraction":                   {"", "in.xml", `<e v=".5"/>`, "", "", `{"v":".5"}`, ""},
+		"fraction in 0.5":            {v5, "in.xml", `<e v=".5"/>`, "", "", `{"v":0.5}`, ""},
+		"attribute or child":         {"", "in.xml", `<r><e a="1"/><e><a>2</a></e></r>`, "", "", `{"a":1} {"a":2}`, ""},
+		"attribute and child":        {"", "in.xml", both, "", pickA, `{"a":null} {"a":3}`, `as_written=["attribute a"]`},
+		"attribute in 0.5":           {v5, "in.xml", both, "", pickA, `{"a":null} {"a":3}`, ""},
+		"attribute as written":       {"", "in.xml", both, `, as_written=["attribute a"]`, pickA, `{"a":1} {"a":3}`, ""},
+		"namespaces":                 {"", "in.xml", spaces, "", "", `{"a":1,"s:a":2} {"a":3,"s:a":null}`, `as_written=["*:a"]`},
+		"namespaces as one":          {"", "in.xml", spaces, `, as_written=["*:a"]`, "", `{"a":[1,2]} {"a":3}`, ""},
+		"list that a step reads":     {"", "in.xml", books, "", `@step("derive", au="string(au)")`, `{"au":"[\"x\"]"} {"au":"[\"y\",\"z\"]"}`, `as_written=["au"]`},
+		"filtered partition":         {"", "shop=/in.csv", "a\n1\n", ", hive_partitioning=true", `@step("filter", where="shop != nil")` + "\n\n" + pickA, `{"a":1}`, `null=[""]`},
+		"partition in a condition":   {"", "shop=/in.csv", "a\n1\n", ", hive_partitioning=true", `@discard("x", when="shop == 'x'")` + "\n\n" + `@step("select", fields=[a], when="otherwise")`, `{"a":1}`, `null=[""]`},
+		"unused partition":           {"", "shop=/in.csv", "a\n1\n", ", hive_partitioning=true", pickA, `{"a":1}`, ""},
 		"blanks in 0.5":              {v5, "in.jsonl", blanks, "", "", `{"n":1} {"n":null}`, ""},
 		"blanks declared as text":    {"", "in.jsonl", blanks, `, types=["n=string"]`, "", `{"n":"1"} {"n":""}`, ""},
-		"blanks declared as numbers": {"", "in.jsonl", blanks, `, types=["n=int64"]`, "", `{"n":1} {"n":null}`, ""},
+		"blanks declared as numbers": {"", "in.jsonl", blanks, `, types=["n=int64"]`, "", `{"n":1}`, ""},
+		"declared numbers in 0.5":    {v5, "in.jsonl", blanks, `, types=["n=int64"]`, "", `{"n":1} {"n":null}`, ""},
 		"blanks that a step tests":   {"", "in.jsonl", blanks, "", `@step("derive", n="n == '' ? 0 : int(n)")`, `{"n":1} {"n":0}`, ""},
 		"blanks that a query tests":  {"", "in.jsonl", blanks, "", query("count(nullif(n, ''))"), `{"v":1}`, ""},
 		"exploded object":            {"", "in.jsonl", `{"o":{"a":1}}`, "", `@step("explode", field=o)`, `{"o":{"a":1}}`, "values(o)"},

@@ -15,7 +15,7 @@ func TestOneShapeInAllRows(t *testing.T) {
 	late := "<r>" + strings.Repeat("<p><t>a</t></p>", 80_000) + "<p><t>b</t><t>c</t></p></r>"
 	checkAll(t, []fileCase{
 		{"one element", "in.xml", orders, "", steps(`"explode", field=item`, `"derive", sku="item.sku"`, `"select", fields=[id, sku]`), `{"id":1,"sku":"A"} {"id":1,"sku":"B"} {"id":2,"sku":"C"}`, ""},
-		{"count and index", "in.xml", orders, "", steps(`"derive", n="count(item)", sku="item[0].sku"`, `"select", fields=[n, sku]`), `{"n":2,"sku":"A"} {"n":1,"sku":"C"} {"n":null,"sku":null}`, ""},
+		{"count and index", "in.xml", orders, "", steps(`"derive", n="count(item)", sku="item[0].sku"`, `"select", fields=[n, sku]`), `{"n":2,"sku":"A"} {"n":1,"sku":"C"} {"n":null,"sku":null}`, "as_written="},
 		{"a member of a list", "in.xml", orders, "", steps(`"derive", sku="item.sku"`, `"select", fields=[sku]`), `{"sku":null} {"sku":"C"} {"sku":null}`, "item is a list"},
 		{"a member of a list further down", "in.xml", `<r><p><a><t n="x"/><t n="y"/></a></p><p><a><t n="z"/></a></p></r>`, "", steps(`"derive", a="a.t.n"`), `{"a":null} {"a":"z"}`, "a.t is a list"},
 		{"JSON: null elements", "in.jsonl", `{"l":[9,null,10]}`, "", steps(`"explode", field=l`, `"aggregate", key=[], n="count(l)", sum="sum(float(l))", rows="count()"`), `{"n":2,"sum":19,"rows":3}`, ""},
@@ -34,11 +34,11 @@ func TestOneShapeInAllRows(t *testing.T) {
 		{"lists=", "in.xml", `<r><p><t>a</t></p><p><t>b</t></p></r>`, ", lists=[t]", nil, `{"t":["a"]} {"t":["b"]}`, ""},
 		{"an optional attribute", "in.xml", `<r><p><v of="m">9</v></p><p><v>2</v></p><p><v/></p></r>`, "", nil, `{"v":{"of":"m","text":9}} {"v":{"text":2}} {"v":null}`, "as_written="},
 		{"in a list", "in.xml", `<r><p><v of="m">9</v><v>1</v></p><p><v>2</v></p></r>`, "", nil, `{"v":[{"of":"m","text":9},{"text":1}]} {"v":[{"text":2}]}`, "as_written="},
-		{"namespaces", "in.xml", `<r xmlns:a="u"><p><a:link h="x"/><link>y</link><a:id>1</a:id></p><p><link>z</link></p></r>`, "", nil, `{"a:link":{"h":"x"},"link":"y","id":1} {"a:link":null,"link":"z","id":null}`, ""},
-		{"attributes of two namespaces", "in.xml", `<r xmlns:x="u"><p id="1" x:id="a"/><p x:id="b"/></r>`, "", nil, `{"id":1,"x:id":"a"} {"id":null,"x:id":"b"}`, ""},
+		{"namespaces", "in.xml", `<r xmlns:a="u"><p><a:link h="x"/><link>y</link><a:id>1</a:id></p><p><link>z</link></p></r>`, "", nil, `{"a:link":{"h":"x"},"link":"y","id":1} {"a:link":null,"link":"z","id":null}`, "as_written="},
+		{"attributes of two namespaces", "in.xml", `<r xmlns:x="u"><p id="1" x:id="a"/><p x:id="b"/></r>`, "", nil, `{"id":1,"x:id":"a"} {"id":null,"x:id":"b"}`, "as_written="},
 		{
 			"marked text", "in.xml", `<r><p><t>Turn <b>it <i>left</i></b>, now</t></p><p><t><b>Stop</b></t></p><p><t>Done</t></p></r>`, "", steps(`"derive", t="t.text"`),
-			`{"t":"Turn it left, now"} {"t":"Stop"} {"t":"Done"}`, "",
+			`{"t":"Turn it left, now"} {"t":"Stop"} {"t":"Done"}`, "as_written=",
 		},
 		{
 			"parents", "in.xml", orders, ", element=item, parents=true", steps(`"filter", where="sku != 'B'"`),

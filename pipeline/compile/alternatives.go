@@ -24,7 +24,11 @@ import (
 // confused with an XML name.
 func alternativeKey(a *lint.AmbiguousColumn) graph.Ref {
 	switch a.Kind {
-	case infer.SingleValue:
+	case infer.Untidy:
+		return graph.Ref{Block: a.Source.Name, Field: untidyPrefix + a.Field.Name}
+	case infer.RowText:
+		return graph.Ref{Block: a.Source.Name, Field: rowTextKey}
+	case infer.SingleValue, infer.MovedValue:
 		return graph.Ref{Block: a.Source.Name, Field: singlePrefix + a.Path}
 	case infer.PlainValue:
 		return graph.Ref{Block: a.Source.Name, Field: plainPrefix + a.Path}
@@ -32,7 +36,7 @@ func alternativeKey(a *lint.AmbiguousColumn) graph.Ref {
 	return graph.Ref{Block: a.Source.Name, Field: a.Field.Name}
 }
 
-const singlePrefix, plainPrefix = "single ", "plain "
+const singlePrefix, plainPrefix, untidyPrefix, rowTextKey = "single ", "plain ", "untidy ", "row text"
 
 // applyReadAlternatives applies the alternatives that change how a source's files are converted. It must run before
 // schema inference.
@@ -55,9 +59,48 @@ func (s *scenario) applyReadAlternatives(b *graph.Block) {
 // maxAlternativesTried limits how many times a pipeline that has an error is recompiled.
 const maxAlternativesTried = 12
 
+// compileFunc compiles a pipeline with a set of alternatives.
+type compileFunc func(alternatives map[graph.Ref]bool) (*Result, assumptions, error)
+
 // chooseAlternatives compiles with different sets of alternatives and returns the best result.
-func chooseAlternatives(src []byte, compile func(alternatives map[graph.Ref]bool) (*Result, assumptions, error)) (*Result, error) {
-	chosen, tried := map[graph.Ref]bool{}, map[string]bool{}
+//
+// A pipeline that does not compile with the corrected readings may have been written around the faults of release 0.4.
+// It then gets that release's reading of all columns, and so the same result.
+func chooseAlternatives(src []byte, compile compileFunc) (*Result, error) {
+	first, used, err := compile(nil)
+	if err != nil {
+		return first, err
+	}
+	corrected, untidy := map[graph.Ref]bool{}, map[graph.Ref]bool{}
+	for _, a := range used.ambiguous {
+		if a.Correction != "" {
+			corrected[alternativeKey(a)] = true
+		} else if a.Kind == infer.Untidy {
+			untidy[alternativeKey(a)] = true
+		}
+	}
+	if first.Diags.HasErrors() && len(corrected) > 0 {
+		if r, err := addAlternatives(src, corrected, compile); err != nil || !r.Diags.HasErrors() {
+			return r, err
+		}
+	}
+	best, err := addAlternatives(src, map[graph.Ref]bool{}, func(alternatives map[graph.Ref]bool) (*Result, assumptions, error) {
+		if len(alternatives) == 0 {
+			return first, used, nil
+		}
+		return compile(alternatives)
+	})
+	if err == nil && best.Diags.HasErrors() && len(untidy) > 0 { // There may be too many to try each, or src may not name them.
+		if r, err := addAlternatives(src, untidy, compile); err != nil || !r.Diags.HasErrors() {
+			return r, err
+		}
+	}
+	return best, err
+}
+
+// addAlternatives starts with the chosen alternatives, and adds each one that improves the result.
+func addAlternatives(src []byte, chosen map[graph.Ref]bool, compile compileFunc) (*Result, error) {
+	tried := map[string]bool{}
 	best, used, err := compile(chosen)
 	for err == nil && len(tried) < maxAlternativesTried {
 		groups := candidateGroups(used.ambiguous, best.Diags.HasErrors(), src)
@@ -84,15 +127,19 @@ func chooseAlternatives(src []byte, compile func(alternatives map[graph.Ref]bool
 // change at the same time.
 func candidateGroups(ambiguous []*lint.AmbiguousColumn, hasErrors bool, src []byte) (groups [][]graph.Ref) {
 	var misread []graph.Ref
-	var singles [][]graph.Ref
+	var singles, untidy [][]graph.Ref
 	byKind := map[infer.AlternativeKind][]graph.Ref{}
 	for _, a := range ambiguous {
 		switch {
 		case a.Chosen:
 		case a.IsLikelyMisread():
 			misread, singles = append(misread, alternativeKey(a)), append(singles, []graph.Ref{alternativeKey(a)})
+		case a.Kind == infer.Untidy:
+			if hasErrors && bytes.Contains(src, []byte(a.Field.Name)) {
+				untidy = append(untidy, []graph.Ref{alternativeKey(a)})
+			}
 		case a.Path != "" || a.Kind == infer.ShortClock:
-		case hasErrors && (bytes.Contains(src, []byte(a.Field.Name)) || a.Kind == infer.ListAsJSON || a.Kind == infer.DurationText || a.Kind == infer.DecimalText || a.Kind == infer.BlankText):
+		case hasErrors && (bytes.Contains(src, []byte(a.Field.Name)) || a.Kind == infer.ListAsJSON || a.Kind == infer.DurationText || a.Kind == infer.DecimalText):
 			singles, byKind[a.Kind] = append(singles, []graph.Ref{alternativeKey(a)}), append(byKind[a.Kind], alternativeKey(a))
 		}
 	}
@@ -105,7 +152,7 @@ func candidateGroups(ambiguous []*lint.AmbiguousColumn, hasErrors bool, src []by
 			groups = append(groups, byKind[kind])
 		}
 	}
-	return groups
+	return append(groups, untidy...) // These come last, so that a pipeline of release 0.4 gets the alternatives that it had.
 }
 
 // attemptKey returns a unique key for trying group in addition to the chosen alternatives. The chosen set only
@@ -130,6 +177,15 @@ func isImprovement(current, previous *lang.Diagnostics) bool {
 // applyAlternatives gives the columns of a source the interpretations that were chosen for this attempt.
 func (s *scenario) applyAlternatives(b *graph.Block, t *infer.Table) {
 	t.ReadOptions.SimpleHeader = false
+	t.Tidy(func(alternative infer.Alternative) bool {
+		a := &lint.AmbiguousColumn{Alternative: alternative, Source: b}
+		isDefault := a.Correction != ""
+		if !s.Language.ReadsLiterally {
+			isDefault, a.Correction = true, ""
+		}
+		a.Chosen, s.ambiguous = s.alternatives[alternativeKey(a)], append(s.ambiguous, a)
+		return isDefault != a.Chosen
+	})
 	for _, alternative := range t.Alternatives() {
 		a := &lint.AmbiguousColumn{Alternative: alternative, Source: b}
 		if a.IsSectionNumber() && !s.Language.GuessesSectionNumbers {

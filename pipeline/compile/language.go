@@ -57,25 +57,48 @@ func (s *scenario) warnOfChangedDefaults() {
 		return
 	}
 	for _, n := range s.changedDefaults {
-		if column, _, _ := strings.Cut(n.Column, "/"); column == "" || s.reachesSink(n.source, column) {
+		if column, _, _ := strings.Cut(n.Column, "/"); column == "" || s.usesColumn(n.source, column, column == n.Column) {
 			s.Diags.Add(lang.CodeContract, n.source.Pos, n.source.Width(), "source %q: %s", n.source.Name, n.Text).Warn().WithHint(confirmDefault)
 		}
 	}
 }
 
-// reachesSink reports whether a sink writes an output column of b, or a copy of it.
-func (s *scenario) reachesSink(b *graph.Block, column string) bool {
-	for _, sink := range s.Blocks {
-		if sink.Kind != plan.KindSink {
-			continue
-		}
-		for _, in := range sink.Inputs {
-			for _, name := range in.Schema.Names() {
-				if source, original := in.Block.SourceOfColumn(name); source == b && original == column {
+// usesColumn reports whether a sink, a step or a condition reads a column of source, or a copy of it. If exceptUnnested is
+// set, explode does not count, because it treats a single value like a list of one.
+func (s *scenario) usesColumn(source *graph.Block, column string, exceptUnnested bool) bool {
+	copies := map[graph.Ref]bool{{Block: source.Name, Field: column}: true}
+	for _, b := range s.OrderedBlocks() {
+		for _, in := range b.Upstream() {
+			for _, name := range columnsRead(b, in) {
+				if copies[graph.Ref{Block: in.Block.Name, Field: name}] && !(exceptUnnested && slices.Contains(b.Properties().Unnests, name)) {
 					return true
 				}
 			}
 		}
+		for name, origins := range b.FromFields {
+			if !slices.Contains(b.Properties().Unnests, name) && slices.ContainsFunc(origins, func(r graph.Ref) bool { return copies[r] }) {
+				copies[graph.Ref{Block: b.Name, Field: name}] = true
+			}
+		}
 	}
 	return false
+}
+
+// columnsRead returns the columns of an input that b does not merely pass on or drop.
+func columnsRead(b *graph.Block, in *graph.Stream) []string {
+	columns := graph.ConditionColumns(b, in)
+	switch {
+	case b.Kind == plan.KindSink, in == b.Right && b.Step != nil && b.Step.Where+b.Step.Func != "":
+		return in.Schema.Names()
+	case b.Step == nil || b.InSchema == nil || b.OutSchema == nil:
+		return columns
+	case in == b.Right:
+		for _, on := range b.Step.On {
+			columns = append(columns, on.Right)
+		}
+	}
+	if slices.Contains(b.Inputs, in) {
+		columns = append(columns, graph.ComputedColumns(b)...)
+	}
+	return columns
 }

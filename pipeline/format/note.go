@@ -24,6 +24,8 @@ const (
 	// ChangedDefault means that release 0.3 read the file differently. The text names the option that gives that
 	// result. Column may be the path of an XML element, and is empty if all columns are affected.
 	ChangedDefault
+	// MovedValue means that release 0.4 gave an XML value another name. Column is its path.
+	MovedValue
 )
 
 // Warningf formats a note and marks it as a warning.

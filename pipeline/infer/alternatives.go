@@ -31,6 +31,8 @@ type Alternative struct {
 	// Uneven is true if the numbers have fractions of different lengths or an exponent. Amounts that are written in
 	// a fixed format have neither.
 	Uneven bool
+	// Correction is set by Table.Tidy if the literal reading is a wrong result. It says what changes, and how to undo it.
+	Correction string
 }
 
 // IsSectionNumber reports whether the alternative reads values such as 1.10 as text.
@@ -56,7 +58,11 @@ const (
 	PlainValue                               // default: an XML element is an object in all rows; alternative: only where it has members
 	ShortClock                               // default: text such as 9:05, which may be hours or minutes; no alternative type
 	SimpleHeader                             // default: the detected header; alternative: the header with plan.TableOptions.SimpleHeader
-	BlankText                                // default: blank strings are missing values of a typed column; alternative: text
+
+	// Table.Tidy offers the remaining kinds. The language version decides which reading is the default.
+	Untidy     // literal: text; tidy: the type of the values apart from blanks and repeated headers
+	RowText    // literal: XML rows with only text have their own column; tidy: the text of all rows is in one column
+	MovedValue // literal: an XML value is renamed only where its name collides; tidy: in all rows
 )
 
 // maxFractions is the maximum number of distinct fractional numbers that are remembered per column.
@@ -78,7 +84,7 @@ type notation struct {
 	unevenDate             string // an example that lacks a leading zero
 	lists, nonLists        bool   // whether the JSON values include lists, and whether they include non-lists
 	nullElements           bool
-	blanks, nulls          bool            // whether values are missing because they are blank strings, and for other reasons
+	blanks                 []string        // the distinct JSON strings of only spaces
 	listPaths              map[string]bool // see Table.ListPaths; true if some element is a string
 	nested                 int             // count of lists and objects so far
 	part                   part            // see Table.SampledShapes
@@ -197,7 +203,7 @@ func (s *notation) addListPaths(raw []byte, path string) {
 // merge adds the statistics from another file.
 func (s *notation) merge(o *notation) {
 	s.part.merge(&o.part)
-	s.blanks, s.nulls = s.blanks || o.blanks, s.nulls || o.nulls
+	s.blanks = union(s.blanks, o.blanks)
 	s.dates, s.unevenDate = s.dates+o.dates, cmp.Or(s.unevenDate, o.unevenDate)
 	if s.fractions == nil {
 		s.fractions = map[string]bool{}
@@ -338,8 +344,6 @@ func (t *Table) alternativeOf(f plan.Field) (a Alternative, ok bool) {
 	case plan.IsWide(f.Type):
 		return Alternative{Kind: DecimalText, Field: withType("string")}, true
 	case t.declared[f.Name] && f.Type != "json": // a database has declared the type
-	case s.blanks && f.Type != "string" && f.Type != "json" && s.padded+s.exponent == "":
-		return Alternative{Kind: BlankText, Field: plan.Field{Name: f.Name, Type: "string", Nullable: s.nulls}}, true
 	case f.Type == "float64" && t.ReadOptions.Decimal == "":
 		a, ok = s.asIdentifier()
 		a.Field = withType("string")

@@ -67,6 +67,11 @@ func (t *Table) Retype(newField plan.Field, declared string) {
 		}
 		newField.Nullable = newField.Nullable || t.hasEmpty[f.Name]
 	}
+	if _, isUntidy := t.tidyTypes[f.Name]; isUntidy && newField.Type != "string" && newField.Type != "json" {
+		t.tidyTypes[f.Name] = newField // Tidy still decides whether blanks are allowed.
+	} else {
+		delete(t.tidyTypes, f.Name)
+	}
 	*f = newField
 	if declared != "" {
 		t.ReadOptions.Types = maps.Clone(t.ReadOptions.Types)

@@ -76,6 +76,10 @@ type Table struct {
 	partitions     map[string]bool // partition columns from directory names
 	revisedHeader  bool            // see plaintext.Findings.RevisedHeader
 	shapes         *plan.XMLShapes // shapes of the sampled rows of an XML document
+
+	tidyTypes  map[string]plan.Field // the types that columns have without their untidy values; see Tidy
+	onlyBlanks map[string]bool       // columns without any other value
+	rowText    map[string]bool       // see plaintext.Findings.RowText
 }
 
 // ForContract returns the options that a source with a contract needs for the file. With a contract, null= applies
@@ -85,7 +89,10 @@ func (t *Table) ForContract() (opts plan.ReadOptions, omitted []string) {
 	opts = t.ReadOptions
 	opts.Null, opts.InferredNullMarkers, opts.Types, opts.XML = slices.Clone(opts.Null), nil, nil, nil
 	for _, n := range t.ReadOptions.InferredNullMarkers {
-		if slices.ContainsFunc(t.Fields, func(f plan.Field) bool { return f.Type == "string" && !t.valueless[f.Name] && t.markers[f.Name][n] }) {
+		if slices.ContainsFunc(t.Fields, func(f plan.Field) bool {
+			s := cmp.Or(t.notations[f.Name], &notation{})
+			return f.Type == "string" && !t.valueless[f.Name] && (t.markers[f.Name][n] || slices.Contains(s.blanks, n))
+		}) {
 			omitted = append(omitted, n)
 		} else {
 			opts.Null = append(opts.Null, n)
@@ -174,7 +181,7 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 	t.Notes = append(t.Notes, plain.LateNotes.All()...)
 	t.ReadOptions.NeedsVersion4, t.revisedHeader = plain.NeedsVersion4, plain.RevisedHeader
 	if plain.Shapes != nil {
-		t.ReadOptions.XML, t.shapes = plain.UsedShapes, plain.Shapes()
+		t.ReadOptions.XML, t.shapes, t.rowText = plain.UsedShapes, plain.Shapes(), plain.RowText
 	}
 	if t.ReadOptions.Encoding == "" {
 		if enc, decoded := plaintext.GuessEncoding(sampled.Data); enc != "" {
@@ -216,10 +223,19 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 	if t.revisedHeader && !opts.NoHeader && opts.HeaderHeight() == 0 {
 		t.noteChangedDefault("", "more than one row could be the header; set header_row= on @source to choose another")
 	}
+	for _, name := range plain.RepeatedLabels { // Taken literally, a repeated header is a row.
+		column := cols.indexOf(name)
+		cols.list[column].repeatsLabel, t.Sampled = true, max(t.Sampled, 1)
+	}
 	t.assignTypes(cols)
 	for _, name := range plain.Durations {
 		if f, s := t.findField(name), t.notations[name]; s != nil && s.clocks == s.values {
-			t.Retype(plan.Field{Name: name, Type: "duration", Nullable: f.Nullable, Stored: plan.Elapsed}, "")
+			duration := plan.Field{Name: name, Type: "duration", Nullable: f.Nullable, Stored: plan.Elapsed}
+			if slices.Contains(plain.RepeatedLabels, name) {
+				t.tidyTypes[name] = duration
+				continue
+			}
+			t.Retype(duration, "")
 			if opts.Types[name] == "" {
 				t.noteChangedDefault(name, fmt.Sprintf(`column %[1]q is read as a duration; set types=["%[1]s=string"] on @source to read it as text`, name))
 			}
@@ -366,6 +382,7 @@ func (t *Table) sampleJSON(head format.Head, jsonFormat format.Format[*jsonl.Tab
 	var firstRows []map[int]string
 	var raw [][]byte // the current row's values, by column
 	var keys []int
+	isXML := t.ReadOptions.SourceFormat == xmlrows.Def.Name
 	for s.NextLine() {
 		keys = keys[:0]
 		nextCol := 0
@@ -391,8 +408,8 @@ func (t *Table) sampleJSON(head format.Head, jsonFormat format.Format[*jsonl.Tab
 			continue
 		}
 		for _, col := range keys {
-			cols.list[col].addJSON(raw[col])
-			cols.list[col].notation.addJSON(raw[col], t.ReadOptions.SourceFormat == xmlrows.Def.Name)
+			cols.list[col].addJSON(raw[col], isXML)
+			cols.list[col].notation.addJSON(raw[col], isXML)
 		}
 		t.Sampled++
 		if len(firstRows) < rows {
@@ -404,7 +421,7 @@ func (t *Table) sampleJSON(head format.Head, jsonFormat format.Format[*jsonl.Tab
 		}
 	}
 	for _, c := range cols.list {
-		c.missing = t.Sampled - c.values - c.markerCount
+		c.missing = t.Sampled - c.values - c.markerCount - len(c.untidy)
 	}
 	for _, row := range firstRows {
 		values := make([]*string, len(cols.list))

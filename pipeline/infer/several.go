@@ -87,6 +87,7 @@ func mergeInputs(inputs []input, formatName string, opts plan.ReadOptions, rows 
 			if opts.Decimal == "" && opts.Thousands == "" && t.separators != nil {
 				t.mergeNumberStyles(incoming, filepath.Base(name))
 			}
+			t.mergeUntidy(incoming)
 			t.mergeTypes(incoming, filepath.Base(name))
 			t.Sampled, t.SampledAll = t.Sampled+incoming.Sampled, t.SampledAll && incoming.SampledAll
 		default:

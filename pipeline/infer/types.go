@@ -60,7 +60,8 @@ type column struct {
 	firstString    string // the first JSON string
 	candidates     []*candidateType
 	markers        map[string]bool // the common null markers that occur in the column
-	blanks         []string        // the JSON strings of only spaces, with their quotes; see resolveBlanks
+	untidy         [][]byte        // the JSON strings that are blank or, in XML, unusual numbers; see resolveUntidy
+	repeatsLabel   bool            // the reader skipped a repetition of the header
 	styles         styleTracker
 	textCause      textCause
 	numericStrings numericStrings
@@ -117,6 +118,11 @@ func (c *column) remember(s []byte, m valueClass) {
 // isPlainNumeric reports whether the values are plain integers or plain decimals.
 func (c *column) isPlainNumeric() bool {
 	return len(c.candidates) > 0 && (c.candidates[0].name == "int64" || c.candidates[0].name == "float64")
+}
+
+// hasLongIntegers reports whether the values are integers, of which a float cannot represent all.
+func (c *column) hasLongIntegers() bool {
+	return c.isPlainNumeric() && !slices.ContainsFunc(c.candidates, func(t *candidateType) bool { return t.name == "float64" })
 }
 
 // onlyNumbers reports whether all remaining candidate types are numeric, so that an integer fits all of them.
@@ -256,35 +262,18 @@ func textOf(raw []byte) string {
 	return s
 }
 
-// addJSON records a raw JSON value.
-func (c *column) addJSON(raw []byte) {
+// addJSON records a raw JSON value. numbersWereText is as for notation.addJSON.
+func (c *column) addJSON(raw []byte, numbersWereText bool) {
 	switch {
 	case c.isRedundantNumber(raw), c.seen[string(raw)] == isValue:
 		c.values++
 	case c.seen[string(raw)] == isMarker:
 		c.markerCount++
-	case raw[0] == '"' && len(bytes.Trim(raw, "\" \u00a0\u3000")) == 0:
-		c.blanks = append(c.blanks, string(raw))
+	case isBlank(raw), numbersWereText && respelled(raw) != nil:
+		c.untidy = append(c.untidy, bytes.Clone(raw))
 	default:
 		c.remember(raw, c.classifyJSON(raw))
 	}
-}
-
-// resolveBlanks decides whether a column's blank JSON strings are missing values, as in CSV, or text. Outside a workbook,
-// they are missing only among numbers, which would otherwise become strings.
-func (c *column) resolveBlanks(inWorkbook bool) {
-	isTyped := c.values > 0 && len(c.candidates) > 0 && c.candidates[0].name != "json"
-	missing := isTyped && (inWorkbook || c.isPlainNumeric())
-	c.notation.blanks, c.notation.nulls = missing && len(c.blanks) > 0, c.missing > 0
-	for _, raw := range c.blanks {
-		if missing {
-			c.markers[strings.Trim(raw, `"`)] = true
-			c.markerCount++
-		} else {
-			c.classifyJSON([]byte(raw))
-		}
-	}
-	c.blanks = nil
 }
 
 // classifyJSON is like classify, for a raw JSON value.
@@ -341,8 +330,9 @@ func (t *Table) assignTypes(cols *columns) {
 	if style >= 0 {
 		t.ReadOptions.Decimal, t.ReadOptions.Thousands = cols.styles[style].options()
 	}
+	t.tidyTypes, t.onlyBlanks, t.longIntegers = map[string]plan.Field{}, map[string]bool{}, map[string]bool{}
 	for _, c := range cols.list {
-		c.resolveBlanks(t.ReadOptions.SourceFormat == "xlsx")
+		t.resolveUntidy(c)
 		if !c.nested { // JSON is not a candidate here, so a mix of strings and numbers becomes text
 			c.candidates = slices.DeleteFunc(c.candidates, func(t *candidateType) bool { return t.name == "json" })
 		}
@@ -363,13 +353,13 @@ func (t *Table) assignTypes(cols *columns) {
 		t.separators[f.Name] = c.styles.separatorsOf(&f, style)
 		t.Fields = append(t.Fields, f)
 	}
-	t.valueless, t.codes, t.longIntegers = map[string]bool{}, map[string]bool{}, map[string]bool{}
+	t.valueless, t.codes = map[string]bool{}, map[string]bool{}
 	t.hasEmpty, t.notations = map[string]bool{}, map[string]*notation{}
 	for i, c := range cols.list {
 		f := &t.Fields[i]
 		t.valueless[c.name], t.codes[c.name] = c.values == 0, c.textCause.hasCode
 		t.hasEmpty[c.name], t.notations[c.name] = c.empty > 0, &c.notation
-		t.longIntegers[c.name] = c.isPlainNumeric() && !slices.ContainsFunc(c.candidates, func(t *candidateType) bool { return t.name == "float64" })
+		t.longIntegers[c.name] = t.longIntegers[c.name] || c.hasLongIntegers()
 		marked := false
 		for _, m := range slices.Sorted(maps.Keys(c.markers)) {
 			null := &t.ReadOptions.InferredNullMarkers

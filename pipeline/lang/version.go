@@ -16,6 +16,9 @@ type Version struct {
 	Nulls string
 	// GuessesSectionNumbers reads a column as text if its sample has values such as 1.1 and 1.10.
 	GuessesSectionNumbers bool
+	// ReadsLiterally keeps a column of JSON or XML as text if it has blank strings or numbers such as .5, unless the
+	// pipeline needs another type. Where a reader corrects a wrong result of release 0.4, the pipeline gets a warning.
+	ReadsLiterally bool
 	// AllowsChangesAsRows lets a pipeline that ignores the operation column of a CDC source take each change for a new
 	// row, if it cannot run or resume otherwise.
 	AllowsChangesAsRows bool
@@ -28,7 +31,7 @@ type Version struct {
 // Versions returns all versions, oldest first.
 func Versions() []Version {
 	return []Version{
-		{Name: "0.4", Nulls: "reject", GuessesSectionNumbers: true, AllowsChangesAsRows: true, AllowsMisspeltMembers: true, AllowsNarrowerCopies: true},
+		{Name: "0.4", Nulls: "reject", GuessesSectionNumbers: true, ReadsLiterally: true, AllowsChangesAsRows: true, AllowsMisspeltMembers: true, AllowsNarrowerCopies: true},
 		{Name: "0.5", Nulls: "sql"},
 	}
 }

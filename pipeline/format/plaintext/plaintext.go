@@ -57,6 +57,10 @@ type Findings struct {
 	RevisedHeader bool
 	// Durations lists the columns that have cells formatted as elapsed time.
 	Durations []string
+	// RepeatedLabels lists the columns that had a label in a skipped repetition of the header.
+	RepeatedLabels []string
+	// RowText says for each column of an XML document whether all its values are the own text of rows.
+	RowText map[string]bool
 	// Shapes returns the shapes seen so far in the rows of an XML document. It is nil for other formats.
 	Shapes func() *plan.XMLShapes
 	// UsedShapes holds the shapes that are used to convert the rows.

@@ -137,7 +137,7 @@ func isOpenDocument(z *zip.Reader) bool {
 // Matching returns the files in an archive whose names match pattern, ignoring case, sorted by name. A pattern
 // without a slash matches in every directory.
 func Matching(z *zip.Reader, pattern string) ([]*zip.File, error) {
-	var found []*zip.File
+	var found, withBackslashes []*zip.File
 	for _, f := range z.File {
 		name := f.Name
 		if !strings.Contains(pattern, "/") {
@@ -150,6 +150,12 @@ func Matching(z *zip.Reader, pattern string) ([]*zip.File, error) {
 		if matches && !isIgnored(f) {
 			found = append(found, f)
 		}
+		if matches, err := path.Match(strings.ToLower(pattern), strings.ToLower(strings.ReplaceAll(f.Name, "/", `\`))); err == nil && matches && !isIgnored(f) {
+			withBackslashes = append(withBackslashes, f)
+		}
+	}
+	if len(found) == 0 { // The pattern may describe the names as Windows stored them.
+		found = withBackslashes
 	}
 	if len(found) == 0 {
 		f, err := Member(z, pattern) // the pattern may be a literal file name; if it is not, the error lists the files

@@ -27,11 +27,12 @@ type table struct {
 	totals  []plan.Range
 	header  [][]string // the texts of the header's rows
 
-	lookahead []row // rows that were read ahead and not yet returned
-	ended     bool
-	lastRow   int    // the number of the last row that was returned
-	hasValues []bool // whether each column has contained a value other than a label
-	reported  map[string]bool
+	lookahead        []row // rows that were read ahead and not yet returned
+	ended            bool
+	lastRow          int    // the number of the last row that was returned
+	hasValues        []bool // whether each column has contained a value other than a label
+	reported         map[string]bool
+	onRepeatedHeader func(row)
 }
 
 // readAhead reads until n rows are buffered, and reports whether the sheet has that many.
@@ -143,6 +144,7 @@ func (t *table) next() (row, error) {
 		}
 		if t.repeatsHeader(r) {
 			t.warn("header", "row %d repeats the header, and is skipped like any later repetition; set range= on @source to read only one table", r.number)
+			t.onRepeatedHeader(r)
 			continue
 		}
 		t.fillMerged(&r)

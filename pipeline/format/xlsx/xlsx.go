@@ -50,6 +50,7 @@ func Convert(t *plaintext.Text, in plaintext.File, opts *plan.ReadOptions) (io.R
 		t.Note("reading sheet %q and not %s; set sheet= on @source to read another", s.name, format.Quote(otherSheets))
 	}
 	c := &converter{usedNames: nameSet{}, table: table{rowReader: rowReader{book: b, sheet: s.name}, text: t, options: &opts.TableOptions, reported: map[string]bool{}}}
+	c.onRepeatedHeader = c.recordLabels
 	c.merges.mode, c.merges.readRange = opts.Merged, opts.Range
 	if c.merges.pending, err = b.mergedRanges(s.part); err != nil {
 		return nil, err
@@ -136,15 +137,28 @@ type column struct {
 	// wantsNumber is true if the source reads the column as a number, so any zero padding from the cell format is
 	// ignored.
 	wantsNumber bool
+	wantsJSON   bool
 }
 
 // setName gives a column a unique name.
 func (c *converter) setName(index int, name string) {
 	name = c.usedNames.unique(name)
-	wantsNumber := slices.ContainsFunc(c.text.SourceColumns, func(f plan.Field) bool {
-		return f.Type != "string" && plan.NormalizeName(f.Name) == plan.NormalizeName(name)
-	})
-	c.columns[index] = column{name, append(jsonl.AppendString(nil, name), ':'), wantsNumber}
+	col := column{name: name, key: append(jsonl.AppendString(nil, name), ':')}
+	for _, f := range c.text.SourceColumns {
+		if f.Type != "string" && plan.NormalizeName(f.Name) == plan.NormalizeName(name) {
+			col.wantsNumber, col.wantsJSON = true, f.Type == "json"
+		}
+	}
+	c.columns[index] = col
+}
+
+// recordLabels adds the labels of a repeated header to the findings.
+func (c *converter) recordLabels(r row) {
+	for i, col := range c.columns {
+		if v := r.at(i); v.kind == kindLabel && v.text != "" && !slices.Contains(c.text.RepeatedLabels, col.name) {
+			c.text.RepeatedLabels = append(c.text.RepeatedLabels, col.name)
+		}
+	}
 }
 
 // nameByPosition names the columns of a sheet without a header. It runs before the first row is written, so that the
@@ -182,7 +196,7 @@ func (c *converter) appendLine(dst []byte) ([]byte, error) {
 		c.observe(v, i, r.number)
 		dst, separator = append(append(dst, separator), col.key...), ','
 		switch {
-		case v.text == "", col.wantsNumber && strings.TrimSpace(v.text) == "":
+		case v.text == "", col.wantsNumber && !col.wantsJSON && strings.TrimSpace(v.text) == "":
 			dst = append(dst, "null"...)
 		case v.kind == kindCode && col.wantsNumber:
 			dst = append(dst, v.number...)

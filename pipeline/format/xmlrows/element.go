@@ -14,7 +14,8 @@ type element struct {
 	attributes []*element
 	children   []*element
 	text       []byte
-	offset     int // offset of the element in its parent's text
+	offset     int  // offset of the element in its parent's text
+	isRowText  bool // the element stands for the own text of a row
 }
 
 // xsiNamespace is the namespace of attributes such as xsi:nil and xsi:type, which are not data.

@@ -13,9 +13,9 @@ import (
 
 // encoder encodes elements as JSON, using one consistent shape for each path.
 type encoder struct {
-	naming naming
-	// numbers holds the numeric columns. It is nil while the columns are being inferred.
-	numbers               map[string]bool
+	naming                naming
+	rowText               map[string]bool // see plaintext.Findings.RowText; nil if the columns are known
+	numbers               map[string]bool // the numeric columns
 	lists, objects, mixed map[string]bool
 	names                 map[string]string
 	// scalars holds the columns that the source reads as single values, regardless of their shape in other rows.
@@ -37,7 +37,7 @@ func newEncoder(shapes *plan.XMLShapes, wanted []plan.Field, lateNotes *format.L
 		}
 		return m
 	}
-	c := &encoder{lists: map[string]bool{}, scalars: map[string]bool{}, lateNotes: lateNotes, reported: map[string]bool{}}
+	c := &encoder{numbers: map[string]bool{}, lists: map[string]bool{}, scalars: map[string]bool{}, lateNotes: lateNotes, reported: map[string]bool{}}
 	if shapes != nil {
 		c.lists, c.objects, c.mixed, c.names = set(shapes.Lists), set(shapes.Objects), set(shapes.Mixed), shapes.Names
 		c.objectsKnown = len(shapes.Objects) > 0
@@ -53,9 +53,6 @@ func newEncoder(shapes *plan.XMLShapes, wanted []plan.Field, lateNotes *format.L
 			path = withoutPrefixes(path, prefixed)
 			c.objects[path], c.reported[path] = false, true
 		}
-	}
-	if wanted != nil {
-		c.numbers = map[string]bool{}
 	}
 	for _, f := range wanted {
 		c.numbers[f.Name] = plan.IsNumber(f.Type)
@@ -85,7 +82,17 @@ func (c *encoder) reportReshaped(path, name, shape string) {
 	c.lateNotes.AddAbout(format.ChangedDefault, path, fmt.Sprintf("element %[1]q is %[2]s in all rows, because it is one in some; set as_written=[%[1]q] on @source to keep its shape in each row", path, shape))
 }
 
-// noteInferredShapes enables reportReshaped, except for the lists that the source or its contract requests.
+// reportPrefixed adds a note, once per name, about a member of the element at path that keeps its namespace prefix.
+func (c *encoder) reportPrefixed(path, name, prefixed string) {
+	option := pathOf(path, anyPrefix+name)
+	if c.reshaped == nil || c.reshaped[option] {
+		return
+	}
+	c.reshaped[option] = true
+	c.lateNotes.AddAbout(format.ChangedDefault, pathOf(path, name), fmt.Sprintf("%q and %q are read separately, because their namespaces differ; set as_written=[%q] on @source to read them as one", name, prefixed, option))
+}
+
+// noteInferredShapes enables reportPrefixed and reportReshaped, except for the lists that the source or its contract requests.
 func (c *encoder) noteInferredShapes(requested *plan.XMLShapes, wanted []plan.Field) {
 	c.reshaped = map[string]bool{}
 	for _, f := range wanted {
@@ -103,6 +110,7 @@ func (c *encoder) members(e *element, path string) []group {
 	nameOf := func(part *element) string {
 		if len(c.names) > 0 {
 			if name := c.names[nameKey(path, part.name, part.namespace)]; name != "" {
+				c.reportPrefixed(path, part.name, name)
 				return name
 			}
 		}
@@ -114,12 +122,10 @@ func (c *encoder) members(e *element, path string) []group {
 		usedNames[g.name] = true
 	}
 	for i, g := range attributes {
-		if usedNames[g.name] || c.naming.children[pathOf(path, g.name)] {
-			attributes[i].name = attributePrefix + g.name
-		}
+		attributes[i].name = c.nameOrRenamed(path, g.name, attributePrefix+g.name, usedNames[g.name])
 		usedNames[g.name] = true
 	}
-	ownText := &element{text: e.text}
+	ownText := &element{text: e.text, isRowText: path == ""}
 	if c.mixed[path] || e.isMixed() {
 		ownText.text = e.appendAllText(nil)
 	}
@@ -127,12 +133,19 @@ func (c *encoder) members(e *element, path string) []group {
 	if ownText.value() == "" {
 		return members
 	}
-	return append(members, group{c.naming.ofText(path, usedNames), []*element{ownText}})
+	name := c.naming.otherText
+	if path != "" || name == "" || usedNames[name] {
+		name = c.nameOrRenamed(path, textName, ownTextName, usedNames[textName])
+	}
+	return append(members, group{name, []*element{ownText}})
 }
 
 // appendMembers appends the members of e, each preceded by a comma.
 func (c *encoder) appendMembers(dst []byte, e *element, path string) []byte {
 	for _, g := range c.members(e, path) {
+		if isText, known := c.rowText[g.name]; path == "" && c.rowText != nil && (isText || !known) {
+			c.rowText[g.name] = g.elements[0].isRowText
+		}
 		dst = c.appendGroup(append(jsonl.AppendString(append(dst, ','), g.name), ':'), g, pathOf(path, g.name))
 	}
 	return dst
@@ -151,7 +164,7 @@ func enclose(dst []byte, start int) []byte {
 func (c *encoder) appendGroup(dst []byte, g group, path string) []byte {
 	first := g.elements[0]
 	isList, known := c.lists[path]
-	isList = (isList || !known && c.lists[g.name]) && !c.scalars[path] && (first.name != "" || path == c.naming.rowText)
+	isList = (isList || !known && c.lists[g.name]) && !c.scalars[path] && (first.name != "" || path == c.naming.otherText)
 	switch {
 	case len(g.elements) == 1 && (!isList || first.isValue() && first.value() == ""):
 		return c.appendElement(dst, first, path)
@@ -183,7 +196,7 @@ func (c *encoder) appendElement(dst []byte, e *element, path string) []byte {
 		return append(dst, "null"...)
 	case text.IsNumber([]byte(s)): // writing it unquoted is safe, because a text column reads a JSON number exactly as written
 		return append(dst, s...)
-	case text.IsNumber([]byte(text.Respell(s))) && (c.numbers[path] || c.numbers == nil && !c.lists[path]):
+	case c.numbers[path] && text.IsNumber([]byte(text.Respell(s))):
 		return append(dst, text.Respell(s)...)
 	default:
 		return jsonl.AppendString(dst, s)

@@ -1,10 +1,12 @@
 package xmlrows
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
 )
 
 // These names cannot collide with others, because XML names contain no spaces.
@@ -15,63 +17,100 @@ const (
 
 const textName = "text"
 
+// anyPrefix starts a name in as_written= that stands for the same name in all namespaces.
+const anyPrefix = "*:"
+
 // naming resolves collisions of names for a whole document, so that a value's column does not depend on what else its
-// row contains. The keys of its maps are paths.
+// row contains.
 type naming struct {
-	children map[string]bool // an attribute with the same path gets attributePrefix
-	ownText  map[string]bool // textName is taken within these elements
-	// rowText is the column for the text of rows, if that column is named after the row element.
-	rowText string
+	// renamed holds the new paths of the attributes and texts whose name collides within one of the first rows.
+	renamed map[string]bool
+	// aloneText is the column for a row that has only text. otherText, if set, is that for the text of other rows.
+	aloneText, otherText string
 }
 
-// newNaming considers the first rows of a document, and the columns of the source if they are known.
-func newNaming(rows []*element, rowName string, wanted []plan.Field) naming {
-	n := naming{children: map[string]bool{}, ownText: map[string]bool{}}
-	var onlyText, textAndMore bool
+// chooseNames considers the first rows of a document, and the columns of the source if they are known.
+func (c *encoder) chooseNames(rows []*element, rowName string, wanted []plan.Field, asWritten []string) {
+	n := naming{renamed: map[string]bool{}, aloneText: rowName}
+	taken := map[string]bool{}
 	for _, row := range rows {
-		n.add(row, "")
-		onlyText = onlyText || row.value() != "" && row.isValue()
-		textAndMore = textAndMore || row.value() != "" && !row.isValue()
-	}
-	wants := func(name string) bool {
-		return slices.ContainsFunc(wanted, func(f plan.Field) bool { return plan.NormalizeName(f.Name) == plan.NormalizeName(name) })
-	}
-	for _, f := range wanted {
-		if name, ok := strings.CutPrefix(f.Name, attributePrefix); ok {
-			n.children[name] = true
-		} else if !wants(attributePrefix + f.Name) { // The one column takes both the attribute and the child.
-			delete(n.children, f.Name)
+		c.findCollisions(row, "", n.renamed)
+		for _, part := range slices.Concat(row.attributes, row.children) {
+			taken[part.name] = true
 		}
 	}
-	n.ownText[""] = n.ownText[""] || wants(ownTextName)
-	wantsText := wants(ownTextName) || wants(textName) && !n.ownText[""]
-	if wants(rowName) && !wantsText || wanted == nil && onlyText && !textAndMore {
-		n.rowText = rowName
+	find := func(name string) int {
+		return slices.IndexFunc(wanted, func(f plan.Field) bool { return plan.NormalizeName(f.Name) == plan.NormalizeName(name) })
 	}
-	return n
-}
-
-func (n *naming) add(e *element, path string) {
-	for _, part := range slices.Concat(e.attributes, e.children) {
-		if part.name == textName {
-			n.ownText[path] = true
+	for path := range n.renamed {
+		_, name, _ := strings.Cut(path, " ")
+		old := find(name)
+		wouldBeMissed := wanted != nil && !strings.Contains(path, "/") && (find(path) < 0 || old >= 0 && !wanted[old].Nullable)
+		if wouldBeMissed || slices.Contains(asWritten, path) {
+			delete(n.renamed, path)
 		}
 	}
-	for _, child := range e.children {
-		n.children[pathOf(path, child.name)] = true
-		n.add(child, pathOf(path, child.name))
+	switch hasText, hasOwnText := find(textName) >= 0 && !taken[textName], find(ownTextName) >= 0; {
+	case find(rowName) >= 0:
+		if find(textName) < 0 && !hasOwnText && !taken[rowName] {
+			n.otherText = rowName
+		}
+	case hasOwnText:
+		n.aloneText = ownTextName
+	case hasText:
+		n.aloneText = textName
+	}
+	c.naming = n
+}
+
+func (c *encoder) findCollisions(e *element, path string, renamed map[string]bool) {
+	if e.isValue() {
+		return
+	}
+	for _, g := range c.members(e, path) {
+		if strings.Contains(g.name, " ") {
+			renamed[pathOf(path, g.name)] = true
+		}
+		for _, member := range g.elements {
+			c.findCollisions(member, pathOf(path, g.name), renamed)
+		}
 	}
 }
 
-// ofText returns the name for the text of the element at path, whose other members have the names in used.
-func (n *naming) ofText(path string, used map[string]bool) string {
-	switch {
-	case path == "" && n.rowText != "" && !used[n.rowText]:
-		return n.rowText
-	case n.ownText[path] || used[textName]:
-		return ownTextName
+// nameOrRenamed chooses between the two names of an attribute or text within the element at path.
+func (c *encoder) nameOrRenamed(path, name, renamed string, collides bool) string {
+	if collides {
+		return renamed
 	}
-	return textName
+	newPath := pathOf(path, renamed)
+	if !c.naming.renamed[newPath] {
+		return name
+	}
+	if !c.reported[newPath] {
+		c.reported[newPath] = true
+		c.lateNotes.AddAbout(format.MovedValue, newPath, fmt.Sprintf("%[1]q has that name in all rows, because %[2]q is taken in some; set as_written=[%[1]q] on @source to name it %[2]q in the other rows", newPath, name))
+	}
+	return renamed
+}
+
+// asRow returns e as an element with columns. If e has only text, it becomes the only child.
+func asRow(e *element, column string) *element {
+	if e.isValue() && e.value() != "" {
+		return &element{children: []*element{{name: column, namespace: e.namespace, text: e.text, isRowText: true}}}
+	}
+	return e
+}
+
+// TextColumns returns the column for rows that have only text, and the column that gets this text if a source lacks the
+// first. rowText is plaintext.Findings.RowText. The results are empty unless both columns hold nothing but text.
+func TextColumns(rowElement string, rowText map[string]bool) (alone, beside string) {
+	_, alone = splitName(rowElement)
+	for _, beside := range []string{ownTextName, textName} {
+		if rowText[alone] && rowText[beside] {
+			return alone, beside
+		}
+	}
+	return "", ""
 }
 
 // splitName separates a name such as s:title.

@@ -108,6 +108,7 @@ func (r *rowReader) readRow(start xml.StartElement) error {
 	if err != nil {
 		return err
 	}
+	e = asRow(e, r.encoder.naming.aloneText)
 	if r.observer != nil {
 		r.observer.add(e)
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/runink/runink/internal/plan"
 )
@@ -124,8 +125,13 @@ func MergeShapes(a, b *plan.XMLShapes) *plan.XMLShapes {
 		s.Names = map[string]string{}
 		maps.Copy(s.Names, b.Names)
 		maps.Copy(s.Names, a.Names)
+		maps.DeleteFunc(s.Names, func(key, _ string) bool {
+			path, _, _ := strings.Cut(key, " ")
+			name := strings.LastIndexByte(path, '/') + 1
+			return slices.Contains(s.SingleValues, path[:name]+anyPrefix+path[name:])
+		})
 	}
-	if len(s.Lists)+len(s.Objects)+len(s.Mixed)+len(s.Names) == 0 {
+	if len(s.Lists)+len(s.Objects)+len(s.Mixed)+len(s.Names)+len(s.SingleValues) == 0 {
 		return nil
 	}
 	return s

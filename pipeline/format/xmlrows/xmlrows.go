@@ -9,6 +9,7 @@ package xmlrows
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/xml"
 	"errors"
 	"io"
@@ -58,17 +59,18 @@ func Convert(t *plaintext.Text, file plaintext.File, opts *plan.ReadOptions) (io
 	if opts.XML != nil && opts.XML.Infer {
 		var o observer
 		for _, row := range firstRows {
-			o.add(row)
+			o.add(asRow(row, name))
 		}
 		t.UsedShapes = MergeShapes(opts.XML, o.shapes(headTokens.prefixes))
 	}
 	r := &rowReader{tokens: NewTokens(in, documentLabel), prefix: prefix, name: name, wrapped: root.wrapsSameName(), includeParents: opts.Parents, encoder: newEncoder(t.UsedShapes, t.SourceColumns, &t.LateNotes)}
-	r.encoder.naming = newNaming(firstRows, name, t.SourceColumns)
+	r.encoder.chooseNames(firstRows, name, t.SourceColumns, cmp.Or(opts.XML, &plan.XMLShapes{}).SingleValues)
 	if opts.XML != nil && (opts.XML.Infer || t.SourceColumns == nil) {
 		r.encoder.noteInferredShapes(opts.XML, t.SourceColumns)
 	}
 	if t.SourceColumns == nil {
-		r.observer = &observer{}
+		t.RowText = map[string]bool{}
+		r.observer, r.encoder.rowText = &observer{}, t.RowText
 		t.Shapes = func() *plan.XMLShapes { return MergeShapes(t.UsedShapes, r.observer.shapes(r.tokens.prefixes)) }
 	}
 	return plaintext.Records(r.next), nil

@@ -33,7 +33,7 @@ func TestRows(t *testing.T) {
 		{"root has the same name as the rows", `<row><row a="1"/><row a="2"/></row>`, "", `{"a":1} {"a":2}`, ""},
 		{"nested values", `<r><p a="1"><a>2</a><sum of="EUR">1.50</sum></p></r>`, "", `{"attribute a":1,"a":2,"sum":{"of":"EUR","text":1.50}}`, ""},
 		{"namespaces", `<r xmlns="u" xmlns:i="http://www.w3.org/2001/XMLSchema-instance"><p xmlns:x="v"><x:a>1</x:a><b i:nil="true"/></p></r>`, "", `{"a":1,"b":null}`, ""},
-		{"text with and without attributes", `<r><w>a</w><w n="1">b</w></r>`, "", `{"text":"a"} {"n":1,"text":"b"}`, ""},
+		{"text with and without attributes", `<r><w>a</w><w n="1">b</w></r>`, "", `{"w":"a"} {"n":1,"text":"b"}`, ""},
 		{"attribute without its namesake", `<r><p a="1"/><p a="2"><a>3</a></p></r>`, "", `{"attribute a":1} {"attribute a":2,"a":3}`, ""},
 		{"text without its namesake", `<r><p><c n="1">a</c></p><p><c text="t">b</c></p></r>`, "", `{"c":{"n":1,"own text":"a"}} {"c":{"text":"t","own text":"b"}}`, ""},
 		{"prefix", `<r xmlns:s="u" xmlns:t="v" xmlns:also="u"><s:p a="1"/><t:p a="2"/><also:p a="3"/></r>`, "also:p", `{"a":1} {"a":3}`, ""},
