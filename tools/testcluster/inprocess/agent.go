@@ -36,11 +36,11 @@ type Agent struct {
 	// Program is the information that the agent reports about its binary. It is nil for an appliance, or for an
 	// agent of release 0.1.
 	Program     *v1.Program
-	Jobs        bool // the agent runs batch jobs
-	Systems     bool // the agent runs jobs on root file systems
-	streams     bool // the agent runs streaming pipelines
-	Workers     bool // the agent runs coordinators and workers
-	NoLinks     bool // the agent's release cannot run the slices of a linked run
+	Jobs        bool     // the agent runs batch jobs
+	Systems     bool     // the agent runs jobs on root file systems
+	streams     bool     // the agent runs streaming pipelines
+	Workers     bool     // the agent runs coordinators and workers
+	NoLinks     bool     // the agent's release cannot run the slices of a linked run
 	Features    []string // see package feature
 	GPUs        []string
 	OldGPUs     bool // the agent gives GPUs only to jobs, as release 0.2 does
