@@ -82,7 +82,7 @@ func (b *Barn) Members() []Member {
 	return out
 }
 
-// IsInContact reports whether this replica has a leader or, if it is the leader, hears from every member.
+// IsInContact reports whether this replica has a leader or, if it is the leader, reaches every member.
 func (b *Barn) IsInContact() bool {
 	if leader := b.Leader(); leader != b.id {
 		return leader != ""
