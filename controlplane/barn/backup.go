@@ -161,7 +161,10 @@ func (f *fsm) applyDetached(s *state, c *Command) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	detached := &fsm{reg: f.reg, log: f.log, kv: s.kv, offset: s.offset, retention: computeRetention(s, f.retention.limits)}
+	f.mu.Lock() // A follower may be installing a snapshot.
+	limits := f.retention.limits
+	f.mu.Unlock()
+	detached := &fsm{reg: f.reg, log: f.log, kv: s.kv, offset: s.offset, retention: computeRetention(s, limits)}
 	if _, ok := f.reg.lookup(c.Kind, c.Version); !ok {
 		return Result{}, errs.E(errs.Unimplemented, "propose", "no handler for version %d", c.Version).WithField(c.Kind)
 	}

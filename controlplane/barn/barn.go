@@ -184,7 +184,8 @@ func (b *Barn) open(ctx context.Context, c *Config) (err error) {
 	}
 	hlog := newHCLogger(c.Logger)
 	var tablesErr error
-	if b.tables, tablesErr = openTables(c.Dir, b.disk); tablesErr != nil && !errors.Is(tablesErr, errs.Corrupt) {
+	damage := new(damagedTables)
+	if b.tables, tablesErr = openTables(c.Dir, b.disk); tablesErr != nil && !errors.As(tablesErr, &damage) {
 		return tablesErr
 	}
 	if b.snaps, err = openSnapshots(c.Dir, b.disk, hlog); err != nil {
@@ -194,10 +195,11 @@ func (b *Barn) open(ctx context.Context, c *Config) (err error) {
 		return err
 	}
 	if tablesErr != nil {
-		if err := b.discardDamagedTables(tablesErr); err != nil {
-			return err
+		if err := b.discardTables(damage); err != nil {
+			return errors.Join(tablesErr, err)
 		}
 	}
+	b.tables.hasSpace = func() bool { return !b.isNearlyFull(b.freeBytes.Load()) }
 	kv, applied, err := b.tables.load()
 	if err != nil {
 		return err
@@ -205,6 +207,9 @@ func (b *Barn) open(ctx context.Context, c *Config) (err error) {
 	b.fsm = newFSM(c.Registry, c.Logger, b.tables, b.health, kv, applied)
 	if err := b.reconcile(); err != nil {
 		return err
+	}
+	if err := b.replayLog(damage.applied); err != nil {
+		return errs.Wrap("rebuild tables", err)
 	}
 	if c.Recovery != nil {
 		if err := b.appendRecovery(c.Recovery); err != nil {

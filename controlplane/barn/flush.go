@@ -56,7 +56,7 @@ func (f *fsm) tryFlush() (err error) {
 			f.mu.Unlock()
 		}
 	}()
-	if len(keys) == 0 && s.index == f.tables.applied {
+	if len(keys) == 0 && s.index == f.tables.applied && !f.tables.isMigrationDue(s) {
 		return nil
 	}
 	if err := fault.Hit("barn.flush.before"); err != nil {

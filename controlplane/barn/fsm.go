@@ -102,7 +102,7 @@ func (f *fsm) evictFlushed() {
 	f.kv = f.kv.rebase(s, f.dirty)
 }
 
-// Apply implements raft.FSM. Only recovery tools use it; Raft calls ApplyBatch instead.
+// Apply implements raft.FSM. Only replayLog uses it; Raft calls ApplyBatch instead.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
 // ApplyBatch implements raft.BatchingFSM. It skips entries at or below f.applied, which are already in the tables.

@@ -63,6 +63,10 @@ func (b *Barn) appendRecovery(r *Recovery) error {
 	if snapshot != nil {
 		last = max(last, snapshot.Index)
 	}
+	if last < b.fsm.applied {
+		return errs.E(errs.Corrupt, op, "the log ends at %d, but the tables are at %d", last, b.fsm.applied).
+			WithHint("use `runink cluster snapshot --stale` and `runink cluster bootstrap --from`")
+	}
 	self := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(b.id), Address: raft.ServerAddress(r.Address)}
 	entries := []*raft.Log{{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{self}})}}
 	for _, c := range commands {

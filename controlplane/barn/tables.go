@@ -28,11 +28,13 @@ type tables struct {
 	db   *bbolt.DB
 	disk *Disk
 
-	writeMu        iolock.Mutex // held while a caller decides what to write and writes it
-	applied        uint64       // log index of the state in the file; guarded by writeMu
-	keys           int          // number of keys in the file; guarded by writeMu
-	format         tablesFormat // guarded by writeMu
-	migrationTried bool         // guarded by writeMu
+	writeMu iolock.Mutex // held while a caller decides what to write and writes it
+	applied uint64       // log index of the state in the file; guarded by writeMu
+	keys    int          // number of keys in the file; guarded by writeMu
+	format  tablesFormat // guarded by writeMu
+
+	migrationStep int
+	hasSpace      func() bool // the migration waits while this is false
 
 	memoryLimit int         // approximate limit on the bytes of keys and values kept in memory
 	fail        func(error) // does not return (see health); must be set before a tablesVersion is read
@@ -61,18 +63,20 @@ var (
 	keyFormat  = []byte("format")
 	keyVersion = []byte("version") // copy of the value of versionKey; format 2 and later
 	keyCount   = []byte("keys")    // applied index and number of keys; release 0.1 does not update this key
+
+	keyPlainFrom = []byte("plain") // see tablesFormat
 )
 
 // openTables opens or creates the tables, and verifies all of their content.
 //
-// Errors: errs.Corrupt only if the file is damaged.
+// Errors: errs.Corrupt with *damagedTables only if the file is damaged.
 func openTables(dir string, disk *Disk) (*tables, error) {
 	const op = "open barn"
 	path := filepath.Join(dir, tablesFile)
 	if err := disk.sync(fileTables); err != nil {
 		return nil, err
 	}
-	t := &tables{disk: disk, memoryLimit: memoryLimit}
+	t := &tables{disk: disk, memoryLimit: memoryLimit, migrationStep: migrationStep, hasSpace: func() bool { return true }}
 	err := catchDamage(func() (err error) {
 		if t.db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, InitialMmapSize: mmapSize}); err != nil {
 			return err
@@ -87,7 +91,7 @@ func openTables(dir string, disk *Disk) (*tables, error) {
 	case errors.As(err, new(unix.Errno)):
 		err = errs.E(errs.Unavailable, op, "%s: %w", path, err).WithHint("check the disk and its free space")
 	case !errors.Is(err, errs.Unimplemented):
-		err = errs.E(errs.Corrupt, op, "%s: %w", path, err).WithHint(hintReplaceReplica)
+		err = errs.E(errs.Corrupt, op, "%s: %w", path, &damagedTables{err, t.applied}).WithHint(hintReplaceReplica)
 	}
 	if err == nil {
 		return t, nil
@@ -110,8 +114,8 @@ func (t *tables) initialize(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
-	t.format = tablesFormat(formatOf(false))
-	return meta.Put(keyFormat, []byte{byte(t.format)})
+	t.format = tablesFormat{number: formatOf(false)}
+	return t.format.store(meta)
 }
 
 // update runs fn in a transaction, which is durable if update returns nil. An error from disk.sync is treated as a
@@ -169,15 +173,9 @@ var errTooLarge = errors.New("the state is too large to load into memory")
 // sorted order, for speed. bbolt splits pages only at commit, and until then inserts each key into a growing sorted
 // array, which moves all later keys. In random order, writing 200,000 keys takes 55 s.
 func (t *tables) write(s *state, keys map[string]struct{}) error {
-	if t.format != checksummedFormat && !t.migrationTried && (View{s}).Has(feature.Checksums) {
-		t.migrationTried = true // Without space for a second copy, the tables keep their format until the next start.
-		if err := t.replace(s); !errors.Is(err, unix.ENOSPC) {
-			return err
-		}
-	}
 	_, versioned := s.kv.Get(versionKey)
-	format := max(t.format, tablesFormat(formatOf(versioned)))
-	return t.advance(s, format, func(tx *bbolt.Tx) error {
+	format := tablesFormat{max(t.format.number, formatOf(versioned)), t.format.plainFrom}
+	return t.advance(s, func(tx *bbolt.Tx) (tablesFormat, error) {
 		b := tx.Bucket(bucketKV)
 		for _, k := range slices.Sorted(maps.Keys(keys)) {
 			var err error
@@ -188,27 +186,35 @@ func (t *tables) write(s *state, keys map[string]struct{}) error {
 				err = b.Delete(key)
 			}
 			if err != nil {
-				return fmt.Errorf("key %.80q: %w", k, err)
+				return format, fmt.Errorf("key %.80q: %w", k, err)
 			}
 		}
-		return nil
+		if t.isMigrationDue(s) {
+			return format.addChecksums(b, t.migrationStep)
+		}
+		return format, nil
 	})
+}
+
+// isMigrationDue reports whether the next write adds checksums. The caller must hold t.writeMu.
+func (t *tables) isMigrationDue(s *state) bool {
+	return t.format != fullyChecksummed && (View{s}).Has(feature.Checksums) && t.hasSpace()
 }
 
 // replace replaces the entire content with s, in one transaction.
 func (t *tables) replace(s *state) error {
 	_, versioned := s.kv.Get(versionKey)
-	format := tablesFormat(formatOf(versioned))
+	format := tablesFormat{number: formatOf(versioned)}
 	if (View{s}).Has(feature.Checksums) {
-		format = checksummedFormat
+		format = fullyChecksummed
 	}
-	return t.advance(s, format, func(tx *bbolt.Tx) error {
+	return t.advance(s, func(tx *bbolt.Tx) (tablesFormat, error) {
 		if err := tx.DeleteBucket(bucketKV); err != nil {
-			return err
+			return format, err
 		}
 		b, err := tx.CreateBucket(bucketKV)
 		if err != nil {
-			return err
+			return format, err
 		}
 		b.FillPercent = 0.9 // the keys are inserted in sorted order
 		s.kv.Scan(func(k string, v Value) bool {
@@ -216,15 +222,16 @@ func (t *tables) replace(s *state) error {
 			err = b.Put(key, format.encode(key, v))
 			return err == nil
 		})
-		return err
+		return format, err
 	})
 }
 
 // advance runs fn, which must make the content equal to s, and records the index and state version of s in the same
 // transaction. The caller must hold t.writeMu.
-func (t *tables) advance(s *state, format tablesFormat, fn func(tx *bbolt.Tx) error) error {
-	err := t.update(func(tx *bbolt.Tx) error {
-		if err := fn(tx); err != nil {
+func (t *tables) advance(s *state, fn func(tx *bbolt.Tx) (tablesFormat, error)) error {
+	var format tablesFormat
+	err := t.update(func(tx *bbolt.Tx) (err error) {
+		if format, err = fn(tx); err != nil {
 			return err
 		}
 		meta := tx.Bucket(bucketMeta)
@@ -246,7 +253,7 @@ func (t *tables) advance(s *state, format tablesFormat, fn func(tx *bbolt.Tx) er
 // putVersion stores the format and state version in the meta bucket.
 func putVersion(meta *bbolt.Bucket, s *state, format tablesFormat) error {
 	v, versioned := s.kv.Get(versionKey)
-	if err := meta.Put(keyFormat, []byte{byte(format)}); err != nil {
+	if err := format.store(meta); err != nil {
 		return err
 	}
 	if !versioned {

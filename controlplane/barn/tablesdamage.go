@@ -8,11 +8,20 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"sync"
 
+	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
+	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
 )
+
+// damagedTables is the cause of the error that openTables returns for a damaged file.
+type damagedTables struct {
+	error
+	applied uint64 // the log index of the lost state, or 0 if that is damaged too
+}
 
 // catchDamage turns the panics and invalid memory accesses with which bbolt reacts to damaged pages into errors.
 func catchDamage(read func() error) (err error) {
@@ -34,6 +43,12 @@ func (t *tables) verify(tx *bbolt.Tx) error {
 	if meta == nil || kv == nil {
 		return errors.New("a bucket is missing")
 	}
+	if b := meta.Get(keyApplied); len(b) == 8 && bytes.HasPrefix(meta.Get(keyCount), b) {
+		t.applied = binary.BigEndian.Uint64(b)
+	}
+	advise(tx, unix.MADV_NORMAL) // bbolt has turned read-ahead off
+	defer advise(tx, unix.MADV_RANDOM)
+	defer advise(tx, unix.MADV_DONTNEED)
 	if err := verifyPages(tx, uint64(kv.Root())); err != nil {
 		return err
 	}
@@ -43,11 +58,11 @@ func (t *tables) verify(tx *bbolt.Tx) error {
 	if err := t.verifyValues(kv); err != nil {
 		return err
 	}
-	if b := meta.Get(keyApplied); len(b) == 8 {
+	if b := meta.Get(keyApplied); len(b) == 8 && t.format.number != checksummedFormat { // see keyCount
 		t.applied = binary.BigEndian.Uint64(b)
 	}
 	count := binary.BigEndian.AppendUint64(encodeUint(t.applied), uint64(t.keys))
-	if t.format == checksummedFormat && !bytes.Equal(meta.Get(keyCount), count) {
+	if t.format.number == checksummedFormat && !bytes.Equal(meta.Get(keyCount), count) {
 		return fmt.Errorf("there are %d keys at index %d, which is not what was written", t.keys, t.applied)
 	}
 	var last error
@@ -57,13 +72,12 @@ func (t *tables) verify(tx *bbolt.Tx) error {
 	return last
 }
 
-func (t *tables) verifyFormat(meta, kv *bbolt.Bucket) error {
-	format, version := meta.Get(keyFormat), meta.Get(keyVersion)
-	if len(format) != 1 {
-		return errors.New("the format is missing")
+func (t *tables) verifyFormat(meta, kv *bbolt.Bucket) (err error) {
+	if t.format, err = loadFormat(meta); err != nil {
+		return err
 	}
-	t.format = tablesFormat(format[0])
-	known := t.format == tablesFormat(formatOf(version != nil)) || t.format == checksummedFormat && version != nil
+	format, version := t.format.number, meta.Get(keyVersion)
+	known := t.format == tablesFormat{number: formatOf(version != nil)} || format == checksummedFormat && version != nil
 	if version != nil {
 		// Compare the two copies first, so that a flipped bit is not taken for a later release.
 		if stored, err := t.format.decode([]byte(versionKey), kv.Get([]byte(versionKey))); known && (err != nil || !bytes.Equal(stored.Data, version)) {
@@ -109,14 +123,17 @@ func verifyPages(tx *bbolt.Tx, root uint64) error {
 	defer file.Close()
 	size := tx.DB().Info().PageSize
 	pages, referenced := int(tx.Size())/size, map[uint64]bool{root: true}
+	free := 0
 	for id := 2; id < pages; id++ {
 		page, err := tx.Page(id)
 		if err != nil {
 			return err
 		}
-		if page.Type != "free" {
-			id += page.OverflowCount
+		if page.Type == "free" {
+			free++
+			continue
 		}
+		id += page.OverflowCount
 		if id >= pages {
 			return fmt.Errorf("page %d extends beyond the file", page.ID)
 		}
@@ -130,6 +147,9 @@ func verifyPages(tx *bbolt.Tx, root uint64) error {
 		if !isValidBranch(content, page.Count, referenced) {
 			return fmt.Errorf("branch page %d is damaged", page.ID)
 		}
+	}
+	if listed := tx.DB().Stats().FreePageN; listed != free {
+		return fmt.Errorf("the free list has %d pages, but only %d are unused", listed, free)
 	}
 	return nil
 }
@@ -149,30 +169,59 @@ func isValidBranch(page []byte, count int, referenced map[uint64]bool) bool {
 	return count > 0
 }
 
-// discardDamagedTables replaces the tables with empty ones, which reconcile and Raft then fill from the snapshot and the
-// log. The replica keeps its log and its vote, so it forgets nothing that it has promised.
-func (b *Barn) discardDamagedTables(damage error) (err error) {
-	snapshot, snapshotErr := b.snaps.newest()
-	first, logErr := b.store.FirstIndex()
-	if err := errors.Join(snapshotErr, logErr); err != nil {
-		return errors.Join(damage, err)
-	}
-	if snapshot == nil && first != 1 || snapshot != nil && first > snapshot.Index+1 {
-		return damage
-	}
-	if snapshot != nil { // Open verifies its checksum.
-		_, content, err := b.snaps.Open(snapshot.ID)
-		if err == nil {
-			err = content.Close()
-		}
-		if err != nil {
-			return errors.Join(damage, err)
-		}
+// discardTables replaces damaged tables with empty ones, which reconcile and replayLog then fill. The replica keeps its
+// log and its vote, so it forgets nothing that it has promised.
+func (b *Barn) discardTables(damage *damagedTables) (err error) {
+	if err := b.checkRebuildable(damage.applied); err != nil {
+		return fmt.Errorf("the tables cannot be rebuilt: %w", err)
 	}
 	b.log.Error("the tables are damaged, and are rebuilt from the snapshot and the log; check this node's disk", "err", damage)
 	if err := os.Remove(filepath.Join(b.dir, tablesFile)); err != nil {
 		return errs.E(errs.Unavailable, "rebuild tables", "%w", err)
 	}
 	b.tables, err = openTables(b.dir, b.disk)
+	return err
+}
+
+// checkRebuildable reads the snapshot and the whole log after it, which must reach the given index.
+func (b *Barn) checkRebuildable(applied uint64) error {
+	snapshot, snapshotErr := b.snaps.newest()
+	last, logErr := b.store.LastIndex()
+	if err := errors.Join(snapshotErr, logErr); err != nil {
+		return err
+	}
+	first := uint64(1)
+	if snapshot != nil {
+		_, content, err := b.snaps.Open(snapshot.ID) // verifies its checksum
+		if err != nil {
+			return err
+		}
+		defer content.Close()
+		first = snapshot.Index + 1
+	}
+	for index := first; index <= max(last, applied, 1); index++ {
+		if err := b.store.GetLog(index, new(raft.Log)); err != nil {
+			return fmt.Errorf("log entry %d: %w", index, err)
+		}
+	}
+	return nil
+}
+
+// replayLog applies the log up to an index that is known to be committed. Raft would do so only once there is a leader.
+func (b *Barn) replayLog(committed uint64) error {
+	var err error
+	var wg sync.WaitGroup
+	wg.Go(func() { // A fatal error ends the goroutine.
+		for index := b.fsm.applied + 1; err == nil && index <= committed; index++ {
+			entry := new(raft.Log)
+			if err = b.store.GetLog(index, entry); err == nil {
+				b.fsm.Apply(entry)
+			}
+		}
+	})
+	wg.Wait()
+	if cause := b.health.cause.Load(); cause != nil {
+		return *cause
+	}
 	return err
 }

@@ -42,8 +42,8 @@ func migratedTables(t *testing.T, memory int) (file []byte, contents map[uint64]
 		}
 		contents[f.applied] = contentOf(t, f.published.Load())
 		noError(t, f.tryFlush())
-		if (f.tables.format == checksummedFormat) != (version == 5) {
-			t.Fatalf("state version %d has format %d", version, f.tables.format)
+		if (f.tables.format == fullyChecksummed) != (version == 5) {
+			t.Fatalf("state version %d has format %v", version, f.tables.format)
 		}
 	}
 	size := 0
@@ -117,15 +117,78 @@ func TestDamagedTablesAreRebuilt(t *testing.T) {
 			noError(t, b.raft.Snapshot().Error())
 		}
 		mustPropose(t, b, cmd("put", "last="+source))
-		noError(t, b.Close())
-		path := filepath.Join(b.dir, tablesFile)
-		file, err := os.ReadFile(path)
-		noError(t, err)
-		noError(t, os.WriteFile(path, bytes.ReplaceAll(file, []byte("2001"), []byte("2003")), 0o600))
+		stopAndChangeUID(t, b)
 		c.nodes[0].start()
 		b = c.leader(nil).barn()
 		if uid, last := get(t, b, "uid", Linearizable), get(t, b, "last", Linearizable); uid != "2001" || last != source {
 			t.Errorf("rebuilt from the %s: uid = %s, last = %s", source, uid, last)
 		}
 	}
+}
+
+// Values change on both sides of the migration's position, and the replica restarts after every step.
+func TestChecksumsAreAddedInSteps(t *testing.T) {
+	for _, memory := range []int{memoryLimit, 1} {
+		dir := t.TempDir()
+		f := openTestFSM(t, testRegistry(), dir, memory)
+		for i := range 20 {
+			f.apply(cmd("put", fmt.Sprintf("key%d=%0900d", i, i)))
+		}
+		raise, err := newRaiseCommand(StateVersion)
+		noError(t, err)
+		f.apply(raise)
+		steps := 0
+		for ; f.tables.format != fullyChecksummed; steps++ {
+			f.tables.migrationStep = 4 << 10
+			f.tables.hasSpace = func() bool { return steps%3 > 0 }
+			f.apply(cmd("put", fmt.Sprint("key0=", steps)), cmd("put", fmt.Sprint("key9=", steps)))
+			want, before := contentOf(t, f.published.Load()), f.tables.format.plainFrom
+			noError(t, errors.Join(f.tryFlush(), f.tables.close()))
+			f = openTestFSM(t, testRegistry(), dir, memory)
+			if !bytes.Equal(contentOf(t, f.published.Load()), want) {
+				t.Fatalf("step %d has changed the state", steps)
+			}
+			if moved := f.tables.format.plainFrom != before; moved != (steps%3 > 0) {
+				t.Fatalf("step %d: progress = %t", steps, moved)
+			}
+		}
+		noError(t, f.tables.close())
+		if steps < 5 {
+			t.Errorf("the migration took only %d steps", steps)
+		}
+	}
+}
+
+func TestDamagedTablesWithoutAQuorum(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	c := newCluster(t, 2, 1)
+	n := c.leader(nil)
+	noError(t, n.barn().RaiseStateVersion(t.Context(), StateVersion))
+	mustPropose(t, n.barn(), cmd("put", "uid=2001"))
+	c.isolate(n, true, true)
+	stopAndChangeUID(t, n.barn())
+	n.start()
+	if uid := get(t, n.barn(), "uid", Stale); uid != "2001" {
+		t.Errorf("uid = %s", uid)
+	}
+
+	path := stopAndChangeUID(t, n.barn())
+	config := testConfig(t, n.id, t.TempDir()) // without the log
+	kept := filepath.Join(config.Dir, tablesFile)
+	noError(t, os.Rename(path, kept))
+	if _, err := Open(t.Context(), config); !errors.Is(err, errs.Corrupt) {
+		t.Errorf("got %v, want Corrupt", err)
+	}
+	if file, err := os.ReadFile(kept); !bytes.Contains(file, []byte("2003")) {
+		t.Errorf("tables that cannot be rebuilt were discarded: %v", err)
+	}
+}
+
+func stopAndChangeUID(t *testing.T, b *Barn) (path string) {
+	noError(t, b.Close())
+	path = filepath.Join(b.dir, tablesFile)
+	file, err := os.ReadFile(path)
+	noError(t, err)
+	noError(t, os.WriteFile(path, bytes.ReplaceAll(file, []byte("2001"), []byte("2003")), 0o600))
+	return path
 }

@@ -113,8 +113,12 @@ const (
 // transaction prevents bbolt from moving the mapping.
 func (r *readTx) unmap() {
 	r.t.largeRead.Store(0)
-	// The error is ignored: if madvise fails, the pages simply stay mapped.
-	_, _, _ = unix.Syscall(unix.SYS_MADVISE, r.t.db.Info().Data, uintptr(r.tx.Size()), unix.MADV_DONTNEED)
+	advise(r.tx, unix.MADV_DONTNEED)
+}
+
+// advise tells the kernel how the mapped file will be used. An error is ignored, because it affects only performance.
+func advise(tx *bbolt.Tx, advice uintptr) {
+	_, _, _ = unix.Syscall(unix.SYS_MADVISE, tx.DB().Info().Data, uintptr(tx.Size()), advice)
 }
 
 // iterate returns an iterator over the keys that are greater than or equal to start.
