@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -41,11 +42,13 @@ var tableSchemes = []string{"postgres", "mysql", "iceberg", "kafka", "nats"}
 var (
 	paramInExpr = regexp.MustCompile(`\$\{?(\w+)`)
 	// dateInText matches 2025-03 and 20250310, and what follows of a day and a time. 202503 is as likely to be an ID.
-	dateInText = regexp.MustCompile(`(^|\D)(19|20)\d\d([-_./](0[1-9]|1[0-2])|(0[1-9]|1[0-2])(0[1-9]|[12]\d|3[01]))[-_./:+TZ\d]*`)
+	dateInText = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(^|\D)(19|20)\d\d([-_./](0[1-9]|1[0-2])|(0[1-9]|1[0-2])(0[1-9]|[12]\d|3[01]))[-_./:+TZ\d]*`)
+	})
 )
 
 // withoutDates hides the part of a table's name that is expected to change from run to run.
-func withoutDates(s string) string { return dateInText.ReplaceAllString(s, "${1}DATE") }
+func withoutDates(s string) string { return dateInText().ReplaceAllString(s, "${1}DATE") }
 
 // RunIdentity returns the identity of one run of the plan. dir is the absolute directory of a local run, or "".
 func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
