@@ -80,7 +80,7 @@ func (s *server) fetchReport(ctx context.Context, node string, out proto.Message
 	ctx, cancel := context.WithTimeout(ctx, s.h.TimeScale.Apply(nodeTimeout))
 	defer cancel()
 	data, err := s.report(ctx, node, string(proto.MessageName(out).Name()))
-	if errs.KindOf(err) == errs.Unavailable { // A client would interpret Unavailable as a missing leader and retry.
+	if errs.KindOf(err) == errs.Unavailable && s.h.Barn.IsLeader() { // A client would interpret Unavailable as a missing leader and retry.
 		return errs.E(errs.Conflict, "", "%v", err).WithHint("check the console of %s; `runink node list` shows when the node is back", node)
 	} else if err != nil {
 		return err
@@ -88,8 +88,8 @@ func (s *server) fetchReport(ctx context.Context, node string, out proto.Message
 	return proto.Unmarshal(data, out)
 }
 
-// report fetches a report from a node's agent. For a control node without a running agent, it asks the node's server
-// instead.
+// report fetches a report from a node's agent. For a control node without a running agent, or without a leader, it asks
+// the node's server instead.
 func (s *server) report(ctx context.Context, node, name string) ([]byte, error) {
 	v, err := s.h.Barn.View(ctx, barn.Stale)
 	if err != nil {
@@ -99,7 +99,7 @@ func (s *server) report(ctx context.Context, node, name string) ([]byte, error) 
 	switch {
 	case err != nil:
 		return nil, err
-	case s.runs.Alive(node) || !nodecfg.Role(n.Role).Control():
+	case s.h.Barn.IsLeader() && s.runs.Alive(node) || !nodecfg.Role(n.Role).Control():
 		return s.runs.NodeReport(ctx, node, name, diagnose.MaxReport)
 	case node == s.h.Node:
 		return diagnose.Report(ctx, name)
