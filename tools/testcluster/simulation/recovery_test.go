@@ -68,10 +68,13 @@ func TestRecoveryFromOneSurvivor(t *testing.T) {
 		w.checkRuns()
 		w.checkJobs()
 		c.checkRanOnce(jobName(running))
+		if all := c.oracle.executionsOf(w.runs[0]); lostJob > 0 && all[len(all)-1].attempt < 1_000_000 {
+			c.violation("the run has continued with attempt %d, which a lost leader may have used", all[len(all)-1].attempt)
+		}
 	})
 }
 
-// makeChangesToLose uses up a job ID and epochs of the batch run. The oracle notices an epoch that starts twice.
+// makeChangesToLose uses up a job ID and epochs of the batch run.
 func (w *workload) makeChangesToLose() (job uint64) {
 	job, err := w.submitJob(w.t.Context(), continuingPartition, 1, time.Second)
 	w.must(err)
