@@ -1,7 +1,10 @@
 package simulation
 
 import (
+	"fmt"
 	"hash/maphash"
+	"reflect"
+	"strings"
 	"sync"
 	"time"
 
@@ -32,6 +35,7 @@ type oracle struct {
 type replicaState struct {
 	node string
 	hash uint64
+	view barn.View
 }
 
 // execution is one process that really ran.
@@ -85,9 +89,22 @@ func (o *oracle) applied(node string, v barn.View) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if other, ok := o.states[v.Index()]; ok && other.hash != h.Sum64() {
-		o.violation("%s and %s have different states at index %d", other.node, node, v.Index())
+		o.violation("%s and %s have different states at index %d\n%[1]s has:\n%[4]s%[2]s has:\n%[5]s",
+			other.node, node, v.Index(), valuesOnlyIn(other.view, v), valuesOnlyIn(v, other.view))
 	}
-	o.states[v.Index()] = replicaState{node, h.Sum64()}
+	o.states[v.Index()] = replicaState{node, h.Sum64(), v}
+}
+
+// valuesOnlyIn lists what a has and b lacks. The revisions show at which entry two replicas diverged.
+func valuesOnlyIn(a, b barn.View) string {
+	var out strings.Builder
+	a.Range("", func(key string, value barn.Value) bool {
+		if other, _ := b.Get(key); !reflect.DeepEqual(value, other) {
+			fmt.Fprintf(&out, "%s, created at %d, revision %d: %.2000q\n", key, value.Created, value.Rev, value.Data)
+		}
+		return true
+	})
+	return out.String()
 }
 
 // started checks that a slice starts only once, and that no other attempt of its work is executing.
