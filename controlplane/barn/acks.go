@@ -56,6 +56,7 @@ func (t *ackTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress
 		return errDiskHung
 	}
 	truncateAppend(args)
+	limitCommitIndex(args)
 	sent := time.Now()
 	if err := t.Transport.AppendEntries(id, target, args, resp); err != nil {
 		return err
@@ -167,6 +168,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		return nil, errDiskHung
 	}
 	truncateAppend(args)
+	limitCommitIndex(args)
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
@@ -188,6 +190,15 @@ func truncateAppend(args *raft.AppendEntriesRequest) {
 			args.Entries = args.Entries[:i]
 			return
 		}
+	}
+}
+
+// limitCommitIndex keeps a follower from committing entries that the request does not show to be the leader's. Figure 2
+// of the Raft paper limits the commit to the request's last entry, but Raft 1.8.0 limits it to the end of the follower's
+// log, which may hold entries of an earlier leader.
+func limitCommitIndex(args *raft.AppendEntriesRequest) {
+	if last := args.PrevLogEntry + uint64(len(args.Entries)); args.LeaderCommitIndex > last { // never true of a reused heartbeat
+		args.LeaderCommitIndex = last
 	}
 }
 
