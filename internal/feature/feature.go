@@ -72,12 +72,13 @@ const (
 	AtomicRestore  Feature = 5 // a backup is restored through the Raft log
 	BatchBackoff   Feature = 5 // a batch run waits for a source or sink that is unavailable
 	BudgetHints    Feature = 5 // a run that its budget has stopped gets its own hint
-	Checksums      Feature = 5 // each value in Barn's tables has one
+	Checksums      Feature = 5 // each value in Barn's tables has one, and replicas compare hashes
 	DuplicateNodes Feature = 5 // Barn remembers machines that have a copy of a node's key
 	OutagePolicies Feature = 5 // jobs outlive their node's lease, and accounting uses the node's time of exit
 	PlanVersion5   Feature = 5 // every control node can read such a plan
 	Recovery       Feature = 5 // one replica can continue alone, and nodes reject the control nodes that it gave up
 	ReplacedSinks  Feature = 5 // --reread replaces the rows of keyed sinks
+	SpareVoters    Feature = 5 // the leader chooses which control nodes vote
 	StateIdentity  Feature = 5 // positions, checkpoints and row counts record the sources and sinks of their pipeline
 )
 

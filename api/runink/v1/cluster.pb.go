@@ -701,6 +701,7 @@ type ClusterStatusResponse struct {
 	AuthorityChain  [][]byte               `protobuf:"bytes,18,rep,name=authority_chain,json=authorityChain,proto3" json:"authority_chain,omitempty"`
 	CertificateEnds *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"` // expiry time of the responding control node's certificate
 	LastEntry       *LogPosition           `protobuf:"bytes,24,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"`                   // the last entry that the responding replica has stored; set only while it has no leader
+	Rebuilding      string                 `protobuf:"bytes,25,opt,name=rebuilding,proto3" json:"rebuilding,omitempty"`                                  // the damage because of which the responding replica is copying the state again, if any
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -896,6 +897,13 @@ func (x *ClusterStatusResponse) GetLastEntry() *LogPosition {
 	return nil
 }
 
+func (x *ClusterStatusResponse) GetRebuilding() string {
+	if x != nil {
+		return x.Rebuilding
+	}
+	return ""
+}
+
 // LogPosition identifies an entry of the Raft log. Compare terms first, and then indexes.
 type LogPosition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -954,9 +962,10 @@ type Member struct {
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`                   // node name
 	RaftId        string                 `protobuf:"bytes,2,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"` // name and disk generation; a node with a new disk is a different member
 	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`             // Raft address, host:port
-	Voter         bool                   `protobuf:"varint,4,opt,name=voter,proto3" json:"voter,omitempty"`                // false while the member is catching up
+	Voter         bool                   `protobuf:"varint,4,opt,name=voter,proto3" json:"voter,omitempty"`                // false for a spare, and while the member is catching up
 	Leader        bool                   `protobuf:"varint,5,opt,name=leader,proto3" json:"leader,omitempty"`              // the member is the current leader
 	Health        *MemberHealth          `protobuf:"bytes,6,opt,name=health,proto3" json:"health,omitempty"`               // absent if health was not requested or the member does not respond
+	Spare         bool                   `protobuf:"varint,7,opt,name=spare,proto3" json:"spare,omitempty"`                // the member does not vote, because the cluster has the wanted number of voters
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1033,12 +1042,20 @@ func (x *Member) GetHealth() *MemberHealth {
 	return nil
 }
 
+func (x *Member) GetSpare() bool {
+	if x != nil {
+		return x.Spare
+	}
+	return false
+}
+
 // MemberHealth is a control node's report on its own health.
 type MemberHealth struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Behind          int64                  `protobuf:"varint,1,opt,name=behind,proto3" json:"behind,omitempty"`                                         // number of log entries that the leader has applied but this member has not
 	Version         string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`                                        // Runink version
 	CertificateEnds *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"` // expiry time of the member's certificate, which it renews before then
+	Rebuilding      string                 `protobuf:"bytes,4,opt,name=rebuilding,proto3" json:"rebuilding,omitempty"`                                  // see ClusterStatusResponse
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1092,6 +1109,13 @@ func (x *MemberHealth) GetCertificateEnds() *timestamppb.Timestamp {
 		return x.CertificateEnds
 	}
 	return nil
+}
+
+func (x *MemberHealth) GetRebuilding() string {
+	if x != nil {
+		return x.Rebuilding
+	}
+	return ""
 }
 
 type ListMembersRequest struct {
@@ -1271,6 +1295,237 @@ func (*RemoveMemberResponse) Descriptor() ([]byte, []int) {
 	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
+type RebuildMemberRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Node          string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"` // name of the control node
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebuildMemberRequest) Reset() {
+	*x = RebuildMemberRequest{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebuildMemberRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebuildMemberRequest) ProtoMessage() {}
+
+func (x *RebuildMemberRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebuildMemberRequest.ProtoReflect.Descriptor instead.
+func (*RebuildMemberRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *RebuildMemberRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *RebuildMemberRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+type RebuildMemberResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebuildMemberResponse) Reset() {
+	*x = RebuildMemberResponse{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebuildMemberResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebuildMemberResponse) ProtoMessage() {}
+
+func (x *RebuildMemberResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebuildMemberResponse.ProtoReflect.Descriptor instead.
+func (*RebuildMemberResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{19}
+}
+
+type GetQuorumRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetQuorumRequest) Reset() {
+	*x = GetQuorumRequest{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetQuorumRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetQuorumRequest) ProtoMessage() {}
+
+func (x *GetQuorumRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetQuorumRequest.ProtoReflect.Descriptor instead.
+func (*GetQuorumRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{20}
+}
+
+// Quorum decides which control nodes vote. In a request, absent fields are left unchanged.
+type Quorum struct {
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	Voters              *int32                 `protobuf:"varint,1,opt,name=voters,proto3,oneof" json:"voters,omitempty"`                                                        // at least 3; further control nodes are spares; 0 means that all vote
+	ReplaceAfterSeconds *int64                 `protobuf:"varint,2,opt,name=replace_after_seconds,json=replaceAfterSeconds,proto3,oneof" json:"replace_after_seconds,omitempty"` // how long a voter may be unavailable; 0 selects the default
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
+}
+
+func (x *Quorum) Reset() {
+	*x = Quorum{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Quorum) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Quorum) ProtoMessage() {}
+
+func (x *Quorum) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Quorum.ProtoReflect.Descriptor instead.
+func (*Quorum) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Quorum) GetVoters() int32 {
+	if x != nil && x.Voters != nil {
+		return *x.Voters
+	}
+	return 0
+}
+
+func (x *Quorum) GetReplaceAfterSeconds() int64 {
+	if x != nil && x.ReplaceAfterSeconds != nil {
+		return *x.ReplaceAfterSeconds
+	}
+	return 0
+}
+
+type SetQuorumRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
+	RequestId     string  `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Quorum        *Quorum `protobuf:"bytes,2,opt,name=quorum,proto3" json:"quorum,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetQuorumRequest) Reset() {
+	*x = SetQuorumRequest{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetQuorumRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetQuorumRequest) ProtoMessage() {}
+
+func (x *SetQuorumRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetQuorumRequest.ProtoReflect.Descriptor instead.
+func (*SetQuorumRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *SetQuorumRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *SetQuorumRequest) GetQuorum() *Quorum {
+	if x != nil {
+		return x.Quorum
+	}
+	return nil
+}
+
 type TransferLeadershipRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // if empty, any up-to-date voter
@@ -1282,7 +1537,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[18]
+	mi := &file_runink_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1549,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[18]
+	mi := &file_runink_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1562,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TransferLeadershipRequest) GetNode() string {
@@ -1332,7 +1587,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[19]
+	mi := &file_runink_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1599,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[19]
+	mi := &file_runink_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1612,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 type SnapshotRequest struct {
@@ -1371,7 +1626,7 @@ type SnapshotRequest struct {
 
 func (x *SnapshotRequest) Reset() {
 	*x = SnapshotRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[20]
+	mi := &file_runink_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1383,7 +1638,7 @@ func (x *SnapshotRequest) String() string {
 func (*SnapshotRequest) ProtoMessage() {}
 
 func (x *SnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[20]
+	mi := &file_runink_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1396,7 +1651,7 @@ func (x *SnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SnapshotRequest) GetHoldArtifacts() bool {
@@ -1417,7 +1672,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[21]
+	mi := &file_runink_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1429,7 +1684,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[21]
+	mi := &file_runink_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1442,7 +1697,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SnapshotChunk) GetData() []byte {
@@ -1478,7 +1733,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[22]
+	mi := &file_runink_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1745,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[22]
+	mi := &file_runink_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1758,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RecoverRequest) GetRequestId() string {
@@ -1538,7 +1793,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[23]
+	mi := &file_runink_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1550,7 +1805,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[23]
+	mi := &file_runink_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1563,7 +1818,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RecoverResponse) GetGivenUp() []string {
@@ -1600,7 +1855,7 @@ type ControlLocation struct {
 
 func (x *ControlLocation) Reset() {
 	*x = ControlLocation{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[24]
+	mi := &file_runink_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1612,7 +1867,7 @@ func (x *ControlLocation) String() string {
 func (*ControlLocation) ProtoMessage() {}
 
 func (x *ControlLocation) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[24]
+	mi := &file_runink_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1625,7 +1880,7 @@ func (x *ControlLocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlLocation.ProtoReflect.Descriptor instead.
 func (*ControlLocation) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ControlLocation) GetNode() string {
@@ -1665,7 +1920,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[25]
+	mi := &file_runink_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1677,7 +1932,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[25]
+	mi := &file_runink_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1690,7 +1945,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AnnounceRequest) GetLocation() *ControlLocation {
@@ -1710,7 +1965,7 @@ type AnnounceResponse struct {
 
 func (x *AnnounceResponse) Reset() {
 	*x = AnnounceResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[26]
+	mi := &file_runink_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1722,7 +1977,7 @@ func (x *AnnounceResponse) String() string {
 func (*AnnounceResponse) ProtoMessage() {}
 
 func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[26]
+	mi := &file_runink_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1735,7 +1990,7 @@ func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AnnounceResponse) GetLocation() *ControlLocation {
@@ -1769,7 +2024,7 @@ type RestoreChunk struct {
 
 func (x *RestoreChunk) Reset() {
 	*x = RestoreChunk{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[27]
+	mi := &file_runink_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +2036,7 @@ func (x *RestoreChunk) String() string {
 func (*RestoreChunk) ProtoMessage() {}
 
 func (x *RestoreChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[27]
+	mi := &file_runink_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +2049,7 @@ func (x *RestoreChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreChunk.ProtoReflect.Descriptor instead.
 func (*RestoreChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RestoreChunk) GetRequestId() string {
@@ -1855,7 +2110,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[28]
+	mi := &file_runink_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +2122,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[28]
+	mi := &file_runink_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +2135,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RestoreResponse) GetIndex() uint64 {
@@ -1900,7 +2155,7 @@ type RotateSecretsRequest struct {
 
 func (x *RotateSecretsRequest) Reset() {
 	*x = RotateSecretsRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[29]
+	mi := &file_runink_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +2167,7 @@ func (x *RotateSecretsRequest) String() string {
 func (*RotateSecretsRequest) ProtoMessage() {}
 
 func (x *RotateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[29]
+	mi := &file_runink_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +2180,7 @@ func (x *RotateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*RotateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RotateSecretsRequest) GetRequestId() string {
@@ -1949,7 +2204,7 @@ type RotateSecretsResponse struct {
 
 func (x *RotateSecretsResponse) Reset() {
 	*x = RotateSecretsResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[30]
+	mi := &file_runink_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1961,7 +2216,7 @@ func (x *RotateSecretsResponse) String() string {
 func (*RotateSecretsResponse) ProtoMessage() {}
 
 func (x *RotateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[30]
+	mi := &file_runink_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1974,7 +2229,7 @@ func (x *RotateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*RotateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RotateSecretsResponse) GetRecoveryKey() string {
@@ -2014,7 +2269,7 @@ type HoldKeysRequest struct {
 
 func (x *HoldKeysRequest) Reset() {
 	*x = HoldKeysRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[31]
+	mi := &file_runink_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2281,7 @@ func (x *HoldKeysRequest) String() string {
 func (*HoldKeysRequest) ProtoMessage() {}
 
 func (x *HoldKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[31]
+	mi := &file_runink_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2294,7 @@ func (x *HoldKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldKeysRequest.ProtoReflect.Descriptor instead.
 func (*HoldKeysRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *HoldKeysRequest) GetKeys() [][]byte {
@@ -2058,7 +2313,7 @@ type HoldKeysResponse struct {
 
 func (x *HoldKeysResponse) Reset() {
 	*x = HoldKeysResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[32]
+	mi := &file_runink_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2325,7 @@ func (x *HoldKeysResponse) String() string {
 func (*HoldKeysResponse) ProtoMessage() {}
 
 func (x *HoldKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[32]
+	mi := &file_runink_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2338,7 @@ func (x *HoldKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldKeysResponse.ProtoReflect.Descriptor instead.
 func (*HoldKeysResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *HoldKeysResponse) GetHeld() []string {
@@ -2101,7 +2356,7 @@ type GetRetentionRequest struct {
 
 func (x *GetRetentionRequest) Reset() {
 	*x = GetRetentionRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[33]
+	mi := &file_runink_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2113,7 +2368,7 @@ func (x *GetRetentionRequest) String() string {
 func (*GetRetentionRequest) ProtoMessage() {}
 
 func (x *GetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[33]
+	mi := &file_runink_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2126,7 +2381,7 @@ func (x *GetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*GetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 // Retention limits how much history is kept. In a request, absent fields are left unchanged. A value of 0 selects
@@ -2145,7 +2400,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[34]
+	mi := &file_runink_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2412,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[34]
+	mi := &file_runink_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2425,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Retention) GetRunSeconds() int64 {
@@ -2226,7 +2481,7 @@ type SetRetentionRequest struct {
 
 func (x *SetRetentionRequest) Reset() {
 	*x = SetRetentionRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[35]
+	mi := &file_runink_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2493,7 @@ func (x *SetRetentionRequest) String() string {
 func (*SetRetentionRequest) ProtoMessage() {}
 
 func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[35]
+	mi := &file_runink_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2506,7 @@ func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*SetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetRetentionRequest) GetRequestId() string {
@@ -2276,7 +2531,7 @@ type GetLogReceiverRequest struct {
 
 func (x *GetLogReceiverRequest) Reset() {
 	*x = GetLogReceiverRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[36]
+	mi := &file_runink_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2543,7 @@ func (x *GetLogReceiverRequest) String() string {
 func (*GetLogReceiverRequest) ProtoMessage() {}
 
 func (x *GetLogReceiverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[36]
+	mi := &file_runink_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2556,7 @@ func (x *GetLogReceiverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLogReceiverRequest.ProtoReflect.Descriptor instead.
 func (*GetLogReceiverRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 type LogReceiver struct {
@@ -2313,7 +2568,7 @@ type LogReceiver struct {
 
 func (x *LogReceiver) Reset() {
 	*x = LogReceiver{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[37]
+	mi := &file_runink_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2325,7 +2580,7 @@ func (x *LogReceiver) String() string {
 func (*LogReceiver) ProtoMessage() {}
 
 func (x *LogReceiver) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[37]
+	mi := &file_runink_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2338,7 +2593,7 @@ func (x *LogReceiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogReceiver.ProtoReflect.Descriptor instead.
 func (*LogReceiver) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LogReceiver) GetAddress() string {
@@ -2359,7 +2614,7 @@ type SetLogReceiverRequest struct {
 
 func (x *SetLogReceiverRequest) Reset() {
 	*x = SetLogReceiverRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[38]
+	mi := &file_runink_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2371,7 +2626,7 @@ func (x *SetLogReceiverRequest) String() string {
 func (*SetLogReceiverRequest) ProtoMessage() {}
 
 func (x *SetLogReceiverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[38]
+	mi := &file_runink_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2384,7 +2639,7 @@ func (x *SetLogReceiverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogReceiverRequest.ProtoReflect.Descriptor instead.
 func (*SetLogReceiverRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetLogReceiverRequest) GetRequestId() string {
@@ -2409,7 +2664,7 @@ type GetAuthorityRequest struct {
 
 func (x *GetAuthorityRequest) Reset() {
 	*x = GetAuthorityRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[39]
+	mi := &file_runink_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2676,7 @@ func (x *GetAuthorityRequest) String() string {
 func (*GetAuthorityRequest) ProtoMessage() {}
 
 func (x *GetAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[39]
+	mi := &file_runink_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2689,7 @@ func (x *GetAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*GetAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 type Authority struct {
@@ -2450,7 +2705,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[40]
+	mi := &file_runink_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2717,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[40]
+	mi := &file_runink_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2730,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Authority) GetKey() string {
@@ -2521,7 +2776,7 @@ type OfferAuthorityRequest struct {
 
 func (x *OfferAuthorityRequest) Reset() {
 	*x = OfferAuthorityRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[41]
+	mi := &file_runink_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2533,7 +2788,7 @@ func (x *OfferAuthorityRequest) String() string {
 func (*OfferAuthorityRequest) ProtoMessage() {}
 
 func (x *OfferAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[41]
+	mi := &file_runink_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2546,7 +2801,7 @@ func (x *OfferAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*OfferAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 type OfferAuthorityResponse struct {
@@ -2560,7 +2815,7 @@ type OfferAuthorityResponse struct {
 
 func (x *OfferAuthorityResponse) Reset() {
 	*x = OfferAuthorityResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[42]
+	mi := &file_runink_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2572,7 +2827,7 @@ func (x *OfferAuthorityResponse) String() string {
 func (*OfferAuthorityResponse) ProtoMessage() {}
 
 func (x *OfferAuthorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[42]
+	mi := &file_runink_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2585,7 +2840,7 @@ func (x *OfferAuthorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAuthorityResponse.ProtoReflect.Descriptor instead.
 func (*OfferAuthorityResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *OfferAuthorityResponse) GetCsr() []byte {
@@ -2625,7 +2880,7 @@ type RotateAuthorityRequest struct {
 
 func (x *RotateAuthorityRequest) Reset() {
 	*x = RotateAuthorityRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[43]
+	mi := &file_runink_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2637,7 +2892,7 @@ func (x *RotateAuthorityRequest) String() string {
 func (*RotateAuthorityRequest) ProtoMessage() {}
 
 func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[43]
+	mi := &file_runink_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2650,7 +2905,7 @@ func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*RotateAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RotateAuthorityRequest) GetRequestId() string {
@@ -2692,7 +2947,7 @@ type RecordRefusalRequest struct {
 
 func (x *RecordRefusalRequest) Reset() {
 	*x = RecordRefusalRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[44]
+	mi := &file_runink_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2704,7 +2959,7 @@ func (x *RecordRefusalRequest) String() string {
 func (*RecordRefusalRequest) ProtoMessage() {}
 
 func (x *RecordRefusalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[44]
+	mi := &file_runink_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2717,7 +2972,7 @@ func (x *RecordRefusalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRefusalRequest.ProtoReflect.Descriptor instead.
 func (*RecordRefusalRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RecordRefusalRequest) GetWhat() string {
@@ -2749,7 +3004,7 @@ type RecordRefusalResponse struct {
 
 func (x *RecordRefusalResponse) Reset() {
 	*x = RecordRefusalResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[45]
+	mi := &file_runink_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +3016,7 @@ func (x *RecordRefusalResponse) String() string {
 func (*RecordRefusalResponse) ProtoMessage() {}
 
 func (x *RecordRefusalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[45]
+	mi := &file_runink_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +3029,7 @@ func (x *RecordRefusalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRefusalResponse.ProtoReflect.Descriptor instead.
 func (*RecordRefusalResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 // RevokedAuthorities lists the CAs and the given-up control nodes that nodes no longer trust.
@@ -2788,7 +3043,7 @@ type RevokedAuthorities struct {
 
 func (x *RevokedAuthorities) Reset() {
 	*x = RevokedAuthorities{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[46]
+	mi := &file_runink_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +3055,7 @@ func (x *RevokedAuthorities) String() string {
 func (*RevokedAuthorities) ProtoMessage() {}
 
 func (x *RevokedAuthorities) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[46]
+	mi := &file_runink_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +3068,7 @@ func (x *RevokedAuthorities) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedAuthorities.ProtoReflect.Descriptor instead.
 func (*RevokedAuthorities) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RevokedAuthorities) GetGeneration() uint64 {
@@ -2839,7 +3094,7 @@ type CheckKeyRequest struct {
 
 func (x *CheckKeyRequest) Reset() {
 	*x = CheckKeyRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[47]
+	mi := &file_runink_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2851,7 +3106,7 @@ func (x *CheckKeyRequest) String() string {
 func (*CheckKeyRequest) ProtoMessage() {}
 
 func (x *CheckKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[47]
+	mi := &file_runink_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2864,7 +3119,7 @@ func (x *CheckKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckKeyRequest.ProtoReflect.Descriptor instead.
 func (*CheckKeyRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CheckKeyRequest) GetKey() string {
@@ -2884,7 +3139,7 @@ type CheckKeyResponse struct {
 
 func (x *CheckKeyResponse) Reset() {
 	*x = CheckKeyResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[48]
+	mi := &file_runink_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2896,7 +3151,7 @@ func (x *CheckKeyResponse) String() string {
 func (*CheckKeyResponse) ProtoMessage() {}
 
 func (x *CheckKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[48]
+	mi := &file_runink_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2909,7 +3164,7 @@ func (x *CheckKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckKeyResponse.ProtoReflect.Descriptor instead.
 func (*CheckKeyResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CheckKeyResponse) GetRevoked() bool {
@@ -2935,7 +3190,7 @@ type ClockRequest struct {
 
 func (x *ClockRequest) Reset() {
 	*x = ClockRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[49]
+	mi := &file_runink_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2947,7 +3202,7 @@ func (x *ClockRequest) String() string {
 func (*ClockRequest) ProtoMessage() {}
 
 func (x *ClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[49]
+	mi := &file_runink_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2960,7 +3215,7 @@ func (x *ClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockRequest.ProtoReflect.Descriptor instead.
 func (*ClockRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ClockRequest) GetNow() *timestamppb.Timestamp {
@@ -2981,7 +3236,7 @@ type ClockResponse struct {
 
 func (x *ClockResponse) Reset() {
 	*x = ClockResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[50]
+	mi := &file_runink_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2993,7 +3248,7 @@ func (x *ClockResponse) String() string {
 func (*ClockResponse) ProtoMessage() {}
 
 func (x *ClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[50]
+	mi := &file_runink_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3006,7 +3261,7 @@ func (x *ClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockResponse.ProtoReflect.Descriptor instead.
 func (*ClockResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ClockResponse) GetNow() *timestamppb.Timestamp {
@@ -3052,7 +3307,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[51]
+	mi := &file_runink_v1_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3064,7 +3319,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[51]
+	mi := &file_runink_v1_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3077,7 +3332,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JoinRequest) GetRequestId() string {
@@ -3180,7 +3435,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[52]
+	mi := &file_runink_v1_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3192,7 +3447,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[52]
+	mi := &file_runink_v1_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3205,7 +3460,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -3278,7 +3533,7 @@ type ControlGrant struct {
 
 func (x *ControlGrant) Reset() {
 	*x = ControlGrant{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[53]
+	mi := &file_runink_v1_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3290,7 +3545,7 @@ func (x *ControlGrant) String() string {
 func (*ControlGrant) ProtoMessage() {}
 
 func (x *ControlGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[53]
+	mi := &file_runink_v1_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3303,7 +3558,7 @@ func (x *ControlGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlGrant.ProtoReflect.Descriptor instead.
 func (*ControlGrant) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{53}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ControlGrant) GetKek() []byte {
@@ -3350,7 +3605,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[54]
+	mi := &file_runink_v1_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3362,7 +3617,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[54]
+	mi := &file_runink_v1_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3375,7 +3630,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{54}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RenewRequest) GetCsr() []byte {
@@ -3437,7 +3692,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[55]
+	mi := &file_runink_v1_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3449,7 +3704,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[55]
+	mi := &file_runink_v1_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3462,7 +3717,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{55}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RenewResponse) GetChain() [][]byte {
@@ -3488,7 +3743,7 @@ type CertifyRequest struct {
 
 func (x *CertifyRequest) Reset() {
 	*x = CertifyRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[56]
+	mi := &file_runink_v1_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3500,7 +3755,7 @@ func (x *CertifyRequest) String() string {
 func (*CertifyRequest) ProtoMessage() {}
 
 func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[56]
+	mi := &file_runink_v1_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3513,7 +3768,7 @@ func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifyRequest.ProtoReflect.Descriptor instead.
 func (*CertifyRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{56}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CertifyRequest) GetCsr() []byte {
@@ -3533,7 +3788,7 @@ type CertifyResponse struct {
 
 func (x *CertifyResponse) Reset() {
 	*x = CertifyResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[57]
+	mi := &file_runink_v1_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3545,7 +3800,7 @@ func (x *CertifyResponse) String() string {
 func (*CertifyResponse) ProtoMessage() {}
 
 func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[57]
+	mi := &file_runink_v1_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3558,7 +3813,7 @@ func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifyResponse.ProtoReflect.Descriptor instead.
 func (*CertifyResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{57}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CertifyResponse) GetChain() [][]byte {
@@ -3628,7 +3883,7 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"eab_key_id\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x04R\beabKeyId\x12!\n" +
 	"\aeab_key\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06eabKey\"P\n" +
 	"\x14ClusterStatusRequest\x128\n" +
-	"\vconsistency\x18\x01 \x01(\x0e2\x16.runink.v1.ConsistencyR\vconsistency\"\xcf\x06\n" +
+	"\vconsistency\x18\x01 \x01(\x0e2\x16.runink.v1.ConsistencyR\vconsistency\"\xef\x06\n" +
 	"\x15ClusterStatusResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3660,21 +3915,28 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\x0fauthority_chain\x18\x12 \x03(\fR\x0eauthorityChain\x12E\n" +
 	"\x10certificate_ends\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\x125\n" +
 	"\n" +
-	"last_entry\x18\x18 \x01(\v2\x16.runink.v1.LogPositionR\tlastEntry\"7\n" +
+	"last_entry\x18\x18 \x01(\v2\x16.runink.v1.LogPositionR\tlastEntry\x12\x1e\n" +
+	"\n" +
+	"rebuilding\x18\x19 \x01(\tR\n" +
+	"rebuilding\"7\n" +
 	"\vLogPosition\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xae\x01\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xc4\x01\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
 	"\araft_id\x18\x02 \x01(\tR\x06raftId\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05voter\x18\x04 \x01(\bR\x05voter\x12\x16\n" +
 	"\x06leader\x18\x05 \x01(\bR\x06leader\x12/\n" +
-	"\x06health\x18\x06 \x01(\v2\x17.runink.v1.MemberHealthR\x06health\"\x87\x01\n" +
+	"\x06health\x18\x06 \x01(\v2\x17.runink.v1.MemberHealthR\x06health\x12\x14\n" +
+	"\x05spare\x18\a \x01(\bR\x05spare\"\xa7\x01\n" +
 	"\fMemberHealth\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\x03R\x06behind\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12E\n" +
-	"\x10certificate_ends\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\",\n" +
+	"\x10certificate_ends\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\x12\x1e\n" +
+	"\n" +
+	"rebuilding\x18\x04 \x01(\tR\n" +
+	"rebuilding\",\n" +
 	"\x12ListMembersRequest\x12\x16\n" +
 	"\x06health\x18\x01 \x01(\bR\x06health\"B\n" +
 	"\x13ListMembersResponse\x12+\n" +
@@ -3683,7 +3945,22 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04node\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04node\"\x16\n" +
-	"\x14RemoveMemberResponse\"W\n" +
+	"\x14RemoveMemberResponse\"[\n" +
+	"\x14RebuildMemberRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
+	"\x04node\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04node\"\x17\n" +
+	"\x15RebuildMemberResponse\"\x12\n" +
+	"\x10GetQuorumRequest\"\x83\x01\n" +
+	"\x06Quorum\x12\x1b\n" +
+	"\x06voters\x18\x01 \x01(\x05H\x00R\x06voters\x88\x01\x01\x127\n" +
+	"\x15replace_after_seconds\x18\x02 \x01(\x03H\x01R\x13replaceAfterSeconds\x88\x01\x01B\t\n" +
+	"\a_votersB\x18\n" +
+	"\x16_replace_after_seconds\"m\n" +
+	"\x10SetQuorumRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x121\n" +
+	"\x06quorum\x18\x02 \x01(\v2\x11.runink.v1.QuorumB\x06\xbaH\x03\xc8\x01\x01R\x06quorum\"W\n" +
 	"\x19TransferLeadershipRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12&\n" +
 	"\n" +
@@ -3872,11 +4149,14 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\arevoked\x18\x02 \x01(\v2\x1d.runink.v1.RevokedAuthoritiesR\arevoked2\x96\x01\n" +
 	"\x10BootstrapService\x12:\n" +
 	"\x05Offer\x12\x17.runink.v1.OfferRequest\x1a\x18.runink.v1.OfferResponse\x12F\n" +
-	"\tBootstrap\x12\x1b.runink.v1.BootstrapRequest\x1a\x1c.runink.v1.BootstrapResponse2\xbf\f\n" +
+	"\tBootstrap\x12\x1b.runink.v1.BootstrapRequest\x1a\x1c.runink.v1.BootstrapResponse2\x8d\x0e\n" +
 	"\x0eClusterService\x12K\n" +
 	"\x06Status\x12\x1f.runink.v1.ClusterStatusRequest\x1a .runink.v1.ClusterStatusResponse\x12L\n" +
 	"\vListMembers\x12\x1d.runink.v1.ListMembersRequest\x1a\x1e.runink.v1.ListMembersResponse\x12O\n" +
-	"\fRemoveMember\x12\x1e.runink.v1.RemoveMemberRequest\x1a\x1f.runink.v1.RemoveMemberResponse\x12a\n" +
+	"\fRemoveMember\x12\x1e.runink.v1.RemoveMemberRequest\x1a\x1f.runink.v1.RemoveMemberResponse\x12R\n" +
+	"\rRebuildMember\x12\x1f.runink.v1.RebuildMemberRequest\x1a .runink.v1.RebuildMemberResponse\x12;\n" +
+	"\tGetQuorum\x12\x1b.runink.v1.GetQuorumRequest\x1a\x11.runink.v1.Quorum\x12;\n" +
+	"\tSetQuorum\x12\x1b.runink.v1.SetQuorumRequest\x1a\x11.runink.v1.Quorum\x12a\n" +
 	"\x12TransferLeadership\x12$.runink.v1.TransferLeadershipRequest\x1a%.runink.v1.TransferLeadershipResponse\x12B\n" +
 	"\bSnapshot\x12\x1a.runink.v1.SnapshotRequest\x1a\x18.runink.v1.SnapshotChunk0\x01\x12@\n" +
 	"\aRestore\x12\x17.runink.v1.RestoreChunk\x1a\x1a.runink.v1.RestoreResponse(\x01\x12I\n" +
@@ -3916,7 +4196,7 @@ func file_runink_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_runink_v1_cluster_proto_rawDescData
 }
 
-var file_runink_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_runink_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_runink_v1_cluster_proto_goTypes = []any{
 	(*OfferRequest)(nil),               // 0: runink.v1.OfferRequest
 	(*OfferResponse)(nil),              // 1: runink.v1.OfferResponse
@@ -3936,141 +4216,153 @@ var file_runink_v1_cluster_proto_goTypes = []any{
 	(*ListMembersResponse)(nil),        // 15: runink.v1.ListMembersResponse
 	(*RemoveMemberRequest)(nil),        // 16: runink.v1.RemoveMemberRequest
 	(*RemoveMemberResponse)(nil),       // 17: runink.v1.RemoveMemberResponse
-	(*TransferLeadershipRequest)(nil),  // 18: runink.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 19: runink.v1.TransferLeadershipResponse
-	(*SnapshotRequest)(nil),            // 20: runink.v1.SnapshotRequest
-	(*SnapshotChunk)(nil),              // 21: runink.v1.SnapshotChunk
-	(*RecoverRequest)(nil),             // 22: runink.v1.RecoverRequest
-	(*RecoverResponse)(nil),            // 23: runink.v1.RecoverResponse
-	(*ControlLocation)(nil),            // 24: runink.v1.ControlLocation
-	(*AnnounceRequest)(nil),            // 25: runink.v1.AnnounceRequest
-	(*AnnounceResponse)(nil),           // 26: runink.v1.AnnounceResponse
-	(*RestoreChunk)(nil),               // 27: runink.v1.RestoreChunk
-	(*RestoreResponse)(nil),            // 28: runink.v1.RestoreResponse
-	(*RotateSecretsRequest)(nil),       // 29: runink.v1.RotateSecretsRequest
-	(*RotateSecretsResponse)(nil),      // 30: runink.v1.RotateSecretsResponse
-	(*HoldKeysRequest)(nil),            // 31: runink.v1.HoldKeysRequest
-	(*HoldKeysResponse)(nil),           // 32: runink.v1.HoldKeysResponse
-	(*GetRetentionRequest)(nil),        // 33: runink.v1.GetRetentionRequest
-	(*Retention)(nil),                  // 34: runink.v1.Retention
-	(*SetRetentionRequest)(nil),        // 35: runink.v1.SetRetentionRequest
-	(*GetLogReceiverRequest)(nil),      // 36: runink.v1.GetLogReceiverRequest
-	(*LogReceiver)(nil),                // 37: runink.v1.LogReceiver
-	(*SetLogReceiverRequest)(nil),      // 38: runink.v1.SetLogReceiverRequest
-	(*GetAuthorityRequest)(nil),        // 39: runink.v1.GetAuthorityRequest
-	(*Authority)(nil),                  // 40: runink.v1.Authority
-	(*OfferAuthorityRequest)(nil),      // 41: runink.v1.OfferAuthorityRequest
-	(*OfferAuthorityResponse)(nil),     // 42: runink.v1.OfferAuthorityResponse
-	(*RotateAuthorityRequest)(nil),     // 43: runink.v1.RotateAuthorityRequest
-	(*RecordRefusalRequest)(nil),       // 44: runink.v1.RecordRefusalRequest
-	(*RecordRefusalResponse)(nil),      // 45: runink.v1.RecordRefusalResponse
-	(*RevokedAuthorities)(nil),         // 46: runink.v1.RevokedAuthorities
-	(*CheckKeyRequest)(nil),            // 47: runink.v1.CheckKeyRequest
-	(*CheckKeyResponse)(nil),           // 48: runink.v1.CheckKeyResponse
-	(*ClockRequest)(nil),               // 49: runink.v1.ClockRequest
-	(*ClockResponse)(nil),              // 50: runink.v1.ClockResponse
-	(*JoinRequest)(nil),                // 51: runink.v1.JoinRequest
-	(*JoinResponse)(nil),               // 52: runink.v1.JoinResponse
-	(*ControlGrant)(nil),               // 53: runink.v1.ControlGrant
-	(*RenewRequest)(nil),               // 54: runink.v1.RenewRequest
-	(*RenewResponse)(nil),              // 55: runink.v1.RenewResponse
-	(*CertifyRequest)(nil),             // 56: runink.v1.CertifyRequest
-	(*CertifyResponse)(nil),            // 57: runink.v1.CertifyResponse
-	nil,                                // 58: runink.v1.RecordRefusalRequest.DetailEntry
-	(*timestamppb.Timestamp)(nil),      // 59: google.protobuf.Timestamp
-	(Consistency)(0),                   // 60: runink.v1.Consistency
+	(*RebuildMemberRequest)(nil),       // 18: runink.v1.RebuildMemberRequest
+	(*RebuildMemberResponse)(nil),      // 19: runink.v1.RebuildMemberResponse
+	(*GetQuorumRequest)(nil),           // 20: runink.v1.GetQuorumRequest
+	(*Quorum)(nil),                     // 21: runink.v1.Quorum
+	(*SetQuorumRequest)(nil),           // 22: runink.v1.SetQuorumRequest
+	(*TransferLeadershipRequest)(nil),  // 23: runink.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 24: runink.v1.TransferLeadershipResponse
+	(*SnapshotRequest)(nil),            // 25: runink.v1.SnapshotRequest
+	(*SnapshotChunk)(nil),              // 26: runink.v1.SnapshotChunk
+	(*RecoverRequest)(nil),             // 27: runink.v1.RecoverRequest
+	(*RecoverResponse)(nil),            // 28: runink.v1.RecoverResponse
+	(*ControlLocation)(nil),            // 29: runink.v1.ControlLocation
+	(*AnnounceRequest)(nil),            // 30: runink.v1.AnnounceRequest
+	(*AnnounceResponse)(nil),           // 31: runink.v1.AnnounceResponse
+	(*RestoreChunk)(nil),               // 32: runink.v1.RestoreChunk
+	(*RestoreResponse)(nil),            // 33: runink.v1.RestoreResponse
+	(*RotateSecretsRequest)(nil),       // 34: runink.v1.RotateSecretsRequest
+	(*RotateSecretsResponse)(nil),      // 35: runink.v1.RotateSecretsResponse
+	(*HoldKeysRequest)(nil),            // 36: runink.v1.HoldKeysRequest
+	(*HoldKeysResponse)(nil),           // 37: runink.v1.HoldKeysResponse
+	(*GetRetentionRequest)(nil),        // 38: runink.v1.GetRetentionRequest
+	(*Retention)(nil),                  // 39: runink.v1.Retention
+	(*SetRetentionRequest)(nil),        // 40: runink.v1.SetRetentionRequest
+	(*GetLogReceiverRequest)(nil),      // 41: runink.v1.GetLogReceiverRequest
+	(*LogReceiver)(nil),                // 42: runink.v1.LogReceiver
+	(*SetLogReceiverRequest)(nil),      // 43: runink.v1.SetLogReceiverRequest
+	(*GetAuthorityRequest)(nil),        // 44: runink.v1.GetAuthorityRequest
+	(*Authority)(nil),                  // 45: runink.v1.Authority
+	(*OfferAuthorityRequest)(nil),      // 46: runink.v1.OfferAuthorityRequest
+	(*OfferAuthorityResponse)(nil),     // 47: runink.v1.OfferAuthorityResponse
+	(*RotateAuthorityRequest)(nil),     // 48: runink.v1.RotateAuthorityRequest
+	(*RecordRefusalRequest)(nil),       // 49: runink.v1.RecordRefusalRequest
+	(*RecordRefusalResponse)(nil),      // 50: runink.v1.RecordRefusalResponse
+	(*RevokedAuthorities)(nil),         // 51: runink.v1.RevokedAuthorities
+	(*CheckKeyRequest)(nil),            // 52: runink.v1.CheckKeyRequest
+	(*CheckKeyResponse)(nil),           // 53: runink.v1.CheckKeyResponse
+	(*ClockRequest)(nil),               // 54: runink.v1.ClockRequest
+	(*ClockResponse)(nil),              // 55: runink.v1.ClockResponse
+	(*JoinRequest)(nil),                // 56: runink.v1.JoinRequest
+	(*JoinResponse)(nil),               // 57: runink.v1.JoinResponse
+	(*ControlGrant)(nil),               // 58: runink.v1.ControlGrant
+	(*RenewRequest)(nil),               // 59: runink.v1.RenewRequest
+	(*RenewResponse)(nil),              // 60: runink.v1.RenewResponse
+	(*CertifyRequest)(nil),             // 61: runink.v1.CertifyRequest
+	(*CertifyResponse)(nil),            // 62: runink.v1.CertifyResponse
+	nil,                                // 63: runink.v1.RecordRefusalRequest.DetailEntry
+	(*timestamppb.Timestamp)(nil),      // 64: google.protobuf.Timestamp
+	(Consistency)(0),                   // 65: runink.v1.Consistency
 }
 var file_runink_v1_cluster_proto_depIdxs = []int32{
-	59, // 0: runink.v1.BootstrapRequest.now:type_name -> google.protobuf.Timestamp
-	59, // 1: runink.v1.OutsideAddress.expires:type_name -> google.protobuf.Timestamp
-	59, // 2: runink.v1.OutsideAddress.next_order:type_name -> google.protobuf.Timestamp
+	64, // 0: runink.v1.BootstrapRequest.now:type_name -> google.protobuf.Timestamp
+	64, // 1: runink.v1.OutsideAddress.expires:type_name -> google.protobuf.Timestamp
+	64, // 2: runink.v1.OutsideAddress.next_order:type_name -> google.protobuf.Timestamp
 	6,  // 3: runink.v1.OutsideAddress.failure:type_name -> runink.v1.OrderFailure
-	59, // 4: runink.v1.OrderFailure.time:type_name -> google.protobuf.Timestamp
+	64, // 4: runink.v1.OrderFailure.time:type_name -> google.protobuf.Timestamp
 	8,  // 5: runink.v1.SetAddressRequest.acme:type_name -> runink.v1.AcmeSettings
-	60, // 6: runink.v1.ClusterStatusRequest.consistency:type_name -> runink.v1.Consistency
-	46, // 7: runink.v1.ClusterStatusResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	59, // 8: runink.v1.ClusterStatusResponse.certificate_ends:type_name -> google.protobuf.Timestamp
+	65, // 6: runink.v1.ClusterStatusRequest.consistency:type_name -> runink.v1.Consistency
+	51, // 7: runink.v1.ClusterStatusResponse.revoked:type_name -> runink.v1.RevokedAuthorities
+	64, // 8: runink.v1.ClusterStatusResponse.certificate_ends:type_name -> google.protobuf.Timestamp
 	11, // 9: runink.v1.ClusterStatusResponse.last_entry:type_name -> runink.v1.LogPosition
 	13, // 10: runink.v1.Member.health:type_name -> runink.v1.MemberHealth
-	59, // 11: runink.v1.MemberHealth.certificate_ends:type_name -> google.protobuf.Timestamp
+	64, // 11: runink.v1.MemberHealth.certificate_ends:type_name -> google.protobuf.Timestamp
 	12, // 12: runink.v1.ListMembersResponse.members:type_name -> runink.v1.Member
-	59, // 13: runink.v1.RecoverResponse.last_change:type_name -> google.protobuf.Timestamp
-	24, // 14: runink.v1.AnnounceRequest.location:type_name -> runink.v1.ControlLocation
-	24, // 15: runink.v1.AnnounceResponse.location:type_name -> runink.v1.ControlLocation
-	59, // 16: runink.v1.RotateSecretsResponse.began:type_name -> google.protobuf.Timestamp
-	34, // 17: runink.v1.SetRetentionRequest.retention:type_name -> runink.v1.Retention
-	37, // 18: runink.v1.SetLogReceiverRequest.receiver:type_name -> runink.v1.LogReceiver
-	59, // 19: runink.v1.Authority.since:type_name -> google.protobuf.Timestamp
-	58, // 20: runink.v1.RecordRefusalRequest.detail:type_name -> runink.v1.RecordRefusalRequest.DetailEntry
-	59, // 21: runink.v1.ClockRequest.now:type_name -> google.protobuf.Timestamp
-	59, // 22: runink.v1.ClockResponse.now:type_name -> google.protobuf.Timestamp
-	53, // 23: runink.v1.JoinResponse.control:type_name -> runink.v1.ControlGrant
-	12, // 24: runink.v1.JoinResponse.peers:type_name -> runink.v1.Member
-	46, // 25: runink.v1.JoinResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	12, // 26: runink.v1.ControlGrant.peers:type_name -> runink.v1.Member
-	46, // 27: runink.v1.RenewResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	46, // 28: runink.v1.CertifyResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	0,  // 29: runink.v1.BootstrapService.Offer:input_type -> runink.v1.OfferRequest
-	2,  // 30: runink.v1.BootstrapService.Bootstrap:input_type -> runink.v1.BootstrapRequest
-	9,  // 31: runink.v1.ClusterService.Status:input_type -> runink.v1.ClusterStatusRequest
-	14, // 32: runink.v1.ClusterService.ListMembers:input_type -> runink.v1.ListMembersRequest
-	16, // 33: runink.v1.ClusterService.RemoveMember:input_type -> runink.v1.RemoveMemberRequest
-	18, // 34: runink.v1.ClusterService.TransferLeadership:input_type -> runink.v1.TransferLeadershipRequest
-	20, // 35: runink.v1.ClusterService.Snapshot:input_type -> runink.v1.SnapshotRequest
-	27, // 36: runink.v1.ClusterService.Restore:input_type -> runink.v1.RestoreChunk
-	20, // 37: runink.v1.ClusterService.SnapshotReplica:input_type -> runink.v1.SnapshotRequest
-	22, // 38: runink.v1.ClusterService.Recover:input_type -> runink.v1.RecoverRequest
-	25, // 39: runink.v1.ClusterService.Announce:input_type -> runink.v1.AnnounceRequest
-	33, // 40: runink.v1.ClusterService.GetRetention:input_type -> runink.v1.GetRetentionRequest
-	35, // 41: runink.v1.ClusterService.SetRetention:input_type -> runink.v1.SetRetentionRequest
-	4,  // 42: runink.v1.ClusterService.GetAddress:input_type -> runink.v1.GetAddressRequest
-	7,  // 43: runink.v1.ClusterService.SetAddress:input_type -> runink.v1.SetAddressRequest
-	36, // 44: runink.v1.ClusterService.GetLogReceiver:input_type -> runink.v1.GetLogReceiverRequest
-	38, // 45: runink.v1.ClusterService.SetLogReceiver:input_type -> runink.v1.SetLogReceiverRequest
-	39, // 46: runink.v1.ClusterService.GetAuthority:input_type -> runink.v1.GetAuthorityRequest
-	41, // 47: runink.v1.ClusterService.OfferAuthority:input_type -> runink.v1.OfferAuthorityRequest
-	43, // 48: runink.v1.ClusterService.RotateAuthority:input_type -> runink.v1.RotateAuthorityRequest
-	29, // 49: runink.v1.ClusterService.RotateSecrets:input_type -> runink.v1.RotateSecretsRequest
-	31, // 50: runink.v1.ClusterService.HoldKeys:input_type -> runink.v1.HoldKeysRequest
-	44, // 51: runink.v1.ClusterService.RecordRefusal:input_type -> runink.v1.RecordRefusalRequest
-	49, // 52: runink.v1.JoinService.Clock:input_type -> runink.v1.ClockRequest
-	47, // 53: runink.v1.JoinService.CheckKey:input_type -> runink.v1.CheckKeyRequest
-	51, // 54: runink.v1.JoinService.Join:input_type -> runink.v1.JoinRequest
-	54, // 55: runink.v1.JoinService.Renew:input_type -> runink.v1.RenewRequest
-	56, // 56: runink.v1.JoinService.Certify:input_type -> runink.v1.CertifyRequest
-	1,  // 57: runink.v1.BootstrapService.Offer:output_type -> runink.v1.OfferResponse
-	3,  // 58: runink.v1.BootstrapService.Bootstrap:output_type -> runink.v1.BootstrapResponse
-	10, // 59: runink.v1.ClusterService.Status:output_type -> runink.v1.ClusterStatusResponse
-	15, // 60: runink.v1.ClusterService.ListMembers:output_type -> runink.v1.ListMembersResponse
-	17, // 61: runink.v1.ClusterService.RemoveMember:output_type -> runink.v1.RemoveMemberResponse
-	19, // 62: runink.v1.ClusterService.TransferLeadership:output_type -> runink.v1.TransferLeadershipResponse
-	21, // 63: runink.v1.ClusterService.Snapshot:output_type -> runink.v1.SnapshotChunk
-	28, // 64: runink.v1.ClusterService.Restore:output_type -> runink.v1.RestoreResponse
-	21, // 65: runink.v1.ClusterService.SnapshotReplica:output_type -> runink.v1.SnapshotChunk
-	23, // 66: runink.v1.ClusterService.Recover:output_type -> runink.v1.RecoverResponse
-	26, // 67: runink.v1.ClusterService.Announce:output_type -> runink.v1.AnnounceResponse
-	34, // 68: runink.v1.ClusterService.GetRetention:output_type -> runink.v1.Retention
-	34, // 69: runink.v1.ClusterService.SetRetention:output_type -> runink.v1.Retention
-	5,  // 70: runink.v1.ClusterService.GetAddress:output_type -> runink.v1.OutsideAddress
-	5,  // 71: runink.v1.ClusterService.SetAddress:output_type -> runink.v1.OutsideAddress
-	37, // 72: runink.v1.ClusterService.GetLogReceiver:output_type -> runink.v1.LogReceiver
-	37, // 73: runink.v1.ClusterService.SetLogReceiver:output_type -> runink.v1.LogReceiver
-	40, // 74: runink.v1.ClusterService.GetAuthority:output_type -> runink.v1.Authority
-	42, // 75: runink.v1.ClusterService.OfferAuthority:output_type -> runink.v1.OfferAuthorityResponse
-	40, // 76: runink.v1.ClusterService.RotateAuthority:output_type -> runink.v1.Authority
-	30, // 77: runink.v1.ClusterService.RotateSecrets:output_type -> runink.v1.RotateSecretsResponse
-	32, // 78: runink.v1.ClusterService.HoldKeys:output_type -> runink.v1.HoldKeysResponse
-	45, // 79: runink.v1.ClusterService.RecordRefusal:output_type -> runink.v1.RecordRefusalResponse
-	50, // 80: runink.v1.JoinService.Clock:output_type -> runink.v1.ClockResponse
-	48, // 81: runink.v1.JoinService.CheckKey:output_type -> runink.v1.CheckKeyResponse
-	52, // 82: runink.v1.JoinService.Join:output_type -> runink.v1.JoinResponse
-	55, // 83: runink.v1.JoinService.Renew:output_type -> runink.v1.RenewResponse
-	57, // 84: runink.v1.JoinService.Certify:output_type -> runink.v1.CertifyResponse
-	57, // [57:85] is the sub-list for method output_type
-	29, // [29:57] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	21, // 13: runink.v1.SetQuorumRequest.quorum:type_name -> runink.v1.Quorum
+	64, // 14: runink.v1.RecoverResponse.last_change:type_name -> google.protobuf.Timestamp
+	29, // 15: runink.v1.AnnounceRequest.location:type_name -> runink.v1.ControlLocation
+	29, // 16: runink.v1.AnnounceResponse.location:type_name -> runink.v1.ControlLocation
+	64, // 17: runink.v1.RotateSecretsResponse.began:type_name -> google.protobuf.Timestamp
+	39, // 18: runink.v1.SetRetentionRequest.retention:type_name -> runink.v1.Retention
+	42, // 19: runink.v1.SetLogReceiverRequest.receiver:type_name -> runink.v1.LogReceiver
+	64, // 20: runink.v1.Authority.since:type_name -> google.protobuf.Timestamp
+	63, // 21: runink.v1.RecordRefusalRequest.detail:type_name -> runink.v1.RecordRefusalRequest.DetailEntry
+	64, // 22: runink.v1.ClockRequest.now:type_name -> google.protobuf.Timestamp
+	64, // 23: runink.v1.ClockResponse.now:type_name -> google.protobuf.Timestamp
+	58, // 24: runink.v1.JoinResponse.control:type_name -> runink.v1.ControlGrant
+	12, // 25: runink.v1.JoinResponse.peers:type_name -> runink.v1.Member
+	51, // 26: runink.v1.JoinResponse.revoked:type_name -> runink.v1.RevokedAuthorities
+	12, // 27: runink.v1.ControlGrant.peers:type_name -> runink.v1.Member
+	51, // 28: runink.v1.RenewResponse.revoked:type_name -> runink.v1.RevokedAuthorities
+	51, // 29: runink.v1.CertifyResponse.revoked:type_name -> runink.v1.RevokedAuthorities
+	0,  // 30: runink.v1.BootstrapService.Offer:input_type -> runink.v1.OfferRequest
+	2,  // 31: runink.v1.BootstrapService.Bootstrap:input_type -> runink.v1.BootstrapRequest
+	9,  // 32: runink.v1.ClusterService.Status:input_type -> runink.v1.ClusterStatusRequest
+	14, // 33: runink.v1.ClusterService.ListMembers:input_type -> runink.v1.ListMembersRequest
+	16, // 34: runink.v1.ClusterService.RemoveMember:input_type -> runink.v1.RemoveMemberRequest
+	18, // 35: runink.v1.ClusterService.RebuildMember:input_type -> runink.v1.RebuildMemberRequest
+	20, // 36: runink.v1.ClusterService.GetQuorum:input_type -> runink.v1.GetQuorumRequest
+	22, // 37: runink.v1.ClusterService.SetQuorum:input_type -> runink.v1.SetQuorumRequest
+	23, // 38: runink.v1.ClusterService.TransferLeadership:input_type -> runink.v1.TransferLeadershipRequest
+	25, // 39: runink.v1.ClusterService.Snapshot:input_type -> runink.v1.SnapshotRequest
+	32, // 40: runink.v1.ClusterService.Restore:input_type -> runink.v1.RestoreChunk
+	25, // 41: runink.v1.ClusterService.SnapshotReplica:input_type -> runink.v1.SnapshotRequest
+	27, // 42: runink.v1.ClusterService.Recover:input_type -> runink.v1.RecoverRequest
+	30, // 43: runink.v1.ClusterService.Announce:input_type -> runink.v1.AnnounceRequest
+	38, // 44: runink.v1.ClusterService.GetRetention:input_type -> runink.v1.GetRetentionRequest
+	40, // 45: runink.v1.ClusterService.SetRetention:input_type -> runink.v1.SetRetentionRequest
+	4,  // 46: runink.v1.ClusterService.GetAddress:input_type -> runink.v1.GetAddressRequest
+	7,  // 47: runink.v1.ClusterService.SetAddress:input_type -> runink.v1.SetAddressRequest
+	41, // 48: runink.v1.ClusterService.GetLogReceiver:input_type -> runink.v1.GetLogReceiverRequest
+	43, // 49: runink.v1.ClusterService.SetLogReceiver:input_type -> runink.v1.SetLogReceiverRequest
+	44, // 50: runink.v1.ClusterService.GetAuthority:input_type -> runink.v1.GetAuthorityRequest
+	46, // 51: runink.v1.ClusterService.OfferAuthority:input_type -> runink.v1.OfferAuthorityRequest
+	48, // 52: runink.v1.ClusterService.RotateAuthority:input_type -> runink.v1.RotateAuthorityRequest
+	34, // 53: runink.v1.ClusterService.RotateSecrets:input_type -> runink.v1.RotateSecretsRequest
+	36, // 54: runink.v1.ClusterService.HoldKeys:input_type -> runink.v1.HoldKeysRequest
+	49, // 55: runink.v1.ClusterService.RecordRefusal:input_type -> runink.v1.RecordRefusalRequest
+	54, // 56: runink.v1.JoinService.Clock:input_type -> runink.v1.ClockRequest
+	52, // 57: runink.v1.JoinService.CheckKey:input_type -> runink.v1.CheckKeyRequest
+	56, // 58: runink.v1.JoinService.Join:input_type -> runink.v1.JoinRequest
+	59, // 59: runink.v1.JoinService.Renew:input_type -> runink.v1.RenewRequest
+	61, // 60: runink.v1.JoinService.Certify:input_type -> runink.v1.CertifyRequest
+	1,  // 61: runink.v1.BootstrapService.Offer:output_type -> runink.v1.OfferResponse
+	3,  // 62: runink.v1.BootstrapService.Bootstrap:output_type -> runink.v1.BootstrapResponse
+	10, // 63: runink.v1.ClusterService.Status:output_type -> runink.v1.ClusterStatusResponse
+	15, // 64: runink.v1.ClusterService.ListMembers:output_type -> runink.v1.ListMembersResponse
+	17, // 65: runink.v1.ClusterService.RemoveMember:output_type -> runink.v1.RemoveMemberResponse
+	19, // 66: runink.v1.ClusterService.RebuildMember:output_type -> runink.v1.RebuildMemberResponse
+	21, // 67: runink.v1.ClusterService.GetQuorum:output_type -> runink.v1.Quorum
+	21, // 68: runink.v1.ClusterService.SetQuorum:output_type -> runink.v1.Quorum
+	24, // 69: runink.v1.ClusterService.TransferLeadership:output_type -> runink.v1.TransferLeadershipResponse
+	26, // 70: runink.v1.ClusterService.Snapshot:output_type -> runink.v1.SnapshotChunk
+	33, // 71: runink.v1.ClusterService.Restore:output_type -> runink.v1.RestoreResponse
+	26, // 72: runink.v1.ClusterService.SnapshotReplica:output_type -> runink.v1.SnapshotChunk
+	28, // 73: runink.v1.ClusterService.Recover:output_type -> runink.v1.RecoverResponse
+	31, // 74: runink.v1.ClusterService.Announce:output_type -> runink.v1.AnnounceResponse
+	39, // 75: runink.v1.ClusterService.GetRetention:output_type -> runink.v1.Retention
+	39, // 76: runink.v1.ClusterService.SetRetention:output_type -> runink.v1.Retention
+	5,  // 77: runink.v1.ClusterService.GetAddress:output_type -> runink.v1.OutsideAddress
+	5,  // 78: runink.v1.ClusterService.SetAddress:output_type -> runink.v1.OutsideAddress
+	42, // 79: runink.v1.ClusterService.GetLogReceiver:output_type -> runink.v1.LogReceiver
+	42, // 80: runink.v1.ClusterService.SetLogReceiver:output_type -> runink.v1.LogReceiver
+	45, // 81: runink.v1.ClusterService.GetAuthority:output_type -> runink.v1.Authority
+	47, // 82: runink.v1.ClusterService.OfferAuthority:output_type -> runink.v1.OfferAuthorityResponse
+	45, // 83: runink.v1.ClusterService.RotateAuthority:output_type -> runink.v1.Authority
+	35, // 84: runink.v1.ClusterService.RotateSecrets:output_type -> runink.v1.RotateSecretsResponse
+	37, // 85: runink.v1.ClusterService.HoldKeys:output_type -> runink.v1.HoldKeysResponse
+	50, // 86: runink.v1.ClusterService.RecordRefusal:output_type -> runink.v1.RecordRefusalResponse
+	55, // 87: runink.v1.JoinService.Clock:output_type -> runink.v1.ClockResponse
+	53, // 88: runink.v1.JoinService.CheckKey:output_type -> runink.v1.CheckKeyResponse
+	57, // 89: runink.v1.JoinService.Join:output_type -> runink.v1.JoinResponse
+	60, // 90: runink.v1.JoinService.Renew:output_type -> runink.v1.RenewResponse
+	62, // 91: runink.v1.JoinService.Certify:output_type -> runink.v1.CertifyResponse
+	61, // [61:92] is the sub-list for method output_type
+	30, // [30:61] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_cluster_proto_init() }
@@ -4079,14 +4371,15 @@ func file_runink_v1_cluster_proto_init() {
 		return
 	}
 	file_runink_v1_common_proto_init()
-	file_runink_v1_cluster_proto_msgTypes[34].OneofWrappers = []any{}
+	file_runink_v1_cluster_proto_msgTypes[21].OneofWrappers = []any{}
+	file_runink_v1_cluster_proto_msgTypes[39].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_cluster_proto_rawDesc), len(file_runink_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   59,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -176,6 +176,9 @@ const (
 	ClusterService_Status_FullMethodName             = "/runink.v1.ClusterService/Status"
 	ClusterService_ListMembers_FullMethodName        = "/runink.v1.ClusterService/ListMembers"
 	ClusterService_RemoveMember_FullMethodName       = "/runink.v1.ClusterService/RemoveMember"
+	ClusterService_RebuildMember_FullMethodName      = "/runink.v1.ClusterService/RebuildMember"
+	ClusterService_GetQuorum_FullMethodName          = "/runink.v1.ClusterService/GetQuorum"
+	ClusterService_SetQuorum_FullMethodName          = "/runink.v1.ClusterService/SetQuorum"
 	ClusterService_TransferLeadership_FullMethodName = "/runink.v1.ClusterService/TransferLeadership"
 	ClusterService_Snapshot_FullMethodName           = "/runink.v1.ClusterService/Snapshot"
 	ClusterService_Restore_FullMethodName            = "/runink.v1.ClusterService/Restore"
@@ -208,6 +211,12 @@ type ClusterServiceClient interface {
 	ListMembers(ctx context.Context, in *ListMembersRequest, opts ...grpc.CallOption) (*ListMembersResponse, error)
 	// RemoveMember removes a control node from the quorum. The node's data stays on its disk.
 	RemoveMember(ctx context.Context, in *RemoveMemberRequest, opts ...grpc.CallOption) (*RemoveMemberResponse, error)
+	// RebuildMember makes a control node whose state differs from the leader's discard it, and copy the leader's.
+	RebuildMember(ctx context.Context, in *RebuildMemberRequest, opts ...grpc.CallOption) (*RebuildMemberResponse, error)
+	// GetQuorum returns the settings that decide which control nodes vote.
+	GetQuorum(ctx context.Context, in *GetQuorumRequest, opts ...grpc.CallOption) (*Quorum, error)
+	// SetQuorum changes those settings. The voters change shortly afterwards.
+	SetQuorum(ctx context.Context, in *SetQuorumRequest, opts ...grpc.CallOption) (*Quorum, error)
 	// TransferLeadership transfers leadership to another control node.
 	TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*TransferLeadershipResponse, error)
 	// Snapshot streams a consistent snapshot of Barn. Secrets in the snapshot remain sealed, and it does not contain
@@ -287,6 +296,36 @@ func (c *clusterServiceClient) RemoveMember(ctx context.Context, in *RemoveMembe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RemoveMemberResponse)
 	err := c.cc.Invoke(ctx, ClusterService_RemoveMember_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) RebuildMember(ctx context.Context, in *RebuildMemberRequest, opts ...grpc.CallOption) (*RebuildMemberResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RebuildMemberResponse)
+	err := c.cc.Invoke(ctx, ClusterService_RebuildMember_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) GetQuorum(ctx context.Context, in *GetQuorumRequest, opts ...grpc.CallOption) (*Quorum, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Quorum)
+	err := c.cc.Invoke(ctx, ClusterService_GetQuorum_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) SetQuorum(ctx context.Context, in *SetQuorumRequest, opts ...grpc.CallOption) (*Quorum, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Quorum)
+	err := c.cc.Invoke(ctx, ClusterService_SetQuorum_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -506,6 +545,12 @@ type ClusterServiceServer interface {
 	ListMembers(context.Context, *ListMembersRequest) (*ListMembersResponse, error)
 	// RemoveMember removes a control node from the quorum. The node's data stays on its disk.
 	RemoveMember(context.Context, *RemoveMemberRequest) (*RemoveMemberResponse, error)
+	// RebuildMember makes a control node whose state differs from the leader's discard it, and copy the leader's.
+	RebuildMember(context.Context, *RebuildMemberRequest) (*RebuildMemberResponse, error)
+	// GetQuorum returns the settings that decide which control nodes vote.
+	GetQuorum(context.Context, *GetQuorumRequest) (*Quorum, error)
+	// SetQuorum changes those settings. The voters change shortly afterwards.
+	SetQuorum(context.Context, *SetQuorumRequest) (*Quorum, error)
 	// TransferLeadership transfers leadership to another control node.
 	TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error)
 	// Snapshot streams a consistent snapshot of Barn. Secrets in the snapshot remain sealed, and it does not contain
@@ -569,6 +614,15 @@ func (UnimplementedClusterServiceServer) ListMembers(context.Context, *ListMembe
 }
 func (UnimplementedClusterServiceServer) RemoveMember(context.Context, *RemoveMemberRequest) (*RemoveMemberResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveMember not implemented")
+}
+func (UnimplementedClusterServiceServer) RebuildMember(context.Context, *RebuildMemberRequest) (*RebuildMemberResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RebuildMember not implemented")
+}
+func (UnimplementedClusterServiceServer) GetQuorum(context.Context, *GetQuorumRequest) (*Quorum, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetQuorum not implemented")
+}
+func (UnimplementedClusterServiceServer) SetQuorum(context.Context, *SetQuorumRequest) (*Quorum, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetQuorum not implemented")
 }
 func (UnimplementedClusterServiceServer) TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TransferLeadership not implemented")
@@ -695,6 +749,60 @@ func _ClusterService_RemoveMember_Handler(srv interface{}, ctx context.Context, 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServiceServer).RemoveMember(ctx, req.(*RemoveMemberRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_RebuildMember_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RebuildMemberRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).RebuildMember(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_RebuildMember_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).RebuildMember(ctx, req.(*RebuildMemberRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_GetQuorum_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetQuorumRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).GetQuorum(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_GetQuorum_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).GetQuorum(ctx, req.(*GetQuorumRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_SetQuorum_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetQuorumRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).SetQuorum(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_SetQuorum_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).SetQuorum(ctx, req.(*SetQuorumRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1016,6 +1124,18 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveMember",
 			Handler:    _ClusterService_RemoveMember_Handler,
+		},
+		{
+			MethodName: "RebuildMember",
+			Handler:    _ClusterService_RebuildMember_Handler,
+		},
+		{
+			MethodName: "GetQuorum",
+			Handler:    _ClusterService_GetQuorum_Handler,
+		},
+		{
+			MethodName: "SetQuorum",
+			Handler:    _ClusterService_SetQuorum_Handler,
 		},
 		{
 			MethodName: "TransferLeadership",

@@ -12,6 +12,14 @@ http:
       get: /v1/cluster/members
     - selector: runink.v1.ClusterService.RemoveMember
       delete: /v1/cluster/members/{node}
+    - selector: runink.v1.ClusterService.RebuildMember
+      post: /v1/cluster/members/{node}/rebuild
+      body: "*"
+    - selector: runink.v1.ClusterService.GetQuorum
+      get: /v1/cluster/quorum
+    - selector: runink.v1.ClusterService.SetQuorum
+      put: /v1/cluster/quorum
+      body: quorum
     - selector: runink.v1.ClusterService.TransferLeadership
       post: /v1/cluster/leader
       body: "*"
