@@ -70,9 +70,11 @@ const (
 // Release 0.5.
 const (
 	AtomicRestore  Feature = 5 // a backup is restored through the Raft log
+	Backups        Feature = 5 // the cluster backs itself up
 	BatchBackoff   Feature = 5 // a batch run waits for a source or sink that is unavailable
 	BudgetHints    Feature = 5 // a run that its budget has stopped gets its own hint
 	Checksums      Feature = 5 // each value in Barn's tables has one, and replicas compare hashes
+	ClusterNotices Feature = 5 // notifications about the problems that health checks find
 	DuplicateNodes Feature = 5 // Barn remembers machines that have a copy of a node's key
 	OutagePolicies Feature = 5 // jobs outlive their node's lease, and accounting uses the node's time of exit
 	PlanVersion5   Feature = 5 // every control node can read such a plan

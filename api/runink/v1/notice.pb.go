@@ -26,7 +26,7 @@ const (
 type Notices struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`                               // herd whose runs are reported
-	On            []string               `protobuf:"bytes,2,rep,name=on,proto3" json:"on,omitempty"`                                   // events that trigger a notification: failed, late, quota, behind
+	On            []string               `protobuf:"bytes,2,rep,name=on,proto3" json:"on,omitempty"`                                   // events that trigger a notification: failed, late, quota, behind, cluster
 	Webhook       string                 `protobuf:"bytes,3,opt,name=webhook,proto3" json:"webhook,omitempty"`                         // URL to which each notification is posted
 	Secret        string                 `protobuf:"bytes,4,opt,name=secret,proto3" json:"secret,omitempty"`                           // path of the herd's secret that signs notifications; if empty, they are unsigned
 	Ca            string                 `protobuf:"bytes,5,opt,name=ca,proto3" json:"ca,omitempty"`                                   // PEM CA certificates for verifying the receiver; if empty, the public roots
@@ -157,6 +157,7 @@ type PutNoticesRequest struct {
 	// - late: a run did not finish in time.
 	// - quota: runs are waiting for the herd's quota.
 	// - behind: a streaming run is falling behind.
+	// - cluster: a health check found a problem. Only operators may select this event.
 	On []string `protobuf:"bytes,3,rep,name=on,proto3" json:"on,omitempty"`
 	// The URL to which each notification is posted. It must use https, or http with a loopback address. If it is
 	// empty, notifications are sent by email.
@@ -739,12 +740,12 @@ const file_runink_v1_notice_proto_rawDesc = "" +
 	"lostReason\x12-\n" +
 	"\x04late\x18\n" +
 	" \x01(\v2\x19.google.protobuf.DurationR\x04late\x12\x12\n" +
-	"\x04mail\x18\v \x03(\tR\x04mail\"\xca\x02\n" +
+	"\x04mail\x18\v \x03(\tR\x04mail\"\xd3\x02\n" +
 	"\x11PutNoticesRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
-	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12;\n" +
-	"\x02on\x18\x03 \x03(\tB+\xbaH(\x92\x01%\b\x01\x18\x01\"\x1fr\x1dR\x06failedR\x04lateR\x05quotaR\x06behindR\x02on\x12\"\n" +
+	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12D\n" +
+	"\x02on\x18\x03 \x03(\tB4\xbaH1\x92\x01.\b\x01\x18\x01\"(r&R\x06failedR\x04lateR\x05quotaR\x06behindR\aclusterR\x02on\x12\"\n" +
 	"\awebhook\x18\x04 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x10R\awebhook\x12\x16\n" +
 	"\x06secret\x18\x05 \x01(\tR\x06secret\x12\x19\n" +
 	"\x02ca\x18\x06 \x01(\tB\t\xbaH\x06r\x04(\x80\x80\x04R\x02ca\x12>\n" +

@@ -1,0 +1,4 @@
+http:
+  rules:
+    - selector: runink.v1.HealthService.Check
+      get: /v1/cluster/health
