@@ -81,6 +81,7 @@ const (
 	Recovery       Feature = 5 // one replica can continue alone, and nodes reject the control nodes that it gave up
 	ReplacedSinks  Feature = 5 // --reread replaces the rows of keyed sinks
 	SpareVoters    Feature = 5 // the leader chooses which control nodes vote
+	Rollouts       Feature = 5 // the leader upgrades and reboots groups of nodes
 	StateIdentity  Feature = 5 // positions, checkpoints and row counts record the sources and sinks of their pipeline
 )
 

@@ -1871,9 +1871,13 @@ func (*ControllerMessage_ReplaceProgram) isControllerMessage_Message() {}
 // ReplaceProgram instructs a node to upgrade itself. The node reports the outcome in the program field of its next
 // Hello. Repeating the same ID has no further effect.
 type ReplaceProgram struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`           // request ID of the NodeService.Upgrade call
-	Release       string                 `protobuf:"bytes,2,opt,name=release,proto3" json:"release,omitempty"` // blob digest of the archive that contains the binaries or the image
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`           // request ID of the NodeService.Upgrade call, or RolloutNode.order
+	Release string                 `protobuf:"bytes,2,opt,name=release,proto3" json:"release,omitempty"` // blob digest of the archive that contains the binaries or the image
+	// In place of release, the Program.digest of the node's previous program, of which it has a copy. See Program.reverts.
+	Previous string `protobuf:"bytes,3,opt,name=previous,proto3" json:"previous,omitempty"`
+	// In place of release, the boot ID that the node ends by rebooting. See Program.reboots.
+	Reboot        string `protobuf:"bytes,4,opt,name=reboot,proto3" json:"reboot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1918,6 +1922,20 @@ func (x *ReplaceProgram) GetId() string {
 func (x *ReplaceProgram) GetRelease() string {
 	if x != nil {
 		return x.Release
+	}
+	return ""
+}
+
+func (x *ReplaceProgram) GetPrevious() string {
+	if x != nil {
+		return x.Previous
+	}
+	return ""
+}
+
+func (x *ReplaceProgram) GetReboot() string {
+	if x != nil {
+		return x.Reboot
 	}
 	return ""
 }
@@ -4064,10 +4082,12 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\vlog_request\x18\x05 \x01(\v2\x15.runink.v1.LogRequestH\x00R\n" +
 	"logRequest\x12D\n" +
 	"\x0freplace_program\x18\x06 \x01(\v2\x19.runink.v1.ReplaceProgramH\x00R\x0ereplaceProgramB\t\n" +
-	"\amessage\":\n" +
+	"\amessage\"n\n" +
 	"\x0eReplaceProgram\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
-	"\arelease\x18\x02 \x01(\tR\arelease\"\x95\x01\n" +
+	"\arelease\x18\x02 \x01(\tR\arelease\x12\x1a\n" +
+	"\bprevious\x18\x03 \x01(\tR\bprevious\x12\x16\n" +
+	"\x06reboot\x18\x04 \x01(\tR\x06reboot\"\x95\x01\n" +
 	"\aWelcome\x12\x19\n" +
 	"\blease_ms\x18\x01 \x01(\x03R\aleaseMs\x12\x17\n" +
 	"\akill_ms\x18\x02 \x01(\x03R\x06killMs\x12!\n" +

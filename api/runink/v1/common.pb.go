@@ -215,6 +215,9 @@ type Program struct {
 	Image     bool   `protobuf:"varint,7,opt,name=image,proto3" json:"image,omitempty"`    // the program is an image
 	// Digests of the release's other binaries that are installed on the host in addition to the engine, by name.
 	Others        map[string]string `protobuf:"bytes,8,rep,name=others,proto3" json:"others,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Reboots       bool              `protobuf:"varint,9,opt,name=reboots,proto3" json:"reboots,omitempty"`  // the node can be told to reboot
+	Reverts       bool              `protobuf:"varint,10,opt,name=reverts,proto3" json:"reverts,omitempty"` // the node can be told to return to its previous program
+	Netboot       bool              `protobuf:"varint,11,opt,name=netboot,proto3" json:"netboot,omitempty"` // the node boots from the network or a medium, and digest is the image that it runs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -305,6 +308,27 @@ func (x *Program) GetOthers() map[string]string {
 	return nil
 }
 
+func (x *Program) GetReboots() bool {
+	if x != nil {
+		return x.Reboots
+	}
+	return false
+}
+
+func (x *Program) GetReverts() bool {
+	if x != nil {
+		return x.Reverts
+	}
+	return false
+}
+
+func (x *Program) GetNetboot() bool {
+	if x != nil {
+		return x.Netboot
+	}
+	return false
+}
+
 // Resources describes the resources of a node, a quota or a request.
 type Resources struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -388,7 +412,7 @@ const file_runink_v1_common_proto_rawDesc = "" +
 	"\n" +
 	"LeaderHint\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1c\n" +
-	"\taddresses\x18\x02 \x03(\tR\taddresses\"\xa8\x02\n" +
+	"\taddresses\x18\x02 \x03(\tR\taddresses\"\xf6\x02\n" +
 	"\aProgram\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x16\n" +
 	"\x06system\x18\x02 \x01(\tR\x06system\x12\x14\n" +
@@ -397,7 +421,11 @@ const file_runink_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\x05 \x01(\tR\x06failed\x12\x18\n" +
 	"\afailure\x18\x06 \x01(\tR\afailure\x12\x14\n" +
 	"\x05image\x18\a \x01(\bR\x05image\x126\n" +
-	"\x06others\x18\b \x03(\v2\x1e.runink.v1.Program.OthersEntryR\x06others\x1a9\n" +
+	"\x06others\x18\b \x03(\v2\x1e.runink.v1.Program.OthersEntryR\x06others\x12\x18\n" +
+	"\areboots\x18\t \x01(\bR\areboots\x12\x18\n" +
+	"\areverts\x18\n" +
+	" \x01(\bR\areverts\x12\x18\n" +
+	"\anetboot\x18\v \x01(\bR\anetboot\x1a9\n" +
 	"\vOthersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x98\x02\n" +

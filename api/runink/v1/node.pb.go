@@ -187,7 +187,8 @@ type Node struct {
 	Program *Program `protobuf:"bytes,21,opt,name=program,proto3" json:"program,omitempty"`
 	// True if the node was booted with the fingerprint of a root that is being replaced. It must be given the new
 	// fingerprint before the rotation ends.
-	FormerRoot    bool `protobuf:"varint,22,opt,name=former_root,json=formerRoot,proto3" json:"former_root,omitempty"`
+	FormerRoot    bool   `protobuf:"varint,22,opt,name=former_root,json=formerRoot,proto3" json:"former_root,omitempty"`
+	Rollout       uint32 `protobuf:"varint,23,opt,name=rollout,proto3" json:"rollout,omitempty"` // ID of the rollout that is draining or restarting the node, or 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -374,6 +375,13 @@ func (x *Node) GetFormerRoot() bool {
 		return x.FormerRoot
 	}
 	return false
+}
+
+func (x *Node) GetRollout() uint32 {
+	if x != nil {
+		return x.Rollout
+	}
+	return 0
 }
 
 type ListNodesRequest struct {
@@ -1294,7 +1302,7 @@ const file_runink_v1_node_proto_rawDesc = "" +
 	"\x06labels\x18\x02 \x03(\v2\".runink.v1.ScrapeGroup.LabelsEntryR\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdc\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf6\x06\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x14\n" +
@@ -1321,7 +1329,8 @@ const file_runink_v1_node_proto_rawDesc = "" +
 	"clockAhead\x12,\n" +
 	"\aprogram\x18\x15 \x01(\v2\x12.runink.v1.ProgramR\aprogram\x12\x1f\n" +
 	"\vformer_root\x18\x16 \x01(\bR\n" +
-	"formerRoot\x1a9\n" +
+	"formerRoot\x12\x18\n" +
+	"\arollout\x18\x17 \x01(\rR\arollout\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"L\n" +
