@@ -76,6 +76,7 @@ const (
 	Checksums      Feature = 5 // each value in Barn's tables has one, and replicas compare hashes
 	ClusterNotices Feature = 5 // notifications about the problems that health checks find
 	DuplicateNodes Feature = 5 // Barn remembers machines that have a copy of a node's key
+	KeyRenewal     Feature = 5 // API keys can be renewed, and a netboot key needs no expiry time
 	OutagePolicies Feature = 5 // jobs outlive their node's lease, and accounting uses the node's time of exit
 	PlanVersion5   Feature = 5 // every control node can read such a plan
 	Recovery       Feature = 5 // one replica can continue alone, and nodes reject the control nodes that it gave up

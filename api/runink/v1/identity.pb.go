@@ -1219,7 +1219,7 @@ type Key struct {
 	Herd          string                 `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"`        // the only herd that the key can access
 	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`        // viewer, runner or admin
 	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`        // human-readable name
-	Expires       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=expires,proto3" json:"expires,omitempty"`  // when the key expires
+	Expires       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=expires,proto3" json:"expires,omitempty"`  // when the key expires; in the year 9999 if it is valid until it is revoked
 	Created       *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created,proto3" json:"created,omitempty"`  // when the key was created
 	Revoked       bool                   `protobuf:"varint,7,opt,name=revoked,proto3" json:"revoked,omitempty"` // permanently revoked
 	Account       string                 `protobuf:"bytes,8,opt,name=account,proto3" json:"account,omitempty"`  // service account that owns the key, if any
@@ -1319,10 +1319,11 @@ type CreateKeyRequest struct {
 	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Herd      string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"` // the only herd that the key can access; empty if and only if the role is netboot
 	// The key's role. It is not needed for a service account's key, which has the account's role.
-	Role          string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
-	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`                                // human-readable name
-	TtlSeconds    int64  `protobuf:"varint,5,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"` // 0 means 30 days
-	Account       string `protobuf:"bytes,6,opt,name=account,proto3" json:"account,omitempty"`                          // service account that will own the key; if empty, the key is its own principal
+	Role string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
+	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"` // human-readable name
+	// 0 means 30 days. From state version 5 on, a netboot key is then valid until it is revoked.
+	TtlSeconds    int64  `protobuf:"varint,5,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"`
+	Account       string `protobuf:"bytes,6,opt,name=account,proto3" json:"account,omitempty"` // service account that will own the key; if empty, the key is its own principal
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1539,6 +1540,67 @@ func (x *ListKeysResponse) GetKeys() []*Key {
 	return nil
 }
 
+type RenewKeyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Id            string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`                                    // key ID
+	TtlSeconds    int64  `protobuf:"varint,3,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"` // from now; 0 as in CreateKeyRequest
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewKeyRequest) Reset() {
+	*x = RenewKeyRequest{}
+	mi := &file_runink_v1_identity_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewKeyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewKeyRequest) ProtoMessage() {}
+
+func (x *RenewKeyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_identity_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewKeyRequest.ProtoReflect.Descriptor instead.
+func (*RenewKeyRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *RenewKeyRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *RenewKeyRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RenewKeyRequest) GetTtlSeconds() int64 {
+	if x != nil {
+		return x.TtlSeconds
+	}
+	return 0
+}
+
 type RevokeKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
@@ -1550,7 +1612,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[26]
+	mi := &file_runink_v1_identity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1562,7 +1624,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[26]
+	mi := &file_runink_v1_identity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1575,7 +1637,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RevokeKeyRequest) GetRequestId() string {
@@ -1600,7 +1662,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[27]
+	mi := &file_runink_v1_identity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1612,7 +1674,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[27]
+	mi := &file_runink_v1_identity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1625,7 +1687,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{28}
 }
 
 type Secret struct {
@@ -1640,7 +1702,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_runink_v1_identity_proto_msgTypes[28]
+	mi := &file_runink_v1_identity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1652,7 +1714,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[28]
+	mi := &file_runink_v1_identity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1665,7 +1727,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Secret) GetHerd() string {
@@ -1710,7 +1772,7 @@ type PutSecretRequest struct {
 
 func (x *PutSecretRequest) Reset() {
 	*x = PutSecretRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[29]
+	mi := &file_runink_v1_identity_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1722,7 +1784,7 @@ func (x *PutSecretRequest) String() string {
 func (*PutSecretRequest) ProtoMessage() {}
 
 func (x *PutSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[29]
+	mi := &file_runink_v1_identity_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1735,7 +1797,7 @@ func (x *PutSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSecretRequest.ProtoReflect.Descriptor instead.
 func (*PutSecretRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PutSecretRequest) GetRequestId() string {
@@ -1775,7 +1837,7 @@ type ListSecretsRequest struct {
 
 func (x *ListSecretsRequest) Reset() {
 	*x = ListSecretsRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[30]
+	mi := &file_runink_v1_identity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +1849,7 @@ func (x *ListSecretsRequest) String() string {
 func (*ListSecretsRequest) ProtoMessage() {}
 
 func (x *ListSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[30]
+	mi := &file_runink_v1_identity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +1862,7 @@ func (x *ListSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ListSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListSecretsRequest) GetHerd() string {
@@ -1819,7 +1881,7 @@ type ListSecretsResponse struct {
 
 func (x *ListSecretsResponse) Reset() {
 	*x = ListSecretsResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[31]
+	mi := &file_runink_v1_identity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1893,7 @@ func (x *ListSecretsResponse) String() string {
 func (*ListSecretsResponse) ProtoMessage() {}
 
 func (x *ListSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[31]
+	mi := &file_runink_v1_identity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1906,7 @@ func (x *ListSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ListSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListSecretsResponse) GetSecrets() []*Secret {
@@ -1866,7 +1928,7 @@ type DeleteSecretRequest struct {
 
 func (x *DeleteSecretRequest) Reset() {
 	*x = DeleteSecretRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[32]
+	mi := &file_runink_v1_identity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1878,7 +1940,7 @@ func (x *DeleteSecretRequest) String() string {
 func (*DeleteSecretRequest) ProtoMessage() {}
 
 func (x *DeleteSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[32]
+	mi := &file_runink_v1_identity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1891,7 +1953,7 @@ func (x *DeleteSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecretRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSecretRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteSecretRequest) GetRequestId() string {
@@ -1923,7 +1985,7 @@ type DeleteSecretResponse struct {
 
 func (x *DeleteSecretResponse) Reset() {
 	*x = DeleteSecretResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[33]
+	mi := &file_runink_v1_identity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1935,7 +1997,7 @@ func (x *DeleteSecretResponse) String() string {
 func (*DeleteSecretResponse) ProtoMessage() {}
 
 func (x *DeleteSecretResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[33]
+	mi := &file_runink_v1_identity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1948,7 +2010,7 @@ func (x *DeleteSecretResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecretResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSecretResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{34}
 }
 
 type AuditEntry struct {
@@ -1966,7 +2028,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_runink_v1_identity_proto_msgTypes[34]
+	mi := &file_runink_v1_identity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1978,7 +2040,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[34]
+	mi := &file_runink_v1_identity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1991,7 +2053,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AuditEntry) GetIndex() uint64 {
@@ -2058,7 +2120,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[35]
+	mi := &file_runink_v1_identity_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2132,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[35]
+	mi := &file_runink_v1_identity_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2145,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListAuditRequest) GetAfter() uint64 {
@@ -2130,7 +2192,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[36]
+	mi := &file_runink_v1_identity_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2142,7 +2204,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[36]
+	mi := &file_runink_v1_identity_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2155,7 +2217,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -2279,7 +2341,13 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\x0fListKeysRequest\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\"6\n" +
 	"\x10ListKeysResponse\x12\"\n" +
-	"\x04keys\x18\x01 \x03(\v2\x0e.runink.v1.KeyR\x04keys\"S\n" +
+	"\x04keys\x18\x01 \x03(\v2\x0e.runink.v1.KeyR\x04keys\"\x81\x01\n" +
+	"\x0fRenewKeyRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x17\n" +
+	"\x02id\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\x12-\n" +
+	"\vttl_seconds\x18\x03 \x01(\x03B\f\xbaH\t\"\a\x18\x80\x8a\x8a\x0f(\x00R\n" +
+	"ttlSeconds\"S\n" +
 	"\x10RevokeKeyRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x17\n" +
@@ -2334,13 +2402,14 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\x04List\x12\x1b.runink.v1.ListHerdsRequest\x1a\x1c.runink.v1.ListHerdsResponse\x12E\n" +
 	"\x06Delete\x12\x1c.runink.v1.DeleteHerdRequest\x1a\x1d.runink.v1.DeleteHerdResponse\x127\n" +
 	"\x06Egress\x12\x1c.runink.v1.HerdEgressRequest\x1a\x0f.runink.v1.Herd\x123\n" +
-	"\x04Mask\x12\x1a.runink.v1.HerdMaskRequest\x1a\x0f.runink.v1.Herd2\xfd\x04\n" +
+	"\x04Mask\x12\x1a.runink.v1.HerdMaskRequest\x1a\x0f.runink.v1.Herd2\xb5\x05\n" +
 	"\x0fIdentityService\x12=\n" +
 	"\x06WhoAmI\x12\x18.runink.v1.WhoAmIRequest\x1a\x19.runink.v1.WhoAmIResponse\x127\n" +
 	"\x04CanI\x12\x16.runink.v1.CanIRequest\x1a\x17.runink.v1.CanIResponse\x12=\n" +
 	"\x06WhoCan\x12\x18.runink.v1.WhoCanRequest\x1a\x19.runink.v1.WhoCanResponse\x12F\n" +
 	"\tCreateKey\x12\x1b.runink.v1.CreateKeyRequest\x1a\x1c.runink.v1.CreateKeyResponse\x12C\n" +
-	"\bListKeys\x12\x1a.runink.v1.ListKeysRequest\x1a\x1b.runink.v1.ListKeysResponse\x12F\n" +
+	"\bListKeys\x12\x1a.runink.v1.ListKeysRequest\x1a\x1b.runink.v1.ListKeysResponse\x126\n" +
+	"\bRenewKey\x12\x1a.runink.v1.RenewKeyRequest\x1a\x0e.runink.v1.Key\x12F\n" +
 	"\tRevokeKey\x12\x1b.runink.v1.RevokeKeyRequest\x1a\x1c.runink.v1.RevokeKeyResponse\x12R\n" +
 	"\rListOperators\x12\x1f.runink.v1.ListOperatorsRequest\x1a .runink.v1.ListOperatorsResponse\x12A\n" +
 	"\vPutOperator\x12\x1d.runink.v1.PutOperatorRequest\x1a\x13.runink.v1.Operator\x12G\n" +
@@ -2364,7 +2433,7 @@ func file_runink_v1_identity_proto_rawDescGZIP() []byte {
 	return file_runink_v1_identity_proto_rawDescData
 }
 
-var file_runink_v1_identity_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_runink_v1_identity_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_runink_v1_identity_proto_goTypes = []any{
 	(*HerdMaskRequest)(nil),       // 0: runink.v1.HerdMaskRequest
 	(*HerdEgressRequest)(nil),     // 1: runink.v1.HerdEgressRequest
@@ -2392,42 +2461,43 @@ var file_runink_v1_identity_proto_goTypes = []any{
 	(*CreateKeyResponse)(nil),     // 23: runink.v1.CreateKeyResponse
 	(*ListKeysRequest)(nil),       // 24: runink.v1.ListKeysRequest
 	(*ListKeysResponse)(nil),      // 25: runink.v1.ListKeysResponse
-	(*RevokeKeyRequest)(nil),      // 26: runink.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),     // 27: runink.v1.RevokeKeyResponse
-	(*Secret)(nil),                // 28: runink.v1.Secret
-	(*PutSecretRequest)(nil),      // 29: runink.v1.PutSecretRequest
-	(*ListSecretsRequest)(nil),    // 30: runink.v1.ListSecretsRequest
-	(*ListSecretsResponse)(nil),   // 31: runink.v1.ListSecretsResponse
-	(*DeleteSecretRequest)(nil),   // 32: runink.v1.DeleteSecretRequest
-	(*DeleteSecretResponse)(nil),  // 33: runink.v1.DeleteSecretResponse
-	(*AuditEntry)(nil),            // 34: runink.v1.AuditEntry
-	(*ListAuditRequest)(nil),      // 35: runink.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),     // 36: runink.v1.ListAuditResponse
-	nil,                           // 37: runink.v1.WhoAmIResponse.RolesEntry
-	nil,                           // 38: runink.v1.AuditEntry.DetailEntry
-	(*Resources)(nil),             // 39: runink.v1.Resources
-	(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
+	(*RenewKeyRequest)(nil),       // 26: runink.v1.RenewKeyRequest
+	(*RevokeKeyRequest)(nil),      // 27: runink.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),     // 28: runink.v1.RevokeKeyResponse
+	(*Secret)(nil),                // 29: runink.v1.Secret
+	(*PutSecretRequest)(nil),      // 30: runink.v1.PutSecretRequest
+	(*ListSecretsRequest)(nil),    // 31: runink.v1.ListSecretsRequest
+	(*ListSecretsResponse)(nil),   // 32: runink.v1.ListSecretsResponse
+	(*DeleteSecretRequest)(nil),   // 33: runink.v1.DeleteSecretRequest
+	(*DeleteSecretResponse)(nil),  // 34: runink.v1.DeleteSecretResponse
+	(*AuditEntry)(nil),            // 35: runink.v1.AuditEntry
+	(*ListAuditRequest)(nil),      // 36: runink.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),     // 37: runink.v1.ListAuditResponse
+	nil,                           // 38: runink.v1.WhoAmIResponse.RolesEntry
+	nil,                           // 39: runink.v1.AuditEntry.DetailEntry
+	(*Resources)(nil),             // 40: runink.v1.Resources
+	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
 }
 var file_runink_v1_identity_proto_depIdxs = []int32{
-	39, // 0: runink.v1.Herd.quota:type_name -> runink.v1.Resources
-	39, // 1: runink.v1.Herd.used:type_name -> runink.v1.Resources
+	40, // 0: runink.v1.Herd.quota:type_name -> runink.v1.Resources
+	40, // 1: runink.v1.Herd.used:type_name -> runink.v1.Resources
 	2,  // 2: runink.v1.PutHerdRequest.herd:type_name -> runink.v1.Herd
 	2,  // 3: runink.v1.ListHerdsResponse.herds:type_name -> runink.v1.Herd
-	40, // 4: runink.v1.Operator.expires:type_name -> google.protobuf.Timestamp
-	40, // 5: runink.v1.Operator.added:type_name -> google.protobuf.Timestamp
+	41, // 4: runink.v1.Operator.expires:type_name -> google.protobuf.Timestamp
+	41, // 5: runink.v1.Operator.added:type_name -> google.protobuf.Timestamp
 	9,  // 6: runink.v1.ListOperatorsResponse.operators:type_name -> runink.v1.Operator
-	40, // 7: runink.v1.PutOperatorRequest.expires:type_name -> google.protobuf.Timestamp
-	37, // 8: runink.v1.WhoAmIResponse.roles:type_name -> runink.v1.WhoAmIResponse.RolesEntry
+	41, // 7: runink.v1.PutOperatorRequest.expires:type_name -> google.protobuf.Timestamp
+	38, // 8: runink.v1.WhoAmIResponse.roles:type_name -> runink.v1.WhoAmIResponse.RolesEntry
 	20, // 9: runink.v1.WhoCanResponse.holders:type_name -> runink.v1.RoleHolder
-	40, // 10: runink.v1.Key.expires:type_name -> google.protobuf.Timestamp
-	40, // 11: runink.v1.Key.created:type_name -> google.protobuf.Timestamp
+	41, // 10: runink.v1.Key.expires:type_name -> google.protobuf.Timestamp
+	41, // 11: runink.v1.Key.created:type_name -> google.protobuf.Timestamp
 	21, // 12: runink.v1.CreateKeyResponse.key:type_name -> runink.v1.Key
 	21, // 13: runink.v1.ListKeysResponse.keys:type_name -> runink.v1.Key
-	40, // 14: runink.v1.Secret.updated:type_name -> google.protobuf.Timestamp
-	28, // 15: runink.v1.ListSecretsResponse.secrets:type_name -> runink.v1.Secret
-	40, // 16: runink.v1.AuditEntry.time:type_name -> google.protobuf.Timestamp
-	38, // 17: runink.v1.AuditEntry.detail:type_name -> runink.v1.AuditEntry.DetailEntry
-	34, // 18: runink.v1.ListAuditResponse.entries:type_name -> runink.v1.AuditEntry
+	41, // 14: runink.v1.Secret.updated:type_name -> google.protobuf.Timestamp
+	29, // 15: runink.v1.ListSecretsResponse.secrets:type_name -> runink.v1.Secret
+	41, // 16: runink.v1.AuditEntry.time:type_name -> google.protobuf.Timestamp
+	39, // 17: runink.v1.AuditEntry.detail:type_name -> runink.v1.AuditEntry.DetailEntry
+	35, // 18: runink.v1.ListAuditResponse.entries:type_name -> runink.v1.AuditEntry
 	3,  // 19: runink.v1.HerdService.Put:input_type -> runink.v1.PutHerdRequest
 	4,  // 20: runink.v1.HerdService.Get:input_type -> runink.v1.GetHerdRequest
 	5,  // 21: runink.v1.HerdService.List:input_type -> runink.v1.ListHerdsRequest
@@ -2439,35 +2509,37 @@ var file_runink_v1_identity_proto_depIdxs = []int32{
 	18, // 27: runink.v1.IdentityService.WhoCan:input_type -> runink.v1.WhoCanRequest
 	22, // 28: runink.v1.IdentityService.CreateKey:input_type -> runink.v1.CreateKeyRequest
 	24, // 29: runink.v1.IdentityService.ListKeys:input_type -> runink.v1.ListKeysRequest
-	26, // 30: runink.v1.IdentityService.RevokeKey:input_type -> runink.v1.RevokeKeyRequest
-	10, // 31: runink.v1.IdentityService.ListOperators:input_type -> runink.v1.ListOperatorsRequest
-	12, // 32: runink.v1.IdentityService.PutOperator:input_type -> runink.v1.PutOperatorRequest
-	13, // 33: runink.v1.IdentityService.RevokeOperator:input_type -> runink.v1.RevokeOperatorRequest
-	29, // 34: runink.v1.SecretService.Put:input_type -> runink.v1.PutSecretRequest
-	30, // 35: runink.v1.SecretService.List:input_type -> runink.v1.ListSecretsRequest
-	32, // 36: runink.v1.SecretService.Delete:input_type -> runink.v1.DeleteSecretRequest
-	35, // 37: runink.v1.AuditService.List:input_type -> runink.v1.ListAuditRequest
-	2,  // 38: runink.v1.HerdService.Put:output_type -> runink.v1.Herd
-	2,  // 39: runink.v1.HerdService.Get:output_type -> runink.v1.Herd
-	6,  // 40: runink.v1.HerdService.List:output_type -> runink.v1.ListHerdsResponse
-	8,  // 41: runink.v1.HerdService.Delete:output_type -> runink.v1.DeleteHerdResponse
-	2,  // 42: runink.v1.HerdService.Egress:output_type -> runink.v1.Herd
-	2,  // 43: runink.v1.HerdService.Mask:output_type -> runink.v1.Herd
-	15, // 44: runink.v1.IdentityService.WhoAmI:output_type -> runink.v1.WhoAmIResponse
-	17, // 45: runink.v1.IdentityService.CanI:output_type -> runink.v1.CanIResponse
-	19, // 46: runink.v1.IdentityService.WhoCan:output_type -> runink.v1.WhoCanResponse
-	23, // 47: runink.v1.IdentityService.CreateKey:output_type -> runink.v1.CreateKeyResponse
-	25, // 48: runink.v1.IdentityService.ListKeys:output_type -> runink.v1.ListKeysResponse
-	27, // 49: runink.v1.IdentityService.RevokeKey:output_type -> runink.v1.RevokeKeyResponse
-	11, // 50: runink.v1.IdentityService.ListOperators:output_type -> runink.v1.ListOperatorsResponse
-	9,  // 51: runink.v1.IdentityService.PutOperator:output_type -> runink.v1.Operator
-	9,  // 52: runink.v1.IdentityService.RevokeOperator:output_type -> runink.v1.Operator
-	28, // 53: runink.v1.SecretService.Put:output_type -> runink.v1.Secret
-	31, // 54: runink.v1.SecretService.List:output_type -> runink.v1.ListSecretsResponse
-	33, // 55: runink.v1.SecretService.Delete:output_type -> runink.v1.DeleteSecretResponse
-	36, // 56: runink.v1.AuditService.List:output_type -> runink.v1.ListAuditResponse
-	38, // [38:57] is the sub-list for method output_type
-	19, // [19:38] is the sub-list for method input_type
+	26, // 30: runink.v1.IdentityService.RenewKey:input_type -> runink.v1.RenewKeyRequest
+	27, // 31: runink.v1.IdentityService.RevokeKey:input_type -> runink.v1.RevokeKeyRequest
+	10, // 32: runink.v1.IdentityService.ListOperators:input_type -> runink.v1.ListOperatorsRequest
+	12, // 33: runink.v1.IdentityService.PutOperator:input_type -> runink.v1.PutOperatorRequest
+	13, // 34: runink.v1.IdentityService.RevokeOperator:input_type -> runink.v1.RevokeOperatorRequest
+	30, // 35: runink.v1.SecretService.Put:input_type -> runink.v1.PutSecretRequest
+	31, // 36: runink.v1.SecretService.List:input_type -> runink.v1.ListSecretsRequest
+	33, // 37: runink.v1.SecretService.Delete:input_type -> runink.v1.DeleteSecretRequest
+	36, // 38: runink.v1.AuditService.List:input_type -> runink.v1.ListAuditRequest
+	2,  // 39: runink.v1.HerdService.Put:output_type -> runink.v1.Herd
+	2,  // 40: runink.v1.HerdService.Get:output_type -> runink.v1.Herd
+	6,  // 41: runink.v1.HerdService.List:output_type -> runink.v1.ListHerdsResponse
+	8,  // 42: runink.v1.HerdService.Delete:output_type -> runink.v1.DeleteHerdResponse
+	2,  // 43: runink.v1.HerdService.Egress:output_type -> runink.v1.Herd
+	2,  // 44: runink.v1.HerdService.Mask:output_type -> runink.v1.Herd
+	15, // 45: runink.v1.IdentityService.WhoAmI:output_type -> runink.v1.WhoAmIResponse
+	17, // 46: runink.v1.IdentityService.CanI:output_type -> runink.v1.CanIResponse
+	19, // 47: runink.v1.IdentityService.WhoCan:output_type -> runink.v1.WhoCanResponse
+	23, // 48: runink.v1.IdentityService.CreateKey:output_type -> runink.v1.CreateKeyResponse
+	25, // 49: runink.v1.IdentityService.ListKeys:output_type -> runink.v1.ListKeysResponse
+	21, // 50: runink.v1.IdentityService.RenewKey:output_type -> runink.v1.Key
+	28, // 51: runink.v1.IdentityService.RevokeKey:output_type -> runink.v1.RevokeKeyResponse
+	11, // 52: runink.v1.IdentityService.ListOperators:output_type -> runink.v1.ListOperatorsResponse
+	9,  // 53: runink.v1.IdentityService.PutOperator:output_type -> runink.v1.Operator
+	9,  // 54: runink.v1.IdentityService.RevokeOperator:output_type -> runink.v1.Operator
+	29, // 55: runink.v1.SecretService.Put:output_type -> runink.v1.Secret
+	32, // 56: runink.v1.SecretService.List:output_type -> runink.v1.ListSecretsResponse
+	34, // 57: runink.v1.SecretService.Delete:output_type -> runink.v1.DeleteSecretResponse
+	37, // 58: runink.v1.AuditService.List:output_type -> runink.v1.ListAuditResponse
+	39, // [39:59] is the sub-list for method output_type
+	19, // [19:39] is the sub-list for method input_type
 	19, // [19:19] is the sub-list for extension type_name
 	19, // [19:19] is the sub-list for extension extendee
 	0,  // [0:19] is the sub-list for field type_name
@@ -2485,7 +2557,7 @@ func file_runink_v1_identity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_identity_proto_rawDesc), len(file_runink_v1_identity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -334,6 +334,7 @@ const (
 	IdentityService_WhoCan_FullMethodName         = "/runink.v1.IdentityService/WhoCan"
 	IdentityService_CreateKey_FullMethodName      = "/runink.v1.IdentityService/CreateKey"
 	IdentityService_ListKeys_FullMethodName       = "/runink.v1.IdentityService/ListKeys"
+	IdentityService_RenewKey_FullMethodName       = "/runink.v1.IdentityService/RenewKey"
 	IdentityService_RevokeKey_FullMethodName      = "/runink.v1.IdentityService/RevokeKey"
 	IdentityService_ListOperators_FullMethodName  = "/runink.v1.IdentityService/ListOperators"
 	IdentityService_PutOperator_FullMethodName    = "/runink.v1.IdentityService/PutOperator"
@@ -357,6 +358,9 @@ type IdentityServiceClient interface {
 	CreateKey(ctx context.Context, in *CreateKeyRequest, opts ...grpc.CallOption) (*CreateKeyResponse, error)
 	// ListKeys lists API keys, without their secrets.
 	ListKeys(ctx context.Context, in *ListKeysRequest, opts ...grpc.CallOption) (*ListKeysResponse, error)
+	// RenewKey gives an API key a new expiry time, even if it has expired. Its secret stays the same. It requires
+	// state version 5.
+	RenewKey(ctx context.Context, in *RenewKeyRequest, opts ...grpc.CallOption) (*Key, error)
 	// RevokeKey permanently revokes an API key.
 	RevokeKey(ctx context.Context, in *RevokeKeyRequest, opts ...grpc.CallOption) (*RevokeKeyResponse, error)
 	// ListOperators lists the operators, who have full access.
@@ -426,6 +430,16 @@ func (c *identityServiceClient) ListKeys(ctx context.Context, in *ListKeysReques
 	return out, nil
 }
 
+func (c *identityServiceClient) RenewKey(ctx context.Context, in *RenewKeyRequest, opts ...grpc.CallOption) (*Key, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Key)
+	err := c.cc.Invoke(ctx, IdentityService_RenewKey_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *identityServiceClient) RevokeKey(ctx context.Context, in *RevokeKeyRequest, opts ...grpc.CallOption) (*RevokeKeyResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RevokeKeyResponse)
@@ -483,6 +497,9 @@ type IdentityServiceServer interface {
 	CreateKey(context.Context, *CreateKeyRequest) (*CreateKeyResponse, error)
 	// ListKeys lists API keys, without their secrets.
 	ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error)
+	// RenewKey gives an API key a new expiry time, even if it has expired. Its secret stays the same. It requires
+	// state version 5.
+	RenewKey(context.Context, *RenewKeyRequest) (*Key, error)
 	// RevokeKey permanently revokes an API key.
 	RevokeKey(context.Context, *RevokeKeyRequest) (*RevokeKeyResponse, error)
 	// ListOperators lists the operators, who have full access.
@@ -516,6 +533,9 @@ func (UnimplementedIdentityServiceServer) CreateKey(context.Context, *CreateKeyR
 }
 func (UnimplementedIdentityServiceServer) ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListKeys not implemented")
+}
+func (UnimplementedIdentityServiceServer) RenewKey(context.Context, *RenewKeyRequest) (*Key, error) {
+	return nil, status.Error(codes.Unimplemented, "method RenewKey not implemented")
 }
 func (UnimplementedIdentityServiceServer) RevokeKey(context.Context, *RevokeKeyRequest) (*RevokeKeyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeKey not implemented")
@@ -640,6 +660,24 @@ func _IdentityService_ListKeys_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _IdentityService_RenewKey_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RenewKeyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(IdentityServiceServer).RenewKey(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: IdentityService_RenewKey_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(IdentityServiceServer).RenewKey(ctx, req.(*RenewKeyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _IdentityService_RevokeKey_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RevokeKeyRequest)
 	if err := dec(in); err != nil {
@@ -738,6 +776,10 @@ var IdentityService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListKeys",
 			Handler:    _IdentityService_ListKeys_Handler,
+		},
+		{
+			MethodName: "RenewKey",
+			Handler:    _IdentityService_RenewKey_Handler,
 		},
 		{
 			MethodName: "RevokeKey",

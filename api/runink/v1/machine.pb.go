@@ -643,6 +643,328 @@ func (x *BootMachineResponse) GetCommandLine() string {
 	return ""
 }
 
+type GetTrustRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetTrustRequest) Reset() {
+	*x = GetTrustRequest{}
+	mi := &file_runink_v1_machine_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetTrustRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetTrustRequest) ProtoMessage() {}
+
+func (x *GetTrustRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetTrustRequest.ProtoReflect.Descriptor instead.
+func (*GetTrustRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{8}
+}
+
+type GetTrustResponse struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	AuthorityChain [][]byte               `protobuf:"bytes,1,rep,name=authority_chain,json=authorityChain,proto3" json:"authority_chain,omitempty"` // DER: the node CA, and the roots
+	Revoked        []string               `protobuf:"bytes,2,rep,name=revoked,proto3" json:"revoked,omitempty"`                                     // fingerprints of revoked CAs and of control nodes that were given up
+	Generation     uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`                              // increases with each change to the chain or the revocations
+	Addresses      []string               `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`                                 // API addresses of the control nodes
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *GetTrustResponse) Reset() {
+	*x = GetTrustResponse{}
+	mi := &file_runink_v1_machine_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetTrustResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetTrustResponse) ProtoMessage() {}
+
+func (x *GetTrustResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetTrustResponse.ProtoReflect.Descriptor instead.
+func (*GetTrustResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *GetTrustResponse) GetAuthorityChain() [][]byte {
+	if x != nil {
+		return x.AuthorityChain
+	}
+	return nil
+}
+
+func (x *GetTrustResponse) GetRevoked() []string {
+	if x != nil {
+		return x.Revoked
+	}
+	return nil
+}
+
+func (x *GetTrustResponse) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *GetTrustResponse) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+type CheckNodeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// DER: the worker's certificate, which may have expired, and its CAs.
+	Chain         [][]byte `protobuf:"bytes,1,rep,name=chain,proto3" json:"chain,omitempty"`
+	Mac           string   `protobuf:"bytes,2,opt,name=mac,proto3" json:"mac,omitempty"` // of the boot interface, if the machine booted from the network
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckNodeRequest) Reset() {
+	*x = CheckNodeRequest{}
+	mi := &file_runink_v1_machine_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckNodeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckNodeRequest) ProtoMessage() {}
+
+func (x *CheckNodeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckNodeRequest.ProtoReflect.Descriptor instead.
+func (*CheckNodeRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CheckNodeRequest) GetChain() [][]byte {
+	if x != nil {
+		return x.Chain
+	}
+	return nil
+}
+
+func (x *CheckNodeRequest) GetMac() string {
+	if x != nil {
+		return x.Mac
+	}
+	return ""
+}
+
+type CheckNodeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revoked       bool                   `protobuf:"varint,1,opt,name=revoked,proto3" json:"revoked,omitempty"`   // the node was removed or replaced
+	Unknown       bool                   `protobuf:"varint,2,opt,name=unknown,proto3" json:"unknown,omitempty"`   // the cluster has no record of the key
+	Admitted      bool                   `protobuf:"varint,3,opt,name=admitted,proto3" json:"admitted,omitempty"` // with unknown: a machine is admitted as this node, so it can join at its next boot
+	Ticket        string                 `protobuf:"bytes,4,opt,name=ticket,proto3" json:"ticket,omitempty"`      // after Readmit: used instead of a token in JoinService.Join, and valid only for this key
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckNodeResponse) Reset() {
+	*x = CheckNodeResponse{}
+	mi := &file_runink_v1_machine_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckNodeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckNodeResponse) ProtoMessage() {}
+
+func (x *CheckNodeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckNodeResponse.ProtoReflect.Descriptor instead.
+func (*CheckNodeResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *CheckNodeResponse) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
+}
+
+func (x *CheckNodeResponse) GetUnknown() bool {
+	if x != nil {
+		return x.Unknown
+	}
+	return false
+}
+
+func (x *CheckNodeResponse) GetAdmitted() bool {
+	if x != nil {
+		return x.Admitted
+	}
+	return false
+}
+
+func (x *CheckNodeResponse) GetTicket() string {
+	if x != nil {
+		return x.Ticket
+	}
+	return ""
+}
+
+type ReadmitNodeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // node name
+	Key           string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`   // fingerprint of the node's key
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadmitNodeRequest) Reset() {
+	*x = ReadmitNodeRequest{}
+	mi := &file_runink_v1_machine_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadmitNodeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadmitNodeRequest) ProtoMessage() {}
+
+func (x *ReadmitNodeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadmitNodeRequest.ProtoReflect.Descriptor instead.
+func (*ReadmitNodeRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ReadmitNodeRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *ReadmitNodeRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ReadmitNodeRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+type ReadmitNodeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadmitNodeResponse) Reset() {
+	*x = ReadmitNodeResponse{}
+	mi := &file_runink_v1_machine_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadmitNodeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadmitNodeResponse) ProtoMessage() {}
+
+func (x *ReadmitNodeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadmitNodeResponse.ProtoReflect.Descriptor instead.
+func (*ReadmitNodeResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{13}
+}
+
 // BootProgram is an EFI program: a unified kernel image or iPXE.
 type BootProgram struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -655,7 +977,7 @@ type BootProgram struct {
 
 func (x *BootProgram) Reset() {
 	*x = BootProgram{}
-	mi := &file_runink_v1_machine_proto_msgTypes[8]
+	mi := &file_runink_v1_machine_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -667,7 +989,7 @@ func (x *BootProgram) String() string {
 func (*BootProgram) ProtoMessage() {}
 
 func (x *BootProgram) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_machine_proto_msgTypes[8]
+	mi := &file_runink_v1_machine_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -680,7 +1002,7 @@ func (x *BootProgram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootProgram.ProtoReflect.Descriptor instead.
 func (*BootProgram) Descriptor() ([]byte, []int) {
-	return file_runink_v1_machine_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BootProgram) GetDigest() string {
@@ -716,7 +1038,7 @@ type AllowProgramRequest struct {
 
 func (x *AllowProgramRequest) Reset() {
 	*x = AllowProgramRequest{}
-	mi := &file_runink_v1_machine_proto_msgTypes[9]
+	mi := &file_runink_v1_machine_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -728,7 +1050,7 @@ func (x *AllowProgramRequest) String() string {
 func (*AllowProgramRequest) ProtoMessage() {}
 
 func (x *AllowProgramRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_machine_proto_msgTypes[9]
+	mi := &file_runink_v1_machine_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -741,7 +1063,7 @@ func (x *AllowProgramRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowProgramRequest.ProtoReflect.Descriptor instead.
 func (*AllowProgramRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_machine_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AllowProgramRequest) GetRequestId() string {
@@ -777,7 +1099,7 @@ type ForbidProgramRequest struct {
 
 func (x *ForbidProgramRequest) Reset() {
 	*x = ForbidProgramRequest{}
-	mi := &file_runink_v1_machine_proto_msgTypes[10]
+	mi := &file_runink_v1_machine_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -789,7 +1111,7 @@ func (x *ForbidProgramRequest) String() string {
 func (*ForbidProgramRequest) ProtoMessage() {}
 
 func (x *ForbidProgramRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_machine_proto_msgTypes[10]
+	mi := &file_runink_v1_machine_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -802,7 +1124,7 @@ func (x *ForbidProgramRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForbidProgramRequest.ProtoReflect.Descriptor instead.
 func (*ForbidProgramRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_machine_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ForbidProgramRequest) GetRequestId() string {
@@ -845,7 +1167,7 @@ type ChallengeRequest struct {
 
 func (x *ChallengeRequest) Reset() {
 	*x = ChallengeRequest{}
-	mi := &file_runink_v1_machine_proto_msgTypes[11]
+	mi := &file_runink_v1_machine_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -857,7 +1179,7 @@ func (x *ChallengeRequest) String() string {
 func (*ChallengeRequest) ProtoMessage() {}
 
 func (x *ChallengeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_machine_proto_msgTypes[11]
+	mi := &file_runink_v1_machine_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -870,7 +1192,7 @@ func (x *ChallengeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeRequest.ProtoReflect.Descriptor instead.
 func (*ChallengeRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_machine_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ChallengeRequest) GetEndorsementKey() []byte {
@@ -939,7 +1261,7 @@ type ChallengeResponse struct {
 
 func (x *ChallengeResponse) Reset() {
 	*x = ChallengeResponse{}
-	mi := &file_runink_v1_machine_proto_msgTypes[12]
+	mi := &file_runink_v1_machine_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -951,7 +1273,7 @@ func (x *ChallengeResponse) String() string {
 func (*ChallengeResponse) ProtoMessage() {}
 
 func (x *ChallengeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_machine_proto_msgTypes[12]
+	mi := &file_runink_v1_machine_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -964,7 +1286,7 @@ func (x *ChallengeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeResponse.ProtoReflect.Descriptor instead.
 func (*ChallengeResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_machine_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ChallengeResponse) GetCredential() []byte {
@@ -998,7 +1320,7 @@ type AttestRequest struct {
 
 func (x *AttestRequest) Reset() {
 	*x = AttestRequest{}
-	mi := &file_runink_v1_machine_proto_msgTypes[13]
+	mi := &file_runink_v1_machine_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1010,7 +1332,7 @@ func (x *AttestRequest) String() string {
 func (*AttestRequest) ProtoMessage() {}
 
 func (x *AttestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_machine_proto_msgTypes[13]
+	mi := &file_runink_v1_machine_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1023,7 +1345,7 @@ func (x *AttestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttestRequest.ProtoReflect.Descriptor instead.
 func (*AttestRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_machine_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AttestRequest) GetSecret() []byte {
@@ -1092,7 +1414,7 @@ type AttestResponse struct {
 
 func (x *AttestResponse) Reset() {
 	*x = AttestResponse{}
-	mi := &file_runink_v1_machine_proto_msgTypes[14]
+	mi := &file_runink_v1_machine_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1104,7 +1426,7 @@ func (x *AttestResponse) String() string {
 func (*AttestResponse) ProtoMessage() {}
 
 func (x *AttestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_machine_proto_msgTypes[14]
+	mi := &file_runink_v1_machine_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1117,7 +1439,7 @@ func (x *AttestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttestResponse.ProtoReflect.Descriptor instead.
 func (*AttestResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_machine_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AttestResponse) GetWords() []string {
@@ -1190,7 +1512,29 @@ const file_runink_v1_machine_proto_rawDesc = "" +
 	"\x04role\x18\x04 \x01(\tR\x04role\x12\x18\n" +
 	"\acluster\x18\x05 \x01(\tR\acluster\x12\x19\n" +
 	"\btoken_id\x18\x06 \x01(\tR\atokenId\x12!\n" +
-	"\fcommand_line\x18\a \x01(\tR\vcommandLine\"S\n" +
+	"\fcommand_line\x18\a \x01(\tR\vcommandLine\"\x11\n" +
+	"\x0fGetTrustRequest\"\x93\x01\n" +
+	"\x10GetTrustResponse\x12'\n" +
+	"\x0fauthority_chain\x18\x01 \x03(\fR\x0eauthorityChain\x12\x18\n" +
+	"\arevoked\x18\x02 \x03(\tR\arevoked\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\x04R\n" +
+	"generation\x12\x1c\n" +
+	"\taddresses\x18\x04 \x03(\tR\taddresses\"V\n" +
+	"\x10CheckNodeRequest\x12'\n" +
+	"\x05chain\x18\x01 \x03(\fB\x11\xbaH\x0e\x92\x01\v\b\x01\x10\b\"\x05z\x03\x18\x80 R\x05chain\x12\x19\n" +
+	"\x03mac\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18$R\x03mac\"{\n" +
+	"\x11CheckNodeResponse\x12\x18\n" +
+	"\arevoked\x18\x01 \x01(\bR\arevoked\x12\x18\n" +
+	"\aunknown\x18\x02 \x01(\bR\aunknown\x12\x1a\n" +
+	"\badmitted\x18\x03 \x01(\bR\badmitted\x12\x16\n" +
+	"\x06ticket\x18\x04 \x01(\tR\x06ticket\"\x8b\x01\n" +
+	"\x12ReadmitNodeRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1d\n" +
+	"\x04name\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18?R\x04name\x12.\n" +
+	"\x03key\x18\x03 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x03key\"\x15\n" +
+	"\x13ReadmitNodeResponse\"S\n" +
 	"\vBootProgram\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1230,12 +1574,15 @@ const file_runink_v1_machine_proto_rawDesc = "" +
 	"\x04role\x18\b \x01(\tB\a\xbaH\x04r\x02\x18\x10R\x04role\">\n" +
 	"\x0eAttestResponse\x12\x14\n" +
 	"\x05words\x18\x01 \x03(\tR\x05words\x12\x16\n" +
-	"\x06ticket\x18\x02 \x01(\tR\x06ticket2\xc3\x04\n" +
+	"\x06ticket\x18\x02 \x01(\tR\x06ticket2\x9a\x06\n" +
 	"\x0eMachineService\x12G\n" +
 	"\x04List\x12\x1e.runink.v1.ListMachinesRequest\x1a\x1f.runink.v1.ListMachinesResponse\x12;\n" +
 	"\x05Admit\x12\x1e.runink.v1.AdmitMachineRequest\x1a\x12.runink.v1.Machine\x12K\n" +
 	"\x06Forget\x12\x1f.runink.v1.ForgetMachineRequest\x1a .runink.v1.ForgetMachineResponse\x12E\n" +
-	"\x04Boot\x12\x1d.runink.v1.BootMachineRequest\x1a\x1e.runink.v1.BootMachineResponse\x12F\n" +
+	"\x04Boot\x12\x1d.runink.v1.BootMachineRequest\x1a\x1e.runink.v1.BootMachineResponse\x12C\n" +
+	"\bGetTrust\x12\x1a.runink.v1.GetTrustRequest\x1a\x1b.runink.v1.GetTrustResponse\x12F\n" +
+	"\tCheckNode\x12\x1b.runink.v1.CheckNodeRequest\x1a\x1c.runink.v1.CheckNodeResponse\x12H\n" +
+	"\aReadmit\x12\x1d.runink.v1.ReadmitNodeRequest\x1a\x1e.runink.v1.ReadmitNodeResponse\x12F\n" +
 	"\tChallenge\x12\x1b.runink.v1.ChallengeRequest\x1a\x1c.runink.v1.ChallengeResponse\x12=\n" +
 	"\x06Attest\x12\x18.runink.v1.AttestRequest\x1a\x19.runink.v1.AttestResponse\x12F\n" +
 	"\fAllowProgram\x12\x1e.runink.v1.AllowProgramRequest\x1a\x16.runink.v1.BootProgram\x12H\n" +
@@ -1253,7 +1600,7 @@ func file_runink_v1_machine_proto_rawDescGZIP() []byte {
 	return file_runink_v1_machine_proto_rawDescData
 }
 
-var file_runink_v1_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_runink_v1_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_runink_v1_machine_proto_goTypes = []any{
 	(*Machine)(nil),               // 0: runink.v1.Machine
 	(*ListMachinesRequest)(nil),   // 1: runink.v1.ListMachinesRequest
@@ -1263,40 +1610,52 @@ var file_runink_v1_machine_proto_goTypes = []any{
 	(*ForgetMachineResponse)(nil), // 5: runink.v1.ForgetMachineResponse
 	(*BootMachineRequest)(nil),    // 6: runink.v1.BootMachineRequest
 	(*BootMachineResponse)(nil),   // 7: runink.v1.BootMachineResponse
-	(*BootProgram)(nil),           // 8: runink.v1.BootProgram
-	(*AllowProgramRequest)(nil),   // 9: runink.v1.AllowProgramRequest
-	(*ForbidProgramRequest)(nil),  // 10: runink.v1.ForbidProgramRequest
-	(*ChallengeRequest)(nil),      // 11: runink.v1.ChallengeRequest
-	(*ChallengeResponse)(nil),     // 12: runink.v1.ChallengeResponse
-	(*AttestRequest)(nil),         // 13: runink.v1.AttestRequest
-	(*AttestResponse)(nil),        // 14: runink.v1.AttestResponse
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(*GetTrustRequest)(nil),       // 8: runink.v1.GetTrustRequest
+	(*GetTrustResponse)(nil),      // 9: runink.v1.GetTrustResponse
+	(*CheckNodeRequest)(nil),      // 10: runink.v1.CheckNodeRequest
+	(*CheckNodeResponse)(nil),     // 11: runink.v1.CheckNodeResponse
+	(*ReadmitNodeRequest)(nil),    // 12: runink.v1.ReadmitNodeRequest
+	(*ReadmitNodeResponse)(nil),   // 13: runink.v1.ReadmitNodeResponse
+	(*BootProgram)(nil),           // 14: runink.v1.BootProgram
+	(*AllowProgramRequest)(nil),   // 15: runink.v1.AllowProgramRequest
+	(*ForbidProgramRequest)(nil),  // 16: runink.v1.ForbidProgramRequest
+	(*ChallengeRequest)(nil),      // 17: runink.v1.ChallengeRequest
+	(*ChallengeResponse)(nil),     // 18: runink.v1.ChallengeResponse
+	(*AttestRequest)(nil),         // 19: runink.v1.AttestRequest
+	(*AttestResponse)(nil),        // 20: runink.v1.AttestResponse
+	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
 }
 var file_runink_v1_machine_proto_depIdxs = []int32{
-	15, // 0: runink.v1.Machine.first_seen:type_name -> google.protobuf.Timestamp
-	15, // 1: runink.v1.Machine.last_seen:type_name -> google.protobuf.Timestamp
-	15, // 2: runink.v1.Machine.admitted:type_name -> google.protobuf.Timestamp
+	21, // 0: runink.v1.Machine.first_seen:type_name -> google.protobuf.Timestamp
+	21, // 1: runink.v1.Machine.last_seen:type_name -> google.protobuf.Timestamp
+	21, // 2: runink.v1.Machine.admitted:type_name -> google.protobuf.Timestamp
 	0,  // 3: runink.v1.ListMachinesResponse.machines:type_name -> runink.v1.Machine
-	8,  // 4: runink.v1.ListMachinesResponse.programs:type_name -> runink.v1.BootProgram
-	8,  // 5: runink.v1.ListMachinesResponse.revoked:type_name -> runink.v1.BootProgram
+	14, // 4: runink.v1.ListMachinesResponse.programs:type_name -> runink.v1.BootProgram
+	14, // 5: runink.v1.ListMachinesResponse.revoked:type_name -> runink.v1.BootProgram
 	1,  // 6: runink.v1.MachineService.List:input_type -> runink.v1.ListMachinesRequest
 	3,  // 7: runink.v1.MachineService.Admit:input_type -> runink.v1.AdmitMachineRequest
 	4,  // 8: runink.v1.MachineService.Forget:input_type -> runink.v1.ForgetMachineRequest
 	6,  // 9: runink.v1.MachineService.Boot:input_type -> runink.v1.BootMachineRequest
-	11, // 10: runink.v1.MachineService.Challenge:input_type -> runink.v1.ChallengeRequest
-	13, // 11: runink.v1.MachineService.Attest:input_type -> runink.v1.AttestRequest
-	9,  // 12: runink.v1.MachineService.AllowProgram:input_type -> runink.v1.AllowProgramRequest
-	10, // 13: runink.v1.MachineService.ForbidProgram:input_type -> runink.v1.ForbidProgramRequest
-	2,  // 14: runink.v1.MachineService.List:output_type -> runink.v1.ListMachinesResponse
-	0,  // 15: runink.v1.MachineService.Admit:output_type -> runink.v1.Machine
-	5,  // 16: runink.v1.MachineService.Forget:output_type -> runink.v1.ForgetMachineResponse
-	7,  // 17: runink.v1.MachineService.Boot:output_type -> runink.v1.BootMachineResponse
-	12, // 18: runink.v1.MachineService.Challenge:output_type -> runink.v1.ChallengeResponse
-	14, // 19: runink.v1.MachineService.Attest:output_type -> runink.v1.AttestResponse
-	8,  // 20: runink.v1.MachineService.AllowProgram:output_type -> runink.v1.BootProgram
-	8,  // 21: runink.v1.MachineService.ForbidProgram:output_type -> runink.v1.BootProgram
-	14, // [14:22] is the sub-list for method output_type
-	6,  // [6:14] is the sub-list for method input_type
+	8,  // 10: runink.v1.MachineService.GetTrust:input_type -> runink.v1.GetTrustRequest
+	10, // 11: runink.v1.MachineService.CheckNode:input_type -> runink.v1.CheckNodeRequest
+	12, // 12: runink.v1.MachineService.Readmit:input_type -> runink.v1.ReadmitNodeRequest
+	17, // 13: runink.v1.MachineService.Challenge:input_type -> runink.v1.ChallengeRequest
+	19, // 14: runink.v1.MachineService.Attest:input_type -> runink.v1.AttestRequest
+	15, // 15: runink.v1.MachineService.AllowProgram:input_type -> runink.v1.AllowProgramRequest
+	16, // 16: runink.v1.MachineService.ForbidProgram:input_type -> runink.v1.ForbidProgramRequest
+	2,  // 17: runink.v1.MachineService.List:output_type -> runink.v1.ListMachinesResponse
+	0,  // 18: runink.v1.MachineService.Admit:output_type -> runink.v1.Machine
+	5,  // 19: runink.v1.MachineService.Forget:output_type -> runink.v1.ForgetMachineResponse
+	7,  // 20: runink.v1.MachineService.Boot:output_type -> runink.v1.BootMachineResponse
+	9,  // 21: runink.v1.MachineService.GetTrust:output_type -> runink.v1.GetTrustResponse
+	11, // 22: runink.v1.MachineService.CheckNode:output_type -> runink.v1.CheckNodeResponse
+	13, // 23: runink.v1.MachineService.Readmit:output_type -> runink.v1.ReadmitNodeResponse
+	18, // 24: runink.v1.MachineService.Challenge:output_type -> runink.v1.ChallengeResponse
+	20, // 25: runink.v1.MachineService.Attest:output_type -> runink.v1.AttestResponse
+	14, // 26: runink.v1.MachineService.AllowProgram:output_type -> runink.v1.BootProgram
+	14, // 27: runink.v1.MachineService.ForbidProgram:output_type -> runink.v1.BootProgram
+	17, // [17:28] is the sub-list for method output_type
+	6,  // [6:17] is the sub-list for method input_type
 	6,  // [6:6] is the sub-list for extension type_name
 	6,  // [6:6] is the sub-list for extension extendee
 	0,  // [0:6] is the sub-list for field type_name
@@ -1313,7 +1672,7 @@ func file_runink_v1_machine_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_machine_proto_rawDesc), len(file_runink_v1_machine_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,9 @@ const (
 	MachineService_Admit_FullMethodName         = "/runink.v1.MachineService/Admit"
 	MachineService_Forget_FullMethodName        = "/runink.v1.MachineService/Forget"
 	MachineService_Boot_FullMethodName          = "/runink.v1.MachineService/Boot"
+	MachineService_GetTrust_FullMethodName      = "/runink.v1.MachineService/GetTrust"
+	MachineService_CheckNode_FullMethodName     = "/runink.v1.MachineService/CheckNode"
+	MachineService_Readmit_FullMethodName       = "/runink.v1.MachineService/Readmit"
 	MachineService_Challenge_FullMethodName     = "/runink.v1.MachineService/Challenge"
 	MachineService_Attest_FullMethodName        = "/runink.v1.MachineService/Attest"
 	MachineService_AllowProgram_FullMethodName  = "/runink.v1.MachineService/AllowProgram"
@@ -48,6 +51,12 @@ type MachineServiceClient interface {
 	// Boot is called by a netboot service for a machine that is booting. If the machine is admitted, Boot returns a
 	// kernel command line with a new token. Otherwise the machine becomes pending.
 	Boot(ctx context.Context, in *BootMachineRequest, opts ...grpc.CallOption) (*BootMachineResponse, error)
+	// GetTrust tells a netboot service which control nodes to ask and to trust. Any control node responds.
+	GetTrust(ctx context.Context, in *GetTrustRequest, opts ...grpc.CallOption) (*GetTrustResponse, error)
+	// CheckNode tells a worker whose certificate is refused whether the refusal is final. It requires no credentials.
+	CheckNode(ctx context.Context, in *CheckNodeRequest, opts ...grpc.CallOption) (*CheckNodeResponse, error)
+	// Readmit lets a running worker join again with its key, after a recovery has lost its join.
+	Readmit(ctx context.Context, in *ReadmitNodeRequest, opts ...grpc.CallOption) (*ReadmitNodeResponse, error)
 	// Challenge starts an attestation. If the machine's TPM is not admitted, the machine becomes pending.
 	Challenge(ctx context.Context, in *ChallengeRequest, opts ...grpc.CallOption) (*ChallengeResponse, error)
 	// Attest verifies the response to a challenge and the software that the machine booted. Each challenge can be
@@ -102,6 +111,36 @@ func (c *machineServiceClient) Boot(ctx context.Context, in *BootMachineRequest,
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(BootMachineResponse)
 	err := c.cc.Invoke(ctx, MachineService_Boot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *machineServiceClient) GetTrust(ctx context.Context, in *GetTrustRequest, opts ...grpc.CallOption) (*GetTrustResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetTrustResponse)
+	err := c.cc.Invoke(ctx, MachineService_GetTrust_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *machineServiceClient) CheckNode(ctx context.Context, in *CheckNodeRequest, opts ...grpc.CallOption) (*CheckNodeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckNodeResponse)
+	err := c.cc.Invoke(ctx, MachineService_CheckNode_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *machineServiceClient) Readmit(ctx context.Context, in *ReadmitNodeRequest, opts ...grpc.CallOption) (*ReadmitNodeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadmitNodeResponse)
+	err := c.cc.Invoke(ctx, MachineService_Readmit_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -167,6 +206,12 @@ type MachineServiceServer interface {
 	// Boot is called by a netboot service for a machine that is booting. If the machine is admitted, Boot returns a
 	// kernel command line with a new token. Otherwise the machine becomes pending.
 	Boot(context.Context, *BootMachineRequest) (*BootMachineResponse, error)
+	// GetTrust tells a netboot service which control nodes to ask and to trust. Any control node responds.
+	GetTrust(context.Context, *GetTrustRequest) (*GetTrustResponse, error)
+	// CheckNode tells a worker whose certificate is refused whether the refusal is final. It requires no credentials.
+	CheckNode(context.Context, *CheckNodeRequest) (*CheckNodeResponse, error)
+	// Readmit lets a running worker join again with its key, after a recovery has lost its join.
+	Readmit(context.Context, *ReadmitNodeRequest) (*ReadmitNodeResponse, error)
 	// Challenge starts an attestation. If the machine's TPM is not admitted, the machine becomes pending.
 	Challenge(context.Context, *ChallengeRequest) (*ChallengeResponse, error)
 	// Attest verifies the response to a challenge and the software that the machine booted. Each challenge can be
@@ -198,6 +243,15 @@ func (UnimplementedMachineServiceServer) Forget(context.Context, *ForgetMachineR
 }
 func (UnimplementedMachineServiceServer) Boot(context.Context, *BootMachineRequest) (*BootMachineResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Boot not implemented")
+}
+func (UnimplementedMachineServiceServer) GetTrust(context.Context, *GetTrustRequest) (*GetTrustResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetTrust not implemented")
+}
+func (UnimplementedMachineServiceServer) CheckNode(context.Context, *CheckNodeRequest) (*CheckNodeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckNode not implemented")
+}
+func (UnimplementedMachineServiceServer) Readmit(context.Context, *ReadmitNodeRequest) (*ReadmitNodeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Readmit not implemented")
 }
 func (UnimplementedMachineServiceServer) Challenge(context.Context, *ChallengeRequest) (*ChallengeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Challenge not implemented")
@@ -304,6 +358,60 @@ func _MachineService_Boot_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MachineService_GetTrust_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetTrustRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MachineServiceServer).GetTrust(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MachineService_GetTrust_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MachineServiceServer).GetTrust(ctx, req.(*GetTrustRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MachineService_CheckNode_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckNodeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MachineServiceServer).CheckNode(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MachineService_CheckNode_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MachineServiceServer).CheckNode(ctx, req.(*CheckNodeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MachineService_Readmit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadmitNodeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MachineServiceServer).Readmit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MachineService_Readmit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MachineServiceServer).Readmit(ctx, req.(*ReadmitNodeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MachineService_Challenge_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ChallengeRequest)
 	if err := dec(in); err != nil {
@@ -398,6 +506,18 @@ var MachineService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Boot",
 			Handler:    _MachineService_Boot_Handler,
+		},
+		{
+			MethodName: "GetTrust",
+			Handler:    _MachineService_GetTrust_Handler,
+		},
+		{
+			MethodName: "CheckNode",
+			Handler:    _MachineService_CheckNode_Handler,
+		},
+		{
+			MethodName: "Readmit",
+			Handler:    _MachineService_Readmit_Handler,
 		},
 		{
 			MethodName: "Challenge",

@@ -86,6 +86,9 @@ http:
     - selector: runink.v1.MachineService.Admit
       put: /v1/machines/{id}
       body: "*"
+    - selector: runink.v1.MachineService.Readmit
+      post: /v1/nodes/{name}/readmit
+      body: "*"
     - selector: runink.v1.MachineService.Forget
       delete: /v1/machines/{id}
     - selector: runink.v1.MachineService.AllowProgram
@@ -121,6 +124,9 @@ http:
       body: "*"
     - selector: runink.v1.IdentityService.ListKeys
       get: /v1/keys
+    - selector: runink.v1.IdentityService.RenewKey
+      post: /v1/keys/{id}/renew
+      body: "*"
     - selector: runink.v1.IdentityService.RevokeKey
       delete: /v1/keys/{id}
     - selector: runink.v1.IdentityService.ListOperators

@@ -36,6 +36,10 @@ func Service() service.Definition {
 			v1.MachineService_Forget_FullMethodName: {Allow: operators},
 			v1.MachineService_Boot_FullMethodName:   {Allow: []service.Role{service.Netboot, service.Control, service.Operator}},
 
+			v1.MachineService_GetTrust_FullMethodName:  {Allow: []service.Role{service.Netboot, service.Control, service.Operator}, Route: service.ToAny},
+			v1.MachineService_CheckNode_FullMethodName: {Allow: []service.Role{service.Anonymous}},
+			v1.MachineService_Readmit_FullMethodName:   {Allow: operators},
+
 			v1.MachineService_Challenge_FullMethodName:     {Allow: []service.Role{service.Anonymous}},
 			v1.MachineService_Attest_FullMethodName:        {Allow: []service.Role{service.Anonymous}},
 			v1.MachineService_AllowProgram_FullMethodName:  {Allow: operators},

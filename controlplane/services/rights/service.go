@@ -30,6 +30,7 @@ func Service() service.Definition {
 			v1.IdentityService_WhoCan_FullMethodName:         {Allow: admins, Herd: service.InRequest},
 			v1.IdentityService_CreateKey_FullMethodName:      {Allow: admins, Herd: service.InRequest},
 			v1.IdentityService_ListKeys_FullMethodName:       {Allow: admins, Herd: service.InRequest},
+			v1.IdentityService_RenewKey_FullMethodName:       {Allow: admins, Herd: service.InHandler},
 			v1.IdentityService_RevokeKey_FullMethodName:      {Allow: admins, Herd: service.InHandler},
 			v1.IdentityService_ListOperators_FullMethodName:  {Allow: operators},
 			v1.IdentityService_PutOperator_FullMethodName:    {Allow: operators},
