@@ -155,7 +155,7 @@ func (a *authenticator) callerFromCertificate(certs []*x509.Certificate, now tim
 	id, err := pki.Recheck(certs, now)
 	p := service.Caller{Name: id.Name, Key: pki.CertFingerprint(certs[0])}
 	switch {
-	case err == nil:
+	case pki.IgnoreExpiredCA(err) == nil:
 	case errors.Is(err, pki.ErrExpired) && id.Kind == pki.Node:
 		p.Expired = true
 	default:

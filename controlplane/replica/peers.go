@@ -86,7 +86,7 @@ func (p *Peers) Conn(node string) (grpc.ClientConnInterface, error) {
 		delete(p.conns, node)
 	}
 	cfg := pki.ClientTLS(pki.ClientOptions{
-		Roots: p.roots, Certificate: p.cert, Now: p.now,
+		Roots: p.roots, Certificate: p.cert, Now: p.now, AllowExpiredCA: true,
 		Trusts: func(chain []*x509.Certificate) error {
 			if got := pki.CertFingerprint(chain[0]); got != key {
 				return errs.E(errs.Unauthenticated, "verify peer", "node %s has key %s on record, but the peer presented %s", node, key, got)

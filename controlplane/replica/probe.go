@@ -24,7 +24,7 @@ const probeTimeout = 3 * time.Second
 // anyControlNode accepts whichever control node answers. Without cert, a call is anonymous, and so succeeds even if that
 // node has revoked this one.
 func (p *Peers) anyControlNode(cert func() (*tls.Certificate, error)) *tls.Config {
-	return pki.ClientTLS(pki.ClientOptions{Roots: p.roots, Certificate: cert, Now: p.now, Trusts: p.trusts})
+	return pki.ClientTLS(pki.ClientOptions{Roots: p.roots, Certificate: cert, Now: p.now, AllowExpiredCA: true, Trusts: p.trusts})
 }
 
 // probe makes a call on a connection of its own.

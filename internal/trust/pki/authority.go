@@ -40,7 +40,7 @@ func (a *Authority) Root() *x509.Certificate { return a.Chain[len(a.Chain)-1] }
 
 // NewRoot creates a cluster's root CA, which the operator keeps.
 func NewRoot(cluster string, now time.Time) (*Authority, error) {
-	return selfSigned(pkix.Name{CommonName: "runink root of " + cluster, Organization: []string{cluster}}, 1, now, RootLife)
+	return selfSigned(pkix.Name{CommonName: "runink root of " + cluster, Organization: []string{cluster}}, rootPathLen, now, RootLife)
 }
 
 // NewSliceAuthority creates the CA for a cluster's slices.
@@ -131,6 +131,9 @@ type NodeNames struct {
 
 // IssueNode issues a node's certificate, valid for NodeLife. Call it on the intermediate CA.
 func (a *Authority) IssueNode(n NodeNames, pub crypto.PublicKey, now time.Time) (*x509.Certificate, error) {
+	if end := a.Cert().NotAfter; n.Control && now.After(end) {
+		now = end // see ErrCAExpired
+	}
 	t := leafTemplate(Identity{Kind: Node, Name: n.Name, Control: n.Control}, now, NodeLife,
 		x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth)
 	t.DNSNames = []string{n.Name}
@@ -160,7 +163,7 @@ func leafTemplate(id Identity, now time.Time, life time.Duration, usage ...x509.
 // issue signs t, clamping its validity period to the CA's validity period. Verify relies on the clamping. To ignore
 // dates, Verify checks the chain as of the leaf's NotBefore, so every issuer must be valid at that time.
 func (a *Authority) issue(t *x509.Certificate, pub crypto.PublicKey) (*x509.Certificate, error) {
-	ca := a.Cert()
+	ca := withoutRootExpiry(a.Cert())
 	if t.NotBefore.Before(ca.NotBefore) {
 		t.NotBefore = ca.NotBefore
 	}
@@ -169,7 +172,7 @@ func (a *Authority) issue(t *x509.Certificate, pub crypto.PublicKey) (*x509.Cert
 	}
 	if !t.NotBefore.Before(t.NotAfter) {
 		return nil, errs.E(errs.Unavailable, "issue certificate", "CA %q expired at %s", ca.Subject.CommonName, ca.NotAfter).
-			WithHint("check this machine's clock; issuing a new intermediate CA requires the operator's root key")
+			WithHint(expiredCAHint)
 	}
 	return sign(t, ca, pub, a.Key)
 }

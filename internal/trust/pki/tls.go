@@ -31,6 +31,9 @@ type ClientOptions struct {
 	// Now returns the time for expiry checks. If nil, expiry is not checked.
 	Now func() time.Time
 
+	// AllowExpiredCA accepts a server despite ErrCAExpired. It is for control nodes and operators.
+	AllowExpiredCA bool
+
 	// Certificate is called on every handshake, so that a renewed certificate takes effect immediately. If it is nil
 	// or returns nil, the client is anonymous.
 	Certificate func() (*tls.Certificate, error)
@@ -96,6 +99,9 @@ func (o ClientOptions) verify(s tls.ConnectionState) error {
 		now = o.Now()
 	}
 	id, err := VerifyAny(chain, roots, x509.ExtKeyUsageServerAuth, now)
+	if o.AllowExpiredCA {
+		err = IgnoreExpiredCA(err)
+	}
 	if err != nil {
 		return err
 	}
@@ -120,7 +126,7 @@ func ControlNode(id Identity) error {
 
 // MutualTLS returns the server and client configurations for connections between nodes, such as Raft's. Both ends
 // present a cluster certificate, and accept checks the peer's identity and chain. cert is called on every handshake,
-// so that a renewed certificate takes effect immediately.
+// so that a renewed certificate takes effect immediately. ErrCAExpired is ignored, so accept must check revocations.
 func MutualTLS(roots RootsFunc, cert func() (*tls.Certificate, error), now func() time.Time, accept func(Identity, []*x509.Certificate) error) (server, client *tls.Config) {
 	verify := func(usage x509.ExtKeyUsage) func(tls.ConnectionState) error {
 		return func(s tls.ConnectionState) error {
@@ -129,7 +135,7 @@ func MutualTLS(roots RootsFunc, cert func() (*tls.Certificate, error), now func(
 				return err
 			}
 			id, err := VerifyAny(s.PeerCertificates, trusted, usage, now())
-			if err != nil {
+			if IgnoreExpiredCA(err) != nil {
 				return err
 			}
 			return accept(id, s.PeerCertificates)
@@ -162,7 +168,7 @@ func SelfSigned(key *ecdsa.PrivateKey, name string) (*tls.Certificate, error) {
 		SerialNumber: big.NewInt(1),
 		Subject:      pkix.Name{CommonName: name + ", not bootstrapped"},
 		// Valid at any time, because only the fingerprint is checked.
-		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
+		NotBefore: time.Unix(0, 0), NotAfter: NoExpiry(),
 		KeyUsage: x509.KeyUsageDigitalSignature,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)

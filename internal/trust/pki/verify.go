@@ -3,15 +3,11 @@ package pki
 import (
 	"crypto/ecdsa"
 	"crypto/x509"
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
 )
-
-// ErrExpired is returned by Verify, wrapped in an errs.Error of kind Unauthenticated.
-var ErrExpired = errors.New("the certificate has expired")
 
 // Verify verifies chain against root and returns the holder's identity. chain[0] is the holder's certificate. The
 // others are intermediates and may include root itself. For a node, chain[1] must be the issuing CA. usage is the
@@ -39,7 +35,7 @@ func VerifyAny(chain, trusted []*x509.Certificate, usage x509.ExtKeyUsage, now t
 	}
 	roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
 	for _, r := range trusted {
-		roots.AddCert(r)
+		roots.AddCert(withoutRootExpiry(r))
 	}
 	for _, c := range chain[1:] {
 		intermediates.AddCert(c)
@@ -67,7 +63,7 @@ func VerifyAny(chain, trusted []*x509.Certificate, usage x509.ExtKeyUsage, now t
 	if id.Kind == Node && !sameKey(chain[1], path[1]) {
 		return Identity{}, errs.E(errs.Unauthenticated, op, "the certificate of %s is not followed by its issuer's certificate", id)
 	}
-	return id, checkDates(path, now)
+	return id, checkDates(id, path, now)
 }
 
 // VerifyIssued checks a newly issued certificate before it replaces the node's current certificate. The new
@@ -91,21 +87,7 @@ func Recheck(chain []*x509.Certificate, now time.Time) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	return id, checkDates(chain, now)
-}
-
-func checkDates(path []*x509.Certificate, now time.Time) error {
-	if now.IsZero() {
-		return nil
-	}
-	for _, c := range path {
-		if now.After(c.NotAfter) {
-			return errs.E(errs.Unauthenticated, "verify certificate", "%s: %w (valid until %s, local time is %s)", c.Subject.CommonName, ErrExpired,
-				c.NotAfter.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)).
-				WithHint("check the clocks of both machines")
-		}
-	}
-	return nil
+	return id, checkDates(id, chain, now)
 }
 
 // PinnedRoot returns the self-signed CA certificate in chain whose key has the fingerprint pin. This is how a
