@@ -34,7 +34,7 @@ type ack struct {
 	term    uint64
 	sent    time.Time
 	lastLog uint64 // last index in the peer's log when it responded
-	disk    diskReport
+	report
 }
 
 var (
@@ -63,7 +63,7 @@ func (t *ackTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress
 	}
 	if resp.Term == args.Term { // the peer was in our term when it responded
 		isHeartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0
-		t.record(id, ack{args.Term, sent, resp.LastLog, decodeDiskReport(resp.Addr)}, isHeartbeat)
+		t.record(id, ack{args.Term, sent, resp.LastLog, decodeReport(resp.Addr)}, isHeartbeat)
 	}
 	return nil
 }
@@ -74,8 +74,8 @@ func (t *ackTransport) record(id raft.ServerID, a ack, isHeartbeat bool) {
 	if old := t.peers[id]; old.term > a.term || old.term == a.term && old.sent.After(a.sent) {
 		return
 	}
-	if !isHeartbeat { // other responses have no report
-		a.disk = t.peers[id].disk
+	if old, known := t.peers[id]; known && !isHeartbeat { // other responses have no report
+		a.report = old.report
 	}
 	t.peers[id] = a
 	close(t.changed)

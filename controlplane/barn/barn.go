@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -91,6 +90,12 @@ type Barn struct {
 	raft   *raft.Raft
 	leader *leader
 
+	started    atomic.Bool             // raft is set
+	rebuild    atomic.Pointer[rebuild] // nil unless the replica is being rebuilt
+	quarantine *quarantine             // nil unless it has started during a rebuild
+	hash       atomic.Pointer[hashResult]
+	comparing  chan struct{} // full during a comparison
+
 	proposals    proposalQueue
 	restoreMu    iolock.Mutex // proposals hold the read lock, so the state cannot change during a restore
 	restoreStuck bool         // the replica failed before it had installed a backup; guarded by restoreMu
@@ -98,8 +103,9 @@ type Barn struct {
 	diskTimeout    time.Duration // see Config.DiskTimeout
 	reserve        uint64
 	freeBytes      atomic.Uint64 // free disk space at the last check
-	freeSpaceMu    sync.Mutex    // serializes refreshFreeSpace
-	lastBallastErr string        // error from the last attempt to create the ballast file, kept to avoid logging it again
+	diskBytes      atomic.Uint64
+	freeSpaceMu    sync.Mutex // serializes refreshFreeSpace
+	lastBallastErr string     // error from the last attempt to create the ballast file, kept to avoid logging it again
 
 	closeOnce sync.Once
 	closeErr  error
@@ -130,8 +136,9 @@ func Open(ctx context.Context, c Config) (*Barn, error) {
 	b := &Barn{
 		id: c.ID, dir: c.Dir, scale: c.TimeScale, log: c.Logger,
 		health: newHealth(c.Fatal, c.Logger), disk: &c.Disk, reserve: c.DiskReserve, diskTimeout: c.DiskTimeout,
-		done: make(chan struct{}),
+		done: make(chan struct{}), comparing: make(chan struct{}, 1),
 	}
+	b.hash.Store(new(hashResult))
 	if err := b.open(ctx, &c); err != nil {
 		b.closeResources()
 		return nil, err
@@ -167,49 +174,8 @@ func setDefaults(c *Config) {
 
 func (b *Barn) open(ctx context.Context, c *Config) (err error) {
 	const op = "open barn"
-	defer func() {
-		if p := recover(); p != nil {
-			d, ok := p.(loadPanic)
-			if !ok {
-				panic(p)
-			}
-			err = d.err
-		}
-	}()
-	logDir := filepath.Join(c.Dir, "log")
-	for _, d := range []string{c.Dir, logDir} {
-		if err := os.MkdirAll(d, 0o700); err != nil {
-			return errs.E(errs.Unavailable, op, "%w", err).WithField("dir")
-		}
-	}
-	hlog := newHCLogger(c.Logger)
-	var tablesErr error
-	damage := new(damagedTables)
-	if b.tables, tablesErr = openTables(c.Dir, b.disk); tablesErr != nil && !errors.As(tablesErr, &damage) {
-		return tablesErr
-	}
-	if b.snaps, err = openSnapshots(c.Dir, b.disk, hlog); err != nil {
-		return errs.E(errs.Unavailable, op, "snapshots: %w", err)
-	}
-	if b.store, err = openLog(logDir, c.SegmentSize, b.disk, b.health, hlog); err != nil {
+	if err := b.openOrRebuildStorage(c); err != nil {
 		return err
-	}
-	if tablesErr != nil {
-		if err := b.discardTables(damage); err != nil {
-			return errors.Join(tablesErr, err)
-		}
-	}
-	b.tables.hasSpace = func() bool { return !b.isNearlyFull(b.freeBytes.Load()) }
-	kv, applied, err := b.tables.load()
-	if err != nil {
-		return err
-	}
-	b.fsm = newFSM(c.Registry, c.Logger, b.tables, b.health, kv, applied)
-	if err := b.reconcile(); err != nil {
-		return err
-	}
-	if err := b.replayLog(damage.applied); err != nil {
-		return errs.Wrap("rebuild tables", err)
 	}
 	if c.Recovery != nil {
 		if err := b.appendRecovery(c.Recovery); err != nil {
@@ -222,80 +188,22 @@ func (b *Barn) open(ctx context.Context, c *Config) (err error) {
 	}
 	b.acks = newAckTransport(trans)
 	b.leader = newLeader(raft.ServerID(c.ID), b.acks, c.TimeScale, b.health)
-	if b.raft, err = raft.NewRaft(b.raftConfig(c), b.fsm, batchingLogStore{b.store, &b.proposals}, b.store, b.snaps, newReportingTransport(b)); err != nil {
+	reporting := newReportingTransport(b)
+	trans = reporting
+	if b.rebuild.Load() != nil {
+		b.quarantine = &quarantine{reportingTransport: reporting, admitted: make(chan raft.RPC)}
+		trans = b.quarantine
+	}
+	log := guardedLog{batchingLogStore{b.store, &b.proposals}, b}
+	if b.raft, err = raft.NewRaft(b.raftConfig(c), b.fsm, log, voteGuard{b.store, b}, b.snaps, trans); err != nil {
 		return errs.E(errs.Corrupt, op, "raft: %w", err)
 	}
 	if c.OnElected != nil {
 		b.observeElections(c.OnElected)
 	}
+	b.started.Store(true)
 	b.leader.raft = b.raft
 	b.proposals.apply = func(data []byte) raft.ApplyFuture { return b.raft.Apply(data, 0) }
-	return nil
-}
-
-// reconcile brings the tables and the log in line with the newest snapshot. A received snapshot is handled in three
-// steps: it is stored, it is restored, and the log that it supersedes is deleted. A crash between the steps can
-// leave the snapshot ahead of both the tables and the log. If the log ends before the snapshot, reconcile deletes
-// the log, because the next entry would otherwise leave a gap in it.
-func (b *Barn) reconcile() error {
-	const op = "open barn"
-	if err := b.undoRestore(); err != nil {
-		return err
-	}
-	meta, err := b.snaps.newest()
-	if err != nil {
-		return errs.E(errs.Corrupt, op, "list snapshots: %w", err)
-	}
-	if meta == nil {
-		return b.undoPartialBootstrap()
-	}
-	if meta.Index > b.fsm.applied {
-		_, r, err := b.snaps.Open(meta.ID)
-		if err != nil {
-			return errs.E(errs.Corrupt, op, "snapshot %s: %w", meta.ID, err)
-		}
-		s, err := readSnapshot(r)
-		if err := errors.Join(err, r.Close()); err != nil {
-			return errs.Wrap(op, err)
-		}
-		if err := b.fsm.replace(s); err != nil {
-			return errs.E(errs.Unavailable, op, "restore snapshot %s: %w", meta.ID, err)
-		}
-	}
-	first, err := b.store.FirstIndex()
-	if err != nil {
-		return errs.E(errs.Corrupt, op, "raft log: %w", err)
-	}
-	last, err := b.store.LastIndex()
-	if err != nil {
-		return errs.E(errs.Corrupt, op, "raft log: %w", err)
-	}
-	if last > 0 && last < meta.Index {
-		if err := b.store.wal.DeleteRange(first, last); err != nil {
-			return errs.E(errs.Unavailable, op, "remove the log before snapshot %s: %w", meta.ID, err)
-		}
-	}
-	return nil
-}
-
-// undoPartialBootstrap rolls back an interrupted bootstrap. Raft stores term 1 before it writes the first entry, and
-// refuses to bootstrap a replica that has a stored term. No real election takes place in term 1, so a replica with
-// term 1, no vote and an empty log was never part of a group.
-func (b *Barn) undoPartialBootstrap() error {
-	const op = "open barn"
-	term, vote := []byte(currentTermKey), []byte("LastVoteTerm") // Raft's stable store keys
-	last, err1 := b.store.LastIndex()
-	t, err2 := b.store.GetUint64(term)
-	v, err3 := b.store.GetUint64(vote)
-	if err := errors.Join(err1, err2, err3); err != nil {
-		return errs.E(errs.Corrupt, op, "raft log: %w", err)
-	}
-	if last != 0 || t != 1 || v != 0 {
-		return nil
-	}
-	if err := b.store.wal.SetUint64(term, 0); err != nil {
-		return errs.E(errs.Unavailable, op, "raft log: %w", err)
-	}
 	return nil
 }
 
@@ -330,7 +238,13 @@ func (b *Barn) start() {
 	b.wg.Go(func() { b.watchFreeSpace(ctx) })
 	b.wg.Go(func() { b.handOverLoop(ctx) })
 	b.wg.Go(func() { b.paceSnapshots(ctx) })
-	if b.isSoleVoter() {
+	b.wg.Go(func() { b.scrubLoop(ctx) })
+	b.wg.Go(func() { b.hashLoop(ctx) })
+	b.wg.Go(func() { b.compareLoop(ctx) })
+	if b.quarantine != nil {
+		b.wg.Go(func() { b.quarantine.relay(ctx) })
+		b.wg.Go(func() { b.finishRebuild(ctx) })
+	} else if b.isSoleVoter() {
 		b.wg.Go(b.triggerElection)
 	}
 }
@@ -431,6 +345,7 @@ func (b *Barn) Propose(ctx context.Context, c Command) (Result, error) {
 	if err := reg.checkStateVersion(c.Kind, b.fsm.version); err != nil {
 		return Result{}, err
 	}
+	c.Essential = c.Essential || ctx.Value(essentialKey{}) != nil
 	if len(c.Request) == 0 && c.RequestID != "" {
 		c.Request = requestDigest(ctx, b.fsm.published.Load().kv, c.Principal, c.RequestID)
 	}

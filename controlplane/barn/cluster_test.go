@@ -23,6 +23,8 @@ type cluster struct {
 	scale retry.Scale
 	dir   string
 
+	damaged bool // the test damages files; a crash alone must never look like that
+
 	mu    sync.Mutex
 	nodes []*node
 	cuts  map[[2]string]bool // directed links that are cut
@@ -84,7 +86,7 @@ func (n *node) setGate(g func(raft.ServerID, *raft.AppendEntriesRequest)) {
 
 func (n *node) config() (Config, *lateTransport) {
 	_, trans := raft.NewInmemTransportWithTimeout(raft.ServerAddress(n.id), n.c.scale.Apply(2*time.Second))
-	late := &lateTransport{InmemTransport: trans}
+	late := &lateTransport{InmemTransport: trans, c: n.c}
 	cfg := testConfig(n.c.t, n.id, filepath.Join(n.c.dir, n.id))
 	cfg.Transport = Transport{Custom: late}
 	cfg.TimeScale = n.c.scale
@@ -109,6 +111,9 @@ func (n *node) start() {
 	if err != nil {
 		n.c.t.Errorf("start %s: %v", n.id, err)
 		return
+	}
+	if damage := b.Rebuilding(); damage != "" && !n.c.damaged {
+		n.c.t.Errorf("%s is damaged: %s", n.id, damage)
 	}
 	n.c.mu.Lock()
 	n.b = b
@@ -178,6 +183,17 @@ func (c *cluster) isolate(n *node, out, in bool) {
 	c.link()
 }
 
+func (c *cluster) replica(id raft.ServerID) *Barn {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, n := range c.nodes {
+		if n.id == string(id) {
+			return n.b
+		}
+	}
+	return nil
+}
+
 func (c *cluster) heal() {
 	c.mu.Lock()
 	clear(c.cuts)
@@ -213,6 +229,7 @@ func (c *cluster) leader(exclude *node) *node {
 // lateTransport wraps Raft's in-memory transport so that a test can delay append responses.
 type lateTransport struct {
 	*raft.InmemTransport
+	c    *cluster
 	mu   sync.Mutex
 	gate func(id raft.ServerID, args *raft.AppendEntriesRequest) // called after the response has arrived, before Raft sees it
 }
@@ -225,6 +242,9 @@ func (l *lateTransport) setGate(g func(raft.ServerID, *raft.AppendEntriesRequest
 
 func (l *lateTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	err := l.InmemTransport.AppendEntries(id, target, args, resp)
+	if b := l.c.replica(id); b != nil && err == nil { // The in-memory transport has no heartbeat handler.
+		resp.Addr = b.report().encode()
+	}
 	l.mu.Lock()
 	g := l.gate
 	l.mu.Unlock()

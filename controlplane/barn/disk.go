@@ -1,6 +1,7 @@
 package barn
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -48,6 +49,18 @@ func (d *Disk) free(dir string) (free, total uint64, err error) {
 		return 0, 0, fmt.Errorf("statfs %s: %w", dir, err)
 	}
 	return st.Bavail * uint64(st.Bsize), st.Blocks * uint64(st.Bsize), nil
+}
+
+// removeLogFiles removes the segments that do not move with the log's directory.
+func (d *Disk) removeLogFiles() error {
+	if d.LogFiles == nil {
+		return nil
+	}
+	names, err := d.LogFiles.ListDir(logDir)
+	for _, name := range names {
+		err = errors.Join(err, d.LogFiles.Delete(logDir, name))
+	}
+	return err
 }
 
 // logFiles wraps the log's files so that every write or sync error is reported to health, regardless of how raft-wal

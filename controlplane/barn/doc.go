@@ -17,7 +17,8 @@
 //   - A failed fsync terminates the process (Config.Fatal) before any write that depended on it is acknowledged. A
 //     hung fsync makes the replica give up leadership. So does a slow or nearly full disk, if another is much better.
 //   - From state version 5 on, a backup is restored on all replicas or on none, and each value in the tables has a
-//     checksum. Damaged tables are rebuilt from the snapshot and the log.
+//     checksum. Damaged tables are rebuilt from the snapshot and the log. Replicas compare hashes of their state.
+//   - A replica whose log is damaged, or whose state differs from the majority's, copies the leader's (see rebuild.go).
 //
 // Barn never reads a clock, a random number or the network while it applies a command. It interprets only its own
 // keys, which start with /audit/ or \x00.

@@ -17,6 +17,9 @@ var (
 	// ErrClosed means that this replica was closed, or has stopped because of a disk error.
 	ErrClosed = errors.New("barn is closed")
 
+	// ErrDamaged is passed to Config.Fatal if the replica repairs itself when it is opened again.
+	ErrDamaged = errors.New("this replica is damaged")
+
 	// ErrUnknownOutcome means that a proposal may or may not have been committed. After the proposal entered the
 	// log, the replica lost leadership or the caller stopped waiting. It is wrapped in an error of kind
 	// errs.Timeout. Retrying with the same request ID is safe, because the command is applied at most once.

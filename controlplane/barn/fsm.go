@@ -29,11 +29,17 @@ type fsm struct {
 
 	kv        *keymap
 	applied   uint64
+	delivered uint64 // the last entry that Raft has passed in; below applied while it replays the log
 	offset    uint64 // see state.offset
 	retention retentionState
 
 	published atomic.Pointer[state]
 	ring      *ring
+
+	// For hashLoop.
+	hashIndex   atomic.Uint64 // of the latest state in toHash
+	toHash      chan *state
+	wrongHashes chan map[string]stateHash
 
 	mu        sync.Mutex          // guards dirty and keeps it consistent with published
 	dirty     map[string]struct{} // keys whose published value has not been flushed to the tables
@@ -58,6 +64,7 @@ func newFSM(reg *Registry, log *slog.Logger, t *tables, h *health, kv *keymap, a
 		reg: reg, log: log, tables: t, fail: h.fail, report: h.report,
 		dirty: map[string]struct{}{}, wake: make(chan struct{}, 1),
 		retention: retentionState{limits: defaultLimits()},
+		toHash:    make(chan *state, 1), wrongHashes: make(chan map[string]stateHash, 1),
 	}
 	t.fail = func(err error) { panic(loadPanic{err}) }
 	f.setState(kv, applied)
@@ -73,6 +80,7 @@ type loadPanic struct{ err error }
 // setState replaces the entire state with kv and publishes it.
 func (f *fsm) setState(kv *keymap, applied uint64) {
 	f.kv, f.applied, f.offset = kv, applied, uintAt(kv, offsetKey)
+	f.delivered = applied
 	s := &state{kv: kv.Copy(), index: applied, offset: f.offset}
 	f.retention = computeRetention(s, f.retention.limits)
 	f.published.Store(s)
@@ -117,6 +125,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	touched := make([]string, 0, len(logs))
 	n := 0
 	for i, l := range logs {
+		f.delivered = l.Index
 		if l.Index <= f.applied {
 			continue
 		}
@@ -127,6 +136,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		n++
 		r, tx := f.apply(l)
 		out[i] = r
+		f.notifyHashLoop(tx)
 		if tx.skipped > 0 {
 			f.offset += tx.skipped
 			f.ring.reset(f.applied + f.offset) // Watchers may have seen changes that are lost.

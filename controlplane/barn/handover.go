@@ -1,11 +1,8 @@
 package barn
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
-	"math"
 	"sync/atomic"
 	"time"
 
@@ -32,50 +29,22 @@ const (
 	slowFactor = 4
 )
 
-// diskReport describes a follower's disk. It travels in the Addr field of the response to a heartbeat, which Raft
-// does not read.
-type diskReport struct {
-	free          uint64
-	slowestAppend time.Duration
-}
-
-const diskReportMagic = "\x00disk"
-
-func (r diskReport) encode() []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(diskReportMagic), r.free), uint64(r.slowestAppend))
-}
-
-// decodeDiskReport assumes a good disk if there is no report, as from release 0.4. Such a replica never hands back.
-func decodeDiskReport(data []byte) diskReport {
-	data, ok := bytes.CutPrefix(data, []byte(diskReportMagic))
-	if !ok || len(data) < 16 {
-		return diskReport{free: math.MaxUint64}
-	}
-	return diskReport{binary.BigEndian.Uint64(data), time.Duration(binary.BigEndian.Uint64(data[8:]))}
-}
-
-func (b *Barn) reportDisk() diskReport {
-	_, slowest := b.store.appendTimes()
-	return diskReport{b.freeBytes.Load(), slowest}
-}
-
 // isNearlyFull becomes true before commands are rejected, because the blob store stops accepting files earlier.
 func (b *Barn) isNearlyFull(free uint64) bool { return free < b.Reserve()+2*b.reserve }
 
 func (b *Barn) isSlow(appendTime time.Duration) bool { return appendTime > b.diskTimeout/slowFactor }
 
-func (b *Barn) isGood(r diskReport) bool {
+func (b *Barn) hasBadDisk() bool {
+	d := b.DiskHealth()
+	return d.NearlyFull || d.Slow
+}
+
+func (b *Barn) hasGoodDisk(r Replica) bool {
 	return !b.isNearlyFull(r.free) && !b.isSlow(r.slowestAppend)
 }
 
-// hasBadDisk ignores a single slow append, which is not worth an election.
-func (b *Barn) hasBadDisk() bool {
-	median, _ := b.store.appendTimes()
-	return b.isNearlyFull(b.freeBytes.Load()) || b.isSlow(median)
-}
-
 // isMuchBetter compares a follower's disk with this replica's bad one. A slow disk is better than a full one.
-func (b *Barn) isMuchBetter(r diskReport) bool {
+func (b *Barn) isMuchBetter(r Replica) bool {
 	if free := b.freeBytes.Load(); b.isNearlyFull(free) {
 		return r.free > 2*free+b.Reserve() && r.slowestAppend < b.diskTimeout
 	}
@@ -84,12 +53,11 @@ func (b *Barn) isMuchBetter(r diskReport) bool {
 }
 
 // findFollower returns the ID of the responsive voter with the longest log among those that match, or "".
-func (b *Barn) findFollower(match func(ack) bool) (id string) {
+func (b *Barn) findFollower(match func(Replica) bool) (id string) {
 	var longest uint64
-	for _, m := range b.Members() {
-		a, _ := b.acks.latest(raft.ServerID(m.ID), b.raft.CurrentTerm())
-		if m.Voter && a.lastLog > longest && time.Since(a.sent) < b.scale.Apply(heartbeatTimeout) && match(a) {
-			id, longest = m.ID, a.lastLog
+	for _, r := range b.Replicas() {
+		if r.ID != b.id && r.Voter && r.Responsive && r.LastLog > longest && match(r) {
+			id, longest = r.ID, r.LastLog
 		}
 	}
 	return id
@@ -111,11 +79,11 @@ func (b *Barn) handOverLoop(ctx context.Context) {
 			continue
 		}
 		b.refreshFreeSpace() // space may have been freed on all disks since the last check
-		successor := b.findFollower(func(a ack) bool { return a.lastLog >= committed && b.isMuchBetter(a.disk) })
+		successor := b.findFollower(func(r Replica) bool { return r.LastLog >= committed && b.isMuchBetter(r) })
 		if successor == "" || !b.hasBadDisk() {
 			continue
 		}
-		own := b.reportDisk()
+		own := b.report()
 		b.log.Warn("disk is nearly full or slow; handing over the leadership", "to", successor, "free", own.free, "waited", own.slowestAppend)
 		if err := b.TransferLeadership(ctx, successor); err != nil {
 			b.log.Warn("cannot hand over the leadership", "to", successor, "err", err)
@@ -124,7 +92,7 @@ func (b *Barn) handOverLoop(ctx context.Context) {
 	}
 }
 
-// reportingTransport adds this replica's diskReport to its responses, and delays its campaigns while its disk is bad.
+// reportingTransport adds this replica's report to its responses, and delays its campaigns while its disk is bad.
 type reportingTransport struct {
 	*ackTransport
 	b             *Barn
@@ -146,7 +114,7 @@ func (t *reportingTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 		select {
 		case r := <-responses:
 			if resp, ok := r.Response.(*raft.AppendEntriesResponse); ok {
-				resp.Addr = t.b.reportDisk().encode()
+				resp.Addr = t.b.report().encode()
 			}
 			rpc.Respond(r.Response, r.Error)
 		default: // Raft has shut down
@@ -156,6 +124,9 @@ func (t *reportingTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *reportingTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if t.b.rebuild.Load() != nil {
+		return errRebuilding
+	}
 	if t.b.hasBadDisk() && time.Since(*t.lastHeartbeat.Load()) < t.b.scale.Apply(campaignDelay) {
 		return errors.New("this replica's disk is nearly full or slow, so the others campaign first")
 	}

@@ -36,7 +36,14 @@ const (
 // repairTail repairs the last segment in dir. It must run before raft-wal opens the log.
 func repairTail(dir string, meta *logMeta, files types.VFS, segmentSize int) error {
 	st, err := meta.Load(dir)
-	if err != nil || len(st.Segments) == 0 {
+	if err != nil {
+		return err
+	}
+	if len(st.Segments) == 0 {
+		orphans, err := segment.NewFiler(dir, files).List()
+		if len(orphans) > 0 {
+			return errors.New("the list of segments is missing")
+		}
 		return err
 	}
 	tail := &st.Segments[len(st.Segments)-1]

@@ -32,6 +32,15 @@ type logStore struct {
 	recentAppends [5]atomic.Int64 // a ring of durations
 }
 
+const logDir = "log"
+
+// Raft's keys in the stable store.
+const (
+	currentTermKey   = "CurrentTerm"
+	voteTermKey      = "LastVoteTerm"
+	voteCandidateKey = "LastVoteCand"
+)
+
 // durableLog is implemented by *wal.WAL. If the field had the type *wal.WAL, every importer of this package would
 // have to compile the WAL's generic map.
 type durableLog interface {
@@ -49,22 +58,27 @@ func openLog(dir string, segmentSize int, disk *Disk, h *health, log hclog.Logge
 	meta := &logMeta{disk: disk, health: h}
 	files := newLogFiles(disk, h)
 	var w *wal.WAL
-	err := repairTail(dir, meta, files, clampInt(segmentSize))
-	if err == nil {
+	err := catchDamage(func() (err error) {
+		if err := verifyLogMeta(dir); err != nil {
+			return err
+		}
+		if err := repairTail(dir, meta, files, clampInt(segmentSize)); err != nil {
+			return err
+		}
 		w, err = wal.Open(dir,
 			wal.WithSegmentFiler(segment.NewFiler(dir, files)),
 			wal.WithMetaStore(meta),
 			wal.WithSegmentSize(clampInt(segmentSize)),
 			wal.WithLogger(log),
 		)
-	}
+		return err
+	})
 	if err != nil {
 		_ = meta.Close()
-		if !h.ok() {
+		if !h.ok() || readErrorKind(err) != errs.Corrupt {
 			return nil, errs.E(errs.Unavailable, "open barn", "raft log in %s: %w", dir, err).WithHint("check the disk and its free space")
 		}
-		return nil, errs.E(errs.Corrupt, "open barn", "raft log in %s: %w", dir, err).
-			WithHint("replace this replica: remove it from the cluster, wipe its disk and let it rejoin")
+		return nil, errs.E(errs.Corrupt, "open barn", "raft log in %s: %w", dir, err)
 	}
 	return &logStore{wal: w, meta: meta, health: h, base: time.Now()}, nil
 }
@@ -115,7 +129,7 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 	if s.cache.get(index, l) {
 		return nil
 	}
-	return s.wal.GetLog(index, l)
+	return s.readEntry(index, l)
 }
 
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
@@ -129,7 +143,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 		if err := s.dropBeforeGap(logs); err != nil {
 			return err
 		}
-		if err := s.wal.StoreLogs(logs); err != nil {
+		if err := s.wal.StoreLogs(withChecksums(logs)); err != nil {
 			return err
 		}
 		s.cache.put(logs)

@@ -82,15 +82,15 @@ func (b *Barn) Members() []Member {
 	return out
 }
 
+// Voters returns the number of members that vote.
+func (b *Barn) Voters() int { return countVoters(b.raft.GetConfiguration().Configuration()) }
+
 // IsInContact reports whether this replica has a leader or, if it is the leader, reaches every member.
 func (b *Barn) IsInContact() bool {
 	if leader := b.Leader(); leader != b.id {
 		return leader != ""
 	}
-	return !slices.ContainsFunc(b.Members(), func(m Member) bool {
-		a, _ := b.acks.latest(raft.ServerID(m.ID), b.raft.CurrentTerm())
-		return m.ID != b.id && time.Since(a.sent) > b.scale.Apply(heartbeatTimeout)
-	})
+	return !slices.ContainsFunc(b.Replicas(), func(r Replica) bool { return !r.Responsive })
 }
 
 // AddNonvoter adds a replica that receives the log but does not vote, or updates the address of an existing member.
@@ -137,7 +137,15 @@ func (b *Barn) Promote(ctx context.Context, id string) error {
 				WithHint("try again when it has caught up")
 		}
 	}
+	if m, err = b.findMember(op, id); err != nil { // AddVoter would add a member again that was removed meanwhile.
+		return err
+	}
 	return b.awaitGroupChange(ctx, op, b.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(m.Addr), 0, b.enqueueTimeout(ctx)))
+}
+
+// Demote takes a member's vote. It keeps receiving the log.
+func (b *Barn) Demote(ctx context.Context, id string) error {
+	return b.awaitGroupChange(ctx, "demote member", b.raft.DemoteVoter(raft.ServerID(id), 0, b.enqueueTimeout(ctx)))
 }
 
 // RemoveMember removes a replica from the group. Removing a replica that is not a member is not an error. A leader
@@ -159,8 +167,8 @@ func (b *Barn) RemoveMember(ctx context.Context, id string) error {
 func (b *Barn) TransferLeadership(ctx context.Context, id string) error {
 	const op = "transfer leadership"
 	leadership, isLeader := b.Leadership()
-	if id == "" && b.findFollower(func(a ack) bool { return !b.isGood(a.disk) }) != "" { // Raft's choice ignores disks
-		id = b.findFollower(func(a ack) bool { return b.isGood(a.disk) })
+	if id == "" && b.findFollower(func(r Replica) bool { return !b.hasGoodDisk(r) }) != "" { // Raft's choice ignores disks
+		id = b.findFollower(b.hasGoodDisk)
 	}
 	if id == "" {
 		return b.awaitStepDown(ctx, op, leadership, isLeader, b.raft.LeadershipTransfer())
@@ -171,6 +179,9 @@ func (b *Barn) TransferLeadership(ctx context.Context, id string) error {
 	}
 	if id == b.id {
 		return nil
+	}
+	if !m.Voter {
+		return errs.E(errs.Conflict, op, "%s does not vote", id).WithHint("choose a voter from `runink cluster members`")
 	}
 	return b.awaitStepDown(ctx, op, leadership, isLeader, b.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(m.Addr)))
 }

@@ -28,9 +28,6 @@ const (
 	cmdSkipIndexes = "barn.skip_indexes"
 )
 
-// currentTermKey is Raft's key in the stable store.
-const currentTermKey = "CurrentTerm"
-
 // RehearseRecovery applies the command to a copy of the state. If a real recovery's command were rejected, the replica
 // would continue alone without its effects.
 func (b *Barn) RehearseRecovery(r *Recovery) error {
@@ -64,8 +61,10 @@ func (b *Barn) appendRecovery(r *Recovery) error {
 		last = max(last, snapshot.Index)
 	}
 	if last < b.fsm.applied {
-		return errs.E(errs.Corrupt, op, "the log ends at %d, but the tables are at %d", last, b.fsm.applied).
-			WithHint("use `runink cluster snapshot --stale` and `runink cluster bootstrap --from`")
+		if err := b.replaceLogWithTables(term); err != nil {
+			return errs.E(errs.Unavailable, op, "%w", err)
+		}
+		last = b.fsm.applied
 	}
 	self := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(b.id), Address: raft.ServerAddress(r.Address)}
 	entries := []*raft.Log{{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{self}})}}
@@ -80,13 +79,31 @@ func (b *Barn) appendRecovery(r *Recovery) error {
 	for i, e := range entries {
 		e.Index, e.Term, e.AppendedAt = last+1+uint64(i), term, r.Command.Time
 	}
+	if reason := b.Rebuilding(); reason != "" {
+		if err := b.saveRebuild(&rebuild{Reason: reason, Target: Entry{Term: term}}); err != nil {
+			return err
+		}
+	}
 	if err := b.store.wal.SetUint64([]byte(currentTermKey), term); err != nil {
 		return errs.E(errs.Unavailable, op, "%w", err)
 	}
-	if err := b.store.wal.StoreLogs(entries); err != nil {
+	if err := b.store.wal.StoreLogs(withChecksums(entries)); err != nil {
 		return errs.E(errs.Unavailable, op, "%w", err)
 	}
 	return nil
+}
+
+// replaceLogWithTables lets a replica recover whose log was damaged. The snapshot has no members, so the replica cannot
+// lead before the recovery is in the log.
+func (b *Barn) replaceLogWithTables(term uint64) error {
+	sink, err := b.snaps.Create(raft.SnapshotVersionMax, b.fsm.applied, term, raft.Configuration{}, 0, nil)
+	if err != nil {
+		return err
+	}
+	if err := (&fsmSnapshot{b.fsm.published.Load()}).Persist(sink); err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
+	return b.reconcile()
 }
 
 func applySkipIndexes(tx *Tx, _ Meta, _ []byte) ([]byte, error) {

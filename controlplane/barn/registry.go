@@ -97,6 +97,10 @@ func (r *Registry) lookup(kind string, version uint16) (registration, bool) {
 		switch kind {
 		case cmdVersion:
 			return registration{run: applyRaise}, true
+		case cmdHash:
+			return registration{run: applyHash, unaudited: true}, true
+		case cmdRebuild:
+			return registration{run: JSONAction(applyRebuild)}, true
 		case cmdSkipIndexes:
 			return registration{run: applySkipIndexes, unaudited: true}, true
 		case cmdRestoreBegin:

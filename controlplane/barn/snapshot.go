@@ -233,6 +233,9 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err := fault.Hit("barn.snapshot.before"); err != nil {
 		return nil, err
 	}
+	if f.delivered < f.applied { // Raft would label the snapshot with an index that is older than its content.
+		return nil, fmt.Errorf("the log has been replayed up to entry %d of %d", f.delivered, f.applied)
+	}
 	if err := f.tryFlush(); err != nil { // Return instead of exiting the goroutine, because Raft waits for the result even if the replica has failed.
 		err = errs.Wrap("write tables", err)
 		if errors.Is(err, unix.ENOSPC) { // not fatal; Raft retries later
@@ -270,6 +273,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if err != nil {
 		return err
 	}
+	f.delivered = s.index
 	if s.index <= f.applied {
 		return nil // a late snapshot whose entries have all been applied already
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/fsx"
 )
 
 // snapshotStore wraps Raft's file snapshot store and makes two changes. A failed snapshot leaves no files behind
@@ -29,6 +30,8 @@ type snapshotStore struct {
 	dir  string // directory that contains the snapshots
 	free func() (uint64, error)
 	size *atomic.Uint64 // size of the newest snapshot
+
+	scrub chan struct{} // wakes scrubLoop
 }
 
 // File names used by Raft's file snapshot store.
@@ -41,7 +44,7 @@ const (
 // openSnapshots opens the snapshot store in a replica's directory. It removes any partial snapshot left by a crash,
 // because Raft ignores such snapshots and never removes them.
 func openSnapshots(dir string, disk *Disk, log hclog.Logger) (snapshotStore, error) {
-	s := snapshotStore{dir: filepath.Join(dir, snapshotsDir), size: &atomic.Uint64{}}
+	s := snapshotStore{dir: filepath.Join(dir, snapshotsDir), size: &atomic.Uint64{}, scrub: make(chan struct{}, 1)}
 	s.free = func() (uint64, error) {
 		free, _, err := disk.free(dir)
 		return free, err
@@ -87,6 +90,7 @@ func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, c raft
 		return nil, errors.Join(err, s.removeUnfinished(fmt.Sprintf("%d-%d-*", term, index)))
 	}
 	n := &snapshotSink{SnapshotSink: sink, size: s.size, dir: filepath.Join(s.dir, sink.ID()+unfinishedSuffix)}
+	n.meta = raft.SnapshotMeta{Version: v, Index: index, Term: term, Configuration: c, ConfigurationIndex: configIndex}
 	if n.state, err = os.OpenFile(filepath.Join(n.dir, snapshotState), os.O_WRONLY, 0); err != nil {
 		return nil, errors.Join(errs.E(errs.Unavailable, op, "%w", err), sink.Cancel(), os.RemoveAll(n.dir))
 	}
@@ -97,17 +101,17 @@ func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, c raft
 // and an open file behind, and they keep occupying disk space (hashicorp/raft issue 714).
 type snapshotSink struct {
 	raft.SnapshotSink
-	dir     string
-	state   *os.File // second handle on the file that Raft writes, used to truncate it while Raft has it open
-	written uint64
-	size    *atomic.Uint64
-	closed  bool
+	dir    string
+	state  *os.File // second handle on the file that Raft writes, used to truncate it while Raft has it open
+	meta   raft.SnapshotMeta
+	size   *atomic.Uint64
+	closed bool
 }
 
 // Write implements io.Writer.
 func (s *snapshotSink) Write(p []byte) (int, error) {
 	n, err := s.SnapshotSink.Write(p)
-	s.written += uint64(n)
+	s.meta.Size += int64(n)
 	return n, err
 }
 
@@ -116,11 +120,14 @@ func (s *snapshotSink) Close() error {
 	if s.closed {
 		return nil
 	}
+	if err := fsx.WriteFileAtomic(filepath.Join(s.dir, metaChecksumFile), metaChecksum(&s.meta), 0o600); err != nil {
+		return errors.Join(err, s.Cancel())
+	}
 	s.closed = true
 	if err := s.SnapshotSink.Close(); err != nil {
 		return errors.Join(err, s.remove())
 	}
-	s.size.Store(s.written)
+	s.size.Store(uint64(s.meta.Size))
 	return s.state.Close()
 }
 
@@ -143,6 +150,7 @@ func (s *snapshotSink) remove() error {
 func (s snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, rc, err := s.SnapshotStore.Open(id)
 	if err != nil {
+		s.requestScrub()
 		return nil, nil, err
 	}
 	head := make([]byte, snapshotHeader)

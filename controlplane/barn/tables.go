@@ -47,8 +47,6 @@ const (
 	tablesFile  = "tables.db"
 	lockTimeout = 5 * time.Second
 
-	hintReplaceReplica = "replace this replica: remove it from the cluster, wipe its disk and let it rejoin"
-
 	// mmapSize is the address space reserved for the file. Reserving it uses no memory. It is large so that bbolt
 	// does not have to grow the mapping. To grow the mapping, bbolt must wait for all readers, and a tablesVersion
 	// can stay open for hours.
@@ -91,7 +89,7 @@ func openTables(dir string, disk *Disk) (*tables, error) {
 	case errors.As(err, new(unix.Errno)):
 		err = errs.E(errs.Unavailable, op, "%s: %w", path, err).WithHint("check the disk and its free space")
 	case !errors.Is(err, errs.Unimplemented):
-		err = errs.E(errs.Corrupt, op, "%s: %w", path, &damagedTables{err, t.applied}).WithHint(hintReplaceReplica)
+		err = errs.E(errs.Corrupt, op, "%s: %w", path, &damagedTables{err, t.applied})
 	}
 	if err == nil {
 		return t, nil

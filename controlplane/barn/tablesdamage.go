@@ -65,8 +65,12 @@ func (t *tables) verify(tx *bbolt.Tx) error {
 	if t.format.number == checksummedFormat && !bytes.Equal(meta.Get(keyCount), count) {
 		return fmt.Errorf("there are %d keys at index %d, which is not what was written", t.keys, t.applied)
 	}
-	var last error
-	for problem := range tx.Check() { // compares the free list with the pages in use
+	return verifyFreeList(tx)
+}
+
+// verifyFreeList compares the free list with the pages in use.
+func verifyFreeList(tx *bbolt.Tx) (last error) {
+	for problem := range tx.Check() {
 		last = problem
 	}
 	return last
@@ -172,8 +176,8 @@ func isValidBranch(page []byte, count int, referenced map[uint64]bool) bool {
 // discardTables replaces damaged tables with empty ones, which reconcile and replayLog then fill. The replica keeps its
 // log and its vote, so it forgets nothing that it has promised.
 func (b *Barn) discardTables(damage *damagedTables) (err error) {
-	if err := b.checkRebuildable(damage.applied); err != nil {
-		return fmt.Errorf("the tables cannot be rebuilt: %w", err)
+	if err := b.checkRebuildable(max(damage.applied, 1)); err != nil {
+		return errs.E(readErrorKind(err), "rebuild tables", "%w, and %w", damage, err)
 	}
 	b.log.Error("the tables are damaged, and are rebuilt from the snapshot and the log; check this node's disk", "err", damage)
 	if err := os.Remove(filepath.Join(b.dir, tablesFile)); err != nil {
@@ -181,30 +185,6 @@ func (b *Barn) discardTables(damage *damagedTables) (err error) {
 	}
 	b.tables, err = openTables(b.dir, b.disk)
 	return err
-}
-
-// checkRebuildable reads the snapshot and the whole log after it, which must reach the given index.
-func (b *Barn) checkRebuildable(applied uint64) error {
-	snapshot, snapshotErr := b.snaps.newest()
-	last, logErr := b.store.LastIndex()
-	if err := errors.Join(snapshotErr, logErr); err != nil {
-		return err
-	}
-	first := uint64(1)
-	if snapshot != nil {
-		_, content, err := b.snaps.Open(snapshot.ID) // verifies its checksum
-		if err != nil {
-			return err
-		}
-		defer content.Close()
-		first = snapshot.Index + 1
-	}
-	for index := first; index <= max(last, applied, 1); index++ {
-		if err := b.store.GetLog(index, new(raft.Log)); err != nil {
-			return fmt.Errorf("log entry %d: %w", index, err)
-		}
-	}
-	return nil
 }
 
 // replayLog applies the log up to an index that is known to be committed. Raft would do so only once there is a leader.

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"go.etcd.io/bbolt"
@@ -174,12 +175,13 @@ func TestDamagedTablesWithoutAQuorum(t *testing.T) {
 
 	path := stopAndChangeUID(t, n.barn())
 	config := testConfig(t, n.id, t.TempDir()) // without the log
-	kept := filepath.Join(config.Dir, tablesFile)
-	noError(t, os.Rename(path, kept))
-	if _, err := Open(t.Context(), config); !errors.Is(err, errs.Corrupt) {
-		t.Errorf("got %v, want Corrupt", err)
+	noError(t, os.Rename(path, filepath.Join(config.Dir, tablesFile)))
+	if b := open(t, config); b.Rebuilding() == "" || b.Stats().Keys > 0 {
+		t.Errorf("the replica serves %d keys", b.Stats().Keys)
 	}
-	if file, err := os.ReadFile(kept); !bytes.Contains(file, []byte("2003")) {
+	kept, err := filepath.Glob(filepath.Join(config.Dir, damagedDir, "*", tablesFile))
+	noError(t, err)
+	if file, err := os.ReadFile(strings.Join(kept, "")); !bytes.Contains(file, []byte("2003")) {
 		t.Errorf("tables that cannot be rebuilt were discarded: %v", err)
 	}
 }

@@ -66,7 +66,7 @@ func (r *readTx) read(fn func(kv *bbolt.Bucket)) {
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			r.t.fail(errs.E(errs.Corrupt, "read tables", "%v", p).WithHint("the replica rebuilds its tables when it restarts"))
+			r.t.fail(errs.E(errs.Corrupt, "read tables", "%w: %v", ErrDamaged, p))
 		}
 	}()
 	fn(r.kv)

@@ -19,6 +19,9 @@ type Tx struct {
 
 	restored *state // replaces the whole state after the command
 	skipped  uint64 // is added to state.offset after the command
+
+	hashWanted  bool
+	wrongHashes map[string]stateHash
 }
 
 // undo records a key's value before a write. A command writes directly to the live map, and if it is rejected, its

@@ -52,17 +52,25 @@ func (b *Barn) watchFreeSpace(ctx context.Context) {
 func (b *Barn) refreshFreeSpace() {
 	b.freeSpaceMu.Lock()
 	defer b.freeSpaceMu.Unlock()
-	free, _, err := b.disk.free(b.dir)
+	free, total, err := b.disk.free(b.dir)
 	if err != nil {
 		b.log.Warn("cannot determine free disk space", "err", err)
 		return
 	}
+	b.diskBytes.Store(total)
 	b.freeBytes.Store(b.adjustBallast(free))
 }
 
 // Reserve returns the number of bytes that other users of the disk must leave free. It includes space for the next
 // snapshot, because the log cannot be truncated without a snapshot.
 func (b *Barn) Reserve() uint64 { return b.reserve + b.snaps.nextSize() }
+
+type essentialKey struct{}
+
+// Essential returns a context under which every command counts as Command.Essential.
+func Essential(ctx context.Context) context.Context {
+	return context.WithValue(ctx, essentialKey{}, true)
+}
 
 // checkFreeSpace rejects a command before the disk is completely full. A failed log append would stop the replica,
 // and a stopped replica cannot process the commands that delete data.
@@ -83,4 +91,17 @@ func (b *Barn) requireFreeSpace(need uint64) error {
 			WithField("disk").WithHint("delete runs or artifacts, or give the control nodes larger disks")
 	}
 	return nil
+}
+
+// DiskHealth describes this replica's disk.
+type DiskHealth struct {
+	Free, Size             uint64
+	NearlyFull, Slow, Hung bool
+}
+
+// DiskHealth does not access the disk.
+func (b *Barn) DiskHealth() DiskHealth {
+	free := b.freeBytes.Load()
+	median, _ := b.store.appendTimes() // A single slow append is not worth an election or an alert.
+	return DiskHealth{Free: free, Size: b.diskBytes.Load(), NearlyFull: b.isNearlyFull(free), Slow: b.isSlow(median), Hung: b.acks.hung.Load()}
 }

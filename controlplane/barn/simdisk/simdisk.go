@@ -2,9 +2,11 @@
 package simdisk
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -140,6 +142,22 @@ func (d *Disk) PowerOn(rng *rand.Rand) {
 		f.pending = nil
 		f.durable = true
 		f.data = slices.Clone(f.synced)
+	}
+}
+
+// FlipBit changes a random bit of the data in a random file.
+func (d *Disk) FlipBit(rng *rand.Rand) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	names := slices.Sorted(maps.Keys(d.files))
+	if len(names) == 0 {
+		return
+	}
+	f := d.files[names[rng.IntN(len(names))]]
+	if used := len(bytes.TrimRight(f.synced, "\x00")); used > 0 {
+		at, bit := rng.IntN(used), byte(1)<<rng.IntN(8)
+		f.synced[at] ^= bit
+		f.data[at] ^= bit
 	}
 }
 

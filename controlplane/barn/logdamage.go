@@ -1,0 +1,165 @@
+package barn
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+	wal "github.com/hashicorp/raft-wal"
+	"github.com/hashicorp/raft-wal/metadb"
+	"go.etcd.io/bbolt"
+	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/errs"
+)
+
+// raft-wal verifies only its last append, so each stored entry has a checksum in its Extensions. Release 0.4 ignores that
+// field, and its own entries have none.
+func entryChecksum(l *raft.Log) []byte {
+	header := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(make([]byte, 0, 17), l.Index), l.Term)
+	return binary.BigEndian.AppendUint32(header[:0], checksumOf(append(header, byte(l.Type)), l.Data))
+}
+
+// withChecksums copies the entries, because Raft shares them with other goroutines.
+func withChecksums(logs []*raft.Log) []*raft.Log {
+	copies, out := make([]raft.Log, len(logs)), make([]*raft.Log, len(logs))
+	for i, l := range logs {
+		copies[i] = *l
+		copies[i].Extensions = entryChecksum(l)
+		out[i] = &copies[i]
+	}
+	return out
+}
+
+// readEntry reads an entry from the disk, and verifies it.
+func (s *logStore) readEntry(index uint64, l *raft.Log) error {
+	if err := catchDamage(func() error { return s.wal.GetLog(index, l) }); err != nil {
+		return err
+	}
+	if l.Index != index || l.Extensions != nil && !bytes.Equal(l.Extensions, entryChecksum(l)) {
+		return errors.New("wrong checksum")
+	}
+	l.Extensions = nil
+	return nil
+}
+
+// readErrorKind tells damage from an error of the disk, which may pass, and may strike all replicas at once.
+func readErrorKind(err error) errs.Kind {
+	if errors.As(err, new(unix.Errno)) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.EINVAL) {
+		return errs.Unavailable
+	}
+	return errs.Corrupt
+}
+
+// verifyLogMeta checks the structure of the file of logMeta, if it exists. Otherwise every write might panic.
+func verifyLogMeta(dir string) error {
+	path := filepath.Join(dir, metadb.FileName)
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, ReadOnly: true, PreLoadFreelist: true})
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	return db.View(func(tx *bbolt.Tx) error {
+		if err := verifyPages(tx, uint64(tx.Bucket([]byte(metadb.MetaBucket)).Root())); err != nil {
+			return err
+		}
+		for _, bucket := range []string{metadb.MetaBucket, metadb.StableBucket} {
+			if err := tx.Bucket([]byte(bucket)).ForEach(verifyLogMetaRecord); err != nil {
+				return err
+			}
+		}
+		return verifyFreeList(tx)
+	})
+}
+
+func verifyLogMetaRecord(key, value []byte) error {
+	if len(key) <= maxNameBytes {
+		switch string(key) {
+		case metadb.MetaKey: // raft-wal parses it
+			return nil
+		case currentTermKey, voteTermKey, voteCandidateKey:
+			if len(value) <= maxKindBytes {
+				return nil
+			}
+		}
+	}
+	return fmt.Errorf("%s has a damaged record", metadb.FileName)
+}
+
+// verifyLog reads the log after the newest snapshot, and returns the last entry. The log must reach the given index:
+// damage can look like a torn append, and then hides all later entries.
+func (b *Barn) verifyLog(applied uint64) (Entry, error) {
+	snapshot, snapshotErr := b.snaps.newest()
+	stored, logErr := b.store.LastIndex()
+	if err := errors.Join(snapshotErr, logErr); err != nil {
+		return Entry{}, err
+	}
+	var last Entry
+	if snapshot != nil {
+		last = Entry{Term: snapshot.Term, Index: snapshot.Index}
+	}
+	first := last.Index + 1
+	if stored > 0 && stored == last.Index { // Raft always reads the last entry.
+		first = stored
+	}
+	var entry raft.Log
+	for index := first; index <= max(stored, applied); index++ {
+		if err := b.store.readEntry(index, &entry); err != nil {
+			return last, fmt.Errorf("log entry %d: %w", index, err)
+		}
+		last = Entry{Term: entry.Term, Index: index}
+	}
+	return last, nil
+}
+
+// verifyTerm stands in for a checksum, for which Raft's stable store has no place. A term that damage has raised a
+// little is harmless.
+func (s *logStore) verifyTerm(last Entry) error {
+	term, termErr := s.GetUint64([]byte(currentTermKey))
+	vote, voteErr := s.GetUint64([]byte(voteTermKey))
+	if err := errors.Join(termErr, voteErr); err != nil {
+		return err
+	}
+	if term < max(last.Term, vote) || term-last.Term > 1<<32 {
+		return fmt.Errorf("the term is %d, but the last entry is from term %d, and the last vote from term %d", term, last.Term, vote)
+	}
+	return nil
+}
+
+// guardedLog is the log as Raft sees it.
+type guardedLog struct {
+	raft.LogStore
+	b *Barn
+}
+
+// GetLog reports some entries as compacted, so that the leader sends a snapshot instead.
+func (g guardedLog) GetLog(index uint64, l *raft.Log) error {
+	if !g.b.started.Load() {
+		return g.LogStore.GetLog(index, l)
+	}
+	// An empty replica must get this replica's state, not what its own release makes of the log.
+	if index == 1 && g.b.raft.AppliedIndex() > 0 {
+		if snapshot, err := g.b.snaps.newest(); err != nil || snapshot != nil {
+			return cmp.Or(err, raft.ErrLogNotFound)
+		}
+	}
+	err := g.LogStore.GetLog(index, l)
+	if err == nil || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, wal.ErrClosed) {
+		return err
+	}
+	if index > g.b.raft.AppliedIndex() { // Raft would panic.
+		g.b.health.fail(fmt.Errorf("%w: log entry %d: %w", ErrDamaged, index, err))
+	}
+	g.b.log.Warn("cannot read an applied log entry", "index", index, "err", err)
+	g.b.snaps.requestScrub()
+	return raft.ErrLogNotFound
+}
