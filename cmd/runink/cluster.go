@@ -33,7 +33,7 @@ func newClusterCmd() *cobra.Command {
 	}
 	addClientFlags(c)
 	c.AddCommand(
-		newClusterInitCmd(), newClusterBootstrapCmd(), newClusterStatusCmd(), newClusterMembersCmd(),
+		newClusterInitCmd(), newClusterBootstrapCmd(), newClusterStatusCmd(), newClusterMembersCmd(), newClusterQuorumCmd(), newClusterRebuildCmd(),
 		newClusterRemoveMemberCmd(), newClusterTransferCmd(), newClusterSnapshotCmd(), newClusterRestoreCmd(), newClusterRecoverCmd(),
 		newClusterRetentionCmd(), newClusterAddressCmd(), newClusterTracesCmd(), newClusterStoreCmd(), newClusterLogsCmd(), newClusterRotateCmd(),
 	)
@@ -317,6 +317,9 @@ func newClusterStatusCmd() *cobra.Command {
 				row(w, "applied", fmt.Sprintf("%d in term %d, answered by %s", st.GetApplied(), st.GetTerm(), st.GetAnsweredBy()))
 				if e := st.GetLastEntry(); e != nil {
 					row(w, "last entry", fmt.Sprintf("term %d, index %d", e.Term, e.Index))
+				}
+				if st.GetRebuilding() != "" {
+					row(w, "damaged", st.GetRebuilding())
 				}
 				row(w, "keys at rest", st.GetKekProtection())
 				if st.GetSealingKey() != "" { // release 0.1 does not report the key

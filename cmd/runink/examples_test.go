@@ -34,6 +34,7 @@ var parsedOnly = map[string]string{
 	"runink operator accept bob.operator":                                                                                           "this user is already an operator; see TestRecoverClusterFromBackup",
 	"runink cluster rotate root --finish":                                                                                           "the node was booted with the previous root CA; see TestRotateRoot",
 	"runink cluster recover n1 --yes":                                                                                               "the cluster has a leader; see TestLostQuorumRunbook",
+	"runink cluster rebuild n3":                                                                                                     "there is only one member",
 	"runink cluster remove-member n3":                                                                                               "there is only one member",
 	"runink cluster transfer-leadership n2":                                                                                         "there is only one member",
 	"runink join --cluster prod --node n4 --role worker --join 10.0.0.11:7460 --ca sha256:…":                                        "would make this host a node",

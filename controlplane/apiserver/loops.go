@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/cluster"
 	"github.com/runink/runink/internal/accept"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/node/nodecfg"
@@ -162,16 +163,15 @@ func (s *server) watchHealth(ctx context.Context) {
 	last := ""
 	for ctx.Err() == nil {
 		n, ok := s.host.Peers.LeaderNode()
-		voter := false
-		for _, m := range s.host.Barn.Members() {
-			voter = voter || m.ID == s.membership.RaftID && m.Voter
-		}
-		if current := fmt.Sprint(n.Name, ok, voter); current != last {
+		member, damage := cluster.HasJoined(s.host.Barn), s.host.Barn.Rebuilding()
+		if current := fmt.Sprint(n.Name, ok, member, damage); current != last {
 			last = current
 			switch {
+			case damage != "":
+				s.status(nodecfg.StateStarting, "rebuilding the damaged state: "+damage, "if this lasts, run `runink doctor`", nodecfg.DetailCluster, "member")
 			case !ok:
 				s.status(nodecfg.StateStarting, "looking for a leader", "a majority of the control nodes must be up", nodecfg.DetailCluster, "member")
-			case !voter:
+			case !member:
 				s.status(nodecfg.StateStarting, "catching up", "", nodecfg.DetailCluster, "joining", nodecfg.DetailLeader, n.Name)
 			default:
 				s.status(nodecfg.StateReady, "replica of cluster "+s.membership.Cluster, "", nodecfg.DetailCluster, "member", nodecfg.DetailLeader, n.Name)

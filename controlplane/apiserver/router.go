@@ -89,6 +89,9 @@ func (r *router) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 	if ctx, err = r.withRequestDigest(ctx, info.FullMethod, msg); err != nil {
 		return nil, err
 	}
+	if isEssential(info.FullMethod) {
+		ctx = barn.Essential(ctx)
+	}
 	r.setHeader(ctx, r.controlNodes(p))
 	return handle(ctx, req)
 }

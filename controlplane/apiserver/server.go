@@ -108,7 +108,9 @@ func Run(ctx context.Context, o Options) error {
 			o.stayOut(ctx)
 			return nil
 		}
-		if !errors.As(err, &next) {
+		if errors.Is(err, barn.ErrDamaged) && retry.Sleep(ctx, time.Second) == nil {
+			next = new(restart)
+		} else if !errors.As(err, &next) {
 			return err
 		}
 	}

@@ -232,11 +232,12 @@ func (s *Store) receive(ctx context.Context, in incoming, next Source) (err erro
 	return w.commit()
 }
 
-// replicate copies a local blob to other control nodes until a majority has it. It sends to all members
+// replicate copies a local blob to other control nodes until as many have it as a quorum needs. It sends to all members
 // concurrently. Members that do not get a copy now pull one in the background later.
 func (s *Store) replicate(ctx context.Context, digest string, size int64, temporary bool) (int, error) {
 	members := s.cfg.Members()
-	need := len(members)/2 + 1
+	spares := len(s.cfg.Barn.Members()) - s.cfg.Barn.Voters()
+	need := (len(members)-spares)/2 + 1
 	copies := 1
 	if copies >= need {
 		return copies, nil

@@ -113,15 +113,7 @@ func (h *Host) ProposeForRevision(ctx context.Context, kind string, payload any,
 }
 
 func (h *Host) propose(ctx context.Context, principal, kind string, data []byte, requestID string) (barn.Result, error) {
-	essential := ctx.Value(essentialKey{}) != nil
-	return h.Barn.Propose(ctx, barn.Command{Kind: kind, Version: 1, Payload: data, Principal: principal, RequestID: requestID, Time: time.Now(), Essential: essential})
-}
-
-type essentialKey struct{}
-
-// Essential returns a context under which the Host's proposals are accepted even on a nearly full disk.
-func Essential(ctx context.Context) context.Context {
-	return context.WithValue(ctx, essentialKey{}, true)
+	return h.Barn.Propose(ctx, barn.Command{Kind: kind, Version: 1, Payload: data, Principal: principal, RequestID: requestID, Time: time.Now()})
 }
 
 // IsUp reports whether n is up: a control node must respond to a status request, and a worker must have a session.

@@ -131,6 +131,8 @@ func Members(members []*v1.Member, now time.Time) Table {
 			role = "leader"
 		case m.GetVoter():
 			role = "voter"
+		case m.GetSpare():
+			role = "spare"
 		}
 		row := Row{ID: m.GetRaftId(), Cells: []Cell{{Text: cmp.Or(m.GetNode(), m.GetRaftId())}, {Text: role}, {Text: "no response", Tone: Bad}, {}, {}, {}}}
 		if h := m.GetHealth(); h != nil {

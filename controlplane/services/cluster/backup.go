@@ -40,6 +40,9 @@ func (s *server) snapshot(req *v1.SnapshotRequest, stream grpc.ServerStreamingSe
 		return err
 	}
 	defer release()
+	if err := s.h.Barn.VerifyState(ctx); err != nil {
+		return err
+	}
 	if err := checkBackupAllowed(v); err != nil {
 		return err
 	}
@@ -155,7 +158,10 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 // checkBackupAllowed rejects a backup while secrets are being resealed with a new key, because restoring such a
 // backup would require both the old and the new recovery key.
 func checkBackupAllowed(v barn.View) error {
-	c, _, err := identity.ReadCluster(v)
+	c, ok, err := identity.ReadCluster(v)
+	if err == nil && !ok {
+		return errs.E(errs.Unavailable, "back up", "this control node has no state").WithHint("choose another one with --address")
+	}
 	if err != nil || c.Rotation.Old == "" || sealedWith(v, c.Rotation.Old) == "" {
 		return err
 	}

@@ -23,6 +23,13 @@ func (s *server) ListMembers(ctx context.Context, req *v1.ListMembersRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	complete, err := hasAllVoters(s.h.Barn, v)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range ms {
+		m.Spare = complete && !m.Voter
+	}
 	if req.GetHealth() {
 		if err := s.addHealth(ctx, ms); err != nil {
 			return nil, err
@@ -44,6 +51,7 @@ func (s *server) addHealth(ctx context.Context, ms []*v1.Member) error {
 		if st := statuses[m.GetRaftId()]; st != nil {
 			m.Health = &v1.MemberHealth{
 				Behind: max(int64(self.GetApplied())-int64(st.GetApplied()), 0), Version: st.GetVersion(), CertificateEnds: st.GetCertificateEnds(),
+				Rebuilding: st.GetRebuilding(),
 			}
 		}
 	}
@@ -70,6 +78,27 @@ func (s *server) RemoveMember(ctx context.Context, req *v1.RemoveMemberRequest) 
 	return &v1.RemoveMemberResponse{}, nil
 }
 
+func (s *server) raftIDOf(ctx context.Context, op, node string) (string, error) {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return "", err
+	}
+	n, ok, err := identity.ReadNode(v, node)
+	if err == nil && (!ok || !n.Member()) {
+		err = errs.E(errs.NotFound, op, "control node %q not found", node).WithField("node").WithHint("list the control nodes with `runink cluster members`")
+	}
+	return n.RaftID, err
+}
+
+// RebuildMember implements ClusterService.
+func (s *server) RebuildMember(ctx context.Context, req *v1.RebuildMemberRequest) (*v1.RebuildMemberResponse, error) {
+	id, err := s.raftIDOf(ctx, "rebuild replica", req.Node)
+	if err != nil {
+		return nil, err
+	}
+	return &v1.RebuildMemberResponse{}, s.h.Barn.Rebuild(ctx, id, service.CallerOf(ctx).String(), req.RequestId)
+}
+
 // TransferLeadership implements ClusterService.
 func (s *server) TransferLeadership(ctx context.Context, req *v1.TransferLeadershipRequest) (*v1.TransferLeadershipResponse, error) {
 	const op = "transfer leadership"
@@ -77,18 +106,10 @@ func (s *server) TransferLeadership(ctx context.Context, req *v1.TransferLeaders
 	self := h.Barn.ID()
 	id := ""
 	if req.GetNode() != "" {
-		v, err := h.Barn.View(ctx, barn.Linearizable)
-		if err != nil {
+		var err error
+		if id, err = s.raftIDOf(ctx, op, req.Node); err != nil {
 			return nil, err
 		}
-		n, ok, err := identity.ReadNode(v, req.GetNode())
-		if err != nil {
-			return nil, err
-		}
-		if !ok || !n.Member() {
-			return nil, errs.E(errs.NotFound, op, "control node %q not found", req.GetNode()).WithField("node").WithHint("list the control nodes with `runink cluster members`")
-		}
-		id = n.RaftID
 	} else if len(h.Barn.Members()) == 1 {
 		return nil, errs.E(errs.Conflict, op, "the cluster has no other control node").WithHint("add one with `runink token create --role control`")
 	}
@@ -96,7 +117,7 @@ func (s *server) TransferLeadership(ctx context.Context, req *v1.TransferLeaders
 	// leadership again. This node is the new leader in two cases: it is the requested target, or no target was given
 	// and another node handled the original request.
 	var original identity.Leadership
-	if err := h.Propose(service.Essential(ctx), identity.CmdLeadership, identity.Leadership{From: self, To: req.GetNode()}, req.GetRequestId(), &original); err != nil {
+	if err := h.Propose(ctx, identity.CmdLeadership, identity.Leadership{From: self, To: req.GetNode()}, req.GetRequestId(), &original); err != nil {
 		return nil, err
 	}
 	if id == self || id == "" && original.From != self {
@@ -150,9 +171,7 @@ func awaitControlChange(ctx context.Context, w *barn.Watcher) error {
 	return ctx.Err()
 }
 
-// reconcileMembers makes one reconciliation pass. It first removes the members whose nodes were removed. While a
-// dead member still counts as a voter, adding another member raises the quorum size without improving fault
-// tolerance.
+// reconcileMembers makes one reconciliation pass. runAutopilot then decides which members vote.
 func (s *server) reconcileMembers(ctx context.Context, v barn.View) error {
 	nodes, err := identity.ControlNodes(v)
 	if err != nil {
@@ -191,20 +210,7 @@ func (s *server) reconcileMembers(ctx context.Context, v barn.View) error {
 		m, ok := have[id]
 		if !ok || m.Addr != addr && id != self {
 			s.h.Log.Info("adding a replica to the Raft group", "replica", id, "address", addr, "known", ok)
-			if err := b.AddNonvoter(ctx, id, addr); err != nil {
-				joinedErr = errors.Join(joinedErr, err)
-				continue
-			}
-		}
-		if !ok || !m.Voter {
-			pctx, cancel := context.WithTimeout(ctx, s.h.TimeScale.Apply(10*time.Second))
-			err := b.Promote(pctx, id)
-			cancel()
-			if err != nil {
-				joinedErr = errors.Join(joinedErr, err)
-				continue
-			}
-			s.h.Log.Info("promoted a replica to voter", "replica", id)
+			joinedErr = errors.Join(joinedErr, b.AddNonvoter(ctx, id, addr))
 		}
 	}
 	return joinedErr

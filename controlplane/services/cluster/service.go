@@ -5,7 +5,6 @@ package cluster
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -59,8 +58,11 @@ func Service(externalAddress *address.Manager) service.Definition {
 			v1.ClusterService_HoldKeys_FullMethodName:           {Allow: control, Route: service.ToAny},
 			v1.ClusterService_RecordRefusal_FullMethodName:      {Allow: control},
 		},
-		New:        func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, address: externalAddress} },
-		Commands:   retention.Register,
+		New: func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, address: externalAddress} },
+		Commands: func(reg *barn.Registry) {
+			retention.Register(reg)
+			registerQuorum(reg)
+		},
 		Recovering: lifecycle.SkipEpochs,
 		Restoring: func(backup *barn.Tx, current barn.View) {
 			secrets.KeepClusterSecrets(backup, current, address.SecretPrefix)
@@ -75,6 +77,7 @@ type server struct {
 	runs    *runs.Manager
 	address *address.Manager
 
+	absences      absences
 	outdatedNodes olderNodes
 	// awaitingCert lists the nodes that the CA rotation is waiting for, as of the leader's last check. It is nil if
 	// they are unknown.
@@ -86,6 +89,7 @@ func (s *server) Lead(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for name, loop := range map[string]func(context.Context) error{
 		"membership":                   s.syncMembers,
+		"voters":                       s.runAutopilot,
 		"state version":                s.raiseStateVersion,
 		"authority":                    s.finishCARotations,
 		"secret rotation":              s.finishKeyRotations,
@@ -122,7 +126,7 @@ func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.
 		Version: buildinfo.Read().Version, GoVersion: buildinfo.Read().Go, ImageDigest: s.h.Image,
 		StateVersion: uint32(v.StateVersion()), NewestStateVersion: uint32(s.maxStateVersion(v)), UpgradeFirst: s.outdatedNodes.get(),
 		SealingKey: cl.KEK, FormerSealingKey: cl.Rotation.Old,
-		AuthorityChain: cl.Chain,
+		AuthorityChain: cl.Chain, Rebuilding: h.Barn.Rebuilding(),
 	}
 	if out.Revoked, err = s.h.Issuer.Revoked(); err != nil {
 		return nil, err
@@ -137,18 +141,12 @@ func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.
 	} else {
 		out.LastEntry = &v1.LogPosition{Term: last.Term, Index: last.Index}
 	}
-	isVoter := map[string]bool{}
-	for _, m := range h.Barn.Members() {
-		if m.Voter {
-			out.Voters++
-			isVoter[s.memberName(m.ID)] = true
-		}
-	}
-	if req.GetConsistency() != v1.Consistency_CONSISTENCY_STALE {
-		out.VotersAway = s.unreachableVoters(ctx)
+	ready, err := s.countMembers(ctx, v, req.GetConsistency(), out)
+	if err != nil {
+		return nil, err
 	}
 	for _, n := range nodes {
-		if n.GetState() == model.NodeReady || n.GetState() == model.NodeControl && isVoter[n.GetName()] && !slices.Contains(out.VotersAway, n.GetName()) {
+		if n.GetState() == model.NodeReady || n.GetState() == model.NodeControl && ready[n.GetName()] {
 			out.NodesReady++
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
-	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
@@ -74,7 +73,7 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 		}
 	}
 	if c.Action == "cancel" {
-		ctx = service.Essential(ctx)
+		ctx = barn.Essential(ctx)
 	}
 	out := &v1.ChangeJobResponse{SwitchesApply: c.Update != nil && req.Update.Switches != nil}
 	return out, s.h.ProposeAs(ctx, who.principal, cmdChange, c, req.GetRequestId(), nil)
@@ -202,7 +201,7 @@ func (s *server) CancelMany(ctx context.Context, req *v1.CancelManyJobsRequest) 
 	if len(ids) == 0 {
 		return out, nil
 	}
-	return out, s.h.ProposeAs(service.Essential(ctx), who.principal, cmdCancel, ids, req.GetRequestId(), nil)
+	return out, s.h.ProposeAs(ctx, who.principal, cmdCancel, ids, req.GetRequestId(), nil)
 }
 
 // cancelAll applies cmdCancel. It skips the jobs that have moved to the ledger.
