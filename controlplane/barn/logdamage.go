@@ -27,7 +27,10 @@ func entryChecksum(l *raft.Log) []byte {
 }
 
 // withChecksums copies the entries, because Raft shares them with other goroutines.
-func withChecksums(logs []*raft.Log) []*raft.Log {
+func (s *logStore) withChecksums(logs []*raft.Log) []*raft.Log {
+	if s.meta.disk.PlainLog {
+		return logs
+	}
 	copies, out := make([]raft.Log, len(logs)), make([]*raft.Log, len(logs))
 	for i, l := range logs {
 		copies[i] = *l

@@ -143,7 +143,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 		if err := s.dropBeforeGap(logs); err != nil {
 			return err
 		}
-		if err := s.wal.StoreLogs(withChecksums(logs)); err != nil {
+		if err := s.wal.StoreLogs(s.withChecksums(logs)); err != nil {
 			return err
 		}
 		s.cache.put(logs)

@@ -87,7 +87,7 @@ func (b *Barn) appendRecovery(r *Recovery) error {
 	if err := b.store.wal.SetUint64([]byte(currentTermKey), term); err != nil {
 		return errs.E(errs.Unavailable, op, "%w", err)
 	}
-	if err := b.store.wal.StoreLogs(withChecksums(entries)); err != nil {
+	if err := b.store.wal.StoreLogs(b.store.withChecksums(entries)); err != nil {
 		return errs.E(errs.Unavailable, op, "%w", err)
 	}
 	return nil
