@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/trust/pki"
 )
 
 // Lifetimes of API keys.
@@ -46,19 +47,64 @@ func keyCreate(tx *barn.Tx, m barn.Meta, p Key) (Key, error) {
 		return p, errs.E(errs.Exists, op, "API key %s already exists", p.ID)
 	}
 	p.Created, p.By = m.Time, m.Principal
-	if life := p.Expires.Sub(p.Created); life <= 0 || life > MaxKeyLife {
-		return p, errs.E(errs.Invalid, op, "the key's lifetime must be positive and at most %s", MaxKeyLife).WithField("ttl_seconds")
+	if err := p.checkLifetime(tx, op, m.Time); err != nil {
+		return p, err
 	}
 	candidates, err := expiryCandidates[Key](tx, keyPrefix, p.ID, m.Time.Add(-expiredKeyRetention))
 	if err != nil {
 		return p, err
 	}
 	for _, o := range candidates {
-		if m.Time.Sub(o.Expires) > expiredKeyRetention {
+		// The expiry of a netboot key may go unnoticed until the next power cut, and the key must be renewable then.
+		keep := o.Role == KeyNetboot && !o.Revoked && tx.Has(feature.KeyRenewal)
+		if !keep && m.Time.Sub(o.Expires) > expiredKeyRetention {
 			deleteKey(tx, o)
 		}
 	}
 	return p, barn.Put(tx, keyPrefix+p.ID, p)
+}
+
+// checkLifetime lets only a netboot key be valid until it is revoked. A boot server must work after any time without
+// power, and after the restore of any backup, which no renewal ahead of an expiry time could ensure.
+func (k Key) checkLifetime(tx *barn.Tx, op string, now time.Time) error {
+	if k.Role == KeyNetboot && k.Expires.Equal(pki.NoExpiry()) && tx.Has(feature.KeyRenewal) {
+		return nil
+	}
+	if life := k.Expires.Sub(now); life <= 0 || life > MaxKeyLife {
+		return errs.E(errs.Invalid, op, "the key's lifetime must be positive and at most %s", MaxKeyLife).WithField("ttl_seconds")
+	}
+	return nil
+}
+
+// KeyRenew is the payload of CmdKeyRenew.
+type KeyRenew struct {
+	ID      string    `json:"id"`
+	Expires time.Time `json:"expires"`
+}
+
+func keyRenew(tx *barn.Tx, m barn.Meta, p KeyRenew) (Key, error) {
+	const op = "renew API key"
+	k, ok, err := ReadKey(tx, p.ID)
+	tx.Audit(map[string]string{"key": p.ID, "herd": k.Herd, "expires": p.Expires.UTC().Format(time.RFC3339)})
+	switch {
+	case err != nil:
+		return k, err
+	case !ok:
+		return k, KeyNotFound(op, p.ID)
+	case k.Revoked:
+		return k, errs.E(errs.Conflict, op, "API key %s was revoked", k.ID).WithField("id").WithHint("create a new key with `runink apikey create`")
+	}
+	k.Expires = p.Expires
+	k.Renewed = m.Time
+	if err := k.checkLifetime(tx, op, m.Time); err != nil {
+		return k, err
+	}
+	return k, barn.Put(tx, keyPrefix+k.ID, k)
+}
+
+// KeyNotFound returns the error for an API key that does not exist, or that the caller may not see.
+func KeyNotFound(op, id string) error {
+	return errs.E(errs.NotFound, op, "API key %q not found", id).WithField("id").WithHint("list the keys with `runink apikey list`")
 }
 
 // deleteKey removes an API key and adds its herd to the audit record. The deletion event has no value, so the audit
@@ -102,7 +148,7 @@ func keyRevoke(tx *barn.Tx, _ barn.Meta, p KeyRevoke) (Key, error) {
 		tx.Audit(map[string]string{"herd": herd})
 	}
 	if !ok || p.Herd != "" && k.Herd != p.Herd {
-		return k, errs.E(errs.NotFound, op, "API key %q not found", p.ID).WithField("id").WithHint("list the keys with `runink apikey list`")
+		return k, KeyNotFound(op, p.ID)
 	}
 	k.Revoked = true
 	return k, barn.Put(tx, keyPrefix+k.ID, k)
@@ -139,7 +185,7 @@ func (k Key) CheckActive(now time.Time) error {
 		return errs.E(errs.Unauthenticated, op, "API key %s was revoked", k.ID)
 	case now.After(k.Expires):
 		return errs.E(errs.Unauthenticated, op, "API key %s expired at %s", k.ID, k.Expires.Format(time.RFC3339)).
-			WithHint("create a new key with `runink apikey create --herd %s`", k.Herd)
+			WithHint("ask whoever created the key to run `runink apikey renew %s`", k.ID)
 	}
 	return nil
 }

@@ -25,6 +25,7 @@ const (
 	CmdHerdEgress       = "identity.herd_egress"
 	CmdHerdDelete       = "identity.herd_delete"
 	CmdKeyCreate        = "identity.key_create"
+	CmdKeyRenew         = "identity.key_renew"
 	CmdKeyRevoke        = "identity.key_revoke"
 	CmdAccountPut       = "identity.account_put"
 	CmdAccountDelete    = "identity.account_delete"
@@ -86,6 +87,7 @@ func Register(reg *barn.Registry, o Options) {
 	reg.Handle(CmdHerdMask, 1, barn.JSONHandler(herdMask), barn.Since(2))
 	reg.Handle(CmdHerdEgress, 1, barn.JSONHandler(herdEgress), barn.Since(2))
 	reg.Handle(CmdKeyCreate, 1, barn.JSONHandler(keyCreate))
+	reg.Handle(CmdKeyRenew, 1, barn.JSONHandler(keyRenew), barn.Since(5))
 	reg.Handle(CmdKeyRevoke, 1, barn.JSONHandler(keyRevoke))
 	reg.Handle(CmdAccountPut, 1, barn.JSONHandler(accountPut), barn.Since(2))
 	reg.Handle(CmdAccountDelete, 1, barn.JSONHandler(accountDelete), barn.Since(2))

@@ -104,6 +104,12 @@ func machinesMentioning(r barn.Reader, names ...string) ([]Machine, error) {
 	})
 }
 
+// MachinesOf returns the machines that are admitted as a node: at most one by its TPM, and one by its address or UUID.
+func MachinesOf(r barn.Reader, node string) ([]Machine, error) {
+	all, err := machinesMentioning(r, node)
+	return slices.DeleteFunc(all, func(m Machine) bool { return m.Node != node }), err
+}
+
 // Pending returns the machines that were seen within PendingTTL and are not admitted, sorted by MAC address.
 func Pending(r barn.Reader, now time.Time) ([]Machine, error) {
 	all, err := barn.List[Machine](r, pendingPrefix)
@@ -164,18 +170,16 @@ func revokeMachineTokens(tx *barn.Tx, machine string) error {
 
 // forgetMachinesOf deletes the records of the machines that boot as the given node.
 func forgetMachinesOf(tx *barn.Tx, node string) error {
-	all, err := machinesMentioning(tx, node)
+	all, err := MachinesOf(tx, node)
 	if err != nil {
 		return err
 	}
 	for _, m := range all {
-		if m.Node == node {
-			tx.Audit(map[string]string{"machine": m.ID})
-			if err := revokeMachineTokens(tx, m.ID); err != nil {
-				return err
-			}
-			tx.Delete(machinePrefix + m.ID)
+		tx.Audit(map[string]string{"machine": m.ID})
+		if err := revokeMachineTokens(tx, m.ID); err != nil {
+			return err
 		}
+		tx.Delete(machinePrefix + m.ID)
 	}
 	return nil
 }

@@ -147,6 +147,7 @@ type Key struct {
 	Name    string    `json:"name,omitempty"`
 	By      string    `json:"by"`
 	Created time.Time `json:"created"`
+	Renewed time.Time `json:"renewed,omitzero"` // from state version 5 on
 	Expires time.Time `json:"expires"`
 	Revoked bool      `json:"revoked,omitempty"`
 }

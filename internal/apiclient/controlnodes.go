@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
@@ -68,6 +70,18 @@ func (c *Client) KeepLearning(ctx context.Context) {
 			c.cfg.Log.Warn("cannot ask for the current control nodes", "err", err)
 		}
 	}
+}
+
+// ForEachNode calls f concurrently with a connection to each known control node, and waits for the calls. The
+// connections neither retry nor follow the leader.
+func (c *Client) ForEachNode(f func(grpc.ClientConnInterface)) error {
+	_, conns, _, err := c.candidates()
+	var calls sync.WaitGroup
+	for _, cc := range conns {
+		calls.Go(func() { f(cc) })
+	}
+	calls.Wait()
+	return err
 }
 
 // setAddresses replaces the addresses. It keeps the one in use, which has just responded.

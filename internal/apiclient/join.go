@@ -126,7 +126,7 @@ func (o JoinOptions) join(ctx context.Context) (pki.Member, error) {
 	if err := o.setClock(ctx, pki.ClientOptions{Pin: o.Config.CA}); err != nil {
 		return pki.Member{}, err
 	}
-	c, err := o.client(pki.ClientOptions{Pin: o.Config.CA, Now: o.certificateTime})
+	c, err := o.client(pki.ClientOptions{Pin: o.Config.CA, Trusts: o.NodeDir.Trusts, Now: o.certificateTime})
 	if err != nil {
 		return pki.Member{}, err
 	}
