@@ -335,7 +335,7 @@ func (x *RolloutLimits) GetMaxFailures() int32 {
 type RolloutNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                      // node name
-	Phase         string                 `protobuf:"bytes,2,opt,name=phase,proto3" json:"phase,omitempty"`                                    // pending, offline, draining, restarting, done, failed or skipped
+	Phase         string                 `protobuf:"bytes,2,opt,name=phase,proto3" json:"phase,omitempty"`                                    // pending, offline, draining, restarting, overdue, done, failed or skipped
 	Since         int64                  `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`                                   // when the phase began, in Unix seconds
 	Detail        string                 `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`                                  // what the node waits for, or why it failed or was skipped
 	Previous      string                 `protobuf:"bytes,5,opt,name=previous,proto3" json:"previous,omitempty"`                              // the node's Program.digest before its first restart
