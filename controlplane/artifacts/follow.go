@@ -149,6 +149,9 @@ func (f *follower) handleEvent(ctx context.Context, e barn.Event) {
 	}
 	f.failures.record(digest, nil)
 	f.disk.sweepQueue.keep(digest, f.TemporaryTTL())
+	if f.cfg.Barn.DiskHealth().IsLow() { // A concurrent upload finds all copies in place, so it is quick to register.
+		f.disk.sweepQueue.shorten(digest, f.TemporaryTTL())
+	}
 	if f.cfg.Barn.IsLeader() {
 		f.objectQueue.keep(digest, f.TemporaryTTL())
 	}

@@ -32,6 +32,15 @@ func (d *sweepQueue) keep(digest string, duration time.Duration) {
 	}
 }
 
+// shorten brings a queued blob's deadline forward, so that it is at most the given duration away.
+func (d *sweepQueue) shorten(digest string, duration time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if until := time.Now().Add(duration); until.Before(d.until[digest]) {
+		d.set(digest, until)
+	}
+}
+
 // add queues a blob with the given duration, unless it is already queued.
 func (d *sweepQueue) add(digest string, duration time.Duration) {
 	d.mu.Lock()

@@ -124,3 +124,19 @@ func Erase(tx *barn.Tx, digest string) error {
 	}
 	return remove(tx, digest)
 }
+
+// Release removes a run's references, and erases the blobs. A blob that was uploaded again after the run referenced it
+// keeps its grace period, because another run is about to use it.
+func Release(tx *barn.Tx, digests []string, run string) error {
+	for _, digest := range digests {
+		reference, _ := tx.Get(refPrefix + digest + "/" + run)
+		Unref(tx, digest, run)
+		if !isGarbage(tx, digest, reference.Rev) {
+			continue
+		}
+		if err := remove(tx, digest); err != nil {
+			return err
+		}
+	}
+	return nil
+}

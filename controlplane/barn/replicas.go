@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -77,4 +78,9 @@ func HasQuorumWithout(replicas []Replica, id string) bool {
 		}
 	}
 	return margin > 0
+}
+
+// IsAnyDiskLow reports whether this leader's disk is low on space, or that of a follower is nearly full.
+func (b *Barn) IsAnyDiskLow() bool {
+	return b.DiskHealth().IsLow() || slices.ContainsFunc(b.Replicas(), func(r Replica) bool { return r.Responsive && b.isNearlyFull(r.free) })
 }

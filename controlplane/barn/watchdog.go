@@ -105,3 +105,6 @@ func (b *Barn) DiskHealth() DiskHealth {
 	median, _ := b.store.appendTimes() // A single slow append is not worth an election or an alert.
 	return DiskHealth{Free: free, Size: b.diskBytes.Load(), NearlyFull: b.isNearlyFull(free), Slow: b.isSlow(median), Hung: b.acks.hung.Load()}
 }
+
+// IsLow reports whether the disk needs attention soon.
+func (d DiskHealth) IsLow() bool { return d.NearlyFull || d.Free < d.Size/100*15 }

@@ -51,7 +51,8 @@ func (m *Manager) retainOnce(ctx context.Context, now time.Time, runCutoff, line
 		}
 		var deleted lifecycle.Deleted
 		if len(expired) > 0 {
-			if err := m.propose(ctx, lifecycle.Principal, lifecycle.CmdDelete, "", true, lifecycle.Deletion{Runs: expired, ByRetention: true}, &deleted); err != nil {
+			deletion := lifecycle.Deletion{Runs: expired, ByRetention: true, FreeSpace: m.cfg.Barn.IsAnyDiskLow()}
+			if err := m.propose(ctx, lifecycle.Principal, lifecycle.CmdDelete, "", true, deletion, &deleted); err != nil {
 				return err
 			}
 		}

@@ -313,7 +313,7 @@ func (m *Manager) Cancel(ctx context.Context, principal, requestID, id string) (
 //
 // Errors: Conflict if the run has not finished.
 func (m *Manager) Delete(ctx context.Context, principal, requestID, id string) error {
-	return m.propose(ctx, principal, lifecycle.CmdDelete, requestID, true, lifecycle.Deletion{Runs: []string{id}}, nil)
+	return m.propose(ctx, principal, lifecycle.CmdDelete, requestID, true, lifecycle.Deletion{Runs: []string{id}, FreeSpace: m.cfg.Barn.IsAnyDiskLow()}, nil)
 }
 
 // Explain reports why a run's pending regions were not placed in the last placement pass. It works only on the

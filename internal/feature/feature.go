@@ -79,6 +79,7 @@ const (
 	KeyRenewal     Feature = 5 // API keys can be renewed, and a netboot key needs no expiry time
 	OutagePolicies Feature = 5 // jobs outlive their node's lease, and accounting uses the node's time of exit
 	PlanVersion5   Feature = 5 // every control node can read such a plan
+	PromptDeletion Feature = 5 // while disks are low on space, the blobs of deleted runs have no grace period
 	Recovery       Feature = 5 // one replica can continue alone, and nodes reject the control nodes that it gave up
 	ReplacedSinks  Feature = 5 // --reread replaces the rows of keyed sinks
 	SpareVoters    Feature = 5 // the leader chooses which control nodes vote

@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Deletion is the payload of CmdDelete.
@@ -16,6 +17,8 @@ type Deletion struct {
 	// ByRetention is set when retention requests the deletion. Missing and unfinished runs are then skipped, and lineage is
 	// kept, because it has its own retention period.
 	ByRetention bool `json:"old,omitempty"`
+	// FreeSpace removes the runs' blobs without the grace period.
+	FreeSpace bool `json:"free_space,omitempty"`
 }
 
 // Deleted is the result of CmdDelete.
@@ -53,6 +56,11 @@ func (h Hooks) deleteRuns(tx *barn.Tx, _ barn.Meta, p Deletion) (Deleted, error)
 			}
 			return out, errs.E(errs.Conflict, op, "slices of run %s are still stopping", id).WithField("id").WithHint("try again in a moment")
 		}
+		if p.FreeSpace && tx.Has(feature.PromptDeletion) {
+			if err := artifacts.Release(tx, blobsOf(&spec, &st, all), id); err != nil {
+				return out, err
+			}
+		}
 		deleteRun(tx, &spec, &st, all)
 		if err := deleteLogs(tx, id); err != nil {
 			return out, err
@@ -67,7 +75,7 @@ func (h Hooks) deleteRuns(tx *barn.Tx, _ barn.Meta, p Deletion) (Deleted, error)
 	return out, nil
 }
 
-func deleteRun(tx *barn.Tx, spec *model.Spec, st *model.State, all []model.NamedSlice) {
+func blobsOf(spec *model.Spec, st *model.State, all []model.NamedSlice) []string {
 	digests := spec.InputBlobs()
 	for _, o := range st.Outputs {
 		for _, part := range o.Parts {
@@ -78,9 +86,15 @@ func deleteRun(tx *barn.Tx, spec *model.Spec, st *model.State, all []model.Named
 		for _, part := range s.Parts {
 			digests = append(digests, part.Digest)
 		}
+	}
+	return digests
+}
+
+func deleteRun(tx *barn.Tx, spec *model.Spec, st *model.State, all []model.NamedSlice) {
+	for _, s := range all {
 		tx.Delete(model.SliceKey(spec.ID, s.Name))
 	}
-	for _, d := range digests {
+	for _, d := range blobsOf(spec, st, all) {
 		artifacts.Unref(tx, d, spec.ID)
 	}
 	tx.Delete(model.NewestKey(spec))
