@@ -70,6 +70,7 @@ func groups() []group {
 		{"nodes", "reading an S3 object with three nodes, compared with one", "none: nodes are processes on this machine", multinode.Nodes},
 		{"launch", "time from the launch decision to the first instruction in a sandbox", "", node.Launch},
 		{"barn", "durable writes and linearizable reads", "none: plain processes on loopback", controlplane.Barn},
+		{"checksums", "the cost of checksums and comparisons to writes", "none: plain processes on loopback", controlplane.Checksums},
 		{"stored", "startup of a control node with many stored runs", "none: plain processes on loopback", controlplane.Stored},
 		{"schedule", "placement on simulated nodes", "none: direct function calls", controlplane.Schedule},
 		{"system", "submit, run and finish on a single-node cluster", "whatever make dev enforces on this host", jobs.System},

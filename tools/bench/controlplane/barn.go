@@ -39,7 +39,7 @@ func Barn(ctx context.Context, b *measure.Bench) error {
 
 func compareWithEtcd(ctx context.Context, b *measure.Bench, etcd string, replicas int) (err error) {
 	dir := filepath.Join(b.Dir, fmt.Sprintf("barn-%d", replicas))
-	barnSet, err := startBarn(ctx, filepath.Join(dir, "runink"), replicas)
+	barnSet, err := startBarn(ctx, filepath.Join(dir, "runink"), replicas, false)
 	if err != nil {
 		return fmt.Errorf("barn: %w", err)
 	}
@@ -87,7 +87,7 @@ func compareWithEtcd(ctx context.Context, b *measure.Bench, etcd string, replica
 }
 
 // startBarn starts Barn replicas and waits for a leader.
-func startBarn(ctx context.Context, dir string, replicas int) (*replicaSet, error) {
+func startBarn(ctx context.Context, dir string, replicas int, plain bool) (*replicaSet, error) {
 	cert, key, err := newCertificate()
 	if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func startBarn(ctx context.Context, dir string, replicas int) (*replicaSet, erro
 		members[fmt.Sprintf("n%d", i)] = addrs[replicas+i]
 	}
 	for i := replicas - 1; i >= 0; i-- { // the bootstrapping replica starts last
-		c := replicaConfig{ID: fmt.Sprintf("n%d", i), Dir: filepath.Join(dir, fmt.Sprintf("n%d", i)), Listen: addrs[i], Raft: addrs[replicas+i], Cert: cert, Key: key}
+		c := replicaConfig{ID: fmt.Sprintf("n%d", i), Dir: filepath.Join(dir, fmt.Sprintf("n%d", i)), Listen: addrs[i], Raft: addrs[replicas+i], Cert: cert, Key: key, Plain: plain}
 		if i == 0 {
 			c.Members = members
 		}

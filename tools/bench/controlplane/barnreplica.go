@@ -16,13 +16,16 @@ import (
 	"math/big"
 	"net"
 	"os"
+	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
 	"github.com/runink/runink/controlplane/apiserver"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/heap"
+	"github.com/runink/runink/internal/retry"
 )
 
 // ReplicaCommand is the subcommand that runs one Barn replica, so that each replica has its own process, as with
@@ -38,6 +41,7 @@ type replicaConfig struct {
 	Members map[string]string // Raft addresses; set only on the replica that bootstraps the group
 	Cert    []byte            // DER; serves as the CA certificate and as every replica's certificate
 	Key     []byte
+	Plain   bool // no checksums and no comparisons
 }
 
 const putKind = "bench.put"
@@ -61,6 +65,7 @@ func ServeReplica(ctx context.Context, arg string, stdin io.Reader) error {
 	}
 	b, err := barn.Open(ctx, barn.Config{
 		ID: c.ID, Dir: c.Dir, Registry: reg, Transport: barn.Transport{Listen: c.Raft, Server: server, Client: client},
+		Disk:   barn.Disk{PlainLog: c.Plain},
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {
@@ -82,9 +87,33 @@ func ServeReplica(ctx context.Context, arg string, stdin io.Reader) error {
 	s := newKVServer(b)
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
+	ctx, cancel := context.WithCancel(ctx)
+	var comparisons errgroup.Group
+	if !c.Plain {
+		comparisons.Go(func() error { return keepComparing(ctx, b) })
+	}
 	_, err = io.Copy(io.Discard, stdin)
+	cancel()
 	s.Stop()
-	return errors.Join(err, <-served, b.Close())
+	return errors.Join(err, comparisons.Wait(), <-served, b.Close())
+}
+
+// keepComparing raises the state version, and then asks for comparisons more often than the health checks do, so that
+// each round of the measurement has some.
+func keepComparing(ctx context.Context, b *barn.Barn) error {
+	raise := sync.OnceValue(func() error { return b.RaiseStateVersion(ctx, barn.StateVersion) })
+	for retry.Sleep(ctx, time.Second) == nil {
+		if !b.IsLeader() {
+			continue
+		}
+		if err := raise(); err != nil && ctx.Err() == nil {
+			return err
+		}
+		if c := b.Compare(ctx); len(c.Differing) > 0 {
+			return fmt.Errorf("these replicas differ: %v", c.Differing)
+		}
+	}
+	return nil
 }
 
 // newKVServer returns a server that implements etcd's Put, Range and Status on top of a Barn.
