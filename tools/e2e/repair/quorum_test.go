@@ -16,6 +16,7 @@ import (
 
 	"github.com/runink/runink/image"
 	"github.com/runink/runink/tools/e2e/topology"
+	"github.com/runink/runink/tools/operator"
 	"github.com/runink/runink/tools/servers"
 	"github.com/runink/runink/tools/smallsystem"
 	"github.com/runink/runink/tools/testcluster/vm"
@@ -80,12 +81,10 @@ func (s site) await(line, pattern string) {
 
 // follow runs the commands in a section of the runbook.
 func (s site) follow(heading string) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "operate", "repair.md"))
+	lines, err := operator.RunbookCommands(filepath.Join(root, "docs", "operate", "repair.md"), heading)
 	s.must(err)
-	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	for _, command := range regexp.MustCompile(`(?m)^ +runink (.*)`).FindAllStringSubmatch(section, -1) {
-		s.run(command[1])
+	for _, line := range lines {
+		s.run(line)
 	}
 }
 
