@@ -3,67 +3,64 @@ package main
 import (
 	"fmt"
 	"io"
-	"math"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
 )
 
-func newClusterQuorumCmd() *cobra.Command {
-	var voters int32
-	var replaceAfter time.Duration
+func newClusterRecoverCmd() *cobra.Command {
+	var yes bool
 	c := &cobra.Command{
-		Use: "quorum", Short: "Show or set how many control nodes vote", Args: cobra.NoArgs,
-		Long: `Show or set how many control nodes vote. The others are spares: they store the state too, and one of them
-replaces a voter that stays unavailable.`,
-		Example: "  runink cluster quorum --voters 3 --replace-after 5m",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) (err error) {
-			client, q := v1.NewClusterServiceClient(api), &v1.Quorum{}
-			if c.Flags().Changed("voters") {
-				q.Voters = &voters
-			}
-			if c.Flags().Changed("replace-after") {
-				q.ReplaceAfterSeconds = new(int64(math.Ceil(replaceAfter.Seconds())))
-			}
-			if q.Voters == nil && q.ReplaceAfterSeconds == nil {
-				q, err = client.GetQuorum(c.Context(), &v1.GetQuorumRequest{})
-			} else {
-				q, err = client.SetQuorum(c.Context(), &v1.SetQuorumRequest{Quorum: q})
-			}
-			if err != nil {
-				return err
-			}
-			return emit(c, q, func(w io.Writer) {
-				if q.GetVoters() == 0 {
-					row(w, "voters", "all control nodes")
-				} else {
-					row(w, "voters", q.GetVoters())
-				}
-				row(w, "replace after", time.Duration(q.GetReplaceAfterSeconds())*time.Second)
-			})
+		Use: "recover NODE", Short: "Recover a lost quorum from a surviving control node", Args: exactArgs(1, "NODE"),
+		Long: `Make NODE the only control node, after a majority of them has been lost for good. The others must be
+off. They are removed, and can join again only with an empty disk. Changes that had not reached NODE
+are lost. Workers return by themselves and keep their jobs.
+
+Without --yes, the command only shows what would be lost.`,
+		Example: "  runink cluster recover n1 --yes",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			return clusterRecover(c, v1.NewClusterServiceClient(api), args[0], yes)
 		}),
 	}
-	c.Flags().Int32Var(&voters, "voters", 0, "number of voting control nodes (0 for all)")
-	c.Flags().DurationVar(&replaceAfter, "replace-after", 0, "time after which an unavailable voter is replaced (0 for the default)")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm that the other control nodes are off and will not return")
 	addOutputFlag(c)
 	return c
 }
 
-func newClusterRebuildCmd() *cobra.Command {
-	return &cobra.Command{
-		Use: "rebuild NODE", Short: "Replace a control node's differing state with the leader's", Args: exactArgs(1, "NODE"),
-		Long: `Make a control node discard its state and copy the leader's. A node that differs from a majority does so by
-itself, so this is needed only if no majority agrees.`,
-		Example: "  runink cluster rebuild n3",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			if _, err := v1.NewClusterServiceClient(api).RebuildMember(c.Context(), &v1.RebuildMemberRequest{Node: args[0]}); err != nil {
-				return err
-			}
-			_, err := fmt.Fprintf(c.ErrOrStderr(), "%s is copying the leader's state; `runink doctor` shows when it has finished\n", args[0])
-			return err
-		}),
+func clusterRecover(c *cobra.Command, cluster v1.ClusterServiceClient, node string, yes bool) error {
+	r, err := cluster.Recover(c.Context(), &v1.RecoverRequest{Node: node, DryRun: !yes})
+	if err != nil {
+		return err
 	}
+	if err := emit(c, r, func(w io.Writer) { printRecovery(w, node, r) }); err != nil {
+		return err
+	}
+	if !yes {
+		return errs.E(errs.Invalid, "cluster recover", "nothing was changed").WithField("--yes").
+			WithHint("make sure that the other control nodes are off, and pass --yes to confirm")
+	}
+	fmt.Fprintf(c.ErrOrStderr(), `Recovered. Jobs that were waiting are held, because they may have run; release them with scontrol release.
+%s is now the only control node. Add others with: runink token create --node NAME --role control
+`, node)
+	st, err := cluster.Status(c.Context(), &v1.ClusterStatusRequest{})
+	if err != nil {
+		return err
+	}
+	return updateTrust(c, st)
+}
+
+func printRecovery(w io.Writer, node string, r *v1.RecoverResponse) {
+	since := "the last snapshot that " + node + " received"
+	if r.LastChange != nil {
+		since = r.LastChange.AsTime().Local().Format(time.DateTime)
+	}
+	row(w, "survivor", node)
+	row(w, "given up", strings.Join(r.GivenUp, ", "))
+	row(w, "lost changes", "any after "+since+", including submissions and revocations")
+	row(w, "lost artifacts", r.MissingArtifacts)
 }
