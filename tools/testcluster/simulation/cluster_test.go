@@ -206,7 +206,9 @@ func (c *cluster) awaitHealthy() {
 	c.t.Helper()
 	c.await("all voters", func(ctx context.Context) error {
 		resp, err := v1.NewClusterServiceClient(c.api).ListMembers(ctx, &v1.ListMembersRequest{Health: true})
-		lags := func(m *v1.Member) bool { return !m.Voter || m.Health == nil || m.Health.Behind > 0 }
+		lags := func(m *v1.Member) bool {
+			return !m.Voter && !m.Spare || m.Health == nil || m.Health.Behind > 0 || m.Health.Rebuilding != ""
+		}
 		if err == nil && (len(resp.Members) != len(c.controls) || slices.ContainsFunc(resp.Members, lags)) {
 			return fmt.Errorf("the members are %v", resp.Members)
 		}

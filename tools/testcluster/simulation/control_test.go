@@ -36,6 +36,8 @@ type controlNode struct {
 	defects   atomic.Int32  // the number of faults that make syncs fail
 	waiting   atomic.Bool   // the server has stopped serving, and waits for an operator
 	ballast   atomic.Uint64 // the bytes that remain free on a full disk
+	damaged   atomic.Bool   // a fault has changed its files; a crash alone must never look like that
+	replica   atomic.Pointer[barn.Barn]
 }
 
 func (c *cluster) newControl() *controlNode {
@@ -131,6 +133,10 @@ func (n *controlNode) freeSpace(string) (free, total uint64, err error) {
 // likely to be at the same index.
 func (n *controlNode) watchState(ctx context.Context, b *barn.Barn) {
 	const interval = 2 * time.Second
+	n.replica.Store(b)
+	if damage := b.Rebuilding(); damage != "" && !n.damaged.Load() {
+		n.c.violation("%s is damaged: %s", n, damage)
+	}
 	var lastIndex uint64
 	for retry.Sleep(ctx, time.Until(time.Now().Truncate(interval).Add(interval))) == nil {
 		v, err := b.View(ctx, barn.Stale)
