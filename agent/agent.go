@@ -36,6 +36,7 @@ type Agent struct {
 	knownBlobs knownBlobs
 	upgrade    upgradeState
 	peers      peerTable
+	diskLow    atomic.Bool
 	diskFault  atomic.Pointer[diskFault] // the latest; see refuse
 	savedPeers []byte                    // the contents of peersFile
 	connected  atomic.Pointer[time.Time] // when the open session first renewed the lease; nil without one

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -21,13 +22,14 @@ func newDoctorCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check this machine or a node for problems and suggest fixes",
-		Long: `Check that this machine meets Runink's requirements. Each check reports "ok", "lacking" or "cannot tell",
-with the reason and the next step. The command changes nothing. Use --for to select groups of checks:
+		Long: `Check that this machine meets Runink's requirements. Each check reports "ok", "warning", "lacking" or
+"cannot tell", with the reason and the next step. The command changes nothing.
+Use --for to select groups of checks:
 
   node       cgroups, namespaces, firewall, WireGuard, kernel and clock, for running slices
   pipelines  Go and the engine, for building and testing pipelines
   machines   QEMU, for booting the appliance in virtual machines
-  cluster    certificates and control plane of the configured cluster
+  cluster    this machine's certificates, and the checks that also feed the alerts and the web UI
 
 With --node NAME, check a cluster node using the control plane's information about it. The exit code is 1
 if any check reports "lacking".`,
@@ -98,5 +100,5 @@ func reportChecks(c *cobra.Command, subject string, all []doctor.Finding) error 
 	if len(failed) == 0 {
 		return nil
 	}
-	return errs.E(errs.Internal, "doctor", "%s failed these checks: %s", subject, strings.Join(failed, ", ")).WithHint("follow the next steps listed above")
+	return errs.E(errs.Internal, "doctor", "%s failed these checks: %s", subject, strings.Join(slices.Compact(failed), ", ")).WithHint("follow the next steps listed above")
 }

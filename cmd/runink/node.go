@@ -13,6 +13,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/units"
@@ -155,7 +156,7 @@ func emitNode(c *cobra.Command, n *v1.Node) error {
 		row(w, "joined", formatTime(n.GetJoined()))
 		row(w, "last change", formatTime(n.GetLastChange()))
 		if n.GetClockAhead() != nil {
-			row(w, "clock", overview.ClockDifference(n))
+			row(w, "clock", health.ClockDifference(n))
 		}
 		for _, problem := range n.GetNotEnforced() {
 			row(w, "not enforced", problem)

@@ -67,7 +67,7 @@ keyed with that herd secret.`,
 	}
 	f := c.Flags()
 	f.StringSliceVar(&events, "on", []string{"failed"}, "events to notify about: failed, late=DURATION (a run is unfinished that long after "+
-		"submission), quota (runs are waiting for the herd's quota), behind (a streaming run is lagging)")
+		"submission), quota (runs are waiting for the herd's quota), behind (a streaming run is lagging), cluster (doctor finds a problem; for operators)")
 	f.StringVar(&req.Webhook, "webhook", "", "webhook URL; must be https, unless the receiver is on the control node itself")
 	f.StringSliceVar(&req.Mail, "mail", nil, "email addresses to notify instead of a webhook (requires a mail server set by an operator)")
 	f.StringVar(&req.Secret, "secret", "", "path of the herd secret that signs notifications")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/overview"
 )
 
@@ -105,14 +106,14 @@ func (v *topView) fit(height int) ([]string, error) {
 // print writes the view to a tabwriter, with at most limit rows per table. If limit is 0, it writes all rows and
 // their notes.
 func (v *topView) print(w io.Writer, limit int) {
-	facts, problems := overview.Summary(v.cluster)
+	facts := overview.Summary(v.cluster)
 	var summary []string
 	for _, f := range facts {
 		summary = append(summary, f.Name+": "+f.Value)
 	}
 	row(w, strings.Join(summary, "  "))
-	for _, p := range problems {
-		row(w, "! "+p)
+	for _, p := range health.VotersAway(v.cluster) {
+		row(w, "! "+p.Reason)
 	}
 	for _, s := range v.sections {
 		fmt.Fprintln(w)

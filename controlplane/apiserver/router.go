@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"buf.build/go/protovalidate"
 	"google.golang.org/grpc"
@@ -39,6 +40,7 @@ type router struct {
 	keys     *replica.Keyring
 	log      *slog.Logger
 
+	submissions    *service.SubmissionLog
 	anonymousCalls *accept.Shares // counts unauthenticated calls
 	// calls and requests count calls per herd; see maxCallsPerHerd and maxRequestsPerHerd.
 	calls, requests *bounded.Slots
@@ -47,8 +49,10 @@ type router struct {
 
 // unary is the server's unary interceptor.
 func (r *router) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (resp any, err error) {
+	started := time.Now()
 	defer func() {
 		err = r.finish(info.FullMethod, recover(), err)
+		r.recordSubmission(ctx, info.FullMethod, req, started, err)
 	}()
 	ctx, md, p, known, err := r.identify(ctx)
 	if err != nil && known {

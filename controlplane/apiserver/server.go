@@ -349,6 +349,7 @@ func (s *server) serve(ctx context.Context, f *bootstrapper) error {
 	r := &router{
 		auth: s.auth, policy: s.host.Policy, methods: apiMethods(), validate: validator,
 		isLeader: s.host.Barn.IsLeader, barn: s.host.Barn, peers: s.host.Peers, keys: s.host.Keys, log: s.log,
+		submissions:    &s.host.Submissions,
 		anonymousCalls: accept.NewShares(maxAnonymousCalls, maxAnonymousCallsPerAddress),
 		calls:          bounded.NewSlots(0, maxCallsPerHerd), requests: bounded.NewSlots(0, maxRequestsPerHerd),
 	}
@@ -396,6 +397,7 @@ func (s *server) serve(ctx context.Context, f *bootstrapper) error {
 	}
 	wg.Go(func() { s.retryLoop(ctx, "runs", func() error { return s.runs.Run(ctx) }) })
 	wg.Go(func() { s.retryLoop(ctx, "blobs", func() error { return s.host.Blobs.Run(ctx) }) })
+	wg.Go(func() { s.host.Health.Run(ctx) })
 	<-ctx.Done()
 	s.status(nodecfg.StateStopping, "stopping", "")
 	return context.Cause(ctx)
@@ -408,9 +410,13 @@ func (s *server) register(gs grpc.ServiceRegistrar) {
 		"run retention":           func(ctx context.Context) error { return s.runs.EnforceRetention(ctx, oldestLineage) },
 		"blob garbage collection": s.host.Blobs.Collect,
 	}
+	s.host.Health = service.NewMonitor(s.host)
 	for _, d := range s.host.Services {
 		server := d.New(s.host, s.runs)
 		gs.RegisterService(d.Desc, server)
+		if c, ok := server.(service.Checker); ok {
+			s.host.Health.Add(c)
+		}
 		if l, ok := server.(service.Leader); ok {
 			s.leaderLoops[d.Desc.ServiceName] = l.Lead
 		}

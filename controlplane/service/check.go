@@ -20,7 +20,7 @@ type Check struct {
 	// name must not change.
 	Name  string
 	Scope CheckScope
-	// Run returns the current problems, as new values whose Check field the caller sets. v is the replica's own state,
+	// Run returns the current problems, as new values whose Check field defaults to Name. v is the replica's own state,
 	// which may be stale. Run is called concurrently and several times a minute, so it must be cheap, and must return
 	// when ctx ends. An error is reported as a critical problem.
 	Run func(ctx context.Context, v barn.View) ([]*v1.HealthProblem, error)

@@ -44,6 +44,9 @@ type Host struct {
 	// Image is the digest of the image that this machine was booted from, if any.
 	Image string
 
+	Health      *Monitor
+	Submissions SubmissionLog
+
 	Services Set
 	Policy   Policy
 	// NodeGone is called during a restore for each node that was removed after the backup. It abandons the work that

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/services/audit"
 	"github.com/runink/runink/controlplane/services/blobs"
 	"github.com/runink/runink/controlplane/services/catalog"
+	"github.com/runink/runink/controlplane/services/checks"
 	"github.com/runink/runink/controlplane/services/cluster"
 	"github.com/runink/runink/controlplane/services/decisions"
 	"github.com/runink/runink/controlplane/services/diagnosis"
@@ -79,5 +80,6 @@ func All(externalAddress *address.Manager) service.Set {
 		diagnosis.Service(),
 		push.Service(),
 		utilization.Service(),
+		checks.Service(),
 	}
 }

@@ -1,27 +1,73 @@
 groups:
   - name: runink
     rules:
+      # These alerts show the problems that runink doctor reports, with their severity. Each control node exports all problems.
+      - record: runink:problem
+        expr: max by (check, severity, node, subject, next_step) (label_replace(runink_problem, "node", "$1", "affected", "(.*)"))
+
       - alert: RuninkNodeLost
-        expr: up{job="runink"} == 0
+        expr: runink:problem{check="nodes", subject="lost"}
+        for: 2m
+        annotations:
+          summary: "node {{ $labels.node }} does not answer"
+          next_step: "{{ $labels.next_step }}"
+
+      - alert: RuninkManyNodesLost
+        expr: runink:problem{check="nodes", subject="many lost"}
+        annotations:
+          summary: "many nodes fell silent together; their jobs are requeued slowly"
+          next_step: "{{ $labels.next_step }}"
+
+      - alert: RuninkDuplicateNode
+        expr: runink:problem{check="node duties", subject="identity"}
+        annotations:
+          summary: "two machines have the identity of node {{ $labels.node }}"
+          next_step: "{{ $labels.next_step }}"
+
+      - alert: RuninkNoLeader
+        expr: runink:problem{check="control plane", subject="leader"}
+        for: 1m
+        annotations:
+          summary: "control node {{ $labels.node }} knows no leader"
+          next_step: "{{ $labels.next_step }}"
+
+      - alert: RuninkDiskFillsUp
+        expr: runink:problem{check="disks", severity="warning"}
+        for: 10m
+        annotations:
+          summary: "the state disk of node {{ $labels.node }} needs attention"
+          next_step: "{{ $labels.next_step }}"
+
+      - alert: RuninkCertificateExpires
+        expr: runink:problem{check="certificates"}
+        annotations:
+          summary: "a certificate needs attention: {{ $labels.subject }}"
+          next_step: "{{ $labels.next_step }}"
+
+      - alert: RuninkProblem
+        expr: |
+          runink:problem
+          unless runink:problem{check="nodes", subject="lost"}
+          unless runink:problem{check="nodes", subject="many lost"}
+          unless runink:problem{check="node duties", subject="identity"}
+          unless runink:problem{check="control plane", subject="leader"}
+          unless runink:problem{check="disks", severity="warning"}
+          unless runink:problem{check="certificates"}
+        for: 2m
+        annotations:
+          summary: "check {{ $labels.check }} reports a problem{{ with $labels.node }} on {{ . }}{{ end }}{{ with $labels.subject }} ({{ . }}){{ end }}"
+          next_step: "{{ $labels.next_step }}"
+
+      # The remaining alerts need a history, or a view from outside the control plane.
+
+      # Without a leader's checks, only Prometheus can tell that a node is down.
+      - alert: RuninkNodeLost
+        expr: (up{job="runink"} == 0) unless on () (runink_health_has_leader == 1)
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "node {{ $labels.node }} does not answer"
           next_step: "runink node get {{ $labels.node }}"
-
-      - alert: RuninkManyNodesLost
-        expr: runink_nodes_lost_together > 0
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $value }} nodes fell silent together; their jobs are requeued slowly"
-          next_step: "check the network; drain the nodes that are really down"
-
-      - alert: RuninkDuplicateNode
-        expr: runink_nodes_duplicated > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "two machines have the identity of one node"
-          next_step: "runink doctor"
 
       - alert: RuninkKeeperDown
         expr: runink_keeper_up == 0
@@ -50,14 +96,6 @@ groups:
           summary: "the server of control node {{ $labels.node }} does not answer"
           next_step: "runink cluster members"
 
-      - alert: RuninkNoLeader
-        expr: runink_raft_has_leader == 0
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "control node {{ $labels.node }} knows no leader"
-          next_step: "check that a majority of the control nodes run and reach each other"
-
       - alert: RuninkFrequentElections
         expr: max(changes(runink_raft_term[15m])) > 3
         labels: {severity: warning}
@@ -74,14 +112,6 @@ groups:
           summary: "control node {{ $labels.node }} is more than 2 minutes behind the leader"
           next_step: "runink doctor --node {{ $labels.node }}"
 
-      - alert: RuninkDiskFillsUp
-        expr: runink_disk_free_bytes / runink_disk_size_bytes < 0.15
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "less than 15% of the state disk of node {{ $labels.node }} is free"
-          next_step: "enlarge the disk, or keep less with runink cluster retention"
-
       # A node renews its certificate 8 hours before it expires.
       - alert: RuninkNodeCertificateNotRenewed
         expr: runink_certificate_expiry_timestamp_seconds{certificate="node"} - time() < 6 * 3600
@@ -89,13 +119,6 @@ groups:
         annotations:
           summary: "the certificate of node {{ $labels.node }} expires in less than 6 hours"
           next_step: "runink doctor --node {{ $labels.node }}"
-
-      - alert: RuninkCertificateExpires
-        expr: min by (certificate) (runink_certificate_expiry_timestamp_seconds{certificate!="node"}) - time() < 14 * 86400
-        labels: {severity: warning}
-        annotations:
-          summary: "the {{ $labels.certificate }} certificate expires in less than 14 days"
-          next_step: "replace it; /ui/certificates shows the certificates"
 
       - alert: RuninkRunWaits
         expr: max by (herd) (runink_queue_wait_seconds) > 1800

@@ -7,5 +7,11 @@ const (
 	Warning  = "warning"  // the cluster works, but needs attention
 )
 
-// ControlPlane is the name of the checks of the leader and the voters.
-const ControlPlane = "control plane"
+// The names of the checks that several packages know.
+const (
+	ControlPlane = "control plane" // the leader and the voters
+	Nodes        = "nodes"
+	Duties       = "node duties" // auxiliary functions, such as network boot
+	Clocks       = "clocks of the nodes"
+	Disks        = "disks"
+)

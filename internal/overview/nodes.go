@@ -9,21 +9,19 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/units"
 )
 
 // Summary describes the cluster as a whole.
-func Summary(c *v1.ClusterStatusResponse) (facts []Fact, problems []string) {
-	for _, name := range c.GetVotersAway() {
-		problems = append(problems, "Control node "+name+" is not responding to the leader.")
-	}
+func Summary(c *v1.ClusterStatusResponse) []Fact {
 	return []Fact{
 		{"Cluster", c.GetName()},
 		{"Leader", cmp.Or(c.GetLeader(), "none")},
 		{"Term", fmt.Sprint(c.GetTerm())},
 		{"Nodes ready", fmt.Sprintf("%d of %d", c.GetNodesReady(), c.GetNodes())},
 		{"Voters", fmt.Sprint(c.GetVoters())},
-	}, problems
+	}
 }
 
 // StateOf returns the state to display for a node. A ready node has a drain reason only in a maintenance window.
@@ -47,18 +45,15 @@ func NodeState(state string) Cell {
 	return Cell{Text: state, Tone: Warning}
 }
 
-// NodeProblems describes what is wrong with a node, apart from its state.
-func NodeProblems(n *v1.Node) []string {
-	problems := slices.Clone(n.GetFailing())
-	if n.GetCordoned() {
-		problems = append(problems, strings.TrimSuffix("cordoned, so no new slices are placed here: "+n.GetDrainReason(), ": "))
-	} else if n.GetDrainReason() != "" { // the node is unhealthy or in maintenance
-		problems = append(problems, n.GetDrainReason())
+// NodeProblems describes what is wrong with a node, or why it is in maintenance.
+func NodeProblems(n *v1.Node) (reasons []string) {
+	for _, p := range health.OfNode(n) {
+		reasons = append(reasons, p.Reason)
 	}
-	if d := n.GetClockAhead(); d != nil {
-		problems = append(problems, fmt.Sprintf("the clock is off by %s", d.AsDuration().Round(time.Second)))
+	if StateOf(n) == "maintenance" {
+		reasons = append(reasons, n.DrainReason)
 	}
-	return problems
+	return reasons
 }
 
 // Nodes returns a table of nodes with their allocated resources and problems.

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
-
-	v1 "github.com/runink/runink/api/runink/v1"
 )
 
 // Table is one view of the cluster. The first column identifies the row.
@@ -89,13 +87,4 @@ func Duration(d time.Duration) string {
 		return fmt.Sprintf("%d h %02d min", s/3600, s/60%60)
 	}
 	return fmt.Sprintf("%d d %02d h", s/(24*3600), s/3600%24)
-}
-
-// ClockDifference describes how a node's clock differs from the leader's.
-func ClockDifference(n *v1.Node) string {
-	d := n.GetClockAhead().AsDuration()
-	if d < 0 {
-		return d.Abs().Round(time.Second).String() + " behind the leader's"
-	}
-	return d.Round(time.Second).String() + " ahead of the leader's"
 }

@@ -24,15 +24,13 @@ func (p *Pages) showTable(w http.ResponseWriter, r *http.Request, s *session, ti
 	return nil
 }
 
-func clusterSummary(c *v1.ClusterStatusResponse) g.Node {
-	facts, problems := overview.Summary(c)
+func (p *Pages) clusterSummary(s *session, c *v1.ClusterStatusResponse) g.Node {
 	return g.Group{
-		h.Dl(h.Class("facts"), g.Map(facts, func(f overview.Fact) g.Node { return fact(f.Name, g.Text(f.Value)) })),
-		g.Map(problems, func(s string) g.Node { return h.P(h.Class("note failed"), g.Text(s)) }),
+		h.Dl(h.Class("facts"), g.Map(overview.Summary(c), func(f overview.Fact) g.Node { return fact(f.Name, g.Text(f.Value)) })),
+		p.healthSummary(s, ""),
 	}
 }
 
-// listNodes shows the nodes. It also warns operators about certificates that need attention.
 func (p *Pages) listNodes(w http.ResponseWriter, r *http.Request, s *session) error {
 	cluster, err := p.cluster.Status(s.ctx, &v1.ClusterStatusRequest{})
 	if err != nil {
@@ -42,15 +40,6 @@ func (p *Pages) listNodes(w http.ResponseWriter, r *http.Request, s *session) er
 	if err != nil {
 		return err
 	}
-	var certificates []overview.Certificate
-	if s.who.GetRole() == "operator" {
-		if certificates, err = overview.ReadCertificates(s.ctx, apiConn{p.o.API, p.o.Call}, cluster, time.Now()); err != nil {
-			return err
-		}
-	}
-	summary := g.Group{clusterSummary(cluster), g.Map(certificates, func(c overview.Certificate) g.Node {
-		return g.If(c.NeedsAttention(), h.P(h.Class("note pending"), h.A(h.Href("/ui/certificates"), g.Text("A certificate needs attention")), g.Text(". "+c.Name+": "+c.State+".")))
-	})}
 	view := viewURLOf(r)
 	state, err := view.state(nodeStates())
 	if err != nil {
@@ -66,7 +55,7 @@ func (p *Pages) listNodes(w http.ResponseWriter, r *http.Request, s *session) er
 	} else if state != "" {
 		t.Empty = "No node is in this state."
 	}
-	return p.showTable(w, r, s, "Nodes", summary, t, view.field("Label", "label"), selectFilter("State", "state", state, nodeStates()))
+	return p.showTable(w, r, s, "Nodes", p.clusterSummary(s, cluster), t, view.field("Label", "label"), selectFilter("State", "state", state, nodeStates()))
 }
 
 // hasLabel reports whether a node has a label, which is given as KEY or KEY=VALUE.
@@ -85,7 +74,7 @@ func (p *Pages) listControl(w http.ResponseWriter, r *http.Request, s *session) 
 	if err != nil {
 		return err
 	}
-	return p.showTable(w, r, s, "Control nodes", clusterSummary(cluster), overviewTable{Table: overview.Members(list.GetMembers(), time.Now()), kind: "member"})
+	return p.showTable(w, r, s, "Control nodes", p.clusterSummary(s, cluster), overviewTable{Table: overview.Members(list.GetMembers(), time.Now()), kind: "member"})
 }
 
 func (p *Pages) listCertificates(w http.ResponseWriter, r *http.Request, s *session) error {

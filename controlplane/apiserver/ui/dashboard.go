@@ -34,7 +34,7 @@ func (p *Pages) showDashboard(w http.ResponseWriter, r *http.Request, s *session
 		return err
 	}
 	now := use.GetCluster()
-	p.show(w, http.StatusOK, s.frame("Cluster"), h.H1(g.Text("Cluster")), refreshed("cluster",
+	p.show(w, http.StatusOK, s.frame("Cluster"), h.H1(g.Text("Cluster")), refreshed("cluster", p.healthSummary(s, ""),
 		h.Dl(h.Class("facts"), h.ID("totals"), fact("Workers ready", meter(now.ReadyNodes, now.Nodes, formatAmount)), fact("Host CPUs allocated", cpuMeter(now)),
 			fact("Memory allocated", memoryMeter(now)), g.If(now.Gpus > 0, fact("GPUs allocated", gpuMeter(now)))),
 		clusterHistory(use, hours), nodeMap(list.GetNodes()), partitionTable(use.GetPartitions()), nodeProblems(list.GetNodes())), connectionStatus())
@@ -160,7 +160,7 @@ func allocatedShare(n *v1.Node) float64 {
 }
 
 func hasProblem(n *v1.Node) bool {
-	return overview.NodeState(overview.StateOf(n)).Tone == overview.Bad || len(overview.NodeProblems(n)) > 0
+	return len(overview.NodeProblems(n)) > 0
 }
 
 // nodeProblems lists the nodes with a problem whose state changed most recently.

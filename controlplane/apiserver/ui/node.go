@@ -12,6 +12,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/overview"
 )
 
@@ -63,7 +64,8 @@ func (p *Pages) showNode(w http.ResponseWriter, r *http.Request, s *session) err
 	}
 	p.show(w, http.StatusOK, s.frame(n.Name), h.P(h.Class("path"), h.A(h.Href("/ui/nodes"), g.Text("Nodes")), g.Text(" / "+n.Name)), refreshed("node",
 		h.Div(h.Class("title"), h.H1(g.Text(n.Name)), valueOf(overview.NodeState(overview.StateOf(n)))),
-		g.Map(overview.NodeProblems(n), func(s string) g.Node { return h.P(h.Class("note failed"), withCode(s)) }),
+		g.Map(health.OfNode(n), healthNote), p.healthSummary(s, n.Name),
+		g.If(overview.StateOf(n) == "maintenance", h.P(h.Class("note pending"), withCode(n.DrainReason))),
 		h.Dl(h.Class("facts"), fact("Role", g.Text(n.Role)), g.If(n.State == "ready" && !hasProblem(n), fact("Health checks", g.Text("no problems reported"))),
 			fact("Last change", timestamp(n.LastChange)), fact("Joined", timestamp(n.Joined)), optionalFact("Addresses", strings.Join(n.Addresses, ", "))),
 		nodeResources(n.Allocated, n.Capacity, partitions), nodeRuns(n.Name, view, offset, placed.GetRuns(), jobs),

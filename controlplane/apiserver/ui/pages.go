@@ -51,6 +51,7 @@ type Pages struct {
 	utilization  v1.UtilizationServiceClient
 	machines     v1.MachineServiceClient
 	power        v1.PowerServiceClient
+	health       v1.HealthServiceClient
 	mux          *http.ServeMux
 	crossOrigin  *http.CrossOriginProtection
 	assets       *assets
@@ -71,7 +72,7 @@ func New(o Options) (*Pages, error) {
 	api := apiConn{o.API, o.Call}
 	p := &Pages{
 		o: o, runs: v1.NewRunServiceClient(api), identity: v1.NewIdentityServiceClient(api), login: v1.NewLoginServiceClient(api), blobs: v1.NewArtifactServiceClient(api),
-		nodes: v1.NewNodeServiceClient(api), cluster: v1.NewClusterServiceClient(api),
+		nodes: v1.NewNodeServiceClient(api), cluster: v1.NewClusterServiceClient(api), health: v1.NewHealthServiceClient(api),
 		governance: v1.NewGovernanceServiceClient(api), catalog: v1.NewCatalogServiceClient(api), herds: v1.NewHerdServiceClient(api),
 		annotations: v1.NewAnnotationServiceClient(api), events: v1.NewEventServiceClient(api), audit: v1.NewAuditServiceClient(api),
 		jobs: v1.NewJobServiceClient(api), utilization: v1.NewUtilizationServiceClient(api), machines: v1.NewMachineServiceClient(api), power: v1.NewPowerServiceClient(api),
@@ -94,6 +95,7 @@ func New(o Options) (*Pages, error) {
 	p.mux.HandleFunc("GET /ui/nodes", p.requireLogin(p.listNodes))
 	p.mux.HandleFunc("GET /ui/nodes/{name}", p.requireLogin(p.showNode))
 	p.mux.HandleFunc("GET /ui/nodes/{name}/power", p.requireLogin(p.showPower))
+	p.mux.HandleFunc("GET /ui/health", p.serveHealth)
 	p.mux.HandleFunc("GET /ui/cluster", p.requireLogin(p.showDashboard))
 	p.mux.HandleFunc("GET /ui/jobs/{id}", p.requireLogin(p.showJob))
 	p.mux.HandleFunc("GET /ui/jobs/{id}/script", p.requireLogin(p.showScript))

@@ -67,12 +67,16 @@ func (p *Pages) sessionOf(ctx context.Context, token string) (*session, error) {
 	if token == "" || strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' }) {
 		return nil, errs.E(errs.Unauthenticated, "", "this is not an API key").WithHint("paste the whole key; it begins with rk_")
 	}
-	ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+token)
+	ctx = withToken(ctx, token)
 	who, err := p.identity.WhoAmI(ctx, &v1.WhoAmIRequest{})
 	if err != nil {
 		return nil, err
 	}
 	return &session{ctx, who}, nil
+}
+
+func withToken(ctx context.Context, token string) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+token)
 }
 
 // localPage returns target if it is the URL of a page in this package, and the start page otherwise. This prevents

@@ -75,7 +75,7 @@ type navLink struct{ Title, Href string }
 func (f frame) navLinks() []navLink {
 	out := []navLink{{"Runs", "/ui/"}, {"Datasets", "/ui/datasets"}, {"Queue", "/ui/queue"}, {"Herds", "/ui/herds"}, {"Cluster", "/ui/cluster"}, {"Nodes", "/ui/nodes"}}
 	if f.Who.GetRole() == "operator" {
-		out = append(out, navLink{"Control nodes", "/ui/control"}, navLink{"Certificates", "/ui/certificates"},
+		out = append(out, navLink{"Health", "/ui/health"}, navLink{"Control nodes", "/ui/control"}, navLink{"Certificates", "/ui/certificates"},
 			navLink{"Events", "/ui/events"}, navLink{"Audit log", "/ui/audit"})
 	}
 	return out

@@ -167,6 +167,9 @@ func (s *server) Upload(stream grpc.ClientStreamingServer[v1.UploadBlobRequest, 
 	} else {
 		copies, err = s.h.Blobs.Upload(ctx, service.CallerOf(ctx).String(), first.Herd, first.Digest, first.Size, first.Offset, next)
 	}
+	if err == nil || ctx.Err() == nil && (errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Exhausted)) {
+		s.h.Submissions.Record(service.Uploads, err)
+	}
 	if err != nil {
 		return err
 	}

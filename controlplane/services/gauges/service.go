@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/health"
 )
 
 // Service defines GaugeService.
@@ -70,6 +71,7 @@ func (s *server) Read(ctx context.Context, _ *v1.ReadGaugesRequest) (*v1.ReadGau
 	out.add("raft_term", "Current Raft term, which increases with each election.", float64(b.Stats().Term), nil)
 	out.add("raft_applied_index", "Index of the last log entry that this control node has applied.", float64(v.Index()), nil)
 	out.add("raft_voters", "Number of control nodes that count towards the quorum.", voters, nil)
+	out.addProblems(s.host.Health.Recent(ctx))
 	if leader != b.ID() {
 		return &v1.ReadGaugesResponse{Gauges: out}, nil
 	}
@@ -82,6 +84,23 @@ func (s *server) Read(ctx context.Context, _ *v1.ReadGaugesRequest) (*v1.ReadGau
 		resp.AddressExpires = timestamppb.New(expires)
 	}
 	return resp, nil
+}
+
+// addProblems omits the reasons, because they contain times and sizes, and each change would start a new series.
+func (l *gaugeList) addProblems(report *v1.HealthReport) {
+	if report == nil {
+		return
+	}
+	l.add("health_has_leader", "1 if the health checks include those of the leader.", boolToFloat(report.Leader != ""), nil)
+	seen := map[string]bool{}
+	for _, p := range report.Problems {
+		if seen[health.ID(p)] {
+			continue // a duplicate series would fail the whole scrape
+		}
+		seen[health.ID(p)] = true
+		l.add("problem", "1 for each problem that runink doctor reports.", 1,
+			labels{"check": p.Check, "severity": p.Severity, "affected": p.Node, "subject": p.Subject, "next_step": health.NextStep(p)})
+	}
 }
 
 func (s *server) addNodes(v barn.View, out *gaugeList) error {

@@ -51,11 +51,13 @@ func Service() service.Definition {
 	nodes := service.Rule{Allow: service.NodeRoles()}
 	nodesAndOperators := service.Rule{Allow: append(service.NodeRoles(), service.Operator)}
 	readers := service.Rule{Allow: service.UserAndNodeRoles(), Herd: service.InHandler}
+	submit := usersRule()
+	submit.Submission = service.JobSubmissions
 	return service.Definition{
 		Desc: &v1.JobService_ServiceDesc,
 		REST: v1.RegisterJobServiceHandler,
 		Rules: map[string]service.Rule{
-			v1.JobService_Submit_FullMethodName:         usersRule(),
+			v1.JobService_Submit_FullMethodName:         submit,
 			v1.JobService_SubmitMany_FullMethodName:     nodes,
 			v1.JobService_CancelMany_FullMethodName:     nodes,
 			v1.JobService_Launch_FullMethodName:         nodes,

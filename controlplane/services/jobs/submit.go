@@ -82,6 +82,8 @@ func (s *server) SubmitMany(ctx context.Context, req *v1.SubmitManyJobsRequest) 
 			proposals = append(proposals, func() {
 				if s.h.ProposeEncoded(ctx, u.who.principal, cmdSubmit, payload, j.GetRequestId(), &out.Ids[i]) != nil {
 					out.Ids[i] = 0
+				} else {
+					s.h.Submissions.Record(service.JobSubmissions, nil)
 				}
 			})
 		}

@@ -34,6 +34,12 @@ type reportedConditions struct {
 	Late   []string  `json:"late,omitempty"`   // run IDs
 	Behind []string  `json:"behind,omitempty"` // run IDs
 	Quota  time.Time `json:"quota,omitzero"`   // when the quota notification was queued
+
+	Problems []string `json:"problems,omitempty"` // sorted; see problemKey
+}
+
+func (c reportedConditions) equal(other reportedConditions) bool {
+	return c.Quota.Equal(other.Quota) && slices.Equal(c.Late, other.Late) && slices.Equal(c.Behind, other.Behind) && slices.Equal(c.Problems, other.Problems)
 }
 
 // conditionsUpdate is the payload of CmdConditions. It contains the herd's current conditions, and a notification for each
@@ -74,20 +80,21 @@ func applyConditions(tx *barn.Tx, p conditionsUpdate) error {
 
 // watchConditions checks for ongoing conditions periodically, until ctx is done.
 func (m *Manager) watchConditions(ctx context.Context) {
+	var problems problemWatch
 	for {
 		select {
 		case <-m.cfg.Clock.After(checkInterval):
 		case <-ctx.Done():
 			return
 		}
-		if err := m.checkConditions(ctx); err != nil && ctx.Err() == nil {
-			m.cfg.Log.Warn("failed to check for late, lagging or quota-blocked runs", "err", err)
+		if err := m.checkConditions(ctx, &problems); err != nil && ctx.Err() == nil {
+			m.cfg.Log.Warn("failed to check for conditions to notify about", "err", err)
 		}
 	}
 }
 
-// checkConditions checks every herd that subscribes to late, quota or behind notifications.
-func (m *Manager) checkConditions(ctx context.Context) error {
+// checkConditions checks every herd that subscribes to late, quota, behind or cluster notifications.
+func (m *Manager) checkConditions(ctx context.Context, problems *problemWatch) error {
 	v, err := m.cfg.Barn.View(ctx, barn.Stale)
 	if err != nil {
 		return err
@@ -98,12 +105,19 @@ func (m *Manager) checkConditions(ctx context.Context) error {
 	}
 	herds := map[string]bool{}
 	for _, s := range all {
-		if slices.Contains(s.Kinds, Late) || slices.Contains(s.Kinds, Quota) || slices.Contains(s.Kinds, Behind) {
+		if slices.ContainsFunc(s.Kinds, func(kind string) bool { return kind != Failed }) {
 			herds[s.Herd] = true
 		}
 	}
 	if len(herds) == 0 {
 		return nil
+	}
+	if slices.ContainsFunc(all, func(s Settings) bool { return slices.Contains(s.Kinds, Cluster) }) {
+		report, err := m.cfg.Health(ctx)
+		if err != nil {
+			return err
+		}
+		problems.observe(report.Problems)
 	}
 	live, err := m.cfg.Live(v, herds)
 	if err != nil {
@@ -117,8 +131,12 @@ func (m *Manager) checkConditions(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		p := s.conditionsAt(before, live, m.cfg.Clock.Now().UTC())
-		if p.Reported.Quota.Equal(before.Quota) && slices.Equal(p.Reported.Late, before.Late) && slices.Equal(p.Reported.Behind, before.Behind) {
+		now := m.cfg.Clock.Now().UTC()
+		p := s.conditionsAt(before, live, now)
+		if slices.Contains(s.Kinds, Cluster) {
+			problems.update(&p, before.Problems, now)
+		}
+		if p.Reported.equal(before) {
 			continue
 		}
 		if err := m.propose(ctx, Principal, CmdConditions, "", p); err != nil {

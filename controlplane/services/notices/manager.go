@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
@@ -39,9 +40,11 @@ type Config struct {
 	// Link returns the web UI URL of a run, or of the home page if run is empty.
 	Link func(v barn.View, run string) string
 	// Live returns the unfinished runs of the given herds.
-	Live  func(v barn.View, herds map[string]bool) ([]Run, error)
-	Clock Clock // optional
-	Log   *slog.Logger
+	Live func(v barn.View, herds map[string]bool) ([]Run, error)
+	// Health runs the health checks. It is called only if a herd subscribes to their problems.
+	Health func(context.Context) (*v1.HealthReport, error)
+	Clock  Clock // optional
+	Log    *slog.Logger
 }
 
 // Manager manages notification settings. On the leader, Lead delivers the queued notifications. All methods are safe
@@ -156,6 +159,7 @@ func (m *Manager) propose(ctx context.Context, principal, kind, requestID string
 	}
 	_, err = m.cfg.Barn.Propose(ctx, barn.Command{
 		Kind: kind, Version: 1, Payload: data, Principal: principal, RequestID: requestID, Time: m.cfg.Clock.Now(),
+		Essential: principal == Principal, // A full disk must not suppress the notification about it.
 	})
 	return err
 }

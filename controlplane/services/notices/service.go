@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,6 +17,8 @@ import (
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/egress"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/trust/authorities"
 )
@@ -53,7 +56,23 @@ func (s *server) Lead(ctx context.Context) error { return s.m.Lead(ctx) }
 
 // Put implements NoticeService.
 func (s *server) Put(ctx context.Context, req *v1.PutNoticesRequest) (*v1.Notices, error) {
+	if slices.Contains(req.On, Cluster) {
+		if err := s.checkClusterEvent(ctx); err != nil {
+			return nil, err
+		}
+	}
 	return s.m.Put(ctx, service.CallerOf(ctx).String(), req)
+}
+
+func (s *server) checkClusterEvent(ctx context.Context) error {
+	if service.CallerOf(ctx).Role != service.Operator {
+		return errs.E(errs.Denied, "configure notifications", "only operators may select the cluster event").WithField("on").WithHint("omit that event")
+	}
+	v, err := s.m.view(ctx)
+	if err == nil && !v.Has(feature.ClusterNotices) {
+		return feature.ClusterNotices.Missing("the cluster event")
+	}
+	return err
 }
 
 // List implements NoticeService.
@@ -114,7 +133,7 @@ func runFailed(tx *barn.Tx, s *model.Spec, st *model.State) error {
 // configOf returns the Manager configuration for this replica.
 func configOf(h *service.Host, r *runs.Manager) Config {
 	return Config{
-		Barn: h.Barn, Log: h.Log, Roots: authorities.Pool,
+		Barn: h.Barn, Log: h.Log, Roots: authorities.Pool, Health: h.Health.Cluster,
 		Dialer: func(v barn.View, herd, address string) (*egress.Dialer, error) {
 			rules, err := identity.Egress(v, herd)
 			if err != nil {

@@ -23,6 +23,8 @@ const (
 	Late   = "late"   // a run has not finished in time
 	Quota  = "quota"  // runs are waiting for their herd's quota
 	Behind = "behind" // a streaming run is falling behind
+
+	Cluster = "cluster" // a health check has found a problem
 )
 
 // Settings specifies a herd's receiver and the kinds of notifications that it gets.
@@ -48,7 +50,7 @@ type Notice struct {
 	Herd     string    `json:"herd"`
 	Run      string    `json:"run,omitempty"`
 	Pipeline string    `json:"pipeline,omitempty"`
-	State    string    `json:"state,omitempty"` // the run's state
+	State    string    `json:"state,omitempty"` // the run's state, or the highest severity of the problems
 	Reason   string    `json:"reason"`
 	NextStep string    `json:"next_step,omitempty"`
 	Time     time.Time `json:"time"`

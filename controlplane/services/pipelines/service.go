@@ -24,7 +24,7 @@ func Service(warnings func(context.Context, *v1.Run) []string) service.Definitio
 		Desc: &v1.RunService_ServiceDesc,
 		REST: v1.RegisterRunServiceHandler,
 		Rules: map[string]service.Rule{
-			v1.RunService_Submit_FullMethodName:  {Allow: runners, Herd: service.InRequest},
+			v1.RunService_Submit_FullMethodName:  {Allow: runners, Herd: service.InRequest, Submission: service.RunSubmissions},
 			v1.RunService_Get_FullMethodName:     {Allow: viewers, Route: service.ToLeaderOrStale, Herd: service.InHandler},
 			v1.RunService_List_FullMethodName:    {Allow: viewers, Route: service.ToLeaderOrStale, Herd: service.InRequest, CheckForward: checkListForward},
 			v1.RunService_Watch_FullMethodName:   {Allow: viewers, Herd: service.InHandler},

@@ -3,16 +3,14 @@ package doctor
 import (
 	"context"
 	"crypto/x509"
-	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/node/nodecfg"
-	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/trust/pki"
 )
 
@@ -66,83 +64,23 @@ func checkExpiry(name string, cert *x509.Certificate, now time.Time, nextStep st
 }
 
 func (c Client) checkControlPlane(ctx context.Context, cfg *clientconfig.Config, name string, cc *clientconfig.Context) []Finding {
-	ctx, cancel := context.WithTimeout(ctx, controlPlaneTimeout)
-	defer cancel()
 	api, err := c.Dial(cfg, name, cc)
 	if err != nil {
-		return []Finding{findingFromError(controlPlaneName, "", err)}
+		return []Finding{findingFromError(health.ControlPlane, "", err)}
 	}
 	defer api.Close()
-	cluster := v1.NewClusterServiceClient(api)
-	replica, err := cluster.Status(ctx, &v1.ClusterStatusRequest{Consistency: v1.Consistency_CONSISTENCY_STALE})
-	if err != nil {
-		x := findingFromError(controlPlaneName, "", err)
-		if x.NextStep == "" {
-			x.NextStep = "check that the address is correct (runink context list) and that the machine is running"
-		}
-		return []Finding{x}
+	out, hasLeader := clusterFindings(ctx, api)
+	if !hasLeader {
+		return out
 	}
+	ctx, cancel := context.WithTimeout(ctx, controlPlaneTimeout)
+	defer cancel()
 	before := time.Now()
-	st, err := cluster.Status(ctx, &v1.ClusterStatusRequest{})
-	if err != nil && replica.Leader == "" {
-		return []Finding{leaderlessFinding(replica)}
-	} else if err != nil {
-		return []Finding{findingFromError(controlPlaneName, "", err)}
-	}
-	out := []Finding{quorumCheck(st, time.Since(before))}
-	before = time.Now()
 	clock, err := v1.NewJoinServiceClient(api).Clock(ctx, &v1.ClockRequest{})
 	if err != nil {
 		return append(out, findingFromError("clock of the cluster", "", err))
 	}
-	out = append(out, skewCheck(clock.GetNow().AsTime(), before, time.Now(), cc.ClockOffset))
-	nodes, err := v1.NewNodeServiceClient(api).List(ctx, &v1.ListNodesRequest{})
-	if err != nil {
-		return append(out, findingFromError(nodeClocksName, "", err))
-	}
-	return append(out, nodeClocksCheck(nodes.GetNodes()))
-}
-
-func leaderlessFinding(replica *v1.ClusterStatusResponse) Finding {
-	return Finding{
-		Name: controlPlaneName, Result: Lacking,
-		Reason:   fmt.Sprintf("%s responds, but has no leader; that needs %d of the %d voting control nodes", replica.AnsweredBy, replica.Voters/2+1, replica.Voters),
-		NextStep: "start or unlock the other control nodes, and check their consoles; if they are lost for good, run `runink cluster recover " + replica.AnsweredBy + "`",
-	}
-}
-
-func quorumCheck(st *v1.ClusterStatusResponse, took time.Duration) Finding {
-	f := Finding{
-		Name: controlPlaneName, Result: OK,
-		Reason: fmt.Sprintf("%s responded for %s in %s: %d voting control nodes, %d of %d nodes ready", st.AnsweredBy, st.Name,
-			took.Round(time.Millisecond), st.Voters, st.NodesReady, st.Nodes),
-	}
-	if len(st.VotersAway) > 0 {
-		f.Result = Lacking
-		f.Reason += "; unavailable: " + strings.Join(st.VotersAway, ", ")
-		f.NextStep = fmt.Sprintf("start %s; if it is lost for good, run `runink node remove %[1]s` and add another control node", st.VotersAway[0])
-	}
-	return f
-}
-
-const (
-	controlPlaneName = "control plane"
-	nodeClocksName   = "clocks of the nodes"
-	clockFixHint     = "on an appliance, check the console to see why the clock is not synchronised, and set NTP servers with runink.ntp; on a regular host, check its time service"
-)
-
-// nodeClocksCheck reports the nodes whose clocks differ from the leader's.
-func nodeClocksCheck(nodes []*v1.Node) Finding {
-	var skewed []string
-	for _, n := range nodes {
-		if n.GetClockAhead() != nil {
-			skewed = append(skewed, "the clock of "+n.GetName()+" is "+overview.ClockDifference(n))
-		}
-	}
-	if len(skewed) == 0 {
-		return Finding{Name: nodeClocksName, Result: OK, Reason: "no node is known to differ from the leader by more than a few seconds"}
-	}
-	return Finding{Name: nodeClocksName, Result: Lacking, Reason: strings.Join(skewed, ", "), NextStep: clockFixHint}
+	return append(out, skewCheck(clock.GetNow().AsTime(), before, time.Now(), cc.ClockOffset))
 }
 
 // maxSkew is the largest clock difference at which newly issued certificates are still valid on every machine.

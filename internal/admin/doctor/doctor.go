@@ -8,15 +8,18 @@ import (
 	"context"
 	"slices"
 
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/health"
 )
 
 // Check results. They appear in the JSON output. Lacking means that the check failed.
 const (
 	OK          = "ok"
 	Lacking     = "lacking"
+	Warning     = "warning"      // the cluster works, but needs attention
 	NotEnforced = "not enforced" // an optional feature is off
 	Unknown     = "cannot tell"
 )
@@ -28,6 +31,18 @@ type Finding struct {
 	Result   string `json:"result"`
 	Reason   string `json:"why"`
 	NextStep string `json:"next,omitempty"` // suggested next step if the result is not ok
+
+	Node    string `json:"node,omitempty"`
+	Subject string `json:"subject,omitempty"`
+	Command string `json:"command,omitempty"` // the command in NextStep that repairs the problem
+}
+
+func findingFromProblem(p *v1.HealthProblem) Finding {
+	f := Finding{Name: p.Check, Result: Lacking, Reason: p.Reason, NextStep: health.NextStep(p), Node: p.Node, Subject: p.Subject, Command: p.Command}
+	if p.Severity == health.Warning {
+		f.Result = Warning
+	}
+	return f
 }
 
 // findingFromError returns a failed finding for err. If err is nil, it returns a passed finding with okReason.

@@ -16,6 +16,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/init/host"
+	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/node/kconfig"
 	"github.com/runink/runink/slice/keeper"
 )
@@ -163,11 +164,10 @@ func TestDoctorClocks(t *testing.T) {
 		}
 	}
 	n2, n3 := &v1.Node{Name: "n2", ClockAhead: durationpb.New(2 * time.Hour)}, &v1.Node{Name: "n3", ClockAhead: durationpb.New(-12*time.Second - time.Millisecond)}
-	if got := nodeClocksCheck([]*v1.Node{{Name: "n1"}, n2, n3}); got.Result != Lacking || got.NextStep == "" || got.Reason != "the clock of n2 is 2h0m0s ahead of the leader's, the clock of n3 is 12s behind the leader's" {
-		t.Errorf("two nodes with clock skew: finding = %+v, want a failure that lists both", got)
-	}
-	if got := nodeClocksCheck([]*v1.Node{{Name: "n1"}}); got.Result != OK {
-		t.Errorf("no clock skew: finding = %+v, want %q", got, OK)
+	for n, want := range map[*v1.Node]string{n2: "the clock of n2 is 2h0m0s ahead of the leader's", n3: "the clock of n3 is 12s behind the leader's"} {
+		if got := findingFromProblem(health.OfNode(n)[0]); got.Result != Lacking || got.Reason != want {
+			t.Errorf("finding = %+v, want a failure because %s", got, want)
+		}
 	}
 	cert := &x509.Certificate{NotBefore: now, NotAfter: now.Add(24 * time.Hour)}
 	for at, want := range map[time.Duration]string{-time.Hour: Lacking, time.Hour: OK, 23 * time.Hour: Unknown, 25 * time.Hour: Lacking} {
@@ -213,6 +213,7 @@ func TestDoctorNodeChecks(t *testing.T) {
 		{"not enforced, without a reason", func(n *v1.Node) { n.NotEnforced = []string{"cgroup.kill (Linux 5.14)"} }, "cgroup.kill (Linux 5.14)", Lacking},
 		{"network boot failing", func(n *v1.Node) { n.Failing = []string{"network boot: no medium"} }, "network boot", Lacking},
 		{"a clock that is ahead", func(n *v1.Node) { n.ClockAhead = durationpb.New(2 * time.Hour) }, "clock", Lacking},
+		{"a disk that fills up", func(n *v1.Node) { n.Failing = []string{health.LowDisk} }, "disks", Warning},
 		{"another image", func(n *v1.Node) { n.ImageDigest = "sha256:bb" }, "version", Unknown},
 		{"no capacity", func(n *v1.Node) { n.Capacity = nil }, "capacity", Lacking},
 		{"a control node needs no capacity", func(n *v1.Node) { n.Role, n.State, n.BootId, n.Capacity = "control", "control", "", nil }, "", ""},
@@ -221,7 +222,7 @@ func TestDoctorNodeChecks(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			n := healthy()
 			tc.change(n)
-			for _, f := range nodeChecks(n, leader) {
+			for _, f := range nodeChecks(n, leader, append(health.OfNode(n), health.VotersAway(leader)...)) {
 				switch {
 				case f.Name == tc.check && (f.Result != tc.result || f.Reason == "" || f.NextStep == ""):
 					t.Errorf("finding = %+v, want %q with a reason and a next step", f, tc.result)

@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/node/nodecfg"
-	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/units"
 )
 
@@ -25,32 +24,45 @@ func Node(ctx context.Context, api *apiclient.Client, name string) ([]Finding, e
 	if err != nil {
 		return nil, err
 	}
-	return nodeChecks(n, st), nil
+	report, err := readReport(ctx, api, st)
+	if err != nil {
+		return nil, err
+	}
+	return nodeChecks(n, st, report.Problems), nil
 }
 
-func nodeChecks(n *v1.Node, leader *v1.ClusterStatusResponse) []Finding {
-	runsSlices := n.GetRole() != string(nodecfg.RoleControl)
-	state := Finding{Name: "state", Result: OK, Reason: n.GetState()}
-	switch n.GetState() {
-	case "ready", "stopping", "asleep", "waking":
-	case "draining", "drained":
-		state.Result, state.Reason, state.NextStep = Lacking, n.GetState()+": "+n.GetDrainReason(), "runink node resume "+n.GetName()
-	case "control":
-		if slices.Contains(leader.GetVotersAway(), n.GetName()) {
-			state.Result, state.Reason, state.NextStep = Lacking, "the node's server is not responding", "check the node's console"
+// nodeFindings returns a node's problems under the names that `doctor --node` has released. That command asks whether
+// the node is fully in service, so it also fails for states and duties that are only warnings for the cluster.
+func nodeFindings(n *v1.Node, problems []*v1.HealthProblem) (out []Finding) {
+	const state = "state"
+	for _, p := range problems {
+		if p.Node != n.Name {
+			continue
 		}
-	case "joining":
-		state.Result, state.NextStep = Lacking, "the agent has not reported since the node booted; check the node's console"
-	case "lost":
-		var since string
-		if t := n.GetLastChange(); t != nil {
-			since = t.AsTime().Local().Format(time.DateTime)
+		f := findingFromProblem(p)
+		switch p.Check {
+		case health.Nodes:
+			f.Name = state
+			f.Result = Lacking
+		case health.Duties:
+			f.Name = p.Subject
+			f.Result = Lacking
+		case health.ControlPlane:
+			f.Name = state
+		case health.Clocks:
+			f.Name = "clock"
 		}
-		state.Result, state.Reason, state.NextStep = Lacking, "lost since "+since, "restart the node, with a new token if it has no state disk; its work is rescheduled on other nodes"
-	default:
-		state.Result, state.NextStep = Lacking, "check the node's console"
+		out = append(out, f)
 	}
-	out := []Finding{state}
+	if !slices.ContainsFunc(out, func(f Finding) bool { return f.Name == state }) {
+		out = slices.Insert(out, 0, Finding{Name: state, Result: OK, Reason: n.State})
+	}
+	return out
+}
+
+func nodeChecks(n *v1.Node, leader *v1.ClusterStatusResponse, problems []*v1.HealthProblem) []Finding {
+	runsSlices := n.GetRole() != string(nodecfg.RoleControl)
+	out := nodeFindings(n, problems)
 	var gaps []string
 	for _, entry := range n.GetNotEnforced() {
 		if reason, ok := strings.CutPrefix(entry, nodecfg.NoEncryption); ok {
@@ -73,13 +85,6 @@ func nodeChecks(n *v1.Node, leader *v1.ClusterStatusResponse) []Finding {
 			reason = "not enforced"
 		}
 		out = append(out, Finding{Name: name, Result: Lacking, Reason: reason, NextStep: "run `runink doctor --for node` on the machine for details"})
-	}
-	for _, entry := range n.GetFailing() {
-		name, reason, _ := strings.Cut(entry, ": ")
-		out = append(out, Finding{Name: name, Result: Lacking, Reason: reason, NextStep: "check the node's console for instructions; the rest of the node is working"})
-	}
-	if n.GetClockAhead() != nil {
-		out = append(out, Finding{Name: "clock", Result: Lacking, Reason: "the clock is " + overview.ClockDifference(n), NextStep: clockFixHint})
 	}
 	version := Finding{Name: "version", Result: OK, Reason: describeVersion(n.GetVersion(), n.GetImageDigest())}
 	switch {

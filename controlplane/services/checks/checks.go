@@ -1,0 +1,61 @@
+package checks
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/health"
+)
+
+// Checks implements service.Checker.
+func (s *server) Checks() []service.Check {
+	return []service.Check{
+		{Name: health.Nodes, Run: s.checkNodes},
+		{Name: "submissions", Scope: service.OnEachReplica, Run: s.checkSubmissions},
+	}
+}
+
+func (s *server) checkNodes(_ context.Context, v barn.View) (problems []*v1.HealthProblem, _ error) {
+	nodes, err := s.runs.Nodes(v)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range nodes {
+		problems = append(problems, health.OfNode(n)...)
+	}
+	if lost := s.runs.NodesLostTogether(); lost > 0 {
+		problems = append(problems, &v1.HealthProblem{
+			Severity: health.Critical, Subject: "many lost",
+			Reason:  fmt.Sprintf("%d nodes fell silent together, so their jobs are requeued slowly", lost),
+			Advice:  "check the network, and drain each node that is really down",
+			Command: "runink node drain NODE --down --reason outage",
+		})
+	}
+	return problems, nil
+}
+
+const (
+	// failingAfter is longer than a change of leader, during which failures are expected.
+	failingAfter = 10 * time.Second
+	// quietAfter is the time without a submission after which the cause may be gone, so the problem becomes a warning.
+	quietAfter = time.Minute
+)
+
+func (s *server) checkSubmissions(context.Context, barn.View) (problems []*v1.HealthProblem, _ error) {
+	for kind, f := range s.h.Submissions.Failing() {
+		if f.Last.Sub(f.First) < s.h.TimeScale.Apply(failingAfter) {
+			continue
+		}
+		p := s.h.ProblemOf(fmt.Sprintf("the last %d %s through %s failed, most recently at %s", f.Count, kind, s.h.Node, f.Last.UTC().Format(time.RFC3339)), f.Err)
+		p.Subject = string(kind)
+		if time.Since(f.Last) > s.h.TimeScale.Apply(quietAfter) {
+			p.Severity = health.Warning
+		}
+		problems = append(problems, p)
+	}
+	return problems, nil
+}

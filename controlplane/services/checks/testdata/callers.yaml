@@ -1,0 +1,2 @@
+HealthService/Check: [viewer, runner, admin, operator]
+HealthService/CheckReplica: [control]
