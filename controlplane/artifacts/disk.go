@@ -22,6 +22,8 @@ import (
 //	<dir>/blobs/<xx>/<64 hex digits>      complete and verified
 //	<dir>/partial/<64 hex digits>.<herd>  a herd's upload in progress; resumes at the end of the file
 //	<dir>/partial/<64 hex digits>         a copy from another control node in progress; also resumable
+//	<dir>/damaged/<64 hex digits>         a damaged file, or an empty marker for a damaged object in the S3 store
+//	<dir>/scrub.json                      the progress of the scrub
 //
 // Each herd has its own partial file, so a herd can neither resume another herd's upload nor see its progress.
 // Otherwise a herd could gain access to a blob by knowing the digest, without having the whole content.
@@ -41,6 +43,7 @@ type disk struct {
 	opened     time.Time             // when this process opened the store
 
 	sweepQueue sweepQueue
+	sums       sumCache
 }
 
 // uploadIdleTimeout is disk.idleTimeout before the time scale is applied.
@@ -84,7 +87,7 @@ func (t *writeLock) trySteal(idleTimeout time.Duration) (wait time.Duration) {
 }
 
 func openDisk(dir string, reserve func() uint64) (*disk, error) {
-	for _, d := range []string{"blobs", "partial"} {
+	for _, d := range []string{"blobs", "partial", "damaged"} {
 		if err := os.MkdirAll(filepath.Join(dir, d), 0o700); err != nil {
 			return nil, errs.E(errs.Unavailable, "open blob store", "%w", err)
 		}
@@ -178,6 +181,7 @@ type writer struct {
 	size    int64
 	part    *blobdir.Partial
 	lock    *writeLock
+	sums    chunkSums     // of the bytes that this writer has received
 	keepFor time.Duration // how long to keep the blob if it is not registered
 }
 
@@ -269,6 +273,7 @@ func (w *writer) write(p []byte) (int, error) {
 		return 0, sizeExceededError(w.size)
 	}
 	n, err := w.part.Write(p)
+	w.sums.add(p[:n])
 	if errors.Is(err, unix.ENOSPC) {
 		return n, errs.E(errs.Exhausted, "store blob", "this control node's blob disk is full").WithHint("free up space on the control nodes")
 	}
@@ -297,6 +302,9 @@ func (w *writer) publish() error {
 	}
 	if err != nil {
 		return errs.E(errs.Unavailable, op, "%w", err)
+	}
+	if sums := w.sums; sums.size == w.size {
+		w.d.sums.put(w.digest, &sums)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@
 //     record ever references a blob that only a minority has.
 //   - Every file under blobs/ is complete and was verified when it was written. Incoming data is stored elsewhere,
 //     and transfers can be resumed.
+//   - No byte of a damaged file is served. Reads and a background scrub move such a file away, and pull another copy.
 //   - Every control node pulls the registered blobs that it is missing in the background, so that new members can
 //     serve every blob too. With an S3 store, each node moves its files to the store instead (see move.go).
 //   - A blob that a run references is never collected. An unreferenced blob is collected after a grace period, which

@@ -24,6 +24,7 @@ const checkBatchSize = 4096
 // deletes unregistered ones. With an S3 store, it moves the local files to the store instead.
 func (s *Store) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return s.scrubLoop(ctx) })
 	g.Go(func() error {
 		return s.sweepLoop(ctx, "failed to sweep blob files", func() error { return s.sweep(ctx, time.Now()) })
 	})

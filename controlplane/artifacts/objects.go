@@ -81,7 +81,10 @@ func (s *Store) verifyUploaded(ctx context.Context, in incoming) (bucket.Object,
 	if isNotFound(err) || err == nil && o.Size != in.size {
 		return o, reuploadError(in, "is not in the S3 store")
 	}
-	return o, err
+	if err != nil {
+		return o, err
+	}
+	return o, removeFile(s.disk.damagedPath(in.digest))
 }
 
 // relay streams an upload to the S3 store. The data is not written to this node's disk, so the upload cannot be
@@ -171,6 +174,9 @@ func missingObject(b *bucket.Bucket, digest string) error {
 // byte if the object is corrupt.
 func (s *Store) readObject(ctx context.Context, b *bucket.Bucket, digest string, offset int64) (io.ReadCloser, int64, error) {
 	const op = "read blob"
+	if offset != 0 {
+		return s.readObjectFrom(ctx, b, digest, offset)
+	}
 	blob, registered, err := s.lookup(ctx, digest)
 	if err != nil {
 		return nil, 0, err
@@ -184,25 +190,49 @@ func (s *Store) readObject(ctx context.Context, b *bucket.Bucket, digest string,
 		return nil, 0, errs.Wrap(op, err)
 	}
 	errCorrupt := errs.E(errs.Corrupt, op, "object %s is corrupt: its content does not match the digest in its name", uri).WithHint("delete that object; then %s", hintLost)
+	corrupt := func() error { return errors.Join(errCorrupt, s.disk.markDamaged(digest)) }
 	if registered && size != blob.Size {
-		return nil, 0, errors.Join(errCorrupt, r.Close())
+		return nil, 0, errors.Join(corrupt(), r.Close())
 	}
-	if offset > 0 {
-		return r, size, nil
+	return checkedObject{bucket.Check(r, size, hexOf(digest)), r, corrupt}, size, nil
+}
+
+// readObjectFrom reads the rest of an object. If this node has not verified the object yet, it first reads all of it.
+func (s *Store) readObjectFrom(ctx context.Context, b *bucket.Bucket, digest string, offset int64) (io.ReadCloser, int64, error) {
+	sums := s.disk.sums.get(digest)
+	if sums == nil {
+		whole, _, err := s.readObject(ctx, b, digest, 0)
+		if err != nil {
+			return nil, 0, err
+		}
+		defer whole.Close()
+		if sums, err = s.disk.sums.verify(digest, whole); err != nil {
+			return nil, 0, err
+		}
 	}
-	return checkedObject{bucket.Check(r, size, hexOf(digest)), r, errCorrupt}, size, nil
+	if err := checkOffset(offset, sums.size); err != nil {
+		return nil, 0, err
+	}
+	r, _, err := b.Get(ctx, hexOf(digest), chunkStart(offset))
+	if isNotFound(err) {
+		return nil, 0, missingObject(b, digest)
+	} else if err != nil {
+		return nil, 0, err
+	}
+	corrupt := func() error { return errors.Join(mismatchError(digest), s.disk.markDamaged(digest)) }
+	return checkedObject{&chunkReader{source: r, digest: digest, sums: sums, offset: offset}, r, corrupt}, sums.size, nil
 }
 
 type checkedObject struct {
-	checked *bucket.Checked
+	checked io.Reader
 	io.Closer
-	errCorrupt error
+	corrupt func() error // records the damage
 }
 
 func (o checkedObject) Read(p []byte) (int, error) {
 	n, err := o.checked.Read(p)
 	if errors.Is(err, errs.Corrupt) {
-		err = o.errCorrupt
+		err = o.corrupt()
 	}
 	return n, err
 }

@@ -64,7 +64,7 @@ func (s *Store) pullCopy(ctx context.Context, digest string) error {
 	if inconclusive {
 		return errs.E(errs.Unavailable, op, "no reachable control node has a copy of %s", digest).WithHint("try again when all control nodes are up")
 	}
-	return errs.E(errs.NotFound, op, "no control node has a copy of %s", digest)
+	return errs.E(errs.NotFound, op, "no control node has a copy of %s", digest).WithHint(hintLost)
 }
 
 func (s *Store) pullFrom(ctx context.Context, conn grpc.ClientConnInterface, digest string) error {

@@ -47,11 +47,47 @@ func (s *Store) find(ctx context.Context, inBucket func(*bucket.Bucket) error, o
 //
 // Errors: NotFound if neither a control node nor the S3 store has a copy; Unavailable if an unreachable node or
 // store may have one; Corrupt for a corrupt object, which the reader may also return.
-func (s *Store) Read(ctx context.Context, digest string, offset int64, local bool) (r io.ReadCloser, size int64, err error) {
-	file := func(local bool) (err error) {
-		var f *os.File
-		if f, size, err = s.openFile(ctx, digest, offset, local); err == nil {
+func (s *Store) Read(ctx context.Context, digest string, offset int64, local bool) (io.ReadCloser, int64, error) {
+	r, size, err := s.openCopy(ctx, digest, offset, local)
+	f, isFile := r.(*fileReader)
+	if !isFile {
+		return r, size, err
+	}
+	return &failoverReader{ReadCloser: f, reopen: func(cause error) (io.ReadCloser, error) {
+		if err := s.quarantineIfDamaged(digest, f.file, cause); !isNotFound(err) {
+			return nil, err
+		}
+		other, _, err := s.openCopy(ctx, digest, f.offset, local)
+		return other, err
+	}}, size, nil
+}
+
+// failoverReader continues with another copy if the first one turns out to be damaged.
+type failoverReader struct {
+	io.ReadCloser
+	reopen func(cause error) (io.ReadCloser, error) // nil after the failover
+}
+
+func (r *failoverReader) Read(p []byte) (int, error) {
+	n, err := r.ReadCloser.Read(p)
+	if err == nil || r.reopen == nil {
+		return n, err
+	}
+	other, err := r.reopen(err)
+	if err != nil {
+		return 0, err
+	}
+	defer r.ReadCloser.Close()
+	*r = failoverReader{ReadCloser: other}
+	return other.Read(p)
+}
+
+func (s *Store) openCopy(ctx context.Context, digest string, offset int64, local bool) (r io.ReadCloser, size int64, err error) {
+	file := func(local bool) error {
+		f, err := s.openFile(ctx, digest, offset, local)
+		if err == nil {
 			r = f
+			size = f.sums.size
 		}
 		return err
 	}
@@ -67,12 +103,15 @@ func (s *Store) Read(ctx context.Context, digest string, offset int64, local boo
 
 // File is like Read, but returns a file. An object in the S3 store is first copied to an unlinked temporary file.
 func (s *Store) File(ctx context.Context, digest string) (*os.File, int64, error) {
-	r, size, err := s.Read(ctx, digest, 0, false)
+	if f, size, err := s.verifiedFile(ctx, digest); !isNotFound(err) {
+		return f, size, err
+	}
+	r, size, err := s.openCopy(ctx, digest, 0, false)
 	if err != nil {
 		return nil, 0, err
 	}
-	if f, ok := r.(*os.File); ok {
-		return f, size, nil
+	if pulled, ok := r.(*fileReader); ok {
+		return pulled.file, size, nil
 	}
 	defer r.Close()
 	if err := s.disk.checkFreeSpace(size); err != nil {
@@ -89,6 +128,24 @@ func (s *Store) File(ctx context.Context, digest string) (*os.File, int64, error
 		return nil, 0, errors.Join(err, f.Close())
 	}
 	return f, size, nil
+}
+
+// verifiedFile reads all of this node's copy before it returns the file, because the caller's reads are not checked.
+func (s *Store) verifiedFile(ctx context.Context, digest string) (*os.File, int64, error) {
+	r, err := s.openFile(ctx, digest, 0, true)
+	if err != nil {
+		return nil, 0, err
+	}
+	if !r.justVerified {
+		if _, err = io.Copy(io.Discard, r); err == nil {
+			_, err = r.file.Seek(0, io.SeekStart)
+		}
+	}
+	if err != nil {
+		defer r.Close()
+		return nil, 0, s.quarantineIfDamaged(digest, r.file, err)
+	}
+	return r.file, r.sums.size, nil
 }
 
 // Open is like File, and is meant for parsers. The download completes first, so that a parser cannot mistake a
@@ -116,23 +173,46 @@ func (s *Store) ensureLocalCopy(ctx context.Context, digest string, local bool) 
 	return size, err
 }
 
-func (s *Store) openFile(ctx context.Context, digest string, offset int64, local bool) (*os.File, int64, error) {
-	const op = "read blob"
+// fileReader reads this node's copy of a blob.
+type fileReader struct {
+	chunkReader
+	file         *os.File
+	justVerified bool // the whole file was verified when it was opened
+}
+
+func (s *Store) openFile(ctx context.Context, digest string, offset int64, local bool) (*fileReader, error) {
 	size, err := s.ensureLocalCopy(ctx, digest, local)
 	if err != nil {
-		return nil, 0, err
-	}
-	if offset < 0 || offset > size {
-		return nil, 0, errs.E(errs.Invalid, op, "offset %d is out of range for a blob of %d bytes", offset, size).WithField("offset")
+		return nil, err
 	}
 	f, err := s.disk.open(digest)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
-	if _, err := f.Seek(offset, io.SeekStart); err != nil {
-		return nil, 0, errs.E(errs.Unavailable, op, "%w", errors.Join(err, f.Close()))
+	r := &fileReader{chunkReader: chunkReader{source: f, digest: digest, sums: s.disk.sums.get(digest), offset: offset}, file: f}
+	if r.sums == nil || r.sums.size != size {
+		// This ignores ctx, so that a caller whose timeout is too short for a large blob succeeds on a later attempt.
+		r.sums, err = s.disk.sums.verify(digest, f)
+		r.justVerified = true
 	}
-	return f, size, nil
+	if err == nil {
+		err = checkOffset(offset, r.sums.size)
+	}
+	if err == nil {
+		_, err = f.Seek(chunkStart(offset), io.SeekStart)
+	}
+	if err != nil {
+		defer f.Close()
+		return nil, s.quarantineIfDamaged(digest, f, err)
+	}
+	return r, nil
+}
+
+func checkOffset(offset, size int64) error {
+	if offset < 0 || offset > size {
+		return errs.E(errs.Invalid, "read blob", "offset %d is out of range for a blob of %d bytes", offset, size).WithField("offset")
+	}
+	return nil
 }
 
 // EnsureDurable ensures that the S3 store or a majority of the control nodes has the blob, and copies it to more nodes if
@@ -168,7 +248,7 @@ func (s *Store) IsLost(ctx context.Context, digest string) (bool, error) {
 		return false, err
 	}
 	if b != nil {
-		if exists, err := s.hasObject(ctx, b, digest); exists || err != nil {
+		if exists, err := s.hasObject(ctx, b, digest); exists && !s.disk.isDamaged(digest) || err != nil {
 			return false, err
 		}
 	}

@@ -1,6 +1,7 @@
 package artifacts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -39,6 +40,8 @@ type Config struct {
 	Reserve uint64
 	// Grace is the age at which an unreferenced blob may be collected. Optional; the default is 1 h.
 	Grace time.Duration
+	// ScrubInterval is the time between the starts of two scrubs. Optional; the default is a week.
+	ScrubInterval time.Duration
 	// TemporaryTTL overrides the scaled lifetime of temporary blobs. Optional; for tests.
 	TemporaryTTL time.Duration
 	TimeScale    retry.Scale  // multiplies every timeout; optional, default 1
@@ -74,6 +77,7 @@ func New(cfg Config) (*Store, error) {
 	if cfg.Grace == 0 {
 		cfg.Grace = time.Hour
 	}
+	cfg.ScrubInterval = cmp.Or(cfg.ScrubInterval, defaultScrubInterval)
 	if cfg.TimeScale <= 0 {
 		cfg.TimeScale = 1
 	}
@@ -295,14 +299,11 @@ func (s *Store) copyTo(ctx context.Context, node, digest string, size int64, tem
 		}
 		offset = min(st.Uploaded, size)
 	}
-	f, err := s.disk.open(digest)
+	f, _, err := s.Read(ctx, digest, offset, true)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if _, err := f.Seek(offset, io.SeekStart); err != nil {
-		return err
-	}
 	upload, err := c.Replicate(ctx)
 	if err != nil {
 		return err

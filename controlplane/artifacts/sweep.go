@@ -40,6 +40,12 @@ func removeFile(path string) error {
 	return nil
 }
 
+// remove deletes all that this node has of a blob.
+func (d *disk) remove(digest string) error {
+	d.sums.forget(digest)
+	return errors.Join(removeFile(d.path(digest)), removeFile(d.damagedPath(digest)))
+}
+
 // promise returns the size of a local blob, like size. If the blob exists, promise also protects it from deletion
 // for the given duration.
 func (d *disk) promise(digest string, duration time.Duration) (int64, bool, error) {
@@ -92,7 +98,7 @@ func (s *Store) sweep(ctx context.Context, now time.Time) error {
 		return err
 	}
 	for _, digest := range due {
-		err = errors.Join(err, s.resolveDue(&s.disk.sweepQueue, v, digest, now, func() error { return removeFile(s.disk.path(digest)) }))
+		err = errors.Join(err, s.resolveDue(&s.disk.sweepQueue, v, digest, now, func() error { return s.disk.remove(digest) }))
 	}
 	return err
 }

@@ -293,23 +293,25 @@ func (s *server) Download(req *v1.DownloadBlobRequest, stream grpc.ServerStreami
 	buf := make([]byte, artifacts.ChunkSize)
 	for first := true; ; first = false {
 		n, err := io.ReadFull(r, buf)
+		atEnd := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+		if err != nil && !atEnd {
+			return readError(op, err) // the bytes before the error may be damaged too
+		}
 		if n > 0 || first {
 			if serr := stream.Send(&v1.DownloadBlobResponse{Data: buf[:n], Size: size}); serr != nil {
 				return serr
 			}
 		}
-		switch {
-		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		if atEnd {
 			return nil
-		case err != nil:
-			return readError(op, err)
 		}
 	}
 }
 
-// readError wraps an error that occurred while reading a blob. The result is retryable unless the blob is corrupt.
+// readError wraps an error that occurred while reading a blob. The result is retryable unless the blob is corrupt
+// or lost.
 func readError(op string, err error) error {
-	if errors.Is(err, errs.Corrupt) {
+	if errors.Is(err, errs.Corrupt) || errors.Is(err, errs.NotFound) {
 		return errs.Wrap(op, err)
 	}
 	return errs.E(errs.Unavailable, op, "%w", err)
