@@ -35,7 +35,7 @@ func newClusterCmd() *cobra.Command {
 	c.AddCommand(
 		newClusterInitCmd(), newClusterBootstrapCmd(), newClusterStatusCmd(), newClusterMembersCmd(), newClusterQuorumCmd(), newClusterRebuildCmd(),
 		newClusterRemoveMemberCmd(), newClusterTransferCmd(), newClusterSnapshotCmd(), newClusterRestoreCmd(), newClusterRecoverCmd(),
-		newClusterRetentionCmd(), newClusterAddressCmd(), newClusterTracesCmd(), newClusterStoreCmd(), newClusterLogsCmd(), newClusterRotateCmd(),
+		newClusterRetentionCmd(), newClusterAddressCmd(), newClusterTracesCmd(), newClusterStoreCmd(), newClusterBackupsCmd(), newClusterLogsCmd(), newClusterRotateCmd(),
 	)
 	return c
 }
@@ -193,9 +193,12 @@ Credentials that were revoked after the backup was taken become valid again. Rev
 
 func clusterBootstrap(c *cobra.Command, node, fingerprint string, force bool, flags *recoveryFlags) error {
 	const op = "cluster bootstrap"
-	recovery, err := flags.open()
+	recovery, err := flags.open(c)
 	if err != nil {
 		return err
+	}
+	if recovery != nil {
+		defer recovery.Backup.Close()
 	}
 	if fingerprint != "" && !nodecfg.IsPin(fingerprint) {
 		return errs.E(errs.Invalid, op, "%q is not \"sha256:\" followed by 64 hexadecimal digits", fingerprint).WithField("--fingerprint").

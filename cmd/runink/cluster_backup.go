@@ -73,10 +73,12 @@ With --every, take backups periodically until interrupted, adding a timestamp to
 func newClusterRestoreCmd() *cobra.Command {
 	var yes bool
 	var key string
+	var source backupSource
 	c := &cobra.Command{
 		Use: "restore FILE", Short: "Restore the cluster state from a backup", Args: exactArgs(1, "FILE"),
 		Long: `Replace the cluster's herds, secrets, runs and lineage with those in a backup. Everything written since
 the backup is lost. Access control is not restored: nodes, API keys, tokens and revocations are unchanged.
+FILE may also be in S3, or be a store of automatic backups, whose newest backup is then restored.
 
 If the key that encrypts secrets was rotated after the backup, you need the recovery key that was current
 when the backup was taken.`,
@@ -89,24 +91,26 @@ when the backup was taken.`,
 			if err != nil {
 				return err
 			}
-			return clusterRestore(c, api, args[0], recovery)
+			f, err := source.open(c, args[0])
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			return clusterRestore(c, api, f, recovery)
 		}),
 	}
 	c.Flags().StringVar(&key, "recovery-key", "", "recovery key from when the backup was taken, or @FILE ($"+envRecovery+")")
+	source.add(c)
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that changes since the backup will be lost")
 	return c
 }
 
-func clusterRestore(c *cobra.Command, api *apiclient.Client, path, recovery string) error {
-	index, err := backup.Restore(c.Context(), api, path, recovery, c.ErrOrStderr())
+func clusterRestore(c *cobra.Command, api *apiclient.Client, f *backup.File, recovery string) error {
+	index, err := backup.Restore(c.Context(), api, f.Path, recovery, c.ErrOrStderr())
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(c.OutOrStdout(), "restored; the state is at index %d\n", index)
-	f, err := backup.Open(path)
-	if err != nil {
-		return err
-	}
 	return restoreArtifacts(c, api, f)
 }
 

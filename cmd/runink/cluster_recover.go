@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -23,11 +24,13 @@ const envRecovery = "RUNINK_RECOVERY_KEY"
 // recoveryFlags holds the flags for bootstrapping a cluster from a backup.
 type recoveryFlags struct {
 	file, key string
+	source    backupSource
 	excluded  backup.Exclusions
 }
 
 func (f *recoveryFlags) add(c *cobra.Command) {
-	c.Flags().StringVar(&f.file, "from", "", "backup file to recover the cluster from")
+	c.Flags().StringVar(&f.file, "from", "", "backup file, or store of automatic backups, to recover the cluster from")
+	f.source.add(c)
 	c.Flags().StringVar(&f.key, "recovery-key", "", "recovery key for the --from backup, or @FILE ($"+envRecovery+")")
 	c.Flags().StringSliceVar(&f.excluded.Keys, "without-key", nil, "ID of an API key to exclude (with --from)")
 	c.Flags().StringSliceVar(&f.excluded.Nodes, "without-node", nil, "name of a worker to exclude (with --from)")
@@ -36,7 +39,7 @@ func (f *recoveryFlags) add(c *cobra.Command) {
 
 // open loads the backup and the recovery key. It returns nil if --from is not set, which means that a new cluster is
 // being bootstrapped.
-func (f *recoveryFlags) open() (*bootstrap.Recovery, error) {
+func (f *recoveryFlags) open(c *cobra.Command) (*bootstrap.Recovery, error) {
 	const op = "cluster bootstrap"
 	if f.file == "" {
 		if f.key != "" || len(f.excluded.Keys)+len(f.excluded.Nodes)+len(f.excluded.Operators) > 0 {
@@ -51,7 +54,15 @@ func (f *recoveryFlags) open() (*bootstrap.Recovery, error) {
 	if key == "" {
 		return nil, errs.E(errs.Invalid, op, "a value is required").WithField("--recovery-key").WithHint("use the key printed by `runink cluster bootstrap` or `runink cluster rotate secrets`")
 	}
-	return bootstrap.OpenRecovery(f.file, key, f.excluded)
+	file, err := f.source.open(c, f.file)
+	if err != nil {
+		return nil, err
+	}
+	recovery, err := bootstrap.NewRecovery(file, key, f.excluded)
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return recovery, nil
 }
 
 // recoveryKey returns the key from --recovery-key or the environment, or "" if neither is set. A value of @FILE is
@@ -131,16 +142,18 @@ func formatAge(t time.Time) string {
 }
 
 func newClusterSnapshotInspectCmd() *cobra.Command {
+	var source backupSource
 	c := &cobra.Command{
 		Use: "inspect FILE", Short: "Show the contents of a backup file", Args: exactArgs(1, "FILE"),
 		Long: `Show a backup's age, the recovery key that decrypts it, and the nodes and API keys that it would
-restore. The command does not contact a cluster.`,
+restore. The command does not contact a cluster. FILE may also be a store of automatic backups.`,
 		Example: "  runink cluster snapshot inspect prod-2026-11-22.barn",
 		RunE: func(c *cobra.Command, args []string) error {
-			f, err := backup.Open(args[0])
+			f, err := source.open(c, args[0])
 			if err != nil {
 				return err
 			}
+			defer f.Close()
 			b, err := f.Contents()
 			if err != nil {
 				return err
@@ -148,6 +161,7 @@ restore. The command does not contact a cluster.`,
 			return emitJSON(c, b, func(w io.Writer) { printContents(w, b) })
 		},
 	}
+	source.add(c)
 	addOutputFlag(c)
 	return c
 }

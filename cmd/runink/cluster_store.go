@@ -71,10 +71,7 @@ To update the credentials or the endpoint, run the command again with the same b
 			return emit(c, st, func(w io.Writer) { printStore(w, st) })
 		}),
 	}
-	c.Flags().StringVar(&req.Endpoint, "endpoint", "", "endpoint `URL` (default: Amazon S3)")
-	c.Flags().StringVar(&req.Region, "region", "", "bucket region (required for Amazon S3)")
-	c.Flags().String("credentials", "", "`FILE` that contains KEY:SECRET")
-	c.Flags().String("ca", "", "PEM `FILE` with the root CA for the server's certificate (default: public root CAs)")
+	addS3Flags(c, &req.Endpoint, &req.Region)
 	c.Flags().BoolVar(&req.Abandon, "abandon", false, "when moving to embedded, abandon a lost S3 store and the files stored only there")
 	addOutputFlag(c)
 	return c

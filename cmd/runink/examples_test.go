@@ -44,6 +44,10 @@ var parsedOnly = map[string]string{
 	"runink import-slurm --conf /etc/slurm/slurm.conf --dump cluster.cfg --dump qos.txt --dry-run":                                  "covered by TestWorkflowEngines, with its own files",
 	"runink lineage endpoint analytics --to http://marquez.example.com:5000":                                                        "covered by TestEventsAreSentAfterAChangeOfLeader, with its own endpoint",
 
+	"runink cluster backups set s3://backups/prod --region eu-central-1 --credentials s3.key": "covered by TestRecoveryFromAutomaticBackups",
+	"runink cluster backups set /mnt/backups --every 1h --keep 48":                            "as above",
+	"runink cluster backups now": "as above",
+
 	"runink cluster store move s3://runink/prod --region eu-central-1 --credentials s3.key":                  "covered by TestOutputsBypassTheControlNodes, with its own store",
 	"runink cluster store move s3://runink/prod --endpoint https://s3.example.com:9000 --credentials s3.key": "as above",
 

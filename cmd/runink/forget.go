@@ -77,13 +77,16 @@ func forget(c *cobra.Command, api *apiclient.Client, req *v1.ForgetRequest) erro
 	var record *v1.Forgetting
 	for err == nil {
 		var m *v1.ForgetResponse
-		if m, err = stream.Recv(); m.GetRun() == "" {
+		if m, err = stream.Recv(); m.GetRun() == "" && m.GetRemains() == "" {
 			if m != nil {
 				record = m.Record
 			}
 			continue
 		}
 		line := strings.TrimSpace("run " + m.Run + " " + m.Place)
+		if m.Run == "" {
+			line = m.Place
+		}
 		if m.Rows > 0 {
 			line += fmt.Sprintf(": rows: %d", m.Rows)
 		}

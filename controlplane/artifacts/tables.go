@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/node/release"
 )
 
 const (
@@ -139,4 +140,11 @@ func Release(tx *barn.Tx, digests []string, run string) error {
 		}
 	}
 	return nil
+}
+
+// BlobsToBackUp is like Blobs, but omits binaries uploaded by `runink node upgrade`, because the nodes of a recovered
+// cluster already have their binaries.
+func BlobsToBackUp(r barn.Reader) ([]Blob, error) {
+	all, err := Blobs(r)
+	return slices.DeleteFunc(all, func(b Blob) bool { return slices.Equal(b.Herds, []string{release.Owner}) }), err
 }

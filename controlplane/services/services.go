@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/controlplane/services/agents"
 	"github.com/runink/runink/controlplane/services/annotations"
 	"github.com/runink/runink/controlplane/services/audit"
+	"github.com/runink/runink/controlplane/services/backups"
 	"github.com/runink/runink/controlplane/services/blobs"
 	"github.com/runink/runink/controlplane/services/catalog"
 	"github.com/runink/runink/controlplane/services/checks"
@@ -81,5 +82,6 @@ func All(externalAddress *address.Manager) service.Set {
 		push.Service(),
 		utilization.Service(),
 		checks.Service(),
+		backups.Service(cluster.CheckBackupAllowed),
 	}
 }

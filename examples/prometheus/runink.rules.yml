@@ -3,7 +3,10 @@ groups:
     rules:
       # These alerts show the problems that runink doctor reports, with their severity. Each control node exports all problems.
       - record: runink:problem
-        expr: max by (check, severity, node, subject, next_step) (label_replace(runink_problem, "node", "$1", "affected", "(.*)"))
+        expr: |
+          max without (affected) (
+            label_replace(max by (check, severity, affected, subject, next_step) (runink_problem), "node", "$1", "affected", "(.*)")
+          )
 
       - alert: RuninkNodeLost
         expr: runink:problem{check="nodes", subject="lost"}

@@ -43,7 +43,7 @@ func (s *server) snapshot(req *v1.SnapshotRequest, stream grpc.ServerStreamingSe
 	if err := s.h.Barn.VerifyState(ctx); err != nil {
 		return err
 	}
-	if err := checkBackupAllowed(v); err != nil {
+	if err := CheckBackupAllowed(v); err != nil {
 		return err
 	}
 	err = v.Backup(ctx, service.ChunkWriter(func(p []byte) error {
@@ -155,9 +155,9 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// checkBackupAllowed rejects a backup while secrets are being resealed with a new key, because restoring such a
+// CheckBackupAllowed rejects a backup while secrets are being resealed with a new key, because restoring such a
 // backup would require both the old and the new recovery key.
-func checkBackupAllowed(v barn.View) error {
+func CheckBackupAllowed(v barn.View) error {
 	c, ok, err := identity.ReadCluster(v)
 	if err == nil && !ok {
 		return errs.E(errs.Unavailable, "back up", "this control node has no state").WithHint("choose another one with --address")

@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/annotations"
+	"github.com/runink/runink/controlplane/services/backups"
 	"github.com/runink/runink/controlplane/services/llm"
 	"github.com/runink/runink/internal/errs"
 )
@@ -171,7 +172,22 @@ func (s *server) Forget(req *v1.ForgetRequest, stream grpc.ServerStreamingServer
 	if err := cmp.Or(err, w.saveRecord(ctx)); err != nil {
 		return errs.Wrap(op, err)
 	}
+	if err := w.reportBackups(ctx); err != nil {
+		return err
+	}
 	return stream.Send(&v1.ForgetResponse{Record: w.record})
+}
+
+func (w *sweep) reportBackups(ctx context.Context) error {
+	v, err := w.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return err
+	}
+	remains, err := backups.Retention(v)
+	if err != nil || remains == "" {
+		return err
+	}
+	return w.send(&v1.ForgetResponse{Place: "automatic backups", Remains: remains})
 }
 
 func (w *sweep) saveRecord(ctx context.Context) error {

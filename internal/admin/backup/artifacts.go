@@ -8,15 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
-	"github.com/runink/runink/internal/node/release"
 	"github.com/runink/runink/internal/units"
 )
 
@@ -24,14 +23,7 @@ import (
 const artifactsDir = "artifacts"
 
 func artifactFile(backup, digest string) string {
-	return filepath.Join(filepath.Dir(backup), artifactsDir, strings.TrimPrefix(digest, "sha256:"))
-}
-
-// blobsOfRuns returns the blobs to back up. It omits binaries uploaded by `runink node upgrade`, because the nodes
-// of a recovered cluster already have their binaries.
-func blobsOfRuns(v barn.View) ([]artifacts.Blob, error) {
-	all, err := artifacts.Blobs(v)
-	return slices.DeleteFunc(all, func(b artifacts.Blob) bool { return slices.Equal(b.Herds, []string{release.Owner}) }), err
+	return filepath.Join(filepath.Dir(backup), backupstore.ArtifactName(digest))
 }
 
 // DownloadFunc writes the blob with the given digest to w. It fails with errs.NotFound if the cluster does not have it.
@@ -43,7 +35,7 @@ func SaveArtifacts(ctx context.Context, backup string, download DownloadFunc, pr
 	if err != nil {
 		return err
 	}
-	blobs, err := blobsOfRuns(f.State)
+	blobs, err := artifacts.BlobsToBackUp(f.State)
 	if err != nil {
 		return err
 	}
@@ -103,12 +95,13 @@ type ArtifactReport struct {
 // RestoreArtifacts uploads the artifacts of a backup's runs if no control node has them. If an artifact is also
 // missing from the backup directory, the report lists the affected runs.
 func RestoreArtifacts(ctx context.Context, api *apiclient.Client, f *File, upload UploadFunc) (*ArtifactReport, error) {
-	blobs, err := blobsOfRuns(f.State)
+	blobs, err := artifacts.BlobsToBackUp(f.State)
 	if err != nil {
 		return nil, err
 	}
 	var missing []artifacts.Blob
 	restored := 0
+	folder := f.Location.Join("..")
 	for _, b := range blobs {
 		st, err := v1.NewArtifactServiceClient(api).Stat(ctx, &v1.StatBlobRequest{Digest: b.Digest})
 		if err != nil {
@@ -117,10 +110,12 @@ func RestoreArtifacts(ctx context.Context, api *apiclient.Client, f *File, uploa
 		if st.GetComplete() {
 			continue
 		}
-		path := artifactFile(f.Path, b.Digest)
-		if _, err := os.Stat(path); err != nil || len(b.Herds) == 0 {
+		path, err := f.artifact(ctx, b.Digest)
+		if errors.Is(err, errs.NotFound) || len(b.Herds) == 0 {
 			missing = append(missing, b)
 			continue
+		} else if err != nil {
+			return nil, err
 		}
 		for _, herd := range b.Herds {
 			digest, err := upload(ctx, herd, b.Digest, path)
@@ -128,13 +123,13 @@ func RestoreArtifacts(ctx context.Context, api *apiclient.Client, f *File, uploa
 				return nil, err
 			}
 			if digest != b.Digest {
-				return nil, errs.E(errs.Corrupt, "restore artifacts", "the file has digest %s", digest).At(path).WithHint("remove the file and restore again; the affected runs will be listed as incomplete")
+				return nil, errs.E(errs.Corrupt, "restore artifacts", "the file has digest %s", digest).At(folder.Join(backupstore.ArtifactName(b.Digest)).String()).WithHint("remove the file and restore again; the affected runs will be listed as incomplete")
 			}
 		}
 		restored++
 	}
 	return &ArtifactReport{
-		Dir: filepath.Join(filepath.Dir(f.Path), artifactsDir), Restored: restored, Lost: len(missing), Affected: referrers(f.State, missing),
+		Dir: folder.Join(artifactsDir).String(), Restored: restored, Lost: len(missing), Affected: referrers(f.State, missing),
 	}, nil
 }
 

@@ -11,14 +11,18 @@ import (
 	"os"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/errs"
 )
 
 // File is a backup that has been read into memory.
 type File struct {
-	Path   string
-	Digest string // SHA-256 of the file, in hexadecimal
-	State  barn.View
+	Location backupstore.Location
+	Path     string // of the file, or of its temporary copy if it is in S3
+	Digest   string // SHA-256 of the file, in hexadecimal
+	State    barn.View
+
+	remote backupstore.Store // the backup's folder in S3, or nil
 }
 
 // Open reads the backup at path.
@@ -34,5 +38,5 @@ func Open(path string) (*File, error) {
 	if err != nil {
 		return nil, errs.E(errs.KindOf(err), op, "%w", err).At(path).WithHint("%s", errs.HintOf(err))
 	}
-	return &File{Path: path, Digest: hex.EncodeToString(sum.Sum(nil)), State: v}, nil
+	return &File{Location: backupstore.Location{Dir: path}, Path: path, Digest: hex.EncodeToString(sum.Sum(nil)), State: v}, nil
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
@@ -150,7 +151,7 @@ func pruneArtifacts(dir string) error {
 		if err != nil {
 			return err
 		}
-		blobs, err := blobsOfRuns(file.State)
+		blobs, err := artifacts.BlobsToBackUp(file.State)
 		if err != nil {
 			return err
 		}

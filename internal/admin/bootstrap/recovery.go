@@ -22,12 +22,8 @@ type Recovery struct {
 	cluster  identity.Cluster
 }
 
-// OpenRecovery reads and validates the backup at path, so that a bad backup fails before anything is sent to a node.
-func OpenRecovery(path, recoveryKey string, excluded backup.Exclusions) (*Recovery, error) {
-	f, err := backup.Open(path)
-	if err != nil {
-		return nil, err
-	}
+// NewRecovery validates a backup, so that a bad backup fails before anything is sent to a node.
+func NewRecovery(f *backup.File, recoveryKey string, excluded backup.Exclusions) (_ *Recovery, err error) {
 	r := &Recovery{Backup: f, key: recoveryKey, excluded: excluded}
 	if r.cluster, _, err = identity.ReadCluster(f.State); err != nil {
 		return nil, err

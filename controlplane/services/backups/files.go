@@ -1,0 +1,97 @@
+package backups
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/runink/runink/internal/backupstore"
+	"github.com/runink/runink/internal/bucket"
+	"github.com/runink/runink/internal/errs"
+)
+
+const (
+	markerName = "runink-backups"
+	probeName  = "runink-backups-probe"
+	markerText = "Runink clusters keep their backups in the folders next to this file.\n"
+	listSuffix = ".artifacts"
+)
+
+// hintOf adapts the hints of package bucket, which are about the artifact store.
+func hintOf(err error) string {
+	hint := strings.NewReplacer("cluster store move", "cluster backups set", "cluster store", "cluster backups").Replace(errs.HintOf(err))
+	return cmp.Or(hint, "check the store and the leader's log")
+}
+
+func hashOf(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
+
+func putText(ctx context.Context, store backupstore.Store, name, text string) error {
+	o := bucket.Object{Name: name, Size: int64(len(text)), SHA256: hashOf(text)}
+	if err := store.Put(ctx, o, strings.NewReader(text)); err != nil {
+		return err
+	}
+	return readBack(ctx, store, name, o.SHA256, nil)
+}
+
+// readBack passes a file to load, which may be nil, and checks the file's hash.
+func readBack(ctx context.Context, store backupstore.Store, name, wantHash string, load func(io.Reader) error) error {
+	f, err := store.Open(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	sum := sha256.New()
+	var loadErr error
+	if load != nil {
+		loadErr = load(io.TeeReader(f, sum))
+	}
+	if _, err := io.Copy(sum, f); err != nil {
+		return err
+	}
+	if hex.EncodeToString(sum.Sum(nil)) != wantHash {
+		return errs.E(errs.Corrupt, "verify backup", "%s differs from what was written", name).WithHint("check the disks of the store")
+	}
+	return loadErr
+}
+
+// probe tests a store, and marks it.
+func probe(ctx context.Context, root backupstore.Store) error {
+	if err := putText(ctx, root, probeName, markerText); err != nil {
+		return err
+	}
+	if err := root.Delete(ctx, probeName); err != nil {
+		return err
+	}
+	return putText(ctx, root, markerName, markerText)
+}
+
+// checkMarker keeps backups from filling the empty mount point of a file system that is not mounted.
+func checkMarker(ctx context.Context, root backupstore.Store) error {
+	f, err := root.Open(ctx, markerName)
+	if errors.Is(err, errs.NotFound) {
+		return errs.E(errs.Unavailable, "open backup store", "the file %s is missing", markerName).
+			WithHint("mount the same store on every control node; if it was emptied, set it again with `%s`", setCommand)
+	} else if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+// readList adds the names of a backup's artifacts to names. After an error, the added names are unreliable.
+func readList(ctx context.Context, folder backupstore.Store, b backup, names map[string]bool) error {
+	return readBack(ctx, folder, b.Name+listSuffix, b.ListHash, func(r io.Reader) error {
+		lines := bufio.NewScanner(r)
+		for lines.Scan() {
+			names[lines.Text()] = true
+		}
+		return lines.Err()
+	})
+}
+
+func isDamage(err error) bool { return errors.Is(err, errs.NotFound) || errors.Is(err, errs.Corrupt) }

@@ -1,0 +1,189 @@
+package backups
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/backupstore"
+	"github.com/runink/runink/internal/bucket"
+	"github.com/runink/runink/internal/errs"
+)
+
+const (
+	nameTimeFormat   = "20060102-150405"
+	concurrentCopies = 4
+)
+
+// backUp writes the state last, so that a restore that finds the state also finds its artifacts.
+func (r *round) backUp(ctx context.Context) error {
+	if err := checkMarker(ctx, r.store("")); err != nil {
+		return err
+	}
+	files, err := r.store(r.Folder).List(ctx)
+	if err != nil {
+		return err
+	}
+	now := time.Now().UTC()
+	b := backup{Time: now, Sequence: r.newest().Sequence + 1, Requests: r.Requests, KEK: r.cluster.KEK, Generation: r.cluster.Generation}
+	// The sequence comes first, because clocks can go back. The term keeps a deposed leader from using the same name.
+	b.Name = fmt.Sprintf("%08d-%s-%d", b.Sequence, now.Format(nameTimeFormat), r.h.Barn.Stats().Term)
+	if err := r.saveArtifacts(ctx, &b, files); err != nil {
+		return err
+	}
+	if b.Size, err = r.saveState(ctx, b.Name+backupstore.StateSuffix); err != nil {
+		return err
+	}
+	done := donePayload{Folder: r.Folder, Backup: b}
+	for _, old := range r.Backups {
+		if _, found := slices.BinarySearch(files, old.Name+backupstore.StateSuffix); !found {
+			done.Missing = append(done.Missing, old.Name)
+		}
+	}
+	if err := r.h.ProposeAs(ctx, service.ClusterPrincipal, cmdDone, done, "", nil); err != nil {
+		return err
+	}
+	return errs.Wrap("delete old backups", r.prune(ctx, files))
+}
+
+// saveArtifacts copies the artifacts that are not among the folder's files, and writes the backup's list.
+func (r *round) saveArtifacts(ctx context.Context, b *backup, files []string) error {
+	blobs, err := artifacts.BlobsToBackUp(r.view)
+	if err != nil {
+		return err
+	}
+	verified := map[string]bool{}
+	if len(r.Backups) > 0 {
+		if err := readList(ctx, r.store(r.Folder), r.newest(), verified); isDamage(err) {
+			clear(verified)
+		} else if err != nil {
+			return err
+		}
+	}
+	// Each backup verifies another sixteenth of the unchanged artifacts again.
+	sample := fmt.Sprintf("%s%x", backupstore.ArtifactsPrefix, b.Sequence%16)
+	lost := make([]bool, len(blobs))
+	g, copyCtx := errgroup.WithContext(ctx)
+	g.SetLimit(concurrentCopies)
+	for i, blob := range blobs {
+		name := backupstore.ArtifactName(blob.Digest)
+		_, exists := slices.BinarySearch(files, name)
+		if exists && verified[name] && !strings.HasPrefix(name, sample) {
+			continue
+		}
+		g.Go(func() (err error) {
+			lost[i], err = r.saveArtifact(copyCtx, blob, exists)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	var list strings.Builder
+	for i, blob := range blobs {
+		if !lost[i] {
+			list.WriteString(backupstore.ArtifactName(blob.Digest) + "\n")
+		} else if len(artifacts.Referrers(r.view, blob.Digest)) > 0 {
+			b.Lost++
+		}
+	}
+	b.Artifacts = len(blobs)
+	b.ListHash = hashOf(list.String())
+	return putText(ctx, r.store(r.Folder), b.Name+listSuffix, list.String())
+}
+
+// saveArtifact ensures that the folder has an intact copy of a blob, unless no such copy exists anywhere.
+func (r *round) saveArtifact(ctx context.Context, blob artifacts.Blob, exists bool) (lost bool, _ error) {
+	if err := ctx.Err(); err != nil {
+		return false, err
+	}
+	folder := r.store(r.Folder)
+	name := backupstore.ArtifactName(blob.Digest)
+	o := bucket.Object{Name: name, Size: blob.Size, SHA256: path.Base(name)}
+	if exists {
+		if err := readBack(ctx, folder, name, o.SHA256, nil); !isDamage(err) {
+			return false, err
+		}
+		r.h.Log.Warn("an artifact in the backup store is damaged; copying it again", "digest", blob.Digest)
+	}
+	copyBlob := func() error {
+		content, _, err := r.h.Blobs.Read(ctx, blob.Digest, 0, false)
+		if err != nil {
+			return err
+		}
+		defer content.Close()
+		return folder.Put(ctx, o, content)
+	}
+	err := copyBlob()
+	if isDamage(err) {
+		if err = r.replace(ctx, blob); isDamage(err) {
+			return true, nil
+		} else if err == nil {
+			err = copyBlob()
+		}
+	}
+	if err != nil {
+		return false, err
+	}
+	return false, readBack(ctx, folder, name, o.SHA256, nil)
+}
+
+// saveState encodes the state twice, first for its hash. A temporary file would prevent backups of a full disk.
+func (r *round) saveState(ctx context.Context, name string) (size int64, _ error) {
+	sum := sha256.New()
+	if err := r.streamState(ctx, func(content io.Reader) (err error) {
+		size, err = io.Copy(sum, content)
+		return err
+	}); err != nil {
+		return 0, err
+	}
+	folder := r.store(r.Folder)
+	o := bucket.Object{Name: name, Size: size, SHA256: hex.EncodeToString(sum.Sum(nil))}
+	if err := r.streamState(ctx, func(content io.Reader) error { return folder.Put(ctx, o, content) }); err != nil {
+		return 0, err
+	}
+	if err := readBack(ctx, folder, name, o.SHA256, r.loadState); err != nil {
+		return 0, errors.Join(err, folder.Delete(ctx, name)) // A restore would choose this file, which is the newest.
+	}
+	return size, nil
+}
+
+func (r *round) streamState(ctx context.Context, consume func(io.Reader) error) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	content, w := io.Pipe()
+	defer content.Close()
+	wg.Go(func() { w.CloseWithError(service.CatchPanic(func() error { return r.view.Backup(ctx, w) })) })
+	return consume(content)
+}
+
+// loadState loads a backup as a restore does, and opens one of its secrets.
+func (r *round) loadState(content io.Reader) error {
+	loaded, err := barn.ReadBackup(content)
+	if err != nil {
+		return err
+	}
+	c, _, err := identity.ReadCluster(loaded)
+	if err != nil {
+		return err
+	}
+	if c.ID != r.cluster.ID || loaded.Index() != r.view.Index() {
+		return errs.E(errs.Corrupt, "verify backup", "the backup has index %d of cluster %q, instead of index %d", loaded.Index(), c.ID, r.view.Index())
+	}
+	_, _, err = r.h.Secrets.ClusterSecret(loaded, keysPath)
+	return err
+}

@@ -1,0 +1,3 @@
+BackupService/Set: [operator]
+BackupService/Get: [operator]
+BackupService/Start: [operator]

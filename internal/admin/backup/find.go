@@ -1,0 +1,133 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/backupstore"
+	"github.com/runink/runink/internal/bucket"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Find opens the backup that a user has named: a file, or the newest automatic backup in a store or in one of its
+// folders. The caller must close the result.
+func Find(ctx context.Context, a backupstore.Access) (*File, error) {
+	location, keys, err := a.Parse()
+	if err != nil {
+		return nil, err
+	}
+	client := &bucket.Client{}
+	if isFolder(location) {
+		names, err := location.Store(keys, client).List(ctx)
+		if err != nil {
+			return nil, storeError(err)
+		}
+		if location, err = newest(location, names); err != nil {
+			return nil, err
+		}
+	}
+	if location.Dir != "" {
+		return Open(location.Dir)
+	}
+	dir, err := os.MkdirTemp("", "runink-backup-")
+	if err != nil {
+		return nil, errs.E(errs.Exhausted, "download backup", "%w", err)
+	}
+	f, err := openRemote(ctx, location.Join("..").Store(keys, client), filepath.Join(dir, path.Base(location.String())))
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	f.Location = location
+	return f, nil
+}
+
+func isFolder(l backupstore.Location) bool {
+	if l.Dir == "" {
+		return !strings.HasSuffix(l.String(), backupstore.StateSuffix)
+	}
+	info, err := os.Stat(l.Dir)
+	return err == nil && info.IsDir()
+}
+
+var automaticName = regexp.MustCompile(`^\d{8}-\d{8}-\d{6}-\d+\.barn$`)
+
+// newest does not choose between folders, because the latest backup may be that of a copy of the cluster.
+func newest(l backupstore.Location, names []string) (backupstore.Location, error) {
+	const op = "find backup"
+	byFolder := map[string]string{}
+	for _, name := range names {
+		if automaticName.MatchString(path.Base(name)) {
+			byFolder[path.Dir(name)] = name
+		}
+	}
+	switch found := slices.Sorted(maps.Values(byFolder)); len(found) {
+	case 0:
+		return l, errs.E(errs.NotFound, op, "%s has no automatic backups", l).WithHint("name a backup file, or the store that `runink cluster backups set` was given")
+	case 1:
+		return l.Join(found[0]), nil
+	default:
+		return l, errs.E(errs.Invalid, op, "%s has backups of several clusters, or from before and after a recovery", l).
+			WithHint("append one of these, each the newest in its folder: /%s", strings.Join(found, ", /"))
+	}
+}
+
+func storeError(err error) error {
+	return errs.E(errs.KindOf(err), "read backup", "%w", err).WithHint("check the location, and for S3 also --endpoint, --region, --ca and --credentials")
+}
+
+func openRemote(ctx context.Context, folder backupstore.Store, local string) (*File, error) {
+	if err := download(ctx, folder, filepath.Base(local), local); err != nil {
+		return nil, err
+	}
+	f, err := Open(local)
+	if err != nil {
+		return nil, err
+	}
+	f.remote = folder
+	return f, nil
+}
+
+func download(ctx context.Context, folder backupstore.Store, name, local string) error {
+	r, err := folder.Open(ctx, name)
+	if err != nil {
+		return storeError(err)
+	}
+	defer r.Close()
+	w, err := os.OpenFile(local, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err == nil {
+		_, err = io.Copy(w, r)
+		err = errors.Join(err, w.Close())
+	}
+	return errs.Wrap("download "+name, err)
+}
+
+// artifact returns the path of one of the backup's artifacts, which is valid until the next call.
+//
+// Errors: errs.NotFound; those of the store.
+func (f *File) artifact(ctx context.Context, digest string) (string, error) {
+	if f.remote != nil {
+		local := filepath.Join(filepath.Dir(f.Path), "artifact")
+		return local, download(ctx, f.remote, backupstore.ArtifactName(digest), local)
+	}
+	local := artifactFile(f.Path, digest)
+	if _, err := os.Stat(local); err != nil {
+		return "", errs.E(errs.NotFound, "read artifact", "%w", err)
+	}
+	return local, nil
+}
+
+// Close removes the files that were downloaded.
+func (f *File) Close() error {
+	if f.remote == nil {
+		return nil
+	}
+	return os.RemoveAll(filepath.Dir(f.Path))
+}
