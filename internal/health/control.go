@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 )
@@ -27,4 +28,19 @@ func VotersAway(leader *v1.ClusterStatusResponse) (problems []*v1.HealthProblem)
 		})
 	}
 	return problems
+}
+
+// ExpiryWarning is how long before its expiry a credential that a person has to renew is reported.
+const ExpiryWarning = 30 * 24 * time.Hour
+
+// NodeCertificate returns a problem if a node is two hours late with the renewal of its certificate, which is due
+// eight hours before the expiry.
+func NodeCertificate(node string, expires, now time.Time) []*v1.HealthProblem {
+	if expires.IsZero() || expires.Sub(now) >= 6*time.Hour {
+		return nil
+	}
+	return []*v1.HealthProblem{{
+		Severity: Critical, Node: node, Reason: "the certificate of " + node + " expires soon and has not been renewed",
+		Advice: "the node's log has the reason", Command: "runink node logs " + node,
+	}}
 }

@@ -11,14 +11,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
-)
-
-const (
-	// expiryWarning is how long before expiry a manually renewed certificate is flagged.
-	expiryWarning = 30 * 24 * time.Hour
-	// nodeExpiryWarning is how long before expiry a node certificate is flagged. A node certificate is valid for a
-	// day and is normally renewed eight hours before it expires.
-	nodeExpiryWarning = 6 * time.Hour
+	"github.com/runink/runink/internal/health"
 )
 
 // Certificate is a certificate that the operator is responsible for.
@@ -39,7 +32,7 @@ func certificate(name string, expires time.Time, command string, now time.Time) 
 		c.State = "not recorded"
 	case remaining <= 0:
 		c.State = "expired"
-	case remaining < expiryWarning && command != "":
+	case remaining < health.ExpiryWarning && command != "":
 		c.State = "expires soon"
 	}
 	return c

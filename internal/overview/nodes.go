@@ -134,8 +134,8 @@ func Members(members []*v1.Member, now time.Time) Table {
 			copy(row.Cells[2:], []Cell{
 				{Text: "responding", Tone: Good}, {Text: fmt.Sprint(h.GetBehind()), Value: h.GetBehind()}, {Text: h.GetVersion()}, timeCell(h.GetCertificateEnds()),
 			})
-			if expires := h.GetCertificateEnds(); expires != nil && expires.AsTime().Sub(now) < nodeExpiryWarning {
-				row.Problems = []string{"the certificate expires soon and has not been renewed; check the node's log for the reason"}
+			for _, p := range health.NodeCertificate(m.GetNode(), timeOf(h.GetCertificateEnds()), now) {
+				row.Problems = append(row.Problems, p.Reason)
 			}
 		}
 		t.Rows = append(t.Rows, row)

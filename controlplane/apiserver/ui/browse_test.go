@@ -317,14 +317,14 @@ func TestOperatorPages(t *testing.T) {
 			t.Errorf("%s does not contain %q:\n%s", path, want, body)
 		}
 	}
-	if _, body := b.Do(http.MethodGet, "/ui/nodes", nil); strings.Contains(body, "needs attention") {
+	if _, body := b.Do(http.MethodGet, "/ui/nodes", nil); strings.Contains(body, "certificates (warning)") {
 		t.Errorf("unexpected certificate warning in a new cluster:\n%s", body)
 	}
 	cert, key := inprocess.SelfSignedPair(t, "runink.test", time.Now().Add(30*time.Minute))
 	if _, err := v1.NewClusterServiceClient(c.Operator()).SetAddress(c.Context(), &v1.SetAddressRequest{Url: "https://runink.test", Certificate: cert, Key: key}); err != nil {
 		t.Fatal(err)
 	}
-	if _, body := b.Do(http.MethodGet, "/ui/nodes", nil); !strings.Contains(body, "External address: expires soon") {
+	if _, body := b.Do(http.MethodGet, "/ui/nodes", nil); !strings.Contains(body, "the certificate of https://runink.test expires") {
 		t.Errorf("the nodes page does not warn about the expiring certificate:\n%s", body)
 	}
 	next := events(b, "/ui/events/live?kind=run")
@@ -360,7 +360,7 @@ func TestOperatorPages(t *testing.T) {
 	if _, body := viewer.Login(c.CreateKey("analytics", "viewer"), "/ui/"); strings.Contains(body, "/ui/audit") {
 		t.Errorf("a viewer sees a link to the audit log:\n%s", body)
 	}
-	if resp, body := viewer.Do(http.MethodGet, "/ui/nodes", nil); resp.StatusCode != http.StatusOK || strings.Contains(body, "needs attention") {
+	if resp, body := viewer.Do(http.MethodGet, "/ui/nodes", nil); resp.StatusCode != http.StatusOK || strings.Contains(body, "certificates (warning)") {
 		t.Errorf("nodes page for a viewer: got %s, want status 200 and no warning:\n%s", resp.Status, body)
 	}
 	for _, path := range []string{"/ui/audit", "/ui/control", "/ui/certificates"} {

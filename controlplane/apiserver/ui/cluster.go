@@ -86,7 +86,8 @@ func (p *Pages) listCertificates(w http.ResponseWriter, r *http.Request, s *sess
 	if err != nil {
 		return err
 	}
-	return p.showTable(w, r, s, "Certificates", mutedText("Nodes renew their own certificates, which are not listed here."), overviewTable{Table: overview.Certificates(all)})
+	summary := g.Group{p.healthSummary(s, ""), mutedText("Nodes renew their own certificates, which are not listed here.")}
+	return p.showTable(w, r, s, "Certificates", summary, overviewTable{Table: overview.Certificates(all)})
 }
 
 func (p *Pages) listHerds(w http.ResponseWriter, r *http.Request, s *session) error {

@@ -15,6 +15,7 @@ import (
 func (s *server) Checks() []service.Check {
 	return []service.Check{
 		{Name: health.Nodes, Run: s.checkNodes},
+		{Name: "node certificates", Scope: service.OnEachReplica, Run: s.checkOwnCertificate},
 		{Name: "submissions", Scope: service.OnEachReplica, Run: s.checkSubmissions},
 	}
 }
@@ -36,6 +37,10 @@ func (s *server) checkNodes(_ context.Context, v barn.View) (problems []*v1.Heal
 		})
 	}
 	return problems, nil
+}
+
+func (s *server) checkOwnCertificate(context.Context, barn.View) ([]*v1.HealthProblem, error) {
+	return health.NodeCertificate(s.h.Node, s.h.Issuer.Expiry(), time.Now()), nil
 }
 
 const (

@@ -13,6 +13,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/apiserver"
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/barn/simdisk"
 	"github.com/runink/runink/controlplane/runs"
@@ -85,6 +86,7 @@ func (n *controlNode) startProcess() {
 			b.Disk = disk
 			b.OnElected = func(term uint64) { n.c.oracle.elected(n.name, term) }
 		},
+		TuneBlobs: func(b *artifacts.Config) { b.ScrubInterval = scrubInterval },
 		TuneServices: func(all service.Set) {
 			create := all[0].New
 			all[0].New = func(h *service.Host, m *runs.Manager) any {

@@ -1,0 +1,183 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/internal/admin/backup"
+	"github.com/runink/runink/internal/admin/doctor"
+	"github.com/runink/runink/internal/backupstore"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/tools/testcluster/inprocess"
+)
+
+const keptBackups = 3
+
+func (c *cluster) backupDir() string { return filepath.Join(c.dir, "backups") }
+
+// startBackups is `runink cluster backups set`.
+func (c *cluster) startBackups() {
+	_, err := call(c.t.Context(), v1.NewBackupServiceClient(c.api).Set, &v1.SetBackupsRequest{Uri: c.backupDir(), Every: durationpb.New(time.Minute), Keep: keptBackups})
+	c.must(err)
+	c.awaitBackup()
+}
+
+func (c *cluster) requestBackup() {
+	_, err := call(c.t.Context(), v1.NewBackupServiceClient(c.api).Start, &v1.StartBackupRequest{})
+	c.must(err)
+}
+
+// awaitBackup waits until no backup is pending, checks that each listed one can be restored, and returns the newest.
+func (c *cluster) awaitBackup() *v1.StoredBackup {
+	var st *v1.Backups
+	c.await("a backup", func(ctx context.Context) (err error) {
+		if st, err = v1.NewBackupServiceClient(c.api).Get(ctx, &v1.GetBackupsRequest{}); err == nil && (st.Pending || st.Problem != "") {
+			return fmt.Errorf("the status is %v", st)
+		}
+		return err
+	})
+	for _, b := range st.Backups[max(0, len(st.Backups)-keptBackups+1):] { // The oldest may be expiring.
+		f, err := backup.Open(b.Uri)
+		c.must(err)
+		blobs, err := artifacts.BlobsToBackUp(f.State)
+		c.must(err)
+		for _, blob := range blobs {
+			if b.LostArtifacts == 0 && len(artifacts.Referrers(f.State, blob.Digest)) > 0 {
+				c.must(checkBlobFile(savedArtifact(b, blob.Digest)))
+			}
+		}
+	}
+	return st.Backups[len(st.Backups)-1]
+}
+
+func savedArtifact(b *v1.StoredBackup, digest string) string {
+	return filepath.Join(filepath.Dir(b.Uri), backupstore.ArtifactName(digest))
+}
+
+// unmountBackups leaves an empty mount point until doctor has reported it.
+func (w *workload) unmountBackups() {
+	w.event("the backup store is unmounted")
+	dir := w.backupDir()
+	w.must(errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
+	f := w.awaitFinding("backups", doctor.Warning)
+	if f.Node == "" || f.Command != "runink cluster backups now" {
+		w.violation("doctor reports %+v", f)
+	}
+	w.must(errors.Join(os.Remove(dir), os.Rename(dir+".away", dir))) // fails if anything was written
+	w.requestBackup()
+}
+
+// interruptBackup cuts a control node's power at about the time of a backup.
+func (w *workload) interruptBackup() {
+	slow := w.slowDown(w.controls, 100*time.Millisecond)
+	w.requestBackup()
+	time.Sleep(upTo(w.random, 600*time.Millisecond))
+	outage := w.switchOff(w.pickControl())
+	slow.run()
+	time.Sleep(5 * time.Second)
+	outage.run()
+	w.awaitHealthy()
+}
+
+// loseBlob damages all copies of an input that a run has used, which the cluster must then take from its backups.
+func (w *workload) loseBlob() {
+	w.requestBackup()
+	w.awaitBackup()
+	w.event("the input is damaged on all control nodes")
+	for _, n := range w.controls {
+		w.damageBlobFile(n.blobFile(w.input.Digest))
+	}
+	w.awaitIntactBlobs()
+}
+
+func (w *workload) damageSavedArtifact() {
+	file := savedArtifact(w.awaitBackup(), pick(w.random, w.lastingBlobs()))
+	w.event("%s is damaged", file)
+	w.damageBlobFile(file)
+	w.await("the repair of the saved artifact", func(context.Context) error {
+		w.requestBackup()
+		return checkBlobFile(file)
+	})
+}
+
+// restoreAutomaticBackup takes back all changes since a new backup, so the users must be idle.
+func (w *workload) restoreAutomaticBackup() {
+	defer w.oracle.disrupt()()
+	ctx, herds := w.t.Context(), v1.NewHerdServiceClient(w.api)
+	w.requestBackup()
+	saved := w.awaitBackup()
+	_, err := call(ctx, herds.Put, &v1.PutHerdRequest{Herd: &v1.Herd{Name: "undone"}})
+	w.must(err)
+	w.event("the operator restores %s", saved.Uri)
+	w.await("the restore", func(ctx context.Context) error {
+		return inprocess.ErrOf(backup.Restore(ctx, w.api, saved.Uri, "", io.Discard))
+	})
+	w.awaitHealthy()
+	if _, err := call(ctx, herds.Get, &v1.GetHerdRequest{Name: "undone"}); !errors.Is(err, errs.NotFound) {
+		w.violation("a later change has survived the restore: %v", err)
+	}
+	if w.awaitBackup().Time.AsTime().Before(saved.Time.AsTime()) {
+		w.violation("the restore has taken back the list of backups")
+	}
+}
+
+func (w *workload) rotateKeyOfBackups() {
+	before := w.awaitBackup()
+	w.must(w.rotateKey(w.t.Context(), w.newRandom()))
+	if w.awaitBackup().RecoveryKeyId == before.RecoveryKeyId {
+		w.violation("the newest backup needs the former recovery key")
+	}
+}
+
+func TestBlobsAndBackupsUnderFaults(t *testing.T) {
+	forSeeds(t, 2, func(c *cluster) {
+		c.start(3, 1)
+		w := c.newWorkload()
+		defer c.oracle.disrupt()()
+		c.startBackups()
+		for _, fault := range shuffled(c.random, []func(){
+			w.damageBlob, w.loseBlob, w.unmountBackups, w.interruptBackup, w.damageSavedArtifact, w.restoreAutomaticBackup, w.rotateKeyOfBackups,
+		}) {
+			_, err := w.submitRun(c.t.Context(), w.bundles[0], 1)
+			c.must(err)
+			w.checkRuns()
+			fault()
+			c.awaitBackup()
+			c.awaitFinding("backups", doctor.OK)
+			c.awaitFinding("artifacts", doctor.OK)
+		}
+		c.checkRecoveryStartsANewFolder()
+	})
+}
+
+func (c *cluster) checkRecoveryStartsANewFolder() {
+	old := filepath.Dir(c.awaitBackup().Uri)
+	list := func() []string {
+		files, err := filepath.Glob(old + "/*.barn")
+		c.must(err)
+		return files
+	}
+	for _, n := range c.controls[1:] {
+		c.switchOff(n)
+	}
+	time.Sleep(10 * time.Second)
+	before := list()
+	if len(before) < keptBackups || len(before) > keptBackups+1 {
+		c.violation("the store has the backups %v", before)
+	}
+	c.recoverFrom(c.controls[0])
+	if b := c.awaitBackup(); filepath.Dir(b.Uri) == old || b.LostArtifacts > 0 || !slices.Equal(list(), before) {
+		c.violation("after the recovery, the backup is %v, and the old folder has %v", b, list())
+	}
+}
