@@ -70,7 +70,7 @@ func (a *authenticator) verifyConnection(s tls.ConnectionState) error {
 		err, renewable = terr, true
 	}
 	r, verr := a.view()
-	if errors.Is(verr, barn.ErrClosed) {
+	if errors.Is(verr, errs.Unavailable) {
 		return nil // Every call fails as unavailable. A client would not retry after a rejected certificate.
 	} else if verr != nil {
 		return verr
@@ -317,6 +317,12 @@ func stateView(b *barn.Barn) func() (barn.Reader, error) {
 		v, err := b.View(context.Background(), barn.Stale)
 		if err != nil {
 			return nil, err
+		}
+		if damage := b.Rebuilding(); damage != "" {
+			if _, ok := v.Get(identity.ClusterKey); !ok { // It would know no revocation.
+				return nil, errs.E(errs.Unavailable, "", "this control node has discarded its damaged state: %s", damage).
+					WithHint("it copies the state from a leader; if no other control node is left, run `runink cluster bootstrap --from BACKUP`")
+			}
 		}
 		return v, nil
 	}

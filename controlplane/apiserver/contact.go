@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/internal/node/nodecfg"
@@ -67,8 +68,27 @@ func (s *server) announce(ctx context.Context, self *v1.ControlLocation) error {
 			})
 		}
 	}
+	if s.host.Barn.Rebuilding() != "" { // It knows no members without its log.
+		recorded, err := s.recordedAddresses(ctx)
+		if err != nil {
+			s.log.Warn("cannot read the addresses of the control nodes", "err", err)
+		}
+		visit(recorded)
+	}
 	visit(slices.Concat(peers.ControlAddresses(), s.o.Config.Join))
 	return g.Wait()
+}
+
+func (s *server) recordedAddresses(ctx context.Context) (all []string, _ error) {
+	v, err := s.host.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := identity.ControlNodes(v)
+	for _, n := range nodes {
+		all = append(all, replica.APIAddresses(n)...)
+	}
+	return all, err
 }
 
 func (s *server) location() *v1.ControlLocation {

@@ -314,7 +314,7 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, reg *barn.Registry,
 	srv, cli := pki.MutualTLS(s.o.NodeDir.Roots, iss.Certificate, s.o.CertificateTime, accept)
 	conf := barn.Config{
 		ID: m.RaftID, Dir: s.o.BarnDir, Registry: reg, TimeScale: s.o.Config.TimeScale, Logger: s.log,
-		Fatal: s.stop, Recovery: s.recovery,
+		Fatal: s.stop, Recovery: s.recovery, OnTrial: s.o.OnTrial,
 		Transport: barn.Transport{
 			Listen: s.o.RaftListen, Server: srv, Client: cli, Network: s.o.Network,
 			Reverify: func(c tls.ConnectionState) error {

@@ -61,7 +61,7 @@ func runHooks(serviceSet service.Set) lifecycle.Hooks {
 func (s *server) openStores() (err error) {
 	h := s.host
 	blobs := artifacts.Config{
-		Dir: s.o.BlobDir, Node: h.Node, Barn: h.Barn, Members: h.Peers.Members, Peer: h.Peers.Conn, Leader: h.Peers.LeaderConn,
+		Dir: s.o.BlobDir, Node: h.Node, Barn: h.Barn, Members: h.Peers.Members, Voters: h.Peers.Voters, Peer: h.Peers.Conn, Leader: h.Peers.LeaderConn,
 		TimeScale: h.TimeScale, Log: h.Log,
 		Keys: func(v barn.View) ([]byte, error) {
 			keys, _, err := h.Secrets.ClusterSecret(v, artifacts.KeysPath)

@@ -38,6 +38,8 @@ type Config struct {
 	// Reserve is the number of bytes to leave free on the disk, in addition to Barn's reserve. Optional; the default
 	// is 64 MiB.
 	Reserve uint64
+	// Voters is Members without the spares. Optional.
+	Voters func() []string
 	// Grace is the age at which an unreferenced blob may be collected. Optional; the default is 1 h.
 	Grace time.Duration
 	// ScrubInterval is the time between the starts of two scrubs. Optional; the default is a week.
@@ -73,6 +75,9 @@ type Store struct {
 func New(cfg Config) (*Store, error) {
 	if cfg.Reserve == 0 {
 		cfg.Reserve = 64 << 20
+	}
+	if cfg.Voters == nil {
+		cfg.Voters = cfg.Members
 	}
 	if cfg.Grace == 0 {
 		cfg.Grace = time.Hour
@@ -158,10 +163,10 @@ func (s *Store) store(ctx context.Context, in incoming, next Source) (int, error
 		return 0, err
 	}
 	copies, err := s.replicate(ctx, in.digest, in.size, in.temporary)
-	if err != nil || !in.temporary {
+	if err != nil {
 		return copies, err
 	}
-	// Restart the temporary blob's lifetime. The caller assumes that the lifetime begins with the response, but a
+	// Restart the lifetime of a temporary or just deleted blob. The caller assumes that the lifetime begins with the response, but a
 	// slow replication may have used up part of it.
 	if _, isLocal, err := s.disk.promise(in.digest, s.TemporaryTTL()); err != nil || isLocal {
 		return copies, err
@@ -236,12 +241,11 @@ func (s *Store) receive(ctx context.Context, in incoming, next Source) (err erro
 	return w.commit()
 }
 
-// replicate copies a local blob to other control nodes until as many have it as a quorum needs. It sends to all members
+// replicate copies a local blob to other control nodes until a majority has it. It sends to all voters
 // concurrently. Members that do not get a copy now pull one in the background later.
 func (s *Store) replicate(ctx context.Context, digest string, size int64, temporary bool) (int, error) {
-	members := s.cfg.Members()
-	spares := len(s.cfg.Barn.Members()) - s.cfg.Barn.Voters()
-	need := (len(members)-spares)/2 + 1
+	members := s.cfg.Voters()
+	need := len(members)/2 + 1
 	copies := 1
 	if copies >= need {
 		return copies, nil

@@ -3,6 +3,7 @@ package barn
 import (
 	"context"
 	"errors"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,8 @@ import (
 type ackTransport struct {
 	raft.Transport
 	hung atomic.Bool
+	// copies has the IDs of the peers that were sent a snapshot since the replicas last agreed.
+	copies sync.Map
 
 	mu      sync.Mutex
 	peers   map[raft.ServerID]ack
@@ -66,6 +69,15 @@ func (t *ackTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress
 		t.record(id, ack{args.Term, sent, resp.LastLog, decodeReport(resp.Addr)}, isHeartbeat)
 	}
 	return nil
+}
+
+// InstallSnapshot implements raft.Transport.
+func (t *ackTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	err := t.Transport.InstallSnapshot(id, target, args, resp, data)
+	if err == nil {
+		t.copies.Store(string(id), true)
+	}
+	return err
 }
 
 func (t *ackTransport) record(id raft.ServerID, a ack, isHeartbeat bool) {

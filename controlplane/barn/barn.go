@@ -31,6 +31,9 @@ type Config struct {
 	Transport Transport
 	// Recovery is optional.
 	Recovery *Recovery
+	// OnTrial reports whether the node may roll back to its previous release. No rebuild begins meanwhile, because release
+	// 0.4 would vote with an empty log. Optional.
+	OnTrial func() bool
 	// TimeScale multiplies every timeout. Optional; the default is 1.
 	TimeScale retry.Scale
 	// Logger is optional.

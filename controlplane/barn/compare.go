@@ -36,10 +36,14 @@ func (b *Barn) Compare(ctx context.Context) Comparison {
 	return b.compare(ctx, b.hash.Load().Index != b.fsm.published.Load().index)
 }
 
-// VerifyState returns errs.Unavailable if this leader's state differs from the majority's, and so must not be backed up.
+// VerifyState returns an error if this leader's state may be wrong, and so must not be backed up.
 func (b *Barn) VerifyState(ctx context.Context) error {
-	if slices.Contains(b.Compare(ctx).Differing, b.id) {
-		return errs.E(errs.Unavailable, "compare replicas", "%w", ErrDamaged).WithHint("try again; another control node takes over")
+	const op = "compare replicas"
+	switch c := b.Compare(ctx); {
+	case c.Undecided:
+		return errs.E(errs.Corrupt, op, "the states of the control nodes differ").WithHint("run `runink doctor`; `runink cluster snapshot --stale` saves one node's state")
+	case slices.Contains(c.Differing, b.id):
+		return errs.E(errs.Unavailable, op, "%w", ErrDamaged).WithHint("try again; another control node takes over")
 	}
 	return nil
 }
@@ -51,7 +55,7 @@ func (b *Barn) compare(ctx context.Context, wanted bool) Comparison {
 	if err := b.refreshHashes(ctx, wanted); err != nil {
 		b.log.Debug("the replicas have no new hashes", "err", err)
 	}
-	return compareHashes(b.Replicas(), b.hash.Load().stateHash)
+	return b.compareHashes()
 }
 
 func (b *Barn) refreshHashes(ctx context.Context, wanted bool) error {
@@ -95,7 +99,9 @@ func (b *Barn) awaitHashes(ctx context.Context) error {
 	}
 }
 
-func compareHashes(replicas []Replica, own stateHash) Comparison {
+// compareHashes gives no vote to a fresh copy of the leader's state, which would confirm the leader's own damage.
+func (b *Barn) compareHashes() Comparison {
+	replicas, own := b.Replicas(), b.hash.Load().stateHash
 	hashes, votes, voters := map[string]stateHash{}, map[stateHash]int{}, 0
 	for _, r := range replicas {
 		if r.Responsive && r.hash.Index == own.Index {
@@ -103,6 +109,8 @@ func compareHashes(replicas []Replica, own stateHash) Comparison {
 		}
 		if r.Voter {
 			voters++
+		}
+		if _, isCopy := b.acks.copies.Load(r.ID); r.Voter && !isCopy {
 			votes[hashes[r.ID]]++
 		}
 	}
@@ -112,7 +120,11 @@ func compareHashes(replicas []Replica, own stateHash) Comparison {
 			right, decided = hash, true
 		}
 	}
+	compared := len(hashes)
 	maps.DeleteFunc(hashes, func(_ string, hash stateHash) bool { return hash == right })
+	if len(hashes) == 0 && own.Index > 0 && (decided || compared >= voters) {
+		b.acks.copies.Clear()
+	}
 	return Comparison{Differing: slices.Sorted(maps.Keys(hashes)), Undecided: !decided && len(hashes) > 0, hashes: hashes}
 }
 

@@ -2,7 +2,6 @@ package barn
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -144,25 +143,24 @@ type guardedLog struct {
 	b *Barn
 }
 
-// GetLog reports some entries as compacted, so that the leader sends a snapshot instead.
+// GetLog reports some entries as compacted, so that the leader sends the snapshot instead. It must never do so for an entry
+// after the snapshot, because a follower adopts even an outdated snapshot's members.
 func (g guardedLog) GetLog(index uint64, l *raft.Log) error {
-	if !g.b.started.Load() {
-		return g.LogStore.GetLog(index, l)
-	}
-	// An empty replica must get this replica's state, not what its own release makes of the log.
-	if index == 1 && g.b.raft.AppliedIndex() > 0 {
-		if snapshot, err := g.b.snaps.newest(); err != nil || snapshot != nil {
-			return cmp.Or(err, raft.ErrLogNotFound)
-		}
-	}
 	err := g.LogStore.GetLog(index, l)
-	if err == nil || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, wal.ErrClosed) {
+	if err == nil && index > 1 || !g.b.started.Load() || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, wal.ErrClosed) {
 		return err
 	}
-	if index > g.b.raft.AppliedIndex() { // Raft would panic.
-		g.b.health.fail(fmt.Errorf("%w: log entry %d: %w", ErrDamaged, index, err))
+	applied := index <= g.b.raft.AppliedIndex()
+	snapshot, listErr := g.b.snaps.newest()
+	switch {
+	case applied && snapshot != nil && index <= snapshot.Index:
+		// This includes an intact first entry: an empty replica must get this state, not what its release makes of the log.
+		return raft.ErrLogNotFound
+	case err == nil:
+	case applied && g.b.raft.State() == raft.Leader:
+		g.b.snaps.requestScrub()
+	default: // Raft would panic, or reject all appends.
+		g.b.health.fail(fmt.Errorf("%w: log entry %d: %w", ErrDamaged, index, errors.Join(err, listErr)))
 	}
-	g.b.log.Warn("cannot read an applied log entry", "index", index, "err", err)
-	g.b.snaps.requestScrub()
-	return raft.ErrLogNotFound
+	return err
 }

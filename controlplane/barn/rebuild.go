@@ -43,10 +43,11 @@ type rebuild struct {
 	Reason   string   `json:"reason"`
 	SetAside []string `json:"set_aside,omitempty"` // files that are still to be moved
 	Target   Entry    `json:"target,omitzero"`     // the entry that ends the rebuild; zero until a leader is accepted
+	Earlier  Entry    `json:"earlier,omitzero"`    // the Target of a rebuild that new damage has interrupted
 }
 
 func (r *rebuild) isComplete(last Entry) bool {
-	return r.Target.Term > 0 && (last.Term > r.Target.Term || last.Term == r.Target.Term && last.Index >= r.Target.Index)
+	return r.Target.Term > 0 && !last.isBefore(r.Target) && !last.isBefore(r.Earlier)
 }
 
 func rebuildOfLog(reason error) *rebuild {
@@ -66,6 +67,12 @@ func (b *Barn) Rebuilding() string {
 }
 
 func (b *Barn) saveRebuild(r *rebuild) error {
+	if previous := b.rebuild.Load(); previous != nil {
+		r.Earlier = previous.Earlier
+		if r.Earlier.isBefore(previous.Target) {
+			r.Earlier = previous.Target
+		}
+	}
 	data, err := json.Marshal(r)
 	if err == nil {
 		err = fsx.WriteFileAtomic(filepath.Join(b.dir, rebuildFile), data, 0o600)
@@ -129,7 +136,7 @@ func (b *Barn) finishRebuild(ctx context.Context) {
 			break
 		}
 	}
-	if err := errors.Join(os.RemoveAll(filepath.Join(b.dir, damagedDir)), os.Remove(filepath.Join(b.dir, rebuildFile))); err != nil {
+	if err := os.Remove(filepath.Join(b.dir, rebuildFile)); err != nil {
 		b.health.fail(errs.Wrap("finish rebuild", err))
 	}
 	b.rebuild.Store(nil)

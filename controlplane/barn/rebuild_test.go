@@ -155,21 +155,15 @@ func TestOperatorSettlesAnUndecidedComparison(t *testing.T) {
 	for _, n := range c.nodes {
 		n.start()
 	}
-	eventually(t, "the order to rebuild", func() bool {
-		b := c.leader(nil).barn()
-		result := b.Compare(t.Context())
-		if len(result.Differing) < 2 {
-			return false
-		}
-		if err := b.Rebuild(t.Context(), b.id, "operator", ""); !result.Undecided || err == nil {
-			t.Fatalf("got %+v, and %v for a rebuild of the leader", result, err)
-		}
-		err := b.Rebuild(t.Context(), result.Differing[0], "operator", "")
-		return err == nil || errors.Is(err, ErrUnknownOutcome)
-	})
 	var uids []string
+	orders := 0
 	eventually(t, "one value", func() bool {
 		c.restartDamaged()
+		b := c.leader(nil).barn()
+		if result := b.Compare(t.Context()); result.Undecided && b.VerifyState(t.Context()) != nil {
+			t.Logf("rebuilding %s: %v", result.Differing[0], b.Rebuild(t.Context(), result.Differing[0], "operator", ""))
+			orders++
+		}
 		uids = nil
 		for _, n := range c.nodes {
 			v, _ := n.barn().fsm.published.Load().kv.Get("uid")
@@ -178,6 +172,9 @@ func TestOperatorSettlesAnUndecidedComparison(t *testing.T) {
 		return len(slices.Compact(uids)) == 1
 	})
 	c.awaitEqual(uids[0])
+	if orders == 0 {
+		t.Error("no operator was asked")
+	}
 }
 
 func (n *node) loseLog() {
@@ -232,7 +229,7 @@ func TestSoleReplicaRecoversFromItsTables(t *testing.T) {
 func TestScrubReplacesDamagedFiles(t *testing.T) {
 	c := newVersionedCluster(t, 1)
 	n := c.nodes[0]
-	for _, file := range []string{snapshotState, "meta.json", metaChecksumFile} {
+	for _, file := range []string{snapshotState, snapshotMeta, metaChecksumFile} {
 		b := n.barn()
 		noError(t, b.raft.ReloadConfig(raft.ReloadableConfig{SnapshotInterval: time.Hour, SnapshotThreshold: 100, HeartbeatTimeout: time.Second, ElectionTimeout: time.Second}))
 		c.write("before=" + file)

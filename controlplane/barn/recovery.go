@@ -75,6 +75,9 @@ func (b *Barn) appendRecovery(r *Recovery) error {
 		}
 		entries = append(entries, &raft.Log{Type: raft.LogCommand, Data: data})
 	}
+	if r := b.rebuild.Load(); r != nil {
+		term = max(term, r.Target.Term, r.Earlier.Term)
+	}
 	term += skippedTerms
 	for i, e := range entries {
 		e.Index, e.Term, e.AppendedAt = last+1+uint64(i), term, r.Command.Time
@@ -117,6 +120,10 @@ func applySkipIndexes(tx *Tx, _ Meta, _ []byte) ([]byte, error) {
 type Entry struct {
 	Term, Index uint64    // as Raft counts them
 	Time        time.Time // when a leader appended it; zero if it is only in a snapshot
+}
+
+func (e Entry) isBefore(other Entry) bool {
+	return e.Term < other.Term || e.Term == other.Term && e.Index < other.Index
 }
 
 // LastEntry returns the last entry that this replica has stored.

@@ -2,7 +2,9 @@ package barn
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -31,34 +34,64 @@ func metaChecksum(m *raft.SnapshotMeta) []byte {
 }
 
 // List implements raft.SnapshotStore. It omits snapshots whose metadata is damaged.
-func (s snapshotStore) List() ([]*raft.SnapshotMeta, error) {
-	all, err := s.SnapshotStore.List()
-	all = slices.DeleteFunc(all, func(m *raft.SnapshotMeta) bool {
-		checksum, err := os.ReadFile(filepath.Join(s.dir, m.ID, metaChecksumFile))
-		if errors.Is(err, fs.ErrNotExist) {
-			_, err = os.Stat(filepath.Join(s.dir, m.ID, snapshotState))
-			return err != nil || !strings.HasPrefix(m.ID, fmt.Sprintf("%d-%d-", m.Term, m.Index))
-		}
-		return !bytes.Equal(checksum, metaChecksum(m))
-	})
-	if dirs, dirErr := os.ReadDir(s.dir); dirErr != nil || len(all) < min(len(dirs), snapshotsKept) {
+func (s snapshotStore) List() (intact []*raft.SnapshotMeta, _ error) {
+	intact, damaged, err := s.classify()
+	if len(damaged) > 0 {
 		s.requestScrub()
 	}
-	return all, err
+	return intact, err
+}
+
+// classify returns the intact snapshots, newest first, and the directories of the others. Raft's own list would also omit
+// a snapshot after a passing error of the disk.
+func (s snapshotStore) classify() (intact []*raft.SnapshotMeta, damaged []string, _ error) {
+	entries, err := os.ReadDir(s.dir)
+	for _, entry := range entries {
+		dir := filepath.Join(s.dir, entry.Name())
+		if !entry.IsDir() || strings.HasSuffix(dir, unfinishedSuffix) {
+			continue
+		}
+		switch m, err := readMeta(dir); {
+		case err == nil:
+			intact = append(intact, m)
+		case readErrorKind(err) == errs.Corrupt:
+			damaged = append(damaged, dir)
+		default:
+			return nil, nil, err
+		}
+	}
+	slices.SortFunc(intact, func(a, b *raft.SnapshotMeta) int {
+		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index), cmp.Compare(b.ID, a.ID))
+	})
+	return intact, damaged, err
+}
+
+func readMeta(dir string) (*raft.SnapshotMeta, error) {
+	data, err := os.ReadFile(filepath.Join(dir, snapshotMeta))
+	if err != nil {
+		return nil, err
+	}
+	m := new(raft.SnapshotMeta)
+	if err := json.Unmarshal(data, m); err != nil {
+		return nil, err
+	}
+	if m.ID != filepath.Base(dir) || !strings.HasPrefix(m.ID, fmt.Sprintf("%d-%d-", m.Term, m.Index)) {
+		return nil, errors.New("wrong name")
+	}
+	checksum, err := os.ReadFile(filepath.Join(dir, metaChecksumFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return m, nil
+	} else if err == nil && !bytes.Equal(checksum, metaChecksum(m)) {
+		return nil, errors.New("wrong checksum")
+	}
+	return m, err
 }
 
 // removeUnlisted removes the snapshots that List omits, which Raft might keep for ever.
 func (s snapshotStore) removeUnlisted() error {
-	dirs, dirErr := os.ReadDir(s.dir) // first, so that a snapshot that is finished meanwhile is kept
-	listed, err := s.List()
-	if err := errors.Join(dirErr, err); err != nil {
-		return err
-	}
-	for _, dir := range dirs {
-		isListed := slices.ContainsFunc(listed, func(m *raft.SnapshotMeta) bool { return m.ID == dir.Name() })
-		if !isListed && !strings.HasSuffix(dir.Name(), unfinishedSuffix) {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(s.dir, dir.Name())))
-		}
+	_, damaged, err := s.classify()
+	for _, dir := range damaged {
+		err = errors.Join(err, os.RemoveAll(dir))
 	}
 	return err
 }

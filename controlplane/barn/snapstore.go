@@ -39,6 +39,7 @@ const (
 	snapshotsDir     = "snapshots"
 	unfinishedSuffix = ".tmp"
 	snapshotState    = "state.bin"
+	snapshotMeta     = "meta.json"
 )
 
 // openSnapshots opens the snapshot store in a replica's directory. It removes any partial snapshot left by a crash,

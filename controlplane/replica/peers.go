@@ -182,9 +182,15 @@ func (p *Peers) ByRaftID(id string) (identity.Node, bool) {
 // Members returns the node names of all Raft group members. A member may have no node record on this replica,
 // because the node was removed or has rejoined, or because this replica is behind. Such a member is listed under its
 // Raft ID. It is unreachable, but still counts towards the size of a majority.
-func (p *Peers) Members() []string {
-	var out []string
-	for _, m := range p.barn.Members() {
+func (p *Peers) Members() []string { return p.namesOf(p.barn.Members()) }
+
+// Voters is like Members, but omits those that do not vote.
+func (p *Peers) Voters() []string {
+	return p.namesOf(slices.DeleteFunc(p.barn.Members(), func(m barn.Member) bool { return !m.Voter }))
+}
+
+func (p *Peers) namesOf(members []barn.Member) (out []string) {
+	for _, m := range members {
 		name := m.ID
 		if n, ok := p.ByRaftID(m.ID); ok {
 			name = n.Name

@@ -40,7 +40,7 @@ func (s *server) snapshot(req *v1.SnapshotRequest, stream grpc.ServerStreamingSe
 		return err
 	}
 	defer release()
-	if err := s.h.Barn.VerifyState(ctx); err != nil {
+	if err := s.h.Barn.VerifyState(ctx); err != nil && mode != barn.Stale {
 		return err
 	}
 	if err := CheckBackupAllowed(v); err != nil {
