@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/apiserver/rest"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/trust/pki"
@@ -320,8 +321,7 @@ func stateView(b *barn.Barn) func() (barn.Reader, error) {
 		}
 		if damage := b.Rebuilding(); damage != "" {
 			if _, ok := v.Get(identity.ClusterKey); !ok { // It would know no revocation.
-				return nil, errs.E(errs.Unavailable, "", "this control node has discarded its damaged state: %s", damage).
-					WithHint("it copies the state from a leader; if no other control node is left, run `runink cluster bootstrap --from BACKUP`")
+				return nil, replica.Emptied(damage)
 			}
 		}
 		return v, nil

@@ -20,12 +20,7 @@ func NoLeader(replica *v1.ClusterStatusResponse) *v1.HealthProblem {
 // VotersAway returns a problem for each voter that does not respond to the leader.
 func VotersAway(leader *v1.ClusterStatusResponse) (problems []*v1.HealthProblem) {
 	for _, node := range leader.GetVotersAway() {
-		problems = append(problems, &v1.HealthProblem{
-			Check: ControlPlane, Severity: Critical, Node: node,
-			Reason:  "a voting control node is unavailable: " + node,
-			Advice:  "start " + node + "; only if it is lost for good, remove it and then add another control node",
-			Command: "runink node remove " + node,
-		})
+		problems = append(problems, MemberAway(node))
 	}
 	return problems
 }
@@ -43,4 +38,14 @@ func NodeCertificate(node string, expires, now time.Time) []*v1.HealthProblem {
 		Severity: Critical, Node: node, Reason: "the certificate of " + node + " expires soon and has not been renewed",
 		Advice: "the node's log has the reason", Command: "runink node logs " + node,
 	}}
+}
+
+// MemberAway returns the problem of a control node that does not respond to the leader.
+func MemberAway(node string) *v1.HealthProblem {
+	return &v1.HealthProblem{
+		Check: ControlPlane, Severity: Critical, Node: node,
+		Reason:  "a control node is unavailable: " + node,
+		Advice:  "start " + node + ", or check its console; only if it is lost for good, remove it and then add another control node",
+		Command: "runink node remove " + node,
+	}
 }

@@ -7,6 +7,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/replica"
 )
 
 // statusTimeout is how long a control node may take to respond before it is considered unreachable. The time scale
@@ -67,7 +68,9 @@ func (s *server) queryReplicas(ctx context.Context, ids []string) map[string]*v1
 		}
 		wg.Go(func() {
 			st, err := s.h.Peers.StatusOf(ctx, s.memberName(id), statusTimeout)
-			if err != nil {
+			if damage := replica.DamageIn(err); damage != "" {
+				st = &v1.ClusterStatusResponse{AnsweredBy: s.memberName(id), Rebuilding: damage}
+			} else if err != nil {
 				return // unreachable
 			}
 			mu.Lock()
