@@ -132,7 +132,13 @@ func (n *Node) create(ctx context.Context, disk string, number int) error {
 	if err := errors.Join(netlink.LinkSetMaster(n.port, bridge), netlink.LinkSetUp(n.port)); err != nil {
 		return err
 	}
-	const up = "ip link set lo up && ip link set eth0 up && ip address add \"$1\" dev eth0"
+	return n.Renumber(ctx, n.Address)
+}
+
+// Renumber replaces the node's address. Its components use the new one after the next Boot.
+func (n *Node) Renumber(ctx context.Context, address netip.Addr) error {
+	n.Address = address
+	const up = "ip link set lo up && ip link set eth0 up && ip -4 address flush dev eth0 && ip address add \"$1\" dev eth0"
 	if out, err := n.command(ctx, "sh", "-c", up, "up", n.Address.String()+"/24").CombinedOutput(); err != nil {
 		return fmt.Errorf("configure the network of %s: %w\n%s", n.Name, err, out)
 	}
@@ -371,6 +377,20 @@ func (n *Node) WalkFiles(visit func(name string, content []byte)) error {
 		}
 	}
 	return nil
+}
+
+// EditFiles rewrites each file under a directory of the node's disk.
+func (n *Node) EditFiles(dir string, edit func(content []byte) []byte) error {
+	return filepath.WalkDir(n.root(filepath.Join(nodecfg.StateDir, dir)), func(path string, e os.DirEntry, err error) error {
+		if err != nil || !e.Type().IsRegular() {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(path, edit(content), 0)
+	})
 }
 
 // FillDisk fills the node's disk until only freeBytes remain. FreeDisk undoes this.

@@ -54,6 +54,7 @@ type cluster struct {
 	faults     int            // injected so far
 	controls   []*controlNode // the members
 	workers    []*workerNode
+	submitHost *node
 }
 
 func newCluster(t *testing.T, h *history, seed uint64) *cluster {
@@ -145,7 +146,12 @@ func (c *cluster) addSubmitHost() {
 	n := c.newNode("login", nodecfg.RoleWorker)
 	n.join()
 	c.label(n.name, "submit-host")
-	c.login = c.dial(pki.ClientOptions{Root: c.root.Cert(), Now: time.Now, Certificate: n.identity().TLSCertificate})
+	c.submitHost = n
+	c.dialAsSubmitHost()
+}
+
+func (c *cluster) dialAsSubmitHost() {
+	c.login = c.dial(pki.ClientOptions{Root: c.root.Cert(), Now: time.Now, Certificate: c.submitHost.identity().TLSCertificate})
 }
 
 func (c *cluster) label(node, key string) {

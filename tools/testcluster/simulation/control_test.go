@@ -68,7 +68,9 @@ func (c *cluster) removeControl(n *controlNode) {
 		}
 		return err
 	})
-	n.powerOff()
+	if n.isUp() {
+		n.powerOff()
+	}
 }
 
 func (n *controlNode) startProcess() {

@@ -25,6 +25,7 @@ type oracle struct {
 	leaders        map[uint64]string // by term
 	lastLeader     string
 	states         map[uint64]replicaState // by log index
+	mayDiffer      bool
 	executions     map[string][]*execution // by work
 	impairments    map[*node]impairment
 	disruptions    int
@@ -69,6 +70,14 @@ func (o *oracle) elected(node string, term uint64) {
 	o.calmSince = time.Now()
 }
 
+// forgetTerms is for a cluster that continues without its log, and so may repeat terms and indexes.
+func (o *oracle) forgetTerms() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	clear(o.leaders)
+	clear(o.states)
+}
+
 // leader returns the winner of the last election.
 func (o *oracle) leader() string {
 	o.mu.Lock()
@@ -88,11 +97,22 @@ func (o *oracle) applied(node string, v barn.View) {
 	})
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if o.mayDiffer {
+		return
+	}
 	if other, ok := o.states[v.Index()]; ok && other.hash != h.Sum64() {
 		o.violation("%s and %s have different states at index %d\n%[1]s has:\n%[4]s%[2]s has:\n%[5]s",
 			other.node, node, v.Index(), valuesOnlyIn(other.view, v), valuesOnlyIn(v, other.view))
 	}
 	o.states[v.Index()] = replicaState{node, h.Sum64(), v}
+}
+
+// expectDifferences suspends or resumes the check of applied.
+func (o *oracle) expectDifferences(expected bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.mayDiffer = expected
+	clear(o.states)
 }
 
 // valuesOnlyIn lists what a has and b lacks. The revisions show at which entry two replicas diverged.

@@ -18,26 +18,7 @@ func TestControlNodesAreRenumbered(t *testing.T) {
 		c.must(err)
 		time.Sleep(5 * time.Second)
 
-		moved := shuffled(c.random, c.controls)[:1+c.seed%3]
-		addresses := []netip.Addr{c.newAddress()}
-		var restart repairs
-		for _, n := range moved {
-			restart = append(restart, c.switchOff(n)...)
-			<-n.process.exited
-			if c.seed%2 == 1 {
-				addresses = append(addresses, n.address)
-			} else {
-				addresses = append(addresses, c.newAddress())
-			}
-		}
-		for i, n := range moved {
-			c.event("%s moves from %v to %v", n, n.address, addresses[i])
-			n.address = addresses[i]
-		}
-		if len(moved) == len(c.controls) {
-			c.pointAllNodesAt(pick(c.random, c.apiAddresses()))
-		}
-		restart.run()
+		c.renumber(shuffled(c.random, c.controls)[:1+c.seed%3], c.seed%2 == 1)
 		c.awaitHealthy()
 		w.checkJobs()
 		c.checkRanOnce(jobName(job))
@@ -54,6 +35,28 @@ func TestControlNodesAreRenumbered(t *testing.T) {
 	})
 }
 
+func (c *cluster) renumber(moved []*controlNode, reuse bool) {
+	addresses := []netip.Addr{c.newAddress()}
+	var restart repairs
+	for _, n := range moved {
+		restart = append(restart, c.switchOff(n)...)
+		<-n.process.exited
+		if reuse {
+			addresses = append(addresses, n.address)
+		} else {
+			addresses = append(addresses, c.newAddress())
+		}
+	}
+	for i, n := range moved {
+		c.event("%s moves from %v to %v", n, n.address, addresses[i])
+		n.address = addresses[i]
+	}
+	if len(moved) == len(c.controls) {
+		c.pointAllNodesAt(pick(c.random, c.apiAddresses()))
+	}
+	restart.run()
+}
+
 func (c *cluster) pointAllNodesAt(address string) {
 	for _, w := range c.workers {
 		w.killProcess()
@@ -63,4 +66,5 @@ func (c *cluster) pointAllNodesAt(address string) {
 		n.config.Join = []string{address}
 	}
 	c.api = c.dialAsOperator()
+	c.dialAsSubmitHost()
 }
