@@ -107,7 +107,7 @@ const horizon = 366 * 24 * 60 * 60
 
 func (w *workingState) eligible(n *node, g *Group, labels []string, start int64) bool {
 	_, blocked := staticObstacle(n, labels)
-	return !blocked && !(g.Terms.isJob() && n.wouldIsolate(g)) && n.inReservation(g.Terms) && n.conflictingReservation(g.Terms, min(start, w.st.now+horizon)) == nil
+	return !blocked && n.Backfill == 0 && !(g.Terms.isJob() && n.wouldIsolate(g)) && n.inReservation(g.Terms) && n.conflictingReservation(g.Terms, min(start, w.st.now+horizon)) == nil
 }
 
 func (o *projection) eligible(n *node, set int) bool {
@@ -270,7 +270,7 @@ func (w *workingState) lacksNodes(g *Group, within *nodeSet) bool {
 	d, sets := g.Division, smallestSets(g)
 	lacks := func(labels []string, needs Resources, nodes, tasks int) bool {
 		w.index.eachIn(within, labels, 0, func(n *node) bool {
-			if needs.FirstShortfall(n.Capacity) == "" {
+			if n.Backfill == 0 && needs.FirstShortfall(n.Capacity) == "" {
 				if nodes--; tasks > 0 {
 					tasks -= d.Capacity(n.Capacity)
 				}
@@ -395,4 +395,16 @@ func (o *projection) assignOnEmptyNodes() []*node {
 		return nil
 	}
 	return nodes
+}
+
+// delaysReboot reports whether a group must stay off a node that reboots when it is idle. Only a job that is due to end
+// before one of the node's jobs may start. It must also be short, because most jobs end long before their time limits.
+func (n *node) delaysReboot(t *Terms, now int64) bool {
+	if n.Backfill == 0 {
+		return false
+	}
+	if !t.isJob() || t.Limit == 0 || t.Limit > n.Backfill {
+		return true
+	}
+	return !slices.ContainsFunc(n.backfillSlots, func(p *slot) bool { return p.Terms.isJob() && p.endTime() >= t.endTime(now) })
 }

@@ -92,7 +92,7 @@ func (p *pass) keepWaiting(waiting *waitingGroup, g Group, u *Unplaced) {
 	if !g.Stuck {
 		q.reasonsChanged = q.reasonsChanged || l.unplaced == nil || l.unplaced.Summary != u.Summary
 		l.unplaced, p.unplaced = u, append(p.unplaced, *u)
-		l.nodesDown = !plans && g.Terms.isJob() && u.hasObstacle("cordoned", "draining", "lost", "unhealthy") &&
+		l.nodesDown = !plans && g.Terms.isJob() && u.hasObstacle("cordoned", "draining", "lost", "unhealthy", Rebooting) &&
 			!u.hasObstacle("stopping", "asleep", "waking") && p.w.lacksNodes(&g, nil)
 	}
 	if !g.Stuck || plans {

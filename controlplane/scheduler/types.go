@@ -20,6 +20,9 @@ type Node struct {
 	// Unlinked means that the node's slices cannot reach slices on other nodes. Such a node runs either an entire
 	// group or no part of it.
 	Unlinked bool `json:",omitempty"`
+	// Backfill is set on a node that reboots when it is idle. It is the longest time limit, in seconds, of a job that
+	// may still start there; see delaysReboot.
+	Backfill int64 `json:",omitempty"`
 }
 
 // wouldIsolate reports whether a slice of job on n would be unable to reach the job's other slices, which run on
@@ -110,6 +113,9 @@ const (
 	PartitionClosed     = "partition"
 	PartitionDeleted    = "partition-deleted"
 )
+
+// Rebooting is the Reason.Dimension for a node that a rollout drains or restarts.
+const Rebooting = "rebooting"
 
 // NoLink is the Reason.Dimension for a slice that is blocked by an Unlinked node.
 const NoLink = "wireguard"

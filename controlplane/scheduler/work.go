@@ -157,6 +157,9 @@ func staticObstacle(n *node, labels []string) (Reason, bool) {
 // Unless detailed is set, the amounts and times are not formatted. A search checks every node, and formatting a
 // shortfall costs more than detecting it.
 func (w *workingState) capacityObstacle(n *node, t *Terms, needs, taken Resources, detailed bool) (r Reason, blocked bool) {
+	if n.delaysReboot(t, w.st.now) {
+		return Reason{Dimension: Rebooting}, true
+	}
 	if !n.inReservation(t) {
 		return Reason{Dimension: "reservation", Wanted: t.Reservation}, true
 	}
