@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/node/nodeclock"
+	"github.com/runink/runink/internal/node/restart"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slicechan"
 )
@@ -34,7 +35,7 @@ type Agent struct {
 	reporter   *reporter
 	blobs      blobClient
 	knownBlobs knownBlobs
-	upgrade    upgradeState
+	restarts   restart.Orders
 	peers      peerTable
 	diskLow    atomic.Bool
 	diskFault  atomic.Pointer[diskFault] // the latest; see refuse
@@ -115,6 +116,7 @@ func (a *Agent) openComponents() (err error) {
 	cfg, machine := &a.cfg, a.cfg.Machine.Files()
 	a.node = node{a}
 	a.blobs.node = a.node
+	a.restarts = restart.Orders{Programs: cfg.Programs, Fetch: a.fetchRelease, TimeScale: cfg.TimeScale, Log: cfg.Log}
 	a.hardware = hardware.NewChecks(machine)
 	a.openGPUs(machine)
 	a.jobs, err = job.New(cfg.Jobs, a.node, job.Deps{

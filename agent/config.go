@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/nodeclock"
+	"github.com/runink/runink/internal/node/restart"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/netpol"
 )
@@ -62,7 +63,7 @@ type Config struct {
 	Failing func() []string
 	// Programs upgrades the node's binaries, or the image on its disk. It is nil if the node does not support
 	// in-place upgrades.
-	Programs Programs
+	Programs restart.Programs
 	// Relay makes outbound connections when this node's network has no route to the outside. Optional.
 	Relay *egress.Relay
 	// Jobs configures batch jobs. The zero value disables them.

@@ -110,7 +110,7 @@ func (a *Agent) runSession(ctx context.Context, timeout time.Duration, onWelcome
 	inMemory := a.jobs.SystemsInMemory()
 	hello.Capacity.Memory = max(0, hello.Capacity.Memory-inMemory)
 	s := &session{
-		a: a, stream: stream, notEnforced: hello.NotEnforced, failing: hello.Failing, program: hello.Program, systemsMemory: inMemory, gpus: hello.Gpus,
+		a: a, stream: stream, bootID: hello.BootId, notEnforced: hello.NotEnforced, failing: hello.Failing, program: hello.Program, systemsMemory: inMemory, gpus: hello.Gpus,
 		addresses: hello.Addresses, keeperHasPolicies: slices.Contains(hello.Features, feature.NodeOutages), renewed: make(chan struct{}, 1),
 		desired: make(chan *apiv1.DesiredState, 1), cleanup: make(chan *apiv1.DesiredState, 1),
 		reportAcks: make(chan uint64, 1), logs: map[string]context.CancelFunc{},
@@ -206,6 +206,7 @@ type session struct {
 	failing           []string
 	addresses         []string
 	program           *apiv1.Program
+	bootID            string
 	gpus              []string
 	keeperHasPolicies bool
 	systemsMemory     int64                    // memory withheld from the node's capacity for systems
@@ -244,7 +245,7 @@ func (s *session) detectChange(caps *keeper.Capabilities) nodeChange {
 		return "the memory used by systems has changed"
 	case !slices.Equal(s.a.gpus.Kinds(), s.gpus):
 		return "this node's GPUs have changed"
-	case !proto.Equal(s.a.programState(), s.program) || caps.Policies != s.keeperHasPolicies:
+	case !proto.Equal(s.a.restarts.State(), s.program) || caps.Policies != s.keeperHasPolicies:
 		return "this node's version or upgrade status has changed"
 	}
 	return ""
@@ -474,7 +475,7 @@ func (s *session) receive(ctx context.Context) error {
 		case *apiv1.ControllerMessage_LogRequest:
 			s.serveLog(ctx, m.LogRequest)
 		case *apiv1.ControllerMessage_ReplaceProgram:
-			s.a.startUpgrade(m.ReplaceProgram)
+			s.a.startRestart(m.ReplaceProgram, s.bootID)
 		default:
 			err = errs.E(errs.Unimplemented, "session", "the leader sent %T, which this version does not support", m).
 				WithHint("upgrade this node")
@@ -528,7 +529,7 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 		return nil, fmt.Errorf("describe this node: %w", err)
 	}
 	h.Node, h.Version, h.ImageDigest, h.Jobs = a.cfg.Node, a.cfg.Version, a.cfg.Image, a.cfg.Jobs.Host
-	h.NotEnforced, h.Failing, h.Program = a.notEnforced(caps), a.failingTasks(), a.programState()
+	h.NotEnforced, h.Failing, h.Program = a.notEnforced(caps), a.failingTasks(), a.restarts.State()
 	h.Systems, h.Hooks = a.cfg.Jobs.Systems != "", a.cfg.Jobs.Hooks
 	if a.cfg.Jobs.Enabled() {
 		if h.Capacity.Disk, err = a.jobs.ScratchCapacity(); err != nil {

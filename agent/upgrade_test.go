@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/node/restart"
 )
 
 // oneBlob serves a single blob from any offset.
@@ -42,6 +43,7 @@ func (d *oneDownload) RecvMsg(m any) error {
 
 // fakePrograms records calls to Replace and returns err.
 type fakePrograms struct {
+	restart.Programs
 	got chan string
 	err error
 }
@@ -58,36 +60,37 @@ func TestReplaceProgram(t *testing.T) {
 	a := testAgent(t, fakeKeeper{}.listen(t), fakeNetwork{})
 	data := []byte("a release")
 	a.cfg.API, a.runCtx = oneBlob{data: data}, t.Context()
-	if a.programState() != nil {
+	if a.restarts.State() != nil {
 		t.Error("a node without Programs advertises support for upgrades")
 	}
-	a.startUpgrade(&apiv1.ReplaceProgram{Id: "r0", Release: digestOf(data)}) // not supported, so nothing happens
+	a.startRestart(&apiv1.ReplaceProgram{Id: "r0", Release: digestOf(data)}, "boot") // not supported, so nothing happens
 
 	host := &fakePrograms{got: make(chan string, 4), err: errors.New("the disk is full")}
-	a.cfg.Programs = host
-	if p := a.programState(); p.Upgrading != "" || p.Failed != "" {
-		t.Errorf("before the upgrade: programState = %v, want no upgrade", p)
+	a.restarts.Programs = host
+	if p := a.restarts.State(); p.Upgrading != "" || p.Failed != "" {
+		t.Errorf("before the upgrade: State = %v, want no upgrade", p)
 	}
 	for range 2 { // the leader may repeat the request
-		a.startUpgrade(&apiv1.ReplaceProgram{Id: "r1", Release: digestOf(data)})
+		a.startRestart(&apiv1.ReplaceProgram{Id: "r1", Release: digestOf(data)}, "boot")
 		a.wg.Wait()
 	}
 	if got := <-host.got; got != "r1 a release" || len(host.got) > 0 {
 		t.Errorf("Replace received %q and %d more calls, want only upgrade r1", got, len(host.got))
 	}
-	if p := a.programState(); p.Upgrading != "" || p.Failed != "r1" || p.Failure != "the disk is full" {
-		t.Errorf("after a failure: programState = %v, want r1 failed", p)
+	if p := a.restarts.State(); p.Upgrading != "" || p.Failed != "r1" || p.Failure != "the disk is full" {
+		t.Errorf("after a failure: State = %v, want r1 failed", p)
 	}
 
 	host.err = nil
-	a.startUpgrade(&apiv1.ReplaceProgram{Id: "r2", Release: digestOf(data)})
+	a.startRestart(&apiv1.ReplaceProgram{Id: "late", Reboot: "an earlier boot"}, "boot") // must be ignored
+	a.startRestart(&apiv1.ReplaceProgram{Id: "r2", Release: digestOf(data)}, "boot")
 	a.wg.Wait()
-	a.startUpgrade(&apiv1.ReplaceProgram{Id: "r3", Release: digestOf(data)})
+	a.startRestart(&apiv1.ReplaceProgram{Id: "r3", Release: digestOf(data)}, "boot")
 	a.wg.Wait()
 	if got := <-host.got; got != "r2 a release" || len(host.got) > 0 {
 		t.Errorf("Replace received %q and %d more calls, want only upgrade r2", got, len(host.got))
 	}
-	if p := a.programState(); p.Upgrading != "r2" || p.Failed != "" {
-		t.Errorf("during the upgrade: programState = %v, want r2 in progress", p)
+	if p := a.restarts.State(); p.Upgrading != "r2" || p.Failed != "" {
+		t.Errorf("during the upgrade: State = %v, want r2 in progress", p)
 	}
 }

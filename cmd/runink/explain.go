@@ -93,6 +93,7 @@ func remedies(reasons []*v1.PlacementReason) []string {
 		scheduler.OverQOSUsage:     overQOSLimit,
 		"maintenance":              "wait until the maintenance window ends: runink reservation list",
 		"reservation":              "wait until the reservation ends: runink reservation list",
+		"rebooting":                "wait until the nodes have restarted: runink rollout get",
 		"draining":                 "runink node resume NODE",
 	}
 	var out []string

@@ -26,7 +26,7 @@ func newNodeCmd() *cobra.Command {
 	}
 	addClientFlags(c)
 	c.AddCommand(newNodeReportCmds()...)
-	c.AddCommand(newNodeListCmd(), newNodeGetCmd(), newNodeDrainCmd(), newNodeResumeCmd(), newNodeLabelCmd(), newNodeUpgradeCmd(), newNodeRemoveCmd(),
+	c.AddCommand(newNodeListCmd(), newNodeGetCmd(), newNodeDrainCmd(), newNodeResumeCmd(), newNodeLabelCmd(), newNodeUpgradeCmd(), newNodeRebootCmd(), newNodeRemoveCmd(),
 		newNodeMachinesCmd(), newNodeAdmitCmd(), newNodeForgetCmd(), newNodeAllowCmd(), newNodeForbidCmd(), newNodeUnlockCmd(), newNodeResealCmd(), newNodeBMCCmd(), newNodeFirmwareCmd(), newNodePowerCmd())
 	return c
 }

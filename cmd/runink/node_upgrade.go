@@ -3,43 +3,41 @@ package main
 import (
 	"context"
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/runink/runink/internal/admin/upgrade"
 	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/release"
 )
 
 func newNodeUpgradeCmd() *cobra.Command {
 	var binary, image string
-	var timeout time.Duration
+	var netboot bool
+	var flags rolloutFlags
 	c := &cobra.Command{
 		Use: "upgrade [NAME…]", Short: "Perform a rolling upgrade of nodes",
-		Long: `Upgrade all Runink binaries on systemd hosts, one node at a time: either all systemd hosts or the nodes
-that you name. Each node is drained, receives the binaries, restarts its units, and is resumed when ready.
-The binaries come from the same release as this command, or from --binary.
+		Long: `Upgrade all Runink binaries on systemd hosts: either all of them, or those that you select. Each node is
+drained, restarts with the new binaries when it is idle, and returns to service when it is ready. The
+binaries come from the same release as this command, or from --binary.
 
-With --image, upgrade the nodes that boot from their own disk instead. Each node stores the new image
-alongside its current one and reboots. --image is the directory of a metal image ("make metal") or of a
-signed image.
+With --image, upgrade the nodes that boot from their own disk instead. --image is the directory of a metal
+image ("make metal") or of a signed image. For nodes that boot from the network or from removable media,
+put the image there first, and add --netboot.
 
-If a node does not become ready on the new release within minutes, it rolls back automatically, and the
-command stops with an error that names the node. Run the command again to continue; it skips nodes that
-already have the release.
-
-The upgrade does not start if any node is unreachable, or if a selected node cannot be upgraded this way.
-Unhealthy nodes are upgraded too. If nodes boot from the network or from removable media, upgrade them by
-replacing the image on the boot server or the media.`,
+The cluster runs the upgrade as a rollout, which continues if this command ends; see "runink rollout".
+Nodes that are off are upgraded when they return. If a node does not become ready, it rolls back
+automatically, and the rollout stops. Run the command again to continue.`,
 		Example: "  runink node upgrade\n  runink node upgrade n4 n5 --binary ./runink\n  runink node upgrade --image build/metal",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			if timeout <= 0 {
-				return errs.E(errs.Invalid, "node upgrade", "%s is not a positive duration", timeout).WithField("--timeout").WithHint("use a duration such as 10m, the default")
+			group, pace, err := flags.parse(c, args)
+			if err != nil {
+				return err
+			}
+			if netboot && image == "" {
+				return badUsage(c, "--netboot requires --image")
 			}
 			var target upgrade.Target
-			var err error
 			if image != "" {
 				target, err = upgrade.FromImage(image)
 			} else {
@@ -48,8 +46,9 @@ replacing the image on the boot server or the media.`,
 			if err != nil {
 				return err
 			}
+			target.Netboot = netboot
 			out, err := upgrade.Run(c.Context(), api, target, upgrade.Options{
-				Nodes: args, Timeout: timeout, Progress: c.ErrOrStderr(),
+				Group: group, Pace: pace, Detach: flags.detach, Progress: c.ErrOrStderr(),
 				Upload: func(ctx context.Context, path string) (string, error) {
 					digest, _, err := newUploader(api, release.Owner, c.ErrOrStderr()).file(ctx, "release", path)
 					return digest, err
@@ -64,7 +63,8 @@ replacing the image on the boot server or the media.`,
 	c.Flags().StringVar(&binary, "binary", "", "new runink binary, with the release's other binaries in the same directory (default: this binary)")
 	c.Flags().StringVar(&image, "image", "", "directory of the metal image for nodes that boot from their own disk")
 	c.MarkFlagsMutuallyExclusive("binary", "image")
-	c.Flags().DurationVar(&timeout, "timeout", 10*time.Minute, "time to wait for each node to drain, and then to become ready")
+	c.Flags().BoolVar(&netboot, "netboot", false, "also reboot the nodes that boot from the network or a medium, which must already have the image")
+	flags.add(c)
 	addOutputFlag(c)
 	return c
 }

@@ -49,7 +49,7 @@ func newRootCmd() *cobra.Command {
 	add(groupRun, newRunCmd(), newScheduleCmd(), newStreamCmd(), newNotifyCmd(), newPsCmd(), newWatchCmd(), newAttachCmd(), newExecCmd(), newSSHProxyCmd(), newExplainCmd(), newStopCmd(), newDeleteCmd(), newLogsCmd(), newArtifactCmd(), newEventsCmd())
 	add(groupData, newCatalogCmd(), newLineageCmd(), newAnnotationsCmd(), newLLMCmd(), newForgetCmd())
 	add(groupJobs, newUserCmd(), newMountCmd(), newSystemCmd(), newPartitionCmd(), newJobAccountCmd(), newQOSCmd(), newBudgetCmd(), newSubmitFilterCmd(), newLicenceCmd(), newReservationCmd(), newPriorityCmd(), newImportSlurmCmd(), newSlurmrestdCmd(), newSimulateCmd(), newAccountingCmd())
-	add(groupCluster, newDevCmd(), newClusterCmd(), newContextCmd(), newUICmd(), newTopCmd(), newNodeCmd(), newTokenCmd(), newInstallCmd(), newImageCmd())
+	add(groupCluster, newDevCmd(), newClusterCmd(), newContextCmd(), newUICmd(), newTopCmd(), newNodeCmd(), newRolloutCmd(), newTokenCmd(), newInstallCmd(), newImageCmd())
 	add(groupCluster, nodecmd.HostCommands()...)
 	add(groupCluster, newExtensionCmd(), newNetbootCmd(), newReplayCmd(), newDoctorCmd(), newVersionCmd())
 	add(groupAccess, newLoginCmd(), newLogoutCmd(), newAuthCmd(), newHerdCmd(), newOperatorCmd(), newAccountCmd(), newAPIKeyCmd(), newSecretCmd(), newNetpolCmd(), newAuditCmd())

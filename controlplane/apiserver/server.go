@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -31,6 +32,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/nodeclock"
+	noderestart "github.com/runink/runink/internal/node/restart"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/internal/trust/seal"
@@ -61,6 +63,9 @@ type Options struct {
 	// OnTrial reports whether the node may still roll back to its previous release automatically. It is passed to
 	// service.Host.OnTrial.
 	OnTrial func() bool
+	// Programs and BootID are set on a node that has no agent, so that rollouts can restart it.
+	Programs noderestart.Programs
+	BootID   string
 	// Status receives the replica's status for display on the console. Optional.
 	Status func(nodecfg.Status)
 	// SetClock sets this machine's clock to the time of the operator who bootstraps the cluster. Optional, because a
@@ -257,6 +262,11 @@ func (s *server) runMember(ctx context.Context, m pki.Member, f *bootstrapper) e
 		Node: m.Node, Engine: s.o.Engine, TimeScale: s.o.Config.TimeScale, Log: s.log, Queries: service.NewQuerySlots(),
 		Keys: &replica.Keyring{Ring: ring}, Issuer: iss, StateVersion: s.o.Config.StateVersion, Image: s.o.Image, OnTrial: s.o.OnTrial,
 		Location: s.location, Recover: func(r *barn.Recovery) { s.stop(&restart{r}) },
+	}
+	h.BootID = s.o.BootID
+	h.Restarts = &noderestart.Orders{
+		Programs: s.o.Programs, TimeScale: h.TimeScale, Log: s.log,
+		Fetch: func(ctx context.Context, digest string) (io.ReadCloser, error) { return h.Blobs.Open(ctx, digest) },
 	}
 	s.address = address.New(h, iss.Certificate)
 	h.Services = append(services.All(s.address), s.bootstrapService(), s.joinService())

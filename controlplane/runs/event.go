@@ -65,8 +65,8 @@ func nodeEvent(name string, ns *model.NodeState) *apiv1.Event {
 	out := &apiv1.Event{Kind: "node", Name: name, State: ns.State, Message: ns.Reason}
 	if ns.Sleep.Phase != "" {
 		out.State, out.Message = ns.DisplayState(), ""
-	} else if ns.Draining {
-		out.State, out.Message = "draining", ns.DrainReason
+	} else if ns.IsDraining() {
+		out.State, out.Message = "draining", ns.WhyDraining()
 	}
 	if out.Message == "" && len(ns.Labels) > 0 {
 		var l []string

@@ -57,7 +57,7 @@ func (t *term) recordSilence(ctx context.Context, expired expiredLease) error {
 		return err
 	}
 	now, timing := t.m.cfg.Clock.Now(), t.m.cfg.Timing
-	expected := ns.Boot == "" || ns.Draining || ns.Sleep.Phase != ""
+	expected := ns.Boot == "" || ns.Draining || ns.Rollout.ID != 0 && !model.HasPlacedSlices(v, expired.node) || ns.Sleep.Phase != ""
 	if !expected && !expired.wasLost && t.massLoss.add(expired.node, t.leases.count(), now) {
 		t.m.log.Error("many nodes were lost together, so their jobs are requeued slowly; check the network", "nodes", t.massLoss.size())
 	}

@@ -60,13 +60,14 @@ func (m *Manager) node(r barn.Reader, mem model.Member) (*apiv1.Node, error) {
 	}
 	v, _ := r.Get(model.NodePrefix + mem.Name)
 	n := &apiv1.Node{
-		Name: mem.Name, Role: mem.Role, State: ns.DisplayState(), Cordoned: ns.Draining, DrainReason: ns.DrainReason,
+		Name: mem.Name, Role: mem.Role, State: ns.DisplayState(), Cordoned: ns.Draining, DrainReason: ns.WhyDraining(),
 		Addresses: mem.Addresses, Prefix: mem.Prefix.String(), Labels: ns.AllLabels(mem.Name),
 		Capacity: ns.Allocatable().API(), Allocated: used.API(), BootId: ns.Boot, Fingerprint: mem.Fingerprint,
 		Joined: toTime(mem.Joined), LastChange: toTime(ns.Changed), ImageDigest: ns.Image, Version: ns.Version,
 		NotEnforced: ns.NotEnforced, Failing: ns.Failing, Revision: v.Rev, ClockAhead: m.clockAhead(mem.Name),
-		Program: m.program(mem.Name),
+		Rollout: ns.Rollout.ID,
 	}
+	n.Program, _ = m.Program(mem.Name, ns.Boot)
 	if ns.BMC != "" {
 		n.Failing = append(n.Failing, "power: "+ns.BMC)
 	}
@@ -79,7 +80,7 @@ func (m *Manager) node(r barn.Reader, mem model.Member) (*apiv1.Node, error) {
 	if ns.State == model.NodeUnhealthy && !ns.Draining {
 		n.DrainReason = ns.Reason
 	}
-	if ns.Draining && n.State == model.NodeReady {
+	if ns.IsDraining() && n.State == model.NodeReady {
 		n.State = "draining"
 		if !model.HasPlacedSlices(r, mem.Name) {
 			n.State = "drained"

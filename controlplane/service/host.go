@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/node/restart"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -43,6 +44,9 @@ type Host struct {
 	OnTrial func() bool
 	// Image is the digest of the image that this machine was booted from, if any.
 	Image string
+	// Restarts upgrades and reboots this machine if it has no agent. BootID identifies its current boot.
+	Restarts *restart.Orders
+	BootID   string
 
 	Health      *Monitor
 	Submissions SubmissionLog

@@ -32,6 +32,7 @@ import (
 	"github.com/runink/runink/controlplane/services/power"
 	"github.com/runink/runink/controlplane/services/push"
 	"github.com/runink/runink/controlplane/services/rights"
+	"github.com/runink/runink/controlplane/services/rollouts"
 	"github.com/runink/runink/controlplane/services/schedules"
 	"github.com/runink/runink/controlplane/services/secrets"
 	"github.com/runink/runink/controlplane/services/site"
@@ -83,5 +84,6 @@ func All(externalAddress *address.Manager) service.Set {
 		utilization.Service(),
 		checks.Service(),
 		backups.Service(cluster.CheckBackupAllowed),
+		rollouts.Service(),
 	}
 }

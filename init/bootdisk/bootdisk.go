@@ -130,7 +130,17 @@ func withMounted(dev string, fn func(root string) error) (err error) {
 	if err != nil {
 		return errs.E(errs.Internal, op, "%w", err)
 	}
-	if err := unix.Mount(dev, mountPoint, "vfat", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
+	mount := func(flags uintptr) error {
+		return unix.Mount(dev, mountPoint, "vfat", flags|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "")
+	}
+	// A boot server keeps the file system mounted read-only, and a second mount must match. Remounting then makes the
+	// file system writable, while the boot server's own mount stays read-only.
+	err = mount(0)
+	shared := errors.Is(err, unix.EBUSY)
+	if shared {
+		err = mount(unix.MS_RDONLY)
+	}
+	if err != nil {
 		return errors.Join(errs.E(errs.Unavailable, op, "%s: %w", dev, err), os.Remove(mountPoint))
 	}
 	defer func() {
@@ -142,7 +152,13 @@ func withMounted(dev string, fn func(root string) error) (err error) {
 			err = errors.Join(err, errs.E(errs.Internal, op, "unmount %s: %w", dev, uerr))
 		}
 	}()
-	return fn(mountPoint)
+	if !shared {
+		return fn(mountPoint)
+	}
+	if err := mount(unix.MS_REMOUNT); err != nil {
+		return errs.E(errs.Unavailable, op, "make %s writable: %w", dev, err)
+	}
+	return errors.Join(fn(mountPoint), errs.Wrap(op, mount(unix.MS_REMOUNT|unix.MS_RDONLY)))
 }
 
 // idFile exists in a GRUB slot whose image was extracted from a signed image. It contains the ID of that signed
@@ -198,17 +214,22 @@ func stageForGRUB(ctx context.Context, dev string, u Upgrade, files map[string][
 		if u.Image, err = nodedisk.FillSlot(root, u.Slot, unpack); err != nil {
 			return err
 		}
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if err := u.Save(nodecfg.UpgradeFile); err != nil {
-			return err
-		}
-		if err := kexecLoad(filepath.Join(root, u.Slot, nodedisk.BootDir), cmdline); err != nil {
-			return errors.Join(err, os.Remove(nodecfg.UpgradeFile))
-		}
-		return nil
+		return u.loadSlot(ctx, root, cmdline)
 	})
+}
+
+// loadSlot records the upgrade, and arranges for the next reboot to start the image in its slot.
+func (u Upgrade) loadSlot(ctx context.Context, root, cmdline string) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if err := u.Save(nodecfg.UpgradeFile); err != nil {
+		return err
+	}
+	if err := kexecLoad(filepath.Join(root, u.Slot, nodedisk.BootDir), cmdline); err != nil {
+		return errors.Join(err, os.Remove(nodecfg.UpgradeFile))
+	}
+	return nil
 }
 
 // kexecLoad loads an image into kernel memory, for a later reboot with LINUX_REBOOT_CMD_KEXEC.

@@ -32,11 +32,10 @@ func Stage(ctx context.Context, dev, id string, archive io.Reader, cfg nodecfg.C
 	if err = errors.Join(err, ctx.Err()); err != nil {
 		return err
 	}
-	health, err := nodecfg.ReadStatus(nodecfg.StatusDir, nodecfg.HealthStatus)
-	if err != nil && !errors.Is(err, errs.NotFound) {
+	u, err := newUpgrade(id)
+	if err != nil {
 		return err
 	}
-	u := Upgrade{ID: id, Unhealthy: health.State == nodecfg.StateFailed}
 	switch {
 	case img == nil && mustBeSigned:
 		return signer.Unsigned(signer.Image)
@@ -51,6 +50,37 @@ func Stage(ctx context.Context, dev, id string, archive io.Reader, cfg nodecfg.C
 	files := nodedisk.ImageFiles(parts)
 	files[idFile] = []byte(img.ID)
 	return stageForGRUB(ctx, dev, u, files)
+}
+
+// StagePrevious is like Stage for the image in the inactive slot of a disk that boots through GRUB. It checks no
+// signature. Errors: NotFound if that image does not have the given version.
+func StagePrevious(ctx context.Context, dev, id, version string) error {
+	u, err := newUpgrade(id)
+	if err != nil {
+		return err
+	}
+	return withMounted(dev, func(root string) error {
+		current, cmdline, err := nodedisk.ReadMenu(root)
+		if err != nil {
+			return err
+		}
+		u.Slot = nodedisk.OtherSlot(current)
+		if u.Image, _, err = nodedisk.ReadImage(os.DirFS(filepath.Join(root, u.Slot, nodedisk.BootDir))); err != nil {
+			return err
+		}
+		if u.Image != version {
+			return errs.E(errs.NotFound, "return to the previous image", "the disk no longer has image %s", version).WithHint("install it with `runink node upgrade --image`")
+		}
+		return u.loadSlot(ctx, root, cmdline)
+	})
+}
+
+func newUpgrade(id string) (Upgrade, error) {
+	health, err := nodecfg.ReadStatus(nodecfg.StatusDir, nodecfg.HealthStatus)
+	if err != nil && !errors.Is(err, errs.NotFound) {
+		return Upgrade{}, err
+	}
+	return Upgrade{ID: id, Unhealthy: health.State == nodecfg.StateFailed}, nil
 }
 
 // unpackImage unpacks an archive under tmp and verifies it. It returns either a signed image or the parts of an

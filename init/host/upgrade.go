@@ -149,6 +149,32 @@ func (r *Replacer) Stage(ctx context.Context, archive io.Reader) (release.Progra
 	return p, nil
 }
 
+// StagePrevious is like Stage for the binaries that the last upgrade replaced. Errors: NotFound if the previous runink
+// does not have the given digest.
+func (r *Replacer) StagePrevious(digest string) (release.Programs, error) {
+	const op = "stage the previous binaries"
+	p := release.Programs{Runink: r.Programs.Runink, Engine: r.Programs.Engine}
+	found, err := release.HashFile(p.Runink + oldSuffix)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return p, errs.E(errs.Unavailable, op, "%w", err)
+	}
+	if found != digest {
+		return p, errs.E(errs.NotFound, op, "the host no longer has %s: install it with `runink node upgrade --binary`", digest)
+	}
+	for _, name := range release.OptionalNames() {
+		_, current := os.Stat(p.OptionalPath(name))
+		if _, previous := os.Stat(p.OptionalPath(name) + oldSuffix); current == nil && previous == nil {
+			p.Optional = append(p.Optional, name)
+		}
+	}
+	for _, f := range p.Files() {
+		if err := linkOver(f+oldSuffix, f+newSuffix); err != nil {
+			return p, errors.Join(errs.E(errs.Unavailable, op, "%w", err), r.unstage())
+		}
+	}
+	return p, nil
+}
+
 // unstage removes what Stage wrote.
 func (r *Replacer) unstage() error {
 	var joinedErr error
@@ -181,6 +207,11 @@ func (r *Replacer) Begin(ctx context.Context, id string, staged release.Programs
 	if r.Systemd.Run(ctx, "--quiet", "is-active", TrialUnit) == nil {
 		if err := r.Systemd.Run(ctx, "stop", TrialUnit); err != nil {
 			return errs.Wrap(op, err)
+		}
+	}
+	for _, name := range release.OptionalNames() { // StagePrevious must not find the backups of an earlier upgrade
+		if err := os.Remove(staged.OptionalPath(name) + oldSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return errs.E(errs.Unavailable, op, "%w", err)
 		}
 	}
 	for _, f := range staged.Files() {

@@ -215,3 +215,27 @@ func TestStageRejectsInvalidRelease(t *testing.T) {
 		}
 	}
 }
+
+func TestReturnToPreviousBinaries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u := newUpgradeHost(t)
+		previous, err := release.HashFile(u.Programs.Runink)
+		u.stage("good new")
+		if err := errors.Join(err, u.Resume(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := u.StagePrevious("sha256:other"); !errors.Is(err, errs.NotFound) {
+			t.Errorf("StagePrevious of another release: got %v, want NotFound", err)
+		}
+		files := u.Programs.Files()
+		staged, err := u.StagePrevious(previous)
+		if err := errors.Join(err, u.Begin(t.Context(), "r2", staged), u.Resume(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range files {
+			if !strings.Contains(u.read(f), "good old") || !strings.Contains(u.read(f+oldSuffix), "good new") {
+				t.Errorf("%s has not changed places with its backup", f)
+			}
+		}
+	})
+}

@@ -43,6 +43,9 @@ func OfNode(n *v1.Node) (problems []*v1.HealthProblem) {
 }
 
 func stateProblem(n *v1.Node) *v1.HealthProblem {
+	if n.Rollout != 0 && !n.Cordoned && n.State != "unhealthy" { // the check of rollouts reports a node that is late
+		return nil
+	}
 	p := &v1.HealthProblem{Check: Nodes, Severity: Warning, Node: n.Name, Subject: n.State, Reason: n.Name + " is " + n.State}
 	switch n.State {
 	case "draining", "drained":

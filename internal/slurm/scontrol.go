@@ -49,6 +49,8 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 		return p.writeScript(ctx, args[1:])
 	case "explain":
 		return p.explain(ctx, args[1:])
+	case "reboot", "reboot_nodes", "cancel_reboot":
+		return cmdline.Unsupported("scontrol " + verb).WithHint("ask an operator to use `runink node reboot` or `runink rollout cancel`")
 	case "version":
 		fmt.Fprintln(p.Stdout, cmdline.VersionLine)
 		return nil

@@ -30,6 +30,7 @@ import (
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/nodeclock"
 	"github.com/runink/runink/internal/node/release"
+	"github.com/runink/runink/internal/node/restart"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/sdk/connector"
@@ -130,7 +131,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	if err := renewal.onStart(); err != nil {
 		return err
 	}
-	var programs agent.Programs
+	var programs restart.Programs
 	identify := func(context.Context) {}
 	if f.host {
 		p, cancel := newHostPrograms(ctx, f.engine, cfg.TimeScale, log)
@@ -139,7 +140,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	}
 	info := imageInfo(log)
 	if info.Version != "" && keeper.OnAppliance() {
-		programs = newBootedImage(cfg, log)
+		programs = newBootedImage(cfg, info.Version, log)
 	}
 	relay, err := relayOf(os.Getenv(connector.EgressEnv))
 	if err != nil {

@@ -21,9 +21,10 @@ import (
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/release"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/trust/uki"
 )
 
-// hostPrograms implements agent.Programs for the binaries of an ordinary host.
+// hostPrograms implements restart.Programs for the binaries of an ordinary host.
 type hostPrograms struct {
 	replacer  *host.Replacer
 	log       *slog.Logger
@@ -58,7 +59,7 @@ func (h *hostPrograms) hash(ctx context.Context) {
 	defer close(h.identified)
 	info := buildinfo.Read()
 	digest, err := buildinfo.Digest()
-	h.identity = &v1.Program{Digest: digest, System: info.OS + "/" + info.Arch}
+	h.identity = &v1.Program{Digest: digest, System: info.OS + "/" + info.Arch, Reboots: true, Reverts: true}
 	if err = errors.Join(h.locateErr, err); err == nil {
 		h.identity.Others, err = h.replacer.Programs.HashOptional()
 	}
@@ -69,7 +70,7 @@ func (h *hostPrograms) hash(ctx context.Context) {
 	}
 }
 
-// State implements agent.Programs.
+// State implements restart.Programs.
 func (h *hostPrograms) State() *v1.Program {
 	select {
 	case <-h.identified:
@@ -93,50 +94,83 @@ func (h *hostPrograms) State() *v1.Program {
 	return out
 }
 
-// Replace implements agent.Programs.
+// Replace implements restart.Programs.
 func (h *hostPrograms) Replace(ctx context.Context, id string, archive io.Reader) error {
+	return h.install(ctx, id, func() (release.Programs, error) { return h.replacer.Stage(ctx, archive) })
+}
+
+// Revert implements restart.Programs.
+func (h *hostPrograms) Revert(ctx context.Context, id, digest string) error {
+	return h.install(ctx, id, func() (release.Programs, error) { return h.replacer.StagePrevious(digest) })
+}
+
+// Reboot implements restart.Programs.
+func (h *hostPrograms) Reboot(ctx context.Context) error {
+	return h.replacer.Systemd.Run(ctx, "reboot")
+}
+
+func (h *hostPrograms) install(ctx context.Context, id string, stage func() (release.Programs, error)) error {
 	if reason := host.NotUpgradableReason(ctx, h.replacer.Programs); reason != "" { // a package may have been installed since this process started
 		return errs.E(errs.Conflict, "replace binaries", "%s", reason)
 	}
-	staged, err := h.replacer.Stage(ctx, archive)
+	staged, err := stage()
 	if err != nil {
 		return err
 	}
 	return h.replacer.Begin(ctx, id, staged)
 }
 
-// bootedImage implements agent.Programs for the image on an installed node's boot disk.
+// bootedImage implements restart.Programs for a node that boots the image.
 type bootedImage struct {
-	cfg           nodecfg.Config
-	dev           string // the device that holds the images
-	notUpgradable string // why the image cannot be replaced; empty if it can
-	log           *slog.Logger
+	cfg      nodecfg.Config
+	dev      string      // the device that holds the images
+	identity *v1.Program // the part of the state that is constant
+	log      *slog.Logger
 
 	mu        sync.Mutex
 	version   string // "" if it must be read again
 	readError string // why the version cannot be read; cached, because the agent restarts its session whenever the reported state changes
 }
 
-func newBootedImage(cfg nodecfg.Config, log *slog.Logger) *bootedImage {
-	b := &bootedImage{cfg: cfg, log: log}
-	var err error
-	b.dev, err = bootdisk.Find("/sys/class/block", "/proc/self/mounts")
-	switch {
-	case errors.Is(err, errs.NotFound):
-		b.notUpgradable = "the node boots from the network or removable media: replace the image there (see docs/operate/upgrade.md), and reboot the node"
-	case err != nil:
-		b.notUpgradable = err.Error()
-	case cfg.Netboot.IsValid():
-		b.notUpgradable = "the node serves network boots from its disk: boot the node from removable media with the new image, and leave the media in place (see docs/operate/upgrade.md)"
+func newBootedImage(cfg nodecfg.Config, running string, log *slog.Logger) *bootedImage {
+	info := buildinfo.Read()
+	b := &bootedImage{cfg: cfg, log: log, identity: &v1.Program{System: info.OS + "/" + info.Arch, Image: true}}
+	if err := b.identify(running); err != nil {
+		b.identity.Fixed = err.Error()
 	}
 	return b
 }
 
-// State implements agent.Programs.
+// identify finds out how the node can restart. running is the version of the running image.
+func (b *bootedImage) identify(running string) error {
+	var state unix.Statfs_t
+	if err := unix.Statfs(nodecfg.StateDir, &state); err != nil {
+		return errs.Wrap("inspect the state disk", err)
+	}
+	p := b.identity
+	p.Reboots = !b.cfg.Role.Control() || state.Type != unix.TMPFS_MAGIC // a reboot would erase the replica
+	signed, err := uki.Booted()
+	if err != nil {
+		return err
+	}
+	b.dev, err = bootdisk.Find("/sys/class/block", "/proc/self/mounts")
+	if !errors.Is(err, errs.NotFound) {
+		p.Reverts = signed == nil && b.cfg.Signer == "" // only a signature may authorize a downgrade
+		return err
+	}
+	p.Netboot = true
+	p.Fixed = "the node boots from the network or removable media: replace the image there, and add --netboot (see docs/operate/upgrade.md)"
+	p.Digest = running
+	if signed != nil {
+		p.Digest = signed.ID
+	}
+	return nil
+}
+
+// State implements restart.Programs.
 func (b *bootedImage) State() *v1.Program {
-	info := buildinfo.Read()
-	out := &v1.Program{System: info.OS + "/" + info.Arch, Image: true, Fixed: b.notUpgradable}
-	if b.notUpgradable != "" {
+	out := proto.CloneOf(b.identity)
+	if out.Fixed != "" {
 		return out
 	}
 	b.mu.Lock()
@@ -160,20 +194,36 @@ func (b *bootedImage) State() *v1.Program {
 	return out
 }
 
-// Replace implements agent.Programs.
+// Replace implements restart.Programs.
 func (b *bootedImage) Replace(ctx context.Context, id string, archive io.Reader) error {
-	const op = "replace the image"
-	if b.notUpgradable != "" {
-		return errs.E(errs.Conflict, op, "%s", b.notUpgradable)
+	return b.install(ctx, func() error { return bootdisk.Stage(ctx, b.dev, id, archive, b.cfg) })
+}
+
+// Revert implements restart.Programs.
+func (b *bootedImage) Revert(ctx context.Context, id, version string) error {
+	if !b.identity.Reverts {
+		return errs.E(errs.Denied, "return to the previous image", "the node accepts only signed images")
 	}
-	if err := bootdisk.Stage(ctx, b.dev, id, archive, b.cfg); err != nil {
+	return b.install(ctx, func() error { return bootdisk.StagePrevious(ctx, b.dev, id, version) })
+}
+
+// Reboot implements restart.Programs.
+func (*bootedImage) Reboot(context.Context) error {
+	return errs.Wrap("request a reboot", unix.Kill(1, nodecfg.SignalReboot))
+}
+
+func (b *bootedImage) install(ctx context.Context, stage func() error) error {
+	if b.identity.Fixed != "" {
+		return errs.E(errs.Conflict, "replace the image", "%s", b.identity.Fixed)
+	}
+	if err := stage(); err != nil {
 		if hint := errs.HintOf(err); hint != "" { // only the error text reaches the operator
 			return fmt.Errorf("%w; %s", err, hint)
 		}
 		return err
 	}
-	if err := unix.Kill(1, nodecfg.SignalReboot); err != nil {
-		return errors.Join(errs.E(errs.Internal, op, "request a reboot: %w", err), os.Remove(nodecfg.UpgradeFile))
+	if err := b.Reboot(ctx); err != nil {
+		return errors.Join(err, os.Remove(nodecfg.UpgradeFile))
 	}
 	return nil
 }

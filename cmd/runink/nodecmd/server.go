@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/internal/node/nodeclock"
 	"github.com/runink/runink/internal/node/release"
 	"github.com/runink/runink/internal/trust/seal"
+	"github.com/runink/runink/slice/keeper"
 )
 
 func newServerCmd() *cobra.Command {
@@ -64,6 +65,12 @@ func newServerCmd() *cobra.Command {
 				o.AgentReceivesTime = func() bool {
 					r, ok, err := clock.LoadReading()
 					return err == nil && ok && nodeclock.Machine{}.Boot()-r.Boot < cfg.TimeScale.Apply(timeStaleAfter)
+				}
+			}
+			if appliance && !onHost && o.Image != "" && !cfg.Role.Worker() && keeper.OnAppliance() {
+				o.Programs = newBootedImage(cfg, o.Image, log)
+				if o.BootID, err = hardware.BootID(); err != nil {
+					return err
 				}
 			}
 			if err := apiserver.Run(c.Context(), o); err != nil {

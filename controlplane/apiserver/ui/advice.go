@@ -24,6 +24,8 @@ func placementAdvice(herd string, reasons []*v1.PlacementReason) string {
 			step = "Relax `@affinity` in the pipeline, or ask an operator for more nodes."
 		case "wireguard":
 			step = "Ask an operator to enable WireGuard on the nodes, or change `@requires` and `@affinity` so that all slices fit on one node."
+		case "rebooting":
+			step = "Wait until the nodes have restarted."
 		case "cordoned", "draining":
 			step = "Ask an operator to return a drained node to service with `runink node resume NODE`."
 		}

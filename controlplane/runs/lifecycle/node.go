@@ -323,6 +323,7 @@ func KeepNodes(backup *barn.Tx, current barn.Reader) error {
 		if ns.State == model.NodeLost { // give the node a new lease, whose expiry marks the backup's slices on the node as lost
 			ns.State = model.NodeJoining
 		}
+		ns.Rollout = model.RolloutHold{} // a restore cancels all rollouts
 		return barn.Put(backup, key, ns)
 	})
 }
@@ -333,9 +334,8 @@ type UpgradeRequest struct {
 	Release string `json:"release"` // digest of the release archive
 }
 
-// nodeUpgrade writes an audit record of who requested a node upgrade, and to which release. The request is
-// deliberately not stored as state, so that a node that was offline cannot act on a stale request when it returns.
-// Instead, the requester watches the node to see whether the upgrade succeeds.
+// nodeUpgrade writes an audit record of who requested a node upgrade, and to which release. It stores nothing
+// else, because the requester, which is a rollout or a CLI, watches the node.
 func (h Hooks) nodeUpgrade(tx *barn.Tx, _ barn.Meta, p UpgradeRequest) (none, error) {
 	const op = "upgrade node"
 	tx.Audit(map[string]string{"node": p.Node, "release": p.Release})

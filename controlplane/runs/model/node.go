@@ -98,8 +98,22 @@ type NodeState struct {
 	BMC   string `json:"bmc,omitempty"` // the current BMC problem and how to fix it
 
 	// DuplicateBoots has the boot IDs of other machines with this node's key, newest first. See feature.DuplicateNodes.
-	DuplicateBoots []string `json:"duplicates,omitempty"`
+	DuplicateBoots []string    `json:"duplicates,omitempty"`
+	Rollout        RolloutHold `json:"rollout,omitzero"` // see feature.Rollouts
 }
+
+// RolloutHold drains a node for a rollout. It is separate from an operator's drain, so that neither ends the other.
+type RolloutHold struct {
+	ID       uint32 `json:"id"`
+	Reason   string `json:"reason"`
+	Backfill int64  `json:"backfill,omitempty"` // see scheduler.Node.Backfill; 0 once the node may restart
+}
+
+// IsDraining reports whether an operator or a rollout drains the node.
+func (n *NodeState) IsDraining() bool { return n.Draining || n.Rollout.ID != 0 }
+
+// WhyDraining returns the operator's reason, or else the rollout's.
+func (n *NodeState) WhyDraining() string { return cmp.Or(n.DrainReason, n.Rollout.Reason) }
 
 // Has reports whether the node's agent has announced a feature, such as feature.NodeLinks.
 func (n *NodeState) Has(name string) bool { return n.AgentLabels[name] != "" }
@@ -153,6 +167,8 @@ func (n *NodeState) ExclusionReason() string {
 		return n.DisplayState()
 	case n.Draining:
 		return "draining"
+	case n.Rollout.ID != 0 && n.Rollout.Backfill == 0:
+		return scheduler.Rebooting
 	}
 	return ""
 }

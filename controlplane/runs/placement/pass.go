@@ -117,7 +117,8 @@ func (p *placer) drain(ctx context.Context) error {
 		reasons[name] = "is in maintenance window " + window
 	}
 	for name := range p.draining {
-		reasons[name] = "is being drained: " + p.nodes[name].DrainReason
+		ns := p.nodes[name]
+		reasons[name] = "is being drained: " + ns.WhyDraining()
 	}
 	for _, name := range slices.Sorted(maps.Keys(reasons)) {
 		moving := map[string]bool{}

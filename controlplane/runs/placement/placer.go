@@ -253,11 +253,11 @@ func (p *placer) applyEvent(v barn.View, e barn.Event) (drain bool, err error) {
 			return false, nil
 		}
 		p.draining[name] = true
-		if !ns.Draining {
+		if !ns.IsDraining() {
 			delete(p.draining, name)
 		}
 		p.setNode(name)
-		return ns.Draining, nil
+		return ns.IsDraining(), nil
 	case strings.HasPrefix(key, "/nodes/"):
 		name := strings.TrimPrefix(key, "/nodes/")
 		m, ok, err := p.cfg.Directory.Node(v, name)
@@ -366,7 +366,7 @@ func (p *placer) setNode(name string) {
 	if p.assumeAwake && ns.Sleep.Phase != "" {
 		ns.State, ns.Sleep = model.NodeReady, model.Sleep{}
 	}
-	n := scheduler.Node{Name: name, Capacity: ns.Allocatable(), Labels: ns.SchedulingLabels(name), Excluded: ns.ExclusionReason(), Unlinked: ns.Unlinked()}
+	n := scheduler.Node{Name: name, Capacity: ns.Allocatable(), Labels: ns.SchedulingLabels(name), Excluded: ns.ExclusionReason(), Unlinked: ns.Unlinked(), Backfill: ns.Rollout.Backfill}
 	p.updateAndInvalidate(func(st *scheduler.State) { st.SetNode(n) })
 }
 

@@ -97,7 +97,7 @@ func (p *placer) sizeChoices(v barn.View, spec *model.Spec, scaling *model.Scali
 			sl := spec.Slice(slice)
 			return sl.Needs.FirstShortfall(ns.Allocatable()) == "" && !slices.ContainsFunc(sl.NodeLabels(), func(l string) bool { return !scheduler.HasLabel(labels, l) })
 		}
-		if !p.members[name].Worker || ns.Draining || ns.State == model.NodeLost || !slices.ContainsFunc(names, suits) {
+		if !p.members[name].Worker || ns.IsDraining() || ns.State == model.NodeLost || !slices.ContainsFunc(names, suits) {
 			continue
 		}
 		largest = max(largest, ns.Capacity.Memory)

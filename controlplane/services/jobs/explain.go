@@ -164,6 +164,7 @@ func remedy(reason string, byNode []*v1.PlacementReason) string {
 	add(blockedBy("priority"), "a --time that ends before the job ahead of it starts, so that this job can be backfilled")
 	add(blockedBy("maintenance", "reservation"), "a --time that ends before the reservation begins, or the end of the reservation")
 	add(blockedBy("stopping", "asleep", "waking"), "time for sleeping nodes to boot")
+	add(blockedBy(scheduler.Rebooting), "the reboot of the nodes that `sinfo -R` lists, or a short --time")
 	add(blockedBy("draining", "unhealthy", "lost", "joining"), "an operator to restore the nodes that `sinfo -R` lists")
 	return strings.Join(steps, "; ")
 }

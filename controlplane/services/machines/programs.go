@@ -5,6 +5,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/services/rollouts"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -57,7 +58,10 @@ func revoke(tx *barn.Tx, _ barn.Meta, digest string) (program, error) {
 	}
 	p.Digest, p.Revoked = digest, true
 	programs.Delete(tx, digest)
-	return p, revoked.Put(tx, digest, p)
+	if err := revoked.Put(tx, digest, p); err != nil {
+		return p, err
+	}
+	return p, rollouts.CancelSigned(tx)
 }
 
 func forbid(tx *barn.Tx, _ barn.Meta, digest string) (program, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/rollouts"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -64,6 +65,13 @@ func (s *server) Get(ctx context.Context, req *v1.GetNodeRequest) (*v1.Node, err
 	n, err := s.runs.NodeByName(v, req.Name)
 	if err != nil {
 		return nil, err
+	}
+	if n.State == model.NodeControl {
+		own, err := rollouts.ProgramOf(ctx, s.h, n.Name)
+		if err != nil {
+			s.h.Log.Debug("a control node does not report its program", "node", n.Name, "err", err)
+		}
+		n.Program = own.GetProgram()
 	}
 	return n, cmp.Or(markFormerRoot(v, n), site.MarkMaintenance(v, time.Now(), n))
 }

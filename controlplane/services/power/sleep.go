@@ -157,7 +157,7 @@ func (z *sleepController) loadMachines(v barn.View) (all []*machine, spare map[s
 			return nil
 		}
 		n, _, err := identity.ReadNode(v, name)
-		if n.Control() || ns.IsSubmitHost() || ns.ExclusionReason() != "" || model.HasPlacedSlices(v, name) {
+		if n.Control() || ns.IsSubmitHost() || ns.ExclusionReason() != "" || ns.IsDraining() || model.HasPlacedSlices(v, name) {
 			m.idleSince = time.Time{}
 		} else if m.idleSince.IsZero() || ns.NextAddress != m.NextAddress {
 			// Every slice allocates an address, so a change of NextAddress reveals a slice that started and finished

@@ -132,7 +132,7 @@ func changePhase(tx *barn.Tx, m barn.Meta, c phaseChange) (applied bool, err err
 	tx.Audit(map[string]string{"node": c.Node, "phase": cmp.Or(c.To, "awake"), "drain": c.Drain})
 	_, err = find(tx, c.Node)
 	err = cmp.Or(err, changeNode(tx, c.Node, func(ns *model.NodeState) {
-		applied = ns.Sleep.Phase == c.From && (c.From != "" || ns.ExclusionReason() == "" && !model.HasPlacedSlices(tx, c.Node))
+		applied = ns.Sleep.Phase == c.From && (c.From != "" || ns.ExclusionReason() == "" && !ns.IsDraining() && !model.HasPlacedSlices(tx, c.Node))
 		if !applied {
 			return
 		}

@@ -1,77 +1,113 @@
 package upgrade
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/rollout"
 )
 
-// checkClusterHealth returns the cluster's nodes, or an error if the cluster cannot safely take one of them offline
-// for this upgrade.
-func (u *nodeUpgrade) checkClusterHealth(ctx context.Context) ([]*v1.Node, error) {
+// checkVersions returns an error if the cluster and the target cannot work together.
+func (u *nodeUpgrade) checkVersions(st *v1.ClusterStatusResponse, all []*v1.Node) error {
+	// The target also applies to the control nodes if it is an image, or if all control nodes are systemd hosts.
+	includesControlNodes := u.target.isImage || !slices.ContainsFunc(all, func(n *v1.Node) bool {
+		return rollout.IsControl(n) && (rollout.IsAppliance(n) || rollout.IsOnline(n) && n.GetProgram() == nil)
+	})
+	currentVersion, newestVersion := max(st.GetStateVersion(), 1), max(st.GetNewestStateVersion(), 1)
+	switch {
+	case len(st.GetUpgradeFirst()) > 0 && (currentVersion < minUpgradeStateVersion || !includesControlNodes):
+		return errs.E(errs.Conflict, opUpgrade, "these control nodes run an older release or are unavailable: %s", strings.Join(st.GetUpgradeFirst(), ", ")).
+			WithHint("upgrade or start them first (see docs/operate/upgrade.md)")
+	case u.target.stateVersion < currentVersion:
+		return errs.E(errs.Conflict, opUpgrade, "%s supports state version %d, but the cluster uses %d", u.target.name(), u.target.stateVersion, currentVersion).
+			WithHint("use a release at least as new as the control nodes' release, which `runink version` shows")
+	case u.target.stateVersion > newestVersion && !includesControlNodes:
+		return errs.E(errs.Conflict, opUpgrade, "%s supports state version %d, but control node %s supports only %d", u.target.name(), u.target.stateVersion, st.GetAnsweredBy(), newestVersion).
+			WithHint("upgrade the control nodes first (see docs/operate/upgrade.md)")
+	case currentVersion < minUpgradeStateVersion:
+		return errs.E(errs.Conflict, opUpgrade, "the cluster uses state version %d, but upgrades require %d", currentVersion, minUpgradeStateVersion).
+			WithHint("remove runink.stateversion from all control nodes so that the state version can increase (see docs/operate/upgrade.md)")
+	}
+	return nil
+}
+
+// Group selects nodes. The zero value selects all.
+type Group struct {
+	Names []string
+	Label string // KEY or KEY=VALUE
+}
+
+// Filter returns the group's nodes, control nodes first. Errors: NotFound.
+func (g Group) Filter(all []*v1.Node) ([]*v1.Node, error) {
+	const op = "select nodes"
+	for _, name := range g.Names {
+		if !slices.ContainsFunc(all, func(n *v1.Node) bool { return n.GetName() == name }) {
+			return nil, errs.E(errs.NotFound, op, "node %q not found", name).WithField("NAME").WithHint("run `runink node list` to list nodes")
+		}
+	}
+	var controls, workers []*v1.Node
+	for _, n := range all {
+		switch {
+		case len(g.Names) > 0 && !slices.Contains(g.Names, n.GetName()), g.Label != "" && !scheduler.HasLabel(n.GetLabels(), g.Label):
+		case rollout.IsControl(n):
+			controls = append(controls, n)
+		default:
+			workers = append(workers, n)
+		}
+	}
+	if len(controls)+len(workers) == 0 {
+		return nil, errs.E(errs.NotFound, op, "no node has the label %s", g.Label).WithField("--nodes-with").WithHint("run `runink node list` to see the labels")
+	}
+	return append(controls, workers...), nil
+}
+
+// survey is the cluster as the command finds it.
+type survey struct {
+	status  *v1.ClusterStatusResponse
+	nodes   []*v1.Node // those that the target applies to
+	skipped []SkippedNode
+}
+
+func hasRollouts(st *v1.ClusterStatusResponse) bool {
+	return feature.Rollouts.In(uint16(st.GetStateVersion()))
+}
+
+// survey returns an error if a selected node cannot be upgraded.
+func (u *nodeUpgrade) survey(ctx context.Context) (*survey, error) {
 	st, err := u.cluster.Status(ctx, &v1.ClusterStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
-	list, err := u.nodes.List(ctx, &v1.ListNodesRequest{})
+	all, err := u.listNodes(ctx, st)
 	if err != nil {
 		return nil, err
 	}
-	// The target also applies to the control nodes if it is an image, or if all control nodes are systemd hosts.
-	includesControlNodes := u.target.isImage || !slices.ContainsFunc(list.GetNodes(), func(n *v1.Node) bool { return controlRank(n) == 1 && isAppliance(n) })
-	currentVersion, newestVersion := max(st.GetStateVersion(), 1), max(st.GetNewestStateVersion(), 1)
-	switch {
-	case len(st.GetUpgradeFirst()) > 0 && (currentVersion < minUpgradeStateVersion || !includesControlNodes):
-		return nil, errs.E(errs.Conflict, opUpgrade, "these control nodes run an older release or are unavailable: %s", strings.Join(st.GetUpgradeFirst(), ", ")).
-			WithHint("upgrade or start them first (see docs/operate/upgrade.md)")
-	case len(st.GetVotersAway()) > 0:
-		return nil, errs.E(errs.Unavailable, opUpgrade, "these control nodes are not responding: %s", strings.Join(st.GetVotersAway(), ", ")).
-			WithHint("start them first, or run `runink node remove NAME` for any that will not return")
-	case u.target.stateVersion < currentVersion:
-		return nil, errs.E(errs.Conflict, opUpgrade, "%s supports state version %d, but the cluster uses %d", u.target.name(), u.target.stateVersion, currentVersion).
-			WithHint("use a release at least as new as the control nodes' release, which `runink version` shows")
-	case u.target.stateVersion > newestVersion && !includesControlNodes:
-		return nil, errs.E(errs.Conflict, opUpgrade, "%s supports state version %d, but control node %s supports only %d", u.target.name(), u.target.stateVersion, st.GetAnsweredBy(), newestVersion).
-			WithHint("upgrade the control nodes first (see docs/operate/upgrade.md)")
-	case currentVersion < minUpgradeStateVersion:
-		return nil, errs.E(errs.Conflict, opUpgrade, "the cluster uses state version %d, but upgrades require %d", currentVersion, minUpgradeStateVersion).
-			WithHint("remove runink.stateversion from all control nodes so that the state version can increase (see docs/operate/upgrade.md)")
+	if err := u.checkVersions(st, all); err != nil {
+		return nil, err
 	}
-	for _, n := range list.GetNodes() {
-		if runsSlices(n) && !isAsleep(n) && !slices.Contains([]string{"ready", "draining", "drained", "unhealthy"}, n.GetState()) {
-			return nil, errs.E(errs.Unavailable, opUpgrade, "node %s is %s, but an upgrade requires all nodes to be responding", n.GetName(), n.GetState()).
-				WithHint("run `runink doctor` to diagnose it, or `runink node remove %s` if it will not return", n.GetName())
-		}
+	group, err := u.Group.Filter(all)
+	if err != nil {
+		return nil, err
 	}
-	return list.GetNodes(), nil
-}
-
-// selectNodes returns the nodes to upgrade, control nodes first. If names is empty, it selects all nodes that the
-// target applies to. It returns an error if a selected node cannot be upgraded.
-func (u *nodeUpgrade) selectNodes(all []*v1.Node, names []string, out *Result) (todo []*v1.Node, err error) {
-	for _, name := range names {
-		if !slices.ContainsFunc(all, func(n *v1.Node) bool { return n.GetName() == name }) {
-			return nil, errs.E(errs.NotFound, opUpgrade, "node %q not found", name).WithField("NAME").WithHint("run `runink node list` to list nodes")
-		}
-	}
+	s, target := &survey{status: st}, u.target.message()
+	target.Netboot = target.Netboot && hasRollouts(st) // an older cluster cannot reboot a node
 	var blocked []string
-	for _, n := range all {
-		named := slices.Contains(names, n.GetName())
-		if len(names) > 0 && !named {
-			continue
+	for _, n := range group {
+		reason, outOfScope := rollout.WhyNotUpgradable(target, n)
+		if mismatch := u.target.signedArgsMismatch(n); mismatch != "" && rollout.IsAppliance(n) && !rollout.IsOtherPlatform(target, n) {
+			reason, outOfScope = mismatch, true
 		}
-		reason, skippable := u.whyNotUpgradable(n)
 		switch {
 		case reason == "":
-			todo = append(todo, n)
-		case skippable && !named:
-			out.Skipped = append(out.Skipped, SkippedNode{n.GetName(), reason})
+			s.nodes = append(s.nodes, n)
+		case outOfScope && len(u.Group.Names) == 0:
+			s.skipped = append(s.skipped, SkippedNode{n.GetName(), reason})
 		default:
 			blocked = append(blocked, n.GetName()+": "+reason)
 		}
@@ -80,58 +116,34 @@ func (u *nodeUpgrade) selectNodes(all []*v1.Node, names []string, out *Result) (
 		return nil, errs.E(errs.Conflict, opUpgrade, "%s", strings.Join(blocked, "; ")).
 			WithHint("nothing was changed; to upgrade only the other nodes, pass their names")
 	}
-	slices.SortStableFunc(todo, func(a, b *v1.Node) int { return cmp.Compare(controlRank(b), controlRank(a)) })
-	return todo, nil
+	// Also check the skipped nodes, which will get the image from the network or from removable media.
+	return s, u.checkNodes(ctx, slices.DeleteFunc(group, func(n *v1.Node) bool {
+		return rollout.IsOtherPlatform(target, n) || u.target.signedArgsMismatch(n) != ""
+	}))
 }
 
-// whyNotUpgradable returns the reason why this command cannot upgrade a node, with the next step, or "" if it can.
-// skippable is true if the node is outside the scope of this upgrade. Such a node is an error only if the user named
-// it.
-func (u *nodeUpgrade) whyNotUpgradable(n *v1.Node) (reason string, skippable bool) {
-	p := n.GetProgram()
-	appliance := isAppliance(n)
-	switch {
-	case isAsleep(n):
-		return "the node is asleep: wake it with `runink node power on " + n.GetName() + "`, then run this command again", true
-	case appliance && !u.target.isImage:
-		return imageNodeHint, true
-	case !appliance && u.target.isImage:
-		return hostNodeHint, true
-	case appliance && u.target.forOtherPlatform(n):
-		return fmt.Sprintf("the node runs %s, but the image is for %s: run this command again with an image for that platform", p.GetSystem(), u.target.platform), true
-	case u.target.signedArgsMismatch(n) != "":
-		return u.target.signedArgsMismatch(n), true
-	case p == nil && appliance && runsSlices(n): // a newer agent would report its binary
-		return "the node runs release 0.1, which is too old for in-place upgrades: boot it once with the new image from the network or removable media, then run this command again (see docs/operate/upgrade.md)", true
-	case p == nil && appliance:
-		return "this command cannot replace the node's image: boot it with the new image from the network or removable media, and leave that boot " +
-			"source in place (see docs/operate/upgrade.md)", true
-	case p == nil:
-		return "the agent is too old to upgrade itself: install the new binaries on the host manually, then run systemctl restart runink-watchdog runink-keeper runink-agent", false
-	case u.hasTarget(n):
-		return "", false
-	case !appliance && u.target.forOtherPlatform(n):
-		return fmt.Sprintf("the node runs binaries for %s, but these are for %s: upgrade it from a machine of the same platform", p.GetSystem(), u.target.platform), false
+// sessionWait is how long the agents may take to reach a new leader.
+const sessionWait = 10 * time.Second
+
+// listNodes returns all nodes with their programs.
+func (u *nodeUpgrade) listNodes(ctx context.Context, st *v1.ClusterStatusResponse) (all []*v1.Node, err error) {
+	err = pollFor(ctx, sessionWait, func() (bool, error) {
+		list, err := u.nodes.List(ctx, &v1.ListNodesRequest{})
+		all = list.GetNodes()
+		return !slices.ContainsFunc(all, func(n *v1.Node) bool {
+			return rollout.IsOnline(n) && n.State != "control" && n.GetProgram().GetSystem() == ""
+		}), err
+	})
+	for i, n := range all {
+		if n.State != "control" || !u.target.isImage || !hasRollouts(st) {
+			continue
+		}
+		if all[i], err = u.nodes.Get(ctx, &v1.GetNodeRequest{Name: n.Name}); err != nil {
+			return nil, err
+		}
+		if all[i].Program == nil {
+			all[i].State = "lost"
+		}
 	}
-	return p.GetFixed(), appliance
+	return all, err
 }
-
-// controlRank returns 1 for a control node and 0 otherwise.
-func controlRank(n *v1.Node) int {
-	if nodecfg.Role(n.GetRole()).Control() {
-		return 1
-	}
-	return 0
-}
-
-// isAppliance reports whether a node boots the image. A control node that does not report its binary must also be an
-// appliance. A systemd host always runs an agent, and the agent would have reported the binary.
-func isAppliance(n *v1.Node) bool {
-	return n.GetImageDigest() != "" || controlRank(n) == 1 && n.GetProgram() == nil
-}
-
-func isAsleep(n *v1.Node) bool {
-	return slices.Contains([]string{"stopping", "asleep", "waking"}, n.GetState())
-}
-
-func runsSlices(n *v1.Node) bool { return n.GetRole() != string(nodecfg.RoleControl) }

@@ -23,6 +23,9 @@ import (
 
 // Target is the release that nodes are being upgraded to.
 type Target struct {
+	// Netboot says that the boot servers and media already have the image, so the nodes that use them are rebooted.
+	Netboot bool
+
 	names, files  []string // archive entry names and their local paths
 	programs      release.Programs
 	extraBinaries map[string]string // digests of the release's binaries except runink, by name; a host receives only those that are already installed on it
@@ -127,9 +130,12 @@ func fromSignedImage(dir string) (Target, error) {
 	return target, nil
 }
 
-func (t Target) forOtherPlatform(n *v1.Node) bool {
-	system := n.GetProgram().GetSystem()
-	return system != "" && system != t.platform
+// message describes the target to package rollout, without an archive.
+func (t Target) message() *v1.RolloutTarget {
+	return &v1.RolloutTarget{
+		Digest: t.digest, Version: t.version, System: t.platform, Image: t.isImage, Others: maps.Clone(t.extraBinaries), StateVersion: t.stateVersion,
+		Netboot: t.Netboot, Signed: t.signed != nil,
+	}
 }
 
 // signedArgsMismatch returns a message if the image was signed with kernel arguments for a different role or node
@@ -163,12 +169,6 @@ func uploadRelease(ctx context.Context, upload func(context.Context, string) (st
 		return "", err
 	}
 	return upload(ctx, f.Name())
-}
-
-// outdatedBinaries returns the names of the node's extra binaries (all except runink) that differ from the target's.
-func (t Target) outdatedBinaries(n *v1.Node) []string {
-	installed := n.GetProgram().GetOthers()
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(installed)), func(name string) bool { return t.extraBinaries[name] == "" || t.extraBinaries[name] == installed[name] })
 }
 
 // missingBinaries returns the names of the node's extra binaries that the target does not include.

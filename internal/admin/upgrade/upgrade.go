@@ -1,27 +1,30 @@
-// Package upgrade performs a rolling upgrade. It drains one node at a time, installs a release or an image on the
-// node, and resumes it.
+// Package upgrade starts the rollout of a release or an image, and follows it. If the cluster cannot store rollouts yet,
+// the package runs the rollout itself.
 //
-// An upgrade starts only if the cluster is healthy and every selected node can be upgraded. It stops at the first
-// node that fails, and running it again continues from that node. The package never resumes a node that an operator
-// drained. It also never rolls a node back, because nodes do that themselves.
+// An upgrade starts only if every selected node that is online can be upgraded. The package never resumes a node that
+// an operator drained.
 package upgrade
 
 import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/rollout"
 )
 
 // Options configures Run.
 type Options struct {
-	Nodes    []string      // names of the nodes to upgrade; empty means all that the target applies to
-	Timeout  time.Duration // applies separately to each wait on a node
+	Group Group
+	Pace
+	Detach   bool // return as soon as the cluster runs the rollout
 	Progress io.Writer
 	// Upload stores the archive at path in the cluster, owned by release.Owner, and returns its digest.
 	Upload func(ctx context.Context, path string) (digest string, err error)
@@ -30,35 +33,32 @@ type Options struct {
 // Run upgrades nodes to target, control nodes first.
 func Run(ctx context.Context, api *apiclient.Client, target Target, o Options) (*Result, error) {
 	u := &nodeUpgrade{
-		nodes: v1.NewNodeServiceClient(api), cluster: v1.NewClusterServiceClient(api), target: target, timeout: o.Timeout, pollInterval: time.Second,
-		logf: func(format string, args ...any) { fmt.Fprintf(o.Progress, format+"\n", args...) },
+		nodes: v1.NewNodeServiceClient(api), cluster: v1.NewClusterServiceClient(api), rollouts: v1.NewRolloutServiceClient(api), target: target, Options: o,
 		upload: func(ctx context.Context, extraBinaries []string) (string, error) {
 			if err := allowTargetImage(ctx, api, target); err != nil {
 				return "", err
 			}
 			return uploadRelease(ctx, o.Upload, target.withBinaries(extraBinaries))
 		},
-	}
-	if target.isImage {
-		u.checkNodes = func(ctx context.Context, nodes []*v1.Node) error {
+		checkNodes: func(ctx context.Context, nodes []*v1.Node) error {
+			if !target.isImage {
+				return nil
+			}
 			return checkExtensions(ctx, v1.NewSystemServiceClient(api), target.imageDir, nodes)
-		}
+		},
 	}
-	return u.run(ctx, o.Nodes)
+	return u.run(ctx)
 }
 
-// nodeUpgrade upgrades nodes one at a time.
+// nodeUpgrade is one call of Run.
 type nodeUpgrade struct {
-	nodes        v1.NodeServiceClient
-	cluster      v1.ClusterServiceClient
-	target       Target
-	timeout      time.Duration // applies separately to each wait on a node
-	pollInterval time.Duration
-	logf         func(format string, args ...any)
-	upload       func(ctx context.Context, extraBinaries []string) (digest string, err error)
-	checkNodes   func(ctx context.Context, nodes []*v1.Node) error // optional
-
-	archives map[string]string // maps a space-separated list of extra binaries to the digest of the uploaded archive that includes them
+	Options
+	nodes      v1.NodeServiceClient
+	cluster    v1.ClusterServiceClient
+	rollouts   v1.RolloutServiceClient
+	target     Target
+	upload     func(ctx context.Context, extraBinaries []string) (digest string, err error)
+	checkNodes func(ctx context.Context, nodes []*v1.Node) error
 }
 
 // Result is the outcome of an upgrade.
@@ -66,8 +66,9 @@ type Result struct {
 	Version  string        `json:"version"`
 	Digest   string        `json:"program"` // digest of runink, or the image version
 	Upgraded []string      `json:"upgraded"`
-	UpToDate []string      `json:"had"`    // nodes that already had the release
-	Skipped  []SkippedNode `json:"others"` // nodes that must be upgraded another way
+	UpToDate []string      `json:"had"`               // nodes that already had the release
+	Skipped  []SkippedNode `json:"others"`            // nodes that must be upgraded another way, or are upgraded later
+	Rollout  uint32        `json:"rollout,omitempty"` // ID, if the cluster runs the upgrade
 }
 
 // SkippedNode is a node that must be upgraded another way. Hint explains how.
@@ -78,75 +79,177 @@ type SkippedNode struct {
 
 const (
 	opUpgrade = "node upgrade"
-	// upgradeReason is the prefix of the drain reason that this command sets. If the command leaves a node drained,
-	// the next invocation recognises the prefix and resumes the node.
-	upgradeReason = "runink node upgrade"
-	imageNodeHint = "the node boots an image: use --image, or see docs/operate/upgrade.md"
-	hostNodeHint  = "the node is a systemd host: omit --image"
 	// minUpgradeStateVersion is the first state version in which the control plane supports node upgrades.
 	minUpgradeStateVersion = 2
 )
 
-func (u *nodeUpgrade) run(ctx context.Context, names []string) (*Result, error) {
-	out := &Result{Version: u.target.version, Digest: u.target.digest, Upgraded: []string{}, UpToDate: []string{}, Skipped: []SkippedNode{}}
-	all, err := u.checkClusterHealth(ctx)
+func (u *nodeUpgrade) run(ctx context.Context) (*Result, error) {
+	s, err := u.survey(ctx)
 	if err != nil {
 		return nil, err
 	}
-	todo, err := u.selectNodes(all, names, out)
-	if err == nil && u.checkNodes != nil {
-		// Also check the skipped nodes, which will get the image from the network or from removable media.
-		err = u.checkNodes(ctx, slices.DeleteFunc(slices.Clone(all), func(n *v1.Node) bool {
-			return len(names) > 0 && !slices.Contains(names, n.GetName()) || u.target.forOtherPlatform(n) || u.target.signedArgsMismatch(n) != ""
-		}))
+	if u.Detach && !hasRollouts(s.status) {
+		return nil, feature.Rollouts.Missing("--detach")
 	}
+	outdated := u.outdated(s.nodes)
+	if s, err = u.upgradeOlderControlNodes(ctx, s); err != nil {
+		return nil, err
+	}
+	r, err := u.roll(ctx, s.status, s.nodes)
 	if err != nil {
 		return nil, err
 	}
-	u.archives = map[string]string{}
-	for _, n := range todo { // Upload everything first, so that a failed upload leaves all nodes unchanged.
-		if u.hasTarget(n) {
+	if !u.Detach {
+		if err := u.finish(ctx, s.status, r); err != nil {
+			return nil, err
+		}
+	}
+	return u.result(s, outdated, r)
+}
+
+func (u *nodeUpgrade) outdated(nodes []*v1.Node) []*v1.Node {
+	target := u.target.message()
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *v1.Node) bool { return rollout.Runs(target, n.GetProgram()) })
+}
+
+// upgradeOlderControlNodes upgrades the control nodes of a cluster without rollouts first, so that the cluster can
+// upgrade the workers itself. It returns the cluster as it is afterwards.
+func (u *nodeUpgrade) upgradeOlderControlNodes(ctx context.Context, s *survey) (*survey, error) {
+	controls := slices.DeleteFunc(u.outdated(s.nodes), func(n *v1.Node) bool { return !rollout.IsControl(n) })
+	if hasRollouts(s.status) || len(controls) == 0 {
+		return s, nil
+	}
+	if away := s.status.GetVotersAway(); len(away) > 0 {
+		return nil, errs.E(errs.Unavailable, opUpgrade, "these control nodes are not responding: %s", strings.Join(away, ", ")).
+			WithHint("start them first, or run `runink node remove NAME` for any that will not return")
+	}
+	if _, err := u.roll(ctx, s.status, controls); err != nil {
+		return nil, err
+	}
+	// The version stays if runink.stateversion pins it, or if other control nodes are still older.
+	if err := pollFor(ctx, sessionWait, func() (bool, error) {
+		st, err := u.cluster.Status(ctx, &v1.ClusterStatusRequest{})
+		return st.GetStateVersion() >= u.target.stateVersion, err
+	}); err != nil {
+		return nil, err
+	}
+	return u.survey(ctx)
+}
+
+// roll uploads the archive and rolls it out.
+func (u *nodeUpgrade) roll(ctx context.Context, st *v1.ClusterStatusResponse, nodes []*v1.Node) (_ *v1.Rollout, err error) {
+	r := &v1.Rollout{Kind: rollout.Upgrade, State: rollout.Running, Target: u.target.message(), Limits: u.Limits(len(nodes))}
+	for _, n := range nodes {
+		r.Nodes = append(r.Nodes, &rollout.Step{Name: n.GetName(), Phase: rollout.Pending})
+	}
+	outdated := u.outdated(nodes)
+	needed := len(outdated) > 0
+	if !needed && len(nodes) > 0 && hasRollouts(st) {
+		if needed, err = u.mustTakeOver(ctx, r); err != nil {
+			return nil, err
+		}
+	}
+	if !needed {
+		for _, step := range r.Nodes {
+			step.Phase = rollout.Done
+		}
+		return r, nil
+	}
+	keepNeededBinaries(r.Target, outdated)
+	if r.Target.Release, err = u.upload(ctx, slices.Sorted(maps.Keys(r.Target.Others))); err != nil {
+		return nil, err
+	}
+	if !hasRollouts(st) {
+		r.Target.Netboot = false
+		return r, u.drive(ctx, r)
+	}
+	r, err = u.rollouts.Start(ctx, &v1.StartRolloutRequest{Nodes: Names(nodes), Target: r.Target, Limits: r.Limits, Reason: "upgrade to " + u.target.name()})
+	if err != nil || u.Detach {
+		return r, err
+	}
+	return Follow(ctx, u.rollouts, r, u.Progress)
+}
+
+// mustTakeOver reports whether an earlier rollout still wants to change the program of one of r's nodes.
+func (u *nodeUpgrade) mustTakeOver(ctx context.Context, r *v1.Rollout) (bool, error) {
+	list, err := u.rollouts.List(ctx, &v1.ListRolloutsRequest{})
+	steps := stepsByNode(r)
+	return slices.ContainsFunc(list.GetRollouts(), func(other *v1.Rollout) bool {
+		return other.Kind != rollout.Reboot && !rollout.IsFinished(other) &&
+			slices.ContainsFunc(other.Nodes, func(s *rollout.Step) bool { return rollout.Remains(s) && steps[s.Name] != nil })
+	}), err
+}
+
+// Names returns the names of nodes.
+func Names(nodes []*v1.Node) (names []string) {
+	for _, n := range nodes {
+		names = append(names, n.GetName())
+	}
+	return names
+}
+
+// keepNeededBinaries removes the optional binaries that no node needs. A node that is off may need any.
+func keepNeededBinaries(t *v1.RolloutTarget, nodes []*v1.Node) {
+	maps.DeleteFunc(t.Others, func(name, _ string) bool {
+		return !slices.ContainsFunc(nodes, func(n *v1.Node) bool {
+			return !rollout.IsOnline(n) || slices.Contains(rollout.OutdatedBinaries(t, n.GetProgram()), name)
+		})
+	})
+}
+
+func stepsByNode(r *v1.Rollout) map[string]*rollout.Step {
+	steps := map[string]*rollout.Step{}
+	for _, s := range r.Nodes {
+		steps[s.Name] = s
+	}
+	return steps
+}
+
+// finish deals with what remains on the upgraded nodes: the drain of an interrupted command, and the optional binaries
+// that an agent of release 0.2 did not report.
+func (u *nodeUpgrade) finish(ctx context.Context, st *v1.ClusterStatusResponse, r *v1.Rollout) error {
+	list, err := u.nodes.List(ctx, &v1.ListNodesRequest{})
+	if err != nil {
+		return err
+	}
+	steps := stepsByNode(r)
+	var again []*v1.Node
+	for _, n := range list.GetNodes() {
+		if steps[n.Name].GetPhase() != rollout.Done {
 			continue
 		}
-		if _, err := u.ensureArchive(ctx, n); err != nil {
-			return nil, err
+		if err := u.endOwnDrain(ctx, n); err != nil {
+			return err
+		}
+		if missing := u.target.missingBinaries(n); len(missing) > 0 {
+			fmt.Fprintf(u.Progress, "%s: did not upgrade %s; to upgrade them too, put the new binaries next to %s\n", n.Name, strings.Join(missing, ", "), u.target.programs.Engine)
+		}
+		if len(rollout.OutdatedBinaries(u.target.message(), n.Program)) > 0 {
+			again = append(again, n)
 		}
 	}
-	for i, n := range todo {
-		if i > 0 { // a node may have been lost in the meantime
-			if _, err := u.checkClusterHealth(ctx); err != nil {
-				return nil, err
-			}
+	_, err = u.roll(ctx, st, again)
+	return err
+}
+
+// result fails if a node that the user named does not run the target. outdated are the nodes that lacked it at first.
+func (u *nodeUpgrade) result(s *survey, outdated []*v1.Node, r *v1.Rollout) (*Result, error) {
+	out := &Result{
+		Version: u.target.version, Digest: u.target.digest, Rollout: r.Id,
+		Upgraded: []string{}, UpToDate: []string{}, Skipped: append([]SkippedNode{}, s.skipped...),
+	}
+	steps, lacked := stepsByNode(r), Names(outdated)
+	for _, name := range Names(s.nodes) {
+		switch step := steps[name]; {
+		case !slices.Contains(lacked, name):
+			out.UpToDate = append(out.UpToDate, name)
+		case step.Phase == rollout.Done:
+			out.Upgraded = append(out.Upgraded, name)
+		case len(u.Group.Names) > 0 && !u.Detach:
+			return nil, Unchanged(r, step)
+		default:
+			out.Skipped = append(out.Skipped, SkippedNode{name, whyUnchanged(r, step)})
 		}
-		list := &out.Upgraded
-		if u.hasTarget(n) {
-			list = &out.UpToDate
-		}
-		if err := u.upgradeNode(ctx, n); err != nil {
-			return nil, err
-		}
-		*list = append(*list, n.GetName())
 	}
 	return out, nil
-}
-
-// ensureArchive uploads the archive that a node needs, unless it was already uploaded for another node, and returns its
-// digest.
-func (u *nodeUpgrade) ensureArchive(ctx context.Context, n *v1.Node) (digest string, err error) {
-	extraBinaries := u.target.outdatedBinaries(n)
-	key := strings.Join(extraBinaries, " ")
-	if u.archives[key] == "" {
-		u.archives[key], err = u.upload(ctx, extraBinaries)
-	}
-	return u.archives[key], err
-}
-
-// hasTarget reports whether a node runs all of the target's binaries and has no upgrade in progress.
-func (u *nodeUpgrade) hasTarget(n *v1.Node) bool {
-	return u.hasRuninkBinary(n) && len(u.target.outdatedBinaries(n)) == 0
-}
-
-// hasRuninkBinary is like hasTarget but checks only the runink binary.
-func (u *nodeUpgrade) hasRuninkBinary(n *v1.Node) bool {
-	return n.GetProgram().GetDigest() == u.target.digest && n.GetProgram().GetUpgrading() == ""
 }

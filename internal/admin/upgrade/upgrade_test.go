@@ -15,6 +15,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/rollout"
 )
 
 // fakeCluster simulates the API that `runink node upgrade` uses, for one control node and several systemd hosts.
@@ -37,7 +38,7 @@ const oldProgram, newProgram = "sha256:0000000000001111", "sha256:22222222222233
 func newFakeCluster(names ...string) *fakeCluster {
 	h := &fakeCluster{
 		status: &v1.ClusterStatusResponse{Leader: "n1", Voters: 1, StateVersion: 2, NewestStateVersion: 2, AnsweredBy: "n1"},
-		nodes:  []*v1.Node{{Name: "n1", Role: "control+worker", State: "ready", ImageDigest: "sha256:aa"}},
+		nodes:  []*v1.Node{{Name: "n1", Role: "control+worker", State: "ready", ImageDigest: "sha256:aa", Program: &v1.Program{System: "linux/amd64", Fixed: "it boots from a medium"}}},
 	}
 	for _, n := range names {
 		h.nodes = append(h.nodes, &v1.Node{Name: n, Role: "worker", State: "ready", Program: &v1.Program{Digest: oldProgram, System: "linux/amd64"}})
@@ -101,6 +102,10 @@ func (h *fakeCluster) Upgrade(_ context.Context, req *v1.UpgradeNodeRequest, _ .
 		return &v1.UpgradeNodeResponse{}, nil
 	}
 	n := h.node(req.GetName())
+	installs := strings.Fields(req.GetRelease())[1:]
+	if n.Program.Others == nil { // as in release 0.2
+		installs = nil
+	}
 	n.Program = &v1.Program{Digest: oldProgram, System: "linux/amd64", Upgrading: req.GetRequestId()}
 	time.AfterFunc(3*time.Second, func() { n.State, n.Program = "lost", nil })
 	time.AfterFunc(9*time.Second, func() {
@@ -116,7 +121,7 @@ func (h *fakeCluster) Upgrade(_ context.Context, req *v1.UpgradeNodeRequest, _ .
 			n.Program = &v1.Program{Digest: oldProgram, System: "linux/amd64", Failed: req.GetRequestId(), Failure: "its keeper does not start"}
 		default:
 			n.Program = &v1.Program{Digest: newProgram, System: "linux/amd64", Others: maps.Clone(h.extraBinaries)}
-			for _, name := range strings.Fields(req.GetRelease())[1:] {
+			for _, name := range installs {
 				n.Program.Others[name] = newProgram
 			}
 		}
@@ -128,15 +133,19 @@ func (h *fakeCluster) Upgrade(_ context.Context, req *v1.UpgradeNodeRequest, _ .
 func (h *fakeCluster) upgrade(t *testing.T, names ...string) (*Result, error) {
 	t.Helper()
 	h.calls = nil
-	u := &nodeUpgrade{
-		nodes: h, cluster: h, timeout: time.Minute, pollInterval: time.Second, logf: t.Logf,
-		target: Target{digest: newProgram, platform: "linux/amd64", version: "v2", stateVersion: 2, extraBinaries: map[string]string{"runink-job": newProgram, "runink-node": newProgram}},
+	return h.newUpgrade(t, names...).run(t.Context())
+}
+
+func (h *fakeCluster) newUpgrade(t *testing.T, names ...string) *nodeUpgrade {
+	return &nodeUpgrade{
+		nodes: h, cluster: h, Options: Options{Group: Group{Names: names}, Pace: Pace{Timeout: time.Minute}, Progress: t.Output()},
+		checkNodes: func(context.Context, []*v1.Node) error { return nil },
+		target:     Target{digest: newProgram, platform: "linux/amd64", version: "v2", stateVersion: 2, extraBinaries: map[string]string{"runink-job": newProgram, "runink-node": newProgram}},
 		upload: func(_ context.Context, extraBinaries []string) (string, error) {
 			h.calls = append(h.calls, strings.Join(append([]string{"upload"}, extraBinaries...), " "))
 			return "archive " + strings.Join(extraBinaries, " "), nil
 		},
 	}
-	return u.run(t.Context(), names)
 }
 
 // All binaries installed on a host are upgraded, even if the host's old agent does not report them.
@@ -149,7 +158,8 @@ func TestNodeUpgradeReplacesEveryBinary(t *testing.T) {
 		if _, err := h.upgrade(t); err != nil {
 			t.Fatal(err)
 		}
-		const want = "upload, upload runink-job, drain n2, upgrade n2, upgrade n2, resume n2, drain n3, upgrade n3, resume n3, drain n4, upgrade n4, resume n4"
+		const want = "upload runink-job, drain n2, upgrade n2, resume n2, drain n3, upgrade n3, resume n3, drain n4, upgrade n4, resume n4, " +
+			"upload runink-job, drain n2, upgrade n2, resume n2"
 		if got := strings.Join(h.calls, ", "); got != want {
 			t.Errorf("got calls\n%s\nwant\n%s", got, want)
 		}
@@ -193,7 +203,7 @@ func TestNodeUpgradeOfUnhealthyNodes(t *testing.T) {
 		{"the old release is the cause", []string{oldProgram}, "", allCalls, "<nil>"},
 		{"the hardware is the cause", []string{oldProgram, newProgram}, "", allCalls, "<nil>"},
 		{"a job still runs there", []string{oldProgram}, "n2", "upload, drain n2, resume n2", "did not drain"},
-		{"the new release is the cause", []string{newProgram}, "", "upload, drain n2, upgrade n2", "the node is unhealthy"},
+		{"the new release is the cause", []string{newProgram}, "", "upload, drain n2, upgrade n2, resume n2", "the node is unhealthy"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			h := newFakeCluster("n2", "n3")
@@ -208,13 +218,12 @@ func TestNodeUpgradeOfUnhealthyNodes(t *testing.T) {
 // A node that runs release 0.1 does not report its binary. Whether its disk can hold an image is therefore
 // unknown until the node has booted the new image once.
 func TestNodeUpgradeFromFirstRelease(t *testing.T) {
-	u := &nodeUpgrade{target: Target{isImage: true}}
 	for role, want := range map[string]string{
 		"worker":         "boot it once with the new image from the network or removable media",
 		"control+worker": "boot it once with the new image from the network or removable media",
 		"control":        "and leave that boot source in place",
 	} {
-		if reason, skippable := u.whyNotUpgradable(&v1.Node{Name: "n1", Role: role, ImageDigest: "sha256:aa"}); !skippable || !strings.Contains(reason, want) {
+		if reason, skippable := rollout.WhyNotUpgradable(&v1.RolloutTarget{Digest: newProgram, Image: true}, &v1.Node{State: "ready", Name: "n1", Role: role, ImageDigest: "sha256:aa"}); !skippable || !strings.Contains(reason, want) {
 			t.Errorf("%s: whyNotUpgradable = %q, %t; want a skippable reason containing %q", role, reason, skippable, want)
 		}
 	}
@@ -283,14 +292,17 @@ func TestNodeUpgradePreconditions(t *testing.T) {
 			h.node("n3").Program.Fixed = "/usr/bin/runink belongs to the Debian package runink"
 		}, nil, "n3: /usr/bin/runink belongs to"},
 		{"another architecture", func(h *fakeCluster) { h.node("n3").Program.System = "linux/arm64" }, nil, "n3: the node runs binaries for linux/arm64, but these are for linux/amd64"},
-		{"a node that is lost", func(h *fakeCluster) { h.node("n3").State = "lost" }, []string{"n2"}, "node n3 is lost"},
 		{"an older control node", func(h *fakeCluster) { h.status.UpgradeFirst = []string{"n1"} }, nil, "control nodes run an older release or are unavailable: n1"},
-		{"an unavailable control node", func(h *fakeCluster) { h.status.VotersAway = []string{"n1"} }, nil, "control nodes are not responding: n1"},
+		{"an unavailable control node", func(h *fakeCluster) {
+			h.node("n2").Role = "control+worker"
+			h.status.VotersAway = []string{"n1"}
+		}, nil, "control nodes are not responding: n1"},
 		{"an older binary", func(h *fakeCluster) { h.status.StateVersion, h.status.NewestStateVersion = 3, 3 }, nil, "supports state version 2, but the cluster uses 3"},
 		{"control nodes older than the binary", func(h *fakeCluster) { h.status.StateVersion, h.status.NewestStateVersion = 1, 0 }, nil, "but control node n1 supports only 1"},
 		{"a state version that is held back", func(h *fakeCluster) { h.status.StateVersion = 1 }, nil, "the cluster uses state version 1, but upgrades require 2"},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			t.Log(tc.name)
 			h := newFakeCluster("n2", "n3")
 			tc.change(h)
 			_, err := h.upgrade(t, tc.names...)
@@ -313,7 +325,65 @@ func TestNodeUpgradeChecksOnlyNodesOfItsArchitecture(t *testing.T) {
 		checked = nodes
 		return nil
 	}
-	if _, err := u.run(t.Context(), nil); err != nil || !slices.Equal(checked, h.nodes[:2]) {
+	if _, err := u.run(t.Context()); err != nil || !slices.Equal(checked, h.nodes[:2]) {
 		t.Errorf("checked nodes = %v, %v; want n1 and n2", checked, err)
 	}
+}
+
+// A dead node blocks no other. It is an error only if the user has named it.
+func TestNodeUpgradeWithDeadNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFakeCluster("n2", "n3")
+		h.extraBinaries = map[string]string{}
+		h.node("n2").State, h.node("n2").Program = "lost", nil
+		if out, err := h.upgrade(t); err != nil || !slices.Equal(out.Upgraded, []string{"n3"}) || len(out.Skipped) != 2 {
+			t.Errorf("upgrade = %+v, %v; want n3 upgraded, and n1 and n2 skipped", out, err)
+		}
+		if _, err := h.upgrade(t, "n2"); errs.KindOf(err) != errs.Unavailable {
+			t.Errorf("upgrade of the dead node: got %v, want Unavailable", err)
+		}
+	})
+}
+
+func (h *fakeCluster) TransferLeadership(context.Context, *v1.TransferLeadershipRequest, ...grpc.CallOption) (*v1.TransferLeadershipResponse, error) {
+	h.calls = append(h.calls, "hand over")
+	h.status.Leader = "n3"
+	h.status.StateVersion = 5 // a little early
+	return &v1.TransferLeadershipResponse{}, nil
+}
+
+// instantRollouts finishes each rollout at once.
+type instantRollouts struct {
+	v1.RolloutServiceClient
+	r *v1.Rollout
+}
+
+func (f *instantRollouts) Start(_ context.Context, req *v1.StartRolloutRequest, _ ...grpc.CallOption) (*v1.Rollout, error) {
+	f.r = &v1.Rollout{Id: 1, State: rollout.Done, Limits: req.Limits}
+	for _, name := range req.Nodes {
+		f.r.Nodes = append(f.r.Nodes, &rollout.Step{Name: name, Phase: rollout.Done})
+	}
+	return f.r, nil
+}
+
+func (f *instantRollouts) Get(context.Context, *v1.GetRolloutRequest, ...grpc.CallOption) (*v1.Rollout, error) {
+	return f.r, nil
+}
+
+// From release 0.4, the command upgrades the control nodes, with the leader last, and leaves the workers to the cluster.
+func TestNodeUpgradeHandsOverToTheCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFakeCluster("n2", "n3", "n4")
+		h.nodes = h.nodes[1:]
+		h.node("n2").Role, h.node("n3").Role = "control+worker", "control+worker"
+		h.status = &v1.ClusterStatusResponse{Leader: "n2", Voters: 2, StateVersion: 4, NewestStateVersion: 4}
+		u := h.newUpgrade(t)
+		u.target.stateVersion = 5
+		u.rollouts = &instantRollouts{}
+		out, err := u.run(t.Context())
+		const want = "upload, drain n3, upgrade n3, resume n3, drain n2, hand over, upgrade n2, resume n2, upload"
+		if err != nil || out.Rollout != 1 || len(out.Upgraded) != 3 || strings.Join(h.calls, ", ") != want {
+			t.Errorf("upgrade = %+v, %v, with calls %q; want %s, and a rollout", out, err, h.calls, want)
+		}
+	})
 }

@@ -55,19 +55,25 @@ func (p Programs) OptionalPath(name string) string {
 func (p Programs) HashOptional() (map[string]string, error) {
 	digests := map[string]string{}
 	for _, name := range OptionalNames() {
-		f, err := os.Open(p.OptionalPath(name))
+		digest, err := HashFile(p.OptionalPath(name))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
-		}
-		h := sha256.New()
-		if err == nil {
-			_, err = io.Copy(h, f)
-			err = errors.Join(err, f.Close())
 		}
 		if err != nil {
 			return nil, errs.E(errs.Unavailable, "hash the release binaries", "%w", err)
 		}
-		digests[name] = fmt.Sprintf("sha256:%x", h.Sum(nil))
+		digests[name] = digest
 	}
 	return digests, nil
+}
+
+// HashFile returns the "sha256:…" digest of a file.
+func HashFile(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	h := sha256.New()
+	_, err = io.Copy(h, f)
+	return fmt.Sprintf("sha256:%x", h.Sum(nil)), errors.Join(err, f.Close())
 }

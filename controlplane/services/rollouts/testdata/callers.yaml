@@ -1,0 +1,6 @@
+RolloutService/Start: [operator]
+RolloutService/List: [operator]
+RolloutService/Get: [operator]
+RolloutService/Change: [operator]
+RolloutService/GetOwnProgram: [control]
+RolloutService/ReplaceOwnProgram: [control]
