@@ -393,12 +393,14 @@ func TestNetworkBoot(t *testing.T) {
 			t.Parallel()
 			b := &bareMachine{c: c, vm: "n3", node: "w8", firmware: qemu.UEFI}
 			first := bootFromControlNode(ctx, t, b)
-			b.shutDown(ctx, t)
 			start := time.Now()
-			b.powerOn(ctx, t, true)
+			b.mark = c.Machine(b.vm).Console.Mark()
+			if _, err := c.Run(ctx, "node", "upgrade", b.node, "--netboot", "--image", filepath.Join(root, "build", "image")); err != nil { // the host serves this image
+				t.Fatal(err)
+			}
 			b.awaitLine(ctx, t, `^runink: booted node=`+b.node+` role=worker state=memory$`)
 			b.awaitReady(ctx, t)
-			t.Logf("UEFI: %.1f s from power-on to Ready", time.Since(start).Seconds())
+			t.Logf("UEFI: %.1f s from the start of the upgrade to Ready", time.Since(start).Seconds())
 			second := b.checkNewIdentity(ctx, t, first)
 			b.shutDown(ctx, t)
 			publishImage(t, dir, "metal") // this image has the disk driver

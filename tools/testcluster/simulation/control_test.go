@@ -31,6 +31,7 @@ const (
 // controlNode runs the real server.
 type controlNode struct {
 	*node
+	software  software
 	disk      *simdisk.Disk
 	syncDelay atomic.Int64  // nanoseconds, in addition to syncTime
 	fillers   atomic.Int32  // the number of faults that keep the disk full
@@ -97,6 +98,7 @@ func (n *controlNode) startProcess() {
 			}
 		},
 	}
+	o.Programs, o.BootID = &n.software, n.software.bootID()
 	n.run(p, func() error {
 		for {
 			// A replica can neither start nor install a snapshot on a full or failing disk. PID 1 keeps restarting it.
@@ -166,6 +168,7 @@ func (n *controlNode) powerOff() {
 }
 
 func (n *controlNode) powerOn() {
+	n.software.boot()
 	n.disk.PowerOn(n.c.newRandom())
 	n.c.network.SetPower(n.address, true)
 	n.startProcess()

@@ -24,6 +24,7 @@ type workerNode struct {
 	*node
 	keeper       *simKeeper // of the current boot
 	failedChecks atomic.Int32
+	software     software
 }
 
 func (c *cluster) addWorker() {
@@ -59,6 +60,7 @@ func (n *workerNode) startProcess() {
 	a, err := agent.New(agent.Config{
 		Node: n.name, Dir: filepath.Join(n.dir, "agent"), Settings: n.dir, Engine: n.engine(), Prefix: netip.MustParsePrefix(member.Prefix),
 		API: api, Keeper: keeperClient{n.keeper, p.ctx}, Machine: n.keeper, Network: openNetwork{}, Health: n.health, Log: p.log,
+		Programs: &n.software, Image: n.software.image(),
 		Jobs:      job.Config{Host: true, Simulated: true},
 		Addresses: func() []string { return []string{n.address.String()} },
 		Stuck:     func(reason string) { n.c.violation("the agent of %s is stuck: %s", n.name, reason) },
@@ -92,7 +94,7 @@ func (n *workerNode) health() error {
 	if n.failedChecks.Load() > 0 {
 		return errors.New("a health check fails")
 	}
-	return nil
+	return n.software.health()
 }
 
 // killProcess keeps the node's directory, because the slices have files open in it.
@@ -110,6 +112,7 @@ func (n *workerNode) powerOff() {
 
 func (n *workerNode) powerOn() {
 	n.c.network.SetPower(n.address, true)
+	n.software.boot()
 	n.keeper = newKeeper(n.c, n.name)
 	n.startProcess()
 }
