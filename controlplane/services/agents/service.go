@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -35,10 +34,9 @@ func Service() service.Definition {
 	}
 }
 
-// sliceCertLifetime is the validity period of a slice's edge certificate, before TimeScale is applied. The
-// certificate is needed only to open a connection to another slice. Most slices open their connections before the
-// region's deadline, but a slice without a time limit may connect much later.
-const sliceCertLifetime = 24 * time.Hour
+// sliceCertLifetime makes a slice's certificate last as long as its CA. A slice cannot renew it, and may get a new peer
+// after weeks. The certificate names its run, which peers check, so it is useless once that run has ended.
+const sliceCertLifetime = pki.IntermediateLife
 
 // server implements AgentService. The calling node is identified by its certificate.
 type server struct {

@@ -13,7 +13,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// Certificate lifetimes. Node and slice certificates are short-lived, because a peer that does not query Barn cannot
+// Certificate lifetimes. Node certificates are short-lived, because a peer that does not query Barn cannot
 // learn that a certificate was revoked. Such a peer accepts the certificate until it expires.
 const (
 	RootLife         = 20 * 365 * 24 * time.Hour
