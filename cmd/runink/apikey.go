@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/trust/pki"
 )
 
 func newAPIKeyCmd() *cobra.Command {
@@ -17,7 +18,7 @@ func newAPIKeyCmd() *cobra.Command {
 		Example: "  runink apikey create --herd analytics --role runner --name ci",
 	}
 	addClientFlags(c)
-	c.AddCommand(newAPIKeyCreateCmd(), newAPIKeyListCmd(), newAPIKeyRevokeCmd())
+	c.AddCommand(newAPIKeyCreateCmd(), newAPIKeyListCmd(), newAPIKeyRenewCmd(), newAPIKeyRevokeCmd())
 	return c
 }
 
@@ -30,7 +31,7 @@ func newAPIKeyCreateCmd() *cobra.Command {
   RUNINK_API_KEY=rk_… runink ps
   runink apikey create --role netboot --name rack1`,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			if err := checkDuration("--ttl", ttl, 366*24*time.Hour); err != nil {
+			if err := checkKeyTTL(c, ttl); err != nil {
 				return err
 			}
 			if req.Account != "" && !c.Flags().Changed("role") {
@@ -48,7 +49,7 @@ func newAPIKeyCreateCmd() *cobra.Command {
 					herdSuffix = ""
 				}
 				fmt.Fprintf(w, "API key %s, %s%s, valid until %s:\n\n  %s\n\nThe key is shown only once. Set RUNINK_API_KEY to use it.\n",
-					k.GetId(), k.GetRole(), herdSuffix, formatTime(k.GetExpires()), resp.GetSecret())
+					k.GetId(), k.GetRole(), herdSuffix, keyExpiry(k, "it is revoked"), resp.GetSecret())
 			})
 		}),
 	}
@@ -56,7 +57,47 @@ func newAPIKeyCreateCmd() *cobra.Command {
 	c.Flags().StringVar(&req.Role, "role", "viewer", "role: viewer, runner or admin, or netboot (without --herd) for a netboot service")
 	c.Flags().StringVar(&req.Account, "account", "", "service account that owns the key and determines its role")
 	c.Flags().StringVar(&req.Name, "name", "", "descriptive name for the key")
-	c.Flags().DurationVar(&ttl, "ttl", 30*24*time.Hour, "lifetime of the key, up to 366 days")
+	c.Flags().DurationVar(&ttl, "ttl", 0, keyTTLUsage)
+	addOutputFlag(c)
+	return c
+}
+
+const keyTTLUsage = "lifetime from now, up to 366 days (default: 30 days; a netboot key does not expire)"
+
+func checkKeyTTL(c *cobra.Command, ttl time.Duration) error {
+	if !c.Flags().Changed("ttl") {
+		return nil
+	}
+	return checkDuration("--ttl", ttl, 366*24*time.Hour)
+}
+
+func keyExpiry(k *v1.Key, ifNone string) string {
+	if k.GetExpires().AsTime().Equal(pki.NoExpiry()) {
+		return ifNone
+	}
+	return formatTime(k.GetExpires())
+}
+
+func newAPIKeyRenewCmd() *cobra.Command {
+	var ttl time.Duration
+	c := &cobra.Command{
+		Use: "renew ID", Short: "Extend an API key, even after it has expired", Args: exactArgs(1, "ID"),
+		Long:    "Give an API key a new expiry time. Its secret stays the same, so the programs that use it need no change.",
+		Example: "  runink apikey renew k3vq7a2m --ttl 2160h",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			if err := checkKeyTTL(c, ttl); err != nil {
+				return err
+			}
+			k, err := v1.NewIdentityServiceClient(api).RenewKey(c.Context(), &v1.RenewKeyRequest{Id: args[0], TtlSeconds: int64(ttl / time.Second)})
+			if err != nil {
+				return err
+			}
+			return emit(c, k, func(w io.Writer) {
+				fmt.Fprintf(w, "API key %s is valid until %s\n", k.GetId(), keyExpiry(k, "it is revoked"))
+			})
+		}),
+	}
+	c.Flags().DurationVar(&ttl, "ttl", 0, keyTTLUsage)
 	addOutputFlag(c)
 	return c
 }
@@ -80,7 +121,7 @@ func newAPIKeyListCmd() *cobra.Command {
 					case time.Now().After(k.GetExpires().AsTime()):
 						state = "expired"
 					}
-					row(w, k.GetId(), k.GetHerd(), k.GetRole(), k.GetName(), formatTime(k.GetExpires()), state, k.GetAccount())
+					row(w, k.GetId(), k.GetHerd(), k.GetRole(), k.GetName(), keyExpiry(k, "never"), state, k.GetAccount())
 				}
 			})
 		}),

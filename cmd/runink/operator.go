@@ -212,7 +212,8 @@ func newOperatorRenewCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "renew", Short: "Renew your operator certificate", Args: cobra.NoArgs,
 		Long: `Renew your own operator certificate, keeping the same key. Run this command on the machine where the
-cluster was created. To renew another operator's certificate, add that operator again on that machine.`,
+cluster was created. To renew another operator's certificate, revoke that operator, and add them again
+on that machine. The command also works after the certificate has expired.`,
 		Example: "  runink operator renew",
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := clientconfig.Load()

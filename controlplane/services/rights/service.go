@@ -14,6 +14,8 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/trust/pki"
 )
 
 // Service defines IdentityService.
@@ -65,9 +67,9 @@ func (*server) WhoAmI(ctx context.Context, _ *v1.WhoAmIRequest) (*v1.WhoAmIRespo
 // CreateKey implements IdentityService. As with a join token, the key is derived from the request, so a retry
 // returns the same key.
 func (i *server) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.CreateKeyResponse, error) {
-	ttl := time.Duration(req.GetTtlSeconds()) * time.Second
-	if ttl == 0 {
-		ttl = identity.DefaultKeyLife
+	v, err := i.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
 	}
 	if p := service.CallerOf(ctx); req.GetRole() == identity.KeyNetboot && p.Role != service.Operator {
 		return nil, errs.E(errs.Denied, "create API key", "%s may not create netboot keys", p).WithField("role").WithHint("ask an operator to create the key")
@@ -83,7 +85,7 @@ func (i *server) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.C
 	var k identity.Key
 	if err := i.h.Propose(ctx, identity.CmdKeyCreate, identity.Key{
 		ID: credential.ID, Hash: credential.Hash, Herd: req.GetHerd(), Role: role, Account: req.GetAccount(), Name: req.GetName(),
-		Expires: time.Now().Add(ttl).Truncate(time.Millisecond),
+		Expires: keyExpiry(v, role, req.GetTtlSeconds()),
 	}, req.GetRequestId(), &k); err != nil {
 		return nil, err
 	}
@@ -92,6 +94,41 @@ func (i *server) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.C
 		return nil, err
 	}
 	return &v1.CreateKeyResponse{Key: keyMessage(k), Secret: text}, nil
+}
+
+// keyExpiry returns the expiry time of a key that is created or renewed now.
+func keyExpiry(v barn.View, role string, ttlSeconds int64) time.Time {
+	if ttlSeconds == 0 && role == identity.KeyNetboot && v.Has(feature.KeyRenewal) {
+		return pki.NoExpiry()
+	}
+	ttl := cmp.Or(time.Duration(ttlSeconds)*time.Second, identity.DefaultKeyLife)
+	return time.Now().Add(ttl).Truncate(time.Millisecond)
+}
+
+// RenewKey implements IdentityService. Whoever may create a key may renew it, except the key's own holder.
+func (i *server) RenewKey(ctx context.Context, req *v1.RenewKeyRequest) (*v1.Key, error) {
+	const op = "renew API key"
+	v, err := i.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	caller := service.CallerOf(ctx)
+	k, ok, err := identity.ReadKey(v, req.GetId())
+	switch {
+	case err != nil:
+		return nil, err
+	case !ok, !caller.InHerd(k.Herd), k.Herd == "" && caller.Role != service.Operator:
+		return nil, identity.KeyNotFound(op, req.GetId())
+	case caller.Name == k.ID:
+		return nil, errs.E(errs.Denied, op, "an API key cannot renew itself").WithField("id").WithHint("ask an operator or another admin")
+	case !v.Has(feature.KeyRenewal):
+		return nil, feature.KeyRenewal.Missing("renewing an API key")
+	}
+	p := identity.KeyRenew{ID: k.ID, Expires: keyExpiry(v, k.Role, req.GetTtlSeconds())}
+	if err := i.h.Propose(ctx, identity.CmdKeyRenew, p, req.GetRequestId(), &k); err != nil {
+		return nil, err
+	}
+	return keyMessage(k), nil
 }
 
 // roleOfKey returns the role of a new key. If the request names a service account that does not exist, roleOfKey

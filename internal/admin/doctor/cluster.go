@@ -43,7 +43,7 @@ func (c Client) checkCluster(ctx context.Context) []Finding {
 		if err != nil {
 			return append(out, findingFromError("operator's certificate", "", errs.E(errs.KindOf(err), "", "%w", err).WithHint("use the machine where the cluster was created, or an API key ($%s)", clientconfig.EnvAPIKey)))
 		}
-		out = append(out, checkExpiry("operator's certificate", certs[0], time.Now(), "sign a new certificate with the root CA, on the machine where `runink cluster init` was run"))
+		out = append(out, checkExpiry("operator's certificate", certs[0], time.Now(), "run `runink operator renew` on the machine where `runink cluster init` was run"))
 	}
 	return append(out, c.checkControlPlane(ctx, cfg, name, cc)...)
 }

@@ -3,6 +3,7 @@ IdentityService/CanI: [anonymous, viewer, runner, admin, node, control, operator
 IdentityService/WhoCan: [admin, operator]
 IdentityService/CreateKey: [admin, operator]
 IdentityService/ListKeys: [admin, operator]
+IdentityService/RenewKey: [admin, operator]
 IdentityService/RevokeKey: [admin, operator]
 IdentityService/ListOperators: [operator]
 IdentityService/PutOperator: [operator]
