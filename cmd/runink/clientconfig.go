@@ -129,6 +129,16 @@ func tlsOptions(cfg *clientconfig.Config, name string, ctx *clientconfig.Context
 // dialAs connects to the cluster and authenticates with key (an API key or session token) or with cert. If neither
 // is set, the connection is anonymous.
 func dialAs(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *clientconfig.Context, key string, cert func() (*tls.Certificate, error)) (*apiclient.Client, error) {
+	opts, err := tlsOptions(cfg, name, ctx)
+	if err != nil {
+		return nil, err
+	}
+	opts.Certificate = cert
+	opts.AllowExpiredCA = cert != nil
+	return dialWithTLS(cmd, cfg, name, ctx, key, pki.ClientTLS(opts))
+}
+
+func dialWithTLS(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *clientconfig.Context, key string, config *tls.Config) (*apiclient.Client, error) {
 	addrs, err := addressesOf(cmd, ctx)
 	if err != nil {
 		return nil, err
@@ -137,13 +147,8 @@ func dialAs(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *clie
 		return nil, errs.E(errs.Invalid, "connect to the control plane", "cluster %s has not been bootstrapped and has no known control nodes", ctx.Cluster).
 			WithHint("boot the first control node with the kernel arguments that `runink cluster init` printed, then run `runink cluster bootstrap --node n1 --address ADDRESS`")
 	}
-	opts, err := tlsOptions(cfg, name, ctx)
-	if err != nil {
-		return nil, err
-	}
-	opts.Certificate = cert
 	return apiclient.New(apiclient.Config{
-		Addresses: addrs, Store: controlNodeStore(cmd, cfg, name, ctx), Nodes: ctx.Nodes, TLS: pki.ClientTLS(opts), APIKey: key, TimeScale: ctx.TimeScale,
+		Addresses: addrs, Store: controlNodeStore(cmd, cfg, name, ctx), Nodes: ctx.Nodes, TLS: config, APIKey: key, TimeScale: ctx.TimeScale,
 		Waiting: func(cause error, remaining time.Duration) {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%v; retrying for another %s\n", cause, remaining.Round(time.Second))
 		},

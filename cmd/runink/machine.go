@@ -111,6 +111,20 @@ token (see docs/operate/tpm.md).`,
 	return c
 }
 
+func newNodeReadmitCmd() *cobra.Command {
+	return &cobra.Command{
+		Use: "readmit NAME FINGERPRINT", Short: "Accept a worker whose join was lost in a recovery", Args: exactArgs(2, "NAME FINGERPRINT"),
+		Long: `A recovered cluster refuses the workers that joined after its backup. "runink doctor" lists them
+with the fingerprints of their keys. This command lets such a worker join again with its key, which
+it does within a minute. It cannot bring back a node that was removed.`,
+		Example: "  runink node readmit n7 sha256:3f…",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			_, err := v1.NewMachineServiceClient(api).Readmit(c.Context(), &v1.ReadmitNodeRequest{Name: args[0], Key: args[1]})
+			return err
+		}),
+	}
+}
+
 func newNodeForgetCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "forget MAC-or-UUID", Short: "Remove a machine from network boot", Args: exactArgs(1, "MAC-or-UUID"),

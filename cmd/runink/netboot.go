@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -14,9 +15,12 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/nodecmd"
 	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/internal/admin/rotate"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/netboot"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/node/rejoin"
 	"github.com/runink/runink/internal/trust/uki"
 )
 
@@ -62,28 +66,7 @@ key and creates no tokens.`,
 			if err := checkAppendArgs(cfg.Append); err != nil {
 				return err
 			}
-			api, err := dialAPI(c)
-			if err != nil {
-				return err
-			}
-			defer api.Close()
-			// Report missing permissions now, instead of later on a booting machine's console.
-			permission, err := v1.NewIdentityServiceClient(api).CanI(c.Context(), &v1.CanIRequest{Method: "MachineService/Boot"})
-			if err != nil {
-				return err
-			}
-			if !permission.GetAllowed() {
-				return errs.E(errs.Denied, op, "%s", permission.GetReason()).WithHint("create a key with `runink apikey create --role netboot` and set %s", clientconfig.EnvAPIKey)
-			}
-			cfg.Ask = func(ctx context.Context, r netboot.Request) (netboot.Answer, error) {
-				return nodecmd.RequestBootInstructions(ctx, v1.NewMachineServiceClient(api), r)
-			}
-			var learner sync.WaitGroup
-			defer learner.Wait()
-			ctx, stop := context.WithCancel(c.Context())
-			defer stop()
-			learner.Go(func() { api.KeepLearning(ctx) })
-			return serveNetboot(c, cfg)
+			return serveForCluster(c, cfg)
 		},
 	}
 	addClientFlags(c)
@@ -92,6 +75,66 @@ key and creates no tokens.`,
 	c.Flags().StringVar(&cfg.IPXE, "ipxe", netboot.DefaultIPXE, "directory with undionly.kpxe and snponly.efi from Debian's ipxe package")
 	c.Flags().StringArrayVar(&cfg.Append, "append", nil, "extra kernel argument for every machine, such as console=ttyS1,115200")
 	return c
+}
+
+// serveForCluster serves an unsigned image, whose kernel arguments come from the cluster.
+func serveForCluster(c *cobra.Command, cfg netboot.Config) error {
+	api, trust, err := dialAsBootServer(c)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	// Report missing permissions now, instead of later on a booting machine's console.
+	permission, err := v1.NewIdentityServiceClient(api).CanI(c.Context(), &v1.CanIRequest{Method: "MachineService/Boot"})
+	switch {
+	case errors.Is(err, errs.Unavailable), errors.Is(err, errs.Timeout): // after a power cut, this host may be the first to start
+		trust.Log.Warn("machines will wait until the cluster responds", "err", err)
+	case err != nil:
+		return err
+	case !permission.GetAllowed():
+		return errs.E(errs.Denied, "netboot", "%s", permission.GetReason()).WithHint("create a key with `runink apikey create --role netboot` and set %s", clientconfig.EnvAPIKey)
+	}
+	machines := v1.NewMachineServiceClient(api)
+	cfg.Ask = func(ctx context.Context, r netboot.Request) (netboot.Answer, error) {
+		return nodecmd.RequestBootInstructions(ctx, machines, r)
+	}
+	cfg.Describe = func(ctx context.Context) (netboot.Cluster, error) { return rejoin.Describe(ctx, machines) }
+	var learners sync.WaitGroup
+	defer learners.Wait()
+	ctx, stop := context.WithCancel(c.Context())
+	defer stop()
+	trust.Update(ctx, api)
+	learners.Go(func() { trust.Run(ctx, api) })
+	learners.Go(func() { api.KeepLearning(ctx) })
+	return serveNetboot(c, cfg)
+}
+
+func dialAsBootServer(c *cobra.Command) (*apiclient.Client, *rotate.Follower, error) {
+	cfg, err := clientconfig.Load()
+	if err != nil {
+		return nil, nil, err
+	}
+	name, cc, err := selectContext(c, cfg)
+	if err != nil {
+		return nil, nil, err
+	}
+	trust := &rotate.Follower{TimeScale: cc.TimeScale, Log: slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))}
+	if trust.Options, err = tlsOptions(cfg, name, cc); err != nil {
+		return nil, nil, err
+	}
+	trust.Save = func(st *v1.ClusterStatusResponse) error {
+		current, err := clientconfig.Load()
+		if err != nil {
+			return err
+		}
+		return rotate.UpdateTrust(current, name, st, c.ErrOrStderr())
+	}
+	if key := apiKeyOf(cc); key != "" {
+		api, err := dialWithTLS(c, cfg, name, cc, key, trust.TLS())
+		return api, trust, err
+	}
+	api, err := dialContext(c, cfg, name, cc) // a person's credentials; a new root takes effect at the next start
+	return api, trust, err
 }
 
 func serveNetboot(c *cobra.Command, cfg netboot.Config) error {

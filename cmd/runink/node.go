@@ -27,7 +27,7 @@ func newNodeCmd() *cobra.Command {
 	addClientFlags(c)
 	c.AddCommand(newNodeReportCmds()...)
 	c.AddCommand(newNodeListCmd(), newNodeGetCmd(), newNodeDrainCmd(), newNodeResumeCmd(), newNodeLabelCmd(), newNodeUpgradeCmd(), newNodeRebootCmd(), newNodeRemoveCmd(),
-		newNodeMachinesCmd(), newNodeAdmitCmd(), newNodeForgetCmd(), newNodeAllowCmd(), newNodeForbidCmd(), newNodeUnlockCmd(), newNodeResealCmd(), newNodeBMCCmd(), newNodeFirmwareCmd(), newNodePowerCmd())
+		newNodeMachinesCmd(), newNodeAdmitCmd(), newNodeReadmitCmd(), newNodeForgetCmd(), newNodeAllowCmd(), newNodeForbidCmd(), newNodeUnlockCmd(), newNodeResealCmd(), newNodeBMCCmd(), newNodeFirmwareCmd(), newNodePowerCmd())
 	return c
 }
 

@@ -282,8 +282,8 @@ var internalRPCs = map[string]bool{
 	"LoginService/Begin": true, "LoginService/Finish": true, "LoginService/Renew": true, "LoginService/Open": true, // an unauthenticated REST request cannot have a body
 	"JoinService/Clock": true, "JoinService/Join": true, "MachineService/Boot": true, "MachineService/Challenge": true, "MachineService/Attest": true,
 	"ClusterService/Recover": true, "ClusterService/SnapshotReplica": true, // they are for one replica, but the external address leads to any
-	"JoinService/CheckKey": true,
-	"StepService/Open":     true, // a bidirectional stream
+	"JoinService/CheckKey": true, "MachineService/CheckNode": true, "MachineService/GetTrust": true,
+	"StepService/Open": true, // a bidirectional stream
 }
 
 // This test fails when a new RPC has no REST route and is not listed as internal. It also checks an assumption of

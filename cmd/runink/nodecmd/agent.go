@@ -80,7 +80,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	dir := pki.NodeDir(f.nodeDir)
 	member, err := awaitAdmission(ctx, dir, cfg, agentStatus(log))
 	if err != nil {
-		return err
+		return afterFailedStart(ctx, apiclient.JoinOptions{Config: cfg, NodeDir: dir, Log: log}, err)
 	}
 	prefix, err := netip.ParsePrefix(member.Prefix)
 	if err != nil {
@@ -196,6 +196,14 @@ func runAgent(ctx context.Context, f agentFlags) error {
 			Config: cfg, NodeDir: dir, CertificateTime: certificateTime, ClusterTime: onClusterTime, ClockConfirmed: confirmed,
 			Renewed: api.RefreshConnections, Due: renewal.due, Log: log,
 		}
+		worker, err := newRejoiner(o, f.keeper)
+		if err != nil {
+			return err
+		}
+		worker.Join.Addresses = func() []netip.Addr { return nodecfg.ParseAddresses(addresses()) }
+		worker.Join.Attest = attester(o, func(s nodecfg.Status) { log.Warn("attestation failed", "err", s.Message, "hint", s.Hint) })
+		start := time.Now()
+		g.Go(func() error { return worker.Watch(ctx, func() time.Duration { return sessions.silence(start) }) })
 		g.Go(func() error { return apiclient.KeepRenewed(ctx, o) })
 		g.Go(func() error {
 			sessions.pollWhileStale(ctx, cfg.TimeScale, o.FetchClusterTime, log)

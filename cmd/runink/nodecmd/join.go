@@ -1,7 +1,6 @@
 package nodecmd
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -60,16 +59,7 @@ On a machine that is already a node, the command renews the certificate if it is
 				o.SetClock, o.CertificateTime = setClock(nodeclock.Cluster, false), nodeclock.NodeFiles().CertificateClock()
 				o.ClusterTime = clusterTime(log) // if the clock cannot be set back immediately, netd corrects it later
 			}
-			if cfg.Attest {
-				o.Attest = func(ctx context.Context) (string, error) {
-					fp, err := keyFingerprint(o.NodeDir)
-					if err != nil {
-						return "", err
-					}
-					resp, err := attestation{cfg: cfg, nodeKey: fp, log: log}.await(ctx, report)
-					return resp.GetTicket(), err
-				}
-			}
+			o.Attest = attester(o, report)
 			if err := apiclient.DropRevoked(c.Context(), o); err != nil {
 				report(nodecfg.Status{State: nodecfg.StateFailed, Message: err.Error(), Hint: errs.HintOf(err)})
 				return err
@@ -87,7 +77,7 @@ On a machine that is already a node, the command renews the certificate if it is
 				return nil
 			case err != nil:
 				report(nodecfg.Status{State: nodecfg.StateFailed, Message: err.Error(), Hint: errs.HintOf(err), Detail: detail})
-				return err
+				return afterFailedStart(c.Context(), o, err)
 			}
 			detail[nodecfg.DetailCluster] = "member"
 			report(nodecfg.Status{State: nodecfg.StateReady, Message: "node of cluster " + m.Cluster, Detail: detail})

@@ -15,8 +15,8 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 )
 
-// The two processes of nodeNetboot communicate by gRPC over a socketpair, with MachineService.Boot as the only
-// method. An attacker who compromises the network-facing process can therefore send boot requests and nothing else.
+// The two processes of nodeNetboot communicate by gRPC over a socketpair, with MachineService's Boot and GetTrust as
+// the only methods. An attacker who compromises the network-facing process can therefore send no other request.
 
 // socketpair creates the connection. The second end is for the child process.
 func socketpair() (parent net.Conn, child *os.File, err error) {
@@ -58,6 +58,11 @@ func (b bootProxy) Boot(ctx context.Context, r *v1.BootMachineRequest) (*v1.Boot
 	ctx, cancel := context.WithTimeout(ctx, bootTimeout)
 	defer cancel()
 	resp, err := b.api.Boot(ctx, r)
+	return resp, apiclient.Status(err, nil)
+}
+
+func (b bootProxy) GetTrust(ctx context.Context, r *v1.GetTrustRequest) (*v1.GetTrustResponse, error) {
+	resp, err := b.api.GetTrust(ctx, r)
 	return resp, apiclient.Status(err, nil)
 }
 

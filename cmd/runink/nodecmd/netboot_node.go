@@ -20,6 +20,7 @@ import (
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/nodeclock"
 	"github.com/runink/runink/internal/node/nodedisk"
+	"github.com/runink/runink/internal/node/rejoin"
 	"github.com/runink/runink/internal/trust/pki"
 )
 
@@ -142,6 +143,9 @@ func (n *nodeNetboot) serve(ctx context.Context, parent net.Conn) error {
 	defer api.Close()
 	s, err := netboot.Open(netboot.Config{
 		Address: n.cfg.Netboot, Image: filepath.Join(n.medium, nodedisk.BootDir), IPXE: n.ipxe, Log: n.log,
+		Describe: func(ctx context.Context) (netboot.Cluster, error) {
+			return rejoin.Describe(ctx, v1.NewMachineServiceClient(api))
+		},
 		Ask: func(ctx context.Context, r netboot.Request) (netboot.Answer, error) {
 			return RequestBootInstructions(ctx, v1.NewMachineServiceClient(api), r)
 		},

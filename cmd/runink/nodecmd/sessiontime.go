@@ -31,6 +31,14 @@ func (s *sessionTime) onReading(r nodeclock.Reading) {
 	s.forward(r)
 }
 
+// silence returns the time since the last reading, or since start if there was none.
+func (s *sessionTime) silence(start time.Time) time.Duration {
+	if last := s.last.Load(); last != nil {
+		return time.Since(*last)
+	}
+	return time.Since(start)
+}
+
 // pollWhileStale calls fetch periodically while sessions deliver no time, until ctx is done. fetch must pass its
 // reading to the same function as s.forward.
 func (s *sessionTime) pollWhileStale(ctx context.Context, scale retry.Scale, fetch func(context.Context) error, log *slog.Logger) {
@@ -43,11 +51,7 @@ func (s *sessionTime) pollWhileStale(ctx context.Context, scale retry.Scale, fet
 		case <-ctx.Done():
 			return
 		}
-		last := s.last.Load()
-		if last == nil {
-			last = &start
-		}
-		if time.Since(*last) < scale.Apply(timeStaleAfter) {
+		if s.silence(start) < scale.Apply(timeStaleAfter) {
 			continue
 		}
 		if err := fetch(ctx); err != nil && ctx.Err() == nil {

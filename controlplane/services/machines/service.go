@@ -14,6 +14,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/nodes"
@@ -73,6 +74,9 @@ type server struct {
 	attestAttempts *bounded.Rates         // attestation rate limits, by address
 	challenges     ttlCache[challenge]    // keyed by the hash of the secret
 	attestResults  ttlCache[attestResult] // keyed by TPM fingerprint
+
+	refused ttlCache[refusedWorker] // keyed by the fingerprint of the worker's key
+	tickets ttlCache[string]        // from Readmit, with the same keys
 }
 
 // List implements MachineService.
@@ -275,4 +279,22 @@ func (m *server) Boot(ctx context.Context, req *v1.BootMachineRequest) (*v1.Boot
 	out.CommandLine = strings.Join(append([]string{out.CommandLine}, install...), " ")
 	out.State, out.Node, out.Role, out.TokenId = "boot", t.Node, t.Role, t.ID
 	return out, nil
+}
+
+// GetTrust implements MachineService.
+func (m *server) GetTrust(ctx context.Context, _ *v1.GetTrustRequest) (*v1.GetTrustResponse, error) {
+	v, err := m.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
+	c, _, err := identity.ReadCluster(v)
+	if err != nil {
+		return nil, err
+	}
+	out := &v1.GetTrustResponse{AuthorityChain: c.Chain, Revoked: c.Revoked, Generation: c.Generation}
+	controls, err := identity.ControlNodes(v)
+	for _, n := range controls {
+		out.Addresses = append(out.Addresses, replica.APIAddresses(n)...)
+	}
+	return out, err
 }

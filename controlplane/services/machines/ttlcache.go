@@ -52,3 +52,14 @@ func (r *ttlCache[T]) take(key string, now time.Time) (T, bool) {
 	delete(r.entries, key)
 	return e.value, now.Before(e.expires)
 }
+
+func (r *ttlCache[T]) values(now time.Time) (all []T) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, e := range r.entries {
+		if now.Before(e.expires) {
+			all = append(all, e.value)
+		}
+	}
+	return all
+}

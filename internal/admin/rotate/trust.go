@@ -25,19 +25,24 @@ func UpdateTrust(cfg *clientconfig.Config, name string, st *v1.ClusterStatusResp
 	if len(st.GetAuthorityChain()) == 0 { // the server runs release 0.1
 		return nil
 	}
-	chain, err := pki.ParseChain(st.GetAuthorityChain())
-	if err != nil {
+	pin, err := newestPin(st.GetAuthorityChain(), cc.CA)
+	if err != nil || pin == cc.CA {
 		return err
 	}
-	pinned, err := pki.PinnedRoot(chain, cc.CA)
-	if err != nil {
-		return err
-	}
-	root := pki.Endorsed([]*x509.Certificate{pinned}, chain)[0]
-	if root.Equal(pinned) {
-		return nil
-	}
-	cc.CA = pki.CertFingerprint(root)
+	cc.CA = pin
 	fmt.Fprintf(progress, "The cluster has a new root CA. Context %s now pins it: %s\n", name, cc.CA)
 	return cfg.Save()
+}
+
+// newestPin returns the fingerprint of the newest root in a chain that is pinned, or that the pinned root has signed.
+func newestPin(der [][]byte, pin string) (string, error) {
+	chain, err := pki.ParseChain(der)
+	if err != nil {
+		return "", err
+	}
+	pinned, err := pki.PinnedRoot(chain, pin)
+	if err != nil {
+		return "", err
+	}
+	return pki.CertFingerprint(pki.Endorsed([]*x509.Certificate{pinned}, chain)[0]), nil
 }

@@ -33,6 +33,8 @@ type httpServer struct {
 	signed    *signedImage // if set, images, extraArgs and ask are not used
 	extraArgs []string     // kernel arguments for every machine
 	ask       func(context.Context, Request) (Answer, error)
+	describe  func(context.Context) (Cluster, error)
+	boots     bootCounter
 	log       *slog.Logger
 	waits     waitTracker
 	conns     clientCounter
@@ -45,6 +47,7 @@ func (h *httpServer) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /boot.ipxe", h.handleFirstScript)
 	mux.HandleFunc("GET /machine", h.handleMachine)
+	mux.HandleFunc("GET "+clusterPath, h.handleCluster)
 	mux.HandleFunc("GET /sha256/{digest}/{name}", h.handleBlob)
 	return mux
 }
@@ -117,7 +120,7 @@ func (h *httpServer) handleMachine(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if err == nil {
-		text, err = bootScript(h.base, m, img, a, h.extraArgs)
+		text, err = bootScript(h.base, m, img, a, h.extraArgs, h.originArgs(m))
 	}
 	if err != nil {
 		// Show the error on the machine's screen, where the operator is looking.

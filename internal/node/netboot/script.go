@@ -97,7 +97,7 @@ func waitScript(base string, m Machine, a Answer) string {
 
 // bootScript returns a script that boots img with the answer's kernel arguments. If a transfer fails, the machine
 // requests a new script and so gets a new token, because the old token may have been intercepted.
-func bootScript(base string, m Machine, img Image, a Answer, extraArgs []string) (string, error) {
+func bootScript(base string, m Machine, img Image, a Answer, extraArgs []string, origin string) (string, error) {
 	initrd := img.Initramfs
 	if img.Install != nil && requestsInstall(a.KernelArgs) {
 		// By default the kernel unpacks into a tmpfs, and truncates files once half of the memory is used.
@@ -107,6 +107,9 @@ func bootScript(base string, m Machine, img Image, a Answer, extraArgs []string)
 	cmdline := "initrd=" + initrd.Name + " " + args
 	if len(cmdline) > maxCommandLine {
 		return "", errs.E(errs.Invalid, "write script", "the kernel command line of node %s is %d bytes, over the limit of %d", a.Node, len(cmdline), maxCommandLine)
+	}
+	if len(cmdline)+len(origin) < maxCommandLine { // the machine can boot without these arguments
+		cmdline += " " + origin
 	}
 	if strings.ContainsAny(args, "$\n\r") || strings.Contains(args, "||") || strings.Contains(args, "&&") {
 		return "", errs.E(errs.Invalid, "write script", "the kernel command line of node %s contains characters that iPXE would interpret", a.Node)

@@ -38,7 +38,7 @@ const DefaultHTTPPort = nodecfg.PortNetboot
 const DefaultIPXE = "/usr/lib/ipxe"
 
 // Config specifies what to serve, and where. Fields are required unless marked optional. If Image is the directory
-// of a signed image, IPXE, Append and Ask are ignored.
+// of a signed image, IPXE, Append, Ask and Describe are ignored.
 type Config struct {
 	// Address is the address of one of this host's interfaces. Machines on that interface's network are served.
 	Address netip.Addr
@@ -51,7 +51,9 @@ type Config struct {
 	Append []string
 	// Ask decides which node a machine boots as. It is called once per boot, and may block.
 	Ask func(context.Context, Request) (Answer, error)
-	Log *slog.Logger // optional
+	// Describe asks the cluster on behalf of a machine that considers booting again.
+	Describe func(context.Context) (Cluster, error)
+	Log      *slog.Logger // optional
 }
 
 // Server is a network boot server whose files are loaded and whose ports are open.
@@ -90,7 +92,7 @@ func Open(cfg Config) (_ *Server, err error) {
 	s := &Server{log: cfg.Log, nic: nic}
 	base := "http://" + netip.AddrPortFrom(cfg.Address, cfg.HTTPPort).String()
 	s.proxy = &proxy{self: cfg.Address, scriptURL: base + "/boot.ipxe"}
-	s.web = &httpServer{base: base, extraArgs: cfg.Append, ask: cfg.Ask, log: cfg.Log}
+	s.web = &httpServer{base: base, extraArgs: cfg.Append, ask: cfg.Ask, describe: cfg.Describe, log: cfg.Log}
 	if uki.IsSignedImageDir(cfg.Image) {
 		err = s.openSigned(cfg.Image, unlimitedLog)
 	} else if s.tftp, err = readIPXE(cfg.IPXE, cfg.Log); err == nil {

@@ -56,8 +56,10 @@ func (h *httpServer) signedHandler() http.Handler {
 		// Repeat the signed command line here. iPXE always passes a command line, which replaces the signed one if
 		// Secure Boot is off. iPXE passes the image name as the first argument, so that name must not look like a
 		// Runink key.
-		h.writeScript(w, lines("#!ipxe", "chain --autofree --name image "+h.base+"/"+uki.File+" "+h.signed.currentOrPrevious().Cmdline+" ||",
-			echo("the signed image did not start. The transfer failed, or the firmware does not have the site keys"), nextDevice))
+		h.writeScript(w, lines("#!ipxe", ":fetch", "imgfetch --name image "+h.base+"/"+uki.File+" || goto failed",
+			"chain --autofree image "+h.signed.currentOrPrevious().Cmdline+" ||",
+			echo("the signed image did not start. The firmware may not have the site keys"), nextDevice,
+			":failed", echo("this machine could not fetch its image. It will retry"), retryPrompt(), "goto fetch"))
 	})
 	serve := func(name, contentType string, content func(*uki.Image) []byte) {
 		mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) {

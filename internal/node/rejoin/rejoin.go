@@ -1,0 +1,134 @@
+// Package rejoin brings back a worker that the cluster refuses for good.
+//
+// A diskless worker gets a new identity by booting again. Any other worker joins again with its key, once its TPM or
+// an operator has vouched for it. The cluster decides at that point, so a removed node stays out.
+//
+// Only the leader's word can reboot a worker that runs anything. Silence and failed handshakes never do, because an
+// outage or a wrong clock looks the same.
+package rejoin
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/node/netboot"
+	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/slice/keeper"
+)
+
+// These are multiplied by the time scale.
+const (
+	// maxSilence is longer than an election, during which the leader has no time for more connections.
+	maxSilence   = time.Minute
+	pollInterval = 20 * time.Second
+	// The delay before a reboot doubles with each recent boot.
+	firstRebootDelay = 10 * time.Second
+	maxRebootDelay   = 8 * time.Minute
+	// bootServerTimeout limits the wait for a boot server, which may have moved to another address.
+	bootServerTimeout = time.Hour
+)
+
+// ErrRejoined means that the agent must restart, because the node's prefix may have changed.
+var ErrRejoined = errors.New("the node has joined the cluster again")
+
+// Boot describes a machine that Runink's boot server has started.
+type Boot struct {
+	netboot.Origin
+	Diskless  bool // a reboot discards the node's identity
+	AskServer func(context.Context) (netboot.Cluster, error)
+	// Reboot starts a reboot, and returns.
+	Reboot func() error
+}
+
+// Worker is one worker's view of its membership.
+type Worker struct {
+	Join   apiclient.JoinOptions // with Log
+	Boot   *Boot                 // nil if the machine has booted in another way
+	Slices func(context.Context) ([]keeper.Slice, error)
+}
+
+// Watch checks the membership whenever the agent has not heard from a leader for a while. It returns ErrRejoined, or
+// nil when ctx is done.
+func (w Worker) Watch(ctx context.Context, silence func() time.Duration) error {
+	scale := w.Join.Config.TimeScale
+	for retry.Sleep(ctx, scale.Apply(pollInterval)) == nil {
+		if silence() < scale.Apply(maxSilence) {
+			continue
+		}
+		err := w.checkMembership(ctx)
+		if errors.Is(err, ErrRejoined) {
+			return err
+		}
+		if err != nil && ctx.Err() == nil {
+			w.Join.Log.Warn("the node cannot return to the cluster yet", "err", err, "hint", errs.HintOf(err))
+		}
+	}
+	return nil
+}
+
+// AfterFailedStart handles a failed join, or an agent that cannot use the node's identity. Unless the machine reboots,
+// the caller then tries again.
+func (w Worker) AfterFailedStart(ctx context.Context, cause error) {
+	_, err := w.Join.NodeDir.Member()
+	hasJoined := !errors.Is(err, errs.NotFound)
+	switch {
+	case hasJoined && w.isDiskless() && errors.Is(cause, errs.Conflict): // the root in runink.ca was retired
+		err = w.reboot(ctx, cause.Error())
+	case hasJoined:
+		err = w.checkMembership(ctx)
+	case w.Boot == nil:
+		return
+	case errors.Is(cause, errs.Denied):
+		err = w.reboot(ctx, cause.Error())
+	default:
+		err = w.rebootIfMoved(ctx)
+	}
+	if err != nil && !errors.Is(err, ErrRejoined) && ctx.Err() == nil {
+		w.Join.Log.Warn("the node cannot return to the cluster yet", "err", err, "hint", errs.HintOf(err))
+	}
+}
+
+func (w Worker) isDiskless() bool { return w.Boot != nil && w.Boot.Diskless }
+
+func (w Worker) checkMembership(ctx context.Context) error {
+	const op = "check membership"
+	var mac string
+	if w.isDiskless() {
+		mac = w.Boot.MAC.String()
+	}
+	state, err := w.Join.CheckNode(ctx, mac)
+	switch {
+	case err != nil && w.isDiskless():
+		return errors.Join(err, w.rebootIfMoved(ctx))
+	case err != nil:
+		return err
+	case state.Revoked && w.isDiskless():
+		return w.reboot(ctx, "the node was removed or replaced")
+	case state.Revoked:
+		return errs.E(errs.Denied, op, "the node was removed or replaced")
+	case !state.Unknown:
+		return nil
+	case state.Ticket != "":
+		return w.rejoin(ctx, state.Ticket)
+	case state.Admitted && w.Join.Attest != nil:
+		ticket, err := w.Join.Attest(ctx)
+		if err != nil {
+			return err
+		}
+		return w.rejoin(ctx, ticket)
+	case state.Admitted && w.isDiskless():
+		return w.reboot(ctx, "a recovery has lost the node's join")
+	}
+	// This may be temporary: `cluster bootstrap --from` knows no workers or machines until it has loaded the backup.
+	return errs.E(errs.Denied, op, "the cluster has no record of this node's key").WithHint("`runink doctor` names the repair")
+}
+
+func (w Worker) rejoin(ctx context.Context, ticket string) error {
+	if err := w.Join.Rejoin(ctx, ticket); err != nil {
+		return err
+	}
+	return ErrRejoined
+}
