@@ -162,7 +162,7 @@ func (c *cluster) label(node, key string) {
 func (c *cluster) operatorCertificate() (*tls.Certificate, error) { return c.operator, nil }
 
 func (c *cluster) dialAsOperator() *apiclient.Client {
-	return c.dial(pki.ClientOptions{Root: c.root.Cert(), Now: time.Now, Certificate: c.operatorCertificate})
+	return c.dial(pki.ClientOptions{Root: c.root.Cert(), Now: time.Now, AllowExpiredCA: true, Certificate: c.operatorCertificate})
 }
 
 // dial returns a client that starts with a random control node, and is closed when the test ends.

@@ -19,6 +19,8 @@ type history struct {
 	t      *testing.T
 	events *slog.Logger // writes to both files
 	logs   *slog.Logger
+	// skipped lets years pass without a check every second that time advances.
+	skipped atomic.Int64
 }
 
 func (h *history) event(format string, args ...any) { h.events.Info(fmt.Sprintf(format, args...)) }
@@ -51,7 +53,7 @@ func simulate(t *testing.T, seed uint64, f func(*cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, &history{t: t, events: slog.New(slog.NewMultiHandler(events, logs)), logs: slog.New(logs)}, seed)
 		c.background.Go(func() {
-			for ; t.Context().Err() == nil; time.Sleep(time.Second) {
+			for ; t.Context().Err() == nil; time.Sleep(time.Second + time.Duration(c.skipped.Swap(0))) {
 				advanced.Store(true)
 			}
 		})

@@ -1,0 +1,117 @@
+package simulation
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/trust/pki"
+)
+
+const (
+	day  = 24 * time.Hour
+	year = 365 * day
+)
+
+// Everything is switched off until some time before or after a credential's expiry. There is only one clock, so it
+// cannot jump under running nodes; instead, they may start just before the expiry.
+//
+//test:covers controlplane/identity controlplane/replica controlplane/services/rights internal/trust/pki
+func TestYearsPass(t *testing.T) {
+	forSeeds(t, 15, func(c *cluster) {
+		born := time.Now()
+		c.start(3, 1)
+		defer c.oracle.disrupt()()
+		keyLife := pick(c.random, []time.Duration{0, 90 * day})
+		r := c.newWorkload().newRack(keyLife)
+		r.admit(r.mac.String(), r.machine.name)
+		r.settle()
+
+		ends := []time.Duration{pki.RootLife, pki.IntermediateLife, pki.IntermediateLife, pki.OperatorLife, 90 * day}
+		offsets := []time.Duration{-21 * day, time.Hour + upTo(c.random, year), -40 * time.Second}
+		end := ends[c.seed%5]
+		r.switchAllOffUntil(born.Add(end + offsets[c.seed%3]))
+		r.pass(time.Minute)
+
+		var want []string
+		if keyLife > 0 {
+			want = append(want, "apikey renew")
+		}
+		if time.Now().After(c.operator.Leaf.NotAfter) { // doctor finds this without the cluster
+			c.renewOperator()
+		} else if end == pki.OperatorLife {
+			want = append(want, "operator renew")
+		}
+		if end >= pki.IntermediateLife {
+			want = append(want, "cluster rotate authority")
+		}
+		if end == pki.RootLife {
+			want = append(want, "cluster rotate root")
+		}
+		r.settle(want...)
+	})
+}
+
+func (r *rack) switchAllOffUntil(t time.Time) {
+	r.faults++
+	r.stopServer()
+	r.stopMachine()
+	restart := repairs{r.startServer, r.startMachine}
+	for _, n := range r.controls {
+		restart = append(restart, r.switchOff(n).run)
+	}
+	for _, n := range r.workers {
+		restart = append(restart, r.switchOff(n).run)
+	}
+	r.must(errors.Join(r.api.Close(), r.login.Close()))
+	r.skipped.Store(int64(time.Until(t)))
+	time.Sleep(time.Until(t))
+	repairs(shuffled(r.random, restart)).run()
+	r.api = r.dialAsOperator()
+}
+
+// renewOperator follows `runink operator renew`.
+func (c *cluster) renewOperator() {
+	cert, err := c.root.IssueOperator("alice", c.operator.Leaf.PublicKey, time.Now())
+	c.must(err)
+	c.must(c.api.Close())
+	c.operator = &tls.Certificate{Certificate: [][]byte{cert.Raw, c.root.Cert().Raw}, PrivateKey: c.operator.PrivateKey, Leaf: cert}
+	c.api = c.dialAsOperator()
+	_, err = call(c.t.Context(), v1.NewIdentityServiceClient(c.api).PutOperator, &v1.PutOperatorRequest{
+		Name: "alice", Key: pki.CertFingerprint(cert), Expires: timestamppb.New(cert.NotAfter),
+	})
+	c.must(err)
+}
+
+// rotateAuthority follows `runink cluster rotate authority`.
+func (c *cluster) rotateAuthority(roots ...*pki.Authority) {
+	ctx, api := c.t.Context(), v1.NewClusterServiceClient(c.api)
+	offer, err := call(ctx, api.OfferAuthority, &v1.OfferAuthorityRequest{})
+	c.must(err)
+	chain, err := pki.SignIntermediate(roots, clusterName, offer.Csr, time.Now())
+	c.must(err)
+	_, err = call(ctx, api.RotateAuthority, &v1.RotateAuthorityRequest{Chain: pki.DER(chain), SealedKey: offer.SealedKey, Generation: offer.Generation})
+	c.must(err)
+	c.await("the old CA's revocation", func(ctx context.Context) error {
+		a, err := api.GetAuthority(ctx, &v1.GetAuthorityRequest{})
+		if a.GetFormer() != "" {
+			return fmt.Errorf("it waits for %v", a.WaitingFor)
+		}
+		return err
+	})
+}
+
+// rotateRoot follows `runink cluster rotate root`.
+func (c *cluster) rotateRoot() {
+	next, err := pki.NewRoot(clusterName, time.Now())
+	c.must(err)
+	c.rotateAuthority(next, c.root)
+	c.root = next
+	c.renewOperator()
+}
