@@ -17,17 +17,13 @@ import (
 	"github.com/runink/runink/internal/trust/pki"
 )
 
-const (
-	week = 7 * 24 * time.Hour
-	// warningPeriod is how long before its expiry a credential is reported.
-	warningPeriod = 30 * 24 * time.Hour
-)
+const week = 7 * 24 * time.Hour
 
 // credential is something with an expiry time that a person has to renew. docs/operate/expiry.md lists them all.
 type credential struct {
 	name    string
 	expires time.Time
-	notice  time.Duration // zero means warningPeriod
+	notice  time.Duration // zero means health.ExpiryWarning
 	vital   bool          // its expiry breaks the cluster, and not only one client
 	advice  string
 	command string
@@ -46,7 +42,7 @@ func expiryCheck(name string, list func(barn.View) ([]credential, error)) servic
 	return service.Check{Name: name, Run: func(_ context.Context, v barn.View) (problems []*v1.HealthProblem, err error) {
 		all, err := list(v)
 		for _, c := range all {
-			if time.Until(c.expires) < cmp.Or(c.notice, warningPeriod) {
+			if time.Until(c.expires) < cmp.Or(c.notice, health.ExpiryWarning) {
 				problems = append(problems, c.problem())
 			}
 		}
@@ -152,7 +148,7 @@ func apiKeys(v barn.View) (all []credential, err error) {
 		}
 		owner := strings.TrimSpace(cmp.Or(k.Herd, k.Role) + " " + cmp.Or(k.Name, k.Account))
 		all = append(all, credential{
-			name: "API key " + k.ID + " (" + owner + ")", expires: k.Expires, notice: min(life/2, warningPeriod), vital: boots && !canBoot,
+			name: "API key " + k.ID + " (" + owner + ")", expires: k.Expires, notice: min(life/2, health.ExpiryWarning), vital: boots && !canBoot,
 			advice: "revoke the key if it is no longer needed; otherwise run", command: "runink apikey renew " + k.ID,
 		})
 	}

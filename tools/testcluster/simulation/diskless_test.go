@@ -218,6 +218,7 @@ func (r *rack) loseJoinInRecovery() {
 		r.addControl()
 	}
 	r.awaitHealthy()
+	r.awaitBlobCopies()
 	survivor, lost := r.controls[2], r.controls[:2]
 	restart := r.switchOff(survivor)
 	r.changeKeys()

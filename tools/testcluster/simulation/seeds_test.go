@@ -71,6 +71,11 @@ func (c *cluster) replaceControl(old *controlNode) {
 	c.awaitHealthy()
 	c.addControl()
 	c.awaitHealthy()
+	c.awaitBlobCopies()
+	c.removeControl(old)
+}
+
+func (c *cluster) awaitBlobCopies() {
 	c.await("the copies of the blobs", func(ctx context.Context) error {
 		store, err := v1.NewArtifactServiceClient(c.api).GetStore(ctx, &v1.GetBlobStoreRequest{})
 		if len(store.GetBacklogs()) > 0 {
@@ -78,7 +83,6 @@ func (c *cluster) replaceControl(old *controlNode) {
 		}
 		return err
 	})
-	c.removeControl(old)
 }
 
 // finishUpgrade restarts the control nodes that still run the previous release, whose restores are not atomic.
