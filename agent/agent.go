@@ -37,7 +37,6 @@ type Agent struct {
 	knownBlobs knownBlobs
 	restarts   restart.Orders
 	peers      peerTable
-	diskLow    atomic.Bool
 	diskFault  atomic.Pointer[diskFault] // the latest; see refuse
 	savedPeers []byte                    // the contents of peersFile
 	connected  atomic.Pointer[time.Time] // when the open session first renewed the lease; nil without one

@@ -10,18 +10,13 @@ import (
 
 	"github.com/runink/runink/agent/daemons"
 	"github.com/runink/runink/agent/systems"
-	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/slice/keeper"
 )
 
 // failingTasks lists the node's auxiliary tasks that are currently failing.
 func (a *Agent) failingTasks() []string {
-	failing := slices.Concat(a.cfg.Failing(), a.jobs.Mounts().Failing, a.gpuMonitor.Failing())
-	if a.diskLow.Load() {
-		failing = append(failing, health.LowDisk)
-	}
-	return failing
+	return slices.Concat(a.cfg.Failing(), a.jobs.Mounts().Failing, a.gpuMonitor.Failing())
 }
 
 // showHealth reports to the console which systems (job root file systems) and extensions are mounted. If the node is

@@ -9,7 +9,6 @@ import (
 	"github.com/runink/runink/agent/statedisk"
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/slice/keeper"
 )
@@ -53,7 +52,6 @@ func (a *Agent) checkDisk() error {
 	if err != nil {
 		return err
 	}
-	a.diskLow.Store(health.IsDiskLow(space.Free, space.Size, a.diskLow.Load()))
 	if space.Full() {
 		return fmt.Errorf("the disk of %s is full", a.cfg.Dir)
 	}

@@ -39,7 +39,7 @@ func TestRecoveryFromAutomaticBackups(t *testing.T) {
 	})
 }
 
-// recoverFromStore follows docs/operate/backup.md. dir holds the store's files.
+// recoverFromStore follows docs/operate/automatic-backups.md. dir holds the store's files.
 func recoverFromStore(t *testing.T, store, dir, flags string) {
 	t.Setenv(clientconfig.EnvConfig, filepath.Join(t.TempDir(), "config", "config.json"))
 	for _, name := range []string{envContext, envAddress, clientconfig.EnvAPIKey} {

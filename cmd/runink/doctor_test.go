@@ -2,7 +2,9 @@ package main
 
 import (
 	"encoding/json"
+	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -57,6 +59,29 @@ func TestNodeStateShowsClockSkew(t *testing.T) {
 		n.State = "ready"
 		if got := nodeState(n); got != want {
 			t.Errorf("the listed state is %s, want %s", got, want)
+		}
+	}
+}
+
+// The checks build their commands from text, so nothing else notices a command that does not exist.
+func TestRepairCommandsExist(t *testing.T) {
+	literal := regexp.MustCompile(`[cC]ommand *(?::|=|:=) *"runink ([a-z][a-z -]*?)(?: --| [A-Z%]|")`)
+	root := newRootCmd()
+	for _, pattern := range []string{"internal/health/*.go", "controlplane/service/*.go", "controlplane/services/*/*.go"} {
+		files, err := filepath.Glob("../../" + pattern)
+		if err != nil || len(files) == 0 {
+			t.Fatalf("no files match %s: %v", pattern, err)
+		}
+		for _, file := range files {
+			source, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range literal.FindAllStringSubmatch(string(source), -1) {
+				if c, rest, err := root.Find(strings.Fields(m[1])); err != nil || len(rest) > 0 && c.HasSubCommands() {
+					t.Errorf("%s names `runink %s`, which does not exist", file, m[1])
+				}
+			}
 		}
 	}
 }

@@ -142,9 +142,9 @@ func Release(tx *barn.Tx, digests []string, run string) error {
 	return nil
 }
 
-// BlobsToBackUp is like Blobs, but omits binaries uploaded by `runink node upgrade`, because the nodes of a recovered
+// BlobsToBackUp is like Blobs, but omits the releases that no rollout needs, because the nodes of a recovered
 // cluster already have their binaries.
 func BlobsToBackUp(r barn.Reader) ([]Blob, error) {
 	all, err := Blobs(r)
-	return slices.DeleteFunc(all, func(b Blob) bool { return slices.Equal(b.Herds, []string{release.Owner}) }), err
+	return slices.DeleteFunc(all, func(b Blob) bool { return slices.Equal(b.Herds, []string{release.Owner}) && !isReferenced(r, b.Digest) }), err
 }

@@ -126,13 +126,13 @@ func (m *Monitor) runCheck(ctx context.Context, c Check) *v1.HealthReport {
 
 // ProblemOf returns a critical problem of this node for an error whose repair is not known.
 func (h *Host) ProblemOf(what string, err error) *v1.HealthProblem {
-	advice := "read the node's log"
+	advice := "read the node's console, or the log in its support archive"
 	if hint := errs.HintOf(err); hint != "" {
 		advice = hint + "; for details, " + advice
 	}
 	return &v1.HealthProblem{
 		Severity: health.Critical, Node: h.Node, Reason: strings.ToValidUTF8(what+": "+err.Error(), "?"),
-		Advice: advice, Command: "runink node logs " + h.Node,
+		Advice: advice, Command: "runink node support " + h.Node,
 	}
 }
 

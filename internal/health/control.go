@@ -36,7 +36,7 @@ func NodeCertificate(node string, expires, now time.Time) []*v1.HealthProblem {
 	}
 	return []*v1.HealthProblem{{
 		Severity: Critical, Node: node, Reason: "the certificate of " + node + " expires soon and has not been renewed",
-		Advice: "the node's log has the reason", Command: "runink node logs " + node,
+		Advice: "the node's log has the reason", Command: "runink node support " + node,
 	}}
 }
 

@@ -36,7 +36,7 @@ func OfNode(n *v1.Node) (problems []*v1.HealthProblem) {
 			Check: Clocks, Severity: Critical, Node: n.Name,
 			Reason:  "the clock of " + n.Name + " is " + ClockDifference(n),
 			Advice:  "set NTP servers with runink.ntp, or check the time service of a regular host; the node's log says why the clock is not synchronised",
-			Command: "runink node logs " + n.Name,
+			Command: "runink node support " + n.Name,
 		})
 	}
 	return problems
@@ -85,7 +85,7 @@ func dutyProblem(node, entry string) *v1.HealthProblem {
 	}
 	return &v1.HealthProblem{
 		Check: Duties, Severity: Warning, Node: node, Subject: duty, Reason: node + ": " + entry,
-		Advice: "the rest of the node is working; its console and its log have instructions", Command: "runink node logs " + node,
+		Advice: "the rest of the node is working; its console and its log have instructions", Command: "runink node support " + node,
 	}
 }
 

@@ -182,6 +182,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 			config.Jobs.Kernel.DisabledReason = "a control node loads extensions only if it boots with runink.signer"
 		}
 	}
+	reportLowDisk(&config)
 	a, err := agent.New(config)
 	if err != nil {
 		return err

@@ -411,7 +411,7 @@ func TestOngoingConditions(t *testing.T) {
 		w.mu.Unlock()
 		w.m = w.manager()
 		for range 2 {
-			if err := w.m.checkConditions(t.Context()); err != nil {
+			if err := w.m.checkConditions(t.Context(), &problemWatch{}); err != nil {
 				t.Fatal(err)
 			}
 		}
