@@ -234,7 +234,7 @@ tests:
         alertname: RuninkDiskFillsUp
         exp_alerts:
           - exp_labels: {node: n2, next_step: repair, severity: warning, check: disks}
-            exp_annotations: {summary: "the state disk of node n2 needs attention", next_step: repair}
+            exp_annotations: {summary: "the state disk of node n2 is filling up", next_step: repair}
       - eval_time: 11m
         alertname: RuninkCertificateExpires
         exp_alerts:

@@ -35,10 +35,10 @@ groups:
           next_step: "{{ $labels.next_step }}"
 
       - alert: RuninkDiskFillsUp
-        expr: runink:problem{check="disks", severity="warning"}
+        expr: runink:problem{check="disks", subject!="disk latency"}
         for: 10m
         annotations:
-          summary: "the state disk of node {{ $labels.node }} needs attention"
+          summary: "the state disk of node {{ $labels.node }} is filling up"
           next_step: "{{ $labels.next_step }}"
 
       - alert: RuninkCertificateExpires
@@ -54,7 +54,7 @@ groups:
           unless runink:problem{check="nodes", subject="many lost"}
           unless runink:problem{check="node duties", subject="identity"}
           unless runink:problem{check="control plane", subject="leader"}
-          unless runink:problem{check="disks", severity="warning"}
+          unless runink:problem{check="disks", subject!="disk latency"}
           unless runink:problem{check="certificates"}
         for: 2m
         annotations:
