@@ -10,8 +10,16 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 )
 
-// WaitsForQuorum begins the detail of a control node that cannot be spared.
-const WaitsForQuorum = "waits for the unavailable control nodes: "
+// The details of a node whose wait has no deadline.
+const (
+	waitsForQuorum  = "waits for the unavailable control nodes: "
+	waitsForRestart = "has not finished an earlier restart"
+)
+
+// NeedsRepair reports whether a node waits for something that may take an operator.
+func NeedsRepair(s *Step) bool {
+	return s.Detail == waitsForRestart || strings.HasPrefix(s.Detail, waitsForQuorum)
+}
 
 // A class has its own canaries, because the success of one class says little about another.
 type class int
@@ -98,7 +106,7 @@ func (d *decision) count(s *Step) {
 	switch {
 	case HasFailed(s):
 		t.failed++
-	case s.Phase == Restarting, n.GetProgram().GetUpgrading() != "": // possibly on the order of an interrupted CLI
+	case s.Phase == Restarting, Remains(s) && n.GetProgram().GetUpgrading() != "": // possibly on the order of an interrupted CLI
 		t.restarting++
 	case s.Phase == Draining && n.Idle:
 		t.drained++
@@ -147,8 +155,10 @@ func (d *decision) obstacle(s *Step) string {
 	switch n := d.Nodes[s.Name]; {
 	case d.isHeldElsewhere(n):
 		return fmt.Sprint("waits for rollout ", n.Rollout)
+	case n.GetProgram().GetUpgrading() != "":
+		return waitsForRestart
 	case c == controlNodes && !d.canSpare(s.Name):
-		return WaitsForQuorum + strings.Join(d.Away, ", ")
+		return waitsForQuorum + strings.Join(d.Away, ", ")
 	case c == controlNodes || d.tallies[controlNodes].unfinished == 0 || d.r.Kind == Reboot:
 	case c == netbootWorkers, // a control node may be its boot server, which serves the image that it runs
 		d.r.Kind == Upgrade && d.r.Target.StateVersion > d.StateVersion:

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -59,7 +60,9 @@ func (h *hostPrograms) hash(ctx context.Context) {
 	defer close(h.identified)
 	info := buildinfo.Read()
 	digest, err := buildinfo.Digest()
-	h.identity = &v1.Program{Digest: digest, System: info.OS + "/" + info.Arch, Reboots: true, Reverts: true}
+	h.identity = &v1.Program{Digest: digest, System: info.OS + "/" + info.Arch, Reverts: true}
+	_, unitErr := os.Stat(filepath.Join(h.replacer.Systemd.Dir, host.AgentUnit))
+	h.identity.Reboots = unitErr == nil // an agent that was started by hand would not return
 	if err = errors.Join(h.locateErr, err); err == nil {
 		h.identity.Others, err = h.replacer.Programs.HashOptional()
 	}

@@ -3,7 +3,6 @@ package rollouts
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -46,8 +45,8 @@ func (s *server) checkStep(v barn.View, r record, step *rollout.Step) (*v1.Healt
 	case rollout.HasFailed(step):
 		return r.failure(step), nil
 	case r.State != rollout.Running || time.Since(time.Unix(step.Since, 0)) < stuckAfter:
-	case strings.HasPrefix(step.Detail, rollout.WaitsForQuorum):
-		return r.problem(name, "is stuck: "+name+" "+step.Detail, leaveOut, "start or replace those nodes, or leave this one out"), nil
+	case rollout.NeedsRepair(step):
+		return r.problem(name, "is stuck: "+name+" "+step.Detail, leaveOut, "check the consoles, or leave the node out"), nil
 	case step.Phase == rollout.Draining:
 		if at, err := s.runs.IdleAt(v, name); err != nil || at != scheduler.Never {
 			return nil, err

@@ -266,7 +266,7 @@ func CancelSigned(tx *barn.Tx) error {
 	return err
 }
 
-// cancelAll keeps a restored state from installing an image that was wanted long ago. Backups lack the archives anyway.
+// cancelAll keeps a restored state from installing an image that was wanted long ago.
 func cancelAll(backup *barn.Tx) error {
 	all, err := loadAll(backup, isActive)
 	for _, r := range all {

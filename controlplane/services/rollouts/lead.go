@@ -33,8 +33,7 @@ type driver struct {
 	sent    map[string]time.Time // recent orders, by ID
 	senders sync.WaitGroup
 
-	lastLog   uint64 // the leader's last entry at the previous decision
-	lastLogAt time.Time
+	lastLog uint64 // see markLog
 
 	idleTimes     map[string]int64 // caches idleAt
 	idleTimesFrom time.Time
@@ -44,19 +43,21 @@ type driver struct {
 func (s *server) Lead(ctx context.Context) error {
 	d := &driver{server: s, since: time.Now(), sent: map[string]time.Time{}}
 	defer d.senders.Wait()
-	for ctx.Err() == nil {
+	for pause := busyInterval; ; {
+		d.markLog()
+		select {
+		case <-time.After(pause):
+		case <-s.changed:
+		case <-ctx.Done():
+			return nil
+		}
 		began := time.Now()
 		interval, err := d.advanceAll(ctx)
 		if err != nil && ctx.Err() == nil {
 			s.h.Log.Warn("cannot advance the rollouts; retrying", "err", err)
 		}
-		select {
-		case <-time.After(min(idleInterval, max(interval, restFactor*time.Since(began)))):
-		case <-s.changed:
-		case <-ctx.Done():
-		}
+		pause = min(idleInterval, max(interval, restFactor*time.Since(began)))
 	}
-	return nil
 }
 
 // advanceAll returns when to decide again.

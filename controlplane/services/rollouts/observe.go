@@ -55,22 +55,21 @@ func (d *driver) observeNode(ctx context.Context, v barn.View, name string) (rol
 	return n, nil
 }
 
-// observeVoters counts a voter as away until it has caught up, because until then it cannot help to commit an entry.
-func (d *driver) observeVoters(c *rollout.Cluster) {
-	replicas, expected := d.h.Barn.Replicas(), d.lastLog
-	for _, r := range replicas {
+// markLog notes the end of the log. A working follower has reached it by the next decision.
+func (d *driver) markLog() {
+	for _, r := range d.h.Barn.Replicas() {
 		d.lastLog = max(d.lastLog, r.LastLog)
 	}
-	if time.Since(d.lastLogAt) > 2*idleInterval {
-		expected = d.lastLog
-	}
-	d.lastLogAt = time.Now()
-	for _, r := range replicas {
+}
+
+// observeVoters counts a voter as away until it has caught up, because until then it cannot help to commit an entry.
+func (d *driver) observeVoters(c *rollout.Cluster) {
+	for _, r := range d.h.Barn.Replicas() {
 		if !r.Voter {
 			continue
 		}
 		c.Voters++
-		if r.Responsive && r.LastLog >= expected {
+		if r.Responsive && r.LastLog >= d.lastLog {
 			continue
 		}
 		name := r.ID

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -123,7 +124,7 @@ func stallError(r *v1.Rollout) error {
 // Unchanged returns the error for a node that the user asked for, but that is off or was skipped.
 func Unchanged(r *v1.Rollout, s *rollout.Step) error {
 	kind := errs.Conflict
-	if s.Phase == rollout.Offline {
+	if s.Phase == rollout.Offline && !strings.HasSuffix(s.Detail, "asleep") { // the exit codes of release 0.4
 		kind = errs.Unavailable
 	}
 	return errs.E(kind, opOf(r), "%s: %s", s.Name, whyUnchanged(r, s)).WithHint("see `runink node get %s`", s.Name)

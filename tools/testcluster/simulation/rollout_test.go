@@ -80,6 +80,35 @@ func TestReboot(t *testing.T) {
 	})
 }
 
+// A job without a time limit holds a reboot up. A short job starts beside it, and doctor reports the wait.
+func TestStuckRollout(t *testing.T) {
+	simulate(t, 1, func(c *cluster) {
+		ctx := c.t.Context()
+		c.start(1, 1)
+		w, s, name := c.newWorkload(), c.newRolloutSite(), c.workers[0].name
+		_, err := w.submitJob(ctx, continuingPartition, 1, 2*time.Hour)
+		c.must(err)
+		time.Sleep(5 * time.Second)
+		_, err = s.rollouts.Start(ctx, &v1.StartRolloutRequest{Nodes: []string{name}, Limits: s.pace.Limits(1)})
+		c.must(err)
+		time.Sleep(5 * time.Second)
+		for starts, limit := range []int64{120, 60} {
+			job, err := v1.NewJobServiceClient(c.login).Submit(ctx, &v1.SubmitJobRequest{
+				CallerUid: userID,
+				Spec:      &v1.JobSpec{Name: "short", Partition: continuingPartition, Nodes: 1, Tasks: 1, TimeLimitSeconds: limit, WorkDir: "/home/ada", Output: "/dev/null"},
+				Script:    &v1.JobScript{Text: []byte("#!/bin/sh\n"), Args: [][]byte{[]byte("1s")}},
+			})
+			c.must(err)
+			time.Sleep(10 * time.Second)
+			if got := c.oracle.attemptsOf(jobName(job.Id)); got != starts {
+				c.violation("a job with a limit of %d s has started %d times on a draining node", limit, got)
+			}
+		}
+		time.Sleep(time.Hour)
+		s.awaitRepair(name, "runink rollout cancel --nodes "+name+" 1")
+	})
+}
+
 // A job keeps both workers busy. Whatever the operator does, exactly the running rollouts hold nodes.
 func TestRolloutCommands(t *testing.T) {
 	forSeeds(t, 1, func(c *cluster) {
@@ -207,6 +236,8 @@ func (c *cluster) rollOutImage(behaviour string) {
 	var revive repairs
 	if len(workers) > 1 && c.random.IntN(3) > 0 {
 		revive = c.switchOff(workers[1])
+		// A node that dies just before its order looks like one that the image has killed.
+		s.await("the loss of the worker", func() bool { return s.node(workers[1].base().name).State == "lost" })
 	}
 	c.event("the operator rolls out %s with %+v", image, s.pace)
 	c.must(s.upgrade(s.buildImage(image, barn.StateVersion), image, true))
@@ -361,9 +392,13 @@ func (s *rolloutSite) checkStopped(r *v1.Rollout, installed []*rebootable) {
 		s.violation("%d workers have tried the image: %v", len(tried), r)
 	}
 	failed := r.Nodes[slices.IndexFunc(r.Nodes, rollout.HasFailed)]
+	s.awaitRepair(failed.Name, fmt.Sprint("runink rollout undo ", r.Id))
+}
+
+func (s *rolloutSite) awaitRepair(node, command string) {
 	s.await("doctor to name the repair", func() bool {
 		return slices.ContainsFunc(doctor.Cluster(s.t.Context(), s.api), func(f doctor.Finding) bool {
-			return f.Node == failed.Name && f.Command == fmt.Sprint("runink rollout undo ", r.Id)
+			return f.Node == node && f.Command == command
 		})
 	})
 }
