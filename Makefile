@@ -233,7 +233,7 @@ FAULTS ?= 1000
 SEED ?= $(shell date +%s)
 
 .PHONY: soak
-soak: soak-simulation soak-streams ## inject FAULTS faults into a three-node cluster and check for data loss; SEED sets the seed
+soak: soak-simulation soak-repairs soak-streams ## inject FAULTS faults into a three-node cluster and check for data loss; SEED sets the seed
 	RUNINK_FAULTS=$(FAULTS) RUNINK_SEED=$(SEED) go test -tags cluster,$(TAGS) ./tools/e2e/processes -run '^TestProcessClusterUnderFaults$$' -v -timeout 24h
 
 SEEDS ?= 400
@@ -241,6 +241,11 @@ SEEDS ?= 400
 .PHONY: soak-simulation
 soak-simulation: ## simulate SEEDS=400 clusters under faults, with consecutive seeds from SEED
 	RUNINK_SEEDS=$(SEEDS) RUNINK_SEED=$(SEED) go test ./tools/testcluster/simulation -run '^TestSeeds$$' -count=1 -v -timeout 24h
+
+.PHONY: soak-repairs
+soak-repairs: ## simulate SEEDS=400 clusters under lasting faults, and carry out the repairs that doctor names
+	RUNINK_ROUNDS=10 RUNINK_SEEDS=$(SEEDS) RUNINK_SEED=$(SEED) go test ./tools/testcluster/simulation \
+		-run '^Test(LastingFaults|SpareReplacesAVoter|WorkersReturn|YearsPass)$$' -count=1 -v -timeout 24h
 
 CHECKPOINTS ?= 10000
 

@@ -59,6 +59,10 @@ func stateProblem(n *v1.Node) *v1.HealthProblem {
 		p.Reason = n.Name + " has been lost since " + n.LastChange.AsTime().Format(time.RFC3339)
 		p.Advice = "restart the machine, or drain it for repair; only if it is gone for good, remove it"
 		p.Command = "runink node remove " + n.Name
+		if n.Allocated.GetMemory() > 0 { // A node with jobs cannot be removed.
+			p.Advice = "its jobs may still be running; if the machine is off, requeue them"
+			p.Command = "runink node drain " + n.Name + " --down --reason lost"
+		}
 	case "unhealthy":
 		p.Severity = Critical
 		p.Advice = "the node returns to service when the cause is gone; if the cause persists, reboot it"

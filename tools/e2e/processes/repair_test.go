@@ -89,7 +89,9 @@ func TestFullDiskRunbook(t *testing.T) {
 		return nil
 	})
 	for _, n := range r.c.Nodes {
-		r.must(n.FillDisk(1 << 20))
+		r.must(n.PowerOff())
+		r.must(n.FillDisk(0))
+		r.must(n.Boot(r.ctx))
 	}
 	r.awaitDoctor(`(?s)disk of n1.*disk of n2.*disk of n3`)
 	if _, err := r.shop.Run(r.ctx); err == nil {

@@ -122,7 +122,7 @@ func (n *controlNode) beforeSync(ctx context.Context, file string) error {
 	if n.defects.Load() > 0 {
 		return syscall.EIO
 	}
-	if file == "tables" && n.fillers.Load() > 0 { // the log's segments are allocated in advance
+	if file == "tables" && n.fillers.Load() > 0 && n.ballast.Load() == 0 { // the log's segments are allocated in advance
 		return syscall.ENOSPC
 	}
 	return nil

@@ -188,10 +188,7 @@ func (c *cluster) bootstrapFrom(path, recoveryKey string) {
 	c.must(err)
 	lost := c.controls[0]
 	<-lost.process.exited
-	c.oracle.mu.Lock()
-	clear(c.oracle.leaders) // terms and indexes start again
-	clear(c.oracle.states)
-	c.oracle.mu.Unlock()
+	c.oracle.forgetTerms()
 	c.controls = nil
 	n := c.newControl()
 	n.address = lost.address

@@ -20,11 +20,11 @@ const selfRepairTime = 90 * time.Second
 // needed. As soon as doctor is satisfied, the replicas must be equal and a job must start.
 func (w *workload) heal() (commands []string) {
 	w.t.Helper()
-	firstSeen := map[string]time.Time{}
+	workers, firstSeen := len(w.workers), map[string]time.Time{}
 	w.await("doctor to be satisfied", func(ctx context.Context) (problems error) {
 		time.Sleep(2 * time.Second)
 		for _, f := range doctor.Cluster(ctx, w.api) {
-			if f.Result != doctor.Lacking && !strings.Contains(f.Command, "token create") {
+			if f.Result != doctor.Lacking && f.Subject != "voters" && f.Subject != "lost" {
 				continue
 			}
 			problems = errors.Join(problems, fmt.Errorf("%+v", f))
@@ -37,10 +37,19 @@ func (w *workload) heal() (commands []string) {
 				clear(firstSeen)
 				break
 			}
+			if f.Subject == "leader" || f.Subject == "contact" { // The other repairs need one.
+				break
+			}
+		}
+		if slices.ContainsFunc(w.workers, func(n *workerNode) bool { return !n.isUp() }) { // Its lease has to end first.
+			return errors.Join(problems, errors.New("a worker is off"))
 		}
 		return problems
 	})
 	w.checkReplicasAreEqual()
+	for len(w.workers) < workers {
+		w.addWorker()
+	}
 	w.checkJobStarts()
 	return commands
 }
@@ -62,11 +71,15 @@ func (w *workload) runRepair(f doctor.Finding) (name string) {
 	args := strings.Fields(f.Command)[1:]
 	w.event("the operator runs %q", args)
 	name = strings.Join(args[:2], " ")
-	ctx, api := w.t.Context(), v1.NewClusterServiceClient(w.api)
+	ctx, cancel := context.WithTimeout(w.t.Context(), settleTimeout)
+	defer cancel()
+	api := v1.NewClusterServiceClient(w.api)
 	var err error
 	switch name {
 	case "node remove":
 		w.removeNode(args[2])
+	case "node drain":
+		_, err = call(ctx, v1.NewNodeServiceClient(w.api).Drain, &v1.DrainNodeRequest{Name: args[2], Down: true, Reason: args[5]})
 	case "token create":
 		w.addControl()
 		time.Sleep(3 * time.Second) // a heartbeat, with the new address
@@ -104,7 +117,6 @@ func (c *cluster) removeNode(name string) {
 	_, err := call(c.t.Context(), v1.NewNodeServiceClient(c.api).Remove, &v1.RemoveNodeRequest{Name: name})
 	c.must(err)
 	c.workers = slices.DeleteFunc(c.workers, func(n *workerNode) bool { return n.name == name })
-	c.addWorker()
 }
 
 // giveUpAllBut follows the runbook for a lost quorum.

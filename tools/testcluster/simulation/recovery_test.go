@@ -20,9 +20,16 @@ func forSeeds(t *testing.T, count uint64, run func(*cluster)) {
 		count = 1
 	}
 	first := testenv.Uint(t, "RUNINK_SEED", 1)
+	faults := 0
 	for i := range testenv.Uint(t, "RUNINK_SEEDS", count) {
-		t.Run(fmt.Sprint(first+i), func(t *testing.T) { simulate(t, first+i, run) })
+		t.Run(fmt.Sprint(first+i), func(t *testing.T) {
+			simulate(t, first+i, func(c *cluster) {
+				run(c)
+				faults += max(c.faults, 1)
+			})
+		})
 	}
+	t.Logf("%d faults", faults)
 }
 
 // The seed chooses the survivor, whether it misses the last changes, and whether it loses power during the recovery.
@@ -53,6 +60,7 @@ func TestRecoveryFromOneSurvivor(t *testing.T) {
 		cut.run()
 		time.Sleep(5*time.Second + upTo(c.random, 20*time.Second))
 		c.recoverFrom(survivor)
+		c.awaitHealthy()
 
 		next, err := w.submitJob(ctx, continuingPartition, 1, time.Second)
 		c.must(err)
@@ -123,7 +131,6 @@ func (c *cluster) recoverFrom(survivor *controlNode) {
 	}
 	slow.run()
 	c.must(<-recovered)
-	c.awaitHealthy()
 }
 
 // checkGivenUpNodesStayOut starts the lost nodes while nothing reaches the survivor, so that they elect a leader.

@@ -6,26 +6,34 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/tools/testenv"
 )
 
 // lastingFault is a fault that does not pass by itself. It returns the commands that an operator may need.
 type lastingFault func(*workload) (commands []string)
 
-// After each fault, the cluster either repairs itself, or doctor names the repair.
+// After each round of faults, the cluster either repairs itself, or doctor names the repairs.
 func TestLastingFaults(t *testing.T) {
-	const perSeed = 10
+	rounds := int64(testenv.Uint(t, "RUNINK_ROUNDS", 4))
 	faults := []lastingFault{
-		destroyControl, destroyMajority, destroyWorker, breakDisk, fillDisks, moveControls,
+		destroyControl, destroyMajority, breakDisk, moveControls, restoreBackup, rollOut,
 		flipBits, flipBits, flipBitsWhileRunning, damageMajority, forgeValues, forgeValues,
 	}
-	total := 0
 	forSeeds(t, 1, func(c *cluster) {
 		c.start(3, 2)
 		w := c.newWorkload()
 		defer c.oracle.disrupt()()
-		for i := range int64(perSeed) {
-			checkWrite := w.writeRegister(i + 1)
-			allowed := pick(c.random, faults)(w)
+		_, err := w.submitRun(c.t.Context(), w.bundles[0], 1)
+		c.must(err)
+		c.startBackups()
+		for round := range rounds {
+			checkWrite := w.writeRegister(round + 1)
+			var allowed []string
+			simultaneous := shuffled(c.random, []lastingFault{destroyWorker, fillDisks, flipBlob, flipBlob})[c.random.IntN(4):]
+			for _, strike := range append([]lastingFault{pick(c.random, faults)}, simultaneous...) {
+				c.faults++
+				allowed = append(allowed, strike(w)...)
+			}
 			if c.random.IntN(3) == 0 { // interrupts the repair
 				time.Sleep(upTo(c.random, 12*time.Second))
 				c.switchOff(c.pickControl()).run()
@@ -36,11 +44,10 @@ func TestLastingFaults(t *testing.T) {
 				}
 			}
 			c.awaitHealthy()
+			w.awaitIntactBlobs()
 			checkWrite()
-			total++
 		}
 	})
-	t.Logf("%d faults", total)
 }
 
 // writeRegister makes a change that reaches the tables of all replicas, so that no repair may lose it.
@@ -76,8 +83,7 @@ func destroyMajority(w *workload) []string {
 
 func destroyWorker(w *workload) []string {
 	w.switchOff(pick(w.random, w.workers))
-	time.Sleep(outageTimeout)
-	return []string{"node remove"}
+	return []string{"node drain", "node remove"}
 }
 
 func breakDisk(w *workload) []string {
@@ -137,4 +143,22 @@ func forgeValues(w *workload) []string {
 		return nil
 	}
 	return []string{"cluster rebuild"}
+}
+
+// flipBlob may hit the last copy in the cluster. The backups then have another.
+func flipBlob(w *workload) []string {
+	n, digest := pick(w.random, w.controls), pick(w.random, []string{w.input.Digest, w.bundles[0]})
+	w.event("%s is damaged on %s", digest, n)
+	w.damageBlobFile(n.blobFile(digest))
+	return nil
+}
+
+func restoreBackup(w *workload) []string {
+	w.restoreAutomaticBackup()
+	return nil
+}
+
+func rollOut(w *workload) []string {
+	w.rollOutImage(pick(w.random, []string{goodImage, failingImage, sickImage}))
+	return nil
 }
