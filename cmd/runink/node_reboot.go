@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/admin/upgrade"
 	"github.com/runink/runink/internal/apiclient"
 )
@@ -11,6 +12,7 @@ import (
 func newNodeRebootCmd() *cobra.Command {
 	var flags rolloutFlags
 	var reason string
+	var submitHosts bool
 	c := &cobra.Command{
 		Use: "reboot [NAME…]", Short: "Reboot nodes as soon as they are idle",
 		Long: `Drain the selected nodes, reboot each one when its jobs have ended, and return it to service. A node that
@@ -34,6 +36,11 @@ The cluster runs the reboots as a rollout, which continues if this command ends;
 			if err != nil {
 				return err
 			}
+			for _, n := range nodes {
+				if n.Labels[model.LabelSubmit] == "true" && len(nodes) > 1 && !submitHosts {
+					return badUsage(c, "%s is a submit host, so its reboot ends the jobs of salloc and srun there; leave it out, or add --submit-hosts", n.Name)
+				}
+			}
 			r, err := v1.NewRolloutServiceClient(api).Start(c.Context(), &v1.StartRolloutRequest{Nodes: upgrade.Names(nodes), Limits: pace.Limits(len(nodes)), Reason: reason})
 			if err != nil {
 				return err
@@ -45,6 +52,7 @@ The cluster runs the reboots as a rollout, which continues if this command ends;
 		}),
 	}
 	c.Flags().StringVar(&reason, "reason", "", "reason that users see while a node drains")
+	c.Flags().BoolVar(&submitHosts, "submit-hosts", false, "allow submit hosts among several nodes; they reboot without waiting for their users")
 	flags.add(c)
 	addOutputFlag(c)
 	return c

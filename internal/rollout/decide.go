@@ -3,7 +3,6 @@ package rollout
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -20,6 +19,9 @@ const (
 func NeedsRepair(s *Step) bool {
 	return s.Detail == waitsForRestart || strings.HasPrefix(s.Detail, waitsForQuorum)
 }
+
+// maxRestarts limits the workers of a class that restart together, because each downloads an image against a deadline.
+const maxRestarts = 200
 
 // A class has its own canaries, because the success of one class says little about another.
 type class int
@@ -44,6 +46,10 @@ type decision struct {
 	r       *v1.Rollout
 	changed map[*Step]bool
 	tallies [classes]tally
+
+	suspects    int    // restarted nodes that fail unless they recover soon
+	lostControl string // a control node that was lost after its restart
+	deadControl bool   // a control node has been offline for longer than a restart may take
 }
 
 // Decide advances r, and returns the steps that it has changed. Those that release a node come first, so the caller may
@@ -52,6 +58,9 @@ func Decide(r *v1.Rollout, c *Cluster) []*Step {
 	d := &decision{Cluster: c, r: r, changed: map[*Step]bool{}}
 	for _, s := range r.Nodes {
 		d.observe(s)
+	}
+	d.observeHealth()
+	for _, s := range r.Nodes {
 		d.count(s)
 	}
 	if r.State == Stopped && !slices.ContainsFunc(r.Nodes, HasFailed) { // removing the failed nodes does not clear the target
@@ -108,12 +117,14 @@ func (d *decision) count(s *Step) {
 		t.failed++
 	case s.Phase == Restarting, Remains(s) && n.GetProgram().GetUpgrading() != "": // possibly on the order of an interrupted CLI
 		t.restarting++
+	case s.Phase == Offline && IsControl(n.Node) && d.Now > s.Since+d.r.Limits.TimeoutSeconds:
+		d.deadControl = true
 	case s.Phase == Draining && n.Idle:
 		t.drained++
 	case !isEvidence(s):
 	case d.Now < s.Since+d.r.Limits.SoakSeconds:
 		t.soaking++
-	case n.GetState() != "lost":
+	case n.GetState() != "lost" && !n.isUnhealthy():
 		t.proven++
 	}
 	if s.Phase == Pending || IsHeld(s) {
@@ -139,14 +150,14 @@ func (d *decision) hasTooManyFailures() bool {
 func (d *decision) allowedRestarts(c class) int {
 	t, canaries := d.tallies[c], int(d.r.Limits.Canaries)
 	switch {
-	case c == controlNodes && (d.ControlRestarts || canaries > 0 && t.proven == 0 && t.soaking > 0):
+	case d.suspects > int(d.r.Limits.MaxFailures), c == controlNodes && (d.ControlRestarts || canaries > 0 && t.proven == 0 && t.soaking > 0):
 		return 0
 	case c == controlNodes:
 		return 1 - t.restarting
 	case t.proven < canaries:
 		return canaries - t.proven - t.soaking - t.restarting
 	}
-	return math.MaxInt
+	return maxRestarts - t.restarting
 }
 
 // obstacle returns what a node may have to wait a long time for, so that it should not drain, or "".
@@ -159,8 +170,10 @@ func (d *decision) obstacle(s *Step) string {
 		return waitsForRestart
 	case c == controlNodes && !d.canSpare(s.Name):
 		return waitsForQuorum + strings.Join(d.Away, ", ")
+	case c == controlNodes && d.lostControl != "":
+		return waitsForQuorum + d.lostControl
 	case c == controlNodes || d.tallies[controlNodes].unfinished == 0 || d.r.Kind == Reboot:
-	case c == netbootWorkers, // a control node may be its boot server, which serves the image that it runs
+	case c == netbootWorkers && !d.deadControl, // a control node may be its boot server, which serves the image that it runs
 		d.r.Kind == Upgrade && d.r.Target.StateVersion > d.StateVersion:
 		return "waits for the control nodes"
 	}
@@ -205,7 +218,7 @@ func (d *decision) drainMoreNodes() {
 	}
 	// Idle control nodes take only minutes, so workers let them go first.
 	control := d.tallies[controlNodes]
-	controlFirst := control.restarting > 0 || control.unfinishedIdle > 0 && len(d.Away) == 0
+	controlFirst := control.restarting > 0 || control.unfinishedIdle > 0 && len(d.Away) == 0 && d.lostControl == ""
 	slices.SortStableFunc(candidates, d.compare)
 	for _, s := range candidates {
 		c := d.classOf(s)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 )
@@ -152,10 +153,34 @@ func TestSpecialCases(t *testing.T) {
 	undo := func(s *site) {
 		s.r.Kind, s.r.Target.Digest = Undo, "old"
 	}
+	// The node restarted ten minutes ago, and has had the state for some seconds. The last worker is drained.
+	trouble := func(node int, state string, seconds int64) func(*site) {
+		return func(s *site) {
+			s.Now = 600
+			for _, step := range s.r.Nodes[:2] {
+				step.Phase, step.Order = Done, "1"
+			}
+			s.r.Nodes[2].Phase = Draining
+			n := s.Nodes[s.r.Nodes[node].Name]
+			n.State = state
+			n.LastChange = &timestamppb.Timestamp{Seconds: s.Now - seconds}
+			s.Nodes["n0002"].Role = n.Role
+		}
+	}
 	for name, tc := range map[string]struct {
 		change func(*site)
 		want   string
 	}{
+		"no trouble":          {trouble(1, "ready", 0), "running done done restarting"},
+		"briefly unhealthy":   {trouble(1, "unhealthy", 5), "running done done draining"},
+		"unhealthy":           {trouble(1, "unhealthy", 200), "stopped done failed pending"},
+		"lost after the soak": {trouble(1, "lost", 200), "stopped done failed pending"},
+		"a lost control node": {trouble(0, "lost", 200), "running done done pending"},
+		"a refusal of the running image": {func(s *site) {
+			s.r.Nodes[1] = &Step{Name: "n0001", Phase: Restarting, Order: "1"}
+			s.Nodes["n0001"].ImageDigest = "new"
+			s.Nodes["n0001"].Program.Failed = "1"
+		}, "stopped pending failed pending"},
 		"an undo":                               {undo, "running draining pending pending"},
 		"an undo after the state version rose":  {func(s *site) { undo(s); s.StateVersion++ }, "running skipped draining draining"},
 		"an undo without a previous image":      {func(s *site) { undo(s); s.Nodes["n0001"].Program.Reverts = false }, "running draining skipped pending"},

@@ -1,14 +1,11 @@
 package rollout
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 )
-
-// healthWatchSeconds is how long after its restart an unhealthy node is blamed on the rollout. A lost node is blamed only
-// during the soak time, because a large site loses nodes every day.
-const healthWatchSeconds = 3600
 
 // observe updates a step with what has happened to its node.
 func (d *decision) observe(s *Step) {
@@ -16,15 +13,13 @@ func (d *decision) observe(s *Step) {
 	switch {
 	case !exists && Remains(s):
 		d.move(s, Skipped, "the node was removed")
-	case !exists, s.Phase == Skipped, s.Phase == Failed:
+	case !exists, !Remains(s), s.Phase == Failed:
 	case s.Phase == Overdue:
 		if n.isSettled() {
 			d.move(s, Failed, s.Detail)
 		}
 	case s.Phase == Restarting:
 		d.observeRestart(s, n)
-	case s.Phase == Done:
-		d.observeHealth(s, n)
 	default:
 		d.observeWait(s, n)
 	}
@@ -40,11 +35,12 @@ func (d *decision) observeWait(s *Step, n Node) {
 		d.move(s, Offline, "the node is "+n.State)
 	case !n.isSettled() || d.isHeldElsewhere(n):
 	case hasArrived(d.r, s, n):
+		s.Netboot = n.Program.GetNetboot() && d.r.Target.GetNetboot() // so that an undo includes it
 		d.move(s, Done, "")
 	default:
 		if reason := whySkipped(d.r, n, d.StateVersion); reason != "" {
 			d.move(s, Skipped, reason)
-		} else if s.Phase == Offline {
+		} else if IsAwaited(s) {
 			d.move(s, Pending, "")
 		}
 	}
@@ -59,7 +55,7 @@ func (d *decision) observeRestart(s *Step, n Node) {
 		d.move(s, Failed, "could not reboot: "+p.Failure)
 	case p.GetFailed() == s.Order:
 		// An image records its failure before it reboots into the old one. Until then, it must not get work.
-		if settled && (!p.Image || n.ImageDigest != d.wanted(s)) || d.isLate(s) {
+		if settled && (!p.Image || n.BootId == s.BootId || n.ImageDigest != d.wanted(s)) || d.isLate(s) {
 			d.move(s, Failed, "rolled back to its old release: "+p.Failure)
 		}
 	case arrived && (s.WasUnhealthy || !n.isUnhealthy()) && !slices.Contains(d.Away, s.Name):
@@ -79,7 +75,7 @@ func (d *decision) isLate(s *Step) bool {
 
 func (d *decision) wanted(s *Step) string {
 	if d.r.Kind == Undo {
-		return s.Wanted
+		return cmp.Or(s.Wanted, "the previous image")
 	}
 	return d.r.Target.GetDigest()
 }
@@ -93,19 +89,5 @@ func (d *decision) describe(n Node) string {
 	}
 	return "the node is " + n.State
 }
-
-func (d *decision) observeHealth(s *Step, n Node) {
-	if !isEvidence(s) || IsFinished(d.r) || d.r.State == Waiting || d.isHeldElsewhere(n) {
-		return
-	}
-	age, soak := d.Now-s.Since, d.r.Limits.SoakSeconds
-	lost := n.State == "lost" && !IsControl(n.Node) // one missed probe makes a control node lost, and canSpare covers it
-	if n.isUnhealthy() && age <= max(soak, healthWatchSeconds) || lost && age <= soak {
-		d.move(s, Failed, "became "+n.State+" after its restart")
-	}
-}
-
-// isEvidence reports whether the node's health says something about the target.
-func isEvidence(s *Step) bool { return s.Phase == Done && s.Order != "" && !s.WasUnhealthy }
 
 func (d *decision) isHeldElsewhere(n Node) bool { return n.Rollout != 0 && n.Rollout != d.r.Id }

@@ -57,6 +57,9 @@ func MayRestart(s *Step) bool { return s.Phase == Restarting || s.Phase == Overd
 // IsHeld reports whether the rollout keeps work off the node.
 func IsHeld(s *Step) bool { return s.Phase == Draining || MayRestart(s) }
 
+// IsAwaited reports whether the node must not take work before the rollout has seen it return.
+func IsAwaited(s *Step) bool { return s.Phase == Offline || s.Detail == waitsForRestart }
+
 // HasFailed reports whether the node counts towards the failures that stop the rollout.
 func HasFailed(s *Step) bool { return s.Phase == Failed || s.Phase == Overdue }
 

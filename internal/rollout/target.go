@@ -65,7 +65,7 @@ func whyNoReboot(p *v1.Program) string {
 	if p.GetReboots() {
 		return ""
 	}
-	return "the node does not reboot on request, because it runs release 0.4 or earlier, is a development node, or is a control node without a state disk"
+	return "the node does not reboot on request, because it runs release 0.4 or earlier, is a development node, or could not return without a state disk"
 }
 
 // whySkipped returns why the rollout cannot change a settled node, or "".
@@ -97,6 +97,8 @@ func hasArrived(r *v1.Rollout, s *Step, n Node) bool {
 	switch {
 	case r.Kind == Reboot:
 		return s.BootId != "" && s.BootId != n.GetBootId()
+	case r.Kind == Undo && s.Wanted == "": // the node booted the target from the network by itself
+		return p.GetDigest() != r.Target.Digest
 	case r.Kind == Undo:
 		return p.GetDigest() == s.Wanted
 	case MayRestart(s) && s.Previous != r.Target.Digest: // an agent of release 0.2 does not install optional binaries

@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/init/host"
 	"github.com/runink/runink/internal/buildinfo"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/node/netboot"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/release"
 	"github.com/runink/runink/internal/retry"
@@ -144,14 +145,29 @@ func newBootedImage(cfg nodecfg.Config, running string, log *slog.Logger) *boote
 	return b
 }
 
-// identify finds out how the node can restart. running is the version of the running image.
-func (b *bootedImage) identify(running string) error {
+// returnsAfterReboot reports whether the node keeps its key, or is a worker that can get a new one unattended.
+func returnsAfterReboot(cfg nodecfg.Config) (bool, error) {
 	var state unix.Statfs_t
 	if err := unix.Statfs(nodecfg.StateDir, &state); err != nil {
-		return errs.Wrap("inspect the state disk", err)
+		return false, errs.Wrap("inspect the state disk", err)
 	}
+	if state.Type != unix.TMPFS_MAGIC {
+		return true, nil
+	}
+	cmdline, err := os.ReadFile("/proc/cmdline")
+	if err != nil {
+		return false, err
+	}
+	origin, err := netboot.ParseOrigin(string(cmdline))
+	return !cfg.Role.Control() && (cfg.Attest || origin != nil), err
+}
+
+// identify finds out how the node can restart. running is the version of the running image.
+func (b *bootedImage) identify(running string) (err error) {
 	p := b.identity
-	p.Reboots = !b.cfg.Role.Control() || state.Type != unix.TMPFS_MAGIC // a reboot would erase the replica
+	if p.Reboots, err = returnsAfterReboot(b.cfg); err != nil {
+		return err
+	}
 	signed, err := uki.Booted()
 	if err != nil {
 		return err

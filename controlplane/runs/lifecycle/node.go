@@ -324,6 +324,7 @@ func KeepNodes(backup *barn.Tx, current barn.Reader) error {
 			ns.State = model.NodeJoining
 		}
 		ns.Rollout = model.RolloutHold{} // a restore cancels all rollouts
+		ns.AwaitedBy = 0
 		return barn.Put(backup, key, ns)
 	})
 }

@@ -100,6 +100,8 @@ type NodeState struct {
 	// DuplicateBoots has the boot IDs of other machines with this node's key, newest first. See feature.DuplicateNodes.
 	DuplicateBoots []string    `json:"duplicates,omitempty"`
 	Rollout        RolloutHold `json:"rollout,omitzero"` // see feature.Rollouts
+	// AwaitedBy is a rollout that waits for the node to return. Until it has decided, the node must not start a long job.
+	AwaitedBy uint32 `json:"awaited_by,omitempty"`
 }
 
 // RolloutHold drains a node for a rollout. It is separate from an operator's drain, so that neither ends the other.
@@ -167,7 +169,7 @@ func (n *NodeState) ExclusionReason() string {
 		return n.DisplayState()
 	case n.Draining:
 		return "draining"
-	case n.Rollout.ID != 0 && n.Rollout.Backfill == 0:
+	case n.Rollout.ID != 0 && n.Rollout.Backfill == 0, n.AwaitedBy != 0:
 		return scheduler.Rebooting
 	}
 	return ""

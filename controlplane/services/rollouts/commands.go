@@ -217,7 +217,7 @@ func (r record) undo(tx *barn.Tx, m barn.Meta) (uint32, error) {
 	back.Limits.Canaries = 0 // the nodes have run these programs before
 	names := nodeSet{}
 	for _, s := range r.Nodes {
-		if s.Previous != "" {
+		if s.Previous != "" || s.Netboot {
 			back.Nodes = append(back.Nodes, &rollout.Step{Name: s.Name, Phase: rollout.Pending, Since: m.Time.Unix(), Wanted: s.Previous})
 			names[s.Name] = true
 		}

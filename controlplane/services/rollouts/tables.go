@@ -130,12 +130,20 @@ func (r record) updateHold(tx *barn.Tx, s *rollout.Step) error {
 		hold.Backfill = r.Limits.BackfillSeconds
 	}
 	heldElsewhere := ns.Rollout.ID != 0 && ns.Rollout.ID != r.Id
-	switch {
-	case heldElsewhere && hold.ID != 0, s.Phase == rollout.Restarting && model.HasPlacedSlices(tx, s.Name):
+	if heldElsewhere && hold.ID != 0 || s.Phase == rollout.Restarting && model.HasPlacedSlices(tx, s.Name) {
 		return errs.E(errs.Conflict, "advance rollout", "node %s is in use", s.Name)
-	case heldElsewhere, hold == ns.Rollout:
+	}
+	before := ns
+	if !heldElsewhere {
+		ns.Rollout = hold
+	}
+	if rollout.IsAwaited(s) && ns.Sleep.Phase == "" { // a sleeping node is woken for a job, so it runs that job first
+		ns.AwaitedBy = r.Id
+	} else if ns.AwaitedBy == r.Id {
+		ns.AwaitedBy = 0
+	}
+	if ns.Rollout == before.Rollout && ns.AwaitedBy == before.AwaitedBy {
 		return nil
 	}
-	ns.Rollout = hold
 	return barn.Put(tx, model.NodePrefix+s.Name, ns)
 }

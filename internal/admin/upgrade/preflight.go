@@ -130,11 +130,12 @@ func (u *nodeUpgrade) listNodes(ctx context.Context, st *v1.ClusterStatusRespons
 	err = pollFor(ctx, sessionWait, func() (bool, error) {
 		list, err := u.nodes.List(ctx, &v1.ListNodesRequest{})
 		all = list.GetNodes()
-		return !slices.ContainsFunc(all, func(n *v1.Node) bool {
-			return rollout.IsOnline(n) && n.State != "control" && n.GetProgram().GetSystem() == ""
-		}), err
+		return !slices.ContainsFunc(all, lacksReport), err
 	})
 	for i, n := range all {
+		if lacksReport(n) && (n.Program != nil || n.Labels[feature.NodeStreams] != "") { // it is newer than release 0.1
+			n.State = "joining"
+		}
 		if n.State != "control" || !u.target.isImage || !hasRollouts(st) {
 			continue
 		}
@@ -146,4 +147,9 @@ func (u *nodeUpgrade) listNodes(ctx context.Context, st *v1.ClusterStatusRespons
 		}
 	}
 	return all, err
+}
+
+// lacksReport reports whether a node counts as online, although its agent has not described its program.
+func lacksReport(n *v1.Node) bool {
+	return rollout.IsOnline(n) && n.State != "control" && n.GetProgram().GetSystem() == ""
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/runink/runink/tools/operator"
 	"github.com/runink/runink/tools/testcluster"
 	"github.com/runink/runink/tools/testcluster/vm"
+	"github.com/runink/runink/tools/wait"
 )
 
 // root is the repository root.
@@ -395,11 +396,18 @@ func TestNetworkBoot(t *testing.T) {
 			first := bootFromControlNode(ctx, t, b)
 			start := time.Now()
 			b.mark = c.Machine(b.vm).Console.Mark()
-			if _, err := c.Run(ctx, "node", "upgrade", b.node, "--netboot", "--image", filepath.Join(root, "build", "image")); err != nil { // the host serves this image
+			if _, err := c.Run(ctx, "node", "upgrade", b.node, "--netboot", "--detach", "--image", filepath.Join(root, "build", "image")); err != nil { // the host serves this image
 				t.Fatal(err)
 			}
 			b.awaitLine(ctx, t, `^runink: booted node=`+b.node+` role=worker state=memory$`)
 			b.awaitReady(ctx, t)
+			wait.For(ctx, t, "the end of the rollout", func() error {
+				out, err := c.Run(ctx, "rollout", "get")
+				if err == nil && !strings.Contains(out, " is done") {
+					return errors.New(out)
+				}
+				return err
+			})
 			t.Logf("UEFI: %.1f s from the start of the upgrade to Ready", time.Since(start).Seconds())
 			second := b.checkNewIdentity(ctx, t, first)
 			b.shutDown(ctx, t)

@@ -80,6 +80,24 @@ func TestReboot(t *testing.T) {
 	})
 }
 
+// A node that returns gets the image before the job that waits for it.
+func TestRolloutPrecedesWaitingJob(t *testing.T) {
+	simulate(t, 1, func(c *cluster) {
+		c.start(1, 1)
+		w, s := c.newWorkload(), c.newRolloutSite()
+		defer c.oracle.disrupt()()
+		revive := c.switchOff(c.workers[0])
+		time.Sleep(time.Minute)
+		job, err := w.submitJob(c.t.Context(), continuingPartition, 1, time.Hour)
+		c.must(err)
+		c.must(s.upgrade(s.buildImage("good-1", barn.StateVersion), "good-1", true))
+		s.awaitState(rollout.Waiting)
+		revive.run()
+		s.awaitState(rollout.Done)
+		s.await("the job to start", func() bool { return c.oracle.attemptsOf(jobName(job)) == 1 })
+	})
+}
+
 // A job without a time limit holds a reboot up. A short job starts beside it, and doctor reports the wait.
 func TestStuckRollout(t *testing.T) {
 	simulate(t, 1, func(c *cluster) {
