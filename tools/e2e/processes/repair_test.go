@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/tools/e2e/shop"
 	"github.com/runink/runink/tools/operator"
+	"github.com/runink/runink/tools/testcluster/namespaces"
 	"github.com/runink/runink/tools/wait"
 )
 
@@ -56,12 +57,22 @@ func (r *repairer) follow(heading string, placeholders ...string) {
 func (r *repairer) awaitDoctor(pattern string) {
 	r.t.Helper()
 	wait.For(r.ctx, r.t, "doctor", func() error {
+		r.restartExited()
 		out, err := r.c.CLI.Cmd(r.ctx, "doctor", "--for", "cluster").CombinedOutput()
 		if (err == nil) != (pattern == "") || !regexp.MustCompile(pattern).Match(out) {
 			return errors.Join(err, fmt.Errorf("it printed\n%s", out))
 		}
 		return nil
 	})
+}
+
+// restartExited stands in for PID 1. An agent cannot start before the server has released its reserve on a full disk.
+func (r *repairer) restartExited() {
+	for _, n := range r.c.Nodes {
+		if !n.Running(namespaces.Agent) {
+			r.must(n.Start(namespaces.Agent))
+		}
+	}
 }
 
 func (r *repairer) checkWorks() {
