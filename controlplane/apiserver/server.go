@@ -321,7 +321,7 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, reg *barn.Registry,
 		}
 		return nil
 	}
-	srv, cli := pki.MutualTLS(s.o.NodeDir.Roots, iss.Certificate, s.o.CertificateTime, accept)
+	srv, cli := pki.ReplicaTLS(s.o.NodeDir.Roots, iss.Certificate, s.o.CertificateTime, accept)
 	conf := barn.Config{
 		ID: m.RaftID, Dir: s.o.BarnDir, Registry: reg, TimeScale: s.o.Config.TimeScale, Logger: s.log,
 		Fatal: s.stop, Recovery: s.recovery, OnTrial: s.o.OnTrial,

@@ -124,10 +124,19 @@ func ControlNode(id Identity) error {
 	return nil
 }
 
-// MutualTLS returns the server and client configurations for connections between nodes, such as Raft's. Both ends
+// MutualTLS returns the server and client configurations for connections between nodes. Both ends
 // present a cluster certificate, and accept checks the peer's identity and chain. cert is called on every handshake,
-// so that a renewed certificate takes effect immediately. ErrCAExpired is ignored, so accept must check revocations.
+// so that a renewed certificate takes effect immediately.
 func MutualTLS(roots RootsFunc, cert func() (*tls.Certificate, error), now func() time.Time, accept func(Identity, []*x509.Certificate) error) (server, client *tls.Config) {
+	return mutualTLS(roots, cert, now, accept, false)
+}
+
+// ReplicaTLS is MutualTLS for Raft. It ignores ErrCAExpired, so accept must check revocations.
+func ReplicaTLS(roots RootsFunc, cert func() (*tls.Certificate, error), now func() time.Time, accept func(Identity, []*x509.Certificate) error) (server, client *tls.Config) {
+	return mutualTLS(roots, cert, now, accept, true)
+}
+
+func mutualTLS(roots RootsFunc, cert func() (*tls.Certificate, error), now func() time.Time, accept func(Identity, []*x509.Certificate) error, allowExpiredCA bool) (server, client *tls.Config) {
 	verify := func(usage x509.ExtKeyUsage) func(tls.ConnectionState) error {
 		return func(s tls.ConnectionState) error {
 			trusted, err := roots()
@@ -135,7 +144,10 @@ func MutualTLS(roots RootsFunc, cert func() (*tls.Certificate, error), now func(
 				return err
 			}
 			id, err := VerifyAny(s.PeerCertificates, trusted, usage, now())
-			if IgnoreExpiredCA(err) != nil {
+			if allowExpiredCA {
+				err = IgnoreExpiredCA(err)
+			}
+			if err != nil {
 				return err
 			}
 			return accept(id, s.PeerCertificates)

@@ -58,9 +58,9 @@ func VerifyAny(chain, trusted []*x509.Certificate, usage x509.ExtKeyUsage, now t
 		return Identity{}, errs.E(errs.Unauthenticated, op, "%s was signed by %q, which is not allowed to sign it", id, verified[0][1].Subject.CommonName)
 	}
 	path := verified[i]
-	// chain[1] must be the CA that really issued the certificate, because AuthorityOf reads it. A peer could
-	// otherwise insert another certificate there to hide a revoked CA.
-	if id.Kind == Node && !sameKey(chain[1], path[1]) {
+	// chain[1] must be the CA that really issued the certificate, because AuthorityOf and Recheck read it. A peer
+	// could otherwise insert another certificate there, to hide a revoked CA or to claim that its CA has expired.
+	if id.Kind == Node && !(sameKey(chain[1], path[1]) && chain[1].NotAfter.Equal(path[1].NotAfter)) {
 		return Identity{}, errs.E(errs.Unauthenticated, op, "the certificate of %s is not followed by its issuer's certificate", id)
 	}
 	return id, checkDates(id, path, now)
