@@ -57,12 +57,10 @@ func newAPIKeyCreateCmd() *cobra.Command {
 	c.Flags().StringVar(&req.Role, "role", "viewer", "role: viewer, runner or admin, or netboot (without --herd) for a netboot service")
 	c.Flags().StringVar(&req.Account, "account", "", "service account that owns the key and determines its role")
 	c.Flags().StringVar(&req.Name, "name", "", "descriptive name for the key")
-	c.Flags().DurationVar(&ttl, "ttl", 0, keyTTLUsage)
+	c.Flags().DurationVar(&ttl, "ttl", 0, "lifetime from now, up to 366 days (default: 30 days; a netboot key does not expire)")
 	addOutputFlag(c)
 	return c
 }
-
-const keyTTLUsage = "lifetime from now, up to 366 days (default: 30 days; a netboot key does not expire)"
 
 func checkKeyTTL(c *cobra.Command, ttl time.Duration) error {
 	if !c.Flags().Changed("ttl") {
@@ -97,7 +95,7 @@ func newAPIKeyRenewCmd() *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().DurationVar(&ttl, "ttl", 0, keyTTLUsage)
+	c.Flags().DurationVar(&ttl, "ttl", 0, "lifetime from now, up to 366 days (default: as before; a netboot key does not expire)")
 	addOutputFlag(c)
 	return c
 }

@@ -47,6 +47,9 @@ func keyCreate(tx *barn.Tx, m barn.Meta, p Key) (Key, error) {
 		return p, errs.E(errs.Exists, op, "API key %s already exists", p.ID)
 	}
 	p.Created, p.By = m.Time, m.Principal
+	if tx.Has(feature.KeyRenewal) {
+		p.Renewed = m.Time
+	}
 	if err := p.checkLifetime(tx, op, m.Time); err != nil {
 		return p, err
 	}
@@ -74,6 +77,11 @@ func (k Key) checkLifetime(tx *barn.Tx, op string, now time.Time) error {
 		return errs.E(errs.Invalid, op, "the key's lifetime must be positive and at most %s", MaxKeyLife).WithField("ttl_seconds")
 	}
 	return nil
+}
+
+// Lifetime returns the lifetime with which the key was created or last renewed.
+func (k Key) Lifetime() time.Duration {
+	return k.Expires.Sub(cmp.Or(k.Renewed, k.Created)).Round(time.Second)
 }
 
 // KeyRenew is the payload of CmdKeyRenew.

@@ -147,7 +147,7 @@ type Key struct {
 	Name    string    `json:"name,omitempty"`
 	By      string    `json:"by"`
 	Created time.Time `json:"created"`
-	Renewed time.Time `json:"renewed,omitzero"` // from state version 5 on
+	Renewed time.Time `json:"renewed,omitzero"` // when Expires was set; zero if that was before state version 5
 	Expires time.Time `json:"expires"`
 	Revoked bool      `json:"revoked,omitempty"`
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/trust/pki"
 )
@@ -106,8 +106,10 @@ func clusterCertificates(v barn.View) ([]credential, error) {
 
 func operatorCertificate(o identity.Operator, c identity.Cluster, root *x509.Certificate) credential {
 	cert := credential{name: "the certificate of operator " + o.Name, expires: o.Expires, advice: withRootKey, command: "runink operator renew"}
-	if o.Expires.IsZero() { // the first operator's certificate is issued together with the root
-		cert.expires = root.NotBefore.Add(pki.Backdate + pki.OperatorLife)
+	// The first operator gets a certificate together with each root, and the cluster has no record of those.
+	withRoot := root.NotBefore.Add(pki.Backdate + pki.OperatorLife)
+	if o.Expires.IsZero() || o.Key == c.Operator && withRoot.After(o.Expires) {
+		cert.expires = withRoot
 	}
 	if o.Key != c.Operator {
 		cert.advice = "to issue a new one with `runink operator add`, first run"
@@ -137,20 +139,22 @@ func (i *server) addressCertificate(v barn.View) ([]credential, error) {
 // apiKeys omits a herd's key if it was meant to be temporary, or if nobody has missed it for a week.
 func apiKeys(v barn.View) (all []credential, err error) {
 	keys, err := identity.Keys(v)
-	canBoot := slices.ContainsFunc(keys, func(k identity.Key) bool {
-		return k.Role == identity.KeyNetboot && k.CheckActive(time.Now()) == nil
-	})
 	for _, k := range keys {
-		life := k.Expires.Sub(cmp.Or(k.Renewed, k.Created))
+		life := k.Lifetime()
 		boots := k.Role == identity.KeyNetboot
 		if k.Revoked || !boots && (life <= week || time.Since(k.Expires) > week) {
 			continue
 		}
 		owner := strings.TrimSpace(cmp.Or(k.Herd, k.Role) + " " + cmp.Or(k.Name, k.Account))
-		all = append(all, credential{
-			name: "API key " + k.ID + " (" + owner + ")", expires: k.Expires, notice: min(life/2, health.ExpiryWarning), vital: boots && !canBoot,
+		c := credential{
+			name: "API key " + k.ID + " (" + owner + ")", expires: k.Expires, notice: min(life/2, health.ExpiryWarning), vital: boots,
 			advice: "revoke the key if it is no longer needed; otherwise run", command: "runink apikey renew " + k.ID,
-		})
+		}
+		if !v.Has(feature.KeyRenewal) {
+			c.advice = "upgrade all control nodes to renew the key; or replace it with `runink apikey create`, and then run"
+			c.command = "runink apikey revoke " + k.ID
+		}
+		all = append(all, c)
 	}
 	return all, err
 }

@@ -85,7 +85,7 @@ func (i *server) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.C
 	var k identity.Key
 	if err := i.h.Propose(ctx, identity.CmdKeyCreate, identity.Key{
 		ID: credential.ID, Hash: credential.Hash, Herd: req.GetHerd(), Role: role, Account: req.GetAccount(), Name: req.GetName(),
-		Expires: keyExpiry(v, role, req.GetTtlSeconds()),
+		Expires: keyExpiry(v, role, req.GetTtlSeconds(), identity.DefaultKeyLife),
 	}, req.GetRequestId(), &k); err != nil {
 		return nil, err
 	}
@@ -97,11 +97,11 @@ func (i *server) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.C
 }
 
 // keyExpiry returns the expiry time of a key that is created or renewed now.
-func keyExpiry(v barn.View, role string, ttlSeconds int64) time.Time {
+func keyExpiry(v barn.View, role string, ttlSeconds int64, defaultLife time.Duration) time.Time {
 	if ttlSeconds == 0 && role == identity.KeyNetboot && v.Has(feature.KeyRenewal) {
 		return pki.NoExpiry()
 	}
-	ttl := cmp.Or(time.Duration(ttlSeconds)*time.Second, identity.DefaultKeyLife)
+	ttl := cmp.Or(time.Duration(ttlSeconds)*time.Second, defaultLife)
 	return time.Now().Add(ttl).Truncate(time.Millisecond)
 }
 
@@ -124,7 +124,7 @@ func (i *server) RenewKey(ctx context.Context, req *v1.RenewKeyRequest) (*v1.Key
 	case !v.Has(feature.KeyRenewal):
 		return nil, feature.KeyRenewal.Missing("renewing an API key")
 	}
-	p := identity.KeyRenew{ID: k.ID, Expires: keyExpiry(v, k.Role, req.GetTtlSeconds())}
+	p := identity.KeyRenew{ID: k.ID, Expires: keyExpiry(v, k.Role, req.GetTtlSeconds(), k.Lifetime())}
 	if err := i.h.Propose(ctx, identity.CmdKeyRenew, p, req.GetRequestId(), &k); err != nil {
 		return nil, err
 	}

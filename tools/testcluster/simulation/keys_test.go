@@ -33,6 +33,7 @@ func TestKeysAreRenewed(t *testing.T) {
 			defer api.Close()
 			keys = append(keys, key{resp.Key, v1.NewIdentityServiceClient(api)})
 		}
+		lifetimes := map[string]int64{}
 		for step := range 100 {
 			time.Sleep(2 * time.Second) // the lifetimes are odd, so no key expires during a call
 			target, caller := pick(c.random, keys), pick(c.random, keys)
@@ -49,7 +50,8 @@ func TestKeysAreRenewed(t *testing.T) {
 			if (allowed && !target.Revoked) != (err == nil) {
 				c.violation("%v renews %v: %v", caller, target, err)
 			} else if err == nil {
-				want := time.Now().Add(cmp.Or(time.Duration(ttl)*time.Second, identity.DefaultKeyLife))
+				lifetimes[target.Id] = cmp.Or(ttl, lifetimes[target.Id], 5)
+				want := time.Now().Add(time.Duration(lifetimes[target.Id]) * time.Second)
 				if ttl == 0 && target.Role == "netboot" {
 					want = pki.NoExpiry()
 				}
@@ -64,5 +66,56 @@ func TestKeysAreRenewed(t *testing.T) {
 				target.Revoked = true
 			}
 		}
+	})
+}
+
+// Only a boot server's key that has the default lifetime of release 0.4, and still works, loses its expiry time.
+func TestUpgradeExtendsBootKeys(t *testing.T) {
+	forSeeds(t, 2, func(c *cluster) {
+		c.stateVersion = 4
+		c.start(1, 0)
+		defer c.oracle.disrupt()()
+		c.newWorkload()
+		ctx, api := c.t.Context(), v1.NewIdentityServiceClient(c.api)
+		endless := map[string]bool{}
+		createKeys := func(old bool) {
+			for range 20 {
+				of := pick(c.random, [][2]string{{"", "netboot"}, {herd, "runner"}})
+				life := pick(c.random, []time.Duration{0, identity.DefaultKeyLife, 31 * day})
+				resp, err := api.CreateKey(ctx, &v1.CreateKeyRequest{Herd: of[0], Role: of[1], TtlSeconds: int64(life.Seconds())})
+				c.must(err)
+				endless[resp.Key.Id] = of[1] == "netboot" && (life == 0 || old && life == identity.DefaultKeyLife)
+			}
+		}
+		restartAfter := func(d time.Duration) {
+			restart := c.switchOff(c.controls[0])
+			c.must(c.api.Close())
+			c.skipped.Add(int64(d))
+			time.Sleep(d)
+			restart.run()
+			c.api = c.dialAsOperator()
+			api = v1.NewIdentityServiceClient(c.api)
+			time.Sleep(time.Minute)
+		}
+		c.must(c.login.Close())
+		createKeys(true)
+		restartAfter(identity.DefaultKeyLife)
+		clear(endless)
+		createKeys(true)
+		c.stateVersion = 0
+		restartAfter(upTo(c.random, 29*day))
+		createKeys(false)
+		time.Sleep(time.Minute)
+		list, err := api.ListKeys(ctx, &v1.ListKeysRequest{})
+		c.must(err)
+		if len(list.Keys) != 60 {
+			c.violation("%d keys are left", len(list.Keys))
+		}
+		for _, k := range list.Keys {
+			if k.Expires.AsTime().Equal(pki.NoExpiry()) != endless[k.Id] {
+				c.violation("%v should be valid until it is revoked: %t", k, endless[k.Id])
+			}
+		}
+		c.addSubmitHost()
 	})
 }
