@@ -1,10 +1,13 @@
 package main
 
 import (
+	"net"
 	"net/netip"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/netboot"
 )
@@ -63,5 +66,30 @@ func TestNetbootKernelArguments(t *testing.T) {
 				t.Errorf("error = %v, want Invalid for --append containing %q", err, tt.wantText)
 			}
 		})
+	}
+}
+
+// After a power cut, the boot host may be the first to start. The missing iPXE stops the server before it opens ports.
+func TestNetbootDoesNotNeedTheClusterToStart(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	t.Setenv("RUNINK_CONFIG", filepath.Join(t.TempDir(), "config"))
+	t.Setenv(clientconfig.EnvAPIKey, "rk_test")
+	mustCLI(t, "", "context", "add", "down", "--address", silent.Addr().String(), "--ca", "sha256:"+strings.Repeat("0", 64))
+	cfg, err := clientconfig.Load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.Contexts["down"].TimeScale = 0.01
+	if err := cfg.Save(); err != nil {
+		t.Fatal(err)
+	}
+	empty := t.TempDir()
+	out, err := cli(t, "", "netboot", "--listen", "127.0.0.1", "--image", empty, "--ipxe", empty)
+	if err == nil || !strings.Contains(err.Error(), empty) || !strings.Contains(out, "machines will wait") {
+		t.Errorf("got %v after:\n%s", err, out)
 	}
 }

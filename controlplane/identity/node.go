@@ -1,10 +1,14 @@
 package identity
 
 import (
+	"bytes"
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // NodeUpdate is the payload of CmdNodeUpdate. It holds what a node reports about itself when it renews its
@@ -58,6 +62,8 @@ func requireNode(r barn.Reader, op, name string) (Node, error) {
 // NodeRemove is the payload of CmdNodeRemove and CmdMemberRemove.
 type NodeRemove struct {
 	Name string `json:"name"`
+	// LostKeys are the keys of that node whose joins a recovery has lost, from state version 5 on.
+	LostKeys []string `json:"lost_keys,omitempty"`
 }
 
 // nodeRemove deletes a node and the record of the machine that boots as that node, and revokes the node's key. If it
@@ -65,6 +71,16 @@ type NodeRemove struct {
 func (o Options) nodeRemove(tx *barn.Tx, m barn.Meta, p NodeRemove) (Node, error) {
 	tx.Audit(map[string]string{"node": p.Name})
 	n, err := requireNode(tx, "remove node", p.Name)
+	if len(p.LostKeys) > 0 && tx.Has(feature.Recovery) {
+		for _, key := range p.LostKeys {
+			if err := revoke(tx, m, Node{Name: p.Name, Key: key}, "removed by "+m.Principal); err != nil {
+				return n, err
+			}
+		}
+		if errors.Is(err, errs.NotFound) {
+			return Node{Name: p.Name}, forgetMachinesOf(tx, p.Name)
+		}
+	}
 	if err != nil {
 		return n, err
 	}
@@ -85,6 +101,16 @@ func (o Options) nodeRemove(tx *barn.Tx, m barn.Meta, p NodeRemove) (Node, error
 	}
 	tx.Delete(nodePrefix + n.Name)
 	return n, nil
+}
+
+// RemovedSince reports whether the node with this name was removed or replaced after t.
+func RemovedSince(r barn.Reader, name string, t time.Time) (bool, error) {
+	if n, ok, err := ReadNode(r, name); ok || err != nil {
+		return n.Joined.After(t), err
+	}
+	needle := []byte(`"node":"` + name + `"`)
+	all, err := listMatching[Revocation](r, revocationPrefix, func(text []byte) bool { return bytes.Contains(text, needle) })
+	return slices.ContainsFunc(all, func(r Revocation) bool { return r.Time.After(t) }), err
 }
 
 // memberRemove removes a control node from the quorum. The node stays in the cluster.

@@ -56,6 +56,9 @@ type Host struct {
 	// NodeGone is called during a restore for each node that was removed after the backup. It abandons the work that
 	// the backup assigns to that node.
 	NodeGone identity.RemoveNodeFunc
+	// LostKeys returns the keys with which a node asks to return, after a recovery has lost its join. MachineService
+	// sets it.
+	LostKeys func(node string) []string
 	// Recover restarts the server, which then carries out the recovery. It returns at once.
 	Recover func(*barn.Recovery)
 	// Location returns where this replica listens now.

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"os"
 
-	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/trust/pki"
 )
 
 // FieldRevoked is the Field of the error that the cluster returns when a node attests with a revoked key.
@@ -48,21 +46,7 @@ func DropRevoked(ctx context.Context, o JoinOptions) error {
 	return errors.Join(os.RemoveAll(revokedDir), os.Rename(string(o.NodeDir), revokedDir), os.RemoveAll(revokedDir))
 }
 
-// CheckNode asks the leader what it knows of this worker's key. mac is the boot interface of a diskless machine, or empty.
-func (o JoinOptions) CheckNode(ctx context.Context, mac string) (*v1.CheckNodeResponse, error) {
-	chain, err := o.NodeDir.Chain()
-	if err != nil {
-		return nil, err
-	}
-	c, err := o.client(pki.ClientOptions{Roots: o.NodeDir.Roots, Trusts: o.NodeDir.Trusts, Now: o.certificateTime})
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	return v1.NewMachineServiceClient(c).CheckNode(ctx, &v1.CheckNodeRequest{Chain: pki.DER(chain), Mac: mac})
-}
-
-// Rejoin joins again with the node's present key, for which ticket was issued. The node's prefix may change.
+// Rejoin joins with the node's present key, and a new ticket or token. The node's prefix may change.
 func (o JoinOptions) Rejoin(ctx context.Context, ticket string) error {
 	o.Config.Token = ticket
 	_, err := o.join(ctx)

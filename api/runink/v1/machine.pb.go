@@ -750,8 +750,11 @@ func (x *GetTrustResponse) GetAddresses() []string {
 type CheckNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// DER: the worker's certificate, which may have expired, and its CAs.
-	Chain         [][]byte `protobuf:"bytes,1,rep,name=chain,proto3" json:"chain,omitempty"`
-	Mac           string   `protobuf:"bytes,2,opt,name=mac,proto3" json:"mac,omitempty"` // of the boot interface, if the machine booted from the network
+	Chain [][]byte `protobuf:"bytes,1,rep,name=chain,proto3" json:"chain,omitempty"`
+	// The worker's tpm:… if it attests, or else the MAC address of its boot interface if it is diskless.
+	Machine       string `protobuf:"bytes,2,opt,name=machine,proto3" json:"machine,omitempty"`
+	Uuid          string `protobuf:"bytes,3,opt,name=uuid,proto3" json:"uuid,omitempty"`           // with a MAC address: the firmware's UUID, if any
+	Signature     []byte `protobuf:"bytes,4,opt,name=signature,proto3" json:"signature,omitempty"` // of machine and uuid, by the certificate's key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -793,18 +796,32 @@ func (x *CheckNodeRequest) GetChain() [][]byte {
 	return nil
 }
 
-func (x *CheckNodeRequest) GetMac() string {
+func (x *CheckNodeRequest) GetMachine() string {
 	if x != nil {
-		return x.Mac
+		return x.Machine
 	}
 	return ""
+}
+
+func (x *CheckNodeRequest) GetUuid() string {
+	if x != nil {
+		return x.Uuid
+	}
+	return ""
+}
+
+func (x *CheckNodeRequest) GetSignature() []byte {
+	if x != nil {
+		return x.Signature
+	}
+	return nil
 }
 
 type CheckNodeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Revoked       bool                   `protobuf:"varint,1,opt,name=revoked,proto3" json:"revoked,omitempty"`   // the node was removed or replaced
 	Unknown       bool                   `protobuf:"varint,2,opt,name=unknown,proto3" json:"unknown,omitempty"`   // the cluster has no record of the key
-	Admitted      bool                   `protobuf:"varint,3,opt,name=admitted,proto3" json:"admitted,omitempty"` // with unknown: a machine is admitted as this node, so it can join at its next boot
+	Admitted      bool                   `protobuf:"varint,3,opt,name=admitted,proto3" json:"admitted,omitempty"` // with unknown: this machine is admitted as the node, so it can join by itself
 	Ticket        string                 `protobuf:"bytes,4,opt,name=ticket,proto3" json:"ticket,omitempty"`      // after Readmit: used instead of a token in JoinService.Join, and valid only for this key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1520,10 +1537,12 @@ const file_runink_v1_machine_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\x04R\n" +
 	"generation\x12\x1c\n" +
-	"\taddresses\x18\x04 \x03(\tR\taddresses\"V\n" +
+	"\taddresses\x18\x04 \x03(\tR\taddresses\"\xa3\x01\n" +
 	"\x10CheckNodeRequest\x12'\n" +
-	"\x05chain\x18\x01 \x03(\fB\x11\xbaH\x0e\x92\x01\v\b\x01\x10\b\"\x05z\x03\x18\x80 R\x05chain\x12\x19\n" +
-	"\x03mac\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18$R\x03mac\"{\n" +
+	"\x05chain\x18\x01 \x03(\fB\x11\xbaH\x0e\x92\x01\v\b\x01\x10\b\"\x05z\x03\x18\x80 R\x05chain\x12!\n" +
+	"\amachine\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18$R\amachine\x12\x1b\n" +
+	"\x04uuid\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18$R\x04uuid\x12&\n" +
+	"\tsignature\x18\x04 \x01(\fB\b\xbaH\x05z\x03\x18\x80\x01R\tsignature\"{\n" +
 	"\x11CheckNodeResponse\x12\x18\n" +
 	"\arevoked\x18\x01 \x01(\bR\arevoked\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12\x1a\n" +

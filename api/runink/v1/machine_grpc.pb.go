@@ -53,7 +53,7 @@ type MachineServiceClient interface {
 	Boot(ctx context.Context, in *BootMachineRequest, opts ...grpc.CallOption) (*BootMachineResponse, error)
 	// GetTrust tells a netboot service which control nodes to ask and to trust. Any control node responds.
 	GetTrust(ctx context.Context, in *GetTrustRequest, opts ...grpc.CallOption) (*GetTrustResponse, error)
-	// CheckNode tells a worker whose certificate is refused whether the refusal is final. It requires no credentials.
+	// CheckNode tells a worker whose certificate is refused whether the refusal is final. The request is signed instead.
 	CheckNode(ctx context.Context, in *CheckNodeRequest, opts ...grpc.CallOption) (*CheckNodeResponse, error)
 	// Readmit lets a running worker join again with its key, after a recovery has lost its join.
 	Readmit(ctx context.Context, in *ReadmitNodeRequest, opts ...grpc.CallOption) (*ReadmitNodeResponse, error)
@@ -208,7 +208,7 @@ type MachineServiceServer interface {
 	Boot(context.Context, *BootMachineRequest) (*BootMachineResponse, error)
 	// GetTrust tells a netboot service which control nodes to ask and to trust. Any control node responds.
 	GetTrust(context.Context, *GetTrustRequest) (*GetTrustResponse, error)
-	// CheckNode tells a worker whose certificate is refused whether the refusal is final. It requires no credentials.
+	// CheckNode tells a worker whose certificate is refused whether the refusal is final. The request is signed instead.
 	CheckNode(context.Context, *CheckNodeRequest) (*CheckNodeResponse, error)
 	// Readmit lets a running worker join again with its key, after a recovery has lost its join.
 	Readmit(context.Context, *ReadmitNodeRequest) (*ReadmitNodeResponse, error)

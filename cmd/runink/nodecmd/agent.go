@@ -80,7 +80,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	dir := pki.NodeDir(f.nodeDir)
 	member, err := awaitAdmission(ctx, dir, cfg, agentStatus(log))
 	if err != nil {
-		return afterFailedStart(ctx, apiclient.JoinOptions{Config: cfg, NodeDir: dir, Log: log}, err)
+		return err
 	}
 	prefix, err := netip.ParsePrefix(member.Prefix)
 	if err != nil {
@@ -162,7 +162,20 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	if _, err := os.Stat("/dev/loop-control"); err == nil && f.ownUser == 0 && (config.Jobs.Host || keeper.OnAppliance()) {
 		config.Jobs.Systems = filepath.Join(nodecfg.RunDir, "systems")
 	}
-	config.IsRevoked = apiclient.JoinOptions{Config: cfg, NodeDir: dir, CertificateTime: certificateTime, Log: log}.IsRevoked
+	o := apiclient.JoinOptions{
+		Config: cfg, NodeDir: dir, CertificateTime: certificateTime, ClusterTime: onClusterTime, ClockConfirmed: confirmed,
+		Renewed: api.RefreshConnections, Due: renewal.due, Log: log,
+	}
+	worker, err := newRejoiner(o, f.keeper)
+	if err != nil {
+		return err
+	}
+	worker.Join.Addresses = func() []netip.Addr { return nodecfg.ParseAddresses(addresses()) }
+	worker.Join.Attest = attester(o, func(s nodecfg.Status) { log.Warn("attestation failed", "err", s.Message, "hint", s.Hint) })
+	config.IsRevoked = worker.IsRevoked
+	if cfg.Role.Control() {
+		config.IsRevoked = o.IsRevoked
+	}
 	config.Jobs.Signer = cfg.Signer
 	if keeper.OnAppliance() {
 		config.Jobs.HookGroup, config.OnHealth = nodecfg.CgroupHooks, healthStatus(log)
@@ -193,16 +206,6 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	if !cfg.Role.Control() { // on a control node, the server renews the certificate and compares clocks
-		o := apiclient.JoinOptions{
-			Config: cfg, NodeDir: dir, CertificateTime: certificateTime, ClusterTime: onClusterTime, ClockConfirmed: confirmed,
-			Renewed: api.RefreshConnections, Due: renewal.due, Log: log,
-		}
-		worker, err := newRejoiner(o, f.keeper)
-		if err != nil {
-			return err
-		}
-		worker.Join.Addresses = func() []netip.Addr { return nodecfg.ParseAddresses(addresses()) }
-		worker.Join.Attest = attester(o, func(s nodecfg.Status) { log.Warn("attestation failed", "err", s.Message, "hint", s.Hint) })
 		start := time.Now()
 		g.Go(func() error { return worker.Watch(ctx, func() time.Duration { return sessions.silence(start) }) })
 		g.Go(func() error { return apiclient.KeepRenewed(ctx, o) })
@@ -256,10 +259,18 @@ func relayOf(fd string) (*egress.Relay, error) {
 // awaitAdmission waits until the cluster has assigned this node its identity and network prefix. Having a
 // certificate is not enough, because the first control node has one before the cluster exists.
 func awaitAdmission(ctx context.Context, dir pki.NodeDir, cfg nodecfg.Config, status func(state, message string)) (pki.Member, error) {
+	diskless, err := isDiskless()
+	if err != nil {
+		return pki.Member{}, err
+	}
+	readMember := func() (pki.Member, error) { return dir.MemberOf(cfg.Cluster, cfg.Node, cfg.CA) }
+	if diskless { // This boot has created the identity, and the root in runink.ca may have been retired since.
+		readMember = dir.Member
+	}
 	tick := time.NewTicker(cfg.TimeScale.Apply(100 * time.Millisecond))
 	defer tick.Stop()
 	for first := true; ; first = false {
-		m, err := dir.MemberOf(cfg.Cluster, cfg.Node, cfg.CA)
+		m, err := readMember()
 		switch {
 		case err == nil && m.Prefix != "":
 			return m, nil

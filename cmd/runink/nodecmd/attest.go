@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -54,8 +55,9 @@ func newAttestCmd() *cobra.Command {
 // attestation holds the information that a machine sends to the cluster in addition to its TPM evidence.
 type attestation struct {
 	cfg     nodecfg.Config
-	nodeKey string     // optional
-	locked  tpm.Locked // optional
+	dir     pki.NodeDir // optional; knows the present control nodes, and those that were given up
+	nodeKey string      // optional
+	locked  tpm.Locked  // optional
 	log     *slog.Logger
 }
 
@@ -74,8 +76,7 @@ func (a attestation) await(ctx context.Context, report func(nodecfg.Status)) (*v
 		return nil, err
 	}
 	prover.Request.Mac, prover.Request.Locked = firstMAC(), string(a.locked)
-	// Certificate dates are not checked, because the clock has not been set yet.
-	api, err := apiclient.New(apiclient.Config{Addresses: a.cfg.Join, TLS: pki.ClientTLS(pki.ClientOptions{Pin: a.cfg.CA}), TimeScale: a.cfg.TimeScale, Log: a.log})
+	api, err := a.dial()
 	if err != nil {
 		return nil, err
 	}
@@ -101,6 +102,15 @@ func (a attestation) await(ctx context.Context, report func(nodecfg.Status)) (*v
 	}
 }
 
+// dial does not check certificate dates, because the clock may not have been set yet.
+func (a attestation) dial() (*apiclient.Client, error) {
+	trust := pki.ClientOptions{Pin: a.cfg.CA}
+	if a.dir != "" {
+		trust.Trusts = a.dir.Trusts
+	}
+	return apiclient.New(apiclient.Config{Addresses: a.cfg.Join, Store: a.dir, TLS: pki.ClientTLS(trust), TimeScale: a.cfg.TimeScale, Log: a.log})
+}
+
 func (a attestation) try(ctx context.Context, api v1.MachineServiceClient, prover *evidence.Prover) (*v1.AttestResponse, error) {
 	disks := diagnose.Disks(os.DirFS("/")) // rescan on every attempt, because some controllers detect their disks late
 	prover.Request.Disks = disks[:min(len(disks), 64)]
@@ -114,6 +124,29 @@ func (a attestation) try(ctx context.Context, api v1.MachineServiceClient, prove
 	}
 	request.Node, request.Role = a.cfg.Node, string(a.cfg.Role)
 	return api.Attest(ctx, request)
+}
+
+// cachedTPMFingerprint returns a function that reads the ID by which this machine is admitted. A TPM may take many
+// seconds to derive its keys.
+func cachedTPMFingerprint() func() (string, error) {
+	var cached atomic.Pointer[string]
+	return func() (string, error) {
+		if id := cached.Load(); id != nil {
+			return *id, nil
+		}
+		t, err := tpm.Open()
+		if err != nil {
+			return "", err
+		}
+		defer t.Close()
+		prover, err := evidence.NewProver(t)
+		if err != nil {
+			return "", err
+		}
+		id := tpm.Fingerprint(prover.Request.GetEndorsementKey())
+		cached.Store(&id)
+		return id, nil
+	}
 }
 
 // firstMAC returns the MAC address of an Ethernet interface that is in use, or "". Its only purpose is to help

@@ -77,7 +77,7 @@ On a machine that is already a node, the command renews the certificate if it is
 				return nil
 			case err != nil:
 				report(nodecfg.Status{State: nodecfg.StateFailed, Message: err.Error(), Hint: errs.HintOf(err), Detail: detail})
-				return afterFailedStart(c.Context(), o, err)
+				return afterFailedJoin(c.Context(), o, err)
 			}
 			detail[nodecfg.DetailCluster] = "member"
 			report(nodecfg.Status{State: nodecfg.StateReady, Message: "node of cluster " + m.Cluster, Detail: detail})

@@ -16,7 +16,7 @@ import (
 
 // newRejoiner connects package rejoin to this machine. Only an appliance is ever rebooted.
 func newRejoiner(o apiclient.JoinOptions, keeperSocket string) (rejoin.Worker, error) {
-	w := rejoin.Worker{Join: o, Slices: keeper.NewClient(keeperSocket).List}
+	w := rejoin.Worker{Join: o, Slices: keeper.NewClient(keeperSocket).List, TPM: cachedTPMFingerprint()}
 	if !keeper.OnAppliance() {
 		return w, nil
 	}
@@ -25,23 +25,38 @@ func newRejoiner(o apiclient.JoinOptions, keeperSocket string) (rejoin.Worker, e
 		return w, err
 	}
 	origin, err := netboot.ParseOrigin(string(cmdline))
-	if origin == nil {
+	if err != nil {
 		return w, err
 	}
-	var state unix.Statfs_t
-	if err := unix.Statfs(nodecfg.StateDir, &state); err != nil {
-		return w, os.NewSyscallError("statfs", err)
+	boot := &rejoin.Boot{Reboot: func() error { return unix.Kill(1, nodecfg.SignalReboot) }}
+	boot.Diskless, err = isDiskless()
+	switch {
+	case origin != nil:
+		boot.Origin = *origin
+		boot.NextConfig = origin.FetchConfig
+	case boot.Diskless && o.Config.Attest:
+		boot.Server = o.Config.BootHost
+	default: // a reboot would not bring a new token
+		return w, err
 	}
-	w.Boot = &rejoin.Boot{
-		Origin: *origin, Diskless: state.Type == unix.TMPFS_MAGIC, AskServer: origin.FetchCluster,
-		Reboot: func() error { return unix.Kill(1, nodecfg.SignalReboot) },
-	}
-	return w, nil
+	boot.AskServer = boot.FetchCluster
+	w.Boot = boot
+	return w, err
 }
 
-// afterFailedStart tries to remove the cause of an appliance's failure, and returns that cause. PID 1 then starts the
+// isDiskless reports whether a reboot discards the node's identity.
+func isDiskless() (bool, error) {
+	if !keeper.OnAppliance() {
+		return false, nil
+	}
+	var state unix.Statfs_t
+	err := unix.Statfs(nodecfg.StateDir, &state)
+	return state.Type == unix.TMPFS_MAGIC, os.NewSyscallError("statfs", err)
+}
+
+// afterFailedJoin tries to remove the cause of an appliance's failure, and returns that cause. PID 1 then starts the
 // process again.
-func afterFailedStart(ctx context.Context, o apiclient.JoinOptions, cause error) error {
+func afterFailedJoin(ctx context.Context, o apiclient.JoinOptions, cause error) error {
 	if o.Config.Role.Control() || !keeper.OnAppliance() || ctx.Err() != nil {
 		return cause
 	}
@@ -49,7 +64,7 @@ func afterFailedStart(ctx context.Context, o apiclient.JoinOptions, cause error)
 	if err != nil {
 		return errors.Join(cause, err)
 	}
-	w.AfterFailedStart(ctx, cause)
+	w.AfterFailedJoin(ctx)
 	return cause
 }
 
@@ -63,7 +78,7 @@ func attester(o apiclient.JoinOptions, report func(nodecfg.Status)) func(context
 		if err != nil {
 			return "", err
 		}
-		resp, err := attestation{cfg: o.Config, nodeKey: key, log: o.Log}.await(ctx, report)
+		resp, err := attestation{cfg: o.Config, dir: o.NodeDir, nodeKey: key, log: o.Log}.await(ctx, report)
 		return resp.GetTicket(), err
 	}
 }

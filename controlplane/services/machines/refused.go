@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/node/nodecfg"
@@ -24,9 +25,11 @@ const refusedTTL = 3 * time.Minute
 // The certificate alone must not bring the worker back: the recovery may have lost its removal too, and the lost
 // control nodes' disks can still issue certificates.
 type refusedWorker struct {
-	name, key string
-	address   string
-	mac       string // empty unless the worker is diskless
+	name, key     string
+	address       string
+	machine, uuid string    // as in v1.CheckNodeRequest
+	issued        time.Time // its certificate is no newer than this
+	authority     string    // fingerprint of the certificate's CA
 }
 
 // CheckNode implements MachineService. The read is linearizable, because the answer can make a node reboot.
@@ -51,9 +54,16 @@ func (m *server) CheckNode(ctx context.Context, req *v1.CheckNodeRequest) (*v1.C
 	if ticket, ok := m.tickets.get(w.key, time.Now()); ok {
 		resp.Ticket = ticket
 	}
-	machines, err := identity.MachinesOf(v, w.name)
-	resp.Admitted = len(machines) > 0
-	return resp, err
+	return resp, nil
+}
+
+func (m *server) lostKeys(node string) (keys []string) {
+	for _, w := range m.refused.values(time.Now()) {
+		if w.name == node {
+			keys = append(keys, w.key)
+		}
+	}
+	return keys
 }
 
 // identifyWorker ignores expiry and revoked CAs, because a refused worker cannot renew its certificate.
@@ -77,19 +87,34 @@ func identifyWorker(v barn.View, req *v1.CheckNodeRequest) (w refusedWorker, err
 	if id.Kind != pki.Node || id.Control {
 		return w, errs.E(errs.Invalid, "check node", "%s is not a worker", id).WithField("chain")
 	}
-	w = refusedWorker{name: id.Name, key: pki.CertFingerprint(chain[0])}
-	if req.GetMac() != "" {
-		w.mac, err = identity.ParseMAC(req.GetMac())
+	w = refusedWorker{
+		name: id.Name, key: pki.CertFingerprint(chain[0]), authority: pki.AuthorityOf(chain),
+		issued: chain[0].NotBefore.Add(pki.Backdate + time.Second), // certificates have whole seconds
 	}
-	return w, err
+	if req.GetMachine() != "" {
+		if w.machine, err = identity.ParseMachine(req.GetMachine()); err != nil {
+			return w, err
+		}
+	}
+	if w.uuid, err = identity.ParseUUID(req.GetUuid()); err != nil {
+		return w, err
+	}
+	return w, apiclient.VerifyCheckNode(req, chain[0])
 }
 
 func (w refusedWorker) check(v barn.View) (*v1.CheckNodeResponse, error) {
 	if _, revoked, err := identity.Revoked(v, w.key); revoked || err != nil {
 		return &v1.CheckNodeResponse{Revoked: revoked}, err
 	}
-	n, _, err := identity.ReadNode(v, w.name)
-	return &v1.CheckNodeResponse{Unknown: n.Key != w.key}, err
+	if n, _, err := identity.ReadNode(v, w.name); n.Key == w.key || err != nil {
+		return &v1.CheckNodeResponse{}, err
+	}
+	if rec, _, err := identity.FindMachine(v, w.machine, w.uuid); rec.Node == w.name || err != nil {
+		return &v1.CheckNodeResponse{Unknown: true, Admitted: true}, err
+	}
+	// A removal cannot revoke a key that the cluster has never seen.
+	removed, err := identity.RemovedSince(v, w.name, w.issued)
+	return &v1.CheckNodeResponse{Revoked: removed, Unknown: !removed}, err
 }
 
 // Readmit implements MachineService. If the leader changes before the worker has fetched its ticket, the worker is
@@ -110,8 +135,13 @@ func (m *server) Readmit(ctx context.Context, req *v1.ReadmitNodeRequest) (*v1.R
 			WithHint("start the worker, and wait until `runink doctor` lists it")
 	case m.runs.Alive(w.name):
 		return nil, errs.E(errs.Conflict, op, "node %s is connected", w.name).WithField("name").WithHint("runink node get %s", w.name)
-	case slices.ContainsFunc(machines, hasTPM):
+	case identity.IsTPM(w.machine), slices.ContainsFunc(machines, hasTPM):
 		return nil, errs.E(errs.Conflict, op, "node %s must join with its TPM", w.name).WithField("name").WithHint("runink node machines")
+	}
+	if state, err := w.check(v); err != nil {
+		return nil, err
+	} else if state.Revoked {
+		return nil, errs.E(errs.Conflict, op, "node %s was removed or replaced", w.name).WithField("name").WithHint("join it with an empty state disk and a token")
 	}
 	credential, err := m.h.Credential(ctx, identity.TokenText, "readmission", req.GetRequestId())
 	if err != nil {
@@ -148,9 +178,9 @@ func (m *server) checkRefused(_ context.Context, v barn.View) (problems []*v1.He
 	if err != nil {
 		return nil, err
 	}
-	byNode := map[string][]identity.Machine{}
-	for _, rec := range machines {
-		byNode[rec.Node] = append(byNode[rec.Node], rec)
+	c, _, err := identity.ReadCluster(v)
+	if err != nil {
+		return nil, err
 	}
 	for _, w := range workers {
 		state, err := w.check(v)
@@ -158,30 +188,51 @@ func (m *server) checkRefused(_ context.Context, v barn.View) (problems []*v1.He
 			return nil, err
 		}
 		if state.Unknown && !m.runs.Alive(w.name) {
-			problems = append(problems, w.problem(byNode[w.name]))
+			problems = append(problems, w.problem(state.Admitted, machines, c.Revoked))
 		}
 	}
 	return problems, nil
 }
 
-func (w refusedWorker) problem(machines []identity.Machine) *v1.HealthProblem {
+// conflictsWith reports whether an admission is in the way of a worker that is not admitted.
+func (w refusedWorker) conflictsWith(rec identity.Machine) bool {
+	if rec.Node != w.name {
+		return rec.ID == w.machine || rec.ID == w.uuid
+	}
+	return hasTPM(rec) || w.machine != "" && !identity.IsTPM(w.machine)
+}
+
+func (w refusedWorker) problem(admitted bool, machines []identity.Machine, revokedCAs []string) *v1.HealthProblem {
 	p := &v1.HealthProblem{
 		Severity: health.Critical, Node: w.name, Subject: w.key,
 		Reason: w.name + " at " + w.address + " is refused, because a recovery has lost its join",
-		Advice: "if the machine is yours, and was not removed since, run",
+		Advice: "keep it out with `runink node remove " + w.name + "`; or, if the machine is yours, run",
 	}
-	switch {
-	case slices.ContainsFunc(machines, hasTPM):
+	machine, key := w.machine, w.key
+	// `cluster bootstrap --from` revokes the CA, because whoever has a lost control node's disk can use it.
+	if slices.Contains(revokedCAs, w.authority) {
+		machine, key = "MACHINE", "FINGERPRINT"
+		p.Severity = health.Warning
+		p.Reason += "; its CA was revoked, so it may be an impostor"
+		p.Advice = "if the machine is yours, take the missing value from the machine itself, and run"
+	}
+	switch conflict := slices.IndexFunc(machines, w.conflictsWith); {
+	case admitted && identity.IsTPM(w.machine):
 		p.Severity = health.Warning
 		p.Advice = "it attests again by itself; if it stays away, see why with"
 		p.Command = "runink node machines"
-	case w.mac == "":
-		p.Command = "runink node readmit " + w.name + " " + w.key
-	case len(machines) == 0:
-		p.Command = "runink node admit " + w.mac + " --node " + w.name
-	default:
+	case admitted:
 		p.Severity = health.Warning
 		p.Advice = "it reboots by itself once its boot server works; a boot server whose API key was lost too needs a new one"
+	case conflict >= 0:
+		rec := machines[conflict]
+		p.Reason += ", and " + rec.ID + " is admitted as " + rec.Node
+		p.Advice = "if that admission is outdated, first run"
+		p.Command = "runink node forget " + rec.ID
+	case w.machine == "":
+		p.Command = "runink node readmit " + w.name + " " + key
+	default:
+		p.Command = "runink node admit " + machine + " --node " + w.name
 	}
 	return p
 }

@@ -52,7 +52,9 @@ func Service() service.Definition {
 			service.PreservePrefix(backup, current, string(revoked))
 		},
 		New: func(h *service.Host, r *runs.Manager) any {
-			return &server{h: h, runs: r, tokenRates: bounded.NewRates(0.1, 6), attestAttempts: bounded.NewRates(2, 40)}
+			m := &server{h: h, runs: r, tokenRates: bounded.NewRates(0.1, 6), attestAttempts: bounded.NewRates(2, 40)}
+			h.LostKeys = m.lostKeys
+			return m
 		},
 	}
 }

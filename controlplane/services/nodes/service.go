@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Service defines NodeService.
@@ -69,8 +70,16 @@ func (s *server) checkSafeToRestart(ctx context.Context, name string) error {
 
 // Remove implements NodeService.
 func (s *server) Remove(ctx context.Context, req *v1.RemoveNodeRequest) (*v1.RemoveNodeResponse, error) {
+	v, err := s.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
+	p := identity.NodeRemove{Name: req.GetName()}
+	if s.h.LostKeys != nil && v.Has(feature.Recovery) {
+		p.LostKeys = s.h.LostKeys(p.Name)
+	}
 	var removed identity.Node
-	if err := s.h.Propose(ctx, identity.CmdNodeRemove, identity.NodeRemove{Name: req.GetName()}, req.GetRequestId(), &removed); err != nil {
+	if err := s.h.Propose(ctx, identity.CmdNodeRemove, p, req.GetRequestId(), &removed); err != nil {
 		return nil, err
 	}
 	return &v1.RemoveNodeResponse{HasKeys: removed.Control()}, nil

@@ -3,6 +3,7 @@ package pipelines_test
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"errors"
 	"io"
 	"strings"
@@ -97,6 +98,32 @@ func TestRunSecrets(t *testing.T) {
 		t.Errorf("unexpected audit record for the delivery: %v", entry)
 	}
 	live.Check(t)
+}
+
+// A slice cannot renew its certificate, and a stream may run for years.
+func TestSliceCertificateLastsAsLongAsItsCA(t *testing.T) {
+	c := inprocess.OneNode(t)
+	key, err := pki.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	csr, err := pki.Request(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := c.NewAgent(c.Nodes["n1"], inprocess.NewLiveSet())
+	a.Work = func(ctx context.Context, as *v1.SliceAssignment) inprocess.Exit {
+		grant, grantErr := v1.NewAgentServiceClient(a.API).SliceGrant(ctx, &v1.SliceGrantRequest{Key: as.Key, Csr: csr})
+		chain, err := pki.ParseChain(append(grant.GetChain(), grant.GetCa()))
+		if err != nil {
+			t.Error(grantErr, err)
+		} else if id, err := pki.Verify(chain, chain[1], x509.ExtKeyUsageClientAuth, chain[1].NotAfter); err != nil || id.Slice.Run != as.Key.Run {
+			t.Errorf("at the CA's last moment: got %v, %v", id, err)
+		}
+		return inprocess.Success(map[string]string{"out": "x\n"})
+	}
+	a.Start()
+	c.WaitSucceeded(c.Submit(inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{})).Id)
 }
 
 // Slices encrypt their dead letters. Only the herd's runners and admins can decrypt them, and each read is audited.

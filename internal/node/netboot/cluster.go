@@ -33,13 +33,25 @@ func (h *httpServer) handleCluster(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// FetchCluster asks the machine's boot server. It fails unless the server is up, and a control node accepts it.
+// FetchCluster asks the machine's boot server. It fails unless the server is able to boot machines. The result is empty
+// if the machine does not know its server.
 func (o *Origin) FetchCluster(ctx context.Context) (c Cluster, err error) {
-	body, err := openURL(ctx, newClient(httpResponseTimeout), "http://"+o.Server.String()+clusterPath)
+	if !o.Server.IsValid() {
+		return c, nil
+	}
+	text, err := o.fetch(ctx, clusterPath)
 	if err != nil {
-		return c, errs.E(errs.Unavailable, "ask the boot server", "%w", err)
+		return c, err
+	}
+	err = json.Unmarshal(text, &c)
+	return c, err
+}
+
+func (o *Origin) fetch(ctx context.Context, path string) ([]byte, error) {
+	body, err := openURL(ctx, newClient(httpResponseTimeout), "http://"+o.Server.String()+path)
+	if err != nil {
+		return nil, errs.E(errs.Unavailable, "ask the boot server", "%w", err)
 	}
 	defer body.Close()
-	err = json.NewDecoder(io.LimitReader(body, 64<<10)).Decode(&c)
-	return c, err
+	return io.ReadAll(io.LimitReader(body, 64<<10))
 }

@@ -102,7 +102,7 @@ func TestScripts(t *testing.T) {
 		{"boots", askBoots(), []string{
 			"#!ipxe\n", "echo Runink: machine 52:54:00:12:34:56 is node n7\n", "kernel http://10.0.0.5:7465/sha256/",
 			"/vmlinuz initrd=initramfs.cpio.zst console=tty0 console=ttyS0,115200 loglevel=5 panic=30 extra=1 runink.node=n7 runink.token=rt_1",
-			" BOOTIF=01-52-54-00-12-34-56 BOOTIF_SERVER=10.0.0.5:7465 BOOTIF_REPEATS=0 || goto failed\n",
+			" BOOTIF=01-52-54-00-12-34-56 BOOTIF_UUID=4c4c4544-0042-3510-8052-b4c04f4d4b32 BOOTIF_PLATFORM=efi BOOTIF_SERVER=10.0.0.5:7465 BOOTIF_REPEATS=0 || goto failed\n",
 			"initrd http://10.0.0.5:7465/sha256/", "/initramfs.cpio.zst || goto failed\nboot || goto failed\n:failed\n", ":again\n" + promptLine + "imgfree\nchain --autofree --replace http://10.0.0.5:7465/machine?mac=",
 		}, ""},
 		{"waits", func(context.Context, Request) (Answer, error) {

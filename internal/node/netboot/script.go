@@ -77,8 +77,11 @@ func firstScript(base string) string {
 // retryScript returns the end of a script, which runs the commands in before, waits, and fetches the machine's
 // script again.
 func retryScript(base string, m Machine, before ...string) string {
-	q := url.Values{"mac": {m.MAC}, "uuid": {m.UUID}, "platform": {platformOf(m.Firmware)}}
-	return lines(":again") + lines(append(before, retryPrompt(), "imgfree", "chain --autofree --replace "+base+"/machine?"+q.Encode()+" || goto again")...)
+	return lines(":again") + lines(append(before, retryPrompt(), "imgfree", "chain --autofree --replace "+base+machinePath(m)+" || goto again")...)
+}
+
+func machinePath(m Machine) string {
+	return "/machine?" + url.Values{"mac": {m.MAC}, "uuid": {m.UUID}, "platform": {platformOf(m.Firmware)}}.Encode()
 }
 
 // waitScript returns a script that shows why the machine is waiting, and then retries.

@@ -2,14 +2,17 @@ package netboot
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"log/slog"
 	"net/http"
 	"os"
+	"strings"
 	"sync"
 
 	"github.com/insomniacslk/dhcp/iana"
 
+	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/trust/uki"
 )
 
@@ -50,6 +53,19 @@ func (s *signedImage) currentOrPrevious() *uki.Image {
 	return img
 }
 
+// describe returns the cluster that the image names. Its command line need not be a complete configuration.
+func (s *signedImage) describe(context.Context) (c Cluster, err error) {
+	for arg := range strings.FieldsSeq(s.currentOrPrevious().Cmdline) {
+		switch key, value, _ := strings.Cut(arg, "="); key {
+		case nodecfg.Prefix + "ca":
+			c.Roots = []string{value}
+		case nodecfg.Prefix + "join":
+			c.Addresses = strings.Split(value, ",")
+		}
+	}
+	return c, nil
+}
+
 func (h *httpServer) signedHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /boot.ipxe", func(w http.ResponseWriter, _ *http.Request) {
@@ -61,6 +77,7 @@ func (h *httpServer) signedHandler() http.Handler {
 			echo("the signed image did not start. The firmware may not have the site keys"), nextDevice,
 			":failed", echo("this machine could not fetch its image. It will retry"), retryPrompt(), "goto fetch"))
 	})
+	mux.HandleFunc("GET "+clusterPath, h.handleCluster)
 	serve := func(name, contentType string, content func(*uki.Image) []byte) {
 		mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) {
 			img := h.signed.currentOrPrevious()
@@ -79,6 +96,7 @@ func (h *httpServer) signedHandler() http.Handler {
 // the firmware would reject any other iPXE binary.
 func (s *Server) openSigned(dir string, log *slog.Logger) error {
 	s.web.signed = &signedImage{dir: dir, log: log}
+	s.web.describe = s.web.signed.describe
 	img, err := s.web.signed.current()
 	if err != nil {
 		return err

@@ -6,56 +6,33 @@ import (
 	"slices"
 	"time"
 
-	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/node/netboot"
 	"github.com/runink/runink/internal/retry"
-	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/slice/keeper"
 )
 
-// rebootIfMoved reboots an idle machine that knows none of the cluster's present roots, or none of its addresses. No
-// leader can tell it so, and the boot server's word is not authenticated, so running work comes first.
-func (w Worker) rebootIfMoved(ctx context.Context) error {
-	if moved, err := w.isIdleAndMoved(ctx); !moved {
+// rebootForNewRoot reboots a machine that has missed a root rotation. No leader can tell it so, and the boot server's
+// word is not authenticated, so running work comes first. The node can no longer report the slices that have ended.
+func (w Worker) rebootForNewRoot(ctx context.Context) error {
+	if idle, err := w.isIdle(ctx); !idle {
 		return err
 	}
-	if err := w.backOff(ctx, "the cluster has a new root CA or new addresses"); err != nil {
+	if err := w.backOff(ctx, "the cluster has a new root CA"); err != nil {
 		return err
 	}
-	if moved, err := w.isIdleAndMoved(ctx); !moved { // a session may have opened in the meantime
+	// A session may have opened in the meantime.
+	if _, err := w.askLeader(ctx); !errors.Is(err, errs.Unauthenticated) {
+		return err
+	}
+	if idle, err := w.isIdle(ctx); !idle {
 		return err
 	}
 	return w.rebootNow(ctx)
 }
 
-func (w Worker) isIdleAndMoved(ctx context.Context) (bool, error) {
-	cluster, err := w.Boot.AskServer(ctx)
-	if err != nil || len(cluster.Roots) == 0 {
-		return false, err
-	}
-	controls, err := w.Join.NodeDir.ControlNodes()
-	if err != nil {
-		return false, err
-	}
-	roots, err := w.Join.NodeDir.Roots()
-	if err != nil && !errors.Is(err, errs.NotFound) {
-		return false, err
-	}
-	pins := []string{w.Join.Config.CA}
-	for _, root := range roots {
-		pins = append(pins, pki.CertFingerprint(root))
-	}
-	if overlap(cluster.Roots, pins) && overlap(cluster.Addresses, controls.Addresses(w.Join.Config.Join)) {
-		return false, nil
-	}
+func (w Worker) isIdle(ctx context.Context) (bool, error) {
 	all, err := w.Slices(ctx)
 	return err == nil && !slices.ContainsFunc(all, func(s keeper.Slice) bool { return s.Exit == nil }), err
-}
-
-func overlap(a, b []string) bool {
-	return slices.ContainsFunc(a, func(s string) bool { return slices.Contains(b, s) })
 }
 
 // reboot waits for the boot server first, because some firmware gives up if nothing answers.
@@ -71,7 +48,7 @@ func (w Worker) reboot(ctx context.Context, reason string) error {
 		}
 		w.Join.Log.Warn("the reboot is waiting for the boot server", "err", err)
 		// Asking keeps the node in the leader's list of refused nodes. A later recovery may also have brought its key back.
-		if state, err := w.Join.CheckNode(ctx, w.Boot.MAC.String()); err == nil && !state.Unknown && !state.Revoked {
+		if state, err := w.askLeader(ctx); err == nil && !state.Unknown && !state.Revoked {
 			return nil
 		}
 		if err := retry.Sleep(ctx, scale.Apply(pollInterval)); err != nil {
@@ -94,22 +71,4 @@ func (w Worker) rebootNow(ctx context.Context) error {
 	}
 	<-ctx.Done()
 	return ctx.Err()
-}
-
-// Describe implements netboot.Config.Describe.
-func Describe(ctx context.Context, api v1.MachineServiceClient) (c netboot.Cluster, err error) {
-	trust, err := api.GetTrust(ctx, &v1.GetTrustRequest{})
-	if err != nil {
-		err = apiclient.FromStatus(v1.MachineService_GetTrust_FullMethodName, err)
-		if errors.Is(err, errs.Unimplemented) {
-			return c, nil
-		}
-		return c, err
-	}
-	chain, err := pki.ParseChain(trust.AuthorityChain)
-	for _, root := range pki.Roots(chain) {
-		c.Roots = append(c.Roots, pki.CertFingerprint(root))
-	}
-	c.Addresses = trust.Addresses
-	return c, err
 }

@@ -12,9 +12,11 @@ import (
 	"errors"
 	"time"
 
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/netboot"
+	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/slice/keeper"
 )
@@ -31,14 +33,19 @@ const (
 	bootServerTimeout = time.Hour
 )
 
-// ErrRejoined means that the agent must restart, because the node's prefix may have changed.
+// attestTimeout is enough for a slow TPM, and shorter than the leader remembers a refused node.
+const attestTimeout = 2 * time.Minute
+
+// ErrRejoined means that the agent must restart, because the node's prefix or its control nodes may have changed.
 var ErrRejoined = errors.New("the node has joined the cluster again")
 
-// Boot describes a machine that Runink's boot server has started.
+// Boot describes a machine that Runink's boot server has started, or that is diskless and attests.
 type Boot struct {
 	netboot.Origin
 	Diskless  bool // a reboot discards the node's identity
 	AskServer func(context.Context) (netboot.Cluster, error)
+	// NextConfig returns what the machine would get at its next boot. It is nil for a signed image.
+	NextConfig func(context.Context) (nodecfg.Config, error)
 	// Reboot starts a reboot, and returns.
 	Reboot func() error
 }
@@ -48,6 +55,7 @@ type Worker struct {
 	Join   apiclient.JoinOptions // with Log
 	Boot   *Boot                 // nil if the machine has booted in another way
 	Slices func(context.Context) ([]keeper.Slice, error)
+	TPM    func() (id string, err error) // with Join.Attest
 }
 
 // Watch checks the membership whenever the agent has not heard from a leader for a while. It returns ErrRejoined, or
@@ -69,22 +77,16 @@ func (w Worker) Watch(ctx context.Context, silence func() time.Duration) error {
 	return nil
 }
 
-// AfterFailedStart handles a failed join, or an agent that cannot use the node's identity. Unless the machine reboots,
-// the caller then tries again.
-func (w Worker) AfterFailedStart(ctx context.Context, cause error) {
+// AfterFailedJoin tries to remove the cause of the failure. Unless the machine reboots, the caller then tries again.
+func (w Worker) AfterFailedJoin(ctx context.Context) {
 	_, err := w.Join.NodeDir.Member()
-	hasJoined := !errors.Is(err, errs.NotFound)
 	switch {
-	case hasJoined && w.isDiskless() && errors.Is(cause, errs.Conflict): // the root in runink.ca was retired
-		err = w.reboot(ctx, cause.Error())
-	case hasJoined:
+	case !errors.Is(err, errs.NotFound):
 		err = w.checkMembership(ctx)
-	case w.Boot == nil:
-		return
-	case errors.Is(cause, errs.Denied):
-		err = w.reboot(ctx, cause.Error())
+	case w.Boot != nil && w.Boot.NextConfig != nil && w.Join.Config.Token != "":
+		err = w.joinWithNewToken(ctx)
 	default:
-		err = w.rebootIfMoved(ctx)
+		return
 	}
 	if err != nil && !errors.Is(err, ErrRejoined) && ctx.Err() == nil {
 		w.Join.Log.Warn("the node cannot return to the cluster yet", "err", err, "hint", errs.HintOf(err))
@@ -93,16 +95,35 @@ func (w Worker) AfterFailedStart(ctx context.Context, cause error) {
 
 func (w Worker) isDiskless() bool { return w.Boot != nil && w.Boot.Diskless }
 
+// IsRevoked reports whether the node was removed or replaced, even if the cluster has no record of its key.
+func (w Worker) IsRevoked(ctx context.Context) (bool, error) {
+	if revoked, err := w.Join.IsRevoked(ctx); revoked || err != nil {
+		return revoked, err
+	}
+	state, err := w.askLeader(ctx)
+	return state.GetRevoked(), err
+}
+
+func (w Worker) askLeader(ctx context.Context) (*v1.CheckNodeResponse, error) {
+	switch {
+	case w.Join.Attest != nil:
+		id, err := w.TPM()
+		if err != nil {
+			return nil, err
+		}
+		return w.Join.CheckNode(ctx, id, "")
+	case w.isDiskless():
+		return w.Join.CheckNode(ctx, w.Boot.MAC.String(), w.Boot.UUID)
+	}
+	return w.Join.CheckNode(ctx, "", "")
+}
+
 func (w Worker) checkMembership(ctx context.Context) error {
 	const op = "check membership"
-	var mac string
-	if w.isDiskless() {
-		mac = w.Boot.MAC.String()
-	}
-	state, err := w.Join.CheckNode(ctx, mac)
+	state, err := w.askLeader(ctx)
 	switch {
-	case err != nil && w.isDiskless():
-		return errors.Join(err, w.rebootIfMoved(ctx))
+	case err != nil && w.Boot != nil:
+		return errors.Join(w.findCluster(ctx, err), err)
 	case err != nil:
 		return err
 	case state.Revoked && w.isDiskless():
@@ -114,7 +135,9 @@ func (w Worker) checkMembership(ctx context.Context) error {
 	case state.Ticket != "":
 		return w.rejoin(ctx, state.Ticket)
 	case state.Admitted && w.Join.Attest != nil:
-		ticket, err := w.Join.Attest(ctx)
+		limited, cancel := context.WithTimeout(ctx, attestTimeout)
+		defer cancel()
+		ticket, err := w.Join.Attest(limited)
 		if err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/internal/admin/backup"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/node/netboot"
 	"github.com/runink/runink/internal/trust/pki"
 )
 
@@ -22,7 +23,7 @@ import (
 func TestWorkersReturn(t *testing.T) {
 	faults := []func(*rack){
 		(*rack).interruptBoot, (*rack).loseAllControlNodes, (*rack).loseJoinInRecovery, (*rack).missRootRotation,
-		(*rack).surviveOutage, (*rack).removeMachine, (*rack).restoreAfterReboot,
+		(*rack).surviveOutage, (*rack).removeMachine, (*rack).restoreAfterReboot, (*rack).missRenumbering,
 	}
 	forSeeds(t, uint64(len(faults)), func(c *cluster) {
 		c.start(1, 1)
@@ -46,6 +47,7 @@ func (r *rack) switchControlsOff() (restart repairs) {
 
 // interruptBoot stops the servers for longer than a token lasts, after the boot script or at any other moment.
 func (r *rack) interruptBoot() {
+	defer r.forbidReboots()()
 	var restart []func()
 	strike := func() {
 		r.stopServer()
@@ -69,12 +71,14 @@ func (r *rack) interruptBoot() {
 
 // surviveOutage checks that no temporary fault reboots the machine or restarts its job.
 func (r *rack) surviveOutage() {
-	reboots := r.reboots
+	defer r.forbidReboots()()
 	job, err := r.submitJob(r.t.Context(), continuingPartition, 1, upTo(r.random, 4*time.Minute), r.machine.name)
 	r.must(err)
 	r.pass(5 * time.Second)
 	outage := r.switchControlsOff()
-	r.pass(3 * time.Minute)
+	r.other.Store(&netboot.Cluster{Roots: []string{"sha256:other"}, Addresses: []string{r.newAddress().String() + ":7460"}})
+	r.pass(6 * time.Minute)
+	r.other.Store(nil)
 	outage.run()
 	r.settle()
 	r.checkRanOnce(jobName(job))
@@ -84,9 +88,33 @@ func (r *rack) surviveOutage() {
 	r.pass(3 * time.Minute)
 	cut.run()
 	r.settle()
-	if r.reboots != reboots {
-		r.violation("a temporary fault has rebooted the machine")
+}
+
+func (r *rack) forbidReboots() (check func()) {
+	reboots := r.reboots
+	return func() {
+		if r.reboots != reboots {
+			r.violation("the machine has rebooted without need")
+		}
 	}
+}
+
+// missRenumbering tells only the boot server about the new addresses, while a job ends on the machine.
+func (r *rack) missRenumbering() {
+	defer r.forbidReboots()()
+	partition := &v1.Partition{Name: "default-timeout", Selector: "compute", MemoryPerCpu: 64 << 20, MilliCpu: 1000, OutagePolicy: continuingPartition}
+	_, err := v1.NewSiteServiceClient(r.api).Put(r.t.Context(), &v1.PutSiteRequest{Site: &v1.Site{Partitions: []*v1.Partition{partition}}})
+	r.must(err)
+	job, err := r.submitJob(r.t.Context(), partition.Name, 1, 10*time.Second+upTo(r.random, time.Minute), r.machine.name)
+	r.must(err)
+	r.pass(5 * time.Second)
+	r.stopServer()
+	r.renumber(r.controls, false)
+	r.server.config.Join = r.apiAddresses()
+	r.startServer()
+	r.pass(2 * time.Minute)
+	r.settle()
+	r.checkRanOnce(jobName(job))
 }
 
 func (r *rack) removeMachine() {
@@ -115,10 +143,10 @@ func (r *rack) missRootRotation() {
 	r.settle()
 }
 
-func (r *rack) takeBackup() (path string) {
-	path = filepath.Join(r.newDir("backup"), "state.barn")
-	r.await("a backup", func(ctx context.Context) error {
-		_, err := backup.Take(ctx, r.api, path, backup.TakeOptions{})
+func (c *cluster) takeBackup() (path string) {
+	path = filepath.Join(c.newDir("backup"), "state.barn")
+	c.await("a backup", func(ctx context.Context) error {
+		_, err := backup.Take(ctx, c.api, path, backup.TakeOptions{})
 		return err
 	})
 	return path
@@ -162,12 +190,22 @@ func (r *rack) loseAllControlNodes() {
 	ctx, want := r.t.Context(), []string{"node readmit"}
 	secrets, err := call(ctx, v1.NewClusterServiceClient(r.api).RotateSecrets, &v1.RotateSecretsRequest{})
 	r.must(err)
-	if r.random.IntN(2) == 0 {
-		_, err := v1.NewMachineServiceClient(r.api).Forget(ctx, &v1.ForgetMachineRequest{Id: r.mac.String()})
-		r.must(err)
+	const replacedMAC = "52:54:00:00:00:02"
+	r.forget(r.mac.String())
+	inBackup := pick(r.random, []string{r.mac.String(), replacedMAC, ""})
+	if inBackup != r.mac.String() {
 		want = append(want, "node admit")
 	}
+	if inBackup == replacedMAC {
+		want = append(want, "node forget")
+	}
+	if inBackup != "" {
+		r.admit(inBackup, r.machine.name)
+	}
 	path := r.takeBackup()
+	if inBackup != "" {
+		r.forget(inBackup)
+	}
 	r.admit(r.mac.String(), r.machine.name)
 	r.changeKeys()
 	r.switchControlsOff()

@@ -5,13 +5,17 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/admin/doctor"
+	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/trust/pki"
+	"github.com/runink/runink/tools/testcluster/inprocess"
 )
 
 const (
@@ -32,6 +36,7 @@ func TestYearsPass(t *testing.T) {
 		r := c.newWorkload().newRack(keyLife)
 		r.admit(r.mac.String(), r.machine.name)
 		r.settle()
+		c.renewOperator()
 
 		ends := []time.Duration{pki.RootLife, pki.IntermediateLife, pki.IntermediateLife, pki.OperatorLife, 90 * day}
 		offsets := []time.Duration{-21 * day, time.Hour + upTo(c.random, year), -40 * time.Second}
@@ -45,6 +50,8 @@ func TestYearsPass(t *testing.T) {
 		}
 		if time.Now().After(c.operator.Leaf.NotAfter) { // doctor finds this without the cluster
 			c.renewOperator()
+		} else if end == pki.OperatorLife && c.seed%2 == 1 {
+			c.rotateRoot() // also renews the certificate
 		} else if end == pki.OperatorLife {
 			want = append(want, "operator renew")
 		}
@@ -55,6 +62,23 @@ func TestYearsPass(t *testing.T) {
 			want = append(want, "cluster rotate root")
 		}
 		r.settle(want...)
+	})
+}
+
+func TestExternalCertificateIsChecked(t *testing.T) {
+	forSeeds(t, 1, func(c *cluster) {
+		c.start(1, 0)
+		for range 12 {
+			left := pick(c.random, []time.Duration{0, health.ExpiryWarning}) + pick(c.random, []time.Duration{-10 * time.Second, time.Hour})
+			cert, key := inprocess.SelfSignedPair(c.t, "runink.test", time.Now().Add(20*time.Second+left))
+			_, err := v1.NewClusterServiceClient(c.api).SetAddress(c.t.Context(), &v1.SetAddressRequest{Url: "https://runink.test", Certificate: cert, Key: key})
+			c.must(err)
+			time.Sleep(20 * time.Second)
+			f := c.findingOf("certificates")
+			if strings.HasPrefix(f.Command, "runink cluster address") != (left < health.ExpiryWarning) || (f.Result == doctor.Lacking) != (left < 0) {
+				c.violation("with %v left, doctor says %+v", left, f)
+			}
+		}
 	})
 }
 
@@ -76,14 +100,19 @@ func (r *rack) switchAllOffUntil(t time.Time) {
 	r.api = r.dialAsOperator()
 }
 
-// renewOperator follows `runink operator renew`.
-func (c *cluster) renewOperator() {
+func (c *cluster) reissueOperator() {
 	cert, err := c.root.IssueOperator("alice", c.operator.Leaf.PublicKey, time.Now())
 	c.must(err)
 	c.must(c.api.Close())
 	c.operator = &tls.Certificate{Certificate: [][]byte{cert.Raw, c.root.Cert().Raw}, PrivateKey: c.operator.PrivateKey, Leaf: cert}
 	c.api = c.dialAsOperator()
-	_, err = call(c.t.Context(), v1.NewIdentityServiceClient(c.api).PutOperator, &v1.PutOperatorRequest{
+}
+
+// renewOperator follows `runink operator renew`.
+func (c *cluster) renewOperator() {
+	c.reissueOperator()
+	cert := c.operator.Leaf
+	_, err := call(c.t.Context(), v1.NewIdentityServiceClient(c.api).PutOperator, &v1.PutOperatorRequest{
 		Name: "alice", Key: pki.CertFingerprint(cert), Expires: timestamppb.New(cert.NotAfter),
 	})
 	c.must(err)
@@ -113,5 +142,5 @@ func (c *cluster) rotateRoot() {
 	c.must(err)
 	c.rotateAuthority(next, c.root)
 	c.root = next
-	c.renewOperator()
+	c.reissueOperator()
 }

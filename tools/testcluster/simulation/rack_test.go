@@ -30,6 +30,7 @@ type rack struct {
 	apiKey  string
 	serving atomic.Pointer[apiclient.Client] // the boot server's; nil while it is off
 	pin     atomic.Pointer[string]           // in the boot server's context
+	other   atomic.Pointer[netboot.Cluster]  // set while the boot server describes another cluster
 
 	machine *workerNode
 	mac     net.HardwareAddr
@@ -64,6 +65,11 @@ func (r *rack) admit(mac, name string) {
 	r.must(err)
 }
 
+func (r *rack) forget(id string) {
+	_, err := call(r.t.Context(), v1.NewMachineServiceClient(r.api).Forget, &v1.ForgetMachineRequest{Id: id})
+	r.must(err)
+}
+
 // startServer follows `runink netboot`.
 func (r *rack) startServer() {
 	p, dir := r.server.newProcess(), r.server.identity()
@@ -89,11 +95,26 @@ func (r *rack) stopServer() {
 }
 
 func (r *rack) askServer(ctx context.Context) (netboot.Cluster, error) {
+	if other := r.other.Load(); other != nil {
+		return *other, nil
+	}
 	api := r.serving.Load()
 	if api == nil {
 		return netboot.Cluster{}, errors.New("the boot server is off")
 	}
 	return rejoin.Describe(ctx, v1.NewMachineServiceClient(api))
+}
+
+func (r *rack) nextConfig(ctx context.Context) (nodecfg.Config, error) {
+	api := r.serving.Load()
+	if api == nil {
+		return nodecfg.Config{}, errors.New("the boot server is off")
+	}
+	resp, err := v1.NewMachineServiceClient(api).Boot(ctx, &v1.BootMachineRequest{Mac: r.mac.String(), Firmware: "uefi"})
+	if resp.GetState() != "boot" {
+		return nodecfg.Config{}, errors.Join(err, errors.New(resp.GetState()))
+	}
+	return nodecfg.Parse(resp.CommandLine)
 }
 
 // next hands a step to the test's goroutine, and waits until p has been killed.
@@ -128,14 +149,10 @@ func (r *rack) startMachine() {
 	p := n.newProcess()
 	n.run(p, func() error {
 		for retry.Sleep(p.ctx, 5*time.Second) == nil {
-			api := r.serving.Load()
-			if api == nil {
-				continue
-			}
-			resp, err := v1.NewMachineServiceClient(api).Boot(p.ctx, &v1.BootMachineRequest{Mac: r.mac.String(), Firmware: "uefi"})
-			p.log.Info("boot request", "state", resp.GetState(), "err", err)
-			if resp.GetState() == "boot" {
-				return r.next(p, func() { r.startJoin(resp.CommandLine) })
+			config, err := r.nextConfig(p.ctx)
+			p.log.Info("boot request", "err", err)
+			if err == nil {
+				return r.next(p, func() { r.startJoin(config) })
 			}
 		}
 		return nil
@@ -154,12 +171,10 @@ func (r *rack) resetMachine() {
 }
 
 // startJoin follows PID 1 and `runink join`.
-func (r *rack) startJoin(cmdline string) {
+func (r *rack) startJoin(config nodecfg.Config) {
 	n := r.machine
 	n.killProcess()
-	var err error
-	n.config, err = nodecfg.Parse(cmdline)
-	r.must(err)
+	n.config = config
 	for _, engine := range []string{n.engine(), nodecfg.NetEngine(n.engine())} {
 		r.must(os.WriteFile(engine, nil, 0o755))
 	}
@@ -176,7 +191,7 @@ func (r *rack) startJoin(cmdline string) {
 				return r.next(p, func() { r.restartAgent(n) })
 			}
 			p.log.Info("the join failed", "err", err)
-			worker.AfterFailedStart(p.ctx, err)
+			worker.AfterFailedJoin(p.ctx)
 		}
 		return nil
 	})
@@ -193,7 +208,7 @@ func (r *rack) rejoiner(n *workerNode, p *process) rejoin.Worker {
 	if n != r.machine {
 		return worker
 	}
-	worker.Boot = &rejoin.Boot{Origin: netboot.Origin{MAC: r.mac}, Diskless: true, AskServer: r.askServer}
+	worker.Boot = &rejoin.Boot{Origin: netboot.Origin{MAC: r.mac}, Diskless: true, AskServer: r.askServer, NextConfig: r.nextConfig}
 	worker.Boot.Reboot = func() error {
 		return r.next(p, func() {
 			if r.serving.Load() == nil {
@@ -276,9 +291,13 @@ func (r *rack) carryOut(args []string) string {
 	var err error
 	switch name {
 	case "node admit":
-		r.admit(args[2], args[4])
+		r.admit(strings.ReplaceAll(args[2], "MACHINE", r.mac.String()), args[4])
+	case "node forget":
+		r.forget(args[2])
 	case "node readmit":
-		_, err = call(r.t.Context(), v1.NewMachineServiceClient(r.api).Readmit, &v1.ReadmitNodeRequest{Name: args[2], Key: args[3]})
+		n := r.workers[slices.IndexFunc(r.workers, func(n *workerNode) bool { return n.name == args[2] })]
+		key := strings.ReplaceAll(args[3], "FINGERPRINT", n.keyOnConsole())
+		_, err = call(r.t.Context(), v1.NewMachineServiceClient(r.api).Readmit, &v1.ReadmitNodeRequest{Name: args[2], Key: key})
 		r.pass(30 * time.Second)
 	case "apikey renew":
 		_, err = call(r.t.Context(), v1.NewIdentityServiceClient(r.api).RenewKey, &v1.RenewKeyRequest{Id: args[2]})
@@ -296,4 +315,12 @@ func (r *rack) carryOut(args []string) string {
 	}
 	r.must(err)
 	return name
+}
+
+func (n *node) keyOnConsole() string {
+	key, err := n.identity().Key()
+	n.c.must(err)
+	fingerprint, err := pki.Fingerprint(key.Public())
+	n.c.must(err)
+	return fingerprint
 }
