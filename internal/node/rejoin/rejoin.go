@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/internal/node/netboot"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/slice/keeper"
 )
 
@@ -145,8 +146,13 @@ func (w Worker) checkMembership(ctx context.Context) error {
 	case state.Admitted && w.isDiskless():
 		return w.reboot(ctx, "a recovery has lost the node's join")
 	}
+	chain, err := w.Join.NodeDir.Chain()
+	if err != nil {
+		return err
+	}
 	// This may be temporary: `cluster bootstrap --from` knows no workers or machines until it has loaded the backup.
-	return errs.E(errs.Denied, op, "the cluster has no record of this node's key").WithHint("`runink doctor` names the repair")
+	return errs.E(errs.Denied, op, "the cluster has no record of this node's key %s", pki.CertFingerprint(chain[0])).
+		WithHint("`runink doctor` names the repair")
 }
 
 func (w Worker) rejoin(ctx context.Context, ticket string) error {
