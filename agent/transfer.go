@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/runink/runink/agent/cache"
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/bucket"
@@ -33,7 +34,7 @@ type blobClient struct {
 func (c *blobClient) Fetch(ctx context.Context, log *slog.Logger, req *apiv1.DownloadBlobRequest, w io.Writer, onStall func(error)) error {
 	dst := &download{req: req, w: w, onStall: onStall, fault: &c.diskFault}
 	return c.node.Retry(ctx, log, "fetch blob", func(ctx context.Context) error {
-		req.Direct = true
+		req.Direct = !cache.IsAfterMismatch(ctx) // A control node must see the damage to repair it.
 		signedReq, err := c.downloadFromControlNode(ctx, dst)
 		if err != nil || signedReq == nil {
 			return err

@@ -171,7 +171,11 @@ func lastUse(fi os.FileInfo) time.Time {
 func (c *Cache) download(ctx context.Context, digest, path string, fetch FetchFunc) error {
 	err := c.downloadOnce(ctx, digest, path, fetch)
 	if errors.Is(err, errs.Corrupt) {
-		err = c.downloadOnce(ctx, digest, path, fetch)
+		err = c.downloadOnce(AfterMismatch(ctx), digest, path, fetch)
+	}
+	if errors.Is(err, errs.Corrupt) {
+		return errs.E(errs.Corrupt, "", "%w; with an S3 store, delete the object %s under the location that `runink cluster store` shows, and run again",
+			err, strings.TrimPrefix(digest, "sha256:"))
 	}
 	if err != nil {
 		return err
@@ -179,6 +183,16 @@ func (c *Cache) download(ctx context.Context, digest, path string, fetch FetchFu
 	c.evict()
 	return nil
 }
+
+type mismatchKey struct{}
+
+// AfterMismatch marks the context of a download that repeats one with the wrong digest.
+func AfterMismatch(ctx context.Context) context.Context {
+	return context.WithValue(ctx, mismatchKey{}, true)
+}
+
+// IsAfterMismatch reports whether AfterMismatch has marked ctx.
+func IsAfterMismatch(ctx context.Context) bool { return ctx.Value(mismatchKey{}) != nil }
 
 // downloadOnce makes one download attempt. After a Corrupt error, the next attempt starts from the first byte.
 func (c *Cache) downloadOnce(ctx context.Context, digest, path string, fetch FetchFunc) error {
@@ -196,8 +210,7 @@ func (c *Cache) downloadOnce(ctx context.Context, digest, path string, fetch Fet
 	}
 	err = part.Commit(digest, blobdir.Target{Path: path, Durability: blobdir.SyncFileAndDir})
 	if mismatch, ok := errors.AsType[*blobdir.MismatchError](err); ok {
-		return errs.E(errs.Corrupt, "", "the downloaded data has digest %s, so the stored copy is corrupt; with an S3 store, delete the object %s "+
-			"under the location that `runink cluster store` shows, and run again", mismatch.Got, strings.TrimPrefix(digest, "sha256:"))
+		return errs.E(errs.Corrupt, "", "the downloaded data has digest %s, so the stored copy is corrupt", mismatch.Got)
 	}
 	return err
 }

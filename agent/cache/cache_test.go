@@ -146,7 +146,12 @@ func TestCacheRestartsCorruptPartialDownload(t *testing.T) {
 func TestCacheRejectsDigestMismatch(t *testing.T) {
 	c := newCache(t, "")
 	n := 0
-	_, err := c.Open(t.Context(), digestOf([]byte("right")), fetchFrom([]byte("wrong"), &n))
+	_, err := c.Open(t.Context(), digestOf([]byte("right")), func(ctx context.Context, digest string, offset int64, w io.Writer) error {
+		if IsAfterMismatch(ctx) != (n > 0) {
+			t.Errorf("after %d downloads, IsAfterMismatch = %t", n, IsAfterMismatch(ctx))
+		}
+		return fetchFrom([]byte("wrong"), &n)(ctx, digest, offset, w)
+	})
 	if !errors.Is(err, errs.Corrupt) {
 		t.Fatalf("err = %v, want Corrupt", err)
 	}

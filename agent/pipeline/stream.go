@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/runink/runink/agent/cache"
 	"github.com/runink/runink/agent/statedisk"
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -356,6 +357,10 @@ func (s *streamMember) download(ctx context.Context, b checkpoint.Blob, w io.Wri
 	}
 	s.updateState(func() { s.problem = "" })
 	if "sha256:"+hex.EncodeToString(sum.Sum(nil)) != b.Digest {
+		req.Offset = 0
+		if err := s.runner.Blobs.Fetch(cache.AfterMismatch(ctx), s.Log(), req, io.Discard, s.reportStall); err != nil {
+			return err // The control node has found the damage too, and knows its place.
+		}
 		return errs.E(errs.Corrupt, "fetch blob", "%s is corrupt", b.Digest)
 	}
 	return nil

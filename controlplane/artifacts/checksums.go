@@ -1,12 +1,16 @@
 package artifacts
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"hash/crc32"
 	"io"
 	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
 
 	"github.com/runink/runink/internal/errs"
 )
@@ -17,8 +21,9 @@ import (
 
 // chunkSums holds the CRC-32 of each ChunkSize bytes that were written to it.
 type chunkSums struct {
-	size int64
-	crcs []uint32
+	size     int64
+	crcs     []uint32
+	verified time.Time // when a stored copy was last read in full; zero after an upload
 }
 
 func (c *chunkSums) add(p []byte) {
@@ -41,7 +46,22 @@ func (c *chunkSums) Write(p []byte) (int, error) {
 }
 
 // sumCache holds the checksums of verified blobs. The zero value is ready to use. It is safe for concurrent use.
-type sumCache struct{ byDigest sync.Map }
+type sumCache struct {
+	byDigest sync.Map
+	running  singleflight.Group // by the path or URI of the copy
+}
+
+// share makes concurrent readers of a copy wait for a single call of verify. That call continues when ctx ends, so
+// that a reader whose timeout is too short for a large blob succeeds on a later attempt.
+func (c *sumCache) share(ctx context.Context, location string, verify func() (*chunkSums, error)) (*chunkSums, error) {
+	select {
+	case result := <-c.running.DoChan(location, func() (any, error) { return verify() }):
+		sums, _ := result.Val.(*chunkSums)
+		return sums, result.Err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
 
 // get returns nil if the blob has to be verified first.
 func (c *sumCache) get(digest string) *chunkSums {
@@ -70,6 +90,7 @@ func (c *sumCache) verify(digest string, r io.Reader) (*chunkSums, error) {
 	if hex.EncodeToString(hash.Sum(nil)) != hexOf(digest) {
 		return nil, mismatchError(digest)
 	}
+	sums.verified = time.Now()
 	c.put(digest, sums)
 	return sums, nil
 }

@@ -25,10 +25,13 @@ func (d *disk) isDamaged(digest string) bool {
 
 // markDamaged records that a blob's object in the S3 store is corrupt or missing.
 func (d *disk) markDamaged(digest string) error {
-	f, err := os.OpenFile(d.damagedPath(digest), os.O_CREATE|os.O_WRONLY, 0o600)
-	if err != nil {
+	f, err := os.OpenFile(d.damagedPath(digest), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	} else if err != nil {
 		return err
 	}
+	d.requestReview()
 	return f.Close()
 }
 
@@ -54,6 +57,7 @@ func (s *Store) quarantineIfDamaged(digest string, f *os.File, readErr error) er
 		return errs.E(errs.Unavailable, op, "%s is damaged, and cannot be moved away: %w", digest, err)
 	}
 	s.failures.record(digest, readErr)
+	s.disk.requestReview()
 	return errs.E(errs.NotFound, op, "the copy of %s on control node %s is damaged", digest, s.cfg.Node).WithHint(hintLost)
 }
 
@@ -84,6 +88,9 @@ func (s *Store) Damage(v barn.View) (d Damage, _ error) {
 	}
 	digests := s.failures.digests()
 	if setting.writesObjects() {
+		if !s.cfg.Barn.IsLeader() { // Only the leader learns of a repair at once. See readThroughLeader.
+			return d, nil
+		}
 		if digests, err = s.disk.listDamaged(); err != nil {
 			return d, err
 		}

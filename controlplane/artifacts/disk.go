@@ -44,6 +44,7 @@ type disk struct {
 
 	sweepQueue sweepQueue
 	sums       sumCache
+	newDamage  chan struct{} // wakes reviewLoop
 }
 
 // uploadIdleTimeout is disk.idleTimeout before the time scale is applied.
@@ -92,7 +93,10 @@ func openDisk(dir string, reserve func() uint64) (*disk, error) {
 			return nil, errs.E(errs.Unavailable, "open blob store", "%w", err)
 		}
 	}
-	return &disk{dir: dir, reserve: reserve, idleTimeout: uploadIdleTimeout, writeLocks: map[string]*writeLock{}, synced: map[string]bool{}, opened: time.Now()}, nil
+	return &disk{
+		dir: dir, reserve: reserve, idleTimeout: uploadIdleTimeout, newDamage: make(chan struct{}, 1),
+		writeLocks: map[string]*writeLock{}, synced: map[string]bool{}, opened: time.Now(),
+	}, nil
 }
 
 func hexOf(digest string) string { return strings.TrimPrefix(digest, "sha256:") }

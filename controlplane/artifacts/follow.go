@@ -25,6 +25,7 @@ const checkBatchSize = 4096
 func (s *Store) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.scrubLoop(ctx) })
+	g.Go(func() error { return s.reviewLoop(ctx) })
 	g.Go(func() error {
 		return s.sweepLoop(ctx, "failed to sweep blob files", func() error { return s.sweep(ctx, time.Now()) })
 	})

@@ -141,7 +141,7 @@ func (s *Store) putFile(ctx context.Context, b *bucket.Bucket, blob Blob) error 
 
 // pullObject copies a blob from the S3 store to this node.
 func (s *Store) pullObject(ctx context.Context, b *bucket.Bucket, digest string) error {
-	r, size, err := s.readObject(ctx, b, digest, 0)
+	r, size, err := s.readWholeObject(ctx, b, digest)
 	if err != nil {
 		return err
 	}

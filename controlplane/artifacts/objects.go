@@ -1,6 +1,7 @@
 package artifacts
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -146,7 +147,7 @@ func (s *Store) SignRead(ctx context.Context, digest string, offset int64) (*api
 		return nil, err
 	}
 	blob, _, err := s.lookup(ctx, digest)
-	if err != nil || offset >= blob.Size {
+	if err != nil || offset >= blob.Size || s.disk.isDamaged(digest) {
 		return nil, err
 	}
 	if _, isLocal, err := s.LocalSize(digest); err != nil || isLocal { // The blob has not been moved to the store yet.
@@ -170,56 +171,71 @@ func missingObject(b *bucket.Bucket, digest string) error {
 	return errs.E(errs.NotFound, "read blob", "the object %s is missing", b.URI(hexOf(digest))).WithHint(hintLost)
 }
 
-// readObject reads a blob from the S3 store. When reading from offset 0, the reader returns an error before the last
-// byte if the object is corrupt.
-func (s *Store) readObject(ctx context.Context, b *bucket.Bucket, digest string, offset int64) (io.ReadCloser, int64, error) {
+// readWholeObject is for callers that use nothing until they have read everything. If the object is corrupt, the
+// reader fails only just before the last byte.
+func (s *Store) readWholeObject(ctx context.Context, b *bucket.Bucket, digest string) (io.ReadCloser, int64, error) {
 	const op = "read blob"
-	if offset != 0 {
-		return s.readObjectFrom(ctx, b, digest, offset)
-	}
 	blob, registered, err := s.lookup(ctx, digest)
 	if err != nil {
 		return nil, 0, err
 	}
-	uri := b.URI(hexOf(digest))
-	r, size, err := b.Get(ctx, hexOf(digest), offset)
+	r, size, err := b.Get(ctx, hexOf(digest), 0)
 	if isNotFound(err) {
 		return nil, 0, missingObject(b, digest)
 	}
 	if err != nil {
 		return nil, 0, errs.Wrap(op, err)
 	}
-	errCorrupt := errs.E(errs.Corrupt, op, "object %s is corrupt: its content does not match the digest in its name", uri).WithHint("delete that object; then %s", hintLost)
-	corrupt := func() error { return errors.Join(errCorrupt, s.disk.markDamaged(digest)) }
+	corrupt := func() error { return s.corruptObject(b, digest) }
 	if registered && size != blob.Size {
 		return nil, 0, errors.Join(corrupt(), r.Close())
 	}
 	return checkedObject{bucket.Check(r, size, hexOf(digest)), r, corrupt}, size, nil
 }
 
-// readObjectFrom reads the rest of an object. If this node has not verified the object yet, it first reads all of it.
-func (s *Store) readObjectFrom(ctx context.Context, b *bucket.Bucket, digest string, offset int64) (io.ReadCloser, int64, error) {
+// corruptObject records the damage, and returns the error for it.
+func (s *Store) corruptObject(b *bucket.Bucket, digest string) error {
+	err := errs.E(errs.Corrupt, "read blob", "object %s is corrupt: its content does not match the digest in its name", b.URI(hexOf(digest)))
+	return errors.Join(err.WithHint("delete that object; then %s", hintLost), s.disk.markDamaged(digest))
+}
+
+// readObject returns no damaged bytes. If this node has not verified the object yet, it first reads all of it.
+func (s *Store) readObject(ctx context.Context, b *bucket.Bucket, digest string, offset int64) (io.ReadCloser, int64, error) {
 	sums := s.disk.sums.get(digest)
+	var small bytes.Buffer // saves a second request
 	if sums == nil {
-		whole, _, err := s.readObject(ctx, b, digest, 0)
+		var err error
+		sums, err = s.disk.sums.share(ctx, b.URI(hexOf(digest)), func() (*chunkSums, error) {
+			whole, size, err := s.readWholeObject(context.WithoutCancel(ctx), b, digest)
+			if err != nil {
+				return nil, err
+			}
+			defer whole.Close()
+			if size <= ChunkSize {
+				return s.disk.sums.verify(digest, io.TeeReader(whole, &small))
+			}
+			return s.disk.sums.verify(digest, whole)
+		})
 		if err != nil {
-			return nil, 0, err
-		}
-		defer whole.Close()
-		if sums, err = s.disk.sums.verify(digest, whole); err != nil {
 			return nil, 0, err
 		}
 	}
 	if err := checkOffset(offset, sums.size); err != nil {
 		return nil, 0, err
 	}
-	r, _, err := b.Get(ctx, hexOf(digest), chunkStart(offset))
+	if int64(small.Len()) == sums.size {
+		return io.NopCloser(bytes.NewReader(small.Bytes()[offset:])), sums.size, nil
+	}
+	r, size, err := b.Get(ctx, hexOf(digest), chunkStart(offset))
 	if isNotFound(err) {
 		return nil, 0, missingObject(b, digest)
 	} else if err != nil {
 		return nil, 0, err
 	}
-	corrupt := func() error { return errors.Join(mismatchError(digest), s.disk.markDamaged(digest)) }
+	corrupt := func() error { return s.corruptObject(b, digest) }
+	if size != sums.size {
+		return nil, 0, errors.Join(corrupt(), r.Close())
+	}
 	return checkedObject{&chunkReader{source: r, digest: digest, sums: sums, offset: offset}, r, corrupt}, sums.size, nil
 }
 

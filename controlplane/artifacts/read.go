@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/bucket"
@@ -16,7 +17,7 @@ func isNotFound(err error) bool { return errs.KindOf(err) == errs.NotFound }
 
 // find looks for a blob by calling inBucket for the S3 store and onNodes for the control nodes, and returns the
 // first result that is not NotFound.
-func (s *Store) find(ctx context.Context, inBucket func(*bucket.Bucket) error, onNodes func() error) error {
+func (s *Store) find(ctx context.Context, digest string, inBucket func(*bucket.Bucket) error, onNodes func() error) error {
 	b, err := s.uploadBucket(ctx)
 	if err != nil {
 		return err
@@ -39,7 +40,10 @@ func (s *Store) find(ctx context.Context, inBucket func(*bucket.Bucket) error, o
 	if b, _, err = s.Bucket(v); err != nil || b == nil {
 		return cmp.Or(err, nodesErr)
 	}
-	return inBucket(b)
+	if err = inBucket(b); isNotFound(err) && registeredIn(v, digest) {
+		return errors.Join(err, s.disk.markDamaged(digest))
+	}
+	return err
 }
 
 // Read streams a blob starting at offset, and returns its total size. If local is true, it reads only this node's
@@ -94,7 +98,7 @@ func (s *Store) openCopy(ctx context.Context, digest string, offset int64, local
 	if err = file(true); local || !isNotFound(err) {
 		return r, size, err
 	}
-	err = s.find(ctx, func(b *bucket.Bucket) (err error) {
+	err = s.find(ctx, digest, func(b *bucket.Bucket) (err error) {
 		r, size, err = s.readObject(ctx, b, digest, offset)
 		return err
 	}, func() error { return file(false) })
@@ -102,16 +106,24 @@ func (s *Store) openCopy(ctx context.Context, digest string, offset int64, local
 }
 
 // File is like Read, but returns a file. An object in the S3 store is first copied to an unlinked temporary file.
-func (s *Store) File(ctx context.Context, digest string) (*os.File, int64, error) {
-	if f, size, err := s.verifiedFile(ctx, digest); !isNotFound(err) {
+func (s *Store) File(ctx context.Context, digest string) (f *os.File, size int64, err error) {
+	if f, size, err = s.verifiedFile(ctx, digest, true); !isNotFound(err) {
 		return f, size, err
 	}
-	r, size, err := s.openCopy(ctx, digest, 0, false)
+	err = s.find(ctx, digest, func(b *bucket.Bucket) (err error) {
+		f, size, err = s.downloadObject(ctx, b, digest)
+		return err
+	}, func() (err error) {
+		f, size, err = s.verifiedFile(ctx, digest, false)
+		return err
+	})
+	return f, size, err
+}
+
+func (s *Store) downloadObject(ctx context.Context, b *bucket.Bucket, digest string) (*os.File, int64, error) {
+	r, size, err := s.readWholeObject(ctx, b, digest)
 	if err != nil {
 		return nil, 0, err
-	}
-	if pulled, ok := r.(*fileReader); ok {
-		return pulled.file, size, nil
 	}
 	defer r.Close()
 	if err := s.disk.checkFreeSpace(size); err != nil {
@@ -130,20 +142,20 @@ func (s *Store) File(ctx context.Context, digest string) (*os.File, int64, error
 	return f, size, nil
 }
 
-// verifiedFile reads all of this node's copy before it returns the file, because the caller's reads are not checked.
-func (s *Store) verifiedFile(ctx context.Context, digest string) (*os.File, int64, error) {
-	r, err := s.openFile(ctx, digest, 0, true)
+// A file above largeFileSize is read in full at most once per reverifyAfter, so that previews do not saturate the disk.
+const (
+	largeFileSize = 64 << 20
+	reverifyAfter = 10 * time.Minute
+)
+
+// verifiedFile verifies all of this node's copy before it returns the file, because the caller's reads are not checked.
+func (s *Store) verifiedFile(ctx context.Context, digest string, local bool) (*os.File, int64, error) {
+	if sums := s.disk.sums.get(digest); sums != nil && (sums.size <= largeFileSize || time.Since(sums.verified) > reverifyAfter) {
+		s.disk.sums.forget(digest)
+	}
+	r, err := s.openFile(ctx, digest, 0, local)
 	if err != nil {
 		return nil, 0, err
-	}
-	if !r.justVerified {
-		if _, err = io.Copy(io.Discard, r); err == nil {
-			_, err = r.file.Seek(0, io.SeekStart)
-		}
-	}
-	if err != nil {
-		defer r.Close()
-		return nil, 0, s.quarantineIfDamaged(digest, r.file, err)
 	}
 	return r.file, r.sums.size, nil
 }
@@ -176,8 +188,7 @@ func (s *Store) ensureLocalCopy(ctx context.Context, digest string, local bool) 
 // fileReader reads this node's copy of a blob.
 type fileReader struct {
 	chunkReader
-	file         *os.File
-	justVerified bool // the whole file was verified when it was opened
+	file *os.File
 }
 
 func (s *Store) openFile(ctx context.Context, digest string, offset int64, local bool) (*fileReader, error) {
@@ -185,27 +196,34 @@ func (s *Store) openFile(ctx context.Context, digest string, offset int64, local
 	if err != nil {
 		return nil, err
 	}
+	sums := s.disk.sums.get(digest)
+	if sums == nil || sums.size != size {
+		sums, err = s.disk.sums.share(ctx, s.disk.path(digest), func() (*chunkSums, error) { return s.verifyFile(digest) })
+		if err != nil {
+			return nil, err
+		}
+	}
+	if err := checkOffset(offset, sums.size); err != nil {
+		return nil, err
+	}
 	f, err := s.disk.open(digest)
 	if err != nil {
 		return nil, err
 	}
-	r := &fileReader{chunkReader: chunkReader{source: f, digest: digest, sums: s.disk.sums.get(digest), offset: offset}, file: f}
-	if r.sums == nil || r.sums.size != size {
-		// This ignores ctx, so that a caller whose timeout is too short for a large blob succeeds on a later attempt.
-		r.sums, err = s.disk.sums.verify(digest, f)
-		r.justVerified = true
+	if _, err := f.Seek(chunkStart(offset), io.SeekStart); err != nil {
+		return nil, errors.Join(err, f.Close())
 	}
-	if err == nil {
-		err = checkOffset(offset, r.sums.size)
-	}
-	if err == nil {
-		_, err = f.Seek(chunkStart(offset), io.SeekStart)
-	}
+	return &fileReader{chunkReader{source: f, digest: digest, sums: sums, offset: offset}, f}, nil
+}
+
+func (s *Store) verifyFile(digest string) (*chunkSums, error) {
+	f, err := s.disk.open(digest)
 	if err != nil {
-		defer f.Close()
-		return nil, s.quarantineIfDamaged(digest, f, err)
+		return nil, err
 	}
-	return r, nil
+	defer f.Close()
+	sums, err := s.disk.sums.verify(digest, f)
+	return sums, s.quarantineIfDamaged(digest, f, err)
 }
 
 func checkOffset(offset, size int64) error {
@@ -220,7 +238,7 @@ func checkOffset(offset, size int64) error {
 //
 // Errors: the same as Read.
 func (s *Store) EnsureDurable(ctx context.Context, digest string) error {
-	return s.find(ctx, func(b *bucket.Bucket) error {
+	return s.find(ctx, digest, func(b *bucket.Bucket) error {
 		exists, err := s.hasObject(ctx, b, digest)
 		if err == nil && !exists {
 			err = missingObject(b, digest)

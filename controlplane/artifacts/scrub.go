@@ -63,7 +63,7 @@ func (s *Store) saveProgress(p scrubProgress) error {
 func (s *Store) scrubLoop(ctx context.Context) error {
 	p := s.loadProgress()
 	for retry.Sleep(ctx, min(s.cfg.ScrubInterval, checkInterval)) == nil {
-		err := s.reviewDamage(ctx)
+		var err error
 		for more := true; more && err == nil; {
 			more, err = s.scrubBatch(ctx, &p)
 		}
@@ -147,40 +147,6 @@ func (s *Store) scrubObject(ctx context.Context, b *bucket.Bucket, digest string
 		return err
 	}
 	return s.disk.markDamaged(digest)
-}
-
-// reviewDamage forgets the damage of blobs that have been replaced or unregistered.
-func (s *Store) reviewDamage(ctx context.Context) error {
-	digests, err := s.disk.listDamaged()
-	if err != nil {
-		return err
-	}
-	for _, digest := range digests {
-		if err := s.reviewBlob(ctx, digest); err != nil && ctx.Err() == nil {
-			s.log.Warn("failed to check a damaged blob", "digest", digest, "err", err)
-		}
-	}
-	return nil
-}
-
-func (s *Store) reviewBlob(ctx context.Context, digest string) error {
-	_, registered, err := s.lookup(ctx, digest)
-	if err != nil {
-		return err
-	}
-	if !registered {
-		return removeFile(s.disk.damagedPath(digest))
-	}
-	if _, replaced, err := s.disk.size(digest); err != nil {
-		return err
-	} else if replaced {
-		return removeFile(s.disk.damagedPath(digest))
-	}
-	b, err := s.uploadBucket(ctx)
-	if err != nil || b == nil {
-		return err
-	}
-	return s.scrubObject(ctx, b, digest)
 }
 
 // pacedReader leaves most of the disk's bandwidth to Raft.

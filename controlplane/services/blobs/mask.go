@@ -90,14 +90,14 @@ func (s *server) sendMasked(req *v1.DownloadBlobRequest, hidden runs.PersonalDat
 			return err
 		}
 	}
-	part, _, err := s.h.Blobs.File(ctx, req.Digest)
-	if err != nil {
-		return err
-	}
-	defer part.Close()
 	hidden.Masked.MaxRows = req.MaxRows
 	return s.copies.send(ctx, service.CallerOf(ctx).LimitKey(), req, func(ctx context.Context, w io.Writer) error {
-		_, err := rewrite.Run(ctx, s.h.Engine, part, *hidden.Masked, w)
+		part, _, err := s.h.Blobs.File(ctx, req.Digest)
+		if err != nil {
+			return err
+		}
+		defer part.Close()
+		_, err = rewrite.Run(ctx, s.h.Engine, part, *hidden.Masked, w)
 		return err
 	}, func(data []byte) error {
 		return stream.Send(&v1.DownloadBlobResponse{Data: data, MaskedColumns: hidden.Columns})

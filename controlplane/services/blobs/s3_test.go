@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"strings"
@@ -308,6 +310,53 @@ func TestS3StoreFailures(t *testing.T) {
 	c.waitStore("abandoned", isEmbedded)
 	c.must(c.put("rows"))
 	c.waitCopies("rows", 1)
+}
+
+// Whichever control node reads a damaged object, it returns no wrong byte, and the leader learns of the damage.
+func TestDamagedObjectsAreNeverServed(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	c := newS3Cluster(t, 3)
+	c.must(c.setStore(c.storeRequest))
+	c.waitStore("moved", isInS3)
+	for seed := range uint64(24) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		data := fmt.Sprint(seed, strings.Repeat("x", 1+r.IntN(2*artifacts.ChunkSize)))
+		digest := inprocess.BlobDigest(data)
+		c.must(c.put(data))
+		store := c.host(c.Names()[r.IntN(3)]).Blobs
+		read := func() error {
+			content, _, err := store.Read(c.Context(), digest, 0, false)
+			if err != nil {
+				return err
+			}
+			defer content.Close()
+			got, err := io.ReadAll(content)
+			if !strings.HasPrefix(data, string(got)) {
+				t.Errorf("seed %d: wrong bytes were served", seed)
+			}
+			return err
+		}
+		if r.IntN(2) == 0 {
+			c.must(read())
+		}
+		at := r.IntN(len(data))
+		c.must(os.WriteFile(c.objectPath(data), []byte(data[:at]+[]string{"", "?" + data[at+1:]}[r.IntN(2)]), 0o600))
+		if r.IntN(4) == 0 {
+			c.must(os.Remove(c.objectPath(data)))
+		}
+		if err := read(); !errors.Is(err, errs.Corrupt) && !errors.Is(err, errs.NotFound) {
+			t.Fatalf("seed %d: got %v, want Corrupt or NotFound", seed, err)
+		}
+		c.Eventually("the leader to stop direct reads", func() error {
+			get, err := c.host(c.Leader().Name).Blobs.SignRead(c.Context(), digest, 0)
+			if get != nil {
+				return fmt.Errorf("seed %d: it signs them", seed)
+			}
+			return err
+		})
+		c.must(c.put(data))
+		c.must(read())
+	}
 }
 
 func TestBackupsAndAnS3Store(t *testing.T) {

@@ -167,14 +167,23 @@ func (s *server) Upload(stream grpc.ClientStreamingServer[v1.UploadBlobRequest, 
 	} else {
 		copies, err = s.h.Blobs.Upload(ctx, service.CallerOf(ctx).String(), first.Herd, first.Digest, first.Size, first.Offset, next)
 	}
-	if err == nil || ctx.Err() == nil && (errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Exhausted)) {
-		s.h.Submissions.Record(service.Uploads, err)
-	}
+	s.recordUpload(ctx, first.Size, err)
 	if err != nil {
 		return err
 	}
 	return stream.SendAndClose(&v1.UploadBlobResponse{Digest: first.Digest, Size: first.Size, Copies: int32(copies), Direct: copies == 0})
 }
+
+// recordUpload ignores failures that the request may have caused, such as a large file that does not fit.
+func (s *server) recordUpload(ctx context.Context, size int64, err error) {
+	isFull := errors.Is(err, errs.Exhausted) && size <= maxOrdinaryUpload
+	if err == nil || ctx.Err() == nil && (errors.Is(err, errs.Unavailable) || isFull) {
+		s.h.Submissions.Record(service.Uploads, err)
+	}
+}
+
+// maxOrdinaryUpload is a size for which every healthy store has space.
+const maxOrdinaryUpload = 64 << 20
 
 func (s *server) Grant(ctx context.Context, req *v1.DirectBlobRequest) (*v1.GrantBlobResponse, error) {
 	free, err := s.admit(ctx, req)
@@ -191,7 +200,9 @@ func (s *server) Confirm(ctx context.Context, req *v1.DirectBlobRequest) (*v1.Co
 		return nil, err
 	}
 	defer free()
-	return &v1.ConfirmBlobResponse{}, s.h.Blobs.Confirm(ctx, service.CallerOf(ctx).String(), req)
+	err = s.h.Blobs.Confirm(ctx, service.CallerOf(ctx).String(), req)
+	s.recordUpload(ctx, req.Size, err)
+	return &v1.ConfirmBlobResponse{}, err
 }
 
 // blobRequest is a request that describes a blob that is about to be stored.
