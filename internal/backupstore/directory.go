@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/runink/runink/internal/bucket"
 	"github.com/runink/runink/internal/errs"
@@ -17,17 +18,35 @@ import (
 // directory is a store on a file system, usually a network file system.
 type directory string
 
-// interruptible runs fn, but stops waiting for it when ctx ends. A system call on an NFS mount blocks for as long as
-// the server is down, and must not keep a control node from ending its leadership. An abandoned result is closed.
-func interruptible[T any](ctx context.Context, fn func() (T, error)) (zero T, _ error) {
+// stallTimeout is how long an operation may make no progress. It allows for the sync of a large file.
+const stallTimeout = 5 * time.Minute
+
+// progressReader calls progress after each read.
+type progressReader struct {
+	r        io.Reader
+	progress func()
+}
+
+func (r progressReader) Read(p []byte) (int, error) {
+	defer r.progress()
+	return r.r.Read(p)
+}
+
+// interruptible runs fn, but stops waiting for it when ctx ends, or when fn has not called progress for stallTimeout.
+// A system call on an NFS mount blocks for as long as the server is down. An abandoned result is closed.
+func interruptible[T any](ctx context.Context, fn func(progress func()) (T, error)) (zero T, _ error) {
 	if err := ctx.Err(); err != nil {
 		return zero, err
 	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stall := time.AfterFunc(stallTimeout, func() { cancel(os.ErrDeadlineExceeded) })
+	defer stall.Stop()
 	var result T
 	done := make(chan error)
 	go func() {
 		var err error
-		result, err = fn()
+		result, err = fn(func() { stall.Reset(stallTimeout) })
 		select {
 		case done <- err:
 		case <-ctx.Done():
@@ -40,7 +59,7 @@ func interruptible[T any](ctx context.Context, fn func() (T, error)) (zero T, _ 
 	case err := <-done:
 		return result, describe(err)
 	case <-ctx.Done():
-		return zero, describe(ctx.Err())
+		return zero, describe(context.Cause(ctx))
 	}
 }
 
@@ -58,7 +77,7 @@ func describe(err error) error {
 func (d directory) path(name string) string { return filepath.Join(string(d), name) }
 
 func (d directory) Put(ctx context.Context, o bucket.Object, content io.Reader) error {
-	_, err := interruptible(ctx, func() (any, error) { return nil, d.put(o, content) })
+	_, err := interruptible(ctx, func(progress func()) (any, error) { return nil, d.put(o, progressReader{content, progress}) })
 	return err
 }
 
@@ -92,24 +111,23 @@ func (d directory) makeFolder(name string) error {
 }
 
 func (d directory) Open(ctx context.Context, name string) (io.ReadCloser, error) {
-	f, err := interruptible(ctx, func() (*os.File, error) { return os.Open(d.path(name)) })
+	f, err := interruptible(ctx, func(func()) (*os.File, error) { return os.Open(d.path(name)) })
 	if err != nil {
 		return nil, err
 	}
 	r, w := io.Pipe() // makes the reads interruptible
-	stop := context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
 	go func() {
-		defer stop()
 		defer f.Close()
-		_, err := io.Copy(w, f)
-		w.CloseWithError(describe(err))
+		_, err := interruptible(ctx, func(progress func()) (int64, error) { return io.Copy(w, progressReader{f, progress}) })
+		w.CloseWithError(err)
 	}()
 	return r, nil
 }
 
 func (d directory) List(ctx context.Context) ([]string, error) {
-	return interruptible(ctx, func() (names []string, _ error) {
+	return interruptible(ctx, func(progress func()) (names []string, _ error) {
 		err := fs.WalkDir(os.DirFS(string(d)), ".", func(name string, e fs.DirEntry, err error) error {
+			progress()
 			if err == nil && !e.IsDir() {
 				names = append(names, name)
 			}
@@ -124,7 +142,7 @@ func (d directory) List(ctx context.Context) ([]string, error) {
 }
 
 func (d directory) Delete(ctx context.Context, name string) error {
-	_, err := interruptible(ctx, func() (any, error) { return nil, os.Remove(d.path(name)) })
+	_, err := interruptible(ctx, func(func()) (any, error) { return nil, os.Remove(d.path(name)) })
 	if errors.Is(err, errs.NotFound) {
 		return nil
 	}

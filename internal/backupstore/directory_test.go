@@ -7,6 +7,7 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -36,4 +37,22 @@ func TestBlockedDirectoryIsInterrupted(t *testing.T) {
 	if _, err := io.ReadAll(r); !errors.Is(err, context.Canceled) {
 		t.Errorf("a blocked read: got %v", err)
 	}
+}
+
+func TestOnlyAStalledOperationTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for pause, want := range map[time.Duration]error{0: nil, stallTimeout - 1: nil, stallTimeout + 1: os.ErrDeadlineExceeded} {
+			_, err := interruptible(t.Context(), func(progress func()) (bool, error) {
+				for range 3 {
+					time.Sleep(pause)
+					progress()
+				}
+				return true, nil
+			})
+			if !errors.Is(err, want) {
+				t.Errorf("with pauses of %s: got %v, want %v", pause, err, want)
+			}
+			time.Sleep(3 * pause)
+		}
+	})
 }

@@ -6,7 +6,7 @@
 //	<cluster>-<ID>/artifacts/<SHA-256>       shared by the backups in the folder
 //
 // A folder has the layout that `runink cluster snapshot --with-artifacts` writes. A file appears under its name only
-// when it is complete and has the expected hash.
+// when it is complete and has the expected hash. The list is written last, and shows that the state was verified.
 package backupstore
 
 import (
@@ -25,6 +25,7 @@ import (
 // Parts of the names in a folder.
 const (
 	StateSuffix     = ".barn"
+	ListSuffix      = ".artifacts"
 	ArtifactsPrefix = "artifacts/"
 )
 
@@ -33,7 +34,8 @@ func ArtifactName(digest string) string {
 	return ArtifactsPrefix + strings.TrimPrefix(digest, "sha256:")
 }
 
-// Store is a tree of files. Its methods are safe for concurrent use, and return when their context ends.
+// Store is a tree of files. Its methods are safe for concurrent use, and return when their context ends or the
+// store has stalled for minutes.
 type Store interface {
 	// Put stores nothing unless content has the size and the hash in o.
 	Put(ctx context.Context, o bucket.Object, content io.Reader) error

@@ -14,10 +14,31 @@ import (
 
 // Checks implements service.Checker.
 func (s *server) Checks() []service.Check {
-	return []service.Check{{Name: "backups", Run: func(_ context.Context, v barn.View) ([]*v1.HealthProblem, error) {
-		st, err := readState(v)
-		return st.problems(time.Now()), err
-	}}}
+	return []service.Check{
+		{Name: "backups", Run: checkHistory},
+		{Name: "backups", Scope: service.OnEachReplica, Run: s.checkShared},
+	}
+}
+
+func checkHistory(_ context.Context, v barn.View) ([]*v1.HealthProblem, error) {
+	st, err := readState(v)
+	return st.problems(time.Now()), err
+}
+
+// checkShared finds a directory that only the leader has, whose backups would be lost with that machine.
+func (s *server) checkShared(ctx context.Context, v barn.View) ([]*v1.HealthProblem, error) {
+	const timeout = 3 * time.Second
+	st, err := readState(v)
+	if err != nil || !st.isOn() || st.Location.Dir == "" || len(st.Backups) == 0 {
+		return nil, err
+	}
+	if err = s.stat(ctx, st.uriOf(st.newest()), timeout); err == nil {
+		return nil, nil
+	}
+	return []*v1.HealthProblem{{
+		Severity: health.Warning, Node: s.h.Node, Subject: "directory", Reason: s.h.Node + " cannot see the newest backup: " + err.Error(),
+		Advice: hintOf(err) + "; then take another backup", Command: nowCommand,
+	}}, nil
 }
 
 // minOverdue allows a backup to take longer than a short interval.
@@ -45,8 +66,8 @@ func (st *state) problems(now time.Time) (problems []*v1.HealthProblem) {
 	}
 	if last.Lost > 0 {
 		problems = append(problems, &v1.HealthProblem{
-			Severity: health.Warning, Subject: "incomplete", Reason: fmt.Sprintf("the newest backup lacks %d artifacts, which the cluster had lost", last.Lost),
-			Advice: "repair the lost artifacts, and take another backup", Command: nowCommand,
+			Severity: health.Warning, Subject: "incomplete", Reason: fmt.Sprintf("the newest backup lacks %d artifacts, which the leader could not read", last.Lost),
+			Advice: "repair the artifacts or their store, and take another backup", Command: nowCommand,
 		})
 	}
 	return problems

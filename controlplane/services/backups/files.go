@@ -9,7 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
+	"time"
 
 	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/bucket"
@@ -20,7 +22,6 @@ const (
 	markerName = "runink-backups"
 	probeName  = "runink-backups-probe"
 	markerText = "Runink clusters keep their backups in the folders next to this file.\n"
-	listSuffix = ".artifacts"
 )
 
 // hintOf adapts the hints of package bucket, which are about the artifact store.
@@ -60,6 +61,30 @@ func readBack(ctx context.Context, store backupstore.Store, name, wantHash strin
 	return loadErr
 }
 
+// stat checks that a path exists. All callers share one system call, because each would block a thread while NFS is down.
+func (s *server) stat(ctx context.Context, path string, timeout time.Duration) (err error) {
+	select {
+	case result := <-s.stats.DoChan(path, func() (any, error) { return os.Stat(path) }):
+		err = result.Err
+	case <-time.After(timeout):
+		err = fmt.Errorf("stat %s: %w", path, os.ErrDeadlineExceeded)
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil {
+		return errs.E(errs.Unavailable, "open backup store", "%w", err).WithHint("mount the same directory on every control node")
+	}
+	return nil
+}
+
+// checkDirectory fails if the store is a directory that is missing or does not respond.
+func (s *server) checkDirectory(ctx context.Context, l backupstore.Location) error {
+	if l.Dir == "" {
+		return nil
+	}
+	return s.stat(ctx, l.Dir, probeTimeout)
+}
+
 // probe tests a store, and marks it.
 func probe(ctx context.Context, root backupstore.Store) error {
 	if err := putText(ctx, root, probeName, markerText); err != nil {
@@ -85,7 +110,7 @@ func checkMarker(ctx context.Context, root backupstore.Store) error {
 
 // readList adds the names of a backup's artifacts to names. After an error, the added names are unreliable.
 func readList(ctx context.Context, folder backupstore.Store, b backup, names map[string]bool) error {
-	return readBack(ctx, folder, b.Name+listSuffix, b.ListHash, func(r io.Reader) error {
+	return readBack(ctx, folder, b.Name+backupstore.ListSuffix, b.ListHash, func(r io.Reader) error {
 		lines := bufio.NewScanner(r)
 		for lines.Scan() {
 			names[lines.Text()] = true

@@ -5,8 +5,10 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/runink/runink/controlplane/artifacts"
@@ -66,6 +68,8 @@ type round struct {
 	view    barn.View
 	cluster identity.Cluster
 	keys    bucket.Keys
+
+	failedReadTime atomic.Int64 // nanoseconds spent on artifacts that were unavailable
 }
 
 func (r *round) store(folder string) backupstore.Store {
@@ -137,7 +141,7 @@ func (r *round) work(ctx context.Context) error {
 	if err := r.replaceLost(ctx); err != nil {
 		r.h.Log.Warn("cannot replace lost artifacts from the backups", "err", err)
 	}
-	if !r.isDue(r.cluster) {
+	if !r.isDue(r.cluster) && !r.hasAwaitedArtifact(ctx) {
 		return nil
 	}
 	if err := cmp.Or(r.allowed(r.view), r.h.Barn.VerifyState(ctx)); errors.Is(err, errs.Unavailable) {
@@ -147,6 +151,20 @@ func (r *round) work(ctx context.Context) error {
 		return err
 	}
 	return r.backUp(ctx)
+}
+
+// hasAwaitedArtifact reports whether an incomplete backup is worth repeating. Blind retries would displace older backups.
+func (r *round) hasAwaitedArtifact(ctx context.Context) bool {
+	digest := r.newest().Awaited
+	if digest == "" {
+		return false
+	}
+	content, _, err := r.h.Blobs.Read(ctx, digest, 0, false)
+	if err == nil {
+		defer content.Close()
+		_, err = io.Copy(io.Discard, content)
+	}
+	return err == nil
 }
 
 func (r *round) replaceLost(ctx context.Context) error {

@@ -6,25 +6,29 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/internal/backupstore"
 )
 
 // ownFile matches the names that backups write, and those of their unfinished files in a directory.
 var ownFile = regexp.MustCompile(`^(\.?\d{8}-\d{8}-\d{6}-\d+\.(barn|artifacts)|artifacts/\.?[0-9a-f]{64})(\.tmp-\d+)?$`)
 
-// prune deletes the files that no recorded backup needs. files was listed before this leader recorded its backup, so
-// it includes nothing that a later leader has written. It is sorted, so states are deleted before their artifacts.
-func (r *round) prune(ctx context.Context, files []string) error {
+// prune deletes the files that neither a recorded backup nor a backup of blobs needs. Leadership is confirmed after
+// files was listed, so files has nothing from a later leader. It is sorted, so states are deleted before artifacts.
+func (r *round) prune(ctx context.Context, files []string, blobs []artifacts.Blob) error {
 	st, err := r.currentState(ctx)
 	if err != nil || st.Folder != r.Folder {
 		return err
 	}
 	folder := r.store(r.Folder)
 	needed := map[string]bool{}
+	for _, blob := range blobs {
+		needed[backupstore.ArtifactName(blob.Digest)] = true
+	}
 	var listErr error
 	for _, b := range st.Backups {
 		needed[b.Name+backupstore.StateSuffix] = true
-		needed[b.Name+listSuffix] = true
+		needed[b.Name+backupstore.ListSuffix] = true
 		listErr = cmp.Or(listErr, readList(ctx, folder, b, needed))
 	}
 	for _, name := range files {

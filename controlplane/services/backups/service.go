@@ -1,8 +1,8 @@
 // Package backups implements BackupService. The leader writes backups of the state and of the artifacts to a store,
 // and replaces lost artifacts from there.
 //
-// A backup is recorded only after it has been read back and loaded. Files are deleted only after a newer backup has
-// been recorded, and only in the cluster's own folder. Secrets stay sealed, and their key never reaches the store.
+// A backup is recorded only after it has been read back and loaded. Files are deleted only if no recorded backup
+// needs them, and only in the cluster's own folder. Secrets stay sealed, and their key never reaches the store.
 package backups
 
 import (
@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"golang.org/x/sync/singleflight"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -60,6 +61,7 @@ type server struct {
 	h       *service.Host
 	allowed func(barn.View) error
 	client  bucket.Client
+	stats   singleflight.Group // by path
 }
 
 // Set implements BackupService.
@@ -103,7 +105,10 @@ func (s *server) checkSettings(ctx context.Context, req *v1.SetBackupsRequest) (
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	if err := probe(ctx, location.Store(keys, &s.client)); err != nil {
+	if err = s.checkDirectory(ctx, location); err == nil {
+		err = probe(ctx, location.Store(keys, &s.client))
+	}
+	if err != nil {
 		// Do not return Unavailable, because clients would retry the request.
 		return set, errs.E(errs.Invalid, opSet, "nothing was changed: %s", err.Error()).WithHint("%s", hintOf(err))
 	}

@@ -31,7 +31,7 @@ type s3Cluster struct {
 	request *v1.SetBackupsRequest
 	objects string // the directory of the artifact store
 	copies  atomic.Int32
-	fault   atomic.Value // "full", or a part of the names whose reads return wrong content
+	fault   atomic.Value // "full", an "outage" of the artifact store, or a part of the names whose reads return wrong content
 }
 
 func newS3Cluster(t *testing.T) *s3Cluster {
@@ -52,6 +52,9 @@ func newS3Cluster(t *testing.T) *s3Cluster {
 
 func (c *s3Cluster) intercept(w http.ResponseWriter, r *http.Request) bool {
 	switch fault, _ := c.fault.Load().(string); {
+	case fault == "outage" && strings.HasPrefix(r.URL.Path, "/site/blobs/"):
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return true
 	case !strings.HasPrefix(r.URL.Path, "/site/backups/"):
 	case fault == "full":
 		return servers.DiskFull(w, r)
@@ -108,7 +111,7 @@ func TestBackupsInS3(t *testing.T) {
 	for _, bad := range []*v1.SetBackupsRequest{
 		{},
 		{Uri: "relative"},
-		{Uri: t.TempDir() + "/not/mounted"},
+		{Uri: t.TempDir() + "/misspelt"},
 		{Uri: t.TempDir(), Keep: -1},
 		{Uri: t.TempDir(), Every: durationpb.New(time.Second)},
 		{Uri: t.TempDir(), Region: "eu"},
@@ -131,11 +134,13 @@ func TestBackupsInS3(t *testing.T) {
 		t.Errorf("an unchanged artifact was copied %d times", n)
 	}
 	for _, fault := range []string{"full", ".barn", ".artifacts", "/artifacts/"} {
-		c.awaitFiles(folder+"/*.barn", 2)
 		c.upload(fault)
 		c.fault.Store(fault)
 		if st := c.backUp(); st.Problem == "" || !proto.Equal(st.Backups[0], good.Backups[0]) {
 			t.Errorf("with the fault %q, the status is %v", fault, st)
+		}
+		if files, err := filepath.Glob(folder + "/0*"); err != nil || len(files) > 2*(len(good.Backups)+1) {
+			t.Errorf("the files of failed attempts pile up: %v, %v", files, err)
 		}
 	}
 	c.fault.Store("")
@@ -149,6 +154,12 @@ func TestBackupsInS3(t *testing.T) {
 	}
 	c.awaitFiles(folder+"/*.artifacts", 2)
 	c.awaitFiles(folder+"/notes.txt", 1)
+
+	c.fault.Store("/artifacts/")
+	c.upload("never saved")
+	c.request.Keep = 1
+	c.must(c.set(c.request))
+	c.awaitFiles(folder+"/*.barn", 1)
 }
 
 //test:covers controlplane/artifacts
@@ -178,6 +189,16 @@ func TestDamagedObjectsAreFoundAndReplaced(t *testing.T) {
 	c.must(c.set(c.request))
 	c.awaitLost(bundle, false)
 	c.must(inprocess.ErrOf(c.Download(bundle)))
+}
+
+func TestStateIsSavedWithoutTheArtifactStore(t *testing.T) {
+	c := newS3Cluster(t)
+	c.Submit(inprocess.SlicesPlan(1, plan.Requires{MilliCPU: 100}, plan.Affinity{}))
+	c.fault.Store("outage")
+	c.must(c.set(c.request))
+	if st := c.backUp(); st.Problem != "" || st.Backups[0].LostArtifacts == 0 {
+		t.Errorf("the status is %v", st)
+	}
 }
 
 func (c *s3Cluster) awaitLost(digest string, want bool) {

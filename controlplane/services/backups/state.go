@@ -39,10 +39,11 @@ type state struct {
 	// leader has chosen it. FormerFolder is that of the cluster from which this one was recovered.
 	Folder       string `json:"folder,omitempty"`
 	FormerFolder string `json:"former_folder,omitempty"`
+	Abandoned    bool   `json:"abandoned,omitempty"` // a folder that is no longer pruned may still have backups
 
 	Backups   []backup  `json:"backups,omitempty"` // oldest first
 	Requests  uint64    `json:"requests"`          // counts the events that call for a backup at once
-	Requested time.Time `json:"requested"`         // the time of the latest one
+	Requested time.Time `json:"requested"`         // when the first backup in the folder became due
 	Failure   *failure  `json:"failure,omitempty"` // of the latest attempt
 }
 
@@ -54,6 +55,8 @@ type backup struct {
 	Artifacts int       `json:"artifacts"`
 	Lost      int       `json:"lost,omitempty"`
 	ListHash  string    `json:"list_sha256"`
+	// Awaited is one of the Lost artifacts that was only unavailable. When it returns, another backup is due.
+	Awaited string `json:"awaited,omitempty"`
 
 	Sequence   uint64 `json:"sequence"`
 	Requests   uint64 `json:"requests"` // state.Requests when the backup began
@@ -93,9 +96,8 @@ func (st *state) isDue(c identity.Cluster) bool {
 	return st.isRequested(c) || time.Since(st.newest().Time).Abs() >= st.Every
 }
 
-func (st *state) request(now time.Time) {
+func (st *state) request() {
 	st.Requests++
-	st.Requested = now
 	st.Failure = nil
 }
 
@@ -127,7 +129,10 @@ type setPayload struct {
 }
 
 func applySet(tx *barn.Tx, m barn.Meta, st *state, p setPayload) error {
-	st.request(m.Time)
+	st.request()
+	if !st.isOn() {
+		st.Requested = m.Time
+	}
 	if p.Every == 0 { // The list is kept, so that retention continues if the same store is set again.
 		tx.Audit(map[string]string{"store": off})
 		st.Every = 0
@@ -136,17 +141,18 @@ func applySet(tx *barn.Tx, m barn.Meta, st *state, p setPayload) error {
 	}
 	tx.Audit(map[string]string{"store": p.Location.String(), "endpoint": p.Location.Bucket.Endpoint, "every": p.Every.String(), "keep": strconv.Itoa(p.Keep)})
 	if p.Location.String() != st.Location.String() {
-		*st = state{Requests: st.Requests, Requested: st.Requested}
+		*st = state{Requests: st.Requests, Requested: m.Time, Abandoned: st.Abandoned || st.Folder != ""}
 	}
 	st.settings = p.settings
+	st.Backups = retained(st.Backups, st.Keep) // A lower limit must free a store that is too full for another backup.
 	return cmp.Or(identity.CheckSealingKey(tx, p.Keys.Box), secrets.Attach(tx, m, p.Keys))
 }
 
-func applyStart(_ *barn.Tx, m barn.Meta, st *state, _ struct{}) error {
+func applyStart(_ *barn.Tx, _ barn.Meta, st *state, _ struct{}) error {
 	if !st.isOn() {
 		return errs.E(errs.Conflict, "start backup", "automatic backups are off").WithHint("name a store with `%s`", setCommand)
 	}
-	st.request(m.Time)
+	st.request()
 	return nil
 }
 
@@ -203,7 +209,7 @@ func leaveFolder(tx *barn.Tx) error {
 	if err != nil || st.Folder == "" {
 		return err
 	}
-	return states.Put(tx, "", state{settings: st.settings, FormerFolder: st.Folder, Requests: st.Requests + 1})
+	return states.Put(tx, "", state{settings: st.settings, FormerFolder: st.Folder, Abandoned: true, Requests: st.Requests + 1})
 }
 
 // keepState preserves the settings and the list of backups during a restore, which does not change the store.
@@ -216,15 +222,15 @@ func keepState(restored *barn.Tx, current barn.View) {
 func Retention(r barn.Reader) (string, error) {
 	st, err := readState(r)
 	switch {
-	case err != nil || st.Folder+st.FormerFolder == "":
+	case err != nil || st.Folder == "" && !st.Abandoned:
 		return "", err
 	case !st.isOn():
 		return "they are off, and the existing ones keep the data until an operator deletes them", nil
 	}
 	expiry := time.Now().Add(time.Duration(st.Keep) * st.Every).UTC().Format(time.DateOnly)
 	text := fmt.Sprintf("the existing ones keep the data until %d newer ones have replaced them, which is expected by %s", st.Keep, expiry)
-	if st.FormerFolder != "" {
-		text += "; those from before the cluster's recovery keep it until an operator deletes them"
+	if st.Abandoned {
+		text += "; those from before a recovery or a change of the store keep it until an operator deletes them"
 	}
 	return text, nil
 }

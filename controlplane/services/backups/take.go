@@ -27,10 +27,21 @@ import (
 const (
 	nameTimeFormat   = "20060102-150405"
 	concurrentCopies = 4
+	// maxFailedReadTime limits how long the timeouts of unavailable artifacts delay the backup of the state.
+	maxFailedReadTime = 10 * time.Minute
 )
 
-// backUp writes the state last, so that a restore that finds the state also finds its artifacts.
+// The reasons for which a backup lacks an artifact.
+var (
+	errLost        = errors.New("the artifact has no intact copy")
+	errUnavailable = errors.New("the artifact is unavailable")
+)
+
+// backUp writes the artifacts, the state and the list in this order, so that a backup with a list is verified.
 func (r *round) backUp(ctx context.Context) error {
+	if err := r.checkDirectory(ctx, r.Location); err != nil {
+		return err
+	}
 	if err := checkMarker(ctx, r.store("")); err != nil {
 		return err
 	}
@@ -38,14 +49,25 @@ func (r *round) backUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	blobs, err := artifacts.BlobsToBackUp(r.view)
+	if err != nil {
+		return err
+	}
+	if err := r.prune(ctx, files, blobs); err != nil {
+		r.h.Log.Warn("cannot delete the files of failed and expired backups", "err", err)
+	}
 	now := time.Now().UTC()
 	b := backup{Time: now, Sequence: r.newest().Sequence + 1, Requests: r.Requests, KEK: r.cluster.KEK, Generation: r.cluster.Generation}
 	// The sequence comes first, because clocks can go back. The term keeps a deposed leader from using the same name.
 	b.Name = fmt.Sprintf("%08d-%s-%d", b.Sequence, now.Format(nameTimeFormat), r.h.Barn.Stats().Term)
-	if err := r.saveArtifacts(ctx, &b, files); err != nil {
+	list, err := r.saveArtifacts(ctx, &b, files, blobs)
+	if err != nil {
 		return err
 	}
 	if b.Size, err = r.saveState(ctx, b.Name+backupstore.StateSuffix); err != nil {
+		return err
+	}
+	if err := putText(ctx, r.store(r.Folder), b.Name+backupstore.ListSuffix, list); err != nil {
 		return err
 	}
 	done := donePayload{Folder: r.Folder, Backup: b}
@@ -57,26 +79,22 @@ func (r *round) backUp(ctx context.Context) error {
 	if err := r.h.ProposeAs(ctx, service.ClusterPrincipal, cmdDone, done, "", nil); err != nil {
 		return err
 	}
-	return errs.Wrap("delete old backups", r.prune(ctx, files))
+	return errs.Wrap("delete old backups", r.prune(ctx, files, nil))
 }
 
-// saveArtifacts copies the artifacts that are not among the folder's files, and writes the backup's list.
-func (r *round) saveArtifacts(ctx context.Context, b *backup, files []string) error {
-	blobs, err := artifacts.BlobsToBackUp(r.view)
-	if err != nil {
-		return err
-	}
+// saveArtifacts copies the artifacts that are not among the folder's files, and returns the backup's list.
+func (r *round) saveArtifacts(ctx context.Context, b *backup, files []string, blobs []artifacts.Blob) (string, error) {
 	verified := map[string]bool{}
 	if len(r.Backups) > 0 {
 		if err := readList(ctx, r.store(r.Folder), r.newest(), verified); isDamage(err) {
 			clear(verified)
 		} else if err != nil {
-			return err
+			return "", err
 		}
 	}
 	// Each backup verifies another sixteenth of the unchanged artifacts again.
 	sample := fmt.Sprintf("%s%x", backupstore.ArtifactsPrefix, b.Sequence%16)
-	lost := make([]bool, len(blobs))
+	lacking := make([]error, len(blobs))
 	g, copyCtx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentCopies)
 	for i, blob := range blobs {
@@ -85,61 +103,85 @@ func (r *round) saveArtifacts(ctx context.Context, b *backup, files []string) er
 		if exists && verified[name] && !strings.HasPrefix(name, sample) {
 			continue
 		}
-		g.Go(func() (err error) {
-			lost[i], err = r.saveArtifact(copyCtx, blob, exists)
+		g.Go(func() error {
+			err := r.saveArtifact(copyCtx, blob, exists)
+			if errors.Is(err, errLost) || errors.Is(err, errUnavailable) {
+				lacking[i] = err
+				return nil
+			}
 			return err
 		})
 	}
 	if err := g.Wait(); err != nil {
-		return err
+		return "", err
 	}
 	var list strings.Builder
 	for i, blob := range blobs {
-		if !lost[i] {
+		if lacking[i] == nil {
 			list.WriteString(backupstore.ArtifactName(blob.Digest) + "\n")
 		} else if len(artifacts.Referrers(r.view, blob.Digest)) > 0 {
 			b.Lost++
+			if errors.Is(lacking[i], errUnavailable) {
+				b.Awaited = blob.Digest
+			}
 		}
 	}
 	b.Artifacts = len(blobs)
 	b.ListHash = hashOf(list.String())
-	return putText(ctx, r.store(r.Folder), b.Name+listSuffix, list.String())
+	return list.String(), nil
 }
 
-// saveArtifact ensures that the folder has an intact copy of a blob, unless no such copy exists anywhere.
-func (r *round) saveArtifact(ctx context.Context, blob artifacts.Blob, exists bool) (lost bool, _ error) {
+// saveArtifact ensures that the folder has an intact copy of a blob.
+//
+// Errors: errLost; errUnavailable; those of the store.
+func (r *round) saveArtifact(ctx context.Context, blob artifacts.Blob, exists bool) error {
 	if err := ctx.Err(); err != nil {
-		return false, err
+		return err
 	}
 	folder := r.store(r.Folder)
 	name := backupstore.ArtifactName(blob.Digest)
 	o := bucket.Object{Name: name, Size: blob.Size, SHA256: path.Base(name)}
 	if exists {
 		if err := readBack(ctx, folder, name, o.SHA256, nil); !isDamage(err) {
-			return false, err
+			return err
 		}
 		r.h.Log.Warn("an artifact in the backup store is damaged; copying it again", "digest", blob.Digest)
 	}
-	copyBlob := func() error {
-		content, _, err := r.h.Blobs.Read(ctx, blob.Digest, 0, false)
-		if err != nil {
-			return err
+	err := r.copyBlob(ctx, blob, o)
+	if errors.Is(err, errLost) {
+		if err := r.replace(ctx, blob); err != nil {
+			r.h.Log.Warn("cannot replace a lost artifact from the backups", "digest", blob.Digest, "err", err)
+			return errLost
 		}
-		defer content.Close()
-		return folder.Put(ctx, o, content)
-	}
-	err := copyBlob()
-	if isDamage(err) {
-		if err = r.replace(ctx, blob); isDamage(err) {
-			return true, nil
-		} else if err == nil {
-			err = copyBlob()
-		}
+		err = r.copyBlob(ctx, blob, o)
 	}
 	if err != nil {
-		return false, err
+		return err
 	}
-	return false, readBack(ctx, folder, name, o.SHA256, nil)
+	return readBack(ctx, folder, name, o.SHA256, nil)
+}
+
+// copyBlob tells a failure to read the blob, which must not prevent the backup, from a failure of the store.
+func (r *round) copyBlob(ctx context.Context, blob artifacts.Blob, o bucket.Object) error {
+	if time.Duration(r.failedReadTime.Load()) > maxFailedReadTime {
+		return errUnavailable
+	}
+	began := time.Now()
+	content, _, readErr := r.h.Blobs.Read(ctx, blob.Digest, 0, false)
+	if readErr == nil {
+		defer content.Close()
+		source := bucket.Check(content, o.Size, o.SHA256)
+		err := r.store(r.Folder).Put(ctx, o, source)
+		if readErr = source.Err(); readErr == nil {
+			return err
+		}
+	}
+	if isDamage(readErr) {
+		return errLost
+	}
+	r.h.Log.Warn("cannot read an artifact for the backup", "digest", blob.Digest, "err", readErr)
+	r.failedReadTime.Add(int64(time.Since(began)))
+	return errUnavailable
 }
 
 // saveState encodes the state twice, first for its hash. A temporary file would prevent backups of a full disk.
@@ -156,10 +198,7 @@ func (r *round) saveState(ctx context.Context, name string) (size int64, _ error
 	if err := r.streamState(ctx, func(content io.Reader) error { return folder.Put(ctx, o, content) }); err != nil {
 		return 0, err
 	}
-	if err := readBack(ctx, folder, name, o.SHA256, r.loadState); err != nil {
-		return 0, errors.Join(err, folder.Delete(ctx, name)) // A restore would choose this file, which is the newest.
-	}
-	return size, nil
+	return size, readBack(ctx, folder, name, o.SHA256, r.loadState)
 }
 
 func (r *round) streamState(ctx context.Context, consume func(io.Reader) error) error {

@@ -25,15 +25,27 @@ func Find(ctx context.Context, a backupstore.Access) (*File, error) {
 		return nil, err
 	}
 	client := &bucket.Client{}
-	if isFolder(location) {
-		names, err := location.Store(keys, client).List(ctx)
-		if err != nil {
-			return nil, storeError(err)
-		}
-		if location, err = newest(location, names); err != nil {
-			return nil, err
+	if !isFolder(location) {
+		return openAt(ctx, location, keys, client)
+	}
+	names, err := location.Store(keys, client).List(ctx)
+	if err != nil {
+		return nil, storeError(err)
+	}
+	name, err := newest(location, names)
+	if err != nil {
+		return nil, err
+	}
+	f, err := openAt(ctx, location.Join(name), keys, client)
+	if errors.Is(err, errs.Corrupt) {
+		if previous, findErr := newest(location, names[:slices.Index(names, name)]); findErr == nil {
+			return nil, errs.E(errs.Corrupt, "", "%w", err).WithHint("use the previous backup, %s", location.Join(previous))
 		}
 	}
+	return f, err
+}
+
+func openAt(ctx context.Context, location backupstore.Location, keys bucket.Keys, client *bucket.Client) (*File, error) {
 	if location.Dir != "" {
 		return Open(location.Dir)
 	}
@@ -59,22 +71,27 @@ func isFolder(l backupstore.Location) bool {
 
 var automaticName = regexp.MustCompile(`^\d{8}-\d{8}-\d{6}-\d+\.barn$`)
 
-// newest does not choose between folders, because the latest backup may be that of a copy of the cluster.
-func newest(l backupstore.Location, names []string) (backupstore.Location, error) {
+// newest prefers verified backups. It does not choose between folders, because the latest
+// backup may be that of a copy of the cluster.
+func newest(l backupstore.Location, names []string) (string, error) {
 	const op = "find backup"
+	isVerified := func(name string) bool {
+		_, hasList := slices.BinarySearch(names, strings.TrimSuffix(name, backupstore.StateSuffix)+backupstore.ListSuffix)
+		return hasList
+	}
 	byFolder := map[string]string{}
 	for _, name := range names {
-		if automaticName.MatchString(path.Base(name)) {
+		if automaticName.MatchString(path.Base(name)) && (isVerified(name) || !isVerified(byFolder[path.Dir(name)])) {
 			byFolder[path.Dir(name)] = name
 		}
 	}
 	switch found := slices.Sorted(maps.Values(byFolder)); len(found) {
 	case 0:
-		return l, errs.E(errs.NotFound, op, "%s has no automatic backups", l).WithHint("name a backup file, or the store that `runink cluster backups set` was given")
+		return "", errs.E(errs.NotFound, op, "%s has no automatic backups", l).WithHint("name a backup file, or the store that `runink cluster backups set` was given")
 	case 1:
-		return l.Join(found[0]), nil
+		return found[0], nil
 	default:
-		return l, errs.E(errs.Invalid, op, "%s has backups of several clusters, or from before and after a recovery", l).
+		return "", errs.E(errs.Invalid, op, "%s has backups of several clusters, or from before and after a recovery", l).
 			WithHint("append one of these, each the newest in its folder: /%s", strings.Join(found, ", /"))
 	}
 }

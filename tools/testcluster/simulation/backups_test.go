@@ -28,6 +28,7 @@ func (c *cluster) backupDir() string { return filepath.Join(c.dir, "backups") }
 
 // startBackups is `runink cluster backups set`.
 func (c *cluster) startBackups() {
+	c.must(os.MkdirAll(c.backupDir(), 0o700))
 	_, err := call(c.t.Context(), v1.NewBackupServiceClient(c.api).Set, &v1.SetBackupsRequest{Uri: c.backupDir(), Every: durationpb.New(time.Minute), Keep: keptBackups})
 	c.must(err)
 	c.awaitBackup()
@@ -70,12 +71,56 @@ func (w *workload) unmountBackups() {
 	w.event("the backup store is unmounted")
 	dir := w.backupDir()
 	w.must(errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
+	w.requestBackup()
+	time.Sleep(5 * time.Second)
 	f := w.awaitFinding("backups", doctor.Warning)
 	if f.Node == "" || f.Command != "runink cluster backups now" {
 		w.violation("doctor reports %+v", f)
 	}
 	w.must(errors.Join(os.Remove(dir), os.Rename(dir+".away", dir))) // fails if anything was written
 	w.requestBackup()
+}
+
+// hideBackup shows the control nodes what they see if the leader writes to a directory that is not shared.
+func (w *workload) hideBackup() {
+	w.requestBackup()
+	file := w.awaitBackup().Uri
+	w.event("%s disappears", file)
+	w.must(os.Remove(file))
+	findings := doctor.Cluster(w.t.Context(), w.api)
+	if !slices.ContainsFunc(findings, func(f doctor.Finding) bool { return f.Name == "backups" && f.Node != "" }) {
+		w.violation("doctor reports %+v", findings)
+	}
+	w.requestBackup()
+}
+
+// leaveUnverifiedBackup leaves the file of a leader that crashed before it could find the file damaged.
+func (w *workload) leaveUnverifiedBackup() {
+	folder := filepath.Dir(w.awaitBackup().Uri)
+	w.must(os.WriteFile(filepath.Join(folder, "99999999-20000101-000000-1.barn"), []byte("damaged"), 0o600))
+	f, err := backup.Find(w.t.Context(), backupstore.Access{URI: folder})
+	w.must(err)
+	w.must(f.Close())
+	w.requestBackup()
+}
+
+// strandBlob takes a backup while the only copy of a new blob is on a control node that is down.
+func (w *workload) strandBlob() {
+	digest, err := inprocess.Upload(w.t.Context(), w.api, herd, fmt.Append(nil, w.random.Int()))
+	w.must(err)
+	time.Sleep(time.Second)
+	holder := w.pickControl()
+	outage := w.switchOff(holder)
+	for _, n := range w.controls {
+		if n != holder {
+			w.damageBlobFile(n.blobFile(digest))
+		}
+	}
+	w.requestBackup()
+	saved := savedArtifact(w.awaitBackup(), digest)
+	outage.run()
+	w.awaitHealthy()
+	w.await("a backup of the blob", func(context.Context) error { return checkBlobFile(saved) })
 }
 
 // interruptBackup cuts a control node's power at about the time of a backup.
@@ -148,6 +193,7 @@ func TestBlobsAndBackupsUnderFaults(t *testing.T) {
 		c.startBackups()
 		for _, fault := range shuffled(c.random, []func(){
 			w.damageBlob, w.loseBlob, w.unmountBackups, w.interruptBackup, w.damageSavedArtifact, w.restoreAutomaticBackup, w.rotateKeyOfBackups,
+			w.hideBackup, w.leaveUnverifiedBackup, w.strandBlob,
 		}) {
 			_, err := w.submitRun(c.t.Context(), w.bundles[0], 1)
 			c.must(err)
