@@ -57,6 +57,21 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: 'runink_raft_has_leader{node="n1"}'
+        values: "1 0 1 0x10"
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: RuninkNoLeader
+      - eval_time: 4m
+        alertname: RuninkNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, node: n1}
+            exp_annotations:
+              summary: "control node n1 knows no leader"
+              next_step: "check that a majority of the control nodes run and reach each other"
+
+  - interval: 1m
+    input_series:
       - series: 'runink_raft_term{node="n1"}'
         values: "1+1x10"
     alert_rule_test:
@@ -91,6 +106,23 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: 'runink_disk_free_bytes{node="n1"}'
+        values: "16 14x20"
+      - series: 'runink_disk_size_bytes{node="n1"}'
+        values: "100x21"
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: RuninkDiskFillsUp
+      - eval_time: 11m
+        alertname: RuninkDiskFillsUp
+        exp_alerts:
+          - exp_labels: {severity: warning, node: n1}
+            exp_annotations:
+              summary: "less than 15% of the state disk of node n1 is free"
+              next_step: "enlarge the disk, or keep less with runink cluster retention"
+
+  - interval: 1m
+    input_series:
       - series: 'runink_certificate_expiry_timestamp_seconds{node="n1", certificate="node"}'
         values: "21700x10"
     alert_rule_test:
@@ -103,6 +135,23 @@ tests:
             exp_annotations:
               summary: "the certificate of node n1 expires in less than 6 hours"
               next_step: "runink doctor --node n1"
+
+  - interval: 1m
+    input_series:
+      - series: 'runink_certificate_expiry_timestamp_seconds{node="n1", certificate="authority"}'
+        values: "1209700x10"
+      - series: 'runink_certificate_expiry_timestamp_seconds{node="n1", certificate="node"}'
+        values: "86400x10"
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RuninkCertificateExpires
+      - eval_time: 2m
+        alertname: RuninkCertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, certificate: authority}
+            exp_annotations:
+              summary: "the authority certificate expires in less than 14 days"
+              next_step: "replace it; /ui/certificates shows the certificates"
 
   - interval: 1m
     input_series:
@@ -189,32 +238,15 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: 'runink_problem{node="n1", affected="n2", next_step="repair", severity="critical", check="nodes", subject="lost"}'
-        values: 1x11
       - series: 'runink_problem{node="n1", affected="n2", next_step="repair", severity="critical", check="nodes", subject="many lost"}'
         values: 1x11
       - series: 'runink_problem{node="n1", affected="n2", next_step="repair", severity="critical", check="node duties", subject="identity"}'
-        values: 1x11
-      - series: 'runink_problem{node="n1", affected="n2", next_step="repair", severity="critical", check="control plane", subject="leader"}'
-        values: 1x11
-      - series: 'runink_problem{node="n1", affected="n2", next_step="repair", severity="warning", check="disks"}'
-        values: 1x11
-      - series: 'runink_problem{node="n1", affected="n2", next_step="repair", severity="critical", subject="root", check="certificates"}'
         values: 1x11
       - series: 'runink_problem{node="n1", affected="n2", next_step="repair", severity="critical", check="backups", subject="age"}'
         values: 1x11
       - series: 'runink_problem{node="n3", affected="n2", next_step="repair", severity="critical", check="backups", subject="age"}'
         values: 1x11
-      - series: runink_health_has_leader
-        values: 1x11
-      - series: 'up{job="runink", node="n2"}'
-        values: 0x11
     alert_rule_test:
-      - eval_time: 11m
-        alertname: RuninkNodeLost
-        exp_alerts:
-          - exp_labels: {node: n2, next_step: repair, severity: critical, check: nodes, subject: lost}
-            exp_annotations: {summary: "node n2 does not answer", next_step: repair}
       - eval_time: 11m
         alertname: RuninkManyNodesLost
         exp_alerts:
@@ -225,21 +257,6 @@ tests:
         exp_alerts:
           - exp_labels: {node: n2, next_step: repair, severity: critical, check: node duties, subject: identity}
             exp_annotations: {summary: "two machines have the identity of node n2", next_step: repair}
-      - eval_time: 11m
-        alertname: RuninkNoLeader
-        exp_alerts:
-          - exp_labels: {node: n2, next_step: repair, severity: critical, check: control plane, subject: leader}
-            exp_annotations: {summary: "control node n2 knows no leader", next_step: repair}
-      - eval_time: 11m
-        alertname: RuninkDiskFillsUp
-        exp_alerts:
-          - exp_labels: {node: n2, next_step: repair, severity: warning, check: disks}
-            exp_annotations: {summary: "the state disk of node n2 is filling up", next_step: repair}
-      - eval_time: 11m
-        alertname: RuninkCertificateExpires
-        exp_alerts:
-          - exp_labels: {node: n2, next_step: repair, severity: critical, subject: root, check: certificates}
-            exp_annotations: {summary: "a certificate needs attention: root", next_step: repair}
       - eval_time: 11m
         alertname: RuninkProblem
         exp_alerts:

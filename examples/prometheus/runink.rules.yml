@@ -8,13 +8,6 @@ groups:
             label_replace(max by (check, severity, affected, subject, next_step) (runink_problem), "node", "$1", "affected", "(.*)")
           )
 
-      - alert: RuninkNodeLost
-        expr: runink:problem{check="nodes", subject="lost"}
-        for: 2m
-        annotations:
-          summary: "node {{ $labels.node }} does not answer"
-          next_step: "{{ $labels.next_step }}"
-
       - alert: RuninkManyNodesLost
         expr: runink:problem{check="nodes", subject="many lost"}
         annotations:
@@ -27,45 +20,19 @@ groups:
           summary: "two machines have the identity of node {{ $labels.node }}"
           next_step: "{{ $labels.next_step }}"
 
-      - alert: RuninkNoLeader
-        expr: runink:problem{check="control plane", subject="leader"}
-        for: 1m
-        annotations:
-          summary: "control node {{ $labels.node }} knows no leader"
-          next_step: "{{ $labels.next_step }}"
-
-      - alert: RuninkDiskFillsUp
-        expr: runink:problem{check="disks", subject!="disk latency"}
-        for: 10m
-        annotations:
-          summary: "the state disk of node {{ $labels.node }} is filling up"
-          next_step: "{{ $labels.next_step }}"
-
-      - alert: RuninkCertificateExpires
-        expr: runink:problem{check="certificates"}
-        annotations:
-          summary: "a certificate needs attention: {{ $labels.subject }}"
-          next_step: "{{ $labels.next_step }}"
-
       - alert: RuninkProblem
         expr: |
           runink:problem
-          unless runink:problem{check="nodes", subject="lost"}
           unless runink:problem{check="nodes", subject="many lost"}
           unless runink:problem{check="node duties", subject="identity"}
-          unless runink:problem{check="control plane", subject="leader"}
-          unless runink:problem{check="disks", subject!="disk latency"}
-          unless runink:problem{check="certificates"}
         for: 2m
         annotations:
           summary: "check {{ $labels.check }} reports a problem{{ with $labels.node }} on {{ . }}{{ end }}{{ with $labels.subject }} ({{ . }}){{ end }}"
           next_step: "{{ $labels.next_step }}"
 
-      # The remaining alerts need a history, or a view from outside the control plane.
-
-      # Without a leader's checks, only Prometheus can tell that a node is down.
+      # The remaining alerts use the metrics of each node, so they also work when the checks do not.
       - alert: RuninkNodeLost
-        expr: (up{job="runink"} == 0) unless on () (runink_health_has_leader == 1)
+        expr: up{job="runink"} == 0
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -99,6 +66,14 @@ groups:
           summary: "the server of control node {{ $labels.node }} does not answer"
           next_step: "runink cluster members"
 
+      - alert: RuninkNoLeader
+        expr: runink_raft_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "control node {{ $labels.node }} knows no leader"
+          next_step: "check that a majority of the control nodes run and reach each other"
+
       - alert: RuninkFrequentElections
         expr: max(changes(runink_raft_term[15m])) > 3
         labels: {severity: warning}
@@ -115,6 +90,14 @@ groups:
           summary: "control node {{ $labels.node }} is more than 2 minutes behind the leader"
           next_step: "runink doctor --node {{ $labels.node }}"
 
+      - alert: RuninkDiskFillsUp
+        expr: runink_disk_free_bytes / runink_disk_size_bytes < 0.15
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "less than 15% of the state disk of node {{ $labels.node }} is free"
+          next_step: "enlarge the disk, or keep less with runink cluster retention"
+
       # A node renews its certificate 8 hours before it expires.
       - alert: RuninkNodeCertificateNotRenewed
         expr: runink_certificate_expiry_timestamp_seconds{certificate="node"} - time() < 6 * 3600
@@ -122,6 +105,13 @@ groups:
         annotations:
           summary: "the certificate of node {{ $labels.node }} expires in less than 6 hours"
           next_step: "runink doctor --node {{ $labels.node }}"
+
+      - alert: RuninkCertificateExpires
+        expr: min by (certificate) (runink_certificate_expiry_timestamp_seconds{certificate!="node"}) - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "the {{ $labels.certificate }} certificate expires in less than 14 days"
+          next_step: "replace it; /ui/certificates shows the certificates"
 
       - alert: RuninkRunWaits
         expr: max by (herd) (runink_queue_wait_seconds) > 1800

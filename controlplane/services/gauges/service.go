@@ -88,12 +88,8 @@ func (s *server) Read(ctx context.Context, _ *v1.ReadGaugesRequest) (*v1.ReadGau
 
 // addProblems omits the reasons, because they contain times and sizes, and each change would start a new series.
 func (l *gaugeList) addProblems(report *v1.HealthReport) {
-	if report == nil {
-		return
-	}
-	l.add("health_has_leader", "1 if the health checks include those of the leader.", boolToFloat(report.Leader != ""), nil)
 	seen := map[string]bool{}
-	for _, p := range report.Problems {
+	for _, p := range report.GetProblems() {
 		if seen[health.ID(p)] {
 			continue // a duplicate series would fail the whole scrape
 		}

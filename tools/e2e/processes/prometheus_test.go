@@ -55,11 +55,7 @@ func shippedQueries(t *testing.T) (out []string) {
 	threshold := regexp.MustCompile(` [<=>]+ [0-9.*\s]+$`)
 	for _, g := range all.Groups {
 		for _, r := range g.Rules {
-			switch {
-			case strings.HasPrefix(r.Expr, "runink:problem{"): // has a series only while that problem exists
-			case strings.Contains(r.Expr, "runink_health_has_leader"):
-				out = append(out, `up{job="runink"}`, "runink_health_has_leader")
-			default:
+			if !strings.HasPrefix(r.Expr, "runink:problem{") { // has a series only while that problem exists
 				out = append(out, threshold.ReplaceAllString(r.Expr, ""))
 			}
 		}
