@@ -24,7 +24,10 @@ func (s *server) webUI(ctx context.Context, memory memoryListener) http.Handler 
 		context.AfterFunc(ctx, func() { cc.Close() })
 		l := s.httpLimits()
 		var pages *ui.Pages
-		if pages, err = ui.New(ui.Options{API: uiConn{cc, s}, Call: l.Call, Write: l.Write, Log: s.log, OnAuthenticated: markAuthenticated, Address: s.outsideAddress, FirstRows: s.firstRows()}); err == nil {
+		if pages, err = ui.New(ui.Options{
+			API: uiConn{cc, s}, Call: l.Call, Write: l.Write, Log: s.log, OnAuthenticated: markAuthenticated,
+			Address: s.outsideAddress, FirstRows: s.firstRows(), RecentHealth: s.host.Health.Recent,
+		}); err == nil {
 			return pages
 		}
 	}
@@ -36,6 +39,12 @@ func (s *server) webUI(ctx context.Context, memory memoryListener) http.Handler 
 func (s *server) firstRows() func(context.Context, string, firstrows.Request) (firstrows.Table, error) {
 	slot := make(chan struct{}, 1)
 	return func(ctx context.Context, digest string, req firstrows.Request) (_ firstrows.Table, err error) {
+		select {
+		case slot <- struct{}{}:
+			defer func() { <-slot }()
+		case <-ctx.Done():
+			return firstrows.Table{}, ctx.Err()
+		}
 		var f *os.File
 		if req.Content != nil {
 			f, err = firstrows.InMemory(req.Content)
@@ -46,12 +55,6 @@ func (s *server) firstRows() func(context.Context, string, firstrows.Request) (f
 			return firstrows.Table{}, err
 		}
 		defer f.Close()
-		select {
-		case slot <- struct{}{}:
-			defer func() { <-slot }()
-		case <-ctx.Done():
-			return firstrows.Table{}, ctx.Err()
-		}
 		return firstrows.Read(ctx, s.o.Engine, f, req)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
@@ -64,8 +65,9 @@ func (m *Manager) node(r barn.Reader, mem model.Member) (*apiv1.Node, error) {
 		Addresses: mem.Addresses, Prefix: mem.Prefix.String(), Labels: ns.AllLabels(mem.Name),
 		Capacity: ns.Allocatable().API(), Allocated: used.API(), BootId: ns.Boot, Fingerprint: mem.Fingerprint,
 		Joined: toTime(mem.Joined), LastChange: toTime(ns.Changed), ImageDigest: ns.Image, Version: ns.Version,
-		NotEnforced: ns.NotEnforced, Failing: ns.Failing, Revision: v.Rev, ClockAhead: m.clockAhead(mem.Name),
+		NotEnforced: ns.NotEnforced, Revision: v.Rev, ClockAhead: m.clockAhead(mem.Name),
 		Rollout: ns.Rollout.ID,
+		Failing: slices.DeleteFunc(slices.Clone(ns.Failing), func(entry string) bool { return entry == health.LowDisk }),
 	}
 	n.Program, _ = m.Program(mem.Name, ns.Boot)
 	if ns.BMC != "" {
@@ -87,6 +89,12 @@ func (m *Manager) node(r barn.Reader, mem model.Member) (*apiv1.Node, error) {
 		}
 	}
 	return n, nil
+}
+
+// HasLowDisk reports whether a node's state disk is filling up. Node.failing omits this, because nothing has failed.
+func HasLowDisk(r barn.Reader, node string) (bool, error) {
+	ns, _, err := barn.Get[model.NodeState](r, model.NodePrefix+node)
+	return slices.Contains(ns.Failing, health.LowDisk), err
 }
 
 // Alive reports whether a node has a session. It also returns true if the answer is not known yet. That is the case

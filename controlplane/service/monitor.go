@@ -24,6 +24,8 @@ const (
 	replicaTimeout = checkTimeout + time.Second
 	// recentWait is less than the time for which an agent waits for its server's metrics.
 	recentWait = time.Second
+	// recentAge is how long Recent reuses a result.
+	recentAge = 3 * time.Second
 )
 
 // Monitor runs the health checks of all services. It stores nothing in Barn, so it works without a leader and on full
@@ -136,7 +138,7 @@ func (h *Host) ProblemOf(what string, err error) *v1.HealthProblem {
 	}
 }
 
-// Recent is like Cluster, for callers that cannot wait for a silent control node. If the checks take more than a
+// Recent is like Cluster, for frequent callers that cannot wait. If the checks have just run, or take more than a
 // second, it returns their previous result. The result is shared, and is nil if there is none.
 func (m *Monitor) Recent(ctx context.Context) *v1.HealthReport {
 	ctx, cancel := context.WithTimeout(ctx, m.h.TimeScale.Apply(recentWait))
@@ -155,14 +157,18 @@ func (m *Monitor) Recent(ctx context.Context) *v1.HealthReport {
 
 // Run serves Recent until ctx ends.
 func (m *Monitor) Run(ctx context.Context) {
+	var checked time.Time
 	for {
 		select {
 		case done := <-m.refresh:
-			report, err := m.Cluster(ctx)
-			if err != nil {
-				m.h.Log.Debug("cannot check the cluster's health", "err", err)
+			if time.Since(checked) >= m.h.TimeScale.Apply(recentAge) {
+				report, err := m.Cluster(ctx)
+				if err != nil {
+					m.h.Log.Debug("cannot check the cluster's health", "err", err)
+				}
+				m.recent.Store(report)
+				checked = time.Now()
 			}
-			m.recent.Store(report)
 			close(done)
 		case <-ctx.Done():
 			return

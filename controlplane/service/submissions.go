@@ -23,7 +23,8 @@ const failureMemory = 15 * time.Minute
 type Failures struct {
 	Count       int
 	First, Last time.Time
-	Err         error // the last one
+	LongestGap  time.Duration // between two consecutive failures
+	Err         error         // the last one
 }
 
 // SubmissionLog remembers which kinds of submissions keep failing on this replica, so that a cause that no check knows
@@ -46,9 +47,9 @@ func (l *SubmissionLog) Record(kind Submission, err error) {
 	}
 	f := l.failing[kind]
 	if time.Since(f.Last) > failureMemory {
-		f = Failures{First: time.Now()}
+		f = Failures{First: time.Now(), Last: time.Now()}
 	}
-	l.failing[kind] = Failures{Count: f.Count + 1, First: f.First, Last: time.Now(), Err: err}
+	l.failing[kind] = Failures{Count: f.Count + 1, First: f.First, Last: time.Now(), LongestGap: max(f.LongestGap, time.Since(f.Last)), Err: err}
 }
 
 // Failing returns the current series of failures.

@@ -16,11 +16,17 @@ func IsDiskLow(free, size int64, wasLow bool) bool {
 	return free < size/100*15 || wasLow && free < size/100*20
 }
 
-const workerDisk = "worker"
+// LowDiskOf returns the problem of a node whose agent reports LowDisk.
+func LowDiskOf(node string) *v1.HealthProblem {
+	return &v1.HealthProblem{
+		Check: Disks, Severity: Warning, Node: node, Subject: "worker", Reason: "the state disk is filling up on " + node,
+		Advice: "enlarge the disk, or stop placing work on the node", Command: "runink node drain " + node + " --reason disk",
+	}
+}
 
 // IsOfNode reports whether a problem is of a kind that OfNode finds.
 func IsOfNode(p *v1.HealthProblem) bool {
-	return p.Check == Nodes && p.Node != "" || p.Check == Duties || p.Check == Clocks || p.Check == Disks && p.Subject == workerDisk
+	return p.Check == Nodes && p.Node != "" || p.Check == Duties || p.Check == Clocks
 }
 
 // OfNode returns the problems that a node's record shows.
@@ -80,13 +86,10 @@ func stateProblem(n *v1.Node) *v1.HealthProblem {
 }
 
 func dutyProblem(node, entry string) *v1.HealthProblem {
-	duty, reason, _ := strings.Cut(entry, ": ")
-	if entry == LowDisk {
-		return &v1.HealthProblem{
-			Check: Disks, Severity: Warning, Node: node, Subject: workerDisk, Reason: reason + " on " + node,
-			Advice: "enlarge the disk, or stop placing work on the node", Command: "runink node drain " + node + " --reason disk",
-		}
+	if entry == LowDisk { // A leader of release 0.4 passes the entry on.
+		return LowDiskOf(node)
 	}
+	duty, _, _ := strings.Cut(entry, ": ")
 	return &v1.HealthProblem{
 		Check: Duties, Severity: Warning, Node: node, Subject: duty, Reason: node + ": " + entry,
 		Advice: "the rest of the node is working; its console and its log have instructions", Command: "runink node support " + node,

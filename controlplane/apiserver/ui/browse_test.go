@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -324,9 +325,12 @@ func TestOperatorPages(t *testing.T) {
 	if _, err := v1.NewClusterServiceClient(c.Operator()).SetAddress(c.Context(), &v1.SetAddressRequest{Url: "https://runink.test", Certificate: cert, Key: key}); err != nil {
 		t.Fatal(err)
 	}
-	if _, body := b.Do(http.MethodGet, "/ui/nodes", nil); !strings.Contains(body, "the certificate of https://runink.test expires") {
-		t.Errorf("the nodes page does not warn about the expiring certificate:\n%s", body)
-	}
+	c.Eventually("a warning about the expiring certificate", func() error {
+		if _, body := b.Do(http.MethodGet, "/ui/nodes", nil); !strings.Contains(body, "the certificate of https://runink.test expires") {
+			return fmt.Errorf("the nodes page is:\n%s", body)
+		}
+		return nil
+	})
 	next := events(b, "/ui/events/live?kind=run")
 	for name, html := next(); !strings.Contains(html, id); name, html = next() {
 		if name == "" || name == "stop" {

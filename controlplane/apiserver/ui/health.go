@@ -59,11 +59,11 @@ func (p *Pages) healthSummary(s *session, node string) g.Node {
 	if s.who.GetRole() != "operator" {
 		return nil
 	}
-	report, err := p.health.Check(s.ctx, &v1.CheckHealthRequest{})
-	if err != nil {
-		return h.Div(h.Class("note pending"), problemDetails(problemOf(err)))
+	report := p.o.RecentHealth(s.ctx)
+	if report == nil {
+		return h.P(h.A(h.Href("/ui/health"), g.Text("The health checks have no result yet")))
 	}
-	problems := slices.DeleteFunc(report.Problems, func(x *v1.HealthProblem) bool {
+	problems := slices.DeleteFunc(slices.Clone(report.Problems), func(x *v1.HealthProblem) bool {
 		return node != "" && x.Node != node || health.IsOfNode(x)
 	})
 	return g.Group{

@@ -29,6 +29,8 @@ type Options struct {
 	// FirstRows reads a blob in a binary format. The UI calls it only after it has downloaded the start of the same
 	// blob on the user's behalf.
 	FirstRows func(ctx context.Context, digest string, req firstrows.Request) (firstrows.Table, error)
+	// RecentHealth returns a shared report that only operators may see, or nil if none is ready.
+	RecentHealth func(context.Context) *v1.HealthReport
 	// OnAuthenticated is called for each request from a logged-in user. It may be nil.
 	OnAuthenticated func(context.Context)
 }

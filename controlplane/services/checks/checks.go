@@ -7,6 +7,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/health"
 )
@@ -27,6 +28,11 @@ func (s *server) checkNodes(_ context.Context, v barn.View) (problems []*v1.Heal
 	}
 	for _, n := range nodes {
 		problems = append(problems, health.OfNode(n)...)
+		if low, err := runs.HasLowDisk(v, n.Name); err != nil {
+			return nil, err
+		} else if low {
+			problems = append(problems, health.LowDiskOf(n.Name))
+		}
 	}
 	if lost := s.runs.NodesLostTogether(); lost > 0 {
 		problems = append(problems, &v1.HealthProblem{
@@ -47,6 +53,7 @@ const (
 	// failingAfter is longer than a change of leader, during which failures are expected.
 	failingAfter = 10 * time.Second
 	// quietAfter is the time without a submission after which the cause may be gone, so the problem becomes a warning.
+	// Where submissions are rare, the time is longer, so that the severity does not change between them.
 	quietAfter = time.Minute
 )
 
@@ -57,7 +64,7 @@ func (s *server) checkSubmissions(context.Context, barn.View) (problems []*v1.He
 		}
 		p := s.h.ProblemOf(fmt.Sprintf("the last %d %s through %s failed, most recently at %s", f.Count, kind, s.h.Node, f.Last.UTC().Format(time.RFC3339)), f.Err)
 		p.Subject = string(kind)
-		if time.Since(f.Last) > s.h.TimeScale.Apply(quietAfter) {
+		if time.Since(f.Last) > max(s.h.TimeScale.Apply(quietAfter), 2*f.LongestGap) {
 			p.Severity = health.Warning
 		}
 		problems = append(problems, p)

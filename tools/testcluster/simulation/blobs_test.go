@@ -70,6 +70,18 @@ func (w *workload) damageBlob() {
 	w.awaitIntactBlobs()
 }
 
+// misreadBlob leaves all copies of a blob as a transient read error does: intact, but in quarantine.
+func (w *workload) misreadBlob() {
+	w.awaitIntactBlobs()
+	digest := pick(w.random, w.lastingBlobs())
+	w.event("%s is quarantined on all control nodes", digest)
+	for _, n := range w.controls {
+		file := n.blobFile(digest)
+		w.must(os.Rename(file, filepath.Join(n.dir, "blobs", "damaged", filepath.Base(file))))
+	}
+	w.awaitIntactBlobs()
+}
+
 func (w *workload) checkDownload(digest string) {
 	api := v1.NewArtifactServiceClient(w.dialAsOperator())
 	download := func(offset int64) (data string) {
@@ -124,7 +136,7 @@ func TestDoctorNamesTheRepairOfALostBlob(t *testing.T) {
 		run, err := w.submitRun(c.t.Context(), w.bundles[0], 1)
 		c.must(err)
 		w.checkRuns()
-		w.awaitIntactBlobs()
+		w.misreadBlob()
 		for _, n := range c.controls {
 			c.damageBlobFile(n.blobFile(w.input.Digest))
 		}
@@ -150,7 +162,7 @@ func TestDoctorReportsSubmissionsThatFailForAnUnknownCause(t *testing.T) {
 		} {
 			dir := filepath.Join(c.controls[0].dir, "blobs", name)
 			c.must(errors.Join(os.Rename(dir, dir+".away"), os.WriteFile(dir, nil, 0o600)))
-			for range 3 {
+			fail := func() {
 				ctx, cancel := context.WithTimeout(c.t.Context(), 8*time.Second)
 				if submit(ctx) == nil {
 					c.violation("a submission has succeeded without %s", dir)
@@ -158,8 +170,18 @@ func TestDoctorReportsSubmissionsThatFailForAnUnknownCause(t *testing.T) {
 				<-ctx.Done()
 				cancel()
 			}
+			for range 3 {
+				fail()
+			}
 			if f := c.awaitFinding("submissions", doctor.Lacking); f.Node != c.controls[0].name || !strings.Contains(f.Reason, "not a directory") {
 				c.violation("doctor reports %+v", f)
+			}
+			for i := range 3 { // Rare submissions must not make the severity alternate.
+				time.Sleep(90 * time.Second)
+				if i > 0 {
+					c.awaitFinding("submissions", doctor.Lacking)
+				}
+				fail()
 			}
 			c.must(errors.Join(os.Remove(dir), os.Rename(dir+".away", dir)))
 			c.await("a submission", submit)
