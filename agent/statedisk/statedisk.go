@@ -5,6 +5,7 @@ package statedisk
 import (
 	"os"
 
+	"github.com/runink/runink/internal/diskspace"
 	"golang.org/x/sys/unix"
 )
 
@@ -45,7 +46,7 @@ func Stat(dir string) (Space, error) {
 		return Space{}, &os.PathError{Op: "statfs", Path: dir, Err: err}
 	}
 	return Space{
-		Size: int64(st.Blocks) * st.Bsize, Free: int64(st.Bavail) * st.Bsize,
+		Size: int64(st.Blocks) * st.Bsize, Free: int64(diskspace.Free(&st)),
 		InRAM: st.Type == unix.TMPFS_MAGIC || st.Type == unix.RAMFS_MAGIC,
 	}, nil
 }

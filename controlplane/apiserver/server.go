@@ -325,6 +325,7 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, reg *barn.Registry,
 	conf := barn.Config{
 		ID: m.RaftID, Dir: s.o.BarnDir, Registry: reg, TimeScale: s.o.Config.TimeScale, Logger: s.log,
 		Fatal: s.stop, Recovery: s.recovery, OnTrial: s.o.OnTrial,
+		HadState: iss.HasAuthorities() && !m.Bootstrapping, // They are copied from the state.
 		Transport: barn.Transport{
 			Listen: s.o.RaftListen, Server: srv, Client: cli, Network: s.o.Network,
 			Reverify: func(c tls.ConnectionState) error {

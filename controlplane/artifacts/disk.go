@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/blobdir"
+	"github.com/runink/runink/internal/diskspace"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 )
@@ -155,7 +156,7 @@ func (d *disk) checkFreeSpace(need int64) error {
 	if err := unix.Statfs(d.dir, &st); err != nil {
 		return errs.E(errs.Unavailable, "check free space for blobs", "%w", err)
 	}
-	free, reserve := st.Bavail*uint64(st.Bsize), d.reserve()
+	free, reserve := diskspace.Free(&st), d.reserve()
 	if free < reserve || free-reserve < uint64(max(need, 0)) {
 		return errs.E(errs.Exhausted, "store blob", "this control node's blob disk has %d MiB free, of which %d MiB are reserved, and %d more bytes are needed",
 			free>>20, reserve>>20, need).WithHint("delete the outputs of old runs, or give the control nodes larger state disks")

@@ -89,3 +89,14 @@ func (r *retentionState) trimAudit(tx *Tx, guarded []string) {
 		r.audits--
 	}
 }
+
+// LastAudited returns the time of the newest audit record, or zero. It reads all records.
+func (v View) LastAudited() (time.Time, error) {
+	newest := []byte("{}")
+	v.Range(auditPrefix, func(_ string, value Value) bool {
+		newest = value.Data
+		return true
+	})
+	record, err := ParseAudit(newest)
+	return record.Time, err
+}

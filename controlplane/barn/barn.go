@@ -31,6 +31,8 @@ type Config struct {
 	Transport Transport
 	// Recovery is optional.
 	Recovery *Recovery
+	// HadState is set if the replica has stored entries before, so that an empty Dir means that they were lost. Optional.
+	HadState bool
 	// OnTrial reports whether the node may roll back to its previous release. No rebuild begins meanwhile, because release
 	// 0.4 would vote with an empty log. Optional.
 	OnTrial func() bool
@@ -95,7 +97,8 @@ type Barn struct {
 
 	started    atomic.Bool             // raft is set
 	rebuild    atomic.Pointer[rebuild] // nil unless the replica is being rebuilt
-	quarantine *quarantine             // nil unless it has started during a rebuild
+	repair     atomic.Pointer[Repair]
+	quarantine *quarantine // nil unless it has started during a rebuild
 	hash       atomic.Pointer[hashResult]
 	comparing  chan struct{} // full during a comparison
 

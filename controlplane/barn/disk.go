@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/types"
 	"golang.org/x/sys/unix"
 
+	"github.com/runink/runink/internal/diskspace"
 	"github.com/runink/runink/internal/fault"
 )
 
@@ -50,7 +52,7 @@ func (d *Disk) free(dir string) (free, total uint64, err error) {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, 0, fmt.Errorf("statfs %s: %w", dir, err)
 	}
-	return st.Bavail * uint64(st.Bsize), st.Blocks * uint64(st.Bsize), nil
+	return diskspace.Free(&st), st.Blocks * uint64(st.Bsize), nil
 }
 
 // removeLogFiles removes the segments that do not move with the log's directory.
@@ -69,6 +71,7 @@ func (d *Disk) removeLogFiles() error {
 // handles it. raft-wal only logs the errors that occur while it starts a new segment.
 type logFiles struct {
 	types.VFS
+	end    atomic.Int64 // offset of the latest write in the last segment
 	disk   *Disk
 	health *health
 }
@@ -78,7 +81,7 @@ func newLogFiles(d *Disk, h *health) *logFiles {
 	if v == nil {
 		v = fs.New()
 	}
-	return &logFiles{v, d, h}
+	return &logFiles{VFS: v, disk: d, health: h}
 }
 
 func (l *logFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
@@ -109,6 +112,7 @@ func (f *logFile) WriteAt(p []byte, off int64) (int, error) {
 	if err != nil && (err != io.EOF || n < len(p)) {
 		return n, f.fs.health.report(fmt.Errorf("write log: %w", err))
 	}
+	f.fs.end.Store(off + int64(n))
 	f.zeroAhead(off + int64(n))
 	return n, err
 }

@@ -20,13 +20,15 @@ import (
 // replica instead of returning the error, because Raft would keep running after the error. logStore also tracks how
 // long the current write has been running, so that the watchdog can detect a hung disk.
 type logStore struct {
-	wal        durableLog
-	cache      logCache
-	meta       *logMeta
-	health     *health
-	writeMu    iolock.Mutex // serializes log changes, so that a full segment is rotated before the next change
-	writeStart atomic.Int64 // start of the current write, in nanoseconds since base; 0 if idle
-	base       time.Time
+	wal         durableLog
+	cache       logCache
+	meta        *logMeta
+	files       *logFiles
+	segmentSize int
+	health      *health
+	writeMu     iolock.Mutex // serializes log changes, so that a full segment is rotated before the next change
+	writeStart  atomic.Int64 // start of the current write, in nanoseconds since base; 0 if idle
+	base        time.Time
 
 	appends       int             // guarded by writeMu
 	recentAppends [5]atomic.Int64 // a ring of durations
@@ -80,8 +82,11 @@ func openLog(dir string, segmentSize int, disk *Disk, h *health, log hclog.Logge
 		}
 		return nil, errs.E(errs.Corrupt, "open barn", "raft log in %s: %w", dir, err)
 	}
-	return &logStore{wal: w, meta: meta, health: h, base: time.Now()}, nil
+	return &logStore{wal: w, meta: meta, files: files, segmentSize: segmentSize, health: h, base: time.Now()}, nil
 }
+
+// preallocated returns how many bytes the log can append without allocating a segment.
+func (s *logStore) preallocated() int { return s.segmentSize - int(s.files.end.Load()) }
 
 func (s *logStore) close() error {
 	return s.wal.Close() // also closes meta

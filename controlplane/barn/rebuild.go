@@ -66,6 +66,17 @@ func (b *Barn) Rebuilding() string {
 	return ""
 }
 
+// Repair describes damage that a replica has repaired.
+type Repair struct {
+	Damage string
+	Time   time.Time
+}
+
+// LastRepair returns the latest repair since Open began, or nil.
+func (b *Barn) LastRepair() *Repair { return b.repair.Load() }
+
+func (b *Barn) noteRepair(damage string) { b.repair.Store(&Repair{damage, time.Now()}) }
+
 func (b *Barn) saveRebuild(r *rebuild) error {
 	if previous := b.rebuild.Load(); previous != nil {
 		r.Earlier = previous.Earlier
@@ -139,6 +150,7 @@ func (b *Barn) finishRebuild(ctx context.Context) {
 	if err := os.Remove(filepath.Join(b.dir, rebuildFile)); err != nil {
 		b.health.fail(errs.Wrap("finish rebuild", err))
 	}
+	b.noteRepair(b.Rebuilding())
 	b.rebuild.Store(nil)
 	b.log.Warn("this replica has been rebuilt")
 }

@@ -153,6 +153,7 @@ func (b *Barn) scrub(ctx context.Context) error {
 		return b.snaps.removeUnlisted()
 	}
 	b.log.Error("the snapshot or the log is damaged, and is replaced; check this node's disk", "err", damage)
+	b.noteRepair(damage.Error())
 	b.snaps.requestScrub()
 	return b.takeSnapshot(ctx)
 }

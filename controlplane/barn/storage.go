@@ -57,7 +57,7 @@ func (b *Barn) openStorage(c *Config) (err error) {
 	if err := b.loadState(c); err != nil {
 		return err
 	}
-	if err := b.verifyRaftState(); err != nil {
+	if err := b.verifyRaftState(c.HadState); err != nil {
 		return errs.E(readErrorKind(err), op, "%w", err)
 	}
 	if err := b.replayLog(damage.applied); err != nil {
@@ -92,10 +92,12 @@ func (b *Barn) loadState(c *Config) (err error) {
 }
 
 // verifyRaftState reads everything that Raft relies on when it starts.
-func (b *Barn) verifyRaftState() error {
+func (b *Barn) verifyRaftState(hadState bool) error {
 	applied := b.fsm.applied
 	if b.rebuild.Load() != nil {
 		applied = 0
+	} else if hadState {
+		applied = max(applied, 1)
 	}
 	last, err := b.verifyLog(applied)
 	if err != nil {

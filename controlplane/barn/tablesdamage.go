@@ -180,6 +180,7 @@ func (b *Barn) discardTables(damage *damagedTables) (err error) {
 		return errs.E(readErrorKind(err), "rebuild tables", "%w, and %w", damage, err)
 	}
 	b.log.Error("the tables are damaged, and are rebuilt from the snapshot and the log; check this node's disk", "err", damage)
+	b.noteRepair("tables: " + damage.Error())
 	if err := os.Remove(filepath.Join(b.dir, tablesFile)); err != nil {
 		return errs.E(errs.Unavailable, "rebuild tables", "%w", err)
 	}

@@ -75,6 +75,10 @@ func Essential(ctx context.Context) context.Context {
 // checkFreeSpace rejects a command before the disk is completely full. A failed log append would stop the replica,
 // and a stopped replica cannot process the commands that delete data.
 func (b *Barn) checkFreeSpace(c *Command) error {
+	// Another writer can take the space of the ballast too, but not that of the log. The tables can wait.
+	if c.Essential && b.store.preallocated() > MaxEntry+len(c.Payload) {
+		return nil
+	}
 	need := b.Reserve()
 	if c.Essential {
 		need /= 4 // half of the space that deleting the ballast frees; see adjustBallast

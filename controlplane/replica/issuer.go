@@ -105,10 +105,17 @@ func NewIssuer(dir pki.NodeDir, keys *seal.Ring, key *ecdsa.PrivateKey, node str
 	}
 	var s SealedAuthorities
 	if err := json.Unmarshal(data, &s); err != nil {
-		return nil, errs.E(errs.Corrupt, "read CA file", "%w", err)
+		return nil, errs.E(errs.Corrupt, "read CA file", "%s: %w", dir.Path(authorityFile), err)
 	}
 	i.known, err = openAuthorities(keys, s)
 	return i, err
+}
+
+// HasAuthorities reports whether the CAs have been loaded, from the disk or from Barn.
+func (i *Issuer) HasAuthorities() bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.known.nodes != nil
 }
 
 // openAuthorities unseals the CAs in s.

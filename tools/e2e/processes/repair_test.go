@@ -105,6 +105,9 @@ func TestFullDiskRunbook(t *testing.T) {
 		r.must(n.Boot(r.ctx))
 	}
 	r.awaitDoctor(`(?s)disk of n1.*disk of n2.*disk of n3`)
+	for _, n := range r.c.Nodes {
+		r.must(n.FillDisk(0)) // takes the reserve too
+	}
 	if _, err := r.shop.Run(r.ctx); err == nil {
 		t.Fatal("full disks have accepted a run")
 	}

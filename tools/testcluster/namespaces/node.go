@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -403,11 +404,12 @@ func (n *Node) FillDisk(freeBytes int64) error {
 	if size <= 0 {
 		return nil
 	}
-	f, err := os.Create(n.root(nodecfg.StateDir + "/ballast"))
+	f, err := os.OpenFile(n.root(nodecfg.StateDir+"/ballast"), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	return errors.Join(syscall.Fallocate(int(f.Fd()), 0, 0, size), f.Close())
+	end, err := f.Seek(0, io.SeekEnd)
+	return errors.Join(err, syscall.Fallocate(int(f.Fd()), 0, end, size), f.Close())
 }
 
 // FreeDisk removes the file that FillDisk wrote.

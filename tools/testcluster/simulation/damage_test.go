@@ -11,6 +11,8 @@ import (
 	"strconv"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/runink/runink/controlplane/barn/simdisk"
 )
 
 // damage stops control nodes, changes their files, and starts them again.
@@ -55,6 +57,12 @@ func (n *controlNode) flipLogBit() {
 func (n *controlNode) loseLog() {
 	n.c.event("%s loses the list of its log's segments", n)
 	n.c.must(os.RemoveAll(filepath.Join(n.dir, "barn", "log")))
+}
+
+func (n *controlNode) loseState() {
+	n.c.event("%s loses all files of its replica", n)
+	n.disk = simdisk.New()
+	n.c.must(os.RemoveAll(filepath.Join(n.dir, "barn")))
 }
 
 // forge changes a value in the tables of a stopped replica together with its checksum, as damaged memory would.

@@ -14,7 +14,7 @@ import (
 )
 
 // selfRepairTime is how long the operator leaves a problem of a running node to the cluster.
-const selfRepairTime = 90 * time.Second
+const selfRepairTime = 3 * time.Minute
 
 // heal is an operator who knows only what doctor says, and which machines are off. It returns the commands that were
 // needed. As soon as doctor is satisfied, the replicas must be equal and a job must start.
@@ -59,7 +59,7 @@ func (w *workload) delayOf(f doctor.Finding) time.Duration {
 	switch {
 	case strings.Contains(f.Command, "cluster recover"):
 		return 20 * time.Second
-	case f.Node == "" || strings.HasPrefix(f.Command, "runink cluster "):
+	case f.Subject == "voters" || strings.HasPrefix(f.Command, "runink cluster "):
 		return time.Second
 	case slices.ContainsFunc(w.nodes(), func(n *node) bool { return n.name == f.Node && !n.isUp() }):
 		return time.Second

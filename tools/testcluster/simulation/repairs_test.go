@@ -17,7 +17,7 @@ func TestLastingFaults(t *testing.T) {
 	rounds := int64(testenv.Uint(t, "RUNINK_ROUNDS", 4))
 	faults := []lastingFault{
 		destroyControl, destroyMajority, breakDisk, moveControls, restoreBackup, rollOut,
-		flipBits, flipBits, flipBitsWhileRunning, damageMajority, forgeValues, forgeValues,
+		loseAcknowledgedWrite, flipBits, flipBits, flipBitsWhileRunning, damageMajority, forgeValues, forgeValues,
 	}
 	forSeeds(t, 1, func(c *cluster) {
 		c.start(3, 2)
@@ -128,6 +128,22 @@ func flipBitsWhileRunning(w *workload) []string {
 	outage.run()
 	w.awaitHealthy()
 	w.switchOff(nodes[1]).run()
+	return nil
+}
+
+// loseAcknowledgedWrite takes a write from one of the two replicas that have it, while the other is off.
+func loseAcknowledgedWrite(w *workload) []string {
+	nodes := shuffled(w.random, w.controls)
+	behind := w.switchOff(nodes[0])
+	w.checkJobStarts()
+	defer w.switchOff(nodes[1]).run()
+	before := w.oracle.elections()
+	w.damage(nodes[2:], pick(w.random, []func(*controlNode){(*controlNode).loseState, (*controlNode).loseLog}))
+	behind.run()
+	time.Sleep(15 * time.Second)
+	if w.oracle.elections() > before {
+		w.violation("%s was elected without an acknowledged write", w.oracle.leader())
+	}
 	return nil
 }
 
