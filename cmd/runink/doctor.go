@@ -55,7 +55,11 @@ if any check reports "lacking".`,
 					return reportChecks(c, "node "+node, all)
 				})(c, nil)
 			}
-			return reportChecks(c, "this machine", doctor.Local(c.Context(), selectedGroups, doctor.Client{
+			subject := "this machine"
+			if slices.Equal(selectedGroups, []string{"cluster"}) {
+				subject = "the cluster"
+			}
+			return reportChecks(c, subject, doctor.Local(c.Context(), selectedGroups, doctor.Client{
 				Context: flagOrEnv(c, "context", envContext),
 				Dial: func(cfg *clientconfig.Config, name string, cc *clientconfig.Context) (*apiclient.Client, error) {
 					return dialContext(c, cfg, name, cc)

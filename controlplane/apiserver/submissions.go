@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
@@ -17,6 +18,9 @@ const hungAfter = 5 * time.Second
 func (r *router) recordSubmission(ctx context.Context, method string, req any, started time.Time, outcome error) {
 	kind := r.policy[method].Submission
 	if kind == "" || r.barn.Leader() == "" {
+		return
+	}
+	if outcome != nil && kind != service.Uploads && !r.isLeader() { // The retry goes to the leader, so no success would end the series.
 		return
 	}
 	if dry, ok := req.(interface{ GetDryRun() bool }); ok && dry.GetDryRun() {

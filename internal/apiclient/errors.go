@@ -148,6 +148,9 @@ func fromStatus(method string, tried []string, err error) error {
 		}
 	}
 	e.Op = path.Base(method)
+	if e.Kind == errs.Unimplemented {
+		e.Hint = "the control nodes may run an older release; compare `runink version` with `runink cluster status`, and upgrade them"
+	}
 	if e.Kind != errs.Unavailable {
 		// Any other error, including a timeout, may have come after the call reached the method, so keep the method
 		// name.
@@ -167,6 +170,9 @@ func fromStatus(method string, tried []string, err error) error {
 		}
 		e.Kind, e.Err = errs.Unauthenticated, remoteError{st, reason}
 		e.Hint = "nothing was sent; if the cluster is not bootstrapped yet, run `runink cluster bootstrap`, otherwise compare the pins with the output of `runink cluster init`"
+		if !ok {
+			e.Hint += "; `runink doctor --for cluster` shows whether our certificate has expired"
+		}
 		return e
 	}
 	if len(tried) == 1 {

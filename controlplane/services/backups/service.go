@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -24,6 +25,7 @@ import (
 	"github.com/runink/runink/internal/bucket"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/node/nodecfg"
 )
 
 const (
@@ -100,6 +102,8 @@ func (s *server) checkSettings(ctx context.Context, req *v1.SetBackupsRequest) (
 		return set, errs.E(errs.Invalid, opSet, "cannot keep %d backups", set.Keep).WithField("keep").WithHint("use 1 to %d", maxKeep)
 	case location.Dir != "" && !filepath.IsAbs(location.Dir):
 		return set, errs.E(errs.Invalid, opSet, "%q is not an absolute path", req.Uri).WithField("uri").WithHint("use s3://BUCKET/PREFIX, a directory on the control nodes, or off")
+	case strings.HasPrefix(filepath.Clean(location.Dir)+"/", nodecfg.StateDir+"/"):
+		return set, errs.E(errs.Invalid, opSet, "%s is on the state disk, and would be lost with it", location.Dir).WithField("uri").WithHint("use an S3 store, or a shared directory")
 	case location.Dir != "" && s.h.Image != "":
 		return set, errs.E(errs.Invalid, opSet, "%s boots the image, whose server has no shared directories", s.h.Node).WithField("uri").WithHint("use an S3 store")
 	}

@@ -138,6 +138,9 @@ func (s *server) planRecovery(ctx context.Context, v barn.View) (r recovery, err
 	r.MissingArtifacts = len(missing)
 	last, err := s.h.Barn.LastEntry()
 	r.LastChange = last.Time
+	if err == nil && (last.Time.IsZero() || s.h.Barn.Rebuilding() != "") {
+		r.LastChange, err = v.LastAudited()
+	}
 	return r, cmp.Or(err, s.checkLeaderless()) // The probes take seconds.
 }
 

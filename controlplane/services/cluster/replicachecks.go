@@ -32,6 +32,7 @@ func (s *server) Checks() []service.Check {
 		{Name: health.ControlPlane, Scope: service.WithoutLeader, Run: s.checkSurvivors},
 		{Name: health.ControlPlane, Run: s.checkMembers},
 		{Name: "replicas", Run: s.checkHashes},
+		{Name: "replicas", Scope: service.OnEachReplica, Run: s.checkRepairs},
 		{Name: health.Disks, Scope: service.OnEachReplica, Run: s.checkDisk},
 	}
 }
@@ -55,6 +56,11 @@ func (s *server) checkSurvivors(ctx context.Context, v barn.View) ([]*v1.HealthP
 	p := health.NoLeader(best)
 	if best.Rebuilding != "" {
 		p.Reason = fmt.Sprintf("%s has the latest state, but no leader, and its own log is damaged", best.AnsweredBy)
+	}
+	if len(nodes) == 1 && self.Rebuilding != "" {
+		p.Reason = damageOf(self).Reason
+		p.Advice = "its tables are intact; check its disk, and recover from them"
+		return []*v1.HealthProblem{p}, nil
 	}
 	// A replica that is cut off or rebuilding may not know of the leader.
 	if i := slices.IndexFunc(survivors, func(st *v1.ClusterStatusResponse) bool { return st.Leader != "" }); i >= 0 {
@@ -137,6 +143,19 @@ func (s *server) checkHashes(ctx context.Context, _ barn.View) (problems []*v1.H
 	return problems, nil
 }
 
+// checkRepairs warns for a day, because hardware that has damaged the state once is likely to do so again.
+func (s *server) checkRepairs(context.Context, barn.View) ([]*v1.HealthProblem, error) {
+	r, node := s.h.Barn.LastRepair(), s.h.Node
+	if r == nil || time.Since(r.Time) > 24*time.Hour {
+		return nil, nil
+	}
+	return []*v1.HealthProblem{{
+		Severity: health.Warning, Node: node, Subject: "repair", Command: "runink node support " + node,
+		Reason: fmt.Sprintf("%s repaired its state at %s: %s", node, r.Time.UTC().Format(time.RFC3339), r.Damage),
+		Advice: "look for errors of its disk and its memory, and replace the node if this recurs",
+	}}, nil
+}
+
 func damageOf(replica *v1.ClusterStatusResponse) *v1.HealthProblem {
 	return &v1.HealthProblem{
 		Severity: health.Critical, Node: replica.AnsweredBy, Reason: fmt.Sprintf("the state of %s is damaged: %s", replica.AnsweredBy, replica.Rebuilding),
@@ -152,7 +171,7 @@ func (s *server) checkDisk(context.Context, barn.View) (problems []*v1.HealthPro
 			Severity: severity[d.NearlyFull], Node: node, Subject: "state disk",
 			Reason:  fmt.Sprintf("the state disk of %s has %s of %s free", node, units.Size(int64(d.Free)), units.Size(int64(d.Size))),
 			Command: "runink cluster retention --runs COUNT",
-			Advice:  "this deletes older runs with their outputs; to keep them, use `runink cluster store move` or larger disks",
+			Advice:  "if the other control nodes have space, remove foreign files or replace this node; otherwise use `runink cluster store move`, or delete older runs with their outputs",
 		})
 	}
 	if d.Slow || d.Hung {

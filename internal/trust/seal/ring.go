@@ -82,7 +82,7 @@ func (r *Ring) Key(id string) (KEK, error) {
 		knownIDs = append(knownIDs, k.ID())
 	}
 	return KEK{}, errs.E(errs.Denied, "choose key-encryption key", "this node does not have key %s, only %s", id, strings.Join(knownIDs, ", ")).
-		WithHint("restore the cluster's own key-encryption key from the recovery copy")
+		WithHint("restore the cluster's own key-encryption key from the recovery copy with `runink server recover-kek`, or replace the node")
 }
 
 // Open opens a box with the key that sealed it. It returns the same errors as KEK.Open.

@@ -136,7 +136,7 @@ func (k KEK) Open(b Box, context ...string) ([]byte, error) {
 	}
 	if id := k.ID(); b.KEK != id {
 		return nil, errs.E(errs.Denied, op, "the value was sealed under key %s, but this is key %s", b.KEK, id).
-			WithHint("restore the cluster's own key-encryption key from the recovery copy")
+			WithHint("restore the cluster's own key-encryption key from the recovery copy with `runink server recover-kek`, or replace the node")
 	}
 	aad := contextBytes(context)
 	dek, err := decrypt(k.key, b.Wrapped, aad)
