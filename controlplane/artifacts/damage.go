@@ -76,7 +76,7 @@ func (d *disk) quarantine(digest string, f *os.File) error {
 // Damage describes the referenced blobs that this node could not repair.
 type Damage struct {
 	Lost    []Blob // no intact copy exists; sorted by digest
-	Waiting int    // the number of blobs that this node lacks, but that another node may have
+	Waiting []Blob // this node lacks them, but another node may have them
 	Cause   error  // why one of those could not be fetched
 }
 
@@ -105,7 +105,7 @@ func (s *Store) Damage(v barn.View) (d Damage, _ error) {
 		case setting.writesObjects() || isNotFound(cause):
 			d.Lost = append(d.Lost, blob)
 		case cause != nil:
-			d.Waiting++
+			d.Waiting = append(d.Waiting, blob)
 			d.Cause = cause
 		}
 	}

@@ -16,7 +16,7 @@ func (d *decision) observe(s *Step) {
 	case !exists, !Remains(s), s.Phase == Failed:
 	case s.Phase == Overdue:
 		if n.isSettled() {
-			d.move(s, Failed, s.Detail)
+			d.move(s, Failed, "did not finish its restart in time, and is no longer held out of service")
 		}
 	case s.Phase == Restarting:
 		d.observeRestart(s, n)

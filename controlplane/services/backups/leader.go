@@ -172,7 +172,7 @@ func (r *round) replaceLost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, blob := range damage.Lost {
+	for _, blob := range append(damage.Lost, damage.Waiting...) { // A node that is down may never return.
 		if err := r.replace(ctx, blob); err != nil && !isDamage(err) {
 			return err
 		}

@@ -31,8 +31,8 @@ func (s *server) checkDamage(_ context.Context, v barn.View) (problems []*v1.Hea
 	if err != nil {
 		return nil, err
 	}
-	if damage.Waiting > 0 {
-		p := s.h.ProblemOf(fmt.Sprintf("%s lacks an intact copy of %d artifacts", s.h.Node, damage.Waiting), damage.Cause)
+	if len(damage.Waiting) > 0 {
+		p := s.h.ProblemOf(fmt.Sprintf("%s lacks an intact copy of %d artifacts", s.h.Node, len(damage.Waiting)), damage.Cause)
 		p.Severity = health.Warning
 		problems = append(problems, p)
 	}

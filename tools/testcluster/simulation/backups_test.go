@@ -143,6 +143,13 @@ func (w *workload) loseBlob() {
 	for _, n := range w.controls {
 		w.damageBlobFile(n.blobFile(w.input.Digest))
 	}
+	if w.seed%2 == 1 { // Nobody can tell then that no copy is left.
+		outage := w.switchOff(w.pickControl())
+		w.await("the input", func(ctx context.Context) error {
+			return inprocess.ErrOf(receiveAll(v1.NewArtifactServiceClient(w.api).Download(ctx, &v1.DownloadBlobRequest{Digest: w.input.Digest})))
+		})
+		outage.run()
+	}
 	w.awaitIntactBlobs()
 }
 
