@@ -259,7 +259,7 @@ func relayOf(fd string) (*egress.Relay, error) {
 // awaitAdmission waits until the cluster has assigned this node its identity and network prefix. Having a
 // certificate is not enough, because the first control node has one before the cluster exists.
 func awaitAdmission(ctx context.Context, dir pki.NodeDir, cfg nodecfg.Config, status func(state, message string)) (pki.Member, error) {
-	diskless, err := isDiskless()
+	diskless, err := isDiskless(dir)
 	if err != nil {
 		return pki.Member{}, err
 	}

@@ -147,12 +147,8 @@ func newBootedImage(cfg nodecfg.Config, running string, log *slog.Logger) *boote
 
 // returnsAfterReboot reports whether the node keeps its key, or is a worker that can get a new one unattended.
 func returnsAfterReboot(cfg nodecfg.Config) (bool, error) {
-	var state unix.Statfs_t
-	if err := unix.Statfs(nodecfg.StateDir, &state); err != nil {
-		return false, errs.Wrap("inspect the state disk", err)
-	}
-	if state.Type != unix.TMPFS_MAGIC {
-		return true, nil
+	if diskless, err := isDiskless(nodecfg.NodeDir); err != nil || !diskless {
+		return err == nil, err
 	}
 	cmdline, err := os.ReadFile("/proc/cmdline")
 	if err != nil {

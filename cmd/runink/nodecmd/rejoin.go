@@ -11,13 +11,14 @@ import (
 	"github.com/runink/runink/internal/node/netboot"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/rejoin"
+	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/slice/keeper"
 )
 
 // newRejoiner connects package rejoin to this machine. Only an appliance is ever rebooted.
 func newRejoiner(o apiclient.JoinOptions, keeperSocket string) (rejoin.Worker, error) {
 	w := rejoin.Worker{Join: o, Slices: keeper.NewClient(keeperSocket).List, TPM: cachedTPMFingerprint()}
-	if !keeper.OnAppliance() {
+	if !isImageNode(o.NodeDir) {
 		return w, nil
 	}
 	cmdline, err := os.ReadFile("/proc/cmdline")
@@ -29,7 +30,7 @@ func newRejoiner(o apiclient.JoinOptions, keeperSocket string) (rejoin.Worker, e
 		return w, err
 	}
 	boot := &rejoin.Boot{Reboot: func() error { return unix.Kill(1, nodecfg.SignalReboot) }}
-	boot.Diskless, err = isDiskless()
+	boot.Diskless, err = isDiskless(o.NodeDir)
 	switch {
 	case origin != nil:
 		boot.Origin = *origin
@@ -44,9 +45,12 @@ func newRejoiner(o apiclient.JoinOptions, keeperSocket string) (rejoin.Worker, e
 	return w, err
 }
 
+// isImageNode excludes `runink dev`, whose PID 1 is this program too.
+func isImageNode(dir pki.NodeDir) bool { return keeper.OnAppliance() && dir == nodecfg.NodeDir }
+
 // isDiskless reports whether a reboot discards the node's identity.
-func isDiskless() (bool, error) {
-	if !keeper.OnAppliance() {
+func isDiskless(dir pki.NodeDir) (bool, error) {
+	if !isImageNode(dir) {
 		return false, nil
 	}
 	var state unix.Statfs_t
@@ -57,7 +61,7 @@ func isDiskless() (bool, error) {
 // afterFailedJoin tries to remove the cause of an appliance's failure, and returns that cause. PID 1 then starts the
 // process again.
 func afterFailedJoin(ctx context.Context, o apiclient.JoinOptions, cause error) error {
-	if o.Config.Role.Control() || !keeper.OnAppliance() || ctx.Err() != nil {
+	if o.Config.Role.Control() || !isImageNode(o.NodeDir) || ctx.Err() != nil {
 		return cause
 	}
 	w, err := newRejoiner(o, nodecfg.KeeperSock)
