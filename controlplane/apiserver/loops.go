@@ -121,6 +121,9 @@ func (s *server) updateIdentity(ctx context.Context) error {
 	if err != nil || !ok {
 		return err
 	}
+	if err := s.repairRaftID(n); err != nil {
+		return err
+	}
 	u := identity.NodeUpdate{
 		Name: s.host.Node, Key: s.fingerprint, Addresses: addressStrings(addrs),
 		APIPort: port(s.ln.inner.Addr().String()), RaftPort: port(s.o.RaftListen),
@@ -156,6 +159,29 @@ func (s *server) updateIdentity(ctx context.Context) error {
 		Authority: authority, Ca: s.o.Config.CA,
 	})
 	return err
+}
+
+// repairRaftID restarts a replica whose stored ID is damaged. Such a replica follows a leader, but can never become one.
+// The record alone is no proof, because it may be outdated.
+func (s *server) repairRaftID(n identity.Node) error {
+	if n.RaftID == s.membership.RaftID || n.RaftID == "" || n.Key != s.fingerprint {
+		return nil
+	}
+	generation, err := s.o.NodeDir.Generation()
+	if err != nil || generation != n.Generation {
+		return err
+	}
+	m, err := s.o.NodeDir.Member()
+	if err != nil {
+		return err
+	}
+	s.log.Error("this node's replica ID is damaged, and is restored; check its disk", "replica", m.RaftID)
+	m.RaftID = n.RaftID
+	if err := s.o.NodeDir.SaveMember(m); err != nil {
+		return err
+	}
+	s.stop(new(restart))
+	return nil
 }
 
 // watchHealth reports the current leader and this replica's membership to the console.

@@ -17,7 +17,7 @@ func TestLastingFaults(t *testing.T) {
 	rounds := int64(testenv.Uint(t, "RUNINK_ROUNDS", 4))
 	faults := []lastingFault{
 		destroyControl, destroyMajority, breakDisk, moveControls, restoreBackup, rollOut,
-		loseAcknowledgedWrite, flipBits, flipBits, flipBitsWhileRunning, damageMajority, forgeValues, forgeValues,
+		loseAcknowledgedWrite, flipReplicaID, flipBits, flipBits, flipBitsWhileRunning, damageMajority, forgeValues, forgeValues,
 	}
 	forSeeds(t, 1, func(c *cluster) {
 		c.start(3, 2)
@@ -111,6 +111,21 @@ func flipBits(w *workload) []string {
 			n.flipBit()
 		}
 	})
+	return nil
+}
+
+func flipReplicaID(w *workload) []string {
+	n := w.pickControl()
+	m, err := n.identity().Member()
+	w.must(err)
+	want, id := m.RaftID, []byte(m.RaftID)
+	id[w.random.IntN(len(id))] ^= 1
+	m.RaftID = string(id)
+	w.damage([]*controlNode{n}, func(*controlNode) { w.must(n.identity().SaveMember(m)) })
+	time.Sleep(5 * time.Second)
+	if got := n.replica.Load().ID(); got != want {
+		w.violation("%s runs as %s", want, got)
+	}
 	return nil
 }
 
