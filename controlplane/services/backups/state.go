@@ -23,8 +23,9 @@ const (
 	cmdDone   = "backups.done"
 	cmdFailed = "backups.failed"
 
-	states   barn.Table[state] = "/backups" // a single value
-	keysPath                   = "backups/store"
+	states barn.Table[state] = "/backups" // a single value
+
+	keysPath = "backups/store"
 )
 
 type settings struct {
