@@ -84,7 +84,12 @@ func (c *sumCache) forget(digest string) { c.byDigest.Delete(digest) }
 func (c *sumCache) verify(digest string, r io.Reader) (*chunkSums, error) {
 	sums := &chunkSums{}
 	hash := sha256.New()
-	if _, err := io.Copy(io.MultiWriter(hash, sums), r); err != nil {
+	both := io.MultiWriter(hash, sums)
+	_, err := io.CopyN(both, r, 4<<10) // A query reads thousands of tiny blobs, which need no large buffer.
+	if err == nil {
+		_, err = io.Copy(both, r)
+	}
+	if err != nil && err != io.EOF {
 		return nil, err
 	}
 	if hex.EncodeToString(hash.Sum(nil)) != hexOf(digest) {
