@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/agent/rejoin"
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/nodecmd"
 	"github.com/runink/runink/internal/admin/clientconfig"
@@ -20,7 +21,6 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/netboot"
 	"github.com/runink/runink/internal/node/nodecfg"
-	"github.com/runink/runink/internal/node/rejoin"
 	"github.com/runink/runink/internal/trust/uki"
 )
 

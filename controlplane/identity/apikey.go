@@ -193,7 +193,7 @@ func (k Key) CheckActive(now time.Time) error {
 		return errs.E(errs.Unauthenticated, op, "API key %s was revoked", k.ID)
 	case now.After(k.Expires):
 		return errs.E(errs.Unauthenticated, op, "API key %s expired at %s", k.ID, k.Expires.Format(time.RFC3339)).
-			WithHint("ask whoever created the key to run `runink apikey renew %s`", k.ID)
+			WithHint("ask the user who created the key to run `runink apikey renew %s`", k.ID)
 	}
 	return nil
 }

@@ -96,7 +96,7 @@ func (d directory) put(o bucket.Object, content io.Reader) error {
 	return f.Commit()
 }
 
-// makeFolder durably creates d and a folder directly in it. The parent of d must exist.
+// makeFolder durably creates d and a directory directly in it. The parent of d must exist.
 func (d directory) makeFolder(name string) error {
 	for _, dir := range []string{string(d), d.path(name)} {
 		err := os.Mkdir(dir, 0o700)

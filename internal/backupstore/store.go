@@ -3,9 +3,9 @@
 //	runink-backups                           shows that the store is the one that the operator has set
 //	<cluster>-<ID>/<number>-<time>.barn      a backup of the state; names sort by age
 //	<cluster>-<ID>/<number>-<time>.artifacts the artifacts that the backup needs, one name per line
-//	<cluster>-<ID>/artifacts/<SHA-256>       shared by the backups in the folder
+//	<cluster>-<ID>/artifacts/<SHA-256>       shared by the backups in the directory
 //
-// A folder has the layout that `runink cluster snapshot --with-artifacts` writes. A file appears under its name only
+// A directory has the layout that `runink cluster snapshot --with-artifacts` writes. A file appears under its name only
 // when it is complete and has the expected hash. The list is written last, and shows that the state was verified.
 package backupstore
 
@@ -22,14 +22,14 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// Parts of the names in a folder.
+// Parts of the names in a directory.
 const (
 	StateSuffix     = ".barn"
 	ListSuffix      = ".artifacts"
 	ArtifactsPrefix = "artifacts/"
 )
 
-// ArtifactName returns the name of a blob's file within a folder.
+// ArtifactName returns the name of a blob's file within a directory.
 func ArtifactName(digest string) string {
 	return ArtifactsPrefix + strings.TrimPrefix(digest, "sha256:")
 }
@@ -41,7 +41,7 @@ type Store interface {
 	Put(ctx context.Context, o bucket.Object, content io.Reader) error
 	// Open returns errs.NotFound if the file does not exist.
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
-	// List returns the names of all files, including those in folders, sorted.
+	// List returns the names of all files, including those in subdirectories, sorted.
 	List(ctx context.Context) ([]string, error)
 	// Delete succeeds if the file does not exist.
 	Delete(ctx context.Context, name string) error
@@ -87,7 +87,7 @@ func (a Access) Parse() (Location, bucket.Keys, error) {
 	return Location{Bucket: l}, keys, err
 }
 
-// Join returns the location of a file or a folder within l.
+// Join returns the location of a file or a directory within l.
 func (l Location) Join(name string) Location {
 	if l.Dir != "" {
 		l.Dir = filepath.Join(l.Dir, name)

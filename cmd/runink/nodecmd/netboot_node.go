@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/agent/rejoin"
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/confine"
@@ -20,7 +21,6 @@ import (
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/nodeclock"
 	"github.com/runink/runink/internal/node/nodedisk"
-	"github.com/runink/runink/internal/node/rejoin"
 	"github.com/runink/runink/internal/trust/pki"
 )
 

@@ -7,10 +7,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/runink/runink/agent/rejoin"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/node/netboot"
 	"github.com/runink/runink/internal/node/nodecfg"
-	"github.com/runink/runink/internal/node/rejoin"
 	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/slice/keeper"
 )

@@ -21,7 +21,7 @@ import (
 const (
 	markerName = "runink-backups"
 	probeName  = "runink-backups-probe"
-	markerText = "Runink clusters keep their backups in the folders next to this file.\n"
+	markerText = "Runink clusters keep their backups in the directories next to this file.\n"
 )
 
 // hintOf adapts the hints of package bucket, which are about the artifact store.

@@ -87,7 +87,7 @@ func (s *server) runRound(ctx context.Context) (requests uint64, _ error) {
 	if err != nil || !r.isOn() {
 		return r.Requests, err
 	}
-	if r.Folder == "" { // The backup must contain the folder's name, so the next round takes it.
+	if r.Folder == "" { // The backup must contain the directory's name, so the next round takes it.
 		return 0, s.h.ProposeAs(ctx, service.ClusterPrincipal, cmdFolder, r.cluster.Name+"-"+strings.ToLower(rand.Text()[:8]), "", nil)
 	}
 	if err := r.untilStoreChanges(ctx, r.work); err != nil && ctx.Err() == nil {

@@ -40,11 +40,11 @@ type state struct {
 	// leader has chosen it. FormerFolder is that of the cluster from which this one was recovered.
 	Folder       string `json:"folder,omitempty"`
 	FormerFolder string `json:"former_folder,omitempty"`
-	Abandoned    bool   `json:"abandoned,omitempty"` // a folder that is no longer pruned may still have backups
+	Abandoned    bool   `json:"abandoned,omitempty"` // a directory that is no longer pruned may still have backups
 
 	Backups   []backup  `json:"backups,omitempty"` // oldest first
 	Requests  uint64    `json:"requests"`          // counts the events that call for a backup at once
-	Requested time.Time `json:"requested"`         // when the first backup in the folder became due
+	Requested time.Time `json:"requested"`         // when the first backup in the directory became due
 	Failure   *failure  `json:"failure,omitempty"` // of the latest attempt
 }
 

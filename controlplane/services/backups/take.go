@@ -82,7 +82,7 @@ func (r *round) backUp(ctx context.Context) error {
 	return errs.Wrap("delete old backups", r.prune(ctx, files, nil))
 }
 
-// saveArtifacts copies the artifacts that are not among the folder's files, and returns the backup's list.
+// saveArtifacts copies the artifacts that are not among the directory's files, and returns the backup's list.
 func (r *round) saveArtifacts(ctx context.Context, b *backup, files []string, blobs []artifacts.Blob) (string, error) {
 	verified := map[string]bool{}
 	if len(r.Backups) > 0 {
@@ -131,7 +131,7 @@ func (r *round) saveArtifacts(ctx context.Context, b *backup, files []string, bl
 	return list.String(), nil
 }
 
-// saveArtifact ensures that the folder has an intact copy of a blob.
+// saveArtifact ensures that the directory has an intact copy of a blob.
 //
 // Errors: errLost; errUnavailable; those of the store.
 func (r *round) saveArtifact(ctx context.Context, blob artifacts.Blob, exists bool) error {

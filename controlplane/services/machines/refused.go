@@ -209,7 +209,7 @@ func (w refusedWorker) problem(admitted bool, machines []identity.Machine, revok
 		Advice: "keep it out with `runink node remove " + w.name + "`; or, if the machine is yours, run",
 	}
 	machine, key := w.machine, w.key
-	// `cluster bootstrap --from` revokes the CA, because whoever has a lost control node's disk can use it.
+	// `cluster bootstrap --from` revokes the CA, because anyone with a lost control node's disk can use it.
 	if slices.Contains(revokedCAs, w.authority) {
 		machine, key = "MACHINE", "FINGERPRINT"
 		p.Severity = health.Warning

@@ -105,7 +105,7 @@ func keyExpiry(v barn.View, role string, ttlSeconds int64, defaultLife time.Dura
 	return time.Now().Add(ttl).Truncate(time.Millisecond)
 }
 
-// RenewKey implements IdentityService. Whoever may create a key may renew it, except the key's own holder.
+// RenewKey implements IdentityService. A user who may create a key may renew it, except the key's own holder.
 func (i *server) RenewKey(ctx context.Context, req *v1.RenewKeyRequest) (*v1.Key, error) {
 	const op = "renew API key"
 	v, err := i.h.Barn.View(ctx, barn.Linearizable)

@@ -12,7 +12,7 @@ import (
 
 // A removed diskless node reboots by itself, and stays out until its machine is admitted again.
 //
-//test:covers internal/node/rejoin internal/node/netboot
+//test:covers agent/rejoin internal/node/netboot
 func TestRefusedMachineReboots(t *testing.T) {
 	c := startCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), c.Scaled(8*time.Minute))

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/runink/runink/agent/rejoin"
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/admin/backup"
 	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/node/rejoin"
 	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/internal/trust/tpm"
 	"github.com/runink/runink/internal/trust/tpm/evidence"

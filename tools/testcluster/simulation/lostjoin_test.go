@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/runink/runink/agent/rejoin"
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/admin/backup"
 	"github.com/runink/runink/internal/admin/doctor"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/node/rejoin"
 	"github.com/runink/runink/internal/trust/pki"
 )
 

@@ -11,13 +11,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/runink/runink/agent/rejoin"
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/admin/doctor"
 	"github.com/runink/runink/internal/admin/rotate"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/node/netboot"
 	"github.com/runink/runink/internal/node/nodecfg"
-	"github.com/runink/runink/internal/node/rejoin"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
 )

@@ -1,7 +1,7 @@
 // Package rejoin brings back a worker that the cluster refuses for good.
 //
 // A diskless worker gets a new identity by booting again. Any other worker joins again with its key, once its TPM or
-// an operator has vouched for it. The cluster decides at that point, so a removed node stays out.
+// an operator has authorized it. The cluster decides at that point, so a removed node stays out.
 //
 // Only the leader's word can reboot a worker that runs anything. Silence and failed handshakes never do, because an
 // outage or a wrong clock looks the same.
@@ -59,7 +59,7 @@ type Worker struct {
 	TPM    func() (id string, err error) // with Join.Attest
 }
 
-// Watch checks the membership whenever the agent has not heard from a leader for a while. It returns ErrRejoined, or
+// Watch checks the membership whenever the agent has received nothing from a leader for a while. It returns ErrRejoined, or
 // nil when ctx is done.
 func (w Worker) Watch(ctx context.Context, silence func() time.Duration) error {
 	scale := w.Join.Config.TimeScale
