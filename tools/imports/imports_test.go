@@ -42,6 +42,7 @@ var matrix = []rule{
 	{"agent/jobinit", []string{"api", "sdk", "internal"}},
 	{"agent/statedisk", []string{"internal"}},
 	{"agent/daemons", []string{"internal", "slice"}},
+	{"agent/rejoin", []string{"api", "internal", "slice"}},
 	{"agent/hardware", []string{"api", "internal", "slice", "agent/statedisk"}},
 	{"agent/cache", []string{"internal", "agent/hardware", "agent/statedisk"}},
 	{"agent/telemetry", []string{"api", "internal", "slice", "agent/statedisk"}},
