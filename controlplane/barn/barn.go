@@ -49,8 +49,8 @@ type Config struct {
 	// OnElected is called on Raft's goroutine when this replica wins an election. Optional, for tests.
 	OnElected func(term uint64)
 	// DiskReserve is the number of bytes that must be free, in addition to the space for the next snapshot, for a
-	// command to be accepted. An Essential command needs only a quarter of that total. Optional; the default is 64
-	// MiB.
+	// command to be accepted. An Essential command needs only a quarter of that total, or space in the log's last
+	// segment. Optional; the default is 64 MiB.
 	DiskReserve uint64
 	// DiskTimeout is how long a log write may take before this replica gives up leadership. Optional; the default
 	// is 2 s multiplied by TimeScale. It can be set separately because shorter election timeouts do not make the
@@ -123,8 +123,8 @@ type Barn struct {
 // Open starts a replica from the state on its disk. A new replica stays idle until Bootstrap is called or a leader
 // adds it to a group. ctx applies only to opening; call Close to stop the replica.
 //
-// Errors: errs.Invalid (bad configuration), errs.Conflict (the directory is in use), errs.Corrupt (the replica must
-// be replaced), errs.Unimplemented (the files were written by a newer release), errs.Unavailable (the port cannot be
+// Errors: errs.Invalid (bad configuration), errs.Conflict (the directory is in use), errs.Corrupt (the replica is
+// damaged, and cannot begin a rebuild), errs.Unimplemented (the files were written by a newer release), errs.Unavailable (the port cannot be
 // opened).
 func Open(ctx context.Context, c Config) (*Barn, error) {
 	const op = "open barn"

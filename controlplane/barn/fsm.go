@@ -73,7 +73,7 @@ func newFSM(reg *Registry, log *slog.Logger, t *tables, h *health, kv *keymap, a
 	return f
 }
 
-// loadPanic is the panic value with which newFSM aborts if the tables cannot be read. Barn.open recovers from the
+// loadPanic is the panic value with which newFSM aborts if the tables cannot be read. loadState recovers from the
 // panic and returns the error. Recovering is safe because no other part of the replica is running yet.
 type loadPanic struct{ err error }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/runink/runink/internal/fsx"
 )
 
-// snapshotStore wraps Raft's file snapshot store and makes two changes. A failed snapshot leaves no files behind
+// snapshotStore wraps Raft's file snapshot store. List verifies the metadata, a failed snapshot leaves no files behind
 // (see snapshotSink), and Open replaces the index in the snapshot's header with the index in Raft's metadata.
 //
 // The two indexes can differ. For example, Raft may record content written at index 98 as index 100, if entries 99

@@ -77,14 +77,14 @@ func TestUpgradeExtendsBootKeys(t *testing.T) {
 		defer c.oracle.disrupt()()
 		c.newWorkload()
 		ctx, api := c.t.Context(), v1.NewIdentityServiceClient(c.api)
-		endless := map[string]bool{}
+		permanent := map[string]bool{}
 		createKeys := func(old bool) {
 			for range 20 {
 				of := pick(c.random, [][2]string{{"", "netboot"}, {herd, "runner"}})
 				life := pick(c.random, []time.Duration{0, identity.DefaultKeyLife, 31 * day})
 				resp, err := api.CreateKey(ctx, &v1.CreateKeyRequest{Herd: of[0], Role: of[1], TtlSeconds: int64(life.Seconds())})
 				c.must(err)
-				endless[resp.Key.Id] = of[1] == "netboot" && (life == 0 || old && life == identity.DefaultKeyLife)
+				permanent[resp.Key.Id] = of[1] == "netboot" && (life == 0 || old && life == identity.DefaultKeyLife)
 			}
 		}
 		restartAfter := func(d time.Duration) {
@@ -100,7 +100,7 @@ func TestUpgradeExtendsBootKeys(t *testing.T) {
 		c.must(c.login.Close())
 		createKeys(true)
 		restartAfter(identity.DefaultKeyLife)
-		clear(endless)
+		clear(permanent)
 		createKeys(true)
 		c.stateVersion = 0
 		restartAfter(upTo(c.random, 29*day))
@@ -112,8 +112,8 @@ func TestUpgradeExtendsBootKeys(t *testing.T) {
 			c.violation("%d keys are left", len(list.Keys))
 		}
 		for _, k := range list.Keys {
-			if k.Expires.AsTime().Equal(pki.NoExpiry()) != endless[k.Id] {
-				c.violation("%v should be valid until it is revoked: %t", k, endless[k.Id])
+			if k.Expires.AsTime().Equal(pki.NoExpiry()) != permanent[k.Id] {
+				c.violation("%v should be valid until it is revoked: %t", k, permanent[k.Id])
 			}
 		}
 		c.addSubmitHost()
