@@ -138,12 +138,17 @@ func (n *node) forge(uid string) {
 	noError(n.c.t, errors.Join(f.tables.replace(&state{kv: f.kv, index: f.applied}), f.tables.close()))
 }
 
+// Each case has its own cluster, because a rebuilt replica has no vote until a comparison has confirmed its state.
 func TestDifferingReplicaIsOutvoted(t *testing.T) {
-	c := newVersionedCluster(t, 3)
-	for _, n := range c.nodes {
-		n.forge("2003")
-		n.start()
-		c.awaitEqual("2001")
+	t.Parallel()
+	for role, offset := range map[string]int{"leader": 0, "follower": 1} {
+		t.Run(role, func(t *testing.T) {
+			c := newVersionedCluster(t, 3)
+			n := c.nodes[(slices.Index(c.nodes, c.leader(nil))+offset)%len(c.nodes)]
+			n.forge("2003")
+			n.start()
+			c.awaitEqual("2001")
+		})
 	}
 }
 
