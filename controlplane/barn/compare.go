@@ -159,6 +159,8 @@ func (b *Barn) orderRebuild(ctx context.Context, c Command, wrong map[string]sta
 // Errors: errs.Conflict if the replica does not differ, or the others are no majority; those of Propose.
 func (b *Barn) Rebuild(ctx context.Context, id, principal, requestID string) error {
 	const op = "rebuild replica"
+	b.ordering.Lock()
+	defer b.ordering.Unlock()
 	if _, same, done := (View{b.fsm.published.Load()}).StoredResult(ctx, cmdRebuild, principal, requestID); done && same {
 		return nil
 	}
@@ -167,7 +169,8 @@ func (b *Barn) Rebuild(ctx context.Context, id, principal, requestID string) err
 		return errs.E(errs.Conflict, op, "the node's state is not known to differ from the leader's").WithHint("see `runink doctor`; nothing was changed")
 	}
 	if !HasQuorumWithout(b.Replicas(), id) {
-		return errs.E(errs.Conflict, op, "the other control nodes are no majority without this one").WithHint("start or add another control node")
+		return errs.E(errs.Conflict, op, "the other control nodes are no majority without this one").
+			WithHint("wait until the previous rebuild has finished, or start or add another control node")
 	}
 	return b.orderRebuild(ctx, Command{Principal: principal, RequestID: requestID}, map[string]stateHash{id: hash})
 }

@@ -40,6 +40,7 @@ type fsm struct {
 	hashIndex   atomic.Uint64 // of the latest state in toHash
 	toHash      chan *state
 	wrongHashes chan map[string]stateHash
+	wrongIndex  sync.Map // by replica ID, the index of the latest hash that cmdRebuild has named
 
 	mu        sync.Mutex          // guards dirty and keeps it consistent with published
 	dirty     map[string]struct{} // keys whose published value has not been flushed to the tables

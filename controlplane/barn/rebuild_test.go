@@ -166,7 +166,9 @@ func TestOperatorSettlesAnUndecidedComparison(t *testing.T) {
 		c.restartDamaged()
 		b := c.leader(nil).barn()
 		if result := b.Compare(t.Context()); result.Undecided && b.VerifyState(t.Context()) != nil {
-			t.Logf("rebuilding %s: %v", result.Differing[0], b.Rebuild(t.Context(), result.Differing[0], "operator", ""))
+			for _, id := range result.Differing { // without waiting, which must not cost the quorum
+				t.Logf("rebuilding %s: %v", id, b.Rebuild(t.Context(), id, "operator", ""))
+			}
 			orders++
 		}
 		uids = nil

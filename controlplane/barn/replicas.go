@@ -49,6 +49,7 @@ type Replica struct {
 	LastLog    uint64 // as Raft counts
 
 	report
+	awaitsRebuild bool // It may still respond, but is about to lose its vote.
 }
 
 // Replicas returns what this replica, which should be the leader, knows of each member.
@@ -60,6 +61,7 @@ func (b *Barn) Replicas() (all []Replica) {
 		}
 		all = append(all, Replica{
 			Member: m, Responsive: time.Since(a.sent) < b.scale.Apply(heartbeatTimeout), LastLog: a.lastLog, report: a.report,
+			awaitsRebuild: b.fsm.awaitsRebuild(m.ID, a.report.hash),
 		})
 	}
 	return all
@@ -71,7 +73,7 @@ func HasQuorumWithout(replicas []Replica, id string) bool {
 	for _, r := range replicas {
 		switch {
 		case !r.Voter:
-		case r.Responsive && r.ID != id:
+		case r.Responsive && !r.awaitsRebuild && r.ID != id:
 			margin++
 		default:
 			margin--

@@ -84,7 +84,7 @@ func sendLatest[T any](c chan T, value T) {
 
 // hashLoop does this replica's part of the comparisons, until ctx is cancelled.
 func (b *Barn) hashLoop(ctx context.Context) {
-	for {
+	for b.health.cause.Load() == nil { // A later hash would tell the leader that the rebuild is over.
 		select {
 		case s := <-b.fsm.toHash:
 			began := time.Now()
@@ -118,7 +118,16 @@ func (f *fsm) notifyHashLoop(tx *Tx) {
 		f.hashIndex.Store(f.applied)
 		sendLatest(f.toHash, &state{kv: f.kv.Copy(), index: f.applied})
 	}
+	for id, hash := range tx.wrongHashes {
+		f.wrongIndex.Store(id, hash.Index)
+	}
 	if tx.wrongHashes != nil {
 		sendLatest(f.wrongHashes, tx.wrongHashes)
 	}
+}
+
+// awaitsRebuild reports whether a replica was ordered to rebuild itself, and has computed no hash since.
+func (f *fsm) awaitsRebuild(id string, latest stateHash) bool {
+	index, ordered := f.wrongIndex.Load(id)
+	return ordered && latest.Index <= index.(uint64)
 }
