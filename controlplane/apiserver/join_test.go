@@ -2,6 +2,7 @@ package apiserver_test
 
 import (
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -379,6 +380,28 @@ func TestJoinAgainWithTheSameKey(t *testing.T) {
 	}
 	if _, err := apiclient.Join(c.Context(), o); !errors.Is(err, errs.Denied) {
 		t.Fatalf("a removed node's token still admits it: %v", err)
+	}
+}
+
+func TestReleasedMembershipGainsAChecksum(t *testing.T) {
+	c := inprocess.New(t)
+	c.Bootstrap()
+	o := c.JoinWorker("w1")
+	released, err := o.NodeDir.Member()
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := released.Checksum
+	released.Checksum = ""
+	data, err := json.Marshal(released)
+	if err := errors.Join(err, os.WriteFile(o.NodeDir.Path("member.json"), data, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := apiclient.Join(c.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := o.NodeDir.Member(); err != nil || got.Checksum == "" || got.Checksum != want {
+		t.Errorf("checksum = %q, %v; want %q", got.Checksum, err, want)
 	}
 }
 

@@ -79,6 +79,7 @@ func Join(ctx context.Context, o JoinOptions) (pki.Member, error) {
 	m, err := o.NodeDir.MemberOf(o.Config.Cluster, o.Config.Node, o.Config.CA)
 	switch {
 	case err == nil:
+		o.addChecksum(m)
 		return m, o.renewIfDue(ctx)
 	case !errors.Is(err, errs.NotFound):
 		return m, errs.Wrap(op, err)
@@ -93,6 +94,16 @@ func Join(ctx context.Context, o JoinOptions) (pki.Member, error) {
 			WithHint("runink token create --node %s --role %s", o.Config.Node, o.Config.Role)
 	}
 	return o.join(ctx)
+}
+
+// addChecksum migrates the membership that release 0.4 has stored. The node must also start if its disk is full.
+func (o JoinOptions) addChecksum(m pki.Member) {
+	if m.Checksum != "" || m.Bootstrapping { // The server saves the latter.
+		return
+	}
+	if err := o.NodeDir.SaveMember(m); err != nil && o.Log != nil {
+		o.Log.Warn("cannot add a checksum to the node's membership", "err", err)
+	}
 }
 
 func (o JoinOptions) addresses() (all []string) {

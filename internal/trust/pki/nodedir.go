@@ -43,6 +43,7 @@ type Member struct {
 	RaftID        string   `json:"raft_id,omitempty"`  // control nodes only
 	API           []string `json:"api,omitempty"`      // host:port of control nodes at admission
 	Bootstrapping bool     `json:"founding,omitempty"` // this node is bootstrapping the cluster, and the bootstrap is not yet committed
+	Checksum      string   `json:"checksum,omitempty"` // set by SaveMember; release 0.4 writes none
 }
 
 // Path returns the path of the named file in the directory.
@@ -112,7 +113,10 @@ func (d NodeDir) Member() (Member, error) {
 		return m, err
 	}
 	if err := json.Unmarshal(data, &m); err != nil {
-		return m, errs.E(errs.Corrupt, "read membership", "%w", err)
+		return m, d.damaged("member.json", err)
+	}
+	if m.Checksum != "" && m.Checksum != m.checksum() {
+		return m, d.damaged("member.json", errors.New("wrong checksum"))
 	}
 	return m, nil
 }
@@ -144,12 +148,13 @@ func (d NodeDir) MemberOf(cluster, node, pin string) (Member, error) {
 		return m, errs.E(errs.Conflict, op, "this disk belongs to another cluster %s: its root is %s, not %s", m.Cluster, CertFingerprint(roots[0]), pin).
 			WithField("runink.ca").WithHint("if the cluster's root was rotated, start the node with the new fingerprint; if runink.ca is correct: %s", hint)
 	}
-	return m, nil
+	return m, d.checkKey()
 }
 
 // SaveMember replaces member.json. The file's existence marks the node as admitted, so call SaveMember last, after
 // saving the key, certificate and root.
 func (d NodeDir) SaveMember(m Member) error {
+	m.Checksum = m.checksum()
 	data, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
 		return errs.E(errs.Internal, "write membership", "%w", err)
