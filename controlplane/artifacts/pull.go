@@ -3,6 +3,8 @@ package artifacts
 import (
 	"cmp"
 	"context"
+	"errors"
+	"io/fs"
 	"math/rand/v2"
 	"slices"
 
@@ -43,6 +45,7 @@ func (s *Store) pullCopy(ctx context.Context, digest string) error {
 	const op = "pull blob"
 	members := s.cfg.Members()
 	inconclusive := !slices.Contains(members, s.cfg.Node)
+	var diskErr error
 	for _, i := range rand.Perm(len(members)) {
 		if members[i] == s.cfg.Node {
 			continue
@@ -56,10 +59,16 @@ func (s *Store) pullCopy(ctx context.Context, digest string) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+		if _, isLocal := errors.AsType[*fs.PathError](err); isLocal || errors.Is(err, errs.Exhausted) {
+			diskErr = err
+		}
 		if apiCode(err) != notFound {
 			inconclusive = true
 			s.log.Debug("failed to pull blob", "digest", digest, "from", members[i], "err", err)
 		}
+	}
+	if diskErr != nil {
+		return errs.E(errs.Unavailable, op, "%s cannot store its copy of %s: %s", s.cfg.Node, digest, diskErr.Error()).WithHint("run `runink doctor`")
 	}
 	if inconclusive {
 		return errs.E(errs.Unavailable, op, "no reachable control node has a copy of %s", digest).WithHint("try again when all control nodes are up")
