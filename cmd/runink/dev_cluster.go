@@ -208,6 +208,9 @@ func (d *devCluster) bootstrap(ctx context.Context, node *devnode.Process) error
 			if _, err := d.captureCommand(ctx, "cluster", "bootstrap", "--node", devNode, "--address", d.address, "--fingerprint", fingerprint); err != nil {
 				return err
 			}
+		case damage := <-node.Damage:
+			fmt.Fprintf(d.c.ErrOrStderr(), "%s\nto continue, run this in another terminal: %s=%s runink cluster recover %s\n",
+				damage, clientconfig.EnvConfig, d.dir.config(), devNode)
 		case <-node.Ready:
 			return nil
 		case <-ctx.Done():

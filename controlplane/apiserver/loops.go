@@ -194,7 +194,7 @@ func (s *server) watchHealth(ctx context.Context) {
 			last = current
 			switch {
 			case damage != "":
-				s.status(nodecfg.StateStarting, "rebuilding the damaged state: "+damage, "if this lasts, run `runink doctor`", nodecfg.DetailCluster, "member")
+				s.status(nodecfg.StateStarting, "the state is damaged: "+damage, "a leader sends a new copy; if this lasts, run `runink doctor`", nodecfg.DetailCluster, nodecfg.ClusterDamaged)
 			case !ok:
 				s.status(nodecfg.StateStarting, "looking for a leader", "a majority of the control nodes must be up", nodecfg.DetailCluster, "member")
 			case !member:

@@ -401,6 +401,24 @@ func TestDevStaysUntilInterrupted(t *testing.T) {
 	w.mustBeGone(t)
 }
 
+func TestDevNamesTheRepairOfItsState(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "kept")
+	if err := start(t, nil, "--keep", dir, "--once").wait(); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(filepath.Join(dir, "state", "barn", "log"), filepath.Join(t.TempDir(), "lost")); err != nil {
+		t.Fatal(err)
+	}
+	d := start(t, nil, "--keep", dir)
+	d.waitFor("runink cluster recover n1")
+	d.runCLI("cluster", "recover", "n1", "--yes")
+	d.waitFor(upMessage)
+	d.interrupt()
+	if err := d.wait(); err != nil {
+		t.Errorf("runink dev exited with %v", err)
+	}
+}
+
 // A restart with the same directory resumes the same cluster, and only one process at a time can use the directory.
 // Under sudo, the operator's files belong to the invoking user.
 func TestDevKeep(t *testing.T) {

@@ -47,6 +47,8 @@ func (l *Listener) Close() error { return l.file.Close() }
 type Process struct {
 	// Fingerprint receives the fingerprint of the node's key, if the node is not yet part of a cluster.
 	Fingerprint <-chan string
+	// Damage receives a description of damage that the node cannot repair by itself.
+	Damage <-chan string
 	// Ready is closed when the node is ready.
 	Ready <-chan struct{}
 	// Exited is closed after the dev node's init process has been reaped.
@@ -106,7 +108,8 @@ func Start(cfg Config, listener *Listener, lock *os.File) (*Process, error) {
 		return nil, namespaceError(err)
 	}
 	fingerprint, ready, exited := make(chan string, 1), make(chan struct{}), make(chan struct{})
-	p := &Process{Fingerprint: fingerprint, Ready: ready, Exited: exited, cmd: cmd, lifeline: w, cgroup: cgroupName(cfg.Dir)}
+	damage := make(chan string, 1)
+	p := &Process{Fingerprint: fingerprint, Damage: damage, Ready: ready, Exited: exited, cmd: cmd, lifeline: w, cgroup: cgroupName(cfg.Dir)}
 	go func() {
 		defer close(exited)
 		var relayed sync.WaitGroup
@@ -121,6 +124,8 @@ func Start(cfg Config, listener *Listener, lock *os.File) (*Process, error) {
 			switch {
 			case e.Fingerprint != "":
 				fingerprint <- e.Fingerprint
+			case e.Damage != "":
+				damage <- e.Damage
 			case e.Ready:
 				close(ready)
 			case e.Failed != "":

@@ -60,6 +60,7 @@ const (
 // standard output.
 type event struct {
 	Fingerprint string `json:"fingerprint,omitempty"` // the server is waiting to be bootstrapped
+	Damage      string `json:"damage,omitempty"`      // the server is waiting to be recovered
 	Ready       bool   `json:"ready,omitempty"`       // the agent, and therefore the node, is ready
 	Failed      string `json:"failed,omitempty"`      // why the dev node is exiting unexpectedly
 	Left        string `json:"left,omitempty"`        // what could not be cleaned up
@@ -268,9 +269,15 @@ func (t *initProcess) watchStatus(ctx context.Context) {
 	defer tick.Stop()
 	waiting, ready := false, false
 	for !ready {
-		if s, err := nodecfg.ReadStatus(nodecfg.StatusDir, "server"); err == nil && !waiting && s.State == nodecfg.StateWaiting {
-			waiting = true
-			t.emit(event{Fingerprint: s.Detail[nodecfg.DetailFingerprint]})
+		if s, err := nodecfg.ReadStatus(nodecfg.StatusDir, "server"); err == nil && !waiting {
+			switch {
+			case s.State == nodecfg.StateWaiting:
+				waiting = true
+				t.emit(event{Fingerprint: s.Detail[nodecfg.DetailFingerprint]})
+			case s.Detail[nodecfg.DetailCluster] == nodecfg.ClusterDamaged:
+				waiting = true
+				t.emit(event{Damage: s.Message})
+			}
 		}
 		if s, err := nodecfg.ReadStatus(nodecfg.StatusDir, "agent"); err == nil && s.State == nodecfg.StateReady {
 			ready = true

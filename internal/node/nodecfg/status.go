@@ -103,3 +103,6 @@ func AwaitReady(ctx context.Context, dir, component string, timeout, stableFor t
 		}
 	}
 }
+
+// ClusterDamaged is the DetailCluster of a control node that waits for a copy of the state.
+const ClusterDamaged = "damaged"
