@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/plan"
@@ -17,6 +18,7 @@ func TestManyLivePages(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	const pages = 500
 	c := inprocess.OneNode(t)
+	c.Timeout = 10 * time.Minute // The first page stays open for the whole test.
 	release := make(chan struct{})
 	a := c.NewAgent(c.Nodes["n1"], inprocess.NewLiveSet())
 	a.Work = inprocess.BlockUntil(release, inprocess.Success(nil))
