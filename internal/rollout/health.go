@@ -13,6 +13,9 @@ const (
 // isEvidence reports whether the node's health says something about the target.
 func isEvidence(s *Step) bool { return s.Phase == Done && s.Order != "" && !s.WasUnhealthy }
 
+// IsWatched reports whether the node has restarted so recently that bad health is blamed on the rollout.
+func IsWatched(s *Step, now int64) bool { return isEvidence(s) && now-s.Since <= healthWatchSeconds }
+
 // observeHealth judges the nodes that have restarted.
 func (d *decision) observeHealth() {
 	restarted := slices.DeleteFunc(d.inPhase(Done), func(s *Step) bool {
@@ -36,7 +39,7 @@ func (d *decision) observeHealth() {
 	for _, s := range restarted {
 		n, age := d.Nodes[s.Name], d.Now-s.Since
 		isLost, soaking := n.State == "lost" && !IsControl(n.Node), age <= d.r.Limits.SoakSeconds
-		blamed := isLost && (soaking || manyLost) || n.isUnhealthy() && (soaking || age <= healthWatchSeconds)
+		blamed := isLost && (soaking || manyLost) || n.isUnhealthy() && (soaking || IsWatched(s, d.Now))
 		switch {
 		case !blamed:
 		case soaking || d.Now >= max(n.LastChange.GetSeconds(), d.Since)+suspectSeconds:

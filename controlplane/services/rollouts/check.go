@@ -2,13 +2,16 @@ package rollouts
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/rollout"
 )
@@ -17,7 +20,9 @@ import (
 const stuckAfter = time.Hour
 
 // Checks implements service.Checker.
-func (s *server) Checks() []service.Check { return []service.Check{{Name: "rollouts", Run: s.check}} }
+func (s *server) Checks() []service.Check {
+	return []service.Check{{Name: "rollouts", Run: s.check}, {Name: "rollouts", Run: checkFinished}}
+}
 
 func (s *server) check(_ context.Context, v barn.View) (problems []*v1.HealthProblem, err error) {
 	all, err := loadAll(v, isActive)
@@ -36,6 +41,31 @@ func (s *server) check(_ context.Context, v barn.View) (problems []*v1.HealthPro
 		}
 	}
 	return problems, err
+}
+
+// checkFinished names the way back from an upgrade that was done before its last nodes became unhealthy.
+func checkFinished(_ context.Context, v barn.View) (problems []*v1.HealthProblem, _ error) {
+	r, err := load(v, 0)
+	if errors.Is(err, errs.NotFound) {
+		return nil, nil
+	}
+	if err != nil || r.Kind != rollout.Upgrade || r.State != rollout.Done {
+		return nil, err
+	}
+	for _, step := range r.Nodes {
+		if !rollout.IsWatched(step, time.Now().Unix()) {
+			continue
+		}
+		n, _, err := barn.Get[model.NodeState](v, model.NodePrefix+step.Name)
+		if err != nil {
+			return nil, err
+		}
+		if n.State == model.NodeUnhealthy {
+			problems = append(problems, r.problem(step.Name, "is done, but "+step.Name+" became unhealthy after its restart",
+				"undo", "unless the node is at fault, reverse the upgrade"))
+		}
+	}
+	return problems, nil
 }
 
 func (s *server) checkStep(v barn.View, r record, step *rollout.Step) (*v1.HealthProblem, error) {

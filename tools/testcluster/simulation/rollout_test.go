@@ -41,6 +41,16 @@ func TestRollouts(t *testing.T) {
 	})
 }
 
+func TestLastNodeOfARolloutBecomesUnhealthy(t *testing.T) {
+	simulate(t, 1, func(c *cluster) {
+		c.start(1, 1)
+		defer c.oracle.disrupt()()
+		s := c.newRolloutSite()
+		c.must(s.upgrade(s.buildImage(sickImage, barn.StateVersion), sickImage, true))
+		s.checkStopped(s.awaitState(rollout.Done), nil)
+	})
+}
+
 // The CLI runs the rollout for a cluster that cannot store one.
 func TestRolloutOfReleasedCluster(t *testing.T) {
 	simulate(t, 1, func(c *cluster) {
@@ -267,7 +277,7 @@ func (c *cluster) rollOutImage(behaviour string) {
 		s.awaitState(rollout.Done)
 		s.checkImages(func(*rebootable) string { return image })
 	} else {
-		s.checkStopped(s.awaitState(rollout.Stopped), workers[1:])
+		s.checkStopped(s.awaitState(rollout.Stopped, rollout.Done), workers[1:]) // It is done if all workers are canaries.
 		revive.run()
 	}
 	if behaviour != goodImage || c.random.IntN(2) == 0 {
@@ -409,8 +419,11 @@ func (s *rolloutSite) checkStopped(r *v1.Rollout, installed []*rebootable) {
 	if tried := slices.DeleteFunc(slices.Clone(installed), func(m *rebootable) bool { return m.reboots == 0 }); len(tried) > 1 {
 		s.violation("%d workers have tried the image: %v", len(tried), r)
 	}
-	failed := r.Nodes[slices.IndexFunc(r.Nodes, rollout.HasFailed)]
-	s.awaitRepair(failed.Name, fmt.Sprint("runink rollout undo ", r.Id))
+	failed := s.workers[0].name
+	if r.State == rollout.Stopped {
+		failed = r.Nodes[slices.IndexFunc(r.Nodes, rollout.HasFailed)].Name
+	}
+	s.awaitRepair(failed, fmt.Sprint("runink rollout undo ", r.Id))
 }
 
 func (s *rolloutSite) awaitRepair(node, command string) {
