@@ -58,7 +58,7 @@ func checkExpiry(name string, cert *x509.Certificate, now time.Time, nextStep st
 	case now.Before(cert.NotBefore):
 		c.Result, c.Reason, c.NextStep = Lacking, "not valid until "+cert.NotBefore.Local().Format(time.DateTime)+": this machine's clock is behind", "set the clock"
 	case cert.NotAfter.Sub(now) < lifetime/10:
-		c.Result, c.Reason, c.NextStep = Unknown, "expires at "+cert.NotAfter.Local().Format(time.DateTime)+", which is soon", nextStep
+		c.Result, c.Reason, c.NextStep = Warning, "expires at "+cert.NotAfter.Local().Format(time.DateTime)+", which is soon", nextStep
 	}
 	return c
 }

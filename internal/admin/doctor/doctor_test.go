@@ -170,7 +170,7 @@ func TestDoctorClocks(t *testing.T) {
 		}
 	}
 	cert := &x509.Certificate{NotBefore: now, NotAfter: now.Add(24 * time.Hour)}
-	for at, want := range map[time.Duration]string{-time.Hour: Lacking, time.Hour: OK, 23 * time.Hour: Unknown, 25 * time.Hour: Lacking} {
+	for at, want := range map[time.Duration]string{-time.Hour: Lacking, time.Hour: OK, 23 * time.Hour: Warning, 25 * time.Hour: Lacking} {
 		if got := checkExpiry("certificate", cert, now.Add(at), "renew it"); got.Result != want || want != OK && got.NextStep == "" {
 			t.Errorf("checkExpiry after %s = %+v, want %q", at, got, want)
 		}
