@@ -103,7 +103,7 @@ func personalColumns(r barn.Reader, herd, uri string, source dataset.Port, pendi
 		columns = addMarks(addMarks(columns, marks), renamedMarks(source, marks, written))
 	}
 	for i := range pending {
-		if u := &pending[i]; u.Written && !u.Masked && u.Herd == herd && dataset.Overlap(u.URI, uri) {
+		if u := &pending[i]; u.wroteMarks() && u.Herd == herd && dataset.Overlap(u.URI, uri) {
 			add(u.Fields, u.Fields)
 		}
 	}
@@ -136,6 +136,11 @@ func personalColumns(r barn.Reader, herd, uri string, source dataset.Port, pendi
 		add(e.taggedColumns(), written)
 	}
 	return columns, nil
+}
+
+// wroteMarks is much cheaper than comparing URIs, which each run of a batch would do for all earlier ones.
+func (r *Report) wroteMarks() bool {
+	return r.Written && !r.Masked && slices.ContainsFunc(r.Fields, func(f plan.Field) bool { return f.PII != "" })
 }
 
 // addMarks appends the marked fields that marks lacks.
