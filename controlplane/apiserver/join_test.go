@@ -160,7 +160,7 @@ func TestDiskOfAnEarlierCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := n1.NodeDir()
-	if err := errors.Join(d.SaveChain(earlier.Chain), d.SaveMember(pki.Member{Cluster: "test", Node: "n1"})); err != nil {
+	if err := errors.Join(d.SaveChain(earlier.Chain), pki.SaveKey(d.Path("key.pem"), earlier.Key), d.SaveMember(pki.Member{Cluster: "test", Node: "n1"})); err != nil {
 		t.Fatal(err)
 	}
 	for name, start := range map[string]func() error{
