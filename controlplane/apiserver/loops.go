@@ -137,6 +137,7 @@ func (s *server) updateIdentity(ctx context.Context) error {
 	defer cancel()
 	id := apiclient.NewRequestID()
 	if s.host.Barn.IsLeader() {
+		ctx := barn.Essential(ctx) // like the Renew call of a follower
 		self := "node:" + s.host.Node
 		if issuerChanged {
 			p := identity.NodeCertified{Name: n.Name, Key: n.Key, Authority: authority, CA: s.o.Config.CA}

@@ -1,10 +1,14 @@
 package simulation
 
 import (
+	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
 	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
 )
 
 // One, two or all control nodes restart with new addresses, or with each other's. The operator changes runink.join only
@@ -32,6 +36,27 @@ func TestControlNodesAreRenumbered(t *testing.T) {
 		_, err = w.submitRun(c.t.Context(), w.bundles[0], 1)
 		c.must(err)
 		w.checkRuns()
+	})
+}
+
+// A node that restarts knows only the recorded addresses, and needs the leader's to forward the command that frees space.
+func TestNewAddressesAreRecordedOnFullDisks(t *testing.T) {
+	simulate(t, 1, func(c *cluster) {
+		c.start(3, 1)
+		for _, n := range c.controls {
+			n.ballast.Store(diskReserve / 2)
+			c.fill(n)
+		}
+		c.renumber(c.controls, false)
+		for _, n := range c.controls {
+			c.await("the new address of "+n.name, func(ctx context.Context) error {
+				got, err := v1.NewNodeServiceClient(c.api).Get(ctx, &v1.GetNodeRequest{Name: n.name})
+				if err == nil && !slices.Contains(got.Addresses, n.address.String()) {
+					return fmt.Errorf("the record has %v", got.Addresses)
+				}
+				return err
+			})
+		}
 	})
 }
 
