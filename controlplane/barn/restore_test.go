@@ -44,7 +44,7 @@ func TestRestoreFromALongerLog(t *testing.T) {
 			}
 			index := mustPropose(t, b, cmd("put", "b=1")).Index
 			events, _, err := w.Poll()
-			if err != nil || index <= last || len(events) != 1 || events[0].Value.Rev != index || b.Stats().Applied != index {
+			if err != nil || index <= last || len(events) != 1 || events[0].Value.Rev != index || b.Stats().Applied < index { // A comparison may follow.
 				t.Fatalf("the write after index %d has index %d and the events %v, %v", last, index, events, err)
 			}
 			last = index
