@@ -101,7 +101,7 @@ type Barn struct {
 	quarantine *quarantine // nil unless it has started during a rebuild
 	hash       atomic.Pointer[hashResult]
 	comparing  chan struct{} // full during a comparison
-	ordering   sync.Mutex    // held by Rebuild
+	ordering   iolock.Mutex  // held by Rebuild
 
 	proposals    proposalQueue
 	restoreMu    iolock.Mutex // proposals hold the read lock, so the state cannot change during a restore
