@@ -277,7 +277,11 @@ func (c *cluster) rollOutImage(behaviour string) {
 		s.awaitState(rollout.Done)
 		s.checkImages(func(*rebootable) string { return image })
 	} else {
-		s.checkStopped(s.awaitState(rollout.Stopped, rollout.Done), workers[1:]) // It is done if all workers are canaries.
+		ends := []string{rollout.Stopped}
+		if behaviour == sickImage && len(workers) <= 2 { // All workers are canaries, and may return before any is unhealthy.
+			ends = append(ends, rollout.Done)
+		}
+		s.checkStopped(s.awaitState(ends...), workers[1:])
 		revive.run()
 	}
 	if behaviour != goodImage || c.random.IntN(2) == 0 {
