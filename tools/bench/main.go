@@ -144,6 +144,7 @@ type options struct {
 	root, out, tmp string
 	data, queries  string
 	scale          uint
+	timeScale      uint
 	trace          string
 }
 
@@ -162,6 +163,7 @@ func parseFlags(args []string, stderr io.Writer) (options, error) {
 	fs.StringVar(&o.data, "data", "", "tpch, dbbench, sql: directory for the tables, which are generated once and reused (default build/bench/data)")
 	fs.StringVar(&o.queries, "queries", "", "tpch, dbbench, sql, iceberg, streams, scale: comma-separated substrings of the query names to run, such as q01 or csv/joins (default all)")
 	fs.UintVar(&o.scale, "scale", 1, "tpch, sql, iceberg, scale: scale factor, where 1 is 6 million line items; streams: millions of events; fleet: thousands of workers")
+	fs.UintVar(&o.timeScale, "timescale", 1, "fleet: multiplier for leases and other timeouts, for a machine that is too slow for its workers")
 	fs.StringVar(&o.trace, "trace", "", "replay: a trace in the Standard Workload Format (default is the model of Lublin and Feitelson)")
 	queued := fs.String("queued", "", "system: comma-separated numbers of queued runs, in ascending order (default 0,10000,100000); jobs: the last number sets how many pending jobs squeue lists")
 	fs.Usage = func() {
@@ -174,6 +176,9 @@ func parseFlags(args []string, stderr io.Writer) (options, error) {
 	}
 	if fs.NArg() > 0 {
 		return o, fmt.Errorf("unknown argument %q (use -only to select groups)", fs.Arg(0))
+	}
+	if o.timeScale == 0 {
+		return o, errors.New("-timescale must be at least 1")
 	}
 	if o.scale == 0 {
 		return o, errors.New("-scale must be at least 1 (use -quick for a small sample)")
@@ -221,7 +226,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 		return err
 	}
 	b := &measure.Bench{
-		Root: abs, Dir: dir, Out: o.out, Data: data, Scale: float64(o.scale), Queries: o.queries, Trace: o.trace,
+		Root: abs, Dir: dir, Out: o.out, Data: data, Scale: float64(o.scale), TimeScale: o.timeScale, Queries: o.queries, Trace: o.trace,
 		Quick: o.quick, Rounds: o.rounds, Queued: o.queued, Log: stderr,
 	}
 	var runErr error

@@ -24,9 +24,10 @@ import (
 const FleetCommand = "fleet-in-namespaces"
 
 type fleetBench struct {
-	Dir, Bin string
-	Sizes    []int // numbers of workers, ascending; each is a multiple of the first, which is the size of a shard
-	Rest     time.Duration
+	Dir, Bin  string
+	Sizes     []int // numbers of workers, ascending; each is a multiple of the first, which is the size of a shard
+	Rest      time.Duration
+	TimeScale retry.Scale
 
 	c       *namespaces.Cluster
 	site    simnode.Site
@@ -37,7 +38,7 @@ type fleetBench struct {
 // Fleet measures the load that many workers put on three control nodes.
 func Fleet(ctx context.Context, b *measure.Bench) error {
 	f := fleetBench{
-		Dir: filepath.Join(b.Dir, "fleet"), Bin: filepath.Join(b.Root, "bin", "runink"),
+		Dir: filepath.Join(b.Dir, "fleet"), Bin: filepath.Join(b.Root, "bin", "runink"), TimeScale: retry.Scale(b.TimeScale),
 		Sizes: measure.Pick(b, []int{1000, 5000, 10_000}, []int{10, 20}), Rest: measure.Pick(b, 30*time.Second, 2*time.Second),
 	}
 	if b.Scale > 1 {
@@ -57,7 +58,8 @@ func FleetInNamespaces(ctx context.Context, arg string, out io.Writer) (err erro
 	if err := errors.Join(json.Unmarshal([]byte(arg), f), namespaces.Enter()); err != nil {
 		return err
 	}
-	if f.c, err = namespaces.New(ctx, namespaces.Config{Dir: f.Dir, Program: namespaces.Program(f.Bin), Nodes: 3, Disk: namespaces.InDir}); err != nil {
+	cfg := namespaces.Config{Dir: f.Dir, Program: namespaces.Program(f.Bin), Nodes: 3, Disk: namespaces.InDir, TimeScale: f.TimeScale}
+	if f.c, err = namespaces.New(ctx, cfg); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.c.Close(), f.stopWorkers()) }()
@@ -236,7 +238,7 @@ func (f *fleetBench) awaitLeases(ctx context.Context) error {
 }
 
 func (f *fleetBench) await(ctx context.Context, what string, check func(simnode.Summary) error) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, f.TimeScale.Apply(5*time.Minute))
 	defer cancel()
 	began := keeper.Boottime()
 	if err := wait.Until(ctx, what, func() error {
@@ -251,6 +253,9 @@ func (f *fleetBench) await(ctx context.Context, what string, check func(simnode.
 func (f *fleetBench) report(results ...measure.Result) (err error) {
 	for _, r := range results {
 		r.Name = fmt.Sprintf("fleet/%s/%d", r.Name, f.workers())
+		if f.TimeScale > 1 { // Such results are not comparable with others.
+			r.Name += fmt.Sprint("/timescale-", f.TimeScale)
+		}
 		fmt.Fprintln(os.Stderr, "  ", r.Name, measure.FormatNumber(r.Value), r.Unit, r.Note)
 		err = errors.Join(err, f.results.Encode(r))
 	}

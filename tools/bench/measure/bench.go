@@ -14,6 +14,7 @@ type Bench struct {
 	Out       string  // directory for results and plots, build/bench by default
 	Data      string  // directory for the tpch and dbbench tables, which are kept between runs
 	Scale     float64 // value of -scale
+	TimeScale uint    // value of -timescale
 	Queries   string  // value of -queries
 	Trace     string  // value of -trace
 	Quick     bool

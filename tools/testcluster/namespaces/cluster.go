@@ -1,6 +1,7 @@
 package namespaces
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/tools/operator"
 	"github.com/runink/runink/tools/testcluster"
 	"github.com/runink/runink/tools/wait"
@@ -39,6 +41,8 @@ type Config struct {
 	Jobs bool
 	// CPUGroups allows Node.LimitCPU. It requires CanLimitCPU.
 	CPUGroups bool
+	// TimeScale multiplies the timeouts of the nodes. The default is 1.
+	TimeScale retry.Scale
 }
 
 // InDir stores node state under Config.Dir, so that fsync has the latency of a real disk.
@@ -57,7 +61,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 			return nil, errors.Join(err, c.Close())
 		}
 	}
-	if err := c.bootstrapAndJoin(ctx, cfg.Nodes); err != nil {
+	if err := c.bootstrapAndJoin(ctx, cfg.Nodes, cmp.Or(cfg.TimeScale, 1)); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w\n%s", err, c.Logs()), c.Close())
 	}
 	return c, nil
@@ -93,12 +97,12 @@ func (c *Cluster) Machine(ctx context.Context, cfg Config) (*Node, error) {
 // api returns the node's API address.
 func (n *Node) api() string { return netip.AddrPortFrom(n.Address, nodecfg.PortAPI).String() }
 
-func (c *Cluster) bootstrapAndJoin(ctx context.Context, numControl int) error {
+func (c *Cluster) bootstrapAndJoin(ctx context.Context, numControl int, timeScale retry.Scale) error {
 	var reach []string
 	for _, n := range c.Nodes[:numControl] {
 		reach = append(reach, n.Name+"="+n.api())
 	}
-	if _, err := c.Run(ctx, "cluster", "init", "test", "--reach", strings.Join(reach, ",")); err != nil {
+	if _, err := c.Run(ctx, "cluster", "init", "test", "--timescale", fmt.Sprint(timeScale), "--reach", strings.Join(reach, ",")); err != nil {
 		return err
 	}
 	var conf struct {
@@ -113,7 +117,7 @@ func (c *Cluster) bootstrapAndJoin(ctx context.Context, numControl int) error {
 	pins := conf.Contexts["test"]
 	first := c.Nodes[0]
 	for i, n := range c.Nodes {
-		n.Config = nodecfg.Config{Cluster: "test", Node: n.Name, Role: nodecfg.RoleControlWorker, CA: pins.CA, Operator: pins.Operator, TimeScale: 1}
+		n.Config = nodecfg.Config{Cluster: "test", Node: n.Name, Role: nodecfg.RoleControlWorker, CA: pins.CA, Operator: pins.Operator, TimeScale: timeScale}
 		if i >= numControl {
 			n.Config.Role, n.Config.Operator = nodecfg.RoleWorker, ""
 		}

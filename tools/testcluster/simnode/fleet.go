@@ -34,7 +34,7 @@ type Site struct {
 func NewSite(ctx context.Context, c *namespaces.Cluster, dir string) (Site, error) {
 	const network = "10.78.0.0/16"
 	first := c.Nodes[0].Config
-	s := Site{dir, c.CLI.Bin, c.CLI.Config, nodecfg.Config{Cluster: first.Cluster, CA: first.CA, Role: nodecfg.RoleWorker, TimeScale: 1}}
+	s := Site{dir, c.CLI.Bin, c.CLI.Config, nodecfg.Config{Cluster: first.Cluster, CA: first.CA, Role: nodecfg.RoleWorker, TimeScale: first.TimeScale}}
 	commands := []*exec.Cmd{exec.CommandContext(ctx, "ip", "route", "replace", "local", network, "dev", "lo")}
 	for _, n := range c.Nodes {
 		if n.Config.Role.Control() {

@@ -36,7 +36,7 @@ func (m machine) SetDeadline(_ context.Context, deadline time.Duration) (time.Du
 		if s.Job != nil && s.Deadline+s.Grace < keeper.Boottime() {
 			s.JobLost = true
 		}
-		timing := runs.DefaultTiming(1)
+		timing := runs.DefaultTiming(m.Config.TimeScale)
 		if deadline > keeper.Boottime()+timing.Lease {
 			timing = timing.Long()
 		}

@@ -112,7 +112,7 @@ func (n *Node) Join(ctx context.Context) error {
 func (n *Node) connect() (*apiclient.Client, error) {
 	id := n.identity()
 	return apiclient.New(apiclient.Config{
-		Addresses: n.Config.Join, Store: id, LongLived: true, Dial: n.link.dial,
+		Addresses: n.Config.Join, Store: id, LongLived: true, Dial: n.link.dial, TimeScale: n.Config.TimeScale,
 		TLS: pki.ClientTLS(pki.ClientOptions{Roots: id.Roots, Trusts: id.Trusts, Certificate: id.TLSCertificate}),
 	})
 }
@@ -130,13 +130,13 @@ func (n *Node) run(ctx context.Context) (err error) {
 	m := machine{Node: n}
 	a, err := agent.New(agent.Config{
 		Node: n.Config.Node, Dir: filepath.Join(n.dir, "agent"), API: leaderConn{api, n}, Machine: m, Keeper: m, Network: m, Log: log,
-		Addresses: func() []string { return []string{n.link.address.String()} }, OnState: n.onState,
+		Addresses: func() []string { return []string{n.link.address.String()} }, OnState: n.onState, TimeScale: n.Config.TimeScale,
 	})
 	if err != nil {
 		return err
 	}
 	cache := systems.New(systems.Config{
-		Dir: filepath.Join(n.dir, "systems"), Leader: v1.NewSystemServiceClient(api), TimeScale: 1, Log: log,
+		Dir: filepath.Join(n.dir, "systems"), Leader: v1.NewSystemServiceClient(api), TimeScale: n.Config.TimeScale, Log: log,
 		InLargeCluster: func() bool { return apiclient.InLargeCluster(api) },
 		InUse:          func() []*v1.SystemVersion { return nil },
 		EnsureSpace:    func(int64) error { return errs.E(errs.Unimplemented, "fetch system", "a simulated node has no disk") },
