@@ -49,7 +49,7 @@ func (s *server) firstRows() func(context.Context, string, firstrows.Request) (f
 		if req.Content != nil {
 			f, err = firstrows.InMemory(req.Content)
 		} else {
-			f, _, err = s.host.Blobs.File(ctx, digest)
+			f, _, err = s.host.Blobs.PreviewFile(ctx, digest)
 		}
 		if err != nil {
 			return firstrows.Table{}, err

@@ -105,16 +105,27 @@ func (s *Store) openCopy(ctx context.Context, digest string, offset int64, local
 	return r, size, err
 }
 
-// File is like Read, but returns a file. An object in the S3 store is first copied to an unlinked temporary file.
-func (s *Store) File(ctx context.Context, digest string) (f *os.File, size int64, err error) {
-	if f, size, err = s.verifiedFile(ctx, digest, true); !isNotFound(err) {
+// File is like Read, but returns a file. It verifies all of it first, because the caller's reads are not checked. An object
+// in the S3 store is copied to an unlinked temporary file.
+func (s *Store) File(ctx context.Context, digest string) (*os.File, int64, error) {
+	return s.fileVerifiedSince(ctx, digest, time.Now())
+}
+
+// PreviewFile is like File, for a caller that reads a few rows and stores nothing. So that previews do not saturate the
+// disk, it relies on a recent verification of a file above largeFileSize.
+func (s *Store) PreviewFile(ctx context.Context, digest string) (*os.File, int64, error) {
+	return s.fileVerifiedSince(ctx, digest, time.Now().Add(-reverifyAfter))
+}
+
+func (s *Store) fileVerifiedSince(ctx context.Context, digest string, since time.Time) (f *os.File, size int64, err error) {
+	if f, size, err = s.verifiedFile(ctx, digest, since, true); !isNotFound(err) {
 		return f, size, err
 	}
 	err = s.find(ctx, digest, func(b *bucket.Bucket) (err error) {
 		f, size, err = s.downloadObject(ctx, b, digest)
 		return err
 	}, func() (err error) {
-		f, size, err = s.verifiedFile(ctx, digest, false)
+		f, size, err = s.verifiedFile(ctx, digest, since, false)
 		return err
 	})
 	return f, size, err
@@ -142,15 +153,14 @@ func (s *Store) downloadObject(ctx context.Context, b *bucket.Bucket, digest str
 	return f, size, nil
 }
 
-// A file above largeFileSize is read in full at most once per reverifyAfter, so that previews do not saturate the disk.
 const (
 	largeFileSize = 64 << 20
 	reverifyAfter = 10 * time.Minute
 )
 
-// verifiedFile verifies all of this node's copy before it returns the file, because the caller's reads are not checked.
-func (s *Store) verifiedFile(ctx context.Context, digest string, local bool) (*os.File, int64, error) {
-	if sums := s.disk.sums.get(digest); sums != nil && (sums.size <= largeFileSize || time.Since(sums.verified) > reverifyAfter) {
+// verifiedFile verifies this node's copy, unless it is large and was verified after since.
+func (s *Store) verifiedFile(ctx context.Context, digest string, since time.Time, local bool) (*os.File, int64, error) {
+	if sums := s.disk.sums.get(digest); sums != nil && (sums.size <= largeFileSize || !sums.verified.After(since)) {
 		s.disk.sums.forget(digest)
 	}
 	r, err := s.openFile(ctx, digest, 0, local)

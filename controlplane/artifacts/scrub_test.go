@@ -62,6 +62,25 @@ func TestDamageIsNeverServed(t *testing.T) {
 	}
 }
 
+// A rewrite of a damaged file would store the damage under a valid digest.
+func TestLargeFileIsVerifiedOnEachOpen(t *testing.T) {
+	s, _ := newSingleNodeStore(t, func(*Config) {})
+	data := make([]byte, largeFileSize+1)
+	digest := mustUpload(t, s, string(data))
+	f, _, err := s.File(t.Context(), digest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	data[largeFileSize/2] ^= 1
+	if err := os.WriteFile(s.disk.path(digest), data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := s.File(t.Context(), digest); !isNotFound(err) || !s.disk.isDamaged(digest) {
+		t.Errorf("got %v, want the damaged file to be moved away", err)
+	}
+}
+
 // The node restarts when it has found damage in its second blob. The first blob must not be read again.
 func TestScrubContinuesAfterARestart(t *testing.T) {
 	s, _ := newSingleNodeStore(t, func(*Config) {})

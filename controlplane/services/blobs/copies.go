@@ -46,7 +46,7 @@ var errReaderStalled = errors.New("the reader has stalled")
 // blob always produces the same bytes.
 func (m maskedCopies) send(ctx context.Context, herd string, req *v1.DownloadBlobRequest, write func(context.Context, io.Writer) error, send func([]byte) error) error {
 	c := &maskedCopy{limits: m.full, herd: herd, send: send, nextOffset: req.Offset}
-	if req.MaxRows > 0 && req.MaxRows <= maxPreviewRows {
+	if isPreview(req) {
 		c.limits = m.preview
 	}
 	err := errReaderStalled
@@ -115,3 +115,7 @@ type writerFunc func([]byte) (int, error)
 
 // Write implements io.Writer.
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+func isPreview(req *v1.DownloadBlobRequest) bool {
+	return req.MaxRows > 0 && req.MaxRows <= maxPreviewRows
+}

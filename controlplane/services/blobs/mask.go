@@ -91,8 +91,12 @@ func (s *server) sendMasked(req *v1.DownloadBlobRequest, hidden runs.PersonalDat
 		}
 	}
 	hidden.Masked.MaxRows = req.MaxRows
+	open := s.h.Blobs.File
+	if isPreview(req) {
+		open = s.h.Blobs.PreviewFile
+	}
 	return s.copies.send(ctx, service.CallerOf(ctx).LimitKey(), req, func(ctx context.Context, w io.Writer) error {
-		part, _, err := s.h.Blobs.File(ctx, req.Digest)
+		part, _, err := open(ctx, req.Digest)
 		if err != nil {
 			return err
 		}
