@@ -12,12 +12,9 @@ import (
 
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/pipeline/local"
+	"github.com/runink/runink/tools/released"
 	"github.com/runink/runink/tools/wait"
 )
-
-// captureEnv makes the stored-checkpoint tests record a release's checkpoints instead of testing them. Its value is
-// COMMIT=DIR, where DIR contains that release's binaries.
-const captureEnv = "RUNINK_CAPTURE_RELEASE"
 
 // Stored is a pipeline whose checkpoints, as written by each release, are stored in testdata/NAME-COMMIT.
 type Stored struct {
@@ -35,7 +32,7 @@ type Stored struct {
 
 // Test resumes the pipeline from the checkpoint of each release.
 func (s Stored) Test(t *testing.T) {
-	if commit, binDir, ok := strings.Cut(os.Getenv(captureEnv), "="); ok {
+	if commit, binDir, ok := strings.Cut(os.Getenv(released.EnvCapture), "="); ok {
 		s.capture(t, filepath.Join("testdata", s.Name+"-"+commit), filepath.Join(binDir, "runink"))
 		return
 	}

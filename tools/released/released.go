@@ -31,6 +31,13 @@ func SinceJobs() []string { return Commits[1:] }
 // SinceEncryption returns the releases that encrypt state disks.
 func SinceEncryption() []string { return Commits[2:] }
 
+// SinceSQL returns the releases that run SQL on streams.
+func SinceSQL() []string { return Commits[3:] }
+
+// EnvCapture makes the tests of stored checkpoints record a release's checkpoints instead of testing them. Its value
+// is COMMIT=DIR, where DIR contains that release's binaries.
+const EnvCapture = "RUNINK_CAPTURE_RELEASE"
+
 // These environment variables make the release tests write an archive for this package.
 const (
 	EnvArchive = "RUNINK_STATE_ARCHIVE" // the file to write
@@ -64,9 +71,21 @@ func UnpackEncrypted(t *testing.T, commit string) string {
 	return Unpack(t, commit+"-encrypted", EncryptedFiles()...)
 }
 
+// The directories in the archive COMMIT-sql, which package streamsql writes.
+const (
+	SQLInputs    = "inputs"
+	SQLPipelines = "pipelines"
+)
+
+// UnpackSQL is like Unpack, for a release's streaming SQL.
+func UnpackSQL(t *testing.T, commit string) string {
+	t.Helper()
+	return Unpack(t, commit+"-sql", SQLInputs, SQLPipelines)
+}
+
 // Pack archives the named files and directories in dir. It requires tar and zstd.
 func Pack(ctx context.Context, archive, dir string, names ...string) error {
-	args := append([]string{"--create", "--use-compress-program=zstd -19", "--file", archive, "--directory", dir}, names...)
+	args := append([]string{"--create", "--sort=name", "--use-compress-program=zstd -19", "--file", archive, "--directory", dir}, names...)
 	if out, err := exec.CommandContext(ctx, "tar", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("write %s: %w\n%s", archive, err, out)
 	}
