@@ -32,6 +32,9 @@ func Modules(root string) (string, error) {
 
 // Session is an in-memory database. It is not safe for concurrent use.
 type Session struct {
+	// Timeout, if set, interrupts each query that takes longer. The query then returns an Error.
+	Timeout time.Duration
+
 	cmd     *exec.Cmd
 	in      io.WriteCloser
 	answers *json.Decoder
@@ -77,7 +80,7 @@ func (s *Session) Query(sql string) (Result, error) {
 		Result
 		Error Error
 	}
-	err := json.NewEncoder(s.in).Encode(sql)
+	err := json.NewEncoder(s.in).Encode(map[string]any{"sql": sql, "timeout": s.Timeout.Milliseconds()})
 	if err == nil {
 		err = s.answers.Decode(&a)
 	}
@@ -103,3 +106,16 @@ func (s *Session) Close() error {
 
 // Quote quotes s as a SQL string literal.
 func Quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
+
+// BlobText prints binary data as DuckDB does.
+func BlobText(data []byte) string {
+	var text []byte
+	for _, b := range data {
+		if b < ' ' || b > '~' || strings.IndexByte(`\'"`, b) >= 0 {
+			text = fmt.Appendf(text, `\x%02X`, b)
+		} else {
+			text = append(text, b)
+		}
+	}
+	return string(text)
+}

@@ -1,14 +1,15 @@
 // Runs SQL in one DuckDB instance: node session.cjs THREADS
-// Each input line is a JSON string of statements. Each output line is the result for one input line.
+// Each input line is a JSON object with statements. Each output line is the result for one input line.
 const { DuckDBInstance } = require("@duckdb/node-api");
 const readline = require("node:readline");
 
 /**
  * @param {import("@duckdb/node-api").DuckDBConnection} db
- * @param {string} sql
+ * @param {{sql: string, timeout: number}} request the timeout is in milliseconds, or 0 for none
  * @returns {Promise<{rows: (string | null)[][], wall: number, cpu: number} | {error: string}>} times are in nanoseconds
  */
-async function runQuery(db, sql) {
+async function runQuery(db, { sql, timeout }) {
+  const timer = timeout > 0 ? setTimeout(() => db.interrupt(), timeout) : undefined;
   const [start, before] = [process.hrtime.bigint(), process.cpuUsage()];
   try {
     const result = await db.runAndReadAll(sql);
@@ -17,6 +18,8 @@ async function runQuery(db, sql) {
     return { rows, wall, cpu: (used.user + used.system) * 1000 };
   } catch (e) {
     return { error: String(e) };
+  } finally {
+    clearTimeout(timer);
   }
 }
 

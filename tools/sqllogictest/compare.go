@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"crypto/md5"
+	"encoding/hex"
 	"fmt"
 	"math"
 	"regexp"
@@ -10,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/runink/runink/tools/duckdb"
 )
 
 // table holds rows as text. A null is nil.
@@ -108,6 +111,11 @@ func canonical(_ int, value string) string {
 			return (time.Duration(days)*24*time.Hour + rest).String()
 		}
 	}
+	if digits, ok := strings.CutPrefix(value, `\x`); ok {
+		if data, err := hex.DecodeString(digits); err == nil {
+			return cmp.Or(duckdb.BlobText(data), "(empty)")
+		}
+	}
 	if value[0] == '[' || value[0] == '{' {
 		return nestedText.Replace(value)
 	}
@@ -128,6 +136,14 @@ func sameValue(a, b string) bool {
 	x, err1 := strconv.ParseFloat(a, 64)
 	y, err2 := strconv.ParseFloat(b, 64)
 	return a == b || err1 == nil && err2 == nil && strings.Contains(a+b, ".") && math.Abs(x-y) <= 1e-6*max(min(math.Abs(x), math.Abs(y)), 1)
+}
+
+func describeDifference(got, want table) string {
+	text := "got " + describe(got) + ", want " + describe(want)
+	if sameRows(got, want, false) {
+		return "only the order differs: " + text
+	}
+	return text
 }
 
 func describe(rows table) string {

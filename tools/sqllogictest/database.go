@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/stock"
@@ -34,7 +36,8 @@ func openDatabase(ctx context.Context, root, dir string, integerDivision bool) (
 		return nil, err
 	}
 	// The statements of a test file must not touch anything outside dir.
-	_, err = session.Query(fmt.Sprintf("SET integer_division = %t; SET memory_limit = '1GB'; SET allowed_directories = [%s]; SET enable_external_access = false",
+	_, err = session.Query(fmt.Sprintf("SET integer_division = %t; SET memory_limit = '1GB'; SET autoload_known_extensions = false; "+
+		"SET allowed_directories = [%s]; SET enable_external_access = false",
 		integerDivision, duckdb.Quote(dir)))
 	if err != nil {
 		return nil, errors.Join(err, session.Close())
@@ -77,7 +80,9 @@ func (d *database) execute(statement string) error {
 	return nil
 }
 
-func isRefusal(err error) bool { return errors.As(err, new(duckdb.Error)) }
+func isRefusal(err error) bool {
+	return errors.As(err, new(duckdb.Error)) || errors.As(err, new(*pgconn.PgError))
+}
 
 var errNoCopy = errors.New("a table cannot be copied to Parquet")
 

@@ -1,7 +1,9 @@
-// Sqllogictest runs the queries in the .test files of SQLite's sqllogictest or of DuckDB, and counts Runink's right,
-// refused and wrong answers. DuckDB executes the statements that create and fill the tables.
+// Sqllogictest runs public queries, and counts Runink's right, refused and wrong answers. It reads the .test files of
+// SQLite's sqllogictest or of DuckDB, PostgreSQL's regression tests, or the examples in DuckDB's catalog. DuckDB
+// executes the statements that create and fill the tables.
 //
-//	go run ./tools/sqllogictest [-sqlite] [-every N] [-v] FILE_OR_DIRECTORY...
+//	go run ./tools/sqllogictest [-sqlite | -postgres] [-every N] [-v] FILE_OR_DIRECTORY...
+//	go run ./tools/sqllogictest -examples
 //
 // It exits with status 1 if any answer is wrong.
 package main
@@ -21,6 +23,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/runink/runink/tools/servers"
 )
 
 // verdict is the outcome of one query.
@@ -39,23 +43,28 @@ const (
 )
 
 type runner struct {
-	out             io.Writer
-	root            string
-	sqlite, verbose bool
-	every           int
-	timeout         time.Duration
+	out                io.Writer
+	root               string
+	sqlite, verbose    bool
+	postgres, examples bool
+	every              int
+	timeout            time.Duration
 
-	db      *database
-	queries int
-	counts  map[verdict]int
-	reasons map[string]int
+	db           *database
+	pg           *postgres
+	queries      int
+	wrongAnswers int
+	counts       map[verdict]int
+	reasons      map[string]int
 }
 
-const usage = `Runs the queries in .test files, and counts the right, refused and wrong answers.
+const usage = `Runs the queries of public test suites, and counts the right, refused and wrong answers.
 
 Examples:
   sqllogictest -sqlite -every 10 sqllogictest/test
   sqllogictest -v duckdb/test/sql/join duckdb/test/sql/cte
+  sqllogictest -postgres postgresql/src/test/regress/sql
+  sqllogictest -examples
 
 Flags:
 `
@@ -66,6 +75,8 @@ func parseFlags(args []string, messages io.Writer) (*runner, []string, error) {
 	flags.SetOutput(messages)
 	flags.StringVar(&r.root, "root", ".", "the root of the repository")
 	flags.BoolVar(&r.sqlite, "sqlite", false, "the files are SQLite's, in which / divides integers")
+	flags.BoolVar(&r.postgres, "postgres", false, "the files are PostgreSQL's regression tests; count the queries on which DuckDB agrees")
+	flags.BoolVar(&r.examples, "examples", false, "run the examples of DuckDB's scalar functions")
 	flags.BoolVar(&r.verbose, "v", false, "print the refused and the accepted queries too")
 	flags.IntVar(&r.every, "every", 1, "run only every `n`th query")
 	flags.DurationVar(&r.timeout, "timeout", time.Minute, "the time limit for one query")
@@ -74,7 +85,7 @@ func parseFlags(args []string, messages io.Writer) (*runner, []string, error) {
 		flags.PrintDefaults()
 	}
 	err := flags.Parse(args)
-	if err == nil && (flags.NArg() == 0 || r.every < 1) {
+	if err == nil && (flags.NArg() == 0 && (r.postgres || !r.examples) || r.every < 1) {
 		err = errors.New("specify at least one path, and a positive -every")
 		fmt.Fprintln(messages, err)
 	}
@@ -104,30 +115,75 @@ func (r *runner) run(ctx context.Context, paths []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.db.Close()) }()
-	wrongAnswers := 0
+	r.db.Timeout = r.timeout
+	if r.examples {
+		r.resetCounts()
+		if err := r.runExamples(ctx); err != nil {
+			return err
+		}
+		r.summarize("examples")
+	}
+	if r.postgres {
+		err = servers.Run(os.Stderr, func(owner servers.Owner) error { return r.runWithPostgres(ctx, servers.StartPostgres(owner), paths) })
+	} else {
+		err = r.runPaths(ctx, paths, ".test", r.runFile)
+	}
+	if err == nil && r.wrongAnswers > 0 {
+		return fmt.Errorf("wrong answers: %d", r.wrongAnswers)
+	}
+	return err
+}
+
+func (r *runner) runWithPostgres(ctx context.Context, server *servers.Postgres, paths []string) (err error) {
+	r.pg, err = connectPostgres(ctx, server, r.timeout)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.pg.Close(ctx)) }()
+	dir := paths[0]
+	if filepath.Ext(dir) == ".sql" {
+		dir = filepath.Dir(dir)
+	}
+	r.resetCounts()
+	if err := r.setUpRegression(ctx, dir); err != nil {
+		return err
+	}
+	return r.runPaths(ctx, paths, ".sql", r.runRegression)
+}
+
+func (r *runner) runPaths(ctx context.Context, paths []string, extension string, runFile func(context.Context, string) error) error {
 	for _, path := range paths {
-		r.counts, r.reasons = map[verdict]int{}, map[string]int{}
+		r.resetCounts()
 		if err := filepath.WalkDir(path, func(file string, _ fs.DirEntry, err error) error {
-			if err != nil || filepath.Ext(file) != ".test" {
+			if err != nil || filepath.Ext(file) != extension {
 				return err
 			}
-			return r.runFile(ctx, file)
+			return runFile(ctx, file)
 		}); err != nil {
 			return err
 		}
 		r.summarize(path)
-		wrongAnswers += r.counts[wrong]
-	}
-	if wrongAnswers > 0 {
-		return fmt.Errorf("wrong answers: %d", wrongAnswers)
 	}
 	return nil
+}
+
+func (r *runner) resetCounts() {
+	r.counts = map[verdict]int{}
+	r.reasons = map[string]int{}
+}
+
+// sample reports whether the next query is one of those that -every selects.
+func (r *runner) sample() bool {
+	r.queries++
+	return r.queries%r.every == 0
 }
 
 var (
 	isSelect = regexp.MustCompile(`(?i)^(\s|\(|--.*\n)*(select|with|values|from)\b`)
 	writes   = regexp.MustCompile(`(?i)\b(insert\s+into|delete\s+from|update\s+\w+\s+set)\b`)
 	details  = regexp.MustCompile(`\b\d+\b|\n(?s:.*)`)
+	// external matches the statements that name a URL or store a credential. They never run.
+	external = regexp.MustCompile(`(?i)://|\bsecret\b`)
 )
 
 func (r *runner) runFile(ctx context.Context, file string) error {
@@ -140,23 +196,49 @@ func (r *runner) runFile(ctx context.Context, file string) error {
 		if err != nil {
 			return fmt.Errorf("%s:%d: %w", file, rec.line, err)
 		}
-		if r.counts[v]++; v == refused {
-			r.reasons[details.ReplaceAllString(detail, "…")]++
-			detail, _, _ = strings.Cut(detail, "\n")
-		}
-		if v == wrong || r.verbose && (v == refused || v == accepted) {
-			fmt.Fprintf(r.out, "%s:%d: %s: %s\n\t%s\n", file, rec.line, v, detail, strings.Join(strings.Fields(rec.sql), " "))
-		}
+		r.count(fmt.Sprintf("%s:%d", file, rec.line), rec.sql, v, detail)
 	}
 	return nil
 }
 
+func (r *runner) count(place, query string, v verdict, detail string) {
+	r.counts[v]++
+	if v == wrong {
+		r.wrongAnswers++
+	}
+	if v == refused {
+		r.reasons[details.ReplaceAllString(detail, "…")]++
+		detail, _, _ = strings.Cut(detail, "\n")
+	}
+	if v == wrong || r.verbose && (v == refused || v == accepted) {
+		fmt.Fprintf(r.out, "%s: %s: %s\n\t%s\n", place, v, detail, strings.Join(strings.Fields(query), " "))
+	}
+}
+
+// compare runs a query whose answer is known.
+func (r *runner) compare(ctx context.Context, rec *record, want table) (_ verdict, detail string) {
+	got, err := r.db.answer(ctx, rec.sql, r.timeout)
+	switch {
+	case errors.Is(err, errNoCopy):
+		return skipped, ""
+	case err != nil:
+		return refused, err.Error()
+	case sameRows(got, want, rec.isOrdered()):
+		return right, ""
+	default:
+		return wrong, describeDifference(got, want)
+	}
+}
+
 // judge runs a record. The verdict is empty if the record does not count.
 func (r *runner) judge(ctx context.Context, rec *record) (_ verdict, detail string, _ error) {
+	if external.MatchString(rec.sql) {
+		return skipped, "", nil
+	}
 	if !isSelect.MatchString(rec.sql) || writes.MatchString(rec.sql) {
 		return map[bool]verdict{true: skipped}[rec.isQuery], "", r.db.execute(rec.sql)
 	}
-	if r.queries++; r.queries%r.every != 0 || !rec.isQuery && !rec.mustFail {
+	if !r.sample() || !rec.isQuery && !rec.mustFail {
 		return "", "", nil
 	}
 	got, err := r.db.answer(ctx, rec.sql, r.timeout)
@@ -184,10 +266,8 @@ func (r *runner) judge(ctx context.Context, rec *record) (_ verdict, detail stri
 		return "", "", err
 	case sameRows(got, want.Rows, rec.isOrdered()):
 		return asDuckDB, "", nil
-	case sameRows(got, want.Rows, false):
-		detail = "only the order differs: "
 	}
-	return wrong, detail + "got " + describe(got) + ", want " + describe(want.Rows), nil
+	return wrong, describeDifference(got, want.Rows), nil
 }
 
 func (r *runner) summarize(path string) {

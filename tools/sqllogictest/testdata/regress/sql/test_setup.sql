@@ -1,0 +1,3 @@
+CREATE TABLE numbers (n int4, word name);
+\set filename :abs_srcdir '/data/numbers.data'
+COPY numbers FROM :'filename';
