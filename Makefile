@@ -266,10 +266,12 @@ soak-publishers: setup ## kill each connector's publisher KILLS times and check 
 	RUNINK_KILLS=$(KILLS) RUNINK_SEED=$(SEED) go test ./cmd/runink-connect-... -run '^(TestServer|TestPostgresServer|TestKilled)$$/^killed' -v -p 1 -timeout 24h
 
 TRIALS ?= 100000
+EXPRESSIONS ?= 1000000
 
 .PHONY: soak-results
-soak-results: tools/duckdb/node_modules ## compare TRIALS=100000 random pipelines with DuckDB; SEED sets the seed
+soak-results: setup ## compare TRIALS=100000 random pipelines and EXPRESSIONS=1000000 SQL expressions with DuckDB; SEED sets the seed
 	RUNINK_TRIALS=$(TRIALS) RUNINK_SEED=$(SEED) go test ./tools/differential -run '^TestAgainstDuckDB$$' -count=1 -v -timeout 24h
+	RUNINK_CASES=$(EXPRESSIONS) RUNINK_SEED=$(SEED) go test ./tools/differential/matrix -run '^TestMatrix$$' -count=1 -v -timeout 24h
 
 CASES ?= 10000
 

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -93,6 +94,9 @@ func (f Failures) write(file string) error {
 	var text []byte
 	for _, group := range slices.Sorted(maps.Keys(members)) {
 		text = fmt.Appendf(text, "%s: %s\n", group, strings.Join(members[group], " "))
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return err
 	}
 	return os.WriteFile(file, text, 0o644)
 }

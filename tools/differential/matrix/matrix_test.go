@@ -1,0 +1,157 @@
+package matrix
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/runink/runink/pipeline/sql"
+	"github.com/runink/runink/tools/differential/known"
+	"github.com/runink/runink/tools/differential/values"
+	"github.com/runink/runink/tools/servers"
+	"github.com/runink/runink/tools/testenv"
+)
+
+var update = flag.Bool("update", false, "rewrite the file of known failures")
+
+func startPostgres(t *testing.T) postgres {
+	server := servers.StartPostgres(t)
+	url := fmt.Sprintf("postgres://%s:%s@%s/postgres?sslmode=disable&timezone=UTC&jit=off&log_min_messages=fatal", server.User, server.Password, server.Address)
+	conn, err := pgconn.Connect(t.Context(), url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := conn.Close(context.Background()); err != nil {
+			t.Error(err)
+		}
+	})
+	if err := conn.Exec(t.Context(), values.PostgresSetup).Close(); err != nil {
+		t.Fatal(err)
+	}
+	return postgres{conn}
+}
+
+func startRunner(t *testing.T) *runner {
+	pg := startPostgres(t)
+	duck := &duckDB{root: "../../..", dir: t.TempDir()}
+	if err := duck.start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := duck.session.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	subject := &runink{files: duck, inputs: map[string]string{}}
+	return &runner{
+		duckDB: duck, postgres: pg, meaning: duck.evaluate, other: pg.evaluate, subject: subject.engineFor,
+		domains: slices.Concat(typeDomains(), literalDomains()), report: newReport(),
+	}
+}
+
+// TestMatrix makes a brief run with fixed seeds, unless RUNINK_CASES, RUNINK_FUNCTION or RUNINK_TYPE is set.
+func TestMatrix(t *testing.T) {
+	r := startRunner(t)
+	// Each query allocates buffers that are large compared with the live heap.
+	defer debug.SetGCPercent(debug.SetGCPercent(1000))
+	grammar := grammarOperations(typeDomains())
+	names := filter(sql.FunctionNames(), func(name string) bool {
+		return !slices.ContainsFunc(grammar, func(op *operation) bool { return op.name == name })
+	})
+	functions, err := r.functionOperations(t.Context(), names)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := slices.Concat(grammar, functions)
+	if os.Getenv("RUNINK_CASES")+os.Getenv("RUNINK_FUNCTION")+os.Getenv("RUNINK_TYPE") == "" {
+		r.outer = grammar // so that a new function does not change the nested calls
+		runBriefly(t, r, all)
+	} else {
+		r.outer = all
+		runLong(t, r, selected(t, "RUNINK_FUNCTION", all, func(op *operation) string { return op.name }))
+	}
+	t.Log(&r.report)
+}
+
+// callsPerRound favours the operators, which accept far more combinations of types than a function.
+func callsPerRound(op *operation) uint64 {
+	if strings.HasPrefix(op.name, "op_") {
+		return 4
+	}
+	return 1
+}
+
+func runBriefly(t *testing.T, r *runner, operations []*operation) {
+	r.casesPerCall = 7
+	for _, op := range operations {
+		for seed := range callsPerRound(op) {
+			if err := r.run(t.Context(), op, seed, requirement{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !r.report.answered[op] {
+			class := known.Class{Group: "without an oracle", Member: op.name}
+			r.report.failures[class] = "neither database answers a call: add the texts that it needs to domains.go, or its syntax to operations.go"
+		}
+	}
+	if err := r.report.failures.Check("testdata/known.txt", *update); err != nil {
+		t.Error(err)
+	}
+}
+
+// runLong reports all failures. Every second call of an operation takes the next type for one argument, so that each
+// type reaches each position, whatever the catalogs say.
+func runLong(t *testing.T, r *runner, operations []*operation) {
+	r.casesPerCall = 48
+	first := testenv.Uint(t, "RUNINK_SEED", 1)
+	cases := testenv.Uint(t, "RUNINK_CASES", 2000)
+	types := selected(t, "RUNINK_TYPE", r.domains, func(d *domain) string { return d.Name })
+	allTypes := len(types) == len(r.domains)
+	if allTypes {
+		types = filter(types, func(d *domain) bool { return d.users == nil })
+	}
+	for round := uint64(0); r.report.cases < cases; round++ {
+		for _, op := range operations {
+			offset := newGenerator(nil, op.name, first).IntN(len(types))
+			for i := range callsPerRound(op) {
+				n := round*callsPerRound(op) + i
+				var required requirement
+				if step := int(n / 2); n%2 == 1 || !allTypes {
+					required = requirement{types[(offset+step)%len(types)], step / len(types)}
+				}
+				if err := r.run(t.Context(), op, first<<32+n, required); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
+	for _, class := range r.report.failures.Classes() {
+		t.Errorf("%s\n\t%s", class, r.report.failures[class])
+	}
+	t.Logf("RUNINK_SEED=%d", first)
+}
+
+// selected returns the items whose whole name matches the regular expression in an environment variable, if it is set.
+func selected[T any](t *testing.T, variable string, all []T, name func(T) string) []T {
+	if os.Getenv(variable) == "" {
+		return all
+	}
+	pattern, err := regexp.Compile("^(" + os.Getenv(variable) + ")$")
+	if err != nil {
+		t.Fatalf("%s: %v", variable, err)
+	}
+	matches := filter(all, func(x T) bool { return pattern.MatchString(name(x)) })
+	if len(matches) == 0 {
+		t.Fatalf("%s matches nothing", variable)
+	}
+	return matches
+}
