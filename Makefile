@@ -263,7 +263,7 @@ KILLS ?= 200
 
 .PHONY: soak-publishers
 soak-publishers: setup ## kill each connector's publisher KILLS times and check for lost or duplicated rows; SEED sets the seed
-	RUNINK_KILLS=$(KILLS) RUNINK_SEED=$(SEED) go test ./cmd/runink-connect-... -run '^(TestServer|TestPostgresServer|TestKilled)$$/^killed' -v -p 1 -timeout 24h
+	RUNINK_KILLS=$(KILLS) RUNINK_SEED=$(SEED) go test ./connectors/... -run '^(TestServer|TestPostgresServer|TestKilled)$$/^killed' -v -p 1 -timeout 24h
 
 TRIALS ?= 100000
 EXPRESSIONS ?= 1000000

@@ -1,14 +1,6 @@
-// Command runink-connect-http is the connector for http:// and https:// URIs.
-//
-// A source reads the response to one GET request. A sink sends a run's output as the body of one POST or PUT
-// request. If the sink's URI references columns, it sends one PUT request per column value. Bodies are streamed and
-// never held in memory.
+// Command runink-connect-http runs the connector in connectors/http.
 package main
 
-import (
-	_ "golang.org/x/crypto/x509roots/fallback" // a slice's file system has no CA bundle
+import "github.com/runink/runink/connectors/http"
 
-	"github.com/runink/runink/sdk/connector"
-)
-
-func main() { connector.Main(&httpConnector{initialBackoff: initialBackoff}) }
+func main() { http.Main() }

@@ -1,15 +1,6 @@
-// Command runink-connect-iceberg reads and writes Apache Iceberg tables. See docs/connectors/iceberg.md, and
-// https://iceberg.apache.org/spec/ for the format.
-//
-// A source lists a snapshot's files and their deleted rows, and the engine reads the files. A sink receives Parquet,
-// rewrites it in the table's schema and partitions, and commits each publication as one snapshot.
-//
-// iceberg-go provides manifests, partition transforms and deletion vectors. Its packages table and catalog must not be
-// imported, because their initialization takes about as long as a whole TPC-H query.
-//
-// A connector has no disk in a cluster, so rows and keys are processed in chunks that fit in memory.
+// Command runink-connect-iceberg runs the connector in connectors/iceberg.
 package main
 
-import "github.com/runink/runink/sdk/connector"
+import "github.com/runink/runink/connectors/iceberg"
 
-func main() { connector.Main(&tables{}) }
+func main() { iceberg.Main() }

@@ -1,14 +1,6 @@
-// Command runink-connect-s3 is the connector for s3:// URIs. It supports Amazon S3 and compatible servers.
-//
-// A source reads objects with concurrent range requests, and pins each object by its ETag. A sink writes one object
-// per publication, or one object per column value if the URI references columns. The connector holds only a few
-// ranges in memory, regardless of the size of an object.
+// Command runink-connect-s3 runs the connector in connectors/s3.
 package main
 
-import (
-	_ "golang.org/x/crypto/x509roots/fallback" // a slice's file system has no CA bundle
+import "github.com/runink/runink/connectors/s3"
 
-	"github.com/runink/runink/sdk/connector"
-)
-
-func main() { connector.Main(&store{}) }
+func main() { s3.Main() }

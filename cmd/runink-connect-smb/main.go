@@ -1,9 +1,6 @@
-// Command runink-connect-smb is the connector for smb:// URIs, which name shares on Windows, Samba and NAS devices.
-//
-// A source reads files in ranges and pins each file by its modification time. A sink first writes all files of a
-// publication to a staging directory on the share, and then renames them into place.
+// Command runink-connect-smb runs the connector in connectors/smb.
 package main
 
-import "github.com/runink/runink/sdk/connector"
+import "github.com/runink/runink/connectors/smb"
 
-func main() { connector.Main(&client{}) }
+func main() { smb.Main() }

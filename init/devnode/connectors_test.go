@@ -19,7 +19,7 @@ import (
 // Slices read from a database that uses a private CA and requires a client certificate. A row that is committed
 // after rows with higher IDs is read by the next run.
 //
-//test:covers cmd/runink-connect-postgres internal/sqldb sdk/connector pipeline/connect
+//test:covers connectors/postgres internal/sqldb sdk/connector pipeline/connect
 func TestPrivateDatabaseWithALateRow(t *testing.T) {
 	db := servers.StartPostgres(t)
 	d := start(t, nil)

@@ -17,7 +17,7 @@ import (
 // The pipeline in examples/shop runs on the booted cluster. Its servers are on another machine, which the nodes
 // resolve by name. The result must equal that of a single-machine run.
 //
-//test:covers examples/shop tools/exampleshop cmd/runink-connect-s3 cmd/runink-connect-postgres cmd/runink-connect-kafka
+//test:covers examples/shop tools/exampleshop connectors/s3 connectors/postgres connectors/kafka
 //test:covers sdk/connector pipeline/connect internal/egress netpol
 func TestShopOnTheCluster(t *testing.T) {
 	c := shared.Cluster(t)

@@ -71,7 +71,7 @@ func run(t *testing.T, dir string, env []string, argv ...string) string {
 // The go command installs the latest version from the project's URL, and a program outside the checkout imports the
 // sdk. All other modules come from this machine's module cache.
 //
-//test:covers go.mod sdk cmd docs/start/install.md
+//test:covers go.mod sdk cmd connectors docs/start/install.md
 func TestGoInstall(t *testing.T) {
 	dir := t.TempDir()
 	cache := strings.TrimSpace(run(t, dir, nil, "go", "env", "GOMODCACHE"))

@@ -27,7 +27,7 @@ func build(t *testing.T, clone string) (deb, archive string) {
 // Two builds of one commit are byte-for-byte identical. On a minimal Debian system, either package is enough to run
 // a pipeline of built-in steps.
 //
-//test:covers cmd internal/buildinfo internal/node/release Makefile docs/start/install.md
+//test:covers cmd connectors internal/buildinfo internal/node/release Makefile docs/start/install.md
 func TestPackages(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("installing packages in a private Debian root requires root")

@@ -37,7 +37,7 @@ build/bin/collector: tools/servers/collector/go.mod $(wildcard tools/servers/col
 
 .PHONY: test-iceberg
 test-iceberg: build/iceberg build/bin/versitygw ## test the Iceberg connector against pyiceberg and a REST catalog; needs micromamba
-	go test -count=1 ./cmd/runink-connect-iceberg
+	go test -count=1 ./connectors/iceberg
 
 build/iceberg:
 	@command -v micromamba >/dev/null || { echo "pyiceberg and SeaweedFS come from conda-forge: install micromamba first" >&2; exit 1; }
@@ -49,7 +49,7 @@ build/python:
 
 .PHONY: test-delta
 test-delta: build/deltalake build/bin/versitygw ## test the Delta Lake connector against deltalake; needs micromamba
-	go test -count=1 ./cmd/runink-connect-delta
+	go test -count=1 ./connectors/delta
 
 build/deltalake:
 	@command -v micromamba >/dev/null || { echo "deltalake comes from conda-forge: install micromamba first" >&2; exit 1; }
@@ -58,15 +58,15 @@ build/deltalake:
 # Test the S3 connector against other servers. `make setup` does not install these: Ceph is large, and Debian has no MinIO.
 .PHONY: test-ceph test-minio
 test-ceph: build/ceph ## test the S3 connector against Ceph, unpacked into build/
-	RUNINK_TEST_S3=ceph go test -count=1 -run '^TestServer$$' ./cmd/runink-connect-s3
+	RUNINK_TEST_S3=ceph go test -count=1 -run '^TestServer$$' ./connectors/s3
 
 test-minio: build/minio ## test the S3 connector against MinIO; needs micromamba
-	RUNINK_TEST_S3=minio go test -count=1 -run '^TestServer$$' ./cmd/runink-connect-s3
+	RUNINK_TEST_S3=minio go test -count=1 -run '^TestServer$$' ./connectors/s3
 
 # Debian has only MariaDB.
 .PHONY: test-mysql
 test-mysql: build/mysql ## test the MySQL connector against MySQL; needs micromamba
-	RUNINK_TEST_MYSQLD=$(CURDIR)/build/mysql/bin/mysqld go test -count=1 ./cmd/runink-connect-mysql
+	RUNINK_TEST_MYSQLD=$(CURDIR)/build/mysql/bin/mysqld go test -count=1 ./connectors/mysql
 
 build/mysql:
 	@command -v micromamba >/dev/null || { echo "MySQL comes from conda-forge: install micromamba first" >&2; exit 1; }

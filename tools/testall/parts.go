@@ -80,7 +80,7 @@ var unitSystemPackages = []string{
 }
 
 func isSystemPackage(pkg string) bool {
-	return slices.Contains(unitSystemPackages, pkg) || strings.HasPrefix(pkg, "cmd/runink-connect-")
+	return slices.Contains(unitSystemPackages, pkg) || strings.HasPrefix(pkg, "connectors/")
 }
 
 // sharedTag is the build tag that the Makefile uses for everything. It must be repeated because -tags overrides the

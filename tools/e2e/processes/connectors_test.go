@@ -75,7 +75,7 @@ func (l *relay) forward(node *net.TCPConn, server string) {
 // Three slices read orders from an object store and filter them into a table. A worker is killed during the read,
 // and another worker takes over. Each row must reach the table exactly once.
 //
-//test:covers agent controlplane/runs cmd/runink-connect-s3 cmd/runink-connect-postgres sdk/connector pipeline/connect
+//test:covers agent controlplane/runs connectors/s3 connectors/postgres sdk/connector pipeline/connect
 //test:covers internal/egress internal/sqldb
 func TestLakeToWarehouse(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)

@@ -28,7 +28,7 @@ import (
 // RUNINK_FILES sets their number. The default needs several pages of a listing, is divided into tasks, and makes the
 // sink sort its rows.
 //
-//test:covers cmd/runink-connect-s3 sdk/connector pipeline/connect pipeline/engine/files pipeline/tasks
+//test:covers connectors/s3 sdk/connector pipeline/connect pipeline/engine/files pipeline/tasks
 func TestManyFilesInS3(t *testing.T) {
 	files, err := strconv.Atoi(cmp.Or(os.Getenv("RUNINK_FILES"), "2500"))
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 // A cluster writes a table to S3, partitioned by year and day. The table is then read back with a filter, both by
 // parallel slices in the cluster and by a local run.
 //
-//test:covers cmd/runink-connect-s3 pipeline/connect pipeline/format/partition.go pipeline/engine/files/partitionfilter.go
+//test:covers connectors/s3 pipeline/connect pipeline/format/partition.go pipeline/engine/files/partitionfilter.go
 //test:covers pipeline/engine/files/multifileencoder.go internal/plan/partition.go
 func TestPartitionedLake(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)

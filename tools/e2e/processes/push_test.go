@@ -20,7 +20,7 @@ import (
 // Rows that are pushed to any control node reach the pipeline exactly once, although every request is repeated after
 // each fault.
 //
-//test:covers cmd/runink-connect-push controlplane/services/push agent/pipeline internal/pushrelay
+//test:covers connectors/push controlplane/services/push agent/pipeline internal/pushrelay
 func TestPushedRows(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()

@@ -304,7 +304,7 @@ func TestManyCheckpoints(t *testing.T) {
 // Updated totals are written to a table immediately, by the slices that compute them. A killed slice resends some
 // totals, which must not change the result.
 //
-//test:covers pipeline/engine pipeline/runtime pipeline/operator/aggregate controlplane/runs/admission cmd/runink-connect-postgres
+//test:covers pipeline/engine pipeline/runtime pipeline/operator/aggregate controlplane/runs/admission connectors/postgres
 func TestUpdatedTotalsAtLeastOnce(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

@@ -11,7 +11,7 @@ import (
 // The example runs on this machine with real servers. The command itself compares the table with the bids that it
 // sent.
 //
-//test:covers tools/qemucluster/demo examples/auction pipeline cmd/runink-connect-nats cmd/runink-connect-postgres
+//test:covers tools/qemucluster/demo examples/auction pipeline connectors/nats connectors/postgres
 func TestAuctionHere(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	root, dir := filepath.Join("..", "..", ".."), t.TempDir()

@@ -19,7 +19,7 @@ func runExample(t *testing.T, flags ...string) {
 	}
 }
 
-//test:covers tools/qemucluster/demo examples/revenue pipeline cmd/runink-connect-postgres cmd/runink-connect-iceberg
+//test:covers tools/qemucluster/demo examples/revenue pipeline connectors/postgres connectors/iceberg
 func TestRevenueHere(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	dir := t.TempDir()

@@ -12,7 +12,7 @@ import (
 // The example runs on this machine with real servers. The command itself compares the pipeline's output with the
 // expected result, and must leave nothing behind.
 //
-//test:covers tools/qemucluster/demo examples/shop pipeline sdk internal/sqldb cmd/runink-connect-s3 cmd/runink-connect-postgres cmd/runink-connect-kafka
+//test:covers tools/qemucluster/demo examples/shop pipeline sdk internal/sqldb connectors/s3 connectors/postgres connectors/kafka
 func TestShopHere(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	root, err := filepath.Abs(filepath.Join("..", "..", ".."))

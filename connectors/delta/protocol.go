@@ -1,0 +1,34 @@
+package delta
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/sdk/connector"
+)
+
+type protocol struct {
+	MinReaderVersion int
+	ReaderFeatures   []string
+}
+
+// knownFeatures lists the supported reader features. The engine reports variant columns, and reads the others.
+var knownFeatures = []string{
+	"columnMapping", "deletionVectors", "timestampNtz", "typeWidening", "typeWidening-preview", "v2Checkpoint",
+	"vacuumProtocolCheck", "variantType", "variantType-preview",
+}
+
+func (p *protocol) check() error {
+	if p.MinReaderVersion < 1 || p.MinReaderVersion > 3 {
+		return errUnsupported("reader version %d", p.MinReaderVersion)
+	}
+	unknown := slices.DeleteFunc(slices.Clone(p.ReaderFeatures), func(name string) bool { return slices.Contains(knownFeatures, name) })
+	if len(unknown) > 0 {
+		return errUnsupported("the reader feature %s", strings.Join(unknown, " and "))
+	}
+	return nil
+}
+
+func errUnsupported(format string, args ...any) error {
+	return connector.Invalid("copy the rows to a table that does not need it, or export them as Parquet files", "the table needs "+format+", which is not supported", args...)
+}

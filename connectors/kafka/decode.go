@@ -1,0 +1,141 @@
+package kafka
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/runink/runink/connectors/kafka/debezium"
+	"github.com/runink/runink/connectors/kafka/protobuf"
+	"github.com/runink/runink/pipeline/format/avro"
+	"github.com/runink/runink/sdk/connector"
+)
+
+// wireHeaderSize is the size of the prefix of a message with a schema: a zero byte followed by the four-byte schema
+// ID. https://docs.confluent.io/platform/current/schema-registry/fundamentals/serdes-develop/index.html#wire-format
+const wireHeaderSize = 5
+
+// decoder converts messages with a schema to JSON.
+type decoder struct {
+	*registry
+	schemas    map[int]schema // by ID
+	key, value []byte         // the most recently decoded key and value
+	warned     bool
+}
+
+// schema is the cached result of looking up a schema ID in the registry.
+type schema struct {
+	appendJSON func(dst, b []byte) ([]byte, error) // nil if messages are JSON
+	proto      *protobuf.Schema                    // nil unless messages are Protobuf
+	envelope   debezium.Schema                     // nil unless messages are Debezium's events in Avro
+	err        error                               // set if there is no usable schema
+}
+
+func schemaID(message []byte) int { return int(binary.BigEndian.Uint32(message[1:])) }
+
+func newDecoder(r *registry) *decoder { return &decoder{registry: r, schemas: map[int]schema{}} }
+
+var errTooShort = errors.New("it is too short to contain a schema ID")
+
+// decodeMessage replaces a message's value with its JSON form. If the key also has a schema, it returns the key as
+// JSON. If the value does not match its schema, it is replaced with a hexadecimal string, so that the JSON lines
+// reader rejects the row.
+func (d *decoder) decodeMessage(ctx context.Context, m *kgo.Record, withKey bool) (key []byte, err error) {
+	if withKey && len(m.Key) > wireHeaderSize && m.Key[0] == 0 {
+		out, err := d.appendJSON(ctx, d.key[:0], m.Key)
+		switch {
+		case err == nil:
+			d.key, key = out, out
+		case !isForeignData(err) && !d.shouldReject(err): // keys without a schema, such as integers, can also start with a zero byte
+			return nil, fmt.Errorf("the key of the message at offset %d: %w", m.Offset, err)
+		}
+	}
+	if len(m.Value) == 0 || m.Value[0] != 0 { // the producer does not use a registry
+		return key, nil
+	}
+	out, err := d.appendJSON(ctx, d.value[:0], m.Value)
+	if e, ok := errors.AsType[*connector.Error](err); ok && !d.shouldReject(err) {
+		if isUnusableSchema(err) {
+			err = connector.Invalid(e.Hint+"; to skip such messages, set the source option "+optionUnknown+"=reject", "%w", e.Err)
+		}
+		return nil, fmt.Errorf("the message at offset %d: %w", m.Offset, err)
+	}
+	if err != nil {
+		if !d.warned {
+			fmt.Fprintf(os.Stderr, "partition %d: rejecting the message at offset %d: %v; similar messages will also be rejected\n", m.Partition, m.Offset, err)
+			d.warned = true
+		}
+		out = hex.AppendEncode(append(d.value[:0], `\x`...), m.Value)
+	}
+	d.value, m.Value = out, out
+	return key, nil
+}
+
+var errUnreadable = errors.New("cannot be read")
+
+// isUnusableSchema reports whether the registry responded, but the schema does not exist or this connector cannot
+// read it.
+func isUnusableSchema(err error) bool { return isNotFound(err) || errors.Is(err, errUnreadable) }
+
+func (d *decoder) shouldReject(err error) bool { return d.rejectsUnknown && isUnusableSchema(err) }
+
+// isForeignData reports whether err shows that the bytes were not encoded with a schema from this registry.
+func isForeignData(err error) bool {
+	_, fromRegistry := errors.AsType[*connector.Error](err)
+	return !fromRegistry || isNotFound(err)
+}
+
+// appendJSON appends the JSON form of a key or value. A *connector.Error means that the problem is with the
+// registry, not with the bytes.
+func (d *decoder) appendJSON(ctx context.Context, dst, b []byte) ([]byte, error) {
+	if len(b) < wireHeaderSize {
+		return dst, errTooShort
+	}
+	id := schemaID(b)
+	s, known := d.schemas[id]
+	if !known {
+		if s = d.fetchSchema(ctx, id); s.err == nil || isUnusableSchema(s.err) {
+			d.schemas[id] = s
+		}
+	}
+	switch {
+	case s.err != nil:
+		return dst, s.err
+	case s.appendJSON == nil:
+		return append(dst, b[wireHeaderSize:]...), nil
+	}
+	out, err := s.appendJSON(dst, b[wireHeaderSize:])
+	if err != nil {
+		return dst, fmt.Errorf("it does not match schema %d: %w", id, err)
+	}
+	return out, nil
+}
+
+// fetchSchema fetches a schema from the registry.
+func (d *decoder) fetchSchema(ctx context.Context, id int) schema {
+	s, err := d.SchemaByID(ctx, id)
+	switch {
+	case err != nil:
+		return schema{err: explainRegistry(err, "look up schema %d", id)}
+	case s.Type == sr.TypeJSON:
+		return schema{}
+	case s.Type == sr.TypeProtobuf:
+		compiled, err := d.compileProtobuf(ctx, id, s)
+		return schema{appendJSON: compiled.AppendJSON, proto: compiled, err: err}
+	}
+	references, err := d.references(ctx, s)
+	if err != nil {
+		return schema{err: err}
+	}
+	m, err := avro.NewMessage(s.Schema, references...)
+	if err != nil {
+		return schema{err: connector.Invalid("register a schema that conforms to the Avro specification", "schema %d %w: %w", id, errUnreadable, err)}
+	}
+	return schema{appendJSON: m.AppendJSON, envelope: debezium.FromAvro(m.Schema)}
+}
