@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/admin/backup"
+	"github.com/runink/runink/cmd/runink/admin/backup"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/errs"

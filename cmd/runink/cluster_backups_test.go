@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/tools/servers"
@@ -20,7 +20,7 @@ import (
 	"github.com/runink/runink/tools/testenv"
 )
 
-//test:covers controlplane/services/backups internal/backupstore internal/admin/backup
+//test:covers controlplane/services/backups internal/backupstore cmd/runink/admin/backup
 func TestRecoveryFromAutomaticBackups(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	t.Run("directory", func(t *testing.T) {

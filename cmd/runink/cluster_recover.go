@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/runink/runink/internal/admin/backup"
-	"github.com/runink/runink/internal/admin/bootstrap"
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/backup"
+	"github.com/runink/runink/cmd/runink/admin/bootstrap"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/runink/runink/internal/admin/clientconfig"
-	"github.com/runink/runink/internal/admin/rotate"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/rotate"
 	"github.com/runink/runink/internal/apiclient"
 )
 

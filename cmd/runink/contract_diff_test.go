@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 )
 
 func TestContractDiffOfFiles(t *testing.T) {

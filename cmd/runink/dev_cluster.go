@@ -16,8 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/init/devnode"
-	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
 )

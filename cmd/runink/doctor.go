@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/doctor"
 	"github.com/runink/runink/cmd/runink/clibase"
-	"github.com/runink/runink/internal/admin/clientconfig"
-	"github.com/runink/runink/internal/admin/doctor"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )

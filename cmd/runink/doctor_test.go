@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/doctor"
 	"github.com/runink/runink/cmd/runink/clibase"
-	"github.com/runink/runink/internal/admin/clientconfig"
-	"github.com/runink/runink/internal/admin/doctor"
 )
 
 // TestDoctorOnThisMachine checks that every finding has a name and a reason, and that the exit status agrees with

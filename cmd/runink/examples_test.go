@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/tools/testenv"
 )
 
@@ -187,7 +187,7 @@ func helpExamples() []string {
 // the objects they reference. It replaces the examples' IDs, addresses and node names with those of the test
 // cluster.
 //
-//test:covers cmd/runink internal/admin
+//test:covers cmd/runink
 func TestHelpExamplesRun(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	examples := helpExamples()

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/runink/runink/internal/admin/upgrade"
+	"github.com/runink/runink/cmd/runink/admin/upgrade"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/trust/secureboot"

@@ -14,9 +14,9 @@ import (
 
 	"github.com/runink/runink/agent/rejoin"
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/rotate"
 	"github.com/runink/runink/cmd/runink/nodecmd"
-	"github.com/runink/runink/internal/admin/clientconfig"
-	"github.com/runink/runink/internal/admin/rotate"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/netboot"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/netboot"
 )

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/admin/upgrade"
+	"github.com/runink/runink/cmd/runink/admin/upgrade"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/runink/runink/internal/admin/upgrade"
+	"github.com/runink/runink/cmd/runink/admin/upgrade"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/node/release"
 )

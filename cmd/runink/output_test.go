@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 )
 
 // withoutOutputFlag lists the commands that have no -o format flag, because they print a short message or raw data.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 	"github.com/runink/runink/tools/testenv"

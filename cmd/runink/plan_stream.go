@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/controlplane/runs/model"
-	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"

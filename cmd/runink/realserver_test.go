@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/freeport"
 	"github.com/runink/runink/internal/node/nodecfg"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/runink/runink/internal/admin/upgrade"
+	"github.com/runink/runink/cmd/runink/admin/upgrade"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job/notation"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/slurm/restd"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/buildinfo"
 	"github.com/runink/runink/internal/errs"

@@ -30,7 +30,6 @@ var matrix = []rule{
 	{"sdk", nil},
 	{"internal/plan", nil},
 	{"internal/retry", nil},
-	{adminDir, []string{"api", "sdk", "internal", "netpol", "slice", "controlplane", "init/host", "image"}},
 	{"internal", []string{"api", "sdk"}},
 	{"pipeline/engine/files", engineParts},
 	{"pipeline/engine/shuffle", engineParts},
@@ -74,20 +73,15 @@ var matrix = []rule{
 	{"controlplane/apiserver", []string{"api", "internal", "controlplane"}},
 	{"init/devnode", []string{"sdk", "internal", "slice"}},
 	{"init", []string{"internal"}},
+	{"cmd/runink/admin", []string{"api", "sdk", "internal", "netpol", "slice", "controlplane", "init/host", "image"}},
 	{"cmd/runink/clibase", []string{"internal", "pipeline"}},
 	{"cmd/runink/sqlcmd", []string{"internal", "pipeline", "cmd/runink/clibase"}},
 	{"cmd/runink/sqlexec", nil},
 	{"cmd", []string{"api", "sdk", "internal", "pipeline", "connectors", "netpol", "slice", "agent", "controlplane", "init", "image"}},
 	{"image", []string{"api", "internal"}},
 	{"qemu", []string{"api", "internal"}},
-	{"tools", []string{"api", "sdk", "internal", "pipeline", "netpol", "slice", "agent", "controlplane", "init", "image", "qemu"}},
+	{"tools", []string{"api", "sdk", "internal", "pipeline", "netpol", "slice", "agent", "controlplane", "init", "image", "qemu", "cmd/runink/admin"}},
 }
-
-// adminDir holds the operator's procedures. They import packages that are above the rest of internal, so only
-// adminUsers may import them, even where a row allows all of internal.
-const adminDir = "internal/admin"
-
-var adminUsers = []string{adminDir, "cmd", "tools"}
 
 // apiUsers lists the directories that may import an internal package that imports api. All other packages must not
 // depend on protobuf, even through a helper.
@@ -163,9 +157,6 @@ func TestImportMatrix(t *testing.T) {
 			}
 			if importsAPI[what] && below(what, "internal") && !anyBelow(self, apiUsers) {
 				t.Errorf("%s imports %s, which imports api", self, what)
-			}
-			if below(what, adminDir) && !anyBelow(self, adminUsers) {
-				t.Errorf("%s imports %s; only %v may import it", self, what, adminUsers)
 			}
 			if below(what, r.dir) || anyBelow(what, r.allowed) {
 				continue

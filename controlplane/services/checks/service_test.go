@@ -17,9 +17,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/admin/doctor"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/service"
-	"github.com/runink/runink/internal/admin/doctor"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/health"
@@ -87,7 +87,7 @@ func checkViews(c *inprocess.Cluster, n *inprocess.Node, browser *inprocess.Brow
 	})
 }
 
-//test:covers internal/admin/doctor controlplane/apiserver/ui controlplane/services/gauges
+//test:covers cmd/runink/admin/doctor controlplane/apiserver/ui controlplane/services/gauges
 func TestDoctorMetricsAndWebUIAgree(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	t.Parallel()

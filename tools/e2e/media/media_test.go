@@ -191,7 +191,7 @@ func TestISO(t *testing.T) {
 // formatted. On the second boot, both the partition and its file system grow. Finally, the node is upgraded.
 //
 //test:covers image init internal/node/nodecfg tools/image internal/node/nodedisk internal/node/release cmd/runink/nodecmd
-//test:covers cmd/runink/node_upgrade.go internal/admin/upgrade
+//test:covers cmd/runink/node_upgrade.go cmd/runink/admin/upgrade
 func TestDisk(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := topology.Context(t, c, 12*time.Minute) // the guest boots five times

@@ -50,7 +50,7 @@ func TestRackGuideSleep(t *testing.T) {
 // The guide's rack is installed and upgraded, and its control node's disk is unlocked. The nodes reboot one at a time,
 // so this test leaves out two of the workers.
 //
-//test:covers docs/operate/rack.md init controlplane/services/machines internal/trust/secureboot internal/admin/upgrade
+//test:covers docs/operate/rack.md init controlplane/services/machines internal/trust/secureboot cmd/runink/admin/upgrade
 func TestRackGuideUpgradeAndUnlock(t *testing.T) {
 	p := newRackPage(t, "n4")
 	p.install()

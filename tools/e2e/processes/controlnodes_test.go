@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/tools/testcluster/namespaces"
 	"github.com/runink/runink/tools/wait"
 )

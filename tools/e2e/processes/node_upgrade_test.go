@@ -19,7 +19,7 @@ import (
 // A worker on release 0.1 works with upgraded control nodes. The worker cannot upgrade itself, so `runink node
 // upgrade` prints instructions for a manual upgrade and changes nothing.
 //
-//test:covers cmd/runink/node_upgrade.go cmd/runink/nodecmd controlplane/runs internal/node/release internal/admin/upgrade
+//test:covers cmd/runink/node_upgrade.go cmd/runink/nodecmd controlplane/runs internal/node/release cmd/runink/admin/upgrade
 func TestNodeUpgradeReportsOlderWorkers(t *testing.T) {
 	oldBinary, err := Build(t.Context(), released.Commits[0], false)
 	if err != nil {

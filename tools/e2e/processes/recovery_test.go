@@ -21,7 +21,7 @@ import (
 //
 //test:covers controlplane/apiserver controlplane/barn controlplane/artifacts controlplane/identity controlplane/secrets
 //test:covers controlplane/replica controlplane/services/cluster
-//test:covers cmd/runink internal/admin
+//test:covers cmd/runink
 func TestRecoverClusterFromBackup(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/tools/e2e/shop"
 	"github.com/runink/runink/tools/operator"

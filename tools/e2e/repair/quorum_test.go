@@ -110,7 +110,7 @@ func (s site) setUpJobs() string {
 // Two of three control nodes are destroyed under a running job, and there is no backup.
 //
 //test:covers controlplane/apiserver controlplane/barn controlplane/identity controlplane/replica controlplane/services/cluster
-//test:covers internal/admin docs/operate/repair.md
+//test:covers cmd/runink/admin docs/operate/repair.md
 func TestLostQuorumRunbook(t *testing.T) {
 	s := site{shared.Cluster(t), t, t.TempDir()}
 	ctx, home := topology.Context(t, s.Cluster, 10*time.Minute), s.setUpJobs()

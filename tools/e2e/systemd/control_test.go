@@ -16,7 +16,7 @@ import (
 // A cluster is bootstrapped on a Debian host, and a job runs on it. Each setup command is taken from the output of
 // the previous command. The host then joins an appliance's cluster as a control node, and is upgraded.
 //
-//test:covers init/host cmd/runink/nodecmd cmd/runink/node_upgrade.go cmd/runink/cluster.go cmd/runink/token.go internal/admin/upgrade internal/admin/bootstrap
+//test:covers init/host cmd/runink/nodecmd cmd/runink/node_upgrade.go cmd/runink/cluster.go cmd/runink/token.go cmd/runink/admin/upgrade cmd/runink/admin/bootstrap
 func TestHostAsControlNode(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()

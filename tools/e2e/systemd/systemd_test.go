@@ -192,7 +192,7 @@ func TestJoinUnderSystemd(t *testing.T) {
 
 // A host is upgraded, and a second upgrade is rolled back. The host must then still run slices and leave cleanly.
 //
-//test:covers init/host cmd/runink/nodecmd cmd/runink/node_upgrade.go internal/node/release internal/admin/upgrade
+//test:covers init/host cmd/runink/nodecmd cmd/runink/node_upgrade.go internal/node/release cmd/runink/admin/upgrade
 func TestUpgradeUnderSystemd(t *testing.T) {
 	runSteps(t, []step{
 		{"the host joins with one command", testJoin},

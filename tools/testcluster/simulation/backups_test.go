@@ -14,9 +14,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/admin/backup"
+	"github.com/runink/runink/cmd/runink/admin/doctor"
 	"github.com/runink/runink/controlplane/artifacts"
-	"github.com/runink/runink/internal/admin/backup"
-	"github.com/runink/runink/internal/admin/doctor"
 	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/tools/testcluster/inprocess"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/admin/doctor"
+	"github.com/runink/runink/cmd/runink/admin/doctor"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 )

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/admin/backup"
 	"github.com/runink/runink/controlplane/identity"
-	"github.com/runink/runink/internal/admin/backup"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/netboot"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/admin/doctor"
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/internal/admin/doctor"
 )
 
 // selfRepairTime is how long the operator leaves a problem of a running node to the cluster.

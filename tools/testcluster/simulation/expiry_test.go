@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/admin/doctor"
+	"github.com/runink/runink/cmd/runink/admin/doctor"
 	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/tools/testcluster/inprocess"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/runink/runink/agent/rejoin"
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/admin/backup"
-	"github.com/runink/runink/internal/admin/doctor"
+	"github.com/runink/runink/cmd/runink/admin/backup"
+	"github.com/runink/runink/cmd/runink/admin/doctor"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/trust/pki"

@@ -13,8 +13,8 @@ import (
 
 	"github.com/runink/runink/agent/rejoin"
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/admin/doctor"
-	"github.com/runink/runink/internal/admin/rotate"
+	"github.com/runink/runink/cmd/runink/admin/doctor"
+	"github.com/runink/runink/cmd/runink/admin/rotate"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/node/netboot"
 	"github.com/runink/runink/internal/node/nodecfg"

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/admin/doctor"
+	"github.com/runink/runink/cmd/runink/admin/upgrade"
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/internal/admin/doctor"
-	"github.com/runink/runink/internal/admin/upgrade"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodedisk"
 	"github.com/runink/runink/internal/node/release"

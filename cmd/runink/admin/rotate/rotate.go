@@ -9,7 +9,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/apiclient"
 )
 

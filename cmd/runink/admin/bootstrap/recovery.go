@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/runink/runink/cmd/runink/admin/backup"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/controlplane/identity"
-	"github.com/runink/runink/internal/admin/backup"
-	"github.com/runink/runink/internal/admin/clientconfig"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/trust/pki"

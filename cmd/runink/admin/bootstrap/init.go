@@ -4,7 +4,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/trust/pki"
 )
