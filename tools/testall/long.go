@@ -38,13 +38,13 @@ func findLong(ctx context.Context, root string) ([]longTest, error) {
 	if err != nil {
 		return nil, err
 	}
-	files := strings.FieldsFunc(out, func(r rune) bool { return r == 0 })
+	files := splitAtNUL(out)
 	slices.Sort(files)
 	var tests []longTest
 	sums := map[string][sha256.Size]byte{}
 	for _, file := range files {
 		text, err := os.ReadFile(filepath.Join(root, file))
-		if errors.Is(err, fs.ErrNotExist) || file == recordFile { // an uncommitted deletion, or the file that this program writes
+		if errors.Is(err, fs.ErrNotExist) || file == costsFile { // an uncommitted deletion, or the file that this program writes
 			continue
 		}
 		if err != nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -26,21 +27,49 @@ func TestChoose(t *testing.T) {
 	for _, name := range []string{"Recent", "Old", "ChangedRecent", "ChangedOld", "New"} {
 		tests = append(tests, longTest{pkg: "p", test: name, digest: "present"})
 	}
-	r := record{
-		"p Recent": {at: day(4), digest: "present", cost: time.Minute}, "p Old": {at: day(1), digest: "present", cost: 3 * time.Minute},
-		"p ChangedRecent": {at: day(5), digest: "past", cost: 3 * time.Minute}, "p ChangedOld": {at: day(2), digest: "past", cost: 3 * time.Minute},
+	r := longRun{
+		record: record{
+			"p Recent": {at: day(4), digest: "present"}, "p Old": {at: day(1), digest: "present"},
+			"p ChangedRecent": {at: day(5), digest: "past"}, "p ChangedOld": {at: day(2), digest: "past"},
+		},
+		costs: costs{"p Recent": time.Minute, "p Old": 3 * time.Minute, "p ChangedRecent": 3 * time.Minute, "p ChangedOld": 3 * time.Minute},
 	}
-	for minutes, want := range map[time.Duration][2]string{
-		0:  {"", "New ChangedOld ChangedRecent Old Recent"},
-		5:  {"New ChangedOld", "ChangedRecent Old Recent"},
-		9:  {"New ChangedOld ChangedRecent Recent", "Old"},
-		11: {"New ChangedOld ChangedRecent Old", "Recent"},
-		12: {"New ChangedOld ChangedRecent Old Recent", ""},
+	for minutes, want := range map[time.Duration]string{
+		0:  "",
+		5:  "ChangedOld New",
+		9:  "ChangedOld ChangedRecent New Recent",
+		11: "ChangedOld ChangedRecent New Old",
+		12: "ChangedOld ChangedRecent New Old Recent",
 	} {
-		chosen, left := r.choose(tests, minutes*time.Minute)
-		if got := [2]string{namesOf(chosen), namesOf(left)}; got != want {
+		if got := namesOf(r.choose(tests, minutes*time.Minute)); got != want {
 			t.Errorf("in %d minutes: %q, want %q", int(minutes), got, want)
 		}
+	}
+}
+
+// Fresh clones prefer the changed tests, but reach all tests even if the changed ones never fit into the budget.
+func TestRotation(t *testing.T) {
+	var tests []longTest
+	for i := range 20 {
+		tests = append(tests, longTest{test: fmt.Sprint(i), covers: []string{[]string{"changed", "same"}[i/10]}})
+	}
+	reached := map[string]bool{}
+	for commit := range 100 {
+		r := longRun{history: history{head: fmt.Sprint(commit), files: []string{"changed/file"}}}
+		chosen := r.choose(tests, 8*unknownCost)
+		changed := 0
+		for _, l := range chosen {
+			reached[l.test] = true
+			if l.covers[0] == "changed" {
+				changed++
+			}
+		}
+		if len(chosen) != 8 || changed < 6 {
+			t.Errorf("commit %d selects %s, want 8 tests with at least 6 changed ones", commit, namesOf(chosen))
+		}
+	}
+	if len(reached) != len(tests) {
+		t.Errorf("only these tests were selected: %v", reached)
 	}
 }
 
@@ -73,7 +102,7 @@ func fixtureRepository(t *testing.T) (root string, write func(file, text string)
 			t.Fatal(err)
 		}
 	}
-	for file, text := range map[string]string{"go.mod": "module " + modulePath + "\n", "a/x/file": "", "ab/file": "", "b/file": "", recordFile: ""} {
+	for file, text := range map[string]string{"go.mod": "module " + modulePath + "\n", "a/x/file": "", "ab/file": "", "b/file": "", ".gitignore": "build/"} {
 		write(file, text)
 	}
 	write("e2e/all_test.go", `package e2e
@@ -86,12 +115,17 @@ func TestA(t *testing.T) {}
 func TestB(t *testing.T) { if _, err := os.Stat("../broken"); err == nil { t.Fail() } }
 func TestAQuickOne(t *testing.T) { t.Fail() }
 `)
-	for _, args := range []string{"init", "add .", "-c user.name=t -c user.email=t@example.org commit -m first"} {
+	commitAll(t, root)
+	return root, write
+}
+
+func commitAll(t *testing.T, root string) {
+	t.Helper()
+	for _, args := range []string{"init", "add .", "-c user.name=t -c user.email=t@example.org commit -m change"} {
 		if _, err := git(t.Context(), root, strings.Fields(args)...); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return root, write
 }
 
 // A real `go test` runs the tests whose files have changed, and the record tracks which of them passed.
@@ -100,17 +134,18 @@ func TestChangesChooseLongTests(t *testing.T) {
 	root, write := fixtureRepository(t)
 	expect := func(when, long, want string, failed int) string {
 		t.Helper()
-		r, err := newLongRun(t.Context(), root)
+		o, err := parse(strings.Fields("-long "+long), io.Discard)
 		if err != nil {
 			t.Fatal(err)
 		}
-		o, err := parse([]string{"-long", long}, io.Discard)
+		r, err := newLongRun(t.Context(), root, o.since)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var out strings.Builder
 		tl := newTally(&out, false)
-		chosen := r.pick(tl, o, 0)
+		chosen, left := r.pick(o, 0)
+		tl.leftOut = left
 		r.run(t.Context(), tl, chosen)
 		tl.runRetries(t.Context(), retryTimeout)
 		if err := r.save(tl, time.Now()); err != nil {
@@ -122,7 +157,17 @@ func TestChangesChooseLongTests(t *testing.T) {
 		}
 		return out.String()
 	}
-	expect("without a record", longChanged, "TestA TestB", 0)
+	write("b/file", "changed")
+	commitAll(t, root)
+	write("ab/file", "unrelated")
+	commitAll(t, root)
+	expect("with a base after the change", "changed -since HEAD~", "", 0)
+	expect("without a record", longChanged, "TestB", 0)
+	write("ab/file", "later")
+	commitAll(t, root)
+	expect("after a pass at the base", "all -since HEAD~", "TestA", 0)
+	expect("after a pass before the base", "all -since HEAD", "TestB", 0)
+	expect("after passes since the base", "all -since HEAD~2", "", 0)
 	write("ab/file", "changed")
 	if out := expect("after a change that no test covers", longChanged, "", 0); !strings.Contains(out, "left out TestA") || !strings.Contains(out, "e2e TestB") {
 		t.Errorf("the summary does not list the tests that were left out:\n%s", out)
@@ -132,22 +177,43 @@ func TestChangesChooseLongTests(t *testing.T) {
 	write("broken", "")
 	expect("asked for all", longAll, "TestA TestB", 1)
 	expect("after a failure", longChanged, "TestB", 1)
+	expect("after a pass and a failure", "all -since HEAD", "TestB", 1)
 
+	if _, err := newLongRun(t.Context(), root, "missing"); err == nil || !strings.Contains(err.Error(), `"missing" is not a commit`) {
+		t.Errorf("with an unknown base: %v", err)
+	}
 	if err := os.RemoveAll(filepath.Join(root, "b")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := newLongRun(t.Context(), root); err == nil || !strings.Contains(err.Error(), "e2e TestB: the covered path b is not a file") {
+	if _, err := newLongRun(t.Context(), root, ""); err == nil || !strings.Contains(err.Error(), "e2e TestB: the covered path b is not a file") {
 		t.Errorf("with a deleted directory: %v", err)
 	}
 }
 
+func TestMeasuredCostsReplaceCommittedOnes(t *testing.T) {
+	root, write := fixtureRepository(t)
+	write(costsFile, "e2e TestA 5s\ne2e TestB 7s\ne2e TestDeleted 1s\n")
+	write(recordFile, "e2e TestA 2026-01-01T00:00:00Z 70f593ee 0123 9s\ne2e TestB 0001-01-01T00:00:00Z 70f593ee failed 0s\n")
+	r, err := newLongRun(t.Context(), root, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(root, costsFile)
+	if err := r.costs.write(file, r.all); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(file); err != nil || string(got) != costsHeader+"e2e TestA 9s\ne2e TestB 7s\n" {
+		t.Errorf("wrote %q, %v", got, err)
+	}
+}
+
 func TestDamagedRecord(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "passed.txt")
+	file := filepath.Join(t.TempDir(), "record.txt")
 	for _, line := range []string{"<<<<<<< HEAD", "p TestA yesterday 70f593ee 0123 1s", "p TestA 2026-01-01T00:00:00Z 70f593ee 0123 long"} {
 		if err := os.WriteFile(file, []byte(recordHeader+line+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := readRecord(file); err == nil || !strings.Contains(err.Error(), "passed.txt:4: ") {
+		if _, err := readRecord(file); err == nil || !strings.Contains(err.Error(), "record.txt:4: ") {
 			t.Errorf("%s: %v", line, err)
 		}
 	}
@@ -187,7 +253,7 @@ func TestLongTestsInRepository(t *testing.T) {
 func TestRecordCountsRetries(t *testing.T) {
 	root, _ := fixtureRepository(t)
 	for run, want := range []int{1, 1, 2} {
-		r, err := newLongRun(t.Context(), root)
+		r, err := newLongRun(t.Context(), root, "")
 		if err != nil {
 			t.Fatal(err)
 		}

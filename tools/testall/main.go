@@ -6,7 +6,7 @@
 //	bin/testall -parts unit,vm     # selected parts
 //
 // The parts in parts.go always run in full. They are followed by the long tests (long.go) that are selected
-// (choose.go), and the long tests that pass are recorded (record.go).
+// (choose.go), and the long tests that pass are recorded in this checkout (record.go).
 //
 // A system test that fails is retried once at the end, on its own (see retry.go). If the retry passes, the test
 // counts as passed, and the summary lists it as flaky with the output of its first failure.
@@ -41,24 +41,42 @@ func main() {
 	if err == nil && o.short {
 		os.Exit(runShort(ctx, newTally(os.Stdout, o.verbose)))
 	}
-	if err == nil {
+	if err == nil && !o.list && !o.writeCosts {
 		err = checkPrivileges(os.Geteuid(), o.chosen)
 	}
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "testall: %v\nhint: %s\n", err, errs.HintOf(err))
 		os.Exit(2)
 	}
-	long, err := newLongRun(ctx, ".")
+	long, err := newLongRun(ctx, ".", o.since)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "testall: find the long tests: %v\n", err)
 		os.Exit(2)
 	}
-	if o.check {
-		return
+	switch {
+	case o.check:
+	case o.list:
+		chosen, _ := long.pick(o, 0)
+		for _, l := range chosen {
+			fmt.Printf("%s: %s\n", l.name(), long.status(l))
+		}
+	case o.writeCosts:
+		if err := long.costs.write(costsFile, long.all); err != nil {
+			fmt.Fprintf(os.Stderr, "testall: %v\n", err)
+			os.Exit(2)
+		}
+	default:
+		os.Exit(runTests(ctx, o, long))
 	}
+}
+
+// runTests runs the selected tests, and returns the exit status.
+func runTests(ctx context.Context, o options, long *longRun) int {
 	t := newTally(os.Stdout, o.verbose)
 	runParts(ctx, t, o.chosen, long.all)
-	long.run(ctx, t, long.pick(t, o, time.Since(o.began)))
+	chosen, left := long.pick(o, time.Since(o.began))
+	t.leftOut = left
+	long.run(ctx, t, chosen)
 	limit := retryTimeout
 	if o.long != longBudget {
 		limit *= maxRetries
@@ -69,7 +87,7 @@ func main() {
 	}
 	t.recordTime("in total", time.Since(o.began))
 	missing := func(name string) bool { return !slices.Contains(o.chosen, name) }
-	os.Exit(t.summary(requiredTests, !slices.ContainsFunc(partNames(), missing) && o.run.String() == ""))
+	return t.summary(requiredTests, !slices.ContainsFunc(partNames(), missing) && o.run.String() == "")
 }
 
 // runParts runs the selected parts, except those that consist of long tests.

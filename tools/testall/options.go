@@ -27,7 +27,9 @@ type options struct {
 	budget         time.Duration
 	began          time.Time // start of the time budget
 	check, verbose bool
-	short          bool
+	short, list    bool
+	writeCosts     bool
+	since          string
 }
 
 const usage = `usage: testall [flags]
@@ -36,6 +38,7 @@ Runs the tests and reports how long they took.
   testall -parts unit,vm
   testall -long all
   testall -long changed -parts cluster -run tools/e2e/media
+  testall -long all -since HEAD~20 -list
   testall -short
   testall -v
 
@@ -50,6 +53,9 @@ func parse(args []string, out io.Writer) (options, error) {
 	fs.SetOutput(io.Discard) // main reports errors, so they are printed only once
 	only := fs.String("parts", names, "comma-separated `parts` to run")
 	fs.StringVar(&o.long, "long", longBudget, "which long tests to run: budget (those that fit), changed (those whose files changed since they passed) or all")
+	fs.StringVar(&o.since, "since", "", fmt.Sprintf("with -long all, skip the tests that passed at this `commit` or later; otherwise, the base for tests that have not run here (default HEAD~%d)", recentCommits))
+	fs.BoolVar(&o.list, "list", false, "only list the selected long tests")
+	fs.BoolVar(&o.writeCosts, "write-costs", false, "only copy the costs that this checkout has measured to "+costsFile)
 	turn := fs.String("turn", "", "`all` is the same as -long all")
 	run := fs.String("run", "", "run only the long tests whose \"PACKAGE TEST\" matches this `pattern`")
 	fs.DurationVar(&o.budget, "budget", defaultBudget, "target duration of the whole run, with -long budget")

@@ -6,16 +6,20 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
 )
 
-// recordFile records when and at which commit each long test last passed. It is checked in.
-const recordFile = "tools/testall/passed.txt"
+// recordFile records when and at which commit each long test last passed. It belongs to one checkout.
+const recordFile = "build/long-tests.txt"
 
-const recordHeader = `# Where each long test last passed. bin/testall writes this file; commit it with your change.
+// failedDigest replaces the digest of a test whose last run failed.
+const failedDigest = "failed"
+
+const recordHeader = `# Where each long test last passed. bin/testall writes this file.
 # Columns: package, test, time, commit, digest of the covered files, cost of the test, and how many of its
 # recorded passes needed a retry, if any did.
 `
@@ -23,7 +27,7 @@ const recordHeader = `# Where each long test last passed. bin/testall writes thi
 // pass describes the most recent passing run of a long test.
 type pass struct {
 	at     time.Time
-	commit string // informational; the digest determines whether the covered files have changed
+	commit string
 	digest string
 	cost   time.Duration
 	// retries counts the passes that needed a retry. It accumulates, so that a flaky test stays visible until someone
@@ -34,33 +38,40 @@ type pass struct {
 // record maps each long test's name to its most recent pass.
 type record map[string]pass
 
-// readRecord reads a file written by write. A missing file means that no test has passed yet.
-func readRecord(file string) (record, error) {
+// readTable calls parse with the columns of each line, except for comments. A missing file has no lines.
+func readTable(file string, parse func(columns []string) error) error {
 	text, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+		return err
 	}
-	r := record{}
 	for i, line := range strings.Split(string(text), "\n") {
-		f := strings.Fields(line)
-		if len(f) == 0 || strings.HasPrefix(line, "#") {
+		columns := strings.Fields(line)
+		if len(columns) == 0 || strings.HasPrefix(line, "#") {
 			continue
 		}
+		if err := parse(columns); err != nil {
+			return fmt.Errorf("%s:%d: %w; correct or delete the line", file, i+1, err)
+		}
+	}
+	return nil
+}
+
+func readRecord(file string) (record, error) {
+	r := record{}
+	err := readTable(file, func(f []string) error {
 		if len(f) == 6 {
 			f = append(f, "0")
 		}
 		if len(f) != 7 {
-			return nil, fmt.Errorf("%s:%d: the line has %d columns instead of 6 or 7; correct or delete it", file, i+1, len(f))
+			return fmt.Errorf("found %d columns instead of 6 or 7", len(f))
 		}
 		retries, retriesErr := strconv.Atoi(f[6])
 		at, atErr := time.Parse(time.RFC3339, f[2])
 		cost, costErr := time.ParseDuration(f[5])
-		if err := errors.Join(atErr, costErr, retriesErr); err != nil {
-			return nil, fmt.Errorf("%s:%d: %w; correct or delete the line", file, i+1, err)
-		}
 		r[f[0]+" "+f[1]] = pass{at: at, commit: f[3], digest: f[4], cost: cost, retries: retries}
-	}
-	return r, nil
+		return errors.Join(atErr, costErr, retriesErr)
+	})
+	return r, err
 }
 
 // write stores the entries for tests, which drops the entries of deleted tests.
@@ -77,6 +88,9 @@ func (r record) write(file string, tests []longTest) error {
 		}
 	}
 	if err := w.Flush(); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return err
 	}
 	return os.WriteFile(file, text.Bytes(), 0o644)

@@ -26,15 +26,16 @@ func longPart(l longTest) string {
 
 // longRun selects long tests, runs them and records those that passed.
 type longRun struct {
-	root   string
-	all    []longTest
-	record record
-	commit string
-	ran    []longTest
-	costs  map[string]time.Duration // measured costs of the tests in ran, by name
+	root     string
+	all      []longTest
+	record   record
+	costs    costs // from the record, or else from costsFile
+	history  history
+	ran      []longTest
+	measured costs // of the tests in ran
 }
 
-func newLongRun(ctx context.Context, root string) (*longRun, error) {
+func newLongRun(ctx context.Context, root, since string) (*longRun, error) {
 	all, err := findLong(ctx, root)
 	if err != nil {
 		return nil, err
@@ -43,38 +44,20 @@ func newLongRun(ctx context.Context, root string) (*longRun, error) {
 	if err != nil {
 		return nil, err
 	}
-	commit, err := git(ctx, root, "rev-parse", "--short=8", "HEAD")
-	return &longRun{root: root, all: all, record: rec, commit: strings.TrimSpace(commit), costs: map[string]time.Duration{}}, err
-}
-
-// pick returns the tests to run according to o, and records the tests that it leaves out in t.
-func (r *longRun) pick(t *tally, o options, spent time.Duration) []longTest {
-	asked := slices.DeleteFunc(slices.Clone(r.all), func(l longTest) bool {
-		return !slices.Contains(o.chosen, longPart(l)) || !o.run.MatchString(l.name())
-	})
-	var chosen, left []longTest
-	switch o.long {
-	case longAll:
-		chosen = asked
-	case longBudget:
-		chosen, left = r.record.choose(asked, longTestBudget(o.budget, spent))
-	case longChanged:
-		for _, l := range asked {
-			if r.record.changed(l) {
-				chosen = append(chosen, l)
-			} else {
-				left = append(left, l)
-			}
+	known, err := readCosts(root + "/" + costsFile)
+	if err != nil {
+		return nil, err
+	}
+	for name, p := range rec {
+		if p.cost > 0 {
+			known[name] = p.cost
 		}
 	}
-	for _, l := range left {
-		why := "unchanged since it passed at " + r.record[l.name()].commit
-		if r.record.changed(l) {
-			why = "NOT PASSED with these files"
-		}
-		t.leftOut = append(t.leftOut, leftOut{l, fmt.Sprintf("%s; takes %s", why, r.record.cost(l))})
+	h, err := readHistory(ctx, root, since)
+	if err != nil {
+		return nil, err
 	}
-	return chosen
+	return &longRun{root: root, all: all, record: rec, costs: known, history: h, measured: costs{}}, nil
 }
 
 // run runs tests in sequential batches of packages.
@@ -101,16 +84,16 @@ func (r *longRun) run(ctx context.Context, t *tally, tests []longTest) {
 
 func (r *longRun) runBatch(ctx context.Context, t *tally, batch []longTest) error {
 	var pkgs []string
-	costs := map[string]time.Duration{}
+	byPackage := map[string]time.Duration{}
 	for _, l := range batch {
-		if costs["./"+l.pkg] == 0 {
+		if byPackage["./"+l.pkg] == 0 {
 			pkgs = append(pkgs, "./"+l.pkg)
 		}
-		costs["./"+l.pkg] += r.record.cost(l)
+		byPackage["./"+l.pkg] += r.costs.of(l)
 	}
-	slices.SortStableFunc(pkgs, func(a, b string) int { return int(costs[b] - costs[a]) }) // start the slowest package first
-	timeout := 10*time.Minute + 4*costs[pkgs[0]]
-	if slices.ContainsFunc(batch, func(l longTest) bool { _, known := r.record[l.name()]; return !known }) {
+	slices.SortStableFunc(pkgs, func(a, b string) int { return int(byPackage[b] - byPackage[a]) }) // start the slowest package first
+	timeout := 10*time.Minute + 4*byPackage[pkgs[0]]
+	if slices.ContainsFunc(batch, func(l longTest) bool { _, known := r.costs[l.name()]; return !known }) {
 		timeout += unknownTimeout
 	}
 	s := suite{
@@ -129,16 +112,17 @@ func (r *longRun) apportionCost(t *tally, batch []longTest, took time.Duration) 
 	}
 	for _, l := range batch {
 		cost := time.Duration(float64(took) * t.seconds[l.name()] / max(sum, 1))
-		r.costs[l.name()] = max(cost.Round(time.Second), time.Second)
+		r.measured[l.name()] = max(cost.Round(time.Second), time.Second)
 	}
 	r.ran = append(r.ran, batch...)
 }
 
-// save records the tests that passed, either at once or on retry.
+// save records the tests that passed, either at once or on retry, and those that failed.
 func (r *longRun) save(t *tally, at time.Time) error {
 	if len(r.ran) == 0 {
 		return nil
 	}
+	commit := r.history.head[:8]
 	for _, l := range r.ran {
 		broke := slices.ContainsFunc(t.failures, func(f failure) bool { return f.name == l.pkg })
 		switch result := t.byTest[l.name()]; {
@@ -147,10 +131,11 @@ func (r *longRun) save(t *tally, at time.Time) error {
 			if slices.ContainsFunc(t.flaky, func(f failure) bool { return f.name == l.name() || f.name == l.pkg }) {
 				retries++
 			}
-			r.record[l.name()] = pass{at: at, commit: r.commit, digest: l.digest, cost: r.costs[l.name()], retries: retries}
-		case result == "fail" && !r.record.changed(l): // the earlier pass with these files must no longer count
+			r.record[l.name()] = pass{at: at, commit: commit, digest: l.digest, cost: r.measured[l.name()], retries: retries}
+		case result == "fail":
 			p := r.record[l.name()]
-			p.digest = "failed"
+			p.commit = commit
+			p.digest = failedDigest
 			r.record[l.name()] = p
 		}
 	}

@@ -132,7 +132,7 @@ func (t *tally) summary(required []requiredTest, allParts bool) int {
 		}
 	}
 	if len(t.leftOut) > 0 {
-		fmt.Fprintln(t.out, "\nlong tests that were left out (`make test-all ARGS=\"-long changed\"` runs those that have not passed):")
+		fmt.Fprintln(t.out, "\nlong tests that were left out (`make test-all ARGS=\"-long changed\"` runs those that failed or changed):")
 		for _, l := range t.leftOut {
 			fmt.Fprintf(t.out, "  %-60s %s\n", l.name(), l.why)
 		}
