@@ -41,7 +41,7 @@ func TestReleasedPipelinesWithoutOperation(t *testing.T) {
 				if strings.Contains(c.blocks, "upsert") {
 					result = "shop.result (id bigint, shop text UNIQUE)"
 				}
-				s, put = releasedTable(t, releaseDir, capturing, result)
+				s, put = releasedTable(t, releaseDir, capturing, "CREATE TABLE "+result)
 				if capturing {
 					s.exec(t, "BEGIN; LOCK shop.result IN SHARE MODE")
 				}

@@ -14,7 +14,7 @@ import (
 
 // releasedTable recreates the source table of an earlier release's capture on a new server, with the same OID. The
 // stored position is after the second WAL switch, so the slot must be created before that switch.
-func releasedTable(t *testing.T, releaseDir string, capturing bool, moreTables ...string) (s *schema, put func(n int)) {
+func releasedTable(t *testing.T, releaseDir string, capturing bool, setup ...string) (s *schema, put func(n int)) {
 	isolateEnv(t)
 	s = newSchema(t, servers.StartPostgres(t), "shop")
 	s.create(t, "id int PRIMARY KEY, shop text NOT NULL, amount numeric NOT NULL, at timestamptz NOT NULL")
@@ -29,8 +29,8 @@ func releasedTable(t *testing.T, releaseDir string, capturing bool, moreTables .
 		put(n)
 	}
 	s.exec(t, "CREATE TABLE shop.c (LIKE shop.t INCLUDING ALL)")
-	for _, table := range moreTables {
-		s.exec(t, "CREATE TABLE "+table)
+	for _, statement := range setup {
+		s.exec(t, statement)
 	}
 	switches := 2
 	s.install(t)
