@@ -28,19 +28,19 @@ func families() map[string][]string {
 }
 
 //test:covers tools/bench/engine tools/bench/queries tools/bench/peers tools/duckdb tools/bench/measure
-//test:covers tools/bench/dbgen tools/bench/flights tools/bench/rows tools/bench/workloads
+//test:covers tools/bench/dbgen tools/bench/flights tools/bench/rows tools/bench/workloads tools/bench/gobench
 func TestEngineBenchmarks(t *testing.T) { runFamily(t, "engine") }
 
 //test:covers tools/bench/streams tools/bench/nexmark tools/bench/measure
 func TestStreamingBenchmarks(t *testing.T) { runFamily(t, "streams") }
 
-//test:covers tools/bench/external tools/bench/peers tools/bench/measure
+//test:covers tools/bench/external tools/bench/gobench tools/bench/peers tools/bench/measure
 func TestExternalSystemBenchmarks(t *testing.T) { runFamily(t, "external") }
 
 //test:covers tools/bench/multinode tools/bench/peers/spark_queries.py tools/bench/measure
 func TestMultinodeBenchmarks(t *testing.T) { runFamily(t, "multinode") }
 
-//test:covers tools/bench/controlplane tools/bench/devcluster tools/bench/measure
+//test:covers tools/bench/controlplane tools/bench/gobench tools/bench/devcluster tools/bench/measure
 func TestControlPlaneBenchmarks(t *testing.T) { runFamily(t, "controlplane") }
 
 //test:covers tools/bench/jobs tools/bench/devcluster tools/bench/measure

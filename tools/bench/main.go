@@ -14,7 +14,8 @@
 //
 // This package holds the flags and the list of groups. Related groups share a package: engine, streams, external,
 // multinode, controlplane, jobs or node. All of them use package measure to take measurements and report results. To
-// add a group, implement it in one of those packages and add it to the groups function.
+// add a group, implement it in one of those packages and add it to the groups function. A group without a peer
+// is a Go benchmark, which package gobench runs.
 package main
 
 import (
@@ -35,6 +36,7 @@ import (
 	"github.com/runink/runink/tools/bench/controlplane"
 	"github.com/runink/runink/tools/bench/engine"
 	"github.com/runink/runink/tools/bench/external"
+	"github.com/runink/runink/tools/bench/gobench"
 	"github.com/runink/runink/tools/bench/jobs"
 	"github.com/runink/runink/tools/bench/measure"
 	"github.com/runink/runink/tools/bench/multinode"
@@ -72,17 +74,17 @@ func groups() []group {
 		{"barn", "durable writes and linearizable reads", "none: plain processes on loopback", controlplane.Barn},
 		{"checksums", "the cost of checksums and comparisons to writes", "none: plain processes on loopback", controlplane.Checksums},
 		{"stored", "startup of a control node with many stored runs", "none: plain processes on loopback", controlplane.Stored},
-		{"schedule", "placement on simulated nodes", "none: direct function calls", controlplane.Schedule},
+		{"schedule", "placement on simulated nodes", "none: direct function calls", gobench.Group("tools/bench/controlplane", "BenchmarkSchedule", 3)},
 		{"system", "submit, run and finish on a single-node cluster", "whatever make dev enforces on this host", jobs.System},
 		{"jobs", "sbatch and squeue as an unprivileged user, compared with Slurm", "Runink: namespaces, seccomp, and the limits that this host supports; Slurm: none", jobs.Batch},
 		{"queue", "CPU time of job starts, squeue and scancel with a long and varied queue, compared with Slurm", "none: only the control plane is measured", jobs.Queue},
 		{"replay", "utilization and waits for a workload trace, compared with Slurm", "none: a simulation, and Slurm on loopback", jobs.Replay},
 		{"accounting", "memory usage and query latency of a control node with a long job history", "none: plain processes on loopback", controlplane.Accounting},
-		{"catalog", "search over many datasets, and lineage of a dataset with many runs", "none: plain processes on loopback", controlplane.Catalog},
-		{"annotations", "queries over ten million annotations in PostgreSQL", "none: plain processes on loopback", controlplane.Annotations},
-		{"quality", "run-time overhead of quality rules", "none: plain processes", engine.Quality},
-		{"pages", "live web UI pages for one run on a single-node cluster", "", controlplane.Pages},
-		{"llm", "how well an @llm step utilizes a server with a fixed number of slots", "none: a simulated model on loopback", external.LLM},
+		{"catalog", "search over many datasets, and lineage of a dataset with many runs", "none: plain processes on loopback", gobench.Group("tools/bench/controlplane", "BenchmarkCatalog", 21)},
+		{"annotations", "queries over ten million annotations in PostgreSQL", "none: plain processes on loopback", gobench.Group("tools/bench/controlplane", "BenchmarkAnnotations", 101)},
+		{"quality", "run-time overhead of quality rules", "none: plain processes", gobench.Group("tools/bench/engine", "BenchmarkQuality", 21)},
+		{"pages", "live web UI pages for one run on a single-node cluster", "whatever make dev enforces on this host", gobench.Group("tools/bench/controlplane", "BenchmarkPages", 50)},
+		{"llm", "how well an @llm step utilizes a server with a fixed number of slots", "none: a simulated model on loopback", gobench.Group("tools/bench/external", "BenchmarkLLM", 1)},
 		{"logs", "log forwarding, compared with an OpenTelemetry collector", "none: plain processes on loopback", external.Logs},
 		{"boot", "time from power-on to PID 1 and to Ready, in a virtual machine", "one virtual machine each", node.Boot},
 		{"trust", "overhead of Secure Boot, attestation and encryption on boot time and write latency", "five virtual machines", node.Trust},

@@ -17,7 +17,6 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/bundle"
 	"github.com/runink/runink/tools/bench/flights"
 	"github.com/runink/runink/tools/bench/measure"
@@ -106,35 +105,34 @@ func newRowsRun(b *measure.Bench, name string) (*rowsRun, error) {
 // build compiles a scenario with `runink build` and returns the command line that runs it. The command is the
 // bundle's binary. If the bundle has no binary, the command is the built-in engine with the bundle's plan.
 func (r *rowsRun) build(ctx context.Context, scenario string) ([]string, error) {
-	command, _, err := r.buildFrom(ctx, filepath.Join(r.b.Root, "tools", "bench", "rows", "rows.dsl"), scenario)
-	return command, err
+	return r.buildFrom(ctx, filepath.Join(r.b.Root, "tools", "bench", "rows", "rows.dsl"), scenario)
 }
 
-// buildFrom is like build for a scenario in the file dsl, and also returns the plan.
-func (r *rowsRun) buildFrom(ctx context.Context, dsl, scenario string) ([]string, *plan.Plan, error) {
+// buildFrom is like build for a scenario in the file dsl.
+func (r *rowsRun) buildFrom(ctx context.Context, dsl, scenario string) ([]string, error) {
 	file := filepath.Join(r.dir, scenario+".bundle")
 	if _, err := measure.RunCommand(ctx, r.b.Root, nil, filepath.Join(r.b.Root, "bin", "runink"), "build", dsl, "--scenario", scenario, "--out", file); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	f, err := os.Open(file)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	defer f.Close()
 	path := filepath.Join(r.dir, scenario)
 	got, err := bundle.ReadTo(f, func(_ bundle.Program, content io.Reader) error { return unpack(path, content) })
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if got.Plan.Native {
-		return []string{path, "local"}, got.Plan, nil
+		return []string{path, "local"}, nil
 	}
 	raw, err := bundle.EncodePlan(got.Plan)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	engine := filepath.Join(r.b.Root, "bin", "runink-engine")
-	return []string{engine, "local", "-plan", path}, got.Plan, os.WriteFile(path, raw, 0o644)
+	return []string{engine, "local", "-plan", path}, os.WriteFile(path, raw, 0o644)
 }
 
 // unpack decompresses a binary from a bundle to path.

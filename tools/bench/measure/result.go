@@ -74,12 +74,6 @@ func Median(values []float64) float64 {
 	return (s[n/2-1] + s[n/2]) / 2
 }
 
-// MedianInterval returns the two values that bound an approximate 95 % confidence interval for the median.
-func MedianInterval(values []float64) (low, high float64) {
-	margin := 1 / math.Sqrt(float64(len(values)))
-	return Quantile(values, 0.5-margin), Quantile(values, 0.5+margin)
-}
-
 // FormatNumber formats v with at least three significant digits and no exponent.
 func FormatNumber(v float64) string {
 	switch a := math.Abs(v); {

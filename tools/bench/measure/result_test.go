@@ -70,18 +70,6 @@ func hundredValues() []float64 {
 
 // The ranks follow from the binomial distribution: the 8th and 18th of 25 values enclose the median with a
 // probability of 95.7 %.
-func TestMedianInterval(t *testing.T) {
-	for n, want := range map[int][2]float64{1: {1, 1}, 5: {1, 5}, 25: {8, 18}, 75: {29, 47}} {
-		var values []float64
-		for v := n; v > 0; v-- {
-			values = append(values, float64(v))
-		}
-		if low, high := MedianInterval(values); [2]float64{low, high} != want {
-			t.Errorf("%d values: got %v to %v, want %v", n, low, high, want)
-		}
-	}
-}
-
 func TestFormatNumber(t *testing.T) {
 	for v, want := range map[float64]string{
 		0: "0", 12345.6: "12346", 123.4: "123", 12.34: "12.3", 1.234: "1.23", 0.5: "0.500", 0.01234: "0.0123", -2.5: "-2.50",

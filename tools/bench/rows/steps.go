@@ -36,10 +36,3 @@ func WeighRoute(r *contracts.Route, out *LateRoute) error {
 	}
 	return nil
 }
-
-// Tax adds 20 % to the price of an order.
-func Tax(o *contracts.Order, out *contracts.Order) error {
-	*out = *o
-	out.Cents += o.Cents / 5
-	return nil
-}

@@ -1,8 +1,6 @@
 // Package contracts defines the row types of the benchmark's sources.
 package contracts
 
-import "time"
-
 // Flight is a departure with one string column.
 type Flight struct {
 	Time     float64 `contract:"required" doc:"local hour of the departure"`
@@ -34,14 +32,4 @@ type Person struct {
 	Person int64  `json:"person" contract:"required" doc:"person ID"`
 	Home   string `json:"home" contract:"required" doc:"IATA code"`
 	Since  int64  `json:"since" contract:"required" doc:"year"`
-}
-
-// Order has a column for each kind of quality rule.
-type Order struct {
-	ID       int64     `json:"id" contract:"required"`
-	Token    string    `json:"token" contract:"required" doc:"a UUID"`
-	Customer int64     `json:"customer" contract:"required" doc:"person ID"`
-	Email    string    `json:"email" contract:"required"`
-	Placed   time.Time `json:"placed" contract:"required"`
-	Cents    int64     `json:"cents" contract:"required"`
 }

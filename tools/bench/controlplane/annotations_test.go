@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -12,31 +13,26 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/tools/bench/devcluster"
+	"github.com/runink/runink/tools/bench/gobench"
 	"github.com/runink/runink/tools/bench/measure"
 	"github.com/runink/runink/tools/servers"
 )
 
-// Annotations measures API queries for annotations that are stored in PostgreSQL.
-func Annotations(ctx context.Context, b *measure.Bench) error {
-	return servers.Run(b.Log, func(o servers.Owner) (err error) {
-		db := servers.StartPostgres(o)
-		c, err := devcluster.StartServer(ctx, b)
-		if err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, c.Stop()) }()
-		a := &annotationBench{
-			api: v1.NewAnnotationServiceClient(c.API), random: rand.New(rand.NewPCG(1, 2)),
-			rows: measure.Pick(b, 10_000, 200), apiBatches: 10, batches: measure.Pick(b, 1000, 20), begin: time.Now().Add(-time.Hour),
-		}
-		if _, err := c.CLI.Run(ctx, "herd", "put", measure.Herd); err != nil {
-			return err
-		}
-		if err := a.fill(ctx, b, db); err != nil {
-			return err
-		}
-		return a.measure(ctx, b)
-	})
+// BenchmarkAnnotations measures API queries for annotations that are stored in PostgreSQL.
+func BenchmarkAnnotations(b *testing.B) {
+	ctx, settings := gobench.Setup(b)
+	db := servers.StartPostgres(struct{ servers.Owner }{b}) // With b itself, -short would skip the benchmark.
+	c, err := devcluster.StartServer(ctx, settings)
+	gobench.Must(b, err)
+	b.Cleanup(func() { gobench.Must(b, c.Stop()) })
+	_, err = c.CLI.Run(ctx, "herd", "put", measure.Herd)
+	gobench.Must(b, err)
+	a := &annotationBench{
+		api: v1.NewAnnotationServiceClient(c.API), random: rand.New(rand.NewPCG(1, 2)), begin: time.Now().Add(-time.Hour),
+		rows: measure.Pick(settings, 10_000, 200), apiBatches: 10, batches: measure.Pick(settings, 1000, 20),
+	}
+	gobench.Must(b, a.fill(ctx, db))
+	a.measure(ctx, b)
 }
 
 // annotationBench generates and queries equally sized batches of annotations. The first few batches are added
@@ -62,7 +58,7 @@ INSERT INTO runink_annotations SELECT batch + n * 3600000000000, line, "timestam
 	FROM generate_series(1, %[1]d) n, LATERAL (SELECT * FROM added WHERE n > 0 OFFSET 0) a;
 ANALYZE`
 
-func (a *annotationBench) fill(ctx context.Context, b *measure.Bench, db *servers.Postgres) error {
+func (a *annotationBench) fill(ctx context.Context, db *servers.Postgres) error {
 	url := "postgres://" + db.User + "@" + db.Address + "/postgres?sslmode=require"
 	if _, err := a.api.SetStore(ctx, &v1.SetAnnotationStoreRequest{Url: url, Password: db.Password}); err != nil {
 		return err
@@ -88,7 +84,6 @@ func (a *annotationBench) fill(ctx context.Context, b *measure.Bench, db *server
 		}
 		waiting = s.Embedded > 0
 	}
-	b.Logf("   copying batches until there are %d annotations", a.rows*a.batches)
 	conn, err := pgx.Connect(ctx, url+"&password="+db.Password)
 	if err != nil {
 		return err
@@ -97,7 +92,7 @@ func (a *annotationBench) fill(ctx context.Context, b *measure.Bench, db *server
 	return errors.Join(err, conn.Close(ctx))
 }
 
-func (a *annotationBench) measure(ctx context.Context, b *measure.Bench) error {
+func (a *annotationBench) measure(ctx context.Context, b *testing.B) {
 	randomOlderCopy := func() int { return 1 + a.random.IntN(a.batches/a.apiBatches-1) }
 	run := func() string { return fmt.Sprint("run", randomOlderCopy()) }
 	for _, q := range []struct {
@@ -120,18 +115,12 @@ func (a *annotationBench) measure(ctx context.Context, b *measure.Bench) error {
 		}},
 		{"low-confidence", func() *v1.AnnotationFilter { return &v1.AnnotationFilter{Run: run(), BelowConfidence: new(0.2)} }},
 	} {
-		var latencies []float64
-		for range b.NumRounds(101, 3) {
-			req := &v1.ListAnnotationsRequest{Herd: measure.Herd, Filter: q.filter()}
-			begin := time.Now()
-			resp, err := a.api.List(ctx, req)
-			latencies = append(latencies, time.Since(begin).Seconds()*1e3)
-			if err != nil || len(resp.Annotations) == 0 {
-				return errors.Join(fmt.Errorf("query %v returned no annotations", req), err)
+		gobench.Latency(b, q.name, func(b *testing.B) {
+			resp, err := a.api.List(ctx, &v1.ListAnnotationsRequest{Herd: measure.Herd, Filter: q.filter()})
+			gobench.Must(b, err)
+			if len(resp.Annotations) == 0 {
+				b.Fatal("the query returned no annotations")
 			}
-		}
-		note := fmt.Sprintf("first page of 100 out of %d annotations in PostgreSQL; median, with a maximum of %s ms", a.rows*a.batches, measure.FormatNumber(measure.Quantile(latencies, 1)))
-		b.Add(measure.Result{Name: "annotations/" + q.name, Value: measure.Median(latencies), Unit: "ms", Note: note})
+		})
 	}
-	return nil
 }

@@ -1,8 +1,6 @@
 package external
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -11,10 +9,12 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/runink/runink/pipeline/llm/llmtest"
 	"github.com/runink/runink/tools/bench/devcluster"
+	"github.com/runink/runink/tools/bench/gobench"
 	"github.com/runink/runink/tools/bench/measure"
 )
 
@@ -35,17 +35,16 @@ const llmContract = `{apiVersion: v3.1.0, kind: DataContract, id: topic, version
 type slotServer struct {
 	slots int
 
-	mu                        sync.Mutex
-	inUse, answered, rejected int
-	first, last               time.Time
-	busy                      time.Duration
+	mu              sync.Mutex
+	inUse, answered int
+	first, last     time.Time
+	busy            time.Duration
 }
 
 func (s *slotServer) serve(w http.ResponseWriter, r *llmtest.Request) {
 	began := time.Now()
 	s.mu.Lock()
 	if s.inUse == s.slots {
-		s.rejected++
 		s.mu.Unlock()
 		llmtest.WriteError(w, http.StatusTooManyRequests, "all slots are taken")
 		return
@@ -63,18 +62,17 @@ func (s *slotServer) serve(w http.ResponseWriter, r *llmtest.Request) {
 	r.Answer(w, llmtest.Label("topic", "billing", 0.9)...)
 }
 
-// LLM measures how well an @llm step with a budget and a cache utilizes a server, from the first request to the
-// last response.
-func LLM(ctx context.Context, b *measure.Bench) (err error) {
-	c, err := devcluster.Start(ctx, b)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, c.Stop()) }()
+// BenchmarkLLM measures how well an @llm step with a budget and a cache utilizes a server, from the first request to
+// the last response.
+func BenchmarkLLM(b *testing.B) {
+	ctx, settings := gobench.Setup(b)
+	c, err := devcluster.Start(ctx, settings)
+	gobench.Must(b, err)
+	b.Cleanup(func() { gobench.Must(b, c.Stop()) })
 	local := func(pipeline, url string) error {
 		dir := filepath.Dir(pipeline)
 		env := []string{"RUNINK_LLM_BENCH_URL=" + url, "RUNINK_LLM_CACHE=" + filepath.Join(dir, "cache")}
-		_, err := measure.RunCommand(ctx, dir, env, filepath.Join(b.Root, "bin", "runink"), "run", "--local", pipeline)
+		_, err := measure.RunCommand(ctx, dir, env, filepath.Join(settings.Root, "bin", "runink"), "run", "--local", pipeline)
 		return err
 	}
 	onCluster := func(pipeline, url string) error {
@@ -84,48 +82,32 @@ func LLM(ctx context.Context, b *measure.Bench) (err error) {
 		}
 		return err
 	}
-	for _, slots := range measure.Pick(b, []int{8, 64}, []int{8}) {
-		if err := measureUtilization(b, "local", slots, local); err != nil {
-			return err
-		}
-		if err := measureUtilization(b, "cluster", slots, onCluster); err != nil {
-			return err
-		}
+	for _, slots := range measure.Pick(settings, []int{8, 64}, []int{8}) {
+		rows := slots * measure.Pick(settings, 150, 5)
+		gobench.Median(b, fmt.Sprint("busy/local/", slots), "%", func(b *testing.B) float64 { return utilization(b, slots, rows, local) })
+		gobench.Median(b, fmt.Sprint("busy/cluster/", slots), "%", func(b *testing.B) float64 { return utilization(b, slots, rows, onCluster) })
 	}
-	return nil
 }
 
-func measureUtilization(b *measure.Bench, mode string, slots int, run func(pipeline, url string) error) error {
-	dir, err := os.MkdirTemp(b.Dir, "llm-")
-	if err != nil {
-		return err
-	}
-	rows := slots * measure.Pick(b, 150, 5)
+func utilization(b *testing.B, slots, rows int, run func(pipeline, url string) error) float64 {
+	dir := b.TempDir()
+	round := rand.Uint64() // The cache must not have the answers of an earlier round.
 	var tickets strings.Builder
 	for i := range rows {
-		fmt.Fprintf(&tickets, `{"body":"ticket %d of %s"}`+"\n", i, filepath.Base(dir))
+		fmt.Fprintf(&tickets, `{"body":"ticket %d of %d"}`+"\n", i, round)
 	}
 	for name, text := range map[string]string{
 		"topics.dsl": llmPipeline, "topic.odcs.yaml": llmContract, "prompt.md": "Name the topic of {{body}}.", "tickets.jsonl": tickets.String(),
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
-			return err
-		}
+		gobench.Must(b, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	}
-	b.Logf("%d rows for %d slots, %s", rows, slots, mode)
 	s := &slotServer{slots: slots}
 	server := httptest.NewServer(llmtest.Handler(s.serve))
-	err = run(filepath.Join(dir, "topics.dsl"), server.URL+"/v1")
+	err := run(filepath.Join(dir, "topics.dsl"), server.URL+"/v1")
 	server.Close()
-	if err != nil {
-		return err
-	}
+	gobench.Must(b, err)
 	if s.answered != rows {
-		return fmt.Errorf("server answered %d requests for %d rows", s.answered, rows)
+		b.Fatalf("the server answered %d requests for %d rows", s.answered, rows)
 	}
-	b.Add(measure.Result{
-		Name: fmt.Sprintf("llm/busy/%s/%d", mode, slots), Unit: "%", Value: 100 * s.busy.Seconds() / s.last.Sub(s.first).Seconds() / float64(slots),
-		Note: fmt.Sprintf("%d slots, %d rows, %d requests rejected with status 429", slots, rows, s.rejected),
-	})
-	return nil
+	return 100 * s.busy.Seconds() / s.last.Sub(s.first).Seconds() / float64(slots)
 }
