@@ -116,6 +116,9 @@ func (g generator) cases(c *call, inner []input, limit int) []input {
 	if !c.readsTable() { // Each case is compiled, which costs far more than a row.
 		limit = min(limit, 16)
 	}
+	if c.op.name == deepNesting {
+		limit = 2
+	}
 	constants := g.row(c.args)
 	if g.IntN(3) == 0 { // One edge value in a constant can make all cases fail.
 		constants = ordinaryCase(c, 0)[0]

@@ -63,6 +63,7 @@ func TestMatrix(t *testing.T) {
 	r := startRunner(t)
 	// Each query allocates buffers that are large compared with the live heap.
 	defer debug.SetGCPercent(debug.SetGCPercent(1000))
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(2 << 30))
 	grammar := grammarOperations(typeDomains())
 	names := filter(sql.FunctionNames(), func(name string) bool {
 		return !slices.ContainsFunc(grammar, func(op *operation) bool { return op.name == name })

@@ -37,6 +37,9 @@ type signature struct {
 // anyType is a parameter whose types are found by trial.
 const anyType = "ANY"
 
+// deepNesting is an operation that runs only alone and with few cases, because DuckDB's nullif doubles its argument.
+const deepNesting = "deep_nesting"
+
 // operators holds the forms of the grammar, which no registry lists.
 var operators = map[string][]string{
 	"op_add":      {"{0} + {1}"},
@@ -70,7 +73,7 @@ var operators = map[string][]string{
 	"json_arrow":   {"{0} -> {1}", "{0} ->> {1}"},
 	"at_time_zone": {"{0} AT TIME ZONE {1}"},
 	"position":     {"position({0} IN {1})"},
-	"deep_nesting": {strings.Repeat("nullif(", 10) + "{0}" + strings.Repeat(", {1})", 10)},
+	deepNesting:    {strings.Repeat("nullif(", 10) + "{0}" + strings.Repeat(", {1})", 10)},
 }
 
 func placeholder(i int) string { return "{" + strconv.Itoa(i) + "}" }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/metrics"
 	"strings"
 	"time"
 
@@ -46,7 +47,11 @@ func (r *runink) evaluate(ctx context.Context, c *call, cases []input) ([]column
 	if err != nil {
 		return nil, err
 	}
+	before := allocatedBytes()
 	output, err := r.run(ctx, c.queryFrom(table, inDuckDB, cases))
+	if used := allocatedBytes() - before; used > maxAllocation {
+		return nil, &queryError{crashed, fmt.Sprintf("the query allocates %d MiB", used>>20)}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -60,6 +65,15 @@ func (r *runink) evaluate(ctx context.Context, c *call, cases []input) ([]column
 	}
 	// Overwriting the file would make ext4 flush it.
 	return columns, os.Remove(file)
+}
+
+// maxAllocation is far more than a query over a few small values needs.
+const maxAllocation = 1 << 30
+
+func allocatedBytes() uint64 {
+	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64()
 }
 
 // table writes the columns of the cases to a file, and returns an item for FROM that reads them.

@@ -77,14 +77,14 @@ func (r *runner) find(ctx context.Context, attempts int, draw func() *call) (*ca
 // nest is like find, for a call around inner, whose result has the given type.
 func (r *runner) nest(ctx context.Context, g generator, inner *call, typ string) (*call, answer, error) {
 	i := slices.IndexFunc(r.domains, func(d *domain) bool { return d.fits(typ) })
-	if i < 0 || inner.template.Postgres == "" {
+	if i < 0 || inner.template.Postgres == "" || inner.op.name == deepNesting {
 		return nil, answer{status: absent}, nil
 	}
 	const attempts = 5
 	return r.find(ctx, attempts, func() *call {
 		for {
 			outer := g.call(pick(g, r.outer), requirement{domain: r.domains[i]})
-			if len(outer.args) > 0 && !outer.op.takesSize() {
+			if len(outer.args) > 0 && !outer.op.takesSize() && outer.op.name != deepNesting {
 				outer.types[0] = inner.op.name + "()"
 				return outer.around(inner)
 			}
