@@ -267,11 +267,17 @@ soak-publishers: setup ## kill each connector's publisher KILLS times and check 
 
 TRIALS ?= 100000
 EXPRESSIONS ?= 1000000
+PATHS ?= 20000
 
 .PHONY: soak-results
-soak-results: setup ## compare TRIALS=100000 random pipelines and EXPRESSIONS=1000000 SQL expressions with DuckDB; SEED sets the seed
+soak-results: setup ## compare TRIALS=100000 random pipelines, EXPRESSIONS=1000000 SQL expressions and PATHS=20000 paths with DuckDB; SEED sets the seed
 	RUNINK_TRIALS=$(TRIALS) RUNINK_SEED=$(SEED) go test ./tools/differential -run '^TestAgainstDuckDB$$' -count=1 -v -timeout 24h
 	RUNINK_CASES=$(EXPRESSIONS) RUNINK_SEED=$(SEED) go test ./tools/differential/matrix -run '^TestMatrix$$' -count=1 -v -timeout 24h
+	test $(PATHS) = 0 || $(MAKE) --no-print-directory soak-paths SEED=$(SEED)
+
+.PHONY: soak-paths
+soak-paths: setup build/records ## send every type through every source, sink and step, then PATHS=20000 random cases; needs micromamba
+	RUNINK_MATCH=. RUNINK_CASES=$(PATHS) RUNINK_SEED=$(SEED) go test ./tools/differential/paths -run '^TestPaths$$' -count=1 -v -timeout 24h
 
 CASES ?= 10000
 
@@ -309,7 +315,8 @@ check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules edit
 check-api: build/bin/apidiff build/bin/buf ## check that sdk/ and the gRPC API are compatible with the latest release
 	tools/released/check-api.sh
 
-PYTHON_SOURCES := clients/python pipeline/execstep examples/classify examples/gpu-site tools/bench/workloads/python tools/e2e/imagesteps
+PYTHON_SOURCES := clients/python pipeline/execstep examples/classify examples/gpu-site tools/bench/workloads/python tools/e2e/imagesteps \
+  tools/differential/paths/peers
 
 .PHONY: check-python
 check-python: build/python ## format, lint and type-check the Python client and Python steps; needs micromamba

@@ -21,6 +21,8 @@ const (
 	ConstantCorrelation
 	Unspecified
 	OracleFault
+	ReportedGuess
+	BeyondSample
 	count
 )
 
@@ -33,6 +35,8 @@ var reasons = [count]string{
 	ConstantCorrelation: "corr of a constant is null, as in PostgreSQL and the SQL standard",
 	Unspecified:         "the clock, random numbers and the order of list_distinct have no single right result",
 	OracleFault:         "DuckDB crashes or reports an internal error, so there is no result to compare with",
+	ReportedGuess:       "a query on texts such as 1234,5 may be refused or warned of, because only the user knows what they mean",
+	BeyondSample:        "a value that contradicts the sample of an untyped file is rejected or reported, because the plan is fixed before the file is read",
 }
 
 // Tally counts cases by their exception. Cases without one count as None.

@@ -1,0 +1,43 @@
+package paths
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/runink/runink/tools/differential/exceptions"
+)
+
+// excused replaces a fault that is on the list of exceptions.
+type excused struct {
+	fault     error
+	exception exceptions.Exception
+}
+
+func (x excused) Error() string { return "excused: " + x.fault.Error() }
+
+func symptomOf(err error) symptom {
+	if f, ok := errors.AsType[*fault](err); ok {
+		return f.symptom
+	}
+	return ""
+}
+
+// excuse accepts a refusal to guess. A warning is enough only if the file itself declares that the values are text.
+func (j job) excuse(e *env, err error) error {
+	if !j.column.spelled || symptomOf(err) == "" {
+		return err
+	}
+	isJSON := j.source == jsonLines || j.source == jsonArray
+	declaredText := j.source == workbook || isJSON && strings.HasPrefix(toJSON(j.column.typ, j.column.values[0]), `"`)
+	if symptomOf(err) == refused || declaredText && e.warnings != "" {
+		return excused{err, exceptions.ReportedGuess}
+	}
+	return err
+}
+
+func excuseBeyondSample(err error) error {
+	if symptomOf(err) == rejected {
+		return excused{err, exceptions.BeyondSample}
+	}
+	return err
+}
