@@ -24,9 +24,10 @@ func Checksums(ctx context.Context, b *measure.Bench) (err error) {
 	}
 	for _, clients := range measure.Pick(b, []int{1, 16, 256}, []int{16}) {
 		var samples [2]loadSamples
-		for range b.NumRounds(9, 1) {
-			for i, s := range sets {
-				if err := samples[i].measureRound(ctx, s, "write", clients, measure.Pick(b, 3*time.Second, 300*time.Millisecond)); err != nil {
+		for round := range b.NumRounds(28, 1) {
+			for turn := range sets {
+				i := (round + turn) % len(sets) // A set's background work slows down the measurement that follows it.
+				if err := samples[i].measureRound(ctx, sets[i], "write", clients, measure.Pick(b, time.Second, 300*time.Millisecond)); err != nil {
 					return err
 				}
 			}
