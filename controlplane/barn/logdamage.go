@@ -19,22 +19,32 @@ import (
 )
 
 // raft-wal verifies only its last append, so each stored entry has a checksum in its Extensions. Release 0.4 ignores that
-// field, and its own entries have none.
-func entryChecksum(l *raft.Log) []byte {
-	header := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(make([]byte, 0, 17), l.Index), l.Term)
-	return binary.BigEndian.AppendUint32(header[:0], checksumOf(append(header, byte(l.Type)), l.Data))
+// field, and its own entries have none. The result uses the memory of buf.
+func entryChecksum(buf *checksumBuffer, l *raft.Log) []byte {
+	binary.BigEndian.PutUint64(buf[:], l.Index)
+	binary.BigEndian.PutUint64(buf[8:], l.Term)
+	buf[16] = byte(l.Type)
+	return binary.BigEndian.AppendUint32(buf[:0], checksumOf(buf[:], l.Data))
 }
+
+// checksumBuffer holds an entry's index, term and type.
+type checksumBuffer [17]byte
 
 // withChecksums copies the entries, because Raft shares them with other goroutines.
 func (s *logStore) withChecksums(logs []*raft.Log) []*raft.Log {
 	if s.meta.disk.PlainLog {
 		return logs
 	}
-	copies, out := make([]raft.Log, len(logs)), make([]*raft.Log, len(logs))
+	copies := make([]struct {
+		raft.Log
+		buf checksumBuffer
+	}, len(logs))
+	out := make([]*raft.Log, len(logs))
 	for i, l := range logs {
-		copies[i] = *l
-		copies[i].Extensions = entryChecksum(l)
-		out[i] = &copies[i]
+		c := &copies[i]
+		c.Log = *l
+		c.Extensions = entryChecksum(&c.buf, l)
+		out[i] = &c.Log
 	}
 	return out
 }
@@ -44,7 +54,7 @@ func (s *logStore) readEntry(index uint64, l *raft.Log) error {
 	if err := catchDamage(func() error { return s.wal.GetLog(index, l) }); err != nil {
 		return err
 	}
-	if l.Index != index || l.Extensions != nil && !bytes.Equal(l.Extensions, entryChecksum(l)) {
+	if l.Index != index || l.Extensions != nil && !bytes.Equal(l.Extensions, entryChecksum(new(checksumBuffer), l)) {
 		return errors.New("wrong checksum")
 	}
 	l.Extensions = nil
