@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/runink/runink/internal/diskspace"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -111,4 +112,4 @@ func (b *Barn) DiskHealth() DiskHealth {
 }
 
 // IsLow reports whether the disk needs attention soon.
-func (d DiskHealth) IsLow() bool { return d.NearlyFull || d.Free < d.Size/100*15 }
+func (d DiskHealth) IsLow() bool { return d.NearlyFull || diskspace.IsLow(d.Free, d.Size) }

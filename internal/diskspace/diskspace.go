@@ -13,3 +13,6 @@ func Free(st *unix.Statfs_t) uint64 {
 	}
 	return st.Bavail * uint64(st.Bsize)
 }
+
+// IsLow reports whether a disk has so little free space that an operator should be warned.
+func IsLow[T int64 | uint64](free, size T) bool { return free < size/100*15 }

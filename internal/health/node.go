@@ -5,15 +5,16 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/diskspace"
 )
 
 // LowDisk is what an agent lists among its failing duties while its state disk is filling up.
 const LowDisk = Disks + ": the state disk is filling up"
 
-// IsDiskLow reports whether free space has fallen below 15%, and has not returned to 20% since. The thresholds differ
+// IsDiskLow reports whether free space has become low, and has not returned to 20% since. The thresholds differ
 // because an agent opens a new session for each change.
 func IsDiskLow(free, size int64, wasLow bool) bool {
-	return free < size/100*15 || wasLow && free < size/100*20
+	return diskspace.IsLow(free, size) || wasLow && free < size/100*20
 }
 
 // LowDiskOf returns the problem of a node whose agent reports LowDisk.
