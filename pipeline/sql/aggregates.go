@@ -6,10 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // aggregateFunctions maps SQL's aggregate functions to those of the engine.
@@ -97,11 +96,23 @@ func sortable(s *scalar) {
 	comparableValues(s)
 }
 
-func (e *exprBinder) orderings(list []*pg.Node) (orderings []ordering) {
-	for _, n := range list {
-		orderings = append(orderings, e.orderingOf(n.GetSortBy(), e.bind(n.GetSortBy().Node)))
+func (e *exprBinder) orderings(list []syntax.Ordering) (orderings []ordering) {
+	for _, by := range list {
+		orderings = append(orderings, e.orderingOf(by, e.bind(by.Value)))
 	}
 	return orderings
+}
+
+// filterOf returns the condition on the rows of an aggregate, or nil.
+func (e *exprBinder) filterOf(f *syntax.Call) *scalar {
+	conditions := slices.Clip(e.cell)
+	if f.Filter != nil {
+		conditions = append(conditions, condition("FILTER", e.bind(f.Filter)))
+	}
+	if len(conditions) == 0 {
+		return nil
+	}
+	return and(conditions...)
 }
 
 // aggregateBinder binds one call of an aggregate function.
@@ -114,27 +125,26 @@ type aggregateBinder struct {
 }
 
 // aggregateOf binds a call of an aggregate function, apart from its window.
-func (e *exprBinder) aggregateOf(f *pg.FuncCall, name string) *callBuilder {
-	a := &aggregateBinder{callBuilder: callBuilder{function: aggregateFunctions[name], nullable: name != "count"}, name: name, at: f.Location, order: e.orderings(f.AggOrder)}
-	if name == "count" && f.AggDistinct && len(f.Args) == 1 && len(f.Args[0].GetRowExpr().GetArgs()) > 1 {
-		a.values, a.typ = e.bindAll(f.Args[0].GetRowExpr().Args), intType
+func (e *exprBinder) aggregateOf(f *syntax.Call, name string) *callBuilder {
+	a := &aggregateBinder{callBuilder: callBuilder{function: aggregateFunctions[name], nullable: name != "count"}, name: name, at: f.Pos(), order: e.orderings(f.OrderBy)}
+	if name == "count" && f.Distinct && len(f.Args) == 1 && len(rowValues(f.Args[0])) > 1 {
+		a.values, a.typ = e.row(f.Args[0]), intType
 	} else {
 		a.values = e.bindAll(f.Args)
 		a.checkClauses(f)
 		a.checkTypes()
 	}
 	a.addValues(a.values...)
-	if f.AggDistinct {
+	if f.Distinct {
 		a.addDistinct()
 	}
-	if slices.Contains(keepsNulls, name) {
+	if slices.Contains(keepsNulls, name) && !f.IgnoreNulls {
 		a.addOption("nulls", "keep")
 	}
 	if a.function == "percentile_disc" || slices.Contains(expr.OrderedAggregates, a.function) {
 		a.addOrder(a.order)
 	}
-	if f.AggFilter != nil {
-		filter := condition("FILTER", e.bind(f.AggFilter))
+	if filter := e.filterOf(f); filter != nil {
 		for i, arg := range a.args {
 			if arg.canFail { // It may be computed in an earlier step, and must not fail for the other rows.
 				a.args[i] = choose(filter, arg, null(arg.typ, a.at))
@@ -146,11 +156,11 @@ func (e *exprBinder) aggregateOf(f *pg.FuncCall, name string) *callBuilder {
 }
 
 // checkClauses checks the number of arguments and their order, and fills in those that are implicit.
-func (a *aggregateBinder) checkClauses(f *pg.FuncCall) {
+func (a *aggregateBinder) checkClauses(f *syntax.Call) {
 	switch needsGroup := strings.HasPrefix(a.name, "percentile_"); {
-	case f.AggWithinGroup && (needsGroup || a.name == "mode") && len(a.order) == 1:
+	case f.WithinGroup && (needsGroup || a.name == "mode") && len(a.order) == 1:
 		a.values = slices.Insert(a.values, 0, a.order[0].value)
-	case f.AggWithinGroup || needsGroup:
+	case f.WithinGroup || needsGroup:
 		fail(a.at, "write percentile_cont(0.9) WITHIN GROUP (ORDER BY x); only percentile_cont, percentile_disc and mode take this form", "wrong or missing WITHIN GROUP for %s", a.name)
 	case len(a.order) > 0 && (strings.HasSuffix(a.function, "_by") || strings.HasPrefix(a.function, "percentile")):
 		refuse(a.at, "use first(x ORDER BY …), or a percentile with WITHIN GROUP", "ORDER BY in a call of %s", a.name)
@@ -167,7 +177,7 @@ func (a *aggregateBinder) checkClauses(f *pg.FuncCall) {
 		fail(a.at, seeManual, "wrong number of arguments for %s", a.name)
 	}
 	for _, o := range a.order {
-		if f.AggDistinct && !slices.ContainsFunc(a.values, o.value.equal) {
+		if f.Distinct && !slices.ContainsFunc(a.values, o.value.equal) {
 			fail(o.value.at, "sort by the argument", "with DISTINCT, ORDER BY can use only the arguments of the call")
 		}
 	}

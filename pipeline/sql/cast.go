@@ -8,11 +8,10 @@ import (
 	"strconv"
 	"strings"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/sqlfn"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 var decimalPattern = regexp.MustCompile(`^(?:(-)|\+)?0*(\d*)\.?(\d*)$`)
@@ -137,20 +136,17 @@ func convert(s *scalar, typ valueType) *scalar {
 }
 
 // typeNamed returns the type for CAST.
-func typeNamed(t *pg.TypeName, from valueType) valueType {
-	name := builtinName(t.Names)
-	if len(t.ArrayBounds) > 0 {
-		element := &pg.TypeName{Names: t.Names, Typmods: t.Typmods, ArrayBounds: t.ArrayBounds[1:], Location: t.Location}
-		if len(t.ArrayBounds) > maxQueryDepth {
-			refuse(t.Location, "use fewer levels", "a list that is nested so deeply")
-		}
-		return listOf(typeNamed(element, from.element()))
-	}
-	var modifiers []int
-	for _, m := range t.Typmods {
-		modifiers = append(modifiers, int(m.GetAConst().GetIval().GetIval()))
-	}
+func typeNamed(t *syntax.Type, from valueType) valueType {
+	name := t.Name
+	modifiers := slices.Clip(t.Modifiers)
 	switch name {
+	case "list":
+		const maxDepth = 12
+		element := typeNamed(t.Of[0], from.element())
+		if strings.Count(element.shape, plan.List) >= maxDepth {
+			refuse(t.Pos(), "use fewer levels", "a list that is nested so deeply")
+		}
+		return listOf(element)
 	case "int2", "int4", "int8", "tinyint", "int64", "long":
 		return intType
 	case "hugeint":
@@ -170,7 +166,7 @@ func typeNamed(t *pg.TypeName, from valueType) valueType {
 	case "date":
 		return dateType
 	case "timestamp", "timestamptz", "datetime", "interval":
-		if len(modifiers) == 0 {
+		if len(modifiers) == 0 && t.Unit == "" {
 			return cmp.Or(map[string]valueType{"timestamptz": zonedType, "interval": intervalType}[name], timeType)
 		}
 	case "numeric":
@@ -178,11 +174,11 @@ func typeNamed(t *pg.TypeName, from valueType) valueType {
 			return from
 		}
 		if modifiers = append(modifiers, 0, 0); modifiers[0] < 1 || modifiers[0] > plan.WideDigits || modifiers[1] < 0 || modifiers[1] > modifiers[0] {
-			fail(t.Location, "write DECIMAL(digits, decimal places), with at most 38 digits", "the decimal type needs a valid number of digits")
+			fail(t.Pos(), "write DECIMAL(digits, decimal places), with at most 38 digits", "the decimal type needs a valid number of digits")
 		}
 		return valueType{name: plan.WideDecimal(modifiers[1])}
 	}
-	refuse(t.Location, "use INTEGER, BIGINT, DOUBLE PRECISION, DECIMAL(p, s), TEXT, BOOLEAN, DATE, TIMESTAMP, TIMESTAMPTZ or JSON", "type %s", name)
+	refuse(t.Pos(), "use INTEGER, BIGINT, DOUBLE PRECISION, DECIMAL(p, s), TEXT, BOOLEAN, DATE, TIMESTAMP, TIMESTAMPTZ or JSON", "type %s", name)
 	return valueType{}
 }
 
@@ -291,28 +287,28 @@ func castNested(at offset, s *scalar, to valueType) *scalar {
 }
 
 // castExpr binds CAST and TRY_CAST.
-func (e *exprBinder) castExpr(n *pg.TypeCast) *scalar {
-	isTry, isList := e.params[n.Location] == tryCastWord, len(n.TypeName.ArrayBounds) > 0
-	if isTry && isList {
-		refuse(n.Location, "convert the elements after unnest", "TRY_CAST to a list")
+func (e *exprBinder) castExpr(n *syntax.Cast) *scalar {
+	isList := n.Type.Name == "list"
+	if n.Try && isList {
+		refuse(n.Pos(), "convert the elements after unnest", "TRY_CAST to a list")
 	}
-	if list := n.Arg.GetAArrayExpr(); list != nil && isList {
-		typ := typeNamed(n.TypeName, valueType{}).element()
-		return makeList(list.Location, mapAll(e.bindAll(list.Elements), func(s *scalar) *scalar { return cast(s.at, s, typ) }), typ)
+	if list, ok := n.X.(*syntax.List); ok && isList {
+		typ := typeNamed(n.Type, valueType{}).element()
+		return makeList(list.Pos(), mapAll(e.bindAll(list.Elements), func(s *scalar) *scalar { return cast(s.at, s, typ) }), typ)
 	}
-	value := e.bind(n.Arg)
-	at, typ := value.at, typeNamed(n.TypeName, value.typ)
+	value := e.bind(n.X)
+	at, typ := value.at, typeNamed(n.Type, value.typ)
 	if typ == textType && isStoredAsOtherType(value) {
 		return call(at, "CAST", `({0} + "")`, value)
 	}
-	if !isTry {
-		return withinRange(cast(at, value, typ), value.typ, n.TypeName)
+	if !n.Try {
+		return withinRange(cast(at, value, typ), value.typ, n.Type)
 	}
 	// A mistake in a literal would be reported now, and the engine converts a float to only 18 digits.
 	if value.op == opText || value.typ.kind() == expr.Float && typ.kind() == expr.Decimal {
 		value = call(at, "TRY_CAST", "string({0})", value)
 	}
-	result := try(withinRange(cast(at, value, typ), value.typ, n.TypeName))
+	result := try(withinRange(cast(at, value, typ), value.typ, n.Type))
 	if value.canFail { // Only the errors of the conversion become nulls.
 		return choose(call(at, "TRY_CAST", "(len(string({0})) >= 0)", value), result, null(result.typ, at))
 	}
@@ -320,21 +316,21 @@ func (e *exprBinder) castExpr(n *pg.TypeCast) *scalar {
 }
 
 // withinRange rejects a number that does not fit in a type that is narrower than the engine's. from is its original type.
-func withinRange(s *scalar, from valueType, t *pg.TypeName) *scalar {
+func withinRange(s *scalar, from valueType, t *syntax.Type) *scalar {
 	if s.op == opNull || from == boolType && s.typ == intType {
 		return s
 	}
-	if bits, ok := map[string]int{"tinyint": 7, "int2": 15, "int4": 31}[builtinName(t.Names)]; ok && s.typ.kind() == expr.Int {
+	if bits, ok := map[string]int{"tinyint": 7, "int2": 15, "int4": 31}[t.Name]; ok && s.typ.kind() == expr.Int {
 		if _, err := strconv.ParseInt(s.literal, 10, bits+1); err == nil || from.name == "int"+strconv.Itoa(bits+1) {
 			return s
 		}
 		return call(s.at, "CAST", "sql_narrow({0}, {1})", s, intLiteral(int64(bits+1), s.at))
 	}
 	scale, isDecimal := plan.Scale(s.typ.name)
-	if !isDecimal || len(t.Typmods) == 0 {
+	if !isDecimal || len(t.Modifiers) == 0 {
 		return s
 	}
-	digits := int(t.Typmods[0].GetAConst().GetIval().GetIval())
+	digits := t.Modifiers[0]
 	if digits > plan.MaxDigits && !plan.IsWide(s.typ.name) { // The engine gives a product 38 digits, and a conversion only 18.
 		s = call(s.at, "CAST", "({0} * 1)", s)
 	}

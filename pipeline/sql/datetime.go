@@ -6,10 +6,9 @@ import (
 	"strings"
 	"time"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // A timestamp with a time zone is an instant, and the session's zone is always UTC. It therefore has the same
@@ -31,20 +30,18 @@ func datePart(s *scalar) string {
 
 // now returns the time at which the run started.
 func (e *exprBinder) now(at offset) *scalar {
-	if session, ok := e.catalog.(Session); !ok || !session.DeclareStart(int(at)) {
+	if session, ok := e.catalog.(Session); !ok || !session.DeclareStart(at) {
 		refuse(at, "use a time from the rows, or pass one as a parameter", "the current time in a stream, or with a parameter %s that is not a time,", plan.RunStarted)
 	}
 	return constant("${"+plan.RunStarted+"}", zonedType, at)
 }
 
-func (e *exprBinder) sessionValue(n *pg.SQLValueFunction) *scalar {
-	typ, ok := map[pg.SQLValueFunctionOp]valueType{
-		pg.SQLValueFunctionOp_SVFOP_CURRENT_DATE: dateType, pg.SQLValueFunctionOp_SVFOP_CURRENT_TIMESTAMP: zonedType, pg.SQLValueFunctionOp_SVFOP_LOCALTIMESTAMP: timeType,
-	}[n.Op]
+func (e *exprBinder) sessionValue(n *syntax.SessionValue) *scalar {
+	typ, ok := map[string]valueType{"current_date": dateType, "current_timestamp": zonedType, "localtimestamp": timeType}[n.Name]
 	if !ok {
-		refuse(n.Location, `use current_date, current_timestamp or a parameter; put a column with this name in double quotes`, "this value of the session")
+		refuse(n.Pos(), `use current_date, current_timestamp or a parameter; put a column with this name in double quotes`, "this value of the session")
 	}
-	return cast(n.Location, e.now(n.Location), typ)
+	return cast(n.Pos(), e.now(n.Pos()), typ)
 }
 
 // timeFunction binds the functions of times that are more than a template. It returns nil for any other call.
@@ -106,11 +103,11 @@ func boundariesBetween(part *scalar) string {
 
 // intervalFunction binds the functions whose arguments are named, or may be intervals with months. It returns nil for
 // any other call.
-func (e *exprBinder) intervalFunction(f *pg.FuncCall, name string) *scalar {
-	at := f.Location
+func (e *exprBinder) intervalFunction(f *syntax.Call, name string) *scalar {
+	at := f.Pos()
 	switch {
 	case name == "date_add" && len(f.Args) == 2:
-		return e.plainOperator(&pg.A_Expr{Lexpr: f.Args[0], Rexpr: f.Args[1], Location: at}, "+")
+		return e.operator(at, "+", f.Args[0], f.Args[1])
 	case name == "time_bucket" && len(f.Args) == 2:
 		if v, _ := intervalLiteral(f.Args[0]); v.months != 0 && v.rest == 0 {
 			t := e.bind(f.Args[1])

@@ -4,9 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // Difference is a construct that has another result in some databases.
@@ -35,7 +34,7 @@ var (
 
 func (b *binder) differsIf(applies bool, d *Difference, at offset) {
 	if o, ok := b.catalog.(DialectObserver); ok && applies {
-		o.Differs(d, int(at), tokenWidth(b.text, int(at)))
+		o.Differs(d, at, tokenWidth(b.text, at))
 	}
 }
 
@@ -43,19 +42,12 @@ func areIntegers(l, r *scalar) bool {
 	return l.typ.orInt().kind() == expr.Int && r.typ.orInt().kind() == expr.Int
 }
 
-func (b *binder) compareOrdering(by *pg.SortBy, value *scalar) {
+func (b *binder) compareOrdering(by syntax.Ordering, value *scalar) {
 	d := ascendingNulls
-	if by.SortbyDir == pg.SortByDir_SORTBY_DESC {
+	if by.Descending {
 		d = descendingNulls
 	}
-	isExplicit := by.SortbyNulls == pg.SortByNulls_SORTBY_NULLS_FIRST || by.SortbyNulls == pg.SortByNulls_SORTBY_NULLS_LAST
-	b.differsIf(!isExplicit && value.nullable(), d, positionOf(by.Node))
-}
-
-// comparePattern takes the pattern, and the escape character if there is one.
-func (b *binder) comparePattern(n *pg.A_Expr, args []*scalar) {
-	b.differsIf(n.Kind == pg.A_Expr_Kind_AEXPR_SIMILAR && strings.ContainsAny(args[0].literal, "_."), similarTo, n.Location)
-	b.differsIf(n.Kind != pg.A_Expr_Kind_AEXPR_SIMILAR && len(args) == 1 && strings.Contains(args[0].literal, `\`), likeEscape, n.Location)
+	b.differsIf(!by.NullsFirst && !by.NullsLast && value.nullable(), d, by.Value.Pos())
 }
 
 func (b *binder) compareCall(at offset, name string, args []*scalar) {

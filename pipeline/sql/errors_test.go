@@ -57,8 +57,6 @@ func TestErrors(t *testing.T) {
 		"SELECT «id FROM shops, orders":                                                           "ambiguous",
 		"SELECT * FROM «order_s":                                                                  `did you mean "orders"`,
 		"SELECT * FROM shops, «shops":                                                             "used twice",
-		"SELECT 'größe' FROM «'sales.csv'":                                                        "read('file')",
-		"SELECT id «// 2 FROM orders":                                                             "div(a, b)",
 		"SELECT note «+ 1 FROM orders":                                                            "not defined for text and integer",
 		"SELECT id FROM orders WHERE day > «'tomorrow'":                                           "not a valid date",
 		"SELECT id FROM orders WHERE «id":                                                         "must be boolean",
@@ -79,10 +77,11 @@ func TestErrors(t *testing.T) {
 		"SELECT «lenght(note) FROM orders":                                                        `did you mean "length"`,
 		"SELECT «current_date":                                                                    "parameter",
 		"SELECT '${x}', ${least}, «${most}":                                                       `unknown parameter "most"`,
-		"«WITH RECURSIVE t AS (SELECT 1) SELECT * FROM t":                                         "RECURSIVE is not supported",
+		"WITH RECURSIVE shops AS (SELECT 1 UNION SELECT id FROM «shops) FROM shops":               "recursive query is not supported",
+		"SELECT * EXCLUDE («cty) FROM shops":                                                      `did you mean "city"`,
+		"SELECT id FROM shops QUALIFY id «> 1":                                                    "needs a window function",
+		"PIVOT orders ON «shop":                                                                   "list them",
 		"«DELETE FROM orders":                                                                     "not a query",
-		"SELECT " + strings.Repeat("(SELECT ", 12) + "(«SELECT 1" + strings.Repeat(")", 13):       "nested too deeply",
-		strings.Repeat("(", 13) + "«SELECT 1" + strings.Repeat(")", 13):                           "nested too deeply",
 	} {
 		before, after, _ := strings.Cut(query, "«")
 		_, err := sql.Translate(before+after, "q", catalog{})
@@ -131,7 +130,7 @@ func TestJoinOrderIgnoresTheWrittenOrder(t *testing.T) {
 
 // A translation ends with steps or with an error that has a position, and never panics.
 func FuzzTranslate(f *testing.F) {
-	for _, query := range slices.Concat(queriesIn(f, "queries.sql"), queriesIn(f, "functions.sql"), queriesIn(f, "nested.sql")) {
+	for _, query := range slices.Concat(queriesIn(f, "queries.sql"), queriesIn(f, "functions.sql"), queriesIn(f, "nested.sql"), queriesIn(f, "extensions.sql")) {
 		f.Add(query)
 	}
 	f.Fuzz(func(t *testing.T, query string) {

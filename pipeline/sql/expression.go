@@ -6,10 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // Session is an optional interface of a Catalog.
@@ -33,7 +32,7 @@ type exprBinder struct {
 	*binder
 	scope *scope
 	with  *withQuery
-	stmt  *pg.SelectStmt // for its aliases and named windows; may be nil
+	stmt  syntax.Select // for its aliases and named windows
 	// grouping and windows collect the calls of aggregate and window functions. They are nil where such a call is not
 	// allowed, and clause then names the place.
 	grouping *grouping
@@ -42,7 +41,9 @@ type exprBinder struct {
 	// expansion collects the calls of unnest. It is nil outside the select list.
 	expansion *expansion
 	// expanding holds the aliases whose expressions are being bound.
-	expanding []*pg.ResTarget
+	expanding []*syntax.Target
+	// cell holds the conditions that a pivot adds to each aggregate.
+	cell []*scalar
 }
 
 // in returns a binder for a place that allows neither aggregate nor window functions.
@@ -52,7 +53,7 @@ func (e *exprBinder) in(clause string) *exprBinder {
 	return &c
 }
 
-func (e *exprBinder) bindAll(nodes []*pg.Node) []*scalar {
+func (e *exprBinder) bindAll(nodes []syntax.Expr) []*scalar {
 	list := make([]*scalar, len(nodes))
 	for i, n := range nodes {
 		list[i] = e.bind(n)
@@ -60,107 +61,114 @@ func (e *exprBinder) bindAll(nodes []*pg.Node) []*scalar {
 	return list
 }
 
-func (e *exprBinder) bind(node *pg.Node) *scalar {
-	at := positionOf(node)
-	switch n := node.Node.(type) {
-	case *pg.Node_AConst:
-		return literalOf(n.AConst)
-	case *pg.Node_ColumnRef:
-		return e.column(n.ColumnRef)
-	case *pg.Node_ParamRef:
-		return e.param(at)
-	case *pg.Node_AExpr:
-		return e.operator(n.AExpr)
-	case *pg.Node_BoolExpr:
-		return e.logical(n.BoolExpr)
-	case *pg.Node_NullTest:
-		return negatedIf(n.NullTest.Nulltesttype == pg.NullTestType_IS_NOT_NULL, isNull(e.bind(n.NullTest.Arg)))
-	case *pg.Node_BooleanTest:
-		return truthTest(n.BooleanTest.Booltesttype, condition("IS TRUE or IS FALSE", e.bind(n.BooleanTest.Arg)))
-	case *pg.Node_CaseExpr:
-		return e.caseExpr(n.CaseExpr)
-	case *pg.Node_CoalesceExpr:
-		return coalesce(at, e.bindAll(n.CoalesceExpr.Args)...)
-	case *pg.Node_MinMaxExpr:
-		args := e.bindAll(n.MinMaxExpr.Args)
-		e.compareCall(at, "greatest", args)
-		return extreme(at, n.MinMaxExpr.Op == pg.MinMaxOp_IS_GREATEST, args)
-	case *pg.Node_TypeCast:
-		if v, ok := intervalLiteral(node); ok {
-			return v.duration(n.TypeCast.TypeName.Location)
+func (e *exprBinder) bind(node syntax.Expr) *scalar {
+	at := node.Pos()
+	switch n := node.(type) {
+	case *syntax.Literal:
+		return literalOf(n)
+	case *syntax.Name:
+		return e.column(n)
+	case *syntax.Param:
+		return e.param(at, n.Name)
+	case *syntax.SessionValue:
+		return e.sessionValue(n)
+	case *syntax.Unary:
+		return unary(at, n.Op, e.bind(n.X))
+	case *syntax.Binary:
+		return e.operator(at, n.Op, n.Left, n.Right)
+	case *syntax.Logical:
+		return e.logical(n)
+	case *syntax.Is:
+		return truthTest(n.Test, e.bind(n.X))
+	case *syntax.NotDistinct:
+		return and(pairwise(at, e.row(n.Left), e.row(n.Right), func(l, r *scalar) *scalar { return same(at, l, r) })...)
+	case *syntax.Between:
+		return e.between(n)
+	case *syntax.In:
+		return e.inList(at, n.X, n.List)
+	case *syntax.Match:
+		return e.patternTest(n)
+	case *syntax.Quantified:
+		return e.quantified(n)
+	case *syntax.Subquery:
+		return e.subquery(n)
+	case *syntax.Case:
+		return e.caseExpr(n)
+	case *syntax.Cast:
+		if v, ok := intervalLiteral(n); ok {
+			return v.duration(n.Type.Pos())
 		}
-		return e.castExpr(n.TypeCast)
-	case *pg.Node_AIndirection:
-		return e.indirection(n.AIndirection)
-	case *pg.Node_AArrayExpr:
-		return makeList(at, e.bindAll(n.AArrayExpr.Elements), valueType{})
-	case *pg.Node_FuncCall:
-		return e.function(n.FuncCall)
-	case *pg.Node_GroupingFunc:
-		return e.groupingMask(n.GroupingFunc)
-	case *pg.Node_SubLink:
-		return e.subquery(n.SubLink)
-	case *pg.Node_RowExpr:
+		return e.castExpr(n)
+	case *syntax.List:
+		return makeList(at, e.bindAll(n.Elements), valueType{})
+	case *syntax.Member:
+		return member(at, e.bind(n.X), n.Name.Name)
+	case *syntax.Index:
+		return subscript(at, e.bind(n.X), e.bind(n.Key))
+	case *syntax.Slice:
+		return scalarCall(at, "list_slice", []*scalar{e.bind(n.X), e.bindOr(n.From, intLiteral(1, at)), e.bindOr(n.To, intLiteral(-1, at))})
+	case *syntax.Call:
+		return e.function(n)
+	case *syntax.Row:
 		refuse(at, "use it in a comparison, or write struct_pack(a, b)", "a row as a value")
-	case *pg.Node_SqlvalueFunction:
-		return e.sessionValue(n.SqlvalueFunction)
+	case *syntax.Star:
+		refuse(at, "list the columns", "* in an expression")
 	}
 	refuse(at, seeManual, "this expression")
 	return nil
 }
 
-func literalOf(c *pg.A_Const) *scalar {
-	switch v := c.Val.(type) {
-	case *pg.A_Const_Ival:
-		return intLiteral(int64(v.Ival.GetIval()), c.Location)
-	case *pg.A_Const_Fval:
-		return numberLiteral(v.Fval.Fval, c.Location)
-	case *pg.A_Const_Boolval:
-		return boolLiteral(v.Boolval.GetBoolval(), c.Location)
-	case *pg.A_Const_Sval:
-		return textLiteral(v.Sval.GetSval(), c.Location)
-	case *pg.A_Const_Bsval:
-		refuse(c.Location, "write a decimal number", "a bit string")
+// bindOr binds an optional expression.
+func (e *exprBinder) bindOr(n syntax.Expr, missing *scalar) *scalar {
+	if n == nil {
+		return missing
 	}
-	return null(valueType{}, c.Location)
+	return e.bind(n)
 }
 
-func (e *exprBinder) column(ref *pg.ColumnRef) *scalar {
-	path := names(ref.Fields)
-	if path[len(path)-1] == "" {
-		refuse(ref.Location, "list the columns", "* in an expression")
+func literalOf(n *syntax.Literal) *scalar {
+	switch n.Kind {
+	case syntax.Number:
+		return numberLiteral(n.Text, n.Pos())
+	case syntax.Bool:
+		return boolLiteral(n.Text == "true", n.Pos())
+	case syntax.String:
+		return textLiteral(n.Text, n.Pos())
+	default:
+		return null(valueType{}, n.Pos())
 	}
-	table, name, members := "", path[0], path[1:]
-	if len(path) > 1 && (e.scope.find(ref.Location, path[0], path[1]) != nil || e.scope.find(ref.Location, "", path[0]) == nil) {
-		table, name, members = path[0], path[1], path[2:]
+}
+
+func (e *exprBinder) column(ref *syntax.Name) *scalar {
+	at := ref.Pos()
+	table, path := e.scope.cutTable(ref)
+	s := e.columnOrAlias(at, table, path[0])
+	for _, m := range path[1:] {
+		s = member(at, s, m.Name)
 	}
-	if c := e.scope.find(ref.Location, table, e.spelling(ref)[len(path)-len(members)-1]); c != nil {
+	return s
+}
+
+func (e *exprBinder) columnOrAlias(at offset, table string, name syntax.Ident) *scalar {
+	if c := e.scope.find(at, table, name.Spelling); c != nil {
 		if c.hidden {
 			c.column.origin.table.readAsEvents = true
 		}
-		s := columnRef(c.column, ref.Location)
-		for _, name := range members {
-			s = member(ref.Location, s, name)
-		}
-		return s
+		return columnRef(c.column, at)
 	}
-	for _, n := range e.stmt.GetTargetList() {
-		if t := n.GetResTarget(); table == "" && strings.EqualFold(t.Name, name) && !slices.Contains(e.expanding, t) {
-			e.countRelation(ref.Location) // Aliases can refer to each other, which doubles the work each time.
+	for _, t := range e.stmt.Targets {
+		if table == "" && strings.EqualFold(t.Alias, name.Name) && !slices.Contains(e.expanding, t) {
+			e.countRelation(at) // Aliases can refer to each other, which doubles the work each time.
 			c := *e
 			c.expanding = append(slices.Clip(e.expanding), t)
-			return c.bind(t.Val)
+			return c.bind(t.Value)
 		}
 	}
-	e.scope.unknownColumn(ref.Location, table, name)
+	e.scope.unknownColumn(at, table, name.Name)
 	return nil
 }
 
-func (e *exprBinder) param(at offset) *scalar {
-	name, ok := e.params[at]
-	if !ok {
-		refuse(at, "write ${name}, and declare the parameter with @param", "a numbered parameter")
-	}
+func (e *exprBinder) param(at offset, name string) *scalar {
 	if s, ok := e.catalog.(Session); ok {
 		switch typ, text := s.ConstantParam(name); typ {
 		case "decimal":
@@ -197,52 +205,55 @@ func negatedIf(negate bool, s *scalar) *scalar {
 	return s
 }
 
-func (e *exprBinder) logical(n *pg.BoolExpr) *scalar {
-	args := mapAll(e.bindAll(n.Args), func(s *scalar) *scalar { return condition("AND, OR or NOT", s) })
-	switch n.Boolop {
-	case pg.BoolExprType_AND_EXPR:
+func (e *exprBinder) logical(n *syntax.Logical) *scalar {
+	args := mapAll(e.bindAll(n.Args), func(s *scalar) *scalar { return condition(strings.ToUpper(n.Op), s) })
+	if n.Op == "and" {
 		return and(args...)
-	case pg.BoolExprType_OR_EXPR:
-		return or(args...)
-	default:
-		return not(args[0])
 	}
+	return or(args...)
 }
 
-func truthTest(test pg.BoolTestType, s *scalar) *scalar {
+func truthTest(test string, s *scalar) *scalar {
 	switch test {
-	case pg.BoolTestType_IS_TRUE, pg.BoolTestType_IS_NOT_TRUE:
-		return negatedIf(test == pg.BoolTestType_IS_NOT_TRUE, isTrue(s))
-	case pg.BoolTestType_IS_FALSE, pg.BoolTestType_IS_NOT_FALSE:
-		return negatedIf(test == pg.BoolTestType_IS_NOT_FALSE, isTrue(not(s)))
-	default:
-		return negatedIf(test == pg.BoolTestType_IS_NOT_UNKNOWN, isNull(s))
+	case "true":
+		return isTrue(condition("IS TRUE", s))
+	case "false":
+		return isTrue(not(condition("IS FALSE", s)))
+	case "unknown":
+		return isNull(condition("IS UNKNOWN", s))
 	}
+	return isNull(s)
 }
 
-func (e *exprBinder) caseExpr(n *pg.CaseExpr) *scalar {
-	var subject *scalar
-	if n.Arg != nil {
-		subject = e.bind(n.Arg)
-	}
+func (e *exprBinder) caseExpr(n *syntax.Case) *scalar {
+	subject := e.bindOr(n.Subject, nil)
 	var conditions, results []*scalar
-	for _, arm := range n.Args {
-		when := e.bind(arm.GetCaseWhen().Expr)
+	for _, arm := range n.Arms {
+		when := e.bind(arm.When)
 		if subject != nil {
 			when = compare(when.at, "=", subject, when)
 		}
-		conditions, results = append(conditions, condition("WHEN", when)), append(results, e.bind(arm.GetCaseWhen().Result))
+		conditions = append(conditions, condition("WHEN", when))
+		results = append(results, e.bind(arm.Then))
 	}
-	otherwise := null(valueType{}, n.Location)
-	if n.Defresult != nil {
-		otherwise = e.bind(n.Defresult)
-	}
-	results, _ = unify(n.Location, "CASE", append(results, otherwise)...)
+	results = append(results, e.bindOr(n.Else, null(valueType{}, n.Pos())))
+	results, _ = unify(n.Pos(), "CASE", results...)
 	value := results[len(conditions)]
 	for i, when := range slices.Backward(conditions) {
 		value = choose(when, results[i], value)
 	}
 	return value
+}
+
+func (e *exprBinder) between(n *syntax.Between) *scalar {
+	x, low, high := e.bind(n.X), e.bind(n.Low), e.bind(n.High)
+	within := func(low, high *scalar) *scalar {
+		return and(compare(n.Pos(), ">=", x, low), compare(n.Pos(), "<=", x, high))
+	}
+	if n.Symmetric {
+		return or(within(low, high), within(high, low))
+	}
+	return within(low, high)
 }
 
 // extreme is GREATEST or LEAST, which ignore nulls.
@@ -255,56 +266,26 @@ func extreme(at offset, greatest bool, list []*scalar) *scalar {
 	return keepType(callAll(at, map[bool]string{true: "greatest", false: "least"}[greatest], list), typ)
 }
 
-func (e *exprBinder) operator(n *pg.A_Expr) *scalar {
-	at, name := n.Location, builtinName(n.Name)
-	switch n.Kind {
-	case pg.A_Expr_Kind_AEXPR_OP:
-		return e.plainOperator(n, name)
-	case pg.A_Expr_Kind_AEXPR_OP_ANY, pg.A_Expr_Kind_AEXPR_OP_ALL:
-		return e.quantified(n, name)
-	case pg.A_Expr_Kind_AEXPR_DISTINCT, pg.A_Expr_Kind_AEXPR_NOT_DISTINCT:
-		tests := pairwise(at, e.row(n.Lexpr), e.row(n.Rexpr), func(l, r *scalar) *scalar { return same(at, l, r) })
-		return negatedIf(n.Kind == pg.A_Expr_Kind_AEXPR_DISTINCT, and(tests...))
-	case pg.A_Expr_Kind_AEXPR_NULLIF:
-		l := e.bind(n.Lexpr)
-		return choose(compare(at, "=", l, e.bind(n.Rexpr)), null(l.typ, at), l)
-	case pg.A_Expr_Kind_AEXPR_IN:
-		return negatedIf(name == "<>", e.inList(at, n.Lexpr, n.Rexpr.GetList().Items))
-	case pg.A_Expr_Kind_AEXPR_LIKE, pg.A_Expr_Kind_AEXPR_ILIKE, pg.A_Expr_Kind_AEXPR_SIMILAR:
-		return e.patternTest(n, name)
-	default:
-	}
-	l := e.bind(n.Lexpr)
-	bounds := e.bindAll(n.Rexpr.GetList().Items)
-	between := and(compare(at, ">=", l, bounds[0]), compare(at, "<=", l, bounds[1]))
-	if n.Kind == pg.A_Expr_Kind_AEXPR_BETWEEN_SYM || n.Kind == pg.A_Expr_Kind_AEXPR_NOT_BETWEEN_SYM {
-		between = or(between, and(compare(at, ">=", l, bounds[1]), compare(at, "<=", l, bounds[0])))
-	}
-	return negatedIf(n.Kind == pg.A_Expr_Kind_AEXPR_NOT_BETWEEN || n.Kind == pg.A_Expr_Kind_AEXPR_NOT_BETWEEN_SYM, between)
-}
-
-func (e *exprBinder) plainOperator(n *pg.A_Expr, name string) *scalar {
-	at := n.Location
-	if n.Lexpr == nil {
-		return unary(at, name, e.bind(n.Rexpr))
-	}
+func (e *exprBinder) operator(at offset, name string, left, right syntax.Expr) *scalar {
 	if _, ok := comparisons[name]; ok {
-		return compareRows(at, name, e.row(n.Lexpr), e.row(n.Rexpr))
+		return compareRows(at, name, e.row(left), e.row(right))
 	}
 	if name == "+" || name == "-" {
-		if v, ok := e.withMonths(n.Rexpr); ok {
-			return v.shift(at, e.bind(n.Lexpr), name)
+		if v, ok := e.withMonths(right); ok {
+			return v.shift(at, e.bind(left), name)
 		}
-		if v, ok := e.withMonths(n.Lexpr); ok && name == "+" {
-			return v.shift(at, e.bind(n.Rexpr), name)
+		if v, ok := e.withMonths(left); ok && name == "+" {
+			return v.shift(at, e.bind(right), name)
 		}
 	}
-	return e.binary(at, name, e.bind(n.Lexpr), e.bind(n.Rexpr))
+	return e.binary(at, name, e.bind(left), e.bind(right))
 }
 
 func unary(at offset, name string, value *scalar) *scalar {
 	template := map[string]string{"+": "(+{0})", "-": "(-{0})", "~": "sql_xor({0}, -1)", "@": "abs({0})"}[name]
 	switch {
+	case name == "not":
+		return not(condition("NOT", value))
 	case template == "":
 		refuse(at, seeFunctions, "operator %s", name)
 	case name == "+" && value.typ.isNumber():
@@ -358,7 +339,10 @@ func (e *exprBinder) binary(at offset, name string, l, r *scalar) *scalar {
 	case "->>":
 		return jsonText(jsonExtract(at, l, r))
 	case "//":
-		refuse(at, "write div(a, b), because the grammar gives // a lower precedence than +", "%s", what)
+		if areIntegers(l, r) {
+			return overloaded(at, "div", []*scalar{l, r})
+		}
+		return arithmetic(at, "/", l, r)
 	}
 	refuse(at, seeFunctions, "%s", what)
 	return nil

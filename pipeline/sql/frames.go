@@ -1,53 +1,36 @@
 package sql
 
 import (
-	"strings"
-
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/pipeline/expr"
-)
-
-// The parser's bits for a frame. Each bit for the end of the frame is twice that for its start.
-const (
-	frameExplicit       = 0x1
-	frameRows           = 0x4
-	frameGroups         = 0x8
-	frameFromCurrent    = 0x200
-	frameFromPreceding  = 0x800
-	frameExcludeCurrent = 0x8000
-	frameExcludeGroup   = 0x10000
-	frameExcludeTies    = 0x20000
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 const negativeOffset = `fail("the offset of a frame must not be negative or null")`
 
 // addFrame adds the frame of a window to a call.
-func (e *exprBinder) addFrame(c *callBuilder, w *pg.WindowDef, order []ordering) {
-	bits := w.FrameOptions
-	if bits&frameExplicit == 0 {
+func (e *exprBinder) addFrame(c *callBuilder, w *syntax.Window) {
+	if w.Frame == nil {
 		return
 	}
-	unit := map[int32]string{frameRows: "rows", frameGroups: "groups", 0: "range"}[bits&(frameRows|frameGroups)]
-	ends := []string{"unbounded", "unbounded"}
-	for i, distance := range []*pg.Node{w.StartOffset, w.EndOffset} {
-		switch preceding := bits&(frameFromPreceding<<i) != 0; {
-		case bits&(frameFromCurrent<<i) != 0:
-			ends[i] = "current"
-		case distance == nil:
-		case unit != "range":
-			ends[i] = map[bool]string{true: "-"}[preceding] + "(" + c.placeholder(rowOffset(e.bind(distance))) + ")"
-		case len(order) != 1:
-			fail(w.Location, "use ROWS or GROUPS", "RANGE with an offset needs exactly one value in ORDER BY")
-		default:
-			ends[i] = "(" + c.placeholder(e.rangeBound(w.OrderClause[0].GetSortBy().Node, distance, preceding != order[0].descending)) + ")"
-		}
+	c.addOption(w.Frame.Unit, "["+e.frameBound(c, w, w.Frame.Start)+", "+e.frameBound(c, w, w.Frame.End)+"]")
+	if w.Frame.Exclude != "" {
+		c.addOption("exclude", w.Frame.Exclude)
 	}
-	c.addOption(unit, "["+strings.Join(ends, ", ")+"]")
-	excluded := map[int32]string{frameExcludeCurrent: "current", frameExcludeGroup: "group", frameExcludeTies: "ties"}
-	if rows := excluded[bits&(frameExcludeCurrent|frameExcludeGroup|frameExcludeTies)]; rows != "" {
-		c.addOption("exclude", rows)
+}
+
+func (e *exprBinder) frameBound(c *callBuilder, w *syntax.Window, b syntax.Bound) string {
+	preceding := b.Kind == syntax.Preceding
+	switch {
+	case b.Kind == syntax.CurrentRow:
+		return "current"
+	case b.Distance == nil:
+		return "unbounded"
+	case w.Frame.Unit != "range":
+		return map[bool]string{true: "-"}[preceding] + "(" + c.placeholder(rowOffset(e.bind(b.Distance))) + ")"
+	case len(w.OrderBy) != 1:
+		fail(w.Pos(), "use ROWS or GROUPS", "RANGE with an offset needs exactly one value in ORDER BY")
 	}
+	return "(" + c.placeholder(e.rangeBound(w.OrderBy[0].Value, b.Distance, preceding != w.OrderBy[0].Descending)) + ")"
 }
 
 // wholeNumber converts a number of rows or groups to an integer.
@@ -69,17 +52,17 @@ func rowOffset(s *scalar) *scalar {
 }
 
 // rangeBound returns the value of the sort key at which a frame starts or ends.
-func (e *exprBinder) rangeBound(key, distance *pg.Node, subtract bool) *scalar {
-	at, value, operator, wrongSide := positionOf(distance), e.bind(key), "+", "<"
+func (e *exprBinder) rangeBound(key, distance syntax.Expr, subtract bool) *scalar {
+	at, value, operator, wrongSide := distance.Pos(), e.bind(key), "+", "<"
 	if subtract {
 		operator, wrongSide = "-", ">"
 	}
-	if value.typ.kind() == expr.Time && distance.GetAConst().GetSval() != nil { // as in '1 day' PRECEDING
-		distance = &pg.Node{Node: &pg.Node_TypeCast{TypeCast: &pg.TypeCast{Arg: distance, Location: at, TypeName: &pg.TypeName{Names: []*pg.Node{pg.MakeStrNode("interval")}, Location: at}}}}
+	if _, isText := syntax.LiteralText(distance, syntax.String); isText && value.typ.kind() == expr.Time { // as in '1 day' PRECEDING
+		distance = &syntax.Cast{At: syntax.At(at), X: distance, Type: &syntax.Type{At: syntax.At(at), Name: "interval"}}
 	}
-	bound := e.bind(pg.MakeAExprNode(pg.A_Expr_Kind_AEXPR_OP, []*pg.Node{pg.MakeStrNode(operator)}, key, distance, at))
+	bound := e.operator(at, operator, key, distance)
 	isWrong := compare(at, wrongSide, bound, value)
-	if v, ok := intervalLiteral(distance); ok && v.months >= 0 && v.rest >= 0 || distance.GetAConst().GetIval().GetIval() > 0 {
+	if v, ok := intervalLiteral(distance); ok && v.months >= 0 && v.rest >= 0 || smallInteger(distance) > 0 {
 		return bound
 	}
 	return call(at, "the offset of a frame", "((not ({0} ?? ({1} != nil)) or "+negativeOffset+") ? {2} : nil)", isWrong, value, bound)

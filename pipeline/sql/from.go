@@ -2,10 +2,11 @@ package sql
 
 import (
 	"cmp"
+	"path"
 	"slices"
 	"strings"
 
-	pg "github.com/sqlc-dev/oliphant"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // source is a bound item of a FROM clause.
@@ -15,13 +16,13 @@ type source struct {
 }
 
 // from binds a FROM clause.
-func (b *binder) from(items []*pg.Node, at offset, outer *scope, with *withQuery) source {
+func (b *binder) from(items []syntax.Table, at offset, outer *scope, with *withQuery) source {
 	if len(items) == 0 {
 		return source{rel: b.oneRow(at)}
 	}
 	all := b.fromItem(items[0], outer, with)
 	for _, item := range items[1:] {
-		all = b.join(&pg.JoinExpr{Jointype: pg.JoinType_JOIN_INNER, Rarg: item}, all, outer, with)
+		all = b.join(&syntax.Join{Kind: syntax.Inner, Right: item}, all, outer, with)
 	}
 	return all
 }
@@ -57,47 +58,50 @@ func scanQuery(at offset, t *Table) query {
 	return q
 }
 
-func (b *binder) fromItem(n *pg.Node, outer *scope, with *withQuery) source {
-	at := positionOf(n)
+func (b *binder) fromItem(item syntax.Table, outer *scope, with *withQuery) source {
+	at := item.Pos()
 	b.countRelation(at)
-	switch n := n.Node.(type) {
-	case *pg.Node_RangeVar:
-		return named(at, b.table(n.RangeVar, with), n.RangeVar.Relname, n.RangeVar.Alias)
-	case *pg.Node_RangeSubselect:
-		sub := n.RangeSubselect.Subquery.GetSelectStmt()
-		return named(startOf(sub), b.query(sub, outer, with), "", n.RangeSubselect.Alias)
-	case *pg.Node_RangeFunction:
-		if unnestOf(n.RangeFunction) != nil {
-			return b.unnestTable(n.RangeFunction, outer, with)
-		}
-		return b.tableFunction(n.RangeFunction, outer, with)
-	case *pg.Node_JoinExpr:
-		joined := b.join(n.JoinExpr, b.fromItem(n.JoinExpr.Larg, outer, with), outer, with)
-		if n.JoinExpr.Alias == nil {
-			return joined
-		}
-		q := query{rel: joined.rel}
-		for _, c := range (&scope{columns: joined.columns}).visible("") {
-			q.outputs = append(q.outputs, c.output)
-		}
-		return named(at, q, "", n.JoinExpr.Alias)
+	switch n := item.(type) {
+	case *syntax.NamedTable:
+		return named(at, b.table(at, strings.Join(n.Path, "."), with), n.Path[len(n.Path)-1], n.Alias)
+	case *syntax.File:
+		stem, _, _ := strings.Cut(path.Base(n.URI), ".")
+		return named(at, scanQuery(at, must(b.catalog.Read(n.URI, nil, at))), stem, n.Alias)
+	case *syntax.DerivedTable:
+		return named(at, b.query(n.Query, outer, with), "", n.Alias)
+	case *syntax.TableFunction:
+		return b.tableFunction(n, outer, with)
+	case *syntax.Pivot:
+		return named(at, b.pivot(n, outer, with), "", n.Alias)
+	case *syntax.Unpivot:
+		return named(at, b.unpivot(n, outer, with), "", n.Alias)
 	}
-	refuse(at, seeManual, "this kind of table")
-	return source{}
+	j := item.(*syntax.Join)
+	joined := b.join(j, b.fromItem(j.Left, outer, with), outer, with)
+	if j.As == "" {
+		return joined
+	}
+	q := query{rel: joined.rel}
+	for _, c := range (&scope{columns: joined.columns}).visible("") {
+		q.outputs = append(q.outputs, c.output)
+	}
+	return named(at, q, "", j.Alias)
 }
 
 // tableFunction binds a function in FROM.
-func (b *binder) tableFunction(f *pg.RangeFunction, outer *scope, with *withQuery) source {
-	node := f.Functions[0].GetList().Items[0]
-	at, call := positionOf(node), node.GetFuncCall()
-	switch name := builtinName(call.GetFuncname()); {
-	case f.Ordinality || f.IsRowsfrom || len(f.Coldeflist) > 0:
+func (b *binder) tableFunction(f *syntax.TableFunction, outer *scope, with *withQuery) source {
+	at := f.Pos()
+	call := f.Call
+	switch name := call.Name; {
+	case isUnnest(f):
+		return b.unnestTable(f, outer, with)
+	case f.Ordinality:
 	case name == "read":
 		return named(at, b.read(call), name, f.Alias)
 	case name == "generate_series" || name == "range":
 		q := b.generateSeries(call, outer)
-		if f.Alias != nil && name != "range" { // In PostgreSQL, the alias of a function also names its only column.
-			q.outputs[0].name = f.Alias.Aliasname
+		if f.As != "" && name != "range" { // In PostgreSQL, the alias of a function also names its only column.
+			q.outputs[0].name = f.As
 		}
 		return named(at, q, name, f.Alias)
 	case timeWindowKeys[name] != nil:
@@ -109,91 +113,89 @@ func (b *binder) tableFunction(f *pg.RangeFunction, outer *scope, with *withQuer
 }
 
 // table binds a reference to a WITH query or a table.
-func (b *binder) table(v *pg.RangeVar, with *withQuery) query {
-	name := strings.Join(slices.DeleteFunc([]string{v.Catalogname, v.Schemaname, v.Relname}, func(part string) bool { return part == "" }), ".")
+func (b *binder) table(at offset, name string, with *withQuery) query {
 	var known []string
 	for w := with; w != nil; w = w.earlier {
-		if known = append(known, w.Ctename); strings.EqualFold(w.Ctename, name) {
-			return b.withTable(w)
+		if known = append(known, w.As); strings.EqualFold(w.As, name) {
+			return b.withTable(at, w)
 		}
 	}
-	t := must(b.catalog.Table(name, int(v.Location)))
+	t := must(b.catalog.Table(name, at))
 	if t == nil {
-		fail(v.Location, suggest(name, "tables", append(known, b.catalog.TableNames()...)), "unknown table %q", name)
+		fail(at, suggest(name, "tables", append(known, b.catalog.TableNames()...)), "unknown table %q", name)
 	}
-	return scanQuery(v.Location, t)
+	return scanQuery(at, t)
 }
 
 // read binds read('uri', key => value, …).
-func (b *binder) read(f *pg.FuncCall) query {
+func (b *binder) read(f *syntax.Call) query {
 	const hint = "write read('sales.csv', delimiter => ';'), with the keys of @source"
-	if len(f.Args) == 0 || f.Args[0].GetAConst().GetSval() == nil {
-		fail(f.Location, hint, "the first argument of read must be a string literal")
+	if len(f.Args) == 0 || !isString(f.Args[0]) {
+		fail(f.Pos(), hint, "the first argument of read must be a string literal")
 	}
-	literal := func(n *pg.Node) string {
-		if n.GetAConst() == nil || n.GetAConst().Isnull {
-			fail(positionOf(n), hint, "an option of read must be a literal, or an array of literals")
+	literal := func(n syntax.Expr) string {
+		l, ok := n.(*syntax.Literal)
+		if !ok || l.Kind == syntax.Null {
+			fail(n.Pos(), hint, "an option of read must be a literal, or an array of literals")
 		}
-		s := literalOf(n.GetAConst())
-		if s.op == opText {
-			return s.literal
-		}
-		return cmp.Or(s.literal, s.template)
+		return l.Text
 	}
 	var options []Arg
 	for _, n := range f.Args[1:] {
-		arg := n.GetNamedArgExpr()
-		if arg == nil {
-			fail(positionOf(n), hint, "an option of read needs a name")
+		arg, ok := n.(*syntax.NamedArg)
+		if !ok {
+			fail(n.Pos(), hint, "an option of read needs a name")
 		}
-		option := Arg{Key: arg.Name, IsList: arg.Arg.GetAArrayExpr() != nil}
-		for _, element := range arg.Arg.GetAArrayExpr().GetElements() {
-			option.List = append(option.List, literal(element))
+		if values, ok := arg.X.(*syntax.List); ok {
+			options = append(options, list(arg.Name, mapAll(values.Elements, literal)))
+		} else {
+			options = append(options, Arg{Key: arg.Name, Value: literal(arg.X)})
 		}
-		if !option.IsList {
-			option.Value = literal(arg.Arg)
-		}
-		options = append(options, option)
 	}
-	return scanQuery(f.Location, must(b.catalog.Read(literal(f.Args[0]), options, int(f.Location))))
+	return scanQuery(f.Pos(), must(b.catalog.Read(literal(f.Args[0]), options, f.Pos())))
 }
 
-func renamed(at offset, q query, columnNames []*pg.Node) query {
+func isString(n syntax.Expr) bool {
+	_, ok := syntax.LiteralText(n, syntax.String)
+	return ok
+}
+
+func renamed(at offset, q query, columnNames []string) query {
 	if len(columnNames) > len(q.outputs) {
 		fail(at, "remove the extra names", "%d column names are given for %d columns", len(columnNames), len(q.outputs))
 	}
 	q.outputs = slices.Clone(q.outputs)
-	for i, name := range names(columnNames) {
+	for i, name := range columnNames {
 		q.outputs[i].name = name
 	}
 	return q
 }
 
-func named(at offset, q query, table string, alias *pg.Alias) source {
-	if alias != nil {
-		table, q = alias.Aliasname, renamed(at, q, alias.Colnames)
-	}
-	// The grammar would take the first word of DuckDB's POSITIONAL JOIN for an alias, and run an inner join.
-	if alias != nil && table == "positional" {
-		refuse(at, "join on row_number(), or choose another alias", "POSITIONAL JOIN, or the alias positional,")
-	}
+func named(at offset, q query, table string, alias syntax.Alias) source {
 	s := source{rel: q.rel}
-	for _, o := range q.outputs {
-		s.columns = append(s.columns, namedColumn{table: table, output: o})
+	for _, o := range renamed(at, q, alias.Columns).outputs {
+		s.columns = append(s.columns, namedColumn{table: cmp.Or(alias.As, table), output: o})
 	}
 	return s
 }
 
-// join binds the right side and the condition of a join.
-func (b *binder) join(j *pg.JoinExpr, left source, outer *scope, with *withQuery) source {
-	at, rightScope := tableStart(j.Rarg), outer
-	if j.JoinUsingAlias != nil {
-		refuse(at, "remove the alias", "an alias after USING")
+// isLateral reports whether an item of FROM can refer to the items before it.
+func isLateral(item syntax.Table) bool {
+	if t, ok := item.(*syntax.DerivedTable); ok {
+		return t.Lateral
 	}
-	if j.Rarg.GetRangeSubselect().GetLateral() || j.Rarg.GetRangeFunction() != nil {
+	_, isFunction := item.(*syntax.TableFunction)
+	return isFunction
+}
+
+// join binds the right side and the condition of a join.
+func (b *binder) join(j *syntax.Join, left source, outer *scope, with *withQuery) source {
+	at := j.Right.Pos()
+	rightScope := outer
+	if isLateral(j.Right) {
 		rightScope = &scope{left.columns, outer}
 	}
-	right := b.fromItem(j.Rarg, rightScope, with)
+	right := b.fromItem(j.Right, rightScope, with)
 	for _, c := range right.columns {
 		if c.table != "" && len((&scope{columns: left.columns}).visible(c.table)) > 0 {
 			fail(at, "give one of them an alias", "table name %q is used twice", c.table)
@@ -205,45 +207,45 @@ func (b *binder) join(j *pg.JoinExpr, left source, outer *scope, with *withQuery
 	for _, pair := range using {
 		conditions = append(conditions, compare(at, "=", columnRef(pair[0].column, at), columnRef(pair[1].column, at)))
 	}
-	if j.Quals != nil {
+	if j.On != nil {
 		e := &exprBinder{binder: b, scope: &scope{all.columns, outer}, with: with, clause: "ON"}
-		conditions = operands(opAnd, condition("ON", e.bind(j.Quals)))
+		conditions = operands(opAnd, condition("ON", e.bind(j.On)))
 	}
-	if all.rel = joinInPlace(j, left.rel, right.rel, conditions); all.rel != nil && (j.Larg == nil || b.joinWordOf(j).kind == "") {
-		return merge(at, j.Jointype, all, using)
+	if all.rel = joinInPlace(j, left.rel, right.rel, conditions); all.rel != nil {
+		return merge(at, j.Kind, all, using)
 	}
 	if correlated := setOf(outputs(left.rel)).among(freeColumns(right.rel)); len(correlated) > 0 {
-		if j.Jointype != pg.JoinType_JOIN_INNER && j.Jointype != pg.JoinType_JOIN_LEFT {
+		if j.Kind == syntax.Right || j.Kind == syntax.Full {
 			fail(at, "use an inner or a left join", "a LATERAL subquery cannot refer to the left side of a right or full join")
 		}
 		var matches []*scalar
 		right.rel, matches = decorrelate(at, left.rel, correlated, right.rel)
 		conditions = append(conditions, matches...)
 	}
-	if word := b.joinWordOf(j); j.Larg != nil && word.kind != "" {
-		if all.rel = word.join(j, left.rel, right.rel, conditions); word.kind.onlyFilters() {
-			return source{all.rel, left.columns}
-		}
-		return merge(at, j.Jointype, all, using)
+	if j.AsOf {
+		all.rel = joinAsOf(j, left.rel, right.rel, conditions)
+		return merge(at, j.Kind, all, using)
 	}
-	switch j.Jointype {
-	case pg.JoinType_JOIN_INNER:
+	switch j.Kind {
+	case syntax.Semi, syntax.Anti:
+		return source{outerJoin(j.Keyword.Pos(), joinKind(j.Kind), left.rel, right.rel, conditions), left.columns}
+	case syntax.Inner:
 		all.rel = restrict(newJoin(at, innerJoin, left.rel, right.rel), conditions)
-	case pg.JoinType_JOIN_LEFT:
+	case syntax.Left:
 		all.rel = outerJoin(at, leftJoin, left.rel, right.rel, conditions)
-	case pg.JoinType_JOIN_RIGHT:
+	case syntax.Right:
 		all.rel = outerJoin(at, leftJoin, right.rel, left.rel, conditions)
 	default:
 		all.rel = outerJoin(at, fullJoin, left.rel, right.rel, conditions)
 	}
-	return merge(at, j.Jointype, all, using)
+	return merge(at, j.Kind, all, using)
 }
 
 // mergedColumns returns the pairs of columns that USING or NATURAL names.
-func mergedColumns(at offset, j *pg.JoinExpr, left, right source) (pairs [][2]namedColumn) {
-	sides, using := [2]*scope{{columns: left.columns}, {columns: right.columns}}, names(j.UsingClause)
+func mergedColumns(at offset, j *syntax.Join, left, right source) (pairs [][2]namedColumn) {
+	sides, using := [2]*scope{{columns: left.columns}, {columns: right.columns}}, slices.Clone(j.Using)
 	for _, c := range sides[0].visible("") {
-		if !j.IsNatural || c.hidden {
+		if !j.Natural || c.hidden {
 			continue
 		}
 		if other := sides[1].find(at, "", c.name); other != nil && !other.hidden {
@@ -267,13 +269,13 @@ func mergedColumns(at offset, j *pg.JoinExpr, left, right source) (pairs [][2]na
 }
 
 // merge replaces each pair of columns with one column, in the place of the left one.
-func merge(at offset, kind pg.JoinType, s source, pairs [][2]namedColumn) source {
+func merge(at offset, kind syntax.JoinKind, s source, pairs [][2]namedColumn) source {
 	for _, pair := range pairs {
 		merged := namedColumn{output: pair[0].output}
 		switch kind {
-		case pg.JoinType_JOIN_RIGHT:
+		case syntax.Right:
 			merged.column = pair[1].column
-		case pg.JoinType_JOIN_FULL:
+		case syntax.Full:
 			var added []*column
 			s.rel, added = extend(s.rel, coalesce(at, refs(at, pair[0].column, pair[1].column)...))
 			merged.column = added[0]

@@ -7,11 +7,10 @@ import (
 	"strconv"
 	"strings"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/sqlfn"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // overload is one form of a scalar function.
@@ -139,22 +138,26 @@ func canonical(name string) string {
 	return name
 }
 
-func (e *exprBinder) function(f *pg.FuncCall) *scalar {
-	at, name := f.Location, canonical(builtinName(f.Funcname))
-	if len(f.AggOrder) > 0 && f.Over == nil && aggregateFunctions[name] == "" || f.FuncVariadic {
-		refuse(at, seeManual, "ORDER BY, WITHIN GROUP or VARIADIC in a call")
+func (e *exprBinder) function(f *syntax.Call) *scalar {
+	at, name := f.Pos(), canonical(f.Name)
+	if len(f.OrderBy) > 0 && f.Over == nil && aggregateFunctions[name] == "" {
+		refuse(at, seeManual, "ORDER BY or WITHIN GROUP in a call")
 	}
 	switch _, isAggregate := aggregateFunctions[name]; {
 	case f.Over != nil:
 		return e.windowCall(f, name)
+	case f.IgnoreNulls:
+		fail(at, "write FILTER (x IS NOT NULL)", "IGNORE NULLS needs a window")
 	case isAggregate:
 		return e.aggregateCall(f, name)
 	case slices.Contains(windowFunctions, name):
 		fail(at, "add OVER (…)", "%s is a window function", name)
-	case f.AggStar || f.AggDistinct || f.AggFilter != nil:
+	case f.Star || f.Distinct || f.Filter != nil:
 		fail(at, "remove *, DISTINCT or FILTER", "%s is not an aggregate function", name)
 	}
 	switch {
+	case name == "grouping" && len(f.Args) > 0:
+		return e.groupingMask(f)
 	case name == "unnest":
 		return e.unnestCall(f)
 	case name == "struct_pack":
@@ -168,16 +171,20 @@ func (e *exprBinder) function(f *pg.FuncCall) *scalar {
 		return s
 	}
 	args := e.bindAll(f.Args)
-	if builtinName(f.Funcname) == "substring" && len(args) == 2 && args[1].typ.kind() == expr.String {
+	if f.Name == "substring" && len(args) == 2 && args[1].typ.kind() == expr.String {
 		return firstMatch(at, args[0], args[1])
 	}
-	e.compareCall(at, builtinName(f.Funcname), args)
+	e.compareCall(at, f.Name, args)
 	return scalarCall(at, name, args)
 }
 
 func scalarCall(at offset, name string, args []*scalar) *scalar {
 	switch n := len(args); {
-	case name == "coalesce" && n == 2:
+	case (name == "greatest" || name == "least") && n > 0:
+		return extreme(at, name == "greatest", args)
+	case name == "nullif" && n == 2:
+		return choose(compare(at, "=", args[0], args[1]), null(args[0].typ, at), args[0])
+	case name == "coalesce" && n > 0:
 		return coalesce(at, args...)
 	case name == "if" && n == 3:
 		return choose(condition(name, args[0]), args[1], args[2])

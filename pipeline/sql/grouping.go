@@ -3,9 +3,8 @@ package sql
 import (
 	"slices"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // grouping collects the aggregates of a SELECT.
@@ -20,8 +19,8 @@ type mask struct {
 	args   []*scalar
 }
 
-func (e *exprBinder) aggregateCall(f *pg.FuncCall, name string) *scalar {
-	at, g := f.Location, e.grouping
+func (e *exprBinder) aggregateCall(f *syntax.Call, name string) *scalar {
+	at, g := f.Pos(), e.grouping
 	if g == nil {
 		fail(at, "compute it in a subquery, or move the condition to HAVING", "an aggregate function is not allowed in %s", e.clause)
 	}
@@ -63,14 +62,14 @@ func addResult(at offset, calls *[]result, r result) *scalar {
 	return columnRef(r.column, at)
 }
 
-func (e *exprBinder) groupingMask(f *pg.GroupingFunc) *scalar {
+func (e *exprBinder) groupingMask(f *syntax.Call) *scalar {
 	const maxArgs = 31
 	if e.grouping == nil || len(f.Args) > maxArgs {
-		fail(f.Location, "use it in SELECT, HAVING or ORDER BY, with at most 31 arguments", "GROUPING is not allowed here")
+		fail(f.Pos(), "use it in SELECT, HAVING or ORDER BY, with at most 31 arguments", "GROUPING is not allowed here")
 	}
 	m := mask{&column{hint: "grouping", typ: intType}, e.in("GROUPING").bindAll(f.Args)}
 	e.grouping.masks = append(e.grouping.masks, m)
-	return columnRef(m.column, f.Location)
+	return columnRef(m.column, f.Pos())
 }
 
 // groupingSet holds indexes of keys.
@@ -87,10 +86,10 @@ type groupBy struct {
 const maxGroupingSets = 256
 
 // product returns the sets of a list of items, which combine each set of one item with each set of the others.
-func (g *groupBy) product(items []*pg.Node) []groupingSet {
+func (g *groupBy) product(items []syntax.Expr) []groupingSet {
 	sets := []groupingSet{nil}
 	for _, item := range items {
-		sets = combine(positionOf(item), sets, g.sets(item))
+		sets = combine(item.Pos(), sets, g.sets(item))
 	}
 	return sets
 }
@@ -107,17 +106,17 @@ func combine(at offset, first, second []groupingSet) (sets []groupingSet) {
 	return sets
 }
 
-func (g *groupBy) sets(item *pg.Node) []groupingSet {
-	if row := item.GetRowExpr(); row != nil {
-		return g.product(row.Args)
+func (g *groupBy) sets(item syntax.Expr) []groupingSet {
+	if row, ok := item.(*syntax.Row); ok {
+		return g.product(row.Values)
 	}
-	set := item.GetGroupingSet()
-	if set == nil {
+	set, ok := item.(*syntax.GroupingSets)
+	if !ok {
 		key := numbered(item, g.targets)
 		if key == nil {
 			key = g.asSelected(g.in("GROUP BY").bind(item))
 		} else if g.results.touches(key) {
-			fail(positionOf(item), "remove it from GROUP BY", "an aggregate or window function is not allowed in GROUP BY")
+			fail(item.Pos(), "remove it from GROUP BY", "an aggregate or window function is not allowed in GROUP BY")
 		}
 		if !slices.ContainsFunc(g.keys, key.isSameKey) {
 			g.keys = append(g.keys, key)
@@ -125,12 +124,12 @@ func (g *groupBy) sets(item *pg.Node) []groupingSet {
 		return []groupingSet{{slices.IndexFunc(g.keys, key.isSameKey)}}
 	}
 	sets := []groupingSet{nil}
-	for i, part := range set.Content {
+	for i, part := range set.Items {
 		switch set.Kind {
-		case pg.GroupingSetKind_GROUPING_SET_ROLLUP:
-			sets = slices.Concat(combine(set.Location, sets[:1], g.sets(part)), sets)
-		case pg.GroupingSetKind_GROUPING_SET_CUBE:
-			sets = combine(set.Location, sets, append(g.sets(part), nil))
+		case "rollup":
+			sets = slices.Concat(combine(set.Pos(), sets[:1], g.sets(part)), sets)
+		case "cube":
+			sets = combine(set.Pos(), sets, append(g.sets(part), nil))
 		default:
 			sets = append(sets[:min(i, 1)*len(sets)], g.sets(part)...)
 		}
@@ -156,14 +155,14 @@ func (g *groupBy) asSelected(s *scalar) *scalar {
 }
 
 // group aggregates rel. The function that it returns rewrites an expression over the input to one over the groups.
-func (e *exprBinder) group(s *pg.SelectStmt, rel relation, targets []target) (relation, func(*scalar) *scalar) {
-	at, calls, input := startOf(s), e.grouping.calls, setOf(outputs(rel))
+func (e *exprBinder) group(items []syntax.Expr, rel relation, targets []target) (relation, func(*scalar) *scalar) {
+	at, calls, input := e.stmt.Pos(), e.grouping.calls, setOf(outputs(rel))
 	g := &groupBy{exprBinder: e, targets: targets, results: setOf(resultColumns(calls), e.windows.columns())}
 	for _, m := range e.grouping.masks {
 		g.results.add(m.column)
 	}
-	sets := g.product(s.GroupClause)
-	if s.GroupDistinct {
+	sets := g.product(items)
+	if e.stmt.GroupDistinct {
 		slices.SortFunc(sets, slices.Compare)
 		sets = slices.CompactFunc(sets, slices.Equal)
 	}

@@ -10,10 +10,9 @@ import (
 	"strings"
 	"time"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // interval is the value of an INTERVAL literal. The engine's durations have no months, so a literal with months can
@@ -32,8 +31,6 @@ var (
 		"hour": {rest: time.Hour}, "minute": {rest: time.Minute}, "second": {rest: time.Second},
 		"millisecond": {rest: time.Millisecond}, "microsecond": {rest: time.Microsecond},
 	}
-	// intervalFields maps the parser's bit for the unit in INTERVAL '3' DAY to that unit.
-	intervalFields = map[int32]string{1 << 1: "month", 1 << 2: "year", 1 << 3: "day", 1 << 10: "hour", 1 << 11: "minute", 1 << 12: "second"}
 )
 
 const intervalHint = "write whole numbers with units, as in INTERVAL '1 year 2 months' or INTERVAL '90' DAY"
@@ -67,18 +64,19 @@ func parseInterval(text, unit string, at offset) (v interval) {
 }
 
 // intervalLiteral returns the value of n if it is an INTERVAL literal.
-func intervalLiteral(n *pg.Node) (_ interval, ok bool) {
-	c := n.GetTypeCast()
-	if c.GetArg().GetAConst().GetSval() == nil || builtinName(c.TypeName.Names) != "interval" || len(c.TypeName.ArrayBounds) > 0 {
+func intervalLiteral(n syntax.Expr) (interval, bool) {
+	c, ok := n.(*syntax.Cast)
+	if !ok || c.Type.Name != "interval" {
 		return interval{}, false
 	}
-	unit := ""
-	if modifiers := c.TypeName.Typmods; len(modifiers) > 0 {
-		if unit = intervalFields[modifiers[0].GetAConst().GetIval().GetIval()]; unit == "" || len(modifiers) > 1 {
-			refuse(c.TypeName.Location, intervalHint, "this form of INTERVAL")
-		}
+	text, ok := syntax.LiteralText(c.X, syntax.String)
+	if !ok {
+		return interval{}, false
 	}
-	return parseInterval(c.Arg.GetAConst().GetSval().Sval, unit, c.TypeName.Location), true
+	if len(c.Type.Modifiers) > 0 || strings.Contains(c.Type.Unit, " ") {
+		refuse(c.Type.Pos(), intervalHint, "this form of INTERVAL")
+	}
+	return parseInterval(text, c.Type.Unit, c.Type.Pos()), true
 }
 
 func (v interval) duration(at offset) *scalar {
@@ -89,12 +87,12 @@ func (v interval) duration(at offset) *scalar {
 }
 
 // windowLength returns the value of a key of @window for an argument of tumble, hop or session.
-func windowLength(n *pg.Node, key, hint string) string {
+func windowLength(n syntax.Expr, key, hint string) string {
 	switch v, ok := intervalLiteral(n); {
 	case v.months > 0 && v.rest == 0:
 		return fmt.Sprint(v.months, "mo")
 	case !ok || v.months != 0 || v.rest < time.Millisecond:
-		fail(positionOf(n), hint, "this must be an INTERVAL literal of whole months, or of at least one millisecond without months")
+		fail(n.Pos(), hint, "this must be an INTERVAL literal of whole months, or of at least one millisecond without months")
 		return ""
 	case v.isWeeks() && key != plan.Session:
 		return fmt.Sprint(v.weeks, "w")
@@ -118,12 +116,16 @@ type computedInterval struct {
 // unitCount is an argument of make_interval, or that of a function such as to_days.
 type unitCount struct {
 	unit  interval
-	count *pg.Node
+	count syntax.Expr
 }
 
 // intervalCounts returns the arguments of a function that makes an interval, and nil for any other function.
-func intervalCounts(f *pg.FuncCall) (counts []unitCount) {
-	name := builtinName(f.GetFuncname())
+func intervalCounts(n syntax.Expr) (counts []unitCount) {
+	f, ok := n.(*syntax.Call)
+	if !ok {
+		return nil
+	}
+	name := f.Name
 	if unit, ok := intervalUnits[strings.TrimSuffix(strings.TrimPrefix(name, "to_"), "s")]; ok && strings.HasPrefix(name, "to_") && len(f.Args) == 1 {
 		return []unitCount{{unit, f.Args[0]}}
 	}
@@ -132,11 +134,11 @@ func intervalCounts(f *pg.FuncCall) (counts []unitCount) {
 	}
 	params := []string{"years", "months", "weeks", "days", "hours", "mins", "secs"}
 	for i, n := range f.Args {
-		if named := n.GetNamedArgExpr(); named != nil {
-			i, n = slices.Index(params, named.Name), named.Arg
+		if named, ok := n.(*syntax.NamedArg); ok {
+			i, n = slices.Index(params, named.Name), named.X
 		}
 		if i < 0 || i >= len(params) {
-			fail(positionOf(n), "the parameters are "+strings.Join(params, ", "), "make_interval has no such parameter")
+			fail(n.Pos(), "the parameters are "+strings.Join(params, ", "), "make_interval has no such parameter")
 		}
 		counts = append(counts, unitCount{intervalUnits[unitNamed(params[i])], n})
 	}
@@ -156,16 +158,16 @@ func (e *exprBinder) sumUnits(at offset, counts []unitCount) computedInterval {
 }
 
 // withMonths binds n if it is an interval with months, or a multiple of one.
-func (e *exprBinder) withMonths(n *pg.Node) (_ computedInterval, ok bool) {
-	at := positionOf(n)
+func (e *exprBinder) withMonths(n syntax.Expr) (_ computedInterval, ok bool) {
+	at := n.Pos()
 	if v, _ := intervalLiteral(n); v.months != 0 {
 		return computedInterval{intLiteral(v.months, at), interval{rest: v.rest}.duration(at)}, true
 	}
-	if counts := intervalCounts(n.GetFuncCall()); slices.ContainsFunc(counts, func(c unitCount) bool { return c.unit.months != 0 }) {
+	if counts := intervalCounts(n); slices.ContainsFunc(counts, func(c unitCount) bool { return c.unit.months != 0 }) {
 		return e.sumUnits(at, counts), true
 	}
-	if product := n.GetAExpr(); product.GetKind() == pg.A_Expr_Kind_AEXPR_OP && product.Lexpr != nil && builtinName(product.Name) == "*" {
-		for _, factors := range [][2]*pg.Node{{product.Lexpr, product.Rexpr}, {product.Rexpr, product.Lexpr}} {
+	if product, ok := n.(*syntax.Binary); ok && product.Op == "*" {
+		for _, factors := range [][2]syntax.Expr{{product.Left, product.Right}, {product.Right, product.Left}} {
 			if v, ok := e.withMonths(factors[0]); ok {
 				times := adapt(e.bind(factors[1]), v.months)
 				return computedInterval{arithmetic(at, "*", v.months, times), arithmetic(at, "*", v.rest, times)}, true

@@ -2,29 +2,27 @@ package sql
 
 import (
 	"regexp"
-	"regexp/syntax"
+	resyntax "regexp/syntax"
 	"slices"
 	"strings"
 
-	pg "github.com/sqlc-dev/oliphant"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
-// patternTest binds LIKE, ILIKE or SIMILAR TO. The parser turns ESCAPE into a call around the pattern.
-func (e *exprBinder) patternTest(n *pg.A_Expr, operator string) *scalar {
-	at, nodes := n.Location, []*pg.Node{n.Rexpr}
-	if f := n.Rexpr.GetFuncCall(); len(f.GetArgs()) > 0 && slices.Contains([]string{"like_escape", "similar_to_escape"}, builtinName(f.Funcname)) {
-		nodes = f.Args
+// patternTest binds LIKE, ILIKE or SIMILAR TO.
+func (e *exprBinder) patternTest(n *syntax.Match) *scalar {
+	at := n.Pos()
+	value, pattern := e.bind(n.X), e.bind(n.Pattern)
+	if n.Op != "similar" {
+		e.differsIf(n.Escape == nil && strings.Contains(pattern.literal, `\`), likeEscape, at)
+		return matchOperator(at, n.Op, value, pattern, e.bindOr(n.Escape, textLiteral("", at)))
 	}
-	value, args := e.bind(n.Lexpr), e.bindAll(nodes)
-	e.comparePattern(n, args)
 	// SIMILAR TO takes a regular expression in DuckDB. In PostgreSQL, % is a wildcard.
-	if n.Kind == pg.A_Expr_Kind_AEXPR_SIMILAR {
-		if len(args) > 1 || strings.Contains(args[0].literal, "%") {
-			refuse(at, "write a regular expression, with .* for any text, or use LIKE", "SIMILAR TO with %% or ESCAPE")
-		}
-		return negatedIf(operator != "~", scalarCall(at, "regexp_full_match", []*scalar{value, args[0]}))
+	if n.Escape != nil || strings.Contains(pattern.literal, "%") {
+		refuse(at, "write a regular expression, with .* for any text, or use LIKE", "SIMILAR TO with %% or ESCAPE")
 	}
-	return matchOperator(at, operator, value, args[0], append(args, textLiteral("", at))[1])
+	e.differsIf(strings.ContainsAny(pattern.literal, "_."), similarTo, at)
+	return scalarCall(at, "regexp_full_match", []*scalar{value, pattern})
 }
 
 // matchOperator binds ~, and ~~ which is LIKE. A ! before the operator negates it, and a * after it ignores case.
@@ -95,13 +93,13 @@ func firstMatch(at offset, text, pattern *scalar) *scalar {
 	if pattern.op != opText {
 		refuse(pattern.at, "use regexp_extract(text, pattern, group)", "substring with a computed pattern")
 	}
-	re, err := syntax.Parse(pattern.literal, syntax.Perl)
+	re, err := resyntax.Parse(pattern.literal, resyntax.Perl)
 	if err != nil {
 		fail(pattern.at, "the syntax is that of RE2", "%v", err)
 	}
 	// regexp_extract cannot tell an empty group from one that took no part in the match, which must be null.
-	isFirst := func(part *syntax.Regexp) bool { return part.Cap == 1 }
-	if re.MaxCap() > 0 && !isFirst(re) && (re.Op != syntax.OpConcat || !slices.ContainsFunc(re.Sub, isFirst)) {
+	isFirst := func(part *resyntax.Regexp) bool { return part.Cap == 1 }
+	if re.MaxCap() > 0 && !isFirst(re) && (re.Op != resyntax.OpConcat || !slices.ContainsFunc(re.Sub, isFirst)) {
 		refuse(pattern.at, "write (?:…) for a group that is not the result, or use regexp_extract", "substring with an optional or repeated first group")
 	}
 	match := regexpFunction(at, "regexp_extract", []*scalar{text, pattern, intLiteral(int64(min(re.MaxCap(), 1)), at), textLiteral("s", at)})

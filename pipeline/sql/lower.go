@@ -112,7 +112,7 @@ func list(key string, values []string) Arg {
 // add adds a step that reads in, and returns its output with the columns of in.
 func (l *lowerer) add(at offset, kind string, in stream, args ...Arg) stream {
 	name := l.name + "." + strconv.Itoa(len(l.steps)+1)
-	l.steps = append(l.steps, Step{Name: name, Kind: kind, Args: append([]Arg{{Key: "from", Value: in.name}}, args...), At: int(at), Unbounded: in.unbounded, Rows: in.rows})
+	l.steps = append(l.steps, Step{Name: name, Kind: kind, Args: append([]Arg{{Key: "from", Value: in.name}}, args...), At: at, Unbounded: in.unbounded, Rows: in.rows})
 	return stream{name, slices.Clone(in.fields), maps.Clone(in.names), in.unbounded, in.rows}
 }
 
@@ -278,7 +278,7 @@ func (l *lowerer) node(r relation, needed []*column) stream {
 	case *series:
 		field := l.newName(r.number.hint)
 		out := l.add(r.at, "", stream{fields: []string{field}, names: map[*column]string{r.number: field}})
-		l.steps[len(l.steps)-1] = Step{Name: out.name, At: int(r.at), Series: &Series{field, r.rows}}
+		l.steps[len(l.steps)-1] = Step{Name: out.name, At: r.at, Series: &Series{field, r.rows}}
 		return out
 	case *reuse:
 		return l.reuse(r, need)

@@ -7,10 +7,9 @@ import (
 	"strings"
 	"time"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // The engine holds lists, structs and maps as JSON. The binder knows their shapes, and converts each part that a query
@@ -236,29 +235,6 @@ func subscript(at offset, s, key *scalar) *scalar {
 	return jsonChild(at, s, key)
 }
 
-func (e *exprBinder) indirection(n *pg.A_Indirection) *scalar {
-	s := e.bind(n.Arg)
-	bound := func(n *pg.Node, missing int64) *scalar {
-		if n == nil {
-			return intLiteral(missing, s.at)
-		}
-		return e.bind(n)
-	}
-	for _, step := range n.Indirection {
-		switch index := step.GetAIndices(); {
-		case step.GetAStar() != nil:
-			refuse(s.at, "list the members", "* in an expression")
-		case index == nil:
-			s = member(s.at, s, step.GetString_().GetSval())
-		case index.IsSlice:
-			s = scalarCall(s.at, "list_slice", []*scalar{s, bound(index.Lidx, 1), bound(index.Uidx, -1)})
-		default:
-			s = subscript(s.at, s, e.bind(index.Uidx))
-		}
-	}
-	return s
-}
-
 func jsonChild(at offset, s, key *scalar) *scalar {
 	if key.typ.kind() == expr.Int {
 		return call(at, "a JSON member", "sql_json_index({0}, {1})", s, key)
@@ -312,23 +288,23 @@ func makeList(at offset, elements []*scalar, typ valueType) *scalar {
 }
 
 // makeStruct binds struct_pack(name := value, …).
-func (e *exprBinder) makeStruct(f *pg.FuncCall) *scalar {
+func (e *exprBinder) makeStruct(f *syntax.Call) *scalar {
 	var args []*scalar
 	shape, sampled := plan.Shape{Field: plan.Field{Type: plan.Struct}}, false
 	for _, n := range f.Args {
 		name := e.defaultName(n)
-		if named := n.GetNamedArgExpr(); named != nil {
-			name, n = named.Name, named.Arg
+		if named, ok := n.(*syntax.NamedArg); ok {
+			name, n = named.Name, named.X
 		}
 		if name == "" || slices.ContainsFunc(shape.Of, func(m plan.Shape) bool { return m.Name == name }) {
-			fail(positionOf(n), "write struct_pack(a := 1, b := 2)", "each member needs a name of its own")
+			fail(n.Pos(), "write struct_pack(a := 1, b := 2)", "each member needs a name of its own")
 		}
 		value := e.bind(n)
 		m := shapeOf(value.typ)
 		m.Name, sampled = name, sampled || value.typ.sampled
 		shape.Of, args = append(shape.Of, m), append(args, toJSON(textLiteral(name, value.at)), toJSON(value))
 	}
-	return part(f.Location, callAll(f.Location, "object", args), "", shape, sampled)
+	return part(f.Pos(), callAll(f.Pos(), "object", args), "", shape, sampled)
 }
 
 // comparesAsJSON reports whether the engine can compare elements of a type. Equal timestamps, intervals and nested

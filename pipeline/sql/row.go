@@ -4,17 +4,18 @@ import (
 	"slices"
 	"strings"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // row binds (a, b), or a single value as a row of one.
-func (e *exprBinder) row(n *pg.Node) []*scalar {
-	if args := n.GetRowExpr().GetArgs(); len(args) > 0 {
-		return e.bindAll(args)
+func (e *exprBinder) row(n syntax.Expr) []*scalar { return e.bindAll(rowValues(n)) }
+
+func rowValues(n syntax.Expr) []syntax.Expr {
+	if row, ok := n.(*syntax.Row); ok && len(row.Values) > 0 {
+		return row.Values
 	}
-	return []*scalar{e.bind(n)}
+	return []syntax.Expr{n}
 }
 
 // pairwise applies a test to the corresponding values of two rows.
@@ -45,9 +46,9 @@ func compareRows(at offset, operator string, l, r []*scalar) *scalar {
 }
 
 // inList binds IN with a list of values or of rows.
-func (e *exprBinder) inList(at offset, tested *pg.Node, items []*pg.Node) *scalar {
+func (e *exprBinder) inList(at offset, tested syntax.Expr, items []syntax.Expr) *scalar {
 	l := e.row(tested)
-	if tested.GetRowExpr() == nil {
+	if _, isRow := tested.(*syntax.Row); !isRow {
 		return in(at, l[0], e.bindAll(items))
 	}
 	var tests []*scalar
@@ -77,20 +78,27 @@ func in(at offset, value *scalar, list []*scalar) *scalar {
 	return or(tests...)
 }
 
-// quantified binds ANY or ALL with a list.
-func (e *exprBinder) quantified(n *pg.A_Expr, operator string) *scalar {
-	at, all, elements := n.Location, n.Kind == pg.A_Expr_Kind_AEXPR_OP_ALL, n.Rexpr.GetAArrayExpr().GetElements()
+// quantified binds ANY or ALL.
+func (e *exprBinder) quantified(n *syntax.Quantified) *scalar {
+	if q := syntax.ScalarQuery(n.Of); q != nil {
+		return e.quantifiedSubquery(n, q)
+	}
+	at, all, operator := n.Pos(), n.All, n.Op
+	var elements []syntax.Expr
+	if list, ok := n.Of.(*syntax.List); ok {
+		elements = list.Elements
+	}
 	_, isComparison := comparisons[operator]
 	isMembership := operator == "=" && !all || operator == "<>" && all
 	switch {
 	case isMembership && len(elements) > 0:
-		return negatedIf(all, e.inList(at, n.Lexpr, elements))
+		return negatedIf(all, e.inList(at, n.X, elements))
 	case isMembership:
-		return negatedIf(all, search(at, "equals_any", e.bind(n.Rexpr), e.bind(n.Lexpr)))
+		return negatedIf(all, search(at, "equals_any", e.bind(n.Of), e.bind(n.X)))
 	case len(elements) == 0 || !isComparison && !strings.Contains(operator, "~~"):
 		refuse(at, "write ANY (SELECT unnest(list))", "ANY or ALL with operator %s and a computed list", operator)
 	}
-	value := e.bind(n.Lexpr)
+	value := e.bind(n.X)
 	tests := mapAll(e.bindAll(elements), func(element *scalar) *scalar { return e.binary(at, operator, value, element) })
 	if all {
 		return and(tests...)

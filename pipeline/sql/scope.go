@@ -5,21 +5,18 @@ import (
 	"slices"
 	"strings"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/internal/spell"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // binder holds what the whole query shares.
 type binder struct {
 	catalog   Catalog
 	text      string
-	params    map[offset]string
 	relations int
 
-	joinWords []joinWord
-	withUses  map[*pg.CommonTableExpr]*withUse
-	repeated  map[*pg.CommonTableExpr]bool // the WITH queries that are computed once for several uses
+	withUses map[*syntax.CommonTable]*withUse
+	repeated map[*syntax.CommonTable]bool // the WITH queries that are computed once for several uses
 }
 
 // query is a bound query or subquery.
@@ -51,9 +48,10 @@ type scope struct {
 
 // withQuery is a common table expression, and a link to those that were defined before it.
 type withQuery struct {
-	*pg.CommonTableExpr
+	*syntax.CommonTable
 	scope   *scope
 	earlier *withQuery
+	isSelf  bool // the entry stands for a recursive query inside that query
 }
 
 // matching returns the items whose name equals name. If there are none, it ignores case.
@@ -63,19 +61,6 @@ func matching[T any](items []T, name string, nameOf func(T) string) []T {
 		return exact
 	}
 	return found
-}
-
-// spelling returns the names in a reference as they are written. The parser folds them to lower case, which would select
-// the wrong column of a table that has both x and X.
-func (b *binder) spelling(ref *pg.ColumnRef) []string {
-	path, rest := names(ref.Fields), b.text[min(max(int(ref.Location), 0), len(b.text)):]
-	for i, name := range path {
-		if rest = strings.TrimLeft(rest, "\". \t\r\n"); len(rest) < len(name) || !strings.EqualFold(rest[:len(name)], name) {
-			break
-		}
-		path[i], rest = rest[:len(name)], rest[len(name):]
-	}
-	return path
 }
 
 // visible returns the columns of a table, or all columns that need no table name if table is empty.
@@ -135,4 +120,22 @@ func suggest(name, what string, known []string) string {
 		return "the first " + what + " are " + strings.Join(known[:maxListed], ", ")
 	}
 	return "the " + what + " are " + strings.Join(known, ", ")
+}
+
+// cutTable splits a name into its table, which may be empty, and the column with its members.
+func (s *scope) cutTable(ref *syntax.Name) (table string, rest []syntax.Ident) {
+	path := ref.Path
+	if len(path) > 1 && (s.find(ref.Pos(), path[0].Name, path[1].Spelling) != nil || s.find(ref.Pos(), "", path[0].Spelling) == nil) {
+		return path[0].Name, path[1:]
+	}
+	return "", path
+}
+
+// simpleName returns the name that n consists of, unless it has a dot.
+func simpleName(n syntax.Expr) (syntax.Ident, bool) {
+	ref, ok := n.(*syntax.Name)
+	if !ok || len(ref.Path) > 1 {
+		return syntax.Ident{}, false
+	}
+	return ref.Path[0], true
 }

@@ -5,10 +5,9 @@ import (
 	"slices"
 	"time"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
+	"github.com/runink/runink/pipeline/sql/syntax"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -73,8 +72,8 @@ func pick(number *scalar, first int, values []*scalar) *scalar {
 const seriesHint = "write constants, as in generate_series(1, 10) or generate_series(DATE '2025-01-01', DATE '2025-12-31', INTERVAL '1 day')"
 
 // generateSeries binds generate_series, or range, which excludes the end.
-func (b *binder) generateSeries(f *pg.FuncCall, outer *scope) query {
-	at, name, nodes := f.Location, builtinName(f.Funcname), f.Args
+func (b *binder) generateSeries(f *syntax.Call, outer *scope) query {
+	at, name, nodes := f.Pos(), f.Name, f.Args
 	if len(nodes) == 0 || len(nodes) > 3 {
 		fail(at, seriesHint, "wrong number of arguments for %s", name)
 	}

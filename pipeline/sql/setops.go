@@ -1,10 +1,12 @@
 package sql
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
+	"strings"
 
-	pg "github.com/sqlc-dev/oliphant"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // valuesOf returns the results of a query as expressions. A literal stays one, because it has no type yet.
@@ -47,14 +49,14 @@ func unionOf(at offset, what string, inputs []relation, rows [][]*scalar) *union
 	return u
 }
 
-func (b *binder) values(s *pg.SelectStmt, outer *scope, with *withQuery) query {
+func (b *binder) values(s *syntax.Values, outer *scope, with *withQuery) query {
 	var rows [][]*scalar
 	e := &exprBinder{binder: b, scope: &scope{outer: outer}, with: with, clause: "VALUES"}
-	for _, row := range s.ValuesLists {
-		rows = append(rows, e.bindAll(row.GetList().Items))
+	for _, row := range s.Rows {
+		rows = append(rows, e.bindAll(row))
 	}
-	inputs, rows := b.packRows(startOf(s), rows)
-	u := unionOf(startOf(s), "VALUES", inputs, rows)
+	inputs, rows := b.packRows(s.Pos(), rows)
+	u := unionOf(s.Pos(), "VALUES", inputs, rows)
 	q := query{rel: u}
 	for i, c := range u.columns {
 		q.outputs = append(q.outputs, output{name: "col" + strconv.Itoa(i), column: c})
@@ -62,15 +64,18 @@ func (b *binder) values(s *pg.SelectStmt, outer *scope, with *withQuery) query {
 	return q
 }
 
-func (b *binder) setOperation(s *pg.SelectStmt, outer *scope, with *withQuery) query {
-	at := startOf(s.Rarg)
-	left, right := b.query(s.Larg, outer, with), b.query(s.Rarg, outer, with)
-	what := s.Op.String()[len("SETOP_"):]
-	rows := [][]*scalar{valuesOf(startOf(s), left), valuesOf(at, right)}
+func (b *binder) setOperation(s *syntax.SetOperation, outer *scope, with *withQuery) query {
+	at := s.Right.Pos()
+	left, right := b.query(s.Left, outer, with), b.query(s.Right, outer, with)
+	if s.ByName {
+		left, right = alignByName(at, left, right)
+	}
+	what := strings.ToUpper(s.Op)
+	rows := [][]*scalar{valuesOf(s.Pos(), left), valuesOf(at, right)}
 	if len(rows[0]) != len(rows[1]) {
 		fail(at, "give them the same columns", "the parts of %s have %d and %d columns", what, len(rows[0]), len(rows[1]))
 	}
-	if s.Op != pg.SetOperation_SETOP_UNION { // Each row records which side it comes from.
+	if s.Op != "union" { // Each row records which side it comes from.
 		rows[0], rows[1] = append(rows[0], intLiteral(0, at)), append(rows[1], intLiteral(1, at))
 	}
 	u := unionOf(at, what, []relation{left.rel, right.rel}, rows)
@@ -79,7 +84,7 @@ func (b *binder) setOperation(s *pg.SelectStmt, outer *scope, with *withQuery) q
 	for i, o := range left.outputs {
 		keys[i].hint, q.outputs = o.name, append(q.outputs, output{name: o.name, column: keys[i]})
 	}
-	if s.Op == pg.SetOperation_SETOP_UNION {
+	if s.Op == "union" {
 		if !s.All {
 			q.rel = &aggregate{in: u, keys: groupable(at, keys), at: at}
 		}
@@ -95,10 +100,37 @@ func (b *binder) setOperation(s *pg.SelectStmt, outer *scope, with *withQuery) q
 	side := refs(at, u.columns[len(left.outputs)])
 	lowest, highest := result{&column{hint: "side", typ: intType}, "min", side}, result{&column{hint: "side", typ: intType}, "max", side}
 	inRight := intLiteral(0, at)
-	if s.Op == pg.SetOperation_SETOP_INTERSECT {
+	if s.Op == "intersect" {
 		inRight = intLiteral(1, at)
 	}
 	q.rel = where(&aggregate{q.rel, keys, []result{lowest, highest}, at},
 		compare(at, "=", columnRef(lowest.column, at), intLiteral(0, at)), compare(at, "=", columnRef(highest.column, at), inRight))
 	return q
+}
+
+// alignByName gives two queries the same columns. Those that one lacks are null there.
+func alignByName(at offset, left, right query) (_, _ query) {
+	var names []string
+	for _, o := range slices.Concat(left.outputs, right.outputs) {
+		if !slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, o.name) }) {
+			names = append(names, o.name)
+		}
+	}
+	return withColumns(at, left, names), withColumns(at, right, names)
+}
+
+func withColumns(at offset, q query, names []string) query {
+	own := map[string]*scalar{}
+	for i, value := range valuesOf(at, q) {
+		name := strings.ToLower(q.outputs[i].name)
+		if own[name] != nil {
+			fail(at, "rename one of them", "a part of UNION BY NAME has two columns named %q", name)
+		}
+		own[name] = value
+	}
+	targets := mapAll(names, func(name string) target {
+		return target{name, cmp.Or(own[strings.ToLower(name)], null(valueType{}, at))}
+	})
+	rel, columns := materialize(q.rel, valuesOfTargets(targets)...)
+	return resultOf(rel, targets, columns)
 }

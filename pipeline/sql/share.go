@@ -66,15 +66,18 @@ type withUse struct {
 
 // withTable binds a reference to a WITH query. That a query is shared becomes known only at its second reference, so
 // the statement must then be bound again.
-func (b *binder) withTable(w *withQuery) query {
-	use := b.withUses[w.CommonTableExpr]
+func (b *binder) withTable(at offset, w *withQuery) query {
+	if w.isSelf {
+		refuse(at, "write the iteration as a Go step", "a recursive query")
+	}
+	use := b.withUses[w.CommonTable]
 	if use == nil {
 		use = &withUse{}
-		b.withUses[w.CommonTableExpr] = use
+		b.withUses[w.CommonTable] = use
 	}
 	if use.result == nil {
-		q := renamed(w.Location, b.query(w.Ctequery.GetSelectStmt(), w.scope, w.earlier), w.Aliascolnames)
-		if use.count++; !b.repeated[w.CommonTableExpr] && use.count < 2 || len(freeColumns(q.rel)) > 0 || !worthSharing(q.rel) {
+		q := renamed(w.Pos(), b.query(w.Query, w.scope, w.earlier), w.Columns)
+		if use.count++; !b.repeated[w.CommonTable] && use.count < 2 || len(freeColumns(q.rel)) > 0 || !worthSharing(q.rel) {
 			return q
 		}
 		columns := setOf()
@@ -82,7 +85,7 @@ func (b *binder) withTable(w *withQuery) query {
 			columns.add(o.column)
 		}
 		use.query, use.result = q, &sharedResult{rel: q.rel, columns: columns.list}
-		b.repeated[w.CommonTableExpr] = true
+		b.repeated[w.CommonTable] = true
 	}
 	r, _ := use.result.reader()
 	q := query{rel: r, outputs: slices.Clone(use.query.outputs)}

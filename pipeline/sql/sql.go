@@ -1,11 +1,11 @@
 // Package sql translates a SQL query into built-in steps. It does no I/O, and has no executor of its own.
 //
-// The grammar is PostgreSQL's. Where PostgreSQL and DuckDB give different results, a query gets DuckDB's unless
+// Where PostgreSQL and DuckDB give different results, a query gets DuckDB's unless
 // docs/pipelines/sql.md says otherwise. Everything that is not supported is refused at its position.
 //
 // A query passes through four phases:
 //
-//   - Parsing (parse.go) checks the size of the text, and builds PostgreSQL's syntax tree.
+//   - Package syntax parses it.
 //   - Binding (select.go and the files that it calls) resolves names and types, and builds a tree of relations.
 //     It replaces subqueries with joins as it goes (subquery.go), so the tree has no correlation left.
 //   - Optimizing (pushdown.go) moves filters towards the tables, chooses the order of the joins from estimates
@@ -18,10 +18,11 @@ package sql
 
 import (
 	"fmt"
-
-	pg "github.com/sqlc-dev/oliphant"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // Catalog provides the tables and parameters that a query may use.
@@ -121,13 +122,17 @@ type Arg struct {
 }
 
 // Error is a mistake in a query, or a feature that is not supported.
-type Error struct {
-	Offset, Width int // in bytes
-	Message, Hint string
-	Unsupported   bool
-}
+type Error = syntax.Error
 
-func (e *Error) Error() string { return e.Message }
+// MaxBytes is the size of the longest query.
+const MaxBytes = syntax.MaxBytes
+
+const (
+	// maxParts limits the operators of one expression.
+	maxParts = 10_000
+	// maxRelations limits the tables and subqueries of a query, counting each use of a WITH query.
+	maxRelations = 2_000
+)
 
 // Translate returns the steps of a query. Each reads only tables and earlier steps. The last one produces the result
 // and is called name, and the others are called name.1, name.2 and so on.
@@ -155,10 +160,13 @@ func withBoundQuery(text string, catalog Catalog, use func(query)) (err error) {
 			panic(v)
 		}
 	}()
-	stmt, params, joins := parse(text)
-	repeated := map[*pg.CommonTableExpr]bool{}
+	stmt, err := syntax.Parse(text)
+	if err != nil {
+		panic(bailout{err})
+	}
+	repeated := map[*syntax.CommonTable]bool{}
 	bind := func() query {
-		b := &binder{catalog: catalog, text: text, params: params, joinWords: joins, withUses: map[*pg.CommonTableExpr]*withUse{}, repeated: repeated}
+		b := &binder{catalog: catalog, text: text, withUses: map[*syntax.CommonTable]*withUse{}, repeated: repeated}
 		return b.query(stmt, nil, nil)
 	}
 	q := bind()
@@ -172,15 +180,23 @@ func withBoundQuery(text string, catalog Catalog, use func(query)) (err error) {
 // bailout is the value of the panic that ends a translation at its first error. Only withBoundQuery recovers it.
 type bailout struct{ err error }
 
-// offset is a byte offset in the query. The syntax tree uses int32.
-type offset = int32
+// offset is a byte offset in the query.
+type offset = int
 
 func fail(at offset, hint, format string, args ...any) {
-	panic(bailout{&Error{Offset: int(max(at, 0)), Message: fmt.Sprintf(format, args...), Hint: hint}})
+	panic(bailout{&Error{Offset: at, Message: fmt.Sprintf(format, args...), Hint: hint}})
 }
 
 func refuse(at offset, hint, feature string, args ...any) {
-	panic(bailout{&Error{Offset: int(max(at, 0)), Message: fmt.Sprintf(feature, args...) + " is not supported", Hint: hint, Unsupported: true}})
+	panic(bailout{&Error{Offset: at, Message: fmt.Sprintf(feature, args...) + " is not supported", Hint: hint, Unsupported: true}})
 }
 
 const seeManual = "docs/pipelines/sql.md lists what a query can contain"
+
+// tokenWidth returns the length of the name or number at an offset, and 1 for anything else.
+func tokenWidth(text string, at int) int {
+	rest := text[min(at, len(text)):]
+	return max(len(rest)-len(strings.TrimLeftFunc(rest, func(r rune) bool {
+		return r == '_' || r == '.' || r >= utf8.RuneSelf || '0' <= r && r <= '9' || 'a' <= r|0x20 && r|0x20 <= 'z'
+	})), 1)
+}

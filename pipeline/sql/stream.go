@@ -7,10 +7,9 @@ import (
 	"strings"
 	"time"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // timeWindows is a call of tumble, hop or session, which adds the bounds of a window to each row. The engine assigns
@@ -37,24 +36,28 @@ func (*timeWindows) isRelation() {}
 var timeWindowKeys = map[string][]string{"tumble": {plan.Tumbling}, "hop": {"every", plan.Sliding}, "session": {plan.Session}}
 
 // timeWindows binds a call of a function in timeWindowKeys. It also returns the name of the table.
-func (b *binder) timeWindows(f *pg.FuncCall, with *withQuery) (query, string) {
+func (b *binder) timeWindows(f *syntax.Call, with *withQuery) (query, string) {
 	const hint = "write tumble(TABLE, TIME, LENGTH), hop(TABLE, TIME, EVERY, LENGTH) or session(TABLE, TIME, GAP), as in tumble(bids, at, INTERVAL '1 minute')"
-	keys := timeWindowKeys[builtinName(f.Funcname)]
+	keys := timeWindowKeys[f.Name]
 	args, early := cutEarly(f.Args)
-	if len(args) != 2+len(keys) || len(f.Args[0].GetColumnRef().GetFields()) != 1 || f.Args[1].GetColumnRef() == nil {
-		fail(f.Location, hint, "wrong arguments for %s", builtinName(f.Funcname))
+	if len(args) != 2+len(keys) {
+		fail(f.Pos(), hint, "wrong arguments for %s", f.Name)
 	}
-	table := names(f.Args[0].GetColumnRef().Fields)[0]
-	q := b.table(&pg.RangeVar{Relname: table, Location: positionOf(f.Args[0])}, with)
+	name, ok := simpleName(args[0])
+	if !ok {
+		fail(f.Pos(), hint, "wrong arguments for %s", f.Name)
+	}
+	table := name.Name
+	q := b.table(name.Pos(), table, with)
 	if len(freeColumns(q.rel)) > 0 {
-		refuse(f.Location, "move the condition out of the WITH query", "a window of time over a correlated query")
+		refuse(f.Pos(), "move the condition out of the WITH query", "a window of time over a correlated query")
 	}
-	e := &exprBinder{binder: b, scope: &scope{columns: named(f.Location, q, table, nil).columns}, with: with, clause: "FROM"}
+	e := &exprBinder{binder: b, scope: &scope{columns: named(f.Pos(), q, table, syntax.Alias{}).columns}, with: with, clause: "FROM"}
 	at := e.bind(f.Args[1])
 	if at.op != opColumn || at.typ.kind() != expr.Time {
 		fail(at.at, "compute a timestamp in a WITH query, and use that query as the table", "the time of a window must be a timestamp column, not %s", at.typ)
 	}
-	w := &timeWindows{in: q.rel, time: at.column, start: &column{hint: plan.WindowStart, typ: timeType}, end: &column{hint: plan.WindowEnd, typ: timeType}, at: f.Location}
+	w := &timeWindows{in: q.rel, time: at.column, start: &column{hint: plan.WindowStart, typ: timeType}, end: &column{hint: plan.WindowEnd, typ: timeType}, at: f.Pos()}
 	for i, key := range keys {
 		w.args = append(w.args, Arg{Key: key, Value: windowLength(args[2+i], key, hint)})
 		length, _ := intervalLiteral(args[2+i])
@@ -75,14 +78,19 @@ func (b *binder) timeWindows(f *pg.FuncCall, with *withQuery) (query, string) {
 }
 
 // cutEarly removes a last argument of the form early => true or early => false.
-func cutEarly(args []*pg.Node) (_ []*pg.Node, early bool) {
-	if last := len(args) - 1; last >= 0 {
-		named := args[last].GetNamedArgExpr()
-		if value := named.GetArg().GetAConst().GetBoolval(); value != nil && strings.EqualFold(named.Name, "early") {
-			return args[:last], value.Boolval
-		}
+func cutEarly(args []syntax.Expr) (_ []syntax.Expr, early bool) {
+	if len(args) == 0 {
+		return nil, false
 	}
-	return args, false
+	named, ok := args[len(args)-1].(*syntax.NamedArg)
+	if !ok || !strings.EqualFold(named.Name, "early") {
+		return args, false
+	}
+	value, ok := syntax.LiteralText(named.X, syntax.Bool)
+	if !ok {
+		return args, false
+	}
+	return args[:len(args)-1], value == "true"
 }
 
 // adds reports whether the windows add a column with the given name.
@@ -146,7 +154,7 @@ func (l *lowerer) windowAggregate(r *windowAggregate, need *columnSet) stream {
 	a.in = &lowered{in}
 	out := l.aggregate(&a, need)
 	step := l.nameStateful(&out, "window")
-	step.At, step.Window = int(w.at), append(slices.Clone(w.args), Arg{Key: "time", Value: in.names[w.time]})
+	step.At, step.Window = w.at, append(slices.Clone(w.args), Arg{Key: "time", Value: in.names[w.time]})
 	for _, c := range defines(w) {
 		out.fields, out.names[c] = append(out.fields, c.hint), c.hint
 	}

@@ -3,7 +3,7 @@ package sql
 import (
 	"slices"
 
-	pg "github.com/sqlc-dev/oliphant"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // A subquery is bound as a relation that may read columns of the enclosing query. As soon as the relation that
@@ -44,39 +44,59 @@ func hasSubquery(s *scalar) bool {
 	return s.contains(func(part *scalar) bool { return part.op == opSubquery })
 }
 
-func (e *exprBinder) subquery(n *pg.SubLink) *scalar {
-	at := n.Location
-	q := e.query(n.Subselect.GetSelectStmt(), e.scope, e.with)
-	sub := &subquery{rel: q.rel}
+func (e *exprBinder) subquery(n *syntax.Subquery) *scalar {
+	if n.Kind == syntax.Exists {
+		return e.newSubquery(n.Pos(), existsSubquery, n.Query)
+	}
+	s := e.newSubquery(n.Pos(), scalarSubquery, n.Query)
+	s.checkSubqueryWidth(1)
+	s.typ = s.subquery.values[0].typ
+	return s
+}
+
+func (e *exprBinder) quantifiedSubquery(n *syntax.Quantified, q *syntax.Query) *scalar {
+	comparison, ok := comparisons[n.Op]
+	if !ok {
+		refuse(n.Pos(), "use a comparison", "ANY or ALL with operator %s", n.Op)
+	}
+	s := e.newSubquery(n.Pos(), anySubquery, q)
+	s.args = e.row(n.X)
+	s.checkSubqueryWidth(len(s.args))
+	s.subquery.operator = n.Op
+	if n.All {
+		s.subquery.operator = comparison.negated
+	}
+	return negatedIf(n.All, s)
+}
+
+func (e *exprBinder) newSubquery(at offset, kind subqueryKind, n *syntax.Query) *scalar {
+	if kind == existsSubquery {
+		n = withSomeColumn(n)
+	}
+	q := e.query(n, e.scope, e.with)
+	sub := &subquery{kind: kind, rel: q.rel}
 	for _, o := range q.outputs {
 		sub.values = append(sub.values, columnRef(o.column, at))
 	}
-	s := &scalar{op: opSubquery, subquery: sub, typ: boolType, returnsNull: true, size: 1, at: at}
-	switch n.SubLinkType {
-	case pg.SubLinkType_EXISTS_SUBLINK:
-		sub.kind, s.returnsNull = existsSubquery, false
-		return s
-	case pg.SubLinkType_EXPR_SUBLINK:
-		s.typ = sub.values[0].typ
-	case pg.SubLinkType_ANY_SUBLINK, pg.SubLinkType_ALL_SUBLINK:
-		sub.kind, sub.operator, s.args = anySubquery, "=", e.row(n.Testexpr)
-		if len(n.OperName) > 0 {
-			sub.operator = builtinName(n.OperName)
-		}
-		if _, ok := comparisons[sub.operator]; !ok {
-			refuse(at, "use a comparison", "ANY or ALL with operator %s", sub.operator)
-		}
-	default:
-		refuse(at, seeManual, "this kind of subquery")
+	return &scalar{op: opSubquery, subquery: sub, typ: boolType, returnsNull: kind != existsSubquery, size: 1, at: at}
+}
+
+// withSomeColumn fills the empty select list of EXISTS (SELECT FROM t).
+func withSomeColumn(q *syntax.Query) *syntax.Query {
+	s, ok := q.Body.(*syntax.Select)
+	if !ok || len(s.Targets) > 0 {
+		return q
 	}
-	if want := max(len(s.args), 1); len(q.outputs) != want {
-		fail(at, "select one column for each value", "the subquery has %d columns, but needs %d", len(q.outputs), want)
+	s, q = new(*s), new(*q)
+	s.Targets = []*syntax.Target{{At: s.At, Value: numberAt(1, s.Pos())}}
+	q.Body = s
+	return q
+}
+
+func (s *scalar) checkSubqueryWidth(want int) {
+	if got := len(s.subquery.values); got != want {
+		fail(s.at, "select one column for each value", "the subquery has %d columns, but needs %d", got, want)
 	}
-	if n.SubLinkType == pg.SubLinkType_ALL_SUBLINK {
-		sub.operator = comparisons[sub.operator].negated
-		return not(s)
-	}
-	return s
 }
 
 // restrict filters rel by conditions that may contain subqueries.
@@ -105,7 +125,7 @@ func compute(rel relation, values ...*scalar) (relation, []*column) {
 	return materialize(rel, values...)
 }
 
-// outerJoin returns a left or full join whose conditions may contain subqueries. Each is joined to the side that it reads.
+// outerJoin returns a left, full, semi or anti join whose conditions may contain subqueries. Each is joined to the side that it reads.
 func outerJoin(at offset, kind joinKind, left, right relation, conditions []*scalar) relation {
 	l, r, leftColumns, rightColumns := &unnester{left, left}, &unnester{right, right}, setOf(outputs(left)), setOf(outputs(right))
 	conditions = rewriteAll(conditions, func(part *scalar) *scalar {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	pg "github.com/sqlc-dev/oliphant"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // explode has a row for each element of a list. The engine replaces the list with the element, so the list is a copy
@@ -91,51 +91,41 @@ func (x *expansion) apply(rel relation, above func(*scalar) *scalar) relation {
 }
 
 // unnestCall binds unnest in a select list.
-func (e *exprBinder) unnestCall(f *pg.FuncCall) *scalar {
+func (e *exprBinder) unnestCall(f *syntax.Call) *scalar {
 	if e.expansion == nil || len(f.Args) != 1 {
-		refuse(f.Location, "call unnest with one list in the select list, or use it in FROM", "this use of unnest")
+		refuse(f.Pos(), "call unnest with one list in the select list, or use it in FROM", "this use of unnest")
 	}
 	inner := *e
 	inner.expansion = nil
-	return columnRef(e.expansion.add(inner.bind(f.Args[0])), f.Location)
-}
-
-// unnestOf returns the call if an item of FROM is a call of unnest, and nil otherwise.
-func unnestOf(f *pg.RangeFunction) *pg.FuncCall {
-	if f == nil || f.IsRowsfrom || len(f.Coldeflist) > 0 {
-		return nil
-	}
-	if call := f.Functions[0].GetList().Items[0].GetFuncCall(); builtinName(call.GetFuncname()) == "unnest" && len(call.Args) > 0 {
-		return call
-	}
-	return nil
+	return columnRef(e.expansion.add(inner.bind(f.Args[0])), f.Pos())
 }
 
 // unnestTable binds unnest in FROM, as a lateral subquery.
-func (b *binder) unnestTable(f *pg.RangeFunction, outer *scope, with *withQuery) source {
+func (b *binder) unnestTable(f *syntax.TableFunction, outer *scope, with *withQuery) source {
 	var (
 		q query
 		x expansion
 	)
-	call, e := unnestOf(f), &exprBinder{binder: b, scope: &scope{outer: outer}, with: with, clause: "FROM"}
+	call, e := f.Call, &exprBinder{binder: b, scope: &scope{outer: outer}, with: with, clause: "FROM"}
 	for _, list := range e.bindAll(call.Args) {
 		q.outputs = append(q.outputs, output{name: "unnest", column: x.add(list)})
 	}
-	if f.Alias != nil && len(q.outputs) == 1 { // In PostgreSQL, the alias of a function also names its only column.
-		q.outputs[0].name = f.Alias.Aliasname
+	if f.As != "" && len(q.outputs) == 1 { // In PostgreSQL, the alias of a function also names its only column.
+		q.outputs[0].name = f.As
 	}
 	if f.Ordinality {
 		x.ordinal = &column{hint: "ordinality", typ: intType, nullable: true}
 		q.outputs = append(q.outputs, output{name: x.ordinal.hint, column: x.ordinal})
 	}
-	q.rel = x.apply(b.oneRow(call.Location), func(s *scalar) *scalar { return s })
-	return named(call.Location, q, "unnest", f.Alias)
+	q.rel = x.apply(b.oneRow(call.Pos()), func(s *scalar) *scalar { return s })
+	return named(call.Pos(), q, "unnest", f.Alias)
 }
 
 // joinInPlace returns the join of left with a call of unnest, without a join step. It returns nil if that is not possible.
-func joinInPlace(j *pg.JoinExpr, left, right relation, conditions []*scalar) relation {
-	outer := j.Jointype == pg.JoinType_JOIN_LEFT && j.Quals.GetAConst().GetBoolval().GetBoolval()
-	if unnestOf(j.Rarg.GetRangeFunction()) == nil || j.Jointype != pg.JoinType_JOIN_INNER && !outer {
+func joinInPlace(j *syntax.Join, left, right relation, conditions []*scalar) relation {
+	on, _ := syntax.LiteralText(j.On, syntax.Bool)
+	outer := j.Kind == syntax.Left && on == "true"
+	if !isUnnest(j.Right) || j.AsOf || j.Kind != syntax.Inner && !outer {
 		return nil
 	}
 	converted, _ := right.(*derive)
@@ -152,4 +142,9 @@ func joinInPlace(j *pg.JoinExpr, left, right relation, conditions []*scalar) rel
 		right = &derive{x, converted.columns, converted.values}
 	}
 	return restrict(right, conditions)
+}
+
+func isUnnest(item syntax.Table) bool {
+	f, ok := item.(*syntax.TableFunction)
+	return ok && f.Call.Name == "unnest" && len(f.Call.Args) > 0
 }

@@ -5,9 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	pg "github.com/sqlc-dev/oliphant"
-
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 var windowFunctions = []string{"row_number", "rank", "dense_rank", "percent_rank", "cume_dist", "ntile", "lag", "lead", "first_value", "last_value", "nth_value"}
@@ -70,56 +69,74 @@ func (w *windows) apply(rel relation, above func(*scalar) *scalar) relation {
 	return rel
 }
 
-// definition returns a window with the parts that it takes from a named window.
-func (e *exprBinder) definition(w *pg.WindowDef, name string, named []*pg.Node) *pg.WindowDef {
-	if name == "" {
-		return w
+func (e *exprBinder) windowCall(f *syntax.Call, name string) *scalar {
+	at := f.Pos()
+	if e.windows == nil {
+		fail(at, "compute it in a subquery, or use QUALIFY", "a window function is not allowed in %s", e.clause)
 	}
-	hasName := func(n *pg.Node) bool { return strings.EqualFold(n.GetWindowDef().Name, name) }
-	i := slices.IndexFunc(named, hasName)
-	if slices.ContainsFunc(named[i+1:], hasName) {
-		fail(w.Location, "rename one of them", "two windows are named %q", name)
-	}
-	if i < 0 {
-		fail(w.Location, "define it with WINDOW", "unknown window %q", name)
-	}
-	base := e.definition(named[i].GetWindowDef(), named[i].GetWindowDef().Refname, named[:i])
-	if w.Refname == "" {
-		return base
-	}
-	if len(w.PartitionClause) > 0 || len(w.OrderClause) > 0 && len(base.OrderClause) > 0 || base.FrameOptions&frameExplicit != 0 {
-		fail(w.Location, "write the whole window", "window %q cannot be extended in this way", name)
-	}
-	return &pg.WindowDef{
-		PartitionClause: base.PartitionClause, OrderClause: slices.Concat(base.OrderClause, w.OrderClause),
-		FrameOptions: w.FrameOptions, StartOffset: w.StartOffset, EndOffset: w.EndOffset, Location: w.Location,
-	}
-}
-
-func (e *exprBinder) windowCall(f *pg.FuncCall, name string) *scalar {
-	at, all := f.Location, e.windows
-	if all == nil {
-		fail(at, "compute it in a subquery", "a window function is not allowed in %s", e.clause)
-	}
-	inner := *e
-	inner.windows, inner.clause = nil, "another window function"
-	w := e.definition(f.Over, f.Over.Name+f.Over.Refname, e.stmt.GetWindowClause())
-	spec := windowSpec{keys: inner.bindAll(w.PartitionClause), orderings: inner.orderings(w.OrderClause), at: at}
+	inner := e.withoutWindows("another window function")
+	w := definition(f.Over, e.stmt.Windows)
+	spec := windowSpec{keys: inner.bindAll(w.PartitionBy), orderings: inner.orderings(w.OrderBy), at: at}
 	var c *callBuilder
 	switch isValue := name == "first_value" || name == "last_value"; {
 	case aggregateFunctions[name] != "":
 		c = inner.aggregateOf(f, name)
-	case !slices.Contains(windowFunctions, name) || f.AggDistinct || f.AggFilter != nil || f.AggStar || len(f.AggOrder) > 0 && !isValue:
+	case !slices.Contains(windowFunctions, name) || f.Distinct || f.Filter != nil || f.Star || len(f.OrderBy) > 0 && !isValue:
 		refuse(at, "use an aggregate function, or a plain call of "+strings.Join(windowFunctions, ", "), "this call of %s over a window", name)
 	case isValue:
 		c = inner.aggregateOf(f, strings.TrimSuffix(name, "_value"))
+	case f.IgnoreNulls:
+		return e.nearestValue(f, *w)
+	case name == "nth_value":
+		c = positional(at, name, inner.bindAll(f.Args))
 	default:
-		if c = positional(at, name, inner.bindAll(f.Args)); name != "nth_value" {
-			return all.add(spec, c.result(name))
-		}
+		return e.windows.add(spec, positional(at, name, inner.bindAll(f.Args)).result(name))
 	}
-	inner.addFrame(c, w, spec.orderings)
-	return c.finish(all.add(spec, c.result(name)))
+	inner.addFrame(c, w)
+	return c.finish(e.windows.add(spec, c.result(name)))
+}
+
+// definition returns a window with the parts that it takes from a named window.
+func definition(w *syntax.Window, named []*syntax.Window) *syntax.Window {
+	if w.Base == "" {
+		return w
+	}
+	hasName := func(other *syntax.Window) bool { return strings.EqualFold(other.Name, w.Base) }
+	i := slices.IndexFunc(named, hasName)
+	if i < 0 {
+		fail(w.Pos(), "define it with WINDOW", "unknown window %q", w.Base)
+	}
+	if slices.ContainsFunc(named[i+1:], hasName) {
+		fail(w.Pos(), "rename one of them", "two windows are named %q", w.Base)
+	}
+	base := definition(named[i], named[:i])
+	if w.PartitionBy == nil && w.OrderBy == nil && w.Frame == nil {
+		return base
+	}
+	if w.PartitionBy != nil || w.OrderBy != nil && base.OrderBy != nil || base.Frame != nil {
+		fail(w.Pos(), "write the whole window", "window %q cannot be extended in this way", w.Base)
+	}
+	return &syntax.Window{At: w.At, PartitionBy: base.PartitionBy, OrderBy: slices.Concat(base.OrderBy, w.OrderBy), Frame: w.Frame}
+}
+
+// nearestValue binds lag or lead with IGNORE NULLS, as the last value before the row or the first one after it.
+func (e *exprBinder) nearestValue(f *syntax.Call, w syntax.Window) *scalar {
+	isAdjacent := len(f.Args) == 1 || len(f.Args) > 1 && len(f.Args) <= 3 && smallInteger(f.Args[1]) == 1
+	if f.Name != "lag" && f.Name != "lead" || !isAdjacent {
+		refuse(f.Pos(), "use first_value, last_value, or lag or lead by one row", "IGNORE NULLS in this call of %s", f.Name)
+	}
+	one := numberAt(1, f.Pos())
+	name := "last_value"
+	w.Frame = &syntax.Frame{Unit: "rows", Start: syntax.Bound{Kind: syntax.UnboundedPreceding}, End: syntax.Bound{Kind: syntax.Preceding, Distance: one}}
+	if f.Name == "lead" {
+		name = "first_value"
+		w.Frame = &syntax.Frame{Unit: "rows", Start: syntax.Bound{Kind: syntax.Following, Distance: one}, End: syntax.Bound{Kind: syntax.UnboundedFollowing}}
+	}
+	value := e.windowCall(&syntax.Call{At: f.At, Name: name, Args: f.Args[:1], IgnoreNulls: true, Over: &w}, name)
+	if len(f.Args) < 3 {
+		return value
+	}
+	return coalesce(f.Pos(), value, e.bind(f.Args[2]))
 }
 
 // positional binds the window functions that are not aggregates.

@@ -1,0 +1,72 @@
+package sql
+
+import (
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/sql/syntax"
+)
+
+// describe binds DESCRIBE or SUMMARIZE, which have a row for each column of a query.
+func (b *binder) describe(d *syntax.Describe, outer *scope, with *withQuery) query {
+	at := d.Pos()
+	q := b.query(d.Query, outer, with)
+	if isUnbounded(q.rel) {
+		refuse(at, "remove follow= from the source", "describing an unbounded stream")
+	}
+	g := &grouping{}
+	rowCount := g.add(at, count())
+	var rows [][]target
+	for _, o := range q.outputs {
+		row := []target{{"column_name", textLiteral(o.name, at)}, {"column_type", textLiteral(o.column.typ.String(), at)}}
+		if d.Summary {
+			row = append(row, b.summarize(d.At, o.column, g, rowCount)...)
+		} else {
+			row = append(row, target{"null", textLiteral(map[bool]string{true: "YES", false: "NO"}[o.column.nullable], at)})
+		}
+		rows = append(rows, row)
+	}
+	if !d.Summary { // The query stays in the plan, because every source needs a reader.
+		q.rel = where(q.rel, boolLiteral(false, at))
+	}
+	numbers := b.series(at, int64(len(rows)))
+	var values []*scalar
+	for i := range rows[0] {
+		values = append(values, pick(columnRef(numbers.number, at), 0, mapAll(rows, func(row []target) *scalar { return row[i].value })))
+	}
+	rel := newJoin(at, innerJoin, numbers, &aggregate{in: q.rel, calls: g.calls, at: at})
+	rel, columns := extend(&order{in: rel, keys: []sortKey{{column: numbers.number}}, at: at}, values...)
+	return resultOf(rel, rows[0], columns)
+}
+
+// summarize returns the statistics of a column under DuckDB's names, and adds their aggregates to g.
+func (b *binder) summarize(place syntax.At, c *column, g *grouping, rows *scalar) []target {
+	at := place.Pos()
+	e := &exprBinder{binder: b, scope: &scope{columns: []namedColumn{{output: output{name: "x", column: c}}}}, grouping: g}
+	x := &syntax.Name{At: place, Path: []syntax.Ident{{Name: "x", Spelling: "x"}}}
+	statistic := func(applies bool, name string, args ...syntax.Expr) *scalar {
+		if !applies {
+			return null(textType, at)
+		}
+		return cast(at, e.bind(&syntax.Call{At: place, Name: name, Args: args}), textType)
+	}
+	quantile := func(fraction string) *scalar {
+		return statistic(c.typ.isNumber() || c.typ.kind() == expr.Time, "quantile_disc", x, &syntax.Literal{At: place, Kind: syntax.Number, Text: fraction})
+	}
+	isOrdered := c.typ.kind() != expr.JSON && (c.typ.native == "" || nativeAbilities[c.typ.native] == canSort)
+	distinct := count(asKey(columnRef(c, at)))
+	distinct.function = "count_distinct"
+	nulls := arithmetic(at, "-", rows, g.add(at, count(columnRef(c, at))))
+	percentage := arithmetic(at, "/", arithmetic(at, "*", nulls, intLiteral(100, at)), scalarCall(at, "nullif", []*scalar{rows, intLiteral(0, at)}))
+	return []target{
+		{"min", statistic(isOrdered, "min", x)},
+		{"max", statistic(isOrdered, "max", x)},
+		{"approx_unique", g.add(at, distinct)},
+		{"avg", statistic(c.typ.isNumber(), "avg", x)},
+		{"std", statistic(c.typ.isNumber(), "stddev", x)},
+		{"q25", quantile("0.25")},
+		{"q50", quantile("0.5")},
+		{"q75", quantile("0.75")},
+		{"count", rows},
+		{"null_percentage", cast(at, percentage, valueType{name: plan.Decimal(2)})},
+	}
+}

@@ -1,0 +1,114 @@
+package sql
+
+import (
+	"strconv"
+
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/sql/syntax"
+)
+
+// limited applies ORDER BY, LIMIT and OFFSET.
+func (e *exprBinder) limited(s *syntax.Query, rel relation, keys []sortKey) relation {
+	at := s.Pos()
+	if len(s.OrderBy) > 0 {
+		at = s.OrderBy[0].Value.Pos()
+	}
+	if s.WithTies && len(keys) == 0 {
+		fail(s.Limit.Pos(), "add ORDER BY", "WITH TIES needs an order")
+	}
+	if s.WithTies || isComputed(s.Limit) || isComputed(s.Offset) {
+		return e.limitedByFilter(at, s, rel, keys)
+	}
+	limit, skip := rowCount(s.Limit), max(rowCount(s.Offset), 0)
+	switch {
+	case limit == 0:
+		return where(rel, boolLiteral(false, at))
+	case limit > 0:
+		rel = &order{rel, keys, limit + skip, at}
+	case len(keys) > 0 && skip == 0:
+		rel = &order{rel, keys, 0, at}
+	}
+	if skip > 0 {
+		rel = firstRows(at, rel, nil, keys, skip, 0)
+	}
+	return rel
+}
+
+// limitedByFilter filters on the numbers of the rows, because a limit step needs its count at compile time.
+func (e *exprBinder) limitedByFilter(at offset, s *syntax.Query, rel relation, keys []sortKey) relation {
+	if isUnbounded(rel) {
+		refuse(at, "write the number", "WITH TIES, an expression or a parameter in LIMIT or OFFSET on an unbounded stream")
+	}
+	rel, number := numberRows(at, rel, nil, keys)
+	place := number
+	if s.WithTies {
+		place = addResult(at, &rel.(*window).calls, result{column: &column{hint: "rank", typ: intType}, function: "rank"})
+	}
+	var conditions []*scalar
+	if skip := e.rowCountValue(s.Offset, 0); skip != nil {
+		conditions = append(conditions, compare(at, ">", number, skip))
+		place = infallible(call(at, "OFFSET", "({0} - {1})", place, skip)) // The sum of the counts could overflow.
+	}
+	if limit := e.rowCountValue(s.Limit, maxRows); limit != nil {
+		conditions = append(conditions, compare(at, "<=", place, limit))
+		if s.WithTies { // Without a last row, nothing ties with it.
+			conditions = append(conditions, compare(at, ">", limit, intLiteral(0, at)))
+		}
+	}
+	return restrict(rel, conditions)
+}
+
+func isComputed(n syntax.Expr) bool {
+	_, isLiteral := n.(*syntax.Literal)
+	return n != nil && !isLiteral
+}
+
+// rowCountValue returns the value after LIMIT or OFFSET, or nil if there is none.
+func (e *exprBinder) rowCountValue(n syntax.Expr, ifNull int64) *scalar {
+	if !isComputed(n) {
+		if count := rowCount(n); count >= 0 {
+			return intLiteral(count, n.Pos())
+		}
+		return nil
+	}
+	outside := &exprBinder{binder: e.binder, scope: &scope{outer: e.scope.outer}, with: e.with, clause: "LIMIT"}
+	count := outside.bind(n)
+	if count.typ.kind() != expr.Int {
+		fail(count.at, "cast it, or use a parameter of type int", "a row count must be a whole number, not %s", count.typ)
+	}
+	if count.nullable() {
+		count = coalesce(count.at, count, intLiteral(ifNull, count.at))
+	}
+	return call(count.at, "a row count", `((({0} >= 0) or fail("LIMIT and OFFSET must not be negative")) ? {0} : 0)`, count)
+}
+
+// maxRows keeps the sum of a limit and an offset from overflowing.
+const maxRows = 1 << 60
+
+// rowCount returns the literal after LIMIT or OFFSET, or -1 if there is none.
+func rowCount(n syntax.Expr) int64 {
+	l, ok := n.(*syntax.Literal)
+	if !ok || l.Kind == syntax.Null {
+		return -1
+	}
+	count, err := strconv.ParseInt(literalOf(l).literal, 10, 64)
+	if err != nil || count < 0 {
+		refuse(n.Pos(), "write a whole number from 0", "this row count")
+	}
+	return min(count, maxRows)
+}
+
+// firstRows numbers the rows of each key in some order. It keeps those after skip, up to last unless that is 0.
+func firstRows(at offset, rel relation, keys []*column, by []sortKey, skip, last int64) relation {
+	rel, number := numberRows(at, rel, keys, by)
+	conditions := []*scalar{compare(at, ">", number, intLiteral(skip, at))}
+	if last > 0 {
+		conditions = append(conditions, compare(at, "<=", number, intLiteral(last, at)))
+	}
+	return where(rel, conditions...)
+}
+
+func numberRows(at offset, rel relation, keys []*column, by []sortKey) (relation, *scalar) {
+	number := &column{hint: "row_number", typ: intType}
+	return &window{in: rel, keys: keys, order: by, calls: []result{{column: number, function: "row_number"}}, at: at}, columnRef(number, at)
+}

@@ -1,0 +1,154 @@
+package sql
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/runink/runink/pipeline/sql/syntax"
+)
+
+// target is an item of the select list.
+type target struct {
+	name  string
+	value *scalar
+}
+
+func (e *exprBinder) targets(list []*syntax.Target) (targets []target) {
+	for _, t := range list {
+		if star, ok := t.Value.(*syntax.Star); ok {
+			targets = append(targets, e.star(star)...)
+			continue
+		}
+		value := e.bind(t.Value)
+		name := cmp.Or(t.Alias, e.defaultName(t.Value), "column_"+strconv.Itoa(len(targets)+1))
+		targets = append(targets, target{name, value})
+	}
+	return targets
+}
+
+// star expands * with its clauses.
+func (e *exprBinder) star(n *syntax.Star) []target {
+	all := e.starColumns(n)
+	targets := slices.Clone(all)
+	for _, r := range n.Replace {
+		ref := &syntax.Name{At: r.At, Path: []syntax.Ident{{Name: r.Alias, Spelling: r.Alias}}}
+		for _, i := range e.placesOf(ref, all) {
+			targets[i].value = e.bind(r.Value)
+		}
+	}
+	for _, r := range n.Rename {
+		for _, i := range e.placesOf(r.Value.(*syntax.Name), all) {
+			targets[i].name = r.Alias
+		}
+	}
+	for _, ref := range n.Exclude {
+		for _, i := range e.placesOf(ref, all) {
+			targets[i].value = nil
+		}
+	}
+	return slices.DeleteFunc(targets, func(t target) bool { return t.value == nil })
+}
+
+// placesOf returns the indexes of the columns of * that a name refers to.
+func (e *exprBinder) placesOf(ref *syntax.Name, all []target) (places []int) {
+	name := ref.Path[len(ref.Path)-1].Spelling
+	nameOf := func(t target) string { return t.name }
+	found := matching(all, name, nameOf)
+	for i, t := range all {
+		if slices.Contains(found, t) && (len(ref.Path) == 1 || t.value.equal(e.column(ref))) {
+			places = append(places, i)
+		}
+	}
+	if places == nil {
+		fail(ref.Pos(), suggest(name, "columns", mapAll(all, nameOf)), "* has no column %q", name)
+	}
+	return places
+}
+
+func (e *exprBinder) starColumns(n *syntax.Star) (targets []target) {
+	at := n.Pos()
+	table, isName := simpleName(n.Of)
+	if n.Of != nil && !isName {
+		return e.members(n.Of)
+	}
+	columns := e.scope.visible(table.Name)
+	switch {
+	case len(columns) > 0:
+	case n.Of == nil:
+		fail(at, "add FROM", "SELECT * has no table")
+	case e.scope.find(at, "", table.Spelling) == nil:
+		(&scope{columns: e.scope.columns}).unknownColumn(at, table.Name, "*")
+	default:
+		return e.members(n.Of)
+	}
+	for _, c := range columns {
+		if !c.hidden {
+			targets = append(targets, target{c.name, columnRef(c.column, at)})
+		}
+	}
+	return targets
+}
+
+// members expands .* for a struct.
+func (e *exprBinder) members(of syntax.Expr) (targets []target) {
+	whole := e.bind(of)
+	for _, name := range memberNames(whole.typ) {
+		targets = append(targets, target{name, member(of.Pos(), whole, name)})
+	}
+	if targets == nil {
+		fail(of.Pos(), "put a table or a struct before .*", "a value of type %s has no known members", whole.typ)
+	}
+	// A query that groups by the members has listed those that it wants.
+	isPath := func(n syntax.Expr) bool {
+		ref, ok := n.(*syntax.Name)
+		return ok && len(ref.Path) > 1
+	}
+	if whole.typ.sampled && !slices.ContainsFunc(e.stmt.GroupBy, isPath) {
+		targets[0].value = rejectOtherMembers(whole, targets[0].value)
+	}
+	return targets
+}
+
+// unnamedCalls lists the functions that do not give their name to a column.
+var unnamedCalls = []string{"coalesce", "greatest", "grouping", "least", "nullif"}
+
+// defaultName returns the name of a result without an alias, or "".
+func (e *exprBinder) defaultName(node syntax.Expr) string {
+	switch n := node.(type) {
+	case *syntax.Name:
+		table, path := e.scope.cutTable(n)
+		if c := e.scope.find(n.Pos(), table, path[0].Spelling); c != nil && len(path) == 1 {
+			return c.name // in its original case
+		}
+		return path[len(path)-1].Name
+	case *syntax.Call:
+		if !slices.Contains(unnamedCalls, n.Name) {
+			return n.Name
+		}
+	case *syntax.Member:
+		return n.Name.Name
+	case *syntax.Index, *syntax.Slice:
+		return e.defaultName(outermostValue(n))
+	case *syntax.Cast:
+		return e.defaultName(n.X)
+	}
+	return ""
+}
+
+// outermostValue returns the value from which a chain of subscripts and members selects.
+func outermostValue(node syntax.Expr) syntax.Expr {
+	switch n := node.(type) {
+	case *syntax.Member:
+		return outermostValue(n.X)
+	case *syntax.Index:
+		return outermostValue(n.X)
+	case *syntax.Slice:
+		return outermostValue(n.X)
+	}
+	return node
+}
+
+func valuesOfTargets(targets []target) []*scalar {
+	return mapAll(targets, func(t target) *scalar { return t.value })
+}
