@@ -21,7 +21,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -49,8 +48,6 @@ type Options struct {
 	Output string // path of the program; an existing file is replaced
 	OS     string // a GOOS value; empty means linux
 	Arch   string // a GOARCH value; empty means this machine's
-	// Layout, if not 0, is the seed with which the linker randomizes the function order. Benchmarks use it.
-	Layout int
 }
 
 // Program compiles the program for a native plan.
@@ -99,9 +96,6 @@ func Program(ctx context.Context, o Options) error {
 		return errs.Wrap(op, err)
 	}
 	link := "-ldflags=-s -w -buildid="
-	if o.Layout != 0 {
-		link += " -randlayout=" + strconv.Itoa(o.Layout)
-	}
 	cmd := exec.CommandContext(ctx, "go", slices.Concat([]string{"build"}, gomod.CompileFlags(), []string{
 		"-overlay", overlay, "-modfile", modfile, "-mod=mod", "-buildvcs=false", link, "-o", out, "./" + mainDir,
 	})...)
