@@ -1,0 +1,175 @@
+package types
+
+import (
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// date reads a year, a month and a day.
+func (c *cursor) date() (time.Time, bool) {
+	start := c.rest
+	year := c.number(6)
+	const minYearDigits = 3 // In 1/2/24, the order of the fields is a guess.
+	if len(start)-len(c.rest) < minYearDigits || c.rest == "" || !strings.Contains("-/ ", c.rest[:1]) {
+		return time.Time{}, false
+	}
+	separator := c.rest[:1]
+	c.accept(separator)
+	month := time.Month(c.number(2))
+	if !c.accept(separator) {
+		return time.Time{}, false
+	}
+	day := c.number(2)
+	if c.accept(" (BC)") {
+		year = 1 - year
+	}
+	t := time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
+	return t, t.Month() == month && t.Day() == day
+}
+
+// timeOfDay reads hours, minutes and optional seconds.
+func (c *cursor) timeOfDay() (time.Duration, bool) {
+	hours := c.number(2)
+	d, ok := c.afterHours()
+	d += time.Duration(hours) * time.Hour
+	return d, ok && hours >= 0 && d <= 24*time.Hour
+}
+
+func (c *cursor) afterHours() (time.Duration, bool) {
+	if !c.accept(":") {
+		return 0, false
+	}
+	minutes := c.number(2)
+	d := time.Duration(minutes) * time.Minute
+	seconds := 0
+	if c.accept(":") {
+		seconds = c.number(2)
+		d += time.Duration(seconds)*time.Second + time.Duration(c.billionths())
+	}
+	return d, min(minutes, seconds) >= 0 && max(minutes, seconds) < 60
+}
+
+// offset reads the rest of the text as an optional distance from UTC.
+func (c *cursor) offset() (time.Duration, bool) {
+	c.skipSpace()
+	if slices.Contains([]string{"", "Z", "UTC", "GMT"}, strings.ToUpper(c.rest)) {
+		return 0, true
+	}
+	if c.rest[0] != '+' && c.rest[0] != '-' {
+		return 0, false
+	}
+	sign := time.Duration(c.sign())
+	var d time.Duration
+	for _, unit := range []time.Duration{time.Hour, time.Minute, time.Second} {
+		n := c.number(2)
+		if n < 0 || n >= 60 {
+			break
+		}
+		d += time.Duration(n) * unit
+		if c.rest == "" {
+			return sign * d, true
+		}
+		c.accept(":")
+	}
+	return 0, false
+}
+
+// writtenTime is a timestamp as its text gives it.
+type writtenTime struct {
+	date          time.Time
+	clock, offset time.Duration
+	hasDate       bool
+	hasClock      bool
+}
+
+func splitTime(text string) (w writtenTime, ok bool) {
+	c := &cursor{text}
+	w.date, w.hasDate = c.date()
+	switch {
+	case !w.hasDate:
+		c.rest = text
+	case c.rest == "":
+		return w, true
+	case !c.accept("T") && !c.accept(" "):
+		return w, false
+	}
+	c.skipSpace()
+	w.clock, w.hasClock = c.timeOfDay()
+	w.offset, ok = c.offset()
+	return w, ok && w.hasClock
+}
+
+// parseTime parses a date, a time or a timestamp. Only a type with a zone takes notice of an offset.
+func (t Type) parseTime(text string) (Value, bool) {
+	w, ok := splitTime(text)
+	if !ok {
+		return nil, false
+	}
+	switch {
+	case t == Time:
+		return w.clock, w.hasClock
+	case t == Date:
+		w.clock = 0
+	case t.Zoned:
+		w.clock -= w.offset
+	}
+	v, err := CheckTime(w.date.Add(w.clock))
+	return v, w.hasDate && err == nil
+}
+
+// parseSpan parses "1 year 2 days 03:00 ago" or P1Y2DT3H.
+func parseSpan(text string) (Span, bool) {
+	text, isPast := strings.CutSuffix(strings.ToLower(text), " ago")
+	c := &cursor{strings.TrimPrefix(text, "@")}
+	sign := int64(1)
+	if isPast {
+		sign = -1
+	}
+	inISODate := c.accept("p")
+	var sum Span
+	for {
+		c.skipSpace()
+		inISODate = inISODate && !c.accept("t")
+		termSign := c.sign()
+		term, ok := c.spanTerm(inISODate)
+		next, err := sum.Add(sign*termSign, term)
+		if !ok || err != nil {
+			return Span{}, false
+		}
+		if c.rest == "" {
+			return next, true
+		}
+		sum = next
+	}
+}
+
+// spanTerm reads a number and its unit, or hours, minutes and seconds.
+func (c *cursor) spanTerm(inISODate bool) (Span, bool) {
+	whole, err := strconv.ParseInt(c.takeWhile(isDigit), 10, 64)
+	if err != nil {
+		return Span{}, false
+	}
+	if strings.HasPrefix(c.rest, ":") {
+		rest, ok := c.afterHours()
+		s, err := Span{Micros: rest.Round(time.Microsecond).Microseconds()}.Add(whole, Span{Micros: Hour})
+		return s, ok && err == nil
+	}
+	count := big.NewRat(c.billionths(), 1e9)
+	c.skipSpace()
+	name := c.takeWhile(func(b byte) bool { return isLetter(b) && !(inISODate && b == 't') })
+	switch {
+	case inISODate && name == "m":
+		name = "month"
+	case name == "" && c.rest == "":
+		name = "second"
+	}
+	unit, ok := UnitNamed(name)
+	s, err := unit.Length.Scale(count.Add(count, big.NewRat(whole, 1)))
+	if unit.Length.Months >= 12 { // Both databases keep only whole months of a year.
+		s = Span{Months: s.Months}
+	}
+	return s, ok && err == nil
+}

@@ -1,0 +1,177 @@
+package types
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"math/big"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Span is the value of an interval. Its fields are independent, because months and days vary in length. For order and
+// equality, a month has 30 days and a day has 24 hours.
+type Span struct {
+	Months, Days int32
+	Micros       int64
+}
+
+// Lengths in microseconds.
+const (
+	Second = 1_000_000
+	Minute = 60 * Second
+	Hour   = 60 * Minute
+	Day    = 24 * Hour
+)
+
+// DaysPerMonth applies where a span has no start.
+const DaysPerMonth = 30
+
+// ErrRange is the error for a result that its type cannot hold.
+var ErrRange = errors.New("out of range")
+
+var errSpanRange = fmt.Errorf("the interval is %w", ErrRange)
+
+// NewSpan checks the range of the fields.
+func NewSpan(months, days, micros int64) (Span, error) {
+	s := Span{int32(months), int32(days), micros}
+	if int64(s.Months) != months || int64(s.Days) != days {
+		return Span{}, errSpanRange
+	}
+	return s, nil
+}
+
+// Elapsed returns a length of time as days and a rest.
+func Elapsed(micros int64) Span { return Span{Days: int32(micros / Day), Micros: micros % Day} }
+
+// length returns whole days, and a rest that is not negative.
+func (s Span) length() (days, micros int64) {
+	days = int64(s.Months)*DaysPerMonth + int64(s.Days) + s.Micros/Day
+	micros = s.Micros % Day
+	if micros < 0 {
+		return days - 1, micros + Day
+	}
+	return days, micros
+}
+
+// Add returns s + n × other.
+func (s Span) Add(n int64, other Span) (Span, error) {
+	sum := func(a, b int64) *big.Int {
+		z := big.NewInt(n)
+		return z.Add(z.Mul(z, big.NewInt(b)), big.NewInt(a))
+	}
+	months := sum(int64(s.Months), int64(other.Months))
+	days := sum(int64(s.Days), int64(other.Days))
+	micros := sum(s.Micros, other.Micros)
+	if !months.IsInt64() || !days.IsInt64() || !micros.IsInt64() {
+		return Span{}, errSpanRange
+	}
+	return NewSpan(months.Int64(), days.Int64(), micros.Int64())
+}
+
+// Scale multiplies a span. A fraction of a month becomes days, and a fraction of a day becomes microseconds.
+func (s Span) Scale(factor *big.Rat) (Span, error) {
+	var fields [3]int64
+	carry := new(big.Int)
+	for i, field := range []int64{int64(s.Months), int64(s.Days), s.Micros} {
+		n := big.NewInt(field)
+		n.Add(n.Mul(n, factor.Num()), carry)
+		if i == len(fields)-1 {
+			n = divideRounded(n, factor.Denom())
+		} else {
+			n.QuoRem(n, factor.Denom(), carry)
+			carry.Mul(carry, big.NewInt([]int64{DaysPerMonth, Day}[i]))
+		}
+		if !n.IsInt64() {
+			return Span{}, errSpanRange
+		}
+		fields[i] = n.Int64()
+	}
+	return NewSpan(fields[0], fields[1], fields[2])
+}
+
+// AddTo adds the months, then the days, then the rest. A day that the month lacks becomes its last day.
+func (s Span) AddTo(t time.Time) (time.Time, error) {
+	first := t.AddDate(0, int(s.Months), 1-t.Day())
+	day := min(t.Day(), DaysIn(first))
+	t = first.AddDate(0, 0, day-1+int(s.Days)+int(s.Micros/Day))
+	return CheckTime(t.Add(time.Duration(s.Micros%Day) * time.Microsecond))
+}
+
+// DaysIn returns the length of the month of t.
+func DaysIn(t time.Time) int { return time.Date(t.Year(), t.Month()+1, 0, 0, 0, 0, 0, time.UTC).Day() }
+
+// CheckTime returns t in UTC if its microseconds since 1970 fit in 64 bits.
+func CheckTime(t time.Time) (time.Time, error) {
+	if seconds := t.Unix(); max(seconds, -seconds) >= math.MaxInt64/Second {
+		return time.Time{}, fmt.Errorf("the timestamp is %w", ErrRange)
+	}
+	return t.UTC(), nil
+}
+
+// String returns a text such as "1 year 2 days 03:00:00".
+func (s Span) String() string {
+	var parts []string
+	for i, n := range []int32{s.Months / 12, s.Months % 12, s.Days} {
+		unit := []string{"year", "month", "day"}[i]
+		switch n {
+		case 0:
+		case 1, -1:
+			parts = append(parts, fmt.Sprintf("%d %s", n, unit))
+		default:
+			parts = append(parts, fmt.Sprintf("%d %ss", n, unit))
+		}
+	}
+	if s.Micros != 0 || parts == nil {
+		parts = append(parts, formatClock(s.Micros/Second, s.Micros%Second*1000))
+	}
+	return strings.Join(parts, " ")
+}
+
+// ISO returns a text such as P14M2DT3.5S.
+func (s Span) ISO() string {
+	return fmt.Sprintf("P%dM%dDT%sS", s.Months, s.Days, trimFraction(formatDecimal(big.NewInt(s.Micros), 6)))
+}
+
+// Unit is a unit of time.
+type Unit struct {
+	Name, Plural string
+	Length       Span
+	short        string
+}
+
+var units = []Unit{
+	{"millennium", "millennia", Span{Months: 12_000}, "mil mils millenniums"},
+	{"century", "centuries", Span{Months: 1_200}, "c cent"},
+	{"decade", "decades", Span{Months: 120}, "dec decs"},
+	{"year", "years", Span{Months: 12}, "y yr yrs"},
+	{"quarter", "quarters", Span{Months: 3}, ""},
+	{"month", "months", Span{Months: 1}, "mon mons"},
+	{"week", "weeks", Span{Days: 7}, "w"},
+	{"day", "days", Span{Days: 1}, "d"},
+	{"hour", "hours", Span{Micros: Hour}, "h hr hrs"},
+	{"minute", "minutes", Span{Micros: Minute}, "m min mins"},
+	{"second", "seconds", Span{Micros: Second}, "s sec secs"},
+	{"millisecond", "milliseconds", Span{Micros: 1_000}, "ms msec msecs"},
+	{"microsecond", "microseconds", Span{Micros: 1}, "us usec usecs"},
+}
+
+// Units returns the units of time, longest first.
+func Units() []Unit { return slices.Clone(units) }
+
+// UnitNamed finds a unit by any of its names.
+func UnitNamed(name string) (Unit, bool) {
+	name = strings.ToLower(name)
+	for _, u := range units {
+		if name == u.Name || name == u.Plural {
+			return u, true
+		}
+		for short := range strings.FieldsSeq(u.short) {
+			if name == short {
+				return u, true
+			}
+		}
+	}
+	return Unit{}, false
+}
