@@ -61,6 +61,8 @@ func (s *scenario) minimumVersion(p *plan.Plan) int {
 	switch {
 	case slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.Mask && !p.WritesPII(&b) }):
 		return 5 // Earlier releases lack the catalog's marks, and would write the values unmasked.
+	case s.NeedsV5:
+		return 5
 	case s.NeedsV4:
 		return 4
 	case s.NeedsV3:

@@ -43,7 +43,9 @@ func (s *scenario) checkExpr(v lang.Value, in *graph.Schema, stream, want string
 	s.linter.WarnOfDateAsTime(v, n, in)
 	e := &operator.Expr{Text: text, Reads: n.Fields(), Copies: n.Op == expr.OpField && n.Nullable, KeepsExact: n.KeepExact()}
 	e.Field = plan.Field{Type: n.PlanType(), Layout: n.Layout(), Stored: graph.StoredOf(n, in), Nullable: want == "" && n.ReturnsNull(), NullElements: n.HasNullElements()}
-	if n.HasDecimalProduct() {
+	if n.Field != nil {
+		e.Field.Type = n.Field.Type
+	} else if n.HasDecimalProduct() {
 		e.Field.Type = s.widenedType(e.Field.Type)
 	}
 	if want != "" && e.Field.Type != want {
@@ -78,6 +80,7 @@ func (s *scenario) parseExpr(v lang.Value, offset int, src string, in *graph.Sch
 	s.linter.CheckExpr(e, src)
 	s.dependsOnScale = s.dependsOnScale || numeric.DependsOnScale(n)
 	s.NeedsV3, s.NeedsV4 = s.NeedsV3 || n.NeedsVersion3(), s.NeedsV4 || n.NeedsVersion4()
+	s.NeedsV5 = s.NeedsV5 || n.NeedsVersion5()
 	return n
 }
 

@@ -136,6 +136,8 @@ type Node struct {
 	Stored    string   // for a call of a SQL function: the plan.Field.Stored of its result
 	Zoned     *bool    // for a timestamp from SQL: whether it has a time zone
 
+	Resolved *Resolved   // for a TypedCall
+	Field    *plan.Field // for a TypedCall or Declare: the column that holds the value
 	// Path holds the keys of a member access such as order.items[0].name, which is represented as a call to get.
 	Path []string
 

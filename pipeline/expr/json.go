@@ -38,6 +38,8 @@ func (n *Node) PlanType() string {
 // day.
 func (n *Node) Layout() string {
 	switch {
+	case n.Field != nil:
+		return n.Field.Layout
 	case n.Kind == Time && n.Name == "date" && n.Op != OpField, n.isDate:
 		return time.DateOnly
 	case n.Op == OpIf || n.Op == OpElse:

@@ -32,14 +32,18 @@ func (n *Node) IsSQLCall() bool { return n.Op == OpCall && n.Form == nil }
 
 // HasNullElements reports whether n is a nested value from SQL, whose elements may be null.
 func (n *Node) HasNullElements() bool {
-	return n.Kind == JSON && (n.IsSQLCall() || slices.ContainsFunc(n.Args, (*Node).HasNullElements))
+	return n.Kind == JSON && (n.IsSQLCall() || n.Field != nil || slices.ContainsFunc(n.Args, (*Node).HasNullElements))
 }
 
 func (p *builder) sqlCall(name string, args []*Node) (*Node, error) {
 	switch p.version4 = true; {
+	case name == TypedCall:
+		return typedCall(args)
+	case name == Declare && len(args) == 2:
+		return declare(args[0], args[1].Text)
 	case name == SQLTry && len(args) == 1:
 		x := args[0]
-		return &Node{Op: OpCall, Name: name, Kind: x.Kind, Type: x.PlanType(), Scale: x.Scale, Nullable: true, Args: []*Node{PropagateNulls(x)}, isDate: x.Layout() != ""}, nil
+		return &Node{Op: OpCall, Name: name, Kind: x.Kind, Type: x.PlanType(), Scale: x.Scale, Nullable: true, Args: []*Node{PropagateNulls(x)}, isDate: x.Layout() != "", Field: x.Field}, nil
 	case name == sqlOrdered && len(args) == 1:
 		args[0].OrdersNaN = true
 		return args[0], nil

@@ -26,13 +26,15 @@ type Version struct {
 	AllowsMisspeltMembers bool
 	// AllowsNarrowerCopies lets a copy of a table round the values of a column that has always been narrower than its source.
 	AllowsNarrowerCopies bool
+	// KeepsDeclaredTypes gives a source's UUIDs, intervals and times of day their own types, instead of text and durations.
+	KeepsDeclaredTypes bool
 }
 
 // Versions returns all versions, oldest first.
 func Versions() []Version {
 	return []Version{
 		{Name: "0.4", Nulls: "reject", GuessesSectionNumbers: true, ReadsLiterally: true, AllowsChangesAsRows: true, AllowsMisspeltMembers: true, AllowsNarrowerCopies: true},
-		{Name: "0.5", Nulls: "sql"},
+		{Name: "0.5", Nulls: "sql", KeepsDeclaredTypes: true},
 	}
 }
 

@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -33,11 +35,15 @@ type callBuilder struct {
 	args     []*scalar
 	typ      valueType
 	nullable bool
-	unit     *scalar // if set, the engine's result counts this last digit of a decimal
+	encoded  types.Type // if set, the engine collects the texts of elements of this type
+	unit     *scalar    // if set, the engine's result counts this last digit of a decimal
 }
 
 // finish returns the value of the call, given the engine's result.
 func (c *callBuilder) finish(s *scalar) *scalar {
+	if c.encoded != types.Null {
+		return typedAs(s.at, registry.Decode, types.List(c.encoded), s)
+	}
 	if c.unit == nil {
 		return s
 	}
@@ -87,6 +93,9 @@ func (c *callBuilder) result(name string) result {
 // comparableValues refuses values that the engine cannot sort or group.
 func comparableValues(values ...*scalar) {
 	for _, v := range values {
+		if v.typ.needsKey() {
+			refuse(v.at, "group or number the values in a subquery", "this aggregate of %s", v.typ)
+		}
 		groupable(v.at, []*column{{hint: "argument", typ: v.typ}})
 	}
 }
@@ -133,6 +142,9 @@ func (e *exprBinder) aggregateOf(f *syntax.Call, name string) *callBuilder {
 		a.values = e.bindAll(f.Args)
 		a.checkClauses(f)
 		a.checkTypes()
+	}
+	if name == "count" && f.Distinct {
+		a.values = mapAll(a.values, keyOf)
 	}
 	a.addValues(a.values...)
 	if f.Distinct {
@@ -205,12 +217,13 @@ func (a *aggregateBinder) checkTypes() {
 	if scale, ok := plan.Scale(a.values[0].typ.name); ok && scale <= maxScale && (a.name == "median" && scale > 0 || a.name == "quantile_cont") {
 		a.interpolateUnits(scale)
 	}
-	if a.values[0].typ.categories != "" && (a.function == "min" || a.function == "max") {
+	if t := a.values[0].typ; (t.categories != "" || t.needsKey()) && (a.function == "min" || a.function == "max") {
 		a.function, a.values = a.function+"_by", append(a.values, a.values[0])
 	}
 	switch a.typ = a.values[0].typ.orInt(); a.function {
 	case "first", "last":
 	case "mode": // The order only breaks ties.
+		comparableValues(a.values[0])
 		sortable(ranked(a.values[0]))
 	case "min", "max", "percentile_disc":
 		sortable(a.values[0])
@@ -224,10 +237,12 @@ func (a *aggregateBinder) checkTypes() {
 		a.values[0], a.typ = cast(a.at, a.values[0], textType), textType
 	case "list":
 		element := map[expr.Kind]valueType{expr.Bool: boolType, expr.Int: intType, expr.Float: floatType, expr.String: textType}[a.typ.kind()]
-		if element.name == "" || a.typ == binaryType {
-			refuse(a.at, "cast the values to TEXT or DOUBLE PRECISION", "a list of %s values", a.typ)
+		if element.name == "" || a.typ == binaryType || a.typ.needsRegistry() {
+			a.encoded = a.values[0].logicalType()
+			a.values[0] = typed(a.at, registry.Encode, a.values[0])
+			element = textType
 		}
-		a.typ = valueType{name: "[]" + element.name}
+		a.typ = valueType{name: "[]" + element.name, hidesNative: !a.typ.sortsAsText()}
 	case "sum":
 		a.setSumType()
 	default:
@@ -248,6 +263,9 @@ func (a *aggregateBinder) interpolateUnits(scale int) {
 }
 
 func (a *aggregateBinder) setSumType() {
+	if a.typ.needsRegistry() {
+		mismatch(a.at, "function "+a.name, a.values...)
+	}
 	switch a.typ.kind() {
 	case expr.Bool:
 		a.values[0], a.typ = cast(a.at, a.values[0], intType), intType
@@ -281,9 +299,14 @@ func (a *aggregateBinder) setFraction() {
 }
 
 func (a *aggregateBinder) addDistinct() {
+	if slices.Contains([]string{"min", "max", "first", "min_by", "max_by"}, a.function) {
+		return
+	}
+	if a.encoded.Contains(types.IntervalKind, types.FloatKind, types.JSONKind) { // Equal values can have different texts.
+		refuse(a.at, "use list_distinct", "a list of distinct %s values", a.encoded)
+	}
 	comparableValues(a.values...)
 	switch a.function {
-	case "min", "max", "first", "min_by", "max_by":
 	case "count":
 		a.function = "count_distinct"
 	case "last", "mode", "percentile_disc", "corr", "covariance", "covariance_pop":

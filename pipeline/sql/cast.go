@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/expr/sqlfn"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
@@ -63,7 +65,7 @@ func adapt(s, other *scalar) *scalar {
 		return null(other.typ.orInt(), s.at)
 	case isEmptyList(s) && other.typ.isList():
 		return makeList(s.at, nil, other.typ.element())
-	case isTextParam(s) && (other.typ.kind() == expr.Time || other.typ == binaryType):
+	case isTextParam(s) && (other.typ.kind() == expr.Time || other.typ == binaryType || other.typ.needsRegistry()):
 		return cast(s.at, s, other.typ)
 	case s.op != opText || other.typ.name == "":
 		return s
@@ -72,7 +74,7 @@ func adapt(s, other *scalar) *scalar {
 	case other.typ.isNumber():
 		return numberLiteral(strings.TrimSpace(s.literal), s.at)
 	}
-	return cast(s.at, s, other.typ)
+	return templateOr(nil, func() *scalar { return cast(s.at, s, other.typ) }, func() *scalar { return tryTyped(s.at, registry.Cast, other.typ.logicalType(), s) })
 }
 
 // unify converts values to their common type.
@@ -102,6 +104,9 @@ func commonType(a, b valueType) (_ valueType, ok bool) {
 		return a, true
 	case x == 0:
 		return b, true
+	case a.needsRegistry() || b.needsRegistry():
+		common, ok := types.Common(a.logicalType(), b.logicalType())
+		return valueTypeOf(common), ok
 	case a == binaryType || b == binaryType:
 		return a, false
 	case x == expr.String && y == expr.String:
@@ -109,7 +114,9 @@ func commonType(a, b valueType) (_ valueType, ok bool) {
 	case x == expr.Time && y == expr.Time:
 		return valueType{name: a.name, zoned: a.zoned || b.zoned}, true
 	case x == expr.JSON && y == expr.JSON:
-		return commonNestedType(a, b)
+		common, ok := commonNestedType(a, b)
+		common.hidesNative = a.hidesNative || b.hidesNative
+		return common, ok
 	case !a.isNumber() || !b.isNumber():
 		return a, false
 	case x == expr.Float || y == expr.Float:
@@ -124,6 +131,10 @@ func commonType(a, b valueType) (_ valueType, ok bool) {
 
 // convert is like cast, but leaves differences of width to the engine.
 func convert(s *scalar, typ valueType) *scalar {
+	typ.hidesNative = s.typ.hidesNative
+	if s.typ.needsRegistry() || typ.needsRegistry() {
+		return cast(s.at, s, typ)
+	}
 	if s.typ.kind() == expr.JSON && typ.kind() == expr.JSON && s.typ != typ {
 		return infallible(call(s.at, "a nested value", withPlanType(`sql_as({0}, "json")`, typ), s)).as(typ)
 	}
@@ -142,6 +153,9 @@ func typeNamed(t *syntax.Type, from valueType) valueType {
 	switch name {
 	case "list":
 		const maxDepth = 12
+		if len(t.Of) == 0 {
+			break
+		}
 		element := typeNamed(t.Of[0], from.element())
 		if strings.Count(element.shape, plan.List) >= maxDepth {
 			refuse(t.Pos(), "use fewer levels", "a list that is nested so deeply")
@@ -178,7 +192,7 @@ func typeNamed(t *syntax.Type, from valueType) valueType {
 		}
 		return valueType{name: plan.WideDecimal(modifiers[1])}
 	}
-	refuse(t.Pos(), "use INTEGER, BIGINT, DOUBLE PRECISION, DECIMAL(p, s), TEXT, BOOLEAN, DATE, TIMESTAMP, TIMESTAMPTZ or JSON", "type %s", name)
+	refuse(t.Pos(), seeTypes, "type %s", name)
 	return valueType{}
 }
 
@@ -212,6 +226,10 @@ func cast(at offset, s *scalar, to valueType) *scalar {
 	switch {
 	case s.op == opNull || from == 0:
 		return null(to, at)
+	case s.typ == to && to.needsRegistry():
+		return s
+	case s.typ.needsRegistry() || to.needsRegistry():
+		return typedCast(at, s, to.logicalType())
 	case kind == expr.JSON || from == expr.JSON && (kind != expr.String || s.typ != jsonType):
 		return castNested(at, s, to)
 	case s.typ.native != "" && to == textType: // An operation is needed, because a column has only one type.
@@ -225,7 +243,7 @@ func cast(at offset, s *scalar, to valueType) *scalar {
 	case s.op == opText && to.isNumber() && !notFinite.MatchString(s.literal):
 		return cast(at, numberLiteral(strings.TrimSpace(s.literal), s.at), to)
 	case s.op == opText && kind == expr.Duration:
-		return parseInterval(s.literal, "", at).duration(at)
+		return intervalOfText(s.literal, at)
 	case kind == expr.Decimal && s.typ.isNumber():
 		template = fmt.Sprintf("decimal({0}, %d)", scale)
 	case kind == expr.Decimal && from == expr.String:
@@ -257,7 +275,7 @@ func cast(at offset, s *scalar, to valueType) *scalar {
 	}
 	result, err := tryCall(at, template, s)
 	if err != nil {
-		fail(s.at, "write a date as 2024-05-31, and a timestamp as 2024-05-31 18:05:00", "%s is not a valid %s", s.template, to)
+		fail(s.at, timeHint, "%s is not a valid %s", s.template, to)
 	}
 	if from == expr.Time {
 		result = infallible(result)
@@ -288,28 +306,77 @@ func castNested(at offset, s *scalar, to valueType) *scalar {
 
 // castExpr binds CAST and TRY_CAST.
 func (e *exprBinder) castExpr(n *syntax.Cast) *scalar {
-	isList := n.Type.Name == "list"
-	if n.Try && isList {
-		refuse(n.Pos(), "convert the elements after unnest", "TRY_CAST to a list")
+	if n.Try && len(n.Type.Of) > 0 {
+		refuse(n.Pos(), "convert the elements after unnest", "TRY_CAST to a nested type")
 	}
-	if list, ok := n.X.(*syntax.List); ok && isList {
-		typ := typeNamed(n.Type, valueType{}).element()
-		return makeList(list.Pos(), mapAll(e.bindAll(list.Elements), func(s *scalar) *scalar { return cast(s.at, s, typ) }), typ)
+	if list, ok := n.X.(*syntax.List); ok && n.Type.Name == "list" && len(n.Type.Of) > 0 {
+		elements := mapAll(list.Elements, func(x syntax.Expr) *scalar { return e.bind(withMemberCasts(x, n.Type.Of[0])) })
+		return castList(list.Pos(), elements, n.Type)
 	}
-	value := e.bind(n.X)
-	at, typ := value.at, typeNamed(n.Type, value.typ)
-	if typ == textType && isStoredAsOtherType(value) {
-		return call(at, "CAST", `({0} + "")`, value)
+	value := e.bind(withMemberCasts(n.X, n.Type))
+	return templateOr([]*scalar{value}, func() *scalar { return castByTemplate(value, n) }, func() *scalar {
+		to := writtenType(n.Type, 0)
+		if !n.Try {
+			return typedCast(value.at, value, to)
+		}
+		return tryCast(value, func(s *scalar) *scalar { return typedCast(s.at, s, to) })
+	})
+}
+
+// withMemberCasts casts each member of a written struct, because NULL and [] would otherwise become integers first.
+func withMemberCasts(x syntax.Expr, t *syntax.Type) syntax.Expr {
+	f, ok := x.(*syntax.Call)
+	if !ok || f.Name != "struct_pack" || t.Name != "struct" {
+		return x
 	}
-	if !n.Try {
-		return withinRange(cast(at, value, typ), value.typ, n.Type)
+	f = new(*f)
+	f.Args = mapAll(f.Args, func(arg syntax.Expr) syntax.Expr {
+		m, ok := arg.(*syntax.NamedArg)
+		if !ok || !slices.Contains(t.Labels, m.Name) {
+			return arg
+		}
+		return &syntax.NamedArg{At: m.At, Name: m.Name, X: &syntax.Cast{At: m.At, X: m.X, Type: t.Of[slices.Index(t.Labels, m.Name)]}}
+	})
+	return f
+}
+
+// castList converts each element on its own, because they may have no common type.
+func castList(at offset, elements []*scalar, t *syntax.Type) *scalar {
+	return templateOr(elements, func() *scalar {
+		typ := typeNamed(t, valueType{}).element()
+		return makeList(at, mapAll(elements, func(s *scalar) *scalar { return cast(s.at, s, typ) }), typ)
+	}, func() *scalar {
+		to := writtenType(t, 0)
+		if len(elements) == 0 {
+			return typedCast(at, textLiteral("[]", at), to)
+		}
+		list := typed(at, "list_value", mapAll(elements, func(s *scalar) *scalar { return typedCast(s.at, s, to.Element()) })...)
+		return typedCast(at, list, to)
+	})
+}
+
+func castByTemplate(value *scalar, n *syntax.Cast) *scalar {
+	typ := typeNamed(n.Type, value.typ)
+	convert := func(s *scalar) *scalar { return withinRange(cast(s.at, s, typ), s.typ, n.Type) }
+	switch {
+	case typ == textType && isStoredAsOtherType(value):
+		return call(value.at, "CAST", `({0} + "")`, value)
+	case !n.Try:
+		return convert(value)
+	case value.typ.kind() == expr.Float && typ.kind() == expr.Decimal: // The engine converts a float to only 18 digits.
+		value = call(value.at, "TRY_CAST", "string({0})", value)
 	}
-	// A mistake in a literal would be reported now, and the engine converts a float to only 18 digits.
-	if value.op == opText || value.typ.kind() == expr.Float && typ.kind() == expr.Decimal {
+	return tryCast(value, convert)
+}
+
+// tryCast makes the errors of a conversion nulls, but not those of its argument.
+func tryCast(value *scalar, convert func(*scalar) *scalar) *scalar {
+	at := value.at
+	if value.op == opText { // A mistake in a literal would be reported now.
 		value = call(at, "TRY_CAST", "string({0})", value)
 	}
-	result := try(withinRange(cast(at, value, typ), value.typ, n.Type))
-	if value.canFail { // Only the errors of the conversion become nulls.
+	result := try(convert(value))
+	if value.canFail {
 		return choose(call(at, "TRY_CAST", "(len(string({0})) >= 0)", value), result, null(result.typ, at))
 	}
 	return result

@@ -120,7 +120,7 @@ func (w *timeWindows) fixedWindows(in relation) (_ relation, start, end *scalar)
 	if w.zone != "" {
 		t = call(at, what, "sql_local({0}, {1})", t, textLiteral(w.zone, at))
 	}
-	if every.isWeeks() {
+	if every.isWeeks {
 		origin = "2000-01-03"
 	}
 	template := fmt.Sprintf(`(sql_date_bin(duration("%dns"), {0}, time(%q)) + duration("%[1]dns") * ({1} - {2}))`, step, origin)

@@ -48,10 +48,7 @@ func (e *exprBinder) sessionValue(n *syntax.SessionValue) *scalar {
 func timeFunction(at offset, name string, args []*scalar) *scalar {
 	switch n := len(args); {
 	case name == "extract" && n == 2:
-		if result := timeFunction(at, datePart(args[0]), args[1:]); result != nil {
-			return result
-		}
-		return overloaded(at, datePart(args[0]), args[1:])
+		return scalarCall(at, datePart(args[0]), args[1:])
 	case (name == "day" || name == "hour") && n == 1 && args[0].typ.kind() == expr.Duration && !isTimeDifference(args[0]):
 		// Other databases keep days and hours apart, so that 36 hours have no days. Only a difference is normalized.
 		refuse(at, "divide epoch(x) by 3600 or 86400", "the %s of an interval that is not written as the difference of two timestamps", name)
@@ -115,11 +112,10 @@ func (e *exprBinder) intervalFunction(f *syntax.Call, name string) *scalar {
 		}
 	}
 	if counts := intervalCounts(f); counts != nil {
-		v := e.sumUnits(at, counts)
-		if v.months != nil {
-			refuseMonths(at)
+		if slices.ContainsFunc(counts, unitCount.hasMonths) {
+			return e.sumSpans(at, counts)
 		}
-		return v.rest
+		return e.sumUnits(at, counts).rest
 	}
 	return nil
 }

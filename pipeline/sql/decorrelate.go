@@ -135,7 +135,7 @@ func (d *decorrelator) join(j *join) (relation, []*column) {
 
 // asKey returns a value by which rows can be grouped and joined. Nested values with the same text are equal.
 func asKey(s *scalar) *scalar {
-	if s.typ.kind() == expr.JSON {
+	if s.typ.kind() == expr.JSON || s.typ.needsKey() {
 		return call(s.at, "a key", "string({0})", s)
 	}
 	return s
@@ -143,6 +143,9 @@ func asKey(s *scalar) *scalar {
 
 // fromKey is the inverse of asKey.
 func fromKey(key *scalar, typ valueType) *scalar {
+	if typ.kind() != expr.JSON && typ.needsKey() {
+		return declareAs(key, typ.logical)
+	}
 	if typ.kind() != expr.JSON {
 		return key
 	}

@@ -17,7 +17,7 @@ func (b *binder) describe(d *syntax.Describe, outer *scope, with *withQuery) que
 	rowCount := g.add(at, count())
 	var rows [][]target
 	for _, o := range q.outputs {
-		row := []target{{"column_name", textLiteral(o.name, at)}, {"column_type", textLiteral(o.column.typ.String(), at)}}
+		row := []target{{"column_name", textLiteral(o.name, at)}, {"column_type", textLiteral(o.column.logicalType().Concrete().String(), at)}}
 		if d.Summary {
 			row = append(row, b.summarize(d.At, o.column, g, rowCount)...)
 		} else {
@@ -52,8 +52,8 @@ func (b *binder) summarize(place syntax.At, c *column, g *grouping, rows *scalar
 	quantile := func(fraction string) *scalar {
 		return statistic(c.typ.isNumber() || c.typ.kind() == expr.Time, "quantile_disc", x, &syntax.Literal{At: place, Kind: syntax.Number, Text: fraction})
 	}
-	isOrdered := c.typ.kind() != expr.JSON && (c.typ.native == "" || nativeAbilities[c.typ.native] == canSort)
-	distinct := count(asKey(columnRef(c, at)))
+	isOrdered := c.typ.needsKey() || c.typ.kind() != expr.JSON && c.typ.sortsAsText()
+	distinct := count(asKey(keyOf(columnRef(c, at))))
 	distinct.function = "count_distinct"
 	nulls := arithmetic(at, "-", rows, g.add(at, count(columnRef(c, at))))
 	percentage := arithmetic(at, "/", arithmetic(at, "*", nulls, intLiteral(100, at)), scalarCall(at, "nullif", []*scalar{rows, intLiteral(0, at)}))

@@ -80,6 +80,11 @@ func TestErrors(t *testing.T) {
 		"WITH RECURSIVE shops AS (SELECT 1 UNION SELECT id FROM «shops) FROM shops":               "recursive query is not supported",
 		"SELECT * EXCLUDE («cty) FROM shops":                                                      `did you mean "city"`,
 		"SELECT id FROM shops QUALIFY id «> 1":                                                    "needs a window function",
+		"SELECT day «- '7' FROM orders":                                                           "not defined",
+		"SELECT '1' «+ '2'":                                                                       "not defined",
+		"SELECT day + «INTERVAL '5' mins FROM orders":                                             "has no unit",
+		"SELECT «list_max(extra::json[]) FROM orders":                                             "not defined",
+		"SELECT TIME '09:30' «* 2":                                                                "not defined",
 		"PIVOT orders ON «shop":                                                                   "list them",
 		"«DELETE FROM orders":                                                                     "not a query",
 	} {

@@ -64,6 +64,8 @@ func (e *exprBinder) bindAll(nodes []syntax.Expr) []*scalar {
 func (e *exprBinder) bind(node syntax.Expr) *scalar {
 	at := node.Pos()
 	switch n := node.(type) {
+	case *bound:
+		return n.value
 	case *syntax.Literal:
 		return literalOf(n)
 	case *syntax.Name:
@@ -73,7 +75,7 @@ func (e *exprBinder) bind(node syntax.Expr) *scalar {
 	case *syntax.SessionValue:
 		return e.sessionValue(n)
 	case *syntax.Unary:
-		return unary(at, n.Op, e.bind(n.X))
+		return operation(at, n.Op, []*scalar{e.bind(n.X)}, func(args []*scalar) *scalar { return unary(at, n.Op, args[0]) })
 	case *syntax.Binary:
 		return e.operator(at, n.Op, n.Left, n.Right)
 	case *syntax.Logical:
@@ -95,8 +97,8 @@ func (e *exprBinder) bind(node syntax.Expr) *scalar {
 	case *syntax.Case:
 		return e.caseExpr(n)
 	case *syntax.Cast:
-		if v, ok := intervalLiteral(n); ok {
-			return v.duration(n.Type.Pos())
+		if text := intervalText(n); text != "" && (!n.Try || isInterval(text)) {
+			return intervalOfText(text, n.Type.Pos())
 		}
 		return e.castExpr(n)
 	case *syntax.List:
@@ -272,13 +274,20 @@ func (e *exprBinder) operator(at offset, name string, left, right syntax.Expr) *
 	}
 	if name == "+" || name == "-" {
 		if v, ok := e.withMonths(right); ok {
-			return v.shift(at, e.bind(left), name)
+			return e.shiftByMonths(at, name, e.bind(left), v, right)
 		}
 		if v, ok := e.withMonths(left); ok && name == "+" {
-			return v.shift(at, e.bind(right), name)
+			return e.shiftByMonths(at, name, e.bind(right), v, left)
 		}
 	}
 	return e.binary(at, name, e.bind(left), e.bind(right))
+}
+
+func (e *exprBinder) shiftByMonths(at offset, sign string, t *scalar, v computedInterval, written syntax.Expr) *scalar {
+	return templateOr([]*scalar{t}, func() *scalar { return v.shift(at, t, sign) }, func() *scalar {
+		e.countRelation(at) // The interval is bound again, which doubles the work at each level.
+		return typed(at, sign, t, e.bind(written))
+	})
 }
 
 func unary(at offset, name string, value *scalar) *scalar {
@@ -300,6 +309,10 @@ func unary(at offset, name string, value *scalar) *scalar {
 var bitOperators = map[string]string{"&": "bit_and", "|": "bit_or", "#": "xor", "<<": "shift_left", ">>": "shift_right"}
 
 func (e *exprBinder) binary(at offset, name string, l, r *scalar) *scalar {
+	return operation(at, name, []*scalar{l, r}, func(args []*scalar) *scalar { return e.binaryTemplate(at, name, args[0], args[1]) })
+}
+
+func (e *exprBinder) binaryTemplate(at offset, name string, l, r *scalar) *scalar {
 	what := "operator " + name
 	switch name {
 	case "=", "<>", "<", "<=", ">", ">=":
@@ -349,6 +362,19 @@ func (e *exprBinder) binary(at offset, name string, l, r *scalar) *scalar {
 }
 
 func arithmetic(at offset, name string, l, r *scalar) *scalar {
+	if l.typ.kind() == expr.Time && r.op == opText && isInterval(r.literal) {
+		if v := intervalOfText(r.literal, r.at); v.typ == intervalType {
+			r = v
+		}
+	}
+	s := arithmeticTemplate(at, name, l, r)
+	if s.typ == intervalType && (l.asWritten != nil || r.asWritten != nil) {
+		s.asWritten = func() *scalar { return typed(at, name, l, r) }
+	}
+	return s
+}
+
+func arithmeticTemplate(at offset, name string, l, r *scalar) *scalar {
 	what := "operator " + name
 	if l.typ.name == "" && !r.typ.isNumber() && r.typ.name != "" || r.typ.name == "" && !l.typ.isNumber() && l.typ.name != "" {
 		return null(valueType{}, at) // The type of the result would depend on the type of the null.

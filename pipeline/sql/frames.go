@@ -54,6 +54,9 @@ func rowOffset(s *scalar) *scalar {
 // rangeBound returns the value of the sort key at which a frame starts or ends.
 func (e *exprBinder) rangeBound(key, distance syntax.Expr, subtract bool) *scalar {
 	at, value, operator, wrongSide := distance.Pos(), e.bind(key), "+", "<"
+	if value.typ.needsRegistry() {
+		refuse(at, "order by epoch(x)", "RANGE with an offset over %s", value.typ)
+	}
 	if subtract {
 		operator, wrongSide = "-", ">"
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/expr/sqlfn"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
@@ -128,6 +129,7 @@ var synonyms = map[string]string{
 	"array_contains": "list_contains", "array_has": "list_contains", "list_has": "list_contains", "array_position": "list_position", "array_slice": "list_slice",
 	"array_extract": "list_extract", "list_element": "list_extract", "array_append": "list_append", "array_cat": "list_concat", "array_concat": "list_concat",
 	"json_extract_path": "json_extract", "json_extract_path_text": "json_extract_string", "jsonb_array_length": "json_array_length",
+	"editdist3": "levenshtein", "str_split_regex": "regexp_split_to_array", "greatest_common_divisor": "gcd", "least_common_multiple": "lcm",
 	"mean": "avg", "stddev": "stddev_samp", "every": "bool_and",
 }
 
@@ -140,16 +142,17 @@ func canonical(name string) string {
 
 func (e *exprBinder) function(f *syntax.Call) *scalar {
 	at, name := f.Pos(), canonical(f.Name)
-	if len(f.OrderBy) > 0 && f.Over == nil && aggregateFunctions[name] == "" {
-		refuse(at, seeManual, "ORDER BY or WITHIN GROUP in a call")
-	}
-	switch _, isAggregate := aggregateFunctions[name]; {
+	switch {
+	case f.IgnoreNulls && f.Over == nil:
+		fail(at, "write FILTER (x IS NOT NULL)", "IGNORE NULLS needs a window")
+	case aggregateFunctions[name] != "" || slices.Contains(compositeAggregates, name):
+		return e.aggregateOrWindow(f, name)
 	case f.Over != nil:
 		return e.windowCall(f, name)
-	case f.IgnoreNulls:
-		fail(at, "write FILTER (x IS NOT NULL)", "IGNORE NULLS needs a window")
-	case isAggregate:
-		return e.aggregateCall(f, name)
+	case len(f.OrderBy) > 0:
+		refuse(at, seeManual, "ORDER BY or WITHIN GROUP in a call")
+	case strings.HasPrefix(name, "$"):
+		refuse(at, seeFunctions, "function %s", name)
 	case slices.Contains(windowFunctions, name):
 		fail(at, "add OVER (…)", "%s is a window function", name)
 	case f.Star || f.Distinct || f.Filter != nil:
@@ -158,7 +161,7 @@ func (e *exprBinder) function(f *syntax.Call) *scalar {
 	switch {
 	case name == "grouping" && len(f.Args) > 0:
 		return e.groupingMask(f)
-	case name == "unnest":
+	case slices.Contains(expandingFunctions, name):
 		return e.unnestCall(f)
 	case name == "struct_pack":
 		return e.makeStruct(f)
@@ -179,6 +182,10 @@ func (e *exprBinder) function(f *syntax.Call) *scalar {
 }
 
 func scalarCall(at offset, name string, args []*scalar) *scalar {
+	return operation(at, name, args, func(args []*scalar) *scalar { return functionTemplate(at, name, args) })
+}
+
+func functionTemplate(at offset, name string, args []*scalar) *scalar {
 	switch n := len(args); {
 	case (name == "greatest" || name == "least") && n > 0:
 		return extreme(at, name == "greatest", args)
@@ -244,6 +251,9 @@ func overloaded(at offset, name string, args []*scalar) *scalar {
 		overloads = []overload{{params: strings.ReplaceAll(params, "f", "n")}}
 	}
 	if overloads == nil && regexpParams[name] == "" && !slices.Contains(specialFunctions, name) {
+		if registry.Has(name) {
+			fail(at, "write "+strings.Join(registry.Signatures(name), " or "), "function %s is not defined for (%s)", name, strings.Join(mapAll(args, func(s *scalar) string { return s.typ.String() }), ", "))
+		}
 		hint := suggest(name, "functions", slices.Concat(scalarFunctions(), slices.Sorted(maps.Keys(aggregateFunctions)), windowFunctions))
 		if !strings.HasPrefix(hint, "did you mean") {
 			hint = seeFunctions
@@ -254,7 +264,7 @@ func overloaded(at offset, name string, args []*scalar) *scalar {
 }
 
 func scalarFunctions() []string {
-	return slices.Concat(slices.Sorted(maps.Keys(functions)), directFunctions, specialFunctions, slices.Sorted(maps.Keys(regexpParams)))
+	return slices.Concat(slices.Sorted(maps.Keys(functions)), directFunctions, specialFunctions, slices.Sorted(maps.Keys(regexpParams)), registry.Names())
 }
 
 // resolve calls the first overload that accepts the arguments, preferably without converting string literals.
@@ -286,7 +296,7 @@ var paramTypes = map[byte]valueType{
 
 // accept returns the arguments for the overload, or nil if they do not fit.
 func (o overload) accept(args []*scalar, convertLiterals bool) []*scalar {
-	if len(args) != len(o.params) || slices.ContainsFunc(args, func(a *scalar) bool { return a.typ == binaryType }) {
+	if len(args) != len(o.params) || slices.ContainsFunc(args, func(a *scalar) bool { return a.typ == binaryType || a.typ.needsRegistry() }) {
 		return nil
 	}
 	converted := make([]*scalar, len(args))

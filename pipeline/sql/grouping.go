@@ -192,7 +192,7 @@ func (e *exprBinder) group(items []syntax.Expr, rel relation, targets []target) 
 	switch {
 	case len(sets) == 1 && len(sets[0]) == len(keys) && len(e.grouping.masks) == 0:
 		return a, above
-	case len(freeColumns(a)) > 0 || isUnbounded(a) || groupByWindow(a) != nil:
+	case len(freeColumns(a)) > 0 || isUnbounded(a) || groupByWindow(a) != nil || needKeys(keys):
 		return g.unite(at, rel, keys, sets), above
 	}
 	return g.subtotals(a, sets), above

@@ -6,28 +6,27 @@ import (
 	"math"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
-// interval is the value of an INTERVAL literal. The engine's durations have no months, so a literal with months can
-// only be added to a time.
+// interval is the value of an INTERVAL literal, for the templates that add it to a time and for windows.
 type interval struct {
-	months int64
-	rest   time.Duration
-	weeks  int64 // the part of rest that was written as whole weeks
+	months  int64
+	rest    time.Duration
+	isWeeks bool // it was written in whole weeks
 }
 
 var (
-	intervalPart  = regexp.MustCompile(`^\s*([-+]?\d{1,12}(?:\.\d+)?)\s*([a-z]*)\s*`)
-	intervalClock = regexp.MustCompile(`(-?)(\d+):([0-5]\d)(?::([0-5]\d(?:\.\d+)?))?\s*$`)
+	hasFraction   = regexp.MustCompile(`\.\d*[1-9]|:`)
+	wholeWeeks    = regexp.MustCompile(`(?i)^(\s*[-+]?(\d+(\.0+)?\s*w(eek)?s?|0+\s*[a-z]+))+\s*$`)
 	intervalUnits = map[string]interval{
-		"year": {months: 12}, "quarter": {months: 3}, "month": {months: 1}, "week": {rest: plan.Week, weeks: 1}, "day": {rest: 24 * time.Hour},
+		"year": {months: 12}, "quarter": {months: 3}, "month": {months: 1}, "week": {rest: plan.Week}, "day": {rest: 24 * time.Hour},
 		"hour": {rest: time.Hour}, "minute": {rest: time.Minute}, "second": {rest: time.Second},
 		"millisecond": {rest: time.Millisecond}, "microsecond": {rest: time.Microsecond},
 	}
@@ -42,49 +41,67 @@ func unitNamed(word string) string {
 	return cmp.Or(short[word], short[singular], singular)
 }
 
-// parseInterval parses a text such as "1 day 2 hours". If unit is not empty, the text is just a whole number.
-func parseInterval(text, unit string, at offset) (v interval) {
-	rest := intervalClock.ReplaceAllString(strings.ToLower(text), "${1}${2}h ${1}${3}m ${1}0${4}s") + unit
-	for first := true; first || rest != ""; first = false {
-		m := intervalPart.FindStringSubmatch(rest)
-		if m == nil {
-			fail(at, intervalHint, "%q is not a supported interval", text)
-		}
-		one, known := intervalUnits[unitNamed(m[2])]
-		n, _ := strconv.ParseFloat(m[1], 64) // The pattern allows only numbers.
-		whole, fraction := math.Modf(n)
-		if !known || fraction != 0 && (one.months != 0 || unit != "") || math.Abs(float64(v.rest)+n*float64(one.rest)) > 0.99*math.MaxInt64 {
-			fail(at, intervalHint, "%q is not a supported interval", text)
-		}
-		v.rest += time.Duration(whole)*one.rest + time.Duration(fraction*float64(one.rest)).Round(time.Microsecond)
-		v.weeks += int64(whole) * one.weeks
-		v.months, rest = v.months+int64(whole)*one.months, rest[len(m[0]):]
+// parseInterval returns false for an invalid text, and for an interval whose rest is too long for a duration.
+func parseInterval(text string) (interval, bool) {
+	value, err := types.Interval.Parse(text)
+	if err != nil || isBareNumber(text) {
+		return interval{}, false
 	}
-	return v
+	s := value.(types.Span)
+	if math.Abs(float64(s.Days)*types.Day+float64(s.Micros)) > 0.99*math.MaxInt64/1000 {
+		return interval{}, false
+	}
+	rest := time.Duration(int64(s.Days)*types.Day+s.Micros) * time.Microsecond
+	return interval{months: int64(s.Months), rest: rest, isWeeks: wholeWeeks.MatchString(text)}, true
 }
 
-// intervalLiteral returns the value of n if it is an INTERVAL literal.
+// intervalLiteral returns the value of n if it is an INTERVAL literal that plan version 4 can express.
 func intervalLiteral(n syntax.Expr) (interval, bool) {
-	c, ok := n.(*syntax.Cast)
-	if !ok || c.Type.Name != "interval" {
+	text := intervalText(n)
+	if text == "" {
 		return interval{}, false
 	}
-	text, ok := syntax.LiteralText(c.X, syntax.String)
-	if !ok {
-		return interval{}, false
-	}
-	if len(c.Type.Modifiers) > 0 || strings.Contains(c.Type.Unit, " ") {
-		refuse(c.Type.Pos(), intervalHint, "this form of INTERVAL")
-	}
-	return parseInterval(text, c.Type.Unit, c.Type.Pos()), true
+	return parseInterval(text)
 }
 
-func (v interval) duration(at offset) *scalar {
-	if v.months != 0 {
-		refuseMonths(at)
+// intervalOfText returns a duration if that can hold the interval.
+func intervalOfText(text string, at offset) *scalar {
+	if isBareNumber(text) {
+		fail(at, intervalHint, "the interval %q has no unit", text)
 	}
-	return constant(fmt.Sprintf(`duration("%dns")`, v.rest), intervalType, at)
+	asWritten := func() *scalar { return typedCast(at, textLiteral(text, at), types.Interval) }
+	v, ok := parseInterval(text)
+	if !ok || v.months != 0 {
+		return asWritten()
+	}
+	s := v.duration(at)
+	s.asWritten = asWritten
+	return s
 }
+
+func isBareNumber(text string) bool { return decimalPattern.MatchString(strings.TrimSpace(text)) }
+
+// duration ignores the months.
+func (v interval) duration(at offset) *scalar {
+	s := constant(fmt.Sprintf(`duration("%dns")`, v.rest), intervalType, at)
+	s.asWritten = func() *scalar {
+		return typedCast(at, textLiteral(types.Elapsed(v.rest.Microseconds()).String(), at), types.Interval)
+	}
+	return s
+}
+
+// sumSpans is like sumUnits, but returns a value.
+func (e *exprBinder) sumSpans(at offset, counts []unitCount) *scalar {
+	sum := intervalOfText("0 days", at)
+	for _, c := range counts {
+		unit := types.Elapsed(c.unit.rest.Microseconds())
+		unit.Months = int32(c.unit.months)
+		sum = typed(at, "+", sum, typed(at, "*", intervalOfText(unit.String(), at), e.bind(c.count)))
+	}
+	return sum
+}
+
+func (c unitCount) hasMonths() bool { return c.unit.months != 0 }
 
 // windowLength returns the value of a key of @window for an argument of tumble, hop or session.
 func windowLength(n syntax.Expr, key, hint string) string {
@@ -94,17 +111,11 @@ func windowLength(n syntax.Expr, key, hint string) string {
 	case !ok || v.months != 0 || v.rest < time.Millisecond:
 		fail(n.Pos(), hint, "this must be an INTERVAL literal of whole months, or of at least one millisecond without months")
 		return ""
-	case v.isWeeks() && key != plan.Session:
-		return fmt.Sprint(v.weeks, "w")
+	case v.isWeeks && key != plan.Session:
+		return fmt.Sprint(int64(v.rest/plan.Week), "w")
 	default:
 		return v.rest.String()
 	}
-}
-
-func (v interval) isWeeks() bool { return v.rest == time.Duration(v.weeks)*plan.Week }
-
-func refuseMonths(at offset) {
-	refuse(at, "add it to a date or a timestamp", "an interval with months or years in this place")
 }
 
 // computedInterval is like interval, for an expression.
@@ -163,7 +174,7 @@ func (e *exprBinder) withMonths(n syntax.Expr) (_ computedInterval, ok bool) {
 	if v, _ := intervalLiteral(n); v.months != 0 {
 		return computedInterval{intLiteral(v.months, at), interval{rest: v.rest}.duration(at)}, true
 	}
-	if counts := intervalCounts(n); slices.ContainsFunc(counts, func(c unitCount) bool { return c.unit.months != 0 }) {
+	if counts := intervalCounts(n); slices.ContainsFunc(counts, unitCount.hasMonths) {
 		return e.sumUnits(at, counts), true
 	}
 	if product, ok := n.(*syntax.Binary); ok && product.Op == "*" {
@@ -183,4 +194,25 @@ func (v computedInterval) shift(at offset, t *scalar, sign string) *scalar {
 		t = adapt(t, zero(timeType, at))
 	}
 	return arithmetic(at, sign, call(at, "adding months", addMonths, t, call(at, "adding months", "("+sign+"{0})", v.months)), v.rest)
+}
+
+// intervalText returns the text of an INTERVAL literal with its unit, or "".
+func intervalText(n syntax.Expr) string {
+	c, ok := n.(*syntax.Cast)
+	if !ok || c.Type.Name != "interval" {
+		return ""
+	}
+	text, ok := syntax.LiteralText(c.X, syntax.String)
+	if !ok {
+		return ""
+	}
+	if len(c.Type.Modifiers) > 0 || strings.Contains(c.Type.Unit, " ") || c.Type.Unit != "" && hasFraction.MatchString(text) {
+		refuse(c.Type.Pos(), intervalHint, "this form of INTERVAL")
+	}
+	return text + c.Type.Unit
+}
+
+func isInterval(text string) bool {
+	_, err := types.Interval.Parse(text)
+	return err == nil && !isBareNumber(text)
 }

@@ -30,7 +30,7 @@ func matchOperator(at offset, operator string, value, pattern, escape *scalar) *
 	if value.typ.native == "citext" && !strings.HasSuffix(operator, "*") {
 		operator += "*"
 	}
-	args := overload{params: "ttt"}.accept([]*scalar{value, pattern, escape}, false)
+	args := overload{params: "ttt"}.accept([]*scalar{enumAsText(value), pattern, escape}, false)
 	if args == nil {
 		mismatch(at, "matching a pattern", value, pattern)
 	}

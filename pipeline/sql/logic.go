@@ -73,6 +73,9 @@ var comparisons = map[string]struct{ inExpr, negated string }{
 
 func compare(at offset, operator string, l, r *scalar) *scalar {
 	l, r = adapt(l, r), adapt(r, l)
+	if l.typ.needsRegistry() || r.typ.needsRegistry() || l.typ.needsKey() && r.typ.needsKey() {
+		l, r = keyedOperands(at, operator, l, r)
+	}
 	if operator != "=" && operator != "<>" {
 		l, r = rankedOperands(l, r)
 	}

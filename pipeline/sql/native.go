@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 )
 
@@ -34,7 +36,7 @@ func CategoricalShape(values []string) string {
 // ranked returns a value that sorts like s.
 func ranked(s *scalar) *scalar {
 	if s.typ.categories == "" {
-		return s
+		return keyOf(s)
 	}
 	return rankIn(s.typ.categories, s)
 }
@@ -176,4 +178,24 @@ func binaryFunction(at offset, name string, args []*scalar) *scalar {
 		return call(at, name, "sql_"+name+"(sql_raw_bytes({0}))", args...)
 	}
 	return nil
+}
+
+// sortsAsText reports whether the text of a value has its order, as far as a database's types are concerned.
+func (t valueType) sortsAsText() bool {
+	return !t.hidesNative && (t.native == "" || nativeAbilities[t.native] == canSort)
+}
+
+// nestsNative reports whether a nested value is built from one that does not sort as text.
+func (s *scalar) nestsNative() bool {
+	return s.typ.hidesNative || s.quotesNative || s.typ.kind() == expr.JSON && slices.ContainsFunc(s.args, (*scalar).nestsNative)
+}
+
+// nativeTypes holds the types of a database whose text parses as a logical type.
+var nativeTypes = map[string]types.Type{"uuid": types.UUID, "time": types.Time, "interval": types.Interval}
+
+func withLogicalType(s *scalar) *scalar {
+	if t, ok := nativeTypes[s.typ.native]; ok {
+		return typedCast(s.at, s, t)
+	}
+	return s
 }

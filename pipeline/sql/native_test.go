@@ -22,17 +22,20 @@ func (nativeCatalog) Read(string, []sql.Arg, int) (*sql.Table, error) {
 
 func TestDatabaseTypesCarriedAsText(t *testing.T) {
 	for list, hint := range map[string]string{
-		"*, enum = 'a', uuid IN ('a'), bpchar < 'a'":         "",
-		"count(DISTINCT enum), max(uuid), max(enum::text)":   "",
-		"sum(p.numeric::decimal(38, 2)), max(lower(citext))": "",
-		"1 = ANY (p.array::json::bigint[])":                  "",
-		"1 = ANY (p.array)":                                  "::bigint[]",
-		"max(p.numeric)":                                     "::decimal",
-		"sum(p.numeric)":                                     "::decimal",
-		"p.interval > '9 hours'":                             "::text",
-		"rank() OVER (ORDER BY coalesce(enum, 'a'))":         "::text",
-		"inet IN ('::1')":                                    "::text",
-		"DISTINCT citext":                                    "lower(x)",
+		"*, enum = 'a', uuid IN ('a'), bpchar < 'a'":                "",
+		"count(DISTINCT enum), max(uuid), max(enum::text)":          "",
+		"sum(p.numeric::decimal(38, 2)), max(lower(citext))":        "",
+		"1 = ANY (p.array::json::bigint[])":                         "",
+		"1 = ANY (p.array)":                                         "::bigint[]",
+		"max(p.numeric)":                                            "::decimal",
+		"sum(p.numeric)":                                            "::decimal",
+		"p.interval > '9 hours'":                                    "::text",
+		"rank() OVER (ORDER BY coalesce(enum, 'a'))":                "::text",
+		"inet IN ('::1')":                                           "::text",
+		"max([p.numeric])":                                          "member",
+		"DISTINCT {'a': [citext]}":                                  "member",
+		"max([enum::text]), max([uuid]), max(p.interval::interval)": "",
+		"DISTINCT citext":                                           "lower(x)",
 	} {
 		_, err := sql.Translate("SELECT "+list+" FROM read('p', table => 'p') p", "q", nativeCatalog{})
 		if e, ok := errors.AsType[*sql.Error](err); (err == nil) != (hint == "") || ok && !strings.Contains(e.Hint, hint) {

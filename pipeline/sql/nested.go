@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -41,6 +43,9 @@ func typeOfShape(s plan.Shape, sampled bool) valueType {
 
 // typeOf returns the type of a field.
 func (t *Table) typeOf(f *plan.Field) valueType {
+	if declared, ok := declaredType(f); ok && t.DeclaresType != nil && t.DeclaresType(f.Name) {
+		return declared
+	}
 	typ := typeOfField(f)
 	if t.SampledShape != nil {
 		if values, ok := strings.CutPrefix(t.SampledShape(f.Name), categoriesPrefix); ok && typ == textType {
@@ -62,6 +67,9 @@ func (t *Table) typeOf(f *plan.Field) valueType {
 }
 
 func listOf(element valueType) valueType {
+	if element.needsRegistry() {
+		return valueTypeOf(types.List(element.logical))
+	}
 	return typeOfShape(plan.Shape{Field: plan.Field{Type: plan.List}, Of: []plan.Shape{shapeOf(element)}}, element.sampled)
 }
 
@@ -69,6 +77,10 @@ func (t valueType) isList() bool { return t.kind() == expr.JSON && shapeOf(t).Ty
 
 // element returns the type of a list's elements or of a map's values, and JSON for any other type.
 func (t valueType) element() valueType {
+	if kind := t.logical.Kind; kind == types.ListKind || kind == types.MapKind {
+		parts := t.logical.Members()
+		return valueTypeOf(parts[len(parts)-1].Type)
+	}
 	if s := shapeOf(t); s.Type == plan.List || s.Type == plan.Map {
 		return typeOfShape(s.Of[len(s.Of)-1], t.sampled)
 	}
@@ -153,6 +165,9 @@ func part(at offset, whole *scalar, path string, shape plan.Shape, sampled bool)
 
 // fromJSON gives a JSON value a type.
 func fromJSON(s *scalar, typ valueType) *scalar {
+	if typ.needsRegistry() {
+		return fromJSON(s, typ.carrier()).described(typ)
+	}
 	if typ == jsonType {
 		return s.described(typ)
 	}
@@ -160,6 +175,7 @@ func fromJSON(s *scalar, typ valueType) *scalar {
 }
 
 func toJSON(s *scalar) *scalar {
+	isNative := !s.typ.sortsAsText()
 	template := "sql_to_json(string({0}))"
 	switch kind := s.typ.kind(); {
 	case kind == expr.JSON:
@@ -171,7 +187,9 @@ func toJSON(s *scalar) *scalar {
 	case kind == expr.Time || kind == expr.Duration:
 		template = "sql_json_of_text(string({0}))"
 	}
-	return infallible(call(s.at, "a nested value", template, s))
+	result := infallible(call(s.at, "a nested value", template, s))
+	result.quotesNative = isNative
+	return result
 }
 
 // child selects a part by a literal. A chain of these becomes one path, which a source can read on its own.
@@ -186,6 +204,13 @@ func child(at offset, s *scalar, key string, shape plan.Shape) *scalar {
 func member(at offset, s *scalar, name string) *scalar {
 	if s.typ.kind() != expr.JSON || s.typ.isList() {
 		fail(at, "only structs, maps and JSON have members; select the elements of a list with [1] or unnest", "a value of type %s has no member %q", s.typ, name)
+	}
+	if whole := s.typ.logical; whole.IsNested() {
+		typ := s.typ.element().logicalType()
+		if i := whole.Find(name); whole.Kind == types.StructKind && i >= 0 {
+			typ = whole.Members()[i].Type
+		}
+		return partOf(s, typ, func(s *scalar) *scalar { return member(at, s, name) })
 	}
 	shape := shapeOf(s.typ.element())
 	if whole := shapeOf(s.typ); whole.Type == plan.Struct {
@@ -220,6 +245,10 @@ func memberNames(t valueType) (names []string) {
 // subscript is s[key]. A list counts from 1, and JSON from 0.
 func subscript(at offset, s, key *scalar) *scalar {
 	switch shape := shapeOf(s.typ); {
+	case shape.Type == plan.Map && !findsKeyByText(s, key):
+		return typed(at, "map_extract_value", s, key)
+	case s.typ == textType || s.typ.logical.Kind == types.ListKind:
+		return typed(at, "list_extract", s, key)
 	case key.op == opText:
 		return member(at, s, key.literal)
 	case shape.Type == plan.List && isPositive(key) && shape.Of[0].Type != jsonType.name:
@@ -227,12 +256,21 @@ func subscript(at offset, s, key *scalar) *scalar {
 		return child(at, s, strconv.FormatInt(place-1, 10), shape.Of[0])
 	case shape.Type == plan.List:
 		return fromJSON(call(at, "a subscript", "sql_list_extract({0}, {1})", s, key), s.typ.element())
-	case shape.Type == plan.Map && (key.typ.kind() == expr.Int || key.typ.kind() == expr.String):
+	case shape.Type == plan.Map:
 		return fromJSON(jsonChild(at, s, cast(at, key, textType)), s.typ.element())
 	case s.typ != jsonType:
 		mismatch(at, "a subscript", s, key)
 	}
 	return jsonChild(at, s, key)
+}
+
+// findsKeyByText reports whether a template can look a key up in a map.
+func findsKeyByText(m, key *scalar) bool {
+	if needRegistry([]*scalar{m, key}) || key.typ.kind() != expr.Int && key.typ.kind() != expr.String {
+		return false
+	}
+	isFromTable := m.path != "" || m.op == opColumn && m.column.origin.table != nil
+	return isFromTable || m.typ.logicalType().Members()[0].Type.Contains(types.TextKind, types.IntegerKind, types.DateKind)
 }
 
 func jsonChild(at offset, s, key *scalar) *scalar {
@@ -284,12 +322,16 @@ func makeList(at offset, elements []*scalar, typ valueType) *scalar {
 	if len(elements) == 0 {
 		return fromJSON(constant(emptyList, jsonType, at), listOf(typ))
 	}
+	if typ.needsRegistry() {
+		return typed(at, "list_value", elements...)
+	}
 	return fromJSON(callAll(at, "list", mapAll(elements, func(s *scalar) *scalar { return toJSON(convert(s, typ)) })), listOf(typ))
 }
 
 // makeStruct binds struct_pack(name := value, …).
 func (e *exprBinder) makeStruct(f *syntax.Call) *scalar {
-	var args []*scalar
+	var args, values []*scalar
+	var members []types.Member
 	shape, sampled := plan.Shape{Field: plan.Field{Type: plan.Struct}}, false
 	for _, n := range f.Args {
 		name := e.defaultName(n)
@@ -300,9 +342,14 @@ func (e *exprBinder) makeStruct(f *syntax.Call) *scalar {
 			fail(n.Pos(), "write struct_pack(a := 1, b := 2)", "each member needs a name of its own")
 		}
 		value := e.bind(n)
+		values = append(values, value)
+		members = append(members, types.Member{Name: name, Type: value.logicalType()})
 		m := shapeOf(value.typ)
 		m.Name, sampled = name, sampled || value.typ.sampled
 		shape.Of, args = append(shape.Of, m), append(args, toJSON(textLiteral(name, value.at)), toJSON(value))
+	}
+	if needRegistry(values) {
+		return typedAs(f.Pos(), registry.Pack, types.Struct(members...), values...)
 	}
 	return part(f.Pos(), callAll(f.Pos(), "object", args), "", shape, sampled)
 }

@@ -100,7 +100,7 @@ func (o *optimizer) paysOff(p *preaggregation, a *aggregate) bool {
 // canPreaggregateBy reports whether the number of groups can be estimated, and whether the keys of a group are identical.
 // Those of a float are not, because 0 equals -0.
 func canPreaggregateBy(keys []*column) bool {
-	return len(keys) > 0 && !slices.ContainsFunc(keys, func(c *column) bool {
+	return len(keys) > 0 && !needKeys(keys) && !slices.ContainsFunc(keys, func(c *column) bool {
 		return c.origin.table == nil || c.typ.kind() == expr.Float || c.typ.kind() == expr.JSON
 	})
 }

@@ -41,6 +41,9 @@ func (o *optimizer) pushInto(r relation, conditions []*scalar) relation {
 		below, above := partition(rewriteAll(conditions, r.original), func(c *scalar) bool { return !setOf(r.columns).touches(c) })
 		return where(&derive{o.pushDown(r.in, below), r.columns, r.values}, above...)
 	case *aggregate:
+		if needKeys(r.keys) {
+			return o.pushInto(r.withKeys(), conditions)
+		}
 		if w := groupByWindow(r); w != nil && readsChanges(w.in) {
 			return o.pushInto(&aggregate{w.withBounds(), r.keys, r.calls, r.at}, conditions)
 		} else if w != nil {
@@ -64,6 +67,9 @@ func (o *optimizer) pushInto(r relation, conditions []*scalar) relation {
 	case *timeWindows:
 		r.refuseUngrouped()
 	case *window:
+		if needKeys(r.keys) {
+			return o.pushInto(r.withKeys(), conditions)
+		}
 		below, above := partition(conditions, setOf(r.keys).covers)
 		w := *r
 		w.in = o.pushDown(r.in, below)

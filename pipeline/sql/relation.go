@@ -144,6 +144,9 @@ func extend(in relation, values ...*scalar) (relation, []*column) {
 
 // materialize is like extend, but uses the columns of in where it can.
 func materialize(in relation, values ...*scalar) (relation, []*column) {
+	if len(values) == 0 {
+		return in, nil
+	}
 	available, columns := setOf(outputs(in)), make([]*column, len(values))
 	var computed []*scalar
 	for i, v := range values {
@@ -192,24 +195,25 @@ func sortColumns(keys []sortKey) (columns []*column) {
 }
 
 // outputs returns the columns of a relation.
-func outputs(r relation) []*column {
+func outputs(r relation) []*column { return appendOutputs(nil, r) }
+
+func appendOutputs(all []*column, r relation) []*column {
 	switch r := r.(type) {
 	case *aggregate:
-		return slices.Concat(r.keys, defines(r))
+		return slices.Concat(all, r.keys, defines(r))
 	case *subtotals:
-		return outputs(r.aggregate)
+		return appendOutputs(all, r.aggregate)
 	case *windowAggregate:
-		return slices.Concat(r.keys, defines(r))
+		return slices.Concat(all, r.keys, defines(r))
 	case *union:
-		return slices.Clone(r.columns)
+		return append(all, r.columns...)
 	case *join:
 		if r.kind.onlyFilters() {
-			return outputs(r.left)
+			return appendOutputs(all, r.left)
 		}
 	}
-	var all []*column
 	for _, in := range inputs(r) {
-		all = append(all, outputs(in)...)
+		all = appendOutputs(all, in)
 	}
 	return append(all, defines(r)...)
 }

@@ -4,7 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -66,7 +68,7 @@ func in(at offset, value *scalar, list []*scalar) *scalar {
 		element = adapt(element, value)
 		// A set has neither SQL's rule for NaN, nor can it hold a fraction for an integer.
 		fits := element.typ.kind() == kind && kind != expr.JSON && kind != expr.Float || element.op == opNumber && (kind == expr.Float || kind == expr.Decimal)
-		if fits && element.constant && !element.nullable() {
+		if fits && !value.typ.needsRegistry() && !element.typ.needsRegistry() && element.constant && !element.nullable() {
 			constants = append(constants, shortLiteral(nativeOperand(at, "=", element, value), value))
 		} else {
 			tests = append(tests, compare(at, "=", value, element))
@@ -94,7 +96,7 @@ func (e *exprBinder) quantified(n *syntax.Quantified) *scalar {
 	case isMembership && len(elements) > 0:
 		return negatedIf(all, e.inList(at, n.X, elements))
 	case isMembership:
-		return negatedIf(all, search(at, "equals_any", e.bind(n.Of), e.bind(n.X)))
+		return negatedIf(all, equalsAny(at, e.bind(n.Of), e.bind(n.X)))
 	case len(elements) == 0 || !isComparison && !strings.Contains(operator, "~~"):
 		refuse(at, "write ANY (SELECT unnest(list))", "ANY or ALL with operator %s and a computed list", operator)
 	}
@@ -104,4 +106,29 @@ func (e *exprBinder) quantified(n *syntax.Quantified) *scalar {
 		return and(tests...)
 	}
 	return or(tests...)
+}
+
+func equalsAny(at offset, list, value *scalar) *scalar {
+	if list.op == opText {
+		return inLiteralList(at, list, value)
+	}
+	return operation(at, registry.EqualsAny, []*scalar{list, value}, func(args []*scalar) *scalar { return search(at, "equals_any", args[0], args[1]) })
+}
+
+// inLiteralList is = ANY ('{1, 2}'), whose elements are compared like literals.
+func inLiteralList(at offset, list, value *scalar) *scalar {
+	texts, err := types.List(types.Text).Parse(list.literal)
+	if err != nil {
+		fail(list.at, "write a list as [1, 2]", "%v", err)
+	}
+	elements := mapAll(texts.([]types.Value), func(text types.Value) *scalar {
+		if text == nil {
+			return null(valueType{}, list.at)
+		}
+		return textLiteral(text.(string), list.at)
+	})
+	if len(elements) == 0 {
+		return boolLiteral(false, at)
+	}
+	return in(at, value, elements)
 }

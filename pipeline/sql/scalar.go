@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 )
 
@@ -24,6 +25,10 @@ type valueType struct {
 	native  string // the database's type of a value that is carried as text
 	// categories is a JSON array of an enum's values in their order, or "" if they are unknown.
 	categories string
+	// logical is set if the other fields describe only what holds the values.
+	logical types.Type
+	// hidesNative is true for a nested value with a part whose text does not sort like the part.
+	hidesNative bool
 }
 
 var (
@@ -69,6 +74,8 @@ func (t valueType) isNumber() bool {
 // String returns the type's name in SQL.
 func (t valueType) String() string {
 	switch {
+	case t.needsRegistry():
+		return t.logical.String()
 	case t == binaryType:
 		return t.native
 	case t.native != "":
@@ -122,17 +129,21 @@ type scalar struct {
 	// Without arguments it is used as it is.
 	template string
 	args     []*scalar
-	column   *column   // for opColumn
-	literal  string    // the value of an opText, or the digits of an opNumber
-	subquery *subquery // for opSubquery
-	path     string    // for a part of a nested value: the subscripts that select it from the argument
+	column   *column // for opColumn
+	literal  string  // the value of an opText, or the digits of an opNumber
+	function string  // for a call of the registry
+	// asWritten computes a duration again as an interval, which keeps its days and hours apart. It may be nil.
+	asWritten func() *scalar
+	subquery  *subquery // for opSubquery
+	path      string    // for a part of a nested value: the subscripts that select it from the argument
 
-	typ         valueType
-	returnsNull bool // even if no argument is null
-	canFail     bool // it or an argument can reject a row
-	constant    bool // it reads no column
-	size        int  // the number of operations in its text
-	at          offset
+	typ          valueType
+	quotesNative bool // it is the JSON of a value that does not sort as text
+	returnsNull  bool // even if no argument is null
+	canFail      bool // it or an argument can reject a row
+	constant     bool // it reads no column
+	size         int  // the number of operations in its text
+	at           offset
 }
 
 func columnRef(c *column, at offset) *scalar {
@@ -173,6 +184,9 @@ func textLiteral(v string, at offset) *scalar {
 
 func null(typ valueType, at offset) *scalar {
 	s := constant("(false ? "+zero(typ, at).template+" : nil)", typ, at)
+	if typ.needsRegistry() { // A union keeps only the type that all its inputs have.
+		s.template = declareAs(s, typ.logical).text(nil)
+	}
 	s.op, s.returnsNull = opNull, true
 	return s
 }
@@ -275,9 +289,9 @@ func (s *scalar) described(typ valueType) *scalar {
 }
 
 func mismatch(at offset, what string, args ...*scalar) {
-	types, hint := make([]string, len(args)), "convert a value with CAST"
+	names, hint := make([]string, len(args)), "convert a value with CAST"
 	for i, a := range args {
-		switch types[i] = a.typ.String(); {
+		switch names[i] = a.typ.String(); {
 		case a.typ.native != "":
 			hint = nativeHint(a.typ)
 		case a.typ == jsonType:
@@ -286,7 +300,7 @@ func mismatch(at offset, what string, args ...*scalar) {
 			hint = "select a member, or build structs with the same members and types, as in struct_pack(a := s.a::text, b := NULL::bigint)"
 		}
 	}
-	fail(at, hint, "%s is not defined for %s", what, strings.Join(types, " and "))
+	fail(at, hint, "%s is not defined for %s", what, strings.Join(names, " and "))
 }
 
 // with returns a copy of s with another operation.
@@ -300,6 +314,7 @@ func (s *scalar) with(op op) *scalar {
 func (s *scalar) as(typ valueType) *scalar {
 	c := *s
 	c.typ = typ
+	c.typ.hidesNative = typ.hidesNative || typ.shape != "" && s.nestsNative()
 	return &c
 }
 

@@ -189,7 +189,7 @@ func mapAll[From, To any](list []From, f func(From) To) []To {
 
 // groupable checks that rows can be grouped by some columns.
 func groupable(at offset, keys []*column) []*column {
-	if i := slices.IndexFunc(keys, func(c *column) bool { return c.typ.kind() == expr.JSON }); i >= 0 {
+	if i := slices.IndexFunc(keys, func(c *column) bool { return c.typ.kind() == expr.JSON && !c.typ.needsKey() }); i >= 0 {
 		refuse(at, "use a member, as in x.name or x->>'name'", "grouping or sorting by the nested value %q", keys[i].hint)
 	}
 	for _, c := range keys {

@@ -12,11 +12,12 @@
 //     (joinorder.go, estimate.go), and computes repeated parts once (share.go).
 //   - Lowering (lower.go) names the columns, and prints each relation as one or more steps.
 //
-// The package has no type checker. It prints each operation in the syntax of package expr, and asks that package for
-// the type of the result.
+// An operation that plan version 4 can express is a template in the syntax of package expr, which gives its type. Any
+// other operation is a call of package registry (typed.go).
 package sql
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"unicode/utf8"
@@ -55,6 +56,9 @@ type Table struct {
 	Operation string
 	// HidesOperation is true if a query gets Operation only by naming it, because the database's table has no such column.
 	HidesOperation bool
+	// DeclaresType reports whether a UUID, an interval or a time of day has its own type, and is not text or a duration.
+	// It may be nil.
+	DeclaresType func(field string) bool
 
 	readAsEvents bool // the query names the hidden Operation, so each change is a row
 }
@@ -140,6 +144,7 @@ const (
 // Errors: *Error, or an error of the catalog.
 func Translate(text, name string, catalog Catalog) (steps []Step, err error) {
 	err = withBoundQuery(text, catalog, func(q query) {
+		q = withDeclaredTypes(q)
 		o := &optimizer{newEstimator(), map[relation]*sharedResult{}}
 		steps = lower(query{o.optimize(q.rel), q.outputs}, name, o.estimator)
 	})
@@ -147,37 +152,48 @@ func Translate(text, name string, catalog Catalog) (steps []Step, err error) {
 }
 
 // withBoundQuery binds a query and passes it to use. It returns the error with which either bails out.
-func withBoundQuery(text string, catalog Catalog, use func(query)) (err error) {
-	defer func() {
-		switch v := recover().(type) {
-		case nil:
-		case bailout:
-			if e, ok := v.err.(*Error); ok && e.Width == 0 {
-				e.Width = tokenWidth(text, e.Offset)
-			}
-			err = v.err
-		default:
-			panic(v)
-		}
-	}()
+func withBoundQuery(text string, catalog Catalog, use func(query)) error {
 	stmt, err := syntax.Parse(text)
 	if err != nil {
-		panic(bailout{err})
+		return withWidth(err, text)
 	}
 	repeated := map[*syntax.CommonTable]bool{}
 	bind := func() query {
 		b := &binder{catalog: catalog, text: text, withUses: map[*syntax.CommonTable]*withUse{}, repeated: repeated}
 		return b.query(stmt, nil, nil)
 	}
-	q := bind()
-	if len(repeated) > 0 { // see withTable
-		q = bind()
+	return withWidth(attempt(func() {
+		q := bind()
+		if len(repeated) > 0 { // see withTable
+			q = bind()
+		}
+		use(q)
+	}), text)
+}
+
+func withWidth(err error, text string) error {
+	if e, ok := errors.AsType[*Error](err); ok && e.Width == 0 {
+		e.Width = tokenWidth(text, e.Offset)
 	}
-	use(q)
+	return err
+}
+
+// attempt returns the error with which f bails out.
+func attempt(f func()) (err error) {
+	defer func() {
+		switch v := recover().(type) {
+		case nil:
+		case bailout:
+			err = v.err
+		default:
+			panic(v)
+		}
+	}()
+	f()
 	return nil
 }
 
-// bailout is the value of the panic that ends a translation at its first error. Only withBoundQuery recovers it.
+// bailout is the value of the panic that ends a translation at its first error. Only attempt recovers it.
 type bailout struct{ err error }
 
 // offset is a byte offset in the query.

@@ -148,6 +148,7 @@ type lowered struct{ stream }
 func (*lowered) isRelation() {}
 
 func (l *lowerer) windowAggregate(r *windowAggregate, need *columnSet) stream {
+	refuseEncodedState(r.aggregate)
 	w, a := r.window, *r.aggregate
 	in := l.lower(a.in, slices.Concat(a.keys, columnsOf(resultArgs(usedCalls(a.calls, need))...), []*column{w.time}))
 	in = l.rename(w.at, in, w.adds)
@@ -175,6 +176,7 @@ func (l *lowerer) nameStateful(out *stream, kind string) *Step {
 
 // checkStreamable refuses a relation that would need all rows of an unbounded input.
 func checkStreamable(r relation) {
+	refuseEncodedState(r)
 	switch r := r.(type) {
 	case *order:
 		if isUnbounded(r) && (r.limit == 0 || len(r.keys) == 0) {

@@ -244,7 +244,7 @@ func (u *unnester) hasMatch(at offset, tested []*scalar, sub *subquery) *scalar 
 
 // decidingAggregate returns min or max if comparing with that one value decides whether any row matches.
 func (sub *subquery) decidingAggregate() string {
-	if typ := sub.values[0].typ; len(sub.values) > 1 || typ == boolType || typ.name == "" || typ.categories != "" {
+	if typ := sub.values[0].typ; len(sub.values) > 1 || typ == boolType || typ.name == "" || typ.categories != "" || typ.needsKey() {
 		return ""
 	}
 	return map[string]string{"<": "max", "<=": "max", ">": "min", ">=": "min"}[sub.operator]

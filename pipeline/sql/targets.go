@@ -140,7 +140,9 @@ func (e *exprBinder) defaultName(node syntax.Expr) string {
 func outermostValue(node syntax.Expr) syntax.Expr {
 	switch n := node.(type) {
 	case *syntax.Member:
-		return outermostValue(n.X)
+		if !n.InBrackets {
+			return outermostValue(n.X)
+		}
 	case *syntax.Index:
 		return outermostValue(n.X)
 	case *syntax.Slice:

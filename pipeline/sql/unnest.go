@@ -3,7 +3,9 @@ package sql
 import (
 	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -90,6 +92,21 @@ func (x *expansion) apply(rel relation, above func(*scalar) *scalar) relation {
 	return d
 }
 
+// expandingFunctions lists the functions that give a row for each element of a list.
+var expandingFunctions = []string{"unnest", "json_array_elements", "jsonb_array_elements", "json_array_elements_text", "jsonb_array_elements_text"}
+
+// expanded returns the list whose elements one of expandingFunctions gives.
+func expanded(function string, s *scalar) *scalar {
+	if function == "unnest" {
+		return s
+	}
+	element := types.JSON
+	if strings.HasSuffix(function, "_text") {
+		element = types.Text
+	}
+	return typedCast(s.at, cast(s.at, s, jsonType), types.List(element))
+}
+
 // unnestCall binds unnest in a select list.
 func (e *exprBinder) unnestCall(f *syntax.Call) *scalar {
 	if e.expansion == nil || len(f.Args) != 1 {
@@ -97,7 +114,7 @@ func (e *exprBinder) unnestCall(f *syntax.Call) *scalar {
 	}
 	inner := *e
 	inner.expansion = nil
-	return columnRef(e.expansion.add(inner.bind(f.Args[0])), f.Pos())
+	return columnRef(e.expansion.add(expanded(f.Name, inner.bind(f.Args[0]))), f.Pos())
 }
 
 // unnestTable binds unnest in FROM, as a lateral subquery.
@@ -107,8 +124,12 @@ func (b *binder) unnestTable(f *syntax.TableFunction, outer *scope, with *withQu
 		x expansion
 	)
 	call, e := f.Call, &exprBinder{binder: b, scope: &scope{outer: outer}, with: with, clause: "FROM"}
+	name := "value"
+	if call.Name == "unnest" {
+		name = call.Name
+	}
 	for _, list := range e.bindAll(call.Args) {
-		q.outputs = append(q.outputs, output{name: "unnest", column: x.add(list)})
+		q.outputs = append(q.outputs, output{name: name, column: x.add(expanded(call.Name, list))})
 	}
 	if f.As != "" && len(q.outputs) == 1 { // In PostgreSQL, the alias of a function also names its only column.
 		q.outputs[0].name = f.As
@@ -146,5 +167,5 @@ func joinInPlace(j *syntax.Join, left, right relation, conditions []*scalar) rel
 
 func isUnnest(item syntax.Table) bool {
 	f, ok := item.(*syntax.TableFunction)
-	return ok && f.Call.Name == "unnest" && len(f.Call.Args) > 0
+	return ok && slices.Contains(expandingFunctions, f.Call.Name) && len(f.Call.Args) > 0
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/infer"
@@ -139,5 +140,22 @@ func (d *database) answer(ctx context.Context, text string, timeout time.Duratio
 	if err != nil {
 		return nil, err
 	}
-	return result.Rows, nil
+	return result.Rows, formatIntervals(result)
+}
+
+// formatIntervals replaces the ISO text of intervals with the text that the databases print.
+func formatIntervals(t *infer.Table) error {
+	for _, row := range t.Rows {
+		for i, cell := range row {
+			if cell == nil || t.Fields[i].Stored != plan.Interval {
+				continue
+			}
+			v, err := types.Interval.Parse(*cell)
+			if err != nil {
+				return err
+			}
+			row[i] = new(types.Interval.Format(v))
+		}
+	}
+	return nil
 }

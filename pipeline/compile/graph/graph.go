@@ -24,6 +24,7 @@ type Graph struct {
 	GuardsReplica  bool            // some block got on_error=fail to protect a table replica
 	NeedsV3        bool            // some step or expression requires plan version 3
 	NeedsV4        bool            // some step or expression requires plan version 4
+	NeedsV5        bool            // some expression requires plan version 5
 }
 
 // New returns an empty graph whose passes report to diags.

@@ -10,6 +10,9 @@ import (
 // StoredOf returns the plan.Field.Stored value for the result of an expression. A value that is passed through keeps
 // its storage, and a timestamp that is shifted or truncated keeps its time zone.
 func StoredOf(n *expr.Node, in *Schema) string {
+	if n.Field != nil {
+		return n.Field.Stored
+	}
 	if n.Layout() != "" {
 		return ""
 	}

@@ -192,7 +192,7 @@ func (o columnOrigins) recordScalarUses(e Expr) {
 		if n.Name == "json" && n.Op == expr.OpCall || n.Op == expr.OpIsNull {
 			asJSON[n.Args[0]] = true
 		}
-		if n.Op != expr.OpCall || n.Args[0].Op != expr.OpField || n.Path == nil && n.Name != "string" || asJSON[n] {
+		if n.Op != expr.OpCall || n.Path == nil && n.Name != "string" || n.Args[0].Op != expr.OpField || asJSON[n] {
 			return
 		}
 		keys := slices.DeleteFunc(slices.Clone(n.Path), isIndex)

@@ -55,6 +55,8 @@ func (l *Linter) CheckCollations() {
 			out := graph.Ref{Block: b.Name, Field: f.Name}
 			if own := databaseTextsOf(b, f.Name); own != nil {
 				texts[out] = own
+			} else if f.Stored == plan.Interval && b.SampledShape(f.Name) == "" {
+				texts[out] = []*databaseText{{source: b, column: f.Name, rule: asInterval, wrongFrom: ordering, isType: true}}
 			}
 			for _, from := range b.FromFields[f.Name] {
 				for _, t := range texts[from] {
@@ -112,7 +114,10 @@ func databaseTextsOf(b *graph.Block, column string) []*databaseText {
 	return []*databaseText{t}
 }
 
-const asNumber = "as a number"
+const (
+	asNumber   = "as a number"
+	asInterval = "as an interval" // It does not come from a database.
+)
 
 // collationCheck examines the comparisons of one block.
 type collationCheck struct {
@@ -261,6 +266,11 @@ func (c *collationCheck) use(use textUse, texts []*databaseText) {
 			continue
 		}
 		c.reported[t] = refuses
+		if t.rule == asInterval {
+			c.Diags.Add(lang.CodeType, pos, b.Width(), "%q orders the intervals of column %s by their text", name, t.column).Warn().
+				WithHint("order them in a SQL step, or convert them there with epoch(…)")
+			continue
+		}
 		if t.ifNative != "" {
 			t.source.TextChecks = append(t.source.TextChecks, connector.TextCheck{Block: name, Column: t.column, Prefix: t.ifNative, Refuses: refuses})
 			continue

@@ -11,9 +11,12 @@ import (
 
 // sqlCall compiles a call of a function of package sqlfn.
 func (c *Compiler) sqlCall(n *expr.Node) Value {
+	if n.Resolved != nil {
+		return c.typedCall(n)
+	}
 	args := make([]Value, len(n.Args))
 	for i, a := range n.Args {
-		if args[i] = c.Value(a, true); a.Kind == expr.Int { // The functions read only the low word.
+		if args[i] = c.Value(a, true); a.Kind == expr.Int && n.Name != expr.SQLTry { // The functions read only the low word.
 			args[i] = checkBounds(args[i], integerBounds(vector.TypeOf("int64")), ops.ErrOverflow)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"math"
 	"strconv"
 	"time"
+
+	"github.com/runink/runink/internal/types"
 )
 
 // Row errors that an expression can cause. Test for them with errors.Is.
@@ -20,7 +22,7 @@ var (
 	ErrOverflow = errors.New("integer overflow")
 	ErrDivide   = errors.New("division by zero")
 	ErrNull     = errors.New("null")
-	ErrConvert  = errors.New("cannot convert")
+	ErrConvert  = types.ErrConvert
 )
 
 func fail(e *error, err error) {

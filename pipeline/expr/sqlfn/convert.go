@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/format/text"
 )
@@ -29,7 +30,7 @@ func conversions() map[string]*Func {
 		"to_duration":   {"t>s", CanFail, nil, func(c *Call) { c.setInt(int64(ops.DurationOf(&c.err, c.text(0)))) }},
 		"to_json":       {"t>j", CanFail, nil, toJSON},
 		"to_real":       {"f>f", CanFail, nil, toReal},
-		"float_text":    {"fi>t", 0, nil, func(c *Call) { c.setAppended(appendFloat(c.Out.Data, c.float(0), c.int(1) == 32)) }},
+		"float_text":    {"fi>t", 0, nil, func(c *Call) { c.setAppended(types.AppendFloat(c.Out.Data, c.float(0), c.int(1) == 32)) }},
 		"interval_text": {"s>t", 0, nil, intervalText},
 	}
 }
@@ -117,23 +118,6 @@ func toReal(c *Call) {
 	if c.setFloat(single); math.IsInf(single, 0) && !math.IsInf(c.float(0), 0) {
 		c.fail("%w %v to a real", ops.ErrConvert, c.float(0))
 	}
-}
-
-// appendFloat prints a float as DuckDB does.
-func appendFloat(dst []byte, f float64, single bool) []byte {
-	bits := 64
-	if single {
-		bits = 32
-	}
-	switch size := math.Abs(f); {
-	case math.IsNaN(f) || math.IsInf(f, 0):
-		return append(dst, strings.ToLower(strings.TrimPrefix(fmt.Sprint(f), "+"))...)
-	case size >= 1e16 || size < 1e-4 && size != 0:
-		return strconv.AppendFloat(dst, f, 'e', -1, bits)
-	case f == math.Trunc(f):
-		return append(strconv.AppendFloat(dst, f, 'f', -1, bits), ".0"...)
-	}
-	return strconv.AppendFloat(dst, f, 'f', -1, bits)
 }
 
 func intervalText(c *Call) {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/text"
@@ -110,7 +111,7 @@ func jsonOfFloat(c *Call) {
 	if f := c.float(0); math.IsNaN(f) || math.IsInf(f, 0) {
 		c.setAppended(jsonl.AppendString(c.Out.Data, text.NonFinite(f)))
 	} else {
-		c.setAppended(appendFloat(c.Out.Data, f, false))
+		c.setAppended(types.AppendFloat(c.Out.Data, f, false))
 	}
 }
 

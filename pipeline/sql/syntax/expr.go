@@ -175,8 +175,9 @@ type (
 	// Member is X.Name, where X is not a Name.
 	Member struct {
 		At
-		X    Expr
-		Name Ident
+		X          Expr
+		Name       Ident
+		InBrackets bool // it decides the name of a column such as (f(x).tags)[1]
 	}
 
 	// Index is X[Key].

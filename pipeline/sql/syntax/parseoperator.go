@@ -258,7 +258,7 @@ func (p *parser) postfixed(x Expr) Expr {
 		case p.accept(".", "*"):
 			return p.star(At(x.Pos()), x)
 		case p.accept("."):
-			x = &Member{At(x.Pos()), x, p.label()}
+			x = &Member{At: At(x.Pos()), X: x, Name: p.label(), InBrackets: p.is(")")}
 		default:
 			return x
 		}

@@ -162,7 +162,7 @@ func (p *parser) endsItem(ahead int) bool { return p.word(ahead) == "," || p.end
 // list parses one or more items with commas between them, and an optional comma after them.
 func list[T any](p *parser, item func() T) []T {
 	items := []T{item()}
-	for p.accept(",") && !p.endsList(0) && !p.is("select") {
+	for p.accept(",") && !p.endsList(0) && (!p.is("select") || p.word(1) == ":=") {
 		items = append(items, item())
 	}
 	return items

@@ -155,7 +155,7 @@ func (p *parser) countedInterval() Expr {
 
 var (
 	standardUnits = []string{"year", "month", "day", "hour", "minute", "second"}
-	otherUnits    = []string{"quarter", "week", "millisecond", "microsecond"}
+	otherUnits    = []string{"millennium", "century", "decade", "quarter", "week", "millisecond", "microsecond"}
 )
 
 func (p *parser) isUnit() bool {

@@ -28,6 +28,8 @@ func (p *parser) primary() Expr {
 		return &List{at, listUntil(p, "]", p.expr)}
 	case p.accept("{"):
 		return &Call{At: at, Name: "struct_pack", Args: listUntil(p, "}", p.structMember)}
+	case p.accept("map", "{"):
+		return p.mapEntries(at)
 	case p.is("exists", "("):
 		p.next()
 		return &Subquery{at, Exists, bracketed(p, p.query)}
@@ -136,4 +138,15 @@ func (p *parser) star(at At, of Expr) *Star {
 func (p *parser) withAlias(at At, value Expr) *Target {
 	p.expect("as")
 	return &Target{at, value, p.label().Name}
+}
+
+// mapEntries parses the rest of MAP {key: value} as a call of map with two lists.
+func (p *parser) mapEntries(at At) Expr {
+	keys := &List{At: at}
+	values := listUntil(p, "}", func() Expr {
+		keys.Elements = append(keys.Elements, p.expr())
+		p.expect(":")
+		return p.expr()
+	})
+	return &Call{At: at, Name: "map", Args: []Expr{keys, &List{at, values}}}
 }

@@ -1,0 +1,124 @@
+package registry
+
+import (
+	"math"
+	"slices"
+
+	"github.com/runink/runink/internal/types"
+)
+
+// Type variables. Within one call, a variable stands for the common type of the arguments in its places.
+var (
+	anyT       = types.Type{Kind: types.VariableKind, Bits: 0}
+	anyU       = types.Type{Kind: types.VariableKind, Bits: 1}
+	anyValue   = types.Type{Kind: types.VariableKind, Bits: 2} // the exception: each argument keeps its own type
+	anyTime    = types.Type{Kind: types.VariableKind, Bits: 3} // a timestamp
+	anyInteger = types.Type{Kind: types.VariableKind, Bits: 4}
+	anyNumber  = types.Type{Kind: types.VariableKind, Bits: 5}
+)
+
+// Resolve returns the overload that needs the fewest conversions, with a concrete parameter for each argument. Among
+// equals, the first wins. Only Cast, Pack and Decode read result, because their arguments do not determine it.
+func Resolve(name string, args []types.Type, result types.Type) (best Overload, found bool) {
+	lowest := math.MaxInt
+	for _, o := range candidates(name, result) {
+		o, ok := o.instantiate(args)
+		if !ok {
+			continue
+		}
+		if name == Cast {
+			return o, types.Cast(args[0], result) != nil
+		}
+		if cost, ok := o.cost(args); ok && cost < lowest {
+			best, lowest = o, cost
+		}
+	}
+	return best, best.Apply != nil
+}
+
+func (o Overload) instantiate(args []types.Type) (Overload, bool) {
+	if len(args) != len(o.Params) && (!o.isVariadic || len(args) < len(o.Params)-1) {
+		return o, false
+	}
+	b := bindings{anyT: types.Null, anyU: types.Null, anyTime: types.Timestamp, anyInteger: types.Null, anyNumber: types.Null}
+	params := make([]types.Type, len(args))
+	for i, arg := range args {
+		params[i] = o.Params[min(i, len(o.Params)-1)]
+		if params[i] == anyValue {
+			params[i] = arg
+		}
+		if !b.bind(params[i], arg) || o.compares && arg.Contains(types.JSONKind) {
+			return o, false
+		}
+	}
+	for i := range params {
+		params[i] = b.replace(params[i]).Concrete()
+	}
+	o.Params = params
+	o.Result = b.replace(o.Result).Concrete()
+	return o, b[anyInteger].Concrete().Kind == types.IntegerKind && b[anyNumber].Concrete().IsNumber()
+}
+
+// bindings holds the types that variables stand for.
+type bindings map[types.Type]types.Type
+
+func (b bindings) bind(param, arg types.Type) (ok bool) {
+	if param.Kind == types.VariableKind {
+		b[param], ok = types.Common(b[param], arg)
+		return ok
+	}
+	if !param.IsNested() || param.Kind != arg.Kind {
+		return true
+	}
+	parts := arg.Members()
+	for i, p := range param.Parts {
+		if i >= len(parts) || !b.bind(p.Type, parts[i].Type) {
+			return false
+		}
+	}
+	return true
+}
+
+func (b bindings) replace(t types.Type) types.Type {
+	if bound, ok := b[t]; ok {
+		return bound
+	}
+	return t.MapParts(b.replace)
+}
+
+// The costs of implicit casts.
+const (
+	costNone = iota
+	costWiden
+	costOtherKind
+	costParse
+)
+
+func (o Overload) cost(args []types.Type) (total int, ok bool) {
+	for i, from := range args {
+		to := o.Params[i]
+		switch common, _ := types.Common(to, from); {
+		case from == to, from == types.Null, from == types.Literal && to == types.Text:
+			total += costNone
+		case types.Cast(from, to) == nil:
+			return 0, false
+		case from == types.Literal && to.IsNested() && !slices.Contains(args, to): // Nothing gives the type of its parts.
+			return 0, false
+		case from == types.Literal && (to == types.Interval || to == types.Time) && !slices.ContainsFunc(args, isTemporal):
+			return 0, false
+		case from == types.Literal, to == types.JSON && (from == types.Text || from.IsNested()):
+			total += costParse
+		case from.Kind == to.Kind && (common == to || to.Kind == types.IntegerKind):
+			total += costWiden
+		case common == to:
+			total += costOtherKind
+		default:
+			return 0, false
+		}
+	}
+	return total, true
+}
+
+func isTemporal(t types.Type) bool {
+	return t.Contains(types.DateKind, types.TimeKind, types.TimestampKind, types.IntervalKind)
+}

@@ -1,0 +1,138 @@
+package registry
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"math/big"
+	"slices"
+	"time"
+
+	"github.com/runink/runink/internal/types"
+)
+
+func addTimes(t table) {
+	for _, unit := range types.Units() {
+		t.add("to_"+unit.Plural, checkedUnary(func(n int64) (types.Span, error) { return types.Span{}.Add(n, unit.Length) }))
+	}
+	t.add("age", checkedBinary(age))
+	t.add("make_time", takes(types.Int64, types.Int64, types.Float64).returns(types.Time, makeTime))
+	t.add("make_timestamp_ms", takes(types.Int64).returns(types.Timestamp, func(a *Args) (types.Value, error) {
+		return types.CheckTime(time.UnixMilli(a.int(0)))
+	}))
+	t.add("make_timestamp_ns", takes(types.Int64).returns(types.Type{Kind: types.TimestampKind, Scale: 9}, func(a *Args) (types.Value, error) {
+		return time.Unix(0, a.int(0)).UTC(), nil
+	}))
+	t.add("days_in_month", unary(func(t time.Time) int64 { return int64(types.DaysIn(t)) }))
+	t.add("date_sub datesub", takes(types.Text, anyTime, anyTime).returns(types.Int64, wholeUnitsBetween))
+	t.add("date_trunc", checkedBinary(truncateSpan))
+	steps := takes(anyTime, anyTime, types.Interval)
+	t.add("generate_series", steps.returns(types.List(anyTime), series(true)))
+	t.add("range", steps.returns(types.List(anyTime), series(false)))
+}
+
+func microsOfDay(t time.Time) int64 { return t.Sub(t.Truncate(24 * time.Hour)).Microseconds() }
+
+// age subtracts field by field. A borrowed month has the length of the earlier time's month.
+func age(later, earlier time.Time) (types.Span, error) {
+	sign := int64(later.Compare(earlier))
+	if sign < 0 {
+		later, earlier = earlier, later
+	}
+	months := monthsBetween(earlier, later)
+	days := later.Day() - earlier.Day()
+	micros := microsOfDay(later) - microsOfDay(earlier)
+	if micros < 0 {
+		micros += types.Day
+		days--
+	}
+	if days < 0 {
+		days += types.DaysIn(earlier)
+		months--
+	}
+	return types.NewSpan(sign*months, sign*int64(days), sign*micros)
+}
+
+func monthsBetween(from, to time.Time) int64 {
+	return int64(12*(to.Year()-from.Year()) + int(to.Month()-from.Month()))
+}
+
+func makeTime(a *Args) (types.Value, error) {
+	hour, minute, second := a.int(0), a.int(1), a.Values[2].(float64)
+	micros := hour*types.Hour + minute*types.Minute + int64(math.Round(second*types.Second))
+	if hour >= 0 && hour <= 24 && minute >= 0 && minute < 60 && second >= 0 && second <= 60 && micros <= types.Day {
+		return time.Duration(micros) * time.Microsecond, nil
+	}
+	return nil, fmt.Errorf("the time %d:%02d:%v is %w", hour, minute, second, types.ErrRange)
+}
+
+func unitNamed(name string) (types.Span, error) {
+	unit, ok := types.UnitNamed(name)
+	if !ok {
+		return types.Span{}, fmt.Errorf("%.100q is not a unit of time", name)
+	}
+	return unit.Length, nil
+}
+
+func wholeUnitsBetween(a *Args) (types.Value, error) {
+	unit, err := unitNamed(a.text(0))
+	if err != nil {
+		return nil, err
+	}
+	from, to := a.time(1), a.time(2)
+	if unit.Months == 0 {
+		micros := new(big.Int).Sub(big.NewInt(to.UnixMicro()), big.NewInt(from.UnixMicro()))
+		return a.exact(micros.Quo(micros, big.NewInt(int64(unit.Days)*types.Day+unit.Micros)))
+	}
+	sign := int64(to.Compare(from))
+	if sign < 0 {
+		from, to = to, from
+	}
+	months := monthsBetween(from, to)
+	reached, err := types.Span{Months: int32(months)}.AddTo(from)
+	if err != nil {
+		return nil, err
+	}
+	if reached.After(to) {
+		months--
+	}
+	return sign * months / int64(unit.Months), nil
+}
+
+func truncateSpan(name string, s types.Span) (types.Span, error) {
+	unit, err := unitNamed(name)
+	switch {
+	case err != nil:
+		return types.Span{}, err
+	case unit.Months > 0:
+		return types.Span{Months: s.Months - s.Months%unit.Months}, nil
+	case unit.Days > 0:
+		return types.Span{Months: s.Months, Days: s.Days - s.Days%unit.Days}, nil
+	}
+	s.Micros -= s.Micros % unit.Micros
+	return s, nil
+}
+
+func series(includesEnd bool) Kernel {
+	return func(a *Args) (types.Value, error) {
+		end, step := a.time(1), a.span(2)
+		fields := []int64{int64(step.Months), int64(step.Days), step.Micros}
+		if slices.Min(fields) < 0 == (slices.Max(fields) > 0) {
+			return nil, errors.New("the step of a series must not be zero, or have fields with different signs")
+		}
+		direction := types.Interval.Compare(step, types.Span{})
+		var times []types.Value
+		for t := a.time(0); end.Compare(t) == direction || includesEnd && t.Equal(end); {
+			if len(times) == maxGenerated {
+				return nil, errTooLarge
+			}
+			times = append(times, t)
+			next, err := step.AddTo(t)
+			if err != nil {
+				return nil, err
+			}
+			t = next
+		}
+		return times, nil
+	}
+}

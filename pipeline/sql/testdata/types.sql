@@ -1,0 +1,24 @@
+-- Times of day, intervals, UUIDs and enums
+SELECT (t::time + INTERVAL '7 hours')::text, t::time <= '09:30', hour(t::time), DATE '2024-01-01' + t::time FROM times
+SELECT id, age(day, DATE '2020-02-29')::text, (day + age(day, DATE '2020-02-29')), extract(year FROM age(day, DATE '2020-02-29')) FROM orders
+SELECT max(i)::text, min(i)::text, count(DISTINCT i), count(*) FILTER (i > '3 days') FROM (VALUES (INTERVAL '2 days'), (INTERVAL '10 days'), (INTERVAL '1 month'), (INTERVAL '30 days'), (INTERVAL '300 years')) v (i)
+SELECT (INTERVAL '1 month' + INTERVAL '36 hours')::text, (INTERVAL '1 year' / 5)::text, (-to_months(14))::text, hour(INTERVAL '36 hours')
+SELECT shop, avg(to_months(pieces))::text FROM orders GROUP BY shop
+SELECT i::text, (SELECT count(*) FROM orders WHERE day + i = DATE '2024-02-29') FROM (VALUES (INTERVAL '1 month'), (INTERVAL '59 days')) v (i)
+SELECT u, u = 'F0000000-0000-4000-8000-00000000000B', u IN ('f000000000004000800000000000000b', NULL) FROM (SELECT unnest(['f0000000-0000-4000-8000-00000000000b', NULL]::uuid[]) AS u)
+SELECT upper(e), e < 'high'::enum('low', 'medium', 'high') FROM (SELECT unnest(['high', 'low', 'medium'])::enum('low', 'medium', 'high') AS e) ORDER BY e
+SELECT TRY_CAST(note AS uuid), TRY_CAST(note AS interval)::text, TRY_CAST(id - 3 AS utinyint), round((id / 7)::numeric, 2), note::char(20) FROM orders
+SELECT s.i::text, s.l[2]::text, s::text, coalesce(s.l[3], '12:00')::text FROM (SELECT {'i': to_years(id), 'l': [TIME '09:30', TIME '23:00']} AS s FROM shops)
+-- Nested values compare, group, sort and join
+SELECT id FROM carts ORDER BY tags DESC, sizes, id
+SELECT tags::text, count(*), max(sizes)::text FROM (FROM carts UNION ALL FROM carts) GROUP BY ROLLUP (tags)
+SELECT a.id, b.id FROM carts a JOIN carts b ON a.items = b.items OR a.sizes < b.sizes
+SELECT a.id, b.id FROM carts a LEFT JOIN carts b USING (buyer)
+SELECT l::text FROM (SELECT [shop, pieces] AS l FROM orders EXCEPT ALL SELECT [1, 2])
+SELECT id, count(*) OVER (PARTITION BY [shop, pieces]), rank() OVER (ORDER BY {'a': shop, 'b': day}), [shop] IN (SELECT [id] FROM shops) FROM orders
+SELECT shop, array_agg(day ORDER BY id)::text, list(DISTINCT amount ORDER BY amount)::text, array_agg({'n': note, 'd': day} ORDER BY id)[1].d FROM orders GROUP BY shop
+SELECT json_object('id', id, 'days', [day])::text, MAP {day: id}[day], '[1, 2]'::int[] = [1, pieces] FROM orders WHERE day IS NOT NULL
+SELECT format('{} costs {:>8.2f}, {{{:,}}}', note, amount, id * 1000000), printf('%05d %-8s|%x %%', -id, note, id + 9) FROM orders
+SELECT unnest(generate_series(day, day + 70, INTERVAL '1 month')) FROM orders
+SELECT id, hour(id * INTERVAL '30 hours' + INTERVAL '1 month'), day + INTERVAL '1' DECADE, day + INTERVAL '2 hrs', day + INTERVAL '1.0' DAY FROM orders
+SELECT (MAP {TIMESTAMP '2024-01-01 10:00:00': 1})['2024-01-01 10:00:00'], (MAP {1.0: 'a'})[1], epoch(avg(to_hours(id))) FROM orders
