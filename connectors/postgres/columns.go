@@ -47,10 +47,9 @@ func columnsOf(ctx context.Context, c *pgx.Conn, from string) ([]sourceColumn, e
 		return nil, err
 	}
 	typesByOID := map[uint32]pgType{}
-	var oid uint32
 	var typ pgType
-	if _, err := pgx.ForEachRow(rows, []any{&oid, &typ.name, &typ.category}, func() error {
-		typesByOID[oid] = typ
+	if _, err := pgx.ForEachRow(rows, []any{&typ.oid, &typ.name, &typ.category}, func() error {
+		typesByOID[typ.oid] = typ
 		return nil
 	}); err != nil {
 		return nil, err
@@ -85,7 +84,10 @@ func copyColumnList(columns []sourceColumn) (string, bool) {
 }
 
 // pgType is a PostgreSQL data type.
-type pgType struct{ name, category string }
+type pgType struct {
+	name, category string
+	oid            uint32
+}
 
 // outputExpr returns the expression that selects a column of this type, with $ standing for the column. For types
 // that are not listed here, PostgreSQL's default output is exact.

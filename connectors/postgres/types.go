@@ -44,7 +44,7 @@ func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector
 		return nil, explain(err, "inspect the collations")
 	}
 	if !e.Follow {
-		return out, nil
+		return out, d.addDeclaredTypes(ctx, out)
 	}
 	precisions, err := precisionsOf(ctx, d.snapshot, d.relation.oid)
 	if err != nil {
@@ -218,12 +218,17 @@ func (k pgType) native(modifier int32) string {
 	return k.name
 }
 
-// numericType returns the engine type for numeric(p, s), whose modifier is (p<<16 | s) + 4.
+// numericType returns the engine type for numeric.
 func numericType(modifier int32) string {
-	const modifierOffset = 4
-	if modifier < modifierOffset {
+	digits, scale := numericDigits(modifier)
+	if digits <= 0 {
 		return needsSampling
 	}
-	digits, scale := int(modifier-modifierOffset)>>16, int(modifier-modifierOffset)&0x7ff // a negative scale decodes as a large one
 	return cmp.Or(plan.DecimalOf(digits, scale), "string")
+}
+
+// numericDigits decodes the modifier of numeric(p, s), which is (p<<16 | s) + 4. A negative scale decodes as a large one.
+func numericDigits(modifier int32) (digits, scale int) {
+	packed := int(modifier) - 4
+	return packed >> 16, packed & 0x7ff
 }

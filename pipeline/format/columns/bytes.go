@@ -10,6 +10,7 @@ import (
 	"math/big"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 )
 
 // AppendUUID appends the text form of the 16-byte UUID b.
@@ -68,6 +69,7 @@ func AppendStored(dst, text []byte, f *plan.Field) ([]byte, error) {
 	return dst, nil
 }
 
+// appendInterval first tries the text of AppendPackedInterval, whose months and days can exceed those of a types.Span.
 func appendInterval(dst []byte, text string) ([]byte, error) {
 	var months, days uint32
 	var seconds float64
@@ -75,7 +77,7 @@ func appendInterval(dst []byte, text string) ([]byte, error) {
 	le := binary.LittleEndian
 	out := le.AppendUint32(le.AppendUint32(le.AppendUint32(dst, months), days), uint32(math.Round(seconds*1e3)))
 	if err != nil || string(AppendPackedInterval(nil, out[len(dst):])) != text {
-		return dst, errInterval
+		return appendSpan(dst, text)
 	}
 	return out, nil
 }
@@ -83,7 +85,24 @@ func appendInterval(dst []byte, text string) ([]byte, error) {
 const castHint = `; cast the column to "string" to write it as text`
 
 var (
-	errUUID     = errors.New("the output column stores UUIDs, but the value is not a UUID" + castHint)
-	errHex      = errors.New(`the output column stores bytes, but the value is not \x followed by two hexadecimal digits per byte` + castHint)
-	errInterval = errors.New("the output column stores intervals, but the value is not an interval such as P1M2DT3.5S" + castHint)
+	errUUID          = errors.New("the output column stores UUIDs, but the value is not a UUID" + castHint)
+	errHex           = errors.New(`the output column stores bytes, but the value is not \x followed by two hexadecimal digits per byte` + castHint)
+	errIntervalRange = errors.New("the format stores only intervals with whole milliseconds, up to 1,193 hours, and no negative part" + castHint)
+	errInterval      = errors.New("the output column stores intervals, but the value is not an interval such as P1M2DT3.5S" + castHint)
 )
+
+func appendSpan(dst []byte, text string) ([]byte, error) {
+	v, err := types.Interval.Parse(text)
+	if err != nil {
+		return dst, errInterval
+	}
+	s := v.(types.Span)
+	out := dst
+	for _, field := range []int64{int64(s.Months), int64(s.Days), s.Micros / 1000} {
+		if field < 0 || field > math.MaxUint32 || s.Micros%1000 != 0 {
+			return dst, errIntervalRange
+		}
+		out = binary.LittleEndian.AppendUint32(out, uint32(field))
+	}
+	return out, nil
+}
