@@ -101,6 +101,12 @@ func TestFunctionResults(t *testing.T) {
 		{`s.* FROM wider`, "!sampled rows lack"},
 		{`w.s.* FROM wider w OFFSET 30000`, "!sampled rows lack"},
 		{`sum(w.s.n), max(s->>'y') FROM wider w`, "30001|2"},
+		{`list_select([4, 5], [2, 3]), list_where([4, 5], [false, true]), decode(from_base64('QQ==')), hex(unbin('110')), json_typeof('[1]')`, "[5,null]|[5]|A|06|array"},
+		{`json_agg(json_build_object('v', value)), json_array() FROM jsonb_array_elements_text('[1, "a", null]')`, `[{"v":"1"},{"v":"a"},{"v":null}]|[]`},
+		{`1.01 = ANY ('{1.005}'), 1 = ANY ('{2, NULL}'), 1 = ANY ('{}')`, "false|NULL|false"},
+		{`n // 2 FROM range(6) t (n) ORDER BY 1 OFFSET 1 FETCH FIRST 2 ROWS WITH TIES`, "0|1|1"},
+		{`b FROM (SELECT ({'b': [7]}.b)[1]) t`, "7"},
+		{`repeat([repeat('x', 100000)], 1000000)`, "!MiB"},
 		{`asin(2)`, "!not defined"},
 	} {
 		rows, err := run(t, dir, "SELECT "+test[0])
