@@ -100,6 +100,7 @@ var incrementalCases = []string{
 	`SELECT id, v FROM a ORDER BY v DESC, id LIMIT 4 OFFSET 1`,
 	`SELECT * FROM (SELECT k, v, rank() OVER (PARTITION BY k ORDER BY v DESC) AS r FROM a) WHERE r <= 2`,
 	`SELECT id, lag(v) OVER w, sum(v) OVER w FROM a WINDOW w AS (PARTITION BY k ORDER BY id)`,
+	`SELECT id, median(v) OVER w, len(list(v) OVER w), string_agg(s) OVER w FROM a WINDOW w AS (PARTITION BY k ORDER BY id)`,
 	`SELECT DISTINCT ON (k) k, s FROM a ORDER BY k, seq DESC`,
 	`SELECT fixed.id, count(a.id) AS n FROM fixed LEFT JOIN a USING (k) GROUP BY fixed.id`,
 	`SELECT b.s, count(*) AS n, count(a.v) AS present, sum(a.v) AS total FROM b LEFT JOIN a USING (k) GROUP BY b.s`,

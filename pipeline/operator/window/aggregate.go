@@ -208,8 +208,8 @@ func (t *task) reduceEach(f *function, frames frames, out *vector.Vector) error 
 		}
 		results.Append(v, nil)
 		rows, groups, pending = rows[:0], groups[:0], 0
-		if results.Size() > max(t.Account.MaxReserved(), 64<<20) {
-			return errs.E(errs.Exhausted, "", "%s: the results need more than %d bytes of memory", f.field.Name, results.Size()).WithHint("raise memory in @requires, or use a smaller frame")
+		if results.Size() > t.maxResultBytes() {
+			return errs.E(errs.Exhausted, "", "%s: the results need more than %d bytes of memory", f.field.Name, results.Size()).WithHint("use a smaller frame; in a batch, you can also raise memory in @requires")
 		}
 		if err := t.ctx.Err(); err != nil {
 			return err
@@ -217,4 +217,12 @@ func (t *task) reduceEach(f *function, frames frames, out *vector.Vector) error 
 	}
 	out.Pick(&results, resultOf)
 	return nil
+}
+
+func (w *window) maxResultBytes() int64 {
+	const least = 64 << 20
+	if w.Account == nil { // On a stream, the account belongs to the step that holds the state.
+		return least
+	}
+	return max(w.Account.MaxReserved(), least)
 }
