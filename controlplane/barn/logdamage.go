@@ -133,6 +133,19 @@ func (b *Barn) verifyLog(applied uint64) (Entry, error) {
 	return last, nil
 }
 
+// verifyLastEntry reads the entry with which Raft starts, even if a snapshot covers it. After damage in compacted entries,
+// the log ends before it begins, and can be neither read nor deleted.
+func (s *logStore) verifyLastEntry() error {
+	last, err := s.LastIndex()
+	if err != nil || last == 0 {
+		return err
+	}
+	if err := s.readEntry(last, new(raft.Log)); err != nil {
+		return fmt.Errorf("log entry %d: %w", last, err)
+	}
+	return nil
+}
+
 // verifyTerm stands in for a checksum, for which Raft's stable store has no place. A term that damage has raised a
 // little is harmless.
 func (s *logStore) verifyTerm(last Entry) error {

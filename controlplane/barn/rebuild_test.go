@@ -127,6 +127,29 @@ func TestDamagedReplicaIsRebuilt(t *testing.T) {
 	t.Logf("%d of %d replicas needed their peers", rebuilds, count)
 }
 
+// Compacted entries stay in their segment. Damage there can make the log end before it begins.
+func TestDamageInCompactedEntries(t *testing.T) {
+	c := newVersionedCluster(t, 3)
+	for seed := range testenv.Uint(t, "RUNINK_SEEDS", 4) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		for range 20 {
+			c.write(fmt.Sprint("uid=", seed))
+		}
+		c.awaitEqual(fmt.Sprint(seed))
+		n := c.nodes[r.IntN(len(c.nodes))]
+		b := n.barn()
+		applied := b.fsm.published.Load().index
+		eventually(t, "a snapshot", func() bool { return b.takeSnapshot(t.Context()) == nil })
+		noError(t, b.store.DeleteRange(0, applied-1-r.Uint64N(3)))
+		noError(t, b.Close())
+		for range 10 {
+			n.disk.FlipBit(r)
+		}
+		n.start()
+		c.awaitEqual(fmt.Sprint(seed))
+	}
+}
+
 // forge changes a value in a way that no checksum shows.
 func (n *node) forge(uid string) {
 	b := n.barn()

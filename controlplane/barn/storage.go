@@ -99,6 +99,9 @@ func (b *Barn) verifyRaftState(hadState bool) error {
 	} else if hadState {
 		applied = max(applied, 1)
 	}
+	if err := b.store.verifyLastEntry(); err != nil {
+		return err
+	}
 	last, err := b.verifyLog(applied)
 	if err != nil {
 		return err
