@@ -21,7 +21,7 @@ const reportMagic = "\x00disk"
 
 func (r report) encode() []byte {
 	data := []byte(reportMagic)
-	for _, field := range []uint64{r.free, uint64(r.slowestAppend), r.hash.Index, r.hash.Sum} {
+	for _, field := range []uint64{r.free, uint64(r.slowestAppend), r.hash.Index, uint64(r.hash.Sum)} {
 		data = binary.BigEndian.AppendUint64(data, field)
 	}
 	return data
@@ -34,7 +34,7 @@ func decodeReport(data []byte) report {
 		return report{free: math.MaxUint64}
 	}
 	field := func(i int) uint64 { return binary.BigEndian.Uint64(data[8*i:]) }
-	return report{field(0), time.Duration(field(1)), stateHash{field(2), field(3)}}
+	return report{field(0), time.Duration(field(1)), stateHash{field(2), uint32(field(3))}}
 }
 
 func (b *Barn) report() report {

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc64"
+	"hash/crc32"
 	"maps"
 	"slices"
 	"strings"
@@ -25,7 +25,7 @@ const (
 // stateHash is the hash of the state at one log index.
 type stateHash struct {
 	Index uint64 `json:"index"`
-	Sum   uint64 `json:"sum"`
+	Sum   uint32 `json:"sum"`
 }
 
 // hashResult is a replica's latest hash.
@@ -39,8 +39,7 @@ type hashResult struct {
 // change of the result needs a new version of cmdHash.
 func hashState(ctx context.Context, s *state) (stateHash, error) {
 	const chunk = 64 << 10
-	table := crc64.MakeTable(crc64.ECMA)
-	var sum uint64
+	var sum uint32
 	var buf []byte
 	add := func(key string, v Value) bool {
 		switch {
@@ -54,11 +53,11 @@ func hashState(ctx context.Context, s *state) (stateHash, error) {
 		if len(buf) < chunk {
 			return true
 		}
-		sum, buf = crc64.Update(sum, table, buf), buf[:0]
+		sum, buf = crc32.Update(sum, checksumTable, buf), buf[:0]
 		return ctx.Err() == nil
 	}
 	s.kv.Scan(add)
-	return stateHash{s.index, crc64.Update(sum, table, buf)}, ctx.Err()
+	return stateHash{s.index, crc32.Update(sum, checksumTable, buf)}, ctx.Err()
 }
 
 func applyHash(tx *Tx, _ Meta, _ []byte) ([]byte, error) {
