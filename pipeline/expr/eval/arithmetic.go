@@ -6,6 +6,7 @@ import (
 	"math/bits"
 	"time"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/vector"
@@ -196,7 +197,7 @@ func toFloat(value Value, scale int) Value {
 		}
 		for i, hi := range a.Hi {
 			if hi != 0 {
-				out[i] = ops.Quotient(a.Big(&x, i), ops.Power(scale))
+				out[i] = ops.Quotient(a.Big(&x, i), types.Power(scale))
 			}
 		}
 		return &v
@@ -229,7 +230,7 @@ func newBounds(least, greatest *big.Int) *bounds {
 }
 
 func decimalBounds(digits int) *bounds {
-	greatest := new(big.Int).Sub(ops.Power(digits), big.NewInt(1))
+	greatest := new(big.Int).Sub(types.Power(digits), big.NewInt(1))
 	return newBounds(new(big.Int).Neg(greatest), greatest)
 }
 

@@ -2,6 +2,7 @@ package eval
 
 import (
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/format/text"
@@ -36,7 +37,7 @@ func castWide(value Value, c expr.Conversion, resultKind vector.Kind) Value {
 		delta = -delta
 	}
 	if delta > 0 && delta <= plan.MaxDigits {
-		value = integerArithmetic(expr.OpMul, value, broadcast(&vector.Vector{N: []int64{ops.Power(delta).Int64()}}), true)
+		value = integerArithmetic(expr.OpMul, value, broadcast(&vector.Vector{N: []int64{types.Power(delta).Int64()}}), true)
 	} else if delta != 0 {
 		value = liftConversion(ops.WideFromWide)(value, resultKind, delta)
 	}

@@ -6,13 +6,11 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/format/text"
 )
 
 // This file implements the operations on integers and decimals wider than 64 bits.
-
-// Power returns ten to the power of n.
-func Power(n int) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil) }
 
 // Quotient returns the float nearest to a/b.
 func Quotient(a, b *big.Int) float64 {
@@ -78,9 +76,9 @@ func WideFromText(e *error, v string, scale int) *big.Int { return WideOfString(
 // WideFromWide is the wide version of DecimalFromDecimal. The caller must check the number of digits in the result.
 func WideFromWide(e *error, v *big.Int, delta int) *big.Int {
 	if delta >= 0 {
-		return v.Mul(v, Power(delta))
+		return v.Mul(v, types.Power(delta))
 	}
-	if _, remainder := v.QuoRem(v, Power(-delta), new(big.Int)); remainder.Sign() != 0 {
+	if _, remainder := v.QuoRem(v, types.Power(-delta), new(big.Int)); remainder.Sign() != 0 {
 		fail(e, fmt.Errorf("%w a decimal to one with %d fewer decimal places", ErrConvert, -delta))
 	}
 	return v
@@ -91,7 +89,7 @@ func TextFromWide(_ *error, v *big.Int, scale int) string { return FormatWide(v,
 
 // WholeWide is the wide version of WholeUnits.
 func WholeWide(e *error, v *big.Int, scale int64) int64 {
-	if !v.Quo(v, Power(int(scale))).IsInt64() {
+	if !v.Quo(v, types.Power(int(scale))).IsInt64() {
 		fail(e, ErrOverflow)
 	}
 	return v.Int64()
@@ -99,7 +97,7 @@ func WholeWide(e *error, v *big.Int, scale int64) int64 {
 
 // RoundWide is the wide version of RoundUnits.
 func RoundWide(v *big.Int, digits int64) *big.Int {
-	unit := Power(int(digits))
+	unit := types.Power(int(digits))
 	half := new(big.Int).Rsh(unit, 1)
 	if v.Sign() < 0 {
 		half.Neg(half)

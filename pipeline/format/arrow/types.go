@@ -12,7 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/format/columns"
 )
 
@@ -128,7 +128,7 @@ func decimalReader(a arrow.Array, value func(i int) *big.Int) *arrayReader {
 			return
 		}
 		if zeros > 0 {
-			n.Mul(n, ops.Power(zeros))
+			n.Mul(n, types.Power(zeros))
 		}
 		if w, ok := plan.WideOf(n); !ok || !v.AppendDecimal(w, c.Form) {
 			panic("decimal exceeds the precision of its column")

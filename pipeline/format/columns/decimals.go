@@ -7,6 +7,7 @@ import (
 	"math/big"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/format/text"
 )
@@ -97,7 +98,7 @@ func wideConversion(k *Kind, to Form) (convert, bool) {
 // of trailing zeros.
 func (v *Values) AppendDigits(n *big.Int, scale int) {
 	if scale < 0 {
-		n, scale = n.Mul(n, ops.Power(-scale)), 0
+		n, scale = n.Mul(n, types.Power(-scale)), 0
 	}
 	v.Data = text.AppendBig(v.Data, n, scale)
 	v.AppendText()

@@ -9,7 +9,7 @@ import (
 	"github.com/parquet-go/parquet-go/encoding"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -63,7 +63,7 @@ func asFloats(load loader) loader {
 
 // rescaled appends zeros to integers or unscaled decimals.
 func rescaled(load loader, zeros int, to columns.Form) loader {
-	factor := ops.Power(zeros)
+	factor := types.Power(zeros)
 	return func(v encoding.Values, count int) (out columns.Values) {
 		in := load(v, count)
 		var n, low big.Int

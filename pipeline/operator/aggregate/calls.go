@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/expr/ops"
@@ -244,7 +245,7 @@ func sumTooLarge(column string) error {
 
 // exactMean returns the mean of integers or decimals, computed from their exact sum.
 func (g *Grouping) exactMean(x, scale int) output {
-	sum, unit := g.intSum(x), ops.Power(scale)
+	sum, unit := g.intSum(x), types.Power(scale)
 	floatUnit := math.Pow10(scale)
 	mean := floatResult(g.counter(x), 1, func(t *groupTable, group int, n int64) float64 {
 		const exact = 1 << 53
