@@ -204,6 +204,9 @@ type options struct {
 	sourceTypes   sourceTypes
 	connectors    connect.FactCache
 	query         *Query // set if the pipeline was generated for it
+
+	// MaxPlanVersion is the newest plan version that the cluster runs, or 0 for no limit.
+	MaxPlanVersion int
 }
 
 // assumptions records which permissive types a compilation used. Each of them can be disabled by a field of options.

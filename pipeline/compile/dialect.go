@@ -30,6 +30,9 @@ func (x *expansion) warnOfDialect() {
 			captured[plan.Scheme(source.URI)] = true
 		}
 	}
+	if x.s.postgresDialect {
+		delete(captured, "postgres")
+	}
 	for _, d := range x.differences {
 		if slices.ContainsFunc(d.Schemes, func(scheme string) bool { return captured[scheme] }) {
 			x.s.Diags.Add(lang.CodeSQL, x.pos(d.at), d.width, "%s", d.Message).Warn().WithHint("%s", d.Hint)

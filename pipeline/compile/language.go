@@ -27,6 +27,20 @@ func (s *scenario) parseLanguage() {
 	s.nulls = s.Language.Nulls
 }
 
+// parseDialect selects the dialect of SQL. That of a scenario overrides that of its feature.
+func (s *scenario) parseDialect() {
+	for _, section := range [][]*lang.Annotation{s.file.Feature.Defaults, s.ast.Defaults} {
+		v := s.singleValue(section, "dialect")
+		if v == nil {
+			continue
+		}
+		if !slices.Contains(lang.Dialects(), v.Text) {
+			s.badValue(*v, "unknown SQL dialect %q", v.Text).WithHint("use %s", strings.Join(lang.Dialects(), " or "))
+		}
+		s.postgresDialect = v.Text == lang.DialectPostgres
+	}
+}
+
 // mayPredateVersions reports whether the pipeline may have been written for release 0.3, which had neither SQL nor the
 // defaults of the oldest language version. Such a pipeline gets a warning where those defaults change its result.
 func (s *scenario) mayPredateVersions() bool { return !s.Language.IsStated() && !s.hasQuery }

@@ -22,6 +22,7 @@ import (
 type Query struct {
 	File, Text string       // File names the text in messages
 	Language   lang.Version // the zero value states no version
+	Dialect    string       // the value of @dialect, or ""
 	// Table returns the URI of a table that the query names, or "" if there is none.
 	Table            func(name string) string
 	TableNames       []string
@@ -73,12 +74,21 @@ func (q *Query) FindTables(dir string, defined map[string]string) error {
 
 // Compile compiles the query. Relative paths start at dir.
 func (q *Query) Compile(ctx context.Context, dir string) (*Result, error) {
-	src := []byte(q.Language.Annotation() + "@nulls(sql)\n")
+	src := q.settings()
 	for _, p := range q.Params {
 		src = fmt.Appendf(src, "@param(%s, type=%s)\n", lang.Quote(p.Name), p.Type)
 	}
 	src = fmt.Appendf(src, "Scenario: Query\n\n@step(\"sql\", name=%s, file=%s, on_error=fail)\n\n%s\n", QueryStep, lang.Quote(q.File), q.sink(QuerySink))
 	return compileSource(ctx, dir, QueryFile, src, options{query: q})
+}
+
+// settings returns the annotations that decide what the query means.
+func (q *Query) settings() []byte {
+	src := []byte(q.Language.Annotation() + "@nulls(sql)\n")
+	if q.Dialect != "" {
+		src = fmt.Appendf(src, "@dialect(%s)\n", q.Dialect)
+	}
+	return src
 }
 
 // sinkValue quotes the value of a sink's key, or each of its elements if it is a list such as [id, day].
@@ -134,7 +144,7 @@ func (q *Query) Columns(ctx context.Context, dir, table string) []plan.Field {
 // herd may be empty.
 func (q *Query) Pipeline(compiled *plan.Plan, tables []string, herd string) ([]byte, error) {
 	const op = "write pipeline"
-	src := []byte(q.Language.Annotation() + "@nulls(sql)\n")
+	src := q.settings()
 	if herd != "" {
 		src = fmt.Appendf(src, "@herd(%s)\n", lang.Quote(herd))
 	}

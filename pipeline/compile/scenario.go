@@ -49,6 +49,8 @@ type scenario struct {
 	hasQuery     bool   // there is a SQL step, which must see the nulls of its sources
 	usesSQLNulls bool   // SQL null semantics change the result of some expression
 
+	postgresDialect bool // SQL has PostgreSQL's meaning where DuckDB's differs
+
 	name            string
 	nameAt          *lang.Value // the value of @name, or nil
 	changedDefaults []sourceNote
@@ -83,6 +85,7 @@ func (s *scenario) notImplemented(pos plan.Pos, width int, format string, args .
 // allow.
 func (s *scenario) resolve() {
 	s.parseLanguage()
+	s.parseDialect()
 	s.parseName()
 	s.parseSectionAnnotations()
 	s.parseCheckpoint()

@@ -269,7 +269,9 @@ func (x *expansion) ConstantParam(name string) (typ, text string) {
 }
 
 // DividesIntegers implements sql.Session.
-func (x *expansion) DividesIntegers() bool { return x.s.query != nil && x.s.query.IntegerDivision }
+func (x *expansion) DividesIntegers() bool {
+	return x.s.postgresDialect || x.s.query != nil && x.s.query.IntegerDivision
+}
 
 // WindowZone implements sql.Session.
 func (x *expansion) WindowZone() string {

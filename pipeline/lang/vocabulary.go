@@ -226,6 +226,10 @@ var vocabulary = map[string]*annotationSpec{
 	"nulls":  {doc: "Sets how expressions handle nulls ([expressions.md](../pipelines/expressions.md#nulls))", allowedInSection: true, implemented: true, positional: []Key{{"rules", "`sql`: an operator returns null for a null operand, and a null condition counts as false. `reject`: a null operand rejects the row. The default depends on `@language`"}}},
 	"owner":  {doc: "The person or team responsible for the pipeline", allowedInSection: true, implemented: true, positional: []Key{{"mail", "An email address"}}},
 	"module": {doc: "The layer that the pipeline belongs to", allowedInSection: true, implemented: true, positional: []Key{{"layer", "The name of the layer"}}},
+	"dialect": {
+		doc:              "Selects whose result SQL gets where DuckDB and PostgreSQL differ ([language.md](../pipelines/language.md#sql-dialects))",
+		allowedInSection: true, implemented: true, positional: []Key{{"database", "`duckdb` (the default) or `postgres`"}},
+	},
 	"language": {
 		doc:              "The [language version](../pipelines/language.md#language-versions), which selects the pipeline's defaults",
 		allowedInSection: true, implemented: true, positional: []Key{{"version", "One of " + joinNames(VersionNames()) + ". Defaults to the oldest"}},

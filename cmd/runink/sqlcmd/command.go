@@ -30,6 +30,7 @@ import (
 
 type sqlFlags struct {
 	file, dir, out, format, herd, language string
+	dialect                                string
 	tables, params, secrets, outKeys       []string
 	rows                                   int
 	dsl                                    bool
@@ -83,6 +84,7 @@ pipeline with --dsl.`,
 		fl.StringVar(&f.herd, "herd", "", "run on the cluster, in this herd")
 	}
 	fl.StringVar(&f.language, "language", "", "the language version, as in @language: "+strings.Join(lang.VersionNames(), " or ")+" (default: the oldest)")
+	fl.StringVar(&f.dialect, "dialect", "", "whose result to return where the databases differ, as in @dialect: duckdb (the default) or postgres")
 	fl.BoolVar(&f.dsl, "dsl", false, "print the equivalent pipeline instead of running the query")
 	return c
 }
@@ -152,6 +154,12 @@ func newSQLSession(c *cobra.Command, f sqlFlags, cluster Cluster) (*sqlSession, 
 		if s.base.Language, err = lang.ParseVersion(f.language); err != nil {
 			return nil, errs.E(errs.Invalid, opSQL, "%w", err).WithField("--language").WithHint("%s", lang.VersionHint())
 		}
+	}
+	if c.Flags().Changed("dialect") {
+		if err := clibase.OneOf("--dialect", f.dialect, lang.Dialects()...); err != nil {
+			return nil, err
+		}
+		s.base.Dialect = f.dialect
 	}
 	var dirErr, tablesErr, keysErr, secretsErr error
 	s.workDir, dirErr = os.Getwd()
