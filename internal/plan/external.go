@@ -24,6 +24,8 @@ type External struct {
 
 	Input  []string `json:"input"`  // the columns that the process receives
 	Answer string   `json:"answer"` // schema of the columns that it adds
+	// LogicalTypes makes both directions use Arrow's nested and logical types instead of text.
+	LogicalTypes bool `json:"logical_types,omitempty"`
 
 	Timeout   time.Duration `json:"timeout"`              // for the start, and for each batch
 	BatchSize int           `json:"batch_size,omitempty"` // maximum rows; 0 means no limit

@@ -90,6 +90,9 @@ func (s Shape) String() string {
 	return strings.Replace(s.Type, ",", " ", 1)
 }
 
+// ParseShape is the inverse of Shape.String.
+func ParseShape(text string) (s Shape, ok bool) { return parseShape(text, 0) }
+
 func parseShape(text string, depth int) (s Shape, ok bool) {
 	typ, inner, _ := strings.Cut(text, "(")
 	if typ != List && typ != Map && typ != Struct {
@@ -160,9 +163,9 @@ func parseLeaf(text string) (s Shape, ok bool) {
 	return s, ok
 }
 
-// merge returns a shape that can hold the values of both s and o, or false if there is none. Struct members are
+// Merge returns a shape that can hold the values of both s and o, or false if there is none. Struct members are
 // merged by name.
-func (s Shape) merge(o Shape) (_ Shape, ok bool) {
+func (s Shape) Merge(o Shape) (_ Shape, ok bool) {
 	if s.Type != o.Type || s.Layout != o.Layout {
 		return s, false
 	}
@@ -177,7 +180,7 @@ func (s Shape) merge(o Shape) (_ Shape, ok bool) {
 		}
 		if i < 0 {
 			s.Of = append(s.Of, p)
-		} else if s.Of[i], ok = s.Of[i].merge(p); !ok {
+		} else if s.Of[i], ok = s.Of[i].Merge(p); !ok {
 			return s, false
 		}
 	}

@@ -126,3 +126,24 @@ func (f *Field) IsDateOnly() bool {
 	afternoon := time.Date(2006, 1, 2, 15, 4, 5, 0, time.UTC)
 	return f.Type == "time" && f.Layout != "" && afternoon.Format(f.Layout) == afternoon.Truncate(24*time.Hour).Format(f.Layout)
 }
+
+// IsZoneless reports whether the field is a timestamp that has no zone in its storage or in its layout.
+func (f *Field) IsZoneless() bool {
+	hasOffset := f.Layout == "" || strings.Contains(f.Layout, "07") || strings.Contains(f.Layout, "MST")
+	s := f.Storage()
+	return f.Type == "time" && (s.Zone == Local || s.Int96 || s.Zone == "" && !hasOffset)
+}
+
+// WithoutLayout returns the field as a typed format stores it: a date or a timestamp without a zone is recognizable
+// whatever its layout was.
+func (f Field) WithoutLayout() Field {
+	if f.IsDateOnly() {
+		f.Layout = time.DateOnly
+		return f
+	}
+	if s := f.Storage(); f.IsZoneless() && !s.Int96 {
+		f.Stored = Storage{Unit: s.Unit, Zone: Local}.Stored(f.Type)
+	}
+	f.Layout = ""
+	return f
+}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"net/url"
 	"strconv"
 	"strings"
 )
@@ -12,6 +13,41 @@ const (
 	UUID     = "uuid"     // the 16 bytes of a UUID
 	Interval = "interval" // months, days and milliseconds
 )
+
+// Int128 is the Field.Stored value of a wide decimal of scale 0 that holds integers of 128 bits.
+const Int128 = "int128"
+
+const enum = "enum"
+
+// Enum returns the Field.Stored value for a string that is one of the labels, and has their order, as in
+// "enum|low|very+high". The labels are URL-escaped.
+func Enum(labels []string) string {
+	words := []string{enum}
+	for _, label := range labels {
+		words = append(words, url.QueryEscape(label))
+	}
+	return strings.Join(words, "|")
+}
+
+// IsEnum reports whether the field is stored as Enum.
+func (f *Field) IsEnum() bool { return strings.HasPrefix(f.Stored, enum) }
+
+// Labels returns the labels of a field that is stored as Enum, or nil if they are malformed.
+func (f *Field) Labels() (labels []string) {
+	for _, word := range strings.Split(f.Stored, "|")[1:] {
+		label, err := url.QueryUnescape(word)
+		if err != nil {
+			return nil
+		}
+		labels = append(labels, label)
+	}
+	return labels
+}
+
+// needsVersion5 reports whether the field, or a part of it, has a Stored value that release 0.4 would misread.
+func (f Field) needsVersion5() bool {
+	return f.IsEnum() || f.Stored == Int128 || strings.Contains(f.Stored, "["+enum) || strings.Contains(f.Stored, "["+Int128)
+}
 
 // maxFixedLength is the maximum length of a fixed-length byte column. Longer values are stored as variable-length
 // bytes.
@@ -56,13 +92,18 @@ func (f *Field) Digits() int {
 
 // ParseStored returns the canonical form of a Field.Stored value, and false if the value is invalid for the type.
 // The value is a Storage for a timestamp or duration, a Shape for a list or JSON, a precision such as "15 digits"
-// for a decimal, and Binary, Bytes, UUID or Interval for a string.
+// or Int128 for a decimal, and Binary, Bytes, UUID, Interval or Enum for a string.
 func ParseStored(typ, stored string) (string, bool) {
 	f := &Field{Type: typ, Stored: stored}
+	if stored == Int128 {
+		return stored, typ == WideDecimal(0)
+	}
 	if scale, ok := Scale(typ); ok {
 		return DecimalField(f.Digits(), scale).Stored, stored == strconv.Itoa(f.Digits())+" digits"
 	}
 	switch {
+	case f.IsEnum():
+		return stored, typ == "string" && stored == Enum(f.Labels())
 	case typ == "string":
 		return stored, stored == Binary || stored == Bytes || stored == UUID || stored == Interval || f.FixedLength() > 0
 	case isNested(typ):
@@ -82,7 +123,7 @@ func (f *Field) MergeStored(other *Field) string {
 	case decimal:
 		return DecimalField(max(f.Digits(), other.Digits()), scale).Stored
 	case isNested(f.Type):
-		if s, ok := f.Shape().merge(other.Shape()); ok {
+		if s, ok := f.Shape().Merge(other.Shape()); ok {
 			return s.StoredAs(f.Type)
 		}
 	case f.Type == "time" || f.Type == "duration":

@@ -15,7 +15,10 @@ type TableOptions struct {
 	// automatically.
 	SkipFooter *int `json:"skip_footer,omitempty"`
 	// Types holds the types that the source declares, by column name. They override the inferred types.
+	// For a sink, it holds the Shape of each column whose type in the file says less. The file records them in its metadata.
 	Types map[string]string `json:"types,omitempty"`
+	// LogicalTypes makes a sink use its format's nested and logical types, where it would otherwise write text.
+	LogicalTypes bool `json:"logical_types,omitempty"`
 
 	// Merged selects how merged cells are read: MergedFill or MergedBlank. If it is empty, a label that is merged
 	// vertically is copied into every cell that it covers, and other merged values are not copied.

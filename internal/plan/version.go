@@ -65,6 +65,11 @@ func (p *Plan) SetVersion(minimum int) {
 	if p.Named || slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.needsVersion5() }) {
 		p.Version = 5
 	}
+	for _, s := range p.Schemas {
+		if slices.ContainsFunc(s.Fields, Field.needsVersion5) {
+			p.Version = 5
+		}
+	}
 	p.Version = max(p.Version, minimum)
 }
 
@@ -92,6 +97,9 @@ func (b *Block) needsVersion4() bool {
 // needsVersion5 reports whether a block has an option that release 0.4 would ignore or misread.
 func (b *Block) needsVersion5() bool {
 	opts := b.FileOptions()
+	if opts.LogicalTypes || b.Step != nil && b.Step.External != nil && b.Step.External.LogicalTypes {
+		return true
+	}
 	isPackedWorkbook := opts.SourceFormat == "xlsx" && (opts.Member != "" || strings.HasSuffix(strings.ToLower(b.URI), ".zip"))
 	return b.Flow != nil && b.Flow.MergesReread || isPackedWorkbook || strings.Contains(opts.Element, ":")
 }

@@ -6,6 +6,7 @@ package stored
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,21 +35,28 @@ var scalarFields = sync.OnceValue(func() map[types.Type]plan.Field {
 	return fields
 })
 
+// timestampUnits holds the units for the scales 0, 3, 6 and 9.
+var timestampUnits = []time.Duration{time.Second, time.Millisecond, time.Microsecond, time.Nanosecond}
+
 var nestedKinds = map[types.Kind]string{types.ListKind: plan.List, types.StructKind: plan.Struct, types.MapKind: plan.Map}
 
-// Shape returns how a type is stored. An enum loses its labels, and an integer of 128 bits becomes a decimal.
+// Shape returns how a type is stored. A timestamp's scale is rounded up to 0, 3, 6 or 9 digits.
 func Shape(t types.Type) plan.Shape {
 	t = t.Concrete()
 	s := plan.Shape{Field: scalarFields()[t]}
 	switch {
 	case t.Kind == types.EnumKind:
-		return Shape(types.Text)
+		var labels []string
+		for _, m := range t.Parts {
+			labels = append(labels, m.Name)
+		}
+		s.Field = plan.Field{Type: "string", Stored: plan.Enum(labels)}
 	case t == types.Int(128):
-		return Shape(types.Decimal(types.MaxDigits, 0))
+		s.Field = plan.Field{Type: plan.WideDecimal(0), Stored: plan.Int128}
 	case t.Kind == types.DecimalKind:
 		s.Field = plan.DecimalField(int(t.Digits), int(t.Scale))
 	case t.Kind == types.TimestampKind:
-		storage := plan.Storage{Unit: min(t.Unit(), time.Microsecond)}
+		storage := plan.Storage{Unit: timestampUnits[(t.Scale+2)/3]}
 		if !t.Zoned {
 			storage.Zone = plan.Local
 		}
@@ -82,6 +90,9 @@ func TypeOf(s plan.Shape) types.Type {
 }
 
 func scalarType(f plan.Field) types.Type {
+	if f.Stored == plan.Int128 {
+		return types.Int(128)
+	}
 	if scale, ok := plan.Scale(f.Type); ok {
 		return types.Decimal(f.Digits(), scale)
 	}
@@ -89,12 +100,10 @@ func scalarType(f plan.Field) types.Type {
 	case f.IsDateOnly():
 		return types.Date
 	case f.Type == "time":
-		t := types.Timestamp
-		t.Zoned = storage.Zone != plan.Local && !storage.Int96
-		if storage.Unit < time.Microsecond {
-			t.Scale = 9
-		}
-		return t
+		scale := 3 * slices.Index(timestampUnits, storage.Unit)
+		return types.Type{Kind: types.TimestampKind, Scale: uint8(scale), Zoned: !f.IsZoneless()}
+	case f.IsEnum():
+		return types.Enum(f.Labels()...)
 	case storage.IsClock():
 		return types.Time
 	case f.Type == "duration":

@@ -40,6 +40,9 @@ func AppendPackedInterval(dst, b []byte) []byte {
 // AppendStored converts text to the binary form in which field f is stored, such as a UUID or an interval, and
 // appends it.
 func AppendStored(dst, text []byte, f *plan.Field) ([]byte, error) {
+	if f.IsEnum() {
+		return append(dst, text...), nil
+	}
 	start := len(dst)
 	switch f.Stored {
 	case "", plan.Binary:

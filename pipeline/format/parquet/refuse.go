@@ -43,7 +43,7 @@ func (Format) CheckRows(body []byte, rows int, planFields []plan.Field) ([]error
 // needsConversion reports whether the writer converts a field's strings to another representation, which can fail
 // for some strings.
 func needsConversion(f *plan.Field) bool {
-	return f.Stored != "" && f.Stored != plan.Binary && columns.FormOf(f.Type).Width() == 0
+	return f.Stored != "" && f.Stored != plan.Binary && !f.IsEnum() && columns.FormOf(f.Type).Width() == 0
 }
 
 // withoutInt96 returns a copy of fields in which INT96 timestamps are marked as dates, so that columns.CheckRows
