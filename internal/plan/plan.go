@@ -152,7 +152,7 @@ type Field struct {
 	// AlwaysList is true for a JSON column in which the source wraps any non-list value in a one-element list.
 	AlwaysList bool `json:"always_list,omitempty"`
 	// NullElements is true for a list or JSON column whose elements can be null, NaN or infinite. NaN and infinities
-	// are written as quoted strings.
+	// are written as quoted strings. On a float column, it lets CSV and JSON hold NaN and infinities.
 	NullElements bool `json:"null_elements,omitempty"`
 }
 

@@ -173,8 +173,8 @@ type Column struct {
 	// "array", or PostgreSQL's name for the type, such as "numeric". SQL queries do not order unknown types.
 	// For text that is not compared by its bytes, it is NativeCollated or NativeSorted and the name of the collation.
 	Native string `json:"native,omitempty"`
-	// Declared is the full type of a column that is delivered as a string or as JSON, as DESCRIBE prints it: for example
-	// UUID or STRUCT(id INTEGER, day DATE)[]. It is empty if Type says all, or if Runink has no such type.
+	// Declared is the column's full type, as DESCRIBE prints it: for example SMALLINT, UUID or STRUCT(id INTEGER, day
+	// DATE)[]. From language version 0.5, it replaces the Type and Layout of a source's column. It may be empty.
 	Declared string `json:"declared,omitempty"`
 	// Precision says how finely a captured table stores a number or a time, or an array of them. It is the number of
 	// digits after the decimal point, the last field of an interval without seconds, such as "month", or one of the

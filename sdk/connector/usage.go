@@ -6,8 +6,8 @@ import (
 	"maps"
 )
 
-// Usage describes how the pipeline uses an endpoint, as determined by the compiler. Except for TextChecks, Declared and
-// Origins, it is set only for endpoints with Facts.Operation, Facts.ParsesText or Facts.Releases.
+// Usage describes how the pipeline uses an endpoint, as determined by the compiler. Except for TextChecks, Declared,
+// KeepsTypes and Origins, it is set only for endpoints with Facts.Operation, Facts.ParsesText or Facts.Releases.
 type Usage struct {
 	// Identity applies to a pipeline that maintains a replica of the source table. It lists the source columns that
 	// determine a row's key in the replica, and those that determine whether the replica stores the row at all. If an
@@ -25,6 +25,10 @@ type Usage struct {
 	// Declared maps column names to their native types in the source. It covers the columns that the pipeline
 	// carries as text or JSON.
 	Declared map[string]string `json:"declared,omitempty"`
+	// Types replaces Column.Declared for the columns of a sink that Declared lists.
+	Types map[string]string `json:"types,omitempty"`
+	// KeepsTypes is true if a sink that defines a schema should follow Column.Declared, and not Column.Type.
+	KeepsTypes bool `json:"keeps_types,omitempty"`
 	// Copied lists the columns of a sink that hold the unchanged values of a captured table. The sink may round a value,
 	// with a warning, only if its column has a Precision and the value fits it. If set, Precision, Type and Layout
 	// are those of the source column when the stream started.
