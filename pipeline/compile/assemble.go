@@ -34,6 +34,7 @@ func (s *scenario) buildPlan() *plan.Plan {
 				b.In = append(b.In, b.RightSchema.Name)
 			}
 		case plan.KindSink:
+			s.setSinkTypes(b)
 			b.In = []string{b.InSchema.Name}
 		}
 		if b.OutSchema != nil {

@@ -186,13 +186,20 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 	}
 	s.applyAlternatives(b, t)
 	s.recordChangedDefaults(b, t)
-	if b.Query != nil && b.Format == "parquet" { // As in other SQL engines, a column's type does not depend on its values.
+	if (b.Query != nil || s.Language.KeepsDeclaredTypes) && b.Format == "parquet" { // As in other SQL engines, a column's type does not depend on its values.
 		t.ReadBinaryAsBytes(b.FileOptions().Types)
 	}
 	if s.hasQuery {
 		t.AddQueryWarnings()
 	}
+	if s.Language.KeepsDeclaredTypes {
+		t.AdoptShapes(b.IsStreaming())
+	}
+	b.FallbackColumns = t.FallbackColumns()
 	for _, n := range t.Notes {
+		if n.Topic == format.GuessedHeader && s.Language.KeepsDeclaredTypes {
+			return fail("its header is uncertain: "+n.Text, "set header_row= to the header's line number; if the file has only one column, set delimiter=comma")
+		}
 		if n.Warning {
 			s.Diags.Add(lang.CodeContract, pos, width, "source %q: %s", b.Name, n.Text).Warn()
 			b.SourceWarnings = append(b.SourceWarnings, n.Text)

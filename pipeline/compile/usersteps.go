@@ -125,6 +125,7 @@ func (s *scenario) parseKeyedStep(b *graph.Block) {
 // resolveExternalStep type-checks a Python step or an exec step.
 func (s *scenario) resolveExternalStep(b *graph.Block) {
 	maps.Copy(s.stepFiles, external.Parse(s.Graph, b, s.dir))
+	b.Step.External.LogicalTypes = s.Language.KeepsDeclaredTypes
 	b.Failures = append(b.Failures, graph.Failure{Port: "rejected", Kinds: []string{"step", "contract"}})
 	for _, m := range b.AST.Mod("contract") {
 		s.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "step %s takes its contract from output=", b.Name).WithHint("remove @contract")

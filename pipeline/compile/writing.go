@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/format/xlsx"
 	"github.com/runink/runink/pipeline/lang"
@@ -69,6 +70,30 @@ func (s *scenario) parseWriteOptions(b *graph.Block, v lang.Value, file string, 
 	}
 	if r.Delimiter+r.Compression+r.Sheet != "" || r.Partitions {
 		b.ReadOptions = &r
+	}
+}
+
+// setSinkTypes tells the sink of a typed format what it needs to keep the types of its columns. It sets no needless
+// option, because options raise the plan's version.
+func (s *scenario) setSinkTypes(b *graph.Block) {
+	if f := formats.Find(b.Format); f == nil || f.Columns == nil || b.Connector != nil && !b.WritesFiles {
+		return
+	}
+	options := b.FileOptions()
+	shapes := map[string]string{}
+	for _, f := range b.InSchema.Fields {
+		logical := f.WithoutLayout()
+		differs := logical.Shape().String() != f.Shape().String() || columns.IsHeldAsText(&f) && b.Format != "parquet"
+		options.LogicalTypes = options.LogicalTypes || differs && s.Language.KeepsDeclaredTypes
+		if shape, ok := plan.ParseShape(b.InputShape(f.Name)); ok {
+			shapes[f.Name] = shape.String()
+		}
+	}
+	if len(shapes) > 0 {
+		options.Types = shapes
+	}
+	if options.HasOptions() {
+		b.ReadOptions = &options
 	}
 }
 

@@ -47,7 +47,7 @@ func (s *step) start(ctx context.Context) (*process, error) {
 	}
 	p, err := startProcess(cmd, s.Timeout, answerFields(s.added))
 	if err == nil {
-		p.encoder = arrow.NewEncoder(p.writer, s.sent, metadata)
+		p.encoder = arrow.NewEncoder(p.writer, s.sent, s.LogicalTypes, metadata)
 		err = p.exchange(ctx, &vector.Batch{}, &answer{})
 	}
 	if s.Script != "" && (p == nil || errors.Is(err, errExited)) {
@@ -118,7 +118,7 @@ func (s *step) metadata() (map[string]string, error) {
 	}
 	var schema bytes.Buffer
 	text, err := json.Marshal(settings)
-	err = errors.Join(err, arrow.NewEncoder(&schema, s.added, nil).Close())
+	err = errors.Join(err, arrow.NewEncoder(&schema, s.added, s.LogicalTypes, nil).Close())
 	return map[string]string{"runink.settings": string(text), "runink.output": base64.StdEncoding.EncodeToString(schema.Bytes())}, err
 }
 

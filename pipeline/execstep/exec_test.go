@@ -38,7 +38,7 @@ func serve(fault string) error {
 	case "index":
 		fields = append(fields, plan.Field{Name: "row", Type: "int64"})
 	}
-	out := arrow.NewEncoder(os.NewFile(4, "answers"), fields, nil)
+	out := arrow.NewEncoder(os.NewFile(4, "answers"), fields, false, nil)
 	in, err := arrow.NewDecoder(os.NewFile(3, "requests"), []plan.Field{{Name: "n", Type: "int64"}})
 	for err == nil {
 		var b vector.Batch

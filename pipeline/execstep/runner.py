@@ -15,6 +15,7 @@ import math
 import os
 import sys
 import traceback
+import uuid
 from collections.abc import Callable, Mapping
 from decimal import Decimal
 from types import ModuleType
@@ -107,6 +108,9 @@ def converts(actual: pa.DataType, wanted: pa.DataType) -> bool:
     have, want = family(actual), family(wanted)
     if have == want == "list":
         return converts(actual.value_type, wanted.value_type)
+    if actual.id == wanted.id and pa.types.is_nested(actual) and actual.num_fields == wanted.num_fields:
+        pairs = [(actual.field(i), wanted.field(i)) for i in range(actual.num_fields)]
+        return all(a.name == w.name and converts(a.type, w.type) for a, w in pairs)
     return have in (want, "null") or have == "int" and want in ("float", "decimal")
 
 
@@ -115,7 +119,38 @@ def wrong_type(field: pa.Field, actual: object) -> StepError:
 
 
 def is_json(field: pa.Field) -> bool:
-    return bool(field.metadata == {b"runink.type": b"json"})
+    return field.metadata == {b"runink.type": b"json"} or extension_name(field) == "arrow.json"
+
+
+def extension_name(field: pa.Field) -> str:
+    """An older pyarrow leaves the name in the metadata."""
+    return str(getattr(field.type, "extension_name", (field.metadata or {}).get(b"ARROW:extension:name", b"").decode()))
+
+
+def part_of(field: pa.Field, part: pa.Field) -> pa.Field:
+    """Gives a part its column's name, for messages."""
+    return part.with_name(f"{field.name}.{part.name}" if pa.types.is_struct(field.type) else field.name)
+
+
+def offsets_of(values: list[Any]) -> list[int]:
+    return [0, *itertools.accumulate(map(len, values))]
+
+
+def to_structs(values: list[Mapping[str, Any]], field: pa.Field) -> pa.Array:
+    if unknown := set().union(*values) - {m.name for m in field.type}:
+        raise ValueError(f'column "{field.name}" has no member {min(map(repr, unknown))}')
+    members = [from_objects([v.get(m.name) for v in values], part_of(field, m)) for m in field.type]
+    return pa.StructArray.from_arrays(members, fields=list(field.type))
+
+
+def to_maps(values: list[Any], field: pa.Field) -> pa.Array:
+    """Accepts dicts, and the lists of pairs that to_pylist returns."""
+    entries = [entry for v in values for entry in (v.items() if isinstance(v, Mapping) else v)]
+    keys = from_objects([key for key, _ in entries], part_of(field, field.type.key_field))
+    if keys.null_count:
+        raise ValueError(f'column "{field.name}" has a null key')
+    items = from_objects([item for _, item in entries], part_of(field, field.type.item_field))
+    return pa.MapArray.from_arrays(offsets_of(values), keys, items)
 
 
 def is_sequence(value: Any) -> bool:
@@ -140,14 +175,22 @@ def from_similar_objects(values: list[Any], field: pa.Field) -> pa.Array:
         return pa.nulls(len(values), field.type)
     if is_json(field) and not isinstance(sample, (str, pa.Scalar)):
         encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=to_builtin).encode
-        return pa.array([None if v is None else encode(v) for v in values])
+        return cast(pa.array([None if v is None else encode(v) for v in values]), field)
+    if pa.types.is_nested(field.type) and isinstance(sample, (pa.StructScalar, pa.MapScalar)):
+        return cast(pa.array(values), field)
+    if pa.types.is_struct(field.type) and isinstance(sample, Mapping):
+        return to_structs(values, field)
+    if pa.types.is_map(field.type) and isinstance(sample, (Mapping, list)):
+        return to_maps(values, field)
+    if extension_name(field) == "arrow.uuid" and isinstance(sample, (uuid.UUID, str)):
+        return cast(pa.array([None if v is None else uuid.UUID(str(v)).bytes for v in values]), field)
     if pa.types.is_list(field.type) and is_sequence(sample) and not isinstance(sample, pa.Scalar):
-        element = field.with_type(field.type.value_type)
+        element = part_of(field, field.type.value_field)
         if isinstance(sample, (list, tuple)):
             elements = from_objects(list(itertools.chain.from_iterable(values)), element)
         else:
             elements = pa.concat_arrays([to_column(v, element) for v in values])
-        return pa.ListArray.from_arrays([0, *itertools.accumulate(map(len, values))], elements)
+        return pa.ListArray.from_arrays(offsets_of(values), elements)
     if type(sample) is int and (field.type == pa.uint64() or pa.types.is_decimal(field.type)):  # may exceed int64
         return pa.array(values, field.type)
     if pa.types.is_time(field.type) and getattr(sample, "tzinfo", None):
@@ -194,6 +237,10 @@ def cast(column: pa.Array | pa.ChunkedArray, field: pa.Field) -> pa.Array:
         return column
     if column.null_count == len(column):
         return pa.nulls(len(column), field.type)
+    if isinstance(column, pa.ExtensionArray) and column.type.extension_name == "arrow.json":
+        return cast(column.storage, field)
+    if isinstance(field.type, pa.BaseExtensionType):
+        return pa.ExtensionArray.from_storage(field.type, cast(column, field.with_type(field.type.storage_type)))
     if not converts(column.type, field.type):
         raise wrong_type(field, column.type)
     if pa.types.is_integer(column.type) and pa.types.is_decimal(field.type):
@@ -213,6 +260,9 @@ def to_column(values: Any, field: pa.Field) -> pa.Array:
         values = values.to_arrow()
     if isinstance(values, (pa.Array, pa.ChunkedArray)):
         if is_json(field) and (pa.types.is_struct(values.type) or family(values.type) == "list"):
+            return from_objects(values.to_pylist(), field)
+        is_nested = pa.types.is_nested(values.type) and pa.types.is_nested(field.type)
+        if is_nested and not converts(values.type, field.type):  # Members may be missing, or in another order.
             return from_objects(values.to_pylist(), field)
         return cast(values, field)
     if not is_sequence(values) or hasattr(values, "columns"):
@@ -283,7 +333,9 @@ class Step:
     def error(self, row: int | None, message: str) -> pa.RecordBatch:
         """Returns the answer that rejects a row or, without a row, fails the run."""
         text = message[:4000].encode(errors="backslashreplace")
-        return pa.RecordBatch.from_pylist([{"row": row, "error": text}], self.schema)
+        nulls = [pa.nulls(1, t) for t in self.schema.types[:-2]]
+        columns = [*nulls, pa.array([row], pa.int64()), pa.array([text], pa.string())]
+        return pa.RecordBatch.from_arrays(columns, schema=self.schema)
 
     def to_answer(self, result: Any, first: int, count: int) -> pa.RecordBatch:
         named = to_columns(result, self.names)

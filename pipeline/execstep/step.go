@@ -45,12 +45,10 @@ func Bind(setup *operator.Setup) (_ operator.Operator, err error) {
 	for _, column := range s.sentColumns {
 		s.sent = append(s.sent, s.In(0)[column])
 	}
+	s.sent = arrow.StepFields(s.sent, s.LogicalTypes)
 	var names []string
-	for _, f := range s.Plan.Schemas[s.Answer].Fields {
+	for _, f := range arrow.AnswerFields(s.Plan.Schemas[s.Answer].Fields, s.LogicalTypes) {
 		f.Optional = false
-		if f.Stored == plan.Binary { // The value must be text, and bytes would be read as hexadecimal digits.
-			f.Stored = ""
-		}
 		s.added, names = append(s.added, f), append(names, f.Name)
 	}
 	if s.addedColumns, err = operator.Columns(s.Out(), names...); err != nil {

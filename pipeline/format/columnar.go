@@ -16,6 +16,8 @@ type Columnar interface {
 	Inspect(in io.ReaderAt, size int64, rows int) (*Table, error)
 	// Open prepares to read a complete file. It returns an error if the file cannot be read as src.
 	Open(src *Source, in io.ReaderAt, size int64) (ColumnReader, error)
+	// ForSink returns the format with a sink's options, which affect Create and CheckRows.
+	ForSink(plan.TableOptions) Columnar
 	// Create starts a file with one column for each field.
 	Create(w io.Writer, fields []plan.Field) (ColumnWriter, error)
 	// CheckRows checks whether the frame-encoded rows in columns can be written. It returns a slice with one entry
@@ -42,6 +44,8 @@ type Table struct {
 	Untyped []string
 	// ListsWithNulls lists the list columns that have a null or non-finite element in the first rows.
 	ListsWithNulls []string
+	// Shapes holds what the file declares about a column beyond its entry in Fields, as the text of a plan.Shape.
+	Shapes map[string]string
 	// Categories holds the values of each text column that has an order of its own, from the lowest. An entry is nil if
 	// the values are unknown.
 	Categories map[string][]string

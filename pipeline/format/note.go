@@ -26,6 +26,8 @@ const (
 	ChangedDefault
 	// MovedValue means that release 0.4 gave an XML value another name. Column is its path.
 	MovedValue
+	// GuessedHeader means that the rows above the header are skipped, although they may be data.
+	GuessedHeader
 )
 
 // Warningf formats a note and marks it as a warning.

@@ -97,9 +97,8 @@ func (s *notation) add(b []byte) {
 	if len(b) == 0 {
 		return
 	}
-	if s.values++; s.part.typ == "" || s.part.typ == dateText {
-		s.part.widen(typeOfText(b))
-	}
+	s.values++
+	s.part.addText(b)
 	if s.dates == s.values-1 {
 		s.addDate(b)
 	}
@@ -154,9 +153,7 @@ func (s *notation) addJSON(raw []byte, numbersWereText bool) {
 		if s.nested++; s.nested <= maxNested {
 			s.addListPaths(raw, "")
 		}
-		if s.nested <= maxNested || s.nested%memberStride == 0 {
-			s.part.add(raw, 0)
-		}
+		s.part.add(raw, 0)
 	}
 	if raw[0] == '"' {
 		if text := raw[1 : len(raw)-1]; !slices.Contains(nullMarkers, string(text)) {
@@ -203,6 +200,7 @@ func (s *notation) addListPaths(raw []byte, path string) {
 // merge adds the statistics from another file.
 func (s *notation) merge(o *notation) {
 	s.part.merge(&o.part)
+	s.nested += o.nested
 	s.blanks = union(s.blanks, o.blanks)
 	s.dates, s.unevenDate = s.dates+o.dates, cmp.Or(s.unevenDate, o.unevenDate)
 	if s.fractions == nil {

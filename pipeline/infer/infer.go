@@ -69,6 +69,7 @@ type Table struct {
 	declared    map[string]bool            // columns whose nullability a connector has declared
 	markers     map[string]map[string]bool // by column: the values that may be null markers
 
+	fileShapes     map[string]plan.Shape // see format.Table.Shapes
 	listsWithNulls []string
 	hasNullRows    bool // a CSV record has only separators
 	notations      map[string]*notation
@@ -329,6 +330,7 @@ func withSchema(inspected *format.Table, formatName string, opts plan.ReadOption
 		ReadOptions: opts, hasSchema: true, valueless: map[string]bool{}, listsWithNulls: inspected.ListsWithNulls, Categories: inspected.Categories,
 	}
 	t.ReadOptions.Bytes, t.ReadOptions.Nested = union(opts.Bytes, inspected.ReadOptions.Bytes), inspected.ReadOptions.Nested
+	t.fileShapes = parseShapes(inspected)
 	for _, name := range inspected.Untyped {
 		t.valueless[name] = true
 	}
@@ -442,7 +444,7 @@ func (t *Table) sampleCSV(head format.Head, cols *columns, rows int) error {
 	}
 	names, unnamed, noHeader := detected.Names, detected.Unnamed, detected.NoHeader
 	if detected.HeaderWarning != "" {
-		t.warn("%s", detected.HeaderWarning)
+		t.warnOnce(format.GuessedHeader, "", "%s", detected.HeaderWarning)
 	}
 	simple := t.ReadOptions
 	simple.SimpleHeader = true

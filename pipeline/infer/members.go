@@ -10,21 +10,6 @@ import (
 	"github.com/runink/runink/pipeline/format/text"
 )
 
-// SampledShapes returns what the sample of a text file shows beyond the types of its columns: the members of nested
-// values, and which timestamps have no zone. The values are the texts of plan.Shape. They are not part of the schema,
-// because later rows may differ.
-func (t *Table) SampledShapes() (shapes map[string]string) {
-	for name, s := range t.notations {
-		if shape := s.part.shape(); len(shape.Of) > 0 || shape.Stored != "" {
-			if shapes == nil {
-				shapes = map[string]string{}
-			}
-			shapes[name] = shape.String()
-		}
-	}
-	return shapes
-}
-
 // part accumulates the type of a JSON value, or of one of its members.
 type part struct {
 	name, typ string // typ is empty if all values were null
@@ -35,14 +20,15 @@ const (
 	// An object with more keys is probably a map, and stays JSON, like anything that is nested more deeply.
 	maxMembers = 1000
 	maxLevels  = 20
-	// After maxNested values, only one in memberStride is examined.
-	memberStride = 16
 
-	dateText, localText = "date", "local time"
+	dateText, localText, clockText = "date", "local time", "time of day"
+	longInteger                    = "long integer" // A float would change it.
 )
 
 // widenings holds chains of types, in which each type can hold the values of the earlier ones.
-var widenings = [][]string{{"int64", "float64"}, {dateText, localText, "time", "string"}}
+var widenings = [][]string{{"int64", "float64"}, {"int64", longInteger}, {dateText, localText, "time", "string"}}
+
+var textTypes = []string{clockText, dateText, localText, "time", "string"}
 
 // widen makes p hold values of a type, and reports whether p now has exactly that type.
 func (p *part) widen(typ string) bool {
@@ -55,6 +41,10 @@ func (p *part) widen(typ string) bool {
 			p.typ = chain[max(a, b)]
 			return b > a
 		}
+	}
+	if slices.Contains(textTypes, p.typ) && slices.Contains(textTypes, typ) {
+		p.typ = "string"
+		return false
 	}
 	p.typ, p.children = "json", nil
 	return false
@@ -109,7 +99,10 @@ func typeOfJSON(raw []byte) string {
 	case '"':
 		return typeOfText(bytes.Trim(raw, `"`))
 	}
-	if _, err := text.Int(raw, 64); err == nil {
+	if n, err := text.Int(raw, 64); err == nil {
+		if n > 1<<53 || n < -1<<53 {
+			return longInteger
+		}
 		return "int64"
 	} else if !bytes.ContainsAny(raw, ".eEN") { // A float would change so long an integer.
 		return "json"
@@ -118,15 +111,34 @@ func typeOfJSON(raw []byte) string {
 }
 
 func typeOfText(b []byte) string {
+	if isTimeOfDay(b) {
+		return clockText
+	}
+	if len(b) < len(time.DateOnly) || b[4] != '-' {
+		return "string"
+	}
 	switch _, err := text.Time(b, ""); {
-	case err != nil || len(b) < len(time.DateOnly) || b[4] != '-':
+	case err != nil:
 		return "string"
 	case len(b) == len(time.DateOnly):
 		return dateText
-	case bytes.ContainsAny(b[len(time.DateOnly):], "ZzU+-"):
+	case hasZone(b):
 		return "time"
 	}
 	return localText
+}
+
+func hasZone(b []byte) bool { return bytes.ContainsAny(b[min(len(b), len(time.DateOnly)):], "ZzU+-") }
+
+func isTimeOfDay(b []byte) bool {
+	return len(b) >= len(time.TimeOnly) && len(b) <= len("15:04:05.999999") && b[2] == ':' && b[0] != '-' && string(b[:2]) < "24" && clockPattern().Match(b)
+}
+
+// addText records a whole value of a column. It skips those that cannot change what SampledShapes returns.
+func (p *part) addText(b []byte) {
+	if p.typ == "" || p.typ == dateText || p.typ == clockText || p.typ == localText && hasZone(b) {
+		p.widen(typeOfText(b))
+	}
 }
 
 func (p *part) merge(o *part) {
@@ -143,6 +155,10 @@ func (p *part) shape() plan.Shape {
 		s.Of = append(s.Of, c.shape())
 	}
 	switch {
+	case p.typ == longInteger:
+		s.Type = "int64"
+	case p.typ == clockText:
+		s.Type, s.Stored = "duration", plan.Storage{Unit: time.Microsecond, Zone: plan.Clock}.Stored("duration")
 	case p.typ == dateText:
 		s.Type, s.Layout = "time", time.DateOnly
 	case p.typ == localText:

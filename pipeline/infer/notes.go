@@ -41,3 +41,13 @@ func isAbout(topic format.Topic, column string) func(format.Note) bool {
 func (t *Table) noteChangedDefault(column, text string) {
 	t.Notes = append(t.Notes, format.Note{Text: text}.About(format.ChangedDefault, column))
 }
+
+// FallbackColumns returns the columns that are text only because their values fit no type exactly, or fit several.
+func (t *Table) FallbackColumns() (names []string) {
+	for _, f := range t.Fields {
+		if f.Type == "string" && !t.declared[f.Name] && slices.ContainsFunc(t.Notes, isAbout(format.ReadAsText, f.Name)) {
+			names = append(names, f.Name)
+		}
+	}
+	return names
+}

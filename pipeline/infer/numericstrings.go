@@ -7,12 +7,14 @@ import (
 	"unicode"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format/text"
 )
 
 // numericStrings detects whether the strings in a JSON, XML or workbook column are numbers that were stored as text.
 type numericStrings struct {
-	styles styleTracker
-	amount string // the first value that is unlikely to be a code, because it has a fraction or a currency symbol
+	styles   styleTracker
+	hasOther bool   // some value is not a plain number of any length, such as 12, .5 or 1e9
+	amount   string // the first value that is unlikely to be a code, because it has a fraction or a currency symbol
 }
 
 func newNumericStrings() numericStrings {
@@ -25,13 +27,20 @@ func (q *numericStrings) add(s string) {
 		return
 	}
 	q.styles.add(digits)
+	q.hasOther = q.hasOther || !isPlainNumber(digits)
 	if q.amount == "" && (q.styles.fraction != 0 || digits != strings.TrimSpace(s)) {
 		q.amount = s
 	}
 }
 
 // areNumbers reports whether all strings are numbers in one common style.
-func (q *numericStrings) areNumbers() bool { return q.styles.excluded != 1<<len(q.styles.styles)-1 }
+func (q *numericStrings) areNumbers() bool {
+	return !q.hasOther || q.styles.excluded != 1<<len(q.styles.styles)-1
+}
+
+func isPlainNumber(s string) bool {
+	return text.IsNumber([]byte(text.Respell(strings.TrimSuffix(strings.TrimPrefix(s, "+"), "."))))
+}
 
 // reason explains why the column is text, as a message suffix. It returns "" if the strings could equally be codes
 // or words.

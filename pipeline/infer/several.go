@@ -204,6 +204,7 @@ func (t *Table) mergeTypes(o *Table, name string) {
 	t.ReadOptions.NeedsVersion4, t.shapes = t.ReadOptions.NeedsVersion4 || o.ReadOptions.NeedsVersion4, xmlrows.MergeShapes(t.shapes, o.shapes)
 	t.markAbsentNullable(o)
 	t.mergeCategories(o)
+	t.mergeFileShapes(o)
 	for i := range t.Fields {
 		f, g := &t.Fields[i], o.findField(t.Fields[i].Name)
 		if g == nil {

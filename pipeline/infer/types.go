@@ -86,6 +86,9 @@ const maxSeen = 4096
 // addText records a CSV value. Most columns have few distinct values, and a repeated value adds no information, so
 // classifications are cached.
 func (c *column) addText(s []byte) {
+	if len(s) > 0 && (s[0] == '[' || s[0] == '{') && len(c.candidates) > 0 && json.Valid(s) {
+		c.notation.part.add(s, 0)
+	}
 	if len(s) > 0 && (s[0]-'0' <= 9 || !slices.Contains(nullMarkers, string(s))) {
 		c.notation.add(s)
 	}

@@ -19,12 +19,15 @@ import (
 
 func isBlank(raw []byte) bool { return raw[0] == '"' && len(bytes.Trim(raw, "\" \u00a0\u3000")) == 0 }
 
-// respelled returns the JSON number for a JSON string such as ".5", or nil.
+// respelled returns the JSON number or boolean for a JSON string such as ".5" or "true", or nil.
 func respelled(raw []byte) []byte {
 	if raw[0] != '"' {
 		return nil
 	}
 	written := string(raw[1 : len(raw)-1])
+	if written == "true" || written == "false" {
+		return []byte(written)
+	}
 	if number := text.Respell(written); number != written && text.IsNumber([]byte(number)) {
 		return []byte(number)
 	}

@@ -20,6 +20,7 @@ const (
 	keyDefault    = "runinkDefault"
 	keyEpoch      = "runinkEpoch"
 	keyStored     = "runinkStored" // storage format of a timestamp; see plan.Field.Stored
+	keyShape      = "runinkShape"  // a scalar plan.Shape; unlike keyType, it applies to pipelines
 	keyLayout     = "runinkLayout"
 	keyOptional   = "runinkOptional"
 	keyPipeline   = "runinkPipeline" // the pipeline that a quality rule belongs to

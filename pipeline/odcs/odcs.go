@@ -156,6 +156,13 @@ var decimalType = regexp.MustCompile(`(?i)^(?:decimal|numeric)\(\s*(\d+)\s*,\s*(
 
 // fieldType returns a field that has only the type information of the property's column.
 func (p *property) fieldType() (plan.Field, error) {
+	if text := customProperties(p.Custom).text(keyShape); text != "" {
+		s, ok := plan.ParseShape(text)
+		if !ok || len(s.Of) > 0 {
+			return plan.Field{}, fmt.Errorf("%s: %q is not a type such as int32 or duration[us clock]", keyShape, text)
+		}
+		return s.Field, nil
+	}
 	if p.LogicalType == "array" {
 		if p.Items == nil {
 			return plan.Field{Type: "json"}, nil
@@ -295,7 +302,9 @@ func Write(name string, fields []plan.Field) ([]byte, error) {
 		default:
 			p.LogicalType = logicalTypeOf(f.Type)
 		}
-		if f.Stored != "" && f.Type != "duration" { // a duration is a string in a contract
+		if !list && !exact && logicalTypes[p.LogicalType].Type != f.Type {
+			p.Custom = append(p.Custom, customProperty{keyShape, f.Shape().String()})
+		} else if f.Stored != "" {
 			p.Custom = append(p.Custom, customProperty{keyStored, f.Stored})
 		}
 		if f.Type == "time" {

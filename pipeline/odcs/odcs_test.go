@@ -39,15 +39,15 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// Types that the standard lacks, such as those of a Parquet file, map to a type that can hold their values.
+// Types that the standard lacks, such as those of a Parquet file, are kept in a custom property.
 func TestOtherTypes(t *testing.T) {
-	for typ, want := range map[string]string{"float32": "float64", "duration": "string", "int8": "int64", "uint32": "int64"} {
+	for _, typ := range []string{"float32", "duration", "int8", "uint32"} {
 		data, err := Write("x", []plan.Field{{Name: "a", Type: typ}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, _, err := Read(data, ""); err != nil || got[0].Type != want {
-			t.Errorf("%s is read as %+v, %v; want type %s", typ, got, err, want)
+		if got, _, err := Read(data, ""); err != nil || got[0].Type != typ {
+			t.Errorf("%s is read as %+v, %v", typ, got, err)
 		}
 	}
 }

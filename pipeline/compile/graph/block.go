@@ -54,8 +54,10 @@ type Block struct {
 	EstimatedRows      float64  // source: 0 if unknown
 	BadOptions         bool     // source: an option is invalid and has been reported, so its files would be misread
 	NumericTextColumns []string // source without a contract: text columns whose sampled values are all numbers
+	FallbackColumns    []string // source without a contract: see infer.Table.FallbackColumns
 	// SampledShapes is the result of infer.Table.SampledShapes for a source without a contract.
 	SampledShapes map[string]string
+	inputShapes   map[string]string // caches InputShape, because streams can split and meet many times
 
 	Operation         string            // CDC source: name of the column whose value is insert, update or delete
 	Releases          bool              // followed source: its connector implements connector.Releaser

@@ -6,16 +6,72 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/operator"
 )
 
-// SampledShape returns the entry in SampledShapes of the source from which a column of b has been passed on unchanged,
-// or "" if there is none.
+// SampledShape returns what is known about a column of b beyond its field, or "". That is the entry in SampledShapes of
+// the source from which the column has been passed on unchanged. Where streams meet, it is their InputShape.
 func (b *Block) SampledShape(column string) string {
-	if source, name := b.SourceOfColumn(column); source != nil {
-		return source.SampledShapes[name]
+	if b.Kind == plan.KindSource {
+		return b.SampledShapes[column]
 	}
-	return ""
+	from, name := b.inputOfColumn(column)
+	if from == nil {
+		return ""
+	}
+	if from == b.Right {
+		return from.Block.SampledShape(name)
+	}
+	return b.InputShape(name)
+}
+
+// InputShape is like SampledShape, for a column of all inputs of b. Nested shapes are merged. Otherwise the first input
+// decides, except that a time of day needs all inputs.
+func (b *Block) InputShape(column string) string {
+	if len(b.Inputs) == 1 {
+		return b.Inputs[0].Block.SampledShape(column)
+	}
+	if b.inputShapes == nil {
+		b.inputShapes = map[string]string{}
+	}
+	if _, ok := b.inputShapes[column]; !ok {
+		b.inputShapes[column] = b.mergeInputShapes(column)
+	}
+	return b.inputShapes[column]
+}
+
+func (b *Block) mergeInputShapes(column string) string {
+	text := b.Inputs[0].Block.SampledShape(column)
+	shape := b.Inputs[0].shapeOf(column, text)
+	if len(shape.Of) == 0 && (text == "" || !shape.Storage().IsClock()) {
+		return text
+	}
+	for _, in := range b.Inputs[1:] {
+		other := in.shapeOf(column, in.Block.SampledShape(column))
+		if other.Type == "json" { // It may be a column of nulls.
+			continue
+		}
+		if other.Type != shape.Type {
+			return ""
+		}
+		if other.String() != shape.String() {
+			shape = infer.CommonShape(shape, other)
+			text = shape.String()
+		}
+	}
+	return text
+}
+
+// shapeOf returns the sampled shape if there is one, and otherwise that of the column's field.
+func (s *Stream) shapeOf(column, sampled string) plan.Shape {
+	if shape, ok := plan.ParseShape(sampled); ok {
+		return shape
+	}
+	if s.Schema == nil || s.Schema.Field(column) == nil {
+		return plan.Shape{}
+	}
+	return s.Schema.Field(column).Shape()
 }
 
 // IsUnsampledDatabaseText reports whether a column of b is a string in the contract of a database source. Such a source
@@ -37,6 +93,14 @@ func (b *Block) SourceOfColumn(column string) (*Block, string) {
 	if b.Kind == plan.KindSource {
 		return b, column
 	}
+	if from, name := b.inputOfColumn(column); from != nil {
+		return from.Block.SourceOfColumn(name)
+	}
+	return nil, ""
+}
+
+// inputOfColumn is like SourceOfColumn, but goes back only one block.
+func (b *Block) inputOfColumn(column string) (*Stream, string) {
 	if b.Step == nil || b.Binding != nil || slices.Contains(b.Properties().Unnests, column) {
 		return nil, ""
 	}
@@ -46,7 +110,7 @@ func (b *Block) SourceOfColumn(column string) (*Block, string) {
 		}
 		column = b.Step.Exprs[i].Expr // It names a column of an input if the step copies or renames that.
 		if b.Right != nil {           // The left side may have a column with the same name.
-			return b.Right.Block.SourceOfColumn(column)
+			return b.Right, column
 		}
 		if call, ok := expr.SplitCall(column); ok && !b.Step.SQL && len(call.Args) > 0 && slices.Contains(selectingCalls, call.Name) {
 			column = strings.Trim(call.Args[0].Text, "`")
@@ -54,7 +118,7 @@ func (b *Block) SourceOfColumn(column string) (*Block, string) {
 	}
 	for _, in := range b.Upstream() {
 		if in.Schema != nil && in.Schema.Field(column) != nil {
-			return in.Block.SourceOfColumn(column)
+			return in, column
 		}
 	}
 	return nil, ""

@@ -55,12 +55,16 @@ func (l *Linter) CheckCollations() {
 			out := graph.Ref{Block: b.Name, Field: f.Name}
 			if own := databaseTextsOf(b, f.Name); own != nil {
 				texts[out] = own
+			} else if slices.Contains(b.FallbackColumns, f.Name) {
+				texts[out] = []*databaseText{{source: b, column: f.Name, rule: asFallback, wrongFrom: ordering, isType: true}}
+			} else if f.IsEnum() && b.SampledShape(f.Name) == "" {
+				texts[out] = []*databaseText{{source: b, column: f.Name, rule: asEnum, wrongFrom: ordering, isType: true}}
 			} else if f.Stored == plan.Interval && b.SampledShape(f.Name) == "" {
 				texts[out] = []*databaseText{{source: b, column: f.Name, rule: asInterval, wrongFrom: ordering, isType: true}}
 			}
 			for _, from := range b.FromFields[f.Name] {
 				for _, t := range texts[from] {
-					if !slices.Contains(texts[out], t) && (!t.isType || b.SampledShape(f.Name) != "") {
+					if !slices.Contains(texts[out], t) && (!t.isType || b.SampledShape(f.Name) != "" || t.rule == asFallback && isCopy(b, f.Name)) {
 						texts[out] = append(texts[out], t)
 					}
 				}
@@ -115,9 +119,17 @@ func databaseTextsOf(b *graph.Block, column string) []*databaseText {
 }
 
 const (
-	asNumber   = "as a number"
-	asInterval = "as an interval" // It does not come from a database.
+	asNumber = "as a number"
+	// These do not come from a database.
+	asInterval = "as an interval"
+	asEnum     = "as an enum"
+	asFallback = "as the type that inference could not give it"
 )
+
+func isCopy(b *graph.Block, column string) bool {
+	source, _ := b.SourceOfColumn(column)
+	return source != nil
+}
 
 // collationCheck examines the comparisons of one block.
 type collationCheck struct {
@@ -262,10 +274,19 @@ func (c *collationCheck) use(use textUse, texts []*databaseText) {
 	for _, t := range texts {
 		refuses := isSQL && t.wrongFrom < ordering || t.source.Operation != "" && (plan.Scheme(t.source.URI) == "mysql" || b.IsChangelog())
 		refused, reported := c.reported[t]
-		if use < t.wrongFrom || isSQL && t.isType || refused || reported && !refuses {
+		if use < t.wrongFrom || isSQL && t.isType && t.rule != asFallback || refused || reported && !refuses {
 			continue
 		}
 		c.reported[t] = refuses
+		if t.rule == asFallback {
+			c.reportFallbackOrder(t, name, pos)
+			continue
+		}
+		if t.rule == asEnum {
+			c.Diags.Add(lang.CodeType, pos, b.Width(), "%q orders the labels of column %s alphabetically", name, t.column).Warn().
+				WithHint("a SQL step uses the order of the enum")
+			continue
+		}
 		if t.rule == asInterval {
 			c.Diags.Add(lang.CodeType, pos, b.Width(), "%q orders the intervals of column %s by their text", name, t.column).Warn().
 				WithHint("order them in a SQL step, or convert them there with epoch(…)")

@@ -16,7 +16,7 @@ func (l *Linter) CheckTextOrdering() {
 	mayBeNumeric := map[graph.Ref]bool{}
 	for _, b := range l.Blocks {
 		for _, column := range b.NumericTextColumns {
-			mayBeNumeric[graph.Ref{Block: b.Name, Field: column}] = true
+			mayBeNumeric[graph.Ref{Block: b.Name, Field: column}] = !slices.Contains(b.FallbackColumns, column) // see reportFallbackOrder
 		}
 		if b.Step == nil || b.Binding != nil || b.InSchema == nil || b.OutSchema == nil {
 			continue
@@ -41,5 +41,14 @@ func (l *Linter) CheckTextOrdering() {
 				mayBeNumeric[graph.Ref{Block: b.Name, Field: f.Name}] = true
 			}
 		}
+	}
+}
+
+// reportFallbackOrder reports a block that orders one of graph.Block.FallbackColumns.
+func (c *collationCheck) reportFallbackOrder(t *databaseText, block string, pos plan.Pos) {
+	d := c.Diags.Add(lang.CodeType, pos, c.b.Width(), "%q orders column %q as text, but source %q could not infer its type", block, t.column, t.source.Name).
+		WithHint(`convert the column first, or declare its type in the source's types=; "%s=string" confirms alphabetical order`, t.column)
+	if !c.Language.KeepsDeclaredTypes {
+		d.Warn()
 	}
 }

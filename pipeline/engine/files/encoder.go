@@ -47,7 +47,13 @@ func NewEncoder(b *planner.Block, fields []plan.Field, f *format.Def, params map
 	case f == nil:
 		return nil, errs.E(errs.Unimplemented, "write sink", "this binary does not support format %q", b.Format)
 	case f.Columns != nil:
-		enc = &columnEncoder{fields: fields, codec: vector.NewCodec(fields, nil), format: f.Columns}
+		options := b.FileOptions().TableOptions
+		if options.LogicalTypes {
+			for i := range fields {
+				fields[i] = fields[i].WithoutLayout()
+			}
+		}
+		enc = &columnEncoder{fields: fields, codec: vector.NewCodec(fields, nil), format: f.Columns.ForSink(options)}
 	case f.Lines.WriteTyped != nil:
 		enc = &lineEncoder{appendRow: w.AppendJSON, newFile: func(out io.Writer) io.WriteCloser { return f.Lines.WriteTyped(out, fields, b.FileOptions()) }}
 	default:

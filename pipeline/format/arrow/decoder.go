@@ -41,7 +41,7 @@ func NewDecoder(r io.Reader, fields []plan.Field) (d *Decoder, err error) {
 		}
 		d.columns, d.index = append(d.columns, c), append(d.index, -1)
 		if found := schema.FieldIndices(f.Name); len(found) > 0 {
-			d.index[i], err = found[0], bindExactly(c, schema.Field(found[0]).Type)
+			d.index[i], err = found[0], bindExactly(c, schema.Field(found[0]))
 		} else if !f.Optional {
 			err = fmt.Errorf("column %q is missing", f.Name)
 		}
@@ -52,14 +52,17 @@ func NewDecoder(r io.Reader, fields []plan.Field) (d *Decoder, err error) {
 	return d, nil
 }
 
-func bindExactly(c *columns.Column, actual arrow.DataType) error {
-	expected := encodedType(&c.Field)
-	want, err := kindOf(arrow.Field{Type: expected})
+func bindExactly(c *columns.Column, actual arrow.Field) error {
+	expected := fieldOf(c.Field.Shape(), c.Name, "item")
+	if c.Field.Stored == "" { // JSON needs no extension type.
+		actual.Metadata, expected.Metadata = arrow.Metadata{}, arrow.Metadata{}
+	}
+	want, err := kindOf(expected)
 	if err != nil {
 		return err
 	}
-	if got, err := kindOf(arrow.Field{Type: actual}); err != nil || got != want {
-		return fmt.Errorf("column %q has type %s instead of %s", c.Name, actual, expected)
+	if got, err := kindOf(actual); err != nil || got != want {
+		return fmt.Errorf("column %q has type %s instead of %s", c.Name, actual.Type, expected.Type)
 	}
 	return c.Bind(op, c.Name, want)
 }

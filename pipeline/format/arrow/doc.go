@@ -7,6 +7,7 @@
 package arrow
 
 import (
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 )
@@ -26,9 +27,16 @@ var Def = format.Def{
 // Format implements format.Columnar for Arrow. It reads both files and streams.
 type Format struct {
 	Stream bool // write a stream instead of a file
+	sink   plan.TableOptions
 }
 
 var _ format.Columnar = Format{}
+
+// ForSink implements format.Columnar.
+func (f Format) ForSink(options plan.TableOptions) format.Columnar {
+	f.sink = options
+	return f
+}
 
 const op = "read Arrow file"
 

@@ -1,11 +1,11 @@
 package arrow
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -15,18 +15,15 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/vector"
-	"github.com/runink/runink/sdk"
 	"github.com/runink/runink/sdk/frame"
 )
 
-// Encoder writes the engine's batches to an IPC stream, one record batch for each. JSON columns are strings without
-// an extension type, and binary columns are bytes.
+// Encoder writes the engine's batches to an IPC stream, one record batch for each.
 type Encoder struct {
 	fields  []plan.Field
 	schema  *arrow.Schema
 	out     *ipc.Writer
 	buffers []columnBuffers
-	builder fileWriter // only for its appenders
 }
 
 // columnBuffers is the memory of one column, which the next batch reuses.
@@ -35,12 +32,44 @@ type columnBuffers struct {
 	offsets       []int32
 }
 
-// NewEncoder returns an Encoder that writes the schema, with the given metadata, before the first batch.
-func NewEncoder(w io.Writer, fields []plan.Field, metadata map[string]string) *Encoder {
-	arrowFields := schemaOf(fields).Fields()
-	for i := range arrowFields {
-		arrowFields[i].Type, arrowFields[i].Metadata = encodedType(&fields[i]), arrow.Metadata{}
-		if fields[i].Type == "json" {
+// StepFields returns the fields as an external step exchanges them. Without plan.External.LogicalTypes, only binary
+// columns are converted from the text that holds them.
+func StepFields(fields []plan.Field, logicalTypes bool) []plan.Field {
+	out := columns.AsHeld(fields)
+	for i, f := range fields {
+		switch {
+		case logicalTypes:
+			out[i] = f.WithoutLayout()
+		case f.FixedLength() > 0:
+			out[i].Stored = plan.Bytes
+		case isBinary(&f):
+			out[i] = f
+		}
+	}
+	return out
+}
+
+// AnswerFields is like StepFields, for the columns that a step returns. An enum is returned as text. So is a plan.Binary
+// string, because bytes would be read as hexadecimal digits.
+func AnswerFields(fields []plan.Field, logicalTypes bool) []plan.Field {
+	out := StepFields(fields, logicalTypes)
+	for i, f := range out {
+		s := mapScalars(f.Shape(), func(f *plan.Field) {
+			if f.IsEnum() || f.Stored == plan.Binary {
+				f.Stored = ""
+			}
+		})
+		out[i].Stored = cmp.Or(s.Stored, s.StoredAs(f.Type))
+	}
+	return out
+}
+
+// NewEncoder returns an Encoder that writes the schema, with the given metadata, before the first batch. Without
+// logicalTypes, JSON columns have no extension type.
+func NewEncoder(w io.Writer, fields []plan.Field, logicalTypes bool, metadata map[string]string) *Encoder {
+	arrowFields := fieldsOf(fields)
+	for i, f := range fields {
+		if f.Type == "json" && !logicalTypes {
 			arrowFields[i].Metadata = arrow.MetadataFrom(map[string]string{"runink.type": "json"})
 		}
 	}
@@ -48,55 +77,24 @@ func NewEncoder(w io.Writer, fields []plan.Field, metadata map[string]string) *E
 	return &Encoder{fields: fields, schema: schema, out: ipc.NewWriter(w, ipc.WithSchema(schema)), buffers: make([]columnBuffers, len(fields))}
 }
 
-// isHex reports whether the engine holds a field's bytes as hexadecimal text.
-func isHex(f *plan.Field) bool { return f.Type == "string" && strings.HasPrefix(f.Stored, plan.Bytes) }
-
-func encodedType(f *plan.Field) arrow.DataType {
-	if isHex(f) || f.Stored == plan.Binary {
-		return arrow.BinaryTypes.Binary
-	}
-	return typeOf(f)
-}
-
 // copiesWhole reports whether a field's vectors are copied as a whole. All their values fit the Arrow type.
 func copiesWhole(f *plan.Field) bool {
-	return !isHex(f) && slices.Contains([]string{"int", "uint", "float", "bool", "string"}, columns.FormOf(f.Type).Family)
+	return f.Stored == "" && slices.Contains([]string{"int", "uint", "float", "bool", "string"}, columns.FormOf(f.Type).Family)
 }
 
 // CheckBatch returns an error for each row that an Encoder cannot write exactly, or nil if there is no such row.
 func CheckBatch(fields []plan.Field, b *vector.Batch) ([]error, error) {
-	failures, err := checkConverted(fields, b)
-	if err != nil {
-		return nil, err
-	}
-	var decoded []byte
-	for i := range fields {
-		for row := 0; row < b.Len && isHex(&fields[i]); row++ {
-			if b.Cols[i].IsNull(row) {
-				continue
-			}
-			if decoded, err = columns.AppendStored(decoded[:0], b.Cols[i].Bytes(row), &fields[i]); err != nil {
-				failures = vector.Grown(failures, b.Len)
-				failures[row] = &sdk.RowError{Field: fields[i].Name, Err: err}
-			}
-		}
-	}
-	return failures, nil
-}
-
-// checkConverted checks the columns that buildArray converts.
-func checkConverted(fields []plan.Field, b *vector.Batch) ([]error, error) {
 	var checked []plan.Field
 	used := make([]bool, len(fields))
 	for i := range fields {
-		if !copiesWhole(&fields[i]) && !isHex(&fields[i]) {
+		if !copiesWhole(&fields[i]) {
 			checked, used[i] = append(checked, fields[i]), true
 		}
 	}
 	if checked == nil {
 		return nil, nil
 	}
-	return columns.CheckRows(vector.NewCodec(fields, used).Append(nil, b), b.Len, checked)
+	return columns.CheckArrays(vector.NewCodec(fields, used).Append(nil, b), b.Len, checked, pack)
 }
 
 // Write writes a batch that has passed CheckBatch. An empty batch needs no columns.
@@ -108,8 +106,6 @@ func (e *Encoder) Write(b *vector.Batch) (err error) {
 			arrays[i] = array.NewBuilder(memory.DefaultAllocator, e.schema.Field(i).Type).NewArray()
 		case b.Cols[i].TextSize(nil) > math.MaxInt32:
 			err = errors.New("a column of the batch exceeds 2 GiB")
-		case isHex(&e.fields[i]):
-			arrays[i], err = e.decodeHex(i, b.Cols[i])
 		case copiesWhole(&e.fields[i]):
 			arrays[i] = e.copyVector(i, b.Cols[i])
 		default:
@@ -147,21 +143,6 @@ func (e *Encoder) copyVector(column int, v *vector.Vector) arrow.Array {
 	return array.MakeFromData(array.NewData(e.schema.Field(column).Type, v.Len(), append(buffers, memory.NewBufferBytes(c.values)), nil, nulls, 0))
 }
 
-func (e *Encoder) decodeHex(column int, v *vector.Vector) (_ arrow.Array, err error) {
-	c, b := &e.buffers[column], array.NewBinaryBuilder(memory.DefaultAllocator, arrow.BinaryTypes.Binary)
-	for row := range v.Len() {
-		if v.IsNull(row) {
-			b.AppendNull()
-			continue
-		}
-		if c.values, err = columns.AppendStored(c.values[:0], v.Bytes(row), &e.fields[column]); err != nil {
-			return nil, err
-		}
-		b.Append(c.values)
-	}
-	return b.NewArray(), nil
-}
-
 // packBits returns a bitmap of the values that differ from unset.
 func packBits[T comparable](dst []byte, values []T, unset T) []byte {
 	dst = vector.Grown(dst[:0], (len(values)+7)/8)
@@ -173,22 +154,18 @@ func packBits[T comparable](dst []byte, values []T, unset T) []byte {
 
 // buildArray converts values in the same way as the writer of files.
 func (e *Encoder) buildArray(column int, v *vector.Vector) (arrow.Array, error) {
-	c, f := &e.buffers[column], e.fields[column]
-	f.Nullable = false // The frame column has no null bytes.
-	c.values = vector.AppendColumn(c.values[:0], v, vector.TypeOf(f.Type))
-	values, _, err := columns.DecodeFrameColumn(frame.NewCols(c.values, uint32(v.Len())), &f)
+	c := &e.buffers[column]
+	f := e.fields[column]
+	f.Nullable = true
+	c.values = vector.NewCodec([]plan.Field{f}, nil).Append(c.values[:0], &vector.Batch{Cols: []*vector.Vector{v}, Len: v.Len()})
+	b := array.NewBuilder(memory.DefaultAllocator, e.schema.Field(column).Type)
+	b.Reserve(v.Len())
+	add, err := columnAppender(b, frame.NewCols(c.values, uint32(v.Len())), &f)
 	if err != nil {
 		return nil, err
 	}
-	b := array.NewBuilder(memory.DefaultAllocator, e.schema.Field(column).Type)
-	b.Reserve(v.Len())
-	add := e.builder.appender(b, &f, values)
 	for row := range v.Len() {
-		if v.IsNull(row) {
-			b.AppendNull()
-		} else {
-			add(row)
-		}
+		add(row)
 	}
-	return b.NewArray(), e.builder.err
+	return b.NewArray(), nil
 }

@@ -1,15 +1,18 @@
 package arrow
 
 import (
+	"cmp"
 	"fmt"
 	"io"
-	"strings"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 )
@@ -26,7 +29,8 @@ func (f Format) Inspect(in io.ReaderAt, size int64, rows int) (t *format.Table, 
 	if statsErr != nil && rows > 0 {
 		return nil, corruptError(fmt.Sprintf("record batch at row %d", stats.rows), statsErr)
 	}
-	t = &format.Table{Total: stats.rows, Categories: readCategories(batches)}
+	t = &format.Table{Total: stats.rows, Categories: map[string][]string{}, Shapes: map[string]string{}}
+	first := firstArrays(batches)
 	for i, x := range fields {
 		k, err := kindOf(x)
 		if err != nil {
@@ -38,6 +42,12 @@ func (f Format) Inspect(in io.ReaderAt, size int64, rows int) (t *format.Table, 
 		}
 		if k.Type == "" { // the column has the null type
 			k, t.Untyped = columns.KindOf("string"), append(t.Untyped, x.Name)
+		}
+		shape := declaredShape(k.Shape(""), first[i])
+		recorded, _ := x.Metadata.GetValue(columns.ShapeKey)
+		t.Shapes[x.Name] = cmp.Or(recorded, shape.String())
+		if isEnum(x.Type) {
+			t.Categories[x.Name] = shape.Labels()
 		}
 		// When no rows are requested, only the start and end of a large remote file may have been downloaded, so the
 		// batch headers may be unreadable. In that case, the schema alone decides whether a column is nullable.
@@ -56,34 +66,63 @@ func (f Format) Inspect(in io.ReaderAt, size int64, rows int) (t *format.Table, 
 	return t, err
 }
 
-// readCategories returns format.Table.Categories, from the ordered dictionaries of the first batch. That batch may be
-// missing from the sample of a remote file, so a failure to read it only leaves the values unknown.
-func readCategories(batches *ipc.Reader) (all map[string][]string) {
-	var first arrow.RecordBatch
-	for i, f := range batches.Schema().Fields() {
-		t, ok := f.Type.(*arrow.DictionaryType)
-		if !ok || !t.Ordered {
-			continue
+func isEnum(t arrow.DataType) bool {
+	d, ok := t.(*arrow.DictionaryType)
+	if !ok || !d.Ordered {
+		return false
+	}
+	text, ok := d.ValueType.(arrow.BinaryDataType)
+	return ok && text.IsUtf8()
+}
+
+func hasEnum(f arrow.Field) bool {
+	nested, ok := f.Type.(arrow.NestedType)
+	return isEnum(f.Type) || ok && slices.ContainsFunc(nested.Fields(), hasEnum)
+}
+
+// firstArrays returns the columns of the first batch if the labels of an enum are needed, and otherwise empty ones. That
+// batch may be missing from the sample of a remote file, so a failure to read it only leaves the labels unknown.
+func firstArrays(batches *ipc.Reader) (arrays []arrow.Array) {
+	fields := batches.Schema().Fields()
+	if slices.ContainsFunc(fields, hasEnum) && batches.Next() {
+		return batches.RecordBatch().Columns()
+	}
+	for _, f := range fields {
+		arrays = append(arrays, array.MakeArrayOfNull(memory.DefaultAllocator, f.Type, 0))
+	}
+	return arrays
+}
+
+// declaredShape marks the strings in the shape of an array that are intervals or enums. It modifies the parts of s.
+func declaredShape(s plan.Shape, a arrow.Array) plan.Shape {
+	var parts []arrow.Array
+	switch a := a.(type) {
+	case *array.MonthInterval, *array.DayTimeInterval, *array.MonthDayNanoInterval:
+		s.Stored = plan.Interval
+	case *array.Dictionary:
+		if isEnum(a.DataType()) && a.Dictionary().Len() > 0 {
+			s.Stored = plan.Enum(labelsOf(a.Dictionary()))
 		}
-		if text, ok := t.ValueType.(arrow.BinaryDataType); !ok || !text.IsUtf8() {
-			continue
+	case *array.Struct:
+		for i := range a.NumField() {
+			parts = append(parts, a.Field(i))
 		}
-		if all == nil {
-			all = map[string][]string{}
-			if batches.Next() {
-				first = batches.RecordBatch()
-			}
-		}
-		if all[f.Name] = nil; first == nil {
-			continue
-		}
-		values := first.Column(i).(*array.Dictionary).Dictionary()
-		all[f.Name] = []string{}
-		for k := range values.Len() {
-			if values.IsValid(k) {
-				all[f.Name] = append(all[f.Name], strings.Clone(values.ValueStr(k)))
-			}
+	case *array.Map:
+		parts = []arrow.Array{a.Keys(), a.Items()}
+	case array.ListLike:
+		parts = []arrow.Array{a.ListValues()}
+	}
+	for i := range min(len(s.Of), len(parts)) {
+		s.Of[i] = declaredShape(s.Of[i], parts[i])
+	}
+	return s
+}
+
+func labelsOf(dictionary arrow.Array) (labels []string) {
+	for k := range dictionary.Len() {
+		if dictionary.IsValid(k) {
+			labels = append(labels, dictionary.ValueStr(k))
 		}
 	}
-	return all
+	return labels
 }

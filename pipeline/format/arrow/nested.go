@@ -49,7 +49,7 @@ func addElement(parent *columns.Nested, elements *arrayReader, i int) {
 }
 
 func listReader(a array.ListLike) (*arrayReader, error) {
-	elements, err := newArrayReader(a.ListValues())
+	elements, err := newFieldReader(a.DataType().(arrow.ListLikeType).ElemField(), a.ListValues())
 	if err != nil {
 		return nil, err
 	}
@@ -86,14 +86,15 @@ func structReader(a *array.Struct) (*arrayReader, error) {
 
 // mapReader reads maps as JSON objects. JSON keys are strings, so keys of other types are formatted as in CSV.
 func mapReader(a *array.Map) (*arrayReader, error) {
-	keys, err := newArrayReader(a.Keys())
+	t := a.DataType().(*arrow.MapType)
+	keys, err := newFieldReader(t.KeyField(), a.Keys())
 	if err != nil {
 		return nil, err
 	}
 	if keys.Nested || keys.Type == "" {
 		return nil, fmt.Errorf("has type %s", a.DataType())
 	}
-	items, err := newArrayReader(a.Items())
+	items, err := newFieldReader(t.ItemField(), a.Items())
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package arrow
 
 import (
 	"bytes"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
@@ -13,49 +14,26 @@ import (
 // A Parquet file can embed an Arrow schema. That schema records durations and time zone names, which Parquet's own
 // types cannot express.
 
-// storedField returns the Arrow field that matches how the Parquet writer stores a shape.
-func storedField(s *plan.Shape, name string, nullable bool) arrow.Field {
-	f := arrow.Field{Name: name, Nullable: nullable}
+// asInParquet changes a scalar to match how the Parquet writer stores it.
+func asInParquet(f *plan.Field) {
 	switch {
-	case s.Type == plan.List:
-		f.Type = arrow.ListOfField(storedField(&s.Of[0], "element", true))
-	case s.Type == plan.Map:
-		f.Type = arrow.MapOf(storedField(&s.Of[0], "key", false).Type, storedField(&s.Of[1], "value", true).Type)
-	case s.Type == plan.Struct:
-		members := make([]arrow.Field, len(s.Of))
-		for i := range members {
-			members[i] = storedField(&s.Of[i], s.Of[i].Name, true)
-		}
-		f.Type = arrow.StructOf(members...)
-	case s.Stored == plan.UUID:
-		f.Type = &arrow.FixedSizeBinaryType{ByteWidth: 16}
-		f.Metadata = arrow.NewMetadata([]string{extensionNameKey, extensionMetadataKey}, []string{uuidType, ""})
-	case s.Stored == plan.Interval:
-		f.Type = &arrow.FixedSizeBinaryType{ByteWidth: 12}
-	case s.FixedLength() > 0:
-		f.Type = &arrow.FixedSizeBinaryType{ByteWidth: s.FixedLength()}
-	case s.Stored == plan.Bytes || s.Stored == plan.Binary:
-		f.Type = arrow.BinaryTypes.Binary
-	case s.Storage().Int96:
-		f.Type = &arrow.TimestampType{Unit: arrow.Nanosecond}
-	case s.Type == "duration" && s.Stored == "":
-		f.Type = arrow.BinaryTypes.String
-	default:
-		leaf := s.Field
-		if leaf.Type == "time" || leaf.Storage().IsClock() {
-			leaf.Stored = columns.WithoutSeconds(&leaf).Stored(leaf.Type)
-		}
-		plain := fieldOf(&leaf)
-		f.Type, f.Metadata = plain.Type, plain.Metadata
+	case f.Stored == plan.Interval:
+		f.Stored = plan.FixedBytes(12)
+	case f.Storage().Int96:
+		f.Stored = plan.Storage{Unit: time.Nanosecond, Zone: plan.Local}.Stored(f.Type)
+	case f.IsEnum(), f.Type == "duration" && f.Stored == "":
+		*f = plan.Field{Name: f.Name, Type: "string"}
+	case f.Type == "time", f.Storage().IsClock():
+		f.Stored = columns.WithoutSeconds(f).Stored(f.Type)
 	}
-	return f
 }
 
 // EncodeSchema returns the IPC schema message that describes the columns of a Parquet file.
 func EncodeSchema(shapes []plan.Shape) ([]byte, error) {
 	arrowFields := make([]arrow.Field, len(shapes))
 	for i := range arrowFields {
-		arrowFields[i] = storedField(&shapes[i], shapes[i].Name, shapes[i].Nullable)
+		arrowFields[i] = fieldOf(mapScalars(shapes[i], asInParquet), shapes[i].Name, "element")
+		arrowFields[i].Nullable = shapes[i].Nullable
 	}
 	var b bytes.Buffer
 	if err := ipc.NewWriter(&b, ipc.WithSchema(arrow.NewSchema(arrowFields, nil))).Close(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -220,8 +221,7 @@ func newCompositeReader(a arrow.Array) (*arrayReader, error) {
 		}), nil
 	case *array.MonthDayNanoInterval:
 		return textReader(a, func(i int, dst []byte) []byte {
-			x := a.Value(i)
-			return columns.AppendInterval(dst, int64(x.Months), int64(x.Days), float64(x.Nanoseconds)/1e9)
+			return appendInterval(dst, a.Value(i))
 		}), nil
 	case *array.Dictionary:
 		return indirectReader(a, a.Dictionary(), a.GetValueIndex)
@@ -239,6 +239,12 @@ func newCompositeReader(a arrow.Array) (*arrayReader, error) {
 		return unionReader(a)
 	}
 	return nil, fmt.Errorf("has type %s", a.DataType())
+}
+
+// appendInterval is like columns.AppendInterval, for more digits than a float has.
+func appendInterval(dst []byte, x arrow.MonthDayNanoInterval) []byte {
+	seconds := strings.TrimRight(big.NewRat(x.Nanoseconds, 1e9).FloatString(9), "0")
+	return fmt.Appendf(dst, "P%dM%dDT%sS", x.Months, x.Days, strings.TrimSuffix(seconds, "."))
 }
 
 // indirectReader reads a dictionary-encoded or run-end-encoded array. valueIndex maps an index of a to an index of

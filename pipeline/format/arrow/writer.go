@@ -1,7 +1,6 @@
 package arrow
 
 import (
-	"cmp"
 	"io"
 	"math"
 
@@ -21,103 +20,48 @@ import (
 // batchSize is the number of rows in each record batch except the last. pandas uses the same size.
 const batchSize = 64 << 10
 
-// typeOf returns the Arrow type of a field. JSON is written as a string, and fieldOf marks it in the field's
-// metadata.
-func typeOf(f *plan.Field) arrow.DataType {
-	form := columns.FormOf(f.Type)
-	switch form.Family {
-	case "bool":
-		return arrow.FixedWidthTypes.Boolean
-	case "int":
-		return map[int]arrow.DataType{
-			8: arrow.PrimitiveTypes.Int8, 16: arrow.PrimitiveTypes.Int16, 32: arrow.PrimitiveTypes.Int32, 64: arrow.PrimitiveTypes.Int64,
-		}[form.Bits]
-	case "uint":
-		return map[int]arrow.DataType{
-			8: arrow.PrimitiveTypes.Uint8, 16: arrow.PrimitiveTypes.Uint16, 32: arrow.PrimitiveTypes.Uint32, 64: arrow.PrimitiveTypes.Uint64,
-		}[form.Bits]
-	case "float":
-		if form.Bits == 32 {
-			return arrow.PrimitiveTypes.Float32
-		}
-		return arrow.PrimitiveTypes.Float64
-	case "decimal":
-		return &arrow.Decimal128Type{Precision: int32(f.Digits()), Scale: int32(form.Scale)}
-	case "time":
-		if columns.IsDate(f) {
-			return arrow.FixedWidthTypes.Date32
-		}
-		if zone := f.Storage().Zone; zone != plan.Local {
-			return &arrow.TimestampType{Unit: unitOf(f), TimeZone: cmp.Or(zone, "UTC")}
-		}
-		return &arrow.TimestampType{Unit: unitOf(f)}
-	case "duration":
-		switch unit := unitOf(f); {
-		case !f.Storage().IsClock():
-			return &arrow.DurationType{Unit: unit}
-		case unit == arrow.Second || unit == arrow.Millisecond:
-			return &arrow.Time32Type{Unit: unit}
-		}
-		return &arrow.Time64Type{Unit: unitOf(f)}
-	case "list":
-		return arrow.ListOf(map[string]arrow.DataType{
-			"int64": arrow.PrimitiveTypes.Int64, "float64": arrow.PrimitiveTypes.Float64,
-			"bool": arrow.FixedWidthTypes.Boolean, "string": arrow.BinaryTypes.String,
-		}[form.Elem])
-	}
-	return arrow.BinaryTypes.String
-}
-
-func unitOf(f *plan.Field) arrow.TimeUnit {
-	for _, unit := range arrow.TimeUnitValues {
-		if unit.Multiplier() == f.Storage().Unit {
-			return unit
-		}
-	}
-	return arrow.Nanosecond
-}
-
 // fileWriter writes a file or a stream. The record batches do not depend on how the rows are divided between calls
 // to Write.
 type fileWriter struct {
 	fields []plan.Field
 	batch  *array.RecordBuilder
 	rows   int
-	lists  columns.ListReader
-	err    error // first error from a malformed list value
 	out    interface {
 		Write(arrow.RecordBatch) error
 		Close() error
 	}
 }
 
-func fieldOf(f *plan.Field) arrow.Field {
-	x := arrow.Field{Name: f.Name, Type: typeOf(f), Nullable: f.Nullable}
-	if f.Type == "json" {
-		x.Metadata = arrow.NewMetadata([]string{extensionNameKey, extensionMetadataKey}, []string{jsonType, ""})
+// written returns the fields as the file stores them.
+func (f Format) written(fields []plan.Field) []plan.Field {
+	if f.sink.LogicalTypes {
+		return fields
 	}
-	return x
+	return columns.AsHeld(fields)
 }
 
-func schemaOf(fields []plan.Field) *arrow.Schema {
-	arrowFields := make([]arrow.Field, len(fields))
+func (f Format) schemaOf(given []plan.Field) *arrow.Schema {
+	written := f.written(given)
+	fields := fieldsOf(written)
 	for i := range fields {
-		arrowFields[i] = fieldOf(&fields[i])
-		value := fields[i].Shape()
-		if _, isList := plan.Element(fields[i].Type); isList {
+		value := given[i].Shape()
+		if _, isList := plan.Element(given[i].Type); isList {
 			value = value.Of[0]
 		}
-		if value.Type == "string" && encodedType(&value.Field) == arrow.BinaryTypes.Binary { // A client can then convert the strings to bytes.
-			arrowFields[i].Metadata = arrow.MetadataFrom(map[string]string{"runink.stored": value.Stored})
+		if isBinary(&value.Field) && !f.sink.LogicalTypes { // A client can then convert the strings to bytes.
+			addMetadata(&fields[i], "runink.stored", value.Stored)
+		}
+		if shape := columns.LostShape(&given[i], &written[i], f.sink); shape != "" {
+			addMetadata(&fields[i], columns.ShapeKey, shape)
 		}
 	}
-	return arrow.NewSchema(arrowFields, nil)
+	return arrow.NewSchema(fields, nil)
 }
 
 // Create implements format.Columnar.
 func (f Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, error) {
-	schema := schemaOf(fields)
-	out := &fileWriter{fields: fields, batch: array.NewRecordBuilder(memory.DefaultAllocator, schema)}
+	schema := f.schemaOf(fields)
+	out := &fileWriter{fields: f.written(fields), batch: array.NewRecordBuilder(memory.DefaultAllocator, schema)}
 	if f.Stream {
 		out.out = ipc.NewWriter(w, ipc.WithSchema(schema))
 		return out, nil
@@ -141,18 +85,9 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 	appenders := make([]func(k int), len(w.fields))
 	for i := range w.fields {
 		f := &w.fields[i]
-		v, nulls, err := columns.DecodeFrameColumn(c, f)
-		if err != nil {
+		var err error
+		if appenders[i], err = columnAppender(w.batch.Field(i), c, f); err != nil {
 			return errs.E(errs.Internal, "write Arrow file", "column %s: %w", f.Name, err)
-		}
-		b := w.batch.Field(i)
-		value := w.appender(b, f, v)
-		appenders[i] = func(k int) {
-			if nulls != nil && nulls[k] != 0 {
-				b.AppendNull()
-				return
-			}
-			value(k)
 		}
 	}
 	if err := c.Close(); err != nil {
@@ -165,9 +100,6 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 				value(k)
 			}
 		}
-		if w.err != nil {
-			return errs.E(errs.Internal, "write Arrow file", "%w", w.err)
-		}
 		w.rows += to - from
 		from = to
 		if w.rows == batchSize {
@@ -179,8 +111,80 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 	return nil
 }
 
-// appender returns a function that appends the value of row k to the column builder.
-func (w *fileWriter) appender(builder array.Builder, f *plan.Field, v *columns.Values) func(k int) {
+// columnAppender decodes the next column of c, and returns a function that appends its row k to b.
+func columnAppender(b array.Builder, c *frame.Cols, f *plan.Field) (func(k int), error) {
+	a, err := columns.DecodeArray(c, f, pack)
+	if err != nil {
+		return nil, err
+	}
+	return appender(b, a)
+}
+
+func appender(b array.Builder, a *columns.Array) (func(k int), error) {
+	value, err := valueAppender(b, a)
+	return func(k int) {
+		if a.IsNull(k) {
+			b.AppendNull()
+		} else {
+			value(k)
+		}
+	}, err
+}
+
+func valueAppender(builder array.Builder, a *columns.Array) (func(k int), error) {
+	switch b := builder.(type) {
+	case *array.ListBuilder:
+		return partsAppender(a, b.Append, b.ValueBuilder())
+	case *array.MapBuilder:
+		return partsAppender(a, b.Append, b.KeyBuilder(), b.ItemBuilder())
+	case *array.StructBuilder:
+		members := make([]array.Builder, b.NumField())
+		for i := range members {
+			members[i] = b.FieldBuilder(i)
+		}
+		return partsAppender(a, b.Append, members...)
+	case *array.BinaryDictionaryBuilder:
+		return enumAppender(b, a)
+	}
+	return scalarAppender(builder, &a.Field, a.Values), nil
+}
+
+func partsAppender(a *columns.Array, begin func(valid bool), builders ...array.Builder) (_ func(k int), err error) {
+	parts := make([]func(int), len(builders))
+	for i, b := range builders {
+		if parts[i], err = appender(b, a.Parts[i]); err != nil {
+			return nil, err
+		}
+	}
+	return func(k int) {
+		begin(true)
+		from, to := k, k+1
+		if a.Type != plan.Struct {
+			from, to = a.Starts[k], a.Starts[k+1]
+		}
+		for _, part := range parts {
+			for slot := from; slot < to; slot++ {
+				part(slot)
+			}
+		}
+	}, nil
+}
+
+// enumAppender puts all labels in the dictionary, because it gives their order.
+func enumAppender(b *array.BinaryDictionaryBuilder, a *columns.Array) (func(k int), error) {
+	labels := array.NewStringBuilder(memory.DefaultAllocator)
+	indexes := map[string][]int{}
+	for _, label := range a.Labels() {
+		if indexes[label] == nil {
+			indexes[label] = []int{labels.Len()}
+			labels.Append(label)
+		}
+	}
+	add := func(k int) { b.AppendIndices(indexes[string(a.Values.Text(int32(k)))], nil) }
+	return add, b.InsertStringDictValues(labels.NewStringArray())
+}
+
+func scalarAppender(builder array.Builder, f *plan.Field, v *columns.Values) func(k int) {
 	unit := unitOf(f).Multiplier()
 	switch b := builder.(type) {
 	case *array.BooleanBuilder:
@@ -217,10 +221,14 @@ func (w *fileWriter) appender(builder array.Builder, f *plan.Field, v *columns.V
 		return func(k int) { b.Append(arrow.Time32(v.Duration(k, unit))) }
 	case *array.Time64Builder:
 		return func(k int) { b.Append(arrow.Time64(v.Duration(k, unit))) }
-	case *array.ListBuilder:
+	case *array.BinaryBuilder:
+		return func(k int) { b.Append(v.Text(int32(k))) }
+	case *array.FixedSizeBinaryBuilder:
+		return func(k int) { b.Append(v.Text(int32(k))) }
+	case *array.MonthDayNanoIntervalBuilder:
 		return func(k int) {
-			b.Append(true)
-			w.err = cmp.Or(w.err, w.lists.Each(v.Text(int32(k)), f, func(e columns.Element) { appendElement(b.ValueBuilder(), e) }))
+			packed := v.Text(int32(k))
+			b.Append(arrow.MonthDayNanoInterval{Months: int32(frame.U32(packed, 0)), Days: int32(frame.U32(packed, 1)), Nanoseconds: int64(frame.U64(packed, 1))})
 		}
 	}
 	b := builder.(*array.StringBuilder)
@@ -228,24 +236,6 @@ func (w *fileWriter) appender(builder array.Builder, f *plan.Field, v *columns.V
 		return func(k int) { b.BinaryBuilder.Append(v.JSON(k)) }
 	}
 	return func(k int) { b.BinaryBuilder.Append(v.Text(int32(k))) }
-}
-
-func appendElement(builder array.Builder, e columns.Element) {
-	if e.Null {
-		builder.AppendNull()
-		return
-	}
-	n, text := e.N, e.Text
-	switch b := builder.(type) {
-	case *array.Int64Builder:
-		b.Append(int64(n))
-	case *array.Float64Builder:
-		b.Append(math.Float64frombits(n))
-	case *array.BooleanBuilder:
-		b.Append(n != 0)
-	case *array.StringBuilder:
-		b.Append(text)
-	}
 }
 
 // Flush implements format.ColumnWriter.
@@ -269,6 +259,6 @@ func (w *fileWriter) Close() error {
 }
 
 // CheckRows implements format.Columnar.
-func (Format) CheckRows(body []byte, rows int, fields []plan.Field) ([]error, error) {
-	return columns.CheckRows(body, rows, fields)
+func (f Format) CheckRows(body []byte, rows int, fields []plan.Field) ([]error, error) {
+	return columns.CheckArrays(body, rows, f.written(fields), pack)
 }

@@ -9,6 +9,7 @@ package avro
 import (
 	"regexp"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 )
@@ -20,13 +21,21 @@ const Magic = "Obj\x01"
 var Def = format.Def{
 	Name: "avro", Doc: "Records with a schema. See [files.md](../pipelines/parquet-avro-arrow.md#avro)", Suffixes: []string{".avro"}, Magic: Magic, Columns: Format{},
 	CannotStore: columns.CannotStore,
-	IsValidName: regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`).MatchString,
+	IsValidName: isValidName,
 }
 
+var isValidName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`).MatchString
+
 // Format implements format.Columnar for Avro.
-type Format struct{}
+type Format struct{ sink plan.TableOptions }
 
 var _ format.Columnar = Format{}
+
+// ForSink implements format.Columnar.
+func (f Format) ForSink(options plan.TableOptions) format.Columnar {
+	f.sink = options
+	return f
+}
 
 const op = "read Avro file"
 

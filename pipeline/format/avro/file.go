@@ -37,6 +37,7 @@ type file struct {
 	fields []field
 	sync   []byte
 	codec  string
+	meta   map[string][]byte
 	zstd   *zstd.Decoder
 }
 
@@ -77,7 +78,7 @@ func parseHeader(head []byte) (*file, error) {
 		key := string(in.bytes())
 		meta[key] = in.bytes()
 	})
-	f := &file{sync: in.take(syncSize), codec: string(meta["avro.codec"])}
+	f := &file{meta: meta, sync: in.take(syncSize), codec: string(meta["avro.codec"])}
 	if in.err != nil {
 		return nil, in.err
 	}

@@ -20,7 +20,10 @@ type generatedField struct {
 }
 
 func generateField(f *plan.Field) generatedField {
-	m := generatedField{Name: f.Name, Type: typeOf(f)}
+	m := generatedField{Name: f.Name, Type: typeOf(f, "row_"+f.Name)}
+	if f.Stored != "" {
+		m.Type = typeOfShape(storable(f.Shape()), "row_"+f.Name)
+	}
 	if f.Nullable { // the default lets readers with this schema accept rows that were written without the column
 		m.Type, m.Default = []any{"null", m.Type}, json.RawMessage("null")
 	}
@@ -80,8 +83,41 @@ func EvolveSchema(oldSchema string, fields []plan.Field, references ...string) (
 	return json.Marshal(record)
 }
 
-// typeOf returns the Avro type of a field, ignoring nullability.
-func typeOf(f *plan.Field) any {
+// storable returns the nearest shape that Avro has. The keys of a map become strings, and a struct becomes JSON if a
+// member's name is invalid.
+func storable(s plan.Shape) plan.Shape {
+	s.Of = slices.Clone(s.Of)
+	for i, part := range s.Of {
+		if s.Type == plan.Struct && !isValidName(part.Name) {
+			return plan.Shape{Field: plan.Field{Name: s.Name, Type: "json"}}
+		}
+		s.Of[i] = storable(part)
+	}
+	if s.Type == plan.Map {
+		s.Of[0].Field = plan.Field{Type: "string"}
+	}
+	return s
+}
+
+// typeOfShape is like typeOf, for a storable shape. Every part is nullable.
+func typeOfShape(s plan.Shape, name string) any {
+	switch s.Type {
+	case plan.List:
+		return map[string]any{"type": "array", "items": []any{"null", typeOfShape(s.Of[0], name)}}
+	case plan.Map:
+		return map[string]any{"type": "map", "values": []any{"null", typeOfShape(s.Of[1], name)}}
+	case plan.Struct:
+		var members []generatedField
+		for _, m := range s.Of {
+			members = append(members, generatedField{m.Name, []any{"null", typeOfShape(m, name+".of_"+m.Name)}, json.RawMessage("null")})
+		}
+		return map[string]any{"type": "record", "name": name, "fields": members}
+	}
+	return typeOf(&s.Field, name)
+}
+
+// typeOf returns the Avro type of a field, ignoring nullability. name is for a type that needs one.
+func typeOf(f *plan.Field, name string) any {
 	form, stored := columns.FormOf(f.Type), columns.WithoutSeconds(f)
 	unitNames := map[time.Duration]string{time.Millisecond: "millis", time.Microsecond: "micros", time.Nanosecond: "nanos"}
 	logical := func(typ, name string) any { return map[string]any{"type": typ, "logicalType": name} }
@@ -126,6 +162,15 @@ func typeOf(f *plan.Field) any {
 			return map[string]any{"type": "array", "items": []string{"null", items[form.Elem]}}
 		}
 		return map[string]any{"type": "array", "items": items[form.Elem]}
+	case "string":
+		switch {
+		case f.Stored == plan.UUID:
+			return logical("string", "uuid")
+		case f.Stored == plan.Interval:
+			return map[string]any{"type": "fixed", "logicalType": "duration", "name": name, "size": 12}
+		case f.Stored != "" && !f.IsEnum():
+			return "bytes"
+		}
 	case "json":
 		return logical("string", jsonType)
 	}

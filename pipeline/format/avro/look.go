@@ -17,10 +17,15 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 		return nil, err
 	}
 	defer f.close()
-	t := &format.Table{}
+	t := &format.Table{Shapes: map[string]string{}}
 	for _, x := range f.fields {
 		if x.Note != "" {
 			t.Notes = append(t.Notes, format.Warningf("column %q %s", x.name, x.Note).About(format.ReadAsText, x.name))
+		}
+		if shape := f.meta[columns.ShapeKey+x.name]; shape != nil {
+			t.Shapes[x.name] = string(shape)
+		} else {
+			t.Shapes[x.name] = x.withUUIDs(x.Shape("")).String()
 		}
 		typ := x.Type
 		if typ == "" { // the field has the null type
@@ -49,4 +54,18 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 		return t, err
 	}
 	return t, nil
+}
+
+// withUUIDs marks the strings in the node's shape that have the logical type uuid. It modifies the parts of s.
+func (n *node) withUUIDs(s plan.Shape) plan.Shape {
+	for _, branch := range n.branches {
+		s = branch.withUUIDs(s)
+	}
+	if n.isUUID && s.Type == "string" {
+		s.Stored = plan.UUID
+	}
+	for i := range min(len(s.Of), len(n.parts)) {
+		s.Of[i] = n.parts[i].withUUIDs(s.Of[i])
+	}
+	return s
 }

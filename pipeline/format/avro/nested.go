@@ -79,7 +79,7 @@ func (n *node) addElement(in *input, parent *columns.Nested) {
 }
 
 func arrayNode(element *node) *node {
-	n := &node{Kind: columns.ListOf(&element.Kind)}
+	n := &node{Kind: columns.ListOf(&element.Kind), parts: []*node{element}}
 	n.nested = func(in *input, dst []byte) ([]byte, byte) {
 		l := columns.Begin(dst, '[')
 		in.items(func() {
@@ -92,7 +92,7 @@ func arrayNode(element *node) *node {
 }
 
 func mapNode(element *node) *node {
-	return &node{Kind: columns.ShapedKind(plan.Map, columns.KindOf("string").Shape(""), element.Shape("")), nested: func(in *input, dst []byte) ([]byte, byte) {
+	return &node{Kind: columns.ShapedKind(plan.Map, columns.KindOf("string").Shape(""), element.Shape("")), parts: []*node{{}, element}, nested: func(in *input, dst []byte) ([]byte, byte) {
 		o := columns.Begin(dst, '{')
 		in.items(func() {
 			o.Name(string(in.bytes()))
@@ -109,6 +109,7 @@ func (s namedNodes) fillRecord(n *node, t *avro.RecordSchema) {
 	var members []plan.Shape
 	for _, f := range t.Fields() {
 		x := s.node(f.Type())
+		n.parts = append(n.parts, x)
 		fields, members = append(fields, field{f.Name(), x}), append(members, x.Shape(f.Name()))
 	}
 	n.Kind = columns.ShapedKind(plan.Struct, members...)

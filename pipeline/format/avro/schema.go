@@ -19,6 +19,9 @@ type node struct {
 	value    func(in *input, v *columns.Values)
 	nested   func(in *input, dst []byte) ([]byte, byte)
 	branches []*node
+
+	parts  []*node // as in plan.Shape.Of
+	isUUID bool    // for a string
 }
 
 // nullable reports whether the schema is null or a union that includes null.
@@ -138,6 +141,10 @@ func primitiveNode(t *avro.PrimitiveSchema) *node {
 		return timeOfDayNode(time.Millisecond)
 	case l == avro.Decimal && t.Logical() != nil:
 		return decimalNode(t.Logical(), (*input).bytes)
+	case l == avro.UUID && t.Type() == avro.String:
+		n := stringNode(appendString)
+		n.isUUID = true
+		return n
 	case l == jsonType && t.Type() == avro.String:
 		n := stringNode(appendString)
 		n.Kind = columns.KindOf("json")

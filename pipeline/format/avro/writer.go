@@ -2,7 +2,6 @@ package avro
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"io"
@@ -34,25 +33,53 @@ type fileWriter struct {
 	block      []byte
 	rows       int
 	compressed bytes.Buffer
-	lists      columns.ListReader
-	err        error // first error from a malformed list value
+}
+
+// written returns the fields as the file stores them.
+func (f Format) written(fields []plan.Field) []plan.Field {
+	if !f.sink.LogicalTypes {
+		return columns.AsHeld(fields)
+	}
+	fields = slices.Clone(fields)
+	for i, field := range fields {
+		if s := field.Shape(); len(s.Of) > 0 {
+			fields[i].Stored = storable(s).StoredAs(field.Type)
+		}
+	}
+	return fields
+}
+
+// pack implements columns.Packer.
+func pack(dst, text []byte, f *plan.Field) ([]byte, error) {
+	packed, err := columns.AppendStored(dst, text, f)
+	if f.Stored == plan.UUID { // It was packed only to check it.
+		return append(dst, text...), err
+	}
+	return packed, err
 }
 
 // Create implements format.Columnar.
-func (Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, error) {
+func (f Format) Create(w io.Writer, given []plan.Field) (format.ColumnWriter, error) {
+	fields := f.written(given)
 	schema, err := SchemaOf("row", fields)
 	if err != nil {
 		return nil, errs.E(errs.Internal, "write Avro file", "%w", err)
 	}
 	sum := sha256.Sum256(schema)
-	f := &fileWriter{w: w, fields: fields, sync: sum[:syncSize]}
-	head := binary.AppendVarint([]byte(Magic), 2)
-	for _, text := range []string{"avro.schema", string(schema), "avro.codec", "deflate"} {
+	out := &fileWriter{w: w, fields: fields, sync: sum[:syncSize]}
+	metadata := []string{"avro.schema", string(schema), "avro.codec", "deflate"}
+	for i := range fields {
+		if shape := columns.LostShape(&given[i], &fields[i], f.sink); shape != "" {
+			metadata = append(metadata, columns.ShapeKey+fields[i].Name, shape)
+		}
+	}
+	head := binary.AppendVarint([]byte(Magic), int64(len(metadata)/2))
+	for _, text := range metadata {
 		head = appendBytes(head, text)
 	}
 	head = append(head, 0) // end of the metadata
-	_, err = w.Write(append(head, f.sync...))
-	return f, err
+	_, err = w.Write(append(head, out.sync...))
+	return out, err
 }
 
 func appendBytes[T string | []byte](dst []byte, b T) []byte {
@@ -62,22 +89,14 @@ func appendBytes[T string | []byte](dst []byte, b T) []byte {
 // Write implements format.ColumnWriter.
 func (w *fileWriter) Write(body []byte, rows int) error {
 	c := frame.NewCols(body, uint32(rows))
-	write := make([]func([]byte, int) []byte, len(w.fields))
+	write := make([]slotEncoder, len(w.fields))
 	for i := range w.fields {
 		f := &w.fields[i]
-		v, nulls, err := columns.DecodeFrameColumn(c, f)
+		a, err := columns.DecodeArray(c, f, pack)
 		if err != nil {
 			return errs.E(errs.Internal, "write Avro file", "column %s: %w", f.Name, err)
 		}
-		write[i] = w.encoder(f, v)
-		if value := write[i]; nulls != nil {
-			write[i] = func(dst []byte, k int) []byte {
-				if nulls[k] != 0 {
-					return append(dst, 0) // union branch 0 is null
-				}
-				return value(binary.AppendVarint(dst, 1), k)
-			}
-		}
+		write[i] = encoder(a, f.Nullable, f.NullElements || f.Stored != "")
 	}
 	if err := c.Close(); err != nil {
 		return errs.E(errs.Internal, "write Avro file", "%w", err)
@@ -85,9 +104,6 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 	for k := range rows {
 		for _, f := range write {
 			w.block = f(w.block, k)
-		}
-		if w.err != nil {
-			return errs.E(errs.Internal, "write Avro file", "%w", w.err)
 		}
 		w.rows++
 		if len(w.block) >= blockBytes {
@@ -99,8 +115,54 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 	return nil
 }
 
-// encoder returns a function that appends the encoded value of row k to dst.
-func (w *fileWriter) encoder(f *plan.Field, v *columns.Values) func(dst []byte, k int) []byte {
+// slotEncoder appends the encoded value in slot k of an array.
+type slotEncoder func(dst []byte, k int) []byte
+
+func encoder(a *columns.Array, nullable, nullableParts bool) slotEncoder {
+	value := leafEncoder(&a.Field, a.Values)
+	if a.Parts != nil {
+		value = partsEncoder(a, nullableParts)
+	}
+	if !nullable {
+		return value
+	}
+	return func(dst []byte, k int) []byte {
+		if a.IsNull(k) {
+			return append(dst, 0) // union branch 0 is null
+		}
+		return value(binary.AppendVarint(dst, 1), k)
+	}
+}
+
+// partsEncoder writes a record, or the entries of an array or a map as a single block.
+func partsEncoder(a *columns.Array, nullable bool) slotEncoder {
+	var parts []slotEncoder
+	for i, p := range a.Parts {
+		isKey := a.Type == plan.Map && i == 0
+		parts = append(parts, encoder(p, nullable && !isKey, nullable))
+	}
+	all := func(dst []byte, k int) []byte {
+		for _, part := range parts {
+			dst = part(dst, k)
+		}
+		return dst
+	}
+	if a.Type == plan.Struct {
+		return all
+	}
+	return func(dst []byte, k int) []byte {
+		from, to := a.Starts[k], a.Starts[k+1]
+		if from < to {
+			dst = binary.AppendVarint(dst, int64(to-from))
+		}
+		for entry := from; entry < to; entry++ {
+			dst = all(dst, entry)
+		}
+		return append(dst, 0)
+	}
+}
+
+func leafEncoder(f *plan.Field, v *columns.Values) slotEncoder {
 	form, stored := columns.FormOf(f.Type), columns.WithoutSeconds(f)
 	long := func(dst []byte, k int) []byte { return binary.AppendVarint(dst, int64(v.N[k])) }
 	switch form.Family {
@@ -136,8 +198,10 @@ func (w *fileWriter) encoder(f *plan.Field, v *columns.Values) func(dst []byte, 
 		return func(dst []byte, k int) []byte {
 			return appendBytes(dst, textual.AppendDuration(nil, time.Duration(v.N[k]), f.Stored))
 		}
-	case "list":
-		return func(dst []byte, k int) []byte { return w.appendList(dst, v.Text(int32(k)), f) }
+	case "string":
+		if f.Stored == plan.Interval {
+			return func(dst []byte, k int) []byte { return append(dst, v.Text(int32(k))...) }
+		}
 	case "json":
 		return func(dst []byte, k int) []byte { return appendBytes(dst, v.JSON(k)) }
 	}
@@ -155,38 +219,6 @@ func twosComplement(n *big.Int) []byte {
 	}
 	size := n.BitLen()/8 + 1
 	return new(big.Int).Add(n, new(big.Int).Lsh(big.NewInt(1), uint(size)*8)).Bytes()
-}
-
-// appendList appends an array as a single block of items.
-func (w *fileWriter) appendList(dst, list []byte, f *plan.Field) []byte {
-	elem, _ := plan.Element(f.Type)
-	var items []byte
-	n := int64(0)
-	w.err = cmp.Or(w.err, w.lists.Each(list, f, func(e columns.Element) {
-		n++
-		if e.Null {
-			items = append(items, 0)
-			return
-		}
-		if f.NullElements {
-			items = binary.AppendVarint(items, 1) // union branch 1 is the element type
-		}
-		x, text := e.N, e.Text
-		switch elem {
-		case "string":
-			items = appendBytes(items, text)
-		case "int64":
-			items = binary.AppendVarint(items, int64(x))
-		case "float64":
-			items = binary.LittleEndian.AppendUint64(items, x)
-		case "bool":
-			items = append(items, byte(x))
-		}
-	}))
-	if n > 0 {
-		dst = append(binary.AppendVarint(dst, n), items...)
-	}
-	return append(dst, 0)
 }
 
 // deflaters holds idle compressors. Each takes far more memory than a small file, and a sink may write many files.
@@ -220,6 +252,6 @@ func (w *fileWriter) Flush() error {
 func (w *fileWriter) Close() error { return w.Flush() }
 
 // CheckRows implements format.Columnar.
-func (Format) CheckRows(body []byte, rows int, fields []plan.Field) ([]error, error) {
-	return columns.CheckRows(body, rows, fields)
+func (f Format) CheckRows(body []byte, rows int, fields []plan.Field) ([]error, error) {
+	return columns.CheckArrays(body, rows, f.written(fields), pack)
 }

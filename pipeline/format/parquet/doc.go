@@ -16,6 +16,7 @@
 package parquet
 
 import (
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 )
@@ -30,9 +31,15 @@ var Def = format.Def{
 }
 
 // Format implements format.Columnar for Parquet.
-type Format struct{}
+type Format struct{ sink plan.TableOptions }
 
 var _ format.Columnar = Format{}
+
+// ForSink implements format.Columnar.
+func (f Format) ForSink(options plan.TableOptions) format.Columnar {
+	f.sink = options
+	return f
+}
 
 const op = "read Parquet file"
 

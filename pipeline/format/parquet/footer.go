@@ -8,7 +8,12 @@ import (
 
 	"github.com/parquet-go/parquet-go/encoding/thrift"
 	pqformat "github.com/parquet-go/parquet-go/format"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format/columns"
 )
+
+const creator = "runink"
 
 // footer accumulates the file metadata that is written at the end of a file. It keeps the row group metadata in
 // encoded form, because the structs take five times as much memory and a large file has thousands of row groups.
@@ -16,6 +21,7 @@ type footer struct {
 	groups []byte
 	count  int
 	rows   int64
+	sink   plan.TableOptions
 }
 
 // add records a row group that starts at the given file offset.
@@ -58,7 +64,12 @@ func (f *footer) encode(fields []field) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	after := afterGroups{Metadata: metadata, CreatedBy: "runink"}
+	for _, c := range fields {
+		if shape := columns.LostShape(&c.field, &c.field, f.sink); shape != "" {
+			metadata = append(metadata, pqformat.KeyValue{Key: columns.ShapeKey + c.field.Name, Value: shape})
+		}
+	}
+	after := afterGroups{Metadata: metadata, CreatedBy: creator}
 	for _, f := range fields {
 		before.Schema = append(before.Schema, f.schema...)
 		for range f.leaves {

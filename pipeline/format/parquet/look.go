@@ -23,6 +23,9 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 		return nil, err
 	}
 	t := &format.Table{}
+	if f.createdBy == creator { // Other programs keep a file's metadata when they change its columns.
+		t.Shapes = f.shapes
+	}
 	for _, g := range f.groups {
 		t.Total += g.rows
 	}

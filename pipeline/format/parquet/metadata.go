@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 
 	"github.com/parquet-go/parquet-go"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -25,7 +27,8 @@ type metadata struct {
 	*schema
 	groups      []groupMetadata
 	createdBy   string
-	arrowSchema []byte // nil if the file has none
+	arrowSchema []byte            // nil if the file has none
+	shapes      map[string]string // see columns.ShapeKey
 	spark       sparkMetadata
 }
 
@@ -140,6 +143,12 @@ func (m *metadata) decodeKeyValue(r *compactReader) {
 	}
 	if string(pair[0]) == arrowKey {
 		m.arrowSchema = pair[1]
+	}
+	if column, ok := strings.CutPrefix(string(pair[0]), columns.ShapeKey); ok {
+		if m.shapes == nil {
+			m.shapes = map[string]string{}
+		}
+		m.shapes[column] = string(pair[1])
 	}
 	m.spark.set(string(pair[0]), pair[1])
 }

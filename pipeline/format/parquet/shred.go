@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/format/jsonl"
-	"github.com/runink/runink/pipeline/format/text"
-	"github.com/runink/runink/sdk/frame"
 )
 
 // shredder splits lists and JSON values into their leaf columns. It is the inverse of nestedAssembler. It keeps the
@@ -58,7 +55,7 @@ func (s *shredder) addRows(col *columnBytes, rows int) error {
 
 func (s *shredder) fail(t *writeNode, err error) {
 	if s.err == nil {
-		s.err = fmt.Errorf("value does not match the file's column type %s: %w; cast the column to \"string\" to write it as text", t.Shape, err)
+		s.err = columns.ShapeError(*t.Shape, err)
 	}
 }
 
@@ -69,8 +66,6 @@ func (s *shredder) appendLevels(t *writeNode, repLevel, defLevel byte) {
 		c.repLevels, c.defLevels = append(c.repLevels, repLevel), append(c.defLevels, defLevel)
 	}
 }
-
-var errTypeMismatch = errors.New("type mismatch")
 
 // put shreds one value. repLevel is the repetition level of its first entry in each leaf.
 func (s *shredder) put(t *writeNode, value []byte, repLevel byte) {
@@ -85,7 +80,8 @@ func (s *shredder) put(t *writeNode, value []byte, repLevel byte) {
 		s.putEntries(t, value, repLevel)
 	default:
 		c := &s.shredded[t.from]
-		if err := c.add(&s.leaves[t.from], value); err != nil {
+		var err error
+		if c.fixed, c.extra, err = columns.AppendScalar(c.fixed, c.extra, &s.leaves[t.from].form, t.Layout, value); err != nil {
 			s.fail(t, err)
 		}
 		c.count++
@@ -105,7 +101,7 @@ func (s *shredder) putEntries(t *writeNode, value []byte, repLevel byte) {
 		return s.err == nil
 	}
 	if t.Type == plan.Map && !jsonl.Members(value, entry) || t.Type == plan.List && !jsonl.Elements(value, func(v []byte) bool { return entry(nil, v) }) {
-		s.fail(t, errTypeMismatch)
+		s.fail(t, columns.ErrTypeMismatch)
 	}
 	if empty {
 		s.appendLevels(t, repLevel, t.presentLevel)
@@ -117,7 +113,7 @@ func (s *shredder) putStruct(t *writeNode, value []byte, repLevel byte) {
 	base, child := len(s.members), 0
 	s.members = append(s.members, make([][]byte, len(t.children))...)
 	if !jsonl.Members(value, func(quoted, member []byte) bool {
-		name, err := unquote(quoted)
+		name, err := columns.Unquote(quoted)
 		if child >= len(t.children) || t.children[child].Name != string(name) {
 			child = slices.IndexFunc(t.children, func(m *writeNode) bool { return m.Name == string(name) })
 		}
@@ -129,81 +125,10 @@ func (s *shredder) putStruct(t *writeNode, value []byte, repLevel byte) {
 		child++
 		return true
 	}) {
-		s.fail(t, errTypeMismatch)
+		s.fail(t, columns.ErrTypeMismatch)
 	}
 	for i, m := range t.children {
 		s.put(m, s.members[base+i], repLevel)
 	}
 	s.members = s.members[:base]
-}
-
-// unquote returns the contents of a JSON string, and any other JSON value unchanged.
-func unquote(value []byte) ([]byte, error) {
-	switch {
-	case value[0] != '"' || len(value) < 2:
-		return value, nil
-	case bytes.IndexByte(value, '\\') < 0:
-		return value[1 : len(value)-1], nil
-	}
-	s, err := columns.Unquoted(value)
-	return []byte(s), err
-}
-
-// add appends a JSON value in the layout of package frame. Numbers may be quoted, as they are in map keys.
-func (c *columnBytes) add(l *leaf, value []byte) (err error) {
-	if l.form.Family == "string" && value[0] != '"' {
-		return errTypeMismatch
-	}
-	if l.form.Family != "json" {
-		if value, err = unquote(value); err != nil {
-			return err
-		}
-	}
-	n := uint64(len(value))
-	switch l.form.Family {
-	case "string", "json":
-		c.extra = append(c.extra, value...)
-	case "time":
-		t, err := text.Time(value, l.field.TextLayout())
-		c.fixed, c.extra = frame.AppendU64(c.fixed, frame.SecOf(t)), frame.AppendU32(c.extra, frame.NsecOf(t))
-		return err
-	case "decimal":
-		w, err := text.WideDecimal(value, l.form.Scale)
-		c.fixed = frame.AppendU64(c.fixed, uint64(w.Low))
-		if l.form.Wide {
-			c.extra = frame.AppendU64(c.extra, uint64(w.High))
-		} else if !w.Fits(plan.MaxDigits) {
-			return errors.New("too many digits")
-		}
-		return err
-	default:
-		n, err = parseWord(l.form, value)
-	}
-	c.fixed = frame.AppendU64(c.fixed, n)[:len(c.fixed)+l.fixedWidth]
-	return err
-}
-
-// parseWord parses a value of at most 64 bits and returns its frame representation.
-func parseWord(form columns.Form, value []byte) (uint64, error) {
-	switch form.Family {
-	case "int":
-		n, err := text.Int(value, form.Bits)
-		return uint64(n), err
-	case "uint":
-		return text.Uint(value, form.Bits)
-	case "duration":
-		d, err := text.Duration(value)
-		return uint64(d), err
-	case "float":
-		f, err := text.FloatOrNonFinite(value, form.Bits)
-		if form.Bits == 32 {
-			return uint64(math.Float32bits(float32(f))), err
-		}
-		return math.Float64bits(f), err
-	}
-	yes, err := text.Bool(value)
-	if yes {
-		return 1, err
-	}
-	return 0, err
 }

@@ -29,8 +29,8 @@ type fileWriter struct {
 }
 
 // Create implements format.Columnar.
-func (Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, error) {
-	return &fileWriter{w: w, fields: fieldsOf(fields), input: make([]columnBytes, len(fields))}, nil
+func (f Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, error) {
+	return &fileWriter{w: w, footer: footer{sink: f.sink}, fields: fieldsOf(fields), input: make([]columnBytes, len(fields))}, nil
 }
 
 // Write implements format.ColumnWriter.

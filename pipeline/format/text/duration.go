@@ -21,6 +21,7 @@ var (
 	clockDuration = lazyRegexp(`^(-?[0-9]+):([0-5][0-9]):([0-5][0-9](?:\.[0-9]+)?)$`)
 	daysDuration  = lazyRegexp(`^(-?)([0-9]{1,6}(?:\.[0-9]+)?)d([0-9].*)?$`)
 	isoDuration   = lazyRegexp(`^(-?)P(?:([0-9]{1,6})D)?(?:T((?:[0-9]+H)?(?:[0-9]+M)?(?:[0-9]+(?:\.[0-9]+)?S)?))?$`)
+	heldInterval  = lazyRegexp(`^P0M(-?[0-9]{1,5})DT(-?[0-9]+(?:\.[0-9]+)?)S$`) // each part has its own sign
 )
 
 func lazyRegexp(s string) func() *regexp.Regexp {
@@ -32,6 +33,9 @@ func Duration(b []byte) (time.Duration, error) {
 	s := string(b)
 	if d, err := time.ParseDuration(s); err == nil {
 		return d, nil
+	}
+	if m := heldInterval().FindStringSubmatch(s); m != nil {
+		return sumOfParts(m[1], m[2])
 	}
 	if m := clockDuration().FindStringSubmatch(s); m != nil {
 		s = m[1] + "h" + m[2] + "m" + m[3] + "s"
@@ -53,6 +57,16 @@ func Duration(b []byte) (time.Duration, error) {
 		return 0, errDuration
 	}
 	return d, nil
+}
+
+func sumOfParts(days, seconds string) (time.Duration, error) {
+	n, daysErr := strconv.Atoi(days)
+	rest, err := time.ParseDuration(seconds + "s")
+	sum := time.Duration(n)*24*time.Hour + rest
+	if daysErr != nil || err != nil || (sum < rest) != (n < 0) {
+		return 0, errDuration
+	}
+	return sum, nil
 }
 
 // AppendDuration appends a duration in the form 1h30m0s, or in the form 17:00:00 if it is a time of day or an

@@ -1,0 +1,142 @@
+package infer
+
+import (
+	"slices"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
+)
+
+// SampledShapes returns what the files show beyond the types of their columns: the members of nested values, times of
+// day, timestamps without a zone, and format.Table.Shapes. The values are the texts of plan.Shape.
+func (t *Table) SampledShapes() (shapes map[string]string) {
+	for _, f := range t.Fields {
+		if shape, ok := t.shapeOf(&f); ok {
+			if shapes == nil {
+				shapes = map[string]string{}
+			}
+			shapes[f.Name] = shape.String()
+		}
+	}
+	return shapes
+}
+
+func (t *Table) shapeOf(f *plan.Field) (plan.Shape, bool) {
+	isDeclared := t.declared[f.Name] || t.ReadOptions.Types[f.Name] != ""
+	if shape, ok := t.fileShapes[f.Name]; ok {
+		return shape, (!isDeclared || f.TypedMembers) && refines(shape, f)
+	}
+	s := t.notations[f.Name]
+	if s == nil {
+		return plan.Shape{}, false
+	}
+	shape := s.part.shape()
+	switch s.part.typ {
+	case localText:
+		return shape, refines(shape, f)
+	case clockText:
+		return shape, !isDeclared && s.clocks == s.values && refines(shape, f)
+	case plan.List, plan.Struct: // Language 0.4 samples even the declared columns of a JSON file.
+		return shape, (!isDeclared || s.nested > 0) && refines(shape, f)
+	}
+	return shape, false
+}
+
+// refines reports whether f can hold the values of a shape, and does not already have that shape.
+func refines(s plan.Shape, f *plan.Field) bool {
+	switch {
+	case s.String() == f.Shape().String():
+		return false
+	case f.Type == "json":
+		return len(s.Of) > 0
+	case isNested(f):
+		return s.Type == plan.List && len(s.Of[0].Of) == 0 && s.Of[0].Type != "json"
+	case f.Type == "string":
+		return f.Stored == "" && (s.Type == f.Type || s.Storage().IsClock())
+	}
+	return s.Type == f.Type && f.Layout == ""
+}
+
+// AdoptShapes makes the SampledShapes the types of their columns, so that they reach steps and sinks. A typed sink then
+// rejects a value of another shape. JSON therefore stays as it is if its sample already has such values, or if the
+// source is a stream, whose objects are likely to gain members.
+func (t *Table) AdoptShapes(isStream bool) {
+	for _, f := range t.Fields {
+		s := t.notations[f.Name]
+		isDeclared := t.declared[f.Name] || t.ReadOptions.Types[f.Name] != ""
+		if s != nil && isDeclared && isNested(&f) {
+			s.part = part{}
+		}
+		shape, ok := t.shapeOf(&f)
+		isMixed := s != nil && s.nested > 0 && s.values > s.nested
+		if !ok || t.declared[f.Name] || f.Type == "json" && f.Stored == "" && (isMixed || isStream) {
+			continue
+		}
+		if isNested(&f) {
+			f.Stored = shape.StoredAs(f.Type)
+		} else {
+			f.Type, f.Layout, f.Stored = shape.Type, shape.Layout, shape.Stored
+		}
+		if s != nil && len(s.blanks) > 0 && f.Type == "duration" {
+			f.Nullable = true
+			t.ReadOptions.InferredNullMarkers = union(t.ReadOptions.InferredNullMarkers, s.blanks)
+		}
+		t.Retype(f, "")
+		delete(t.Categories, f.Name)
+	}
+}
+
+// parseShapes returns the shapes that add to a file's fields. It ignores those that only a later release can read.
+func parseShapes(file *format.Table) map[string]plan.Shape {
+	shapes := map[string]plan.Shape{}
+	for _, f := range file.Fields {
+		if shape, ok := plan.ParseShape(file.Shapes[f.Name]); ok && refines(shape, &f) {
+			shapes[f.Name] = shape
+		}
+	}
+	return shapes
+}
+
+// mergeFileShapes widens the shapes of t so that they also hold the values of o.
+func (t *Table) mergeFileShapes(o *Table) {
+	for _, f := range t.Fields {
+		g := o.findField(f.Name)
+		if g == nil || o.valueless[g.Name] || t.fileShapes == nil {
+			continue
+		}
+		current, hasCurrent := t.fileShapes[f.Name]
+		incoming, hasIncoming := o.fileShapes[g.Name]
+		if !hasCurrent && !hasIncoming {
+			continue
+		}
+		if !hasIncoming {
+			incoming = g.Shape()
+		}
+		if t.valueless[f.Name] {
+			current = incoming
+		} else if !hasCurrent {
+			current = f.Shape()
+		}
+		t.fileShapes[f.Name] = CommonShape(current, incoming)
+	}
+}
+
+// CommonShape is like plan.Shape.Merge, but gives JSON for only those parts that differ. A list must stay a list,
+// because SQL counts the elements of JSON from 0.
+func CommonShape(a, b plan.Shape) plan.Shape {
+	if merged, ok := a.Merge(b); ok {
+		return merged
+	}
+	if a.Type != b.Type || a.Type != plan.List && a.Type != plan.Struct {
+		return plan.Shape{Field: plan.Field{Name: a.Name, Type: "json"}}
+	}
+	a.Of = slices.Clone(a.Of)
+	for _, part := range b.Of {
+		if i := slices.IndexFunc(a.Of, func(p plan.Shape) bool { return p.Name == part.Name }); i >= 0 {
+			a.Of[i] = CommonShape(a.Of[i], part)
+		} else {
+			a.Of = append(a.Of, part)
+		}
+	}
+	return a
+}
