@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -109,7 +110,7 @@ func printDataset(w io.Writer, d *v1.CatalogDataset) {
 	}
 	for i, c := range d.GetColumns() {
 		printHeader(i, "COLUMN", "TYPE", "PII", "TAGS", "TERMS", "DESCRIPTION")
-		typ := c.GetType()
+		typ := cmp.Or(c.GetLogicalType(), c.GetType())
 		if c.GetNullable() && typ != "" {
 			typ += ", nullable"
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/overview"
 )
 
 func newLineageCmd() *cobra.Command {
@@ -132,6 +133,7 @@ type lineageTree struct {
 }
 
 func newLineageTree(l *v1.LineageResponse, dataset string, down bool) *lineageTree {
+	l = overview.CollapseLineage(l)
 	t := &lineageTree{nodes: map[string]*v1.LineageNode{}, runs: map[string][]string{}, edges: map[string][]*v1.LineageEdge{}, down: down, seen: map[string]bool{}, truncated: l.Truncated, runsWithoutColumns: l.RunsWithoutColumns}
 	hasParent := map[string]bool{}
 	for _, n := range l.Nodes {
@@ -195,6 +197,9 @@ func (t *lineageTree) node(w io.Writer, id, prefix, childPrefix string, rows int
 	}
 	if n.Column != "" {
 		line += ", column " + n.Column
+	}
+	if n.Expression != "" {
+		line += ": " + n.Expression
 	}
 	if n.OriginUnknown {
 		line += " (origin unknown)"

@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/heap"
+	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/units"
 	"github.com/runink/runink/pipeline/builder"
@@ -299,13 +300,19 @@ type localOutput struct {
 func printLocal(c *cobra.Command, p *plan.Plan, res *local.Result) error {
 	out := localResult{Counts: map[string]localCount{}, Metrics: res.Metrics, Quality: res.Quality, Checkpoint: res.Checkpoint}
 	shownCounts := map[string]*v1.BlockCount{} // only blocks that read files, or discard or reject rows
-	usage := map[string]*v1.BlockCount{}
+	counts := map[string]*v1.BlockCount{}
 	for name, n := range res.Counts {
 		u := res.Usage[name]
 		out.Counts[name] = localCount{In: n.In, Out: n.Out, Rejected: n.Rejected, Bytes: n.Bytes, TopReason: n.Why, TopReasonRows: n.WhyRows, Seconds: u.Busy.Seconds(), Memory: u.Memory, Spilled: u.Spilled}
-		usage[name] = &v1.BlockCount{In: n.In, BusyMicros: u.Busy.Microseconds(), Memory: u.Memory, Spilled: u.Spilled}
+		counts[name] = &v1.BlockCount{
+			In: n.In, Out: n.Out, Rejected: n.Rejected, Bytes: n.Bytes, Why: n.Why, WhyRows: n.WhyRows,
+			BusyMicros: u.Busy.Microseconds(), Memory: u.Memory, Spilled: u.Spilled,
+		}
+	}
+	_, counts = overview.CollapseQueries(runs.GraphOf(p), counts)
+	for name, n := range counts {
 		if kind := p.Find(name).Kind; n.Bytes > 0 && !kind.Output() || kind == plan.KindDiscard || len(n.Rejected) > 0 {
-			shownCounts[name] = &v1.BlockCount{In: n.In, Out: n.Out, Rejected: n.Rejected, Why: n.Why, WhyRows: n.WhyRows}
+			shownCounts[name] = n
 		}
 	}
 	for _, o := range res.Outputs {
@@ -332,7 +339,7 @@ func printLocal(c *cobra.Command, p *plan.Plan, res *local.Result) error {
 		for _, b := range p.Blocks {
 			blocks = append(blocks, b.Name)
 		}
-		printUsage(w, blocks, usage)
+		printUsage(w, blocks, counts)
 		printQuality(w, runs.QualityOf(res.Quality))
 		printMetrics(w, res.Metrics)
 	})

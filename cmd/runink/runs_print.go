@@ -46,8 +46,9 @@ func printRun(w io.Writer, r *v1.Run) {
 	printStages(w, r.Scaling)
 	if len(r.Counts) > 0 {
 		fmt.Fprintln(w)
-		printCounts(w, r.Counts)
-		printUsage(w, slices.Sorted(maps.Keys(r.Counts)), r.Counts)
+		_, counts := overview.CollapseQueries(r.Blocks, r.Counts)
+		printCounts(w, counts)
+		printUsage(w, slices.Sorted(maps.Keys(counts)), counts)
 	}
 	printQuality(w, r.Quality)
 	if len(r.Outputs) > 0 {
@@ -187,8 +188,9 @@ func rejections(c *v1.BlockCount) (n int64) {
 // printRejected prints rejected row counts by block and kind.
 func printRejected(w io.Writer, r *v1.Run) {
 	row(w, "BLOCK", "KIND", "ROWS")
-	for _, b := range slices.Sorted(maps.Keys(r.Counts)) {
-		rej := r.Counts[b].Rejected
+	_, counts := overview.CollapseQueries(r.Blocks, r.Counts)
+	for _, b := range slices.Sorted(maps.Keys(counts)) {
+		rej := counts[b].Rejected
 		for _, k := range slices.Sorted(maps.Keys(rej)) {
 			if rej[k] > 0 {
 				row(w, b, k, rej[k])

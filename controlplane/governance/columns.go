@@ -24,6 +24,7 @@ type columnGraph struct {
 	names         map[string][]string // column names, by node ID
 	up, down      map[column][]column
 	originUnknown map[column]bool
+	blocks        map[string]*plan.Block // by node ID
 }
 
 // resolveColumns lists the columns of the root dataset in the response. If the query selects a column, it also
@@ -66,7 +67,7 @@ func (w *walk) resolveColumns() error {
 func (w *walk) buildColumnGraph() (*columnGraph, error) {
 	g := &columnGraph{
 		nodes: map[string]*apiv1.LineageNode{}, rows: map[[2]string]int64{}, names: map[string][]string{},
-		up: map[column][]column{}, down: map[column][]column{}, originUnknown: map[column]bool{},
+		up: map[column][]column{}, down: map[column][]column{}, originUnknown: map[column]bool{}, blocks: map[string]*plan.Block{},
 	}
 	for _, n := range w.out.Nodes {
 		g.nodes[n.Id] = n
@@ -112,6 +113,7 @@ func (g *columnGraph) addPlan(p *plan.Plan, ids map[string]string) {
 	}
 	for _, b := range Blocks(p) {
 		id := ids[b.Name]
+		g.blocks[id] = b
 		schema, _ := p.SchemaOf(b)
 		for _, f := range schema.Fields {
 			g.names[id] = appendUnique(g.names[id], f.Name)
@@ -166,6 +168,9 @@ func (w *walk) followColumns(g *columnGraph, roots []column, up bool) {
 		if !w.nodes[c.id()] {
 			n := proto.CloneOf(g.nodes[c.node])
 			n.Id, n.Column, n.OriginUnknown = c.id(), c.name, g.originUnknown[c]
+			if b := g.blocks[c.node]; b != nil {
+				n.Expression = b.ExpressionOf(c.name)
+			}
 			w.nodes[n.Id], w.out.Nodes = true, append(w.out.Nodes, n)
 		}
 		if !queued[c] {

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -26,15 +27,18 @@ func (m *Manager) graph(ctx context.Context, bundle string) []*apiv1.RunBlock {
 		m.log.Warn("cannot read the graph; showing the run without it", "bundle", bundle, "err", err)
 		return nil
 	}
-	return graphOf(p)
+	return GraphOf(p)
 }
 
-func graphOf(p *plan.Plan) []*apiv1.RunBlock {
+// GraphOf returns the blocks of a plan in API form.
+func GraphOf(p *plan.Plan) []*apiv1.RunBlock {
 	out := make([]*apiv1.RunBlock, len(p.Blocks))
 	byName := make(map[string]*apiv1.RunBlock, len(p.Blocks))
 	for i, b := range p.Blocks {
 		out[i] = &apiv1.RunBlock{Name: b.Name, Kind: string(b.Kind), Resumes: b.Kind == plan.KindSource && b.Connector != nil && b.Connector.Resume}
 		out[i].Connector = b.Connector != nil
+		out[i].PartOf = p.QueryOf(&b)
+		out[i].Sql = cmp.Or(b.QueryText(), b.Expressions())
 		if b.Step != nil {
 			out[i].Operation = string(b.Step.Kind)
 		}

@@ -22,7 +22,7 @@ func TestGraphOfAPlan(t *testing.T) {
 		},
 	}
 	got := ""
-	for _, b := range graphOf(p) {
+	for _, b := range GraphOf(p) {
 		got += fmt.Sprint(b.Name, " ", b.Kind, " ", b.Reads, " ", b.Resumes, "; ")
 	}
 	if want := "a source [] true; b step [a] false; bad dlq [a b] false; "; got != want {

@@ -472,6 +472,7 @@ type CatalogColumn struct {
 	Epoch         string                 `protobuf:"bytes,11,opt,name=epoch,proto3" json:"epoch,omitempty"`                                         // unit of a timestamp written as a number since 1970
 	DefaultValue  *string                `protobuf:"bytes,12,opt,name=default_value,json=defaultValue,proto3,oneof" json:"default_value,omitempty"` // replacement for a missing value
 	Mask          string                 `protobuf:"bytes,13,opt,name=mask,proto3" json:"mask,omitempty"`                                           // how personal data is masked
+	LogicalType   string                 `protobuf:"bytes,14,opt,name=logical_type,json=logicalType,proto3" json:"logical_type,omitempty"`          // such as date, uuid or list(date), if that says more than type; ignored in requests
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -593,6 +594,13 @@ func (x *CatalogColumn) GetDefaultValue() string {
 func (x *CatalogColumn) GetMask() string {
 	if x != nil {
 		return x.Mask
+	}
+	return ""
+}
+
+func (x *CatalogColumn) GetLogicalType() string {
+	if x != nil {
+		return x.LogicalType
 	}
 	return ""
 }
@@ -2271,7 +2279,7 @@ const file_runink_v1_catalog_proto_rawDesc = "" +
 	"\bblocking\x18\b \x01(\bR\bblocking\x12\x14\n" +
 	"\x05block\x18\t \x01(\tR\x05block\x12\x1a\n" +
 	"\bupstream\x18\n" +
-	" \x01(\bR\bupstream\"\x85\x03\n" +
+	" \x01(\bR\bupstream\"\xa8\x03\n" +
 	"\rCatalogColumn\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +
@@ -2287,7 +2295,8 @@ const file_runink_v1_catalog_proto_rawDesc = "" +
 	" \x01(\tR\x06layout\x12\x14\n" +
 	"\x05epoch\x18\v \x01(\tR\x05epoch\x12(\n" +
 	"\rdefault_value\x18\f \x01(\tH\x00R\fdefaultValue\x88\x01\x01\x12\x12\n" +
-	"\x04mask\x18\r \x01(\tR\x04maskB\x10\n" +
+	"\x04mask\x18\r \x01(\tR\x04mask\x12!\n" +
+	"\flogical_type\x18\x0e \x01(\tR\vlogicalTypeB\x10\n" +
 	"\x0e_default_value\"5\n" +
 	"\vCatalogRule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +

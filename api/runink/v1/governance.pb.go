@@ -244,10 +244,11 @@ type LineageNode struct {
 	// upstream walk stops here. A downstream walk includes the column, because it may depend on any column that the
 	// step reads.
 	OriginUnknown bool   `protobuf:"varint,13,opt,name=origin_unknown,json=originUnknown,proto3" json:"origin_unknown,omitempty"`
-	Tool          string `protobuf:"bytes,14,opt,name=tool,proto3" json:"tool,omitempty"`         // for a job, the tool, such as AIRFLOW; may be empty
-	State         string `protobuf:"bytes,15,opt,name=state,proto3" json:"state,omitempty"`       // for a job: running, succeeded, failed or cancelled; empty if only its definition is known
-	Snapshot      string `protobuf:"bytes,16,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // for an Iceberg or Delta Lake table, the snapshot that the run read
-	System        string `protobuf:"bytes,17,opt,name=system,proto3" json:"system,omitempty"`     // for a Python step or an exec step, its root file system, as NAME@DIGEST
+	Tool          string `protobuf:"bytes,14,opt,name=tool,proto3" json:"tool,omitempty"`             // for a job, the tool, such as AIRFLOW; may be empty
+	State         string `protobuf:"bytes,15,opt,name=state,proto3" json:"state,omitempty"`           // for a job: running, succeeded, failed or cancelled; empty if only its definition is known
+	Snapshot      string `protobuf:"bytes,16,opt,name=snapshot,proto3" json:"snapshot,omitempty"`     // for an Iceberg or Delta Lake table, the snapshot that the run read
+	System        string `protobuf:"bytes,17,opt,name=system,proto3" json:"system,omitempty"`         // for a Python step or an exec step, its root file system, as NAME@DIGEST
+	Expression    string `protobuf:"bytes,18,opt,name=expression,proto3" json:"expression,omitempty"` // for a column that a part of a query computes, its SQL expression
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -397,6 +398,13 @@ func (x *LineageNode) GetSnapshot() string {
 func (x *LineageNode) GetSystem() string {
 	if x != nil {
 		return x.System
+	}
+	return ""
+}
+
+func (x *LineageNode) GetExpression() string {
+	if x != nil {
+		return x.Expression
 	}
 	return ""
 }
@@ -666,7 +674,7 @@ const file_runink_v1_governance_proto_rawDesc = "" +
 	"\x05depth\x18\x04 \x01(\x05B\t\xbaH\x06\x1a\x04\x18\x14(\x00R\x05depth\x12\x16\n" +
 	"\x06column\x18\x05 \x01(\tR\x06column\x12!\n" +
 	"\flist_columns\x18\x06 \x01(\bR\vlistColumnsB\x06\n" +
-	"\x04root\"\xbe\x04\n" +
+	"\x04root\"\xde\x04\n" +
 	"\vLineageNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -687,7 +695,10 @@ const file_runink_v1_governance_proto_rawDesc = "" +
 	"\x04tool\x18\x0e \x01(\tR\x04tool\x12\x14\n" +
 	"\x05state\x18\x0f \x01(\tR\x05state\x12\x1a\n" +
 	"\bsnapshot\x18\x10 \x01(\tR\bsnapshot\x12\x16\n" +
-	"\x06system\x18\x11 \x01(\tR\x06system\x1a;\n" +
+	"\x06system\x18\x11 \x01(\tR\x06system\x12\x1e\n" +
+	"\n" +
+	"expression\x18\x12 \x01(\tR\n" +
+	"expression\x1a;\n" +
 	"\rRejectedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"E\n" +

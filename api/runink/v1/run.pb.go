@@ -1155,16 +1155,18 @@ func (x *QualityResult) GetPlace() string {
 // RunBlock is a source, step or sink of the pipeline.
 type RunBlock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                // matches the keys of Run.counts
-	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                // source, step, sink, dlq, discard or annotations
-	Reads         []string               `protobuf:"bytes,3,rep,name=reads,proto3" json:"reads,omitempty"`              // names of the blocks whose rows it receives, including their rejected rows
-	Resumes       bool                   `protobuf:"varint,4,opt,name=resumes,proto3" json:"resumes,omitempty"`         // the source is read incrementally, skipping what earlier runs of the pipeline have read
-	Format        string                 `protobuf:"bytes,5,opt,name=format,proto3" json:"format,omitempty"`            // a sink's file format, such as csv or parquet
-	Delimiter     string                 `protobuf:"bytes,6,opt,name=delimiter,proto3" json:"delimiter,omitempty"`      // a sink's CSV delimiter; empty means a comma
-	Compression   string                 `protobuf:"bytes,7,opt,name=compression,proto3" json:"compression,omitempty"`  // a sink's compression: gzip, zstd or empty
-	Connector     bool                   `protobuf:"varint,8,opt,name=connector,proto3" json:"connector,omitempty"`     // a connector reads or writes the rows, so the cluster does not store them
-	Partitioned   bool                   `protobuf:"varint,9,opt,name=partitioned,proto3" json:"partitioned,omitempty"` // the sink writes a separate file for each value of certain columns
-	Operation     string                 `protobuf:"bytes,10,opt,name=operation,proto3" json:"operation,omitempty"`     // what a step does, such as join
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                    // matches the keys of Run.counts
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                    // source, step, sink, dlq, discard or annotations
+	Reads         []string               `protobuf:"bytes,3,rep,name=reads,proto3" json:"reads,omitempty"`                  // names of the blocks whose rows it receives, including their rejected rows
+	Resumes       bool                   `protobuf:"varint,4,opt,name=resumes,proto3" json:"resumes,omitempty"`             // the source is read incrementally, skipping what earlier runs of the pipeline have read
+	Format        string                 `protobuf:"bytes,5,opt,name=format,proto3" json:"format,omitempty"`                // a sink's file format, such as csv or parquet
+	Delimiter     string                 `protobuf:"bytes,6,opt,name=delimiter,proto3" json:"delimiter,omitempty"`          // a sink's CSV delimiter; empty means a comma
+	Compression   string                 `protobuf:"bytes,7,opt,name=compression,proto3" json:"compression,omitempty"`      // a sink's compression: gzip, zstd or empty
+	Connector     bool                   `protobuf:"varint,8,opt,name=connector,proto3" json:"connector,omitempty"`         // a connector reads or writes the rows, so the cluster does not store them
+	Partitioned   bool                   `protobuf:"varint,9,opt,name=partitioned,proto3" json:"partitioned,omitempty"`     // the sink writes a separate file for each value of certain columns
+	Operation     string                 `protobuf:"bytes,10,opt,name=operation,proto3" json:"operation,omitempty"`         // what a step does, such as join
+	PartOf        string                 `protobuf:"bytes,11,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"` // for a step that the compiler generated for a query, the block that has the query's result
+	Sql           string                 `protobuf:"bytes,12,opt,name=sql,proto3" json:"sql,omitempty"`                     // the text of a query, or the expressions of one of its parts; a long text is cut off
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1265,6 +1267,20 @@ func (x *RunBlock) GetPartitioned() bool {
 func (x *RunBlock) GetOperation() string {
 	if x != nil {
 		return x.Operation
+	}
+	return ""
+}
+
+func (x *RunBlock) GetPartOf() string {
+	if x != nil {
+		return x.PartOf
+	}
+	return ""
+}
+
+func (x *RunBlock) GetSql() string {
+	if x != nil {
+		return x.Sql
 	}
 	return ""
 }
@@ -3058,7 +3074,7 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	" \x03(\x01R\x06limits\x12\x12\n" +
 	"\x04rows\x18\v \x01(\x03R\x04rows\x12\x14\n" +
 	"\x05place\x18\f \x01(\tR\x05placeB\b\n" +
-	"\x06_value\"\x98\x02\n" +
+	"\x06_value\"\xc3\x02\n" +
 	"\bRunBlock\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
@@ -3070,7 +3086,9 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\tconnector\x18\b \x01(\bR\tconnector\x12 \n" +
 	"\vpartitioned\x18\t \x01(\bR\vpartitioned\x12\x1c\n" +
 	"\toperation\x18\n" +
-	" \x01(\tR\toperation\"\x8f\x01\n" +
+	" \x01(\tR\toperation\x12\x17\n" +
+	"\apart_of\x18\v \x01(\tR\x06partOf\x12\x10\n" +
+	"\x03sql\x18\f \x01(\tR\x03sql\"\x8f\x01\n" +
 	"\bRunInput\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x12\n" +

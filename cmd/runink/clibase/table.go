@@ -57,3 +57,13 @@ func TableCell(s string) string {
 	}
 	return string(out)
 }
+
+// ShortLine returns text as one line that fits the last column of a table.
+func ShortLine(text string) string {
+	const width = 100
+	text = strings.Join(strings.Fields(text), " ")
+	if runes := []rune(text); len(runes) > width {
+		return string(runes[:width]) + "…"
+	}
+	return text
+}

@@ -70,7 +70,7 @@ func summarizeQueryStep(b *plan.Block) string {
 		}
 		for _, e := range s.Exprs {
 			if s.Kind != plan.StepJoin { // those of a join only list its columns
-				computed = append(computed, e.Name+" = "+e.Expr)
+				computed = append(computed, e.Name+" = "+readable(e.Expr))
 			}
 		}
 		if s.N > 0 || s.Kind == plan.StepLimit {
@@ -80,12 +80,20 @@ func summarizeQueryStep(b *plan.Block) string {
 		add(" on", on...)
 		add(" per", s.Key...)
 		add(" by", s.By...)
-		add(" where", s.Where)
-		add(":", computed...)
+		if written := b.Expressions(); written != "" {
+			add(":", written)
+		} else {
+			add(" where", readable(s.Where))
+			add(":", computed...)
+		}
 	}
-	const width = 100
-	if runes := []rune(text); len(runes) > width {
-		return string(runes[:width]) + "…"
+	return clibase.ShortLine(text)
+}
+
+// readable hides an expression that is stored as a serialized tree.
+func readable(expression string) string {
+	if strings.Contains(expression, "sql_tree(") {
+		return "…"
 	}
-	return text
+	return expression
 }

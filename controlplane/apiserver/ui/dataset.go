@@ -144,7 +144,7 @@ func (v *datasetView) columns() g.Node {
 		if v.entry.GetMasked() {
 			personal = badge("masked: "+c.GetPii(), "succeeded")
 		}
-		return h.Tr(rowHead(name), cell("", orDash(c.GetType()), g.If(c.GetNullable() && c.GetType() != "", h.Div(h.Class("quiet"), g.Text("nullable")))),
+		return h.Tr(rowHead(name), cell("", orDash(cmp.Or(c.GetLogicalType(), c.GetType())), g.If(c.GetNullable() && c.GetType() != "", h.Div(h.Class("quiet"), g.Text("nullable")))),
 			cell("text", g.If(c.GetPii() != "", g.Group{personal, g.Text(" ")}),
 				h.Span(h.Class("prose"), g.Text(c.GetDescription()+" ")), labels("tag", c.GetTags()), labels("term", c.GetTerms())))
 	}))

@@ -9,6 +9,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/overview"
 )
 
 // lineage fetches the lineage graph in both directions.
@@ -61,6 +62,7 @@ type lineageTree struct {
 }
 
 func newLineageTree(l *v1.LineageResponse, down bool) *lineageTree {
+	l = overview.CollapseLineage(l)
 	t := &lineageTree{nodes: map[lineageKey]*v1.LineageNode{}, children: map[lineageKey][]lineageKey{}, hasIncoming: map[lineageKey]bool{}, shown: map[lineageKey]bool{}}
 	keys := map[string]lineageKey{}
 	for _, n := range l.GetNodes() {
@@ -124,6 +126,7 @@ func lineageItem(n *v1.LineageNode) g.Node {
 	}
 	return g.Group{
 		g.If(n.GetColumn() != "", g.Group{h.Strong(g.Text(n.GetColumn())), g.Text(" of ")}), name, g.Text(" "), h.Span(h.Class("quiet"), details),
+		g.If(n.GetExpression() != "", h.Div(h.Code(g.Text(n.GetExpression())))),
 		g.If(n.GetOriginUnknown(), g.Group{g.Text(" "), badge("may use any input column", "pending")}),
 	}
 }

@@ -40,6 +40,7 @@ func (v *runView) live() g.Node {
 		g.Iff(v.GetScaling() != nil, v.scaling),
 		g.Iff(v.Graph != nil && !streaming, v.pipeline),
 		g.Iff(len(v.Blocks) > 0, v.rows),
+		g.Iff(slices.ContainsFunc(v.Blocks, blockRow.isQuery), v.queries),
 		g.Iff(slices.ContainsFunc(v.Blocks, blockRow.measured), v.usage),
 		g.Iff(len(v.GetQuality()) > 0, v.quality),
 		g.Iff(len(v.GetOutputs()) > 0, v.outputs),
@@ -115,6 +116,24 @@ func (v *runView) rows() g.Node {
 	}))
 }
 
+func (b blockRow) isQuery() bool { return b.SQL != "" }
+
+// queries renders the text of each query, and the steps that it was compiled into.
+func (v *runView) queries() g.Node {
+	parts := map[string]g.Group{}
+	for _, b := range v.GetBlocks() {
+		if query := b.GetPartOf(); query != "" {
+			c := v.GetCounts()[b.GetName()]
+			parts[query] = append(parts[query], h.Tr(rowHead(g.Text(b.GetName())), number(c.GetOut()), cell("number", g.Text(overview.Busy(c.GetBusyMicros()))),
+				cell("text", g.Text(cmp.Or(b.GetOperation(), b.GetKind())+" "), h.Code(g.Text(b.GetSql())))))
+		}
+	}
+	return h.Section(h.ID("queries"), h.H2(g.Text("Queries")), g.Map(v.Blocks, func(b blockRow) g.Node {
+		return g.If(b.isQuery(), h.Details(h.ID("query-"+b.Name), h.Summary(g.Text(b.Name)), h.Pre(h.Class("sql"), g.Text(b.SQL)),
+			g.If(len(parts[b.Name]) > 0, table([]string{"Step", "Rows out|number", "Time|number", "Operation|fill"}, parts[b.Name]))))
+	}))
+}
+
 func (b blockRow) measured() bool { return b.BusyMicros > 0 }
 
 func (v *runView) usage() g.Node {
@@ -179,8 +198,11 @@ func (d *graph) svg() g.Node {
 			if kind == "dlq" {
 				kind = "dead letters"
 			}
+			if b.isQuery() {
+				kind = truncate(strings.Join(strings.Fields(b.SQL), " "), 20)
+			}
 			return g.El("g",
-				g.Attr("transform", fmt.Sprintf("translate(%d %d)", b.X, b.Y)), g.El("title", g.Text(b.Name)),
+				g.Attr("transform", fmt.Sprintf("translate(%d %d)", b.X, b.Y)), g.El("title", g.Text(b.Name), g.If(b.isQuery(), g.Text("\n"+b.SQL))),
 				g.El("rect", g.Attr("x", "1"), g.Attr("y", "1"), h.Width(strconv.Itoa(boxWidth-2)), h.Height(strconv.Itoa(boxHeight-2)), g.Attr("rx", "6")),
 				text("name", 9, 21, truncate(b.Name, 18)), text("", 9, 37, kind),
 				text("", 9, 56, "in"), text("", 60, 56, "out"), text("", 111, 56, "rejected"),

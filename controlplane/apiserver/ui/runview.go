@@ -28,6 +28,7 @@ type runView struct {
 type blockRow struct {
 	Name, Kind        string
 	Operation         string   // what a step does, such as join
+	SQL               string   // the text of a query
 	Reads             []string // the names of the blocks that this block reads from
 	In, Out, Rejected int64
 	RejectReason      string // the most frequent reason for rejected rows
@@ -47,8 +48,10 @@ func newRunView(run *v1.Run, perms permissions) runView {
 	v := runView{Run: run, Permissions: perms, Finished: isFinished(run)}
 	v.Permissions.Cancel = perms.Cancel && !v.Finished
 	v.Explanation, v.NextStep = run.GetReason(), run.GetHint()
-	for _, b := range run.GetBlocks() {
-		row := newBlockRow(b.GetName(), run.GetCounts()[b.GetName()])
+	blocks, counts := overview.CollapseQueries(run.GetBlocks(), run.GetCounts())
+	for _, b := range blocks {
+		row := newBlockRow(b.GetName(), counts[b.GetName()])
+		row.SQL = b.GetSql()
 		row.Kind, row.Operation, row.Reads = b.GetKind(), b.GetOperation(), b.GetReads()
 		v.Blocks = append(v.Blocks, row)
 	}

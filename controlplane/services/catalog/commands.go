@@ -29,6 +29,9 @@ const (
 	opTerm   = "define term"
 )
 
+// importReporter precedes the user's name in the Reporter of an imported contract.
+const importReporter = "import by "
+
 type none struct{}
 
 func register(reg *barn.Registry) {
@@ -141,7 +144,7 @@ func importContract(tx *barn.Tx, m barn.Meta, r Report) (none, error) {
 	if err != nil {
 		return none{}, err
 	}
-	r.Time, r.Reporter, r.Written = m.Time, "import by "+m.Principal, true
+	r.Time, r.Reporter, r.Written = m.Time, importReporter+m.Principal, true
 	if len(r.Fields) > 0 && dataset.StoredVerdict(tx.StateVersion(), e.Current.Fields, r.Fields) > dataset.DocumentationOnly {
 		if err := e.addVersion(tx, &r, false); err != nil {
 			return none{}, err

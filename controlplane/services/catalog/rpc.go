@@ -107,7 +107,7 @@ func (e *entry) addColumns(r barn.Reader, out *v1.CatalogDataset, number int32) 
 			Version: v.Number, Digest: v.Digest, Contract: v.Contract, Origin: v.Origin, Time: timestamppb.New(v.Time), Verdict: v.Verdict,
 		})
 		if v.Number == number {
-			out.Version, out.Columns = number, dataset.Columns(v.Fields, e.Metadata.Columns)
+			out.Version, out.Columns = number, v.columns(e.Metadata.Columns)
 		}
 	}
 	if len(out.Columns) == 0 {
@@ -239,4 +239,15 @@ func (s *Server) ListTerms(ctx context.Context, req *v1.ListCatalogTermsRequest)
 		}
 		return true
 	})
+}
+
+// columns returns the version's columns in API form. Other tools have their own type names, which are left as they are.
+func (v *version) columns(docs map[string]plan.Documentation) []*v1.CatalogColumn {
+	columns := dataset.Columns(v.Fields, docs)
+	if strings.HasPrefix(v.Origin, governance.KindPipeline+" ") || strings.HasPrefix(v.Origin, importReporter) {
+		for i, c := range columns {
+			c.LogicalType = dataset.LogicalType(&v.Fields[i])
+		}
+	}
+	return columns
 }
