@@ -31,7 +31,7 @@ same digest. The bundle is the only file written to your directory.`,
   runink build flights.dsl --out /tmp/flights.bundle`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			b, err := buildBundle(c.Context(), c.ErrOrStderr(), args[0], scenario, out, archs)
+			b, err := buildBundle(withPlanLimit(c, nil), c.ErrOrStderr(), args[0], scenario, out, archs)
 			if err != nil {
 				return err
 			}
@@ -43,6 +43,7 @@ same digest. The bundle is the only file written to your directory.`,
 	}
 	c.Flags().StringVar(&out, "out", "", "output file (default: NAME.bundle next to the .dsl file)")
 	c.Flags().StringVar(&scenario, "scenario", "", "scenario to build, if the file has more than one")
+	addPlanVersionFlag(c)
 	addArchFlag(c, &archs)
 	addOutputFlag(c)
 	return c

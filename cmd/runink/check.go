@@ -33,6 +33,7 @@ in JSON output). The exit status is 2 if there are errors.`,
 		},
 	}
 	addOutputFlag(c)
+	addPlanVersionFlag(c)
 	return c
 }
 
@@ -48,7 +49,7 @@ func check(c *cobra.Command, files []string) error {
 	}
 	all, total := []finding{}, 0
 	hasErrors := false
-	ctx := compile.WithStdin(c.Context(), (&clibase.BufferedStdin{In: c.InOrStdin()}).Open)
+	ctx := compile.WithStdin(withPlanLimit(c, nil), (&clibase.BufferedStdin{In: c.InOrStdin()}).Open)
 	for _, file := range files {
 		r, err := compile.CompileForCluster(ctx, file)
 		if err != nil {

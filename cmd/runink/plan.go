@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/plan"
@@ -41,7 +42,7 @@ tasks of the stages shown, and adds stages that partition its data as needed.`,
 			if local := (streamFlags{state: c.Flag("state").Value.String()}); local.state != "" {
 				r, err = local.compile(c.Context(), c.ErrOrStderr(), args[0], false)
 			} else {
-				r, err = compileForCluster(compile.WithInferredSources(c.Context(), earlierColumnsForPlan(c)), c.ErrOrStderr(), args[0])
+				r, err = compileForCluster(compile.WithInferredSources(withPlanLimit(c, planLimitIfReachable(c)), earlierColumnsForPlan(c)), c.ErrOrStderr(), args[0])
 			}
 			if err != nil {
 				return err
@@ -67,6 +68,7 @@ tasks of the stages shown, and adds stages that partition its data as needed.`,
 	addOutputFlag(c)
 	addCatalogFlags(c)
 	addStateFlags(c)
+	addPlanVersionFlag(c)
 	return c
 }
 
@@ -170,7 +172,7 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 	}
 	fmt.Fprintln(t, "\nBLOCK\tKIND\tREADS\tMAKES\tREJECTS\tWHAT")
 	for _, b := range p.Blocks {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", b.Name, blockKind(b), blockReads(p, b), orDash(b.Out), blockRejects(p, b), orDash(cmp.Or(b.Prose, b.Reason)))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", b.Name, blockKind(b), blockReads(p, b), orDash(b.Out), blockRejects(p, b), orDash(blockPurpose(b)))
 	}
 	fmt.Fprintln(t, "\nEDGE\tFROM\tTO\tCARRIES\tWAY")
 	for _, e := range p.Edges {
@@ -235,6 +237,9 @@ func printGovernance(w io.Writer, b *plan.Block) {
 		fmt.Fprintf(w, "sink %s masks its pii columns\n", b.Name)
 	}
 	for _, q := range b.Quality {
+		if q.Metric == plan.MetricValue {
+			continue
+		}
 		consequence := "the run gets a warning"
 		if q.Blocking {
 			consequence = "nothing is published"
@@ -314,6 +319,13 @@ func slicePlacement(s plan.Slice, process string) string {
 		out = append(out, fmt.Sprintf("at most %ds", s.Requires.TimeSec))
 	}
 	return orDash(strings.Join(out, ", "))
+}
+
+func blockPurpose(b plan.Block) string {
+	if b.Expressions() != "" {
+		return clibase.ShortLine(b.Prose)
+	}
+	return cmp.Or(b.Description(), clibase.ShortLine(b.QueryText()), b.Reason)
 }
 
 func blockKind(b plan.Block) string {

@@ -138,11 +138,19 @@ func earlierColumnsForPlan(c *cobra.Command) compile.InferredSourcesLookup {
 // herdToQuery returns the herd whose checkpoint to fetch. It returns "" with --offline, or if there is no configured
 // cluster or no herd.
 func herdToQuery(c *cobra.Command, pipelineHerd string) (string, error) {
-	cfg, err := clientconfig.Load()
-	if err != nil || c.Flag("offline").Value.String() == "true" || cmp.Or(flagOrEnv(c, "context", envContext), cfg.Current) == "" {
+	if online, err := usesCluster(c); !online {
 		return "", err
 	}
 	return cmp.Or(pipelineHerd, c.Flag("herd").Value.String()), nil
+}
+
+// usesCluster reports whether a cluster is configured, and --offline is not set.
+func usesCluster(c *cobra.Command) (bool, error) {
+	if offline := c.Flag("offline"); offline != nil && offline.Value.String() == "true" {
+		return false, nil
+	}
+	cfg, err := clientconfig.Load()
+	return err == nil && cmp.Or(flagOrEnv(c, "context", envContext), cfg.Current) != "", err
 }
 
 func requestComparison(c *cobra.Command, req *v1.CompareStreamRequest) (*v1.CompareStreamResponse, error) {

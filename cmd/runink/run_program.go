@@ -71,7 +71,7 @@ func checkRunFlags(c *cobra.Command, program, local bool) error {
 	}
 	rejectedFlags, appliesTo := strings.Replace(jobFlagNames, " time", " nodes name tty", 1), "a program after --"
 	if program {
-		rejectedFlags, appliesTo = "param input secret scenario local watch reread task-size usage state drain replace rollback drop-state accept", "a pipeline"
+		rejectedFlags, appliesTo = "param input secret scenario plan-version local watch reread task-size usage state drain replace rollback drop-state accept", "a pipeline"
 	}
 	for name := range strings.FieldsSeq(rejectedFlags) {
 		if c.Flags().Changed(name) {

@@ -22,6 +22,14 @@ import (
 func newSQLCmd() *cobra.Command {
 	c := sqlcmd.New(runQueryOnCluster)
 	addClientFlags(c)
+	addPlanVersionFlag(c)
+	c.PreRun = func(c *cobra.Command, _ []string) {
+		var limit compile.PlanLimit
+		if c.Flag("herd").Value.String() != "" {
+			limit = planLimitIfReachable(c) // EXPLAIN and --dsl need no cluster.
+		}
+		c.SetContext(withPlanLimit(c, limit))
+	}
 	return c
 }
 

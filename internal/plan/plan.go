@@ -34,7 +34,7 @@ import (
 //	   slices that share a process; one entry for all copies of a slice, and one edge for all
 //	   pairs of copies; Python and exec steps
 //	5  stated pipeline names; sinks that keep their rows after --reread; workbooks in archives;
-//	   namespace prefixes of XML rows
+//	   namespace prefixes of XML rows; quality rules in SQL
 const Version = 5
 
 // Plan is one compiled scenario.

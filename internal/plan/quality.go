@@ -17,6 +17,10 @@ const (
 	MetricReference  = "reference"
 	MetricExpression = "expression"
 	MetricChange     = "rowCountChange"
+	// MetricSQL has a Condition with SQL's null semantics, or a Counter that is a query with a MetricValue.
+	MetricSQL = "sql"
+	// MetricValue is not a rule of the user. It measures the float in a result of one row.
+	MetricValue = "value"
 )
 
 // MaxComparedRuns is the maximum value of Quality.Runs.
@@ -39,6 +43,7 @@ const (
 	UnitRows    = "rows"
 	UnitPercent = "percent"
 	UnitSeconds = "seconds"
+	UnitNumber  = "number"
 )
 
 // Operators returns all quality rule operators.
@@ -65,7 +70,7 @@ type Quality struct {
 	// exports them.
 	Keys []Rule `json:"keys,omitempty"`
 	// Counter is the name of the StepCountKeys step that the compiler added for this rule. It is set only if
-	// measuring the rule requires the keys of earlier rows to be stored.
+	// measuring the rule requires the keys of earlier rows to be stored, or a query (see MetricSQL).
 	Counter string `json:"counter,omitempty"`
 	// Runs is the number of earlier runs that MetricChange compares against.
 	Runs int `json:"runs,omitempty"`
@@ -80,7 +85,9 @@ type Quality struct {
 
 // ReadsRows reports whether the engine has to inspect rows to measure the rule. Other rules are computed from the
 // row counts of blocks.
-func (q Quality) ReadsRows() bool { return q.Condition != "" || q.Metric == MetricFreshness }
+func (q Quality) ReadsRows() bool {
+	return q.Condition != "" || q.Metric == MetricFreshness || q.Metric == MetricValue
+}
 
 // HasQuality reports whether the plan has a quality rule.
 func (p *Plan) HasQuality() bool {
@@ -134,6 +141,10 @@ func (p *Plan) validateQuality(b *Block) error {
 			return f.Type == "time" && slices.Equal(q.Columns, []string{f.Name})
 		}):
 			return fmt.Errorf("rule %q requires exactly one time column", q.Name)
+		case q.Metric == MetricValue && !slices.EqualFunc(p.Schemas[b.Out].Fields, q.Columns, func(f Field, name string) bool {
+			return f.Type == "float64" && f.Name == name
+		}), q.Metric == MetricValue && len(q.Columns) != 1:
+			return fmt.Errorf("rule %q requires exactly one float column", q.Name)
 		}
 	}
 	return nil

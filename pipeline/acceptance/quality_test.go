@@ -284,7 +284,7 @@ schema:
 		t.Errorf("Stat(out.csv) = %v, want the file not to exist", err)
 	}
 	for rule, want := range map[string]string{
-		"{type: sql, query: SELECT 1, mustBe: 1}":                        "line 20: quality rules of type sql are not supported",
+		"{type: custom, engine: soda, mustBe: 1}":                        "line 20: quality rules of type custom are not supported",
 		"{metric: rowCuont, mustBe: 1}":                                  `o.odcs.yaml:20:9: error[E112]: unknown metric "rowCuont"`,
 		"{metric: rowCount, mustBe: 1, arguments: {sample: 10}}":         "rowCount does not accept sample=",
 		"{metric: duplicateValues, arguments: {properties: [a, state]}}": `stream "in" has no column "a"`,

@@ -66,6 +66,7 @@ type Result struct {
 	Estimates map[string]func() float64
 
 	proposedWidenings graph.Widenings // columns that a recompilation could widen
+	versionCauses     []versionCause  // parallel to Plans
 	tableReads        []cdc.TableRead
 	changeReaders     []changeReader
 	decimals          []sourceColumn
@@ -149,10 +150,13 @@ func (d *Draft) inlineBuffers(r *Result) {
 
 func compileSource(ctx context.Context, dir, name string, src []byte, o options) (*Result, error) {
 	o.listings, o.connectors, o.sourceTypes = listings{}, connect.FactCache{}, sourceTypes{}
-	return chooseAlternatives(src, func(alternatives map[graph.Ref]bool) (*Result, assumptions, error) {
-		o.alternatives = alternatives
-		return chooseChangeReading(ctx, o, func(o options) (*Result, assumptions, error) {
-			return compileWithFallbacks(ctx, dir, name, src, o)
+	return withinPlanLimit(ctx, func(limit int) (*Result, error) {
+		o.MaxPlanVersion = limit
+		return chooseAlternatives(src, func(alternatives map[graph.Ref]bool) (*Result, assumptions, error) {
+			o.alternatives = alternatives
+			return chooseChangeReading(ctx, o, func(o options) (*Result, assumptions, error) {
+				return compileWithFallbacks(ctx, dir, name, src, o)
+			})
 		})
 	})
 }
@@ -280,6 +284,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		}
 		p.Index()
 		r.Plans = append(r.Plans, p)
+		r.versionCauses = append(r.versionCauses, s.versionCause())
 		for _, b := range s.Blocks {
 			r.SourceWarnings[b.Name] = append(r.SourceWarnings[b.Name], b.SourceWarnings...)
 			if b.Estimate != nil {

@@ -18,10 +18,11 @@ const droppedMarker = "!dropped"
 // exampleColumn is one column of an Examples table.
 type exampleColumn struct {
 	cell     lang.Cell
-	name     string      // field name
-	field    *plan.Field // nil if the field was not found; the error has already been reported
-	isRight  bool        // belongs to the right side of a join
-	isOutput bool        // is an output column, at or after ->
+	name     string        // field name
+	field    *plan.Field   // nil if the field was not found; the error has already been reported
+	table    *exampleTable // set for an input of a query
+	isRight  bool          // belongs to the right side of a join
+	isOutput bool          // is an output column, at or after ->
 }
 
 // resolveExamples checks the scenario's Examples tables and converts their rows to examples.
@@ -43,7 +44,7 @@ func (s *scenario) findExampleStep(t *lang.Examples) *graph.Block {
 	}
 	steps := func() (all []string) {
 		for _, b := range s.Blocks {
-			if b.Kind == plan.KindStep && !b.IsCounter && !b.IsPort() && b.UserBlock() == b {
+			if b.Kind == plan.KindStep && !b.IsCounter && !b.MeasuresRule && !b.IsQueryPart() && !b.IsPort() && b.UserBlock() == b {
 				all = append(all, b.Name)
 			}
 		}
@@ -53,14 +54,13 @@ func (s *scenario) findExampleStep(t *lang.Examples) *graph.Block {
 	switch {
 	case s.ReportAmbiguousName(h.TextPos, h.Text):
 		return nil
-	case b != nil && b.Query != nil:
-		s.notImplemented(h.TextPos, len(h.Text), "Examples for a SQL step")
+	case b != nil && b.Query != nil && b.OutSchema == nil: // The query's error has been reported.
 		return nil
 	case h.Text == "":
 		s.Diags.Add(lang.CodeExamples, h.Pos, len(h.Keyword), "Examples header does not name a step").
 			WithHint("write Examples: <step>; the steps are %s", lang.LazyString(func() string { return lang.JoinNames(steps()) }))
 		return nil
-	case b == nil || b.Kind != plan.KindStep:
+	case b == nil || b.Kind != plan.KindStep || b.IsQueryPart():
 		message := "unknown step %q"
 		if b != nil {
 			message = "%q is not a step; only steps can have examples"
@@ -112,6 +112,13 @@ func (s *scenario) parseExampleHeader(b *graph.Block, row *lang.Line) ([]example
 		sc, side, invalidStream := b.InSchema, "input", false
 		if inOutput {
 			sc, side = b.OutSchema, "output"
+		} else if b.Query != nil {
+			col.table, col.name = s.findExampleTable(b, col.name, at)
+			if col.table == nil {
+				ok, invalidStream = false, true
+			} else {
+				sc, side = col.table.schema, "table "+col.table.name
+			}
 		} else if stream, field, hasDot := strings.Cut(col.name, "."); hasDot {
 			if b.Right == nil || stream != b.Right.Block.Name {
 				d := s.Diags.Add(lang.CodeExamples, at, max(len(stream), 1), "%q is not the right side of step %s", stream, b.Name)
@@ -153,6 +160,7 @@ func (s *scenario) parseExampleHeader(b *graph.Block, row *lang.Line) ([]example
 // parseExampleRow parses one example row.
 func (s *scenario) parseExampleRow(b *graph.Block, cols []exampleColumn, row *lang.Line) (local.Example, bool) {
 	ex := local.Example{Block: b.Name, Pos: row.Pos, Input: map[string]*string{}}
+	ex.IsQuery = b.Query != nil
 	ok, firstOut := true, true
 	for i, c := range row.Cells {
 		col := cols[i]
@@ -178,6 +186,8 @@ func (s *scenario) parseExampleRow(b *graph.Block, cols []exampleColumn, row *la
 			ex.Want = map[string]*string{col.name: v}
 		case col.isOutput:
 			ex.Want[col.name] = v
+		case col.table != nil:
+			col.table.setCell(&ex, col.name, v)
 		case col.isRight && ex.Right == nil:
 			ex.Right = map[string]*string{col.name: v}
 		case col.isRight:
@@ -196,7 +206,13 @@ func (s *scenario) parseExampleMarker(b *graph.Block, c lang.Cell, ex *local.Exa
 		return true
 	}
 	kinds := []string{"dropped"}
-	for _, f := range b.Failures {
+	failures := b.Failures
+	for _, part := range s.Blocks {
+		if part.Query == b {
+			failures = slices.Concat(failures, part.Failures)
+		}
+	}
+	for _, f := range failures {
 		for _, k := range f.Kinds {
 			if k != "encode" && k != "decode" && k != "contract" { // these kinds are not caused by the step itself
 				kinds = graph.AppendUnique(kinds, k)

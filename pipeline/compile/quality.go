@@ -35,6 +35,7 @@ func qualityMetrics() []metric {
 		{plan.MetricFreshness, []string{"column"}, (*scenario).compileFreshness},
 		{plan.MetricReference, []string{"with", "on", "refresh", "within"}, (*scenario).compileUnmatchedValues},
 		{plan.MetricExpression, []string{"holds"}, (*scenario).compileExpressionRule},
+		{plan.MetricSQL, []string{"holds", "query"}, (*scenario).compileSQLRule},
 	}
 }
 
@@ -93,6 +94,7 @@ func (s *scenario) compileQualityRule(b *graph.Block, a *lang.Annotation) {
 		m.compile(s, r)
 	}
 	s.nameRule(r)
+	s.noteVersionCause(a.Pos, "rule "+r.Name)
 	b.Quality = append(b.Quality, r.Quality)
 }
 
@@ -128,6 +130,10 @@ func (s *scenario) parseRuleUnit(r *pendingRule) {
 		units = units[:1]
 	case plan.MetricChange:
 		units = units[1:]
+	case plan.MetricSQL:
+		if r.ast.Arg("query") != nil {
+			units = []string{plan.UnitNumber}
+		}
 	}
 	r.Unit = units[0]
 	if a := r.ast.Arg("unit"); a != nil && slices.Contains(units, a.Value.Text) {

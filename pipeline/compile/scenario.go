@@ -50,6 +50,7 @@ type scenario struct {
 	usesSQLNulls bool   // SQL null semantics change the result of some expression
 
 	postgresDialect bool // SQL has PostgreSQL's meaning where DuckDB's differs
+	firstV5         versionCause
 
 	name            string
 	nameAt          *lang.Value // the value of @name, or nil
@@ -97,6 +98,7 @@ func (s *scenario) resolve() {
 	columns, limitColumns := 0, s.forCluster && !s.isLocal()
 	for _, b := range s.Blocks {
 		current = s.connectBlock(b, current, &sources)
+		s.noteVersionCause(b.Pos, string(b.Kind)+" "+b.Name)
 		if !limitColumns || b.Kind != plan.KindStep || b.OutSchema == nil {
 			continue
 		}

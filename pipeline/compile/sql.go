@@ -80,6 +80,8 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	b.AST.Mods = slices.DeleteFunc(slices.Clone(x.written.Mods), func(m *lang.Annotation) bool { return m.Name == "parallel" || m.Name == "window" })
 	b.AST.Head.Pos, b.Estimate = b.Pos, last.Rows
 	s.connectBlock(b, nil, new(int))
+	b.SetQueryText(x.text)
+	x.markExcluding(steps)
 }
 
 // warnOfQuotedParams warns of '${name}', which tools that use text templates would substitute.

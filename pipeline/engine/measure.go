@@ -18,6 +18,14 @@ func (in *blockInstance) newMeasure(rule int) measureFunc {
 			return int64(rows.Len - len(in.scope.ValidRows(holds(&in.scope, in.scope.Begin(rows)))))
 		}
 	}
+	if b.Quality[rule].Metric == plan.MetricValue {
+		return func(rows *vector.Batch) int64 {
+			if rows.Len == 0 || rows.Cols[0].IsNull(0) {
+				return 0
+			}
+			return quality.NumberMeasure(rows.Cols[0].Float(0))
+		}
+	}
 	if b.Quality[rule].Metric != plan.MetricFreshness {
 		return nil
 	}

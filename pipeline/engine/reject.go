@@ -180,7 +180,7 @@ func (r *Run) rejectError(source string, rej *sdk.Reject, showDetails bool) erro
 			reason += " " + s
 		}
 	}
-	remedy := "send bad rows to a @dlq, or set on_error=skip to count and drop them"
+	remedy := "send bad rows to a @dlq with on_error=dlq, or set on_error=skip to count and drop them"
 	if r.job.Plan.Stream != nil { // For rows that go to a table replica, adding a @dlq is not enough to divert them.
 		remedy = "change the pipeline to accept the row; to continue without it, give this block on_error=dlq and a @dlq, or on_error=skip"
 	}

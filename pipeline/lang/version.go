@@ -26,6 +26,9 @@ type Version struct {
 	AllowsMisspeltMembers bool
 	// AllowsNarrowerCopies lets a copy of a table round the values of a column that has always been narrower than its source.
 	AllowsNarrowerCopies bool
+	// AllowsLostExclusions sends the rejected rows on the excluding side of NOT IN, EXCEPT or an anti join to the
+	// catch-all @dlq, with a warning, instead of failing the run.
+	AllowsLostExclusions bool
 	// KeepsDeclaredTypes gives a source's UUIDs, intervals and times of day their own types, instead of text and durations.
 	KeepsDeclaredTypes bool
 }
@@ -33,7 +36,7 @@ type Version struct {
 // Versions returns all versions, oldest first.
 func Versions() []Version {
 	return []Version{
-		{Name: "0.4", Nulls: "reject", GuessesSectionNumbers: true, ReadsLiterally: true, AllowsChangesAsRows: true, AllowsMisspeltMembers: true, AllowsNarrowerCopies: true},
+		{Name: "0.4", Nulls: "reject", GuessesSectionNumbers: true, ReadsLiterally: true, AllowsChangesAsRows: true, AllowsMisspeltMembers: true, AllowsNarrowerCopies: true, AllowsLostExclusions: true},
 		{Name: "0.5", Nulls: "sql", KeepsDeclaredTypes: true},
 	}
 }

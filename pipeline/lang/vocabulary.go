@@ -156,7 +156,7 @@ var vocabulary = map[string]*annotationSpec{
 	"quality": {
 		doc:            "Declares a quality rule over all rows of a source or step ([quality.md](../pipelines/quality.md))",
 		allowedInBlock: true, implemented: true,
-		positional: []Key{{"metric", "`nullValues`, `missingValues`, `invalidValues`, `duplicateValues`, `rowCount`, `rowCountChange`, `range`, `freshness`, `reference` or `expression`"}},
+		positional: []Key{{"metric", "`nullValues`, `missingValues`, `invalidValues`, `duplicateValues`, `rowCount`, `rowCountChange`, `range`, `freshness`, `reference`, `expression` or `sql`"}},
 		keys: []Key{
 			{"column", "The column to check. `duplicateValues` also accepts a list of columns"},
 			{"missingValues", "The values that count as missing, in addition to null"},
@@ -169,7 +169,8 @@ var vocabulary = map[string]*annotationSpec{
 			{"refresh", "For `reference` in a streaming pipeline: how often a bounded stream is read again"},
 			{"within", "For `reference` to an unbounded stream: how long after a row its values may arrive in that stream"},
 			{"runs", "For `rowCountChange`: the number of successful runs to average for the comparison. Defaults to 1"},
-			{"holds", "For `expression`: the condition that each row must meet"},
+			{"holds", "For `expression` and `sql`: the condition that each row must meet"},
+			{"query", "For `sql`: a query that returns the measured number"},
 			{plan.MustBe, "The measured value must equal this. If the rule has no operator, the value must be 0"},
 			{plan.MustNotBe, "The measured value must differ from this"},
 			{plan.MustBeGreaterThan, "The measured value must be above this"},

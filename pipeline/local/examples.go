@@ -32,6 +32,10 @@ type Example struct {
 	Input map[string]*string `json:"input,omitempty"`
 	Right map[string]*string `json:"right,omitempty"` // the right-hand row of a join
 	Want  map[string]*string `json:"want,omitempty"`  // only these columns are compared
+	// IsQuery is true for a SQL step. Tables then replaces Input and Right: it holds one row for each block that the
+	// query reads. A block without an entry has no rows.
+	IsQuery bool                          `json:"is_query,omitempty"`
+	Tables  map[string]map[string]*string `json:"tables,omitempty"`
 	// Reject is the expected rejection kind; if it is empty, one output row is expected. If Dropped is set, neither
 	// a rejection nor an output row is expected.
 	Reject  string `json:"reject,omitempty"`
@@ -76,48 +80,95 @@ func RunExamples(ctx context.Context, p *plan.Plan, dir string, params map[strin
 	return out, nil
 }
 
-func (r *ExampleResult) run(p *plan.Plan, env *engine.Env, program engine.Program) (err error) {
+func (r *ExampleResult) run(p *plan.Plan, env *engine.Env, program engine.Program) error {
+	if r.IsQuery {
+		return r.runQuery(p, env, program)
+	}
 	b := p.Find(r.Block)
-	defer engine.RecoverStep(b, &err)
-	op, err := program.Bind(env, r.Block)
+	var inputs [2][]*vector.Batch
+	for i, cells := range []map[string]*string{r.Input, r.Right} {
+		if i == 1 && cells == nil {
+			break
+		}
+		row, err := exampleRow(p.Schemas[b.In[i]], cells, "")
+		if err != nil {
+			return err
+		}
+		inputs[i] = []*vector.Batch{row}
+	}
+	out, err := runExampleStep(b, env, program, inputs)
 	if err != nil {
 		return err
+	}
+	return r.compare(p.Schemas[b.Out], &out.rows, out.rejects)
+}
+
+// runQuery runs the parts of a query one after the other.
+func (r *ExampleResult) runQuery(p *plan.Plan, env *engine.Env, program engine.Program) error {
+	rows := map[string]*vector.Batch{}
+	for name, cells := range r.Tables {
+		row, err := exampleRow(p.Schemas[p.Find(name).Out], cells, "")
+		if err != nil {
+			return err
+		}
+		rows[name] = row
+	}
+	var rejects []sdk.Reject
+	for i := range p.Blocks {
+		b := &p.Blocks[i]
+		if b.Step == nil || plan.OwnerOf(b.Name) != r.Block {
+			continue
+		}
+		var inputs [2][]*vector.Batch
+		for _, e := range p.Edges {
+			if in := rows[e.From]; e.To == b.Name && !e.IsExtraCopy() && in != nil && in.Len > 0 {
+				inputs[e.Input] = append(inputs[e.Input], in)
+			}
+		}
+		out, err := runExampleStep(b, env, program, inputs)
+		if err != nil {
+			return err
+		}
+		out.SetOrigins(&out.rows, 0)
+		rows[b.Name] = &out.rows
+		rejects = append(rejects, out.rejects...)
+	}
+	return r.compare(p.Schemas[p.Find(r.Block).Out], rows[r.Block], rejects)
+}
+
+// runExampleStep passes the batches of each input through a step.
+func runExampleStep(b *plan.Block, env *engine.Env, program engine.Program, inputs [2][]*vector.Batch) (_ *exampleOutput, err error) {
+	defer engine.RecoverStep(b, &err)
+	op, err := program.Bind(env, b.Name)
+	if err != nil {
+		return nil, err
 	}
 	if e, ok := op.(operator.Ender); ok {
 		defer func() { err = errs.Join(err, e.End()) }()
 	}
-	out, schemas := &exampleOutput{ctx: env.Ctx}, p.Schemas
+	out := &exampleOutput{ctx: env.Ctx}
 	holder, isHolder := op.(operator.Holder)
 	if isHolder {
 		holder.Open(&spill.Account{Budget: &spill.Budget{Workers: 1}})
 		defer func() { err = errs.Join(err, holder.Close()) }()
 	}
-	push := func(input int, cells map[string]*string) error {
-		row, err := exampleRow(schemas[b.In[input]], cells, "")
-		if err != nil {
-			return err
+	for input := range slices.Backward(b.In) { // A holder buffers its last input.
+		push := op.Worker(0, input)
+		for _, rows := range inputs[input] {
+			if err := push(rows, out); err != nil {
+				return nil, err
+			}
 		}
-		return op.Worker(0, input)(row, out)
-	}
-	seal := func() error { return holder.Seal(env.Ctx) }
-	steps := []func() error{func() error { return push(0, r.Input) }}
-	switch {
-	case len(b.In) == 2 && r.Right != nil:
-		steps = append([]func() error{func() error { return push(1, r.Right) }, seal}, steps...)
-	case len(b.In) == 2:
-		steps = append([]func() error{seal}, steps...)
-	case isHolder:
-		steps = append(steps, seal)
+		if isHolder && input == len(b.In)-1 {
+			if err := holder.Seal(env.Ctx); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if isHolder {
-		steps = append(steps, func() error { return out.drain(holder) })
+		return out, out.drain(holder)
 	}
-	for _, step := range steps {
-		if err := step(); err != nil {
-			return err
-		}
-	}
-	return r.compare(schemas[b.Out], &out.rows, out.rejects)
+	return out, nil
 }
 
 // exampleOutput is the operator.Output of an example. It collects the emitted and rejected rows.
@@ -128,6 +179,9 @@ type exampleOutput struct {
 }
 
 func (c *exampleOutput) Emit(b *vector.Batch) error {
+	if b.From != nil && b.From.Retracts {
+		return errors.New("the step retracted a row, which an example cannot express; use a test case")
+	}
 	if b.Len > 0 {
 		c.rows.Append(new(vector.Batch).Load(b, nil), nil)
 	}

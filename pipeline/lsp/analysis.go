@@ -115,7 +115,7 @@ func (a *analysis) scenarioOf(i int, g *graph.Graph) (sc scenario) {
 		sc.params = append(sc.params, p.Name)
 	}
 	for _, b := range g.Blocks {
-		if b.Output == nil || b.IsCounter || strings.Contains(b.Name, ".") { // The user cannot name a generated block.
+		if b.Output == nil || b.IsCounter || b.MeasuresRule || strings.Contains(b.Name, ".") { // The user cannot name a generated block.
 			continue
 		}
 		s := stream{name: b.Name, block: b.Index, isStep: b.Kind == plan.KindStep}

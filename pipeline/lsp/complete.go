@@ -47,6 +47,8 @@ func (d *document) complete(offset int) []completionItem {
 	case c.annotation == nil, c.key == "name", c.key == "file":
 	case namesVersion:
 		addAll(itemKeyword, lang.VersionNames()...)
+	case c.annotation.Name == "dialect":
+		addAll(itemKeyword, lang.Dialects()...)
 	case strings.HasSuffix(before[:start], "${"):
 		addAll(itemVariable, c.params...)
 	case c.key == "" && c.first && c.annotation.Name == "step":

@@ -63,7 +63,7 @@ func (e *exportedElement) setQuality(d *Dataset) {
 		if reason := d.whyUncheckable(&r); reason != "" {
 			rule.Type, rule.Description = "text", fmt.Sprintf("Pipeline %s checks at %s that %s. %s", d.Pipeline, r.Block, describeRule(&r), reason)
 		} else {
-			if len(r.Columns) == 1 && r.Metric != plan.MetricExpression && r.Metric != plan.MetricReference {
+			if len(r.Columns) == 1 && r.Metric != plan.MetricExpression && r.Metric != plan.MetricSQL && r.Metric != plan.MetricReference {
 				target = &e.Properties[d.column(r.Columns[0])]
 			}
 			rule.setCheck(&r, target)
@@ -81,6 +81,9 @@ func (d *Dataset) column(name string) int {
 func (d *Dataset) whyUncheckable(r *plan.StatedRule) string {
 	if r.Upstream {
 		return "The dataset's rows or values differ from those of that block."
+	}
+	if r.Metric == plan.MetricSQL && strings.Contains(describeRule(r), "${") {
+		return "The rule has a parameter."
 	}
 	for _, name := range r.Columns {
 		switch i := d.column(name); {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 )
 
 // Rule is a contract's quality rule, expressed with the keys of the @quality annotation.
@@ -63,9 +64,9 @@ func (o *schemaObject) appendRules(out []Rule, nodes []yaml.Node, column string)
 			argsNode = keys["implementation"]
 		case kind == "text" || kind == "" && keys["metric"].Value == "" && keys["rule"].Value == "" && keys["description"].Value != "":
 			continue
-		case kind != "" && kind != "library":
+		case kind != "" && kind != "library" && kind != plan.MetricSQL:
 			return nil, errs.E(errs.Unimplemented, op, "line %d: quality rules of type %s are not supported", n.Line, kind).
-				WithHint("use one of the standard's library metrics, or type: custom with engine: runink")
+				WithHint("use one of the standard's library metrics, type: sql, or type: custom with engine: runink")
 		}
 		if err := argsNode.Decode(&arguments); err != nil {
 			return nil, errs.E(errs.Invalid, op, "%w", err).WithHint("write a rule's arguments as key-value pairs")
@@ -74,6 +75,11 @@ func (o *schemaObject) appendRules(out []Rule, nodes []yaml.Node, column string)
 		if isRunink {
 			r.Metric = arguments["metric"].Value
 			delete(arguments, "metric")
+		}
+		if keys["type"].Value == plan.MetricSQL {
+			r.Metric = plan.MetricSQL
+			arguments = map[string]yaml.Node{"query": withProperty(keys["query"], column)}
+			delete(keys, "unit") // It only describes the query's result.
 		}
 		if r.Metric == "" {
 			return nil, errs.E(errs.Invalid, op, "line %d: the quality rule has no metric", n.Line).WithHint("add one, such as metric: nullValues")
@@ -86,6 +92,15 @@ func (o *schemaObject) appendRules(out []Rule, nodes []yaml.Node, column string)
 	return out, nil
 }
 
+// withProperty fills in the column of a rule's query. Version 3.0 of the standard writes $ before a placeholder.
+func withProperty(query yaml.Node, column string) yaml.Node {
+	query.Value = strings.NewReplacer("${object}", "{object}", "${property}", "{property}").Replace(query.Value)
+	if column != "" {
+		query.Value = strings.ReplaceAll(query.Value, "{property}", types.Quote(column, `"`))
+	}
+	return query
+}
+
 // nonBlockingSeverities lists the severities that do not fail a run. The standard allows any word as a severity.
 var nonBlockingSeverities = []string{"info", "low", "warn", "warning"}
 
@@ -93,7 +108,7 @@ func (o *schemaObject) readKeys(r *Rule, keys, arguments map[string]yaml.Node, c
 	add := func(key string, values ...string) {
 		r.Args = append(r.Args, Arg{Line: r.Line, Col: r.Col, Key: key, Values: values})
 	}
-	if column != "" && !slices.Contains([]string{plan.MetricRowCount, plan.MetricChange, plan.MetricExpression, plan.MetricReference}, r.Metric) {
+	if column != "" && !slices.Contains([]string{plan.MetricRowCount, plan.MetricChange, plan.MetricExpression, plan.MetricSQL, plan.MetricReference}, r.Metric) {
 		add("column", column)
 	}
 	if name := keys["name"].Value; name != "" {

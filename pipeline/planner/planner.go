@@ -245,7 +245,11 @@ func (s *Slice) bind(b *Block, setup *operator.Setup, bind operator.Bind) (err e
 		if q.Condition == "" || q.Metric == plan.MetricFreshness {
 			continue
 		}
-		if b.QualityConditions[i], err = setup.Condition("rule "+q.Name, q.Condition, b.Fields); err != nil {
+		rule := *setup
+		if q.Metric == plan.MetricSQL {
+			rule.Block = &plan.Block{Step: &plan.Step{SQL: true}}
+		}
+		if b.QualityConditions[i], err = rule.Condition("rule "+q.Name, q.Condition, b.Fields); err != nil {
 			return err
 		}
 	}

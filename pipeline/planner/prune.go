@@ -74,7 +74,7 @@ func requiredColumns(b *Block) []bool {
 	for i, q := range b.Quality {
 		if b.QualityConditions[i] != nil {
 			operator.MarkReads(required, b.Fields, b.QualityConditions[i])
-		} else if q.Metric == plan.MetricFreshness {
+		} else if q.ReadsRows() {
 			required[plan.FieldIndex(b.Fields, q.Columns[0])] = true
 		}
 	}

@@ -1,12 +1,14 @@
 package scripttest
 
 import (
+	"context"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"golang.org/x/tools/txtar"
 
+	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/tools/released"
 )
 
@@ -38,7 +40,21 @@ func TestScriptsOfThePreviousRelease(t *testing.T) {
 				for _, d := range s.differences(got, Modes[0]) {
 					t.Error(d)
 				}
+				s.checkCompilesForRelease(t)
 			})
 		}
+	}
+}
+
+// checkCompilesForRelease checks that the script can be submitted to a cluster of the previous release.
+func (s *script) checkCompilesForRelease(t *testing.T) {
+	t.Helper()
+	ctx := compile.WithPlanLimit(t.Context(), func(context.Context) (int, error) { return compile.MinPlanLimit, nil })
+	r, err := compile.Source(ctx, s.writeInputs(t), pipelineFile, []byte(s.dsl))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Diags.HasErrors() {
+		t.Error(r.Diags.Render())
 	}
 }

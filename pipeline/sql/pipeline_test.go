@@ -135,18 +135,18 @@ func TestDiagnostics(t *testing.T) {
 	}
 	const both = "SELECT city FROM orders, shops"
 	for dsl, want := range map[string]string{
-		step(`@step("sql")`, "SELECT city,\n  amont FROM orders, shops"):    `test.dsl:11:3: error[E220]: unknown column "amont"`,
-		sources + `@step("sql", file="bad.sql")` + sink:                     `bad.sql:2:6: error[E220]: unknown table "shop"`,
-		sources + `@step("sql", file="none.sql")` + sink:                    "error[E112]: cannot read the query",
-		sources + `@step("sql")` + sink:                                     "error[E112]: a SQL step needs either",
-		step(`@step("sql", when="id > 1")`, both):                           `error[E111]: a SQL step has no key "when"`,
-		step(`@step("sql") @parallel(2, key=[id])`, both):                   `@parallel on a SQL step has no key "key"`,
-		step(`@step("sql")`, "SELECT shops.id % shop FROM orders, shops"):   `test.dsl:10:17: error[E208]: step "sql" can reject rows`,
-		step(`@step("sql")`, both) + "\n\n" + `@discard("x", from="sql.1")`: `unknown port "1"`,
-		step(`@step("sql")`, both) + "\n\nExamples: sql\n  | id |\n  | 1 |": "error[E901]",
-		step(`@step("sql")`, both) + "\n\n\"\"\"\ntext\n\"\"\"":             "error[E114]: doc string outside a block",
-		step(`@step("sql")`, both) + "\n\"\"\"\ntext\n\"\"\"":               "error[E114]: only a SQL step",
-		step(`@step("sql")`, both) + "\n\n\"\"\"\ntext":                     "error[E103]: doc string is missing its closing quotes",
+		step(`@step("sql")`, "SELECT city,\n  amont FROM orders, shops"):                  `test.dsl:11:3: error[E220]: unknown column "amont"`,
+		sources + `@step("sql", file="bad.sql")` + sink:                                   `bad.sql:2:6: error[E220]: unknown table "shop"`,
+		sources + `@step("sql", file="none.sql")` + sink:                                  "error[E112]: cannot read the query",
+		sources + `@step("sql")` + sink:                                                   "error[E112]: a SQL step needs either",
+		step(`@step("sql", when="id > 1")`, both):                                         `error[E111]: a SQL step has no key "when"`,
+		step(`@step("sql") @parallel(2, key=[id])`, both):                                 `@parallel on a SQL step has no key "key"`,
+		step(`@step("sql")`, "SELECT shops.id % shop FROM orders, shops"):                 `test.dsl:10:17: error[E208]: step "sql" can reject rows`,
+		step(`@step("sql")`, both) + "\n\n" + `@discard("x", from="sql.1")`:               `unknown port "1"`,
+		step(`@step("sql")`, both) + "\n\nExamples: sql\n  | id | -> city |\n  | 1 | a |": "error[E215]",
+		step(`@step("sql")`, both) + "\n\n\"\"\"\ntext\n\"\"\"":                           "error[E114]: doc string outside a block",
+		step(`@step("sql")`, both) + "\n\"\"\"\ntext\n\"\"\"":                             "error[E114]: only a SQL step",
+		step(`@step("sql")`, both) + "\n\n\"\"\"\ntext":                                   "error[E103]: doc string is missing its closing quotes",
 	} {
 		if got := compileWithData(t, dsl, "bad.sql", "SELECT *\nFROM shop").Diags.Render(); !strings.Contains(got, want) || strings.Count(got, "error[") != 1 {
 			t.Errorf("%s\ngot:\n%swant only %s", dsl, got, want)

@@ -22,7 +22,8 @@ func RequirePlanVersion(s *model.Spec, p *plan.Plan, stateVersion uint16) error 
 		return nil
 	}
 	if !feature.PlanVersion5.In(stateVersion) {
-		return feature.PlanVersion5.Missing("a pipeline with @name or another feature of plan version 5").WithField("bundle_digest")
+		return feature.PlanVersion5.Missing("a pipeline with @name or another feature of plan version 5").WithField("bundle_digest").
+			WithHint("upgrade all control nodes first, or build the bundle with --plan-version 4")
 	}
 	for i := range s.Slices {
 		s.Slices[i].Labels = append(s.Slices[i].Labels, feature.NodePlanVersion5)

@@ -38,7 +38,7 @@ func holdsDownstream(p *plan.Plan, q *plan.Quality, ruleBlock, downstreamBlock s
 		b, allRows := p.Find(downstreamBlock), true
 		if b.Step != nil {
 			var sameValues bool
-			if sameValues, allRows = preserves(b, q.Columns); !sameValues {
+			if sameValues, allRows = preserves(b, q.Columns); !sameValues || q.Unit == plan.UnitNumber { // A query may read any column.
 				return false
 			}
 		}
@@ -77,7 +77,7 @@ func preserves(b *plan.Block, columns []string) (sameValues, allRows bool) {
 // the case if the rule counts bad rows and allows none.
 func holdsForSubsets(q *plan.Quality) bool {
 	countsBadRows := !slices.Contains([]string{plan.MetricRowCount, plan.MetricChange, plan.MetricFreshness}, q.Metric)
-	return countsBadRows && (q.Operator == plan.MustBe || q.Operator == plan.MustBeLessOrEqualTo) && q.Limits[0] == 0
+	return countsBadRows && q.Unit != plan.UnitNumber && (q.Operator == plan.MustBe || q.Operator == plan.MustBeLessOrEqualTo) && q.Limits[0] == 0
 }
 
 // metricArgs returns the @quality arguments of a rule's metric.

@@ -7,6 +7,7 @@ package quality
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -57,6 +58,15 @@ const yearZero = -62167219200 - 1
 // seen.
 func TimestampMeasure(t time.Time) int64 { return max(t.Unix()-yearZero, 1) }
 
+// NumberMeasure encodes the result of a rule's query. The slices that do not see its row measure 0, so 0 means no value,
+// and the sum of all measures is this one. NaN and infinities count as no value, because JSON cannot hold them.
+func NumberMeasure(v float64) int64 {
+	if math.IsNaN(v) || math.IsInf(v, 0) {
+		return 0
+	}
+	return int64(^math.Float64bits(v))
+}
+
 // Add combines two measures of the same rule. For a freshness rule it returns the newer timestamp, and for other
 // rules it returns the sum.
 func Add(q *plan.Quality, a, b int64) int64 {
@@ -74,6 +84,9 @@ func Evaluate(p *plan.Plan, counts map[string][]Count, earlier History, now time
 		b := &p.Blocks[i]
 		for n := range b.Quality {
 			q := &b.Quality[n]
+			if q.Metric == plan.MetricValue {
+				continue
+			}
 			r := Result{
 				Block: b.Name, Name: q.Name, Metric: q.Metric, Columns: q.Columns, Severity: Warn, Unit: q.Unit,
 				Operator: q.Operator, Limits: q.Limits, Rows: sum(counts[b.Name]).Out, Place: formatPos(q.Pos),
@@ -82,6 +95,11 @@ func Evaluate(p *plan.Plan, counts map[string][]Count, earlier History, now time
 				r.Severity = Block
 			}
 			measure, ok := totalMeasure(b, n, counts)
+			revealsPII := q.Metric == plan.MetricFreshness && hasPIIColumn(p, b, q.Columns)
+			if query := p.Find(q.Counter); q.Metric == plan.MetricSQL && query != nil && len(query.Quality) == 1 {
+				measure, ok = totalMeasure(query, 0, counts)
+				revealsPII = hasPIIColumn(p, query, query.Quality[0].Columns)
+			}
 			if !ok {
 				return nil, errs.E(errs.Invalid, "evaluate quality rules", "no slice reported a measurement for rule %s of %s", q.Name, b.Name).
 					At(r.Place).WithHint("upgrade all nodes in the cluster to the same version")
@@ -91,7 +109,7 @@ func Evaluate(p *plan.Plan, counts map[string][]Count, earlier History, now time
 			} else if r.Value = value(q, measure, r.Rows, now); r.Value != nil {
 				r.Passed = satisfies(*r.Value, q.Operator, q.Limits)
 			}
-			if q.Metric == plan.MetricFreshness && r.Value != nil && hasPIIColumn(p, b, q.Columns) {
+			if revealsPII && r.Value != nil {
 				r.Value, r.Withheld = nil, true
 			}
 			out = append(out, r)
@@ -139,8 +157,10 @@ func totalMeasure(b *plan.Block, n int, counts map[string][]Count) (measure int6
 
 func value(q *plan.Quality, measure, rows int64, now time.Time) *float64 {
 	switch {
-	case q.Metric == plan.MetricFreshness && measure == 0:
+	case (q.Metric == plan.MetricFreshness || q.Unit == plan.UnitNumber) && measure == 0:
 		return nil
+	case q.Unit == plan.UnitNumber:
+		return new(math.Float64frombits(^uint64(measure)))
 	case q.Metric == plan.MetricFreshness:
 		return new(float64(TimestampMeasure(now) - measure))
 	case q.Unit == plan.UnitPercent && rows > 0:
@@ -201,6 +221,8 @@ func FormatAmount(v *float64, unit string) string {
 		return time.Duration(*v * float64(time.Second)).String()
 	case unit == plan.UnitPercent:
 		return strconv.FormatFloat(*v, 'g', 6, 64) + " %"
+	case unit == plan.UnitNumber:
+		return strconv.FormatFloat(*v, 'f', -1, 64)
 	case unit == plan.UnitRows && *v == 1:
 		return "1 row"
 	}

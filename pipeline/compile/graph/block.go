@@ -32,6 +32,10 @@ type Block struct {
 	Query *Block
 	// Estimate returns the number of rows that the optimizer expects from such a block. It may read files.
 	Estimate func() float64
+	// Excluding lists the parts and tables of a query whose rows remove rows from its result, as in NOT IN.
+	Excluding []*Block
+	// MeasuresRule is true for the query of a quality rule.
+	MeasuresRule bool
 
 	Inputs      []*Stream // the streams that form its main input, in order
 	Right       *Stream   // a join's second input

@@ -22,6 +22,9 @@ func routeFailures(g *graph.Graph) {
 			attachedDLQs[d.AttachedTo] = d
 		}
 	}
+	guarded := guardExclusions(g, catchAll != nil, func(b *graph.Block) bool {
+		return cmp.Or(attachedDLQs[b], dlqByInput[b.Name], dlqByInput[b.Name+".rejected"]) != nil
+	})
 	for _, b := range g.Blocks {
 		attached := attachedDLQs[cmp.Or(b.Query, b)]
 		checkRejectedPortReachable(g, b)
@@ -44,7 +47,7 @@ func routeFailures(g *graph.Graph) {
 		}
 		addFailureEdges(g, b, attached, catchAll, dlqByInput)
 	}
-	removeUnreachableDLQs(g)
+	removeUnreachableDLQs(g, guarded || g.GuardsReplica)
 }
 
 // queryCanReject reports whether any part of b, such as a step of its query, can reject rows.
@@ -55,7 +58,8 @@ func queryCanReject(g *graph.Graph, b *graph.Block) bool {
 // removeUnreachableDLQs removes the dead-letter outputs that no row can reach, because no slice would run them. It
 // does nothing if there are errors, because reachability is then unknown. Errors in Go code have not been reported
 // yet at this point, so it also does nothing if a Go step could not be bound to its function.
-func removeUnreachableDLQs(g *graph.Graph) {
+// guarded is true if the compiler has set on_error=fail on a block.
+func removeUnreachableDLQs(g *graph.Graph, guarded bool) {
 	if g.Diags.HasErrors() || slices.ContainsFunc(g.Blocks, (*graph.Block).IsUnbound) {
 		return
 	}
@@ -63,7 +67,7 @@ func removeUnreachableDLQs(g *graph.Graph) {
 		if d.Kind != plan.KindDLQ || slices.ContainsFunc(g.Edges, func(e plan.Edge) bool { return e.To == d.Name }) {
 			return false
 		}
-		if d.AttachedTo == nil && !g.GuardsReplica { // routeFailures has already warned about an attached @dlq
+		if d.AttachedTo == nil && !guarded { // routeFailures has already warned about an attached @dlq
 			g.Diags.Add(lang.CodeFailure, d.Pos, d.Width(), "no rejected rows can reach this @dlq, so it is omitted from the plan").Warn().
 				WithHint("remove it")
 		}

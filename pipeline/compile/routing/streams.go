@@ -48,7 +48,7 @@ func checkAllRowsRead(g *graph.Graph, b *graph.Block) {
 	}
 	var conditions []string
 	for _, r := range readers {
-		if r.IsCounter {
+		if r.IsCounter || r.Query != nil && r.Query.MeasuresRule {
 			continue // a counter step does not count as a consumer, because it does not pass rows on
 		}
 		if r.When == "" || r.Right == b.Output {

@@ -1,0 +1,227 @@
+package acceptance
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/engine/stock"
+	"github.com/runink/runink/pipeline/local"
+)
+
+func sqlStep(query string) string {
+	return "@step(\"sql\", name=q)\n\"\"\"\n" + query + "\n\"\"\""
+}
+
+// shopPipeline has the sources orders and blocked. The second row of blocked is malformed if isBroken is set.
+func shopPipeline(t *testing.T, language, step string, isBroken bool) (dir, dsl string) {
+	t.Helper()
+	dir = t.TempDir()
+	write(t, dir, "orders.csv", "cust,price,Sold At\n1,10,2024-01-01T10:00:00Z\n2,,2024-01-01T11:00:00Z\n3,-15,2024-01-02T10:00:00Z\n")
+	second := "2,x\n"
+	if isBroken {
+		second = "2,x,y\n"
+	}
+	write(t, dir, "blocked.csv", "cust,why\n1,1\n"+second+strings.Repeat("9,9\n", 20))
+	return dir, fmt.Sprintf(`@language(%q)
+Scenario: Shop
+
+@source("file://orders.csv")
+
+@discard("unused", name=d1, from=orders)
+
+@source("file://blocked.csv", types=["why=string"])
+
+@discard("unused", name=d2, from=blocked)
+
+%s
+
+@sink("file://out.jsonl")
+
+@dlq("file://bad.jsonl")
+`, language, step)
+}
+
+func TestRejectedRowsOnTheExcludingSide(t *testing.T) {
+	where := func(condition string) string { return sqlStep("SELECT cust FROM orders o WHERE " + condition) }
+	const notIn = "cust NOT IN (SELECT cust FROM blocked)"
+	for _, tt := range []struct {
+		step               string
+		isBroken, excludes bool
+	}{
+		{where(notIn), true, true},
+		{where("price NOT IN (SELECT nullif(cust, 0) FROM blocked)"), true, true},
+		{where("price > 99 OR cust <> ALL (SELECT cust FROM read('blocked.csv'))"), true, true},
+		{where("NOT EXISTS (SELECT 1 FROM blocked b WHERE b.cust = o.cust)"), true, true},
+		{where("cust NOT IN (SELECT why::int FROM blocked)"), false, true},
+		{sqlStep("WITH b AS (FROM blocked) SELECT cust FROM orders EXCEPT SELECT cust FROM b"), true, true},
+		{sqlStep("FROM orders ANTI JOIN blocked USING (cust)"), true, true},
+		{sqlStep("SELECT o.cust FROM orders o LEFT JOIN blocked b ON b.cust = o.cust WHERE b.cust IS NULL"), true, true},
+		{`@step("join", from=orders, with=blocked, on="cust=cust", kind=anti)`, true, true},
+		{"@step(\"select\", name=a, from=orders, fields=[cust])\n\n@step(\"select\", name=b, from=blocked, fields=[cust])\n\n@step(\"except\", from=[a, b])", true, true},
+		{where("cust IN (SELECT cust FROM blocked)"), true, false},
+		{where("NOT (" + notIn + ")"), true, false},
+		{sqlStep("SELECT why::int AS n FROM blocked WHERE cust NOT IN (SELECT cust FROM orders WHERE cust = 1)"), false, false},
+		{sqlStep("SELECT cust FROM blocked EXCEPT SELECT cust FROM orders"), true, false},
+	} {
+		t.Run(tt.step, func(t *testing.T) {
+			dir, dsl := shopPipeline(t, "0.5", tt.step, tt.isBroken)
+			o := run(t, dir, dsl)
+			if !tt.excludes {
+				if o.err != nil || o.deadLetters[0] == "" {
+					t.Errorf("got %q, %v; want a dead letter", o.deadLetters, o.err)
+				}
+				return
+			}
+			o.wantError(t, "reject row")
+			if o := run(t, dir, strings.Replace(dsl, "0.5", "0.4", 1)); o.err != nil || !strings.Contains(warnings(t, dir), "should exclude") {
+				t.Errorf("language 0.4: got %v and %q, want a warning", o.err, warnings(t, dir))
+			}
+		})
+	}
+	for _, choice := range []string{", on_error=dlq)", ", on_error=skip)", ", max_rejected=1)", `) @dlq("file://own.jsonl")`} {
+		dir, dsl := shopPipeline(t, "0.5", where(notIn), true)
+		if o := run(t, dir, strings.Replace(dsl, `"])`, `"]`+choice, 1)); o.err != nil || len(o.rows) != 2 {
+			t.Errorf("%s: got %q, %v; want two rows", choice, o.rows, o.err)
+		}
+	}
+}
+
+func TestQualityRulesInSQL(t *testing.T) {
+	withRule := func(language, keys string) (dir, dsl string) {
+		return shopPipeline(t, language, `@step("limit", n=9, from=orders) @quality("sql", name=r, severity=warn, `+keys+")", false)
+	}
+	for keys, want := range map[string]string{
+		`holds="price BETWEEN 0 AND 100"`:                                            "2 rows!",
+		`holds="price > 0 OR cust = 2"`:                                              "1 row!",
+		`holds="extract(day FROM \"Sold At\") = 1", unit=percent, mustBeLessThan=50`: "33.3333 %",
+		`query="SELECT avg(price) FROM {object};", mustBeLessThan=0`:                 "-2.5",
+		`query="SELECT count(*) FROM {object} JOIN blocked USING (cust)"`:            "2!",
+		`query="SELECT count(*) FROM orders WHERE cust > 5"`:                         "0",
+		`query="SELECT price FROM orders WHERE cust > 5"`:                            "no value!",
+	} {
+		for _, language := range []string{"0.4", "0.5"} {
+			t.Run(keys, func(t *testing.T) {
+				dir, dsl := withRule(language, keys)
+				res, err := runPlan(t, dir, planOf(t, dir, dsl), local.Options{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got := strings.Join(formatResults(res.Quality), " "); got != "r="+want {
+					t.Errorf("got %s, want %s", got, want)
+				}
+			})
+		}
+	}
+	for keys, want := range map[string]string{
+		`mustBe=0`:                         "either holds= or query=",
+		`holds="prise > 0"`:                "p.dsl:12:80:",
+		`holds="sum(price) > 0"`:           "a rule",
+		`holds="cust IN (FROM blocked)"`:   "cannot read a table",
+		`query="SELECT prise FROM orders"`: "p.dsl:12:87:",
+		`query="SELECT price FROM orders"`: "more than one row",
+	} {
+		dir, dsl := withRule("0.5", keys)
+		run(t, dir, dsl).wantError(t, want)
+	}
+}
+
+func TestSQLRuleInAContract(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "in.csv", "id\n1\n7\n")
+	write(t, dir, "c.yaml", `apiVersion: v3.1.0
+kind: DataContract
+schema:
+  - name: c
+    properties:
+      - name: id
+        logicalType: integer
+        quality: [{type: sql, query: "SELECT max({property}) FROM ${object}", mustBeLessThan: 5}]
+`)
+	const source = "@source(\"file://in.csv\", on_error=fail) @contract(\"c.yaml\")\n\n"
+	run(t, dir, source+`@sink("file://out.jsonl")`).wantError(t, "measured 7, but it must be less than 5")
+	run(t, dir, source+`@sink("file://out.jsonl", when="id == 1")`).wantError(t, "match no condition")
+}
+
+func TestExamplesOfQueries(t *testing.T) {
+	for _, tt := range []struct {
+		query, table, problem string
+		follows               bool
+	}{
+		{"SELECT price * 2 AS p FROM orders WHERE cust > 0", "| cust | price | -> p |\n| 1 | 4 | 8 |\n| 1 | - | - |\n| 0 | 4 | !dropped |", "", false},
+		{"SELECT price * 2 AS p FROM orders", "| price | -> p |\n| 4 | 9 |", "p is 8, expected 9", false},
+		{"SELECT why::int AS n FROM read('blocked.csv', types => ARRAY['why=string'])", "| blocked.why | -> n |\n| 4 | 4 |\n| x | !step |", "", false},
+		{"SELECT why FROM orders JOIN blocked USING (cust)", "| orders.cust | blocked.cust | why | -> why |\n| 1 | 1 | a | a |\n| 1 | 2 | a | !dropped |", "", false},
+		{"SELECT cust FROM orders WHERE cust NOT IN (SELECT nullif(cust, 0) FROM blocked)", "| orders.cust | blocked.cust | -> cust |\n| 1 | | 1 |\n| 1 | 2 | 1 |\n| 1 | 0 | !dropped |", "", false},
+		{"SELECT count(*) AS n FROM (SELECT cust FROM orders UNION SELECT cust FROM blocked) u", "| orders.cust | blocked.cust | -> n |\n| 1 | 1 | 1 |\n| 1 | 2 | 2 |\n| | | 0 |", "", false},
+		{"SELECT count(*) AS n FROM orders FULL JOIN blocked USING (cust)", "| orders.cust | blocked.cust | -> n |\n| 1 | 2 | 2 |", "", false},
+		{"SELECT sum(price * n) OVER (ORDER BY n) AS s FROM orders, generate_series(1, 3) n ORDER BY 1 DESC LIMIT 1", "| price | -> s |\n| 2 | 12 |", "", false},
+		{"FROM orders JOIN blocked USING (cust)", "| cust | -> why |\n| 1 | a |", "several tables", false},
+		{"FROM orders", "| prise | -> price |\n| 1 | 1 |", "no table of step q", false},
+		{`SELECT sum(price) AS s FROM tumble(orders, "Sold At", INTERVAL '1 hour') GROUP BY window_start`, "| Sold At | price | -> s |\n| 2024-01-01T10:00:00Z | 2 | 2 |", "", true},
+		{"SELECT why FROM orders JOIN blocked USING (cust)", "| orders.cust | blocked.cust | why | -> why |\n| 1 | 1 | a | a |", "", true},
+		{"SELECT cust, sum(price) AS s FROM orders GROUP BY 1", "| price | -> s |\n| 2 | 2 |", "", true},
+		{"SELECT max(s) AS s FROM (SELECT sum(price) AS s FROM orders GROUP BY cust) t", "| price | -> s |\n| 2 | 2 |", "", true},
+		{"SELECT b.price FROM orders a LEFT JOIN orders b ON a.cust = b.price", "| cust | price | -> price |\n| 2 | 2 | 2 |\n| 1 | 2 | - |", "", true},
+	} {
+		t.Run(tt.query, func(t *testing.T) {
+			dir, dsl := shopPipeline(t, "0.5", sqlStep(tt.query), false)
+			if tt.follows {
+				dsl = strings.Replace(dsl, `orders.csv"`, `orders*.csv", name=orders, follow=true`, 1)
+				dsl = strings.Replace(dsl, `@discard("unused", name=d2, from=blocked)`, "", 1)
+				if !strings.Contains(tt.query, "blocked") {
+					dsl = strings.Replace(dsl, `@source("file://blocked.csv", types=["why=string"])`, "", 1)
+				}
+			}
+			if got := exampleProblems(t, dir, dsl+"\nExamples: q\n"+tt.table+"\n"); !strings.Contains(got, tt.problem) || (got == "") != (tt.problem == "") {
+				t.Errorf("got %q, want %q", got, tt.problem)
+			}
+		})
+	}
+}
+
+func exampleProblems(t *testing.T, dir, dsl string) (problems string) {
+	t.Helper()
+	r, err := compile.Source(t.Context(), dir, "p.dsl", []byte(dsl))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Diags.HasErrors() {
+		return r.Diags.Render()
+	}
+	results, err := local.RunExamples(t.Context(), r.Plans[0], dir, nil, stock.Program(), nil, r.Examples[0])
+	if err != nil || len(results) == 0 {
+		t.Fatalf("got %d results, %v", len(results), err)
+	}
+	for _, result := range results {
+		problems += result.Err
+	}
+	return problems
+}
+
+func TestPlanLimit(t *testing.T) {
+	for step, want := range map[string]string{
+		sqlStep("SELECT nullif(price, 0) AS p FROM orders"):                           "",
+		sqlStep("SELECT why::uuid AS u FROM blocked"):                                 "step q needs plan version 5",
+		`@step("limit", n=9, from=orders) @quality("sql", name=r, holds="price > 0")`: "rule r needs plan version 5",
+	} {
+		dir, dsl := shopPipeline(t, "0.4", step, false)
+		for _, limit := range []int{compile.MinPlanLimit, plan.Version} {
+			ctx := compile.WithPlanLimit(t.Context(), func(context.Context) (int, error) { return limit, nil })
+			r, err := compile.Source(ctx, dir, "p.dsl", []byte(dsl))
+			switch {
+			case err != nil:
+				t.Fatal(err)
+			case want != "" && limit < plan.Version:
+				if r.Plans != nil || !strings.Contains(r.Diags.Render(), want) {
+					t.Errorf("%s: got %q, want %q", step, r.Diags.Render(), want)
+				}
+			case r.Plans == nil || r.Plans[0].Version > limit:
+				t.Errorf("%s: no plan within version %d\n%s", step, limit, r.Diags.Render())
+			}
+		}
+	}
+}

@@ -1,0 +1,66 @@
+package routing
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/lang"
+)
+
+// guardExclusions sets on_error=fail on the blocks whose rows exclude other rows, because a rejected row would there add
+// wrong rows to the result. hasOwnDLQ reports whether a @dlq is meant for that particular block. The result is true if
+// a block was changed.
+func guardExclusions(g *graph.Graph, hasCatchAll bool, hasOwnDLQ func(*graph.Block) bool) (guarded bool) {
+	excludesFrom := findExcluding(g)
+	warned := map[*graph.Block]bool{}
+	for _, b := range g.Blocks {
+		result := excludesFrom[b]
+		written := cmp.Or(b.Query, b)
+		if result == nil || !b.HasPort("rejected") || b.OnError != "" || b.MaxRejected != "" || g.PortStep(b, "rejected") != nil || hasOwnDLQ(written) {
+			continue
+		}
+		// on_error=fail would also apply to unmatched and late rows.
+		divertsRows := slices.ContainsFunc(b.Failures, func(f graph.Failure) bool { return f.Port != "rejected" })
+		switch {
+		case !g.Language.AllowsLostExclusions && !divertsRows:
+			b.OnError = "fail"
+			guarded = true
+		case hasCatchAll && !warned[written]:
+			warned[written] = true
+			g.Diags.Add(lang.CodeFailure, written.Pos, written.Width(), "if %s %q rejects a row, step %q may keep rows that it should exclude", written.Kind, written.Name, result.Name).Warn().
+				WithHint("write on_error=fail to fail the run instead, or on_error=dlq to accept that")
+		}
+	}
+	return guarded
+}
+
+// findExcluding maps each block on an excluding side to a step from whose result it removes rows.
+func findExcluding(g *graph.Graph) map[*graph.Block]*graph.Block {
+	found := map[*graph.Block]*graph.Block{}
+	visited := map[*graph.Block]bool{}
+	var addUpstream func(b, result *graph.Block)
+	addUpstream = func(b, result *graph.Block) {
+		if visited[b] {
+			return
+		}
+		visited[b] = true
+		found[b] = result
+		for _, in := range b.Upstream() {
+			addUpstream(in.Block, result)
+		}
+	}
+	for _, b := range g.Blocks {
+		for _, excluding := range b.Excluding {
+			if excluding.Query == b { // A part may also read the other side.
+				found[excluding] = b
+			} else {
+				addUpstream(excluding, b)
+			}
+		}
+		if b.Right != nil && b.Step != nil && !b.Step.SQL && b.Step.JoinKind == "anti" {
+			addUpstream(b.Right.Block, b)
+		}
+	}
+	return found
+}
