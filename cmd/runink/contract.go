@@ -41,6 +41,9 @@ columns from the file.`,
 			if err != nil {
 				return err
 			}
+			if t.HasSchema() {
+				t.AdoptShapes(false)
+			}
 			t.WidenLists()
 			name, remarks := typeName(args[0]), contractRemarks(t)
 			if !asODCS {

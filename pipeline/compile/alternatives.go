@@ -177,7 +177,7 @@ func isImprovement(current, previous *lang.Diagnostics) bool {
 // applyAlternatives gives the columns of a source the interpretations that were chosen for this attempt.
 func (s *scenario) applyAlternatives(b *graph.Block, t *infer.Table) {
 	t.ReadOptions.SimpleHeader = false
-	t.Tidy(func(alternative infer.Alternative) bool {
+	accept := func(alternative infer.Alternative) bool {
 		a := &lint.AmbiguousColumn{Alternative: alternative, Source: b}
 		isDefault := a.Correction != ""
 		if !s.Language.ReadsLiterally {
@@ -185,7 +185,11 @@ func (s *scenario) applyAlternatives(b *graph.Block, t *infer.Table) {
 		}
 		a.Chosen, s.ambiguous = s.alternatives[alternativeKey(a)], append(s.ambiguous, a)
 		return isDefault != a.Chosen
-	})
+	}
+	t.Tidy(accept)
+	if s.hasQuery && s.Language.ReadsLiterally {
+		t.OfferShapes(accept)
+	}
 	for _, alternative := range t.Alternatives() {
 		a := &lint.AmbiguousColumn{Alternative: alternative, Source: b}
 		if a.IsSectionNumber() && !s.Language.GuessesSectionNumbers {

@@ -167,6 +167,9 @@ func (s *scenario) buildExternalOutput(b *graph.Block, at lang.Value) {
 			return
 		}
 		added := plainField(f)
+		if b.Step.External.LogicalTypes { // as in arrow.AnswerFields
+			added.ReadAsBytes()
+		}
 		// The step itself checks the members.
 		added.Rules = slices.DeleteFunc(slices.Clone(f.Rules), func(r plan.Rule) bool { return r.Name == member.RuleName })
 		if !s.strictLists && slices.Contains(b.AnswerSchema.OptionalItems, f.Name) {

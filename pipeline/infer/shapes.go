@@ -1,6 +1,7 @@
 package infer
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
@@ -15,11 +16,47 @@ func (t *Table) SampledShapes() (shapes map[string]string) {
 			if shapes == nil {
 				shapes = map[string]string{}
 			}
+			if !t.hasSchema {
+				shape = withClocksAsText(shape)
+			}
 			shapes[f.Name] = shape.String()
 		}
 	}
 	return shapes
 }
+
+// withClocksAsText makes the times of day inside a nested value text, which queries of language 0.4 rely on.
+func withClocksAsText(s plan.Shape) plan.Shape {
+	for i, part := range s.Of {
+		if part.Storage().IsClock() {
+			part.Field = plan.Field{Name: part.Name, Type: "string"}
+		}
+		s.Of[i] = withClocksAsText(part)
+	}
+	return s
+}
+
+// OfferShapes is like Tidy, for the JSON columns that had no shape in release 0.4: those of CSV files and of typed
+// copies. Only lists gave wrong results there, so a value without them stays JSON.
+func (t *Table) OfferShapes(accept func(Alternative) bool) {
+	for _, f := range t.Fields {
+		s := t.notations[f.Name]
+		shape, ok := t.shapeOf(&f)
+		if !ok || f.Type != "json" || f.Stored != "" || s != nil && s.nested > 0 {
+			continue
+		}
+		correction := fmt.Sprintf(`SQL counts the lists in column %q from 1; set types=["%[1]s=json"] on @source to read it as JSON, which counts from 0`, f.Name)
+		if hasList(shape) && accept(Alternative{Kind: Untidy, Field: f, Correction: correction}) {
+			continue
+		}
+		delete(t.fileShapes, f.Name)
+		if s != nil {
+			s.part = part{}
+		}
+	}
+}
+
+func hasList(s plan.Shape) bool { return s.Type == plan.List || slices.ContainsFunc(s.Of, hasList) }
 
 func (t *Table) shapeOf(f *plan.Field) (plan.Shape, bool) {
 	isDeclared := t.declared[f.Name] || t.ReadOptions.Types[f.Name] != ""

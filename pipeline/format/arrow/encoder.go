@@ -37,12 +37,9 @@ type columnBuffers struct {
 func StepFields(fields []plan.Field, logicalTypes bool) []plan.Field {
 	out := columns.AsHeld(fields)
 	for i, f := range fields {
-		switch {
-		case logicalTypes:
+		if logicalTypes {
 			out[i] = f.WithoutLayout()
-		case f.FixedLength() > 0:
-			out[i].Stored = plan.Bytes
-		case isBinary(&f):
+		} else if isBinary(&f) {
 			out[i] = f
 		}
 	}
@@ -50,10 +47,15 @@ func StepFields(fields []plan.Field, logicalTypes bool) []plan.Field {
 }
 
 // AnswerFields is like StepFields, for the columns that a step returns. An enum is returned as text. So is a plan.Binary
-// string, because bytes would be read as hexadecimal digits.
+// string without logicalTypes, because bytes would be read as hexadecimal digits.
 func AnswerFields(fields []plan.Field, logicalTypes bool) []plan.Field {
 	out := StepFields(fields, logicalTypes)
 	for i, f := range out {
+		if logicalTypes {
+			f.ReadAsBytes()
+		} else if f.FixedLength() > 0 {
+			f.Stored = plan.Bytes
+		}
 		s := mapScalars(f.Shape(), func(f *plan.Field) {
 			if f.IsEnum() || f.Stored == plan.Binary {
 				f.Stored = ""
@@ -65,10 +67,13 @@ func AnswerFields(fields []plan.Field, logicalTypes bool) []plan.Field {
 }
 
 // NewEncoder returns an Encoder that writes the schema, with the given metadata, before the first batch. Without
-// logicalTypes, JSON columns have no extension type.
+// logicalTypes, JSON columns have no extension type, and bytes no fixed length.
 func NewEncoder(w io.Writer, fields []plan.Field, logicalTypes bool, metadata map[string]string) *Encoder {
 	arrowFields := fieldsOf(fields)
 	for i, f := range fields {
+		if isBinary(&f) && !logicalTypes {
+			arrowFields[i].Type = arrow.BinaryTypes.Binary
+		}
 		if f.Type == "json" && !logicalTypes {
 			arrowFields[i].Metadata = arrow.MetadataFrom(map[string]string{"runink.type": "json"})
 		}

@@ -55,6 +55,21 @@ func TestCopiesKeepTheirMeaning(t *testing.T) {
 	}
 }
 
+func TestReleasedQueriesOnJSON(t *testing.T) {
+	testenv.Needs(t, "DuckDB")
+	e := newEnv(t)
+	e.must(e.writeFile("in.tsv", "flat\tlists\n"+`{"a":1}`+"\t"+`{"a":[5]}`+"\n"))
+	e.must(e.writeFile("in.jsonl", `{"o":{"at":"09:30:00"}}`))
+	for _, tt := range []struct{ source, value, want string }{
+		{`"file://in.tsv"`, "flat::text", `"{\"a\":1}"`},
+		{`"file://in.tsv"`, "lists.absent", "null"},
+		{`"file://in.tsv", types=["lists=json"]`, "lists.a[0]", "5"},
+		{`"file://in.jsonl"`, "substr(o.at, 1, 2)", `"09"`},
+	} {
+		e.expect(lang.Versions()[0], `{"v":`+tt.want+"}", "", sourceBlock("t", tt.source), sqlBlock("q", "SELECT "+tt.value+" AS v FROM t"))
+	}
+}
+
 func TestOrderOfGuessedText(t *testing.T) {
 	testenv.Needs(t, "DuckDB")
 	e := newEnv(t)
