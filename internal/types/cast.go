@@ -26,7 +26,7 @@ func Cast(from, to Type) Conversion {
 // castValue is like Cast, for values that are not null.
 func castValue(from, to Type) Conversion {
 	switch {
-	case from == to, from == Null:
+	case from == to, from == Null, from == Duration && to == Interval, from == Interval && to == Duration:
 		return func(v Value) (Value, error) { return v, nil }
 	case to == Text:
 		return func(v Value) (Value, error) { return from.Format(v), nil }
@@ -95,13 +95,19 @@ func castScalar(from, to Type) func(Value) (Value, bool) {
 			r := from.Rat(v)
 			return r == nil || r.Sign() != 0, true
 		}
-	case (from == Date || from.Kind == TimestampKind) && (to == Date || to.Kind == TimestampKind):
+	case from.HasDate() && to.HasDate():
 		return func(v Value) (Value, bool) { return to.roundTime(v.(time.Time)), true }
 	case from.Kind == TimestampKind && to == Time:
 		return func(v Value) (Value, bool) {
 			t := Timestamp.roundTime(v.(time.Time))
 			return t.Sub(Date.roundTime(t)), true
 		}
+	case from == Interval && to == Time:
+		return func(v Value) (Value, bool) {
+			return time.Duration((v.(Span).Micros%Day+Day)%Day) * time.Microsecond, true
+		}
+	case from == Time && to == Interval:
+		return func(v Value) (Value, bool) { return Span{Micros: v.(time.Duration).Microseconds()}, true }
 	case from == UUID && to == Binary:
 		return func(v Value) (Value, bool) {
 			id := v.([16]byte)

@@ -4,17 +4,20 @@ import "math"
 
 // Common returns the type in which values of a and b are compared or combined, if there is one.
 func Common(a, b Type) (Type, bool) {
+	a, b = a.Bare(), b.Bare()
 	if a.Kind > b.Kind {
 		a, b = b, a
 	}
 	switch {
-	case a == b, a == Null, a == Literal:
+	case a == b, a == Null, a == Literal, a == Text && b.Kind == OpaqueKind:
 		return b, true
+	case a == Interval && b == Duration:
+		return a, true
 	case a.IsNumber() && b.IsNumber():
 		return commonNumber(a, b), true
 	case (a == Text || a.Kind == EnumKind) && b.Kind == EnumKind:
 		return Text, true
-	case (a == Date || a.Kind == TimestampKind) && b.Kind == TimestampKind:
+	case a.HasDate() && b.Kind == TimestampKind:
 		return Type{Kind: TimestampKind, Scale: max(a.Scale, b.Scale), Zoned: a.Zoned || b.Zoned}, true
 	case a.Kind == b.Kind && a.IsNested():
 		return commonNested(a, b)

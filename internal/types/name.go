@@ -31,6 +31,7 @@ var simpleTypes = sync.OnceValue(func() []Member {
 		{"DATE", Date},
 		{"TIME", Time},
 		{"INTERVAL", Interval},
+		{"DURATION", Duration},
 		{"TIMESTAMP", Timestamp},
 		{"TIMESTAMP_S", Type{Kind: TimestampKind}},
 		{"TIMESTAMP_MS", Type{Kind: TimestampKind, Scale: 3}},
@@ -42,6 +43,7 @@ const withZone = " WITH TIME ZONE"
 
 // String returns the name of the type in SQL, such as STRUCT(id UUID, prices DECIMAL(9,2)[]).
 func (t Type) String() string {
+	t = t.Bare()
 	if i := slices.IndexFunc(simpleTypes(), func(m Member) bool { return m.Type == t }); i >= 0 {
 		return simpleTypes()[i].Name
 	}
@@ -67,6 +69,8 @@ func (t Type) String() string {
 		return "STRUCT" + parts(func(m Member) string { return QuoteName(m.Name) + " " + m.Type.String() })
 	case MapKind:
 		return "MAP" + parts(func(m Member) string { return m.Type.String() })
+	case OpaqueKind:
+		return t.OpaqueName() + " (read as text)"
 	case EnumKind:
 		return "ENUM" + parts(func(m Member) string { return Quote(m.Name, "'") })
 	default:

@@ -63,6 +63,7 @@ func divideRounded(n, divisor *big.Int) *big.Int {
 // parseRat parses a decimal number. It returns nil for any other text.
 func parseRat(text string) *big.Rat {
 	const maxLength, maxExponent = 1_000, len("e+308") // Longer ones would take much time and memory.
+	text = withoutDigitSeparators(text)
 	e := strings.IndexAny(text, "eE")
 	if strings.Trim(text, "+-.0123456789eE") != "" || len(text) > maxLength || e >= 0 && len(text)-e > maxExponent {
 		return nil
@@ -92,4 +93,14 @@ func castNumber(v Value, from, to Type) (Value, bool) {
 		return to.FromBig(Big(v))
 	}
 	return to.fromRat(from.Rat(v))
+}
+
+// withoutDigitSeparators removes the underscores of 1_000, unless one of them is not between digits.
+func withoutDigitSeparators(text string) string {
+	for i := range len(text) {
+		if text[i] == '_' && (i == 0 || i+1 == len(text) || !isDigit(text[i-1]) || !isDigit(text[i+1])) {
+			return text
+		}
+	}
+	return strings.ReplaceAll(text, "_", "")
 }

@@ -43,9 +43,14 @@ func (t Type) parseScalar(text string) (Value, bool) {
 		if n, err := strconv.ParseInt(trimmed, 10, 64); err == nil && t.Scale == 0 {
 			return t.FromBig(big.NewInt(n))
 		}
+		if prefix := strings.ToLower(trimmed[:min(2, len(trimmed))]); t.Kind == IntegerKind && t.Bits <= 64 && (prefix == "0x" || prefix == "0b") {
+			n, err := strconv.ParseUint(trimmed, 0, 64)
+			v, fits := t.FromBig(new(big.Int).SetUint64(n))
+			return v, fits && err == nil
+		}
 		return t.fromRat(parseRat(trimmed))
 	case FloatKind:
-		f, err := strconv.ParseFloat(trimmed, int(t.Bits))
+		f, err := strconv.ParseFloat(withoutDigitSeparators(trimmed), int(t.Bits))
 		return f, err == nil
 	case BinaryKind:
 		return parseBinary(text)
@@ -55,7 +60,7 @@ func (t Type) parseScalar(text string) (Value, bool) {
 		return text, t.Index(text) >= 0
 	case DateKind, TimeKind, TimestampKind:
 		return t.parseTime(trimmed)
-	case IntervalKind:
+	case IntervalKind, DurationKind:
 		return parseSpan(trimmed)
 	case JSONKind:
 		var compact bytes.Buffer

@@ -86,6 +86,9 @@ type writtenTime struct {
 }
 
 func splitTime(text string) (w writtenTime, ok bool) {
+	if strings.EqualFold(text, "epoch") {
+		text = "1970-01-01"
+	}
 	c := &cursor{text}
 	w.date, w.hasDate = c.date()
 	switch {
@@ -98,6 +101,15 @@ func splitTime(text string) (w writtenTime, ok bool) {
 	}
 	c.skipSpace()
 	w.clock, w.hasClock = c.timeOfDay()
+	if name := strings.TrimSpace(c.rest); strings.Contains(name, "/") && w.hasDate {
+		zone, err := Zone(name)
+		if err != nil {
+			return w, false
+		}
+		local := w.date.Add(w.clock)
+		w.offset = local.Sub(InstantIn(local, zone))
+		return w, w.hasClock
+	}
 	w.offset, ok = c.offset()
 	return w, ok && w.hasClock
 }
@@ -122,6 +134,9 @@ func (t Type) parseTime(text string) (Value, bool) {
 
 // parseSpan parses "1 year 2 days 03:00 ago" or P1Y2DT3H.
 func parseSpan(text string) (Span, bool) {
+	if s, ok := parseOwnISO(text); ok {
+		return s, true
+	}
 	text, isPast := strings.CutSuffix(strings.ToLower(text), " ago")
 	c := &cursor{strings.TrimPrefix(text, "@")}
 	sign := int64(1)
@@ -133,9 +148,8 @@ func parseSpan(text string) (Span, bool) {
 	for {
 		c.skipSpace()
 		inISODate = inISODate && !c.accept("t")
-		termSign := c.sign()
-		term, ok := c.spanTerm(inISODate)
-		next, err := sum.Add(sign*termSign, term)
+		term, ok := c.spanTerm(sign*c.sign(), inISODate)
+		next, err := sum.Add(1, term)
 		if !ok || err != nil {
 			return Span{}, false
 		}
@@ -147,17 +161,17 @@ func parseSpan(text string) (Span, bool) {
 }
 
 // spanTerm reads a number and its unit, or hours, minutes and seconds.
-func (c *cursor) spanTerm(inISODate bool) (Span, bool) {
+func (c *cursor) spanTerm(sign int64, inISODate bool) (Span, bool) {
 	whole, err := strconv.ParseInt(c.takeWhile(isDigit), 10, 64)
 	if err != nil {
 		return Span{}, false
 	}
 	if strings.HasPrefix(c.rest, ":") {
 		rest, ok := c.afterHours()
-		s, err := Span{Micros: rest.Round(time.Microsecond).Microseconds()}.Add(whole, Span{Micros: Hour})
+		s, err := Span{Micros: sign * rest.Round(time.Microsecond).Microseconds()}.Add(sign*whole, Span{Micros: Hour})
 		return s, ok && err == nil
 	}
-	count := big.NewRat(c.billionths(), 1e9)
+	count := big.NewRat(sign*c.billionths(), 1e9)
 	c.skipSpace()
 	name := c.takeWhile(func(b byte) bool { return isLetter(b) && !(inISODate && b == 't') })
 	switch {
@@ -167,9 +181,30 @@ func (c *cursor) spanTerm(inISODate bool) (Span, bool) {
 		name = "second"
 	}
 	unit, ok := UnitNamed(name)
-	s, err := unit.Length.Scale(count.Add(count, big.NewRat(whole, 1)))
+	s, err := unit.Length.Scale(count.Add(count, big.NewRat(sign*whole, 1)))
 	if unit.Length.Months >= 12 { // Both databases keep only whole months of a year.
 		s = Span{Months: s.Months}
 	}
 	return s, ok && err == nil
+}
+
+// parseOwnISO is a fast path for most results of Span.ISO, which is how vectors hold intervals.
+func parseOwnISO(text string) (Span, bool) {
+	const maxDigits = 9
+	c := &cursor{text}
+	var fields [3]int64
+	var sign int64
+	for i, before := range []string{"P", "M", "DT"} {
+		if !c.accept(before) {
+			return Span{}, false
+		}
+		sign = c.sign()
+		n := c.number(maxDigits)
+		if n < 0 {
+			return Span{}, false
+		}
+		fields[i] = sign * int64(n)
+	}
+	nanos := c.billionths()
+	return Span{int32(fields[0]), int32(fields[1]), fields[2]*Second + sign*nanos/1000}, c.rest == "S" && nanos%1000 == 0
 }

@@ -1,11 +1,13 @@
 package types
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
 	"math/big"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -57,6 +59,10 @@ func (s Span) length() (days, micros int64) {
 
 // Add returns s + n × other.
 func (s Span) Add(n int64, other Span) (Span, error) {
+	const smallFactor, smallMicros = 1 << 10, 1 << 52 // Nothing can overflow 64 bits.
+	if within(n, smallFactor) && within(s.Micros, smallMicros) && within(other.Micros, smallMicros) {
+		return NewSpan(int64(s.Months)+n*int64(other.Months), int64(s.Days)+n*int64(other.Days), s.Micros+n*other.Micros)
+	}
 	sum := func(a, b int64) *big.Int {
 		z := big.NewInt(n)
 		return z.Add(z.Mul(z, big.NewInt(b)), big.NewInt(a))
@@ -69,6 +75,8 @@ func (s Span) Add(n int64, other Span) (Span, error) {
 	}
 	return NewSpan(months.Int64(), days.Int64(), micros.Int64())
 }
+
+func within(n, limit int64) bool { return -limit < n && n < limit }
 
 // Scale multiplies a span. A fraction of a month becomes days, and a fraction of a day becomes microseconds.
 func (s Span) Scale(factor *big.Rat) (Span, error) {
@@ -131,7 +139,19 @@ func (s Span) String() string {
 
 // ISO returns a text such as P14M2DT3.5S.
 func (s Span) ISO() string {
-	return fmt.Sprintf("P%dM%dDT%sS", s.Months, s.Days, trimFraction(formatDecimal(big.NewInt(s.Micros), 6)))
+	text := strconv.AppendInt(append(make([]byte, 0, 64), 'P'), int64(s.Months), 10)
+	text = strconv.AppendInt(append(text, 'M'), int64(s.Days), 10)
+	text = append(text, "DT"...)
+	micros := uint64(s.Micros)
+	if s.Micros < 0 {
+		text = append(text, '-')
+		micros = -micros
+	}
+	text = strconv.AppendUint(text, micros/Second, 10)
+	if micros%Second != 0 {
+		text = bytes.TrimRight(fmt.Appendf(text, ".%06d", micros%Second), "0")
+	}
+	return string(append(text, 'S'))
 }
 
 // Unit is a unit of time.
@@ -174,4 +194,11 @@ func UnitNamed(name string) (Unit, bool) {
 		}
 	}
 	return Unit{}, false
+}
+
+// Duration returns the length of a span without months, and false if a duration cannot hold it.
+func (s Span) Duration() (time.Duration, bool) {
+	const maxDays = math.MaxInt64/1000/Day - 1
+	days, micros := s.length()
+	return time.Duration(days*Day+micros) * time.Microsecond, s.Months == 0 && max(days, -days) <= maxDays
 }

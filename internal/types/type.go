@@ -33,6 +33,8 @@ const (
 	ListKind                  // []Value
 	StructKind                // []Value, one for each member
 	MapKind                   // []Value, whose entries are structs of a key and a value
+	DurationKind              // Span without months; an elapsed time of up to 292 years, which does not keep days and hours apart
+	OpaqueKind                // string; the text of a database's type that has no kind of its own
 	VariableKind              // stands for any type in the signature of a function
 )
 
@@ -47,6 +49,10 @@ type Type struct {
 	Digits   uint8 // of a decimal
 	Scale    uint8 // the digits after the point, in a decimal or in the seconds of a timestamp
 	Zoned    bool  // a timestamp is an instant, and not the reading of a clock
+
+	// Carrier is a comparable note on how a nested value is held. It has no meaning in this package, and is not kept in
+	// the types that are made from this one.
+	Carrier any
 
 	parts any // nil or a link; unlike a slice, it keeps the type comparable
 }
@@ -81,6 +87,7 @@ var (
 	Timestamp   = Type{Kind: TimestampKind, Scale: 6}
 	TimestampTZ = Type{Kind: TimestampKind, Scale: 6, Zoned: true}
 	Interval    = Type{Kind: IntervalKind}
+	Duration    = Type{Kind: DurationKind}
 	JSON        = Type{Kind: JSONKind}
 )
 
@@ -121,6 +128,7 @@ func Enum(labels ...string) Type {
 func compose(kind Kind, members []Member) Type {
 	t := Type{Kind: kind}
 	for _, m := range slices.Backward(members) {
+		m.Type = m.Type.Bare()
 		t.parts = link{m, t.parts}
 	}
 	return t
@@ -226,4 +234,32 @@ func (t Type) elements(v Value) iter.Seq2[Member, Value] {
 			}
 		}
 	}
+}
+
+// Bare returns the type without its Carrier.
+func (t Type) Bare() Type {
+	t.Carrier = nil
+	return t
+}
+
+// Opaque returns the type of a database that has the given name.
+func Opaque(name string) Type { return compose(OpaqueKind, []Member{{Name: name}}) }
+
+// OpaqueName returns the argument of Opaque, or "" for any other type.
+func (t Type) OpaqueName() string {
+	if t.Kind != OpaqueKind {
+		return ""
+	}
+	return t.parts.(link).Name
+}
+
+// HasDate reports whether t is a date or a timestamp.
+func (t Type) HasDate() bool { return t.Kind == DateKind || t.Kind == TimestampKind }
+
+// MapLeaves returns the type with each scalar in it replaced.
+func (t Type) MapLeaves(replace func(Type) Type) Type {
+	if !t.IsNested() {
+		return replace(t)
+	}
+	return t.MapParts(func(part Type) Type { return part.MapLeaves(replace) })
 }

@@ -23,7 +23,7 @@ func parseType(t *testing.T, name string) types.Type {
 }
 
 func TestGeneratorsHaveEveryKind(t *testing.T) {
-	for kind := types.BooleanKind; kind < types.VariableKind; kind++ {
+	for kind := types.BooleanKind; kind < types.DurationKind; kind++ { // The databases lack the later kinds.
 		if !slices.ContainsFunc(values.Types(), func(v values.Type) bool { return parseType(t, v.DuckDB).Kind == kind }) {
 			t.Errorf("package values has no type of kind %d", kind)
 		}

@@ -15,9 +15,13 @@ type difference struct {
 	at, width int
 }
 
+func (d difference) equal(other difference) bool {
+	return d.at == other.at && d.Message == other.Message
+}
+
 // Differs implements sql.DialectObserver.
 func (x *expansion) Differs(d *sql.Difference, at, width int) {
-	if found := (difference{d, at, width}); x.s.Stream != nil && !slices.Contains(x.differences, found) {
+	if found := (difference{d, at, width}); (x.s.Stream != nil || d.Schemes == nil) && !slices.ContainsFunc(x.differences, found.equal) {
 		x.differences = append(x.differences, found)
 	}
 }
@@ -34,7 +38,7 @@ func (x *expansion) warnOfDialect() {
 		delete(captured, "postgres")
 	}
 	for _, d := range x.differences {
-		if slices.ContainsFunc(d.Schemes, func(scheme string) bool { return captured[scheme] }) {
+		if d.Schemes == nil || slices.ContainsFunc(d.Schemes, func(scheme string) bool { return captured[scheme] }) {
 			x.s.Diags.Add(lang.CodeSQL, x.pos(d.at), d.width, "%s", d.Message).Warn().WithHint("%s", d.Hint)
 		}
 	}

@@ -79,6 +79,7 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	b.AST = &lang.Block{Head: x.head("step", last.Kind, last.Args, last.At), Prose: b.Prose}
 	b.AST.Mods = slices.DeleteFunc(slices.Clone(x.written.Mods), func(m *lang.Annotation) bool { return m.Name == "parallel" || m.Name == "window" })
 	b.AST.Head.Pos, b.Estimate = b.Pos, last.Rows
+	b.SampledShapes = last.SampledShapes
 	s.connectBlock(b, nil, new(int))
 	b.SetQueryText(x.text)
 	x.markExcluding(steps)
@@ -201,6 +202,9 @@ func (x *expansion) head(name, first string, args []sql.Arg, offset int) *lang.A
 func (x *expansion) addStep(step sql.Step) *graph.Block {
 	s, head := x.s, x.head("step", step.Kind, step.Args, step.At)
 	b := x.insert(plan.KindStep, step.Name, head)
+	if labels := strings.Join(step.Labels, ", "); labels != "" {
+		b.Prose += ": " + labels
+	}
 	if b.Estimate = step.Rows; step.Series != nil {
 		head.Args[0].Value.Text, b.Step = series.Def.Name, series.Step(step.Series.Rows)
 		b.OutSchema = s.registerSchema(&graph.Schema{Schema: plan.Schema{Name: b.Name, Fields: []plan.Field{{Name: step.Series.Column, Type: "int64"}}}})
@@ -281,4 +285,12 @@ func (x *expansion) WindowZone() string {
 		return m[0].Arg("zone").Value.Text
 	}
 	return ""
+}
+
+// Settings implements sql.Session.
+func (x *expansion) Settings() sql.Settings {
+	const released = 4
+	s := x.s
+	exact := s.Language.KeepsDeclaredTypes
+	return sql.Settings{ExactTypes: exact, Frozen: !exact && (s.Stream != nil || s.MaxPlanVersion == released), Postgres: s.postgresDialect, Streaming: s.Stream != nil}
 }

@@ -98,20 +98,16 @@ func (x *expansion) table(name string, st *graph.Stream) (*sql.Table, error) {
 	if x.tables[name] == nil {
 		x.blocks[name] = st.Block
 		x.tables[name] = &sql.Table{Stream: name, Fields: st.Schema.Fields, SampledShape: st.Block.SampledShape, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
-		x.tables[name].DeclaresType = func(field string) bool { return x.s.declaresType(st.Block, field) }
+		x.tables[name].IsComputed = func(field string) bool {
+			source, _ := st.Block.SourceOfColumn(field)
+			return source == nil
+		}
 		x.tables[name].Changes = st.IsChangelog() || cdc.CanBeTable(st.Block)
 		if st.Block.IsStreaming() {
 			x.tables[name].Operation, x.tables[name].HidesOperation = cdc.OperationOf(st.Block), cdc.HasUnreadOperation(st.Block)
 		}
 	}
 	return x.tables[name], nil
-}
-
-// declaresType implements sql.Table.DeclaresType. No released pipeline needs plan version 5, so in one that does, a
-// computed column keeps its type in any language version.
-func (s *scenario) declaresType(b *graph.Block, field string) bool {
-	source, _ := b.SourceOfColumn(field)
-	return s.Language.KeepsDeclaredTypes || s.NeedsV5 && source == nil
 }
 
 // warnOfTextOrder warns if the query orders text that may have another type in its database. It changes the tables'

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/shuffle"
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/operator/all"
 )
@@ -72,8 +73,8 @@ type StageInfo struct {
 	Joins []JoinInfo
 	// Filtered lists the swapped joins whose second input the stage produces. An earlier stage writes ChannelKeys.
 	Filtered []StepInfo
-	// RunsUserCode is true if the stage has a Go step or an external step, which may return other rows when it is run again.
-	RunsUserCode bool
+	// Volatile is true if the stage may return other rows when it is run again, because of user code or a random number.
+	Volatile bool
 }
 
 // SourceInfo is a listed source.
@@ -224,7 +225,7 @@ func (g *graph) describeStages(sources map[*block]*SourceInfo) (stages []StageIn
 			info.Merged = info.Ranged && merges
 		}
 		for _, b := range s.steps {
-			info.RunsUserCode = info.RunsUserCode || b.RunsUserCode()
+			info.Volatile = info.Volatile || b.RunsUserCode() || b.Step != nil && expr.IsVolatile(b.Step)
 			if op, ok := b.Op.(operator.Matcher); ok {
 				join := JoinInfo{StepInfo: stepInfo(b), Upstream: -1, Keyed: len(op.Keys(0)) > 0, KeepsRight: op.KeepsRight()}
 				if up := s.upstream[b]; up != nil {

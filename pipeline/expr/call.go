@@ -10,6 +10,7 @@ import (
 
 	"github.com/expr-lang/expr/ast"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/expr/sqlfn"
 	"github.com/runink/runink/pipeline/format/text"
@@ -23,6 +24,10 @@ func (e FunctionError) Error() string { return fmt.Sprintf("unknown function %q"
 
 // call type-checks a function call against the function table and builds its node.
 func (p *builder) call(name string, syntax []ast.Node) (*Node, error) {
+	if name == TypedTree {
+		p.version4 = true
+		return p.typedTree(syntax)
+	}
 	isSQL := strings.HasPrefix(name, sqlfn.Prefix)
 	if !isSQL && !slices.ContainsFunc(functions, func(f Function) bool { return f.Name() == name }) {
 		return nil, FunctionError(name)
@@ -189,7 +194,7 @@ func checkConstantArg(n *Node, k Kind, earlierArgs []*Node) (*Node, error) {
 			return nil, err
 		}
 	case Zone:
-		_, err := ops.Zone(n.Text)
+		_, err := types.Zone(n.Text)
 		return n, err
 	case Unit:
 		if !slices.Contains(ops.Units, n.Text) {

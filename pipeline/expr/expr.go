@@ -20,6 +20,7 @@ import (
 	"github.com/expr-lang/expr/ast"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr/registry"
 )
 
 // Kind is the type of a node's value.
@@ -113,6 +114,7 @@ const (
 	OpFloat  Op = "float"   // int or decimal to float
 	OpScale  Op = "scale"   // int or decimal to decimal, multiplied by Int
 	OpCall   Op = "call"    // Form
+	OpRef    Op = "ref"     // argument Int of the enclosing SQLLet
 )
 
 // Node is a node of a typed expression tree.
@@ -136,8 +138,8 @@ type Node struct {
 	Stored    string   // for a call of a SQL function: the plan.Field.Stored of its result
 	Zoned     *bool    // for a timestamp from SQL: whether it has a time zone
 
-	Resolved *Resolved   // for a TypedCall
-	Field    *plan.Field // for a TypedCall or Declare: the column that holds the value
+	Kernel *registry.Call // for a function of package registry that has no body
+	Field  *plan.Field    // for the root of a TypedTree: the column that holds the value
 	// Path holds the keys of a member access such as order.items[0].name, which is represented as a call to get.
 	Path []string
 
@@ -185,10 +187,11 @@ func (n *Node) walk(f func(*Node)) {
 }
 
 type builder struct {
-	src      string
-	fields   []plan.Field
-	params   []plan.Param
-	version4 bool // see Node.version4
+	src       string
+	fields    []plan.Field
+	params    []plan.Param
+	version4  bool             // see Node.version4
+	arguments map[string]*Node // of the body that is being inlined
 }
 
 func (p *builder) build(a ast.Node) (*Node, error) {
@@ -224,6 +227,9 @@ func (p *builder) build(a ast.Node) (*Node, error) {
 }
 
 func (p *builder) name(name string) (*Node, error) {
+	if arg := p.arguments[name]; arg != nil {
+		return new(*arg), nil // Some operations modify their operand.
+	}
 	if param, ok := strings.CutPrefix(name, "$"); ok {
 		for _, prm := range p.params {
 			if prm.Name != param {

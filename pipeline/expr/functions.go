@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/sdk"
 )
@@ -158,13 +159,13 @@ var functions = []Function{
 	{
 		groupTime, "local(time, zone)", "the wall-clock time in the zone, as a time without a zone. For example, `date(local(at, \"Europe/Berlin\"))` is the local date",
 		[]Example{{`hour(local(time("2024-03-31 01:30"), "Europe/Berlin"))`, `3`}, {`date(local(time("2024-03-30 23:30"), "Europe/Berlin"))`, `"2024-03-31"`}},
-		[]Form{{Call: ops.Local}},
+		[]Form{{Call: types.ClockIn}},
 	},
 	{
 		groupTime, "utc(time, zone)", "the UTC time for a wall-clock time in the zone. If a clock change repeats the time, the result is the later " +
 			"occurrence. If a clock change skips the time, the offset from before the change applies",
 		[]Example{{`utc(time("2024-07-01 12:00"), "America/New_York")`, `"2024-07-01T16:00:00Z"`}, {`utc(time("2024-11-03 01:30"), "America/New_York")`, `"2024-11-03T06:30:00Z"`}, {`utc(time("2024-03-31 02:30"), "Europe/Berlin")`, `"2024-03-31T01:30:00Z"`}},
-		[]Form{{Call: ops.UTC}},
+		[]Form{{Call: types.InstantIn}},
 	},
 	{
 		groupTime, "addMonths(time, n)", "the same day and time `n` months later, or the last day of that month if it is shorter",

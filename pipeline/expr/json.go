@@ -15,6 +15,9 @@ import (
 
 // PlanType returns the type of a column that holds the node's value.
 func (n *Node) PlanType() string {
+	if n.Field != nil && (n.Kind == Decimal || n.Field.Type == "uint64") {
+		return n.Field.Type
+	}
 	switch n.Kind {
 	case Int:
 		return "int64"
@@ -72,11 +75,11 @@ func (p *builder) member(a *ast.MemberNode) (*Node, error) {
 		if !ok {
 			break
 		}
-		switch key := m.Property.(type) {
-		case *ast.StringNode:
-			path = append([]string{key.Value}, path...)
-		case *ast.IntegerNode:
-			path = append([]string{strconv.Itoa(key.Value)}, path...)
+		switch key, err := p.node(m.Property); {
+		case err == nil && key.Op == OpConst && key.Kind == String:
+			path = append([]string{key.Text}, path...)
+		case err == nil && key.Op == OpConst && key.Kind == Int && key.Int >= 0:
+			path = append([]string{strconv.FormatInt(key.Int, 10)}, path...)
 		default:
 			return nil, fmt.Errorf("the key or index of a JSON member must be a literal, as in tags[0] or payload.name")
 		}

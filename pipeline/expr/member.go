@@ -27,7 +27,11 @@ func (n *Node) Member(fields []plan.Field) (m Member, ok bool) {
 	if n.Path == nil || n.Args[0].Op != OpField {
 		return m, false
 	}
-	m.Column = &fields[plan.FieldIndex(fields, n.Args[0].Name)]
+	column := plan.FieldIndex(fields, n.Args[0].Name)
+	if column < 0 {
+		return m, false
+	}
+	m.Column = &fields[column]
 	m.Shape = m.Column.Shape()
 	for _, key := range n.Path {
 		child := slices.IndexFunc(m.Shape.Of, func(s plan.Shape) bool { return s.Name == key })

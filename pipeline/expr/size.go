@@ -2,7 +2,9 @@ package expr
 
 import (
 	"fmt"
+	"strings"
 
+	"github.com/expr-lang/expr/conf"
 	"github.com/expr-lang/expr/file"
 	"github.com/expr-lang/expr/parser"
 	"github.com/expr-lang/expr/parser/lexer"
@@ -19,6 +21,9 @@ const MaxParts = 10000
 func parse(src string) (*parser.Tree, error) {
 	if err := checkSize(src); err != nil {
 		return nil, err
+	}
+	if strings.HasPrefix(src, TypedTree+"(") { // It is flat, and most of its nodes are names of types.
+		return parser.ParseWithConfig(src, &conf.Config{})
 	}
 	return parser.Parse(src)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/runink/runink/pipeline/expr/sqlfn"
 )
 
-// Package sql prints calls of the functions of package sqlfn, and of the following ones, which have their own rules.
+// The bodies in package registry call the functions of package sqlfn, and of the following ones, which have their own rules.
 // All of them follow SQL's rules for nulls, also within their arguments.
 const (
 	// SQLTry names sql_try(x), which is null where x fails.
@@ -25,6 +25,13 @@ const (
 	sqlZoned = sqlfn.Prefix + "zoned"
 )
 
+// Names that only nodes have.
+const (
+	// SQLLet gives its last argument. The others are the values of the OpRef nodes within it.
+	SQLLet    = sqlfn.Prefix + "let"
+	sqlKernel = sqlfn.Prefix + "kernel"
+)
+
 const sqlToNested = sqlfn.Prefix + "to_nested"
 
 // IsSQLCall reports whether n is a call of a function of package sqlfn, or of SQLTry. Such a call has no Form.
@@ -37,13 +44,10 @@ func (n *Node) HasNullElements() bool {
 
 func (p *builder) sqlCall(name string, args []*Node) (*Node, error) {
 	switch p.version4 = true; {
-	case name == TypedCall:
-		return typedCall(args)
-	case name == Declare && len(args) == 2:
-		return declare(args[0], args[1].Text)
+
 	case name == SQLTry && len(args) == 1:
 		x := args[0]
-		return &Node{Op: OpCall, Name: name, Kind: x.Kind, Type: x.PlanType(), Scale: x.Scale, Nullable: true, Args: []*Node{PropagateNulls(x)}, isDate: x.Layout() != "", Field: x.Field}, nil
+		return &Node{Op: OpCall, Name: name, Kind: x.Kind, Type: x.PlanType(), Scale: x.Scale, Nullable: true, Args: []*Node{PropagateNulls(x)}, isDate: x.Layout() != ""}, nil
 	case name == sqlOrdered && len(args) == 1:
 		args[0].OrdersNaN = true
 		return args[0], nil

@@ -96,7 +96,7 @@ func splitNull(n *Node) (null, value *Node) {
 		argNull, value.Args[i] = splitNull(a)
 		null = either(null, argNull)
 	}
-	if n.Nullable && (n.Op == OpField || n.Op == OpCall) {
+	if n.Nullable && (n.Op == OpField || n.Op == OpCall || n.Op == OpRef) {
 		null = either(null, &Node{Op: OpIsNull, Kind: Bool, Args: []*Node{value}})
 	}
 	return null, value

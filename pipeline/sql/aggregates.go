@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"math"
 	"math/big"
 	"slices"
 	"strconv"
@@ -33,21 +34,25 @@ type callBuilder struct {
 	function string
 	parts    []string // the templates of its arguments and options
 	args     []*scalar
-	typ      valueType
+	typ      types.Type
 	nullable bool
 	encoded  types.Type // if set, the engine collects the texts of elements of this type
+	sortable types.Type // if set, the engine chooses among the registry.Sortable texts of this type
 	unit     *scalar    // if set, the engine's result counts this last digit of a decimal
 }
 
 // finish returns the value of the call, given the engine's result.
 func (c *callBuilder) finish(s *scalar) *scalar {
 	if c.encoded != types.Null {
-		return typedAs(s.at, registry.Decode, types.List(c.encoded), s)
+		return callAs(s.at, registry.Decode, types.List(c.encoded), s)
+	}
+	if c.sortable != types.Null {
+		return callAs(s.at, registry.FromSortable, c.sortable, s)
 	}
 	if c.unit == nil {
 		return s
 	}
-	return call(s.at, c.function, "(int({0}) * {1})", s, c.unit)
+	return callAs(s.at, "$from_units", types.Decimal(types.MaxDigits, int(c.unit.typ.Scale)), s, c.unit)
 }
 
 // placeholder returns the text that stands for a value in a part.
@@ -93,8 +98,8 @@ func (c *callBuilder) result(name string) result {
 // comparableValues refuses values that the engine cannot sort or group.
 func comparableValues(values ...*scalar) {
 	for _, v := range values {
-		if v.typ.needsKey() {
-			refuse(v.at, "group or number the values in a subquery", "this aggregate of %s", v.typ)
+		if needsKey(v.typ) {
+			refuse(v.at, "group or number the values in a subquery", "this aggregate of %s", typeName(v.typ))
 		}
 		groupable(v.at, []*column{{hint: "argument", typ: v.typ}})
 	}
@@ -127,6 +132,7 @@ func (e *exprBinder) filterOf(f *syntax.Call) *scalar {
 // aggregateBinder binds one call of an aggregate function.
 type aggregateBinder struct {
 	callBuilder
+	Settings
 	name   string // in SQL
 	at     offset
 	values []*scalar
@@ -135,9 +141,9 @@ type aggregateBinder struct {
 
 // aggregateOf binds a call of an aggregate function, apart from its window.
 func (e *exprBinder) aggregateOf(f *syntax.Call, name string) *callBuilder {
-	a := &aggregateBinder{callBuilder: callBuilder{function: aggregateFunctions[name], nullable: name != "count"}, name: name, at: f.Pos(), order: e.orderings(f.OrderBy)}
+	a := &aggregateBinder{callBuilder: callBuilder{function: aggregateFunctions[name], nullable: name != "count"}, Settings: e.Settings, name: name, at: f.Pos(), order: e.orderings(f.OrderBy)}
 	if name == "count" && f.Distinct && len(f.Args) == 1 && len(rowValues(f.Args[0])) > 1 {
-		a.values, a.typ = e.row(f.Args[0]), intType
+		a.values, a.typ = e.row(f.Args[0]), types.Int64
 	} else {
 		a.values = e.bindAll(f.Args)
 		a.checkClauses(f)
@@ -146,7 +152,7 @@ func (e *exprBinder) aggregateOf(f *syntax.Call, name string) *callBuilder {
 	if name == "count" && f.Distinct {
 		a.values = mapAll(a.values, keyOf)
 	}
-	a.addValues(a.values...)
+	a.addValues(mapAll(a.values, e.chooseForm)...)
 	if f.Distinct {
 		a.addDistinct()
 	}
@@ -199,14 +205,14 @@ func (a *aggregateBinder) checkClauses(f *syntax.Call) {
 func (a *aggregateBinder) checkTypes() {
 	switch a.name {
 	case "count":
-		a.typ = intType
+		a.typ = types.Int64
 		return
 	case "bool_and", "bool_or":
 		a.values[0] = condition(a.name, a.values[0])
 	case "count_if", "countif":
-		a.values[0] = cast(a.at, condition(a.name, a.values[0]), intType)
+		a.values[0] = cast(a.at, condition(a.name, a.values[0]), types.Int64)
 	case "median":
-		if kind := a.values[0].typ.kind(); kind == expr.String || kind == expr.Bool {
+		if kind := expr.KindFor(a.values[0].typ); kind == expr.String && a.values[0].typ != types.Interval || kind == expr.Bool || kind == expr.JSON {
 			a.function = "percentile_disc"
 		}
 	}
@@ -214,13 +220,17 @@ func (a *aggregateBinder) checkTypes() {
 		a.setFraction()
 	}
 	const maxScale = 6 // With more places, ordinary values have too many digits, and the result stays a float.
-	if scale, ok := plan.Scale(a.values[0].typ.name); ok && scale <= maxScale && (a.name == "median" && scale > 0 || a.name == "quantile_cont") {
+	if scale := int(a.values[0].typ.Scale); a.values[0].typ.Kind == types.DecimalKind && scale <= maxScale && (a.name == "median" && scale > 0 || a.name == "quantile_cont") {
 		a.interpolateUnits(scale)
 	}
-	if t := a.values[0].typ; (t.categories != "" || t.needsKey()) && (a.function == "min" || a.function == "max") {
+	if t := a.values[0].typ; (t.Kind == types.EnumKind || needsKey(t)) && (a.function == "min" || a.function == "max") {
 		a.function, a.values = a.function+"_by", append(a.values, a.values[0])
 	}
-	switch a.typ = a.values[0].typ.orInt(); a.function {
+	if a.choosesByKey() {
+		a.sortable = visibleType(a.values[0].typ)
+		a.values[0] = call(a.at, registry.Sortable, a.values[0])
+	}
+	switch a.typ = orInt(a.values[0].typ); a.function {
 	case "first", "last":
 	case "mode": // The order only breaks ties.
 		comparableValues(a.values[0])
@@ -234,50 +244,64 @@ func (a *aggregateBinder) checkTypes() {
 		if a.values[1].op != opText {
 			refuse(a.values[1].at, "write a text in quotes", "this separator")
 		}
-		a.values[0], a.typ = cast(a.at, a.values[0], textType), textType
+		a.values[0], a.typ = cast(a.at, a.values[0], types.Text), types.Text
 	case "list":
-		element := map[expr.Kind]valueType{expr.Bool: boolType, expr.Int: intType, expr.Float: floatType, expr.String: textType}[a.typ.kind()]
-		if element.name == "" || a.typ == binaryType || a.typ.needsRegistry() {
-			a.encoded = a.values[0].logicalType()
-			a.values[0] = typed(a.at, registry.Encode, a.values[0])
-			element = textType
-		}
-		a.typ = valueType{name: "[]" + element.name, hidesNative: !a.typ.sortsAsText()}
+		a.setListType()
 	case "sum":
 		a.setSumType()
 	default:
-		if a.typ = floatType; slices.ContainsFunc(a.values, func(v *scalar) bool { return !v.typ.orInt().isNumber() }) {
+		if a.typ = types.Float64; slices.ContainsFunc(a.values, func(v *scalar) bool { return !orInt(v.typ).IsNumber() }) {
 			mismatch(a.at, "function "+a.name, a.values...)
 		}
 	}
 }
 
+// choosesByKey reports whether a mode or a percentile is taken of values that the engine cannot sort.
+func (a *aggregateBinder) choosesByKey() bool {
+	t := a.values[0].typ
+	if a.function == "mode" { // Equal intervals can have different texts.
+		return needsKey(t) && !t.Contains(types.IntervalKind)
+	}
+	return a.function == "percentile_disc" && (needsKey(t) || t.Kind == types.EnumKind)
+}
+
 // interpolateUnits makes a percentile of decimals keep their scale and drop further digits, as it does in DuckDB. The
 // engine interpolates floats, so it gets whole numbers of the last digit, which floats hold exactly.
 func (a *aggregateBinder) interpolateUnits(scale int) {
-	const exact = `((({0} ?? 0) < 9007199254740992 and ({0} ?? 0) > -9007199254740992 or fail("a percentile of decimals with 16 digits or more needs a cast to DOUBLE PRECISION")) ? {0} : nil)`
-	power := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)
-	a.unit = call(a.at, a.name, "decimal({0}, {1})", textLiteral(new(big.Rat).SetFrac(big.NewInt(1), power).FloatString(scale), a.at), intLiteral(int64(scale), a.at))
-	units := call(a.at, a.name, "int({0} * decimal({1}, 0))", a.values[0], textLiteral(power.String(), a.at))
-	a.values[0] = call(a.at, a.name, exact, units)
+	power := types.Power(scale)
+	unit := textLiteral(new(big.Rat).SetFrac(big.NewInt(1), power).FloatString(scale), a.at)
+	a.unit = callAs(a.at, "$decimal", types.Decimal(plan.MaxDigits, scale), unit, intLiteral(int64(scale), a.at))
+	units := callAs(a.at, "$to_units", types.Int64, a.values[0], textLiteral(power.String(), a.at))
+	a.values[0] = callAs(a.at, "$check_units", types.Int64, units)
+}
+
+// setListType encodes the values that the engine cannot collect.
+func (a *aggregateBinder) setListType() {
+	element := a.typ
+	if element != types.Boolean && !isText(element) && (!element.IsNumber() || registry.IsHeldAsDecimal(element) || element.IsBig() && a.ExactTypes) {
+		a.values[0] = call(a.at, registry.Encode, a.values[0])
+		a.encoded = a.values[0].call.Params[0]
+		element = types.Text
+	}
+	if element == types.Uint(64) {
+		element = types.Int64
+	}
+	a.typ = types.List(element)
+	a.typ.Carrier = carrier{planType: expr.NestedType(shapeOf(listOf(element)))}
 }
 
 func (a *aggregateBinder) setSumType() {
-	if a.typ.needsRegistry() {
-		mismatch(a.at, "function "+a.name, a.values...)
-	}
-	switch a.typ.kind() {
-	case expr.Bool:
-		a.values[0], a.typ = cast(a.at, a.values[0], intType), intType
-	case expr.Int:
-		a.typ = intType
-	case expr.Float:
-		a.typ = floatType
-	case expr.Decimal:
-		scale, _ := plan.Scale(a.typ.name)
-		a.typ = valueType{name: plan.WideDecimal(scale)}
-	case expr.Duration:
-	default:
+	switch t := a.typ; {
+	case t == types.Boolean:
+		a.values[0] = cast(a.at, a.values[0], types.Int64)
+		a.typ = types.Int64
+	case isInteger(t):
+		a.typ = types.Int64
+	case t.Kind == types.FloatKind:
+		a.typ = types.Float64
+	case t.Kind == types.DecimalKind:
+		a.typ = types.Decimal(types.MaxDigits, int(t.Scale))
+	case t != types.Duration && t != types.Int(128):
 		mismatch(a.at, "function "+a.name, a.values...)
 	}
 }
@@ -286,6 +310,11 @@ func (a *aggregateBinder) setSumType() {
 func (a *aggregateBinder) setFraction() {
 	one := big.NewRat(1, 1)
 	fraction, ok := new(big.Rat).SetString(a.values[1].literal)
+	if !ok && a.values[1].typ.IsNumber() {
+		word, isKnown := evaluateWord(cast(a.at, a.values[1], types.Float64))
+		fraction = types.Float64.Rat(math.Float64frombits(uint64(word)))
+		ok = isKnown && fraction != nil
+	}
 	if !ok || fraction.Sign() < 0 || fraction.Cmp(one) > 0 {
 		refuse(a.values[1].at, "write one number from 0 to 1", "this fraction")
 	}
@@ -295,7 +324,7 @@ func (a *aggregateBinder) setFraction() {
 		fraction.Sub(one, fraction)
 	}
 	f, _ := fraction.Float64()
-	a.values[1] = constant(strconv.FormatFloat(f, 'g', -1, 64), floatType, a.at)
+	a.values[1] = constant(strconv.FormatFloat(f, 'g', -1, 64), types.Float64, a.at)
 }
 
 func (a *aggregateBinder) addDistinct() {

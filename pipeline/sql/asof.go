@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -35,7 +34,7 @@ func (j *join) eventTimes(inequality *scalar) (left, right *column) {
 	if strings.HasPrefix(infix(inequality), "<") {
 		later, earlier = earlier, later
 	}
-	if later.op != opColumn || earlier.op != opColumn || later.typ.kind() != expr.Time || !slices.Contains(outputs(j.left), later.column) {
+	if later.op != opColumn || earlier.op != opColumn || !later.typ.HasDate() || !slices.Contains(outputs(j.left), later.column) {
 		refuse(inequality.at, "compare two timestamp columns, and look back from the left side, as in t.at >= p.at", "this ASOF condition between unbounded streams")
 	}
 	return later.column, earlier.column

@@ -1,326 +1,268 @@
 package sql
 
 import (
-	"cmp"
-	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/expr/sqlfn"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
-var decimalPattern = regexp.MustCompile(`^(?:(-)|\+)?0*(\d*)\.?(\d*)$`)
-
-var notFinite = regexp.MustCompile(`(?i)^\s*(nan|[-+]?inf(inity)?)\s*$`)
-
-// numberLiteral returns the number with the given digits. It is exact unless it has an exponent or too many digits.
-func numberLiteral(digits string, at offset) *scalar {
-	digits = strings.ReplaceAll(digits, "_", "")
-	if v, err := strconv.ParseInt(digits, 10, 64); err == nil && v != -1<<63 {
-		return intLiteral(v, at)
-	}
-	v, err := strconv.ParseFloat(digits, 64)
-	if err != nil || strings.ContainsAny(digits, "xXnN") {
-		fail(at, "write a decimal number, such as 12, 0.5 or 1e6", "%q is not a valid number", digits)
-	}
-	m := decimalPattern.FindStringSubmatch(digits)
-	if m == nil || len(m[2])+len(m[3]) > plan.WideDigits {
-		return constant("("+strconv.FormatFloat(v, 'e', -1, 64)+")", floatType, at)
-	}
-	sign, whole, fraction := m[1], m[2], m[3]
-	digits = strings.TrimSuffix(sign+cmp.Or(whole, "0")+"."+fraction, ".")
-	typ := valueType{name: plan.Decimal(len(fraction))}
-	if len(whole)+len(fraction) > plan.MaxDigits {
-		typ.name = plan.WideDecimal(len(fraction))
-	}
-	s := constant(fmt.Sprintf("decimal(%q, %d)", digits, len(fraction)), typ, at)
-	s.op, s.literal = opNumber, digits
-	return s
-}
-
-// shortLiteral returns s as a bare number if it is a decimal literal that is compared with a column of decimals or
-// floats. The engine gives such a number the type of the column, and can check it against a file's statistics.
-func shortLiteral(s, other *scalar) *scalar {
-	const exactDigits = 15
-	kind := other.typ.kind()
-	if s.op != opNumber || s.typ.kind() != expr.Decimal || other.constant || kind != expr.Float && (kind != expr.Decimal || len(s.literal) > exactDigits) {
-		return s
-	}
-	v, _ := strconv.ParseFloat(s.literal, 64) // numberLiteral has parsed it
-	return constant("("+strconv.FormatFloat(v, 'e', -1, 64)+")", other.typ, s.at)
-}
-
-// adapt gives NULL, an empty list or a string literal the type of the value that it is used with. A text parameter
-// adapts only to a date, a timestamp or a binary value.
-func adapt(s, other *scalar) *scalar {
+// cast converts a value. It does not check the range of a type that is narrower than the engine's; see checkedCast.
+func cast(at offset, s *scalar, to types.Type) *scalar {
+	from := s.typ
 	switch {
-	case s.typ.name == "":
-		return null(other.typ.orInt(), s.at)
-	case isEmptyList(s) && other.typ.isList():
-		return makeList(s.at, nil, other.typ.element())
-	case isTextParam(s) && (other.typ.kind() == expr.Time || other.typ == binaryType || other.typ.needsRegistry()):
-		return cast(s.at, s, other.typ)
-	case s.op != opText || other.typ.name == "":
-		return s
-	case other.typ.isNumber() && notFinite.MatchString(s.literal):
-		return cast(s.at, s, floatType)
-	case other.typ.isNumber():
-		return numberLiteral(strings.TrimSpace(s.literal), s.at)
-	}
-	return templateOr(nil, func() *scalar { return cast(s.at, s, other.typ) }, func() *scalar { return tryTyped(s.at, registry.Cast, other.typ.logicalType(), s) })
-}
-
-// unify converts values to their common type.
-func unify(at offset, what string, list ...*scalar) ([]*scalar, valueType) {
-	list = slices.Clone(list)
-	if i := slices.IndexFunc(list, func(s *scalar) bool { return s.typ.name != "" && s.op != opText && !isTextParam(s) && !isEmptyList(s) }); i >= 0 {
-		for k, s := range list {
-			list[k] = adapt(s, list[i])
-		}
-	}
-	var typ valueType
-	for _, s := range list {
-		var ok bool
-		if typ, ok = commonType(typ, s.typ); !ok {
-			mismatch(at, what, list...)
-		}
-	}
-	for i, s := range list {
-		list[i] = convert(s, typ)
-	}
-	return list, typ
-}
-
-func commonType(a, b valueType) (_ valueType, ok bool) {
-	switch x, y := a.kind(), b.kind(); {
-	case a == b || y == 0:
-		return a, true
-	case x == 0:
-		return b, true
-	case a.needsRegistry() || b.needsRegistry():
-		common, ok := types.Common(a.logicalType(), b.logicalType())
-		return valueTypeOf(common), ok
-	case a == binaryType || b == binaryType:
-		return a, false
-	case x == expr.String && y == expr.String:
-		return valueType{name: a.name, native: cmp.Or(a.native, b.native)}, a.native == "" || b.native == ""
-	case x == expr.Time && y == expr.Time:
-		return valueType{name: a.name, zoned: a.zoned || b.zoned}, true
-	case x == expr.JSON && y == expr.JSON:
-		common, ok := commonNestedType(a, b)
-		common.hidesNative = a.hidesNative || b.hidesNative
-		return common, ok
-	case !a.isNumber() || !b.isNumber():
-		return a, false
-	case x == expr.Float || y == expr.Float:
-		return floatType, true
-	case x == expr.Int && y == expr.Int:
-		return intType, true
-	}
-	first, _ := plan.Scale(a.name)
-	second, _ := plan.Scale(b.name)
-	return valueType{name: plan.WideDecimal(max(first, second))}, true
-}
-
-// convert is like cast, but leaves differences of width to the engine.
-func convert(s *scalar, typ valueType) *scalar {
-	typ.hidesNative = s.typ.hidesNative
-	if s.typ.needsRegistry() || typ.needsRegistry() {
-		return cast(s.at, s, typ)
-	}
-	if s.typ.kind() == expr.JSON && typ.kind() == expr.JSON && s.typ != typ {
-		return infallible(call(s.at, "a nested value", withPlanType(`sql_as({0}, "json")`, typ), s)).as(typ)
-	}
-	s = unpadded(s) // The other values may have another width.
-	from, _ := plan.Scale(s.typ.name)
-	if to, _ := plan.Scale(typ.name); s.typ.kind() == typ.kind() && from == to && s.typ.date == typ.date && (s.typ != realType || typ == realType) {
-		return s
-	}
-	return cast(s.at, s, typ)
-}
-
-// typeNamed returns the type for CAST.
-func typeNamed(t *syntax.Type, from valueType) valueType {
-	name := t.Name
-	modifiers := slices.Clip(t.Modifiers)
-	switch name {
-	case "list":
-		const maxDepth = 12
-		if len(t.Of) == 0 {
-			break
-		}
-		element := typeNamed(t.Of[0], from.element())
-		if strings.Count(element.shape, plan.List) >= maxDepth {
-			refuse(t.Pos(), "use fewer levels", "a list that is nested so deeply")
-		}
-		return listOf(element)
-	case "int2", "int4", "int8", "tinyint", "int64", "long":
-		return intType
-	case "hugeint":
-		return valueType{name: plan.WideDecimal(0)}
-	case "float4":
-		return realType
-	case "json", "jsonb":
-		return jsonType
-	case "float8", "double":
-		return floatType
-	case "text", "varchar", "string":
-		return textType
-	case "bytea", "blob":
-		return binaryType
-	case "bool":
-		return boolType
-	case "date":
-		return dateType
-	case "timestamp", "timestamptz", "datetime", "interval":
-		if len(modifiers) == 0 && t.Unit == "" {
-			return cmp.Or(map[string]valueType{"timestamptz": zonedType, "interval": intervalType}[name], timeType)
-		}
-	case "numeric":
-		if len(modifiers) == 0 && (from.kind() == expr.Int || from.kind() == expr.Decimal) {
-			return from
-		}
-		if modifiers = append(modifiers, 0, 0); modifiers[0] < 1 || modifiers[0] > plan.WideDigits || modifiers[1] < 0 || modifiers[1] > modifiers[0] {
-			fail(t.Pos(), "write DECIMAL(digits, decimal places), with at most 38 digits", "the decimal type needs a valid number of digits")
-		}
-		return valueType{name: plan.WideDecimal(modifiers[1])}
-	}
-	refuse(t.Pos(), seeTypes, "type %s", name)
-	return valueType{}
-}
-
-// casts holds the templates of the conversions, by the kinds that they convert from and to.
-var casts = map[[2]expr.Kind]string{
-	{expr.Bool, expr.Int}:        "({0} == nil ? nil : ({0} ? 1 : 0))",
-	{expr.Decimal, expr.Int}:     "int(round({0}))",
-	{expr.Float, expr.Int}:       "int(sql_round_even({0}))",
-	{expr.String, expr.Int}:      "sql_to_int({0})",
-	{expr.Int, expr.Float}:       "(float({0}) + 0.0)", // The sum keeps the engine from rejecting a number that it must round.
-	{expr.Decimal, expr.Float}:   "(float({0}) + 0.0)",
-	{expr.String, expr.Float}:    "sql_to_float({0})",
-	{expr.Int, expr.Bool}:        "({0} != 0)",
-	{expr.Float, expr.Bool}:      "({0} != 0)",
-	{expr.Decimal, expr.Bool}:    "({0} != 0)",
-	{expr.String, expr.Bool}:     "sql_to_bool({0})",
-	{expr.Bool, expr.String}:     "string({0})",
-	{expr.Int, expr.String}:      "string({0})",
-	{expr.Decimal, expr.String}:  "string({0})",
-	{expr.Float, expr.String}:    "sql_float_text({0}, 64)",
-	{expr.Duration, expr.String}: "sql_interval_text({0})",
-	{expr.JSON, expr.String}:     "string({0})",
-	{expr.Time, expr.String}:     `format({0}, "2006-01-02 15:04:05.999999999")`,
-	{expr.String, expr.Time}:     "time({0})",
-}
-
-func cast(at offset, s *scalar, to valueType) *scalar {
-	from, kind := s.typ.kind(), to.kind()
-	scale, _ := plan.Scale(to.name)
-	template := casts[[2]expr.Kind{from, kind}]
-	switch {
-	case s.op == opNull || from == 0:
+	case s.op == opNull || from == types.Null:
 		return null(to, at)
-	case s.typ == to && to.needsRegistry():
-		return s
-	case s.typ.needsRegistry() || to.needsRegistry():
-		return typedCast(at, s, to.logicalType())
-	case kind == expr.JSON || from == expr.JSON && (kind != expr.String || s.typ != jsonType):
+	case isJSON(to) || isJSON(from) && (to != types.Text || from != types.JSON):
 		return castNested(at, s, to)
-	case s.typ.native != "" && to == textType: // An operation is needed, because a column has only one type.
-		return call(at, "CAST", `({0} + "")`, unpadded(s))
-	case to == binaryType && s.typ != to:
-		return toBinary(s)
-	case to == realType:
-		return call(at, "CAST", "sql_to_real({0})", cast(at, s, floatType))
-	case from == expr.Bool && (kind == expr.Float || kind == expr.Decimal):
-		return cast(at, cast(at, s, intType), to)
-	case s.op == opText && to.isNumber() && !notFinite.MatchString(s.literal):
-		return cast(at, numberLiteral(strings.TrimSpace(s.literal), s.at), to)
-	case s.op == opText && kind == expr.Duration:
-		return intervalOfText(s.literal, at)
-	case kind == expr.Decimal && s.typ.isNumber():
-		template = fmt.Sprintf("decimal({0}, %d)", scale)
-	case kind == expr.Decimal && from == expr.String:
-		template = fmt.Sprintf("sql_to_decimal({0}, %d)", scale)
-	case s.op == opText && kind == expr.Time && !to.zoned && sqlfn.WithoutOffset(s.literal) != s.literal:
-		return cast(at, textLiteral(sqlfn.WithoutOffset(s.literal), s.at), to)
-	case s.op != opText && from == expr.String && kind == expr.Time && !to.zoned:
-		return cast(at, call(at, "CAST", "sql_to_local_time({0})", s).as(timeType), to)
-	case to.date && !s.typ.date && (from == expr.String || from == expr.Time):
-		template = "date({0})"
-	case s.typ.date && kind == expr.String:
-		template = `format({0}, "2006-01-02")`
-	case s.typ.date && kind == expr.Time && !to.date:
-		template = `({0} + duration("0s"))`
-	case s.typ.zoned && kind == expr.String:
-		template = "(" + template + ` + "+00")`
-	case s.typ == realType && kind == expr.Float: // A join or a union would widen it by its decimal digits, not by its value.
-		template = "({0} * 1.0)"
-	case s.typ == realType && kind == expr.String:
-		template = "sql_float_text({0}, 32)"
-	case from == kind && s.typ.zoned != to.zoned: // An operation is needed, because a column has only one type.
-		template = `({0} + duration("0s"))`
-	case from == kind:
+	case to == types.Float32 && from == to:
+		return conversion(at, conversion(at, s, types.Float64), to)
+	case to == types.Float32:
+		return conversion(at, cast(at, s, types.Float64), to)
+	case from == to && !registry.IsHeldAsDecimal(to), isInteger(from) && isInteger(to), isText(from) && to.Kind == types.OpaqueKind:
 		return s
-	case kind == expr.Duration:
-		refuse(at, "multiply an interval, as in n * INTERVAL '1 day'", "converting a computed value to an interval")
-	case template == "":
-		fail(at, seeManual, "%s cannot be converted to %s", s.typ, to)
+	case from == types.Boolean && to.IsNumber() && !isInteger(to):
+		return cast(at, cast(at, s, types.Int64), to)
+	case s.op == opText:
+		return castLiteral(at, s, to)
+	case to == types.Text:
+		return castToText(at, s)
+	case s.span != nil && to == types.Duration && isDuration(*s.span):
+		return durationLiteral(*s.span, at)
+	case from.Kind == types.FloatKind && registry.IsHeldAsDecimal(to) && (to.Digits > plan.MaxDigits || to.Digits == 0):
+		return corrected(castByKernel(at, s, to), conversion(at, s, to), "") // The engine converts a float to only 18 digits.
+	case isText(from) && to.Zoned:
+		return corrected(conversion(at, s, to), callAs(at, "$iso_timestamp", to, s), "")
+	case from.Kind == types.TimestampKind && from.Kind == to.Kind && from.Zoned == to.Zoned:
+		return s
 	}
-	result, err := tryCall(at, template, s)
-	if err != nil {
-		fail(s.at, timeHint, "%s is not a valid %s", s.template, to)
-	}
-	if from == expr.Time {
-		result = infallible(result)
-	}
-	return result.described(to)
+	return conversion(at, s, to)
 }
 
-func castNested(at offset, s *scalar, to valueType) *scalar {
-	common, compatible := commonType(s.typ, to)
+// conversion uses the engine's own operations if it has them.
+func conversion(at offset, s *scalar, to types.Type) *scalar {
+	c, args := resolve(registry.Convert, to, []*scalar{s})
 	switch {
-	case s.typ == to:
-		return s
-	case to == jsonType && s.typ.kind() == expr.String:
-		return call(at, "CAST", "sql_to_json({0})", s)
-	case to == jsonType && s.typ.kind() == expr.JSON:
-		return part(at, s, "", shapeOf(to), false)
-	case to == jsonType:
-		return toJSON(s)
-	case s.typ == jsonType && to.isList():
-		return part(at, s, "", shapeOf(to), true)
-	case s.typ == jsonType && to.kind() != expr.JSON:
-		return cast(at, jsonText(s), to)
-	case !compatible || common.shape != to.shape:
-		refuse(at, "write a list as ARRAY[1, 2], and use to_json for the text of a nested value", "converting %s to %s", s.typ, to)
+	case c == nil:
+		return castByKernel(at, s, to)
+	case s.typ.HasDate():
+		return infallible(newCall(at, c, args))
 	}
-	return convert(s, common)
+	return newCall(at, c, args)
+}
+
+func castByKernel(at offset, s *scalar, to types.Type) *scalar {
+	if name := s.typ.OpaqueName(); to.IsNested() && (name == "array" || name == "record") {
+		s = cast(at, s, types.JSON)
+	}
+	return callAs(at, registry.Cast, to.Bare(), unpadded(s))
+}
+
+func castLiteral(at offset, s *scalar, to types.Type) *scalar {
+	text := strings.TrimSpace(s.literal)
+	switch {
+	case to == types.Text:
+		return s.as(to)
+	case to.IsNumber() && !notFinite.MatchString(text) && !strings.ContainsAny(text, "xXbB"):
+		number := numberLiteral(text, s.at)
+		if to.IsExact() && !number.typ.IsExact() {
+			return corrected(conversion(at, s, to), cast(at, number, to), "")
+		}
+		return cast(at, number, to)
+	case to == types.Duration:
+		return cast(at, intervalOfText(s.literal, at), to)
+	case to == types.UUID:
+		return constant(quoted(to.Format(parseLiteral(s, to))), to, at)
+	case to.HasDate():
+		return timeLiteral(at, s, to)
+	}
+	return conversion(at, s, to)
+}
+
+func timeLiteral(at offset, s *scalar, to types.Type) *scalar {
+	text := s.literal
+	if !to.Zoned {
+		text = sqlfn.WithoutOffset(text)
+	}
+	var notISO error
+	ops.TimeOf(&notISO, text)
+	switch {
+	case notISO != nil:
+		parseLiteral(s, to)
+		return conversion(at, s, to)
+	case to == types.Date:
+		return callAs(at, "$iso_date", to, textLiteral(text, s.at))
+	}
+	return callAs(at, "$iso_timestamp", to, textLiteral(text, s.at))
+}
+
+func castToText(at offset, s *scalar) *scalar {
+	text := conversion(at, unpadded(s), types.Text)
+	switch {
+	case s.precise == types.Float32:
+		return corrected(conversion(at, s.as(s.precise), types.Text), text, "the text of this real has the digits of a double")
+	case s.typ == types.Duration && asWritten(s) != s:
+		return corrected(castByKernel(at, s, types.Text), text, "")
+	}
+	return text
+}
+
+func castNested(at offset, s *scalar, to types.Type) *scalar {
+	switch from := s.typ; {
+	case from == to:
+		return s
+	case to == types.JSON && from.Kind == types.EnumKind:
+		return corrected(toJSON(s), conversion(at, s, to), "")
+	case to == types.JSON && isText(from):
+		return conversion(at, s, to)
+	case to == types.JSON:
+		return jsonOf(at, s)
+	case from == types.JSON && to.Kind == types.ListKind && isStorable(to):
+		unconverted := part(at, s, nil, heldIn(to, shapeOf(to), true), shapeOf(to))
+		return corrected(castByKernel(at, s, to), unconverted, "")
+	case from == types.JSON && !to.IsNested():
+		return cast(at, jsonText(s), to)
+	case from.IsNested() && fitsAsText(from, to):
+		return convert(s, heldIn(to, shapeOf(to), isSampled(from)))
+	}
+	return castByKernel(at, s, to)
 }
 
 // castExpr binds CAST and TRY_CAST.
 func (e *exprBinder) castExpr(n *syntax.Cast) *scalar {
-	if n.Try && len(n.Type.Of) > 0 {
-		refuse(n.Pos(), "convert the elements after unnest", "TRY_CAST to a nested type")
-	}
-	if list, ok := n.X.(*syntax.List); ok && n.Type.Name == "list" && len(n.Type.Of) > 0 {
-		elements := mapAll(list.Elements, func(x syntax.Expr) *scalar { return e.bind(withMemberCasts(x, n.Type.Of[0])) })
-		return castList(list.Pos(), elements, n.Type)
+	to := e.castTarget(writtenType(n.Type, 0))
+	if list, ok := n.X.(*syntax.List); ok && to.Kind == types.ListKind && !n.Try {
+		if len(list.Elements) == 0 && e.ExactTypes { // It no longer fits a list of any type.
+			return retyped(makeList(list.Pos(), nil, elementOf(to)), to)
+		}
+		// The elements may have no common type.
+		return makeList(list.Pos(), mapAll(list.Elements, func(x syntax.Expr) *scalar {
+			return e.castElement(e.bind(withMemberCasts(x, n.Type.Of[0])), elementOf(to))
+		}), elementOf(to))
 	}
 	value := e.bind(withMemberCasts(n.X, n.Type))
-	return templateOr([]*scalar{value}, func() *scalar { return castByTemplate(value, n) }, func() *scalar {
-		to := writtenType(n.Type, 0)
-		if !n.Try {
-			return typedCast(value.at, value, to)
+	keepsDigits := n.Type.Name == "numeric" && len(n.Type.Modifiers) == 0 && value.typ.IsExact()
+	if keepsDigits {
+		to = value.typ
+	}
+	convert := func(s *scalar) *scalar {
+		if keepsDigits || n.Type.Name == "hugeint" && e.Frozen {
+			return cast(s.at, s, to)
 		}
-		return tryCast(value, func(s *scalar) *scalar { return typedCast(s.at, s, to) })
-	})
+		return e.checkedCast(s, to)
+	}
+	switch {
+	case to == types.Text && isSampled(value.typ) && !e.ExactTypes: // Release 0.4 may have known it only as JSON.
+		return conversion(value.at, value.as(types.JSON), to)
+	case to == types.Text && isStoredAsOtherType(value):
+		return conversion(value.at, value, to)
+	case !n.Try:
+		return convert(value)
+	case to.IsNested() && value.typ != types.Null && types.Cast(visibleType(value.typ), to.Bare()) != nil:
+		return callAs(value.at, registry.TryCast, to.Bare(), value)
+	case value.op == opText: // A mistake in a literal would be reported now.
+		value = callAs(value.at, "$string", types.Text, value)
+	case value.typ.Kind == types.FloatKind && to.Kind == types.DecimalKind && !e.ExactTypes:
+		value = callAs(value.at, "$string", types.Text, value)
+	}
+	return tryCast(value, convert)
+}
+
+// castTarget returns the type that the language gives to the result of a cast.
+func (e *exprBinder) castTarget(t types.Type) types.Type {
+	switch {
+	case t.Kind == types.ListKind && !e.ExactTypes && t.Element().Kind == types.DecimalKind:
+		return listOf(types.Decimal(types.MaxDigits, int(t.Element().Scale)))
+	case t.Kind == types.ListKind && !e.ExactTypes && isInteger(t.Element()) && !t.Element().Unsigned:
+		return listOf(types.Int64)
+	case t.Kind == types.ListKind:
+		return listOf(e.castTarget(t.Element()))
+	case t == types.Int(128) && !e.ExactTypes:
+		return types.Decimal(types.MaxDigits, 0)
+	}
+	return t
+}
+
+func (e *exprBinder) castElement(s *scalar, to types.Type) *scalar {
+	if e.ExactTypes {
+		return e.checkedCast(s, to)
+	}
+	return cast(s.at, s, to)
+}
+
+// checkedCast is like cast, but rejects a value that its type cannot hold.
+func (e *exprBinder) checkedCast(s *scalar, to types.Type) *scalar {
+	roundsTime := to.Kind == types.TimestampKind && (to.Scale != types.Timestamp.Scale || e.ExactTypes && s.typ.Scale > to.Scale)
+	switch {
+	case to == types.Interval && !e.ExactTypes && (s.typ == types.Duration || s.op == opNull):
+		return cast(s.at, s, types.Duration)
+	case s.op != opNull && (to.Unsigned || roundsTime || to == types.Int(128)):
+		return castByKernel(s.at, s, to)
+	}
+	result := withinRange(e.chooseForm(cast(s.at, s, to)), s.typ, to)
+	if e.ExactTypes && (result.typ.Bare() != to.Bare() || result.op == opText) {
+		return retyped(result, to)
+	}
+	if to.Zoned && result.call != nil && !s.typ.Zoned && !e.Frozen { // It would otherwise equal the cast without a zone.
+		return retyped(result, to)
+	}
+	return result
+}
+
+// tryCast makes the errors of a conversion nulls, but not those of its argument.
+func tryCast(value *scalar, convert func(*scalar) *scalar) *scalar {
+	result := try(convert(value))
+	if value.canFail {
+		return choose(callAs(value.at, "$is_valid", types.Boolean, value), result, null(result.typ, value.at))
+	}
+	return result
+}
+
+// withinRange rejects a number that does not fit in a type that is narrower than the engine's. from is its original type.
+func withinRange(s *scalar, from, to types.Type) *scalar {
+	switch {
+	case s.op == opNull || s.function() == registry.Cast && s.typ == to:
+		return s
+	case to.Kind == types.DecimalKind:
+		return withinDigits(s, to)
+	case !isInteger(to) || from == types.Boolean || from == to || to.Bits == 64 && from != types.Uint(64):
+		return s
+	}
+	if _, err := strconv.ParseInt(s.literal, 10, int(to.Bits)); err == nil {
+		return s
+	}
+	narrowed := callAs(s.at, "$narrow", to, s, intLiteral(int64(to.Bits), s.at))
+	if to.Bits == 64 {
+		return corrected(narrowed, s, "")
+	}
+	return narrowed
+}
+
+func withinDigits(s *scalar, to types.Type) *scalar {
+	if to.Digits > plan.MaxDigits && !plan.IsWide(planTypeOf(s)) { // The engine gives a product 38 digits, and a conversion only 18.
+		s = callAs(s.at, "$widen", to, s)
+	}
+	if to.Digits == types.MaxDigits {
+		return s
+	}
+	greatest := numberLiteral(strings.Repeat("9", int(to.Digits-to.Scale))+"."+strings.Repeat("9", int(to.Scale)), s.at)
+	return callAs(s.at, "$check_digits", to, callAs(s.at, "$is_within", types.Boolean, s, greatest), s)
+}
+
+// try is null where s fails.
+func try(s *scalar) *scalar {
+	result := callAs(s.at, "$try", s.typ, s).as(s.typ)
+	if s.typ == types.Binary {
+		result = asBinary(result)
+	}
+	result.canFail = false
+	return result
 }
 
 // withMemberCasts casts each member of a written struct, because NULL and [] would otherwise become integers first.
@@ -338,82 +280,4 @@ func withMemberCasts(x syntax.Expr, t *syntax.Type) syntax.Expr {
 		return &syntax.NamedArg{At: m.At, Name: m.Name, X: &syntax.Cast{At: m.At, X: m.X, Type: t.Of[slices.Index(t.Labels, m.Name)]}}
 	})
 	return f
-}
-
-// castList converts each element on its own, because they may have no common type.
-func castList(at offset, elements []*scalar, t *syntax.Type) *scalar {
-	return templateOr(elements, func() *scalar {
-		typ := typeNamed(t, valueType{}).element()
-		return makeList(at, mapAll(elements, func(s *scalar) *scalar { return cast(s.at, s, typ) }), typ)
-	}, func() *scalar {
-		to := writtenType(t, 0)
-		if len(elements) == 0 {
-			return typedCast(at, textLiteral("[]", at), to)
-		}
-		list := typed(at, "list_value", mapAll(elements, func(s *scalar) *scalar { return typedCast(s.at, s, to.Element()) })...)
-		return typedCast(at, list, to)
-	})
-}
-
-func castByTemplate(value *scalar, n *syntax.Cast) *scalar {
-	typ := typeNamed(n.Type, value.typ)
-	convert := func(s *scalar) *scalar { return withinRange(cast(s.at, s, typ), s.typ, n.Type) }
-	switch {
-	case typ == textType && isStoredAsOtherType(value):
-		return call(value.at, "CAST", `({0} + "")`, value)
-	case !n.Try:
-		return convert(value)
-	case value.typ.kind() == expr.Float && typ.kind() == expr.Decimal: // The engine converts a float to only 18 digits.
-		value = call(value.at, "TRY_CAST", "string({0})", value)
-	}
-	return tryCast(value, convert)
-}
-
-// tryCast makes the errors of a conversion nulls, but not those of its argument.
-func tryCast(value *scalar, convert func(*scalar) *scalar) *scalar {
-	at := value.at
-	if value.op == opText { // A mistake in a literal would be reported now.
-		value = call(at, "TRY_CAST", "string({0})", value)
-	}
-	result := try(convert(value))
-	if value.canFail {
-		return choose(call(at, "TRY_CAST", "(len(string({0})) >= 0)", value), result, null(result.typ, at))
-	}
-	return result
-}
-
-// withinRange rejects a number that does not fit in a type that is narrower than the engine's. from is its original type.
-func withinRange(s *scalar, from valueType, t *syntax.Type) *scalar {
-	if s.op == opNull || from == boolType && s.typ == intType {
-		return s
-	}
-	if bits, ok := map[string]int{"tinyint": 7, "int2": 15, "int4": 31}[t.Name]; ok && s.typ.kind() == expr.Int {
-		if _, err := strconv.ParseInt(s.literal, 10, bits+1); err == nil || from.name == "int"+strconv.Itoa(bits+1) {
-			return s
-		}
-		return call(s.at, "CAST", "sql_narrow({0}, {1})", s, intLiteral(int64(bits+1), s.at))
-	}
-	scale, isDecimal := plan.Scale(s.typ.name)
-	if !isDecimal || len(t.Modifiers) == 0 {
-		return s
-	}
-	digits := t.Modifiers[0]
-	if digits > plan.MaxDigits && !plan.IsWide(s.typ.name) { // The engine gives a product 38 digits, and a conversion only 18.
-		s = call(s.at, "CAST", "({0} * 1)", s)
-	}
-	if digits == plan.WideDigits {
-		return s
-	}
-	fits := call(s.at, "CAST", "(abs({0}) <= {1})", s, numberLiteral(strings.Repeat("9", digits-scale)+"."+strings.Repeat("9", scale), s.at))
-	return call(s.at, "CAST", `((({0} ?? true) or fail("a number has more digits than its DECIMAL type")) ? {1} : {1})`, fits, s).as(s.typ)
-}
-
-// try is null where s fails.
-func try(s *scalar) *scalar {
-	result := call(s.at, "function try", "sql_try({0})", s).as(s.typ)
-	if s.typ == binaryType {
-		result = asBinary(result)
-	}
-	result.canFail = false
-	return result
 }

@@ -1,12 +1,12 @@
 package sql
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 )
 
 // Steps that wait for a watermark cannot take a row back. Over rows that change, windows of time and ASOF joins are
@@ -52,7 +52,7 @@ func (j *join) asRangeJoin() relation {
 	right, next := overWindow(right, setOf(keys).list, order, "lead", value)
 	args := slices.Clone(inequality.args)
 	args[side] = next
-	isClosest := not(isTrue(call(j.at, "ASOF", inequality.template, args...)))
+	isClosest := not(isTrue(call(j.at, inequality.function(), args...)))
 	return newJoin(j.at, leftJoin, j.left, right, append(slices.Clip(j.conditions), isClosest)...)
 }
 
@@ -77,7 +77,7 @@ func (r *windowAggregate) withBounds() relation {
 		in, start, end = w.fixedWindows(in)
 	}
 	// The bounds are instants, like those that the engine assigns. No result is final.
-	columns, values := defines(w), []*scalar{start.as(zonedType), end.as(zonedType), boolLiteral(false, w.at)}
+	columns, values := defines(w), []*scalar{start.as(types.TimestampTZ), end.as(types.TimestampTZ), boolLiteral(false, w.at)}
 	return &derive{in, columns, values[:len(columns)]}
 }
 
@@ -87,11 +87,11 @@ func (w *timeWindows) sessions(in relation, keys []*column) (_ relation, start, 
 	}
 	t, order, gap := columnRef(w.time, w.at), []sortKey{{column: w.time}}, w.lengths[0].duration(w.at)
 	in, previous := overWindow(in, keys, order, "lag", t)
-	continues := isTrue(call(w.at, "session", "({0} < {1} + {2})", t, previous, gap))
+	continues := isTrue(callAs(w.at, "$is_in_gap", types.Boolean, t, previous, gap))
 	in, starts := extend(in, choose(continues, null(t.typ, w.at), t))
 	in, start = overWindow(in, keys, order, "max", columnRef(starts[0], w.at))
 	in, last := overWindow(in, append(slices.Clip(keys), start.column), nil, "max", t)
-	return in, call(w.at, "session", `({0} + duration("0s"))`, start), call(w.at, "session", "({0} + {1})", last, gap)
+	return in, call(w.at, "+", start, zero(types.Duration, w.at)), call(w.at, "+", last, gap)
 }
 
 // maxWindowsPerRow limits the copies that hop makes of each changing row.
@@ -99,7 +99,6 @@ const maxWindowsPerRow = 10_000
 
 // fixedWindows has a row for each tumbling or sliding window of a row. It aligns them like operator.Panes.
 func (w *timeWindows) fixedWindows(in relation) (_ relation, start, end *scalar) {
-	const what = "a window of time"
 	at, every, size := w.at, w.lengths[0], w.lengths[len(w.lengths)-1]
 	step, length := every.months+int64(every.rest), size.months+int64(size.rest) // One term of each is 0.
 	switch {
@@ -112,28 +111,26 @@ func (w *timeWindows) fixedWindows(in relation) (_ relation, start, end *scalar)
 	}
 	panes, back := intLiteral(length/step, at), intLiteral(0, at)
 	if length > step {
-		listed, list := extend(in, overloaded(at, "range", []*scalar{panes}))
-		x := &explode{in: listed, list: list[0], element: &column{hint: "pane", typ: intType, nullable: true}, at: at}
+		listed, list := extend(in, call(at, "range", panes))
+		x := &explode{in: listed, list: list[0], element: &column{hint: "pane", typ: types.Int64, nullable: true}, at: at}
 		in, back = x, columnRef(x.element, at)
 	}
 	t, origin := columnRef(w.time, at), "1970-01-01"
 	if w.zone != "" {
-		t = call(at, what, "sql_local({0}, {1})", t, textLiteral(w.zone, at))
+		t = call(at, "$local", textLiteral(w.zone, at), t)
 	}
 	if every.isWeeks {
 		origin = "2000-01-03"
 	}
-	template := fmt.Sprintf(`(sql_date_bin(duration("%dns"), {0}, time(%q)) + duration("%[1]dns") * ({1} - {2}))`, step, origin)
-	if every.months != 0 {
-		template = fmt.Sprintf("addMonths(sql_month_bin(%d, {0}), %[1]d * ({1} - {2}))", step)
-	}
 	bound := func(ahead *scalar) *scalar {
-		local := call(at, what, template, t, ahead, back)
+		local := callAs(at, "$window_bound", types.Timestamp, t, ahead, back, every.duration(at), textLiteral(origin, at))
+		if every.months != 0 {
+			local = callAs(at, "$month_bound", types.Timestamp, t, ahead, back, intLiteral(step, at))
+		}
 		if w.zone == "" {
 			return local
 		}
-		// If midnight occurs twice, sql_utc takes the second one, but the day begins at the first.
-		return call(at, what, `sql_least(sql_utc({0}, {1}), sql_utc({0} - duration("1s"), {1}) + duration("1s"))`, local, textLiteral(w.zone, at))
+		return callAs(at, "$start_of_day", types.TimestampTZ, local, textLiteral(w.zone, at))
 	}
 	return in, bound(intLiteral(0, at)), bound(panes)
 }

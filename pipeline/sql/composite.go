@@ -23,9 +23,9 @@ func (e *exprBinder) aggregateOrWindow(f *syntax.Call, name string) *scalar {
 		return e.engineAggregate(f, name)
 	}
 	call := *f
-	inner := e.in("the argument of an aggregate function")
+	inner := e.argumentBinder(f)
 	if f.Over != nil { // The window comes first, because the order of binding is that of the aggregates in a checkpoint.
-		inner = e.withoutWindows("another window function")
+
 		call.Over = inner.boundWindow(*definition(f.Over, e.stmt.Windows))
 	}
 	call.OrderBy = inner.boundWindow(syntax.Window{OrderBy: f.OrderBy}).OrderBy
@@ -54,25 +54,37 @@ func (e *exprBinder) engineAggregate(f *syntax.Call, name string) *scalar {
 
 func (e *exprBinder) aggregateOfValue(f syntax.Call, name string, x *scalar) *scalar {
 	at := f.Pos()
-	of := func(name string, value *scalar) *scalar {
-		f.Args = []syntax.Expr{&bound{f.Args[0], value}}
-		return e.engineAggregate(&f, name)
-	}
+	of := func(name string, value *scalar) *scalar { return e.aggregateOfValues(f, name, value) }
 	switch {
 	case name == "approx_count_distinct":
 		f.Distinct = true
 		return of("count", x)
 	case slices.Contains(compositeAggregates, name):
-		return typed(at, "to_json", of("list", x))
+		return call(at, "to_json", of("list", x))
+	case name == "sum" && x.typ.IsNumber():
+		x = e.signed(x)
 	case f.Distinct:
-	case name == "sum" && x.typ.logical == types.Interval:
-		sum := func(field string) *scalar { return of("sum", typed(at, field, x)) }
-		return typed(at, registry.Interval, sum(registry.Months), sum(registry.Days), sum(registry.Micros))
-	case name == "avg" && x.typ == intervalType:
-		nanoseconds := of("avg", call(at, name, "sql_nanoseconds({0})", x))
-		return call(at, name, `sql_multiply(duration("1us"), int({0} / 1000))`, nanoseconds)
-	case name == "avg" && x.typ.logical == types.Interval:
-		return typed(at, "/", e.aggregateOfValue(f, "sum", x), of("count", x))
+	case name == "sum" && x.typ == types.Interval:
+		sum := func(field string) *scalar { return of("sum", call(at, field, x)) }
+		return call(at, registry.Interval, sum(registry.Months), sum(registry.Days), sum(registry.Micros))
+	case name == "avg" && x.typ == types.Duration:
+		nanoseconds := of("avg", callAs(at, "$nanoseconds", types.Int64, x))
+		return callAs(at, "$from_nanoseconds", types.Duration, nanoseconds)
+	case name == "avg" && x.typ == types.Interval:
+		return call(at, "/", e.aggregateOfValue(f, "sum", x), of("count", x))
 	}
 	return of(name, x)
+}
+
+func (e *exprBinder) argumentBinder(f *syntax.Call) *exprBinder {
+	if f.Over != nil {
+		return e.withoutWindows("another window function")
+	}
+	return e.in("the argument of an aggregate function")
+}
+
+// aggregateOfValues binds a call that has the clauses of f, with another function and other arguments.
+func (e *exprBinder) aggregateOfValues(f syntax.Call, name string, values ...*scalar) *scalar {
+	f.Args = mapAll(values, func(s *scalar) syntax.Expr { return &bound{f.Args[0], s} })
+	return e.engineAggregate(&f, name)
 }

@@ -12,9 +12,9 @@ import (
 // Errors: *Error, or an error of the catalog.
 func Condition(text string, t *Table, catalog Catalog) (expression string, err error) {
 	const prefix = "VALUES ("
-	b := &binder{catalog: catalog, text: prefix + text + "\n)", withUses: map[*syntax.CommonTable]*withUse{}, repeated: map[*syntax.CommonTable]bool{}}
+	statement := prefix + text + "\n)"
 	err = withWidth(attempt(func() {
-		q, err := syntax.Parse(b.text)
+		q, err := syntax.Parse(statement)
 		if err != nil {
 			panic(bailout{err})
 		}
@@ -22,7 +22,9 @@ func Condition(text string, t *Table, catalog Catalog) (expression string, err e
 		if !ok || len(values.Rows) != 1 || len(values.Rows[0]) != 1 {
 			fail(len(prefix), "combine conditions with AND", "expected one condition")
 		}
-		row := scanQuery(0, t)
+		b := newBinder(statement, q, catalog)
+		b.Frozen = false // Release 0.4 had no such conditions.
+		row := b.scanQuery(0, t)
 		e := &exprBinder{binder: b, scope: &scope{columns: named(0, row, t.Stream, syntax.Alias{}).columns}, clause: "a rule"}
 		c := condition(e.clause, e.bind(values.Rows[0][0]))
 		if hasSubquery(c) {
@@ -32,8 +34,8 @@ func Condition(text string, t *Table, catalog Catalog) (expression string, err e
 		for _, o := range row.outputs {
 			names[o.column] = types.Quote(o.name, "`")
 		}
-		expression = c.text(names)
-	}), b.text)
+		expression = printer{b.Settings, names}.text(c)
+	}), statement)
 	if e, ok := errors.AsType[*Error](err); ok {
 		e.Offset = min(max(e.Offset-len(prefix), 0), len(text))
 	}

@@ -4,37 +4,30 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/vector"
 )
 
-// infix returns the operator of a binary operation in the syntax of package expr, or "" for any other expression.
+// infix returns the name of a strict operation of two values, such as "+" or "<=", or "" for any other expression.
 func infix(s *scalar) string {
-	rest, hasLeft := strings.CutPrefix(s.template, "({0} ")
-	operator, hasRight := strings.CutSuffix(rest, " {1})")
-	if !hasLeft || !hasRight || strings.Contains(operator, " ") {
+	if s.call == nil || !s.call.Strict || len(s.args) != 2 {
 		return ""
 	}
-	return operator
+	return s.call.Name
 }
 
 // isStrict reports whether an operation is null if any of its operands is, and can fail only by an overflow.
 func isStrict(s *scalar) bool {
-	switch infix(s) {
-	case "==", "!=", "<", "<=", ">", ">=", "+", "-", "*", "/", "contains", "startsWith", "endsWith", "matches":
-		return true
-	case "%":
+	if name := s.function(); (name == "%" || name == "mod") && isInteger(s.typ) {
 		return s.args[1].op == opNumber && strings.ContainsAny(s.args[1].literal, "123456789")
 	}
-	return s.op == opNot || s.template == addMonths
+	return s.op == opNot || infix(s) != ""
 }
-
-const addMonths = "addMonths({0}, {1})"
 
 // mayMove reports whether a condition may be applied to rows that it would not see in its written place. That is not
 // so for a cast, for example, because a join may be what removes the texts that are not numbers.
 func mayMove(c *scalar) bool {
-	return !c.canFail || (isStrict(c) || c.op == opAnd || c.op == opOr) && allMayMove(c.args)
+	return !c.canFail || c.size <= maxParts && (isStrict(c) || c.op == opAnd || c.op == opOr) && allMayMove(c.args)
 }
 
 func allMayMove(conditions []*scalar) bool {
@@ -70,7 +63,7 @@ func (set *columnSet) makesNull(s *scalar) bool {
 	if isInList(s) {
 		return set.makesNull(s.args[0])
 	}
-	return set.has[s.column] || isStrict(s) && slices.ContainsFunc(s.args, set.makesNull)
+	return set.has[s.column] || s.size <= maxParts && isStrict(s) && slices.ContainsFunc(s.args, set.makesNull)
 }
 
 // withoutDuplicates returns the first of each group of equal conditions.
@@ -88,7 +81,7 @@ func withoutDuplicates(conditions []*scalar) (unique []*scalar) {
 func cheapestFirst(conditions []*scalar) []*scalar {
 	cost := func(c *scalar) int {
 		return vector.Bit(c.contains(func(part *scalar) bool {
-			return part.op == opCall && !isInList(part) && slices.ContainsFunc(part.args, func(a *scalar) bool { return !a.constant && a.typ.kind() == expr.String })
+			return part.op == opCall && !isInList(part) && slices.ContainsFunc(part.args, func(a *scalar) bool { return !a.constant && areHeldAlike(a.typ, types.Text) })
 		}))
 	}
 	end := slices.IndexFunc(conditions, func(c *scalar) bool { return c.canFail })
@@ -100,7 +93,7 @@ func cheapestFirst(conditions []*scalar) []*scalar {
 }
 
 // isInList reports whether an expression is IN with a list of literals.
-func isInList(s *scalar) bool { return strings.HasPrefix(s.template, "({0} in [") }
+func isInList(s *scalar) bool { return s.function() == "$in" }
 
 func factorAll(conditions []*scalar) (factors []*scalar) {
 	for _, c := range conditions {

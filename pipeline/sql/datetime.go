@@ -1,13 +1,13 @@
 package sql
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -16,12 +16,12 @@ import (
 
 var dateParts = []string{
 	"millennium", "century", "decade", "year", "quarter", "month", "week", "isoyear", "yearweek", "day", "dayofweek", "isodow", "dayofyear", "hour", "minute", "second",
-	"millisecond", "microsecond", "epoch",
+	"millisecond", "microsecond", "epoch", "era", "julian",
 }
 
 // datePart returns the canonical name of a part of a date.
 func datePart(s *scalar) string {
-	name := canonical(unitNamed(strings.ToLower(s.literal)))
+	name := registry.PartNamed(s.literal)
 	if s.op != opText || !slices.Contains(dateParts, name) {
 		refuse(s.at, "write one of these as a literal: "+strings.Join(dateParts, ", "), "this date part")
 	}
@@ -33,69 +33,108 @@ func (e *exprBinder) now(at offset) *scalar {
 	if session, ok := e.catalog.(Session); !ok || !session.DeclareStart(at) {
 		refuse(at, "use a time from the rows, or pass one as a parameter", "the current time in a stream, or with a parameter %s that is not a time,", plan.RunStarted)
 	}
-	return constant("${"+plan.RunStarted+"}", zonedType, at)
+	return parameter(plan.RunStarted, types.TimestampTZ, at)
 }
 
 func (e *exprBinder) sessionValue(n *syntax.SessionValue) *scalar {
-	typ, ok := map[string]valueType{"current_date": dateType, "current_timestamp": zonedType, "localtimestamp": timeType}[n.Name]
+	typ, ok := map[string]types.Type{"current_date": types.Date, "current_timestamp": types.TimestampTZ, "localtimestamp": types.Timestamp}[n.Name]
 	if !ok {
 		refuse(n.Pos(), `use current_date, current_timestamp or a parameter; put a column with this name in double quotes`, "this value of the session")
 	}
 	return cast(n.Pos(), e.now(n.Pos()), typ)
 }
 
-// timeFunction binds the functions of times that are more than a template. It returns nil for any other call.
+// timeFunction binds the functions of times that depend on a literal, or on whether a timestamp has a zone.
 func timeFunction(at offset, name string, args []*scalar) *scalar {
 	switch n := len(args); {
+	case (name == "extract" || name == "date_trunc" || name == "date_diff") && n > 1 && args[0].op != opText && isText(args[0].typ):
+		return byComputedPart(at, name, args)
 	case name == "extract" && n == 2:
 		return scalarCall(at, datePart(args[0]), args[1:])
-	case (name == "day" || name == "hour") && n == 1 && args[0].typ.kind() == expr.Duration && !isTimeDifference(args[0]):
-		// Other databases keep days and hours apart, so that 36 hours have no days. Only a difference is normalized.
-		refuse(at, "divide epoch(x) by 3600 or 86400", "the %s of an interval that is not written as the difference of two timestamps", name)
+	case (name == "day" || name == "hour") && n == 1 && args[0].typ == types.Duration && !isTimeDifference(args[0]):
+		return call(at, name, withDaysApart(at, name, args[0]))
 	case name == "date_trunc" && n == 3:
-		local := timeFunction(at, "timezone", []*scalar{args[2], cast(at, args[1], zonedType)})
-		truncated := timeFunction(at, name, []*scalar{args[0], local}).as(timeType)
-		if unit := intervalUnits[datePart(args[0])]; unit.months == 0 && unit.rest <= time.Hour { // An hour that occurs twice keeps its offset.
-			return call(at, name, "({0} - ({1} - {2}))", cast(at, args[1], zonedType), local, truncated).as(zonedType)
-		}
-		return timeFunction(at, "timezone", []*scalar{args[2], truncated})
-	case name == "date_trunc" && n == 2:
-		unit := datePart(args[0])
-		if _, ok := intervalUnits[unit]; !ok {
-			refuse(args[0].at, "use a unit from microsecond to year", "date_trunc with %s", unit)
-		}
-		return resolve(at, name, []overload{{"w", "truncate({0}, " + quoted(unit) + ")"}}, args[1:])
+		return truncateInZone(at, args[0], cast(at, args[1], types.TimestampTZ), args[2])
+	case name == "date_trunc" && n == 2 && args[1].typ == types.Duration:
+		return call(at, name, args[0], withDaysApart(at, name, args[1]))
+	case name == "date_trunc" && n == 2 && args[1].typ != types.Interval && intervalUnits[datePart(args[0])] != interval{}:
+		return call(at, "$truncate", args[1], textLiteral(datePart(args[0]), at))
 	case name == "date_diff" && n == 3:
-		return resolve(at, name, []overload{{"ww", boundariesBetween(args[0])}}, args[1:])
-	case name == "timezone" && n == 2 && args[1].typ.zoned:
-		return resolve(at, name, []overload{{"tw", "sql_local({1}, {0})"}}, args).as(timeType)
+		return boundariesBetween(at, args[0], args[1], args[2])
+	case name == "timezone" && n == 2 && args[1].typ.Zoned:
+		return call(at, "$local", args...)
 	case name == "timezone" && n == 2 && args[1].op != opText:
-		return resolve(at, name, []overload{{"tw", "sql_utc({1}, {0})"}}, args).as(zonedType)
-	case name == "to_timestamp":
-		return overloaded(at, name, args).as(zonedType)
+		return call(at, "$utc", args...)
 	case (name == "strptime" || name == "try_strptime") && n == 2 && strings.Contains(args[1].literal, "%z"):
-		return overloaded(at, name, args).as(zonedType)
-	case name == "time_bucket" && n > 1 && args[1].typ.date:
-		return cast(at, overloaded(at, name, args), dateType)
+		return call(at, name, args...).as(types.TimestampTZ)
+	case (name == "time_bucket" || name == "date_bin") && n > 1 && args[0].typ == types.Interval && args[0].span != nil && isDuration(*args[0].span):
+		return scalarCall(at, name, slices.Concat([]*scalar{cast(at, args[0], types.Duration)}, args[1:]))
+	case name == "time_bucket" && n > 1 && args[1].typ == types.Date:
+		return cast(at, call(at, name, args...), types.Date)
+	case name == "date" && n == 1 && args[0].op == opText:
+		return cast(at, args[0], types.Date)
+	case name == "date" && n == 1 && isText(args[0].typ):
+		text := unpadded(args[0])
+		return corrected(cast(at, text, types.Date), callAs(at, "$iso_date", types.Date, text), "date takes the day in UTC if its text has an offset")
 	}
 	return nil
 }
 
-func isTimeDifference(s *scalar) bool { return infix(s) == "-" && s.args[0].typ.kind() == expr.Time }
-
-// boundariesBetween returns the template of date_diff.
-func boundariesBetween(part *scalar) string {
-	name := datePart(part)
-	switch unit := intervalUnits[name]; {
-	case name == "week": // DuckDB counts whole weeks, and boundaries for all other parts.
-		return "div(daysBetween({0}, {1}), 7)"
-	case unit.months > 0:
-		return fmt.Sprintf("(div(12 * year({1}) + month({1}) - 1, %[1]d) - div(12 * year({0}) + month({0}) - 1, %[1]d))", unit.months)
-	case unit.rest > 0:
-		return fmt.Sprintf("(sql_periods({1}, %[1]d) - sql_periods({0}, %[1]d))", unit.rest.Microseconds())
+// byComputedPart binds a call whose first argument names a part of a date, as a choice among the parts that it accepts.
+func byComputedPart(at offset, name string, args []*scalar) *scalar {
+	var known, results []*scalar
+	var refusal error
+	for _, part := range dateParts {
+		refusal = attempt(func() {
+			results = append(results, scalarCall(at, name, slices.Concat([]*scalar{textLiteral(part, at)}, args[1:])))
+			known = append(known, textLiteral(part, at))
+		})
 	}
-	refuse(part.at, "use a unit from microsecond to year", "date_diff with %s", name)
-	return ""
+	if results == nil {
+		panic(bailout{refusal})
+	}
+	place := call(at, registry.PartIndex, slices.Insert(known, 0, args[0])...)
+	return choose(isNull(place), null(types.Null, at), pick(place, 0, results))
+}
+
+// withDaysApart returns a duration as an interval. Databases keep days and hours apart, so that 36 hours have no days.
+func withDaysApart(at offset, function string, s *scalar) *scalar {
+	written := asWritten(s)
+	if written == s {
+		refuse(at, "divide epoch(x) by 3600 or 86400", "the %s of an interval that is not written as the difference of two timestamps", function)
+	}
+	return written
+}
+
+func truncateInZone(at offset, part, instant, zone *scalar) *scalar {
+	local := call(at, "$local", zone, instant)
+	truncated := scalarCall(at, "date_trunc", []*scalar{part, local})
+	if unit := intervalUnits[datePart(part)]; unit.rest > 0 && unit.rest <= time.Hour { // An hour that occurs twice keeps its offset.
+		return callAs(at, "$keep_offset", types.TimestampTZ, instant, local, truncated)
+	}
+	return call(at, "$utc", zone, truncated)
+}
+
+func isTimeDifference(s *scalar) bool { return infix(s) == "-" && s.args[0].typ.HasDate() }
+
+// boundariesBetween is date_diff.
+func boundariesBetween(at offset, part, from, to *scalar) *scalar {
+	name := datePart(part)
+	unit, ok := types.UnitNamed(name)
+	if !ok {
+		refuse(part.at, "use a unit from microsecond to millennium", "date_diff with %s", name)
+	}
+	if from.typ == types.Time && unit.Length.Micros > 0 {
+		from, to = call(at, "+", zero(types.Date, at), from), call(at, "+", zero(types.Date, at), adapt(to, from))
+	}
+	switch length := unit.Length; {
+	case name == "week": // DuckDB counts whole weeks, and boundaries for all other parts.
+		return call(at, "$whole_days_between", from, to, intLiteral(int64(length.Days), at))
+	case length.Months > 0:
+		return call(at, "$months_between", from, to, intLiteral(int64(length.Months), at))
+	default:
+		return call(at, "$micros_between", from, to, intLiteral(int64(length.Days)*types.Day+length.Micros, at))
+	}
 }
 
 // intervalFunction binds the functions whose arguments are named, or may be intervals with months. It returns nil for
@@ -108,7 +147,7 @@ func (e *exprBinder) intervalFunction(f *syntax.Call, name string) *scalar {
 	case name == "time_bucket" && len(f.Args) == 2:
 		if v, _ := intervalLiteral(f.Args[0]); v.months != 0 && v.rest == 0 {
 			t := e.bind(f.Args[1])
-			return convert(call(at, "function "+name, "sql_month_bin({0}, {1})", intLiteral(v.months, at), t), t.typ)
+			return convert(call(at, "$month_bin", intLiteral(v.months, at), t), t.typ)
 		}
 	}
 	if counts := intervalCounts(f); counts != nil {
@@ -118,12 +157,4 @@ func (e *exprBinder) intervalFunction(f *syntax.Call, name string) *scalar {
 		return e.sumUnits(at, counts).rest
 	}
 	return nil
-}
-
-// columnText is like text. It also tells sinks and later steps whether a computed timestamp has a time zone.
-func (s *scalar) columnText(names map[*column]string) string {
-	if s.op == opColumn || s.typ != timeType && s.typ != zonedType {
-		return s.text(names)
-	}
-	return fmt.Sprintf("sql_zoned(%s, %t)", s.text(names), s.typ.zoned)
 }

@@ -3,7 +3,7 @@ package sql
 import (
 	"slices"
 
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 )
 
 // decorrelate rewrites a subquery that reads some columns of outer, its parameters. The result contains the rows of the
@@ -135,19 +135,19 @@ func (d *decorrelator) join(j *join) (relation, []*column) {
 
 // asKey returns a value by which rows can be grouped and joined. Nested values with the same text are equal.
 func asKey(s *scalar) *scalar {
-	if s.typ.kind() == expr.JSON || s.typ.needsKey() {
-		return call(s.at, "a key", "string({0})", s)
+	if isJSON(s.typ) || needsKey(s.typ) {
+		return callAs(s.at, "$string", types.Text, s)
 	}
 	return s
 }
 
 // fromKey is the inverse of asKey.
-func fromKey(key *scalar, typ valueType) *scalar {
-	if typ.kind() != expr.JSON && typ.needsKey() {
-		return declareAs(key, typ.logical)
+func fromKey(key *scalar, typ types.Type) *scalar {
+	switch {
+	case isJSON(typ):
+		return reshaped(infallible(conversion(key.at, key, types.JSON)), typ)
+	case needsKey(typ):
+		return retyped(key, typ)
 	}
-	if typ.kind() != expr.JSON {
-		return key
-	}
-	return infallible(call(key.at, "a key", withPlanType("sql_to_json({0})", typ), key)).as(typ)
+	return key
 }

@@ -2,7 +2,7 @@ package sql
 
 import (
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -17,7 +17,7 @@ func (b *binder) describe(d *syntax.Describe, outer *scope, with *withQuery) que
 	rowCount := g.add(at, count())
 	var rows [][]target
 	for _, o := range q.outputs {
-		row := []target{{"column_name", textLiteral(o.name, at)}, {"column_type", textLiteral(o.column.logicalType().Concrete().String(), at)}}
+		row := []target{{"column_name", textLiteral(o.name, at)}, {"column_type", textLiteral(sqlTypeName(declaredType(columnRef(o.column, at))), at)}}
 		if d.Summary {
 			row = append(row, b.summarize(d.At, o.column, g, rowCount)...)
 		} else {
@@ -45,14 +45,14 @@ func (b *binder) summarize(place syntax.At, c *column, g *grouping, rows *scalar
 	x := &syntax.Name{At: place, Path: []syntax.Ident{{Name: "x", Spelling: "x"}}}
 	statistic := func(applies bool, name string, args ...syntax.Expr) *scalar {
 		if !applies {
-			return null(textType, at)
+			return null(types.Text, at)
 		}
-		return cast(at, e.bind(&syntax.Call{At: place, Name: name, Args: args}), textType)
+		return cast(at, e.bind(&syntax.Call{At: place, Name: name, Args: args}), types.Text)
 	}
 	quantile := func(fraction string) *scalar {
-		return statistic(c.typ.isNumber() || c.typ.kind() == expr.Time, "quantile_disc", x, &syntax.Literal{At: place, Kind: syntax.Number, Text: fraction})
+		return statistic(c.typ.IsNumber() || c.typ.HasDate(), "quantile_disc", x, &syntax.Literal{At: place, Kind: syntax.Number, Text: fraction})
 	}
-	isOrdered := c.typ.needsKey() || c.typ.kind() != expr.JSON && c.typ.sortsAsText()
+	isOrdered := needsKey(c.typ) || !isJSON(c.typ) && sortsAsText(c.typ)
 	distinct := count(asKey(keyOf(columnRef(c, at))))
 	distinct.function = "count_distinct"
 	nulls := arithmetic(at, "-", rows, g.add(at, count(columnRef(c, at))))
@@ -61,12 +61,12 @@ func (b *binder) summarize(place syntax.At, c *column, g *grouping, rows *scalar
 		{"min", statistic(isOrdered, "min", x)},
 		{"max", statistic(isOrdered, "max", x)},
 		{"approx_unique", g.add(at, distinct)},
-		{"avg", statistic(c.typ.isNumber(), "avg", x)},
-		{"std", statistic(c.typ.isNumber(), "stddev", x)},
+		{"avg", statistic(c.typ.IsNumber(), "avg", x)},
+		{"std", statistic(c.typ.IsNumber(), "stddev", x)},
 		{"q25", quantile("0.25")},
 		{"q50", quantile("0.5")},
 		{"q75", quantile("0.75")},
 		{"count", rows},
-		{"null_percentage", cast(at, percentage, valueType{name: plan.Decimal(2)})},
+		{"null_percentage", cast(at, percentage, types.Decimal(plan.MaxDigits, 2))},
 	}
 }

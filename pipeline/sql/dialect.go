@@ -4,13 +4,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // Difference is a construct that has another result in some databases.
 type Difference struct {
-	Schemes       []string // of those databases
+	Schemes       []string // of those databases; nil if the result is one that only release 0.4 gave
 	Message, Hint string
 }
 
@@ -39,7 +39,7 @@ func (b *binder) differsIf(applies bool, d *Difference, at offset) {
 }
 
 func areIntegers(l, r *scalar) bool {
-	return l.typ.orInt().kind() == expr.Int && r.typ.orInt().kind() == expr.Int
+	return orInt(l.typ).Kind == types.IntegerKind && orInt(r.typ).Kind == types.IntegerKind
 }
 
 func (b *binder) compareOrdering(by syntax.Ordering, value *scalar) {
@@ -55,7 +55,7 @@ func (b *binder) compareCall(at offset, name string, args []*scalar) {
 	case "concat", "greatest", "least":
 		b.differsIf(slices.ContainsFunc(args, (*scalar).nullable), nullArguments, at)
 	case "length":
-		b.differsIf(len(args) == 1 && args[0].typ == textType, lengthInBytes, at)
+		b.differsIf(len(args) == 1 && args[0].typ == types.Text, lengthInBytes, at)
 	case "substring", "substr":
 		b.differsIf(len(args) > 1 && strings.HasPrefix(args[1].literal, "-"), negativeStart, at)
 	}

@@ -2,6 +2,7 @@ package sql_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -80,7 +81,7 @@ func TestErrors(t *testing.T) {
 		"WITH RECURSIVE shops AS (SELECT 1 UNION SELECT id FROM «shops) FROM shops":               "recursive query is not supported",
 		"SELECT * EXCLUDE («cty) FROM shops":                                                      `did you mean "city"`,
 		"SELECT id FROM shops QUALIFY id «> 1":                                                    "needs a window function",
-		"SELECT day «- '7' FROM orders":                                                           "not defined",
+		"SELECT day «+ 1.5 FROM orders":                                                           "not defined",
 		"SELECT '1' «+ '2'":                                                                       "not defined",
 		"SELECT day + «INTERVAL '5' mins FROM orders":                                             "has no unit",
 		"SELECT «list_max(extra::json[]) FROM orders":                                             "not defined",
@@ -105,7 +106,13 @@ func TestGrowthIsBounded(t *testing.T) {
 		aliases += ", " + name + " + " + name + " AS x" + name
 		nested = "nullif(" + nested + ", 1)"
 	}
-	for _, query := range []string{with + " SELECT * FROM t" + strings.Repeat("x", 60), aliases + " FROM shops", "SELECT " + nested + " FROM shops"} {
+	for _, query := range []string{aliases + " FROM shops", "SELECT " + nested + " FROM shops"} {
+		if steps, err := sql.Translate(query, "q", catalog{}); err != nil || len(fmt.Sprint(steps)) > 1<<20 {
+			t.Errorf("%.60s…: got %d steps and %v, want a small plan", query, len(steps), err)
+		}
+	}
+	doubled := strings.Repeat("SELECT *, * FROM (", 30) + "FROM shops" + strings.Repeat(") t", 30)
+	for _, query := range []string{with + " SELECT * FROM t" + strings.Repeat("x", 60), doubled} {
 		if _, err := sql.Translate(query, "q", catalog{}); err == nil || !strings.Contains(err.Error(), " too ") {
 			t.Errorf("%.60s…: got %v, want an error about its size", query, err)
 		}

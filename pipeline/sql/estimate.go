@@ -98,7 +98,7 @@ func (e *estimator) sample(t *Table, conditions []*scalar) float64 {
 		names[c] = "c" + strconv.Itoa(c.origin.field)
 		fields[c.origin.field] = names[c]
 	}
-	key := sampledCondition{t, and(conditions...).text(names)}
+	key := sampledCondition{t, printer{names: names}.text(and(conditions...))}
 	share, known := e.sampled[key]
 	if !known {
 		share, known = t.Statistics.Selectivity(key.text, fields)

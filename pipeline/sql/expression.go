@@ -2,17 +2,17 @@ package sql
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // Session is an optional interface of a Catalog.
 type Session interface {
+	Settings() Settings
 	// DividesIntegers reports whether / on two integers returns an integer.
 	DividesIntegers() bool
 	// DeclareStart adds the parameter plan.RunStarted, which the query uses at an offset. It returns false for a stream,
@@ -62,10 +62,21 @@ func (e *exprBinder) bindAll(nodes []syntax.Expr) []*scalar {
 }
 
 func (e *exprBinder) bind(node syntax.Expr) *scalar {
+	if b, ok := node.(*bound); ok {
+		return b.value
+	}
+	s := *e.settle(e.bindNode(node))
+	s.written = cmp.Or(e.statement.Written(node), s.written)
+	if _, isCall := node.(*syntax.Call); isCall && s.op == opColumn && s.column.origin.table == nil && s.column.written == "" {
+		s.column.written = s.label()
+	}
+	return &s
+}
+
+func (e *exprBinder) bindNode(node syntax.Expr) *scalar {
 	at := node.Pos()
 	switch n := node.(type) {
-	case *bound:
-		return n.value
+
 	case *syntax.Literal:
 		return literalOf(n)
 	case *syntax.Name:
@@ -75,7 +86,7 @@ func (e *exprBinder) bind(node syntax.Expr) *scalar {
 	case *syntax.SessionValue:
 		return e.sessionValue(n)
 	case *syntax.Unary:
-		return operation(at, n.Op, []*scalar{e.bind(n.X)}, func(args []*scalar) *scalar { return unary(at, n.Op, args[0]) })
+		return unary(at, n.Op, e.signed(e.bind(n.X)))
 	case *syntax.Binary:
 		return e.operator(at, n.Op, n.Left, n.Right)
 	case *syntax.Logical:
@@ -102,7 +113,7 @@ func (e *exprBinder) bind(node syntax.Expr) *scalar {
 		}
 		return e.castExpr(n)
 	case *syntax.List:
-		return makeList(at, e.bindAll(n.Elements), valueType{})
+		return makeList(at, e.bindAll(n.Elements), types.Null)
 	case *syntax.Member:
 		return member(at, e.bind(n.X), n.Name.Name)
 	case *syntax.Index:
@@ -137,7 +148,7 @@ func literalOf(n *syntax.Literal) *scalar {
 	case syntax.String:
 		return textLiteral(n.Text, n.Pos())
 	default:
-		return null(valueType{}, n.Pos())
+		return null(types.Null, n.Pos())
 	}
 }
 
@@ -160,10 +171,12 @@ func (e *exprBinder) columnOrAlias(at offset, table string, name syntax.Ident) *
 	}
 	for _, t := range e.stmt.Targets {
 		if table == "" && strings.EqualFold(t.Alias, name.Name) && !slices.Contains(e.expanding, t) {
-			e.countRelation(at) // Aliases can refer to each other, which doubles the work each time.
-			c := *e
-			c.expanding = append(slices.Clip(e.expanding), t)
-			return c.bind(t.Value)
+			return e.alias(at, t)
+		}
+	}
+	if table == "" {
+		if row := e.scope.wholeRow(at, name.Name); row != nil {
+			return row
 		}
 	}
 	e.scope.unknownColumn(at, table, name.Name)
@@ -176,28 +189,51 @@ func (e *exprBinder) param(at offset, name string) *scalar {
 		case "decimal":
 			return numberLiteral(text, at)
 		case "date":
-			return cast(at, textLiteral(text, at), dateType)
+			return cast(at, textLiteral(text, at), types.Date)
 		case "timestamp":
-			return cast(at, textLiteral(text, at), timeType)
+			return cast(at, textLiteral(text, at), types.Timestamp)
 		case "bytes":
-			return toBinary(textLiteral(text, at))
+			return cast(at, textLiteral(text, at), types.Binary)
 		case "null":
-			return null(valueType{}, at)
+			return null(types.Null, at)
 		}
 	}
 	var known []string
 	for _, p := range e.catalog.Params() {
 		if known = append(known, p.Name); p.Name == name {
 			typ := cmp.Or(map[string]string{"int": "int64", "float": "float64"}[p.Type], p.Type, "string")
-			return constant("${"+name+"}", typeOfField(&plan.Field{Type: typ}), at)
+			return parameter(name, e.typeOfShape(plan.Shape{Field: plan.Field{Type: typ}}), at)
 		}
 	}
 	fail(at, suggest(name, "parameters", known), "unknown parameter %q", name)
 	return nil
 }
 
-func isTextParam(s *scalar) bool {
-	return s.typ.kind() == expr.String && strings.HasPrefix(s.template, "${")
+func isTextParam(s *scalar) bool { return s.op == opParam && s.typ == types.Text }
+
+// aliasUse is an item of a select list, and what its binding depends on.
+type aliasUse struct {
+	target    *syntax.Target
+	scope     *scope
+	grouping  *grouping
+	windows   *windows
+	expansion *expansion
+}
+
+// alias binds a reference to an item of the select list. Aliases can refer to each other, so each is bound only once.
+func (e *exprBinder) alias(at offset, t *syntax.Target) *scalar {
+	use := aliasUse{t, e.scope, e.grouping, e.windows, e.expansion}
+	if s := e.aliases[use]; s != nil {
+		return s
+	}
+	e.countRelation(at)
+	c := *e
+	c.expanding = append(slices.Clip(e.expanding), t)
+	s := c.bind(t.Value)
+	if !hasSubquery(s) { // Each use of a subquery needs columns of its own.
+		e.aliases[use] = s
+	}
+	return s
 }
 
 func negatedIf(negate bool, s *scalar) *scalar {
@@ -238,7 +274,7 @@ func (e *exprBinder) caseExpr(n *syntax.Case) *scalar {
 		conditions = append(conditions, condition("WHEN", when))
 		results = append(results, e.bind(arm.Then))
 	}
-	results = append(results, e.bindOr(n.Else, null(valueType{}, n.Pos())))
+	results = append(results, e.bindOr(n.Else, null(types.Null, n.Pos())))
 	results, _ = unify(n.Pos(), "CASE", results...)
 	value := results[len(conditions)]
 	for i, when := range slices.Backward(conditions) {
@@ -256,148 +292,4 @@ func (e *exprBinder) between(n *syntax.Between) *scalar {
 		return or(within(low, high), within(high, low))
 	}
 	return within(low, high)
-}
-
-// extreme is GREATEST or LEAST, which ignore nulls.
-func extreme(at offset, greatest bool, list []*scalar) *scalar {
-	list, typ := unify(at, "GREATEST or LEAST", list...)
-	checkNative(at, typ, canSort)
-	if typ.kind() == expr.JSON {
-		mismatch(at, "GREATEST or LEAST", list...)
-	}
-	return keepType(callAll(at, map[bool]string{true: "greatest", false: "least"}[greatest], list), typ)
-}
-
-func (e *exprBinder) operator(at offset, name string, left, right syntax.Expr) *scalar {
-	if _, ok := comparisons[name]; ok {
-		return compareRows(at, name, e.row(left), e.row(right))
-	}
-	if name == "+" || name == "-" {
-		if v, ok := e.withMonths(right); ok {
-			return e.shiftByMonths(at, name, e.bind(left), v, right)
-		}
-		if v, ok := e.withMonths(left); ok && name == "+" {
-			return e.shiftByMonths(at, name, e.bind(right), v, left)
-		}
-	}
-	return e.binary(at, name, e.bind(left), e.bind(right))
-}
-
-func (e *exprBinder) shiftByMonths(at offset, sign string, t *scalar, v computedInterval, written syntax.Expr) *scalar {
-	return templateOr([]*scalar{t}, func() *scalar { return v.shift(at, t, sign) }, func() *scalar {
-		e.countRelation(at) // The interval is bound again, which doubles the work at each level.
-		return typed(at, sign, t, e.bind(written))
-	})
-}
-
-func unary(at offset, name string, value *scalar) *scalar {
-	template := map[string]string{"+": "(+{0})", "-": "(-{0})", "~": "sql_xor({0}, -1)", "@": "abs({0})"}[name]
-	switch {
-	case name == "not":
-		return not(condition("NOT", value))
-	case template == "":
-		refuse(at, seeFunctions, "operator %s", name)
-	case name == "+" && value.typ.isNumber():
-		return value
-	case name == "-" && value.typ == intervalType:
-		template = `(duration("0s") - {0})`
-	}
-	return call(at, "operator "+name, template, value)
-}
-
-// bitOperators maps operators to functions of package sqlfn.
-var bitOperators = map[string]string{"&": "bit_and", "|": "bit_or", "#": "xor", "<<": "shift_left", ">>": "shift_right"}
-
-func (e *exprBinder) binary(at offset, name string, l, r *scalar) *scalar {
-	return operation(at, name, []*scalar{l, r}, func(args []*scalar) *scalar { return e.binaryTemplate(at, name, args[0], args[1]) })
-}
-
-func (e *exprBinder) binaryTemplate(at offset, name string, l, r *scalar) *scalar {
-	what := "operator " + name
-	switch name {
-	case "=", "<>", "<", "<=", ">", ">=":
-		return compare(at, name, l, r)
-	case "||":
-		if l.typ.isList() && r.typ.isList() {
-			return choose(or(isNull(l), isNull(r)), null(valueType{}, at), scalarCall(at, "list_concat", []*scalar{l, r}))
-		}
-		if l.typ.kind() == expr.JSON || r.typ.kind() == expr.JSON {
-			mismatch(at, what, l, r)
-		}
-		if l.typ == binaryType || r.typ == binaryType {
-			parts, _ := unify(at, what, l, r)
-			return toBinary(call(at, what, "({0} + {1})", parts...))
-		}
-		return call(at, what, "({0} + {1})", cast(at, l, textType), cast(at, r, textType))
-	case "+", "-", "*", "/", "%", "^":
-		if s, ok := e.catalog.(Session); ok && name == "/" && s.DividesIntegers() && areIntegers(l, r) {
-			return call(at, what, "div({0}, {1})", l, r)
-		}
-		e.differsIf(name == "/" && areIntegers(l, r), integerDivision, at)
-		return arithmetic(at, name, l, r)
-	case "&", "|", "#", "<<", ">>":
-		return call(at, what, "sql_"+bitOperators[name]+"({0}, {1})", l, r)
-	case "~", "!~", "~*", "!~*", "~~", "!~~", "~~*", "!~~*":
-		return matchOperator(at, name, l, r, textLiteral("", at))
-	case "^@":
-		return overloaded(at, "starts_with", []*scalar{l, r})
-	case "&&":
-		return scalarCall(at, "list_has_any", []*scalar{l, r})
-	case "@>":
-		return scalarCall(at, "list_has_all", []*scalar{l, r})
-	case "<@":
-		return scalarCall(at, "list_has_all", []*scalar{r, l})
-	case "->":
-		return jsonExtract(at, l, r)
-	case "->>":
-		return jsonText(jsonExtract(at, l, r))
-	case "//":
-		if areIntegers(l, r) {
-			return overloaded(at, "div", []*scalar{l, r})
-		}
-		return arithmetic(at, "/", l, r)
-	}
-	refuse(at, seeFunctions, "%s", what)
-	return nil
-}
-
-func arithmetic(at offset, name string, l, r *scalar) *scalar {
-	if l.typ.kind() == expr.Time && r.op == opText && isInterval(r.literal) {
-		if v := intervalOfText(r.literal, r.at); v.typ == intervalType {
-			r = v
-		}
-	}
-	s := arithmeticTemplate(at, name, l, r)
-	if s.typ == intervalType && (l.asWritten != nil || r.asWritten != nil) {
-		s.asWritten = func() *scalar { return typed(at, name, l, r) }
-	}
-	return s
-}
-
-func arithmeticTemplate(at offset, name string, l, r *scalar) *scalar {
-	what := "operator " + name
-	if l.typ.name == "" && !r.typ.isNumber() && r.typ.name != "" || r.typ.name == "" && !l.typ.isNumber() && l.typ.name != "" {
-		return null(valueType{}, at) // The type of the result would depend on the type of the null.
-	}
-	if l.typ.isNumber() || r.typ.isNumber() || l.typ.name == "" {
-		l, r = adapt(l, r), adapt(r, l)
-	}
-	if name == "+" && r.typ.date && l.typ.kind() == expr.Int || name == "*" && r.typ == intervalType {
-		l, r = r, l
-	}
-	switch {
-	case l.typ.kind() == expr.String || r.typ.kind() == expr.String: // The engine would concatenate them.
-		mismatch(at, what, l, r)
-	case name == "%":
-		return overloaded(at, "mod", []*scalar{l, r})
-	case l.typ == intervalType && name == "*":
-		return resolve(at, name, []overload{{"si", "sql_multiply({0}, {1})"}, {"sn", "sql_scale({0}, {1})"}}, []*scalar{l, r})
-	case l.typ == intervalType && name == "/":
-		return call(at, what, "sql_scale({0}, 1 / {1})", l, r)
-	case l.typ.date && r.typ.date && name == "-":
-		return call(at, what, "daysBetween({1}, {0})", l, r)
-	case l.typ.date && r.typ.kind() == expr.Int && (name == "+" || name == "-"):
-		return call(at, what, "date(fromUnix(toUnix({0}) "+name+" {1} * 86400))", l, r)
-	}
-	return call(at, what, fmt.Sprintf("({0} %s {1})", strings.Replace(name, "^", "**", 1)), l, r)
 }

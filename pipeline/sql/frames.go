@@ -1,11 +1,9 @@
 package sql
 
 import (
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
-
-const negativeOffset = `fail("the offset of a frame must not be negative or null")`
 
 // addFrame adds the frame of a window to a call.
 func (e *exprBinder) addFrame(c *callBuilder, w *syntax.Window) {
@@ -35,38 +33,38 @@ func (e *exprBinder) frameBound(c *callBuilder, w *syntax.Window, b syntax.Bound
 
 // wholeNumber converts a number of rows or groups to an integer.
 func wholeNumber(what string, s *scalar) *scalar {
-	if s.typ.kind() == expr.Int {
+	if isInteger(s.typ) {
 		return s
 	}
-	if !s.typ.orInt().isNumber() {
+	if !orInt(s.typ).IsNumber() {
 		mismatch(s.at, what, s)
 	}
-	return cast(s.at, s, intType)
+	return cast(s.at, s, types.Int64)
 }
 
 func rowOffset(s *scalar) *scalar {
 	if s = wholeNumber("the offset of a frame", s); s.op == opNumber && s.literal[0] != '-' {
 		return s
 	}
-	return call(s.at, "the offset of a frame", "(((({0} ?? -1) >= 0) or "+negativeOffset+") ? {0} : 0)", s)
+	return callAs(s.at, "$check_row_offset", types.Int64, s)
 }
 
 // rangeBound returns the value of the sort key at which a frame starts or ends.
 func (e *exprBinder) rangeBound(key, distance syntax.Expr, subtract bool) *scalar {
 	at, value, operator, wrongSide := distance.Pos(), e.bind(key), "+", "<"
-	if value.typ.needsRegistry() {
-		refuse(at, "order by epoch(x)", "RANGE with an offset over %s", value.typ)
+	if needsKernels(value.typ) {
+		refuse(at, "order by epoch(x)", "RANGE with an offset over %s", typeName(value.typ))
 	}
 	if subtract {
 		operator, wrongSide = "-", ">"
 	}
-	if _, isText := syntax.LiteralText(distance, syntax.String); isText && value.typ.kind() == expr.Time { // as in '1 day' PRECEDING
+	if _, isText := syntax.LiteralText(distance, syntax.String); isText && value.typ.HasDate() { // as in '1 day' PRECEDING
 		distance = &syntax.Cast{At: syntax.At(at), X: distance, Type: &syntax.Type{At: syntax.At(at), Name: "interval"}}
 	}
-	bound := e.operator(at, operator, key, distance)
+	bound := e.settle(e.operator(at, operator, key, distance))
 	isWrong := compare(at, wrongSide, bound, value)
 	if v, ok := intervalLiteral(distance); ok && v.months >= 0 && v.rest >= 0 || smallInteger(distance) > 0 {
 		return bound
 	}
-	return call(at, "the offset of a frame", "((not ({0} ?? ({1} != nil)) or "+negativeOffset+") ? {2} : nil)", isWrong, value, bound)
+	return callAs(at, "$check_range_bound", bound.typ, isWrong, value, bound)
 }

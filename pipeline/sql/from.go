@@ -40,17 +40,17 @@ func (b *binder) countRelation(at offset) {
 	}
 }
 
-func newScan(at offset, t *Table) *scan {
+func (b *binder) newScan(at offset, t *Table) *scan {
 	s := &scan{table: t, at: at}
 	for i := range t.Fields {
 		f := &t.Fields[i]
-		s.columns = append(s.columns, &column{hint: f.Name, typ: t.typeOf(f), nullable: f.Nullable, origin: origin{t, i}})
+		s.columns = append(s.columns, &column{hint: f.Name, typ: b.typeOf(t, f), nullable: f.Nullable, origin: origin{t, i}})
 	}
 	return s
 }
 
-func scanQuery(at offset, t *Table) query {
-	s := newScan(at, t)
+func (b *binder) scanQuery(at offset, t *Table) query {
+	s := b.newScan(at, t)
 	q := query{rel: s}
 	for _, c := range s.columns {
 		q.outputs = append(q.outputs, output{name: c.hint, column: c, hidden: t.HidesOperation && c.hint == t.Operation})
@@ -66,7 +66,7 @@ func (b *binder) fromItem(item syntax.Table, outer *scope, with *withQuery) sour
 		return named(at, b.table(at, strings.Join(n.Path, "."), with), n.Path[len(n.Path)-1], n.Alias)
 	case *syntax.File:
 		stem, _, _ := strings.Cut(path.Base(n.URI), ".")
-		return named(at, scanQuery(at, must(b.catalog.Read(n.URI, nil, at))), stem, n.Alias)
+		return named(at, b.scanQuery(at, must(b.catalog.Read(n.URI, nil, at))), stem, n.Alias)
 	case *syntax.DerivedTable:
 		return named(at, b.query(n.Query, outer, with), "", n.Alias)
 	case *syntax.TableFunction:
@@ -92,13 +92,16 @@ func (b *binder) fromItem(item syntax.Table, outer *scope, with *withQuery) sour
 func (b *binder) tableFunction(f *syntax.TableFunction, outer *scope, with *withQuery) source {
 	at := f.Pos()
 	call := f.Call
+	isSeries := call.Name == "generate_series" || call.Name == "range"
 	switch name := call.Name; {
 	case isUnnest(f):
 		return b.unnestTable(f, outer, with)
+	case isSeries && (f.Ordinality || !b.isConstantSeries(call, outer, with)):
+		return b.unnestTable(asUnnest(f), outer, with)
 	case f.Ordinality:
 	case name == "read":
 		return named(at, b.read(call), name, f.Alias)
-	case name == "generate_series" || name == "range":
+	case isSeries:
 		q := b.generateSeries(call, outer)
 		if f.As != "" && name != "range" { // In PostgreSQL, the alias of a function also names its only column.
 			q.outputs[0].name = f.As
@@ -124,7 +127,7 @@ func (b *binder) table(at offset, name string, with *withQuery) query {
 	if t == nil {
 		fail(at, suggest(name, "tables", append(known, b.catalog.TableNames()...)), "unknown table %q", name)
 	}
-	return scanQuery(at, t)
+	return b.scanQuery(at, t)
 }
 
 // read binds read('uri', key => value, …).
@@ -152,7 +155,7 @@ func (b *binder) read(f *syntax.Call) query {
 			options = append(options, Arg{Key: arg.Name, Value: literal(arg.X)})
 		}
 	}
-	return scanQuery(f.Pos(), must(b.catalog.Read(literal(f.Args[0]), options, f.Pos())))
+	return b.scanQuery(f.Pos(), must(b.catalog.Read(literal(f.Args[0]), options, f.Pos())))
 }
 
 func isString(n syntax.Expr) bool {
@@ -184,6 +187,7 @@ func isLateral(item syntax.Table) bool {
 	if t, ok := item.(*syntax.DerivedTable); ok {
 		return t.Lateral
 	}
+
 	_, isFunction := item.(*syntax.TableFunction)
 	return isFunction
 }

@@ -39,11 +39,12 @@ func copyOfTestdata(t *testing.T) string {
 func TestFunctionResults(t *testing.T) {
 	dir := copyOfTestdata(t)
 	const floats = " FROM (VALUES (1, 1::double), (2, 'inf'::double), (3, NULL), (4, 'nan'::double), (5, 2::double)) t(i, x)"
-	wider := strings.Repeat(`{"s": {"n": 1}}`+"\n", 30000) + `{"s": {"n": 1, "y": 2}}` + "\n"
+	sampled := strings.Repeat(`{"s": {"n": 1}}`+strings.Repeat(" ", infer.SampleSize/30000)+"\n", 30000)
+	wider := sampled + `{"s": {"n": 1, "y": 2}}` + "\n"
 	if err := os.WriteFile(filepath.Join(dir, "wider.jsonl"), []byte(wider), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	late := strings.Repeat(`{"s": {"n": 1}}`+"\n", 1001) + `{"s": {"n": 1.5}}` + "\n"
+	late := sampled + `{"s": {"n": 1.5}}` + "\n"
 	if err := os.WriteFile(filepath.Join(dir, "late.jsonl"), []byte(late), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -69,8 +70,8 @@ func TestFunctionResults(t *testing.T) {
 		{`extract(hour FROM coalesce(INTERVAL '36 hours', NULL))`, "!divide epoch"},
 		{`hour(g AT TIME ZONE 'Asia/Tokyo') FROM generate_series(TIMESTAMPTZ '2024-01-01 12:00:00Z', '2024-01-01 13:00:00+01', INTERVAL '1 day') g`, "21"},
 		{`max(g)::text FROM generate_series(DATE '2024-01-01', TIMESTAMPTZ '2024-02-02 00:00:00Z', INTERVAL '1 month') g`, "2024-02-01 00:00:00+00"},
-		{`* FROM range(3) a(n), generate_series(1, a.n)`, "!unnest(generate_series"},
-		{`round(1.25, n) FROM range(3) a(n)`, "!computed number of places"},
+		{`sum(g) FROM range(3) a(n), generate_series(1, a.n) g`, "4"},
+		{`round(1.25, n) FROM range(1, 2) a(n)`, "1.30"},
 		{`median(i::hugeint) FROM range(2) t(i)`, "0.5"},
 		{`sum(s.n) FROM late`, "!type in the first rows"},
 		{`try_cast(note::int AS text) FROM orders`, `!cannot convert "first"`},
@@ -95,7 +96,7 @@ func TestFunctionResults(t *testing.T) {
 		{`struct_pack(TABLE => 1, end := 2, select=>3)`, `{"table":1,"end":2,"select":3}`},
 		{`struct_pack(a := 1, b := 'x') UNION ALL SELECT struct_pack(b := 'x', a := 1)`, `{"a":1,"b":"x"}|{"a":1,"b":"x"}`},
 		{`sum(s[1].a) FROM (SELECT [struct_pack(a := 1, b := 2)] s UNION ALL SELECT [struct_pack(b := 3, a := 0.5)])`, "1.5"},
-		{`struct_pack(a := 1) UNION ALL SELECT struct_pack(b := 1)`, "!struct_pack(a := s.a"},
+		{`struct_pack(a := 1) UNION ALL SELECT struct_pack(a := [1])`, "!struct_pack(a := s.a"},
 		{`substring('foo12' FROM '[0-9]+'), substring('foobar' FROM 'o(.)b'), substring('a', 'x'), substring('a' FROM 'x*')`, "12|o|NULL|"},
 		{`substring('a' FROM '(x)?a')`, "!optional"},
 		{`s.* FROM wider`, "!sampled rows lack"},

@@ -3,7 +3,7 @@ package sql
 import (
 	"slices"
 
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -36,8 +36,8 @@ func (e *exprBinder) aggregateCall(f *syntax.Call, name string) *scalar {
 	if r.function == "sum" && isShiftedColumn(r.args[0]) { // sum(x + c) is sum(x) + c * count(x), which other calls can share.
 		x, shift := r.args[0].args[:1], r.args[0].args[1]
 		sum := g.add(at, result{column: r.column, function: "sum", args: x})
-		values := g.add(at, result{column: &column{hint: "count", typ: intType}, function: "count", args: x})
-		return call(at, name, r.args[0].template, sum, call(at, name, "({0} * {1})", values, shift))
+		values := g.add(at, result{column: &column{hint: "count", typ: types.Int64}, function: "count", args: x})
+		return call(at, infix(r.args[0]), sum, call(at, "*", values, shift))
 	}
 	return bound.finish(g.add(at, r))
 }
@@ -45,7 +45,7 @@ func (e *exprBinder) aggregateCall(f *syntax.Call, name string) *scalar {
 // isShiftedColumn reports whether s is an integer column plus or minus a literal that is too small to matter for an overflow.
 func isShiftedColumn(s *scalar) bool {
 	const maxDigits = 4
-	return (s.template == "({0} + {1})" || s.template == "({0} - {1})") && s.typ.kind() == expr.Int &&
+	return (infix(s) == "+" || infix(s) == "-") && isInteger(s.typ) &&
 		s.args[0].op == opColumn && s.args[1].op == opNumber && len(s.args[1].literal) <= maxDigits
 }
 
@@ -67,7 +67,7 @@ func (e *exprBinder) groupingMask(f *syntax.Call) *scalar {
 	if e.grouping == nil || len(f.Args) > maxArgs {
 		fail(f.Pos(), "use it in SELECT, HAVING or ORDER BY, with at most 31 arguments", "GROUPING is not allowed here")
 	}
-	m := mask{&column{hint: "grouping", typ: intType}, e.in("GROUPING").bindAll(f.Args)}
+	m := mask{&column{hint: "grouping", typ: types.Int64}, e.in("GROUPING").bindAll(f.Args)}
 	e.grouping.masks = append(e.grouping.masks, m)
 	return columnRef(m.column, f.Pos())
 }

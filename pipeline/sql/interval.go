@@ -3,7 +3,6 @@ package sql
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,11 +10,12 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/registry"
+	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
-// interval is the value of an INTERVAL literal, for the templates that add it to a time and for windows.
+// interval is the value of an INTERVAL literal, for adding it to a time, and for windows.
 type interval struct {
 	months  int64
 	rest    time.Duration
@@ -34,13 +34,6 @@ var (
 
 const intervalHint = "write whole numbers with units, as in INTERVAL '1 year 2 months' or INTERVAL '90' DAY"
 
-// unitNamed returns the singular of a unit, without abbreviation.
-func unitNamed(word string) string {
-	short := map[string]string{"y": "year", "mon": "month", "w": "week", "d": "day", "h": "hour", "m": "minute", "min": "minute", "s": "second", "sec": "second", "ms": "millisecond", "us": "microsecond"}
-	singular := strings.TrimSuffix(word, "s")
-	return cmp.Or(short[word], short[singular], singular)
-}
-
 // parseInterval returns false for an invalid text, and for an interval whose rest is too long for a duration.
 func parseInterval(text string) (interval, bool) {
 	value, err := types.Interval.Parse(text)
@@ -48,10 +41,10 @@ func parseInterval(text string) (interval, bool) {
 		return interval{}, false
 	}
 	s := value.(types.Span)
-	if math.Abs(float64(s.Days)*types.Day+float64(s.Micros)) > 0.99*math.MaxInt64/1000 {
+	rest, ok := types.Span{Days: s.Days, Micros: s.Micros}.Duration()
+	if !ok {
 		return interval{}, false
 	}
-	rest := time.Duration(int64(s.Days)*types.Day+s.Micros) * time.Microsecond
 	return interval{months: int64(s.Months), rest: rest, isWeeks: wholeWeeks.MatchString(text)}, true
 }
 
@@ -69,25 +62,61 @@ func intervalOfText(text string, at offset) *scalar {
 	if isBareNumber(text) {
 		fail(at, intervalHint, "the interval %q has no unit", text)
 	}
-	asWritten := func() *scalar { return typedCast(at, textLiteral(text, at), types.Interval) }
-	v, ok := parseInterval(text)
-	if !ok || v.months != 0 {
-		return asWritten()
+	span := parseLiteral(textLiteral(text, at), types.Interval).(types.Span)
+	if isDuration(span) {
+		return durationLiteral(span, at)
 	}
-	s := v.duration(at)
-	s.asWritten = asWritten
+	return spanLiteral(span, at)
+}
+
+func isDuration(span types.Span) bool {
+	_, ok := span.Duration()
+	return ok
+}
+
+func durationLiteral(span types.Span, at offset) *scalar {
+	d, _ := span.Duration()
+	s := constant(fmt.Sprintf(`duration("%dns")`, d), types.Duration, at)
+	s.span = &span
 	return s
+}
+
+func spanLiteral(span types.Span, at offset) *scalar {
+	s := constant(quoted(stored.Format(types.Interval, span)), types.Interval, at)
+	s.span = &span
+	return s
+}
+
+// asWritten computes a duration again as an interval, which keeps its days and hours apart and has no limit of 292 years. It
+// returns s itself for any other value, and for a duration that comes from a column.
+func asWritten(s *scalar) *scalar {
+	if s.typ != types.Duration {
+		return s
+	}
+	return memoized(func(s *scalar, asWritten func(*scalar) *scalar) *scalar {
+		switch {
+		case s.typ != types.Duration:
+			return s
+		case s.span != nil:
+			return spanLiteral(*s.span, s.at)
+		case isTimeDifference(s):
+			return call(s.at, registry.Difference, s.args...)
+		case !slices.Contains([]string{"+", "-", "*", "/"}, s.function()):
+			return s
+		}
+		args := mapAll(s.args, asWritten)
+		if slices.ContainsFunc(args, func(a *scalar) bool { return a.typ == types.Duration }) {
+			return s
+		}
+		return call(s.at, s.function(), args...)
+	})(s)
 }
 
 func isBareNumber(text string) bool { return decimalPattern.MatchString(strings.TrimSpace(text)) }
 
 // duration ignores the months.
 func (v interval) duration(at offset) *scalar {
-	s := constant(fmt.Sprintf(`duration("%dns")`, v.rest), intervalType, at)
-	s.asWritten = func() *scalar {
-		return typedCast(at, textLiteral(types.Elapsed(v.rest.Microseconds()).String(), at), types.Interval)
-	}
-	return s
+	return durationLiteral(types.Elapsed(v.rest.Microseconds()), at)
 }
 
 // sumSpans is like sumUnits, but returns a value.
@@ -96,7 +125,7 @@ func (e *exprBinder) sumSpans(at offset, counts []unitCount) *scalar {
 	for _, c := range counts {
 		unit := types.Elapsed(c.unit.rest.Microseconds())
 		unit.Months = int32(c.unit.months)
-		sum = typed(at, "+", sum, typed(at, "*", intervalOfText(unit.String(), at), e.bind(c.count)))
+		sum = call(at, "+", sum, call(at, "*", spanLiteral(unit, at), e.bind(c.count)))
 	}
 	return sum
 }
@@ -151,7 +180,7 @@ func intervalCounts(n syntax.Expr) (counts []unitCount) {
 		if i < 0 || i >= len(params) {
 			fail(n.Pos(), "the parameters are "+strings.Join(params, ", "), "make_interval has no such parameter")
 		}
-		counts = append(counts, unitCount{intervalUnits[unitNamed(params[i])], n})
+		counts = append(counts, unitCount{intervalUnits[registry.PartNamed(params[i])], n})
 	}
 	return counts
 }
@@ -190,10 +219,10 @@ func (e *exprBinder) withMonths(n syntax.Expr) (_ computedInterval, ok bool) {
 
 // shift adds an interval to a time, or subtracts it. sign is + or -.
 func (v computedInterval) shift(at offset, t *scalar, sign string) *scalar {
-	if t.typ.kind() != expr.Time {
-		t = adapt(t, zero(timeType, at))
+	if !t.typ.HasDate() {
+		t = adapt(t, zero(types.Timestamp, at))
 	}
-	return arithmetic(at, sign, call(at, "adding months", addMonths, t, call(at, "adding months", "("+sign+"{0})", v.months)), v.rest)
+	return arithmetic(at, sign, call(at, registry.AddMonths, t, call(at, sign, v.months)), v.rest)
 }
 
 // intervalText returns the text of an INTERVAL literal with its unit, or "".

@@ -3,7 +3,7 @@ package sql
 import (
 	"slices"
 
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 )
 
 // joinGraph is a set of relations that may be joined in any order, and the conditions between them.
@@ -124,7 +124,7 @@ func (g *joinGraph) addKey(c *scalar) bool {
 		return false
 	}
 	// Equality is not transitive across conversions, and equal floats, such as 0 and -0, can differ.
-	if l, r := c.args[0].typ, c.args[1].typ; l.kind() == expr.Float || l != r && (l.kind() != expr.Int || r.kind() != expr.Int) {
+	if l, r := c.args[0].typ, c.args[1].typ; l.Kind == types.FloatKind || l != r && (!isInteger(l) || !isInteger(r)) {
 		return false
 	}
 	var sides [2]*keyClass

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -15,7 +17,11 @@ func (e *exprBinder) patternTest(n *syntax.Match) *scalar {
 	value, pattern := e.bind(n.X), e.bind(n.Pattern)
 	if n.Op != "similar" {
 		e.differsIf(n.Escape == nil && strings.Contains(pattern.literal, `\`), likeEscape, at)
-		return matchOperator(at, n.Op, value, pattern, e.bindOr(n.Escape, textLiteral("", at)))
+		return matchOperator(at, n.Op, value, pattern, e.bindOr(n.Escape, e.defaultEscape(at)))
+	}
+	if e.Postgres {
+		translated := call(at, registry.SimilarPattern, pattern, e.bindOr(n.Escape, e.defaultEscape(at)))
+		return scalarCall(at, "regexp_matches", []*scalar{value, translated, textLiteral("s", at)})
 	}
 	// SIMILAR TO takes a regular expression in DuckDB. In PostgreSQL, % is a wildcard.
 	if n.Escape != nil || strings.Contains(pattern.literal, "%") {
@@ -27,10 +33,10 @@ func (e *exprBinder) patternTest(n *syntax.Match) *scalar {
 
 // matchOperator binds ~, and ~~ which is LIKE. A ! before the operator negates it, and a * after it ignores case.
 func matchOperator(at offset, operator string, value, pattern, escape *scalar) *scalar {
-	if value.typ.native == "citext" && !strings.HasSuffix(operator, "*") {
+	if nativeName(value.typ) == "citext" && !strings.HasSuffix(operator, "*") {
 		operator += "*"
 	}
-	args := overload{params: "ttt"}.accept([]*scalar{enumAsText(value), pattern, escape}, false)
+	args := accept([]*scalar{value, pattern, escape}, types.Text, types.Text, types.Text)
 	if args == nil {
 		mismatch(at, "matching a pattern", value, pattern)
 	}
@@ -45,19 +51,48 @@ func matchOperator(at offset, operator string, value, pattern, escape *scalar) *
 }
 
 // regexpParams holds the parameters of the functions of regular expressions. A text with options may follow them.
-var regexpParams = map[string]string{
-	"regexp_matches": "tt", "regexp_full_match": "tt", "regexp_replace": "ttt", "regexp_extract": "tti", "regexp_extract_all": "tti", "regexp_split_to_array": "tt",
+var regexpParams = map[string][]types.Type{
+	"regexp_matches":        {types.Text, types.Text},
+	"regexp_full_match":     {types.Text, types.Text},
+	"regexp_split_to_array": {types.Text, types.Text},
+	"regexp_replace":        {types.Text, types.Text, types.Text},
+	"regexp_extract":        {types.Text, types.Text, types.Int64},
+	"regexp_extract_all":    {types.Text, types.Text, types.Int64},
+}
+
+// accept gives nulls the types of their parameters, which are texts or integers. It returns nil if the arguments do not fit.
+func accept(args []*scalar, params ...types.Type) (accepted []*scalar) {
+	if len(args) != len(params) {
+		return nil
+	}
+	for i, a := range args {
+		if a.typ == types.Null {
+			a = null(params[i], a.at)
+		}
+		if isText(a.typ) != isText(params[i]) || isInteger(a.typ) != isInteger(params[i]) {
+			return nil
+		}
+		accepted = append(accepted, a)
+	}
+	return accepted
+}
+
+func (b *binder) defaultEscape(at offset) *scalar {
+	if b.Postgres {
+		return textLiteral(`\`, at)
+	}
+	return textLiteral("", at)
 }
 
 // regexpFunction binds a function of regular expressions. It returns nil for any other call.
 func regexpFunction(at offset, name string, args []*scalar) *scalar {
 	params, options := regexpParams[name], textLiteral("", at)
-	if params == "tti" && len(args) == 2 {
+	if strings.HasPrefix(name, "regexp_extract") && len(args) == 2 {
 		args = append(args, intLiteral(0, at))
 	} else if len(args) == len(params)+1 {
 		args, options = args[:len(params)], args[len(params)]
 	}
-	if args = (overload{params: params}).accept(args, false); len(args) == 0 {
+	if args = accept(args, params...); len(args) == 0 {
 		return nil
 	}
 	flags := options.literal
@@ -72,20 +107,21 @@ func regexpFunction(at offset, name string, args []*scalar) *scalar {
 		name, before, after = "regexp_matches", before+"^(?:", ")$"
 	}
 	if pattern := args[1]; pattern.op != opText {
-		args[1] = call(at, name, "("+quoted(before)+" + {0} + "+quoted(after)+")", pattern)
+		args[1] = callAs(at, "$enclose", types.Text, textLiteral(before, at), pattern, textLiteral(after, at))
 	} else if _, err := regexp.Compile(pattern.literal); err != nil {
 		fail(pattern.at, "the syntax is that of RE2", "%v", err)
 	} else {
 		args[1] = textLiteral(before+pattern.literal+after, pattern.at)
 	}
-	if name == "regexp_matches" && args[1].op == opText {
-		return call(at, name, "({0} matches {1})", args...)
+	switch {
+	case name == "regexp_matches" && args[1].op == opText:
+		return call(at, "$matches", args...)
+	case name == "regexp_matches":
+		return callAs(at, "$"+name, types.Boolean, args...)
+	case name == "regexp_extract_all" || name == "regexp_split_to_array":
+		return fromJSON(callAs(at, "$"+name, types.JSON, args...), listOf(types.Text))
 	}
-	s := callAll(at, name, args)
-	if s.typ == jsonType {
-		return fromJSON(s, listOf(textType))
-	}
-	return s
+	return callAs(at, "$"+name, types.Text, args...)
 }
 
 // firstMatch is substring(text FROM pattern): the first group of the first match, or all of it if there is no group.
@@ -106,18 +142,18 @@ func firstMatch(at offset, text, pattern *scalar) *scalar {
 	if match == nil {
 		mismatch(at, "function substring", text, pattern)
 	}
-	return choose(regexpFunction(at, "regexp_matches", []*scalar{text, pattern, textLiteral("s", at)}), match, null(textType, at))
+	return choose(regexpFunction(at, "regexp_matches", []*scalar{text, pattern, textLiteral("s", at)}), match, null(types.Text, at))
 }
 
 // like is LIKE or ILIKE. A literal pattern becomes the cheapest test that is equivalent.
 func like(at offset, value, pattern, escape *scalar, ignoreCase bool) *scalar {
 	fold, foldValue := func(text string) string { return text }, func(s *scalar) *scalar { return s }
 	if ignoreCase {
-		fold, foldValue = strings.ToLower, func(s *scalar) *scalar { return call(at, "ILIKE", "lower({0})", s) }
+		fold, foldValue = strings.ToLower, func(s *scalar) *scalar { return call(at, "lower", s) }
 	}
 	switch value = foldValue(value); {
 	case pattern.op != opText || escape.op != opText:
-		return callAll(at, "like", []*scalar{value, foldValue(pattern), foldValue(escape)})
+		return callAs(at, "$like", types.Boolean, value, foldValue(pattern), foldValue(escape))
 	case len([]rune(escape.literal)) > 1:
 		fail(escape.at, "use one character", "the escape is too long")
 	}
@@ -140,16 +176,16 @@ func like(at offset, value, pattern, escape *scalar, ignoreCase bool) *scalar {
 		fail(pattern.at, "double the escape character to match it", "the pattern ends with its escape character")
 	}
 	test := func(operator, text string) *scalar {
-		return call(at, "LIKE", "({0} "+operator+" {1})", value, textLiteral(text, at))
+		return call(at, operator, value, textLiteral(text, at))
 	}
 	switch {
 	case hasUnderscore:
 	case len(texts) == 1:
-		return test("==", texts[0])
+		return test("=", texts[0])
 	case len(texts) == 2 && texts[1] == "":
-		return test("startsWith", texts[0])
+		return test("starts_with", texts[0])
 	case len(texts) == 2 && texts[0] == "":
-		return test("endsWith", texts[1])
+		return test("ends_with", texts[1])
 	case len(texts) == 3 && texts[0] == "" && texts[2] == "":
 		return test("contains", texts[1])
 	}
@@ -158,7 +194,7 @@ func like(at offset, value, pattern, escape *scalar, ignoreCase bool) *scalar {
 		regex = strings.TrimPrefix(regex, "^.*")
 	}
 	if strings.HasSuffix(regex, ".*") && !strings.HasSuffix(regex, `\.*`) {
-		return test("matches", "(?s)"+strings.TrimSuffix(regex, ".*"))
+		return test("$matches", "(?s)"+strings.TrimSuffix(regex, ".*"))
 	}
-	return test("matches", "(?s)"+regex+"$")
+	return test("$matches", "(?s)"+regex+"$")
 }

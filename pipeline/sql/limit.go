@@ -3,7 +3,7 @@ package sql
 import (
 	"strconv"
 
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -42,12 +42,12 @@ func (e *exprBinder) limitedByFilter(at offset, s *syntax.Query, rel relation, k
 	rel, number := numberRows(at, rel, nil, keys)
 	place := number
 	if s.WithTies {
-		place = addResult(at, &rel.(*window).calls, result{column: &column{hint: "rank", typ: intType}, function: "rank"})
+		place = addResult(at, &rel.(*window).calls, result{column: &column{hint: "rank", typ: types.Int64}, function: "rank"})
 	}
 	var conditions []*scalar
 	if skip := e.rowCountValue(s.Offset, 0); skip != nil {
 		conditions = append(conditions, compare(at, ">", number, skip))
-		place = infallible(call(at, "OFFSET", "({0} - {1})", place, skip)) // The sum of the counts could overflow.
+		place = infallible(call(at, "-", place, skip)) // The sum of the counts could overflow.
 	}
 	if limit := e.rowCountValue(s.Limit, maxRows); limit != nil {
 		conditions = append(conditions, compare(at, "<=", place, limit))
@@ -73,13 +73,13 @@ func (e *exprBinder) rowCountValue(n syntax.Expr, ifNull int64) *scalar {
 	}
 	outside := &exprBinder{binder: e.binder, scope: &scope{outer: e.scope.outer}, with: e.with, clause: "LIMIT"}
 	count := outside.bind(n)
-	if count.typ.kind() != expr.Int {
-		fail(count.at, "cast it, or use a parameter of type int", "a row count must be a whole number, not %s", count.typ)
+	if !isInteger(count.typ) {
+		fail(count.at, "cast it, or use a parameter of type int", "a row count must be a whole number, not %s", typeName(count.typ))
 	}
 	if count.nullable() {
 		count = coalesce(count.at, count, intLiteral(ifNull, count.at))
 	}
-	return call(count.at, "a row count", `((({0} >= 0) or fail("LIMIT and OFFSET must not be negative")) ? {0} : 0)`, count)
+	return callAs(count.at, "$check_row_count", types.Int64, count)
 }
 
 // maxRows keeps the sum of a limit and an offset from overflowing.
@@ -109,6 +109,6 @@ func firstRows(at offset, rel relation, keys []*column, by []sortKey, skip, last
 }
 
 func numberRows(at offset, rel relation, keys []*column, by []sortKey) (relation, *scalar) {
-	number := &column{hint: "row_number", typ: intType}
+	number := &column{hint: "row_number", typ: types.Int64}
 	return &window{in: rel, keys: keys, order: by, calls: []result{{column: number, function: "row_number"}}, at: at}, columnRef(number, at)
 }

@@ -3,19 +3,19 @@ package sql
 import (
 	"slices"
 
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 )
 
-func and(list ...*scalar) *scalar { return connect(opAnd, "AND", "({0} and {1})", list) }
-func or(list ...*scalar) *scalar  { return connect(opOr, "OR", "({0} or {1})", list) }
+func and(list ...*scalar) *scalar { return connect(opAnd, "$and", list) }
+func or(list ...*scalar) *scalar  { return connect(opOr, "$or", list) }
 
 // connect builds a balanced tree, because the depth of an expression is limited.
-func connect(op op, what, template string, list []*scalar) *scalar {
+func connect(op op, name string, list []*scalar) *scalar {
 	if len(list) == 1 {
 		return list[0]
 	}
 	half := len(list) / 2
-	return call(list[0].at, what, template, connect(op, what, template, list[:half]), connect(op, what, template, list[half:])).with(op)
+	return callAs(list[0].at, name, types.Boolean, connect(op, name, list[:half]), connect(op, name, list[half:])).with(op)
 }
 
 // operands returns the operands of a chain of AND or of OR.
@@ -30,10 +30,10 @@ func not(s *scalar) *scalar {
 	if s.op == opNot {
 		return s.args[0]
 	}
-	return call(s.at, "NOT", "(not {0})", s).with(opNot)
+	return callAs(s.at, "$not", types.Boolean, s).with(opNot)
 }
 
-func isNull(s *scalar) *scalar { return call(s.at, "IS NULL", "({0} == nil)", s).with(opIsNull) }
+func isNull(s *scalar) *scalar { return callAs(s.at, "$is_null", types.Boolean, s).with(opIsNull) }
 
 // isTrue is false where a condition is null.
 func isTrue(s *scalar) *scalar { return coalesce(s.at, s, boolLiteral(false, s.at)) }
@@ -41,71 +41,69 @@ func isTrue(s *scalar) *scalar { return coalesce(s.at, s, boolLiteral(false, s.a
 // choose is CASE WHEN condition THEN yes ELSE no END.
 func choose(condition, yes, no *scalar) *scalar {
 	arms, typ := unify(condition.at, "CASE", yes, no)
-	return keepType(call(condition.at, "CASE", "({0} ? {1} : {2})", condition, arms[0], arms[1]), typ)
+	return selection(condition.at, "$if", typ, condition, arms[0], arms[1])
 }
 
 func coalesce(at offset, list ...*scalar) *scalar {
 	list, typ := unify(at, "COALESCE", list...)
 	result := list[len(list)-1]
 	for _, s := range slices.Backward(list[:len(list)-1]) {
-		result = call(at, "COALESCE", "({0} ?? {1})", s, result)
+		result = callAs(at, "$coalesce", typ, s, result)
 	}
 	return keepType(result, typ)
 }
 
-// keepType gives the result of choosing among values their type, of which the engine knows only a part.
-func keepType(s *scalar, typ valueType) *scalar {
-	if typ.name == "" {
-		return s.as(typ)
-	}
-	if typ == binaryType {
-		return asBinary(s)
-	}
-	if typ.date {
-		return call(s.at, "a date", "date({0})", s)
-	}
-	return s.described(typ)
-}
-
-var comparisons = map[string]struct{ inExpr, negated string }{
-	"=": {"==", "<>"}, "<>": {"!=", "="}, "<": {"<", ">="}, "<=": {"<=", ">"}, ">": {">", "<="}, ">=": {">=", "<"},
-}
-
 func compare(at offset, operator string, l, r *scalar) *scalar {
-	l, r = adapt(l, r), adapt(r, l)
-	if l.typ.needsRegistry() || r.typ.needsRegistry() || l.typ.needsKey() && r.typ.needsKey() {
-		l, r = keyedOperands(at, operator, l, r)
-	}
+	l, r = comparableOperands(at, operator, adapt(l, r), adapt(r, l))
 	if operator != "=" && operator != "<>" {
 		l, r = rankedOperands(l, r)
 	}
 	l, r = nativeOperand(at, operator, l, r), nativeOperand(at, operator, r, l)
-	if l.typ.kind() == expr.Bool && r.typ.kind() == expr.Bool && operator != "=" && operator != "<>" {
-		l, r = cast(at, l, intType), cast(at, r, intType)
+	if l.typ == types.Boolean && r.typ == types.Boolean && operator != "=" && operator != "<>" {
+		l, r = cast(at, l, types.Int64), cast(at, r, types.Int64)
 	}
-	if l.typ.kind() == expr.JSON || r.typ.kind() == expr.JSON { // Equal values can have different texts.
+	if isJSON(l.typ) || isJSON(r.typ) { // Equal values can have different texts.
 		refuse(at, "compare a member, as in x.name or x->>'name'", "comparing nested values")
 	}
-	s := call(at, "operator "+operator, "({0} "+comparisons[operator].inExpr+" {1})", shortLiteral(l, r), shortLiteral(r, l))
+	s := call(at, operator, shortLiteral(l, r), shortLiteral(r, l))
 	if operator == "=" {
 		return s.with(opEqual)
 	}
 	return s
 }
 
+// negations maps each comparison to its opposite.
+var negations = map[string]string{"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
+
+// selection calls a function that returns one of its arguments, which have the given type.
+func selection(at offset, name string, typ types.Type, args ...*scalar) *scalar {
+	return keepType(callAs(at, name, typ, args...), typ)
+}
+
+// keepType gives the result of choosing among values their type, of which the engine knows only a part.
+func keepType(s *scalar, typ types.Type) *scalar {
+	switch typ {
+	case types.Binary:
+		return asBinary(s)
+	case types.Date:
+		return call(s.at, "date", s)
+	}
+	return s.described(typ)
+}
+
 // same is IS NOT DISTINCT FROM.
 func same(at offset, l, r *scalar) *scalar {
 	args := compare(at, "=", l, r).args
-	return call(at, "IS DISTINCT FROM", "(sql_ordered({0} == {1}) ?? ({0} == nil and {1} == nil))", args...).with(opSame)
+	return callAs(at, "$same", types.Boolean, args...).with(opSame)
 }
 
 // condition checks that the expression of a clause is a condition.
 func condition(clause string, s *scalar) *scalar {
 	if s.op == opNull || s.op == opText {
-		s = cast(s.at, s, boolType)
+		s = cast(s.at, s, types.Boolean)
 	}
-	if s.typ.kind() != expr.Bool {
-		fail(s.at, "compare it with a value", "the argument of %s is %s, but must be boolean", clause, s.typ)
+	if s.typ != types.Boolean {
+		fail(s.at, "compare it with a value", "the argument of %s is %s, but must be boolean", clause, typeName(s.typ))
 	}
 	return s
 }

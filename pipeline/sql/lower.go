@@ -10,15 +10,19 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/stored"
 )
 
 // lowerer collects the steps of a query.
 type lowerer struct {
 	*estimator
+	Settings
 	name      string
 	streaming bool
 	steps     []Step
 	taken     map[string]bool // the names of all columns
+	suffixes  map[string]int  // the number of names that have been tried for each hint
 	stateful  map[string]int  // the number of stateful steps of each kind
 	opened    map[*Table]bool
 
@@ -39,7 +43,7 @@ type stream struct {
 	rows      func() float64
 }
 
-func lower(q query, name string, e *estimator) []Step {
+func lower(q query, name string, e *estimator, settings Settings) []Step {
 	needs, isTrial := map[*sharedResult]*columnSet{}, false
 	walk(q.rel, func(r relation) {
 		_, isShared := r.(*reuse)
@@ -47,7 +51,7 @@ func lower(q query, name string, e *estimator) []Step {
 	})
 	for {
 		l := &lowerer{
-			estimator: e, name: name, streaming: isUnbounded(q.rel), taken: map[string]bool{}, stateful: map[string]int{}, opened: map[*Table]bool{},
+			estimator: e, Settings: settings, name: name, streaming: isUnbounded(q.rel), taken: map[string]bool{}, suffixes: map[string]int{}, stateful: map[string]int{}, opened: map[*Table]bool{},
 			sharedNeeds: needs, sharedStreams: map[*sharedResult]stream{}, isTrial: isTrial,
 		}
 		if l.query(q); !isTrial {
@@ -77,7 +81,14 @@ func (l *lowerer) query(q query) {
 		columns, names = append(columns, o.column), append(names, unique)
 	}
 	l.project(0, l.lower(q.rel, columns), columns, names)
-	l.steps[len(l.steps)-1].Name = l.name
+	last := &l.steps[len(l.steps)-1]
+	last.Name = l.name
+	last.SampledShapes = map[string]string{}
+	for i, c := range columns {
+		if c.origin.table == nil && (isSampled(c.typ) || c.typ.Kind == types.EnumKind) {
+			last.SampledShapes[names[i]] = stored.Shape(visibleType(c.typ)).String()
+		}
+	}
 	l.keepArrivalOrder()
 }
 
@@ -98,8 +109,9 @@ func (l *lowerer) newName(hint string) string {
 		hint = "c_" + notInName.ReplaceAllString(strings.ToLower(hint), "_")
 	}
 	name := hint
-	for n := 2; l.taken[name]; n++ {
-		name = hint + "_" + strconv.Itoa(n)
+	for l.taken[name] {
+		l.suffixes[hint]++
+		name = hint + "_" + strconv.Itoa(1+l.suffixes[hint])
 	}
 	l.taken[name] = true
 	return name
@@ -148,7 +160,8 @@ func (l *lowerer) derive(in stream, columns []*column, values []*scalar) stream 
 	}
 	out := l.add(values[0].at, "derive", in)
 	for i, c := range columns {
-		l.define(&out, c, values[i].columnText(in.names))
+		l.define(&out, c, l.printer(in.names).columnText(values[i]))
+		l.label(values[i].label() + " AS " + c.hint)
 	}
 	return out
 }
@@ -165,6 +178,7 @@ func (l *lowerer) keep(at offset, in stream, columns []*column) stream {
 	}
 	out := l.add(at, "select", in, list("fields", fields))
 	out.fields = fields
+
 	return out
 }
 
@@ -229,7 +243,11 @@ func (l *lowerer) lower(r relation, needed []*column) stream {
 	const maxUnused = 32
 	s := l.lowerWide(r, needed)
 	if len(s.fields) > len(needed)+maxUnused {
-		return l.keep(0, s, needed)
+		if done, ok := r.(*lowered); ok {
+			needed = append(slices.Clip(needed), done.time)
+		}
+		s = l.keep(0, s, needed)
+		maps.DeleteFunc(s.names, func(_ *column, name string) bool { return !slices.Contains(s.fields, name) })
 	}
 	return s
 }
@@ -288,13 +306,19 @@ func (l *lowerer) node(r relation, needed []*column) stream {
 		return l.windowAggregate(r, need)
 	case *filter:
 		in := l.lowerWide(r.in, slices.Concat(needed, columnsOf(r.conditions...)))
-		return l.add(r.conditions[0].at, "filter", in, Arg{Key: "where", Value: and(r.conditions...).text(in.names)})
+		out := l.add(r.conditions[0].at, "filter", in, Arg{Key: "where", Value: l.printer(in.names).text(and(r.conditions...))})
+		l.label(labelOfAll(r.conditions))
+		return out
 	case *derive:
 		var values []*scalar
 		for i, c := range r.columns {
 			if need.has[c] {
 				values = append(values, r.values[i])
 			}
+		}
+		if !l.Frozen { // In release 0.4, the number of needed columns decides where a step drops the others.
+			own := setOf(r.columns)
+			needed = slices.DeleteFunc(slices.Clone(need.list), func(c *column) bool { return own.has[c] })
 		}
 		return l.derive(l.lower(r.in, slices.Concat(needed, columnsOf(values...))), need.among(r.columns), values)
 	case *aggregate:
@@ -392,4 +416,12 @@ func (l *lowerer) union(r *union, need *columnSet) stream {
 		l.steps[len(l.steps)-1].Args = []Arg{list("from", from)}
 	}
 	return out
+}
+
+func (l *lowerer) printer(names map[*column]string) printer { return printer{l.Settings, names} }
+
+// label adds to the description of the latest step.
+func (l *lowerer) label(text string) {
+	step := &l.steps[len(l.steps)-1]
+	step.Labels = append(step.Labels, text)
 }

@@ -10,17 +10,6 @@ import (
 
 func (r result) isCount() bool { return strings.HasPrefix(r.function, "count") }
 
-func callText(c result, names map[*column]string) string {
-	if strings.Contains(c.function, "(") {
-		return (&scalar{template: c.function, args: c.args}).text(names)
-	}
-	args := make([]string, len(c.args))
-	for i, a := range c.args {
-		args[i] = a.text(names)
-	}
-	return c.function + "(" + strings.Join(args, ", ") + ")"
-}
-
 func usedCalls(calls []result, need *columnSet) []result {
 	return slices.DeleteFunc(slices.Clone(calls), func(c result) bool { return !need.has[c.column] })
 }
@@ -35,7 +24,7 @@ func (l *lowerer) aggregate(r *aggregate, need *columnSet) stream {
 	out.fields = in.namesOf(r.keys)
 	maps.DeleteFunc(out.names, func(c *column, _ string) bool { return !slices.Contains(r.keys, c) })
 	for _, c := range calls {
-		l.define(&out, c.column, callText(c, in.names))
+		l.defineCall(&out, c, in)
 	}
 	return out
 }
@@ -54,7 +43,7 @@ func (l *lowerer) keepTopGroups(r *order, in stream) {
 	}
 	keys = slices.Compact(keys)
 	a, ok := below.(*aggregate)
-	if !ok || r.limit == 0 || len(setOf(outputs(a)).among(sortColumns(keys))) < len(keys) {
+	if !ok || r.limit == 0 || slices.Contains(in.namesOf(sortColumns(keys)), "") || len(setOf(outputs(a)).among(sortColumns(keys))) < len(keys) {
 		return
 	}
 	if slices.ContainsFunc(a.calls, func(c result) bool {
@@ -100,7 +89,7 @@ func (l *lowerer) window(r *window, need *columnSet) stream {
 	}
 	out := l.add(r.at, "window", in, args...)
 	for _, c := range calls {
-		l.define(&out, c.column, callText(c, in.names))
+		l.defineCall(&out, c, in)
 	}
 	if in.unbounded && r.inEventTime() {
 		step := l.nameStateful(&out, "lag")
@@ -118,4 +107,10 @@ func (l *lowerer) keepArrivalOrder() {
 	for i, step := range l.steps {
 		l.steps[i].Parallel = step.Parallel && step.Kind != "filter" && step.Kind != "derive"
 	}
+}
+
+func (l *lowerer) defineCall(out *stream, c result, in stream) {
+	l.define(out, c.column, l.printer(in.names).callText(c))
+	name, _, _ := strings.Cut(c.function, "(")
+	l.label(cmp.Or(c.column.written, name+"("+strings.Join(mapAll(c.args, (*scalar).label), ", ")+")"))
 }

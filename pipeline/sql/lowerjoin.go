@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 )
 
 // joinKeys returns the pairs of values that the engine can match for a condition, or nil if it must test each pair of rows.
@@ -14,11 +14,11 @@ func joinKeys(c *scalar, left, right *columnSet) [][2]*scalar {
 	if !ok || !right.covers(r) || r.constant {
 		return nil
 	}
-	if l.typ.isNumber() { // The engine's joins compare exactly, but SQL converts an integer to a float first.
-		if l.typ.kind() == expr.Float || r.typ.kind() == expr.Float {
-			l, r = cast(c.at, l, floatType), cast(c.at, r, floatType)
+	if l.typ.IsNumber() { // The engine's joins compare exactly, but SQL converts an integer to a float first.
+		if l.typ.Kind == types.FloatKind || r.typ.Kind == types.FloatKind {
+			l, r = cast(c.at, l, types.Float64), cast(c.at, r, types.Float64)
 		}
-	} else if !expr.Comparable(l.typ.orInt().name, r.typ.orInt().name) {
+	} else if !areHeldAlike(l.typ, r.typ) {
 		return nil
 	}
 	if c.op == opEqual || !l.nullable() || !r.nullable() {
@@ -136,9 +136,10 @@ func (l *lowerer) join(j *join, needed []*column) stream {
 		args = append(args, list("on", on))
 	}
 	if len(tests) > 0 {
-		args = append(args, Arg{Key: testKey, Value: and(tests...).text(names)})
+		args = append(args, Arg{Key: testKey, Value: l.printer(names).text(and(tests...))})
 	}
 	out := l.add(at, "join", left, args...)
+	l.label(labelOfAll(j.conditions))
 	step := &l.steps[len(l.steps)-1]
 	step.Build, step.Parallel, step.Lookup = build, keyed, left.unbounded && !right.unbounded
 	if bounds != nil {

@@ -3,8 +3,6 @@ package sql
 import (
 	"cmp"
 	"slices"
-
-	"github.com/runink/runink/pipeline/expr"
 )
 
 // extractMembersEarly makes the scalar members that r reads into columns before their nested values enter a sort, a
@@ -17,7 +15,7 @@ func extractMembersEarly(r relation) relation {
 	)
 	extract := func(s *scalar) *scalar {
 		// A member whose type was sampled can reject its row, so it stays where it is.
-		if s.path == "" || s.typ.kind() == expr.JSON || s.args[0].op != opColumn || s.args[0].typ.sampled || s.args[0].typ.shape == "" {
+		if pathOf(s) == nil || isJSON(s.typ) || s.args[0].op != opColumn || isSampled(s.args[0].typ) || carrierOf(s.args[0].typ).shape == "" {
 			return nil
 		}
 		at := slices.IndexFunc(members, s.equal)

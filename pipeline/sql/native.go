@@ -1,14 +1,12 @@
 package sql
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/types"
-	"github.com/runink/runink/pipeline/expr"
 )
 
 // A connector delivers the types that the engine lacks as text. A query may use that text only where the result is the
@@ -35,31 +33,38 @@ func CategoricalShape(values []string) string {
 
 // ranked returns a value that sorts like s.
 func ranked(s *scalar) *scalar {
-	if s.typ.categories == "" {
+	if s.typ.Kind != types.EnumKind {
 		return keyOf(s)
 	}
-	return rankIn(s.typ.categories, s)
+	return rankIn(s.typ, s)
 }
 
-// rankIn returns the position of s among some categories.
-func rankIn(categories string, s *scalar) *scalar {
-	position := callAll(s.at, "list_position", []*scalar{cast(s.at, textLiteral(categories, s.at), jsonType), toJSON(s)})
-	return call(s.at, "a category", `({0} == nil ? nil : (({1} != nil or fail("the value is not one of the column's ordered categories")) ? {1} : nil))`, s, position)
+// rankIn returns the position of s among the labels of an enum.
+func rankIn(enum types.Type, s *scalar) *scalar {
+	labels, err := json.Marshal(mapAll(enum.Members(), func(m types.Member) string { return m.Name }))
+	if err != nil {
+		panic(bailout{err})
+	}
+	position := callAs(s.at, "$list_position", types.Int64, cast(s.at, textLiteral(string(labels), s.at), types.JSON), toJSON(s))
+	return callAs(s.at, "$check_label", types.Int64, s, position)
 }
 
-// rankedOperands returns the operands of an inequality, as positions if one is categorical and the other can be.
+// rankedOperands returns the operands of an inequality, as positions if one is an enum and the other can be.
 func rankedOperands(l, r *scalar) (_, _ *scalar) {
-	categories := cmp.Or(l.typ.categories, r.typ.categories)
-	fits := func(s *scalar) bool { return s.typ.categories == categories || s.constant && s.typ == textType }
-	if categories == "" || !fits(l) || !fits(r) {
+	enum := l.typ
+	if enum.Kind != types.EnumKind {
+		enum = r.typ
+	}
+	fits := func(s *scalar) bool { return s.typ == enum || s.constant && s.typ == types.Text }
+	if enum.Kind != types.EnumKind || !fits(l) || !fits(r) {
 		return l, r
 	}
-	return rankIn(categories, l), rankIn(categories, r)
+	return rankIn(enum, l), rankIn(enum, r)
 }
 
 // FindOrdering returns the first place at which an otherwise valid query depends on the order of Unordered text.
 func FindOrdering(text string, catalog Catalog) (at, width int, found bool) {
-	e, ok := errors.AsType[*Error](withBoundQuery(text, catalog, func(query) {}))
+	e, ok := errors.AsType[*Error](withBoundQuery(text, catalog, func(*binder, query) {}))
 	if !ok || !strings.HasPrefix(e.Message, abilityNames[canSort]) {
 		return 0, 0, false
 	}
@@ -94,13 +99,13 @@ const CastToNumber = "cast it, as in x::decimal(38, 2) or x::double"
 
 const castToList = "cast an array to a list, as in x::json::bigint[] or x::json::text[]"
 
-func nativeHint(t valueType) string {
-	switch t.native {
+func nativeHint(t types.Type) string {
+	switch nativeName(t) {
 	case "numeric", "money":
 		return CastToNumber
 	case "citext":
 		return "write lower(x), or x::text to respect case"
-	case binaryType.native:
+	case "binary":
 		return "write x::bytea to make text binary, or x::text for the hexadecimal text of a binary value"
 	case "array":
 		return castToList
@@ -108,21 +113,21 @@ func nativeHint(t valueType) string {
 	return "write x::text to use its text, or convert it in the database with the source's query option"
 }
 
-func checkNative(at offset, t valueType, needed ability) {
-	if t.native != "" && nativeAbilities[t.native] < needed {
-		refuse(at, nativeHint(t), "%s values of type %s", abilityNames[needed], t)
+func checkNative(at offset, t types.Type, needed ability) {
+	if nativeName(t) != "" && nativeAbilities[nativeName(t)] < needed {
+		refuse(at, nativeHint(t), "%s values of type %s", abilityNames[needed], typeName(t))
 	}
 }
 
 // unpadded removes the spaces that fill a char(n).
 func unpadded(s *scalar) *scalar {
-	if s.typ.native != "bpchar" {
+	if nativeName(s.typ) != "bpchar" {
 		return s
 	}
 	return trimSpaces(s)
 }
 
-func trimSpaces(s *scalar) *scalar { return call(s.at, "char(n)", `sql_rtrim({0}, " ")`, s) }
+func trimSpaces(s *scalar) *scalar { return call(s.at, "rtrim", s) }
 
 // nativeOperand returns s in the form in which it is compared with other.
 func nativeOperand(at offset, operator string, s, other *scalar) *scalar {
@@ -130,8 +135,8 @@ func nativeOperand(at offset, operator string, s, other *scalar) *scalar {
 		checkNative(at, s.typ, canSort)
 	}
 	checkNative(at, s.typ, canGroup)
-	switch native := other.typ.native; {
-	case native == "" || native == s.typ.native || native == "enum" || s.typ.kind() != expr.String:
+	switch native := nativeName(other.typ); {
+	case native == "" || native == nativeName(s.typ) || native == "enum" || !areHeldAlike(s.typ, types.Text):
 	case native == "bpchar":
 		return trimSpaces(s)
 	case native == "uuid":
@@ -139,63 +144,59 @@ func nativeOperand(at offset, operator string, s, other *scalar) *scalar {
 			return canonicalUUID(s)
 		}
 	default: // A value has several spellings, such as 10:00 and 10:00:00.
-		refuse(at, nativeHint(other.typ), "comparing %s with %s", other.typ, s.typ)
+		refuse(at, nativeHint(other.typ), "comparing %s with %s", typeName(other.typ), typeName(s.typ))
 	}
 	return unpadded(s)
 }
 
 func canonicalUUID(s *scalar) *scalar {
-	digits := call(s.at, "a UUID", `sql_translate(lower({0}), {1}, "")`, s, textLiteral("{-}", s.at))
+	digits := callAs(s.at, "$uuid_digits", types.Text, s, textLiteral("{-}", s.at))
 	return regexpFunction(s.at, "regexp_replace", []*scalar{digits, textLiteral("^(.{8})(.{4})(.{4})(.{4})", s.at), textLiteral(`\1-\2-\3-\4-`, s.at)})
 }
 
-// binaryType is the type of a file's binary column, whose text is \x and hexadecimal digits.
-var binaryType = valueType{name: "string", native: "binary"}
+// asBinary makes a sink store text that already has the form of a binary value as bytes.
+func asBinary(s *scalar) *scalar { return callAs(s.at, "$as_binary", types.Binary, s) }
 
-func toBinary(s *scalar) *scalar { return call(s.at, "CAST", "sql_to_binary({0})", s).as(binaryType) }
+// nativeName returns the key in nativeAbilities of a type that is held as text without being text, or "".
+func nativeName(t types.Type) string {
+	if t == types.Binary || t.Kind == types.EnumKind {
+		return typeName(t)
+	}
+	return t.OpaqueName()
+}
 
-// asBinary makes a sink store text that already has the form of binaryType as bytes.
-func asBinary(s *scalar) *scalar { return call(s.at, "CAST", "sql_as_binary({0})", s).as(binaryType) }
+// sortsAsText reports whether each database's type in t has the order of its text.
+func sortsAsText(t types.Type) bool {
+	if t.IsNested() {
+		return !slices.ContainsFunc(t.Members(), func(m types.Member) bool { return !sortsAsText(m.Type) })
+	}
+	return t.Kind != types.OpaqueKind || nativeAbilities[t.OpaqueName()] == canSort
+}
+
+// hidesOrder reports whether a kernel could get a wrong result from the text of a database's type.
+func hidesOrder(s *scalar) bool { return s.typ.Kind == types.OpaqueKind || !sortsAsText(s.typ) }
 
 // isStoredAsOtherType reports whether s is a text column that a sink would not store as text.
 func isStoredAsOtherType(s *scalar) bool {
-	if s.typ != textType || s.op != opColumn {
+	if s.typ != types.Text || s.op != opColumn {
 		return false
 	}
 	o := s.column.origin
 	return o.table != nil && o.table.Fields[o.field].Stored != ""
 }
 
-// binaryFunction binds a function of a binary value. It returns nil for any other call.
-func binaryFunction(at offset, name string, args []*scalar) *scalar {
-	if len(args) != 1 || args[0].typ != binaryType {
-		return nil
-	}
-	switch name {
-	case "length", "strlen":
-		return infallible(call(at, name, "div(sql_strlen({0}) - 2, 2)", args...))
-	case "md5", "sha1", "sha256":
-		return call(at, name, "sql_"+name+"(sql_raw_bytes({0}))", args...)
-	}
-	return nil
-}
-
-// sortsAsText reports whether the text of a value has its order, as far as a database's types are concerned.
-func (t valueType) sortsAsText() bool {
-	return !t.hidesNative && (t.native == "" || nativeAbilities[t.native] == canSort)
-}
-
-// nestsNative reports whether a nested value is built from one that does not sort as text.
-func (s *scalar) nestsNative() bool {
-	return s.typ.hidesNative || s.quotesNative || s.typ.kind() == expr.JSON && slices.ContainsFunc(s.args, (*scalar).nestsNative)
-}
-
 // nativeTypes holds the types of a database whose text parses as a logical type.
 var nativeTypes = map[string]types.Type{"uuid": types.UUID, "time": types.Time, "interval": types.Interval}
 
 func withLogicalType(s *scalar) *scalar {
-	if t, ok := nativeTypes[s.typ.native]; ok {
-		return typedCast(s.at, s, t)
+	if t, ok := nativeTypes[s.typ.OpaqueName()]; ok {
+		return castByKernel(s.at, s, t)
 	}
 	return s
+}
+
+// parsesAsOther reports whether s is the text of a database's type that must be parsed to be compared with other.
+func parsesAsOther(s, other *scalar) bool {
+	t, ok := nativeTypes[s.typ.OpaqueName()]
+	return ok && (t == types.Interval || t == types.Time && other.typ != s.typ || other.typ == t)
 }

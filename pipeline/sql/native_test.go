@@ -29,7 +29,7 @@ func TestDatabaseTypesCarriedAsText(t *testing.T) {
 		"1 = ANY (p.array)":                                         "::bigint[]",
 		"max(p.numeric)":                                            "::decimal",
 		"sum(p.numeric)":                                            "::decimal",
-		"p.interval > '9 hours'":                                    "::text",
+		"p.interval > '9 hours'":                                    "",
 		"rank() OVER (ORDER BY coalesce(enum, 'a'))":                "::text",
 		"inet IN ('::1')":                                           "::text",
 		"max([p.numeric])":                                          "member",

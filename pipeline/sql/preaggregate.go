@@ -3,7 +3,7 @@ package sql
 import (
 	"slices"
 
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 )
 
 // combiners maps each aggregate function that can be computed in two stages to the function of the second stage.
@@ -101,6 +101,6 @@ func (o *optimizer) paysOff(p *preaggregation, a *aggregate) bool {
 // Those of a float are not, because 0 equals -0.
 func canPreaggregateBy(keys []*column) bool {
 	return len(keys) > 0 && !needKeys(keys) && !slices.ContainsFunc(keys, func(c *column) bool {
-		return c.origin.table == nil || c.typ.kind() == expr.Float || c.typ.kind() == expr.JSON
+		return c.origin.table == nil || c.typ.Kind == types.FloatKind || isJSON(c.typ)
 	})
 }

@@ -147,10 +147,10 @@ func materialize(in relation, values ...*scalar) (relation, []*column) {
 	if len(values) == 0 {
 		return in, nil
 	}
-	available, columns := setOf(outputs(in)), make([]*column, len(values))
+	columns := make([]*column, len(values))
 	var computed []*scalar
 	for i, v := range values {
-		if available.has[v.column] {
+		if v.column != nil && hasOutput(in, v.column) {
 			columns[i] = v.column
 		} else {
 			computed = append(computed, v)
@@ -196,6 +196,25 @@ func sortColumns(keys []sortKey) (columns []*column) {
 
 // outputs returns the columns of a relation.
 func outputs(r relation) []*column { return appendOutputs(nil, r) }
+
+// hasOutput reports whether outputs has c, without listing the columns of a long chain of nodes.
+func hasOutput(r relation, c *column) bool {
+	for {
+		switch node := r.(type) {
+		case *filter:
+			r = node.in
+		case *derive:
+			if slices.Contains(node.columns, c) {
+				return true
+			}
+			r = node.in
+		case *scan:
+			return slices.Contains(node.columns, c)
+		default:
+			return slices.Contains(outputs(r), c)
+		}
+	}
+}
 
 func appendOutputs(all []*column, r relation) []*column {
 	switch r := r.(type) {

@@ -63,19 +63,22 @@ func (e *exprBinder) inList(at offset, tested syntax.Expr, items []syntax.Expr) 
 // in is IN with a list. The engine looks up the constants in a set.
 func in(at offset, value *scalar, list []*scalar) *scalar {
 	var tests, constants []*scalar
-	kind := value.typ.kind()
+	kind := expr.KindFor(value.typ)
+	hasSet := func(t types.Type) bool {
+		return t != types.Null && !needsKernels(t) && (t == types.UUID) == (value.typ == types.UUID)
+	}
 	for _, element := range list {
 		element = adapt(element, value)
 		// A set has neither SQL's rule for NaN, nor can it hold a fraction for an integer.
-		fits := element.typ.kind() == kind && kind != expr.JSON && kind != expr.Float || element.op == opNumber && (kind == expr.Float || kind == expr.Decimal)
-		if fits && !value.typ.needsRegistry() && !element.typ.needsRegistry() && element.constant && !element.nullable() {
+		fits := expr.KindFor(element.typ) == kind && kind != expr.JSON && kind != expr.Float || element.op == opNumber && (kind == expr.Float || kind == expr.Decimal)
+		if fits && hasSet(value.typ) && hasSet(element.typ) && !parsesAsOther(value, element) && element.constant && !element.nullable() {
 			constants = append(constants, shortLiteral(nativeOperand(at, "=", element, value), value))
 		} else {
 			tests = append(tests, compare(at, "=", value, element))
 		}
 	}
 	if len(constants) > 0 {
-		tests = append(tests, call(at, "IN", "({0} in ["+placeholders(1, len(constants))+"])", slices.Insert(constants, 0, nativeOperand(at, "=", value, constants[0]))...))
+		tests = append(tests, callAs(at, "$in", types.Boolean, slices.Insert(constants, 0, nativeOperand(at, "=", value, constants[0]))...))
 	}
 	return or(tests...)
 }
@@ -90,13 +93,17 @@ func (e *exprBinder) quantified(n *syntax.Quantified) *scalar {
 	if list, ok := n.Of.(*syntax.List); ok {
 		elements = list.Elements
 	}
-	_, isComparison := comparisons[operator]
+	isComparison := negations[operator] != ""
 	isMembership := operator == "=" && !all || operator == "<>" && all
 	switch {
 	case isMembership && len(elements) > 0:
 		return negatedIf(all, e.inList(at, n.X, elements))
 	case isMembership:
 		return negatedIf(all, equalsAny(at, e.bind(n.Of), e.bind(n.X)))
+	case len(elements) == 0 && isComparison && all:
+		return not(comparesWithAny(at, negations[operator], e.bind(n.X), e.bind(n.Of)))
+	case len(elements) == 0 && isComparison:
+		return comparesWithAny(at, operator, e.bind(n.X), e.bind(n.Of))
 	case len(elements) == 0 || !isComparison && !strings.Contains(operator, "~~"):
 		refuse(at, "write ANY (SELECT unnest(list))", "ANY or ALL with operator %s and a computed list", operator)
 	}
@@ -112,7 +119,13 @@ func equalsAny(at offset, list, value *scalar) *scalar {
 	if list.op == opText {
 		return inLiteralList(at, list, value)
 	}
-	return operation(at, registry.EqualsAny, []*scalar{list, value}, func(args []*scalar) *scalar { return search(at, "equals_any", args[0], args[1]) })
+	if list.typ.Kind != types.ListKind && list.typ != types.Null {
+		refuse(at, castToList, "searching in %s", typeName(list.typ))
+	}
+	if s := onJSONText(at, registry.EqualsAny, []*scalar{list, value}); s != nil {
+		return s
+	}
+	return call(at, registry.EqualsAny, list, value)
 }
 
 // inLiteralList is = ANY ('{1, 2}'), whose elements are compared like literals.
@@ -123,7 +136,7 @@ func inLiteralList(at offset, list, value *scalar) *scalar {
 	}
 	elements := mapAll(texts.([]types.Value), func(text types.Value) *scalar {
 		if text == nil {
-			return null(valueType{}, list.at)
+			return null(types.Null, list.at)
 		}
 		return textLiteral(text.(string), list.at)
 	})
@@ -131,4 +144,15 @@ func inLiteralList(at offset, list, value *scalar) *scalar {
 		return boolLiteral(false, at)
 	}
 	return in(at, value, elements)
+}
+
+// comparesWithAny is ANY with an inequality, for which only the least and the greatest element matter.
+func comparesWithAny(at offset, operator string, value, list *scalar) *scalar {
+	if list.op == opText || list.typ == types.Null {
+		list = cast(list.at, list, listOf(value.typ))
+	}
+	length := call(at, "array_length", list)
+	hasNull := compare(at, "<", call(at, "list_count", list), length)
+	matches := or(compare(at, operator, value, call(at, "list_min", list)), compare(at, operator, value, call(at, "list_max", list)), and(hasNull, null(types.Boolean, at)))
+	return and(compare(at, ">", length, intLiteral(0, at)), matches)
 }

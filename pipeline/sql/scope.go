@@ -11,9 +11,14 @@ import (
 
 // binder holds what the whole query shares.
 type binder struct {
-	catalog   Catalog
-	text      string
-	relations int
+	Settings
+	// hidesTypes makes the UUIDs, intervals and times of day in tables the texts and durations that they were in release 0.4.
+	hidesTypes bool
+	statement  *syntax.Query
+	aliases    map[aliasUse]*scalar
+	catalog    Catalog
+	text       string
+	relations  int
 
 	withUses map[*syntax.CommonTable]*withUse
 	repeated map[*syntax.CommonTable]bool // the WITH queries that are computed once for several uses
@@ -23,6 +28,7 @@ type binder struct {
 type query struct {
 	rel     relation
 	outputs []output
+	order   []sortKey // of its ORDER BY
 }
 
 // output is a column of a query's result. Several outputs may have the same name or the same column.
@@ -138,4 +144,14 @@ func simpleName(n syntax.Expr) (syntax.Ident, bool) {
 		return syntax.Ident{}, false
 	}
 	return ref.Path[0], true
+}
+
+// wholeRow returns the columns of a table as a struct, or nil if there is no such table.
+func (s *scope) wholeRow(at offset, table string) *scalar {
+	for ; s != nil; s = s.outer {
+		if columns := slices.DeleteFunc(s.visible(table), func(c namedColumn) bool { return c.hidden }); len(columns) > 0 {
+			return structOfTargets(at, mapAll(columns, func(c namedColumn) target { return target{c.name, columnRef(c.column, at)} }))
+		}
+	}
+	return nil
 }

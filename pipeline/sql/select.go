@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -101,7 +101,9 @@ func (e *exprBinder) selectFrom(q *syntax.Query, rel relation) query {
 			keys = nil
 		}
 	}
-	return resultOf(e.limited(q, rel, keys), targets, columns)
+	result := resultOf(e.limited(q, rel, keys), targets, columns)
+	result.order = keys
+	return result
 }
 
 // resultOf names the columns that hold the targets.
@@ -189,7 +191,7 @@ func mapAll[From, To any](list []From, f func(From) To) []To {
 
 // groupable checks that rows can be grouped by some columns.
 func groupable(at offset, keys []*column) []*column {
-	if i := slices.IndexFunc(keys, func(c *column) bool { return c.typ.kind() == expr.JSON && !c.typ.needsKey() }); i >= 0 {
+	if i := slices.IndexFunc(keys, func(c *column) bool { return isJSON(c.typ) && !needsKey(c.typ) }); i >= 0 {
 		refuse(at, "use a member, as in x.name or x->>'name'", "grouping or sorting by the nested value %q", keys[i].hint)
 	}
 	for _, c := range keys {
@@ -238,7 +240,7 @@ func (e *exprBinder) sortValue(n syntax.Expr, targets []target) *scalar {
 
 func (b *binder) orderingOf(by syntax.Ordering, value *scalar) ordering {
 	b.compareOrdering(by, value)
-	return ordering{value, by.Descending, by.NullsFirst}
+	return ordering{value, by.Descending, by.NullsFirst || b.Postgres && by.Descending && !by.NullsLast}
 }
 
 // distinctKeys returns the expressions of DISTINCT ON. For a plain DISTINCT it checks ORDER BY, and returns nil.
@@ -291,13 +293,13 @@ func sortKeys(rel relation, orderings []ordering, hasRange bool) (relation, []so
 }
 
 // hasNaNFirst reports whether the order differs from the engine's, which has NaN last in both directions.
-func (o ordering) hasNaNFirst() bool { return o.descending && o.value.typ.kind() == expr.Float }
+func (o ordering) hasNaNFirst() bool { return o.descending && o.value.typ.Kind == types.FloatKind }
 
-func nanFlag(s *scalar) *scalar { return call(s.at, "ORDER BY", "({0} != {0} ? 1 : 0)", s) }
+func nanFlag(s *scalar) *scalar { return callAs(s.at, "$nan_flag", types.Int64, s) }
 
 // nanFirst returns two keys whose descending order is that of a float in SQL. The flag comes second, because the engine
 // discards the rows beyond a limit by their first key.
 func nanFirst(s *scalar) []*scalar {
-	infinity := cast(s.at, textLiteral("inf", s.at), floatType)
-	return []*scalar{infallible(call(s.at, "ORDER BY", "({0} != {0} ? {1} : {0})", s, infinity)), nanFlag(s)}
+	infinity := cast(s.at, textLiteral("inf", s.at), types.Float64)
+	return []*scalar{infallible(callAs(s.at, "$replace_nan", types.Float64, s, infinity)), nanFlag(s)}
 }

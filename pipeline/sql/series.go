@@ -1,14 +1,13 @@
 package sql
 
 import (
+	"cmp"
 	"math/big"
 	"slices"
 	"time"
 
-	"github.com/runink/runink/pipeline/expr"
-	"github.com/runink/runink/pipeline/expr/eval"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/syntax"
-	"github.com/runink/runink/pipeline/vector"
 )
 
 // series has one column, which numbers its rows from 0.
@@ -22,7 +21,7 @@ func (*series) isRelation() {}
 
 func (b *binder) series(at offset, rows int64) *series {
 	b.countRelation(at)
-	return &series{&column{hint: "number", typ: intType}, rows, at}
+	return &series{&column{hint: "number", typ: types.Int64}, rows, at}
 }
 
 // oneRow returns a relation with exactly one row.
@@ -82,27 +81,25 @@ func (b *binder) generateSeries(f *syntax.Call, outer *scope) query {
 		nodes = nodes[:2]
 	}
 	args := (&exprBinder{binder: b, scope: &scope{outer: outer}, clause: "FROM"}).bindAll(nodes)
-	if len(columnsOf(args...)) > 0 {
-		refuse(at, "write unnest(generate_series(…)) instead", "a series in FROM that depends on a column")
-	}
+
 	if len(args) == 1 {
 		args = []*scalar{intLiteral(0, at), args[0]}
 	}
 	s := b.series(at, 0)
 	var value *scalar
 	if ofTimes {
-		typ := timeType
-		if args[0].typ.zoned || args[1].typ.zoned {
-			typ = zonedType
+		typ := types.Timestamp
+		if args[0].typ.Zoned || args[1].typ.Zoned {
+			typ = types.TimestampTZ
 		}
 		value = s.ofTimes(cast(at, args[0], typ), cast(at, args[1], typ), every, name != "range").as(typ)
 	} else {
 		step := append(args, intLiteral(1, at))[2]
 		s.count(seriesInteger(args[0]), seriesInteger(args[1]), seriesInteger(step), name != "range")
-		value = call(at, name, "({0} + {1} * {2})", args[0], columnRef(s.number, at), step)
+		value = callAs(at, "$nth_integer", types.Int64, args[0], columnRef(s.number, at), step)
 	}
 	rel, columns := extend(s, value)
-	return query{rel, []output{{name: name, column: columns[0]}}}
+	return query{rel: rel, outputs: []output{{name: name, column: columns[0]}}}
 }
 
 // ofTimes sets the length of a series of times, and returns its values.
@@ -112,7 +109,7 @@ func (s *series) ofTimes(start, end *scalar, every interval, inclusive bool) *sc
 	if every.months == 0 && every.rest%time.Second == 0 {
 		seconds := int64(every.rest / time.Second)
 		s.count(from.Unix(), to.Unix(), seconds, inclusive)
-		return call(s.at, "a series", "fromUnix({0} + {1} * {2})", intLiteral(from.Unix(), s.at), number, intLiteral(seconds, s.at))
+		return callAs(s.at, "$nth_second", types.Timestamp, intLiteral(from.Unix(), s.at), number, intLiteral(seconds, s.at))
 	}
 	if every.months <= 0 || every.rest != 0 || from.Day() > shortestMonth {
 		refuse(s.at, "use whole seconds, or add months to one of the first 28 days", "a series with this interval")
@@ -120,7 +117,7 @@ func (s *series) ofTimes(start, end *scalar, every interval, inclusive bool) *sc
 	months := 12*(to.Year()-from.Year()) + int(to.Month()-from.Month())
 	last := from.AddDate(0, months, 0)
 	s.count(0, int64(months), every.months, last.Before(to) || inclusive && last.Equal(to))
-	return call(s.at, "a series", "addMonths(fromUnix({0}), {1} * {2})", intLiteral(from.Unix(), s.at), number, intLiteral(every.months, s.at))
+	return callAs(s.at, "$nth_month", types.Timestamp, intLiteral(from.Unix(), s.at), number, intLiteral(every.months, s.at))
 }
 
 // count sets the length of the series to the number of steps from start to end.
@@ -140,19 +137,33 @@ func (s *series) count(start, end, step int64, inclusive bool) {
 	}
 }
 
-func seriesInteger(s *scalar) int64 { return seriesArgument(s, expr.Int).N[0] }
+func seriesInteger(s *scalar) int64 { return seriesArgument(s, isInteger(s.typ)) }
 
-func seriesTime(s *scalar) time.Time { return time.Unix(seriesArgument(s, expr.Time).N[0], 0).UTC() }
+func seriesTime(s *scalar) time.Time { return time.Unix(seriesArgument(s, s.typ.HasDate()), 0).UTC() }
 
 // seriesArgument evaluates a constant whose value is one word.
-func seriesArgument(s *scalar, kind expr.Kind) *vector.Vector {
-	if n, err := expr.Parse(s.text(nil), nil, nil); err == nil && s.constant && n.Kind == kind {
-		var scope eval.Scope
-		v := new(eval.Compiler).Value(n, false)(&scope, scope.Begin(&vector.Batch{Len: 1}))
-		if scope.Errors() == nil && (len(v.Hi) == 0 || v.Hi[0] == 0) {
-			return v
-		}
+func seriesArgument(s *scalar, hasRightType bool) int64 {
+	word, ok := evaluateWord(s)
+	if !ok || !hasRightType {
+		refuse(s.at, seriesHint, "this argument of a series")
 	}
-	refuse(s.at, seriesHint, "this argument of a series")
-	return nil
+	return word
+}
+
+// isConstantSeries reports whether the length of a series is known before the run.
+func (b *binder) isConstantSeries(f *syntax.Call, outer *scope, with *withQuery) bool {
+	e := &exprBinder{binder: b, scope: &scope{outer: outer}, with: with, clause: "FROM"}
+	return !slices.ContainsFunc(e.bindAll(f.Args), func(s *scalar) bool { return !isKnownValue(s) })
+}
+
+// asUnnest returns a series as the elements of a list.
+func asUnnest(f *syntax.TableFunction) *syntax.TableFunction {
+	name := f.Call.Name
+	u := *f
+	u.Call = &syntax.Call{At: f.Call.At, Name: "unnest", Args: []syntax.Expr{f.Call}}
+	u.As = cmp.Or(f.As, name)
+	if name == "range" && u.Columns == nil {
+		u.Columns = []string{name}
+	}
+	return &u
 }

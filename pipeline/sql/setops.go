@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -98,7 +99,7 @@ func (b *binder) setOperation(s *syntax.SetOperation, outer *scope, with *withQu
 		keys = append(slices.Clip(keys), number.column)
 	}
 	side := refs(at, u.columns[len(left.outputs)])
-	lowest, highest := result{&column{hint: "side", typ: intType}, "min", side}, result{&column{hint: "side", typ: intType}, "max", side}
+	lowest, highest := result{&column{hint: "side", typ: types.Int64}, "min", side}, result{&column{hint: "side", typ: types.Int64}, "max", side}
 	inRight := intLiteral(0, at)
 	if s.Op == "intersect" {
 		inRight = intLiteral(1, at)
@@ -129,7 +130,7 @@ func withColumns(at offset, q query, names []string) query {
 		own[name] = value
 	}
 	targets := mapAll(names, func(name string) target {
-		return target{name, cmp.Or(own[strings.ToLower(name)], null(valueType{}, at))}
+		return target{name, cmp.Or(own[strings.ToLower(name)], null(types.Null, at))}
 	})
 	rel, columns := materialize(q.rel, valuesOfTargets(targets)...)
 	return resultOf(rel, targets, columns)

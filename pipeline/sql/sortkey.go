@@ -4,39 +4,42 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/types"
-	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
 )
 
 // Operators compare the words and bytes of vectors. A type whose values have another equality or order gets a sort key,
 // which the operators use in place of the value.
 
-// needsKey reports whether a type has a sort key. JSON has none, because the databases disagree about its equality.
-func (t valueType) needsKey() bool {
-	if t.kind() == expr.JSON {
-		return !t.hidesNative && !t.logicalType().Contains(types.JSONKind)
-	}
-	return t.logical == types.Interval || t.logical.Kind == types.EnumKind
-}
-
 // keyOf returns a value that operators compare like s.
 func keyOf(s *scalar) *scalar {
-	if !s.typ.needsKey() {
+	if !needsKey(s.typ) {
 		return s
 	}
-	return typed(s.at, registry.SortKey, s)
+	return call(s.at, registry.SortKey, s)
 }
 
-// keyedOperands returns the keys of two values in their common type.
-func keyedOperands(at offset, operator string, l, r *scalar) (_, _ *scalar) {
-	l, r = withLogicalType(l), withLogicalType(r)
-	common, ok := types.Common(l.logicalType(), r.logicalType())
+// needsKey reports whether a type has a sort key. JSON has none, because the databases disagree about its equality.
+func needsKey(t types.Type) bool {
+	return t == types.Interval || t.IsNested() && sortsAsText(t) && !t.Contains(types.JSONKind)
+}
+
+// comparableOperands returns two values that the engine compares as SQL compares l and r.
+func comparableOperands(at offset, operator string, l, r *scalar) (_, _ *scalar) {
+	if parsesAsOther(l, r) || parsesAsOther(r, l) {
+		l, r = withLogicalType(l), withLogicalType(r)
+		l, r = adapt(l, r), adapt(r, l)
+	}
+	needsCommonType := func(t types.Type) bool { return needsKey(t) || t == types.Time || t == types.UUID }
+	if !needsCommonType(l.typ) && !needsCommonType(r.typ) {
+		return l, r
+	}
+	common, ok := types.Common(l.typ, r.typ)
 	if !ok {
 		mismatch(at, "operator "+operator, l, r)
 	}
 	key := func(s *scalar) *scalar {
-		if s.logicalType() != common || s.typ == intervalType {
-			s = typedCast(at, s, common)
+		if s.typ.Bare() != common {
+			s = castByKernel(at, s, common)
 		}
 		return keyOf(s)
 	}
@@ -44,7 +47,7 @@ func keyedOperands(at offset, operator string, l, r *scalar) (_, _ *scalar) {
 }
 
 func needKeys(columns []*column) bool {
-	return slices.ContainsFunc(columns, func(c *column) bool { return c.typ.needsKey() })
+	return slices.ContainsFunc(columns, func(c *column) bool { return needsKey(c.typ) })
 }
 
 // withKeys returns a copy of a that groups by keys. GROUP BY tags becomes GROUP BY key(tags), with min_by(tags, key) AS tags.
@@ -73,7 +76,9 @@ func refuseEncodedState(r relation) {
 		return
 	}
 	for _, s := range expressions(r) {
-		isEncoded := s.contains(func(part *scalar) bool { return part.function == registry.SortKey || part.function == registry.Encode })
+		isEncoded := s.contains(func(part *scalar) bool {
+			return slices.Contains([]string{registry.SortKey, registry.Sortable, registry.Encode}, part.function())
+		})
 		if isEncoded && isUnbounded(r) {
 			refuse(s.at, "use a member, or cast it to text or a number", "grouping, ordering, joining or collecting this value on an unbounded stream")
 		}

@@ -12,8 +12,8 @@
 //     (joinorder.go, estimate.go), and computes repeated parts once (share.go).
 //   - Lowering (lower.go) names the columns, and prints each relation as one or more steps.
 //
-// An operation that plan version 4 can express is a template in the syntax of package expr, which gives its type. Any
-// other operation is a call of package registry (typed.go).
+// Every expression is a tree of calls of package registry, over the types of package types. A plan stores that tree, or the
+// text of plan version 4 for a pipeline that release 0.4 may have run (print.go, language.go).
 package sql
 
 import (
@@ -56,9 +56,8 @@ type Table struct {
 	Operation string
 	// HidesOperation is true if a query gets Operation only by naming it, because the database's table has no such column.
 	HidesOperation bool
-	// DeclaresType reports whether a UUID, an interval or a time of day has its own type, and is not text or a duration.
-	// It may be nil.
-	DeclaresType func(field string) bool
+	// IsComputed reports whether a field comes from an expression, whose shape release 0.4 did not pass on. It may be nil.
+	IsComputed func(field string) bool
 
 	readAsEvents bool // the query names the hidden Operation, so each change is a row
 }
@@ -90,6 +89,10 @@ type Step struct {
 	Args       []Arg
 	// At is the byte offset of the part of the query that the step evaluates.
 	At int
+	// Labels describes the step in the words of the query: its condition, or each column that it adds.
+	Labels []string
+	// SampledShapes holds the Table.SampledShape of the query's computed results. Only the last step has it.
+	SampledShapes map[string]string
 	// Series is set for a step without an input, which has no Kind and no Args.
 	Series *Series
 	// Window holds the arguments of the step's @window, if it needs one.
@@ -132,10 +135,11 @@ type Error = syntax.Error
 const MaxBytes = syntax.MaxBytes
 
 const (
-	// maxParts limits the operators of one expression.
+	// maxParts limits the operators of one expression in plan version 4.
 	maxParts = 10_000
 	// maxRelations limits the tables and subqueries of a query, counting each use of a WITH query.
 	maxRelations = 2_000
+	maxColumns   = 20_000
 )
 
 // Translate returns the steps of a query. Each reads only tables and earlier steps. The last one produces the result
@@ -143,32 +147,74 @@ const (
 //
 // Errors: *Error, or an error of the catalog.
 func Translate(text, name string, catalog Catalog) (steps []Step, err error) {
-	err = withBoundQuery(text, catalog, func(q query) {
-		q = withDeclaredTypes(q)
+	err = withBoundQuery(text, catalog, func(b *binder, q query) {
+		q = b.withDeclaredTypes(q)
 		o := &optimizer{newEstimator(), map[relation]*sharedResult{}}
-		steps = lower(query{o.optimize(q.rel), q.outputs}, name, o.estimator)
+		steps = lower(query{rel: o.optimize(q.rel), outputs: q.outputs}, name, o.estimator, b.Settings)
 	})
 	return steps, err
 }
 
 // withBoundQuery binds a query and passes it to use. It returns the error with which either bails out.
-func withBoundQuery(text string, catalog Catalog, use func(query)) error {
+func withBoundQuery(text string, catalog Catalog, use func(*binder, query)) error {
 	stmt, err := syntax.Parse(text)
 	if err != nil {
 		return withWidth(err, text)
 	}
-	repeated := map[*syntax.CommonTable]bool{}
-	bind := func() query {
-		b := &binder{catalog: catalog, text: text, withUses: map[*syntax.CommonTable]*withUse{}, repeated: repeated}
-		return b.query(stmt, nil, nil)
+	b := newBinder(text, stmt, catalog)
+	q, err := b.bindEitherWay(stmt)
+	if err != nil {
+		return withWidth(err, text)
 	}
-	return withWidth(attempt(func() {
-		q := bind()
-		if len(repeated) > 0 { // see withTable
-			q = bind()
+	return withWidth(attempt(func() { use(b, q) }), text)
+}
+
+func newBinder(text string, stmt *syntax.Query, catalog Catalog) *binder {
+	b := &binder{catalog: catalog, text: text, statement: stmt, repeated: map[*syntax.CommonTable]bool{}}
+	if session, ok := catalog.(Session); ok {
+		b.Settings = session.Settings()
+	}
+	b.reset()
+	return b
+}
+
+func (b *binder) reset() {
+	b.relations = 0
+	b.withUses = map[*syntax.CommonTable]*withUse{}
+	b.aliases = map[aliasUse]*scalar{}
+}
+
+// bindEitherWay binds a query. In language 0.4, that may treat a column as the text that holds it, as in upper(uuid).
+func (b *binder) bindEitherWay(stmt *syntax.Query) (query, error) {
+	b.hidesTypes = b.Frozen
+	q, err := b.bindStatement(stmt)
+	if _, isMistake := errors.AsType[*Error](err); !isMistake || b.ExactTypes {
+		return q, err
+	}
+	b.hidesTypes = !b.hidesTypes
+	q, otherErr := b.bindStatement(stmt)
+	if otherErr != nil {
+		return query{}, err
+	}
+	return q, nil
+}
+
+func (b *binder) bindStatement(stmt *syntax.Query) (q query, err error) {
+	clear(b.repeated)
+	bind := func() {
+		b.reset()
+		q = b.query(stmt, nil, nil)
+	}
+	err = attempt(func() {
+		bind()
+		if len(b.repeated) > 0 { // see withTable
+			bind()
 		}
-		use(q)
-	}), text)
+		if b.hidesTypes {
+			b.warnOfHiddenTypes(q.rel)
+		}
+	})
+	return q, err
 }
 
 func withWidth(err error, text string) error {

@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -54,10 +55,10 @@ func (b *binder) timeWindows(f *syntax.Call, with *withQuery) (query, string) {
 	}
 	e := &exprBinder{binder: b, scope: &scope{columns: named(f.Pos(), q, table, syntax.Alias{}).columns}, with: with, clause: "FROM"}
 	at := e.bind(f.Args[1])
-	if at.op != opColumn || at.typ.kind() != expr.Time {
-		fail(at.at, "compute a timestamp in a WITH query, and use that query as the table", "the time of a window must be a timestamp column, not %s", at.typ)
+	if at.op != opColumn || !at.typ.HasDate() {
+		fail(at.at, "compute a timestamp in a WITH query, and use that query as the table", "the time of a window must be a timestamp column, not %s", typeName(at.typ))
 	}
-	w := &timeWindows{in: q.rel, time: at.column, start: &column{hint: plan.WindowStart, typ: timeType}, end: &column{hint: plan.WindowEnd, typ: timeType}, at: f.Pos()}
+	w := &timeWindows{in: q.rel, time: at.column, start: &column{hint: plan.WindowStart, typ: types.Timestamp}, end: &column{hint: plan.WindowEnd, typ: types.Timestamp}, at: f.Pos()}
 	for i, key := range keys {
 		w.args = append(w.args, Arg{Key: key, Value: windowLength(args[2+i], key, hint)})
 		length, _ := intervalLiteral(args[2+i])
@@ -67,14 +68,14 @@ func (b *binder) timeWindows(f *syntax.Call, with *withQuery) (query, string) {
 		w.zone = session.WindowZone()
 	}
 	if early {
-		w.final, w.args = &column{hint: plan.WindowFinal, typ: boolType}, append(w.args, Arg{Key: "early", Value: "true"})
+		w.final, w.args = &column{hint: plan.WindowFinal, typ: types.Boolean}, append(w.args, Arg{Key: "early", Value: "true"})
 	}
 	// The bounds of an earlier window are replaced.
 	kept := slices.DeleteFunc(slices.Clone(q.outputs), func(o output) bool { return w.adds(o.name) })
 	for _, c := range defines(w) {
 		kept = append(kept, output{name: c.hint, column: c})
 	}
-	return query{w, kept}, table
+	return query{rel: w, outputs: kept}, table
 }
 
 // cutEarly removes a last argument of the form early => true or early => false.
@@ -143,7 +144,10 @@ func groupByWindow(a *aggregate) *windowAggregate {
 }
 
 // lowered is a relation whose steps exist already.
-type lowered struct{ stream }
+type lowered struct {
+	stream
+	time *column // which its reader needs for its windows
+}
 
 func (*lowered) isRelation() {}
 
@@ -152,7 +156,7 @@ func (l *lowerer) windowAggregate(r *windowAggregate, need *columnSet) stream {
 	w, a := r.window, *r.aggregate
 	in := l.lower(a.in, slices.Concat(a.keys, columnsOf(resultArgs(usedCalls(a.calls, need))...), []*column{w.time}))
 	in = l.rename(w.at, in, w.adds)
-	a.in = &lowered{in}
+	a.in = &lowered{in, w.time}
 	out := l.aggregate(&a, need)
 	step := l.nameStateful(&out, "window")
 	step.At, step.Window = w.at, append(slices.Clone(w.args), Arg{Key: "time", Value: in.names[w.time]})
@@ -214,7 +218,7 @@ func findTimeBounds(j *join) *timeBounds {
 	leftColumns := setOf(outputs(j.left))
 	for _, c := range factorAll(j.conditions) {
 		operator := infix(c)
-		if !slices.Contains([]string{"==", "<", "<=", ">", ">="}, operator) {
+		if !slices.Contains([]string{"=", "<", "<=", ">", ">="}, operator) {
 			continue
 		}
 		right, rightShift := shiftedTime(c.args[0])
@@ -252,20 +256,18 @@ func findTimeBounds(j *join) *timeBounds {
 // expression has another form.
 func shiftedTime(s *scalar) (*column, time.Duration) {
 	switch operator := infix(s); {
-	case s.op == opColumn && s.typ.kind() == expr.Time:
+	case s.op == opColumn && s.typ.HasDate():
 		return s.column, 0
-	case s.template == addMonths && s.args[1].literal == "0":
+
+	case operator == registry.AddMonths && s.args[1].literal == "0":
 		return shiftedTime(s.args[0])
-	case (operator == "+" || operator == "-") && s.args[1].constant:
-		n, err := expr.Parse(s.args[1].text(nil), nil, nil)
-		if err != nil || n.Op != expr.OpConst || n.Kind != expr.Duration {
-			break
-		}
+	case (operator == "+" || operator == "-") && s.args[1].op == opConstant && s.args[1].typ == types.Duration:
+		nanoseconds, _ := evaluateWord(s.args[1])
 		c, shift := shiftedTime(s.args[0])
 		if operator == "-" {
-			return c, shift - time.Duration(n.Int)
+			return c, shift - time.Duration(nanoseconds)
 		}
-		return c, shift + time.Duration(n.Int)
+		return c, shift + time.Duration(nanoseconds)
 	}
 	return nil, 0
 }

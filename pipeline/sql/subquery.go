@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -28,7 +29,8 @@ type subquery struct {
 	kind     subqueryKind
 	rel      relation
 	values   []*scalar // its results
-	operator string    // for an anySubquery
+	order    []sortKey
+	operator string // for an anySubquery
 }
 
 // matches returns the conditions under which a row of an anySubquery matches the tested values.
@@ -50,12 +52,28 @@ func (e *exprBinder) subquery(n *syntax.Subquery) *scalar {
 	}
 	s := e.newSubquery(n.Pos(), scalarSubquery, n.Query)
 	s.checkSubqueryWidth(1)
+	if n.Kind == syntax.Array {
+		e.collect(s.at, s.subquery)
+	}
 	s.typ = s.subquery.values[0].typ
 	return s
 }
 
+// collect replaces the values of a subquery with one list of them, in their order.
+func (e *exprBinder) collect(at offset, sub *subquery) {
+	a := &aggregateBinder{callBuilder: callBuilder{function: "list", nullable: true}, Settings: e.Settings, name: "list", at: at, values: sub.values}
+	a.checkTypes()
+	a.addValues(a.values...)
+	a.addOption("nulls", "keep")
+	a.addOrder(mapAll(sub.order, func(k sortKey) ordering { return ordering{value: columnRef(k.column, at), descending: k.descending} }))
+	r := a.result("list")
+	list := coalesce(at, a.finish(columnRef(r.column, at)), makeList(at, nil, types.Null))
+	rel, columns := extend(&aggregate{in: sub.rel, calls: []result{r}, at: at}, list)
+	sub.rel, sub.values = rel, refs(at, columns...)
+}
+
 func (e *exprBinder) quantifiedSubquery(n *syntax.Quantified, q *syntax.Query) *scalar {
-	comparison, ok := comparisons[n.Op]
+	negation, ok := negations[n.Op]
 	if !ok {
 		refuse(n.Pos(), "use a comparison", "ANY or ALL with operator %s", n.Op)
 	}
@@ -64,7 +82,7 @@ func (e *exprBinder) quantifiedSubquery(n *syntax.Quantified, q *syntax.Query) *
 	s.checkSubqueryWidth(len(s.args))
 	s.subquery.operator = n.Op
 	if n.All {
-		s.subquery.operator = comparison.negated
+		s.subquery.operator = negation
 	}
 	return negatedIf(n.All, s)
 }
@@ -74,11 +92,11 @@ func (e *exprBinder) newSubquery(at offset, kind subqueryKind, n *syntax.Query) 
 		n = withSomeColumn(n)
 	}
 	q := e.query(n, e.scope, e.with)
-	sub := &subquery{kind: kind, rel: q.rel}
+	sub := &subquery{kind: kind, rel: q.rel, order: q.order}
 	for _, o := range q.outputs {
 		sub.values = append(sub.values, columnRef(o.column, at))
 	}
-	return &scalar{op: opSubquery, subquery: sub, typ: boolType, returnsNull: kind != existsSubquery, size: 1, at: at}
+	return &scalar{op: opSubquery, subquery: sub, typ: types.Boolean, returnsNull: kind != existsSubquery, size: 1, at: at}
 }
 
 // withSomeColumn fills the empty select list of EXISTS (SELECT FROM t).
@@ -202,7 +220,7 @@ func (u *unnester) replace(s *scalar) *scalar {
 }
 
 func count(args ...*scalar) result {
-	return result{&column{hint: "count", typ: intType}, "count", args}
+	return result{&column{hint: "count", typ: types.Int64}, "count", args}
 }
 
 func (u *unnester) exists(at offset, sub relation) *scalar {
@@ -225,11 +243,11 @@ func (u *unnester) any(at offset, tested []*scalar, sub *subquery) *scalar {
 				unknown = append(unknown, u.exists(at, where(sub.rel, or(mapAll(row, isNull)...), isNull(and(sub.matches(at, tested)...)))))
 			}
 		}
-		return call(at, "IN", "({0} ? true : ({1} ? nil : false))", found, or(unknown...))
+		return callAs(at, "$found_or_unknown", types.Boolean, found, or(unknown...))
 	}
 	rows, values := count(), count(sub.values[0])
 	u.attach(&aggregate{in: sub.rel, calls: []result{rows, values}, at: at})
-	return call(at, "IN", "({0} ? true : ({1} > 0 and ({3} or {2} < {1}) ? nil : false))", found, columnRef(rows.column, at), columnRef(values.column, at), isNull(tested[0]))
+	return callAs(at, "$found_among", types.Boolean, found, columnRef(rows.column, at), columnRef(values.column, at), isNull(tested[0]))
 }
 
 // hasMatch is true if a row of an anySubquery matches, and false otherwise.
@@ -244,7 +262,7 @@ func (u *unnester) hasMatch(at offset, tested []*scalar, sub *subquery) *scalar 
 
 // decidingAggregate returns min or max if comparing with that one value decides whether any row matches.
 func (sub *subquery) decidingAggregate() string {
-	if typ := sub.values[0].typ; len(sub.values) > 1 || typ == boolType || typ.name == "" || typ.categories != "" || typ.needsKey() {
+	if typ := sub.values[0].typ; len(sub.values) > 1 || typ == types.Boolean || typ == types.Null || typ.Kind == types.EnumKind || needsKey(typ) {
 		return ""
 	}
 	return map[string]string{"<": "max", "<=": "max", ">": "min", ">=": "min"}[sub.operator]
@@ -268,7 +286,7 @@ func (u *unnester) scalar(at offset, sub *subquery) *scalar {
 	}
 	rows, first := count(), result{&column{hint: value.column.hint, typ: value.typ, nullable: true}, "first", []*scalar{value}}
 	u.attach(&aggregate{in: sub.rel, calls: []result{rows, first}, at: at})
-	single := call(at, "a subquery", `({0} <= 1 or fail("a subquery that is used as a value has more than one row"))`, columnRef(rows.column, at))
+	single := callAs(at, "$check_one_row", types.Boolean, columnRef(rows.column, at))
 	return choose(single, columnRef(first.column, at), null(value.typ, at))
 }
 
@@ -294,7 +312,7 @@ func joinGroups(rel relation, groups *aggregate, conditions []*scalar) relation 
 	own.calls = slices.Clone(groups.calls)
 	for i, c := range own.calls {
 		if c.isCount() {
-			own.calls[i].column = &column{hint: c.column.hint, typ: intType}
+			own.calls[i].column = &column{hint: c.column.hint, typ: types.Int64}
 			zeroed.columns, zeroed.values = append(zeroed.columns, c.column), append(zeroed.values, coalesce(own.at, columnRef(own.calls[i].column, own.at), intLiteral(0, own.at)))
 		}
 	}
@@ -356,7 +374,7 @@ func groupByCorrelation(a *aggregate, outer *columnSet) (_ *aggregate, condition
 		}
 		own, other, isKey := sidesOf(c, inner)
 		// If the comparison converted the key, several groups could match one row.
-		if !isKey || outer.touches(own) || own.typ.kind() != other.typ.kind() {
+		if !isKey || outer.touches(own) || !areHeldAlike(own.typ, other.typ) {
 			return a, nil, false
 		}
 		var key []*column

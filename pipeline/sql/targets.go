@@ -18,6 +18,9 @@ func (e *exprBinder) targets(list []*syntax.Target) (targets []target) {
 	for _, t := range list {
 		if star, ok := t.Value.(*syntax.Star); ok {
 			targets = append(targets, e.star(star)...)
+			if len(targets) > maxColumns {
+				fail(star.Pos(), "list the columns that you need", "the select list has too many columns; the limit is %d", maxColumns)
+			}
 			continue
 		}
 		value := e.bind(t.Value)
@@ -94,18 +97,18 @@ func (e *exprBinder) starColumns(n *syntax.Star) (targets []target) {
 func (e *exprBinder) members(of syntax.Expr) (targets []target) {
 	whole := e.bind(of)
 	for _, name := range memberNames(whole.typ) {
-		targets = append(targets, target{name, member(of.Pos(), whole, name)})
+		targets = append(targets, target{name, e.settle(member(of.Pos(), whole, name))})
 	}
 	if targets == nil {
-		fail(of.Pos(), "put a table or a struct before .*", "a value of type %s has no known members", whole.typ)
+		fail(of.Pos(), "put a table or a struct before .*", "a value of type %s has no known members", typeName(whole.typ))
 	}
 	// A query that groups by the members has listed those that it wants.
 	isPath := func(n syntax.Expr) bool {
 		ref, ok := n.(*syntax.Name)
 		return ok && len(ref.Path) > 1
 	}
-	if whole.typ.sampled && !slices.ContainsFunc(e.stmt.GroupBy, isPath) {
-		targets[0].value = rejectOtherMembers(whole, targets[0].value)
+	if isSampled(whole.typ) && !slices.ContainsFunc(e.stmt.GroupBy, isPath) {
+		targets[0].value = e.settle(rejectOtherMembers(whole, targets[0].value))
 	}
 	return targets
 }

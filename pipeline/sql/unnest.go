@@ -42,17 +42,17 @@ type expansion struct {
 }
 
 // add returns the column for the elements of a list.
-func (x *expansion) add(list *scalar) *column {
-	if list.typ.name == "" {
-		list = null(listOf(intType), list.at)
+func (x *expansion) add(b *binder, list *scalar) *column {
+	if list.typ == types.Null {
+		list = null(listOf(types.Int64), list.at)
 	}
-	if !list.typ.isList() && list.typ != jsonType {
-		fail(list.at, "pass a list, such as x::json::bigint[] for an array in text; select the members of a struct with name.*", "unnest is not defined for %s", list.typ)
+	if list.typ.Kind != types.ListKind && list.typ != types.JSON {
+		fail(list.at, "pass a list, such as x::json::bigint[] for an array in text; select the members of a struct with name.*", "unnest is not defined for %s", typeName(list.typ))
 	}
 	if i := slices.IndexFunc(x.lists, list.equal); i >= 0 {
 		return x.elements[i]
 	}
-	element := &column{hint: "element", typ: fromJSON(zero(jsonType, list.at), list.typ.element()).typ, nullable: true}
+	element := &column{hint: "element", typ: b.settle(fromJSON(zero(types.JSON, list.at), elementOf(list.typ))).typ, nullable: true}
 	x.lists, x.elements = append(x.lists, list), append(x.elements, element)
 	return element
 }
@@ -71,19 +71,19 @@ func (x *expansion) apply(rel relation, above func(*scalar) *scalar) relation {
 		in, copied := extend(rel, list)
 		return &explode{in: in, list: copied[0], element: element, at: at}
 	}
-	raw := &column{hint: "element", typ: jsonType, nullable: true}
+	raw := &column{hint: "element", typ: types.JSON, nullable: true}
 	if len(lists) == 1 && x.ordinal == nil {
 		list, typ := lists[0], x.elements[0].typ
-		anyList := part(at, list, "", shapeOf(jsonType), false) // Its elements may be null, whatever the sample has shown.
-		switch {
-		case list.typ.name == "[]"+typ.name, typ.name == jsonType.name && typ.shape != "" && !typ.sampled:
+		anyList := part(at, list, nil, types.JSON, shapeOf(types.JSON)) // Its elements may be null, whatever the sample has shown.
+		switch held := carrierOf(typ); {
+		case carrierOf(list.typ).planType == "[]"+held.planType, held.planType == "json" && held.shape != "" && !held.sampled:
 			return into(x.elements[0], list)
-		case typ.name == jsonType.name:
+		case held.planType == "json":
 			return into(x.elements[0], anyList)
 		}
 		return &derive{into(raw, anyList), x.elements, []*scalar{fromJSON(columnRef(raw, at), typ)}}
 	}
-	d := &derive{in: into(raw, callAll(at, "zip", lists))}
+	d := &derive{in: into(raw, callAs(at, "$zip", types.JSON, lists...))}
 	for i, c := range append([]*column{x.ordinal}, x.elements...) {
 		if c != nil {
 			d.columns, d.values = append(d.columns, c), append(d.values, fromJSON(jsonChild(at, columnRef(raw, at), intLiteral(int64(i), at)), c.typ))
@@ -104,7 +104,7 @@ func expanded(function string, s *scalar) *scalar {
 	if strings.HasSuffix(function, "_text") {
 		element = types.Text
 	}
-	return typedCast(s.at, cast(s.at, s, jsonType), types.List(element))
+	return castByKernel(s.at, cast(s.at, s, types.JSON), types.List(element))
 }
 
 // unnestCall binds unnest in a select list.
@@ -114,7 +114,7 @@ func (e *exprBinder) unnestCall(f *syntax.Call) *scalar {
 	}
 	inner := *e
 	inner.expansion = nil
-	return columnRef(e.expansion.add(expanded(f.Name, inner.bind(f.Args[0]))), f.Pos())
+	return columnRef(e.expansion.add(e.binder, expanded(f.Name, inner.bind(f.Args[0]))), f.Pos())
 }
 
 // unnestTable binds unnest in FROM, as a lateral subquery.
@@ -129,13 +129,13 @@ func (b *binder) unnestTable(f *syntax.TableFunction, outer *scope, with *withQu
 		name = call.Name
 	}
 	for _, list := range e.bindAll(call.Args) {
-		q.outputs = append(q.outputs, output{name: name, column: x.add(expanded(call.Name, list))})
+		q.outputs = append(q.outputs, output{name: name, column: x.add(b, expanded(call.Name, list))})
 	}
 	if f.As != "" && len(q.outputs) == 1 { // In PostgreSQL, the alias of a function also names its only column.
 		q.outputs[0].name = f.As
 	}
 	if f.Ordinality {
-		x.ordinal = &column{hint: "ordinality", typ: intType, nullable: true}
+		x.ordinal = &column{hint: "ordinality", typ: types.Int64, nullable: true}
 		q.outputs = append(q.outputs, output{name: x.ordinal.hint, column: x.ordinal})
 	}
 	q.rel = x.apply(b.oneRow(call.Pos()), func(s *scalar) *scalar { return s })

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -141,22 +141,22 @@ func (e *exprBinder) nearestValue(f *syntax.Call, w syntax.Window) *scalar {
 
 // positional binds the window functions that are not aggregates.
 func positional(at offset, name string, args []*scalar) *callBuilder {
-	c, isShift := &callBuilder{function: name, typ: intType, nullable: len(args) > 0}, name == "lag" || name == "lead"
+	c, isShift := &callBuilder{function: name, typ: types.Int64, nullable: len(args) > 0}, name == "lag" || name == "lead"
 	switch n := len(args); {
 	case n == 0 && (name == "row_number" || name == "rank" || name == "dense_rank"):
 	case n == 0 && (name == "percent_rank" || name == "cume_dist"):
-		c.typ = floatType
+		c.typ = types.Float64
 	case n == 1 && name == "ntile":
 		if args[0] = wholeNumber(name, args[0]); args[0].op == opNumber && !isPositive(args[0]) {
 			fail(args[0].at, "write ntile(4) for quartiles", "ntile needs 1 or more groups")
 		}
 	case n == 1 && isShift:
-		c.typ = args[0].typ.orInt()
+		c.typ = orInt(args[0].typ)
 	case n == 2 && (isShift || name == "nth_value"):
-		c.typ, args[1] = args[0].typ.orInt(), wholeNumber(name, args[1])
+		c.typ, args[1] = orInt(args[0].typ), wholeNumber(name, args[1])
 	case n == 3 && isShift:
 		values, typ := unify(at, name, args[0], args[2])
-		c.typ, args = typ.orInt(), []*scalar{values[0], wholeNumber(name, args[1]), values[1]}
+		c.typ, args = orInt(typ), []*scalar{values[0], wholeNumber(name, args[1]), values[1]}
 	default:
 		fail(at, seeManual, "wrong number of arguments for %s", name)
 	}
@@ -179,7 +179,7 @@ func (w *window) inEventTime() bool {
 }
 
 func (w *window) lagsByTime() bool {
-	return len(w.order) > 0 && !w.order[0].descending && w.order[0].column.typ.kind() == expr.Time &&
+	return len(w.order) > 0 && !w.order[0].descending && w.order[0].column.typ.HasDate() &&
 		!slices.ContainsFunc(w.calls, func(c result) bool { return c.function != "lag" && !strings.HasPrefix(c.function, "lag(") })
 }
 
@@ -190,7 +190,7 @@ func (w *window) limitRank(conditions []*scalar) {
 		return
 	}
 	for _, c := range conditions {
-		side, limits := map[string]int{"({0} <= {1})": 0, "({0} < {1})": 0, "({0} == {1})": 0, "({0} >= {1})": 1, "({0} > {1})": 1}[c.template]
+		side, limits := map[string]int{"<=": 0, "<": 0, "=": 0, ">=": 1, ">": 1}[infix(c)]
 		if !limits || !slices.Contains(resultColumns(w.calls), c.args[side].column) || !isPositive(c.args[1-side]) {
 			continue
 		}

@@ -11,9 +11,9 @@ import (
 )
 
 // SampledShape returns what is known about a column of b beyond its field, or "". That is the entry in SampledShapes of
-// the source from which the column has been passed on unchanged. Where streams meet, it is their InputShape.
+// the source or query from which the column has been passed on unchanged. Where streams meet, it is their InputShape.
 func (b *Block) SampledShape(column string) string {
-	if b.Kind == plan.KindSource {
+	if b.Kind == plan.KindSource || b.SampledShapes[column] != "" {
 		return b.SampledShapes[column]
 	}
 	from, name := b.inputOfColumn(column)

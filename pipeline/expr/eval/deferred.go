@@ -36,6 +36,9 @@ func Column(column int) Value {
 
 // onlyField returns the name of the only field that an expression reads. ok is false if it reads more than one.
 func onlyField(n *expr.Node, name string) (_ string, ok bool) {
+	if n.Op == expr.OpRef {
+		return "", false
+	}
 	if n.Op == expr.OpField {
 		return n.Name, name == "" || name == n.Name
 	}

@@ -82,7 +82,8 @@ type Compiler struct {
 	// Param returns the value of a run parameter.
 	Param func(name string) any
 
-	inDictionaryTest bool // the current test is nested in a test that testByDictionary already wraps
+	shared           []*sharedValue // of the enclosing expr.SQLLet
+	inDictionaryTest bool           // the current test is nested in a test that testByDictionary already wraps
 }
 
 func kindOf(n *expr.Node) vector.Kind {
@@ -109,6 +110,8 @@ func (c *Compiler) value(n *expr.Node, allowNull bool) Value {
 	switch n.Op {
 	case expr.OpField:
 		return rejectNulls(Column(c.field(n)), allowNull || !n.Nullable, n.Name)
+	case expr.OpRef:
+		return rejectNulls(c.shared[n.Int].value, allowNull || !n.Nullable, "the value")
 	case expr.OpNull:
 		null := &vector.Vector{Kind: kindOf(n), N: []int64{0}, Null: []bool{true}}
 		return rejectNulls(broadcast(null), allowNull, "the value")

@@ -4,6 +4,7 @@ import (
 	"math/big"
 	"time"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/vector"
@@ -71,7 +72,7 @@ func literalArg[T any](n *expr.Node) T {
 	case expr.Layout:
 		v = ops.Layout(n.Text)
 	case expr.Zone:
-		v, _ = ops.Zone(n.Text) // already validated by the parser
+		v, _ = types.Zone(n.Text) // already validated by the parser
 	case expr.Unit:
 		v = ops.Unit(n.Text)
 	}

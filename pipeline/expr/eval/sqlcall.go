@@ -11,7 +11,10 @@ import (
 
 // sqlCall compiles a call of a function of package sqlfn.
 func (c *Compiler) sqlCall(n *expr.Node) Value {
-	if n.Resolved != nil {
+	if n.Name == expr.SQLLet {
+		return c.let(n)
+	}
+	if n.Kernel != nil {
 		return c.typedCall(n)
 	}
 	args := make([]Value, len(n.Args))

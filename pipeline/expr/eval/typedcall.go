@@ -47,14 +47,14 @@ type typedCall struct {
 }
 
 func (c *Compiler) typedCall(n *expr.Node) Value {
-	call := &typedCall{kind: kindOf(n), row: registry.Args{Overload: &n.Resolved.Overload, Values: make([]types.Value, len(n.Args))}}
+	call := &typedCall{kind: kindOf(n), row: registry.Args{Overload: &n.Kernel.Overload, Values: make([]types.Value, len(n.Args))}}
 	for i, arg := range n.Args {
-		from := n.Resolved.Args[i]
+		from := n.Kernel.Args[i]
 		call.args = append(call.args, &typedArg{
-			value: c.Value(arg, true), typ: from, convert: types.Cast(from, n.Resolved.Params[i]), isConstant: onlyLiterals(arg, maxFoldedDepth),
+			value: c.Value(arg, true), typ: from, convert: types.Cast(from, n.Kernel.Params[i]), isConstant: onlyLiterals(arg, maxFoldedDepth),
 		})
 	}
-	if onlyLiterals(n, maxFoldedDepth) {
+	if onlyLiterals(n, maxFoldedDepth) && !n.Kernel.Volatile {
 		return call.constantValue
 	}
 	return call.value

@@ -7,32 +7,6 @@ import (
 	_ "time/tzdata" // a slice has no time zone files
 )
 
-// Zone loads a time zone from the IANA database.
-func Zone(name string) (*time.Location, error) {
-	zone, err := time.LoadLocation(name)
-	if err != nil || name == "" || name == "Local" {
-		return nil, fmt.Errorf("unknown time zone %q; use a name such as Europe/Berlin", name)
-	}
-	return zone, nil
-}
-
-func offset(t time.Time, zone *time.Location) time.Duration {
-	_, seconds := t.In(zone).Zone()
-	return time.Duration(seconds) * time.Second
-}
-
-// Local returns the wall-clock time in zone at the instant t.
-func Local(t time.Time, zone *time.Location) time.Time { return t.Add(offset(t, zone)) }
-
-// UTC returns the instant at which the wall-clock time in zone is t. It resolves clock changes as PostgreSQL does.
-func UTC(t time.Time, zone *time.Location) time.Time {
-	const day = 24 * time.Hour
-	if later := t.Add(-offset(t.Add(day), zone)); Local(later, zone).Equal(t) {
-		return later
-	}
-	return t.Add(-offset(t.Add(-day), zone))
-}
-
 // AddMonths adds n months to t. It keeps the day of the month, or uses the last day of a shorter month.
 func AddMonths(e *error, t time.Time, n int64) time.Time {
 	if limit := int64(12 * 100_000); n > limit || n < -limit {

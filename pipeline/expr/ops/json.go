@@ -52,6 +52,7 @@ func Element(x any) string {
 		if b, err := jsonl.AppendFloat(nil, x, 64); err == nil {
 			return string(b)
 		}
+		return Element(text.NonFinite(x))
 	}
 	return fmt.Sprint(x)
 }

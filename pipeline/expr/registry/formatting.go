@@ -22,6 +22,7 @@ func addFormatting(t table) {
 		}
 		return braces.fill(a)
 	}))
+	t.add("to_char", takes(anyNumber, types.Text).returns(types.Text, formatNumber))
 	t.add("format_bytes formatreadablesize", unary(func(n int64) string { return formatBytes(n, 1024, "KiB", "MiB", "GiB", "TiB", "PiB") }))
 	t.add("formatreadabledecimalsize", unary(func(n int64) string { return formatBytes(n, 1000, "kB", "MB", "GB", "TB", "PB") }))
 }

@@ -1,7 +1,9 @@
 package registry
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/stored"
@@ -9,13 +11,20 @@ import (
 
 // Functions that the binder calls for SQL's own syntax.
 const (
-	Cast    = "$cast"
-	SortKey = "$sort_key" // gives binary values that are equal and ordered as the arguments are
-	Pack    = "$pack"     // makes a struct of its arguments
+	Cast       = "$cast"
+	Convert    = "$convert"    // like Cast, but exists only where the engine has the conversion, and checks no range
+	Difference = "$difference" // gives the interval between two timestamps
+	SortKey    = "$sort_key"   // gives binary values that are equal and ordered as the arguments are
 	// Encode gives the JSON text that a list holds for a value. Decode is its inverse, for each text of a list.
 	Encode    = "$encode"
 	Decode    = "$decode"
-	EqualsAny = "$equals_any"
+	EqualsAny = "$any"
+	// Sortable gives a text that has the order of its argument, and from which FromSortable restores it.
+	Sortable       = "$sortable"
+	FromSortable   = "$from_sortable"
+	TryCast        = "$try_cast"        // makes each part that cannot be converted null
+	PartIndex      = "$part_index"      // finds the part of a date that its first argument names among the others
+	SimilarPattern = "$similar_pattern" // translates a pattern of PostgreSQL's SIMILAR TO
 	// These take an interval apart, and put it together, so that an aggregate can sum its fields.
 	Months   = "$months"
 	Days     = "$days"
@@ -27,12 +36,14 @@ func candidates(name string, result types.Type) []Overload {
 	switch {
 	case name == Cast:
 		return []Overload{takes(result).returns(result, firstArgument)}
-	case name == Pack && result.Kind == types.StructKind:
-		var params []types.Type
-		for _, m := range result.Parts {
-			params = append(params, m.Type)
-		}
-		return []Overload{takes(params...).orNull().returns(result, allArguments)}
+	case name == TryCast:
+		return []Overload{takes(anyValue).infallible().returns(result, func(a *Args) (types.Value, error) { return types.TryCast(a.Values[0], a.Params[0], result), nil })}
+	case name == FromSortable:
+		return []Overload{takes(types.Text).returns(result, fromSortable)}
+	case name == Convert:
+		o := takes(result).inlines(result, "")
+		o.bodyFor = func(args []types.Type) Body { return conversionBody(args[0], result) }
+		return []Overload{o}
 	case name == Decode && result.Kind == types.ListKind:
 		return []Overload{takes(types.List(types.Text)).returns(result, decodeEach)}
 	}
@@ -57,7 +68,11 @@ func addGeneric(t table) {
 	t.add(Encode, takes(anyT).returns(types.Text, func(a *Args) (types.Value, error) {
 		return string(a.Params[0].AppendJSON(nil, a.Values[0], stored.Format)), nil
 	}))
+	t.add(Sortable, takes(anyT).returns(types.Text, func(a *Args) (types.Value, error) {
+		return fmt.Sprintf("%x %s", a.Params[0].AppendKey(nil, a.Values[0]), a.Params[0].AppendJSON(nil, a.Values[0], stored.Format)), nil
+	}))
 	t.add(EqualsAny, takes(types.List(anyT), anyT).orNull().comparing().returns(types.Boolean, equalsAny))
+	t.add(Difference, checkedBinary(difference))
 	t.add(Months, unary(func(s types.Span) int64 { return int64(s.Months) }))
 	t.add(Days, unary(func(s types.Span) int64 { return int64(s.Days) }))
 	t.add(Micros, unary(func(s types.Span) int64 { return s.Micros }))
@@ -70,13 +85,17 @@ func addGeneric(t table) {
 	t.add("least", takes(anyT, anyT).orMore().orNull().comparing().returns(anyT, func(a *Args) (types.Value, error) {
 		return extreme(a.Result, a.Values, -1), nil
 	}))
-	t.add("typeof", takes(anyValue).orNull().returns(types.Text, func(a *Args) (types.Value, error) { return a.Params[0].String(), nil }))
 	t.add("num_nonnulls", takes(anyValue, anyValue).orMore().orNull().returns(types.Int64, func(a *Args) (types.Value, error) {
 		return int64(len(withoutNulls(a.Values))), nil
 	}))
 	t.add("num_nulls", takes(anyValue, anyValue).orMore().orNull().returns(types.Int64, func(a *Args) (types.Value, error) {
 		return int64(len(a.Values) - len(withoutNulls(a.Values))), nil
 	}))
+}
+
+func fromSortable(a *Args) (types.Value, error) {
+	_, text, _ := strings.Cut(a.text(0), " ")
+	return a.Result.ParseJSON(text, stored.Parse)
 }
 
 // equalsAny is null if a null might be the match.

@@ -13,9 +13,11 @@ func addJSON(t table) {
 		return a.json(0), nil
 	}))
 	t.add("json", takes(types.JSON).returns(types.JSON, firstArgument))
+	t.add("json_extract", takes(types.JSON, types.Text).returns(types.JSON, extractJSON))
 	t.add("json_valid", unary(func(text string) bool { return json.Valid([]byte(text)) }))
 	t.add("json_array json_build_array jsonb_build_array", takes(anyValue).orMore().orNull().returns(types.JSON, buildArray))
-	t.add("json_object json_build_object jsonb_build_object", takes(anyValue).orMore().orNull().returns(types.JSON, buildObject))
+	t.add("json_build_object jsonb_build_object", takes(anyValue).orMore().orNull().returns(types.JSON, buildObject))
+	t.add("json_object", takes().returns(types.JSON, buildObject), takes(types.Text, anyValue).orMore().orNull().returns(types.JSON, buildObject))
 	t.add("json_typeof jsonb_typeof", takes(types.JSON).returns(types.Text, jsonType))
 }
 

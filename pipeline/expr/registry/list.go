@@ -12,9 +12,10 @@ import (
 func addLists(t table) {
 	list := types.List(anyT)
 	index := types.Int64
-	t.add("list_value list_pack", takes(anyT).orMore().orNull().returns(list, allArguments))
-	t.add("length array_length cardinality", takes(list).returns(types.Int64, size))
+	t.add("list_value", takes(anyT).orMore().orNull().returns(list, allArguments))
+
 	t.add("list_extract", takes(list, index).returns(anyT, func(a *Args) (types.Value, error) { return elementAt(a.list(0), a.int(1)), nil }))
+	t.add("array_length", takes(list, index).returns(types.Int64, lengthOfDimension))
 	t.add("list_first", takes(list).returns(anyT, func(a *Args) (types.Value, error) { return elementAt(a.list(0), 1), nil }))
 	t.add("list_last", takes(list).returns(anyT, func(a *Args) (types.Value, error) { return elementAt(a.list(0), -1), nil }))
 	t.add("list_slice", takes(list, index, index).returns(list, func(a *Args) (types.Value, error) { return slice(a.list(0), a.int(1), a.int(2)), nil }))
@@ -63,8 +64,6 @@ func isNull(v types.Value) bool { return v == nil }
 func withoutNulls(list []types.Value) []types.Value {
 	return slices.DeleteFunc(slices.Clone(list), isNull)
 }
-
-func size(a *Args) (types.Value, error) { return int64(len(a.list(0))), nil }
 
 // slice counts from 1, or back from -1, and includes both ends.
 func slice[T any](list []T, from, to int64) []T {
@@ -274,4 +273,16 @@ func joinElements(a *Args) (types.Value, error) {
 		return nil, nil
 	}
 	return strings.Join(texts, a.text(1)), nil
+}
+
+func lengthOfDimension(a *Args) (types.Value, error) {
+	t, v := a.Params[0], a.Values[0]
+	for dimension := int64(1); t.Kind == types.ListKind && v != nil; dimension++ {
+		list := v.([]types.Value)
+		if dimension == a.int(1) {
+			return int64(len(list)), nil
+		}
+		t, v = t.Element(), elementAt(list, 1)
+	}
+	return nil, nil
 }

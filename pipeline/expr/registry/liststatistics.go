@@ -3,6 +3,7 @@ package registry
 import (
 	"fmt"
 	"math"
+	"math/big"
 
 	"github.com/runink/runink/internal/types"
 )
@@ -11,12 +12,14 @@ func addListStatistics(t table) {
 	list := types.List(anyT)
 	t.add("list_min", takes(list).comparing().returns(anyT, func(a *Args) (types.Value, error) { return extreme(a.Result, a.list(0), -1), nil }))
 	t.add("list_max", takes(list).comparing().returns(anyT, func(a *Args) (types.Value, error) { return extreme(a.Result, a.list(0), 1), nil }))
+	t.add("list_sum", takes(types.List(anyNumber)).returns(wideNumber, sumElements))
+	t.add("list_avg", takes(types.List(types.Float64)).returns(types.Float64, averageElements))
 	t.add("list_count", takes(list).returns(types.Int64, func(a *Args) (types.Value, error) { return int64(len(withoutNulls(a.list(0)))), nil }))
-	t.add("list_dot_product list_inner_product", ofVectors(dotProduct))
-	t.add("list_negative_dot_product list_negative_inner_product", ofVectors(func(x, y []float64) float64 { return -dotProduct(x, y) }))
-	t.add("list_cosine_similarity", ofVectors(cosine))
-	t.add("list_cosine_distance <=>", ofVectors(func(x, y []float64) float64 { return 1 - cosine(x, y) }))
-	t.add("list_distance <->", ofVectors(euclidean))
+	t.add("list_dot_product list_inner_product array_dot_product array_inner_product", ofVectors(dotProduct))
+	t.add("list_negative_dot_product list_negative_inner_product array_negative_dot_product array_negative_inner_product", ofVectors(func(x, y []float64) float64 { return -dotProduct(x, y) }))
+	t.add("list_cosine_similarity array_cosine_similarity", ofVectors(cosine))
+	t.add("list_cosine_distance array_cosine_distance <=>", ofVectors(func(x, y []float64) float64 { return 1 - cosine(x, y) }))
+	t.add("list_distance array_distance <->", ofVectors(euclidean))
 }
 
 func ofVectors(f func(x, y []float64) float64) Overload {
@@ -59,4 +62,31 @@ func euclidean(x, y []float64) float64 {
 		sum += (x[i] - y[i]) * (x[i] - y[i])
 	}
 	return math.Sqrt(sum)
+}
+
+func sumElements(a *Args) (types.Value, error) {
+	values := withoutNulls(a.list(0))
+	if len(values) == 0 {
+		return nil, nil
+	}
+	exact, float := new(big.Int), 0.0
+	for _, v := range values {
+		if f, ok := v.(float64); ok {
+			float += f
+		} else {
+			exact.Add(exact, types.Big(v))
+		}
+	}
+	if a.Result.IsExact() {
+		return a.exact(exact)
+	}
+	return float, nil
+}
+
+func averageElements(a *Args) (types.Value, error) {
+	sum, err := sumElements(a)
+	if err != nil || sum == nil {
+		return nil, err
+	}
+	return sum.(float64) / float64(len(withoutNulls(a.list(0)))), nil
 }

@@ -17,7 +17,7 @@ func addMaps(t table) {
 	m := types.Map(anyT, anyU)
 	keys, values := types.List(anyT), types.List(anyU)
 	t.add("map", takes(keys, values).returns(m, makeMap))
-	t.add("cardinality", takes(m).returns(types.Int64, size))
+
 	t.add("map_keys", takes(m).returns(keys, func(a *Args) (types.Value, error) { return ofEntries(a, entryKey), nil }))
 	t.add("map_values", takes(m).returns(values, func(a *Args) (types.Value, error) { return ofEntries(a, entryValue), nil }))
 	t.add("map_entries", takes(m).returns(types.List(m.Element()), firstArgument))

@@ -19,16 +19,48 @@ import (
 // Kernel computes a function for one row.
 type Kernel func(a *Args) (types.Value, error)
 
-// Overload is one form of a function.
+// Overload is one form of a function. It has either a kernel or a body.
 type Overload struct {
 	Params []types.Type
 	Result types.Type
 	Apply  Kernel
+	Body   Body
+
 	// TakesNulls is false if a null argument makes the result null, without a call of Apply.
 	TakesNulls bool
+	// Strict is true if the result is null exactly where an argument is, and only an overflow can make the call fail.
+	Strict bool
+	// Infallible is true if the call cannot fail, although it has a kernel or the operations of its body could.
+	Infallible bool
+	// Volatile is true if each call has another result.
+	Volatile bool
 
-	isVariadic bool // the last parameter stands for any number of arguments
-	compares   bool // it compares values, which JSON does not allow
+	bodyFor    func(args []types.Type) Body // replaces Body where that depends on the arguments
+	isVariadic bool                         // the last parameter stands for any number of arguments
+	compares   bool                         // it compares values, which JSON does not allow
+}
+
+// Call is an overload that has been chosen for some arguments.
+type Call struct {
+	Name string
+	Args []types.Type // before they are cast to Params
+	Overload
+}
+
+func (o Overload) strict() Overload {
+	o.Strict = true
+	return o
+}
+
+func (o Overload) infallible() Overload {
+	o.Infallible = true
+	return o
+}
+
+func (o Overload) inlines(result types.Type, body Body) Overload {
+	o.Result = result
+	o.Body = body
+	return o
 }
 
 func takes(params ...types.Type) Overload { return Overload{Params: params} }
@@ -67,7 +99,8 @@ func (t table) add(names string, overloads ...Overload) {
 var functions = sync.OnceValue(func() table {
 	t := table{}
 	for _, add := range []func(table){
-		addGeneric, addNumbers, addTexts, addSimilarities, addFormatting, addEncodings, addTimeOperators, addTimes, addTimeParts,
+		addComparisons, addArithmetic, addNumberBodies, addTextBodies, addTimeBodies, addNestedBodies, addSyntax,
+		addGeneric, addRandom, addExact, addNumbers, addTexts, addSimilarities, addFormatting, addEncodings, addTimeOperators, addTimes, addTimeParts,
 		addLists, addListStatistics, addMaps, addJSON,
 	} {
 		add(t)
@@ -85,10 +118,11 @@ func Has(name string) bool { return !isHidden(name) && functions()[name] != nil 
 
 // Signatures describes the overloads of a function, for an error message.
 func Signatures(name string) (all []string) {
+	someDecimal := types.Decimal(types.MaxDigits, 2)
 	for _, o := range functions()[name] {
 		var params []string
 		for _, p := range o.Params {
-			params = append(params, bindings{anyTime: types.Timestamp, anyInteger: types.Int64, anyNumber: types.Float64}.replace(p).String())
+			params = append(params, bindings{anyTime: types.Timestamp, anyInteger: types.Int64, anyNumber: types.Float64, anyExact: someDecimal, anyDecimal: someDecimal}.replace(p).String())
 		}
 		if o.isVariadic {
 			params = append(params, "…")

@@ -20,6 +20,7 @@ func addTexts(t table) {
 	}))
 	t.add("repeat", checkedBinary(repeat[byte]))
 	t.add("overlay", takes(text, text, index).returns(text, overlay), takes(text, text, index, index).returns(text, overlay))
+	t.add(SimilarPattern, binary(similarPattern))
 	t.add("regexp_escape", unary(escapePattern))
 	t.add("quote_literal", unary(quoteLiteral))
 	t.add("parse_filename", unary(fileName), binary(func(path string, trimExtension bool) string {
@@ -72,3 +73,29 @@ func quoteLiteral(s string) string {
 }
 
 func fileName(path string) string { return path[strings.LastIndexAny(path, `/\`)+1:] }
+
+func similarPattern(pattern, escape string) string {
+	var out strings.Builder
+	isEscaped, inClass := false, false
+	for _, r := range pattern {
+		switch c := string(r); {
+		case isEscaped:
+			out.WriteString(`\` + c)
+			isEscaped = false
+		case c == escape:
+			isEscaped = true
+		case inClass || c == "[":
+			out.WriteString(c)
+			inClass = c != "]"
+		case c == "%":
+			out.WriteString(".*")
+		case c == "_":
+			out.WriteString(".")
+		case strings.Contains(`.^$\`, c):
+			out.WriteString(`\` + c)
+		default:
+			out.WriteString(c)
+		}
+	}
+	return "^(?:" + out.String() + ")$"
+}

@@ -21,11 +21,18 @@ func addTimes(t table) {
 		return types.CheckTime(time.UnixMilli(a.int(0)))
 	}))
 	t.add("make_timestamp_ns", takes(types.Int64).returns(types.Type{Kind: types.TimestampKind, Scale: 9}, func(a *Args) (types.Value, error) {
+		if a.int(0) == math.MaxInt64 || a.int(0) <= -math.MaxInt64 { // Files use these for the infinities.
+			return nil, fmt.Errorf("the timestamp is %w", types.ErrRange)
+		}
 		return time.Unix(0, a.int(0)).UTC(), nil
 	}))
 	t.add("days_in_month", unary(func(t time.Time) int64 { return int64(types.DaysIn(t)) }))
 	t.add("date_sub datesub", takes(types.Text, anyTime, anyTime).returns(types.Int64, wholeUnitsBetween))
-	t.add("date_trunc", checkedBinary(truncateSpan))
+	t.add("date_trunc", checkedBinary(truncateSpan), checkedBinary(truncateYears))
+	t.add("time_bucket", checkedBinary(func(width types.Span, t time.Time) (time.Time, error) { return bucket(width, t, defaultOrigin(width)) }))
+	t.add("time_bucket date_bin", takes(types.Interval, anyTime, anyTime).returns(anyTime, func(a *Args) (types.Value, error) { return bucket(a.span(0), a.time(1), a.time(2)) }))
+	t.add("isfinite", unary(func(time.Time) bool { return true }), unary(func(types.Span) bool { return true }))
+	t.add("isinf", unary(func(time.Time) bool { return false }))
 	steps := takes(anyTime, anyTime, types.Interval)
 	t.add("generate_series", steps.returns(types.List(anyTime), series(true)))
 	t.add("range", steps.returns(types.List(anyTime), series(false)))
@@ -135,4 +142,42 @@ func series(includesEnd bool) Kernel {
 		}
 		return times, nil
 	}
+}
+
+// truncateYears is date_trunc for the units that the engine lacks.
+func truncateYears(name string, t time.Time) (time.Time, error) {
+	if PartNamed(name) == "isoyear" {
+		_, week := t.ISOWeek()
+		sinceMonday := (int(t.Weekday()) + 6) % 7
+		return t.Truncate(24*time.Hour).AddDate(0, 0, 7*(1-week)-sinceMonday), nil
+	}
+	unit, err := unitNamed(name)
+	if err != nil {
+		return time.Time{}, err
+	}
+	return bucket(unit, t, time.Date(0, 1, 1, 0, 0, 0, 0, time.UTC))
+}
+
+func defaultOrigin(width types.Span) time.Time {
+	const firstMonday = 3
+	if width.Months != 0 {
+		return time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+	}
+	return time.Date(2000, 1, firstMonday, 0, 0, 0, 0, time.UTC)
+}
+
+// bucket returns the start of the period that contains t. Periods of months start on the first day.
+func bucket(width types.Span, t, origin time.Time) (time.Time, error) {
+	sinceStart := func(distance, width int64) int64 { return (distance%width + width) % width }
+	length, err := types.Span{Micros: width.Micros}.Add(int64(width.Days), types.Span{Micros: types.Day})
+	switch {
+	case err != nil:
+		return time.Time{}, err
+	case width.Months > 0 && width == types.Span{Months: width.Months}:
+		back := sinceStart(monthsBetween(origin, t), int64(width.Months))
+		return types.CheckTime(time.Date(t.Year(), t.Month()-time.Month(back), 1, 0, 0, 0, 0, time.UTC))
+	case width.Months != 0 || length.Micros <= 0:
+		return time.Time{}, errors.New("the interval must be above 0, and have either only months or none")
+	}
+	return types.CheckTime(time.UnixMicro(t.UnixMicro() - sinceStart(t.UnixMicro()-origin.UnixMicro(), length.Micros)))
 }

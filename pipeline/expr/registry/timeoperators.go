@@ -55,3 +55,8 @@ func divideSpan(a *Args) (types.Value, error) {
 	}
 	return a.span(0).Scale(divisor.Inv(divisor))
 }
+
+func difference(later, earlier time.Time) (types.Span, error) {
+	s, err := types.Span{Micros: later.UnixMicro()}.Add(-1, types.Span{Micros: earlier.UnixMicro()})
+	return types.Elapsed(s.Micros), err
+}

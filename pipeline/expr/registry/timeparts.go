@@ -1,7 +1,10 @@
 package registry
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/runink/runink/internal/types"
@@ -28,6 +31,7 @@ func addTimeParts(t table) {
 	t.add("epoch_ms", unary(time.Duration.Milliseconds))
 	t.add("epoch_us", unary(time.Duration.Microseconds))
 	t.add("epoch_ns", checkedUnary(unixNanos), unary(time.Duration.Nanoseconds))
+	t.add(PartIndex, takes(types.Text, types.Text).orMore().returns(types.Int64, partIndex))
 	t.add("era", unary(func(t time.Time) int64 { return int64(min(max(t.Year(), 0), 1)) }))
 	t.add("julian", unary(func(t time.Time) float64 {
 		const unixEpoch = 2_440_588
@@ -46,4 +50,23 @@ func unixNanos(t time.Time) (int64, error) {
 		return 0, fmt.Errorf("the timestamp is %w for nanoseconds", types.ErrRange)
 	}
 	return t.UnixNano(), nil
+}
+
+var partSynonyms = map[string]string{"dow": "dayofweek", "weekday": "dayofweek", "doy": "dayofyear", "dayofmonth": "day", "weekofyear": "week"}
+
+// PartNamed returns the canonical name of a part of a date.
+func PartNamed(word string) string {
+	if unit, ok := types.UnitNamed(word); ok {
+		return unit.Name
+	}
+	word = strings.TrimSuffix(strings.ToLower(word), "s")
+	return cmp.Or(partSynonyms[word], word)
+}
+
+func partIndex(a *Args) (types.Value, error) {
+	i := slices.Index(a.Values[1:], types.Value(PartNamed(a.text(0))))
+	if i < 0 {
+		return nil, fmt.Errorf("%.100q is not one of %v", a.text(0), a.Values[1:])
+	}
+	return int64(i), nil
 }

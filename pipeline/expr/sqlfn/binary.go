@@ -3,6 +3,8 @@ package sqlfn
 import (
 	"encoding/hex"
 	"strings"
+
+	"github.com/runink/runink/internal/types"
 )
 
 // The engine holds a binary value as hexPrefix and hexadecimal digits.
@@ -26,8 +28,13 @@ func (c *Call) binary(arg int) []byte {
 		return c.bytes(arg)
 	}
 	value, err := hex.DecodeString(strings.ReplaceAll(text, hexPrefix, ""))
-	if err != nil || !strings.HasPrefix(text, hexPrefix) {
-		c.fail(`a binary value with a backslash must be \x and pairs of hexadecimal digits`)
+	if err == nil && strings.HasPrefix(text, hexPrefix) {
+		return value
 	}
-	return value
+	parsed, err := types.Binary.Parse(text)
+	if err != nil {
+		c.fail(`a binary value with a backslash must be \x and pairs of hexadecimal digits`)
+		return nil
+	}
+	return parsed.([]byte)
 }

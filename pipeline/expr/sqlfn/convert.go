@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"math/big"
-	"strconv"
 	"strings"
 	"time"
 
@@ -24,8 +23,8 @@ func conversions() map[string]*Func {
 		"to_exact_int":  {"t>i", CanFail, nil, toExactInt},
 		"to_float":      {"t>f", CanFail, nil, toFloat},
 		"to_decimal":    {"ti>d", CanFail, nil, func(c *Call) { setRounded(c, int(c.int(1))) }},
-		"to_time":       {"t>w", CanFail, nil, func(c *Call) { c.setTime(ops.TimeOf(&c.err, c.text(0))) }},
-		"to_local_time": {"t>w", CanFail, nil, func(c *Call) { c.setTime(ops.TimeOf(&c.err, WithoutOffset(c.text(0)))) }},
+		"to_time":       {"t>w", CanFail, nil, func(c *Call) { c.setParsedTime(c.text(0), types.TimestampTZ) }},
+		"to_local_time": {"t>w", CanFail, nil, func(c *Call) { c.setParsedTime(WithoutOffset(c.text(0)), types.Timestamp) }},
 		"to_exact_date": {"t>w", CanFail, nil, func(c *Call) { c.setTime(ops.TimeOfLayout(&c.err, c.text(0), time.DateOnly)) }},
 		"to_duration":   {"t>s", CanFail, nil, func(c *Call) { c.setInt(int64(ops.DurationOf(&c.err, c.text(0)))) }},
 		"to_json":       {"t>j", CanFail, nil, toJSON},
@@ -59,9 +58,18 @@ func toBool(c *Call) {
 func toInt(c *Call) {
 	if n, err := text.Int(c.bytes(0), 64); err == nil {
 		c.setInt(n)
-	} else if setRounded(c, 0); c.err != nil || c.Out.High(c.row) != 0 {
-		c.cannotConvert("an integer")
+	} else if v, ok := c.parse(types.Int64, "an integer"); ok {
+		c.setInt(v.(int64))
 	}
+}
+
+// parse handles the spellings that the fast parsers do not know.
+func (c *Call) parse(t types.Type, name string) (types.Value, bool) {
+	v, err := t.Parse(c.text(0))
+	if err != nil {
+		c.cannotConvert(name)
+	}
+	return v, err == nil
 }
 
 // narrow checks that an integer fits in the given number of bits.
@@ -81,27 +89,19 @@ func toExactInt(c *Call) {
 }
 
 func toFloat(c *Call) {
-	f, err := text.Float(c.bytes(0), 64)
-	if err != nil {
-		f, err = strconv.ParseFloat(strings.TrimSpace(c.text(0)), 64)
-	}
-	if c.setFloat(f); err != nil {
-		c.cannotConvert("a number")
+	if f, err := text.Float(c.bytes(0), 64); err == nil {
+		c.setFloat(f)
+	} else if v, ok := c.parse(types.Float64, "a number"); ok {
+		c.setFloat(v.(float64))
 	}
 }
 
 // setRounded parses a number, and rounds halves away from zero.
 func setRounded(c *Call, scale int) {
-	s := strings.TrimSpace(c.text(0))
-	n, err := text.WideDecimal(c.bytes(0), scale)
-	// A long exponent would take much time and memory.
-	if e := strings.IndexAny(s, "eE"); err != nil && strings.Trim(s, "+-.0123456789eE") == "" && (e < 0 || len(s[e:]) <= len("e+308")) {
-		if exact, ok := new(big.Rat).SetString(s); ok {
-			n, err = text.WideDecimal([]byte(exact.FloatString(scale)), scale)
-		}
-	}
-	if c.Out.SetWide(c.row, n); err != nil || !n.Fits(plan.WideDigits) {
-		c.cannotConvert("a decimal")
+	if n, err := text.WideDecimal(c.bytes(0), scale); err == nil && n.Fits(plan.WideDigits) {
+		c.Out.SetWide(c.row, n)
+	} else if v, ok := c.parse(types.Decimal(types.MaxDigits, scale), "a decimal"); ok {
+		c.Out.SetBig(c.row, v.(*big.Int))
 	}
 }
 
@@ -134,4 +134,16 @@ func intervalText(c *Call) {
 		out = time.Time{}.Add(rest.Abs()).AppendFormat(out, "15:04:05.999999999")
 	}
 	c.setAppended(bytes.TrimSuffix(out, []byte(" ")))
+}
+
+// setParsedTime tries the fast parser of ISO 8601 first.
+func (c *Call) setParsedTime(s string, t types.Type) {
+	c.setTime(ops.TimeOf(&c.err, s))
+	if c.err == nil {
+		return
+	}
+	if v, err := t.Parse(s); err == nil {
+		c.err = nil
+		c.setTime(v.(time.Time))
+	}
 }

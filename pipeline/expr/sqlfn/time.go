@@ -4,13 +4,14 @@ import (
 	"math"
 	"time"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/ops"
 )
 
 const day = 24 * time.Hour
 
 func timeFunctions() map[string]*Func {
-	zone := func(name string) (any, error) { return ops.Zone(name) }
+	zone := func(name string) (any, error) { return types.Zone(name) }
 	return map[string]*Func{
 		"make_timestamp": {"iiiiif>w", CanFail, nil, makeTimestamp},
 		"from_epoch":     {"ii>w", CanFail, nil, fromEpoch},
@@ -23,8 +24,8 @@ func timeFunctions() map[string]*Func {
 		}},
 		"date_bin":     {"sww>w", CanFail, nil, dateBin},
 		"month_bin":    {"iw>w", CanFail, nil, monthBin},
-		"local":        {"wt>w", 0, zone, func(c *Call) { c.setTime(ops.Local(c.time(0), c.prepared.(*time.Location))) }},
-		"utc":          {"wt>w", 0, zone, func(c *Call) { c.setTime(ops.UTC(c.time(0), c.prepared.(*time.Location))) }},
+		"local":        {"wt>w", 0, zone, func(c *Call) { c.setTime(types.ClockIn(c.time(0), c.prepared.(*time.Location))) }},
+		"utc":          {"wt>w", 0, zone, func(c *Call) { c.setTime(types.InstantIn(c.time(0), c.prepared.(*time.Location))) }},
 		"strftime":     {"wt>t", 0, percentFormat, formatTime},
 		"to_char":      {"wt>t", 0, templateFormat, formatTime},
 		"strptime":     {"tt>w", CanFail, forParsing(percentFormat), func(c *Call) { parseTime(c, 1900) }},
@@ -40,7 +41,7 @@ func floorDiv(a, b int64) int64 { return a/b + a%b>>63 }
 // validTime is like time.Date, but does not accept parts that are out of range.
 func validTime(year, month, day, hour, minute int, seconds time.Duration) (_ time.Time, ok bool) {
 	t := time.Date(year, time.Month(month), day, hour, minute, 0, 0, time.UTC)
-	return t.Add(seconds), year >= 1 && year <= 9999 && int(t.Month()) == month && t.Day() == day && t.Hour() == hour && t.Minute() == minute && seconds >= 0 && seconds < time.Minute
+	return t.Add(seconds), year >= 0 && year <= 9999 && int(t.Month()) == month && t.Day() == day && t.Hour() == hour && t.Minute() == minute && seconds >= 0 && seconds < time.Minute
 }
 
 func makeTimestamp(c *Call) {

@@ -53,6 +53,8 @@ func Shape(t types.Type) plan.Shape {
 		s.Field = plan.Field{Type: "string", Stored: plan.Enum(labels)}
 	case t == types.Int(128):
 		s.Field = plan.Field{Type: plan.WideDecimal(0), Stored: plan.Int128}
+	case t == types.Duration:
+		s.Type = "duration"
 	case t.Kind == types.DecimalKind:
 		s.Field = plan.DecimalField(int(t.Digits), int(t.Scale))
 	case t.Kind == types.TimestampKind:

@@ -27,7 +27,7 @@ func Get(t types.Type, v *vector.Vector, row int) (types.Value, error) {
 		return Parse(t, v.String(row))
 	case t == types.Boolean:
 		return v.N[row] != 0, nil
-	case t == types.Time, t == types.Interval:
+	case t == types.Time, t == types.Interval, t == types.Duration:
 		return fromDuration(t, time.Duration(v.N[row]))
 	case t.IsBig():
 		return v.Big(new(big.Int), row), nil
@@ -47,6 +47,12 @@ func Set(t types.Type, v *vector.Vector, row int, value types.Value) error {
 		if !v.SetBig(row, n) {
 			return fmt.Errorf("%s is %w", n, types.ErrRange)
 		}
+	case t == types.Duration:
+		d, ok := value.(types.Span).Duration()
+		if !ok {
+			return fmt.Errorf("the interval %s must have no months, and less than 292 years", value)
+		}
+		v.SetValue(row, d)
 	case t.IsNested():
 		start := len(v.Data)
 		v.Data = t.AppendJSON(v.Data, value, Format)
@@ -63,6 +69,9 @@ func Set(t types.Type, v *vector.Vector, row int, value types.Value) error {
 func Format(t types.Type, v types.Value) string {
 	switch v := v.(type) {
 	case types.Span:
+		if d, ok := v.Duration(); ok && t == types.Duration {
+			return d.String()
+		}
 		return v.ISO()
 	case float64:
 		return cmp.Or(text.NonFinite(v), t.Format(v))
@@ -88,7 +97,7 @@ func Parse(t types.Type, s string) (types.Value, error) {
 		return nil, fmt.Errorf("%w %.100q to %s", types.ErrConvert, s, t)
 	case t.Kind == types.TimestampKind:
 		t.Zoned = true
-	case (t == types.Time || t == types.Interval) && strings.HasSuffix(s, "s"):
+	case (t == types.Time || t == types.Interval || t == types.Duration) && strings.HasSuffix(s, "s"):
 		if d, err := time.ParseDuration(s); err == nil {
 			return fromDuration(t, d)
 		}

@@ -37,6 +37,7 @@ type SubqueryKind int
 const (
 	Scalar SubqueryKind = iota
 	Exists
+	Array // the list of its values
 )
 
 type (

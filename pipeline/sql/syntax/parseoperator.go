@@ -38,11 +38,13 @@ func (p *parser) exprAfter(words ...string) Expr {
 func (p *parser) exprAbove(floor precedence) Expr {
 	p.enter()
 	defer p.leave()
-	x := p.prefixed()
-	for p.infixPrecedence() > floor {
-		x = p.infix(x)
+	start := p.peek(0).start
+	for x := p.prefixed(); ; x = p.infix(x) {
+		p.written[x] = p.text[start:p.peek(-1).end]
+		if p.infixPrecedence() <= floor {
+			return x
+		}
 	}
-	return x
 }
 
 func (p *parser) infixPrecedence() precedence {
@@ -245,6 +247,9 @@ func (p *parser) quantified(at At, x Expr, op string) Expr {
 	return &Quantified{at, op, x, values[0], all}
 }
 
+// byteCollations holds the names of the order that all text has.
+var byteCollations = []string{"c", "posix", "ucs_basic", "binary"}
+
 // postfixed parses the casts, subscripts and members that follow x.
 func (p *parser) postfixed(x Expr) Expr {
 	for {
@@ -252,6 +257,9 @@ func (p *parser) postfixed(x Expr) Expr {
 		switch {
 		case p.accept("::"):
 			x = &Cast{At: at, X: x, Type: p.typeName()}
+		case p.is("collate") && p.isLabel(1) && slices.Contains(byteCollations, strings.ToLower(p.peek(1).text)):
+			p.next()
+			p.next()
 		case p.accept("["):
 			x = p.subscript(x)
 			p.expect("]")

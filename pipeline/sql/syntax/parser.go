@@ -14,6 +14,7 @@ type parser struct {
 	depth  int
 	// targetDepth is the depth of the item of the select list that is being parsed.
 	targetDepth int
+	written     map[Expr]string
 }
 
 func fail(at int, hint, format string, args ...any) {

@@ -34,7 +34,8 @@ func (p *parser) primary() Expr {
 		p.next()
 		return &Subquery{at, Exists, bracketed(p, p.query)}
 	case p.is("array", "("):
-		refuse(at.Pos(), "use array_agg in the subquery", "ARRAY with a subquery")
+		p.next()
+		return &Subquery{at, Array, bracketed(p, p.query)}
 	case p.accept("case"):
 		return p.caseExpr(at)
 	case p.is("cast"), p.is("try_cast", "("):

@@ -8,10 +8,15 @@ type Query struct {
 	// Limit and Offset may be nil.
 	Limit, Offset Expr
 	WithTies      bool
+
+	written map[Expr]string
 }
 
 // Pos returns the offset of the query's first result.
 func (q *Query) Pos() int { return q.Body.Pos() }
+
+// Written returns the text of an expression, or "". It must be called on the result of Parse.
+func (q *Query) Written(x Expr) string { return q.written[x] }
 
 // CommonTable is a query that WITH names.
 type CommonTable struct {

@@ -49,8 +49,10 @@ func Parse(text string) (q *Query, err error) {
 	if at := strings.IndexByte(text, 0); at >= 0 || !utf8.ValidString(text) {
 		fail(max(at, 0), "save the query as UTF-8", "the query is not valid text")
 	}
-	p := &parser{text: text, tokens: scan(text)}
-	return p.statement(), nil
+	p := &parser{text: text, tokens: scan(text), written: map[Expr]string{}}
+	q = p.statement()
+	q.written = p.written
+	return q, nil
 }
 
 func (p *parser) statement() *Query {

@@ -14,11 +14,17 @@ type Exception int
 const (
 	None Exception = iota
 	WideArithmetic
+	ResultWidth
 	DivisionByZero
-	SubstringBounds
-	RegexpSearch
-	SharpS
-	ConstantCorrelation
+	AsPostgres
+	Characters
+	NullArgument
+	Nanoseconds
+	Lenient
+	StrictFormat
+	JSONText
+	Range
+	FloatStatistics
 	Unspecified
 	OracleFault
 	ReportedGuess
@@ -27,16 +33,22 @@ const (
 )
 
 var reasons = [count]string{
-	WideArithmetic:      "arithmetic on narrow integers and floats has 64 bits, because released queries rely on it",
-	DivisionByZero:      "the remainder of an exact division by zero is an error, as in PostgreSQL, because DuckDB's null hides bad data",
-	SubstringBounds:     "substring treats a negative start or length as PostgreSQL does, which follows the SQL standard",
-	RegexpSearch:        "~ searches the text, because the operator comes from PostgreSQL",
-	SharpS:              "upper keeps ß, as Unicode's simple case mapping does",
-	ConstantCorrelation: "corr of a constant is null, as in PostgreSQL and the SQL standard",
-	Unspecified:         "the clock, random numbers and the order of list_distinct have no single right result",
-	OracleFault:         "DuckDB crashes or reports an internal error, so there is no result to compare with",
-	ReportedGuess:       "a query on texts such as 1234,5 may be refused or warned of, because only the user knows what they mean",
-	BeyondSample:        "a value that contradicts the sample of an untyped file is rejected or reported, because the plan is fixed before the file is read",
+	WideArithmetic:  "arithmetic and sums have 64 bits unless an operand has more, because released queries rely on it",
+	ResultWidth:     "only columns and casts have narrow types: any other number has the widest type of its kind, and rounding an integer gives an integer",
+	DivisionByZero:  "an exact division by zero is an error, as in PostgreSQL, because DuckDB's null hides bad data",
+	AsPostgres:      "substring, ~, corr, ANY, negation, the difference of instants, and casts to and from text have PostgreSQL's result, which is the standard's",
+	Characters:      "text functions work on code points with Unicode's simple case mapping, where DuckDB uses bytes, graphemes or a capital ß",
+	NullArgument:    "a null argument gives null, where DuckDB ignores it or gives an empty value",
+	Nanoseconds:     "a function of a timestamp rounds down, where DuckDB rounds nanoseconds to the nearest microsecond, or towards 1970",
+	Lenient:         "a function that is not a cast may answer where the databases have no such overload, or a limit of their own",
+	StrictFormat:    "a format, a unit or a pattern that only one database tolerates is an error, because its meaning is a guess",
+	JSONText:        "JSON has no equality or order, on which the databases disagree; its numbers keep their digits; and its null within a list is SQL's",
+	Range:           "no value is an infinite date or has more than 38 digits, and a timestamp that is built from numbers lies in the years 0 to 9999",
+	FloatStatistics: "a mean, a variance or a percentile is computed in floats, whose overflow and last digits depend on the algorithm",
+	Unspecified:     "the clock, random numbers and the order of list_distinct have no single right result",
+	OracleFault:     "DuckDB crashes or reports an internal error, so there is no result to compare with",
+	ReportedGuess:   "a query on texts such as 1234,5 may be refused or warned of, because only the user knows what they mean",
+	BeyondSample:    "a value that contradicts the sample of an untyped file is rejected or reported, because the plan is fixed before the file is read",
 }
 
 // Tally counts cases by their exception. Cases without one count as None.

@@ -3,51 +3,174 @@ package matrix
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/runink/runink/tools/differential/exceptions"
 )
 
-var (
-	narrowType     = regexp.MustCompile(`^(U?(TINYINT|SMALLINT|INTEGER)|FLOAT)$`)
-	narrowOverflow = regexp.MustCompile(`Overflow in \w+ of U?INT(8|16|32)\b|(smallint|integer) out of range`)
-)
-
-// excuse returns the exception that explains a failure, or None. Each condition is as narrow as possible, so that it
-// hides no bug.
-func excuse(op *operation, c comparison, v verdict) exceptions.Exception {
-	is := func(names ...string) bool { return slices.Contains(names, op.name) }
-	isArithmetic := is("op_add", "op_subtract", "op_multiply", "op_divide", "op_modulo", "op_sign", "op_bits", "op_shift", "mod", "abs", "xor")
-	isWide := c.got.typ == "BIGINT" || c.got.typ == "DOUBLE"
-	differsOnlyIn := func(normalize func(string) string) bool {
-		return v == wrongValue && same(c.got, c.meaning, func(_ string, x, y *string) bool {
-			return x != nil && y != nil && normalize(*x) == normalize(*y)
-		})
-	}
-	switch {
-	case v == crash:
-		return exceptions.None
-	case c.meaning.status == crashed:
-		return exceptions.OracleFault
-	case op.volatile && v == wrongValue, is("list_distinct") && differsOnlyIn(sortTokens):
-		return exceptions.Unspecified
-	case isArithmetic && isWide && (v == wrongType && narrowType.MatchString(c.meaning.typ) || v == wrongAnswer && narrowOverflow.MatchString(c.meaning.message+c.other.message)):
-		return exceptions.WideArithmetic
-	case is("op_modulo", "mod") && strings.Contains(c.got.message, "by zero") && c.meaning.isNull():
-		return exceptions.DivisionByZero
-	case is("substring", "substr") && (v == wrongValue && alike(c.got, c.other) || strings.Contains(c.got.message, "must not be negative")):
-		return exceptions.SubstringBounds
-	case is("regex_search") && v == wrongValue && alike(c.got, c.other):
-		return exceptions.RegexpSearch
-	case is("corr") && v == wrongValue && alike(c.got, c.other):
-		return exceptions.ConstantCorrelation
-	case is("upper", "ucase") && differsOnlyIn(strings.NewReplacer("ẞ", "ß").Replace):
-		return exceptions.SharpS
-	default:
-		return exceptions.None
-	}
+// failure is a case for which an exception is sought.
+type failure struct {
+	comparison
+	verdict verdict
+	op      *operation
+	query   string
 }
 
-func sortTokens(text string) string {
-	return strings.Join(slices.Sorted(slices.Values(tokens(text))), " ")
+// excuses holds the test of each exception, in the order in which they are tried. Each is as narrow as possible, so that it
+// hides no bug.
+var excuses = []struct {
+	exceptions.Exception
+	applies func(failure) bool
+}{
+	{exceptions.OracleFault, failure.isOracleFault},
+	{exceptions.Unspecified, failure.isUnspecified},
+	{exceptions.ResultWidth, failure.differsInWidth},
+	{exceptions.WideArithmetic, failure.isWideArithmetic},
+	{exceptions.DivisionByZero, failure.dividesByZero},
+	{exceptions.AsPostgres, failure.followsPostgres},
+	{exceptions.Characters, failure.countsCharacters},
+	{exceptions.NullArgument, failure.passesNull},
+	{exceptions.Nanoseconds, failure.roundsDown},
+	{exceptions.JSONText, failure.concernsJSON},
+	{exceptions.Range, failure.isOutOfRange},
+	{exceptions.StrictFormat, failure.isStrict},
+	{exceptions.FloatStatistics, failure.isFloatStatistic},
+	{exceptions.Lenient, failure.isLenient},
+}
+
+// excuse returns the exception that explains a failure, or None.
+func (f failure) excuse() exceptions.Exception {
+	for _, e := range excuses {
+		if f.verdict != crash && e.applies(f) {
+			return e.Exception
+		}
+	}
+	return exceptions.None
+}
+
+var patterns sync.Map
+
+func matches(pattern, text string) bool {
+	compiled, ok := patterns.Load(pattern)
+	if !ok {
+		compiled = regexp.MustCompile(pattern)
+		patterns.Store(pattern, compiled)
+	}
+	return compiled.(*regexp.Regexp).MatchString(text)
+}
+
+// is reports whether the whole name of the operation matches a regular expression.
+func (f failure) is(names string) bool { return matches("^("+names+")$", f.op.name) }
+
+func (f failure) failsWith(pattern string) bool {
+	return f.got.status != answered && matches(pattern, f.got.message)
+}
+
+func (f failure) differsOnlyIn(normalize func(string) string) bool {
+	return f.verdict == wrongValue && same(f.got, f.want(), func(_ string, x, y *string) bool {
+		return x == y || x != nil && y != nil && normalize(*x) == normalize(*y)
+	})
+}
+
+func (f failure) isOracleFault() bool {
+	return f.meaning.status == crashed ||
+		f.is("bit_count") && f.differsOnlyIn(strings.NewReplacer("-128", "128").Replace) ||
+		f.is("round|trunc") && matches("Infinity|NaN|e308", f.query) && f.verdict == wrongValue // DuckDB gives 0 for an overflow.
+}
+
+func (f failure) isUnspecified() bool {
+	sortTokens := func(text string) string { return strings.Join(slices.Sorted(slices.Values(tokens(text))), " ") }
+	return (f.op.volatile || f.is("approx_count_distinct")) && f.verdict == wrongValue || f.is("(list|array)_(distinct|intersect)") && f.differsOnlyIn(sortTokens)
+}
+
+var (
+	integerType   = regexp.MustCompile(`\bU?(TINYINT|SMALLINT|INTEGER|BIGINT|HUGEINT)\b|DECIMAL\(\d+,0\)`)
+	decimalDigits = regexp.MustCompile(`DECIMAL\(\d+,`)
+)
+
+func withoutWidths(typ string) string {
+	typ = integerType.ReplaceAllString(typ, "BIGINT")
+	return strings.ReplaceAll(decimalDigits.ReplaceAllString(typ, "DECIMAL(38,"), "FLOAT", "DOUBLE")
+}
+
+func (f failure) differsInWidth() bool {
+	if f.is("typeof") {
+		return f.differsOnlyIn(withoutWidths) || strings.Contains(f.query, "(NULL)")
+	}
+	return f.verdict == wrongType && !f.is("cast_.*") &&
+		(withoutWidths(f.got.typ) == withoutWidths(f.meaning.typ) || f.got.isNull() || f.is("floor|ceil|ceiling|round|trunc|date_?part|array_value"))
+}
+
+func (f failure) isWideArithmetic() bool {
+	if f.is("sum|list_sum") {
+		return f.failsWith("overflow|int64") && !strings.Contains(f.query, "HUGEINT")
+	}
+	isNarrow := matches(`^(U?(TINYINT|SMALLINT|INTEGER)|FLOAT)$`, f.want().typ)
+	return f.is("op_(add|subtract|multiply|divide|modulo|sign|bits|shift)|mod") && f.verdict == wrongValue &&
+		(f.want().typ == "FLOAT" || f.is("op_shift") && isNarrow || f.is("op_(sign|bits)") && strings.HasPrefix(f.want().typ, "U"))
+}
+
+func (f failure) dividesByZero() bool {
+	return f.is("op_modulo|op_divide|mod") && f.meaning.isNull() && (f.failsWith("zero") || f.verdict == wrongValue && matches("inf|nan", f.got.String()))
+}
+
+func (f failure) followsPostgres() bool {
+	if f.is("substring|substr") && f.failsWith("must not be negative") {
+		return true
+	}
+	printsBinary := strings.Contains(f.query, "BLOB") && matches(`VARCHAR|JSON`, f.got.typ) && strings.Contains(f.got.String(), `\x`)
+	return f.verdict == wrongValue && (printsBinary || alike(f.got, f.other) && f.is("substring|substr|regex_search|corr|regr_.*|op_(any|sign|subtract)|cast_.*"))
+}
+
+func (f failure) countsCharacters() bool {
+	return f.is("upper|ucase") && f.differsOnlyIn(strings.NewReplacer("ẞ", "ß").Replace) ||
+		f.is("levenshtein|editdist3|reverse") && f.verdict == wrongValue && matches(`[^[:ascii:]]`, f.query)
+}
+
+func (f failure) passesNull() bool {
+	return f.got.isNull() && strings.Contains(f.query, "NULL") &&
+		f.is("(list|array)_intersect|element_at|map_extract|parse_filename|regexp_extract|regexp_split_to_array|(str|string)_split_regex|op_any")
+}
+
+func (f failure) roundsDown() bool {
+	return f.verdict == wrongValue && !f.is("op_(equal|less|distinct|between|in|case|list|struct|identity|order|group)") &&
+		(matches(`:\d\d\.\d{9}|make_timestamp_ns\(.*\)\)`, f.query) || f.is("epoch_ms") && strings.Contains(f.query, ".999999"))
+}
+
+var fraction = regexp.MustCompile(`-?\d+\.\d+(e[-+]?\d+)?`)
+
+func (f failure) concernsJSON() bool {
+	normalize := func(text string) string {
+		return fraction.ReplaceAllStringFunc(strings.Join(tokens(text), " "), func(number string) string {
+			x, _ := strconv.ParseFloat(number, 64) // The pattern matches only numbers.
+			return strconv.FormatFloat(x, 'g', 6, 64)
+		})
+	}
+	if !matches("(?i)json", f.query) {
+		return false
+	}
+	return f.failsWith(`nested value|not defined for json|distinct JSON`) || strings.Contains(f.got.typ, "JSON") && f.differsOnlyIn(normalize)
+}
+
+func (f failure) isOutOfRange() bool {
+	return matches(`\d{39}`, f.query+f.want().String()) && (f.got.status == rejected || f.got.isNull()) ||
+		f.failsWith("outside the years|more than 38 digits") && f.other.status != absent ||
+		matches(`(?i)infinity`, f.query) && matches("DATE|TIMESTAMP", f.want().typ)
+}
+
+func (f failure) isStrict() bool {
+	return !alike(f.meaning, f.other) && f.failsWith(`is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|is not defined for -?[\dI+]`) ||
+		f.is("(try_)?strptime") && matches(`'(epoch|-?infinity)'`, f.query)
+}
+
+func (f failure) isFloatStatistic() bool {
+	isExtreme := matches(`Infinity|NaN|e30?8|e-(324|45)|\d{12}`, f.query)
+	return f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType)
+}
+
+func (f failure) isLenient() bool {
+	isLimit := f.other.status != rejected || matches(`(smallint|integer|value) out of range`, f.other.message)
+	return f.verdict == wrongAnswer && isLimit && !f.is("cast_.*")
 }

@@ -150,9 +150,9 @@ func selected[T any](t *testing.T, variable string, all []T, name func(T) string
 	if err != nil {
 		t.Fatalf("%s: %v", variable, err)
 	}
-	matches := filter(all, func(x T) bool { return pattern.MatchString(name(x)) })
-	if len(matches) == 0 {
+	found := filter(all, func(x T) bool { return pattern.MatchString(name(x)) })
+	if len(found) == 0 {
 		t.Fatalf("%s matches nothing", variable)
 	}
-	return matches
+	return found
 }

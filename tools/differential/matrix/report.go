@@ -28,7 +28,7 @@ func (r *report) add(c *call, in input, x comparison) verdict {
 	v := x.judge()
 	exception := exceptions.None
 	if v.isFailure() {
-		exception = excuse(c.op, x, v)
+		exception = failure{x, v, c.op, c.query(inDuckDB, []input{in})}.excuse()
 	}
 	if exception != exceptions.None {
 		v = excepted

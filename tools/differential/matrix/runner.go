@@ -92,7 +92,7 @@ func (r *runner) nest(ctx context.Context, g generator, inner *call, typ string)
 	})
 }
 
-// check records the verdicts of the cases, and returns those that are right to the last digit. Only they are used in
+// check records the verdicts of the cases, and returns those that are undisputed and right to the last digit. Only they are used in
 // nested calls, so that a failure is reported for the smallest expression.
 func (r *runner) check(ctx context.Context, c *call, cases []input) ([]input, error) {
 	comparisons, err := r.compare(ctx, c, cases)
@@ -101,7 +101,7 @@ func (r *runner) check(ctx context.Context, c *call, cases []input) ([]input, er
 	}
 	var exact []input
 	for i, x := range comparisons {
-		if r.report.add(c, cases[i], x) == right && same(x.got, x.meaning, values.Equal) {
+		if r.report.add(c, cases[i], x) == right && same(x.got, x.meaning, values.Equal) && (alike(x.meaning, x.other) || x.other.status == refused || x.other.status == absent) {
 			exact = append(exact, cases[i])
 		}
 	}

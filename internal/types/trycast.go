@@ -1,0 +1,46 @@
+package types
+
+import "strings"
+
+// TryCast is like Cast, but gives null for a value that cannot be converted, or for each such part of a nested value.
+func TryCast(v Value, from, to Type) Value {
+	if convert := Cast(from, to); convert != nil {
+		if converted, err := convert(v); err == nil {
+			return converted
+		}
+	}
+	switch {
+	case v == nil || !to.IsNested():
+		return nil
+	case from == Text || from == JSON:
+		outline := to.MapParts(func(Type) Type { return from })
+		if outline == to || to.Kind == ListKind && !strings.HasPrefix(strings.TrimSpace(v.(string)), "[") {
+			return nil
+		}
+		return TryCast(TryCast(v, from, outline), outline, to)
+	case from.Kind != to.Kind:
+		return nil
+	}
+	return tryCastParts(v.([]Value), from, to)
+}
+
+func tryCastParts(parts []Value, from, to Type) Value {
+	var converted []Value
+	if to.Kind == StructKind {
+		for _, m := range to.Parts {
+			var part Value
+			if i := from.Find(m.Name); i >= 0 {
+				part = TryCast(parts[i], from.Members()[i].Type, m.Type)
+			}
+			converted = append(converted, part)
+		}
+		return converted
+	}
+	for _, part := range parts {
+		converted = append(converted, TryCast(part, from.Element(), to.Element()))
+	}
+	if to.Kind == MapKind && to.CheckKeys(converted) != nil {
+		return nil
+	}
+	return converted
+}

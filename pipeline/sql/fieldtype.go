@@ -1,0 +1,91 @@
+package sql
+
+import (
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/registry"
+	"github.com/runink/runink/pipeline/expr/stored"
+)
+
+// typeOf returns the type of a table's field.
+func (b *binder) typeOf(t *Table, f *plan.Field) types.Type {
+	typ := b.typeOfShape(f.Shape())
+	if typ.IsNested() {
+		typ.Carrier = carrier{planType: f.Type, shape: f.Stored}
+	}
+	if t.SampledShape != nil && (!b.hidesTypes || t.IsComputed == nil || !t.IsComputed(f.Name)) {
+		typ = b.refine(typ, f, t.SampledShape(f.Name))
+	}
+	if b.ExactTypes || !registry.IsHeldAsDecimal(typ) {
+		return typ
+	}
+	return releasedNumber(f.Type)
+}
+
+// refine adds what a sample or a database says about a field.
+func (b *binder) refine(typ types.Type, f *plan.Field, sample string) types.Type {
+	if values, ok := strings.CutPrefix(sample, categoriesPrefix); ok && typ == types.Text {
+		var labels []string
+		if json.Unmarshal([]byte(values), &labels) != nil || len(labels) == 0 {
+			return types.Opaque("enum")
+		}
+		return types.Enum(labels...)
+	}
+	if native, ok := strings.CutPrefix(sample, NativePrefix); ok && typ == types.Text && !isCollation(native) {
+		return types.Opaque(native)
+	}
+	if sample == "" || f.Stored+f.Layout != "" {
+		return typ
+	}
+
+	shape := expr.ParseShape(sample)
+	if b.hidesTypes {
+		shape = withClocksAsText(shape)
+	}
+	switch sampled := b.typeOfShape(shape); {
+	case sampled.IsNested() && (typ == types.JSON || typ.Kind == sampled.Kind && typ.Bare() != sampled && !b.hidesTypes):
+		return withPlanType(heldIn(sampled, shape, true), f.Type)
+	case typ == types.TimestampTZ && sampled.HasDate():
+		return sampled
+	case typ == types.Text && sampled == types.Time:
+		return types.Opaque("time")
+	case typ == types.Text && areHeldAlike(typ, sampled) && !b.hidesTypes:
+		return sampled
+	}
+	return typ
+}
+
+func (b *binder) typeOfShape(s plan.Shape) types.Type {
+	t := stored.TypeOf(s)
+	switch {
+	case t.IsNested():
+		i := -1
+		return t.MapParts(func(types.Type) types.Type {
+			i++
+			return b.typeOfShape(s.Of[i])
+		})
+	case s.Type == "duration" && (t != types.Time || b.hidesTypes):
+		return types.Duration
+	case b.hidesTypes && s.Type == "string" && t != types.Binary:
+		return types.Text
+	case b.hidesTypes && t == types.Date && s.Layout != time.DateOnly:
+		return types.Timestamp
+	case t.Kind == types.TimestampKind:
+
+		t.Scale = max(t.Scale, types.Timestamp.Scale)
+	}
+	return t
+}
+
+func withClocksAsText(s plan.Shape) plan.Shape {
+	if s.Storage().IsClock() {
+		s.Field = plan.Field{Name: s.Name, Type: "string"}
+	}
+	s.Of = mapAll(s.Of, withClocksAsText)
+	return s
+}

@@ -1,0 +1,89 @@
+package sql
+
+import (
+	"slices"
+
+	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/registry"
+)
+
+// Package registry defines the functions of lists and maps for every type. This file computes some of them on the JSON text,
+// without decoding it, for the types where that has the same result.
+
+// comparesAsJSON reports whether the engine can compare elements of a type. Equal timestamps, intervals and nested values can
+// have different texts.
+func comparesAsJSON(t types.Type) bool {
+	return t.IsNumber() || t == types.Boolean || t == types.Date || t == types.Text || slices.Contains([]string{"binary", "enum", "uuid"}, nativeName(t))
+}
+
+// onJSONText returns the call of a function of a list or a map, or nil if it needs the registry.
+func onJSONText(at offset, name string, args []*scalar) *scalar {
+	if len(args) == 0 || !args[0].typ.IsNested() {
+		return nil
+	}
+	whole, element := args[0].typ, elementOf(args[0].typ)
+	switch n := len(args); {
+	case name == "map_keys" && n == 1 && whole.Kind == types.MapKind && partType(whole, 0) == types.Text:
+		return call(at, "json_keys", args...)
+	case name == "map_values" && n == 1 && whole.Kind == types.MapKind:
+		return fromJSON(callAs(at, "$map_values", types.JSON, args...), listOf(element))
+	case whole.Kind != types.ListKind:
+		return nil
+	case name == "array_length" && n == 2 && args[1].literal == "1":
+		return call(at, name, args[0])
+	case name == "list_slice" && n == 3 && isInteger(orInt(args[1].typ)) && isInteger(orInt(args[2].typ)):
+		return fromJSON(callAs(at, "$list_slice", types.JSON, args...), whole)
+	case name == "list_append" && n == 2:
+		return onJSONText(at, "list_concat", []*scalar{args[0], makeList(at, []*scalar{adapt(args[1], null(element, at))}, types.Null)})
+	case name == "list_concat":
+		lists, typ := unify(at, name, args...)
+		return fromJSON(callAs(at, "$list_concat", types.JSON, lists...), typ)
+	case name == "array_to_string" && n == 2 && isText(args[1].typ) && (isText(element) || isInteger(element) || element == types.Boolean || element == types.Binary):
+		return callAs(at, "$list_join", types.Text, args...)
+	}
+	s := overElements(at, name, args)
+	if s != nil && element == types.Float32 && len(args) == 2 {
+		return corrected(call(at, name, args...), s, "this search can miss a real")
+	}
+	return s
+}
+
+// overElements is like onJSONText, for the functions that compute with the elements of a list.
+func overElements(at offset, name string, args []*scalar) *scalar {
+	list, element := args[0], elementOf(args[0].typ)
+	switch n := len(args); {
+	case n == 2 && (name == "list_contains" || name == "contains"):
+		return search(at, "$list_contains", types.Boolean, list, args[1])
+	case n == 2 && name == "list_position":
+		return search(at, "$list_position", types.Int64, list, args[1])
+	case n == 2 && name == registry.EqualsAny:
+		return search(at, "$equals_any", types.Boolean, list, args[1])
+	case !comparesAsJSON(element) || element.IsBig() || element.Kind == types.EnumKind:
+	case n == 2 && (name == "list_has_any" || name == "list_has_all") && args[1].typ.Kind == types.ListKind && areAlikeAsJSON(element, elementOf(args[1].typ)):
+		return callAs(at, "$"+name, types.Boolean, args...)
+	case n != 1:
+	case name == "list_sort" || name == "list_distinct":
+		return fromJSON(callAs(at, "$"+name, types.JSON, list, boolLiteral(element.IsNumber(), at)), list.typ)
+	case name == "list_min":
+		return subscript(at, overElements(at, "list_distinct", args), intLiteral(1, at))
+	case name == "list_max":
+		return subscript(at, overElements(at, "list_distinct", args), intLiteral(-1, at))
+	case name == "list_sum" && isInteger(element):
+		return callAs(at, "$list_int_sum", types.Int64, list)
+	case (name == "list_sum" || name == "list_avg") && element.IsNumber():
+		return callAs(at, "$"+name, types.Float64, list)
+	}
+	return nil
+}
+
+func areAlikeAsJSON(a, b types.Type) bool { return a == b || isInteger(a) && isInteger(b) }
+
+// search looks for a value in a list.
+func search(at offset, function string, result types.Type, list, value *scalar) *scalar {
+	element := elementOf(list.typ)
+	value = adapt(value, null(element, at))
+	if typ, ok := commonType(element, value.typ); !ok || !comparesAsJSON(typ) {
+		return nil
+	}
+	return callAs(at, function, result, list, toJSON(value))
+}
