@@ -35,18 +35,34 @@ func isRetraction(from *vector.Origins) bool { return from != nil && from.Retrac
 
 // reject handles a rejected row according to the block's on_error setting.
 func (in *blockInstance) reject(from *vector.Origins, r *sdk.Reject) error {
-	if isRetraction(from) { // The row was rejected when it arrived, so there is nothing to retract.
-		return nil
-	}
 	w, b := in.w, in.b
-	w.countRejected(b, r, 1)
+	if !isRetraction(from) {
+		w.countRejected(b, r, 1)
+	}
 	switch {
 	case b.OnError == "skip":
 		return nil
 	case b.OnError == "fail" || len(b.rejected) == 0:
-		return w.r.blockError(b, w.r.rejectError(from.Source, r, !w.r.job.RedactErrors || errorIsSafeToShow(b, r)))
+		return w.failOn(b, from, r)
+	case isRetraction(from): // The row was rejected when it arrived, so there is nothing to retract.
+		return nil
 	}
 	return w.deadLetter(b, b.rejected, from, r)
+}
+
+// failOn returns the error for a row that must not be left out, unless a later change may still delete the row.
+func (w *worker) failOn(b *block, from *vector.Origins, r *sdk.Reject) (err error) {
+	failure := w.r.blockError(b, w.r.rejectError(from.Source, r, !w.r.job.RedactErrors || errorIsSafeToShow(b, r)))
+	if w.r.stream == nil {
+		return failure
+	}
+	if w.original, err = from.AppendOriginal(w.original[:0], r.Origin); err != nil {
+		return errors.Join(failure, err)
+	}
+	if w.r.stream.HoldFailure(b.Name, from.Source, w.original, failure) || isRetraction(from) {
+		return nil
+	}
+	return failure
 }
 
 // Unmatched implements operator.Output. The rows go to the readers of the unmatched port, or are rejected if it has

@@ -74,7 +74,7 @@ func NewRunner(cfg Config) *Runner {
 	s := &Runner{
 		Stream: cfg.Stream, slice: cfg.Slice, engine: cfg.Engine, pause: cfg.Pause, expand: cfg.Expand, log: cfg.Log, budget: cfg.Budget,
 		byName: map[string]*block{}, wake: make(chan struct{}, 1), progress: make([]progress, len(cfg.Slice.Blocks)),
-		incoming: make([]*edgeInput, len(cfg.Slice.Edges)),
+		incoming: make([]*edgeInput, len(cfg.Slice.Edges)), netChangesOnly: publishesNetChanges(cfg.Slice.Plan),
 	}
 	s.n, s.pacer, s.pause.s = s.Start.N, newPacer(cfg.Slice.Plan), s
 	for _, planned := range cfg.Slice.Blocks {

@@ -57,6 +57,9 @@ type Runner struct {
 	snapshotState
 	pacer pacer
 
+	held           heldFailures
+	netChangesOnly bool // see publishesNetChanges
+
 	progress     []progress // by block
 	lastStatus   checkpoint.Status
 	lastStatusAt time.Time
@@ -168,7 +171,10 @@ func (s *Runner) round(ctx context.Context) (busy bool, err error) {
 			}
 		}
 	}
-	snapshot := aligning && s.aligned()
+	if err := s.checkHeld(false); err != nil {
+		return false, err
+	}
+	snapshot := aligning && s.aligned() && !s.held.active
 	if err := s.advance(ctx, snapshot); err != nil {
 		return false, err
 	}
@@ -179,6 +185,9 @@ func (s *Runner) round(ctx context.Context) (busy bool, err error) {
 	}
 	if !snapshot {
 		return busy, nil
+	}
+	if err := s.checkHeld(true); err != nil {
+		return false, err
 	}
 	return true, s.takeSnapshot(ctx)
 }

@@ -157,7 +157,8 @@ func (f *streamSource) failLater(err error) {
 func (f *streamSource) failsAfterSnapshot() bool { return f.failAt > f.s.n }
 
 func (f *streamSource) mayRead() bool {
-	return !f.ended && (!f.reader.resumable() || !f.pausing && !f.s.pacer.budgetSpent())
+	seeksCorrection := f.s.held.active && f.b.Flow.Changes != nil
+	return !f.ended && (seeksCorrection || !f.reader.resumable() || !f.pausing && !f.s.pacer.budgetSpent())
 }
 
 func (f *streamSource) pending() bool { return f.mayRead() && f.reader.hasData() }
