@@ -137,7 +137,7 @@ func converterFor(from storedType, to *dataType) converter {
 		return func(v parquet.Value) (parquet.Value, error) { return to.fromText(string(v.ByteArray())) }
 	case isBytes(&from.dataType) && isBytes(to):
 		return func(v parquet.Value) (parquet.Value, error) { return to.fromBinary(v.ByteArray()) }
-	case from.kind == "uuid" && to.kind == "string":
+	case (from.kind == "uuid" || from.kind == "time" && from.tick == time.Microsecond) && to.kind == "string":
 		return func(v parquet.Value) (parquet.Value, error) { return to.fromText(*from.toText(v)) }
 	case from.kind == "binary" && to.kind == "string":
 		return func(v parquet.Value) (parquet.Value, error) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/apache/iceberg-go"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -52,7 +53,19 @@ func (s *tables) Check(ctx context.Context, e connector.Endpoint) error {
 			return errColumnType(column.Name, from.kind, &t.fields()[i].Type)
 		}
 	}
-	return cmp.Or(t.checkWritable(), c.checkLayout(t, columns))
+	return cmp.Or(t.checkWritable(), c.checkLayout(t, columns), checkBinary(t.fields(), e))
+}
+
+// checkBinary refuses bytes for a string column. Language version 0.4 writes a database's bytes there in hexadecimal,
+// so the column would mix two encodings.
+func checkBinary(fields []field, e connector.Endpoint) error {
+	for _, c := range e.Columns {
+		i := indexOfName(fields, c.Name)
+		if e.Usage.KeepsTypes && i >= 0 && fields[i].Type.kind == "string" && c.Declared == types.Binary.String() {
+			return connector.Invalid(`to write hexadecimal text, cast it, or give its source types=["`+c.Name+`=string"]`, "column %s is binary, but the table's column is a string", c.Name)
+		}
+	}
+	return nil
 }
 
 // checkCase refuses a new name that differs from an existing name only in case. The values would be divided between two

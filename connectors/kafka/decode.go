@@ -13,6 +13,8 @@ import (
 
 	"github.com/runink/runink/connectors/kafka/debezium"
 	"github.com/runink/runink/connectors/kafka/protobuf"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/format/avro"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -34,6 +36,7 @@ type schema struct {
 	appendJSON func(dst, b []byte) ([]byte, error) // nil if messages are JSON
 	proto      *protobuf.Schema                    // nil unless messages are Protobuf
 	envelope   debezium.Schema                     // nil unless messages are Debezium's events in Avro
+	columns    []connector.Column                  // nil unless messages are Avro records
 	err        error                               // set if there is no usable schema
 }
 
@@ -137,5 +140,17 @@ func (d *decoder) fetchSchema(ctx context.Context, id int) schema {
 	if err != nil {
 		return schema{err: connector.Invalid("register a schema that conforms to the Avro specification", "schema %d %w: %w", id, errUnreadable, err)}
 	}
-	return schema{appendJSON: m.AppendJSON, envelope: debezium.FromAvro(m.Schema)}
+	return schema{appendJSON: m.AppendJSON, envelope: debezium.FromAvro(m.Schema), columns: avroColumns(m.Shape())}
+}
+
+// avroColumns returns the columns of a record. They have no Type, which language version 0.4 infers from the values.
+// They are nullable, because another version of the schema may lack them.
+func avroColumns(record plan.Shape) (columns []connector.Column) {
+	if record.Type != plan.Struct {
+		return nil
+	}
+	for _, m := range stored.TypeOf(record).Parts {
+		columns = append(columns, connector.Column{Name: m.Name, Declared: m.Type.String(), Nullable: true})
+	}
+	return columns
 }

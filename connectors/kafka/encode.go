@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/format/avro"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -49,6 +51,11 @@ func (p *parsedEndpoint) newEncoder(ctx context.Context, e connector.Endpoint, r
 			return nil, connector.Invalid("rename the column; Avro names may contain only ASCII letters, digits and _", "column name %q is not valid in Avro", c.Name)
 		}
 		fields[i] = plan.Field{Name: c.Name, Type: c.Type, Nullable: c.Nullable, Layout: c.Layout}
+		if e.Usage.KeepsTypes && c.Declared != "" {
+			if err := declareType(&fields[i], c.Declared); err != nil {
+				return nil, err
+			}
+		}
 	}
 	r, err := p.openRegistry(e.Auth)
 	if err != nil {
@@ -67,6 +74,22 @@ func (p *parsedEndpoint) newEncoder(ctx context.Context, e connector.Endpoint, r
 		return encoderFor(id, nil), nil
 	}
 	return encoderFor(id, rows.Append), nil
+}
+
+// declareType adds to a field what only its connector.Column.Declared says.
+func declareType(f *plan.Field, declared string) error {
+	t, err := types.ParseType(declared)
+	if err != nil {
+		return fmt.Errorf("column %s: %w", f.Name, err)
+	}
+	switch shape := stored.Shape(t); {
+	case t.IsNested():
+		f.Stored = shape.StoredAs(f.Type)
+		f.NullElements = true
+	case shape.Type == f.Type:
+		f.Stored = shape.Stored
+	}
+	return nil
 }
 
 func encoderFor(id int, appendRow func(dst, row []byte) ([]byte, error)) *encoder {

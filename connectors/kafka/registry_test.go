@@ -4,8 +4,13 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
+	"fmt"
+	"math"
+	"math/big"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/tools/connectortest"
 	"github.com/runink/runink/tools/servers"
@@ -58,7 +64,7 @@ func TestRegistry(t *testing.T) {
 	}
 	for name, test := range map[string]func(*testing.T, *registryTopic){
 		"evolved": testEvolved, "damaged": testDamaged, "keys": testKeys, "sink": testSink, "json": testJSON, "existing": testExisting,
-		"debezium": testDebeziumAvro, "protobuf": testProtobuf,
+		"debezium": testDebeziumAvro, "protobuf": testProtobuf, "numbers": testDeclaredNumbers,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, &registryTopic{newTopic(t, kafka, name, 1), registry.URL, c}) })
 	}
@@ -315,4 +321,36 @@ func TestInvalidRegistry(t *testing.T) {
 	kafka := servers.StartKafka(t, servers.KafkaOptions{})
 	w := &registryTopic{topic: newTopic(t, kafka, "none", 1), url: strings.Replace(web.URL, "http:", "https:", 1)}
 	wantPermanent(t, w.Check(t.Context(), w.endpoint(true)), "schema registry: ")
+}
+
+// Values that look like text or integers keep their declared types in every language version.
+func testDeclaredNumbers(t *testing.T, w *registryTopic) {
+	const schema = `{"type":"record","name":"Numbers","fields":[{"name":"f","type":"double"},{"name":"whole","type":"float"},
+		{"name":"d","type":{"type":"bytes","logicalType":"decimal","precision":38,"scale":10}}]}`
+	id := w.register(t, sr.Schema{Schema: schema})
+	for f, digits := range map[float64]string{9: "9", 10: "10000000000000000000000.0000000001", math.Inf(-1): "-1"} {
+		d, _ := new(big.Rat).SetString(digits)
+		w.put(t, &kgo.Record{Value: encoded(t, id, schema, map[string]any{"f": f, "whole": float32(4), "d": d})})
+	}
+	connectortest.InstallConnector(t, "kafka")
+	const dsl = `@language(%q)
+Scenario: numbers
+
+@source(%q, registry=%q)
+
+@step("aggregate", key=[], f="max(f)", d="max(d)", whole="max(whole * 4000000000000000000)")
+
+@sink("file://out.csv")
+
+@dlq("file://rejected.jsonl")`
+	for _, version := range lang.VersionNames() {
+		dir := t.TempDir()
+		if _, err := connectortest.Run(t, dir, fmt.Sprintf(dsl, version, w.endpoint(false).URI, w.url)); err != nil {
+			t.Fatal(err)
+		}
+		const want = "f,d,whole\n10,10000000000000000000000.0000000001,16000000000000000000\n"
+		if got, err := os.ReadFile(filepath.Join(dir, "out.csv")); err != nil || string(got) != want {
+			t.Errorf("language %s: got %q and %v, want %q", version, got, err, want)
+		}
+	}
 }

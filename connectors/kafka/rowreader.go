@@ -44,8 +44,12 @@ func (r *rowReader) decode(ctx context.Context, m *kgo.Record, withKey bool) (ke
 	if len(value) >= wireHeaderSize && value[0] == 0 {
 		s = r.schemas.schemas[schemaID(value)]
 	}
-	if s.proto != nil && r.onColumns != nil && r.envelopes == nil {
+	switch {
+	case r.onColumns == nil || r.envelopes != nil:
+	case s.proto != nil:
 		r.onColumns(s.proto.Columns(value[wireHeaderSize:]))
+	default:
+		r.onColumns(s.columns)
 	}
 	return key, s, err
 }
@@ -69,7 +73,7 @@ func (r *rowReader) appendMessage(ctx context.Context, lines []byte, m *kgo.Reco
 // Types inspects the last typedOffsets offsets of at most typedPartitions partitions.
 const typedPartitions, typedOffsets = 4, 100
 
-// Types implements connector.Typed. It returns the columns that the Protobuf or Debezium schemas of the newest
+// Types implements connector.Typed. It returns the columns that the Avro, Protobuf or Debezium schemas of the newest
 // messages declare. All other columns are inferred from their values.
 func (k *kafkaConnector) Types(ctx context.Context, e connector.Endpoint) (columns []connector.Column, err error) {
 	p, err := parseEndpoint(e)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"strconv"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/format/text"
 )
 
@@ -21,10 +22,10 @@ const (
 )
 
 func encodingOf(typeName string) encoding {
-	switch typeName {
-	case "BIT":
+	switch {
+	case typeName == "BIT":
 		return encodeBits
-	case "BINARY", "VARBINARY", "TINYBLOB", "BLOB", "MEDIUMBLOB", "LONGBLOB", "GEOMETRY", "VECTOR":
+	case scalarTypes[typeName] == types.Binary:
 		return encodeHex
 	}
 	return encodePlain

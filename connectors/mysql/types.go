@@ -8,8 +8,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/connectors/coltype"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/sqldb"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -22,16 +24,16 @@ func (database) Types(ctx context.Context, e connector.Endpoint) ([]connector.Co
 		return nil, err
 	}
 	if p.captures {
-		types, err := p.followedTypes(ctx, e.Auth)
-		return types, explain(err, "inspect %s", p.SourceName())
+		columns, err := p.followedTypes(ctx, e.Auth)
+		return columns, explain(err, "inspect %s", p.SourceName())
 	}
 	c, err := p.open(ctx, e.Auth)
 	if err != nil {
 		return nil, err
 	}
 	defer c.disconnect()
-	types, err := c.types(ctx, &p)
-	return types, explain(err, "inspect the columns of %s", p.SourceName())
+	columns, err := c.types(ctx, &p)
+	return columns, explain(err, "inspect the columns of %s", p.SourceName())
 }
 
 func (c *connection) types(ctx context.Context, p *parsedEndpoint) ([]connector.Column, error) {
@@ -39,10 +41,15 @@ func (c *connection) types(ctx context.Context, p *parsedEndpoint) ([]connector.
 	if err != nil {
 		return nil, err
 	}
+	definitions, err := c.columnDefinitions(ctx, p)
+	if err != nil {
+		return nil, err
+	}
 	out := make([]connector.Column, len(columns))
 	var wideColumns, textColumns, collatedColumns []int
 	for i, col := range columns {
 		out[i] = connector.Column{Name: col.name, Nullable: col.nullable, Native: nativeTypes[col.typeName]}
+		out[i].Declared = coltype.Declared(col.declaredType(definitions[col.name], p.captures))
 		if p.captures {
 			out[i].Precision = col.precision()
 		}
@@ -143,34 +150,23 @@ func (x column) precision() string {
 	return connector.PrecisionAny
 }
 
-// engineType returns the type that the engine reads the values as, or "" for numbers that may be too wide for the
-// engine's types.
+// engineType returns the Type and Layout of a connector.Column, or "" for a number whose values must be sampled.
 func (x column) engineType() (typ, layout string) {
-	switch x.typeName {
-	case "UNSIGNED BIGINT", "BIT":
-		return "", ""
-	case "DECIMAL":
-		switch {
-		case x.scale == 0 && x.digits <= plan.MaxDigits:
-			return "int64", ""
-		case x.scale == 0: // often an ID, which is better read as an integer
-			return "", ""
-		}
-		return plan.DecimalOf(x.digits, x.scale), ""
-	case "FLOAT", "DOUBLE":
-		return "float64", ""
-	case "JSON":
-		return "json", ""
-	case "DATE":
-		return "time", sqldb.DateLayout
-	case "DATETIME", "TIMESTAMP":
-		if x.scale == 0 {
-			return "time", sqldb.SecondLayout
-		}
-		return "time", sqldb.TimeLayout
-	}
-	if x.typeName == "YEAR" || strings.HasSuffix(x.typeName, "INT") {
+	t := x.logicalType()
+	isWhole := x.typeName == "DECIMAL" && x.scale == 0 // often an ID, which is better read as an integer
+	switch {
+	case isWhole && x.digits <= plan.MaxDigits:
 		return "int64", ""
+	case isWhole, t == types.Uint(64):
+		return "", ""
+	case x.typeName == "DECIMAL":
+		return plan.DecimalOf(x.digits, x.scale), ""
+	case t == types.Date:
+		layout = sqldb.DateLayout
+	case t.Kind == types.TimestampKind && x.scale == 0:
+		layout = sqldb.SecondLayout
+	case t.Kind == types.TimestampKind:
+		layout = sqldb.TimeLayout
 	}
-	return "string", ""
+	return coltype.Basic(t), layout
 }

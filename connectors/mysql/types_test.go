@@ -80,3 +80,26 @@ func TestPrecisions(t *testing.T) {
 		}
 	}
 }
+
+func TestDeclarations(t *testing.T) {
+	isolateEnv(t)
+	s := startLoggingServer(t, 1)
+	want := map[string]string{
+		"decimal(9,4)": "DECIMAL(9,4)", "decimal(9,4) unsigned": "DECIMAL(9,4)", "decimal(5,0) zerofill": "DECIMAL(5,0)", "decimal(50,2)": "",
+		"mediumint unsigned": "UINTEGER", "enum('b','it''s, a')": "ENUM('b', 'it''s, a')", "uuid": "UUID", "time": "",
+	}
+	var definitions []string
+	for typ := range want {
+		definitions = append(definitions, quote(typ)+" "+typ)
+	}
+	s.exec(t, "CREATE TABLE t ("+strings.Join(definitions, ", ")+")")
+	columns, err := database{}.Types(t.Context(), s.endpoint())
+	if err != nil || len(columns) != len(want) {
+		t.Fatalf("got %v and %v", columns, err)
+	}
+	for _, c := range columns {
+		if c.Declared != want[c.Name] {
+			t.Errorf("%s: got %q, want %q", c.Name, c.Declared, want[c.Name])
+		}
+	}
+}

@@ -11,7 +11,9 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/sqldb"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/connect/cdcrow"
+	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -183,7 +185,7 @@ func (x sinkColumn) value() string {
 func createTableSQL(name string, columns []connector.Column) string {
 	var definitions []string
 	for _, c := range columns {
-		text := quote(c.Name) + " " + sqlType(c.Type)
+		text := quote(c.Name) + " " + sqlType(inputType(c))
 		if !c.Nullable {
 			text += " NOT NULL"
 		}
@@ -192,37 +194,11 @@ func createTableSQL(name string, columns []connector.Column) string {
 	return "CREATE TABLE " + name + " (" + strings.Join(definitions, ", ") + ")"
 }
 
-// sqlType returns an SQL type that can hold every value of an engine type.
-func sqlType(engine string) string {
-	if element, ok := strings.CutPrefix(engine, "[]"); ok {
-		return sqlType(element) + "[]"
+// inputType returns the type of a sink's column. Engines of release 0.4 do not declare it.
+func inputType(c connector.Column) types.Type {
+	if t, err := types.ParseType(c.Declared); err == nil {
+		return t
 	}
-	if strings.HasPrefix(engine, "decimal") {
-		return "numeric"
-	}
-	switch engine {
-	case "bool":
-		return "boolean"
-	case "int8", "int16", "uint8":
-		return "smallint"
-	case "int32", "uint16":
-		return "integer"
-	case "int", "int64", "uint32":
-		return "bigint"
-	case "uint", "uint64":
-		return "numeric"
-	case "float32":
-		return "real"
-	case "float64":
-		return "double precision"
-	case "time":
-		return "timestamptz"
-	case "date":
-		return "date"
-	case "duration":
-		return "interval"
-	case "json":
-		return "jsonb"
-	}
-	return "text"
+	f := plan.Field{Type: c.Type, Layout: c.Layout}
+	return stored.TypeOf(f.Shape())
 }

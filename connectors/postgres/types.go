@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/runink/runink/connectors/coltype"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/pipeline/connect/cdcrow"
@@ -43,8 +44,16 @@ func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector
 	if err := addCollations(ctx, d.snapshot, d.relation.text, d.columns, out); err != nil {
 		return nil, explain(err, "inspect the collations")
 	}
+	finder := typeFinder{d.snapshot, d.relation, e.Follow}
+	for i, x := range d.columns {
+		t, err := finder.columnType(ctx, x, out[i].Type)
+		if err != nil {
+			return nil, explain(err, "inspect the type of %s", x.name)
+		}
+		out[i].Declared = coltype.Declared(t)
+	}
 	if !e.Follow {
-		return out, d.addDeclaredTypes(ctx, out)
+		return out, nil
 	}
 	precisions, err := precisionsOf(ctx, d.snapshot, d.relation.oid)
 	if err != nil {
@@ -175,32 +184,19 @@ func (k pgType) layout(modifier int32) string {
 	return ""
 }
 
-// engineType returns the type that the engine reads the values as. It returns "" for an array, whose type is
-// inferred from its values.
+// engineType returns connector.Column.Type. It returns "" for an array, which language version 0.4 infers from its values.
 func (k pgType) engineType(modifier int32) string {
-	switch k.name {
-	case "bool":
-		return "bool"
-	case "int2", "int4", "int8", "oid", "xid":
-		return "int64"
-	case "float4", "float8":
-		return "float64"
-	case "json", "jsonb":
-		return "json"
-	case "date", "timestamp", "timestamptz":
-		return "time"
-	case "money":
+	switch {
+	case k.name == "money":
 		return needsSampling
-	case "numeric":
+	case k.name == "numeric":
 		return numericType(modifier)
-	}
-	switch k.category {
-	case "A":
+	case k.category == "A":
 		return ""
-	case "C":
+	case k.category == "C":
 		return "json"
 	}
-	return "string"
+	return coltype.Basic(k.scalar(modifier))
 }
 
 // native returns the value of connector.Column.Native.

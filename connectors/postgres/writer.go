@@ -43,6 +43,7 @@ func (s *sinkSession) newWriter(ctx context.Context, e connector.Endpoint) (*wri
 		})
 		for i, x := range columns {
 			columns[i].Type = cmp.Or(e.Usage.Declared[x.Name], x.Type)
+			columns[i].Declared = cmp.Or(e.Usage.Types[x.Name], x.Declared)
 		}
 		return nil, connector.Invalid("create it: "+createTableSQL(endpoint.Table, columns), "table %s does not exist", endpoint.Table)
 	}

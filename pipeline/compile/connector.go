@@ -110,6 +110,9 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "format= is not supported for %s://", scheme).WithHint("remove it")
 	}
 	b.Format = facts.Format
+	if e.Sink && s.Language.KeepsDeclaredTypes {
+		s.sinkChecks = append(s.sinkChecks, func() { s.adaptSinkColumns(b) })
+	}
 }
 
 // checkSinkColumns lets a connector compare a sink's options with the columns that the sink finally receives.

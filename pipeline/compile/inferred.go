@@ -2,7 +2,6 @@ package compile
 
 import (
 	"cmp"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,12 +9,9 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/engine/files"
-	"github.com/runink/runink/pipeline/expr"
-	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/lang"
@@ -63,7 +59,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 		if sample.Empty {
 			t := &infer.Table{Fields: sample.Columns, ReadOptions: b.FileOptions(), SampledAll: true}
 			err := t.Complete(nil, nil, b.FileOptions())
-			return noteNativeTypes(b, &sample, s.schemaFromSample(b, t, err, "", fail))
+			return s.schemaFromConnector(b, &sample, t, err, fail)
 		}
 		t, err := infer.FilesWithKnownColumns(sample.Files(), b.Format, b.FileOptions(), sample.Columns)
 		if err == nil {
@@ -71,10 +67,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 			t.SampledAll = t.SampledAll && !sample.HasUnsampledFiles
 			err = t.Complete(sample.Names, sample.Columns, withQueryPartitions(b))
 		}
-		if err == nil && s.Language.KeepsDeclaredTypes {
-			err = s.applyDeclaredTypes(t.Fields, &sample, b.FileOptions().Types)
-		}
-		return noteNativeTypes(b, &sample, s.schemaFromSample(b, t, err, "", fail))
+		return s.schemaFromConnector(b, &sample, t, err, fail)
 	}
 	path, ok := s.sourcePath(b)
 	if !ok {
@@ -103,51 +96,6 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 		err = t.Complete(names, nil, withQueryPartitions(b))
 	}
 	return s.schemaFromSample(b, t, err, filepath.Base(paths[0]), fail)
-}
-
-// applyDeclaredTypes applies connector.Column.Declared, except to the columns in the source's types= option.
-func (s *scenario) applyDeclaredTypes(fields []plan.Field, sample *connect.Sample, chosen map[string]string) error {
-	for _, column := range sample.Types {
-		i := plan.FieldIndex(fields, column.Name)
-		if i < 0 || column.Declared == "" || chosen[column.Name] != "" {
-			continue
-		}
-		t, err := types.ParseType(column.Declared)
-		if err != nil {
-			return fmt.Errorf("column %q: %w", column.Name, err)
-		}
-		s.NeedsV5 = s.NeedsV5 || t.Contains(types.IntervalKind) // Older sinks parse only their own text of an interval.
-		declared := expr.FieldOf(t)
-		if t.IsNested() && declared.Type != fields[i].Type { // Text formats read a list with nulls only as JSON.
-			declared.Type = "json"
-			declared.Stored = stored.Shape(t).StoredAs(declared.Type)
-		}
-		fields[i].Type, fields[i].Layout, fields[i].Stored = declared.Type, declared.Layout, declared.Stored
-		if t != types.Interval && !t.IsNested() { // Steps must still be warned that they order an interval by its text.
-			delete(sample.NativeTypes, column.Name)
-		}
-	}
-	return nil
-}
-
-// noteNativeTypes records which text columns have another type in their database. It returns sc, which may be nil.
-func noteNativeTypes(b *graph.Block, sample *connect.Sample, sc *graph.Schema) *graph.Schema {
-	if sc == nil {
-		return nil
-	}
-	for _, f := range sc.Fields {
-		native := sample.NativeTypes[f.Name]
-		if (f.Type == "json" || strings.HasPrefix(f.Type, "[]")) && (b.Operation != "" || !b.IsStreaming()) && (native == "array" || native == "record") {
-			b.NestedColumns = append(b.NestedColumns, f.Name)
-		}
-		if native != "" && f.Type == "string" {
-			setSampledShape(b, f.Name, sql.NativePrefix+native)
-			if native == "numeric" || native == "money" {
-				b.NumericTextColumns = graph.AppendUnique(b.NumericTextColumns, f.Name)
-			}
-		}
-	}
-	return sc
 }
 
 func setSampledShape(b *graph.Block, column, shape string) {

@@ -384,7 +384,7 @@ func (s *scenario) checkFieldsMatch(at lang.Value, step string, want, have *grap
 			missing = append(missing, f.Name)
 			continue
 		}
-		if h.Type != f.Type || h.Nullable != f.Nullable || h.NullElements {
+		if h.Type != f.Type || h.Nullable != f.Nullable || h.NullElements && !plan.IsNumber(h.Type) {
 			d := s.Diags.Add(lang.CodeType, at.At(0), len(at.Text), "step %s requires field %q to be %s, but in stream %q it is %s", step, f.Name, describeType(f), stream, describeType(*h))
 			want.AddFieldsNote(d)
 			have.AddFieldsNote(d)

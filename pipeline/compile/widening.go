@@ -36,8 +36,9 @@ func compileWidened(ctx context.Context, dir, name string, src []byte, o options
 	}
 	for _, narrow := range []func(*graph.Widening){
 		func(*graph.Widening) {},
-		func(c *graph.Widening) { c.Nullable = false }, // A Go step or a contract may not accept nulls.
-		func(c *graph.Widening) { c.Text, c.Numbers = nil, nil },
+		func(c *graph.Widening) { c.NullElements = nil }, // A Go step or a contract may not accept nulls.
+		func(c *graph.Widening) { c.NullElements, c.Nullable = nil, false },
+		func(c *graph.Widening) { c.NullElements, c.Text, c.Numbers = nil, nil, nil },
 	} {
 		o.widenings = graph.Widenings{}
 		for at, c := range r.proposedWidenings {
@@ -105,10 +106,13 @@ func (s *scenario) findNumericText() (found []sourceColumn) {
 	return found
 }
 
-// widenNumbers applies graph.Widening.Numbers and options.decimals. It must run before the columns are recorded for the
+// widenNumbers applies options.decimals, Numbers and NullElements. It must run before the columns are recorded for the
 // next run. That run does not sample the source, so it could not determine these columns again.
 func (s *scenario) widenNumbers(b *graph.Block, sc *graph.Schema) {
 	for i, x := range sc.Fields {
+		if slices.Contains(s.widenings[b.Pos].NullElements, x.Name) {
+			sc.Fields[i].NullElements = true
+		}
 		if slices.Contains(s.widenings[b.Pos].Numbers, x.Name) {
 			sc.Fields[i] = plan.Field{Name: x.Name, Type: "json", Nullable: x.Nullable}
 		}
@@ -121,7 +125,7 @@ func (s *scenario) widenNumbers(b *graph.Block, sc *graph.Schema) {
 	}
 }
 
-// widenColumns applies the fields of graph.Widening other than Numbers. These changes are not recorded for the next
+// widenColumns applies the other fields of graph.Widening. These changes are not recorded for the next
 // run, so every compilation determines them again.
 func (s *scenario) widenColumns(b *graph.Block, sc *graph.Schema) *graph.Schema {
 	c, ok := s.widenings[b.Pos]

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/files"
+	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/sdk/connector/wire"
@@ -66,7 +67,8 @@ func (o *Connectors) endpoint(b *plan.Block, uri string) connector.Endpoint {
 // SinkColumns returns connector.Endpoint.Columns for the fields of a sink.
 func SinkColumns(fields []plan.Field) (columns []connector.Column) {
 	for _, f := range fields {
-		columns = append(columns, connector.Column{Name: f.Name, Type: f.Type, Nullable: f.Nullable, Layout: f.TextLayout()})
+		declared := stored.TypeOf(f.Shape()).String()
+		columns = append(columns, connector.Column{Name: f.Name, Type: f.Type, Nullable: f.Nullable, Layout: f.TextLayout(), Declared: declared})
 	}
 	return columns
 }

@@ -114,6 +114,9 @@ func FetchSample(ctx context.Context, e connector.Endpoint, opts Sampling) (s Sa
 	}
 	s.Types, s.NativeTypes = types, map[string]string{}
 	for _, t := range types {
+		if t.Type == "" && t.Native == "" && t.Declared != "" { // Language version 0.4 infers even its nullability.
+			continue
+		}
 		s.NativeTypes[t.Name] = t.Native
 		s.Columns = append(s.Columns, plan.Field{Name: t.Name, Type: t.Type, Nullable: t.Nullable, Layout: t.Layout})
 		if t.Guessed {
@@ -121,7 +124,7 @@ func FetchSample(ctx context.Context, e connector.Endpoint, opts Sampling) (s Sa
 		}
 	}
 	concatenate := opts.Concatenable && len(l.Splits) > 1
-	if len(types) == 0 {
+	if len(s.Columns) == 0 {
 		// Sample the other files first, because the connector cannot serve further requests while the first split is
 		// kept open.
 		err = s.sampleOthers(ctx, c, l, opts)

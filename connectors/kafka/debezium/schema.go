@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/hamba/avro/v2"
 
-	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/connectors/coltype"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -58,26 +58,35 @@ func (f *Field) encodingName() string {
 	return ""
 }
 
-func (f *Field) column() connector.Column {
-	c := connector.Column{Name: f.Name, Nullable: true} // NOT NULL may be dropped later
+// scalarTypes maps the types of Kafka Connect and of Avro to Runink's.
+var scalarTypes = map[string]types.Type{
+	"int8": types.Int(8), "int16": types.Int(16), "int32": types.Int(32), "int": types.Int(32), "int64": types.Int64, "long": types.Int64,
+	"float": types.Float32, "float32": types.Float32, "double": types.Float64, "float64": types.Float64,
+	"boolean": types.Boolean, "string": types.Text, "enum": types.Text,
+}
+
+func (f *Field) logicalType() types.Type {
 	switch name := f.encodingName(); {
 	case name == "Decimal":
-		c.Type = cmp.Or(plan.DecimalOf(cmp.Or(f.Parameters.Precision, plan.WideDigits), f.Parameters.Scale), "string")
-	case name == "Date":
-		c.Type, c.Layout = "time", time.DateOnly
+		return coltype.Decimal(max(cmp.Or(f.Parameters.Precision, types.MaxDigits), f.Parameters.Scale), f.Parameters.Scale)
 	case name != "":
-		c.Type = encodings[name].column
-	case f.Type == "boolean":
-		c.Type = "bool"
-	case f.Type == "long" || strings.HasPrefix(f.Type, "int"):
-		c.Type = "int64"
-	case f.Type == "double" || strings.HasPrefix(f.Type, "float"):
-		c.Type = "float64"
-	case f.Type == "string" || f.Type == "enum":
-		c.Type = "string"
-	default:
-		c.Type = "json"
+		return encodings[name].logical
+	case f.Logical == "io.debezium.data.Uuid":
+		return types.UUID
+	case f.Items != nil:
+		return types.List(f.Items.logicalType())
+	case len(f.Fields) > 0:
+		var members []types.Member
+		for _, m := range f.Fields {
+			members = append(members, types.Member{Name: m.Name, Type: m.logicalType()})
+		}
+		return types.Struct(members...)
 	}
+	return cmp.Or(scalarTypes[f.Type], types.JSON)
+}
+
+func (f *Field) column() connector.Column {
+	c := coltype.Column(f.Name, f.logicalType()) // nullable, because NOT NULL may be dropped later
 	if c.Type == "string" && strings.HasSuffix(f.Logical, "Decimal") {
 		c.Native = "numeric"
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/connectors/kafka/bigdecimal"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/format/jsonl"
 )
@@ -21,22 +22,22 @@ type converter func(dst, value []byte, f *Field) ([]byte, error)
 
 // encodings holds the column type and the converter of each logical type, by the last part of its name.
 var encodings = map[string]struct {
-	column  string
+	logical types.Type
 	convert converter
 }{
-	"Bytes":                {"string", appendBytes},
-	"Decimal":              {"", appendDecimal},
-	"VariableScaleDecimal": {"string", appendVariableDecimal},
-	"Json":                 {"json", appendJSON},
-	"Date":                 {"time", fromInteger(func(days int64) string { return time.Unix(days*86400, 0).UTC().Format(time.DateOnly) })},
-	"Timestamp":            {"time", timestamp(time.Millisecond)},
-	"MicroTimestamp":       {"time", timestamp(time.Microsecond)},
-	"NanoTimestamp":        {"time", timestamp(time.Nanosecond)},
-	"ZonedTimestamp":       {"time", appendUnchanged},
-	"IsoTimestamp":         {"time", appendUnchanged},
-	"Time":                 {"string", timeOfDay(time.Millisecond)},
-	"MicroTime":            {"string", timeOfDay(time.Microsecond)},
-	"NanoTime":             {"string", timeOfDay(time.Nanosecond)},
+	"Bytes":                {types.Binary, appendBytes},
+	"Decimal":              {types.Null, appendDecimal},
+	"VariableScaleDecimal": {types.Text, appendVariableDecimal},
+	"Json":                 {types.JSON, appendJSON},
+	"Date":                 {types.Date, fromInteger(func(days int64) string { return time.Unix(days*86400, 0).UTC().Format(time.DateOnly) })},
+	"Timestamp":            {types.Timestamp, timestamp(time.Millisecond)},
+	"MicroTimestamp":       {types.Timestamp, timestamp(time.Microsecond)},
+	"NanoTimestamp":        {types.Type{Kind: types.TimestampKind, Scale: 9}, timestamp(time.Nanosecond)},
+	"ZonedTimestamp":       {types.TimestampTZ, appendUnchanged},
+	"IsoTimestamp":         {types.Timestamp, appendUnchanged},
+	"Time":                 {types.Text, timeOfDay(time.Millisecond)},
+	"MicroTime":            {types.Text, timeOfDay(time.Microsecond)},
+	"NanoTime":             {types.Text, timeOfDay(time.Nanosecond)},
 }
 
 // appendObject converts the members of an object, except those for which omit returns true. omit may be nil.

@@ -5,12 +5,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"github.com/runink/runink/connectors/coltype"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/text"
@@ -52,37 +53,15 @@ func (s *Schema) Columns(b []byte) (all []connector.Column) {
 	typ, _, err := s.cutIndexes(b)
 	for i := 0; err == nil && i < typ.Fields().Len(); i++ {
 		f := typ.Fields().Get(i)
-		c := connector.Column{Name: string(f.Name()), Type: columnType(f), Nullable: true} // another version may lack the field
-		if c.Type == "time" && f.Message().FullName() == dateType {
-			c.Layout = time.DateOnly
+		t := fieldType(f, nil)
+		c := coltype.Column(string(f.Name()), t) // nullable, because another version may lack the field
+		if t == types.Interval {                 // A duration keeps the nanoseconds.
+			c.Type = "duration"
+			c.Declared = ""
 		}
 		all = append(all, c)
 	}
 	return all
-}
-
-func columnType(f protoreflect.FieldDescriptor) string {
-	switch m := f.Message(); {
-	case f.IsList() || f.IsMap():
-		return "json"
-	case m != nil && isWrapper(m):
-		return columnType(m.Fields().Get(0))
-	case m != nil && textTypes[m.FullName()].column != "":
-		return textTypes[m.FullName()].column
-	case m != nil:
-		return "json"
-	}
-	switch f.Default().Interface().(type) {
-	case bool:
-		return "bool"
-	case int32, int64, uint32:
-		return "int64"
-	case uint64:
-		return "uint64"
-	case float32, float64:
-		return "float64"
-	}
-	return "string"
 }
 
 // printer writes values as JSON, and remembers an error.

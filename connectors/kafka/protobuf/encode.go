@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"github.com/runink/runink/connectors/coltype"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -46,7 +47,7 @@ func (s *Schema) NewRows(name string, columns []connector.Column) (*Rows, error)
 		if err != nil {
 			return nil, err
 		}
-		if c.Layout != "" && columnType(f) == "time" {
+		if c.Layout != "" && coltype.Basic(fieldType(f, nil)) == "time" {
 			r.layouts[c.Name] = c.Layout
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/runink/runink/connectors/kafka/bigdecimal"
+	"github.com/runink/runink/internal/types"
 )
 
 const (
@@ -24,8 +25,8 @@ func isWrapper(m protoreflect.MessageDescriptor) bool {
 
 // textType is a well-known type whose JSON form is a string.
 type textType struct {
-	column string
-	format func(protoreflect.Message) (string, error)
+	logical types.Type
+	format  func(protoreflect.Message) (string, error)
 	// parse returns the values of the fields, in the order of their numbers.
 	parse func(text string) ([]any, error)
 }
@@ -36,7 +37,7 @@ func get(m protoreflect.Message, number protoreflect.FieldNumber) protoreflect.V
 
 var textTypes = map[protoreflect.FullName]textType{
 	"google.protobuf.Timestamp": {
-		column: "time",
+		logical: types.TimestampTZ,
 		format: func(m protoreflect.Message) (string, error) {
 			text, err := time.Unix(get(m, 1).Int(), get(m, 2).Int()).UTC().MarshalText()
 			return string(text), err
@@ -47,7 +48,7 @@ var textTypes = map[protoreflect.FullName]textType{
 		},
 	},
 	"google.protobuf.Duration": {
-		column: "duration",
+		logical: types.Interval,
 		format: func(m protoreflect.Message) (string, error) {
 			nanos := new(big.Int).Mul(big.NewInt(get(m, 1).Int()), big.NewInt(int64(time.Second)))
 			if !nanos.Add(nanos, big.NewInt(get(m, 2).Int())).IsInt64() {
@@ -61,7 +62,7 @@ var textTypes = map[protoreflect.FullName]textType{
 		},
 	},
 	dateType: {
-		column: "time",
+		logical: types.Date,
 		format: func(m protoreflect.Message) (string, error) {
 			return fmt.Sprintf("%04d-%02d-%02d", get(m, 1).Int(), get(m, 2).Int(), get(m, 3).Int()), nil
 		},
@@ -71,7 +72,7 @@ var textTypes = map[protoreflect.FullName]textType{
 		},
 	},
 	"confluent.type.Decimal": {
-		column: "string", // each value has its own scale
+		logical: types.Text, // each value has its own scale
 		format: func(m protoreflect.Message) (string, error) {
 			return bigdecimal.Format(get(m, 1).Bytes(), int(get(m, 3).Int()))
 		},

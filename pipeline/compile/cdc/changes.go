@@ -72,6 +72,8 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings, fir
 	for _, b := range g.Blocks {
 		if b.ParsesText {
 			usage[b] = &connector.Usage{}
+		} else if g.Language.KeepsDeclaredTypes && b.Kind == plan.KindSink && b.Connector != nil && !writesPlainText(b) {
+			usage[b] = &connector.Usage{KeepsTypes: true}
 		}
 		warnOfTornTransactions(g, b)
 	}

@@ -7,6 +7,8 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/compile/numeric"
+	"github.com/runink/runink/pipeline/expr/stored"
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -25,6 +27,9 @@ func (f *changeFlow) proposeWidening(usage map[*graph.Block]*connector.Usage, pr
 		reachesOnly := func(accepts func(*graph.Block) bool) bool {
 			return !f.computed[x.Name] && !slices.ContainsFunc(f.sinksByColumn[x.Name], func(sink *graph.Block) bool { return !accepts(sink) })
 		}
+		if f.needsNullElements(x) {
+			c.NullElements = append(c.NullElements, x.Name)
+		}
 		guessed := slices.Contains(b.GuessedColumns, x.Name)
 		switch {
 		case x.Name == b.Operation || x.Type == "bool" || x.Type == "json" && !slices.Contains(b.NestedColumns, x.Name):
@@ -37,7 +42,8 @@ func (f *changeFlow) proposeWidening(usage map[*graph.Block]*connector.Usage, pr
 		case guessed && x.Type == "int64" && reachesOnly(writesPlainText):
 			c.Numbers = append(c.Numbers, x.Name)
 		case guessed:
-			if tableStep(f.Graph, b) != nil && numeric.CanWiden(f.Graph, b, x) {
+			fixesSchema := f.Language.KeepsDeclaredTypes && !f.computed[x.Name] && !reachesOnly(writesPlainText)
+			if (fixesSchema || tableStep(f.Graph, b) != nil) && numeric.CanWiden(f.Graph, b, x) {
 				c.Decimals = append(c.Decimals, x.Name)
 			}
 			if !f.computed[x.Name] && len(f.sinksByColumn[x.Name]) == 0 {
@@ -50,18 +56,44 @@ func (f *changeFlow) proposeWidening(usage map[*graph.Block]*connector.Usage, pr
 	proposed[b.Pos], usage[b].Declared = c, b.Declared
 	for sink, columns := range f.sourceColumnsBySink {
 		for column, sourceColumn := range columns {
-			if typ, ok := b.Declared[sourceColumn]; ok && usage[sink] != nil {
-				declare(usage[sink], column, typ)
+			if b.Declared[sourceColumn] != "" && usage[sink] != nil {
+				declare(usage[sink], column, b, sourceColumn)
 			}
 		}
 	}
 }
 
-func declare(u *connector.Usage, column, typ string) {
+// needsNullElements reports whether a NaN or a null element in a column would stop the stream. A source that leaves such
+// rows out must go on doing so, or it would delete rows that it has never inserted.
+func (f *changeFlow) needsNullElements(x plan.Field) bool {
+	b := f.source
+	if b.OnError != "fail" {
+		return false
+	}
+	_, isList := plan.Element(x.Type)
+	return format.MayBeNonFinite(x) || isList && slices.Contains(b.NestedColumns, x.Name) && !f.unnests(x.Name)
+}
+
+// unnests reports whether a step turns the elements of a source's column into rows. Null elements would make that
+// step's output nullable, so its checkpoints could not be resumed.
+func (f *changeFlow) unnests(column string) bool {
+	return slices.ContainsFunc(f.Blocks, func(b *graph.Block) bool {
+		return slices.ContainsFunc(b.Properties().Unnests, func(list string) bool {
+			source, name := b.Inputs[0].Block.SourceOfColumn(list)
+			return source == f.source && name == column
+		})
+	})
+}
+
+// declare records the type that a column had at its source, before it was widened.
+func declare(u *connector.Usage, column string, source *graph.Block, sourceColumn string) {
 	if u.Declared == nil {
 		u.Declared = map[string]string{}
+		u.Types = map[string]string{}
 	}
-	u.Declared[column] = typ
+	original := source.UnwidenedFields[plan.FieldIndex(source.UnwidenedFields, sourceColumn)]
+	u.Declared[column] = original.Type
+	u.Types[column] = stored.TypeOf(original.Shape()).String()
 }
 
 // widenNested is proposeWidening for a bounded source. It covers only the arrays and records that are copied to the same
@@ -77,10 +109,10 @@ func widenNested(g *graph.Graph, source *graph.Block, usage map[*graph.Block]*co
 				continue
 			}
 			proposed[source.Pos] = graph.Widening{Text: graph.AppendUnique(proposed[source.Pos].Text, column)}
-			if typ, ok := source.Declared[column]; ok {
+			if source.Declared[column] != "" {
 				usage[source] = cmp.Or(usage[source], &connector.Usage{})
-				declare(usage[source], column, typ)
-				declare(usage[c.block], c.name, typ)
+				declare(usage[source], column, source, column)
+				declare(usage[c.block], c.name, source, column)
 			}
 		}
 	}

@@ -72,6 +72,8 @@ func (s *Schema) WithDigest() *Schema {
 // Widening describes how the columns of one source are widened.
 type Widening struct {
 	Nullable bool
+	// NullElements lists the floats and arrays that get plan.Field.NullElements.
+	NullElements []string
 	// Text lists the columns that reach only sinks that convert text to their own column types (Block.ParsesText).
 	// These columns are passed through in the source's own text form.
 	Text []string

@@ -1,6 +1,7 @@
 package avro
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/hamba/avro/v2"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	values "github.com/runink/runink/pipeline/format/text"
@@ -210,12 +212,12 @@ func primitiveEncoder(t *avro.PrimitiveSchema, layout string) encodeFunc {
 		}
 	case avro.Float:
 		return func(dst, s []byte) ([]byte, error) {
-			f, err := values.Float(s, 32)
+			f, err := values.FloatOrNonFinite(s, 32)
 			return binary.LittleEndian.AppendUint32(dst, math.Float32bits(float32(f))), err
 		}
 	case avro.Double:
 		return func(dst, s []byte) ([]byte, error) {
-			f, err := values.Float(s, 64)
+			f, err := values.FloatOrNonFinite(s, 64)
 			return binary.LittleEndian.AppendUint64(dst, math.Float64bits(f)), err
 		}
 	case avro.Bytes:
@@ -273,6 +275,9 @@ func fixedEncoder(t *avro.FixedSchema) encodeFunc {
 		return decimalEncoder(t.Logical(), t.Size())
 	}
 	return func(dst, s []byte) ([]byte, error) {
+		if l == avro.Duration && t.Size() == 12 && !bytes.HasPrefix(s, []byte(`\x`)) {
+			return columns.AppendStored(dst, s, &plan.Field{Type: "string", Stored: plan.Interval})
+		}
 		b := unhex(s)
 		if l == avro.UUID && len(s) == 36 {
 			b, _ = hex.DecodeString(string(slices.DeleteFunc(slices.Clone(s), func(c byte) bool { return c == '-' })))

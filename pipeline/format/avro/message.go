@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/hamba/avro/v2"
+
+	"github.com/runink/runink/internal/plan"
 )
 
 // Message converts standalone Avro values, such as queue messages, to JSON. It is not safe for concurrent use.
@@ -23,6 +25,9 @@ func NewMessage(schema string, references ...string) (*Message, error) {
 	}
 	return &Message{Schema: s, node: namedNodes{}.node(s)}, nil
 }
+
+// Shape returns the shape of the values.
+func (m *Message) Shape() plan.Shape { return m.node.withUUIDs(m.node.Shape("")) }
 
 // parse parses a schema. It uses a private cache, because type names are local to one schema.
 func parse(schema string, references []string) (avro.Schema, error) {

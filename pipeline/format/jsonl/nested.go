@@ -40,6 +40,9 @@ func (s *Scanner) consumeNullDocument() bool {
 	return found
 }
 
+// OrNull is a suffix for the element type of Nested. It also allows null, NaN and infinite elements.
+const OrNull = "?"
+
 // Nested reads a value as compact JSON text. The value must be a list whose elements have the type elem (string,
 // int64, float64 or bool), or any JSON value if elem is "". Equal lists produce identical text.
 func Nested[T ~string](s *Scanner, v *T, elem string) bool {
@@ -105,6 +108,15 @@ func Nested[T ~string](s *Scanner, v *T, elem string) bool {
 
 // element reads one list element and appends it to s.list.
 func (s *Scanner) element(elem string) bool {
+	elem, lenient := strings.CutSuffix(elem, OrNull)
+	if lenient && s.consumeNull() {
+		s.list = append(s.list, "null"...)
+		return true
+	}
+	if start := s.p; lenient && elem == "float64" && s.NonFinite(new(float64)) {
+		s.list = append(s.list, s.b[start:s.p]...)
+		return true
+	}
 	switch elem {
 	case "string":
 		var v string

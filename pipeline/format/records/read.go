@@ -50,6 +50,9 @@ const (
 func newField(f *plan.Field) field {
 	out := field{Field: f, typ: vector.TypeOf(f.Type), outputLayout: f.TextLayout()}
 	out.elem, _ = plan.Element(f.Type)
+	if out.elem != "" && f.NullElements {
+		out.elem += jsonl.OrNull
+	}
 	scale, isDecimal := plan.Scale(f.Type)
 	out.scale = scale
 	switch {
@@ -217,7 +220,7 @@ func (f *field) fromCSV(sc *csv.Scanner, b []byte, v *vector.Vector, row int) (o
 		v.SetWide(row, x)
 	case float:
 		var x float64
-		ok = csv.Float(sc, b, &x, 8*f.typ.Width)
+		ok = f.floatFromCSV(sc, b, &x)
 		v.N[row] = vector.FloatWord(x)
 	case unsigned:
 		var x uint64
@@ -330,7 +333,7 @@ func (f *field) fromJSON(sc *jsonl.Scanner, v *vector.Vector, row int) (ok bool)
 		}
 	case float:
 		var x float64
-		if ok = sc.Float64(&x, 8*f.typ.Width); ok {
+		if ok = f.floatFromJSON(sc, &x); ok {
 			v.N[row] = vector.FloatWord(x)
 		}
 	case unsigned:

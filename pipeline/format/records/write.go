@@ -63,7 +63,7 @@ func (w *Writer) AppendValue(dst []byte, column int, v *vector.Vector, row int) 
 		return append(dst, "null"...), nil
 	case f.class == plainString:
 		return jsonl.AppendString(dst, v.String(row)), nil
-	case f.class == timestamp || f.class == duration:
+	case f.class == timestamp || f.class == duration || f.writesByName(v, row):
 		dst, err := f.appendText(append(dst, '"'), v, row)
 		return append(dst, '"'), err
 	default:
@@ -87,6 +87,9 @@ func (f *field) appendText(dst []byte, v *vector.Vector, row int) (_ []byte, err
 	case duration:
 		return text.AppendDuration(dst, time.Duration(w), f.Stored), nil
 	case float:
+		if f.writesByName(v, row) {
+			return append(dst, text.NonFinite(v.Float(row))...), nil
+		}
 		dst, err = text.AppendFloat(dst, v.Float(row), 8*f.typ.Width)
 	default:
 		dst, err = jsonl.AppendNested(dst, v.String(row), f.elem)

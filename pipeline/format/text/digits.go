@@ -33,6 +33,17 @@ func preservesLongNumber(b []byte, f float64) bool {
 	return matchesPrecision(-1) || len(digits) > intDigits && matchesPrecision(len(digits)-1)
 }
 
+// PreservesSingle is like PreservesDigits for a 32-bit float.
+func PreservesSingle(b []byte, f float64) bool {
+	var scratch [3][40]byte
+	digits, _ := significantDigits(scratch[0][:0], b)
+	matchesPrecision := func(precision int) bool {
+		formatted, _ := significantDigits(scratch[1][:0], strconv.AppendFloat(scratch[2][:0], f, 'e', precision, 32))
+		return bytes.Equal(digits, formatted)
+	}
+	return matchesPrecision(-1) || matchesPrecision(len(digits)-1)
+}
+
 // significantDigits appends the digits of a number without leading and trailing zeros. intDigits is the number of
 // digits before the decimal point.
 func significantDigits(dst, b []byte) (digits []byte, intDigits int) {

@@ -49,6 +49,8 @@ func sweepPaths(c column) []testCase {
 		return cases
 	}
 	add(nil, nil, direct, probes)
+	cases = append(cases, replicas(c)...)
+	add(csv, iceberg, direct, probesNamed("copy"))
 	add(postgres, iceberg, direct, probesNamed("copy"))
 	add(nil, nil, checkpointed, probesNamed("carry", "group", "max"))
 	for _, r := range batchRoutes {

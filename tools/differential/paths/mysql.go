@@ -33,11 +33,18 @@ var mysql = &store{
 	},
 	write: func(e *env, t table) (string, error) {
 		server := e.mysql()
-		rows := each(t.Rows, func(r row) string { return fmt.Sprintf("(%d, %s)", r.ID, mysqlLiteral(t.Type, r.V)) })
-		_, err := server.db.ExecContext(e.t.Context(), fmt.Sprintf("DROP TABLE IF EXISTS input; CREATE TABLE input (id BIGINT, v %s); INSERT INTO input VALUES %s",
-			cmp.Or(mysqlTypes[t.Type.Name], t.Type.SQL), commas(rows)))
-		return fmt.Sprintf("%q, table=input, sslmode=disabled, collation=binary", server.uri), err
+		const create = "DROP TABLE IF EXISTS input; CREATE TABLE input (id BIGINT PRIMARY KEY, v %s)"
+		if _, err := server.db.ExecContext(e.t.Context(), fmt.Sprintf(create, cmp.Or(mysqlTypes[t.Type.Name], t.Type.SQL))); err != nil {
+			return "", err
+		}
+		return fmt.Sprintf("%q, table=input, sslmode=disabled, collation=binary", server.uri), server.insert(e, t)
 	},
+}
+
+func (s *mysqlServer) insert(e *env, t table) error {
+	rows := each(t.Rows, func(r row) string { return fmt.Sprintf("(%d, %s)", r.ID, mysqlLiteral(t.Type, r.V)) })
+	_, err := s.db.ExecContext(e.t.Context(), "INSERT INTO input VALUES "+commas(rows))
+	return err
 }
 
 func mysqlLiteral(t *dataType, v *value) string {
@@ -59,7 +66,7 @@ type mysqlServer struct {
 
 func (e *env) startMySQL() *mysqlServer {
 	e.build("runink-connect-mysql")
-	server := servers.StartMySQL(e.t, "--default-time-zone=+00:00")
+	server := servers.StartMySQL(e.t, "--default-time-zone=+00:00", "--log-bin=log", "--server-id=1", "--binlog-format=ROW", "--binlog-row-metadata=FULL")
 	e.t.Setenv("MYSQL_PWD", server.Password)
 	db, err := sql.Open("mysql", fmt.Sprintf("%s:%s@tcp(%s)/shop?multiStatements=true", server.User, server.Password, server.Address))
 	e.must(err)

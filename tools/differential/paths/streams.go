@@ -1,13 +1,11 @@
 package paths
 
 import (
-	"context"
 	"slices"
 	"sync"
 
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/pipeline/local"
-	"github.com/runink/runink/tools/wait"
 )
 
 // checkpointed reads each half of the input in its own run, so the second run needs the first one's state.
@@ -28,9 +26,7 @@ var captured = &route{
 	reads: func(s *store) bool { return s == postgres },
 	run: func(e *env, j job) error {
 		db := e.postgres()
-		ctx, cancel := context.WithTimeout(e.t.Context(), runTimeout)
-		defer cancel()
-		if err := wait.Until(ctx, "the previous run to release its slot", func() error { return db.exec(e, dropReplication) }); err != nil {
+		if err := db.dropSlots(e); err != nil {
 			return err
 		}
 		first, second := j.input.cut(ordinaryValues)

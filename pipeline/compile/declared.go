@@ -1,0 +1,139 @@
+package compile
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/connect"
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/stored"
+	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/infer"
+	"github.com/runink/runink/pipeline/sql"
+)
+
+// schemaFromConnector is like schemaFromSample, but also applies the types that the source's connector declares.
+func (s *scenario) schemaFromConnector(b *graph.Block, sample *connect.Sample, t *infer.Table, err error, fail func(reason, hint string, args ...any) *graph.Schema) *graph.Schema {
+	if err != nil {
+		return s.schemaFromSample(b, t, err, "", fail)
+	}
+	lists := map[string]types.Type{}
+	for _, column := range sample.Types {
+		i := plan.FieldIndex(t.Fields, column.Name)
+		if i < 0 || column.Declared == "" || b.FileOptions().Types[column.Name] != "" {
+			continue
+		}
+		declared, err := types.ParseType(column.Declared)
+		if err != nil {
+			return fail(fmt.Sprintf("its connector describes column %q wrongly: %v", column.Name, err), "set the column's type with types=")
+		}
+		switch f := t.Fields[i]; {
+		case column.Type == "time" && f.Type == "string": // The sample has values such as infinity, which a warning reports.
+		case s.Language.KeepsDeclaredTypes:
+			f.Nullable = f.Nullable || column.Nullable
+			t.Declare(s.declaredField(f, declared))
+			b.GuessedColumns = slices.DeleteFunc(b.GuessedColumns, func(name string) bool { return name == f.Name })
+			s.NeedsV5 = true
+			if !needsNativeType(declared) {
+				delete(sample.NativeTypes, column.Name)
+			}
+		case column.Type == "" && isWrongGuess(stored.TypeOf(f.Shape()), declared):
+			t.Declare(s.declaredField(f, withWideNumbers(declared)))
+		case f.Type == "json" && declared.Kind == types.ListKind: // SQL would count the elements of JSON from 0.
+			lists[f.Name] = withWideNumbers(declared)
+		}
+	}
+	sc := s.schemaFromSample(b, t, nil, "", fail)
+	if sc == nil {
+		return nil
+	}
+	for name, list := range lists {
+		setSampledShape(b, name, stored.Shape(list).String())
+	}
+	noteNativeTypes(b, sample, sc)
+	return sc
+}
+
+// declaredField returns a field that holds every value of t.
+func (s *scenario) declaredField(inferred plan.Field, t types.Type) plan.Field {
+	f := expr.FieldOf(t)
+	f.Name = inferred.Name
+	f.Nullable = inferred.Nullable
+	f.NullElements = t.Kind == types.FloatKind
+	if t.Kind == types.ListKind && !s.strictLists {
+		f.NullElements = true
+		s.nullElements = true
+	}
+	return f
+}
+
+// needsNativeType reports whether built-in steps compare a type's text differently than a database compares its values.
+func needsNativeType(t types.Type) bool {
+	return t.IsNested() || t.Contains(types.TextKind, types.EnumKind, types.IntervalKind)
+}
+
+// isWrongGuess reports whether numbers were taken for text, or floats for integers.
+func isWrongGuess(guess, declared types.Type) bool {
+	if guess.Kind == types.ListKind && declared.Kind == types.ListKind {
+		return declared.Element().Kind == types.FloatKind && isWrongGuess(guess.Element(), declared.Element())
+	}
+	return declared.IsNumber() && !guess.IsNumber() || declared.Kind == types.FloatKind && guess.Kind == types.IntegerKind
+}
+
+// withWideNumbers gives integers and floats the 64 bits that they have in language version 0.4.
+func withWideNumbers(t types.Type) types.Type {
+	switch {
+	case t.Kind == types.FloatKind:
+		return types.Float64
+	case t.Kind == types.IntegerKind && !t.IsBig():
+		return types.Int64
+	}
+	return t.MapParts(withWideNumbers)
+}
+
+// noteNativeTypes records which text columns have another type in their database.
+func noteNativeTypes(b *graph.Block, sample *connect.Sample, sc *graph.Schema) {
+	for _, f := range sc.Fields {
+		native := sample.NativeTypes[f.Name]
+		if (f.Type == "json" || strings.HasPrefix(f.Type, "[]")) && (b.Operation != "" || !b.IsStreaming()) && (native == "array" || native == "record") {
+			b.NestedColumns = append(b.NestedColumns, f.Name)
+		}
+		if native != "" && f.Type == "string" {
+			setSampledShape(b, f.Name, sql.NativePrefix+native)
+			if native == "numeric" || native == "money" {
+				b.NumericTextColumns = graph.AppendUnique(b.NumericTextColumns, f.Name)
+			}
+		}
+	}
+}
+
+// adaptSinkColumns lets values reach an external system although the format that carries them there has no place for them.
+func (s *scenario) adaptSinkColumns(b *graph.Block) {
+	if b.InSchema == nil {
+		return
+	}
+	hasFloats := b.ParsesText || b.Connector.Options["registry"] != "" && b.Connector.Options["messages"] != "json"
+	fields := slices.Clone(b.InSchema.Fields)
+	for i := range fields {
+		switch f := &fields[i]; {
+		case hasFloats && format.MayBeNonFinite(*f):
+			f.NullElements = true
+		case b.Format != "parquet":
+		case f.Type == "time":
+			*f = f.WithoutLayout()
+		case f.Stored == plan.Interval: // Lake tables have no intervals, and those of Parquet cannot be negative.
+			f.Stored = ""
+		default:
+			f.Stored = strings.ReplaceAll(f.Stored, "["+plan.Interval+"]", "")
+		}
+	}
+	if !reflect.DeepEqual(fields, b.InSchema.Fields) {
+		b.InSchema = s.registerSchema(&graph.Schema{Schema: plan.Schema{Name: b.Name + ".input", Fields: fields}})
+		s.NeedsV5 = true
+	}
+}
