@@ -1,6 +1,7 @@
 package compile
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -117,7 +118,15 @@ func (s *scenario) adaptSinkColumns(b *graph.Block) {
 	if b.InSchema == nil {
 		return
 	}
-	hasFloats := b.ParsesText || b.Connector.Options["registry"] != "" && b.Connector.Options["messages"] != "json"
+	encoding := ""
+	if b.Connector.Options["registry"] != "" {
+		encoding = cmp.Or(b.Connector.Options["messages"], "avro")
+	}
+	if encoding == "avro" { // Avro distinguishes JSON's null from a missing value.
+		b.ReadOptions = new(b.FileOptions())
+		b.ReadOptions.LogicalTypes = true
+	}
+	hasFloats := b.ParsesText || encoding == "avro" || encoding == "protobuf"
 	fields := slices.Clone(b.InSchema.Fields)
 	for i := range fields {
 		switch f := &fields[i]; {

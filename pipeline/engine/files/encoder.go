@@ -38,6 +38,7 @@ func NewEncoder(b *planner.Block, fields []plan.Field, f *format.Def, params map
 		fields = slices.DeleteFunc(fields, func(f plan.Field) bool { return slices.Contains(b.PartitionColumns(), f.Name) })
 	}
 	w := records.NewWriter(fields)
+	w.EscapesDocuments = b.FileOptions().LogicalTypes
 	switch {
 	case b.Format == csv.Def.Name:
 		sep := Separator(b.Block)

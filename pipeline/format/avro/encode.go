@@ -32,10 +32,10 @@ func (e encoders) forSchema(schema avro.Schema, layout string) (encodeFunc, erro
 		return e.union(t, layout)
 	case *avro.ArraySchema:
 		items, err := e.forSchema(t.Items(), layout)
-		return arrayEncoder(items), err
+		return arrayEncoder(keepingQuotes(t.Items(), items)), err
 	case *avro.MapSchema:
 		value, err := e.forSchema(t.Values(), layout)
-		return mapEncoder(value), err
+		return mapEncoder(keepingQuotes(t.Values(), value)), err
 	}
 	write := scalarEncoder(schema, layout)
 	if named, ok := schema.(avro.NamedSchema); ok {

@@ -33,11 +33,11 @@ func NewRows(fields []plan.Field, schema string, references ...string) (*Rows, e
 	if err := checkCompatible(r, fields); err != nil {
 		return nil, err
 	}
-	layouts := map[string]string{}
+	columns := map[string]plan.Field{}
 	for _, f := range fields {
-		layouts[f.Name] = f.Layout
+		columns[f.Name] = f
 	}
-	write, err := encoders{}.record(r, layouts)
+	write, err := encoders{}.record(r, columns)
 	return &Rows{write}, err
 }
 
@@ -73,18 +73,23 @@ type member struct {
 	defaultValue []byte // encoding of a missing value, or nil if the field is required
 }
 
-// record returns an encoder for records. layouts maps field names to timestamp layouts.
-func (e encoders) record(t *avro.RecordSchema, layouts map[string]string) (encodeFunc, error) {
+// record returns an encoder for records. columns is nil for a nested record.
+func (e encoders) record(t *avro.RecordSchema, columns map[string]plan.Field) (encodeFunc, error) {
 	var out encodeFunc
 	e[t.FullName()] = &out
 	members := make([]member, len(t.Fields()))
 	index := map[string]int{}
 	for i, f := range t.Fields() {
-		write, err := e.forSchema(f.Type(), layouts[f.Name()])
+		write, err := e.forSchema(f.Type(), columns[f.Name()].Layout)
 		if err != nil {
 			return nil, fmt.Errorf("field %s: %w", f.Name(), err)
 		}
 		members[i] = member{name: f.Name(), quoted: `"` + f.Name() + `"`, write: write}
+		if columns[f.Name()].Type == "json" {
+			members[i].write = unescaping(f.Type(), write)
+		} else if columns == nil {
+			members[i].write = keepingQuotes(f.Type(), write)
+		}
 		if members[i].defaultValue, err = encodeDefault(f, write); err != nil {
 			return nil, fmt.Errorf("field %s: invalid default: %w", f.Name(), err)
 		}

@@ -18,6 +18,9 @@ import (
 type Writer struct {
 	fields []field
 	keys   []string // JSON keys, each with a leading comma and a trailing colon
+
+	// EscapesDocuments applies jsonl.EscapeDocument to the JSON columns of JSON rows.
+	EscapesDocuments bool
 }
 
 // NewWriter returns a Writer for the given fields.
@@ -63,6 +66,8 @@ func (w *Writer) AppendValue(dst []byte, column int, v *vector.Vector, row int) 
 		return append(dst, "null"...), nil
 	case f.class == plainString:
 		return jsonl.AppendString(dst, v.String(row)), nil
+	case w.EscapesDocuments && f.Type == "json" && jsonl.EscapeDocument(v.String(row)) != v.String(row):
+		return append(dst, jsonl.EscapeDocument(v.String(row))...), nil
 	case f.class == timestamp || f.class == duration || f.writesByName(v, row):
 		dst, err := f.appendText(append(dst, '"'), v, row)
 		return append(dst, '"'), err
