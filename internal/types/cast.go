@@ -38,6 +38,8 @@ func castValue(from, to Type) Conversion {
 		return func(v Value) (Value, error) { return to.ParseJSON(v.(string), Type.parseRounded) }
 	case from.Kind == StructKind && to.Kind == StructKind:
 		return castStruct(from, to)
+	case from.Kind == StructKind && to.Kind == MapKind:
+		return structToMap(from, to)
 	case from.IsNested() && from.Kind == to.Kind:
 		return castElements(from, to)
 	}
@@ -156,5 +158,27 @@ func castStruct(from, to Type) Conversion {
 	}
 	return func(v Value) (Value, error) {
 		return MapValues(getters, func(get func([]Value) (Value, error)) (Value, error) { return get(v.([]Value)) })
+	}
+}
+
+func structToMap(from, to Type) Conversion {
+	var converters []Conversion
+	for _, m := range from.Parts {
+		convert := Cast(Map(Text, m.Type).Element(), to.Element())
+		if convert == nil {
+			return nil
+		}
+		converters = append(converters, convert)
+	}
+	return func(v Value) (Value, error) {
+		var entries []Value
+		for i, m := range from.Parts {
+			entry, err := converters[i]([]Value{m.Name, v.([]Value)[i]})
+			if err != nil {
+				return nil, err
+			}
+			entries = append(entries, entry)
+		}
+		return entries, to.CheckKeys(entries)
 	}
 }

@@ -17,6 +17,8 @@ func (t Type) AppendJSON(dst []byte, v Value, format func(Type, Value) string) [
 		return append(dst, "null"...)
 	case t == JSON, t == Boolean, t.IsNumber() && !math.IsNaN(f) && !math.IsInf(f, 0):
 		return append(dst, format(t, v)...)
+	case t.IsNumber():
+		return appendJSONString(dst, strings.Replace(strings.TrimPrefix(fmt.Sprint(f), "+"), "Inf", "Infinity", 1))
 	case !t.IsNested():
 		return appendJSONString(dst, format(t, v))
 	}

@@ -60,6 +60,15 @@ func divideRounded(n, divisor *big.Int) *big.Int {
 	return quotient
 }
 
+// divideToEven is like divideRounded, but rounds halves to the even neighbour.
+func divideToEven(n, divisor *big.Int) *big.Int {
+	quotient, rest := new(big.Int).QuoRem(n, divisor, new(big.Int))
+	if rest.Lsh(rest, 1).CmpAbs(divisor) == 0 && quotient.Bit(0) == 0 {
+		return quotient
+	}
+	return divideRounded(n, divisor)
+}
+
 // parseRat parses a decimal number. It returns nil for any other text.
 func parseRat(text string) *big.Rat {
 	const maxLength, maxExponent = 1_000, len("e+308") // Longer ones would take much time and memory.

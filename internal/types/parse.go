@@ -177,6 +177,9 @@ func (t Type) parseNested(text string) (Value, error) {
 		if strings.EqualFold(item, "null") {
 			return nil, nil
 		}
+		if strings.HasPrefix(text, "{") && strings.HasPrefix(item, `"`) && !strings.HasSuffix(item, `"`) { // It is not PostgreSQL's array, but a JSON object.
+			return nil, t.cannotHold(item)
+		}
 		return t.Parse(unquote(item))
 	}
 	return n.parse(t, text)

@@ -86,7 +86,7 @@ func (s Span) Scale(factor *big.Rat) (Span, error) {
 		n := big.NewInt(field)
 		n.Add(n.Mul(n, factor.Num()), carry)
 		if i == len(fields)-1 {
-			n = divideRounded(n, factor.Denom())
+			n = divideToEven(n, factor.Denom())
 		} else {
 			n.QuoRem(n, factor.Denom(), carry)
 			carry.Mul(carry, big.NewInt([]int64{DaysPerMonth, Day}[i]))

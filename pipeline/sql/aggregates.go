@@ -224,7 +224,9 @@ func (a *aggregateBinder) checkTypes() {
 		a.interpolateUnits(scale)
 	}
 	if t := a.values[0].typ; (t.Kind == types.EnumKind || needsKey(t)) && (a.function == "min" || a.function == "max") {
-		a.function, a.values = a.function+"_by", append(a.values, a.values[0])
+		a.function += "_by"
+		a.values = append(a.values, a.values[0])
+		a.order = nil
 	}
 	if a.choosesByKey() {
 		a.sortable = visibleType(a.values[0].typ)

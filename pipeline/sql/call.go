@@ -69,7 +69,7 @@ func resolve(name string, result types.Type, args []*scalar) (*registry.Call, []
 
 // argumentType leaves the type of a string literal open.
 func argumentType(s *scalar) types.Type {
-	if s.op == opText || isTextParam(s) {
+	if s.op == opText && s.precise == types.Null || isTextParam(s) {
 		return types.Literal
 	}
 	return visibleType(s.typ)
@@ -113,7 +113,7 @@ func newCall(at offset, c *registry.Call, args []*scalar) *scalar {
 	if n.HasDecimalProduct() {
 		s.planType = plan.WideDecimal(n.Scale)
 	}
-	if c.Result == registry.ExactOfBody {
+	if c.Result == registry.ExactOfBody || c.Result == types.Float64 && n.Kind == expr.Decimal { // The engine takes 1e3 for a decimal next to one.
 		s.typ = exactResult(s.planType, args)
 	}
 	s.returnsNull = expr.PropagateNulls(n).Nullable

@@ -71,7 +71,8 @@ func castLiteral(at offset, s *scalar, to types.Type) *scalar {
 		return s.as(to)
 	case to.IsNumber() && !notFinite.MatchString(text) && !strings.ContainsAny(text, "xXbB"):
 		number := numberLiteral(text, s.at)
-		if to.IsExact() && !number.typ.IsExact() {
+		isNegativeZero := strings.HasPrefix(text, "-") && strings.Trim(text, "-0.") == ""
+		if to.IsExact() && !number.typ.IsExact() || to == types.Float64 && isNegativeZero {
 			return corrected(conversion(at, s, to), cast(at, number, to), "")
 		}
 		return cast(at, number, to)
@@ -94,8 +95,7 @@ func timeLiteral(at offset, s *scalar, to types.Type) *scalar {
 	ops.TimeOf(&notISO, text)
 	switch {
 	case notISO != nil:
-		parseLiteral(s, to)
-		return conversion(at, s, to)
+		return castByKernel(at, s, to)
 	case to == types.Date:
 		return callAs(at, "$iso_date", to, textLiteral(text, s.at))
 	}
@@ -202,11 +202,17 @@ func (e *exprBinder) checkedCast(s *scalar, to types.Type) *scalar {
 	switch {
 	case to == types.Interval && !e.ExactTypes && (s.typ == types.Duration || s.op == opNull):
 		return cast(s.at, s, types.Duration)
+	case to == types.Date && isText(s.typ) && s.op != opText && e.ExactTypes:
+		return callAs(s.at, "$to_date", to, s)
 	case s.op != opNull && (to.Unsigned || roundsTime || to == types.Int(128)):
 		return castByKernel(s.at, s, to)
 	}
 	result := withinRange(e.chooseForm(cast(s.at, s, to)), s.typ, to)
-	if e.ExactTypes && (result.typ.Bare() != to.Bare() || result.op == opText) {
+	if e.ExactTypes && result.op == opText { // It can no longer stand for another type.
+		result = result.as(to)
+		result.precise = to
+	}
+	if e.ExactTypes && result.typ.Bare() != to.Bare() {
 		return retyped(result, to)
 	}
 	if to.Zoned && result.call != nil && !s.typ.Zoned && !e.Frozen { // It would otherwise equal the cast without a zone.

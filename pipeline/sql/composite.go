@@ -19,6 +19,14 @@ var compositeAggregates = []string{"json_agg", "jsonb_agg", "json_group_array", 
 
 // aggregateOrWindow binds a call of an aggregate function, with or without a window.
 func (e *exprBinder) aggregateOrWindow(f *syntax.Call, name string) *scalar {
+	if name == "mode" && f.WithinGroup && len(f.Args) == 0 && len(f.OrderBy) == 1 {
+		f = new(*f)
+		f.OrderBy = e.argumentBinder(f).boundWindow(syntax.Window{OrderBy: f.OrderBy}).OrderBy
+		if x := e.bind(f.OrderBy[0].Value); x.typ == types.Interval {
+			f.WithinGroup = false
+			f.Args = []syntax.Expr{f.OrderBy[0].Value}
+		}
+	}
 	if len(f.Args) != 1 || name == "count" {
 		return e.engineAggregate(f, name)
 	}
@@ -63,6 +71,8 @@ func (e *exprBinder) aggregateOfValue(f syntax.Call, name string, x *scalar) *sc
 		return call(at, "to_json", of("list", x))
 	case name == "sum" && x.typ.IsNumber():
 		x = e.signed(x)
+	case x.typ == types.Interval && (name == "mode" || name == "median"), x.typ == types.Interval && f.Distinct && (name == "sum" || name == "avg"):
+		return call(at, "$"+name+"_of_spans", e.listOfValues(f, x))
 	case f.Distinct:
 	case name == "sum" && x.typ == types.Interval:
 		sum := func(field string) *scalar { return of("sum", call(at, field, x)) }
@@ -87,4 +97,13 @@ func (e *exprBinder) argumentBinder(f *syntax.Call) *exprBinder {
 func (e *exprBinder) aggregateOfValues(f syntax.Call, name string, values ...*scalar) *scalar {
 	f.Args = mapAll(values, func(s *scalar) syntax.Expr { return &bound{f.Args[0], s} })
 	return e.engineAggregate(&f, name)
+}
+
+// listOfValues collects the values that a call aggregates.
+func (e *exprBinder) listOfValues(f syntax.Call, x *scalar) *scalar {
+	if !f.Distinct {
+		return e.aggregateOfValues(f, "list", x)
+	}
+	f.Distinct = false
+	return call(f.Pos(), "list_distinct", e.aggregateOfValues(f, "list", x))
 }

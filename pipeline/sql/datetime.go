@@ -53,6 +53,10 @@ func timeFunction(at offset, name string, args []*scalar) *scalar {
 		return scalarCall(at, datePart(args[0]), args[1:])
 	case (name == "day" || name == "hour") && n == 1 && args[0].typ == types.Duration && !isTimeDifference(args[0]):
 		return call(at, name, withDaysApart(at, name, args[0]))
+	case name == "date_trunc" && n == 2 && args[1].typ.Kind == types.TimestampKind && args[1].typ.Scale > types.Timestamp.Scale:
+		micros := args[1].typ
+		micros.Scale = types.Timestamp.Scale // The result has no nanoseconds, and may lie before their range.
+		return scalarCall(at, name, []*scalar{args[0], args[1].as(micros)})
 	case name == "date_trunc" && n == 3:
 		return truncateInZone(at, args[0], cast(at, args[1], types.TimestampTZ), args[2])
 	case name == "date_trunc" && n == 2 && args[1].typ == types.Duration:

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/sql"
 )
 

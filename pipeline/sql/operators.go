@@ -37,6 +37,13 @@ func (e *exprBinder) signed(s *scalar) *scalar {
 	return s
 }
 
+func asFloat(s *scalar) *scalar {
+	if s.typ.IsBig() {
+		return cast(s.at, s, types.Float64)
+	}
+	return s
+}
+
 func unary(at offset, name string, value *scalar) *scalar {
 	switch {
 	case name == "not":
@@ -61,6 +68,9 @@ func (e *exprBinder) binary(at offset, name string, l, r *scalar) *scalar {
 	case "||":
 		return concatenation(at, l, r)
 	case "+", "-", "*", "%", "^":
+		if e.ExactTypes && l.typ.IsNumber() && r.typ.IsNumber() && hasFloat([]*scalar{l, r}) {
+			l, r = asFloat(l), asFloat(r)
+		}
 		return arithmetic(at, name, e.signed(l), e.signed(r))
 	case "/", "//":
 		session, ok := e.catalog.(Session)
@@ -89,7 +99,7 @@ func concatenation(at offset, l, r *scalar) *scalar {
 	switch {
 	case l.typ.Kind == types.ListKind && r.typ.Kind == types.ListKind:
 		return choose(or(isNull(l), isNull(r)), null(types.Null, at), scalarCall(at, "list_concat", []*scalar{l, r}))
-	case isJSON(l.typ) || isJSON(r.typ) || l.typ == types.Binary || r.typ == types.Binary:
+	case l.typ.Kind == types.ListKind || r.typ.Kind == types.ListKind || isJSON(l.typ) && isJSON(r.typ) || l.typ == types.Binary || r.typ == types.Binary:
 		return call(at, "||", l, r)
 	}
 	return overTexts(at, "||", l, r)

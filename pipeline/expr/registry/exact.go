@@ -22,7 +22,7 @@ func addExact(t table) {
 		t.add(name, takes(types.Int(128), types.Int(128)).returns(types.Int(128), func(a *Args) (types.Value, error) {
 			z := f(new(big.Int), types.Big(a.Values[0]), types.Big(a.Values[1]))
 			if z == nil {
-				return nil, errors.New("division by zero, or a negative shift")
+				return nil, errors.New("division by zero")
 			}
 			return a.exact(z)
 		}))
@@ -53,9 +53,7 @@ func shiftBy(shift func(z, x *big.Int, n uint) *big.Int) func(z, x, y *big.Int) 
 	const allBits = 128
 	return func(z, x, y *big.Int) *big.Int {
 		switch {
-		case y.Sign() < 0:
-			return nil
-		case y.Cmp(big.NewInt(allBits)) > 0:
+		case y.Sign() < 0, y.Cmp(big.NewInt(allBits)) > 0:
 			return shift(z, x, allBits)
 		}
 		return shift(z, x, uint(y.Int64()))

@@ -101,7 +101,7 @@ var functions = sync.OnceValue(func() table {
 	for _, add := range []func(table){
 		addComparisons, addArithmetic, addNumberBodies, addTextBodies, addTimeBodies, addNestedBodies, addSyntax,
 		addGeneric, addRandom, addExact, addNumbers, addTexts, addSimilarities, addFormatting, addEncodings, addTimeOperators, addTimes, addTimeParts,
-		addLists, addListStatistics, addMaps, addJSON,
+		addLists, addListStatistics, addSpanStatistics, addMaps, addJSON,
 	} {
 		add(t)
 	}

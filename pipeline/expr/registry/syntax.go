@@ -85,7 +85,7 @@ var syntaxBodies = map[string]Body{
 }
 
 // directSyntax is like syntaxBodies, for the functions of package sqlfn that are called as they are.
-const directSyntax = `try narrow as_binary nanoseconds greatest least concat_ws like
+const directSyntax = `try narrow to_date as_binary nanoseconds greatest least concat_ws like
 	regexp_matches regexp_replace regexp_extract regexp_extract_all regexp_split_to_array
 	json_of_float json_of_text json_text json_index json_key object list zip equals_any list_extract list_position list_contains
 	list_has_any list_has_all list_sort list_distinct list_sum list_int_sum list_slice list_concat list_join`

@@ -30,7 +30,7 @@ func addTimes(t table) {
 	t.add("date_sub datesub", takes(types.Text, anyTime, anyTime).returns(types.Int64, wholeUnitsBetween))
 	t.add("date_trunc", checkedBinary(truncateSpan), checkedBinary(truncateYears))
 	t.add("time_bucket", checkedBinary(func(width types.Span, t time.Time) (time.Time, error) { return bucket(width, t, defaultOrigin(width)) }))
-	t.add("time_bucket date_bin", takes(types.Interval, anyTime, anyTime).returns(anyTime, func(a *Args) (types.Value, error) { return bucket(a.span(0), a.time(1), a.time(2)) }))
+	t.add("time_bucket", takes(types.Interval, anyTime, anyTime).returns(anyTime, func(a *Args) (types.Value, error) { return bucket(a.span(0), a.time(1), a.time(2)) }))
 	t.add("isfinite", unary(func(time.Time) bool { return true }), unary(func(types.Span) bool { return true }))
 	t.add("isinf", unary(func(time.Time) bool { return false }))
 	steps := takes(anyTime, anyTime, types.Interval)

@@ -25,6 +25,7 @@ func conversions() map[string]*Func {
 		"to_decimal":    {"ti>d", CanFail, nil, func(c *Call) { setRounded(c, int(c.int(1))) }},
 		"to_time":       {"t>w", CanFail, nil, func(c *Call) { c.setParsedTime(c.text(0), types.TimestampTZ) }},
 		"to_local_time": {"t>w", CanFail, nil, func(c *Call) { c.setParsedTime(WithoutOffset(c.text(0)), types.Timestamp) }},
+		"to_date":       {"t>w", CanFail, nil, toDate},
 		"to_exact_date": {"t>w", CanFail, nil, func(c *Call) { c.setTime(ops.TimeOfLayout(&c.err, c.text(0), time.DateOnly)) }},
 		"to_duration":   {"t>s", CanFail, nil, func(c *Call) { c.setInt(int64(ops.DurationOf(&c.err, c.text(0)))) }},
 		"to_json":       {"t>j", CanFail, nil, toJSON},
@@ -134,6 +135,12 @@ func intervalText(c *Call) {
 		out = time.Time{}.Add(rest.Abs()).AppendFormat(out, "15:04:05.999999999")
 	}
 	c.setAppended(bytes.TrimSuffix(out, []byte(" ")))
+}
+
+func toDate(c *Call) {
+	if v, ok := c.parse(types.Date, "a date"); ok {
+		c.setTime(v.(time.Time))
+	}
 }
 
 // setParsedTime tries the fast parser of ISO 8601 first.

@@ -22,7 +22,7 @@ func numberFunctions() map[string]*Func {
 		"shift_left":  {"ii>i", CanFail, nil, shiftLeft},
 		"shift_right": {"ii>i", 0, nil, shiftRight},
 		"gcd":         {"ii>i", CanFail, nil, func(c *Call) { c.setInt(gcd(c)) }},
-		"lcm":         {"ii>i", CanFail, nil, func(c *Call) { c.setInt(ops.AbsInt(&c.err, ops.MulInt(&c.err, c.int(0)/max(gcd(c), 1), c.int(1)))) }},
+		"lcm":         {"ii>i", CanFail, nil, lcm},
 		"numeric_key": {"t>t", ReturnsNull, nil, numericKey},
 		"greatest":    {"a+>a", TakesNulls, nil, func(c *Call) { extreme(c, 1) }},
 		"least":       {"a+>a", TakesNulls, nil, func(c *Call) { extreme(c, -1) }},
@@ -71,6 +71,12 @@ func shiftLeft(c *Call) {
 func shiftRight(c *Call) {
 	if n := uint64(c.int(1)); n < 64 {
 		c.setInt(c.int(0) >> n)
+	}
+}
+
+func lcm(c *Call) {
+	if c.int(0) != 0 && c.int(1) != 0 {
+		c.setInt(ops.AbsInt(&c.err, ops.MulInt(&c.err, c.int(0)/max(gcd(c), 1), c.int(1))))
 	}
 }
 

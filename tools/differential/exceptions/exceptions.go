@@ -25,6 +25,8 @@ const (
 	JSONText
 	Range
 	FloatStatistics
+	QuotedNumber
+	ListDepth
 	Unspecified
 	OracleFault
 	ReportedGuess
@@ -36,7 +38,7 @@ var reasons = [count]string{
 	WideArithmetic:  "arithmetic and sums have 64 bits unless an operand has more, because released queries rely on it",
 	ResultWidth:     "only columns and casts have narrow types: any other number has the widest type of its kind, and rounding an integer gives an integer",
 	DivisionByZero:  "an exact division by zero is an error, as in PostgreSQL, because DuckDB's null hides bad data",
-	AsPostgres:      "substring, ~, corr, ANY, negation, the difference of instants, and casts to and from text have PostgreSQL's result, which is the standard's",
+	AsPostgres:      "where the databases differ in an edge case, as in substring, ~, corr and casts of text, the result may be PostgreSQL's",
 	Characters:      "text functions work on code points with Unicode's simple case mapping, where DuckDB uses bytes, graphemes or a capital ß",
 	NullArgument:    "a null argument gives null, where DuckDB ignores it or gives an empty value",
 	Nanoseconds:     "a function of a timestamp rounds down, where DuckDB rounds nanoseconds to the nearest microsecond, or towards 1970",
@@ -45,8 +47,10 @@ var reasons = [count]string{
 	JSONText:        "JSON has no equality or order, on which the databases disagree; its numbers keep their digits; and its null within a list is SQL's",
 	Range:           "no value is an infinite date or has more than 38 digits, and a timestamp that is built from numbers lies in the years 0 to 9999",
 	FloatStatistics: "a mean, a variance or a percentile is computed in floats, whose overflow and last digits depend on the algorithm",
+	QuotedNumber:    "a number in quotes keeps its value next to an integer, where DuckDB rounds it and PostgreSQL fails",
+	ListDepth:       "lists of different depths are different types, which PostgreSQL does not tell apart",
 	Unspecified:     "the clock, random numbers and the order of list_distinct have no single right result",
-	OracleFault:     "DuckDB crashes or reports an internal error, so there is no result to compare with",
+	OracleFault:     "DuckDB crashes, overflows or invents digits, so there is no result to compare with",
 	ReportedGuess:   "a query on texts such as 1234,5 may be refused or warned of, because only the user knows what they mean",
 	BeyondSample:    "a value that contradicts the sample of an untyped file is rejected or reported, because the plan is fixed before the file is read",
 }

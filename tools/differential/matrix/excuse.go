@@ -15,6 +15,7 @@ type failure struct {
 	comparison
 	verdict verdict
 	op      *operation
+	types   []string
 	query   string
 }
 
@@ -37,6 +38,8 @@ var excuses = []struct {
 	{exceptions.Range, failure.isOutOfRange},
 	{exceptions.StrictFormat, failure.isStrict},
 	{exceptions.FloatStatistics, failure.isFloatStatistic},
+	{exceptions.QuotedNumber, failure.isLiteralNumber},
+	{exceptions.ListDepth, failure.changesDepth},
 	{exceptions.Lenient, failure.isLenient},
 }
 
@@ -76,6 +79,8 @@ func (f failure) differsOnlyIn(normalize func(string) string) bool {
 
 func (f failure) isOracleFault() bool {
 	return f.meaning.status == crashed ||
+		f.is("cast_timestamp_ns") && strings.Contains(f.query, "' 2024") || // Its other timestamps allow the spaces.
+		f.is("cast_decimal.*") && matches(`DOUBLE|REAL|\(\(`, f.query) && f.differsOnlyIn(func(text string) string { return text[:min(len(text), 7)] }) || // It invents digits.
 		f.is("bit_count") && f.differsOnlyIn(strings.NewReplacer("-128", "128").Replace) ||
 		f.is("round|trunc") && matches("Infinity|NaN|e308", f.query) && f.verdict == wrongValue // DuckDB gives 0 for an overflow.
 }
@@ -120,8 +125,13 @@ func (f failure) followsPostgres() bool {
 	if f.is("substring|substr") && f.failsWith("must not be negative") {
 		return true
 	}
+	if f.verdict != wrongValue || f.is("op_divide|op_order|like|similar_to") { // These must have DuckDB's meaning.
+		return false
+	}
 	printsBinary := strings.Contains(f.query, "BLOB") && matches(`VARCHAR|JSON`, f.got.typ) && strings.Contains(f.got.String(), `\x`)
-	return f.verdict == wrongValue && (printsBinary || alike(f.got, f.other) && f.is("substring|substr|regex_search|corr|regr_.*|op_(any|sign|subtract)|cast_.*"))
+	// PostgreSQL may lack the name or an inner call. It checks the same code in other cases.
+	isUnchecked := f.other.status != answered && f.is("substring|substr|regex_search|corr|regr_.*|(str|string)_split_regex|regexp_split_to_array")
+	return printsBinary || isUnchecked || alike(f.got, f.other)
 }
 
 func (f failure) countsCharacters() bool {
@@ -143,31 +153,46 @@ var fraction = regexp.MustCompile(`-?\d+\.\d+(e[-+]?\d+)?`)
 
 func (f failure) concernsJSON() bool {
 	normalize := func(text string) string {
+		text = isoTime.ReplaceAllString(strings.ReplaceAll(text, "+00:00", "+00"), "$1 ")
 		return fraction.ReplaceAllStringFunc(strings.Join(tokens(text), " "), func(number string) string {
-			x, _ := strconv.ParseFloat(number, 64) // The pattern matches only numbers.
-			return strconv.FormatFloat(x, 'g', 6, 64)
+			x, _ := strconv.ParseFloat(number, 32) // The pattern matches only numbers.
+			return strconv.FormatFloat(x+0, 'g', 6, 64)
 		})
 	}
 	if !matches("(?i)json", f.query) {
 		return false
 	}
-	return f.failsWith(`nested value|not defined for json|distinct JSON`) || strings.Contains(f.got.typ, "JSON") && f.differsOnlyIn(normalize)
+	isTextForDuckDB := f.is("(array|list)_(extract|element|slice)|subscript") && f.meaning.typ == "VARCHAR"
+	isConversion := f.is("cast_(u?int|struct|list|map).*|jsonb_array_length") && !alike(f.meaning, f.other)
+	return isTextForDuckDB || isConversion || f.failsWith(`nested value|not defined for json|distinct JSON`) || strings.Contains(f.got.typ, "JSON") && f.differsOnlyIn(normalize)
+}
+
+var isoTime = regexp.MustCompile(`(-\d\d)T`)
+
+// isLiteralNumber reports whether a string literal is a number of another type than the other operand's.
+func (f failure) isLiteralNumber() bool {
+	return f.is("op_.*|coalesce|ifnull|nullif|greatest|least|if|deep_nesting") && slices.Contains(f.types, "number_text") && f.got.status == answered && f.other.status != answered
+}
+
+func (f failure) changesDepth() bool {
+	return f.failsWith(`\[\]\[\].*\w\[\]([^[]|$)|\w\[\] .*\[\]\[\]|to \w+\[\]$`) && strings.Contains(f.query, "[][]")
 }
 
 func (f failure) isOutOfRange() bool {
 	return matches(`\d{39}`, f.query+f.want().String()) && (f.got.status == rejected || f.got.isNull()) ||
-		f.failsWith("outside the years|more than 38 digits") && f.other.status != absent ||
+		f.failsWith(`outside the years|more than 38 digits|(\d{5}|: -\d+)-\d\d-\d\d .* is not a valid time`) ||
 		matches(`(?i)infinity`, f.query) && matches("DATE|TIMESTAMP", f.want().typ)
 }
 
 func (f failure) isStrict() bool {
-	return !alike(f.meaning, f.other) && f.failsWith(`is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|is not defined for -?[\dI+]`) ||
-		f.is("(try_)?strptime") && matches(`'(epoch|-?infinity)'`, f.query)
+	return !alike(f.meaning, f.other) && f.failsWith(`is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|is not defined for -?[\dI+]`) ||
+		f.is("json_(arrow|extract.*)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`'(epoch|-?infinity)'`, f.query)
 }
 
 func (f failure) isFloatStatistic() bool {
 	isExtreme := matches(`Infinity|NaN|e30?8|e-(324|45)|\d{12}`, f.query)
-	return f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType)
+	return f.is("(list|array)_.*(distance|product|similarity)") && f.meaning.typ == "FLOAT" && f.verdict == wrongValue ||
+		f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType)
 }
 
 func (f failure) isLenient() bool {

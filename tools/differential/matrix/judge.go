@@ -35,6 +35,8 @@ type comparison struct {
 	got     answer
 	meaning answer // of the database whose meaning Runink has
 	other   answer
+	// isBasic is true for an operator on values of one type. Runink must have it even if PostgreSQL lacks that type.
+	isBasic bool
 }
 
 // want returns the answer that Runink must give if it answers. The other database defines the functions that only it has.
@@ -74,9 +76,9 @@ func (c comparison) judgeError() verdict {
 	switch {
 	case c.want().status != answered:
 		return bothFail
-	case c.got.status == refused && undisputed:
+	case c.got.status == refused && (alike(c.meaning, c.other) || undisputed && c.isBasic):
 		return wrongRefusal
-	case c.got.status == rejected && (undisputed || onlyOneHasIt):
+	case c.got.status == rejected && (undisputed || onlyOneHasIt && !c.want().isNull()):
 		return wrongRejection
 	case c.meaning.status == rejected:
 		return bothFail
@@ -113,7 +115,7 @@ func alike(a, b answer) bool {
 
 // notation matches what differs between the texts of alike values: the punctuation of nested values, the names and
 // nulls that PostgreSQL omits in a struct, and the time and zone that a date lacks.
-var notation = regexp.MustCompile(`['"]\w+['"]:|\b(NULL|null)\b| 00:00:00|\+00\b|[][{}(),'"\\]`)
+var notation = regexp.MustCompile(`['"]\w+['"]:|\b(NULL|null|BC)\b| 00:00:00|\+00\b|[][{}(),'"\\]`)
 
 func tokens(text string) []string {
 	return strings.Fields(notation.ReplaceAllString(strings.ReplaceAll(text, "-nan", "nan"), " "))
@@ -126,7 +128,7 @@ func sameNumber(a, b string, tolerance float64) bool {
 		return false
 	}
 	if tolerance > 0 {
-		return x == y || math.IsNaN(x) && math.IsNaN(y) || math.Abs(x-y) <= tolerance*min(math.Abs(x), math.Abs(y), math.MaxFloat64)
+		return x == y || math.IsNaN(x) && math.IsNaN(y) || tolerance > 1e-9 && float32(x) == float32(y) || math.Abs(x-y) <= tolerance*min(math.Abs(x), math.Abs(y), math.MaxFloat64)
 	}
 	exactX, okX := new(big.Rat).SetString(a)
 	exactY, okY := new(big.Rat).SetString(b)

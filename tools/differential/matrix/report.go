@@ -28,7 +28,7 @@ func (r *report) add(c *call, in input, x comparison) verdict {
 	v := x.judge()
 	exception := exceptions.None
 	if v.isFailure() {
-		exception = failure{x, v, c.op, c.query(inDuckDB, []input{in})}.excuse()
+		exception = failure{x, v, c.op, c.types, c.query(inDuckDB, []input{in})}.excuse()
 	}
 	if exception != exceptions.None {
 		v = excepted

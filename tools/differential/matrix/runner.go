@@ -120,8 +120,9 @@ func (r *runner) compare(ctx context.Context, c *call, cases []input) ([]compari
 	// The cases that must fail have no type, so they do not interrupt the query of the others.
 	byType := map[string][]int{}
 	all := make([]comparison, len(cases))
+	isBasic := strings.HasPrefix(c.op.name, "op_") && len(slices.Compact(slices.Clone(c.types))) == 1
 	for i := range all {
-		all[i] = comparison{meaning: meanings[i], other: others[i]}
+		all[i] = comparison{meaning: meanings[i], other: others[i], isBasic: isBasic}
 		typ := all[i].want().typ
 		byType[typ] = append(byType[typ], i)
 	}
