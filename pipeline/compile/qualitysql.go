@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql"
 )
 
@@ -37,7 +38,7 @@ func (s *scenario) newRuleBlock(r *pendingRule, kind plan.BlockKind, name string
 
 func (s *scenario) compileSQLCondition(r *pendingRule, v lang.Value) {
 	b := s.newRuleBlock(r, plan.KindStep, r.block.Name)
-	x := &expansion{s: s, b: b, written: b.AST, start: v.Pos, tables: map[string]*sql.Table{}, blocks: map[string]*graph.Block{}}
+	x := &expansion{s: s, b: b, written: b.AST, start: v.Pos, tables: map[string]*logical.Table{}, blocks: map[string]*graph.Block{}}
 	table, err := x.table(r.block.Name, r.block.Output)
 	if err != nil { // It has been reported.
 		return
@@ -56,12 +57,12 @@ func (s *scenario) compileSQLCondition(r *pendingRule, v lang.Value) {
 type rowCatalog struct{ *expansion }
 
 // Table implements sql.Catalog.
-func (rowCatalog) Table(_ string, at int) (*sql.Table, error) {
+func (rowCatalog) Table(_ string, at int) (*logical.Table, error) {
 	return nil, &sql.Error{Offset: at, Message: "holds= cannot read a table", Hint: "count the rows with query= instead"}
 }
 
 // Read implements sql.Catalog.
-func (c rowCatalog) Read(uri string, _ []sql.Arg, at int) (*sql.Table, error) {
+func (c rowCatalog) Read(uri string, _ []sql.Arg, at int) (*logical.Table, error) {
 	return c.Table(uri, at)
 }
 

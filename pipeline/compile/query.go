@@ -14,7 +14,8 @@ import (
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/lang"
-	"github.com/runink/runink/pipeline/sql"
+	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/sql/sqltext"
 )
 
@@ -37,7 +38,9 @@ type Query struct {
 	// IntegerDivision makes / on two integers return an integer, as in PostgreSQL and SQLite.
 	IntegerDivision bool
 	// Statistics, if set, replaces the statistics of each table. Tests use it to get the plans of large tables for small ones.
-	Statistics func() sql.Statistics
+	Statistics func() logical.Statistics
+	// DisabledRules lets tests check that no rule changes a result.
+	DisabledRules []rules.Rule
 }
 
 // The names of a Query's generated file and blocks.

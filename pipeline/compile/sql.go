@@ -12,6 +12,8 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/operator/series"
 	"github.com/runink/runink/pipeline/sql"
 	"github.com/runink/runink/pipeline/sql/sqltext"
@@ -34,7 +36,7 @@ type expansion struct {
 	text    string
 	start   plan.Pos // of the text, which begins a line
 	sources int
-	tables  map[string]*sql.Table
+	tables  map[string]*logical.Table
 	blocks  map[string]*graph.Block // by Table.Stream
 
 	differences []difference
@@ -45,7 +47,7 @@ var errReported = errors.New("already reported")
 
 func (s *scenario) expandQuery(b *graph.Block) {
 	b.Query, b.Output = b, &graph.Stream{Block: b}
-	x := &expansion{s: s, b: b, written: b.AST, tables: map[string]*sql.Table{}, blocks: map[string]*graph.Block{}}
+	x := &expansion{s: s, b: b, written: b.AST, tables: map[string]*logical.Table{}, blocks: map[string]*graph.Block{}}
 	defer func() {
 		if b.OutSchema == nil && s.Stream != nil { // Its readers must not add errors about a bounded input.
 			b.Flow = &plan.Flow{}
@@ -55,7 +57,11 @@ func (s *scenario) expandQuery(b *graph.Block) {
 		return
 	}
 	x.warnOfQuotedParams()
-	steps, err := sql.Translate(x.text, b.Name, x)
+	var disabled []rules.Rule
+	if s.query != nil {
+		disabled = s.query.DisabledRules
+	}
+	steps, err := sql.Translate(x.text, b.Name, x, disabled...)
 	if e, ok := errors.AsType[*sql.Error](err); ok {
 		s.Diags.Add(lang.CodeSQL, x.pos(e.Offset), e.Width, "%s", e.Message).WithHint("%s", e.Hint)
 		if e.Hint == sql.CastToNumber {
@@ -119,7 +125,7 @@ func (x *expansion) checkAnnotations() (ok bool) {
 // have the options of a stream, so that only follow= needs to change between the two.
 func (x *expansion) checkOptionsApply(steps []sql.Step) bool {
 	diags := x.s.Diags
-	changes := slices.ContainsFunc(slices.Collect(maps.Values(x.tables)), func(t *sql.Table) bool { return t.Changes })
+	changes := slices.ContainsFunc(slices.Collect(maps.Values(x.tables)), func(t *logical.Table) bool { return t.Changes })
 	if ttl := x.written.Head.Arg("ttl"); changes && ttl != nil && !slices.ContainsFunc(steps, func(st sql.Step) bool { return st.Updates || st.Ordered }) {
 		diags.Add(lang.CodeMisplaced, ttl.KeyPos, len(ttl.Key), "the rows of a changing table do not expire").WithHint("remove ttl=")
 		return false
@@ -288,9 +294,9 @@ func (x *expansion) WindowZone() string {
 }
 
 // Settings implements sql.Session.
-func (x *expansion) Settings() sql.Settings {
+func (x *expansion) Settings() logical.Settings {
 	const released = 4
 	s := x.s
 	exact := s.Language.KeepsDeclaredTypes
-	return sql.Settings{ExactTypes: exact, Frozen: !exact && (s.Stream != nil || s.MaxPlanVersion == released), Postgres: s.postgresDialect, Streaming: s.Stream != nil}
+	return logical.Settings{ExactTypes: exact, Frozen: !exact && (s.Stream != nil || s.MaxPlanVersion == released), Postgres: s.postgresDialect, Streaming: s.Stream != nil}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql"
 	"github.com/runink/runink/pipeline/sql/stats"
 )
@@ -25,7 +26,7 @@ func (x *expansion) TableNames() []string {
 }
 
 // Table implements sql.Catalog.
-func (x *expansion) Table(name string, at int) (*sql.Table, error) {
+func (x *expansion) Table(name string, at int) (*logical.Table, error) {
 	if q := x.s.query; q != nil {
 		if uri := q.Table(name); uri != "" {
 			return x.Read(uri, nil, at)
@@ -48,7 +49,7 @@ func (x *expansion) Table(name string, at int) (*sql.Table, error) {
 }
 
 // Read implements sql.Catalog.
-func (x *expansion) Read(uri string, options []sql.Arg, at int) (*sql.Table, error) {
+func (x *expansion) Read(uri string, options []sql.Arg, at int) (*logical.Table, error) {
 	uri = uriOf(uri)
 	for _, o := range options {
 		if slices.Contains([]string{"name", "on_error", "follow"}, o.Key) {
@@ -91,13 +92,13 @@ func (x *expansion) addSource(uri string, options []sql.Arg, at int) *graph.Bloc
 	return b
 }
 
-func (x *expansion) table(name string, st *graph.Stream) (*sql.Table, error) {
+func (x *expansion) table(name string, st *graph.Stream) (*logical.Table, error) {
 	if graph.SchemaOf(st) == nil {
 		return nil, errReported
 	}
 	if x.tables[name] == nil {
 		x.blocks[name] = st.Block
-		x.tables[name] = &sql.Table{Stream: name, Fields: st.Schema.Fields, SampledShape: st.Block.SampledShape, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
+		x.tables[name] = &logical.Table{Stream: name, Fields: st.Schema.Fields, SampledShape: st.Block.SampledShape, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
 		x.tables[name].IsComputed = func(field string) bool {
 			source, _ := st.Block.SourceOfColumn(field)
 			return source == nil
@@ -134,10 +135,10 @@ func (x *expansion) warnOfTextOrder() {
 }
 
 // statistics returns what is known about a block's output.
-func (s *scenario) statistics(b *graph.Block) sql.Statistics {
+func (s *scenario) statistics(b *graph.Block) logical.Statistics {
 	switch {
 	case s.Stream != nil: // A stream must get the same steps whenever it is compiled.
-		return sql.RowCount(0)
+		return logical.RowCount(0)
 	case s.query != nil && s.query.Statistics != nil:
 		return s.query.Statistics()
 	case b.Kind != plan.KindSource:
@@ -150,17 +151,17 @@ func (s *scenario) statistics(b *graph.Block) sql.Statistics {
 			return stats.New(s.ctx, b.Block, b.OutSchema.Schema, s.dir, files, b.EstimatedRows)
 		}
 	}
-	return sql.RowCount(b.EstimatedRows)
+	return logical.RowCount(b.EstimatedRows)
 }
 
 // derivedStatistics guesses the size of a step's output from that of its inputs.
 type derivedStatistics struct {
-	sql.RowCount
+	logical.RowCount
 	s *scenario
 	b *graph.Block
 }
 
-// Rows implements sql.Statistics.
+// Rows implements logical.Statistics.
 func (d derivedStatistics) Rows() (float64, bool) {
 	b := d.b
 	if b.EstimatedRows == 0 && b.Estimate != nil {

@@ -118,6 +118,8 @@ func and(a, b *expr.Node) *expr.Node {
 func withEarlierNames(n *expr.Node, fields, earlier []plan.Field, mapped ColumnMap) *expr.Node {
 	out := new(*n)
 	switch n.Op {
+	case expr.OpRef: // It may be a random number.
+		return nil
 	case expr.OpCall, expr.OpMatch:
 		if len(n.Fields()) > 0 {
 			return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -33,35 +34,35 @@ var keepsNulls = []string{"first", "arbitrary", "last", "list", "array_agg", "ar
 type callBuilder struct {
 	function string
 	parts    []string // the templates of its arguments and options
-	args     []*scalar
+	args     []*logical.Expr
 	typ      types.Type
 	nullable bool
-	encoded  types.Type // if set, the engine collects the texts of elements of this type
-	sortable types.Type // if set, the engine chooses among the registry.Sortable texts of this type
-	unit     *scalar    // if set, the engine's result counts this last digit of a decimal
+	encoded  types.Type    // if set, the engine collects the texts of elements of this type
+	sortable types.Type    // if set, the engine chooses among the registry.Sortable texts of this type
+	unit     *logical.Expr // if set, the engine's result counts this last digit of a decimal
 }
 
 // finish returns the value of the call, given the engine's result.
-func (c *callBuilder) finish(s *scalar) *scalar {
+func (c *callBuilder) finish(s *logical.Expr) *logical.Expr {
 	if c.encoded != types.Null {
-		return callAs(s.at, registry.Decode, types.List(c.encoded), s)
+		return callAs(s.At, registry.Decode, types.List(c.encoded), s)
 	}
 	if c.sortable != types.Null {
-		return callAs(s.at, registry.FromSortable, c.sortable, s)
+		return callAs(s.At, registry.FromSortable, c.sortable, s)
 	}
 	if c.unit == nil {
 		return s
 	}
-	return callAs(s.at, "$from_units", types.Decimal(types.MaxDigits, int(c.unit.typ.Scale)), s, c.unit)
+	return callAs(s.At, "$from_units", types.Decimal(types.MaxDigits, int(c.unit.Type.Scale)), s, c.unit)
 }
 
 // placeholder returns the text that stands for a value in a part.
-func (c *callBuilder) placeholder(value *scalar) string {
+func (c *callBuilder) placeholder(value *logical.Expr) string {
 	c.args = append(c.args, value)
 	return "{" + strconv.Itoa(len(c.args)-1) + "}"
 }
 
-func (c *callBuilder) addValues(values ...*scalar) {
+func (c *callBuilder) addValues(values ...*logical.Expr) {
 	for _, v := range values {
 		c.parts = append(c.parts, c.placeholder(v))
 	}
@@ -74,7 +75,7 @@ func (c *callBuilder) addOrder(orderings []ordering) {
 	for _, o := range orderings {
 		o.value = ranked(o.value)
 		sortable(o.value)
-		if o.nullsFirst && o.value.nullable() {
+		if o.nullsFirst && o.value.Nullable() {
 			keys = append(keys, "-"+c.placeholder(isNull(o.value)))
 		}
 		if o.hasNaNFirst() {
@@ -87,26 +88,26 @@ func (c *callBuilder) addOrder(orderings []ordering) {
 	}
 }
 
-func (c *callBuilder) result(name string) result {
-	r := result{column: &column{hint: name, typ: c.typ, nullable: c.nullable}, function: c.function, args: c.args}
+func (c *callBuilder) result(name string) logical.Result {
+	r := logical.Result{Column: &logical.Column{Hint: name, Type: c.typ, Nullable: c.nullable}, Function: c.function, Args: c.args}
 	if slices.ContainsFunc(c.parts, func(part string) bool { return part[0] != '{' }) {
-		r.function += "(" + strings.Join(c.parts, ", ") + ")"
+		r.Function += "(" + strings.Join(c.parts, ", ") + ")"
 	}
 	return r
 }
 
 // comparableValues refuses values that the engine cannot sort or group.
-func comparableValues(values ...*scalar) {
+func comparableValues(values ...*logical.Expr) {
 	for _, v := range values {
-		if needsKey(v.typ) {
-			refuse(v.at, "group or number the values in a subquery", "this aggregate of %s", typeName(v.typ))
+		if needsKey(v.Type) {
+			refuse(v.At, "group or number the values in a subquery", "this aggregate of %s", typeName(v.Type))
 		}
-		groupable(v.at, []*column{{hint: "argument", typ: v.typ}})
+		groupable(v.At, []*logical.Column{{Hint: "argument", Type: v.Type}})
 	}
 }
 
-func sortable(s *scalar) {
-	checkNative(s.at, s.typ, canSort)
+func sortable(s *logical.Expr) {
+	checkNative(s.At, s.Type, canSort)
 	comparableValues(s)
 }
 
@@ -118,7 +119,7 @@ func (e *exprBinder) orderings(list []syntax.Ordering) (orderings []ordering) {
 }
 
 // filterOf returns the condition on the rows of an aggregate, or nil.
-func (e *exprBinder) filterOf(f *syntax.Call) *scalar {
+func (e *exprBinder) filterOf(f *syntax.Call) *logical.Expr {
 	conditions := slices.Clip(e.cell)
 	if f.Filter != nil {
 		conditions = append(conditions, condition("FILTER", e.bind(f.Filter)))
@@ -126,16 +127,16 @@ func (e *exprBinder) filterOf(f *syntax.Call) *scalar {
 	if len(conditions) == 0 {
 		return nil
 	}
-	return and(conditions...)
+	return logical.And(conditions...)
 }
 
 // aggregateBinder binds one call of an aggregate function.
 type aggregateBinder struct {
 	callBuilder
-	Settings
+	logical.Settings
 	name   string // in SQL
 	at     offset
-	values []*scalar
+	values []*logical.Expr
 	order  []ordering
 }
 
@@ -164,8 +165,8 @@ func (e *exprBinder) aggregateOf(f *syntax.Call, name string) *callBuilder {
 	}
 	if filter := e.filterOf(f); filter != nil {
 		for i, arg := range a.args {
-			if arg.canFail { // It may be computed in an earlier step, and must not fail for the other rows.
-				a.args[i] = choose(filter, arg, null(arg.typ, a.at))
+			if arg.CanFail { // It may be computed in an earlier step, and must not fail for the other rows.
+				a.args[i] = choose(filter, arg, null(arg.Type, a.at))
 			}
 		}
 		a.addOption("where", a.placeholder(filter))
@@ -183,7 +184,7 @@ func (a *aggregateBinder) checkClauses(f *syntax.Call) {
 	case len(a.order) > 0 && (strings.HasSuffix(a.function, "_by") || strings.HasPrefix(a.function, "percentile")):
 		refuse(a.at, "use first(x ORDER BY …), or a percentile with WITHIN GROUP", "ORDER BY in a call of %s", a.name)
 	case a.name == "median":
-		a.values = append(a.values, &scalar{op: opNumber, literal: "0.5"})
+		a.values = append(a.values, &logical.Expr{Op: logical.OpNumber, Literal: "0.5"})
 	case a.function == "string_agg" && len(a.values) == 1:
 		a.values = append(a.values, textLiteral(",", a.at))
 	}
@@ -195,8 +196,8 @@ func (a *aggregateBinder) checkClauses(f *syntax.Call) {
 		fail(a.at, seeManual, "wrong number of arguments for %s", a.name)
 	}
 	for _, o := range a.order {
-		if f.Distinct && !slices.ContainsFunc(a.values, o.value.equal) {
-			fail(o.value.at, "sort by the argument", "with DISTINCT, ORDER BY can use only the arguments of the call")
+		if f.Distinct && !slices.ContainsFunc(a.values, o.value.Equal) {
+			fail(o.value.At, "sort by the argument", "with DISTINCT, ORDER BY can use only the arguments of the call")
 		}
 	}
 }
@@ -212,7 +213,7 @@ func (a *aggregateBinder) checkTypes() {
 	case "count_if", "countif":
 		a.values[0] = cast(a.at, condition(a.name, a.values[0]), types.Int64)
 	case "median":
-		if kind := expr.KindFor(a.values[0].typ); kind == expr.String && a.values[0].typ != types.Interval || kind == expr.Bool || kind == expr.JSON {
+		if kind := expr.KindFor(a.values[0].Type); kind == expr.String && a.values[0].Type != types.Interval || kind == expr.Bool || kind == expr.JSON {
 			a.function = "percentile_disc"
 		}
 	}
@@ -220,19 +221,19 @@ func (a *aggregateBinder) checkTypes() {
 		a.setFraction()
 	}
 	const maxScale = 6 // With more places, ordinary values have too many digits, and the result stays a float.
-	if scale := int(a.values[0].typ.Scale); a.values[0].typ.Kind == types.DecimalKind && scale <= maxScale && (a.name == "median" && scale > 0 || a.name == "quantile_cont") {
+	if scale := int(a.values[0].Type.Scale); a.values[0].Type.Kind == types.DecimalKind && scale <= maxScale && (a.name == "median" && scale > 0 || a.name == "quantile_cont") {
 		a.interpolateUnits(scale)
 	}
-	if t := a.values[0].typ; (t.Kind == types.EnumKind || needsKey(t)) && (a.function == "min" || a.function == "max") {
+	if t := a.values[0].Type; (t.Kind == types.EnumKind || needsKey(t)) && (a.function == "min" || a.function == "max") {
 		a.function += "_by"
 		a.values = append(a.values, a.values[0])
 		a.order = nil
 	}
 	if a.choosesByKey() {
-		a.sortable = visibleType(a.values[0].typ)
+		a.sortable = logical.VisibleType(a.values[0].Type)
 		a.values[0] = call(a.at, registry.Sortable, a.values[0])
 	}
-	switch a.typ = orInt(a.values[0].typ); a.function {
+	switch a.typ = logical.OrInt(a.values[0].Type); a.function {
 	case "first", "last":
 	case "mode": // The order only breaks ties.
 		comparableValues(a.values[0])
@@ -243,8 +244,8 @@ func (a *aggregateBinder) checkTypes() {
 		a.values[1] = ranked(a.values[1])
 		sortable(a.values[1])
 	case "string_agg":
-		if a.values[1].op != opText {
-			refuse(a.values[1].at, "write a text in quotes", "this separator")
+		if a.values[1].Op != logical.OpText {
+			refuse(a.values[1].At, "write a text in quotes", "this separator")
 		}
 		a.values[0], a.typ = cast(a.at, a.values[0], types.Text), types.Text
 	case "list":
@@ -252,7 +253,7 @@ func (a *aggregateBinder) checkTypes() {
 	case "sum":
 		a.setSumType()
 	default:
-		if a.typ = types.Float64; slices.ContainsFunc(a.values, func(v *scalar) bool { return !orInt(v.typ).IsNumber() }) {
+		if a.typ = types.Float64; slices.ContainsFunc(a.values, func(v *logical.Expr) bool { return !logical.OrInt(v.Type).IsNumber() }) {
 			mismatch(a.at, "function "+a.name, a.values...)
 		}
 	}
@@ -260,7 +261,7 @@ func (a *aggregateBinder) checkTypes() {
 
 // choosesByKey reports whether a mode or a percentile is taken of values that the engine cannot sort.
 func (a *aggregateBinder) choosesByKey() bool {
-	t := a.values[0].typ
+	t := a.values[0].Type
 	if a.function == "mode" { // Equal intervals can have different texts.
 		return needsKey(t) && !t.Contains(types.IntervalKind)
 	}
@@ -272,7 +273,7 @@ func (a *aggregateBinder) choosesByKey() bool {
 func (a *aggregateBinder) interpolateUnits(scale int) {
 	power := types.Power(scale)
 	unit := textLiteral(new(big.Rat).SetFrac(big.NewInt(1), power).FloatString(scale), a.at)
-	a.unit = callAs(a.at, "$decimal", types.Decimal(plan.MaxDigits, scale), unit, intLiteral(int64(scale), a.at))
+	a.unit = callAs(a.at, "$decimal", types.Decimal(plan.MaxDigits, scale), unit, logical.IntLiteral(int64(scale), a.at))
 	units := callAs(a.at, "$to_units", types.Int64, a.values[0], textLiteral(power.String(), a.at))
 	a.values[0] = callAs(a.at, "$check_units", types.Int64, units)
 }
@@ -280,16 +281,16 @@ func (a *aggregateBinder) interpolateUnits(scale int) {
 // setListType encodes the values that the engine cannot collect.
 func (a *aggregateBinder) setListType() {
 	element := a.typ
-	if element != types.Boolean && !isText(element) && (!element.IsNumber() || registry.IsHeldAsDecimal(element) || element.IsBig() && a.ExactTypes) {
+	if element != types.Boolean && !logical.IsText(element) && (!element.IsNumber() || registry.IsHeldAsDecimal(element) || element.IsBig() && a.ExactTypes) {
 		a.values[0] = call(a.at, registry.Encode, a.values[0])
-		a.encoded = a.values[0].call.Params[0]
+		a.encoded = a.values[0].Call.Params[0]
 		element = types.Text
 	}
 	if element == types.Uint(64) {
 		element = types.Int64
 	}
 	a.typ = types.List(element)
-	a.typ.Carrier = carrier{planType: expr.NestedType(shapeOf(listOf(element)))}
+	a.typ.Carrier = logical.Carrier{PlanType: expr.NestedType(logical.ShapeOf(logical.ListOf(element)))}
 }
 
 func (a *aggregateBinder) setSumType() {
@@ -297,7 +298,7 @@ func (a *aggregateBinder) setSumType() {
 	case t == types.Boolean:
 		a.values[0] = cast(a.at, a.values[0], types.Int64)
 		a.typ = types.Int64
-	case isInteger(t):
+	case logical.IsInteger(t):
 		a.typ = types.Int64
 	case t.Kind == types.FloatKind:
 		a.typ = types.Float64
@@ -311,14 +312,14 @@ func (a *aggregateBinder) setSumType() {
 // setFraction makes the second argument of a percentile a plain number, and drops an order that the engine does not need.
 func (a *aggregateBinder) setFraction() {
 	one := big.NewRat(1, 1)
-	fraction, ok := new(big.Rat).SetString(a.values[1].literal)
-	if !ok && a.values[1].typ.IsNumber() {
-		word, isKnown := evaluateWord(cast(a.at, a.values[1], types.Float64))
+	fraction, ok := new(big.Rat).SetString(a.values[1].Literal)
+	if !ok && a.values[1].Type.IsNumber() {
+		word, isKnown := logical.EvaluateWord(cast(a.at, a.values[1], types.Float64))
 		fraction = types.Float64.Rat(math.Float64frombits(uint64(word)))
 		ok = isKnown && fraction != nil
 	}
 	if !ok || fraction.Sign() < 0 || fraction.Cmp(one) > 0 {
-		refuse(a.values[1].at, "write one number from 0 to 1", "this fraction")
+		refuse(a.values[1].At, "write one number from 0 to 1", "this fraction")
 	}
 	if len(a.order) == 0 || !a.order[0].descending {
 		a.order = nil
@@ -326,7 +327,7 @@ func (a *aggregateBinder) setFraction() {
 		fraction.Sub(one, fraction)
 	}
 	f, _ := fraction.Float64()
-	a.values[1] = constant(strconv.FormatFloat(f, 'g', -1, 64), types.Float64, a.at)
+	a.values[1] = logical.Constant(strconv.FormatFloat(f, 'g', -1, 64), types.Float64, a.at)
 }
 
 func (a *aggregateBinder) addDistinct() {

@@ -5,40 +5,41 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 )
 
 // adapt gives NULL, an empty list or a string literal the type of the value that it is used with. A text parameter adapts
 // only to the types for which there are no parameters.
-func adapt(s, other *scalar) *scalar {
-	switch to := other.typ; {
-	case s.typ == types.Null:
-		return null(orInt(to), s.at)
+func adapt(s, other *logical.Expr) *logical.Expr {
+	switch to := other.Type; {
+	case s.Type == types.Null:
+		return null(logical.OrInt(to), s.At)
 	case isEmptyList(s) && to.Kind == types.ListKind:
-		return makeList(s.at, nil, elementOf(to))
-	case isTextParam(s) && (to.HasDate() || to == types.Binary || to == types.UUID || needsKernels(to)):
-		return cast(s.at, s, to)
-	case s.op != opText || to == types.Null:
+		return makeList(s.At, nil, logical.ElementOf(to))
+	case isTextParam(s) && (to.HasDate() || to == types.Binary || to == types.UUID || logical.NeedsKernels(to)):
+		return cast(s.At, s, to)
+	case s.Op != logical.OpText || to == types.Null:
 		return s
-	case to.Kind == types.EnumKind && to.Index(s.literal) >= 0:
-		return s.as(to)
-	case isText(to):
+	case to.Kind == types.EnumKind && to.Index(s.Literal) >= 0:
+		return s.As(to)
+	case logical.IsText(to):
 		return s
-	case to.IsNumber() && notFinite.MatchString(s.literal):
-		return cast(s.at, s, types.Float64)
+	case to.IsNumber() && notFinite.MatchString(s.Literal):
+		return cast(s.At, s, types.Float64)
 	case to.IsNumber():
-		return numberLiteral(strings.TrimSpace(s.literal), s.at)
+		return numberLiteral(strings.TrimSpace(s.Literal), s.At)
 	default:
-		return cast(s.at, s, to)
+		return cast(s.At, s, to)
 	}
 }
 
 // unify converts values to their common type.
-func unify(at offset, what string, list ...*scalar) ([]*scalar, types.Type) {
-	hasType := func(s *scalar) bool {
-		return s.typ != types.Null && s.op != opText && !isTextParam(s) && !isEmptyList(s)
+func unify(at offset, what string, list ...*logical.Expr) ([]*logical.Expr, types.Type) {
+	hasType := func(s *logical.Expr) bool {
+		return s.Type != types.Null && s.Op != logical.OpText && !isTextParam(s) && !isEmptyList(s)
 	}
 	if i := slices.IndexFunc(list, hasType); i >= 0 {
-		list = mapAll(list, func(s *scalar) *scalar { return adapt(s, list[i]) })
+		list = mapAll(list, func(s *logical.Expr) *logical.Expr { return adapt(s, list[i]) })
 	}
 	var typ types.Type
 	for _, s := range list {
@@ -48,16 +49,16 @@ func unify(at offset, what string, list ...*scalar) ([]*scalar, types.Type) {
 			mismatch(at, what, list...)
 		}
 	}
-	return mapAll(list, func(s *scalar) *scalar { return convert(s, typ) }), typ
+	return mapAll(list, func(s *logical.Expr) *logical.Expr { return convert(s, typ) }), typ
 }
 
 // typeAmong returns the type of s, except that an integer literal does not make a UBIGINT signed.
-func typeAmong(s *scalar, others []*scalar) types.Type {
-	isUnsigned := func(other *scalar) bool { return other.typ == types.Uint(64) }
-	if s.op == opNumber && isInteger(s.typ) && s.literal[0] != '-' && slices.ContainsFunc(others, isUnsigned) {
+func typeAmong(s *logical.Expr, others []*logical.Expr) types.Type {
+	isUnsigned := func(other *logical.Expr) bool { return other.Type == types.Uint(64) }
+	if s.Op == logical.OpNumber && logical.IsInteger(s.Type) && s.Literal[0] != '-' && slices.ContainsFunc(others, isUnsigned) {
 		return types.Uint(64)
 	}
-	return s.typ
+	return s.Type
 }
 
 // commonType is types.Common, but numbers of different types get the width in which the engine computes, and nested types
@@ -69,7 +70,7 @@ func commonType(a, b types.Type) (types.Type, bool) {
 		return a, true
 	case a == types.Null:
 		return b, true
-	case isJSON(a) && isJSON(b) && a.Kind != b.Kind && carrierOf(a).shape+carrierOf(b).shape == "": // JSON and a plain list
+	case logical.IsJSON(a) && logical.IsJSON(b) && a.Kind != b.Kind && logical.CarrierOf(a).Shape+logical.CarrierOf(b).Shape == "": // JSON and a plain list
 		return a, true
 	case !ok:
 		return a, false
@@ -86,30 +87,30 @@ func commonType(a, b types.Type) (types.Type, bool) {
 }
 
 func commonNestedType(a, b, common types.Type) types.Type {
-	sampled := isSampled(a) || isSampled(b)
-	switch c := carrierOf(a); {
+	sampled := logical.IsSampled(a) || logical.IsSampled(b)
+	switch c := logical.CarrierOf(a); {
 	case a.Kind == types.ListKind:
-		element, _ := commonType(elementOf(a), elementOf(b))
-		common = listOf(element)
-	case a.Bare() == b.Bare() && c.shape == carrierOf(b).shape:
-		c.sampled = sampled
+		element, _ := commonType(logical.ElementOf(a), logical.ElementOf(b))
+		common = logical.ListOf(element)
+	case a.Bare() == b.Bare() && c.Shape == logical.CarrierOf(b).Shape:
+		c.Sampled = sampled
 		a.Carrier = c
 		return a
 	case a.Kind == types.StructKind && fitsAsText(a, common) && fitsAsText(b, common):
 		members := a.Members()
 		for i, m := range members {
-			members[i].Type, _ = commonType(partType(a, i), partType(b, b.Index(m.Name)))
+			members[i].Type, _ = commonType(logical.PartType(a, i), logical.PartType(b, b.Index(m.Name)))
 		}
-		common = structOf(members)
+		common = logical.StructOf(members)
 	}
-	return heldIn(common, shapeOf(common), sampled)
+	return logical.HeldIn(common, logical.ShapeOf(common), sampled)
 }
 
 // fitsAsText reports whether the JSON text of every value of one type is also that of the same value in another.
 func fitsAsText(from, to types.Type) bool {
 	if !from.IsNested() || from.Kind != to.Kind {
 		common, _ := types.Common(from, to)
-		return from == to || common == to && (from.IsNumber() || isText(from)) || isText(from) && to == types.Text
+		return from == to || common == to && (from.IsNumber() || logical.IsText(from)) || logical.IsText(from) && to == types.Text
 	}
 	parts := to.Members()
 	return len(from.Members()) == len(parts) && !slices.ContainsFunc(from.Members(), func(m types.Member) bool {
@@ -119,20 +120,20 @@ func fitsAsText(from, to types.Type) bool {
 }
 
 // convert is like cast, to a common type. It leaves differences of width to the engine.
-func convert(s *scalar, to types.Type) *scalar {
+func convert(s *logical.Expr, to types.Type) *logical.Expr {
 	s = unpadded(s) // The other values may have another width.
-	switch from := s.typ; {
-	case from == to, isText(from) && isText(to), from.Kind == types.TimestampKind && to.Kind == from.Kind:
+	switch from := s.Type; {
+	case from == to, logical.IsText(from) && logical.IsText(to), from.Kind == types.TimestampKind && to.Kind == from.Kind:
 		return s
 	case from.IsNested() && fitsAsText(from, to), from == types.JSON:
-		return reshaped(part(s.at, s, nil, types.JSON, shapeOf(types.JSON)), to)
-	case to == types.Uint(64) && isInteger(from):
+		return reshaped(part(s.At, s, nil, types.JSON, logical.ShapeOf(types.JSON)), to)
+	case to == types.Uint(64) && logical.IsInteger(from):
 		return retyped(s, to)
-	case from.IsExact() && areHeldAlike(from, to) && from.Scale == to.Scale:
+	case from.IsExact() && logical.AreHeldAlike(from, to) && from.Scale == to.Scale:
 		return s
 	}
-	return cast(s.at, s, to)
+	return cast(s.At, s, to)
 }
 
 // retyped gives s another type that the engine holds alike.
-func retyped(s *scalar, to types.Type) *scalar { return callAs(s.at, "$retype", to, s) }
+func retyped(s *logical.Expr, to types.Type) *logical.Expr { return callAs(s.At, "$retype", to, s) }

@@ -5,24 +5,25 @@ import (
 
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // bound is an expression that has been bound already. It lets a call be defined by other calls of its argument.
 type bound struct {
 	syntax.Expr
-	value *scalar
+	value *logical.Expr
 }
 
 // compositeAggregates lists the aggregate functions that exist only as compositions of others.
 var compositeAggregates = []string{"json_agg", "jsonb_agg", "json_group_array", "approx_count_distinct"}
 
 // aggregateOrWindow binds a call of an aggregate function, with or without a window.
-func (e *exprBinder) aggregateOrWindow(f *syntax.Call, name string) *scalar {
+func (e *exprBinder) aggregateOrWindow(f *syntax.Call, name string) *logical.Expr {
 	if name == "mode" && f.WithinGroup && len(f.Args) == 0 && len(f.OrderBy) == 1 {
 		f = new(*f)
 		f.OrderBy = e.argumentBinder(f).boundWindow(syntax.Window{OrderBy: f.OrderBy}).OrderBy
-		if x := e.bind(f.OrderBy[0].Value); x.typ == types.Interval {
+		if x := e.bind(f.OrderBy[0].Value); x.Type == types.Interval {
 			f.WithinGroup = false
 			f.Args = []syntax.Expr{f.OrderBy[0].Value}
 		}
@@ -50,7 +51,7 @@ func (e *exprBinder) boundWindow(w syntax.Window) *syntax.Window {
 	return &w
 }
 
-func (e *exprBinder) engineAggregate(f *syntax.Call, name string) *scalar {
+func (e *exprBinder) engineAggregate(f *syntax.Call, name string) *logical.Expr {
 	switch {
 	case aggregateFunctions[name] == "":
 		fail(f.Pos(), seeManual, "wrong number of arguments for %s", name)
@@ -60,27 +61,27 @@ func (e *exprBinder) engineAggregate(f *syntax.Call, name string) *scalar {
 	return e.aggregateCall(f, name)
 }
 
-func (e *exprBinder) aggregateOfValue(f syntax.Call, name string, x *scalar) *scalar {
+func (e *exprBinder) aggregateOfValue(f syntax.Call, name string, x *logical.Expr) *logical.Expr {
 	at := f.Pos()
-	of := func(name string, value *scalar) *scalar { return e.aggregateOfValues(f, name, value) }
+	of := func(name string, value *logical.Expr) *logical.Expr { return e.aggregateOfValues(f, name, value) }
 	switch {
 	case name == "approx_count_distinct":
 		f.Distinct = true
 		return of("count", x)
 	case slices.Contains(compositeAggregates, name):
 		return call(at, "to_json", of("list", x))
-	case name == "sum" && x.typ.IsNumber():
+	case name == "sum" && x.Type.IsNumber():
 		x = e.signed(x)
-	case x.typ == types.Interval && (name == "mode" || name == "median"), x.typ == types.Interval && f.Distinct && (name == "sum" || name == "avg"):
+	case x.Type == types.Interval && (name == "mode" || name == "median"), x.Type == types.Interval && f.Distinct && (name == "sum" || name == "avg"):
 		return call(at, "$"+name+"_of_spans", e.listOfValues(f, x))
 	case f.Distinct:
-	case name == "sum" && x.typ == types.Interval:
-		sum := func(field string) *scalar { return of("sum", call(at, field, x)) }
+	case name == "sum" && x.Type == types.Interval:
+		sum := func(field string) *logical.Expr { return of("sum", call(at, field, x)) }
 		return call(at, registry.Interval, sum(registry.Months), sum(registry.Days), sum(registry.Micros))
-	case name == "avg" && x.typ == types.Duration:
+	case name == "avg" && x.Type == types.Duration:
 		nanoseconds := of("avg", callAs(at, "$nanoseconds", types.Int64, x))
 		return callAs(at, "$from_nanoseconds", types.Duration, nanoseconds)
-	case name == "avg" && x.typ == types.Interval:
+	case name == "avg" && x.Type == types.Interval:
 		return call(at, "/", e.aggregateOfValue(f, "sum", x), of("count", x))
 	}
 	return of(name, x)
@@ -94,13 +95,13 @@ func (e *exprBinder) argumentBinder(f *syntax.Call) *exprBinder {
 }
 
 // aggregateOfValues binds a call that has the clauses of f, with another function and other arguments.
-func (e *exprBinder) aggregateOfValues(f syntax.Call, name string, values ...*scalar) *scalar {
-	f.Args = mapAll(values, func(s *scalar) syntax.Expr { return &bound{f.Args[0], s} })
+func (e *exprBinder) aggregateOfValues(f syntax.Call, name string, values ...*logical.Expr) *logical.Expr {
+	f.Args = mapAll(values, func(s *logical.Expr) syntax.Expr { return &bound{f.Args[0], s} })
 	return e.engineAggregate(&f, name)
 }
 
 // listOfValues collects the values that a call aggregates.
-func (e *exprBinder) listOfValues(f syntax.Call, x *scalar) *scalar {
+func (e *exprBinder) listOfValues(f syntax.Call, x *logical.Expr) *logical.Expr {
 	if !f.Distinct {
 		return e.aggregateOfValues(f, "list", x)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -20,23 +21,23 @@ var dateParts = []string{
 }
 
 // datePart returns the canonical name of a part of a date.
-func datePart(s *scalar) string {
-	name := registry.PartNamed(s.literal)
-	if s.op != opText || !slices.Contains(dateParts, name) {
-		refuse(s.at, "write one of these as a literal: "+strings.Join(dateParts, ", "), "this date part")
+func datePart(s *logical.Expr) string {
+	name := registry.PartNamed(s.Literal)
+	if s.Op != logical.OpText || !slices.Contains(dateParts, name) {
+		refuse(s.At, "write one of these as a literal: "+strings.Join(dateParts, ", "), "this date part")
 	}
 	return name
 }
 
 // now returns the time at which the run started.
-func (e *exprBinder) now(at offset) *scalar {
+func (e *exprBinder) now(at offset) *logical.Expr {
 	if session, ok := e.catalog.(Session); !ok || !session.DeclareStart(at) {
 		refuse(at, "use a time from the rows, or pass one as a parameter", "the current time in a stream, or with a parameter %s that is not a time,", plan.RunStarted)
 	}
 	return parameter(plan.RunStarted, types.TimestampTZ, at)
 }
 
-func (e *exprBinder) sessionValue(n *syntax.SessionValue) *scalar {
+func (e *exprBinder) sessionValue(n *syntax.SessionValue) *logical.Expr {
 	typ, ok := map[string]types.Type{"current_date": types.Date, "current_timestamp": types.TimestampTZ, "localtimestamp": types.Timestamp}[n.Name]
 	if !ok {
 		refuse(n.Pos(), `use current_date, current_timestamp or a parameter; put a column with this name in double quotes`, "this value of the session")
@@ -45,39 +46,39 @@ func (e *exprBinder) sessionValue(n *syntax.SessionValue) *scalar {
 }
 
 // timeFunction binds the functions of times that depend on a literal, or on whether a timestamp has a zone.
-func timeFunction(at offset, name string, args []*scalar) *scalar {
+func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	switch n := len(args); {
-	case (name == "extract" || name == "date_trunc" || name == "date_diff") && n > 1 && args[0].op != opText && isText(args[0].typ):
+	case (name == "extract" || name == "date_trunc" || name == "date_diff") && n > 1 && args[0].Op != logical.OpText && logical.IsText(args[0].Type):
 		return byComputedPart(at, name, args)
 	case name == "extract" && n == 2:
 		return scalarCall(at, datePart(args[0]), args[1:])
-	case (name == "day" || name == "hour") && n == 1 && args[0].typ == types.Duration && !isTimeDifference(args[0]):
+	case (name == "day" || name == "hour") && n == 1 && args[0].Type == types.Duration && !isTimeDifference(args[0]):
 		return call(at, name, withDaysApart(at, name, args[0]))
-	case name == "date_trunc" && n == 2 && args[1].typ.Kind == types.TimestampKind && args[1].typ.Scale > types.Timestamp.Scale:
-		micros := args[1].typ
+	case name == "date_trunc" && n == 2 && args[1].Type.Kind == types.TimestampKind && args[1].Type.Scale > types.Timestamp.Scale:
+		micros := args[1].Type
 		micros.Scale = types.Timestamp.Scale // The result has no nanoseconds, and may lie before their range.
-		return scalarCall(at, name, []*scalar{args[0], args[1].as(micros)})
+		return scalarCall(at, name, []*logical.Expr{args[0], args[1].As(micros)})
 	case name == "date_trunc" && n == 3:
 		return truncateInZone(at, args[0], cast(at, args[1], types.TimestampTZ), args[2])
-	case name == "date_trunc" && n == 2 && args[1].typ == types.Duration:
+	case name == "date_trunc" && n == 2 && args[1].Type == types.Duration:
 		return call(at, name, args[0], withDaysApart(at, name, args[1]))
-	case name == "date_trunc" && n == 2 && args[1].typ != types.Interval && intervalUnits[datePart(args[0])] != interval{}:
+	case name == "date_trunc" && n == 2 && args[1].Type != types.Interval && intervalUnits[datePart(args[0])] != logical.Interval{}:
 		return call(at, "$truncate", args[1], textLiteral(datePart(args[0]), at))
 	case name == "date_diff" && n == 3:
 		return boundariesBetween(at, args[0], args[1], args[2])
-	case name == "timezone" && n == 2 && args[1].typ.Zoned:
+	case name == "timezone" && n == 2 && args[1].Type.Zoned:
 		return call(at, "$local", args...)
-	case name == "timezone" && n == 2 && args[1].op != opText:
+	case name == "timezone" && n == 2 && args[1].Op != logical.OpText:
 		return call(at, "$utc", args...)
-	case (name == "strptime" || name == "try_strptime") && n == 2 && strings.Contains(args[1].literal, "%z"):
-		return call(at, name, args...).as(types.TimestampTZ)
-	case (name == "time_bucket" || name == "date_bin") && n > 1 && args[0].typ == types.Interval && args[0].span != nil && isDuration(*args[0].span):
-		return scalarCall(at, name, slices.Concat([]*scalar{cast(at, args[0], types.Duration)}, args[1:]))
-	case name == "time_bucket" && n > 1 && args[1].typ == types.Date:
+	case (name == "strptime" || name == "try_strptime") && n == 2 && strings.Contains(args[1].Literal, "%z"):
+		return call(at, name, args...).As(types.TimestampTZ)
+	case (name == "time_bucket" || name == "date_bin") && n > 1 && args[0].Type == types.Interval && args[0].Span != nil && isDuration(*args[0].Span):
+		return scalarCall(at, name, slices.Concat([]*logical.Expr{cast(at, args[0], types.Duration)}, args[1:]))
+	case name == "time_bucket" && n > 1 && args[1].Type == types.Date:
 		return cast(at, call(at, name, args...), types.Date)
-	case name == "date" && n == 1 && args[0].op == opText:
+	case name == "date" && n == 1 && args[0].Op == logical.OpText:
 		return cast(at, args[0], types.Date)
-	case name == "date" && n == 1 && isText(args[0].typ):
+	case name == "date" && n == 1 && logical.IsText(args[0].Type):
 		text := unpadded(args[0])
 		return corrected(cast(at, text, types.Date), callAs(at, "$iso_date", types.Date, text), "date takes the day in UTC if its text has an offset")
 	}
@@ -85,12 +86,12 @@ func timeFunction(at offset, name string, args []*scalar) *scalar {
 }
 
 // byComputedPart binds a call whose first argument names a part of a date, as a choice among the parts that it accepts.
-func byComputedPart(at offset, name string, args []*scalar) *scalar {
-	var known, results []*scalar
+func byComputedPart(at offset, name string, args []*logical.Expr) *logical.Expr {
+	var known, results []*logical.Expr
 	var refusal error
 	for _, part := range dateParts {
 		refusal = attempt(func() {
-			results = append(results, scalarCall(at, name, slices.Concat([]*scalar{textLiteral(part, at)}, args[1:])))
+			results = append(results, scalarCall(at, name, slices.Concat([]*logical.Expr{textLiteral(part, at)}, args[1:])))
 			known = append(known, textLiteral(part, at))
 		})
 	}
@@ -102,7 +103,7 @@ func byComputedPart(at offset, name string, args []*scalar) *scalar {
 }
 
 // withDaysApart returns a duration as an interval. Databases keep days and hours apart, so that 36 hours have no days.
-func withDaysApart(at offset, function string, s *scalar) *scalar {
+func withDaysApart(at offset, function string, s *logical.Expr) *logical.Expr {
 	written := asWritten(s)
 	if written == s {
 		refuse(at, "divide epoch(x) by 3600 or 86400", "the %s of an interval that is not written as the difference of two timestamps", function)
@@ -110,48 +111,50 @@ func withDaysApart(at offset, function string, s *scalar) *scalar {
 	return written
 }
 
-func truncateInZone(at offset, part, instant, zone *scalar) *scalar {
+func truncateInZone(at offset, part, instant, zone *logical.Expr) *logical.Expr {
 	local := call(at, "$local", zone, instant)
-	truncated := scalarCall(at, "date_trunc", []*scalar{part, local})
-	if unit := intervalUnits[datePart(part)]; unit.rest > 0 && unit.rest <= time.Hour { // An hour that occurs twice keeps its offset.
+	truncated := scalarCall(at, "date_trunc", []*logical.Expr{part, local})
+	if unit := intervalUnits[datePart(part)]; unit.Rest > 0 && unit.Rest <= time.Hour { // An hour that occurs twice keeps its offset.
 		return callAs(at, "$keep_offset", types.TimestampTZ, instant, local, truncated)
 	}
 	return call(at, "$utc", zone, truncated)
 }
 
-func isTimeDifference(s *scalar) bool { return infix(s) == "-" && s.args[0].typ.HasDate() }
+func isTimeDifference(s *logical.Expr) bool {
+	return logical.Infix(s) == "-" && s.Args[0].Type.HasDate()
+}
 
 // boundariesBetween is date_diff.
-func boundariesBetween(at offset, part, from, to *scalar) *scalar {
+func boundariesBetween(at offset, part, from, to *logical.Expr) *logical.Expr {
 	name := datePart(part)
 	unit, ok := types.UnitNamed(name)
 	if !ok {
-		refuse(part.at, "use a unit from microsecond to millennium", "date_diff with %s", name)
+		refuse(part.At, "use a unit from microsecond to millennium", "date_diff with %s", name)
 	}
-	if from.typ == types.Time && unit.Length.Micros > 0 {
+	if from.Type == types.Time && unit.Length.Micros > 0 {
 		from, to = call(at, "+", zero(types.Date, at), from), call(at, "+", zero(types.Date, at), adapt(to, from))
 	}
 	switch length := unit.Length; {
 	case name == "week": // DuckDB counts whole weeks, and boundaries for all other parts.
-		return call(at, "$whole_days_between", from, to, intLiteral(int64(length.Days), at))
+		return call(at, "$whole_days_between", from, to, logical.IntLiteral(int64(length.Days), at))
 	case length.Months > 0:
-		return call(at, "$months_between", from, to, intLiteral(int64(length.Months), at))
+		return call(at, "$months_between", from, to, logical.IntLiteral(int64(length.Months), at))
 	default:
-		return call(at, "$micros_between", from, to, intLiteral(int64(length.Days)*types.Day+length.Micros, at))
+		return call(at, "$micros_between", from, to, logical.IntLiteral(int64(length.Days)*types.Day+length.Micros, at))
 	}
 }
 
 // intervalFunction binds the functions whose arguments are named, or may be intervals with months. It returns nil for
 // any other call.
-func (e *exprBinder) intervalFunction(f *syntax.Call, name string) *scalar {
+func (e *exprBinder) intervalFunction(f *syntax.Call, name string) *logical.Expr {
 	at := f.Pos()
 	switch {
 	case name == "date_add" && len(f.Args) == 2:
 		return e.operator(at, "+", f.Args[0], f.Args[1])
 	case name == "time_bucket" && len(f.Args) == 2:
-		if v, _ := intervalLiteral(f.Args[0]); v.months != 0 && v.rest == 0 {
+		if v, _ := intervalLiteral(f.Args[0]); v.Months != 0 && v.Rest == 0 {
 			t := e.bind(f.Args[1])
-			return convert(call(at, "$month_bin", intLiteral(v.months, at), t), t.typ)
+			return convert(call(at, "$month_bin", logical.IntLiteral(v.Months, at), t), t.Type)
 		}
 	}
 	if counts := intervalCounts(f); counts != nil {

@@ -3,6 +3,7 @@ package sql
 import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -10,59 +11,59 @@ import (
 func (b *binder) describe(d *syntax.Describe, outer *scope, with *withQuery) query {
 	at := d.Pos()
 	q := b.query(d.Query, outer, with)
-	if isUnbounded(q.rel) {
+	if logical.IsUnbounded(q.rel) {
 		refuse(at, "remove follow= from the source", "describing an unbounded stream")
 	}
 	g := &grouping{}
 	rowCount := g.add(at, count())
 	var rows [][]target
 	for _, o := range q.outputs {
-		row := []target{{"column_name", textLiteral(o.name, at)}, {"column_type", textLiteral(sqlTypeName(declaredType(columnRef(o.column, at))), at)}}
+		row := []target{{"column_name", textLiteral(o.name, at)}, {"column_type", textLiteral(sqlTypeName(declaredType(logical.ColumnRef(o.column, at))), at)}}
 		if d.Summary {
 			row = append(row, b.summarize(d.At, o.column, g, rowCount)...)
 		} else {
-			row = append(row, target{"null", textLiteral(map[bool]string{true: "YES", false: "NO"}[o.column.nullable], at)})
+			row = append(row, target{"null", textLiteral(map[bool]string{true: "YES", false: "NO"}[o.column.Nullable], at)})
 		}
 		rows = append(rows, row)
 	}
 	if !d.Summary { // The query stays in the plan, because every source needs a reader.
-		q.rel = where(q.rel, boolLiteral(false, at))
+		q.rel = logical.Where(q.rel, boolLiteral(false, at))
 	}
 	numbers := b.series(at, int64(len(rows)))
-	var values []*scalar
+	var values []*logical.Expr
 	for i := range rows[0] {
-		values = append(values, pick(columnRef(numbers.number, at), 0, mapAll(rows, func(row []target) *scalar { return row[i].value })))
+		values = append(values, pick(logical.ColumnRef(numbers.Number, at), 0, mapAll(rows, func(row []target) *logical.Expr { return row[i].value })))
 	}
-	rel := newJoin(at, innerJoin, numbers, &aggregate{in: q.rel, calls: g.calls, at: at})
-	rel, columns := extend(&order{in: rel, keys: []sortKey{{column: numbers.number}}, at: at}, values...)
+	rel := logical.NewJoin(at, logical.InnerJoin, numbers, &logical.Aggregate{In: q.rel, Calls: g.calls, At: at})
+	rel, columns := logical.Extend(&logical.Order{In: rel, Keys: []logical.SortKey{{Column: numbers.Number}}, At: at}, values...)
 	return resultOf(rel, rows[0], columns)
 }
 
 // summarize returns the statistics of a column under DuckDB's names, and adds their aggregates to g.
-func (b *binder) summarize(place syntax.At, c *column, g *grouping, rows *scalar) []target {
+func (b *binder) summarize(place syntax.At, c *logical.Column, g *grouping, rows *logical.Expr) []target {
 	at := place.Pos()
 	e := &exprBinder{binder: b, scope: &scope{columns: []namedColumn{{output: output{name: "x", column: c}}}}, grouping: g}
 	x := &syntax.Name{At: place, Path: []syntax.Ident{{Name: "x", Spelling: "x"}}}
-	statistic := func(applies bool, name string, args ...syntax.Expr) *scalar {
+	statistic := func(applies bool, name string, args ...syntax.Expr) *logical.Expr {
 		if !applies {
 			return null(types.Text, at)
 		}
 		return cast(at, e.bind(&syntax.Call{At: place, Name: name, Args: args}), types.Text)
 	}
-	quantile := func(fraction string) *scalar {
-		return statistic(c.typ.IsNumber() || c.typ.HasDate(), "quantile_disc", x, &syntax.Literal{At: place, Kind: syntax.Number, Text: fraction})
+	quantile := func(fraction string) *logical.Expr {
+		return statistic(c.Type.IsNumber() || c.Type.HasDate(), "quantile_disc", x, &syntax.Literal{At: place, Kind: syntax.Number, Text: fraction})
 	}
-	isOrdered := needsKey(c.typ) || !isJSON(c.typ) && sortsAsText(c.typ)
-	distinct := count(asKey(keyOf(columnRef(c, at))))
-	distinct.function = "count_distinct"
-	nulls := arithmetic(at, "-", rows, g.add(at, count(columnRef(c, at))))
-	percentage := arithmetic(at, "/", arithmetic(at, "*", nulls, intLiteral(100, at)), scalarCall(at, "nullif", []*scalar{rows, intLiteral(0, at)}))
+	isOrdered := needsKey(c.Type) || !logical.IsJSON(c.Type) && sortsAsText(c.Type)
+	distinct := count(asKey(keyOf(logical.ColumnRef(c, at))))
+	distinct.Function = "count_distinct"
+	nulls := arithmetic(at, "-", rows, g.add(at, count(logical.ColumnRef(c, at))))
+	percentage := arithmetic(at, "/", arithmetic(at, "*", nulls, logical.IntLiteral(100, at)), scalarCall(at, "nullif", []*logical.Expr{rows, logical.IntLiteral(0, at)}))
 	return []target{
 		{"min", statistic(isOrdered, "min", x)},
 		{"max", statistic(isOrdered, "max", x)},
 		{"approx_unique", g.add(at, distinct)},
-		{"avg", statistic(c.typ.IsNumber(), "avg", x)},
-		{"std", statistic(c.typ.IsNumber(), "stddev", x)},
+		{"avg", statistic(c.Type.IsNumber(), "avg", x)},
+		{"std", statistic(c.Type.IsNumber(), "stddev", x)},
 		{"q25", quantile("0.25")},
 		{"q50", quantile("0.5")},
 		{"q75", quantile("0.75")},

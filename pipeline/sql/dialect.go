@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -38,25 +39,25 @@ func (b *binder) differsIf(applies bool, d *Difference, at offset) {
 	}
 }
 
-func areIntegers(l, r *scalar) bool {
-	return orInt(l.typ).Kind == types.IntegerKind && orInt(r.typ).Kind == types.IntegerKind
+func areIntegers(l, r *logical.Expr) bool {
+	return logical.OrInt(l.Type).Kind == types.IntegerKind && logical.OrInt(r.Type).Kind == types.IntegerKind
 }
 
-func (b *binder) compareOrdering(by syntax.Ordering, value *scalar) {
+func (b *binder) compareOrdering(by syntax.Ordering, value *logical.Expr) {
 	d := ascendingNulls
 	if by.Descending {
 		d = descendingNulls
 	}
-	b.differsIf(!by.NullsFirst && !by.NullsLast && value.nullable(), d, by.Value.Pos())
+	b.differsIf(!by.NullsFirst && !by.NullsLast && value.Nullable(), d, by.Value.Pos())
 }
 
-func (b *binder) compareCall(at offset, name string, args []*scalar) {
+func (b *binder) compareCall(at offset, name string, args []*logical.Expr) {
 	switch name {
 	case "concat", "greatest", "least":
-		b.differsIf(slices.ContainsFunc(args, (*scalar).nullable), nullArguments, at)
+		b.differsIf(slices.ContainsFunc(args, (*logical.Expr).Nullable), nullArguments, at)
 	case "length":
-		b.differsIf(len(args) == 1 && args[0].typ == types.Text, lengthInBytes, at)
+		b.differsIf(len(args) == 1 && args[0].Type == types.Text, lengthInBytes, at)
 	case "substring", "substr":
-		b.differsIf(len(args) > 1 && strings.HasPrefix(args[1].literal, "-"), negativeStart, at)
+		b.differsIf(len(args) > 1 && strings.HasPrefix(args[1].Literal, "-"), negativeStart, at)
 	}
 }

@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql"
 )
 
 // catalog has the tables orders and shops.
 type catalog struct{}
 
-func (catalog) Table(name string, _ int) (*sql.Table, error) {
+func (catalog) Table(name string, _ int) (*logical.Table, error) {
 	fields := map[string][]plan.Field{
 		"orders": {
 			{Name: "id", Type: "int64"},
@@ -38,12 +39,12 @@ func (catalog) Table(name string, _ int) (*sql.Table, error) {
 	if fields == nil {
 		return nil, nil
 	}
-	return &sql.Table{Stream: name, Fields: fields, Statistics: map[string]sql.RowCount{"orders": 1e6, "shops": 100}[name]}, nil
+	return &logical.Table{Stream: name, Fields: fields, Statistics: map[string]logical.RowCount{"orders": 1e6, "shops": 100}[name]}, nil
 }
 
-func (catalog) TableNames() []string                              { return []string{"orders", "shops"} }
-func (c catalog) Read(string, []sql.Arg, int) (*sql.Table, error) { return c.Table("shops", 0) }
-func (catalog) Params() []plan.Param                              { return []plan.Param{{Name: "least", Type: "int"}} }
+func (catalog) TableNames() []string                                  { return []string{"orders", "shops"} }
+func (c catalog) Read(string, []sql.Arg, int) (*logical.Table, error) { return c.Table("shops", 0) }
+func (catalog) Params() []plan.Param                                  { return []plan.Param{{Name: "least", Type: "int"}} }
 
 // The error of each query is at its «, and has the given text in its message or its hint.
 func TestErrors(t *testing.T) {

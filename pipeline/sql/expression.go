@@ -7,12 +7,13 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // Session is an optional interface of a Catalog.
 type Session interface {
-	Settings() Settings
+	Settings() logical.Settings
 	// DividesIntegers reports whether / on two integers returns an integer.
 	DividesIntegers() bool
 	// DeclareStart adds the parameter plan.RunStarted, which the query uses at an offset. It returns false for a stream,
@@ -43,7 +44,7 @@ type exprBinder struct {
 	// expanding holds the aliases whose expressions are being bound.
 	expanding []*syntax.Target
 	// cell holds the conditions that a pivot adds to each aggregate.
-	cell []*scalar
+	cell []*logical.Expr
 }
 
 // in returns a binder for a place that allows neither aggregate nor window functions.
@@ -53,27 +54,27 @@ func (e *exprBinder) in(clause string) *exprBinder {
 	return &c
 }
 
-func (e *exprBinder) bindAll(nodes []syntax.Expr) []*scalar {
-	list := make([]*scalar, len(nodes))
+func (e *exprBinder) bindAll(nodes []syntax.Expr) []*logical.Expr {
+	list := make([]*logical.Expr, len(nodes))
 	for i, n := range nodes {
 		list[i] = e.bind(n)
 	}
 	return list
 }
 
-func (e *exprBinder) bind(node syntax.Expr) *scalar {
+func (e *exprBinder) bind(node syntax.Expr) *logical.Expr {
 	if b, ok := node.(*bound); ok {
 		return b.value
 	}
 	s := *e.settle(e.bindNode(node))
-	s.written = cmp.Or(e.statement.Written(node), s.written)
-	if _, isCall := node.(*syntax.Call); isCall && s.op == opColumn && s.column.origin.table == nil && s.column.written == "" {
-		s.column.written = s.label()
+	s.Written = cmp.Or(e.statement.Written(node), s.Written)
+	if _, isCall := node.(*syntax.Call); isCall && s.Op == logical.OpColumn && s.Column.Origin.Table == nil && s.Column.Written == "" {
+		s.Column.Written = s.Label()
 	}
 	return &s
 }
 
-func (e *exprBinder) bindNode(node syntax.Expr) *scalar {
+func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	at := node.Pos()
 	switch n := node.(type) {
 
@@ -90,11 +91,11 @@ func (e *exprBinder) bindNode(node syntax.Expr) *scalar {
 	case *syntax.Binary:
 		return e.operator(at, n.Op, n.Left, n.Right)
 	case *syntax.Logical:
-		return e.logical(n)
+		return e.connective(n)
 	case *syntax.Is:
 		return truthTest(n.Test, e.bind(n.X))
 	case *syntax.NotDistinct:
-		return and(pairwise(at, e.row(n.Left), e.row(n.Right), func(l, r *scalar) *scalar { return same(at, l, r) })...)
+		return logical.And(pairwise(at, e.row(n.Left), e.row(n.Right), func(l, r *logical.Expr) *logical.Expr { return same(at, l, r) })...)
 	case *syntax.Between:
 		return e.between(n)
 	case *syntax.In:
@@ -119,7 +120,7 @@ func (e *exprBinder) bindNode(node syntax.Expr) *scalar {
 	case *syntax.Index:
 		return subscript(at, e.bind(n.X), e.bind(n.Key))
 	case *syntax.Slice:
-		return scalarCall(at, "list_slice", []*scalar{e.bind(n.X), e.bindOr(n.From, intLiteral(1, at)), e.bindOr(n.To, intLiteral(-1, at))})
+		return scalarCall(at, "list_slice", []*logical.Expr{e.bind(n.X), e.bindOr(n.From, logical.IntLiteral(1, at)), e.bindOr(n.To, logical.IntLiteral(-1, at))})
 	case *syntax.Call:
 		return e.function(n)
 	case *syntax.Row:
@@ -132,14 +133,14 @@ func (e *exprBinder) bindNode(node syntax.Expr) *scalar {
 }
 
 // bindOr binds an optional expression.
-func (e *exprBinder) bindOr(n syntax.Expr, missing *scalar) *scalar {
+func (e *exprBinder) bindOr(n syntax.Expr, missing *logical.Expr) *logical.Expr {
 	if n == nil {
 		return missing
 	}
 	return e.bind(n)
 }
 
-func literalOf(n *syntax.Literal) *scalar {
+func literalOf(n *syntax.Literal) *logical.Expr {
 	switch n.Kind {
 	case syntax.Number:
 		return numberLiteral(n.Text, n.Pos())
@@ -152,7 +153,7 @@ func literalOf(n *syntax.Literal) *scalar {
 	}
 }
 
-func (e *exprBinder) column(ref *syntax.Name) *scalar {
+func (e *exprBinder) column(ref *syntax.Name) *logical.Expr {
 	at := ref.Pos()
 	table, path := e.scope.cutTable(ref)
 	s := e.columnOrAlias(at, table, path[0])
@@ -162,12 +163,12 @@ func (e *exprBinder) column(ref *syntax.Name) *scalar {
 	return s
 }
 
-func (e *exprBinder) columnOrAlias(at offset, table string, name syntax.Ident) *scalar {
+func (e *exprBinder) columnOrAlias(at offset, table string, name syntax.Ident) *logical.Expr {
 	if c := e.scope.find(at, table, name.Spelling); c != nil {
 		if c.hidden {
-			c.column.origin.table.readAsEvents = true
+			c.column.Origin.Table.ReadAsEvents = true
 		}
-		return columnRef(c.column, at)
+		return logical.ColumnRef(c.column, at)
 	}
 	for _, t := range e.stmt.Targets {
 		if table == "" && strings.EqualFold(t.Alias, name.Name) && !slices.Contains(e.expanding, t) {
@@ -183,7 +184,7 @@ func (e *exprBinder) columnOrAlias(at offset, table string, name syntax.Ident) *
 	return nil
 }
 
-func (e *exprBinder) param(at offset, name string) *scalar {
+func (e *exprBinder) param(at offset, name string) *logical.Expr {
 	if s, ok := e.catalog.(Session); ok {
 		switch typ, text := s.ConstantParam(name); typ {
 		case "decimal":
@@ -209,7 +210,7 @@ func (e *exprBinder) param(at offset, name string) *scalar {
 	return nil
 }
 
-func isTextParam(s *scalar) bool { return s.op == opParam && s.typ == types.Text }
+func isTextParam(s *logical.Expr) bool { return s.Op == logical.OpParam && s.Type == types.Text }
 
 // aliasUse is an item of a select list, and what its binding depends on.
 type aliasUse struct {
@@ -221,7 +222,7 @@ type aliasUse struct {
 }
 
 // alias binds a reference to an item of the select list. Aliases can refer to each other, so each is bound only once.
-func (e *exprBinder) alias(at offset, t *syntax.Target) *scalar {
+func (e *exprBinder) alias(at offset, t *syntax.Target) *logical.Expr {
 	use := aliasUse{t, e.scope, e.grouping, e.windows, e.expansion}
 	if s := e.aliases[use]; s != nil {
 		return s
@@ -236,22 +237,22 @@ func (e *exprBinder) alias(at offset, t *syntax.Target) *scalar {
 	return s
 }
 
-func negatedIf(negate bool, s *scalar) *scalar {
+func negatedIf(negate bool, s *logical.Expr) *logical.Expr {
 	if negate {
 		return not(s)
 	}
 	return s
 }
 
-func (e *exprBinder) logical(n *syntax.Logical) *scalar {
-	args := mapAll(e.bindAll(n.Args), func(s *scalar) *scalar { return condition(strings.ToUpper(n.Op), s) })
+func (e *exprBinder) connective(n *syntax.Logical) *logical.Expr {
+	args := mapAll(e.bindAll(n.Args), func(s *logical.Expr) *logical.Expr { return condition(strings.ToUpper(n.Op), s) })
 	if n.Op == "and" {
-		return and(args...)
+		return logical.And(args...)
 	}
-	return or(args...)
+	return logical.Or(args...)
 }
 
-func truthTest(test string, s *scalar) *scalar {
+func truthTest(test string, s *logical.Expr) *logical.Expr {
 	switch test {
 	case "true":
 		return isTrue(condition("IS TRUE", s))
@@ -263,13 +264,13 @@ func truthTest(test string, s *scalar) *scalar {
 	return isNull(s)
 }
 
-func (e *exprBinder) caseExpr(n *syntax.Case) *scalar {
+func (e *exprBinder) caseExpr(n *syntax.Case) *logical.Expr {
 	subject := e.bindOr(n.Subject, nil)
-	var conditions, results []*scalar
+	var conditions, results []*logical.Expr
 	for _, arm := range n.Arms {
 		when := e.bind(arm.When)
 		if subject != nil {
-			when = compare(when.at, "=", subject, when)
+			when = compare(when.At, "=", subject, when)
 		}
 		conditions = append(conditions, condition("WHEN", when))
 		results = append(results, e.bind(arm.Then))
@@ -283,13 +284,13 @@ func (e *exprBinder) caseExpr(n *syntax.Case) *scalar {
 	return value
 }
 
-func (e *exprBinder) between(n *syntax.Between) *scalar {
+func (e *exprBinder) between(n *syntax.Between) *logical.Expr {
 	x, low, high := e.bind(n.X), e.bind(n.Low), e.bind(n.High)
-	within := func(low, high *scalar) *scalar {
-		return and(compare(n.Pos(), ">=", x, low), compare(n.Pos(), "<=", x, high))
+	within := func(low, high *logical.Expr) *logical.Expr {
+		return logical.And(compare(n.Pos(), ">=", x, low), compare(n.Pos(), "<=", x, high))
 	}
 	if n.Symmetric {
-		return or(within(low, high), within(high, low))
+		return logical.Or(within(low, high), within(high, low))
 	}
 	return within(low, high)
 }

@@ -10,13 +10,14 @@ import (
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/expr/stored"
+	"github.com/runink/runink/pipeline/logical"
 )
 
 // typeOf returns the type of a table's field.
-func (b *binder) typeOf(t *Table, f *plan.Field) types.Type {
+func (b *binder) typeOf(t *logical.Table, f *plan.Field) types.Type {
 	typ := b.typeOfShape(f.Shape())
 	if typ.IsNested() {
-		typ.Carrier = carrier{planType: f.Type, shape: f.Stored}
+		typ.Carrier = logical.Carrier{PlanType: f.Type, Shape: f.Stored}
 	}
 	if t.SampledShape != nil && (!b.hidesTypes || t.IsComputed == nil || !t.IsComputed(f.Name)) {
 		typ = b.refine(typ, f, t.SampledShape(f.Name))
@@ -49,12 +50,12 @@ func (b *binder) refine(typ types.Type, f *plan.Field, sample string) types.Type
 	}
 	switch sampled := b.typeOfShape(shape); {
 	case sampled.IsNested() && (typ == types.JSON || typ.Kind == sampled.Kind && typ.Bare() != sampled && !b.hidesTypes):
-		return withPlanType(heldIn(sampled, shape, true), f.Type)
+		return logical.WithPlanType(logical.HeldIn(sampled, shape, true), f.Type)
 	case typ == types.TimestampTZ && sampled.HasDate():
 		return sampled
 	case typ == types.Text && sampled == types.Time:
 		return types.Opaque("time")
-	case typ == types.Text && areHeldAlike(typ, sampled) && !b.hidesTypes:
+	case typ == types.Text && logical.AreHeldAlike(typ, sampled) && !b.hidesTypes:
 		return sampled
 	}
 	return typ

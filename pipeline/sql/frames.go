@@ -2,6 +2,7 @@ package sql
 
 import (
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -32,39 +33,39 @@ func (e *exprBinder) frameBound(c *callBuilder, w *syntax.Window, b syntax.Bound
 }
 
 // wholeNumber converts a number of rows or groups to an integer.
-func wholeNumber(what string, s *scalar) *scalar {
-	if isInteger(s.typ) {
+func wholeNumber(what string, s *logical.Expr) *logical.Expr {
+	if logical.IsInteger(s.Type) {
 		return s
 	}
-	if !orInt(s.typ).IsNumber() {
-		mismatch(s.at, what, s)
+	if !logical.OrInt(s.Type).IsNumber() {
+		mismatch(s.At, what, s)
 	}
-	return cast(s.at, s, types.Int64)
+	return cast(s.At, s, types.Int64)
 }
 
-func rowOffset(s *scalar) *scalar {
-	if s = wholeNumber("the offset of a frame", s); s.op == opNumber && s.literal[0] != '-' {
+func rowOffset(s *logical.Expr) *logical.Expr {
+	if s = wholeNumber("the offset of a frame", s); s.Op == logical.OpNumber && s.Literal[0] != '-' {
 		return s
 	}
-	return callAs(s.at, "$check_row_offset", types.Int64, s)
+	return callAs(s.At, "$check_row_offset", types.Int64, s)
 }
 
 // rangeBound returns the value of the sort key at which a frame starts or ends.
-func (e *exprBinder) rangeBound(key, distance syntax.Expr, subtract bool) *scalar {
+func (e *exprBinder) rangeBound(key, distance syntax.Expr, subtract bool) *logical.Expr {
 	at, value, operator, wrongSide := distance.Pos(), e.bind(key), "+", "<"
-	if needsKernels(value.typ) {
-		refuse(at, "order by epoch(x)", "RANGE with an offset over %s", typeName(value.typ))
+	if logical.NeedsKernels(value.Type) {
+		refuse(at, "order by epoch(x)", "RANGE with an offset over %s", typeName(value.Type))
 	}
 	if subtract {
 		operator, wrongSide = "-", ">"
 	}
-	if _, isText := syntax.LiteralText(distance, syntax.String); isText && value.typ.HasDate() { // as in '1 day' PRECEDING
+	if _, isText := syntax.LiteralText(distance, syntax.String); isText && value.Type.HasDate() { // as in '1 day' PRECEDING
 		distance = &syntax.Cast{At: syntax.At(at), X: distance, Type: &syntax.Type{At: syntax.At(at), Name: "interval"}}
 	}
 	bound := e.settle(e.operator(at, operator, key, distance))
 	isWrong := compare(at, wrongSide, bound, value)
-	if v, ok := intervalLiteral(distance); ok && v.months >= 0 && v.rest >= 0 || smallInteger(distance) > 0 {
+	if v, ok := intervalLiteral(distance); ok && v.Months >= 0 && v.Rest >= 0 || smallInteger(distance) > 0 {
 		return bound
 	}
-	return callAs(at, "$check_range_bound", bound.typ, isWrong, value, bound)
+	return callAs(at, "$check_range_bound", bound.Type, isWrong, value, bound)
 }

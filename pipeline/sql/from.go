@@ -6,12 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // source is a bound item of a FROM clause.
 type source struct {
-	rel     relation
+	rel     logical.Relation
 	columns []namedColumn
 }
 
@@ -27,7 +28,7 @@ func (b *binder) from(items []syntax.Table, at offset, outer *scope, with *withQ
 	return all
 }
 
-func must(t *Table, err error) *Table {
+func must(t *logical.Table, err error) *logical.Table {
 	if err != nil {
 		panic(bailout{err})
 	}
@@ -40,20 +41,20 @@ func (b *binder) countRelation(at offset) {
 	}
 }
 
-func (b *binder) newScan(at offset, t *Table) *scan {
-	s := &scan{table: t, at: at}
+func (b *binder) newScan(at offset, t *logical.Table) *logical.Scan {
+	s := &logical.Scan{Table: t, At: at}
 	for i := range t.Fields {
 		f := &t.Fields[i]
-		s.columns = append(s.columns, &column{hint: f.Name, typ: b.typeOf(t, f), nullable: f.Nullable, origin: origin{t, i}})
+		s.Columns = append(s.Columns, &logical.Column{Hint: f.Name, Type: b.typeOf(t, f), Nullable: f.Nullable, Origin: logical.Origin{Table: t, Field: i}})
 	}
 	return s
 }
 
-func (b *binder) scanQuery(at offset, t *Table) query {
+func (b *binder) scanQuery(at offset, t *logical.Table) query {
 	s := b.newScan(at, t)
 	q := query{rel: s}
-	for _, c := range s.columns {
-		q.outputs = append(q.outputs, output{name: c.hint, column: c, hidden: t.HidesOperation && c.hint == t.Operation})
+	for _, c := range s.Columns {
+		q.outputs = append(q.outputs, output{name: c.Hint, column: c, hidden: t.HidesOperation && c.Hint == t.Operation})
 	}
 	return q
 }
@@ -207,22 +208,22 @@ func (b *binder) join(j *syntax.Join, left source, outer *scope, with *withQuery
 	}
 	all := source{columns: slices.Concat(left.columns, right.columns)}
 	using := mergedColumns(at, j, left, right)
-	var conditions []*scalar
+	var conditions []*logical.Expr
 	for _, pair := range using {
-		conditions = append(conditions, compare(at, "=", columnRef(pair[0].column, at), columnRef(pair[1].column, at)))
+		conditions = append(conditions, compare(at, "=", logical.ColumnRef(pair[0].column, at), logical.ColumnRef(pair[1].column, at)))
 	}
 	if j.On != nil {
 		e := &exprBinder{binder: b, scope: &scope{all.columns, outer}, with: with, clause: "ON"}
-		conditions = operands(opAnd, condition("ON", e.bind(j.On)))
+		conditions = logical.Operands(logical.OpAnd, condition("ON", e.bind(j.On)))
 	}
 	if all.rel = joinInPlace(j, left.rel, right.rel, conditions); all.rel != nil {
 		return merge(at, j.Kind, all, using)
 	}
-	if correlated := setOf(outputs(left.rel)).among(freeColumns(right.rel)); len(correlated) > 0 {
+	if correlated := logical.SetOf(logical.Outputs(left.rel)).Among(logical.FreeColumns(right.rel)); len(correlated) > 0 {
 		if j.Kind == syntax.Right || j.Kind == syntax.Full {
 			fail(at, "use an inner or a left join", "a LATERAL subquery cannot refer to the left side of a right or full join")
 		}
-		var matches []*scalar
+		var matches []*logical.Expr
 		right.rel, matches = decorrelate(at, left.rel, correlated, right.rel)
 		conditions = append(conditions, matches...)
 	}
@@ -232,15 +233,15 @@ func (b *binder) join(j *syntax.Join, left source, outer *scope, with *withQuery
 	}
 	switch j.Kind {
 	case syntax.Semi, syntax.Anti:
-		return source{outerJoin(j.Keyword.Pos(), joinKind(j.Kind), left.rel, right.rel, conditions), left.columns}
+		return source{outerJoin(j.Keyword.Pos(), logical.JoinKind(j.Kind), left.rel, right.rel, conditions), left.columns}
 	case syntax.Inner:
-		all.rel = restrict(newJoin(at, innerJoin, left.rel, right.rel), conditions)
+		all.rel = restrict(logical.NewJoin(at, logical.InnerJoin, left.rel, right.rel), conditions)
 	case syntax.Left:
-		all.rel = outerJoin(at, leftJoin, left.rel, right.rel, conditions)
+		all.rel = outerJoin(at, logical.LeftJoin, left.rel, right.rel, conditions)
 	case syntax.Right:
-		all.rel = outerJoin(at, leftJoin, right.rel, left.rel, conditions)
+		all.rel = outerJoin(at, logical.LeftJoin, right.rel, left.rel, conditions)
 	default:
-		all.rel = outerJoin(at, fullJoin, left.rel, right.rel, conditions)
+		all.rel = outerJoin(at, logical.FullJoin, left.rel, right.rel, conditions)
 	}
 	return merge(at, j.Kind, all, using)
 }
@@ -280,8 +281,8 @@ func merge(at offset, kind syntax.JoinKind, s source, pairs [][2]namedColumn) so
 		case syntax.Right:
 			merged.column = pair[1].column
 		case syntax.Full:
-			var added []*column
-			s.rel, added = extend(s.rel, coalesce(at, refs(at, pair[0].column, pair[1].column)...))
+			var added []*logical.Column
+			s.rel, added = logical.Extend(s.rel, coalesce(at, logical.Refs(at, pair[0].column, pair[1].column)...))
 			merged.column = added[0]
 		default:
 		}
@@ -290,4 +291,16 @@ func merge(at offset, kind syntax.JoinKind, s source, pairs [][2]namedColumn) so
 		s.columns = slices.Insert(s.columns, place, merged)
 	}
 	return s
+}
+
+func tooManyRelations(at offset) {
+	fail(at, "split it into several steps", "the query has too many tables and subqueries, counting each use of a WITH query")
+}
+
+// checkSize enforces the limit on the size of a tree, which can grow exponentially when subqueries are replaced.
+func checkSize(at offset, r logical.Relation) {
+	const nodesPerRelation = 10
+	if logical.HasMoreNodes(r, nodesPerRelation*maxRelations) {
+		tooManyRelations(at)
+	}
 }

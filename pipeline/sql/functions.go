@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -42,7 +43,7 @@ func canonical(name string) string {
 	return name
 }
 
-func (e *exprBinder) function(f *syntax.Call) *scalar {
+func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 	at, name := f.Pos(), canonical(f.Name)
 	switch {
 	case f.IgnoreNulls && f.Over == nil:
@@ -84,7 +85,7 @@ func (e *exprBinder) function(f *syntax.Call) *scalar {
 		return s
 	}
 	args := e.bindAll(f.Args)
-	if f.Name == "substring" && len(args) == 2 && isText(args[1].typ) {
+	if f.Name == "substring" && len(args) == 2 && logical.IsText(args[1].Type) {
 		return firstMatch(at, args[0], args[1])
 	}
 	e.compareCall(at, f.Name, args)
@@ -99,15 +100,15 @@ func (e *exprBinder) function(f *syntax.Call) *scalar {
 
 var integerArithmetic = strings.Fields("abs floor ceil round trunc div mod gcd lcm xor")
 
-func (e *exprBinder) volatile(at offset, name string) *scalar {
+func (e *exprBinder) volatile(at offset, name string) *logical.Expr {
 	if e.Streaming {
 		refuse(at, "derive the value from a key, as with md5", "%s in a stream, which must compute the same rows after a restart,", name)
 	}
-	return call(at, registry.VolatilePrefix+name, intLiteral(int64(at), at))
+	return call(at, registry.VolatilePrefix+name, logical.IntLiteral(int64(at), at))
 }
 
-func scalarCall(at offset, name string, args []*scalar) *scalar {
-	for _, family := range []func(offset, string, []*scalar) *scalar{conditional, textFunction, rounding, regexpFunction, timeFunction, nestedFunction, onJSONText} {
+func scalarCall(at offset, name string, args []*logical.Expr) *logical.Expr {
+	for _, family := range []func(offset, string, []*logical.Expr) *logical.Expr{conditional, textFunction, rounding, regexpFunction, timeFunction, nestedFunction, onJSONText} {
 		if s := family(at, name, args); s != nil {
 			return s
 		}
@@ -123,12 +124,12 @@ func scalarCall(at offset, name string, args []*scalar) *scalar {
 }
 
 // conditional binds the functions that choose among their arguments. Like each family, it returns nil for any other call.
-func conditional(at offset, name string, args []*scalar) *scalar {
+func conditional(at offset, name string, args []*logical.Expr) *logical.Expr {
 	switch n := len(args); {
 	case (name == "greatest" || name == "least") && n > 0:
 		return extreme(at, name, args)
 	case name == "nullif" && n == 2:
-		return choose(compare(at, "=", args[0], args[1]), null(args[0].typ, at), args[0])
+		return choose(compare(at, "=", args[0], args[1]), null(args[0].Type, at), args[0])
 	case name == "coalesce" && n > 0:
 		return coalesce(at, args...)
 	case name == "if" && n == 3:
@@ -140,9 +141,9 @@ func conditional(at offset, name string, args []*scalar) *scalar {
 }
 
 // extreme is GREATEST or LEAST, which ignore nulls.
-func extreme(at offset, name string, list []*scalar) *scalar {
+func extreme(at offset, name string, list []*logical.Expr) *logical.Expr {
 	list, typ := unify(at, "GREATEST or LEAST", list...)
-	if isJSON(typ) || needsKey(typ) || typ.Kind == types.EnumKind {
+	if logical.IsJSON(typ) || needsKey(typ) || typ.Kind == types.EnumKind {
 		return call(at, name, list...)
 	}
 	if typ == types.Uint(64) {
@@ -152,43 +153,43 @@ func extreme(at offset, name string, list []*scalar) *scalar {
 	return selection(at, "$"+name, typ, list...)
 }
 
-func textFunction(at offset, name string, args []*scalar) *scalar {
+func textFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	switch n := len(args); {
-	case name == "concat" && n > 0 && args[0].typ.Kind != types.ListKind:
+	case name == "concat" && n > 0 && args[0].Type.Kind != types.ListKind:
 		return textFunction(at, "concat_ws", slices.Insert(args, 0, textLiteral("", at)))
 	case name == "concat_ws" && n > 1:
 		return overTexts(at, "$concat_ws", args...)
-	case name == "substring" && n == 3 && isPositive(args[1]) && isPositive(args[2]) && isText(args[0].typ):
+	case name == "substring" && n == 3 && logical.IsPositive(args[1]) && logical.IsPositive(args[2]) && logical.IsText(args[0].Type):
 		return call(at, "$positive_substring", args...)
 	case name == "typeof" && n == 1:
-		return textLiteral(sqlTypeName(cmp.Or(args[0].precise, declaredType(args[0]))), at)
+		return textLiteral(sqlTypeName(cmp.Or(args[0].Precise, declaredType(args[0]))), at)
 	}
 	return nil
 }
 
 // overTexts calls a function with the texts of any values.
-func overTexts(at offset, name string, values ...*scalar) *scalar {
-	return callAs(at, name, types.Text, mapAll(values, func(s *scalar) *scalar { return cast(at, s, types.Text) })...)
+func overTexts(at offset, name string, values ...*logical.Expr) *logical.Expr {
+	return callAs(at, name, types.Text, mapAll(values, func(s *logical.Expr) *logical.Expr { return cast(at, s, types.Text) })...)
 }
 
-func rounding(at offset, name string, args []*scalar) *scalar {
-	if name != "round" && name != "trunc" || len(args) != 2 || !orInt(args[0].typ).IsNumber() || args[1].op != opNumber {
+func rounding(at offset, name string, args []*logical.Expr) *logical.Expr {
+	if name != "round" && name != "trunc" || len(args) != 2 || !logical.OrInt(args[0].Type).IsNumber() || args[1].Op != logical.OpNumber {
 		return nil
 	}
 	x := args[0]
-	if x.typ == types.Null {
-		x = callAs(at, "$decimal", types.Decimal(plan.MaxDigits, 0), x, intLiteral(0, at))
-	} else if s := toPlaces(at, name, x, args[1].literal); s != nil {
+	if x.Type == types.Null {
+		x = callAs(at, "$decimal", types.Decimal(plan.MaxDigits, 0), x, logical.IntLiteral(0, at))
+	} else if s := toPlaces(at, name, x, args[1].Literal); s != nil {
 		return s
 	}
-	if places, err := strconv.Atoi(args[1].literal); err == nil && name == "round" && x.typ.Kind == types.DecimalKind && types.IsDecimal(types.MaxDigits, places) {
-		return callAs(at, "$round", types.Decimal(max(int(x.typ.Digits), places), places), x, args[1])
+	if places, err := strconv.Atoi(args[1].Literal); err == nil && name == "round" && x.Type.Kind == types.DecimalKind && types.IsDecimal(types.MaxDigits, places) {
+		return callAs(at, "$round", types.Decimal(max(int(x.Type.Digits), places), places), x, args[1])
 	}
 	return nil
 }
 
 // nestedFunction binds the functions that are other spellings of SQL's syntax for nested values.
-func nestedFunction(at offset, name string, args []*scalar) *scalar {
+func nestedFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	switch n := len(args); {
 	case name == "list_value":
 		return makeList(at, args, types.Null)
@@ -203,17 +204,17 @@ func nestedFunction(at offset, name string, args []*scalar) *scalar {
 }
 
 // toPlaces rounds or truncates a number to some decimal places. It returns nil where the engine's round does the same.
-func toPlaces(at offset, name string, x *scalar, digits string) *scalar {
+func toPlaces(at offset, name string, x *logical.Expr, digits string) *logical.Expr {
 	places, err := strconv.Atoi(digits)
-	switch isFloat := x.typ.Kind == types.FloatKind; {
-	case err == nil && !isFloat && places >= int(x.typ.Scale):
+	switch isFloat := x.Type.Kind == types.FloatKind; {
+	case err == nil && !isFloat && places >= int(x.Type.Scale):
 		return x
 	case err != nil || max(places, -places) > plan.MaxDigits || name == "round" && (isFloat || places >= 0):
 		return nil
 	}
-	power := func(n int) *scalar { return numberLiteral(strconv.FormatFloat(math.Pow10(n), 'f', -1, 64), at) }
+	power := func(n int) *logical.Expr { return numberLiteral(strconv.FormatFloat(math.Pow10(n), 'f', -1, 64), at) }
 	whole := call(at, name, arithmetic(at, "*", x, power(places)))
-	switch expr.KindFor(x.typ) {
+	switch expr.KindFor(x.Type) {
 	case expr.Float:
 		return arithmetic(at, "/", whole, power(places))
 	case expr.Int:
@@ -221,10 +222,6 @@ func toPlaces(at offset, name string, x *scalar, digits string) *scalar {
 	default:
 	}
 	return arithmetic(at, "*", whole, power(-places))
-}
-
-func isPositive(s *scalar) bool {
-	return s.op == opNumber && isInteger(s.typ) && s.literal != "0" && s.literal[0] != '-'
 }
 
 func scalarFunctions() []string {

@@ -4,72 +4,73 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // grouping collects the aggregates of a SELECT.
 type grouping struct {
-	calls []result
+	calls []logical.Result
 	masks []mask
 }
 
 // mask is a call of GROUPING.
 type mask struct {
-	column *column
-	args   []*scalar
+	column *logical.Column
+	args   []*logical.Expr
 }
 
-func (e *exprBinder) aggregateCall(f *syntax.Call, name string) *scalar {
+func (e *exprBinder) aggregateCall(f *syntax.Call, name string) *logical.Expr {
 	at, g := f.Pos(), e.grouping
 	if g == nil {
 		fail(at, "compute it in a subquery, or move the condition to HAVING", "an aggregate function is not allowed in %s", e.clause)
 	}
 	bound := e.in("the argument of an aggregate function").aggregateOf(f, name)
 	r := bound.result(name)
-	own := setOf()
+	own := logical.SetOf()
 	for _, c := range e.scope.columns {
-		own.add(c.column)
+		own.Add(c.column)
 	}
-	if len(columnsOf(r.args...)) > 0 && !own.touches(r.args...) {
+	if len(logical.ColumnsOf(r.Args...)) > 0 && !own.Touches(r.Args...) {
 		refuse(at, "compute it in the enclosing query", "an aggregate of only the columns of an enclosing query")
 	}
-	if r.function == "sum" && isShiftedColumn(r.args[0]) { // sum(x + c) is sum(x) + c * count(x), which other calls can share.
-		x, shift := r.args[0].args[:1], r.args[0].args[1]
-		sum := g.add(at, result{column: r.column, function: "sum", args: x})
-		values := g.add(at, result{column: &column{hint: "count", typ: types.Int64}, function: "count", args: x})
-		return call(at, infix(r.args[0]), sum, call(at, "*", values, shift))
+	if r.Function == "sum" && isShiftedColumn(r.Args[0]) { // sum(x + c) is sum(x) + c * count(x), which other calls can share.
+		x, shift := r.Args[0].Args[:1], r.Args[0].Args[1]
+		sum := g.add(at, logical.Result{Column: r.Column, Function: "sum", Args: x})
+		values := g.add(at, logical.Result{Column: &logical.Column{Hint: "count", Type: types.Int64}, Function: "count", Args: x})
+		return call(at, logical.Infix(r.Args[0]), sum, call(at, "*", values, shift))
 	}
 	return bound.finish(g.add(at, r))
 }
 
 // isShiftedColumn reports whether s is an integer column plus or minus a literal that is too small to matter for an overflow.
-func isShiftedColumn(s *scalar) bool {
+func isShiftedColumn(s *logical.Expr) bool {
 	const maxDigits = 4
-	return (infix(s) == "+" || infix(s) == "-") && isInteger(s.typ) &&
-		s.args[0].op == opColumn && s.args[1].op == opNumber && len(s.args[1].literal) <= maxDigits
+	return (logical.Infix(s) == "+" || logical.Infix(s) == "-") && logical.IsInteger(s.Type) &&
+		s.Args[0].Op == logical.OpColumn && s.Args[1].Op == logical.OpNumber && len(s.Args[1].Literal) <= maxDigits
 }
 
-func (g *grouping) add(at offset, r result) *scalar { return addResult(at, &g.calls, r) }
+func (g *grouping) add(at offset, r logical.Result) *logical.Expr { return addResult(at, &g.calls, r) }
 
 // addResult adds a call unless there is an equal one, and returns its value.
-func addResult(at offset, calls *[]result, r result) *scalar {
+func addResult(at offset, calls *[]logical.Result, r logical.Result) *logical.Expr {
 	for _, other := range *calls {
-		if other.function == r.function && slices.EqualFunc(other.args, r.args, (*scalar).equal) {
-			return columnRef(other.column, at)
+		if other.Function == r.Function && slices.EqualFunc(other.Args, r.Args, (*logical.Expr).Equal) {
+			return logical.ColumnRef(other.Column, at)
 		}
 	}
 	*calls = append(*calls, r)
-	return columnRef(r.column, at)
+	return logical.ColumnRef(r.Column, at)
 }
 
-func (e *exprBinder) groupingMask(f *syntax.Call) *scalar {
+func (e *exprBinder) groupingMask(f *syntax.Call) *logical.Expr {
 	const maxArgs = 31
 	if e.grouping == nil || len(f.Args) > maxArgs {
 		fail(f.Pos(), "use it in SELECT, HAVING or ORDER BY, with at most 31 arguments", "GROUPING is not allowed here")
 	}
-	m := mask{&column{hint: "grouping", typ: types.Int64}, e.in("GROUPING").bindAll(f.Args)}
+	m := mask{&logical.Column{Hint: "grouping", Type: types.Int64}, e.in("GROUPING").bindAll(f.Args)}
 	e.grouping.masks = append(e.grouping.masks, m)
-	return columnRef(m.column, f.Pos())
+	return logical.ColumnRef(m.column, f.Pos())
 }
 
 // groupingSet holds indexes of keys.
@@ -79,8 +80,8 @@ type groupingSet = []int
 type groupBy struct {
 	*exprBinder
 	targets []target
-	results *columnSet // of the aggregate and window functions
-	keys    []*scalar
+	results *logical.ColumnSet // of the aggregate and window functions
+	keys    []*logical.Expr
 }
 
 const maxGroupingSets = 256
@@ -115,13 +116,13 @@ func (g *groupBy) sets(item syntax.Expr) []groupingSet {
 		key := numbered(item, g.targets)
 		if key == nil {
 			key = g.asSelected(g.in("GROUP BY").bind(item))
-		} else if g.results.touches(key) {
+		} else if g.results.Touches(key) {
 			fail(item.Pos(), "remove it from GROUP BY", "an aggregate or window function is not allowed in GROUP BY")
 		}
-		if !slices.ContainsFunc(g.keys, key.isSameKey) {
+		if !slices.ContainsFunc(g.keys, isSameKey(key)) {
 			g.keys = append(g.keys, key)
 		}
-		return []groupingSet{{slices.IndexFunc(g.keys, key.isSameKey)}}
+		return []groupingSet{{slices.IndexFunc(g.keys, isSameKey(key))}}
 	}
 	sets := []groupingSet{nil}
 	for i, part := range set.Items {
@@ -139,27 +140,29 @@ func (g *groupBy) sets(item syntax.Expr) []groupingSet {
 
 // isSameKey is like equal, but tells constants apart by where they are written. Only the one that is a key becomes null
 // in a subtotal.
-func (s *scalar) isSameKey(t *scalar) bool { return s.equal(t) && (!s.constant || s.at == t.at) }
+func isSameKey(s *logical.Expr) func(*logical.Expr) bool {
+	return func(t *logical.Expr) bool { return s.Equal(t) && (!s.Constant || s.At == t.At) }
+}
 
 // asSelected returns the item of the select list, or else the key, that a constant names or repeats.
-func (g *groupBy) asSelected(s *scalar) *scalar {
-	var known []*scalar
+func (g *groupBy) asSelected(s *logical.Expr) *logical.Expr {
+	var known []*logical.Expr
 	for _, t := range g.targets {
 		known = append(known, t.value)
 	}
 	known = append(known, g.keys...)
-	if i := slices.IndexFunc(known, s.equal); i >= 0 && !slices.ContainsFunc(known, s.isSameKey) {
+	if i := slices.IndexFunc(known, s.Equal); i >= 0 && !slices.ContainsFunc(known, isSameKey(s)) {
 		return known[i]
 	}
 	return s
 }
 
 // group aggregates rel. The function that it returns rewrites an expression over the input to one over the groups.
-func (e *exprBinder) group(items []syntax.Expr, rel relation, targets []target) (relation, func(*scalar) *scalar) {
-	at, calls, input := e.stmt.Pos(), e.grouping.calls, setOf(outputs(rel))
-	g := &groupBy{exprBinder: e, targets: targets, results: setOf(resultColumns(calls), e.windows.columns())}
+func (e *exprBinder) group(items []syntax.Expr, rel logical.Relation, targets []target) (logical.Relation, func(*logical.Expr) *logical.Expr) {
+	at, calls, input := e.stmt.Pos(), e.grouping.calls, logical.SetOf(logical.Outputs(rel))
+	g := &groupBy{exprBinder: e, targets: targets, results: logical.SetOf(logical.ResultColumns(calls), e.windows.columns())}
 	for _, m := range e.grouping.masks {
-		g.results.add(m.column)
+		g.results.Add(m.column)
 	}
 	sets := g.product(items)
 	if e.stmt.GroupDistinct {
@@ -168,96 +171,90 @@ func (e *exprBinder) group(items []syntax.Expr, rel relation, targets []target) 
 	}
 	rel, keys := compute(rel, g.keys...)
 	for i := range calls {
-		rel, calls[i].args = unnest(rel, calls[i].args...)
+		rel, calls[i].Args = unnest(rel, calls[i].Args...)
 	}
 	groupable(at, keys)
-	above := func(v *scalar) *scalar {
-		v = v.rewrite(func(part *scalar) *scalar {
-			if i := slices.IndexFunc(g.keys, part.isSameKey); i >= 0 && (!part.constant || len(sets) > 1 || part == g.keys[i]) {
-				return columnRef(keys[i], part.at)
+	above := func(v *logical.Expr) *logical.Expr {
+		v = v.Rewrite(func(part *logical.Expr) *logical.Expr {
+			if i := slices.IndexFunc(g.keys, isSameKey(part)); i >= 0 && (!part.Constant || len(sets) > 1 || part == g.keys[i]) {
+				return logical.ColumnRef(keys[i], part.At)
 			}
 			return nil
 		})
-		v.contains(func(part *scalar) bool {
-			for _, c := range input.among(columnsOf(part)) {
-				if (part.op == opColumn || part.op == opSubquery) && !slices.Contains(keys, c) {
-					fail(part.at, "add it to GROUP BY, or use it in an aggregate function such as any_value", "column %q is neither grouped nor aggregated", c.hint)
+		v.Contains(func(part *logical.Expr) bool {
+			for _, c := range input.Among(logical.ColumnsOf(part)) {
+				if (part.Op == logical.OpColumn || part.Op == logical.OpSubquery) && !slices.Contains(keys, c) {
+					fail(part.At, "add it to GROUP BY, or use it in an aggregate function such as any_value", "column %q is neither grouped nor aggregated", c.Hint)
 				}
 			}
 			return false
 		})
 		return v
 	}
-	a := &aggregate{in: rel, keys: keys, calls: calls, at: at}
+	a := &logical.Aggregate{In: rel, Keys: keys, Calls: calls, At: at}
 	switch {
 	case len(sets) == 1 && len(sets[0]) == len(keys) && len(e.grouping.masks) == 0:
 		return a, above
-	case len(freeColumns(a)) > 0 || isUnbounded(a) || groupByWindow(a) != nil || needKeys(keys):
+	case len(logical.FreeColumns(a)) > 0 || logical.IsUnbounded(a) || groupByWindow(a) != nil || needKeys(keys):
 		return g.unite(at, rel, keys, sets), above
 	}
 	return g.subtotals(a, sets), above
 }
 
-// subtotals is an aggregate with one result for each level. The keys that are not in a level are null there.
-type subtotals struct {
-	*aggregate
-	levels [][]*column
-}
-
-func (g *groupBy) subtotals(a *aggregate, sets []groupingSet) relation {
-	s := &subtotals{a, make([][]*column, len(sets))}
+func (g *groupBy) subtotals(a *logical.Aggregate, sets []groupingSet) logical.Relation {
+	s := &logical.Subtotals{Aggregate: a, Levels: make([][]*logical.Column, len(sets))}
 	for level, set := range sets {
-		for i, key := range a.keys {
+		for i, key := range a.Keys {
 			if slices.Contains(set, i) {
-				s.levels[level] = append(s.levels[level], key)
+				s.Levels[level] = append(s.Levels[level], key)
 			} else {
-				key.nullable = true
+				key.Nullable = true
 			}
 		}
 	}
 	for _, m := range g.grouping.masks {
-		args := mapAll(m.args, func(arg *scalar) *scalar { return columnRef(a.keys[g.keyIndex(arg)], arg.at) })
-		a.calls = append(a.calls, result{column: m.column, function: "grouping", args: args})
+		args := mapAll(m.args, func(arg *logical.Expr) *logical.Expr { return logical.ColumnRef(a.Keys[g.keyIndex(arg)], arg.At) })
+		a.Calls = append(a.Calls, logical.Result{Column: m.column, Function: "grouping", Args: args})
 	}
 	return s
 }
 
 // keyIndex returns the key that an argument of GROUPING names.
-func (g *groupBy) keyIndex(arg *scalar) int {
-	i := slices.IndexFunc(g.keys, g.asSelected(arg).isSameKey)
+func (g *groupBy) keyIndex(arg *logical.Expr) int {
+	i := slices.IndexFunc(g.keys, isSameKey(g.asSelected(arg)))
 	if i < 0 {
-		fail(arg.at, "add it to GROUP BY", "an argument of GROUPING is not a key")
+		fail(arg.At, "add it to GROUP BY", "an argument of GROUPING is not a key")
 	}
 	return i
 }
 
 // unite aggregates once for each grouping set, where the engine's subtotals cannot be used. The union has the columns
 // that a single aggregate would have.
-func (g *groupBy) unite(at offset, rel relation, keys []*column, sets []groupingSet) relation {
+func (g *groupBy) unite(at offset, rel logical.Relation, keys []*logical.Column, sets []groupingSet) logical.Relation {
 	for _, c := range g.grouping.calls { // The sets share their input, so a row that fails there is rejected only once.
-		for i, arg := range c.args {
-			if arg.canFail {
-				var value []*column
-				rel, value = extend(rel, arg)
-				c.args[i] = columnRef(value[0], arg.at)
+		for i, arg := range c.Args {
+			if arg.CanFail {
+				var value []*logical.Column
+				rel, value = logical.Extend(rel, arg)
+				c.Args[i] = logical.ColumnRef(value[0], arg.At)
 			}
 		}
 	}
-	u := &union{columns: slices.Concat(keys, resultColumns(g.grouping.calls)), at: at}
+	u := &logical.Union{Columns: slices.Concat(keys, logical.ResultColumns(g.grouping.calls)), At: at}
 	for _, m := range g.grouping.masks {
-		u.columns = append(u.columns, m.column)
+		u.Columns = append(u.Columns, m.column)
 	}
-	if len(u.columns) == 0 {
+	if len(u.Columns) == 0 {
 		refuse(at, "select count(*)", "grouping sets without keys or aggregates")
 	}
 	for _, set := range sets {
-		var own []*column
-		values := refs(at, u.columns[:len(keys)+len(g.grouping.calls)]...)
+		var own []*logical.Column
+		values := logical.Refs(at, u.Columns[:len(keys)+len(g.grouping.calls)]...)
 		for i, key := range keys {
 			if slices.Contains(set, i) {
 				own = append(own, key)
 			} else {
-				values[i], key.nullable = null(key.typ, at), true
+				values[i], key.Nullable = null(key.Type, at), true
 			}
 		}
 		for _, m := range g.grouping.masks {
@@ -267,10 +264,10 @@ func (g *groupBy) unite(at offset, rel relation, keys []*column, sets []grouping
 					bits++
 				}
 			}
-			values = append(values, intLiteral(bits, at))
+			values = append(values, logical.IntLiteral(bits, at))
 		}
-		in, sources := materialize(&aggregate{in: rel, keys: own, calls: g.grouping.calls, at: at}, values...)
-		u.inputs, u.sources = append(u.inputs, in), append(u.sources, sources)
+		in, sources := logical.Materialize(&logical.Aggregate{In: rel, Keys: own, Calls: g.grouping.calls, At: at}, values...)
+		u.Inputs, u.Sources = append(u.Inputs, in), append(u.Sources, sources)
 	}
 	return u
 }

@@ -12,53 +12,47 @@ import (
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/expr/stored"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
-
-// interval is the value of an INTERVAL literal, for adding it to a time, and for windows.
-type interval struct {
-	months  int64
-	rest    time.Duration
-	isWeeks bool // it was written in whole weeks
-}
 
 var (
 	hasFraction   = regexp.MustCompile(`\.\d*[1-9]|:`)
 	wholeWeeks    = regexp.MustCompile(`(?i)^(\s*[-+]?(\d+(\.0+)?\s*w(eek)?s?|0+\s*[a-z]+))+\s*$`)
-	intervalUnits = map[string]interval{
-		"year": {months: 12}, "quarter": {months: 3}, "month": {months: 1}, "week": {rest: plan.Week}, "day": {rest: 24 * time.Hour},
-		"hour": {rest: time.Hour}, "minute": {rest: time.Minute}, "second": {rest: time.Second},
-		"millisecond": {rest: time.Millisecond}, "microsecond": {rest: time.Microsecond},
+	intervalUnits = map[string]logical.Interval{
+		"year": {Months: 12}, "quarter": {Months: 3}, "month": {Months: 1}, "week": {Rest: plan.Week}, "day": {Rest: 24 * time.Hour},
+		"hour": {Rest: time.Hour}, "minute": {Rest: time.Minute}, "second": {Rest: time.Second},
+		"millisecond": {Rest: time.Millisecond}, "microsecond": {Rest: time.Microsecond},
 	}
 )
 
 const intervalHint = "write whole numbers with units, as in INTERVAL '1 year 2 months' or INTERVAL '90' DAY"
 
 // parseInterval returns false for an invalid text, and for an interval whose rest is too long for a duration.
-func parseInterval(text string) (interval, bool) {
+func parseInterval(text string) (logical.Interval, bool) {
 	value, err := types.Interval.Parse(text)
 	if err != nil || isBareNumber(text) {
-		return interval{}, false
+		return logical.Interval{}, false
 	}
 	s := value.(types.Span)
 	rest, ok := types.Span{Days: s.Days, Micros: s.Micros}.Duration()
 	if !ok {
-		return interval{}, false
+		return logical.Interval{}, false
 	}
-	return interval{months: int64(s.Months), rest: rest, isWeeks: wholeWeeks.MatchString(text)}, true
+	return logical.Interval{Months: int64(s.Months), Rest: rest, IsWeeks: wholeWeeks.MatchString(text)}, true
 }
 
 // intervalLiteral returns the value of n if it is an INTERVAL literal that plan version 4 can express.
-func intervalLiteral(n syntax.Expr) (interval, bool) {
+func intervalLiteral(n syntax.Expr) (logical.Interval, bool) {
 	text := intervalText(n)
 	if text == "" {
-		return interval{}, false
+		return logical.Interval{}, false
 	}
 	return parseInterval(text)
 }
 
 // intervalOfText returns a duration if that can hold the interval.
-func intervalOfText(text string, at offset) *scalar {
+func intervalOfText(text string, at offset) *logical.Expr {
 	if isBareNumber(text) {
 		fail(at, intervalHint, "the interval %q has no unit", text)
 	}
@@ -74,88 +68,82 @@ func isDuration(span types.Span) bool {
 	return ok
 }
 
-func durationLiteral(span types.Span, at offset) *scalar {
+func durationLiteral(span types.Span, at offset) *logical.Expr {
 	d, _ := span.Duration()
-	s := constant(fmt.Sprintf(`duration("%dns")`, d), types.Duration, at)
-	s.span = &span
+	s := logical.Constant(fmt.Sprintf(`duration("%dns")`, d), types.Duration, at)
+	s.Span = &span
 	return s
 }
 
-func spanLiteral(span types.Span, at offset) *scalar {
-	s := constant(quoted(stored.Format(types.Interval, span)), types.Interval, at)
-	s.span = &span
+func spanLiteral(span types.Span, at offset) *logical.Expr {
+	s := logical.Constant(logical.Quoted(stored.Format(types.Interval, span)), types.Interval, at)
+	s.Span = &span
 	return s
 }
 
 // asWritten computes a duration again as an interval, which keeps its days and hours apart and has no limit of 292 years. It
 // returns s itself for any other value, and for a duration that comes from a column.
-func asWritten(s *scalar) *scalar {
-	if s.typ != types.Duration {
+func asWritten(s *logical.Expr) *logical.Expr {
+	if s.Type != types.Duration {
 		return s
 	}
-	return memoized(func(s *scalar, asWritten func(*scalar) *scalar) *scalar {
+	return logical.Memoized(func(s *logical.Expr, asWritten func(*logical.Expr) *logical.Expr) *logical.Expr {
 		switch {
-		case s.typ != types.Duration:
+		case s.Type != types.Duration:
 			return s
-		case s.span != nil:
-			return spanLiteral(*s.span, s.at)
+		case s.Span != nil:
+			return spanLiteral(*s.Span, s.At)
 		case isTimeDifference(s):
-			return call(s.at, registry.Difference, s.args...)
-		case !slices.Contains([]string{"+", "-", "*", "/"}, s.function()):
+			return call(s.At, registry.Difference, s.Args...)
+		case !slices.Contains([]string{"+", "-", "*", "/"}, s.Function()):
 			return s
 		}
-		args := mapAll(s.args, asWritten)
-		if slices.ContainsFunc(args, func(a *scalar) bool { return a.typ == types.Duration }) {
+		args := mapAll(s.Args, asWritten)
+		if slices.ContainsFunc(args, func(a *logical.Expr) bool { return a.Type == types.Duration }) {
 			return s
 		}
-		return call(s.at, s.function(), args...)
+		return call(s.At, s.Function(), args...)
 	})(s)
 }
 
 func isBareNumber(text string) bool { return decimalPattern.MatchString(strings.TrimSpace(text)) }
 
-// duration ignores the months.
-func (v interval) duration(at offset) *scalar {
-	return durationLiteral(types.Elapsed(v.rest.Microseconds()), at)
+// restOf ignores the months.
+func restOf(v logical.Interval, at offset) *logical.Expr {
+	return durationLiteral(types.Elapsed(v.Rest.Microseconds()), at)
 }
 
 // sumSpans is like sumUnits, but returns a value.
-func (e *exprBinder) sumSpans(at offset, counts []unitCount) *scalar {
+func (e *exprBinder) sumSpans(at offset, counts []unitCount) *logical.Expr {
 	sum := intervalOfText("0 days", at)
 	for _, c := range counts {
-		unit := types.Elapsed(c.unit.rest.Microseconds())
-		unit.Months = int32(c.unit.months)
+		unit := types.Elapsed(c.unit.Rest.Microseconds())
+		unit.Months = int32(c.unit.Months)
 		sum = call(at, "+", sum, call(at, "*", spanLiteral(unit, at), e.bind(c.count)))
 	}
 	return sum
 }
 
-func (c unitCount) hasMonths() bool { return c.unit.months != 0 }
+func (c unitCount) hasMonths() bool { return c.unit.Months != 0 }
 
-// windowLength returns the value of a key of @window for an argument of tumble, hop or session.
-func windowLength(n syntax.Expr, key, hint string) string {
-	switch v, ok := intervalLiteral(n); {
-	case v.months > 0 && v.rest == 0:
-		return fmt.Sprint(v.months, "mo")
-	case !ok || v.months != 0 || v.rest < time.Millisecond:
+// windowLength returns an argument of tumble, hop or session.
+func windowLength(n syntax.Expr, hint string) logical.Interval {
+	v, ok := intervalLiteral(n)
+	if !ok || (v.Months <= 0 || v.Rest != 0) && (v.Months != 0 || v.Rest < time.Millisecond) {
 		fail(n.Pos(), hint, "this must be an INTERVAL literal of whole months, or of at least one millisecond without months")
-		return ""
-	case v.isWeeks && key != plan.Session:
-		return fmt.Sprint(int64(v.rest/plan.Week), "w")
-	default:
-		return v.rest.String()
 	}
+	return v
 }
 
 // computedInterval is like interval, for an expression.
 type computedInterval struct {
-	months *scalar // may be nil
-	rest   *scalar
+	months *logical.Expr // may be nil
+	rest   *logical.Expr
 }
 
 // unitCount is an argument of make_interval, or that of a function such as to_days.
 type unitCount struct {
-	unit  interval
+	unit  logical.Interval
 	count syntax.Expr
 }
 
@@ -186,12 +174,12 @@ func intervalCounts(n syntax.Expr) (counts []unitCount) {
 }
 
 func (e *exprBinder) sumUnits(at offset, counts []unitCount) computedInterval {
-	v := computedInterval{rest: interval{}.duration(at)}
+	v := computedInterval{rest: restOf(logical.Interval{}, at)}
 	for _, c := range counts {
-		if n := adapt(e.bind(c.count), intLiteral(0, at)); c.unit.months == 0 {
-			v.rest = arithmetic(at, "+", v.rest, arithmetic(at, "*", c.unit.duration(at), n))
+		if n := adapt(e.bind(c.count), logical.IntLiteral(0, at)); c.unit.Months == 0 {
+			v.rest = arithmetic(at, "+", v.rest, arithmetic(at, "*", restOf(c.unit, at), n))
 		} else {
-			v.months = arithmetic(at, "+", cmp.Or(v.months, intLiteral(0, at)), arithmetic(at, "*", intLiteral(c.unit.months, at), n))
+			v.months = arithmetic(at, "+", cmp.Or(v.months, logical.IntLiteral(0, at)), arithmetic(at, "*", logical.IntLiteral(c.unit.Months, at), n))
 		}
 	}
 	return v
@@ -200,8 +188,8 @@ func (e *exprBinder) sumUnits(at offset, counts []unitCount) computedInterval {
 // withMonths binds n if it is an interval with months, or a multiple of one.
 func (e *exprBinder) withMonths(n syntax.Expr) (_ computedInterval, ok bool) {
 	at := n.Pos()
-	if v, _ := intervalLiteral(n); v.months != 0 {
-		return computedInterval{intLiteral(v.months, at), interval{rest: v.rest}.duration(at)}, true
+	if v, _ := intervalLiteral(n); v.Months != 0 {
+		return computedInterval{logical.IntLiteral(v.Months, at), restOf(logical.Interval{Rest: v.Rest}, at)}, true
 	}
 	if counts := intervalCounts(n); slices.ContainsFunc(counts, unitCount.hasMonths) {
 		return e.sumUnits(at, counts), true
@@ -218,8 +206,8 @@ func (e *exprBinder) withMonths(n syntax.Expr) (_ computedInterval, ok bool) {
 }
 
 // shift adds an interval to a time, or subtracts it. sign is + or -.
-func (v computedInterval) shift(at offset, t *scalar, sign string) *scalar {
-	if !t.typ.HasDate() {
+func (v computedInterval) shift(at offset, t *logical.Expr, sign string) *logical.Expr {
+	if !t.Type.HasDate() {
 		t = adapt(t, zero(types.Timestamp, at))
 	}
 	return arithmetic(at, sign, call(at, registry.AddMonths, t, call(at, sign, v.months)), v.rest)

@@ -6,67 +6,49 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 )
 
-// Settings holds the choices on which the meaning of a query, or the form of its plan, depends.
-type Settings struct {
-	// ExactTypes is false for language 0.4. There, a computed number has 64 bits or 18 or 38 digits, and an interval without
-	// months is a duration.
-	ExactTypes bool
-	// Frozen gives a query that release 0.4 accepted the steps that it had there, even where they are wrong for some values.
-	// Checkpoints and clusters of that release need them.
-	Frozen bool
-	// Postgres chooses PostgreSQL's meaning where DuckDB has another.
-	Postgres  bool
-	Streaming bool
-}
-
-// correction is the form that an expression had in release 0.4.
-type correction struct {
-	*scalar
-	fault string // what it gets wrong without failing, or ""
-}
-
 // corrected returns right, which a frozen query replaces with released.
-func corrected(right, released *scalar, fault string) *scalar {
+func corrected(right, released *logical.Expr, fault string) *logical.Expr {
 	c := *right
-	c.released = &correction{released, fault}
-	c.isCorrected = true
+	c.Released = &logical.Correction{Expr: released, Fault: fault}
+	c.IsCorrected = true
 	return &c
 }
 
 const unfreezeHint = `a stream of language 0.4, and a pipeline for a cluster of 0.4, keep the results of that release; write @language("0.5") to correct them`
 
 // chooseForm replaces the corrected parts of an expression if the query is frozen.
-func (b *binder) chooseForm(s *scalar) *scalar {
-	return s.rewrite(func(part *scalar) *scalar {
-		if !b.Frozen || !part.isCorrected {
+func (b *binder) chooseForm(s *logical.Expr) *logical.Expr {
+	return s.Rewrite(func(part *logical.Expr) *logical.Expr {
+		if !b.Frozen || !part.IsCorrected {
 			return part
 		}
-		old := part.released
+		old := part.Released
 		if old == nil {
 			return nil
 		}
-		b.differsIf(old.fault != "", &Difference{Message: old.fault, Hint: unfreezeHint}, part.at)
-		return b.chooseForm(old.scalar)
+		b.differsIf(old.Fault != "", &Difference{Message: old.Fault, Hint: unfreezeHint}, part.At)
+		return b.chooseForm(old.Expr)
 	})
 }
 
 // settle applies the settings to an expression that has just been bound.
-func (b *binder) settle(s *scalar) *scalar {
+func (b *binder) settle(s *logical.Expr) *logical.Expr {
 	s = b.chooseForm(s)
 	if b.ExactTypes {
 		return asWritten(s)
 	}
-	if s.op == opColumn || s.op == opNull && s.typ == types.Float32 || s.op == opSubquery || !s.typ.IsNumber() || s.typ == types.Uint(64) || s.precise != types.Null {
+	if s.Op == logical.OpColumn || s.Op == logical.OpNull && s.Type == types.Float32 || s.Op == logical.OpSubquery || !s.Type.IsNumber() || s.Type == types.Uint(64) || s.Precise != types.Null {
 		return s
 	}
 	const maxNarrowScale = 12 // With more places, 18 digits cannot hold a million.
-	if s.typ.Scale > maxNarrowScale && s.call != nil && !plan.IsWide(s.planType) && s.typ.Digits > plan.MaxDigits && !b.Frozen {
-		s = callAs(s.at, "$widen", s.typ, s)
+	if s.Type.Scale > maxNarrowScale && s.Call != nil && !plan.IsWide(s.PlanType) && s.Type.Digits > plan.MaxDigits && !b.Frozen {
+		s = callAs(s.At, "$widen", s.Type, s)
 	}
-	widened := s.as(releasedNumber(planTypeOf(s)))
-	widened.precise = s.typ
+	widened := s.As(releasedNumber(logical.PlanTypeOf(s)))
+	widened.Precise = s.Type
 	return widened
 }
 
@@ -82,60 +64,55 @@ func releasedNumber(planType string) types.Type {
 }
 
 // warnOfHiddenTypes reports the operations that would treat a column differently if they knew its type.
-func (b *binder) warnOfHiddenTypes(r relation) {
-	check := func(at offset, c *column) {
-		if c != nil && c.origin.table != nil && c.origin.table.Fields[c.origin.field].Stored == plan.Interval {
-			message := fmt.Sprintf("the intervals in column %q are treated as text, so that 10 days come before 2 days", c.hint)
+func (b *binder) warnOfHiddenTypes(r logical.Relation) {
+	check := func(at offset, c *logical.Column) {
+		if c != nil && c.Origin.Table != nil && c.Origin.Table.Fields[c.Origin.Field].Stored == plan.Interval {
+			message := fmt.Sprintf("the intervals in column %q are treated as text, so that 10 days come before 2 days", c.Hint)
 			b.differsIf(true, &Difference{Message: message, Hint: `write @language("0.5"), and cast them where text is meant`}, at)
 		}
 	}
-	walk(r, func(node relation) {
-		for _, s := range expressions(node) {
-			for _, c := range columnsOf(s) {
-				check(s.at, c)
+	logical.Walk(r, func(node logical.Relation) {
+		for _, s := range logical.Expressions(node) {
+			for _, c := range logical.ColumnsOf(s) {
+				check(s.At, c)
 			}
 		}
-		if o, ok := node.(*order); ok {
-			for _, k := range o.keys {
-				check(o.at, k.column)
+		if o, ok := node.(*logical.Order); ok {
+			for _, k := range o.Keys {
+				check(o.At, k.Column)
 			}
 		}
 	})
 }
 
-// needsDeclaration reports whether the steps that compute a column would not give it its type on their own.
-func (s Settings) needsDeclaration(t types.Type) bool {
-	return s.ExactTypes || !s.Frozen && t == types.Uint(64) || needsKernels(t) || t.Contains(types.UUIDKind)
-}
-
 // withDeclaredTypes gives the results of aggregates, windows and unions their full types.
-func (s Settings) withDeclaredTypes(q query) query {
-	derived, usesKernels := setOf(), false
-	walk(q.rel, func(r relation) {
-		usesKernels = usesKernels || slices.ContainsFunc(expressions(r), func(s *scalar) bool { return s.needsTree })
-		if d, ok := r.(*derive); ok {
-			for i, c := range d.columns {
-				if d.values[i].op != opColumn {
-					derived.add(c)
+func (b *binder) withDeclaredTypes(q query) query {
+	derived, usesKernels := logical.SetOf(), false
+	logical.Walk(q.rel, func(r logical.Relation) {
+		usesKernels = usesKernels || slices.ContainsFunc(logical.Expressions(r), func(s *logical.Expr) bool { return s.NeedsTree })
+		if d, ok := r.(*logical.Derive); ok {
+			for i, c := range d.Columns {
+				if d.Values[i].Op != logical.OpColumn {
+					derived.Add(c)
 				}
 			}
 		}
 	})
-	declared := &derive{in: q.rel}
+	declared := &logical.Derive{In: q.rel}
 	outputs := slices.Clone(q.outputs)
 	for i, o := range outputs {
-		t := o.column.typ
-		isImplied := t == types.Boolean || t == types.Int64 || t == types.Float64 || t == types.Text || isSampled(t)
-		if o.column.origin.table != nil || derived.has[o.column] || isImplied || !s.needsDeclaration(t) && (!usesKernels || !t.IsNested() && t != types.Binary) {
+		t := o.column.Type
+		isImplied := t == types.Boolean || t == types.Int64 || t == types.Float64 || t == types.Text || logical.IsSampled(t)
+		if o.column.Origin.Table != nil || derived.Has[o.column] || isImplied || !b.NeedsDeclaration(t) && (!usesKernels || !t.IsNested() && t != types.Binary) {
 			continue
 		}
-		value := retyped(columnRef(o.column, 0), t)
-		value.needsTree = true
+		value := retyped(logical.ColumnRef(o.column, 0), t)
+		value.NeedsTree = true
 		outputs[i].column = new(*o.column)
-		declared.columns = append(declared.columns, outputs[i].column)
-		declared.values = append(declared.values, value)
+		declared.Columns = append(declared.Columns, outputs[i].column)
+		declared.Values = append(declared.Values, value)
 	}
-	if declared.columns == nil {
+	if declared.Columns == nil {
 		return q
 	}
 	return query{rel: declared, outputs: outputs}

@@ -8,35 +8,36 @@ import (
 
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // patternTest binds LIKE, ILIKE or SIMILAR TO.
-func (e *exprBinder) patternTest(n *syntax.Match) *scalar {
+func (e *exprBinder) patternTest(n *syntax.Match) *logical.Expr {
 	at := n.Pos()
 	value, pattern := e.bind(n.X), e.bind(n.Pattern)
 	if n.Op != "similar" {
-		e.differsIf(n.Escape == nil && strings.Contains(pattern.literal, `\`), likeEscape, at)
+		e.differsIf(n.Escape == nil && strings.Contains(pattern.Literal, `\`), likeEscape, at)
 		return matchOperator(at, n.Op, value, pattern, e.bindOr(n.Escape, e.defaultEscape(at)))
 	}
 	if e.Postgres {
 		translated := call(at, registry.SimilarPattern, pattern, e.bindOr(n.Escape, e.defaultEscape(at)))
-		return scalarCall(at, "regexp_matches", []*scalar{value, translated, textLiteral("s", at)})
+		return scalarCall(at, "regexp_matches", []*logical.Expr{value, translated, textLiteral("s", at)})
 	}
 	// SIMILAR TO takes a regular expression in DuckDB. In PostgreSQL, % is a wildcard.
-	if n.Escape != nil || strings.Contains(pattern.literal, "%") {
+	if n.Escape != nil || strings.Contains(pattern.Literal, "%") {
 		refuse(at, "write a regular expression, with .* for any text, or use LIKE", "SIMILAR TO with %% or ESCAPE")
 	}
-	e.differsIf(strings.ContainsAny(pattern.literal, "_."), similarTo, at)
-	return scalarCall(at, "regexp_full_match", []*scalar{value, pattern})
+	e.differsIf(strings.ContainsAny(pattern.Literal, "_."), similarTo, at)
+	return scalarCall(at, "regexp_full_match", []*logical.Expr{value, pattern})
 }
 
 // matchOperator binds ~, and ~~ which is LIKE. A ! before the operator negates it, and a * after it ignores case.
-func matchOperator(at offset, operator string, value, pattern, escape *scalar) *scalar {
-	if nativeName(value.typ) == "citext" && !strings.HasSuffix(operator, "*") {
+func matchOperator(at offset, operator string, value, pattern, escape *logical.Expr) *logical.Expr {
+	if nativeName(value.Type) == "citext" && !strings.HasSuffix(operator, "*") {
 		operator += "*"
 	}
-	args := accept([]*scalar{value, pattern, escape}, types.Text, types.Text, types.Text)
+	args := accept([]*logical.Expr{value, pattern, escape}, types.Text, types.Text, types.Text)
 	if args == nil {
 		mismatch(at, "matching a pattern", value, pattern)
 	}
@@ -61,15 +62,15 @@ var regexpParams = map[string][]types.Type{
 }
 
 // accept gives nulls the types of their parameters, which are texts or integers. It returns nil if the arguments do not fit.
-func accept(args []*scalar, params ...types.Type) (accepted []*scalar) {
+func accept(args []*logical.Expr, params ...types.Type) (accepted []*logical.Expr) {
 	if len(args) != len(params) {
 		return nil
 	}
 	for i, a := range args {
-		if a.typ == types.Null {
-			a = null(params[i], a.at)
+		if a.Type == types.Null {
+			a = null(params[i], a.At)
 		}
-		if isText(a.typ) != isText(params[i]) || isInteger(a.typ) != isInteger(params[i]) {
+		if logical.IsText(a.Type) != logical.IsText(params[i]) || logical.IsInteger(a.Type) != logical.IsInteger(params[i]) {
 			return nil
 		}
 		accepted = append(accepted, a)
@@ -77,7 +78,7 @@ func accept(args []*scalar, params ...types.Type) (accepted []*scalar) {
 	return accepted
 }
 
-func (b *binder) defaultEscape(at offset) *scalar {
+func (b *binder) defaultEscape(at offset) *logical.Expr {
 	if b.Postgres {
 		return textLiteral(`\`, at)
 	}
@@ -85,83 +86,83 @@ func (b *binder) defaultEscape(at offset) *scalar {
 }
 
 // regexpFunction binds a function of regular expressions. It returns nil for any other call.
-func regexpFunction(at offset, name string, args []*scalar) *scalar {
+func regexpFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	params, options := regexpParams[name], textLiteral("", at)
 	if strings.HasPrefix(name, "regexp_extract") && len(args) == 2 {
-		args = append(args, intLiteral(0, at))
+		args = append(args, logical.IntLiteral(0, at))
 	} else if len(args) == len(params)+1 {
 		args, options = args[:len(params)], args[len(params)]
 	}
 	if args = accept(args, params...); len(args) == 0 {
 		return nil
 	}
-	flags := options.literal
+	flags := options.Literal
 	if name == "regexp_replace" {
 		flags, args = strings.ReplaceAll(flags, "g", ""), append(args, boolLiteral(strings.Contains(flags, "g"), at))
 	}
-	if options.op != opText || strings.Trim(flags, "cis") != "" {
-		refuse(options.at, "write a literal with the letters c, i and s, and g for regexp_replace", "this option of %s", name)
+	if options.Op != logical.OpText || strings.Trim(flags, "cis") != "" {
+		refuse(options.At, "write a literal with the letters c, i and s, and g for regexp_replace", "this option of %s", name)
 	}
 	before, after := strings.NewReplacer("c", "(?-i)", "i", "(?i)", "s", "(?s)").Replace(flags), ""
 	if name == "regexp_full_match" {
 		name, before, after = "regexp_matches", before+"^(?:", ")$"
 	}
-	if pattern := args[1]; pattern.op != opText {
+	if pattern := args[1]; pattern.Op != logical.OpText {
 		args[1] = callAs(at, "$enclose", types.Text, textLiteral(before, at), pattern, textLiteral(after, at))
-	} else if _, err := regexp.Compile(pattern.literal); err != nil {
-		fail(pattern.at, "the syntax is that of RE2", "%v", err)
+	} else if _, err := regexp.Compile(pattern.Literal); err != nil {
+		fail(pattern.At, "the syntax is that of RE2", "%v", err)
 	} else {
-		args[1] = textLiteral(before+pattern.literal+after, pattern.at)
+		args[1] = textLiteral(before+pattern.Literal+after, pattern.At)
 	}
 	switch {
-	case name == "regexp_matches" && args[1].op == opText:
+	case name == "regexp_matches" && args[1].Op == logical.OpText:
 		return call(at, "$matches", args...)
 	case name == "regexp_matches":
 		return callAs(at, "$"+name, types.Boolean, args...)
 	case name == "regexp_extract_all" || name == "regexp_split_to_array":
-		return fromJSON(callAs(at, "$"+name, types.JSON, args...), listOf(types.Text))
+		return fromJSON(callAs(at, "$"+name, types.JSON, args...), logical.ListOf(types.Text))
 	}
 	return callAs(at, "$"+name, types.Text, args...)
 }
 
 // firstMatch is substring(text FROM pattern): the first group of the first match, or all of it if there is no group.
-func firstMatch(at offset, text, pattern *scalar) *scalar {
-	if pattern.op != opText {
-		refuse(pattern.at, "use regexp_extract(text, pattern, group)", "substring with a computed pattern")
+func firstMatch(at offset, text, pattern *logical.Expr) *logical.Expr {
+	if pattern.Op != logical.OpText {
+		refuse(pattern.At, "use regexp_extract(text, pattern, group)", "substring with a computed pattern")
 	}
-	re, err := resyntax.Parse(pattern.literal, resyntax.Perl)
+	re, err := resyntax.Parse(pattern.Literal, resyntax.Perl)
 	if err != nil {
-		fail(pattern.at, "the syntax is that of RE2", "%v", err)
+		fail(pattern.At, "the syntax is that of RE2", "%v", err)
 	}
 	// regexp_extract cannot tell an empty group from one that took no part in the match, which must be null.
 	isFirst := func(part *resyntax.Regexp) bool { return part.Cap == 1 }
 	if re.MaxCap() > 0 && !isFirst(re) && (re.Op != resyntax.OpConcat || !slices.ContainsFunc(re.Sub, isFirst)) {
-		refuse(pattern.at, "write (?:…) for a group that is not the result, or use regexp_extract", "substring with an optional or repeated first group")
+		refuse(pattern.At, "write (?:…) for a group that is not the result, or use regexp_extract", "substring with an optional or repeated first group")
 	}
-	match := regexpFunction(at, "regexp_extract", []*scalar{text, pattern, intLiteral(int64(min(re.MaxCap(), 1)), at), textLiteral("s", at)})
+	match := regexpFunction(at, "regexp_extract", []*logical.Expr{text, pattern, logical.IntLiteral(int64(min(re.MaxCap(), 1)), at), textLiteral("s", at)})
 	if match == nil {
 		mismatch(at, "function substring", text, pattern)
 	}
-	return choose(regexpFunction(at, "regexp_matches", []*scalar{text, pattern, textLiteral("s", at)}), match, null(types.Text, at))
+	return choose(regexpFunction(at, "regexp_matches", []*logical.Expr{text, pattern, textLiteral("s", at)}), match, null(types.Text, at))
 }
 
 // like is LIKE or ILIKE. A literal pattern becomes the cheapest test that is equivalent.
-func like(at offset, value, pattern, escape *scalar, ignoreCase bool) *scalar {
-	fold, foldValue := func(text string) string { return text }, func(s *scalar) *scalar { return s }
+func like(at offset, value, pattern, escape *logical.Expr, ignoreCase bool) *logical.Expr {
+	fold, foldValue := func(text string) string { return text }, func(s *logical.Expr) *logical.Expr { return s }
 	if ignoreCase {
-		fold, foldValue = strings.ToLower, func(s *scalar) *scalar { return call(at, "lower", s) }
+		fold, foldValue = strings.ToLower, func(s *logical.Expr) *logical.Expr { return call(at, "lower", s) }
 	}
 	switch value = foldValue(value); {
-	case pattern.op != opText || escape.op != opText:
+	case pattern.Op != logical.OpText || escape.Op != logical.OpText:
 		return callAs(at, "$like", types.Boolean, value, foldValue(pattern), foldValue(escape))
-	case len([]rune(escape.literal)) > 1:
-		fail(escape.at, "use one character", "the escape is too long")
+	case len([]rune(escape.Literal)) > 1:
+		fail(escape.At, "use one character", "the escape is too long")
 	}
 	// The pattern consists of texts between the percent signs.
 	texts, regex, escaped, hasUnderscore := []string{""}, "", false, false
-	for _, r := range pattern.literal {
+	for _, r := range pattern.Literal {
 		switch c := string(r); {
-		case !escaped && c == escape.literal:
+		case !escaped && c == escape.Literal:
 			escaped = true
 		case !escaped && c == "%":
 			texts, regex = append(texts, ""), regex+".*"
@@ -173,9 +174,9 @@ func like(at offset, value, pattern, escape *scalar, ignoreCase bool) *scalar {
 		}
 	}
 	if escaped {
-		fail(pattern.at, "double the escape character to match it", "the pattern ends with its escape character")
+		fail(pattern.At, "double the escape character to match it", "the pattern ends with its escape character")
 	}
-	test := func(operator, text string) *scalar {
+	test := func(operator, text string) *logical.Expr {
 		return call(at, operator, value, textLiteral(text, at))
 	}
 	switch {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
+	"github.com/runink/runink/pipeline/logical"
 )
 
 // Package registry defines the functions of lists and maps for every type. This file computes some of them on the JSON text,
@@ -17,28 +18,28 @@ func comparesAsJSON(t types.Type) bool {
 }
 
 // onJSONText returns the call of a function of a list or a map, or nil if it needs the registry.
-func onJSONText(at offset, name string, args []*scalar) *scalar {
-	if len(args) == 0 || !args[0].typ.IsNested() {
+func onJSONText(at offset, name string, args []*logical.Expr) *logical.Expr {
+	if len(args) == 0 || !args[0].Type.IsNested() {
 		return nil
 	}
-	whole, element := args[0].typ, elementOf(args[0].typ)
+	whole, element := args[0].Type, logical.ElementOf(args[0].Type)
 	switch n := len(args); {
-	case name == "map_keys" && n == 1 && whole.Kind == types.MapKind && partType(whole, 0) == types.Text:
+	case name == "map_keys" && n == 1 && whole.Kind == types.MapKind && logical.PartType(whole, 0) == types.Text:
 		return call(at, "json_keys", args...)
 	case name == "map_values" && n == 1 && whole.Kind == types.MapKind:
-		return fromJSON(callAs(at, "$map_values", types.JSON, args...), listOf(element))
+		return fromJSON(callAs(at, "$map_values", types.JSON, args...), logical.ListOf(element))
 	case whole.Kind != types.ListKind:
 		return nil
-	case name == "array_length" && n == 2 && args[1].literal == "1":
+	case name == "array_length" && n == 2 && args[1].Literal == "1":
 		return call(at, name, args[0])
-	case name == "list_slice" && n == 3 && isInteger(orInt(args[1].typ)) && isInteger(orInt(args[2].typ)):
+	case name == "list_slice" && n == 3 && logical.IsInteger(logical.OrInt(args[1].Type)) && logical.IsInteger(logical.OrInt(args[2].Type)):
 		return fromJSON(callAs(at, "$list_slice", types.JSON, args...), whole)
 	case name == "list_append" && n == 2:
-		return onJSONText(at, "list_concat", []*scalar{args[0], makeList(at, []*scalar{adapt(args[1], null(element, at))}, types.Null)})
+		return onJSONText(at, "list_concat", []*logical.Expr{args[0], makeList(at, []*logical.Expr{adapt(args[1], null(element, at))}, types.Null)})
 	case name == "list_concat":
 		lists, typ := unify(at, name, args...)
 		return fromJSON(callAs(at, "$list_concat", types.JSON, lists...), typ)
-	case name == "array_to_string" && n == 2 && isText(args[1].typ) && (isText(element) || isInteger(element) || element == types.Boolean || element == types.Binary):
+	case name == "array_to_string" && n == 2 && logical.IsText(args[1].Type) && (logical.IsText(element) || logical.IsInteger(element) || element == types.Boolean || element == types.Binary):
 		return callAs(at, "$list_join", types.Text, args...)
 	}
 	s := overElements(at, name, args)
@@ -49,8 +50,8 @@ func onJSONText(at offset, name string, args []*scalar) *scalar {
 }
 
 // overElements is like onJSONText, for the functions that compute with the elements of a list.
-func overElements(at offset, name string, args []*scalar) *scalar {
-	list, element := args[0], elementOf(args[0].typ)
+func overElements(at offset, name string, args []*logical.Expr) *logical.Expr {
+	list, element := args[0], logical.ElementOf(args[0].Type)
 	switch n := len(args); {
 	case n == 2 && (name == "list_contains" || name == "contains"):
 		return search(at, "$list_contains", types.Boolean, list, args[1])
@@ -59,16 +60,16 @@ func overElements(at offset, name string, args []*scalar) *scalar {
 	case n == 2 && name == registry.EqualsAny:
 		return search(at, "$equals_any", types.Boolean, list, args[1])
 	case !comparesAsJSON(element) || element.IsBig() || element.Kind == types.EnumKind:
-	case n == 2 && (name == "list_has_any" || name == "list_has_all") && args[1].typ.Kind == types.ListKind && areAlikeAsJSON(element, elementOf(args[1].typ)):
+	case n == 2 && (name == "list_has_any" || name == "list_has_all") && args[1].Type.Kind == types.ListKind && areAlikeAsJSON(element, logical.ElementOf(args[1].Type)):
 		return callAs(at, "$"+name, types.Boolean, args...)
 	case n != 1:
 	case name == "list_sort" || name == "list_distinct":
-		return fromJSON(callAs(at, "$"+name, types.JSON, list, boolLiteral(element.IsNumber(), at)), list.typ)
+		return fromJSON(callAs(at, "$"+name, types.JSON, list, boolLiteral(element.IsNumber(), at)), list.Type)
 	case name == "list_min":
-		return subscript(at, overElements(at, "list_distinct", args), intLiteral(1, at))
+		return subscript(at, overElements(at, "list_distinct", args), logical.IntLiteral(1, at))
 	case name == "list_max":
-		return subscript(at, overElements(at, "list_distinct", args), intLiteral(-1, at))
-	case name == "list_sum" && isInteger(element):
+		return subscript(at, overElements(at, "list_distinct", args), logical.IntLiteral(-1, at))
+	case name == "list_sum" && logical.IsInteger(element):
 		return callAs(at, "$list_int_sum", types.Int64, list)
 	case (name == "list_sum" || name == "list_avg") && element.IsNumber():
 		return callAs(at, "$"+name, types.Float64, list)
@@ -76,13 +77,15 @@ func overElements(at offset, name string, args []*scalar) *scalar {
 	return nil
 }
 
-func areAlikeAsJSON(a, b types.Type) bool { return a == b || isInteger(a) && isInteger(b) }
+func areAlikeAsJSON(a, b types.Type) bool {
+	return a == b || logical.IsInteger(a) && logical.IsInteger(b)
+}
 
 // search looks for a value in a list.
-func search(at offset, function string, result types.Type, list, value *scalar) *scalar {
-	element := elementOf(list.typ)
+func search(at offset, function string, result types.Type, list, value *logical.Expr) *logical.Expr {
+	element := logical.ElementOf(list.Type)
 	value = adapt(value, null(element, at))
-	if typ, ok := commonType(element, value.typ); !ok || !comparesAsJSON(typ) {
+	if typ, ok := commonType(element, value.Type); !ok || !comparesAsJSON(typ) {
 		return nil
 	}
 	return callAs(at, function, result, list, toJSON(value))

@@ -4,47 +4,30 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 )
 
-func and(list ...*scalar) *scalar { return connect(opAnd, "$and", list) }
-func or(list ...*scalar) *scalar  { return connect(opOr, "$or", list) }
-
-// connect builds a balanced tree, because the depth of an expression is limited.
-func connect(op op, name string, list []*scalar) *scalar {
-	if len(list) == 1 {
-		return list[0]
+func not(s *logical.Expr) *logical.Expr {
+	if s.Op == logical.OpNot {
+		return s.Args[0]
 	}
-	half := len(list) / 2
-	return callAs(list[0].at, name, types.Boolean, connect(op, name, list[:half]), connect(op, name, list[half:])).with(op)
+	return callAs(s.At, "$not", types.Boolean, s).With(logical.OpNot)
 }
 
-// operands returns the operands of a chain of AND or of OR.
-func operands(op op, s *scalar) []*scalar {
-	if s.op != op {
-		return []*scalar{s}
-	}
-	return slices.Concat(operands(op, s.args[0]), operands(op, s.args[1]))
+func isNull(s *logical.Expr) *logical.Expr {
+	return callAs(s.At, "$is_null", types.Boolean, s).With(logical.OpIsNull)
 }
-
-func not(s *scalar) *scalar {
-	if s.op == opNot {
-		return s.args[0]
-	}
-	return callAs(s.at, "$not", types.Boolean, s).with(opNot)
-}
-
-func isNull(s *scalar) *scalar { return callAs(s.at, "$is_null", types.Boolean, s).with(opIsNull) }
 
 // isTrue is false where a condition is null.
-func isTrue(s *scalar) *scalar { return coalesce(s.at, s, boolLiteral(false, s.at)) }
+func isTrue(s *logical.Expr) *logical.Expr { return coalesce(s.At, s, boolLiteral(false, s.At)) }
 
 // choose is CASE WHEN condition THEN yes ELSE no END.
-func choose(condition, yes, no *scalar) *scalar {
-	arms, typ := unify(condition.at, "CASE", yes, no)
-	return selection(condition.at, "$if", typ, condition, arms[0], arms[1])
+func choose(condition, yes, no *logical.Expr) *logical.Expr {
+	arms, typ := unify(condition.At, "CASE", yes, no)
+	return selection(condition.At, "$if", typ, condition, arms[0], arms[1])
 }
 
-func coalesce(at offset, list ...*scalar) *scalar {
+func coalesce(at offset, list ...*logical.Expr) *logical.Expr {
 	list, typ := unify(at, "COALESCE", list...)
 	result := list[len(list)-1]
 	for _, s := range slices.Backward(list[:len(list)-1]) {
@@ -53,21 +36,21 @@ func coalesce(at offset, list ...*scalar) *scalar {
 	return keepType(result, typ)
 }
 
-func compare(at offset, operator string, l, r *scalar) *scalar {
+func compare(at offset, operator string, l, r *logical.Expr) *logical.Expr {
 	l, r = comparableOperands(at, operator, adapt(l, r), adapt(r, l))
 	if operator != "=" && operator != "<>" {
 		l, r = rankedOperands(l, r)
 	}
 	l, r = nativeOperand(at, operator, l, r), nativeOperand(at, operator, r, l)
-	if l.typ == types.Boolean && r.typ == types.Boolean && operator != "=" && operator != "<>" {
+	if l.Type == types.Boolean && r.Type == types.Boolean && operator != "=" && operator != "<>" {
 		l, r = cast(at, l, types.Int64), cast(at, r, types.Int64)
 	}
-	if isJSON(l.typ) || isJSON(r.typ) { // Equal values can have different texts.
+	if logical.IsJSON(l.Type) || logical.IsJSON(r.Type) { // Equal values can have different texts.
 		refuse(at, "compare a member, as in x.name or x->>'name'", "comparing nested values")
 	}
 	s := call(at, operator, shortLiteral(l, r), shortLiteral(r, l))
 	if operator == "=" {
-		return s.with(opEqual)
+		return s.With(logical.OpEqual)
 	}
 	return s
 }
@@ -76,34 +59,34 @@ func compare(at offset, operator string, l, r *scalar) *scalar {
 var negations = map[string]string{"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
 
 // selection calls a function that returns one of its arguments, which have the given type.
-func selection(at offset, name string, typ types.Type, args ...*scalar) *scalar {
+func selection(at offset, name string, typ types.Type, args ...*logical.Expr) *logical.Expr {
 	return keepType(callAs(at, name, typ, args...), typ)
 }
 
 // keepType gives the result of choosing among values their type, of which the engine knows only a part.
-func keepType(s *scalar, typ types.Type) *scalar {
+func keepType(s *logical.Expr, typ types.Type) *logical.Expr {
 	switch typ {
 	case types.Binary:
 		return asBinary(s)
 	case types.Date:
-		return call(s.at, "date", s)
+		return call(s.At, "date", s)
 	}
-	return s.described(typ)
+	return s.Described(typ)
 }
 
 // same is IS NOT DISTINCT FROM.
-func same(at offset, l, r *scalar) *scalar {
-	args := compare(at, "=", l, r).args
-	return callAs(at, "$same", types.Boolean, args...).with(opSame)
+func same(at offset, l, r *logical.Expr) *logical.Expr {
+	args := compare(at, "=", l, r).Args
+	return callAs(at, "$same", types.Boolean, args...).With(logical.OpSame)
 }
 
 // condition checks that the expression of a clause is a condition.
-func condition(clause string, s *scalar) *scalar {
-	if s.op == opNull || s.op == opText {
-		s = cast(s.at, s, types.Boolean)
+func condition(clause string, s *logical.Expr) *logical.Expr {
+	if s.Op == logical.OpNull || s.Op == logical.OpText {
+		s = cast(s.At, s, types.Boolean)
 	}
-	if s.typ != types.Boolean {
-		fail(s.at, "compare it with a value", "the argument of %s is %s, but must be boolean", clause, typeName(s.typ))
+	if s.Type != types.Boolean {
+		fail(s.At, "compare it with a value", "the argument of %s is %s, but must be boolean", clause, typeName(s.Type))
 	}
 	return s
 }

@@ -12,24 +12,26 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/stored"
+	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/logical/rules"
 )
 
 // lowerer collects the steps of a query.
 type lowerer struct {
-	*estimator
-	Settings
+	*rules.Optimizer
+	logical.Settings
 	name      string
 	streaming bool
 	steps     []Step
 	taken     map[string]bool // the names of all columns
 	suffixes  map[string]int  // the number of names that have been tried for each hint
 	stateful  map[string]int  // the number of stateful steps of each kind
-	opened    map[*Table]bool
+	opened    map[*logical.Table]bool
 
 	// A shared result must have the columns of all its readers, which become known only as those are lowered. Trial
 	// runs collect them in sharedNeeds.
-	sharedNeeds   map[*sharedResult]*columnSet
-	sharedStreams map[*sharedResult]stream
+	sharedNeeds   map[*logical.SharedResult]*logical.ColumnSet
+	sharedStreams map[*logical.SharedResult]stream
 	isTrial       bool
 	needsGrew     bool
 }
@@ -38,21 +40,21 @@ type lowerer struct {
 type stream struct {
 	name      string
 	fields    []string
-	names     map[*column]string // the field that holds each column
+	names     map[*logical.Column]string // the field that holds each column
 	unbounded bool
 	rows      func() float64
 }
 
-func lower(q query, name string, e *estimator, settings Settings) []Step {
-	needs, isTrial := map[*sharedResult]*columnSet{}, false
-	walk(q.rel, func(r relation) {
-		_, isShared := r.(*reuse)
+func lower(q query, name string, o *rules.Optimizer, settings logical.Settings) []Step {
+	needs, isTrial := map[*logical.SharedResult]*logical.ColumnSet{}, false
+	logical.Walk(q.rel, func(r logical.Relation) {
+		_, isShared := r.(*logical.Reuse)
 		isTrial = isTrial || isShared
 	})
 	for {
 		l := &lowerer{
-			estimator: e, Settings: settings, name: name, streaming: isUnbounded(q.rel), taken: map[string]bool{}, suffixes: map[string]int{}, stateful: map[string]int{}, opened: map[*Table]bool{},
-			sharedNeeds: needs, sharedStreams: map[*sharedResult]stream{}, isTrial: isTrial,
+			Optimizer: o, Settings: settings, name: name, streaming: logical.IsUnbounded(q.rel), taken: map[string]bool{}, suffixes: map[string]int{}, stateful: map[string]int{}, opened: map[*logical.Table]bool{},
+			sharedNeeds: needs, sharedStreams: map[*logical.SharedResult]stream{}, isTrial: isTrial,
 		}
 		if l.query(q); !isTrial {
 			return l.steps
@@ -63,14 +65,14 @@ func lower(q query, name string, e *estimator, settings Settings) []Step {
 
 func (l *lowerer) query(q query) {
 	l.taken[plan.WindowStart], l.taken[plan.WindowEnd], l.taken[plan.WindowFinal] = true, true, true
-	readsTable(q.rel, func(t *Table) bool {
+	logical.ReadsTable(q.rel, func(t *logical.Table) bool {
 		for _, f := range t.Fields {
 			l.taken[f.Name] = true
 		}
 		return false
 	})
 	var (
-		columns []*column
+		columns []*logical.Column
 		names   []string
 	)
 	for _, o := range q.outputs {
@@ -85,8 +87,8 @@ func (l *lowerer) query(q query) {
 	last.Name = l.name
 	last.SampledShapes = map[string]string{}
 	for i, c := range columns {
-		if c.origin.table == nil && (isSampled(c.typ) || c.typ.Kind == types.EnumKind) {
-			last.SampledShapes[names[i]] = stored.Shape(visibleType(c.typ)).String()
+		if c.Origin.Table == nil && (logical.IsSampled(c.Type) || c.Type.Kind == types.EnumKind) {
+			last.SampledShapes[names[i]] = stored.Shape(logical.VisibleType(c.Type)).String()
 		}
 	}
 	l.keepArrivalOrder()
@@ -128,23 +130,23 @@ func (l *lowerer) add(at offset, kind string, in stream, args ...Arg) stream {
 	return stream{name, slices.Clone(in.fields), maps.Clone(in.names), in.unbounded, in.rows}
 }
 
-func (s stream) namesOf(columns []*column) (names []string) {
+func (s stream) namesOf(columns []*logical.Column) (names []string) {
 	for _, c := range columns {
 		names = append(names, s.names[c])
 	}
 	return names
 }
 
-func (s stream) sortOrder(keys []sortKey) (by []string) {
+func (s stream) sortOrder(keys []logical.SortKey) (by []string) {
 	for _, k := range keys {
-		by = append(by, map[bool]string{true: "-"}[k.descending]+s.names[k.column])
+		by = append(by, map[bool]string{true: "-"}[k.Descending]+s.names[k.Column])
 	}
 	return by
 }
 
 // define adds a column to the output of the latest step.
-func (l *lowerer) define(s *stream, c *column, text string) {
-	hint := c.hint
+func (l *lowerer) define(s *stream, c *logical.Column, text string) {
+	hint := c.Hint
 	if l.streaming { // Checkpoints find state by column names, so a name must change if and only if its value does.
 		words := strings.Trim(notInName.ReplaceAllString(strings.ToLower(text), "_"), "_")
 		hint = fmt.Sprintf("%.24s_%08x", words, crc32.ChecksumIEEE([]byte(text)))
@@ -154,20 +156,20 @@ func (l *lowerer) define(s *stream, c *column, text string) {
 	step.Args, s.fields, s.names[c] = append(step.Args, Arg{Key: name, Column: true, Value: text}), append(s.fields, name), name
 }
 
-func (l *lowerer) derive(in stream, columns []*column, values []*scalar) stream {
+func (l *lowerer) derive(in stream, columns []*logical.Column, values []*logical.Expr) stream {
 	if len(columns) == 0 {
 		return in
 	}
-	out := l.add(values[0].at, "derive", in)
+	out := l.add(values[0].At, "derive", in)
 	for i, c := range columns {
-		l.define(&out, c, l.printer(in.names).columnText(values[i]))
-		l.label(values[i].label() + " AS " + c.hint)
+		l.define(&out, c, l.printer(in.names).ColumnText(values[i]))
+		l.label(values[i].Label() + " AS " + c.Hint)
 	}
 	return out
 }
 
 // keep drops the fields that hold none of the given columns. A stream always has at least one field.
-func (l *lowerer) keep(at offset, in stream, columns []*column) stream {
+func (l *lowerer) keep(at offset, in stream, columns []*logical.Column) stream {
 	wanted := in.namesOf(columns)
 	fields := slices.DeleteFunc(slices.Clone(in.fields), func(name string) bool { return !slices.Contains(wanted, name) })
 	if len(fields) == 0 {
@@ -210,16 +212,16 @@ func (l *lowerer) rename(at offset, in stream, clashes func(name string) bool) s
 }
 
 // project returns a stream with exactly the given columns, under the given names. It adds at least one step.
-func (l *lowerer) project(at offset, in stream, columns []*column, names []string) stream {
+func (l *lowerer) project(at offset, in stream, columns []*logical.Column, names []string) stream {
 	columns = slices.Clone(columns)
 	var (
-		copies []*column
-		values []*scalar
+		copies []*logical.Column
+		values []*logical.Expr
 	)
 	for i, c := range slices.Backward(columns) {
 		if slices.Contains(columns[:i], c) {
 			columns[i] = new(*c)
-			copies, values = append(copies, columns[i]), append(values, columnRef(c, at))
+			copies, values = append(copies, columns[i]), append(values, logical.ColumnRef(c, at))
 		}
 	}
 	in = l.derive(in, copies, values)
@@ -238,7 +240,7 @@ func (l *lowerer) project(at offset, in stream, columns []*column, names []strin
 }
 
 // lower returns a stream with the rows of r, and at least those of the needed columns that r has.
-func (l *lowerer) lower(r relation, needed []*column) stream {
+func (l *lowerer) lower(r logical.Relation, needed []*logical.Column) stream {
 	// Every step lists all its columns, so carrying those of a wide table would make the plan large.
 	const maxUnused = 32
 	s := l.lowerWide(r, needed)
@@ -247,178 +249,180 @@ func (l *lowerer) lower(r relation, needed []*column) stream {
 			needed = append(slices.Clip(needed), done.time)
 		}
 		s = l.keep(0, s, needed)
-		maps.DeleteFunc(s.names, func(_ *column, name string) bool { return !slices.Contains(s.fields, name) })
+		maps.DeleteFunc(s.names, func(_ *logical.Column, name string) bool { return !slices.Contains(s.fields, name) })
 	}
 	return s
 }
 
 // lowerWide is like lower, but adds no step to drop columns.
-func (l *lowerer) lowerWide(r relation, needed []*column) stream {
+func (l *lowerer) lowerWide(r logical.Relation, needed []*logical.Column) stream {
 	if done, ok := r.(*lowered); ok {
 		return done.stream
 	}
 	if l.streaming {
 		checkStreamable(r)
 	} else {
-		r = extractMembersEarly(r)
+		r = l.WithEarlyMembers(r)
 	}
 	before := len(l.steps)
 	s := l.node(r, needed)
-	s.rows, s.unbounded = func() float64 { return l.rows(r) }, l.streaming && isUnbounded(r)
+	s.rows, s.unbounded = func() float64 { return l.Rows(r) }, l.streaming && logical.IsUnbounded(r)
 	if len(l.steps) == before {
 		return s
 	}
 	step := &l.steps[len(l.steps)-1]
 	step.Rows, step.Unbounded = s.rows, s.unbounded
 	switch r := r.(type) {
-	case *aggregate:
-		step.RarelyRejects = !slices.ContainsFunc(expressions(r), func(s *scalar) bool { return s.canFail })
-		if step.Parallel = len(r.keys) > 0; s.unbounded {
+	case *logical.Aggregate:
+		step.RarelyRejects = !slices.ContainsFunc(logical.Expressions(r), func(s *logical.Expr) bool { return s.CanFail })
+		if step.Parallel = len(r.Keys) > 0; s.unbounded {
 			l.nameStateful(&s, "groups").Updates = true
 		}
-	case *windowAggregate:
-		step.Parallel = len(r.keys) > 0
-	case *window:
-		step.Parallel = step.Parallel || s.unbounded && step.Kind == "window" && len(r.keys) > 0
-	case *filter, *derive:
-		_, step.Parallel = inputs(r)[0].(*scan)
+	case *logical.WindowAggregate:
+		step.Parallel = len(r.Keys) > 0
+	case *logical.Window:
+		step.Parallel = step.Parallel || s.unbounded && step.Kind == "window" && len(r.Keys) > 0
+	case *logical.Filter, *logical.Derive:
+		_, step.Parallel = logical.Inputs(r)[0].(*logical.Scan)
 	}
 	return s
 }
 
-func (l *lowerer) node(r relation, needed []*column) stream {
-	need := setOf(needed)
+func (l *lowerer) node(r logical.Relation, needed []*logical.Column) stream {
+	need := logical.SetOf(needed)
 	switch r := r.(type) {
-	case *scan:
+	case *logical.Scan:
 		return l.scan(r, need)
-	case *explode:
+	case *logical.Explode:
 		return l.explode(r, needed)
-	case *series:
-		field := l.newName(r.number.hint)
-		out := l.add(r.at, "", stream{fields: []string{field}, names: map[*column]string{r.number: field}})
-		l.steps[len(l.steps)-1] = Step{Name: out.name, At: r.at, Series: &Series{field, r.rows}}
+	case *logical.Series:
+		field := l.newName(r.Number.Hint)
+		out := l.add(r.At, "", stream{fields: []string{field}, names: map[*logical.Column]string{r.Number: field}})
+		l.steps[len(l.steps)-1] = Step{Name: out.name, At: r.At, Series: &Series{field, r.Rows}}
 		return out
-	case *reuse:
+	case *logical.Reuse:
 		return l.reuse(r, need)
-	case *subtotals:
+	case *logical.Subtotals:
 		return l.subtotals(r, need)
-	case *windowAggregate:
+	case *logical.WindowAggregate:
 		return l.windowAggregate(r, need)
-	case *filter:
-		in := l.lowerWide(r.in, slices.Concat(needed, columnsOf(r.conditions...)))
-		out := l.add(r.conditions[0].at, "filter", in, Arg{Key: "where", Value: l.printer(in.names).text(and(r.conditions...))})
-		l.label(labelOfAll(r.conditions))
+	case *logical.Filter:
+		in := l.lowerWide(r.In, slices.Concat(needed, logical.ColumnsOf(r.Conditions...)))
+		out := l.add(r.Conditions[0].At, "filter", in, Arg{Key: "where", Value: l.printer(in.names).Text(logical.And(r.Conditions...))})
+		l.label(logical.LabelOfAll(r.Conditions))
 		return out
-	case *derive:
-		var values []*scalar
-		for i, c := range r.columns {
-			if need.has[c] {
-				values = append(values, r.values[i])
+	case *logical.Derive:
+		var values []*logical.Expr
+		for i, c := range r.Columns {
+			if need.Has[c] {
+				values = append(values, r.Values[i])
 			}
 		}
 		if !l.Frozen { // In release 0.4, the number of needed columns decides where a step drops the others.
-			own := setOf(r.columns)
-			needed = slices.DeleteFunc(slices.Clone(need.list), func(c *column) bool { return own.has[c] })
+			own := logical.SetOf(r.Columns)
+			needed = slices.DeleteFunc(slices.Clone(need.List), func(c *logical.Column) bool { return own.Has[c] })
 		}
-		return l.derive(l.lower(r.in, slices.Concat(needed, columnsOf(values...))), need.among(r.columns), values)
-	case *aggregate:
+		return l.derive(l.lower(r.In, slices.Concat(needed, logical.ColumnsOf(values...))), need.Among(r.Columns), values)
+	case *logical.Aggregate:
 		return l.aggregate(r, need)
-	case *window:
+	case *logical.Window:
 		return l.window(r, need)
-	case *order:
-		needed = slices.Concat(needed, sortColumns(r.keys))
-		s := l.keep(r.at, l.lower(r.in, needed), setOf(outputs(r)).among(needed))
+	case *logical.Order:
+		needed = slices.Concat(needed, logical.SortColumns(r.Keys))
+		s := l.keep(r.At, l.lower(r.In, needed), logical.SetOf(logical.Outputs(r)).Among(needed))
 		if s.unbounded {
-			return l.add(r.at, "top", s, Arg{Key: "n", Value: strconv.FormatInt(r.limit, 10)}, list("by", s.sortOrder(r.keys)))
+			return l.add(r.At, "top", s, Arg{Key: "n", Value: strconv.FormatInt(r.Limit, 10)}, list("by", s.sortOrder(r.Keys)))
 		}
-		if len(r.keys) > 0 {
+		if len(r.Keys) > 0 {
 			l.keepTopGroups(r, s)
-			s = l.add(r.at, "sort", s, list("by", s.sortOrder(r.keys)))
+			s = l.add(r.At, "sort", s, list("by", s.sortOrder(r.Keys)))
 		}
-		if r.limit > 0 {
-			s = l.add(r.at, "limit", s, Arg{Key: "n", Value: strconv.FormatInt(r.limit, 10)})
+		if r.Limit > 0 {
+			s = l.add(r.At, "limit", s, Arg{Key: "n", Value: strconv.FormatInt(r.Limit, 10)})
 		}
 		return s
-	case *union:
+	case *logical.Union:
 		return l.union(r, need)
 	}
-	return l.join(r.(*join), needed)
+	return l.join(r.(*logical.Join), needed)
 }
 
-func (l *lowerer) scan(r *scan, need *columnSet) stream {
-	s := stream{name: r.table.Stream, names: map[*column]string{}, unbounded: r.table.Unbounded, rows: r.table.rows}
-	if l.opened[r.table] && r.table.Reopen != nil && !l.isTrial {
+func (l *lowerer) scan(r *logical.Scan, need *logical.ColumnSet) stream {
+	s := stream{name: r.Table.Stream, names: map[*logical.Column]string{}, unbounded: r.Table.Unbounded, rows: r.Table.Rows}
+	if l.opened[r.Table] && r.Table.Reopen != nil && !l.isTrial {
 		var err error
-		if s.name, err = r.table.Reopen(); err != nil {
+		if s.name, err = r.Table.Reopen(); err != nil {
 			panic(bailout{err})
 		}
 	}
-	l.opened[r.table] = true
-	for i, c := range r.columns {
-		s.fields, s.names[c] = append(s.fields, r.table.Fields[i].Name), r.table.Fields[i].Name
+	l.opened[r.Table] = true
+	for i, c := range r.Columns {
+		s.fields, s.names[c] = append(s.fields, r.Table.Fields[i].Name), r.Table.Fields[i].Name
 	}
-	if readsChanges(r) { // Another slice would get all columns, so the source would have to store and decode them.
-		s = l.keep(r.at, s, need.among(r.columns))
+	if logical.ReadsChanges(r) { // Another slice would get all columns, so the source would have to store and decode them.
+		s = l.keep(r.At, s, need.Among(r.Columns))
 	}
 	// Even an unused column must not keep a name such as 2023, because a number in an expression would refer to it.
 	if slices.ContainsFunc(s.fields, func(name string) bool { return !isPlain(name) }) {
-		return l.rename(r.at, l.keep(r.at, s, need.among(r.columns)), func(name string) bool { return !isPlain(name) })
+		return l.rename(r.At, l.keep(r.At, s, need.Among(r.Columns)), func(name string) bool { return !isPlain(name) })
 	}
 	return s
 }
 
-func (l *lowerer) reuse(r *reuse, need *columnSet) stream {
-	if l.sharedNeeds[r.of] == nil {
-		l.sharedNeeds[r.of] = setOf()
+func (l *lowerer) reuse(r *logical.Reuse, need *logical.ColumnSet) stream {
+	if l.sharedNeeds[r.Of] == nil {
+		l.sharedNeeds[r.Of] = logical.SetOf()
 	}
-	all := l.sharedNeeds[r.of]
-	shared, exists := l.sharedStreams[r.of]
-	for i, c := range r.of.columns {
-		if need.has[r.columns[i]] && !all.has[c] {
-			all.add(c)
+	all := l.sharedNeeds[r.Of]
+	shared, exists := l.sharedStreams[r.Of]
+	for i, c := range r.Of.Columns {
+		if need.Has[r.Columns[i]] && !all.Has[c] {
+			all.Add(c)
 			l.needsGrew = l.needsGrew || exists
 		}
 	}
 	if !exists {
-		shared = l.lower(r.of.rel, slices.Clone(all.list))
-		l.sharedStreams[r.of] = shared
+		shared = l.lower(r.Of.Rel, slices.Clone(all.List))
+		l.sharedStreams[r.Of] = shared
 	}
 	s := shared
-	s.fields, s.names = slices.Clone(shared.fields), map[*column]string{}
-	for i, c := range r.of.columns {
-		if all.has[c] {
-			s.names[r.columns[i]] = shared.names[c]
+	s.fields, s.names = slices.Clone(shared.fields), map[*logical.Column]string{}
+	for i, c := range r.Of.Columns {
+		if all.Has[c] {
+			s.names[r.Columns[i]] = shared.names[c]
 		}
 	}
 	return s
 }
 
-func (l *lowerer) union(r *union, need *columnSet) stream {
-	columns := need.among(r.columns)
+func (l *lowerer) union(r *logical.Union, need *logical.ColumnSet) stream {
+	columns := need.Among(r.Columns)
 	if len(columns) == 0 {
-		columns = r.columns[:1]
+		columns = r.Columns[:1]
 	}
-	out := stream{names: map[*column]string{}}
+	out := stream{names: map[*logical.Column]string{}}
 	for _, c := range columns {
-		out.names[c] = l.newName(c.hint)
+		out.names[c] = l.newName(c.Hint)
 	}
 	out.fields = out.namesOf(columns)
 	var from []string
-	for i, in := range r.inputs {
-		var sources []*column
+	for i, in := range r.Inputs {
+		var sources []*logical.Column
 		for _, c := range columns {
-			sources = append(sources, r.sources[i][slices.Index(r.columns, c)])
+			sources = append(sources, r.Sources[i][slices.Index(r.Columns, c)])
 		}
-		from = append(from, l.project(r.at, l.lower(in, sources), sources, out.fields).name)
+		from = append(from, l.project(r.At, l.lower(in, sources), sources, out.fields).name)
 	}
 	if out.name = from[0]; len(from) > 1 {
-		out = l.add(r.at, "union", out)
+		out = l.add(r.At, "union", out)
 		l.steps[len(l.steps)-1].Args = []Arg{list("from", from)}
 	}
 	return out
 }
 
-func (l *lowerer) printer(names map[*column]string) printer { return printer{l.Settings, names} }
+func (l *lowerer) printer(names map[*logical.Column]string) logical.Printer {
+	return logical.Printer{Settings: l.Settings, Names: names}
+}
 
 // label adds to the description of the latest step.
 func (l *lowerer) label(text string) {

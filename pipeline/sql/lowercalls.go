@@ -6,23 +6,23 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/runink/runink/pipeline/logical"
 )
 
-func (r result) isCount() bool { return strings.HasPrefix(r.function, "count") }
-
-func usedCalls(calls []result, need *columnSet) []result {
-	return slices.DeleteFunc(slices.Clone(calls), func(c result) bool { return !need.has[c.column] })
+func usedCalls(calls []logical.Result, need *logical.ColumnSet) []logical.Result {
+	return slices.DeleteFunc(slices.Clone(calls), func(c logical.Result) bool { return !need.Has[c.Column] })
 }
 
-func (l *lowerer) aggregate(r *aggregate, need *columnSet) stream {
-	calls := usedCalls(r.calls, need)
+func (l *lowerer) aggregate(r *logical.Aggregate, need *logical.ColumnSet) stream {
+	calls := usedCalls(r.Calls, need)
 	if len(calls) == 0 {
-		calls = []result{count()}
+		calls = []logical.Result{count()}
 	}
-	in := l.lower(r.in, slices.Concat(r.keys, columnsOf(resultArgs(calls)...)))
-	out := l.add(r.at, "aggregate", in, list("key", in.namesOf(r.keys)))
-	out.fields = in.namesOf(r.keys)
-	maps.DeleteFunc(out.names, func(c *column, _ string) bool { return !slices.Contains(r.keys, c) })
+	in := l.lower(r.In, slices.Concat(r.Keys, logical.ColumnsOf(logical.ResultArgs(calls)...)))
+	out := l.add(r.At, "aggregate", in, list("key", in.namesOf(r.Keys)))
+	out.fields = in.namesOf(r.Keys)
+	maps.DeleteFunc(out.names, func(c *logical.Column, _ string) bool { return !slices.Contains(r.Keys, c) })
 	for _, c := range calls {
 		l.defineCall(&out, c, in)
 	}
@@ -31,38 +31,23 @@ func (l *lowerer) aggregate(r *aggregate, need *columnSet) stream {
 
 // keepTopGroups tells an aggregate that only its first groups in some order are needed. in is the input of r, which has
 // just been lowered.
-func (l *lowerer) keepTopGroups(r *order, in stream) {
-	canFail := func(s *scalar) bool { return s.canFail }
-	below := r.in
-	for d, ok := below.(*derive); ok && !slices.ContainsFunc(d.values, canFail); d, ok = below.(*derive) {
-		below = d.in
-	}
-	var keys []sortKey // rank_by has SQL's order for NaN.
-	for _, k := range r.keys {
-		keys = append(keys, sortKey{column: cmp.Or(k.standsFor, k.column), descending: k.descending})
-	}
-	keys = slices.Compact(keys)
-	a, ok := below.(*aggregate)
-	if !ok || r.limit == 0 || slices.Contains(in.namesOf(sortColumns(keys)), "") || len(setOf(outputs(a)).among(sortColumns(keys))) < len(keys) {
+func (l *lowerer) keepTopGroups(r *logical.Order, in stream) {
+	keys := l.TopGroups(r)
+	if keys == nil || slices.Contains(in.namesOf(logical.SortColumns(keys)), "") {
 		return
-	}
-	if slices.ContainsFunc(a.calls, func(c result) bool {
-		return c.function != "sum" && c.function != "mean" && slices.ContainsFunc(c.args, canFail)
-	}) {
-		return // The step rejects a group whose result is too large, and another group must then take its place.
 	}
 	for i, step := range slices.Backward(l.steps) {
 		if step.Kind == "aggregate" {
-			l.steps[i].Args = append(step.Args, list("rank_by", in.sortOrder(keys)), Arg{Key: "max_rank", Value: strconv.FormatInt(r.limit, 10)})
+			l.steps[i].Args = append(step.Args, list("rank_by", in.sortOrder(keys)), Arg{Key: "max_rank", Value: strconv.FormatInt(r.Limit, 10)})
 			return
 		}
 	}
 }
 
-func (l *lowerer) subtotals(r *subtotals, need *columnSet) stream {
-	out := l.aggregate(r.aggregate, need)
+func (l *lowerer) subtotals(r *logical.Subtotals, need *logical.ColumnSet) stream {
+	out := l.aggregate(r.Aggregate, need)
 	var levels []string
-	for _, keys := range r.levels {
+	for _, keys := range r.Levels {
 		levels = append(levels, strings.Join(out.namesOf(keys), ", "))
 	}
 	step := &l.steps[len(l.steps)-1]
@@ -70,30 +55,30 @@ func (l *lowerer) subtotals(r *subtotals, need *columnSet) stream {
 	return out
 }
 
-func (l *lowerer) window(r *window, need *columnSet) stream {
-	calls := usedCalls(r.calls, need)
+func (l *lowerer) window(r *logical.Window, need *logical.ColumnSet) stream {
+	calls := usedCalls(r.Calls, need)
 	if len(calls) == 0 {
-		return l.lower(r.in, need.list)
+		return l.lower(r.In, need.List)
 	}
-	needed := setOf(outputs(r.in)).among(slices.Concat(need.list, r.keys, sortColumns(r.order), columnsOf(resultArgs(calls)...)))
-	in := l.keep(r.at, l.lower(r.in, needed), needed)
+	needed := logical.SetOf(logical.Outputs(r.In)).Among(slices.Concat(need.List, r.Keys, logical.SortColumns(r.Order), logical.ColumnsOf(logical.ResultArgs(calls)...)))
+	in := l.keep(r.At, l.lower(r.In, needed), needed)
 	var args []Arg
-	if len(r.keys) > 0 {
-		args = append(args, list("key", in.namesOf(r.keys)))
+	if len(r.Keys) > 0 {
+		args = append(args, list("key", in.namesOf(r.Keys)))
 	}
-	if len(r.order) > 0 {
-		args = append(args, list("by", in.sortOrder(r.order)))
+	if len(r.Order) > 0 {
+		args = append(args, list("by", in.sortOrder(r.Order)))
 	}
-	if r.maxRank > 0 {
-		args = append(args, Arg{Key: "max_rank", Value: strconv.FormatInt(r.maxRank, 10)})
+	if r.MaxRank > 0 {
+		args = append(args, Arg{Key: "max_rank", Value: strconv.FormatInt(r.MaxRank, 10)})
 	}
-	out := l.add(r.at, "window", in, args...)
+	out := l.add(r.At, "window", in, args...)
 	for _, c := range calls {
 		l.defineCall(&out, c, in)
 	}
-	if in.unbounded && r.inEventTime() {
+	if in.unbounded && inEventTime(r) {
 		step := l.nameStateful(&out, "lag")
-		step.Window, step.Ordered = []Arg{{Key: "time", Value: in.names[r.order[0].column]}}, true
+		step.Window, step.Ordered = []Arg{{Key: "time", Value: in.names[r.Order[0].Column]}}, true
 	}
 	return out
 }
@@ -109,8 +94,8 @@ func (l *lowerer) keepArrivalOrder() {
 	}
 }
 
-func (l *lowerer) defineCall(out *stream, c result, in stream) {
-	l.define(out, c.column, l.printer(in.names).callText(c))
-	name, _, _ := strings.Cut(c.function, "(")
-	l.label(cmp.Or(c.column.written, name+"("+strings.Join(mapAll(c.args, (*scalar).label), ", ")+")"))
+func (l *lowerer) defineCall(out *stream, c logical.Result, in stream) {
+	l.define(out, c.Column, l.printer(in.names).CallText(c))
+	name, _, _ := strings.Cut(c.Function, "(")
+	l.label(cmp.Or(c.Column.Written, name+"("+strings.Join(mapAll(c.Args, (*logical.Expr).Label), ", ")+")"))
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 )
 
 // A connector delivers the types that the engine lacks as text. A query may use that text only where the result is the
@@ -32,30 +33,30 @@ func CategoricalShape(values []string) string {
 }
 
 // ranked returns a value that sorts like s.
-func ranked(s *scalar) *scalar {
-	if s.typ.Kind != types.EnumKind {
+func ranked(s *logical.Expr) *logical.Expr {
+	if s.Type.Kind != types.EnumKind {
 		return keyOf(s)
 	}
-	return rankIn(s.typ, s)
+	return rankIn(s.Type, s)
 }
 
 // rankIn returns the position of s among the labels of an enum.
-func rankIn(enum types.Type, s *scalar) *scalar {
+func rankIn(enum types.Type, s *logical.Expr) *logical.Expr {
 	labels, err := json.Marshal(mapAll(enum.Members(), func(m types.Member) string { return m.Name }))
 	if err != nil {
 		panic(bailout{err})
 	}
-	position := callAs(s.at, "$list_position", types.Int64, cast(s.at, textLiteral(string(labels), s.at), types.JSON), toJSON(s))
-	return callAs(s.at, "$check_label", types.Int64, s, position)
+	position := callAs(s.At, "$list_position", types.Int64, cast(s.At, textLiteral(string(labels), s.At), types.JSON), toJSON(s))
+	return callAs(s.At, "$check_label", types.Int64, s, position)
 }
 
 // rankedOperands returns the operands of an inequality, as positions if one is an enum and the other can be.
-func rankedOperands(l, r *scalar) (_, _ *scalar) {
-	enum := l.typ
+func rankedOperands(l, r *logical.Expr) (_, _ *logical.Expr) {
+	enum := l.Type
 	if enum.Kind != types.EnumKind {
-		enum = r.typ
+		enum = r.Type
 	}
-	fits := func(s *scalar) bool { return s.typ == enum || s.constant && s.typ == types.Text }
+	fits := func(s *logical.Expr) bool { return s.Type == enum || s.Constant && s.Type == types.Text }
 	if enum.Kind != types.EnumKind || !fits(l) || !fits(r) {
 		return l, r
 	}
@@ -120,42 +121,42 @@ func checkNative(at offset, t types.Type, needed ability) {
 }
 
 // unpadded removes the spaces that fill a char(n).
-func unpadded(s *scalar) *scalar {
-	if nativeName(s.typ) != "bpchar" {
+func unpadded(s *logical.Expr) *logical.Expr {
+	if nativeName(s.Type) != "bpchar" {
 		return s
 	}
 	return trimSpaces(s)
 }
 
-func trimSpaces(s *scalar) *scalar { return call(s.at, "rtrim", s) }
+func trimSpaces(s *logical.Expr) *logical.Expr { return call(s.At, "rtrim", s) }
 
 // nativeOperand returns s in the form in which it is compared with other.
-func nativeOperand(at offset, operator string, s, other *scalar) *scalar {
+func nativeOperand(at offset, operator string, s, other *logical.Expr) *logical.Expr {
 	if operator != "=" && operator != "<>" {
-		checkNative(at, s.typ, canSort)
+		checkNative(at, s.Type, canSort)
 	}
-	checkNative(at, s.typ, canGroup)
-	switch native := nativeName(other.typ); {
-	case native == "" || native == nativeName(s.typ) || native == "enum" || !areHeldAlike(s.typ, types.Text):
+	checkNative(at, s.Type, canGroup)
+	switch native := nativeName(other.Type); {
+	case native == "" || native == nativeName(s.Type) || native == "enum" || !logical.AreHeldAlike(s.Type, types.Text):
 	case native == "bpchar":
 		return trimSpaces(s)
 	case native == "uuid":
-		if s.constant {
+		if s.Constant {
 			return canonicalUUID(s)
 		}
 	default: // A value has several spellings, such as 10:00 and 10:00:00.
-		refuse(at, nativeHint(other.typ), "comparing %s with %s", typeName(other.typ), typeName(s.typ))
+		refuse(at, nativeHint(other.Type), "comparing %s with %s", typeName(other.Type), typeName(s.Type))
 	}
 	return unpadded(s)
 }
 
-func canonicalUUID(s *scalar) *scalar {
-	digits := callAs(s.at, "$uuid_digits", types.Text, s, textLiteral("{-}", s.at))
-	return regexpFunction(s.at, "regexp_replace", []*scalar{digits, textLiteral("^(.{8})(.{4})(.{4})(.{4})", s.at), textLiteral(`\1-\2-\3-\4-`, s.at)})
+func canonicalUUID(s *logical.Expr) *logical.Expr {
+	digits := callAs(s.At, "$uuid_digits", types.Text, s, textLiteral("{-}", s.At))
+	return regexpFunction(s.At, "regexp_replace", []*logical.Expr{digits, textLiteral("^(.{8})(.{4})(.{4})(.{4})", s.At), textLiteral(`\1-\2-\3-\4-`, s.At)})
 }
 
 // asBinary makes a sink store text that already has the form of a binary value as bytes.
-func asBinary(s *scalar) *scalar { return callAs(s.at, "$as_binary", types.Binary, s) }
+func asBinary(s *logical.Expr) *logical.Expr { return callAs(s.At, "$as_binary", types.Binary, s) }
 
 // nativeName returns the key in nativeAbilities of a type that is held as text without being text, or "".
 func nativeName(t types.Type) string {
@@ -174,29 +175,29 @@ func sortsAsText(t types.Type) bool {
 }
 
 // hidesOrder reports whether a kernel could get a wrong result from the text of a database's type.
-func hidesOrder(s *scalar) bool { return s.typ.Kind == types.OpaqueKind || !sortsAsText(s.typ) }
+func hidesOrder(s *logical.Expr) bool { return s.Type.Kind == types.OpaqueKind || !sortsAsText(s.Type) }
 
 // isStoredAsOtherType reports whether s is a text column that a sink would not store as text.
-func isStoredAsOtherType(s *scalar) bool {
-	if s.typ != types.Text || s.op != opColumn {
+func isStoredAsOtherType(s *logical.Expr) bool {
+	if s.Type != types.Text || s.Op != logical.OpColumn {
 		return false
 	}
-	o := s.column.origin
-	return o.table != nil && o.table.Fields[o.field].Stored != ""
+	o := s.Column.Origin
+	return o.Table != nil && o.Table.Fields[o.Field].Stored != ""
 }
 
 // nativeTypes holds the types of a database whose text parses as a logical type.
 var nativeTypes = map[string]types.Type{"uuid": types.UUID, "time": types.Time, "interval": types.Interval}
 
-func withLogicalType(s *scalar) *scalar {
-	if t, ok := nativeTypes[s.typ.OpaqueName()]; ok {
-		return castByKernel(s.at, s, t)
+func withLogicalType(s *logical.Expr) *logical.Expr {
+	if t, ok := nativeTypes[s.Type.OpaqueName()]; ok {
+		return castByKernel(s.At, s, t)
 	}
 	return s
 }
 
 // parsesAsOther reports whether s is the text of a database's type that must be parsed to be compared with other.
-func parsesAsOther(s, other *scalar) bool {
-	t, ok := nativeTypes[s.typ.OpaqueName()]
-	return ok && (t == types.Interval || t == types.Time && other.typ != s.typ || other.typ == t)
+func parsesAsOther(s, other *logical.Expr) bool {
+	t, ok := nativeTypes[s.Type.OpaqueName()]
+	return ok && (t == types.Interval || t == types.Time && other.Type != s.Type || other.Type == t)
 }

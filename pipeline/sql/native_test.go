@@ -6,14 +6,15 @@ import (
 	"testing"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql"
 )
 
 // nativeCatalog reads a table whose text columns are named after their types in a database.
 type nativeCatalog struct{ catalog }
 
-func (nativeCatalog) Read(string, []sql.Arg, int) (*sql.Table, error) {
-	t := &sql.Table{Stream: "p", Statistics: sql.RowCount(0), SampledShape: func(field string) string { return sql.NativePrefix + field }}
+func (nativeCatalog) Read(string, []sql.Arg, int) (*logical.Table, error) {
+	t := &logical.Table{Stream: "p", Statistics: logical.RowCount(0), SampledShape: func(field string) string { return sql.NativePrefix + field }}
 	for name := range strings.FieldsSeq("numeric interval enum uuid bpchar citext inet array") {
 		t.Fields = append(t.Fields, plan.Field{Name: name, Type: "string"})
 	}

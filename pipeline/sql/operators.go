@@ -3,10 +3,11 @@ package sql
 import (
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
-func (e *exprBinder) operator(at offset, name string, left, right syntax.Expr) *scalar {
+func (e *exprBinder) operator(at offset, name string, left, right syntax.Expr) *logical.Expr {
 	if negations[name] != "" {
 		return compareRows(at, name, e.row(left), e.row(right))
 	}
@@ -21,8 +22,8 @@ func (e *exprBinder) operator(at offset, name string, left, right syntax.Expr) *
 	return e.binary(at, name, e.bind(left), e.bind(right))
 }
 
-func (e *exprBinder) shiftByMonths(at offset, sign string, t *scalar, v computedInterval, written syntax.Expr) *scalar {
-	if isInteger(v.months.typ) && (t.typ.HasDate() || t.typ == types.Null || argumentType(t) == types.Literal) {
+func (e *exprBinder) shiftByMonths(at offset, sign string, t *logical.Expr, v computedInterval, written syntax.Expr) *logical.Expr {
+	if logical.IsInteger(v.months.Type) && (t.Type.HasDate() || t.Type == types.Null || argumentType(t) == types.Literal) {
 		return v.shift(at, t, sign)
 	}
 	e.countRelation(at) // The interval is bound again, which doubles the work at each level.
@@ -30,45 +31,45 @@ func (e *exprBinder) shiftByMonths(at offset, sign string, t *scalar, v computed
 }
 
 // signed gives an operand of arithmetic a type that holds all its values, and negative ones.
-func (e *exprBinder) signed(s *scalar) *scalar {
-	if e.ExactTypes && s.typ == types.Uint(64) {
-		return cast(s.at, s, types.Int(128))
+func (e *exprBinder) signed(s *logical.Expr) *logical.Expr {
+	if e.ExactTypes && s.Type == types.Uint(64) {
+		return cast(s.At, s, types.Int(128))
 	}
 	return s
 }
 
-func asFloat(s *scalar) *scalar {
-	if s.typ.IsBig() {
-		return cast(s.at, s, types.Float64)
+func asFloat(s *logical.Expr) *logical.Expr {
+	if s.Type.IsBig() {
+		return cast(s.At, s, types.Float64)
 	}
 	return s
 }
 
-func unary(at offset, name string, value *scalar) *scalar {
+func unary(at offset, name string, value *logical.Expr) *logical.Expr {
 	switch {
 	case name == "not":
 		return not(condition("NOT", value))
-	case name == "+" && value.typ.IsNumber():
+	case name == "+" && value.Type.IsNumber():
 		return value
 	}
 	return callOperator(at, name, value)
 }
 
-func callOperator(at offset, name string, operands ...*scalar) *scalar {
+func callOperator(at offset, name string, operands ...*logical.Expr) *logical.Expr {
 	if registry.Signatures(name) == nil {
 		refuse(at, seeFunctions, "operator %s", name)
 	}
 	return call(at, name, mapAll(operands, unpadded)...)
 }
 
-func (e *exprBinder) binary(at offset, name string, l, r *scalar) *scalar {
+func (e *exprBinder) binary(at offset, name string, l, r *logical.Expr) *logical.Expr {
 	switch name {
 	case "=", "<>", "<", "<=", ">", ">=":
 		return compare(at, name, l, r)
 	case "||":
 		return concatenation(at, l, r)
 	case "+", "-", "*", "%", "^":
-		if e.ExactTypes && l.typ.IsNumber() && r.typ.IsNumber() && hasFloat([]*scalar{l, r}) {
+		if e.ExactTypes && l.Type.IsNumber() && r.Type.IsNumber() && logical.HasFloat([]*logical.Expr{l, r}) {
 			l, r = asFloat(l), asFloat(r)
 		}
 		return arithmetic(at, name, e.signed(l), e.signed(r))
@@ -82,11 +83,11 @@ func (e *exprBinder) binary(at offset, name string, l, r *scalar) *scalar {
 	case "~", "!~", "~*", "!~*", "~~", "!~~", "~~*", "!~~*":
 		return matchOperator(at, name, l, r, e.defaultEscape(at))
 	case "&&":
-		return scalarCall(at, "list_has_any", []*scalar{l, r})
+		return scalarCall(at, "list_has_any", []*logical.Expr{l, r})
 	case "@>":
-		return scalarCall(at, "list_has_all", []*scalar{l, r})
+		return scalarCall(at, "list_has_all", []*logical.Expr{l, r})
 	case "<@":
-		return scalarCall(at, "list_has_all", []*scalar{r, l})
+		return scalarCall(at, "list_has_all", []*logical.Expr{r, l})
 	case "->":
 		return jsonExtract(at, l, r)
 	case "->>":
@@ -95,33 +96,33 @@ func (e *exprBinder) binary(at offset, name string, l, r *scalar) *scalar {
 	return callOperator(at, name, e.signed(l), e.signed(r))
 }
 
-func concatenation(at offset, l, r *scalar) *scalar {
+func concatenation(at offset, l, r *logical.Expr) *logical.Expr {
 	switch {
-	case l.typ.Kind == types.ListKind && r.typ.Kind == types.ListKind:
-		return choose(or(isNull(l), isNull(r)), null(types.Null, at), scalarCall(at, "list_concat", []*scalar{l, r}))
-	case l.typ.Kind == types.ListKind || r.typ.Kind == types.ListKind || isJSON(l.typ) && isJSON(r.typ) || l.typ == types.Binary || r.typ == types.Binary:
+	case l.Type.Kind == types.ListKind && r.Type.Kind == types.ListKind:
+		return choose(logical.Or(isNull(l), isNull(r)), null(types.Null, at), scalarCall(at, "list_concat", []*logical.Expr{l, r}))
+	case l.Type.Kind == types.ListKind || r.Type.Kind == types.ListKind || logical.IsJSON(l.Type) && logical.IsJSON(r.Type) || l.Type == types.Binary || r.Type == types.Binary:
 		return call(at, "||", l, r)
 	}
 	return overTexts(at, "||", l, r)
 }
 
-func arithmetic(at offset, name string, l, r *scalar) *scalar {
+func arithmetic(at offset, name string, l, r *logical.Expr) *logical.Expr {
 	switch {
-	case l.typ == types.Null && !orInt(r.typ).IsNumber(), r.typ == types.Null && !orInt(l.typ).IsNumber():
+	case l.Type == types.Null && !logical.OrInt(r.Type).IsNumber(), r.Type == types.Null && !logical.OrInt(l.Type).IsNumber():
 		return null(types.Null, at) // The type of the result would depend on the type of the null.
-	case l.typ.HasDate() && r.op == opText && isInterval(r.literal):
-		r = intervalOfText(r.literal, r.at)
-	case l.typ.HasDate() && r.op == opText && name == "-", l.typ.IsNumber(), r.typ.IsNumber(), l.typ == types.Null:
+	case l.Type.HasDate() && r.Op == logical.OpText && isInterval(r.Literal):
+		r = intervalOfText(r.Literal, r.At)
+	case l.Type.HasDate() && r.Op == logical.OpText && name == "-", l.Type.IsNumber(), r.Type.IsNumber(), l.Type == types.Null:
 		l, r = adapt(l, r), adapt(r, l)
 	}
-	if name == "+" && r.typ == types.Date && isInteger(l.typ) || name == "*" && r.typ == types.Duration {
+	if name == "+" && r.Type == types.Date && logical.IsInteger(l.Type) || name == "*" && r.Type == types.Duration {
 		l, r = r, l
 	}
-	if isText(l.typ) && isText(r.typ) && l.typ.Kind != types.OpaqueKind || isTextParam(l) || isTextParam(r) { // Nothing gives them a type.
+	if logical.IsText(l.Type) && logical.IsText(r.Type) && l.Type.Kind != types.OpaqueKind || isTextParam(l) || isTextParam(r) { // Nothing gives them a type.
 		mismatch(at, "operator "+name, l, r)
 	}
-	if l.typ.HasDate() && r.span != nil && isDuration(*r.span) {
-		r = cast(r.at, r, types.Duration)
+	if l.Type.HasDate() && r.Span != nil && isDuration(*r.Span) {
+		r = cast(r.At, r, types.Duration)
 	}
 	return call(at, name, l, r)
 }

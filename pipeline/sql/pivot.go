@@ -5,13 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // pivotCell is one combination of a pivot's values.
 type pivotCell struct {
 	names      []string
-	conditions []*scalar
+	conditions []*logical.Expr
 }
 
 // pivot binds PIVOT as an aggregate with one filtered call for each cell.
@@ -36,7 +37,7 @@ func (b *binder) pivot(p *syntax.Pivot, outer *scope, with *withQuery) query {
 		fail(p.Aggregates[0].Pos(), "write first(x) to keep a value", "PIVOT needs an aggregate function")
 	}
 	if p.GroupBy == nil {
-		keys = e.otherColumns(p.At, resultArgs(e.grouping.calls))
+		keys = e.otherColumns(p.At, logical.ResultArgs(e.grouping.calls))
 	}
 	var groupBy []syntax.Expr
 	for i := range keys {
@@ -82,16 +83,16 @@ func (e *exprBinder) pivotValue(v *syntax.Target) target {
 	} else if ok {
 		t.name = cmp.Or(t.name, l.Text)
 	}
-	if t.name == "" || !t.value.constant {
+	if t.name == "" || !t.value.Constant {
 		fail(v.Pos(), "write a literal, or name a constant with AS", "this value cannot name a column")
 	}
 	return t
 }
 
 // otherColumns returns the columns of * that some values do not read.
-func (e *exprBinder) otherColumns(at syntax.At, values []*scalar) []target {
-	read := setOf(columnsOf(values...))
-	return slices.DeleteFunc(e.targets(syntax.AllColumns(at)), func(t target) bool { return read.touches(t.value) })
+func (e *exprBinder) otherColumns(at syntax.At, values []*logical.Expr) []target {
+	read := logical.SetOf(logical.ColumnsOf(values...))
+	return slices.DeleteFunc(e.targets(syntax.AllColumns(at)), func(t target) bool { return read.Touches(t.value) })
 }
 
 // unpivot binds UNPIVOT as a union with one input for each value.
@@ -109,13 +110,13 @@ func (b *binder) unpivot(p *syntax.Unpivot, outer *scope, with *withQuery) query
 	})
 	q := stack(at, "UNPIVOT", from.rel, rows)
 	if !p.IncludeNulls {
-		q.rel = where(q.rel, not(isNull(columnRef(q.outputs[len(kept)+1].column, at))))
+		q.rel = logical.Where(q.rel, not(isNull(logical.ColumnRef(q.outputs[len(kept)+1].column, at))))
 	}
 	return q
 }
 
 // stack returns the given rows for each row of rel.
-func stack(at offset, what string, rel relation, rows [][]target) query {
-	u := unionOf(at, what, slices.Repeat([]relation{rel}, len(rows)), mapAll(rows, valuesOfTargets))
-	return resultOf(u, rows[0], u.columns)
+func stack(at offset, what string, rel logical.Relation, rows [][]target) query {
+	u := unionOf(at, what, slices.Repeat([]logical.Relation{rel}, len(rows)), mapAll(rows, valuesOfTargets))
+	return resultOf(u, rows[0], u.Columns)
 }

@@ -16,8 +16,10 @@ import (
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/infer"
+	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
-	"github.com/runink/runink/pipeline/sql"
+	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/tasks/taskstest"
 	"github.com/runink/runink/tools/duckdb"
 	"github.com/runink/runink/tools/testenv"
@@ -27,8 +29,10 @@ import (
 type database struct {
 	dir        string
 	duckdb     *duckdb.Session
-	statistics func() sql.Statistics // see compile.Query
-	cluster    *taskstest.Cluster    // if set, queries run as tasks
+	statistics func() logical.Statistics // see compile.Query
+	cluster    *taskstest.Cluster        // if set, queries run as tasks
+	language   lang.Version
+	disabled   []rules.Rule
 }
 
 func newDatabase(t *testing.T, tables map[string]string) *database {
@@ -126,7 +130,10 @@ func (d *database) check(t *testing.T, query string) {
 func (d *database) compare(t *testing.T, query string, want [][]*string) {
 	t.Helper()
 	got, err := run(t, d.dir, query, func(q *compile.Query, o *local.Options) {
-		if q.Statistics = d.statistics; d.cluster != nil {
+		q.Statistics = d.statistics
+		q.Language = d.language
+		q.DisabledRules = d.disabled
+		if d.cluster != nil {
 			o.RunSlice = d.cluster.RunSlice
 		}
 	})
@@ -144,6 +151,11 @@ func (d *database) compare(t *testing.T, query string, want [][]*string) {
 }
 
 func TestQueriesGiveTheRowsOfDuckDB(t *testing.T) {
+	t.Run("no language", func(t *testing.T) { compareTestdata(t, lang.Version{}) })
+	t.Run("newest language", func(t *testing.T) { compareTestdata(t, lang.NewestVersion()) })
+}
+
+func compareTestdata(t *testing.T, language lang.Version) {
 	data, err1 := filepath.Abs("testdata")
 	files, err2 := filepath.Glob("testdata/*.sql")
 	if err := errors.Join(err1, err2); err != nil {
@@ -155,6 +167,7 @@ func TestQueriesGiveTheRowsOfDuckDB(t *testing.T) {
 		"carts":  "FROM " + duckdb.Quote(data+"/carts.jsonl"),
 		"times":  "FROM " + duckdb.Quote(data+"/times.csv"),
 	})
+	d.language = language
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			for _, query := range queriesIn(t, filepath.Base(file)) {

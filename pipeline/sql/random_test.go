@@ -9,7 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/runink/runink/pipeline/sql"
+	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/tasks/taskstest"
 )
 
@@ -119,7 +121,7 @@ func (g *generator) query(outer []string, depth int) string {
 
 // falseStatistics misleads the optimizer, which must not change a result.
 type falseStatistics struct {
-	sql.RowCount
+	logical.RowCount
 	distinct, selectivity float64
 }
 
@@ -129,8 +131,8 @@ func (s falseStatistics) Selectivity(string, map[int]string) (float64, bool) {
 	return s.selectivity, true
 }
 
-func (g *generator) statistics() sql.Statistics {
-	return falseStatistics{sql.RowCount(math.Pow10(1 + 3*g.IntN(3))), math.Pow10(1 + g.IntN(4)), math.Pow10(-3 * g.IntN(2))}
+func (g *generator) statistics() logical.Statistics {
+	return falseStatistics{logical.RowCount(math.Pow10(1 + 3*g.IntN(3))), math.Pow10(1 + g.IntN(4)), math.Pow10(-3 * g.IntN(2))}
 }
 
 func TestRandomQueries(t *testing.T) {
@@ -147,7 +149,11 @@ func TestRandomQueries(t *testing.T) {
 			d.cluster = &taskstest.Cluster{Workers: 3, Tasks: 4, FailureRate: 0.02, Seed: seed}
 		}
 		if want, err := d.duckdb.Query(query); err == nil { // DuckDB does not support every kind of correlation.
+			d.language, d.disabled = lang.Version{}, nil
 			d.compare(t, query, want.Rows)
+			rule := rules.All()[g.IntN(len(rules.All()))]
+			d.language, d.disabled, d.cluster = lang.NewestVersion(), []rules.Rule{rule}, nil
+			d.compare(t, fmt.Sprintf("/* in the newest language, without %q */ %s", rule, query), want.Rows)
 			compared++
 		}
 	}

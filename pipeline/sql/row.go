@@ -7,11 +7,12 @@ import (
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // row binds (a, b), or a single value as a row of one.
-func (e *exprBinder) row(n syntax.Expr) []*scalar { return e.bindAll(rowValues(n)) }
+func (e *exprBinder) row(n syntax.Expr) []*logical.Expr { return e.bindAll(rowValues(n)) }
 
 func rowValues(n syntax.Expr) []syntax.Expr {
 	if row, ok := n.(*syntax.Row); ok && len(row.Values) > 0 {
@@ -21,7 +22,7 @@ func rowValues(n syntax.Expr) []syntax.Expr {
 }
 
 // pairwise applies a test to the corresponding values of two rows.
-func pairwise(at offset, l, r []*scalar, test func(l, r *scalar) *scalar) (tests []*scalar) {
+func pairwise(at offset, l, r []*logical.Expr, test func(l, r *logical.Expr) *logical.Expr) (tests []*logical.Expr) {
 	if len(l) != len(r) {
 		fail(at, "give them the same number of values", "the sides of the comparison have %d and %d columns", len(l), len(r))
 	}
@@ -32,13 +33,13 @@ func pairwise(at offset, l, r []*scalar, test func(l, r *scalar) *scalar) (tests
 }
 
 // compareRows compares rows by their first pair of values that is not equal.
-func compareRows(at offset, operator string, l, r []*scalar) *scalar {
-	tests := pairwise(at, l, r, func(l, r *scalar) *scalar { return compare(at, operator, l, r) })
+func compareRows(at offset, operator string, l, r []*logical.Expr) *logical.Expr {
+	tests := pairwise(at, l, r, func(l, r *logical.Expr) *logical.Expr { return compare(at, operator, l, r) })
 	switch operator {
 	case "=":
-		return and(tests...)
+		return logical.And(tests...)
 	case "<>":
-		return or(tests...)
+		return logical.Or(tests...)
 	}
 	result := tests[len(tests)-1]
 	for i := len(l) - 2; i >= 0; i-- {
@@ -48,30 +49,30 @@ func compareRows(at offset, operator string, l, r []*scalar) *scalar {
 }
 
 // inList binds IN with a list of values or of rows.
-func (e *exprBinder) inList(at offset, tested syntax.Expr, items []syntax.Expr) *scalar {
+func (e *exprBinder) inList(at offset, tested syntax.Expr, items []syntax.Expr) *logical.Expr {
 	l := e.row(tested)
 	if _, isRow := tested.(*syntax.Row); !isRow {
 		return in(at, l[0], e.bindAll(items))
 	}
-	var tests []*scalar
+	var tests []*logical.Expr
 	for _, item := range items {
 		tests = append(tests, compareRows(at, "=", l, e.row(item)))
 	}
-	return or(tests...)
+	return logical.Or(tests...)
 }
 
 // in is IN with a list. The engine looks up the constants in a set.
-func in(at offset, value *scalar, list []*scalar) *scalar {
-	var tests, constants []*scalar
-	kind := expr.KindFor(value.typ)
+func in(at offset, value *logical.Expr, list []*logical.Expr) *logical.Expr {
+	var tests, constants []*logical.Expr
+	kind := expr.KindFor(value.Type)
 	hasSet := func(t types.Type) bool {
-		return t != types.Null && !needsKernels(t) && (t == types.UUID) == (value.typ == types.UUID)
+		return t != types.Null && !logical.NeedsKernels(t) && (t == types.UUID) == (value.Type == types.UUID)
 	}
 	for _, element := range list {
 		element = adapt(element, value)
 		// A set has neither SQL's rule for NaN, nor can it hold a fraction for an integer.
-		fits := expr.KindFor(element.typ) == kind && kind != expr.JSON && kind != expr.Float || element.op == opNumber && (kind == expr.Float || kind == expr.Decimal)
-		if fits && hasSet(value.typ) && hasSet(element.typ) && !parsesAsOther(value, element) && element.constant && !element.nullable() {
+		fits := expr.KindFor(element.Type) == kind && kind != expr.JSON && kind != expr.Float || element.Op == logical.OpNumber && (kind == expr.Float || kind == expr.Decimal)
+		if fits && hasSet(value.Type) && hasSet(element.Type) && !parsesAsOther(value, element) && element.Constant && !element.Nullable() {
 			constants = append(constants, shortLiteral(nativeOperand(at, "=", element, value), value))
 		} else {
 			tests = append(tests, compare(at, "=", value, element))
@@ -80,11 +81,11 @@ func in(at offset, value *scalar, list []*scalar) *scalar {
 	if len(constants) > 0 {
 		tests = append(tests, callAs(at, "$in", types.Boolean, slices.Insert(constants, 0, nativeOperand(at, "=", value, constants[0]))...))
 	}
-	return or(tests...)
+	return logical.Or(tests...)
 }
 
 // quantified binds ANY or ALL.
-func (e *exprBinder) quantified(n *syntax.Quantified) *scalar {
+func (e *exprBinder) quantified(n *syntax.Quantified) *logical.Expr {
 	if q := syntax.ScalarQuery(n.Of); q != nil {
 		return e.quantifiedSubquery(n, q)
 	}
@@ -108,37 +109,37 @@ func (e *exprBinder) quantified(n *syntax.Quantified) *scalar {
 		refuse(at, "write ANY (SELECT unnest(list))", "ANY or ALL with operator %s and a computed list", operator)
 	}
 	value := e.bind(n.X)
-	tests := mapAll(e.bindAll(elements), func(element *scalar) *scalar { return e.binary(at, operator, value, element) })
+	tests := mapAll(e.bindAll(elements), func(element *logical.Expr) *logical.Expr { return e.binary(at, operator, value, element) })
 	if all {
-		return and(tests...)
+		return logical.And(tests...)
 	}
-	return or(tests...)
+	return logical.Or(tests...)
 }
 
-func equalsAny(at offset, list, value *scalar) *scalar {
-	if list.op == opText {
+func equalsAny(at offset, list, value *logical.Expr) *logical.Expr {
+	if list.Op == logical.OpText {
 		return inLiteralList(at, list, value)
 	}
-	if list.typ.Kind != types.ListKind && list.typ != types.Null {
-		refuse(at, castToList, "searching in %s", typeName(list.typ))
+	if list.Type.Kind != types.ListKind && list.Type != types.Null {
+		refuse(at, castToList, "searching in %s", typeName(list.Type))
 	}
-	if s := onJSONText(at, registry.EqualsAny, []*scalar{list, value}); s != nil {
+	if s := onJSONText(at, registry.EqualsAny, []*logical.Expr{list, value}); s != nil {
 		return s
 	}
 	return call(at, registry.EqualsAny, list, value)
 }
 
 // inLiteralList is = ANY ('{1, 2}'), whose elements are compared like literals.
-func inLiteralList(at offset, list, value *scalar) *scalar {
-	texts, err := types.List(types.Text).Parse(list.literal)
+func inLiteralList(at offset, list, value *logical.Expr) *logical.Expr {
+	texts, err := types.List(types.Text).Parse(list.Literal)
 	if err != nil {
-		fail(list.at, "write a list as [1, 2]", "%v", err)
+		fail(list.At, "write a list as [1, 2]", "%v", err)
 	}
-	elements := mapAll(texts.([]types.Value), func(text types.Value) *scalar {
+	elements := mapAll(texts.([]types.Value), func(text types.Value) *logical.Expr {
 		if text == nil {
-			return null(types.Null, list.at)
+			return null(types.Null, list.At)
 		}
-		return textLiteral(text.(string), list.at)
+		return textLiteral(text.(string), list.At)
 	})
 	if len(elements) == 0 {
 		return boolLiteral(false, at)
@@ -147,12 +148,12 @@ func inLiteralList(at offset, list, value *scalar) *scalar {
 }
 
 // comparesWithAny is ANY with an inequality, for which only the least and the greatest element matter.
-func comparesWithAny(at offset, operator string, value, list *scalar) *scalar {
-	if list.op == opText || list.typ == types.Null {
-		list = cast(list.at, list, listOf(value.typ))
+func comparesWithAny(at offset, operator string, value, list *logical.Expr) *logical.Expr {
+	if list.Op == logical.OpText || list.Type == types.Null {
+		list = cast(list.At, list, logical.ListOf(value.Type))
 	}
 	length := call(at, "array_length", list)
 	hasNull := compare(at, "<", call(at, "list_count", list), length)
-	matches := or(compare(at, operator, value, call(at, "list_min", list)), compare(at, operator, value, call(at, "list_max", list)), and(hasNull, null(types.Boolean, at)))
-	return and(compare(at, ">", length, intLiteral(0, at)), matches)
+	matches := logical.Or(compare(at, operator, value, call(at, "list_min", list)), compare(at, operator, value, call(at, "list_max", list)), logical.And(hasNull, null(types.Boolean, at)))
+	return logical.And(compare(at, ">", length, logical.IntLiteral(0, at)), matches)
 }

@@ -6,16 +6,17 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/spell"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // binder holds what the whole query shares.
 type binder struct {
-	Settings
+	logical.Settings
 	// hidesTypes makes the UUIDs, intervals and times of day in tables the texts and durations that they were in release 0.4.
 	hidesTypes bool
 	statement  *syntax.Query
-	aliases    map[aliasUse]*scalar
+	aliases    map[aliasUse]*logical.Expr
 	catalog    Catalog
 	text       string
 	relations  int
@@ -26,15 +27,15 @@ type binder struct {
 
 // query is a bound query or subquery.
 type query struct {
-	rel     relation
+	rel     logical.Relation
 	outputs []output
-	order   []sortKey // of its ORDER BY
+	order   []logical.SortKey // of its ORDER BY
 }
 
 // output is a column of a query's result. Several outputs may have the same name or the same column.
 type output struct {
 	name   string
-	column *column
+	column *logical.Column
 	hidden bool // from * and NATURAL JOIN, like a system column of PostgreSQL
 }
 
@@ -147,10 +148,10 @@ func simpleName(n syntax.Expr) (syntax.Ident, bool) {
 }
 
 // wholeRow returns the columns of a table as a struct, or nil if there is no such table.
-func (s *scope) wholeRow(at offset, table string) *scalar {
+func (s *scope) wholeRow(at offset, table string) *logical.Expr {
 	for ; s != nil; s = s.outer {
 		if columns := slices.DeleteFunc(s.visible(table), func(c namedColumn) bool { return c.hidden }); len(columns) > 0 {
-			return structOfTargets(at, mapAll(columns, func(c namedColumn) target { return target{c.name, columnRef(c.column, at)} }))
+			return structOfTargets(at, mapAll(columns, func(c namedColumn) target { return target{c.name, logical.ColumnRef(c.column, at)} }))
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -55,7 +56,7 @@ func declare(tables []*syntax.CommonTable, outer *scope, with *withQuery) *withQ
 }
 
 // selectFrom binds the clauses that follow FROM, in the order in which they are evaluated.
-func (e *exprBinder) selectFrom(q *syntax.Query, rel relation) query {
+func (e *exprBinder) selectFrom(q *syntax.Query, rel logical.Relation) query {
 	s := &e.stmt
 	at := s.Pos()
 	if s.Where != nil {
@@ -73,7 +74,7 @@ func (e *exprBinder) selectFrom(q *syntax.Query, rel relation) query {
 	distinct := e.distinctKeys(targets, orderings)
 
 	// Everything that is evaluated after grouping may use only keys and aggregates.
-	above := func(v *scalar) *scalar { return v }
+	above := func(v *logical.Expr) *logical.Expr { return v }
 	if len(groupBy)+len(e.grouping.calls)+len(e.grouping.masks)+len(having) > 0 {
 		rel, above = e.group(groupBy, rel, targets)
 	}
@@ -81,23 +82,23 @@ func (e *exprBinder) selectFrom(q *syntax.Query, rel relation) query {
 	rel = e.windows.apply(rel, above)
 	rel = restrict(rel, mapAll(qualify, above))
 	rel = e.expansion.apply(rel, above)
-	values := mapAll(targets, func(t target) *scalar { return above(t.value) })
+	values := mapAll(targets, func(t target) *logical.Expr { return above(t.value) })
 	rel, columns := compute(rel, values...)
 	for i := range orderings {
 		orderings[i].value = above(orderings[i].value)
-		if k := slices.IndexFunc(values, orderings[i].value.equal); k >= 0 {
-			orderings[i].value = columnRef(columns[k], orderings[i].value.at)
+		if k := slices.IndexFunc(values, orderings[i].value.Equal); k >= 0 {
+			orderings[i].value = logical.ColumnRef(columns[k], orderings[i].value.At)
 		}
 	}
 	if s.Distinct {
-		rel = &aggregate{in: rel, keys: groupable(at, setOf(columns).list), at: at}
+		rel = &logical.Aggregate{In: rel, Keys: groupable(at, logical.SetOf(columns).List), At: at}
 	}
 	rel, keys := sortKeys(rel, orderings, false)
 	if len(distinct) > 0 {
-		var on []*column
+		var on []*logical.Column
 		rel, on = compute(rel, mapAll(distinct, above)...)
 		rel = firstRows(at, rel, groupable(at, on), keys, 0, 1)
-		if q.Limit == nil && q.Offset == nil && isUnbounded(rel) { // ORDER BY only chooses the rows.
+		if q.Limit == nil && q.Offset == nil && logical.IsUnbounded(rel) { // ORDER BY only chooses the rows.
 			keys = nil
 		}
 	}
@@ -107,11 +108,11 @@ func (e *exprBinder) selectFrom(q *syntax.Query, rel relation) query {
 }
 
 // resultOf names the columns that hold the targets.
-func resultOf(rel relation, targets []target, columns []*column) query {
+func resultOf(rel logical.Relation, targets []target, columns []*logical.Column) query {
 	q := query{rel: rel}
 	for i, t := range targets {
-		if t.value.op != opColumn {
-			columns[i].hint = t.name
+		if t.value.Op != logical.OpColumn {
+			columns[i].Hint = t.name
 		}
 		q.outputs = append(q.outputs, output{name: t.name, column: columns[i]})
 	}
@@ -119,11 +120,11 @@ func resultOf(rel relation, targets []target, columns []*column) query {
 }
 
 // conditions binds an optional clause to conditions that must all hold.
-func (e *exprBinder) conditions(clause string, n syntax.Expr) []*scalar {
+func (e *exprBinder) conditions(clause string, n syntax.Expr) []*logical.Expr {
 	if n == nil {
 		return nil
 	}
-	return operands(opAnd, condition(clause, e.bind(n)))
+	return logical.Operands(logical.OpAnd, condition(clause, e.bind(n)))
 }
 
 func (e *exprBinder) withoutWindows(clause string) *exprBinder {
@@ -133,12 +134,12 @@ func (e *exprBinder) withoutWindows(clause string) *exprBinder {
 	return &c
 }
 
-func (e *exprBinder) qualify() []*scalar {
+func (e *exprBinder) qualify() []*logical.Expr {
 	c := *e
 	c.expansion = nil
 	conditions := c.conditions("QUALIFY", e.stmt.Qualify)
 	if len(conditions) > 0 && len(e.windows.list) == 0 {
-		fail(conditions[0].at, "use WHERE or HAVING", "QUALIFY needs a window function")
+		fail(conditions[0].At, "use WHERE or HAVING", "QUALIFY needs a window function")
 	}
 	return conditions
 }
@@ -148,10 +149,10 @@ func (e *exprBinder) groupItems(targets []target) (items []syntax.Expr) {
 	if !e.stmt.GroupAll {
 		return e.stmt.GroupBy
 	}
-	aggregates := setOf(resultColumns(e.grouping.calls))
+	aggregates := logical.SetOf(logical.ResultColumns(e.grouping.calls))
 	for i, t := range targets {
-		if !t.value.constant && !aggregates.touches(t.value) {
-			items = append(items, numberAt(i+1, t.value.at))
+		if !t.value.Constant && !aggregates.Touches(t.value) {
+			items = append(items, numberAt(i+1, t.value.At))
 		}
 	}
 	return items
@@ -177,7 +178,7 @@ func (e *exprBinder) resultOrder(items []syntax.Ordering, targets []target) (ord
 
 // ordering is an item of ORDER BY.
 type ordering struct {
-	value                  *scalar
+	value                  *logical.Expr
 	descending, nullsFirst bool
 }
 
@@ -190,18 +191,18 @@ func mapAll[From, To any](list []From, f func(From) To) []To {
 }
 
 // groupable checks that rows can be grouped by some columns.
-func groupable(at offset, keys []*column) []*column {
-	if i := slices.IndexFunc(keys, func(c *column) bool { return isJSON(c.typ) && !needsKey(c.typ) }); i >= 0 {
-		refuse(at, "use a member, as in x.name or x->>'name'", "grouping or sorting by the nested value %q", keys[i].hint)
+func groupable(at offset, keys []*logical.Column) []*logical.Column {
+	if i := slices.IndexFunc(keys, func(c *logical.Column) bool { return logical.IsJSON(c.Type) && !needsKey(c.Type) }); i >= 0 {
+		refuse(at, "use a member, as in x.name or x->>'name'", "grouping or sorting by the nested value %q", keys[i].Hint)
 	}
 	for _, c := range keys {
-		checkNative(at, c.typ, canGroup)
+		checkNative(at, c.Type, canGroup)
 	}
 	return keys
 }
 
 // numbered returns the target that a number in ORDER BY or GROUP BY refers to, or nil if n is not a literal.
-func numbered(n syntax.Expr, targets []target) *scalar {
+func numbered(n syntax.Expr, targets []target) *logical.Expr {
 	if l, ok := n.(*syntax.Literal); !ok || l.Kind == syntax.Null {
 		return nil
 	}
@@ -223,13 +224,13 @@ func smallInteger(n syntax.Expr) int {
 }
 
 // sortValue binds an item of ORDER BY or DISTINCT ON. A name in the select list hides a column of the input.
-func (e *exprBinder) sortValue(n syntax.Expr, targets []target) *scalar {
+func (e *exprBinder) sortValue(n syntax.Expr, targets []target) *logical.Expr {
 	if value := numbered(n, targets); value != nil {
 		return value
 	}
 	if name, ok := simpleName(n); ok {
 		if found := matching(targets, name.Spelling, func(t target) string { return t.name }); len(found) > 0 {
-			if slices.ContainsFunc(found, func(t target) bool { return !t.value.equal(found[0].value) }) {
+			if slices.ContainsFunc(found, func(t target) bool { return !t.value.Equal(found[0].value) }) {
 				fail(n.Pos(), "use the column's number", "column %q is ambiguous", name.Name)
 			}
 			return found[0].value
@@ -238,19 +239,19 @@ func (e *exprBinder) sortValue(n syntax.Expr, targets []target) *scalar {
 	return e.bind(n)
 }
 
-func (b *binder) orderingOf(by syntax.Ordering, value *scalar) ordering {
+func (b *binder) orderingOf(by syntax.Ordering, value *logical.Expr) ordering {
 	b.compareOrdering(by, value)
 	return ordering{value, by.Descending, by.NullsFirst || b.Postgres && by.Descending && !by.NullsLast}
 }
 
 // distinctKeys returns the expressions of DISTINCT ON. For a plain DISTINCT it checks ORDER BY, and returns nil.
-func (e *exprBinder) distinctKeys(targets []target, orderings []ordering) []*scalar {
+func (e *exprBinder) distinctKeys(targets []target, orderings []ordering) []*logical.Expr {
 	if !e.stmt.Distinct {
-		return mapAll(e.stmt.DistinctOn, func(n syntax.Expr) *scalar { return e.sortValue(n, targets) })
+		return mapAll(e.stmt.DistinctOn, func(n syntax.Expr) *logical.Expr { return e.sortValue(n, targets) })
 	}
 	for _, o := range orderings {
-		if !slices.ContainsFunc(targets, func(t target) bool { return t.value.equal(o.value) }) {
-			fail(o.value.at, "add it to the select list", "with SELECT DISTINCT, ORDER BY can use only the selected columns")
+		if !slices.ContainsFunc(targets, func(t target) bool { return t.value.Equal(o.value) }) {
+			fail(o.value.At, "add it to the select list", "with SELECT DISTINCT, ORDER BY can use only the selected columns")
 		}
 	}
 	return nil
@@ -258,24 +259,24 @@ func (e *exprBinder) distinctKeys(targets []target, orderings []ordering) []*sca
 
 // sortKeys computes the columns by which the engine must sort. If hasRange is true, the last one is the last value
 // itself, which a RANGE frame searches.
-func sortKeys(rel relation, orderings []ordering, hasRange bool) (relation, []sortKey) {
+func sortKeys(rel logical.Relation, orderings []ordering, hasRange bool) (logical.Relation, []logical.SortKey) {
 	var (
-		values []*scalar
-		keys   []sortKey
+		values []*logical.Expr
+		keys   []logical.SortKey
 	)
 	for _, o := range orderings {
 		o.value = ranked(o.value)
-		checkNative(o.value.at, o.value.typ, canSort)
-		if o.nullsFirst && o.value.nullable() {
-			values, keys = append(values, isNull(o.value)), append(keys, sortKey{descending: true})
+		checkNative(o.value.At, o.value.Type, canSort)
+		if o.nullsFirst && o.value.Nullable() {
+			values, keys = append(values, isNull(o.value)), append(keys, logical.SortKey{Descending: true})
 		}
 		if !o.hasNaNFirst() {
-			values, keys = append(values, o.value), append(keys, sortKey{descending: o.descending})
+			values, keys = append(values, o.value), append(keys, logical.SortKey{Descending: o.descending})
 			continue
 		}
-		var float []*column
+		var float []*logical.Column
 		rel, float = compute(rel, o.value)
-		value, key := columnRef(float[0], o.value.at), sortKey{descending: true, standsFor: float[0]}
+		value, key := logical.ColumnRef(float[0], o.value.At), logical.SortKey{Descending: true, StandsFor: float[0]}
 		if keys = append(keys, key, key); hasRange {
 			values = append(values, nanFlag(value), value)
 		} else {
@@ -283,9 +284,9 @@ func sortKeys(rel relation, orderings []ordering, hasRange bool) (relation, []so
 		}
 	}
 	rel, columns := compute(rel, values...)
-	var distinct []sortKey
+	var distinct []logical.SortKey
 	for i, k := range keys {
-		if k.column = groupable(values[i].at, columns[i:i+1])[0]; !slices.Contains(columns[:i], k.column) {
+		if k.Column = groupable(values[i].At, columns[i:i+1])[0]; !slices.Contains(columns[:i], k.Column) {
 			distinct = append(distinct, k)
 		}
 	}
@@ -293,13 +294,13 @@ func sortKeys(rel relation, orderings []ordering, hasRange bool) (relation, []so
 }
 
 // hasNaNFirst reports whether the order differs from the engine's, which has NaN last in both directions.
-func (o ordering) hasNaNFirst() bool { return o.descending && o.value.typ.Kind == types.FloatKind }
+func (o ordering) hasNaNFirst() bool { return o.descending && o.value.Type.Kind == types.FloatKind }
 
-func nanFlag(s *scalar) *scalar { return callAs(s.at, "$nan_flag", types.Int64, s) }
+func nanFlag(s *logical.Expr) *logical.Expr { return callAs(s.At, "$nan_flag", types.Int64, s) }
 
 // nanFirst returns two keys whose descending order is that of a float in SQL. The flag comes second, because the engine
 // discards the rows beyond a limit by their first key.
-func nanFirst(s *scalar) []*scalar {
-	infinity := cast(s.at, textLiteral("inf", s.at), types.Float64)
-	return []*scalar{infallible(callAs(s.at, "$replace_nan", types.Float64, s, infinity)), nanFlag(s)}
+func nanFirst(s *logical.Expr) []*logical.Expr {
+	infinity := cast(s.At, textLiteral("inf", s.At), types.Float64)
+	return []*logical.Expr{infallible(callAs(s.At, "$replace_nan", types.Float64, s, infinity)), nanFlag(s)}
 }

@@ -7,17 +7,18 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // valuesOf returns the results of a query as expressions. A literal stays one, because it has no type yet.
-func valuesOf(at offset, q query) []*scalar {
-	values := make([]*scalar, len(q.outputs))
+func valuesOf(at offset, q query) []*logical.Expr {
+	values := make([]*logical.Expr, len(q.outputs))
 	for i, o := range q.outputs {
-		values[i] = columnRef(o.column, at)
-		if d, ok := q.rel.(*derive); ok {
-			if k := slices.Index(d.columns, o.column); k >= 0 && d.values[k].op == opText {
-				values[i] = d.values[k]
+		values[i] = logical.ColumnRef(o.column, at)
+		if d, ok := q.rel.(*logical.Derive); ok {
+			if k := slices.Index(d.Columns, o.column); k >= 0 && d.Values[k].Op == logical.OpText {
+				values[i] = d.Values[k]
 			}
 		}
 	}
@@ -25,15 +26,15 @@ func valuesOf(at offset, q query) []*scalar {
 }
 
 // unionOf returns the union of some rows, whose columns it converts to common types.
-func unionOf(at offset, what string, inputs []relation, rows [][]*scalar) *union {
-	u := &union{at: at}
+func unionOf(at offset, what string, inputs []logical.Relation, rows [][]*logical.Expr) *logical.Union {
+	u := &logical.Union{At: at}
 	for _, row := range rows {
 		if len(row) != len(rows[0]) {
-			fail(row[0].at, "give them the same columns", "the parts of %s have %d and %d columns", what, len(rows[0]), len(row))
+			fail(row[0].At, "give them the same columns", "the parts of %s have %d and %d columns", what, len(rows[0]), len(row))
 		}
 	}
 	for k := range rows[0] {
-		var values []*scalar
+		var values []*logical.Expr
 		for _, row := range rows {
 			values = append(values, row[k])
 		}
@@ -41,17 +42,17 @@ func unionOf(at offset, what string, inputs []relation, rows [][]*scalar) *union
 		for i, v := range values {
 			rows[i][k] = v
 		}
-		u.columns = append(u.columns, &column{hint: "value", typ: typ, nullable: slices.ContainsFunc(values, (*scalar).nullable)})
+		u.Columns = append(u.Columns, &logical.Column{Hint: "value", Type: typ, Nullable: slices.ContainsFunc(values, (*logical.Expr).Nullable)})
 	}
 	for i, row := range rows {
 		in, sources := compute(inputs[i], row...)
-		u.inputs, u.sources = append(u.inputs, in), append(u.sources, sources)
+		u.Inputs, u.Sources = append(u.Inputs, in), append(u.Sources, sources)
 	}
 	return u
 }
 
 func (b *binder) values(s *syntax.Values, outer *scope, with *withQuery) query {
-	var rows [][]*scalar
+	var rows [][]*logical.Expr
 	e := &exprBinder{binder: b, scope: &scope{outer: outer}, with: with, clause: "VALUES"}
 	for _, row := range s.Rows {
 		rows = append(rows, e.bindAll(row))
@@ -59,7 +60,7 @@ func (b *binder) values(s *syntax.Values, outer *scope, with *withQuery) query {
 	inputs, rows := b.packRows(s.Pos(), rows)
 	u := unionOf(s.Pos(), "VALUES", inputs, rows)
 	q := query{rel: u}
-	for i, c := range u.columns {
+	for i, c := range u.Columns {
 		q.outputs = append(q.outputs, output{name: "col" + strconv.Itoa(i), column: c})
 	}
 	return q
@@ -72,40 +73,40 @@ func (b *binder) setOperation(s *syntax.SetOperation, outer *scope, with *withQu
 		left, right = alignByName(at, left, right)
 	}
 	what := strings.ToUpper(s.Op)
-	rows := [][]*scalar{valuesOf(s.Pos(), left), valuesOf(at, right)}
+	rows := [][]*logical.Expr{valuesOf(s.Pos(), left), valuesOf(at, right)}
 	if len(rows[0]) != len(rows[1]) {
 		fail(at, "give them the same columns", "the parts of %s have %d and %d columns", what, len(rows[0]), len(rows[1]))
 	}
 	if s.Op != "union" { // Each row records which side it comes from.
-		rows[0], rows[1] = append(rows[0], intLiteral(0, at)), append(rows[1], intLiteral(1, at))
+		rows[0], rows[1] = append(rows[0], logical.IntLiteral(0, at)), append(rows[1], logical.IntLiteral(1, at))
 	}
-	u := unionOf(at, what, []relation{left.rel, right.rel}, rows)
-	keys := u.columns[:len(left.outputs)]
+	u := unionOf(at, what, []logical.Relation{left.rel, right.rel}, rows)
+	keys := u.Columns[:len(left.outputs)]
 	q := query{rel: u}
 	for i, o := range left.outputs {
-		keys[i].hint, q.outputs = o.name, append(q.outputs, output{name: o.name, column: keys[i]})
+		keys[i].Hint, q.outputs = o.name, append(q.outputs, output{name: o.name, column: keys[i]})
 	}
 	if s.Op == "union" {
 		if !s.All {
-			q.rel = &aggregate{in: u, keys: groupable(at, keys), at: at}
+			q.rel = &logical.Aggregate{In: u, Keys: groupable(at, keys), At: at}
 		}
 		return q
 	}
 	// With ALL, the nth copy of a row on one side is matched with the nth copy on the other side.
 	groupable(at, keys)
 	if s.All {
-		var number *scalar
-		q.rel, number = numberRows(at, u, u.columns, nil)
-		keys = append(slices.Clip(keys), number.column)
+		var number *logical.Expr
+		q.rel, number = numberRows(at, u, u.Columns, nil)
+		keys = append(slices.Clip(keys), number.Column)
 	}
-	side := refs(at, u.columns[len(left.outputs)])
-	lowest, highest := result{&column{hint: "side", typ: types.Int64}, "min", side}, result{&column{hint: "side", typ: types.Int64}, "max", side}
-	inRight := intLiteral(0, at)
+	side := logical.Refs(at, u.Columns[len(left.outputs)])
+	lowest, highest := logical.Result{Column: &logical.Column{Hint: "side", Type: types.Int64}, Function: "min", Args: side}, logical.Result{Column: &logical.Column{Hint: "side", Type: types.Int64}, Function: "max", Args: side}
+	inRight := logical.IntLiteral(0, at)
 	if s.Op == "intersect" {
-		inRight = intLiteral(1, at)
+		inRight = logical.IntLiteral(1, at)
 	}
-	q.rel = where(&aggregate{q.rel, keys, []result{lowest, highest}, at},
-		compare(at, "=", columnRef(lowest.column, at), intLiteral(0, at)), compare(at, "=", columnRef(highest.column, at), inRight))
+	q.rel = logical.Where(&logical.Aggregate{In: q.rel, Keys: keys, Calls: []logical.Result{lowest, highest}, At: at},
+		compare(at, "=", logical.ColumnRef(lowest.Column, at), logical.IntLiteral(0, at)), compare(at, "=", logical.ColumnRef(highest.Column, at), inRight))
 	return q
 }
 
@@ -121,7 +122,7 @@ func alignByName(at offset, left, right query) (_, _ query) {
 }
 
 func withColumns(at offset, q query, names []string) query {
-	own := map[string]*scalar{}
+	own := map[string]*logical.Expr{}
 	for i, value := range valuesOf(at, q) {
 		name := strings.ToLower(q.outputs[i].name)
 		if own[name] != nil {
@@ -132,6 +133,6 @@ func withColumns(at offset, q query, names []string) query {
 	targets := mapAll(names, func(name string) target {
 		return target{name, cmp.Or(own[strings.ToLower(name)], null(types.Null, at))}
 	})
-	rel, columns := materialize(q.rel, valuesOfTargets(targets)...)
+	rel, columns := logical.Materialize(q.rel, valuesOfTargets(targets)...)
 	return resultOf(rel, targets, columns)
 }

@@ -5,17 +5,18 @@ import (
 
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
+	"github.com/runink/runink/pipeline/logical"
 )
 
 // Operators compare the words and bytes of vectors. A type whose values have another equality or order gets a sort key,
 // which the operators use in place of the value.
 
 // keyOf returns a value that operators compare like s.
-func keyOf(s *scalar) *scalar {
-	if !needsKey(s.typ) {
+func keyOf(s *logical.Expr) *logical.Expr {
+	if !needsKey(s.Type) {
 		return s
 	}
-	return call(s.at, registry.SortKey, s)
+	return call(s.At, registry.SortKey, s)
 }
 
 // needsKey reports whether a type has a sort key. JSON has none, because the databases disagree about its equality.
@@ -24,21 +25,21 @@ func needsKey(t types.Type) bool {
 }
 
 // comparableOperands returns two values that the engine compares as SQL compares l and r.
-func comparableOperands(at offset, operator string, l, r *scalar) (_, _ *scalar) {
+func comparableOperands(at offset, operator string, l, r *logical.Expr) (_, _ *logical.Expr) {
 	if parsesAsOther(l, r) || parsesAsOther(r, l) {
 		l, r = withLogicalType(l), withLogicalType(r)
 		l, r = adapt(l, r), adapt(r, l)
 	}
 	needsCommonType := func(t types.Type) bool { return needsKey(t) || t == types.Time || t == types.UUID }
-	if !needsCommonType(l.typ) && !needsCommonType(r.typ) {
+	if !needsCommonType(l.Type) && !needsCommonType(r.Type) {
 		return l, r
 	}
-	common, ok := types.Common(l.typ, r.typ)
+	common, ok := types.Common(l.Type, r.Type)
 	if !ok {
 		mismatch(at, "operator "+operator, l, r)
 	}
-	key := func(s *scalar) *scalar {
-		if s.typ.Bare() != common {
+	key := func(s *logical.Expr) *logical.Expr {
+		if s.Type.Bare() != common {
 			s = castByKernel(at, s, common)
 		}
 		return keyOf(s)
@@ -46,41 +47,41 @@ func comparableOperands(at offset, operator string, l, r *scalar) (_, _ *scalar)
 	return key(l), key(r)
 }
 
-func needKeys(columns []*column) bool {
-	return slices.ContainsFunc(columns, func(c *column) bool { return needsKey(c.typ) })
+func needKeys(columns []*logical.Column) bool {
+	return slices.ContainsFunc(columns, func(c *logical.Column) bool { return needsKey(c.Type) })
 }
 
-// withKeys returns a copy of a that groups by keys. GROUP BY tags becomes GROUP BY key(tags), with min_by(tags, key) AS tags.
-func (a *aggregate) withKeys() *aggregate {
+// groupByKeys returns a copy of a that groups by keys. GROUP BY tags becomes GROUP BY key(tags), with min_by(tags, key) AS tags.
+func groupByKeys(a *logical.Aggregate) *logical.Aggregate {
 	keyed := *a
-	keyed.in, keyed.keys = materialize(a.in, mapAll(refs(a.at, a.keys...), keyOf)...)
-	for i, c := range a.keys {
-		if c != keyed.keys[i] {
-			keyed.calls = append(slices.Clip(keyed.calls), result{c, "min_by", refs(a.at, c, keyed.keys[i])})
+	keyed.In, keyed.Keys = logical.Materialize(a.In, mapAll(logical.Refs(a.At, a.Keys...), keyOf)...)
+	for i, c := range a.Keys {
+		if c != keyed.Keys[i] {
+			keyed.Calls = append(slices.Clip(keyed.Calls), logical.Result{Column: c, Function: "min_by", Args: logical.Refs(a.At, c, keyed.Keys[i])})
 		}
 	}
 	return &keyed
 }
 
-// withKeys returns a copy of w that partitions by keys.
-func (w *window) withKeys() *window {
+// partitionByKeys returns a copy of w that partitions by keys.
+func partitionByKeys(w *logical.Window) *logical.Window {
 	keyed := *w
-	keyed.in, keyed.keys = materialize(w.in, mapAll(refs(w.at, w.keys...), keyOf)...)
+	keyed.In, keyed.Keys = logical.Materialize(w.In, mapAll(logical.Refs(w.At, w.Keys...), keyOf)...)
 	return &keyed
 }
 
 // refuseEncodedState refuses sort keys and encoded elements where a stream may store them, because `runink forget` would
 // not find a value in them.
-func refuseEncodedState(r relation) {
-	if _, isFilter := r.(*filter); isFilter {
+func refuseEncodedState(r logical.Relation) {
+	if _, isFilter := r.(*logical.Filter); isFilter {
 		return
 	}
-	for _, s := range expressions(r) {
-		isEncoded := s.contains(func(part *scalar) bool {
-			return slices.Contains([]string{registry.SortKey, registry.Sortable, registry.Encode}, part.function())
+	for _, s := range logical.Expressions(r) {
+		isEncoded := s.Contains(func(part *logical.Expr) bool {
+			return slices.Contains([]string{registry.SortKey, registry.Sortable, registry.Encode}, part.Function())
 		})
-		if isEncoded && isUnbounded(r) {
-			refuse(s.at, "use a member, or cast it to text or a number", "grouping, ordering, joining or collecting this value on an unbounded stream")
+		if isEncoded && logical.IsUnbounded(r) {
+			refuse(s.At, "use a member, or cast it to text or a number", "grouping, ordering, joining or collecting this value on an unbounded stream")
 		}
 	}
 }

@@ -6,14 +6,14 @@
 // A query passes through four phases:
 //
 //   - Package syntax parses it.
-//   - Binding (select.go and the files that it calls) resolves names and types, and builds a tree of relations.
+//   - Binding (select.go and the files that it calls) resolves names and types, and builds a logical plan.
 //     It replaces subqueries with joins as it goes (subquery.go), so the tree has no correlation left.
-//   - Optimizing (pushdown.go) moves filters towards the tables, chooses the order of the joins from estimates
-//     (joinorder.go, estimate.go), and computes repeated parts once (share.go).
+//   - Package rules moves filters towards the tables, chooses the order of the joins from estimates
+//     and computes repeated parts once.
 //   - Lowering (lower.go) names the columns, and prints each relation as one or more steps.
 //
 // Every expression is a tree of calls of package registry, over the types of package types. A plan stores that tree, or the
-// text of plan version 4 for a pipeline that release 0.4 may have run (print.go, language.go).
+// text of plan version 4 for a pipeline that release 0.4 may have run (logical.Printer, language.go).
 package sql
 
 import (
@@ -23,6 +23,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -30,58 +32,13 @@ import (
 type Catalog interface {
 	// Table returns the table with the given name, in any case. at is the byte offset of the reference in
 	// the query. If there is no such table, the result is nil. Table and Read may be called repeatedly for one reference.
-	Table(name string, at int) (*Table, error)
+	Table(name string, at int) (*logical.Table, error)
 	// TableNames lists the tables, for the hint about an unknown one.
 	TableNames() []string
 	// Read returns the table for read(uri, key => value, …).
-	Read(uri string, options []Arg, at int) (*Table, error)
+	Read(uri string, options []Arg, at int) (*logical.Table, error)
 	Params() []plan.Param
 }
-
-// Table is a stream that a query can read.
-type Table struct {
-	Stream string // the value for from= and with=
-	Fields []plan.Field
-	// SampledShape returns the text of the plan.Shape that a field has in the first rows, or "". For text that
-	// stands for another type of a database, it returns NativePrefix and that type. It may be nil.
-	SampledShape func(field string) string
-	// Reopen returns another stream with the same rows, so that each use of the table can skip the rows and columns that
-	// it does not need. If it is nil, all uses read Stream.
-	Reopen     func() (string, error)
-	Statistics Statistics
-	Unbounded  bool
-	// Changes is true if rows of an unbounded table can be updated or deleted.
-	Changes bool
-	// Operation is the field that tells the inserts, updates and deletes of a changing table apart, or "".
-	Operation string
-	// HidesOperation is true if a query gets Operation only by naming it, because the database's table has no such column.
-	HidesOperation bool
-	// IsComputed reports whether a field comes from an expression, whose shape release 0.4 did not pass on. It may be nil.
-	IsComputed func(field string) bool
-
-	readAsEvents bool // the query names the hidden Operation, so each change is a row
-}
-
-// Statistics provides estimates about a table. They affect the speed of a query and the order of its rows.
-type Statistics interface {
-	Rows() (_ float64, known bool)
-	// Distinct returns the number of distinct values of a field.
-	Distinct(field int) (_ float64, known bool)
-	// Selectivity returns the share of the rows that satisfy a condition, which refers to the fields by the given names.
-	Selectivity(condition string, names map[int]string) (_ float64, known bool)
-}
-
-// RowCount is the Statistics of a table of which only the size is known. 0 means that nothing is known.
-type RowCount float64
-
-// Rows implements Statistics.
-func (n RowCount) Rows() (float64, bool) { return float64(n), n > 0 }
-
-// Distinct implements Statistics.
-func (RowCount) Distinct(int) (float64, bool) { return 0, false }
-
-// Selectivity implements Statistics.
-func (RowCount) Selectivity(string, map[int]string) (float64, bool) { return 0, false }
 
 // Step is a built-in step, which must be compiled with SQL's rules for nulls. An inner join must drop its unmatched rows.
 type Step struct {
@@ -135,8 +92,6 @@ type Error = syntax.Error
 const MaxBytes = syntax.MaxBytes
 
 const (
-	// maxParts limits the operators of one expression in plan version 4.
-	maxParts = 10_000
 	// maxRelations limits the tables and subqueries of a query, counting each use of a WITH query.
 	maxRelations = 2_000
 	maxColumns   = 20_000
@@ -146,11 +101,12 @@ const (
 // and is called name, and the others are called name.1, name.2 and so on.
 //
 // Errors: *Error, or an error of the catalog.
-func Translate(text, name string, catalog Catalog) (steps []Step, err error) {
+func Translate(text, name string, catalog Catalog, disabled ...rules.Rule) (steps []Step, err error) {
 	err = withBoundQuery(text, catalog, func(b *binder, q query) {
 		q = b.withDeclaredTypes(q)
-		o := &optimizer{newEstimator(), map[relation]*sharedResult{}}
-		steps = lower(query{rel: o.optimize(q.rel), outputs: q.outputs}, name, o.estimator, b.Settings)
+		checkSize(0, q.rel)
+		o := rules.New(expand, disabled)
+		steps = lower(query{rel: o.Optimize(q.rel), outputs: q.outputs}, name, o, b.Settings)
 	})
 	return steps, err
 }
@@ -181,7 +137,7 @@ func newBinder(text string, stmt *syntax.Query, catalog Catalog) *binder {
 func (b *binder) reset() {
 	b.relations = 0
 	b.withUses = map[*syntax.CommonTable]*withUse{}
-	b.aliases = map[aliasUse]*scalar{}
+	b.aliases = map[aliasUse]*logical.Expr{}
 }
 
 // bindEitherWay binds a query. In language 0.4, that may treat a column as the text that holds it, as in upper(uuid).

@@ -10,28 +10,10 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
+	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
-
-// timeWindows is a call of tumble, hop or session, which adds the bounds of a window to each row. The engine assigns
-// windows only while it aggregates, so the optimizer merges this node with the aggregate above it.
-type timeWindows struct {
-	in               relation
-	time, start, end *column
-	final            *column // nil without early results
-	args             []Arg   // of @window, except for time=
-	lengths          []interval
-	zone             string
-	at               offset
-}
-
-// windowAggregate is an aggregate that also groups by windows. The bounds are not among its keys.
-type windowAggregate struct {
-	*aggregate
-	window *timeWindows
-}
-
-func (*timeWindows) isRelation() {}
 
 // timeWindowKeys holds the keys of @window for the intervals that each function takes.
 var timeWindowKeys = map[string][]string{"tumble": {plan.Tumbling}, "hop": {"every", plan.Sliding}, "session": {plan.Session}}
@@ -50,30 +32,28 @@ func (b *binder) timeWindows(f *syntax.Call, with *withQuery) (query, string) {
 	}
 	table := name.Name
 	q := b.table(name.Pos(), table, with)
-	if len(freeColumns(q.rel)) > 0 {
+	if len(logical.FreeColumns(q.rel)) > 0 {
 		refuse(f.Pos(), "move the condition out of the WITH query", "a window of time over a correlated query")
 	}
 	e := &exprBinder{binder: b, scope: &scope{columns: named(f.Pos(), q, table, syntax.Alias{}).columns}, with: with, clause: "FROM"}
 	at := e.bind(f.Args[1])
-	if at.op != opColumn || !at.typ.HasDate() {
-		fail(at.at, "compute a timestamp in a WITH query, and use that query as the table", "the time of a window must be a timestamp column, not %s", typeName(at.typ))
+	if at.Op != logical.OpColumn || !at.Type.HasDate() {
+		fail(at.At, "compute a timestamp in a WITH query, and use that query as the table", "the time of a window must be a timestamp column, not %s", typeName(at.Type))
 	}
-	w := &timeWindows{in: q.rel, time: at.column, start: &column{hint: plan.WindowStart, typ: types.Timestamp}, end: &column{hint: plan.WindowEnd, typ: types.Timestamp}, at: f.Pos()}
-	for i, key := range keys {
-		w.args = append(w.args, Arg{Key: key, Value: windowLength(args[2+i], key, hint)})
-		length, _ := intervalLiteral(args[2+i])
-		w.lengths = append(w.lengths, length)
+	w := &logical.TimeWindows{In: q.rel, Function: f.Name, Time: at.Column, Start: &logical.Column{Hint: plan.WindowStart, Type: types.Timestamp}, End: &logical.Column{Hint: plan.WindowEnd, Type: types.Timestamp}, At: f.Pos()}
+	for _, length := range args[2:] {
+		w.Lengths = append(w.Lengths, windowLength(length, hint))
 	}
 	if session, ok := b.catalog.(Session); ok {
-		w.zone = session.WindowZone()
+		w.Zone = session.WindowZone()
 	}
 	if early {
-		w.final, w.args = &column{hint: plan.WindowFinal, typ: types.Boolean}, append(w.args, Arg{Key: "early", Value: "true"})
+		w.Final = &logical.Column{Hint: plan.WindowFinal, Type: types.Boolean}
 	}
 	// The bounds of an earlier window are replaced.
-	kept := slices.DeleteFunc(slices.Clone(q.outputs), func(o output) bool { return w.adds(o.name) })
-	for _, c := range defines(w) {
-		kept = append(kept, output{name: c.hint, column: c})
+	kept := slices.DeleteFunc(slices.Clone(q.outputs), func(o output) bool { return w.Adds(o.name) })
+	for _, c := range logical.Defines(w) {
+		kept = append(kept, output{name: c.Hint, column: c})
 	}
 	return query{rel: w, outputs: kept}, table
 }
@@ -94,74 +74,68 @@ func cutEarly(args []syntax.Expr) (_ []syntax.Expr, early bool) {
 	return args[:len(args)-1], value == "true"
 }
 
-// adds reports whether the windows add a column with the given name.
-func (w *timeWindows) adds(name string) bool {
-	return slices.ContainsFunc(defines(w), func(c *column) bool { return c.hint == name })
-}
-
-func (w *timeWindows) refuseUngrouped() {
-	refuse(w.at, "add GROUP BY window_start, window_end, and use these columns only in SELECT, HAVING and ORDER BY", "this use of a window of time")
+func refuseUngrouped(w *logical.TimeWindows) {
+	refuse(w.At, "add GROUP BY window_start, window_end, and use these columns only in SELECT, HAVING and ORDER BY", "this use of a window of time")
 }
 
 // groupByWindow merges an aggregate with the timeWindows whose bounds it groups by. It returns nil if there are none.
-func groupByWindow(a *aggregate) *windowAggregate {
+func groupByWindow(a *logical.Aggregate) *logical.WindowAggregate {
 	var (
-		found *timeWindows
-		read  = columnsOf(expressions(a)...)
-		strip func(relation) relation
+		found *logical.TimeWindows
+		read  = logical.ColumnsOf(logical.Expressions(a)...)
+		strip func(logical.Relation) logical.Relation
 	)
-	strip = func(r relation) relation {
-		read = append(read, columnsOf(expressions(r)...)...)
+	strip = func(r logical.Relation) logical.Relation {
+		read = append(read, logical.ColumnsOf(logical.Expressions(r)...)...)
 		switch r := r.(type) {
-		case *timeWindows:
-			if found == nil && (slices.Contains(a.keys, r.start) || slices.Contains(a.keys, r.end)) {
+		case *logical.TimeWindows:
+			if found == nil && (slices.Contains(a.Keys, r.Start) || slices.Contains(a.Keys, r.End)) {
 				found = r
-				return r.in
+				return r.In
 			}
-		case *filter:
-			return &filter{strip(r.in), r.conditions}
-		case *derive:
-			return &derive{strip(r.in), r.columns, r.values}
-		case *join:
-			if r.kind == innerJoin {
-				return &join{r.kind, strip(r.left), strip(r.right), r.conditions, r.at}
-			} else if r.kind != fullJoin {
-				return &join{r.kind, strip(r.left), r.right, r.conditions, r.at}
+		case *logical.Filter:
+			return &logical.Filter{In: strip(r.In), Conditions: r.Conditions}
+		case *logical.Derive:
+			return &logical.Derive{In: strip(r.In), Columns: r.Columns, Values: r.Values}
+		case *logical.Join:
+			if r.Kind == logical.InnerJoin {
+				return &logical.Join{Kind: r.Kind, Left: strip(r.Left), Right: strip(r.Right), Conditions: r.Conditions, At: r.At}
+			} else if r.Kind != logical.FullJoin {
+				return &logical.Join{Kind: r.Kind, Left: strip(r.Left), Right: r.Right, Conditions: r.Conditions, At: r.At}
 			}
 		}
 		return r
 	}
 	grouped := *a
-	if grouped.in = strip(a.in); found == nil {
+	if grouped.In = strip(a.In); found == nil {
 		return nil
 	}
-	isBound := func(c *column) bool { return slices.Contains(defines(found), c) }
+	isBound := func(c *logical.Column) bool { return slices.Contains(logical.Defines(found), c) }
 	if slices.ContainsFunc(read, isBound) {
-		found.refuseUngrouped()
+		refuseUngrouped(found)
 	}
-	grouped.keys = slices.DeleteFunc(slices.Clone(a.keys), isBound)
-	return &windowAggregate{&grouped, found}
+	grouped.Keys = slices.DeleteFunc(slices.Clone(a.Keys), isBound)
+	return &logical.WindowAggregate{Aggregate: &grouped, Window: found}
 }
 
 // lowered is a relation whose steps exist already.
 type lowered struct {
+	logical.Relation
 	stream
-	time *column // which its reader needs for its windows
+	time *logical.Column // which its reader needs for its windows
 }
 
-func (*lowered) isRelation() {}
-
-func (l *lowerer) windowAggregate(r *windowAggregate, need *columnSet) stream {
-	refuseEncodedState(r.aggregate)
-	w, a := r.window, *r.aggregate
-	in := l.lower(a.in, slices.Concat(a.keys, columnsOf(resultArgs(usedCalls(a.calls, need))...), []*column{w.time}))
-	in = l.rename(w.at, in, w.adds)
-	a.in = &lowered{in, w.time}
+func (l *lowerer) windowAggregate(r *logical.WindowAggregate, need *logical.ColumnSet) stream {
+	refuseEncodedState(r.Aggregate)
+	w, a := r.Window, *r.Aggregate
+	in := l.lower(a.In, slices.Concat(a.Keys, logical.ColumnsOf(logical.ResultArgs(usedCalls(a.Calls, need))...), []*logical.Column{w.Time}))
+	in = l.rename(w.At, in, w.Adds)
+	a.In = &lowered{stream: in, time: w.Time}
 	out := l.aggregate(&a, need)
 	step := l.nameStateful(&out, "window")
-	step.At, step.Window = w.at, append(slices.Clone(w.args), Arg{Key: "time", Value: in.names[w.time]})
-	for _, c := range defines(w) {
-		out.fields, out.names[c] = append(out.fields, c.hint), c.hint
+	step.At, step.Window = w.At, append(windowArgs(w), Arg{Key: "time", Value: in.names[w.Time]})
+	for _, c := range logical.Defines(w) {
+		out.fields, out.names[c] = append(out.fields, c.Hint), c.Hint
 	}
 	return out
 }
@@ -179,55 +153,55 @@ func (l *lowerer) nameStateful(out *stream, kind string) *Step {
 }
 
 // checkStreamable refuses a relation that would need all rows of an unbounded input.
-func checkStreamable(r relation) {
+func checkStreamable(r logical.Relation) {
 	refuseEncodedState(r)
 	switch r := r.(type) {
-	case *order:
-		if isUnbounded(r) && (r.limit == 0 || len(r.keys) == 0) {
-			refuse(r.at, "use both to keep the first rows, or sort the rows where they are read", "ORDER BY or LIMIT alone on an unbounded stream")
+	case *logical.Order:
+		if logical.IsUnbounded(r) && (r.Limit == 0 || len(r.Keys) == 0) {
+			refuse(r.At, "use both to keep the first rows, or sort the rows where they are read", "ORDER BY or LIMIT alone on an unbounded stream")
 		}
-	case *join:
-		if r.kind == asOfJoin && isUnbounded(r.right) && !isUnbounded(r.left) {
-			refuse(r.at, "follow the left side too", "an ASOF join of a bounded table with an unbounded stream")
+	case *logical.Join:
+		if r.Kind == logical.AsOfJoin && logical.IsUnbounded(r.Right) && !logical.IsUnbounded(r.Left) {
+			refuse(r.At, "follow the left side too", "an ASOF join of a bounded table with an unbounded stream")
 		}
 	}
 }
 
 // isEventStream reports whether r is unbounded, and its rows never change.
-func isEventStream(r relation) bool {
-	changes := readsChanges(r)
-	walk(r, func(r relation) {
+func isEventStream(r logical.Relation) bool {
+	changes := logical.ReadsChanges(r)
+	logical.Walk(r, func(r logical.Relation) {
 		switch r.(type) {
-		case *aggregate, *order:
-			changes = changes || isUnbounded(r)
+		case *logical.Aggregate, *logical.Order:
+			changes = changes || logical.IsUnbounded(r)
 		}
 	})
-	return !changes && isUnbounded(r)
+	return !changes && logical.IsUnbounded(r)
 }
 
 // timeBounds limits the time of a join's right row, minus that of its left row.
 type timeBounds struct {
-	left, right *column
+	left, right *logical.Column
 	low, high   time.Duration
 }
 
 // findTimeBounds returns the limits that the conditions of a join between two streams put on their times. The limits are
 // inclusive, so the conditions must still be tested. It returns nil if there are none.
-func findTimeBounds(j *join) *timeBounds {
+func findTimeBounds(j *logical.Join) *timeBounds {
 	var found []*timeBounds
-	leftColumns := setOf(outputs(j.left))
-	for _, c := range factorAll(j.conditions) {
-		operator := infix(c)
+	leftColumns := logical.SetOf(logical.Outputs(j.Left))
+	for _, c := range rules.FactorAll(j.Conditions) {
+		operator := logical.Infix(c)
 		if !slices.Contains([]string{"=", "<", "<=", ">", ">="}, operator) {
 			continue
 		}
-		right, rightShift := shiftedTime(c.args[0])
-		left, leftShift := shiftedTime(c.args[1])
+		right, rightShift := shiftedTime(c.Args[0])
+		left, leftShift := shiftedTime(c.Args[1])
 		isUpper, isLower := operator[0] != '>', operator[0] != '<'
-		if leftColumns.has[right] {
+		if leftColumns.Has[right] {
 			left, right, leftShift, rightShift, isUpper, isLower = right, left, rightShift, leftShift, isLower, isUpper
 		}
-		if right == nil || !leftColumns.has[left] || leftColumns.has[right] {
+		if right == nil || !leftColumns.Has[left] || leftColumns.Has[right] {
 			continue
 		}
 		i := slices.IndexFunc(found, func(b *timeBounds) bool { return b.left == left && b.right == right })
@@ -247,27 +221,46 @@ func findTimeBounds(j *join) *timeBounds {
 		return nil
 	}
 	if found[i].low > found[i].high {
-		fail(j.at, hint, "the time interval of this join is empty")
+		fail(j.At, hint, "the time interval of this join is empty")
 	}
 	return found[i]
 }
 
 // shiftedTime splits an expression into a time column and a constant that is added to it. The column is nil if the
 // expression has another form.
-func shiftedTime(s *scalar) (*column, time.Duration) {
-	switch operator := infix(s); {
-	case s.op == opColumn && s.typ.HasDate():
-		return s.column, 0
+func shiftedTime(s *logical.Expr) (*logical.Column, time.Duration) {
+	switch operator := logical.Infix(s); {
+	case s.Op == logical.OpColumn && s.Type.HasDate():
+		return s.Column, 0
 
-	case operator == registry.AddMonths && s.args[1].literal == "0":
-		return shiftedTime(s.args[0])
-	case (operator == "+" || operator == "-") && s.args[1].op == opConstant && s.args[1].typ == types.Duration:
-		nanoseconds, _ := evaluateWord(s.args[1])
-		c, shift := shiftedTime(s.args[0])
+	case operator == registry.AddMonths && s.Args[1].Literal == "0":
+		return shiftedTime(s.Args[0])
+	case (operator == "+" || operator == "-") && s.Args[1].Op == logical.OpConstant && s.Args[1].Type == types.Duration:
+		nanoseconds, _ := logical.EvaluateWord(s.Args[1])
+		c, shift := shiftedTime(s.Args[0])
 		if operator == "-" {
 			return c, shift - time.Duration(nanoseconds)
 		}
 		return c, shift + time.Duration(nanoseconds)
 	}
 	return nil, 0
+}
+
+// windowArgs returns the arguments of @window, except for time=.
+func windowArgs(w *logical.TimeWindows) (args []Arg) {
+	for i, key := range timeWindowKeys[w.Function] {
+		length := w.Lengths[i]
+		text := length.Rest.String()
+		switch {
+		case length.Months > 0:
+			text = fmt.Sprint(length.Months, "mo")
+		case length.IsWeeks && key != plan.Session:
+			text = fmt.Sprint(int64(length.Rest/plan.Week), "w")
+		}
+		args = append(args, Arg{Key: key, Value: text})
+	}
+	if w.Final != nil {
+		args = append(args, Arg{Key: "early", Value: "true"})
+	}
+	return args
 }

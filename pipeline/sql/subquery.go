@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -17,86 +18,72 @@ import (
 // Both first try to move the correlated conditions out of the subquery, into the join. Where that is not possible,
 // they use the general method in decorrelate.go.
 
-type subqueryKind int
-
-const (
-	scalarSubquery subqueryKind = iota
-	existsSubquery
-	anySubquery // the scalar's arguments are compared with each row
-)
-
-type subquery struct {
-	kind     subqueryKind
-	rel      relation
-	values   []*scalar // its results
-	order    []sortKey
-	operator string // for an anySubquery
+// matchConditions returns the conditions under which a row of an anySubquery matches the tested values.
+func matchConditions(sub *logical.Subquery, at offset, tested []*logical.Expr) []*logical.Expr {
+	return logical.Operands(logical.OpAnd, compareRows(at, sub.Operator, tested, sub.Values))
 }
 
-// matches returns the conditions under which a row of an anySubquery matches the tested values.
-func (sub *subquery) matches(at offset, tested []*scalar) []*scalar {
-	return operands(opAnd, compareRows(at, sub.operator, tested, sub.values))
+func anyNullable(a, b []*logical.Expr) bool {
+	return slices.ContainsFunc(slices.Concat(a, b), (*logical.Expr).Nullable)
 }
 
-func anyNullable(a, b []*scalar) bool {
-	return slices.ContainsFunc(slices.Concat(a, b), (*scalar).nullable)
+func hasSubquery(s *logical.Expr) bool {
+	return s.Contains(func(part *logical.Expr) bool { return part.Op == logical.OpSubquery })
 }
 
-func hasSubquery(s *scalar) bool {
-	return s.contains(func(part *scalar) bool { return part.op == opSubquery })
-}
-
-func (e *exprBinder) subquery(n *syntax.Subquery) *scalar {
+func (e *exprBinder) subquery(n *syntax.Subquery) *logical.Expr {
 	if n.Kind == syntax.Exists {
-		return e.newSubquery(n.Pos(), existsSubquery, n.Query)
+		return e.newSubquery(n.Pos(), logical.ExistsSubquery, n.Query)
 	}
-	s := e.newSubquery(n.Pos(), scalarSubquery, n.Query)
-	s.checkSubqueryWidth(1)
+	s := e.newSubquery(n.Pos(), logical.ScalarSubquery, n.Query)
+	checkSubqueryWidth(s, 1)
 	if n.Kind == syntax.Array {
-		e.collect(s.at, s.subquery)
+		e.collect(s.At, s.Subquery)
 	}
-	s.typ = s.subquery.values[0].typ
+	s.Type = s.Subquery.Values[0].Type
 	return s
 }
 
 // collect replaces the values of a subquery with one list of them, in their order.
-func (e *exprBinder) collect(at offset, sub *subquery) {
-	a := &aggregateBinder{callBuilder: callBuilder{function: "list", nullable: true}, Settings: e.Settings, name: "list", at: at, values: sub.values}
+func (e *exprBinder) collect(at offset, sub *logical.Subquery) {
+	a := &aggregateBinder{callBuilder: callBuilder{function: "list", nullable: true}, Settings: e.Settings, name: "list", at: at, values: sub.Values}
 	a.checkTypes()
 	a.addValues(a.values...)
 	a.addOption("nulls", "keep")
-	a.addOrder(mapAll(sub.order, func(k sortKey) ordering { return ordering{value: columnRef(k.column, at), descending: k.descending} }))
+	a.addOrder(mapAll(sub.Order, func(k logical.SortKey) ordering {
+		return ordering{value: logical.ColumnRef(k.Column, at), descending: k.Descending}
+	}))
 	r := a.result("list")
-	list := coalesce(at, a.finish(columnRef(r.column, at)), makeList(at, nil, types.Null))
-	rel, columns := extend(&aggregate{in: sub.rel, calls: []result{r}, at: at}, list)
-	sub.rel, sub.values = rel, refs(at, columns...)
+	list := coalesce(at, a.finish(logical.ColumnRef(r.Column, at)), makeList(at, nil, types.Null))
+	rel, columns := logical.Extend(&logical.Aggregate{In: sub.Rel, Calls: []logical.Result{r}, At: at}, list)
+	sub.Rel, sub.Values = rel, logical.Refs(at, columns...)
 }
 
-func (e *exprBinder) quantifiedSubquery(n *syntax.Quantified, q *syntax.Query) *scalar {
+func (e *exprBinder) quantifiedSubquery(n *syntax.Quantified, q *syntax.Query) *logical.Expr {
 	negation, ok := negations[n.Op]
 	if !ok {
 		refuse(n.Pos(), "use a comparison", "ANY or ALL with operator %s", n.Op)
 	}
-	s := e.newSubquery(n.Pos(), anySubquery, q)
-	s.args = e.row(n.X)
-	s.checkSubqueryWidth(len(s.args))
-	s.subquery.operator = n.Op
+	s := e.newSubquery(n.Pos(), logical.AnySubquery, q)
+	s.Args = e.row(n.X)
+	checkSubqueryWidth(s, len(s.Args))
+	s.Subquery.Operator = n.Op
 	if n.All {
-		s.subquery.operator = negation
+		s.Subquery.Operator = negation
 	}
 	return negatedIf(n.All, s)
 }
 
-func (e *exprBinder) newSubquery(at offset, kind subqueryKind, n *syntax.Query) *scalar {
-	if kind == existsSubquery {
+func (e *exprBinder) newSubquery(at offset, kind logical.SubqueryKind, n *syntax.Query) *logical.Expr {
+	if kind == logical.ExistsSubquery {
 		n = withSomeColumn(n)
 	}
 	q := e.query(n, e.scope, e.with)
-	sub := &subquery{kind: kind, rel: q.rel, order: q.order}
+	sub := &logical.Subquery{Kind: kind, Rel: q.rel, Order: q.order}
 	for _, o := range q.outputs {
-		sub.values = append(sub.values, columnRef(o.column, at))
+		sub.Values = append(sub.Values, logical.ColumnRef(o.column, at))
 	}
-	return &scalar{op: opSubquery, subquery: sub, typ: types.Boolean, returnsNull: kind != existsSubquery, size: 1, at: at}
+	return &logical.Expr{Op: logical.OpSubquery, Subquery: sub, Type: types.Boolean, ReturnsNull: kind != logical.ExistsSubquery, Size: 1, At: at}
 }
 
 // withSomeColumn fills the empty select list of EXISTS (SELECT FROM t).
@@ -111,248 +98,248 @@ func withSomeColumn(q *syntax.Query) *syntax.Query {
 	return q
 }
 
-func (s *scalar) checkSubqueryWidth(want int) {
-	if got := len(s.subquery.values); got != want {
-		fail(s.at, "select one column for each value", "the subquery has %d columns, but needs %d", got, want)
+func checkSubqueryWidth(s *logical.Expr, want int) {
+	if got := len(s.Subquery.Values); got != want {
+		fail(s.At, "select one column for each value", "the subquery has %d columns, but needs %d", got, want)
 	}
 }
 
 // restrict filters rel by conditions that may contain subqueries.
-func restrict(rel relation, conditions []*scalar) relation {
-	rel = where(rel, slices.DeleteFunc(slices.Clone(conditions), hasSubquery)...)
+func restrict(rel logical.Relation, conditions []*logical.Expr) logical.Relation {
+	rel = logical.Where(rel, slices.DeleteFunc(slices.Clone(conditions), hasSubquery)...)
 	u := &unnester{base: rel, rel: rel}
 	for _, c := range conditions {
 		if hasSubquery(c) && !u.filterByJoin(c) {
 			replaced := u.replace(c)
-			u.rel = where(u.rel, replaced)
+			u.rel = logical.Where(u.rel, replaced)
 		}
 	}
 	return u.rel
 }
 
 // unnest adds the results of the subqueries in some expressions to rel, and returns expressions that use them.
-func unnest(rel relation, values ...*scalar) (relation, []*scalar) {
+func unnest(rel logical.Relation, values ...*logical.Expr) (logical.Relation, []*logical.Expr) {
 	u := &unnester{base: rel, rel: rel}
 	values = mapAll(values, u.replace)
 	return u.rel, values
 }
 
 // compute is like materialize, for expressions that may contain subqueries.
-func compute(rel relation, values ...*scalar) (relation, []*column) {
+func compute(rel logical.Relation, values ...*logical.Expr) (logical.Relation, []*logical.Column) {
 	rel, values = unnest(rel, values...)
-	return materialize(rel, values...)
+	return logical.Materialize(rel, values...)
 }
 
 // outerJoin returns a left, full, semi or anti join whose conditions may contain subqueries. Each is joined to the side that it reads.
-func outerJoin(at offset, kind joinKind, left, right relation, conditions []*scalar) relation {
-	l, r, leftColumns, rightColumns := &unnester{left, left}, &unnester{right, right}, setOf(outputs(left)), setOf(outputs(right))
-	conditions = rewriteAll(conditions, func(part *scalar) *scalar {
+func outerJoin(at offset, kind logical.JoinKind, left, right logical.Relation, conditions []*logical.Expr) logical.Relation {
+	l, r, leftColumns, rightColumns := &unnester{left, left}, &unnester{right, right}, logical.SetOf(logical.Outputs(left)), logical.SetOf(logical.Outputs(right))
+	conditions = logical.RewriteAll(conditions, func(part *logical.Expr) *logical.Expr {
 		switch {
-		case part.op != opSubquery:
-		case !leftColumns.touches(part):
+		case part.Op != logical.OpSubquery:
+		case !leftColumns.Touches(part):
 			return r.replace(part)
-		case !rightColumns.touches(part):
+		case !rightColumns.Touches(part):
 			return l.replace(part)
-		case kind == fullJoin:
-			refuse(part.at, "move it to a subquery in FROM", "a subquery that reads both sides of a full join")
+		case kind == logical.FullJoin:
+			refuse(part.At, "move it to a subquery in FROM", "a subquery that reads both sides of a full join")
 		}
 		return nil
 	})
 	if slices.ContainsFunc(conditions, hasSubquery) { // The right side becomes a lateral subquery that has the conditions.
 		r.rel, conditions = l.decorrelate(at, restrict(r.rel, conditions))
 	}
-	return newJoin(at, kind, l.rel, r.rel, conditions...)
+	return logical.NewJoin(at, kind, l.rel, r.rel, conditions...)
 }
 
 // unnester joins subqueries to rel. base is rel without those joins.
-type unnester struct{ base, rel relation }
+type unnester struct{ base, rel logical.Relation }
 
 // decorrelate applies the general method to a subquery. Its parameters come from base if possible, because each use
 // of rel would evaluate all earlier subqueries again.
-func (u *unnester) decorrelate(at offset, sub relation) (relation, []*scalar) {
-	parameters, outer := setOf(outputs(u.rel)).among(freeColumns(sub)), u.base
-	if len(setOf(outputs(outer)).among(parameters)) < len(parameters) {
+func (u *unnester) decorrelate(at offset, sub logical.Relation) (logical.Relation, []*logical.Expr) {
+	parameters, outer := logical.SetOf(logical.Outputs(u.rel)).Among(logical.FreeColumns(sub)), u.base
+	if len(logical.SetOf(logical.Outputs(outer)).Among(parameters)) < len(parameters) {
 		outer = u.rel
 	}
 	return decorrelate(at, outer, parameters, sub)
 }
 
 // filterByJoin applies a condition as a semi or anti join, if that is possible.
-func (u *unnester) filterByJoin(c *scalar) bool {
-	kind := semiJoin
-	if c.op == opNot {
-		kind, c = antiJoin, c.args[0]
+func (u *unnester) filterByJoin(c *logical.Expr) bool {
+	kind := logical.SemiJoin
+	if c.Op == logical.OpNot {
+		kind, c = logical.AntiJoin, c.Args[0]
 	}
-	if c.op != opSubquery || c.subquery.kind == scalarSubquery || c.subquery.decidingAggregate() != "" {
+	if c.Op != logical.OpSubquery || c.Subquery.Kind == logical.ScalarSubquery || decidingAggregate(c.Subquery) != "" {
 		return false
 	}
-	sub := c.subquery
-	if sub.kind == anySubquery && kind == antiJoin && anyNullable(c.args, sub.values) {
+	sub := c.Subquery
+	if sub.Kind == logical.AnySubquery && kind == logical.AntiJoin && anyNullable(c.Args, sub.Values) {
 		return false // A null makes NOT IN unknown, but would not match in a join.
 	}
-	var conditions []*scalar
-	if sub.kind == anySubquery {
-		conditions = sub.matches(c.at, mapAll(c.args, u.replace))
+	var conditions []*logical.Expr
+	if sub.Kind == logical.AnySubquery {
+		conditions = matchConditions(sub, c.At, mapAll(c.Args, u.replace))
 	}
-	right, correlated, ok := pullUp(sub.rel, setOf(outputs(u.rel)))
+	right, correlated, ok := pullUp(sub.Rel, logical.SetOf(logical.Outputs(u.rel)))
 	if !ok {
-		right, correlated = u.decorrelate(c.at, sub.rel)
+		right, correlated = u.decorrelate(c.At, sub.Rel)
 	}
-	u.rel = newJoin(c.at, kind, u.rel, right, append(conditions, correlated...)...)
+	u.rel = logical.NewJoin(c.At, kind, u.rel, right, append(conditions, correlated...)...)
 	return true
 }
 
 // replace returns s with its subqueries replaced by columns that it adds to u.rel.
-func (u *unnester) replace(s *scalar) *scalar {
-	return s.rewrite(func(part *scalar) *scalar {
-		if part.op != opSubquery {
+func (u *unnester) replace(s *logical.Expr) *logical.Expr {
+	return s.Rewrite(func(part *logical.Expr) *logical.Expr {
+		if part.Op != logical.OpSubquery {
 			return nil
 		}
-		switch at, sub := part.at, part.subquery; sub.kind {
-		case existsSubquery:
-			return u.exists(at, sub.rel)
-		case anySubquery:
-			return u.any(at, mapAll(part.args, u.replace), sub)
+		switch at, sub := part.At, part.Subquery; sub.Kind {
+		case logical.ExistsSubquery:
+			return u.exists(at, sub.Rel)
+		case logical.AnySubquery:
+			return u.any(at, mapAll(part.Args, u.replace), sub)
 		default:
 			return u.scalar(at, sub)
 		}
 	})
 }
 
-func count(args ...*scalar) result {
-	return result{&column{hint: "count", typ: types.Int64}, "count", args}
+func count(args ...*logical.Expr) logical.Result {
+	return logical.Result{Column: &logical.Column{Hint: "count", Type: types.Int64}, Function: "count", Args: args}
 }
 
-func (u *unnester) exists(at offset, sub relation) *scalar {
+func (u *unnester) exists(at offset, sub logical.Relation) *logical.Expr {
 	rows := count()
-	u.attach(&aggregate{in: sub, calls: []result{rows}, at: at})
-	return compare(at, ">", columnRef(rows.column, at), intLiteral(0, at))
+	u.attach(&logical.Aggregate{In: sub, Calls: []logical.Result{rows}, At: at})
+	return compare(at, ">", logical.ColumnRef(rows.Column, at), logical.IntLiteral(0, at))
 }
 
 // any is true if a row matches. Otherwise it is null if there is a row, and that row's value or the tested value is null.
-func (u *unnester) any(at offset, tested []*scalar, sub *subquery) *scalar {
+func (u *unnester) any(at offset, tested []*logical.Expr, sub *logical.Subquery) *logical.Expr {
 	found := u.hasMatch(at, tested, sub)
-	if !anyNullable(tested, sub.values) {
+	if !anyNullable(tested, sub.Values) {
 		return found
 	}
 	if len(tested) > 1 {
 		// Every pair of rows must be compared, but only if one of the two has a null.
-		var unknown []*scalar
-		for _, row := range [][]*scalar{tested, sub.values} {
+		var unknown []*logical.Expr
+		for _, row := range [][]*logical.Expr{tested, sub.Values} {
 			if anyNullable(row, nil) {
-				unknown = append(unknown, u.exists(at, where(sub.rel, or(mapAll(row, isNull)...), isNull(and(sub.matches(at, tested)...)))))
+				unknown = append(unknown, u.exists(at, logical.Where(sub.Rel, logical.Or(mapAll(row, isNull)...), isNull(logical.And(matchConditions(sub, at, tested)...)))))
 			}
 		}
-		return callAs(at, "$found_or_unknown", types.Boolean, found, or(unknown...))
+		return callAs(at, "$found_or_unknown", types.Boolean, found, logical.Or(unknown...))
 	}
-	rows, values := count(), count(sub.values[0])
-	u.attach(&aggregate{in: sub.rel, calls: []result{rows, values}, at: at})
-	return callAs(at, "$found_among", types.Boolean, found, columnRef(rows.column, at), columnRef(values.column, at), isNull(tested[0]))
+	rows, values := count(), count(sub.Values[0])
+	u.attach(&logical.Aggregate{In: sub.Rel, Calls: []logical.Result{rows, values}, At: at})
+	return callAs(at, "$found_among", types.Boolean, found, logical.ColumnRef(rows.Column, at), logical.ColumnRef(values.Column, at), isNull(tested[0]))
 }
 
 // hasMatch is true if a row of an anySubquery matches, and false otherwise.
-func (u *unnester) hasMatch(at offset, tested []*scalar, sub *subquery) *scalar {
-	if sub.decidingAggregate() == "" {
-		return u.exists(at, where(sub.rel, sub.matches(at, tested)...))
+func (u *unnester) hasMatch(at offset, tested []*logical.Expr, sub *logical.Subquery) *logical.Expr {
+	if decidingAggregate(sub) == "" {
+		return u.exists(at, logical.Where(sub.Rel, matchConditions(sub, at, tested)...))
 	}
-	bound := result{column: &column{hint: "bound", typ: sub.values[0].typ, nullable: true}, function: sub.decidingAggregate(), args: sub.values}
-	u.attach(&aggregate{in: sub.rel, calls: []result{bound}, at: at})
-	return isTrue(compare(at, sub.operator, tested[0], columnRef(bound.column, at)))
+	bound := logical.Result{Column: &logical.Column{Hint: "bound", Type: sub.Values[0].Type, Nullable: true}, Function: decidingAggregate(sub), Args: sub.Values}
+	u.attach(&logical.Aggregate{In: sub.Rel, Calls: []logical.Result{bound}, At: at})
+	return isTrue(compare(at, sub.Operator, tested[0], logical.ColumnRef(bound.Column, at)))
 }
 
 // decidingAggregate returns min or max if comparing with that one value decides whether any row matches.
-func (sub *subquery) decidingAggregate() string {
-	if typ := sub.values[0].typ; len(sub.values) > 1 || typ == types.Boolean || typ == types.Null || typ.Kind == types.EnumKind || needsKey(typ) {
+func decidingAggregate(sub *logical.Subquery) string {
+	if typ := sub.Values[0].Type; len(sub.Values) > 1 || typ == types.Boolean || typ == types.Null || typ.Kind == types.EnumKind || needsKey(typ) {
 		return ""
 	}
-	return map[string]string{"<": "max", "<=": "max", ">": "min", ">=": "min"}[sub.operator]
+	return map[string]string{"<": "max", "<=": "max", ">": "min", ">=": "min"}[sub.Operator]
 }
 
-func (u *unnester) scalar(at offset, sub *subquery) *scalar {
+func (u *unnester) scalar(at offset, sub *logical.Subquery) *logical.Expr {
 	// Most scalar subqueries are an aggregate without keys, with some expressions above it.
-	var above []*derive
-	rel, value := sub.rel, sub.values[0]
-	for d, ok := rel.(*derive); ok; d, ok = rel.(*derive) {
-		above, rel = append(above, d), d.in
+	var above []*logical.Derive
+	rel, value := sub.Rel, sub.Values[0]
+	for d, ok := rel.(*logical.Derive); ok; d, ok = rel.(*logical.Derive) {
+		above, rel = append(above, d), d.In
 	}
-	if a, ok := rel.(*aggregate); ok && len(a.keys) == 0 && len(a.calls) > 0 {
-		if !slices.Contains(outputs(u.rel), a.calls[0].column) { // An expression may use the same subquery twice.
+	if a, ok := rel.(*logical.Aggregate); ok && len(a.Keys) == 0 && len(a.Calls) > 0 {
+		if !slices.Contains(logical.Outputs(u.rel), a.Calls[0].Column) { // An expression may use the same subquery twice.
 			u.attach(a)
 			for _, d := range slices.Backward(above) {
-				u.rel = &derive{u.rel, d.columns, d.values}
+				u.rel = &logical.Derive{In: u.rel, Columns: d.Columns, Values: d.Values}
 			}
 		}
 		return value
 	}
-	rows, first := count(), result{&column{hint: value.column.hint, typ: value.typ, nullable: true}, "first", []*scalar{value}}
-	u.attach(&aggregate{in: sub.rel, calls: []result{rows, first}, at: at})
-	single := callAs(at, "$check_one_row", types.Boolean, columnRef(rows.column, at))
-	return choose(single, columnRef(first.column, at), null(value.typ, at))
+	rows, first := count(), logical.Result{Column: &logical.Column{Hint: value.Column.Hint, Type: value.Type, Nullable: true}, Function: "first", Args: []*logical.Expr{value}}
+	u.attach(&logical.Aggregate{In: sub.Rel, Calls: []logical.Result{rows, first}, At: at})
+	single := callAs(at, "$check_one_row", types.Boolean, logical.ColumnRef(rows.Column, at))
+	return choose(single, logical.ColumnRef(first.Column, at), null(value.Type, at))
 }
 
 // attach adds the results of an aggregate without keys to each row of u.rel.
-func (u *unnester) attach(a *aggregate) {
-	outer := setOf(outputs(u.rel))
-	if len(outer.among(freeColumns(a))) == 0 {
-		u.rel = newJoin(a.at, innerJoin, u.rel, a)
+func (u *unnester) attach(a *logical.Aggregate) {
+	outer := logical.SetOf(logical.Outputs(u.rel))
+	if len(outer.Among(logical.FreeColumns(a))) == 0 {
+		u.rel = logical.NewJoin(a.At, logical.InnerJoin, u.rel, a)
 		return
 	}
 	grouped, conditions, ok := groupByCorrelation(a, outer)
 	if !ok {
-		right, matches := u.decorrelate(a.at, a)
-		u.rel = newJoin(a.at, innerJoin, u.rel, right, matches...)
+		right, matches := u.decorrelate(a.At, a)
+		u.rel = logical.NewJoin(a.At, logical.InnerJoin, u.rel, right, matches...)
 		return
 	}
 	u.rel = joinGroups(u.rel, grouped, conditions)
 }
 
 // joinGroups left-joins groups to rel. Where a row has no group, the counts are 0, as they are for no rows.
-func joinGroups(rel relation, groups *aggregate, conditions []*scalar) relation {
-	own, zeroed := *groups, &derive{}
-	own.calls = slices.Clone(groups.calls)
-	for i, c := range own.calls {
-		if c.isCount() {
-			own.calls[i].column = &column{hint: c.column.hint, typ: types.Int64}
-			zeroed.columns, zeroed.values = append(zeroed.columns, c.column), append(zeroed.values, coalesce(own.at, columnRef(own.calls[i].column, own.at), intLiteral(0, own.at)))
+func joinGroups(rel logical.Relation, groups *logical.Aggregate, conditions []*logical.Expr) logical.Relation {
+	own, zeroed := *groups, &logical.Derive{}
+	own.Calls = slices.Clone(groups.Calls)
+	for i, c := range own.Calls {
+		if c.IsCount() {
+			own.Calls[i].Column = &logical.Column{Hint: c.Column.Hint, Type: types.Int64}
+			zeroed.Columns, zeroed.Values = append(zeroed.Columns, c.Column), append(zeroed.Values, coalesce(own.At, logical.ColumnRef(own.Calls[i].Column, own.At), logical.IntLiteral(0, own.At)))
 		}
 	}
-	if zeroed.in = newJoin(own.at, leftJoin, rel, &own, conditions...); len(zeroed.columns) == 0 {
-		return zeroed.in
+	if zeroed.In = logical.NewJoin(own.At, logical.LeftJoin, rel, &own, conditions...); len(zeroed.Columns) == 0 {
+		return zeroed.In
 	}
 	return zeroed
 }
 
 // pullUp removes the conditions that read outer columns from a tree, so that a join can apply them. It fails if the
 // tree uses those columns in any other way, or if an expression could then fail for a row that no outer row selects.
-func pullUp(r relation, outer *columnSet) (_ relation, conditions []*scalar, ok bool) {
-	if len(outer.among(freeColumns(r))) == 0 {
+func pullUp(r logical.Relation, outer *logical.ColumnSet) (_ logical.Relation, conditions []*logical.Expr, ok bool) {
+	if len(outer.Among(logical.FreeColumns(r))) == 0 {
 		return r, nil, true
 	}
 	switch r := r.(type) {
-	case *filter:
-		in, conditions, ok := pullUp(r.in, outer)
-		for _, c := range r.conditions {
+	case *logical.Filter:
+		in, conditions, ok := pullUp(r.In, outer)
+		for _, c := range r.Conditions {
 			// A condition that can fail may rely on an earlier one that has moved.
-			if outer.touches(c) || c.canFail && len(conditions) > 0 {
+			if outer.Touches(c) || c.CanFail && len(conditions) > 0 {
 				conditions = append(conditions, c)
 			} else {
-				in = where(in, c)
+				in = logical.Where(in, c)
 			}
 		}
 		return in, conditions, ok
-	case *derive:
-		in, conditions, ok := pullUp(r.in, outer)
-		return &derive{in, r.columns, r.values}, conditions, ok && !outer.touches(r.values...) && allMayMove(r.values)
-	case *order:
-		in, conditions, ok := pullUp(r.in, outer)
-		return in, conditions, ok && r.limit == 0
-	case *join:
-		left, conditions, ok := pullUp(r.left, outer)
-		right, more, rightOK := pullUp(r.right, outer)
-		ok = ok && rightOK && !outer.touches(r.conditions...) && r.kind != fullJoin && (r.kind == innerJoin || len(more) == 0)
-		return &join{r.kind, left, right, r.conditions, r.at}, append(conditions, more...), ok
-	case *aggregate:
-		if len(r.keys) > 0 {
+	case *logical.Derive:
+		in, conditions, ok := pullUp(r.In, outer)
+		return &logical.Derive{In: in, Columns: r.Columns, Values: r.Values}, conditions, ok && !outer.Touches(r.Values...) && logical.AllMayMove(r.Values)
+	case *logical.Order:
+		in, conditions, ok := pullUp(r.In, outer)
+		return in, conditions, ok && r.Limit == 0
+	case *logical.Join:
+		left, conditions, ok := pullUp(r.Left, outer)
+		right, more, rightOK := pullUp(r.Right, outer)
+		ok = ok && rightOK && !outer.Touches(r.Conditions...) && r.Kind != logical.FullJoin && (r.Kind == logical.InnerJoin || len(more) == 0)
+		return &logical.Join{Kind: r.Kind, Left: left, Right: right, Conditions: r.Conditions, At: r.At}, append(conditions, more...), ok
+	case *logical.Aggregate:
+		if len(r.Keys) > 0 {
 			return groupByCorrelation(r, outer)
 		}
 	}
@@ -361,42 +348,30 @@ func pullUp(r relation, outer *columnSet) (_ relation, conditions []*scalar, ok 
 
 // groupByCorrelation is pullUp for an aggregate. Each correlated condition must equate an outer value with an inner
 // one, which becomes a key.
-func groupByCorrelation(a *aggregate, outer *columnSet) (_ *aggregate, conditions []*scalar, ok bool) {
-	in, correlated, ok := pullUp(a.in, outer)
-	if !ok || outer.touches(expressions(a)...) || !allMayMove(expressions(a)) {
+func groupByCorrelation(a *logical.Aggregate, outer *logical.ColumnSet) (_ *logical.Aggregate, conditions []*logical.Expr, ok bool) {
+	in, correlated, ok := pullUp(a.In, outer)
+	if !ok || outer.Touches(logical.Expressions(a)...) || !logical.AllMayMove(logical.Expressions(a)) {
 		return a, nil, false
 	}
-	inner, keys := setOf(outputs(in)), slices.Clone(a.keys)
+	inner, keys := logical.SetOf(logical.Outputs(in)), slices.Clone(a.Keys)
 	for _, c := range correlated {
-		if !inner.touches(c) {
+		if !inner.Touches(c) {
 			conditions = append(conditions, c)
 			continue
 		}
-		own, other, isKey := sidesOf(c, inner)
+		own, other, isKey := logical.SidesOf(c, inner)
 		// If the comparison converted the key, several groups could match one row.
-		if !isKey || outer.touches(own) || !areHeldAlike(own.typ, other.typ) {
+		if !isKey || outer.Touches(own) || !logical.AreHeldAlike(own.Type, other.Type) {
 			return a, nil, false
 		}
-		var key []*column
-		in, key = extend(in, own)
-		keys, conditions = append(keys, key[0]), append(conditions, c.rewrite(func(part *scalar) *scalar {
+		var key []*logical.Column
+		in, key = logical.Extend(in, own)
+		keys, conditions = append(keys, key[0]), append(conditions, c.Rewrite(func(part *logical.Expr) *logical.Expr {
 			if part == own {
-				return columnRef(key[0], c.at)
+				return logical.ColumnRef(key[0], c.At)
 			}
 			return nil
 		}))
 	}
-	return &aggregate{in, keys, a.calls, a.at}, conditions, true
-}
-
-// sidesOf splits an equality into a value that reads only some columns, and a value that reads none of them.
-func sidesOf(c *scalar, columns *columnSet) (own, other *scalar, ok bool) {
-	if c.op != opEqual && c.op != opSame {
-		return nil, nil, false
-	}
-	own, other = c.args[0], c.args[1]
-	if !columns.touches(own) {
-		own, other = other, own
-	}
-	return own, other, !own.constant && columns.covers(own) && !columns.touches(other)
+	return &logical.Aggregate{In: in, Keys: keys, Calls: a.Calls, At: a.At}, conditions, true
 }

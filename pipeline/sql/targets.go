@@ -5,13 +5,14 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // target is an item of the select list.
 type target struct {
 	name  string
-	value *scalar
+	value *logical.Expr
 }
 
 func (e *exprBinder) targets(list []*syntax.Target) (targets []target) {
@@ -59,7 +60,7 @@ func (e *exprBinder) placesOf(ref *syntax.Name, all []target) (places []int) {
 	nameOf := func(t target) string { return t.name }
 	found := matching(all, name, nameOf)
 	for i, t := range all {
-		if slices.Contains(found, t) && (len(ref.Path) == 1 || t.value.equal(e.column(ref))) {
+		if slices.Contains(found, t) && (len(ref.Path) == 1 || t.value.Equal(e.column(ref))) {
 			places = append(places, i)
 		}
 	}
@@ -87,7 +88,7 @@ func (e *exprBinder) starColumns(n *syntax.Star) (targets []target) {
 	}
 	for _, c := range columns {
 		if !c.hidden {
-			targets = append(targets, target{c.name, columnRef(c.column, at)})
+			targets = append(targets, target{c.name, logical.ColumnRef(c.column, at)})
 		}
 	}
 	return targets
@@ -96,18 +97,18 @@ func (e *exprBinder) starColumns(n *syntax.Star) (targets []target) {
 // members expands .* for a struct.
 func (e *exprBinder) members(of syntax.Expr) (targets []target) {
 	whole := e.bind(of)
-	for _, name := range memberNames(whole.typ) {
+	for _, name := range memberNames(whole.Type) {
 		targets = append(targets, target{name, e.settle(member(of.Pos(), whole, name))})
 	}
 	if targets == nil {
-		fail(of.Pos(), "put a table or a struct before .*", "a value of type %s has no known members", typeName(whole.typ))
+		fail(of.Pos(), "put a table or a struct before .*", "a value of type %s has no known members", typeName(whole.Type))
 	}
 	// A query that groups by the members has listed those that it wants.
 	isPath := func(n syntax.Expr) bool {
 		ref, ok := n.(*syntax.Name)
 		return ok && len(ref.Path) > 1
 	}
-	if isSampled(whole.typ) && !slices.ContainsFunc(e.stmt.GroupBy, isPath) {
+	if logical.IsSampled(whole.Type) && !slices.ContainsFunc(e.stmt.GroupBy, isPath) {
 		targets[0].value = e.settle(rejectOtherMembers(whole, targets[0].value))
 	}
 	return targets
@@ -154,6 +155,6 @@ func outermostValue(node syntax.Expr) syntax.Expr {
 	return node
 }
 
-func valuesOfTargets(targets []target) []*scalar {
-	return mapAll(targets, func(t target) *scalar { return t.value })
+func valuesOfTargets(targets []target) []*logical.Expr {
+	return mapAll(targets, func(t target) *logical.Expr { return t.value })
 }

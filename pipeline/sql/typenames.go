@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/stored"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -87,7 +88,7 @@ func typeName(t types.Type) string {
 
 // sqlTypeName returns the full name of a type.
 func sqlTypeName(t types.Type) string {
-	return visibleType(t).MapLeaves(func(leaf types.Type) types.Type {
+	return logical.VisibleType(t).MapLeaves(func(leaf types.Type) types.Type {
 		if leaf == types.Duration {
 			return types.Interval
 		}
@@ -96,12 +97,12 @@ func sqlTypeName(t types.Type) string {
 }
 
 // declaredType returns the type of s, with the precision that its table declares if it is a column.
-func declaredType(s *scalar) types.Type {
-	t := s.typ
-	if s.op != opColumn || s.column.origin.table == nil {
+func declaredType(s *logical.Expr) types.Type {
+	t := s.Type
+	if s.Op != logical.OpColumn || s.Column.Origin.Table == nil {
 		return t
 	}
-	if declared := stored.TypeOf(s.column.origin.table.Fields[s.column.origin.field].Shape()); declared.Kind == t.Kind {
+	if declared := stored.TypeOf(s.Column.Origin.Table.Fields[s.Column.Origin.Field].Shape()); declared.Kind == t.Kind {
 		t.Digits, t.Scale = declared.Digits, declared.Scale
 	}
 	return t

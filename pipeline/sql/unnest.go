@@ -6,87 +6,70 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
-// explode has a row for each element of a list. The engine replaces the list with the element, so the list is a copy
-// that no other node reads.
-type explode struct {
-	in            relation
-	list, element *column
-	outer         bool // a row without elements is kept, with a null
-	at            offset
-}
-
-func (*explode) isRelation() {}
-
-// over returns a copy of x with another input.
-func (x *explode) over(in relation) *explode {
-	c := *x
-	c.in = in
-	return &c
-}
-
-func (l *lowerer) explode(x *explode, needed []*column) stream {
-	in := l.lower(x.in, append(slices.Clip(needed), x.list))
-	out := l.add(x.at, "explode", in, Arg{Key: "field", Value: in.names[x.list]}, Arg{Key: "outer", Value: strconv.FormatBool(x.outer)})
-	out.names[x.element] = in.names[x.list]
+func (l *lowerer) explode(x *logical.Explode, needed []*logical.Column) stream {
+	in := l.lower(x.In, append(slices.Clip(needed), x.List))
+	out := l.add(x.At, "explode", in, Arg{Key: "field", Value: in.names[x.List]}, Arg{Key: "outer", Value: strconv.FormatBool(x.Outer)})
+	out.names[x.Element] = in.names[x.List]
 	return out
 }
 
 // expansion collects the lists that one select list, or one call in FROM, unnests side by side.
 type expansion struct {
-	lists    []*scalar
-	elements []*column
-	ordinal  *column // for WITH ORDINALITY, or nil
+	lists    []*logical.Expr
+	elements []*logical.Column
+	ordinal  *logical.Column // for WITH ORDINALITY, or nil
 }
 
 // add returns the column for the elements of a list.
-func (x *expansion) add(b *binder, list *scalar) *column {
-	if list.typ == types.Null {
-		list = null(listOf(types.Int64), list.at)
+func (x *expansion) add(b *binder, list *logical.Expr) *logical.Column {
+	if list.Type == types.Null {
+		list = null(logical.ListOf(types.Int64), list.At)
 	}
-	if list.typ.Kind != types.ListKind && list.typ != types.JSON {
-		fail(list.at, "pass a list, such as x::json::bigint[] for an array in text; select the members of a struct with name.*", "unnest is not defined for %s", typeName(list.typ))
+	if list.Type.Kind != types.ListKind && list.Type != types.JSON {
+		fail(list.At, "pass a list, such as x::json::bigint[] for an array in text; select the members of a struct with name.*", "unnest is not defined for %s", typeName(list.Type))
 	}
-	if i := slices.IndexFunc(x.lists, list.equal); i >= 0 {
+	if i := slices.IndexFunc(x.lists, list.Equal); i >= 0 {
 		return x.elements[i]
 	}
-	element := &column{hint: "element", typ: b.settle(fromJSON(zero(types.JSON, list.at), elementOf(list.typ))).typ, nullable: true}
+	element := &logical.Column{Hint: "element", Type: b.settle(fromJSON(zero(types.JSON, list.At), logical.ElementOf(list.Type))).Type, Nullable: true}
 	x.lists, x.elements = append(x.lists, list), append(x.elements, element)
 	return element
 }
 
 // apply adds the elements to rel. above rewrites an expression for the groups of rel.
-func (x *expansion) apply(rel relation, above func(*scalar) *scalar) relation {
+func (x *expansion) apply(rel logical.Relation, above func(*logical.Expr) *logical.Expr) logical.Relation {
 	if len(x.lists) == 0 {
 		return rel
 	}
-	at := x.lists[0].at
-	if len(setOf(x.elements).among(freeColumns(rel))) > 0 {
+	at := x.lists[0].At
+	if len(logical.SetOf(x.elements).Among(logical.FreeColumns(rel))) > 0 {
 		fail(at, "move unnest to FROM", "the result of unnest cannot be used for grouping, or in a window function")
 	}
 	rel, lists := unnest(rel, mapAll(x.lists, above)...)
-	into := func(element *column, list *scalar) relation {
-		in, copied := extend(rel, list)
-		return &explode{in: in, list: copied[0], element: element, at: at}
+	into := func(element *logical.Column, list *logical.Expr) logical.Relation {
+		in, copied := logical.Extend(rel, list)
+		return &logical.Explode{In: in, List: copied[0], Element: element, At: at}
 	}
-	raw := &column{hint: "element", typ: types.JSON, nullable: true}
+	raw := &logical.Column{Hint: "element", Type: types.JSON, Nullable: true}
 	if len(lists) == 1 && x.ordinal == nil {
-		list, typ := lists[0], x.elements[0].typ
-		anyList := part(at, list, nil, types.JSON, shapeOf(types.JSON)) // Its elements may be null, whatever the sample has shown.
-		switch held := carrierOf(typ); {
-		case carrierOf(list.typ).planType == "[]"+held.planType, held.planType == "json" && held.shape != "" && !held.sampled:
+		list, typ := lists[0], x.elements[0].Type
+		anyList := part(at, list, nil, types.JSON, logical.ShapeOf(types.JSON)) // Its elements may be null, whatever the sample has shown.
+		switch held := logical.CarrierOf(typ); {
+		case logical.CarrierOf(list.Type).PlanType == "[]"+held.PlanType, held.PlanType == "json" && held.Shape != "" && !held.Sampled:
 			return into(x.elements[0], list)
-		case held.planType == "json":
+		case held.PlanType == "json":
 			return into(x.elements[0], anyList)
 		}
-		return &derive{into(raw, anyList), x.elements, []*scalar{fromJSON(columnRef(raw, at), typ)}}
+		return &logical.Derive{In: into(raw, anyList), Columns: x.elements, Values: []*logical.Expr{fromJSON(logical.ColumnRef(raw, at), typ)}}
 	}
-	d := &derive{in: into(raw, callAs(at, "$zip", types.JSON, lists...))}
-	for i, c := range append([]*column{x.ordinal}, x.elements...) {
+	d := &logical.Derive{In: into(raw, callAs(at, "$zip", types.JSON, lists...))}
+	for i, c := range append([]*logical.Column{x.ordinal}, x.elements...) {
 		if c != nil {
-			d.columns, d.values = append(d.columns, c), append(d.values, fromJSON(jsonChild(at, columnRef(raw, at), intLiteral(int64(i), at)), c.typ))
+			d.Columns, d.Values = append(d.Columns, c), append(d.Values, fromJSON(jsonChild(at, logical.ColumnRef(raw, at), logical.IntLiteral(int64(i), at)), c.Type))
 		}
 	}
 	return d
@@ -96,7 +79,7 @@ func (x *expansion) apply(rel relation, above func(*scalar) *scalar) relation {
 var expandingFunctions = []string{"unnest", "json_array_elements", "jsonb_array_elements", "json_array_elements_text", "jsonb_array_elements_text"}
 
 // expanded returns the list whose elements one of expandingFunctions gives.
-func expanded(function string, s *scalar) *scalar {
+func expanded(function string, s *logical.Expr) *logical.Expr {
 	if function == "unnest" {
 		return s
 	}
@@ -104,17 +87,17 @@ func expanded(function string, s *scalar) *scalar {
 	if strings.HasSuffix(function, "_text") {
 		element = types.Text
 	}
-	return castByKernel(s.at, cast(s.at, s, types.JSON), types.List(element))
+	return castByKernel(s.At, cast(s.At, s, types.JSON), types.List(element))
 }
 
 // unnestCall binds unnest in a select list.
-func (e *exprBinder) unnestCall(f *syntax.Call) *scalar {
+func (e *exprBinder) unnestCall(f *syntax.Call) *logical.Expr {
 	if e.expansion == nil || len(f.Args) != 1 {
 		refuse(f.Pos(), "call unnest with one list in the select list, or use it in FROM", "this use of unnest")
 	}
 	inner := *e
 	inner.expansion = nil
-	return columnRef(e.expansion.add(e.binder, expanded(f.Name, inner.bind(f.Args[0]))), f.Pos())
+	return logical.ColumnRef(e.expansion.add(e.binder, expanded(f.Name, inner.bind(f.Args[0]))), f.Pos())
 }
 
 // unnestTable binds unnest in FROM, as a lateral subquery.
@@ -135,32 +118,32 @@ func (b *binder) unnestTable(f *syntax.TableFunction, outer *scope, with *withQu
 		q.outputs[0].name = f.As
 	}
 	if f.Ordinality {
-		x.ordinal = &column{hint: "ordinality", typ: types.Int64, nullable: true}
-		q.outputs = append(q.outputs, output{name: x.ordinal.hint, column: x.ordinal})
+		x.ordinal = &logical.Column{Hint: "ordinality", Type: types.Int64, Nullable: true}
+		q.outputs = append(q.outputs, output{name: x.ordinal.Hint, column: x.ordinal})
 	}
-	q.rel = x.apply(b.oneRow(call.Pos()), func(s *scalar) *scalar { return s })
+	q.rel = x.apply(b.oneRow(call.Pos()), func(s *logical.Expr) *logical.Expr { return s })
 	return named(call.Pos(), q, "unnest", f.Alias)
 }
 
 // joinInPlace returns the join of left with a call of unnest, without a join step. It returns nil if that is not possible.
-func joinInPlace(j *syntax.Join, left, right relation, conditions []*scalar) relation {
+func joinInPlace(j *syntax.Join, left, right logical.Relation, conditions []*logical.Expr) logical.Relation {
 	on, _ := syntax.LiteralText(j.On, syntax.Bool)
 	outer := j.Kind == syntax.Left && on == "true"
 	if !isUnnest(j.Right) || j.AsOf || j.Kind != syntax.Inner && !outer {
 		return nil
 	}
-	converted, _ := right.(*derive)
+	converted, _ := right.(*logical.Derive)
 	if converted != nil {
-		right = converted.in
+		right = converted.In
 	}
-	x := right.(*explode)
-	copied := x.in.(*derive)
-	if len(inputs(copied.in)) > 0 { // The list comes from a subquery.
+	x := right.(*logical.Explode)
+	copied := x.In.(*logical.Derive)
+	if len(logical.Inputs(copied.In)) > 0 { // The list comes from a subquery.
 		return nil
 	}
-	x = x.over(&derive{left, copied.columns, copied.values})
-	if x.outer, right = outer, x; converted != nil {
-		right = &derive{x, converted.columns, converted.values}
+	x = x.Over(&logical.Derive{In: left, Columns: copied.Columns, Values: copied.Values})
+	if x.Outer, right = outer, x; converted != nil {
+		right = &logical.Derive{In: x, Columns: converted.Columns, Values: converted.Values}
 	}
 	return restrict(right, conditions)
 }

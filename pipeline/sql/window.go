@@ -2,10 +2,10 @@ package sql
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -16,26 +16,26 @@ type windows struct{ list []*windowSpec }
 
 // windowSpec is a window, and the calls over it.
 type windowSpec struct {
-	keys      []*scalar
+	keys      []*logical.Expr
 	orderings []ordering
-	calls     []result
+	calls     []logical.Result
 	at        offset
 }
 
-func (w *windows) columns() (all []*column) {
+func (w *windows) columns() (all []*logical.Column) {
 	for _, spec := range w.list {
-		all = append(all, resultColumns(spec.calls)...)
+		all = append(all, logical.ResultColumns(spec.calls)...)
 	}
 	return all
 }
 
 // add adds a call over a window, and returns its result.
-func (w *windows) add(spec windowSpec, r result) *scalar {
+func (w *windows) add(spec windowSpec, r logical.Result) *logical.Expr {
 	sameOrder := func(a, b ordering) bool {
-		return a.value.equal(b.value) && a.descending == b.descending && a.nullsFirst == b.nullsFirst
+		return a.value.Equal(b.value) && a.descending == b.descending && a.nullsFirst == b.nullsFirst
 	}
 	i := slices.IndexFunc(w.list, func(other *windowSpec) bool {
-		return slices.EqualFunc(other.keys, spec.keys, (*scalar).equal) && slices.EqualFunc(other.orderings, spec.orderings, sameOrder)
+		return slices.EqualFunc(other.keys, spec.keys, (*logical.Expr).Equal) && slices.EqualFunc(other.orderings, spec.orderings, sameOrder)
 	})
 	if i < 0 {
 		i, w.list = len(w.list), append(w.list, &spec)
@@ -44,32 +44,32 @@ func (w *windows) add(spec windowSpec, r result) *scalar {
 }
 
 // apply adds the results of all calls to rel. above rewrites the expressions of a grouped query.
-func (w *windows) apply(rel relation, above func(*scalar) *scalar) relation {
+func (w *windows) apply(rel logical.Relation, above func(*logical.Expr) *logical.Expr) logical.Relation {
 	for _, spec := range w.list {
-		node := &window{calls: spec.calls, at: spec.at}
-		rel, node.keys = compute(rel, mapAll(spec.keys, above)...)
-		node.keys = groupable(spec.at, setOf(node.keys).list)
+		node := &logical.Window{Calls: spec.calls, At: spec.at}
+		rel, node.Keys = compute(rel, mapAll(spec.keys, above)...)
+		node.Keys = groupable(spec.at, logical.SetOf(node.Keys).List)
 		orderings := slices.Clone(spec.orderings)
 		for i := range orderings {
 			orderings[i].value = above(orderings[i].value)
 		}
-		hasRange := slices.ContainsFunc(spec.calls, func(c result) bool { return strings.Contains(c.function, "range=") })
-		rel, node.order = sortKeys(rel, orderings, hasRange)
-		for _, c := range node.calls {
-			for i, arg := range c.args {
-				if c.args[i] = above(arg); !c.args[i].constant {
-					var value []*column
-					rel, value = compute(rel, c.args[i])
-					c.args[i] = columnRef(value[0], arg.at)
+		hasRange := slices.ContainsFunc(spec.calls, func(c logical.Result) bool { return strings.Contains(c.Function, "range=") })
+		rel, node.Order = sortKeys(rel, orderings, hasRange)
+		for _, c := range node.Calls {
+			for i, arg := range c.Args {
+				if c.Args[i] = above(arg); !c.Args[i].Constant {
+					var value []*logical.Column
+					rel, value = compute(rel, c.Args[i])
+					c.Args[i] = logical.ColumnRef(value[0], arg.At)
 				}
 			}
 		}
-		node.in, rel = rel, node
+		node.In, rel = rel, node
 	}
 	return rel
 }
 
-func (e *exprBinder) windowCall(f *syntax.Call, name string) *scalar {
+func (e *exprBinder) windowCall(f *syntax.Call, name string) *logical.Expr {
 	at := f.Pos()
 	if e.windows == nil {
 		fail(at, "compute it in a subquery, or use QUALIFY", "a window function is not allowed in %s", e.clause)
@@ -120,7 +120,7 @@ func definition(w *syntax.Window, named []*syntax.Window) *syntax.Window {
 }
 
 // nearestValue binds lag or lead with IGNORE NULLS, as the last value before the row or the first one after it.
-func (e *exprBinder) nearestValue(f *syntax.Call, w syntax.Window) *scalar {
+func (e *exprBinder) nearestValue(f *syntax.Call, w syntax.Window) *logical.Expr {
 	isAdjacent := len(f.Args) == 1 || len(f.Args) > 1 && len(f.Args) <= 3 && smallInteger(f.Args[1]) == 1
 	if f.Name != "lag" && f.Name != "lead" || !isAdjacent {
 		refuse(f.Pos(), "use first_value, last_value, or lag or lead by one row", "IGNORE NULLS in this call of %s", f.Name)
@@ -140,23 +140,23 @@ func (e *exprBinder) nearestValue(f *syntax.Call, w syntax.Window) *scalar {
 }
 
 // positional binds the window functions that are not aggregates.
-func positional(at offset, name string, args []*scalar) *callBuilder {
+func positional(at offset, name string, args []*logical.Expr) *callBuilder {
 	c, isShift := &callBuilder{function: name, typ: types.Int64, nullable: len(args) > 0}, name == "lag" || name == "lead"
 	switch n := len(args); {
 	case n == 0 && (name == "row_number" || name == "rank" || name == "dense_rank"):
 	case n == 0 && (name == "percent_rank" || name == "cume_dist"):
 		c.typ = types.Float64
 	case n == 1 && name == "ntile":
-		if args[0] = wholeNumber(name, args[0]); args[0].op == opNumber && !isPositive(args[0]) {
-			fail(args[0].at, "write ntile(4) for quartiles", "ntile needs 1 or more groups")
+		if args[0] = wholeNumber(name, args[0]); args[0].Op == logical.OpNumber && !logical.IsPositive(args[0]) {
+			fail(args[0].At, "write ntile(4) for quartiles", "ntile needs 1 or more groups")
 		}
 	case n == 1 && isShift:
-		c.typ = orInt(args[0].typ)
+		c.typ = logical.OrInt(args[0].Type)
 	case n == 2 && (isShift || name == "nth_value"):
-		c.typ, args[1] = orInt(args[0].typ), wholeNumber(name, args[1])
+		c.typ, args[1] = logical.OrInt(args[0].Type), wholeNumber(name, args[1])
 	case n == 3 && isShift:
 		values, typ := unify(at, name, args[0], args[2])
-		c.typ, args = orInt(typ), []*scalar{values[0], wholeNumber(name, args[1]), values[1]}
+		c.typ, args = logical.OrInt(typ), []*logical.Expr{values[0], wholeNumber(name, args[1]), values[1]}
 	default:
 		fail(at, seeManual, "wrong number of arguments for %s", name)
 	}
@@ -165,37 +165,20 @@ func positional(at offset, name string, args []*scalar) *callBuilder {
 }
 
 // inEventTime reports whether w computes only lag, in the time order of an unbounded stream that has a watermark.
-func (w *window) inEventTime() bool {
-	ok := isEventStream(w.in)
-	walk(w, func(r relation) {
+func inEventTime(w *logical.Window) bool {
+	ok := isEventStream(w.In)
+	logical.Walk(w, func(r logical.Relation) {
 		switch r := r.(type) {
-		case *window:
-			ok = ok && (!isUnbounded(r) || r.lagsByTime())
-		case *join:
-			ok = ok && r.kind != fullJoin && (!isUnbounded(r.right) || r.kind == asOfJoin || findTimeBounds(r) != nil)
+		case *logical.Window:
+			ok = ok && (!logical.IsUnbounded(r) || lagsByTime(r))
+		case *logical.Join:
+			ok = ok && r.Kind != logical.FullJoin && (!logical.IsUnbounded(r.Right) || r.Kind == logical.AsOfJoin || findTimeBounds(r) != nil)
 		}
 	})
 	return ok
 }
 
-func (w *window) lagsByTime() bool {
-	return len(w.order) > 0 && !w.order[0].descending && w.order[0].column.typ.HasDate() &&
-		!slices.ContainsFunc(w.calls, func(c result) bool { return c.function != "lag" && !strings.HasPrefix(c.function, "lag(") })
-}
-
-// limitRank sets maxRank if the conditions above the window keep only the first rows of each key, and if no call needs
-// the later rows.
-func (w *window) limitRank(conditions []*scalar) {
-	if len(w.order) == 0 || slices.ContainsFunc(w.calls, func(c result) bool { return c.function != "row_number" && c.function != "rank" }) {
-		return
-	}
-	for _, c := range conditions {
-		side, limits := map[string]int{"<=": 0, "<": 0, "=": 0, ">=": 1, ">": 1}[infix(c)]
-		if !limits || !slices.Contains(resultColumns(w.calls), c.args[side].column) || !isPositive(c.args[1-side]) {
-			continue
-		}
-		if n, err := strconv.ParseInt(c.args[1-side].literal, 10, 64); err == nil {
-			w.maxRank = n
-		}
-	}
+func lagsByTime(w *logical.Window) bool {
+	return len(w.Order) > 0 && !w.Order[0].Descending && w.Order[0].Column.Type.HasDate() &&
+		!slices.ContainsFunc(w.Calls, func(c logical.Result) bool { return c.Function != "lag" && !strings.HasPrefix(c.Function, "lag(") })
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// Source implements sql.Statistics for a source block. It is not safe for concurrent use.
+// Source implements logical.Statistics for a source block. It is not safe for concurrent use.
 type Source struct {
 	ctx    context.Context
 	plan   *plan.Plan // has only the source
@@ -48,7 +48,7 @@ func New(ctx context.Context, b plan.Block, schema plan.Schema, dir string, path
 	return s
 }
 
-// Rows implements sql.Statistics.
+// Rows implements logical.Statistics.
 func (s *Source) Rows() (_ float64, known bool) {
 	if s.rows > 0 {
 		return s.rows, true
@@ -65,7 +65,7 @@ func (s *Source) Rows() (_ float64, known bool) {
 	return s.rows, len(s.files) > 0
 }
 
-// Distinct implements sql.Statistics.
+// Distinct implements logical.Statistics.
 func (s *Source) Distinct(field int) (_ float64, known bool) {
 	rows, known := s.Rows()
 	if !known {
@@ -123,7 +123,7 @@ func (s *Source) integerRange(field int, used []bool) (_ float64, ok bool) {
 	return high - low + 1, low <= high
 }
 
-// Selectivity implements sql.Statistics.
+// Selectivity implements logical.Statistics.
 func (s *Source) Selectivity(condition string, names map[int]string) (_ float64, known bool) {
 	fields, used := slices.Clone(s.fields), make([]bool, len(s.fields))
 	for i := range fields {

@@ -29,7 +29,7 @@ func TestJudge(t *testing.T) {
 		"all fail":                   {refusal, rejection, rejection, bothFail},
 		"a panic is not an error":    {answer{status: crashed}, rejection, rejection, crash},
 	} {
-		if got := (comparison{test.got, test.meaning, test.other}).judge(); got != test.want {
+		if got := (comparison{got: test.got, meaning: test.meaning, other: test.other}).judge(); got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}

@@ -1,19 +1,27 @@
-package sql
+package rules
 
 import (
 	"cmp"
 	"math"
 	"math/bits"
 	"slices"
+
+	"github.com/runink/runink/pipeline/logical"
 )
+
+// OrderJoins chooses the order of the joins with the lowest estimated cost.
+//
+//	customers JOIN orders JOIN (regions WHERE name = …)
+//	→ orders JOIN (customers JOIN (regions WHERE name = …))
+const OrderJoins Rule = "order joins"
 
 // joinTree is an order in which some leaves of a graph can be joined. The right side of each join is held in memory.
 type joinTree struct {
 	left, right *joinTree // nil for a leaf
 	leaf        int
-	dependent   *join   // see joinLeaf
-	fanOut      float64 // of dependent
-	has         []bool  // by leaf
+	dependent   *logical.Join // see joinLeaf
+	fanOut      float64       // of dependent
+	has         []bool        // by leaf
 	rows, cost  float64
 }
 
@@ -29,7 +37,7 @@ const (
 // maxExhaustive is the number of trees whose orders are all compared, which takes 3^n steps.
 const maxExhaustive = 9
 
-func (k *keyClass) columnIn(t *joinTree) *column {
+func (k *keyClass) columnIn(t *joinTree) *logical.Column {
 	for i, leaf := range k.leaves {
 		if t.has[leaf] {
 			return k.columns[i]
@@ -88,7 +96,7 @@ func (g *joinGraph) writtenOrder() *joinTree {
 		trees = slices.DeleteFunc(trees, func(other *joinTree) bool { return other == t })
 		return t
 	}
-	all := take(slices.IndexFunc(trees, func(t *joinTree) bool { return t.dependent == nil && isUnbounded(g.leaves[t.leaf].rel) }))
+	all := take(slices.IndexFunc(trees, func(t *joinTree) bool { return t.dependent == nil && logical.IsUnbounded(g.leaves[t.leaf].rel) }))
 	for len(trees) > 0 {
 		all = joinTrees(all, take(slices.IndexFunc(trees, func(t *joinTree) bool { return g.canJoin(all, t) && g.connected(all, t) })), 0, 0)
 	}
@@ -99,7 +107,7 @@ func (g *joinGraph) writtenOrder() *joinTree {
 func (g *joinGraph) cheapestOrder() *joinTree {
 	trees := g.leafTrees()
 	for _, t := range trees {
-		if t.rows = g.rows(g.leaves[t.leaf].rel); t.dependent != nil {
+		if t.rows = g.Rows(g.leaves[t.leaf].rel); t.dependent != nil {
 			t.fanOut = g.fanOut(t.dependent)
 		}
 	}
@@ -194,10 +202,10 @@ func (g *joinGraph) estimateJoin(left, right *joinTree) (rows, cost float64) {
 		switch {
 		case !p.appliesAt(left, right):
 		case p.isKey && right.dependent == nil:
-			columns := columnsOf(p.scalar)
+			columns := logical.ColumnsOf(p.Expr)
 			combinations, limit = combinations*g.keyDomain(columns), max(limit, smallestTable(columns))
 		default:
-			share *= guessSelectivity(p.scalar)
+			share *= guessSelectivity(p.Expr)
 		}
 	}
 	if combinations = min(combinations, limit); math.IsInf(combinations, 1) {
@@ -205,7 +213,7 @@ func (g *joinGraph) estimateJoin(left, right *joinTree) (rows, cost float64) {
 	}
 	pairs, held := left.rows*right.rows/combinations, right.rows
 	if right.dependent != nil {
-		// If the left side is much smaller, only the right rows with its keys are held (see chooseBuildSide).
+		// If the left side is much smaller, only the right rows with its keys are held (see BuildSide).
 		pairs, held = left.rows*right.fanOut, min(right.rows, swapFactor*left.rows)
 	}
 	probes := left.rows
