@@ -37,7 +37,8 @@ func cast(at offset, s *logical.Expr, to types.Type) *logical.Expr {
 	case s.Span != nil && to == types.Duration && isDuration(*s.Span):
 		return durationLiteral(*s.Span, at)
 	case from.Kind == types.FloatKind && registry.IsHeldAsDecimal(to) && (to.Digits > plan.MaxDigits || to.Digits == 0):
-		return corrected(castByKernel(at, s, to), conversion(at, s, to), "") // The engine converts a float to only 18 digits.
+		narrow := conversion(at, s, to) // The engine converts a float to only 18 digits.
+		return corrected(coalesce(at, try(narrow), castByKernel(at, s, to)), narrow, "")
 	case logical.IsText(from) && to.Zoned:
 		return corrected(conversion(at, s, to), callAs(at, "$iso_timestamp", to, s), "")
 	case from.Kind == types.TimestampKind && from.Kind == to.Kind && from.Zoned == to.Zoned:
@@ -126,6 +127,9 @@ func castNested(at offset, s *logical.Expr, to types.Type) *logical.Expr {
 		return jsonOf(at, s)
 	case from == types.JSON && to.Kind == types.ListKind && logical.IsStorable(to):
 		unconverted := part(at, s, nil, logical.HeldIn(to, logical.ShapeOf(to), true), logical.ShapeOf(to))
+		if to.Element() == types.JSON {
+			return unconverted
+		}
 		return corrected(castByKernel(at, s, to), unconverted, "")
 	case from == types.JSON && !to.IsNested():
 		return cast(at, jsonText(s), to)
@@ -203,9 +207,13 @@ func (e *exprBinder) checkedCast(s *logical.Expr, to types.Type) *logical.Expr {
 	switch {
 	case to == types.Interval && !e.ExactTypes && (s.Type == types.Duration || s.Op == logical.OpNull):
 		return cast(s.At, s, types.Duration)
+	case to == types.Interval && !e.ExactTypes && s.Type == types.Time:
+		return call(s.At, "+", retyped(s, types.Duration), zero(types.Duration, s.At))
+	case to == types.JSON && e.ExactTypes && s.Type.Contains(types.TimestampKind): // Language 0.4 writes ISO 8601.
+		return castByKernel(s.At, s, to)
 	case to == types.Date && logical.IsText(s.Type) && s.Op != logical.OpText && e.ExactTypes:
 		return callAs(s.At, "$to_date", to, s)
-	case s.Op != logical.OpNull && (to.Unsigned || roundsTime || to == types.Int(128)):
+	case s.Op != logical.OpNull && (to.Unsigned || roundsTime || to == types.Int(128) && !logical.IsInteger(s.Type)):
 		return castByKernel(s.At, s, to)
 	}
 	result := withinRange(e.chooseForm(cast(s.At, s, to)), s.Type, to)

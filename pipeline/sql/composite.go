@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/runink/runink/internal/types"
@@ -75,6 +76,13 @@ func (e *exprBinder) aggregateOfValue(f syntax.Call, name string, x *logical.Exp
 	case x.Type == types.Interval && (name == "mode" || name == "median"), x.Type == types.Interval && f.Distinct && (name == "sum" || name == "avg"):
 		return call(at, "$"+name+"_of_spans", e.listOfValues(f, x))
 	case f.Distinct:
+	case (name == "min" || name == "max") && !x.Constant && microsOf(x) != nil:
+		return call(at, "$elapsed", of(name, microsOf(x)))
+	case name == "sum" && !x.Constant && microsOf(x) != nil:
+		sum := func(part string) *logical.Expr {
+			return of("sum", call(at, part, microsOf(x), logical.IntLiteral(types.Day, at)))
+		}
+		return call(at, registry.Interval, logical.IntLiteral(0, at), sum("div"), sum("mod"))
 	case name == "sum" && x.Type == types.Interval:
 		sum := func(field string) *logical.Expr { return of("sum", call(at, field, x)) }
 		return call(at, registry.Interval, sum(registry.Months), sum(registry.Days), sum(registry.Micros))
@@ -82,7 +90,7 @@ func (e *exprBinder) aggregateOfValue(f syntax.Call, name string, x *logical.Exp
 		nanoseconds := of("avg", callAs(at, "$nanoseconds", types.Int64, x))
 		return callAs(at, "$from_nanoseconds", types.Duration, nanoseconds)
 	case name == "avg" && x.Type == types.Interval:
-		return call(at, "/", e.aggregateOfValue(f, "sum", x), of("count", x))
+		return call(at, "/", e.aggregateOfValue(f, "sum", x), of("count", cmp.Or(microsOf(x), x)))
 	}
 	return of(name, x)
 }

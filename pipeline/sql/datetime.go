@@ -58,6 +58,8 @@ func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 		micros := args[1].Type
 		micros.Scale = types.Timestamp.Scale // The result has no nanoseconds, and may lie before their range.
 		return scalarCall(at, name, []*logical.Expr{args[0], args[1].As(micros)})
+	case name == "epoch" && n == 1 && microsOf(args[0]) != nil:
+		return call(at, "/", microsOf(args[0]), logical.IntLiteral(types.Second, at))
 	case name == "date_trunc" && n == 3:
 		return truncateInZone(at, args[0], cast(at, args[1], types.TimestampTZ), args[2])
 	case name == "date_trunc" && n == 2 && args[1].Type == types.Duration:
@@ -121,7 +123,7 @@ func truncateInZone(at offset, part, instant, zone *logical.Expr) *logical.Expr 
 }
 
 func isTimeDifference(s *logical.Expr) bool {
-	return logical.Infix(s) == "-" && s.Args[0].Type.HasDate()
+	return logical.Infix(s) == "-" && s.Args[0].Type != types.Duration && s.Type == types.Duration
 }
 
 // boundariesBetween is date_diff.

@@ -231,6 +231,9 @@ func (e *exprBinder) alias(at offset, t *syntax.Target) *logical.Expr {
 	c := *e
 	c.expanding = append(slices.Clip(e.expanding), t)
 	s := c.bind(t.Value)
+	if e.clause != "GROUP BY" && s.Contains(func(part *logical.Expr) bool { return part.Call != nil && part.Call.Volatile }) {
+		fail(at, "compute it in a subquery", "%q has a random value, which would be computed again here", t.Alias)
+	}
 	if !hasSubquery(s) { // Each use of a subquery needs columns of its own.
 		e.aliases[use] = s
 	}

@@ -2,6 +2,7 @@ package sql
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,7 +20,7 @@ func (b *binder) typeOf(t *logical.Table, f *plan.Field) types.Type {
 	if typ.IsNested() {
 		typ.Carrier = logical.Carrier{PlanType: f.Type, Shape: f.Stored}
 	}
-	if t.SampledShape != nil && (!b.hidesTypes || t.IsComputed == nil || !t.IsComputed(f.Name)) {
+	if t.SampledShape != nil && (!b.hides(types.ListKind) || t.IsComputed == nil || !t.IsComputed(f.Name)) {
 		typ = b.refine(typ, f, t.SampledShape(f.Name))
 	}
 	if b.ExactTypes || !registry.IsHeldAsDecimal(typ) {
@@ -27,6 +28,8 @@ func (b *binder) typeOf(t *logical.Table, f *plan.Field) types.Type {
 	}
 	return releasedNumber(f.Type)
 }
+
+func (b *binder) hides(kind types.Kind) bool { return slices.Contains(b.hidden, kind) }
 
 // refine adds what a sample or a database says about a field.
 func (b *binder) refine(typ types.Type, f *plan.Field, sample string) types.Type {
@@ -45,17 +48,17 @@ func (b *binder) refine(typ types.Type, f *plan.Field, sample string) types.Type
 	}
 
 	shape := expr.ParseShape(sample)
-	if b.hidesTypes {
+	if b.hides(types.TimeKind) {
 		shape = withClocksAsText(shape)
 	}
 	switch sampled := b.typeOfShape(shape); {
-	case sampled.IsNested() && (typ == types.JSON || typ.Kind == sampled.Kind && typ.Bare() != sampled && !b.hidesTypes):
+	case sampled.IsNested() && (typ == types.JSON || typ.Kind == sampled.Kind && typ.Bare() != sampled && !b.hides(types.ListKind)):
 		return logical.WithPlanType(logical.HeldIn(sampled, shape, true), f.Type)
 	case typ == types.TimestampTZ && sampled.HasDate():
 		return sampled
 	case typ == types.Text && sampled == types.Time:
 		return types.Opaque("time")
-	case typ == types.Text && logical.AreHeldAlike(typ, sampled) && !b.hidesTypes:
+	case typ == types.Text && logical.AreHeldAlike(typ, sampled) && !b.hides(sampled.Kind):
 		return sampled
 	}
 	return typ
@@ -70,11 +73,11 @@ func (b *binder) typeOfShape(s plan.Shape) types.Type {
 			i++
 			return b.typeOfShape(s.Of[i])
 		})
-	case s.Type == "duration" && (t != types.Time || b.hidesTypes):
+	case s.Type == "duration" && (t != types.Time || b.hides(t.Kind)):
 		return types.Duration
-	case b.hidesTypes && s.Type == "string" && t != types.Binary:
+	case b.hides(t.Kind) && s.Type == "string" && t != types.Binary:
 		return types.Text
-	case b.hidesTypes && t == types.Date && s.Layout != time.DateOnly:
+	case b.hides(t.Kind) && t == types.Date && s.Layout != time.DateOnly:
 		return types.Timestamp
 	case t.Kind == types.TimestampKind:
 

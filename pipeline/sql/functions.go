@@ -92,6 +92,9 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 	if slices.Contains(integerArithmetic, name) {
 		args = mapAll(args, e.signed)
 	}
+	if name == "to_json" && len(args) == 1 && !logical.IsText(args[0].Type) && e.ExactTypes {
+		return e.checkedCast(args[0], types.JSON)
+	}
 	if name == "json_extract_string" && len(args) == 2 {
 		return e.binary(at, "->>", args[0], args[1])
 	}

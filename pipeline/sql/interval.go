@@ -233,3 +233,15 @@ func isInterval(text string) bool {
 	_, err := types.Interval.Parse(text)
 	return err == nil && !isBareNumber(text)
 }
+
+// microsOf returns the length of an interval as an integer, which is much faster to compute with. It returns nil unless the
+// interval is a literal without months, or the difference of two timestamps.
+func microsOf(s *logical.Expr) *logical.Expr {
+	switch {
+	case s.Type == types.Interval && s.Span != nil && isDuration(*s.Span):
+		return logical.IntLiteral(int64(s.Span.Days)*types.Day+s.Span.Micros, s.At)
+	case s.Function() == registry.Difference && s.Args[0].Type.HasDate():
+		return call(s.At, "$micros_between", s.Args[1], s.Args[0], logical.IntLiteral(1, s.At))
+	}
+	return nil
+}

@@ -1,12 +1,15 @@
 package sql
 
 import (
-	"fmt"
+	"errors"
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // corrected returns right, which a frozen query replaces with released.
@@ -65,24 +68,66 @@ func releasedNumber(planType string) types.Type {
 
 // warnOfHiddenTypes reports the operations that would treat a column differently if they knew its type.
 func (b *binder) warnOfHiddenTypes(r logical.Relation) {
-	check := func(at offset, c *logical.Column) {
-		if c != nil && c.Origin.Table != nil && c.Origin.Table.Fields[c.Origin.Field].Stored == plan.Interval {
-			message := fmt.Sprintf("the intervals in column %q are treated as text, so that 10 days come before 2 days", c.Hint)
-			b.differsIf(true, &Difference{Message: message, Hint: `write @language("0.5"), and cast them where text is meant`}, at)
+	hiddenKind := func(c *logical.Column) types.Kind {
+		if c == nil || c.Origin.Table == nil {
+			return types.NullKind
 		}
+		if f := c.Origin.Table.Fields[c.Origin.Field]; f.Type != "duration" || f.Storage().IsClock() {
+			if kind := stored.TypeOf(f.Shape()).Kind; kind != c.Type.Kind {
+				return kind
+			}
+		}
+		return types.NullKind
+	}
+	warnIf := func(applies bool, at offset, message string) {
+		b.differsIf(applies, &Difference{Message: message, Hint: `write @language("0.5"), and cast the column where its text is meant`}, at)
+	}
+	const asText = "these intervals are treated as text, so that 10 days come before 2 days"
+	check := func(s *logical.Expr) bool {
+		has := func(kind types.Kind) bool {
+			return slices.ContainsFunc(s.Args, func(a *logical.Expr) bool { return hiddenKind(a.Column) == kind })
+		}
+		hasCapitals := slices.ContainsFunc(s.Args, func(a *logical.Expr) bool { return a.Literal != strings.ToLower(a.Literal) })
+		warnIf(hiddenKind(s.Column) == types.IntervalKind, s.At, asText)
+		warnIf(has(types.TimeKind) && logical.Infix(s) == "+", s.At, "this time of day is treated as a duration, so it can exceed 24 hours")
+		warnIf(has(types.UUIDKind) && s.Type == types.Boolean && hasCapitals, s.At, "this UUID is treated as text in lower case")
+		return false
 	}
 	logical.Walk(r, func(node logical.Relation) {
 		for _, s := range logical.Expressions(node) {
-			for _, c := range logical.ColumnsOf(s) {
-				check(s.At, c)
-			}
+			s.Contains(check)
 		}
 		if o, ok := node.(*logical.Order); ok {
-			for _, k := range o.Keys {
-				check(o.At, k.Column)
-			}
+			warnIf(slices.ContainsFunc(o.Keys, func(k logical.SortKey) bool { return hiddenKind(k.Column) == types.IntervalKind }), o.At, asText)
 		}
 	})
+}
+
+// newKinds lists the kinds of which release 0.4 saw some columns only as the texts, durations, timestamps or JSON that hold them.
+var newKinds = []types.Kind{types.UUIDKind, types.TimeKind, types.IntervalKind, types.DateKind, types.EnumKind, types.BinaryKind, types.ListKind}
+
+// bindInLanguage binds a query. One of language 0.4 may rely on a column's old type, as upper(uuid) does. It then gets as few
+// of the old types as possible, and a frozen query gets all.
+func (b *binder) bindInLanguage(stmt *syntax.Query) (query, error) {
+	first, second := []types.Kind(nil), newKinds
+	if b.Frozen {
+		first, second = second, first
+	}
+	q, err := b.bindStatement(stmt, first)
+	if _, isMistake := errors.AsType[*Error](err); !isMistake || b.ExactTypes {
+		return q, err
+	}
+	q, secondErr := b.bindStatement(stmt, second)
+	if secondErr != nil {
+		return query{}, err
+	}
+	for _, kind := range second {
+		fewer := slices.DeleteFunc(slices.Clone(second), func(k types.Kind) bool { return k == kind })
+		if better, err := b.bindStatement(stmt, fewer); err == nil {
+			q, second = better, fewer
+		}
+	}
+	return q, nil
 }
 
 // withDeclaredTypes gives the results of aggregates, windows and unions their full types.

@@ -60,13 +60,13 @@ func toJSON(s *logical.Expr) *logical.Expr {
 	return infallible(callAs(s.At, function, types.JSON, s))
 }
 
-// jsonOf is to_json. Unlike toJSON, it writes each scalar as a cast to text does.
+// jsonOf is to_json. Unlike toJSON, it writes a time of day or an interval as a cast to text does.
 func jsonOf(at offset, s *logical.Expr) *logical.Expr {
 	held := toJSON(s)
 	if s.Type.IsNested() {
 		held = part(at, s, nil, types.JSON, logical.ShapeOf(types.JSON))
 	}
-	if logical.IsSampled(s.Type) || !s.Type.Contains(types.TimestampKind, types.TimeKind, types.IntervalKind) {
+	if logical.IsSampled(s.Type) || !logical.NeedsKernels(s.Type) {
 		return held
 	}
 	return corrected(castByKernel(at, s, types.JSON), held, "")

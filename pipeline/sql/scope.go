@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/spell"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
@@ -13,13 +14,13 @@ import (
 // binder holds what the whole query shares.
 type binder struct {
 	logical.Settings
-	// hidesTypes makes the UUIDs, intervals and times of day in tables the texts and durations that they were in release 0.4.
-	hidesTypes bool
-	statement  *syntax.Query
-	aliases    map[aliasUse]*logical.Expr
-	catalog    Catalog
-	text       string
-	relations  int
+	// hidden lists the kinds of types that columns do not get, because they did not have them in release 0.4.
+	hidden    []types.Kind
+	statement *syntax.Query
+	aliases   map[aliasUse]*logical.Expr
+	catalog   Catalog
+	text      string
+	relations int
 
 	withUses map[*syntax.CommonTable]*withUse
 	repeated map[*syntax.CommonTable]bool // the WITH queries that are computed once for several uses

@@ -30,6 +30,9 @@ func comparableOperands(at offset, operator string, l, r *logical.Expr) (_, _ *l
 		l, r = withLogicalType(l), withLogicalType(r)
 		l, r = adapt(l, r), adapt(r, l)
 	}
+	if a, b := microsOf(l), microsOf(r); a != nil && b != nil {
+		return a, b
+	}
 	needsCommonType := func(t types.Type) bool { return needsKey(t) || t == types.Time || t == types.UUID }
 	if !needsCommonType(l.Type) && !needsCommonType(r.Type) {
 		return l, r

@@ -23,6 +23,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -118,9 +119,12 @@ func withBoundQuery(text string, catalog Catalog, use func(*binder, query)) erro
 		return withWidth(err, text)
 	}
 	b := newBinder(text, stmt, catalog)
-	q, err := b.bindEitherWay(stmt)
+	q, err := b.bindInLanguage(stmt)
 	if err != nil {
 		return withWidth(err, text)
+	}
+	if b.hidden != nil {
+		b.warnOfHiddenTypes(q.rel)
 	}
 	return withWidth(attempt(func() { use(b, q) }), text)
 }
@@ -140,22 +144,8 @@ func (b *binder) reset() {
 	b.aliases = map[aliasUse]*logical.Expr{}
 }
 
-// bindEitherWay binds a query. In language 0.4, that may treat a column as the text that holds it, as in upper(uuid).
-func (b *binder) bindEitherWay(stmt *syntax.Query) (query, error) {
-	b.hidesTypes = b.Frozen
-	q, err := b.bindStatement(stmt)
-	if _, isMistake := errors.AsType[*Error](err); !isMistake || b.ExactTypes {
-		return q, err
-	}
-	b.hidesTypes = !b.hidesTypes
-	q, otherErr := b.bindStatement(stmt)
-	if otherErr != nil {
-		return query{}, err
-	}
-	return q, nil
-}
-
-func (b *binder) bindStatement(stmt *syntax.Query) (q query, err error) {
+func (b *binder) bindStatement(stmt *syntax.Query, hidden []types.Kind) (q query, err error) {
+	b.hidden = hidden
 	clear(b.repeated)
 	bind := func() {
 		b.reset()
@@ -165,9 +155,6 @@ func (b *binder) bindStatement(stmt *syntax.Query) (q query, err error) {
 		bind()
 		if len(b.repeated) > 0 { // see withTable
 			bind()
-		}
-		if b.hidesTypes {
-			b.warnOfHiddenTypes(q.rel)
 		}
 	})
 	return q, err

@@ -73,6 +73,7 @@ func addGeneric(t table) {
 	}))
 	t.add(EqualsAny, takes(types.List(anyT), anyT).orNull().comparing().returns(types.Boolean, equalsAny))
 	t.add(Difference, checkedBinary(difference))
+	t.add("$elapsed", unary(types.Elapsed))
 	t.add(Months, unary(func(s types.Span) int64 { return int64(s.Months) }))
 	t.add(Days, unary(func(s types.Span) int64 { return int64(s.Days) }))
 	t.add(Micros, unary(func(s types.Span) int64 { return s.Micros }))

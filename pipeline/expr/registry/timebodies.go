@@ -86,6 +86,7 @@ func addDurationBodies(t table) {
 	t.add("-",
 		takes(duration).inlines(duration, `(duration("0s") - {0})`),
 		takes(anyTime, anyTime).strict().inlines(duration, "({0} - {1})"),
+		takes(types.Time, types.Time).strict().inlines(duration, "({0} - {1})"),
 		takes(types.Date, types.Date).inlines(integer, "daysBetween({1}, {0})"))
 	t.add("*", takes(duration, integer).inlines(duration, direct("multiply")), takes(duration, types.Float64).inlines(duration, direct("scale")))
 	t.add("/", takes(duration, types.Float64).inlines(duration, "sql_scale({0}, 1 / {1})"))

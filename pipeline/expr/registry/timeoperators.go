@@ -16,7 +16,7 @@ func addTimeOperators(t table) {
 	}
 	onDate := takes(types.Date, types.Time).returns(types.Timestamp, func(a *Args) (types.Value, error) { return a.time(0).Add(a.clock(1)), nil })
 	t.add("+", swapped(shiftTimestamp(1)), swapped(shiftClock(1)), onDate, swapped(onDate))
-	t.add("-", binary(func(a, b time.Duration) types.Span { return types.Span{Micros: (a - b).Microseconds()} }))
+	t.add(Difference, binary(func(a, b time.Duration) types.Span { return types.Span{Micros: (a - b).Microseconds()} }))
 	multiply := takes(types.Interval, anyNumber).returns(types.Interval, multiplySpan)
 	t.add("*", multiply, swapped(multiply))
 	t.add("/", takes(types.Interval, anyNumber).returns(types.Interval, divideSpan))
