@@ -218,6 +218,10 @@ func (x *expansion) addStep(step sql.Step) *graph.Block {
 		setLineage(b, step.Series.Column, nil)
 		return b
 	}
+	if step.Recursion != nil {
+x.addRecursion(b, step.Recursion)
+return b
+}
 	for _, a := range x.written.Head.Args {
 		if a.Key == "ttl" && (step.Updates || step.Ordered) || a.Key == "refresh" && step.Lookup {
 			head.Args = append(head.Args, a)

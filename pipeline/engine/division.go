@@ -190,6 +190,8 @@ func whyWhole(b *block) string {
 	_, splits := b.Op.(operator.Splitter)
 	_, matches := b.Op.(operator.Matcher)
 	switch {
+	case b.loop != nil:
+		return "is part of a recursive query"
 	case b.UsesLLM():
 		return "has a single budget for model requests"
 	case st.Method || len(b.Egress)+len(b.Audiences) > 0 || b.Metrics != nil:

@@ -20,7 +20,8 @@
 // A slice is divided into stages (graph.go), which run one after another, each with all workers. The input of a
 // stage is split into chunks. One worker decodes a chunk and pushes its rows through every fused step, in batches
 // whose boundaries depend only on the file. Workers finish in any order, so each chunk has a sequence number, and a
-// reorder buffer (reorder.go) passes the results to the sinks and outgoing edges in sequence.
+// reorder buffer (reorder.go) passes the results to the sinks and outgoing edges in sequence. The stages of a
+// recursive query repeat (loop.go).
 //
 // # Backpressure
 //

@@ -37,6 +37,10 @@ type block struct {
 	// positions is set in a task that exports the step's state.
 	positions *positionRange
 
+	// Set for a step of a recursive query.
+	loop *loop // the outermost loop that repeats the step
+	outlivesIteration bool // it holds rows from outside a loop, so the end of an iteration must not close it
+
 	// Set for a source.
 	input        *files.Input
 	verbatimSink *block
@@ -94,6 +98,7 @@ type graph struct {
 	byName map[string]*block
 	edges  []*edge
 	stages []stage // in execution order
+	loops []*loop
 	// unbounded lists the stages with an unbounded input. They take turns running, after all bounded stages have
 	// finished.
 	unbounded []stage
@@ -168,10 +173,14 @@ func newGraph(s *planner.Slice) (*graph, error) {
 			}
 		}
 	}
+	if err := g.findLoops(); err != nil {
+return nil, err
+}
 	g.assignLevels()
 	g.makeStages()
 	g.removeNeedlessSpools()
 	g.swapJoins()
+	g.gatherLoops()
 	g.makeExits()
 	return g, nil
 }
@@ -186,6 +195,8 @@ func earliestLevel(e *edge) int {
 	switch {
 	case e.from == nil || e.from.Kind == plan.KindSource:
 		return 0
+	case e.Port != "" && e.from.loop != nil: // the rows wait in a spool until the last iteration has ended
+		return e.from.loop.end.level + 1
 	case isAggregate(e.from): // the step can also reject rows of its result
 		return e.from.level + 1
 	default:

@@ -79,6 +79,15 @@ func (s *streamEngine) Refresh(ctx context.Context) error {
 
 // rebind discards the state of a step that holds rows, by replacing its operator with a new instance.
 func (r *Run) rebind(b *block) error {
+	if err := r.replaceOperator(b); err != nil {
+		return err
+	}
+	r.openHolder(b, b.account.Budget)
+	return nil
+}
+
+// replaceOperator gives a step a new operator, which is not open yet.
+func (r *Run) replaceOperator(b *block) error {
 	setup := setupOf(r.job.Plan, r.job.Env)
 	setup.Block, setup.NeedsOriginal = b.Block.Block, slices.ContainsFunc(b.in, func(e *edge) bool { return e.NeedsOriginal })
 	op, err := r.job.Program.bind(&setup)
@@ -87,8 +96,7 @@ func (r *Run) rebind(b *block) error {
 	}
 	op.Use(b.Use)
 	b.bind(op)
-	b.account, b.sealed = &spill.Account{Budget: b.account.Budget}, false
-	b.holder.Open(b.account)
+	b.sealed = false
 	r.dropInstances(b)
 	return nil
 }

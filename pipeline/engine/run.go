@@ -401,23 +401,28 @@ func (r *Run) runStages(ctx context.Context) error {
 		t := &r.g.stages[i]
 		t.reach = r.g.reach(t)
 		for x := range t.reach.exits {
-			lastExit[x] = i
+			lastExit[x] = r.g.exitEndsAfter(x, i)
 		}
 		for _, b := range t.reach.steps {
 			lastBlock[b.Number] = i
 		}
 	}
-	for i := range r.g.stages {
+	for i := 0; i < len(r.g.stages); {
 		if err := r.runAndDrain(ctx, i, lastBlock); err != nil {
 			return err
 		}
+		next, err := r.nextStage(i)
+		if err != nil {
+			return err
+		}
 		for x, l := range lastExit {
-			if e, ok := r.exits[x].(*edgeExit); ok && l == i && !e.e.unbounded {
+			if e, ok := r.exits[x].(*edgeExit); ok && l == i && next > i && !e.e.unbounded {
 				if err := e.e.outbound.End(ctx); err != nil {
 					return err
 				}
 			}
 		}
+		i = next
 	}
 	return nil
 }
@@ -443,7 +448,7 @@ func (r *Run) runAndDrain(ctx context.Context, number int, lastStage []int) (err
 		if b.holder != nil && err == nil {
 			err = r.drain(ctx, b, number, lastStage[b.Number] == number)
 		}
-		if lastStage[b.Number] == number {
+		if lastStage[b.Number] == number && b.loop == nil {
 			r.dropInstances(b)
 			if op, ok := b.Op.(exceptionCounter); ok && err == nil && r.task == nil && r.stream == nil {
 				err = r.checkExceptions(b, op.Exceptions())
@@ -466,6 +471,7 @@ func (r *Run) dropInstances(b *block) {
 // drain pushes the rows that a step has held back through the blocks downstream of it. split distinguishes these
 // rows from those of other steps.
 func (r *Run) drain(ctx context.Context, b *block, split int, last bool) error {
+	last = last && !b.outlivesIteration
 	for {
 		var results operator.Results
 		err := r.runBetweenStages(b, func(*countDelta) (err error) {

@@ -131,7 +131,7 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 	llmCtx, cancelLLM := context.WithCancelCause(ctx)
 	defer cancelLLM(nil)
 	var wg sync.WaitGroup
-	for _, w := range r.workers {
+	for _, w := range r.workersFor(src) {
 		wg.Go(func() {
 			w.limiter, w.llmCtx, w.quota = output, llmCtx, quota
 			for {
@@ -179,10 +179,20 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 	return errors.Join(err, src.close())
 }
 
-// resultPool returns the pool of results for a stage. All rounds of a streaming run share one pool, so that they do
-// not have to grow their buffers again.
+// workersFor returns the workers that a stage can keep busy. A loop may run a million stages of one chunk each.
+func (r *Run) workersFor(src chunkReader) []*worker {
+	if reader, ok := src.(*resultsReader); ok {
+		if sized, ok := reader.results.(operator.SizedResults); ok {
+			return r.workers[:min(len(r.workers), sized.Tasks())]
+		}
+	}
+	return r.workers
+}
+
+// resultPool returns the pool of results for a stage. All rounds of a streaming run or of a loop share one pool, so that
+// they do not have to grow their buffers again.
 func (r *Run) resultPool() *sync.Pool {
-	if r.results == nil || r.job.Stream == nil {
+	if r.results == nil || r.job.Stream == nil && len(r.g.loops) == 0 {
 		r.results = &sync.Pool{New: func() any {
 			return &chunkResult{
 				slots: make([]slot, len(r.exits)), used: make([]bool, len(r.exits)), deltas: make([]countDelta, len(r.g.blocks)),

@@ -56,6 +56,17 @@ type Results interface {
 	Close() error
 }
 
+// SizedResults is a Results that knows its number of tasks, so that the engine starts no idle workers.
+type SizedResults interface{ Tasks() int }
+
+// LoopEnd is a blocking Holder whose input the engine produces repeatedly, starting at the block in plan.Step.With.
+type LoopEnd interface {
+	// Attach provides the operator of that block, before the first row.
+	Attach(start Operator) error
+	// Advance ends an iteration, and reports whether another one must follow.
+	Advance() (more bool, err error)
+}
+
 // Task emits one chunk of a step's results.
 type Task func(out Output) error
 

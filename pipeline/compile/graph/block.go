@@ -34,6 +34,8 @@ type Block struct {
 	Estimate func() float64
 	// Excluding lists the parts and tables of a query whose rows remove rows from its result, as in NOT IN.
 	Excluding []*Block
+	// Loop is set for the end of a recursive query. It lists the blocks that run in each iteration.
+	Loop []*Block
 	// MeasuresRule is true for the query of a quality rule.
 	MeasuresRule bool
 

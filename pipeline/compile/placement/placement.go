@@ -90,6 +90,7 @@ func (pl *placer) fuse() *groups {
 	for _, l := range links {
 		g.addEdge(g.index[l.from], g.index[l.to], l.spread)
 	}
+	pl.fuseLoops(g)
 	for _, l := range links {
 		a, b := g.find(g.index[l.from]), g.find(g.index[l.to])
 		if a != b && pl.Blocks[a].Copies == pl.Blocks[b].Copies && pl.canShareSlice(pl.Blocks[a], pl.Blocks[b]) && !g.hasIndirectPath(a, b) {
@@ -97,6 +98,17 @@ func (pl *placer) fuse() *groups {
 		}
 	}
 	return g
+}
+
+// fuseLoops puts the blocks of each recursive query into one group. No path leaves such a group and returns to it.
+func (pl *placer) fuseLoops(g *groups) {
+	for end, b := range pl.Blocks {
+		for _, inside := range b.Loop {
+			if x, y := g.find(end), g.find(g.index[inside]); x != y {
+				g.union(x, y)
+			}
+		}
+	}
 }
 
 // separateWholeFileSinks gives a sink its own slice if several slices feed it and its format needs a single writer.

@@ -116,3 +116,6 @@ func (in *Inbound) ReceiveFrame(ctx context.Context) (frame.Header, []byte, erro
 	}
 	return h, f, err
 }
+
+// ResetSpool empties an edge within the slice, so that its stages can run again.
+func (in *Inbound) ResetSpool() { in.spool.reset() }

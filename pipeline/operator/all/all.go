@@ -20,6 +20,7 @@ import (
 	"github.com/runink/runink/pipeline/operator/joinfilter"
 	"github.com/runink/runink/pipeline/operator/limit"
 	"github.com/runink/runink/pipeline/operator/pivot"
+	"github.com/runink/runink/pipeline/operator/recursive"
 	"github.com/runink/runink/pipeline/operator/rename"
 	"github.com/runink/runink/pipeline/operator/sample"
 	selection "github.com/runink/runink/pipeline/operator/select"
@@ -52,6 +53,7 @@ var Steps = []*operator.Def{
 	&unpivot.Def,
 	&ask.Def, &exec.Def,
 	&countkeys.Def, &joinfilter.Def, &convert.Def, &series.Def,
+	&recursive.Start, &recursive.Input, &recursive.End,
 	&changelog.Table, &changelog.Snapshot, &changelog.Changes,
 }
 
