@@ -219,9 +219,9 @@ func (x *expansion) addStep(step sql.Step) *graph.Block {
 		return b
 	}
 	if step.Recursion != nil {
-x.addRecursion(b, step.Recursion)
-return b
-}
+		x.addRecursion(b, step.Recursion)
+		return b
+	}
 	for _, a := range x.written.Head.Args {
 		if a.Key == "ttl" && (step.Updates || step.Ordered) || a.Key == "refresh" && step.Lookup {
 			head.Args = append(head.Args, a)

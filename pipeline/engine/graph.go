@@ -38,8 +38,8 @@ type block struct {
 	positions *positionRange
 
 	// Set for a step of a recursive query.
-	loop *loop // the outermost loop that repeats the step
-	outlivesIteration bool // it holds rows from outside a loop, so the end of an iteration must not close it
+	loop              *loop // the outermost loop that repeats the step
+	outlivesIteration bool  // it holds rows from outside a loop, so the end of an iteration must not close it
 
 	// Set for a source.
 	input        *files.Input
@@ -98,7 +98,7 @@ type graph struct {
 	byName map[string]*block
 	edges  []*edge
 	stages []stage // in execution order
-	loops []*loop
+	loops  []*loop
 	// unbounded lists the stages with an unbounded input. They take turns running, after all bounded stages have
 	// finished.
 	unbounded []stage
@@ -174,8 +174,8 @@ func newGraph(s *planner.Slice) (*graph, error) {
 		}
 	}
 	if err := g.findLoops(); err != nil {
-return nil, err
-}
+		return nil, err
+	}
 	g.assignLevels()
 	g.makeStages()
 	g.removeNeedlessSpools()

@@ -11,10 +11,10 @@ import (
 // Rows enter a loop only through blocking steps and the right sides of joins, so no source is read twice. Two loops are
 // either separate, or one contains the other.
 type loop struct {
-	start, end *block
-	has        map[*block]bool // the blocks that emit rows in each iteration, which excludes end
-	renewed []*block // the holders that begin each iteration empty
-	first, last   int // indexes in graph.stages
+	start, end  *block
+	has         map[*block]bool // the blocks that emit rows in each iteration, which excludes end
+	renewed     []*block        // the holders that begin each iteration empty
+	first, last int             // indexes in graph.stages
 }
 
 // findLoops sets g.loops. An inner loop precedes its outer loop.

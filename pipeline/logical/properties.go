@@ -32,8 +32,8 @@ func appendOutputs(all []*Column, r Relation) []*Column {
 		return appendOutputs(all, r.Aggregate)
 	case *WindowAggregate:
 		return slices.Concat(all, r.Keys, Defines(r))
-	case *Union:
-		return append(all, r.Columns...)
+	case *Union, *Recursive:
+		return append(all, Defines(r)...)
 	case *Join:
 		if r.Kind.OnlyFilters() {
 			return appendOutputs(all, r.Left)
@@ -70,6 +70,8 @@ func Inputs(r Relation) []Relation {
 		return []Relation{r.In}
 	case *Union:
 		return r.Inputs
+	case *Recursive:
+		return r.Inputs
 	}
 	return nil
 }
@@ -81,6 +83,10 @@ func Defines(r Relation) []*Column {
 		return r.Columns
 	case *Explode:
 		return []*Column{r.Element}
+	case *Recursive:
+		return r.Columns
+	case *WorkingTable:
+		return r.Columns
 	case *Series:
 		return []*Column{r.Number}
 	case *Reuse:
@@ -222,7 +228,7 @@ func ReadsChanges(r Relation) bool {
 // the row is rejected only once.
 func WorthSharing(r Relation) bool {
 	switch r.(type) {
-	case *Scan, *Series, *Reuse, *TimeWindows:
+	case *Scan, *Series, *Reuse, *TimeWindows, *WorkingTable:
 		return false
 	case *Filter, *Derive, *Union:
 		return slices.ContainsFunc(Expressions(r), func(s *Expr) bool { return s.CanFail }) || slices.ContainsFunc(Inputs(r), WorthSharing)

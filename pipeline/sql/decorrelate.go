@@ -16,7 +16,7 @@ import (
 func decorrelate(at offset, outer logical.Relation, parameters []*logical.Column, sub logical.Relation) (logical.Relation, []*logical.Expr) {
 	checkSize(at, outer)
 	checkSize(at, sub)
-	d := &decorrelator{outer, parameters, at}
+	d := &decorrelator{outer: outer, parameters: parameters, at: at}
 	rel, values := d.rewrite(sub)
 	return rel, d.match(parameters, values)
 }
@@ -25,6 +25,7 @@ type decorrelator struct {
 	outer      logical.Relation
 	parameters []*logical.Column
 	at         offset
+	recursions []*logical.Recursion // those that enclose the current node, within the subquery
 }
 
 // domain returns the distinct values of the parameters, in new columns.
@@ -51,7 +52,7 @@ func (d *decorrelator) replacing(values []*logical.Column) func(*logical.Expr) *
 }
 
 func (d *decorrelator) correlated(r logical.Relation) bool {
-	return len(logical.SetOf(d.parameters).Among(logical.FreeColumns(r))) > 0
+	return len(logical.SetOf(d.parameters).Among(logical.FreeColumns(r))) > 0 || d.readsCorrelatedRecursion(r)
 }
 
 // rewrite returns the rows of r for the whole domain, and the columns that hold the values of the parameters.
@@ -63,6 +64,10 @@ func (d *decorrelator) rewrite(r logical.Relation) (logical.Relation, []*logical
 	switch r := r.(type) {
 	case *logical.Join:
 		return d.join(r)
+	case *logical.Recursive:
+		return d.recursive(r)
+	case *logical.WorkingTable:
+		return d.workingTable(r)
 	case *logical.Union:
 		u := &logical.Union{At: r.At}
 		for _, p := range d.parameters {

@@ -79,7 +79,7 @@ func TestErrors(t *testing.T) {
 		"SELECT «lenght(note) FROM orders":                                                        `did you mean "length"`,
 		"SELECT «current_date":                                                                    "parameter",
 		"SELECT '${x}', ${least}, «${most}":                                                       `unknown parameter "most"`,
-		"WITH RECURSIVE shops AS (SELECT 1 UNION SELECT id FROM «shops) FROM shops":               "recursive query is not supported",
+		"WITH RECURSIVE shops AS (SELECT id FROM «shops UNION SELECT 1) FROM shops":               "can refer to itself only on the right side",
 		"SELECT * EXCLUDE («cty) FROM shops":                                                      `did you mean "city"`,
 		"SELECT id FROM shops QUALIFY id «> 1":                                                    "needs a window function",
 		"SELECT day «+ 1.5 FROM orders":                                                           "not defined",

@@ -28,6 +28,8 @@ type lowerer struct {
 	stateful  map[string]int  // the number of stateful steps of each kind
 	opened    map[*logical.Table]bool
 
+	workingTables map[*logical.Recursion]stream
+
 	// A shared result must have the columns of all its readers, which become known only as those are lowered. Trial
 	// runs collect them in sharedNeeds.
 	sharedNeeds   map[*logical.SharedResult]*logical.ColumnSet
@@ -55,6 +57,7 @@ func lower(q query, name string, o *rules.Optimizer, settings logical.Settings) 
 		l := &lowerer{
 			Optimizer: o, Settings: settings, name: name, streaming: logical.IsUnbounded(q.rel), taken: map[string]bool{}, suffixes: map[string]int{}, stateful: map[string]int{}, opened: map[*logical.Table]bool{},
 			sharedNeeds: needs, sharedStreams: map[*logical.SharedResult]stream{}, isTrial: isTrial,
+			workingTables: map[*logical.Recursion]stream{},
 		}
 		if l.query(q); !isTrial {
 			return l.steps
@@ -341,6 +344,10 @@ func (l *lowerer) node(r logical.Relation, needed []*logical.Column) stream {
 			s = l.add(r.At, "limit", s, Arg{Key: "n", Value: strconv.FormatInt(r.Limit, 10)})
 		}
 		return s
+	case *logical.Recursive:
+		return l.recursive(r)
+	case *logical.WorkingTable:
+		return l.workingTables[r.Of].holding(r.Columns)
 	case *logical.Union:
 		return l.union(r, need)
 	}

@@ -59,7 +59,8 @@ type withQuery struct {
 	*syntax.CommonTable
 	scope   *scope
 	earlier *withQuery
-	isSelf  bool // the entry stands for a recursive query inside that query
+	isSelf  bool            // the entry stands for a recursive query inside that query
+	union   *recursiveUnion // set in such an entry where the query may refer to itself
 }
 
 // matching returns the items whose name equals name. If there are none, it ignores case.

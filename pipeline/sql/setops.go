@@ -68,7 +68,8 @@ func (b *binder) values(s *syntax.Values, outer *scope, with *withQuery) query {
 
 func (b *binder) setOperation(s *syntax.SetOperation, outer *scope, with *withQuery) query {
 	at := s.Right.Pos()
-	left, right := b.query(s.Left, outer, with), b.query(s.Right, outer, with)
+	left := b.query(s.Left, outer, with)
+	right, recursion := b.rightOfSetOperation(s, left, outer, with)
 	if s.ByName {
 		left, right = alignByName(at, left, right)
 	}
@@ -76,6 +77,9 @@ func (b *binder) setOperation(s *syntax.SetOperation, outer *scope, with *withQu
 	rows := [][]*logical.Expr{valuesOf(s.Pos(), left), valuesOf(at, right)}
 	if len(rows[0]) != len(rows[1]) {
 		fail(at, "give them the same columns", "the parts of %s have %d and %d columns", what, len(rows[0]), len(rows[1]))
+	}
+	if recursion != nil {
+		return recursion.result(at, right)
 	}
 	if s.Op != "union" { // Each row records which side it comes from.
 		rows[0], rows[1] = append(rows[0], logical.IntLiteral(0, at)), append(rows[1], logical.IntLiteral(1, at))

@@ -53,6 +53,8 @@ type Step struct {
 	SampledShapes map[string]string
 	// Series is set for a step without an input, which has no Kind and no Args.
 	Series *Series
+	// Recursion is set for the first and the last step of a recursive query, which have no Kind.
+	Recursion *Recursion
 	// Window holds the arguments of the step's @window, if it needs one.
 	Window []Arg
 	// Updates is true for an aggregate over an unbounded stream without a window, which may have ttl=.

@@ -17,7 +17,7 @@ type withUse struct {
 // the statement must then be bound again.
 func (b *binder) withTable(at offset, w *withQuery) query {
 	if w.isSelf {
-		refuse(at, "write the iteration as a Go step", "a recursive query")
+		return b.workingTable(at, w)
 	}
 	use := b.withUses[w.CommonTable]
 	if use == nil {
@@ -27,6 +27,9 @@ func (b *binder) withTable(at offset, w *withQuery) query {
 	if use.result == nil {
 		q := renamed(w.Pos(), b.query(w.Query, w.scope, w.earlier), w.Columns)
 		if use.count++; !b.repeated[w.CommonTable] && use.count < 2 || len(logical.FreeColumns(q.rel)) > 0 || !logical.WorthSharing(q.rel) {
+			return q
+		}
+		if logical.Iterates(q.rel) { // The recursion may be bound again, with another working table.
 			return q
 		}
 		columns := logical.SetOf()

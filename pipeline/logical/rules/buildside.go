@@ -25,6 +25,8 @@ const (
 func (o *Optimizer) BuildSide(j *logical.Join) (*logical.Join, plan.BuildSide) {
 	const mostKeys = 0.5
 	switch {
+	case logical.Iterates(j):
+		return withConstantRight(j), plan.BuildRight
 	case !o.applies(ChooseBuildSide) || logical.IsUnbounded(j) || !logical.HasKnownSize(j):
 		return j, ""
 	case o.Rows(j.Right) < max(swapRows, swapFactor*o.Rows(j.Left)):

@@ -42,6 +42,11 @@ func (e *estimator) computeRows(r logical.Relation) float64 {
 	case *logical.Explode:
 		const elementsPerList = 4
 		return elementsPerList * e.Rows(r.In)
+	case *logical.WorkingTable:
+		return workingRows
+	case *logical.Recursive:
+		const iterations = 10
+		return e.Rows(r.Inputs[0]) + iterations*e.Rows(r.Inputs[1])
 	case *logical.Series:
 		return float64(r.Rows)
 	case *logical.Reuse:

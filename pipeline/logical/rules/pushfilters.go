@@ -67,7 +67,12 @@ func (o *Optimizer) pushInto(r logical.Relation, conditions []*logical.Expr) log
 		below, above := partition(conditions, func(*logical.Expr) bool { return r.Limit == 0 })
 		sorted := *r
 		sorted.In = o.pushDown(r.In, below)
+		if len(r.Keys) == 0 {
+			sorted.In = limitRecursion(sorted.In, r.Limit)
+		}
 		return logical.Where(&sorted, above...)
+	case *logical.Recursive:
+		return logical.Where(o.optimizeRecursive(r), conditions...)
 	case *logical.Union:
 		below, above := partition(conditions, func(*logical.Expr) bool { return true })
 		u := &logical.Union{Sources: r.Sources, Columns: r.Columns, At: r.At}

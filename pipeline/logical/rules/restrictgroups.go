@@ -20,6 +20,9 @@ func (o *Optimizer) restrictGroups(selective, grouped logical.Relation, conditio
 		selective, in := o.restrictGroups(selective, r.In, conditions)
 		return selective, &logical.Derive{In: in, Columns: r.Columns, Values: r.Values}
 	case *logical.Aggregate:
+		if logical.Iterates(selective) { // The groups would be computed again in each iteration.
+			break
+		}
 		available := logical.SetOf(logical.Outputs(selective))
 		keys, _ := partition(conditions, func(c *logical.Expr) bool {
 			_, other, isKey := logical.SidesOf(c, logical.SetOf(r.Keys))

@@ -42,6 +42,9 @@ const (
 	// A result on disk may be resultFactor times the slice's memory budget, and always minResultBytes.
 	resultFactor   = 8
 	minResultBytes = 1 << 30
+	// One row may take 1/rowShare of that budget, and always minRowBytes.
+	rowShare    = 32
+	minRowBytes = 1 << 20
 )
 
 const (
@@ -52,7 +55,7 @@ const (
 // input implements Input.
 type input struct {
 	drainer
-	rows   *rowList
+	rows *rowList
 }
 
 func bindInput(*operator.Setup) (operator.Operator, error) { return &input{}, nil }
@@ -106,10 +109,17 @@ func (s *start) Open(a *spill.Account) {
 	s.working, s.added, s.result = newRowList(a), newRowList(a), newRowList(a)
 }
 
-func (s *start) Drain(context.Context, bool) (operator.Results, error) { return s.drain(s.working), nil }
+func (s *start) Drain(context.Context, bool) (operator.Results, error) {
+	return s.drain(s.working), nil
+}
 
 func (s *start) add(b *vector.Batch) error {
 	rows := vector.Rows(b.Len)
+	// A single row cannot spill, and a value that doubles in each iteration would exhaust the memory long before the disk.
+	if size := int64(textPerRow(b, rows)); size > max(s.account.Memory/rowShare, minRowBytes) {
+		return errs.E(errs.Exhausted, op, "a row has grown to %d bytes after %d iterations", size, s.iterations).
+			WithHint("raise memory in @requires, or %s", runawayHint)
+	}
 	if len(s.keys) > 0 {
 		_, rows = s.seen.Add(&s.probe, b.Columns(nil, s.keys), b.Len)
 	}

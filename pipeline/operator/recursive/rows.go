@@ -29,8 +29,9 @@ func newRowList(a *spill.Account) *rowList {
 }
 
 func (l *rowList) add(b *vector.Batch, rows []int32) error {
+	fitting := 1 + blockBytes/(1+textPerRow(b, rows))
 	for len(rows) > 0 {
-		n := min(len(rows), blockRows-l.newest.Len)
+		n := min(len(rows), blockRows-l.newest.Len, fitting)
 		l.newest.Append(b, rows[:n])
 		l.rows += int64(n)
 		rows = rows[n:]
@@ -46,6 +47,16 @@ func (l *rowList) add(b *vector.Batch, rows []int32) error {
 		l.newest.Clear()
 	}
 	return nil
+}
+
+// textPerRow returns the average size of the texts and nested values of a row.
+func textPerRow(b *vector.Batch, rows []int32) (bytes int) {
+	for _, v := range b.Cols {
+		if v != nil {
+			bytes += v.TextSize(rows)
+		}
+	}
+	return bytes / max(len(rows), 1)
 }
 
 // clear removes all rows. The list can be used again.
