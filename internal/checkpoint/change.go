@@ -88,7 +88,7 @@ func columnChanges(block string, old, current []string) (all []Change) {
 		if at := indexOf(current, column); at < 0 {
 			all = append(all, Change{block + "." + column, Lost, whyAbsent})
 		} else if missing(current, field) {
-			all = append(all, Change{block + "." + column, Lost, fmt.Sprintf("the checkpoint has %s, but the pipeline has %s", field, current[at])})
+			all = append(all, Change{block + "." + column, Lost, describeChange(field, current[at])})
 		}
 	}
 	for _, field := range current {
@@ -97,6 +97,14 @@ func columnChanges(block string, old, current []string) (all []Change) {
 		}
 	}
 	return all
+}
+
+// describeChange compares two elements of plan.State.Fields. It does not quote an expr.TypedTree, which users cannot read.
+func describeChange(old, current string) string {
+	if strings.Contains(old+current, "sql_tree(") {
+		return "its expression, the types of its inputs or the language version has changed"
+	}
+	return fmt.Sprintf("the checkpoint has %s, but the pipeline has %s", old, current)
 }
 
 // CheckRun validates a run before it is recorded. The run is rejected if a block or column would lose its state and

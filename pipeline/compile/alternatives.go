@@ -187,8 +187,8 @@ func (s *scenario) applyAlternatives(b *graph.Block, t *infer.Table) {
 		return isDefault != a.Chosen
 	}
 	t.Tidy(accept)
-	if s.hasQuery && s.Language.ReadsLiterally {
-		t.OfferShapes(accept)
+	if !s.Language.KeepsDeclaredTypes {
+		s.keepReleasedShapes(b, t, accept)
 	}
 	for _, alternative := range t.Alternatives() {
 		a := &lint.AmbiguousColumn{Alternative: alternative, Source: b}

@@ -33,6 +33,8 @@ type Alternative struct {
 	Uneven bool
 	// Correction is set by Table.Tidy if the literal reading is a wrong result. It says what changes, and how to undo it.
 	Correction string
+	// OfSubscripts is true if the Correction is to be reported only where a query subscripts the column by a number.
+	OfSubscripts bool
 }
 
 // IsSectionNumber reports whether the alternative reads values such as 1.10 as text.
@@ -88,6 +90,7 @@ type notation struct {
 	listPaths              map[string]bool // see Table.ListPaths; true if some element is a string
 	nested                 int             // count of lists and objects so far
 	part                   part            // see Table.SampledShapes
+	deferred               [][]byte        // the lists and objects that part lacks, because examining them is slow and often needless
 }
 
 var clockPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-?[0-9]+:[0-5][0-9]:[0-5][0-9](\.[0-9]+)?$`) })
@@ -153,7 +156,11 @@ func (s *notation) addJSON(raw []byte, numbersWereText bool) {
 		if s.nested++; s.nested <= maxNested {
 			s.addListPaths(raw, "")
 		}
-		s.part.add(raw, 0)
+		if s.nested <= maxNested || s.nested%memberStride == 0 {
+			s.part.add(raw, 0)
+		} else {
+			s.deferred = append(s.deferred, bytes.Clone(raw))
+		}
 	}
 	if raw[0] == '"' {
 		if text := raw[1 : len(raw)-1]; !slices.Contains(nullMarkers, string(text)) {
@@ -201,6 +208,7 @@ func (s *notation) addListPaths(raw []byte, path string) {
 func (s *notation) merge(o *notation) {
 	s.part.merge(&o.part)
 	s.nested += o.nested
+	s.deferred = append(s.deferred, o.deferred...)
 	s.blanks = union(s.blanks, o.blanks)
 	s.dates, s.unevenDate = s.dates+o.dates, cmp.Or(s.unevenDate, o.unevenDate)
 	if s.fractions == nil {

@@ -70,6 +70,7 @@ type Table struct {
 	markers     map[string]map[string]bool // by column: the values that may be null markers
 
 	fileShapes     map[string]plan.Shape // see format.Table.Shapes
+	releasedTypes  map[string]plan.Field // see format.Table.ReleasedTypes
 	listsWithNulls []string
 	hasNullRows    bool // a CSV record has only separators
 	notations      map[string]*notation
@@ -331,6 +332,7 @@ func withSchema(inspected *format.Table, formatName string, opts plan.ReadOption
 	}
 	t.ReadOptions.Bytes, t.ReadOptions.Nested = union(opts.Bytes, inspected.ReadOptions.Bytes), inspected.ReadOptions.Nested
 	t.fileShapes = parseShapes(inspected)
+	t.releasedTypes = inspected.ReleasedTypes
 	for _, name := range inspected.Untyped {
 		t.valueless[name] = true
 	}

@@ -14,19 +14,22 @@ import (
 type part struct {
 	name, typ string // typ is empty if all values were null
 	children  []*part
+	isLong    bool // some value is an integer that a float would change
+	isZoned   bool // some value has a zone, although the first has none
 }
 
 const (
 	// An object with more keys is probably a map, and stays JSON, like anything that is nested more deeply.
 	maxMembers = 1000
 	maxLevels  = 20
+	// After maxNested values, only one in memberStride is examined at once. Those decide the types in language 0.4.
+	memberStride = 16
 
 	dateText, localText, clockText = "date", "local time", "time of day"
-	longInteger                    = "long integer" // A float would change it.
 )
 
 // widenings holds chains of types, in which each type can hold the values of the earlier ones.
-var widenings = [][]string{{"int64", "float64"}, {"int64", longInteger}, {dateText, localText, "time", "string"}}
+var widenings = [][]string{{"int64", "float64"}, {dateText, localText, "time", "string"}}
 
 var textTypes = []string{clockText, dateText, localText, "time", "string"}
 
@@ -63,7 +66,12 @@ func (p *part) child(name string, likely int) *part {
 }
 
 func (p *part) add(raw []byte, level int) {
-	if len(raw) == 0 || raw[0] == 'n' || raw[0] == '"' && p.typ == "string" || !p.widen(typeOfJSON(raw)) {
+	if len(raw) == 0 || raw[0] == 'n' || p.typ == "json" || raw[0] == '"' && p.typ == "string" {
+		return
+	}
+	typ := typeOfJSON(raw)
+	p.isLong = p.isLong || typ == "int64" && isLongInteger(raw)
+	if !p.widen(typ) {
 		return
 	}
 	if level == maxLevels {
@@ -88,6 +96,31 @@ func (p *part) add(raw []byte, level int) {
 	})
 }
 
+func isLongInteger(raw []byte) bool {
+	n, err := text.Int(raw, 64)
+	return err == nil && (n > 1<<53 || n < -1<<53)
+}
+
+// widenInexact widens the types that would change some of their values.
+func (p *part) widenInexact() {
+	if p.typ == "float64" && p.isLong {
+		p.widen("json")
+	}
+	if p.isZoned {
+		p.widen("time")
+	}
+	for _, c := range p.children {
+		c.widenInexact()
+	}
+}
+
+// examineDeferred adds the deferred values to p.
+func (s *notation) examineDeferred(p *part) {
+	for _, raw := range s.deferred {
+		p.add(raw, 0)
+	}
+}
+
 func typeOfJSON(raw []byte) string {
 	switch raw[0] {
 	case '{':
@@ -99,10 +132,7 @@ func typeOfJSON(raw []byte) string {
 	case '"':
 		return typeOfText(bytes.Trim(raw, `"`))
 	}
-	if n, err := text.Int(raw, 64); err == nil {
-		if n > 1<<53 || n < -1<<53 {
-			return longInteger
-		}
+	if _, err := text.Int(raw, 64); err == nil {
 		return "int64"
 	} else if !bytes.ContainsAny(raw, ".eEN") { // A float would change so long an integer.
 		return "json"
@@ -136,12 +166,15 @@ func isTimeOfDay(b []byte) bool {
 
 // addText records a whole value of a column. It skips those that cannot change what SampledShapes returns.
 func (p *part) addText(b []byte) {
-	if p.typ == "" || p.typ == dateText || p.typ == clockText || p.typ == localText && hasZone(b) {
+	if p.typ == "" || p.typ == dateText || p.typ == clockText {
 		p.widen(typeOfText(b))
 	}
+	p.isZoned = p.isZoned || p.typ == localText && hasZone(b)
 }
 
 func (p *part) merge(o *part) {
+	p.isLong = p.isLong || o.isLong
+	p.isZoned = p.isZoned || o.isZoned
 	if o.typ != "" && p.widen(o.typ) {
 		for i, c := range o.children {
 			p.child(c.name, i).merge(c)
@@ -155,8 +188,6 @@ func (p *part) shape() plan.Shape {
 		s.Of = append(s.Of, c.shape())
 	}
 	switch {
-	case p.typ == longInteger:
-		s.Type = "int64"
 	case p.typ == clockText:
 		s.Type, s.Stored = "duration", plan.Storage{Unit: time.Microsecond, Zone: plan.Clock}.Stored("duration")
 	case p.typ == dateText:

@@ -1,7 +1,6 @@
 package infer
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
@@ -35,28 +34,6 @@ func withClocksAsText(s plan.Shape) plan.Shape {
 	}
 	return s
 }
-
-// OfferShapes is like Tidy, for the JSON columns that had no shape in release 0.4: those of CSV files and of typed
-// copies. Only lists gave wrong results there, so a value without them stays JSON.
-func (t *Table) OfferShapes(accept func(Alternative) bool) {
-	for _, f := range t.Fields {
-		s := t.notations[f.Name]
-		shape, ok := t.shapeOf(&f)
-		if !ok || f.Type != "json" || f.Stored != "" || s != nil && s.nested > 0 {
-			continue
-		}
-		correction := fmt.Sprintf(`SQL counts the lists in column %q from 1; set types=["%[1]s=json"] on @source to read it as JSON, which counts from 0`, f.Name)
-		if hasList(shape) && accept(Alternative{Kind: Untidy, Field: f, Correction: correction}) {
-			continue
-		}
-		delete(t.fileShapes, f.Name)
-		if s != nil {
-			s.part = part{}
-		}
-	}
-}
-
-func hasList(s plan.Shape) bool { return s.Type == plan.List || slices.ContainsFunc(s.Of, hasList) }
 
 func (t *Table) shapeOf(f *plan.Field) (plan.Shape, bool) {
 	isDeclared := t.declared[f.Name] || t.ReadOptions.Types[f.Name] != ""
@@ -103,6 +80,8 @@ func (t *Table) AdoptShapes(isStream bool) {
 		isDeclared := t.declared[f.Name] || t.ReadOptions.Types[f.Name] != ""
 		if s != nil && isDeclared && isNested(&f) {
 			s.part = part{}
+		} else if s != nil {
+			s.completePart(&f)
 		}
 		shape, ok := t.shapeOf(&f)
 		isMixed := s != nil && s.nested > 0 && s.values > s.nested
@@ -121,6 +100,17 @@ func (t *Table) AdoptShapes(isStream bool) {
 		t.Retype(f, "")
 		delete(t.Categories, f.Name)
 	}
+}
+
+// completePart makes the part describe all sampled values.
+func (s *notation) completePart(f *plan.Field) {
+	if isNested(f) {
+		if s.nested == 0 { // The values of a CSV file have been taken for text.
+			s.part = part{}
+		}
+		s.examineDeferred(&s.part)
+	}
+	s.part.widenInexact()
 }
 
 // parseShapes returns the shapes that add to a file's fields. It ignores those that only a later release can read.

@@ -86,8 +86,13 @@ const maxSeen = 4096
 // addText records a CSV value. Most columns have few distinct values, and a repeated value adds no information, so
 // classifications are cached.
 func (c *column) addText(s []byte) {
-	if len(s) > 0 && (s[0] == '[' || s[0] == '{') && len(c.candidates) > 0 && json.Valid(s) {
-		c.notation.part.add(s, 0)
+	if startsNested(s) && len(c.candidates) > 0 && json.Valid(s) {
+		c.notation.deferred = append(c.notation.deferred, bytes.Clone(s))
+		if c.isOnlyJSON() {
+			c.notation.values++
+			c.values++
+			return
+		}
 	}
 	if len(s) > 0 && (s[0]-'0' <= 9 || !slices.Contains(nullMarkers, string(s))) {
 		c.notation.add(s)
@@ -107,6 +112,13 @@ func (c *column) addText(s []byte) {
 	case isValue:
 		c.values++
 	}
+}
+
+func startsNested(s []byte) bool { return len(s) > 0 && (s[0] == '[' || s[0] == '{') }
+
+// isOnlyJSON reports whether another list or object cannot change the column's type.
+func (c *column) isOnlyJSON() bool {
+	return c.nested && len(c.candidates) == 1 && c.candidates[0].name == "json"
 }
 
 func (c *column) remember(s []byte, m valueClass) {
@@ -268,7 +280,7 @@ func textOf(raw []byte) string {
 // addJSON records a raw JSON value. numbersWereText is as for notation.addJSON.
 func (c *column) addJSON(raw []byte, numbersWereText bool) {
 	switch {
-	case c.isRedundantNumber(raw), c.seen[string(raw)] == isValue:
+	case c.isRedundantNumber(raw), startsNested(raw) && c.isOnlyJSON(), c.seen[string(raw)] == isValue:
 		c.values++
 	case c.seen[string(raw)] == isMarker:
 		c.markerCount++

@@ -22,6 +22,8 @@ type Table struct {
 	HidesOperation bool
 	// IsComputed reports whether a field comes from an expression, whose shape release 0.4 did not pass on. It may be nil.
 	IsComputed func(field string) bool
+	// SubscriptWarning returns the warning for x[n], where x is a list or JSON within a field, or "". It may be nil.
+	SubscriptWarning func(field string, isList bool) string
 
 	ReadAsEvents bool // the query names the hidden Operation, so each change is a row
 }

@@ -118,7 +118,9 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	case *syntax.Member:
 		return member(at, e.bind(n.X), n.Name.Name)
 	case *syntax.Index:
-		return subscript(at, e.bind(n.X), e.bind(n.Key))
+		whole, key := e.bind(n.X), e.bind(n.Key)
+		e.compareSubscript(at, whole, key)
+		return subscript(at, whole, key)
 	case *syntax.Slice:
 		return scalarCall(at, "list_slice", []*logical.Expr{e.bind(n.X), e.bindOr(n.From, logical.IntLiteral(1, at)), e.bindOr(n.To, logical.IntLiteral(-1, at))})
 	case *syntax.Call:

@@ -63,7 +63,9 @@ type Block struct {
 	FallbackColumns    []string // source without a contract: see infer.Table.FallbackColumns
 	// SampledShapes is the result of infer.Table.SampledShapes for a source without a contract.
 	SampledShapes map[string]string
-	inputShapes   map[string]string // caches InputShape, because streams can split and meet many times
+	// SubscriptWarnings holds the columns of a source whose elements have other numbers in another version.
+	SubscriptWarnings map[string]string
+	inputShapes       map[string]string // caches InputShape, because streams can split and meet many times
 
 	Operation         string            // CDC source: name of the column whose value is insert, update or delete
 	Releases          bool              // followed source: its connector implements connector.Releaser

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
@@ -82,6 +83,8 @@ type reader struct {
 	columns  []*columns.Column // the source's columns, in source order
 	index    []int             // file column index of each source column, or -1 if the file does not have it
 	notes    []string
+	// asReleased holds the source columns that ask for their releasedKind.
+	asReleased map[int]bool
 
 	batch    arrow.RecordBatch // the batch that is being split into parts
 	batchRow int64             // index of the next row within batch
@@ -99,7 +102,7 @@ func (Format) Open(src *format.Source, in io.ReaderAt, size int64) (out format.C
 	if stats, err := s.readBatchStats(fields); err != nil {
 		return nil, corruptError(fmt.Sprintf("record batch at row %d", stats.rows), err)
 	}
-	r := &reader{stream: s, batches: batches}
+	r := &reader{stream: s, batches: batches, asReleased: map[int]bool{}}
 	names := make([]string, len(fields))
 	for i, f := range fields {
 		names[i] = f.Name
@@ -119,6 +122,10 @@ func (Format) Open(src *format.Source, in io.ReaderAt, size int64) (out format.C
 		kind, err := kindOf(fields[fileColumn])
 		if err != nil {
 			return nil, errs.E(errs.Invalid, op, "column %q %w, which this version cannot read", names[fileColumn], err).WithHint("remove the column from the contract")
+		}
+		if released, differs := releasedKind(fields[fileColumn], kind); differs && released.Shape("").String() == c.Field.Shape().String() {
+			kind = released
+			r.asReleased[i] = true
 		}
 		if kind.Type == "" { // the column has the null type
 			kind = columns.KindOf(c.Field.Type)
@@ -166,7 +173,11 @@ func (r *reader) load(batch arrow.RecordBatch, from, to int, firstRow int64) (ro
 		if fileColumn < 0 {
 			continue
 		}
-		c, err := newFieldReader(batch.Schema().Field(fileColumn), batch.Column(fileColumn))
+		column := batch.Column(fileColumn)
+		if r.asReleased[i] {
+			column = array.MakeFromData(withPlainElements(column.Data()))
+		}
+		c, err := newFieldReader(batch.Schema().Field(fileColumn), column)
 		if err != nil {
 			return nil, corruptError(fmt.Sprintf("column %q", r.columns[i].Name), err)
 		}
