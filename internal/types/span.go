@@ -80,23 +80,21 @@ func within(n, limit int64) bool { return -limit < n && n < limit }
 
 // Scale multiplies a span. A fraction of a month becomes days, and a fraction of a day becomes microseconds.
 func (s Span) Scale(factor *big.Rat) (Span, error) {
-	var fields [3]int64
-	carry := new(big.Int)
-	for i, field := range []int64{int64(s.Months), int64(s.Days), s.Micros} {
-		n := big.NewInt(field)
-		n.Add(n.Mul(n, factor.Num()), carry)
-		if i == len(fields)-1 {
-			n = divideToEven(n, factor.Denom())
-		} else {
-			n.QuoRem(n, factor.Denom(), carry)
-			carry.Mul(carry, big.NewInt([]int64{DaysPerMonth, Day}[i]))
-		}
-		if !n.IsInt64() {
-			return Span{}, errSpanRange
-		}
-		fields[i] = n.Int64()
+	// Each product is split on its own, as in both databases. The rests are in units of the denominator.
+	split := func(n *big.Int, by *big.Int) (whole, rest *big.Int) {
+		return new(big.Int).QuoRem(new(big.Int).Mul(n, by), factor.Denom(), new(big.Int))
 	}
-	return NewSpan(fields[0], fields[1], fields[2])
+	months, monthRest := split(big.NewInt(int64(s.Months)), factor.Num())
+	days, dayRest := split(big.NewInt(int64(s.Days)), factor.Num())
+	monthDays, monthRest := split(monthRest, big.NewInt(DaysPerMonth))
+	carried, dayRest := split(dayRest.Add(dayRest, monthRest), big.NewInt(1))
+	days.Add(days, monthDays.Add(monthDays, carried))
+	micros := new(big.Int).Mul(big.NewInt(s.Micros), factor.Num())
+	micros = divideToEven(micros.Add(micros, dayRest.Mul(dayRest, big.NewInt(Day))), factor.Denom())
+	if !months.IsInt64() || !days.IsInt64() || !micros.IsInt64() {
+		return Span{}, errSpanRange
+	}
+	return NewSpan(months.Int64(), days.Int64(), micros.Int64())
 }
 
 // AddTo adds the months, then the days, then the rest. A day that the month lacks becomes its last day.

@@ -334,8 +334,8 @@ func (a *aggregateBinder) addDistinct() {
 	if slices.Contains([]string{"min", "max", "first", "min_by", "max_by"}, a.function) {
 		return
 	}
-	if a.encoded.Contains(types.IntervalKind, types.FloatKind, types.JSONKind) { // Equal values can have different texts.
-		refuse(a.at, "use list_distinct", "a list of distinct %s values", a.encoded)
+	if a.encoded.Contains(types.JSONKind) { // Equal values can have different texts.
+		refuse(a.at, "collect a member, or their texts", "a list of distinct %s values", a.encoded)
 	}
 	comparableValues(a.values...)
 	switch a.function {

@@ -157,7 +157,7 @@ func (e *exprBinder) castExpr(n *syntax.Cast) *logical.Expr {
 		to = value.Type
 	}
 	convert := func(s *logical.Expr) *logical.Expr {
-		if keepsDigits || n.Type.Name == "hugeint" && e.Frozen {
+		if keepsDigits || n.Type.Name == "hugeint" && !e.ExactTypes && (e.Frozen || logical.IsInteger(s.Type) && s.Type.Bits < 64) {
 			return cast(s.At, s, to)
 		}
 		return e.checkedCast(s, to)
@@ -207,6 +207,8 @@ func (e *exprBinder) checkedCast(s *logical.Expr, to types.Type) *logical.Expr {
 	switch {
 	case to == types.Interval && !e.ExactTypes && (s.Type == types.Duration || s.Op == logical.OpNull):
 		return cast(s.At, s, types.Duration)
+	case to == types.Interval && s.Op == logical.OpText:
+		return intervalOfText(s.Literal, s.At)
 	case to == types.Interval && !e.ExactTypes && s.Type == types.Time:
 		return call(s.At, "+", retyped(s, types.Duration), zero(types.Duration, s.At))
 	case to == types.JSON && e.ExactTypes && s.Type.Contains(types.TimestampKind): // Language 0.4 writes ISO 8601.

@@ -126,7 +126,11 @@ func convert(s *logical.Expr, to types.Type) *logical.Expr {
 	case from == to, logical.IsText(from) && logical.IsText(to), from.Kind == types.TimestampKind && to.Kind == from.Kind:
 		return s
 	case from.IsNested() && fitsAsText(from, to), from == types.JSON:
-		return reshaped(part(s.At, s, nil, types.JSON, logical.ShapeOf(types.JSON)), to)
+		same := reshaped(part(s.At, s, nil, types.JSON, logical.ShapeOf(types.JSON)), to)
+		if hasReal(from) && !hasReal(to) { // The text of a real has too few digits for a double.
+			return corrected(castByKernel(s.At, s, to), same, "")
+		}
+		return same
 	case to == types.Uint(64) && logical.IsInteger(from):
 		return retyped(s, to)
 	case from.IsExact() && logical.AreHeldAlike(from, to) && from.Scale == to.Scale:
@@ -137,3 +141,7 @@ func convert(s *logical.Expr, to types.Type) *logical.Expr {
 
 // retyped gives s another type that the engine holds alike.
 func retyped(s *logical.Expr, to types.Type) *logical.Expr { return callAs(s.At, "$retype", to, s) }
+
+func hasReal(t types.Type) bool {
+	return t == types.Float32 || slices.ContainsFunc(t.Members(), func(m types.Member) bool { return hasReal(m.Type) })
+}

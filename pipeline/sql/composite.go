@@ -70,11 +70,13 @@ func (e *exprBinder) aggregateOfValue(f syntax.Call, name string, x *logical.Exp
 		f.Distinct = true
 		return of("count", x)
 	case slices.Contains(compositeAggregates, name):
-		return call(at, "to_json", of("list", x))
+		return call(at, "to_json", e.aggregateOfValue(f, "list", x))
 	case name == "sum" && x.Type.IsNumber():
 		x = e.signed(x)
 	case x.Type == types.Interval && (name == "mode" || name == "median"), x.Type == types.Interval && f.Distinct && (name == "sum" || name == "avg"):
 		return call(at, "$"+name+"_of_spans", e.listOfValues(f, x))
+	case aggregateFunctions[name] == "list" && needsKey(x.Type): // Equal values can have different texts.
+		return e.listOfValues(f, x)
 	case f.Distinct:
 	case (name == "min" || name == "max") && !x.Constant && microsOf(x) != nil:
 		return call(at, "$elapsed", of(name, microsOf(x)))
@@ -114,5 +116,5 @@ func (e *exprBinder) listOfValues(f syntax.Call, x *logical.Expr) *logical.Expr 
 		return e.aggregateOfValues(f, "list", x)
 	}
 	f.Distinct = false
-	return call(f.Pos(), "list_distinct", e.aggregateOfValues(f, "list", x))
+	return call(f.Pos(), "$first_occurrences", e.aggregateOfValues(f, "list", x))
 }

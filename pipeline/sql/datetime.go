@@ -48,7 +48,7 @@ func (e *exprBinder) sessionValue(n *syntax.SessionValue) *logical.Expr {
 // timeFunction binds the functions of times that depend on a literal, or on whether a timestamp has a zone.
 func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	switch n := len(args); {
-	case (name == "extract" || name == "date_trunc" || name == "date_diff") && n > 1 && args[0].Op != logical.OpText && logical.IsText(args[0].Type):
+	case (name == "extract" || name == "date_trunc" || name == "date_diff") && n > 1 && args[0].Op != logical.OpText:
 		return byComputedPart(at, name, args)
 	case name == "extract" && n == 2:
 		return scalarCall(at, datePart(args[0]), args[1:])

@@ -20,7 +20,7 @@ func corrected(right, released *logical.Expr, fault string) *logical.Expr {
 	return &c
 }
 
-const unfreezeHint = `a stream of language 0.4, and a pipeline for a cluster of 0.4, keep the results of that release; write @language("0.5") to correct them`
+const unfreezeHint = `a stream of language 0.4, and a pipeline for a cluster of 0.4, keep the results of that release; @language("0.5") corrects them, but a stream must then drop its state`
 
 // chooseForm replaces the corrected parts of an expression if the query is frozen.
 func (b *binder) chooseForm(s *logical.Expr) *logical.Expr {

@@ -46,6 +46,9 @@ func onJSONText(at offset, name string, args []*logical.Expr) *logical.Expr {
 	if s != nil && element == types.Float32 && len(args) == 2 {
 		return corrected(call(at, name, args...), s, "this search can miss a real")
 	}
+	if s != nil && element == types.Float32 && s.Type == types.Float64 {
+		return corrected(call(at, name, args...), s, "")
+	}
 	return s
 }
 

@@ -1,6 +1,8 @@
 package sql
 
 import (
+	"slices"
+
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -100,10 +102,14 @@ func concatenation(at offset, l, r *logical.Expr) *logical.Expr {
 	switch {
 	case l.Type.Kind == types.ListKind && r.Type.Kind == types.ListKind:
 		return choose(logical.Or(isNull(l), isNull(r)), null(types.Null, at), scalarCall(at, "list_concat", []*logical.Expr{l, r}))
-	case l.Type.Kind == types.ListKind || r.Type.Kind == types.ListKind || logical.IsJSON(l.Type) && logical.IsJSON(r.Type) || l.Type == types.Binary || r.Type == types.Binary:
+	case l.Type.Kind == types.ListKind || r.Type.Kind == types.ListKind || logical.IsJSON(l.Type) && logical.IsJSON(r.Type) || areBinary(l, r) || areBinary(r, l):
 		return call(at, "||", l, r)
 	}
 	return overTexts(at, "||", l, r)
+}
+
+func areBinary(s, other *logical.Expr) bool {
+	return s.Type == types.Binary && slices.Contains([]types.Type{types.Binary, types.Literal, types.Null}, argumentType(other))
 }
 
 func arithmetic(at offset, name string, l, r *logical.Expr) *logical.Expr {

@@ -53,8 +53,8 @@ func shiftBy(shift func(z, x *big.Int, n uint) *big.Int) func(z, x, y *big.Int) 
 	const allBits = 128
 	return func(z, x, y *big.Int) *big.Int {
 		switch {
-		case y.Sign() < 0, y.Cmp(big.NewInt(allBits)) > 0:
-			return shift(z, x, allBits)
+		case y.Sign() < 0, y.Cmp(big.NewInt(allBits)) >= 0: // All bits leave, as for 64 bits.
+			return shift(z, z.Abs(x), allBits)
 		}
 		return shift(z, x, uint(y.Int64()))
 	}

@@ -12,6 +12,9 @@ func addJSON(t table) {
 	t.add("to_json to_jsonb json_quote row_to_json array_to_json", takes(anyValue).returns(types.JSON, func(a *Args) (types.Value, error) {
 		return a.json(0), nil
 	}))
+	t.add("row_to_json array_to_json", takes(anyValue, types.Boolean).returns(types.JSON, func(a *Args) (types.Value, error) {
+		return a.json(0), nil // The second argument asks for line breaks, which a JSON value does not keep.
+	}))
 	t.add("json", takes(types.JSON).returns(types.JSON, firstArgument))
 	t.add("json_extract", takes(types.JSON, types.Text).returns(types.JSON, extractJSON))
 	t.add("json_valid", unary(func(text string) bool { return json.Valid([]byte(text)) }))

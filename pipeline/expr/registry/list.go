@@ -16,6 +16,7 @@ func addLists(t table) {
 
 	t.add("list_extract", takes(list, index).returns(anyT, func(a *Args) (types.Value, error) { return elementAt(a.list(0), a.int(1)), nil }))
 	t.add("array_length", takes(list, index).returns(types.Int64, lengthOfDimension))
+	t.add("$first_occurrences", takes(list).comparing().returns(list, firstOccurrences))
 	t.add("list_first", takes(list).returns(anyT, func(a *Args) (types.Value, error) { return elementAt(a.list(0), 1), nil }))
 	t.add("list_last", takes(list).returns(anyT, func(a *Args) (types.Value, error) { return elementAt(a.list(0), -1), nil }))
 	t.add("list_slice", takes(list, index, index).returns(list, func(a *Args) (types.Value, error) { return slice(a.list(0), a.int(1), a.int(2)), nil }))
@@ -34,6 +35,7 @@ func addLists(t table) {
 	t.add("<@", swapped(hasAll))
 
 	concat := func(a *Args) (types.Value, error) { return flatten(a.Values), nil }
+	t.add("+", takes(list, list).orNull().returns(list, concat))
 	t.add("||", takes(list, list).returns(list, concat))
 	t.add("list_concat list_cat concat", takes(list, list).orMore().orNull().returns(list, concat))
 	t.add("flatten", takes(types.List(list)).returns(list, func(a *Args) (types.Value, error) { return flatten(a.list(0)), nil }))
@@ -285,4 +287,16 @@ func lengthOfDimension(a *Args) (types.Value, error) {
 		t, v = t.Element(), elementAt(list, 1)
 	}
 	return nil, nil
+}
+
+func firstOccurrences(a *Args) (types.Value, error) {
+	seen := map[string]bool{}
+	var kept []types.Value
+	for _, v := range a.list(0) {
+		if key := string(a.Result.Element().AppendKey(nil, v)); !seen[key] {
+			seen[key] = true
+			kept = append(kept, v)
+		}
+	}
+	return kept, nil
 }

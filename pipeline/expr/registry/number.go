@@ -20,6 +20,9 @@ func addNumbers(t table) {
 	t.add("gamma", exceptZero(math.Gamma))
 	t.add("lgamma", exceptZero(func(x float64) float64 {
 		y, _ := math.Lgamma(x)
+		if math.Abs(x) < 0x1p-1022 { // Package math takes the logarithm of a subnormal number inexactly.
+			return -math.Log(math.Abs(x)*0x1p64) + 64*math.Ln2
+		}
 		if math.IsInf(x, 0) {
 			return math.Inf(1)
 		}
@@ -70,7 +73,7 @@ func toBase(a *Args) (types.Value, error) {
 func widthBucket(a *Args) (types.Value, error) {
 	x, low, high := a.Params[0].Rat(a.Values[0]), a.Params[1].Rat(a.Values[1]), a.Params[2].Rat(a.Values[2])
 	count := a.int(3)
-	if x == nil || low == nil || high == nil || low.Cmp(high) == 0 || count < 1 || count >= math.MaxInt32 {
+	if x == nil || low == nil || high == nil || low.Cmp(high) == 0 || count < 1 || count > math.MaxInt32 {
 		return nil, errors.New("width_bucket needs finite numbers, two different bounds and a positive count")
 	}
 	share := x.Quo(x.Sub(x, low), high.Sub(high, low))

@@ -134,6 +134,8 @@ func (o Overload) cost(args []types.Type) (total int, ok bool) {
 			return 0, false
 		case from == types.Literal && (to == types.Interval || to == types.Time) && !slices.ContainsFunc(args, isTemporal):
 			return 0, false
+		case from == types.Literal && to.Kind == types.IntegerKind: // It may have a fraction, which another overload keeps.
+			total += costParse + costWiden
 		case from == types.Literal, to == types.JSON && (from == types.Text || from.IsNested()):
 			total += costParse
 		case from == types.Int(128) && to.Kind == types.IntegerKind, from == types.Interval && to == types.Duration:

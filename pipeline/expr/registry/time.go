@@ -31,6 +31,7 @@ func addTimes(t table) {
 	t.add("date_trunc", checkedBinary(truncateSpan), checkedBinary(truncateYears))
 	t.add("time_bucket", checkedBinary(func(width types.Span, t time.Time) (time.Time, error) { return bucket(width, t, defaultOrigin(width)) }))
 	t.add("time_bucket", takes(types.Interval, anyTime, anyTime).returns(anyTime, func(a *Args) (types.Value, error) { return bucket(a.span(0), a.time(1), a.time(2)) }))
+	t.add("time_bucket", takes(types.Interval, anyTime, types.Interval).returns(anyTime, bucketWithOffset))
 	t.add("isfinite", unary(func(time.Time) bool { return true }), unary(func(types.Span) bool { return true }))
 	t.add("isinf", unary(func(time.Time) bool { return false }))
 	steps := takes(anyTime, anyTime, types.Interval)
@@ -180,4 +181,20 @@ func bucket(width types.Span, t, origin time.Time) (time.Time, error) {
 		return time.Time{}, errors.New("the interval must be above 0, and have either only months or none")
 	}
 	return types.CheckTime(time.UnixMicro(t.UnixMicro() - sinceStart(t.UnixMicro()-origin.UnixMicro(), length.Micros)))
+}
+
+func bucketWithOffset(a *Args) (types.Value, error) {
+	back, err := types.Span{}.Add(-1, a.span(2))
+	if err != nil {
+		return nil, err
+	}
+	shifted, err := back.AddTo(a.time(1))
+	if err != nil {
+		return nil, err
+	}
+	start, err := bucket(a.span(0), shifted, defaultOrigin(a.span(0)))
+	if err != nil {
+		return nil, err
+	}
+	return a.span(2).AddTo(start)
 }

@@ -41,7 +41,7 @@ func shiftClock(sign int64) Overload {
 }
 
 func multiplySpan(a *Args) (types.Value, error) {
-	factor := a.Params[1].Rat(a.Values[1])
+	factor := widest(a.Params[1]).Rat(a.Values[1])
 	if factor == nil {
 		return nil, errors.New("the factor of an interval must be finite")
 	}
@@ -49,7 +49,7 @@ func multiplySpan(a *Args) (types.Value, error) {
 }
 
 func divideSpan(a *Args) (types.Value, error) {
-	divisor := a.Params[1].Rat(a.Values[1])
+	divisor := widest(a.Params[1]).Rat(a.Values[1])
 	if divisor == nil || divisor.Sign() == 0 {
 		return nil, errors.New("the divisor of an interval must be finite, and not zero")
 	}

@@ -49,8 +49,8 @@ var reasons = [count]string{
 	FloatStatistics: "a mean, a variance or a percentile is computed in floats, whose overflow and last digits depend on the algorithm",
 	QuotedNumber:    "a number in quotes keeps its value next to an integer, where DuckDB rounds it and PostgreSQL fails",
 	ListDepth:       "lists of different depths are different types, which PostgreSQL does not tell apart",
-	Unspecified:     "the clock, random numbers and the order of list_distinct have no single right result",
-	OracleFault:     "DuckDB crashes, overflows or invents digits, so there is no result to compare with",
+	Unspecified:     "the clock, random numbers, estimates, the sign of NaN, and the order of distinct elements or of merged members have no single right result",
+	OracleFault:     "a database crashes, overflows or invents digits, so there is no result to compare with",
 	ReportedGuess:   "a query on texts such as 1234,5 may be refused or warned of, because only the user knows what they mean",
 	BeyondSample:    "a value that contradicts the sample of an untyped file is rejected or reported, because the plan is fixed before the file is read",
 }

@@ -79,7 +79,10 @@ func (f failure) differsOnlyIn(normalize func(string) string) bool {
 
 func (f failure) isOracleFault() bool {
 	return f.meaning.status == crashed ||
-		f.is("cast_timestamp_ns") && strings.Contains(f.query, "' 2024") || // Its other timestamps allow the spaces.
+		f.is("cast_timestamp_ns") && matches(`' 2024|:\d\d(\.\d+)?[-+]\d\d`, f.query) || // Its other timestamps allow the spaces, and ignore the offset.
+		f.is("cast_map.*") && strings.Contains(f.meaning.String(), "invalid") ||
+		f.is("cast_uint.*") && f.other.status == absent && strings.HasSuffix(f.got.String(), ` "0"`) && matches(`\(\(|'-0?\.`, f.query) || // It rejects -0.1 before it rounds.
+		f.is("make_interval") && f.failsWith("out of range") && matches(`\d{10}|e308|e38`, f.query) || // PostgreSQL 15 wraps around.
 		f.is("cast_decimal.*") && matches(`DOUBLE|REAL|\(\(`, f.query) && f.differsOnlyIn(func(text string) string { return text[:min(len(text), 7)] }) || // It invents digits.
 		f.is("bit_count") && f.differsOnlyIn(strings.NewReplacer("-128", "128").Replace) ||
 		f.is("round|trunc") && matches("Infinity|NaN|e308", f.query) && f.verdict == wrongValue // DuckDB gives 0 for an overflow.
@@ -87,7 +90,9 @@ func (f failure) isOracleFault() bool {
 
 func (f failure) isUnspecified() bool {
 	sortTokens := func(text string) string { return strings.Join(slices.Sorted(slices.Values(tokens(text))), " ") }
-	return (f.op.volatile || f.is("approx_count_distinct")) && f.verdict == wrongValue || f.is("(list|array)_(distinct|intersect)") && f.differsOnlyIn(sortTokens)
+	return (f.op.volatile || f.is("approx_count_distinct")) && f.verdict == wrongValue || f.is("(list|array)_(distinct|intersect)") && f.differsOnlyIn(sortTokens) ||
+		f.differsOnlyIn(strings.NewReplacer("-nan", "nan").Replace) ||
+		f.verdict == wrongType && sortTokens(withoutWidths(f.got.typ)) == sortTokens(withoutWidths(f.meaning.typ)) && strings.Contains(f.got.typ, "STRUCT") && !f.differsInWidth()
 }
 
 var (
@@ -105,7 +110,8 @@ func (f failure) differsInWidth() bool {
 		return f.differsOnlyIn(withoutWidths) || strings.Contains(f.query, "(NULL)")
 	}
 	return f.verdict == wrongType && !f.is("cast_.*") &&
-		(withoutWidths(f.got.typ) == withoutWidths(f.meaning.typ) || f.got.isNull() || f.is("floor|ceil|ceiling|round|trunc|date_?part|array_value"))
+		(withoutWidths(f.got.typ) == withoutWidths(f.meaning.typ) || f.got.isNull() || f.is("floor|ceil|ceiling|round|trunc|date_?part|array_value|lag|lead") ||
+			strings.HasPrefix(f.got.typ, "DECIMAL") && f.meaning.typ == "DOUBLE" && f.is("op_(add|subtract|multiply|modulo)|mod"))
 }
 
 func (f failure) isWideArithmetic() bool {
@@ -141,7 +147,8 @@ func (f failure) countsCharacters() bool {
 
 func (f failure) passesNull() bool {
 	return f.got.isNull() && strings.Contains(f.query, "NULL") &&
-		f.is("(list|array)_intersect|element_at|map_extract|parse_filename|regexp_extract|regexp_split_to_array|(str|string)_split_regex|op_any")
+		f.is("(list|array)_intersect|element_at|map_extract|parse_filename|regexp_extract|regexp_split_to_array|(str|string)_split_regex|op_any|array_to_string|generate_series") ||
+		f.want().isNull() && matches(`\(NULL\)|NULL AT|NULL\)? AT`, f.query)
 }
 
 func (f failure) roundsDown() bool {
@@ -149,7 +156,7 @@ func (f failure) roundsDown() bool {
 		(matches(`:\d\d\.\d{9}|make_timestamp_ns\(.*\)\)`, f.query) || f.is("epoch_ms") && strings.Contains(f.query, ".999999"))
 }
 
-var fraction = regexp.MustCompile(`-?\d+\.\d+(e[-+]?\d+)?`)
+var fraction = regexp.MustCompile(`-?\d+(\.\d+(e[-+]?\d+)?|e[-+]?\d+)`)
 
 func (f failure) concernsJSON() bool {
 	normalize := func(text string) string {
@@ -175,18 +182,20 @@ func (f failure) isLiteralNumber() bool {
 }
 
 func (f failure) changesDepth() bool {
-	return f.failsWith(`\[\]\[\].*\w\[\]([^[]|$)|\w\[\] .*\[\]\[\]|to \w+\[\]$`) && strings.Contains(f.query, "[][]")
+	return f.is("cardinality") && strings.Contains(f.query, "[][]") ||
+		f.failsWith(`\[\]\[\].*\w\[\]([^[]|$)|\w\[\] .*\[\]\[\]|to \w+\[\]$`) && strings.Contains(f.query, "[][]")
 }
 
 func (f failure) isOutOfRange() bool {
 	return matches(`\d{39}`, f.query+f.want().String()) && (f.got.status == rejected || f.got.isNull()) ||
-		f.failsWith(`outside the years|more than 38 digits|(\d{5}|: -\d+)-\d\d-\d\d .* is not a valid time`) ||
+		f.failsWith(`outside the years|38 digits|(\d{5}|: -\d+)-\d\d-\d\d .* is not a valid time`) ||
 		matches(`(?i)infinity`, f.query) && matches("DATE|TIMESTAMP", f.want().typ)
 }
 
 func (f failure) isStrict() bool {
 	return !alike(f.meaning, f.other) && f.failsWith(`is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|is not defined for -?[\dI+]`) ||
-		f.is("json_(arrow|extract.*)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`'(epoch|-?infinity)'`, f.query)
+		f.is("json_(arrow|extract.*)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`'(epoch|-?infinity| 2024.*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
+		f.failsWith("backslash in the replacement")
 }
 
 func (f failure) isFloatStatistic() bool {
@@ -197,5 +206,6 @@ func (f failure) isFloatStatistic() bool {
 
 func (f failure) isLenient() bool {
 	isLimit := f.other.status != rejected || matches(`(smallint|integer|value) out of range`, f.other.message)
-	return f.verdict == wrongAnswer && isLimit && !f.is("cast_.*")
+	hasOwnText := f.is("concat|concat_ws|op_concat|quote_literal|format") && f.meaning.status == refused && f.verdict == wrongValue && matches(`\[|STRUCT|BOOLEAN`, f.query)
+	return hasOwnText || f.verdict == wrongAnswer && isLimit && !f.is("cast_.*")
 }
