@@ -1,7 +1,6 @@
 package compile
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,9 +9,11 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/cdc"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/compile/stepplan"
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/sql"
 	"github.com/runink/runink/pipeline/sql/stats"
 )
@@ -143,7 +144,8 @@ func (s *scenario) statistics(b *graph.Block) logical.Statistics {
 	case s.query != nil && s.query.Statistics != nil:
 		return s.query.Statistics()
 	case b.Kind != plan.KindSource:
-		return derivedStatistics{s: s, b: b}
+		steps := (&stepplan.Binder{Params: s.Params.List, Statistics: s.statistics}).Bind(b)
+		return rules.StatisticsOf(steps.Rel, steps.Columns)
 	case b.Listing != nil:
 		return stats.NewTable(s.ctx, b.Block, b.OutSchema.Schema, b.Listing)
 	}
@@ -153,28 +155,4 @@ func (s *scenario) statistics(b *graph.Block) logical.Statistics {
 		}
 	}
 	return logical.RowCount(b.EstimatedRows)
-}
-
-// derivedStatistics guesses the size of a step's output from that of its inputs.
-type derivedStatistics struct {
-	logical.RowCount
-	s *scenario
-	b *graph.Block
-}
-
-// Rows implements logical.Statistics.
-func (d derivedStatistics) Rows() (float64, bool) {
-	b := d.b
-	if b.EstimatedRows == 0 && b.Estimate != nil {
-		b.EstimatedRows = b.Estimate()
-	} else if b.EstimatedRows == 0 {
-		for _, in := range b.Inputs {
-			if in.Block.OutSchema != nil {
-				rows, _ := d.s.statistics(in.Block).Rows()
-				b.EstimatedRows += rows
-			}
-		}
-		b.EstimatedRows = cmp.Or(float64(b.Properties().Limit), b.EstimatedRows)
-	}
-	return b.EstimatedRows, b.EstimatedRows > 0
 }

@@ -27,7 +27,7 @@ func NewCall(at int, c *registry.Call, args []*Expr) (*Expr, error) {
 	}
 	s.ReturnsNull = expr.PropagateNulls(n).Nullable
 	s.CanFail = n.FailsOnValues() && !c.Infallible || c.Volatile // Moving or copying a volatile call would change the result too.
-	s.setArgs(args)
+	s.SetArgs(args)
 	s.CanFail = s.CanFail && !s.Constant // It would fail for every row, so moving it rejects no other rows.
 	return s, nil
 }

@@ -100,8 +100,8 @@ func HasFloat(list []*Expr) bool {
 	return slices.ContainsFunc(list, func(s *Expr) bool { return s.Type.Kind == types.FloatKind })
 }
 
-// setArgs also sets the properties that a new node takes from its arguments.
-func (s *Expr) setArgs(args []*Expr) {
+// SetArgs also sets the properties that a new node takes from its arguments.
+func (s *Expr) SetArgs(args []*Expr) {
 	s.Args = args
 	s.Constant = s.Call != nil && !s.Call.Volatile
 	s.NeedsTree = s.Call != nil && s.Call.Body == ""

@@ -32,7 +32,7 @@ func appendOutputs(all []*Column, r Relation) []*Column {
 		return appendOutputs(all, r.Aggregate)
 	case *WindowAggregate:
 		return slices.Concat(all, r.Keys, Defines(r))
-	case *Union, *Recursive:
+	case *Union, *Recursive, *Opaque:
 		return append(all, Defines(r)...)
 	case *Join:
 		if r.Kind.OnlyFilters() {
@@ -72,6 +72,8 @@ func Inputs(r Relation) []Relation {
 		return r.Inputs
 	case *Recursive:
 		return r.Inputs
+	case *Opaque:
+		return r.Inputs
 	}
 	return nil
 }
@@ -107,6 +109,8 @@ func Defines(r Relation) []*Column {
 	case *Window:
 		return ResultColumns(r.Calls)
 	case *Union:
+		return r.Columns
+	case *Opaque:
 		return r.Columns
 	}
 	return nil

@@ -180,3 +180,11 @@ func (d *Derive) Original(s *Expr) *Expr {
 	}
 	return nil
 }
+
+// Opaque is a step whose meaning the plan does not describe, such as one in Go or Python. No rule moves anything across it.
+type Opaque struct {
+	Inputs  []Relation
+	Columns []*Column
+}
+
+func (*Opaque) isRelation() {}

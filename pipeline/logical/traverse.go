@@ -76,7 +76,7 @@ func (s *Expr) Rewrite(f func(*Expr) *Expr) *Expr {
 			return s
 		}
 		c := *s
-		c.setArgs(mapAll(s.Args, rewrite))
+		c.SetArgs(mapAll(s.Args, rewrite))
 		return &c
 	})(s)
 }

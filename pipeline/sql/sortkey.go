@@ -74,14 +74,14 @@ func partitionByKeys(w *logical.Window) *logical.Window {
 }
 
 // refuseEncodedState refuses sort keys and encoded elements where a stream may store them, because `runink forget` would
-// not find a value in them.
+// not find a value in them. An interval identifies nobody.
 func refuseEncodedState(r logical.Relation) {
 	if _, isFilter := r.(*logical.Filter); isFilter {
 		return
 	}
 	for _, s := range logical.Expressions(r) {
 		isEncoded := s.Contains(func(part *logical.Expr) bool {
-			return slices.Contains([]string{registry.SortKey, registry.Sortable, registry.Encode}, part.Function())
+			return slices.Contains([]string{registry.SortKey, registry.Sortable, registry.Encode}, part.Function()) && part.Args[0].Type != types.Interval
 		})
 		if isEncoded && logical.IsUnbounded(r) {
 			refuse(s.At, "use a member, or cast it to text or a number", "grouping, ordering, joining or collecting this value on an unbounded stream")

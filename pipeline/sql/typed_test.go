@@ -51,3 +51,36 @@ func TestStreamsStoreNoEncodedValues(t *testing.T) {
 		}
 	}
 }
+
+func TestPostgresDialect(t *testing.T) {
+	for query, want := range map[string]string{
+		"SELECT 7 / 2": "3",
+		"SELECT coalesce(x, 0) FROM (VALUES (1), (NULL)) v(x) ORDER BY x DESC LIMIT 1": "0",
+		`SELECT 'a_' LIKE 'a\_' AND 'ab' NOT LIKE 'a\_'`:                               "true",
+		"SELECT 'abc' SIMILAR TO '_(b|d)%' AND 'abc' NOT SIMILAR TO 'a.c'":             "true",
+		"SELECT sum(g) FROM (SELECT generate_series(1, 4) AS g)":                       "10",
+	} {
+		r := compileWithData(t, "@dialect(postgres)\n"+pipelineOf(`"file://n.csv"`, sqlStep("q", "SELECT ("+query+") AS x FROM t")), "n.csv", "n\n1\n")
+		if r.Diags.HasErrors() {
+			t.Fatal(r.Diags.Render())
+		}
+		if _, err := local.Run(t.Context(), r.Plans[0], r.Dir, nil, stock.Program(), local.Options{}); err != nil {
+			t.Fatal(err)
+		}
+		if got := outputOf(t, r, "result.csv"); got != "x\n"+want+"\n" {
+			t.Errorf("%s: got %q, want %s", query, got, want)
+		}
+	}
+}
+
+// A stream of language 0.4 keeps the steps of that release, because its checkpoints find their state by them.
+func TestFrozenQueryWarnsOfItsFaults(t *testing.T) {
+	for language, want := range map[string]int{"0.4": 4, "0.5": 5} {
+		dsl := fmt.Sprintf("@language(%q)\n", language) + pipelineOf(`"file://in/*.csv", follow=true`, sqlStep("q", "SELECT date(s), s::json::int[] FROM t"))
+		r := compileWithData(t, dsl, "in/a.csv", "s\nx\n")
+		text := r.Diags.Render()
+		if r.Diags.HasErrors() || r.Plans[0].Version != want || strings.Contains(text, "the day in UTC") != (language == "0.4") {
+			t.Errorf("language %s: want plan version %d, and a warning only in 0.4; got %q", language, want, text)
+		}
+	}
+}

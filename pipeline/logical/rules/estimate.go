@@ -68,9 +68,9 @@ func (e *estimator) computeRows(r logical.Relation) float64 {
 		if r.Limit > 0 {
 			return min(e.Rows(r.In), float64(r.Limit))
 		}
-	case *logical.Union:
+	case *logical.Union, *logical.Opaque:
 		sum := 0.0
-		for _, in := range r.Inputs {
+		for _, in := range logical.Inputs(r) {
 			sum += e.Rows(in)
 		}
 		return sum

@@ -22,3 +22,20 @@ SELECT format('{} costs {:>8.2f}, {{{:,}}}', note, amount, id * 1000000), printf
 SELECT unnest(generate_series(day, day + 70, INTERVAL '1 month')) FROM orders
 SELECT id, hour(id * INTERVAL '30 hours' + INTERVAL '1 month'), day + INTERVAL '1' DECADE, day + INTERVAL '2 hrs', day + INTERVAL '1.0' DAY FROM orders
 SELECT (MAP {TIMESTAMP '2024-01-01 10:00:00': 1})['2024-01-01 10:00:00'], (MAP {1.0: 'a'})[1], epoch(avg(to_hours(id))) FROM orders
+
+-- Values that are used more than once
+SELECT nullif(nullif(nullif(nullif(nullif(nullif(nullif(nullif(nullif(nullif(nullif(pieces, 1), 12), 13), 14), 15), 16), 17), 18), 19), 20), 2) FROM orders;
+SELECT pieces AS a0, if(a0 > 1, a0 - 1, a0) AS a1, if(a1 > 1, a1 - 1, a1) AS a2, if(a2 > 1, a2 - 1, a2) AS a3, if(a3 < 1, a3 + 1, a3) AS a4, if(a4 < 1, a4 + 1, a4) AS a5, if(a5 < 1, a5 + 1, a5) AS a6, if(a6 = 0, NULL, 12 % a6) AS a7 FROM orders;
+SELECT try(nullif(nullif(nullif(nullif(nullif(nullif(note::int, 1), 2), 3), 4), 5), 6)) FROM orders;
+
+-- Conversions that once passed through another type
+SELECT list_contains('["1"]'::json::int[], 1), 0.1::real::text, INTERVAL '36 hours'::text, 12.5::float8::decimal(38, 18), TRY_CAST(9000000000000000000 AS hugeint);
+SELECT TRY_CAST('2024-2-9' AS date), TRY_CAST('2024/02/09' AS date), ('2024-02-29 23:11:12-0' || id)::date, '0x1F'::int, epoch('2014-10-26 00:59:59 Europe/Moscow'::timestamptz) FROM orders WHERE id < 3;
+SELECT json_extract_string('{"a":[5,6,7]}', concat('$.a[', id, ']')), json_extract_string('{"a":[5]}', '/a/0'), coalesce(18446744073709551615::ubigint, 0)::text FROM orders;
+
+-- Rows, lists of subqueries, computed series and regressions
+SELECT to_json(o)::text FROM (SELECT id, pieces FROM orders) o;
+SELECT id, array_to_string(ARRAY(SELECT id FROM orders WHERE shop = s.id ORDER BY id DESC), ',') FROM shops s;
+SELECT id, g FROM orders, generate_series(1, pieces) n(g) WHERE note COLLATE "C" > 'a';
+SELECT regr_count(amount, pieces), regr_slope(amount, pieces), regr_intercept(amount, pieces), regr_r2(amount, pieces), regr_sxy(amount, pieces) FROM orders;
+SELECT count(DISTINCT uuid()), count(DISTINCT random()), bool_and(random() BETWEEN 0 AND 1), count(*) FILTER (random() = random()) FROM range(5000);
