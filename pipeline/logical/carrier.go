@@ -60,7 +60,7 @@ func ShapeOf(t types.Type) plan.Shape {
 		return (&plan.Field{Type: c.PlanType, Stored: c.Shape}).Shape()
 	case t.Kind == types.TimestampKind:
 		t.Scale = types.Timestamp.Scale
-	case t.Kind == types.EnumKind:
+	case t.Kind == types.EnumKind || t == types.UUID:
 		t = types.Text
 	}
 	return stored.Shape(VisibleType(t))

@@ -131,5 +131,5 @@ type Settings struct {
 
 // NeedsDeclaration reports whether the steps that compute a column would not give it its type on their own.
 func (s Settings) NeedsDeclaration(t types.Type) bool {
-	return s.ExactTypes || !s.Frozen && t == types.Uint(64) || NeedsKernels(t) || t.Contains(types.UUIDKind)
+	return s.ExactTypes || !s.Frozen && t == types.Uint(64) || NeedsKernels(t)
 }

@@ -281,7 +281,7 @@ func (a *aggregateBinder) interpolateUnits(scale int) {
 // setListType encodes the values that the engine cannot collect.
 func (a *aggregateBinder) setListType() {
 	element := a.typ
-	if element != types.Boolean && !logical.IsText(element) && (!element.IsNumber() || registry.IsHeldAsDecimal(element) || element.IsBig() && a.ExactTypes) {
+	if element != types.Boolean && element != types.UUID && !logical.IsText(element) && (!element.IsNumber() || registry.IsHeldAsDecimal(element) || element.IsBig() && a.ExactTypes) {
 		a.values[0] = call(a.at, registry.Encode, a.values[0])
 		a.encoded = a.values[0].Call.Params[0]
 		element = types.Text

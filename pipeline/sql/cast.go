@@ -195,7 +195,7 @@ func (e *exprBinder) castTarget(t types.Type) types.Type {
 }
 
 func (e *exprBinder) castElement(s *logical.Expr, to types.Type) *logical.Expr {
-	if e.ExactTypes {
+	if e.ExactTypes || to == types.UUID {
 		return e.checkedCast(s, to)
 	}
 	return cast(s.At, s, to)
@@ -209,13 +209,15 @@ func (e *exprBinder) checkedCast(s *logical.Expr, to types.Type) *logical.Expr {
 		return cast(s.At, s, types.Duration)
 	case to == types.Interval && s.Op == logical.OpText:
 		return intervalOfText(s.Literal, s.At)
-	case to == types.Interval && !e.ExactTypes && s.Type == types.Time:
-		return call(s.At, "+", retyped(s, types.Duration), zero(types.Duration, s.At))
+	case to == types.Interval && !e.ExactTypes && withLogicalType(s).Type == types.Time:
+		return call(s.At, "+", retyped(withLogicalType(s), types.Duration), zero(types.Duration, s.At))
+	case to == types.Interval && e.Frozen && s.Type == types.Text: // The compiler may then read the column as durations, as release 0.4 did.
+		refuse(s.At, unfreezeHint, "converting a computed text to an interval")
 	case to == types.JSON && e.ExactTypes && s.Type.Contains(types.TimestampKind): // Language 0.4 writes ISO 8601.
 		return castByKernel(s.At, s, to)
 	case to == types.Date && logical.IsText(s.Type) && s.Op != logical.OpText && e.ExactTypes:
 		return callAs(s.At, "$to_date", to, s)
-	case s.Op != logical.OpNull && (to.Unsigned || roundsTime || to == types.Int(128) && !logical.IsInteger(s.Type)):
+	case s.Op != logical.OpNull && (to.Unsigned || to == types.UUID || roundsTime || to == types.Int(128) && !logical.IsInteger(s.Type)):
 		return castByKernel(s.At, s, to)
 	}
 	result := withinRange(e.chooseForm(cast(s.At, s, to)), s.Type, to)

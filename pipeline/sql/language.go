@@ -148,7 +148,7 @@ func (b *binder) withDeclaredTypes(q query) query {
 	for i, o := range outputs {
 		t := o.column.Type
 		isImplied := t == types.Boolean || t == types.Int64 || t == types.Float64 || t == types.Text || logical.IsSampled(t)
-		if o.column.Origin.Table != nil || derived.Has[o.column] || isImplied || !b.NeedsDeclaration(t) && (!usesKernels || !t.IsNested() && t != types.Binary) {
+		if o.column.Origin.Table != nil || derived.Has[o.column] || isImplied || !b.NeedsDeclaration(t) && (!usesKernels || !t.IsNested() && t != types.Binary && t != types.UUID) {
 			continue
 		}
 		value := retyped(logical.ColumnRef(o.column, 0), t)

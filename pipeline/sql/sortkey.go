@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -73,18 +74,26 @@ func partitionByKeys(w *logical.Window) *logical.Window {
 	return &keyed
 }
 
-// refuseEncodedState refuses sort keys and encoded elements where a stream may store them, because `runink forget` would
-// not find a value in them. An interval identifies nobody.
+// refuseEncodedState refuses sort keys and encoded elements of personal data where a stream may store them, because `runink forget`
+// would not find a value in them.
 func refuseEncodedState(r logical.Relation) {
 	if _, isFilter := r.(*logical.Filter); isFilter {
 		return
 	}
+	isPersonal := func(f plan.Field) bool { return f.PII != "" }
+	mayBePersonal := func(c *logical.Column) bool {
+		if t := c.Origin.Table; t != nil {
+			return isPersonal(t.Fields[c.Origin.Field])
+		}
+		return logical.ReadsTable(r, func(t *logical.Table) bool { return slices.ContainsFunc(t.Fields, isPersonal) })
+	}
+	hidesPerson := func(s *logical.Expr) bool {
+		isEncoded := slices.Contains([]string{registry.SortKey, registry.Sortable, registry.Encode}, s.Function())
+		return isEncoded && s.Args[0].Type != types.Interval && slices.ContainsFunc(logical.ColumnsOf(s), mayBePersonal)
+	}
 	for _, s := range logical.Expressions(r) {
-		isEncoded := s.Contains(func(part *logical.Expr) bool {
-			return slices.Contains([]string{registry.SortKey, registry.Sortable, registry.Encode}, part.Function()) && part.Args[0].Type != types.Interval
-		})
-		if isEncoded && logical.IsUnbounded(r) {
-			refuse(s.At, "use a member, or cast it to text or a number", "grouping, ordering, joining or collecting this value on an unbounded stream")
+		if s.Contains(hidesPerson) && logical.IsUnbounded(r) {
+			refuse(s.At, "it may hold personal data; use a member, or cast it to text or a number", "grouping, ordering, joining or collecting this value on an unbounded stream")
 		}
 	}
 }

@@ -5,8 +5,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/local"
+	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/sql"
 )
 
 func sqlStep(name, query string) string {
@@ -37,19 +40,33 @@ func TestComputedIntervalInLaterSteps(t *testing.T) {
 	}
 }
 
-func TestStreamsStoreNoEncodedValues(t *testing.T) {
+func TestStreamsStoreNoEncodedPersonalData(t *testing.T) {
 	for query, isRefused := range map[string]bool{
 		"SELECT count(*) FROM t GROUP BY [s]":                                                 true,
 		"SELECT count(DISTINCT [s]) FROM tumble(t, at, INTERVAL 1 DAY) GROUP BY window_start": true,
 		"SELECT list({'s': s}) FROM t":                                                        true,
 		"SELECT a.s FROM t a JOIN t b ON [a.s] = [b.s]":                                       true,
 		"SELECT s FROM t WHERE [s] = ['x']":                                                   false,
+		"SELECT list({'at': at}) FROM t":                                                      false,
 	} {
-		r := compileWithData(t, pipelineOf(`"file://in/*.csv", follow=true`, sqlStep("q", query)), "in/a.csv", "s,at\nx,2024-01-01T10:00:00Z\n")
-		if text := r.Diags.Render(); strings.Contains(text, "this value on an unbounded stream") != isRefused {
-			t.Errorf("%s: got %q", query, text)
+		for _, mark := range []string{"email", ""} {
+			_, err := sql.Translate(query, "q", streamCatalog{mark: mark})
+			if (err != nil) != (isRefused && mark != "") || err != nil && !strings.Contains(err.Error(), "this value on an unbounded stream") {
+				t.Errorf("%s with the mark %q: got %v", query, mark, err)
+			}
 		}
 	}
+}
+
+// streamCatalog has a stream whose column s has a mark of personal data.
+type streamCatalog struct {
+	catalog
+	mark string
+}
+
+func (c streamCatalog) Table(name string, _ int) (*logical.Table, error) {
+	fields := []plan.Field{{Name: "s", Type: "string", PII: c.mark}, {Name: "at", Type: "time"}}
+	return &logical.Table{Stream: name, Fields: fields, Statistics: logical.RowCount(0), Unbounded: true}, nil
 }
 
 func TestPostgresDialect(t *testing.T) {

@@ -130,7 +130,7 @@ func (p path) check(e *env) error {
 	}
 	got, err := j.result(e)
 	if err == nil {
-		err = e.db.compare(got, j.want, j.source.untyped)
+		err = e.db.compare(got, j.want, j.source.untyped || p.probe.name == "default") // exceptions.ResultWidth
 	}
 	return j.excuse(e, err)
 }

@@ -18,7 +18,11 @@ type dataType struct {
 	postgres string      // of a scalar
 }
 
-var listedTypes = values.Types()
+// listedTypes omits the integers of 39 digits (exceptions.Range), because one rejected value would hide all others of its type.
+var listedTypes = each(values.Types(), func(t values.Type) values.Type {
+	t.Values = slices.DeleteFunc(t.Values, func(v values.Value) bool { return strings.Contains(v.DuckDB, "17014118346046923173") })
+	return t
+})
 
 func listOf(element *dataType) *dataType {
 	return &dataType{Name: "list", Kind: "list", SQL: element.SQL + "[]", Children: []*dataType{element}}
