@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/sdk/connector"
 )
 

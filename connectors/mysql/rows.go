@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/runink/runink/internal/types"
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 )
 
 // encoding specifies how a column's values are written. Plain values are written as the driver returns them.

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/pipeline/format/xlsx"
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/lang"

@@ -11,9 +11,9 @@ import (
 	"github.com/expr-lang/expr/ast"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/expr/sqlfn"
-	"github.com/runink/runink/pipeline/format/text"
 )
 
 // FunctionError is the error for an unknown function. Its value is the function's name.

@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/expr/ops"
-	"github.com/runink/runink/pipeline/format/text"
 )
 
 // A decimal is computed as an unscaled integer, and its node records the scale (the number of decimal places). Once

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/jsonl"
-	"github.com/runink/runink/pipeline/format/text"
 )
 
 // part accumulates the type of a JSON value, or of one of its members.

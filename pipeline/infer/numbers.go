@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 )
 
 // numberStyle is a number format other than the plain one, which has a decimal point and no thousands separator.

@@ -7,7 +7,7 @@ import (
 	"unicode"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 )
 
 // numericStrings detects whether the strings in a JSON, XML or workbook column are numbers that were stored as text.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 )
 
 // textCause determines why a column is text although most of its values are numbers or dates.

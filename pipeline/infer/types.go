@@ -12,8 +12,8 @@ import (
 	"unicode"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/jsonl"
-	"github.com/runink/runink/pipeline/format/text"
 )
 
 // columns holds the columns of a file, in order of first appearance.

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/pipeline/format/xlsx"
 	"github.com/runink/runink/pipeline/format/xmlrows"
 )

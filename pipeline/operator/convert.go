@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/vector"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/columns"
-	"github.com/runink/runink/pipeline/format/text"
 )
 
 // scale generates values of an ordered type as exact numbers. Timestamps and durations are measured in seconds.

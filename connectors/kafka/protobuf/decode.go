@@ -12,9 +12,9 @@ import (
 
 	"github.com/runink/runink/connectors/coltype"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/format/jsonl"
-	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/sdk/connector"
 )
 

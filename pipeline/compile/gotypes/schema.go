@@ -11,8 +11,8 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/compile/graph"
-	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/pipeline/gomod"
 	"github.com/runink/runink/pipeline/lang"
 )

@@ -5,8 +5,8 @@ import (
 	"bytes"
 	"unsafe"
 
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/jsonl"
-	"github.com/runink/runink/pipeline/format/text"
 )
 
 // OpColumn is the column that change data capture adds to a table's rows.

@@ -3,9 +3,9 @@ package eval
 import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/ops"
-	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
 )

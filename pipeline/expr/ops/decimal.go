@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 )
 
 // Decimals are represented as unscaled integers. The caller keeps track of the scale.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/jsonl"
-	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/sdk"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 )
 
 // This file implements the timestamp and duration functions. Timestamps are in UTC.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/runink/runink/internal/types"
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 )
 
 // This file implements the operations on integers and decimals wider than 64 bits.

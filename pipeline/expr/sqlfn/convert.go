@@ -11,8 +11,8 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/expr/ops"
-	"github.com/runink/runink/pipeline/format/text"
 )
 
 func conversions() map[string]*Func {

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/format/jsonl"
-	"github.com/runink/runink/pipeline/format/text"
 )
 
 // Lists and structs are compact JSON text. Their parts enter and leave these functions as JSON too, and package sql

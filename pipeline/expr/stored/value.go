@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/types"
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/vector"
 )
 

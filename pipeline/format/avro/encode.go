@@ -15,9 +15,9 @@ import (
 	"github.com/hamba/avro/v2"
 
 	"github.com/runink/runink/internal/plan"
+	values "github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/format/jsonl"
-	values "github.com/runink/runink/pipeline/format/text"
 )
 
 // forSchema returns an encoder for values of schema. Timestamp strings are parsed with layout.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	textual "github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
-	textual "github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/sdk/frame"
 )
 

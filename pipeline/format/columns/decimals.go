@@ -8,8 +8,8 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/expr/ops"
-	"github.com/runink/runink/pipeline/format/text"
 )
 
 // DecimalKind returns the kind for DECIMAL(digits, scale). The kind is text if no decimal type can hold the values.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 )
 
 // losslessConversion wraps a numeric conversion so that it fails if digits would be lost. It is used if the column's

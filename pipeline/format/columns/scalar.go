@@ -8,7 +8,7 @@ import (
 	"math"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/sdk/frame"
 )
 

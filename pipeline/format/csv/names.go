@@ -8,8 +8,8 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/text"
 )
 
 // kind classifies a field as text, number, date or boolean. A year counts as text, because years are often column

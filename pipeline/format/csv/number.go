@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/text"
 )
 
 // integer normalises an integer to the form that package text accepts. It removes spaces, a plus sign, leading

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 )
 
 // WideDecimal is like Decimal, for numbers of up to 38 digits.

@@ -3,7 +3,7 @@ package jsonl
 import (
 	"encoding/binary"
 
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
 )

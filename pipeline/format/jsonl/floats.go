@@ -3,7 +3,7 @@ package jsonl
 import (
 	"bytes"
 
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 )
 
 // NonFinite reads a string that text.NonFinite returns. It leaves any other value unread, and returns false.

@@ -9,7 +9,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/sdk"
 )
 

@@ -14,9 +14,9 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/jsonl"
-	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/sdk"
 	"github.com/runink/runink/tools/testenv"
 )

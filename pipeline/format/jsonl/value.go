@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 )
 
 // consumeNull consumes a null and reports whether there was one. Python writes NaN for a missing number, although

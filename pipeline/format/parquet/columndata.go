@@ -9,8 +9,8 @@ import (
 	pqformat "github.com/parquet-go/parquet-go/format"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/columns"
-	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/sdk/frame"
 )
 

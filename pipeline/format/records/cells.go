@@ -3,8 +3,8 @@ package records
 import (
 	"slices"
 
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/csv"
-	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/pipeline/vector"
 )
 

@@ -1,9 +1,9 @@
 package records
 
 import (
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/format/jsonl"
-	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/pipeline/vector"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/internal/types/text"
 )
 
 // exact returns s as an integer in units of 10^-scale, or false if that is not an integer of at most 18 digits.
