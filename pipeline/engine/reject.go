@@ -59,7 +59,7 @@ func (w *worker) failOn(b *block, from *vector.Origins, r *sdk.Reject) (err erro
 	if w.original, err = from.AppendOriginal(w.original[:0], r.Origin); err != nil {
 		return errors.Join(failure, err)
 	}
-	if w.r.stream.HoldFailure(b.Name, from.Source, w.original, failure) || isRetraction(from) {
+	if w.r.stream.HoldFailure(b.Name, from.Source, w.original, isRetraction(from), failure) || isRetraction(from) {
 		return nil
 	}
 	return failure

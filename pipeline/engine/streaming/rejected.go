@@ -33,6 +33,8 @@ type heldRow struct {
 type heldFailure struct {
 	count int // negative if a worker has rejected the delete before another rejects the insert
 	err   error
+	// losesDelete is true if a negative count means that an accepted row may stay in the result.
+	losesDelete bool
 }
 
 // Limits on the memory. Later rows have no error of their own, and then fail the run at once.
@@ -42,8 +44,9 @@ const (
 )
 
 // HoldFailure is called when a block with on_error=fail rejects an insert or a delete. line is the source's record that
-// the row came from. It returns false if the caller must handle the failure. It is safe for concurrent use.
-func (s *Runner) HoldFailure(block, source string, line []byte, failure error) bool {
+// the row came from. retracts is true if a step rejects a retraction, and so has also rejected the insert.
+// It returns false if the caller must handle the failure. It is safe for concurrent use.
+func (s *Runner) HoldFailure(block, source string, line []byte, retracts bool, failure error) bool {
 	from := s.byName[source]
 	if from == nil || from.Flow == nil || from.Flow.Changes == nil || !from.Flow.Changelog || !s.netChangesOnly {
 		return false
@@ -62,6 +65,7 @@ func (s *Runner) HoldFailure(block, source string, line []byte, failure error) b
 	}
 	entry := h.rows[key]
 	entry.count += weight
+	entry.losesDelete = weight < 0 && !retracts || entry.losesDelete
 	if len(h.rows) < maxHeldErrors {
 		entry.err = failure
 	}
@@ -96,6 +100,11 @@ func publishesNetChanges(p *plan.Plan) bool {
 // checkHeld returns a held failure that can no longer be cancelled. It must be called between rounds.
 func (s *Runner) checkHeld(snapshot bool) error {
 	h := &s.held
+	for _, f := range h.rows {
+		if f.count < 0 && f.losesDelete {
+			return cmp.Or(f.err, h.first)
+		}
+	}
 	maps.DeleteFunc(h.rows, func(_ heldRow, f heldFailure) bool { return f.count <= 0 })
 	if len(h.rows) == 0 {
 		h.rows = nil

@@ -178,6 +178,11 @@ func (s *Runner) round(ctx context.Context) (busy bool, err error) {
 	if err := s.advance(ctx, snapshot); err != nil {
 		return false, err
 	}
+	if snapshot {
+		if err := s.checkHeld(true); err != nil {
+			return false, err
+		}
+	}
 	for _, o := range s.outputs {
 		if err := o.flushDirect(ctx); err != nil {
 			return false, err
@@ -185,9 +190,6 @@ func (s *Runner) round(ctx context.Context) (busy bool, err error) {
 	}
 	if !snapshot {
 		return busy, nil
-	}
-	if err := s.checkHeld(true); err != nil {
-		return false, err
 	}
 	return true, s.takeSnapshot(ctx)
 }
