@@ -53,7 +53,7 @@ func (s *Schema) Columns(b []byte) (all []connector.Column) {
 	typ, _, err := s.cutIndexes(b)
 	for i := 0; err == nil && i < typ.Fields().Len(); i++ {
 		f := typ.Fields().Get(i)
-		t := fieldType(f, nil)
+		t := columnType(f)
 		c := coltype.Column(string(f.Name()), t) // nullable, because another version may lack the field
 		if t == types.Interval {                 // A duration keeps the nanoseconds.
 			c.Type = "duration"

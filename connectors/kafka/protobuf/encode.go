@@ -47,7 +47,7 @@ func (s *Schema) NewRows(name string, columns []connector.Column) (*Rows, error)
 		if err != nil {
 			return nil, err
 		}
-		if c.Layout != "" && coltype.Basic(fieldType(f, nil)) == "time" {
+		if c.Layout != "" && coltype.Basic(columnType(f)) == "time" {
 			r.layouts[c.Name] = c.Layout
 		}
 	}

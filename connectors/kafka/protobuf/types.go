@@ -15,17 +15,25 @@ var scalarTypes = map[string]types.Type{
 	"bool": types.Boolean, "float": types.Float32, "double": types.Float64, "string": types.Text, "enum": types.Text, "bytes": types.Binary,
 }
 
-// maxTypeDepth limits the size of a type whose messages refer to each other many times. Deeper messages are JSON.
-const maxTypeDepth = 6
+// A type grows exponentially if its messages refer to each other many times. The messages beyond these limits are JSON.
+const (
+	maxTypeDepth   = 6
+	maxTypeMembers = 1000
+)
+
+// typeBuilder counts the members in the type of one column.
+type typeBuilder struct{ members int }
+
+func columnType(f protoreflect.FieldDescriptor) types.Type { return new(typeBuilder).fieldType(f, nil) }
 
 // fieldType returns the type of a field. enclosing lists the messages around it.
-func fieldType(f protoreflect.FieldDescriptor, enclosing []protoreflect.FullName) types.Type {
+func (b *typeBuilder) fieldType(f protoreflect.FieldDescriptor, enclosing []protoreflect.FullName) types.Type {
 	if f.IsMap() {
-		return types.Map(fieldType(f.MapKey(), enclosing), fieldType(f.MapValue(), enclosing))
+		return types.Map(b.fieldType(f.MapKey(), enclosing), b.fieldType(f.MapValue(), enclosing))
 	}
 	t := scalarTypes[f.Kind().String()]
 	if m := f.Message(); m != nil {
-		t = typeOfMessage(m, enclosing)
+		t = b.typeOfMessage(m, enclosing)
 	}
 	if f.IsList() {
 		return types.List(t)
@@ -33,18 +41,19 @@ func fieldType(f protoreflect.FieldDescriptor, enclosing []protoreflect.FullName
 	return t
 }
 
-func typeOfMessage(m protoreflect.MessageDescriptor, enclosing []protoreflect.FullName) types.Type {
+func (b *typeBuilder) typeOfMessage(m protoreflect.MessageDescriptor, enclosing []protoreflect.FullName) types.Type {
 	name := m.FullName()
 	if known, ok := textTypes[name]; ok {
 		return known.logical
 	}
-	if name == valueType || m.Fields().Len() == 0 || slices.Contains(enclosing, name) || len(enclosing) == maxTypeDepth {
+	if name == valueType || m.Fields().Len() == 0 || slices.Contains(enclosing, name) || len(enclosing) == maxTypeDepth || b.members >= maxTypeMembers {
 		return types.JSON
 	}
+	b.members += m.Fields().Len()
 	members := make([]types.Member, m.Fields().Len())
 	for i := range members {
 		f := m.Fields().Get(i)
-		members[i] = types.Member{Name: string(f.Name()), Type: fieldType(f, append(enclosing, name))}
+		members[i] = types.Member{Name: string(f.Name()), Type: b.fieldType(f, append(enclosing, name))}
 	}
 	if isWrapper(m) {
 		return members[0].Type
