@@ -143,9 +143,18 @@ def to_structs(values: list[Mapping[str, Any]], field: pa.Field) -> pa.Array:
     return pa.StructArray.from_arrays(members, fields=list(field.type))
 
 
+def to_pair(entry: Any, field: pa.Field) -> tuple[Any, Any]:
+    """Unpacking would take the names from a dict, and the letters from a string."""
+    if isinstance(entry, Mapping) and entry.keys() == {"key", "value"}:
+        return entry["key"], entry["value"]
+    if not isinstance(entry, (tuple, list)) or len(entry) != 2:
+        raise ValueError(f'column "{field.name}" has an entry that is not a key and a value')
+    return entry[0], entry[1]
+
+
 def to_maps(values: list[Any], field: pa.Field) -> pa.Array:
     """Accepts dicts, and the lists of pairs that to_pylist returns."""
-    entries = [entry for v in values for entry in (v.items() if isinstance(v, Mapping) else v)]
+    entries = [to_pair(entry, field) for v in values for entry in (v.items() if isinstance(v, Mapping) else v)]
     keys = from_objects([key for key, _ in entries], part_of(field, field.type.key_field))
     if keys.null_count:
         raise ValueError(f'column "{field.name}" has a null key')

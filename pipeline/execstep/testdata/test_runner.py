@@ -12,6 +12,7 @@ from runner import Step, StepError
 
 NOON, INSTANT = datetime(2026, 1, 1, 12), pa.timestamp("us", "UTC")
 PRECISE = pd.Timestamp(1_000_000_001, tz="UTC")
+MAP = pa.map_(pa.string(), pa.string())
 
 
 def answer(result: Any, wanted: pa.DataType) -> Any:
@@ -30,6 +31,7 @@ class ConversionTest(unittest.TestCase):
     def test_accepted(self) -> None:
         cases: list[tuple[Any, pa.DataType, list[Any]]] = [
             ([None, None], pa.decimal128(18, 2), [None, None]),
+            ([[{"key": "a", "value": "b"}], [("c", "d")]], MAP, [[("a", "b")], [("c", "d")]]),
             ([1, 2], pa.decimal128(18, 2), [Decimal(1), Decimal(2)]),
             (pa.chunked_array([[0, 1], [2, 3]])[1:3], pa.int8(), [1, 2]),
             (pa.array(["b", "a"]).dictionary_encode(), pa.string(), ["b", "a"]),
@@ -129,6 +131,8 @@ class ConversionTest(unittest.TestCase):
         cases: list[tuple[Any, pa.DataType]] = [
             (np.array([1, 128]), pa.int8()),
             ([1, -1], pa.uint64()),
+            ([["ab"], []], MAP),
+            ([[{"a": "1", "b": "2"}], []], MAP),
             ([PRECISE, None], INSTANT),
             ([1e300, None], pa.float32()),
             ([1, 2**64], pa.int64()),
