@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/lang"
 )
@@ -109,6 +110,40 @@ func TestExplainAndLineageShowWrittenExpressions(t *testing.T) {
 			if !strings.Contains(explained, want) || !strings.Contains(lineage.String(), "\n"+want) || strings.Contains(explained+lineage.String(), "sql_") {
 				t.Errorf("language %s: want %s in\n%s\nand in%s", v.Name, want, explained, &lineage)
 			}
+		}
+	}
+}
+
+func TestFirstInputDecidesMembersInLanguage04(t *testing.T) {
+	t.Chdir(t.TempDir())
+	saveByRename(t, "a.jsonl", `{"o":{"s":"x","n":1.5,"l":["x"]}}`+"\n")
+	saveByRename(t, "b.jsonl", `{"o":{"s":5,"n":1,"l":[5]}}`+"\n")
+	const text = `@source("file://a*.jsonl", name=a, follow=%t)
+
+@source("file://b*.jsonl", name=b, follow=%[1]t)
+
+@step("select", name=t, from=[a, b], fields=[o])
+
+@step("sql", name=q)
+"""
+SELECT o.s, o.n, o.l[1] AS e FROM t
+"""
+
+@sink("file://out/a.csv")
+
+@dlq("file://out/bad.jsonl")
+`
+	for _, follows := range []bool{false, true} {
+		r, err := compile.Source(t.Context(), ".", "s.dsl", fmt.Appendf(nil, text, follows))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Diags.HasErrors() {
+			t.Fatal(r.Diags.Render())
+		}
+		p := r.Plans[0]
+		if got := plan.FormatFields(p.Schemas[p.Find("q").Out].Fields, nil); got != "(s string, n float64, e string)" {
+			t.Errorf("follow=%t: got %s", follows, got)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func TestCapture(t *testing.T) {
 		"result_key": testResultKeyMustBeUnique, "rounding": testWidenedColumns, "narrower": testNarrowerColumns, "diagnostics": testDiagnosticsOfCopies,
 		"reread": testRereadReplacesRows, "reread_commit": testRereadIsOneCommit, "reread_files": testRereadOfFiles, "reread_busy": testRereadOfBusyTable,
 		"not_unique": testCopyKeyIsNotUnique, "numeric_sum": testSumOfUnconstrainedNumeric, "numeric_order": testOrderOfNumericText,
-		"rounding_stops": testRoundingStopsTheRun, "rounded_keys": testRoundedKeys,
+		"rounding_stops": testRoundingStopsTheRun, "rounded_keys": testRoundedKeys, "guesses": testStreamsKeepGuesses, "version": testRestartKeepsPlanVersion,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSchema(t, server, name)

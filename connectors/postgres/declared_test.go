@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/tools/connectortest"
 )
 
@@ -87,4 +89,58 @@ func testCorrectedValue(t *testing.T, schema *schema) {
 		s.awaitEqual(r, query, result)
 	}
 	r.Stop()
+}
+
+// A checkpoint of release 0.4 depends on the types that it guessed, also where a source is sampled again.
+func testStreamsKeepGuesses(t *testing.T, schema *schema) {
+	const guessed, corrected = "(f int64, a json)", "(f float64, a int64)"
+	s := schema.pipelineEnv(t)
+	s.create(t, "id int PRIMARY KEY, f float8[], a int[]")
+	s.exec(t, "INSERT INTO t VALUES (1, '{1,2}', '{NULL}')")
+	followed := s.dsl(followTableT, sqlStep("SELECT f[1] AS f, a[1] AS a FROM t"), `@sink("file://out.jsonl", name=out)`)
+	lookup := s.dsl("FOLLOW(t, name=u)", followTableT, sqlStep("SELECT u.f[1] AS f, u.a[1] AS a FROM t JOIN u USING (id)"), `@sink("file://out.jsonl", name=out)`)
+	for name, c := range map[string]struct {
+		dsl, want string
+		previous  plan.InferredSource
+	}{
+		"new stream":      {dsl: followed, want: corrected},
+		"bounded source":  {dsl: strings.Replace(lookup, "follow=true, ", "", 1), want: guessed},
+		"other arguments": {followed, guessed, plan.InferredSource{Fields: []plan.Field{{Name: "f", Type: "[]int64"}, {Name: "a", Type: "json"}}}},
+		"already corrected": {followed, corrected, plan.InferredSource{
+			Fields: []plan.Field{{Name: "f", Type: "[]float64"}, {Name: "a", Type: "json"}}, SampledShapes: map[string]string{"a": "list(int64)"},
+		}},
+	} {
+		p := s.compileAfter(c.dsl, c.previous)
+		if got := plan.FormatFields(p.Schemas[p.Find("out").In[0]].Fields, []string{"f", "a"}); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func testRestartKeepsPlanVersion(t *testing.T, schema *schema) {
+	for _, typ := range []string{"interval", "float8", "text[]"} {
+		s := schema.pipelineEnv(t)
+		s.create(t, "id int PRIMARY KEY, v "+typ)
+		dsl := newLanguage + s.dsl(followTableT, `@sink("file://out.jsonl")`)
+		first := s.compileAfter(dsl, plan.InferredSource{})
+		if again := s.compileAfter(dsl, first.Stream.InferredSources["t"]); again.Version != first.Version {
+			t.Errorf("%s: got version %d, and then %d", typ, first.Version, again.Version)
+		}
+	}
+}
+
+// compileAfter compiles a stream, given what its last run recorded about the source t.
+func (s *pipelineEnv) compileAfter(dsl string, previous plan.InferredSource) *plan.Plan {
+	s.t.Helper()
+	ctx := compile.WithInferredSources(s.t.Context(), func(string, string) (map[string]plan.InferredSource, error) {
+		return map[string]plan.InferredSource{"t": previous}, nil
+	})
+	r, err := compile.Source(ctx, s.dir, "t.dsl", []byte(dsl))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	if r.Diags.HasErrors() {
+		s.t.Fatal(r.Diags.Render())
+	}
+	return r.Plans[0]
 }

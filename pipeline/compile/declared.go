@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/infer"
+	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/sql"
 )
 
@@ -23,13 +24,16 @@ func (s *scenario) schemaFromConnector(b *graph.Block, sample *connect.Sample, t
 	if err != nil {
 		return s.schemaFromSample(b, t, err, "", fail)
 	}
-	lists := map[string]types.Type{}
+	lists := map[string]string{}
 	for _, column := range sample.Types {
 		i := plan.FieldIndex(t.Fields, column.Name)
 		if i < 0 || column.Declared == "" || b.FileOptions().Types[column.Name] != "" {
 			continue
 		}
 		declared, err := types.ParseType(column.Declared)
+		if err != nil && !s.Language.KeepsDeclaredTypes { // Language 0.4 can do without the declaration.
+			continue
+		}
 		if err != nil {
 			return fail(fmt.Sprintf("its connector describes column %q wrongly: %v", column.Name, err), "set the column's type with types=")
 		}
@@ -44,20 +48,52 @@ func (s *scenario) schemaFromConnector(b *graph.Block, sample *connect.Sample, t
 				delete(sample.NativeTypes, column.Name)
 			}
 		case column.Type == "" && isWrongGuess(stored.TypeOf(f.Shape()), declared):
-			t.Declare(s.declaredField(f, withWideNumbers(declared)))
+			if s.keepsGuess(b, f, "") {
+				s.warnOfGuess(b, f, declared)
+			} else {
+				t.Declare(s.declaredField(f, withWideNumbers(declared)))
+			}
 		case f.Type == "json" && declared.Kind == types.ListKind: // SQL would count the elements of JSON from 0.
-			lists[f.Name] = withWideNumbers(declared)
+			shape := stored.Shape(withWideNumbers(declared)).String()
+			if !s.keepsGuess(b, f, shape) {
+				lists[f.Name] = shape
+			} else if s.hasQuery {
+				s.warnOfGuess(b, f, declared)
+			}
 		}
 	}
 	sc := s.schemaFromSample(b, t, nil, "", fail)
 	if sc == nil {
 		return nil
 	}
-	for name, list := range lists {
-		setSampledShape(b, name, stored.Shape(list).String())
+	for name, shape := range lists {
+		setSampledShape(b, name, shape)
 	}
 	noteNativeTypes(b, sample, sc)
 	return sc
+}
+
+// keepsGuess reports whether a checkpoint may depend on the field that release 0.4 inferred for a column. shape is the
+// sampled shape that would correct the field, or "" if its type would change.
+func (s *scenario) keepsGuess(b *graph.Block, guess plan.Field, shape string) bool {
+	if !b.IsStreaming() { // A stream does not record the columns of its bounded sources.
+		return s.Stream != nil
+	}
+	previous := s.previousSource(b)
+	if i := plan.FieldIndex(previous.Fields, guess.Name); i >= 0 { // The source's arguments have changed.
+		return previous.Fields[i].Type == guess.Type && (shape == "" || previous.SampledShapes[guess.Name] != shape)
+	}
+	return false
+}
+
+func (s *scenario) warnOfGuess(b *graph.Block, guess plan.Field, declared types.Type) {
+	s.Diags.Add(lang.CodeContract, b.Pos, b.Width(), "source %q: column %q is %s, but this stream reads it as %s, as release 0.4 did", b.Name, guess.Name, declared, guess.Type).Warn().
+		WithHint(`add @language("0.5"); a stream that has a checkpoint then needs --reread`)
+}
+
+// isReadSinceVersion5 reports whether older engines would reject values of a declaredField.
+func isReadSinceVersion5(f plan.Field) bool {
+	return f.NullElements && f.Type != "json" || stored.TypeOf(f.Shape()).Contains(types.IntervalKind)
 }
 
 // declaredField returns a field that holds every value of t.

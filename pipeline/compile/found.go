@@ -90,6 +90,9 @@ func (s *scenario) inferOrReuseSchema(b *graph.Block) *graph.Schema {
 		sc.Name, sc.Contract, sc.Fields = b.Name, true, slices.Clone(previous.Fields)
 		b.ReadOptions, b.NumericTextColumns, sc = previous.ReadOptions, previous.NumericTextColumns, s.registerSchema(sc)
 		b.SampledShapes, b.NestedColumns = previous.SampledShapes, previous.NestedColumns
+		if s.Language.KeepsDeclaredTypes && b.Connector != nil && !b.Flow.Polled { // as in schemaFromConnector
+			s.NeedsV5 = s.NeedsV5 || slices.ContainsFunc(sc.Fields, isReadSinceVersion5)
+		}
 	} else if sc = s.inferSchema(b); sc == nil {
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/infer"
 )
 
@@ -28,11 +29,26 @@ func (s *scenario) keepReleasedShapes(b *graph.Block, t *infer.Table, accept fun
 	}
 }
 
+// shapeForQuery implements logical.Table.SampledShape. Where streams meet, language 0.4 takes the members of JSON from the
+// first. Merging would turn a member into JSON if its types differ, which breaks queries and their checkpoints.
+func (s *scenario) shapeForQuery(b *graph.Block, field string) string {
+	source, name := b.SourceOfColumn(field)
+	if s.Language.KeepsDeclaredTypes || source == nil || source.OutSchema == nil {
+		return b.SampledShape(field)
+	}
+	column, f := source.OutSchema.Field(name), formats.Find(source.Format)
+	wasSampled := source.SampledShapes[name] != "" && (f == nil || f.Columns == nil) // Release 0.4 did not sample typed files.
+	if column == nil || column.Type != "json" || !wasSampled && s.Stream == nil {
+		return b.SampledShape(field)
+	}
+	return source.SampledShapes[name]
+}
+
 // subscriptWarning implements logical.Table.SubscriptWarning.
 func (s *scenario) subscriptWarning(b *graph.Block, field string, isList bool) string {
 	source, name := b.SourceOfColumn(field)
 	switch {
-	case s.Language.KeepsDeclaredTypes || isList != (b.SampledShape(field) != ""):
+	case s.Language.KeepsDeclaredTypes || isList != (s.shapeForQuery(b, field) != ""):
 		return ""
 	case source != nil:
 		return source.SubscriptWarnings[name]

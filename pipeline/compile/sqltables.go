@@ -99,7 +99,8 @@ func (x *expansion) table(name string, st *graph.Stream) (*logical.Table, error)
 	}
 	if x.tables[name] == nil {
 		x.blocks[name] = st.Block
-		x.tables[name] = &logical.Table{Stream: name, Fields: st.Schema.Fields, SampledShape: st.Block.SampledShape, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
+		x.tables[name] = &logical.Table{Stream: name, Fields: st.Schema.Fields, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
+		x.tables[name].SampledShape = func(field string) string { return x.s.shapeForQuery(st.Block, field) }
 		x.tables[name].IsComputed = func(field string) bool {
 			source, _ := st.Block.SourceOfColumn(field)
 			return source == nil
@@ -124,7 +125,7 @@ func (x *expansion) warnOfTextOrder() {
 			if b.IsUnsampledDatabaseText(field) {
 				return sql.Unordered
 			}
-			return b.SampledShape(field)
+			return x.s.shapeForQuery(b, field)
 		}
 	}
 	if !hasText {
