@@ -72,14 +72,9 @@ var (
 	booleans   = map[string]string{"true": "1", "false": "0", "True": "1", "False": "0"}
 	brackets   = regexp.MustCompile(`\([^()]*\)`)
 	orderBy    = regexp.MustCompile(`(?i)\border\s+by\b`)
-	nestedText = strings.NewReplacer(`"`, "", "'", "", " ", "", "NULL", "null")
+	nestedText = strings.NewReplacer(`"`, "", "'", "", " ", "", "\n", "", "\t", "", "NULL", "null")
 	interval   = regexp.MustCompile(`^(?:(-?\d+) days?)? ?(?:(-?\d\d+):(\d\d):([\d.]+))?$`)
 )
-
-// infinities holds the times with which DuckDB represents infinity in Parquet files.
-var infinities = map[string]string{
-	"294247-01-10T04:00:54.775807": "infinity", "-290308-12-21T19:59:05.224193": "-infinity", "5881580-07-11": "infinity", "-5877641-06-24": "-infinity",
-}
 
 // isOrdered reports whether the order of the record's rows counts.
 func (r *record) isOrdered() bool {
@@ -92,7 +87,6 @@ func (r *record) isOrdered() bool {
 
 // canonical gives equal values the same text, whichever program has printed them.
 func canonical(_ int, value string) string {
-	value = cmp.Or(infinities[strings.TrimSuffix(value, "Z")], value)
 	if _, err := strconv.ParseInt(value, 10, 64); err == nil && value != "-0" {
 		return value
 	}
@@ -119,7 +113,7 @@ func canonical(_ int, value string) string {
 	if value[0] == '[' || value[0] == '{' {
 		return nestedText.Replace(value)
 	}
-	return cmp.Or(booleans[value], value)
+	return cmp.Or(booleans[strings.TrimSpace(value)], value) // A JSON value does not keep its spaces.
 }
 
 func sameRows(got, want table, ordered bool) bool {

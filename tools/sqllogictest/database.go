@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,11 +12,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/stock"
-	"github.com/runink/runink/pipeline/infer"
+	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/tools/duckdb"
 )
@@ -119,7 +116,7 @@ func (d *database) answer(ctx context.Context, text string, timeout time.Duratio
 	defer cancel()
 	var exportErr error
 	out := filepath.Join(d.dir, "out", "result.parquet")
-	q := &compile.Query{File: "query", Text: text, Sink: "file://" + out, IntegerDivision: d.integerDivision}
+	q := &compile.Query{File: "query", Text: text, Sink: "file://" + out, IntegerDivision: d.integerDivision, Language: lang.NewestVersion()}
 	q.Table = func(name string) string {
 		file, err := d.export(name)
 		exportErr = errors.Join(exportErr, err)
@@ -136,26 +133,9 @@ func (d *database) answer(ctx context.Context, text string, timeout time.Duratio
 	if _, err := local.Run(ctx, r.Plans[0], d.dir, nil, stock.Program(), local.Options{Memory: 1 << 30}); err != nil {
 		return nil, fmt.Errorf("[run]: %w", err)
 	}
-	result, err := infer.Files([]string{out}, "parquet", plan.ReadOptions{}, math.MaxInt32)
+	result, err := d.Query("FROM " + duckdb.Quote(out))
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(errNoCopy, err)
 	}
-	return result.Rows, formatIntervals(result)
-}
-
-// formatIntervals replaces the ISO text of intervals with the text that the databases print.
-func formatIntervals(t *infer.Table) error {
-	for _, row := range t.Rows {
-		for i, cell := range row {
-			if cell == nil || t.Fields[i].Stored != plan.Interval {
-				continue
-			}
-			v, err := types.Interval.Parse(*cell)
-			if err != nil {
-				return err
-			}
-			row[i] = new(types.Interval.Format(v))
-		}
-	}
-	return nil
+	return result.Rows, nil
 }
