@@ -18,6 +18,12 @@ func TryCast(v Value, from, to Type) Value {
 			return nil
 		}
 		return TryCast(TryCast(v, from, outline), outline, to)
+	case from.Kind == StructKind && to.Kind == MapKind:
+		converted := from.MapParts(func(Type) Type { return to.Members()[1].Type })
+		if converted == from {
+			return nil
+		}
+		return TryCast(TryCast(v, from, converted), converted, to)
 	case from.Kind != to.Kind:
 		return nil
 	}

@@ -102,7 +102,7 @@ func comparableValues(values ...*logical.Expr) {
 		if needsKey(v.Type) {
 			refuse(v.At, "group or number the values in a subquery", "this aggregate of %s", typeName(v.Type))
 		}
-		groupable(v.At, []*logical.Column{{Hint: "argument", Type: v.Type}})
+		groupable(v.At, []*logical.Column{{Hint: v.Label(), Type: v.Type}})
 	}
 }
 

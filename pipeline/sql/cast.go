@@ -1,8 +1,6 @@
 package sql
 
 import (
-	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
@@ -11,7 +9,6 @@ import (
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/expr/sqlfn"
 	"github.com/runink/runink/pipeline/logical"
-	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
 // cast converts a value. It does not check the range of a type that is narrower than the engine's; see checkedCast.
@@ -96,7 +93,7 @@ func timeLiteral(at offset, s *logical.Expr, to types.Type) *logical.Expr {
 	var notISO error
 	ops.TimeOf(&notISO, text)
 	switch {
-	case notISO != nil:
+	case notISO != nil, to == types.Date && strings.Contains(text, " 24:"):
 		return castByKernel(at, s, to)
 	case to == types.Date:
 		return callAs(at, "$iso_date", to, textLiteral(text, s.At))
@@ -139,141 +136,6 @@ func castNested(at offset, s *logical.Expr, to types.Type) *logical.Expr {
 	return castByKernel(at, s, to)
 }
 
-// castExpr binds CAST and TRY_CAST.
-func (e *exprBinder) castExpr(n *syntax.Cast) *logical.Expr {
-	to := e.castTarget(writtenType(n.Type, 0))
-	if list, ok := n.X.(*syntax.List); ok && to.Kind == types.ListKind && !n.Try {
-		if len(list.Elements) == 0 && e.ExactTypes { // It no longer fits a list of any type.
-			return retyped(makeList(list.Pos(), nil, logical.ElementOf(to)), to)
-		}
-		// The elements may have no common type.
-		return makeList(list.Pos(), mapAll(list.Elements, func(x syntax.Expr) *logical.Expr {
-			return e.castElement(e.bind(withMemberCasts(x, n.Type.Of[0])), logical.ElementOf(to))
-		}), logical.ElementOf(to))
-	}
-	value := e.bind(withMemberCasts(n.X, n.Type))
-	keepsDigits := n.Type.Name == "numeric" && len(n.Type.Modifiers) == 0 && value.Type.IsExact()
-	if keepsDigits {
-		to = value.Type
-	}
-	convert := func(s *logical.Expr) *logical.Expr {
-		if keepsDigits || n.Type.Name == "hugeint" && !e.ExactTypes && (e.Frozen || logical.IsInteger(s.Type) && s.Type.Bits < 64) {
-			return cast(s.At, s, to)
-		}
-		return e.checkedCast(s, to)
-	}
-	switch {
-	case to == types.Text && logical.IsSampled(value.Type) && !e.ExactTypes: // Release 0.4 may have known it only as JSON.
-		return conversion(value.At, value.As(types.JSON), to)
-	case to == types.Text && isStoredAsOtherType(value):
-		return conversion(value.At, value, to)
-	case !n.Try:
-		return convert(value)
-	case to.IsNested() && value.Type != types.Null && types.Cast(logical.VisibleType(value.Type), to.Bare()) != nil:
-		return callAs(value.At, registry.TryCast, to.Bare(), value)
-	case value.Op == logical.OpText: // A mistake in a literal would be reported now.
-		value = callAs(value.At, "$string", types.Text, value)
-	case value.Type.Kind == types.FloatKind && to.Kind == types.DecimalKind && !e.ExactTypes:
-		value = callAs(value.At, "$string", types.Text, value)
-	}
-	return tryCast(value, convert)
-}
-
-// castTarget returns the type that the language gives to the result of a cast.
-func (e *exprBinder) castTarget(t types.Type) types.Type {
-	switch {
-	case t.Kind == types.ListKind && !e.ExactTypes && t.Element().Kind == types.DecimalKind:
-		return logical.ListOf(types.Decimal(types.MaxDigits, int(t.Element().Scale)))
-	case t.Kind == types.ListKind && !e.ExactTypes && logical.IsInteger(t.Element()) && !t.Element().Unsigned:
-		return logical.ListOf(types.Int64)
-	case t.Kind == types.ListKind:
-		return logical.ListOf(e.castTarget(t.Element()))
-	case t == types.Int(128) && !e.ExactTypes:
-		return types.Decimal(types.MaxDigits, 0)
-	}
-	return t
-}
-
-func (e *exprBinder) castElement(s *logical.Expr, to types.Type) *logical.Expr {
-	if e.ExactTypes || to == types.UUID {
-		return e.checkedCast(s, to)
-	}
-	return cast(s.At, s, to)
-}
-
-// checkedCast is like cast, but rejects a value that its type cannot hold.
-func (e *exprBinder) checkedCast(s *logical.Expr, to types.Type) *logical.Expr {
-	roundsTime := to.Kind == types.TimestampKind && (to.Scale != types.Timestamp.Scale || e.ExactTypes && s.Type.Scale > to.Scale)
-	switch {
-	case to == types.Interval && !e.ExactTypes && (s.Type == types.Duration || s.Op == logical.OpNull):
-		return cast(s.At, s, types.Duration)
-	case to == types.Interval && s.Op == logical.OpText:
-		return intervalOfText(s.Literal, s.At)
-	case to == types.Interval && !e.ExactTypes && withLogicalType(s).Type == types.Time:
-		return call(s.At, "+", retyped(withLogicalType(s), types.Duration), zero(types.Duration, s.At))
-	case to == types.Interval && e.Frozen && s.Type == types.Text: // The compiler may then read the column as durations, as release 0.4 did.
-		refuse(s.At, unfreezeHint, "converting a computed text to an interval")
-	case to == types.JSON && e.ExactTypes && s.Type.Contains(types.TimestampKind): // Language 0.4 writes ISO 8601.
-		return castByKernel(s.At, s, to)
-	case to == types.Date && logical.IsText(s.Type) && s.Op != logical.OpText && e.ExactTypes:
-		return callAs(s.At, "$to_date", to, s)
-	case s.Op != logical.OpNull && (to.Unsigned || to == types.UUID || roundsTime || to == types.Int(128) && !logical.IsInteger(s.Type)):
-		return castByKernel(s.At, s, to)
-	}
-	result := withinRange(e.chooseForm(cast(s.At, s, to)), s.Type, to)
-	if e.ExactTypes && result.Op == logical.OpText { // It can no longer stand for another type.
-		result = result.As(to)
-		result.Precise = to
-	}
-	if e.ExactTypes && result.Type.Bare() != to.Bare() {
-		return retyped(result, to)
-	}
-	if to.Zoned && result.Call != nil && !s.Type.Zoned && !e.Frozen { // It would otherwise equal the cast without a zone.
-		return retyped(result, to)
-	}
-	return result
-}
-
-// tryCast makes the errors of a conversion nulls, but not those of its argument.
-func tryCast(value *logical.Expr, convert func(*logical.Expr) *logical.Expr) *logical.Expr {
-	result := try(convert(value))
-	if value.CanFail {
-		return choose(callAs(value.At, "$is_valid", types.Boolean, value), result, null(result.Type, value.At))
-	}
-	return result
-}
-
-// withinRange rejects a number that does not fit in a type that is narrower than the engine's. from is its original type.
-func withinRange(s *logical.Expr, from, to types.Type) *logical.Expr {
-	switch {
-	case s.Op == logical.OpNull || s.Function() == registry.Cast && s.Type == to:
-		return s
-	case to.Kind == types.DecimalKind:
-		return withinDigits(s, to)
-	case !logical.IsInteger(to) || from == types.Boolean || from == to || to.Bits == 64 && from != types.Uint(64):
-		return s
-	}
-	if _, err := strconv.ParseInt(s.Literal, 10, int(to.Bits)); err == nil {
-		return s
-	}
-	narrowed := callAs(s.At, "$narrow", to, s, logical.IntLiteral(int64(to.Bits), s.At))
-	if to.Bits == 64 {
-		return corrected(narrowed, s, "")
-	}
-	return narrowed
-}
-
-func withinDigits(s *logical.Expr, to types.Type) *logical.Expr {
-	if to.Digits > plan.MaxDigits && !plan.IsWide(logical.PlanTypeOf(s)) { // The engine gives a product 38 digits, and a conversion only 18.
-		s = callAs(s.At, "$widen", to, s)
-	}
-	if to.Digits == types.MaxDigits {
-		return s
-	}
-	greatest := numberLiteral(strings.Repeat("9", int(to.Digits-to.Scale))+"."+strings.Repeat("9", int(to.Scale)), s.At)
-	return callAs(s.At, "$check_digits", to, callAs(s.At, "$is_within", types.Boolean, s, greatest), s)
-}
-
 // try is null where s fails.
 func try(s *logical.Expr) *logical.Expr {
 	result := callAs(s.At, "$try", s.Type, s).As(s.Type)
@@ -282,21 +144,4 @@ func try(s *logical.Expr) *logical.Expr {
 	}
 	result.CanFail = false
 	return result
-}
-
-// withMemberCasts casts each member of a written struct, because NULL and [] would otherwise become integers first.
-func withMemberCasts(x syntax.Expr, t *syntax.Type) syntax.Expr {
-	f, ok := x.(*syntax.Call)
-	if !ok || f.Name != "struct_pack" || t.Name != "struct" {
-		return x
-	}
-	f = new(*f)
-	f.Args = mapAll(f.Args, func(arg syntax.Expr) syntax.Expr {
-		m, ok := arg.(*syntax.NamedArg)
-		if !ok || !slices.Contains(t.Labels, m.Name) {
-			return arg
-		}
-		return &syntax.NamedArg{At: m.At, Name: m.Name, X: &syntax.Cast{At: m.At, X: m.X, Type: t.Of[slices.Index(t.Labels, m.Name)]}}
-	})
-	return f
 }

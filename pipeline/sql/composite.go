@@ -71,6 +71,8 @@ func (e *exprBinder) aggregateOfValue(f syntax.Call, name string, x *logical.Exp
 		return of("count", x)
 	case slices.Contains(compositeAggregates, name):
 		return call(at, "to_json", e.aggregateOfValue(f, "list", x))
+	case name == "sum" && e.Postgres && x.Op == logical.OpColumn && x.Type.Bits >= 64: // A computed integer may be narrower in PostgreSQL.
+		x = asNumeric(x)
 	case name == "sum" && x.Type.IsNumber():
 		x = e.signed(x)
 	case x.Type == types.Interval && (name == "mode" || name == "median"), x.Type == types.Interval && f.Distinct && (name == "sum" || name == "avg"):

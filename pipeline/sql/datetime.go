@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -66,12 +67,17 @@ func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 		return call(at, name, args[0], withDaysApart(at, name, args[1]))
 	case name == "date_trunc" && n == 2 && args[1].Type != types.Interval && intervalUnits[datePart(args[0])] != logical.Interval{}:
 		return call(at, "$truncate", args[1], textLiteral(datePart(args[0]), at))
+	case (name == "century" || name == "millennium") && n == 1 && args[0].Type.HasDate():
+		afterYear0 := call(at, name, args...)
+		return corrected(call(at, "$signed_"+name, args...), afterYear0, "")
+	case name == "to_char" && n == 2 && withLogicalType(args[0]).Type == types.Time && !datePatterns.MatchString(args[1].Literal) && args[1].Op == logical.OpText:
+		return call(at, name, call(at, "+", zero(types.Date, at), args[0]), args[1])
 	case name == "date_diff" && n == 3:
 		return boundariesBetween(at, args[0], args[1], args[2])
 	case name == "timezone" && n == 2 && args[1].Type.Zoned:
-		return call(at, "$local", args...)
+		return withUnitOf(args[1], call(at, "$local", args...))
 	case name == "timezone" && n == 2 && args[1].Op != logical.OpText:
-		return call(at, "$utc", args...)
+		return withUnitOf(args[1], call(at, "$utc", args...))
 	case (name == "strptime" || name == "try_strptime") && n == 2 && strings.Contains(args[1].Literal, "%z"):
 		return call(at, name, args...).As(types.TimestampTZ)
 	case (name == "time_bucket" || name == "date_bin") && n > 1 && args[0].Type == types.Interval && args[0].Span != nil && isDuration(*args[0].Span):
@@ -85,6 +91,14 @@ func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 		return corrected(cast(at, text, types.Date), callAs(at, "$iso_date", types.Date, text), "date takes the day in UTC if its text has an offset")
 	}
 	return nil
+}
+
+var datePatterns = regexp.MustCompile(`(?i)[ydqw]|mm|mon`)
+
+func withUnitOf(source, timestamp *logical.Expr) *logical.Expr {
+	t := timestamp.Type
+	t.Scale = max(t.Scale, source.Type.Scale)
+	return timestamp.As(t)
 }
 
 // byComputedPart binds a call whose first argument names a part of a date, as a choice among the parts that it accepts.

@@ -79,6 +79,9 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	switch n := node.(type) {
 
 	case *syntax.Literal:
+		if e.ExactTypes && n.Kind == syntax.Number && longInteger.MatchString(n.Text) {
+			refuse(at, "add e0 to make it a float", "an integer with more than %d digits", types.MaxDigits)
+		}
 		return literalOf(n)
 	case *syntax.Name:
 		return e.column(n)
@@ -120,9 +123,9 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	case *syntax.Index:
 		whole, key := e.bind(n.X), e.bind(n.Key)
 		e.compareSubscript(at, whole, key)
-		return subscript(at, whole, key)
+		return subscript(at, whole, e.postgresIndex(whole, key))
 	case *syntax.Slice:
-		return scalarCall(at, "list_slice", []*logical.Expr{e.bind(n.X), e.bindOr(n.From, logical.IntLiteral(1, at)), e.bindOr(n.To, logical.IntLiteral(-1, at))})
+		return scalarCall(at, "list_slice", []*logical.Expr{e.bind(n.X), e.sliceBound(n.From, 1, at), e.sliceBound(n.To, -1, at)})
 	case *syntax.Call:
 		return e.function(n)
 	case *syntax.Row:
@@ -132,6 +135,10 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	}
 	refuse(at, seeManual, "this expression")
 	return nil
+}
+
+func (e *exprBinder) sliceBound(n syntax.Expr, missing int64, at offset) *logical.Expr {
+	return wholeNumber("a slice", e.bindOr(n, logical.IntLiteral(missing, at)))
 }
 
 // bindOr binds an optional expression.

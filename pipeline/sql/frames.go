@@ -53,6 +53,11 @@ func rowOffset(s *logical.Expr) *logical.Expr {
 // rangeBound returns the value of the sort key at which a frame starts or ends.
 func (e *exprBinder) rangeBound(key, distance syntax.Expr, subtract bool) *logical.Expr {
 	at, value, operator, wrongSide := distance.Pos(), e.bind(key), "+", "<"
+	if value.Type == types.Time { // A frame does not wrap around at midnight.
+		value = retyped(value, types.Duration)
+		key = &bound{key, value}
+		distance = &bound{distance, cast(at, e.bind(distance), types.Duration)}
+	}
 	if logical.NeedsKernels(value.Type) {
 		refuse(at, "order by epoch(x)", "RANGE with an offset over %s", typeName(value.Type))
 	}
@@ -62,10 +67,10 @@ func (e *exprBinder) rangeBound(key, distance syntax.Expr, subtract bool) *logic
 	if _, isText := syntax.LiteralText(distance, syntax.String); isText && value.Type.HasDate() { // as in '1 day' PRECEDING
 		distance = &syntax.Cast{At: syntax.At(at), X: distance, Type: &syntax.Type{At: syntax.At(at), Name: "interval"}}
 	}
-	bound := e.settle(e.operator(at, operator, key, distance))
-	isWrong := compare(at, wrongSide, bound, value)
+	limit := e.settle(e.operator(at, operator, key, distance))
+	isWrong := compare(at, wrongSide, limit, value)
 	if v, ok := intervalLiteral(distance); ok && v.Months >= 0 && v.Rest >= 0 || smallInteger(distance) > 0 {
-		return bound
+		return limit
 	}
-	return callAs(at, "$check_range_bound", bound.Type, isWrong, value, bound)
+	return callAs(at, "$check_range_bound", limit.Type, isWrong, value, limit)
 }

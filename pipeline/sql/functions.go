@@ -84,7 +84,13 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 	if s := e.intervalFunction(f, name); s != nil {
 		return s
 	}
+	if slices.Contains(lambdaFunctions, strings.Replace(name, "array_", "list_", 1)) {
+		refuse(at, "write ARRAY(SELECT x + 1 FROM unnest(list) AS x WHERE x > 0)", "a lambda")
+	}
 	args := e.bindAll(f.Args)
+	if s := e.postgresCall(at, name, args); s != nil {
+		return s
+	}
 	if f.Name == "substring" && len(args) == 2 && logical.IsText(args[1].Type) {
 		return firstMatch(at, args[0], args[1])
 	}
@@ -100,6 +106,8 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 	}
 	return scalarCall(at, name, args)
 }
+
+var lambdaFunctions = strings.Fields("list_transform list_apply list_filter list_reduce")
 
 var integerArithmetic = strings.Fields("abs floor ceil round trunc div mod gcd lcm xor")
 
@@ -198,6 +206,8 @@ func nestedFunction(at offset, name string, args []*logical.Expr) *logical.Expr 
 		return makeList(at, args, types.Null)
 	case name == "to_json" && n == 1:
 		return jsonOf(at, args[0])
+	case name == "json_array_length" && n == 2:
+		return call(at, name, jsonExtract(at, args[0], args[1]))
 	case name == "json_extract" && n == 2:
 		return jsonExtract(at, args[0], args[1])
 	case (name == "list_extract" || name == "struct_extract") && n == 2:

@@ -108,3 +108,5 @@ func shortLiteral(s, other *logical.Expr) *logical.Expr {
 	v, _ := strconv.ParseFloat(s.Literal, 64) // numberLiteral has parsed it
 	return logical.Constant("("+strconv.FormatFloat(v, 'e', -1, 64)+")", other.Type, s.At)
 }
+
+var longInteger = regexp.MustCompile(`^-?[1-9]\d{38,}$`)

@@ -40,6 +40,14 @@ func (e *exprBinder) signed(s *logical.Expr) *logical.Expr {
 	return s
 }
 
+// asInteger restores the type of a cast to HUGEINT, which is a decimal in language 0.4.
+func asInteger(s *logical.Expr) *logical.Expr {
+	if s.Precise == types.Int(128) {
+		return s.As(s.Precise)
+	}
+	return s
+}
+
 func asFloat(s *logical.Expr) *logical.Expr {
 	if s.Type.IsBig() {
 		return cast(s.At, s, types.Float64)
@@ -76,12 +84,13 @@ func (e *exprBinder) binary(at offset, name string, l, r *logical.Expr) *logical
 		}
 		return arithmetic(at, name, e.signed(l), e.signed(r))
 	case "/", "//":
+		l, r = asInteger(l), asInteger(r)
 		session, ok := e.catalog.(Session)
 		if areIntegers(l, r) && (name == "//" || ok && session.DividesIntegers()) {
 			return call(at, "div", e.signed(l), e.signed(r))
 		}
 		e.differsIf(areIntegers(l, r), integerDivision, at)
-		return arithmetic(at, "/", l, r)
+		return arithmetic(at, "/", l, e.postgresDivisor(r))
 	case "~", "!~", "~*", "!~*", "~~", "!~~", "~~*", "!~~*":
 		return matchOperator(at, name, l, r, e.defaultEscape(at))
 	case "&&":
@@ -90,6 +99,10 @@ func (e *exprBinder) binary(at offset, name string, l, r *logical.Expr) *logical
 		return scalarCall(at, "list_has_all", []*logical.Expr{l, r})
 	case "<@":
 		return scalarCall(at, "list_has_all", []*logical.Expr{r, l})
+	case "#>":
+		return call(at, name, cast(at, l, types.JSON), adapt(r, null(logical.ListOf(types.Text), at)))
+	case "#>>":
+		return jsonText(e.binary(at, "#>", l, r))
 	case "->":
 		return jsonExtract(at, l, r)
 	case "->>":
@@ -102,7 +115,7 @@ func concatenation(at offset, l, r *logical.Expr) *logical.Expr {
 	switch {
 	case l.Type.Kind == types.ListKind && r.Type.Kind == types.ListKind:
 		return choose(logical.Or(isNull(l), isNull(r)), null(types.Null, at), scalarCall(at, "list_concat", []*logical.Expr{l, r}))
-	case l.Type.Kind == types.ListKind || r.Type.Kind == types.ListKind || logical.IsJSON(l.Type) && logical.IsJSON(r.Type) || areBinary(l, r) || areBinary(r, l):
+	case l.Type.Kind == types.ListKind || r.Type.Kind == types.ListKind || l.Type == types.JSON && r.Type == types.JSON || areBinary(l, r) || areBinary(r, l):
 		return call(at, "||", l, r)
 	}
 	return overTexts(at, "||", l, r)
@@ -124,7 +137,7 @@ func arithmetic(at offset, name string, l, r *logical.Expr) *logical.Expr {
 	if name == "+" && r.Type == types.Date && logical.IsInteger(l.Type) || name == "*" && r.Type == types.Duration {
 		l, r = r, l
 	}
-	if logical.IsText(l.Type) && logical.IsText(r.Type) && l.Type.Kind != types.OpaqueKind || isTextParam(l) || isTextParam(r) { // Nothing gives them a type.
+	if logical.IsText(l.Type) && logical.IsText(r.Type) && l.Type.Kind != types.OpaqueKind && name != "^" || isTextParam(l) || isTextParam(r) { // Nothing gives them a type.
 		mismatch(at, "operator "+name, l, r)
 	}
 	if l.Type.HasDate() && r.Span != nil && isDuration(*r.Span) {

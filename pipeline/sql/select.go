@@ -193,7 +193,7 @@ func mapAll[From, To any](list []From, f func(From) To) []To {
 // groupable checks that rows can be grouped by some columns.
 func groupable(at offset, keys []*logical.Column) []*logical.Column {
 	if i := slices.IndexFunc(keys, func(c *logical.Column) bool { return logical.IsJSON(c.Type) && !needsKey(c.Type) }); i >= 0 {
-		refuse(at, "use a member, as in x.name or x->>'name'", "grouping or sorting by the nested value %q", keys[i].Hint)
+		refuse(at, "use a member with a type, as in x.name::bigint or x->>'name'", "grouping or sorting by the nested value %q", keys[i].Hint)
 	}
 	for _, c := range keys {
 		checkNative(at, c.Type, canGroup)
@@ -228,7 +228,7 @@ func (e *exprBinder) sortValue(n syntax.Expr, targets []target) *logical.Expr {
 	if value := numbered(n, targets); value != nil {
 		return value
 	}
-	if name, ok := simpleName(n); ok {
+	if name, ok := simpleName(n); ok && !e.prefersInput(n.Pos(), name) {
 		if found := matching(targets, name.Spelling, func(t target) string { return t.name }); len(found) > 0 {
 			if slices.ContainsFunc(found, func(t target) bool { return !t.value.Equal(found[0].value) }) {
 				fail(n.Pos(), "use the column's number", "column %q is ambiguous", name.Name)
@@ -237,6 +237,18 @@ func (e *exprBinder) sortValue(n syntax.Expr, targets []target) *logical.Expr {
 		}
 	}
 	return e.bind(n)
+}
+
+// prefersInput reports whether a name in ORDER BY means a column of the input, although a cast of it has the same name in the
+// result. That is so in DuckDB, but not in PostgreSQL or in language 0.4.
+func (e *exprBinder) prefersInput(at offset, name syntax.Ident) bool {
+	isCastOfIt := func(t *syntax.Target) bool {
+		_, isCast := t.Value.(*syntax.Cast)
+		return isCast && t.Alias == "" && strings.EqualFold(e.defaultName(t.Value), name.Name)
+	}
+	isAlias := func(t *syntax.Target) bool { return strings.EqualFold(t.Alias, name.Name) }
+	return e.ExactTypes && !e.Postgres && !e.stmt.Distinct && e.stmt.GroupBy == nil && !e.stmt.GroupAll &&
+		slices.ContainsFunc(e.stmt.Targets, isCastOfIt) && !slices.ContainsFunc(e.stmt.Targets, isAlias) && e.scope.find(at, "", name.Spelling) != nil
 }
 
 func (b *binder) orderingOf(by syntax.Ordering, value *logical.Expr) ordering {

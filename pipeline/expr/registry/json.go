@@ -17,6 +17,11 @@ func addJSON(t table) {
 	}))
 	t.add("json", takes(types.JSON).returns(types.JSON, firstArgument))
 	t.add("json_extract", takes(types.JSON, types.Text).returns(types.JSON, extractJSON))
+	t.add("json_exists", takes(types.JSON, types.Text).returns(types.Boolean, func(a *Args) (types.Value, error) {
+		part, err := extractJSON(a)
+		return part != nil, err
+	}))
+	t.add("#>", takes(types.JSON, types.List(types.Text)).returns(types.JSON, extractByKeys))
 	t.add("json_valid", unary(func(text string) bool { return json.Valid([]byte(text)) }))
 	t.add("json_array json_build_array jsonb_build_array", takes(anyValue).orMore().orNull().returns(types.JSON, buildArray))
 	t.add("json_build_object jsonb_build_object", takes(anyValue).orMore().orNull().returns(types.JSON, buildObject))

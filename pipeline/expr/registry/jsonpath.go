@@ -49,7 +49,22 @@ func extractJSON(a *Args) (types.Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	value := json.RawMessage(a.text(0))
+	return follow(a.text(0), path)
+}
+
+func extractByKeys(a *Args) (types.Value, error) {
+	var path []PathStep
+	for _, key := range a.list(1) {
+		if key == nil {
+			return nil, nil
+		}
+		path = append(path, PathStep{Key: key.(string), isEither: true})
+	}
+	return follow(a.text(0), path)
+}
+
+func follow(document string, path []PathStep) (_ types.Value, err error) {
+	value := json.RawMessage(document)
 	for _, step := range path {
 		value, err = step.apply(value)
 		if err != nil || value == nil {

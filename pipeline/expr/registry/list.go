@@ -35,7 +35,7 @@ func addLists(t table) {
 	t.add("<@", swapped(hasAll))
 
 	concat := func(a *Args) (types.Value, error) { return flatten(a.Values), nil }
-	t.add("+", takes(list, list).orNull().returns(list, concat))
+	t.add("+", takes(list, list).orMore().orNull().returns(list, concat))
 	t.add("||", takes(list, list).returns(list, concat))
 	t.add("list_concat list_cat concat", takes(list, list).orMore().orNull().returns(list, concat))
 	t.add("flatten", takes(types.List(list)).returns(list, func(a *Args) (types.Value, error) { return flatten(a.list(0)), nil }))

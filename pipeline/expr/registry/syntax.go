@@ -38,6 +38,7 @@ var syntaxBodies = map[string]Body{
 	"$is_within":     "(abs({0}) <= {1})",
 	"$check_digits":  `((({0} ?? true) or fail("a number has more digits than its DECIMAL type")) ? {1} : {1})`,
 	"$round":         "round({0}, {1})",
+	"$check_divisor": `((({0} ?? 1) != 0 or fail("division by zero")) ? {0} : {0})`,
 	"$enclose":       "({0} + {1} + {2})",
 	"$uuid_digits":   `sql_translate(lower({0}), {1}, "")`,
 

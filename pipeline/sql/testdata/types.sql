@@ -39,3 +39,5 @@ SELECT id, array_to_string(ARRAY(SELECT id FROM orders WHERE shop = s.id ORDER B
 SELECT id, g FROM orders, generate_series(1, pieces) n(g) WHERE note COLLATE "C" > 'a';
 SELECT regr_count(amount, pieces), regr_slope(amount, pieces), regr_intercept(amount, pieces), regr_r2(amount, pieces), regr_sxy(amount, pieces) FROM orders;
 SELECT count(DISTINCT uuid()), count(DISTINCT random()), bool_and(random() BETWEEN 0 AND 1), count(*) FILTER (random() = random()) FROM range(5000);
+
+SELECT id, count(*) OVER (ORDER BY make_time(id, 0, 0) RANGE INTERVAL 1 HOUR PRECEDING) FROM orders;

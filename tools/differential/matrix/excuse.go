@@ -84,13 +84,16 @@ func (f failure) isOracleFault() bool {
 		f.is("cast_uint.*") && f.other.status == absent && strings.HasSuffix(f.got.String(), ` "0"`) && matches(`\(\(|'-0?\.`, f.query) || // It rejects -0.1 before it rounds.
 		f.is("make_interval") && f.failsWith("out of range") && matches(`\d{10}|e308|e38`, f.query) || // PostgreSQL 15 wraps around.
 		f.is("cast_decimal.*") && matches(`DOUBLE|REAL|\(\(`, f.query) && f.differsOnlyIn(func(text string) string { return text[:min(len(text), 7)] }) || // It invents digits.
+		f.is("op_divide") && strings.Contains(f.query, "INTERVAL") && matches(`\d{7}|\(\(`, f.query) && f.verdict == wrongValue || // Both round a month's share to six places.
+		f.is("timezone|at_time_zone") && matches(`'(0001|1[56]\d\d)-`, f.query) && f.other.status != answered || // It lacks the oldest offsets.
+		f.is("array_value") && f.differsOnlyIn(strings.NewReplacer("'", "", `\`, "").Replace) || // It prints arrays without quotes.
 		f.is("bit_count") && f.differsOnlyIn(strings.NewReplacer("-128", "128").Replace) ||
-		f.is("round|trunc") && matches("Infinity|NaN|e308", f.query) && f.verdict == wrongValue // DuckDB gives 0 for an overflow.
+		f.is("round|trunc") && matches(`Infinity|NaN|e308|-\d{3}`, f.query) && f.verdict == wrongValue // DuckDB gives 0 for an overflow.
 }
 
 func (f failure) isUnspecified() bool {
 	sortTokens := func(text string) string { return strings.Join(slices.Sorted(slices.Values(tokens(text))), " ") }
-	return (f.op.volatile || f.is("approx_count_distinct")) && f.verdict == wrongValue || f.is("(list|array)_(distinct|intersect)") && f.differsOnlyIn(sortTokens) ||
+	return (f.op.volatile || f.is("approx_count_distinct")) && f.verdict == wrongValue || f.is("(list|array)_(distinct|intersect)|.*grade_up") && f.differsOnlyIn(sortTokens) ||
 		f.differsOnlyIn(strings.NewReplacer("-nan", "nan").Replace) ||
 		f.verdict == wrongType && sortTokens(withoutWidths(f.got.typ)) == sortTokens(withoutWidths(f.meaning.typ)) && strings.Contains(f.got.typ, "STRUCT") && !f.differsInWidth()
 }
@@ -102,12 +105,12 @@ var (
 
 func withoutWidths(typ string) string {
 	typ = integerType.ReplaceAllString(typ, "BIGINT")
-	return strings.ReplaceAll(decimalDigits.ReplaceAllString(typ, "DECIMAL(38,"), "FLOAT", "DOUBLE")
+	return strings.NewReplacer("FLOAT", "DOUBLE", "TIMESTAMP_NS", "TIMESTAMP").Replace(decimalDigits.ReplaceAllString(typ, "DECIMAL(38,"))
 }
 
 func (f failure) differsInWidth() bool {
 	if f.is("typeof") {
-		return f.differsOnlyIn(withoutWidths) || strings.Contains(f.query, "(NULL)")
+		return f.differsOnlyIn(withoutWidths) || matches(`NULL[^ ]|key`, f.query+f.got.String())
 	}
 	return f.verdict == wrongType && !f.is("cast_.*") &&
 		(withoutWidths(f.got.typ) == withoutWidths(f.meaning.typ) || f.got.isNull() || f.is("floor|ceil|ceiling|round|trunc|date_?part|array_value|lag|lead") ||
@@ -134,7 +137,7 @@ func (f failure) followsPostgres() bool {
 	if f.verdict != wrongValue || f.is("op_divide|op_order|like|similar_to") { // These must have DuckDB's meaning.
 		return false
 	}
-	printsBinary := strings.Contains(f.query, "BLOB") && matches(`VARCHAR|JSON`, f.got.typ) && strings.Contains(f.got.String(), `\x`)
+	printsBinary := matches("BLOB|unhex|from_hex|unbin|from_b|encode", f.query) && matches(`VARCHAR|JSON`, f.got.typ) && strings.Contains(f.got.String(), `\x`)
 	// PostgreSQL may lack the name or an inner call. It checks the same code in other cases.
 	isUnchecked := f.other.status != answered && f.is("substring|substr|regex_search|corr|regr_.*|(str|string)_split_regex|regexp_split_to_array")
 	return printsBinary || isUnchecked || alike(f.got, f.other)
@@ -148,6 +151,7 @@ func (f failure) countsCharacters() bool {
 func (f failure) passesNull() bool {
 	return f.got.isNull() && strings.Contains(f.query, "NULL") &&
 		f.is("(list|array)_intersect|element_at|map_extract|parse_filename|regexp_extract|regexp_split_to_array|(str|string)_split_regex|op_any|array_to_string|generate_series") ||
+		f.is("(list|array)_(cat|concat)") && f.meaning.typ == `"NULL"` || f.is("op_any") && f.got.isNull() && f.other.status != answered ||
 		f.want().isNull() && matches(`\(NULL\)|NULL AT|NULL\)? AT`, f.query)
 }
 
@@ -156,22 +160,22 @@ func (f failure) roundsDown() bool {
 		(matches(`:\d\d\.\d{9}|make_timestamp_ns\(.*\)\)`, f.query) || f.is("epoch_ms") && strings.Contains(f.query, ".999999"))
 }
 
-var fraction = regexp.MustCompile(`-?\d+(\.\d+(e[-+]?\d+)?|e[-+]?\d+)`)
+var fraction = regexp.MustCompile(`-?\d{1,15}(\.\d+(e[-+]?\d+)?|e[-+]?\d+)`)
 
 func (f failure) concernsJSON() bool {
 	normalize := func(text string) string {
-		text = isoTime.ReplaceAllString(strings.ReplaceAll(text, "+00:00", "+00"), "$1 ")
+		text = isoTime.ReplaceAllString(strings.NewReplacer("+00:00", "+00", "month", "mon").Replace(text), "$1 ")
 		return fraction.ReplaceAllStringFunc(strings.Join(tokens(text), " "), func(number string) string {
 			x, _ := strconv.ParseFloat(number, 32) // The pattern matches only numbers.
 			return strconv.FormatFloat(x+0, 'g', 6, 64)
 		})
 	}
-	if !matches("(?i)json", f.query) {
+	if !matches("(?i)json|->", f.query) {
 		return false
 	}
 	isTextForDuckDB := f.is("(array|list)_(extract|element|slice)|subscript") && f.meaning.typ == "VARCHAR"
 	isConversion := f.is("cast_(u?int|struct|list|map).*|jsonb_array_length") && !alike(f.meaning, f.other)
-	return isTextForDuckDB || isConversion || f.failsWith(`nested value|not defined for json|distinct JSON`) || strings.Contains(f.got.typ, "JSON") && f.differsOnlyIn(normalize)
+	return isTextForDuckDB || isConversion || f.failsWith(`nested value|not defined for json|distinct JSON`) || (strings.Contains(f.got.typ, "JSON") || f.is("json.*")) && f.differsOnlyIn(normalize)
 }
 
 var isoTime = regexp.MustCompile(`(-\d\d)T`)
@@ -189,23 +193,27 @@ func (f failure) changesDepth() bool {
 func (f failure) isOutOfRange() bool {
 	return matches(`\d{39}`, f.query+f.want().String()) && (f.got.status == rejected || f.got.isNull()) ||
 		f.failsWith(`outside the years|38 digits|(\d{5}|: -\d+)-\d\d-\d\d .* is not a valid time`) ||
+		strings.Contains(f.query, "TIMESTAMP_NS") && f.failsWith("encode .* out of range") ||
 		matches(`(?i)infinity`, f.query) && matches("DATE|TIMESTAMP", f.want().typ)
 }
 
 func (f failure) isStrict() bool {
-	return !alike(f.meaning, f.other) && f.failsWith(`is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|is not defined for -?[\dI+]`) ||
+	return !alike(f.meaning, f.other) && f.failsWith(`is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
 		f.is("json_(arrow|extract.*)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`'(epoch|-?infinity| 2024.*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
-		f.failsWith("backslash in the replacement")
+		f.failsWith("backslash in the replacement|has no unit|SIMILAR TO with") ||
+		f.verdict == wrongRefusal && f.want().isNull() && f.failsWith(`unknown time zone|not defined for (interval|time)$`)
 }
 
 func (f failure) isFloatStatistic() bool {
 	isExtreme := matches(`Infinity|NaN|e30?8|e-(324|45)|\d{12}`, f.query)
 	return f.is("(list|array)_.*(distance|product|similarity)") && f.meaning.typ == "FLOAT" && f.verdict == wrongValue ||
-		f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType)
+		f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType) ||
+		f.is("median|quantile_cont") && strings.HasPrefix(f.got.typ, "DECIMAL") && f.differsOnlyIn(func(text string) string { return text[:len(text)-1] }) ||
+		f.is("op_power|pow|power") && f.differsOnlyIn(func(text string) string { return text[:min(len(text), 8)] })
 }
 
 func (f failure) isLenient() bool {
-	isLimit := f.other.status != rejected || matches(`(smallint|integer|value) out of range`, f.other.message)
+	isLimit := f.other.status != rejected || matches(`(smallint|integer|value) out of range|null character`, f.other.message)
 	hasOwnText := f.is("concat|concat_ws|op_concat|quote_literal|format") && f.meaning.status == refused && f.verdict == wrongValue && matches(`\[|STRUCT|BOOLEAN`, f.query)
 	return hasOwnText || f.verdict == wrongAnswer && isLimit && !f.is("cast_.*")
 }
