@@ -13,10 +13,14 @@ import (
 
 // Each built-in function is implemented once, in package ops, for a single row and with Go types. This file lifts
 // those functions to operate on vectors.
+//
+// The lifting functions are not inlined, because each call site would get its own copy of their closures. That adds
+// 700 KB to each engine in the image.
 
 // argument returns a Go value for each row of the batch. Only the values of the selected rows are set.
 type argument[T any] func(s *Scope, rows []int32) (*vector.Vector, []T)
 
+//go:noinline
 func argumentOf[T any](value Value) argument[T] {
 	var values []T
 	return func(s *Scope, rows []int32) (*vector.Vector, []T) {
@@ -159,6 +163,8 @@ func passNulls(out, src *vector.Vector) *vector.Vector {
 }
 
 // lift1 lifts a function of one argument. If propagateNulls is set, a null argument yields null without calling f.
+//
+//go:noinline
 func lift1[A, R any](a Value, kind vector.Kind, f func(*error, A) R, propagateNulls bool) Value {
 	var buf [2][]int32
 	first, r := argumentOf[A](a), &result[R]{kind: kind}
@@ -176,6 +182,7 @@ func lift1[A, R any](a Value, kind vector.Kind, f func(*error, A) R, propagateNu
 	}
 }
 
+//go:noinline
 func lift2[A, B, R any](a, b Value, kind vector.Kind, f func(*error, A, B) R) Value {
 	first, second, r := argumentOf[A](a), argumentOf[B](b), &result[R]{kind: kind}
 	return func(s *Scope, rows []int32) *vector.Vector {
@@ -190,6 +197,7 @@ func lift2[A, B, R any](a, b Value, kind vector.Kind, f func(*error, A, B) R) Va
 	}
 }
 
+//go:noinline
 func lift3[A, B, C, R any](a, b, c Value, kind vector.Kind, f func(*error, A, B, C) R) Value {
 	first, second, third, r := argumentOf[A](a), argumentOf[B](b), argumentOf[C](c), &result[R]{kind: kind}
 	return func(s *Scope, rows []int32) *vector.Vector {
@@ -207,6 +215,8 @@ func lift3[A, B, C, R any](a, b, c Value, kind vector.Kind, f func(*error, A, B,
 
 // liftOptional lifts a function that can return null. A null first argument also yields null. b is nil if the
 // function has only one argument.
+//
+//go:noinline
 func liftOptional[A, B, R any](a, b Value, kind vector.Kind, f func(A, B) (R, bool)) Value {
 	var (
 		buf      [2][]int32
