@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
 )
@@ -243,12 +244,22 @@ func (s *scenario) parseExampleCell(col exampleColumn, c lang.Cell) (*string, bo
 	case text == `""`:
 		text = ""
 	}
-	if col.field != nil {
-		if _, err := rule.Value(col.field.Type, col.field.Layout, text); err != nil {
-			s.Diags.Add(lang.CodeExamples, c.Pos, len(c.Raw), "%s: %v", col.name, err).
-				WithHint("write %s; an empty output cell is not compared, and an empty input cell is the zero value", rule.FormatHint(col.field.Type, col.field.Layout))
-			return nil, false
-		}
+	if col.field == nil {
+		return &text, true
 	}
-	return &text, true
+	_, err := local.ParseCell(col.field, text)
+	if err == nil {
+		return &text, true
+	}
+	notation := rule.FormatHint(col.field.Type, col.field.Layout)
+	if col.field.Stored != "" {
+		notation = "a value of type " + stored.TypeOf(col.field.Shape()).String()
+	}
+	d := s.Diags.Add(lang.CodeExamples, c.Pos, len(c.Raw), "%s: %v", col.name, err).
+		WithHint("write %s; an empty output cell is not compared, and an empty input cell is the zero value", notation)
+	if col.field.Type == "string" && !s.Language.KeepsDeclaredTypes {
+		d.Warn()
+		return &text, true
+	}
+	return nil, false
 }

@@ -10,13 +10,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/format/records"
 	"github.com/runink/runink/pipeline/llm"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/spill"
@@ -90,7 +87,7 @@ func (r *ExampleResult) run(p *plan.Plan, env *engine.Env, program engine.Progra
 		if i == 1 && cells == nil {
 			break
 		}
-		row, err := exampleRow(p.Schemas[b.In[i]], cells, "")
+		row, err := exampleRow(p, p.Schemas[b.In[i]], cells)
 		if err != nil {
 			return err
 		}
@@ -100,14 +97,14 @@ func (r *ExampleResult) run(p *plan.Plan, env *engine.Env, program engine.Progra
 	if err != nil {
 		return err
 	}
-	return r.compare(p.Schemas[b.Out], &out.rows, out.rejects)
+	return r.compare(p, p.Schemas[b.Out], &out.rows, out.rejects)
 }
 
 // runQuery runs the parts of a query one after the other.
 func (r *ExampleResult) runQuery(p *plan.Plan, env *engine.Env, program engine.Program) error {
 	rows := map[string]*vector.Batch{}
 	for name, cells := range r.Tables {
-		row, err := exampleRow(p.Schemas[p.Find(name).Out], cells, "")
+		row, err := exampleRow(p, p.Schemas[p.Find(name).Out], cells)
 		if err != nil {
 			return err
 		}
@@ -133,7 +130,7 @@ func (r *ExampleResult) runQuery(p *plan.Plan, env *engine.Env, program engine.P
 		rows[b.Name] = &out.rows
 		rejects = append(rejects, out.rejects...)
 	}
-	return r.compare(p.Schemas[p.Find(r.Block).Out], rows[r.Block], rejects)
+	return r.compare(p, p.Schemas[p.Find(r.Block).Out], rows[r.Block], rejects)
 }
 
 // runExampleStep passes the batches of each input through a step.
@@ -230,7 +227,7 @@ func (c *exampleOutput) drain(h operator.Holder) error {
 	return errs.Join(err, results.Close())
 }
 
-func (r *ExampleResult) compare(schema plan.Schema, out *vector.Batch, rejects []sdk.Reject) error {
+func (r *ExampleResult) compare(p *plan.Plan, schema plan.Schema, out *vector.Batch, rejects []sdk.Reject) error {
 	switch {
 	case len(rejects) > 0 && r.Reject == "":
 		return fmt.Errorf("the row was rejected: %s", rejectText(&rejects[0]))
@@ -251,25 +248,22 @@ func (r *ExampleResult) compare(schema plan.Schema, out *vector.Batch, rejects [
 	case out.Len == 0:
 		return nil
 	}
-	// Encode the expected cells like output rows, so that 12 equals 12.0 for a float and timestamps compare by
-	// value.
-	wanted, err := exampleRow(schema, r.Want, "expected row: ")
+	wanted, err := exampleRow(p, schema, r.Want)
 	if err != nil {
 		return err
 	}
-	var want map[string]json.RawMessage
-	for row, cells := range map[*vector.Batch]*map[string]json.RawMessage{out: &r.Got, wanted: &want} {
-		line, err := records.NewWriter(schema.Fields).AppendJSON(nil, row, 0)
-		if err == nil {
-			err = json.Unmarshal(line, cells)
-		}
-		if err != nil {
-			return err
-		}
+	want, err := printCells(schema.Fields, wanted)
+	if err != nil {
+		return err
+	}
+	if r.Got, err = printCells(schema.Fields, out); err != nil {
+		return err
 	}
 	var mismatches []string
 	for _, name := range slices.Sorted(maps.Keys(r.Want)) {
-		if !bytes.Equal(want[name], r.Got[name]) {
+		i := plan.FieldIndex(schema.Fields, name)
+		printsAlike := bytes.Equal(want[name], r.Got[name]) // A layout may omit a part of a timestamp.
+		if !printsAlike && !equalCells(&schema.Fields[i], out.Cols[i], wanted.Cols[i]) {
 			mismatches = append(mismatches, fmt.Sprintf("%s is %s, expected %s", name, r.Got[name], want[name]))
 		}
 	}
@@ -290,57 +284,4 @@ func rejectText(r *sdk.Reject) string {
 		s += ": " + r.Err.Error()
 	}
 	return s
-}
-
-// exampleRow builds a one-row batch from cells. If the cells are not a valid row, the error message starts with
-// errPrefix.
-func exampleRow(schema plan.Schema, cells map[string]*string, errPrefix string) (*vector.Batch, error) {
-	line, err := cellsJSON(&schema, cells)
-	if err != nil {
-		return nil, err
-	}
-	fields, err := records.NewSchema(schema.Fields, nil, false)
-	if err != nil {
-		return nil, err
-	}
-	d := fields.JSON(nil)
-	d.Decode(line, 0, 1)
-	if len(d.Rejects) > 0 {
-		return nil, errs.E(errs.Invalid, "read example", "%s%s", errPrefix, rejectText(&d.Rejects[0]))
-	}
-	return &d.Rows, nil
-}
-
-// cellsJSON encodes cells as one JSON object, according to the types in the schema.
-func cellsJSON(schema *plan.Schema, cells map[string]*string) ([]byte, error) {
-	out := map[string]json.RawMessage{}
-	for _, name := range slices.Sorted(maps.Keys(cells)) {
-		at := slices.IndexFunc(schema.Fields, func(f plan.Field) bool { return f.Name == name })
-		if at < 0 {
-			return nil, errs.E(errs.Invalid, "read example", "%s has no field %q", schema.Name, name)
-		}
-		v, err := cellValue(&schema.Fields[at], cells[name])
-		if err == nil {
-			out[name], err = json.Marshal(v)
-		}
-		if err != nil {
-			return nil, errs.E(errs.Invalid, "read example", "%s: %w", name, err)
-		}
-	}
-	return json.Marshal(out)
-}
-
-// cellValue returns the value whose JSON encoding represents a cell of field f.
-func cellValue(f *plan.Field, cell *string) (any, error) {
-	if cell == nil {
-		return nil, nil
-	}
-	if f.Type == "string" || f.Type == "time" { // a timestamp is parsed with its field's layout
-		return *cell, nil
-	}
-	v, err := rule.Value(f.Type, f.Layout, *cell)
-	if d, ok := v.(time.Duration); ok {
-		v = d.String()
-	}
-	return v, err
 }
