@@ -15,7 +15,11 @@ import (
 
 // AppendUUID appends the text form of the 16-byte UUID b.
 func AppendUUID(dst, b []byte) []byte {
-	return fmt.Appendf(dst, "%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+	dst = hex.AppendEncode(dst, b[:4])
+	for _, part := range [][]byte{b[4:6], b[6:8], b[8:10], b[10:]} {
+		dst = hex.AppendEncode(append(dst, '-'), part)
+	}
+	return dst
 }
 
 // Signed decodes a big-endian two's complement integer.
@@ -48,7 +52,7 @@ func AppendStored(dst, text []byte, f *plan.Field) ([]byte, error) {
 	case "", plan.Binary:
 		return append(dst, text...), nil
 	case plan.Interval:
-		return appendInterval(dst, string(text))
+		return appendInterval(dst, text)
 	case plan.UUID:
 		if len(text) != 36 || text[8] != '-' || text[13] != '-' || text[18] != '-' || text[23] != '-' {
 			return dst, errUUID
@@ -73,16 +77,33 @@ func AppendStored(dst, text []byte, f *plan.Field) ([]byte, error) {
 }
 
 // appendInterval first tries the text of AppendPackedInterval, whose months and days can exceed those of a types.Span.
-func appendInterval(dst []byte, text string) ([]byte, error) {
-	var months, days uint32
-	var seconds float64
-	_, err := fmt.Sscanf(text, "P%dM%dDT%fS", &months, &days, &seconds)
-	le := binary.LittleEndian
-	out := le.AppendUint32(le.AppendUint32(le.AppendUint32(dst, months), days), uint32(math.Round(seconds*1e3)))
-	if err != nil || string(AppendPackedInterval(nil, out[len(dst):])) != text {
-		return appendSpan(dst, text)
+func appendInterval(dst, text []byte) ([]byte, error) {
+	months, rest, hasMonths := cutNumber(text, "P")
+	days, rest, hasDays := cutNumber(rest, "M")
+	seconds, rest, hasSeconds := cutNumber(rest, "DT")
+	millis := seconds * 1000
+	if fraction, after, ok := cutNumber(rest, "."); ok && len(rest)-len(after) <= len(".999") {
+		digits := len(rest) - len(after) - len(".")
+		millis += fraction * uint64(math.Pow10(3-digits))
+		rest = after
 	}
-	return out, nil
+	if !hasMonths || !hasDays || !hasSeconds || string(rest) != "S" || max(months, days, millis) > math.MaxUint32 {
+		return appendSpan(dst, string(text))
+	}
+	le := binary.LittleEndian
+	return le.AppendUint32(le.AppendUint32(le.AppendUint32(dst, uint32(months)), uint32(days)), uint32(millis)), nil
+}
+
+// cutNumber removes a prefix and the digits after it. It stops once the number exceeds 32 bits.
+func cutNumber(text []byte, prefix string) (n uint64, rest []byte, ok bool) {
+	end := len(prefix)
+	if len(text) < end || string(text[:end]) != prefix {
+		return 0, text, false
+	}
+	for ; end < len(text) && text[end]-'0' <= 9 && n <= math.MaxUint32; end++ {
+		n = n*10 + uint64(text[end]-'0')
+	}
+	return n, text[end:], end > len(prefix)
 }
 
 const castHint = `; cast the column to "string" to write it as text`

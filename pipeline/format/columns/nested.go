@@ -2,7 +2,6 @@ package columns
 
 import (
 	"cmp"
-	"fmt"
 	"strconv"
 
 	"github.com/runink/runink/internal/plan"
@@ -100,5 +99,8 @@ func (v *Values) Reset(k *Kind) {
 
 // AppendInterval appends months, days and seconds as an ISO 8601 duration.
 func AppendInterval(dst []byte, months, days int64, seconds float64) []byte {
-	return append(fmt.Appendf(dst, "P%dM%dDT%s", months, days, strconv.FormatFloat(seconds, 'f', -1, 64)), 'S')
+	dst = strconv.AppendInt(append(dst, 'P'), months, 10)
+	dst = strconv.AppendInt(append(dst, 'M'), days, 10)
+	dst = strconv.AppendFloat(append(dst, "DT"...), seconds, 'f', -1, 64)
+	return append(dst, 'S')
 }
