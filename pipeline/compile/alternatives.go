@@ -23,17 +23,18 @@ import (
 // each of their keys consists of a prefix and the element's path. The prefixes contain a space, so they cannot be
 // confused with an XML name.
 func alternativeKey(a *lint.AmbiguousColumn) graph.Ref {
+	source := cmp.Or(a.Source.Reopens, a.Source.Name)
 	switch a.Kind {
 	case infer.Untidy:
-		return graph.Ref{Block: a.Source.Name, Field: untidyPrefix + a.Field.Name}
+		return graph.Ref{Block: source, Field: untidyPrefix + a.Field.Name}
 	case infer.RowText:
-		return graph.Ref{Block: a.Source.Name, Field: rowTextKey}
+		return graph.Ref{Block: source, Field: rowTextKey}
 	case infer.SingleValue, infer.MovedValue:
-		return graph.Ref{Block: a.Source.Name, Field: singlePrefix + a.Path}
+		return graph.Ref{Block: source, Field: singlePrefix + a.Path}
 	case infer.PlainValue:
-		return graph.Ref{Block: a.Source.Name, Field: plainPrefix + a.Path}
+		return graph.Ref{Block: source, Field: plainPrefix + a.Path}
 	}
-	return graph.Ref{Block: a.Source.Name, Field: a.Field.Name}
+	return graph.Ref{Block: source, Field: a.Field.Name}
 }
 
 const singlePrefix, plainPrefix, untidyPrefix, rowTextKey = "single ", "plain ", "untidy ", "row text"

@@ -84,6 +84,9 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 	}
 	if info, err := os.Stat(paths[0]); err == nil && !info.Mode().IsRegular() {
 		return fail("its columns cannot be inferred from a pipe", "add a contract; `runink contract infer FILE` generates one from a sample file")
+	} else if os.IsNotExist(err) && b.Query != nil {
+		s.Diags.Add(lang.CodeContract, pos, width, "file %q not found", strings.TrimPrefix(b.URI, "file://")).WithHint("check the path, which resolves to %s", path)
+		return nil
 	} else if err != nil {
 		return fail("there is no file to infer its columns from", `add @contract("contracts.T"), where T is a struct in ./contracts, or put a sample file at %s`, b.URI)
 	}

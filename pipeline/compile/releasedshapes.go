@@ -11,6 +11,9 @@ import (
 // keepReleasedShapes gives a source the shapes of language 0.4, and sets its SubscriptWarnings.
 func (s *scenario) keepReleasedShapes(b *graph.Block, t *infer.Table, accept func(infer.Alternative) bool) {
 	t.KeepReleasedShapes(s.hasQuery && s.Stream != nil)
+	if s.Stream != nil {
+		t.KeepSpansAsText()
+	}
 	if !s.hasQuery {
 		return
 	}

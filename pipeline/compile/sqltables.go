@@ -61,7 +61,7 @@ func (x *expansion) Read(uri string, options []sql.Arg, at int) (*logical.Table,
 	if t := x.tables[key]; t != nil {
 		return t, nil
 	}
-	b := x.addSource(uri, options, at)
+	b := x.addSource(uri, options, at, "")
 	t, err := x.table(b.Name, b.Output)
 	if err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func (x *expansion) Read(uri string, options []sql.Arg, at int) (*logical.Table,
 	// Only a columnar file is cheaper to read again than to buffer. A database could also change between two reads.
 	if f := formats.Find(b.Format); f != nil && f.Columns != nil && uri != "-" && (b.Connector == nil || b.WritesFiles || b.IsLocalTable() && x.s.Stream == nil) {
 		t.Reopen = func() (string, error) {
-			again := x.addSource(uri, options, at)
+			again := x.addSource(uri, options, at, b.Name)
 			if again.Estimate = b.Estimate; again.OutSchema == nil {
 				return "", errReported
 			}
@@ -83,11 +83,12 @@ func (x *expansion) Read(uri string, options []sql.Arg, at int) (*logical.Table,
 	return t, nil
 }
 
-func (x *expansion) addSource(uri string, options []sql.Arg, at int) *graph.Block {
+func (x *expansion) addSource(uri string, options []sql.Arg, at int, reopens string) *graph.Block {
 	head := x.head("source", uri, options, at)
 	lang.CheckAnnotation(head, lang.InBlock, x.s.Diags)
 	x.sources++
 	b := x.insert(plan.KindSource, x.b.Name+"."+nameOfURI(uri, plan.KindSource)+"-"+strconv.Itoa(x.sources), head)
+	b.Reopens = reopens
 	x.s.parseURI(b, head.Args[0].Value)
 	x.s.connectBlock(b, nil, new(int))
 	return b

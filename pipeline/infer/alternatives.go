@@ -60,6 +60,7 @@ const (
 	PlainValue                               // default: an XML element is an object in all rows; alternative: only where it has members
 	ShortClock                               // default: text such as 9:05, which may be hours or minutes; no alternative type
 	SimpleHeader                             // default: the detected header; alternative: the header with plan.TableOptions.SimpleHeader
+	SpanText                                 // default: text such as 9h0m0s or P0M9DT0S; alternative: durations or intervals
 
 	// Table.Tidy offers the remaining kinds. The language version decides which reading is the default.
 	Untidy     // literal: text; tidy: the type of the values apart from blanks and repeated headers
@@ -79,6 +80,8 @@ type notation struct {
 
 	values, digits, clocks int // counts of all values, of digit-only values, and of values like 26:30:00
 	unevenClock            string
+	durations, intervals   int    // counts of values like 1h30m0s and like P0M2DT0S
+	hasNonDecade           bool   // some duration cannot be an age group such as 20s
 	widths                 uint32 // bit n is set if some digit-only value has length n
 	shortClocks            int    // count of values like 9:05
 	unevenShortClock       string
@@ -104,6 +107,12 @@ func (s *notation) add(b []byte) {
 	s.part.addText(b)
 	if s.dates == s.values-1 {
 		s.addDate(b)
+	}
+	if s.durations == s.values-1 {
+		s.addDuration(b)
+	}
+	if s.intervals == s.values-1 && isIntervalText(b) {
+		s.intervals++
 	}
 	leadingDigits := 0
 	for leadingDigits < len(b) && b[leadingDigits]-'0' <= 9 {
@@ -208,6 +217,9 @@ func (s *notation) addListPaths(raw []byte, path string) {
 func (s *notation) merge(o *notation) {
 	s.part.merge(&o.part)
 	s.nested += o.nested
+	s.durations += o.durations
+	s.intervals += o.intervals
+	s.hasNonDecade = s.hasNonDecade || o.hasNonDecade
 	s.deferred = append(s.deferred, o.deferred...)
 	s.blanks = union(s.blanks, o.blanks)
 	s.dates, s.unevenDate = s.dates+o.dates, cmp.Or(s.unevenDate, o.unevenDate)
@@ -344,6 +356,9 @@ func (t *Table) Alternatives() (all []Alternative) {
 }
 
 func (t *Table) alternativeOf(f plan.Field) (a Alternative, ok bool) {
+	if a, ok := t.asSpans(f); ok {
+		return a, t.canReadSpans(f.Name)
+	}
 	s := cmp.Or(t.notations[f.Name], &notation{})
 	withType := func(typ string) plan.Field { return plan.Field{Name: f.Name, Type: typ, Nullable: f.Nullable} }
 	switch {

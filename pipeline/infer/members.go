@@ -25,13 +25,13 @@ const (
 	// After maxNested values, only one in memberStride is examined at once. Those decide the types in language 0.4.
 	memberStride = 16
 
-	dateText, localText, clockText = "date", "local time", "time of day"
+	dateText, localText, clockText, intervalText = "date", "local time", "time of day", "interval"
 )
 
 // widenings holds chains of types, in which each type can hold the values of the earlier ones.
 var widenings = [][]string{{"int64", "float64"}, {dateText, localText, "time", "string"}}
 
-var textTypes = []string{clockText, dateText, localText, "time", "string"}
+var textTypes = []string{intervalText, clockText, dateText, localText, "time", "string"}
 
 // widen makes p hold values of a type, and reports whether p now has exactly that type.
 func (p *part) widen(typ string) bool {
@@ -141,6 +141,9 @@ func typeOfJSON(raw []byte) string {
 }
 
 func typeOfText(b []byte) string {
+	if isIntervalText(b) {
+		return intervalText
+	}
 	if isTimeOfDay(b) {
 		return clockText
 	}
@@ -190,6 +193,8 @@ func (p *part) shape() plan.Shape {
 	switch {
 	case p.typ == clockText:
 		s.Type, s.Stored = "duration", plan.Storage{Unit: time.Microsecond, Zone: plan.Clock}.Stored("duration")
+	case p.typ == intervalText:
+		s.Type, s.Stored = "string", plan.Interval
 	case p.typ == dateText:
 		s.Type, s.Layout = "time", time.DateOnly
 	case p.typ == localText:

@@ -43,9 +43,12 @@ func (t *Table) noteChangedDefault(column, text string) {
 }
 
 // FallbackColumns returns the columns that are text only because their values fit no type exactly, or fit several.
+// Durations and intervals that are still text are among them.
 func (t *Table) FallbackColumns() (names []string) {
 	for _, f := range t.Fields {
-		if f.Type == "string" && !t.declared[f.Name] && slices.ContainsFunc(t.Notes, isAbout(format.ReadAsText, f.Name)) {
+		if _, ok := t.asSpans(f); ok {
+			names = append(names, f.Name)
+		} else if f.Type == "string" && !t.declared[f.Name] && slices.ContainsFunc(t.Notes, isAbout(format.ReadAsText, f.Name)) {
 			names = append(names, f.Name)
 		}
 	}

@@ -77,15 +77,18 @@ func (p *part) takeLists(later *part) {
 }
 
 // OfferShapes is like Tidy, for the JSON columns of typed copies, which had no shape in release 0.4. Only lists gave wrong
-// results there, so a value without them stays JSON.
+// results there, so a value without them stays JSON, unless the pipeline does not compile that way.
 func (t *Table) OfferShapes(accept func(Alternative) bool) {
 	for _, f := range t.Fields {
 		shape, ok := t.shapeOf(&f)
 		if !ok || !t.hasSchema || f.Type != "json" || f.Stored != "" {
 			continue
 		}
-		correction := fmt.Sprintf(`the lists in column %q count from 1, but from 0 in release 0.4`, f.Name)
-		if !hasList(shape) || !accept(Alternative{Kind: Untidy, Field: f, Correction: correction, OfSubscripts: true}) {
+		a := Alternative{Kind: Untidy, Field: f, OfSubscripts: true}
+		if hasList(shape) {
+			a.Correction = fmt.Sprintf(`the lists in column %q count from 1, but from 0 in release 0.4`, f.Name)
+		}
+		if !accept(a) {
 			delete(t.fileShapes, f.Name)
 		}
 	}

@@ -16,7 +16,7 @@ func (t *Table) SampledShapes() (shapes map[string]string) {
 				shapes = map[string]string{}
 			}
 			if !t.hasSchema {
-				shape = withClocksAsText(shape)
+				shape = withReleasedMembers(shape)
 			}
 			shapes[f.Name] = shape.String()
 		}
@@ -24,13 +24,13 @@ func (t *Table) SampledShapes() (shapes map[string]string) {
 	return shapes
 }
 
-// withClocksAsText makes the times of day inside a nested value text, which queries of language 0.4 rely on.
-func withClocksAsText(s plan.Shape) plan.Shape {
+// withReleasedMembers makes the times of day and intervals inside a nested value text, which queries of language 0.4 rely on.
+func withReleasedMembers(s plan.Shape) plan.Shape {
 	for i, part := range s.Of {
-		if part.Storage().IsClock() {
+		if part.Storage().IsClock() || part.Stored == plan.Interval {
 			part.Field = plan.Field{Name: part.Name, Type: "string"}
 		}
-		s.Of[i] = withClocksAsText(part)
+		s.Of[i] = withReleasedMembers(part)
 	}
 	return s
 }
@@ -66,7 +66,7 @@ func refines(s plan.Shape, f *plan.Field) bool {
 	case isNested(f):
 		return s.Type == plan.List && len(s.Of[0].Of) == 0 && s.Of[0].Type != "json"
 	case f.Type == "string":
-		return f.Stored == "" && (s.Type == f.Type || s.Storage().IsClock())
+		return f.Stored == "" && (s.Type == f.Type || s.Type == "duration")
 	}
 	return s.Type == f.Type && f.Layout == ""
 }
@@ -76,6 +76,10 @@ func refines(s plan.Shape, f *plan.Field) bool {
 // source is a stream, whose objects are likely to gain members.
 func (t *Table) AdoptShapes(isStream bool) {
 	for _, f := range t.Fields {
+		if a, ok := t.asSpans(f); ok && a.Field.Stored == plan.Interval && t.canReadSpans(f.Name) {
+			t.Retype(a.Field, "")
+			continue
+		}
 		s := t.notations[f.Name]
 		isDeclared := t.declared[f.Name] || t.ReadOptions.Types[f.Name] != ""
 		if s != nil && isDeclared && isNested(&f) {

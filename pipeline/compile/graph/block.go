@@ -63,6 +63,10 @@ type Block struct {
 	FallbackColumns    []string // source without a contract: see infer.Table.FallbackColumns
 	// SampledShapes is the result of infer.Table.SampledShapes for a source without a contract.
 	SampledShapes map[string]string
+	// OrderedFallbacks lists the FallbackColumns that some block orders.
+	OrderedFallbacks []string
+	// Reopens names the source whose file this source of a query reads again. Both must get the same columns.
+	Reopens string
 	// SubscriptWarnings holds the columns of a source whose elements have other numbers in another version.
 	SubscriptWarnings map[string]string
 	inputShapes       map[string]string // caches InputShape, because streams can split and meet many times

@@ -38,6 +38,8 @@ func (a *AmbiguousColumn) IsLikelyMisread() bool {
 		return a.isUsedAsScalar
 	case infer.ClockDuration, infer.PaddedNumber:
 		return a.Conflicts && a.isOrdered
+	case infer.SpanText:
+		return a.isOrdered || slices.Contains(a.Source.OrderedFallbacks, a.Field.Name)
 	case infer.DurationText: // a duration prints as 30h0m0s, which is not what the cell shows
 		return a.isPrinted && !a.isOrdered
 	case infer.TypedMembers:

@@ -19,7 +19,8 @@ func LostShape(f, written *plan.Field, sink plan.TableOptions) string {
 	logical := f.WithoutLayout()
 	shape := logical.Shape().String()
 	isForeign := strings.Contains(shape, "["+plan.Enum(nil)) || strings.Contains(shape, "["+plan.Int128)
-	if isForeign || shape != written.Shape().String() {
+	mayBeText := f.Type == "duration" && !f.Storage().IsClock() // Only Arrow has a type for every duration.
+	if isForeign || mayBeText || shape != written.Shape().String() {
 		return shape
 	}
 	return ""
