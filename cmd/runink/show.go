@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/engine/files"
+	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/infer"
@@ -170,9 +171,16 @@ func inspectURI(c *cobra.Command, uri string, readOptions plan.ReadOptions, rows
 	return t, t.Complete(s.Names, s.Columns, readOptions)
 }
 
-func printTable(w io.Writer, t *infer.Table) {
-	row(w, "COLUMN", "TYPE", "MISSING VALUES")
-	for _, f := range t.Fields {
+// printColumns adds the SQL types if the file declares them. Those of a text file depend on the language version.
+func printColumns(w io.Writer, t *infer.Table) {
+	isDeclared := t.HasSchema() || t.Listed
+	header := []any{"COLUMN", "TYPE", "MISSING VALUES"}
+	if isDeclared {
+		header = append(header, "SQL TYPE")
+	}
+	row(w, header...)
+	shapes := clibase.ColumnShapes(t)
+	for i, f := range t.Fields {
 		missing := "no"
 		if f.Nullable {
 			missing = "yes"
@@ -182,18 +190,26 @@ func printTable(w io.Writer, t *infer.Table) {
 			typ = "date"
 		} else if f.Layout != "" {
 			typ += " " + f.Layout
-		} else if f.Stored != "" {
+		} else if f.Stored != "" && (!isDeclared || f.Type == "time") { // A SQL type does not name the zone.
 			typ += " (" + f.Stored + ")"
 		}
-		row(w, f.Name, typ, missing)
+		cells := []any{f.Name, typ, missing, stored.TypeOf(shapes[i])}
+		row(w, cells[:len(header)]...)
 	}
+}
+
+func printTable(w io.Writer, t *infer.Table) {
+	printColumns(w, t)
 	quantifier := "all"
 	if !t.SampledAll {
 		quantifier = "the first"
 	}
-	if t.Listed {
+	switch {
+	case t.Listed:
 		fmt.Fprintln(w, "\nTypes come from the table's schema.")
-	} else {
+	case t.HasSchema():
+		fmt.Fprintln(w, "\nTypes come from the file's schema.")
+	default:
 		fmt.Fprintf(w, "\nTypes were inferred from %s %d rows.\n", quantifier, t.Sampled)
 	}
 	for _, n := range t.Notes {

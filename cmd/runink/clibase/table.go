@@ -6,6 +6,9 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/infer"
 )
 
@@ -28,18 +31,60 @@ func PrintRows(w io.Writer, t *infer.Table) {
 		cells[i] = f.Name
 	}
 	Row(w, cells...)
+	shapes := ColumnShapes(t)
 	for _, r := range t.Rows {
-		for i := range cells {
-			cells[i] = ""
-			if i < len(r) && r[i] != nil {
-				cells[i] = TableCell(*r[i])
-				if *r[i] == "" && t.Fields[i].Type == "string" {
-					cells[i] = `""`
-				}
+		for i, f := range t.Fields {
+			switch {
+			case i >= len(r) || r[i] == nil:
+				cells[i] = ""
+			case *r[i] == "" && f.Type == "string":
+				cells[i] = `""`
+			case f.Name == typeColumn:
+				cells[i] = *r[i]
+			default:
+				cells[i] = TableCell(withSQLIntervals(shapes[i], *r[i]))
 			}
 		}
 		Row(w, cells...)
 	}
+}
+
+// typeColumn holds the types in the results of DESCRIBE and SUMMARIZE. It is never truncated.
+const typeColumn = "column_type"
+
+// ColumnShapes returns the shape of each column, including what only the file's metadata or a sample shows.
+func ColumnShapes(t *infer.Table) (shapes []plan.Shape) {
+	sampled := t.SampledShapes()
+	for _, f := range t.Fields {
+		shape, ok := plan.ParseShape(sampled[f.Name])
+		if !ok {
+			shape = f.Shape()
+		}
+		shapes = append(shapes, shape)
+	}
+	return shapes
+}
+
+// withSQLIntervals rewrites the intervals in a value as SQL prints them. A value of another shape is shown as it is.
+func withSQLIntervals(shape plan.Shape, text string) string {
+	t := stored.TypeOf(shape)
+	if shape.Stored == plan.Interval {
+		if v, err := stored.Parse(t, text); err == nil {
+			return t.Format(v)
+		}
+	} else if t.IsNested() && t.Contains(types.IntervalKind) {
+		if v, err := t.ParseJSON(text, stored.Parse); err == nil {
+			return string(t.AppendJSON(nil, v, formatMember))
+		}
+	}
+	return text
+}
+
+func formatMember(t types.Type, v types.Value) string {
+	if t == types.Interval {
+		return t.Format(v)
+	}
+	return stored.Format(t, v)
 }
 
 // TableCell truncates a value for display in a table and replaces its line breaks with spaces.

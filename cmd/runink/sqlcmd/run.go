@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -94,21 +95,44 @@ func inTermsOfSQL(err error) error {
 	}
 	if strings.Contains(e.Hint, "@dlq") {
 		e.Hint = remedyInSQL(err.Error()) + "; to collect the rejected rows instead, print the pipeline with --dsl, and replace its on_error=fail with a @dlq"
+		e.Err = withoutStepAdvice(e.Err)
 	}
 	return err
 }
 
-// remedyInSQL says how to avoid a rejected row. It examines the message, because a cluster reports only text.
-func remedyInSQL(message string) string {
+// withoutStepAdvice removes from a sink's rejection the advice for pipelines, and the repetition of the column's name.
+func withoutStepAdvice(err error) error {
+	message := fmt.Sprint(err)
+	kind, column := rejectionIn(message)
+	if kind != "encode" {
+		return err
+	}
+	message = strings.Replace(message, "encode "+column+": "+column+":", "encode "+column+":", 1)
+	advice := regexp.MustCompile(`; (cast the column to "string" to write it as text|if a file uses NaN .* @source)`)
+	return errors.New(advice.ReplaceAllString(message, ""))
+}
+
+// rejectionIn examines a message, because a cluster reports only text.
+func rejectionIn(message string) (kind, column string) {
 	_, reason, _ := strings.Cut(message, "reject row: ")
 	reason, _, _ = strings.Cut(reason, ":")
-	switch kind, column, _ := strings.Cut(reason, " "); {
+	kind, column, _ = strings.Cut(reason, " ")
+	return kind, column
+}
+
+// remedyInSQL says how to avoid a rejected row.
+func remedyInSQL(message string) string {
+	switch kind, column := rejectionIn(message); {
 	case kind == "decode" && column != "":
 		return fmt.Sprintf("declare a type that holds every value, as in read(…, types => ARRAY['%[1]s=float64']) or '%[1]s=string'", column)
 	case kind == "decode":
 		return "correct the file, or the options of read(…)"
+	case kind == "encode" && strings.Contains(message, "not a finite number"):
+		return "write Parquet or Arrow, cast the column to TEXT, or select CASE WHEN isfinite(x) THEN x END"
+	case kind == "encode" && strings.Contains(message, "only intervals"):
+		return "write Arrow, cast the column to TEXT, or select its seconds with epoch(x)"
 	case kind == "encode":
-		return "cast the column to TEXT; for NaN or infinity, you can also write Parquet, or select CASE WHEN isfinite(x) THEN x END"
+		return "cast the column to TEXT"
 	}
 	return "exclude such rows with WHERE, CASE or TRY_CAST"
 }
@@ -194,10 +218,16 @@ func (r *queryRun) runLocally(ctx context.Context, c *cobra.Command, q *compile.
 		r.counts[name] = Count{Rows: n.Out, BusyMicros: res.Usage[name].Busy.Microseconds()}
 	}
 	t, err := arrow.Def.Columns.Inspect(bytes.NewReader(head.Bytes()), int64(head.Len()), r.maxRows)
-	if err == nil {
-		r.table = &infer.Table{Fields: t.Fields, Rows: t.Rows, Sampled: int(res.Outputs[0].Rows)}
+	if err != nil {
+		return err
 	}
-	return err
+	for i, f := range t.Fields { // Language 0.4 writes intervals as text, and their types as metadata.
+		if shape, ok := plan.ParseShape(t.Shapes[f.Name]); ok {
+			t.Fields[i].Stored = cmp.Or(shape.Stored, shape.StoredAs(f.Type))
+		}
+	}
+	r.table = &infer.Table{Fields: t.Fields, Rows: t.Rows, Sampled: int(res.Outputs[0].Rows)}
+	return nil
 }
 
 // previewFormat is Arrow, but writes only the batches that hold the first rows, so that the file fits in memory.
