@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile/byvalue"
 	"github.com/runink/runink/pipeline/compile/gotypes"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/expr"
@@ -44,7 +45,20 @@ func (c *stepCompiler) Expr(v lang.Value, columns []plan.Field, want string) *op
 		in = new(*in)
 		in.Fields = columns
 	}
-	return c.s.checkExpr(v, in, inputName(c.b), want)
+	if in == nil || c.b.Step.SQL || len(c.b.Inputs) == 0 {
+		return c.s.checkExpr(v, in, inputName(c.b), want)
+	}
+	from := c.b.Inputs[0].Block
+	if c.b.Right != nil { // A join knows the columns of both sides.
+		from = c.b
+	}
+	scope := byvalue.NewScope(c.s.Graph, from, in.Fields)
+	v = scope.Expression(v)
+	e := c.s.checkExpr(v, in, inputName(c.b), want)
+	if e != nil && e.Field.Stored == "" {
+		e.Field.Stored = scope.Storage(v.Text)
+	}
+	return e
 }
 
 func (c *stepCompiler) SubstituteParams(v lang.Value) (src, text string, ok bool) {
@@ -79,6 +93,8 @@ func (c *stepCompiler) Join(kinds ...string) (name string, fields []plan.Field) 
 	b, with := c.b, c.b.AST.Head.Arg("with").Value
 	if b.Right = c.s.resolveStream(b, with); b.Right != nil {
 		b.Right = c.s.convertRightKeys(b)
+		name = writtenBlock(b.Right.Block).Name
+		b.Right = c.s.withRightKeys(b)
 		b.Right.Readers = append(b.Right.Readers, b)
 	}
 	b.Step.With = with.Text
@@ -87,7 +103,7 @@ func (c *stepCompiler) Join(kinds ...string) (name string, fields []plan.Field) 
 		return "", nil
 	}
 	b.RightSchema = b.Right.Schema
-	return strings.NewReplacer("-", "_", ".", "_").Replace(gotypes.SnakeCase(b.Right.Block.UserBlock().Name)), plainFields(b.RightSchema)
+	return strings.NewReplacer("-", "_", ".", "_").Replace(gotypes.SnakeCase(name)), plainFields(b.RightSchema)
 }
 
 func (c *stepCompiler) AddRightLineage(field, from string) {

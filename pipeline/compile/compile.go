@@ -244,6 +244,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 			r.Graphs[sc] = s.Graph
 		}
 		s.options = o
+		s.PlanLimit = o.MaxPlanVersion
 		s.ChangesAsRows = slices.Contains(o.changesAsRows, i)
 		errorsBefore, _ := r.Diags.Errors()
 		s.resolve()

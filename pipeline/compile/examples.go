@@ -121,16 +121,19 @@ func (s *scenario) parseExampleHeader(b *graph.Block, row *lang.Line) ([]example
 				sc, side = col.table.schema, "table "+col.table.name
 			}
 		} else if stream, field, hasDot := strings.Cut(col.name, "."); hasDot {
-			if b.Right == nil || stream != b.Right.Block.Name {
+			if b.Right == nil || stream != writtenBlock(b.Right.Block).Name {
 				d := s.Diags.Add(lang.CodeExamples, at, max(len(stream), 1), "%q is not the right side of step %s", stream, b.Name)
 				if b.Right != nil {
-					d.WithHint("%s", cmp.Or(lang.DidYouMean(stream, []string{b.Right.Block.Name}), "its right side is "+b.Right.Block.Name))
+					d.WithHint("%s", cmp.Or(lang.DidYouMean(stream, []string{writtenBlock(b.Right.Block).Name}), "its right side is "+writtenBlock(b.Right.Block).Name))
 				} else {
 					d.WithHint("the step is not a join, so write its input fields without a dot")
 				}
 				ok, invalidStream = false, true
 			} else {
 				sc, side = b.RightSchema, "right side"
+				if b.RightKeys != nil {
+					sc = b.Right.Block.InSchema
+				}
 			}
 			col.name, col.isRight = field, true
 			at.Col += len(stream) + 1
@@ -196,6 +199,9 @@ func (s *scenario) parseExampleRow(b *graph.Block, cols []exampleColumn, row *la
 		default:
 			ex.Input[col.name] = v
 		}
+	}
+	if b.SortKeys != nil {
+		s.includeSortKeys(b, &ex)
 	}
 	return ex, ok
 }

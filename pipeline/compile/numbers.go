@@ -6,9 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/compile/cdc"
 	"github.com/runink/runink/pipeline/compile/graph"
-	"github.com/runink/runink/pipeline/compile/numeric"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
 )
@@ -162,51 +160,5 @@ func (s *scenario) insertConversion(st *graph.Stream, reader *graph.Block, types
 	inheritFlow(b)
 	// Clone the list, because the caller is still iterating over the original.
 	s.Blocks, s.ByName[b.Name] = slices.Insert(slices.Clone(s.Blocks), slices.Index(s.Blocks, reader), b), b
-	return b.Output
-}
-
-// orderByValue makes a built-in step order a database's numbers by value, even if they are read as text.
-func (s *scenario) orderByValue(b *graph.Block) {
-	if builtinDef(b.AST.Head) == nil || b.Query != nil || len(b.Inputs) == 0 || b.Inputs[0].Schema == nil {
-		return
-	}
-	if !slices.ContainsFunc(s.Blocks, func(source *graph.Block) bool { return source.Connector != nil && len(source.NumericTextColumns) > 0 }) {
-		return
-	}
-	head, keys := numeric.OrderByValue(b.AST.Head, b.Inputs[0])
-	b.AST = new(*b.AST)
-	if b.AST.Head = head; len(keys) == 0 {
-		return
-	}
-	derive := stepHead("derive", b.Pos)
-	for _, key := range keys {
-		derive.Args, b.SortKeys = append(derive.Args, key), append(b.SortKeys, key.Key)
-	}
-	s.prependStep(b, "order", derive)
-}
-
-// withoutSortKeys returns st, which is the output or a port of owner, without the columns that orderByValue has added.
-func (s *scenario) withoutSortKeys(owner *graph.Block, st *graph.Stream) *graph.Stream {
-	if len(owner.SortKeys) == 0 || graph.SchemaOf(st) == nil || st.Schema.Field(owner.SortKeys[0]) == nil {
-		return st
-	}
-	b := st.Block.NewHelperStep("columns", "the rows of "+st.Block.Name+" without their sort keys")
-	if existing := s.ByName[b.Name]; existing != nil {
-		return existing.Output
-	}
-	head, keys := stepHead("select", b.Pos), lang.Value{Kind: lang.ValueList, Pos: b.Pos}
-	for _, key := range owner.SortKeys {
-		keys.List = append(keys.List, lang.Value{Text: key, Pos: b.Pos})
-	}
-	head.Args = append(head.Args, lang.Arg{Key: "except", KeyPos: b.Pos, Value: keys})
-	b.AST, b.Query, b.Inputs = &lang.Block{Head: head}, owner, []*graph.Stream{st}
-	if st.Block == owner {
-		b.AST.Mods = owner.AST.Mod("contract")
-	}
-	b.Requires, b.Affinity, b.OnError = owner.Requires, owner.Affinity, owner.OnError
-	s.Blocks, s.ByName[b.Name] = slices.Insert(slices.Clone(s.Blocks), slices.Index(s.Blocks, st.Block)+1, b), b
-	inheritFlow(b)
-	s.resolveStep(b)
-	cdc.PlanStep(s.Graph, b)
 	return b.Output
 }

@@ -167,7 +167,7 @@ func (s *scenario) compileExpressionRule(r *pendingRule) {
 	a := r.ast.Arg("holds")
 	if a == nil {
 		s.reportRuleMissingArg(r, "holds=", `holds="closed >= opened"`)
-	} else if e := s.checkExpr(a.Value, r.block.OutSchema, r.block.Name, "bool"); e != nil {
+	} else if e := s.checkExpr(s.comparingByValue(a.Value, r.block, r.block.OutSchema), r.block.OutSchema, r.block.Name, "bool"); e != nil {
 		r.Condition, r.Columns = e.Text, e.Reads
 	}
 }

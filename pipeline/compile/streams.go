@@ -47,7 +47,7 @@ func (s *scenario) connectBlock(b *graph.Block, current *graph.Stream, sources *
 	case plan.KindStep:
 		b.Inputs = s.resolveInputs(b, current, *sources)
 		s.deriveKeys(b)
-		s.orderByValue(b)
+		s.addSortKeys(b)
 		inheritFlow(b)
 		s.resolveStep(b)
 		cdc.PlanStep(s.Graph, b)
@@ -238,7 +238,7 @@ func (s *scenario) parseWhen(b *graph.Block) {
 		return
 	}
 	b.When = w.Value.Text // set even if the condition is invalid, so that later passes still treat the block as conditional
-	if e := s.checkExpr(w.Value, b.InSchema, inputName(b), "bool"); e != nil {
+	if e := s.checkExpr(s.comparingByValue(w.Value, s.ByName[inputName(b)], b.InSchema), b.InSchema, inputName(b), "bool"); e != nil {
 		b.When = e.Text
 		if e.CanFail { // if the condition cannot be evaluated, the upstream block rejects the row
 			for _, st := range b.Inputs {

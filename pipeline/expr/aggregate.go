@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/internal/types"
 )
 
 var (
@@ -309,6 +310,9 @@ func (a Aggregate) ResultField(in []plan.Field, widened func(string) string) pla
 		f.Type = "float64"
 	case a.Func == "list":
 		f.Type, f.NullElements = "[]"+n.PlanType(), a.KeepsNulls
+		if n.declared != types.Null {
+			f.Stored = FieldOf(types.List(n.declared)).Stored
+		}
 	case a.Func == "string_agg":
 	case a.Func == "sum" && n.Op == OpField && in[plan.FieldIndex(in, n.Name)].Stored == plan.Elapsed:
 		f.Stored = plan.Elapsed
@@ -317,6 +321,8 @@ func (a Aggregate) ResultField(in []plan.Field, widened func(string) string) pla
 	case n.Op == OpField:
 		column := &in[plan.FieldIndex(in, n.Name)]
 		f.Type, f.Layout, f.Stored = n.Type, column.Layout, column.Stored
+	case n.declared != types.Null:
+		f.Stored = n.Field.Stored
 	case a.Version4:
 		f.Layout = n.Layout()
 	}

@@ -24,7 +24,14 @@ func (e FunctionError) Error() string { return fmt.Sprintf("unknown function %q"
 
 // call type-checks a function call against the function table and builds its node.
 func (p *builder) call(name string, syntax []ast.Node) (*Node, error) {
-	if name == TypedTree {
+	switch name {
+	case ByValue:
+		return p.byValue(syntax)
+	case SortKey:
+		return p.sortKey(syntax)
+	case Typed:
+		return p.typed(syntax)
+	case TypedTree:
 		p.version4 = true
 		return p.typedTree(syntax)
 	}
@@ -66,6 +73,10 @@ func (p *builder) callOf(name string, args []*Node, syntax []ast.Node) (*Node, e
 			return nil, fmt.Errorf("isNull takes one argument, not %d", len(args))
 		}
 		return nullTest(args[0])
+	case "min", "max":
+		if err := p.refuseKeyed(name, args, true); err != nil {
+			return nil, err
+		}
 	case "coalesce":
 		return coalesce(args)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/expr-lang/expr/ast"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 )
 
@@ -143,10 +144,13 @@ type Node struct {
 	// Path holds the keys of a member access such as order.items[0].name, which is represented as a call to get.
 	Path []string
 
-	canFail   bool // whether a call's form can reject a row
-	isDate    bool // the result of a SQL function is a date
-	converted bool // a query has given this member its type
-	version4  bool // engines older than plan version 4 cannot parse the expression
+	canFail   bool       // whether a call's form can reject a row
+	isDate    bool       // the result of a SQL function is a date
+	converted bool       // a query has given this member its type
+	declared  types.Type // see Typed
+	standsFor *Node      // the operand that a sort key replaces
+	byValue   bool       // see ComparesByValue
+	version4  bool       // engines older than plan version 4 cannot parse the expression
 }
 
 // Parse parses and type-checks an expression over the fields of a schema and the parameters of a plan. Parameter
@@ -161,6 +165,7 @@ func Parse(src string, fields []plan.Field, params []plan.Param) (*Node, error) 
 	if err != nil {
 		return nil, fmt.Errorf("%q: %w", src, err)
 	}
+	n.byValue = p.usesTypes
 	n.version4 = n.version4 || p.version4 || keepBackslashes(src) != src
 	return n, nil
 }
@@ -192,6 +197,8 @@ type builder struct {
 	params    []plan.Param
 	version4  bool             // see Node.version4
 	arguments map[string]*Node // of the body that is being inlined
+	types     ColumnTypes      // nil outside ByValue
+	usesTypes bool             // see Node.ComparesByValue
 }
 
 func (p *builder) build(a ast.Node) (*Node, error) {
@@ -344,6 +351,11 @@ func (p *builder) binary(a *ast.BinaryNode) (*Node, error) {
 		}
 		return newNode(OpOr, Bool, l, r)
 	case "==", "!=", "<", "<=", ">", ">=":
+		operands := []*Node{l, r}
+		if err := p.keyOperands(operands, op != "==" && op != "!="); err != nil {
+			return nil, err
+		}
+		l, r = operands[0], operands[1]
 		if l, err = p.coerceLiteral(l, r); err != nil {
 			return nil, err
 		}
@@ -454,12 +466,21 @@ func (p *builder) in(l *Node, right ast.Node) (*Node, error) {
 	if !ok {
 		return p.inList(l, right)
 	}
-	n, scale := &Node{Op: OpIn, Kind: Bool, Args: []*Node{l}}, l.Scale
+	operands := []*Node{l}
 	for _, e := range list.Nodes {
 		x, err := p.node(e)
-		if err == nil {
-			x, err = p.coerceLiteral(x, l)
+		if err != nil {
+			return nil, err
 		}
+		operands = append(operands, x)
+	}
+	if err := p.keyOperands(operands, false); err != nil {
+		return nil, err
+	}
+	l = operands[0]
+	n, scale := &Node{Op: OpIn, Kind: Bool, Args: []*Node{l}}, l.Scale
+	for _, element := range operands[1:] {
+		x, err := p.coerceLiteral(element, l)
 		if err != nil {
 			return nil, err
 		}

@@ -129,6 +129,9 @@ func (p *builder) inList(x *Node, right ast.Node) (*Node, error) {
 	if !ok {
 		return nil, fmt.Errorf("the right side of in must be a list such as [a, b], or a column of lists")
 	}
+	if x, err = p.asElement(x, list); err != nil {
+		return nil, err
+	}
 	if elem == "float64" {
 		x = toFloat(x)
 	}

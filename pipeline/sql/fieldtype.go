@@ -14,6 +14,12 @@ import (
 	"github.com/runink/runink/pipeline/logical"
 )
 
+// FieldType returns the type that a field has in a query of the newest language. See logical.Table.SampledShape.
+func FieldType(f *plan.Field, sampledShape func(field string) string) types.Type {
+	b := &binder{Settings: logical.Settings{ExactTypes: true}}
+	return b.typeOf(&logical.Table{SampledShape: sampledShape}, f)
+}
+
 // typeOf returns the type of a table's field.
 func (b *binder) typeOf(t *logical.Table, f *plan.Field) types.Type {
 	typ := b.typeOfShape(f.Shape())

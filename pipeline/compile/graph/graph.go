@@ -12,6 +12,8 @@ type Graph struct {
 	// ChangesAsRows makes the blocks that ignore the operation column of a CDC source take each change for a new row,
 	// instead of reading the source as a table.
 	ChangesAsRows bool
+	// PlanLimit is the newest plan version that the cluster runs, or 0 for no limit.
+	PlanLimit int
 
 	Blocks []*Block // in file order, including the blocks that the compiler inserts
 	ByName map[string]*Block

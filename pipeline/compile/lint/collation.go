@@ -57,10 +57,6 @@ func (l *Linter) CheckCollations() {
 				texts[out] = own
 			} else if slices.Contains(b.FallbackColumns, f.Name) {
 				texts[out] = []*databaseText{{source: b, column: f.Name, rule: asFallback, wrongFrom: ordering, isType: true}}
-			} else if f.IsEnum() && b.SampledShape(f.Name) == "" {
-				texts[out] = []*databaseText{{source: b, column: f.Name, rule: asEnum, wrongFrom: ordering, isType: true}}
-			} else if f.Stored == plan.Interval && b.SampledShape(f.Name) == "" {
-				texts[out] = []*databaseText{{source: b, column: f.Name, rule: asInterval, wrongFrom: ordering, isType: true}}
 			}
 			for _, from := range b.FromFields[f.Name] {
 				for _, t := range texts[from] {
@@ -94,7 +90,7 @@ func databaseTextsOf(b *graph.Block, column string) []*databaseText {
 			{source: b, column: column, ifNative: connector.NativeCollated},
 			{source: b, column: column, ifNative: connector.NativeSorted, wrongFrom: ordering},
 		}
-	case numeric.IsText(b, column): // This leaves the comparisons that numeric.OrderByValue does not rewrite.
+	case numeric.IsText(b, column): // This leaves the comparisons that package byvalue does not rewrite.
 		t.rule, t.wrongFrom, t.isType = asNumber, ordering, true
 	case !isNative || native == "numeric" || native == "money" || native == "array":
 		return nil
@@ -120,9 +116,7 @@ func databaseTextsOf(b *graph.Block, column string) []*databaseText {
 
 const (
 	asNumber = "as a number"
-	// These do not come from a database.
-	asInterval = "as an interval"
-	asEnum     = "as an enum"
+	// This does not come from a database.
 	asFallback = "as the type that inference could not give it"
 )
 
@@ -280,16 +274,6 @@ func (c *collationCheck) use(use textUse, texts []*databaseText) {
 		c.reported[t] = refuses
 		if t.rule == asFallback {
 			c.reportFallbackOrder(t, name, pos)
-			continue
-		}
-		if t.rule == asEnum {
-			c.Diags.Add(lang.CodeType, pos, b.Width(), "%q orders the labels of column %s alphabetically", name, t.column).Warn().
-				WithHint("a SQL step uses the order of the enum")
-			continue
-		}
-		if t.rule == asInterval {
-			c.Diags.Add(lang.CodeType, pos, b.Width(), "%q orders the intervals of column %s by their text", name, t.column).Warn().
-				WithHint("order them in a SQL step, or convert them there with epoch(…)")
 			continue
 		}
 		if t.ifNative != "" {

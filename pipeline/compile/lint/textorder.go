@@ -22,7 +22,7 @@ func (l *Linter) CheckTextOrdering() {
 			continue
 		}
 		for _, column := range graph.OrderedBy(b.Step) {
-			if f := b.InSchema.Field(column); f != nil && f.Type == "json" {
+			if f := b.InSchema.Field(column); f != nil && f.Type == "json" && len(f.Shape().Of) == 0 {
 				l.Diags.Add(lang.CodeType, b.Pos, b.Width(), "column %q is JSON, so step %q compares it as text", column, b.Name).Warn().
 					WithHint("convert it in a derive step: use float(…) for numeric order, or string(…) for alphabetical order")
 			}

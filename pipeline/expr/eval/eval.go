@@ -120,7 +120,7 @@ func (c *Compiler) value(n *expr.Node, allowNull bool) Value {
 	case expr.OpElse:
 		return orElse(kindOf(n), c.Value(n.Args[0], true), c.Value(n.Args[1], allowNull))
 	case expr.OpCall:
-		return rejectNulls(reuseCall(n, c.memberCall(n, c.call(n))), allowNull || !n.Nullable, "the result of "+n.Name)
+		return rejectNulls(reuseCall(n, c.memberCall(n, c.call(n))), allowNull || !n.Nullable, n.Subject())
 	case expr.OpFloat:
 		return roundedFloat(c.Value(n.Args[0], allowNull), n)
 	case expr.OpScale:

@@ -48,6 +48,9 @@ func checkFormula(c *operator.Call, a *lang.Arg, keys []plan.Field, mayBeEmpty b
 	}
 	e.CanFail, e.KeepsExact = e.CanFail || n.FailsOnValues(), n.KeepExact() || e.KeepsExact
 	e.Field = plan.Field{Name: a.Key, Type: n.PlanType(), Layout: n.Layout(), Nullable: expr.PropagateNulls(n).Nullable}
+	if n.Field != nil && !c.Step.SQL {
+		e.Field.Stored = n.Field.Stored
+	}
 	if n.HasDecimalProduct() {
 		e.Field.Type = c.Widened(e.Field.Type)
 	}

@@ -126,6 +126,10 @@ func (p parser) arguments(f *function, c expr.CallSyntax, s signature) (err erro
 	case s.name == "ntile" && f.args[0].Int < 1:
 		err = c.Args[0].Errorf(hint, "ntile needs 1 or more groups")
 	case len(f.args) == 3:
+		stored := ""
+		if strings.HasPrefix(c.Args[0].Text, expr.Typed+"(") { // The default has that type too.
+			stored = f.field.Stored
+		}
 		layout := expr.Aggregate{Func: "first", Written: f.args[2], Version4: true}.ResultField(p.fields, wide).Layout
 		if f.args[0], f.args[2], err = p.unified(c.Args[0].Text, c.Args[2]); err != nil {
 			return err
@@ -133,7 +137,7 @@ func (p parser) arguments(f *function, c expr.CallSyntax, s signature) (err erro
 		if layout != f.field.Layout {
 			layout = ""
 		}
-		f.field = plan.Field{Type: wide(f.args[0].PlanType()), Layout: layout}
+		f.field = plan.Field{Type: wide(f.args[0].PlanType()), Layout: layout, Stored: stored}
 	}
 	if err != nil {
 		return err

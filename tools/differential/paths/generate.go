@@ -1,6 +1,7 @@
 package paths
 
 import (
+	"maps"
 	"math/rand/v2"
 	"slices"
 )
@@ -82,6 +83,7 @@ func sweepEquivalences(c column) []testCase {
 		return cases
 	}
 	add(nil, copies(), "copy")
+	add(nil, []*variation{asBuiltinSteps}, slices.Collect(maps.Keys(builtinSteps))...)
 	add(nil, []*variation{split, secondReader}, "less", "part")
 	for _, source := range []*store{csv, jsonLines} {
 		add(source, []*variation{copiedTo(parquet), split, reversed, afterNulls}, "equal", "part", "zone")

@@ -8,6 +8,11 @@ import (
 
 // regressions names the cases of the sweep that show reported bugs. Every sample includes them.
 var regressions = []string{
+	"sort, as built-in steps: enum",
+	"group, as built-in steps: interval",
+	"join, as built-in steps: interval",
+	"equal, as built-in steps: uuid",
+	"max, as built-in steps: list_struct",
 	"part from jsonl, copied to parquet: list_struct",
 	"part from jsonl, split: struct_list",
 	"part from jsonl, after nulls: struct_list",

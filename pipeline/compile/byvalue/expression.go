@@ -1,0 +1,161 @@
+package byvalue
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/expr-lang/expr/ast"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/stored"
+	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/sql"
+)
+
+const useSQL = "use a SQL step, or convert the value with string(…) to compare its text"
+
+// Scope holds the columns that an expression reads.
+type Scope struct {
+	g      *graph.Graph
+	fields []plan.Field
+	types  expr.ColumnTypes
+}
+
+// NewScope returns the scope of columns that come from a block.
+func NewScope(g *graph.Graph, from *graph.Block, fields []plan.Field) *Scope {
+	s := &Scope{g: g, fields: fields, types: expr.ColumnTypes{}}
+	for _, f := range fields {
+		if kind, _ := expr.KindOf(f.Type); kind != expr.String && kind != expr.JSON {
+			continue
+		}
+		switch t := sql.FieldType(&f, from.SampledShape); {
+		case logical.IsSampled(t) && !s.isStrict(): // It is JSON, and later rows may have other parts.
+		case t == types.UUID || t.OpaqueName() == "uuid":
+			s.types[f.Name] = types.UUID
+		case expr.NeedsKey(t, true):
+			s.types[f.Name] = t.Bare()
+		}
+	}
+	return s
+}
+
+func (s *Scope) isStrict() bool { return s.g.Language.KeepsDeclaredTypes }
+
+// refuse reports an argument that would compare texts.
+func (s *Scope) refuse(at lang.Value, hint, format string, args ...any) {
+	if s.isStrict() {
+		s.g.Diags.Add(lang.CodeType, at.Pos, at.Width(), format, args...).WithHint("%s", hint)
+		return
+	}
+	s.g.Diags.Add(lang.CodeType, at.Pos, at.Width(), format+", so the step compares text", args...).Warn().WithHint("%s", hint)
+}
+
+// mayRewrite warns and returns false if the pipeline must keep the steps that release 0.4 gave it.
+func (s *Scope) mayRewrite(at lang.Value, text string) bool {
+	const released = 4
+	if s.isStrict() || s.g.Stream == nil && s.g.PlanLimit != released {
+		return true
+	}
+	s.refuse(at, `add @language("0.5"); a stream may then need a new checkpoint`, "language 0.4 ignores the types in %s here", text)
+	return false
+}
+
+// substitute gives the parameters in text the form that package expr reads.
+func (s *Scope) substitute(text string) string {
+	src, _, _ := s.g.Params.Substitute(new(lang.Diagnostics), lang.Value{Text: text})
+	return src
+}
+
+func (s *Scope) parse(text string) (*expr.Node, error) {
+	return expr.Parse(s.substitute(text), s.fields, s.g.Params.List)
+}
+
+// Expression returns v with comparisons that use the types of their operands.
+func (s *Scope) Expression(v lang.Value) lang.Value {
+	v.Text = s.comparisons(v, v.Text)
+	return v
+}
+
+func (s *Scope) comparisons(at lang.Value, text string) string {
+	if columns, ok := s.typedColumns(at, text); ok {
+		return s.declare(text, columns, expr.QuoteColumn)
+	}
+	return text
+}
+
+// typedColumns returns the columns whose types the comparisons in text need. ok is false if text stays as it is.
+func (s *Scope) typedColumns(at lang.Value, text string) (columns []string, ok bool) {
+	if len(s.types) == 0 {
+		return nil, false
+	}
+	tree, err := expr.Tree(s.substitute(text), s.fields)
+	if err != nil {
+		return nil, false
+	}
+	var names graph.Identifiers
+	ast.Walk(&tree.Node, &names)
+	for _, id := range names {
+		if s.types[id.Value] != types.Null {
+			columns = graph.AppendUnique(columns, id.Value)
+		}
+	}
+	n, err := s.parse(s.declare(text, columns, expr.QuoteColumn))
+	if mismatch, ok := errors.AsType[expr.ComparisonError](err); ok {
+		s.refuse(at, useSQL, "%v", mismatch)
+	}
+	if err != nil || !n.ComparesByValue() || !s.mayRewrite(at, at.Text) {
+		return nil, false
+	}
+	s.g.NeedsV5 = true
+	return columns, true
+}
+
+// declare puts expr.ByValue around text. spell returns the expression for a column.
+func (s *Scope) declare(text string, columns []string, spell func(string) string) string {
+	if strings.Contains(text, "//") { // It may end with a comment.
+		text += "\n"
+	}
+	args := []string{text}
+	for _, name := range columns {
+		args = append(args, spell(name), quoted(s.types[name]))
+	}
+	return fmt.Sprintf("%s(%s)", expr.ByValue, strings.Join(args, ", "))
+}
+
+func quoted(t types.Type) string { return logical.Quoted(t.String()) }
+
+// Storage returns the plan.Field.Stored with which a column keeps the type of an expression, or "".
+func (s *Scope) Storage(text string) string {
+	if len(s.types) == 0 || !s.isStrict() {
+		return ""
+	}
+	n, err := s.parse(text)
+	if err != nil {
+		return ""
+	}
+	switch t := s.types.Of(n); {
+	case isHeldAsString(t):
+		return expr.FieldOf(t).Stored
+	case t.IsNested() && n.Kind == expr.JSON && n.Op != expr.OpField && s.g.Stream == nil: // A stream's shapes may be sampled.
+		return stored.Shape(t).StoredAs(n.PlanType())
+	}
+	return ""
+}
+
+func isHeldAsString(t types.Type) bool {
+	return t == types.UUID || t == types.Interval || t.Kind == types.EnumKind
+}
+
+// keepType returns an argument or a result of an aggregate in a form that gives the output column its type.
+func (s *Scope) keepType(text string, t types.Type) string {
+	if !s.isStrict() || !isHeldAsString(t) {
+		return text
+	}
+	s.g.NeedsV5 = true
+	return fmt.Sprintf("%s(%s, %s)", expr.Typed, text, quoted(t))
+}

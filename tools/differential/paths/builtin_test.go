@@ -1,0 +1,82 @@
+package paths
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/tools/testenv"
+)
+
+func newIntervals(t *testing.T) *env {
+	testenv.Needs(t, "DuckDB")
+	e := newEnv(t)
+	_, err := e.db.Query(`COPY (SELECT id, x::INTERVAL AS v, {'w': x::INTERVAL} AS s, x FROM
+		(VALUES (1, '10 days'), (2, '36 hours'), (3, '1 day 12 hours'), (4, '2 days')) t(id, x)) TO 'in.parquet'`)
+	e.must(err)
+	return e
+}
+
+func TestBuiltinStepsCompareValues(t *testing.T) {
+	e := newIntervals(t)
+	const ids = "\n\n" + `@step("aggregate", name=ids, key=[], id="list(id)")`
+	for steps, want := range map[string]string{
+		`@step("distinct", key=[v])` + ids:                                                                                        `{"id":[1,2,4]}`,
+		`@step("top", n=1, key=[v], by=["-id"])` + ids:                                                                            `{"id":[3,4,1]}`,
+		`@step("filter", where="s.w in ['36 hours']")` + ids:                                                                      `{"id":[2,3]}`,
+		`@step("sort", by=[s], when="v > duration('40h')")` + ids + "\n\n@discard(short, from=t, when=otherwise)":                 `{"id":[4,1]}`,
+		`@step("aggregate", key=[v], n="count()")`:                                                                                `{"v":"P0M10DT0S","n":1} {"v":"P0M0DT129600S","n":2} {"v":"P0M2DT0S","n":1}`,
+		`@step("aggregate", key=[], n="count_distinct(v)", a="sum(v)", b="max(v) > '9 days'")`:                                    `{"n":3,"a":"P0M13DT172800S","b":true}`,
+		`@step("distinct", name=d, key=[v])` + "\n\n" + `@step("join", from=t, with=d, on=v, where="id > d_id", kind=semi)` + ids: `{"id":[3]}`,
+	} {
+		for _, v := range lang.Versions() {
+			e.expect(v, want, "", fileSource("in.parquet"), steps)
+		}
+	}
+}
+
+func TestBuiltinStepsKeepTypes(t *testing.T) {
+	e := newIntervals(t)
+	for _, steps := range []string{
+		`@step("derive", w="s.w")`,
+		`@step("derive", w="id < 4 ? v : '3 days'")`,
+		`@step("derive", w="v == 'P0M2DT0S' ? nil : v")`,
+		`@step("aggregate", key=[id], w="max(s.w)")`,
+		`@step("aggregate", key=[id], w="max(v) ?? '0 days'")`,
+		`@step("window", by=["-id"], w="lead(v, 1, '3 days')")`,
+		`@step("window", by=["-id"], w="lead(s.w)")`,
+		`@step("aggregate", key=[], w="list(v)")` + "\n\n" + `@step("explode", field=w)`,
+	} {
+		e.expect(lang.NewestVersion(), `{"m":"P0M10DT0S"}`, "", fileSource("in.parquet"), steps,
+			`@sink("file://copy.parquet")`, `@step("aggregate", name=m, key=[], m="max(w)")`)
+	}
+}
+
+func TestBuiltinStepsRefuseToCompareText(t *testing.T) {
+	e := newIntervals(t)
+	for _, step := range []string{
+		`@step("filter", where="v == x")`,
+		`@step("filter", where="v > 'soon'")`,
+		`@step("join", with=t, on=v, kind=full)`,
+		`@step("aggregate", key=[], m="mode(v)")`,
+		`@step("aggregate", key=[v], n="count()", subtotals=rollup)`,
+	} {
+		for _, v := range lang.Versions() {
+			err := e.runAs(v, fileSource("in.parquet"), step, fileSink("out.csv"))
+			if (symptomOf(err) == refused) != v.KeepsDeclaredTypes || err == nil && !strings.Contains(e.warnings, "compares text") {
+				t.Errorf("language %s, %s: got %v and the warnings %s", v.Name, step, err, e.warnings)
+			}
+		}
+	}
+}
+
+func TestStreamsKeepPersonalDataOutOfSortKeys(t *testing.T) {
+	e := newIntervals(t)
+	e.must(e.writeFile("v.yaml", "{apiVersion: v3.1.0, kind: DataContract, schema: [{name: v, properties: [{name: v, "+
+		"logicalType: array, items: {logicalType: string}, tags: [pii]}]}]}"))
+	source := sourceBlock("t", `"file://in/*.jsonl", follow=true`) + ` @contract("v.yaml")`
+	err := e.runAs(lang.NewestVersion(), source, `@step("distinct", key=[v], within=1h)`, fileSink("out.jsonl"))
+	if symptomOf(err) != refused || !strings.Contains(err.Error(), "runink forget") {
+		t.Errorf("got %v", err)
+	}
+}
