@@ -20,13 +20,13 @@ func TestEstimatesSeeThroughSteps(t *testing.T) {
 		return text.String()
 	}
 	for steps, want := range map[string]string{
-		`@step("filter", where="id < 10", name=changed)`:                                                        "changed",
-		`@step("filter", where="id >= 10", name=changed)`:                                                       "small",
+		`@step("filter", where="id < 10", name=changed)`:                                                                     "changed",
+		`@step("filter", where="id >= 10", name=changed)`:                                                                    "small",
 		`@step("rename", n="kind")` + "\n\n" + `@step("filter", where="id in [1, 2] and n != 7", from=rename, name=changed)`: "changed",
-		`@step("aggregate", key=[kind], id="max(id)", name=changed)`:                                            "changed",
-		`@step("derive", twice="2 * id", name=changed)`:                                                         "small",
-		`@step("limit", n=5, name=changed)`:                                                                     "changed",
-		`@step("join", with=t, on=id, kind=semi, name=changed)`:                                                 "small",
+		`@step("aggregate", key=[kind], id="max(id)", name=changed)`:                                                         "changed",
+		`@step("derive", twice="2 * id", name=changed)`:                                                                      "small",
+		`@step("limit", n=5, name=changed)`:                                                                                  "changed",
+		`@step("join", with=t, on=id, kind=semi, name=changed)`:                                                              "small",
 	} {
 		dsl := pipelineOf(`"file://small.csv", name=small)`+"\n\n"+`@source("file://large.csv"`, strings.Replace(steps, ",", ", from=t,", 1)+"\n\n",
 			sqlStep("q", "SELECT count(*) FROM small JOIN changed USING (id)"))

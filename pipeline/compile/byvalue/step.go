@@ -24,7 +24,12 @@ type Step struct {
 	RightKeys []lang.Arg
 	// Restored maps one of Keys to the result that belongs in its position.
 	Restored map[string]string
+	// ShowsHelperName means that a join prefixes the columns of this step with the name of the step that removes Keys.
+	// Pipelines in language 0.4 rely on that after a sort by numeric text.
+	ShowsHelperName bool
 }
+
+const numericKeyCall = "sql_numeric_key("
 
 type rewriter struct {
 	*Scope
@@ -73,7 +78,7 @@ func (r *rewriter) key(at lang.Value, text string, ordered bool) string {
 		return ""
 	}
 	if ordered && n.Op == expr.OpField && numeric.IsText(r.in.Block, n.Name) {
-		return "sql_numeric_key(" + expr.QuoteColumn(n.Name) + ")"
+		return numericKeyCall + expr.QuoteColumn(n.Name) + ")"
 	}
 	isPersonal := func(column string) bool { return r.in.Schema.Field(column).PII != "" }
 	switch t := r.types.Of(n); {
@@ -100,6 +105,9 @@ func (r *rewriter) keyColumn(at lang.Value, column, role string, i int, ordered 
 	}
 	name := "runink_" + role + "_" + strconv.Itoa(i+1)
 	r.Keys = append(r.Keys, definition(name, key, at))
+	if !r.isStrict() && strings.HasPrefix(key, numericKeyCall) {
+		r.ShowsHelperName = true
+	}
 	return name
 }
 

@@ -83,10 +83,11 @@ type Block struct {
 
 	Feed Feed
 
-	TextChecks   []connector.TextCheck // source: see connector.Usage
-	SortKeys     []string              // step: columns that the compiler has added to compare, and that its readers must not see
-	RightKeys    []lang.Arg            // join: see byvalue.Step
-	RestoredKeys map[string]string     // aggregate: see byvalue.Step
+	TextChecks      []connector.TextCheck // source: see connector.Usage
+	SortKeys        []string              // step: columns that the compiler has added to compare, and that its readers must not see
+	RightKeys       []lang.Arg            // join: see byvalue.Step
+	RestoredKeys    map[string]string     // aggregate: see byvalue.Step
+	ShowsHelperName bool                  // step: see byvalue.Step
 
 	AnswerSchema    *Schema            // @llm or external step: its output contract
 	RowSchema       *Schema            // see plan.Step.Row
