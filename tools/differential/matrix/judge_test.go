@@ -20,7 +20,7 @@ func TestJudge(t *testing.T) {
 		"infinities have signs":      {value("DOUBLE", "inf"), refusal, value("DOUBLE", "-Infinity"), wrongValue},
 		"both answer alike":          {refusal, one, value("DECIMAL", "1.00"), wrongRefusal},
 		"alike structs":              {refusal, value("STRUCT", "{'a': 2, 'b': NULL}"), value(otherType, "(2,)"), wrongRefusal},
-		"only one has the type":      {refusal, one, answer{status: absent}, wrongRefusal},
+		"only one has the type":      {refusal, one, answer{status: absent}, open},
 		"only one has the overload":  {refusal, one, refusal, open},
 		"the overload lacks a value": {rejection, one, refusal, wrongRejection},
 		"the databases disagree":     {rejection, one, two, open},
@@ -32,5 +32,13 @@ func TestJudge(t *testing.T) {
 		if got := (comparison{got: test.got, meaning: test.meaning, other: test.other}).judge(); got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
+	}
+}
+
+func TestBasicOperatorsAreRequiredForEveryType(t *testing.T) {
+	one := answer{column: column{"INTEGER", []*string{new("1")}}, status: answered}
+	c := comparison{got: answer{status: refused}, meaning: one, other: answer{status: absent}, isBasic: true}
+	if got := c.judge(); got != wrongRefusal {
+		t.Errorf("got %q, want %q", got, wrongRefusal)
 	}
 }
