@@ -35,8 +35,14 @@ func TestComputedIntervalInLaterSteps(t *testing.T) {
 		t.Errorf("got %q from a plan of version %d", got, r.Plans[0].Version)
 	}
 	r = compileWithData(t, pipelineOf(`"file://n.csv"`, first, "@step(\"sort\", by=[i])\n\n"), "n.csv", months)
-	if text := r.Diags.Render(); !strings.Contains(text, "by their text") {
-		t.Errorf("sort: got %q, want a warning", text)
+	if text := r.Diags.Render(); text != "" {
+		t.Fatal(text)
+	}
+	if _, err := local.Run(t.Context(), r.Plans[0], r.Dir, nil, stock.Program(), local.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := outputOf(t, r, "result.csv"), "i\nP2M0DT0S\nP10M0DT0S\n"; got != want {
+		t.Errorf("sort: got %q, want %q", got, want)
 	}
 }
 

@@ -66,7 +66,7 @@ func arrowType(file *bytes.Reader) string {
 // The table of the docs shows the types that other libraries find in the output of sinks.
 func TestTypeTable(t *testing.T) {
 	table := "<!-- types:formats -->\n| SQL | Column | Parquet | Avro | Arrow |\n|---|---|---|---|---|\n"
-	kinds := map[types.Kind]bool{}
+	kinds := map[types.Kind]bool{types.DurationKind: true, types.OpaqueKind: true} // SQL has no names for these.
 	for _, typ := range documentedTypes {
 		kinds[typ.Kind] = true
 		f := expr.FieldOf(typ)

@@ -26,7 +26,8 @@ SELECT (MAP {TIMESTAMP '2024-01-01 10:00:00': 1})['2024-01-01 10:00:00'], (MAP {
 -- Values that are used more than once
 SELECT nullif(nullif(nullif(nullif(nullif(nullif(nullif(nullif(nullif(nullif(nullif(pieces, 1), 12), 13), 14), 15), 16), 17), 18), 19), 20), 2) FROM orders;
 SELECT pieces AS a0, if(a0 > 1, a0 - 1, a0) AS a1, if(a1 > 1, a1 - 1, a1) AS a2, if(a2 > 1, a2 - 1, a2) AS a3, if(a3 < 1, a3 + 1, a3) AS a4, if(a4 < 1, a4 + 1, a4) AS a5, if(a5 < 1, a5 + 1, a5) AS a6, if(a6 = 0, NULL, 12 % a6) AS a7 FROM orders;
-SELECT try(nullif(nullif(nullif(nullif(nullif(nullif(note::int, 1), 2), 3), 4), 5), 6)) FROM orders;
+-- The CASE stops DuckDB from moving the repeated cast out of try.
+SELECT CASE WHEN note IS NOT NULL THEN try(nullif(nullif(nullif(nullif(nullif(nullif(note::int, 1), 2), 3), 4), 5), 6)) END FROM orders;
 
 -- Conversions that once passed through another type
 SELECT list_contains('["1"]'::json::int[], 1), 0.1::real::text, INTERVAL '36 hours'::text, 12.5::float8::decimal(38, 18), TRY_CAST(9000000000000000000 AS hugeint);
