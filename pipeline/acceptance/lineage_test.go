@@ -100,7 +100,7 @@ func lineageCases() (steps []string) {
 		"SELECT window_end, count(*) FROM hop(a, at, INTERVAL '30 minutes', INTERVAL '1 hour') GROUP BY window_end",
 		"SELECT x, n, (SELECT max(y) FROM b WHERE b.k = a.k) FROM a, generate_series(1, 2) g(n)",
 		"SELECT x, unnest(tags) AS tag, count(*) OVER () + y AS z FROM a",
-		"WITH RECURSIVE r(n, p, q, u) AS (SELECT 0, x, y, k FROM a UNION ALL SELECT n + 1, q, u, p + b.y FROM r, b WHERE n < 3) SELECT p FROM r",
+		"WITH RECURSIVE r(n, p, q, u) AS (SELECT 0, x, y, k FROM a UNION ALL SELECT n + 1, q, u, p + b.y FROM b LEFT JOIN r ON n < 3 WHERE coalesce(n, 3) < 3) SELECT p FROM r",
 	} {
 		steps = append(steps, "@step(\"sql\")\n\"\"\"\n"+query+"\n\"\"\"")
 	}
