@@ -12,8 +12,8 @@ func TestListIsShortAndHasReasons(t *testing.T) {
 }
 
 func TestTally(t *testing.T) {
-	want := "exceptions exclude 1 of 8 cases (12.50 %)\n 12.50 %  " + reasons[SharpS]
-	if got := (Tally{None: 7, SharpS: 1}).String(); got != want {
+	want := "exceptions exclude 1 of 8 cases (12.50 %)\n 12.50 %  " + reasons[Characters]
+	if got := (Tally{None: 7, Characters: 1}).String(); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
