@@ -225,6 +225,8 @@ func (c *realCluster) addTables(all map[string]string, data []byte) {
 		switch {
 		case key[0] == 0: // responses cached by request ID
 			continue
+		case bytes.HasPrefix(key, []byte("/utilization/")): // written by a timer, not by requests
+			continue
 		case bytes.HasPrefix(key, []byte("/audit/")):
 			if !bytes.Contains(value, []byte(`"outcome":"ok"`)) {
 				continue
