@@ -69,22 +69,18 @@ func TestLargeRecursions(t *testing.T) {
 	for name, c := range map[string]struct {
 		query, want string
 		memory      int64
-		slow        bool
 	}{
 		"chain":         {query: fmt.Sprintf(walk, "i - 1", 100_000, "UNION"), want: "100000", memory: 256 << 20},
 		"tree":          {query: fmt.Sprintf(walk, "i // 4", 1_000_000, "UNION"), want: "1000000", memory: 256 << 20},
 		"tree on disk":  {query: fmt.Sprintf(walk, "i // 4", 500_000, "UNION ALL"), want: "500000", memory: 4 << 20},
 		"too many keys": {query: fmt.Sprintf(walk, "i // 4", 500_000, "UNION"), want: "do not fit in memory", memory: 4 << 20},
 		"growing row":   {query: "WITH RECURSIVE r(s) AS (SELECT 'x' UNION ALL SELECT s || s FROM r) FROM r", want: "a row has grown", memory: 64 << 20},
-		"no end":        {query: "WITH RECURSIVE r AS (SELECT 1 UNION ALL FROM r) FROM r", want: "has not ended after", slow: true},
+		"no end":        {query: "WITH RECURSIVE r AS (SELECT 1 UNION ALL FROM r) FROM r", want: "has not ended after"},
 		"doubling": {
 			query: "WITH RECURSIVE r(s) AS (SELECT repeat('x', 999) UNION ALL SELECT s FROM r, range(2)) FROM r",
-			want:  "its rows need more than", memory: 64 << 20, slow: true,
+			want:  "its rows need more than", memory: 64 << 20,
 		},
 	} {
-		if c.slow && testing.Short() {
-			continue
-		}
 		t.Run(name, func(t *testing.T) {
 			rows, err := run(t, t.TempDir(), c.query, func(_ *compile.Query, o *local.Options) { o.Memory = c.memory })
 			if err != nil && !strings.Contains(err.Error(), c.want) || err == nil && *rows[0][0] != c.want {

@@ -29,7 +29,7 @@ SELECT pieces AS a0, if(a0 > 1, a0 - 1, a0) AS a1, if(a1 > 1, a1 - 1, a1) AS a2,
 -- The CASE stops DuckDB from moving the repeated cast out of try.
 SELECT CASE WHEN note IS NOT NULL THEN try(nullif(nullif(nullif(nullif(nullif(nullif(note::int, 1), 2), 3), 4), 5), 6)) END FROM orders;
 
--- Conversions that once passed through another type
+-- Conversions that must not pass through another type
 SELECT list_contains('["1"]'::json::int[], 1), 0.1::real::text, INTERVAL '36 hours'::text, 12.5::float8::decimal(38, 18), TRY_CAST(9000000000000000000 AS hugeint);
 SELECT TRY_CAST('2024-2-9' AS date), TRY_CAST('2024/02/09' AS date), ('2024-02-29 23:11:12-0' || id)::date, '0x1F'::int, epoch('2014-10-26 00:59:59 Europe/Moscow'::timestamptz) FROM orders WHERE id < 3;
 SELECT json_extract_string('{"a":[5,6,7]}', concat('$.a[', id, ']')), json_extract_string('{"a":[5]}', '/a/0'), coalesce(18446744073709551615::ubigint, 0)::text FROM orders;
