@@ -160,9 +160,12 @@ func (f typeFinder) catalogType(ctx context.Context, x sourceColumn) (types.Type
 	}
 	var members []types.Member
 	for _, part := range parts {
-		t, err := f.catalogType(ctx, part)
+		t, err := f.catalogType(ctx, part.sourceColumn)
 		if err != nil {
 			return types.Null, err
+		}
+		for range part.dimensions - 1 {
+			t = types.List(t)
 		}
 		members = append(members, types.Member{Name: part.name, Type: cmp.Or(t, part.typ.inJSON())})
 	}
@@ -181,19 +184,24 @@ func (k pgType) inJSON() types.Type {
 	return types.Text
 }
 
+type typePart struct {
+	sourceColumn
+	dimensions int // as declared, for an attribute that is an array
+}
+
 // partsOf returns the element of an array, or the attributes of a composite type. It replaces domains by their base types.
-func partsOf(ctx context.Context, c *pgx.Conn, k pgType, modifier int32) ([]sourceColumn, error) {
-	rows, err := c.Query(ctx, `WITH RECURSIVE part(place, name, id, modifier) AS (
-			SELECT attnum, coalesce(attname::text, ''), coalesce(atttypid, typelem), coalesce(atttypmod, $2)
+func partsOf(ctx context.Context, c *pgx.Conn, k pgType, modifier int32) ([]typePart, error) {
+	rows, err := c.Query(ctx, `WITH RECURSIVE part(place, name, id, modifier, dimensions) AS (
+			SELECT attnum, coalesce(attname::text, ''), coalesce(atttypid, typelem), coalesce(atttypmod, $2), coalesce(attndims::int, 0)
 			FROM pg_type LEFT JOIN pg_attribute ON attrelid = typrelid AND attnum > 0 AND NOT attisdropped WHERE pg_type.oid = $1
-			UNION ALL SELECT place, name, typbasetype, greatest(modifier, typtypmod) FROM part JOIN pg_type ON pg_type.oid = id WHERE typtype = 'd')
-		SELECT name, id, typname::text, typcategory::text, modifier
+			UNION ALL SELECT place, name, typbasetype, greatest(modifier, typtypmod), greatest(dimensions, typndims) FROM part JOIN pg_type ON pg_type.oid = id WHERE typtype = 'd')
+		SELECT name, id, typname::text, typcategory::text, modifier, dimensions
 		FROM part JOIN pg_type ON pg_type.oid = id WHERE typtype <> 'd' ORDER BY place`, k.oid, modifier)
 	if err != nil {
 		return nil, err
 	}
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (x sourceColumn, err error) {
-		err = row.Scan(&x.name, &x.typ.oid, &x.typ.name, &x.typ.category, &x.modifier)
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (x typePart, err error) {
+		err = row.Scan(&x.name, &x.typ.oid, &x.typ.name, &x.typ.category, &x.modifier, &x.dimensions)
 		return x, err
 	})
 }
