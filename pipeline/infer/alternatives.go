@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
@@ -80,8 +81,7 @@ type notation struct {
 
 	values, digits, clocks int // counts of all values, of digit-only values, and of values like 26:30:00
 	unevenClock            string
-	durations, intervals   int    // counts of values like 1h30m0s and like P0M2DT0S
-	hasNonDecade           bool   // some duration cannot be an age group such as 20s
+	spans                  format.SpanTexts
 	widths                 uint32 // bit n is set if some digit-only value has length n
 	shortClocks            int    // count of values like 9:05
 	unevenShortClock       string
@@ -108,12 +108,7 @@ func (s *notation) add(b []byte) {
 	if s.dates == s.values-1 {
 		s.addDate(b)
 	}
-	if s.durations == s.values-1 {
-		s.addDuration(b)
-	}
-	if s.intervals == s.values-1 && isIntervalText(b) {
-		s.intervals++
-	}
+	s.spans.Add(b)
 	leadingDigits := 0
 	for leadingDigits < len(b) && b[leadingDigits]-'0' <= 9 {
 		leadingDigits++
@@ -217,9 +212,7 @@ func (s *notation) addListPaths(raw []byte, path string) {
 func (s *notation) merge(o *notation) {
 	s.part.merge(&o.part)
 	s.nested += o.nested
-	s.durations += o.durations
-	s.intervals += o.intervals
-	s.hasNonDecade = s.hasNonDecade || o.hasNonDecade
+	s.spans.Merge(o.spans)
 	s.deferred = append(s.deferred, o.deferred...)
 	s.blanks = union(s.blanks, o.blanks)
 	s.dates, s.unevenDate = s.dates+o.dates, cmp.Or(s.unevenDate, o.unevenDate)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types/text"
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
@@ -141,7 +142,7 @@ func typeOfJSON(raw []byte) string {
 }
 
 func typeOfText(b []byte) string {
-	if isIntervalText(b) {
+	if format.IsIntervalText(b) {
 		return intervalText
 	}
 	if isTimeOfDay(b) {

@@ -1,8 +1,10 @@
 package avro
 
 import (
+	"bytes"
 	"errors"
 	"io"
+	"maps"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -39,6 +41,10 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 	if rows != format.SchemaOnly {
 		t.ListsWithNulls = columns.ListsWithNulls(Format{}, t.Fields, in, size)
 	}
+	if f.isOfEarlierRelease() {
+		const sampleRows = 100 // Without statistics, every file of a source is sampled.
+		maps.Copy(t.Shapes, columns.SpanShapes(Format{}, t.Fields, in, size, sampleRows))
+	}
 	for at := f.start; err == nil; {
 		var b block
 		b, at, err = f.blockAt(at)
@@ -54,6 +60,10 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 		return t, err
 	}
 	return t, nil
+}
+
+func (f *file) isOfEarlierRelease() bool {
+	return f.meta[recordsShapesKey] == nil && bytes.HasPrefix(f.meta["avro.schema"], []byte(`{"type":"record","name":"row",`))
 }
 
 // withUUIDs marks the strings in the node's shape that have the logical type uuid. It modifies the parts of s.

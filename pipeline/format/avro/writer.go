@@ -58,6 +58,9 @@ func pack(dst, text []byte, f *plan.Field) ([]byte, error) {
 	return packed, err
 }
 
+// recordsShapesKey marks a file in which a text column without a columns.ShapeKey is really text.
+const recordsShapesKey = "runink.shapes"
+
 // Create implements format.Columnar.
 func (f Format) Create(w io.Writer, given []plan.Field) (format.ColumnWriter, error) {
 	fields := f.written(given)
@@ -67,7 +70,7 @@ func (f Format) Create(w io.Writer, given []plan.Field) (format.ColumnWriter, er
 	}
 	sum := sha256.Sum256(schema)
 	out := &fileWriter{w: w, fields: fields, sync: sum[:syncSize]}
-	metadata := []string{"avro.schema", string(schema), "avro.codec", "deflate"}
+	metadata := []string{"avro.schema", string(schema), "avro.codec", "deflate", recordsShapesKey, "true"}
 	for i := range fields {
 		if shape := columns.LostShape(&given[i], &fields[i], f.sink); shape != "" {
 			metadata = append(metadata, columns.ShapeKey+fields[i].Name, shape)

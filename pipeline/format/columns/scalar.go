@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types/text"
@@ -34,6 +35,9 @@ func AppendScalar(fixed, extra []byte, form *Form, layout string, value []byte) 
 	case "string", "json":
 		return frame.AppendU32(fixed, uint32(len(value))), append(extra, value...), nil
 	case "time":
+		if layout == time.DateOnly && len(value) == len(layout) { // The parser of ISO 8601 is much faster.
+			layout = ""
+		}
 		t, err := text.Time(value, layout)
 		return frame.AppendU64(fixed, frame.SecOf(t)), frame.AppendU32(extra, frame.NsecOf(t)), err
 	case "decimal":

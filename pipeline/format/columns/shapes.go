@@ -1,9 +1,12 @@
 package columns
 
 import (
+	"io"
+	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
 )
 
 // ShapeKey starts the keys of a file's metadata that hold a LostShape. Unless the metadata belongs to the column, the
@@ -24,4 +27,30 @@ func LostShape(f, written *plan.Field, sink plan.TableOptions) string {
 		return shape
 	}
 	return ""
+}
+
+// SpanShapes stands in for the LostShapes of a file of release 0.4, which wrote durations and intervals as plain text.
+func SpanShapes(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int64, sampleRows int) map[string]string {
+	texts := slices.DeleteFunc(slices.Clone(fields), func(f plan.Field) bool { return f.Type != "string" || f.Stored != "" })
+	if len(texts) == 0 {
+		return nil
+	}
+	rows, _ := First(c, texts, in, size, sampleRows) // As in ListsWithNulls, the rows before an error are enough.
+	shapes := map[string]string{}
+	for i, f := range texts {
+		var spans format.SpanTexts
+		for _, row := range rows {
+			if row[i] != nil {
+				spans.Add([]byte(*row[i]))
+			}
+		}
+		switch {
+		case spans.AreDurations():
+			shapes[f.Name] = "duration"
+		case spans.AreIntervals():
+			f.Stored = plan.Interval
+			shapes[f.Name] = f.Shape().String()
+		}
+	}
+	return shapes
 }

@@ -13,7 +13,11 @@ import (
 	"github.com/runink/runink/pipeline/format/columns"
 )
 
-const creator = "runink"
+// The names in created_by. The version tells readers that the file records its lost shapes, so later releases must keep it.
+const (
+	creator         = "runink version 0.5"
+	releasedCreator = "runink"
+)
 
 // footer accumulates the file metadata that is written at the end of a file. It keeps the row group metadata in
 // encoded form, because the structs take five times as much memory and a large file has thousands of row groups.

@@ -70,6 +70,9 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 		t.Fields[plan.FieldIndex(t.Fields, name)].ReadAsBytes()
 	}
 	bytesFormat := formatWithBytes{names: t.ReadOptions.Bytes}
+	if f.createdBy == releasedCreator {
+		t.Shapes = columns.SpanShapes(bytesFormat, possibleSpans(f, t.Fields), in, size, sampleRows)
+	}
 	if rows == format.SchemaOnly {
 		return t, nil
 	}
@@ -79,6 +82,14 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 	}
 	t.Rows, err = columns.First(bytesFormat, t.Fields, in, size, rows)
 	return t, err
+}
+
+// possibleSpans returns the fields for which some maximum is a duration or an interval, so that the others need not be read.
+func possibleSpans(f *metadata, fields []plan.Field) []plan.Field {
+	return slices.DeleteFunc(slices.Clone(fields), func(field plan.Field) bool {
+		c := f.root.Column(field.Name)
+		return !c.Leaf() || !slices.ContainsFunc(f.groups, func(g groupMetadata) bool { return format.IsSpanText(g.chunks[c.Index()].maximum) })
+	})
 }
 
 // formatWithBytes reads a file as if the source had declared the named columns as binary.
