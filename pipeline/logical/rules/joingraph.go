@@ -35,6 +35,7 @@ type keyClass struct {
 	columns []*logical.Column
 	leaves  []int // for each column; a leaf has at most one column in a class
 	at      int
+	domain  float64 // set by cheapestOrder
 }
 
 // predicate is any other condition between leaves.
@@ -138,7 +139,7 @@ func (g *joinGraph) addKey(c *logical.Expr) bool {
 			return false
 		}
 		if sides[i] = g.classOf(a.Column); sides[i] == nil {
-			sides[i] = &keyClass{[]*logical.Column{a.Column}, []int{owner}, c.At}
+			sides[i] = &keyClass{columns: []*logical.Column{a.Column}, leaves: []int{owner}, at: c.At}
 		}
 	}
 	if sides[0] == sides[1] {
@@ -148,7 +149,7 @@ func (g *joinGraph) addKey(c *logical.Expr) bool {
 		return false
 	}
 	g.keys = slices.DeleteFunc(g.keys, func(k *keyClass) bool { return k == sides[0] || k == sides[1] })
-	g.keys = append(g.keys, &keyClass{slices.Concat(sides[0].columns, sides[1].columns), slices.Concat(sides[0].leaves, sides[1].leaves), c.At})
+	g.keys = append(g.keys, &keyClass{columns: slices.Concat(sides[0].columns, sides[1].columns), leaves: slices.Concat(sides[0].leaves, sides[1].leaves), at: c.At})
 	return true
 }
 

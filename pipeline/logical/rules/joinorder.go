@@ -111,6 +111,9 @@ func (g *joinGraph) cheapestOrder() *joinTree {
 			t.fanOut = g.fanOut(t.dependent)
 		}
 	}
+	for i := range g.keys {
+		g.keys[i].domain = g.keyDomain(g.keys[i].columns)
+	}
 	slices.SortStableFunc(trees, func(a, b *joinTree) int { return cmp.Compare(b.rows, a.rows) })
 	for len(trees) > maxExhaustive {
 		trees = g.joinBestPair(trees)
@@ -195,7 +198,7 @@ func (g *joinGraph) estimateJoin(left, right *joinTree) (rows, cost float64) {
 	combinations, limit, share := 1.0, 1.0, 1.0
 	for _, k := range g.keys {
 		if l, r := k.columnIn(left), k.columnIn(right); l != nil && r != nil {
-			combinations, limit = combinations*g.keyDomain(k.columns), max(limit, min(k.largestTableIn(left), k.largestTableIn(right)))
+			combinations, limit = combinations*k.domain, max(limit, min(k.largestTableIn(left), k.largestTableIn(right)))
 		}
 	}
 	for _, p := range g.predicates {
