@@ -69,6 +69,7 @@ type Result struct {
 	versionCauses     []versionCause  // parallel to Plans
 	tableReads        []cdc.TableRead
 	changeReaders     []changeReader
+	computedTimes     sinkFields
 	decimals          []sourceColumn
 	dependsOnScale    bool // see numeric.DependsOnScale
 	// unavailable is true if an error may be temporary, so that it says nothing about the types that were tried.
@@ -150,14 +151,17 @@ func (d *Draft) inlineBuffers(r *Result) {
 
 func compileSource(ctx context.Context, dir, name string, src []byte, o options) (*Result, error) {
 	o.listings, o.connectors, o.sourceTypes = listings{}, connect.FactCache{}, sourceTypes{}
-	return withinPlanLimit(ctx, func(limit int) (*Result, error) {
-		o.MaxPlanVersion = limit
+	withBestTypes := func(o options) (*Result, error) {
 		return chooseAlternatives(src, func(alternatives map[graph.Ref]bool) (*Result, assumptions, error) {
 			o.alternatives = alternatives
 			return chooseChangeReading(ctx, o, func(o options) (*Result, assumptions, error) {
 				return compileWithFallbacks(ctx, dir, name, src, o)
 			})
 		})
+	}
+	return withinPlanLimit(ctx, func(limit int) (*Result, error) {
+		o.MaxPlanVersion = limit
+		return withReleasedSinks(o, withBestTypes)
 	})
 }
 
@@ -204,6 +208,7 @@ type options struct {
 	tableReads    []cdc.TableRead
 	changesAsRows []int          // the scenarios that get graph.Graph.ChangesAsRows
 	decimals      []sourceColumn // the columns that get their numeric.WideType
+	releasedSinks sinkFields
 	listings      listings
 	sourceTypes   sourceTypes
 	connectors    connect.FactCache
@@ -272,7 +277,11 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 	if r.Diags.HasErrors() {
 		return r, used, nil
 	}
+	r.computedTimes = sinkFields{}
 	for _, s := range scenarios {
+		for _, b := range s.Blocks {
+			s.keepReleasedStorage(b, r.computedTimes)
+		}
 		p := s.buildPlan()
 		if r.Diags.HasErrors() {
 			r.Plans, r.Examples = nil, nil

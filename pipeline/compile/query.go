@@ -29,6 +29,8 @@ type Query struct {
 	TableNames       []string
 	Sink, SinkFormat string            // SinkFormat may be empty
 	SinkKeys         map[string]string // further keys of @sink, and "secret" as in read
+	// IsPreview means that the result is only printed, so no reader depends on its types.
+	IsPreview bool
 	// Params declares the parameters. Only Pipeline uses their defaults, so a run must provide every value.
 	Params []plan.Param
 	// Constants replaces those Params that have one of the sql.ConstantTypes, by name.

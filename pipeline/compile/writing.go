@@ -85,7 +85,7 @@ func (s *scenario) setSinkTypes(b *graph.Block) {
 		logical := f.WithoutLayout()
 		differs := logical.Shape().String() != f.Shape().String() || columns.IsHeldAsText(&f) && b.Format != "parquet"
 		options.LogicalTypes = options.LogicalTypes || differs && s.Language.KeepsDeclaredTypes
-		if shape, ok := plan.ParseShape(b.InputShape(f.Name)); ok {
+		if shape, ok := plan.ParseShape(cmp.Or(b.SampledShapes[f.Name], b.InputShape(f.Name))); ok {
 			shapes[f.Name] = shape.String()
 		}
 	}

@@ -28,7 +28,7 @@ func (p Printer) Text(s *Expr) string {
 // ColumnText is like Text. It also tells sinks and later steps the type of the value.
 func (p Printer) ColumnText(s *Expr) string {
 	switch {
-	case s.Op == OpColumn && (p.Frozen || s.Type != types.Date): // A plain copy of a date would be a timestamp.
+	case s.Op == OpColumn && !p.copyLosesType(s.Type):
 		return p.version4(s)
 	case p.NeedsDeclaration(s.Type) || !p.fitsVersion4(s):
 		return p.tree(s)
@@ -38,6 +38,11 @@ func (p Printer) ColumnText(s *Expr) string {
 		return fmt.Sprintf("sql_zoned(%s, %t)", p.version4(s), s.Type.Zoned)
 	}
 	return p.version4(s)
+}
+
+// copyLosesType reports whether a column needs more than its name. A plain copy makes a date a timestamp, and widens a number.
+func (p Printer) copyLosesType(t types.Type) bool {
+	return !p.Frozen && t == types.Date || p.ExactTypes && t.IsNumber() && t != types.Int64 && t != types.Float64
 }
 
 // fitsVersion4 is also false if that form, which repeats a value for each use, would be slow.
@@ -131,5 +136,5 @@ type Settings struct {
 
 // NeedsDeclaration reports whether the steps that compute a column would not give it its type on their own.
 func (s Settings) NeedsDeclaration(t types.Type) bool {
-	return s.ExactTypes || !s.Frozen && t == types.Uint(64) || NeedsKernels(t)
+	return s.ExactTypes || NeedsKernels(t)
 }

@@ -35,7 +35,8 @@ func cast(at offset, s *logical.Expr, to types.Type) *logical.Expr {
 		return durationLiteral(*s.Span, at)
 	case from.Kind == types.FloatKind && registry.IsHeldAsDecimal(to) && (to.Digits > plan.MaxDigits || to.Digits == 0):
 		narrow := conversion(at, s, to) // The engine converts a float to only 18 digits.
-		return corrected(coalesce(at, try(narrow), castByKernel(at, s, to)), narrow, "")
+		// The last value is never used, but keeps the column free of nulls if s is.
+		return corrected(coalesce(at, try(narrow), castByKernel(at, s, to), narrow), narrow, "")
 	case logical.IsText(from) && to.Zoned:
 		return corrected(conversion(at, s, to), callAs(at, "$iso_timestamp", to, s), "")
 	case from.Kind == types.TimestampKind && from.Kind == to.Kind && from.Zoned == to.Zoned:

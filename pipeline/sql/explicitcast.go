@@ -30,8 +30,15 @@ func (e *exprBinder) castExpr(n *syntax.Cast) *logical.Expr {
 		to = value.Type
 	}
 	convert := func(s *logical.Expr) *logical.Expr {
-		if keepsDigits || n.Type.Name == "hugeint" && !e.ExactTypes && (e.Frozen || logical.IsInteger(s.Type) && s.Type.Bits < 64) {
+		// Release 0.4 gave a HUGEINT 18 digits, which only a longer literal is known to exceed.
+		isNarrow := n.Type.Name == "hugeint" && !e.ExactTypes && (e.Frozen || len(value.Literal) <= plan.MaxDigits)
+		switch {
+		case isNarrow && s.Type.Kind == types.FloatKind && s.Op != logical.OpNull:
+			return conversion(s.At, s, to)
+		case isNarrow || keepsDigits:
 			return cast(s.At, s, to)
+		case to == types.Date && !e.Frozen && mayHaveLayout(s):
+			return logical.Combine(s.At, "date", to, s)
 		}
 		return e.checkedCast(s, to)
 	}
@@ -44,6 +51,8 @@ func (e *exprBinder) castExpr(n *syntax.Cast) *logical.Expr {
 		whole := *e.settle(convert(value))
 		whole.Precise = types.Int(128)
 		return &whole
+	case to.Kind == types.ListKind && value.Type == types.JSON && !e.ExactTypes && !e.Frozen && to.Element() != types.JSON:
+		return listAsJSON(n.Try, value, to)
 	case !n.Try:
 		return convert(value)
 	case to.IsNested() && value.Type != types.Null && types.Cast(logical.VisibleType(value.Type), to.Bare()) != nil:
@@ -54,6 +63,15 @@ func (e *exprBinder) castExpr(n *syntax.Cast) *logical.Expr {
 		value = callAs(value.At, "$string", types.Text, value)
 	}
 	return tryCast(value, convert)
+}
+
+// listAsJSON converts the elements of a JSON array. Sinks get the result as JSON, as they did in release 0.4.
+func listAsJSON(isTry bool, s *logical.Expr, to types.Type) *logical.Expr {
+	function := registry.Cast
+	if isTry {
+		function = registry.TryCast
+	}
+	return fromJSON(callAs(s.At, function, to.Bare(), s), logical.HeldIn(to, logical.ShapeOf(to), true))
 }
 
 // castTarget returns the type that the language gives to the result of a cast.

@@ -99,3 +99,12 @@ func withClocksAsText(s plan.Shape) plan.Shape {
 	s.Of = mapAll(s.Of, withClocksAsText)
 	return s
 }
+
+// mayHaveLayout reports whether s is a column of dates that a sink might write in another form, such as 12/31/2023.
+func mayHaveLayout(s *logical.Expr) bool {
+	if s.Op != logical.OpColumn || s.Type != types.Date {
+		return false
+	}
+	o := s.Column.Origin
+	return o.Table == nil || o.Table.Fields[o.Field].Layout != time.DateOnly
+}

@@ -41,8 +41,9 @@ func (b *binder) chooseForm(s *logical.Expr) *logical.Expr {
 func (b *binder) settle(s *logical.Expr) *logical.Expr {
 	s = b.chooseForm(s)
 	if b.ExactTypes {
-		return asWritten(s)
+		return asWritten(asUnsigned(s))
 	}
+	s = asSigned(s)
 	if s.Op == logical.OpColumn || s.Op == logical.OpNull && s.Type == types.Float32 || s.Op == logical.OpSubquery || !s.Type.IsNumber() || s.Type == types.Uint(64) || s.Precise != types.Null {
 		return s
 	}

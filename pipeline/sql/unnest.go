@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
@@ -22,6 +23,8 @@ type expansion struct {
 	lists    []*logical.Expr
 	elements []*logical.Column
 	ordinal  *logical.Column // for WITH ORDINALITY, or nil
+	// nullJSON holds the elements of type JSON whose null is SQL's.
+	nullJSON []*logical.Column
 }
 
 // add returns the column for the elements of a list.
@@ -36,6 +39,9 @@ func (x *expansion) add(b *binder, list *logical.Expr) *logical.Column {
 		return x.elements[i]
 	}
 	element := &logical.Column{Hint: "element", Type: b.settle(fromJSON(zero(types.JSON, list.At), logical.ElementOf(list.Type))).Type, Nullable: true}
+	if element.Type == types.JSON && list.Type.Kind == types.ListKind && list.Function() != registry.Cast && !b.Frozen { // The cast is that of json_array_elements.
+		x.nullJSON = append(x.nullJSON, element)
+	}
 	x.lists, x.elements = append(x.lists, list), append(x.elements, element)
 	return element
 }
@@ -64,13 +70,18 @@ func (x *expansion) apply(rel logical.Relation, above func(*logical.Expr) *logic
 		case held.PlanType == "json":
 			return into(x.elements[0], anyList)
 		}
-		return &logical.Derive{In: into(raw, anyList), Columns: x.elements, Values: []*logical.Expr{fromJSON(logical.ColumnRef(raw, at), typ)}}
+		return &logical.Derive{In: into(raw, anyList), Columns: x.elements, Values: []*logical.Expr{asUnsigned(fromJSON(logical.ColumnRef(raw, at), typ))}}
 	}
 	d := &logical.Derive{In: into(raw, callAs(at, "$zip", types.JSON, lists...))}
 	for i, c := range append([]*logical.Column{x.ordinal}, x.elements...) {
-		if c != nil {
-			d.Columns, d.Values = append(d.Columns, c), append(d.Values, fromJSON(jsonChild(at, logical.ColumnRef(raw, at), logical.IntLiteral(int64(i), at)), c.Type))
+		if c == nil {
+			continue
 		}
+		value := fromJSON(jsonChild(at, logical.ColumnRef(raw, at), logical.IntLiteral(int64(i), at)), c.Type)
+		if slices.Contains(x.nullJSON, c) {
+			value = typedPart(value, c.Type)
+		}
+		d.Columns, d.Values = append(d.Columns, c), append(d.Values, asUnsigned(value))
 	}
 	return d
 }

@@ -100,6 +100,9 @@ func (r *rewriter) call(at lang.Value, c expr.CallSyntax) string {
 			r.refuse(at, useSQL, "%s does not support %s for the type %s", r.kind, c.Text, t)
 		case c.Name == "sum" && t == types.Interval:
 			return sumOfIntervals(c)
+		case c.Name == "list" && t == types.Interval && !r.isStrict():
+			r.g.Diags.Add(lang.CodeType, at.Pos, at.Width(), "%s collects the intervals as text, in which 10 days come before 2 days", c.Text).Warn().
+				WithHint(`add @language("0.5"), or write string(x) to confirm that`)
 		}
 		r.keyArguments(at, &c)
 		c.Args[0].Text = r.typedArgument(c, t)
