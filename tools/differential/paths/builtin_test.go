@@ -52,6 +52,16 @@ func TestBuiltinStepsKeepTypes(t *testing.T) {
 	}
 }
 
+func TestAListOfIntervalsWarnsIfItIsText(t *testing.T) {
+	e := newIntervals(t)
+	for _, v := range lang.Versions() {
+		e.must(e.runAs(v, fileSource("in.parquet"), `@step("aggregate", key=[], w="list(v)")`, fileSink("out.csv")))
+		if strings.Contains(e.warnings, "as text") == v.KeepsDeclaredTypes {
+			t.Errorf("language %s: got the warnings %q", v.Name, e.warnings)
+		}
+	}
+}
+
 func TestBuiltinStepsRefuseToCompareText(t *testing.T) {
 	e := newIntervals(t)
 	for _, step := range []string{

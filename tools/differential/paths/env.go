@@ -42,6 +42,7 @@ func newEnv(t *testing.T) *env {
 	e.must(err)
 	t.Setenv("PATH", e.binDir()+string(filepath.ListSeparator)+os.Getenv("PATH"))
 
+	t.Setenv("UV_THREADPOOL_SIZE", "1") // Node.js would otherwise move DuckDB between four threads and their heaps.
 	session, err := duckdb.Start(e.lifetime, e.root, e.dir, 1)
 	e.must(err)
 	t.Cleanup(func() { e.must(session.Close()) })

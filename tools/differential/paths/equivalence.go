@@ -1,16 +1,13 @@
 package paths
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/runink/runink/pipeline/local"
 )
-
-// errBothFail means that neither run of an equivalence has a result. The first generator reports such faults.
-var errBothFail = errors.New("both runs fail")
 
 // equivalence is a case of the second generator.
 type equivalence struct {
@@ -64,23 +61,14 @@ func (q equivalence) check(e *env) error {
 
 // eitherFault combines the errors of two runs that must agree.
 func eitherFault(first, second error) error {
-	_, firstIsFault := errors.AsType[*fault](first)
-	_, secondIsFault := errors.AsType[*fault](second)
-	switch {
-	case firstIsFault && secondIsFault:
-		return errBothFail
-	case first != nil && !firstIsFault:
-		return first
-	case second != nil:
-		return second
-	case first != nil:
+	if first != nil && second == nil {
 		return fmt.Errorf("only without the change: %w", first)
 	}
-	return nil
+	return cmp.Or(first, second)
 }
 
 func variations() []*variation {
-	return slices.Concat([]*variation{split, reversed, afterNulls, secondReader}, copies(), each(batchRoutes, along))
+	return slices.Concat([]*variation{split, reversed, afterNulls, secondReader, tinyFiles, asBuiltinSteps}, copies(), each(batchRoutes, along))
 }
 
 func copies() []*variation {
@@ -172,4 +160,18 @@ var afterNulls = &variation{name: "after nulls", beyondSample: true, apply: func
 var secondReader = &variation{name: "second reader", apply: func(_, b *job) bool {
 	b.steps = append([]string{`@sink("file://all.parquet", from=t)`}, b.steps...)
 	return b.column.typ.replace(parquet.substitutes) != nil
+}}
+
+// tinyFiles puts two rows in each file, so that their statistics decide which rows are read.
+var tinyFiles = &variation{name: "tiny files", apply: func(a, b *job) bool {
+	b.source = new(*parquet)
+	b.source.write = func(e *env, t table) (string, error) {
+		for rows := range slices.Chunk(t.Rows, 2) {
+			if err := e.writeParquet(fmt.Sprintf("in%d.parquet", rows[0].ID), table{t.Type, rows}); err != nil {
+				return "", err
+			}
+		}
+		return `"file://in*.parquet"`, nil
+	}
+	return a.source == parquet
 }}

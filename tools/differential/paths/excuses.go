@@ -2,6 +2,7 @@ package paths
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/runink/runink/tools/differential/exceptions"
@@ -24,6 +25,9 @@ func symptomOf(err error) symptom {
 
 // excuse accepts a refusal to guess. A warning is enough only if the file itself declares that the values are text.
 func (j job) excuse(e *env, err error) error {
+	if symptomOf(err) == wrongValue && j.collectsJSONNull() {
+		return excused{err, exceptions.JSONText}
+	}
 	if !j.column.spelled || symptomOf(err) == "" {
 		return err
 	}
@@ -33,6 +37,10 @@ func (j job) excuse(e *env, err error) error {
 		return excused{err, exceptions.ReportedGuess}
 	}
 	return err
+}
+
+func (j job) collectsJSONNull() bool {
+	return j.probe.name == "collect" && slices.ContainsFunc(j.input.Rows, func(r row) bool { return r.V != nil && !isNotJSONNull(j.input.Type, r.V) })
 }
 
 func excuseBeyondSample(err error) error {

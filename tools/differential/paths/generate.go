@@ -4,6 +4,8 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/runink/runink/pipeline/logical/rules"
 )
 
 // testCase is a case of either generator.
@@ -11,7 +13,7 @@ type testCase interface {
 	// label names the class of the case. The member has no spaces.
 	label() (group, member string)
 	tier() tier
-	// check returns nil, a *fault, an excused, errImpossible, errBothFail, or an error of the generator.
+	// check returns nil, a *fault, an excused, errImpossible,  or an error of the generator.
 	check(*env) error
 	// simpler returns the cases that lack one feature of this one.
 	simpler() []testCase
@@ -29,8 +31,20 @@ func probesNamed(names ...string) []*probe {
 // sweep combines every listed type with every query, store, route and variation, changing one of them at a time.
 func sweep(listed []column) []testCase {
 	cases := append(documents(), path{nullMember(), jsonLines, nil, direct, probesNamed("count parts")[0]})
+	cases = append(cases, nestedPaths(listed)...)
 	for _, c := range slices.Concat(listed, spelledColumns()) {
 		cases = slices.Concat(cases, sweepPaths(c), sweepEquivalences(c))
+	}
+	return cases
+}
+
+// nestedPaths puts every listed type into a list and a struct.
+func nestedPaths(listed []column) (cases []testCase) {
+	for _, c := range listed {
+		for _, p := range probesNamed("part", "unnest", "sort", "rank", "max") {
+			cases = append(cases, path{listColumn(c), nil, nil, direct, p})
+		}
+		cases = append(cases, path{structColumn(c, c), postgres, nil, direct, partProbe})
 	}
 	return cases
 }
@@ -83,8 +97,11 @@ func sweepEquivalences(c column) []testCase {
 		return cases
 	}
 	add(nil, copies(), "copy")
+	for _, rule := range rules.All() {
+		add(nil, []*variation{without(rule)}, ruleProbes[rule].name)
+	}
 	add(nil, []*variation{asBuiltinSteps}, slices.Collect(maps.Keys(builtinSteps))...)
-	add(nil, []*variation{split, secondReader}, "less", "part")
+	add(nil, []*variation{split, secondReader, tinyFiles}, "less", "part")
 	for _, source := range []*store{csv, jsonLines} {
 		add(source, []*variation{copiedTo(parquet), split, reversed, afterNulls}, "equal", "part", "zone")
 	}
@@ -101,7 +118,12 @@ func randomCase(seed uint64, listed []column) testCase {
 	if r.IntN(2) == 0 {
 		p.source = pick(r, stores)
 	}
-	if r.IntN(3) == 0 {
+	switch n := r.IntN(10); {
+	case n < 1:
+		rule := pick(r, rules.All())
+		p.probe = ruleProbes[rule]
+		return equivalence{p, without(rule)}
+	case n < 4:
 		return equivalence{p, pick(r, variations())}
 	}
 	if r.IntN(2) == 0 {
@@ -111,7 +133,7 @@ func randomCase(seed uint64, listed []column) testCase {
 	switch n := r.IntN(500); {
 	case n < 1:
 		p.route = throughGo
-	case n < 10:
+	case n < 6:
 		p.route = throughPython
 	case n < 200:
 		p.route = pick(r, engineRoutes)

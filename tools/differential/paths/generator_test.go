@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/format/formats"
+	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/scripttest"
 	"github.com/runink/runink/tools/testenv"
 )
@@ -29,12 +30,21 @@ func TestEveryFormatAndConnectorHasAStore(t *testing.T) {
 	}
 }
 
+func TestEveryRuleHasAProbe(t *testing.T) {
+	for _, rule := range rules.All() {
+		if ruleProbes[rule] == nil {
+			t.Errorf("add a query for the rule %q to ruleProbes", rule)
+		}
+	}
+}
+
 // The checks share one DuckDB process.
 func TestGenerator(t *testing.T) {
 	testenv.Needs(t, "DuckDB")
 	e := newEnv(t)
 	for name, check := range map[string]func(*testing.T, *env){
 		"regressions exist": checkRegressionsExist, "nested values": checkNestedValues, "comparison": checkComparison, "routes spill": checkRoutesSpill,
+		"rules apply": checkRulesApply,
 	} {
 		t.Run(name, func(t *testing.T) { check(t, e) })
 	}
@@ -91,6 +101,27 @@ func checkRoutesSpill(t *testing.T, e *env) {
 	for _, p := range probesNamed("carry", "sort", "group") {
 		if err := (path{column: e.columns[0], route: inMode(mode), probe: p}).check(e); errs.KindOf(err) != errs.Exhausted {
 			t.Errorf("%s should spill, and so fail without a temporary directory; got %v", p.name, err)
+		}
+	}
+}
+
+func checkRulesApply(t *testing.T, e *env) {
+	scalar := filter(e.columns, func(c column) bool { return c.typ.is("int64") })[0]
+	for _, rule := range rules.All() {
+		p := path{column: scalar, route: direct, probe: ruleProbes[rule]}
+		if !p.probe.appliesTo(scalar) {
+			p.column = structColumn(scalar, scalar)
+		}
+		j, err := p.prepare(e)
+		e.must(err)
+		_, err = j.source.write(e, j.input)
+		e.must(err)
+		on, err := j.largeQuery().Compile(t.Context(), e.dir)
+		e.must(err)
+		off, err := j.largeQuery(rule).Compile(t.Context(), e.dir)
+		e.must(err)
+		if reflect.DeepEqual(on.Plans, off.Plans) {
+			t.Errorf("the rule %q does not change the plan of its probe", rule)
 		}
 	}
 }

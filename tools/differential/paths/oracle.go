@@ -2,8 +2,10 @@ package paths
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/runink/runink/tools/duckdb"
 )
@@ -75,17 +77,42 @@ func asValue(t *dataType, x string) string {
 
 // table runs a query that has the columns id and v.
 func (db *oracle) table(query string) (table, error) {
-	described, err := db.Query("CREATE OR REPLACE TABLE result AS SELECT id, v FROM (" + query + "); DESCRIBE result")
+	described, err := db.Query("DESCRIBE SELECT v FROM (" + query + ")")
 	if err != nil {
 		return table{}, err
 	}
-	t := table{Type: parseType(*described.Rows[1][1])}
-	result, err := db.Query("SELECT to_json(coalesce(list({ID: id::BIGINT, V: " + asValue(t.Type, "v") + "}), [])) FROM result")
+	t := table{Type: parseType(*described.Rows[0][1])}
+	result, err := db.Query("SELECT id::BIGINT || ' ' || coalesce((" + asValue(t.Type, "v") + ")::VARCHAR, 'null') FROM (" + query + ")")
 	if err != nil {
 		return table{}, err
 	}
-	err = json.Unmarshal([]byte(*result.Rows[0][0]), &t.Rows)
+	t.Rows, err = parseRows(result.Rows)
 	return t, err
+}
+
+// parseRows parses cells that hold an id and the JSON of a value. Equal values are parsed once.
+func parseRows(cells [][]*string) ([]row, error) {
+	rows := make([]row, len(cells))
+	parsed := map[string]*value{}
+	for i, cell := range cells {
+		if cell[0] == nil {
+			return nil, errors.New("an id is null")
+		}
+		digits, text, _ := strings.Cut(*cell[0], " ")
+		id, err := strconv.Atoi(digits)
+		if err != nil {
+			return nil, err
+		}
+		v, ok := parsed[text]
+		if !ok {
+			if err := json.Unmarshal([]byte(text), &v); err != nil {
+				return nil, err
+			}
+			parsed[text] = v
+		}
+		rows[i] = row{id, v}
+	}
+	return rows, nil
 }
 
 // reprint returns DuckDB's own text for the text of a scalar, or nil if the text is invalid.

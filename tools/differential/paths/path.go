@@ -1,7 +1,6 @@
 package paths
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -88,7 +87,7 @@ func choose(given *store, suitable func(*store) bool) (*store, error) {
 // prepare omits the values that the path's stores or the other given ones cannot hold.
 func (p path) prepare(e *env, others ...*store) (job, error) {
 	c := p.column
-	if !p.probe.appliesTo(c) || p.route.streaming && !p.probe.streams {
+	if !p.probe.appliesTo(c) || p.route.streaming && !p.probe.streams || p.sink != nil && (p.sink.readOnly || !p.route.writes(p.sink)) {
 		return job{}, errImpossible
 	}
 	j := job{path: p, steps: []string{sqlBlock("q", p.probe.query(c))}}
@@ -108,7 +107,7 @@ func (p path) prepare(e *env, others ...*store) (job, error) {
 	for i := range max(len(values)+ordinaryValues, p.route.rows) { // some values repeat, for groups and joins
 		j.input.Rows = append(j.input.Rows, row{i + 1, values[i%len(values)]})
 	}
-	j.want, err = e.db.table("WITH t AS (" + selectRows(j.input) + ") " + cmp.Or(p.probe.duckDB, p.probe.query(c)))
+	j.want, err = e.db.table("WITH t AS (" + selectRows(j.input) + ") " + p.probe.oracleQuery(c))
 	if err != nil {
 		return job{}, err
 	}

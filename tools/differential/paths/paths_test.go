@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"os"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -21,15 +22,15 @@ var update = flag.Bool("update", false, "rewrite the files of known failures")
 
 // report collects the outcomes of cases.
 type report struct {
-	failures                 known.Failures
-	tally                    exceptions.Tally
-	cases, failing, bothFail int
+	failures       known.Failures
+	tally          exceptions.Tally
+	cases, failing int
 }
 
 func newReport(t *testing.T) *report {
 	r := &report{failures: known.Failures{}}
 	t.Cleanup(func() {
-		t.Logf("%d cases: %d fail, in %d classes; in %d equivalences both runs fail; %v", r.cases, r.failing, len(r.failures), r.bothFail, r.tally)
+		t.Logf("%d cases: %d fail, in %d classes; %v", r.cases, r.failing, len(r.failures), r.tally)
 	})
 	return r
 }
@@ -51,8 +52,6 @@ func (r *report) add(e *env, c testCase, outcome error) {
 		group, member := c.label()
 		class := known.Class{Group: fmt.Sprintf("%s (%s)", group, s), Member: member}
 		r.failures[class] = fmt.Sprintf("%.1000v\n%s", outcome, strings.ReplaceAll(strings.Join(e.pipelines, ""), "\n\n", "\n"))
-	case errors.Is(outcome, errBothFail):
-		r.bothFail++
 	case outcome != nil:
 		e.t.Errorf("cannot run %s: %v", nameOf(c), outcome)
 	}
@@ -96,6 +95,7 @@ func TestArrowPaths(t *testing.T) {
 func soak(t *testing.T) {
 	match := os.Getenv("RUNINK_MATCH")
 	random := int(testenv.Uint(t, "RUNINK_CASES", 0))
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	e := newEnv(t)
 	pattern, err := regexp.Compile(match)
 	e.must(err)

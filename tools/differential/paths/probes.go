@@ -1,6 +1,7 @@
 package paths
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/runink/runink/tools/duckdb"
@@ -35,7 +36,7 @@ var (
 )
 
 // Groups and joins also use the ids beyond the first 32, so that a large table has many groups and few matches.
-var probes = []*probe{
+var probes = append([]*probe{
 	copyProbe, rankProbe, partProbe, spanProbe,
 	{name: "carry", sql: "SELECT a.id, b.v FROM t a JOIN t b ON a.id = b.id + 3", applies: anyType, streams: true},
 	{
@@ -53,6 +54,7 @@ var probes = []*probe{
 	{name: "max of two", sql: "SELECT 1 AS id, max(v) AS v FROM t WHERE t.id <= 2", applies: isComparable},
 	{name: "collect", sql: "SELECT min(id) AS id, array_agg(v ORDER BY id) AS v FROM t GROUP BY t.id - t.id % 32", applies: anyType},
 	{name: "choose", sql: "SELECT id, coalesce(CASE WHEN id > 1 THEN v END, v) AS v FROM t", applies: anyType},
+	{name: "twice", sql: "SELECT id, w AS v FROM (SELECT id, v, v AS w FROM t UNION ALL SELECT -id, v, v FROM t) WHERE v IS NOT NULL", applies: anyType},
 	{name: "default", sql: "SELECT id, coalesce(v, 0) AS v FROM t", applies: only("integer", "float", "decimal")},
 	{name: "equal", sql: "SELECT id, v FROM t WHERE v = $constant", applies: hasTextForm},
 	// DuckDB compares an enum with a text constant as text, unlike PostgreSQL.
@@ -77,7 +79,7 @@ var probes = []*probe{
 		name: "zone", sql: "SELECT id, v AT TIME ZONE 'Asia/Tokyo' AS v FROM t WHERE id <= 2",
 		applies: func(t *dataType) bool { return t.is("timestamp") && !t.is("timestamp_ns") },
 	},
-}
+}, allRuleProbes()...)
 
 func (p *probe) appliesTo(c column) bool {
 	if c.spelled { // several types would be right, so the result must not have the column's type
@@ -123,4 +125,32 @@ func constant(t *dataType, v *value) string {
 		return duckdb.Quote(strings.TrimSuffix(v.Text, ":00"))
 	}
 	return duckdb.Quote(v.Text)
+}
+
+// oracleQuery returns the query for DuckDB. Within nested values, DuckDB compares intervals by their length, but sorts them
+// by their fields.
+func (p *probe) oracleQuery(c column) string {
+	query := cmp.Or(p.duckDB, p.query(c))
+	if !c.typ.has("interval") {
+		return query
+	}
+	key := normalized(c.typ, "t.v")
+	return strings.NewReplacer("[v] DESC", key+" DESC", "ORDER BY t.v", "ORDER BY "+key, "max(t.v)", "max("+key+")", "max(v)", "arg_max(v, "+key+")").Replace(query)
+}
+
+// normalized returns an expression that equals x, and whose intervals have less than 30 days and 24 hours.
+func normalized(t *dataType, x string) string {
+	switch t.Kind {
+	case "interval":
+		return "normalized_interval(" + x + ")"
+	case "list":
+		return "list_transform(" + x + ", lambda e: " + normalized(t.part(0), "e") + ")"
+	case "struct":
+		var members []string
+		for i, name := range t.Fields {
+			members = append(members, normalized(t.part(i), x+"["+duckdb.Quote(name)+"]"))
+		}
+		return "CASE WHEN " + x + " IS NOT NULL THEN row(" + commas(members) + ") END"
+	}
+	return x
 }

@@ -18,9 +18,10 @@ type route struct {
 	run           func(*env, job) error
 }
 
-func anyStore(*store) bool    { return true }
-func isFile(s *store) bool    { return s.file }
-func isParquet(s *store) bool { return s == parquet }
+func anyStore(*store) bool      { return true }
+func isFile(s *store) bool      { return s.file }
+func isTypedFile(s *store) bool { return s.file && !s.untyped }
+func isParquet(s *store) bool   { return s == parquet }
 
 var direct = &route{name: "direct", reads: anyStore, writes: anyStore, run: runDirectly}
 
@@ -62,5 +63,5 @@ var (
 	// batchRoutes spill, shuffle, or cross the boundaries of slices.
 	batchRoutes = append(each(scripttest.Modes[1:], inMode), parallel)
 	// engineRoutes leave out the routes through user code, which take seconds.
-	engineRoutes = slices.Concat(batchRoutes, []*route{checkpointed, captured})
+	engineRoutes = slices.Concat(batchRoutes, []*route{checkpointed, captured, asLargeTable()})
 )

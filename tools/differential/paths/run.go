@@ -44,10 +44,16 @@ func pipeline(blocks ...string) string {
 
 // run runs a pipeline in this process.
 func (e *env) run(dsl string, options local.Options) error {
-	return e.observe(dsl, func(ctx context.Context) (err error) {
+	return e.compileAndRun(dsl, options, func(ctx context.Context) (*compile.Result, error) {
+		return compile.Source(ctx, e.dir, pipelineFile, []byte(dsl))
+	})
+}
+
+func (e *env) compileAndRun(text string, options local.Options, compileText func(context.Context) (*compile.Result, error)) error {
+	return e.observe(text, func(ctx context.Context) (err error) {
 		prefetcher := &connect.Prefetcher{}
 		defer func() { err = errors.Join(err, prefetcher.Close()) }()
-		compiled, err := compile.Source(prefetcher.Attach(ctx), e.dir, pipelineFile, []byte(dsl))
+		compiled, err := compileText(prefetcher.Attach(ctx))
 		if err != nil {
 			return err
 		}
