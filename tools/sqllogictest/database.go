@@ -28,7 +28,7 @@ type database struct {
 	exports         int
 }
 
-func openDatabase(ctx context.Context, root, dir string, integerDivision bool) (*database, error) {
+func openDatabase(ctx context.Context, root, dir string, integerDivision bool, timeout time.Duration) (*database, error) {
 	session, err := duckdb.Start(ctx, root, dir, 1)
 	if err != nil {
 		return nil, err
@@ -40,7 +40,17 @@ func openDatabase(ctx context.Context, root, dir string, integerDivision bool) (
 	if err != nil {
 		return nil, errors.Join(err, session.Close())
 	}
+	session.Timeout = timeout
 	return &database{Session: session, dir: dir, integerDivision: integerDivision, files: map[string]string{}}, nil
+}
+
+// Query returns errCrashed if DuckDB has exited, or has invalidated its database.
+func (d *database) Query(sql string) (duckdb.Result, error) {
+	result, err := d.Session.Query(sql)
+	if err != nil && (!isRefusal(err) || strings.Contains(err.Error(), "FATAL Error") || strings.Contains(err.Error(), "INTERNAL Error")) {
+		return result, errors.Join(errCrashed, err)
+	}
+	return result, err
 }
 
 // reset drops all tables.
@@ -56,7 +66,7 @@ var (
 	changesTables = regexp.MustCompile(`(?i)^\s*(create|insert|update|delete|drop|alter|truncate|begin|commit|rollback|with)\b`)
 	temporary     = regexp.MustCompile(`(?i)\btemp(?:orary)?\s+(table|view)\b`)
 	// lostInParquet matches the types whose values or order a Parquet file from DuckDB does not keep.
-	lostInParquet = regexp.MustCompile(`\b(U?HUGEINT|INTERVAL|ENUM|TIME(_NS)?|BLOB|BIT|UNION|BIGNUM|VARIANT|COLLATE)\b`)
+	lostInParquet = regexp.MustCompile(`\b(U?HUGEINT|INTERVAL|ENUM|TIME(_NS)?|BLOB|BIT|UNION|BIGNUM|VARIANT|GEOMETRY|COLLATE)\b`)
 )
 
 // execute runs a statement that changes tables. It ignores settings, so that DuckDB keeps its default behaviour.
@@ -79,6 +89,9 @@ func (d *database) execute(statement string) error {
 }
 
 func isRefusal(err error) bool {
+	if errors.Is(err, errCrashed) {
+		return false
+	}
 	return errors.As(err, new(duckdb.Error)) || errors.As(err, new(*pgconn.PgError))
 }
 
@@ -123,7 +136,10 @@ func (d *database) answer(ctx context.Context, text string, timeout time.Duratio
 		return file
 	}
 	r, err := q.Compile(ctx, d.dir)
-	if err = errors.Join(err, exportErr); err != nil {
+	if exportErr != nil {
+		return nil, errors.Join(errNoCopy, exportErr)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if r.Diags.HasErrors() {

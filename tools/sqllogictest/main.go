@@ -111,11 +111,10 @@ func (r *runner) run(ctx context.Context, paths []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if r.db, err = openDatabase(ctx, r.root, dir, r.sqlite); err != nil {
+	if r.db, err = openDatabase(ctx, r.root, dir, r.sqlite, r.timeout); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.db.Close()) }()
-	r.db.Timeout = r.timeout
 	if r.examples {
 		r.resetCounts()
 		if err := r.runExamples(ctx); err != nil {
@@ -158,7 +157,11 @@ func (r *runner) runPaths(ctx context.Context, paths []string, extension string,
 			if err != nil || filepath.Ext(file) != extension {
 				return err
 			}
-			return runFile(ctx, file)
+			err = runFile(ctx, file)
+			if errors.Is(err, errCrashed) {
+				return r.restart(ctx, file, err)
+			}
+			return err
 		}); err != nil {
 			return err
 		}

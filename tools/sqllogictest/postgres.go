@@ -16,6 +16,7 @@ import (
 // postgres is a connection of a user who cannot read the server's files, run programs or load libraries.
 type postgres struct {
 	*pgconn.PgConn
+	url   string
 	types *pgtype.Map
 }
 
@@ -35,7 +36,27 @@ func connectPostgres(ctx context.Context, server *servers.Postgres, timeout time
 	if err != nil {
 		return nil, err
 	}
-	return &postgres{conn, pgtype.NewMap()}, nil
+	return &postgres{conn, url("tester"), pgtype.NewMap()}, nil
+}
+
+// reconnect waits until the server has recovered from a crash, and drops the shared tables.
+func (p *postgres) reconnect(ctx context.Context) error {
+	if err := p.Close(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	defer cancel()
+	for {
+		conn, err := pgconn.Connect(ctx, p.url)
+		if err == nil {
+			p.PgConn = conn
+			return p.Exec(ctx, "DROP SCHEMA public CASCADE; CREATE SCHEMA public").Close()
+		}
+		if ctx.Err() != nil {
+			return err
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
 }
 
 // reset drops the tables of the previous file. Those in the schema public remain.
@@ -46,6 +67,9 @@ func (p *postgres) reset(ctx context.Context) error {
 // query runs exactly one statement.
 func (p *postgres) query(ctx context.Context, statement string) (table, error) {
 	result := p.ExecParams(ctx, statement, nil, nil, nil, nil).Read()
+	if p.IsClosed() {
+		return nil, errors.Join(errCrashed, result.Err)
+	}
 	if result.Err != nil {
 		return nil, result.Err
 	}
