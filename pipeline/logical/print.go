@@ -94,6 +94,9 @@ func (p Printer) newTreeWriter() *treeWriter {
 		if s.Call == nil {
 			return p.version4(s)
 		}
+		if s.Call.Name == registry.Lambda { // It runs on other rows, so it shares no calls.
+			return p.tree(s.Args[0])
+		}
 		result := s.Call.Result
 		if result == registry.ExactOfBody {
 			result = s.Type

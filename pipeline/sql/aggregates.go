@@ -113,7 +113,7 @@ func sortable(s *logical.Expr) {
 
 func (e *exprBinder) orderings(list []syntax.Ordering) (orderings []ordering) {
 	for _, by := range list {
-		orderings = append(orderings, e.orderingOf(by, e.bind(by.Value)))
+		orderings = append(orderings, e.orderingOf(by, e.bindKey(by.Value)))
 	}
 	return orderings
 }

@@ -3,6 +3,7 @@ package sql
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
@@ -29,6 +30,13 @@ func (e *exprBinder) aggregateOrWindow(f *syntax.Call, name string) *logical.Exp
 			f.Args = []syntax.Expr{f.OrderBy[0].Value}
 		}
 	}
+	if n := len(f.Args); strings.HasPrefix(aggregateFunctions[name], "percentile") && name != "median" && n > 0 && writtenElements(f.Args[n-1]) != nil {
+		return e.percentiles(*f, name)
+	}
+	if strings.HasSuffix(aggregateFunctions[name], "_by") && len(f.Args) == 2 && isRow(f.Args[1]) {
+		inner := e.argumentBinder(f)
+		return e.aggregateOfValues(*f, name, inner.bind(f.Args[0]), inner.bindKey(f.Args[1]))
+	}
 	if len(f.Args) != 1 || name == "count" {
 		return e.engineAggregate(f, name)
 	}
@@ -42,8 +50,20 @@ func (e *exprBinder) aggregateOrWindow(f *syntax.Call, name string) *logical.Exp
 	return e.aggregateOfValue(call, name, inner.bind(f.Args[0]))
 }
 
+// percentiles binds a percentile whose last argument is a list of fractions.
+func (e *exprBinder) percentiles(f syntax.Call, name string) *logical.Expr {
+	last := len(f.Args) - 1
+	f.Args = slices.Clone(f.Args)
+	values := mapAll(writtenElements(f.Args[last]), func(fraction syntax.Expr) *logical.Expr {
+		e.countRelation(f.Pos()) // The other arguments are bound again.
+		f.Args[last] = fraction
+		return e.aggregateOrWindow(&f, name)
+	})
+	return nullWith(makeList(f.Pos(), values, types.Null), values[0])
+}
+
 func (e *exprBinder) boundWindow(w syntax.Window) *syntax.Window {
-	bind := func(n syntax.Expr) syntax.Expr { return &bound{n, e.bind(n)} }
+	bind := func(n syntax.Expr) syntax.Expr { return &bound{n, e.bindKey(n)} }
 	w.PartitionBy = mapAll(w.PartitionBy, bind)
 	w.OrderBy = mapAll(w.OrderBy, func(by syntax.Ordering) syntax.Ordering {
 		by.Value = bind(by.Value)

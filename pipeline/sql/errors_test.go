@@ -65,7 +65,7 @@ func TestErrors(t *testing.T) {
 		"SELECT id FROM orders WHERE «sum(id) > 1":                                                "not allowed in WHERE",
 		"SELECT shop, «amount FROM orders GROUP BY shop":                                          "neither grouped nor aggregated",
 		"SELECT «(SELECT city FROM shops WHERE id = shop), count(*) FROM orders":                  "neither grouped nor aggregated",
-		"SELECT (SELECT «max(shop) FROM shops) FROM orders":                                       "enclosing query",
+		"SELECT 1 FROM orders WHERE 1 = (SELECT «max(shop) FROM shops)":                           "enclosing query",
 		"SELECT DISTINCT shop FROM orders ORDER BY «id":                                           "only the selected columns",
 		"SELECT id FROM orders ORDER BY «2":                                                       "number from 1 to 1",
 		"SELECT id FROM orders ORDER BY «extra":                                                   "nested value",

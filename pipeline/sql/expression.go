@@ -49,9 +49,9 @@ type exprBinder struct {
 
 // in returns a binder for a place that allows neither aggregate nor window functions.
 func (e *exprBinder) in(clause string) *exprBinder {
-	c := *e
+	c := e.outsideLambdas()
 	c.grouping, c.windows, c.expansion, c.clause = nil, nil, nil, clause
-	return &c
+	return c
 }
 
 func (e *exprBinder) bindAll(nodes []syntax.Expr) []*logical.Expr {
@@ -115,21 +115,31 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 		if text := intervalText(n); text != "" && (!n.Try || isInterval(text)) {
 			return intervalOfText(text, n.Type.Pos())
 		}
-		return e.castExpr(n)
+		if n.Try && n.Type.HasLength && e.ExactTypes {
+			refuse(n.Type.Pos(), "remove the length, and test len(list)", "TRY_CAST to a list with a length")
+		}
+		return e.castExpr(&syntax.Cast{At: n.At, X: withNamedRows(n.X, n.Type), Type: n.Type, Try: n.Try})
+	case *syntax.Comprehension:
+		return e.comprehension(n)
 	case *syntax.List:
 		return makeList(at, e.bindAll(n.Elements), types.Null)
 	case *syntax.Member:
 		return member(at, e.bind(n.X), n.Name.Name)
 	case *syntax.Index:
+		if isRow(n.X) {
+			return e.nthMember(n.X, n.Key)
+		}
 		whole, key := e.bind(n.X), e.bind(n.Key)
 		e.compareSubscript(at, whole, key)
 		return subscript(at, whole, e.postgresIndex(whole, key))
 	case *syntax.Slice:
-		return scalarCall(at, "list_slice", []*logical.Expr{e.bind(n.X), e.sliceBound(n.From, 1, at), e.sliceBound(n.To, -1, at)})
+		return e.slice(n)
 	case *syntax.Call:
 		return e.function(n)
 	case *syntax.Row:
-		refuse(at, "use it in a comparison, or write struct_pack(a, b)", "a row as a value")
+		refuse(at, "name its members, as in struct_pack(a, b), or cast it to a STRUCT", "a row as a value")
+	case *syntax.NamedArg:
+		refuse(at, "pass the arguments in their order", "a named argument of this function")
 	case *syntax.Star:
 		refuse(at, "list the columns", "* in an expression")
 	}
@@ -137,8 +147,18 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	return nil
 }
 
-func (e *exprBinder) sliceBound(n syntax.Expr, missing int64, at offset) *logical.Expr {
-	return wholeNumber("a slice", e.bindOr(n, logical.IntLiteral(missing, at)))
+func (e *exprBinder) slice(n *syntax.Slice) *logical.Expr {
+	at := n.Pos()
+	number := func(n syntax.Expr, missing *logical.Expr) *logical.Expr {
+		return wholeNumber("a slice", e.bindOr(n, missing))
+	}
+	first, last := logical.IntLiteral(1, at), logical.IntLiteral(-1, at)
+	if n.Step == nil {
+		return scalarCall(at, "list_slice", []*logical.Expr{e.bind(n.X), number(n.From, first), number(n.To, last)})
+	}
+	step := number(n.Step, nil)
+	isBackward := compare(at, "<", step, first)
+	return call(at, "list_slice", e.bind(n.X), number(n.From, choose(isBackward, last, first)), number(n.To, choose(isBackward, first, last)), step)
 }
 
 // bindOr binds an optional expression.
@@ -181,7 +201,7 @@ func (e *exprBinder) columnOrAlias(at offset, table string, name syntax.Ident) *
 	}
 	for _, t := range e.stmt.Targets {
 		if table == "" && strings.EqualFold(t.Alias, name.Name) && !slices.Contains(e.expanding, t) {
-			return e.alias(at, t)
+			return e.outsideLambdas().alias(at, t)
 		}
 	}
 	if table == "" {
@@ -240,7 +260,7 @@ func (e *exprBinder) alias(at offset, t *syntax.Target) *logical.Expr {
 	c := *e
 	c.expanding = append(slices.Clip(e.expanding), t)
 	s := c.bind(t.Value)
-	if e.clause != "GROUP BY" && s.Contains(func(part *logical.Expr) bool { return part.Call != nil && part.Call.Volatile }) {
+	if e.clause != "GROUP BY" && isVolatile(s) {
 		fail(at, "compute it in a subquery", "%q has a random value, which would be computed again here", t.Alias)
 	}
 	if !hasSubquery(s) { // Each use of a subquery needs columns of its own.

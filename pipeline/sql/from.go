@@ -23,7 +23,7 @@ func (b *binder) from(items []syntax.Table, at offset, outer *scope, with *withQ
 	}
 	all := b.fromItem(items[0], outer, with)
 	for _, item := range items[1:] {
-		all = b.join(&syntax.Join{Kind: syntax.Inner, Right: item}, all, outer, with)
+		all = b.join(&syntax.Join{Kind: syntax.Inner, Right: item}, all, outer, outer, with)
 	}
 	return all
 }
@@ -64,7 +64,7 @@ func (b *binder) fromItem(item syntax.Table, outer *scope, with *withQuery) sour
 	b.countRelation(at)
 	switch n := item.(type) {
 	case *syntax.NamedTable:
-		return named(at, b.table(at, strings.Join(n.Path, "."), with), n.Path[len(n.Path)-1], n.Alias)
+		return b.namedTable(n, with)
 	case *syntax.File:
 		stem, _, _ := strings.Cut(path.Base(n.URI), ".")
 		return named(at, b.scanQuery(at, must(b.catalog.Read(n.URI, nil, at))), stem, n.Alias)
@@ -77,8 +77,20 @@ func (b *binder) fromItem(item syntax.Table, outer *scope, with *withQuery) sour
 	case *syntax.Unpivot:
 		return named(at, b.unpivot(n, outer, with), "", n.Alias)
 	}
-	j := item.(*syntax.Join)
-	joined := b.join(j, b.fromItem(j.Left, outer, with), outer, with)
+	return b.joinOperand(item, outer, outer, with)
+}
+
+// joinOperand binds a side of a join. lateral is outer with the columns of all the items before it.
+func (b *binder) joinOperand(item syntax.Table, lateral, outer *scope, with *withQuery) source {
+	if isLateral(item) {
+		return b.fromItem(item, lateral, with)
+	}
+	j, ok := item.(*syntax.Join)
+	if !ok {
+		return b.fromItem(item, outer, with)
+	}
+	at := j.Pos()
+	joined := b.join(j, b.joinOperand(j.Left, lateral, outer, with), lateral, outer, with)
 	if j.As == "" {
 		return joined
 	}
@@ -116,13 +128,25 @@ func (b *binder) tableFunction(f *syntax.TableFunction, outer *scope, with *with
 	return source{}
 }
 
+func (b *binder) namedTable(n *syntax.NamedTable, with *withQuery) source {
+	last := len(n.Path) - 1
+	s := named(n.Pos(), b.table(n.Pos(), strings.Join(n.Path, "."), with), n.Path[last], n.Alias)
+	if last > 0 && n.As == "" {
+		for i := range s.columns {
+			s.columns[i].schema = n.Path[last-1]
+		}
+	}
+	return s
+}
+
 // table binds a reference to a WITH query or a table.
 func (b *binder) table(at offset, name string, with *withQuery) query {
 	var known []string
 	for w := with; w != nil; w = w.earlier {
-		if known = append(known, w.As); strings.EqualFold(w.As, name) {
+		if strings.EqualFold(w.As, name) {
 			return b.withTable(at, w)
 		}
+		known = append(known, w.As)
 	}
 	t := must(b.catalog.Table(name, at))
 	if t == nil {
@@ -194,13 +218,9 @@ func isLateral(item syntax.Table) bool {
 }
 
 // join binds the right side and the condition of a join.
-func (b *binder) join(j *syntax.Join, left source, outer *scope, with *withQuery) source {
+func (b *binder) join(j *syntax.Join, left source, lateral, outer *scope, with *withQuery) source {
 	at := j.Right.Pos()
-	rightScope := outer
-	if isLateral(j.Right) {
-		rightScope = &scope{left.columns, outer}
-	}
-	right := b.fromItem(j.Right, rightScope, with)
+	right := b.joinOperand(j.Right, &scope{columns: left.columns, outer: lateral}, outer, with)
 	for _, c := range right.columns {
 		if c.table != "" && len((&scope{columns: left.columns}).visible(c.table)) > 0 {
 			fail(at, "give one of them an alias", "table name %q is used twice", c.table)
@@ -213,7 +233,7 @@ func (b *binder) join(j *syntax.Join, left source, outer *scope, with *withQuery
 		conditions = append(conditions, compare(at, "=", logical.ColumnRef(pair[0].column, at), logical.ColumnRef(pair[1].column, at)))
 	}
 	if j.On != nil {
-		e := &exprBinder{binder: b, scope: &scope{all.columns, outer}, with: with, clause: "ON"}
+		e := &exprBinder{binder: b, scope: &scope{columns: all.columns, outer: outer}, with: with, clause: "ON"}
 		conditions = logical.Operands(logical.OpAnd, condition("ON", e.bind(j.On)))
 	}
 	if all.rel = joinInPlace(j, left.rel, right.rel, conditions); all.rel != nil {

@@ -84,8 +84,8 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 	if s := e.intervalFunction(f, name); s != nil {
 		return s
 	}
-	if slices.Contains(lambdaFunctions, strings.Replace(name, "array_", "list_", 1)) {
-		refuse(at, "write ARRAY(SELECT x + 1 FROM unnest(list) AS x WHERE x > 0)", "a lambda")
+	if s := e.derivedCall(f, name); s != nil {
+		return s
 	}
 	args := e.bindAll(f.Args)
 	if s := e.postgresCall(at, name, args); s != nil {
@@ -107,8 +107,6 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 	return scalarCall(at, name, args)
 }
 
-var lambdaFunctions = strings.Fields("list_transform list_apply list_filter list_reduce")
-
 var integerArithmetic = strings.Fields("abs floor ceil round trunc div mod gcd lcm xor")
 
 func (e *exprBinder) volatile(at offset, name string) *logical.Expr {
@@ -124,7 +122,7 @@ func scalarCall(at offset, name string, args []*logical.Expr) *logical.Expr {
 			return s
 		}
 	}
-	if !registry.Has(name) && regexpParams[name] == nil && !slices.Contains(specialFunctions, name) {
+	if !registry.Has(name) && regexpParams[name] == nil && !slices.Contains(specialFunctions, name) && !slices.Contains(derivedFunctions, name) {
 		hint := suggest(name, "functions", slices.Concat(scalarFunctions(), slices.Sorted(maps.Keys(aggregateFunctions)), windowFunctions))
 		if !strings.HasPrefix(hint, "did you mean") {
 			hint = seeFunctions
@@ -238,7 +236,7 @@ func toPlaces(at offset, name string, x *logical.Expr, digits string) *logical.E
 }
 
 func scalarFunctions() []string {
-	return slices.Concat(registry.Names(), specialFunctions, slices.Sorted(maps.Keys(regexpParams)))
+	return slices.Concat(registry.Names(), specialFunctions, derivedFunctions, slices.Sorted(maps.Keys(regexpParams)))
 }
 
 // FunctionNames returns the sorted names of the scalar, aggregate and window functions, for completion.

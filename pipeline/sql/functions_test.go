@@ -109,6 +109,10 @@ func TestFunctionResults(t *testing.T) {
 		{`n // 2 FROM range(6) t (n) ORDER BY 1 OFFSET 1 FETCH FIRST 2 ROWS WITH TIES`, "0|1|1"},
 		{`b FROM (SELECT ({'b': [7]}.b)[1]) t`, "7"},
 		{`repeat([repeat('x', 100000)], 1000000)`, "!MiB"},
+		{`(SELECT max([x + o.id + n + (SELECT 10) FOR x IN [1]][1]) FROM range(3) s(n)) FROM orders o WHERE id = 2`, "15"},
+		{`sum(list_sum([i.price * buyer.home.floor FOR i IN items])) FROM carts WHERE 'a' IN tags`, "14"},
+		{`list_reduce([]::int[], (a, x) -> a + x)`, "!initial value"},
+		{`[x::int FOR x IN ['1', note]] FROM orders`, `!cannot convert "first"`},
 		{`asin(2)`, "!not defined"},
 	} {
 		rows, err := run(t, dir, "SELECT "+test[0])
@@ -145,6 +149,16 @@ func TestFunctionErrors(t *testing.T) {
 		{"SELECT day «AT TIME ZONE 'Mars' FROM orders", "unknown time zone"},
 		{"SELECT note «SIMILAR TO 'a%' FROM orders", "regular expression"},
 		{"SELECT try_cast(note AS int), INTERVAL 3 DAY, «nope FROM orders", "unknown column"},
+		{"SELECT list_filter(sizes, «1) FROM carts", "a lambda"},
+		{"SELECT list_reduce(sizes, «x -> x) FROM carts", "needs 2"},
+		{"SELECT [x FOR x IN «id] FROM carts", "needs a list"},
+		{"SELECT [«(SELECT x) FOR x IN sizes] FROM carts", "parameter of a lambda"},
+		{"SELECT [sum(«x) FOR x IN [1]]", "unknown column"},
+		{"SELECT [lag(«x) OVER () FOR x IN [1]]", "unknown column"},
+		{"SELECT «(1,)", "a row as a value"},
+		{"SELECT «{}", "without members"},
+		{"SELECT «x, count(*) FROM (VALUES (1), (2)) t(x)", `column "x"`},
+		{"SELECT 1 AS a UNION BY NAME SELECT «2", "needs a name"},
 		{"SELECT (1, 2) «< (1, 2, 3)", "2 and 3 columns"},
 	} {
 		before, after, _ := strings.Cut(test[0], "«")

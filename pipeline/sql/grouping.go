@@ -21,18 +21,12 @@ type mask struct {
 }
 
 func (e *exprBinder) aggregateCall(f *syntax.Call, name string) *logical.Expr {
-	at, g := f.Pos(), e.grouping
-	if g == nil {
-		fail(at, "compute it in a subquery, or move the condition to HAVING", "an aggregate function is not allowed in %s", e.clause)
-	}
+	at := f.Pos()
 	bound := e.in("the argument of an aggregate function").aggregateOf(f, name)
 	r := bound.result(name)
-	own := logical.SetOf()
-	for _, c := range e.scope.columns {
-		own.Add(c.column)
-	}
-	if len(logical.ColumnsOf(r.Args...)) > 0 && !own.Touches(r.Args...) {
-		refuse(at, "compute it in the enclosing query", "an aggregate of only the columns of an enclosing query")
+	g := e.groupingFor(at, r.Args)
+	if g == nil {
+		fail(at, "compute it in a subquery, or move the condition to HAVING", "an aggregate function is not allowed in %s", e.clause)
 	}
 	if r.Function == "sum" && isShiftedColumn(r.Args[0]) { // sum(x + c) is sum(x) + c * count(x), which other calls can share.
 		x, shift := r.Args[0].Args[:1], r.Args[0].Args[1]
@@ -41,6 +35,21 @@ func (e *exprBinder) aggregateCall(f *syntax.Call, name string) *logical.Expr {
 		return call(at, logical.Infix(r.Args[0]), sum, call(at, "*", values, shift))
 	}
 	return bound.finish(g.add(at, r))
+}
+
+// groupingFor returns the grouping of the innermost query whose columns the arguments of an aggregate read.
+func (e *exprBinder) groupingFor(at offset, args []*logical.Expr) *grouping {
+	s := e.outsideLambdas().scope
+	if len(logical.ColumnsOf(args...)) == 0 || s.isReadBy(args) {
+		return e.grouping
+	}
+	for s != nil && !s.isReadBy(args) {
+		s = s.outer
+	}
+	if s == nil || s.grouping == nil || s.isLambda {
+		fail(at, "use it in that query's select list or HAVING", "an aggregate of only the columns of an enclosing query is not allowed here")
+	}
+	return s.grouping
 }
 
 // isShiftedColumn reports whether s is an integer column plus or minus a literal that is too small to matter for an overflow.
@@ -65,11 +74,16 @@ func addResult(at offset, calls *[]logical.Result, r logical.Result) *logical.Ex
 
 func (e *exprBinder) groupingMask(f *syntax.Call) *logical.Expr {
 	const maxArgs = 31
-	if e.grouping == nil || len(f.Args) > maxArgs {
+	args := e.in("GROUPING").bindAll(f.Args)
+	g := e.grouping
+	if e.stmt.GroupBy == nil && !e.stmt.GroupAll {
+		g = e.groupingFor(f.Pos(), args)
+	}
+	if g == nil || len(args) > maxArgs {
 		fail(f.Pos(), "use it in SELECT, HAVING or ORDER BY, with at most 31 arguments", "GROUPING is not allowed here")
 	}
-	m := mask{&logical.Column{Hint: "grouping", Type: types.Int64}, e.in("GROUPING").bindAll(f.Args)}
-	e.grouping.masks = append(e.grouping.masks, m)
+	m := mask{&logical.Column{Hint: "grouping", Type: types.Int64}, args}
+	g.masks = append(g.masks, m)
 	return logical.ColumnRef(m.column, f.Pos())
 }
 
@@ -184,7 +198,7 @@ func (e *exprBinder) group(items []syntax.Expr, rel logical.Relation, targets []
 		v.Contains(func(part *logical.Expr) bool {
 			for _, c := range input.Among(logical.ColumnsOf(part)) {
 				if (part.Op == logical.OpColumn || part.Op == logical.OpSubquery) && !slices.Contains(keys, c) {
-					fail(part.At, "add it to GROUP BY, or use it in an aggregate function such as any_value", "column %q is neither grouped nor aggregated", c.Hint)
+					fail(part.At, "add it to GROUP BY, or use it in an aggregate function such as any_value", "column %q is neither grouped nor aggregated", e.scope.nameOf(c))
 				}
 			}
 			return false

@@ -238,12 +238,10 @@ func newNested(s *logical.Expr, typ types.Type) *logical.Expr {
 
 // makeStruct binds struct_pack(name := value, …).
 func (e *exprBinder) makeStruct(f *syntax.Call) *logical.Expr {
-	return structOfTargets(f.Pos(), mapAll(f.Args, func(n syntax.Expr) target {
-		if named, ok := n.(*syntax.NamedArg); ok {
-			return target{named.Name, e.bind(named.X)}
-		}
-		return target{e.defaultName(n), e.bind(n)}
-	}))
+	if len(f.Args) == 0 {
+		refuse(f.Pos(), "write '{}'::json", "a struct without members")
+	}
+	return structOfTargets(f.Pos(), mapAll(f.Args, e.namedValue))
 }
 
 func structOfTargets(at offset, targets []target) *logical.Expr {

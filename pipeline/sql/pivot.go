@@ -18,7 +18,7 @@ type pivotCell struct {
 // pivot binds PIVOT as an aggregate with one filtered call for each cell.
 func (b *binder) pivot(p *syntax.Pivot, outer *scope, with *withQuery) query {
 	from := b.fromItem(p.From, outer, with)
-	e := &exprBinder{binder: b, scope: &scope{from.columns, outer}, with: with, stmt: syntax.Select{At: p.At}, clause: "PIVOT"}
+	e := &exprBinder{binder: b, scope: &scope{columns: from.columns, outer: outer}, with: with, stmt: syntax.Select{At: p.At}, clause: "PIVOT"}
 	keys := e.targets(mapAll(p.GroupBy, func(n syntax.Expr) *syntax.Target { return &syntax.Target{Value: n} }))
 	cells := e.pivotCells(p)
 	e.grouping = &grouping{}
@@ -99,7 +99,7 @@ func (e *exprBinder) otherColumns(at syntax.At, values []*logical.Expr) []target
 func (b *binder) unpivot(p *syntax.Unpivot, outer *scope, with *withQuery) query {
 	at := p.Pos()
 	from := b.fromItem(p.From, outer, with)
-	e := &exprBinder{binder: b, scope: &scope{from.columns, outer}, with: with, clause: "UNPIVOT"}
+	e := &exprBinder{binder: b, scope: &scope{columns: from.columns, outer: outer}, with: with, clause: "UNPIVOT"}
 	on := e.targets(p.On)
 	if len(on) == 0 {
 		fail(at, "list the columns", "UNPIVOT has no columns")

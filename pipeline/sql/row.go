@@ -51,7 +51,7 @@ func compareRows(at offset, operator string, l, r []*logical.Expr) *logical.Expr
 // inList binds IN with a list of values or of rows.
 func (e *exprBinder) inList(at offset, tested syntax.Expr, items []syntax.Expr) *logical.Expr {
 	l := e.row(tested)
-	if _, isRow := tested.(*syntax.Row); !isRow {
+	if !isRow(tested) {
 		return in(at, l[0], e.bindAll(items))
 	}
 	var tests []*logical.Expr
@@ -90,10 +90,7 @@ func (e *exprBinder) quantified(n *syntax.Quantified) *logical.Expr {
 		return e.quantifiedSubquery(n, q)
 	}
 	at, all, operator := n.Pos(), n.All, n.Op
-	var elements []syntax.Expr
-	if list, ok := n.Of.(*syntax.List); ok {
-		elements = list.Elements
-	}
+	elements := writtenElements(n.Of)
 	isComparison := negations[operator] != ""
 	isMembership := operator == "=" && !all || operator == "<>" && all
 	switch {

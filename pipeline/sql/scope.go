@@ -42,7 +42,8 @@ type output struct {
 
 // namedColumn is a column that a FROM clause provides.
 type namedColumn struct {
-	table string // "" for the merged column of USING
+	table  string // "" for the merged column of USING
+	schema string // the name before that of a table without an alias, or ""
 	output
 	// qualifiedOnly is true for the columns that USING has merged.
 	qualifiedOnly bool
@@ -50,8 +51,11 @@ type namedColumn struct {
 
 // scope holds the columns that an expression can refer to.
 type scope struct {
-	columns []namedColumn
-	outer   *scope // the scope of the enclosing query, or nil
+	columns  []namedColumn
+	outer    *scope // the scope of the enclosing query, or nil
+	isLambda bool   // the columns are the parameters of a lambda
+	// grouping collects the aggregates of these columns that a subquery calls. It is nil where they are not allowed.
+	grouping *grouping
 }
 
 // withQuery is a common table expression, and a link to those that were defined before it.
@@ -134,10 +138,33 @@ func suggest(name, what string, known []string) string {
 // cutTable splits a name into its table, which may be empty, and the column with its members.
 func (s *scope) cutTable(ref *syntax.Name) (table string, rest []syntax.Ident) {
 	path := ref.Path
+	for l := s; l != nil && l.isLambda; l = l.outer { // A parameter hides a table.
+		if (&scope{columns: l.columns}).find(ref.Pos(), "", path[0].Spelling) != nil {
+			return "", path
+		}
+	}
+	if len(path) > 2 && s.hasTable(path[0].Name, path[1].Name) && s.find(ref.Pos(), path[1].Name, path[2].Spelling) != nil {
+		return path[1].Name, path[2:]
+	}
 	if len(path) > 1 && (s.find(ref.Pos(), path[0].Name, path[1].Spelling) != nil || s.find(ref.Pos(), "", path[0].Spelling) == nil) {
 		return path[0].Name, path[1:]
 	}
 	return "", path
+}
+
+// hasTable reports whether the nearest table with a name is in a schema.
+func (s *scope) hasTable(schema, table string) bool {
+	for ; s != nil; s = s.outer {
+		if columns := s.visible(table); len(columns) > 0 {
+			return strings.EqualFold(columns[0].schema, schema)
+		}
+	}
+	return false
+}
+
+// isReadBy reports whether some values use a column of this scope.
+func (s *scope) isReadBy(values []*logical.Expr) bool {
+	return logical.SetOf(mapAll(s.columns, func(c namedColumn) *logical.Column { return c.column })).Touches(values...)
 }
 
 // simpleName returns the name that n consists of, unless it has a dot.
@@ -157,4 +184,14 @@ func (s *scope) wholeRow(at offset, table string) *logical.Expr {
 		}
 	}
 	return nil
+}
+
+// nameOf returns the name by which the query knows a column.
+func (s *scope) nameOf(column *logical.Column) string {
+	for _, c := range s.columns {
+		if c.column == column {
+			return c.name
+		}
+	}
+	return column.Hint
 }

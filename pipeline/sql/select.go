@@ -19,7 +19,7 @@ func (b *binder) query(q *syntax.Query, outer *scope, with *withQuery) query {
 	switch body := q.Body.(type) {
 	case *syntax.Select:
 		from := b.from(body.From, at, outer, with)
-		e := &exprBinder{binder: b, scope: &scope{from.columns, outer}, with: with, stmt: *body}
+		e := &exprBinder{binder: b, scope: &scope{columns: from.columns, outer: outer}, with: with, stmt: *body}
 		return e.selectFrom(q, from.rel)
 	case *syntax.SetOperation:
 		result = b.setOperation(body, outer, with)
@@ -34,7 +34,7 @@ func (b *binder) query(q *syntax.Query, outer *scope, with *withQuery) query {
 		return result
 	}
 	all := syntax.Select{At: syntax.At(at), Targets: syntax.AllColumns(syntax.At(at))}
-	e := &exprBinder{binder: b, scope: &scope{named(at, result, "", syntax.Alias{}).columns, outer}, with: with, stmt: all}
+	e := &exprBinder{binder: b, scope: &scope{columns: named(at, result, "", syntax.Alias{}).columns, outer: outer}, with: with, stmt: all}
 	return e.selectFrom(q, result.rel)
 }
 
@@ -128,10 +128,10 @@ func (e *exprBinder) conditions(clause string, n syntax.Expr) []*logical.Expr {
 }
 
 func (e *exprBinder) withoutWindows(clause string) *exprBinder {
-	c := *e
+	c := e.outsideLambdas()
 	c.windows = nil
 	c.clause = clause
-	return &c
+	return c
 }
 
 func (e *exprBinder) qualify() []*logical.Expr {
@@ -193,7 +193,7 @@ func mapAll[From, To any](list []From, f func(From) To) []To {
 // groupable checks that rows can be grouped by some columns.
 func groupable(at offset, keys []*logical.Column) []*logical.Column {
 	if i := slices.IndexFunc(keys, func(c *logical.Column) bool { return logical.IsJSON(c.Type) && !needsKey(c.Type) }); i >= 0 {
-		refuse(at, "use a member with a type, as in x.name::bigint or x->>'name'", "grouping or sorting by the nested value %q", keys[i].Hint)
+		refuse(at, "use a member with a type, as in x.name::bigint or x->>'name'", "grouping or sorting by a nested value of type %s", typeName(keys[i].Type))
 	}
 	for _, c := range keys {
 		checkNative(at, c.Type, canGroup)
@@ -236,7 +236,7 @@ func (e *exprBinder) sortValue(n syntax.Expr, targets []target) *logical.Expr {
 			return found[0].value
 		}
 	}
-	return e.bind(n)
+	return e.bindKey(n)
 }
 
 // prefersInput reports whether a name in ORDER BY means a column of the input, although a cast of it has the same name in the

@@ -71,6 +71,8 @@ func (b *binder) setOperation(s *syntax.SetOperation, outer *scope, with *withQu
 	left := b.query(s.Left, outer, with)
 	right, recursion := b.rightOfSetOperation(s, left, outer, with)
 	if s.ByName {
+		b.requireNames(s.Left)
+		b.requireNames(s.Right)
 		left, right = alignByName(at, left, right)
 	}
 	what := strings.ToUpper(s.Op)
@@ -142,4 +144,18 @@ func withColumns(at offset, q query, names []string) query {
 	})
 	rel, columns := logical.Materialize(q.rel, valuesOfTargets(targets)...)
 	return resultOf(rel, targets, columns)
+}
+
+// requireNames refuses the columns that BY NAME would match by their numbers.
+func (b *binder) requireNames(q *syntax.Query) {
+	s, ok := q.Body.(*syntax.Select)
+	if !ok {
+		return
+	}
+	e := &exprBinder{binder: b, scope: &scope{}}
+	for _, t := range s.Targets {
+		if _, isStar := t.Value.(*syntax.Star); !isStar && t.Alias == "" && e.defaultName(t.Value) == "" {
+			fail(t.Pos(), "add AS and a name", "each column of UNION BY NAME needs a name")
+		}
+	}
 }

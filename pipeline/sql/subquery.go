@@ -78,7 +78,9 @@ func (e *exprBinder) newSubquery(at offset, kind logical.SubqueryKind, n *syntax
 	if kind == logical.ExistsSubquery {
 		n = withSomeColumn(n)
 	}
-	q := e.query(n, e.scope, e.with)
+	outer := *e.scope
+	outer.grouping = e.grouping
+	q := e.query(n, &outer, e.with)
 	sub := &logical.Subquery{Kind: kind, Rel: q.rel, Order: q.order}
 	for _, o := range q.outputs {
 		sub.Values = append(sub.Values, logical.ColumnRef(o.column, at))

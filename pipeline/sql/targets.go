@@ -101,7 +101,7 @@ func (e *exprBinder) members(of syntax.Expr) (targets []target) {
 		targets = append(targets, target{name, e.settle(member(of.Pos(), whole, name))})
 	}
 	if targets == nil {
-		fail(of.Pos(), "put a table or a struct before .*", "a value of type %s has no known members", typeName(whole.Type))
+		fail(of.Pos(), "use a table or a struct", "a value of type %s has no known members", typeName(whole.Type))
 	}
 	// A query that groups by the members has listed those that it wants.
 	isPath := func(n syntax.Expr) bool {

@@ -76,7 +76,7 @@ func (e *exprBinder) windowCall(f *syntax.Call, name string) *logical.Expr {
 	}
 	inner := e.withoutWindows("another window function")
 	w := definition(f.Over, e.stmt.Windows)
-	spec := windowSpec{keys: inner.bindAll(w.PartitionBy), orderings: inner.orderings(w.OrderBy), at: at}
+	spec := windowSpec{keys: mapAll(w.PartitionBy, inner.bindKey), orderings: inner.orderings(w.OrderBy), at: at}
 	var c *callBuilder
 	switch isValue := name == "first_value" || name == "last_value"; {
 	case aggregateFunctions[name] != "":

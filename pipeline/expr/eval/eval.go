@@ -83,6 +83,7 @@ type Compiler struct {
 	Param func(name string) any
 
 	shared           []*sharedValue // of the enclosing expr.SQLLet
+	variables        []vector.Kind  // of the enclosing lambda
 	inDictionaryTest bool           // the current test is nested in a test that testByDictionary already wraps
 }
 
@@ -157,7 +158,7 @@ const maxFoldedDepth = 5
 
 // onlyLiterals reports whether n is computed from literals and parameters, in at most depth levels.
 func onlyLiterals(n *expr.Node, depth int) bool {
-	if len(n.Args) == 0 || depth == 0 {
+	if len(n.Args) == 0 || depth == 0 || isVariable(n) {
 		return n.Op == expr.OpConst || n.Op == expr.OpParam
 	}
 	return !slices.ContainsFunc(n.Args, func(a *expr.Node) bool { return !onlyLiterals(a, depth-1) })

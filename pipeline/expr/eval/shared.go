@@ -17,7 +17,7 @@ type sharedValue struct {
 }
 
 func (c *Compiler) let(n *expr.Node) Value {
-	inner := &Compiler{Fields: c.Fields, Param: c.Param}
+	inner := &Compiler{Fields: c.Fields, Param: c.Param, variables: c.variables}
 	last := len(n.Args) - 1
 	for _, arg := range n.Args[:last] {
 		inner.shared = append(inner.shared, &sharedValue{compute: inner.Value(arg, true), kind: kindOf(arg)})

@@ -1,8 +1,6 @@
 package eval
 
 import (
-	"errors"
-
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
@@ -16,12 +14,16 @@ type typedArg struct {
 	typ     types.Type
 	convert types.Conversion
 	vector  *vector.Vector
+	lambda  *lambda // if set, the argument has no vector
 
 	isConstant bool
 	constant   types.Value // for the current batch, once it is known
 }
 
 func (a *typedArg) get(row int) (types.Value, error) {
+	if a.lambda != nil {
+		return a.lambda.closure(row), nil
+	}
 	if a.constant != nil {
 		return a.constant, nil
 	}
@@ -47,6 +49,12 @@ type typedCall struct {
 }
 
 func (c *Compiler) typedCall(n *expr.Node) Value {
+	if n.Kernel.LambdaParams() != nil {
+		return c.lambdaCall(n)
+	}
+	if isVariable(n) && c.defines(n) {
+		return Column(int(n.Args[0].Int))
+	}
 	call := &typedCall{kind: kindOf(n), row: registry.Args{Overload: &n.Kernel.Overload, Values: make([]types.Value, len(n.Args))}}
 	for i, arg := range n.Args {
 		from := n.Kernel.Args[i]
@@ -97,7 +105,7 @@ func (c *typedCall) value(s *Scope, rows []int32) *vector.Vector {
 
 func (c *typedCall) compute(row int) error {
 	if len(c.out.Data) > vector.MaxText {
-		return errors.New("the results are too large for one batch of rows")
+		return errLargeResults
 	}
 	for i, a := range c.args {
 		v, err := a.get(row)

@@ -116,7 +116,7 @@ type (
 		Symmetric    bool
 	}
 
-	// In is IN with a list of values. With a subquery or a list value, IN is parsed as = ANY.
+	// In is IN with a list of values. With a subquery, IN is parsed as = ANY, and without brackets as a call of contains.
 	In struct {
 		At
 		X    Expr
@@ -187,10 +187,10 @@ type (
 		X, Key Expr
 	}
 
-	// Slice is X[From:To]. Either bound may be nil.
+	// Slice is X[From:To:Step]. Only X is required.
 	Slice struct {
 		At
-		X, From, To Expr
+		X, From, To, Step Expr
 	}
 
 	// Call is a call of a function. The standard's forms with keywords, such as extract(year FROM t) and AT TIME ZONE,
@@ -206,6 +206,20 @@ type (
 		IgnoreNulls bool
 		Filter      Expr    // may be nil
 		Over        *Window // may be nil
+	}
+
+	// Lambda is the argument lambda x, i: Body. The form x -> Body is a Lambda only in a call of one of LambdaFunctions.
+	Lambda struct {
+		At
+		Params []string
+		Body   Expr
+	}
+
+	// Comprehension is [Value FOR Params IN List IF Condition]. Condition may be nil.
+	Comprehension struct {
+		At
+		Params                 []string
+		Value, List, Condition Expr
 	}
 
 	// NamedArg is the argument Name => X.
@@ -232,35 +246,38 @@ type Type struct {
 	Name      string // "list" for T[]
 	Modifiers []int  // such as the precision
 	Unit      string // of an interval, such as "day" or "day to second"
+	HasLength bool   // for T[3], and for a list of such lists
 	Of        []*Type
 	Labels    []string // the names of a struct's members, or the values of an enum
 }
 
-func (*Literal) isExpr()      {}
-func (*Name) isExpr()         {}
-func (*Star) isExpr()         {}
-func (*Param) isExpr()        {}
-func (*SessionValue) isExpr() {}
-func (*Unary) isExpr()        {}
-func (*Binary) isExpr()       {}
-func (*Logical) isExpr()      {}
-func (*Is) isExpr()           {}
-func (*NotDistinct) isExpr()  {}
-func (*Between) isExpr()      {}
-func (*In) isExpr()           {}
-func (*Match) isExpr()        {}
-func (*Quantified) isExpr()   {}
-func (*Subquery) isExpr()     {}
-func (*Case) isExpr()         {}
-func (*Cast) isExpr()         {}
-func (*List) isExpr()         {}
-func (*Row) isExpr()          {}
-func (*Member) isExpr()       {}
-func (*Index) isExpr()        {}
-func (*Slice) isExpr()        {}
-func (*Call) isExpr()         {}
-func (*NamedArg) isExpr()     {}
-func (*GroupingSets) isExpr() {}
+func (*Literal) isExpr()       {}
+func (*Name) isExpr()          {}
+func (*Star) isExpr()          {}
+func (*Param) isExpr()         {}
+func (*SessionValue) isExpr()  {}
+func (*Unary) isExpr()         {}
+func (*Binary) isExpr()        {}
+func (*Logical) isExpr()       {}
+func (*Is) isExpr()            {}
+func (*NotDistinct) isExpr()   {}
+func (*Between) isExpr()       {}
+func (*In) isExpr()            {}
+func (*Match) isExpr()         {}
+func (*Quantified) isExpr()    {}
+func (*Subquery) isExpr()      {}
+func (*Case) isExpr()          {}
+func (*Cast) isExpr()          {}
+func (*List) isExpr()          {}
+func (*Row) isExpr()           {}
+func (*Member) isExpr()        {}
+func (*Index) isExpr()         {}
+func (*Slice) isExpr()         {}
+func (*Call) isExpr()          {}
+func (*Lambda) isExpr()        {}
+func (*Comprehension) isExpr() {}
+func (*NamedArg) isExpr()      {}
+func (*GroupingSets) isExpr()  {}
 
 // LiteralText returns the text of x if it is a literal of the given kind.
 func LiteralText(x Expr, kind LiteralKind) (string, bool) {

@@ -1,6 +1,9 @@
 package syntax
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // isCall reports whether the name of a function and its opening bracket come next.
 func (p *parser) isCall() bool {
@@ -55,6 +58,8 @@ func (p *parser) plainCall() *Call {
 		sought := p.exprAbove(precedenceRange)
 		p.expect("in")
 		c.Args = []Expr{p.expr(), sought}
+	case slices.Contains(LambdaFunctions, c.Name):
+		c.Args = p.lambdaArgs()
 	case keyword == "trim":
 		p.trimArgs(c)
 	case keyword == "substring" || keyword == "overlay":

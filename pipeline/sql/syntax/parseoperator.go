@@ -207,13 +207,25 @@ func (p *parser) between(at At, x Expr) Expr {
 
 func (p *parser) in(at At, x Expr) Expr {
 	if !p.is("(") {
-		return &Quantified{At: at, Op: "=", X: x, Of: p.exprAbove(precedenceRange)}
+		return containment(at, x, p.exprAbove(precedenceRange))
 	}
 	values := p.valuesOrQuery()
 	if len(values) == 1 && ScalarQuery(values[0]) != nil {
 		return &Quantified{At: at, Op: "=", X: x, Of: values[0]}
 	}
 	return &In{at, x, values}
+}
+
+// containment is DuckDB's IN without round brackets, which ignores the nulls of a list.
+func containment(at At, x, whole Expr) Expr {
+	mayBeNull := func(element Expr) bool {
+		l, ok := element.(*Literal)
+		return !ok || l.Kind == Null
+	}
+	if l, ok := whole.(*List); ok && len(l.Elements) > 0 && !slices.ContainsFunc(l.Elements, mayBeNull) {
+		return &In{at, x, l.Elements}
+	}
+	return &Call{At: at, Name: "contains", Args: []Expr{whole, x}}
 }
 
 func (p *parser) like(at At, x Expr, op string, negated bool) Expr {
@@ -281,8 +293,9 @@ func (p *parser) subscript(x Expr) Expr {
 	if !p.accept(":") {
 		return &Index{s.At, x, s.From}
 	}
-	if !p.is("]") {
+	if !p.is("]") && !p.is(":") {
 		s.To = p.expr()
 	}
+	s.Step = p.exprAfter(":")
 	return s
 }

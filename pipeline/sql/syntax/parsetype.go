@@ -17,11 +17,12 @@ func (p *parser) typeName() *Type {
 		return &Type{At: t.At, Name: "list", Of: []*Type{t}}
 	}
 	for p.accept("[") {
+		t = &Type{At: t.At, Name: "list", Of: []*Type{t}, HasLength: t.HasLength}
 		if !p.is("]") { // PostgreSQL ignores the length too.
 			p.integer()
+			t.HasLength = true
 		}
 		p.expect("]")
-		t = &Type{At: t.At, Name: "list", Of: []*Type{t}}
 	}
 	return t
 }

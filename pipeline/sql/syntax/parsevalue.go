@@ -18,14 +18,14 @@ func (p *parser) primary() Expr {
 		return &SessionValue{at, p.next().text}
 	case p.is("("):
 		values := p.valuesOrQuery()
-		if len(values) == 1 {
+		if len(values) == 1 && p.word(-2) != "," {
 			return values[0]
 		}
 		return &Row{at, values}
 	case p.accept("row", "("):
 		return &Row{at, listUntil(p, ")", p.expr)}
 	case p.accept("["), p.accept("array", "["):
-		return &List{at, listUntil(p, "]", p.expr)}
+		return p.listOrComprehension(at)
 	case p.accept("{"):
 		return &Call{At: at, Name: "struct_pack", Args: listUntil(p, "}", p.structMember)}
 	case p.accept("map", "{"):

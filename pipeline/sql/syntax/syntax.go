@@ -4,7 +4,7 @@
 // QUALIFY, stays a name wherever PostgreSQL reads it as one. The exceptions are ASOF, SEMI, ANTI and POSITIONAL before
 // JOIN.
 //
-// Parsing takes linear time. The package resolves no names, and knows no functions.
+// Parsing takes linear time. The package resolves no names, and knows only the functions that have a syntax of their own.
 package syntax
 
 import (

@@ -109,7 +109,7 @@ func grammarOperations(types []*domain) []*operation {
 	for _, t := range types {
 		all = append(all, castTo(t))
 	}
-	return all
+	return append(all, lambdaOperations()...)
 }
 
 func castTo(t *domain) *operation {
