@@ -40,6 +40,8 @@ type expansion struct {
 	blocks  map[string]*graph.Block // by Table.Stream
 
 	differences []difference
+	lineStarts  []int // of text, once pos has been called
+	ownsBlocks  bool  // insert has cloned the scenario's list
 }
 
 // errReported ends a translation whose cause has a diagnostic already.
@@ -183,8 +185,16 @@ func readQuery(path string) ([]byte, error) {
 
 // pos returns the position of an offset in the query.
 func (x *expansion) pos(offset int) plan.Pos {
-	before := x.text[:min(offset, len(x.text))]
-	return plan.Pos{File: x.start.File, Line: x.start.Line + strings.Count(before, "\n"), Col: len(before) - strings.LastIndexByte(before, '\n')}
+	if x.lineStarts == nil {
+		start := 0
+		for line := range strings.SplitAfterSeq(x.text, "\n") {
+			x.lineStarts = append(x.lineStarts, start)
+			start += len(line)
+		}
+	}
+	offset = min(offset, len(x.text))
+	next, _ := slices.BinarySearch(x.lineStarts, offset+1)
+	return plan.Pos{File: x.start.File, Line: x.start.Line + next - 1, Col: offset - x.lineStarts[next-1] + 1}
 }
 
 // head returns the annotation of a generated block.
@@ -258,8 +268,12 @@ func (x *expansion) insert(kind plan.BlockKind, name string, head *lang.Annotati
 	part := &graph.Block{AST: &lang.Block{Head: head}, Index: x.b.Index, Query: x.b, OwnPlacement: x.b.OwnPlacement, UsesGPUs: x.b.UsesGPUs}
 	part.Name, part.Kind, part.Pos, part.Prose = name, kind, head.Pos, "part of the query "+x.b.Name
 	part.Requires, part.Affinity, part.OnError = x.b.Requires, x.b.Affinity, x.b.OnError
-	// Clone the list, because the caller is still iterating over the original.
-	s.Blocks, s.ByName[name] = slices.Insert(slices.Clone(s.Blocks), slices.Index(s.Blocks, x.b), part), part
+	if !x.ownsBlocks { // The caller is still iterating over the original.
+		s.Blocks = slices.Clone(s.Blocks)
+		x.ownsBlocks = true
+	}
+	s.Blocks = slices.Insert(s.Blocks, slices.Index(s.Blocks, x.b), part)
+	s.ByName[name] = part
 	return part
 }
 

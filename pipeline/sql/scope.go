@@ -77,17 +77,31 @@ func matching[T any](items []T, name string, nameOf func(T) string) []T {
 }
 
 // visible returns the columns of a table, or all columns that need no table name if table is empty.
-func (s *scope) visible(table string) []namedColumn {
-	return slices.DeleteFunc(slices.Clone(s.columns), func(c namedColumn) bool {
-		return table == "" && c.qualifiedOnly || table != "" && !strings.EqualFold(c.table, table)
-	})
+func (s *scope) visible(table string) (columns []namedColumn) {
+	for _, c := range s.columns {
+		if c.isIn(table) {
+			columns = append(columns, c)
+		}
+	}
+	return columns
+}
+
+func (c *namedColumn) isIn(table string) bool {
+	if table == "" {
+		return !c.qualifiedOnly
+	}
+	return strings.EqualFold(c.table, table)
 }
 
 // find returns the column with a name, or nil. It searches the enclosing queries too.
 func (s *scope) find(at offset, table, name string) *namedColumn {
 	for ; s != nil; s = s.outer {
-		candidates := s.visible(table)
-		found := slices.DeleteFunc(slices.Clone(candidates), func(c namedColumn) bool { return !strings.EqualFold(c.name, name) })
+		var found []namedColumn
+		for _, c := range s.columns {
+			if c.isIn(table) && strings.EqualFold(c.name, name) {
+				found = append(found, c)
+			}
+		}
 		if len(found) > 1 && !slices.ContainsFunc(found, func(c namedColumn) bool { return c.table != found[0].table }) {
 			found = matching(found, name, func(c namedColumn) string { return c.name }) // a table with both id and ID
 		}
@@ -96,7 +110,7 @@ func (s *scope) find(at offset, table, name string) *namedColumn {
 			fail(at, "put the table's name or alias before it", "column %q is ambiguous", name)
 		case len(found) == 1:
 			return &found[0]
-		case table != "" && len(candidates) > 0:
+		case table != "" && len(s.visible(table)) > 0:
 			return nil
 		}
 	}
