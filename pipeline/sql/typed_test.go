@@ -112,3 +112,26 @@ func TestFrozenQueryWarnsOfItsFaults(t *testing.T) {
 		}
 	}
 }
+
+func TestNamesWithASchema(t *testing.T) {
+	for query, isValid := range map[string]bool{
+		"SELECT db.t.s FROM db.t":    true,
+		"SELECT s.t.s FROM s.t":      true,
+		"SELECT t.t.s FROM t.t":      true,
+		"SELECT other.t.s FROM db.t": false,
+		"SELECT db.u.s FROM db.t u":  false,
+	} {
+		if _, err := sql.Translate(query, "q", streamCatalog{}); (err == nil) != isValid {
+			t.Errorf("%s: got %v", query, err)
+		}
+	}
+}
+
+func TestTryCastDoesNotIgnoreALength(t *testing.T) {
+	for _, typ := range []string{"int[3]", "int[2][]", "int ARRAY[3]"} {
+		dsl := `@language("0.5")` + "\n" + pipelineOf(`"file://n.csv"`, sqlStep("q", "SELECT TRY_CAST(n AS "+typ+") FROM t"))
+		if text := compileWithData(t, dsl, "n.csv", "n\nx\n").Diags.Render(); !strings.Contains(text, "a list with a length") {
+			t.Errorf("%s: got %q", typ, text)
+		}
+	}
+}

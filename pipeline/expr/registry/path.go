@@ -18,13 +18,9 @@ func addPaths(t table) {
 		}
 		return directory(path, end)
 	})...)
-	t.add("parse_filename", takes(types.Text, types.Boolean, types.Text).orNull().returns(types.Text, func(a *Args) (types.Value, error) {
-		if a.Values[0] == nil {
-			return nil, nil
-		}
+	t.add("parse_filename", takes(types.Text, types.Boolean, types.Text).returns(types.Text, func(a *Args) (types.Value, error) {
 		name := a.text(0)[strings.LastIndexAny(a.text(0), pathSeparators(a.Values[2]))+1:]
-		trimsExtension, _ := a.Values[1].(bool)
-		if dot := strings.LastIndexByte(name, '.'); trimsExtension && dot >= 0 {
+		if dot := strings.LastIndexByte(name, '.'); a.Values[1].(bool) && dot >= 0 {
 			return name[:dot], nil
 		}
 		return name, nil
@@ -34,12 +30,9 @@ func addPaths(t table) {
 // ofPath returns the overloads with and without the name of the separators.
 func ofPath(result types.Type, f func(path, separators string) types.Value) []Overload {
 	apply := func(a *Args) (types.Value, error) {
-		if a.Values[0] == nil {
-			return nil, nil
-		}
 		return f(a.text(0), pathSeparators(elementAt(a.Values, 2))), nil
 	}
-	return []Overload{takes(types.Text).returns(result, apply), takes(types.Text, types.Text).orNull().returns(result, apply)}
+	return []Overload{takes(types.Text).returns(result, apply), takes(types.Text, types.Text).returns(result, apply)}
 }
 
 func pathSeparators(name types.Value) string {

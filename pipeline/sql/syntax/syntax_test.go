@@ -33,7 +33,7 @@ var spellings = [][2]string{
 	{`SELECT 0xFF, 0b1_0, 1_000.5`, `SELECT 255, 2, 1000.5`},
 	{`SELECT E'\x41\101\'\\\ud83d\ude00', U&'d!00e9!!' UESCAPE '!', $q$it's $$$q$`, `SELECT 'AA''\😀', 'dé!', 'it''s $$'`},
 	{"SELECT 'a' -- b\n'c'", `SELECT 'ac'`},
-	{`SELECT timestamp(3) with time zone 'x', double precision '1', a::int ARRAY[3]`, `SELECT 'x'::timestamptz(3), '1'::float8, CAST(a AS int4[])`},
+	{`SELECT timestamp(3) with time zone 'x', double precision '1', a::int ARRAY[3]`, `SELECT 'x'::timestamptz(3), '1'::float8, CAST(a AS int4[3])`},
 	{`SELECT INTERVAL 5 DAYS, INTERVAL '2 days' days, interval - 1`, `SELECT '5'::interval day, '2 days'::interval AS days, "interval" - 1`},
 	{`SELECT trim(LEADING a FROM b), substring(a FOR 2 FROM 1), t AT TIME ZONE z`, `SELECT ltrim(b, a), substring(a, 1, 2), timezone(z, t)`},
 	{`SELECT a + 1 like, b end FROM t`, `SELECT a + 1 AS like, b AS end FROM t`},
