@@ -156,7 +156,7 @@ func (a Aggregate) typeHint(name string, i int, n *Node, text string) (hint stri
 	case name == "string_agg" && n.Kind != String, name == "list" && !isElement:
 		return "convert it with string(…)"
 	case a.Float() && !numeric(n.Kind), name == "sum" && !numeric(n.Kind) && n.Kind != Duration, sorts && n.Kind == JSON:
-		if convert := map[Kind]string{JSON: "float", Duration: "hours"}[n.Kind]; convert != "" {
+		if convert := map[types.Kind]string{JSON: "float", Duration: "hours"}[n.Kind]; convert != "" {
 			return fmt.Sprintf("use %s(%s(%s)) to aggregate it as a number", name, convert, text)
 		}
 		return name + " takes numbers; convert text with float(…) or the cast step"

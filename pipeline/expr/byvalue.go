@@ -213,7 +213,7 @@ func (p *builder) keyAs(x *Node, t types.Type) (_ *Node, err error) {
 	case x.Kind == JSON && t.IsNested(), from.IsNested():
 		x, err = p.applyKernel(registry.Cast, x, cmp.Or(from, types.JSON), t)
 	default:
-		err = fmt.Errorf("cannot compare %s with a value of type %s", t, x.Kind)
+		err = fmt.Errorf("cannot compare %s with a value of type %s", t, KindName(x.Kind))
 	}
 	if err != nil || t == types.UUID {
 		return x, err

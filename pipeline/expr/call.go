@@ -57,7 +57,7 @@ func (p *builder) call(name string, syntax []ast.Node) (*Node, error) {
 }
 
 // nullKinds holds the conversions that give nil a type, as in string(nil).
-var nullKinds = map[string]Kind{"string": String, "int": Int, "float": Float, "time": Time, "duration": Duration}
+var nullKinds = map[string]types.Kind{"string": String, "int": Int, "float": Float, "time": Time, "duration": Duration}
 
 // textConversions lists the conversions that also accept a JSON value, such as an exploded element. They convert the
 // value's text.
@@ -95,13 +95,13 @@ func (p *builder) callOf(name string, args []*Node, syntax []ast.Node) (*Node, e
 		return nil, f.mismatchError(args)
 	}
 	n := &Node{Op: OpCall, Kind: sig.Result, Name: name, Type: listCalls[name], Form: form, Args: args, Nullable: sig.Nullable, canFail: sig.CanFail}
-	for i, k := range sig.Args {
-		if k == Float {
+	for i, param := range sig.Args {
+		if param.Kind == Float {
 			args[i] = toFloat(args[i])
 		}
-		if k >= Pattern {
+		if param.Role != "" {
 			var err error
-			if args[i], err = checkConstantArg(args[i], k, args[:i]); err != nil {
+			if args[i], err = checkConstantArg(args[i], param.Role, args[:i]); err != nil {
 				return nil, argError(name, syntax, i, err)
 			}
 		}
@@ -137,13 +137,7 @@ func (f *Function) resolveOverload(args []*Node) (*Form, Signature) {
 			s := f.Forms[i].Signature()
 			fits := len(s.Args) == len(args)
 			for j := 0; fits && j < len(args); j++ {
-				have, want := args[j].Kind, s.Args[j]
-				switch {
-				case want == Group:
-					want = Int
-				case want >= Pattern:
-					want = String
-				}
+				have, want := args[j].Kind, s.Args[j].Kind
 				fits = have == want || widen && (have == Int || have == Decimal) && want == Float
 			}
 			if fits {
@@ -157,7 +151,7 @@ func (f *Function) resolveOverload(args []*Node) (*Form, Signature) {
 func (f *Function) mismatchError(args []*Node) error {
 	var argKinds []string
 	for _, a := range args {
-		argKinds = append(argKinds, a.Kind.String())
+		argKinds = append(argKinds, KindName(a.Kind))
 	}
 	var accepted []string
 	for i := range f.Forms {
@@ -177,12 +171,12 @@ func (s Signature) formatArgs() string {
 var templateGroup = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$([0-9]+)`) })
 
 // checkConstantArg validates an argument that must be a literal. earlierArgs holds the preceding arguments.
-func checkConstantArg(n *Node, k Kind, earlierArgs []*Node) (*Node, error) {
+func checkConstantArg(n *Node, role Role, earlierArgs []*Node) (*Node, error) {
 	if n.Op != OpConst {
-		return nil, fmt.Errorf("expected a %s, not a column or a computed value", k)
+		return nil, fmt.Errorf("expected a %s, not a column or a computed value", role)
 	}
-	n = &Node{Op: OpConst, Kind: k, Text: n.Text, Int: n.Int}
-	switch k {
+	n = &Node{Op: OpConst, Kind: n.Kind, Role: role, Text: n.Text, Int: n.Int}
+	switch role {
 	case Pattern:
 		_, err := regexp.Compile(n.Text)
 		return n, err
@@ -218,7 +212,7 @@ func checkConstantArg(n *Node, k Kind, earlierArgs []*Node) (*Node, error) {
 // checkGroupNumber verifies that the pattern among the preceding arguments has the given capture group.
 func checkGroupNumber(group int64, earlierArgs []*Node) error {
 	for _, b := range earlierArgs {
-		if b.Kind != Pattern {
+		if b.Role != Pattern {
 			continue
 		}
 		re, err := regexp.Compile(b.Text)
@@ -267,7 +261,7 @@ func nullTest(n *Node) (*Node, error) {
 func orElse(l, r *Node) (*Node, error) {
 	l, r = unify(l, r)
 	if l.Kind != r.Kind {
-		return nil, fmt.Errorf("?? is not defined for %s and %s; both sides must have the same type", l.Kind, r.Kind)
+		return nil, fmt.Errorf("?? is not defined for %s and %s; both sides must have the same type", KindName(l.Kind), KindName(r.Kind))
 	}
 	return &Node{Op: OpElse, Kind: l.Kind, Type: resultType(l, r), Scale: l.Scale, Nullable: l.Nullable && r.Nullable, Args: []*Node{l, r}}, nil
 }
@@ -280,7 +274,7 @@ func coalesce(args []*Node) (*Node, error) {
 	for _, a := range args[1:] {
 		var err error
 		if n, err = orElse(n, a); err != nil {
-			return nil, fmt.Errorf("coalesce takes arguments of the same type, not %s and %s", args[0].Kind, a.Kind)
+			return nil, fmt.Errorf("coalesce takes arguments of the same type, not %s and %s", KindName(args[0].Kind), KindName(a.Kind))
 		}
 	}
 	n.Name = "coalesce"

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 )
 
 // Conversion describes how the cast step converts a value from one plan type to another.
@@ -42,7 +43,7 @@ func family(typ string) string {
 	case k == String:
 		return "Text"
 	}
-	return map[Kind]string{Bool: "Bool", Time: "Time", Duration: "Duration", Decimal: "Decimal", JSON: "JSON"}[k]
+	return map[types.Kind]string{Bool: "Bool", Time: "Time", Duration: "Duration", Decimal: "Decimal", JSON: "JSON"}[k]
 }
 
 func bits(typ string) int {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/expr/ops"
 )
@@ -128,7 +129,7 @@ func scaleArg(n *Node) (int, error) {
 // decimalCall type-checks the functions that accept or return decimals. It returns nil if the general rules apply to
 // the call.
 func decimalCall(name string, args []*Node) (*Node, error) {
-	call := func(f *Form, kind Kind, scale int, args ...*Node) *Node {
+	call := func(f *Form, kind types.Kind, scale int, args ...*Node) *Node {
 		n := &Node{Op: OpCall, Name: name, Kind: kind, Scale: scale, Form: f, Args: args}
 		sig := f.Signature()
 		n.canFail, n.Nullable = sig.CanFail, sig.Nullable
@@ -156,7 +157,7 @@ func decimalCall(name string, args []*Node) (*Node, error) {
 		case x.Kind == Int || x.Kind == Decimal:
 			return roundToScale(call, toDecimal(x), scale), nil
 		}
-		return nil, fmt.Errorf("decimal takes a number or a string, not %s", args[0].Kind)
+		return nil, fmt.Errorf("decimal takes a number or a string, not %s", KindName(args[0].Kind))
 	}
 	if name == "tryDecimal" {
 		if len(args) != 2 || args[0].Kind != String {
@@ -215,7 +216,7 @@ func needsWide(x *Node, scale int) bool {
 }
 
 // roundToScale converts a decimal to the given scale, rounding it if necessary.
-func roundToScale(call func(*Form, Kind, int, ...*Node) *Node, n *Node, scale int) *Node {
+func roundToScale(call func(*Form, types.Kind, int, ...*Node) *Node, n *Node, scale int) *Node {
 	if n.Scale <= scale {
 		return rescale(n, scale)
 	}
@@ -229,7 +230,7 @@ func intForm(name string) *Form {
 			continue
 		}
 		for k := range functions[i].Forms {
-			if f := &functions[i].Forms[k]; f.Signature().Args[0] == Int {
+			if f := &functions[i].Forms[k]; f.Signature().Args[0].Kind == Int {
 				return f
 			}
 		}

@@ -24,41 +24,25 @@ import (
 	"github.com/runink/runink/pipeline/expr/registry"
 )
 
-// Kind is the type of a node's value.
-type Kind uint8
-
-// Value kinds.
+// The kinds that a node can have. A value of any other kind is held in one of them; see KindFor.
 const (
-	Bool Kind = iota + 1
-	Int
-	Float
-	String
-	Time
-	Duration
-	Decimal // an exact number with Node.Scale decimal places
-	JSON    // any JSON value, including a list; Node.Type gives a list's type
+	Bool     = types.BooleanKind
+	Int      = types.IntegerKind
+	Float    = types.FloatKind
+	String   = types.TextKind
+	Time     = types.TimestampKind
+	Duration = types.DurationKind
+	Decimal  = types.DecimalKind // with Node.Scale decimal places
+	JSON     = types.JSONKind    // includes lists; Node.Type gives a list's type
 )
 
-// Kinds of function arguments that must be literals, so that they can be validated before a run.
-const (
-	Pattern  Kind = iota + JSON + 1 // a regular expression
-	Template                        // the replacement for a pattern's matches
-	Group                           // the number of a capture group
-	Layout                          // a timestamp format
-	Unit                            // a unit of time
-	Zone                            // a time zone
-)
+var kindNames = [...]string{Bool: "bool", Int: "int", Float: "float", String: "string", Time: "time", Duration: "duration", Decimal: "decimal", JSON: "JSON"}
 
-var kindNames = [...]string{
-	"", "bool", "int", "float", "string", "time", "duration", "decimal", "JSON",
-	"pattern literal", "replacement literal", "group number", "layout literal", "unit literal", "zone literal",
-}
-
-// String returns the kind's name.
-func (k Kind) String() string { return kindNames[k] }
+// KindName returns the name that the expressions of steps have for a kind.
+func KindName(k types.Kind) string { return kindNames[k] }
 
 // KindOf returns the kind that represents a plan type in expressions.
-func KindOf(typ string) (Kind, bool) {
+func KindOf(typ string) (types.Kind, bool) {
 	switch typ {
 	case "bool":
 		return Bool, true
@@ -121,7 +105,7 @@ const (
 // Node is a node of a typed expression tree.
 type Node struct {
 	Op       Op
-	Kind     Kind
+	Kind     types.Kind
 	Args     []*Node
 	Name     string
 	Type     string // plan type of a field, or of a call that returns a list or a wide decimal
@@ -134,6 +118,7 @@ type Node struct {
 	Text     string
 	Time     time.Time
 
+	Role      Role     // for a literal argument of a function
 	Rounding  Rounding // for OpFloat
 	OrdersNaN bool     // for a comparison of floats: NaN equals itself, and is greater than every number
 	Stored    string   // for a call of a SQL function: the plan.Field.Stored of its result
@@ -287,7 +272,7 @@ func (p *builder) unary(a *ast.UnaryNode) (*Node, error) {
 		}
 		return &Node{Op: OpNeg, Kind: x.Kind, Scale: x.Scale, Args: []*Node{x}}, nil
 	}
-	return nil, fmt.Errorf("%s is not defined for %s", a.Operator, x.Kind)
+	return nil, fmt.Errorf("%s is not defined for %s", a.Operator, KindName(x.Kind))
 }
 
 // NeedsVersion3 reports whether the expression requires an engine that reads plan version 3.
@@ -314,10 +299,10 @@ func (p *builder) coerceLiteral(n, operand *Node) (*Node, error) {
 		return n, nil
 	}
 	p.version4 = true
-	return p.callOf(operand.Kind.String(), []*Node{n}, nil)
+	return p.callOf(KindName(operand.Kind), []*Node{n}, nil)
 }
 
-func numeric(k Kind) bool { return k == Int || k == Float || k == Decimal }
+func numeric(k types.Kind) bool { return k == Int || k == Float || k == Decimal }
 
 func (p *builder) binary(a *ast.BinaryNode) (*Node, error) {
 	op := a.Operator
@@ -337,8 +322,8 @@ func (p *builder) binary(a *ast.BinaryNode) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	typeErr := fmt.Errorf("%s is not defined for %s and %s", op, l.Kind, r.Kind)
-	newNode := func(op Op, k Kind, l, r *Node) (*Node, error) {
+	typeErr := fmt.Errorf("%s is not defined for %s and %s", op, KindName(l.Kind), KindName(r.Kind))
+	newNode := func(op Op, k types.Kind, l, r *Node) (*Node, error) {
 		return &Node{Op: op, Kind: k, Args: []*Node{l, r}}, nil
 	}
 	switch op {
@@ -365,9 +350,9 @@ func (p *builder) binary(a *ast.BinaryNode) (*Node, error) {
 		l, r = unify(l, r)
 		l, r = matchFloat32(l, r), matchFloat32(r, l)
 		if l.Kind != r.Kind || (l.Kind == Bool || l.Kind == JSON) && op != "==" && op != "!=" {
-			for _, k := range []Kind{l.Kind, r.Kind} {
+			for _, k := range []types.Kind{l.Kind, r.Kind} {
 				if (k == Time || k == Duration) && (l.Kind == String || r.Kind == String) {
-					return nil, fmt.Errorf("%w; convert the string to a %s with %s(…)", typeErr, k, k)
+					return nil, fmt.Errorf("%w; convert the string to a %s with %s(…)", typeErr, KindName(k), KindName(k))
 				}
 			}
 			return nil, typeErr
@@ -415,7 +400,7 @@ func (p *builder) arithmetic(op Op, l, r *Node, typeErr error) (*Node, error) {
 		return product(l, r)
 	}
 	l, r = unify(l, r)
-	k := Kind(0)
+	k := types.NullKind
 	switch {
 	case numeric(l.Kind) && l.Kind == r.Kind:
 		k = l.Kind
@@ -492,7 +477,7 @@ func (p *builder) in(l *Node, right ast.Node) (*Node, error) {
 			scale = max(scale, x.Scale)
 		}
 		if x.Kind != l.Kind {
-			return nil, fmt.Errorf("in: list element has type %s, but the left side has type %s", x.Kind, l.Kind)
+			return nil, fmt.Errorf("in: list element has type %s, but the left side has type %s", KindName(x.Kind), KindName(l.Kind))
 		}
 		n.Args = append(n.Args, x)
 	}
@@ -523,7 +508,7 @@ func (p *builder) conditional(a *ast.ConditionalNode) (*Node, error) {
 	}
 	yes, no := unify(arms[0], arms[1])
 	if cond.Kind != Bool || yes.Kind != no.Kind {
-		return nil, fmt.Errorf("?: requires a condition and two values of the same type, got %s, %s and %s", cond.Kind, yes.Kind, no.Kind)
+		return nil, fmt.Errorf("?: requires a condition and two values of the same type, got %s, %s and %s", KindName(cond.Kind), KindName(yes.Kind), KindName(no.Kind))
 	}
 	return &Node{Op: OpIf, Kind: yes.Kind, Type: resultType(yes, no), Scale: yes.Scale, Nullable: yes.Nullable || no.Nullable, Args: []*Node{cond, yes, no}}, nil
 }

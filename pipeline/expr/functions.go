@@ -1,6 +1,7 @@
 package expr
 
 import (
+	"cmp"
 	"math"
 	"math/big"
 	"reflect"
@@ -42,32 +43,54 @@ func (f *Function) Name() string {
 	return name
 }
 
+// Role is the meaning of an argument that must be a literal, so that it can be validated before a run.
+type Role string
+
+// The roles.
+const (
+	Pattern  Role = "pattern literal"
+	Template Role = "replacement literal"
+	Group    Role = "group number"
+	Layout   Role = "layout literal"
+	Unit     Role = "unit literal"
+	Zone     Role = "zone literal"
+)
+
+// Parameter describes an argument of a form.
+type Parameter struct {
+	Kind types.Kind
+	Role Role // "" if the argument may be computed
+}
+
+// String returns the parameter's name in messages.
+func (p Parameter) String() string { return cmp.Or(string(p.Role), KindName(p.Kind)) }
+
 // Signature describes the arguments and the result of a form.
 type Signature struct {
-	Args     []Kind
-	Result   Kind
+	Args     []Parameter
+	Result   types.Kind
 	CanFail  bool
 	Nullable bool
 }
 
-var kindOfType = sync.OnceValue(func() map[reflect.Type]Kind {
-	return map[reflect.Type]Kind{
-		reflect.TypeFor[bool](): Bool, reflect.TypeFor[int64](): Int, reflect.TypeFor[*big.Int](): Int, reflect.TypeFor[float64](): Float,
-		reflect.TypeFor[string](): String, reflect.TypeFor[time.Time](): Time, reflect.TypeFor[time.Duration](): Duration,
-		reflect.TypeFor[sdk.JSON](): JSON, reflect.TypeFor[*ops.Finder](): Pattern, reflect.TypeFor[ops.Template](): Template, reflect.TypeFor[ops.Group](): Group,
-		reflect.TypeFor[ops.Layout](): Layout, reflect.TypeFor[ops.Unit](): Unit, reflect.TypeFor[*time.Location](): Zone,
+var parameterOfType = sync.OnceValue(func() map[reflect.Type]Parameter {
+	return map[reflect.Type]Parameter{
+		reflect.TypeFor[bool](): {Kind: Bool}, reflect.TypeFor[int64](): {Kind: Int}, reflect.TypeFor[*big.Int](): {Kind: Int}, reflect.TypeFor[float64](): {Kind: Float},
+		reflect.TypeFor[string](): {Kind: String}, reflect.TypeFor[time.Time](): {Kind: Time}, reflect.TypeFor[time.Duration](): {Kind: Duration},
+		reflect.TypeFor[sdk.JSON](): {Kind: JSON}, reflect.TypeFor[*ops.Finder](): {String, Pattern}, reflect.TypeFor[ops.Template](): {String, Template}, reflect.TypeFor[ops.Group](): {Int, Group},
+		reflect.TypeFor[ops.Layout](): {String, Layout}, reflect.TypeFor[ops.Unit](): {String, Unit}, reflect.TypeFor[*time.Location](): {String, Zone},
 	}
 })
 
 // Signature derives the form's signature from the type of its Go function.
 func (f *Form) Signature() Signature {
-	t, kinds := reflect.TypeOf(f.Call), kindOfType()
-	s := Signature{Result: kinds[t.Out(0)], Nullable: t.NumOut() == 2}
+	t, parameters := reflect.TypeOf(f.Call), parameterOfType()
+	s := Signature{Result: parameters[t.Out(0)].Kind, Nullable: t.NumOut() == 2}
 	for i := range t.NumIn() {
 		if in := t.In(i); in == reflect.TypeFor[*error]() {
 			s.CanFail = true
 		} else {
-			s.Args = append(s.Args, kinds[in])
+			s.Args = append(s.Args, parameters[in])
 		}
 	}
 	return s

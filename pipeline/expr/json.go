@@ -34,7 +34,7 @@ func (n *Node) PlanType() string {
 		}
 		return "json"
 	}
-	return n.Kind.String()
+	return KindName(n.Kind)
 }
 
 // Layout returns the timestamp layout for a column that holds the node's value. "" means ISO 8601 with the time of
@@ -90,7 +90,7 @@ func (p *builder) member(a *ast.MemberNode) (*Node, error) {
 		return nil, err
 	}
 	if n.Kind != JSON {
-		return nil, fmt.Errorf("only JSON values have members, but this value has type %s", n.Kind)
+		return nil, fmt.Errorf("only JSON values have members, but this value has type %s", KindName(n.Kind))
 	}
 	get, err := p.callOf("get", []*Node{n, {Op: OpConst, Kind: String, Text: strings.Join(path, ".")}}, nil)
 	if err != nil {
@@ -136,14 +136,14 @@ func (p *builder) inList(x *Node, right ast.Node) (*Node, error) {
 		x = toFloat(x)
 	}
 	if k, _ := KindOf(elem); k != x.Kind {
-		return nil, fmt.Errorf("in: cannot search for %s in a list of %s", x.Kind, elem)
+		return nil, fmt.Errorf("in: cannot search for %s in a list of %s", KindName(x.Kind), elem)
 	}
 	for i := range inForms {
-		if inForms[i].Signature().Args[1] == x.Kind {
+		if inForms[i].Signature().Args[1].Kind == x.Kind {
 			return &Node{Op: OpCall, Kind: Bool, Name: "in", Form: &inForms[i], Args: []*Node{list, x}}, nil
 		}
 	}
-	return nil, fmt.Errorf("in: lists of %s are not supported", x.Kind)
+	return nil, fmt.Errorf("in: lists of %s are not supported", KindName(x.Kind))
 }
 
 var inForms = []Form{

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/ops"
 )
 
@@ -58,7 +59,7 @@ var (
 
 // typedMember converts the text of a member to the type that the file's schema declares for it.
 func (p *builder) typedMember(get *Node, f *plan.Field) (*Node, error) {
-	convert := func(form *Form, kind Kind, args ...*Node) *Node {
+	convert := func(form *Form, kind types.Kind, args ...*Node) *Node {
 		return &Node{Op: OpCall, Name: "member " + strings.Join(get.Path, "."), Kind: kind, Form: form, Args: append([]*Node{get}, args...), Nullable: true}
 	}
 	kind, _ := KindOf(f.Type)

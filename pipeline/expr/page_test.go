@@ -70,7 +70,7 @@ func formatSignatures(f expr.Function) string {
 	var forms []form
 	for i := range f.Forms {
 		s := f.Forms[i].Signature()
-		result := s.Result.String()
+		result := expr.KindName(s.Result)
 		if s.Nullable {
 			result += " or null"
 		}

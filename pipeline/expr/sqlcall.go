@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/sqlfn"
 )
 
@@ -64,7 +65,7 @@ func (p *builder) sqlCall(name string, args []*Node) (*Node, error) {
 	return sqlFunction(name, args...)
 }
 
-var kindOfLetter = map[byte]Kind{'b': Bool, 'i': Int, 'f': Float, 't': String, 'w': Time, 's': Duration, 'j': JSON, 'd': Decimal}
+var kindOfLetter = map[byte]types.Kind{'b': Bool, 'i': Int, 'f': Float, 't': String, 'w': Time, 's': Duration, 'j': JSON, 'd': Decimal}
 
 // ValueError is the error for a literal pattern, format or time zone that is not valid.
 type ValueError struct{ error }
@@ -86,7 +87,7 @@ func sqlFunction(name string, args ...*Node) (*Node, error) {
 			a = toFloat(a)
 		}
 		if specific && a.Kind != want || !specific && (a.Kind != args[0].Kind || a.Scale != args[0].Scale) {
-			return nil, fmt.Errorf("argument %d of %s cannot be %s", i+1, name, a.Kind)
+			return nil, fmt.Errorf("argument %d of %s cannot be %s", i+1, name, KindName(a.Kind))
 		}
 		a = PropagateNulls(a)
 		n.Args, n.Nullable = append(n.Args, a), n.Nullable || a.Nullable
@@ -122,7 +123,7 @@ func ParseShape(text string) plan.Shape {
 // NestedType returns the plan type of a column whose values have a nested shape.
 func NestedType(s plan.Shape) string {
 	if s.Type == plan.List {
-		if kind, _ := KindOf(s.Of[0].Type); kind <= String && s.Of[0].Type != "uint64" {
+		if kind, _ := KindOf(s.Of[0].Type); (kind == Bool || kind == Int || kind == Float || kind == String) && s.Of[0].Type != "uint64" {
 			return "[]" + (&Node{Kind: kind}).PlanType()
 		}
 	}
@@ -160,7 +161,7 @@ func (p *builder) convertJSON(x *Node, to plan.Shape) (*Node, error) {
 	case kind == Int:
 		return sqlFunction(sqlfn.Prefix+"to_exact_int", x)
 	default:
-		x, err = sqlFunction(sqlfn.Prefix+"to_"+kind.String(), x)
+		x, err = sqlFunction(sqlfn.Prefix+"to_"+KindName(kind), x)
 	}
 	if err == nil {
 		x.Stored, x.isDate = to.Stored+to.StoredAs(x.Type), to.Layout == time.DateOnly

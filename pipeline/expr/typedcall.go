@@ -31,7 +31,7 @@ func (n *Node) NeedsVersion5() (needs bool) {
 }
 
 // KindFor returns the kind that holds a type.
-func KindFor(t types.Type) Kind {
+func KindFor(t types.Type) types.Kind {
 	switch {
 	case t.IsNested():
 		return JSON

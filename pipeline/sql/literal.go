@@ -49,7 +49,7 @@ func zero(typ types.Type, at offset) *logical.Expr {
 	return logical.Constant(zeros[expr.KindFor(typ)], typ, at)
 }
 
-var zeros = map[expr.Kind]string{
+var zeros = map[types.Kind]string{
 	expr.Bool: "false", expr.Int: "0", expr.Float: "0.0", expr.String: `""`, expr.Time: `time("1970-01-01")`, expr.Duration: `duration("0s")`, expr.JSON: emptyList,
 }
 

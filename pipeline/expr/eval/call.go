@@ -21,7 +21,7 @@ func (c *Compiler) call(n *expr.Node) Value {
 	}
 	args := make([]Value, len(n.Args))
 	for i, a := range n.Args {
-		if a.Kind < expr.Pattern {
+		if a.Role == "" {
 			args[i] = c.Value(a, n.Nullable && i == 0)
 		}
 	}

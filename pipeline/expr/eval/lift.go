@@ -66,7 +66,7 @@ func argumentOf[T any](value Value) argument[T] {
 // literalArg returns the value of an argument that must be a literal.
 func literalArg[T any](n *expr.Node) T {
 	var v any
-	switch n.Kind {
+	switch n.Role {
 	case expr.Pattern:
 		v, _ = ops.NewFinder(n.Text) // already validated by the parser
 	case expr.Template:

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/vector"
@@ -150,7 +151,7 @@ func DiscreteIndex(fraction float64, n int) int {
 	return max(int(count)-1, 0)
 }
 
-func elementOf(v *vector.Vector, i int, kind expr.Kind) any {
+func elementOf(v *vector.Vector, i int, kind types.Kind) any {
 	switch kind {
 	case expr.String:
 		return v.String(i)
