@@ -9,13 +9,10 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/cdc"
 	"github.com/runink/runink/pipeline/compile/graph"
-	"github.com/runink/runink/pipeline/compile/stepplan"
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/logical"
-	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/sql"
-	"github.com/runink/runink/pipeline/sql/stats"
 )
 
 // TableNames implements sql.Catalog.
@@ -136,25 +133,4 @@ func (x *expansion) warnOfTextOrder() {
 		x.s.Diags.Add(lang.CodeSQL, x.pos(at), width, "this value is ordered as text, because its source's @contract hides its type in the database").Warn().
 			WithHint("write x::text if it is text; a numeric, an interval or an enum has another order, so convert it first")
 	}
-}
-
-// statistics returns what is known about a block's output.
-func (s *scenario) statistics(b *graph.Block) logical.Statistics {
-	switch {
-	case s.Stream != nil: // A stream must get the same steps whenever it is compiled.
-		return logical.RowCount(0)
-	case s.query != nil && s.query.Statistics != nil:
-		return s.query.Statistics()
-	case b.Kind != plan.KindSource:
-		steps := (&stepplan.Binder{Params: s.Params.List, Statistics: s.statistics}).Bind(b)
-		return rules.StatisticsOf(steps.Rel, steps.Columns)
-	case b.Listing != nil:
-		return stats.NewTable(s.ctx, b.Block, b.OutSchema.Schema, b.Listing)
-	}
-	if path, local := s.sourcePath(b); local && formats.Find(b.Format) != nil {
-		if files, err := s.sourceFiles(b, path); err == nil { // A source with a contract may have no files yet.
-			return stats.New(s.ctx, b.Block, b.OutSchema.Schema, s.dir, files, b.EstimatedRows)
-		}
-	}
-	return logical.RowCount(b.EstimatedRows)
 }

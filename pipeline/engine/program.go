@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/operator/all"
 )
@@ -18,6 +19,8 @@ type Program struct {
 	Steps map[string]operator.Bind
 	// External binds Python steps and exec steps. It may be nil.
 	External operator.Bind
+	// DisabledRules lets tests check that no rule changes a result.
+	DisabledRules []rules.Rule
 }
 
 func (p Program) bind(s *operator.Setup) (operator.Operator, error) {

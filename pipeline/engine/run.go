@@ -151,7 +151,7 @@ func prepare(job Job, pause *streaming.Pause) (*Run, *spill.Budget, error) {
 	if pause != nil {
 		setup.Pause = pause
 	}
-	s, err := planner.Prepare(setup, job.Slice, job.Program.bind, planFiles{job.Program, job.Inputs, job.SourceBytes, job.whole})
+	s, err := planner.Prepare(setup, job.Slice, job.Program.bind, planFiles{job.Program, job.Inputs, job.SourceBytes, job.whole}, job.Program.DisabledRules...)
 	if blockErr, ok := errors.AsType[*planner.BlockError](err); ok {
 		return nil, nil, operator.ErrorIn(blockErr.Block, job.Plan, blockErr.Err)
 	}

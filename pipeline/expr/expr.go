@@ -515,7 +515,11 @@ func (p *builder) conditional(a *ast.ConditionalNode) (*Node, error) {
 
 // Equal reports whether two expressions are structurally equal, and so compute the same value.
 func (n *Node) Equal(m *Node) bool {
+	return n.HasOperationOf(m) && slices.EqualFunc(n.Args, m.Args, (*Node).Equal)
+}
+
+// HasOperationOf is like Equal, but ignores the arguments.
+func (n *Node) HasOperationOf(m *Node) bool {
 	return n.Op == m.Op && n.Kind == m.Kind && n.Name == m.Name && n.Scale == m.Scale && n.Form == m.Form && n.Nullable == m.Nullable && n.Rounding == m.Rounding && n.OrdersNaN == m.OrdersNaN &&
-		n.Bool == m.Bool && n.Int == m.Int && math.Float64bits(n.Float) == math.Float64bits(m.Float) && n.Text == m.Text && n.Time.Equal(m.Time) &&
-		slices.EqualFunc(n.Args, m.Args, (*Node).Equal)
+		n.Bool == m.Bool && n.Int == m.Int && math.Float64bits(n.Float) == math.Float64bits(m.Float) && n.Text == m.Text && n.Time.Equal(m.Time)
 }

@@ -5,10 +5,16 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr"
 )
+
+var stepComparisons = map[expr.Op]string{expr.OpEq: "=", expr.OpNe: "<>", expr.OpLt: "<", expr.OpLe: "<=", expr.OpGt: ">", expr.OpGe: ">="}
 
 // Infix returns the name of a strict operation of two values, such as "+" or "<=", or "" for any other expression.
 func Infix(s *Expr) string {
+	if s.Node != nil {
+		return stepComparisons[s.Node.Op]
+	}
 	if s.Call == nil || !s.Call.Strict || len(s.Args) != 2 {
 		return ""
 	}
@@ -24,9 +30,9 @@ func isStrict(s *Expr) bool {
 }
 
 // MayMove reports whether a condition may be applied to rows that it would not see in its written place. That is not
-// so for a cast, for example, because a join may be what removes the texts that are not numbers.
+// so for a cast, for example, because a join may be what removes the texts that are not numbers. A step must report even an overflow.
 func MayMove(c *Expr) bool {
-	return !c.CanFail || c.Size <= maxParts && (isStrict(c) || c.Op == OpAnd || c.Op == OpOr) && AllMayMove(c.Args)
+	return !c.CanFail || c.Node == nil && c.Size <= maxParts && (isStrict(c) || c.Op == OpAnd || c.Op == OpOr) && AllMayMove(c.Args)
 }
 
 // AllMayMove reports whether MayMove holds for each condition.

@@ -4,5 +4,5 @@
 // package rules rewrites it and estimates its size, and Printer writes its expressions into the steps of plan.json.
 // It is immutable, except that a column learns that an outer join can make it null.
 //
-// The package knows no syntax, and does no I/O. A position, named At, is a byte offset in the text that the plan comes from.
+// The package knows no syntax, and does no I/O. A position, named At, is a byte offset in a query, or the number of a step.
 package logical

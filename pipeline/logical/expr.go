@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
 )
 
@@ -38,6 +39,8 @@ const (
 	OpSame   // IS NOT DISTINCT FROM
 	OpIsNull // the only operation besides OpSame that never returns null
 	OpSubquery
+	// OpBounds is what step At can tell from the least and greatest values of a column. Only a source can apply it.
+	OpBounds
 )
 
 // Expr is an expression. It is immutable, and one node may be the argument of several others.
@@ -47,6 +50,7 @@ type Expr struct {
 	Args []*Expr
 
 	Call     *registry.Call // nil for a column, a constant or a subquery
+	Node     *expr.Node     // the operation, in place of Call, in the expression of a step
 	Column   *Column        // for OpColumn
 	Subquery *Subquery      // for OpSubquery
 	Literal  string         // the value of an OpText, or the digits of an OpNumber

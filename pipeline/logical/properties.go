@@ -68,6 +68,10 @@ func Inputs(r Relation) []Relation {
 		return []Relation{r.In}
 	case *Order:
 		return []Relation{r.In}
+	case *Step:
+		return []Relation{r.In}
+	case *Input:
+		return []Relation{r.In}
 	case *Union:
 		return r.Inputs
 	case *Recursive:

@@ -33,8 +33,9 @@ type Statistics interface {
 	Rows() (_ float64, known bool)
 	// Distinct returns the number of distinct values of a field.
 	Distinct(field int) (_ float64, known bool)
-	// Selectivity returns the share of the rows that satisfy a condition, which refers to the fields by the given names.
-	Selectivity(condition string, names map[int]string) (_ float64, known bool)
+	// Selectivity returns the share of the rows that satisfy conditions on the columns of a Scan. They are tested together,
+	// because they are often correlated.
+	Selectivity(conditions []*Expr) (_ float64, known bool)
 }
 
 // RowCount is the Statistics of a table of which only the size is known. 0 means that nothing is known.
@@ -47,7 +48,7 @@ func (n RowCount) Rows() (float64, bool) { return float64(n), n > 0 }
 func (RowCount) Distinct(int) (float64, bool) { return 0, false }
 
 // Selectivity implements Statistics.
-func (RowCount) Selectivity(string, map[int]string) (float64, bool) { return 0, false }
+func (RowCount) Selectivity([]*Expr) (float64, bool) { return 0, false }
 
 // Origin is the field of a table that a column's values come from.
 type Origin struct {

@@ -50,6 +50,9 @@ func equalTrees(s, t *Expr, known map[*Expr]*Expr) bool {
 }
 
 func (s *Expr) hasOperationOf(t *Expr) bool {
+	if s.Node != nil && t.Node != nil && s.Op != OpColumn {
+		return s.At == t.At && s.Node.HasOperationOf(t.Node) // Steps may differ in their rules for nulls.
+	}
 	if s.Call == nil || t.Call == nil {
 		return s.Op == t.Op && s.Spelling == t.Spelling && s.Column == t.Column && s.Subquery == t.Subquery
 	}
@@ -94,7 +97,9 @@ func RewriteAll(list []*Expr, f func(*Expr) *Expr) []*Expr {
 func Replacing(from, to []*Column) func(*Expr) *Expr {
 	return func(s *Expr) *Expr {
 		if i := slices.Index(from, s.Column); i >= 0 {
-			return ColumnRef(to[i], s.At)
+			ref := ColumnRef(to[i], s.At)
+			ref.Node = s.Node
+			return ref
 		}
 		return nil
 	}

@@ -13,11 +13,16 @@ import (
 func chain(e *Edge) iter.Seq[*Edge] {
 	return func(yield func(*Edge) bool) {
 		for ; e != nil && e.Input == 0 && e.Dst.Op != nil && yield(e); e = onlyReader(e.Dst) {
-			if op, ok := e.Dst.Op.(operator.RowWise); !ok || !op.IsRowWise() {
+			if !isRowWise(e.Dst) {
 				return
 			}
 		}
 	}
+}
+
+func isRowWise(b *Block) bool {
+	op, ok := b.Op.(operator.RowWise)
+	return ok && op.IsRowWise()
 }
 
 // onlyReader returns b's output edge if b has exactly one, and that edge is unconditional and leads to a block in
@@ -36,14 +41,21 @@ func onlyReader(b *Block) (reader *Edge) {
 }
 
 // isObserved reports whether a rule or a dead letter depends on the rows that pass through b.
-func isObserved(b *Block) bool {
-	return len(b.Rules)+len(b.Quality) > 0 || b.MaxRejected != "" || b.Annotates != nil ||
-		slices.ContainsFunc(b.Outputs, func(e *Edge) bool { return e.Port != "" })
+func isObserved(b *Block) bool { return isMeasured(b) || hasPorts(b) }
+
+func isMeasured(b *Block) bool {
+	return len(b.Rules)+len(b.Quality) > 0 || b.MaxRejected != "" || b.Annotates != nil
 }
 
-// canBypass reports whether a step may be spared the rows that a later step would drop. SQL does not promise to
-// evaluate such rows, but a step with on_error=fail promises to check them.
-func canBypass(b *Block) bool { return !isObserved(b) && (b.OnError != "fail" || b.Step.SQL) }
+func hasPorts(b *Block) bool {
+	return slices.ContainsFunc(b.Outputs, func(e *Edge) bool { return e.Port != "" })
+}
+
+// rejectsRows is logical.Step.RejectsRows. SQL does not promise to evaluate the rows that a later step would drop, but any other
+// block with on_error=fail promises to check them.
+func rejectsRows(b *Block) bool {
+	return hasPorts(b) || b.OnError == "fail" && (b.Step == nil || !b.Step.SQL)
+}
 
 // ColumnMap holds, for each column of a stream, the column of an earlier stream that it is a copy of, or -1.
 type ColumnMap []int
@@ -65,23 +77,6 @@ func (m ColumnMap) along(e *Edge) ColumnMap {
 	for i, from := range e.Read.From {
 		if from >= 0 && e.Send.From[from] >= 0 {
 			out[i] = m[e.Send.From[from]]
-		}
-	}
-	return out
-}
-
-// through converts a map for the first input of a step to one for its output.
-func (m ColumnMap) through(b *Block) ColumnMap {
-	out := slices.Repeat(ColumnMap{-1}, len(b.Fields))
-	op, ok := b.Op.(operator.Tracer)
-	for i, origin := range m {
-		if !ok || origin < 0 {
-			continue
-		}
-		for _, c := range op.Trace(0, i).Outputs {
-			if len(c.Path) == 0 && b.Use[c.Column] {
-				out[c.Column] = origin
-			}
 		}
 	}
 	return out

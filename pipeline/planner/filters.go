@@ -6,6 +6,8 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/logical/stepplan"
 	"github.com/runink/runink/pipeline/operator"
 )
 
@@ -16,37 +18,51 @@ type Pushed struct {
 	Columns ColumnMap
 }
 
-// pushFilters finds the filters and joins that all rows of a columnar source must pass. The source can then skip row
-// groups based on their min/max statistics. Nothing is pushed down if a contract or quality rule has to check every
-// row.
-func pushFilters(s *Slice, files Files) {
-	for _, b := range s.Blocks {
-		if b.Kind != plan.KindSource || !files.CanSkipRowGroups(b.Block) || len(b.Rules) > 0 || slices.ContainsFunc(b.Quality, plan.Quality.ReadsRows) {
-			continue
+// boundsTests returns a test for each column whose bounds may show that e.Dst drops rows without a trace.
+func boundsTests(e *Edge, in stepplan.Stream) (tests []*logical.Expr) {
+	if e.Input != 0 {
+		return nil
+	}
+	var fields []string
+	switch op := e.Dst.Op.(type) {
+	case operator.Filter:
+		fields = op.Condition().Fields()
+		tests = append(tests, logical.BoundsTest(e.Dst.Number, ""))
+	case operator.KeyFilter:
+		if rejectsRows(e.Dst) || isMeasured(e.Dst) {
+			return nil
 		}
-		mapped := identityMap(b.Use)
-		for e := range chain(onlyReader(b)) {
-			if mapped = mapped.along(e); canExclude(e.Dst, mapped) {
-				b.Pushed = append(b.Pushed, Pushed{e.Dst, mapped})
-				b.Notes = append(b.Notes, fmt.Sprintf("skips the row groups that %s excludes, and decodes the remaining columns only for the rows that it keeps", e.To))
-			}
-			if !canBypass(e.Dst) {
-				break
-			}
-			mapped = mapped.through(e.Dst)
+		for _, key := range op.NeedsMatch() {
+			fields = append(fields, e.Read.To[key].Name)
 		}
 	}
+	for _, name := range fields {
+		if c := in.Column(name); c != nil {
+			tests = append(tests, logical.BoundsTest(e.Dst.Number, name, c))
+		}
+	}
+	return tests
 }
 
-// canExclude reports whether the bounds of the mapped columns may show that a step drops rows without a trace.
-func canExclude(b *Block, mapped ColumnMap) bool {
-	switch op := b.Op.(type) {
-	case operator.Filter:
-		return true
-	case operator.KeyFilter:
-		return canBypass(b) && slices.ContainsFunc(op.NeedsMatch(), func(key int) bool { return mapped[key] >= 0 })
+// skipRowGroups gives a columnar source the tests that have reached it, unless a rule has to check every row.
+func (p *logicalPlan) skipRowGroups(b *Block, needed []*logical.Expr) {
+	if b.Kind != plan.KindSource || !p.files.CanSkipRowGroups(b.Block) || len(b.Rules) > 0 || slices.ContainsFunc(b.Quality, plan.Quality.ReadsRows) {
+		return
 	}
-	return false
+	for _, test := range needed {
+		if test.Op != logical.OpBounds {
+			continue
+		}
+		step := p.Blocks[test.At]
+		fields := p.Plan.Schemas[step.In[0]].Fields
+		if len(b.Pushed) == 0 || b.Pushed[len(b.Pushed)-1].Step != step {
+			b.Pushed = append(b.Pushed, Pushed{step, slices.Repeat(ColumnMap{-1}, len(fields))})
+			b.Notes = append(b.Notes, fmt.Sprintf("skips the row groups that %s excludes, and decodes the remaining columns only for the rows that it keeps", step.Name))
+		}
+		for _, arg := range test.Args {
+			b.Pushed[len(b.Pushed)-1].Columns[plan.FieldIndex(fields, test.Spelling)] = arg.Column.Origin.Field
+		}
+	}
 }
 
 // readLate marks the columnar sources whose rows pass a step that may drop all rows of a page. Not reading the other
@@ -66,76 +82,37 @@ func readLate(s *Slice, files Files) {
 	}
 }
 
-// filterBeforeJoins copies the simple conditions of a filter to the first input of the earliest join that has their
-// columns. The filter itself stays in place. SQL's own optimizer has already moved the conditions of a query.
-func filterBeforeJoins(s *Slice) {
-	copied := map[*expr.Node]bool{}
-	for _, join := range s.Blocks {
-		if _, ok := join.Op.(operator.KeyFilter); !ok || join.Step.SQL || s.Plan.Stream != nil {
+// filterEarly applies each cheap condition before the first join that it reaches. The joins of a query have their filters already.
+func (p *logicalPlan) filterEarly(e *Edge, needed []*logical.Expr) {
+	join := e.Dst
+	if _, ok := join.Op.(operator.KeyFilter); !ok || join.Step.SQL || p.Plan.Stream != nil {
+		return
+	}
+	names := map[*logical.Column]string{}
+	for i, c := range p.outputs[e.Src.Number].Columns {
+		if e.Src.Use[i] {
+			names[c] = e.Src.Fields[i].Name
+		}
+	}
+	for _, c := range needed {
+		if c.Op == logical.OpBounds || c.Contains(isCostly) || slices.ContainsFunc(p.early, c.Equal) {
 			continue
 		}
-		for _, e := range join.Inputs {
-			if e.Src != nil && onlyReader(e.Src) == e {
-				copyConditions(e, copied)
-			}
+		p.early = append(p.early, c)
+		filter := p.Blocks[c.At]
+		n := logical.StepNode(c, func(c *logical.Column) string { return names[c] })
+		if p.Plan.UsesSQLNulls(filter.Block) {
+			n = expr.NullAsFalse(n)
 		}
+		if e.Condition != nil {
+			n = &expr.Node{Op: expr.OpAnd, Kind: expr.Bool, Args: []*expr.Node{e.Condition, n}}
+		}
+		e.Condition = n
+		join.Notes = slices.Compact(append(join.Notes, fmt.Sprintf("first drops rows that %s excludes", filter.Name)))
 	}
 }
 
-func copyConditions(first *Edge, copied map[*expr.Node]bool) {
-	mapped := identityMap(first.Src.Use)
-	for e := range chain(first) {
-		if !canBypass(e.Dst) {
-			return
-		}
-		mapped = mapped.along(e)
-		if filter, ok := e.Dst.Op.(operator.Filter); ok && e.Dst.OnError == "" { // OnError is empty if nothing can fail
-			before := first.Condition
-			for _, n := range operator.Conjuncts(filter.Condition()) {
-				if early := withEarlierNames(n, e.Read.To, first.Src.Fields, mapped); early != nil && !copied[n] {
-					first.Condition = and(first.Condition, early)
-					// A test for null stays available, because it may guard a condition that a later join receives.
-					copied[n] = n.Op != expr.OpNot
-				}
-			}
-			if first.Condition != before {
-				first.Dst.Notes = append(first.Dst.Notes, fmt.Sprintf("first drops rows that %s excludes", e.To))
-			}
-		}
-		mapped = mapped.through(e.Dst)
-	}
-}
-
-func and(a, b *expr.Node) *expr.Node {
-	if a == nil {
-		return b
-	}
-	return &expr.Node{Op: expr.OpAnd, Kind: expr.Bool, Args: []*expr.Node{a, b}}
-}
-
-// withEarlierNames rewrites an expression over fields to one over the earlier stream. It returns nil if that stream
-// lacks a column, or if the expression may cost more than the join that it would save.
-func withEarlierNames(n *expr.Node, fields, earlier []plan.Field, mapped ColumnMap) *expr.Node {
-	out := new(*n)
-	switch n.Op {
-	case expr.OpRef: // It may be a random number.
-		return nil
-	case expr.OpCall, expr.OpMatch:
-		if len(n.Fields()) > 0 {
-			return nil
-		}
-	case expr.OpField:
-		from := mapped[plan.FieldIndex(fields, n.Name)]
-		if from < 0 {
-			return nil
-		}
-		out.Name = earlier[from].Name
-	}
-	out.Args = make([]*expr.Node, len(n.Args))
-	for i, a := range n.Args {
-		if out.Args[i] = withEarlierNames(a, fields, earlier, mapped); out.Args[i] == nil {
-			return nil
-		}
-	}
-	return out
+// isCostly reports whether an operation may cost more than the join that it would save.
+func isCostly(s *logical.Expr) bool {
+	return s.Node != nil && (s.Node.Op == expr.OpCall || s.Node.Op == expr.OpMatch) && len(s.Node.Fields()) > 0
 }

@@ -2,8 +2,10 @@ package planner
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/operator"
 )
 
@@ -44,5 +46,24 @@ func stopAtLimits(s *Slice, files Files) {
 				break
 			}
 		}
+	}
+}
+
+// limitRank makes a window omit the ranks that the next step drops. The engine counts those rows as if that step had dropped them.
+func (p *logicalPlan) limitRank(e *Edge, needed []*logical.Expr) {
+	b := e.Src
+	op, ok := b.Op.(interface{ LimitRank(int64) })
+	isLater := func(c *logical.Expr) bool { return c.Op != logical.OpBounds && c.At != e.Dst.Number }
+	if !ok || p.FixedBatches || b.OnError != "" || slices.ContainsFunc(needed, isLater) {
+		return
+	}
+	r := p.Optimized[p.outputs[b.Number].Rel.(*logical.Step)]
+	if f, ok := r.(*logical.Filter); ok {
+		r = f.In
+	}
+	if w, ok := r.(*logical.Window); ok && w.MaxRank > 0 {
+		op.LimitRank(w.MaxRank)
+		b.Limited = true
+		b.Notes = append(b.Notes, fmt.Sprintf("keeps only the ranks up to %d, for %s", w.MaxRank, e.To))
 	}
 }

@@ -1,8 +1,7 @@
-// Package planner prepares the blocks of a slice for the engine. It binds their steps to operators and then runs a
-// few small optimization passes.
+// Package planner prepares the blocks of a slice for the engine. It binds their steps to operators and to the logical
+// plan, which package rules optimizes. Its own passes decide only how sources read and what operators hold.
 //
-// The planner runs with the slice instead of at compile time, so old bundles benefit from new optimizations too. It
-// accesses steps only through the interfaces of package operator.
+// The planner runs with the slice instead of at compile time, so old bundles benefit from new optimizations too.
 package planner
 
 import (
@@ -10,6 +9,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/contract"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/operator/changelog"
 )
@@ -42,8 +42,8 @@ type Block struct {
 	Rules []contract.Rule
 	// QualityConditions[i] is the parsed condition of the rule Quality[i], or nil if the rule has no condition.
 	QualityConditions []*expr.Node
-	// Limited is true if a downstream limit was pushed into the step. The step then produces only the rows that the
-	// limit keeps.
+	// Limited is true if a downstream limit on rows or ranks was pushed into the step. The step then produces only
+	// the rows that the limit keeps.
 	Limited bool
 	// StopsFor is the limit that receives all rows of a source, if the source may stop reading for it.
 	StopsFor *Block
@@ -113,7 +113,7 @@ type Files interface {
 
 // Prepare binds the steps of a slice and runs the optimization passes. baseSetup is the template for each step's
 // Setup; Prepare fills in the block-specific fields.
-func Prepare(baseSetup operator.Setup, slice string, bind operator.Bind, files Files) (*Slice, error) {
+func Prepare(baseSetup operator.Setup, slice string, bind operator.Bind, files Files, disabled ...rules.Rule) (*Slice, error) {
 	s, err := extractSlice(baseSetup.Plan, slice)
 	if err != nil {
 		return nil, err
@@ -140,11 +140,9 @@ func Prepare(baseSetup operator.Setup, slice string, bind operator.Bind, files F
 	fuseLimits(s)
 	prune(s)
 	stopAtLimits(s, files)
-	pushFilters(s, files)
-	filterBeforeJoins(s)
 	readLate(s, files)
+	applyRules(s, files, disabled)
 	pruneMembers(s, files)
-	chooseSides(s, files)
 	return s, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -84,6 +85,36 @@ Scenario: early
 @step("filter", where="size > 4 and m > 0")`, 0)
 		if got.rows != `{"k":1,"size":6,"m":1}`+"\n" || got.counts["join"].In != joined+2 {
 			t.Errorf("on_error=%s: got %+v, want one row, and %d left rows in the join", onError, got, joined)
+		}
+	}
+}
+
+// The rules of queries apply to steps, and keep their rows and dead letters.
+func TestSharedRules(t *testing.T) {
+	const (
+		ranks = `@step("window", key=[k], by=[n], r="rank()")`
+		join  = `@step("join", from=t, with=u, on=k, kind=left)`
+	)
+	dir := t.TempDir()
+	writeFile(t, dir, "t.csv", "k,n\n1,3\n1,1\n1,1\n2,5\n1,6\n2,0\n2,7\n")
+	for _, tc := range []struct{ step, where, note string }{
+		{ranks, "r <= 2", "keeps only the ranks up to 2"},
+		{ranks, "k == 1 and 3 > r", "keeps only the ranks up to 3"},
+		{ranks, "r == 1 or k == 2", ""},
+		{ranks, "1 % (n - 7) == 1 and r == 1", ""},
+		{join, "n > 1 and u_n == 3 or n > 1 and u_n == 0", "first drops rows"},
+		{join, "1 % n == 1 and k == 1", ""},
+		{strings.Replace(join, "with=u", "with=t", 1), "t_n > 1", ""},
+	} {
+		dsl := "@nulls(sql)\nScenario: s\n@source(\"file://t.csv\", name=u)\n@discard(x)\n@source(\"file://t.csv\")\n" + tc.step + "\n"
+		filter := fmt.Sprintf(`@step("filter", where=%q)`, tc.where)
+		want, _, _ := run(t, dir, dsl+apart+filter, 0)
+		got, notes, _ := run(t, dir, dsl+filter, 0)
+		if tc.step == join && tc.note != "" { // An early filter lowers the counts.
+			got.counts = want.counts
+		}
+		if !reflect.DeepEqual(got, want) || !strings.Contains(notes, tc.note) {
+			t.Errorf("%s: got %+v\nwant %+v\nnotes: %s", tc.where, got, want, notes)
 		}
 	}
 }

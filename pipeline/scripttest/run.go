@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/local"
+	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/tasks/taskstest"
 )
 
@@ -33,6 +34,8 @@ type Mode struct {
 	Tasks int64
 	// SwapJoins gives the tasks' planner false input sizes, so that it swaps joins that are too small to be swapped.
 	SwapJoins bool
+	// Without names a rule that the planner must not apply, or is "".
+	Without rules.Rule
 }
 
 // spillMode has so little memory that a few thousand rows spill to disk.
@@ -83,7 +86,7 @@ func Run(ctx context.Context, dir, dsl string, m Mode) (*plan.Plan, error) {
 			return c.RunSlice(ctx, job)
 		}
 	}
-	return p, execute(ctx, p, dir, opt)
+	return p, execute(ctx, p, dir, opt, m.Without)
 }
 
 // growingSizes returns sizes for a plan's sources. The right side of each join is far larger than any source that
@@ -118,7 +121,9 @@ const failureRate = 0.03
 var InjectedFailures atomic.Int64
 
 // execute is the only place where this package calls the engine.
-func execute(ctx context.Context, p *plan.Plan, dir string, opt local.Options) error {
-	_, err := local.Run(ctx, p, dir, nil, stock.Program(), opt)
+func execute(ctx context.Context, p *plan.Plan, dir string, opt local.Options, without rules.Rule) error {
+	program := stock.Program()
+	program.DisabledRules = []rules.Rule{without}
+	_, err := local.Run(ctx, p, dir, nil, program, opt)
 	return err
 }

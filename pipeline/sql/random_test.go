@@ -127,7 +127,7 @@ type falseStatistics struct {
 
 func (s falseStatistics) Distinct(int) (float64, bool) { return s.distinct, true }
 
-func (s falseStatistics) Selectivity(string, map[int]string) (float64, bool) {
+func (s falseStatistics) Selectivity([]*logical.Expr) (float64, bool) {
 	return s.selectivity, true
 }
 

@@ -29,7 +29,7 @@ func (o *Optimizer) BuildSide(j *logical.Join) (*logical.Join, plan.BuildSide) {
 		return withConstantRight(j), plan.BuildRight
 	case !o.applies(ChooseBuildSide) || logical.IsUnbounded(j) || !logical.HasKnownSize(j):
 		return j, ""
-	case o.Rows(j.Right) < max(swapRows, swapFactor*o.Rows(j.Left)):
+	case !o.BuildsLeft(j.Left, j.Right):
 		return j, plan.BuildRight
 	}
 	// Filtering the right side by the left side's keys helps only if it lacks most of them.
@@ -41,4 +41,9 @@ func (o *Optimizer) BuildSide(j *logical.Join) (*logical.Join, plan.BuildSide) {
 		swapped.Kind = logical.RightJoin
 	}
 	return swapped, plan.BuildRight
+}
+
+// BuildsLeft reports whether a join should index its left side first. The sizes of both sides must be known.
+func (o *Optimizer) BuildsLeft(left, right logical.Relation) bool {
+	return o.applies(ChooseBuildSide) && o.Rows(right) >= max(swapRows, swapFactor*o.Rows(left))
 }

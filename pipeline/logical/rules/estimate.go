@@ -2,7 +2,6 @@ package rules
 
 import (
 	"math"
-	"strconv"
 
 	"github.com/runink/runink/pipeline/logical"
 )
@@ -12,16 +11,10 @@ import (
 type estimator struct {
 	sizes   map[logical.Relation]float64
 	domains map[logical.Origin]float64
-	sampled map[sampledCondition]float64
-}
-
-type sampledCondition struct {
-	table *logical.Table
-	text  string
 }
 
 func newEstimator() *estimator {
-	return &estimator{map[logical.Relation]float64{}, map[logical.Origin]float64{}, map[sampledCondition]float64{}}
+	return &estimator{map[logical.Relation]float64{}, map[logical.Origin]float64{}}
 }
 
 // Rows returns the estimated number of rows of a relation, which is at least 1.
@@ -53,7 +46,9 @@ func (e *estimator) computeRows(r logical.Relation) float64 {
 		return e.Rows(r.Of.Rel)
 	case *logical.Filter:
 		if s, ok := r.In.(*logical.Scan); ok {
-			return e.Rows(s) * e.sample(s.Table, r.Conditions)
+			if share, known := s.Table.Statistics.Selectivity(r.Conditions); known {
+				return e.Rows(s) * share
+			}
 		}
 		return e.Rows(r.In) * guessSelectivity(r.Conditions...)
 	case *logical.Subtotals:
@@ -78,26 +73,6 @@ func (e *estimator) computeRows(r logical.Relation) float64 {
 		return e.Rows(r.Left) * e.fanOut(r)
 	}
 	return e.Rows(logical.Inputs(r)[0])
-}
-
-// sample returns the share of a table's rows that satisfy some conditions. They are tested together, because they are
-// often correlated.
-func (e *estimator) sample(t *logical.Table, conditions []*logical.Expr) float64 {
-	names, fields := map[*logical.Column]string{}, map[int]string{}
-	for _, c := range logical.ColumnsOf(conditions...) {
-		names[c] = "c" + strconv.Itoa(c.Origin.Field)
-		fields[c.Origin.Field] = names[c]
-	}
-	key := sampledCondition{t, logical.Printer{Names: names}.Text(logical.And(conditions...))}
-	share, known := e.sampled[key]
-	if !known {
-		share, known = t.Statistics.Selectivity(key.text, fields)
-	}
-	if !known {
-		share = guessSelectivity(conditions...)
-	}
-	e.sampled[key] = share
-	return share
 }
 
 // domain returns the number of distinct values that a column has in its table. It is infinite for a computed column.

@@ -28,6 +28,16 @@ func (o *Optimizer) pushInto(r logical.Relation, conditions []*logical.Expr) log
 			o.findShared(s.Rel)
 			s.Optimized, s.Rel = true, o.pushInto(s.Rel, nil)
 		}
+	case *logical.Step:
+		return o.pushIntoStep(r, conditions)
+	case *logical.Input:
+		return o.pushIntoInput(r, conditions)
+	case *logical.Opaque:
+		out := &logical.Opaque{Columns: r.Columns}
+		for _, in := range r.Inputs {
+			out.Inputs = append(out.Inputs, o.pushDown(in, nil))
+		}
+		return logical.Where(out, conditions...)
 	case *logical.Filter:
 		conditions = append(o.factors(r.Conditions), conditions...)
 		if !o.applies(PushFilters) {
@@ -41,7 +51,10 @@ func (o *Optimizer) pushInto(r logical.Relation, conditions []*logical.Expr) log
 		below, above := partition(conditions, func(c *logical.Expr) bool { return len(r.Keys) > 0 && logical.SetOf(r.Keys).Covers(c) })
 		a := *r
 		a.In = o.pushDown(r.In, below)
-		return logical.Where(o.preaggregate(&a), above...)
+		if o.regroup == nil {
+			return logical.Where(&a, above...)
+		}
+		return logical.Where(o.regroup(&a), above...)
 	case *logical.WindowAggregate:
 		a := *r.Aggregate
 		a.In = o.pushDown(a.In, nil)
@@ -82,8 +95,8 @@ func (o *Optimizer) pushInto(r logical.Relation, conditions []*logical.Expr) log
 		return logical.Where(u, above...)
 	case *logical.Join:
 		j := o.withoutNeedlessNulls(r, conditions)
-		if canReorder(j) {
-			return o.orderJoins(j, conditions)
+		if o.reorder != nil && canReorder(j) {
+			return o.reorder(j, conditions)
 		}
 		return o.pushIntoFixedJoin(j, conditions)
 	}

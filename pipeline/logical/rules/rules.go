@@ -28,11 +28,18 @@ type Optimizer struct {
 	expand   func(logical.Relation) logical.Relation
 	// shared holds the nodes that appear in several places and are computed only once.
 	shared map[logical.Relation]*logical.SharedResult
+	// These rules change the order of rows. They are nil for steps, so the engine does not link them.
+	reorder func(*logical.Join, []*logical.Expr) logical.Relation
+	regroup func(*logical.Aggregate) *logical.Aggregate
+	steps   Steps
 }
 
-// New returns an optimizer. expand replaces a node that no step computes with simpler ones, and returns nil for any other.
+// New returns the optimizer for a query. expand replaces a node that no step computes with simpler ones, and returns nil for any other.
 func New(expand func(logical.Relation) logical.Relation, disabled []Rule) *Optimizer {
-	return &Optimizer{estimator: newEstimator(), disabled: disabled, expand: expand, shared: map[logical.Relation]*logical.SharedResult{}}
+	o := &Optimizer{estimator: newEstimator(), disabled: disabled, expand: expand, shared: map[logical.Relation]*logical.SharedResult{}}
+	o.reorder = o.orderJoins
+	o.regroup = o.preaggregate
+	return o
 }
 
 func (o *Optimizer) applies(rule Rule) bool { return !slices.Contains(o.disabled, rule) }

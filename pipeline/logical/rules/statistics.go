@@ -29,4 +29,4 @@ func (d *derivedStatistics) Distinct(field int) (float64, bool) {
 }
 
 // Selectivity implements logical.Statistics.
-func (*derivedStatistics) Selectivity(string, map[int]string) (float64, bool) { return 0, false }
+func (*derivedStatistics) Selectivity([]*logical.Expr) (float64, bool) { return 0, false }

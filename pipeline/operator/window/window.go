@@ -100,6 +100,9 @@ func (w *window) validating(push operator.Push) operator.Push {
 	}
 }
 
+// LimitRank has the effect of max_rank=. The planner calls it before the first row.
+func (w *window) LimitRank(n int64) { w.maxRank = n }
+
 // Ranges implements operator.Splitter. All rows of a key go to the same task.
 func (w *window) Ranges() []vector.SortKey { return w.Keys[:w.groupKeys] }
 

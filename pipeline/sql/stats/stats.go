@@ -9,10 +9,12 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strconv"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk/connector"
@@ -29,6 +31,7 @@ type Source struct {
 	scale   float64
 	rows    float64
 	listing *connector.Listing // set for a table
+	shares  map[string]float64 // by condition
 }
 
 // maxFiles is the number of files that are examined. They include the first and the last, which have the extreme values
@@ -40,6 +43,7 @@ const maxFiles = 4
 func New(ctx context.Context, b plan.Block, schema plan.Schema, dir string, paths []string, rows float64) *Source {
 	b.Out = schema.Name
 	s := &Source{ctx: ctx, plan: &plan.Plan{Blocks: []plan.Block{b}, Schemas: map[string]plan.Schema{b.Out: schema}}, fields: schema.Fields, dir: dir, rows: rows}
+	s.shares = map[string]float64{}
 	n := min(len(paths), maxFiles)
 	for i := range n {
 		s.files = append(s.files, &file{source: s, path: paths[i*(len(paths)-1)/max(n-1, 1)]})
@@ -124,15 +128,40 @@ func (s *Source) integerRange(field int, used []bool) (_ float64, ok bool) {
 }
 
 // Selectivity implements logical.Statistics.
-func (s *Source) Selectivity(condition string, names map[int]string) (_ float64, known bool) {
-	fields, used := slices.Clone(s.fields), make([]bool, len(s.fields))
-	for i := range fields {
-		fields[i].Name, used[i] = names[i]
-	}
-	n, err := expr.Parse(condition, fields, nil)
-	if err != nil { // It has a parameter, whose value only the run knows.
+func (s *Source) Selectivity(conditions []*logical.Expr) (_ float64, known bool) {
+	condition := logical.And(conditions...)
+	if condition.Contains(func(part *logical.Expr) bool { return part.Op == logical.OpParam }) { // Only the run knows its value.
 		return 0, false
 	}
+	fields, used := slices.Clone(s.fields), make([]bool, len(s.fields))
+	for i := range fields {
+		fields[i].Name = "c" + strconv.Itoa(i)
+	}
+	names := map[*logical.Column]string{}
+	for _, c := range logical.ColumnsOf(condition) {
+		names[c] = fields[c.Origin.Field].Name
+		used[c.Origin.Field] = true
+	}
+	if conditions[0].Node != nil {
+		return s.share(logical.StepNode(condition, func(c *logical.Column) string { return names[c] }), fields, used)
+	}
+	text := logical.Printer{Names: names}.Text(condition)
+	if share, ok := s.shares[text]; ok {
+		return share, true
+	}
+	n, err := expr.Parse(text, fields, nil)
+	if err != nil { // The compiler reports it at its step.
+		return 0, false
+	}
+	share, known := s.share(n, fields, used)
+	if known {
+		s.shares[text] = share
+	}
+	return share, known
+}
+
+// share tests a condition on a sample.
+func (s *Source) share(n *expr.Node, fields []plan.Field, used []bool) (_ float64, known bool) {
 	n = expr.NullAsFalse(n)
 	var (
 		compiler      = eval.Compiler{Fields: fields}
