@@ -11,7 +11,6 @@ import (
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/compile/lint"
 	"github.com/runink/runink/pipeline/infer"
-	"github.com/runink/runink/pipeline/lang"
 )
 
 // Some values can be interpreted in two ways: 1.10 is a price or a section number, and month=09 is a code or a
@@ -57,72 +56,6 @@ func (s *scenario) applyReadAlternatives(b *graph.Block) {
 	}
 }
 
-// maxAlternativesTried limits how many times a pipeline that has an error is recompiled.
-const maxAlternativesTried = 12
-
-// compileFunc compiles a pipeline with a set of alternatives.
-type compileFunc func(alternatives map[graph.Ref]bool) (*Result, assumptions, error)
-
-// chooseAlternatives compiles with different sets of alternatives and returns the best result.
-//
-// A pipeline that does not compile with the corrected readings may have been written around the faults of release 0.4.
-// It then gets that release's reading of all columns, and so the same result.
-func chooseAlternatives(src []byte, compile compileFunc) (*Result, error) {
-	first, used, err := compile(nil)
-	if err != nil {
-		return first, err
-	}
-	corrected, untidy := map[graph.Ref]bool{}, map[graph.Ref]bool{}
-	for _, a := range used.ambiguous {
-		if a.Correction != "" {
-			corrected[alternativeKey(a)] = true
-		} else if a.Kind == infer.Untidy {
-			untidy[alternativeKey(a)] = true
-		}
-	}
-	if first.Diags.HasErrors() && len(corrected) > 0 {
-		if r, err := addAlternatives(src, corrected, compile); err != nil || !r.Diags.HasErrors() {
-			return r, err
-		}
-	}
-	best, err := addAlternatives(src, map[graph.Ref]bool{}, func(alternatives map[graph.Ref]bool) (*Result, assumptions, error) {
-		if len(alternatives) == 0 {
-			return first, used, nil
-		}
-		return compile(alternatives)
-	})
-	if err == nil && best.Diags.HasErrors() && len(untidy) > 0 { // There may be too many to try each, or src may not name them.
-		if r, err := addAlternatives(src, untidy, compile); err != nil || !r.Diags.HasErrors() {
-			return r, err
-		}
-	}
-	return best, err
-}
-
-// addAlternatives starts with the chosen alternatives, and adds each one that improves the result.
-func addAlternatives(src []byte, chosen map[graph.Ref]bool, compile compileFunc) (*Result, error) {
-	tried := map[string]bool{}
-	best, used, err := compile(chosen)
-	for err == nil && len(tried) < maxAlternativesTried {
-		groups := candidateGroups(used.ambiguous, best.Diags.HasErrors(), src)
-		at := slices.IndexFunc(groups, func(group []graph.Ref) bool { return !tried[attemptKey(chosen, group)] })
-		if at < 0 {
-			break
-		}
-		tried[attemptKey(chosen, groups[at])] = true
-		extended := maps.Clone(chosen)
-		for _, column := range groups[at] {
-			extended[column] = true
-		}
-		r, nextUsed, compileErr := compile(extended)
-		err = compileErr
-		if err == nil && (!r.Diags.HasErrors() || isImprovement(r.Diags, best.Diags)) {
-			best, used, chosen = r, nextUsed, extended
-		}
-	}
-	return best, err
-}
-
 // candidateGroups returns the groups of columns whose alternatives are worth trying. The first group contains all
 // columns that are probably misread. They are tried together because the key columns on both sides of a join must
 // change at the same time.
@@ -154,25 +87,6 @@ func candidateGroups(ambiguous []*lint.AmbiguousColumn, hasErrors bool, src []by
 		}
 	}
 	return append(groups, untidy...) // These come last, so that a pipeline of release 0.4 gets the alternatives that it had.
-}
-
-// attemptKey returns a unique key for trying group in addition to the chosen alternatives. The chosen set only
-// grows, so its size is enough to identify it.
-func attemptKey(chosen map[graph.Ref]bool, group []graph.Ref) string {
-	key := strings.Repeat("+", len(chosen))
-	for _, column := range group {
-		key += column.Block + "\x00" + column.Field + "\x00"
-	}
-	return key
-}
-
-// isImprovement reports whether the current compilation got further than the previous compilation. That is the case
-// if its first error is on a later line, or on the same line with fewer errors in total. A later first error counts
-// as progress because an error in one step hides the errors in downstream steps.
-func isImprovement(current, previous *lang.Diagnostics) bool {
-	count, first := current.Errors()
-	countBefore, firstBefore := previous.Errors()
-	return countBefore > 0 && (first.Line > firstBefore.Line || first.Line == firstBefore.Line && count < countBefore)
 }
 
 // applyAlternatives gives the columns of a source the interpretations that were chosen for this attempt.

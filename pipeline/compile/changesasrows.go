@@ -11,10 +11,8 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/compile/cdc"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/connect"
-	"github.com/runink/runink/pipeline/lang"
 )
 
 // A pipeline that ignores the operation column of a CDC source reads that source as a table. Release 0.3 took each
@@ -39,39 +37,6 @@ func (s *scenario) resumesWith(saved plan.SavedAs) bool {
 	return slices.ContainsFunc(s.Blocks, func(b *graph.Block) bool {
 		return b.Operation != "" && s.previousSource(b).SavedAs == saved
 	})
-}
-
-// chooseChangeReading compiles each changeReader with the meaning that it needs.
-func chooseChangeReading(ctx context.Context, o options, compile func(options) (*Result, assumptions, error)) (*Result, assumptions, error) {
-	best, used, err := compile(o)
-	if err != nil || best.unavailable {
-		return best, used, err
-	}
-	var changedSinks []*graph.Block
-	for _, c := range best.changeReaders {
-		needsRows := c.failed || cdc.ReadsTables(c.Graph) && c.resumesWith(plan.SavedAsRows)
-		sinks := cdc.ChangelogSinks(c.Graph)
-		if !needsRows && len(sinks) == 0 {
-			continue
-		}
-		withRows := o
-		withRows.changesAsRows = append(slices.Clip(o.changesAsRows), c.index)
-		rows, rowsUsed, err := compile(withRows)
-		switch {
-		case err != nil || rows.unavailable:
-			return rows, assumptions{}, err
-		case slices.ContainsFunc(rows.changeReaders, func(r changeReader) bool { return r.index == c.index && r.failed }):
-		case needsRows || c.sinksAcceptOnly(ctx, sinks, rows, best):
-			best, used, o = rows, rowsUsed, withRows
-		case c.mayPredateVersions():
-			changedSinks = append(changedSinks, sinks...)
-		}
-	}
-	for _, sink := range changedSinks {
-		best.Diags.Add(lang.CodeStreaming, sink.Pos, sink.Width(), "sink %q gets the additional column op, which marks each row as inserted or deleted", sink.Name).Warn().
-			WithHint(`to write only new rows, without that column, start with filter(where="op == 'insert'"); ` + confirmDefault)
-	}
-	return best, used, nil
 }
 
 // sinksAcceptOnly reports whether an external system refuses the operation column that a sink gets in tables, but

@@ -149,51 +149,6 @@ func (d *Draft) inlineBuffers(r *Result) {
 	}
 }
 
-func compileSource(ctx context.Context, dir, name string, src []byte, o options) (*Result, error) {
-	o.listings, o.connectors, o.sourceTypes = listings{}, connect.FactCache{}, sourceTypes{}
-	withBestTypes := func(o options) (*Result, error) {
-		return chooseAlternatives(src, func(alternatives map[graph.Ref]bool) (*Result, assumptions, error) {
-			o.alternatives = alternatives
-			return chooseChangeReading(ctx, o, func(o options) (*Result, assumptions, error) {
-				return compileWithFallbacks(ctx, dir, name, src, o)
-			})
-		})
-	}
-	return withinPlanLimit(ctx, func(limit int) (*Result, error) {
-		o.MaxPlanVersion = limit
-		return withReleasedSinks(o, withBestTypes)
-	})
-}
-
-// compileWithFallbacks compiles with the most permissive column types. If that produces errors, it compiles again
-// with the stricter types that earlier releases used.
-func compileWithFallbacks(ctx context.Context, dir, name string, src []byte, o options) (*Result, assumptions, error) {
-	r, used, err := compileWidened(ctx, dir, name, src, o)
-	if err == nil && r.Diags.HasErrors() && used.nullElements { // lists in Go do not accept null elements
-		o.strictLists = true
-		r, used, err = compileWidened(ctx, dir, name, src, o)
-	}
-	if err == nil && r.Diags.HasErrors() && used.unsampledNulls { // a Go step or a contract may not accept nulls
-		o.sampledNulls = true
-		r, used, err = compileWidened(ctx, dir, name, src, o)
-	}
-	if err != nil || !r.Diags.HasErrors() {
-		return r, used, err
-	}
-	// Earlier releases typed a result such as sum(a * b) as non-nullable with 18 digits, and downstream blocks may
-	// rely on that.
-	for _, fallback := range [][2]bool{{true, false}, {false, true}, {true, true}} {
-		o.resultsNeverNull, o.narrowResults = fallback[0], fallback[1]
-		if o.resultsNeverNull && !used.derivedNulls || o.narrowResults && !used.wideResults {
-			continue
-		}
-		if retried, used, err := compileWidened(ctx, dir, name, src, o); err != nil || !retried.Diags.HasErrors() {
-			return retried, used, err
-		}
-	}
-	return r, used, nil
-}
-
 // options control how a scenario is compiled.
 type options struct {
 	forCluster       bool // the plan is for a bundle, so resolve stops once the steps have too many columns in total

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/lang"
 )
 
 // MinPlanLimit is the lowest limit for the plan version. It is the version that the previous release runs.
@@ -21,35 +20,6 @@ type planLimitKey struct{}
 // error if the pipeline needs the newer one.
 func WithPlanLimit(ctx context.Context, limit PlanLimit) context.Context {
 	return context.WithValue(ctx, planLimitKey{}, limit)
-}
-
-// withinPlanLimit calls compile without a limit, and then with the context's limit if a plan exceeds it.
-func withinPlanLimit(ctx context.Context, compile func(limit int) (*Result, error)) (*Result, error) {
-	r, err := compile(0)
-	lookup, _ := ctx.Value(planLimitKey{}).(PlanLimit)
-	if err != nil || lookup == nil || !r.exceeds(MinPlanLimit) {
-		return r, err
-	}
-	limit, err := lookup(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if !r.exceeds(limit) {
-		return r, nil
-	}
-	r, err = compile(limit)
-	if err != nil || !r.exceeds(limit) {
-		return r, err
-	}
-	// An earlier error would make the compiler try other column types.
-	for i, p := range r.Plans {
-		if cause := r.versionCauses[i]; p.Version > limit {
-			r.Diags.Add(lang.CodeNotImplemented, cause.pos, 1, "%s needs plan version %d, but the cluster runs only version %d", cause.what, p.Version, limit).
-				WithHint("upgrade the cluster, or avoid the features that docs/operate/upgrade.md lists under \"Plan version\"")
-		}
-	}
-	r.Plans, r.Examples = nil, nil
-	return r, nil
 }
 
 func (r *Result) exceeds(limit int) bool {

@@ -1,7 +1,6 @@
 package compile
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
@@ -21,29 +20,6 @@ type sinkFields map[sinkColumn]plan.Field
 type sinkColumn struct {
 	sink plan.Pos
 	name string
-}
-
-// withReleasedSinks compiles again if release 0.4 stored a column of a sink differently.
-func withReleasedSinks(o options, compile func(options) (*Result, error)) (*Result, error) {
-	r, err := compile(o)
-	if err != nil || r.Diags.HasErrors() || len(r.computedTimes) == 0 || o.MaxPlanVersion == MinPlanLimit {
-		return r, err
-	}
-	frozen := o
-	frozen.MaxPlanVersion = MinPlanLimit
-	released, err := compile(frozen)
-	if err != nil || released.unavailable {
-		return released, err
-	}
-	if released.exceeds(MinPlanLimit) { // The release refused the pipeline.
-		return r, nil
-	}
-	o.releasedSinks = fieldsOfSinks(released.Plans)
-	maps.DeleteFunc(o.releasedSinks, func(c sinkColumn, old plan.Field) bool { return !differsInStorage(old, r.computedTimes[c]) })
-	if len(o.releasedSinks) == 0 {
-		return r, nil
-	}
-	return compile(o)
 }
 
 func fieldsOfSinks(plans []*plan.Plan) sinkFields {

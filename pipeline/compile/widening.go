@@ -1,7 +1,6 @@
 package compile
 
 import (
-	"context"
 	"slices"
 	"strings"
 
@@ -15,49 +14,6 @@ import (
 // and, after an ALTER TABLE, nulls. A change data capture (CDC) source without a contract therefore gets wider
 // column types, provided that this does not change the pipeline's results. The compiler knows which columns are safe
 // to widen only after it has compiled the pipeline, so it compiles the pipeline a second time with the wider types.
-
-// compileWidened is like compileOnce, but uses the widest column types with which the pipeline still compiles.
-func compileWidened(ctx context.Context, dir, name string, src []byte, o options) (*Result, assumptions, error) {
-	r, used, err := compileOnce(ctx, dir, name, src, o)
-	for err == nil && !r.unavailable && (hasMore(r.tableReads, o.tableReads) || hasMore(r.decimals, o.decimals)) {
-		o.tableReads, o.decimals = append(o.tableReads, r.tableReads...), append(o.decimals, r.decimals...)
-		r, used, err = compileOnce(ctx, dir, name, src, o)
-	}
-	if err != nil || r.Diags.HasErrors() || len(r.proposedWidenings) == 0 {
-		return r, used, err
-	}
-	if more := o.withMoreDigits(r.proposedWidenings); len(more.decimals) > len(o.decimals) {
-		switch wider, _, err := compileOnce(ctx, dir, name, src, more); {
-		case err != nil || wider.unavailable:
-			return wider, assumptions{}, err
-		case !wider.Diags.HasErrors() && !wider.dependsOnScale:
-			r, o = wider, more
-		}
-	}
-	for _, narrow := range []func(*graph.Widening){
-		func(*graph.Widening) {},
-		func(c *graph.Widening) { c.NullElements = nil }, // A Go step or a contract may not accept nulls.
-		func(c *graph.Widening) { c.NullElements, c.Nullable = nil, false },
-		func(c *graph.Widening) { c.NullElements, c.Text, c.Numbers = nil, nil, nil },
-	} {
-		o.widenings = graph.Widenings{}
-		for at, c := range r.proposedWidenings {
-			narrow(&c)
-			o.widenings[at] = c
-		}
-		switch wider, _, err := compileOnce(ctx, dir, name, src, o); {
-		case err != nil || !wider.Diags.HasErrors():
-			return wider, used, err
-		case wider.unavailable: // With narrower types, the next run could not resume from this one's checkpoint.
-			return wider, assumptions{}, nil
-		}
-	}
-	return r, used, nil
-}
-
-func hasMore[T comparable](found, known []T) bool {
-	return slices.ContainsFunc(found, func(x T) bool { return !slices.Contains(known, x) })
-}
 
 type sourceColumn struct {
 	source plan.Pos
