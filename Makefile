@@ -271,7 +271,7 @@ PATHS ?= 20000
 
 .PHONY: soak-results
 soak-results: setup ## compare TRIALS=100000 random pipelines, EXPRESSIONS=1000000 SQL expressions and PATHS=20000 paths with DuckDB; SEED sets the seed
-	RUNINK_TRIALS=$(TRIALS) RUNINK_SEED=$(SEED) go test ./tools/differential -run '^TestAgainstDuckDB$$' -count=1 -v -timeout 24h
+	RUNINK_TRIALS=$(TRIALS) RUNINK_SEED=$(SEED) go test ./tools/differential -run '^Test(AgainstDuckDB|EachRuleOff)$$' -count=1 -v -timeout 24h
 	RUNINK_CASES=$(EXPRESSIONS) RUNINK_SEED=$(SEED) go test ./tools/differential/matrix -run '^TestMatrix$$' -count=1 -v -timeout 24h
 	test $(PATHS) = 0 || $(MAKE) --no-print-directory soak-paths SEED=$(SEED)
 

@@ -69,6 +69,7 @@ func (u upstream) bind(b *graph.Block) stepplan.Stream {
 
 func (u upstream) bindStep(b *graph.Block) stepplan.Stream {
 	step := stepplan.Step{Block: &b.Block, Params: u.s.Params.List, Fields: b.OutSchema.Fields}
+	step.Copied = func(result string) (string, bool) { return graph.CopiedColumn(b, result) }
 	var inputs []stepplan.Stream
 	for _, in := range b.Inputs {
 		inputs = append(inputs, u.read(in.Block))

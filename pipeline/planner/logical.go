@@ -3,6 +3,7 @@ package planner
 import (
 	"slices"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/logical/stepplan"
@@ -76,7 +77,22 @@ func (p *logicalPlan) bindBlock(b *Block) stepplan.Stream {
 	}
 	// OnError is empty if nothing can fail.
 	step := stepplan.Step{Block: b.Block, Number: b.Number, Params: p.Plan.Params, Fields: b.Fields, Pinned: b.OnError != "" || isObserved(b)}
+	step.Copied = func(result string) (string, bool) { return copiedField(b, sides[0].Fields, result) }
+	// The operator's condition has extra tests for nulls, which could hide its form from a rule. A query has been optimized already.
+	if op, ok := b.Op.(operator.Filter); ok && b.Step.SQL {
+		step.Condition = op.Condition()
+	}
 	return step.Bind(sides[0], sides[1])
+}
+
+// copiedField is stepplan.Step.Copied. It knows only the results that are in use.
+func copiedField(b *Block, in []plan.Field, result string) (field string, ok bool) {
+	column := plan.FieldIndex(b.Fields, result)
+	op, ok := b.Op.(*operator.Compute)
+	if !ok || !b.Use[column] || slices.ContainsFunc(op.Columns, func(c operator.Computed) bool { return c.Column == column }) {
+		return "", false
+	}
+	return in[op.From[column]].Name, true
 }
 
 func (p *logicalPlan) bindEdge(e *Edge) (in stepplan.Stream) {

@@ -92,7 +92,7 @@ Scenario: early
 // The rules of queries apply to steps, and keep their rows and dead letters.
 func TestSharedRules(t *testing.T) {
 	const (
-		ranks = `@step("window", key=[k], by=[n], r="rank()")`
+		ranks = `@step("window", from=t, key=[k], by=[n], r="rank()")`
 		join  = `@step("join", from=t, with=u, on=k, kind=left)`
 	)
 	dir := t.TempDir()

@@ -69,10 +69,11 @@ func firstRanks(t *trial, d partRand, name string, in stream) stream {
 	return t.where(name, out, rank+pick(d, " <= 2", " < 3", " == 1", " > 1"))
 }
 
-// TestEachRuleOff runs each trial with all rules, and then without each. RUNINK_SEED and RUNINK_TRIALS choose the trials.
+// TestEachRuleOff runs each trial with all rules, without pushing filters, and without the next rule in turn.
+// RUNINK_SEED and RUNINK_TRIALS choose the trials.
 func TestEachRuleOff(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
-	first, trials := testenv.Uint(t, "RUNINK_SEED", 1), testenv.Uint(t, "RUNINK_TRIALS", 30)
+	first, trials := testenv.Uint(t, "RUNINK_SEED", 1), testenv.Uint(t, "RUNINK_TRIALS", 36)
 	j := startRunner(t)
 	for seed := first; seed < first+trials; seed++ {
 		x := newRuleTrial(seed)
@@ -80,12 +81,16 @@ func TestEachRuleOff(t *testing.T) {
 		if err != nil || v.difference != "" {
 			t.Fatalf("RUNINK_SEED=%d: %v %s\n%s", seed, err, v.difference, x.pipeline())
 		}
-		if v.unspecified {
+		if v.rows == 0 {
 			continue
 		}
-		want, wantLetters := j.rerun(t, x, "")
-		for _, rule := range rules.All() {
-			got, letters := j.rerun(t, x, rule)
+		want, wantLetters := j.outputs(t, x)
+		for _, rule := range []rules.Rule{rules.PushFilters, rules.All()[seed%uint64(len(rules.All()))]} {
+			x.mode.Without = rule
+			if _, err := scripttest.Run(t.Context(), j.dir, x.pipeline(), x.mode); err != nil {
+				t.Fatalf("RUNINK_SEED=%d without %q: %v\n%s", seed, rule, err, x.pipeline())
+			}
+			got, letters := j.outputs(t, x)
 			if difference := compare(x.result, got, want); difference != "" || !slices.Equal(letters, wantLetters) {
 				t.Fatalf("RUNINK_SEED=%d without %q: %s\ndead letters %q, want %q\n%s", seed, rule, difference, letters, wantLetters, x.pipeline())
 			}
@@ -93,17 +98,12 @@ func TestEachRuleOff(t *testing.T) {
 	}
 }
 
-// rerun returns the rows and the sorted dead letters of a prepared trial. Both are empty if a sum overflows.
-func (j *runner) rerun(t *testing.T, x *trial, without rules.Rule) (outcome, []string) {
-	x.mode.Without = without
-	_, err := scripttest.Run(t.Context(), j.dir, x.pipeline(), x.mode)
-	if err != nil && strings.Contains(err.Error(), "does not fit") {
-		return outcome{}, nil
-	}
+// outputs returns the rows and the sorted dead letters of the latest run.
+func (j *runner) outputs(t *testing.T, x *trial) (outcome, []string) {
 	o, outputErr := j.readOutput(x)
 	letters, lettersErr := os.ReadFile(filepath.Join(j.dir, "rejected.jsonl"))
-	if err := errors.Join(err, outputErr, lettersErr); err != nil {
-		t.Fatalf("without %q: %v\n%s", without, err, x.pipeline())
+	if err := errors.Join(outputErr, lettersErr); err != nil {
+		t.Fatal(err)
 	}
 	return o, slices.Sorted(strings.Lines(string(letters)))
 }

@@ -22,8 +22,12 @@ func (s *Step) Where(text string, in Stream) Stream {
 		in.Rel = logical.Where(in.Rel, unknown(types.Boolean))
 		return in
 	}
-	in.Rel = logical.Where(in.Rel, logical.Operands(logical.OpAnd, s.expression(n, in))...)
+	in.Rel = s.filter(n, in)
 	return in
+}
+
+func (s *Step) filter(n *expr.Node, in Stream) logical.Relation {
+	return logical.Where(in.Rel, logical.Operands(logical.OpAnd, s.expression(n, in))...)
 }
 
 // expression is the inverse of logical.StepNode.

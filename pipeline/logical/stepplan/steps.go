@@ -18,6 +18,10 @@ type Step struct {
 	Fields []plan.Field // of its output
 	// Pinned keeps the conditions of a filter in their place, because it rejects rows or its rows are measured.
 	Pinned bool
+	// Copied returns the input field that a result of derive copies.
+	Copied func(result string) (field string, ok bool)
+	// Condition may hold the condition of a filter, which saves parsing it again.
+	Condition *expr.Node
 }
 
 // Bind returns the output of the step. right is the zero value unless the step has a second input.
@@ -53,16 +57,12 @@ func (s *Step) copiedColumn(e plan.Named, in, right Stream) *logical.Column {
 	case plan.StepRename:
 		return in.Column(e.Expr)
 	case plan.StepDerive:
-		f := s.field(e.Name)
-		n, err := expr.Parse(e.Expr, in.Fields, s.Params)
-		if err == nil && n.Op == expr.OpField && n.Type == f.Type && !n.CanFail(f.Nullable) {
-			return in.Column(n.Name)
+		if field, ok := s.Copied(e.Name); ok {
+			return in.Column(field)
 		}
 	}
 	return nil
 }
-
-func (s *Step) field(name string) plan.Field { return s.Fields[plan.FieldIndex(s.Fields, name)] }
 
 // relation returns the step's rows, or nil if no node describes them. It adds the columns that the node defines to changed.
 func (s *Step) relation(in, right Stream, changed map[string]*logical.Column) logical.Relation {
@@ -74,12 +74,15 @@ func (s *Step) relation(in, right Stream, changed map[string]*logical.Column) lo
 	case plan.StepSelect, plan.StepRename, plan.StepDerive, plan.StepCast, plan.StepUnion:
 		return in.Rel
 	case plan.StepFilter:
+		if s.Condition != nil {
+			return s.filter(s.Condition, in)
+		}
 		return s.Where(step.Where, in).Rel
 	case plan.StepJoin:
 		return s.join(in, right, changed)
 	case plan.StepExplode:
 		name := step.Fields[0]
-		changed[name] = newColumn(s.field(name))
+		changed[name] = newColumn(s.Fields[plan.FieldIndex(s.Fields, name)])
 		return &logical.Explode{In: in.Rel, List: in.Column(name), Element: changed[name], Outer: step.Outer}
 	case plan.StepSort:
 		return &logical.Order{In: in.Rel, Keys: sortKeys(in, step.By)}
