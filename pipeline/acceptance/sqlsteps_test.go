@@ -47,6 +47,11 @@ Scenario: Shop
 
 func TestRejectedRowsOnTheExcludingSide(t *testing.T) {
 	where := func(condition string) string { return sqlStep("SELECT cust FROM orders o WHERE " + condition) }
+	const (
+		outer   = "SELECT o.cust, why FROM orders o LEFT JOIN blocked b ON b.cust = o.cust"
+		join    = `@step("join", name=j, from=orders, with=blocked, on=cust, kind=left)` + "\n\n"
+		matches = "(SELECT count(*) FROM blocked b WHERE b.cust = o.cust)"
+	)
 	const notIn = "cust NOT IN (SELECT cust FROM blocked)"
 	for _, tt := range []struct {
 		step               string
@@ -62,6 +67,25 @@ func TestRejectedRowsOnTheExcludingSide(t *testing.T) {
 		{sqlStep("SELECT o.cust FROM orders o LEFT JOIN blocked b ON b.cust = o.cust WHERE b.cust IS NULL"), true, true},
 		{`@step("join", from=orders, with=blocked, on="cust=cust", kind=anti)`, true, true},
 		{"@step(\"select\", name=a, from=orders, fields=[cust])\n\n@step(\"select\", name=b, from=blocked, fields=[cust])\n\n@step(\"except\", from=[a, b])", true, true},
+		{sqlStep(outer + " WHERE why IS NULL"), true, true},
+		{sqlStep(outer + " WHERE coalesce(why, '') = '' AND o.cust > 0"), true, true},
+		{sqlStep("FROM (" + outer + ") WHERE (why = 'x') IS NOT TRUE"), true, true},
+		{sqlStep(outer + " GROUP BY 1, 2 HAVING count(b.cust) = 0"), true, true},
+		{sqlStep("FROM blocked FULL JOIN orders USING (cust) WHERE why IS NULL"), true, true},
+		{where(matches + " = 0"), true, true},
+		{where("(SELECT count(*) FROM blocked b WHERE b.cust > o.cust) < 1"), true, true},
+		{where("price > 99 OR (SELECT count(*) FROM blocked WHERE cust = 2) = 0"), true, true},
+		{where("(SELECT max(why) FROM blocked b WHERE b.cust = o.cust) IS NULL"), true, true},
+		{where("EXISTS (FROM blocked b WHERE b.cust = o.cust) = false"), true, true},
+		{sqlStep(outer) + "\n\n" + `@step("filter", where="why == nil")`, true, true},
+		{join + sqlStep("FROM j WHERE why IS NULL"), true, true},
+		{join + `@step("derive", hit="why != nil")` + "\n\n" + `@step("filter", where="not hit")`, true, true},
+		{join + `@step("aggregate", key=[cust], n="count(why)")` + "\n\n" + `@step("filter", where="n == 0")`, true, true},
+		{join + `@step("filter", where="why != nil")`, true, false},
+		{sqlStep(outer + " WHERE price IS NULL"), true, false},
+		{where(matches + " > 0"), true, false},
+		{where("price > 99 OR cust IN (SELECT cust FROM blocked)"), true, false},
+		{sqlStep("FROM blocked b WHERE (SELECT count(*) FROM orders o WHERE o.cust > b.cust) = 0"), true, false},
 		{where("cust IN (SELECT cust FROM blocked)"), true, false},
 		{where("NOT (" + notIn + ")"), true, false},
 		{sqlStep("SELECT why::int AS n FROM blocked WHERE cust NOT IN (SELECT cust FROM orders WHERE cust = 1)"), false, false},

@@ -38,29 +38,49 @@ func guardExclusions(g *graph.Graph, hasCatchAll bool, hasOwnDLQ func(*graph.Blo
 // findExcluding maps each block on an excluding side to a step from whose result it removes rows.
 func findExcluding(g *graph.Graph) map[*graph.Block]*graph.Block {
 	found := map[*graph.Block]*graph.Block{}
-	visited := map[*graph.Block]bool{}
-	var addUpstream func(b, result *graph.Block)
-	addUpstream = func(b, result *graph.Block) {
-		if visited[b] {
-			return
-		}
-		visited[b] = true
-		found[b] = result
-		for _, in := range b.Upstream() {
-			addUpstream(in.Block, result)
-		}
-	}
+	absent := absences{g.Params.List, map[graph.Ref]absentValue{}}
 	for _, b := range g.Blocks {
+		result := cmp.Or(b.Query, b)
+		add := func(excluding *graph.Block) { found[excluding] = cmp.Or(found[excluding], result) }
+		visited := map[*graph.Block]bool{}
 		for _, excluding := range b.Excluding {
 			if excluding.Query == b { // A part may also read the other side.
-				found[excluding] = b
+				add(excluding)
 			} else {
-				addUpstream(excluding, b)
+				walkUpstream(excluding, visited, add)
 			}
 		}
 		if b.Right != nil && b.Step != nil && !b.Step.SQL && b.Step.JoinKind == "anti" {
-			addUpstream(b.Right.Block, b)
+			walkUpstream(b.Right.Block, visited, add)
+		}
+		if result.MeasuresRule || g.Diags.HasErrors() {
+			continue
+		}
+		for _, s := range absent.visit(b) {
+			walkUpstream(s.from, s.enclosing(), add)
 		}
 	}
 	return found
+}
+
+// enclosing returns the blocks on the other side of a query's join. A correlated subquery reads them only for its parameters.
+func (s side) enclosing() map[*graph.Block]bool {
+	blocks := map[*graph.Block]bool{}
+	for _, in := range s.of.Upstream() {
+		if s.of.Step.SQL && in.Block != s.from {
+			walkUpstream(in.Block, blocks, func(*graph.Block) {})
+		}
+	}
+	return blocks
+}
+
+func walkUpstream(b *graph.Block, visited map[*graph.Block]bool, f func(*graph.Block)) {
+	if visited[b] {
+		return
+	}
+	visited[b] = true
+	f(b)
+	for _, in := range b.Upstream() {
+		walkUpstream(in.Block, visited, f)
+	}
 }
