@@ -2,6 +2,7 @@ package expr
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -117,7 +118,22 @@ func (p *builder) byValue(items []ast.Node) (*Node, error) {
 		}
 		p.types[column.Name] = t
 	}
-	return p.node(items[0])
+	n, err := p.node(items[0])
+	if err != nil {
+		return nil, err
+	}
+	n.walk(func(m *Node) {
+		if p.types.losesInterval(m) {
+			err = ComparisonError{errors.New("the result is an INTERVAL in some rows and text in others")}
+		}
+	})
+	return n, err
+}
+
+// losesInterval reports whether n chooses between an interval and a text.
+func (c ColumnTypes) losesInterval(n *Node) bool {
+	isInterval := func(arg *Node) bool { return c.Of(arg) == types.Interval }
+	return (n.Op == OpIf || n.Op == OpElse) && slices.ContainsFunc(n.Args, isInterval) && !isInterval(n)
 }
 
 func (p *builder) typedOperand(pair []ast.Node) (*Node, types.Type, error) {

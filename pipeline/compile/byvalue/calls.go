@@ -105,7 +105,7 @@ func (r *rewriter) call(at lang.Value, c expr.CallSyntax) string {
 				WithHint(`add @language("0.5"), or write string(x) to confirm that`)
 		}
 		r.keyArguments(at, &c)
-		c.Args[0].Text = r.typedArgument(c, t)
+		c.Args[0].Text = r.typedArgument(at, c, t)
 	}
 	if c.String() == before {
 		return c.Text
@@ -114,12 +114,12 @@ func (r *rewriter) call(at lang.Value, c expr.CallSyntax) string {
 }
 
 // typedArgument returns the first argument of a call, whose type is t, so that the result keeps the type.
-func (r *rewriter) typedArgument(c expr.CallSyntax, t types.Type) string {
+func (r *rewriter) typedArgument(at lang.Value, c expr.CallSyntax, t types.Type) string {
 	text := c.Args[0].Text
 	isColumn := r.in.Schema.Field(strings.Trim(text, "`")) != nil
 	switch {
 	case returnsArgument(c.Name) && len(c.Args) == 3: // The last is a default.
-		return r.keepType(text, r.typeOf(fmt.Sprintf("(%s) ?? (%s)", text, c.Args[2].Text)))
+		return r.keepType(text, r.typeOf(r.comparisons(at, fmt.Sprintf("(%s) ?? (%s)", text, c.Args[2].Text))))
 	case c.Name == "list", returnsArgument(c.Name) && !isColumn:
 		return r.keepType(text, t)
 	}

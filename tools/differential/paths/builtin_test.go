@@ -1,9 +1,13 @@
 package paths
 
 import (
+	"context"
+	"fmt"
+	"os"
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/tools/testenv"
 )
@@ -66,6 +70,10 @@ func TestBuiltinStepsRefuseToCompareText(t *testing.T) {
 	e := newIntervals(t)
 	for _, step := range []string{
 		`@step("filter", where="v == x")`,
+		`@step("derive", w="v ?? x")`,
+		`@step("derive", w="id > 1 ? 'soon' : s.w")`,
+		`@step("aggregate", key=[], w="max(coalesce(x, v))")`,
+		`@step("window", by=[id], w="lag(v, 1, x)")`,
 		`@step("filter", where="v > 'soon'")`,
 		`@step("join", with=t, on=v, kind=full)`,
 		`@step("aggregate", key=[], m="mode(v)")`,
@@ -88,5 +96,73 @@ func TestStreamsKeepPersonalDataOutOfSortKeys(t *testing.T) {
 	err := e.runAs(lang.NewestVersion(), source, `@step("distinct", key=[v], within=1h)`, fileSink("out.jsonl"))
 	if symptomOf(err) != refused || !strings.Contains(err.Error(), "runink forget") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestRulesCompareValues(t *testing.T) {
+	e := newIntervals(t)
+	for holds, want := range map[string]symptom{"v <= '10 days'": "", "s.w >= '1 day 12 hours'": "", "v != '240 hours'": failed} {
+		for _, v := range lang.Versions() {
+			err := e.runAs(v, fileSource("in.parquet")+fmt.Sprintf(` @quality("expression", holds=%q)`, holds), fileSink("out.csv"))
+			if symptomOf(err) != want {
+				t.Errorf("language %s, %s: got %v, want %q", v.Name, holds, err, want)
+			}
+		}
+	}
+}
+
+func TestComparisonsWithinPlanVersion4(t *testing.T) {
+	e := newIntervals(t)
+	ctx := compile.WithPlanLimit(t.Context(), func(context.Context) (int, error) { return compile.MinPlanLimit, nil })
+	for _, step := range []string{`@step("sort", by=[v])`, `@step("filter", where="v > '2 days'")`, `@step("aggregate", key=[v], m="max(v)")`} {
+		for language, want := range map[string]string{"0.4": "compares text", "0.5": "needs plan version 5"} {
+			dsl := strings.Replace(pipeline(fileSource("in.parquet"), step, fileSink("out.csv")), lang.NewestVersion().Name, language, 1)
+			r, err := compile.Source(ctx, e.dir, pipelineFile, []byte(dsl))
+			e.must(err)
+			if !strings.Contains(r.Diags.Render(), want) || (r.Plans != nil) != (language == "0.4") {
+				t.Errorf("language %s, %s: got %s, want %q", language, step, r.Diags.Render(), want)
+			}
+		}
+	}
+}
+
+// streamIntervals runs a stream on the first two rows, and resumes it for the others. 36 hours then meets 1 day 12 hours.
+func (e *env) streamIntervals(blocks ...string) {
+	e.t.Helper()
+	dsl := "@checkpoint(every=10ms)\n" + pipeline(append([]string{sourceBlock("t", `"file://part*.parquet", follow=true`)}, blocks...)...)
+	for _, rows := range []int{2, 4} {
+		_, err := e.db.Query(fmt.Sprintf("COPY (FROM 'in.parquet' WHERE id IN (%d - 1, %[1]d)) TO 'part%[1]d.parquet'", rows))
+		e.must(err)
+		e.must(e.runUntil(dsl, rows))
+	}
+}
+
+func TestSortKeysSurviveCheckpoints(t *testing.T) {
+	for step, want := range map[string]string{
+		`@step("distinct", key=[v], within=1h)`:              "id 1 2 4",
+		`@step("aggregate", key=[], id="count_distinct(v)")`: "id,op 2,insert 2,delete 3,insert",
+		`@step("top", n=1, by=["-v"])`:                       "id,op 1,insert",
+	} {
+		e := newIntervals(t)
+		e.streamIntervals(step, `@step("filter", where="id > 0")`, `@step("select", fields=[id])`, fileSink("out.csv"))
+		out, err := os.ReadFile(e.path("out.csv"))
+		if got := strings.Join(strings.Fields(string(out)), " "); got != want {
+			t.Errorf("%s: got %s (%v), want %s", step, got, err, want)
+		}
+	}
+}
+
+func TestUpsertAfterAnIntervalKey(t *testing.T) {
+	testenv.Needs(t, "DuckDB and PostgreSQL")
+	for _, options := range []string{")", ", ttl=1d)", ") @parallel(2)"} {
+		e := newIntervals(t)
+		db := e.postgres()
+		e.must(db.exec(e, "CREATE TABLE result (v interval PRIMARY KEY, n bigint)"))
+		e.streamIntervals(`@step("aggregate", key=[v], n="sum(id)"`+options, fmt.Sprintf("@sink(%q, table=result, mode=upsert, key=v)", db.uri))
+		var got string
+		e.must(db.conn.QueryRow(t.Context(), "SELECT string_agg(n::text, ' ' ORDER BY v) FROM result").Scan(&got))
+		if got != "5 4 1" {
+			t.Errorf("%s: got the sums %s, want 5 4 1", options, got)
+		}
 	}
 }
