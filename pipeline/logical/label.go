@@ -29,7 +29,7 @@ func (s *Expr) Label() string {
 	switch name := s.Call.Name; {
 	case s.Op == OpAnd || s.Op == OpOr:
 		return "(" + strings.Join(args, " "+strings.ToUpper(name[1:])+" ") + ")"
-	case name == "$retype" || name == registry.Convert || name == registry.Cast:
+	case name == "$retype" || name == registry.Convert || name == registry.Cast || name == registry.SortKey:
 		return args[0]
 	case len(args) == 2 && !strings.ContainsFunc(name, unicode.IsLetter):
 		return strings.Join(args, " "+name+" ")

@@ -166,7 +166,7 @@ func (l *lowerer) derive(in stream, columns []*logical.Column, values []*logical
 	out := l.add(values[0].At, "derive", in)
 	for i, c := range columns {
 		l.define(&out, c, l.printer(in.names).ColumnText(values[i]))
-		l.label(values[i].Label() + " AS " + c.Hint)
+		l.label(values[i].Label() + aliasOf(c))
 	}
 	return out
 }
@@ -435,4 +435,12 @@ func (l *lowerer) printer(names map[*logical.Column]string) logical.Printer {
 func (l *lowerer) label(text string) {
 	step := &l.steps[len(l.steps)-1]
 	step.Labels = append(step.Labels, text)
+}
+
+// aliasOf returns the end of a computed column's label, which is "" if the column has a generated name.
+func aliasOf(c *logical.Column) string {
+	if slices.Contains([]string{"value", "key", "argument", "member"}, c.Hint) {
+		return ""
+	}
+	return " AS " + c.Hint
 }

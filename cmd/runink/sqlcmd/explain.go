@@ -1,6 +1,7 @@
 package sqlcmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -22,6 +23,7 @@ func printQueryPlan(w io.Writer, r *compile.Result, counts map[string]Count) {
 	for _, e := range slices.SortedStableFunc(slices.Values(p.Edges), func(a, b plan.Edge) int { return a.Input - b.Input }) {
 		inputs[e.To] = append(inputs[e.To], e.From)
 	}
+	labels := labelColumns(p)
 	line := func(name, estimate, rows, busy, step any) {
 		if counts == nil {
 			clibase.Row(w, name, estimate, step)
@@ -31,7 +33,7 @@ func printQueryPlan(w io.Writer, r *compile.Result, counts map[string]Count) {
 	}
 	var visit func(name, prefix, childPrefix string)
 	visit = func(name, prefix, childPrefix string) {
-		estimate, step, children := "", summarizeQueryStep(p.Find(name)), inputs[name]
+		estimate, step, children := "", summarizeQueryStep(p.Find(name), labels), inputs[name]
 		if rows, ok := r.Estimates[name]; ok {
 			estimate = fmt.Sprintf("%.0f", rows())
 		}
@@ -52,8 +54,41 @@ func printQueryPlan(w io.Writer, r *compile.Result, counts map[string]Count) {
 	visit(compile.QueryStep, "", "")
 }
 
+// columnLabels holds what the user wrote for each computed column. Their names are unique within a query.
+type columnLabels map[string]string
+
+func labelColumns(p *plan.Plan) columnLabels {
+	labels := columnLabels{}
+	for _, b := range p.Blocks {
+		if b.Step == nil {
+			continue
+		}
+		for _, e := range b.Step.Exprs {
+			written := b.ExpressionOf(e.Name)
+			if i := strings.LastIndex(written, " AS "); i >= 0 && !strings.ContainsAny(written[i:], ")'") {
+				written = written[:i]
+			}
+			labels[e.Name] = cmp.Or(labels[e.Name], written)
+		}
+	}
+	return labels
+}
+
+// of describes columns, or the keys of a sort.
+func (l columnLabels) of(names ...string) (texts []string) {
+	for _, key := range names {
+		name, descending := strings.CutPrefix(key, "-")
+		text := cmp.Or(l[name], name)
+		if descending {
+			text += " DESC"
+		}
+		texts = append(texts, text)
+	}
+	return texts
+}
+
 // summarizeQueryStep describes a block in one short line.
-func summarizeQueryStep(b *plan.Block) string {
+func summarizeQueryStep(b *plan.Block, labels columnLabels) string {
 	text := "read " + strings.TrimPrefix(b.URI, "file://")
 	if s := b.Step; s != nil {
 		if text = strings.TrimSpace(s.JoinKind + " " + string(s.Kind)); s.Kind == plan.StepJoinFilter {
@@ -66,23 +101,25 @@ func summarizeQueryStep(b *plan.Block) string {
 		}
 		var on, computed []string
 		for _, pair := range s.On {
-			on = append(on, pair.Left+" = "+pair.Right)
+			on = append(on, strings.Join(labels.of(pair.Left, pair.Right), " = "))
 		}
 		for _, e := range s.Exprs {
-			if s.Kind != plan.StepJoin { // those of a join only list its columns
+			if s.Kind == plan.StepRename {
+				computed = append(computed, labels.of(e.Expr)[0]+" AS "+e.Name)
+			} else if s.Kind != plan.StepJoin { // those of a join only list its columns
 				computed = append(computed, e.Name+" = "+readable(e.Expr))
 			}
 		}
 		if s.N > 0 || s.Kind == plan.StepLimit {
 			add("", fmt.Sprint(s.N))
 		}
-		add("", s.Fields...)
-		add(" on", on...)
-		add(" per", s.Key...)
-		add(" by", s.By...)
+		add("", labels.of(s.Fields...)...)
+		add(" per", labels.of(s.Key...)...)
+		add(" by", labels.of(s.By...)...)
 		if written := b.Expressions(); written != "" {
 			add(":", written)
 		} else {
+			add(" on", on...)
 			add(" where", readable(s.Where))
 			add(":", computed...)
 		}
