@@ -72,6 +72,7 @@ type Result struct {
 	computedTimes     sinkFields
 	decimals          []sourceColumn
 	dependsOnScale    bool // see numeric.DependsOnScale
+	joinsEqualTimes   bool
 	// unavailable is true if an error may be temporary, so that it says nothing about the types that were tried.
 	unavailable bool
 }
@@ -156,6 +157,7 @@ type options struct {
 	sampledNulls     bool // a source column is nullable only if its sample contains a null
 	narrowResults    bool // sums and products of narrow decimals stay narrow
 	strictLists      bool // lists in a file with a schema do not accept null elements
+	timesAsKeys      bool // see logical.Settings
 	// alternatives holds the source columns that get their alternative interpretation. An entry with an empty field
 	// name refers to the source's header.
 	alternatives  map[graph.Ref]bool
@@ -216,6 +218,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		used = assumptions{used.derivedNulls || s.derivedNulls, used.unsampledNulls || s.unsampledNulls, used.wideResults || s.wideResults, used.nullElements || s.nullElements, append(used.ambiguous, s.ambiguous...)}
 		r.decimals, r.unavailable = slices.Concat(r.decimals, s.proposedDecimals, s.findNumericText()), r.unavailable || s.unavailable
 		r.dependsOnScale = r.dependsOnScale || s.dependsOnScale || slices.ContainsFunc(s.Blocks, numeric.CastsToText)
+		r.joinsEqualTimes = r.joinsEqualTimes || slices.ContainsFunc(s.Blocks, joinsEqualTimes)
 		scenarios = append(scenarios, s)
 		maps.Copy(r.proposedWidenings, s.proposedWidenings)
 	}

@@ -218,6 +218,13 @@ func compileWithFallbacks(ctx context.Context, dir, name string, src []byte, o o
 	if err != nil || !r.Diags.HasErrors() {
 		return r, used, err
 	}
+	if r.joinsEqualTimes { // The columns may not be event times.
+		asKeys := o
+		asKeys.timesAsKeys = true
+		if retried, used, err := compileWidened(ctx, dir, name, src, asKeys); err != nil || !retried.Diags.HasErrors() {
+			return retried, used, err
+		}
+	}
 	// Earlier releases typed a result such as sum(a * b) as non-nullable with 18 digits, and downstream blocks may
 	// rely on that.
 	for _, fallback := range [][2]bool{{true, false}, {false, true}, {true, true}} {

@@ -316,5 +316,11 @@ func (x *expansion) Settings() logical.Settings {
 	const released = 4
 	s := x.s
 	exact := s.Language.KeepsDeclaredTypes
-	return logical.Settings{ExactTypes: exact, Frozen: !exact && (s.Stream != nil || s.MaxPlanVersion == released), Postgres: s.postgresDialect, Streaming: s.Stream != nil}
+	return logical.Settings{ExactTypes: exact, Frozen: !exact && (s.Stream != nil || s.MaxPlanVersion == released), Postgres: s.postgresDialect, Streaming: s.Stream != nil, TimesAsKeys: s.timesAsKeys}
+}
+
+// joinsEqualTimes reports whether a query joins two streams on the equality of their event times.
+func joinsEqualTimes(b *graph.Block) bool {
+	st := b.Step
+	return st != nil && st.SQL && st.Timed != nil && st.Timed.Within != nil && st.Timed.Within[0] == st.Timed.Within[1]
 }

@@ -135,6 +135,8 @@ type Settings struct {
 	// Postgres chooses PostgreSQL's meaning where DuckDB has another.
 	Postgres  bool
 	Streaming bool
+	// TimesAsKeys makes equal times an ordinary key of a join of streams, instead of a limit on their event times.
+	TimesAsKeys bool
 }
 
 // NeedsDeclaration reports whether the steps that compute a column would not give it its type on their own.

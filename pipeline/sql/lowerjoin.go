@@ -77,6 +77,9 @@ func (l *lowerer) join(j *logical.Join, needed []*logical.Column) stream {
 	} else if l.streaming && logical.IsUnbounded(j.Right) && j.Kind != logical.FullJoin && isEventStream(j.Left) && isEventStream(j.Right) {
 		bounds = findTimeBounds(j)
 	}
+	if bounds != nil && bounds.low == bounds.high && l.TimesAsKeys {
+		bounds = nil
+	}
 	if bounds != nil {
 		carried = append(carried, bounds.left, bounds.right)
 	}

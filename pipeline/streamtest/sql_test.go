@@ -1,6 +1,7 @@
 package streamtest
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -63,5 +64,20 @@ func TestUpdatingGroupsCannotBeUsedAgain(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "keep changing") {
 			t.Errorf("%s: got %v", rest, err)
 		}
+	}
+}
+
+func TestJoinOnTimesThatAreNotEventTimes(t *testing.T) {
+	for _, tables := range []string{
+		"events x JOIN events y ON x.at = y.due",
+		"events x JOIN (SELECT at::timestamp AS at FROM events) y ON x.at = y.at",
+		"(SELECT key, at + INTERVAL '1 day' AS at FROM events) x JOIN (SELECT due + INTERVAL '24 hours' AS at FROM events) y USING (at)",
+	} {
+		s := newPipelineDir(t)
+		s.put("events/1.jsonl", fmt.Sprintf(`{"key":"a","at":%q,"due":%[1]q}`+"\n", timestampAt(1)))
+		r := s.start(s.plan(strings.Replace(queryOverEvents("SELECT x.key FROM "+tables), "@window(lateness=5s)", "", 1)), drainOptions)
+		r.await("events", 1)
+		r.end()
+		s.wantLines("out.jsonl", `{"key":"a"}`)
 	}
 }
