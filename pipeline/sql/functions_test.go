@@ -155,6 +155,7 @@ func TestFunctionErrors(t *testing.T) {
 		{"SELECT [«(SELECT x) FOR x IN sizes] FROM carts", "parameter of a lambda"},
 		{"SELECT [sum(«x) FOR x IN [1]]", "unknown column"},
 		{"SELECT [lag(«x) OVER () FOR x IN [1]]", "unknown column"},
+		{"SELECT list_reduce(['1'], (a, x) -> a, «0)", "the initial value is integer"},
 		{"SELECT «(1,)", "a row as a value"},
 		{"SELECT «{}", "without members"},
 		{"SELECT «x, count(*) FROM (VALUES (1), (2)) t(x)", `column "x"`},

@@ -65,6 +65,9 @@ func (e *exprBinder) matches(list *logical.Expr, l *syntax.Lambda) *logical.Expr
 func (e *exprBinder) reduce(list *logical.Expr, l *syntax.Lambda, initial []*logical.Expr) *logical.Expr {
 	at := l.Pos()
 	if len(initial) > 0 {
+		if _, ok := types.Common(argumentType(initial[0]), list.Type.Element()); !ok {
+			fail(initial[0].At, "convert the elements with list_transform", "the initial value is %s, but the elements are %s", typeName(initial[0].Type), typeName(list.Type.Element()))
+		}
 		list = choose(isNull(list), null(types.Null, at), call(at, "list_prepend", initial[0], list))
 	}
 	inner, params := e.withParams(l, list, 2)
