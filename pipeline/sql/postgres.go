@@ -9,6 +9,9 @@ import (
 
 // postgresCall binds the functions that have another result under Settings.Postgres. It returns nil for any other call.
 func (b *binder) postgresCall(at offset, name string, args []*logical.Expr) *logical.Expr {
+	if b.Postgres && name == "format" && len(args) > 0 {
+		return postgresFormat(at, args[0], args[1:])
+	}
 	if !b.Postgres || len(args) != 2 {
 		return nil
 	}
@@ -24,6 +27,43 @@ func (b *binder) postgresCall(at offset, name string, args []*logical.Expr) *log
 		return scalarCall(at, "nullif", []*logical.Expr{scalarCall(at, name, args), logical.IntLiteral(0, at)})
 	}
 	return nil
+}
+
+func postgresFormat(at offset, format *logical.Expr, values []*logical.Expr) *logical.Expr {
+	const hint = "write a literal with %s, %L and %%, or use printf"
+	if format.Op != logical.OpText {
+		refuse(format.At, hint, "a computed format")
+	}
+	var parts []*logical.Expr
+	for rest := format.Literal; ; {
+		text, directive, found := strings.Cut(rest, "%")
+		parts = append(parts, textLiteral(text, at))
+		switch {
+		case !found:
+			return scalarCall(at, "concat", parts)
+		case strings.IndexAny(directive, "%sL") != 0:
+			refuse(format.At, hint, "this format")
+		case directive[0] == '%':
+			parts = append(parts, textLiteral("%", at))
+		case len(values) == 0:
+			fail(at, "pass a value for each %s and %L", "too few arguments for format")
+		default:
+			parts = append(parts, formatted(values[0], directive[0] == 'L'))
+			values = values[1:]
+		}
+		rest = directive[1:]
+	}
+}
+
+func formatted(s *logical.Expr, asLiteral bool) *logical.Expr {
+	text := cast(s.At, s, types.Text)
+	if s.Type == types.Boolean { // PostgreSQL prints t and f.
+		text = call(s.At, "left", text, logical.IntLiteral(1, s.At))
+	}
+	if asLiteral {
+		return coalesce(s.At, call(s.At, "quote_literal", text), textLiteral("NULL", s.At))
+	}
+	return text
 }
 
 // asNumeric makes an integer a decimal, as PostgreSQL does for some results. Dividing it then keeps the fraction.

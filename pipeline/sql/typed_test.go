@@ -82,11 +82,12 @@ func TestPostgresDialect(t *testing.T) {
 		"SELECT sum(x) / count(*) FROM range(2) r(x)":                                        "0.5",
 		"SELECT num_nulls((ARRAY[1, 2])[-1], array_length(ARRAY[]::int[], 1), try(1.0 / 0))": "3",
 		`SELECT '{"a": [5]}'::jsonb #>> '{a,0}'`:                                             "5",
-		"SELECT 7 / 2":                                                                       "3",
-		"SELECT coalesce(x, 0) FROM (VALUES (1), (NULL)) v(x) ORDER BY x DESC LIMIT 1":       "0",
-		`SELECT 'a_' LIKE 'a\_' AND 'ab' NOT LIKE 'a\_'`:                                     "true",
-		"SELECT 'abc' SIMILAR TO '_(b|d)%' AND 'abc' NOT SIMILAR TO 'a.c'":                   "true",
-		"SELECT sum(g) FROM (SELECT generate_series(1, 4) AS g)":                             "10",
+		"SELECT format('%s%% {} %s%s %L %L', 5, NULL, true, 'a''b', NULL)":                   "5% {} t 'a''b' NULL",
+		"SELECT 7 / 2": "3",
+		"SELECT coalesce(x, 0) FROM (VALUES (1), (NULL)) v(x) ORDER BY x DESC LIMIT 1": "0",
+		`SELECT 'a_' LIKE 'a\_' AND 'ab' NOT LIKE 'a\_'`:                               "true",
+		"SELECT 'abc' SIMILAR TO '_(b|d)%' AND 'abc' NOT SIMILAR TO 'a.c'":             "true",
+		"SELECT sum(g) FROM (SELECT generate_series(1, 4) AS g)":                       "10",
 	} {
 		r := compileWithData(t, "@dialect(postgres)\n"+pipelineOf(`"file://n.csv"`, sqlStep("q", "SELECT ("+query+") AS x FROM t")), "n.csv", "n\n1\n")
 		if r.Diags.HasErrors() {
