@@ -66,7 +66,10 @@ func (t Type) parseRounded(text string) (Value, error) {
 	case time.Duration:
 		return v.Truncate(time.Microsecond), nil
 	case time.Time:
-		return t.roundTime(v.Truncate(min(t.Unit(), time.Microsecond))), nil
+		if t.Unit() >= time.Microsecond {
+			v = v.Truncate(time.Microsecond)
+		}
+		return t.roundTime(v), nil
 	}
 	return v, nil
 }

@@ -38,10 +38,11 @@ func commonNumber(a, b Type) Type {
 		return Int(max(a.signedBits(), b.signedBits()))
 	}
 	scale := int(max(a.Scale, b.Scale))
-	return Decimal(min(max(a.wholeDigits(), b.wholeDigits())+scale, MaxDigits), scale)
+	return Decimal(min(max(a.WholeDigits(), b.WholeDigits())+scale, MaxDigits), scale)
 }
 
-func (t Type) wholeDigits() int {
+// WholeDigits returns how many digits an exact number can have before the point.
+func (t Type) WholeDigits() int {
 	if t.Kind == DecimalKind {
 		return int(t.Digits - t.Scale)
 	}

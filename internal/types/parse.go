@@ -158,7 +158,7 @@ func splitItems(text string, pairs ...string) (items []string, ok bool) {
 func unquote(item string) string {
 	inner, ok := enclosed(item, `""`, "''")
 	if !ok {
-		return item
+		return unescapeQuotes(item)
 	}
 	var out []byte
 	for i := 0; i < len(inner); i++ {
@@ -279,4 +279,9 @@ func MapValues[T any](items []T, convert func(T) (Value, error)) ([]Value, error
 		values[i] = v
 	}
 	return values, nil
+}
+
+// unescapeQuotes removes the backslashes that keep quotes from opening an item.
+func unescapeQuotes(item string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(item, `\"`, `"`), `\'`, `'`)
 }

@@ -23,7 +23,10 @@ func (c *cursor) date() (time.Time, bool) {
 		return time.Time{}, false
 	}
 	day := c.number(2)
-	if c.accept(" (BC)") {
+	if c.isBeforeYear1() {
+		if year == 0 {
+			return time.Time{}, false
+		}
 		year = 1 - year
 	}
 	t := time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
@@ -207,4 +210,17 @@ func parseOwnISO(text string) (Span, bool) {
 	}
 	nanos := c.billionths()
 	return Span{int32(fields[0]), int32(fields[1]), fields[2]*Second + sign*nanos/1000}, c.rest == "S" && nanos%1000 == 0
+}
+
+// isBeforeYear1 reads an optional era. DuckDB writes it after the date, and PostgreSQL at the end.
+func (c *cursor) isBeforeYear1() bool {
+	if c.accept(" (BC)") || c.accept(" (bc)") {
+		return true
+	}
+	start := max(len(c.rest)-len(" BC"), 0)
+	isBC := strings.EqualFold(c.rest[start:], " BC")
+	if isBC || strings.EqualFold(c.rest[start:], " AD") {
+		c.rest = c.rest[:start]
+	}
+	return isBC
 }

@@ -12,6 +12,8 @@ func TryCast(v Value, from, to Type) Value {
 	switch {
 	case v == nil || !to.IsNested():
 		return nil
+	case from == JSON && to.Kind == StructKind:
+		return tryCastObject(v, to)
 	case from == Text || from == JSON:
 		outline := to.MapParts(func(Type) Type { return from })
 		if outline == to || to.Kind == ListKind && !strings.HasPrefix(strings.TrimSpace(v.(string)), "[") {
@@ -47,6 +49,23 @@ func tryCastParts(parts []Value, from, to Type) Value {
 	}
 	if to.Kind == MapKind && to.CheckKeys(converted) != nil {
 		return nil
+	}
+	return converted
+}
+
+// tryCastObject ignores the members that a struct lacks.
+func tryCastObject(object Value, to Type) Value {
+	entries, ok := TryCast(object, JSON, Map(Text, JSON)).([]Value)
+	if !ok {
+		return nil
+	}
+	members := to.Members()
+	converted := make([]Value, len(members))
+	for _, entry := range entries {
+		pair := entry.([]Value)
+		if i := to.Find(pair[0].(string)); i >= 0 {
+			converted[i] = TryCast(pair[1], JSON, members[i].Type)
+		}
 	}
 	return converted
 }

@@ -32,14 +32,15 @@ var keepsNulls = []string{"first", "arbitrary", "last", "list", "array_agg", "ar
 
 // callBuilder assembles a call of the engine, whose options can have expressions too.
 type callBuilder struct {
-	function string
-	parts    []string // the templates of its arguments and options
-	args     []*logical.Expr
-	typ      types.Type
-	nullable bool
-	encoded  types.Type    // if set, the engine collects the texts of elements of this type
-	sortable types.Type    // if set, the engine chooses among the registry.Sortable texts of this type
-	unit     *logical.Expr // if set, the engine's result counts this last digit of a decimal
+	function   string
+	parts      []string // the templates of its arguments and options
+	args       []*logical.Expr
+	typ        types.Type
+	nullable   bool
+	encoded    types.Type    // if set, the engine collects the texts of elements of this type
+	sortable   types.Type    // if set, the engine chooses among the registry.Sortable texts of this type
+	unit       *logical.Expr // if set, the engine's result counts this last digit of a decimal
+	roundsDown bool          // a fraction of that digit; language 0.4 rounds it towards zero
 }
 
 // finish returns the value of the call, given the engine's result.
@@ -53,7 +54,13 @@ func (c *callBuilder) finish(s *logical.Expr) *logical.Expr {
 	if c.unit == nil {
 		return s
 	}
-	return callAs(s.At, "$from_units", types.Decimal(types.MaxDigits, int(c.unit.Type.Scale)), s, c.unit)
+	fromUnits := func(units *logical.Expr) *logical.Expr {
+		return callAs(s.At, "$from_units", types.Decimal(types.MaxDigits, int(c.unit.Type.Scale)), units, c.unit)
+	}
+	if c.roundsDown {
+		return fromUnits(call(s.At, "floor", s))
+	}
+	return fromUnits(s)
 }
 
 // placeholder returns the text that stands for a value in a part.
@@ -271,6 +278,7 @@ func (a *aggregateBinder) choosesByKey() bool {
 // interpolateUnits makes a percentile of decimals keep their scale and drop further digits, as it does in DuckDB. The
 // engine interpolates floats, so it gets whole numbers of the last digit, which floats hold exactly.
 func (a *aggregateBinder) interpolateUnits(scale int) {
+	a.roundsDown = a.ExactTypes
 	power := types.Power(scale)
 	unit := textLiteral(new(big.Rat).SetFrac(big.NewInt(1), power).FloatString(scale), a.at)
 	a.unit = callAs(a.at, "$decimal", types.Decimal(plan.MaxDigits, scale), unit, logical.IntLiteral(int64(scale), a.at))

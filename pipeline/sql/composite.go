@@ -85,7 +85,14 @@ func (e *exprBinder) engineAggregate(f *syntax.Call, name string) *logical.Expr 
 func (e *exprBinder) aggregateOfValue(f syntax.Call, name string, x *logical.Expr) *logical.Expr {
 	at := f.Pos()
 	of := func(name string, value *logical.Expr) *logical.Expr { return e.aggregateOfValues(f, name, value) }
+	if name == "sum" && f.Distinct && len(f.OrderBy) == 1 && x.Equal(e.bind(f.OrderBy[0].Value)) {
+		f.OrderBy = nil // It has no effect, and would differ from a widened argument.
+	}
 	switch {
+	case name == "avg" && x.Type == types.Time:
+		f.OrderBy = nil
+		sinceMidnight := e.aggregateOfValue(f, name, cast(at, x, types.Interval))
+		return cast(at, cast(at, sinceMidnight, types.Text), types.Time) // A direct cast would turn 24:00 into 00:00.
 	case name == "approx_count_distinct":
 		f.Distinct = true
 		return of("count", x)

@@ -114,7 +114,7 @@ func byComputedPart(at offset, name string, args []*logical.Expr) *logical.Expr 
 	if results == nil {
 		panic(bailout{refusal})
 	}
-	place := call(at, registry.PartIndex, slices.Insert(known, 0, args[0])...)
+	place := call(at, registry.PartIndex, slices.Insert(known, 0, nullWith(args[0], args[1:]...))...)
 	return choose(isNull(place), null(types.Null, at), pick(place, 0, results))
 }
 

@@ -170,7 +170,7 @@ func withinRange(s *logical.Expr, from, to types.Type) *logical.Expr {
 	case s.Op == logical.OpNull || s.Function() == registry.Cast && s.Type == to:
 		return s
 	case to.Kind == types.DecimalKind:
-		return withinDigits(s, to)
+		return withinDigits(s, from, to)
 	case !logical.IsInteger(to) || from == types.Boolean || from == to || to.Bits == 64 && from != types.Uint(64):
 		return s
 	}
@@ -184,15 +184,19 @@ func withinRange(s *logical.Expr, from, to types.Type) *logical.Expr {
 	return narrowed
 }
 
-func withinDigits(s *logical.Expr, to types.Type) *logical.Expr {
+func withinDigits(s *logical.Expr, from, to types.Type) *logical.Expr {
 	if to.Digits > plan.MaxDigits && !plan.IsWide(logical.PlanTypeOf(s)) { // The engine gives a product 38 digits, and a conversion only 18.
 		s = callAs(s.At, "$widen", to, s)
 	}
-	if to.Digits == types.MaxDigits {
+	if to.Digits == types.MaxDigits && (!from.IsExact() || from.WholeDigits() <= to.WholeDigits() || from.Scale >= to.Scale) {
 		return s
 	}
 	greatest := numberLiteral(strings.Repeat("9", int(to.Digits-to.Scale))+"."+strings.Repeat("9", int(to.Scale)), s.At)
-	return callAs(s.At, "$check_digits", to, callAs(s.At, "$is_within", types.Boolean, s, greatest), s)
+	checked := callAs(s.At, "$check_digits", to, callAs(s.At, "$is_within", types.Boolean, s, greatest), s)
+	if to.Digits == types.MaxDigits { // The engine's 128 bits hold some numbers of 39 digits.
+		return corrected(checked, s, "")
+	}
+	return checked
 }
 
 // withMemberCasts casts each member of a written struct, because NULL and [] would otherwise become integers first.

@@ -117,7 +117,7 @@ func (e *exprBinder) volatile(at offset, name string) *logical.Expr {
 }
 
 func scalarCall(at offset, name string, args []*logical.Expr) *logical.Expr {
-	for _, family := range []func(offset, string, []*logical.Expr) *logical.Expr{conditional, textFunction, rounding, regexpFunction, timeFunction, nestedFunction, onJSONText} {
+	for _, family := range []func(offset, string, []*logical.Expr) *logical.Expr{conditional, textFunction, rounding, logarithm, regexpFunction, timeFunction, nestedFunction, onJSONText} {
 		if s := family(at, name, args); s != nil {
 			return s
 		}
@@ -182,7 +182,13 @@ func overTexts(at offset, name string, values ...*logical.Expr) *logical.Expr {
 }
 
 func rounding(at offset, name string, args []*logical.Expr) *logical.Expr {
-	if name != "round" && name != "trunc" || len(args) != 2 || !logical.OrInt(args[0].Type).IsNumber() || args[1].Op != logical.OpNumber {
+	if name != "round" && name != "trunc" || len(args) != 2 || !logical.OrInt(args[0].Type).IsNumber() {
+		return nil
+	}
+	if args[1].Function() == "$retype" { // It may be a literal with a cast.
+		return rounding(at, name, []*logical.Expr{args[0], args[1].Args[0]})
+	}
+	if args[1].Op != logical.OpNumber {
 		return nil
 	}
 	x := args[0]
@@ -195,6 +201,17 @@ func rounding(at offset, name string, args []*logical.Expr) *logical.Expr {
 		return callAs(at, "$round", types.Decimal(max(int(x.Type.Digits), places), places), x, args[1])
 	}
 	return nil
+}
+
+// logarithm binds log(base, x), unless the base is known to be valid.
+func logarithm(at offset, name string, args []*logical.Expr) *logical.Expr {
+	if name != "log" || len(args) != 2 || logical.IsPositive(args[0]) && args[0].Literal != "1" {
+		return nil
+	}
+	unchecked := call(at, name, args...)
+	base, x := unchecked.Args[0], unchecked.Args[1]
+	divisor := callAs(at, "$check_divisor", types.Float64, call(at, name, nullWith(base, x)))
+	return corrected(call(at, "/", call(at, name, nullWith(x, base)), divisor), unchecked, "")
 }
 
 // nestedFunction binds the functions that are other spellings of SQL's syntax for nested values.

@@ -90,3 +90,11 @@ func condition(clause string, s *logical.Expr) *logical.Expr {
 	}
 	return s
 }
+
+// nullWith returns s, or null wherever one of the others is null.
+func nullWith(s *logical.Expr, others ...*logical.Expr) *logical.Expr {
+	for _, other := range others {
+		s = choose(isNull(other), null(s.Type, s.At), s)
+	}
+	return s
+}

@@ -129,6 +129,10 @@ func arithmetic(at offset, name string, l, r *logical.Expr) *logical.Expr {
 	switch {
 	case l.Type == types.Null && !logical.OrInt(r.Type).IsNumber(), r.Type == types.Null && !logical.OrInt(l.Type).IsNumber():
 		return null(types.Null, at) // The type of the result would depend on the type of the null.
+	case l.Type == types.Interval && (name == "*" || name == "/"):
+		r = adapt(r, logical.IntLiteral(0, at))
+	case r.Type == types.Interval && name == "*":
+		l = adapt(l, logical.IntLiteral(0, at))
 	case l.Type.HasDate() && r.Op == logical.OpText && isInterval(r.Literal):
 		r = intervalOfText(r.Literal, r.At)
 	case l.Type.HasDate() && r.Op == logical.OpText && name == "-", l.Type.IsNumber(), r.Type.IsNumber(), l.Type == types.Null:

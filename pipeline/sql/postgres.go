@@ -72,7 +72,7 @@ func asNumeric(s *logical.Expr) *logical.Expr {
 		return s
 	}
 	numeric := types.Decimal(types.MaxDigits, 0)
-	return withinDigits(cast(s.At, s, numeric), numeric)
+	return withinDigits(cast(s.At, s, numeric), s.Type, numeric)
 }
 
 // postgresIndex keeps a subscript from counting back from the end of a list.

@@ -37,11 +37,6 @@ func (e *exprBinder) structFunction(f *syntax.Call) *logical.Expr {
 	return nil
 }
 
-// nullWith returns a value that is null wherever another is.
-func nullWith(value, other *logical.Expr) *logical.Expr {
-	return choose(isNull(other), null(value.Type, value.At), value)
-}
-
 func (e *exprBinder) changedStruct(f *syntax.Call) *logical.Expr {
 	members := e.members(f.Args[0])
 	for _, arg := range f.Args[1:] {

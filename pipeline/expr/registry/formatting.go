@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math/big"
 	"regexp"
 	"strconv"
 	"strings"
@@ -82,6 +83,8 @@ func (d directive) format(t types.Type, v types.Value) (string, error) {
 		return fmt.Sprintf(layout+"s", t.Format(v)), nil
 	case t.Kind == types.IntegerKind && strings.Contains("bdioxX", d.verb):
 		return fmt.Sprintf(layout+cmp.Or(strings.Trim(d.verb, "i"), "d"), v), nil
+	case t.Kind == types.IntegerKind && d.verb == "f":
+		return fmt.Sprintf(layout+d.verb, new(big.Float).SetInt(types.Big(v))), nil
 	case t.IsNumber() && d.verb != "" && strings.Contains("efE", d.verb):
 		f, err := types.Cast(t, types.Float64)(v)
 		if err != nil || t.Rat(v) == nil {

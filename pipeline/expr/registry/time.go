@@ -68,7 +68,7 @@ func monthsBetween(from, to time.Time) int64 {
 func makeTime(a *Args) (types.Value, error) {
 	hour, minute, second := a.int(0), a.int(1), a.Values[2].(float64)
 	micros := hour*types.Hour + minute*types.Minute + int64(math.Round(second*types.Second))
-	if hour >= 0 && hour <= 24 && minute >= 0 && minute < 60 && second >= 0 && second <= 60 && micros <= types.Day {
+	if hour >= 0 && hour <= 24 && minute >= 0 && minute < 60 && math.Round(second*types.Second) >= 0 && second <= 60 && micros <= types.Day {
 		return time.Duration(micros) * time.Microsecond, nil
 	}
 	return nil, fmt.Errorf("the time %d:%02d:%v is %w", hour, minute, second, types.ErrRange)
@@ -89,7 +89,7 @@ func wholeUnitsBetween(a *Args) (types.Value, error) {
 	}
 	from, to := a.time(1), a.time(2)
 	if unit.Months == 0 {
-		micros := new(big.Int).Sub(big.NewInt(to.UnixMicro()), big.NewInt(from.UnixMicro()))
+		micros := microsBetween(from, to)
 		return a.exact(micros.Quo(micros, big.NewInt(int64(unit.Days)*types.Day+unit.Micros)))
 	}
 	sign := int64(to.Compare(from))
@@ -180,7 +180,8 @@ func bucket(width types.Span, t, origin time.Time) (time.Time, error) {
 	case width.Months != 0 || length.Micros <= 0:
 		return time.Time{}, errors.New("the interval must be above 0, and have either only months or none")
 	}
-	return types.CheckTime(time.UnixMicro(t.UnixMicro() - sinceStart(t.UnixMicro()-origin.UnixMicro(), length.Micros)))
+	back := new(big.Int).Mod(microsBetween(origin, t), big.NewInt(length.Micros))
+	return types.Span{Micros: -back.Int64()}.AddTo(t.Truncate(time.Microsecond))
 }
 
 func bucketWithOffset(a *Args) (types.Value, error) {
@@ -197,4 +198,11 @@ func bucketWithOffset(a *Args) (types.Value, error) {
 		return nil, err
 	}
 	return a.span(2).AddTo(start)
+}
+
+// microsBetween does not overflow, although a date in a file can be millions of years away.
+func microsBetween(from, to time.Time) *big.Int {
+	micros := big.NewInt(to.Unix() - from.Unix())
+	micros.Mul(micros, big.NewInt(types.Second))
+	return micros.Add(micros, big.NewInt(int64(to.Nanosecond()/1000-from.Nanosecond()/1000)))
 }

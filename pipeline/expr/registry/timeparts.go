@@ -35,7 +35,7 @@ func addTimeParts(t table) {
 	t.add("era", unary(func(t time.Time) int64 { return int64(min(max(t.Year(), 0), 1)) }))
 	t.add("julian", unary(func(t time.Time) float64 {
 		const unixEpoch = 2_440_588
-		return unixEpoch + float64(t.UnixMicro())/types.Day
+		return unixEpoch + (float64(t.Unix())+float64(t.Nanosecond())/1e9)/(types.Day/types.Second)
 	}))
 }
 

@@ -15,7 +15,7 @@ func timeFunctions() map[string]*Func {
 	return map[string]*Func{
 		"make_timestamp": {"iiiiif>w", CanFail, nil, makeTimestamp},
 		"from_epoch":     {"ii>w", CanFail, nil, fromEpoch},
-		"periods":        {"wi>i", 0, nil, func(c *Call) { c.setInt(floorDiv(c.time(0).UnixMicro(), max(c.int(1), 1))) }},
+		"periods":        {"wi>i", CanFail, nil, func(c *Call) { c.setInt(floorDiv(c.unixMicro(0), max(c.int(1), 1))) }},
 		"nanosecond":     {"w>i", 0, nil, func(c *Call) { c.setInt(c.Args[0].High(c.row)) }},
 		"nanoseconds":    {"s>i", 0, nil, func(c *Call) { c.setInt(c.int(0)) }},
 		"multiply":       {"si>s", CanFail, nil, func(c *Call) { c.setInt(ops.MulInt(&c.err, c.int(0), c.int(1))) }},
@@ -64,14 +64,25 @@ func (c *Call) bin(x, origin, width int64) int64 {
 		c.fail("the interval must be above 0")
 		return origin
 	}
-	return origin + floorDiv(x-origin, width)*width
+	sinceOrigin := ops.SubInt(&c.err, x, origin)
+	return ops.AddInt(&c.err, origin, ops.MulInt(&c.err, floorDiv(sinceOrigin, width), width))
 }
 
 func dateBin(c *Call) {
-	c.setTime(time.UnixMicro(c.bin(c.time(1).UnixMicro(), c.time(2).UnixMicro(), c.int(0)/1e3)))
+	c.setTime(time.UnixMicro(c.bin(c.unixMicro(1), c.unixMicro(2), c.int(0)/1e3)))
 }
 
 func monthBin(c *Call) {
 	origin := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 	c.setTime(ops.AddMonths(&c.err, origin, c.bin(ops.MonthsBetween(origin, c.time(1)), 0, c.int(0))))
+}
+
+// unixMicro returns the microseconds since 1970. A date in a file can have too many.
+func (c *Call) unixMicro(arg int) int64 {
+	t := c.time(arg)
+	micros := t.UnixMicro()
+	if floorDiv(micros, 1e6) != t.Unix() {
+		c.fail("the year %d is out of range for a timestamp", t.Year())
+	}
+	return micros
 }
