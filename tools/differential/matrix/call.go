@@ -15,6 +15,8 @@ type call struct {
 	template values.Value
 	shape    shape
 	args     []argument // one for each placeholder, including those of nested calls
+	// A nested call consists of these two.
+	outer, inner *call
 }
 
 type argument struct {
@@ -116,6 +118,8 @@ func (c *call) around(inner *call) *call {
 		return fill(d(c.template), args)
 	}
 	nested := *c
+	nested.outer = c
+	nested.inner = inner
 	nested.template = values.Value{DuckDB: template(inDuckDB), Postgres: template(inPostgres)}
 	nested.args = slices.Concat(inner.args, c.args[1:])
 	return &nested

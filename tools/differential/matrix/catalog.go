@@ -69,8 +69,7 @@ func (op *operation) addSignatures(kind string, parameters []string) {
 		placeholders = append(placeholders, placeholder(i))
 	}
 	add := func(s shape, rest string) {
-		template := op.name + rest
-		op.signatures = append(op.signatures, signature{values.Value{DuckDB: template, Postgres: template}, parameters, s})
+		op.signatures = append(op.signatures, signature{values.Value{DuckDB: op.name + rest, Postgres: postgresCall(op.name, rest)}, parameters, s})
 	}
 	args := strings.Join(placeholders, ", ")
 	switch kind {
@@ -89,4 +88,19 @@ func (op *operation) addSignatures(kind string, parameters []string) {
 			add(aggregate, "(DISTINCT {0} ORDER BY {0})")
 		}
 	}
+}
+
+// postgresCall spells a call of one of DuckDB's functions for PostgreSQL. rest is the text after the name.
+func postgresCall(name, rest string) string {
+	switch name {
+	case "generate_series": // It returns rows.
+		return "ARRAY(SELECT " + name + rest + ")"
+	case "list_value", "list_pack", "array_value":
+		return "ARRAY[" + strings.Trim(rest, "()") + "]"
+	case "mean":
+		return "avg" + rest
+	case "group_concat", "listagg":
+		return "string_agg" + rest
+	}
+	return name + rest
 }

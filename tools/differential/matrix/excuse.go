@@ -87,12 +87,21 @@ func (f failure) isOracleFault() bool {
 		f.is("op_divide") && strings.Contains(f.query, "INTERVAL") && matches(`\d{7}|\(\(`, f.query) && f.verdict == wrongValue || // Both round a month's share to six places.
 		f.is("timezone|at_time_zone") && matches(`'(0001|1[56]\d\d)-`, f.query) && f.other.status != answered || // It lacks the oldest offsets.
 		f.is("array_value") && f.differsOnlyIn(strings.NewReplacer("'", "", `\`, "").Replace) || // It prints arrays without quotes.
+		f.is("date_?sub") && matches(`\.999999\+00`, f.query) && f.differsByAtMost(1) || // With a zone, it counts milliseconds.
+		f.is("(list|array)_(unique|distinct)") && matches(`(?i)nan.*nan|nan.*\(\(|\(\(.*nan`, f.query) && f.verdict == wrongValue || // Its NaNs differ here.
+		f.is("op_any") && strings.Contains(f.query, "< ANY") && strings.Contains(f.query, "[][]") && f.verdict == wrongValue || // It contradicts its own <.
+		matches(`parse_filename\(.*, x\d\)`, f.query) && f.verdict == wrongValue || // It takes the option of all rows from the first.
+		f.other.status != answered && matches(`ORDER BY.*months? -\d+ day`, f.query) && f.differsOnlyIn(sortTokens) || // It sorts 1 month -11 days after 20 days.
+		f.is("op_multiply|to_(milli)?seconds|make_interval") && f.got.typ == "INTERVAL" && matches(`\d{7}\.\d`, f.query) && f.differsByAtMost(0.1) || // Its factor is a float.
 		f.is("bit_count") && f.differsOnlyIn(strings.NewReplacer("-128", "128").Replace) ||
 		f.is("round|trunc") && matches(`Infinity|NaN|e308|-\d{3}`, f.query) && f.verdict == wrongValue // DuckDB gives 0 for an overflow.
 }
 
 func (f failure) isUnspecified() bool {
-	sortTokens := func(text string) string { return strings.Join(slices.Sorted(slices.Values(tokens(text))), " ") }
+	choosesAmongEquals := f.is("min|max|mode|greatest|least|quantile(_disc)?|percentile_disc") && f.got.typ == "INTERVAL" && f.differsByAtMost(0)
+	if choosesAmongEquals || f.is("arg_?(min|max).*|(min|max)_by") && f.verdict == wrongValue && f.hasTie() {
+		return true
+	}
 	return (f.op.volatile || f.is("approx_count_distinct")) && f.verdict == wrongValue || f.is("(list|array)_(distinct|intersect)|.*grade_up") && f.differsOnlyIn(sortTokens) ||
 		f.differsOnlyIn(strings.NewReplacer("-nan", "nan").Replace) ||
 		f.verdict == wrongType && sortTokens(withoutWidths(f.got.typ)) == sortTokens(withoutWidths(f.meaning.typ)) && strings.Contains(f.got.typ, "STRUCT") && !f.differsInWidth()
@@ -109,17 +118,20 @@ func withoutWidths(typ string) string {
 }
 
 func (f failure) differsInWidth() bool {
+	if f.is("bit_count") && f.verdict == wrongValue { // A negative number has more ones in a wider type.
+		return matches(`^SELECT bit_count\(\(`, f.query) && matches(`"(3[3-9]|[45]\d|6[0-4])"`, f.got.String())
+	}
 	if f.is("typeof") {
 		return f.differsOnlyIn(withoutWidths) || matches(`NULL[^ ]|key`, f.query+f.got.String())
 	}
 	return f.verdict == wrongType && !f.is("cast_.*") &&
-		(withoutWidths(f.got.typ) == withoutWidths(f.meaning.typ) || f.got.isNull() || f.is("floor|ceil|ceiling|round|trunc|date_?part|array_value|lag|lead") ||
+		(withoutWidths(f.got.typ) == withoutWidths(f.meaning.typ) || f.got.isNull() || f.is("floor|ceil|ceiling|round|trunc|date_?part|array_value|lag|lead|(list|array)_resize") ||
 			strings.HasPrefix(f.got.typ, "DECIMAL") && f.meaning.typ == "DOUBLE" && f.is("op_(add|subtract|multiply|modulo)|mod"))
 }
 
 func (f failure) isWideArithmetic() bool {
 	if f.is("sum|list_sum") {
-		return f.failsWith("overflow|int64") && !strings.Contains(f.query, "HUGEINT")
+		return f.failsWith("overflow|int64|64 bits") && !strings.Contains(f.query, "HUGEINT")
 	}
 	isNarrow := matches(`^(U?(TINYINT|SMALLINT|INTEGER)|FLOAT)$`, f.want().typ)
 	return f.is("op_(add|subtract|multiply|divide|modulo|sign|bits|shift)|mod") && f.verdict == wrongValue &&
@@ -132,6 +144,10 @@ func (f failure) dividesByZero() bool {
 
 func (f failure) followsPostgres() bool {
 	if f.is("substring|substr") && f.failsWith("must not be negative") {
+		return true
+	}
+	keepsPlaces := strings.Contains(f.meaning.typ, "DECIMAL(38,") && strings.Contains(f.got.typ, "DECIMAL(38,") // DuckDB drops some to make room.
+	if f.verdict == wrongType && keepsPlaces && !f.is("cast_.*") && (f.other.status != answered || alike(f.got, f.other)) {
 		return true
 	}
 	if f.verdict != wrongValue || f.is("op_divide|op_order|like|similar_to") { // These must have DuckDB's meaning.
@@ -160,11 +176,11 @@ func (f failure) roundsDown() bool {
 		(matches(`:\d\d\.\d{9}|make_timestamp_ns\(.*\)\)`, f.query) || f.is("epoch_ms") && strings.Contains(f.query, ".999999"))
 }
 
-var fraction = regexp.MustCompile(`-?\d{1,15}(\.\d+(e[-+]?\d+)?|e[-+]?\d+)`)
+var fraction = regexp.MustCompile(`-?\d+(\.\d+(e[-+]?\d+)?|e[-+]?\d+)`)
 
 func (f failure) concernsJSON() bool {
 	normalize := func(text string) string {
-		text = isoTime.ReplaceAllString(strings.NewReplacer("+00:00", "+00", "month", "mon").Replace(text), "$1 ")
+		text = isoTime.ReplaceAllString(strings.NewReplacer("+00:00", "+00", "month", "mon", "days", "day").Replace(text), "$1 ")
 		return fraction.ReplaceAllStringFunc(strings.Join(tokens(text), " "), func(number string) string {
 			x, _ := strconv.ParseFloat(number, 32) // The pattern matches only numbers.
 			return strconv.FormatFloat(x+0, 'g', 6, 64)
@@ -174,7 +190,7 @@ func (f failure) concernsJSON() bool {
 		return false
 	}
 	isTextForDuckDB := f.is("(array|list)_(extract|element|slice)|subscript") && f.meaning.typ == "VARCHAR"
-	isConversion := f.is("cast_(u?int|struct|list|map).*|jsonb_array_length") && !alike(f.meaning, f.other)
+	isConversion := f.is("cast_(u?int|struct|list|map|binary).*|jsonb_array_length") && !alike(f.meaning, f.other)
 	return isTextForDuckDB || isConversion || f.failsWith(`nested value|not defined for json|distinct JSON`) || (strings.Contains(f.got.typ, "JSON") || f.is("json.*")) && f.differsOnlyIn(normalize)
 }
 
@@ -199,21 +215,23 @@ func (f failure) isOutOfRange() bool {
 
 func (f failure) isStrict() bool {
 	return !alike(f.meaning, f.other) && f.failsWith(`is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
-		f.is("json_(arrow|extract.*)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`'(epoch|-?infinity| 2024.*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
+		f.is("json_(arrow|extract.*|exists|array_length|keys)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`'(epoch|-?infinity| 2024.*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
 		f.failsWith("backslash in the replacement|has no unit|SIMILAR TO with") ||
 		f.verdict == wrongRefusal && f.want().isNull() && f.failsWith(`unknown time zone|not defined for (interval|time)$`)
 }
 
 func (f failure) isFloatStatistic() bool {
-	isExtreme := matches(`Infinity|NaN|e30?8|e-(324|45)|\d{12}`, f.query)
+	isExtreme := matches(`Infinity|NaN|'-?(inf|nan)'|e\+?30?8|e-(324|45)|\d{12}`, f.query)
 	return f.is("(list|array)_.*(distance|product|similarity)") && f.meaning.typ == "FLOAT" && f.verdict == wrongValue ||
 		f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType) ||
-		f.is("median|quantile_cont") && strings.HasPrefix(f.got.typ, "DECIMAL") && f.differsOnlyIn(func(text string) string { return text[:len(text)-1] }) ||
+		f.is("median|quantile_cont") && strings.HasPrefix(f.meaning.typ, "DECIMAL") && f.differsByAtMost(lastDigit(f.meaning.typ)) ||
+		f.is("median") && f.got.typ == "INTERVAL" && f.verdict == wrongValue || // DuckDB takes the lower one of the two in the middle.
+		f.is("avg|mean") && matches("INTERVAL|TIME", f.got.typ) && f.differsByAtMost(2e-6) ||
 		f.is("op_power|pow|power") && f.differsOnlyIn(func(text string) string { return text[:min(len(text), 8)] })
 }
 
 func (f failure) isLenient() bool {
 	isLimit := f.other.status != rejected || matches(`(smallint|integer|value) out of range|null character`, f.other.message)
-	hasOwnText := f.is("concat|concat_ws|op_concat|quote_literal|format") && f.meaning.status == refused && f.verdict == wrongValue && matches(`\[|STRUCT|BOOLEAN`, f.query)
+	hasOwnText := f.is("concat|concat_ws|op_concat|quote_literal|format|array_to_string") && f.meaning.status == refused && f.verdict == wrongValue && matches(`\[|STRUCT|BOOLEAN`, f.query)
 	return hasOwnText || f.verdict == wrongAnswer && isLimit && !f.is("cast_.*")
 }

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -58,7 +59,7 @@ func startRunner(t *testing.T) *runner {
 	}
 }
 
-// TestMatrix makes a brief run with fixed seeds, unless RUNINK_CASES, RUNINK_FUNCTION or RUNINK_TYPE is set.
+// TestMatrix makes a brief run with fixed seeds, unless RUNINK_CASES, RUNINK_CALLS, RUNINK_FUNCTION or RUNINK_TYPE is set.
 func TestMatrix(t *testing.T) {
 	r := startRunner(t)
 	// Each query allocates buffers that are large compared with the live heap.
@@ -73,7 +74,7 @@ func TestMatrix(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := slices.Concat(grammar, functions)
-	if os.Getenv("RUNINK_CASES")+os.Getenv("RUNINK_FUNCTION")+os.Getenv("RUNINK_TYPE") == "" {
+	if os.Getenv("RUNINK_CASES")+os.Getenv("RUNINK_CALLS")+os.Getenv("RUNINK_FUNCTION")+os.Getenv("RUNINK_TYPE") == "" {
 		r.outer = grammar // so that a new function does not change the nested calls
 		runBriefly(t, r, all)
 	} else {
@@ -120,23 +121,35 @@ func runLong(t *testing.T, r *runner, operations []*operation) {
 	if allTypes {
 		types = filter(types, func(d *domain) bool { return d.users == nil })
 	}
-	for round := uint64(0); r.report.cases < cases; round++ {
-		for _, op := range operations {
-			offset := newGenerator(nil, op.name, first).IntN(len(types))
-			for i := range callsPerRound(op) {
-				n := round*callsPerRound(op) + i
-				var required requirement
-				if step := int(n / 2); n%2 == 1 || !allTypes {
-					required = requirement{types[(offset+step)%len(types)], step / len(types)}
-				}
-				if err := r.run(t.Context(), op, first<<32+n, required); err != nil {
-					t.Fatal(err)
-				}
+	reported := map[known.Class]bool{}
+	run := func(op *operation, seed uint64) {
+		var required requirement
+		if seed%2 == 1 || !allTypes {
+			step := newGenerator(nil, op.name, seed>>32).IntN(1<<20) + int(uint32(seed)/2)
+			required = requirement{types[step%len(types)], step / len(types)}
+		}
+		if err := r.run(t.Context(), op, seed, required); err != nil {
+			t.Fatal(err)
+		}
+		for class, example := range r.report.failures {
+			if !reported[class] {
+				t.Errorf("%s, RUNINK_CALLS=%s:%d\n\t%s", class, op.name, seed, example)
+				reported[class] = true
 			}
 		}
 	}
-	for _, class := range r.report.failures.Classes() {
-		t.Errorf("%s\n\t%s", class, r.report.failures[class])
+	if calls := os.Getenv("RUNINK_CALLS"); calls != "" {
+		for text := range strings.FieldsSeq(calls) {
+			run(parseCall(t, text, operations))
+		}
+		return
+	}
+	for round := uint64(0); r.report.cases < cases; round++ {
+		for _, op := range operations {
+			for i := range callsPerRound(op) {
+				run(op, first<<32+round*callsPerRound(op)+i)
+			}
+		}
 	}
 	t.Logf("RUNINK_SEED=%d", first)
 }
@@ -155,4 +168,15 @@ func selected[T any](t *testing.T, variable string, all []T, name func(T) string
 		t.Fatalf("%s matches nothing", variable)
 	}
 	return found
+}
+
+// parseCall parses OPERATION:SEED, with which a failure can be repeated.
+func parseCall(t *testing.T, text string, operations []*operation) (*operation, uint64) {
+	name, number, _ := strings.Cut(text, ":")
+	seed, err := strconv.ParseUint(number, 10, 64)
+	i := slices.IndexFunc(operations, func(op *operation) bool { return op.name == name })
+	if err != nil || i < 0 {
+		t.Fatalf("RUNINK_CALLS: %q is not OPERATION:SEED", text)
+	}
+	return operations[i], seed
 }

@@ -24,30 +24,43 @@ func newReport() report {
 	return report{verdicts: map[verdict]int{}, failures: known.Failures{}, answered: map[*operation]bool{}}
 }
 
-func (r *report) add(c *call, in input, x comparison) verdict {
-	v := x.judge()
-	exception := exceptions.None
-	if v.isFailure() {
-		exception = failure{x, v, c.op, c.types, c.query(inDuckDB, []input{in})}.excuse()
+// outcome is a case that has been judged.
+type outcome struct {
+	comparison
+	call      *call
+	in        input
+	verdict   verdict
+	exception exceptions.Exception
+}
+
+func newOutcome(c *call, in input, x comparison) outcome {
+	o := outcome{comparison: x, call: c, in: in, verdict: x.judge()}
+	if o.verdict.isFailure() {
+		o.exception = failure{x, o.verdict, c.op, c.types, o.query()}.excuse()
 	}
-	if exception != exceptions.None {
-		v = excepted
+	if o.exception != exceptions.None {
+		o.verdict = excepted
 	}
-	r.verdicts[v]++
-	if v == open {
-		return v
+	return o
+}
+
+func (o outcome) query() string { return o.call.query(inDuckDB, []input{o.in}) }
+
+func (r *report) add(o outcome) {
+	r.verdicts[o.verdict]++
+	if o.verdict == open {
+		return
 	}
 	r.cases++
-	r.exceptions[exception]++
-	if !v.isFailure() {
-		return v
+	r.exceptions[o.exception]++
+	if !o.verdict.isFailure() {
+		return
 	}
-	class := known.Class{Group: c.op.name + " " + string(v), Member: cmp.Or(strings.Join(c.types, ","), "()")}
-	example := fmt.Sprintf("%s\n\tgot   %s\n\twant  %s\n\tother %s", c.query(inDuckDB, []input{in}), x.got, x.meaning, x.other)
+	class := known.Class{Group: o.call.op.name + " " + string(o.verdict), Member: cmp.Or(strings.Join(o.call.types, ","), "()")}
+	example := fmt.Sprintf("%s\n\tgot   %s\n\twant  %s\n\tother %s", o.query(), o.got, o.meaning, o.other)
 	if previous, ok := r.failures[class]; !ok || len(example) < len(previous) {
 		r.failures[class] = example
 	}
-	return v
 }
 
 func (r *report) String() string {

@@ -101,7 +101,12 @@ func (r *runner) check(ctx context.Context, c *call, cases []input) ([]input, er
 	}
 	var exact []input
 	for i, x := range comparisons {
-		if r.report.add(c, cases[i], x) == right && same(x.got, x.meaning, values.Equal) && (alike(x.meaning, x.other) || x.other.status == refused || x.other.status == absent) {
+		o, err := r.shrink(ctx, newOutcome(c, cases[i], x))
+		if err != nil {
+			return nil, err
+		}
+		r.report.add(o)
+		if x.judge() == right && same(x.got, x.meaning, values.Equal) && (alike(x.meaning, x.other) || x.other.status == refused || x.other.status == absent) {
 			exact = append(exact, cases[i])
 		}
 	}

@@ -1,0 +1,70 @@
+package matrix
+
+import (
+	"math"
+	"math/big"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/types"
+)
+
+func sortTokens(text string) string {
+	return strings.Join(slices.Sorted(slices.Values(tokens(text))), " ")
+}
+
+// differsByAtMost reports whether the wrong results are numbers or intervals near the right ones. Intervals count seconds.
+func (f failure) differsByAtMost(limit float64) bool {
+	isNear := func(a, b string) bool {
+		x, y := magnitude(a), magnitude(b)
+		if x == nil || y == nil {
+			return a == b
+		}
+		distance, _ := x.Sub(x, y).Float64()
+		return math.Abs(distance) <= limit
+	}
+	elements := func(text string) []string { return strings.Split(strings.Trim(text, "[]"), ", ") }
+	return f.verdict == wrongValue && same(f.got, f.want(), func(_ string, x, y *string) bool {
+		return x == y || x != nil && y != nil && slices.EqualFunc(elements(*x), elements(*y), isNear)
+	})
+}
+
+// magnitude returns nil for a text that is neither a number nor an interval.
+func magnitude(text string) *big.Rat {
+	if number, ok := new(big.Rat).SetString(text); ok {
+		return number
+	}
+	v, err := types.Interval.Parse(strings.Trim(text, "'"))
+	if err != nil {
+		return nil
+	}
+	s := v.(types.Span)
+	days := int64(s.Months)*types.DaysPerMonth + int64(s.Days)
+	seconds := big.NewRat(s.Micros, types.Second)
+	return seconds.Add(seconds, big.NewRat(days*(types.Day/types.Second), 1))
+}
+
+// lastDigit returns the value of the last digit in a type of decimals, or in a list of them.
+func lastDigit(name string) float64 {
+	t, err := types.ParseType(strings.TrimRight(name, "[]"))
+	if err != nil {
+		return 0
+	}
+	return math.Pow10(-int(t.Scale))
+}
+
+var intervalValue = regexp.MustCompile(`'([^']+)' AS INTERVAL`)
+
+// hasTie reports whether the query has two intervals that are equal, but written differently.
+func (f failure) hasTie() bool {
+	texts := map[string]string{}
+	for _, m := range intervalValue.FindAllStringSubmatch(f.query, -1) {
+		length := magnitude(m[1]).String()
+		if other, ok := texts[length]; ok && other != m[1] {
+			return true
+		}
+		texts[length] = m[1]
+	}
+	return false
+}
