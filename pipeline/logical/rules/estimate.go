@@ -43,7 +43,7 @@ func (e *estimator) computeRows(r logical.Relation) float64 {
 	case *logical.Series:
 		return float64(r.Rows)
 	case *logical.Step:
-		// The planner has no samples, and its guesses keep too many rows of a join. TPC-H 7, 8 and 18 would build on the wrong side.
+		// The planner has no samples, and its guesses keep too many rows of a join. The next join would then build on its larger side.
 		const unsampledShare = 0.25
 		if j, ok := r.In.(*logical.Join); ok && (j.Kind == logical.InnerJoin || j.Kind == logical.SemiJoin) {
 			return unsampledShare * e.Rows(j)
