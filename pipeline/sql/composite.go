@@ -30,7 +30,7 @@ func (e *exprBinder) aggregateOrWindow(f *syntax.Call, name string) *logical.Exp
 			f.Args = []syntax.Expr{f.OrderBy[0].Value}
 		}
 	}
-	if n := len(f.Args); strings.HasPrefix(aggregateFunctions[name], "percentile") && name != "median" && n > 0 && writtenElements(f.Args[n-1]) != nil {
+	if n := len(f.Args); strings.HasPrefix(aggregateFunctions[name], "percentile") && name != "median" && n > 0 && writtenFractions(f.Args[n-1]) != nil {
 		return e.percentiles(*f, name)
 	}
 	if strings.HasSuffix(aggregateFunctions[name], "_by") && len(f.Args) == 2 && isRow(f.Args[1]) {
@@ -54,7 +54,7 @@ func (e *exprBinder) aggregateOrWindow(f *syntax.Call, name string) *logical.Exp
 func (e *exprBinder) percentiles(f syntax.Call, name string) *logical.Expr {
 	last := len(f.Args) - 1
 	f.Args = slices.Clone(f.Args)
-	values := mapAll(writtenElements(f.Args[last]), func(fraction syntax.Expr) *logical.Expr {
+	values := mapAll(writtenFractions(f.Args[last]), func(fraction syntax.Expr) *logical.Expr {
 		e.countRelation(f.Pos()) // The other arguments are bound again.
 		f.Args[last] = fraction
 		return e.aggregateOrWindow(&f, name)
@@ -146,4 +146,16 @@ func (e *exprBinder) listOfValues(f syntax.Call, x *logical.Expr) *logical.Expr 
 	}
 	f.Distinct = false
 	return call(f.Pos(), "$first_occurrences", e.aggregateOfValues(f, "list", x))
+}
+
+// writtenFractions is like writtenElements, but the list may have a cast.
+func writtenFractions(n syntax.Expr) (fractions []syntax.Expr) {
+	c, ok := n.(*syntax.Cast)
+	if !ok || len(c.Type.Of) != 1 {
+		return writtenElements(n)
+	}
+	for _, x := range writtenElements(c.X) {
+		fractions = append(fractions, &syntax.Cast{At: c.At, X: x, Type: c.Type.Of[0], Try: c.Try})
+	}
+	return fractions
 }

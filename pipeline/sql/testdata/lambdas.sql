@@ -7,7 +7,7 @@ SELECT id FROM orders WHERE len(list_filter([day, day + 1], d -> month(d) = 2)) 
 SELECT id FROM orders WHERE list_reduce(['a', 'b'], (a, x) -> a || note || x) = 'afirstb'
 SELECT shop % 2, list_transform(list(id ORDER BY id), x -> x + count(*))::text FROM orders GROUP BY shop % 2
 SELECT [x + sum(id) OVER () FOR x IN [id]][1], [x * amount FOR x IN [amount, 0.5]][2], [NULL FOR x IN [1]][1], ['a' FOR x IN [1]][1] FROM orders
-SELECT [x::int FOR x IN [note, id::text] IF len(x) = 1]::text, try(list_transform([note, '1'], x -> x::int))::text FROM orders
+SELECT [CASE WHEN len(x) = 1 THEN x::int END FOR x IN [note, id::text] IF len(x) < 6]::text, try(list_transform([note, '1'], x -> x::int))::text FROM orders
 SELECT list_sum([x + id FOR x IN range(id * 100)]), list_unique([random() FOR x IN range(5)]) FROM orders
 SELECT list_transform([1, 2, NULL], x -> nullif(nullif(nullif(nullif(nullif(x + pieces, 1), 2), 3), 5), id))::text FROM orders
 SELECT list_transform([{'id': 7}], o -> o.id)[1], list_transform(['{"a": 1}'::json], j -> (j ->> 'a'))[1] FROM orders

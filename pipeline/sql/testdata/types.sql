@@ -48,5 +48,5 @@ SELECT shop, quantile_cont(pieces, [0.25, 0.5])::text, quantile_disc(day, [0, 1]
 SELECT quantile_cont(id, [0.5]) IS NULL FROM orders WHERE id < 0
 SELECT avg(t)::text, sum(DISTINCT u ORDER BY u)::bigint FROM (VALUES (TIME '09:00', 1::ubigint), (TIME '24:00', 2::ubigint)) v (t, u)
 SELECT log(b, x), try(log(b - 1, x)) FROM (VALUES (NULL, 0), (2, 8), (0, NULL)) v (b, x)
-SELECT TRY_CAST(i AS decimal(38,36)) IS NULL, printf('%.0f', 9007199254740993 + i) FROM (VALUES (127), (-128), (99)) v (i)
+SELECT TRY_CAST(i AS decimal(38,36)) IS NULL, printf('%,.0f', 9007199254740993 + i) FROM (VALUES (127), (-128), (99)) v (i)
 SELECT TRY_CAST('{"a":1,"b":2}'::json AS struct(b int, c int))::text, year('1111-11-11 (bc)'::date), ($$[\"a\", b]$$::text[])[1]
