@@ -166,7 +166,7 @@ func (f failure) countsCharacters() bool {
 
 func (f failure) passesNull() bool {
 	return f.got.isNull() && strings.Contains(f.query, "NULL") &&
-		f.is("(list|array)_intersect|element_at|map_extract|parse_filename|regexp_extract|regexp_split_to_array|(str|string)_split_regex|op_any|array_to_string|generate_series") ||
+		f.is("(list|array)_intersect|element_at|map_extract|parse_(filename|dirname|dirpath|path)|regexp_extract|regexp_split_to_array|(str|string)_split_regex|op_any|array_to_string|generate_series") ||
 		f.is("(list|array)_(cat|concat)") && f.meaning.typ == `"NULL"` || f.is("op_any") && f.got.isNull() && f.other.status != answered ||
 		f.want().isNull() && matches(`\(NULL\)|NULL AT|NULL\)? AT`, f.query)
 }

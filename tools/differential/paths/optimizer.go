@@ -71,9 +71,9 @@ func allRuleProbes() []*probe {
 // largeTable exceeds every size below which a rule does not apply.
 type largeTable struct{}
 
-func (largeTable) Rows() (float64, bool)                              { return 1e7, true }
-func (largeTable) Distinct(int) (float64, bool)                       { return 1e5, true }
-func (largeTable) Selectivity(string, map[int]string) (float64, bool) { return 1e-3, true }
+func (largeTable) Rows() (float64, bool)                       { return 1e7, true }
+func (largeTable) Distinct(int) (float64, bool)                { return 1e5, true }
+func (largeTable) Selectivity([]*logical.Expr) (float64, bool) { return 1e-3, true }
 
 // asLargeTable runs the plan for a large table on a small one.
 func asLargeTable(disabled ...rules.Rule) *route {
