@@ -29,6 +29,8 @@ type Policy struct {
 	failed bool
 	// netboot is the interface in the netboot set: "" if the set is empty, and nil if its content is unknown.
 	netboot *string
+	// daemonPorts holds the ports that OpenDaemonPorts has opened, in ascending order.
+	daemonPorts []uint16
 }
 
 // elements holds the keys of the table's maps.
@@ -134,6 +136,25 @@ func (p *Policy) OpenPorts(open bool) error {
 		}
 	}
 	return errs.Wrap("open the node's ports to a job", p.conn.Flush())
+}
+
+// OpenDaemonPorts opens TCP and UDP ports for an extension's daemon, in addition to those from earlier calls. If the
+// policy is not Exclusive, it does nothing.
+func (p *Policy) OpenDaemonPorts(ports []uint16) error {
+	if !p.cfg.Exclusive {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.daemonPorts = slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.daemonPorts, ports))))
+	chain := &nftables.Chain{Table: table(), Name: chainDaemons}
+	p.conn.FlushChain(chain)
+	for _, port := range p.daemonPorts {
+		for _, protocol := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
+			p.conn.AddRule(&nftables.Rule{Table: chain.Table, Chain: chain, Exprs: slices.Concat(l4(protocol), dport(port), accept())})
+		}
+	}
+	return errs.Wrap("open the ports of an extension's daemon", p.conn.Flush())
 }
 
 // Add allows the traffic of a slice. Call it before the slice is launched. It replaces any slice with the same
@@ -354,20 +375,45 @@ func (p *Policy) send(updates ...mapUpdate) error {
 	return p.conn.Flush()
 }
 
+// read returns the keys that the kernel's maps hold.
 func (p *Policy) read() (*elements, error) {
 	t := table()
-	e := newElements()
-	for _, m := range []struct {
-		set  *nftables.Set
-		into map[string]struct{}
-	}{{sourcesMap(t), e.sources}, {edgesMap(t), e.edges}, {peersMap(t), e.peers}} {
-		els, err := p.conn.GetSetElements(m.set)
+	sources, err := p.readKeys(sourcesMap(t))
+	if err != nil {
+		return nil, err
+	}
+	edges, err := p.readKeys(edgesMap(t))
+	if err != nil {
+		return nil, err
+	}
+	peers, err := p.readKeys(peersMap(t))
+	if err != nil {
+		return nil, err
+	}
+	return &elements{sources, edges, peers}, nil
+}
+
+// maxMapReads limits how often readKeys lists a map. A resize takes about as long as one listing.
+const maxMapReads = 100
+
+// readKeys returns the keys of one map.
+//
+// The kernel lists a map in pages, by position in a hash table, and resizes that table in the background after an
+// update. A listing that overlaps a resize repeats some keys in place of others. An omitted key would never be
+// deleted, so a listing only counts if no key is repeated.
+func (p *Policy) readKeys(set *nftables.Set) (map[string]struct{}, error) {
+	for range maxMapReads {
+		listed, err := p.conn.GetSetElements(set)
 		if err != nil {
-			return nil, fmt.Errorf("read map %s: %w", m.set.Name, err)
+			return nil, fmt.Errorf("read map %s: %w", set.Name, err)
 		}
-		for _, el := range els {
-			m.into[string(el.Key)] = struct{}{}
+		keys := make(map[string]struct{}, len(listed))
+		for _, element := range listed {
+			keys[string(element.Key)] = struct{}{}
+		}
+		if len(keys) == len(listed) {
+			return keys, nil
 		}
 	}
-	return e, nil
+	return nil, fmt.Errorf("read map %s: it changed during each of %d listings", set.Name, maxMapReads)
 }

@@ -99,7 +99,7 @@ func TestExclusiveClosesTheNode(t *testing.T) {
 	outside := uplink(t)
 	nodeAddr := addr("2001:db8::1")
 	ports := map[int]bool{
-		nodecfg.PortAPI: true, nodecfg.PortRaft: true, nodecfg.PortMetrics: true, 2222: true,
+		nodecfg.PortAPI: true, nodecfg.PortRaft: true, nodecfg.PortMetrics: true, 2222: true, 1191: true, 50000: true,
 		nodecfg.PortEdge: false, 22: false, 8080: false,
 	}
 	for port := range ports {
@@ -109,7 +109,12 @@ func TestExclusiveClosesTheNode(t *testing.T) {
 	for port := range ports {
 		expectReachable(t, outside, "tcp", nodeAddr, port, "node") // control
 	}
-	open(t, Config{Exclusive: true, TCP: []uint16{2222}})
+	policy := open(t, Config{Exclusive: true, TCP: []uint16{2222}})
+	for _, port := range []uint16{1191, 50000} {
+		if err := policy.OpenDaemonPorts([]uint16{port}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for port, ok := range ports {
 		if ok {
 			expectReachable(t, outside, "tcp", nodeAddr, port, "node")

@@ -36,6 +36,7 @@ import (
 //	    iifname "rk-*" drop; iifname "wg-runink" drop
 //	    [ iif lo, established and related, ICMP, DHCP replies, the node's ports: accept ]
 //	    [ jump jobs, which Policy.OpenPorts fills ]
+//	    [ jump daemons, which Policy.OpenDaemonPorts fills ]
 //	    [ with Netboot: iifname @netboot udp dport 67, 69, 4011, tcp dport 7465: accept ]
 //	}
 //	chain output { hook output; policy accept; oifname "rk-*" drop; oifname "wg-runink" drop }
@@ -49,6 +50,7 @@ const (
 	chainInput   = "input"
 	chainOutput  = "output"
 	chainJobs    = "jobs"
+	chainDaemons = "daemons"
 	mapSources   = "sources"
 	mapEdges     = "edges"
 	mapPeers     = "peers"
@@ -56,7 +58,8 @@ const (
 )
 
 // rulesetVersion must be incremented whenever the rules below change, so that an agent of a different version
-// replaces the table instead of adopting it.
+// replaces the table instead of adopting it. The parts for Exclusive are exempt, because a node that boots the image
+// changes its version only with a reboot.
 const rulesetVersion = 2
 
 // markerChain returns the name of an empty chain that is added to the table as a marker. From the name, a later
@@ -157,8 +160,10 @@ func queueTable(c *nftables.Conn, cfg Config) error {
 		for _, p := range append([]uint16{nodecfg.PortAPI, nodecfg.PortRaft, nodecfg.PortMetrics}, cfg.TCP...) {
 			add(in, l4(unix.IPPROTO_TCP), dport(p), accept())
 		}
-		c.AddChain(&nftables.Chain{Table: t, Name: chainJobs})
-		add(in, []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: chainJobs}})
+		for _, name := range []string{chainJobs, chainDaemons} {
+			c.AddChain(&nftables.Chain{Table: t, Name: name})
+			add(in, []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: name}})
+		}
 		if cfg.Netboot {
 			netbootIfaces := netbootSet(t)
 			if err := c.AddSet(netbootIfaces, nil); err != nil {
