@@ -40,7 +40,7 @@ QEMU_PACKAGES := qemu-system-x86 xz-utils
 MEDIA_PACKAGES := xorriso mtools grub-common grub-pc-bin grub-efi-amd64-bin ipxe
 TEST_PACKAGES := curl iproute2 nftables e2fsprogs wireguard-tools wireguard-go ovmf swtpm sbsigntool dosfstools ipxe-qemu debootstrap squashfs-tools cryptsetup-bin skopeo strace \
   slurmctld slurmd slurmdbd slurm-client munge openssh-client \
-  bash-completion zsh fish neovim jq python3-minimal snakemake toil mpich netpipe-mpich2 netpipe-openmpi openipmi redfishtool qemu-system-arm qemu-efi-aarch64 libelf1 ibverbs-providers
+  bash-completion rpm zsh fish neovim jq python3-minimal snakemake toil mpich netpipe-mpich2 netpipe-openmpi openipmi redfishtool qemu-system-arm qemu-efi-aarch64 libelf1 ibverbs-providers
 
 # Install Debian's nodejs and npm only if npm is missing. Other Node.js packages include npm and conflict with Debian's.
 NPM := $$(command -v npm >/dev/null || echo nodejs npm)
@@ -96,7 +96,7 @@ site: ## build the documentation site, with navigation and search, in build/site
 	PYTHONDONTWRITEBYTECODE=1 mkdocs build --config-file tools/site/mkdocs.yml
 
 .PHONY: package
-package: ## write a .deb and a .tar.gz to build/package
+package: ## write a .deb, an .rpm and a .tar.gz to build/package
 	tools/packages/package.sh $(ARCH)
 
 .PHONY: metal
@@ -259,6 +259,11 @@ soak-machines: FAULTS := 50
 soak-machines: image ## like soak, with three virtual machines; FAULTS defaults to 50
 	RUNINK_FAULTS=$(FAULTS) RUNINK_SEED=$(SEED) go test -tags cluster,$(TAGS) ./tools/e2e -run '^TestMachineClusterUnderFaults$$' -v -timeout 24h
 
+.PHONY: soak-staging
+soak-staging: FAULTS := 10000
+soak-staging: setup ## inject FAULTS=10000 failures into runs with staged sinks, and check their rows and leftovers; SEED sets the seed
+	RUNINK_FAULTS=$(FAULTS) RUNINK_SEED=$(SEED) go test ./connectors/... -run '^TestStagedRuns(IntoTables)?$$' -count=1 -v -p 1 -timeout 24h
+
 KILLS ?= 200
 
 .PHONY: soak-publishers
@@ -272,7 +277,9 @@ PATHS ?= 20000
 .PHONY: soak-results
 soak-results: setup ## compare TRIALS=100000 random pipelines, EXPRESSIONS=1000000 SQL expressions and PATHS=20000 paths with DuckDB; SEED sets the seed
 	RUNINK_TRIALS=$(TRIALS) RUNINK_SEED=$(SEED) go test ./tools/differential -run '^Test(AgainstDuckDB|EachRuleOff)$$' -count=1 -v -timeout 24h
+	RUNINK_TRIALS=600 RUNINK_SEED=$(SEED) go test ./pipeline/tasks -run '^TestSkewedKeys$$' -count=1 -timeout 24h
 	RUNINK_CASES=$(EXPRESSIONS) RUNINK_SEED=$(SEED) go test ./tools/differential/matrix -run '^TestMatrix$$' -count=1 -v -timeout 24h
+	RUNINK_CASES=$$(($(EXPRESSIONS) / 5)) RUNINK_SEED=$(SEED) go test ./tools/differential/matrix -run '^TestPostgresDialect$$' -count=1 -v -timeout 24h
 	test $(PATHS) = 0 || $(MAKE) --no-print-directory soak-paths SEED=$(SEED)
 
 .PHONY: soak-paths
@@ -283,7 +290,13 @@ CASES ?= 10000
 
 .PHONY: soak-changes
 soak-changes: setup ## compare CASES=10000 random queries over changing tables with PostgreSQL, under kills; SEED sets the seed
-	RUNINK_CASES=$(CASES) RUNINK_SEED=$(SEED) go test ./tools/differential/incremental -run '^TestAgainstPostgres$$' -count=1 -v -timeout 24h
+	RUNINK_CASES=$(CASES) RUNINK_SEED=$(SEED) go test ./tools/differential/incremental -run '^Test(AgainstPostgres|BadValues)$$' -count=1 -v -timeout 24h
+
+COMMANDS ?= 5000
+
+.PHONY: soak-slurm
+soak-slurm: may-test setup ## compare COMMANDS=5000 random Slurm commands with Slurm 24.11; SEED sets the seed
+	RUNINK_COMMANDS=$(COMMANDS) RUNINK_SEED=$(SEED) go test -tags cluster,grpcnotrace ./tools/e2e/processes -run '^TestRandomSlurmCommands$$' -count=1 -v -timeout 24h
 
 # Check the user's privileges first, instead of after minutes of building.
 .PHONY: may-test

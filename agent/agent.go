@@ -126,7 +126,7 @@ func (a *Agent) openComponents() (err error) {
 	if err != nil {
 		return err
 	}
-	if cfg.Jobs.Enabled() {
+	if cfg.runsJobs() {
 		a.gpus.Scan()
 	}
 	if a.cache, err = cache.New(filepath.Join(cfg.Dir, "cache"), cfg.Engine, a.bundlesInUse, cfg.Log); err != nil {
@@ -168,7 +168,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.wg.Go(func() { a.logs.Forward(ctx) })
 	a.wg.Go(func() { a.watchDisk(ctx, statedisk.Stat) })
 	a.jobs.Start(ctx)
-	if a.cfg.Jobs.Enabled() {
+	if a.cfg.runsJobs() {
 		a.wg.Go(func() { a.hardware.Watch(ctx, a.cfg.TimeScale.Apply(job.HealthInterval)) })
 		a.wg.Go(func() { a.gpuMonitor.Run(ctx) })
 	}

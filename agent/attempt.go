@@ -509,7 +509,7 @@ func (t *attempt) statusLocked(phase, detail string) *apiv1.SliceStatus {
 	}
 	if s.Exit.Reason == workload.ExitSuccess {
 		for _, p := range t.rec.Done.Parts {
-			s.Parts = append(s.Parts, &apiv1.OutputPart{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})
+			s.Parts = append(s.Parts, &apiv1.OutputPart{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes})
 		}
 	}
 	return s

@@ -91,4 +91,6 @@ type Config struct {
 	// exits. Tests override it.
 	Stuck func(reason string)
 	Log   *slog.Logger
+
+	submitOnly bool // see MakeSubmitOnly
 }

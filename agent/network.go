@@ -111,6 +111,9 @@ func (n *NodeNetwork) RemoveSlice(addr netip.Addr) error { return n.policy.Remov
 // OpenPorts implements job.Config.OpenPorts.
 func (n *NodeNetwork) OpenPorts(open bool) error { return n.policy.OpenPorts(open) }
 
+// OpenDaemonPorts implements job.Config.OpenDaemonPorts.
+func (n *NodeNetwork) OpenDaemonPorts(ports []uint16) error { return n.policy.OpenDaemonPorts(ports) }
+
 // PublicKey returns the WireGuard device's public key.
 func (n *NodeNetwork) PublicKey() []byte { return n.publicKey[:] }
 

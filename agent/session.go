@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/node/nfsdaemon"
 	"github.com/runink/runink/internal/node/nodeclock"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/slice/keeper"
@@ -531,13 +532,20 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 	h.Node, h.Version, h.ImageDigest, h.Jobs = a.cfg.Node, a.cfg.Version, a.cfg.Image, a.cfg.Jobs.Host
 	h.NotEnforced, h.Failing, h.Program = a.notEnforced(caps), a.failingTasks(), a.restarts.State()
 	h.Systems, h.Hooks = a.cfg.Jobs.Systems != "", a.cfg.Jobs.Hooks
-	if a.cfg.Jobs.Enabled() {
+	if a.cfg.submitOnly {
+		h.Capacity, h.Jobs = &apiv1.Resources{}, false
+	}
+	if a.cfg.runsJobs() {
 		if h.Capacity.Disk, err = a.jobs.ScratchCapacity(); err != nil {
 			return nil, fmt.Errorf("describe this node: %w", err)
+		}
+		for _, daemon := range nfsdaemon.Running(a.cfg.Machine.Files()) {
+			h.Features = append(h.Features, daemon.Feature)
 		}
 	}
 	h.RoutableJobs = a.cfg.Jobs.Enabled() && a.cfg.Jobs.OwnUser == 0
 	h.Gpus, h.PipelineGpus, h.Streams, h.Addresses = a.gpus.Kinds(), true, true, a.cfg.Addresses()
+	h.GpuModels = a.gpus.Models()
 	h.Workers, h.Links = true, true
 	h.Features = append(h.Features, feature.NodePlanVersion5)
 	h.WireguardKey = a.cfg.Network.PublicKey()

@@ -26,12 +26,14 @@ func (r daemonRoot) prepare(target arch.Arch, programs []string) (err error) {
 	if target != arch.Current() {
 		return errs.E(errs.Invalid, opExtension, "an extension with daemons cannot be built for another architecture").WithHint("build it on an %s machine", target.Name)
 	}
-	for _, dir := range []string{"bin", "lib", "dev", "proc", "run", "sys", "tmp", "var"} {
+	for _, dir := range []string{"bin", "lib", "dev", "etc", "proc", "run", "sys", "tmp", "var"} {
 		err = errors.Join(err, os.MkdirAll(r.path(dir), 0o755))
 	}
 	for link, dir := range map[string]string{"var/run": "../run", "var/tmp": "../tmp", "var/log": "../tmp"} {
 		err = errors.Join(err, os.Symlink(dir, r.path(link)))
 	}
+	// A daemon with the network gets the node's file here.
+	err = errors.Join(err, os.WriteFile(r.path("etc", "resolv.conf"), nil, 0o644))
 	for _, name := range append([]string{"sh"}, programs...) {
 		file, lookErr := exec.LookPath(name)
 		if lookErr != nil {

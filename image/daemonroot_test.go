@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -33,6 +34,8 @@ type daemonNode struct {
 	kernel *systems.Kernel
 	cache  *systems.Cache
 	stop   func()
+
+	openPorts atomic.Pointer[[]uint16]
 }
 
 func (n *daemonNode) Root() string         { return n.x.Dir }
@@ -67,6 +70,10 @@ func (n *daemonNode) startAgent() {
 			return err
 		},
 		Mount: func(string, *v1.SystemVersion) (systems.Mount, error) { return n, nil }, OnDaemonReady: func() {},
+		OpenDaemonPorts: func(ports []uint16) error {
+			n.openPorts.Store(&ports)
+			return nil
+		},
 	})
 	ctx, cancel := context.WithCancel(n.t.Context())
 	var wg sync.WaitGroup
@@ -167,4 +174,18 @@ func TestFailingDaemon(t *testing.T) {
 	x, err := BuildExtension(t.Context(), extensionOptions(t, "testdata/daemons/broken.yaml"))
 	check(t, err)
 	startDaemonNode(t, x).awaitHealth(`^extension broken: daemon fabric: keeps failing: exit status 3: no switch answers CapPrm: 0+200000$`)
+}
+
+func TestDaemonWithNetwork(t *testing.T) {
+	x, err := BuildExtension(t.Context(), extensionOptions(t, "testdata/daemons/networked.yaml"))
+	check(t, err)
+	n := startDaemonNode(t, x)
+	n.awaitHealth(healthy)
+	theirs, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", n.awaitNew("sleep", 0)))
+	check(t, err)
+	ours, err := os.Readlink("/proc/thread-self/ns/net")
+	check(t, err)
+	if ports := n.openPorts.Load(); theirs != ours || ports == nil || !slices.Equal(*ports, []uint16{1191}) {
+		t.Errorf("the daemon has the network %s and the ports %v, want %s and 1191", theirs, ports, ours)
+	}
 }

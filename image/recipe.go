@@ -36,7 +36,7 @@ func readRecipe(name string) (r recipe, err error) {
 	text, err := recipes.ReadFile("recipes/" + name + ".yaml")
 	if err != nil {
 		if text, err = os.ReadFile(name); err != nil {
-			return r, errs.E(errs.NotFound, "read recipe", "%w", err).WithHint("specify rdma, soft-roce, nvidia, amd, lustre, or the path of a recipe file")
+			return r, errs.E(errs.NotFound, "read recipe", "%w", err).WithHint("specify rdma, soft-roce, omni-path, nvidia, amd, lustre, or the path of a recipe file")
 		}
 		r.dir = filepath.Dir(name)
 	}
@@ -71,6 +71,9 @@ func (r *recipe) check() error {
 		repeated := slices.ContainsFunc(r.Daemons[:i], func(o extension.Daemon) bool { return o.Name == d.Name })
 		if !isName(d.Name) || repeated || d.Run == "" || d.Ready == "" || strings.Contains(d.Ready, "\n") {
 			return fmt.Errorf("daemons[%d]: want a unique name, a script in run, and a text without line breaks in ready", i)
+		}
+		if len(d.Ports) > 0 && !d.Network || slices.Contains(d.Ports, 0) {
+			return fmt.Errorf("daemons[%d].ports: want numbers from 1 to 65535, together with network: true", i)
 		}
 		if err := checkPatterns(d.Devices); err != nil {
 			return fmt.Errorf("daemons[%d].%w", i, err)

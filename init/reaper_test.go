@@ -135,7 +135,7 @@ func TestReaper(t *testing.T) {
 		m.reaper.signal(c, unix.SIGKILL) // already reaped, so no signal is sent
 	})
 	t.Run("missing cgroup", func(t *testing.T) {
-		_, err := m.reaper.start(processSpec{argv: []string{"runink"}, cgroup: "/nonexistent", output: null})
+		_, err := m.reaper.start(processSpec{argv: []string{"runink"}, cgroup: filepath.Join(t.TempDir(), "absent"), output: null})
 		if !os.IsNotExist(err) {
 			t.Errorf("start() = %v, want a not-exist error", err)
 		}

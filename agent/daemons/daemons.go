@@ -33,10 +33,10 @@ type Config struct {
 	Log       *slog.Logger
 }
 
-func (c *Config) confinement(admin bool) volume.Confinement {
+func (c *Config) confinement(d extension.Daemon) volume.Confinement {
 	const gpu = "/" + extension.GPUDir
 	env := []string{"PATH=/bin:" + gpu, "LD_LIBRARY_PATH=/lib:" + gpu}
-	return volume.Confinement{Root: c.Root, Devices: c.Devices, Env: env, Admin: admin, Cgroup: c.Cgroup}
+	return volume.Confinement{Root: c.Root, Devices: c.Devices, Env: env, Admin: d.Admin, Network: d.Network, Cgroup: c.Cgroup}
 }
 
 // Supervisor keeps daemons running. It is safe for concurrent use.
@@ -79,7 +79,7 @@ func (s *Supervisor) Err() error {
 // Output runs a script with the confinement of a daemon that has Admin set, and returns its combined output.
 func (s *Supervisor) Output(ctx context.Context, script string) ([]byte, error) {
 	var out bytes.Buffer
-	cmd, err := s.cfg.confinement(true).Start(ctx, script, &out)
+	cmd, err := s.cfg.confinement(extension.Daemon{Admin: true}).Start(ctx, script, &out)
 	if err == nil {
 		err = cmd.Wait()
 	}

@@ -123,7 +123,7 @@ func (d *daemon) startOrAdopt(ctx context.Context, pipe string) (<-chan error, e
 	if err := errors.Join(os.NewSyscallError("flock", err), os.RemoveAll(ready)); err != nil {
 		return nil, err
 	}
-	cmd, err := d.cfg.confinement(d.Admin).Start(context.WithoutCancel(ctx), d.Run, output)
+	cmd, err := d.cfg.confinement(d.Daemon).Start(context.WithoutCancel(ctx), d.Run, output)
 	if err != nil {
 		return nil, err
 	}

@@ -31,6 +31,7 @@ const gpuFile = "gpus"
 // gpu is one of a host's GPUs. Its number is its index in the host's list.
 type gpu struct {
 	kind     string
+	model    string // exact model; empty if unknown
 	devices  []string
 	numaNode int32  // NUMA node, or cores.UnknownNode
 	address  string // PCI address of the card; empty if a listed GPU is not on the PCI bus
@@ -72,7 +73,7 @@ func addAddresses(listed []gpu, machine fs.FS) error {
 	for i := range listed {
 		for _, card := range cards {
 			if slices.Contains(listed[i].devices, card.devices[0]) {
-				listed[i].address = card.address
+				listed[i].address, listed[i].model = card.address, card.model
 			}
 		}
 	}
@@ -123,7 +124,7 @@ func gpusOnPCI(machine fs.FS) (all []gpu, err error) {
 		case "0x10de":
 			info := read("proc/driver/nvidia/gpus/" + path.Base(card) + "/information")
 			if m := regexp.MustCompile(`(?s)Model:\s*([^\n]*).*Device Minor:\s*(\d+)`).FindStringSubmatch(info); m != nil {
-				all = append(all, gpu{cmp.Or(gpuKind(m[1]), "nvidia"), []string{nvidiaDevice + m[2]}, node, path.Base(card), ""})
+				all = append(all, gpu{cmp.Or(gpuKind(m[1]), "nvidia"), gpuModel(m[1]), []string{nvidiaDevice + m[2]}, node, path.Base(card), ""})
 			}
 		case "0x1002":
 			render, globErr := fs.Glob(machine, card+"/drm/renderD*")
@@ -131,7 +132,7 @@ func gpusOnPCI(machine fs.FS) (all []gpu, err error) {
 			if _, kfdErr := fs.Stat(machine, "dev/kfd"); kfdErr == nil && len(render) == 1 {
 				// Only server cards have a product name, and reading it may fail on other cards.
 				name, _ := fs.ReadFile(machine, card+"/product_name")
-				all = append(all, gpu{cmp.Or(gpuKind(string(name)), "amd"), []string{"/dev/dri/" + path.Base(render[0])}, node, path.Base(card), ""})
+				all = append(all, gpu{cmp.Or(gpuKind(string(name)), "amd"), gpuModel(string(name)), []string{"/dev/dri/" + path.Base(render[0])}, node, path.Base(card), ""})
 			}
 		}
 	}
@@ -139,9 +140,21 @@ func gpusOnPCI(machine fs.FS) (all []gpu, err error) {
 }
 
 // gpuKind shortens a model name to its common form: "Tesla V100-SXM2-16GB" becomes v100, and "GeForce RTX 4090"
-// becomes rtx4090.
+// becomes rtx4090. Several models may share it; see gpuModel.
 func gpuKind(model string) string {
 	return strings.ReplaceAll(regexp.MustCompile(`[a-z]+ ?\d[a-z0-9]*`).FindString(strings.ToLower(model)), " ", "")
+}
+
+// gpuModel returns the name that tells a model from all others, as sites write it in gres.conf: "NVIDIA A100-SXM4-80GB"
+// becomes a100_80gb, and "NVIDIA GeForce RTX 2080 Ti" becomes geforce_rtx_2080_ti. The form factor stays only if the
+// name has no memory size.
+func gpuModel(name string) string {
+	words := regexp.MustCompile(`[a-z0-9]+`).FindAllString(strings.ToLower(name), -1)
+	omitted := `^(nvidia|tesla|amd|instinct)$`
+	if slices.ContainsFunc(words, regexp.MustCompile(`^\d+gb$`).MatchString) {
+		omitted += `|^(sxm\d*|pcie|hbm\d+e?)$`
+	}
+	return strings.Join(slices.DeleteFunc(words, regexp.MustCompile(omitted).MatchString), "_")
 }
 
 // Devices returns the device files that a slice needs in order to use the GPUs with the given numbers.

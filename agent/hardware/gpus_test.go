@@ -27,10 +27,10 @@ func TestFindGPUs(t *testing.T) {
 		machine[name] = &fstest.MapFile{Data: []byte(text)}
 	}
 	for listed, want := range map[string]string{
-		"":                                  "[{h100 [/dev/nvidia1] -1 0000:01:00.0 } {rtx4090 [/dev/nvidia0] -1 0000:02:00.0 } {mi250x [/dev/dri/renderD129] -1 0000:03:00.0 }]",
+		"":                                  "[{h100 h100_80gb [/dev/nvidia1] -1 0000:01:00.0 } {rtx4090 geforce_rtx_4090 [/dev/nvidia0] -1 0000:02:00.0 } {mi250x mi250x [/dev/dri/renderD129] -1 0000:03:00.0 }]",
 		"# none\n":                          "[]",
-		"a /dev/x /dev/c # 0\n\nb /dev/y\n": "[{a [/dev/x /dev/c] -1  } {b [/dev/y] -1  }]",
-		"a /dev/nvidia0\n":                  "[{a [/dev/nvidia0] -1 0000:02:00.0 }]",
+		"a /dev/x /dev/c # 0\n\nb /dev/y\n": "[{a  [/dev/x /dev/c] -1  } {b  [/dev/y] -1  }]",
+		"a /dev/nvidia0\n":                  "[{a geforce_rtx_4090 [/dev/nvidia0] -1 0000:02:00.0 }]",
 		"a /dev/x\n/dev/y\n":                "gpus:2: expected a lower-case GPU type",
 		"a /dev/x\na /dev/x\n":              "gpus:2: /dev/x is already used by an earlier GPU",
 	} {
@@ -55,6 +55,22 @@ func TestAMDOnly(t *testing.T) {
 	} {
 		if AMDOnly(strings.Fields(devices)) != want {
 			t.Errorf("%s: want %v", devices, want)
+		}
+	}
+}
+
+func TestModelsWithOneKindHaveTheirOwnNames(t *testing.T) {
+	for name, want := range map[string]string{
+		"NVIDIA A100-SXM4-80GB":          "a100 a100_80gb",
+		"NVIDIA A100 80GB PCIe":          "a100 a100_80gb",
+		"NVIDIA A100-PCIE-40GB":          "a100 a100_40gb",
+		"Quadro RTX 6000":                "rtx6000 quadro_rtx_6000",
+		"NVIDIA RTX 6000 Ada Generation": "rtx6000 rtx_6000_ada_generation",
+		"NVIDIA GeForce RTX 2080 Ti":     "rtx2080 geforce_rtx_2080_ti",
+		"NVIDIA H100 PCIe":               "h100 h100_pcie",
+	} {
+		if got := gpuKind(name) + " " + gpuModel(name); got != want {
+			t.Errorf("%s: got %s, want %s", name, got, want)
 		}
 	}
 }

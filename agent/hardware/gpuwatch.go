@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -34,6 +35,14 @@ type GPUs struct {
 	scanMu     sync.Mutex
 	latestScan atomic.Pointer[nodeGPUs]
 	migLayouts atomic.Pointer[map[string]cardLayout] // set by the GPUMonitor
+}
+
+// AllDevices returns the device files that belong to individual GPUs.
+func (g *GPUs) AllDevices() (devices []string) {
+	for _, gpu := range g.list() {
+		devices = append(devices, gpu.devices...)
+	}
+	return devices
 }
 
 // list returns the node's GPUs, indexed by number.
@@ -66,6 +75,17 @@ func (g *GPUs) Kinds() (kinds []string) {
 		kinds = append(kinds, card.kind)
 	}
 	return kinds
+}
+
+// Models returns the exact model of each GPU, indexed by number. It returns nil if none is known.
+func (g *GPUs) Models() (models []string) {
+	for _, card := range g.list() {
+		models = append(models, card.model)
+	}
+	if strings.Join(models, "") == "" {
+		return nil
+	}
+	return models
 }
 
 // withNumbers returns the GPUs with the given numbers. Unknown numbers are skipped.

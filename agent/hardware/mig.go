@@ -90,6 +90,9 @@ func divideCard(machine fs.FS, card gpu, layout cardLayout) (parts []gpu, err er
 	for _, instance := range layout.Instances {
 		part := card
 		part.kind, part.instance = card.kind+"_"+strings.ReplaceAll(instance.Profile, "+", "_"), instance.UUID
+		if card.model != "" {
+			part.model += strings.TrimPrefix(part.kind, card.kind)
+		}
 		if !plan.IsGPUType(part.kind) {
 			return nil, fmt.Errorf("%q is not a valid GPU type", part.kind)
 		}

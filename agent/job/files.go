@@ -64,6 +64,11 @@ func (t *Job) configureSandbox(ctx context.Context, l *apiv1.JobLaunch, ls *keep
 	if len(h.Devices) > 0 {
 		ls.Kind, l.AmdGpus = sandbox.GPUProgram, hardware.AMDOnly(h.Devices)
 		l.GpuUuids, l.GpuTypes = t.runner.deps.GPUs.UUIDs(l.Gpus), t.runner.deps.GPUs.KindsOf(l.Gpus)
+		for i, number := range l.Gpus {
+			if int(number) < len(l.NodeGpuTypes) {
+				l.GpuTypes[i] = l.NodeGpuTypes[number]
+			}
+		}
 	}
 	if spec.GetContainer() != "" {
 		rootDir, err := t.unpackRoot(ctx, l)
@@ -88,6 +93,11 @@ func (t *Job) configureSandbox(ctx context.Context, l *apiv1.JobLaunch, ls *keep
 			return t.nodeFault(err)
 		}
 		ls.Kind, h.Devices = sandbox.GPUProgram, append(h.Devices, devices...)
+	}
+	if l.HostProfile != nil {
+		if err := t.applyHostProfile(l.HostProfile, ls); err != nil {
+			return t.nodeFault(err)
+		}
 	}
 	if l.UserNamespaces {
 		ls.Kind = sandbox.NestingProgram

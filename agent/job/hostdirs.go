@@ -58,9 +58,10 @@ func (h *hostDirs) check(timeout time.Duration) error {
 	return nil
 }
 
-// resolvePath blocks for as long as a bind mount of path would. The launch reports errors.
+// resolvePath blocks for as long as a bind mount of path would. The launch reports errors. O_DIRECTORY triggers an
+// automount at path, which a strict sandbox could not receive later.
 func resolvePath(path string) {
-	if fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0); err == nil {
+	if fd, err := unix.Open(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0); err == nil {
 		unix.Close(fd)
 	}
 }

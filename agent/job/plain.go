@@ -15,14 +15,17 @@ import (
 
 // servePlain serves sbatch on a second socket next to the JobService socket, with the same limits, until stop is
 // called.
-func servePlain(ctx context.Context, socket string, ownUID uint32, jobs apiv1.JobServiceServer) (stop func(), err error) {
+func servePlain(ctx context.Context, settings *savedSettings, socket string, ownUID uint32, jobs apiv1.JobServiceServer) (stop func(), err error) {
 	l, err := listenForUsers(plain.SocketPath(socket), ownUID)
 	if err != nil {
 		return nil, err
 	}
+	settings.restore()
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { plainserver.Server{Jobs: jobs, MaxSize: userRequestSize}.Serve(ctx, l) })
+	wg.Go(func() {
+		plainserver.Server{Jobs: jobs, MaxSize: userRequestSize, OnSettings: settings.save}.Serve(ctx, l)
+	})
 	return func() { cancel(); wg.Wait() }, nil
 }
 

@@ -41,6 +41,8 @@ type Config struct {
 	HookGroup string
 	// OpenPorts opens or closes the user ports in the node's firewall. It is required if the node runs jobs.
 	OpenPorts func(open bool) error
+	// OpenDaemonPorts opens the ports of extensions' daemons. It is required if the node loads extensions.
+	OpenDaemonPorts func([]uint16) error
 	// Peers is the TLS configuration for connections to other nodes, which are used to fetch systems and to proxy
 	// users' connections.
 	Peers *tls.Config

@@ -44,7 +44,10 @@ func (rn *Runner) Serve(ctx context.Context, socket string) error {
 		grpc.StaticStreamWindowSize(socketWindow), grpc.StaticConnWindowSize(socketWindow), grpc.NumStreamWorkers(callWorkers))...)
 	leader := apiv1.NewJobServiceClient(onBehalf{rn.node.API()})
 	jobs := jobProxy{leader: leader, runner: rn, submitter: &submitter{leader: leader}, waits: make(chan struct{}, maxBlockingWaits)}
-	stopPlain, err := servePlain(ctx, socket, rn.cfg.OwnUser, jobs)
+	if rn.cfg.Host {
+		jobs.enroller = &enroller{leader: leader, reports: map[uint32]*enrolReport{}}
+	}
+	stopPlain, err := servePlain(ctx, newSavedSettings(socket, rn.deps.Dir, rn.deps.Log), socket, rn.cfg.OwnUser, jobs)
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
@@ -149,6 +152,7 @@ type jobProxy struct {
 	apiv1.UnimplementedJobServiceServer
 	leader    apiv1.JobServiceClient
 	submitter *submitter
+	enroller  *enroller
 	runner    *Runner
 	waits     chan struct{} // semaphore for blocking Wait calls
 }
@@ -157,7 +161,7 @@ func withStatus[T any](resp T, err error) (T, error) { return resp, apiclient.St
 
 func (p jobProxy) Submit(ctx context.Context, req *apiv1.SubmitJobRequest) (*apiv1.SubmitJobResponse, error) {
 	req.CallerUid = callerUID(ctx)
-	resp, err := p.submitter.submit(ctx, req)
+	resp, err := p.enroller.submit(ctx, req.CallerUid, func() (*apiv1.SubmitJobResponse, error) { return p.submitter.submit(ctx, req) })
 	if err == nil && req.GetSpec().GetSwitches() > 0 && !resp.SwitchesApply { // a leader of an earlier release drops the field without a notice
 		resp.Notice = strings.TrimPrefix(resp.Notice+"; Runink ignores --switches until all control nodes are upgraded", "; ")
 	}

@@ -42,7 +42,8 @@ func (rn *Runner) newSystems() (*systems.Cache, error) {
 		Peers: &http.Client{Transport: &http.Transport{TLSClientConfig: rn.cfg.Peers, DisableKeepAlives: true}},
 		Rate:  rn.fetchRate, EnsureSpace: rn.roots.ensureSpace, Mount: rn.mountSystem, VerifiesOnRead: volume.CanVerify(), InUse: rn.systemsInUse,
 		Signer: rn.cfg.Signer, Kernel: rn.cfg.Kernel, TimeScale: rn.deps.TimeScale, Log: rn.deps.Log,
-		OnDaemonReady: rn.deps.GPUs.Scan, // the daemon may have partitioned the GPUs
+		OnDaemonReady:   rn.deps.GPUs.Scan, // the daemon may have partitioned the GPUs
+		OpenDaemonPorts: rn.cfg.OpenDaemonPorts,
 	}), nil
 }
 

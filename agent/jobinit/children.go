@@ -40,15 +40,16 @@ type child struct {
 
 // processSpec describes how to start a child.
 type processSpec struct {
-	path      string
-	args, env []string
-	dir       string
-	files     []*os.File
-	terminal  bool // files[0] becomes the controlling terminal
-	task      bool
-	umask     uint32
-	cpus      []int32 // empty means all CPUs
-	stack     uint64  // soft stack limit, from an srun version that does not pass limits in environment variables; 0 means unchanged
+	path       string
+	args, env  []string
+	dir        string
+	files      []*os.File
+	terminal   bool // files[0] becomes the controlling terminal
+	task       bool
+	umask      uint32
+	cpus       []int32  // empty means all CPUs
+	nodeLimits []string // see JobPolicy.node_limits
+	stack      uint64   // soft stack limit, from an srun version that does not pass limits in environment variables; 0 means unchanged
 }
 
 // start starts a child. If the program cannot be executed, it returns the unwrapped errno.
@@ -65,6 +66,7 @@ func (c *Children) start(p processSpec) (*child, error) {
 	if _, hasStackLimit := limits[syscall.RLIMIT_STACK]; !hasStackLimit && p.stack != 0 {
 		limits[syscall.RLIMIT_STACK] = p.stack
 	}
+	limits.keepNodeLimits(p.nodeLimits, p.env)
 	restore, err := limits.applyToSelf()
 	if err != nil {
 		return nil, err

@@ -173,6 +173,7 @@ func (e environment) setJobVars(v variables) {
 		v.set(true, e.array[len(e.array)-1].Last, "SLURM_ARRAY_TASK_MAX")
 		v.set(true, e.array[0].Step, "SLURM_ARRAY_TASK_STEP")
 	}
+	e.setReleaseVars(v)
 }
 
 func (e environment) setNodeVars(v variables) {
@@ -213,9 +214,10 @@ func (e environment) stepVars(g *v1.StepGrant, l *v1.StepLaunch) variables {
 				v[name] = value
 			}
 		}
-		if l.Outside && g.Memory[e.Share] > 0 { // entryVars has set the job's memory, but the step has less.
+		if g.Memory[e.Share] > 0 { // The step has less memory than the job.
+			source := e.memoryVarsOfStep(srunVars)
 			for _, name := range []string{"SLURM_MEM_PER_NODE", "SLURM_MEM_PER_CPU", "SLURM_MEM_PER_GPU"} {
-				v.set(srunVars[name] != "", srunVars[name], name)
+				v.set(source[name] != "", source[name], name)
 			}
 		}
 	}
@@ -234,7 +236,7 @@ func (e environment) stepVars(g *v1.StepGrant, l *v1.StepLaunch) variables {
 			localRanks, cpus, gpus = append(localRanks, int32(rank)), append(cpus, t.Cpus...), append(gpus, t.Gpus...)
 		}
 	}
-	v.set(l.Dir != "", l.Dir, "PWD")
+	v.set(l.Dir != "" && (v["PWD"] != "" || e.SlurmRelease != plain.Release2411), l.Dir, "PWD") // Slurm obeys --export.
 	v.set(true, g.Number, "SLURM_STEP_ID", "SLURM_STEPID")
 	v.set(true, len(g.Tasks), "SLURM_STEP_NUM_TASKS")
 	v.set(true, notation.CompressCounts(counts), "SLURM_STEP_TASKS_PER_NODE")

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
 // ROCm filters by ROCR_VISIBLE_DEVICES first, and applies the other variables to the remaining devices.
@@ -54,6 +55,33 @@ func TestMemoryVariablesOfAStepFromOutside(t *testing.T) {
 			if got := v["SLURM_MEM_PER_NODE"] + "," + v["SLURM_MEM_PER_CPU"] + "," + v["SLURM_MEM_PER_GPU"]; got != want {
 				t.Errorf("memory per %s with the limit %d: variables = %s, want %s", unit, limit, got, want)
 			}
+		}
+	}
+}
+
+func TestStepKeepsTheMemoryVariablesOfTheJobInALaterRelease(t *testing.T) {
+	j := &v1.Job{Spec: &v1.JobSpec{Memory: 200 << 20}, Memory: 200 << 20, Shares: []*v1.JobShare{{Node: "n1"}}}
+	e := environment{JobLaunch: &v1.JobLaunch{Job: j, User: &v1.User{}, Script: &v1.JobScript{}, SlurmRelease: plain.Release2411}}
+	grant := &v1.StepGrant{Tasks: []*v1.StepTask{{}}, Memory: map[int32]int64{0: 50 << 20}}
+	for _, unit := range []string{"NODE", "CPU", "GPU"} {
+		v := e.stepVars(grant, &v1.StepLaunch{Env: [][]byte{[]byte("SLURM_MEM_PER_" + unit + "=50")}})
+		if got := v["SLURM_MEM_PER_NODE"] + "," + v["SLURM_MEM_PER_CPU"] + "," + v["SLURM_MEM_PER_GPU"]; got != "200,," {
+			t.Errorf("with a limit per %s, the variables are %s, want 200,,", unit, got)
+		}
+	}
+}
+
+func TestReleaseDecidesOnAMissingDirectory(t *testing.T) {
+	dir := t.TempDir()
+	for _, c := range []struct{ release, dir, want string }{
+		{plain.Release2205, dir + "/absent", dir + "/absent"},
+		{plain.Release2411, dir + "/absent", "/tmp"},
+		{plain.Release2411, dir, dir},
+	} {
+		task := &processSpec{dir: c.dir}
+		warning := environment{JobLaunch: &v1.JobLaunch{SlurmRelease: c.release}}.replaceMissingDir(task)
+		if task.dir != c.want || (warning != nil) != (c.want != c.dir) {
+			t.Errorf("with release %s, %s becomes %s with the warning %q; want %s", c.release, c.dir, task.dir, warning, c.want)
 		}
 	}
 }

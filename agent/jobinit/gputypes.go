@@ -49,6 +49,20 @@ func (r *request) usableGPUs(free resources) (usable []int32) {
 	}
 }
 
+// repeatsGPUNameOfJob reports whether the step asks for the one type that the job has requested, and the job has GPUs
+// that are counted under another of their names. Any of the job's GPUs will do in that case.
+func (r *request) repeatsGPUNameOfJob() bool {
+	spec := r.job.Spec
+	requested := job.GPUsByType(spec.PerTask, spec.PerNode, spec.PerJob)
+	if len(requested) != 1 || len(r.GpuTypes) != 1 {
+		return false
+	}
+	name := slices.Collect(maps.Keys(requested))[0]
+	return r.GpuTypes[name] > 0 && slices.ContainsFunc(r.job.Shares, func(s *v1.JobShare) bool {
+		return job.GPUs(s.Named) > 0 && s.Named["gpu/"+name] == 0
+	})
+}
+
 // checkGPUTypes handles a --gpus option with several types for a step on several nodes, which usableGPUs cannot divide.
 func (r *request) checkGPUTypes() error {
 	if len(r.GpuTypes) < 2 || r.Nodes == 1 || r.GpusPerTask+r.GpusPerNode > 0 {

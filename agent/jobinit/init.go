@@ -45,6 +45,11 @@ func initMain() int {
 	}
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
+	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT} {
+		if signal.Ignored(s) { // The job would inherit that, for example from a node that was started with nohup.
+			signal.Notify(make(chan os.Signal, 1), s)
+		}
+	}
 	syscall.CloseOnExec(slicechan.FD)
 	node := listen(slicechan.NewConn(os.NewFile(slicechan.FD, "node")))
 	finalMsg := slicechan.JobUp{Seq: 1}

@@ -33,6 +33,18 @@ func extractLimits(env []string) ([]string, limits) {
 	}), l
 }
 
+// keepNodeLimits removes the named limits, so that the child inherits the node's, unless env has --propagate's choice.
+func (l limits) keepNodeLimits(names, env []string) {
+	if len(names) == 0 || slices.Contains(env, plain.ChosenLimits+"=1") {
+		return
+	}
+	for name, resource := range plain.Limits() {
+		if slices.Contains(names, name) {
+			delete(l, resource)
+		}
+	}
+}
+
 // unsafeForSelf reports whether limiting the resource could kill this process. forkExec sets such limits directly on
 // the child.
 func unsafeForSelf(resource int) bool {

@@ -15,7 +15,7 @@ import (
 )
 
 // maxTasks limits the tasks in a step, and thus the memory that a request can consume.
-const maxTasks = 65536
+const maxTasks = job.MaxTasks
 
 // resources is a set of the job's CPUs, GPUs and memory on one node.
 type resources struct {
@@ -40,7 +40,9 @@ type request struct {
 	ranks   []int32  // the share of each rank, if the step specifies them
 	notices []string // warnings for the user
 
-	unevenGPUs bool // Gpus is divided according to what the nodes have, and GpusPerNode is only a minimum
+	// slurmsRejection is the error with which Slurm would reject a step that runs fewer tasks than SLURM_NTASKS instead.
+	slurmsRejection error
+	unevenGPUs      bool // Gpus is divided according to what the nodes have, and GpusPerNode is only a minimum
 }
 
 func invalid(format string, args ...any) *errs.Error {
@@ -51,6 +53,9 @@ func invalid(format string, args ...any) *errs.Error {
 func newRequest(j *v1.Job, shape *v1.StepShape) (*request, error) {
 	r := &request{StepShape: proto.CloneOf(shape), job: j}
 	r.inherit()
+	if r.repeatsGPUNameOfJob() {
+		r.GpuTypes = nil
+	}
 	if min(r.Tasks, r.Nodes, r.TasksPerNode, r.CpusPerTask, r.Relative, r.GpusPerTask, r.GpusPerNode, r.Gpus) < 0 || max(r.Tasks, r.TasksPerNode) > maxTasks {
 		return nil, invalid("a step can have at most %d tasks, and counts must not be negative", maxTasks)
 	}
@@ -63,8 +68,11 @@ func newRequest(j *v1.Job, shape *v1.StepShape) (*request, error) {
 	if r.Tasks == 0 {
 		var allocated int32
 		for _, share := range r.allowed[:cmp.Or(int(r.Nodes), len(r.allowed))] {
-			allocated = min(maxTasks, allocated+cmp.Or(r.TasksPerNode, j.Shares[share].Tasks, 1))
-			r.Tasks = min(maxTasks, r.Tasks+r.defaultTasks(j.Shares[share]))
+			allocated += cmp.Or(r.TasksPerNode, j.Shares[share].Tasks, 1)
+			r.Tasks += r.defaultTasks(j.Shares[share])
+		}
+		if r.Tasks > maxTasks {
+			return nil, invalid("the step would have %d tasks, but at most %d are allowed", r.Tasks, maxTasks).WithHint("set --ntasks, or lower --ntasks-per-node")
 		}
 		if all := r.withAllTasks(shape); all != nil {
 			all.noteTaskCount(allocated)
@@ -85,6 +93,9 @@ func newRequest(j *v1.Job, shape *v1.StepShape) (*request, error) {
 	}
 	if r.GpusPerNode == 0 && r.GpusPerTask == 0 && !r.Overlap && !r.NoGpus {
 		r.GpusPerTask, r.GpuTypes = job.GPUs(j.Spec.PerTask), job.GPUsByType(j.Spec.PerTask)
+		if r.repeatsGPUNameOfJob() {
+			r.GpuTypes = nil
+		}
 	}
 	r.fitMemory()
 	if r.taskCounts(jobResources(j)) != nil {
@@ -116,9 +127,11 @@ func (r *request) withAllTasks(shape *v1.StepShape) *request {
 	}
 	shape = proto.CloneOf(shape)
 	shape.Tasks = r.Inherited.Tasks
-	if all, err := newRequest(r.job, shape); err == nil && len(all.notices) == 0 {
+	all, err := newRequest(r.job, shape)
+	if err == nil && len(all.notices) == 0 {
 		return all
 	}
+	r.slurmsRejection = err
 	r.notices = append(r.notices, fmt.Sprintf("the job's %d tasks do not fit with --nodes=%d, so the step runs %d; set --ntasks to choose", shape.Tasks, r.Nodes, r.Tasks))
 	return nil
 }

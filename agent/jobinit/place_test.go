@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
 func TestStepGPUsOnUnevenNodes(t *testing.T) {
@@ -49,6 +50,37 @@ func TestStepSize(t *testing.T) {
 		memory, gpus := r.totals(taken)
 		if got := fmt.Sprint(len(tasks), memory, gpus, len(r.notices)); got != want {
 			t.Errorf("%v gives %s, want %s", shape, got, want)
+		}
+	}
+}
+
+func TestStepGetsAllTasksOrNone(t *testing.T) {
+	for _, tc := range []struct{ nodes, perNode int32 }{{512, 192}, {2, 40000}, {1024, 65}, {512, 128}} {
+		j := &v1.Job{Spec: &v1.JobSpec{TasksPerNode: tc.perNode}}
+		for i := range tc.nodes {
+			j.Shares = append(j.Shares, &v1.JobShare{Node: fmt.Sprint("n", i), Tasks: tc.perNode, Cpus: tc.perNode})
+		}
+		r, err := newRequest(j, &v1.StepShape{})
+		if want := tc.nodes * tc.perNode; (err != nil) != (want > maxTasks) || err == nil && r.Tasks != want {
+			t.Errorf("%d nodes with %d tasks each: got %v, %v", tc.nodes, tc.perNode, r, err)
+		}
+	}
+}
+
+func TestReleaseDecidesOnAStepThatCannotHoldAllTasks(t *testing.T) {
+	j := &v1.Job{Spec: &v1.JobSpec{Tasks: 4}, Shares: []*v1.JobShare{{Node: "n1", Tasks: 2, Cpus: 2}, {Node: "n2", Tasks: 2, Cpus: 2}}}
+	inherited := &v1.StepShape{Tasks: 4}
+	for shape, fits := range map[*v1.StepShape]bool{
+		{Nodes: 1, Inherited: inherited}:                   false,
+		{Nodes: 1, Inherited: inherited, Cyclic: true}:     false,
+		{Nodes: 1, Inherited: inherited, Overcommit: true}: true,
+		{Nodes: 1, Inherited: inherited, Tasks: 2}:         true,
+		{Nodes: 2, Inherited: inherited}:                   true,
+	} {
+		_, older := environment{JobLaunch: &v1.JobLaunch{Job: j}}.requestOf(shape)
+		_, newer := environment{JobLaunch: &v1.JobLaunch{Job: j, SlurmRelease: plain.Release2411}}.requestOf(shape)
+		if older != nil || (newer == nil) != fits {
+			t.Errorf("%v: got %v with 22.05 and %v with 24.11", shape, older, newer)
 		}
 	}
 }

@@ -50,7 +50,7 @@ func signalInput(sig syscall.Signal) *v1.StepInput {
 
 // serveStep runs a step until all of its tasks have exited. It kills the tasks if the caller disconnects.
 func (s *Server) serveStep(ctx context.Context, shape *v1.StepShape, c *lockedCaller) error {
-	r, err := newRequest(s.env.Job, shape)
+	r, err := s.env.requestOf(shape)
 	for i := 0; err == nil && i < len(r.notices); i++ {
 		err = c.notice(r.notices[i])
 	}
@@ -161,7 +161,7 @@ func (s *Server) reserve(ctx context.Context, r *request, c *lockedCaller) (*v1.
 		}
 		s.mu.Unlock()
 		if tasks != nil {
-			g.Variables = s.jobVariables()
+			g.Variables, g.KillOnBadExit = s.jobVariables(), s.env.Policy.GetKillOnBadExit()
 			g.TotalMemory, g.TotalGpus = r.totals(taken)
 			return g, func() {
 				s.mu.Lock()

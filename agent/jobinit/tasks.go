@@ -82,7 +82,10 @@ func (s *Server) startTasks(g *v1.StepGrant, l *v1.StepLaunch, c *lockedCaller) 
 			line := fmt.Appendf(nil, "%s: task %d has CPUs %s and GPUs %s\n", placement.Node, rank, cmp.Or(cores.List(cpus), "all"), cmp.Or(cores.List(gpus), "none"))
 			p.send(&v1.StepOutput{Message: &v1.StepOutput_Stderr{Stderr: &v1.TaskData{Rank: t.rank, Data: line}}})
 		}
-		run := processSpec{env: vars.list(), dir: cmp.Or(l.Dir, s.env.Job.Spec.WorkDir), task: true, umask: l.Umask, stack: l.Stack, cpus: cpus}
+		run := processSpec{env: vars.list(), dir: cmp.Or(l.Dir, s.env.Job.Spec.WorkDir), task: true, umask: l.Umask, stack: l.Stack, cpus: cpus, nodeLimits: s.env.Policy.GetNodeLimits()}
+		if warning := s.env.replaceMissingDir(&run); warning != nil {
+			p.send(&v1.StepOutput{Message: &v1.StepOutput_Stderr{Stderr: &v1.TaskData{Rank: t.rank, Data: warning}}})
+		}
 		if l.Inherit {
 			run.umask = s.env.Script.Umask
 		}

@@ -10,6 +10,10 @@ import (
 	"github.com/runink/runink/internal/pushrelay"
 )
 
+// threadsPerConnectionLimit is the number of threads for which a slice's limit on connections is enough. Each thread
+// may have a connector of its own.
+const threadsPerConnectionLimit = 32
+
 // openEgressSocket creates the socket on which the slice's connectors or steps request outbound connections, and serves it
 // until the slice exits. It returns the slice's end of the socket.
 //
@@ -32,8 +36,9 @@ func (t pipelineSlice) openEgressSocket(assignment *apiv1.SliceAssignment) (*os.
 		}
 		return dialLLM(ctx, address)
 	}
+	shares := max(len(assignment.Members), int((engineCPU(assignment)-1)/1000/threadsPerConnectionLimit)+1)
 	t.node.Go(func() {
-		egress.Serve(t.node.Context(), node, d, max(len(assignment.Members), 1), func(err error) { t.Log().Warn("connection refused", "err", err) })
+		egress.Serve(t.node.Context(), node, d, shares, func(err error) { t.Log().Warn("connection refused", "err", err) })
 	})
 	return slice, nil
 }

@@ -14,7 +14,7 @@ func scalingOf(assignment *apiv1.SliceAssignment) *slicechan.Scaling {
 	if assignment.Scaling == nil {
 		return nil
 	}
-	s := &slicechan.Scaling{Role: workload.RoleOf(assignment), TaskBytes: assignment.Scaling.TaskBytes, Home: assignment.Scaling.Home}
+	s := &slicechan.Scaling{Role: workload.RoleOf(assignment), TaskBytes: assignment.Scaling.TaskBytes, Home: assignment.Scaling.Home, CanGrow: assignment.Scaling.CanGrow}
 	if workload.SharesTasks(assignment) {
 		s.Self = workload.PeerAt(assignment.Key.Slice, assignment.Key.Epoch, assignment.Address)
 	}

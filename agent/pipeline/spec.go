@@ -18,7 +18,7 @@ func (t pipelineSlice) spec(assignment *apiv1.SliceAssignment) *slicechan.Spec {
 		Run: assignment.Key.Run, Slice: assignment.Key.Slice, Epoch: assignment.Key.Epoch, Region: int(assignment.Region),
 		Herd: assignment.Herd, Node: t.node.Name(), Params: assignment.Params,
 		MilliCPU: engineCPU(assignment), Memory: engineMemory(assignment), TimeScale: t.runner.TimeScale,
-		SealKey: assignment.SealKey, Publish: assignment.Publish, List: assignment.List, Mask: assignment.Mask, Stream: assignment.Stream, Copies: assignment.Copies,
+		SealKey: assignment.SealKey, Publish: assignment.Publish, Abort: assignment.Abort, List: assignment.List, Mask: assignment.Mask, Stream: assignment.Stream, Copies: assignment.Copies,
 		Scaling: scalingOf(assignment), Members: membersOf(assignment),
 	}
 }
@@ -74,11 +74,11 @@ func (t pipelineSlice) configureEdges(assignment *apiv1.SliceAssignment, spec *s
 	return err
 }
 
-// Each engine thread holds chunks of rows. These limits prevent idle CPUs from pushing a slice over its memory or
-// process limit.
+// Each engine thread holds chunks of rows, and may have a connector process with threads of its own. Idle CPUs must
+// not push a slice over its memory or process limit.
 const (
 	memoryPerIdleCPU = 128 << 20
-	maxIdleCPUs      = 32
+	pidsPerCPU       = 8
 )
 
 // engineCPU returns the CPU capacity, in millicores, that determines how many threads the slice's process starts.
@@ -95,7 +95,7 @@ func engineCPU(assignment *apiv1.SliceAssignment) int64 {
 }
 
 func usableCPU(reserved, idle, memory int64) int64 {
-	return max(reserved, min(idle, 1000*min(memory/memoryPerIdleCPU, maxIdleCPUs)))
+	return max(reserved, min(idle, 1000*(memory/memoryPerIdleCPU)))
 }
 
 func (t pipelineSlice) launchSpec(assignment *apiv1.SliceAssignment, bundle string) *keeper.LaunchSpec {
@@ -107,6 +107,9 @@ func (t pipelineSlice) launchSpec(assignment *apiv1.SliceAssignment, bundle stri
 	}
 	if n := int64(len(assignment.Members)); n > 0 {
 		ls.Limits.Pids, ls.Limits.TmpBytes = n*keeper.DefaultPids, n*keeper.DefaultTmpBytes
+	}
+	if pids := engineCPU(assignment) / 1000 * pidsPerCPU; pids > max(ls.Limits.Pids, keeper.DefaultPids) {
+		ls.Limits.Pids = pids
 	}
 	ls.TimeLimit = time.Duration(assignment.TimeLimitSeconds) * time.Second
 	return ls

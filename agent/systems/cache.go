@@ -68,6 +68,8 @@ type Config struct {
 	Log       *slog.Logger
 	// OnDaemonReady is called before a daemon is reported as ready. It must not call the Cache.
 	OnDaemonReady func()
+	// OpenDaemonPorts opens ports in the node's firewall until the node reboots.
+	OpenDaemonPorts func([]uint16) error
 }
 
 // Cache holds a node's systems and extensions. It is safe for concurrent use. Run keeps it up to date.

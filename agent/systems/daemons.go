@@ -46,6 +46,14 @@ func (c *Cache) startDaemons(ctx context.Context, m Mount, digest string) (Mount
 	wanted := slices.DeleteFunc(manifest.Daemons, func(d extension.Daemon) bool {
 		return len(d.Devices) > 0 && !extension.Matches(d.Devices, aliases)
 	})
+	for _, d := range wanted {
+		if len(d.Ports) == 0 {
+			continue
+		}
+		if err := c.cfg.OpenDaemonPorts(d.Ports); err != nil {
+			return m, err
+		}
+	}
 	return supervisedMount{m, daemons.Start(ctx, daemons.Config{
 		Root: m.Root(), Daemons: wanted, Devices: numbers, Cgroup: k.DaemonGroup, Dir: filepath.Join(k.DaemonDir, digest),
 		OnReady: c.cfg.OnDaemonReady, TimeScale: c.cfg.TimeScale, Log: c.cfg.Log,

@@ -44,7 +44,7 @@ func ClassifyExit(e *keeper.Exit, done *slicechan.Done, fail *slicechan.Fail) *a
 	case e.Reason == keeper.ReasonExited && e.Code == 0 && done != nil:
 		x.Reason = ExitSuccess
 		if r := done.Resize; r != nil {
-			x.Resize = &apiv1.Resize{InputBytes: r.InputBytes, Unsplittable: r.Unsplittable}
+			x.Resize = &apiv1.Resize{InputBytes: r.InputBytes, Unsplittable: r.Unsplittable, CostlyStep: r.CostlyStep}
 		}
 	case e.Reason == keeper.ReasonExited && e.Code == 0 && fail == nil:
 		x.Message = "the bundle exited with status 0 before it reported its result"

@@ -7,8 +7,10 @@ import (
 	"os"
 
 	"github.com/runink/runink/internal/slurm/cmdline"
+	"github.com/runink/runink/internal/slurm/forward"
 )
 
 func main() {
-	os.Exit(cmdline.NewProcess("sbatch", os.Stdout, os.Stderr).Main(context.Background(), cmdline.Sbatch(), os.Args[1:]))
+	sbatch := forward.Invocation{Process: cmdline.NewProcess("sbatch", os.Stdout, os.Stderr), Command: cmdline.Sbatch(), Args: os.Args[1:]}
+	os.Exit(sbatch.Main(context.Background()))
 }

@@ -90,6 +90,10 @@ where the text came from. --spreadsheet prefixes such cells with an apostrophe; 
 			if err != nil {
 				return err
 			}
+			if out.External {
+				return errs.E(errs.NotFound, "get artifact", "the cluster keeps no copy of %s; its %d rows are in %s", args[0], out.Rows, out.Uri).
+					WithHint("read them from there, for example with `runink show`")
+			}
 			if spreadsheet && (decrypt || strings.Contains(out.Uri, "{")) {
 				return errs.E(errs.Invalid, c.CommandPath(), "%s is not a single CSV file", args[0]).WithField("--spreadsheet").WithHint("omit --spreadsheet and import the cells as text")
 			}

@@ -36,6 +36,7 @@ func newClusterCmd() *cobra.Command {
 		newClusterInitCmd(), newClusterBootstrapCmd(), newClusterStatusCmd(), newClusterMembersCmd(), newClusterQuorumCmd(), newClusterRebuildCmd(),
 		newClusterRemoveMemberCmd(), newClusterTransferCmd(), newClusterSnapshotCmd(), newClusterRestoreCmd(), newClusterRecoverCmd(),
 		newClusterRetentionCmd(), newClusterAddressCmd(), newClusterTracesCmd(), newClusterStoreCmd(), newClusterBackupsCmd(), newClusterLogsCmd(), newClusterRotateCmd(),
+		newClusterExportCmd(), newClusterDiffCmd(), newClusterApplyCmd(), newClusterSchemaCmd(),
 	)
 	return c
 }

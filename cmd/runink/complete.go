@@ -87,7 +87,7 @@ func completeArgs(c *cobra.Command, args []string, prefix string) ([]string, cob
 		return fromCluster(listSchedules)(c, args, prefix)
 	case name == "SLICE":
 		return fromCluster(slicesOf(args[0]))(c, args, prefix)
-	case name == "NODE", name == "NAME" && parentName(c) == "node" && !repeats:
+	case name == "NODE", name == "NODES", name == "NAME" && parentName(c) == "node" && !repeats:
 		return fromCluster(listNodes)(c, args, prefix)
 	case name == "HERD", name == "NAME" && parentName(c) == "herd":
 		return fromCluster(listHerds)(c, args, prefix)

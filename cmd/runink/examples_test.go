@@ -48,6 +48,11 @@ var parsedOnly = map[string]string{
 	"runink cluster backups set /mnt/backups --every 1h --keep 48":                            "as above",
 	"runink cluster backups now": "as above",
 
+	"runink cluster diff cluster.yaml --prune":                            "exits with 8 if there are changes; see TestExportDiffApply",
+	"runink cluster apply cluster.yaml":                                   "as above",
+	"runink cluster apply cluster.yaml --prune --expect 4f1c09be77a2d310": "as above",
+	"runink node drain 'n[3-4],gpu[01-08]' --reason cooling":              "there is only one node; see TestNodeCommandsTakeHostLists",
+
 	"runink cluster store move s3://runink/prod --region eu-central-1 --credentials s3.key":                  "covered by TestOutputsBypassTheControlNodes, with its own store",
 	"runink cluster store move s3://runink/prod --endpoint https://s3.example.com:9000 --credentials s3.key": "as above",
 

@@ -31,7 +31,7 @@ func newExtensionBuildCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "build RECIPE", Short: "Build an extension for an image's kernel", Args: exactArgs(1, "RECIPE"),
 		Long: `Build kernel modules and package them with their firmware and libraries. RECIPE is rdma, soft-roce,
-nvidia, amd, lustre or your own recipe file. The command requires Debian 12 with squashfs-tools, plus gcc and make
+omni-path, nvidia, amd, lustre or your own recipe file. The command requires Debian 12 with squashfs-tools, plus gcc and make
 for compiling. It downloads the kernel and its headers with apt but does not install anything.`,
 		Example: "  runink extension build rdma --out rdma\n  runink extension build nvidia --source NVIDIA-Linux --keys keys --out nvidia",
 		RunE: func(c *cobra.Command, args []string) (err error) {

@@ -1,36 +1,42 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"slices"
+	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
-	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/admin/configfile"
+	"github.com/runink/runink/cmd/runink/admin/slurmimport"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/slurm/slurmconf"
 )
 
 func newImportSlurmCmd() *cobra.Command {
 	var files slurmconf.Files
 	var dryRun bool
+	var file string
 	c := &cobra.Command{
 		Use: "import-slurm", Short: "Import partitions, accounts, users and QOS from a Slurm configuration", Args: cobra.NoArgs,
-		Long: `Read slurm.conf and the output of "sacctmgr dump", and create or replace the partitions, node labels,
-licences, priority weights, herds, users and QOS that they describe. The report lists each setting by
-file and line, with what it was converted to or why it was skipped.
+		Long: `Read slurm.conf, gres.conf and the output of sacctmgr and sshare, and create or replace the partitions, node
+labels, licences, priority weights, herds, users, QOS and past usage that they describe. The report begins
+with what will behave differently, and then lists what each setting was converted to.
 
-If any value is invalid, nothing is changed. The import never deletes anything, so you can repeat it,
-for example after more nodes have joined.`,
+If any value is invalid, nothing is changed. The import never deletes anything, and never counts usage
+twice, so you can repeat it, for example after more nodes have joined.`,
 		Example: "  runink import-slurm --conf /etc/slurm/slurm.conf --dump cluster.cfg --dump qos.txt --dry-run",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			if files.Conf == "" && len(files.Dumps) == 0 {
 				return badUsage(c, "--conf or --dump is required")
 			}
-			cluster, err := siteBeforeImport(c.Context(), api)
+			if !c.Flags().Changed("passwd") && !c.Flags().Changed("group") {
+				files.NameService = slurmimport.HostNames(c.Context())
+			}
+			cluster, err := slurmimport.ReadCluster(c.Context(), api)
 			if err != nil {
 				return err
 			}
@@ -38,94 +44,51 @@ for example after more nodes have joined.`,
 			if err != nil {
 				return err
 			}
-			if !dryRun {
-				if err := applyImport(c.Context(), api, plan); err != nil {
-					return errs.Wrap("the import is incomplete and can be repeated", err)
-				}
+			verb := "Nothing was changed. Would import"
+			switch {
+			case file != "":
+				verb, err = "The cluster was not changed. Wrote to "+file, writeImport(c, api, plan, file)
+			case !dryRun:
+				verb, err = "Imported", errs.Wrap("the import is incomplete and can be repeated", slurmimport.Apply(c.Context(), api, plan))
 			}
-			return emitJSON(c, plan.Report, func(w io.Writer) { printImport(w, plan, dryRun) })
+			if err != nil {
+				return err
+			}
+			return emitJSON(c, plan.Report, func(w io.Writer) { printImport(w, plan, cluster, verb) })
 		}),
 	}
 	addClientFlags(c)
 	addOutputFlag(c)
 	f := c.Flags()
-	f.StringVar(&files.Conf, "conf", "", "slurm.conf `FILE`")
-	f.StringArrayVar(&files.Dumps, "dump", nil, "`FILE` with the output of \"sacctmgr dump\" or \"sacctmgr --parsable2 show qos\" (repeatable)")
-	f.StringVar(&files.Passwd, "passwd", "/etc/passwd", "`FILE` with user IDs, such as the output of \"getent passwd\"")
-	f.StringVar(&files.Group, "group", "/etc/group", "`FILE` with groups, such as the output of \"getent group\"")
+	f.StringVar(&files.Conf, "conf", "", "slurm.conf `FILE`; gres.conf and topology.conf are read from the same directory")
+	f.StringArrayVar(&files.Dumps, "dump", nil, "`FILE` with the output of \"sacctmgr dump\", \"sacctmgr --parsable2 show qos\", \"sshare --all --parsable2\" or \"scontrol show assoc_mgr\" (repeatable)")
+	f.StringVar(&files.Passwd, "passwd", "/etc/passwd", "`FILE` with the users; without --passwd and --group, this host's name service is asked")
+	f.StringVar(&files.Group, "group", "/etc/group", "`FILE` with the groups")
 	f.BoolVar(&dryRun, "dry-run", false, "print the report without changing anything")
+	f.StringVar(&file, "write", "", "write a new `FILE` for \"runink cluster apply\" instead of changing the cluster")
+	c.MarkFlagsMutuallyExclusive("dry-run", "write")
 	return c
 }
 
-func siteBeforeImport(ctx context.Context, api *apiclient.Client) (c slurmconf.Cluster, err error) {
-	if c.Site, err = v1.NewSiteServiceClient(api).Get(ctx, &v1.GetSiteRequest{}); err != nil {
-		return c, err
+func writeImport(c *cobra.Command, api *apiclient.Client, plan *slurmconf.Plan, file string) error {
+	if _, err := os.Lstat(file); err == nil { // It may be an export, which has settings that Slurm lacks.
+		return errs.E(errs.Exists, "", "%s already exists", file).WithField("--write").WithHint("choose another name, or delete the file")
 	}
-	nodes, err := v1.NewNodeServiceClient(api).List(ctx, &v1.ListNodesRequest{})
+	config, err := slurmimport.Configuration(c.Context(), api, plan)
 	if err != nil {
-		return c, err
+		return err
 	}
-	status, err := v1.NewClusterServiceClient(api).Status(ctx, &v1.ClusterStatusRequest{})
+	data, err := configfile.Marshal(config)
 	if err != nil {
-		return c, err
+		return err
 	}
-	c.StateVersion = uint16(status.StateVersion)
-	herds, err := v1.NewHerdServiceClient(api).List(ctx, &v1.ListHerdsRequest{})
-	for _, h := range herds.GetHerds() {
-		c.Herds = append(c.Herds, h.Name)
+	if len(plan.Usage) > 0 {
+		fmt.Fprintf(c.ErrOrStderr(), "notice: past usage is not configuration; after applying the file, run: runink import-slurm --dump %s\n", strings.Join(plan.UsageFiles, " --dump "))
 	}
-	c.Nodes = nodes.Nodes
-	return c, err
-}
-
-// usersPerRequest limits the size of a request so that it fits in one Raft log entry.
-const usersPerRequest = 200
-
-func applyImport(ctx context.Context, api *apiclient.Client, plan *slurmconf.Plan) error {
-	for _, name := range plan.Herds {
-		if _, err := v1.NewHerdServiceClient(api).Put(ctx, &v1.PutHerdRequest{Herd: &v1.Herd{Name: name}}); err != nil {
-			return err
+	for _, change := range plan.Labels {
+		if len(change.Remove) > 0 {
+			fmt.Fprintf(c.ErrOrStderr(), "notice: applying the file keeps the labels %v of node %s; remove them with `runink node label`\n", change.Remove, change.Name)
 		}
 	}
-	s := plan.Site
-	parts := []*v1.Site{{Partitions: s.Partitions, Accounts: s.Accounts, Qos: s.Qos, Licences: s.Licences, Priority: s.Priority}}
-	for users := range slices.Chunk(s.Users, usersPerRequest) {
-		parts = append(parts, &v1.Site{Users: users})
-	}
-	for budgets := range slices.Chunk(s.Budgets, usersPerRequest) {
-		parts = append(parts, &v1.Site{Budgets: budgets})
-	}
-	for _, part := range parts {
-		if err := putSite(ctx, api, part); err != nil {
-			return err
-		}
-	}
-	for _, req := range plan.Labels {
-		if _, err := v1.NewNodeServiceClient(api).Label(ctx, req); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func printImport(w io.Writer, plan *slurmconf.Plan, dryRun bool) {
-	for _, taken := range []bool{true, false} {
-		if taken {
-			row(w, "PLACE", "TAKEN", "AS")
-		} else {
-			fmt.Fprintln(w)
-			row(w, "PLACE", "NOT TAKEN", "WHY")
-		}
-		for _, f := range plan.Report {
-			if f.Taken == taken {
-				row(w, f.Place, fmt.Sprintf("%.60s", f.Setting), f.Result)
-			}
-		}
-	}
-	verb, s := "Imported", plan.Site
-	if dryRun {
-		verb = "Nothing was changed. Would import"
-	}
-	fmt.Fprintf(w, "\n%s: partitions %d, nodes with new labels %d, accounts %d, users %d, QOS %d, licences %d.\n",
-		verb, len(s.Partitions), len(plan.Labels), len(s.Accounts), len(s.Users), len(s.Qos), len(s.Licences))
+	return fsx.WriteFileAtomic(file, data, 0o644)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/nodelist"
 	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/units"
 )
@@ -53,18 +54,22 @@ func newNodeListCmd() *cobra.Command {
 			}()
 			return emit(c, resp, func(w io.Writer) {
 				inTable = resp.GetNodes()
-				row(w, "NAME", "ROLE", "STATE", "ADDRESS", "CPU", "MEMORY", "LABELS")
-				for _, n := range resp.GetNodes() {
-					row(w, n.GetName(), n.GetRole(), nodeState(n), strings.Join(n.GetAddresses(), ","),
-						usedOfTotal(units.CPU(n.GetAllocated().GetMilliCpu()), units.CPU(n.GetCapacity().GetMilliCpu())),
-						usedOfTotal(units.Size(n.GetAllocated().GetMemory()), units.Size(n.GetCapacity().GetMemory())), formatLabels(n.GetLabels()))
-				}
+				printNodeTable(w, inTable)
 			})
 		}),
 	}
 	c.Flags().BoolVar(&stale, "stale", false, "allow a stale response from any control node instead of the leader")
 	addOutputFlag(c)
 	return c
+}
+
+func printNodeTable(w io.Writer, nodes []*v1.Node) {
+	row(w, "NAME", "ROLE", "STATE", "ADDRESS", "CPU", "MEMORY", "LABELS")
+	for _, n := range nodes {
+		row(w, n.GetName(), n.GetRole(), nodeState(n), strings.Join(n.GetAddresses(), ","),
+			usedOfTotal(units.CPU(n.GetAllocated().GetMilliCpu()), units.CPU(n.GetCapacity().GetMilliCpu())),
+			usedOfTotal(units.Size(n.GetAllocated().GetMemory()), units.Size(n.GetCapacity().GetMemory())), formatLabels(n.GetLabels()))
+	}
 }
 
 func nodeState(n *v1.Node) string {
@@ -108,13 +113,13 @@ func formatLabels(m map[string]string) string {
 
 func newNodeGetCmd() *cobra.Command {
 	c := &cobra.Command{
-		Use: "get NAME", Short: "Show a node", Args: exactArgs(1, "NAME"), Example: "  runink node get n2",
+		Use: "get NODES", Short: "Show nodes", Args: exactArgs(1, "NODES"), Example: "  runink node get n2",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			n, err := v1.NewNodeServiceClient(api).Get(c.Context(), &v1.GetNodeRequest{Name: args[0]})
+			nodes, err := nodelist.Lookup(c.Context(), api, args[0])
 			if err != nil {
 				return err
 			}
-			return emitNode(c, n)
+			return emitNodes(c, args[0], nodes)
 		}),
 	}
 	addOutputFlag(c)
@@ -171,18 +176,16 @@ func newNodeDrainCmd() *cobra.Command {
 	var reason string
 	var down bool
 	c := &cobra.Command{
-		Use: "drain NAME --reason TEXT", Short: "Move work off a node and stop scheduling on it", Args: exactArgs(1, "NAME"),
-		Example: "  runink node drain n2 --reason 'new disk'",
+		Use: "drain NODES --reason TEXT", Short: "Move work off nodes and stop scheduling on them", Args: exactArgs(1, "NODES"),
+		Example: "  runink node drain n2 --reason 'new disk'\n  runink node drain 'n[3-4],gpu[01-08]' --reason cooling",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			if reason == "" {
 				return errs.E(errs.Invalid, "node drain", "a value is required").WithField("--reason").
 					WithHint("record the reason for other operators, such as --reason 'new disk'")
 			}
-			n, err := v1.NewNodeServiceClient(api).Drain(c.Context(), &v1.DrainNodeRequest{Name: args[0], Reason: reason, Down: down})
-			if err != nil {
-				return err
-			}
-			return emitNode(c, n)
+			return changeNodes(c, api, args[0], func(name string) (*v1.Node, error) {
+				return v1.NewNodeServiceClient(api).Drain(c.Context(), &v1.DrainNodeRequest{Name: name, Reason: reason, Down: down})
+			})
 		}),
 	}
 	c.Flags().StringVar(&reason, "reason", "", "reason for the drain, shown to other operators")
@@ -193,13 +196,11 @@ func newNodeDrainCmd() *cobra.Command {
 
 func newNodeResumeCmd() *cobra.Command {
 	c := &cobra.Command{
-		Use: "resume NAME", Short: "Resume scheduling on a drained node", Args: exactArgs(1, "NAME"), Example: "  runink node resume n2",
+		Use: "resume NODES", Short: "Resume scheduling on drained nodes", Args: exactArgs(1, "NODES"), Example: "  runink node resume n2",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			n, err := v1.NewNodeServiceClient(api).Resume(c.Context(), &v1.ResumeNodeRequest{Name: args[0]})
-			if err != nil {
-				return err
-			}
-			return emitNode(c, n)
+			return changeNodes(c, api, args[0], func(name string) (*v1.Node, error) {
+				return v1.NewNodeServiceClient(api).Resume(c.Context(), &v1.ResumeNodeRequest{Name: name})
+			})
 		}),
 	}
 	addOutputFlag(c)
@@ -208,10 +209,10 @@ func newNodeResumeCmd() *cobra.Command {
 
 func newNodeLabelCmd() *cobra.Command {
 	c := &cobra.Command{
-		Use: "label NAME KEY=VALUE… KEY-…", Short: "Set or remove node labels", Args: cobra.MinimumNArgs(2),
+		Use: "label NODES KEY=VALUE… KEY-…", Short: "Set or remove node labels", Args: cobra.MinimumNArgs(2),
 		Example: "  runink node label n2 zone=east gpu-",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req := &v1.LabelNodeRequest{Name: args[0], Set: map[string]string{}}
+			req := &v1.LabelNodeRequest{Set: map[string]string{}}
 			for _, a := range args[1:] {
 				k, v, set := strings.Cut(a, "=")
 				switch {
@@ -223,11 +224,9 @@ func newNodeLabelCmd() *cobra.Command {
 					return errs.E(errs.Invalid, "node label", "expected KEY=VALUE or KEY-, got %q", a).WithHint("runink node label n2 zone=east gpu-")
 				}
 			}
-			n, err := v1.NewNodeServiceClient(api).Label(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emitNode(c, n)
+			return changeNodes(c, api, args[0], func(name string) (*v1.Node, error) {
+				return v1.NewNodeServiceClient(api).Label(c.Context(), &v1.LabelNodeRequest{Name: name, Set: req.Set, Remove: req.Remove})
+			})
 		}),
 	}
 	addOutputFlag(c)
@@ -236,7 +235,7 @@ func newNodeLabelCmd() *cobra.Command {
 
 func newNodeRemoveCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "remove NAME", Short: "Remove a node from the cluster and revoke its key", Args: exactArgs(1, "NAME"),
+		Use: "remove NODES", Short: "Remove nodes from the cluster and revoke their keys", Args: exactArgs(1, "NODES"),
 		Long: `Remove a node from the cluster and revoke its key. A control node also leaves the quorum. Drain the node
 first, because its slices are rescheduled only after they are known to have stopped.
 
@@ -244,17 +243,21 @@ A control node's disk holds the CA that signs node certificates. After you remov
 "runink cluster rotate authority" to invalidate that CA.`,
 		Example: "  runink node remove n4",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			nodes := v1.NewNodeServiceClient(api)
-			n, err := nodes.Get(c.Context(), &v1.GetNodeRequest{Name: args[0]})
+			nodes, err := nodelist.Lookup(c.Context(), api, args[0])
 			if err != nil {
 				return err
 			}
-			if _, err := nodes.Remove(c.Context(), &v1.RemoveNodeRequest{Name: args[0]}); err != nil {
-				return err
-			}
-			if nodecfg.Role(n.GetRole()).Control() {
-				fmt.Fprintf(c.ErrOrStderr(), "The disk of %s still holds the CA that signs node certificates and the key that encrypts secrets.\n"+
-					"To replace them:  runink cluster rotate authority; runink cluster rotate secrets\n", args[0])
+			for _, n := range nodes { // One at a time, because each control node changes the quorum.
+				if _, err := v1.NewNodeServiceClient(api).Remove(c.Context(), &v1.RemoveNodeRequest{Name: n.Name}); err != nil {
+					return err
+				}
+				if nodelist.IsList(args[0]) {
+					fmt.Fprintln(c.OutOrStdout(), "removed", n.Name)
+				}
+				if nodecfg.Role(n.GetRole()).Control() {
+					fmt.Fprintf(c.ErrOrStderr(), "The disk of %s still holds the CA that signs node certificates and the key that encrypts secrets.\n"+
+						"To replace them:  runink cluster rotate authority; runink cluster rotate secrets\n", n.Name)
+				}
 			}
 			return nil
 		}),

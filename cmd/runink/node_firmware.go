@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slurm/job/notation"
 )
 
 func newNodeFirmwareCmd() *cobra.Command {
@@ -42,10 +44,9 @@ func newSetFirmwareCmd() *cobra.Command {
 	req := &v1.SetFirmwareRequest{}
 	var keys string
 	c := &cobra.Command{
-		Use: "set NAME", Short: "Change a machine's boot order or Secure Boot settings", Args: exactArgs(1, "one node NAME"),
+		Use: "set NODES", Short: "Change the boot order or Secure Boot settings of machines", Args: exactArgs(1, "NODES"),
 		Example: "  runink node firmware set n7 --boot-order disk,network --keys site-keys --secure-boot on",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Node = args[0]
 			if c.Flags().Changed("keys") {
 				var dbErr, kekErr error
 				req.Db, dbErr = readPublicCertificate(filepath.Join(keys, "db.cer"))
@@ -54,11 +55,18 @@ func newSetFirmwareCmd() *cobra.Command {
 					return err
 				}
 			}
-			resp, err := v1.NewPowerServiceClient(api).SetFirmware(c.Context(), req)
-			if err != nil {
+			changed, err := eachBMC(c, api, args[0], func(node string) (string, error) {
+				req := proto.CloneOf(req)
+				req.Node = node
+				_, err := v1.NewPowerServiceClient(api).SetFirmware(c.Context(), req)
+				return node, err
+			})
+			if len(changed) == 0 {
 				return err
 			}
-			return emit(c, resp, func(w io.Writer) { row(w, "the settings apply from the next boot of node "+req.Node) })
+			return cmp.Or(emit(c, &v1.SetFirmwareResponse{}, func(w io.Writer) {
+				row(w, "the settings apply from the next boot of node "+notation.CompressHosts(changed))
+			}), err)
 		}),
 	}
 	f := c.Flags()

@@ -1,17 +1,21 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodelist"
 )
 
 func newNodeBMCCmd() *cobra.Command {
@@ -34,13 +38,20 @@ func newNodeBMCCmd() *cobra.Command {
 	}
 	put.Flags().StringVar(&req.Fingerprint, "fingerprint", "", "fingerprint of the Redfish server's certificate (sha256:HEX); if omitted, the error message shows it")
 	remove := &cobra.Command{
-		Use: "delete NAME", Short: "Unregister a node's BMC", Args: exactArgs(1, "one node NAME"), Example: "  runink node bmc delete n7",
+		Use: "delete NODES", Short: "Unregister the BMCs of nodes", Args: exactArgs(1, "NODES"), Example: "  runink node bmc delete n7",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			resp, err := v1.NewPowerServiceClient(api).DeleteBMC(c.Context(), &v1.DeleteBMCRequest{Node: args[0]})
-			if err != nil {
+			deleted, err := eachBMC(c, api, args[0], func(node string) (string, error) {
+				_, err := v1.NewPowerServiceClient(api).DeleteBMC(c.Context(), &v1.DeleteBMCRequest{Node: node})
+				return node, err
+			})
+			if len(deleted) == 0 {
 				return err
 			}
-			return emit(c, resp, func(w io.Writer) { row(w, "the BMC of node "+args[0]+" was unregistered") })
+			return cmp.Or(emit(c, &v1.DeleteBMCResponse{}, func(w io.Writer) {
+				for _, node := range deleted {
+					row(w, "the BMC of node "+node+" was unregistered")
+				}
+			}), err)
 		}),
 	}
 	addOutputFlag(put)
@@ -52,41 +63,57 @@ func newNodeBMCCmd() *cobra.Command {
 
 func newNodePowerCmd() *cobra.Command {
 	status := &cobra.Command{
-		Use: "status [NAME]", Short: "Show the power state of machines", Args: cobra.MaximumNArgs(1), Example: "  runink node power status",
+		Use: "status [NODES]", Short: "Show the power state of machines", Args: cobra.MaximumNArgs(1), Example: "  runink node power status",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req := &v1.ListPowerRequest{}
-			if len(args) > 0 {
-				req.Node = args[0]
-			}
-			resp, err := v1.NewPowerServiceClient(api).List(c.Context(), req)
+			all, err := readPower(c, api, args)
 			if err != nil {
 				return err
 			}
-			return printPower(c, resp.GetNodes()...)
+			return printPower(c, all...)
 		}),
 	}
 	addOutputFlag(status)
 	c := &cobra.Command{Use: "power", Short: "Control machine power through BMCs", Example: status.Example}
-	c.AddCommand(status, newSwitchCmd("on", "Power on a machine"), newSwitchCmd("off", "Power off a machine immediately"), newSwitchCmd("cycle", "Power-cycle a machine"))
+	c.AddCommand(status, newSwitchCmd("on", "Power on machines"), newSwitchCmd("off", "Power off machines immediately"), newSwitchCmd("cycle", "Power-cycle machines"))
 	return c
+}
+
+// readPower returns the state of the nodes in host lists, or of all nodes if there are no lists.
+func readPower(c *cobra.Command, api *apiclient.Client, lists []string) ([]*v1.Power, error) {
+	if len(lists) == 0 {
+		resp, err := v1.NewPowerServiceClient(api).List(c.Context(), &v1.ListPowerRequest{})
+		return resp.GetNodes(), err
+	}
+	names, err := nodelist.Expand(lists...)
+	if err != nil {
+		return nil, err
+	}
+	return powerOf(c, api, names)
 }
 
 func newSwitchCmd(action, short string) *cobra.Command {
 	req := &v1.SwitchPowerRequest{Action: action}
 	c := &cobra.Command{
-		Use: action + " NAME", Short: short, Args: exactArgs(1, "one node NAME"), Example: "  runink node power " + action + " n7",
+		Use: action + " NODES", Short: short, Args: exactArgs(1, "NODES"), Example: "  runink node power " + action + " n7",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Node = args[0]
 			power := v1.NewPowerServiceClient(api)
-			p, err := power.Switch(c.Context(), req)
-			if err == nil && p.State == "changing" && p.Problem == "" {
+			announceWait := sync.OnceFunc(func() {
 				fmt.Fprintf(c.ErrOrStderr(), "the BMC accepted the request; waiting up to %s for the result\n", powerTimeout)
-				p, err = awaitPower(c.Context(), power, req)
-			}
-			if err != nil {
+			})
+			all, err := eachBMC(c, api, args[0], func(node string) (*v1.Power, error) {
+				req := proto.CloneOf(req)
+				req.Node = node
+				p, err := power.Switch(c.Context(), req)
+				if err != nil || p.State != "changing" || p.Problem != "" {
+					return p, err
+				}
+				announceWait()
+				return awaitPower(c.Context(), power, req)
+			})
+			if len(all) == 0 {
 				return err
 			}
-			return printPower(c, p)
+			return errors.Join(err, printPower(c, all...))
 		}),
 	}
 	if action != "off" {

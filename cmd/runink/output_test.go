@@ -18,7 +18,7 @@ import (
 var withoutOutputFlag = map[string]bool{
 	"runink fmt": true, "runink logs": true, "runink join": true, "runink leave": true, "runink artifact get": true,
 	"runink cluster bootstrap": true, "runink cluster remove-member": true, "runink cluster rebuild": true, "runink cluster transfer-leadership": true,
-	"runink cluster restore": true, "runink context add": true, "runink context use": true,
+	"runink cluster export": true, "runink cluster schema": true, "runink cluster restore": true, "runink context add": true, "runink context use": true,
 	"runink node remove": true, "runink node forget": true, "runink node readmit": true, "runink netboot": true, "runink herd delete": true, "runink token revoke": true, "runink apikey revoke": true, "runink secret delete": true, "runink schedule remove": true, "runink notify remove": true,
 	"runink server recover-kek": true, "runink init": true, "runink contract infer": true, "runink dev": true,
 	"runink ui": true, "runink login": true, "runink logout": true, "runink auth provider set": true, "runink auth provider remove": true,

@@ -14,6 +14,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/admin/upgrade"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/nodelist"
 	"github.com/runink/runink/internal/rollout"
 )
 
@@ -81,7 +82,7 @@ func newRolloutChangeCmd(action, short string) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			names, err := expandNodeNames(c, nodes)
+			names, err := nodelist.Expand(nodes...)
 			if err != nil {
 				return err
 			}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/runink/runink/cmd/runink/admin/upgrade"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/slurm/job/notation"
+	"github.com/runink/runink/internal/nodelist"
 )
 
 const detachUsage = "start the rollout without waiting for it"
@@ -35,7 +35,7 @@ func (f *rolloutFlags) add(c *cobra.Command) {
 }
 
 func (f *rolloutFlags) parse(c *cobra.Command, args []string) (upgrade.Group, upgrade.Pace, error) {
-	names, err := expandNodeNames(c, args)
+	names, err := nodelist.Expand(args...)
 	pace := f.pace
 	digits, percent := strings.CutSuffix(f.maxUnavailable, "%")
 	limit, limitErr := strconv.ParseInt(digits, 10, 32)
@@ -49,19 +49,4 @@ func (f *rolloutFlags) parse(c *cobra.Command, args []string) (upgrade.Group, up
 		err = badUsage(c, "--canaries, --max-failures, --soak and --backfill must not be negative")
 	}
 	return upgrade.Group{Names: names, Label: f.label}, pace, err
-}
-
-// expandNodeNames expands Slurm's host lists, such as n[1-4]. It rejects an empty one, because no names mean all nodes.
-func expandNodeNames(c *cobra.Command, lists []string) (names []string, err error) {
-	for _, list := range lists {
-		hosts, err := notation.ExpandHosts(list)
-		if err != nil {
-			return nil, badUsage(c, "%q is not a list of nodes: %v", list, err)
-		}
-		if len(hosts) == 0 {
-			return nil, badUsage(c, "%q names no node", list)
-		}
-		names = append(names, hosts...)
-	}
-	return names, nil
 }

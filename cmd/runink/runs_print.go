@@ -60,16 +60,23 @@ func printRun(w io.Writer, r *v1.Run) {
 // printSlices prints one line for each process of a run.
 func printSlices(w io.Writer, regions []*v1.RunRegion) {
 	rows, columns := [][]any{{"SLICE", "REGION", "EPOCH", "NODE", "STATE", "ADDRESS", "ALSO RUNS"}}, 6
+	isResized := slices.ContainsFunc(regions, (*v1.RunRegion).GetResized)
+	attempts := []any{"ATTEMPT"}
 	for _, reg := range regions {
 		for _, s := range reg.Slices {
 			rows = append(rows, []any{s.Name, reg.Id, reg.Epoch, s.Node, sliceState(reg, s), s.Address, overview.ProcessMembers(s.Members)})
+			attempts = append(attempts, overview.Attempt(reg))
 			if len(s.Members) > 0 {
 				columns = 7
 			}
 		}
 	}
-	for _, cells := range rows {
-		row(w, cells[:columns]...)
+	for i, cells := range rows {
+		cells = cells[:columns]
+		if isResized { // Its epoch alone would look like a retry.
+			cells = append(cells, attempts[i])
+		}
+		row(w, cells...)
 	}
 }
 

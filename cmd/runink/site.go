@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/services/site"
@@ -20,7 +22,7 @@ import (
 )
 
 // siteKind describes one kind of batch job configuration record, such as a user, partition or QOS. The kind's put,
-// list and delete commands are generated from this description.
+// set, list and delete commands are generated from this description.
 type siteKind struct {
 	name, short   string
 	kind, plural  string // name in the API, and plural for help; both optional
@@ -29,9 +31,14 @@ type siteKind struct {
 	build         func(name string) (*v1.Site, error)
 	filter        func(*v1.Site) *v1.Site
 	table         func(io.Writer, *v1.Site)
+	// inherit, if set, runs before the put subcommand stores s.
+	inherit func(c *cobra.Command, api *apiclient.Client, s *v1.Site) error
+	// adjust, if set, runs after the set subcommand has copied the flags to record, which is one of the records in s.
+	adjust func(f *pflag.FlagSet, before, record proto.Message, s *v1.Site)
 }
 
-// commands returns the kind's parent command, and its put subcommand so that the caller can add flags.
+// commands returns the kind's parent command, and its put subcommand so that the caller can add flags. The set
+// subcommand gets the same flags; see setCommand.
 func (k siteKind) commands() (parent, put *cobra.Command) {
 	arg, example := strings.ToUpper(k.name), "  runink "+k.name
 	put = &cobra.Command{
@@ -45,6 +52,11 @@ func (k siteKind) commands() (parent, put *cobra.Command) {
 			s, err := k.build(args[0])
 			if err != nil {
 				return err
+			}
+			if k.inherit != nil {
+				if err := k.inherit(c, api, s); err != nil {
+					return err
+				}
 			}
 			if err := putSite(c.Context(), api, s); err != nil {
 				return err
@@ -74,21 +86,37 @@ func (k siteKind) commands() (parent, put *cobra.Command) {
 	}
 	addOutputFlag(put)
 	addOutputFlag(list)
-	parent = &cobra.Command{Use: k.name, Short: k.short, Example: put.Example}
+	set := k.setCommand()
+	parent = &cobra.Command{Use: k.name, Short: k.short, Example: put.Example + "\n" + set.Example}
 	addClientFlags(parent)
-	parent.AddCommand(put, list, remove)
+	parent.AddCommand(put, set, list, remove)
 	return parent, put
 }
 
-// putSite stores records, and returns an error if the cluster's release has dropped some of them.
+// putSite stores records. It first checks that the cluster knows all their settings, because an earlier release would
+// store the records without them.
 func putSite(ctx context.Context, api *apiclient.Client, s *v1.Site) error {
-	resp, err := v1.NewSiteServiceClient(api).Put(ctx, &v1.PutSiteRequest{Site: s})
+	status, err := v1.NewClusterServiceClient(api).Status(ctx, &v1.ClusterStatusRequest{})
 	if err != nil {
 		return err
 	}
-	const lastUnreported = 3 // Servers report their state version since release 0.4.
-	err = site.CheckFeatures(s, uint16(cmp.Or(resp.StateVersion, lastUnreported)))
-	return errs.Wrap("the cluster has stored the records without a setting", err)
+	if err := site.CheckFeatures(s, uint16(status.StateVersion)); err != nil {
+		return err
+	}
+	_, err = v1.NewSiteServiceClient(api).Put(ctx, &v1.PutSiteRequest{Site: s})
+	return err
+}
+
+// keepForwarding leaves a partition with Slurm unless --forward is given, so that a script which was written before the
+// move does not take the partition's jobs.
+func keepForwarding(c *cobra.Command, api *apiclient.Client, s *v1.Site) error {
+	if c.Flags().Changed("forward") {
+		return nil
+	}
+	stored := slices.Clone(s.Partitions)
+	err := readStoredPartitions(c.Context(), api, stored)
+	s.Partitions[0].Forward = stored[0].Forward
+	return err
 }
 
 // readStoredPartitions replaces partitions with the stored ones, which have the settings that a request may omit.
@@ -145,6 +173,10 @@ func newUserCmd() *cobra.Command {
 	f.Int64Var(&limits.Jobs, "max-jobs", 0, "maximum number of running jobs (0 for no limit)")
 	f.StringToStringVar(&running, "max-running", nil, "maximum resource `AMOUNTS` across the user's running jobs, such as cpu=64,gpu=4")
 	f.Int64Var(&limits.Submitted, "max-submitted", 0, "maximum number of pending and running jobs and arrays (0 for no limit)")
+	setsField(f, "max-jobs", "limits.jobs")
+	setsField(f, "max-running", "limits.running")
+	setsField(f, "max-submitted", "limits.submitted")
+	addUserAccessFlags(f, u)
 	c.AddCommand(newUserSyncCmd())
 	return c
 }
@@ -169,6 +201,9 @@ func notEnforcedIn(p *v1.Partition) string {
 	if p.UserNamespaces {
 		text += ",namespaces"
 	}
+	if p.HostProfile != nil {
+		text += ",host-profile"
+	}
 	return cmp.Or(strings.TrimPrefix(text, ","), "-")
 }
 
@@ -190,6 +225,7 @@ func newMountCmd() *cobra.Command {
 	}.commands()
 	f := put.Flags()
 	f.StringVar(&m.Path, "at", "", "`FOLDER` to mount; without --nfs, it must exist on every host of a partition")
+	setsField(f, "at", "path")
 	f.StringVar(&m.Nfs, "nfs", "", "NFS export (`HOST:/PATH`) that nodes mount for their jobs")
 	f.StringVar(&m.NfsOptions, "nfs-options", "", "nfs(5) mount `OPTIONS`, such as nconnect=4, proto=rdma or vers=3,nolock")
 	f.StringVar(&m.Type, "type", "", "`TYPE` of a file system from an extension, such as lustre, for nodes that boot the image")
@@ -204,26 +240,30 @@ func newPartitionCmd() *cobra.Command {
 	p := &v1.Partition{}
 	var maxTime, defaultTime, sleepAfter, outageTimeout time.Duration
 	var class func() *v1.JobClass
+	var hostProfile func() (*v1.HostProfile, error)
 	var memory string
 	var share float64
 	c, put := siteKind{
 		name: "partition", short: "Manage partitions: the nodes that run batch jobs, and their limits", sample: "batch", flags: "--nodes-with pool=batch --default",
-		required: []string{"nodes-with"},
+		required: []string{"nodes-with"}, inherit: keepForwarding, adjust: keepOneDefault,
 		build: func(name string) (_ *v1.Site, err error) {
 			p.Name, p.MaxTimeSeconds, p.MilliCpu = name, wholeSeconds(maxTime), int64(math.Round(share*1000))
 			p.DefaultTimeSeconds, p.SleepAfterSeconds, p.Class = wholeSeconds(defaultTime), wholeSeconds(sleepAfter), class()
 			p.OutageTimeoutSeconds = wholeSeconds(outageTimeout)
+			if p.HostProfile, err = hostProfile(); err != nil {
+				return nil, err
+			}
 			p.MemoryPerCpu, err = parseSize("--memory-per-cpu", memory)
 			return &v1.Site{Partitions: []*v1.Partition{p}}, err
 		},
 		filter: func(s *v1.Site) *v1.Site { return &v1.Site{Partitions: s.Partitions} },
 		table: func(w io.Writer, s *v1.Site) {
-			row(w, "NAME", "NODES WITH", "DEFAULT", "MAX TIME", "MEMORY PER CPU", "CPU SHARE", "RANK", "HERDS", "DOWN", "SYSTEM", "NOT ENFORCED", "SLEEP AFTER", "OUTAGE POLICY", "OUTAGE TIMEOUT")
+			row(w, "NAME", "NODES WITH", "DEFAULT", "MAX TIME", "MEMORY PER CPU", "CPU SHARE", "RANK", "HERDS", "DOWN", "SYSTEM", "NOT ENFORCED", "SLEEP AFTER", "OUTAGE POLICY", "OUTAGE TIMEOUT", "FORWARD", "RULES")
 			for _, p := range s.Partitions {
 				policy, timeout := site.OutagePolicy(p)
 				row(w, p.Name, p.Selector, p.IsDefault, secondsText(p.MaxTimeSeconds), fmt.Sprint(p.MemoryPerCpu>>20, "Mi"), float64(p.MilliCpu)/1000,
 					classText(p.Class), cmp.Or(strings.Join(p.Herds, ","), "*"), p.Down, cmp.Or(p.System, "host"), notEnforcedIn(p), secondsText(p.SleepAfterSeconds),
-					policy, secondsText(timeout))
+					policy, secondsText(timeout), p.Forward, settingsText(p.Rules))
 			}
 		},
 	}.commands()
@@ -236,17 +276,22 @@ func newPartitionCmd() *cobra.Command {
 	f.BoolVar(&p.Rdma, "rdma", false, "give jobs access to their nodes' RDMA devices; RDMA traffic is not filtered or encrypted")
 	f.BoolVar(&p.UserNamespaces, "user-namespaces", false, "allow jobs to create user namespaces, which Apptainer requires")
 	f.BoolVar(&p.IsDefault, "default", false, "make this the default partition")
-	f.DurationVar(&maxTime, "max-time", 0, "maximum time limit (0 for no limit)")
-	f.DurationVar(&defaultTime, "default-time", 0, "time limit for jobs that do not specify one (default: --max-time)")
+	durationVar(f, &maxTime, "max-time", "maximum time limit (0 for no limit)")
+	durationVar(f, &defaultTime, "default-time", "time limit for jobs that do not specify one (default: --max-time)")
 	f.Int32Var(&p.MaxNodes, "max-nodes", 0, "maximum number of nodes per job (0 for no limit)")
 	f.StringSliceVar(&p.Herds, "herds", nil, "herds (Slurm accounts) that can use the partition (default: all)")
 	f.BoolVar(&p.Down, "down", false, "accept jobs but do not start them")
-	f.DurationVar(&sleepAfter, "sleep-after", 0, "idle time after which workers with a BMC are powered off until work is pending (0 for never)")
+	f.BoolVar(&p.Forward, "forward", false, "send new jobs to Slurm's partition of the same name (default: unchanged; see runink slurm --forward-to)")
+	durationVar(f, &sleepAfter, "sleep-after", "idle time after which workers with a BMC are powered off until work is pending (0 for never)")
 	f.StringVar(&p.OutagePolicy, "outage-policy", "", "`POLICY` of a node without a leader: continue keeps its jobs running; fence kills them at the timeout (default: unchanged, or continue)")
-	f.DurationVar(&outageTimeout, "outage-timeout", 0, "how long a node may be silent before its jobs are requeued (default: unchanged, or 5m)")
+	durationVar(f, &outageTimeout, "outage-timeout", "how long a node may be silent before its jobs are requeued (default: unchanged, or 5m)")
 	f.Int32Var(&p.KeepAwake, "keep-awake", 0, "number of nodes to keep powered on (with --sleep-after)")
-	class = classFlags(f)
+	class, hostProfile = classFlags(f), hostProfileFlags(f)
+	addPartitionRuleFlags(f, p)
 	f.StringVar(&memory, "memory-per-cpu", "512Mi", "memory per CPU for jobs that do not request memory")
 	f.Float64Var(&share, "cpu-share", 1, "fraction of a host CPU that each job CPU receives, from 0.01 to 1")
+	setsField(f, "nodes-with", "selector")
+	setsField(f, "default", "is_default")
+	setsField(f, "cpu-share", "milli_cpu")
 	return c
 }

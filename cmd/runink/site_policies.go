@@ -64,18 +64,20 @@ func newBudgetCmd() *cobra.Command {
 	f.Var(hoursFlag{&b.UsedCpuSeconds}, "used-cpu-hours", "overwrite the CPU time used so far")
 	f.Var(hoursFlag{&b.UsedGpuSeconds}, "used-gpu-hours", "overwrite the GPU time used so far")
 	f.StringVar(&b.Period, "period", "", "reset the usage daily, weekly, monthly, quarterly or yearly (default: never)")
-	f.DurationVar(&halfLife, "half-life", 0, "half-life of the usage (0 for no decay)")
+	durationVar(f, &halfLife, "half-life", "half-life of the usage (0 for no decay)")
 	return c
 }
 
 func newSubmitFilterCmd() *cobra.Command {
 	rule := &v1.SubmitFilter{}
 	var reject bool
+	var put *cobra.Command
 	c, put := siteKind{
 		name: "submit-filter", kind: "filter", short: "Reject or modify batch jobs when they are submitted", sample: "gpu-jobs",
 		flags: "--when 'gpus > 0' --set partition=gpu", required: []string{"when"},
 		build: func(name string) (*v1.Site, error) {
-			if reject == (len(rule.Set) > 0) {
+			keepsAction := put.CalledAs() == "" && !put.Flags().Changed("reject") && !put.Flags().Changed("set") // in the set subcommand
+			if reject == (len(rule.Set) > 0) && !keepsAction {
 				return nil, errs.E(errs.Invalid, "put submit filter", "exactly one of --reject and --set is required").WithHint("use two filters to do both")
 			}
 			rule.Name = name
@@ -96,6 +98,7 @@ func newSubmitFilterCmd() *cobra.Command {
 	f := put.Flags()
 	f.StringVar(&rule.When, "when", "", "`CONDITION` on the job, in the Common Expression Language")
 	f.BoolVar(&reject, "reject", false, "reject the job with --message")
+	setsField(f, "reject", "set")
 	f.StringToStringVar(&rule.Set, "set", nil, "sbatch `OPTIONS` to set: account, comment, constraint, nice, partition, qos, reservation or time")
 	f.StringVar(&rule.Message, "message", "", "`TEXT` to show to the user")
 	return c

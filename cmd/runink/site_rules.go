@@ -36,7 +36,7 @@ func classFlags(f *pflag.FlagSet) func() *v1.JobClass {
 	f.Int64Var(&c.Priority, "priority", 0, "priority factor for jobs, relative to the highest priority among all partitions or all QOS")
 	f.Int64Var(&c.Tier, "tier", 0, "priority tier; jobs in a higher tier start first and can preempt (partition and QOS tiers are added)")
 	f.StringVar(&c.Preempt, "preempt", "", "action when a higher tier preempts a job: requeue or cancel")
-	f.DurationVar(&grace, "grace", 0, "grace period between SIGTERM and killing a preempted job")
+	durationVar(f, &grace, "grace", "grace period between SIGTERM and killing a preempted job")
 	return func() *v1.JobClass {
 		c.GraceSeconds = wholeSeconds(grace)
 		return c
@@ -99,9 +99,9 @@ func newJobAccountCmd() *cobra.Command {
 		},
 		filter: func(s *v1.Site) *v1.Site { return &v1.Site{Accounts: s.Accounts} },
 		table: func(w io.Writer, s *v1.Site) {
-			row(w, "HERD", "SHARES", "QOS", "BORROWS")
+			row(w, "HERD", "SHARES", "QOS", "BORROWS", "NAMES")
 			for _, a := range s.Accounts {
-				row(w, a.Name, fmt.Sprint(max(1, a.Shares)), cmp.Or(strings.Join(a.Qos, ","), "none"), resourcesText(a.Borrow))
+				row(w, a.Name, fmt.Sprint(max(1, a.Shares)), cmp.Or(strings.Join(a.Qos, ","), "none"), resourcesText(a.Borrow), settingsText(a.Names))
 			}
 		},
 	}.commands()
@@ -109,6 +109,7 @@ func newJobAccountCmd() *cobra.Command {
 	f.Int64Var(&a.Shares, "shares", 1, "herd's fair-share weight")
 	f.StringSliceVar(&a.Qos, "qos", nil, "QOS that the herd's jobs can use; the first is the default")
 	f.StringToStringVar(&borrow, "borrow", nil, "idle resource `AMOUNTS` that jobs can borrow beyond the herd's quota, such as cpu=64,gpu=4")
+	addAccountNameFlags(f, a)
 	return c
 }
 
@@ -140,10 +141,11 @@ func newQOSCmd() *cobra.Command {
 	}.commands()
 	f := put.Flags()
 	class = classFlags(f)
-	f.DurationVar(&maxTime, "max-time", 0, "maximum time limit (0 for no limit)")
+	durationVar(f, &maxTime, "max-time", "maximum time limit (0 for no limit)")
 	f.Int64Var(&q.MaxJobsPerUser, "max-jobs-per-user", 0, "maximum number of running jobs per user (0 for no limit)")
 	f.StringToStringVar(&perUser, "max-per-user", nil, "maximum resource `AMOUNTS` for one user's running jobs, such as cpu=64,gpu=4")
 	f.StringToStringVar(&total, "max-total", nil, "maximum resource `AMOUNTS` for all running jobs in the QOS")
+	addQOSRuleFlags(f, q)
 	return c
 }
 
@@ -174,6 +176,7 @@ func newReservationCmd() *cobra.Command {
 	c, put := siteKind{
 		name: "reservation", short: "Reserve nodes for specific users or for maintenance", sample: "firmware",
 		flags: "--nodes 'n[4-7]' --start 2030-01-15T08:00:00Z --duration 4h --maintenance", required: []string{"nodes", "duration"},
+		adjust: keepStartOrDuration,
 		build: func(name string) (_ *v1.Site, err error) {
 			begin := time.Now()
 			if start != "now" {
@@ -200,7 +203,8 @@ func newReservationCmd() *cobra.Command {
 	f := put.Flags()
 	f.StringVar(&nodes, "nodes", "", "`NODES` to reserve, such as n4,n[6-9]")
 	f.StringVar(&start, "start", "now", "start `TIME`")
-	f.DurationVar(&length, "duration", 0, "length of the reservation")
+	durationVar(f, &length, "duration", "length of the reservation")
+	setsField(f, "duration", "end")
 	f.StringSliceVar(&r.Users, "users", nil, "users who can use the reservation with sbatch --reservation")
 	f.StringSliceVar(&r.Herds, "herds", nil, "herds whose users can use the reservation")
 	f.BoolVar(&r.Maintenance, "maintenance", false, "make this a maintenance window, which moves pipelines off the nodes when it starts")
@@ -221,7 +225,8 @@ func weightFlags(f *pflag.FlagSet) func(*v1.PriorityWeights) (changed bool) {
 		})
 	}
 	period := func(name, usage string, field func(*v1.PriorityWeights) *int64) {
-		value := f.Duration(name, 0, usage)
+		value := new(time.Duration)
+		durationVar(f, value, name, usage)
 		setters = append(setters, func(w *v1.PriorityWeights) bool {
 			if f.Changed(name) {
 				*field(w) = wholeSeconds(*value)
@@ -252,11 +257,17 @@ func newPriorityCmd() *cobra.Command {
 	}
 	applyWeightFlags := weightFlags(c.Flags())
 	c.RunE = withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-		sites := v1.NewSiteServiceClient(api)
-		s, err := sites.Get(c.Context(), &v1.GetSiteRequest{})
-		if err == nil && applyWeightFlags(s.Priority) {
-			_, err = sites.Put(c.Context(), &v1.PutSiteRequest{Site: &v1.Site{Priority: s.Priority}})
+		for _, name := range []string{"max-age", "half-life"} { // A configuration would take 0 as the default.
+			if f := c.Flag(name); f.Changed && f.Value.String() == "0" {
+				return errs.E(errs.Invalid, "parse --"+name, "the period must be greater than 0").WithHint("for example: --%s 168h", name)
+			}
 		}
+		s, err := editSiteSettings(c.Context(), api, "site.priority", func(s *v1.Site) *v1.Site {
+			if !applyWeightFlags(s.Priority) {
+				return nil
+			}
+			return &v1.Site{Priority: s.Priority}
+		})
 		if err != nil {
 			return err
 		}

@@ -47,6 +47,10 @@ rows. Windows stay open, and the pipeline's next run resumes from that checkpoin
 					fmt.Fprintf(w, "run %s has %s\n", r.Id, r.State)
 					return
 				}
+				if !finalState(r.State) { // It has staged output.
+					fmt.Fprintf(w, "run %s is stopping: %s\n", r.Id, r.Reason)
+					return
+				}
 				fmt.Fprintf(w, "run %s is %s\n", r.Id, r.State)
 			})
 		}),

@@ -169,7 +169,7 @@ func (s *runChangePrinter) show(r *v1.Run) error {
 	}
 	order := []string{""}
 	if r.Scaling.GetMemory() > 0 { // Keys that contain a slash are not the name of a slice.
-		size := &v1.RunScaling{InputBytes: r.Scaling.InputBytes, Memory: r.Scaling.Memory, SingleReason: r.Scaling.SingleReason}
+		size := &v1.RunScaling{InputBytes: r.Scaling.InputBytes, Memory: r.Scaling.Memory, SingleReason: r.Scaling.SingleReason, CostlyStep: r.Scaling.CostlyStep}
 		lines["/size"], order = "  "+string(clibase.AppendEscaped(nil, []byte(overview.Scaling(size)), "")), append(order, "/size")
 	}
 	for _, reg := range r.Regions {
@@ -179,8 +179,8 @@ func (s *runChangePrinter) show(r *v1.Run) error {
 			if sl.Node != "" {
 				line += " on " + sl.Node
 			}
-			if reg.Epoch > 1 {
-				line += fmt.Sprintf(", attempt %d", reg.Epoch)
+			if attempt := overview.Attempt(reg); attempt > 1 {
+				line += fmt.Sprintf(", attempt %d", attempt)
 			}
 			if rows > 0 {
 				line += ", " + plural(int(rows), "row")

@@ -12,7 +12,7 @@ type protocol struct {
 	ReaderFeatures   []string
 }
 
-// knownFeatures lists the supported reader features. The engine reports variant columns, and reads the others.
+// knownFeatures lists the supported reader features.
 var knownFeatures = []string{
 	"columnMapping", "deletionVectors", "timestampNtz", "typeWidening", "typeWidening-preview", "v2Checkpoint",
 	"vacuumProtocolCheck", "variantType", "variantType-preview",

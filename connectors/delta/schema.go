@@ -30,8 +30,9 @@ type structField struct {
 	Type     *dataType
 	Nullable *bool
 	Metadata struct {
-		ID           *int   `json:"delta.columnMapping.id"`
-		PhysicalName string `json:"delta.columnMapping.physicalName"`
+		ID           *int         `json:"delta.columnMapping.id"`
+		PhysicalName string       `json:"delta.columnMapping.physicalName"`
+		TypeChanges  []typeChange `json:"delta.typeChanges"`
 	}
 }
 
@@ -95,6 +96,12 @@ func (s *schema) convert(t *dataType) (connector.Field, error) {
 		return s.convert(t.SQLType)
 	case "char", "varchar":
 		f.Type = "string"
+	case "variant": // A reader without this type must expose the two parts of its encoding.
+		f.Type = "struct"
+		for _, name := range []string{"value", "metadata"} {
+			s.lastID--
+			f.Fields = append(f.Fields, connector.Field{ID: s.lastID, Name: name, FileNames: []string{name}, Type: "binary"})
+		}
 	case "array":
 		parts = []*dataType{t.ElementType}
 	case "map":
@@ -118,6 +125,11 @@ func (s *schema) convert(t *dataType) (connector.Field, error) {
 }
 
 func (s *schema) convertMember(m structField) (connector.Field, error) {
+	for _, change := range m.Metadata.TypeChanges {
+		if !change.widens() {
+			return connector.Field{}, errUnsupported("the type change of %q from %s to %s", m.Name, change.FromType, change.ToType)
+		}
+	}
 	f, err := s.convert(m.Type)
 	f.Name, f.FileNames, f.Required = m.Name, []string{m.Name}, m.Nullable != nil && !*m.Nullable
 	if err != nil || !s.mapped {

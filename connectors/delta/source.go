@@ -45,7 +45,7 @@ func (s *source) open(e connector.Endpoint) (*table, error) {
 func (*source) Plan(e connector.Endpoint) (connector.Facts, error) {
 	for name := range e.Options {
 		if name != optionVersion && name != optionAsOf && name != optionZone && !lake.IsOption(name) {
-			return connector.Facts{}, connector.InvalidField(name, "the supported options are version, as_of, partition_zone, endpoint, region and path_style", "delta:// has no option %s", name)
+			return connector.Facts{}, connector.InvalidField(name, "the supported options are version, as_of, partition_zone, "+lake.OptionNames, "delta:// has no option %s", name)
 		}
 	}
 	if _, err := parseTarget(e.Options); err != nil {

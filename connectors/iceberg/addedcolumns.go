@@ -126,7 +126,7 @@ func (f *inputFile) scan(fields []field, s selection, visit rowFunc) error {
 			err = setCarried(&row[slices.IndexFunc(row, func(v parquet.Value) bool { return v.Column() == leaf })], &carried[i], values)
 		}
 		if err != nil {
-			return err
+			return s.invalid(position, err)
 		}
 		return visit(position, row[:len(row)-1])
 	})

@@ -8,8 +8,6 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/apache/iceberg-go"
-
 	"github.com/runink/runink/internal/lake"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/sdk/connector"
@@ -24,42 +22,15 @@ type catalog interface {
 	// commit applies an update atomically. It returns errConflict if the table's snapshot or schema is no longer that of
 	// base. After any error, including errConflict, the update may nevertheless have been applied.
 	commit(ctx context.Context, base *table, u *update) error
+	// preview returns the table that create would make, so that its files can be written first. It returns nil if only
+	// create can tell where they belong.
+	preview(d *definition) (*table, error)
 }
 
 var (
 	errNoTable  = errors.New("there is no Iceberg table")
 	errConflict = errors.New("another writer changed the table")
 )
-
-// definition describes a new table.
-type definition struct {
-	formatVersion int
-	schema        *schema
-	lastColumnID  int
-	spec          iceberg.PartitionSpec
-	properties    map[string]string
-}
-
-// update is an atomic change of a table's metadata. All fields are optional.
-type update struct {
-	schema       *schema
-	lastColumnID int
-	snapshot     *snapshot // the new head of the main branch
-	properties   map[string]string
-	expired      []int64
-	expiredRefs  []string
-	// written lists the files that are useless unless this very update is committed.
-	written []string
-	// obsolete lists the data files of earlier attempts that this update does not use.
-	obsolete []string
-}
-
-// head returns the main branch after the update.
-func (u *update) head(base *table) reference {
-	ref := base.Refs[mainBranch]
-	ref.Snapshot, ref.Type = u.snapshot.ID, "branch"
-	return ref
-}
 
 // tables implements the connector. It keeps the client of the last endpoint.
 type tables struct {
@@ -75,7 +46,7 @@ type client struct {
 	// budget is the memory, in bytes, for each of: the keys, the open data file, and the rows that wait for it.
 	budget  int
 	backoff retry.Backoff
-	swept   time.Time // see sweep
+	swept   time.Time // see cleanUp
 
 	listed *connector.TableSchema
 	// planned holds the files with deletes of the snapshot that is being read.
@@ -99,7 +70,7 @@ func (s *tables) open(e connector.Endpoint) (*client, error) {
 		budget: int(min(debug.SetMemoryLimit(-1)/4, 128<<20)), backoff: retry.Jittered(50*time.Millisecond, 2*time.Second),
 	}
 	if o.catalogURL != "" {
-		c.catalog, err = newRESTCatalog(e, login)
+		c.catalog, err = newRESTCatalog(e, login, storeSecret, c.store.Store)
 	} else {
 		c.catalog, err = newDirectory(e, c.store)
 	}

@@ -47,6 +47,11 @@ func (f *liveFile) version() string {
 // compact merges small files, and rewrites those that are mostly deleted. It leaves the files of other writers alone,
 // because they may be sorted or indexed.
 func (c *client) compact(ctx context.Context) error {
+	return c.compactSome(ctx, func(*liveFile) bool { return true })
+}
+
+// compactSome is like compact, but considers only the files that admit accepts, oldest first.
+func (c *client) compactSome(ctx context.Context, admit func(*liveFile) bool) error {
 	if !c.compacts {
 		return nil
 	}
@@ -57,7 +62,7 @@ func (c *client) compact(ctx context.Context) error {
 	if err := t.checkWritable(); err != nil {
 		return err
 	}
-	groups, err := t.planCompaction(ctx)
+	groups, err := t.planCompaction(ctx, admit)
 	for len(groups) > 0 && err == nil {
 		n := 0
 		for left := int64(maxCompactedFiles * t.targetFileBytes()); n < len(groups) && left > 0; n++ {
@@ -71,16 +76,17 @@ func (c *client) compact(ctx context.Context) error {
 }
 
 // planCompaction returns groups of files that should each be merged.
-func (t *table) planCompaction(ctx context.Context) (groups [][]*liveFile, err error) {
+func (t *table) planCompaction(ctx context.Context, admit func(*liveFile) bool) (groups [][]*liveFile, err error) {
 	small := map[string][]*liveFile{}
 	err = t.eachFileOf(ctx, t.current(), func(f *liveFile) error {
+		isSmall := f.FileSizeBytes() < int64(t.targetFileBytes()/2)
 		switch {
-		case !strings.HasPrefix(path.Base(f.FilePath()), ownPrefix):
-		case f.FileSizeBytes() < int64(t.targetFileBytes()/2):
+		case !strings.HasPrefix(path.Base(f.FilePath()), ownPrefix), !isSmall && f.liveRows() >= f.Count()/2, !admit(f):
+		case isSmall:
 			key, err := t.partitionKey(f)
 			small[key] = append(small[key], f)
 			return err
-		case f.liveRows() < f.Count()/2:
+		default:
 			groups = append(groups, []*liveFile{f})
 		}
 		return nil
@@ -153,9 +159,8 @@ func (c *client) rewrite(ctx context.Context, base *table, groups [][]*liveFile)
 // merge writes the live rows of some files to new files.
 func (t *table) merge(ctx context.Context, files []*liveFile, deletedRows func(context.Context, *liveFile) (connector.Positions, error)) ([]iceberg.DataFile, error) {
 	fields := t.fields()
-	if t.FormatVersion >= 3 {
-		long := dataType{kind: "long"}
-		fields = append(slices.Clone(fields), field{ID: rowIDID, Name: "_row_id", Type: long}, field{ID: lastUpdatedID, Name: "_last_updated_sequence_number", Type: long})
+	if t.hasLineage() {
+		fields = append(slices.Clone(fields), rowIDField, lastUpdatedField)
 	}
 	return t.writeData(ctx, fields, func(emit rowFunc) error {
 		for _, f := range files {
@@ -165,7 +170,7 @@ func (t *table) merge(ctx context.Context, files []*liveFile, deletedRows func(c
 			}
 			firstID := f.FirstRowID()
 			err = t.scan(ctx, f, fields, allExcept(deleted), func(position int64, row parquet.Row) error {
-				if t.FormatVersion >= 3 && firstID != nil { // a moved row keeps the lineage that it inherited from its file
+				if t.hasLineage() && firstID != nil { // a moved row keeps the lineage that it inherited from its file
 					setIfNull(&row[len(row)-2], *firstID+position)
 					setIfNull(&row[len(row)-1], f.entry.SequenceNum())
 				}

@@ -119,6 +119,11 @@ type converter func(parquet.Value) (parquet.Value, error)
 
 func unchanged(v parquet.Value) (parquet.Value, error) { return v, nil }
 
+func widenDigits(v parquet.Value) (parquet.Value, error) {
+	x, err := strconv.ParseFloat(strconv.FormatFloat(floatOf(v), 'g', -1, 32), 64)
+	return parquet.DoubleValue(x), err
+}
+
 // converterFor returns nil if the types are incompatible.
 func converterFor(from storedType, to *dataType) converter {
 	isBytes := func(t *dataType) bool { return t.kind == "binary" || t.kind == "fixed" || t.kind == "uuid" }
@@ -130,7 +135,12 @@ func converterFor(from storedType, to *dataType) converter {
 	case from.physical == parquet.Int96 && to.isTimestamp():
 		return to.fromInt96
 	case from.tick > 0 && to.unit() > 0 && (from.kind == "time") == (to.kind == "time"):
-		return func(v parquet.Value) (parquet.Value, error) { return to.fromTime(integerOf(v), from.tick) }
+		return func(v parquet.Value) (parquet.Value, error) {
+			if isInfinite(integerOf(v), from.tick) {
+				return v, errInfinite
+			}
+			return to.fromTime(integerOf(v), from.tick)
+		}
 	case from.String() == to.String() || from.kind == "string" && to.kind == "binary":
 		return unchanged
 	case from.kind == "string":

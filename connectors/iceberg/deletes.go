@@ -25,6 +25,13 @@ const (
 	rowPositionID = 2147483645
 )
 
+var (
+	rowIDField       = field{ID: rowIDID, Name: "_row_id", Type: dataType{kind: "long"}}
+	lastUpdatedField = field{ID: lastUpdatedID, Name: "_last_updated_sequence_number", Type: dataType{kind: "long"}}
+)
+
+func (t *table) hasLineage() bool { return t.FormatVersion >= 3 }
+
 var positionDeleteFields = []field{
 	{ID: filePathID, Name: "file_path", Required: true, Type: dataType{kind: "string"}},
 	{ID: positionID, Name: "pos", Required: true, Type: dataType{kind: "long"}},

@@ -4,21 +4,16 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"os"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/runink/runink/internal/lake"
 	"github.com/runink/runink/sdk/connector"
@@ -26,6 +21,9 @@ import (
 
 // directory is the catalog of a table that is named by its path. It follows the specification's "File System Tables":
 // the writer that creates metadata/vN.metadata.json has committed version N.
+//
+// The library's hadoop catalog cannot take its place: it is not atomic in S3, and its claim files would not exclude
+// other writers of the table.
 type directory struct {
 	store *storage
 	root  string // empty if file is not in a directory named metadata
@@ -137,7 +135,7 @@ func (d *directory) load(ctx context.Context) (*table, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	t.text, t.file, t.workDir = text, file, t.findWorkDir(d.root)
+	t.file, t.workDir = file, t.findWorkDir(d.root)
 	if d.root != "" && t.Properties["write.metadata.path"] == "" && !sameLocation(t.Location, d.root) {
 		t.movedTo = d.root
 	}
@@ -163,29 +161,27 @@ func sameLocation(a, b string) bool {
 }
 
 func (d *directory) create(ctx context.Context, def *definition) error {
-	m := object{
-		"format-version": def.formatVersion, "table-uuid": uuid.NewString(), "location": d.root,
-		"last-sequence-number": 0, "last-updated-ms": time.Now().UnixMilli(), "properties": def.properties,
-		"schemas": []any{def.schema}, "current-schema-id": def.schema.ID, "last-column-id": def.lastColumnID,
-		"partition-specs": []any{def.spec}, "default-spec-id": def.spec.ID(), "last-partition-id": def.spec.LastAssignedFieldID(),
-		"sort-orders": []any{object{"order-id": 0, "fields": []any{}}}, "default-sort-order-id": 0, "snapshots": []any{},
+	text, err := def.metadata(d.root)
+	if err != nil {
+		return err
 	}
-	if def.formatVersion >= 3 {
-		m["next-row-id"] = 0
-	}
-	if err := d.createVersion(ctx, 1, m); err != nil {
+	if err := d.createVersion(ctx, 1, text); err != nil {
 		return err
 	}
 	d.writeHint(ctx, 1)
 	return nil
 }
 
-func (d *directory) createVersion(ctx context.Context, version int, m object) error {
-	text, err := json.Marshal(m)
+func (d *directory) preview(def *definition) (*table, error) {
+	text, err := def.metadata(d.root)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	err = d.store.Create(ctx, d.locationOf("v"+strconv.Itoa(version)+metadataSuffix), sectionOf(text))
+	return parseTable(text)
+}
+
+func (d *directory) createVersion(ctx context.Context, version int, text []byte) error {
+	err := d.store.Create(ctx, d.locationOf("v"+strconv.Itoa(version)+metadataSuffix), sectionOf(text))
 	if errors.Is(err, fs.ErrExist) {
 		return errConflict
 	}
@@ -201,11 +197,11 @@ func (d *directory) writeHint(ctx context.Context, version int) {
 
 func (d *directory) commit(ctx context.Context, base *table, u *update) error {
 	version, keep := versionOf(base.file)+1, base.settings.previousVersions
-	m, err := u.apply(base, keep)
+	text, err := u.apply(base)
 	if err != nil {
 		return err
 	}
-	if err := d.createVersion(ctx, version, m); err != nil {
+	if err := d.createVersion(ctx, version, text); err != nil {
 		return err
 	}
 	files, err := d.versions(ctx)
@@ -221,59 +217,4 @@ func (d *directory) commit(ctx context.Context, base *table, u *update) error {
 		d.store.discard(ctx, slices.DeleteFunc(files, func(f string) bool { return versionOf(f) >= version-keep }))
 	}
 	return nil
-}
-
-// apply returns the table's next metadata. It edits the JSON, so that members that this connector does not know survive.
-func (u *update) apply(base *table, previousVersions int) (object, error) {
-	var m object
-	decoder := json.NewDecoder(bytes.NewReader(base.text))
-	decoder.UseNumber()
-	if err := decoder.Decode(&m); err != nil {
-		return nil, err
-	}
-	list := func(name string) []any {
-		elements, _ := m[name].([]any)
-		return append([]any{}, elements...)
-	}
-	log := append(list("metadata-log"), object{"metadata-file": base.file, "timestamp-ms": base.LastUpdated})
-	properties := map[string]string{}
-	maps.Copy(properties, base.Properties)
-	maps.Copy(properties, u.properties)
-	m["metadata-log"], m["properties"], m["last-updated-ms"] = log[max(0, len(log)-previousVersions):], properties, base.now()
-	if u.schema != nil {
-		m["schemas"], m["current-schema-id"], m["last-column-id"] = append(list("schemas"), u.schema), u.schema.ID, u.lastColumnID
-	}
-	if len(u.expired) > 0 {
-		expired := map[any]bool{}
-		for _, id := range u.expired {
-			expired[json.Number(strconv.FormatInt(id, 10))] = true
-		}
-		for _, name := range []string{"snapshots", "statistics", "partition-statistics"} {
-			m[name] = slices.DeleteFunc(list(name), func(element any) bool {
-				o, _ := element.(object)
-				id, _ := o["snapshot-id"].(json.Number)
-				return expired[id]
-			})
-		}
-		for i, e := range base.SnapshotLog { // a gap in the log would mislead time travel
-			if slices.Contains(u.expired, e.Snapshot) {
-				m["snapshot-log"] = base.SnapshotLog[i+1:]
-			}
-		}
-	}
-	refs := map[string]reference{}
-	maps.Copy(refs, base.Refs)
-	for _, name := range u.expiredRefs {
-		delete(refs, name)
-		m["refs"] = refs
-	}
-	if s := u.snapshot; s != nil {
-		refs[mainBranch] = u.head(base)
-		m["snapshots"], m["snapshot-log"] = append(list("snapshots"), s), append(list("snapshot-log"), logEntry{s.ID, s.Time})
-		m["refs"], m["current-snapshot-id"], m["last-sequence-number"] = refs, s.ID, s.SequenceNumber
-		if s.FirstRowID != nil {
-			m["next-row-id"] = *s.FirstRowID + *s.AddedRows
-		}
-	}
-	return m, nil
 }

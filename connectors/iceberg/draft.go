@@ -17,6 +17,9 @@ import (
 )
 
 // draft is a snapshot in preparation. It is valid only on top of one version of the table.
+//
+// The library's transactions cannot take its place, because their manifests could not be corrected: see
+// withEmptyBounds, schemaFor and withAvroNames.
 type draft struct {
 	table      *table
 	id         int64
@@ -66,6 +69,8 @@ func kindOf(f iceberg.DataFile) manifestKind {
 	return manifestKind{f.SpecID(), iceberg.ManifestContentDeletes}
 }
 
+const manifestListPrefix = "snap-"
+
 // finish writes the manifests, and returns the update that commits the snapshot.
 func (d *draft) finish(ctx context.Context) (*update, error) {
 	t := d.table
@@ -75,7 +80,7 @@ func (d *draft) finish(ctx context.Context) (*update, error) {
 	}
 	s := &snapshot{
 		ID: d.id, Parent: t.CurrentSnapshotID, SequenceNumber: t.LastSequenceNumber + 1, Time: t.now(),
-		ManifestList: t.newLocation("metadata", fmt.Sprintf("snap-%d-1-", d.id), ".avro"), Summary: d.summary(), SchemaID: &t.CurrentSchemaID,
+		ManifestList: t.newLocation("metadata", fmt.Sprint(manifestListPrefix, d.id, "-1-"), ".avro"), Summary: d.summary(), SchemaID: &t.CurrentSchemaID,
 	}
 	var list bytes.Buffer
 	var w *iceberg.ManifestListWriter

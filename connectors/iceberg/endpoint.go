@@ -23,6 +23,7 @@ const (
 	optionBucket    = "bucket"
 	optionTokenURL  = "token_url"
 	optionScope     = "scope"
+	optionSigV4     = "sigv4"
 
 	optionSnapshot      = "snapshot"
 	optionRef           = "ref"
@@ -63,12 +64,13 @@ type options struct {
 	resetsMissing     bool
 	addedColumns      string
 	retain            string
+	columns           []connector.Column
 }
 
 func parseOptions(e connector.Endpoint) (o options, err error) {
 	o.catalogURL = e.Options[optionCatalog]
-	ofCatalog := []string{optionWarehouse, optionBucket, optionTokenURL, optionScope}
-	known := []string{optionCatalog, optionSnapshot, optionRef, optionAsOf, optionIgnoreDeletes}
+	ofCatalog := []string{optionWarehouse, optionBucket, optionTokenURL, optionScope, optionSigV4}
+	known := []string{optionCatalog, optionSnapshot, optionRef, optionAsOf, optionIgnoreDeletes, optionOperation}
 	if e.Sink { // every and size arrive only from a batch pipeline, where they have no effect
 		known = []string{optionCatalog, optionMode, optionKey, optionOperation, optionPartitionBy, optionFormatVersion, optionEvolve, optionResetMissing, optionAddedColumns, optionCompact, optionRetain, "every", "size"}
 	}
@@ -81,7 +83,7 @@ func parseOptions(e connector.Endpoint) (o options, err error) {
 		switch value := e.Options[name]; {
 		case lake.IsOption(name):
 		case !slices.Contains(known, name):
-			return o, connector.InvalidField(name, "the supported options are "+strings.Join(known, ", ")+", endpoint, region and path_style", "iceberg:// has no option %s", name)
+			return o, connector.InvalidField(name, "the supported options are "+strings.Join(known, ", ")+", "+lake.OptionNames, "iceberg:// has no option %s", name)
 		case strings.Contains(value, "${"):
 			return o, connector.InvalidField(name, "write the value itself; only the URI can have parameters", "%s= cannot contain a parameter", name)
 		case slices.Contains(ofCatalog, name) && o.catalogURL == "":
@@ -100,6 +102,7 @@ func parseOptions(e connector.Endpoint) (o options, err error) {
 
 func (o *options) parseSource(e connector.Endpoint) error {
 	o.ref, o.ignoresDeletes = e.Options[optionRef], e.Options[optionIgnoreDeletes] == "true"
+	o.operation = e.Options[optionOperation]
 	if text, ok := e.Options[optionSnapshot]; ok {
 		id, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
@@ -117,6 +120,10 @@ func (o *options) parseSource(e connector.Endpoint) error {
 	switch fixed := o.snapshot != nil || o.asOf != nil; {
 	case fixed && o.ref != "" || o.snapshot != nil && o.asOf != nil:
 		return connector.Invalid("use only one of them", "%s=, %s= and %s= exclude each other", optionSnapshot, optionAsOf, optionRef)
+	case o.operation != "" && !e.Follow:
+		return connector.InvalidField(optionOperation, "set follow=true, or remove operation=", "only a stream can read a table's changes")
+	case o.operation != "" && o.ignoresDeletes:
+		return connector.Invalid("use only one of them", "%s= and %s= exclude each other", optionOperation, optionIgnoreDeletes)
 	case (e.Follow || e.Resume) && (fixed || o.catalogURL == "" && stemOf(e.URI) != ""):
 		return connector.Invalid("read the current table, or remove follow= and resume=", "a fixed version of a table never has new rows")
 	}
@@ -128,6 +135,7 @@ func (o *options) parseSink(e connector.Endpoint) (err error) {
 	o.evolves, o.compacts = e.Options[optionEvolve] == "true", e.Options[optionCompact] != "false"
 	o.resetsMissing = e.Options[optionResetMissing] == "true"
 	o.addedColumns = e.Options[optionAddedColumns]
+	o.columns = e.Columns
 	o.formatVersion = map[string]int{"2": 2, "3": 3}[e.Options[optionFormatVersion]]
 	if e.Options[optionKey] != "" {
 		o.key = strings.Split(e.Options[optionKey], ",")
@@ -181,12 +189,19 @@ func (s *tables) Plan(e connector.Endpoint) (facts connector.Facts, err error) {
 		facts, err = planCatalog(context.Background(), e)
 	}
 	facts.Once, facts.Gathers, facts.Truncates = e.Sink, e.Sink, e.Sink
+	if !e.Sink && o.operation != "" {
+		facts.Format, facts.Operation, facts.Keyed = "jsonl", o.operation, true
+	}
+	// An upsert needs all rows of a key, in order. Added columns differ between chunks.
+	if e.Sink && o.mode != modeUpsert && o.addedColumns == "" {
+		facts.Staging = &connector.Staging{MaxChunks: 1}
+	}
 	return facts, err
 }
 
 func planCatalog(ctx context.Context, e connector.Endpoint) (connector.Facts, error) {
 	facts := connector.Facts{Format: "parquet", Options: maps.Clone(e.Options), Name: strings.TrimPrefix(e.URI, "iceberg://")}
-	if _, _, err := parseIdentifier(e.URI); err != nil {
+	if _, err := parseIdentifier(e.URI); err != nil {
 		return facts, err
 	}
 	for _, name := range []string{optionCatalog, optionTokenURL} {

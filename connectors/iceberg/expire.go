@@ -22,9 +22,9 @@ func (c *client) expire(ctx context.Context) error {
 		if policy == nil || err != nil {
 			return nil, err
 		}
-		refs, old := policy.expired()
-		if len(refs) == 0 && len(old) < minExpired {
-			return nil, nil
+		refs, old, err := policy.expired()
+		if err != nil || len(refs) == 0 && len(old) < minExpired {
+			return nil, err
 		}
 		u := &update{expiredRefs: refs}
 		expired, tableUUID = old[:min(len(old), maxExpired)], t.UUID
@@ -47,6 +47,9 @@ func (c *client) expire(ctx context.Context) error {
 
 // unusedFiles returns the files of expired snapshots that no remaining snapshot uses. Files outside the table's
 // directory may have been imported, and are never returned.
+//
+// The library's own cleanup reads the manifests of every remaining snapshot, of which a stream has thousands, and takes
+// two spellings of a location for two files.
 func (t *table) unusedFiles(ctx context.Context, expired []*snapshot) ([]string, error) {
 	// A snapshot that this connector wrote adds only new files to those of its parent, so it need not be read if the
 	// parent remains and no expired snapshot can have inherited those files. Other writers can add an old file again.

@@ -28,6 +28,10 @@ func (s *tables) Resume(ctx context.Context, e connector.Endpoint, position stri
 	if err != nil {
 		return nil, "", err
 	}
+	if c.operation != "" { // Stream sends the rows.
+		c.listed, err = t.describeChanges(fields, c.operation)
+		return nil, "", err
+	}
 	l := &lister{table: t, fields: fields}
 	if position == "" {
 		err = t.eachFileOf(ctx, head, func(f *liveFile) error { return l.add(ctx, head, f) })
@@ -61,11 +65,11 @@ func (l *lister) addSince(ctx context.Context, position string, head *snapshot, 
 		switch operation := s.Summary["operation"]; {
 		case operation == "replace": // the same rows in other files
 		case operation == "append" || ignoresDeletes && (operation == "overwrite" || operation == "delete"):
-			if err := l.addNewFiles(ctx, s); err != nil {
+			if err := l.table.eachNewFile(ctx, s, func(f *liveFile) error { return l.add(ctx, s, f) }); err != nil {
 				return err
 			}
 		default:
-			return connector.Invalid(rereadHint+"; or set ignore_deletes=true to read only the files that such snapshots add",
+			return connector.Invalid(rereadHint+"; add operation=op to read changes, or ignore_deletes=true to read only the files that such snapshots add",
 				"snapshot %d has the operation %s, which may delete or change rows that were already read", s.ID, cmp.Or(operation, "unknown"))
 		}
 	}
@@ -94,16 +98,17 @@ func (t *table) snapshotsSince(position string, head *snapshot) (snapshots []*sn
 	return nil, connector.Invalid(rereadHint, "the table was read up to snapshot %d, but was rolled back since, or later snapshots have expired", last)
 }
 
-func (l *lister) addNewFiles(ctx context.Context, s *snapshot) error {
-	manifests, err := l.table.manifests(ctx, s)
+// eachNewFile visits the data files that a snapshot adds.
+func (t *table) eachNewFile(ctx context.Context, s *snapshot, visit func(*liveFile) error) error {
+	manifests, err := t.manifests(ctx, s)
 	if err != nil {
 		return err
 	}
 	manifests = slices.DeleteFunc(manifests, func(m iceberg.ManifestFile) bool { return m.SnapshotID() != s.ID && m.SnapshotID() != -1 })
-	return l.table.eachDataFile(ctx, manifests, func(f *liveFile) error {
+	return t.eachDataFile(ctx, manifests, func(f *liveFile) error {
 		if f.entry.Status() != iceberg.EntryStatusADDED || f.entry.SnapshotID() != s.ID {
 			return nil
 		}
-		return l.add(ctx, s, f)
+		return visit(f)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -176,9 +177,12 @@ func (f *fixture) want(rows string, options ...string) {
 // edit commits a change of the metadata, as another tool would.
 func (f *fixture) edit(change func(t *table, m object)) {
 	t := f.load()
-	m := must(new(update).apply(t, 100))
+	var m object
+	decoder := json.NewDecoder(bytes.NewReader(t.text))
+	decoder.UseNumber()
+	f.check(decoder.Decode(&m))
 	change(t, m)
-	f.check(must(newDirectory(f.sink, f.client.store)).createVersion(f.Context(), versionOf(t.file)+1, m))
+	f.check(must(newDirectory(f.sink, f.client.store)).createVersion(f.Context(), versionOf(t.file)+1, must(json.Marshal(m))))
 }
 
 func (f *fixture) expireHistory() {

@@ -16,10 +16,12 @@ import (
 type input []inputFile
 
 type inputFile struct {
-	content    *io.SectionReader
-	first, end int64  // positions in the publication
-	carrier    string // see addedcolumns.go
-	carried    []field
+	content     *io.SectionReader // nil if only the columns are known
+	columns     []field           // of a file without content
+	first, end  int64             // positions in the publication
+	carrier     string            // see addedcolumns.go
+	carried     []field
+	keepsDigits bool // see projection
 }
 
 func openInput(parts []connector.Part, carrier string) (in input, err error) {
@@ -90,9 +92,10 @@ func (in input) scan(fields []field, s selection, visit rowFunc) error {
 // scanOwn reads the Parquet columns of one file.
 func (f *inputFile) scanOwn(fields []field, s selection, visit rowFunc) error {
 	p := projection{
-		fields:  fields,
-		matches: func(f *field, c *parquet.Column) bool { return f.Name == c.Name() },
-		missing: func(f *field) (parquet.Value, error) { return parseDefault(f, defaultText(f.WriteDefault)) },
+		fields:      fields,
+		keepsDigits: f.keepsDigits,
+		matches:     func(f *field, c *parquet.Column) bool { return f.Name == c.Name() },
+		missing:     func(f *field) (parquet.Value, error) { return parseDefault(f, defaultText(f.WriteDefault)) },
 	}
 	return p.scan(f.content, f.first, s, visit)
 }
@@ -110,6 +113,9 @@ func (in input) fields(formatVersion int) (all []field, err error) {
 }
 
 func (f *inputFile) fields(formatVersion int) ([]field, error) {
+	if f.content == nil {
+		return f.columns, nil
+	}
 	file, err := openParquet(f.content)
 	if err != nil {
 		return nil, err

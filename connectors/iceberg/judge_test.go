@@ -81,6 +81,13 @@ func TestPyIcebergReadsWhatWeWrite(t *testing.T) {
 		copyRows(t, dir, `"file://second.parquet"`, fmt.Sprintf(`"iceberg://t%d", mode=upsert, key=[id, wide, uid]`, i))
 		judge("compare", location, dir+"/all.parquet")
 		judge("check_filters", location)
+		replacing := (&fixture{T: t, sink: connector.Endpoint{URI: "iceberg://" + location}}).writer("mode=replace")
+		copyRows(t, dir, fmt.Sprintf(`"iceberg://t%d"`, i), `"file://out.parquet"`)
+		receipts := must(new(tables).Stage(t.Context(), replacing.sink, "run", []connector.Chunk{{Data: must(os.ReadFile(dir + "/out.parquet"))}}))
+		replacing.check(replacing.commitStaged("run", receipts...))
+		judge("compare", location, dir+"/all.parquet")
+		judge("check_filters", location)
+		copyRows(t, dir, `"file://second.parquet"`, fmt.Sprintf(`"iceberg://t%d", mode=upsert, key=[id, wide, uid]`, i))
 		copyRows(t, dir, fmt.Sprintf(`"iceberg://t%d"`, i), `"file://out.parquet"`)
 		judge("compare_files", dir+"/out.parquet", dir+"/all.parquet")
 
@@ -150,6 +157,8 @@ func TestPathInS3(t *testing.T) {
 	f = f.writer("endpoint="+s3.Endpoint, "region=us-east-1")
 	testConflicts(f)
 	testAbandonedFiles(f)
+	f.sink.URI += "2"
+	testStaging(f.writer())
 }
 
 //test:covers internal/lake tools/servers/iceberg.go
@@ -161,6 +170,7 @@ func TestRESTCatalog(t *testing.T) {
 	}
 	testExactlyOnce(open("once", server.URL, "partition_by=bucket(2, id)"))
 	testLargeUpsert(open("large", server.URL))
+	testStaging(open("staged", server.URL, "partition_by=name"))
 	f := open("conflicts", server.URL)
 	testConflicts(f)
 	f.want(strings.Join(judge("append_in_catalog", server.URL, server.S3Endpoint, "shop.conflicts"), "; "))

@@ -43,13 +43,10 @@ func splitSecret(auth string) (l login, rest string, err error) {
 	return l, string(text), err
 }
 
-// client returns an HTTP client that authenticates to a catalog.
-func (l login) client(e connector.Endpoint, catalogURL string) (*http.Client, error) {
-	_, rest, err := splitSecret(e.Auth)
-	if err != nil {
-		return nil, err
-	}
-	secret, err := trust.ParseSecret(rest)
+// transport returns a transport that authenticates to a catalog. The library's own OAuth client is not used, because its
+// errors do not say whether they are temporary, and could quote the secret.
+func (l login) transport(options map[string]string, storeSecret, catalogURL string) (http.RoundTripper, error) {
+	secret, err := trust.ParseSecret(storeSecret)
 	if err != nil {
 		return nil, err
 	}
@@ -60,25 +57,25 @@ func (l login) client(e connector.Endpoint, catalogURL string) (*http.Client, er
 		}
 		return connector.Patient(c, time.Minute), nil
 	}
-	// A redirect would take the token to another server, and turn a commit into a GET request that seems to succeed.
-	noRedirects := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	plain := &http.Client{CheckRedirect: noRedirects, Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dial, TLSClientConfig: secret.TLS}}
+	plain := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dial, TLSClientConfig: secret.TLS, IdleConnTimeout: time.Minute}
+	base := observer{plain}
 	var tokens oauth2.TokenSource
 	switch id, key, ok := strings.Cut(l.Credential, ":"); {
 	case l.Token != "":
 		tokens = oauth2.StaticTokenSource(&oauth2.Token{AccessToken: l.Token})
 	case l.Credential == "":
-		return plain, nil
+		return base, nil
 	case !ok:
 		return nil, connector.Invalid(loginHint, `"credential" in the secret has an invalid format`)
 	default:
 		config := clientcredentials.Config{
 			ClientID: id, ClientSecret: key, AuthStyle: oauth2.AuthStyleInParams,
-			TokenURL: cmp.Or(e.Options[optionTokenURL], catalogURL+"/v1/oauth/tokens"), Scopes: []string{cmp.Or(e.Options[optionScope], "catalog")},
+			TokenURL: cmp.Or(options[optionTokenURL], catalogURL+"/v1/oauth/tokens"), Scopes: []string{cmp.Or(options[optionScope], "catalog")},
 		}
-		tokens = config.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, plain))
+		noRedirects := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+		tokens = config.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{CheckRedirect: noRedirects, Transport: plain}))
 	}
-	return &http.Client{CheckRedirect: noRedirects, Transport: &oauth2.Transport{Source: tokens, Base: plain.Transport}}, nil
+	return &oauth2.Transport{Source: tokens, Base: base}, nil
 }
 
 // explainLogin returns an error if err is about a certificate or a token request, and nil otherwise.

@@ -4,8 +4,9 @@
 // A source lists a snapshot's files and their deleted rows, and the engine reads the files. A sink receives Parquet,
 // rewrites it in the table's schema and partitions, and commits each publication as one snapshot.
 //
-// iceberg-go provides manifests, partition transforms and deletion vectors. Its packages table and catalog must not be
-// imported, because their initialization takes about as long as a whole TPC-H query.
+// iceberg-go provides the REST catalog, changes of the metadata, the retention policy, manifests, partition transforms
+// and deletion vectors. It never opens a file or a connection itself. No other program may import it, because its
+// initialization is slow.
 //
 // A connector has no disk in a cluster, so rows and keys are processed in chunks that fit in memory.
 package iceberg

@@ -12,7 +12,8 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// table is one version of a table's metadata.
+// table is one version of a table's metadata, for reading. It accepts more than the library does: see schema and
+// lenient.go. The library makes all changes, from text.
 type table struct {
 	FormatVersion      int                     `json:"format-version"`
 	UUID               string                  `json:"table-uuid"`
@@ -34,13 +35,13 @@ type table struct {
 	OnlySchema *schema         `json:"schema"`
 	OnlySpec   json.RawMessage `json:"partition-spec"`
 
+	text        []byte
 	settings    settings
 	byID        map[int64]*snapshot
 	fileNames   map[int][]string // the name mapping, for files without field IDs
 	unsignedIDs bool             // see withSignedIDs
 
 	// The catalog of a directory sets these.
-	text     []byte
 	file     string // the location of text
 	movedTo  string // replaces Location in all paths, if the table was copied or moved
 	workDir  string // precedes relative paths
@@ -89,7 +90,7 @@ func corrupt(format string, args ...any) error {
 }
 
 func parseTable(text []byte) (*table, error) {
-	t := &table{byID: map[int64]*snapshot{}, fileNames: map[int][]string{}}
+	t := &table{text: text, byID: map[int64]*snapshot{}, fileNames: map[int][]string{}}
 	err := json.Unmarshal(text, t)
 	if err != nil && json.Unmarshal(withSignedIDs(text), t) == nil {
 		t.unsignedIDs, t.readOnly, err = true, errUnsignedIDs(), nil

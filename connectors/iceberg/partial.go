@@ -43,33 +43,58 @@ func omissionsOf(fields, given []field, parent omission) (leaves []*omission) {
 }
 
 // partialUpsert completes the rows of an upsert with the values that they omit, from the rows that they replace.
+// From format version 3, one such value is the row ID.
 type partialUpsert struct {
 	*upsert
-	table      *table
-	omissions  [][]*omission // by input file
-	keyColumns []int
-	keyRow     parquet.Row
+	table       *table
+	omissions   [][]*omission // by input file
+	keyColumns  []int
+	keyRow      parquet.Row
+	keepsValues bool // the rows omit more than their IDs
 }
 
 // newPartialUpsert returns nil if the rows are complete.
-func newPartialUpsert(t *table, u *upsert) (*partialUpsert, error) {
-	p, omits := &partialUpsert{upsert: u, table: t}, false
+func newPartialUpsert(t *table, u *upsert, resetsMissing bool) (*partialUpsert, error) {
+	p := &partialUpsert{upsert: u, table: t}
 	for _, f := range u.in {
 		given, err := f.fields(t.FormatVersion)
 		if err != nil {
 			return nil, err
 		}
+		if resetsMissing {
+			given = t.fields()
+		}
 		leaves := omissionsOf(t.fields(), given, omission{})
-		p.omissions = append(p.omissions, leaves)
-		omits = omits || u.written().overlaps(f.first, f.end) && cmp.Or(leaves...) != nil
+		p.keepsValues = p.keepsValues || u.written().overlaps(f.first, f.end) && cmp.Or(leaves...) != nil
+		p.omissions = append(p.omissions, append(leaves, omissionsOf(p.withRowID(nil), nil, omission{})...))
 	}
-	if !omits {
+	if !p.keepsValues && !t.hasLineage() {
 		return nil, nil
 	}
 	for _, key := range u.keys.fields {
 		p.keyColumns = append(p.keyColumns, slices.IndexFunc(leavesOf(t.fields()...), func(f field) bool { return f.ID == key.ID }))
 	}
 	return p, nil
+}
+
+// withRowID appends the row ID, if the table has one.
+func (p *partialUpsert) withRowID(fields []field) []field {
+	if !p.table.hasLineage() {
+		return fields
+	}
+	return append(slices.Clone(fields), rowIDField)
+}
+
+// storedFields returns the fields to read from replaced rows. Each leaf whose value is not needed is a field that no file has.
+func (p *partialUpsert) storedFields() (fields []field) {
+	for _, f := range p.table.fields() {
+		if p.keepsValues || indexOfName(p.keys.fields, f.Name) >= 0 {
+			fields = append(fields, f)
+		} else {
+			fields = append(fields, slices.Repeat([]field{{ID: -1, Type: rowIDField.Type}}, len(leavesOf(f)))...)
+		}
+	}
+	return p.withRowID(fields)
 }
 
 // The origins of records, in their order within a bucket.
@@ -156,7 +181,9 @@ func (p *partialUpsert) gather(ctx context.Context, files []*liveFile, byKey *sp
 			return byKey.add(ctx, bucket, r)
 		}
 	}
-	if err := p.in.scan(p.keys.fields, only(p.deletes, p.added.from), add(deletedKey)); err != nil {
+	deleteRows := only(p.deletes, p.added.from)
+	deleteRows.onInvalid = p.failIfNeeded
+	if err := p.in.scan(p.keys.fields, deleteRows, add(deletedKey)); err != nil {
 		return err
 	}
 	deletes, err := p.table.newDeleteReader(files)
@@ -177,11 +204,23 @@ func (p *partialUpsert) gather(ctx context.Context, files []*liveFile, byKey *sp
 				return err
 			}
 		}
-		if err := p.table.scan(ctx, f, p.table.fields(), only(replaced, 0), add(storedRow)); err != nil {
+		err = p.table.scan(ctx, f, p.storedFields(), only(replaced, 0), func(position int64, row parquet.Row) error {
+			if first := f.FirstRowID(); first != nil && p.table.hasLineage() {
+				setIfNull(&row[len(row)-1], *first+position)
+			}
+			return add(storedRow)(position, row)
+		})
+		if err != nil {
 			return err
 		}
 	}
-	return p.in.scan(p.table.fields(), p.written(), add(newRow))
+	noID := parquet.Value{}.Level(0, 0, len(leavesOf(p.table.fields()...)))
+	return p.in.scan(p.table.fields(), p.written(), func(position int64, row parquet.Row) error {
+		if p.table.hasLineage() {
+			row = append(row, noID)
+		}
+		return add(newRow)(position, row)
+	})
 }
 
 // overlay returns a copy of row that has the values of old in the omitted leaves. old is nil for a new key.

@@ -24,6 +24,6 @@ func TestHourOutOfRange(t *testing.T) {
 	}
 	f := newTable(t, "partition_by=hour(at)")
 	f.check(publishRows(f, row{-1}, row{0}))
-	f.refused(publishRows(f, row{math.MaxInt64}), "partition field at_hour")
-	f.refused(publishRows(f, row{-math.MaxInt64}), "partition field at_hour")
+	f.refused(publishRows(f, row{math.MaxInt64 - 1}), "partition field at_hour")
+	f.refused(publishRows(f, row{1 - math.MaxInt64}), "partition field at_hour")
 }

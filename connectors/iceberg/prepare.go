@@ -11,7 +11,6 @@ import (
 
 	"github.com/apache/iceberg-go"
 
-	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -44,6 +43,9 @@ func (s *tables) Check(ctx context.Context, e connector.Endpoint) error {
 	if err := checkCase(t.fields(), columns, ""); err != nil {
 		return err
 	}
+	if err := t.checkUpgrade(ctx, e); err != nil {
+		return err
+	}
 	for _, column := range columns {
 		i := indexOfName(t.fields(), column.Name)
 		switch from := (storedType{dataType: column.Type, tick: column.Type.unit()}); {
@@ -53,19 +55,7 @@ func (s *tables) Check(ctx context.Context, e connector.Endpoint) error {
 			return errColumnType(column.Name, from.kind, &t.fields()[i].Type)
 		}
 	}
-	return cmp.Or(t.checkWritable(), c.checkLayout(t, columns), checkBinary(t.fields(), e))
-}
-
-// checkBinary refuses bytes for a string column. Language version 0.4 writes a database's bytes there in hexadecimal,
-// so the column would mix two encodings.
-func checkBinary(fields []field, e connector.Endpoint) error {
-	for _, c := range e.Columns {
-		i := indexOfName(fields, c.Name)
-		if e.Usage.KeepsTypes && i >= 0 && fields[i].Type.kind == "string" && c.Declared == types.Binary.String() {
-			return connector.Invalid(`to write hexadecimal text, cast it, or give its source types=["`+c.Name+`=string"]`, "column %s is binary, but the table's column is a string", c.Name)
-		}
-	}
-	return nil
+	return cmp.Or(t.checkWritable(), c.checkLayout(t, columns))
 }
 
 // checkCase refuses a new name that differs from an existing name only in case. The values would be divided between two
@@ -152,10 +142,19 @@ func (o *options) checkLayout(t *table, columns []field) error {
 }
 
 func (o *options) define(columns []field) (d *definition, err error) {
-	d = &definition{formatVersion: cmp.Or(o.formatVersion, 2), properties: map[string]string{}}
+	d = &definition{formatVersion: cmp.Or(o.formatVersion, 2)}
 	d.schema = &schema{Type: "struct", Fields: withIDs(columns, &d.lastColumnID)}
+	d.properties = typeProperties(targetsOf(d.schema.Fields, o.columns), nil, 0)
 	d.spec, err = newSpec(o.partitionBy, d.schema)
 	return d, err
+}
+
+func (o *options) defineFor(in input) (*definition, error) {
+	columns, err := o.columnsOf(in, o.formatVersion)
+	if err != nil {
+		return nil, err
+	}
+	return o.define(columns)
 }
 
 func (o *options) columnsOf(in input, formatVersion int) ([]field, error) {
@@ -186,11 +185,7 @@ func (c *client) prepareTable(ctx context.Context, in input, p connector.Publica
 	case p.Lacks(0):
 		return errLostPublications()
 	}
-	columns, err := c.columnsOf(in, c.formatVersion)
-	if err != nil {
-		return err
-	}
-	d, err := c.define(columns)
+	d, err := c.defineFor(in)
 	if err != nil {
 		return err
 	}
@@ -203,7 +198,7 @@ func (c *client) prepareTable(ctx context.Context, in input, p connector.Publica
 	return c.change(ctx, func(t *table) (*update, error) { return c.schemaUpdate(t, in) })
 }
 
-// schemaUpdate returns the change of the schema that the rows need, or nil.
+// schemaUpdate returns the change of the schema and its recorded types that the rows need, or nil.
 func (o *options) schemaUpdate(t *table, in input) (*update, error) {
 	columns, err := o.columnsOf(in, t.FormatVersion)
 	if err != nil {
@@ -221,14 +216,19 @@ func (o *options) schemaUpdate(t *table, in input) (*update, error) {
 			fixed.merge(next.Fields, []field{column}, "")
 		}
 	}
-	switch {
-	case len(fixed.added) > 0:
+	if len(fixed.added) > 0 {
 		return nil, errNewColumn(fixed.added[0])
-	case len(e.added) > 0 || e.widened:
-		next.ID = t.Schemas[len(t.Schemas)-1].ID + 1
-		return &update{schema: &next, lastColumnID: e.lastID}, nil
 	}
-	return nil, nil
+	u := &update{properties: typeProperties(targetsOf(next.Fields, o.columns), t.Properties, t.LastColumnID)}
+	if len(e.added) > 0 || e.widened {
+		next.ID = t.Schemas[len(t.Schemas)-1].ID + 1
+		u.schema = &next
+		u.lastColumnID = e.lastID
+	}
+	if u.schema == nil && len(u.properties) == 0 {
+		return nil, nil
+	}
+	return u, nil
 }
 
 // evolution records what merge has changed.

@@ -14,6 +14,9 @@ type projection struct {
 	matches func(*field, *parquet.Column) bool
 	// missing returns the value of a scalar field that the file lacks.
 	missing func(*field) (parquet.Value, error)
+	// keepsDigits makes the float 0.2 the double 0.2, which language 0.4 writes for a database's real. Iceberg's own
+	// promotion gives 0.20000000298023224.
+	keepsDigits bool
 }
 
 // leafPlan says how to produce the values of one scalar field.
@@ -83,6 +86,9 @@ func (p *projection) planPresent(f *field, c *parquet.Column, path string, level
 		return nil, err
 	}
 	convert := converterFor(from, &f.Type)
+	if p.keepsDigits && from.kind == "float" && f.Type.kind == "double" {
+		convert = widenDigits
+	}
 	if convert == nil || c.Repeated() {
 		return nil, errColumnType(path, from.String(), &f.Type)
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
+const propertyHashPaths = "write.object-storage.enabled"
+
 // settings holds the table properties that govern a writer; see https://iceberg.apache.org/docs/latest/configuration.
 type settings struct {
 	data, deletes parquetSettings
@@ -35,7 +37,7 @@ func parseSettings(t *table) settings {
 	p := newPropertyReader(t.Properties)
 	s := settings{
 		fileBytes:        p.number("write.target-file-size-bytes", 512<<20),
-		hashesPaths:      p.flag("write.object-storage.enabled", false),
+		hashesPaths:      p.flag(propertyHashPaths, false),
 		mergesManifests:  p.flag("commit.manifest-merge.enabled", true),
 		mergeCount:       p.number("commit.manifest.min-count-to-merge", 16),
 		manifestBytes:    min(p.number("commit.manifest.target-size-bytes", maxManifestBytes), maxManifestBytes),

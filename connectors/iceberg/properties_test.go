@@ -66,6 +66,7 @@ func TestRetention(t *testing.T) {
 					t.Refs[name] = ref
 				}
 				m["snapshots"], m["refs"], m["current-snapshot-id"] = t.Snapshots, t.Refs, t.Refs[mainBranch].Snapshot
+				m["snapshot-log"] = []logEntry{{t.Refs[mainBranch].Snapshot, t.LastUpdated}}
 			})
 			f.check(f.writer("retain=" + c.retain).client.expire(t.Context()))
 			var kept []int64

@@ -1,84 +1,145 @@
 package iceberg
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
-	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
+	"github.com/apache/iceberg-go"
+	icecatalog "github.com/apache/iceberg-go/catalog"
+	"github.com/apache/iceberg-go/catalog/rest"
+	icetable "github.com/apache/iceberg-go/table"
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"github.com/runink/runink/internal/lake"
+	"github.com/runink/runink/internal/s3client"
 	"github.com/runink/runink/sdk/connector"
 )
 
-// restCatalog is a client of https://github.com/apache/iceberg/blob/main/open-api/rest-catalog-open-api.yaml.
+// restCatalog is a table in a REST catalog. It is safe for concurrent use, because any request to S3 may renew the
+// credentials that the catalog vends.
 type restCatalog struct {
-	http *http.Client
-	// logIn returns a client without a cached token.
-	logIn          func() (*http.Client, error)
-	url, warehouse string
-	namespace      []string
-	name           string
-	// configure sets these paths.
-	namespaces, tables string
+	url         string
+	identifier  icetable.Identifier
+	options     map[string]string
+	login       login
+	storeSecret string
+	// namesStore is true if the endpoint has its own keys and server. Reading a file then needs no catalog.
+	namesStore bool
+
+	mu        sync.Mutex
+	transport struct{ http.RoundTripper }
+	session   *rest.Catalog // nil until the next request
+	wantsKeys bool          // the catalog is asked to vend credentials
+	loaded    *access       // from the last response
 }
 
 // parseIdentifier parses iceberg://NAMESPACE.TABLE. A namespace may have several levels.
-func parseIdentifier(uri string) (namespace []string, name string, err error) {
-	identifier := strings.TrimPrefix(uri, "iceberg://")
-	levels := strings.Split(identifier, ".")
-	if len(levels) < 2 || strings.Contains("."+identifier+".", "..") || strings.Contains(identifier, "/") {
-		return nil, "", connector.InvalidField("uri", "use iceberg://NAMESPACE.TABLE, or remove catalog= to use a path", "%q is not the name of a table in a catalog", identifier)
+func parseIdentifier(uri string) (icetable.Identifier, error) {
+	text := strings.TrimPrefix(uri, "iceberg://")
+	levels := strings.Split(text, ".")
+	if len(levels) < 2 || strings.Contains("."+text+".", "..") || strings.Contains(text, "/") {
+		return nil, connector.InvalidField("uri", "use iceberg://NAMESPACE.TABLE, or remove catalog= to use a path", "%q is not the name of a table in a catalog", text)
 	}
-	return levels[:len(levels)-1], levels[len(levels)-1], nil
+	return levels, nil
 }
 
-func newRESTCatalog(e connector.Endpoint, l login) (r *restCatalog, err error) {
-	r = &restCatalog{url: strings.TrimRight(e.Options[optionCatalog], "/"), warehouse: e.Options[optionWarehouse]}
-	if r.namespace, r.name, err = parseIdentifier(e.URI); err != nil {
+// pathIdentifier returns the identifier for a request that names the table in its URL. The library escapes the
+// namespace, but would read a percent sign in the table's name as an escape.
+func (r *restCatalog) pathIdentifier() icetable.Identifier {
+	escaped := slices.Clone(r.identifier)
+	last := len(escaped) - 1
+	escaped[last] = strings.ReplaceAll(escaped[last], "%", "%25")
+	return escaped
+}
+
+// newRESTCatalog also makes store use the access that the catalog grants.
+func newRESTCatalog(e connector.Endpoint, l login, storeSecret string, store *lake.Store) (*restCatalog, error) {
+	identifier, err := parseIdentifier(e.URI)
+	if err != nil {
 		return nil, err
 	}
-	r.logIn = func() (*http.Client, error) { return l.client(e, r.url) }
-	r.http, err = r.logIn()
-	return r, err
-}
-
-// statusError is a response that reports a failure.
-type statusError struct {
-	status  int
-	message string
-}
-
-func (e *statusError) Error() string {
-	return strings.TrimSuffix(fmt.Sprintf("%d %s: %s", e.status, http.StatusText(e.status), e.message), ": ")
-}
-
-func statusOf(err error) int {
-	if e, ok := errors.AsType[*statusError](err); ok {
-		return e.status
+	if e.Options[optionSigV4] != "" && l != (login{}) {
+		return nil, connector.InvalidField(optionSigV4, `remove this option, or "token" and "credential" from the secret`, "SigV4 together with OAuth is not supported")
 	}
-	return 0
+	hasKeys, err := s3client.NamesCredentials(e.Options, storeSecret)
+	if err != nil {
+		return nil, err
+	}
+	r := &restCatalog{
+		url: strings.TrimRight(e.Options[optionCatalog], "/"), identifier: identifier,
+		options: e.Options, login: l, storeSecret: storeSecret, wantsKeys: !hasKeys, namesStore: hasKeys && e.Options["region"] != "",
+	}
+	store.GrantFor = r.grantFor
+	return r, r.logIn()
 }
 
-// call sends a POST request, or a GET request if request is nil. response may be nil.
-func (r *restCatalog) call(ctx context.Context, path string, request object, response any) error {
-	err := r.callOnce(ctx, path, request, response)
-	if !rejectsToken(statusOf(err)) {
-		return err
+// logIn drops the cached token.
+func (r *restCatalog) logIn() (err error) {
+	r.transport.RoundTripper, err = r.login.transport(r.options, r.storeSecret, r.url)
+	return err
+}
+
+// connect reads the catalog's configuration.
+func (r *restCatalog) connect(ctx context.Context) (err error) {
+	// Without a configuration, the library would look for credentials itself if the catalog asks for SigV4.
+	signing := aws.Config{Credentials: aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
+		return aws.Credentials{}, connector.Invalid("set sigv4= to the service's signing name", "the catalog requires SigV4")
+	})}
+	options := []rest.Option{
+		rest.WithCustomTransport(&r.transport), rest.WithWarehouseLocation(r.options[optionWarehouse]),
+		rest.WithAdditionalProps(iceberg.Properties{"snapshot-loading-mode": string(rest.SnapshotModeAll)}),
+	}
+	if service := r.options[optionSigV4]; service != "" {
+		server, err := s3client.ParseServer(ctx, r.options, r.options[optionBucket])
+		if err != nil {
+			return err
+		}
+		if signing, err = s3client.Config(ctx, server, r.storeSecret); err != nil {
+			return err
+		}
+		options = append(options, rest.WithSigV4RegionSvc(signing.Region, service))
+	}
+	if !r.wantsKeys {
+		options = append(options, rest.WithHeaders(map[string]string{"X-Iceberg-Access-Delegation": ""}))
+	}
+	r.session, err = rest.NewCatalog(ctx, "runink", r.url, append(options, rest.WithAwsConfig(signing))...)
+	return err
+}
+
+// call makes one request. The caller must hold r.mu. The exchange is empty if the request was not sent.
+func (r *restCatalog) call(ctx context.Context, token string, request func(context.Context) error) (*exchange, error) {
+	if r.session == nil {
+		if x, err := r.send(ctx, "", r.connect); err != nil {
+			return &exchange{}, r.explain(x.status, err)
+		}
+	}
+	// The library also fails if it cannot parse the table in a response, which parseTable may accept.
+	x, err := r.send(ctx, token, request)
+	if x.succeeded() {
+		return x, nil
+	}
+	return x, r.explain(x.status, err)
+}
+
+func (r *restCatalog) send(ctx context.Context, token string, request func(context.Context) error) (*exchange, error) {
+	x := &exchange{token: token}
+	if err := request(x.attach(ctx)); !rejectsToken(x.status) {
+		return x, err
 	}
 	// A catalog that restarts or rotates its keys rejects a token before its stated expiry.
-	client, err := r.logIn()
-	if err != nil {
-		return err
+	*x = exchange{}
+	if err := r.logIn(); err != nil {
+		return x, err
 	}
-	r.http = client
-	return r.callOnce(ctx, path, request, response)
+	return x, request(x.attach(ctx))
 }
 
 func rejectsToken(status int) bool {
@@ -86,52 +147,22 @@ func rejectsToken(status int) bool {
 	return status == http.StatusUnauthorized || status == authenticationTimeout
 }
 
-func (r *restCatalog) callOnce(ctx context.Context, path string, request object, response any) error {
-	method, body := http.MethodGet, new(bytes.Buffer)
-	if request != nil {
-		method = http.MethodPost
-		if err := json.NewEncoder(body).Encode(request); err != nil {
-			return err
-		}
-	}
-	req, err := http.NewRequestWithContext(ctx, method, r.url+"/v1/"+path, body)
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := r.http.Do(req)
-	if err != nil {
-		return r.explain(err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode/100 != 2 {
-		var failure struct{ Error struct{ Message string } }
-		if json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&failure) != nil {
-			failure.Error.Message = "the response is not from an Iceberg catalog"
-		}
-		return r.explain(&statusError{resp.StatusCode, failure.Error.Message})
-	}
-	if response == nil {
-		_, err = io.Copy(io.Discard, resp.Body)
-	} else {
-		err = json.NewDecoder(resp.Body).Decode(response)
-	}
-	return r.explain(err)
-}
-
-func (r *restCatalog) explain(err error) error {
-	if err == nil || isPermanent(err) {
-		return err
+func (r *restCatalog) explain(status int, err error) error {
+	if e, ok := errors.AsType[*connector.Error](err); ok && e.Permanent {
+		return e
 	}
 	if refused := explainLogin(err); refused != nil {
 		return refused
 	}
-	switch status := statusOf(err); {
+	if status != 0 {
+		err = fmt.Errorf("%d %s: %w", status, http.StatusText(status), err)
+	}
+	switch {
 	case status == http.StatusConflict:
 		return fmt.Errorf("%w: %w", errConflict, err)
 	case rejectsToken(status) || status == http.StatusForbidden:
-		return connector.Invalid(loginHint, "the catalog %s denied access: %w", r.url, err)
-	case status != 0 && !isTemporary(status):
+		return connector.Invalid(loginHint+"; or set sigv4=", "the catalog %s denied access: %w", r.url, err)
+	case status != 0 && !isTemporary(status), errors.Is(err, rest.ErrEndpointNotSupported), errors.Is(err, icecatalog.ErrInvalidIdentifier):
 		return connector.Invalid("check catalog= and warehouse=, and the catalog's log", "the catalog %s rejected a request: %w", r.url, err)
 	}
 	return &connector.Error{Err: fmt.Errorf("the catalog %s is unavailable: %w", r.url, err), Hint: "check that the catalog is running and reachable"}
@@ -141,97 +172,114 @@ func isTemporary(status int) bool {
 	return status >= 500 || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout
 }
 
-// configure asks the catalog for the warehouse's paths, once.
-func (r *restCatalog) configure(ctx context.Context) error {
-	if r.tables != "" {
-		return nil
+// callForTable is like call, for a request whose response may have credentials. To get those is a separate privilege.
+func (r *restCatalog) callForTable(ctx context.Context, request func(context.Context) error) (*exchange, error) {
+	x, err := r.call(ctx, "", request)
+	if x.status != http.StatusForbidden || !r.wantsKeys || r.loaded != nil {
+		return x, err
 	}
-	path := "config"
-	if r.warehouse != "" {
-		path += "?warehouse=" + url.QueryEscape(r.warehouse)
+	r.session, r.wantsKeys = nil, false
+	if x, err = r.call(ctx, "", request); err != nil {
+		r.session, r.wantsKeys = nil, true
 	}
-	var config struct {
-		Defaults, Overrides struct {
-			Prefix    string
-			Separator string `json:"namespace-separator"`
-		}
-	}
-	if err := r.call(ctx, path, nil, &config); err != nil {
-		return err
-	}
-	var levels []string
-	for _, level := range r.namespace {
-		levels = append(levels, url.PathEscape(level))
-	}
-	r.namespaces = strings.TrimPrefix(strings.Trim(cmp.Or(config.Overrides.Prefix, config.Defaults.Prefix), "/")+"/namespaces", "/")
-	r.tables = r.namespaces + "/" + strings.Join(levels, cmp.Or(config.Overrides.Separator, config.Defaults.Separator, "%1F")) + "/tables"
-	return nil
+	return x, err
 }
 
-func (r *restCatalog) tablePath() string { return r.tables + "/" + url.PathEscape(r.name) }
-
 func (r *restCatalog) load(ctx context.Context) (*table, error) {
-	if err := r.configure(ctx); err != nil {
-		return nil, err
-	}
-	var response struct{ Metadata json.RawMessage }
-	if err := r.call(ctx, r.tablePath(), nil, &response); statusOf(err) == http.StatusNotFound {
-		return nil, connector.Invalid("check the name and warehouse=", "%w %s.%s in the catalog %s", errNoTable, strings.Join(r.namespace, "."), r.name, r.url)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.loadLocked(ctx)
+}
+
+func (r *restCatalog) loadLocked(ctx context.Context) (*table, error) {
+	x, err := r.callForTable(ctx, func(ctx context.Context) error {
+		_, err := r.session.LoadTable(ctx, r.pathIdentifier())
+		return err
+	})
+	if x.status == http.StatusNotFound {
+		return nil, connector.Invalid("check the name and warehouse=", "%w %s in the catalog %s", errNoTable, strings.Join(r.identifier, "."), r.url)
 	} else if err != nil {
 		return nil, err
 	}
-	return parseTable(response.Metadata)
+	var response struct {
+		Metadata json.RawMessage
+		access
+	}
+	if json.Unmarshal(x.body, &response) != nil { // The error could quote credentials.
+		return nil, r.explain(0, errors.New("the response is not from an Iceberg catalog"))
+	}
+	t, err := parseTable(response.Metadata)
+	if err != nil {
+		return nil, err
+	}
+	if err := response.check(); err != nil {
+		return nil, err
+	}
+	response.table, r.loaded = t.UUID, &response.access
+	return t, nil
 }
 
 func (r *restCatalog) create(ctx context.Context, d *definition) error {
-	if err := r.call(ctx, strings.TrimSuffix(r.tables, "/tables"), nil, nil); statusOf(err) == http.StatusNotFound {
-		if err := r.call(ctx, r.namespaces, object{"namespace": r.namespace, "properties": object{}}, nil); err != nil && !errors.Is(err, errConflict) {
-			return err
-		}
-	} else if err != nil && statusOf(err) != http.StatusForbidden { // creating tables is a separate privilege
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	columns, err := d.schema.library()
+	if err != nil {
 		return err
 	}
-	properties := map[string]string{"format-version": strconv.Itoa(d.formatVersion)}
+	if err := r.createNamespace(ctx); err != nil {
+		return err
+	}
+	properties := iceberg.Properties{icetable.PropertyFormatVersion: strconv.Itoa(d.formatVersion)}
 	maps.Copy(properties, d.properties)
-	return r.call(ctx, r.tables, object{"name": r.name, "schema": d.schema, "partition-spec": d.spec, "properties": properties}, nil)
+	_, err = r.callForTable(ctx, func(ctx context.Context) error {
+		_, err := r.session.CreateTable(ctx, r.identifier, columns, icecatalog.WithPartitionSpec(&d.spec), icecatalog.WithProperties(properties))
+		return err
+	})
+	return err
+}
+
+// preview cannot use the catalog's staged creation, because each task would get another location.
+func (r *restCatalog) preview(*definition) (*table, error) { return nil, nil }
+
+func (r *restCatalog) createNamespace(ctx context.Context) error {
+	namespace := icecatalog.NamespaceFromIdent(r.identifier)
+	x, err := r.call(ctx, "", func(ctx context.Context) error {
+		_, err := r.session.LoadNamespaceProperties(ctx, namespace)
+		return err
+	})
+	switch {
+	case x.status == http.StatusForbidden, errors.Is(err, rest.ErrEndpointNotSupported): // Creating tables is a separate privilege.
+		return nil
+	case x.status != http.StatusNotFound:
+		return err
+	}
+	_, err = r.call(ctx, "", func(ctx context.Context) error {
+		return r.session.CreateNamespace(ctx, namespace, iceberg.Properties{})
+	})
+	if errors.Is(err, errConflict) {
+		return nil
+	}
+	return err
 }
 
 func (r *restCatalog) commit(ctx context.Context, base *table, u *update) error {
-	requirements := []object{
-		{"type": "assert-table-uuid", "uuid": base.UUID},
-		{"type": "assert-current-schema-id", "current-schema-id": base.CurrentSchemaID},
-		{"type": "assert-ref-snapshot-id", "ref": mainBranch, "snapshot-id": base.CurrentSnapshotID},
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	requirements, err := u.requirements(base)
+	if err != nil {
+		return err
 	}
-	var updates []any
-	if u.schema != nil {
-		requirements = append(requirements, object{"type": "assert-last-assigned-field-id", "last-assigned-field-id": base.LastColumnID})
-		updates = append(updates, object{"action": "add-schema", "schema": u.schema, "last-column-id": u.lastColumnID}, object{"action": "set-current-schema", "schema-id": -1})
+	actions, err := u.actions(base)
+	if err != nil {
+		return err
 	}
-	if u.snapshot != nil {
-		updates = append(updates, object{"action": "add-snapshot", "snapshot": u.snapshot}, struct {
-			Action string `json:"action"`
-			Name   string `json:"ref-name"`
-			reference
-		}{"set-snapshot-ref", mainBranch, u.head(base)})
-	}
-	if len(u.properties) > 0 {
-		updates = append(updates, object{"action": "set-properties", "updates": u.properties})
-	}
-	for name, ref := range base.Refs {
-		if name != mainBranch && len(u.expired)+len(u.expiredRefs) > 0 { // What expires depends on every reference.
-			requirements = append(requirements, object{"type": "assert-ref-snapshot-id", "ref": name, "snapshot-id": ref.Snapshot})
-		}
-	}
-	for _, name := range u.expiredRefs {
-		updates = append(updates, object{"action": "remove-snapshot-ref", "ref-name": name})
-	}
-	for _, id := range u.expired { // older catalogs accept only one snapshot for each action
-		updates = append(updates, object{"action": "remove-snapshots", "snapshot-ids": []int64{id}})
-	}
-	err := r.call(ctx, r.tablePath(), object{"identifier": object{"namespace": r.namespace, "name": r.name}, "requirements": requirements, "updates": updates}, nil)
-	if statusOf(err) == http.StatusBadRequest && u.snapshot != nil {
+	x, err := r.call(ctx, r.loaded.Config["token"], func(ctx context.Context) error {
+		_, _, err := r.session.CommitTable(ctx, r.pathIdentifier(), requirements, actions)
+		return err
+	})
+	if x.status == http.StatusBadRequest && u.snapshot != nil {
 		// A commit to another branch takes the sequence number without violating any requirement.
-		if now, loadErr := r.load(ctx); loadErr == nil && now.LastSequenceNumber != base.LastSequenceNumber {
+		if now, loadErr := r.loadLocked(ctx); loadErr == nil && now.LastSequenceNumber != base.LastSequenceNumber {
 			return errConflict
 		}
 	}

@@ -42,7 +42,7 @@ func TestCatalogLogin(t *testing.T) {
 			w.WriteHeader(http.StatusUnauthorized)
 		case r.RequestURI == "/v1/config":
 			fmt.Fprint(w, `{"overrides":{"prefix":"p"}}`)
-		case r.RequestURI == "/v1/p/namespaces/a%1Fb/tables/c":
+		case r.RequestURI == "/v1/p/namespaces/a%1Fb/tables/c?snapshots=all":
 			w.WriteHeader(http.StatusNotFound)
 		}
 	}))
@@ -56,6 +56,28 @@ func TestCatalogLogin(t *testing.T) {
 		f.sink.Auth = secret
 		_, err := f.splits()
 		f.refused(err, want)
+	}
+}
+
+func TestCatalogReceivesTheExactTableName(t *testing.T) {
+	for _, name := range []string{"100%", "a%20b", "a%2Fb", "a b", "a?b#c"} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			switch r.URL.Path {
+			case "/v1/config":
+				fmt.Fprint(w, "{}")
+			case "/v1/namespaces/shop/tables/" + name:
+				w.WriteHeader(http.StatusNotFound)
+			default:
+				t.Errorf("table %q: the catalog received a request for %s", name, r.RequestURI)
+				w.WriteHeader(http.StatusBadRequest)
+			}
+		}))
+		defer server.Close()
+		f := &fixture{T: t, sink: connector.Endpoint{URI: "iceberg://shop." + name, Options: map[string]string{optionCatalog: server.URL}}}
+		connectortest.Egress(t, &tables{}, f.endpoint())
+		_, err := f.splits()
+		f.refused(err, "no Iceberg table shop."+name)
 	}
 }
 

@@ -2,9 +2,12 @@ package iceberg
 
 import (
 	"cmp"
-	"maps"
 	"math"
 	"slices"
+	"strconv"
+
+	"github.com/apache/iceberg-go"
+	icetable "github.com/apache/iceberg-go/table"
 )
 
 const (
@@ -14,7 +17,8 @@ const (
 	forever         = "forever"
 )
 
-// retention implements the specification's "Snapshot Retention Policy". Times and ages are in milliseconds.
+// retention holds the settings with which the library applies the specification's "Snapshot Retention Policy".
+// Times and ages are in milliseconds.
 type retention struct {
 	table *table
 	now   int64
@@ -38,9 +42,9 @@ func newRetention(t *table, option string) (*retention, error) {
 	p := newPropertyReader(t.Properties)
 	r := &retention{
 		table: t, now: t.now(),
-		snapshotAge:  int64(p.number("history.expire.max-snapshot-age-ms", int(age.Milliseconds()))),
-		refAge:       int64(p.number("history.expire.max-ref-age-ms", math.MaxInt)),
-		minSnapshots: p.number("history.expire.min-snapshots-to-keep", 1),
+		snapshotAge:  int64(p.number(icetable.MaxSnapshotAgeMsKey, int(age.Milliseconds()))),
+		refAge:       int64(p.number(icetable.MaxRefAgeMsKey, math.MaxInt)),
+		minSnapshots: p.number(icetable.MinSnapshotsToKeepKey, 1),
 	}
 	if isDefault := option == "" && retain == streamRetention; !isDefault {
 		r.minAge = age.Milliseconds()
@@ -49,41 +53,64 @@ func newRetention(t *table, option string) (*retention, error) {
 }
 
 // expired returns the references and the snapshots that the policy does not retain. The oldest snapshot is first.
-func (r *retention) expired() (refs []string, snapshots []*snapshot) {
-	t := r.table
-	retained := map[int64]bool{} // has an entry for each snapshot of a remaining branch or tag
-	r.markBranch(retained, t.current(), t.Refs[mainBranch])
-	for _, name := range slices.Sorted(maps.Keys(t.Refs)) {
-		ref := t.Refs[name]
-		switch head := t.byID[ref.Snapshot]; {
-		case name == mainBranch || head == nil:
-		case r.isOlder(head, cmp.Or(ref.MaxAge, r.refAge)):
+func (r *retention) expired() (refs []string, snapshots []*snapshot, err error) {
+	before, err := r.effective()
+	if err != nil {
+		return nil, nil, err
+	}
+	trial := icetable.New(nil, before, "", nil, nil).NewTransaction()
+	if err := trial.ExpireSnapshots(); err != nil {
+		return nil, nil, err
+	}
+	after, err := trial.StagedTable()
+	if err != nil {
+		return nil, nil, err
+	}
+	for name := range before.Refs() {
+		if after.SnapshotByName(name) == nil {
 			refs = append(refs, name)
-		case ref.Type == "branch":
-			r.markBranch(retained, head, ref)
-		default:
-			retained[head.ID] = true
 		}
 	}
-	for id, s := range t.byID {
-		// A recent snapshot outside all branches may be staged for an audit.
-		if keep, referenced := retained[id]; !keep && (referenced || r.isOlder(s, r.snapshotAge)) {
+	for id, s := range r.table.byID {
+		if after.SnapshotByID(id) == nil {
 			snapshots = append(snapshots, s)
 		}
 	}
 	slices.SortFunc(snapshots, func(a, b *snapshot) int { return cmp.Compare(a.Time, b.Time) })
-	return refs, snapshots
+	return refs, snapshots, nil
 }
 
-// markBranch keeps one snapshot more than the specification asks: the one that was current when the period began.
-// Time travel then works for the whole period.
-func (r *retention) markBranch(retained map[int64]bool, head *snapshot, branch reference) {
-	required, inPeriod := cmp.Or(branch.MinSnapshots, r.minSnapshots), true
-	for s := range r.table.ancestry(head) {
-		retained[s.ID] = retained[s.ID] || inPeriod || required > 0
-		inPeriod = inPeriod && !r.isOlder(s, cmp.Or(branch.MaxSnapshotAge, r.snapshotAge))
-		required--
+// effective returns the table's metadata with the settings that apply to this sink. It is never committed.
+func (r *retention) effective() (icetable.Metadata, error) {
+	stored, err := r.table.library()
+	if err != nil {
+		return nil, err
 	}
+	updates := []icetable.Update{icetable.NewSetPropertiesUpdate(iceberg.Properties{
+		icetable.MaxSnapshotAgeMsKey: strconv.FormatInt(max(r.snapshotAge, r.minAge), 10),
+	})}
+	for name, stored := range stored.Refs() {
+		ref := r.table.Refs[name]
+		ref.Snapshot, ref.Type = stored.SnapshotID, string(stored.SnapshotRefType)
+		ref.MaxAge = max(cmp.Or(ref.MaxAge, r.refAge), r.minAge, 1)
+		if stored.SnapshotRefType == icetable.BranchRef {
+			ref.MaxSnapshotAge = max(cmp.Or(ref.MaxSnapshotAge, r.snapshotAge), r.minAge, 1)
+			// One snapshot more is kept than the specification asks: the one that was current when the period began.
+			// Time travel then works for the whole period.
+			ref.MinSnapshots = max(cmp.Or(ref.MinSnapshots, r.minSnapshots), r.countRecent(ref)+1)
+		}
+		updates = append(updates, ref.set(name))
+	}
+	return icetable.UpdateTableMetadata(stored, updates, "")
 }
 
-func (r *retention) isOlder(s *snapshot, age int64) bool { return r.now-s.Time > max(age, r.minAge) }
+// countRecent returns how many snapshots of a branch are within its period.
+func (r *retention) countRecent(branch reference) (n int) {
+	for s := range r.table.ancestry(r.table.byID[branch.Snapshot]) {
+		if r.now-s.Time > branch.MaxSnapshotAge {
+			break
+		}
+		n++
+	}
+	return n
+}

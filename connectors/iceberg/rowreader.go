@@ -19,6 +19,16 @@ import (
 type selection struct {
 	from, to int64
 	skip     connector.Positions
+	// onInvalid may replace the error for a row that does not fit the fields. If it returns nil, the row is omitted.
+	onInvalid func(position int64, err error) error
+}
+
+func (s selection) invalid(position int64, err error) error {
+	err = fmt.Errorf("row %d: %w", position+1, err)
+	if s.onInvalid == nil {
+		return err
+	}
+	return s.onInvalid(position, err)
 }
 
 func allExcept(skip connector.Positions) selection { return selection{to: math.MaxInt64, skip: skip} }
@@ -29,7 +39,7 @@ func only(rows connector.Positions, from int64) selection {
 	for i, b := range rows {
 		skip[i] = ^b
 	}
-	return selection{from, 8 * int64(len(rows)), skip}
+	return selection{from: from, to: 8 * int64(len(rows)), skip: skip}
 }
 
 // overlaps reports whether any row of a range is selected.
@@ -107,9 +117,13 @@ func scanGroup(group parquet.RowGroup, plans []leafPlan, position int64, s selec
 				return fmt.Errorf("read column %s: %w", plans[i].path, err)
 			}
 			for k := 0; selected && k < len(values); k++ {
-				if row, err = plans[i].appendTo(row, values[k], i); err != nil {
-					return fmt.Errorf("row %d: %w", position+1, err)
+				if row, err = plans[i].appendTo(row, values[k], i); err == nil {
+					continue
 				}
+				if err := s.invalid(position, err); err != nil {
+					return err
+				}
+				selected = false
 			}
 		}
 		if selected {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/apache/iceberg-go"
 
@@ -16,7 +15,7 @@ var _ connector.Checker = (*tables)(nil)
 
 // Publish implements connector.Sink.
 func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.Publication) error {
-	c, err := s.open(e)
+	c, err := s.openFor(e, p.ID)
 	if err != nil {
 		return err
 	}
@@ -24,46 +23,67 @@ func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.
 	if err != nil {
 		return err
 	}
+	for i := range in {
+		in[i].keepsDigits = e.Usage.KeepsTypes
+	}
+	rows := &pendingRows{options: &c.options, in: in, replaces: p.Replaces}
+	err = c.commitOnce(ctx, p, in, rows.update)
+	rows.releaseKeys(ctx)
+	if err != nil {
+		return err
+	}
+	// The rows are committed, so the run must not fail now. A later publication tries again.
+	if err := c.cleanUp(ctx, p); err != nil {
+		slog.Warn("cannot delete the files of earlier attempts", "error", err)
+	}
+	if rows.base == nil {
+		return nil
+	}
+	if isFirst := p.Series != "" && !p.Follows && !p.AtLeastOnce; isFirst && c.operation != "" && rows.keepsRows {
+		slog.Warn("the table has rows from before this stream, which stay even if the source has deleted them", "sink", e.Block, "hint", "if the table has no other writer, replace them with --reread")
+	}
+	c.maintain(ctx, c.compact)
+	return nil
+}
+
+// openFor returns a client whose new files belong to a publication.
+func (s *tables) openFor(e connector.Endpoint, id string) (*client, error) {
+	c, err := s.open(e)
+	if err != nil {
+		return nil, err
+	}
+	c.store.publication, c.store.mark = digestOf(id), markOf(e.URI, id)
+	return c, nil
+}
+
+// commitOnce gives the table the columns of in, and commits the snapshot that prepare makes, unless the table already
+// has the publication.
+func (c *client) commitOnce(ctx context.Context, p connector.Publication, in input, prepare func(context.Context, *table) (*update, error)) error {
 	if err := c.prepareTable(ctx, in, p); err != nil {
 		return err
 	}
-	c.store.publication = digestOf(p.ID)
-	var latest *table
-	staged := &stagedRows{options: &c.options, in: in, replaces: p.Replaces}
-	err = c.change(ctx, func(t *table) (*update, error) {
-		latest = t
-		done, err := t.has(p)
-		if done || err != nil {
+	return c.change(ctx, func(t *table) (*update, error) {
+		if done, err := t.has(p); done || err != nil {
 			return nil, err
 		}
-		u, err := staged.update(ctx, t)
+		u, err := prepare(ctx, t)
 		if err == nil {
 			u.record(t, p)
 		}
 		return u, err
 	})
-	staged.releaseKeys(ctx)
-	if err != nil {
-		return err
-	}
-	// The rows are committed, so the run must not fail now. A later publication tries again.
-	if err := c.sweep(ctx, latest, time.Now()); err != nil {
-		slog.Warn("cannot look for abandoned temporary files", "error", err)
-	}
-	if staged.base == nil {
-		return nil
-	}
-	if isFirst := p.Series != "" && !p.Follows && !p.AtLeastOnce; isFirst && c.operation != "" && staged.keepsRows {
-		slog.Warn("the table has rows from before this stream, which stay even if the source has deleted them", "sink", e.Block, "hint", "if the table has no other writer, replace them with --reread")
-	}
-	if err := errors.Join(c.compact(ctx), c.expire(ctx)); err != nil {
-		slog.Warn("cannot compact the table or expire its snapshots", "error", err)
-	}
-	return nil
 }
 
-// stagedRows holds the work for a publication that can stay valid after a conflict.
-type stagedRows struct {
+// maintain does the work that follows a commit. It is best effort.
+func (c *client) maintain(ctx context.Context, compact func(context.Context) error) {
+	c.store.mark = "" // A repeated commit would take the merged files for those of a failed attempt.
+	if err := errors.Join(compact(ctx), c.expire(ctx)); err != nil {
+		slog.Warn("cannot compact the table or expire its snapshots", "error", err)
+	}
+}
+
+// pendingRows holds the work for a publication that can stay valid after a conflict.
+type pendingRows struct {
 	*options
 	in       input
 	replaces bool   // see connector.Publication
@@ -77,7 +97,7 @@ type stagedRows struct {
 	keepsRows bool     // the table had a snapshot, and the commit does not replace its rows
 }
 
-func (s *stagedRows) releaseKeys(ctx context.Context) {
+func (s *pendingRows) releaseKeys(ctx context.Context) {
 	if s.upsert != nil {
 		s.upsert.keys.reset(ctx)
 	}
@@ -85,7 +105,7 @@ func (s *stagedRows) releaseKeys(ctx context.Context) {
 }
 
 // bind prepares the rows for a table's current columns.
-func (s *stagedRows) bind(ctx context.Context, t *table) (err error) {
+func (s *pendingRows) bind(ctx context.Context, t *table) (err error) {
 	if u, err := s.schemaUpdate(t, s.in); err != nil {
 		return err
 	} else if u != nil {
@@ -99,15 +119,15 @@ func (s *stagedRows) bind(ctx context.Context, t *table) (err error) {
 	if s.upsert, err = newUpsert(t, s.in, s.key); err != nil {
 		return err
 	}
-	if err := s.upsert.load(ctx, s.operation); err != nil || s.resetsMissing {
+	if err := s.upsert.load(ctx, s.operation); err != nil {
 		return err
 	}
-	s.partial, err = newPartialUpsert(t, s.upsert)
+	s.partial, err = newPartialUpsert(t, s.upsert, s.resetsMissing)
 	return err
 }
 
-// stage makes s.files valid for a version of the table, and returns the files in which an upsert replaces rows.
-func (s *stagedRows) stage(ctx context.Context, t *table) (replaced []*liveFile, err error) {
+// write makes s.files valid for a version of the table, and returns the files in which an upsert replaces rows.
+func (s *pendingRows) write(ctx context.Context, t *table) (replaced []*liveFile, err error) {
 	stale := s.base == nil || s.base.UUID != t.UUID || s.upsert != nil && s.base.CurrentSchemaID != t.CurrentSchemaID
 	if stale {
 		if err := s.bind(ctx, t); err != nil {
@@ -118,32 +138,35 @@ func (s *stagedRows) stage(ctx context.Context, t *table) (replaced []*liveFile,
 	if s.upsert != nil {
 		rows = s.upsert.added
 	}
-	if s.upsert != nil && (!s.replaces || s.partial != nil) {
+	keepsValues := s.partial != nil && s.partial.keepsValues
+	if s.upsert != nil && (!s.replaces || keepsValues) {
 		if replaced, err = s.upsert.search(ctx, t); err != nil {
 			return nil, err
 		}
 	}
 	var sources []string
 	produce := func(emit rowFunc) error { return s.in.scan(t.fields(), rows, emit) }
-	if s.partial != nil {
+	fields := t.fields()
+	if keepsValues || s.partial != nil && len(replaced) > 0 {
 		for _, f := range replaced {
 			sources = append(sources, f.version())
 		}
 		slices.Sort(sources)
 		s.partial.table = t
+		fields = s.partial.withRowID(fields)
 		produce = func(emit rowFunc) error { return s.partial.scan(ctx, replaced, emit) }
 	}
 	if stale || !slices.Equal(sources, s.sources) {
 		s.obsolete, s.sources = append(s.obsolete, pathsOf(s.files)...), sources
-		s.files, err = t.writeData(ctx, t.fields(), produce)
+		s.files, err = t.writeData(ctx, fields, produce)
 	}
 	return replaced, err
 }
 
 // update returns the commit for one version of the table. It has a snapshot even if no row changes, because only a
 // new snapshot makes a second commit of the same publication conflict.
-func (s *stagedRows) update(ctx context.Context, t *table) (*update, error) {
-	replaced, err := s.stage(ctx, t)
+func (s *pendingRows) update(ctx context.Context, t *table) (*update, error) {
+	replaced, err := s.write(ctx, t)
 	if err != nil {
 		return nil, err
 	}

@@ -314,3 +314,37 @@ func (f *fixture) checkRowIDs(known map[int64]int64, rows int) {
 		f.Fatalf("%d rows are missing", rows)
 	}
 }
+
+func TestUpsertsKeepRowIDs(t *testing.T) {
+	for _, c := range []struct{ columns, option, property string }{
+		{items, "compact=true", "comment=none"},
+		{"id:long", "compact=true", "comment=none"},
+		{"id:long", "reset_missing=true", "comment=none"},
+		{items, "compact=true", "write.update.mode=copy-on-write"},
+	} {
+		f := newTable(t, "format_version=3")
+		f.write(items + "; 1 a; 2 a; 3 a")
+		f.set(c.property)
+		rowIDs := func() map[int64]int64 {
+			ids, last := map[int64]int64{}, f.load()
+			f.check(last.eachFileOf(t.Context(), last.current(), func(file *liveFile) error {
+				deleted := must(must(last.newDeleteReader([]*liveFile{file})).deletedRows(t.Context(), file))
+				return last.scan(t.Context(), file, []field{last.fields()[0], rowIDField}, allExcept(deleted), func(position int64, row parquet.Row) error {
+					setIfNull(&row[1], *file.FirstRowID()+position)
+					ids[row[0].Int64()] = row[1].Int64()
+					return nil
+				})
+			}))
+			return ids
+		}
+		w := f.writer("mode=upsert", "key=id", "operation=op", c.option)
+		for range 2 {
+			before := rowIDs()
+			w.write("op:string " + c.columns + strings.ReplaceAll("; update 2 b; delete 3 b; insert 3 b; insert 4 b", " b", strings.Repeat(" b", strings.Count(c.columns, " "))))
+			after := rowIDs()
+			if distinct := slices.Compact(slices.Sorted(maps.Values(after))); after[1] != 0 || after[2] != 1 || after[3] == before[3] || len(distinct) != 4 {
+				t.Errorf("%v: the row IDs changed from %v to %v", c, before, after)
+			}
+		}
+	}
+}

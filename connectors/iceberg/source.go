@@ -112,6 +112,7 @@ func errExpired(id int64) error {
 func (t *table) describe(fields []field) (out []connector.Field) {
 	for _, f := range fields {
 		x := connector.Field{ID: f.ID, Name: f.Name, FileNames: t.fileNames[f.ID], Type: f.Type.String(), Required: f.Required}
+		x.Declared = t.Properties[typeProperty(f.ID)]
 		if f.Type.nested() && f.InitialDefault != nil {
 			x.Type += " with a default value" // the engine refuses a column of an unknown type by that name
 		} else {

@@ -2,9 +2,9 @@ package iceberg
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/apache/iceberg-go"
 	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/runink/runink/internal/lake"
 	"github.com/runink/runink/sdk/connector"
@@ -26,6 +27,8 @@ type storage struct {
 	cacheBytes int
 	// publication is the digest of the publication that is being written.
 	publication string
+	// mark is in the names of new files that belong to that publication; see markOf. It is empty during a compaction.
+	mark string
 }
 
 const (
@@ -70,12 +73,21 @@ func explainMissing(err error) error {
 
 // discard deletes files that no snapshot refers to. A failure only wastes space.
 func (s *storage) discard(ctx context.Context, locations []string) {
-	for _, location := range locations {
-		if err := s.Remove(ctx, location); err != nil {
-			slog.Warn("cannot delete unused files of the table", "error", err)
-			return
-		}
+	if err := s.removeAll(ctx, locations); err != nil {
+		slog.Warn("cannot delete unused files of the table", "error", err)
 	}
+}
+
+// concurrentRequests applies to requests whose time is mostly latency.
+const concurrentRequests = 16
+
+func (s *storage) removeAll(ctx context.Context, locations []string) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(concurrentRequests)
+	for _, location := range locations {
+		group.Go(func() error { return s.Remove(ctx, location) })
+	}
+	return group.Wait()
 }
 
 // canonical returns the same text for the different spellings of a location.
@@ -98,7 +110,7 @@ const ownPrefix = "runink-"
 // newLocation returns a unique location in the table's "data" or "metadata" directory. Some catalogs accept only
 // the usual names for manifests and their lists.
 func (t *table) newLocation(dir, prefix, suffix string) string {
-	return t.directory(dir) + "/" + prefix + uuid.NewString() + suffix
+	return t.directory(dir) + "/" + prefix + t.store.mark + uuid.NewString()[len(t.store.mark):] + suffix
 }
 
 func (t *table) directory(dir string) string {
@@ -118,8 +130,8 @@ type newFile struct {
 // upload stores a file, and begins its manifest entry.
 func (t *table) upload(ctx context.Context, f newFile) (*iceberg.DataFileBuilder, error) {
 	prefix := ownPrefix
-	if t.settings.hashesPaths { // S3 limits the request rate of each prefix.
-		prefix = fmt.Sprintf("%04b/%04b/%04b/%08b/%s", rand.N(16), rand.N(16), rand.N(16), rand.N(256), prefix)
+	if t.settings.hashesPaths {
+		prefix = hashedDirectory(cmp.Or(t.store.mark, uuid.NewString()), rand.N(hashedDirectories)) + "/" + prefix
 	}
 	location := t.newLocation("data", prefix, "."+strings.ToLower(string(f.format)))
 	if err := t.store.Write(ctx, location, sectionOf(f.data)); err != nil {

@@ -13,7 +13,6 @@ const (
 	temporaryPrefix = ownPrefix + "temporary-"
 	// abandonedAfter is the age at which another publication's file is deleted. A writer that still needs the file fails.
 	abandonedAfter = 24 * time.Hour
-	sweepInterval  = time.Hour
 	removeTimeout  = 10 * time.Second
 )
 
@@ -30,24 +29,18 @@ func removeTemporary(ctx context.Context, f lake.Temporary) error {
 }
 
 // sweep deletes the temporary files of killed writers. The current publication must be committed, so that no other
-// attempt at it needs its files. A killed attempt is retried as a process's first publication, which always sweeps.
+// attempt at it needs its files.
 func (c *client) sweep(ctx context.Context, t *table, now time.Time) error {
-	if now.Sub(c.swept) < sweepInterval {
-		return nil
-	}
-	c.swept = now
 	dir := t.directory("data")
-	files, err := c.store.List(ctx, dir, temporaryPrefix)
+	files, err := c.store.ListPrefix(ctx, dir, temporaryPrefix)
 	if err != nil {
 		return err
 	}
 	var abandoned []string
 	for _, f := range files {
-		rest, temporary := strings.CutPrefix(f.Name, temporaryPrefix)
-		if temporary && (strings.HasPrefix(rest, c.store.publication+"-") || now.Sub(f.Modified) > abandonedAfter) {
+		if strings.HasPrefix(f.Name, temporaryPrefix+c.store.publication+"-") || now.Sub(f.Modified) > abandonedAfter {
 			abandoned = append(abandoned, dir+"/"+f.Name)
 		}
 	}
-	c.store.discard(ctx, abandoned)
-	return nil
+	return c.store.removeAll(ctx, abandoned)
 }

@@ -12,12 +12,13 @@ import (
 // upsert is the net effect of a publication's changes: every stored row with one of its keys is deleted, in whichever
 // partition, and the last row of each key is added unless it is a delete.
 type upsert struct {
-	in        input
-	keys      *keyIndex
-	truncates bool
-	deletes   connector.Positions
-	added     selection // starts after the last truncate
-	found     matches   // After a conflict, only the other writer's new files need to be searched.
+	in            input
+	keys          *keyIndex
+	hasOperations bool
+	truncates     bool
+	deletes       connector.Positions
+	added         selection // starts after the last truncate
+	found         matches   // After a conflict, only the other writer's new files need to be searched.
 }
 
 // newUpsert returns an upsert that must be loaded. The caller must reset its keys afterwards.
@@ -37,16 +38,24 @@ func newUpsert(t *table, in input, key []string) (*upsert, error) {
 
 // load reads the operations and the keys.
 func (u *upsert) load(ctx context.Context, operation string) error {
-	if operation != "" {
+	if u.hasOperations = operation != ""; u.hasOperations {
 		if err := u.readOperations(operation); err != nil {
 			return err
 		}
 	}
-	err := u.in.scan(u.keys.fields, u.added, func(position int64, key parquet.Row) error { return u.keys.insert(ctx, position, key) })
+	var invalidKeys connector.Positions
+	rows := u.added
+	rows.onInvalid = func(position int64, _ error) error { return invalidKeys.Add(position) }
+	err := u.in.scan(u.keys.fields, rows, func(position int64, key parquet.Row) error { return u.keys.insert(ctx, position, key) })
 	if err != nil {
 		return err
 	}
-	u.added.skip = slices.Clone(u.deletes)
+	u.added.skip, u.added.onInvalid = slices.Clone(u.deletes), u.failIfNeeded
+	if invalidKeys != nil {
+		if err := u.skipSupersededKeys(invalidKeys); err != nil {
+			return err
+		}
+	}
 	return u.keys.eachSuperseded(ctx, u.added.skip.Add)
 }
 
@@ -66,7 +75,11 @@ func (u *upsert) readOperations(column string) error {
 }
 
 // written is like added, but includes the rows that later changes supersede.
-func (u *upsert) written() selection { return selection{u.added.from, u.added.to, u.deletes} }
+func (u *upsert) written() selection {
+	rows := u.added
+	rows.skip = u.deletes
+	return rows
+}
 
 // search completes u.found for the table's current files, and returns those that have one of the keys.
 func (u *upsert) search(ctx context.Context, t *table) (files []*liveFile, err error) {

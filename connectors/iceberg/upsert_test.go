@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -224,4 +225,25 @@ func TestWidenedColumnIsNotRounded(t *testing.T) {
 	f.check(publishRows(f, row{1, `{"p":{"type":"numeric(6,2)","value":"1.23"},"d":{"type":"date","value":"2024-05-01"}}`}))
 	f.refused(publishRows(f, row{1, `{"p":{"type":"numeric(9,4)","value":"1.2345"}}`}), "column p")
 	f.refused(publishRows(f, row{1, `{"d":{"type":"timestamp without time zone","value":"2024-05-01 10:00:00"}}`}), "column d")
+}
+
+func TestUpsertNeedsOnlyTheLastChangeToFit(t *testing.T) {
+	const narrow, wide, huge = "op:string id:int n:int", "op:string id:long n:long", " 9999999999"
+	for _, other := range []string{"", " city:string"} { // The later rows omit this column.
+		f := newTable(t, "mode=upsert", "key=id", "operation=op")
+		rest := strings.Repeat(" -", len(strings.Fields(other)))
+		f.write(narrow + other + "; insert 1 1" + rest + "; insert 2 2" + rest)
+		for _, c := range []struct{ bad, key, correction, want string }{
+			{"; update 1" + huge, `id="1"`, "; update 1 5", "1 5" + rest + "; 2 2" + rest},
+			{"; insert" + huge + " 3", `id="9999999999"`, "; delete" + huge + " 3", "1 5" + rest + "; 2 2" + rest},
+			{"; update 2" + huge, `id="2"`, "; delete 2" + huge, "1 5" + rest},
+		} {
+			err := f.publish(f.publication(wide + c.bad))
+			if f.refused(err, "the row has "+c.key); !errors.Is(err, connector.ErrCorrectable) {
+				t.Errorf("%v is not correctable", err)
+			}
+			f.write(wide+c.bad, wide+c.correction)
+			f.want(c.want)
+		}
+	}
 }

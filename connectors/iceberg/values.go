@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"math"
 	"math/big"
 	"strconv"
@@ -81,6 +82,17 @@ func (t *dataType) unit() time.Duration {
 
 // errDoesNotFit does not quote the value, because everyone who can view a run sees its error.
 var errDoesNotFit = errors.New("the value does not fit")
+
+var errInfinite = fmt.Errorf("%w, because Iceberg has no infinite dates or timestamps", errDoesNotFit)
+
+// isInfinite reports whether the engine's Parquet files mean an infinity by n units. The extremes in nanoseconds are
+// also ordinary times.
+func isInfinite(n int64, unit time.Duration) bool {
+	if unit == day {
+		return max(n, -n) == math.MaxInt32
+	}
+	return max(n, -n) == math.MaxInt64 && unit != time.Nanosecond
+}
 
 var powersOfTen = func() (p [39]*big.Int) {
 	p[0] = big.NewInt(1)

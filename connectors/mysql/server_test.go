@@ -97,6 +97,7 @@ func TestServer(t *testing.T) {
 		{"replica", testReplica},
 		{"declared", testDeclaredTypes},
 		{"relations", testRelations},
+		{"divided", testDivided},
 		{"mutual TLS", testMutualTLS},
 		{"restart", testRestart},
 	} {

@@ -2,7 +2,9 @@ package mysql
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
@@ -25,12 +27,20 @@ func (database) Splits(ctx context.Context, e connector.Endpoint) ([]connector.S
 	if err != nil {
 		return nil, err
 	}
+	split := connector.Split{Name: p.SourceName(), Size: -1}
 	c, err := p.open(ctx, e.Auth)
-	if err == nil {
-		defer c.disconnect()
-		_, err = c.columns(ctx, p.fromClause())
+	if err != nil {
+		return nil, explain(err, "inspect %s", split.Name)
 	}
-	return []connector.Split{{Name: p.SourceName(), Size: -1}}, explain(err, "inspect %s", p.SourceName())
+	defer c.disconnect()
+	columns, err := c.columns(ctx, p.fromClause())
+	if err != nil {
+		return nil, explain(err, "inspect %s", split.Name)
+	}
+	if split.Estimate, err = c.estimateBytes(ctx, &p, len(columns)); err != nil { // For example, a view needs SHOW VIEW.
+		fmt.Fprintf(os.Stderr, "cannot estimate the size of %s, so a cluster assumes that it is small: %v\n", split.Name, err)
+	}
+	return []connector.Split{split}, nil
 }
 
 // Read implements connector.Source.

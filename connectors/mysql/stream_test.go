@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/tools/servers"
 )
 
+//test:covers pipeline/connect pipeline/engine/streaming sdk/connector
 func TestChangeDataCapture(t *testing.T) {
 	isolateEnv(t)
 	s := startLoggingServer(t, 1)

@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/tools/servers"
 )
 
+//test:covers pipeline/compile/cdc pipeline/connect pipeline/engine/streaming pipeline/state sdk/connector
 func TestCapture(t *testing.T) {
 	isolateEnv(t)
 	server := servers.StartPostgres(t)

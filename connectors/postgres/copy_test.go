@@ -246,7 +246,7 @@ func testEmptyTableWithArrays(t *testing.T, schema *schema) {
 
 func testRejectedChangeEndsTheRun(t *testing.T, schema *schema) {
 	for name, c := range map[string]struct{ step, statement, want string }{
-		"source": {`@step("derive", v="string(year(at))")`, "at = 'infinity'", "decode at"},
+		"source": {`@step("derive", v="string(year(at))")`, "at = '20000-01-01'", "decode at"},
 		"step":   {`@step("derive", v="string(int(v))")`, "v = 'x'", "step derive"},
 		"sink":   {`@step("derive", v="v + v")`, "v = '123'", "too long"},
 	} {

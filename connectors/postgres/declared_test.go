@@ -74,7 +74,7 @@ func testCorrectedValue(t *testing.T, schema *schema) {
 		{"UPDATE t SET n = n / 3", "UPDATE t SET n = round(n, 2)"},
 		{"UPDATE t SET code = 'x'", "UPDATE t SET code = '2'"},
 		{"ALTER TABLE t ALTER r TYPE float8; UPDATE t SET r = 0.123456789", "UPDATE t SET r = 0.25"},
-		{"UPDATE t SET day = 'infinity' WHERE id < 3", "DELETE FROM t"},
+		{"UPDATE t SET day = '20000-01-01' WHERE id < 3", "DELETE FROM t"},
 	} {
 		published := s.rows(t, result)
 		s.exec(t, c.damage)

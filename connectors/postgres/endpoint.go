@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/runink/runink/internal/sqldb"
@@ -24,6 +25,8 @@ const (
 	optionRound = "round"
 	// optionAddedColumns names the column that carries the columns that a followed table gains.
 	optionAddedColumns = "added_columns"
+	// optionConnections limits how many tasks read a table at the same time.
+	optionConnections = "connections"
 )
 
 // Sink modes, which determine what happens to the table's existing rows.
@@ -53,6 +56,7 @@ type parsedEndpoint struct {
 	key       []string
 	operation string
 
+	connections  int
 	keepRows     bool
 	addedColumns string
 	declared     map[string]string // see connector.Usage
@@ -63,7 +67,7 @@ type parsedEndpoint struct {
 
 // parseEndpoint parses an endpoint. Missing values come from the environment variables that psql reads.
 func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
-	options := []string{optionSSLMode, optionKeepRows, optionAddedColumns}
+	options := []string{optionSSLMode, optionKeepRows, optionAddedColumns, optionConnections}
 	if e.Sink {
 		options = []string{optionMode, optionKey, optionOperation, optionSSLMode, optionAddedColumns, optionRound}
 	}
@@ -86,12 +90,34 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 		return parsedEndpoint{}, err
 	}
 	if !e.Sink {
+		if err := p.parseConnections(e); err != nil {
+			return parsedEndpoint{}, err
+		}
 		return p, p.checkFollow(e.Follow)
 	}
 	if err := p.checkMode(e.Follow); err != nil {
 		return parsedEndpoint{}, err
 	}
 	return p, cmp.Or(e.CheckColumns(optionKey, p.key...), e.CheckColumns(optionOperation, p.operation), e.CheckColumns(optionAddedColumns, p.addedColumns))
+}
+
+// defaultConnections is far below max_connections, whose default is 100.
+const defaultConnections = 8
+
+func (p *parsedEndpoint) parseConnections(e connector.Endpoint) error {
+	text, given := e.Options[optionConnections]
+	n, err := strconv.Atoi(text)
+	switch {
+	case !given:
+		p.connections = defaultConnections
+	case err != nil || n < 1:
+		return connector.InvalidField(optionConnections, "use a whole number from 1", "invalid connections %q", text)
+	case p.Table == "" || e.Follow || e.Resume:
+		return connector.InvalidField(optionConnections, "remove connections=", "connections= applies only to a source that reads a whole table once")
+	default:
+		p.connections = n
+	}
+	return nil
 }
 
 func (p *parsedEndpoint) parseCaptureOptions(e connector.Endpoint) error {

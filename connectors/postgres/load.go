@@ -39,7 +39,9 @@ func (l *loader) copySQL() string {
 
 // eachChunk calls use with successive chunks of the rows to load.
 func (l *loader) eachChunk(ctx context.Context, use func(context.Context, []row) error) (err error) {
-	omit := func(r row) bool { return l.isTruncated(r) || l.skip != nil && l.skip(r) }
+	omit := func(r row) bool {
+		return l.isTruncated(r) || l.omitted.Has(l.position(r)) || l.skip != nil && l.skip(r)
+	}
 	for i := 0; i < len(l.Parts) && err == nil; i++ {
 		err = forEachChunk(ctx, l.Parts, i, func(rows []row) error { return use(ctx, slices.DeleteFunc(rows, omit)) })
 	}
@@ -48,7 +50,7 @@ func (l *loader) eachChunk(ctx context.Context, use func(context.Context, []row)
 
 // copyAll copies the rows into the target. It sends the parts unchanged unless rows must be left out.
 func (l *loader) copyAll(ctx context.Context) error {
-	if l.lastTruncate != nil || l.skip != nil {
+	if l.lastTruncate != nil || l.skip != nil || l.lastChanges != nil {
 		return l.eachChunk(ctx, l.copyRows)
 	}
 	rowsBefore := int64(0)
@@ -87,6 +89,9 @@ const checkConstraintsNow = "SET CONSTRAINTS ALL IMMEDIATE"
 func (l *loader) copyRows(ctx context.Context, rows []row) error {
 	text := []byte("header\n") // without a header, PostgreSQL counts a multi-line first row as one line
 	for _, r := range rows {
+		if l.reduced.Has(l.position(r)) {
+			r = l.withOnlyKey(r)
+		}
 		if string(r.text) == endOfData+"\n" {
 			text = append(text, `"`+endOfData+`"`+"\n"...)
 		} else {

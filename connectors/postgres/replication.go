@@ -104,11 +104,9 @@ type receiver struct {
 	reminder  *time.Timer
 	gathering bool
 
-	// walEnd is the end of the server's WAL as of walEndQueriedAt. receivedRows is true if rows have arrived since
-	// then.
+	// walEnd is the end of the server's WAL as of walEndQueriedAt.
 	walEnd          pglogrepl.LSN
 	walEndQueriedAt time.Time
-	receivedRows    bool
 	sentAt          time.Time
 }
 
@@ -163,7 +161,7 @@ func (r *receiver) handleMessage(ctx context.Context, data []byte) error {
 	case pglogrepl.MessageTypeCommit:
 		return r.commit(ctx, body)
 	case pglogrepl.MessageTypeInsert, pglogrepl.MessageTypeUpdate, pglogrepl.MessageTypeDelete:
-		r.receivedRows, r.changed = true, true
+		r.changed = true
 		if r.replayed {
 			return nil
 		}
@@ -187,7 +185,7 @@ func (r *receiver) handleTableMessage(ctx context.Context, data []byte) error {
 		delete(r.bindings, m.RelationID)
 		return r.checkCatalogAfter(ctx, r.xid) // The table may have been altered or attached.
 	case *pglogrepl.TruncateMessage:
-		r.receivedRows, r.changed = true, true
+		r.changed = true
 		for i := 0; i < len(r.captures) && err == nil && !r.replayed; i++ {
 			err = r.captures[i].explain(r.captures[i].queueTruncate(m.RelationIDs))
 		}
@@ -278,14 +276,14 @@ const walEndInterval = connector.AtEndEvery / 2
 func (r *receiver) report(ctx context.Context) error {
 	atEnd := false
 	if age := time.Since(r.walEndQueriedAt); age >= walEndInterval {
-		// If other tables are written continuously, the reader never reaches the current end of the WAL. The reader
+		// If tables are written continuously, the reader never reaches the current end of the WAL. The reader
 		// therefore counts as caught up once it reaches the end that was queried a moment ago. A busy table must not
-		// keep the others of its slot from being idle.
-		atEnd = r.pos.lsn >= r.walEnd && age < 3*connector.AtEndEvery && (!r.receivedRows || len(r.captures) > 1)
+		// keep the others of its slot from being idle, or a run with a rejected row from ending.
+		atEnd = r.pos.lsn >= r.walEnd && age < 3*connector.AtEndEvery
 		if err := r.conn.QueryRow(ctx, "SELECT pg_current_wal_flush_lsn()::text").Scan(&r.walEnd); err != nil {
 			return err
 		}
-		r.walEndQueriedAt, r.receivedRows, atEnd = time.Now(), false, atEnd || r.pos.lsn >= r.walEnd
+		r.walEndQueriedAt, atEnd = time.Now(), atEnd || r.pos.lsn >= r.walEnd
 	}
 	if time.Since(r.checkedAt) >= checkInterval {
 		if err := r.checkCatalog(ctx); err != nil {

@@ -21,15 +21,17 @@ type batchLoader struct {
 	invalid   []connector.Refused
 	conflicts []connector.Refused // rows that may fit once other rows have changed
 	// keepsConflicts makes every violation of a key a conflict, even for a strict sink. The caller retries them.
-	keepsConflicts bool
-	// In a self-referencing table, a row can reference a later row. These forward references are retried at the end.
+	keepsConflicts  bool
 	selfReferencing bool
-	forwardRefs     []forwardRef
+	// deferred holds the rows that are retried at the end, because they may depend on a later row. See also
+	// mayAwaitCorrection.
+	deferred []deferredRow
 }
 
-type forwardRef struct {
+type deferredRow struct {
 	row
 	rejection connector.Refused
+	failure   error // if set, the row fails the transaction instead of being rejected
 }
 
 // load writes the parts of a publication and returns the rows that the table rejected. It first sends the parts
@@ -48,7 +50,7 @@ func (l *loader) load(ctx context.Context) ([]connector.Refused, error) {
 	case l.endpoint.mode == modeUpsert && (hasCode(err, uniqueViolation) || hasCode(err, exclusionViolation)):
 		// The upsert applied the rows in key order, but a row may need a unique value that an earlier row releases.
 		// Retry in batches, which run in input order and shrink to single rows if necessary.
-	case l.strict() && isRowError(err):
+	case l.strict() && !l.netsChanges() && isRowError(err):
 		return nil, errNothingWritten(locateRowError(err))
 	}
 	if _, err := l.conn.Exec(ctx, "ROLLBACK TO "+savepoint); err != nil {
@@ -64,6 +66,11 @@ func (s *batchLoader) leftOut() []connector.Refused { return slices.Concat(s.inv
 
 // run loads all rows in input order.
 func (s *batchLoader) run(ctx context.Context) error {
+	if s.netsChanges() {
+		if err := s.findLastChanges(ctx); err != nil {
+			return err
+		}
+	}
 	// A violation at commit could not be attributed to a row, so constraints are checked immediately.
 	if _, err := s.conn.Exec(ctx, checkConstraintsNow+"; SAVEPOINT "+savepoint); err != nil {
 		return err
@@ -75,7 +82,7 @@ func (s *batchLoader) run(ctx context.Context) error {
 	if err := s.eachChunk(ctx, s.loadRows); err != nil {
 		return err
 	}
-	return s.retryForwardRefs(ctx)
+	return s.retryDeferred(ctx)
 }
 
 const savepoint = "runink_rows"
@@ -112,7 +119,7 @@ func (s *batchLoader) loadRows(ctx context.Context, rows []row) error {
 				return prefixErr
 			}
 		}
-		if err := s.reject(batch[index], err); err != nil {
+		if err := s.reject(ctx, batch[index], err); err != nil {
 			return err
 		}
 		rows = rows[index+1:]
@@ -143,49 +150,64 @@ func (s *batchLoader) attempt(ctx context.Context, rows []row) error {
 	return err
 }
 
-func (s *batchLoader) reject(r row, err error) error {
+// isKeyViolation reports whether a row was rejected because of other rows.
+func isKeyViolation(err error) bool {
+	return hasCode(err, foreignKeyViolation) || hasCode(err, uniqueViolation) || hasCode(err, exclusionViolation)
+}
+
+func (s *batchLoader) reject(ctx context.Context, r row, err error) error {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		return err
 	}
-	isConflict := s.keepsConflicts && (e.Code == foreignKeyViolation || e.Code == uniqueViolation || e.Code == exclusionViolation)
+	isConflict := s.keepsConflicts && isKeyViolation(err)
 	if s.strict() && !isConflict {
-		rowsBefore := int64(0)
-		for _, p := range s.Parts[:r.part] {
-			rowsBefore += p.Rows
+		if s.netsChanges() {
+			err = s.applyNetEffect(ctx, r, err)
 		}
-		return errNothingWritten(withRowNumber(err, rowsBefore+r.number))
+		if !isRowError(err) {
+			return err
+		}
+		failure := s.rowFailure(r, err)
+		if !s.mayAwaitCorrection(err) {
+			return failure
+		}
+		s.deferred = append(s.deferred, deferredRow{row: r, failure: failure})
+		return nil
 	}
 	name := columnOf(e)
 	rejection := connector.Refused{Part: r.part, Row: r.number, Column: name, Reason: rejectionReason(e, columnType(s.columns, name)), Message: fullMessage(e)}
 	switch {
 	case s.selfReferencing && e.Code == foreignKeyViolation:
-		s.forwardRefs = append(s.forwardRefs, forwardRef{r, rejection})
+		s.deferred = append(s.deferred, deferredRow{row: r, rejection: rejection})
 	case isConflict:
 		s.conflicts = append(s.conflicts, rejection)
 	default:
 		s.invalid = append(s.invalid, rejection)
 	}
-	if len(s.invalid)+len(s.conflicts)+len(s.forwardRefs) > maxRefused {
+	if len(s.invalid)+len(s.conflicts)+len(s.deferred) > maxRefused {
 		return connector.Invalid("alter the table; no rows are written until then", "more than %d rows were rejected; the last reason was: %s", maxRefused, rejection.Reason)
 	}
 	return nil
 }
 
-// retryForwardRefs retries the rows that referenced later rows, until a pass makes no progress.
-func (s *batchLoader) retryForwardRefs(ctx context.Context) error {
-	for len(s.forwardRefs) > 0 {
-		pending := s.forwardRefs
+// retryDeferred retries the deferred rows, until a pass makes no progress.
+func (s *batchLoader) retryDeferred(ctx context.Context) error {
+	for len(s.deferred) > 0 {
+		pending := s.deferred
 		rows := make([]row, len(pending))
 		for i := range pending {
 			rows[i] = pending[i].row
 		}
-		s.forwardRefs, s.batchSize = nil, maxBatchSize
+		s.deferred, s.batchSize = nil, maxBatchSize
 		if err := s.loadRows(ctx, rows); err != nil {
 			return err
 		}
-		if len(s.forwardRefs) == len(pending) {
+		if len(s.deferred) == len(pending) {
 			for _, r := range pending {
+				if r.failure != nil {
+					return r.failure
+				}
 				s.conflicts = append(s.conflicts, r.rejection)
 			}
 			return nil

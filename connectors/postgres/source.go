@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/runink/runink/connectors/postgres/readlock"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -144,23 +146,54 @@ func (d *database) list(ctx context.Context, c *pgx.Conn, p *parsedEndpoint) ([]
 	if err := p.checkCollations(ctx, c, from.text, columns); err != nil {
 		return nil, err
 	}
-	var out []connector.Split
-	for more := true; more; v.From = v.To {
-		v.To = v.From + d.splitBlocks
-		if more = v.To < from.blocks; !more {
+	if from.blocks > d.splitBlocks {
+		return d.blockRanges(p, from, v)
+	}
+	version, err := json.Marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	estimate, err := from.estimateBytes(ctx, c)
+	return []connector.Split{{Name: p.SourceName(), Size: -1, Version: string(version), Estimate: estimate}}, err
+}
+
+// blockRanges divides a large table. Any process can read these splits, in the snapshot that this one holds.
+func (d *database) blockRanges(p *parsedEndpoint, from relation, v splitVersion) (out []connector.Split, _ error) {
+	step := d.splitBlocks
+	if os.Getenv(connector.EgressEnv) != "" { // Each split costs a connection, but a cluster needs several for each node.
+		step = max(step/4, 1)
+	}
+	for ; v.From < from.blocks; v.From += step {
+		if v.To = v.From + step; v.To >= from.blocks {
 			v.To = 0
 		}
 		version, err := json.Marshal(v)
 		if err != nil {
 			return nil, err
 		}
-		name := p.SourceName()
-		if from.blocks > d.splitBlocks {
-			name += fmt.Sprintf(" from block %d on", v.From)
-		}
-		out = append(out, connector.Split{Name: name, Size: -1, Version: string(version)})
+		out = append(out, connector.Split{
+			Name: fmt.Sprintf("%s from block %d on", p.SourceName(), v.From), Size: -1, Version: string(version),
+			Estimate: min(step, from.blocks-v.From) * from.blockBytes, Readers: p.connections,
+		})
 	}
 	return out, nil
+}
+
+// estimateBytes returns about how large the rows are.
+func (r relation) estimateBytes(ctx context.Context, c *pgx.Conn) (int64, error) {
+	if r.blocks > 0 {
+		return r.blocks * r.blockBytes, nil
+	}
+	var plans []struct {
+		Plan struct {
+			Rows  float64 `json:"Plan Rows"`
+			Width float64 `json:"Plan Width"`
+		}
+	}
+	if err := c.QueryRow(ctx, "EXPLAIN (FORMAT JSON) SELECT * FROM "+r.text).Scan(&plans); err != nil || len(plans) == 0 {
+		return 0, err
+	}
+	return int64(min(plans[0].Plan.Rows*plans[0].Plan.Width, sqldb.MaxEstimate)), nil
 }
 
 // relation is the table or query that a source reads.
@@ -168,7 +201,8 @@ type relation struct {
 	oid          uint32 // 0 for a query
 	text         string // as written in a FROM clause
 	blocks       int64  // the table's size if block ranges can be read independently, otherwise 0
-	supportsCopy bool   // COPY can read it by name, which takes a sixth less server time than a query
+	blockBytes   int64
+	supportsCopy bool // COPY can read it by name, which takes a sixth less server time than a query
 }
 
 // resolveRelation also locks the tables, because a snapshot does not keep them from being truncated or dropped.
@@ -189,9 +223,10 @@ func (p *parsedEndpoint) resolveRelation(ctx context.Context, c *pgx.Conn) (rela
 	// attgenerated is read through to_jsonb, because servers before version 12 do not have that column.
 	err = c.QueryRow(ctx, `SELECT CASE WHEN relkind = 'r' AND NOT relhassubclass AND current_setting('server_version_num')::int >= 140000
 			THEN coalesce(pg_relation_size(oid), 0) / current_setting('block_size')::bigint ELSE 0 END,
+		current_setting('block_size')::bigint,
 		relkind = 'r' AND NOT relhassubclass AND NOT EXISTS (
 			SELECT FROM pg_attribute a WHERE a.attrelid = c.oid AND to_jsonb(a) ->> 'attgenerated' <> '')
-		FROM pg_class c WHERE oid = $1`, t.oid).Scan(&r.blocks, &r.supportsCopy)
+		FROM pg_class c WHERE oid = $1`, t.oid).Scan(&r.blocks, &r.blockBytes, &r.supportsCopy)
 	return r, err
 }
 
@@ -220,7 +255,11 @@ func (d *database) Read(ctx context.Context, e connector.Endpoint, s connector.S
 		_, err = c.Exec(ctx, "SET TRANSACTION SNAPSHOT '"+v.Snapshot+"'")
 	}
 	if err != nil {
-		return &connector.Error{Err: explain(err, "read %s from the snapshot taken when the run started", s.Name), Hint: "run the pipeline again: the server or the process that held the snapshot has stopped. If the address is shared by several replicas, connect to just one of them"}
+		_, refused := errors.AsType[*pgconn.PgError](err)
+		return &connector.Error{
+			Err: explain(err, "read %s from the snapshot taken when the run started", s.Name), Stale: refused,
+			Hint: "run the pipeline again: the server or the process that held the snapshot has stopped. If the address is shared by several replicas, connect to just one of them",
+		}
 	}
 	return explain(copyOut(ctx, c, &p, v, e.Follow, w), "read %s", s.Name)
 }

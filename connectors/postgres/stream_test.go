@@ -18,7 +18,8 @@ import (
 	"github.com/runink/runink/tools/servers"
 )
 
-func TestFollow(t *testing.T) {
+//test:covers pipeline/compile/cdc pipeline/connect pipeline/engine/streaming sdk/connector
+func TestFollowTables(t *testing.T) {
 	isolateEnv(t)
 	server := servers.StartPostgres(t)
 	for name, test := range map[string]func(*testing.T, *schema){
@@ -27,7 +28,7 @@ func TestFollow(t *testing.T) {
 		"unfollowable": testUnsupportedTables, "rights": testPrivileges, "local_stream": testLocalStream, "before_truncate": testBeforeTruncate,
 		"without_op": testAppendWithoutOperation, "expiring_totals": testExpiringTotalsByLanguageVersion, "marks": testMarksSurviveChanges,
 		"no_new_rows": testChangesAreNotNewRows, "copies": testCopiesStayConsistent, "every_value": testCopyKeepsEveryValue, "in_a_file": testChangesInAFile,
-		"empty_arrays": testEmptyTableWithArrays, "rejected": testRejectedChangeEndsTheRun, "not_late": testFirstRowsAreNotLate,
+		"empty_arrays": testEmptyTableWithArrays, "rejected": testRejectedChangeEndsTheRun, "corrections": testCorrections, "not_late": testFirstRowsAreNotLate,
 		"unlogged": testUnloggedChanges, "restored_sink": testRestoredSink, "restored_copy": testRestoredCopy, "silent": testStalledConnection,
 		"unique_values": testUniqueValuesMove, "deferred_key": testDeferrableKey, "null_keys": testNullKeys, "renamed": testRenamedSourceLeavesSlot,
 		"early": testEarlyResults, "versions": testDeleteEndsVersion, "star": testStarOmitsOperation,

@@ -86,6 +86,9 @@ type tableWrite struct {
 	*connector.Publication
 	lastTruncate *row // nil if no row has op=truncate
 	rejected     []connector.Refused
+	// These are filled only after a row error, if the sink netsChanges. They hold the last row of each key, the
+	// invalid rows that the table does not need, and the deletes that are valid only without their other values.
+	lastChanges, omitted, reduced connector.Positions
 }
 
 // strict reports whether a rejected row fails the transaction.

@@ -30,7 +30,7 @@ func parseEndpoint(ctx context.Context, e connector.Endpoint) (parsedEndpoint, e
 	}
 	for name := range e.Options {
 		if !s3client.IsOption(name) {
-			return parsedEndpoint{}, connector.InvalidField(name, "the supported options are endpoint, region and path_style", "s3:// has no option %s", name)
+			return parsedEndpoint{}, connector.InvalidField(name, "the supported options are "+s3client.OptionNames, "s3:// has no option %s", name)
 		}
 	}
 	var err error
@@ -58,6 +58,9 @@ func (p *parsedEndpoint) checkURI(sink bool) *connector.Error {
 	return nil
 }
 
+// isNumbered reports whether a sink writes numbered files.
+func (p *parsedEndpoint) isNumbered() bool { return strings.Contains(p.key, connector.FileNumber) }
+
 // names returns the selector for the keys that a source reads.
 func (p *parsedEndpoint) names() connector.Names { return connector.Names(p.key) }
 
@@ -69,9 +72,13 @@ func (s *store) Plan(e connector.Endpoint) (connector.Facts, error) {
 	if err != nil {
 		return connector.Facts{}, err
 	}
-	host, err := p.Host(ctx, p.bucket)
+	hosts, err := p.Hosts(ctx, p.bucket)
 	if err != nil {
 		return connector.Facts{}, err
 	}
-	return connector.Facts{Hosts: []string{host}, Once: e.Sink, Files: e.Sink, Options: p.Options(), Namespace: "s3://" + p.bucket, Name: p.key}, nil
+	facts := connector.Facts{Hosts: hosts, Once: e.Sink, Files: e.Sink, Options: p.Options(), Namespace: "s3://" + p.bucket, Name: p.key}
+	if e.Sink {
+		facts.Staging = &staging
+	}
+	return facts, nil
 }

@@ -365,6 +365,7 @@ func (s *server) serve(ctx context.Context, f *bootstrapper) error {
 		calls:          bounded.NewSlots(0, maxCallsPerHerd), requests: bounded.NewSlots(0, maxRequestsPerHerd),
 	}
 	s.host.RequestContext = r.withRequestDigest
+	s.host.Validate = r.check
 	gs := newGRPC(terminatedTLS{s.o.CertificateTime, s.o.NodeDir.Trusts}, r.unary, r.stream, s.o.Config.TimeScale, grpc.InTapHandle(r.tap))
 	r.registrar = boundedServer(gs, r.senderKey)
 	if err := s.openStores(); err != nil {
@@ -425,6 +426,7 @@ func (s *server) register(gs grpc.ServiceRegistrar) {
 	for _, d := range s.host.Services {
 		server := d.New(s.host, s.runs)
 		gs.RegisterService(d.Desc, server)
+		s.host.Servers = append(s.host.Servers, server)
 		if c, ok := server.(service.Checker); ok {
 			s.host.Health.Add(c)
 		}

@@ -25,7 +25,7 @@ import (
 // commands returns a registry of all the commands that Barn applies.
 func commands(serviceSet service.Set) *barn.Registry {
 	reg := &barn.Registry{}
-	reg.GuardAuditRecords("identity.", "secrets.", "tokens.", "site.", "jobs.enter", "forgetting.record", "retention.", "barn.")
+	reg.GuardAuditRecords("identity.", "secrets.", "tokens.", "site.", "jobs.enter", "forgetting.record", "retention.", "barn.", "configuration.")
 	hooks := runHooks(serviceSet)
 	serviceSet.Commands(reg, lifecycle.Register(reg, hooks))
 	cluster.RegisterRecovery(reg, serviceSet, hooks.RemoveLostNode)

@@ -320,6 +320,9 @@ func (b *Barn) View(ctx context.Context, mode ReadMode) (View, error) {
 	if b.isClosed() {
 		return View{}, closedError("read")
 	}
+	if d := draftOf(ctx); d != nil {
+		return d.View(), nil
+	}
 	if mode == Linearizable {
 		// There is no need to wait for a log index, because this replica's state already contains every acknowledged
 		// write. The leadership check proves that no later leader had acknowledged a write when the check began.
@@ -351,6 +354,9 @@ func (b *Barn) Propose(ctx context.Context, c Command) (Result, error) {
 	}
 	if err := reg.checkStateVersion(c.Kind, b.fsm.version); err != nil {
 		return Result{}, err
+	}
+	if d := draftOf(ctx); d != nil {
+		return d.propose(ctx, reg.run, c)
 	}
 	c.Essential = c.Essential || ctx.Value(essentialKey{}) != nil
 	if len(c.Request) == 0 && c.RequestID != "" {

@@ -103,7 +103,7 @@ func (m *keymap) Delete(key string) (Value, bool) {
 		return Value{}, false
 	}
 	m.keys--
-	if m.stored != nil && m.stored.has(key) {
+	if _, inMemory := m.memory.Get(key); !inMemory || m.stored != nil && m.stored.has(key) {
 		m.set(key, tombstone)
 	} else if v, ok := m.memory.Delete(key); ok {
 		m.bytes -= len(key) + len(v.Data)
@@ -117,12 +117,21 @@ func (m *keymap) Scan(fn func(key string, v Value) bool) { m.Ascend("", fn) }
 // Ascend calls fn for every key greater than or equal to start in ascending order, until fn returns false. If fn
 // writes to the map, it must return false.
 func (m *keymap) Ascend(start string, fn func(key string, v Value) bool) {
+	m.AscendRange(start, "", fn)
+}
+
+// AscendRange is like Ascend, but stops before end, unless end is empty. It neither reads nor skips the tombstones of
+// later keys, so a range without keys is cheap.
+func (m *keymap) AscendRange(start, end string, fn func(key string, v Value) bool) {
 	if m.stored == nil {
-		m.memory.Ascend(start, fn)
+		m.memory.Ascend(start, func(key string, v Value) bool { return isBefore(key, end) && fn(key, v) })
 		return
 	}
-	disk, more := m.stored.iterate(start), true
+	disk, more := m.stored.iterate(start, end), true
 	m.memory.Ascend(start, func(key string, v Value) bool {
+		if !isBefore(key, end) {
+			return false
+		}
 		for diskKey, diskValue, ok := disk.entry(); ok && diskKey <= key; diskKey, diskValue, ok = disk.entry() {
 			disk.next()
 			more = diskKey == key || fn(diskKey, diskValue)
@@ -142,6 +151,8 @@ func (m *keymap) Ascend(start string, fn func(key string, v Value) bool) {
 		more = fn(key, v)
 	}
 }
+
+func isBefore(key, end string) bool { return end == "" || key < end }
 
 // rebase returns a map that has the same content as m and uses s as its on-disk layer. changed lists the keys whose
 // values in s are out of date. Only these keys stay in memory.

@@ -26,6 +26,8 @@ type readTx struct {
 	mu sync.Mutex
 	tx *bbolt.Tx // nil after the transaction has ended
 	kv *bbolt.Bucket
+	// cursor serves all lookups. Bucket.Get would allocate one for each.
+	cursor *bbolt.Cursor
 
 	format tablesFormat
 }
@@ -51,7 +53,7 @@ func (r *readTx) end() {
 	defer r.mu.Unlock()
 	if r.tx != nil {
 		_ = r.tx.Rollback() // cannot fail for an open read-only transaction
-		r.tx, r.kv = nil, nil
+		r.tx, r.kv, r.cursor = nil, nil, nil
 	}
 }
 
@@ -73,14 +75,14 @@ func (r *readTx) read(fn func(kv *bbolt.Bucket)) {
 }
 
 func (s *tablesVersion) has(key string) (ok bool) {
-	s.r.read(func(kv *bbolt.Bucket) { ok = kv.Get([]byte(key)) != nil }) // even an empty value is non-nil, because it includes its revisions
-	runtime.KeepAlive(s)                                                 // otherwise the cleanup could end the transaction during the read
+	s.r.read(func(*bbolt.Bucket) { ok = s.r.lookup(key) != nil }) // even an empty value is non-nil, because it includes its revisions
+	runtime.KeepAlive(s)                                          // otherwise the cleanup could end the transaction during the read
 	return ok
 }
 
 func (s *tablesVersion) get(key string) (v Value, ok bool) {
-	s.r.read(func(kv *bbolt.Bucket) {
-		if b := kv.Get([]byte(key)); b != nil {
+	s.r.read(func(*bbolt.Bucket) {
+		if b := s.r.lookup(key); b != nil {
 			v, ok = s.r.value(key, b), true
 		}
 	})
@@ -122,8 +124,8 @@ func advise(tx *bbolt.Tx, advice uintptr) {
 }
 
 // iterate returns an iterator over the keys that are greater than or equal to start.
-func (s *tablesVersion) iterate(start string) *chunkIterator {
-	c := &chunkIterator{s: s, nextKey: start, size: 4}
+func (s *tablesVersion) iterate(start, end string) *chunkIterator {
+	c := &chunkIterator{s: s, nextKey: start, end: end, size: 4}
 	c.fill()
 	return c
 }
@@ -133,6 +135,7 @@ type chunkIterator struct {
 	s         *tablesVersion
 	buffered  []pair
 	nextKey   string // first key of the next chunk
+	end       string // empty if there is no limit
 	size      int
 	exhausted bool
 }
@@ -164,19 +167,33 @@ func (c *chunkIterator) next() {
 
 func (c *chunkIterator) fill() {
 	c.s.r.read(func(kv *bbolt.Bucket) {
-		c.buffered = make([]pair, 0, c.size)
 		cur := kv.Cursor()
 		k, b := cur.Seek([]byte(c.nextKey))
-		for n := 0; k != nil && len(c.buffered) < c.size && n < chunkBytes; k, b = cur.Next() {
+		inRange := func() bool { return k != nil && (c.end == "" || string(k) < c.end) }
+		if c.buffered = nil; inRange() {
+			c.buffered = make([]pair, 0, c.size)
+		}
+		for n := 0; inRange() && len(c.buffered) < c.size && n < chunkBytes; k, b = cur.Next() {
 			key := string(k)
 			c.buffered = append(c.buffered, pair{key, c.s.r.value(key, b)})
 			n += len(k) + len(b)
 		}
-		c.exhausted = k == nil
+		c.exhausted = !inRange()
 		if !c.exhausted {
 			c.nextKey = string(k)
 		}
 		c.size = min(4*c.size, chunkKeys)
 	})
 	runtime.KeepAlive(c.s)
+}
+
+// lookup returns the stored bytes of a key, or nil. It must be called inside read.
+func (r *readTx) lookup(key string) []byte {
+	if r.cursor == nil {
+		r.cursor = r.kv.Cursor()
+	}
+	if found, value := r.cursor.Seek([]byte(key)); string(found) == key {
+		return value
+	}
+	return nil
 }

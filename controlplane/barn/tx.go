@@ -17,6 +17,8 @@ type Tx struct {
 	detail map[string]string
 	gen    int // incremented on each write, so that a running Range can detect changes
 
+	indexes map[string]*termIndex // by prefix; see Finder
+
 	restored *state // replaces the whole state after the command
 	skipped  uint64 // is added to state.offset after the command
 
@@ -57,10 +59,7 @@ func (tx *Tx) RangeFrom(start, end string, fn func(key string, v Value) bool) {
 	next := skipInternal(start)
 	for again := true; again; {
 		again = false
-		tx.kv.Ascend(next, func(k string, v Value) bool {
-			if end != "" && k >= end {
-				return false
-			}
+		tx.kv.AscendRange(next, end, func(k string, v Value) bool {
 			gen := tx.gen
 			if !fn(k, v) {
 				return false
@@ -110,6 +109,7 @@ func (tx *Tx) put(key string, data []byte) {
 		tx.kv.set(key, v)
 	}
 	tx.undo = append(tx.undo, undo{key, old, existed, v})
+	tx.updateIndexes(key, v)
 	tx.gen++
 }
 
@@ -122,15 +122,19 @@ func (tx *Tx) remove(key string) {
 }
 
 // rollback undoes all writes.
-func (tx *Tx) rollback() {
-	for i := len(tx.undo) - 1; i >= 0; i-- {
+func (tx *Tx) rollback() { tx.rollbackTo(0) }
+
+// rollbackTo undoes all writes except the first n.
+func (tx *Tx) rollbackTo(n int) {
+	for i := len(tx.undo) - 1; i >= n; i-- {
 		if u := tx.undo[i]; u.existed {
 			tx.kv.Set(u.key, u.old)
+			tx.updateIndexes(u.key, u.old)
 		} else {
 			tx.kv.Delete(u.key)
 		}
 	}
-	tx.undo = tx.undo[:0]
+	tx.undo = tx.undo[:n]
 	tx.gen++
 }
 

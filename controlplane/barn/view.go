@@ -58,13 +58,7 @@ func (v View) Range(prefix string, fn func(key string, val Value) bool) {
 // RangeFrom calls fn for each key in [start, end) in ascending order, until fn returns false. An empty end means no
 // upper bound.
 func (v View) RangeFrom(start, end string, fn func(key string, val Value) bool) {
-	start = skipInternal(start)
-	v.s.kv.Ascend(start, func(k string, val Value) bool {
-		if end != "" && k >= end {
-			return false
-		}
-		return fn(k, val)
-	})
+	v.s.kv.AscendRange(skipInternal(start), end, fn)
 }
 
 // Key prefixes reserved by Barn. Internal keys sort before all other keys, and are hidden from View, Tx and watches.

@@ -67,7 +67,13 @@ func (a Account) changeKeys(tx *barn.Tx, change func(*Key)) error {
 	return nil
 }
 
-func accountPut(tx *barn.Tx, m barn.Meta, p Account) (Account, error) {
+// AccountPut is the payload of CmdAccountPut. An empty role or description keeps the current value.
+type AccountPut struct {
+	Account
+	ClearDescription bool `json:"clear_description,omitempty"` // from state version 5 on
+}
+
+func accountPut(tx *barn.Tx, m barn.Meta, p AccountPut) (Account, error) {
 	a, ok, err := barn.Get[Account](tx, accountKey(p.Herd, p.Name))
 	if err != nil {
 		return a, err
@@ -76,6 +82,9 @@ func accountPut(tx *barn.Tx, m barn.Meta, p Account) (Account, error) {
 		a = Account{Herd: p.Herd, Name: p.Name, Role: "viewer", Created: m.Time, By: m.Principal}
 	}
 	a.Role, a.Description = cmp.Or(p.Role, a.Role), cmp.Or(p.Description, a.Description)
+	if p.ClearDescription {
+		a.Description = ""
+	}
 	tx.Audit(map[string]string{"herd": a.Herd, "account": a.Name, "role": a.Role})
 	if !HerdExists(tx, a.Herd) {
 		return a, herdNotFound("put account", a.Herd)

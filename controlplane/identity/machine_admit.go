@@ -29,7 +29,8 @@ func machineAdmit(tx *barn.Tx, m barn.Meta, p MachineAdmit) (Machine, error) {
 		detail["wipe"] = p.Wipe
 	}
 	tx.Audit(detail)
-	all, err := machinesMentioning(tx, p.ID, p.Node)
+	names := func(o Machine) []string { return []string{o.ID, o.Node, o.MAC, o.UUID} }
+	all, err := barn.Finder[Machine]{Prefix: machinePrefix, Terms: names}.Find(tx, p.ID, p.Node)
 	if err != nil {
 		return Machine{}, err
 	}

@@ -62,6 +62,9 @@ func fromStatus(s *apiv1.SliceStatus, version uint16) lifecycle.SliceReport {
 		}
 		if x := e.Resize; x != nil && feature.Scaling.In(version) {
 			r.Resize = &slicechan.Resize{InputBytes: x.InputBytes, Unsplittable: x.Unsplittable}
+			if feature.Pools.In(version) {
+				r.Resize.CostlyStep = x.CostlyStep
+			}
 		}
 		if s.Tasks != nil && feature.Scaling.In(version) {
 			r.Tasks = &apiv1.TaskReport{Stages: s.Tasks.Stages, Slices: s.Tasks.Slices}
@@ -81,7 +84,7 @@ func fromStatus(s *apiv1.SliceStatus, version uint16) lifecycle.SliceReport {
 		r.Counts[b] = n
 	}
 	for _, p := range s.Parts {
-		r.Parts = append(r.Parts, model.Part{Block: p.Block, Slice: s.Slice, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})
+		r.Parts = append(r.Parts, model.Part{Block: p.Block, Slice: s.Slice, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes})
 	}
 	return r
 }
@@ -115,7 +118,7 @@ func toCounts(in map[string]model.Count) map[string]*apiv1.BlockCount {
 func toParts(in []model.Part) []*apiv1.OutputPart {
 	var out []*apiv1.OutputPart
 	for _, p := range in {
-		out = append(out, &apiv1.OutputPart{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})
+		out = append(out, &apiv1.OutputPart{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes})
 	}
 	return out
 }
@@ -129,15 +132,15 @@ func toRun(d *model.Cache, r barn.Reader, spec *model.Spec, st *model.State, rev
 		Quality: QualityOf(st.Quality), Terms: termsOf(spec), Inputs: inputsOf(spec),
 	}
 	for _, o := range st.Outputs {
-		ro := &apiv1.RunOutput{Block: o.Block, Uri: o.URI, Parts: toParts(o.Parts)}
+		ro := &apiv1.RunOutput{Block: o.Block, Uri: o.URI, Parts: toParts(o.Parts), External: spec.IsStaged(o.Block)}
 		for _, p := range o.Parts {
 			ro.Rows += p.Rows
-			ro.Bytes += p.Bytes
+			ro.Bytes += cmp.Or(p.StagedBytes, p.Bytes)
 		}
 		out.Outputs = append(out.Outputs, ro)
 	}
 	for i, reg := range st.Regions {
-		out.Regions = append(out.Regions, &apiv1.RunRegion{Id: int32(i), Epoch: reg.Epoch, State: reg.Phase, Retries: int32(reg.Retries)})
+		out.Regions = append(out.Regions, &apiv1.RunRegion{Id: int32(i), Epoch: reg.Epoch, State: reg.Phase, Retries: int32(reg.Retries), Resized: isResized(spec, st, i)})
 		if st.Phase == model.RunPending && reg.LastReason != "" {
 			out.Reason = "the previous attempt ended: " + reg.LastReason
 		}

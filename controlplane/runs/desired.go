@@ -209,6 +209,7 @@ func (s *session) addConnectorConfig(v barn.View, spec *model.Spec, sl *model.Sl
 	if err != nil {
 		return err
 	}
+	a.Abort = st.Abort != nil && st.Abort.IsDiscarding
 	if st.Phase == model.RunPublishing && sl.DeadLetter != "" {
 		a.Outputs = []string{sl.DeadLetter}
 	}

@@ -18,9 +18,24 @@ import (
 // listLive is a special value for the phase of a listKey. It matches every run that has not finished.
 const listLive = "live"
 
+// JobFilter reports whether a caller may see the runs of an owner's batch jobs in a herd.
+type JobFilter func(herd, owner string) bool
+
+// NoJobs is the JobFilter that leaves only the runs of pipelines.
+func NoJobs(_, _ string) bool { return false }
+
+// IsShown reports whether a run exists, and either belongs to a pipeline or passes showsJob.
+func (m *Manager) IsShown(r barn.Reader, id string, showsJob JobFilter) (bool, error) {
+	s, ok, err := m.tables.Specs.Get(r, model.SpecPrefix+id)
+	if err != nil || !ok {
+		return false, err
+	}
+	return s.Program == nil || showsJob(s.Herd, s.Owner), nil
+}
+
 // List returns runs in the requested order. herd restricts the result to the herd that the caller may see; it is ""
 // for an operator.
-func (m *Manager) List(ctx context.Context, v barn.View, req *apiv1.ListRunsRequest, herd string) (*apiv1.ListRunsResponse, error) {
+func (m *Manager) List(ctx context.Context, v barn.View, req *apiv1.ListRunsRequest, herd string, showsJob JobFilter) (*apiv1.ListRunsResponse, error) {
 	const op = "list runs"
 	limit := int(req.Limit)
 	if limit == 0 {
@@ -40,7 +55,10 @@ func (m *Manager) List(ctx context.Context, v barn.View, req *apiv1.ListRunsRequ
 		return &apiv1.ListRunsResponse{}, nil
 	}
 	q := listQuery{listKey: key, search: strings.ToLower(req.Search), owner: req.Owner, order: req.Order, limit: limit}
-	q.foldArrays, q.withoutJobs = req.FoldArrays, req.WithoutJobs
+	q.foldArrays, q.showsJob = req.FoldArrays, showsJob
+	if req.WithoutJobs {
+		q.showsJob = NoJobs
+	}
 	if req.Before != "" {
 		spec, st, err := m.tables.Run(v, op, req.Before)
 		if err != nil {

@@ -24,7 +24,7 @@ func idsOf(t testing.TB, m *Manager, b *barn.Barn, req *apiv1.ListRunsRequest, h
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp, err := m.List(t.Context(), v, req, herd)
+	resp, err := m.List(t.Context(), v, req, herd, NoJobs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,7 +184,7 @@ func TestListingEqualsTables(t *testing.T) {
 				for _, herd := range append(herds, "") {
 					for _, phase := range append(phases, "", listLive) {
 						k := listKey{herd, phase}
-						got, resultView, err := mgr.index.page(t.Context(), b, queryView, listQuery{listKey: k, limit: 1000})
+						got, resultView, err := mgr.index.page(t.Context(), b, queryView, listQuery{listKey: k, limit: 1000, showsJob: NoJobs})
 						if err != nil {
 							rt.Fatal(err)
 						}

@@ -182,6 +182,9 @@ func (m *Manager) specOf(v barn.View, principal string, req *apiv1.SubmitRunRequ
 		err = errs.E(errs.Unimplemented, "submit run", "a task size requires state version %d", feature.Scaling.Version()).
 			WithField("task_bytes").WithHint("ask an operator to upgrade all control nodes")
 	}
+	if err == nil && v.Has(feature.Pools) {
+		admission.AddPools(s, p)
+	}
 	if err == nil && m.cfg.OneNode {
 		admission.WaiveSpread(s)
 	}
@@ -354,8 +357,12 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 		out.Priority.User, out.Priority.Herd, out.Priority.QosName = spec.Terms.User, spec.Herd, spec.Terms.QOS
 	}
 	for i, r := range st.Regions {
-		if r.LastReason != "" && model.AttemptOf(r.Epoch) > 1 && !r.Moving && !r.Preempted && r.Phase != model.RegionFailed {
-			out.Earlier = append(out.Earlier, fmt.Sprintf("attempt %d of region %d ended: %s", model.AttemptOf(r.Epoch)-1, i, r.LastReason))
+		attempt := model.AttemptOf(r.Epoch)
+		if isResized(&spec, &st, i) {
+			attempt--
+		}
+		if r.LastReason != "" && attempt > 1 && !r.Moving && !r.Preempted && r.Phase != model.RegionFailed {
+			out.Earlier = append(out.Earlier, fmt.Sprintf("attempt %d of region %d ended: %s", attempt-1, i, r.LastReason))
 		}
 		switch {
 		case r.Preempted && !st.Final():

@@ -3,6 +3,7 @@ package runs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"net/netip"
 	"slices"
@@ -15,6 +16,8 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/runs/placement"
+	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -85,7 +88,7 @@ func (m *Manager) addScaling(v barn.View, spec *model.Spec, st *model.State, out
 	}
 	var tasks *apiv1.TaskReport
 	size := st.Scaling.Size
-	out.Scaling = &apiv1.RunScaling{InputBytes: st.Scaling.InputBytes, Memory: size.Memory, SingleReason: cmp.Or(size.SingleReason, st.Scaling.Unsplittable)}
+	out.Scaling = &apiv1.RunScaling{InputBytes: st.Scaling.InputBytes, Memory: size.Memory, SingleReason: cmp.Or(size.SingleReason, st.Scaling.Unsplittable), CostlyStep: st.Scaling.CostlyStep}
 	for i := range all {
 		switch s := &all[i]; {
 		case s.Role == slicechan.RoleWorker && s.Active() && s.Phase == model.SliceRunning:
@@ -108,6 +111,37 @@ func (m *Manager) addScaling(v barn.View, spec *model.Spec, st *model.State, out
 	return nil
 }
 
+// isResized reports whether one of a region's earlier epochs ended only to be resized.
+func isResized(spec *model.Spec, st *model.State, region int) bool {
+	if st.Scaling == nil || spec.ScalingRegion() != region {
+		return false
+	}
+	r := &st.Regions[region]
+	return st.Scaling.Size != model.Size{} || r.Phase != model.RegionStopping && model.AttemptOf(r.Epoch) > 1
+}
+
+// canGrow reports whether the cluster, if it were idle, could run a worker for one of a run's pools.
+func (m *Manager) canGrow(v barn.View, spec *model.Spec) (can bool, err error) {
+	if len(spec.Scaling.Pools) == 0 {
+		return false, nil
+	}
+	processes := map[string]int{} // by slice
+	v.Range(model.NodePrefix, func(key string, _ barn.Value) bool {
+		node := strings.TrimPrefix(key, model.NodePrefix)
+		ns, _, nodeErr := m.tables.Node(v, node)
+		member, _, memberErr := m.cfg.Directory.Node(v, node)
+		if err = errors.Join(nodeErr, memberErr); err != nil || !member.Worker || !scheduler.HasLabel(ns.AllLabels(node), feature.NodeWorkers) {
+			return err == nil
+		}
+		for slice, pool := range spec.Scaling.Pools {
+			processes[slice] += spec.ProcessesOn(slice, node, &ns, 2)
+			can = can || processes[slice] > 1 && pool.Size != 1
+		}
+		return !can
+	})
+	return can, err
+}
+
 // scalingOf returns the scaling part of a slice's assignment, or nil if the slice has no role.
 func (s *session) scalingOf(v barn.View, spec *model.Spec, p model.Placed) (*apiv1.SliceScaling, error) {
 	role := p.Role
@@ -116,7 +150,9 @@ func (s *session) scalingOf(v barn.View, spec *model.Spec, p model.Placed) (*api
 	}
 	out := &apiv1.SliceScaling{Role: string(role), TaskBytes: spec.Scaling.TaskBytes}
 	if role == slicechan.RoleFirst {
-		return out, nil
+		var err error
+		out.CanGrow, err = s.t.m.canGrow(v, spec)
+		return out, err
 	}
 	if role == slicechan.RoleWorker {
 		out.Home = spec.HomeOf(p.Region).Name

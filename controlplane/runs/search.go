@@ -22,11 +22,12 @@ type listQuery struct {
 	after  indexEntry // the last run of the previous page; zero for the first page
 	limit  int
 
-	foldArrays, withoutJobs bool
+	foldArrays bool
+	showsJob   JobFilter
 }
 
 func (q *listQuery) matches(r *indexEntry) bool {
-	return (q.owner == "" || q.owner == r.owner) && (!q.withoutJobs || !r.job) &&
+	return (q.owner == "" || q.owner == r.owner) && (!r.job || q.showsJob(r.herd, r.owner)) &&
 		(strings.Contains(r.herd, q.search) || strings.Contains(runOfNewest(r.key), q.search) || strings.Contains(strings.ToLower(r.name), q.search))
 }
 

@@ -191,6 +191,9 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) (err error) {
 	if len(hello.Gpus) > 0 && v.Has(feature.NodeGPUs) {
 		version, p.GPUs = 2, hello.Gpus
 	}
+	if v.Has(feature.SlurmSites) {
+		p.GPUModels = hello.GpuModels
+	}
 	if s.longLease = s.t.grantsLongLeases(v); s.longLease {
 		s.t.leases.lengthen()
 		version, p.LongLease = feature.LongLeases.Version(), true

@@ -11,7 +11,8 @@ import (
 // Division describes a job whose tasks may be divided among nodes in any way. The job's slices are then only its
 // preferred layout. If they do not fit, the job gets the fewest nodes that have capacity for its tasks.
 //
-// The job's total CPUs are the same in every layout. What it requests for each node grows with the node count.
+// The job's total CPUs are the same in every layout, unless it gathers GPUs. What it requests for each node grows with
+// the node count.
 type Division struct {
 	Tasks     int       `json:"tasks"`
 	MinNodes  int       `json:"min_nodes"` // at least 1, and at most Tasks
@@ -25,6 +26,47 @@ type Division struct {
 	Required   []string `json:"required,omitempty"`     // the nodes of the first slices; at most MinNodes
 	// Block is set if the job's tasks share GPUs in blocks of this size. The scheduler counts each block as one task.
 	Block int `json:"block,omitempty"`
+	// Gather is set for a job whose tasks do not form such blocks, or that has no number of tasks. The scheduler then
+	// counts each GPU as a task. It requires state version 5.
+	Gather Gathering `json:"gather,omitzero"`
+}
+
+// Gathering holds the tasks of a job that gathers GPUs, and its CPUs as its partition counts them.
+type Gathering struct {
+	CPUsPerNode int64 `json:"cpus_per_node,omitempty"`
+	CPUsPerGPU  int64 `json:"cpus_per_gpu,omitempty"`
+	Tasks       int   `json:"tasks,omitempty"` // 0 means one on each node
+}
+
+// TasksOn returns the job's tasks on nodes with the given numbers of GPUs. No node gets more tasks per GPU than the
+// job's average, rounded up.
+func (g Gathering) TasksOn(gpus []int) []int {
+	tasks := slices.Repeat([]int{1}, len(gpus))
+	for perGPU, left := 1, g.Tasks-len(gpus); left > 0; perGPU++ {
+		for i, count := range gpus {
+			more := min(left, count*perGPU-tasks[i])
+			tasks[i], left = tasks[i]+more, left-more
+		}
+	}
+	return tasks
+}
+
+// CPUs returns the CPUs that come with the given numbers of nodes and GPUs.
+func (g Gathering) CPUs(nodes, gpus int) int64 {
+	return int64(nodes)*g.CPUsPerNode + int64(gpus)*g.CPUsPerGPU
+}
+
+// GathersGPUs reports whether Gather is set.
+func (d *Division) GathersGPUs() bool { return d.Gather != Gathering{} }
+
+// TermsOn returns the job's terms on the given number of nodes.
+func (d *Division) TermsOn(nodes int, t *Terms) *Terms {
+	if !d.GathersGPUs() {
+		return t
+	}
+	out := *t
+	out.CPUs = d.Gather.CPUs(nodes, d.Tasks)
+	return &out
 }
 
 // NodeLabel is the label whose value is the node's name.
@@ -171,7 +213,7 @@ func (g *Group) divided(tasks []int) *Group {
 		return g
 	}
 	out := *g
-	out.Slices = make([]Slice, len(tasks))
+	out.Slices, out.Terms = make([]Slice, len(tasks)), g.Division.TermsOn(len(tasks), g.Terms)
 	for i, needs := range g.Division.Needs(tasks) {
 		out.Slices[i] = Slice{Name: JobSliceName(i), Needs: needs, Labels: g.Division.LabelsAt(i, g.Slices[0].Labels)}
 	}

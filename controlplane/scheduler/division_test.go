@@ -142,3 +142,23 @@ func TestRequiredNodeIsAwaitedAndChoosesTheSwitch(t *testing.T) {
 	f.end("first")
 	f.expectStarts(t, "j@n0+n1")
 }
+
+func TestGatheredTasksFitTheirCPUs(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		gpus := rapid.SliceOfN(rapid.IntRange(1, 8), 1, 6).Draw(t, "gpus")
+		g := Gathering{Tasks: rapid.IntRange(len(gpus), 100).Draw(t, "tasks")}
+		allGPUs, allTasks := 0, 0
+		for _, count := range gpus {
+			allGPUs += count
+		}
+		for i, tasks := range g.TasksOn(gpus) {
+			allTasks += tasks
+			if most := gpus[i] * ((g.Tasks + allGPUs - 1) / allGPUs); tasks < 1 || tasks > most {
+				t.Errorf("node %d has %d tasks, want 1 to %d", i, tasks, most)
+			}
+		}
+		if allTasks != g.Tasks {
+			t.Errorf("got %d tasks, want %d", allTasks, g.Tasks)
+		}
+	})
+}

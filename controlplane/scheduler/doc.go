@@ -43,8 +43,9 @@
 // Slices that must share a node are placed as one unit, and larger units are placed first, as in first-fit
 // decreasing.
 //
-// Jobs are packed. A job takes the nodes with the least free CPU on which it fits, which keeps entire nodes free for
-// large jobs. If its slices do not fit, its tasks may be divided among the nodes that have capacity (division.go).
+// Jobs are packed. A job takes the nodes with the lowest weight, and then the least free CPU, on which it fits. This
+// keeps entire nodes free for large jobs. If its slices do not fit, its tasks may be divided among the nodes that have
+// capacity (division.go).
 //
 // Both prefer nodes below one switch (topology.go).
 package scheduler

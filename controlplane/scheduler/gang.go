@@ -108,6 +108,8 @@ func (w *workingState) placeJob(g *Group, o placeOptions) (found layout, u *Unpl
 	}
 	u = &Unplaced{Run: g.Run, Region: g.Region}
 	switch {
+	case g.Division != nil && taskCapacity < g.Division.Tasks && g.Division.GathersGPUs():
+		u.Summary = fmt.Sprintf("the job needs %d GPUs and finds %d", g.Division.Tasks, taskCapacity)
 	case g.Division != nil && taskCapacity < g.Division.Tasks:
 		block := max(1, g.Division.Block)
 		u.Summary = fmt.Sprintf("the job has %d tasks and finds capacity for %d", block*g.Division.Tasks, block*taskCapacity)

@@ -33,6 +33,7 @@ type index struct {
 	nodes     []*node             // all nodes, sorted by name
 	byFreeCPU []nodeSet           // indexed by cpuBucket of the free CPU
 	byLabel   map[string]*nodeSet // built on demand for each queried label
+	byWeight  []*nodeSet          // lowest weight first; a single nil set if all nodes have the same weight
 }
 
 // maxLabelSets limits the size of index.byLabel.
@@ -51,7 +52,25 @@ func newIndex(nodes map[string]*node) *index {
 		n.position, n.bucket = i, -1
 		x.setUsed(n, n.used)
 	}
+	x.byWeight = x.weightClasses()
 	return x
+}
+
+func (x *index) weightClasses() (all []*nodeSet) {
+	byWeight := map[int64]*nodeSet{}
+	for _, n := range x.nodes {
+		if byWeight[n.Weight] == nil {
+			byWeight[n.Weight] = new(x.newSet())
+		}
+		byWeight[n.Weight].put(n, true)
+	}
+	if len(byWeight) < 2 {
+		return []*nodeSet{nil}
+	}
+	for _, weight := range slices.Sorted(maps.Keys(byWeight)) {
+		all = append(all, byWeight[weight])
+	}
+	return all
 }
 
 func (x *index) newSet() nodeSet { return nodeSet{words: make([]uint64, (len(x.nodes)+63)/64)} }
@@ -116,7 +135,7 @@ func (x *index) maxMatches(labels []string, milliCPU int64) (count int) {
 }
 
 // each calls visit for every schedulable node that has all of the labels and may have milliCPU free, until visit
-// returns false. Nodes with less free CPU come first.
+// returns false. Nodes with a lower weight come first, and then those with less free CPU.
 func (x *index) each(labels []string, milliCPU int64, visit func(*node) bool) {
 	x.eachIn(nil, labels, milliCPU, visit)
 }
@@ -130,6 +149,19 @@ func (x *index) eachIn(within *nodeSet, labels []string, milliCPU int64, visit f
 	for _, l := range labels {
 		sets = append(sets, x.withLabel(l))
 	}
+	for _, class := range x.byWeight {
+		narrowed := sets
+		if class != nil {
+			narrowed = append(sets, class)
+		}
+		if !x.eachInAll(narrowed, milliCPU, visit) {
+			return
+		}
+	}
+}
+
+// eachInAll visits the nodes that are in all of the sets. It returns false if visit does.
+func (x *index) eachInAll(sets []*nodeSet, milliCPU int64, visit func(*node) bool) bool {
 	for _, bucket := range x.bucketsFrom(milliCPU) {
 		if bucket.count == 0 {
 			continue
@@ -140,11 +172,12 @@ func (x *index) eachIn(within *nodeSet, labels []string, milliCPU int64, visit f
 			}
 			for ; word != 0; word &= word - 1 {
 				if !visit(x.nodes[64*i+bits.TrailingZeros64(word)]) {
-					return
+					return false
 				}
 			}
 		}
 	}
+	return true
 }
 
 // HasLabel reports whether labels satisfy the selector want, which is "key=value" or "key". A leading "!" negates a

@@ -52,9 +52,11 @@ func (l ledger) add(p *Placed, countsAsJob bool, sign int64) {
 			apply(usageKey{user: p.Terms.User}, needs, jobs)
 		}
 	}
-	if p.Terms.QOS != "" {
-		apply(usageKey{qos: p.Terms.QOS}, needs, jobs)
-		apply(usageKey{qos: p.Terms.QOS, user: p.Terms.User}, needs, jobs)
+	for _, qos := range [...]string{p.Terms.QOS, p.Terms.PartitionQOS} {
+		if qos != "" {
+			apply(usageKey{qos: qos}, needs, jobs)
+			apply(usageKey{qos: qos, user: p.Terms.User}, needs, jobs)
+		}
 	}
 }
 
@@ -75,7 +77,7 @@ func (w *workingState) overLimit(g *Group) *Unplaced {
 	if reasons == nil && g.Terms.isJob() {
 		summary, reasons = w.overJobLimit(g)
 	}
-	if reasons == nil && g.Terms != nil && g.Terms.QOS != "" {
+	if reasons == nil && g.Terms != nil && (g.Terms.QOS != "" || g.Terms.PartitionQOS != "") {
 		summary, reasons = w.overQOS(g)
 	}
 	if reasons == nil {
@@ -153,21 +155,37 @@ func (w *workingState) overJobLimit(g *Group) (string, []Reason) {
 	return "", nil
 }
 
+// overQOS checks the limits of g's own QOS and of its partition's. Where both set the same limit, only one counts.
 func (w *workingState) overQOS(g *Group) (string, []Reason) {
+	first, second := g.Terms.PartitionQOS, g.Terms.QOS
+	all := w.st.policy.QOS
+	if first == "" {
+		return w.overLimitsOf(g, second, all[second])
+	}
+	if all[second].OverridesPartition {
+		first, second = second, first
+	}
+	if summary, reasons := w.overLimitsOf(g, first, all[first]); reasons != nil {
+		return summary, reasons
+	}
+	return w.overLimitsOf(g, second, all[second].without(all[first]))
+}
+
+func (w *workingState) overLimitsOf(g *Group, name string, qos QOS) (string, []Reason) {
 	t, needs := g.Terms, g.needs()
 	if t.isJob() {
 		needs.MilliCPU = 1000 * t.CPUs
 	}
-	qos, user := w.st.policy.QOS[t.QOS], w.inUse(usageKey{qos: t.QOS, user: t.User})
+	user := w.inUse(usageKey{qos: name, user: t.User})
 	if qos.JobsPerUser > 0 && user.jobs >= qos.JobsPerUser && !w.runIsPlaced(g) {
-		return fmt.Sprintf("QOS %s lets each user run %d jobs at once, and %s runs %d", t.QOS, qos.JobsPerUser, t.User, user.jobs),
+		return fmt.Sprintf("QOS %s lets each user run %d jobs at once, and %s runs %d", name, qos.JobsPerUser, t.User, user.jobs),
 			[]Reason{{Dimension: OverQOSUserJobs, Wanted: "jobs 1", Available: fmt.Sprint("0 of ", qos.JobsPerUser)}}
 	}
 	if rs := exceededLimits(OverQOSUserUsage, needs, user.Resources, qos.PerUser); rs != nil {
-		return fmt.Sprintf("%s needs %s, and QOS %s leaves %s to %s", t.noun(), rs[0].Wanted, t.QOS, rs[0].Available, t.User), rs
+		return fmt.Sprintf("%s needs %s, and QOS %s leaves %s to %s", t.noun(), rs[0].Wanted, name, rs[0].Available, t.User), rs
 	}
-	if rs := exceededLimits(OverQOSUsage, needs, w.inUse(usageKey{qos: t.QOS}).Resources, qos.Total); rs != nil {
-		return fmt.Sprintf("%s needs %s, and QOS %s leaves %s", t.noun(), rs[0].Wanted, t.QOS, rs[0].Available), rs
+	if rs := exceededLimits(OverQOSUsage, needs, w.inUse(usageKey{qos: name}).Resources, qos.Total); rs != nil {
+		return fmt.Sprintf("%s needs %s, and QOS %s leaves %s", t.noun(), rs[0].Wanted, name, rs[0].Available), rs
 	}
 	return "", nil
 }

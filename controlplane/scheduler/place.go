@@ -104,7 +104,7 @@ func encodeShape(g *Group) string {
 		b = strconv.AppendBool(b, s.SpreadNode)
 	}
 	if j := g.Terms; j != nil {
-		list([]string{j.User, j.Partition, j.QOS, j.Reservation})
+		list([]string{j.User, j.Partition, j.QOS, j.PartitionQOS, j.Reservation})
 		for _, n := range [...]int64{j.CPUs, j.Limit, j.Nice, int64(j.Switches), j.SwitchWait} {
 			b = append(strconv.AppendInt(b, n, 10), ' ')
 		}

@@ -58,6 +58,17 @@ type QOS struct {
 	Class
 	JobsPerUser    int64
 	PerUser, Total Resources
+	// OverridesPartition is set if the limits replace the same limits of a partition's QOS, instead of the reverse.
+	OverridesPartition bool `json:",omitempty"`
+}
+
+// without returns the limits of q that first does not set.
+func (q QOS) without(first QOS) QOS {
+	if first.JobsPerUser > 0 {
+		q.JobsPerUser = 0
+	}
+	q.PerUser, q.Total = q.PerUser.Without(first.PerUser), q.Total.Without(first.Total)
+	return q
 }
 
 // UserLimits limits one user's running jobs, in the same way as a QOS.

@@ -213,6 +213,16 @@ func (r Resources) FirstOverLimit(limit Resources) string {
 	return ""
 }
 
+// Without returns the limit r, except for the resources that first limits.
+func (r Resources) Without(first Resources) Resources {
+	keep := func(name string) int64 { return r.Get(name) * int64(b2i(first.Get(name) == 0)) }
+	rest := Resources{MilliCPU: keep("cpu"), Memory: keep("memory"), Disk: keep("disk")}
+	for name := range r.Named.All() {
+		rest.Named = rest.Named.with(name, keep(name))
+	}
+	return rest
+}
+
 // RaisedBy returns the limit r increased by extra. Resources that r does not limit remain unlimited.
 func (r Resources) RaisedBy(extra Resources) Resources {
 	increase := func(name string) int64 { return min(1, r.Get(name)) * extra.Get(name) }

@@ -74,7 +74,7 @@ func (s *Simulation) pass() {
 		}
 		actual := g.divided(placed[0].Tasks)
 		for k, a := range placed[0].Assign {
-			s.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: actual.Slices[k], Terms: g.Terms, Region: g.Region, Started: s.st.now})
+			s.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: actual.Slices[k], Terms: actual.Terms, Region: g.Region, Started: s.st.now})
 		}
 		placed = placed[1:]
 		s.endAt(max(s.st.now, s.Started(g, s.st.now)), g.Run)

@@ -25,7 +25,7 @@ type State struct {
 
 	reservations map[string][]*Reservation // by node
 
-	index *index // nil after a node is added or removed, until rebuilt
+	index *index // nil after a node is added, removed or given another weight, until rebuilt
 	// order contains the schedulable nodes, least loaded first. Only pipelines need it, so it is updated lazily: the
 	// nodes in dirty are repositioned when order is next read.
 	order sorted.Set[orderKey]
@@ -136,6 +136,9 @@ func (s *State) SetNode(info Node) {
 				}
 			}
 		}
+	}
+	if n.Weight != info.Weight {
+		s.index = nil
 	}
 	n.Node, n.switches = info, topology.PathOf(info.Labels)
 	if s.index != nil {

@@ -11,6 +11,9 @@ type Terms struct {
 	Limit       int64  `json:"limit,omitempty"` // time limit in seconds; 0 means unlimited
 	Nice        int64  `json:"nice,omitempty"`
 
+	// PartitionQOS is a second QOS whose limits apply to a job. It differs from QOS, and requires state version 5.
+	PartitionQOS string `json:"partition_qos,omitempty"`
+
 	// Switches limits the number of leaf switches above a job's nodes; 0 means no limit. A Queue lifts the limit
 	// SwitchWait seconds after it first fails to place the job.
 	Switches   int   `json:"switches,omitempty"`

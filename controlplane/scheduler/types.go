@@ -23,6 +23,8 @@ type Node struct {
 	// Backfill is set on a node that reboots when it is idle. It is the longest time limit, in seconds, of a job that
 	// may still start there; see delaysReboot.
 	Backfill int64 `json:",omitempty"`
+	// Weight orders the nodes for jobs. A job takes the nodes with the lowest weight on which it fits.
+	Weight int64 `json:",omitempty"`
 }
 
 // wouldIsolate reports whether a slice of job on n would be unable to reach the job's other slices, which run on

@@ -31,6 +31,8 @@ type Pool struct {
 	Want    int             // the pool grows to this number of workers, but does not shrink to it
 	Avoid   map[string]bool // nodes that must not get a new worker
 	Near    string          // new workers prefer the switches above this node
+	// SharesNodes lets one call of Balance add several workers to a node.
+	SharesNodes bool
 
 	// Balance sets the remaining fields.
 	Add  []string // nodes that get a new worker
@@ -43,7 +45,7 @@ type pool struct {
 	group      Group // one worker
 	tier       int64
 	kept       []Placed
-	candidates []*node // nodes that grow has not tried yet
+	candidates []*node // nodes that grow will try next
 }
 
 func (p *pool) size() int { return len(p.kept) + len(p.Add) }
@@ -194,6 +196,9 @@ func (w *workingState) grow(pools []*pool) {
 		if p.candidates = p.candidates[1:]; w.fitsWorker(p, n) {
 			p.Add = append(p.Add, n.Name)
 			w.chargeWorker(&Placed{Herd: p.Herd, Node: n.Name, Slice: p.Slice, Terms: p.group.Terms}, 1)
+			if p.SharesNodes {
+				p.candidates = append(p.candidates, n)
+			}
 		}
 		return true
 	})
@@ -231,5 +236,5 @@ func (w *workingState) even(pools []*pool) {
 func (w *workingState) suitsWorker(p *pool, n *node) bool {
 	_, unsuitable := staticObstacle(n, p.Slice.Labels)
 	_, full := w.capacityObstacle(n, p.group.Terms, p.Slice.Needs, Resources{}, false)
-	return !unsuitable && !full && !p.Avoid[n.Name] && !slices.Contains(p.Add, n.Name)
+	return !unsuitable && !full && !p.Avoid[n.Name] && (p.SharesNodes || !slices.Contains(p.Add, n.Name))
 }

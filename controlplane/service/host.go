@@ -53,6 +53,10 @@ type Host struct {
 
 	Services Set
 	Policy   Policy
+	// Servers holds the implementations of Services, for a service that calls the handlers of others.
+	Servers []any
+	// Validate checks a message against the constraints in its .proto file.
+	Validate func(proto.Message) error
 	// NodeGone is called during a restore for each node that was removed after the backup. It abandons the work that
 	// the backup assigns to that node.
 	NodeGone identity.RemoveNodeFunc

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/services/catalog"
 	"github.com/runink/runink/controlplane/services/checks"
 	"github.com/runink/runink/controlplane/services/cluster"
+	"github.com/runink/runink/controlplane/services/configuration"
 	"github.com/runink/runink/controlplane/services/decisions"
 	"github.com/runink/runink/controlplane/services/diagnosis"
 	"github.com/runink/runink/controlplane/services/events"
@@ -85,5 +86,6 @@ func All(externalAddress *address.Manager) service.Set {
 		checks.Service(),
 		backups.Service(cluster.CheckBackupAllowed),
 		rollouts.Service(),
+		configuration.Service(),
 	}
 }

@@ -23,19 +23,27 @@ type Problem struct {
 	Hint    string // the next step
 }
 
+// SubmitOnlyProblems returns the reasons why the host cannot even be a node that runs no slices. root is the host's root
+// directory.
+func SubmitOnlyProblems(root string) []Problem {
+	if _, err := os.Stat(filepath.Join(root, "/run/systemd/system")); err != nil {
+		return []Problem{{
+			"systemd", "this host's init process is not systemd (sd_booted(3))",
+			"run `runink join --units=false`, then start the agent, keeper and watchdog with this host's init system",
+		}}
+	}
+	return nil
+}
+
 // BlockingProblems returns the reasons why the host cannot be a node. root is the host's root directory, normally "/". It
 // only reads files.
 func BlockingProblems(root string) []Problem {
-	var out []Problem
+	out := SubmitOnlyProblems(root)
 	add := func(name, hint, format string, args ...any) {
 		out = append(out, Problem{name, fmt.Sprintf(format, args...), hint})
 	}
 	hostPath := func(name string) string { return filepath.Join(root, name) }
 
-	if _, err := os.Stat(hostPath("/run/systemd/system")); err != nil {
-		add("systemd", "run `runink join --units=false`, then start the agent, keeper and watchdog with this host's init system",
-			"this host's init process is not systemd (sd_booted(3))")
-	}
 	if b, err := os.ReadFile(hostPath("/run/systemd/container")); err == nil {
 		add("machine", "join the host machine instead, or use a virtual machine",
 			"this is a container (%s): it cannot reboot the machine, which fencing requires", strings.TrimSpace(string(b)))

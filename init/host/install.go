@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
@@ -42,14 +43,22 @@ func (s Systemd) unitsToStart() []string {
 	if s.IsControlNode() {
 		return []string{ServerUnit, WatchdogUnit, KeeperUnit, AgentUnit}
 	}
+	if s.IsSubmitOnly() {
+		return []string{AgentUnit}
+	}
 	return []string{WatchdogUnit, KeeperUnit, AgentUnit}
 }
 
-// IsControlNode reports whether the host is a control node, that is, whether the server unit is installed.
-func (s Systemd) IsControlNode() bool {
-	_, err := os.Lstat(filepath.Join(s.Dir, ServerUnit))
+func (s Systemd) has(unit string) bool {
+	_, err := os.Lstat(filepath.Join(s.Dir, unit))
 	return err == nil
 }
+
+// IsSubmitOnly reports whether the host is a node that runs no slices.
+func (s Systemd) IsSubmitOnly() bool { return s.has(AgentUnit) && !s.has(KeeperUnit) }
+
+// IsControlNode reports whether the host is a control node, that is, whether the server unit is installed.
+func (s Systemd) IsControlNode() bool { return s.has(ServerUnit) }
 
 // Install writes the unit files that are missing or differ, enables all units, and starts those that are not
 // running. It never restarts a unit, because restarting the keeper would kill its slices. It returns one line per
@@ -118,11 +127,13 @@ func (s Systemd) Install(ctx context.Context, units []Unit) (changes []string, e
 	if err := s.Run(ctx, append([]string{"start", "--no-block"}, s.unitsToStart()...)...); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
-	networkChanges, err := s.excludeLinksFromNetworkd(ctx)
-	if err != nil {
-		return nil, err
+	if !s.IsSubmitOnly() {
+		networkChanges, err := s.excludeLinksFromNetworkd(ctx)
+		if err != nil {
+			return nil, err
+		}
+		changes = append(changes, networkChanges...)
 	}
-	changes = append(changes, networkChanges...)
 	if len(stale) > 0 {
 		changes = append(changes, fmt.Sprintf("running units are unchanged until you run: systemctl restart %s (restarting the keeper kills this node's slices)", strings.Join(stale, " ")))
 	}
@@ -170,10 +181,5 @@ func (s Systemd) Remove(ctx context.Context) (changes []string, err error) {
 
 // Installed reports whether any of the units is installed.
 func (s Systemd) Installed() bool {
-	for _, name := range append(s.unitsToStart(), SliceUnit) {
-		if _, err := os.Lstat(filepath.Join(s.Dir, name)); err == nil {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(append(s.unitsToStart(), SliceUnit), s.has)
 }

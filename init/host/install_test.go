@@ -195,3 +195,15 @@ func TestUnitsAreWellFormed(t *testing.T) {
 		t.Errorf("systemd-analyze: %v\n%s", err, out)
 	}
 }
+
+func TestSubmitOnlyHostRunsOnlyTheAgent(t *testing.T) {
+	f := newFakeSystemd(t)
+	units := Units(UnitOptions{Binary: "/bin/true", Engine: "/bin/true", SubmitOnly: true})
+	if _, err := f.Install(t.Context(), units); err != nil {
+		t.Fatal(err)
+	}
+	all := strings.Join(f.commands, "\n") + units[len(units)-1].Text
+	if !f.IsSubmitOnly() || !strings.Contains(all, "start --no-block "+AgentUnit) || !strings.Contains(all, "--submit-only") || strings.Contains(all, KeeperUnit) {
+		t.Errorf("the commands and the agent's unit are:\n%s", all)
+	}
+}

@@ -32,6 +32,7 @@ type UnitOptions struct {
 	Engine     string   // absolute path of runink-engine; runink-engine-net must be in the same directory
 	Advertise  []string // addresses at which other machines reach this one; if empty, those of its interfaces
 	Unenforced bool     // run even if the host cannot enforce all limits
+	SubmitOnly bool     // the host runs only the agent, which serves the Slurm commands
 	Control    bool     // the host runs a replica of the control plane
 	TimeScale  retry.Scale
 }
@@ -53,6 +54,27 @@ func Units(o UnitOptions) []Unit {
 		advertise = " --advertise " + quote(strings.Join(o.Advertise, ","))
 	}
 	bin := quote(o.Binary)
+	agentUnit := func(dependencies, flags string) Unit {
+		return Unit{AgentUnit, fmt.Sprintf(`# Written by "runink join"; "runink leave" removes it.
+[Unit]
+Description=Runink agent: this node's session with the control plane
+Wants=network-online.target%[1]s
+After=network-online.target%[1]s
+StartLimitIntervalSec=0
+
+[Service]
+ExecStart=%[2]s agent --host --config %[3]s --engine %[4]s%[5]s%[6]s
+Slice=%[7]s
+# Restarting the agent does not affect slices, because they are children of the keeper.
+Restart=always
+RestartSec=1
+TimeoutStopSec=%[8]s
+MemoryMin=192M
+
+[Install]
+WantedBy=multi-user.target
+`, dependencies, bin, nodecfg.HostConfig, quote(o.Engine), advertise, flags, SliceUnit, scaled(20*time.Second))}
+	}
 	units := []Unit{
 		{SliceUnit, `# Written by "runink join"; "runink leave" removes it.
 [Unit]
@@ -114,25 +136,10 @@ LimitMEMLOCK=infinity
 [Install]
 WantedBy=multi-user.target
 `, WatchdogUnit, bin, nodecfg.HostConfig, unenforced, SliceUnit, scaled(90*time.Second), scaled(15*time.Second), scaled(30*time.Second))},
-		{AgentUnit, fmt.Sprintf(`# Written by "runink join"; "runink leave" removes it.
-[Unit]
-Description=Runink agent: this node's session with the control plane
-Wants=network-online.target %[1]s
-After=network-online.target %[1]s
-StartLimitIntervalSec=0
-
-[Service]
-ExecStart=%[2]s agent --host --config %[3]s --engine %[4]s%[5]s%[6]s
-Slice=%[7]s
-# Restarting the agent does not affect slices, because they are children of the keeper.
-Restart=always
-RestartSec=1
-TimeoutStopSec=%[8]s
-MemoryMin=192M
-
-[Install]
-WantedBy=multi-user.target
-`, KeeperUnit, bin, nodecfg.HostConfig, quote(o.Engine), advertise, unenforced, SliceUnit, scaled(20*time.Second))},
+		agentUnit(" "+KeeperUnit, unenforced),
+	}
+	if o.SubmitOnly {
+		return []Unit{units[0], agentUnit("", " --submit-only")}
 	}
 	if !o.Control {
 		return units

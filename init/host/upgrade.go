@@ -75,7 +75,7 @@ func NotUpgradableReason(ctx context.Context, p release.Programs) string {
 			return err.Error()
 		}
 		if owner := packageOf(ctx, file); owner != "" {
-			return fmt.Sprintf("%s belongs to the Debian package %s: install the new package on the host, then run systemctl restart runink-watchdog runink-keeper runink-agent", file, owner)
+			return fmt.Sprintf("%s belongs to the package %s: install the new package on the host, then run systemctl restart runink-watchdog runink-keeper runink-agent", file, owner)
 		}
 		if err := unix.Access(filepath.Dir(file), unix.W_OK); err != nil {
 			return fmt.Sprintf("%s is not writable (%v): replace the binaries manually, then run systemctl restart runink-watchdog runink-keeper runink-agent", filepath.Dir(file), err)
@@ -84,14 +84,15 @@ func NotUpgradableReason(ctx context.Context, p release.Programs) string {
 	return ""
 }
 
-// packageOf returns the Debian package that owns a file, or "" if no package does or dpkg is not installed.
+// packageOf returns the Debian or RPM package that owns a file, or "" if no package does.
 func packageOf(ctx context.Context, file string) string {
-	out, err := exec.CommandContext(ctx, "dpkg-query", "--search", file).Output()
-	if err != nil {
-		return ""
+	for _, query := range [][]string{{"dpkg-query", "--search"}, {"rpm", "--query", "--queryformat=%{NAME}:", "--file"}} {
+		if out, err := exec.CommandContext(ctx, query[0], append(query[1:], file)...).Output(); err == nil {
+			name, _, _ := strings.Cut(string(out), ":")
+			return name
+		}
 	}
-	name, _, _ := strings.Cut(string(out), ":")
-	return name
+	return ""
 }
 
 // Read returns the record of the last upgrade. It returns NotFound if there was no upgrade or the last one

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	runinkv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
@@ -71,6 +72,8 @@ const (
 	// callTimeout limits one attempt of a call that has no deadline of its own, so that an unresponsive peer fails
 	// only that attempt and not the entire call.
 	callTimeout = 20 * time.Second
+	// applyTimeout replaces callTimeout for a configuration, for which the leader contacts each new BMC and receiver.
+	applyTimeout = 10 * time.Minute
 	// attemptDelay is the Connection Attempt Delay recommended by RFC 8305, section 8.
 	attemptDelay = 250 * time.Millisecond
 	// agentWindow is the flow control window of a LongLived client, in bytes. It is large enough to saturate a 10
@@ -357,7 +360,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 		if err != nil {
 			return err
 		}
-		actx, cancel := context.WithTimeout(ctx, c.cfg.TimeScale.Apply(callTimeout))
+		actx, cancel := context.WithTimeout(ctx, c.cfg.TimeScale.Apply(timeoutOf(method)))
 		err = cc.Invoke(actx, method, args, reply, opts...)
 		timedOut := actx.Err() != nil && ctx.Err() == nil
 		cancel()
@@ -369,6 +372,13 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 			return fromStatus(method, c.addresses(), err)
 		}
 	}
+}
+
+func timeoutOf(method string) time.Duration {
+	if method == runinkv1.ConfigurationService_Apply_FullMethodName {
+		return applyTimeout
+	}
+	return callTimeout
 }
 
 // NewStream implements grpc.ClientConnInterface. It returns only after the server has accepted the stream (our

@@ -149,7 +149,8 @@ func fromStatus(method string, tried []string, err error) error {
 	}
 	e.Op = path.Base(method)
 	if e.Kind == errs.Unimplemented {
-		e.Hint = "the control nodes may run an older release; compare `runink version` with `runink cluster status`, and upgrade them"
+		e.Op = "this needs a later release than the cluster runs"
+		e.Hint = "upgrade all control nodes first; `runink version` shows the release of each"
 	}
 	if e.Kind != errs.Unavailable {
 		// Any other error, including a timeout, may have come after the call reached the method, so keep the method

@@ -104,6 +104,8 @@ type Order struct {
 	// close.
 	Stop  bool `json:"stop,omitempty"`
 	Drain bool `json:"drain,omitempty"`
+	// CatchUp delays the cut until the sources of changes have caught up. See Stream.Reopen.
+	CatchUp bool `json:"catch_up,omitempty"`
 	// Finished is true once the run's final checkpoint is committed. A publisher then exits when it has nothing left to
 	// publish.
 	Finished bool `json:"over,omitempty"`
@@ -111,6 +113,8 @@ type Order struct {
 	// to deliver.
 	Published uint64       `json:"published,omitempty"`
 	Publish   *Publication `json:"publish,omitempty"`
+	// MayRefuse is true if the publisher can answer Publish with Status.Refused.
+	MayRefuse bool `json:"may_refuse,omitempty"`
 }
 
 // Publication is a group of committed parts that are delivered to a sink together.
@@ -145,6 +149,8 @@ type Status struct {
 	Steps     []Step   `json:"steps,omitempty"`
 	// Busy is the time that the slice has spent running steps since it started, averaged over its workers.
 	Busy time.Duration `json:"busy,omitempty"`
+	// Refused is the checkpoint of a publication that the publisher will not deliver again, and wants reopened.
+	Refused uint64 `json:"refused,omitempty"`
 	// Problem describes what a publisher or sink is waiting for.
 	Problem string `json:"problem,omitempty"`
 }

@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -29,6 +30,40 @@ func (s *Stream) Next(sinks ...string) *Publication {
 	oldest := slices.MinFunc(heads, func(a, b Publication) int { return cmp.Compare(a.Checkpoint, b.Checkpoint) }).Checkpoint
 	heads = slices.DeleteFunc(heads, func(p Publication) bool { return p.Checkpoint != oldest })
 	return &Publication{Number: s.LastPublished(sinks...) + uint64(len(heads)), Checkpoint: oldest, Members: heads}
+}
+
+// CanReopen reports whether the next publication of the given sinks is that of the given checkpoint, and whether later
+// checkpoints can still add to it.
+func (s *Stream) CanReopen(checkpoint uint64, sinks ...string) bool {
+	next := s.Next(sinks...)
+	return next != nil && next.Checkpoint == checkpoint && !s.Finished
+}
+
+// Reopen takes back the queued publications of the given sinks, which have refused a row of the first and have written
+// nothing. Each sink gets them again as one publication, together with the changes that the sources have by now. One of
+// those may correct the row. Reopen does nothing unless CanReopen.
+func (s *Stream) Reopen(checkpoint uint64, sinks ...string) {
+	if !s.CanReopen(checkpoint, sinks...) {
+		return
+	}
+	for _, sink := range sinks {
+		o := s.Outputs[sink]
+		if o == nil {
+			continue
+		}
+		var queued []Part
+		for _, p := range o.Queue {
+			queued = append(queued, p.Parts...)
+		}
+		o.LastNumber -= uint64(len(o.Queue))
+		o.Queue, o.Open = nil, append(queued, o.Open...)
+		o.RetryAt = s.N + 2 // The slices may have made the next cut already.
+	}
+}
+
+// SeeksCorrection reports whether a reopened publication is waiting for the sources to catch up.
+func (s *Stream) SeeksCorrection() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.Outputs)), func(o *Output) bool { return o.RetryAt > 0 })
 }
 
 // LastPublished returns the number of the last publication that a sink has confirmed, or the sum of these numbers for

@@ -82,3 +82,35 @@ func TestReplacementIsHeld(t *testing.T) {
 		t.Errorf("got %+v, want one replacement with all parts", p)
 	}
 }
+
+func TestReopenMergesAFullQueue(t *testing.T) {
+	s := &Stream{Outputs: map[string]*Output{"a": {}, "b": {}}}
+	for s.Blocked() == "" {
+		commitParts(t, s, 1, "a")
+	}
+	refused := s.Next("a", "b").Checkpoint
+	for range 2 {
+		s.Reopen(refused, "a", "b") // A publisher repeats its status.
+		if s.Next("a", "b") != nil || !s.Unpublished() || NewRound(nil).Cut(s, time.Now()) != s.N+1 {
+			t.Fatalf("checkpoint %d: want a cut, and no publication before it", s.N)
+		}
+		commitParts(t, s, 1, "a", "b")
+	}
+	s.Reopen(refused, "a", "b")
+	a, b := s.Next("a"), s.Next("b")
+	if a.Number != 1 || len(a.Parts) != MaxQueued+2 || b.Number != 1 || b.Checkpoint != a.Checkpoint || s.SeeksCorrection() {
+		t.Errorf("got %+v and %+v, want one publication of each sink", a, b)
+	}
+}
+
+func TestFinalCheckpointClosesReopenedParts(t *testing.T) {
+	s := &Stream{Outputs: map[string]*Output{"a": {}}}
+	commitParts(t, s, 1, "a")
+	s.Reopen(1, "a")
+	if err := s.Commit(time.Now(), nil, []Report{{N: 2, SourcesStopped: true}}); err != nil {
+		t.Fatal(err)
+	}
+	if s.Next("a") == nil || s.CanReopen(2, "a") {
+		t.Errorf("got %+v, want a publication that cannot be reopened", s.Outputs["a"])
+	}
+}

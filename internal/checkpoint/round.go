@@ -31,7 +31,7 @@ func (r *Round) Withdraw(report *Report) {
 
 // Cut returns the number of the latest checkpoint for which the slices must make a cut.
 func (r *Round) Cut(s *Stream, now time.Time) uint64 {
-	wanted := r.requested > s.N
+	wanted := r.requested > s.N || s.SeeksCorrection()
 	for _, o := range s.Outputs {
 		wanted = wanted || o.due(now)
 	}

@@ -34,6 +34,8 @@ type Output struct {
 	// Open holds the parts collected for the next publication. Opened is the commit time of the first part.
 	Open   []Part    `json:"open,omitempty"`
 	Opened time.Time `json:"opened,omitzero"`
+	// RetryAt is the checkpoint that closes Open again, if the sink has refused those parts. See Stream.Reopen.
+	RetryAt uint64 `json:"retry_at,omitempty"`
 	// Queue holds the publications that the sink has not received yet. Output.LastNumber is the most recently assigned
 	// publication number.
 	Queue      []Publication `json:"queue,omitempty"`
@@ -145,9 +147,13 @@ func (s *Stream) Commit(now time.Time, states map[string]plan.State, reports []R
 	}
 	s.Rereading = s.Rereading && slices.ContainsFunc(reports, func(r Report) bool { return r.Rereading })
 	for _, o := range s.Outputs {
-		if held := o.Held(); held && !s.Rereading || !held && s.Finished || o.due(now) {
+		if o.RetryAt > s.N && !s.Finished {
+			continue
+		}
+		if held := o.Held(); held && !s.Rereading || !held && (s.Finished || o.RetryAt > 0) || o.due(now) {
 			o.close(s.N)
 		}
+		o.RetryAt = 0
 	}
 	return nil
 }

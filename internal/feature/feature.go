@@ -69,22 +69,26 @@ const (
 
 // Release 0.5.
 const (
-	AtomicRestore  Feature = 5 // a backup is restored through the Raft log
-	Backups        Feature = 5 // the cluster backs itself up
-	BatchBackoff   Feature = 5 // a batch run waits for a source or sink that is unavailable
-	BudgetHints    Feature = 5 // a run that its budget has stopped gets its own hint
-	Checksums      Feature = 5 // each value in Barn's tables has one, and replicas compare hashes
-	ClusterNotices Feature = 5 // notifications about the problems that health checks find
-	DuplicateNodes Feature = 5 // Barn remembers machines that have a copy of a node's key
-	KeyRenewal     Feature = 5 // API keys can be renewed, and a netboot key needs no expiry time
-	OutagePolicies Feature = 5 // jobs outlive their node's lease, and accounting uses the node's time of exit
-	PlanVersion5   Feature = 5 // every control node can read such a plan
-	PromptDeletion Feature = 5 // while disks are low on space, the blobs of deleted runs have no grace period
-	Recovery       Feature = 5 // one replica can continue alone, and nodes reject the control nodes that it gave up
-	ReplacedSinks  Feature = 5 // --reread replaces the rows of keyed sinks
-	SpareVoters    Feature = 5 // the leader chooses which control nodes vote
-	Rollouts       Feature = 5 // the leader upgrades and reboots groups of nodes
-	StateIdentity  Feature = 5 // positions, checkpoints and row counts record the sources and sinks of their pipeline
+	AtomicRestore   Feature = 5 // a backup is restored through the Raft log
+	Backups         Feature = 5 // the cluster backs itself up
+	BatchBackoff    Feature = 5 // a batch run waits for a source or sink that is unavailable
+	BudgetHints     Feature = 5 // a run that its budget has stopped gets its own hint
+	Checksums       Feature = 5 // each value in Barn's tables has one, and replicas compare hashes
+	ClusterNotices  Feature = 5 // notifications about the problems that health checks find
+	DuplicateNodes  Feature = 5 // Barn remembers machines that have a copy of a node's key
+	KeyRenewal      Feature = 5 // API keys can be renewed, and a netboot key needs no expiry time
+	MemoryRetries   Feature = 5 // a batch run that has exhausted its memory is retried with more
+	OutagePolicies  Feature = 5 // jobs outlive their node's lease, and accounting uses the node's time of exit
+	PlanVersion5    Feature = 5 // every control node can read such a plan
+	Pools           Feature = 5 // a slice can have several workers on a node, and costly steps get workers
+	PromptDeletion  Feature = 5 // while disks are low on space, the blobs of deleted runs have no grace period
+	Recovery        Feature = 5 // one replica can continue alone, and nodes reject the control nodes that it gave up
+	ReplacedSinks   Feature = 5 // --reread replaces the rows of keyed sinks
+	ReopenedOutputs Feature = 5 // a publication that a sink has refused waits for the correction of its row
+	SlurmSites      Feature = 5 // the settings for a site that moves from Slurm, and cluster apply
+	SpareVoters     Feature = 5 // the leader chooses which control nodes vote
+	Rollouts        Feature = 5 // the leader upgrades and reboots groups of nodes
+	StateIdentity   Feature = 5 // positions, checkpoints and row counts record the sources and sinks of their pipeline
 )
 
 // Version returns the state version that introduced the feature.

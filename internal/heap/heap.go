@@ -26,7 +26,10 @@ func Floor(bytes int) (release func()) {
 // Postpone delays the next collection until the heap reaches about 30 MB. A short run would otherwise collect five
 // times while growing to that size, and free little. Only the first call has an effect.
 var Postpone = sync.OnceFunc(func() {
-	usual := debug.SetGCPercent(700)
+	// Turning the collector off waits for a cycle in progress. That cycle would count the run's first buffers as live, and
+	// the percentage would then multiply them.
+	usual := debug.SetGCPercent(-1)
+	debug.SetGCPercent(700)
 	runtime.AddCleanup(new(*int), func(percent int) { debug.SetGCPercent(percent) }, usual)
 })
 

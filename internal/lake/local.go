@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/runink/runink/internal/fsx"
 )
@@ -40,13 +41,13 @@ func (l localFile) copyRange(_ context.Context, size, offset, length int64, w io
 	return err
 }
 
-func (l localFile) list(_ context.Context, after string) (entries []Entry, err error) {
+func (l localFile) list(_ context.Context, prefix, after string) (entries []Entry, err error) {
 	all, err := os.ReadDir(string(l))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	for _, e := range all {
-		if e.Name() <= after {
+		if e.Name() <= after || !strings.HasPrefix(e.Name(), prefix) {
 			continue
 		}
 		switch info, err := os.Stat(filepath.Join(string(l), e.Name())); {
@@ -65,7 +66,7 @@ func (l localFile) write(ctx context.Context, content *io.SectionReader, exclusi
 	if err := makeDirs(dir); err != nil {
 		return err
 	}
-	temp := filepath.Join(dir, "."+rand.Text()+".tmp")
+	temp := string(l) + "." + rand.Text() + ".tmp" // The clean-up after a killed writer finds it by the same prefix.
 	f, err := os.Create(temp)
 	if err != nil {
 		return err

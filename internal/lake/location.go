@@ -26,6 +26,9 @@ import (
 // optionDir carries connector.Endpoint.Dir from Plan to later calls.
 const optionDir = "runink.dir"
 
+// OptionNames lists the options that a user can set, for messages.
+const OptionNames = s3client.OptionNames
+
 // IsOption reports whether this package reads an option.
 func IsOption(name string) bool { return name == optionDir || s3client.IsOption(name) }
 
@@ -110,11 +113,11 @@ func PlanS3(ctx context.Context, facts *connector.Facts, bucket string) error {
 	if err != nil {
 		return err
 	}
-	host, err := server.Host(ctx, bucket)
+	hosts, err := server.Hosts(ctx, bucket)
 	if err != nil {
 		return err
 	}
-	facts.Hosts = append(facts.Hosts, host)
+	facts.Hosts = append(facts.Hosts, hosts...)
 	maps.Copy(facts.Options, server.Options())
 	return nil
 }

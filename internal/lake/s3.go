@@ -47,17 +47,17 @@ func (o *object) copyRange(ctx context.Context, size, offset, length int64, w io
 	return errSize(o.uri(), actual, size)
 }
 
-func (o *object) list(ctx context.Context, after string) (entries []Entry, err error) {
-	prefix := strings.TrimPrefix(strings.TrimSuffix(o.key, "/")+"/", "/")
-	in := &s3.ListObjectsV2Input{Bucket: &o.bucket, Prefix: &prefix, Delimiter: aws.String("/")}
+func (o *object) list(ctx context.Context, prefix, after string) (entries []Entry, err error) {
+	dir := strings.TrimPrefix(strings.TrimSuffix(o.key, "/")+"/", "/")
+	in := &s3.ListObjectsV2Input{Bucket: &o.bucket, Prefix: aws.String(dir + prefix), Delimiter: aws.String("/")}
 	if after != "" {
-		in.StartAfter = aws.String(prefix + after)
+		in.StartAfter = aws.String(dir + after)
 	}
 	for listed, err := range s3client.Objects(ctx, o.client, in) {
 		if err != nil {
 			return nil, s3client.Explain(err, "list %s", o.uri())
 		}
-		if name := strings.TrimPrefix(listed.Name, prefix); name > after {
+		if name := strings.TrimPrefix(listed.Name, dir); name > after {
 			entries = append(entries, Entry{name, listed.Size, listed.Modified})
 		}
 	}

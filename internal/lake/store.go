@@ -17,16 +17,19 @@ import (
 // Store reads and writes files by location. It is safe for concurrent use. The error for a missing file matches
 // fs.ErrNotExist.
 type Store struct {
+	// GrantFor may be set before the first use. It returns what a catalog says about the access to a location in S3.
+	GrantFor func(ctx context.Context, location string) (s3client.Grant, error)
+
 	options map[string]string
 	auth    string
 
-	mu     sync.Mutex
-	client *s3.Client // created on first use
+	mu      sync.Mutex
+	clients map[string]*s3.Client // by Grant.ID
 }
 
 // NewStore returns a store that uses an endpoint's options and secret for S3.
 func NewStore(options map[string]string, auth string) *Store {
-	return &Store{options: options, auth: auth}
+	return &Store{options: options, auth: auth, clients: map[string]*s3.Client{}}
 }
 
 // Entry is a file in a directory.
@@ -40,7 +43,7 @@ type Entry struct {
 type file interface {
 	size(ctx context.Context) (int64, error)
 	copyRange(ctx context.Context, size, offset, length int64, w io.Writer) error
-	list(ctx context.Context, after string) ([]Entry, error)
+	list(ctx context.Context, prefix, after string) ([]Entry, error)
 	write(ctx context.Context, content *io.SectionReader, exclusive bool) error
 	remove(ctx context.Context) error
 }
@@ -55,18 +58,20 @@ func (s *Store) file(ctx context.Context, location string) (file, error) {
 	case p.bucket == "":
 		return localFile(p.path), nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.client == nil {
-		server, err := s3client.ParseServer(ctx, s.options, p.bucket)
-		if err != nil {
-			return nil, err
-		}
-		if s.client, err = s3client.New(ctx, server, s.auth); err != nil {
+	var grant s3client.Grant
+	if s.GrantFor != nil {
+		if grant, err = s.GrantFor(ctx, location); err != nil {
 			return nil, err
 		}
 	}
-	return &object{s.client, p.bucket, p.path}, nil
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.clients[grant.ID] == nil {
+		if s.clients[grant.ID], err = s3client.NewGranted(ctx, s.options, p.bucket, s.auth, grant); err != nil {
+			return nil, err
+		}
+	}
+	return &object{s.clients[grant.ID], p.bucket, p.path}, nil
 }
 
 // Size returns the size of a file.
@@ -140,7 +145,16 @@ func (s *Store) List(ctx context.Context, dir, after string) ([]Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.list(ctx, after)
+	return f.list(ctx, "", after)
+}
+
+// ListPrefix is like List, for the files whose names start with a prefix. They include unfinished local files.
+func (s *Store) ListPrefix(ctx context.Context, dir, prefix string) ([]Entry, error) {
+	f, err := s.file(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	return f.list(ctx, prefix, "")
 }
 
 // Write creates or replaces a file atomically and durably, together with its directories. S3 accepts at most 5 GiB.

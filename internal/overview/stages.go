@@ -11,6 +11,9 @@ import (
 // Scaling describes in one line how a resized run uses the cluster. s must not be nil.
 func Scaling(s *v1.RunScaling) string {
 	text := "resized for " + units.HumanSize(s.InputBytes) + " of input"
+	if s.CostlyStep != "" {
+		text = "resized for step " + s.CostlyStep
+	}
 	switch memory := units.HumanSize(s.Memory); {
 	case s.Memory == 0:
 		return text
@@ -21,6 +24,14 @@ func Scaling(s *v1.RunScaling) string {
 	default:
 		return fmt.Sprintf("%s: %s of memory for each slice", text, memory)
 	}
+}
+
+// Attempt returns the number of a region's attempt. Being resized is not an attempt.
+func Attempt(r *v1.RunRegion) uint64 {
+	if r.GetResized() {
+		return r.Epoch - 1
+	}
+	return r.GetEpoch()
 }
 
 // StageTime formats the duration of a stage, or returns "" if it has not ended.

@@ -23,6 +23,8 @@ type ConnectorInfo struct {
 	Name      string `json:"name,omitempty"`
 	// Retry is nil if failed requests are not retried.
 	Retry *Retry `json:"retry,omitempty"`
+	// Staging is set for a sink that is written before the commit.
+	Staging *Staging `json:"staging,omitempty"`
 }
 
 // ConnectorMemory is the additional memory, in bytes, given to a slice that runs a connector.

@@ -193,6 +193,9 @@ func (f *partCodec) plan(p *Plan) {
 		f.str(&p.Nulls)
 		codeOptional(f, &p.Stream, codeJSON)
 	}
+	if f.version >= 5 {
+		f.bool(&p.OrdersBranches)
+	}
 	codeList(f, &p.Params, (*partCodec).param)
 	f.schemas(&p.Schemas)
 	codeList(f, &p.Blocks, (*partCodec).block)
@@ -309,6 +312,9 @@ func (f *partCodec) block(b *Block) {
 	if f.version >= 3 {
 		codeOptional(f, &b.Flow, codeJSON)
 	}
+	if f.version >= 5 {
+		f.int(&b.Workers)
+	}
 }
 
 func (f *partCodec) metrics(m *Metrics) {
@@ -341,6 +347,14 @@ func (f *partCodec) connectorInfo(o *ConnectorInfo) {
 	if f.version >= 3 {
 		codeOptional(f, &o.Retry, (*partCodec).retry)
 	}
+	if f.version >= 5 {
+		codeOptional(f, &o.Staging, (*partCodec).staging)
+	}
+}
+
+func (f *partCodec) staging(s *Staging) {
+	f.int(&s.MaxChunks)
+	f.int64(&s.MinChunkBytes)
 }
 
 func (f *partCodec) step(s *Step) {
@@ -385,6 +399,9 @@ func (f *partCodec) step(s *Step) {
 		f.str((*string)(&s.Build))
 		f.bool(&s.AsOf)
 		f.bool(&s.SQL)
+	}
+	if f.version >= 5 {
+		codeJSON(f, &s.KeyTypes)
 	}
 }
 

@@ -34,7 +34,8 @@ import (
 //	   slices that share a process; one entry for all copies of a slice, and one edge for all
 //	   pairs of copies; Python and exec steps
 //	5  stated pipeline names; sinks that keep their rows after --reread; workbooks in archives;
-//	   namespace prefixes of XML rows; quality rules in SQL
+//	   namespace prefixes of XML rows; quality rules in SQL; @parallel as a number of workers;
+//	   staged sinks
 const Version = 5
 
 // Plan is one compiled scenario.
@@ -53,6 +54,10 @@ type Plan struct {
 
 	// Nulls is NullsSQL if expressions use SQL's three-valued logic.
 	Nulls string `json:"nulls,omitempty"`
+
+	// OrdersBranches is true if a block that merges branches of one stream receives them one after another. Otherwise
+	// their rows interleave batch by batch. It requires plan version 5.
+	OrdersBranches bool `json:"orders_branches,omitempty"`
 
 	// Schedule is nil if the pipeline only runs on demand.
 	Schedule *Schedule `json:"schedule,omitempty"`
@@ -251,6 +256,8 @@ type Block struct {
 
 	Requires Requires `json:"requires,omitzero"`
 	Affinity Affinity `json:"affinity,omitzero"`
+	// Workers is the argument of @parallel in a batch plan without copies, or 0. It requires plan version 5.
+	Workers int `json:"workers,omitempty"`
 	// Secrets lists the secrets that the block may read, sorted by path, variable and file.
 	Secrets []Secret `json:"secrets,omitempty"`
 	// Egress lists the addresses outside the cluster that a Go step may connect to, as sorted host:port strings.
@@ -358,6 +365,8 @@ type Step struct {
 	Fields []string `json:"fields,omitempty"` // select: the columns; explode: a single column; bytes: the key of each column
 	Exprs  []Named  `json:"exprs,omitempty"`  // derive: field = expression; aggregate: field = call; rename: new = old; cast: field = itself; join: field = right-side field
 	Key    []string `json:"key,omitempty"`    // aggregate, distinct, count-keys
+	// KeyTypes makes a count-keys step compare values instead of their texts. It maps the positions of keys to SQL types.
+	KeyTypes map[int]string `json:"key_types,omitempty"`
 
 	With     string   `json:"with,omitempty"` // join: the right-side stream
 	On       []JoinOn `json:"on,omitempty"`

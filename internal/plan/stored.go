@@ -2,6 +2,7 @@ package plan
 
 import (
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -16,6 +17,10 @@ const (
 
 // Int128 is the Field.Stored value of a wide decimal of scale 0 that holds integers of 128 bits.
 const Int128 = "int128"
+
+// IntervalText occurs only in the shapes that a sink records. The column holds intervals in a database's spelling, which
+// a query of language 0.4 must still see as text.
+const IntervalText = "interval text"
 
 const enum = "enum"
 
@@ -42,6 +47,11 @@ func (f *Field) Labels() (labels []string) {
 		labels = append(labels, label)
 	}
 	return labels
+}
+
+// HasIntervals reports whether the field, or a part of it, is stored as Interval.
+func (f *Field) HasIntervals() bool {
+	return f.Stored == Interval || strings.Contains(f.Stored, "["+Interval+"]")
 }
 
 // needsVersion5 reports whether the field, or a part of it, has a Stored value that release 0.4 would misread.
@@ -105,7 +115,7 @@ func ParseStored(typ, stored string) (string, bool) {
 	case f.IsEnum():
 		return stored, typ == "string" && stored == Enum(f.Labels())
 	case typ == "string":
-		return stored, stored == Binary || stored == Bytes || stored == UUID || stored == Interval || f.FixedLength() > 0
+		return stored, stored == Binary || stored == Bytes || stored == UUID || stored == Interval || stored == IntervalText || f.FixedLength() > 0
 	case isNested(typ):
 		s, ok := parseShape(stored, 0)
 		return s.StoredAs(typ), ok && (s.Type == List || typ == "json" && len(s.Of) > 0)
@@ -130,8 +140,20 @@ func (f *Field) MergeStored(other *Field) string {
 		return f.mergeStorage(other)
 	case strings.HasPrefix(f.Stored, Bytes) && strings.HasPrefix(other.Stored, Bytes):
 		return Bytes
+	case strings.HasPrefix(f.Stored, Interval) && strings.HasPrefix(other.Stored, Interval):
+		return IntervalText
+	case f.IsEnum() && other.IsEnum() && extends(f.Labels(), other.Labels()):
+		return f.Stored
+	case f.IsEnum() && other.IsEnum() && extends(other.Labels(), f.Labels()):
+		return other.Stored
 	}
 	return ""
+}
+
+// extends reports whether labels has all of others, in the same order.
+func extends(labels, others []string) bool {
+	shared := slices.DeleteFunc(labels, func(label string) bool { return !slices.Contains(others, label) })
+	return slices.Equal(shared, others)
 }
 
 // ReadAsBytes updates Stored for a field that the source lists in ReadOptions.Bytes.

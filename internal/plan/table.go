@@ -18,7 +18,10 @@ type TableOptions struct {
 	// For a sink, it holds the Shape of each column whose type in the file says less. The file records them in its metadata.
 	Types map[string]string `json:"types,omitempty"`
 	// LogicalTypes makes a sink use its format's nested and logical types, where it would otherwise write text.
+	// It makes a source read the extreme timestamps in nanoseconds as infinities.
 	LogicalTypes bool `json:"logical_types,omitempty"`
+	// FullIntervals makes a sink of text write every interval as P0M2DT0S, however its source spells it.
+	FullIntervals bool `json:"full_intervals,omitempty"`
 
 	// Merged selects how merged cells are read: MergedFill or MergedBlank. If it is empty, a label that is merged
 	// vertically is copied into every cell that it covers, and other merged values are not copied.

@@ -25,7 +25,7 @@ func isDNSLabel(s string) bool {
 }
 
 // IsNodeLabel reports whether s is a valid key or value for a node label: 1 to 63 letters, digits and . _ / -,
-// starting and ending with a letter or digit.
+// starting and ending with a letter or digit. See also IsFeatureLabel.
 func IsNodeLabel(s string) bool {
 	for i, c := range []byte(s) {
 		letter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
@@ -34,6 +34,18 @@ func IsNodeLabel(s string) bool {
 		}
 	}
 	return s != "" && len(s) <= 63
+}
+
+// IsFeatureLabel is like IsNodeLabel, but also accepts the names that Slurm sites give to features, such as
+// CPU_GEN:RME or ib+. They may have . _ / - : + @ anywhere after the first character. Only jobs can select them.
+func IsFeatureLabel(s string) bool {
+	letters := strings.Map(func(r rune) rune {
+		if strings.ContainsRune("._/-:+@", r) {
+			return 'x'
+		}
+		return r
+	}, s)
+	return IsNodeLabel(letters) && IsNodeLabel(s[:1])
 }
 
 // CheckName returns an error if s is not a valid block name. Names are shown to users and appear in URIs, so they
@@ -213,7 +225,7 @@ func (p *Plan) validateSlices(order map[string]int) (map[string][]string, error)
 			}
 		}
 		referenced := map[Secret]bool{}
-		dialingStep, connectorSource := "", "" // a step that makes its own connections, and a source with a connector
+		dialingStep, connectorSource := "", "" // a step that makes its own connections, and a block whose connector runs in the slice
 		for _, b := range s.Blocks {
 			i, ok := order[b]
 			if !ok {
@@ -233,7 +245,7 @@ func (p *Plan) validateSlices(order map[string]int) (map[string][]string, error)
 			switch x := &p.Blocks[i]; {
 			case len(x.Egress) > 0 || x.UsesLLM():
 				dialingStep = b
-			case x.Kind == KindSource && x.Connector != nil:
+			case x.Kind == KindSource && x.Connector != nil, x.IsStaged():
 				connectorSource = b
 			}
 		}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"maps"
 	"slices"
 	"strings"
 )
@@ -62,7 +63,7 @@ func (p *Plan) SetVersion(minimum int) {
 	if p.HasSinkGroups() || p.exchangesBetweenCopies() || p.Stream != nil && slices.ContainsFunc(p.groupByDemands(), func(group int) bool { return group != 0 }) {
 		p.Version = 4
 	}
-	if p.Named || slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.needsVersion5() }) {
+	if p.Named || p.OrdersBranches || slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.needsVersion5() }) {
 		p.Version = 5
 	}
 	for _, s := range p.Schemas {
@@ -96,8 +97,14 @@ func (b *Block) needsVersion4() bool {
 
 // needsVersion5 reports whether a block has an option that release 0.4 would ignore or misread.
 func (b *Block) needsVersion5() bool {
+	if b.Workers > 0 {
+		return true
+	}
 	opts := b.FileOptions()
-	if opts.LogicalTypes || b.Step != nil && b.Step.External != nil && b.Step.External.LogicalTypes {
+	if opts.FullIntervals || b.Step != nil && b.Step.KeyTypes != nil || slices.Contains(slices.Collect(maps.Values(opts.Types)), Interval) {
+		return true
+	}
+	if b.IsStaged() || opts.LogicalTypes || b.Step != nil && b.Step.External != nil && b.Step.External.LogicalTypes {
 		return true
 	}
 	isPackedWorkbook := opts.SourceFormat == "xlsx" && (opts.Member != "" || strings.HasSuffix(strings.ToLower(b.URI), ".zip"))

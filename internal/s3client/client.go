@@ -1,15 +1,12 @@
-// Package s3client is the S3 client of the connectors. It dials with connector.Dial, takes credentials from a block's
-// secret, resumes broken downloads, and adds hints to errors.
+// Package s3client is the S3 client of the connectors. It dials with connector.Dial, finds and renews
+// credentials, resumes broken downloads, and adds hints to errors.
 package s3client
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
@@ -17,8 +14,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/ratelimit"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
-	"github.com/aws/aws-sdk-go-v2/config"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
@@ -36,33 +31,54 @@ const MaxConnections = 32
 
 // New returns a client for a server. auth is connector.Endpoint.Auth.
 func New(ctx context.Context, p Server, auth string) (*s3.Client, error) {
-	httpClient := awshttp.NewBuildableClient().WithTransportOptions(configureTransport)
-	cfg, err := config.LoadDefaultConfig(ctx, config.WithHTTPClient(httpClient))
+	return newClient(ctx, p, auth, Grant{})
+}
+
+// Config returns the region and the credentials that New would use, to sign requests to another service.
+func Config(ctx context.Context, p Server, auth string) (aws.Config, error) {
+	return p.config(ctx, auth, Grant{})
+}
+
+func (p *Server) config(ctx context.Context, auth string, g Grant) (aws.Config, error) {
+	user, err := loadSettings(ctx)
 	if err != nil {
-		return nil, errConfig(err)
+		return aws.Config{}, err
 	}
 	secret, err := trust.ParseSecret(auth)
 	if err != nil {
-		return nil, err
+		return aws.Config{}, err
 	}
 	if secret.Certificates() && strings.HasPrefix(p.endpoint, "http:") {
-		return nil, trust.Unused("use an https:// endpoint")
+		return aws.Config{}, trust.Unused("use an https:// endpoint")
 	}
-	if withBundle, ok := cfg.HTTPClient.(*awshttp.BuildableClient); ok { // this client trusts AWS_CA_BUNDLE
-		httpClient = withBundle
+	k, err := parseKeys(secret.Credentials)
+	if err != nil {
+		return aws.Config{}, err
 	}
-	keys, err := parseCredentials(secret.Credentials)
+	withBundle := user.HTTPClient.(*awshttp.BuildableClient) // trusts AWS_CA_BUNDLE
+	cfg := aws.Config{Region: p.region, HTTPClient: withBundle.WithTransportOptions(func(t *http.Transport) { t.TLSClientConfig = secret.Over(t.TLSClientConfig) })}
+	cfg.Credentials, err = p.identity.provider(k, cfg.HTTPClient, p.region)
+	switch {
+	case err != nil || cfg.Credentials != nil:
+	case g.Keys != nil:
+		cfg.Credentials = &renewing{fetch: g.Keys}
+	default:
+		cfg.Credentials, err = userCredentials(ctx, user, g.Missing)
+	}
+	return cfg, err
+}
+
+func newClient(ctx context.Context, p Server, auth string, g Grant) (*s3.Client, error) {
+	cfg, err := p.config(ctx, auth, g)
 	if err != nil {
 		return nil, err
-	}
-	if keys == nil {
-		keys = defaultCredentials{cfg.Credentials}
 	}
 	o := s3.Options{
 		Region:       p.region,
 		UsePathStyle: p.pathStyle,
-		Credentials:  keys,
-		HTTPClient:   httpClient.WithTransportOptions(func(t *http.Transport) { t.TLSClientConfig = secret.Over(t.TLSClientConfig) }),
+		Credentials:  cfg.Credentials,
+		HTTPClient:   cfg.HTTPClient,
+		APIOptions:   []func(*middleware.Stack) error{p.applyOptions},
 		Retryer: retry.NewStandard(func(o *retry.StandardOptions) {
 			o.MaxAttempts, o.RateLimiter = MaxAttempts, ratelimit.None
 			o.Retryables = append([]retry.IsErrorRetryable{retry.IsErrorRetryableFunc(noRetryIfPermanent)}, o.Retryables...)
@@ -71,6 +87,9 @@ func New(ctx context.Context, p Server, auth string) (*s3.Client, error) {
 		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenRequired,
 		// A range of an object has no checksum to validate.
 		ResponseChecksumValidation: aws.ResponseChecksumValidationWhenRequired,
+	}
+	if r, ok := cfg.Credentials.(*renewing); ok {
+		o.APIOptions = append(o.APIOptions, r.repeatIfRejected)
 	}
 	if p.endpoint != "" {
 		o.BaseEndpoint = &p.endpoint
@@ -95,54 +114,16 @@ func excludeAcceptEncoding(stack *middleware.Stack) error {
 	)
 }
 
-// noRetryIfPermanent stops the SDK from retrying if the connection is not allowed or the server is not trusted.
+// noRetryIfPermanent stops the SDK from retrying if the connection is not allowed, the server is not trusted, or the
+// same credentials would be rejected again.
 func noRetryIfPermanent(err error) aws.Ternary {
 	if e, ok := errors.AsType[*connector.Error](err); ok && e.Permanent {
 		return aws.FalseTernary
 	}
-	if trust.Hint(err) != "" {
+	if trust.Hint(err) != "" || mayRejectCredentials(err) {
 		return aws.FalseTernary
 	}
 	return aws.UnknownTernary
-}
-
-// parseCredentials parses a secret, which is either KEY:SECRET or JSON in the AWS credential_process format. Without
-// a secret, it returns nil, and the user's default AWS credentials apply.
-func parseCredentials(auth string) (aws.CredentialsProvider, error) {
-	const formatHint = `set the secret to KEY:SECRET, or to JSON with "AccessKeyId" and "SecretAccessKey"`
-	switch {
-	case auth == "" && os.Getenv(connector.EgressEnv) != "":
-		return nil, connector.Invalid(`store the credentials in a secret, and reference it with @secret("PATH", as="auth")`, "no credentials for S3")
-	case auth == "":
-		return nil, nil
-	case !strings.HasPrefix(auth, "{"):
-		key, secret, ok := strings.Cut(auth, ":")
-		if !ok || key == "" || secret == "" {
-			return nil, connector.Invalid(formatHint, "the secret for S3 has an invalid format")
-		}
-		return credentials.NewStaticCredentialsProvider(key, secret, ""), nil
-	}
-	var keys struct{ AccessKeyID, SecretAccessKey, SessionToken string }
-	// The error from package json could quote the secret.
-	if json.Unmarshal([]byte(auth), &keys) != nil || keys.AccessKeyID == "" || keys.SecretAccessKey == "" {
-		return nil, connector.Invalid(formatHint, "the secret for S3 has an invalid format")
-	}
-	return credentials.NewStaticCredentialsProvider(keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken), nil
-}
-
-// defaultCredentials wraps the SDK's default credential chain, to add a hint to its errors.
-type defaultCredentials struct{ aws.CredentialsProvider }
-
-// Retrieve implements aws.CredentialsProvider.
-func (u defaultCredentials) Retrieve(ctx context.Context) (aws.Credentials, error) {
-	c, err := u.CredentialsProvider.Retrieve(ctx)
-	if err != nil {
-		err = &connector.Error{
-			Err: fmt.Errorf("no credentials for S3: %w", err), Permanent: true,
-			Hint: `set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or reference a secret with @secret("PATH", as="auth")`,
-		}
-	}
-	return c, err
 }
 
 func configureTransport(t *http.Transport) {

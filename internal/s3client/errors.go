@@ -80,6 +80,11 @@ func hintFor(code string, status int) (hint string, permanent bool) {
 	case "RequestTimeTooSkewed":
 		return "correct this machine's clock", true
 	}
-	return "", status >= http.StatusBadRequest && status < http.StatusInternalServerError &&
+	return "", isRefusal(status)
+}
+
+// isRefusal reports whether a status says that the same request will fail again.
+func isRefusal(status int) bool {
+	return status >= http.StatusBadRequest && status < http.StatusInternalServerError &&
 		status != http.StatusRequestTimeout && status != http.StatusTooManyRequests
 }

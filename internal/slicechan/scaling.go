@@ -7,6 +7,8 @@ import "net/netip"
 // starts the next epoch with more memory and, if other nodes can help, as a coordinator. The coordinator divides the
 // work into tasks and asks for worker slices in its progress reports.
 //
+// A slice with a small input asks for the same if its plan has @parallel, or once its user code has proved to be slow.
+//
 // If the plan has several slices, any of them can ask to be resized. In the next epoch, one of them is the coordinator.
 // Each has workers of its own, with the same secrets and limits, and is called their home.
 
@@ -35,6 +37,8 @@ type Scaling struct {
 	Role Role `json:"role"`
 	// TaskBytes is the amount of input that one task reads. Zero means DefaultTaskBytes.
 	TaskBytes int64 `json:"task_bytes,omitempty"`
+	// CanGrow tells a slice with RoleFirst that the cluster could run workers for it.
+	CanGrow bool `json:"can_grow,omitempty"`
 	// Self is this slice. Unless its role is RoleFirst, it listens on its address, and has Spec.TLS.
 	Self Peer `json:"self,omitzero"`
 	// Coordinator is the only attempt whose tasks the other slices accept.
@@ -64,11 +68,13 @@ type Workers struct {
 	List []Peer `json:"list"`
 }
 
-// Resize asks for a new attempt that suits a large input.
+// Resize asks for a new attempt that suits a large input or a costly step.
 type Resize struct {
 	InputBytes int64 `json:"input_bytes"`
 	// Unsplittable is the reason why the slice cannot be divided into tasks, or "" if it can.
 	Unsplittable string `json:"unsplittable,omitempty"`
+	// CostlyStep is the block that needs workers although the input is small, if any.
+	CostlyStep string `json:"costly_step,omitempty"`
 }
 
 // Tasks is a coordinator's report. Each report supersedes the previous one.

@@ -116,6 +116,8 @@ type Spec struct {
 	// Publish is the sink whose output the slice publishes. The slice's inputs are then the parts to publish. If it
 	// is empty, the slice runs its blocks normally.
 	Publish string `json:"publish,omitempty"`
+	// Abort makes a publisher discard what the failed run has staged.
+	Abort bool `json:"abort,omitempty"`
 	// List is the source whose splits the slice lists. The slice writes the listing to its output.
 	List string `json:"list,omitempty"`
 	// Stream is true for a streaming run. The slice then has no Outputs and requests files as it needs them.
@@ -214,6 +216,8 @@ type Part struct {
 	Rows   int64  `json:"rows"`
 	Bytes  int64  `json:"bytes"`
 	Digest string `json:"digest"` // "sha256:…" of the bytes written
+	// StagedBytes is the size of the files that the part lists, if it is the manifest of a staged sink.
+	StagedBytes int64 `json:"staged_bytes,omitempty"`
 }
 
 // Done is the slice's final message on success.
@@ -223,7 +227,7 @@ type Done struct {
 	Script *ScriptEnd       `json:"script,omitempty"` // set for a batch job, whether or not its script succeeded
 	Times  *Times           `json:"times,omitempty"`
 	Tasks  *Tasks           `json:"tasks,omitempty"` // set by a coordinator
-	// Resize is set if the slice read nothing and wants another attempt. All other fields are then empty.
+	// Resize is set if the slice has no result and wants another attempt. All other fields are then empty.
 	Resize *Resize `json:"resize,omitempty"`
 }
 

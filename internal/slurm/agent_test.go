@@ -31,6 +31,7 @@ func noon() time.Time { return time.Date(2030, 1, 15, 12, 0, 0, 0, time.UTC) }
 type recordingAgent struct {
 	v1.UnimplementedJobServiceServer
 	socket    string
+	release   string    // of Slurm
 	extraJobs []*v1.Job // listed after sampleJobs
 
 	mu            sync.Mutex
@@ -207,7 +208,7 @@ func (a *recordingAgent) ListPartitions(context.Context, *v1.ListPartitionsReque
 		n.Labels["switch-0"], n.Labels["switch-1"] = "leaf"+decimal(int(n.Name[len(n.Name)-1]%2)), "spine"
 	}
 	nodes[1].Load, nodes[4].Load = &v1.NodeLoad{Load: 0.5, FreeMemory: 7 << 30}, &v1.NodeLoad{Load: 1.25, FreeMemory: 6 << 30}
-	return &v1.ListPartitionsResponse{Cluster: "prod", Caller: &v1.User{Name: "ada", Herds: []string{"lab", "course"}}, Partitions: []*v1.PartitionNodes{
+	return &v1.ListPartitionsResponse{Cluster: "prod", Slurm: &v1.SlurmSettings{Release: a.release}, Caller: &v1.User{Name: "ada", Herds: []string{"lab", "course"}}, Partitions: []*v1.PartitionNodes{
 		{Partition: &v1.Partition{Name: "batch", IsDefault: true, MaxTimeSeconds: 2 * cmdline.Day, MemoryPerCpu: 1 << 30}, Nodes: nodes},
 		{Partition: &v1.Partition{Name: "debug"}, Nodes: nodes[:1]},
 		{Partition: &v1.Partition{Name: "empty"}},

@@ -22,7 +22,7 @@ import (
 // keep the same request ID across retries.
 func (p *process) call(ctx context.Context, f func(context.Context, v1.JobServiceClient) error) error {
 	if p.api != nil {
-		return f(ctx, p.api)
+		return f(ctx, withAccountNames{p.api})
 	}
 	return p.Retry(ctx, func() error { return p.callOnce(ctx, f) })
 }
@@ -37,7 +37,7 @@ func (p *process) callOnce(ctx context.Context, f func(context.Context, v1.JobSe
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, cmdline.RetryTimeout)
 	defer cancel()
-	return apiclient.FromStatus("call the agent", f(ctx, v1.NewJobServiceClient(conn)))
+	return apiclient.FromStatus("call the agent", f(ctx, withAccountNames{v1.NewJobServiceClient(conn)}))
 }
 
 func (p *process) list(ctx context.Context, req *v1.ListJobsRequest) (jobs []*v1.Job, err error) {
@@ -67,7 +67,9 @@ func (p *process) listBatches(ctx context.Context, req *v1.ListJobsRequest) (bat
 }
 
 func (p *process) site(ctx context.Context) (*v1.ListPartitionsResponse, error) {
-	return p.siteWith(ctx, &v1.ListPartitionsRequest{})
+	site, err := p.siteWith(ctx, &v1.ListPartitionsRequest{})
+	showAsInSlurm(site)
+	return site, err
 }
 
 // loadClusterName fetches the cluster's name and stores it in p.Cluster. It does nothing unless needed is true.
@@ -94,9 +96,9 @@ func (p *process) siteWith(ctx context.Context, req *v1.ListPartitionsRequest) (
 // Each method takes options of its command, and a job ID such as 12 or 12_3. In a query, an empty ID selects all jobs.
 type Client struct{ p *process }
 
-// NewClient returns a Client that calls api, which must do its own retries.
-func NewClient(api v1.JobServiceClient, cluster string, now time.Time) Client {
-	return Client{&process{Process: &cmdline.Process{Now: now, Cluster: cluster}, api: api}}
+// NewClient returns a Client that calls api, which must do its own retries. site may be brief, or nil.
+func NewClient(api v1.JobServiceClient, site *v1.ListPartitionsResponse, now time.Time) Client {
+	return Client{&process{Process: &cmdline.Process{Now: now, Cluster: site.GetCluster()}, api: api, releaseName: site.GetSlurm().GetRelease()}}
 }
 
 func (c Client) parse(syntax cmdline.Syntax, id string, fields []cmdline.Field) (*options, selection, error) {
@@ -133,8 +135,8 @@ func (c Client) Queue(ctx context.Context, id string, fields []cmdline.Field) ([
 	return jobs, c.p.loadAwaited(ctx, jobs)
 }
 
-// QueuedJSON describes a job from the last call of Queue as squeue --json does.
-func (c Client) QueuedJSON(j *v1.Job) map[string]any { return c.p.queuedJSON(j) }
+// Encoder returns an Encoder for the results of the Client's calls.
+func (c Client) Encoder(schema Schema) Encoder { return Encoder{c.p, schema} }
 
 // Accounting returns the jobs that sacct --allusers lists.
 func (c Client) Accounting(ctx context.Context, id string, fields []cmdline.Field) ([]*v1.Job, error) {
@@ -149,9 +151,6 @@ func (c Client) Accounting(ctx context.Context, id string, fields []cmdline.Fiel
 	}
 	return c.p.accountedAttempts(ctx, s, o.Has("duplicates"))
 }
-
-// AccountedJSON describes a job as sacct --json does.
-func (c Client) AccountedJSON(j *v1.Job) map[string]any { return c.p.accountedJSON(j) }
 
 // Cancel cancels or signals a job. The ID must not be empty.
 func (c Client) Cancel(ctx context.Context, id string, fields []cmdline.Field) error {

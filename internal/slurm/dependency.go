@@ -28,7 +28,8 @@ type awaitedJobs map[uint64][]*v1.Job
 // mayHaveOpenDependencies reports whether j may still be waiting for a dependency. It is false once the dependencies
 // have been satisfied, even if a job that j waited for was requeued later.
 func mayHaveOpenDependencies(j *v1.Job) bool {
-	return j.State == job.Pending && (j.Eligible == nil || strings.HasPrefix(j.Reason, "Dependency") || strings.HasPrefix(j.Reason, "JobHeld"))
+	heldBeforeStart := isHeld(j) && j.Restarts == 0
+	return j.State == job.Pending && (j.Eligible == nil || strings.HasPrefix(j.Reason, "Dependency") || heldBeforeStart)
 }
 
 // loadAwaited fills p.awaited with the jobs that the given jobs depend on.
@@ -88,8 +89,13 @@ func (a awaitedJobs) text(j *v1.Job) string {
 		return null
 	}
 	var parts []string
+	listed := map[string]bool{}
 	for _, d := range j.Spec.Dependencies {
 		text, state := job.DependencyText(d), a.state(d)
+		if listed[text] {
+			continue
+		}
+		listed[text] = true
 		if rows := a[d.Job]; d.Index == nil && len(rows) > 0 && rows[0].ArrayId != 0 {
 			text += "_*"
 		}

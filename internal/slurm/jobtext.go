@@ -64,6 +64,14 @@ func (p *process) eligibleTime(j *v1.Job) *timestamppb.Timestamp {
 	return j.Eligible
 }
 
+// waited returns how long a job has been eligible without running, in seconds.
+func (p *process) waited(j *v1.Job) int64 {
+	if j.Eligible == nil {
+		return 0
+	}
+	return max(0, cmp.Or(j.Started.GetSeconds(), j.Ended.GetSeconds(), p.Now.Unix())-j.Eligible.Seconds)
+}
+
 // expectedEnd returns when a job ended, or when it will reach its time limit.
 func expectedEnd(j *v1.Job) *timestamppb.Timestamp {
 	if start := expectedStart(j); j.Ended == nil && start != nil && j.Spec.TimeLimitSeconds > 0 {
@@ -161,17 +169,21 @@ func requestText(named map[string]int64) string {
 	return cmp.Or(strings.Join(parts, ","), "N/A")
 }
 
-// exitText formats the exit status as CODE:SIGNAL. It uses Slurm's numbers for a job that ran out of memory or
-// failed to launch.
-func exitText(j *v1.Job) string {
+// exitNumbers returns a job's exit code and signal. It uses Slurm's numbers for a job that ran out of memory or failed to
+// launch.
+func exitNumbers(j *v1.Job) (code, signal int32) {
 	switch {
 	case j.State == job.OutOfMemory, j.Reason == "OutOfMemory":
-		return "0:125"
+		return 0, 125
 	case j.Reason == "JobLaunchFailure":
-		return "0:53"
+		return 0, 53
 	}
-	return fmt.Sprintf("%d:%d", j.ExitCode, j.ExitSignal)
+	return j.ExitCode, j.ExitSignal
 }
+
+func exitPair(code, signal int32) string { return fmt.Sprintf("%d:%d", code, signal) }
+
+func exitText(j *v1.Job) string { return exitPair(exitNumbers(j)) }
 
 // groupID returns the gid of the job's user, or "" if the user is no longer registered.
 func groupID(j *v1.Job) string {

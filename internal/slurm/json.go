@@ -11,23 +11,16 @@ import (
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
+	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
 // object is a JSON object in the output of --json. Its members have the names and types of version 0.0.38 of Slurm's
 // OpenAPI, which ships with Slurm 22.05. Members for which Runink has no value are omitted.
 type object = map[string]any
 
-func printJSON[T any](p *process, name string, rows []T, convert func(T) object) error {
-	list := make([]object, len(rows))
-	for i, row := range rows {
-		list[i] = convert(row)
-	}
-	out := json.NewEncoder(p.Stdout)
-	out.SetIndent("", "  ")
-	return out.Encode(object{
-		"meta":   object{"plugin": object{"type": "openapi/v0.0.38"}, "Slurm": object{"release": cmdline.Version, "version": object{"major": 22, "minor": 5, "micro": 8}}},
-		"errors": []any{}, name: list,
-	})
+func legacyDocument() object {
+	about := object{"release": cmdline.Version(plain.Release2205), "version": object{"major": 22, "minor": 5, "micro": 8}}
+	return object{"meta": object{"plugin": object{"type": "openapi/v0.0.38"}, "Slurm": about}, "errors": []any{}}
 }
 
 // minutes converts a time limit to minutes, rounding up. It returns nil if there is no limit.
@@ -160,36 +153,40 @@ func (p *process) accountedJSON(j *v1.Job) object {
 	}
 }
 
-// printNodesJSON prints each node of the given partitions once, with the list of its partitions.
-func (p *process) printNodesJSON(partitions []*v1.PartitionNodes) error {
-	nodes, convert := NodesJSON(partitions)
-	return printJSON(p, "nodes", nodes, convert)
+// Node is a node with the names of its partitions.
+type Node struct {
+	*v1.JobNode
+	partitions []string
 }
 
-// NodesJSON returns the distinct nodes of the partitions, and a function that describes a node as sinfo --json does.
-func NodesJSON(partitions []*v1.PartitionNodes) (nodes []*v1.JobNode, convert func(*v1.JobNode) map[string]any) {
-	partitionsByNode := map[string][]string{}
+// Nodes returns the distinct nodes of the partitions.
+func Nodes(partitions []*v1.PartitionNodes) (nodes []Node) {
+	positions := map[string]int{}
 	for _, x := range partitions {
 		for _, n := range x.Nodes {
-			if partitionsByNode[n.Name] = append(partitionsByNode[n.Name], x.Partition.Name); len(partitionsByNode[n.Name]) == 1 {
-				nodes = append(nodes, n)
+			if _, seen := positions[n.Name]; !seen {
+				positions[n.Name], nodes = len(nodes), append(nodes, Node{JobNode: n})
 			}
+			node := &nodes[positions[n.Name]]
+			node.partitions = append(node.partitions, x.Partition.Name)
 		}
 	}
-	return nodes, func(n *v1.JobNode) object {
-		flags := strings.Split(stateOf(n).flags, "+")
-		return object{
-			"name": n.Name, "hostname": n.Name, "state": strings.ToLower(flags[0]), "state_flags": flags[1:], "reason": nodeReason(n), "partitions": partitionsByNode[n.Name],
-			"cpus": n.Cpus, "alloc_cpus": n.AllocatedCpus, "idle_cpus": n.Cpus - n.AllocatedCpus, "real_memory": n.Memory >> 20, "alloc_memory": n.AllocatedMemory >> 20,
-			"cpu_load": int64(100 * n.Load.GetLoad()), "free_memory": n.Load.GetFreeMemory() >> 20,
-			"features": strings.TrimPrefix(nodeFeatures(n), null),
-			"gres":     GresList(n.Named), "gres_used": strings.TrimPrefix(usedGresText(n), null), "tres": nodeTRES(n), "tres_used": usedTRES(n),
-		}
+	return nodes
+}
+
+func nodeJSON(node Node) object {
+	n := node.JobNode
+	flags := strings.Split(stateOf(n).flags, "+")
+	return object{
+		"name": n.Name, "hostname": n.Name, "state": strings.ToLower(flags[0]), "state_flags": flags[1:], "reason": nodeReason(n), "partitions": node.partitions,
+		"cpus": n.Cpus, "alloc_cpus": n.AllocatedCpus, "idle_cpus": n.Cpus - n.AllocatedCpus, "real_memory": n.Memory >> 20, "alloc_memory": n.AllocatedMemory >> 20,
+		"cpu_load": int64(100 * n.Load.GetLoad()), "free_memory": n.Load.GetFreeMemory() >> 20,
+		"features": strings.TrimPrefix(nodeFeatures(n), null),
+		"gres":     gresNames(n.Named), "gres_used": strings.TrimPrefix(usedGresText(n), null), "tres": nodeTRES(n), "tres_used": usedTRES(n),
 	}
 }
 
-// PartitionJSON describes a partition as scontrol --json does.
-func PartitionJSON(x *v1.PartitionNodes) map[string]any {
+func partitionJSON(x *v1.PartitionNodes) object {
 	flags := []string{}
 	if x.Partition.IsDefault {
 		flags = append(flags, "default")

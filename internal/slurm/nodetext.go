@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -64,6 +65,14 @@ func nodeReason(n *v1.JobNode) string {
 	return cmp.Or(n.Reason, n.State)
 }
 
+// nodeWeight returns the weight by which jobs choose among nodes.
+func nodeWeight(n *v1.JobNode) int64 {
+	if weight, err := strconv.ParseInt(n.Labels[job.WeightLabel], 10, 64); err == nil {
+		return weight
+	}
+	return 1
+}
+
 // nodeFeatures formats a node's labels in the syntax of --constraint. A label whose value is "true" or empty appears
 // as just its name.
 func nodeFeatures(n *v1.JobNode) string {
@@ -115,8 +124,8 @@ func nodeNames(group *v1.PartitionNodes) string {
 // gresText formats a node's resources as sinfo prints them, such as fpga:1,gpu:h100:2.
 func gresText(named map[string]int64) string { return gresCounts(named, job.Disjoint(named)) }
 
-// GresList formats generic resources as sinfo does, but returns "" if there are none.
-func GresList(named map[string]int64) string { return strings.TrimPrefix(gresText(named), null) }
+// gresNames formats generic resources as sinfo does, but returns "" if there are none.
+func gresNames(named map[string]int64) string { return strings.TrimPrefix(gresText(named), null) }
 
 // usedGresText formats how much of each named resource of a node is allocated. An unused resource is listed with a
 // count of 0.

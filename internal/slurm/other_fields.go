@@ -7,6 +7,8 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
+	"github.com/runink/runink/internal/slurm/job/notation"
+	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
 // This file defines Slurm's less common field names. Tools request long lists of fields, and a single unknown name
@@ -67,6 +69,8 @@ func (p *process) otherQueueFields(memory func(int64) string) (fields []field[*v
 	add("Wait4Switch", func(j *v1.Job) string { return decimal(j.Spec.SwitchWaitSeconds) })
 	add("Requeue", func(j *v1.Job) string { return oneIf(!j.Spec.NoRequeue) })
 	add("StdIn", func(j *v1.Job) string { name, _, _ := job.Files(j); return name })
+	add("gres=TRES_PER_NODE", func(j *v1.Job) string { return requestText(j.Spec.PerNode) })
+	add("CPUsPerTask=CPUS_PER_TASK", func(j *v1.Job) string { return decimal(max(1, j.Spec.CpusPerTask)) })
 	add("system_comment", func(j *v1.Job) string { return cmp.Or(j.Message, null) })
 
 	// The following fields get the values that Slurm prints for a job that does not use the feature.
@@ -79,7 +83,7 @@ func (p *process) otherQueueFields(memory func(int64) string) (fields []field[*v
 		PackJobID=HET_JOB_ID PackJobIDSet=HET_JOB_ID_SET PackJobOffset=HET_JOB_OFFSET ResizeTime=RESIZE_TIME tres-bind=TRES_BIND
 		tres-freq=TRES_FREQ tres-per-socket=TRES_PER_SOCKET tres-per-step=TRES_PER_STEP`, constantText[*v1.Job]("N/A"))
 	add(`WCKey%w admin_comment BurstBuffer=BURST_BUFFER BurstBufferState=BURST_BUFFER_STATE ClusterFeature=CLUSTER_FEATURES Network
-		Prefer`, constantText[*v1.Job](null))
+		Prefer ContainerID`, constantText[*v1.Job](null))
 	add(`SiblingsActive=ACTIVE_SIBLINGS SiblingsActiveRaw=ACTIVE_SIBLINGS_RAW SiblingsViable=VIABLE_SIBLINGS
 		SiblingsViableRaw=VIABLE_SIBLINGS_RAW`, constantText[*v1.Job]("NA"))
 	add(`SelectJobInfo%s AllocNodes=ALLOC_NODES AllocSID=ALLOC_SID AssocID=ASSOC_ID CPUFreq=CPU_FREQ
@@ -96,17 +100,25 @@ func otherNodeFields(ofNode func(func(*v1.JobNode) string) func(nodeGroup) strin
 	add("PriorityTier%p=PRIO_TIER", func(g nodeGroup) string { return decimal(g.Partition.Class.GetTier()) })
 	add("PreemptMode%M=PREEMPT_MODE", func(g nodeGroup) string { return strings.ToUpper(cmp.Or(g.Partition.Class.GetPreempt(), "off")) })
 	add("MaxCPUsPerNode%B=MAX_CPUS_PER_NODE", constantText[nodeGroup]("UNLIMITED"))
-	add("Groups%g AllocNodes%S", constantText[nodeGroup]("all"))
-	add("OverSubscribe%h=OVERSUBSCRIBE Share=OVERSUBSCRIBE", constantText[nodeGroup]("NO"))
-	add("Root%r", constantText[nodeGroup]("no"))
-	add("Weight%w", constantText[nodeGroup]("1"))
+	add("Groups%g", func(g nodeGroup) string { return cmp.Or(strings.Join(g.Partition.Rules.GetAllowGroups(), ","), "all") })
+	add("AllocNodes%S", func(g nodeGroup) string {
+		return cmp.Or(notation.CompressHosts(g.Partition.Rules.GetSubmitHosts()), "all")
+	})
+	add("OverSubscribe%h=OVERSUBSCRIBE Share=OVERSUBSCRIBE", func(g nodeGroup) string { return oversubscription(g.Partition) })
+	add("Root%r", func(g nodeGroup) string { return strings.ToLower(yesOrNo(g.Partition.Rules.GetRootOnly())) })
+	add("Weight%w", func(g nodeGroup) string {
+		if len(g.Nodes) == 0 {
+			return "1"
+		}
+		return decimal(nodeWeight(g.Nodes[0]))
+	})
 	add("Comment Extra", constantText[nodeGroup](null))
 	// Jobs are allocated hardware threads, so each thread is reported as one core of a single socket.
 	add("Sockets%X Threads%Z", constantText[nodeGroup]("1"))
 	add("Cores%Y", ofNode(func(n *v1.JobNode) string { return decimal(n.Cpus) }))
 	add("SocketCoreThread%z=S:C:T", ofNode(func(n *v1.JobNode) string { return "1:" + decimal(n.Cpus) + ":1" }))
 	add("TimeStamp%H User%u UserLong%U=USER", constantText[nodeGroup]("Unknown"))
-	add("Version%v", constantText[nodeGroup](cmdline.Version))
+	add("Version%v", constantText[nodeGroup](cmdline.Version(plain.Release2205)))
 	add("Cluster%V", constantText[nodeGroup](notAvailable))
 	add("Port", nil)
 	return fields
@@ -115,12 +127,8 @@ func otherNodeFields(ofNode func(func(*v1.JobNode) string) func(nodeGroup) strin
 // addOtherAccountFields adds the remaining sacct fields. add defines a field for all rows, and addForJob defines one
 // for job rows only.
 func (p *process) addOtherAccountFields(add, addForJob func(names string, width int, text func(accountRow) string)) {
-	waited := func(r accountRow) int64 {
-		if r.Eligible == nil {
-			return 0
-		}
-		return max(0, cmp.Or(r.Started.GetSeconds(), r.Ended.GetSeconds(), p.Now.Unix())-r.Eligible.Seconds)
-	}
+	waited := func(r accountRow) int64 { return p.waited(r.Job) }
+	addForJob("Licenses", 10, func(r accountRow) string { return request{r.Job}.licences() })
 	addForJob("Constraints", 19, func(r accountRow) string { return strings.Join(r.Spec.Labels, "&") })
 	addForJob("Container", 19, func(r accountRow) string { return r.Spec.Container })
 	addForJob("Reserved Planned", 10, func(r accountRow) string { return longDuration(waited(r)) })
@@ -145,7 +153,7 @@ func (p *process) addOtherAccountFields(add, addForJob func(names string, width 
 	add("AdminComment BlockID Extra Flags McsLabel WCKey", 10, constantText[accountRow](""))
 	add(`AssocID AveCPUFreq ConsumedEnergyRaw DBIndex FailedNode Layout MaxDiskReadNode MaxDiskReadTask MaxDiskWriteNode MaxDiskWriteTask
 		MaxPagesNode MaxPagesTask MaxVMSizeNode MaxVMSizeTask MinCPUNode MinCPUTask QOSRAW ReqCPUFreq ReqCPUFreqGov ReqCPUFreqMax ReqCPUFreqMin
-		ReservationId SubmitLine WCKeyID TRESUsageInMaxNode TRESUsageInMaxTask TRESUsageInMin TRESUsageInMinNode TRESUsageInMinTask
+		QOSREQ ReservationId SLUID SubmitLine WCKeyID TRESUsageInMaxNode TRESUsageInMaxTask TRESUsageInMin TRESUsageInMinNode TRESUsageInMinTask
 		TRESUsageOutAve TRESUsageOutMax TRESUsageOutMaxNode TRESUsageOutMaxTask TRESUsageOutMin TRESUsageOutMinNode TRESUsageOutMinTask
 		TRESUsageOutTot`, 10, nil)
 }

@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/slurm/cmdline"
+	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
 )
 
@@ -18,10 +20,10 @@ func sacctCommand() command {
 		run:   (*process).sacct,
 		options: cmdline.Syntax{
 			Supported: `account|accounts|A= allclusters|L allocations|X allusers|a array brief|b clusters|cluster|M= delimiter= duplicates|D endtime|E=
-				format|fields|o= helpformat|e jobs|j= json? local long|l name= noconvert nodelist|N= noheader|n parsable|p parsable2|P
+				expand-patterns format|fields|o= helpformat|e helpstate jobs|j= json? local long|l name= noconvert nodelist|N= noheader|n parsable|p parsable2|P
 				partition|r= qos|q= starttime|S= states|state|s= units= user|uid|u= help|h`,
 			Ignored: `use-local-uid verbose|v whole-hetjob?`,
-			Rejected: `associations|x= batch-script|B completion|c constraints|C= env-vars federation file|f= flags|F= group|gid|g=
+			Rejected: `associations|x= batch-script|B completion|c constraints|C= env-vars federation file|f= flags|F= gid= group|g=
 				ncpus|I= nnodes|i= reason|R= timelimit-max|K= timelimit-min|k= truncate|T wckeys|W= yaml?`,
 			Variables: `SACCT_FORMAT`,
 		},
@@ -29,6 +31,13 @@ func sacctCommand() command {
 }
 
 func (p *process) sacct(ctx context.Context, o *options, args []string) error {
+	if err := p.loadRelease(ctx); err != nil {
+		return err
+	}
+	if o.Has("helpstate") {
+		printStates(p)
+		return nil
+	}
 	fields, widths := p.accountFields(o)
 	if o.Has("helpformat") {
 		printFields(p, fields)
@@ -38,7 +47,7 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 	if o.Has("brief") {
 		format = "JobID,State,ExitCode"
 	} else if o.Has("long") {
-		format = "JobID,JobIDRaw,JobName,Partition,MaxRSS,TotalCPU,NTasks,AllocCPUS,Elapsed,State,ExitCode,ReqMem,ReqTRES,AllocTRES"
+		format = p.release().sacctLong
 	}
 	columns, formatErr := accountColumns(o, fields, widths, format)
 	s, err := p.selection(o, nil)
@@ -48,7 +57,7 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 	if err := p.loadClusterName(ctx, o.Has("json") || hasColumn(columns, "Cluster")); err != nil {
 		return err
 	}
-	if len(s.refs) == 0 && !o.Has("user") && !o.Has("allusers") && p.uid != 0 {
+	if len(s.refs)+len(s.nodes) == 0 && !o.Has("user") && !o.Has("allusers") && p.uid != 0 {
 		s.users = []string{decimal(p.uid)}
 	}
 	s.details = true
@@ -67,19 +76,49 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 	if err != nil {
 		return err
 	}
+	onlyJobs := o.Has("allocations") || slices.Equal(s.states, []string{job.Pending}) // A step is never pending.
+	showsStep := func(r accountRow) bool {
+		return !onlyJobs && s.includesRow(r) && matchesFilter(s.nodes, byRowKind(r, nil, []string{r.Node}, r.stepNodes())...)
+	}
 	if o.Has("json") {
-		return printJSON(p, "jobs", jobs, p.accountedJSON)
+		return printJSON(ctx, p, o, "jobs", jobs, p.accountedJSON, func(e Encoder, j *v1.Job) object { return e.accountedJobWith(j, showsStep) })
 	}
 	var rows []accountRow
 	for _, j := range jobs {
-		for _, r := range accountRows(j) {
-			if (r.isJob() || !o.Has("allocations")) && s.includesRow(r) {
-				rows = append(rows, r)
-			}
+		row, steps := listedRows(j, showsStep)
+		if o.Has("allocations") || s.includesRow(row) {
+			rows = append(rows, row)
 		}
+		rows = append(rows, steps...)
 	}
 	printAccounts(p, o, columns, rows)
 	return nil
+}
+
+// listedRows returns the row of a job, and those of its steps that showsStep selects.
+func listedRows(j *v1.Job, showsStep func(accountRow) bool) (row accountRow, steps []accountRow) {
+	row = accountRow{Job: j}
+	steps = slices.DeleteFunc(accountRows(j)[1:], func(r accountRow) bool { return !showsStep(r) })
+	if len(steps) > 0 {
+		row.firstStepNodes = steps[0].nodeList()
+	}
+	return row, steps
+}
+
+// accountedJobWith is like AccountedJob, but has only the steps that showsStep selects.
+func (e Encoder) accountedJobWith(j *v1.Job, showsStep func(accountRow) bool) object {
+	o, rows, steps := e.AccountedJob(j), accountRows(j)[1:], []object{}
+	for i, step := range member[[]object](o, "steps") {
+		if showsStep(rows[i]) {
+			steps = append(steps, step)
+		}
+	}
+	o["steps"] = steps
+	if e.schema >= 41 {
+		row, _ := listedRows(j, showsStep)
+		o["stdin_expanded"], o["stdout_expanded"], o["stderr_expanded"] = request{j}.files(true, row.firstStepNodes)
+	}
+	return o
 }
 
 // includesRow reports whether the selection includes a row. If the selection names no steps, it includes every row.

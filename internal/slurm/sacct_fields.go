@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -19,6 +20,8 @@ type accountRow struct {
 	*v1.Job
 	batch bool
 	step  *v1.JobStep
+	// firstStepNodes is what Slurm takes for %N in the row of a job: the nodes of the first step that is listed with it.
+	firstStepNodes string
 }
 
 // accountRows returns the rows for one attempt of a job.
@@ -91,19 +94,21 @@ func (r accountRow) state() string {
 	return r.State
 }
 
-func stepExit(step *v1.JobStep) string {
-	return fmt.Sprintf("%d:%d", step.GetExitCode(), step.GetExitSignal())
+func stepExit(step *v1.JobStep) string { return exitPair(step.GetExitCode(), step.GetExitSignal()) }
+
+func (r accountRow) exitNumbers() (code, signal int32) {
+	switch {
+	case r.step != nil:
+		return r.step.ExitCode, r.step.ExitSignal
+	case r.isJob() && r.outcome() == job.NodeFail:
+		return 1, 0
+	case r.isJob() && r.stopped():
+		return 0, 0
+	}
+	return exitNumbers(r.Job)
 }
 
-func (r accountRow) exit() string {
-	if r.isJob() && r.outcome() == job.NodeFail {
-		return "1:0"
-	}
-	if r.isJob() && r.stopped() {
-		return "0:0"
-	}
-	return byRowKind(r, exitText(r.Job), exitText(r.Job), stepExit(r.step))
-}
+func (r accountRow) exit() string { return exitPair(r.exitNumbers()) }
 
 // derivedExit returns the highest exit code of the job's steps.
 func (r accountRow) derivedExit() string { return stepExit(r.worstStep()) }
@@ -235,7 +240,7 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 	addForJob("TimelimitRaw", 10, func(r accountRow) string { return limitText(r.Spec.TimeLimitSeconds, minutes) })
 	add("AllocCPUS NCPUS", 10, func(r accountRow) string { return decimal(r.cpus()) })
 	add("ReqCPUS", 8, func(r accountRow) string {
-		requested := int64(max(1, r.Spec.Tasks, int32(nodeCount(r.Job))) * max(1, r.Spec.CpusPerTask))
+		requested := int64(cmp.Or(r.Spec.Tasks, int32(nodeCount(r.Job))*max(1, r.Spec.TasksPerNode)) * max(1, r.Spec.CpusPerTask))
 		return decimal(byRowKind(r, requested, r.cpus(), r.cpus()))
 	})
 	nodes := func(r accountRow) string { return decimal(byRowKind(r, nodeCount(r.Job), 1, len(r.stepNodes()))) }
@@ -247,9 +252,7 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 		return nodes(r)
 	})
 	add("NTasks", 8, func(r accountRow) string { return byRowKind(r, "", "1", decimal(r.step.GetTasks())) })
-	add("NodeList", 15, func(r accountRow) string {
-		return cmp.Or(byRowKind(r, nodeList(r.Job), r.Node, notation.CompressHosts(r.stepNodes())), "None assigned")
-	})
+	add("NodeList", 15, func(r accountRow) string { return cmp.Or(r.nodeList(), "None assigned") })
 	addForJob("ReqMem", 10, func(r accountRow) string { return memory(job.Total(r.Job).Memory) })
 	addForJob("ReqTRES", 10, func(r accountRow) string { return sortedList(totalText(r.Job, job.Requested(r.Job), memory)) })
 	add("AllocTRES", 10, func(r accountRow) string {
@@ -283,6 +286,14 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 	add(`AveDiskRead AveDiskWrite AvePages AveRSS AveVMSize ConsumedEnergy MaxDiskRead MaxDiskWrite MaxPages MaxRSSNode
 		MaxRSSTask MaxVMSize MinCPU Priority`, 10, nil)
 	p.addOtherAccountFields(add, addForJob)
+	r := p.release()
+	if r.accountFields != nil {
+		fields = replaceFields(fields, r.accountFields(p, o))
+	}
+	for entry := range strings.FieldsSeq(r.accountWidths) {
+		name, width, _ := strings.Cut(entry, "%")
+		widths[name], _ = strconv.Atoi(width) // The list is a constant.
+	}
 	return fields, widths
 }
 
@@ -321,4 +332,8 @@ func (r accountRow) stepNodes() (names []string) {
 		return []string{r.Node}
 	}
 	return names
+}
+
+func (r accountRow) nodeList() string {
+	return byRowKind(r, nodeList(r.Job), r.Node, notation.CompressHosts(r.stepNodes()))
 }

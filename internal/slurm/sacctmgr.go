@@ -19,7 +19,7 @@ func sacctmgrCommand() command {
 	return command{
 		usage:   "[OPTION]... " + sacctmgrVerbs + "\nList your accounts. Example: sacctmgr -n -s list user $USER format=account%20",
 		run:     (*process).sacctmgr,
-		options: cmdline.Syntax{Supported: `associations|s noheader|n parsable|p parsable2|P readonly|r help|h`, Ignored: `immediate|i quiet|Q verbose|v`, Rejected: `json? yaml?`},
+		options: cmdline.Syntax{Supported: `associations|s immediate|i noheader|n parsable|p parsable2|P readonly|r help|h`, Ignored: `quiet|Q verbose|v`, Rejected: `json? yaml?`},
 	}
 }
 
@@ -39,7 +39,7 @@ func parseListing(args []string) (l listing, err error) {
 	at := slices.IndexFunc(entities, func(entity string) bool { return argMatches(1, entity) })
 	if !argMatches(0, "list") && !argMatches(0, "show") || at < 0 {
 		return l, cmdline.Unsupported("sacctmgr "+strings.Join(args[:min(2, len(args))], " ")).
-			WithHint("use %s; operators change users and accounts with `runink user` and `runink herd`", sacctmgrVerbs)
+			WithHint("use %s; operators can also add, modify or delete an account, user or qos", sacctmgrVerbs)
 	}
 	l = listing{entity: entities[at], names: map[string][]string{}}
 	nameEntity := strings.Replace(l.entity, "association", "user", 1)
@@ -66,6 +66,9 @@ func parseListing(args []string) (l listing, err error) {
 // sacctmgr lists the caller's accounts, which workflow engines check before they submit. If the caller is not a
 // registered user, it lists all accounts.
 func (p *process) sacctmgr(ctx context.Context, o *options, args []string) error {
+	if p.isAdminVerb(args) {
+		return p.runAdminVerb(ctx, o, args)
+	}
 	l, err := parseListing(args)
 	if err != nil {
 		return err
@@ -101,6 +104,20 @@ func (p *process) sacctmgr(ctx context.Context, o *options, args []string) error
 type association struct {
 	user    *v1.User
 	account string
+	access  *v1.Association // nil if the user may use the account in all partitions, with its QOS
+}
+
+// associationsIn returns a user's rows for one account.
+func associationsIn(u *v1.User, herd string) (rows []association) {
+	for _, a := range u.Access.GetAssociations() {
+		if a.Herd == herd {
+			rows = append(rows, association{u, herd, a})
+		}
+	}
+	if len(rows) == 0 {
+		return []association{{user: u, account: herd}}
+	}
+	return rows
 }
 
 func (l listing) associations(users []*v1.User) (rows []association) {
@@ -114,8 +131,10 @@ func (l listing) associations(users []*v1.User) (rows []association) {
 		for i, herd := range herds {
 			if l.entity == "account" && !l.withAssoc {
 				rows = append(rows, association{account: herd})
-			} else if l.withAssoc || i == 0 {
-				rows = append(rows, association{u, herd})
+			} else if l.withAssoc {
+				rows = append(rows, associationsIn(u, herd)...)
+			} else if i == 0 {
+				rows = append(rows, association{user: u, account: herd})
 			}
 		}
 	}
@@ -151,7 +170,9 @@ func associationFields(site *v1.ListPartitionsResponse) []field[association] {
 	for _, a := range site.Accounts {
 		accounts[a.Name] = a
 	}
-	qos := func(r association) string { return cmp.Or(strings.Join(accounts[r.account].GetQos(), ","), "normal") }
+	qos := func(r association) string {
+		return cmp.Or(strings.Join(r.access.GetQos(), ","), strings.Join(accounts[r.account].GetQos(), ","), "normal")
+	}
 	return slices.Concat([]field[association]{
 		{name: "Cluster", text: constantText[association](site.Cluster)},
 		{name: "User", text: func(r association) string { return r.user.GetName() }},
@@ -176,7 +197,8 @@ func associationFields(site *v1.ListPartitionsResponse) []field[association] {
 	},
 		fieldsFromList(func(r association) string { return r.account }, "Account Descr Org"),
 		fieldsFromList(constantText[association]("None"), "AdminLevel"),
-		fieldsFromList(constantText[association](""), "Partition ParentName Priority MaxWall MaxTRESPU MaxTRESPA MinTRES "+absentLimits))
+		fieldsFromList(func(r association) string { return r.access.GetPartition() }, "Partition"),
+		fieldsFromList(constantText[association](""), "ParentName Priority MaxWall MaxTRESPU MaxTRESPA MinTRES "+absentLimits))
 }
 
 func qosFields(site *v1.ListPartitionsResponse) []field[*v1.QOS] {

@@ -56,10 +56,17 @@ func (p *process) salloc(ctx context.Context, o *options, args []string) error {
 	if len(args) == 0 {
 		args, spec.Name = []string{cmp.Or(p.Getenv("SHELL"), "/bin/sh")}, cmp.Or(spec.Name, "interactive")
 	}
-	spec.Name = cmp.Or(spec.Name, stepName(args))
+	if err := p.loadRelease(ctx); err != nil {
+		return err
+	}
+	spec.Name, spec.Command = cmp.Or(spec.Name, p.release().allocationName, stepName(args)), commandName(args)
 	cmd := exec.Command(args[0], args[1:]...)
 	if cmd.Err != nil {
 		return cmd.Err
+	}
+	cmd.Dir = spec.WorkDir
+	if p.release().allocationKeepsDir {
+		spec.WorkDir = dir
 	}
 	a, err := p.allocate(ctx, o, spec)
 	if err != nil {
@@ -67,7 +74,7 @@ func (p *process) salloc(ctx context.Context, o *options, args []string) error {
 	}
 	a.printStatus("Granted job allocation %d", a.id)
 	cmd.Env = a.commandVariables()
-	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = spec.WorkDir, p.Stdin, p.rawStdout, p.rawStderr
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = p.Stdin, p.rawStdout, p.rawStderr
 	err = a.runCommand(cmd, onRevocation)
 	a.printStatus("Relinquishing job allocation %d", a.id)
 	return a.release(ctx, err)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 
+	"google.golang.org/protobuf/proto"
+
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/cmdline"
@@ -21,10 +23,10 @@ func scancelCommand() command {
 		usage: "[OPTION]... [JOB[_INDEX]]...\nCancel jobs, or send them a signal. Example: scancel 12 13_4",
 		run:   (*process).scancel, kind: cmdline.Change,
 		options: cmdline.Syntax{
-			Supported: `account|A= batch|b clusters|cluster|M= full|f me name|jobname|n= nodelist|w= partition|p= qos|q= quiet|Q reservation|R= signal|s=
+			Supported: `account|A= batch|b clusters|cluster|M= ctld full|f me name|jobname|n= nodelist|w= partition|p= qos|q= quiet|Q reservation|R= signal|s=
 				states|state|t= user|u= verbose|v help`,
-			Ignored:  `ctld hurry|H`,
-			Rejected: `interactive|i sibling= wckey=`,
+			Ignored:  `hurry|H`,
+			Rejected: `cron|c interactive|i sibling= wckey=`,
 			Variables: `SCANCEL_ACCOUNT SCANCEL_BATCH SCANCEL_FULL SCANCEL_INTERACTIVE SCANCEL_NAME SCANCEL_PARTITION SCANCEL_QOS SCANCEL_STATE=states
 				SCANCEL_USER SCANCEL_VERBOSE SCANCEL_WCKEY`,
 		},
@@ -47,7 +49,11 @@ func (p *process) scancel(ctx context.Context, o *options, args []string) (resul
 	}
 	req := signalRequest(o, signal)
 	if hasFilter(o) {
-		if s.refs, err = p.matchingJobs(ctx, s, p.ownUserFilter(), req.Signal != 0); err != nil {
+		owner := p.ownUserFilter()
+		if p.uid == 0 { // As in Slurm, root's filters select the jobs of all users.
+			owner = nil
+		}
+		if s.refs, err = p.matchingJobs(ctx, s, owner, req.Signal != 0); err != nil {
 			return err
 		}
 	} else if len(s.refs) == 0 {
@@ -65,6 +71,12 @@ func (p *process) scancel(ctx context.Context, o *options, args []string) (resul
 		} else if failed {
 			result = cmdline.ExitCode(1)
 		}
+	}
+	if result == nil || !o.Has("ctld") {
+		return result
+	}
+	if err := p.loadRelease(ctx); err != nil || p.release().ctldOnlyReports {
+		return err
 	}
 	return result
 }
@@ -297,12 +309,18 @@ func (p *process) change(ctx context.Context, req *v1.ChangeJobRequest, refs []r
 		rejection, err := p.changeOne(ctx, req, r)
 		if err != nil {
 			return err
-		} else if req.Action == "release" && errors.Is(rejection, errs.Conflict) && strings.Contains(rejection.Error(), job.AlreadyFinished) {
-			p.Report(rejection) // This is no failure: the job is not held, which is what the caller wants.
+		} else if onlyControlsStarts(req) && errors.Is(rejection, errs.Conflict) && strings.Contains(rejection.Error(), job.AlreadyFinished) {
+			p.Report(rejection) // This is no failure: nothing is left to start.
 		} else if rejection != nil {
 			p.Report(rejection)
 			result = cmdline.ExitCode(1)
 		}
 	}
 	return result
+}
+
+// onlyControlsStarts reports whether a request is a release, or sets nothing but the throttle of an array.
+func onlyControlsStarts(req *v1.ChangeJobRequest) bool {
+	u := req.Update
+	return req.Action == "release" || u != nil && u.Throttle != nil && proto.Equal(u, &v1.JobUpdate{Throttle: u.Throttle})
 }

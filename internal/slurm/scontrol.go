@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
@@ -16,7 +17,8 @@ import (
 )
 
 const scontrolVerbs = "show job|step|node|partition|reservation|licenses|topology|config|hostnames|hostlist|hostlistsorted [NAME], " +
-	"hold|release|requeue|requeuehold|suspend|resume|top|wait_job JOB..., update JobId=JOB KEY=VALUE..., write batch_script JOB [FILE], explain JOB, ping or version"
+	"hold|release|requeue|requeuehold|suspend|resume|top|wait_job JOB..., update JobId=JOB KEY=VALUE..., write batch_script JOB [FILE], explain JOB, ping or version; " +
+	"for operators: update NodeName=|PartitionName=, create|update|delete ReservationName=, reboot or cancel_reboot"
 
 func scontrolCommand() command {
 	return command{
@@ -33,6 +35,9 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 	if len(args) == 0 {
 		return cmdline.Unsupported("scontrol without a command").WithHint("use %s", scontrolVerbs)
 	}
+	if p.isAdminVerb(args) {
+		return p.runAdminVerb(ctx, o, args)
+	}
 	verb := strings.ToLower(args[0])
 	switch verb {
 	case "show":
@@ -40,19 +45,13 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 	case "update":
 		return p.update(ctx, args[1:])
 	case "ping":
-		site, err := p.site(ctx)
-		if err == nil {
-			fmt.Fprintf(p.Stdout, "Slurmctld(primary) at %s is UP\n", site.Cluster)
-		}
-		return err
+		return p.ping(ctx)
 	case "write":
 		return p.writeScript(ctx, args[1:])
 	case "explain":
 		return p.explain(ctx, args[1:])
-	case "reboot", "reboot_nodes", "cancel_reboot":
-		return cmdline.Unsupported("scontrol " + verb).WithHint("ask an operator to use `runink node reboot` or `runink rollout cancel`")
 	case "version":
-		fmt.Fprintln(p.Stdout, cmdline.VersionLine)
+		fmt.Fprintln(p.Stdout, p.VersionLine(ctx))
 		return nil
 	case "hold", "uhold", "release", "requeue", "requeuehold", "suspend", "resume", "top", "wait_job":
 		refs, err := p.namedJobs(ctx, args[1:])
@@ -80,6 +79,27 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 		return p.change(ctx, &v1.ChangeJobRequest{Action: verb}, refs)
 	}
 	return cmdline.Unsupported("scontrol "+verb).WithHint("use %s", scontrolVerbs)
+}
+
+// pingTimeout is how long ping waits for the leader. Monitors call it to learn of an outage, so it does not retry.
+const pingTimeout = 3 * time.Second
+
+func (p *process) ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	var site *v1.ListPartitionsResponse
+	err := p.callOnce(ctx, func(ctx context.Context, c v1.JobServiceClient) (err error) {
+		site, err = c.ListPartitions(ctx, &v1.ListPartitionsRequest{Brief: true})
+		return err
+	})
+	if cmdline.Transient(err) {
+		fmt.Fprintln(p.Stdout, "Slurmctld(primary) at (null) is DOWN")
+		return p.Outage(err)
+	}
+	if err == nil {
+		fmt.Fprintf(p.Stdout, "Slurmctld(primary) at %s is UP\n", site.Cluster)
+	}
+	return err
 }
 
 // suspend suspends jobs. The leader skips the pending elements of an array. They can still start,
@@ -183,6 +203,14 @@ func (p *process) waitUntilRunning(ctx context.Context, refs []reference) error 
 func (p *process) show(ctx context.Context, o *options, args []string) error {
 	entity, names, _ := strings.Cut(strings.Replace(strings.Join(args, " "), "=", " ", 1), " ")
 	entityIs := func(word string) bool { return len(entity) >= 3 && strings.HasPrefix(word, strings.ToLower(entity)) }
+	if !entityIs("hostnames") && !entityIs("hostlistsorted") { // These need no cluster.
+		if err := p.loadRelease(ctx); err != nil {
+			return err
+		}
+	}
+	if p.release().hideCancelsDetails && o.Overrides("hide", "details") {
+		o.Remove("details")
+	}
 	switch {
 	case o.Has("json") && !entityIs("jobs") && !entityIs("nodes") && !entityIs("partitions"):
 		return cmdline.Unsupported("--json for this command").WithHint("use --json with show job, show node or show partition")

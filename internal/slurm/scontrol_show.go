@@ -3,6 +3,7 @@ package slurm
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,12 +35,20 @@ func (p *process) printRecord(o *options, r record) {
 	}
 }
 
+// hidesJSONDetails reports whether a later --hide has cancelled the details that --json implies.
+func (p *process) hidesJSONDetails(o *options) bool {
+	return p.release().hideCancelsDetails && o.Overrides("hide", "json") && !o.Has("details")
+}
+
 func (p *process) showJobs(ctx context.Context, o *options, ids string) error {
 	refs, err := parseReferences(ids)
 	if err != nil {
 		return err
 	}
-	jobs, err := p.recentJobs(ctx, selection{refs: refs, period: period{since: p.Now.Add(-minJobAge)}})
+	jobs, err := p.recentJobs(ctx, selection{refs: refs, details: o.Has("details") || o.Has("json"), period: period{since: p.Now.Add(-minJobAge)}})
+	if errors.Is(err, errUnknownJob) && p.usesCurrentSchema(o) { // Slurm prints an empty list.
+		err = nil
+	}
 	if err == nil {
 		jobs, err = foldArrays(jobs, refs)
 	}
@@ -50,13 +59,17 @@ func (p *process) showJobs(ctx context.Context, o *options, ids string) error {
 		return err
 	}
 	if o.Has("json") {
-		return printJSON(p, "jobs", jobs, p.queuedJSON)
+		encode := Encoder.QueuedJob
+		if p.hidesJSONDetails(o) {
+			encode = Encoder.queuedJobWithoutDetails
+		}
+		return printJSON(ctx, p, o, "jobs", jobs, p.queuedJSON, encode, lastUpdate, lastBackfill)
 	}
 	if len(jobs) == 0 {
 		fmt.Fprintln(p.Stdout, "No jobs in the system")
 	}
 	for _, j := range jobs {
-		p.printRecord(o, p.jobRecord(j, o.Has("details")))
+		p.printRecord(o, p.release().jobRecord(p, j, o.Has("details")))
 	}
 	return nil
 }
@@ -154,37 +167,43 @@ func (p *process) showNodes(ctx context.Context, o *options, list string) error 
 			partitions[n.Name] = append(partitions[n.Name], part.Partition.Name)
 		}
 	}
-	if at := slices.IndexFunc(names, func(name string) bool { return nodes[name] == nil }); at >= 0 {
+	if at := slices.IndexFunc(names, func(name string) bool { return nodes[name] == nil }); at >= 0 && !p.usesCurrentSchema(o) {
 		return cmdline.Invalid("Node %s not found", names[at]).WithHint("run `sinfo -N` to list the nodes")
 	}
 	if o.Has("json") {
 		for _, x := range site.Partitions {
 			x.Nodes = slices.DeleteFunc(x.Nodes, func(n *v1.JobNode) bool { return !matchesFilter(names, n.Name) })
 		}
-		return p.printNodesJSON(site.Partitions)
+		encode := Encoder.Node
+		if p.hidesJSONDetails(o) {
+			encode = Encoder.nodeWithoutDetails
+		}
+		return printJSON(ctx, p, o, "nodes", Nodes(site.Partitions), nodeJSON, encode, lastUpdate)
 	}
 	for _, name := range names {
-		n := nodes[name]
-		var r record
-		r.add("NodeName=%s CoresPerSocket=%d", name, n.Cpus)
-		r.add("CPUAlloc=%d CPUEfctv=%d CPUTot=%[2]d CPULoad=%s", n.AllocatedCpus, n.Cpus, loadText(n))
-		r.add("AvailableFeatures=%s", nodeFeatures(n))
-		r.add("ActiveFeatures=%s", nodeFeatures(n))
-		r.add("Gres=%s", gresText(n.Named))
-		if o.Has("details") {
-			r.add("GresUsed=%s", usedGresText(n))
-		}
-		r.add("NodeAddr=%s NodeHostName=%[1]s Version=%s", name, cmdline.Version)
-		r.add("RealMemory=%d AllocMem=%d FreeMem=%s Sockets=1 Boards=1", n.Memory>>20, n.AllocatedMemory>>20, freeMemoryText(n))
-		r.add("State=%s ThreadsPerCore=1 TmpDisk=%d Weight=1 Owner=N/A MCS_label=N/A", stateOf(n).flags, n.Scratch>>20)
-		r.add("Partitions=%s", strings.Join(partitions[name], ","))
-		r.add("CfgTRES=%s", nodeTRES(n))
-		r.add("AllocTRES=%s", usedTRES(n))
-		r.addIfSet("ReservationName", n.Reservation)
-		r.addIfSet("Reason", nodeReason(n))
-		p.printRecord(o, r)
+		p.printRecord(o, p.release().nodeRecord(p, nodes[name], partitions[name], o.Has("details")))
 	}
 	return nil
+}
+
+func (p *process) nodeRecord(n *v1.JobNode, partitions []string, details bool) (r record) {
+	r.add("NodeName=%s CoresPerSocket=%d", n.Name, n.Cpus)
+	r.add("CPUAlloc=%d CPUEfctv=%d CPUTot=%[2]d CPULoad=%s", n.AllocatedCpus, n.Cpus, loadText(n))
+	r.add("AvailableFeatures=%s", nodeFeatures(n))
+	r.add("ActiveFeatures=%s", nodeFeatures(n))
+	r.add("Gres=%s", gresText(n.Named))
+	if details {
+		r.add("GresUsed=%s", usedGresText(n))
+	}
+	r.add("NodeAddr=%s NodeHostName=%[1]s Version=%s", n.Name, cmdline.Version(p.releaseName))
+	r.add("RealMemory=%d AllocMem=%d FreeMem=%s Sockets=1 Boards=1", n.Memory>>20, n.AllocatedMemory>>20, freeMemoryText(n))
+	r.add("State=%s ThreadsPerCore=1 TmpDisk=%d Weight=%d Owner=N/A MCS_label=N/A", stateOf(n).flags, n.Scratch>>20, nodeWeight(n))
+	r.add("Partitions=%s", strings.Join(partitions, ","))
+	r.add("CfgTRES=%s", nodeTRES(n))
+	r.add("AllocTRES=%s", usedTRES(n))
+	r.addIfSet("ReservationName", n.Reservation)
+	r.addIfSet("Reason", nodeReason(n))
+	return r
 }
 
 func (p *process) showPartitions(ctx context.Context, o *options, name string) error {
@@ -193,35 +212,14 @@ func (p *process) showPartitions(ctx context.Context, o *options, name string) e
 		return err
 	}
 	matching := slices.DeleteFunc(site.Partitions, func(x *v1.PartitionNodes) bool { return name != "" && x.Partition.Name != name })
-	if name != "" && len(matching) == 0 {
+	if name != "" && len(matching) == 0 && !p.usesCurrentSchema(o) {
 		return cmdline.Invalid("Partition %s not found", name).WithHint("run `sinfo` to list the partitions")
 	}
 	if o.Has("json") {
-		return printJSON(p, "partitions", matching, PartitionJSON)
+		return printJSON(ctx, p, o, "partitions", matching, partitionJSON, func(e Encoder, x *v1.PartitionNodes) object { return e.Partition(site, x) }, lastUpdate)
 	}
 	for _, x := range matching {
-		p.printRecord(o, partitionRecord(x))
+		p.printRecord(o, p.release().partitionRecord(site, x))
 	}
 	return nil
-}
-
-func partitionRecord(x *v1.PartitionNodes) (r record) {
-	part, class, isDefault := x.Partition, x.Partition.Class, "NO"
-	if part.IsDefault {
-		isDefault = "YES"
-	}
-	r.add("PartitionName=%s", part.Name)
-	r.add("AllowGroups=ALL AllowAccounts=%s AllowQos=ALL", cmp.Or(strings.Join(part.Herds, ","), "ALL"))
-	r.add("AllocNodes=ALL Default=%s QoS=N/A", isDefault)
-	r.add("DefaultTime=%s DisableRootJobs=YES ExclusiveUser=NO GraceTime=%d Hidden=NO",
-		strings.Replace(limitText(part.DefaultTimeSeconds, longDuration), "UNLIMITED", "NONE", 1), class.GetGraceSeconds())
-	r.add("MaxNodes=%s MaxTime=%s MinNodes=0 LLN=NO MaxCPUsPerNode=UNLIMITED", limitText(int64(part.MaxNodes), decimal), limitText(part.MaxTimeSeconds, longDuration))
-	r.add("Nodes=%s", cmp.Or(nodeNames(x), null))
-	r.add("PriorityJobFactor=%d PriorityTier=%d RootOnly=NO ReqResv=NO OverSubscribe=NO", class.GetPriority(), class.GetTier())
-	r.add("OverTimeLimit=NONE PreemptMode=%s", strings.ToUpper(cmp.Or(class.GetPreempt(), "off")))
-	r.add("State=%s TotalCPUs=%d TotalNodes=%d SelectTypeParameters=NONE", strings.ToUpper(availability(x)), partitionTotal(x).Cpus, len(x.Nodes))
-	r.add("JobDefaults=%s", null)
-	r.add("DefMemPerCPU=%d MaxMemPerNode=UNLIMITED", part.MemoryPerCpu>>20)
-	r.add("TRES=%s", partitionTRES(x))
-	return r
 }

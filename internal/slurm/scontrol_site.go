@@ -56,7 +56,9 @@ func (p *process) printReservations(o *options, all []*v1.Reservation) {
 	for _, x := range all {
 		width = max(width, len(x.Name))
 	}
-	if len(all) > 0 && !o.Has("noheader") {
+	if len(all) == 0 {
+		fmt.Fprint(p.Stdout, p.release().noReservations)
+	} else if !o.Has("noheader") {
 		fmt.Fprintf(p.Stdout, format, width, "RESV_NAME", "STATE", "START_TIME", "END_TIME", "DURATION", "NODELIST")
 	}
 	for _, x := range all {
@@ -74,7 +76,11 @@ func (p *process) showLicences(ctx context.Context, o *options, name string) err
 		fmt.Fprintln(p.Stdout, "No licenses configured in Slurm.")
 	}
 	for _, l := range site.Licences {
-		if used := site.LicencesUsed[l.Name]; name == "" || l.Name == name {
+		switch used, format := site.LicencesUsed[l.Name], p.release().licenceFormat; {
+		case name != "" && l.Name != name:
+		case format != "" && !o.Has("oneliner"):
+			fmt.Fprintf(p.Stdout, format, l.Name, l.Count, used, max(0, l.Count-used))
+		default:
 			var r record
 			r.add("LicenseName=%s", l.Name)
 			r.add("Total=%d Used=%d Free=%d Reserved=0 Remote=no", l.Count, used, max(0, l.Count-used))

@@ -87,8 +87,6 @@ func (p *process) update(ctx context.Context, args []string) error {
 			err = setSwitches(u, text)
 		case "reservationname":
 			u.Reservation = &text
-		case "nodename", "partitionname":
-			return cmdline.Unsupported("scontrol update of " + key).WithHint("ask an operator to use `runink node drain` or `runink partition put`")
 		default:
 			return cmdline.Unsupported("scontrol update of "+printable(key)).WithHint("use one of these keys: %s", updateKeys)
 		}
@@ -96,10 +94,13 @@ func (p *process) update(ctx context.Context, args []string) error {
 			return cmdline.Invalid("%.80s: %w", arg, err)
 		}
 	}
-	if len(refs) == 0 && u.Reservation != nil {
-		return cmdline.Unsupported("scontrol update of a reservation").WithHint("ask an operator to use `runink reservation put`")
-	} else if len(refs) == 0 {
+	if len(refs) == 0 {
 		return cmdline.Invalid("update requires a job ID").WithHint("for example: scontrol update JobId=12 TimeLimit=30")
+	}
+	if u.Nodes != nil || u.NodeNames != nil {
+		if err := p.checkResizable(ctx, refs); err != nil {
+			return err
+		}
 	}
 	if sign != 0 {
 		jobs, err := p.recentJobs(ctx, selection{refs: refs})
@@ -117,6 +118,23 @@ func (p *process) update(ctx context.Context, args []string) error {
 		}
 	}
 	return p.change(ctx, &v1.ChangeJobRequest{Action: "update", Update: u}, refs)
+}
+
+// checkResizable rejects new nodes for an array whose elements differ, if the release does so.
+func (p *process) checkResizable(ctx context.Context, refs []reference) error {
+	if err := p.loadRelease(ctx); err != nil || !p.release().resizesOneRow {
+		return err
+	}
+	for _, r := range refs {
+		rows, err := p.fetch(ctx, selection{refs: []reference{r}})
+		if err != nil {
+			return err
+		}
+		if len(rows) > 1 {
+			return cmdline.Invalid("Job resizing not supported for job arrays: the elements of job %s differ", r).WithHint("specify single elements")
+		}
+	}
+	return nil
 }
 
 // setMemory sets the memory request. As in sbatch, 0 means all of the node's memory.

@@ -3,6 +3,8 @@ package slurm
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,6 +70,9 @@ type selection struct {
 	pipelines bool // also request the slices of pipelines
 
 	users, names, accounts, partitions, states, nodes, qos, reservations []string
+
+	licences  []string
+	otherThan []string // users whose jobs are excluded
 }
 
 // selection parses the filter options that squeue, sacct and scancel share.
@@ -156,6 +161,12 @@ func matchesFilter(list []string, values ...string) bool {
 
 // excludes reports whether j is excluded by the selection's filters. The IDs and the period are not checked.
 func (s selection) excludes(j *v1.Job) bool {
+	if len(s.otherThan) > 0 && matchesFilter(s.otherThan, j.User, decimal(j.Uid)) {
+		return true
+	}
+	if len(s.licences) > 0 && !slices.ContainsFunc(s.licences, func(name string) bool { return j.Spec.GetPerJob()["licence/"+name] > 0 }) {
+		return true
+	}
 	return len(s.users) > 0 && !matchesFilter(s.users, j.User, decimal(j.Uid)) || !matchesFilter(s.names, j.Spec.GetName()) ||
 		!matchesFilter(s.accounts, j.Spec.GetHerd()) || !matchesFilter(s.partitions, j.Spec.GetPartition()) && !matchesFilter(s.partitions, j.Partitions...) ||
 		!matchesFilter(s.states, j.State) ||
@@ -279,6 +290,13 @@ func stateCodes() map[string]string {
 		"CONFIGURING": "CF", job.Suspended: "S", job.Preempted: "PR", job.Requeued: "RQ", "BOOT_FAIL": "BF", job.Deadline: "DL",
 		"SPECIAL_EXIT": "SE", "STOPPED": "ST", "RESIZING": "RS", "REVOKED": "RV", "SIGNALING": "SI", "STAGE_OUT": "SO",
 		"REQUEUE_FED": "RF", "REQUEUE_HOLD": "RH", "RESV_DEL_HOLD": "RD",
+	}
+}
+
+// printStates implements --helpstate for jobs.
+func printStates(p *process) {
+	for _, state := range slices.Sorted(maps.Keys(stateCodes())) {
+		fmt.Fprintln(p.Stdout, state)
 	}
 }
 

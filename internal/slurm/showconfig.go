@@ -31,7 +31,7 @@ func (p *process) showConfig(ctx context.Context) error {
 		{"SchedulerTimeSlice", "1 sec"},
 		{"SchedulerType", "sched/backfill"},
 		{"SelectType", "select/cons_tres"},
-		{"SLURM_VERSION", cmdline.Version},
+		{"SLURM_VERSION", cmdline.Version(p.releaseName)},
 	} {
 		fmt.Fprintf(p.Stdout, "%-23s = %s\n", line[0], line[1])
 	}

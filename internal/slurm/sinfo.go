@@ -26,23 +26,33 @@ func sinfoCommand() command {
 		usage: "[OPTION]...\nList partitions and nodes. Example: sinfo -N -l",
 		run:   (*process).sinfo,
 		options: cmdline.Syntax{
-			Supported: `all|a clusters|cluster|M= dead|d exact|e Format|O= format|o= helpformat hide json? list-reasons|R local long|l noconvert
+			Supported: `all|a clusters|cluster|M= dead|d exact|e Format|O= format|o= helpformat helpFormat helpstate hide json? list-reasons|R local long|l noconvert
 				Node|N nodes|n= noheader|h partition|p= reservation|T responding|r sort|S= states|t= summarize|s help`,
 			Ignored:   `verbose|v`,
-			Rejected:  `federation iterate|i= yaml?`,
+			Rejected:  `federation future|F iterate|i= yaml?`,
 			Variables: `SINFO_FORMAT SINFO_PARTITION SINFO_SORT`,
 		},
 	}
 }
 
 func (p *process) sinfo(ctx context.Context, o *options, args []string) error {
-	fields := nodeFields()
-	if o.Has("helpformat") {
+	if err := p.loadRelease(ctx); err != nil {
+		return err
+	}
+	fields, r := nodeFields(), p.release()
+	if r.nodeFields != nil {
+		fields = replaceFields(fields, r.nodeFields())
+	}
+	if o.Has("helpstate") {
+		fmt.Fprintln(p.Stdout, strings.Join(strings.Fields(nodeStateNames), "\n"))
+		return nil
+	}
+	if o.Has("helpformat") || o.Has("helpFormat") {
 		printFields(p, fields)
 		return nil
 	}
 	matches := nodeFilter(o)
-	columns, err := chooseColumns(o, fields, sinfoFormat(o))
+	columns, err := chooseColumns(o, fields, r.sinfoFormats.choose(o))
 	if err := cmp.Or(rejectArguments(args), err, o.Err, p.CheckCluster(ctx, o)); err != nil {
 		return err
 	}
@@ -56,11 +66,13 @@ func (p *process) sinfo(ctx context.Context, o *options, args []string) error {
 	}
 	var rows []nodeGroup
 	for _, x := range site.Partitions {
-		if !matchesFilter(o.List("partition"), x.Partition.Name) {
+		if !matchesFilter(o.List("partition"), x.Partition.Name) || x.Hidden && !o.Has("all") && !o.Has("partition") {
 			continue
 		}
-		if len(x.Nodes) == 0 && !slices.ContainsFunc([]string{"Node", "list-reasons", "nodes", "states", "dead"}, o.Has) {
-			rows = append(rows, x)
+		unfiltered := len(x.Nodes) == 0 && !slices.ContainsFunc([]string{"Node", "list-reasons", "nodes", "states", "dead"}, o.Has)
+		named := !o.Has("Node") && (hasColumn(columns, "Partition") || hasColumn(columns, "PartitionName"))
+		if unfiltered || r.emptyPartitions && named && !slices.ContainsFunc(x.Nodes, matches) {
+			rows = append(rows, &v1.PartitionNodes{Partition: x.Partition})
 		}
 		for _, n := range x.Nodes {
 			if matches(n) {
@@ -68,53 +80,83 @@ func (p *process) sinfo(ctx context.Context, o *options, args []string) error {
 			}
 		}
 	}
-	if o.Has("json") {
-		return p.printNodesJSON(rows)
+	if o.Has("json") && !p.usesCurrentSchema(o) {
+		return printJSON(ctx, p, o, "nodes", Nodes(rows), nodeJSON, nil)
+	}
+	if o.Has("json") { // Slurm groups these rows as in the table, and also by the use of generic resources.
+		columns = append(columns, column[nodeGroup]{field: fields[slices.IndexFunc(fields, func(f field[nodeGroup]) bool { return f.name == "GresUsed" })]})
 	}
 	order := "N"
 	if !o.Has("Node") {
-		rows, order = groupNodes(rows, columns), "R,t"
+		rows, order = groupNodes(rows, columns), r.sinfoFormats.order
 	}
-	if err := sortRows(rows, fields, cmp.Or(o.Text("sort"), order)); err != nil {
+	byFirstNode := []field[nodeGroup]{{name: "NodeList", text: func(g nodeGroup) string { return firstNode(g).Name }}}
+	if err := sortRows(rows, replaceFields(fields, byFirstNode), cmp.Or(o.Text("sort"), order)); err != nil {
 		return err
 	}
+	if o.Has("json") {
+		return printJSON(ctx, p, o, "sinfo", rows, nil, func(e Encoder, g nodeGroup) object { return e.nodeGroup(site, g) })
+	}
+	keepDefaultMark(columns)
 	printTable(p, o, columns, rows)
 	return nil
 }
 
-func sinfoFormat(o *options) string {
-	switch {
-	case o.Has("summarize"):
-		return "%#P %.5a %.10l %.16F %N"
-	case o.Has("list-reasons"):
-		return "%#20E %9u %19H %N"
-	case o.Has("Node") && o.Has("long"):
-		return "%#9N %.6D %.#P %.11T %4c %.8z %.6m %.8d %.6w %.8f %20E"
-	case o.Has("Node"):
-		return "%#9N %.6D %.#P %6t"
-	case o.Has("long"):
-		return "%#P %.5a %.10l %.10s %.4r %.8h %.10g %.6D %.11T %N"
+// keepDefaultMark makes a narrow column cut the name of the default partition, and not the asterisk after it.
+func keepDefaultMark(columns []column[nodeGroup]) {
+	for i, c := range columns {
+		if c.letter != 'P' || c.width == 0 || c.autoWidth {
+			continue
+		}
+		columns[i].text = func(g nodeGroup) string {
+			if g.Partition.IsDefault {
+				return fmt.Sprintf("%.*s*", c.width-1, g.Partition.Name)
+			}
+			return g.Partition.Name
+		}
 	}
-	return "%#P %.5a %.10l %.6D %.6t %N"
 }
 
+func (f sinfoFormats) choose(o *options) string {
+	switch long := o.Has("long"); {
+	case o.Has("summarize"):
+		return f.summary
+	case o.Has("list-reasons") && long:
+		return f.reasonsLong
+	case o.Has("list-reasons"):
+		return f.reasons
+	case o.Has("Node") && long:
+		return f.byNodeLong
+	case o.Has("Node"):
+		return f.byNode
+	case long:
+		return f.long
+	}
+	return f.plain
+}
+
+// nodeStateNames lists the states that --states accepts. Runink's nodes never have many of them.
+const nodeStateNames = `all idle mix mixed alloc allocated drain drained drng draining down comp completing resv reserved maint plnd planned fail
+	unk unknown cloud failg failing futr future inval npc perfctrs power_down powered_down powering_down powering_up
+	reboot_issued reboot_requested not_responding maintenance blocked reboot reboot^`
+
 func nodeFilter(o *options) func(*v1.JobNode) bool {
-	const known = `all idle mix mixed alloc allocated drain drained drng draining down comp completing resv reserved maint plnd planned fail
-		unk unknown cloud failg failing futr future inval npc perfctrs power_down powered_down powering_down powering_up
-		reboot_issued reboot_requested not_responding maintenance`
 	synonyms := strings.NewReplacer("+", "&", "no_respond", "not_responding")
 	names, states := cmdline.Value(o, "nodes", notation.ExpandHosts), notation.SplitList(synonyms.Replace(strings.ToLower(o.Text("states"))))
 	for state := range strings.FieldsFuncSeq(strings.Join(states, "&"), func(r rune) bool { return r == '&' }) {
-		if !slices.Contains(strings.Fields(known), strings.TrimPrefix(state, "~")) {
+		if !slices.Contains(strings.Fields(nodeStateNames), strings.TrimPrefix(state, "~")) {
 			o.Fail("states", cmdline.Invalid("expected one or more of idle, mix, alloc, drain, drng, resv, maint and down"))
 		}
 	}
 	return func(n *v1.JobNode) bool {
 		s, lost := stateOf(n), n.State == "lost"
-		if o.Has("dead") && !lost || o.Has("responding") && lost || o.Has("list-reasons") && nodeReason(n) == "" {
+		if o.Has("dead") && !lost || o.Has("responding") && lost || o.Has("list-reasons") && !o.Has("states") && nodeReason(n) == "" {
 			return false
 		}
 		nodeStates := append(strings.Split(strings.ToLower(s.flags), "+"), s.short, s.long, "all")
+		if n.AllocatedCpus > 0 { // As in Slurm, this includes a node that is partly allocated.
+			nodeStates = append(nodeStates, "alloc", "allocated")
+		}
 		hasAll := func(joined string) bool {
 			return !slices.ContainsFunc(strings.Split(joined, "&"), func(state string) bool {
 				name, negated := strings.CutPrefix(state, "~")
@@ -167,7 +209,12 @@ func usageOf(g nodeGroup, maxPerNode int32) (u usage) {
 }
 
 func availability(g nodeGroup) string {
-	if g.Partition.Down {
+	switch closed := g.Partition.Rules.GetClosed(); {
+	case closed && g.Partition.Down:
+		return "inactive"
+	case closed:
+		return "drain"
+	case g.Partition.Down:
 		return "down"
 	}
 	return "up"
@@ -201,7 +248,7 @@ func nodeFields() []field[nodeGroup] {
 			return strings.Replace(limitText(g.Partition.DefaultTimeSeconds, shortDuration), "UNLIMITED", "n/a", 1)
 		}, nil},
 		{'s', "Size", "JOB_SIZE", func(g nodeGroup) string {
-			return "1-" + cmp.Or(ifSet(int64(g.Partition.MaxNodes), decimal), "infinite")
+			return decimal(max(1, g.Partition.Rules.GetMinNodes())) + "-" + cmp.Or(ifSet(int64(g.Partition.MaxNodes), decimal), "infinite")
 		}, nil},
 		{'D', "Nodes", "NODES", func(g nodeGroup) string { return decimal(len(g.Nodes)) }, nil},
 		{'A', "NodeAI", "NODES(A/I)", func(g nodeGroup) string { u := usageOf(g, 1); return decimal(u.allocated) + "/" + decimal(u.idle) }, nil},

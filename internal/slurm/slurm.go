@@ -1,5 +1,5 @@
 // Package slurm implements Slurm's user commands on top of JobService, with the options, output and exit codes of
-// Slurm 22.05.
+// Slurm 22.05 or 24.11; see release.
 //
 // No option is ignored silently: each one is supported, ignored with a notice, or rejected by name. The commands
 // hold no credentials, because the host's agent identifies the user on the local socket.
@@ -27,7 +27,8 @@ type process struct {
 	rawStdout io.Writer // unbuffered and unescaped, for the output of the user's own programs
 	rawStderr io.Writer
 
-	awaited awaitedJobs // set by loadAwaited
+	awaited     awaitedJobs // set by loadAwaited
+	releaseName string      // set by loadRelease
 
 	api v1.JobServiceClient // replaces the agent's socket in a Client
 }
@@ -47,7 +48,7 @@ func commands() map[string]command {
 		"sacct": sacctCommand(), "sbatch": sbatchCommand(), "scancel": scancelCommand(), "scontrol": scontrolCommand(),
 		"sinfo": sinfoCommand(), "squeue": squeueCommand(), "srun": srunCommand(), "salloc": sallocCommand(),
 		"sacctmgr": sacctmgrCommand(), "sprio": sprioCommand(), "sshare": sshareCommand(), "sstat": sstatCommand(), "seff": seffCommand(),
-		"sbcast": sbcastCommand(), "sdiag": sdiagCommand(), "sreport": sreportCommand(),
+		"sbcast": sbcastCommand(), "sdiag": sdiagCommand(), "sreport": sreportCommand(), "scrontab": scrontabCommand(),
 	}
 }
 
@@ -66,7 +67,7 @@ func (p *process) main(ctx context.Context, args []string) int {
 	run := func(_ *cmdline.Process, ctx context.Context, o *options, args []string) error {
 		return c.run(p, ctx, o, args)
 	}
-	return p.Main(ctx, cmdline.Command{Usage: c.usage, Options: c.options, Kind: c.kind, Run: run}, args)
+	return p.runOrForward(ctx, cmdline.Command{Usage: c.usage, Options: c.options, Kind: c.kind, Run: run}, args)
 }
 
 func sbatchCommand() command {

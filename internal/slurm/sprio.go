@@ -42,7 +42,7 @@ func (p *process) priorities(ctx context.Context, req *v1.JobPrioritiesRequest) 
 }
 
 func (p *process) sprio(ctx context.Context, o *options, args []string) error {
-	if err := cmp.Or(rejectArguments(args), p.CheckCluster(ctx, o)); err != nil {
+	if err := cmp.Or(rejectArguments(args), p.CheckCluster(ctx, o), p.loadRelease(ctx)); err != nil {
 		return err
 	}
 	req := &v1.JobPrioritiesRequest{Jobs: !o.Has("weights")}
@@ -73,6 +73,8 @@ func (p *process) sprio(ctx context.Context, o *options, args []string) error {
 		format = "%.15i %9r %.10Y %.10a %.10f %.10j %.10p %.10q"
 	case o.Has("long"):
 		format = "%.15i %9r %.8u %.8o %.10Y %.10S %.10A %.10F %.10J %.10P %.8n %.10Q %.11N %.5t"
+	case p.release().onlyWeightedFactors:
+		format = weightedFactorsFormat(o, w)
 	}
 	columns, err := chooseColumns(o, fields, format)
 	if err != nil {
@@ -90,6 +92,21 @@ func (p *process) sprio(ctx context.Context, o *options, args []string) error {
 	o.Remove("long") // unlike squeue --long, sprio prints no date above its table
 	printTable(p, o, columns, rows)
 	return nil
+}
+
+// weightedFactorsFormat is the default format without the factors whose weight is 0.
+func weightedFactorsFormat(o *options, w *v1.PriorityWeights) string {
+	format := "%.15i %9r"
+	if o.Has("user") {
+		format += " %.8u"
+	}
+	format += " %.10Y %.10S"
+	for i, weight := range []uint32{w.GetAge(), w.GetFairShare(), w.GetSize(), w.GetPartition(), w.GetQos()} {
+		if weight > 0 {
+			format += " %.10" + "AFJPQ"[i:i+1]
+		}
+	}
+	return format
 }
 
 // priorityFields returns sprio's fields. A row without a job ID holds the priority weights, which --weights prints.

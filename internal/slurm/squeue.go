@@ -3,6 +3,7 @@ package slurm
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -27,36 +28,46 @@ func squeueCommand() command {
 		usage: "[OPTION]...\nList the jobs that are pending or running. Example: squeue --me",
 		run:   (*process).squeue,
 		options: cmdline.Syntax{
-			Supported: `account|accounts|A= all|a array|r clusters|cluster|M= Format|O=
-				format|o= helpformat hide jobs|j? json? local long|l me name|names|n= noconvert nodelist|nodes|w= noheader|h
+			Supported: `account|accounts|A= all|a array|r clusters|cluster|M= expand-patterns Format|O=
+				format|o= helpformat helpFormat helpstate hide jobs|j? json? licenses|L= local long|l me name|names|n= noconvert nodelist|nodes|w= noheader|h notme only-job-state
 				partition|partitions|p= qos|q= reservation|R= sort|S= start steps|s?
 				states|t= user|users|u= help`,
 			Ignored:   `array-unique priority|P verbose|v`,
-			Rejected:  `federation iterate|i= licenses|L= sibling yaml?`,
+			Rejected:  `federation iterate|i= sibling yaml?`,
 			Variables: `SQUEUE_ACCOUNT SQUEUE_ARRAY SQUEUE_FORMAT2=Format SQUEUE_FORMAT SQUEUE_NAMES=name SQUEUE_PARTITION SQUEUE_QOS SQUEUE_SORT SQUEUE_STATES SQUEUE_USERS=user`,
 		},
 	}
 }
 
 func (p *process) squeue(ctx context.Context, o *options, args []string) error {
+	if err := p.loadRelease(ctx); err != nil {
+		return err
+	}
+	if o.Has("helpstate") {
+		printStates(p)
+		return nil
+	}
 	if o.Has("steps") && o.Has("json") {
 		return cmdline.Unsupported("--json with --steps").WithHint("use `sacct --json`")
 	} else if o.Has("steps") {
 		return p.squeueSteps(ctx, o, args)
 	}
-	fields := p.queueFields(memoryFormat(o))
-	if o.Has("helpformat") {
+	fields, r := p.queueFields(memoryFormat(o)), p.release()
+	if r.queueFields != nil {
+		fields = replaceFields(fields, r.queueFields(p, o))
+	}
+	if o.Has("helpformat") || o.Has("helpFormat") {
 		printFields(p, fields)
 		return nil
 	}
-	format, states := "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R", []string{job.Pending, job.Running, job.Suspended, job.Completing}
-	order := "P,t,-p"
+	states, order := []string{job.Pending, job.Running, job.Suspended, job.Completing}, "P,t,-p"
 	if o.Has("start") {
-		format, states, order = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R", []string{job.Pending}, "S"
-	} else if o.Has("long") {
-		format = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R"
+		states, order = []string{job.Pending}, "S"
 	}
-	columns, formatErr := chooseColumns(o, fields, format)
+	columns, formatErr := chooseColumns(o, fields, queueFormat(o))
+	for i, c := range columns {
+		columns[i].overflow = c.letter != 0 && strings.IndexByte(r.uncut, c.letter) >= 0
+	}
 	s, err := p.selection(o, args)
 	if err := cmp.Or(formatErr, err, p.CheckCluster(ctx, o)); err != nil {
 		return err
@@ -67,16 +78,27 @@ func (p *process) squeue(ctx context.Context, o *options, args []string) error {
 	if err := p.reportUnknownNodes(ctx, s.nodes); err != nil {
 		return err
 	}
-	s.forecast = o.Has("start")
+	s.forecast, s.licences = o.Has("start"), o.List("licenses")
+	s.details = hasColumn(columns, "DerivedEC") || o.Has("json")
+	if o.Has("notme") {
+		s.otherThan = p.ownUserFilter()
+	}
 	if o.Has("states") {
 		s.since = p.Now.Add(-minJobAge)
 	} else {
 		s.states = states
 	}
-	if order = cmp.Or(o.Text("sort"), order); len(s.refs) == 0 && !o.Has("array") && !o.Has("json") && canUseBriefListing(columns, order) {
+	order = cmp.Or(o.Text("sort"), order)
+	if p.usesCurrentSchema(o) { // Slurm sorts only tables.
+		order = "F"
+	}
+	if len(s.refs) == 0 && !slices.ContainsFunc([]string{"array", "json", "licenses"}, o.Has) && canUseBriefListing(columns, order, r.notBrief) {
 		return p.squeueBriefly(ctx, o, s, fields, columns, order)
 	}
 	jobs, err := p.recentJobs(ctx, s)
+	if errors.Is(err, errUnknownJob) && o.Has("only-job-state") { // Slurm prints an empty table.
+		err = nil
+	}
 	if err == nil {
 		p.reportUnknownUsers(ctx, s.users, jobs)
 	}
@@ -92,11 +114,25 @@ func (p *process) squeue(ctx context.Context, o *options, args []string) error {
 		return err
 	}
 	if o.Has("json") {
-		return printJSON(p, "jobs", jobs, p.queuedJSON)
+		return printJSON(ctx, p, o, "jobs", jobs, p.queuedJSON, Encoder.QueuedJob, lastUpdate, lastBackfill)
 	}
 	printTable(p, o, columns, jobs)
 	return nil
 }
+
+func queueFormat(o *options) string {
+	switch {
+	case o.Has("start"):
+		return "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R"
+	case o.Has("long"):
+		return "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R"
+	case o.Has("only-job-state"):
+		return "%.18i %.2t"
+	}
+	return "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"
+}
+
+var errUnknownJob = cmdline.Invalid(invalidJobID)
 
 // recentJobs returns the selected jobs that are unfinished or ended within minJobAge, like Slurm's controller. If
 // the selection has a single ID and that job is not found, it returns an error.
@@ -104,7 +140,7 @@ func (p *process) recentJobs(ctx context.Context, s selection) ([]*v1.Job, error
 	jobs, err := p.fetch(ctx, s)
 	jobs = slices.DeleteFunc(jobs, func(j *v1.Job) bool { return j.Ended != nil && p.Now.Sub(j.Ended.AsTime()) > minJobAge })
 	if err == nil && len(s.refs) == 1 && len(jobs) == 0 {
-		return nil, cmdline.Invalid(invalidJobID).WithHint("run `sacct -j %d` if the job has ended", s.refs[0].id)
+		return nil, cmdline.Invalid("%w", errUnknownJob).WithHint("run `sacct -j %d` if the job has ended", s.refs[0].id)
 	}
 	return slices.DeleteFunc(jobs, s.excludes), err
 }

@@ -22,8 +22,13 @@ const (
 	jobFieldLetters  = "AiFjQpSelLm"
 )
 
-func canUseBriefListing(columns []column[*v1.Job], order string) bool {
-	const known = kindFieldLetters + jobFieldLetters
+func canUseBriefListing(columns []column[*v1.Job], order, except string) bool {
+	known := strings.Map(func(letter rune) rune {
+		if strings.ContainsRune(except, letter) {
+			return -1
+		}
+		return letter
+	}, kindFieldLetters+jobFieldLetters)
 	return strings.Trim(order, known+"+-,") == "" &&
 		!slices.ContainsFunc(columns, func(c column[*v1.Job]) bool { return c.autoWidth || strings.IndexByte(known, c.letter) < 0 })
 }

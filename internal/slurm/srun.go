@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
+	"github.com/runink/runink/internal/slurm/job/plain"
 	"github.com/runink/runink/internal/slurm/job/pmix"
 	"github.com/runink/runink/internal/slurm/jobcall"
 	"github.com/runink/runink/internal/slurm/multiprog"
@@ -31,12 +32,12 @@ func srunCommand() command {
 		options: cmdline.Syntax{
 			InOrder: true,
 			// srun always forwards SIGINT immediately, which is the behaviour that --disable-status requests.
-			Supported: allocationOptions + shapeOptions + cmdline.SupportedOptions + `chdir|D= cpu-bind|cpu_bind= disable-status|X error|e= exact export= input|i= jobid=
+			Supported: allocationOptions + shapeOptions + cmdline.SupportedOptions + `chdir|D= cpu-bind|cpu_bind= disable-status|X error|e= exact export= external-launcher input|i= jobid=
 				kill-on-bad-exit|K? label|l mpi= open-mode= output|o= overlap preserve-env|E propagate? pty relative|r= unbuffered|u wait|W= whole
 				multi-prog task-epilog= task-prolog= test-only`,
-			Ignored: cmdline.IgnoredOptions + `accel-bind= external-launcher msg-timeout= quit-on-interrupt slurmd-debug= threads|T=`,
+			Ignored: cmdline.IgnoredOptions + `accel-bind= msg-timeout= quit-on-interrupt slurmd-debug= threads|T= treewidth=`,
 			Rejected: cmdline.RejectedOptions + `x11? bcast? epilog= het-group= prolog= bcast-exclude= compress?
-				no-allocate|Z resv-ports? send-libs?`,
+				no-allocate|Z send-libs?`,
 			Variables: cmdline.SubmissionVariables("SLURM") + `SLURM_BCAST SLURM_BCAST_EXCLUDE SLURM_COMPRESS SLURM_CPU_BIND SLURM_DEPENDENCY SLURM_DISABLE_STATUS
 				SLURM_DISTRIBUTION SLURM_EPILOG SLURM_EXACT SLURM_EXPORT_ENV=export SRUN_EXPORT_ENV=export SLURM_IMMEDIATE SLURM_JOB_ID=jobid SLURM_JOB_NAME
 				SLURM_NNODES=nodes SLURM_JOB_NUM_NODES=nodes SLURM_KILL_BAD_EXIT=kill-on-bad-exit SLURM_LABELIO=label SLURM_MPI_TYPE=mpi
@@ -95,7 +96,7 @@ func (p *process) srun(ctx context.Context, o *options, args []string) error {
 	}
 	// There is no job yet, so srun creates an allocation with the requested numbers of nodes and tasks. By default,
 	// the step then uses the layout of that allocation.
-	s.spec.Name, s.limit = cmp.Or(s.spec.Name, stepName(args)), 0
+	s.spec.Name, s.spec.Command, s.limit = cmp.Or(s.spec.Name, stepName(args)), commandName(args), 0
 	shape = &v1.StepShape{Cyclic: shape.Cyclic, Relative: shape.Relative, TaskNodes: shape.TaskNodes, CpusPerTask: shape.CpusPerTask, Inherited: &v1.StepShape{}}
 	if o.Has("overcommit") {
 		shape.Overcommit, shape.Tasks, shape.TasksPerNode = true, s.spec.Tasks, s.spec.TasksPerNode
@@ -249,7 +250,7 @@ func (s *step) fullID() string { return decimal(s.job) + "." + decimal(s.grant.N
 
 // localStepsAddress returns the address of the job's init process, or "" if this process does not run inside a job.
 func localStepsAddress() string {
-	if _, err := os.Stat("/bundle/" + job.InitName); err != nil {
+	if !plain.InJob() {
 		return ""
 	}
 	return job.LocalSteps

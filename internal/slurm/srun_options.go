@@ -48,10 +48,13 @@ func (p *process) newStep(ctx context.Context, o *options, args []string) (s *st
 	}
 	s.exportOptions()
 	s.checkValues()
+	if err := s.checkDirectory(ctx); err != nil {
+		return nil, nil, err
+	}
 	shape = &v1.StepShape{
 		Tasks: s.spec.Tasks, Nodes: s.spec.Nodes, TasksPerNode: s.spec.TasksPerNode, CpusPerTask: s.spec.CpusPerTask,
 		NodeNames: s.spec.NodeNames, ExcludedNodes: s.spec.ExcludedNodes, Relative: int32(cmdline.Value(o, "relative", parseUnsigned)),
-		Cyclic: cmdline.Distribution(o) == "cyclic", Overlap: o.Has("overlap"), Overcommit: o.Has("overcommit"),
+		Cyclic: cmdline.Distribution(o) == "cyclic", Overlap: o.Has("overlap") || o.Has("external-launcher"), Overcommit: o.Has("overcommit"),
 		GpusPerTask: job.GPUs(s.spec.PerTask), GpusPerNode: job.GPUs(s.spec.PerNode), Gpus: job.GPUs(s.spec.PerJob),
 		GpuTypes:  job.GPUsByType(s.spec.PerTask, s.spec.PerNode, s.spec.PerJob),
 		TaskNodes: p.TaskNodes(o), Inherited: inherited, IdleFirst: !o.Has("relative"), NoGpus: s.wantsNoGPUs(inherited),
@@ -103,6 +106,9 @@ func (s *step) exportOptions() {
 	}
 	export("job-name", "SLURM_JOB_NAME", s.spec.Name)
 	export("ntasks-per-node", "SLURM_NTASKS_PER_NODE", s.o.Text("ntasks-per-node"))
+	if s.o.Has("gpus-per-node") {
+		s.vars["SLURM_GPUS_PER_NODE"] = s.o.Text("gpus-per-node")
+	}
 	export("overcommit", "SLURM_OVERCOMMIT", "1")
 	if s.job != 0 && max(s.spec.Memory, s.spec.MemoryPerCpu, s.spec.MemoryPerGpu) > 0 {
 		for name, size := range map[string]int64{"SLURM_MEM_PER_NODE": s.spec.Memory, "SLURM_MEM_PER_CPU": s.spec.MemoryPerCpu, "SLURM_MEM_PER_GPU": s.spec.MemoryPerGpu} {
@@ -148,9 +154,21 @@ func (p *process) resolveJobID(ctx context.Context, o *options) (uint64, error) 
 	return p.elementID(ctx, refs[0])
 }
 
+// checkDirectory records an error if the directory of --chdir is missing, unless the release leaves that to the nodes.
+func (s *step) checkDirectory(ctx context.Context) error {
+	_, missing := os.Stat(s.o.Text("chdir"))
+	if !s.o.Has("chdir") || missing == nil {
+		return nil
+	}
+	if err := s.loadRelease(ctx); err != nil || s.release().nodesCheckDir {
+		return err
+	}
+	s.o.Fail("chdir", missing)
+	return nil
+}
+
 func (s *step) checkValues() {
 	o := s.o
-	cmdline.Value(o, "chdir", os.Stat)
 	if mpi := o.Text("mpi"); !slices.Contains([]string{"", "none", "pmi2", "pmix", "pmix_v3", "pmix_v4", "pmix_v5"}, mpi) {
 		o.Fail("mpi", cmdline.Unsupported("this MPI interface").WithHint("use pmix, pmi2 or none, or start the program with mpirun"))
 	}
@@ -221,7 +239,7 @@ func (s *step) extractJobVariables() *v1.StepShape {
 		Tasks: count("ntasks"), Nodes: count("nodes"), TasksPerNode: count("ntasks-per-node"),
 		Gpus: count("gpus"), GpusPerNode: count("gpus-per-node"), GpusPerTask: count("gpus-per-task"),
 	}
-	const jobOnlyOptions = ` cores-per-socket gpus gpus-per-node gpus-per-task job-name mem mem-per-cpu mem-per-gpu nodes ntasks ntasks-per-gpu ntasks-per-node sockets-per-node`
+	const jobOnlyOptions = ` cores-per-socket gpus gpus-per-node gpus-per-task job-name mem mem-per-cpu mem-per-gpu nodes ntasks ntasks-per-gpu ntasks-per-node sockets-per-node tres-per-task`
 	// If --ntasks-per-gpu is given without another GPU or task option, it applies to the job's GPUs. In that case,
 	// keep the --gpus and --gpus-per-node values that came from the job's variables.
 	onCommandLine := func(name string) bool { return s.o.Has(name) && !s.o.FromVariable(name) }

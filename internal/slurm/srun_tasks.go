@@ -194,7 +194,7 @@ func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, done <-ch
 			record.Ended = timestamppb.New(time.UnixMilli(t.EndedUnixMs))
 			code := s.reportEnd(t)
 			highest = max(highest, code)
-			if t.Error != "" || t.OutOfMemory || code != 0 && s.killOnFailure {
+			if t.Error != "" || t.OutOfMemory || code != 0 && (s.killOnFailure || s.grant.GetKillOnBadExit() && !s.o.Has("kill-on-bad-exit")) {
 				terminate("a task failed")
 			} else if s.pmi != nil && s.pmi.active[t.Rank].Load() {
 				terminate("a task exited without calling MPI_Finalize")

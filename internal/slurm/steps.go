@@ -3,6 +3,7 @@ package slurm
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/runink/runink/internal/slurm/job"
@@ -43,18 +44,32 @@ func (p *process) stepFields(o *options) (fields []field[accountRow]) {
 			fields = append(fields, field[accountRow]{f.letter, f.name, f.header, func(r accountRow) string { return f.text(r.Job) }, nil})
 		}
 	}
+	if r := p.release(); r.stepFields != nil {
+		fields = replaceFields(fields, r.stepFields(p))
+	}
 	return fields
 }
 
 func (p *process) squeueSteps(ctx context.Context, o *options, args []string) error {
-	columns, formatErr := chooseColumns(o, p.stepFields(o), "%.15i %.8j %.9P %.8u %.9M %N")
+	fields := p.stepFields(o)
+	if o.Has("helpformat") || o.Has("helpFormat") {
+		printFields(p, fields)
+		return nil
+	}
+	columns, formatErr := chooseColumns(o, fields, "%.15i %.8j %.9P %.8u %.9M %N")
 	s, err := p.selection(o, args)
 	refs, refsErr := parseReferences(o.Text("steps"))
-	if err := cmp.Or(formatErr, err, refsErr, p.CheckCluster(ctx, o)); err != nil {
+	if err := cmp.Or(formatErr, err, refsErr, p.CheckCluster(ctx, o), p.loadClusterName(ctx, hasColumn(columns, "Cluster"))); err != nil {
 		return err
 	}
 	s.refs = append(s.refs, refs...)
 	rows, err := p.runningSteps(ctx, s)
+	if p.release().batchStepLast {
+		slices.SortStableFunc(rows, func(a, b accountRow) int {
+			return cmp.Or(cmp.Compare(a.Spec.Partition, b.Spec.Partition), cmp.Compare(cmp.Or(a.ArrayId, a.Id), cmp.Or(b.ArrayId, b.Id)),
+				compareNatural(a.Indexes, b.Indexes), compareNatural(oneIf(a.batch), oneIf(b.batch)))
+		})
+	}
 	if err == nil {
 		printTable(p, o, columns, rows)
 	}
@@ -67,17 +82,22 @@ func (p *process) showSteps(ctx context.Context, o *options, ids string) error {
 		return err
 	}
 	rows, err := p.runningSteps(ctx, selection{refs: refs})
-	fields := p.stepFields(o)
 	for _, row := range rows {
-		v := map[string]string{}
-		for _, f := range fields {
-			v[f.name] = f.text(row)
-		}
-		var r record
-		r.add("StepId=%s UserId=%s StartTime=%s TimeLimit=%s", v["StepID"], v["UserID"], v["StartTime"], v["TimeLimit"])
-		r.add("State=%s Partition=%s NodeList=%s", row.State, v["Partition"], v["Nodes"])
-		r.add("Tasks=%s Name=%s", v["NumTasks"], v["StepName"])
-		p.printRecord(o, r)
+		p.printRecord(o, p.release().stepRecord(p, row))
 	}
 	return err
 }
+
+func (p *process) stepRecord(row accountRow) (r record) {
+	v := map[string]string{}
+	for _, f := range p.stepFields(&options{}) {
+		v[f.name] = f.text(row)
+	}
+	r.add("StepId=%s UserId=%s StartTime=%s TimeLimit=%s", v["StepID"], v["UserID"], v["StartTime"], v["TimeLimit"])
+	r.add("State=%s Partition=%s NodeList=%s", row.State, v["Partition"], v["Nodes"])
+	r.add("Tasks=%s Name=%s", v["NumTasks"], v["StepName"])
+	return r
+}
+
+// commandName returns the program of srun or salloc in a form that a job spec can hold.
+func commandName(args []string) string { return fmt.Sprintf("%.1000s", printable(args[0])) }

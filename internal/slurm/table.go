@@ -27,6 +27,7 @@ type column[T any] struct {
 	width          int  // 0 means no padding or truncation
 	autoWidth      bool // widen the column to fit its widest value
 	alignRight     bool
+	overflow       bool // print a value that is wider than the column in full
 	prefix, suffix string
 }
 
@@ -78,7 +79,7 @@ func (c column[T]) pad(text, mark string) string {
 func (c *column[T]) appendCell(line []byte, text string) []byte {
 	line = append(line, c.prefix...)
 	padding := c.width - utf8.RuneCountInString(text)
-	if padding < 0 {
+	if padding < 0 && !c.overflow {
 		return append(append(line, c.pad(text, "")...), c.suffix...)
 	}
 	if !c.alignRight {
@@ -167,7 +168,12 @@ func printTable[T any](p *process, o *options, columns []column[T], rows []T) {
 		if o.Has("long") {
 			fmt.Fprintln(p.Stdout, p.Now.Format("Mon Jan 02 15:04:05 2006"))
 		}
-		line(func(c column[T]) string { return c.header })
+		line(func(c column[T]) string {
+			if c.overflow {
+				return c.pad(c.header, "")
+			}
+			return c.header
+		})
 	}
 	for _, row := range rows {
 		line(func(c column[T]) string { return c.cell(row) })

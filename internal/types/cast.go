@@ -105,7 +105,7 @@ func castScalar(from, to Type) func(Value) (Value, bool) {
 	case from.Kind == TimestampKind && to == Time:
 		return func(v Value) (Value, bool) {
 			t := Timestamp.roundTime(v.(time.Time))
-			return t.Sub(Date.roundTime(t)), true
+			return t.Sub(Date.roundTime(t)), !IsInfinite(t)
 		}
 	case from == Interval && to == Time:
 		return func(v Value) (Value, bool) {

@@ -32,7 +32,7 @@ func (t Type) Format(v Value) string {
 	case time.Duration:
 		return formatClock(int64(v/time.Second), int64(v%time.Second))
 	case time.Time:
-		return t.formatTime(v)
+		return string(t.AppendTime(nil, v))
 	case Span:
 		return v.String()
 	}
@@ -70,18 +70,23 @@ func formatClock(seconds, nanos int64) string {
 	return trimFraction(fmt.Sprintf("%02d:%02d:%02d.%09d", seconds/3600, seconds/60%60, seconds%60, nanos))
 }
 
-func (t Type) formatTime(v time.Time) string {
-	text := v.Format(time.DateOnly)
-	if v.Year() < 1 {
-		text = fmt.Sprintf("%04d-%02d-%02d (BC)", 1-v.Year(), v.Month(), v.Day())
+// AppendTime appends the text of a date or a timestamp.
+func (t Type) AppendTime(dst []byte, v time.Time) []byte {
+	switch {
+	case IsInfinite(v):
+		return append(dst, InfinityName(v)...)
+	case v.Year() < 1:
+		dst = fmt.Appendf(dst, "%04d-%02d-%02d (BC)", 1-v.Year(), v.Month(), v.Day())
+	default:
+		dst = v.AppendFormat(dst, time.DateOnly)
 	}
 	if t != Date {
-		text += v.Format(" 15:04:05.999999999")
+		dst = v.AppendFormat(dst, " 15:04:05.999999999")
 	}
 	if t.Zoned {
-		text += "+00"
+		dst = append(dst, "+00"...)
 	}
-	return text
+	return dst
 }
 
 func (t Type) formatNested(v Value) string {

@@ -155,19 +155,25 @@ func splitItems(text string, pairs ...string) (items []string, ok bool) {
 	return items, ok
 }
 
+// unquote returns the text of an item. One that is itself nested keeps its quotes for the parser of its parts.
 func unquote(item string) string {
-	inner, ok := enclosed(item, `""`, "''")
-	if !ok {
+	if _, isNested := enclosed(item, "[]", "{}", "()"); isNested {
+		return item
+	}
+	if item == "" || item[0] != '"' && item[0] != '\'' {
 		return unescapeQuotes(item)
 	}
 	var out []byte
-	for i := 0; i < len(inner); i++ {
-		if inner[i] == '\\' && i+1 < len(inner) {
+	for i := 1; i < len(item); i++ {
+		switch {
+		case item[i] == item[0]:
+			return string(out) + unescapeQuotes(item[i+1:])
+		case item[i] == '\\' && i+1 < len(item):
 			i++
 		}
-		out = append(out, inner[i])
+		out = append(out, item[i])
 	}
-	return string(out)
+	return unescapeQuotes(item)
 }
 
 // parseNested parses a list in either kind of brackets, {name: value} or {key=value}.

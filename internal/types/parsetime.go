@@ -6,12 +6,14 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // date reads a year, a month and a day.
 func (c *cursor) date() (time.Time, bool) {
+	isNegative := c.accept("-") // As in ISO 8601, -0001 is 2 BC.
 	start := c.rest
-	year := c.number(6)
+	year := c.number(7)
 	const minYearDigits = 3 // In 1/2/24, the order of the fields is a guess.
 	if len(start)-len(c.rest) < minYearDigits || c.rest == "" || !strings.Contains("-/ ", c.rest[:1]) {
 		return time.Time{}, false
@@ -24,10 +26,13 @@ func (c *cursor) date() (time.Time, bool) {
 	}
 	day := c.number(2)
 	if c.isBeforeYear1() {
-		if year == 0 {
+		if year == 0 || isNegative {
 			return time.Time{}, false
 		}
 		year = 1 - year
+	}
+	if isNegative {
+		year = -year
 	}
 	t := time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
 	return t, t.Month() == month && t.Day() == day
@@ -45,14 +50,22 @@ func (c *cursor) afterHours() (time.Duration, bool) {
 	if !c.accept(":") {
 		return 0, false
 	}
-	minutes := c.number(2)
+	minutes := c.clockField()
 	d := time.Duration(minutes) * time.Minute
 	seconds := 0
 	if c.accept(":") {
-		seconds = c.number(2)
+		seconds = c.clockField()
 		d += time.Duration(seconds)*time.Second + time.Duration(c.billionths())
 	}
 	return d, min(minutes, seconds) >= 0 && max(minutes, seconds) < 60
+}
+
+// clockField reads minutes or seconds, which may be missing at the end of the text.
+func (c *cursor) clockField() int {
+	if c.rest == "" {
+		return 0
+	}
+	return c.number(2)
 }
 
 // offset reads the rest of the text as an optional distance from UTC.
@@ -119,6 +132,9 @@ func splitTime(text string) (w writtenTime, ok bool) {
 
 // parseTime parses a date, a time or a timestamp. Only a type with a zone takes notice of an offset.
 func (t Type) parseTime(text string) (Value, bool) {
+	if v, ok := ParseInfinity(text); ok {
+		return v, t != Time
+	}
 	w, ok := splitTime(text)
 	if !ok {
 		return nil, false
@@ -127,7 +143,7 @@ func (t Type) parseTime(text string) (Value, bool) {
 	case t == Time:
 		return w.clock, w.hasClock
 	case t == Date:
-		w.clock = 0
+		return w.date, w.hasDate && IsDayInRange(w.date.Unix()/(Day/Second))
 	case t.Zoned:
 		w.clock -= w.offset
 	}
@@ -147,6 +163,9 @@ func parseSpan(text string) (Span, bool) {
 		sign = -1
 	}
 	inISODate := c.accept("p")
+	isOffset := func() bool { // In 12:00+02, the last number is not a count of seconds.
+		return strings.Contains(text, ":") && !strings.ContainsFunc(c.rest, func(r rune) bool { return r == ':' || unicode.IsLetter(r) })
+	}
 	var sum Span
 	for {
 		c.skipSpace()
@@ -158,6 +177,9 @@ func parseSpan(text string) (Span, bool) {
 		}
 		if c.rest == "" {
 			return next, true
+		}
+		if isOffset() || strings.Trim(c.rest, "0123456789") == "" { // The 30 in 1h30 could be minutes or seconds.
+			return Span{}, false
 		}
 		sum = next
 	}

@@ -89,6 +89,10 @@ func (s Span) Scale(factor *big.Rat) (Span, error) {
 	monthDays, monthRest := split(monthRest, big.NewInt(DaysPerMonth))
 	carried, dayRest := split(dayRest.Add(dayRest, monthRest), big.NewInt(1))
 	days.Add(days, monthDays.Add(monthDays, carried))
+	if rest := divideToEven(new(big.Int).Mul(dayRest, big.NewInt(Day)), factor.Denom()); rest.CmpAbs(big.NewInt(Day)) == 0 {
+		days.Add(days, big.NewInt(int64(rest.Sign())))
+		dayRest.SetInt64(0)
+	}
 	micros := new(big.Int).Mul(big.NewInt(s.Micros), factor.Num())
 	micros = divideToEven(micros.Add(micros, dayRest.Mul(dayRest, big.NewInt(Day))), factor.Denom())
 	if !months.IsInt64() || !days.IsInt64() || !micros.IsInt64() {
@@ -108,9 +112,13 @@ func (s Span) AddTo(t time.Time) (time.Time, error) {
 // DaysIn returns the length of the month of t.
 func DaysIn(t time.Time) int { return time.Date(t.Year(), t.Month()+1, 0, 0, 0, 0, 0, time.UTC).Day() }
 
-// CheckTime returns t in UTC if its microseconds since 1970 fit in 64 bits.
+// IsDayInRange reports whether a number of days since 1970 is a finite date. Files store it in 32 bits.
+func IsDayInRange(days int64) bool { return within(days, math.MaxInt32) }
+
+// CheckTime returns t in UTC if it is a finite timestamp. As in DuckDB, the microseconds since 1970 of the timestamp and of
+// its date must fit in 64 bits.
 func CheckTime(t time.Time) (time.Time, error) {
-	if seconds := t.Unix(); max(seconds, -seconds) >= math.MaxInt64/Second {
+	if t.Before(time.UnixMicro(math.MinInt64/Day*Day)) || !t.Before(time.UnixMicro(math.MaxInt64)) {
 		return time.Time{}, fmt.Errorf("the timestamp is %w", ErrRange)
 	}
 	return t.UTC(), nil

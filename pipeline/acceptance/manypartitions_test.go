@@ -67,6 +67,8 @@ func wantSameRows(t *testing.T, got outcome, want []string) {
 }
 
 // Neither a sink nor a source needs a descriptor for each file.
+//
+//test:covers pipeline/engine/files
 func TestManyPartitions(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	limitOpenFiles(t, 200)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/stock"
@@ -50,6 +51,9 @@ func TestRejectedRowsOnTheExcludingSide(t *testing.T) {
 	const (
 		outer   = "SELECT o.cust, why FROM orders o LEFT JOIN blocked b ON b.cust = o.cust"
 		join    = `@step("join", name=j, from=orders, with=blocked, on=cust, kind=left)` + "\n\n"
+		hits    = "\n\n" + `@sink("file://hits.jsonl")` + "\n\n"
+		inner   = `@step("join", name=i, from=orders, with=blocked, on=cust)` + hits
+		reasons = `@step("sql", name=reasons)` + "\n\"\"\"\nSELECT DISTINCT 'x' AS why, 7 AS n FROM orders\n\"\"\"\n\n"
 		matches = "(SELECT count(*) FROM blocked b WHERE b.cust = o.cust)"
 	)
 	const notIn = "cust NOT IN (SELECT cust FROM blocked)"
@@ -81,6 +85,15 @@ func TestRejectedRowsOnTheExcludingSide(t *testing.T) {
 		{join + sqlStep("FROM j WHERE why IS NULL"), true, true},
 		{join + `@step("derive", hit="why != nil")` + "\n\n" + `@step("filter", where="not hit")`, true, true},
 		{join + `@step("aggregate", key=[cust], n="count(why)")` + "\n\n" + `@step("filter", where="n == 0")`, true, true},
+		{inner + `@step("limit", n=9, from="i.unmatched")`, true, true},
+		{inner + sqlStep(`FROM "i.unmatched"`), true, true},
+		{join + `@sink("file://hits.jsonl", when="why != nil")` + "\n\n" + `@step("limit", n=9, from=j, when=otherwise)`, true, true},
+		{join + `@sink("file://hits.jsonl", when="why == 'x'")` + "\n\n" + `@step("limit", n=9, from=j, when=otherwise)`, true, true},
+		{join + reasons + `@step("join", from=j, with=reasons, on=why, kind=anti)`, true, true},
+		{join + reasons + `@step("join", name=k, from=j, with=reasons, on=why)` + hits + `@step("limit", n=9, from="k.unmatched")`, true, true},
+		{join + reasons + `@step("join", name=k, from=j, with=reasons, on="cust=n")` + hits + `@step("filter", from="k.unmatched", where="why == nil")`, true, true},
+		{join + `@sink("file://hits.jsonl", when="price != nil")` + "\n\n" + `@step("limit", n=9, from=j, when=otherwise)`, true, false},
+		{`@step("join", name=i, from=blocked, with=orders, on=cust)` + hits + `@step("limit", n=9, from="i.unmatched")`, true, false},
 		{join + `@step("filter", where="why != nil")`, true, false},
 		{sqlStep(outer + " WHERE price IS NULL"), true, false},
 		{where(matches + " > 0"), true, false},
@@ -111,6 +124,18 @@ func TestRejectedRowsOnTheExcludingSide(t *testing.T) {
 		if o := run(t, dir, strings.Replace(dsl, `"])`, `"]`+choice, 1)); o.err != nil || len(o.rows) != 2 {
 			t.Errorf("%s: got %q, %v; want two rows", choice, o.rows, o.err)
 		}
+	}
+}
+
+func TestLargeIntegersOfLanguage04NameTheRemedy(t *testing.T) {
+	const remedy = `@language("0.5")`
+	for _, value := range []string{"coalesce(u, 0)", "max(CASE WHEN cust > 0 THEN u ELSE 0 END)", "greatest(u, 1)", "u::hugeint"} {
+		step := sqlStep("SELECT " + value + " AS x FROM (SELECT cust, nullif('1844674407370955161' || cust, '')::ubigint AS u FROM orders WHERE cust = 1)")
+		dir, dsl := shopPipeline(t, "0.4", strings.Replace(step, "name=q", "name=q, on_error=fail", 1), false)
+		if o := run(t, dir, dsl); !strings.Contains(errs.HintOf(o.err), remedy) || !strings.Contains(warnings(t, dir), remedy) {
+			t.Errorf("%s: got %v and %q, want both to name the remedy", value, o.err, warnings(t, dir))
+		}
+		run(t, dir, strings.Replace(dsl, "0.4", "0.5", 1)).wantRows(t, `{"x":18446744073709551611}`)
 	}
 }
 

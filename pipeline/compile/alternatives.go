@@ -106,12 +106,17 @@ func (s *scenario) applyAlternatives(b *graph.Block, t *infer.Table) {
 		s.keepReleasedShapes(b, t, accept)
 	}
 	for _, alternative := range t.Alternatives() {
+		if alternative.Kind == infer.DecimalText && t.HasSchema() && s.Language.KeepsDeclaredTypes {
+			continue
+		}
 		a := &lint.AmbiguousColumn{Alternative: alternative, Source: b}
 		if a.IsSectionNumber() && !s.Language.GuessesSectionNumbers {
 			a.Likely = false
 		}
 		if a.Chosen = s.alternatives[alternativeKey(a)]; a.Chosen && a.Kind == infer.PaddedNumber {
 			t.Retype(a.Field, a.Field.Type) // decoders reject 09 unless the type is declared explicitly
+		} else if a.Chosen && a.Field.Stored == plan.Interval && !s.Language.KeepsDeclaredTypes {
+			t.HoldIntervalsAsText(a.Field)
 		} else if a.Chosen && a.Kind != infer.SimpleHeader && a.Path == "" {
 			t.Retype(a.Field, "")
 		}

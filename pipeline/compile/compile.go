@@ -246,7 +246,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 			return r, used, nil
 		}
 		p.CodeDigest = codeDigest(name, src, loader, s.queryFiles, s.stepFiles)
-		if err := errors.Join(placement.PruneEdgeColumns(p), p.Validate()); err != nil {
+		if err := errors.Join(placement.PruneEdgeColumns(p, s.Language), p.Validate()); err != nil {
 			return nil, used, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
 				WithHint("this is a compiler bug; please report it and include the .dsl file")
 		}

@@ -89,9 +89,10 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		b.RareRejections = append(b.RareRejections, "refused")
 	}
 	b.SinkGroup = facts.SinkGroup
-	b.IsTable, s.NeedsV4 = facts.Tabular, s.NeedsV4 || facts.Tabular
+	b.IsTable, s.NeedsV4 = facts.Tabular && facts.Operation == "", s.NeedsV4 || facts.Tabular // Changes arrive as a feed, not as files.
 	s.parseResume(b, facts.Resumes)
 	s.applyStreamingFacts(b, &facts)
+	s.planStaging(b, &facts)
 	if b.Kind == plan.KindSink && strings.Contains(withoutParams(location), "{") {
 		if !facts.Files {
 			uriError("%s:// sinks cannot be partitioned by column", scheme).WithHint("remove {column}, or write to file://, s3:// or smb://")

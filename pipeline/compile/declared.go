@@ -25,6 +25,7 @@ func (s *scenario) schemaFromConnector(b *graph.Block, sample *connect.Sample, t
 		return s.schemaFromSample(b, t, err, "", fail)
 	}
 	lists := map[string]string{}
+	b.DeclaredShapes = map[string]string{}
 	for _, column := range sample.Types {
 		i := plan.FieldIndex(t.Fields, column.Name)
 		if i < 0 || column.Declared == "" || b.FileOptions().Types[column.Name] != "" {
@@ -37,8 +38,9 @@ func (s *scenario) schemaFromConnector(b *graph.Block, sample *connect.Sample, t
 		if err != nil {
 			return fail(fmt.Sprintf("its connector describes column %q wrongly: %v", column.Name, err), "set the column's type with types=")
 		}
+		isInfinite := s.Language.KeepsDeclaredTypes && t.HasInfiniteTimes(column.Name)
 		switch f := t.Fields[i]; {
-		case column.Type == "time" && f.Type == "string": // The sample has values such as infinity, which a warning reports.
+		case column.Type == "time" && f.Type == "string" && !isInfinite: // The sample has values such as 0000-00-00, which a warning reports.
 		case s.Language.KeepsDeclaredTypes:
 			f.Nullable = f.Nullable || column.Nullable
 			t.Declare(s.declaredField(f, declared))
@@ -47,6 +49,10 @@ func (s *scenario) schemaFromConnector(b *graph.Block, sample *connect.Sample, t
 			if !needsNativeType(declared) {
 				delete(sample.NativeTypes, column.Name)
 			}
+		case declared == types.Interval && s.Stream == nil:
+			b.DeclaredShapes[f.Name] = plan.Shape{Field: plan.Field{Type: "string", Stored: plan.IntervalText}}.String()
+		case declared.Kind == types.EnumKind && s.Stream == nil:
+			b.DeclaredShapes[f.Name] = stored.Shape(declared).String()
 		case column.Type == "" && isWrongGuess(stored.TypeOf(f.Shape()), declared):
 			if s.keepsGuess(b, f, "") {
 				s.warnOfGuess(b, f, declared)
@@ -171,10 +177,9 @@ func (s *scenario) adaptSinkColumns(b *graph.Block) {
 		case b.Format != "parquet":
 		case f.Type == "time":
 			*f = f.WithoutLayout()
-		case f.Stored == plan.Interval: // Lake tables have no intervals, and those of Parquet cannot be negative.
-			f.Stored = ""
-		default:
-			f.Stored = strings.ReplaceAll(f.Stored, "["+plan.Interval+"]", "")
+		case f.HasIntervals(): // Lake tables have no intervals, and those of Parquet cannot be negative.
+			setSampledShape(b, f.Name, f.Shape().String())
+			f.Stored = strings.TrimPrefix(strings.ReplaceAll(f.Stored, "["+plan.Interval+"]", ""), plan.Interval)
 		}
 	}
 	if !reflect.DeepEqual(fields, b.InSchema.Fields) {

@@ -145,6 +145,7 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 	}
 	if s.Language.KeepsDeclaredTypes {
 		t.AdoptShapes(b.IsStreaming())
+		t.AdoptNanosecondInfinities()
 	}
 	b.FallbackColumns = t.FallbackColumns()
 	for _, n := range t.Notes {

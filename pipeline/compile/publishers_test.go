@@ -104,6 +104,22 @@ func TestInferColumnsWithSecret(t *testing.T) {
 	}
 }
 
+func TestPublisherHasTheLabelOfItsFeature(t *testing.T) {
+	installYard(t)
+	p := mustPlan(t, writePipelineDir(t, map[string]string{}), `@affinity(label="zone=a")
+Feature: F
+
+  @source("file://a.csv") @contract("contracts.Row")
+
+  @sink("yard://a")
+
+  @dlq("file://r.jsonl")
+`)
+	if last := p.Slices[len(p.Slices)-1]; !last.Publish || last.Affinity.Label != "zone=a" {
+		t.Errorf("the last slice is %+v, want a publisher with the label", last)
+	}
+}
+
 // A publishing slice gets its sink's requirements, whether they are set on the sink or as a default for all blocks.
 func TestPublisherRequirements(t *testing.T) {
 	installYard(t)

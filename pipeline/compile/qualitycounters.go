@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/pipeline/compile/byvalue"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
@@ -21,6 +22,7 @@ func (s *scenario) compileDuplicateValues(r *pendingRule) {
 	}
 	from := r.block.Output
 	c := s.addCounterStep(r, "duplicates", &plan.Step{Kind: plan.StepCountKeys, Key: r.Columns}, from)
+	byvalue.SetKeyTypes(s.Graph, r.ast.Arg("column").Value, c.Step, from, from)
 	if c.IsStreaming() {
 		c.Step.Timed = &plan.Timed{TTL: s.Stream.QualityPeriod}
 	}
@@ -54,6 +56,7 @@ func (s *scenario) compileUnmatchedValues(r *pendingRule) {
 		return
 	}
 	from := r.block.Output
+	byvalue.SetKeyTypes(s.Graph, on.Value, step, from, right)
 	c := s.addCounterStep(r, "unmatched", step, from)
 	c.InSchema, c.Right, c.RightSchema = projectSchema(from.Schema, c.Name, r.Columns), right, projectSchema(right.Schema, c.Name+".known", rightColumns)
 	c.OutSchema, r.Counter = c.InSchema, c.Name

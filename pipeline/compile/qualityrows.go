@@ -46,6 +46,9 @@ func (r *pendingRule) recordKey(key string, values ...string) {
 // ruleLiteral records one value of a key and returns it as an expression constant. It returns "" after an error.
 func (s *scenario) ruleLiteral(r *pendingRule, key string, f *plan.Field, v lang.Value) string {
 	value, err := rule.Value(f.Type, f.Layout, v.Text)
+	if clock, ok := expr.TimeOfDay(f, v.Text); ok {
+		value, err = clock, nil
+	}
 	if err != nil && f.Type == "time" {
 		value, err = rule.Value(f.Type, "", v.Text)
 	}
@@ -85,7 +88,13 @@ func (s *scenario) inListCondition(r *pendingRule, f *plan.Field, a *lang.Arg) s
 	if len(tests) == 0 {
 		return ""
 	}
-	return quoteColumn(f.Name) + " in [" + strings.Join(tests, ", ") + "]"
+	return s.ruleComparison(r, f, list, " in ["+strings.Join(tests, ", ")+"]")
+}
+
+// ruleComparison returns a condition that compares a column by its type. rest is the text after the column.
+func (s *scenario) ruleComparison(r *pendingRule, f *plan.Field, at lang.Value, rest string) string {
+	at.Text = quoteColumn(f.Name) + rest
+	return s.comparingByValue(at, r.block, r.block.OutSchema).Text
 }
 
 func notNullCondition(f *plan.Field) []string {
@@ -156,7 +165,7 @@ func (s *scenario) compileOutOfRange(r *pendingRule) {
 	for _, bound := range [][2]string{{"min", " >= "}, {"max", " <= "}} {
 		if a := r.ast.Arg(bound[0]); a != nil {
 			if text := s.ruleLiteral(r, a.Key, f, a.Value); text != "" {
-				parts = append(parts, quoteColumn(f.Name)+bound[1]+text)
+				parts = append(parts, s.ruleComparison(r, f, a.Value, bound[1]+text))
 			}
 		}
 	}

@@ -43,6 +43,10 @@ type Query struct {
 	Statistics func() logical.Statistics
 	// DisabledRules lets tests check that no rule changes a result.
 	DisabledRules []rules.Rule
+	// Run, if set, runs a query with one column of text, and returns up to limit values. It finds the columns of a PIVOT.
+	Run func(ctx context.Context, q *Query, limit int) ([]string, error)
+
+	pivots *pivotValues // shared with the queries that are passed to Run
 }
 
 // The names of a Query's generated file and blocks.
@@ -79,12 +83,17 @@ func (q *Query) FindTables(dir string, defined map[string]string) error {
 
 // Compile compiles the query. Relative paths start at dir.
 func (q *Query) Compile(ctx context.Context, dir string) (*Result, error) {
+	q = q.withPivotValues(ctx)
 	src := q.settings()
 	for _, p := range q.Params {
 		src = fmt.Appendf(src, "@param(%s, type=%s)\n", lang.Quote(p.Name), p.Type)
 	}
 	src = fmt.Appendf(src, "Scenario: Query\n\n@step(\"sql\", name=%s, file=%s, on_error=fail)\n\n%s\n", QueryStep, lang.Quote(q.File), q.sink(QuerySink))
-	return compileSource(ctx, dir, QueryFile, src, options{query: q})
+	r, err := compileSource(ctx, dir, QueryFile, src, options{query: q})
+	if q.pivots.err != nil {
+		return nil, q.pivots.err
+	}
+	return r, err
 }
 
 // settings returns the annotations that decide what the query means.

@@ -73,6 +73,7 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	if err != nil || !x.checkOptionsApply(steps) {
 		return
 	}
+	x.dropUnreadSources(steps)
 	x.warnOfDialect()
 	x.warnOfTextOrder()
 	// The steps record their own null semantics, so they must not change those of the plan.

@@ -82,7 +82,7 @@ var TableOptions = []TableOption{
 		},
 	},
 	{
-		"types", "column types, such as zip=string,price=decimal(2)", `write types=["zip=string", "price=decimal(2)", "day=time 02/01/2006"], using the same type names as the cast step`,
+		"types", "column types, such as zip=string,price=decimal(2)", `write types=["zip=string", "price=decimal(2)", "day=time 02/01/2006"], using interval or a type name of the cast step`,
 		nil, setTypes, func(o *plan.TableOptions) string {
 			var pairs []string
 			for _, name := range slices.Sorted(maps.Keys(o.Types)) {
@@ -173,7 +173,7 @@ func setTypes(o *plan.TableOptions, values []string) bool {
 		}
 		name, typ := strings.TrimSpace(value[:at]), strings.TrimSpace(value[at+1:])
 		layout, isTime := strings.CutPrefix(typ, "time ")
-		if known := cast.IsColumnType(typ) || typ == infer.Typed || isTime && text.CheckLayout(layout) == nil; !known || name == "" || o.Types[name] != "" {
+		if known := cast.IsColumnType(typ) || typ == infer.Typed || typ == plan.Interval || isTime && text.CheckLayout(layout) == nil; !known || name == "" || o.Types[name] != "" {
 			return false
 		}
 		o.Types[name] = typ

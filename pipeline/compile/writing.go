@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/format/xlsx"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/sql"
 )
 
 // plannedSuffixes lists the file extensions of formats that are not implemented yet.
@@ -73,28 +74,49 @@ func (s *scenario) parseWriteOptions(b *graph.Block, v lang.Value, file string, 
 	}
 }
 
-// setSinkTypes tells the sink of a typed format what it needs to keep the types of its columns. It sets no needless
-// option, because options raise the plan's version.
+// setSinkTypes tells a sink what it needs to keep the types of its columns. It sets no needless option, because options
+// raise the plan's version.
 func (s *scenario) setSinkTypes(b *graph.Block) {
-	if f := formats.Find(b.Format); f == nil || f.Columns == nil || b.Connector != nil && !b.WritesFiles {
+	format := formats.Find(b.Format)
+	if format == nil {
 		return
 	}
 	options := b.FileOptions()
-	shapes := map[string]string{}
+	writesFiles := b.Connector == nil || b.WritesFiles
+	keepsTypes := s.Language.KeepsDeclaredTypes
 	for _, f := range b.InSchema.Fields {
+		if format.Columns == nil {
+			options.FullIntervals = options.FullIntervals || writesFiles && keepsTypes && f.HasIntervals()
+			continue
+		}
 		logical := f.WithoutLayout()
 		differs := logical.Shape().String() != f.Shape().String() || columns.IsHeldAsText(&f) && b.Format != "parquet"
-		options.LogicalTypes = options.LogicalTypes || differs && s.Language.KeepsDeclaredTypes
-		if shape, ok := plan.ParseShape(cmp.Or(b.SampledShapes[f.Name], b.InputShape(f.Name))); ok {
-			shapes[f.Name] = shape.String()
+		options.LogicalTypes = options.LogicalTypes || writesFiles && keepsTypes && differs
+		if shape, ok := plan.ParseShape(shapeToRecord(b, f)); ok && (writesFiles || shape.Type == "string" || b.SampledShapes[f.Name] != "" && keepsTypes) {
+			if options.Types == nil {
+				options.Types = map[string]string{}
+			}
+			options.Types[f.Name] = shape.String()
 		}
-	}
-	if len(shapes) > 0 {
-		options.Types = shapes
 	}
 	if options.HasOptions() {
 		b.ReadOptions = &options
 	}
+}
+
+// shapeToRecord returns the shape of a sink's column if the data would not show it.
+func shapeToRecord(sink *graph.Block, f plan.Field) string {
+	if sink.OmitsPartitionColumns() && slices.Contains(sink.PartitionColumns(), f.Name) && (f.IsEnum() || f.HasIntervals()) {
+		return f.Shape().String()
+	}
+	shape := cmp.Or(sink.SampledShapes[f.Name], sink.InputShape(f.Name))
+	if !strings.HasPrefix(shape, sql.NativePrefix) || len(sink.Inputs) > 1 {
+		return shape
+	}
+	if source, name := sink.Inputs[0].Block.SourceOfColumn(f.Name); source != nil {
+		return source.DeclaredShapes[name]
+	}
+	return ""
 }
 
 // parseBoolArg parses an argument that must be true or false.
@@ -175,7 +197,9 @@ func (s *scenario) reportUnknownFormat(a *lang.Arg) {
 func (s *scenario) parseURIColumns(b *graph.Block, location string, uriError func(string, ...any) *lang.Diagnostic) {
 	if b.Files = bracedNames(withoutParams(location)); len(b.Files) == 0 {
 		uriError("unclosed brace in the sink's URI").WithHint("write {column} to create one file per value of that column")
+		return
 	}
+	takeFileNumber(b, withoutParams(location), uriError)
 }
 
 // bracedNames returns the names that appear in braces in uri.
@@ -198,6 +222,11 @@ func (s *scenario) checkURIColumns(b *graph.Block) {
 	for _, name := range b.Files {
 		i := slices.IndexFunc(b.InSchema.Fields, func(f plan.Field) bool { return f.Name == name })
 		at := max(strings.Index(v.Text, "{"+name+"}"), 0)
+		if i < 0 && "{"+name+"}" == plan.FileNumber {
+			s.Diags.Add(lang.CodeURI, v.At(at), len(name)+2, "sink %q cannot write numbered files", b.Name).
+				WithHint("%s needs a batch pipeline with @language(\"0.5\"), an s3:// sink and a cluster of release 0.5", plan.FileNumber)
+			continue
+		}
 		if i < 0 {
 			var inputColumns []string
 			for _, f := range b.InSchema.Fields {

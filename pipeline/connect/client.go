@@ -207,8 +207,13 @@ func (c *Client) finish(result any) error {
 	kind := errs.Unavailable
 	if f.Permanent {
 		kind = errs.Invalid
+	} else if f.Stale {
+		kind = errs.Conflict
 	}
 	e := errs.E(kind, "", "%s", f.Message).WithField(f.Field)
+	if f.Correctable {
+		e.Err = connector.Correctable(&connector.Error{Err: e.Err}).Err
+	}
 	if f.Hint != "" {
 		e = e.WithHint("%s", f.Hint)
 	}

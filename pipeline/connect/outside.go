@@ -10,6 +10,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/local"
@@ -31,6 +32,8 @@ type Connectors struct {
 	sources []*Source
 	lists   map[string]*sharedListing // by source name
 	tables  *snapshots
+
+	idleStagers map[string][]*Client // by sink name
 }
 
 var _ local.Connectors = (*Connectors)(nil)
@@ -59,9 +62,22 @@ func (o *Connectors) endpoint(b *plan.Block, uri string) connector.Endpoint {
 	e := connector.Endpoint{Block: b.Name, Sink: b.Kind == plan.KindSink, URI: uri, Options: b.Connector.Options, Auth: o.Secrets[b.Auth()], Resume: b.Connector.Resume}
 	if e.Sink && len(b.In) > 0 {
 		e.Columns = SinkColumns(o.Plan.Schemas[b.In[0]].Fields)
+		declareRecordedShapes(e.Columns, b.FileOptions().Types)
 	}
 	e.Follow = b.IsStreaming()
 	return e
+}
+
+// declareRecordedShapes gives a sink's columns the types that a file would record in its metadata.
+func declareRecordedShapes(columns []connector.Column, shapes map[string]string) {
+	for i, c := range columns {
+		switch shape, ok := plan.ParseShape(shapes[c.Name]); {
+		case shape.Stored == plan.IntervalText:
+			columns[i].Declared = types.Interval.String()
+		case ok:
+			columns[i].Declared = stored.TypeOf(shape).String()
+		}
+	}
 }
 
 // SinkColumns returns connector.Endpoint.Columns for the fields of a sink.
@@ -170,6 +186,9 @@ func (o *Connectors) Publish(ctx context.Context, b *plan.Block, uri, id string,
 	c, err := o.client(b, uri, files...)
 	if err != nil {
 		return nil, err
+	}
+	if b.IsStaged() {
+		return nil, errors.Join(c.commit(ctx, id, partsOf(b, out)), c.Close())
 	}
 	refused, err := c.Publish(ctx, id, partsOf(b, out), strict(b))
 	return refused, errors.Join(err, c.Close())

@@ -252,6 +252,9 @@ func (t *taskRun) load(ctx context.Context, b *block, c Channel) error {
 
 func (t *taskRun) loadFrom(ctx context.Context, b *block, c Channel, r *shuffle.Reader) error {
 	reader := &channelReader{ctx: ctx, task: t, b: b, kind: c.Kind(), from: r, workers: make([]channelWorker, len(t.workers))}
+	if c.Kind() == ChannelMerged {
+		reader.importer(&reader.workers[0], 0) // see operator.Merger.ImportMerged
+	}
 	return t.runStage(ctx, &stage{holder: b}, reader)
 }
 
@@ -307,7 +310,7 @@ func (c *channelReader) load(w *worker, ch chunk) error {
 		if c.edge != nil {
 			return w.deliver(c.edge, &cw.rows)
 		}
-		return w.instance(c.b).call(vector.Bit(c.kind == ChannelRight), &cw.rows)
+		return w.instance(c.b).receive(vector.Bit(c.kind == ChannelRight), &cw.rows)
 	})
 }
 

@@ -23,7 +23,7 @@ func (r *Run) verbatimSink(b *block) *block {
 		return nil
 	}
 	e := b.out[0]
-	if to := e.to; to == nil || to.Kind != plan.KindSink || to.Format != b.Format || len(to.Files) > 0 || r.masks(to.Block) ||
+	if to := e.to; to == nil || e.spooled || to.Kind != plan.KindSink || to.Format != b.Format || len(to.Files) > 0 || to.FileOptions().FullIntervals || r.masks(to.Block) ||
 		e.Schema != b.Out || planner.SinkSchema(r.job.Plan, to.Block.Block) != b.Out {
 		return nil
 	}

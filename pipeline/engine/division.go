@@ -3,17 +3,13 @@ package engine
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/files"
-	"github.com/runink/runink/pipeline/engine/shuffle"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/operator"
-	"github.com/runink/runink/pipeline/operator/all"
 )
 
 // Division describes how the stages of a slice can be divided into tasks. It also adds up the results of those tasks.
@@ -65,9 +61,9 @@ type StageInfo struct {
 	Input  Channel
 	// Sender is the name of the block that writes a ChannelEdge.
 	Sender string
-	// Ranged and Merged say how the results of a blocking step can be divided. With Ranged, each task produces a
-	// range of the results. With Merged, the state must also be merged by key first.
-	Ranged, Merged bool
+	// These say how the work of a blocking step can be divided. With Ranged, each task produces a range of the
+	// results. With Merged, the state is merged by key first. With Scanned, the step is an operator.Scanner.
+	Ranged, Merged, Scanned bool
 
 	// Joins lists the joins that the stage's rows pass, in plan order.
 	Joins []JoinInfo
@@ -157,57 +153,6 @@ func (d *Division) list(ctx context.Context, b *block) (*SourceInfo, error) {
 
 func stepInfo(b *block) StepInfo { return StepInfo{b.Number, b.Name, len(b.In)} }
 
-// whyUnsplittable returns the reason why tasks could give another result than the whole slice, or "".
-func (g *graph) whyUnsplittable() string {
-	if g.Requires.GPUs > 0 {
-		return "it uses a GPU"
-	}
-	for _, b := range g.blocks {
-		if reason := whyWhole(b); reason != "" {
-			return fmt.Sprintf("step %s %s", b.Name, reason)
-		}
-	}
-	return g.whyBatchesMatter()
-}
-
-// whyBatchesMatter returns the reason why the order of the slice's rows depends on where batches end, or "".
-func (g *graph) whyBatchesMatter() string {
-	for i := range g.stages {
-		if b := g.segmentOf(&g.stages[i]).merging; b != nil {
-			return fmt.Sprintf("%s %s merges two branches of the same stream", b.Kind, b.Name)
-		}
-	}
-	return ""
-}
-
-// whyWhole returns the reason why one process must see all rows of a block, or "".
-func whyWhole(b *block) string {
-	st := b.Step
-	if st == nil {
-		return ""
-	}
-	def := all.Find(string(st.Kind))
-	_, splits := b.Op.(operator.Splitter)
-	_, matches := b.Op.(operator.Matcher)
-	switch {
-	case b.loop != nil:
-		return "is part of a recursive query"
-	case b.UsesLLM():
-		return "has a single budget for model requests"
-	case st.Method || len(b.Egress)+len(b.Audiences) > 0 || b.Metrics != nil:
-		return "keeps state or connections in its process"
-	case st.Func != "" && !slices.Contains([]plan.StepKind{plan.StepMap, plan.StepPred, plan.StepFlatMap, plan.StepJoin}, st.Kind):
-		return "is a Go function that sees more than one row at a time"
-	case def != nil && def.Properties != nil && def.Properties(st).Samples:
-		return "selects rows by their position"
-	case st.Timed != nil || b.keyed != nil:
-		return "keeps state by event time"
-	case b.holder != nil && !splits && !matches && !b.CountsKeys():
-		return "cannot be divided into tasks"
-	}
-	return ""
-}
-
 func (g *graph) describeStages(sources map[*block]*SourceInfo) (stages []StageInfo) {
 	segments := make([]*segment, len(g.stages))
 	for i := range g.stages {
@@ -222,12 +167,14 @@ func (g *graph) describeStages(sources map[*block]*SourceInfo) (stages []StageIn
 			info.Input = channelOf(t.in)
 		}
 		if t.holder != nil {
-			_, merges := t.holder.Op.(operator.Merger)
 			info.Input, info.Ranged = ChannelState.Of(t.holder.Number), len(t.holder.Op.(operator.Splitter).Ranges()) > 0
-			info.Merged = info.Ranged && merges
+			merger, merges := t.holder.Op.(operator.Merger)
+			scanner, scans := t.holder.Op.(operator.Scanner)
+			info.Merged, info.Scanned = merges && len(merger.MergeKeys()) > 0, scans && scanner.Scans()
 		}
+		info.Volatile = t.holder != nil && t.holder.RunsUserCode()
 		for _, b := range s.steps {
-			info.Volatile = info.Volatile || b.RunsUserCode() || b.Step != nil && expr.IsVolatile(b.Step)
+			info.Volatile = info.Volatile || b.RunsUserCode() || b.UsesLLM() || b.Step != nil && expr.IsVolatile(b.Step)
 			if op, ok := b.Op.(operator.Matcher); ok {
 				join := JoinInfo{StepInfo: stepInfo(b), Upstream: -1, Keyed: len(op.Keys(0)) > 0, KeepsRight: op.KeepsRight()}
 				if up := s.upstream[b]; up != nil {
@@ -258,7 +205,7 @@ func (d *Division) Writes(t *Task) (channels []Channel) {
 	}
 	s := d.run.g.segmentOfTask(t)
 	for _, b := range s.outputs {
-		channels = append(channels, ChannelOutput.Of(b.Number))
+		channels = append(channels, outputChannel(b))
 	}
 	for _, b := range s.splits {
 		channels = append(channels, ChannelState.Of(b.Number), ChannelSample.Of(b.Number))
@@ -348,51 +295,6 @@ func (d *Division) Finish() error {
 		}
 	}
 	return nil
-}
-
-// WriteOutputs writes the outputs of a slice that has run as tasks. open returns the blocks of a ChannelOutput, in the
-// order of the stages and tasks.
-func WriteOutputs(ctx context.Context, job Job, open func(Channel) *shuffle.Reader) (parts []files.Part, _ error) {
-	r, _, err := prepare(job, nil)
-	if err != nil {
-		return nil, err
-	}
-	for _, b := range r.g.blocks {
-		if !b.Kind.Output() {
-			continue
-		}
-		x, err := r.makeExit(exitSpec{block: b})
-		if err != nil {
-			return nil, err
-		}
-		file := x.(*fileExit)
-		if err = copyOutput(file, open(ChannelOutput.Of(b.Number))); err == nil {
-			err = file.EndContext(ctx)
-		}
-		if err != nil {
-			file.Discard()
-			return nil, r.blockError(b, err)
-		}
-		parts = append(parts, file.Part())
-	}
-	return parts, nil
-}
-
-func copyOutput(file *fileExit, from *shuffle.Reader) error {
-	defer from.Close()
-	for {
-		block, err := from.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err == nil {
-			err = file.Append(splitOutputBlock(block.Data))
-		}
-		if err != nil {
-			return err
-		}
-		from.Release(block)
-	}
 }
 
 // Close releases the division's resources.

@@ -26,6 +26,7 @@ type block struct {
 	exit          int  // index in graph.exits if the block is an output, otherwise -1
 	level         int
 	earlierCounts Count // for a refreshed table, the counts before the latest reload
+	activity      activity
 
 	// Set for a step that holds rows.
 	holder  operator.Holder
@@ -179,6 +180,7 @@ func newGraph(s *planner.Slice) (*graph, error) {
 	g.assignLevels()
 	g.makeStages()
 	g.removeNeedlessSpools()
+	g.orderBranches()
 	g.swapJoins()
 	g.gatherLoops()
 	g.makeExits()

@@ -64,9 +64,17 @@ func (in *blockInstance) compiler() *eval.Compiler {
 	return &eval.Compiler{Fields: in.b.Fields, Param: func(name string) any { return in.w.r.job.Env.Param(name) }}
 }
 
-func (in *blockInstance) call(input int, rows *vector.Batch) (err error) {
+// receive passes rows to a step or a sink.
+func (in *blockInstance) receive(input int, rows *vector.Batch) (err error) {
+	if in.b.Op == nil {
+		return in.write(rows)
+	}
 	if in.pushes[input] == nil {
 		in.pushes[input] = in.b.Op.Worker(in.w.number, input)
+	}
+	if in.b.RunsUserCode() {
+		in.b.activity.rows.Add(int64(rows.Len))
+		defer in.b.activity.rows.Add(-int64(rows.Len))
 	}
 	defer in.recoverPanic(&err)
 	return in.pushes[input](rows, in)
@@ -95,6 +103,7 @@ func (in *blockInstance) Context() context.Context { return in.w.llmCtx }
 func (in *blockInstance) Track(at *operator.Progress) {
 	in.progress = at
 	if at != nil {
+		at.RowBegan = &in.b.activity.rowBegan
 		in.w.recorder.Enter(in.b.Name)
 	} else {
 		in.w.recorder.Enter("")

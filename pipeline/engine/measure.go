@@ -3,6 +3,7 @@ package engine
 import (
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -33,7 +34,7 @@ func (in *blockInstance) newMeasure(rule int) measureFunc {
 	return func(rows *vector.Batch) int64 {
 		v, newest := rows.Cols[column], -1
 		for i, sec := range v.N {
-			if !v.IsNull(i) && (newest < 0 || sec > v.N[newest] || sec == v.N[newest] && v.High(i) > v.High(newest)) {
+			if !v.IsNull(i) && !types.AreInfinite(sec) && (newest < 0 || sec > v.N[newest] || sec == v.N[newest] && v.High(i) > v.High(newest)) {
 				newest = i
 			}
 		}

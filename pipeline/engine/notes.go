@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
@@ -79,7 +80,7 @@ func plannedStages(p *plan.Plan, sources planFiles) (stages []PlannedStage, unsp
 			return nil, "", err
 		}
 		// The tasks of an earlier slice would change the batches that this one receives.
-		if reason := g.whyBatchesMatter(); reason != "" && slices.ContainsFunc(g.edges, func(e *edge) bool { return e.from == nil }) {
+		if reason := g.whyInterleaved(); reason != "" && slices.ContainsFunc(g.edges, func(e *edge) bool { return e.from == nil }) {
 			return nil, reason, nil
 		}
 		if reason := g.whyUnsplittable(); reason != "" {
@@ -122,6 +123,10 @@ func (g *graph) plannedStages() (stages []PlannedStage) {
 			planned.Input, planned.Division = "rows of "+info.Sender, "as stored"
 		case t.in != nil:
 			planned.Input, planned.Division = "stored rows of "+t.in.From, "as stored"
+		case info.Scanned:
+			planned.Input, planned.Division = "results of "+info.Name, "by range, with one scan of the arguments"
+		case info.Merged && !info.Ranged:
+			planned.Input, planned.Division = "results of "+info.Name, "by value, then one task"
 		case info.Merged:
 			planned.Input, planned.Division = "results of "+info.Name, "by key, then by first row"
 		case info.Ranged:
@@ -163,6 +168,9 @@ func InputColumns(p *plan.Plan, slice string) (map[int][]bool, error) {
 }
 
 func bindPlanned(s *operator.Setup) (operator.Operator, error) {
+	if s.Block.Step.Kind == plan.StepBytes {
+		return &placeholderBytes{operator.Ordering{Fields: s.In(0)}}, nil
+	}
 	if s.Block.RunsUserCode() || s.Block.UsesLLM() {
 		return placeholderStep{s}, nil
 	}
@@ -180,3 +188,10 @@ func (r placeholderStep) Use([]bool) (in [][]bool) {
 }
 
 func (placeholderStep) Worker(int, int) operator.Push { return nil }
+
+// placeholderBytes is the placeholderStep for a byte stream step, which holds its rows in order.
+type placeholderBytes struct{ operator.Ordering }
+
+func (p *placeholderBytes) Use([]bool) [][]bool { return [][]bool{operator.AllColumns(p.Fields)} }
+
+func (*placeholderBytes) Drain(context.Context, bool) (operator.Results, error) { return nil, nil }

@@ -36,23 +36,25 @@ func isRetraction(from *vector.Origins) bool { return from != nil && from.Retrac
 // reject handles a rejected row according to the block's on_error setting.
 func (in *blockInstance) reject(from *vector.Origins, r *sdk.Reject) error {
 	w, b := in.w, in.b
-	if !isRetraction(from) {
-		w.countRejected(b, r, 1)
+	var failure error
+	if b.OnError != "skip" && (b.OnError == "fail" || len(b.rejected) == 0) {
+		if failure = w.failOn(b, from, r); failure == nil { // A held row is not counted, because no row is lost.
+			return nil
+		}
 	}
-	switch {
-	case b.OnError == "skip":
-		return nil
-	case b.OnError == "fail" || len(b.rejected) == 0:
-		return w.failOn(b, from, r)
-	case isRetraction(from): // The row was rejected when it arrived, so there is nothing to retract.
-		return nil
+	if isRetraction(from) { // The row was rejected when it arrived, so there is nothing to retract.
+		return failure
+	}
+	w.countRejected(b, r, 1)
+	if failure != nil || b.OnError == "skip" {
+		return failure
 	}
 	return w.deadLetter(b, b.rejected, from, r)
 }
 
 // failOn returns the error for a row that must not be left out, unless a later change may still delete the row.
 func (w *worker) failOn(b *block, from *vector.Origins, r *sdk.Reject) (err error) {
-	failure := w.r.blockError(b, w.r.rejectError(from.Source, r, !w.r.job.RedactErrors || errorIsSafeToShow(b, r)))
+	failure := w.r.blockError(b, w.r.rejectError(b, from.Source, r, !w.r.job.RedactErrors || errorIsSafeToShow(b, r)))
 	if w.r.stream == nil {
 		return failure
 	}
@@ -189,7 +191,7 @@ func errorIsSafeToShow(b *block, r *sdk.Reject) bool {
 
 // rejectError returns the error that fails a run when a block with on_error=fail rejects a row. Unless showDetails
 // is set, the error contains no row data, because everyone who can view the run can read its failure reason.
-func (r *Run) rejectError(source string, rej *sdk.Reject, showDetails bool) error {
+func (r *Run) rejectError(by *block, source string, rej *sdk.Reject, showDetails bool) error {
 	reason := rej.Kind
 	for _, s := range []string{rej.Rule, rej.Field} {
 		if s != "" {
@@ -199,6 +201,9 @@ func (r *Run) rejectError(source string, rej *sdk.Reject, showDetails bool) erro
 	remedy := "send bad rows to a @dlq with on_error=dlq, or set on_error=skip to count and drop them"
 	if r.job.Plan.Stream != nil { // For rows that go to a table replica, adding a @dlq is not enough to divert them.
 		remedy = "change the pipeline to accept the row; to continue without it, give this block on_error=dlq and a @dlq, or on_error=skip"
+	}
+	if by.Step != nil && by.Step.SQL && errors.Is(rej.Err, ops.ErrOverflow) { // A plan does not record its language.
+		remedy = `a large UBIGINT or HUGEINT needs @language("0.5"); otherwise ` + remedy
 	}
 	err := errs.E(errs.Invalid, "reject row", "%s", reason)
 	if rej.Err != nil && showDetails {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -71,13 +72,20 @@ type Job struct {
 	// Stream is set for a streaming run. In that case the slice has no Outputs.
 	Stream *streaming.Stream
 
-	// SourceBytes holds the size of each source, or -1 if it is unknown. All tasks of a run must plan with the same
+	// SourceBytes holds the size of each source, or a negative number if it is unknown. All tasks of a run must plan with the same
 	// sizes. If it is nil, the sizes of local files are used.
 	SourceBytes map[string]int64
 	// SharedWorkers is the number of goroutines that build a join that the tasks of a process share.
 	SharedWorkers int
+	// Host replaces Env.Host if it is not nil.
+	Host *operator.Host
+	// ModelRequests is llm.Task.Requests.
+	ModelRequests int
 	// Footers is shared by the tasks of a process. It may be nil.
 	Footers *files.FooterCache
+
+	// Stage is needed if the plan has a staged sink. Outputs then receives the sink's manifest.
+	Stage files.StageFunc
 
 	Inputs  map[string]files.Source   // by source block
 	Outputs map[string]io.Writer      // by sink and dlq block
@@ -147,7 +155,8 @@ func New(job Job) (*Run, error) {
 func prepare(job Job, pause *streaming.Pause) (*Run, *spill.Budget, error) {
 	r := &Run{job: job}
 	setup := setupOf(job.Plan, job.Env)
-	setup.Note = job.Note
+	setup.Note, setup.ModelRequests = job.Note, job.ModelRequests
+	setup.Host = cmp.Or(job.Host, setup.Host)
 	if pause != nil {
 		setup.Pause = pause
 	}
@@ -160,6 +169,9 @@ func prepare(job Job, pause *streaming.Pause) (*Run, *spill.Budget, error) {
 	}
 	if r.g, err = newGraph(s); err != nil {
 		return nil, nil, err
+	}
+	if !job.whole {
+		r.g.spoolReadOnce(job.SourceBytes)
 	}
 	if job.Workers <= 0 {
 		r.job.Workers = runtime.GOMAXPROCS(0)
@@ -259,12 +271,23 @@ func (r *Run) makeExit(s exitSpec) (exit, error) {
 	if w == nil {
 		return nil, errMissingIO("output", s.block.Name)
 	}
-	enc, err := r.encoderOf(s.block.Block)
-	if err != nil {
-		return nil, r.blockError(s.block, err)
-	}
-	part, err := files.NewPartWriter(s.block.Block.Block, w, enc, r.job.NoDigests)
+	part, err := r.newPartWriter(s.block, w)
 	return &fileExit{part}, r.blockError(s.block, err)
+}
+
+func (r *Run) newPartWriter(b *block, w io.Writer) (*files.PartWriter, error) {
+	if b.IsStaged() {
+		sink, err := r.stagedSink(b)
+		if err != nil {
+			return nil, err
+		}
+		return files.NewManifestWriter(sink, w, r.job.NoDigests)
+	}
+	enc, err := r.encoderOf(b.Block)
+	if err != nil {
+		return nil, err
+	}
+	return files.NewPartWriter(b.Block.Block, w, enc, r.job.NoDigests)
 }
 
 func (r *Run) makeEdgeExit(e *edge) (exit, error) {
@@ -295,6 +318,11 @@ func (r *Run) Run(ctx context.Context) (*Outcome, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	r.exchange.Start(ctx, &wg, cancel)
+	for _, x := range r.exits {
+		if f, ok := x.(*fileExit); ok {
+			f.Start(ctx)
+		}
+	}
 	if r.stream != nil {
 		r.stream.StartEdges(ctx, &wg, cancel)
 	}
@@ -314,14 +342,7 @@ func (r *Run) Run(ctx context.Context) (*Outcome, error) {
 	cancel(err)
 	wg.Wait()
 	r.exchange.Release()
-	err = errs.Join(err, r.closeBlocks())
-	for _, b := range r.g.blocks {
-		if op, ok := b.Op.(operator.Ender); ok {
-			if endErr := op.End(); endErr != nil {
-				err = errs.Join(err, r.blockError(b, endErr))
-			}
-		}
-	}
+	err = errs.Join(errs.Join(err, r.closeBlocks()), r.endSteps(r.g.blocks))
 	if err != nil {
 		for _, x := range r.exits {
 			if f, ok := x.(*fileExit); ok {

@@ -23,9 +23,8 @@ type segment struct {
 
 	// upstream maps each join to the nearest join that its rows have passed, or to nil.
 	upstream map[*block]*block
-	// merging is a block that receives the same input along two paths, or nil. The order of its rows depends on
-	// where the batches end.
-	merging *block
+	// entering lists the edges along which rows, other than dead letters, reach a block without waiting in a spool.
+	entering []*edge
 }
 
 // segmentFrom returns the segment that starts at b. If entering is true, rows are pushed into b, and otherwise b
@@ -45,8 +44,8 @@ func (g *graph) segmentFrom(b *block, entering bool, incoming *edge, cuts []int)
 				continue
 			}
 			to := input{e.to, e.Input}
-			if !e.spooled && seen[to] && e.Schema != "" && e.to.Kind != plan.KindDiscard && !e.to.CountsKeys() {
-				s.merging = e.to
+			if !e.spooled && e.Schema != "" {
+				s.entering = append(s.entering, e)
 			}
 			switch {
 			case e.spooled:
@@ -102,7 +101,7 @@ func (g *graph) segmentOfTask(t *Task) *segment {
 	if t.Channel.Kind() == ChannelEdge {
 		return g.segmentFrom(b, true, g.stages[t.Stage].in, t.Cuts)
 	}
-	return g.segmentFrom(b, b.Kind == plan.KindStep && t.Channel.Kind() == ChannelLeft, nil, t.Cuts)
+	return g.segmentFrom(b, b.Kind != plan.KindSource && t.Channel.Kind() == ChannelLeft, nil, t.Cuts)
 }
 
 // incoming returns the edge from another slice that a stage reads, or nil.
@@ -157,8 +156,7 @@ func (t *taskRun) runSegment(ctx context.Context, b *block) error {
 	case t.Channel.Kind() == ChannelLeft:
 		err = t.load(ctx, b, t.Channel)
 	default:
-		t.openHolder(b, t.budget)
-		if err = t.load(ctx, b, t.Channel); err == nil {
+		if err = t.loadState(ctx, b); err == nil {
 			err = t.sealAndDrain(ctx, b)
 		}
 	}
@@ -194,7 +192,7 @@ func (t *taskRun) connect(ctx context.Context, s *segment) error {
 		e.exit = -1
 	}
 	for _, b := range s.outputs {
-		if err := t.captureOutput(b); err != nil {
+		if err := t.captureOutput(ctx, b); err != nil {
 			return err
 		}
 	}
@@ -218,7 +216,10 @@ func (t *taskRun) connect(ctx context.Context, s *segment) error {
 }
 
 // captureOutput directs the records of a sink or dlq to its channel.
-func (t *taskRun) captureOutput(b *block) error {
+func (t *taskRun) captureOutput(ctx context.Context, b *block) error {
+	if b.IsStaged() {
+		return t.blockError(b, t.captureStaged(ctx, b))
+	}
 	enc, err := t.encoderOf(b.Block)
 	if err == nil && b.Kind == plan.KindSink {
 		err = t.checkMask(b)

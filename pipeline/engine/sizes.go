@@ -31,7 +31,7 @@ func (f planFiles) CanSkipRowGroups(source *plan.Block) bool {
 // when the source is read.
 func (f planFiles) Bytes(source *plan.Block) int64 {
 	if size, ok := f.sizes[source.Name]; ok {
-		return size
+		return max(size, -1)
 	}
 	in, ok := f.inputs[source.Name].(*files.FileSource)
 	if !ok || in.Path == files.StdinPath || source.IsStreaming() {
@@ -41,16 +41,17 @@ func (f planFiles) Bytes(source *plan.Block) int64 {
 	if err != nil {
 		return -1
 	}
-	return knownSize(splits)
+	return max(knownSize(splits), -1)
 }
 
-// knownSize returns the total size of the splits, or -1 if it is unknown.
-func knownSize(splits []files.Split) (sum int64) {
-	for _, s := range splits {
-		if !s.Seekable || s.Size < 0 {
-			return -1
-		}
-		sum += s.Size
+// readOnce is the size of a source that only one process can read. A coordinator of release 0.4 sends -1 instead, and
+// its tasks expect no further stages after such a source (taskpieces.go).
+const readOnce = -2
+
+// knownSize returns the total size of the splits, or readOnce.
+func knownSize(splits []files.Split) int64 {
+	if !(files.Listing{Splits: splits}).Repeatable() {
+		return readOnce
 	}
-	return sum
+	return files.Share{Splits: splits}.Bytes()
 }

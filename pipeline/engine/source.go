@@ -185,7 +185,7 @@ func (in *blockInstance) recoverFetch(base int64, err *error) {
 		*err = v.Err
 		if late, ok := errors.AsType[*format.LateReject](v.Err); ok {
 			late.Reject.Origin.Offset += base
-			*err = in.w.r.rejectError(in.b.Name, &late.Reject, !in.w.r.job.RedactErrors)
+			*err = in.w.r.rejectError(in.b, in.b.Name, &late.Reject, !in.w.r.job.RedactErrors)
 		}
 	default:
 		panic(v)

@@ -27,7 +27,7 @@ type streamEngine struct {
 func (r *Run) newStreamRunner(pause *streaming.Pause, budget *spill.Budget) *streaming.Runner {
 	runner := streaming.NewRunner(streaming.Config{
 		Stream: r.job.Stream, Slice: r.g.Slice, Engine: &streamEngine{r: r}, Pause: pause, Expand: r.job.Env.Expand, Log: r.job.Env.Ctx.Log(),
-		Budget: budget,
+		Budget: budget, RedactErrors: r.job.RedactErrors,
 	})
 	for _, t := range r.g.unbounded {
 		if t.source != nil {

@@ -36,10 +36,25 @@ const (
 	TaskBounds
 	// TaskRange divides the rows of ChannelState into the ranges of ChannelSample.
 	TaskRange
-	// TaskMerge merges the groups in ChannelState, and writes them to ChannelMerged in the ranges of ChannelSample.
+	// TaskMerge merges the groups in ChannelState, and writes them to ChannelMerged in the ranges of ChannelSample,
+	// if the step has ranges.
 	TaskMerge
 	// TaskCount counts the duplicate or missing keys in ChannelLeft and ChannelRight.
 	TaskCount
+	// TaskWrite stages complete files from ChannelRecords.
+	TaskWrite
+	// TaskEncode encodes a range of ChannelRecords as segments of files, which it writes to ChannelEncoded.
+	TaskEncode
+	// TaskUpload stages Task.Chunk.
+	TaskUpload
+	// TaskSort sorts a range of ChannelState, and writes ChannelSorted.
+	TaskSort
+	// TaskScan reads ChannelSorted and writes ChannelScanned, with one partition for each task that wrote rows.
+	TaskScan
+	// TaskPiece copies one piece of each of Task.Channels (taskpieces.go).
+	TaskPiece
+	// TaskSpread divides the rows of ChannelLeft by the step's plan.Block.ShuffleKey, and keeps their origins.
+	TaskSpread
 )
 
 // Channel identifies a kind of data that belongs to a block of a slice. Only a ChannelEdge has the same meaning in
@@ -61,19 +76,38 @@ const (
 	ChannelSample                     // sampled keys of ChannelState, or the range bounds chosen from them
 	ChannelOutput                     // encoded records of a sink or dlq, in order
 	ChannelEdge                       // rows for another slice, in order; it belongs to an edge of the plan
-	channelKinds
+	ChannelRecords                    // encoded records of a staged sink, in order, with one partition for each bucket of files
+	ChannelEncoded                    // segments of a staged sink's files, with one partition for each
+	ChannelSorted                     // rows for operator.Scanner.Scan, in order
+	ChannelScanned                    // results of operator.Scanner.Scan
+	ChannelPieces                     // see Channel.Pieces; it belongs to another channel
+)
+
+// Processes of different releases exchange channel numbers, so a new kind must not change those of the older ones.
+// The kinds form groups of ten, and each group has a range of numbers.
+const (
+	kindsPerGroup    = 10
+	channelsPerGroup = 1 << 24
 )
 
 // Ordered reports whether the outputs of several tasks must be read in task order.
 func (k ChannelKind) Ordered() bool {
-	return k == ChannelLeft || k == ChannelRight || k == ChannelSpool || k == ChannelOutput || k == ChannelEdge
+	switch k {
+	case ChannelLeft, ChannelRight, ChannelSpool, ChannelSorted, ChannelOutput, ChannelEdge, ChannelRecords:
+		return true
+	}
+	return false
 }
 
 // Of returns the channel of this kind for the block or edge with the given number.
-func (k ChannelKind) Of(number int) Channel { return Channel(number*int(channelKinds) + int(k)) }
+func (k ChannelKind) Of(number int) Channel {
+	return Channel(int(k/kindsPerGroup)*channelsPerGroup + number*kindsPerGroup + int(k%kindsPerGroup))
+}
 
 // Kind returns what the channel holds.
-func (c Channel) Kind() ChannelKind { return ChannelKind(c % Channel(channelKinds)) }
+func (c Channel) Kind() ChannelKind {
+	return ChannelKind(c/channelsPerGroup*kindsPerGroup + c%channelsPerGroup%kindsPerGroup)
+}
 
 // Task is a part of a slice's work that any process with the same Job can do.
 type Task struct {
@@ -87,6 +121,14 @@ type Task struct {
 	Channel Channel `json:",omitempty"`
 	// Partitions is the number of partitions to write.
 	Partitions int `json:",omitempty"`
+	// PieceBytes makes a TaskRun write its rows in pieces of this size. Channels are the outputs of a TaskPiece.
+	PieceBytes int64     `json:",omitempty"`
+	Channels   []Channel `json:",omitempty"`
+
+	// Ordinal is the task's place among all that produce records for staged sinks. Buckets is the number of
+	// partitions of its ChannelRecords.
+	Ordinal, Buckets int        `json:",omitempty"`
+	Chunk            *ChunkPlan `json:",omitempty"`
 
 	// The remaining fields apply to a TaskRun. Stage is an index in Division.Stages.
 	Stage int         `json:",omitempty"`
@@ -97,6 +139,8 @@ type Task struct {
 	// partition for each of the RightGroups, or its second input consists of Unmatched rows.
 	RightGroups int  `json:",omitempty"`
 	Unmatched   bool `json:",omitempty"`
+	// Scanned is true if the task starts at an operator.Scanner, and reads ChannelScanned too.
+	Scanned bool `json:",omitempty"`
 }
 
 // TaskIO connects a task to the outputs of earlier tasks, and stores its own.
@@ -121,6 +165,8 @@ type TaskResult struct {
 	SawData bool `json:",omitempty"`
 	// FileNotes holds the notes about the files of a source, which are not in Notes.
 	FileNotes []files.FileNotes `json:",omitempty"`
+	// Sinks holds what the task has done for staged sinks, by block.
+	Sinks map[int]SinkResult `json:",omitempty"`
 }
 
 // BlockResult is what one task adds to the counts and the usage of a block.
@@ -148,7 +194,8 @@ type taskRun struct {
 	io     TaskIO
 	budget *spill.Budget
 
-	flushes []func() error // called after the last row
+	flushes  []func() error // called after the last row
+	discards []func()       // called if the task fails
 
 	mu sync.Mutex // guards result, foreign and the blocks' inputs
 	// foreign holds the sources of other slices whose rows the task has received, by name.
@@ -182,6 +229,9 @@ func RunTask(ctx context.Context, job Job, task Task, io TaskIO) (_ *TaskResult,
 			err = flush()
 		}
 	}
+	for i := 0; i < len(t.discards) && err != nil; i++ {
+		t.discards[i]()
+	}
 	t.collect()
 	if err = errs.Join(errs.Join(err, t.closeBlocks()), t.closeForeign()); err != nil {
 		return nil, t.blockError(b, err)
@@ -198,7 +248,7 @@ func (t *taskRun) addFileNotes(n files.FileNotes) {
 func (t *taskRun) run(ctx context.Context, b *block) error {
 	switch t.Kind {
 	case TaskRun:
-		return t.runSegment(ctx, b)
+		return t.withOpenSteps(func() error { return t.runSegment(ctx, b) })
 	case TaskWhole:
 		return t.runWhole(ctx)
 	case TaskHash:
@@ -228,8 +278,23 @@ func (t *taskRun) run(ctx context.Context, b *block) error {
 		return t.copyInput(state, t.partitioner(state, shuffle.ByRange(b.Op.(operator.Splitter).Ranges(), bounds)).Add)
 	case TaskMerge:
 		return t.merge(ctx, b)
+	case TaskSort:
+		return t.sortRange(ctx, b)
+	case TaskScan:
+		return t.scan(ctx, b)
+	case TaskPiece:
+		for _, c := range t.Channels {
+			if err := t.copyPiece(c); err != nil {
+				return err
+			}
+		}
+		return nil
 	case TaskCount:
 		return t.count(ctx, b)
+	case TaskWrite, TaskEncode, TaskUpload:
+		return t.runSinkTask(ctx, b)
+	case TaskSpread:
+		return t.spread(b)
 	}
 	return errs.E(errs.Internal, "run task", "unknown kind %d", t.Kind)
 }
@@ -244,6 +309,9 @@ func hashKeys(b *block, kind ChannelKind) []int {
 
 // appender returns the function that writes the blocks of a channel.
 func (t *taskRun) appender(c Channel) shuffle.Appender {
+	if pieces, ok := c.Pieces(); ok && t.PieceBytes > 0 {
+		return t.pieceAppender(pieces)
+	}
 	return func(partition int, block []byte, size shuffle.Size) error {
 		t.mu.Lock()
 		t.result.Sizes[c] = t.result.Sizes[c].Plus(size)
@@ -308,15 +376,17 @@ func (t *taskRun) readAll(c Channel) (*vector.Batch, error) {
 
 // merge runs a TaskMerge.
 func (t *taskRun) merge(ctx context.Context, b *block) error {
-	bounds, err := t.readAll(ChannelSample.Of(b.Number))
-	if err != nil {
-		return err
-	}
-	op := b.Op.(operator.Merger)
+	op, merged := b.Op.(operator.Merger), ChannelMerged.Of(b.Number)
 	t.openHolder(b, t.budget)
 	var out *shuffle.Partitioner
-	keys := op.ExportMerged(func(rows *vector.Batch) error { return out.Add(rows) })
-	out = t.partitioner(ChannelMerged.Of(b.Number), shuffle.ByRange(keys, bounds))
+	keys, bounds := op.ExportMerged(func(rows *vector.Batch) error { return out.Add(rows) }), &vector.Batch{}
+	if len(keys) > 0 {
+		var err error
+		if bounds, err = t.readAll(ChannelSample.Of(b.Number)); err != nil {
+			return err
+		}
+	}
+	out = t.partitioner(merged, shuffle.ByRange(keys, bounds))
 	if err := t.load(ctx, b, ChannelState.Of(b.Number)); err != nil {
 		return err
 	}

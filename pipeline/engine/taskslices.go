@@ -25,7 +25,7 @@ func (t *taskRun) runWhole(ctx context.Context) error {
 		var err error
 		switch {
 		case s.block != nil:
-			err = t.captureOutput(s.block)
+			err = t.captureOutput(ctx, s.block)
 		case s.edge.to == nil:
 			err = t.capture(ctx, s.edge)
 		default:
@@ -94,7 +94,7 @@ func (d *Division) Edges() (incoming, outgoing []Channel) {
 func (d *Division) Outputs() (channels []Channel) {
 	for _, b := range d.run.g.blocks {
 		if b.Kind.Output() {
-			channels = append(channels, ChannelOutput.Of(b.Number))
+			channels = append(channels, outputChannel(b))
 		}
 	}
 	return channels

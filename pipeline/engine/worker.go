@@ -172,13 +172,7 @@ func (w *worker) deliver(e *edge, sent *vector.Batch) (err error) {
 		rows.Load(rows, nil)
 	}
 	w.enter(b)
-	in := w.instance(b)
-	if b.Op == nil {
-		err = in.write(rows)
-	} else {
-		err = in.call(e.Input, rows)
-	}
-	if err == nil { // on an error, b stays current so that the error names it
+	if err = w.instance(b).receive(e.Input, rows); err == nil { // on an error, b stays current so that the error names it
 		w.enter(caller)
 	}
 	return err

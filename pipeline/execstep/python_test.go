@@ -317,10 +317,13 @@ func TestTasksShareTheLoadedModel(t *testing.T) {
 	usePython(t)
 	f := newFolder(t)
 	f.writeNumbers(20_000)
-	f.write("step.py", "class f:\n  def __init__(self): open('loaded', 'x').close()\n  def __call__(self, rows): return rows['n']\n")
+	f.write("step.py", "class f:\n  def __init__(self): open('loaded', 'a').write('x')\n  def __call__(self, rows): return rows['n']\n")
 	f.options.RunSlice = (&taskstest.Cluster{Workers: 2, Tasks: 8}).RunSlice
 	dsl := pipelineOf(pythonStep(", processes=1"))
 	f.expect(dsl, "\n19999,19999\n")
+	if loads := len(f.read("loaded")); loads > 3 {
+		t.Errorf("three processes loaded the model %d times", loads)
+	}
 	r, err := f.compile(dsl)
 	f.must(err)
 	if stages, whyNot, err := engine.PlannedStages(r.Plans[0], f.dir, nil); err != nil || whyNot != "" || strings.Contains(fmt.Sprint(stages), "one task,") {

@@ -174,6 +174,9 @@ def to_builtin(value: Any) -> Any:
 
 
 def has_nanoseconds(value: Any) -> bool:
+    """Reports whether a timestamp or duration of pandas is finer than Python's own."""
+    if isinstance(value, pa.MonthDayNano):
+        return False
     return bool(getattr(value, "nanosecond", 0) or getattr(value, "nanoseconds", 0))
 
 

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/format/arrow"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/vector"
@@ -26,8 +27,10 @@ type step struct {
 	*plan.External
 	sent, added  []plan.Field
 	sentColumns  []int // in the input
+	keyColumns   []int // in the input; see plan.Block.ShuffleKey
 	addedColumns []int // in the output
 	members      []*member.Spec
+	infinities   stored.InfinityFinder
 	passed       *operator.Projection
 	pool         *pool
 	exceptions   atomic.Int64
@@ -46,6 +49,10 @@ func Bind(setup *operator.Setup) (_ operator.Operator, err error) {
 		s.sent = append(s.sent, s.In(0)[column])
 	}
 	s.sent = arrow.StepFields(s.sent, s.LogicalTypes)
+	s.infinities = stored.NewInfinityFinder(s.sent, func(plan.Field) bool { return true })
+	if s.keyColumns, err = operator.Columns(s.In(0), s.Block.ShuffleKey()...); err != nil {
+		return nil, err
+	}
 	var names []string
 	for _, f := range arrow.AnswerFields(s.Plan.Schemas[s.Answer].Fields, s.LogicalTypes) {
 		f.Optional = false
@@ -70,7 +77,7 @@ func (s *step) Use(out []bool) [][]bool {
 	for _, column := range s.addedColumns {
 		out[column] = false
 	}
-	return [][]bool{operator.WithColumns(s.passed.Reads(out), s.sentColumns...)}
+	return [][]bool{operator.WithColumns(s.passed.Reads(out), slices.Concat(s.sentColumns, s.keyColumns)...)}
 }
 
 // Connect implements operator.Opener. It starts a process, so that a broken step fails before any row is read.
@@ -86,18 +93,24 @@ func (s *step) Worker(int, int) operator.Push { return (&worker{step: s}).push }
 
 type worker struct {
 	*step
-	answer                                     answer
-	valid, part, request, picked, kept, result vector.Batch
-	order, origins                             []int32
+	answer                              answer
+	finite, valid                       vector.Batch
+	part, request, picked, kept, result vector.Batch
+	order, origins                      []int32
 }
 
 func (w *worker) push(in *vector.Batch, out operator.Output) error {
-	unfit, err := arrow.CheckBatch(w.sent, w.requestOf(in))
-	if err = cmp.Or(err, operator.RejectEach(out, in, unfit)); err != nil {
+	in, err := operator.KeepValid(out, in, w.infinities.Find(w.requestOf(in)), &w.finite)
+	if err != nil {
 		return err
 	}
-	if unfit != nil {
-		in = w.valid.Keep(in, slices.DeleteFunc(slices.Clone(vector.Rows(in.Len)), func(row int32) bool { return unfit[row] != nil }), nil)
+	unfit, err := arrow.CheckBatch(w.sent, w.requestOf(in))
+	if err != nil {
+		return err
+	}
+	in, err = operator.KeepValid(out, in, unfit, &w.valid)
+	if err != nil {
+		return err
 	}
 	for rows := range slices.Chunk(vector.Rows(in.Len), cmp.Or(w.BatchSize, in.Len, 1)) {
 		part := w.part.Keep(in, rows, nil)

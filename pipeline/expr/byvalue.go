@@ -6,10 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/expr-lang/expr/ast"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/expr/sqlfn"
 	"github.com/runink/runink/pipeline/expr/stored"
@@ -268,4 +272,18 @@ func (p *builder) asElement(x, list *Node) (*Node, error) {
 	}
 	err := p.keyOperands(operands, false)
 	return operands[0], err
+}
+
+// TimeOfDay parses a literal such as 09:30 for a column that holds times of day. As a duration, it could also be minutes
+// and seconds.
+func TimeOfDay(column *plan.Field, literal string) (time.Duration, bool) {
+	if column.Type != "duration" || !column.Storage().IsClock() {
+		return 0, false
+	}
+	for _, spelled := range []string{literal, literal + ":00"} {
+		if d, err := text.Duration([]byte(spelled)); err == nil && strings.Contains(literal, ":") {
+			return d, true
+		}
+	}
+	return 0, false
 }

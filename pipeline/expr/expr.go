@@ -299,6 +299,11 @@ func (p *builder) coerceLiteral(n, operand *Node) (*Node, error) {
 		return n, nil
 	}
 	p.version4 = true
+	if i := plan.FieldIndex(p.fields, operand.Name); i >= 0 && operand.Op == OpField {
+		if clock, ok := TimeOfDay(&p.fields[i], n.Text); ok {
+			n = &Node{Op: OpConst, Kind: String, Text: clock.String()}
+		}
+	}
 	return p.callOf(KindName(operand.Kind), []*Node{n}, nil)
 }
 

@@ -35,6 +35,8 @@ type Form struct {
 	// Wide is the implementation for integers and decimals wider than 64 bits. If it is nil, rows with wider values
 	// are rejected.
 	Wide any
+	// AcceptsInfinity is false if the engine must keep infinite times from Call.
+	AcceptsInfinity bool
 }
 
 // Name returns the function's name.
@@ -156,7 +158,7 @@ var functions = []Function{
 		[]Form{{Call: math.Round}, {Call: ops.RoundTo}},
 	},
 	{groupNumber, "sqrt(x)", "square root", []Example{{`sqrt(9)`, `3`}}, []Form{{Call: math.Sqrt}}},
-	{groupNumber, "exp(x)", "e to the power of x", []Example{{`exp(0)`, `1`}}, []Form{{Call: math.Exp}}},
+	{groupNumber, "exp(x)", "e to the power of x", []Example{{`exp(0)`, `1`}}, []Form{{Call: ops.Exp}}},
 	{groupNumber, "log(x)", "natural logarithm", []Example{{`log(exp(2))`, `2`}}, []Form{{Call: ops.Log}}},
 	{groupNumber, "log10(x)", "base-10 logarithm", []Example{{`log10(1000)`, `3`}}, []Form{{Call: ops.Log10}}},
 
@@ -234,7 +236,7 @@ var functions = []Function{
 	{
 		groupConvert, "string(x)", "any value formatted as a string",
 		[]Example{{`string(1.5)`, `"1.5"`}, {`string(17)`, `"17"`}, {`string(true)`, `"true"`}, {`string("a")`, `"a"`}, {`string(json("[1, 2]"))`, `"[1,2]"`}, {`string(date("2024-02-29"))`, `"2024-02-29T00:00:00Z"`}, {`string(duration("90m"))`, `"1h30m0s"`}},
-		[]Form{{Call: ops.FormatInt, Wide: (*big.Int).String}, {Call: ops.FormatFloat}, {Call: ops.FormatBool}, {Call: ops.Same[string]}, {Call: ops.FormatTime}, {Call: ops.FormatDuration}, {Call: ops.FormatJSON}},
+		[]Form{{Call: ops.FormatInt, Wide: (*big.Int).String}, {Call: ops.FormatFloat}, {Call: ops.FormatBool}, {Call: ops.Same[string]}, {Call: ops.FormatTime, AcceptsInfinity: true}, {Call: ops.FormatDuration}, {Call: ops.FormatJSON}},
 	},
 	{
 		groupConvert, "decimal(x, digits)", "a number or a string converted to a decimal with `digits` decimal places. A number is rounded, with " +

@@ -55,6 +55,7 @@ func (n *Node) Member(fields []plan.Field) (m Member, ok bool) {
 var (
 	formFloatMember = &Form{Call: ops.FloatMember}
 	formBoolMember  = &Form{Call: ops.BoolMember}
+	formTimeMember  = &Form{Call: ops.TimeMember}
 )
 
 // typedMember converts the text of a member to the type that the file's schema declares for it.
@@ -80,10 +81,14 @@ func (p *builder) typedMember(get *Node, f *plan.Field) (*Node, error) {
 		return p.callOf("tryDuration", []*Node{get}, nil)
 	case kind == Time:
 		n, err := p.callOf("tryTime", []*Node{get}, nil)
-		if err == nil && f.Layout == time.DateOnly {
+		if err != nil {
+			return nil, err
+		}
+		n.Form = formTimeMember
+		if f.Layout == time.DateOnly {
 			n.Name = "date" // Node.Layout checks this name
 		}
-		return n, err
+		return n, nil
 	}
 	return get, nil
 }

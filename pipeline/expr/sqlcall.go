@@ -16,6 +16,8 @@ import (
 const (
 	// SQLTry names sql_try(x), which is null where x fails.
 	SQLTry = sqlfn.Prefix + "try"
+	// SQLFinite names sql_finite(t), which is null where t is an infinite time.
+	SQLFinite = sqlfn.Prefix + "finite"
 	// sql_as(x, shape) converts a JSON value or a member to the type that the text of a plan.Shape describes.
 	sqlAs = sqlfn.Prefix + "as"
 	// sql_ordered(a < b) is a comparison in which NaN equals itself, and is greater than every number.
@@ -33,10 +35,21 @@ const (
 	sqlKernel = sqlfn.Prefix + "kernel"
 )
 
-const sqlToNested = sqlfn.Prefix + "to_nested"
+const (
+	sqlToNested = sqlfn.Prefix + "to_nested"
+	sqlToDate   = sqlfn.Prefix + "to_date" // Release 0.4 lacks it.
+)
 
 // IsSQLCall reports whether n is a call of a function of package sqlfn, or of SQLTry. Such a call has no Form.
 func (n *Node) IsSQLCall() bool { return n.Op == OpCall && n.Form == nil }
+
+// AcceptsInfinity reports whether n is a call that gives the right result for an infinite time on its own.
+func (n *Node) AcceptsInfinity() bool {
+	if n.IsSQLCall() {
+		return sqlfn.Find(n.Name).AcceptsInfinity()
+	}
+	return n.Op == OpCall && n.Form.AcceptsInfinity
+}
 
 // HasNullElements reports whether n is a nested value from SQL, whose elements may be null.
 func (n *Node) HasNullElements() bool {
@@ -46,7 +59,7 @@ func (n *Node) HasNullElements() bool {
 func (p *builder) sqlCall(name string, args []*Node) (*Node, error) {
 	switch p.version4 = true; {
 
-	case name == SQLTry && len(args) == 1:
+	case (name == SQLTry || name == SQLFinite) && len(args) == 1:
 		x := args[0]
 		return &Node{Op: OpCall, Name: name, Kind: x.Kind, Type: x.PlanType(), Scale: x.Scale, Nullable: true, Args: []*Node{PropagateNulls(x)}, isDate: x.Layout() != ""}, nil
 	case name == sqlOrdered && len(args) == 1:
@@ -158,6 +171,8 @@ func (p *builder) convertJSON(x *Node, to plan.Shape) (*Node, error) {
 		return sqlFunction(sqlfn.Prefix+"to_decimal", x, intLiteral(scale))
 	case to.Layout == time.DateOnly:
 		x, err = sqlFunction(sqlfn.Prefix+"to_exact_date", x)
+	case kind == Time:
+		x, err = sqlFunction(sqlfn.Prefix+"to_member_time", x)
 	case kind == Int:
 		return sqlFunction(sqlfn.Prefix+"to_exact_int", x)
 	default:

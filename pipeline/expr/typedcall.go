@@ -26,7 +26,7 @@ func FieldOf(t types.Type) plan.Field {
 
 // NeedsVersion5 reports whether the expression requires an engine that reads plan version 5.
 func (n *Node) NeedsVersion5() (needs bool) {
-	n.walk(func(m *Node) { needs = needs || m.Field != nil })
+	n.walk(func(m *Node) { needs = needs || m.Field != nil || m.Name == sqlToDate })
 	return needs
 }
 
@@ -74,7 +74,7 @@ func NodeFor(op Op, planType string) *Node {
 
 func (p *builder) inline(c *registry.Call, args []*Node) (*Node, error) {
 	inner := &builder{fields: p.fields, arguments: map[string]*Node{}}
-	body, err := parser.ParseWithConfig(c.Body.Fill(len(args), func(i int) string {
+	body, err := parser.ParseWithConfig(c.CurrentBody().Fill(len(args), func(i int) string {
 		name := "_" + strconv.Itoa(i)
 		inner.arguments[name] = args[i]
 		return name

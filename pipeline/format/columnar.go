@@ -26,6 +26,16 @@ type Columnar interface {
 	CheckRows(columns []byte, rows int, fields []plan.Field) ([]error, error)
 }
 
+// Joinable is a Columnar whose file can be written by several processes. The file consists of FileHeader, segments
+// and FileFooter.
+type Joinable interface {
+	// CreateSegment starts a segment. Closing it writes what FileFooter needs to know about it to index.
+	CreateSegment(w, index io.Writer, fields []plan.Field) ColumnWriter
+	FileHeader() []byte
+	// FileFooter returns the end of a file, given the concatenated indexes of its segments.
+	FileFooter(index []byte, fields []plan.Field) ([]byte, error)
+}
+
 // SchemaOnly is a number of rows for Columnar.Inspect. It asks for no rows and no Table.ListsWithNulls.
 const SchemaOnly = -1
 

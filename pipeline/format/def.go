@@ -27,6 +27,8 @@ type Def struct {
 	// values that JSON cannot represent, because Rejects checks for those in every format that sets Lines. It may be
 	// nil.
 	CannotStore func(plan.Field) bool
+	// LacksInfinity reports whether the times in a field cannot be infinite. It is nil if all can.
+	LacksInfinity func(plan.Field) bool
 
 	// IsValidName reports whether a column name is valid in this format. It is nil if all names are valid.
 	IsValidName func(string) bool

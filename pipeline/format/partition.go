@@ -65,7 +65,7 @@ func (c *Column) ParsePartitionValue() (value any, err error) {
 	case f.Type == "time" && f.Epoch != "":
 		value, err = text.Epoch(raw, f.Epoch)
 	case f.Type == "time":
-		value, err = text.Time(raw, f.Layout)
+		value, err = text.TimeOrInfinity(raw, f.Layout)
 	case strings.Contains(f.Type, "int"): // pandas writes 1 as 1.0 if the column has missing values
 		value, err = rule.Value(f.Type, "", strings.TrimSuffix(*c.PartitionValue, ".0"))
 	default:

@@ -71,7 +71,7 @@ func (k *keyedStep[S, In, Out]) Worker(int, int) operator.Push {
 		rows     []In
 		progress operator.Progress
 	)
-	return k.InOrder(func(in *vector.Batch, out operator.Output) error {
+	return k.InOrder(withoutInfinities(infinitiesAmong(k.In(0), k.In(0)), func(in *vector.Batch, out operator.Output) error {
 		onTime, err := k.FilterLate(in, 0, out, nil)
 		if err != nil {
 			return err
@@ -89,7 +89,7 @@ func (k *keyedStep[S, In, Out]) Worker(int, int) operator.Push {
 			return err
 		}
 		return r.emit(in, k.use, out)
-	})
+	}))
 }
 
 // processRow calls the step for one row. It first fires the key's timers that are due by the row's own timestamp, so

@@ -3,6 +3,7 @@ package gostep
 import (
 	"io"
 	"reflect"
+	"sync"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -11,32 +12,70 @@ import (
 	"github.com/runink/runink/sdk"
 )
 
-// receiver holds the receiver of a step that is a method. It is empty if the step is a plain function.
-type receiver struct {
+// instance is the receiver of a step that is a method.
+type instance struct {
 	value any
 	ctx   *sdk.Context
+
+	opening sync.Once
+	openErr error
+	opened  bool
 }
 
-func (o *receiver) setReceiver(value any, ctx *sdk.Context) { o.value, o.ctx = value, ctx }
-
-// Connect implements operator.Opener.
-func (o *receiver) Connect() error {
-	if v, ok := o.value.(interface{ Open(*sdk.Context) error }); ok {
-		return runError(v.Open(o.ctx))
-	}
-	return nil
+func (in *instance) open() error {
+	in.opening.Do(func() {
+		if v, ok := in.value.(interface{ Open(*sdk.Context) error }); ok {
+			in.openErr = runError(v.Open(in.ctx))
+		}
+		in.opened = in.openErr == nil
+	})
+	return in.openErr
 }
 
-// End implements operator.Ender.
-func (o *receiver) End() error {
-	if v, ok := o.value.(io.Closer); ok {
+// Close calls the value's Close method, if the value has been opened.
+func (in *instance) Close() error {
+	if v, ok := in.value.(io.Closer); ok && in.opened {
 		return runError(v.Close())
 	}
 	return nil
 }
 
+// receiver connects an operator to its instance. It is empty if the step is a plain function.
+type receiver struct {
+	instance *instance
+	shared   bool // the operator.Host closes the instance
+}
+
+func (o *receiver) setReceiver(r receiver) { *o = r }
+
+// Connect implements operator.Opener.
+func (o *receiver) Connect() error {
+	if o.instance == nil {
+		return nil
+	}
+	return o.instance.open()
+}
+
+// End implements operator.Ender.
+func (o *receiver) End() error {
+	if o.instance == nil || o.shared {
+		return nil
+	}
+	return o.instance.Close()
+}
+
+// HasClose reports whether the step is a method of a type that has a Close method.
+func (o *receiver) HasClose() bool {
+	if o.instance == nil {
+		return false
+	}
+	_, ok := o.instance.value.(io.Closer)
+	return ok
+}
+
 // Of binds a step that is a method of T. Each slice gets its own T, with its fields set from the step's settings in
-// the plan.
+// the plan. The tasks of a process share one T, unless the step has key=: what it remembers of the keys of a failed
+// task must not affect the next attempt.
 func Of[T any](method func(*T) operator.Bind) operator.Bind {
 	return func(s *operator.Setup) (operator.Operator, error) {
 		value := new(T)
@@ -45,9 +84,13 @@ func Of[T any](method func(*T) operator.Bind) operator.Bind {
 				return nil, errs.E(errs.Invalid, "set "+x.Name, "%w", err)
 			}
 		}
-		op, err := method(value)(s)
+		r := receiver{instance: &instance{value: value, ctx: s.Ctx}}
+		if s.Host != nil && s.Host.RunsTasks && s.Block.Step.SpreadBy == nil {
+			r = receiver{instance: operator.Shared(s.Host, s.Block.Name, func() *instance { return r.instance }), shared: true}
+		}
+		op, err := method(r.instance.value.(*T))(s)
 		if err == nil {
-			op.(interface{ setReceiver(any, *sdk.Context) }).setReceiver(value, s.Ctx)
+			op.(interface{ setReceiver(receiver) }).setReceiver(r)
 		}
 		return op, err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/operator/join"
 	"github.com/runink/runink/pipeline/vector"
@@ -17,6 +18,8 @@ type step struct {
 	receiver
 	use    []bool
 	worker func() operator.Push
+	// received holds the fields that the code gets, if that is only a part of the input.
+	received []plan.Field
 }
 
 // Use implements operator.Operator.
@@ -26,7 +29,13 @@ func (s *step) Use(out []bool) [][]bool {
 }
 
 // Worker implements operator.Operator.
-func (s *step) Worker(int, int) operator.Push { return s.worker() }
+func (s *step) Worker(int, int) operator.Push {
+	received := s.received
+	if received == nil {
+		received = s.In(0)
+	}
+	return withoutInfinities(infinitiesAmong(s.In(0), received), s.worker())
+}
 
 // results holds the rows that one worker's calls produced from a batch.
 type results[Out any] struct {
@@ -89,7 +98,7 @@ func bindPerRow[In, Out any](call func(ctx *sdk.Context, row *In, at int, r *res
 				r.begin()
 				out.Track(&at)
 				for i := range rows {
-					at.Row = i
+					at.Begin(i)
 					rowCount, annotationCount := len(r.rows), len(collector.pending)
 					var err error
 					if s.Block.Step.Retry == nil {
@@ -141,7 +150,7 @@ func Filter[T any](fn func(*sdk.Context, *T) bool) operator.Bind {
 		fields := s.Plan.Schemas[cmp.Or(s.Block.Step.Row, s.Block.In[0])].Fields
 		inLayout, err := layoutOf[T](fields)
 		projection := operator.Project(s.In(0), fields)
-		op := &step{Setup: s}
+		op := &step{Setup: s, received: fields}
 		op.worker = func() operator.Push {
 			var (
 				rows                []T
@@ -154,7 +163,7 @@ func Filter[T any](fn func(*sdk.Context, *T) bool) operator.Bind {
 				rows, keep, progress.Batch = inLayout.structs(rows, &projected), keep[:0], in
 				out.Track(&progress)
 				for i := range rows {
-					progress.Row = i
+					progress.Begin(i)
 					if fn(s.Ctx, &rows[i]) {
 						keep = append(keep, int32(i))
 					}
@@ -190,6 +199,7 @@ func Join[Left, Right, Out any](fn func(*sdk.Context, *Left, *Right, *Out) error
 		left, e1 := layoutOf[Left](s.In(0))
 		right, e2 := layoutOf[Right](s.In(1))
 		outLayout, e3 := layoutOf[Out](s.Out())
+		leftInfinities, rightInfinities := infinitiesAmong(s.In(0), s.In(0)), infinitiesAmong(s.In(1), s.In(1))
 		op := &joinStep{Join: j}
 		j.Combine = func() join.Combine {
 			var (
@@ -205,16 +215,22 @@ func Join[Left, Right, Out any](fn func(*sdk.Context, *Left, *Right, *Out) error
 				matchedRows = slices.DeleteFunc(append(matchedRows[:0], partners...), func(row int32) bool { return row < 0 })
 				rightBatch.Pick(side, matchedRows, nil)
 				rights = right.structs(rights, &rightBatch)
+				leftFailures, rightFailures := leftInfinities.Find(&leftBatch), rightInfinities.Find(&rightBatch)
 				r.begin()
 				out.Track(progress)
 				for i, unusedRights := 0, rights; i < len(lefts); i++ {
 					var partner *Right
+					err := failureOf(leftFailures, i)
 					if partners[i] >= 0 {
+						err = cmp.Or(err, failureOf(rightFailures, len(rights)-len(unusedRights)))
 						partner, unusedRights = &unusedRights[0], unusedRights[1:]
 					}
 					progress.Row = int(rows[i])
 					outRow := r.add(progress.Row)
-					if err := withRetry(s, out, func() error { return fn(s.Ctx, &lefts[i], partner, outRow) }); err != nil {
+					if err == nil {
+						err = withRetry(s, out, func() error { return fn(s.Ctx, &lefts[i], partner, outRow) })
+					}
+					if err != nil {
 						r.fail(progress.Row, len(r.rows)-1, err)
 					}
 				}

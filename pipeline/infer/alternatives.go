@@ -82,6 +82,7 @@ type notation struct {
 	values, digits, clocks int // counts of all values, of digit-only values, and of values like 26:30:00
 	unevenClock            string
 	spans                  format.SpanTexts
+	times                  infiniteTimes
 	widths                 uint32 // bit n is set if some digit-only value has length n
 	shortClocks            int    // count of values like 9:05
 	unevenShortClock       string
@@ -109,6 +110,7 @@ func (s *notation) add(b []byte) {
 		s.addDate(b)
 	}
 	s.spans.Add(b)
+	s.times.add(b)
 	leadingDigits := 0
 	for leadingDigits < len(b) && b[leadingDigits]-'0' <= 9 {
 		leadingDigits++
@@ -213,6 +215,7 @@ func (s *notation) merge(o *notation) {
 	s.part.merge(&o.part)
 	s.nested += o.nested
 	s.spans.Merge(o.spans)
+	s.times.merge(&o.times)
 	s.deferred = append(s.deferred, o.deferred...)
 	s.blanks = union(s.blanks, o.blanks)
 	s.dates, s.unevenDate = s.dates+o.dates, cmp.Or(s.unevenDate, o.unevenDate)

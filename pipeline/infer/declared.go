@@ -40,13 +40,15 @@ func (t *Table) applyTypes(types map[string]string) error {
 	return nil
 }
 
-// fieldOfType returns f with the type typ, in the syntax of types=: a plan type, "date", or "time" followed by a
-// layout.
+// fieldOfType returns f with the type typ, in the syntax of types=: a plan type, "date", "interval", or "time"
+// followed by a layout.
 func fieldOfType(f plan.Field, typ string) plan.Field {
 	typ, layout, _ := strings.Cut(typ, " ")
 	switch {
 	case typ == Typed:
 		f.TypedMembers = true
+	case typ == plan.Interval:
+		f = plan.Field{Name: f.Name, Type: "string", Stored: plan.Interval, Nullable: f.Nullable}
 	case layout != "":
 		f.Type, f.Layout, f.Stored = "time", layout, ""
 	case typ == "date" && (f.Type != "time" || f.Layout == ""):

@@ -71,6 +71,7 @@ type Table struct {
 	markers     map[string]map[string]bool // by column: the values that may be null markers
 
 	fileShapes     map[string]plan.Shape // see format.Table.Shapes
+	omittedShapes  map[string]plan.Shape
 	releasedTypes  map[string]plan.Field // see format.Table.ReleasedTypes
 	listsWithNulls []string
 	hasNullRows    bool // a CSV record has only separators
@@ -91,6 +92,10 @@ type Table struct {
 func (t *Table) ForContract() (opts plan.ReadOptions, omitted []string) {
 	opts = t.ReadOptions
 	opts.Null, opts.InferredNullMarkers, opts.Types, opts.XML = slices.Clone(opts.Null), nil, nil, nil
+	opts.Bytes = slices.DeleteFunc(slices.Clone(opts.Bytes), func(name string) bool {
+		f := t.findField(name)
+		return f != nil && f.Stored == plan.Interval // Parquet stores it as bytes, but says what they are.
+	})
 	for _, n := range t.ReadOptions.InferredNullMarkers {
 		if slices.ContainsFunc(t.Fields, func(f plan.Field) bool {
 			s := cmp.Or(t.notations[f.Name], &notation{})
@@ -333,6 +338,7 @@ func withSchema(inspected *format.Table, formatName string, opts plan.ReadOption
 	}
 	t.ReadOptions.Bytes, t.ReadOptions.Nested = union(opts.Bytes, inspected.ReadOptions.Bytes), inspected.ReadOptions.Nested
 	t.fileShapes = parseShapes(inspected)
+	t.omittedShapes = omittedShapes(inspected)
 	t.releasedTypes = inspected.ReleasedTypes
 	for _, name := range inspected.Untyped {
 		t.valueless[name] = true

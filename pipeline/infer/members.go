@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/jsonl"
@@ -13,10 +14,11 @@ import (
 
 // part accumulates the type of a JSON value, or of one of its members.
 type part struct {
-	name, typ string // typ is empty if all values were null
-	children  []*part
-	isLong    bool // some value is an integer that a float would change
-	isZoned   bool // some value has a zone, although the first has none
+	name, typ   string // typ is empty if all values were null
+	children    []*part
+	isLong      bool // some value is a number that a float would change
+	isZoned     bool // some value has a zone, although the first has none
+	hasInfinity bool // some value is the text of an infinite time, which typ ignores
 }
 
 const (
@@ -70,8 +72,12 @@ func (p *part) add(raw []byte, level int) {
 	if len(raw) == 0 || raw[0] == 'n' || p.typ == "json" || raw[0] == '"' && p.typ == "string" {
 		return
 	}
+	if _, ok := types.InfinityNamed(string(bytes.Trim(raw, `"`))); ok {
+		p.hasInfinity = true
+		return
+	}
 	typ := typeOfJSON(raw)
-	p.isLong = p.isLong || typ == "int64" && isLongInteger(raw)
+	p.isLong = p.isLong || typ == "int64" && isLongInteger(raw) || typ == "float64" && isLongFraction(raw)
 	if !p.widen(typ) {
 		return
 	}
@@ -102,13 +108,21 @@ func isLongInteger(raw []byte) bool {
 	return err == nil && (n > 1<<53 || n < -1<<53)
 }
 
-// widenInexact widens the types that would change some of their values.
+func isLongFraction(raw []byte) bool {
+	const exactDigits = 15
+	return len(raw) > exactDigits && !isFloat(string(raw))
+}
+
+// widenInexact widens the types that would change some of their values. It also lets times be infinite.
 func (p *part) widenInexact() {
 	if p.typ == "float64" && p.isLong {
 		p.widen("json")
 	}
 	if p.isZoned {
 		p.widen("time")
+	}
+	if isTimeType(p.typ) {
+		p.hasInfinity = false
 	}
 	for _, c := range p.children {
 		c.widenInexact()
@@ -179,6 +193,7 @@ func (p *part) addText(b []byte) {
 func (p *part) merge(o *part) {
 	p.isLong = p.isLong || o.isLong
 	p.isZoned = p.isZoned || o.isZoned
+	p.hasInfinity = p.hasInfinity || o.hasInfinity
 	if o.typ != "" && p.widen(o.typ) {
 		for i, c := range o.children {
 			p.child(c.name, i).merge(c)
@@ -187,6 +202,10 @@ func (p *part) merge(o *part) {
 }
 
 func (p *part) shape() plan.Shape {
+	if p.hasInfinity {
+		p = new(*p)
+		p.widen("string")
+	}
 	s := plan.Shape{Field: plan.Field{Name: p.name, Type: p.typ}}
 	for _, c := range p.children {
 		s.Of = append(s.Of, c.shape())

@@ -59,6 +59,9 @@ func (t *Table) AddPartitions(paths []string, options plan.ReadOptions) {
 		t.notations[t.Fields[i].Name], t.partitions[t.Fields[i].Name] = inferred.notations[f.Name], true
 		f.Name = t.Fields[i].Name
 		t.Fields[i] = f
+		if shape, ok := t.omittedShapes[f.Name]; ok && shape.Type == f.Type {
+			t.fileShapes[f.Name] = shape
+		}
 		delete(t.valueless, f.Name)
 		var value *string
 		if row := rows[t.rowsFile]; col < len(row) {

@@ -21,6 +21,9 @@ func (t *Table) KeepReleasedShapes(isFrozen bool) {
 			f.Type, f.Stored = released.Type, released.Stored
 			delete(t.fileShapes, f.Name)
 		}
+		if t.fileShapes[f.Name].Type == "json" && f.Type == "string" {
+			delete(t.fileShapes, f.Name)
+		}
 		switch s := t.notations[f.Name]; {
 		case s == nil:
 		case isNested(f) && f.Type != "json": // The elements stay text, even if they look like timestamps.
@@ -43,7 +46,7 @@ func hasList(s plan.Shape) bool { return s.Type == plan.List || slices.ContainsF
 
 // isUnknown reports whether all values were null or empty.
 func (p *part) isUnknown() bool {
-	return p.children == nil && (p.typ == "" || p.typ == plan.List || p.typ == plan.Struct)
+	return p.children == nil && !p.hasInfinity && (p.typ == "" || p.typ == plan.List || p.typ == plan.Struct)
 }
 
 func (p *part) hasUnknown() bool {

@@ -245,7 +245,7 @@ func (t *Table) mergeTypes(o *Table, name string) {
 		case !t.hasSchema && (f.Type == "string" || g.Type == "string" && !o.codes[g.Name]): // keep the current type; values that do not fit it are rejected at run time
 		default:
 			if t.hasSchema || g.Type != "string" {
-				t.warnOnce(format.ReadAsText, f.Name, "column %q is text because it is %s in one file and %s in %s", f.Name, oldType, typeName(g), name)
+				t.warnOnce(format.ReadAsText, f.Name, "column %q is text because it is %s in one file and %s in %s", f.Name, describeType(f), describeType(g), name)
 			}
 			f.Type, f.Layout, f.Stored = "string", "", ""
 		}
@@ -263,6 +263,13 @@ func (t *Table) mergeCategories(o *Table) {
 		}
 		t.Categories[name] = values
 	}
+}
+
+func describeType(f *plan.Field) string {
+	if f.Type == "duration" && f.Storage().IsClock() {
+		return "a time of day"
+	}
+	return typeName(f)
 }
 
 func typeName(f *plan.Field) string { return strings.TrimSpace(f.Type + " " + f.Layout) }

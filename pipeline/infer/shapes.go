@@ -66,7 +66,7 @@ func refines(s plan.Shape, f *plan.Field) bool {
 	case isNested(f):
 		return s.Type == plan.List && len(s.Of[0].Of) == 0 && s.Of[0].Type != "json"
 	case f.Type == "string":
-		return f.Stored == "" && (s.Type == f.Type || s.Type == "duration")
+		return f.Stored == "" && (s.Type == f.Type || s.Type == "duration" || s.Type == "json")
 	}
 	return s.Type == f.Type && f.Layout == ""
 }
@@ -76,8 +76,11 @@ func refines(s plan.Shape, f *plan.Field) bool {
 // source is a stream, whose objects are likely to gain members.
 func (t *Table) AdoptShapes(isStream bool) {
 	for _, f := range t.Fields {
-		if a, ok := t.asSpans(f); ok && a.Field.Stored == plan.Interval && t.canReadSpans(f.Name) {
+		if a, ok := t.asSpans(f); ok && t.hasIntervals(f.Name) {
 			t.Retype(a.Field, "")
+			continue
+		}
+		if t.adoptInfiniteTimes(f) {
 			continue
 		}
 		s := t.notations[f.Name]
@@ -128,8 +131,26 @@ func parseShapes(file *format.Table) map[string]plan.Shape {
 	return shapes
 }
 
+// omittedShapes returns the shapes of the columns that a sink has put only in directory names.
+func omittedShapes(file *format.Table) map[string]plan.Shape {
+	shapes := map[string]plan.Shape{}
+	for name, text := range file.Shapes {
+		if shape, ok := plan.ParseShape(text); ok && plan.FieldIndex(file.Fields, name) < 0 {
+			shapes[name] = shape
+		}
+	}
+	return shapes
+}
+
 // mergeFileShapes widens the shapes of t so that they also hold the values of o.
 func (t *Table) mergeFileShapes(o *Table) {
+	for name, current := range t.omittedShapes {
+		if incoming, ok := o.omittedShapes[name]; ok {
+			t.omittedShapes[name] = CommonShape(current, incoming)
+		} else {
+			delete(t.omittedShapes, name)
+		}
+	}
 	for _, f := range t.Fields {
 		g := o.findField(f.Name)
 		if g == nil || o.valueless[g.Name] || t.fileShapes == nil {
@@ -149,6 +170,9 @@ func (t *Table) mergeFileShapes(o *Table) {
 			current = f.Shape()
 		}
 		t.fileShapes[f.Name] = CommonShape(current, incoming)
+		if f.Type == "string" && current.Type != incoming.Type { // JSON would not hold the texts of both.
+			delete(t.fileShapes, f.Name)
+		}
 	}
 }
 

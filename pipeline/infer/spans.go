@@ -4,14 +4,18 @@ import "github.com/runink/runink/internal/plan"
 
 // asSpans returns the alternative for a text column that holds durations or intervals.
 func (t *Table) asSpans(f plan.Field) (a Alternative, ok bool) {
-	if f.Type != "string" || f.Stored != "" || t.declared[f.Name] || t.partitions[f.Name] || t.ReadOptions.Types[f.Name] != "" {
+	if f.Type != "string" || f.Stored != "" || t.declared[f.Name] || t.ReadOptions.Types[f.Name] != "" {
 		return a, false
 	}
 	a = Alternative{Kind: SpanText, Field: f}
 	switch s, shape := t.notations[f.Name], t.fileShapes[f.Name]; {
+	case shape.Stored == plan.Interval: // SampledShapes already has it.
+		return a, false
+	case shape.Stored == plan.IntervalText:
+		a.Field.Stored = plan.Interval
 	case shape.Type == "duration" && !shape.Storage().IsClock():
 		a.Field.Type, a.Field.Stored = shape.Type, shape.Stored
-	case s != nil && s.spans.AreDurations():
+	case s != nil && s.spans.AreDurations() && !t.partitions[f.Name]:
 		a.Field.Type = "duration"
 	case s != nil && s.spans.AreIntervals():
 		a.Field.Stored = plan.Interval
@@ -26,6 +30,26 @@ func (t *Table) asSpans(f plan.Field) (a Alternative, ok bool) {
 func (t *Table) canReadSpans(column string) bool {
 	s := t.notations[column]
 	return !t.keepsSpansAsText && len(t.markers[column]) == 0 && (s == nil || len(s.blanks) == 0)
+}
+
+// hasIntervals reports whether a text column holds intervals, however the pipeline uses it.
+func (t *Table) hasIntervals(column string) bool {
+	s := t.notations[column]
+	isCertain := t.fileShapes[column].Stored == plan.IntervalText || s != nil && s.spans.HasFullInterval()
+	return isCertain && t.canReadSpans(column)
+}
+
+// HoldIntervalsAsText applies the alternative of asSpans for language 0.4. Steps see the intervals, and sinks keep their
+// text columns.
+func (t *Table) HoldIntervalsAsText(f plan.Field) {
+	if t.hasEmpty[f.Name] { // Only the decoder can make them null.
+		t.Retype(f, "")
+		return
+	}
+	if t.fileShapes == nil {
+		t.fileShapes = map[string]plan.Shape{}
+	}
+	t.fileShapes[f.Name] = f.Shape()
 }
 
 // KeepSpansAsText is for a stream of language 0.4, whose state depends on the types of its columns.

@@ -31,13 +31,22 @@ type Version struct {
 	AllowsLostExclusions bool
 	// KeepsDeclaredTypes gives a source's UUIDs, intervals and times of day their own types, instead of text and durations.
 	KeepsDeclaredTypes bool
+	// StagesOutputs writes a batch sink directly to its external system, if the connector can, and keeps no copy.
+	StagesOutputs bool
+	// OrdersBranches merges the branches of one stream one after another, instead of batch by batch.
+	OrdersBranches bool
+	// ParallelMeansWorkers makes @parallel in a batch pipeline a number of workers, instead of copies of a slice.
+	ParallelMeansWorkers bool
+	// PrunesEdges sends a slice of a batch pipeline only the columns that it reads. Their source then does not decode the
+	// other columns, and so rejects no row because of them.
+	PrunesEdges bool
 }
 
 // Versions returns all versions, oldest first.
 func Versions() []Version {
 	return []Version{
 		{Name: "0.4", Nulls: "reject", GuessesSectionNumbers: true, ReadsLiterally: true, AllowsChangesAsRows: true, AllowsMisspeltMembers: true, AllowsNarrowerCopies: true, AllowsLostExclusions: true},
-		{Name: "0.5", Nulls: "sql", KeepsDeclaredTypes: true},
+		{Name: "0.5", Nulls: "sql", KeepsDeclaredTypes: true, StagesOutputs: true, OrdersBranches: true, ParallelMeansWorkers: true, PrunesEdges: true},
 	}
 }
 

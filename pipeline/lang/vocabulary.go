@@ -203,7 +203,7 @@ var vocabulary = map[string]*annotationSpec{
 		plannedKeys: []string{"replicas"},
 	},
 	"parallel": {
-		doc:            "Runs a source or step in several slices, together with the row-by-row steps that follow it. Each slice processes a share of the rows",
+		doc:            "Runs a source or step in several slices, each of which processes a share of the rows. In a batch pipeline of language 0.5, they are workers",
 		allowedInBlock: true, implemented: true, positional: []Key{{"number", "The number of slices, at most 64"}},
 		keys: []Key{
 			{"key", "On a row-by-row step: rows with equal values in these columns go to the same slice and stay in order"},

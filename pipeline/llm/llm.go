@@ -13,12 +13,15 @@ import (
 // DefaultMaxTokens limits the length of an answer if the step does not set a limit.
 const DefaultMaxTokens = 256
 
+// MaxRequests limits the concurrent requests of a step, in all its processes together.
+const MaxRequests = 128
+
 // ConfidenceField is the output contract field in which the model reports its own confidence, from 0 to 1.
 const ConfidenceField = "confidence"
 
 // Models opens the LLM steps of a run. It is safe for concurrent use.
 type Models interface {
-	// Open prepares a step without sending any request. Call it once for each block in a slice.
+	// Open prepares a step without sending any request. Calls for the same block return the same step.
 	Open(ctx context.Context, t Task) (Step, error)
 }
 
@@ -41,6 +44,9 @@ type Task struct {
 	// to the model and asks for a corrected answer. This is called a repair request. Check must be safe for
 	// concurrent use.
 	Check func(answer []byte) error
+	// Requests is the part of MaxRequests that this process may use until the step is opened again. It is 0 if the
+	// step is not divided among processes.
+	Requests int
 	// Pause is set only in a streaming run. Budget then applies to each period of length BudgetPeriod.
 	Pause        Pause
 	BudgetPeriod time.Duration

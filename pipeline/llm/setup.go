@@ -33,6 +33,7 @@ type Setup struct {
 // Session implements Models for one slice or one local run.
 type Session interface {
 	Models
-	// Close reports each step's totals through Setup.Note. Call it after the last Ask has returned.
+	// Close reports each step's totals through Setup.Note. No Ask may be running. A worker may use its steps
+	// again afterwards.
 	Close() error
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -27,6 +28,11 @@ type Connectors interface {
 	// instead. The call may be repeated with the same id. The output of a sink with Files is a single part, an
 	// archive.
 	Publish(ctx context.Context, b *plan.Block, uri, id string, parts []files.PartFile) ([]connector.Refused, error)
+	// Stage passes chunks to a staged sink, and is safe for concurrent use. The only part that Publish then receives is
+	// the manifest of their receipts.
+	Stage(ctx context.Context, b *plan.Block, uri, id string, chunks []connector.Chunk) ([]connector.Receipt, error)
+	// Abort discards what has been staged. It must not be called once Publish has been.
+	Abort(ctx context.Context, b *plan.Block, uri, id string) error
 	// BeginPublish starts publishing a file that the run is still writing. To complete the publication, call the returned
 	// function with the finished file.
 	BeginPublish(ctx context.Context, b *plan.Block, uri, id string, f *os.File) (func(files.PartFile) ([]connector.Refused, error), error)
@@ -34,7 +40,7 @@ type Connectors interface {
 	Target(b *plan.Block) streaming.Target
 }
 
-// connectorSink buffers an output in a temporary file until a connector publishes it.
+// connectorSink buffers an output, or the manifest of a staged sink, in a temporary file until a connector publishes it.
 type connectorSink struct {
 	files.FileSink
 	connectors Connectors
@@ -43,6 +49,8 @@ type connectorSink struct {
 	uri        string
 	id         string
 	rows       int64
+	// needsAbort is true from the first call of stageChunks until the commit begins.
+	needsAbort atomic.Bool
 	// finishEarly completes the publication begun by startEarlyPublish. It is nil if there is no early publication.
 	finishEarly func(files.PartFile) ([]connector.Refused, error)
 	cancelEarly context.CancelFunc // cancels the early publication, in any state
@@ -60,12 +68,20 @@ func newConnectorSink(connectors Connectors, p *plan.Plan, b *plan.Block, uri, d
 	return &connectorSink{FileSink: files.FileSink{Path: filepath.Join(dir, "runink-"+id), Mode: 0o600, Temporary: true}, connectors: connectors, plan: p, block: b, uri: uri, id: id}
 }
 
+// stageChunks is the files.StageFunc of the run.
+func (l *localRun) stageChunks(ctx context.Context, b *plan.Block, chunks []connector.Chunk) ([]connector.Receipt, error) {
+	s := l.sinks[b.Name].(*connectorSink)
+	s.needsAbort.Store(true)
+	return s.connectors.Stage(ctx, s.block, s.uri, s.id, chunks)
+}
+
 // Commit implements Sink.
 func (s *connectorSink) Commit(ctx context.Context, t files.Token) error {
 	f, err := os.Open(string(t))
 	if err != nil {
 		return files.WrapError("publish output", err)
 	}
+	s.needsAbort.Store(false) // If the commit fails, it may still have taken effect.
 	info, err := f.Stat()
 	if err == nil {
 		err = s.publish(ctx, []files.PartFile{{File: f, Rows: s.rows, Size: info.Size()}})
@@ -126,7 +142,11 @@ func (s *connectorSink) Abort(ctx context.Context) error {
 	if s.cancelEarly != nil {
 		s.cancelEarly()
 	}
-	return s.FileSink.Abort(ctx)
+	err := s.FileSink.Abort(ctx)
+	if s.needsAbort.Swap(false) {
+		err = errors.Join(err, errs.Wrap("discard the staged output of "+s.block.Name, s.connectors.Abort(ctx, s.block, s.uri, s.id)))
+	}
+	return err
 }
 
 func (s *connectorSink) Targets() []string { return nil }

@@ -69,9 +69,10 @@ type coordinator struct {
 
 // localLink is the Link of a slice or of a publisher.
 type localLink struct {
-	c      *coordinator
-	sinks  []string // empty for a slice
-	orders chan checkpoint.Order
+	c       *coordinator
+	sinks   []string // empty for a slice
+	orders  chan checkpoint.Order
+	refused uint64 // as in checkpoint.Status; guarded by c.mu
 }
 
 // Orders implements Link.
@@ -79,7 +80,10 @@ func (l *localLink) Orders() <-chan checkpoint.Order { return l.orders }
 
 // Status implements Link.
 func (l *localLink) Status(s *checkpoint.Status) {
-	l.c.updateAndWake(func() { l.c.round.Request(s.Requested) })
+	l.c.updateAndWake(func() {
+		l.c.round.Request(s.Requested)
+		l.refused = s.Refused
+	})
 }
 
 // Problem implements Link. It does nothing, because the caller has already logged the problem.
@@ -354,6 +358,9 @@ func (c *coordinator) commitPending() (order checkpoint.Order, err error) {
 		err = errors.Join(err, s.MarkPublished(now, r))
 	}
 	c.receipts = nil
+	for _, l := range c.links { // This need not be durable, because the sink would refuse the publication again.
+		s.Reopen(l.refused, l.sinks...)
+	}
 	if err == nil && len(c.round.Missing(s)) == 0 {
 		reports := c.round.Reported(s)
 		if c.manifest.Recent, c.quality, err = c.manifest.Recent.Evaluate(c.plan, now, reports); err != nil {
@@ -367,7 +374,7 @@ func (c *coordinator) commitPending() (order checkpoint.Order, err error) {
 			c.opt.Stream.Committed(s)
 		}
 	}
-	return checkpoint.Order{Cut: c.round.Cut(s, now), Committed: s.N, StoreTime: c.round.StoreTime(s)}, err
+	return checkpoint.Order{Cut: c.round.Cut(s, now), Committed: s.N, StoreTime: c.round.StoreTime(s), CatchUp: s.SeeksCorrection(), MayRefuse: !s.Finished}, err
 }
 
 func (c *coordinator) log() *slog.Logger {

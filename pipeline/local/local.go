@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -227,7 +228,7 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 			l.sinks[p.Block].TrimHeader(writers[i][p.Block], p.Header)
 			sum, seen := parts[p.Block]
 			sum.Rows += p.Rows
-			sum.Bytes += p.Bytes
+			sum.Bytes += cmp.Or(p.StagedBytes, p.Bytes)
 			if seen {
 				sum.Bytes -= p.Header
 			}
@@ -297,7 +298,7 @@ func (l *localRun) job(ctx context.Context, s *plan.Slice, paths map[string]stri
 	job := engine.Job{
 		Plan: l.plan, Slice: s.Name, Run: "local", Epoch: 1, Program: l.program, Env: env,
 		Workers: l.opt.Workers, Memory: l.opt.Memory, Scratch: scratch.Dir(l.opt.TempDir), Files: names, Datasets: datasets, Running: l.opt.Running, NoDigests: true, ShownWarnings: l.opt.ShownWarnings,
-		Inputs: map[string]files.Source{}, Outputs: map[string]io.Writer{}, Send: l.senders, Receive: l.receivers,
+		Inputs: map[string]files.Source{}, Outputs: map[string]io.Writer{}, Send: l.senders, Receive: l.receivers, Stage: l.stageChunks,
 	}
 	if l.opt.Note != nil {
 		job.Note = func(source, note string) {
@@ -445,7 +446,7 @@ func (l *localRun) startEarlyPublish(ctx context.Context) error {
 			sink = s
 		}
 	}
-	if sink == nil || len(sink.StagedFiles()) != 1 || len(sink.block.Files) > 0 { // an archive can be unpacked only when it is complete
+	if sink == nil || sink.block.IsStaged() || len(sink.StagedFiles()) != 1 || len(sink.block.Files) > 0 { // an archive can be unpacked only when it is complete
 		return nil
 	}
 	return sink.startEarlyPublish(ctx)

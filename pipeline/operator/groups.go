@@ -13,15 +13,30 @@ import (
 	"github.com/runink/runink/pipeline/vector"
 )
 
-// Groups returns the sorter's rows as Results that never split a group across tasks. A group is a sequence of rows
-// that have equal values for keys, which must be a prefix of the sorter's keys.
-//
-// task receives a batch of complete groups and the exclusive end row of each group. It must emit a single batch.
-func Groups(ctx context.Context, s *spill.Sorter, a *spill.Account, keys []vector.SortKey, limit GroupLimit,
-	task func(rows *vector.Batch, ends []int32, out Output) error,
-) (Results, error) {
+// GroupStep describes a step that works on groups of sorted rows.
+type GroupStep struct {
+	// Keys must be a prefix of the keys by which the rows are sorted. The rows of a group have equal values for them.
+	Keys  []vector.SortKey
+	Limit GroupLimit
+	// Compute receives a batch of complete groups and the exclusive end row of each group. It must emit a single batch.
+	Compute func(rows *vector.Batch, ends []int32, out Output) error
+
+	// If such a batch is too large for memory, the step emits the given number of its leading Columns, followed by those
+	// that ComputePages returns. ComputePages may be nil, and writes to the store of rows.
+	Columns      int
+	ComputePages func(ctx context.Context, rows *spill.Pages, ends []int32) ([]*spill.Pages, error)
+}
+
+// Groups returns the results of a step for the sorter's rows. The emitted batches do not depend on the memory.
+func Groups(ctx context.Context, s *spill.Sorter, a *spill.Account, step GroupStep) (Results, error) {
 	r, err := s.Read(ctx)
-	return &groupResults{reader: r, account: a, keys: keys, limit: limit, task: task, rows: &vector.Batch{}}, err
+	g := newGroupResults(ctx, a, step)
+	g.reader = r
+	return g, err
+}
+
+func newGroupResults(ctx context.Context, a *spill.Account, step GroupStep) *groupResults {
+	return &groupResults{GroupStep: step, ctx: ctx, account: a, store: spill.NewStore(a, "keep the rows of a key on disk"), rows: &vector.Batch{}}
 }
 
 // GroupLimit says how many leading rows of each group are kept.
@@ -52,14 +67,15 @@ func Changes(dst []bool, b *vector.Batch, keys []vector.SortKey) []bool {
 }
 
 type groupResults struct {
+	GroupStep
+	ctx     context.Context
 	reader  *spill.Reader
 	account *spill.Account
-	keys    []vector.SortKey
-	limit   GroupLimit
-	task    func(*vector.Batch, []int32, Output) error
+	store   *spill.Store
 
 	readBuf     vector.Batch
 	rows        *vector.Batch // rows collected for the next task
+	pages       *spill.Pages  // the earlier rows of that task, if they have outgrown the memory
 	ends        []int32
 	readyTasks  []Task
 	groupRows   int64 // rows seen in the current group
@@ -75,13 +91,10 @@ type groupResults struct {
 func (g *groupResults) Next() (Task, error) {
 	for len(g.readyTasks) == 0 {
 		chunk, err := g.reader.Next(batchesPerTask * outputBatchRows)
-		if errors.Is(err, io.EOF) && g.rows.Len > 0 {
-			g.ends = append(g.ends, int32(g.rows.Len))
-			g.finishTask()
-			break
-		}
-		if err == nil {
-			err = chunk.Each(&g.readBuf, batchesPerTask*outputBatchRows, g.addBatch)
+		if errors.Is(err, io.EOF) && g.collected() > 0 {
+			err = g.finishLastTask()
+		} else if err == nil {
+			err = chunk.Each(&g.readBuf, 2*outputBatchRows, g.addBatch)
 		}
 		if err != nil {
 			return nil, err
@@ -91,6 +104,17 @@ func (g *groupResults) Next() (Task, error) {
 	g.readyTasks = g.readyTasks[1:]
 	return task, nil
 }
+
+// collected returns the number of rows that have been collected for the next task.
+func (g *groupResults) collected() int {
+	if g.pages == nil {
+		return g.rows.Len
+	}
+	return g.pages.Len + g.rows.Len
+}
+
+// maxGroupRows keeps the row numbers of a task, and the sum of two of them, within 32 bits.
+const maxGroupRows = math.MaxInt32 / 2
 
 func (g *groupResults) addBatch(b *vector.Batch) error {
 	flush := func() {
@@ -106,19 +130,21 @@ func (g *groupResults) addBatch(b *vector.Batch) error {
 		}
 		return vector.Compare(keys, b, i, prev, row) == 0
 	}
-	g.changes = Changes(g.changes, b, g.keys)
-	g.changes[0] = g.groupRows > 0 && !ties(g.keys, 0)
+	g.changes = Changes(g.changes, b, g.Keys)
+	g.changes[0] = g.groupRows > 0 && !ties(g.Keys, 0)
 	for i, changed := range g.changes {
 		if changed {
-			n := g.rows.Len + len(g.pendingRows)
+			n := g.collected() + len(g.pendingRows)
 			g.ends, g.groupRows = append(g.ends, int32(n)), 0
 			if n >= batchesPerTask*outputBatchRows {
 				flush()
-				g.finishTask()
+				if err := g.finishTask(); err != nil {
+					return err
+				}
 			}
 		}
 		g.groupRows++
-		g.keeping = g.limit.Rows == 0 || g.groupRows <= g.limit.Rows || g.keeping && g.limit.Ties != nil && ties(g.limit.Ties, i)
+		g.keeping = g.Limit.Rows == 0 || g.groupRows <= g.Limit.Rows || g.keeping && g.Limit.Ties != nil && ties(g.Limit.Ties, i)
 		if g.keeping {
 			g.pendingRows = append(g.pendingRows, int32(i))
 		}
@@ -126,16 +152,28 @@ func (g *groupResults) addBatch(b *vector.Batch) error {
 	flush()
 	g.prevRow.Clear()
 	g.prevRow.Append(b, vector.Rows(b.Len)[b.Len-1:])
+	if g.collected() > maxGroupRows {
+		return errs.E(errs.Invalid, "", "a single key has more than %d rows", maxGroupRows).WithHint("add a column to key=")
+	}
 	size := g.rows.Size()
 	g.account.RecordPeak(size)
-	if size > max(g.account.MaxReserved(), 4<<20) || g.rows.Len > math.MaxInt32/2 {
-		return errs.E(errs.Exhausted, "", "the rows of a single key need more than %d bytes of memory", size).WithHint("raise memory in @requires, or add a column to key=")
+	// Each worker may hold such a batch, and needs about as much again for its results.
+	if g.pages == nil && size <= max(g.account.MaxReserved()/int64(2*max(g.account.Workers, 1)), g.account.WorkerBytes()) {
+		return nil
 	}
-	return nil
+	return g.moveToPages()
+}
+
+func (g *groupResults) finishLastTask() error {
+	g.ends = append(g.ends, int32(g.collected()))
+	return g.finishTask()
 }
 
 // finishTask turns the complete groups collected so far into a task.
-func (g *groupResults) finishTask() {
+func (g *groupResults) finishTask() error {
+	if g.pages != nil {
+		return g.finishPages()
+	}
 	rows, ends, seq := g.rows, g.ends, g.seq
 	g.rows, g.ends, g.seq = &vector.Batch{}, nil, seq+uint64(rows.Len/outputBatchRows+1)
 	if used, ok := g.free.Get().(*vector.Batch); ok {
@@ -144,14 +182,15 @@ func (g *groupResults) finishTask() {
 	}
 	g.readyTasks = append(g.readyTasks, func(out Output) error {
 		defer g.free.Put(rows)
-		return g.task(rows, ends, &rebatcher{Output: out, seq: seq})
+		return g.Compute(rows, ends, &rebatcher{Output: out, seq: seq})
 	})
+	return nil
 }
 
 // Close implements Results.
 func (g *groupResults) Close() error {
 	g.reader.Close()
-	return nil
+	return g.store.Close()
 }
 
 // rebatcher is an Output that splits a task's rows into batches of outputBatchRows.
@@ -188,3 +227,28 @@ func GroupOrder(fields []plan.Field, st *plan.Step) (keys []vector.SortKey, err 
 	by, byErr := SortKeys(fields, st.By)
 	return append(keys, by...), errors.Join(err, byErr)
 }
+
+// EachGroup is like Groups, for rows that are already sorted. It calls input with the function that receives them, and
+// passes the step's output to emit.
+func EachGroup(ctx context.Context, a *spill.Account, step GroupStep, input func(Sink) error, emit Sink) (err error) {
+	g, out := newGroupResults(ctx, a, step), sinkOutput{ctx: ctx, sink: emit}
+	defer func() { err = errors.Join(err, g.store.Close()) }()
+	if err = input(g.addBatch); err == nil && g.collected() > 0 {
+		err = g.finishLastTask()
+	}
+	for i := 0; i < len(g.readyTasks) && err == nil; i++ {
+		err = g.readyTasks[i](out)
+	}
+	return err
+}
+
+// sinkOutput is the part of an Output that the tasks of a GroupStep use.
+type sinkOutput struct {
+	Output
+	ctx  context.Context
+	sink Sink
+}
+
+func (o sinkOutput) Emit(b *vector.Batch) error     { return o.sink(b) }
+func (o sinkOutput) Context() context.Context       { return o.ctx }
+func (sinkOutput) SetOrigins(*vector.Batch, uint64) {}

@@ -16,6 +16,8 @@ type Host struct {
 	Local bool
 	// Memory is the number of bytes that the processes should use at most. One process always runs.
 	Memory int64
+	// RunsTasks is true if the operators belong to tasks. The receiver of a Go method is then shared too.
+	RunsTasks bool
 
 	mu     sync.Mutex
 	shared map[string]io.Closer

@@ -11,6 +11,8 @@ package operator
 
 import (
 	"context"
+	"slices"
+	"sync/atomic"
 
 	"github.com/runink/runink/internal/data/annotation"
 	"github.com/runink/runink/pipeline/expr"
@@ -159,6 +161,16 @@ type Progress struct {
 	// Number is the 1-based position of the batch's first row in the entire input. It is set for a batch that the
 	// step buffered, and is 0 for a batch that has just been pushed.
 	Number int64
+	// RowBegan is set by Output.Track, and may be nil. The engine clears the flag to see whether the step advances.
+	RowBegan *atomic.Bool
+}
+
+// Begin records that the step starts on a row.
+func (p *Progress) Begin(row int) {
+	p.Row = row
+	if p.RowBegan != nil && !p.RowBegan.Load() { // A load costs far less than a store.
+		p.RowBegan.Store(true)
+	}
 }
 
 // PendingAnnotation is an annotation whose dataset reference is not filled in yet. If the step has no key, the
@@ -170,6 +182,18 @@ type PendingAnnotation struct {
 	// MaskedValues is Values with the PII columns masked. It is set if the record is identified by its content and
 	// has PII columns.
 	MaskedValues []byte
+}
+
+// KeepValid is like RejectEach, and returns the other rows. It may use buffer for them.
+func KeepValid(out Output, b *vector.Batch, errs []error, buffer *vector.Batch) (*vector.Batch, error) {
+	if errs == nil {
+		return b, nil
+	}
+	if err := RejectEach(out, b, errs); err != nil {
+		return nil, err
+	}
+	valid := slices.DeleteFunc(slices.Clone(vector.Rows(b.Len)), func(row int32) bool { return errs[row] != nil })
+	return buffer.Keep(b, valid, nil), nil
 }
 
 // RejectEach rejects each row of b that has a non-nil entry in errs.

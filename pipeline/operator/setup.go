@@ -29,6 +29,8 @@ type Setup struct {
 	Host   *Host
 	Models llm.Models // nil in a binary without language model support
 	Pause  llm.Pause  // nil in a batch run
+	// ModelRequests is llm.Task.Requests.
+	ModelRequests int
 }
 
 // Env gives steps access to the run's parameters and PII masking.

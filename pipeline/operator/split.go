@@ -29,12 +29,28 @@ type Splitter interface {
 // Merger is a Splitter whose exported rows must be merged by key before they are divided into ranges.
 type Merger interface {
 	Splitter
-	// MergeKeys returns the key columns of the exported batches.
+	// MergeKeys returns the key columns of the exported batches, or none if they cannot be merged separately.
 	MergeKeys() []int
 	// ExportMerged makes Seal pass the merged rows to sink. It returns their columns that correspond to Ranges.
 	ExportMerged(sink Sink) []vector.SortKey
-	// ImportMerged is like Import, for merged rows.
+	// ImportMerged is like Import, for merged rows. It is called even if the task's range has none.
 	ImportMerged() Sink
+}
+
+// Scanner is a Splitter whose result for a row may depend on the rows of other ranges. The ranges are sorted
+// separately. One task then scans the few columns that the results depend on, and returns them to the ranges.
+type Scanner interface {
+	Splitter
+	// Scans reports whether the step needs this.
+	Scans() bool
+	// ExportSorted makes Seal pass the imported rows to sink, in order and with the columns that Scan reads. It is called
+	// before Import.
+	ExportSorted(sink Sink)
+	// Scan calls input with a function that receives the sorted rows of all ranges. It then passes a result for each of
+	// them to results, in order. It may omit the last rows, which the step then does not emit.
+	Scan(ctx context.Context, input func(Sink) error, results Sink) error
+	// ImportResults returns the function that receives the results of a range in order, before Drain.
+	ImportResults() Sink
 }
 
 // KeyedInputs is an Operator that compares only rows with equal keys, so its inputs can be divided by key.

@@ -148,7 +148,7 @@ func Prepare(baseSetup operator.Setup, slice string, bind operator.Bind, files F
 
 // extractSlice collects the blocks and edges of the named slice.
 func extractSlice(p *plan.Plan, name string) (*Slice, error) {
-	s, inSlice := &Slice{Plan: p, FixedBatches: p.Stream != nil || mayInterleave(p)}, map[string]*Block{}
+	s, inSlice := &Slice{Plan: p, FixedBatches: p.Stream != nil || !p.OrdersBranches && mayInterleave(p)}, map[string]*Block{}
 	for i := range p.Slices {
 		if p.Slices[i].Name == name {
 			s.Slice = &p.Slices[i]

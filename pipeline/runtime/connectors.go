@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
@@ -19,6 +20,7 @@ import (
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/sdk/connector"
 )
 
 // A slice retries a failed publish request every publishRetryDelay for up to publishTimeout. It then exits, so that
@@ -134,6 +136,22 @@ func (s *slice) listSource(ctx context.Context, o *connect.Connectors, env *engi
 	return done, nil
 }
 
+// publicationID returns the ID under which all processes and attempts of the run write a sink.
+func (s *slice) publicationID(sink *plan.Block) string { return s.spec.Run + "/" + sink.Name }
+
+// stageWith returns engine.Job.Stage.
+func (s *slice) stageWith(o *connect.Connectors, env *engine.Env) files.StageFunc {
+	leaveMemory := sync.OnceFunc(func() { s.leaveMemory(plan.ConnectorMemory + s.furtherConnectorsMemory()) })
+	return func(ctx context.Context, sink *plan.Block, chunks []connector.Chunk) ([]connector.Receipt, error) {
+		leaveMemory()
+		uri, err := env.Expand(sink.URI)
+		if err != nil {
+			return nil, err
+		}
+		return o.Stage(ctx, sink, uri, s.publicationID(sink), chunks)
+	}
+}
+
 // publish writes the output of a sink to the external system. The run has already succeeded and cannot be rolled
 // back, so failures are retried. If the slice has no inputs, the run is still in progress and has no output yet.
 // publish then only checks that the sink would accept rows.
@@ -145,6 +163,12 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 	uri, err := env.Expand(b.URI)
 	if err != nil {
 		return nil, err
+	}
+	if s.spec.Abort {
+		if err := o.Abort(ctx, b, uri, s.publicationID(b)); err != nil {
+			return nil, &operator.BlockError{Block: b.Name, Err: err}
+		}
+		return &slicechan.Done{}, nil
 	}
 	if len(s.spec.Inputs) == 0 {
 		if err := o.Check(ctx, b, uri); err != nil {
@@ -161,7 +185,7 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 	if err != nil {
 		return nil, err
 	}
-	id := s.spec.Run + "/" + b.Name
+	id := s.publicationID(b)
 	for deadline := time.Now().Add(s.spec.TimeScale.Apply(publishTimeout)); ; {
 		refused, err := o.Publish(ctx, b, uri, id, parts)
 		if err == nil {

@@ -16,7 +16,7 @@ import (
 // denies a connection, the slice fails, because every other row would fail the same way and the run must report the
 // cause.
 func (s *slice) enableEgress(env *engine.Env, fail context.CancelCauseFunc) error {
-	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == s.spec.Slice })
+	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == plannedName(s.spec) })
 	if at < 0 {
 		return nil // the engine reports the unknown slice
 	}

@@ -36,7 +36,7 @@ func (b Bundle) localModels(secrets map[string]string, state string) llm.Session
 
 // models returns the session for the slice's @llm step, which connects through the node.
 func (s *slice) models() (llm.Session, error) {
-	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == s.spec.Slice })
+	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == plannedName(s.spec) })
 	if s.cfg.Models == nil || s.spec.Egress == 0 || at < 0 ||
 		!slices.ContainsFunc(s.plan.Slices[at].Blocks, func(name string) bool { return s.plan.Find(name).UsesLLM() }) {
 		return noModels{}, nil

@@ -95,7 +95,7 @@ func Slice(ctx context.Context, cfg Config, conn *slicechan.Conn) error {
 		wg.Go(func() { s.pauses.Run(runCtx) })
 		defer cancel(nil) // runs before wg.Wait
 	}
-	done, err := s.run(runCtx)
+	done, err := s.runUnlessCostly(runCtx)
 	if err == nil {
 		err = fault.Hit("slice.before-done")
 	}
@@ -170,6 +170,9 @@ type slice struct {
 	outputs        map[string]*os.File
 	edges          connections
 	stepsUseEgress bool // the steps use the egress socket, so connectors do not
+
+	inputBytes int64                  // set by resize
+	costly     chan *slicechan.Resize // see runUnlessCostly
 }
 
 type inputFile struct {
@@ -265,6 +268,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 			}
 			s.log.Info("a source file needed special handling", "source", source, "found", note)
 		},
+		Stage:  s.stageWith(connectors, env),
 		Memory: s.spec.Memory / 2, Inputs: map[string]files.Source{}, Outputs: map[string]io.Writer{},
 		Send: map[int]exchange.Sender{}, Receive: map[int]exchange.Receiver{},
 	}
@@ -319,13 +323,21 @@ func (s *slice) runWhole(ctx context.Context, jobs ...engine.Job) (_ *slicechan.
 		return nil, err
 	}
 	members := memberRuns{s.plan, make([]*engine.Run, len(jobs))}
+	began := time.Now()
 	for i, job := range jobs { // in turn, as in a local run, because the copies of a Go step may share variables in Open
 		if members.runs[i], err = engine.New(job); err != nil {
 			return nil, err
 		}
 	}
 	stop := s.reportProgress(members, jobs[0].Env.Ctx, nil)
+	watching, stopWatching := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	if opening := time.Since(began); s.mayRestartForWorkers() && members.runs[0].GainsFromWorkers() {
+		watcher.Go(func() { s.watchCost(watching, &jobs[0], members.runs[0], opening) })
+	}
 	parts, err := members.run(ctx, fail)
+	stopWatching()
+	watcher.Wait()
 	stop()
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, errs.Denied) {
 		return nil, cause // report the denial itself, not the step error that it caused
@@ -445,7 +457,7 @@ func (s *slice) finish(o *engine.Outcome, times *slicechan.Times) (*slicechan.Do
 	}
 	d := &slicechan.Done{Counts: wireCounts(o.Counts, o.Usage), Times: times}
 	for _, p := range o.Parts {
-		d.Parts = append(d.Parts, slicechan.Part{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})
+		d.Parts = append(d.Parts, slicechan.Part{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes})
 	}
 	return d, nil
 }

@@ -1,9 +1,9 @@
 package runtime
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"io"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -25,23 +25,6 @@ func plannedName(spec *slicechan.Spec) string {
 		return spec.Scaling.Home
 	}
 	return spec.Slice
-}
-
-// resize lists the slice's sources. If they are large, it returns the request for a larger attempt.
-func (s *slice) resize(ctx context.Context, job *engine.Job) (*slicechan.Resize, error) {
-	taskBytes := cmp.Or(s.spec.Scaling.TaskBytes, slicechan.DefaultTaskBytes)
-	if size, err := job.MeasureSources(ctx); err != nil || size.Tasks(taskBytes) < slicechan.MinTasks {
-		return nil, err
-	}
-	d, err := engine.Divide(ctx, *job)
-	if err != nil {
-		return nil, err
-	}
-	if d.Input.Tasks(taskBytes) < slicechan.MinTasks { // a filter excludes most of the files
-		return nil, d.Close()
-	}
-	unsplittable, err := engine.WhyUnsplittable(s.plan, job.Program.Formats)
-	return &slicechan.Resize{InputBytes: d.Input.Bytes, Unsplittable: unsplittable}, errs.Join(err, d.Close())
 }
 
 // connectorMemory is the typical size of a connector process while it reads.
@@ -66,10 +49,15 @@ func (s *slice) runTasks(ctx context.Context, job engine.Job, connectors *connec
 		listened = make(chan struct{})
 		once     sync.Once
 	)
+	var models io.Closer
+	if scaling.Role == slicechan.RoleWorker {
+		models, _ = job.Env.Models.(io.Closer)
+	}
 	worker, err := tasks.NewWorker(ctx, tasks.WorkerConfig{
-		Job: job, Self: scaling.Self, Coordinator: coordinator, Homes: homes,
+		Models: models,
+		Job:    job, Self: scaling.Self, Coordinator: coordinator, Homes: homes,
 		NewSource: func(block string) (files.Source, error) {
-			once.Do(s.leaveMemoryForConnectors)
+			once.Do(func() { s.leaveMemory(s.furtherConnectorsMemory()) })
 			return connectorSource(connectors, job.Env, s.plan.Find(block))
 		},
 		Dial: func(p tasks.Peer) tasks.Client {
@@ -108,11 +96,18 @@ func (s *slice) runTasks(ctx context.Context, job engine.Job, connectors *connec
 	return s.finish(outcome, nil)
 }
 
-// leaveMemoryForConnectors lowers the Go memory limit, because each running task has a connector process of its own.
-// The node has reserved memory for only one.
-func (s *slice) leaveMemoryForConnectors() {
+// furtherConnectorsMemory returns what the connectors of a block need beyond the first. Each running task has its own.
+func (s *slice) furtherConnectorsMemory() int64 {
+	if s.spec.Scaling == nil || s.spec.Scaling.Role == slicechan.RoleFirst {
+		return 0
+	}
+	return (s.spec.MilliCPU - 1) / 1000 * connectorMemory
+}
+
+// leaveMemory lowers the Go memory limit for the sake of connectors. The node has set memory aside for only one.
+func (s *slice) leaveMemory(bytes int64) {
 	if limit := debug.SetMemoryLimit(-1); !s.cfg.KeepLimits && s.spec.Memory > 0 {
-		debug.SetMemoryLimit(max(limit-(s.spec.MilliCPU-1)/1000*connectorMemory, limit*2/3))
+		debug.SetMemoryLimit(max(limit-bytes, limit*2/3))
 	}
 }
 

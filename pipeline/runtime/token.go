@@ -16,7 +16,7 @@ import (
 // enableTokens lets the slice's step request its tokens. If a token cannot be obtained, the slice fails. Otherwise
 // the step would reject every row for a reason that has nothing to do with the row.
 func (s *slice) enableTokens(ctx context.Context, env *engine.Env, fail context.CancelCauseFunc) error {
-	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == s.spec.Slice })
+	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == plannedName(s.spec) })
 	if at < 0 {
 		return nil // the engine reports the unknown slice
 	}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"regexp"
+	"strings"
 	"sync/atomic"
 
 	"github.com/runink/runink/internal/plan"
@@ -34,6 +35,8 @@ type Mode struct {
 	Tasks int64
 	// SwapJoins gives the tasks' planner false input sizes, so that it swaps joins that are too small to be swapped.
 	SwapJoins bool
+	// OrdersBranches merges branches as language 0.5 does, so that a pipeline of any version with such a merge is divided.
+	OrdersBranches bool
 	// Without names a rule that the planner must not apply, or is "".
 	Without rules.Rule
 }
@@ -48,8 +51,8 @@ var Modes = []Mode{
 	spillMode,
 	{Name: "slices", Workers: 2, Split: true},
 	{Name: "tasks", Workers: 2, Tasks: 12},
-	{Name: "tasks that spill", Workers: 2, Memory: 128 << 10, Tasks: 5},
-	{Name: "tasks with swapped joins", Workers: 2, Tasks: 7, SwapJoins: true},
+	{Name: "tasks that spill", Workers: 2, Memory: 128 << 10, Tasks: 5, OrdersBranches: true},
+	{Name: "tasks with swapped joins", Workers: 2, Tasks: 7, SwapJoins: true, OrdersBranches: true},
 	{Name: "slices as tasks", Workers: 2, Split: true, Tasks: 4},
 }
 
@@ -74,6 +77,12 @@ func Run(ctx context.Context, dir, dsl string, m Mode) (*plan.Plan, error) {
 	p := r.Plans[0]
 	if blocks := len(blockStartRE.FindAllString(dsl, -1)); m.Split && len(p.Slices) < blocks {
 		return nil, fmt.Errorf("%d sources and steps produced only %d slices", blocks, len(p.Slices))
+	}
+	if m.OrdersBranches && p.Stream == nil {
+		p.OrdersBranches = true
+		if reason, err := engine.WhyUnsplittable(p, stock.Program().Formats); err == nil && strings.Contains(reason, "branches") { // The run reports err.
+			return nil, fmt.Errorf("the pipeline is not divided, because %s", reason)
+		}
 	}
 	opt := local.Options{Workers: m.Workers, Memory: m.Memory, TempDir: m.TempDir}
 	if m.Tasks > 0 {

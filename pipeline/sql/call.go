@@ -34,7 +34,7 @@ func callAs(at offset, name string, result types.Type, args ...*logical.Expr) *l
 }
 
 func describeFunction(name string) string {
-	name = strings.TrimPrefix(name, "$")
+	name = strings.TrimPrefix(strings.TrimPrefix(name, registry.OnJSON), "$")
 	if types.QuoteName(name) == name {
 		return "function " + name
 	}
@@ -107,6 +107,8 @@ func mismatch(at offset, what string, args ...*logical.Expr) {
 		switch {
 		case nativeName(a.Type) != "":
 			hint = nativeHint(a.Type)
+		case a.Type == types.UUID:
+			hint = "convert a value with CAST, as in x::uuid or x::text"
 		case a.Type == types.JSON:
 			hint = "convert JSON with CAST, as in x::bigint, or x::bigint[] for an array"
 		case a.Type.Contains(types.StructKind):
@@ -128,7 +130,9 @@ func newCall(at offset, c *registry.Call, args []*logical.Expr) *logical.Expr {
 		refuse(at, "name all members, and use scalars as the keys of a map", "type %.100s", c.Result)
 	}
 	s, err := logical.NewCall(at, c, args)
-	if invalid, ok := errors.AsType[expr.ValueError](err); ok {
+	if invalid, ok := errors.AsType[expr.ValueError](err); ok && strings.HasPrefix(c.Name, "$") { // The query does not have this name.
+		fail(at, seeFunctions, "%v", invalid)
+	} else if ok {
 		fail(at, seeFunctions, "%s: %v", describeFunction(c.Name), invalid)
 	}
 	if err != nil {

@@ -37,6 +37,8 @@ func cast(at offset, s *logical.Expr, to types.Type) *logical.Expr {
 		narrow := conversion(at, s, to) // The engine converts a float to only 18 digits.
 		// The last value is never used, but keeps the column free of nulls if s is.
 		return corrected(coalesce(at, try(narrow), castByKernel(at, s, to), narrow), narrow, "")
+	case logical.IsText(from) && to == types.Date:
+		return dateOfText(at, s)
 	case logical.IsText(from) && to.Zoned:
 		return corrected(conversion(at, s, to), callAs(at, "$iso_timestamp", to, s), "")
 	case from.Kind == types.TimestampKind && from.Kind == to.Kind && from.Zoned == to.Zoned:
@@ -92,9 +94,10 @@ func timeLiteral(at offset, s *logical.Expr, to types.Type) *logical.Expr {
 		text = sqlfn.WithoutOffset(text)
 	}
 	var notISO error
-	ops.TimeOf(&notISO, text)
+	instant := ops.TimeOf(&notISO, text)
+	written, _ := sqlfn.WrittenDate([]byte(text))
 	switch {
-	case notISO != nil, to == types.Date && strings.Contains(text, " 24:"):
+	case notISO != nil, to == types.Date && !written.Equal(ops.Date(instant)):
 		return castByKernel(at, s, to)
 	case to == types.Date:
 		return callAs(at, "$iso_date", to, textLiteral(text, s.At))

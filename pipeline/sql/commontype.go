@@ -127,7 +127,7 @@ func convert(s *logical.Expr, to types.Type) *logical.Expr {
 		return s
 	case from.IsNested() && fitsAsText(from, to), from == types.JSON:
 		same := reshaped(part(s.At, s, nil, types.JSON, logical.ShapeOf(types.JSON)), to)
-		if hasReal(from) && !hasReal(to) { // The text of a real has too few digits for a double.
+		if hasReal(from) != hasReal(to) { // The text of a real has too few digits for a double, and that of an integer too many for a real.
 			return corrected(castByKernel(s.At, s, to), same, "")
 		}
 		return same

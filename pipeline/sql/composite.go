@@ -96,9 +96,14 @@ func (e *exprBinder) aggregateOfValue(f syntax.Call, name string, x *logical.Exp
 	case name == "approx_count_distinct":
 		f.Distinct = true
 		return of("count", x)
+	case slices.Contains(compositeAggregates, name) && e.Postgres:
+		return postgresJSON(e.aggregateOfValue(f, "list", x))
 	case slices.Contains(compositeAggregates, name):
 		return call(at, "to_json", e.aggregateOfValue(f, "list", x))
-	case name == "sum" && e.Postgres && x.Op == logical.OpColumn && x.Type.Bits >= 64: // A computed integer may be narrower in PostgreSQL.
+	case name == "avg" && e.Postgres && x.Type.IsExact():
+		f.OrderBy = nil
+		return postgresArithmetic(at, "/", asNumeric(e.aggregateOfValue(f, "sum", x)), of("count", x))
+	case name == "sum" && e.Postgres && x.Type.Kind == types.IntegerKind && !isSmallInteger(x):
 		x = asNumeric(x)
 	case name == "sum" && x.Type.IsNumber():
 		x = e.signed(x)

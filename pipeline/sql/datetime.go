@@ -46,6 +46,22 @@ func (e *exprBinder) sessionValue(n *syntax.SessionValue) *logical.Expr {
 	return cast(n.Pos(), e.now(n.Pos()), typ)
 }
 
+// finite makes an infinite time null. Language 0.4 rejects the row instead, because its columns must not become nullable.
+func (e *exprBinder) finite(s *logical.Expr) *logical.Expr {
+	isFiniteLiteral := s.Constant && !s.NeedsTree // A literal infinity needs a kernel.
+	if !e.ExactTypes || !s.Type.HasDate() || isFiniteLiteral {
+		return s
+	}
+	return callAs(s.At, registry.Finite, s.Type, s)
+}
+
+func (e *exprBinder) withFiniteTimes(function string, args []*logical.Expr) []*logical.Expr {
+	if !registry.NeedsFiniteTimes(function) {
+		return args
+	}
+	return mapAll(args, e.finite)
+}
+
 // timeFunction binds the functions of times that depend on a literal, or on whether a timestamp has a zone.
 func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	switch n := len(args); {
@@ -82,6 +98,9 @@ func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 		return call(at, name, args...).As(types.TimestampTZ)
 	case (name == "time_bucket" || name == "date_bin") && n > 1 && args[0].Type == types.Interval && args[0].Span != nil && isDuration(*args[0].Span):
 		return scalarCall(at, name, slices.Concat([]*logical.Expr{cast(at, args[0], types.Duration)}, args[1:]))
+	case name == "time_bucket" && n == 3 && args[1].Type == types.Date && args[2].Type.Kind == types.TimestampKind:
+		start := call(at, name, args...)
+		return corrected(start, cast(at, start, types.Date), "time_bucket of a date drops the time of day of its origin")
 	case name == "time_bucket" && n > 1 && args[1].Type == types.Date:
 		return cast(at, call(at, name, args...), types.Date)
 	case name == "date" && n == 1 && args[0].Op == logical.OpText:
@@ -91,6 +110,11 @@ func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 		return corrected(cast(at, text, types.Date), callAs(at, "$iso_date", types.Date, text), "date takes the day in UTC if its text has an offset")
 	}
 	return nil
+}
+
+// dateOfText casts a computed text. Release 0.4 takes the date of its timestamp, which at 24:00 is the next day.
+func dateOfText(at offset, s *logical.Expr) *logical.Expr {
+	return corrected(callAs(at, "$to_date", types.Date, s), conversion(at, s, types.Date), "")
 }
 
 var datePatterns = regexp.MustCompile(`(?i)[ydqw]|mm|mon`)
@@ -131,7 +155,11 @@ func truncateInZone(at offset, part, instant, zone *logical.Expr) *logical.Expr 
 	local := call(at, "$local", zone, instant)
 	truncated := scalarCall(at, "date_trunc", []*logical.Expr{part, local})
 	if unit := intervalUnits[datePart(part)]; unit.Rest > 0 && unit.Rest <= time.Hour { // An hour that occurs twice keeps its offset.
-		return callAs(at, "$keep_offset", types.TimestampTZ, instant, local, truncated)
+		keepOffset := func(t *logical.Expr) *logical.Expr {
+			return callAs(at, "$keep_offset", types.TimestampTZ, instant, t, truncated)
+		}
+		finite := callAs(at, registry.Finite, local.Type, local) // An infinite time has no offset.
+		return corrected(coalesce(at, keepOffset(finite), call(at, "$utc", zone, truncated)), keepOffset(local), "")
 	}
 	return call(at, "$utc", zone, truncated)
 }

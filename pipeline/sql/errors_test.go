@@ -68,7 +68,7 @@ func TestErrors(t *testing.T) {
 		"SELECT 1 FROM orders WHERE 1 = (SELECT «max(shop) FROM shops)":                           "enclosing query",
 		"SELECT DISTINCT shop FROM orders ORDER BY «id":                                           "only the selected columns",
 		"SELECT id FROM orders ORDER BY «2":                                                       "number from 1 to 1",
-		"SELECT id FROM orders ORDER BY «extra":                                                   "nested value",
+		"SELECT id FROM orders ORDER BY «extra":                                                   "sorting by JSON",
 		"SELECT id FROM orders LIMIT «-1":                                                         "whole number",
 		"SELECT id FROM orders UNION SELECT «id, city FROM shops":                                 "1 and 2 columns",
 		"SELECT sum(id) OVER «w FROM orders WINDOW w AS (), w AS (ORDER BY id)":                   "two windows are named",

@@ -26,12 +26,19 @@ func (e *exprBinder) castExpr(n *syntax.Cast) *logical.Expr {
 	}
 	value := e.bind(withMemberCasts(n.X, n.Type))
 	keepsDigits := n.Type.Name == "numeric" && len(n.Type.Modifiers) == 0 && value.Type.IsExact()
+	if keepsDigits && e.Postgres {
+		return asNumeric(value)
+	}
 	if keepsDigits {
 		to = value.Type
+	}
+	if s := e.postgresCast(n, value, to); s != nil {
+		return s
 	}
 	convert := func(s *logical.Expr) *logical.Expr {
 		// Release 0.4 gave a HUGEINT 18 digits, which only a longer literal is known to exceed.
 		isNarrow := n.Type.Name == "hugeint" && !e.ExactTypes && (e.Frozen || len(value.Literal) <= plan.MaxDigits)
+		e.differsIf(isNarrow && value.Literal == "" && (s.Type.Bits >= 64 || logical.IsText(s.Type)), narrowHugeInteger, n.Pos())
 		switch {
 		case isNarrow && s.Type.Kind == types.FloatKind && s.Op != logical.OpNull:
 			return conversion(s.At, s, to)
@@ -135,13 +142,11 @@ func exactCast(s *logical.Expr, to types.Type) *logical.Expr {
 	switch {
 	case to == types.JSON && from.Contains(types.TimestampKind), to.Kind == types.TimestampKind && from.Scale > to.Scale:
 		return castByKernel(at, s, to)
-	case to == types.Date && logical.IsText(from) && s.Op != logical.OpText:
-		return callAs(at, "$to_date", to, s)
-	case to == types.Text && from.HasDate(): // The engine writes the years before 1 with a sign.
-		isBC := compare(at, "<", s, textLiteral("0001-01-01", at))
-		return choose(isBC, castByKernel(at, s, to), cast(at, s, to))
 	}
 	result := withinRange(cast(at, s, to), from, to)
+	if to.HasDate() && (from == types.JSON || logical.IsText(from) && s.Op != logical.OpText) {
+		result = orInfinity(s, result)
+	}
 	if to.Kind == types.TimestampKind && !from.HasDate() { // A text may have more digits.
 		result = call(at, "$truncate", result, textLiteral("microsecond", at))
 	}
@@ -153,6 +158,14 @@ func exactCast(s *logical.Expr, to types.Type) *logical.Expr {
 		return retyped(result, to)
 	}
 	return result
+}
+
+// orInfinity returns the infinite time that a text or a JSON string names, and otherwise finite.
+func orInfinity(text, finite *logical.Expr) *logical.Expr {
+	if text.Type == types.JSON {
+		text = jsonText(text)
+	}
+	return coalesce(text.At, callAs(text.At, "$to_infinity", finite.Type, text), finite)
 }
 
 // tryCast makes the errors of a conversion nulls, but not those of its argument.

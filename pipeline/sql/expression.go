@@ -82,6 +82,9 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 		if e.ExactTypes && n.Kind == syntax.Number && longInteger.MatchString(n.Text) {
 			refuse(at, "add e0 to make it a float", "an integer with more than %d digits", types.MaxDigits)
 		}
+		if e.Postgres && n.Kind == syntax.Number {
+			return postgresLiteral(n.Text, at)
+		}
 		return literalOf(n)
 	case *syntax.Name:
 		return e.column(n)

@@ -112,7 +112,7 @@ func (b *binder) tableFunction(f *syntax.TableFunction, outer *scope, with *with
 	case isSeries && (f.Ordinality || !b.isConstantSeries(call, outer, with)):
 		return b.unnestTable(asUnnest(f), outer, with)
 	case f.Ordinality:
-	case name == "read":
+	case name == "read" || readerFormats[name] != "":
 		return named(at, b.read(call), name, f.Alias)
 	case isSeries:
 		q := b.generateSeries(call, outer)
@@ -155,6 +155,9 @@ func (b *binder) table(at offset, name string, with *withQuery) query {
 	return b.scanQuery(at, t)
 }
 
+// readerFormats holds DuckDB's names for read.
+var readerFormats = map[string]string{"read_parquet": "parquet", "read_csv": "csv", "read_csv_auto": "csv", "read_json": "json", "read_json_auto": "json"}
+
 // read binds read('uri', key => value, …).
 func (b *binder) read(f *syntax.Call) query {
 	const hint = "write read('sales.csv', delimiter => ';'), with the keys of @source"
@@ -169,6 +172,9 @@ func (b *binder) read(f *syntax.Call) query {
 		return l.Text
 	}
 	var options []Arg
+	if format := readerFormats[f.Name]; format != "" && !strings.Contains(literal(f.Args[0]), "."+format) { // The extension may choose a variant.
+		options = append(options, Arg{Key: "format", Value: format})
+	}
 	for _, n := range f.Args[1:] {
 		arg, ok := n.(*syntax.NamedArg)
 		if !ok {

@@ -68,12 +68,14 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 		return e.groupingMask(f)
 	case slices.Contains(expandingFunctions, name):
 		return e.unnestCall(f)
+	case f.Name == "regexp_matches" && e.Postgres:
+		refuse(at, "use ~ to test for a match, or regexp_extract for a group", "regexp_matches, which gives rows in PostgreSQL,")
 	case name == "generate_series" && e.Postgres && e.expansion != nil:
 		return e.unnestCall(&syntax.Call{At: f.At, Name: "unnest", Args: []syntax.Expr{f}})
 	case (name == "random" || name == "uuid") && len(f.Args) == 0:
 		return e.volatile(at, name)
 	case name == "age" && len(f.Args) == 1:
-		return call(at, name, cast(at, e.now(at), types.Date), e.bind(f.Args[0]))
+		return call(at, name, cast(at, e.now(at), types.Date), e.finite(e.bind(f.Args[0])))
 	case name == "struct_pack":
 		return e.makeStruct(f)
 	case name == "now" && len(f.Args) == 0:
@@ -87,8 +89,8 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 	if s := e.derivedCall(f, name); s != nil {
 		return s
 	}
-	args := e.bindAll(f.Args)
-	if s := e.postgresCall(at, name, args); s != nil {
+	args := e.withFiniteTimes(name, e.bindAll(f.Args))
+	if s := e.postgresCall(at, f.Name, args); s != nil {
 		return s
 	}
 	if f.Name == "substring" && len(args) == 2 && logical.IsText(args[1].Type) {
@@ -98,14 +100,25 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 	if slices.Contains(integerArithmetic, name) {
 		args = mapAll(args, e.signed)
 	}
+	if name == "date" && len(args) == 1 && logical.IsText(args[0].Type) && e.ExactTypes {
+		return e.checkedCast(args[0], types.Date)
+	}
 	if name == "to_json" && len(args) == 1 && !logical.IsText(args[0].Type) && e.ExactTypes {
 		return e.checkedCast(args[0], types.JSON)
 	}
-	if name == "json_extract_string" && len(args) == 2 {
-		return e.binary(at, "->>", args[0], args[1])
+	if operator := jsonOperators[name]; operator != "" && len(args) == 2 && (!e.Postgres || name == f.Name) {
+		return e.binary(at, operator, args[0], args[1])
+	}
+	if operator := pathOperators[f.Name]; operator != "" && len(args) > 1 {
+		return e.binary(at, operator, args[0], makeList(at, args[1:], types.Text))
 	}
 	return scalarCall(at, name, args)
 }
+
+var jsonOperators = map[string]string{"json_extract": "->", "json_extract_string": "->>"}
+
+// pathOperators holds the operators for PostgreSQL's functions that take each key of a path as an argument.
+var pathOperators = map[string]string{"json_extract_path": "#>", "jsonb_extract_path": "#>", "json_extract_path_text": "#>>", "jsonb_extract_path_text": "#>>"}
 
 var integerArithmetic = strings.Fields("abs floor ceil round trunc div mod gcd lcm xor")
 
@@ -223,8 +236,6 @@ func nestedFunction(at offset, name string, args []*logical.Expr) *logical.Expr 
 		return jsonOf(at, args[0])
 	case name == "json_array_length" && n == 2:
 		return call(at, name, jsonExtract(at, args[0], args[1]))
-	case name == "json_extract" && n == 2:
-		return jsonExtract(at, args[0], args[1])
 	case (name == "list_extract" || name == "struct_extract") && n == 2:
 		return subscript(at, args[0], args[1])
 	}
@@ -253,7 +264,7 @@ func toPlaces(at offset, name string, x *logical.Expr, digits string) *logical.E
 }
 
 func scalarFunctions() []string {
-	return slices.Concat(registry.Names(), specialFunctions, derivedFunctions, slices.Sorted(maps.Keys(regexpParams)))
+	return slices.Concat(registry.Names(), specialFunctions, derivedFunctions, slices.Sorted(maps.Keys(regexpParams)), slices.Sorted(maps.Keys(pathOperators)))
 }
 
 // FunctionNames returns the sorted names of the scalar, aggregate and window functions, for completion.

@@ -43,6 +43,7 @@ func (b *binder) settle(s *logical.Expr) *logical.Expr {
 	if b.ExactTypes {
 		return asWritten(asUnsigned(s))
 	}
+	b.differsIf(losesLargeValues(s), signedResult, s.At)
 	s = asSigned(s)
 	if s.Op == logical.OpColumn || s.Op == logical.OpNull && s.Type == types.Float32 || s.Op == logical.OpSubquery || !s.Type.IsNumber() || s.Type == types.Uint(64) || s.Precise != types.Null {
 		return s

@@ -45,8 +45,10 @@ func compare(at offset, operator string, l, r *logical.Expr) *logical.Expr {
 	if l.Type == types.Boolean && r.Type == types.Boolean && operator != "=" && operator != "<>" {
 		l, r = cast(at, l, types.Int64), cast(at, r, types.Int64)
 	}
-	if logical.IsJSON(l.Type) || logical.IsJSON(r.Type) { // Equal values can have different texts.
-		refuse(at, "compare a member, as in x.name or x->>'name'", "comparing nested values")
+	for _, t := range []types.Type{l.Type, r.Type} {
+		if logical.IsJSON(t) { // Equal values can have different texts.
+			refuse(at, compareJSONHint, "comparing %s", describeJSON(t))
+		}
 	}
 	s := call(at, operator, shortLiteral(l, r), shortLiteral(r, l))
 	if operator == "=" {

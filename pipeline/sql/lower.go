@@ -11,6 +11,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/logical/rules"
@@ -151,12 +152,23 @@ func (s stream) sortOrder(keys []logical.SortKey) (by []string) {
 func (l *lowerer) define(s *stream, c *logical.Column, text string) {
 	hint := c.Hint
 	if l.streaming { // Checkpoints find state by column names, so a name must change if and only if its value does.
-		words := strings.Trim(notInName.ReplaceAllString(strings.ToLower(text), "_"), "_")
+		words := strings.Trim(notInName.ReplaceAllString(strings.ToLower(withoutCalls(text)), "_"), "_")
 		hint = fmt.Sprintf("%.24s_%08x", words, crc32.ChecksumIEEE([]byte(text)))
 	}
 	name := l.newName(hint)
 	step := &l.steps[len(l.steps)-1]
 	step.Args, s.fields, s.names[c] = append(step.Args, Arg{Key: name, Column: true, Value: text}), append(s.fields, name), name
+}
+
+// quotedOrNumbered matches the names, the types and the references in an expr.TypedTree.
+var quotedOrNumbered = regexp.MustCompile(expr.TypedTree + `|"(?:[^"\\]|\\.)*"|\[\d+\]`)
+
+// withoutCalls reduces a stored tree to the columns and numbers that the user has written. Any other text stays as it is.
+func withoutCalls(text string) string {
+	if !strings.Contains(text, expr.TypedTree) {
+		return text
+	}
+	return quotedOrNumbered.ReplaceAllString(text, "")
 }
 
 func (l *lowerer) derive(in stream, columns []*logical.Column, values []*logical.Expr) stream {

@@ -108,6 +108,8 @@ func nativeHint(t types.Type) string {
 		return "write lower(x), or x::text to respect case"
 	case "binary":
 		return "write x::bytea to make text binary, or x::text for the hexadecimal text of a binary value"
+	case "interval":
+		return `write x::interval, or use @language("0.5"), in which the column has that type`
 	case "array":
 		return castToList
 	}

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -180,6 +181,40 @@ func jsonChild(at offset, s, key *logical.Expr) *logical.Expr {
 		return callAs(at, "$json_index", types.JSON, s, key)
 	}
 	return callAs(at, "$json_key", types.JSON, s, adapt(key, textLiteral("", at)))
+}
+
+const compareJSONHint = "JSON and a database's own types have no order here; give a member a type, as in x.name::bigint, or take its text, as in x->>'name'"
+
+// describeJSON names a type that cannot be compared.
+func describeJSON(t types.Type) string {
+	if t == types.JSON {
+		return "JSON"
+	}
+	return fmt.Sprintf("a nested value of type %.200s", t)
+}
+
+// jsonOperator binds PostgreSQL's operators on JSON, and on structs, which may have been inferred from it. It returns nil for any other.
+func jsonOperator(at offset, name string, l, r *logical.Expr) *logical.Expr {
+	isDocument := func(s *logical.Expr) bool {
+		return s.Type == types.JSON || s.Type.Kind == types.StructKind
+	}
+	asJSON := func(s *logical.Expr) *logical.Expr {
+		if isDocument(s) {
+			return cast(at, s, types.JSON)
+		}
+		return s
+	}
+	if registry.Signatures(registry.OnJSON+name) == nil || !isDocument(l) && (name != "<@" || !isDocument(r)) {
+		return nil
+	}
+	return call(at, registry.OnJSON+name, asJSON(l), asJSON(r))
+}
+
+// refuseAmbiguousKey refuses the literals that are keys for PostgreSQL, but paths for DuckDB.
+func (b *binder) refuseAmbiguousKey(key *logical.Expr) {
+	if b.ExactTypes && !b.Postgres && key.Op == logical.OpText && (key.Literal == "" || key.Literal[0] == '"') {
+		refuse(key.At, "write a path, such as '$' or '$.\"a b\"', or select a key with x['…']", "a key that is empty or begins with a quote")
+	}
 }
 
 // jsonExtract is s->key. The key may be a path such as $.items[0].name.

@@ -73,6 +73,12 @@ func callOperator(at offset, name string, operands ...*logical.Expr) *logical.Ex
 }
 
 func (e *exprBinder) binary(at offset, name string, l, r *logical.Expr) *logical.Expr {
+	if s := e.postgresCall(at, name, []*logical.Expr{l, r}); s != nil {
+		return s
+	}
+	if s := jsonOperator(at, name, l, r); s != nil {
+		return s
+	}
 	switch name {
 	case "=", "<>", "<", "<=", ">", ">=":
 		return compare(at, name, l, r)
@@ -104,9 +110,10 @@ func (e *exprBinder) binary(at offset, name string, l, r *logical.Expr) *logical
 	case "#>>":
 		return jsonText(e.binary(at, "#>", l, r))
 	case "->":
+		e.refuseAmbiguousKey(r)
 		return jsonExtract(at, l, r)
 	case "->>":
-		return jsonText(e.chooseForm(jsonExtract(at, l, r)))
+		return jsonText(e.chooseForm(e.binary(at, "->", l, r)))
 	}
 	return callOperator(at, name, e.signed(l), e.signed(r))
 }

@@ -15,12 +15,23 @@ type pivotCell struct {
 	conditions []*logical.Expr
 }
 
+// pivotKey is an expression whose values become columns.
+type pivotKey struct {
+	value  *logical.Expr
+	values []target
+	checks []*logical.Expr // reject the rows whose value has no column, unless the user has chosen the values
+}
+
 // pivot binds PIVOT as an aggregate with one filtered call for each cell.
 func (b *binder) pivot(p *syntax.Pivot, outer *scope, with *withQuery) query {
 	from := b.fromItem(p.From, outer, with)
 	e := &exprBinder{binder: b, scope: &scope{columns: from.columns, outer: outer}, with: with, stmt: syntax.Select{At: p.At}, clause: "PIVOT"}
 	keys := e.targets(mapAll(p.GroupBy, func(n syntax.Expr) *syntax.Target { return &syntax.Target{Value: n} }))
-	cells := e.pivotCells(p)
+	on := mapAll(p.On, func(c syntax.PivotColumn) pivotKey { return e.pivotKey(from.rel, c) })
+	for _, key := range on {
+		from.rel = logical.Where(from.rel, key.checks...)
+	}
+	cells := pivotCells(on, len(p.Aggregates))
 	e.grouping = &grouping{}
 	var results []target
 	for _, cell := range cells {
@@ -50,27 +61,31 @@ func (b *binder) pivot(p *syntax.Pivot, outer *scope, with *withQuery) query {
 	return resultOf(rel, targets, columns)
 }
 
-func (e *exprBinder) pivotCells(p *syntax.Pivot) []pivotCell {
-	const maxColumns = 1_000
+func pivotCells(keys []pivotKey, aggregates int) []pivotCell {
 	cells := []pivotCell{{}}
-	for _, on := range p.On {
-		if len(cells)*len(on.Values)*len(p.Aggregates) > maxColumns {
-			fail(on.X.Pos(), "list fewer values", "the pivot has more than %d columns", maxColumns)
+	for _, key := range keys {
+		if len(cells)*len(key.values)*aggregates > MaxPivotColumns {
+			fail(key.value.At, "list fewer values", "the pivot has more than %d columns", MaxPivotColumns)
 		}
-		x := e.bind(on.X)
 		var longer []pivotCell
 		for _, cell := range cells {
-			for _, v := range on.Values {
-				value := e.pivotValue(v)
+			for _, value := range key.values {
 				longer = append(longer, pivotCell{
 					names:      append(slices.Clip(cell.names), value.name),
-					conditions: append(slices.Clip(cell.conditions), same(v.Pos(), x, value.value)),
+					conditions: append(slices.Clip(cell.conditions), same(value.value.At, key.value, value.value)),
 				})
 			}
 		}
 		cells = longer
 	}
 	return cells
+}
+
+func (e *exprBinder) pivotKey(rel logical.Relation, on syntax.PivotColumn) pivotKey {
+	if on.Values == nil {
+		return e.foundValues(rel, on.X)
+	}
+	return pivotKey{value: e.bind(on.X), values: mapAll(on.Values, e.pivotValue)}
 }
 
 func (e *exprBinder) pivotValue(v *syntax.Target) target {

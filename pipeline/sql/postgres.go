@@ -1,30 +1,176 @@
 package sql
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
+	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
-// postgresCall binds the functions that have another result under Settings.Postgres. It returns nil for any other call.
+// postgresCall binds the functions and operators that have another result under Settings.Postgres. It returns nil for any
+// other call. name is the name as it was written.
 func (b *binder) postgresCall(at offset, name string, args []*logical.Expr) *logical.Expr {
-	if b.Postgres && name == "format" && len(args) > 0 {
-		return postgresFormat(at, args[0], args[1:])
-	}
-	if !b.Postgres || len(args) != 2 {
+	if !b.Postgres || len(args) == 0 {
 		return nil
 	}
-	switch name {
-	case "extract":
-		if args[0].Op == logical.OpText {
-			if unit := map[string]string{"second": "0.000001", "millisecond": "0.001"}[datePart(args[0])]; unit != "" {
-				return call(at, "*", scalarCall(at, "microsecond", args[1:]), numberLiteral(unit, at))
-			}
-		}
+	if name == "to_hex" { // Its result depends on the width.
+		args = b.asPostgresColumns(args, args)
+	}
+	if s := postgresOverload(at, name, args); s != nil {
+		return s
+	}
+	switch name, n := canonical(name), len(args); {
+	case name == "format":
+		return postgresFormat(at, args[0], args[1:])
+	case name == "concat", name == "concat_ws":
+		return scalarCall(at, name, mapAll(args, postgresOutput))
+	case name == "quote_literal":
+		return scalarCall(at, name, mapAll(args, postgresText))
+	case name == "||" && !slices.ContainsFunc(args, isConcatenatedAsItIs):
+		return concatenation(at, postgresText(args[0]), postgresText(args[1]))
+	case strings.HasPrefix(name, "json_build_"), strings.HasPrefix(name, "jsonb_build_"):
+		return scalarCall(at, name, mapAll(args, postgresJSON))
+	case name == "/", name == "*":
+		return postgresArithmetic(at, name, args[0], args[1])
+	case slices.Contains(roundingFunctions, name) && args[0].Type.Kind == types.IntegerKind:
 		return asNumeric(scalarCall(at, name, args))
-	case "array_length":
+	case name == "extract" && n == 2:
+		return postgresExtract(at, args[0], args[1])
+	case name == "date_trunc" && n == 2 && args[1].Type.HasDate():
+		return postgresTruncation(at, args[0], args[1])
+	case name == "array_length" && n == 2:
 		return scalarCall(at, "nullif", []*logical.Expr{scalarCall(at, name, args), logical.IntLiteral(0, at)})
+	case name == "timezone" && slices.Contains(abbreviations, strings.ToUpper(args[0].Literal)):
+		refuse(args[0].At, "name a place, such as 'Europe/Berlin'", "the time zone %s, which has no summer time in PostgreSQL,", args[0].Literal)
+	}
+	return nil
+}
+
+var (
+	roundingFunctions = strings.Fields("floor ceil round trunc sign")
+	// abbreviations lists the names of zones that PostgreSQL takes for fixed offsets.
+	abbreviations = strings.Fields("CET EET MET WET")
+)
+
+// postgresOverload calls the overload of package registry that replaces a function, if the arguments fit it without a
+// conversion to another kind.
+func postgresOverload(at offset, name string, args []*logical.Expr) *logical.Expr {
+	name = registry.InPostgres + name
+	args = mapAll(args, unpadded)
+	c, ok := registry.Resolve(name, mapAll(args, argumentType), types.Null)
+	if !ok {
+		return nil
+	}
+	isTyped := func(t types.Type) bool { return t != types.Null && t != types.Literal }
+	for i, arg := range c.Args {
+		if isTyped(arg) && arg.Kind != c.Params[i].Kind {
+			return nil
+		}
+	}
+	if !slices.ContainsFunc(c.Args, isTyped) && c.Params[0] != types.Text && c.Params[0] != types.Binary {
+		return nil
+	}
+	return call(at, name, args...)
+}
+
+func isConcatenatedAsItIs(s *logical.Expr) bool {
+	return s.Type.Kind == types.ListKind || s.Type == types.Binary
+}
+
+// printsAlike reports whether the values of a type have the same text in both dialects.
+func printsAlike(t types.Type) bool {
+	return t == types.Null || t.IsExact() || t == types.JSON || t == types.Time || logical.IsText(t)
+}
+
+// postgresOutput returns the text that PostgreSQL sends to a client.
+func postgresOutput(s *logical.Expr) *logical.Expr {
+	if printsAlike(s.Type) {
+		return cast(s.At, s, types.Text)
+	}
+	return call(s.At, registry.PostgresText, s)
+}
+
+// postgresText is the cast to text. Unlike postgresOutput, it spells out a boolean.
+func postgresText(s *logical.Expr) *logical.Expr {
+	if s.Type == types.Boolean {
+		return cast(s.At, s, types.Text)
+	}
+	return postgresOutput(s)
+}
+
+func postgresJSON(s *logical.Expr) *logical.Expr {
+	if printsAlike(s.Type) {
+		return s
+	}
+	return call(s.At, registry.InPostgres+"to_json", s)
+}
+
+// postgresCast binds the casts that have another result under Settings.Postgres. It returns nil for any other cast.
+func (e *exprBinder) postgresCast(n *syntax.Cast, s *logical.Expr, to types.Type) *logical.Expr {
+	if e.Postgres && s.Precise == types.Float32 { // Language 0.4 has widened it.
+		s = s.As(s.Precise)
+	}
+	parse := func(s *logical.Expr) *logical.Expr { return callAs(s.At, registry.PostgresCast, to, s) }
+	hasOwnParser := to == types.Boolean || to == types.Time || to.Kind == types.TimestampKind
+	switch {
+	case !e.Postgres || s.Type == types.Null:
+		return nil
+	case to == types.Text:
+		return withinLength(e.checkedCast(postgresText(s), to), n.Type)
+	case to.Kind == types.ListKind && len(n.Type.Of[0].Modifiers) > 0 && to.Element() == types.Text:
+		refuse(n.Type.Pos(), "cast to text[]", "a list of texts with a length")
+	case to.Bare() == types.List(types.Text) && s.Type.Kind == types.ListKind && s.Type.Contains(types.FloatKind, types.IntervalKind):
+		return castByKernel(s.At, postgresOutput(s), to)
+	case to == types.Int64 && isSmallInteger(s):
+		return retyped(s, to)
+	case s.Op == logical.OpText && to.Kind == types.TimestampKind && !hasNanoseconds.MatchString(s.Literal): // It stays visible to the optimizer.
+		return nil
+	case s.Type == types.Text && hasOwnParser, s.Type.Kind == types.FloatKind && to.Kind == types.DecimalKind:
+		if n.Try {
+			return tryCast(s, parse)
+		}
+		return parse(s)
+	}
+	return nil
+}
+
+var hasNanoseconds = regexp.MustCompile(`\.\d{7}`)
+
+// withinLength cuts a text to the length of VARCHAR(n) or CHAR(n). The spaces that fill the latter are not kept, because
+// PostgreSQL ignores them wherever it compares or converts such a value.
+func withinLength(s *logical.Expr, t *syntax.Type) *logical.Expr {
+	if len(t.Modifiers) > 0 {
+		s = call(s.At, "left", s, logical.IntLiteral(int64(t.Modifiers[0]), s.At))
+	}
+	if t.Name == "bpchar" {
+		return trimSpaces(s).As(types.Opaque(t.Name))
+	}
+	return s
+}
+
+func postgresExtract(at offset, part, t *logical.Expr) *logical.Expr {
+	if part.Op == logical.OpText {
+		if unit := map[string]string{"second": "0.000001", "millisecond": "0.001"}[datePart(part)]; unit != "" {
+			return call(at, "*", scalarCall(at, "microsecond", []*logical.Expr{t}), numberLiteral(unit, at))
+		}
+	}
+	return asNumeric(scalarCall(at, "extract", []*logical.Expr{part, t}))
+}
+
+// postgresTruncation lets a century and a millennium begin with a year that ends in 1.
+func postgresTruncation(at offset, part, t *logical.Expr) *logical.Expr {
+	truncate := func(t *logical.Expr) *logical.Expr { return scalarCall(at, "date_trunc", []*logical.Expr{part, t}) }
+	year := intervalOfText("1 year", at)
+	shifted := call(at, "+", truncate(call(at, "-", t, year)), year)
+	switch {
+	case part.Op != logical.OpText:
+		return choose(call(at, "$matches", part, textLiteral(`(?i)^(c|mils?$|millenn)`, at)), shifted, truncate(t))
+	case datePart(part) == "century", datePart(part) == "millennium":
+		return shifted
 	}
 	return nil
 }
@@ -56,23 +202,11 @@ func postgresFormat(at offset, format *logical.Expr, values []*logical.Expr) *lo
 }
 
 func formatted(s *logical.Expr, asLiteral bool) *logical.Expr {
-	text := cast(s.At, s, types.Text)
-	if s.Type == types.Boolean { // PostgreSQL prints t and f.
-		text = call(s.At, "left", text, logical.IntLiteral(1, s.At))
-	}
+	text := postgresOutput(s)
 	if asLiteral {
 		return coalesce(s.At, call(s.At, "quote_literal", text), textLiteral("NULL", s.At))
 	}
 	return text
-}
-
-// asNumeric makes an integer a decimal, as PostgreSQL does for some results. Dividing it then keeps the fraction.
-func asNumeric(s *logical.Expr) *logical.Expr {
-	if s.Type.Kind != types.IntegerKind {
-		return s
-	}
-	numeric := types.Decimal(types.MaxDigits, 0)
-	return withinDigits(cast(s.At, s, numeric), s.Type, numeric)
 }
 
 // postgresIndex keeps a subscript from counting back from the end of a list.
@@ -81,12 +215,4 @@ func (b *binder) postgresIndex(whole, key *logical.Expr) *logical.Expr {
 		return key
 	}
 	return choose(compare(key.At, ">", key, logical.IntLiteral(0, key.At)), key, null(key.Type, key.At))
-}
-
-// postgresDivisor makes a division by zero an error.
-func (b *binder) postgresDivisor(s *logical.Expr) *logical.Expr {
-	if !b.Postgres || !s.Type.IsNumber() || s.Op == logical.OpNumber && strings.ContainsAny(s.Literal, "123456789") {
-		return s
-	}
-	return callAs(s.At, "$check_divisor", s.Type, s)
 }

@@ -63,6 +63,7 @@ func TestRecursionOverRandomGraphs(t *testing.T) {
 	}
 }
 
+//test:covers pipeline/engine/loop.go pipeline/operator pipeline/spill
 func TestLargeRecursions(t *testing.T) {
 	const walk = `WITH RECURSIVE e AS (SELECT i AS id, %s AS parent FROM range(1, %d) s(i)),
 		r(n) AS (SELECT 0 %s SELECT id FROM e JOIN r ON parent = n) SELECT count(n) FROM r`

@@ -72,7 +72,8 @@ func in(at offset, value *logical.Expr, list []*logical.Expr) *logical.Expr {
 		element = adapt(element, value)
 		// A set has neither SQL's rule for NaN, nor can it hold a fraction for an integer.
 		fits := expr.KindFor(element.Type) == kind && kind != expr.JSON && kind != expr.Float || element.Op == logical.OpNumber && (kind == expr.Float || kind == expr.Decimal)
-		if fits && hasSet(value.Type) && hasSet(element.Type) && !parsesAsOther(value, element) && element.Constant && !element.Nullable() {
+		needsConversion := value.Op == logical.OpText && element.Type == types.Binary
+		if fits && !needsConversion && hasSet(value.Type) && hasSet(element.Type) && !parsesAsOther(value, element) && element.Constant && !element.Nullable() {
 			constants = append(constants, shortLiteral(nativeOperand(at, "=", element, value), value))
 		} else {
 			tests = append(tests, compare(at, "=", value, element))

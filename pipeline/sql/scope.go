@@ -129,6 +129,9 @@ func (s *scope) unknownColumn(at offset, table, name string) {
 			columns = append(columns, c.name)
 		}
 	}
+	if table != "" && len(tables) == 0 {
+		fail(at, "add FROM; a subquery in FROM needs LATERAL to read the tables before it", "unknown table %q", table)
+	}
 	if table != "" && len(columns) == 0 {
 		fail(at, suggest(table, "tables", tables), "unknown table %q", table)
 	}

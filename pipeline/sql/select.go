@@ -83,7 +83,7 @@ func (e *exprBinder) selectFrom(q *syntax.Query, rel logical.Relation) query {
 	rel = restrict(rel, mapAll(qualify, above))
 	rel = e.expansion.apply(rel, above)
 	values := mapAll(targets, func(t target) *logical.Expr { return above(t.value) })
-	rel, columns := compute(rel, values...)
+	rel, columns := compute(rel, e.asPostgresColumns(values, valuesOfTargets(targets))...)
 	for i := range orderings {
 		orderings[i].value = above(orderings[i].value)
 		if k := slices.IndexFunc(values, orderings[i].value.Equal); k >= 0 {
@@ -193,7 +193,7 @@ func mapAll[From, To any](list []From, f func(From) To) []To {
 // groupable checks that rows can be grouped by some columns.
 func groupable(at offset, keys []*logical.Column) []*logical.Column {
 	if i := slices.IndexFunc(keys, func(c *logical.Column) bool { return logical.IsJSON(c.Type) && !needsKey(c.Type) }); i >= 0 {
-		refuse(at, "use a member with a type, as in x.name::bigint or x->>'name'", "grouping or sorting by a nested value of type %s", typeName(keys[i].Type))
+		refuse(at, compareJSONHint, "grouping or sorting by %s", describeJSON(keys[i].Type))
 	}
 	for _, c := range keys {
 		checkNative(at, c.Type, canGroup)

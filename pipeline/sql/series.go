@@ -132,7 +132,11 @@ func countSteps(s *logical.Series, start, end, step int64, inclusive bool) {
 func seriesInteger(s *logical.Expr) int64 { return seriesArgument(s, logical.IsInteger(s.Type)) }
 
 func seriesTime(s *logical.Expr) time.Time {
-	return time.Unix(seriesArgument(s, s.Type.HasDate()), 0).UTC()
+	seconds := seriesArgument(s, s.Type.HasDate())
+	if types.AreInfinite(seconds) {
+		fail(s.At, seriesHint, "the bounds of a series must be finite")
+	}
+	return time.Unix(seconds, 0).UTC()
 }
 
 // seriesArgument evaluates a constant whose value is one word.
@@ -147,6 +151,9 @@ func seriesArgument(s *logical.Expr, hasRightType bool) int64 {
 // isConstantSeries reports whether the length of a series is known before the run.
 func (b *binder) isConstantSeries(f *syntax.Call, outer *scope, with *withQuery) bool {
 	e := &exprBinder{binder: b, scope: &scope{outer: outer}, with: with, clause: "FROM"}
+	if len(f.Args) == 3 && isString(f.Args[2]) { // The overloads of the function decide whether the step is an interval.
+		return false
+	}
 	return !slices.ContainsFunc(e.bindAll(f.Args), func(s *logical.Expr) bool { return !logical.IsKnownValue(s) })
 }
 

@@ -58,6 +58,9 @@ func (b *binder) values(s *syntax.Values, outer *scope, with *withQuery) query {
 		rows = append(rows, e.bindAll(row))
 	}
 	inputs, rows := b.packRows(s.Pos(), rows)
+	for i, row := range rows {
+		rows[i] = b.asPostgresColumns(row, row)
+	}
 	u := unionOf(s.Pos(), "VALUES", inputs, rows)
 	q := query{rel: u}
 	for i, c := range u.Columns {
@@ -81,7 +84,7 @@ func (b *binder) setOperation(s *syntax.SetOperation, outer *scope, with *withQu
 		fail(at, "give them the same columns", "the parts of %s have %d and %d columns", what, len(rows[0]), len(rows[1]))
 	}
 	if recursion != nil {
-		return recursion.result(at, right)
+		return b.withPostgresWidths(at, recursion.result(at, right), left)
 	}
 	if !b.ExactTypes {
 		ignoreSigns(rows[0], rows[1])

@@ -31,6 +31,7 @@ func comparableOperands(at offset, operator string, l, r *logical.Expr) (_, _ *l
 		l, r = withLogicalType(l), withLogicalType(r)
 		l, r = adapt(l, r), adapt(r, l)
 	}
+	l, r = sinceMidnight(l, r), sinceMidnight(r, l)
 	if a, b := microsOf(l), microsOf(r); a != nil && b != nil {
 		return a, b
 	}
@@ -49,6 +50,14 @@ func comparableOperands(at offset, operator string, l, r *logical.Expr) (_, _ *l
 		return keyOf(s)
 	}
 	return key(l), key(r)
+}
+
+// sinceMidnight makes a time of day an interval if it is compared with one, as PostgreSQL does.
+func sinceMidnight(s, other *logical.Expr) *logical.Expr {
+	if s.Type == types.Time && other.Type == types.Interval {
+		return castByKernel(s.At, s, other.Type)
+	}
+	return s
 }
 
 func needKeys(columns []*logical.Column) bool {

@@ -1,7 +1,7 @@
 // Package sql translates a SQL query into built-in steps. It does no I/O, and has no executor of its own.
 //
 // Where PostgreSQL and DuckDB give different results, a query gets DuckDB's unless
-// docs/pipelines/sql.md says otherwise. Everything that is not supported is refused at its position.
+// docs/pipelines/sql-dialects.md says otherwise. Everything that is not supported is refused at its position.
 //
 // A query passes through four phases:
 //
@@ -159,6 +159,9 @@ func (b *binder) bindStatement(stmt *syntax.Query, hidden []types.Kind) (q query
 			bind()
 		}
 	})
+	if other, ok := errors.AsType[replacement](err); ok {
+		return other.query, nil
+	}
 	return q, err
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // structFunctions lists the functions whose first argument is a struct.
-var structFunctions = strings.Fields("struct_insert struct_update struct_concat struct_keys struct_extract_at struct_contains struct_has")
+var structFunctions = strings.Fields("struct_insert struct_update struct_concat struct_keys struct_extract_at struct_contains struct_has struct_position struct_indexof")
 
 func (e *exprBinder) structFunction(f *syntax.Call) *logical.Expr {
 	at := f.Pos()
@@ -31,10 +31,19 @@ func (e *exprBinder) structFunction(f *syntax.Call) *logical.Expr {
 	default:
 		whole := e.bindKey(f.Args[0])
 		values := makeList(at, valuesOfTargets(e.members(&bound{f.Args[0], whole})), types.Null)
+		if name == "struct_position" || name == "struct_indexof" {
+			return lastPosition(at, nullWith(values, whole), e.bind(f.Args[1]))
+		}
 		return nullWith(scalarCall(at, "list_contains", []*logical.Expr{values, e.bind(f.Args[1])}), whole)
 	}
 	fail(at, seeFunctions, "wrong number of arguments for %s", f.Name)
 	return nil
+}
+
+// lastPosition returns the place of the last match, which DuckDB gives for a struct.
+func lastPosition(at offset, list, value *logical.Expr) *logical.Expr {
+	fromEnd := scalarCall(at, "list_position", []*logical.Expr{call(at, "list_reverse", list), value})
+	return call(at, "-", call(at, "+", call(at, "length", list), logical.IntLiteral(1, at)), fromEnd)
 }
 
 func (e *exprBinder) changedStruct(f *syntax.Call) *logical.Expr {

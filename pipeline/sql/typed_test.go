@@ -77,12 +77,21 @@ func (c streamCatalog) Table(name string, _ int) (*logical.Table, error) {
 
 func TestPostgresDialect(t *testing.T) {
 	for query, want := range map[string]string{
-		"SELECT ceil(extract(month FROM DATE '2024-05-01') / 3)":                             "2",
-		"SELECT extract(second FROM TIMESTAMP '2024-01-01 00:00:01.5')":                      "1.500000",
-		"SELECT sum(x) / count(*) FROM range(2) r(x)":                                        "0.5",
-		"SELECT num_nulls((ARRAY[1, 2])[-1], array_length(ARRAY[]::int[], 1), try(1.0 / 0))": "3",
-		`SELECT '{"a": [5]}'::jsonb #>> '{a,0}'`:                                             "5",
-		"SELECT format('%s%% {} %s%s %L %L', 5, NULL, true, 'a''b', NULL)":                   "5% {} t 'a''b' NULL",
+		"SELECT ceil(extract(month FROM DATE '2024-05-01') / 3)":                                                      "2",
+		"SELECT extract(second FROM TIMESTAMP '2024-01-01 00:00:01.5')":                                               "1.500000",
+		"SELECT round(sum(x) / count(*), 1) FROM range(2) r(x)":                                                       "0.5",
+		"SELECT sum(x) / count(*) FROM (SELECT DISTINCT y + 1 AS x FROM (VALUES (1), (2)) v(y) ORDER BY y + 1) s":     "2",
+		"WITH RECURSIVE r(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM r WHERE i < 4) SELECT sum(i) / count(*) FROM r": "2",
+		"SELECT round(avg(x), 2) FROM (VALUES (1.00), (1.01)) v(x)":                                                   "1.01",
+		"SELECT round((1000 / 3.0) * (1000 / 7.0), 2)":                                                                "47619.05",
+		"SELECT round(0.1::real::numeric, 12)":                                                                        "0.100000000000",
+		`SELECT string_agg(k, '') FROM jsonb_object_keys('{"a": 1}'::jsonb || '{"b": 2}') k`:                          "ab",
+		"SELECT num_nulls((ARRAY[1, 2])[-1], array_length(ARRAY[]::int[], 1), try(1.0 / 0))":                          "3",
+		`SELECT '{"a": [5]}'::jsonb #>> '{a,0}'`:                                                                      "5",
+		"SELECT format('%s%% {} %s%s %L %L', 5, NULL, true, 'a''b', NULL)":                                            "5% {} t 'a''b' NULL",
+		`SELECT 'a'::text || ' ' || 1.5::float8 || ('{"k": "v"}'::jsonb ->> 'k')`:                                     "a 1.5v",
+		"SELECT epoch_ms(DATE '2024-01-01')":                                                                          "1704067200000",
+		"SELECT to_hex(-1) || ('a'::text::char(3) = 'a  ')":                                                           "fffffffftrue",
 		"SELECT 7 / 2": "3",
 		"SELECT coalesce(x, 0) FROM (VALUES (1), (NULL)) v(x) ORDER BY x DESC LIMIT 1": "0",
 		`SELECT 'a_' LIKE 'a\_' AND 'ab' NOT LIKE 'a\_'`:                               "true",
@@ -133,6 +142,22 @@ func TestTryCastDoesNotIgnoreALength(t *testing.T) {
 		dsl := `@language("0.5")` + "\n" + pipelineOf(`"file://n.csv"`, sqlStep("q", "SELECT TRY_CAST(n AS "+typ+") FROM t"))
 		if text := compileWithData(t, dsl, "n.csv", "n\nx\n").Diags.Render(); !strings.Contains(text, "a list with a length") {
 			t.Errorf("%s: got %q", typ, text)
+		}
+	}
+}
+
+func TestTextIsInfiniteOnlyInTheNewestLanguage(t *testing.T) {
+	for language, want := range map[string]string{"0.4": "0,0,1", "0.5": "1,1,1"} {
+		query := "SELECT count(TRY_CAST(s AS date)) AS a, count(TRY_CAST(s AS timestamptz)) AS b, count(*) FILTER (year(TRY_CAST(s AS date)) IS NULL) AS c FROM t WHERE s <> 'x'"
+		r := compileWithData(t, fmt.Sprintf("@language(%q)\n", language)+pipelineOf(`"file://s.csv"`, sqlStep("q", query)), "s.csv", "s\nx\ninfinity\n")
+		if r.Diags.HasErrors() {
+			t.Fatal(r.Diags.Render())
+		}
+		if _, err := local.Run(t.Context(), r.Plans[0], r.Dir, nil, stock.Program(), local.Options{}); err != nil {
+			t.Fatal(err)
+		}
+		if got := outputOf(t, r, "result.csv"); got != "a,b,c\n"+want+"\n" {
+			t.Errorf("language %s: got %q, want %s", language, got, want)
 		}
 	}
 }

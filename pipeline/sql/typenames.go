@@ -67,6 +67,9 @@ func writtenScalar(t *syntax.Type) types.Type {
 		refuse(t.Pos(), seeTypes, "type %s", t.Name)
 	case typ.Kind == types.TimestampKind && len(t.Modifiers) == 1 && t.Modifiers[0] <= 9:
 		typ.Scale = uint8(t.Modifiers[0])
+		if typ.Scale > types.Timestamp.Scale { // PostgreSQL has no such type, and DuckDB keeps all nanoseconds.
+			typ.Scale = 9
+		}
 	case typ != types.Text && len(t.Modifiers) > 0 || t.Unit != "":
 		refuse(t.Pos(), "remove it", "a precision for %s", typ)
 	}

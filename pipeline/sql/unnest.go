@@ -87,12 +87,15 @@ func (x *expansion) apply(rel logical.Relation, above func(*logical.Expr) *logic
 }
 
 // expandingFunctions lists the functions that give a row for each element of a list.
-var expandingFunctions = []string{"unnest", "json_array_elements", "jsonb_array_elements", "json_array_elements_text", "jsonb_array_elements_text"}
+var expandingFunctions = []string{"unnest", "json_array_elements", "jsonb_array_elements", "json_array_elements_text", "jsonb_array_elements_text", "json_object_keys", "jsonb_object_keys"}
 
 // expanded returns the list whose elements one of expandingFunctions gives.
 func expanded(function string, s *logical.Expr) *logical.Expr {
 	if function == "unnest" {
 		return s
+	}
+	if strings.HasSuffix(function, "_keys") {
+		return call(s.At, "json_keys", s)
 	}
 	element := types.JSON
 	if strings.HasSuffix(function, "_text") {

@@ -9,6 +9,12 @@ import (
 	"github.com/runink/runink/pipeline/logical"
 )
 
+// Language 0.4 keeps these types, because the files and tables that the release wrote must not get a second schema.
+var (
+	signedResult      = &Difference{Message: "this UBIGINT becomes a BIGINT in language 0.4, so storing a larger value rejects its row", Hint: `write @language("0.5")`}
+	narrowHugeInteger = &Difference{Message: "a HUGEINT has 18 digits in language 0.4, so storing a larger value rejects its row", Hint: `write @language("0.5")`}
+)
+
 // asUnsigned restores the type of a nested value's UBIGINT, which the engine reads as a decimal.
 func asUnsigned(s *logical.Expr) *logical.Expr {
 	if s.Function() == registry.Part && s.Args[1].Literal == stored.Shape(types.Uint(64)).Type {
@@ -28,12 +34,25 @@ func asSigned(s *logical.Expr) *logical.Expr {
 		return null(types.Int64, s.At)
 	case name == registry.Convert && logical.IsInteger(s.Args[0].Type):
 		return s.Args[0].As(types.Int64)
-	case slices.Contains([]string{"$if", "$coalesce", "$greatest", "$least"}, name):
+	case isChoice(s):
 		if args := mapAll(s.Args, asSigned); !slices.ContainsFunc(args, isHuge) {
 			return selection(s.At, name, types.Int64, args...)
 		}
 	}
 	return s
+}
+
+// losesLargeValues reports whether s chooses a UBIGINT, and the result is stored as a BIGINT.
+func losesLargeValues(s *logical.Expr) bool {
+	if s.Op == logical.OpNull || s.Type != types.Uint(64) && !isHuge(s) {
+		return false
+	}
+	signed := asSigned(s)
+	return (signed != s || isChoice(s)) && logical.PlanTypeOf(signed) == "int64"
+}
+
+func isChoice(s *logical.Expr) bool {
+	return slices.Contains([]string{"$if", "$coalesce", "$greatest", "$least"}, s.Function())
 }
 
 func isHuge(s *logical.Expr) bool { return s.Type == types.Int(128) }

@@ -88,9 +88,9 @@ func (e *exprBinder) windowCall(f *syntax.Call, name string) *logical.Expr {
 	case f.IgnoreNulls:
 		return e.nearestValue(f, *w)
 	case name == "nth_value":
-		c = positional(at, name, inner.bindAll(f.Args))
+		c = e.positional(at, name, inner.bindAll(f.Args))
 	default:
-		return e.windows.add(spec, positional(at, name, inner.bindAll(f.Args)).result(name))
+		return e.windows.add(spec, e.positional(at, name, inner.bindAll(f.Args)).result(name))
 	}
 	inner.addFrame(c, w)
 	return c.finish(e.windows.add(spec, c.result(name)))
@@ -140,7 +140,7 @@ func (e *exprBinder) nearestValue(f *syntax.Call, w syntax.Window) *logical.Expr
 }
 
 // positional binds the window functions that are not aggregates.
-func positional(at offset, name string, args []*logical.Expr) *callBuilder {
+func (e *exprBinder) positional(at offset, name string, args []*logical.Expr) *callBuilder {
 	c, isShift := &callBuilder{function: name, typ: types.Int64, nullable: len(args) > 0}, name == "lag" || name == "lead"
 	switch n := len(args); {
 	case n == 0 && (name == "row_number" || name == "rank" || name == "dense_rank"):
@@ -155,7 +155,7 @@ func positional(at offset, name string, args []*logical.Expr) *callBuilder {
 	case n == 2 && (isShift || name == "nth_value"):
 		c.typ, args[1] = logical.OrInt(args[0].Type), wholeNumber(name, args[1])
 	case n == 3 && isShift:
-		values, typ := unify(at, name, args[0], args[2])
+		values, typ := unify(at, name, e.signed(args[0]), e.signed(args[2])) // The engine merges integers in a signed type.
 		c.typ, args = logical.OrInt(typ), []*logical.Expr{values[0], wholeNumber(name, args[1]), values[1]}
 	default:
 		fail(at, seeManual, "wrong number of arguments for %s", name)

@@ -31,10 +31,7 @@ type Coordinator struct {
 	cfg    Config
 	local  *Worker
 	slices []*planSlice // in the order in which they run
-	// keptEdges holds the edges that lead to or past a slice that runs as a single task. The coordinator copies their
-	// rows, so that losing a worker neither interrupts nor repeats such a task, which may have effects outside the run.
-	keptEdges map[engine.Channel]bool
-	began     time.Time
+	began  time.Time
 
 	ctx    context.Context // done when Run returns
 	calls  sync.WaitGroup
@@ -50,6 +47,9 @@ type Coordinator struct {
 	usable     []*member        // connected and not gone, starting with the homes
 	connecting int              // the number of workers that have not answered yet
 	work       map[string]*slicechan.SliceWork
+
+	sinks   []*stagedSink
+	writers int // the number of tasks so far that produce their records
 
 	stages []*stage
 	first  int // all earlier stages are complete
@@ -71,12 +71,15 @@ func NewCoordinator(ctx context.Context, cfg Config, local *Worker) (*Coordinato
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	c := &Coordinator{
 		cfg: cfg, local: local, began: time.Now(), events: make(chan func(), 256), newList: make(chan struct{}, 1),
-		members: map[Peer]*member{}, work: map[string]*slicechan.SliceWork{}, keptEdges: map[engine.Channel]bool{},
+		members: map[Peer]*member{}, work: map[string]*slicechan.SliceWork{},
 	}
 	local.mu.Lock()
 	local.locate = c.locate
 	local.mu.Unlock()
 	if err := c.prepareSlices(ctx); err != nil {
+		return nil, errs.Join(err, c.Close())
+	}
+	if err := c.findStagedSinks(); err != nil {
 		return nil, errs.Join(err, c.Close())
 	}
 	return c, nil
@@ -96,7 +99,7 @@ func (c *Coordinator) SetWorkers(list []Peer) {
 // Run runs all stages and has the outputs written. The outcome has the counts of all slices, but only the parts of the
 // coordinator's own. Run returns after all its goroutines have exited. If it fails, the outputs must be discarded.
 func (c *Coordinator) Run(ctx context.Context) (*engine.Outcome, error) {
-	if err := c.withEvents(ctx, c.runSlices); err != nil {
+	if err := c.withEvents(ctx, c.runAll); err != nil {
 		return nil, err
 	}
 	for _, sl := range c.slices {
@@ -109,6 +112,21 @@ func (c *Coordinator) Run(ctx context.Context) (*engine.Outcome, error) {
 		return nil, err
 	}
 	return &engine.Outcome{Counts: c.Counts(), Usage: c.Usage(), Parts: parts}, nil
+}
+
+func (c *Coordinator) runAll() error {
+	if err := c.runSlices(); err != nil {
+		return err
+	}
+	for {
+		if err := c.writeStagedSinks(); err != nil {
+			return err
+		}
+		// Writing may have repeated lost tasks, and so opened their steps again.
+		if repeated, err := c.closeAllSteps(); err != nil || !repeated {
+			return err
+		}
+	}
 }
 
 // withEvents calls run, which may await stages, and then ends all calls that are still in progress.

@@ -19,6 +19,7 @@ func (c *Coordinator) add(s *stage) {
 	s.volatile = s.volatile || s.exclusive // see engine.RunTask
 	for i := range s.tasks {
 		s.tasks[i].Index, s.tasks[i].Count = i, len(s.tasks)
+		c.numberWriter(s, i)
 	}
 	c.stages = append(c.stages, s)
 	c.requeue(s)
@@ -125,7 +126,7 @@ func (m *member) hasRoomFor(s *stage) bool {
 
 // fill starts tasks on a member until it is busy. Unless steal is true, it takes only those whose input it holds.
 func (c *Coordinator) fill(m *member, steal bool) {
-	for s := c.active(); s != nil && c.accepts(m, s) && m.hasRoomFor(s); {
+	for s := c.active(); s != nil && c.accepts(m, s) && m.hasRoomFor(s) && !c.mustWait(s) && c.mayConnect(m, s); {
 		i := c.pick(s, m, steal)
 		if i < 0 {
 			return
@@ -165,6 +166,7 @@ func (c *Coordinator) pick(s *stage, m *member, steal bool) int {
 
 // start starts an attempt of a task on a member.
 func (c *Coordinator) start(s *stage, index int, m *member) {
+	c.narrow(s, index)
 	t := &s.tasks[index]
 	ctx, cancel := context.WithCancel(c.ctx)
 	a := &attempt{stage: s, index: index, number: t.attempts + 1, member: m, slots: 1, began: time.Now(), cancel: cancel, repeat: t.attempts > 0 && len(t.running) == 0}
@@ -174,15 +176,14 @@ func (c *Coordinator) start(s *stage, index int, m *member) {
 	if a.repeat {
 		s.report.Retries++
 	}
+	c.enlist(a)
 	t.attempts, t.running, m.used, m.attempts[a] = a.number, append(t.running, a), m.used+a.slots, true
+	s.running++
 	req := &Request{
 		Stage: s.number, Attempt: a.number, Task: t.Task, Inputs: c.located(t.inputs), SourceBytes: s.slice.division.SourceBytes,
-		Source: s.source, Listed: s.listed, Exclusive: s.exclusive,
+		Source: s.source, Listed: s.listed, Exclusive: s.exclusive, ModelRequests: a.requests,
 	}
-	var delay time.Duration
-	if t.backoff {
-		delay = c.cfg.TimeScale.Apply(retry.Jittered(time.Second, time.Minute).Delay(t.failures - 1))
-	}
+	delay := c.cfg.TimeScale.Apply(t.outage.delay())
 	copySmall, copyAny := c.copiedBytes < maxCopiedBytes, m != c.self && t.result == nil
 	c.call(func() func() {
 		defer cancel()
@@ -236,14 +237,15 @@ const (
 
 // keeps reports whether the coordinator must hold all outputs in a channel.
 func (c *Coordinator) keeps(channel engine.Channel) bool {
-	return channel.Kind() == engine.ChannelOutput || c.keptEdges[channel]
+	return channel.Kind() == engine.ChannelOutput
 }
 
 // copyOutputs copies the outputs that the coordinator keeps from a worker, and the small outputs too if small is true.
 // It runs outside the coordinator's goroutine.
 func (c *Coordinator) copyOutputs(ctx context.Context, m *member, req *Request, o *outcome, small bool) {
 	for channel, size := range o.Bytes {
-		unpartitioned := req.Task.Kind == engine.TaskRun && engine.Channel(channel).Kind() != engine.ChannelMatched
+		kind := engine.Channel(channel).Kind()
+		unpartitioned := req.Task.Kind == engine.TaskRun && kind != engine.ChannelMatched && kind != engine.ChannelRecords && kind != engine.ChannelPieces
 		if c.keeps(engine.Channel(channel)) || small && size <= min(smallOutput, c.cfg.TaskBytes/64) && unpartitioned {
 			o.copied = append(o.copied, shuffle.ID{Stage: int32(req.Stage), Task: int32(req.Task.Index), Attempt: int32(req.Attempt), Channel: int32(channel)})
 			o.RemoteBytes += size
@@ -289,6 +291,8 @@ func (c *Coordinator) abandon(a *attempt) {
 func (c *Coordinator) finish(a *attempt, o *outcome) {
 	m, took := a.member, time.Since(a.began)
 	m.used, m.idleSince = m.used-a.slots, time.Now()
+	a.stage.running--
+	c.wake = c.wake || a.stage.maxRunning > 0 // The connection may go to another member.
 	switch {
 	case a.abandoned:
 	case o.err != nil:
@@ -306,7 +310,7 @@ func (c *Coordinator) finish(a *attempt, o *outcome) {
 // complete records the first successful attempt of a task, and cancels the others.
 func (c *Coordinator) complete(a *attempt, o *outcome, took time.Duration) {
 	s, t, m := a.stage, a.task(), a.member
-	t.done, t.backoff, s.remaining, m.failures = true, false, s.remaining-1, 0
+	t.done, t.outage, s.remaining, m.failures = true, outage{}, s.remaining-1, 0
 	for len(t.running) > 0 {
 		c.abandon(t.running[0])
 	}
@@ -350,20 +354,22 @@ const (
 	slowMargin = 500 * time.Millisecond
 )
 
-// speculate gives slow tasks a second attempt on idle members, once half of their stage is done. That is safe because
-// a step with effects outside the run is never divided into tasks.
+// speculate gives slow tasks a second attempt on idle members, once half of their stage is done. It skips steps with
+// effects outside the run, and paced stages, whose tasks differ in size.
 func (c *Coordinator) speculate() {
 	s := c.active()
-	if s == nil || s.timed == 0 || 2*s.remaining > len(s.tasks) || c.failed != nil {
+	if s == nil || s.timed == 0 || 2*s.remaining > len(s.tasks) || c.failed != nil || s.slice.pool.HasEffects || s.pace != nil {
 		return
 	}
 	limit := slowFactor*s.busy/time.Duration(s.timed) + c.cfg.TimeScale.Apply(slowMargin)
 	for _, slow := range c.usable {
 		for a := range slow.attempts {
-			if t := a.task(); a.stage != s || a.abandoned || len(t.running) > 1 || t.backoff || time.Since(a.began) < limit {
+			if t := a.task(); a.stage != s || a.abandoned || len(t.running) > 1 || t.outage.attempts > 0 || time.Since(a.began) < limit {
 				continue
 			}
-			i := slices.IndexFunc(c.usable, func(m *member) bool { return m != slow && c.suits(m, s, a.index) && m.hasRoomFor(s) })
+			i := slices.IndexFunc(c.usable, func(m *member) bool {
+				return m != slow && c.suits(m, s, a.index) && m.hasRoomFor(s) && c.mayConnect(m, s)
+			})
 			if i < 0 {
 				break
 			}

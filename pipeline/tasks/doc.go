@@ -7,16 +7,19 @@
 //
 // If the plan has several slices, they run one after another. Each has its own workers, and a home: the process that
 // the control plane starts for the slice itself (slices.go). A slice that cannot be divided is one task on its home.
+// The steps of a slice stay open between tasks (pool.go), and the tasks of user code are sized by time (paced.go).
 //
 // # Guarantees
 //
 //   - The outputs have the same rows, in the same order, as those of the undivided slice. The counts are equal too.
-//     Dead letters are the same, but may be in another order. None of this depends on the number of workers.
+//     Dead letters are the same, but may be in another order. None of this depends on the number of workers. The
+//     exception is a step of user code with @parallel(key=), which keeps only the order within each key.
 //   - A run fails if the undivided slice would. If several rows fail it, the error may name a later one, because all
 //     rows pass the steps before a looked-up join first. max_rejected= is checked after the whole source is read.
 //   - Only one attempt of a task counts. Every task that reads a task's output reads equal rows, even if a Go step
 //     returns other rows each time (recovery.go).
-//   - The slice's outputs are written only after the last task, from copies that the coordinator holds.
+//   - The slice's parts are written only after the last task. The part of a staged sink lists what the attempts that
+//     count have staged (staging.go). Any other part is written from copies that the coordinator holds.
 //
 // # Row order
 //

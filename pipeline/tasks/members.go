@@ -72,6 +72,9 @@ func (c *Coordinator) connect(m *member) {
 		if err == nil && i < 0 {
 			err = fmt.Errorf("it runs the unknown slice %q", d.Slice)
 		}
+		if err == nil && d.Protocol != protocol {
+			err = errors.New("its node runs another release")
+		}
 		return func() {
 			if c.connecting--; c.connecting == 0 {
 				c.wake = true // Retries may have been waiting for a more suitable worker.
@@ -117,24 +120,19 @@ func (c *Coordinator) drop(cause error, members ...*member) {
 
 // wanted returns the number of workers that the known tasks can keep busy, and the slices that need none.
 func (c *Coordinator) wanted() (want int, idle []string) {
-	workersFor := func(sl *planSlice, slots int) int { return max(slots-1, 0) / sl.home.Description.Slots }
 	ahead := map[*planSlice]int{} // in slots
 	for _, s := range c.stages[c.first:] {
-		if s.exclusive {
-			ahead[s.slice] += s.remaining * s.slice.home.Description.Slots
-		} else {
-			ahead[s.slice] += s.remaining
-		}
+		ahead[s.slice] += slotsFor(s)
 	}
 	for _, sl := range c.slices {
 		for _, shares := range sl.shares { // the sources that have not started
 			ahead[sl] = max(ahead[sl], len(shares))
 		}
-		if sl.whole() || sl.last < c.current && ahead[sl] == 0 {
+		if ended := sl.last < c.current && ahead[sl] == 0; ended || sl.whole() || sl.hasGPUs && sl.first > c.current {
 			idle = append(idle, sl.name)
 			continue
 		}
-		want = max(want, workersFor(sl, ahead[sl]))
+		want = max(want, sl.workersFor(ahead[sl]))
 		if sl.first > c.current { // It probably needs as many as the slices that send it rows.
 			want = max(want, c.peakWant)
 		}
@@ -153,7 +151,7 @@ func (c *Coordinator) releaseIdle() {
 	var idle []*member
 	for _, m := range slices.Backward(workers) {
 		unused := slices.Contains(idleSlices, m.slice.name) || count[m.slice] > want && time.Since(m.idleSince) > c.cfg.TimeScale.Apply(idleTimeout)
-		if m.used == 0 && m.holdsUntil < c.current && unused {
+		if m.used == 0 && m.holdsUntil < c.current && len(m.unclosed) == 0 && unused {
 			idle = append(idle, m)
 			count[m.slice]--
 		}

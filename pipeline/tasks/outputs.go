@@ -3,6 +3,7 @@ package tasks
 import (
 	"context"
 	"io"
+	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/engine"
@@ -13,31 +14,53 @@ import (
 // writeOutputs has each home write the outputs of its slice, and returns the parts of the coordinator's own.
 func (c *Coordinator) writeOutputs(ctx context.Context) (own []files.Part, _ error) {
 	for _, sl := range c.slices {
-		outputs := &Outputs{Files: map[engine.Channel][]shuffle.ID{}, SourceBytes: sl.division.SourceBytes}
-		for _, channel := range sl.division.Outputs() {
-			for _, part := range c.writersOf(sl, channel) {
-				for i := range c.stages[part.Stage].tasks {
-					if out := c.stages[part.Stage].tasks[i].output(channel); out != nil {
-						outputs.Files[channel] = append(outputs.Files[channel], shuffle.ID{Stage: int32(part.Stage), Task: int32(i), Attempt: out.attempt, Channel: int32(channel)})
-					}
+		began := time.Now()
+		parts, err := c.writeOutputsOf(ctx, sl)
+		if err != nil {
+			return nil, err
+		}
+		own = append(own, parts...)
+		c.mu.Lock()
+		sl.home.work.BusyMicros += time.Since(began).Microseconds()
+		c.mu.Unlock()
+	}
+	return own, nil
+}
+
+func (c *Coordinator) writeOutputsOf(ctx context.Context, sl *planSlice) (own []files.Part, _ error) {
+	if sl.home == c.self {
+		return c.local.write(ctx, c.outputsOf(sl))
+	}
+	failure, err := sl.home.client.WriteOutputs(ctx, c.outputsOf(sl))
+	if err != nil {
+		return nil, errHomeLost(sl.home, err)
+	}
+	if failure != nil {
+		return nil, failure.err("")
+	}
+	return nil, nil
+}
+
+func (c *Coordinator) outputsOf(sl *planSlice) *Outputs {
+	outputs := &Outputs{Files: map[engine.Channel][]shuffle.ID{}, Manifests: map[int]engine.Manifest{}, SourceBytes: sl.division.SourceBytes}
+	for _, sink := range c.sinks {
+		if sink.slice == sl {
+			outputs.Manifests[sink.Block] = c.manifestOf(sink)
+		}
+	}
+	for _, channel := range sl.division.Outputs() {
+		if channel.Kind() != engine.ChannelOutput {
+			continue
+		}
+		for _, part := range c.writersOf(sl, channel) {
+			for i := range c.stages[part.Stage].tasks {
+				if out := c.stages[part.Stage].tasks[i].output(channel); out != nil {
+					outputs.Files[channel] = append(outputs.Files[channel], shuffle.ID{Stage: int32(part.Stage), Task: int32(i), Attempt: out.attempt, Channel: int32(channel)})
 				}
 			}
 		}
-		if sl.home == c.self {
-			var err error
-			if own, err = c.local.write(ctx, outputs); err != nil {
-				return nil, err
-			}
-			continue
-		}
-		switch failure, err := sl.home.client.WriteOutputs(ctx, outputs); {
-		case err != nil:
-			return nil, errHomeLost(sl.home, err)
-		case failure != nil:
-			return nil, failure.err("")
-		}
 	}
-	return own, nil
+	return outputs
 }
 
 func (w *Worker) write(ctx context.Context, outputs *Outputs) ([]files.Part, error) {
@@ -51,7 +74,7 @@ func (w *Worker) write(ctx context.Context, outputs *Outputs) ([]files.Part, err
 		return shuffle.NewReader(ctx, func(ctx context.Context, _ int, ids []shuffle.ID, partition int) (io.ReadCloser, error) {
 			return w.client(w.cfg.Coordinator).Fetch(ctx, ids, partition)
 		}, refs, 0)
-	})
+	}, outputs.Manifests)
 }
 
 // written is the result of WriteOutputs.

@@ -126,7 +126,7 @@ func run(t *testing.T, p *plan.Plan, dir string, program engine.Program, c *task
 	if err := os.RemoveAll(out); err != nil {
 		t.Fatal(err)
 	}
-	opt := local.Options{Workers: 2, Memory: cmp.Or(memory, 64<<20), TempDir: t.TempDir(), Note: func(block, text string) { r.notes = append(r.notes, block+": "+text) }}
+	opt := local.Options{Models: ratings{}, Workers: 2, Memory: cmp.Or(memory, 64<<20), TempDir: t.TempDir(), Note: func(block, text string) { r.notes = append(r.notes, block+": "+text) }}
 	if c != nil {
 		opt.RunSlice = c.RunSlice
 	}
@@ -268,9 +268,9 @@ func TestUnsplittable(t *testing.T) {
 	dir := writeData(t)
 	for reason, dsl := range map[string]string{
 		"step sample selects rows by their position": pipeline(orders, `@step("sample", fraction=0.1)`),
-		"step later merges two branches": pipeline(orders, `@step("filter", name="some", where="amount < 150")`+small, `@step("filter", name="low", where="amount < 9")`+small,
+		"step later interleaves two branches": pipeline(orders, `@step("filter", name="some", where="amount < 150")`+small, `@step("filter", name="low", where="amount < 9")`+small,
 			`@step("filter", name="high", from="some", where="amount > 140")`+small, `@step("union", name="later", from=[low, high])`+small),
-		"step both merges two branches": pipeline(orders, `@step("filter", name="low", where="amount < 9")`,
+		"step both interleaves two branches": pipeline(orders, `@step("filter", name="low", where="amount < 9")`,
 			`@step("filter", name="high", from="orders", where="amount > 190")`, `@step("union", name="both", from=[low, high])`),
 	} {
 		c := &taskstest.Cluster{Workers: 1, Tasks: 4}

@@ -44,11 +44,17 @@ type Description struct {
 	Slice  string // the slice of the plan whose tasks it runs
 	Slots  int    // the number of tasks that it can run at a time
 	Memory int64  // as in engine.Job
+	// Protocol is 0 in release 0.4, which would ignore the newer fields of a Request.
+	Protocol int `json:",omitempty"`
 }
+
+// protocol is the Description.Protocol of this release.
+const protocol = 1
 
 // Outputs lists the task outputs that make up each sink and dlq of a slice.
 type Outputs struct {
 	Files       map[engine.Channel][]shuffle.ID
+	Manifests   map[int]engine.Manifest `json:",omitempty"` // of the staged sinks, by block
 	SourceBytes map[string]int64
 }
 
@@ -87,6 +93,10 @@ type Request struct {
 	Listed bool `json:",omitempty"`
 	// Exclusive means that the task uses all slots of its worker.
 	Exclusive bool `json:",omitempty"`
+	// ModelRequests is the number of requests that the task's @llm step may send at a time.
+	ModelRequests int `json:",omitempty"`
+	// Chore replaces all other fields.
+	Chore *Chore `json:",omitempty"`
 }
 
 // Input is the concatenation of one partition of some task outputs.
@@ -97,6 +107,8 @@ type Input struct {
 	// Shared means that all tasks of the stage have this input, and that it fits in memory.
 	Shared bool `json:",omitempty"`
 	Parts  []Part
+	// Rows selects a range of the rows.
+	Rows shuffle.RowRange `json:",omitzero"`
 }
 
 // Part is one channel of the tasks [From, To) of a stage.

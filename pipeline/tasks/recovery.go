@@ -49,7 +49,10 @@ func (c *Coordinator) attemptFailed(a *attempt, o *outcome) {
 		c.fail(a.stage, a.index, f.err(""))
 	case lost == nil:
 		c.cfg.Log.Warn("a task failed", "stage", a.stage.number+1, "task", a.index+1, "worker", m.Slice, "error", f.Message)
-		a.task().backoff = f.kind() == errs.Unavailable || f.kind() == errs.Timeout
+		if f.kind() == errs.Unavailable || f.kind() == errs.Timeout {
+			c.awaitOutage(a, f)
+			return
+		}
 		if f.kind() == errs.Exhausted {
 			m.failures++
 		}
@@ -177,6 +180,7 @@ func (c *Coordinator) reset(s *stage, t *task) {
 		s.remaining++
 	}
 	t.done, t.result, t.outputs = false, nil, nil
+	c.markStaleRounds(s)
 	for len(t.running) > 0 {
 		c.abandon(t.running[0])
 	}
@@ -212,6 +216,7 @@ func (c *Coordinator) recover() {
 		discarded = true
 	}
 	if discarded {
+		c.retireStaleRounds()
 		c.recount()
 	}
 	for _, s := range c.stages {

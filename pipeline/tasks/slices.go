@@ -3,11 +3,11 @@ package tasks
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/files"
 )
@@ -27,6 +27,22 @@ type planSlice struct {
 	first, last int
 	// lastReader holds the position of the last engine stage that reads each channel that the slice writes.
 	lastReader map[engine.Channel]int
+
+	pool             plan.Pool
+	hasGPUs, usesLLM bool
+	runsUserCode     bool
+	closesSteps      bool // a step has a receiver, child processes or a model
+}
+
+// describePool sets the fields that depend only on the plan.
+func (sl *planSlice) describePool(p *plan.Plan, planned *plan.Slice) {
+	sl.pool, sl.hasGPUs = p.PoolOf(planned), planned.Requires.GPUs > 0
+	for _, name := range planned.Blocks {
+		b := p.Find(name)
+		sl.usesLLM = sl.usesLLM || b.UsesLLM()
+		sl.runsUserCode = sl.runsUserCode || b.RunsUserCode()
+		sl.closesSteps = sl.closesSteps || b.IsExternal() || b.UsesLLM() || b.Step != nil && b.Step.Method
+	}
 }
 
 // whole reports whether the slice runs as a single task.
@@ -53,6 +69,7 @@ func (c *Coordinator) prepareSlices(ctx context.Context) (err error) {
 			peer = c.local.cfg.Self
 		}
 		sl := &planSlice{name: p.Name, home: c.addMember(peer, c.local.client(peer)), lastReader: map[engine.Channel]int{}, rightGroups: map[int][]dataset{}}
+		sl.describePool(job.Plan, p)
 		sl.home.slice, c.slices = sl, append(c.slices, sl)
 		if sl.home.Description, err = c.describe(ctx, sl.home, homeTimeout); err != nil {
 			return errHomeLost(sl.home, err)
@@ -66,6 +83,9 @@ func (c *Coordinator) prepareSlices(ctx context.Context) (err error) {
 		if sl.division, err = engine.Divide(ctx, job); err != nil {
 			return err
 		}
+		if sl.home.Description.Protocol != protocol { // It would divide some steps in another way.
+			sl.division.Unsplittable, sl.division.Stages = "its node runs another release", nil
+		}
 		job.SourceBytes = sl.division.SourceBytes
 		sl.first, sl.last = position, position+len(sl.division.Stages)
 		position = sl.last + 1
@@ -74,25 +94,7 @@ func (c *Coordinator) prepareSlices(ctx context.Context) (err error) {
 		}
 		c.findLastReaders(sl)
 	}
-	c.findKeptEdges()
 	return nil
-}
-
-// findKeptEdges finds the edges whose rows have not been read yet when a slice starts as a single task.
-func (c *Coordinator) findKeptEdges() {
-	unread := map[engine.Channel]bool{}
-	for _, sl := range c.slices {
-		if sl.whole() {
-			maps.Copy(c.keptEdges, unread)
-		}
-		incoming, outgoing := sl.division.Edges()
-		for _, channel := range incoming {
-			delete(unread, channel)
-		}
-		for _, channel := range outgoing {
-			unread[channel] = true
-		}
-	}
 }
 
 func (c *Coordinator) findLastReaders(sl *planSlice) {

@@ -42,7 +42,7 @@ func (c *Coordinator) divideSources(ctx context.Context, sl *planSlice) error {
 		size := max(min(c.cfg.TaskBytes, total/int64(sourceTasksPerSlot*sl.home.Description.Slots)), c.cfg.TaskBytes/8, total/maxTasks, 1)
 		var err error
 		sl.shares[i], err = src.Input.Divide(ctx, src.Listing, size)
-		if s, ok := src.Input.Source.(files.Suspender); ok && err == nil {
+		if s, ok := src.Input.Source.(files.Suspender); ok && err == nil && src.Readers() == 0 {
 			err = s.Suspend()
 		}
 		if err != nil {
@@ -60,6 +60,9 @@ func (c *Coordinator) runSlices() error {
 			run = c.runWhole
 		}
 		if err := run(sl.division); err != nil {
+			return err
+		}
+		if err := c.endSlice(sl); err != nil {
 			return err
 		}
 	}
@@ -83,6 +86,9 @@ func (c *Coordinator) runStages(d *engine.Division) error {
 
 // runWhole runs a slice that cannot be divided as one task.
 func (c *Coordinator) runWhole(d *engine.Division) error {
+	if c.slice.runsUserCode || c.slice.usesLLM {
+		c.gather(c.slice)
+	}
 	t := task{Task: engine.Task{Kind: engine.TaskWhole}}
 	incoming, _ := d.Edges()
 	for _, channel := range incoming {
@@ -103,10 +109,14 @@ type stagePlan struct {
 	inputs  map[int]Input  // the second input of each join that is not cut, by block
 	filters []Input        // the keys by which the second inputs of later joins are filtered
 	choices map[int]string // by block
+
+	pooled     map[int]engine.PooledStep // the cuts that are not joins, by block
+	pacedStart *engine.PooledStep        // set if the stage starts at such a step, and needs no cut there
 }
 
 func (c *Coordinator) planStage(info *engine.StageInfo) *stagePlan {
-	p := &stagePlan{Coordinator: c, info: info, inputs: map[int]Input{}, choices: map[int]string{}}
+	p := &stagePlan{Coordinator: c, info: info, inputs: map[int]Input{}, choices: map[int]string{}, pooled: map[int]engine.PooledStep{}}
+	p.choosePooled()
 	memory := c.slice.home.Description.Memory / 3 // Building the shared inputs takes half as much again.
 	// broadcast reports whether every worker should hold a dataset in memory.
 	broadcast := func(d dataset) bool {
@@ -157,22 +167,26 @@ func (p *stagePlan) run() error {
 	case info.Input.Kind() == engine.ChannelState:
 		err = p.produceResults()
 	case info.Input.Kind() == engine.ChannelEdge:
-		err = p.await(p.segment("receive the rows of "+info.Sender, -1, replayTasks(info.Block, info.Input, p.group(p.written(info.Input)))))
+		err = p.replay("receive the rows of "+info.Sender, info.Input)
 	case slices.Contains(p.cuts, info.Block):
 		spooled = p.written(info.Input)
 	default:
-		err = p.await(p.segment("continue at "+info.Name, -1, replayTasks(info.Block, engine.ChannelLeft.Of(info.Block), p.group(p.written(info.Input)))))
+		err = p.replay("continue at "+info.Name, engine.ChannelLeft.Of(info.Block))
 	}
-	for _, join := range info.Joins {
-		if err != nil || !slices.Contains(p.cuts, join.Block) {
-			continue
+	for _, block := range slices.Sorted(slices.Values(p.cuts)) {
+		if err != nil {
+			return err
 		}
 		// After a union, earlier engine stages have written to this channel too. Their rows have been joined already.
-		left := slices.DeleteFunc(p.written(engine.ChannelLeft.Of(join.Block)), func(part Part) bool { return part.Stage < first })
-		if join.Block == info.Block && info.Input.Kind() != engine.ChannelEdge {
+		left := slices.DeleteFunc(p.written(engine.ChannelLeft.Of(block)), func(part Part) bool { return part.Stage < first })
+		if block == info.Block && info.Input.Kind() != engine.ChannelEdge {
 			left = spooled
 		}
-		err = p.resumeAt(join, left)
+		if i := slices.IndexFunc(info.Joins, func(join engine.JoinInfo) bool { return join.Block == block }); i >= 0 {
+			err = p.resumeAt(info.Joins[i], left)
+		} else {
+			err = p.runPooled(p.pooled[block], left)
+		}
 	}
 	return err
 }
@@ -216,14 +230,17 @@ func (p *stagePlan) readSource() error {
 	s := p.segment("read "+info.Name, -1, tasks)
 	// A few large files that cannot be cut, such as compressed ones, would leave most threads idle.
 	s.source, s.exclusive = info.Name, largest > 4*p.cfg.TaskBytes && len(shares) <= maxExclusiveTasks
-	s.listed = !info.Source.Repeatable()
-	if err := p.await(s); err != nil {
+	s.listed, s.maxRunning = !info.Source.Repeatable(), info.Source.Readers()
+	read := p.await
+	if s.listed {
+		read = p.readOnce
+	}
+	if err := read(s); err != nil {
 		return err
 	}
 	if last := shares[len(shares)-1]; info.Source.Skipped == 0 && last.MayBeEmpty && !slices.ContainsFunc(s.tasks, func(t task) bool { return t.result.SawData }) {
 		last.MayBeEmpty = false // All files are empty. Reading the last ones again gives the error of an undivided run.
 		s = p.segment(s.name, -1, []task{{Task: engine.Task{Block: info.Block, Share: last}}})
-		s.listed = !info.Source.Repeatable()
 		if err := p.await(s); err != nil {
 			return err
 		}
@@ -238,48 +255,6 @@ func replayTasks(block int, channel engine.Channel, groups []dataset) []task {
 		tasks[i] = task{Task: engine.Task{Block: block, Channel: channel}, inputs: []Input{{Channel: channel, Parts: rows}}}
 	}
 	return tasks
-}
-
-// produceResults runs the segment that starts with the results of a blocking step.
-func (p *stagePlan) produceResults() (err error) {
-	info := p.info
-	work := engine.Task{Block: info.Block, Channel: info.Input}
-	state, partitions := p.written(info.Input), 1
-	if info.Ranged {
-		partitions = p.partitionsFor(state)
-	}
-	if partitions > 1 {
-		if state, err = p.divideState(state, partitions); err != nil {
-			return err
-		}
-		work.Channel = state[0].Channel
-	}
-	return p.await(p.segment("finish "+info.Name, -1, partitionTasks(work, partitions, Input{Channel: work.Channel, Parts: state})))
-}
-
-// divideState divides the state of a blocking step into ranges of its results.
-func (p *stagePlan) divideState(state dataset, partitions int) (dataset, error) {
-	info := p.info
-	sample, work := engine.ChannelSample.Of(info.Block), engine.Task{Kind: engine.TaskBounds, Block: info.Block, Channel: info.Input, Partitions: partitions}
-	chosen, err := p.rewrite("choose the ranges of "+info.Name, work, sample, sample, []dataset{p.written(sample)})
-	if err != nil {
-		return nil, err
-	}
-	bounds := Input{Channel: sample, Parts: chosen}
-	if work.Kind = engine.TaskRange; !info.Merged {
-		return p.rewrite("partition the rows of "+info.Name, work, info.Input, info.Input, p.group(state), bounds)
-	}
-	work.Kind = engine.TaskHash
-	if state, err = p.rewrite("partition the groups of "+info.Name, work, info.Input, info.Input, p.group(state)); err != nil {
-		return nil, err
-	}
-	work.Kind = engine.TaskMerge
-	merge := &stage{name: "merge the groups of " + info.Name, tasks: partitionTasks(work, partitions, Input{Channel: info.Input, Parts: state})}
-	for i := range merge.tasks {
-		merge.tasks[i].inputs = append(merge.tasks[i].inputs, bounds)
-	}
-	err = p.await(merge)
-	return merge.all(engine.ChannelMerged.Of(info.Block)), err
 }
 
 // countKeys runs a key-counting step.

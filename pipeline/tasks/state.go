@@ -27,6 +27,9 @@ type stage struct {
 	exclusive bool
 	// volatile means that two attempts of a task may write different outputs.
 	volatile bool
+	pace     *pace // nil unless the stage creates its tasks while it runs
+	// maxRunning limits running, the number of attempts that have not ended, unless it is 0.
+	maxRunning, running int
 
 	remaining int // tasks that are not done
 	version   int // see Part.Version
@@ -47,7 +50,7 @@ type stage struct {
 
 // pinned reports whether only its slice's home runs the stage. A single task gains nothing from moving, and its input
 // is usually small or on the coordinator already.
-func (s *stage) pinned() bool { return len(s.tasks) == 1 }
+func (s *stage) pinned() bool { return len(s.tasks) == 1 && s.pace == nil }
 
 type task struct {
 	engine.Task
@@ -61,7 +64,7 @@ type task struct {
 	attempts int
 	running  []*attempt
 	failures int
-	backoff  bool      // the last attempt failed because an external system was unavailable
+	outage   outage
 	avoid    []*member // where it failed
 }
 
@@ -118,6 +121,8 @@ type attempt struct {
 	slots  int
 	began  time.Time
 	cancel context.CancelFunc
+	// requests is its Request.ModelRequests.
+	requests int
 	// repeat is true if an earlier attempt of the task has ended.
 	repeat bool
 	// executing is true from when the member has accepted the task until it has responded.
@@ -144,6 +149,8 @@ type member struct {
 	holdsUntil int
 	idleSince  time.Time
 	work       *slicechan.SliceWork
+	// unclosed lists the attempts that it has started since it last closed its steps.
+	unclosed []*attempt
 }
 
 func (m *member) isHome() bool { return m.slice != nil && m.slice.home == m }

@@ -13,9 +13,11 @@ import (
 	"sync/atomic"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/shuffle"
+	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/scratch"
 )
 
@@ -29,6 +31,8 @@ type WorkerConfig struct {
 	// NewSource returns a Source that replaces a files.Suspender in Job.Inputs. Each running task needs its own,
 	// because a connector reads one split at a time.
 	NewSource func(block string) (files.Source, error)
+	// Models is closed together with the steps, if it is not nil. A worker is killed, so it cannot wait until it exits.
+	Models io.Closer
 	// Dial returns the client for another process.
 	Dial func(Peer) Client
 }
@@ -38,6 +42,9 @@ type Worker struct {
 	cfg     WorkerConfig
 	store   *shuffle.Store
 	footers files.FooterCache
+	steps   *operator.Host // holds the steps that tasks have opened
+	// stopped is done once the process has failed. Its steps may then reject rows for that reason alone.
+	stopped context.Context
 	locate  func(stage int, channel engine.Channel) (*Locations, error) // set by the coordinator
 	running sync.WaitGroup
 	// memory is held shared by the tasks that use their part of the worker's memory, and exclusively by a task that
@@ -67,6 +74,8 @@ func NewWorker(ctx context.Context, cfg WorkerConfig) (*Worker, error) {
 	cfg.Job.Inputs = map[string]files.Source{}
 	maps.Copy(cfg.Job.Inputs, own)
 	w := &Worker{cfg: cfg, store: shuffle.NewStore(cmp.Or(cfg.Job.Scratch, scratch.Memory())), listings: map[string]*listedSource{}, written: make(chan written, 1)}
+	host := &cfg.Job.Env.Host
+	w.steps, w.stopped = &operator.Host{Dir: host.Dir, Local: host.Local, Memory: host.Memory, RunsTasks: true}, ctx
 	w.addForeignSources()
 	for name, source := range own {
 		if _, ok := source.(*files.ArchiveSource); ok { // It learns where its files are by listing them, which must not happen during a read.
@@ -84,12 +93,17 @@ func (w *Worker) Close() error {
 	w.closed = true
 	w.mu.Unlock()
 	w.running.Wait()
-	return w.store.Close()
+	return errs.Join(w.steps.Close(), w.store.Close())
 }
 
 // Describe implements Client.
 func (w *Worker) Describe(context.Context) (Description, error) {
-	return Description{w.cfg.Job.Slice, w.cfg.Job.Workers, w.cfg.Job.Memory}, nil
+	job := &w.cfg.Job
+	d := Description{Slice: job.Slice, Slots: job.Workers, Memory: job.Memory, Protocol: protocol}
+	if i := slices.IndexFunc(job.Plan.Slices, func(sl plan.Slice) bool { return sl.Name == job.Slice }); i >= 0 {
+		d.Slots = min(d.Slots, cmp.Or(job.Plan.PoolOf(&job.Plan.Slices[i]).Slots, d.Slots))
+	}
+	return d, nil
 }
 
 // Fetch implements Client.
@@ -122,6 +136,9 @@ func (w *Worker) Run(ctx context.Context, req *Request, started func()) (*Respon
 		return nil, err
 	}
 	defer w.running.Done()
+	if req.Chore != nil {
+		return w.doChore(ctx, req.Chore), nil
+	}
 	sources, err := w.begin(t)
 	if err != nil {
 		return nil, err
@@ -129,8 +146,8 @@ func (w *Worker) Run(ctx context.Context, req *Request, started func()) (*Respon
 	defer w.end(sources)
 	started()
 	res, err := t.run(sources)
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
+	if cause := cmp.Or(context.Cause(w.stopped), context.Cause(ctx)); cause != nil {
+		return nil, cause
 	}
 	if err != nil {
 		return &Response{Failure: failureOf(err, t.holders)}, nil
@@ -224,6 +241,10 @@ func (t *taskIO) run(sources map[string]files.Source) (*Response, error) {
 		sources = job.Inputs
 	}
 	job.Inputs, job.SourceBytes, job.Footers, job.SharedWorkers = sources, t.req.SourceBytes, &t.w.footers, job.Workers
+	job.ModelRequests = t.req.ModelRequests
+	if t.req.Task.Kind == engine.TaskRun {
+		job.Host = t.w.steps
+	}
 	if slices.ContainsFunc(t.req.Inputs, func(in Input) bool { return in.Shared }) {
 		job.Memory /= 2
 	}
@@ -232,7 +253,7 @@ func (t *taskIO) run(sources map[string]files.Source) (*Response, error) {
 	}
 	res, err := t.runJob(job, t.w.memory.RLocker())
 	if errs.KindOf(err) == errs.Exhausted && job.Memory < t.w.cfg.Job.Memory && t.ctx.Err() == nil {
-		// What cannot be spilled, such as the rows of one key of a window, may fit in the memory of an undivided run.
+		// What cannot be spilled, such as the values of a window's median, may fit in the memory of an undivided run.
 		// The number of threads stays the same, because the row positions depend on it.
 		job.Memory = t.w.cfg.Job.Memory
 		return t.runJob(job, &t.w.memory)
@@ -340,7 +361,9 @@ func (t *taskIO) Open(c engine.Channel) *shuffle.Reader {
 	if in == nil {
 		return nil
 	}
-	return shuffle.NewReader(t.ctx, t.fetch, t.refs[c], in.Partition)
+	r := shuffle.NewReader(t.ctx, t.fetch, t.refs[c], in.Partition)
+	r.Select(in.Rows)
+	return r
 }
 
 // Shared implements engine.TaskIO.

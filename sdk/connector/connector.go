@@ -223,6 +223,8 @@ type Facts struct {
 	// Files is true if a sink's URI may reference columns, as in s3://shop/date={day}/orders.csv. The connector then
 	// writes the files that Publication.Files returns.
 	Files bool `json:"files,omitempty"`
+	// Staging is set by a Stager for a sink that it can stage. It is ignored if Refuses is true.
+	Staging *Staging `json:"staging,omitempty"`
 	// Gathers is true if each publication of a streaming sink is costly. Several checkpoints are then published
 	// together, as every= and size= specify. Their files are concatenated in one part, whatever the format.
 	Gathers bool `json:"gathers,omitempty"`
@@ -270,6 +272,13 @@ type Split struct {
 	Version string `json:"version,omitempty"`
 	// File is set only by a Tabular.
 	File *DataFile `json:"file,omitempty"`
+	// Estimate is the approximate number of bytes of a split whose Size is unknown, or 0. A cluster divides a run into
+	// tasks only if its sources are large.
+	Estimate int64 `json:"estimate,omitempty"`
+	// Readers is set if other processes can read the split, and get the same bytes each time, for as long as the
+	// process that listed it runs. It is the number of the source's splits that may be read at the same time. If it is
+	// 0 and the connector does not implement Ranges, the process that listed the splits reads all of them.
+	Readers int `json:"readers,omitempty"`
 }
 
 // Listing is the response to a Splits request. It also describes how the connector can read the splits.
@@ -372,6 +381,8 @@ type Error struct {
 	Field string
 	// Permanent is true if the operation will keep failing until a user intervenes. Other errors are retried.
 	Permanent bool
+	// Stale is true if the listed splits can no longer be read. The run must start again with a new listing.
+	Stale bool
 }
 
 // Error implements error.

@@ -25,7 +25,8 @@ func Main(c Connector) {
 
 // Serve is like Main but uses the given streams, for tests. It returns nil when in reaches EOF.
 func Serve(ctx context.Context, c Connector, in io.Reader, out io.Writer) error {
-	s := &service{c: c, requests: json.NewDecoder(bufio.NewReader(in)), w: wire.NewWriter(out), files: map[int]*os.File{}}
+	s := &service{c: c, in: bufio.NewReader(in), w: wire.NewWriter(out), files: map[int]*os.File{}}
+	s.requests = json.NewDecoder(s.in)
 	w := s.w
 	for {
 		if s.endRead != nil {
@@ -37,6 +38,9 @@ func Serve(ctx context.Context, c Connector, in io.Reader, out io.Writer) error 
 			return nil
 		} else if err != nil {
 			return fmt.Errorf("read request: %w", err)
+		}
+		if err := s.readChunks(&req); err != nil {
+			return err
 		}
 		result, err := s.handle(ctx, &req)
 		if err != nil {
@@ -56,16 +60,20 @@ func Serve(ctx context.Context, c Connector, in io.Reader, out io.Writer) error 
 // service handles the requests from one input stream.
 type service struct {
 	c        Connector
-	requests *json.Decoder
+	in       io.Reader
+	requests *json.Decoder // reads from in
 	w        *wire.Writer
 	files    map[int]*os.File // cached by descriptor, because a second os.File for a descriptor would close it when finalized
 	endRead  chan struct{}    // closed once OpEnd has been read; nil if no part is growing
+
+	chunks    []Chunk // of the current request
+	chunkData []byte  // holds their data, and is reused
 }
 
 func toFailure(err error) wire.Failure {
-	f := wire.Failure{Message: err.Error()}
+	f := wire.Failure{Message: err.Error(), Correctable: errors.Is(err, ErrCorrectable)}
 	if e, ok := errors.AsType[*Error](err); ok {
-		f.Hint, f.Field, f.Permanent = e.Hint, e.Field, e.Permanent
+		f.Hint, f.Field, f.Permanent, f.Stale = e.Hint, e.Field, e.Permanent, e.Stale
 	}
 	return f
 }
@@ -100,6 +108,9 @@ func (s *service) handle(ctx context.Context, req *wire.Request) (any, error) {
 		}
 		_, facts.Streams = c.(Streamer)
 		_, facts.Releases = c.(Releaser)
+		if _, stages := c.(Stager); !stages || !e.Sink {
+			facts.Staging = nil
+		}
 		return facts, err
 	case wire.OpSplits:
 		var l Listing
@@ -170,6 +181,8 @@ func (s *service) handle(ctx context.Context, req *wire.Request) (any, error) {
 		return nil, nil
 	case wire.OpPublish:
 		return nil, s.publish(ctx, sink, e, req)
+	case wire.OpStage, wire.OpCommit, wire.OpAbort:
+		return s.handleStaging(ctx, e, req)
 	case wire.OpPublishGroup:
 		return nil, s.publishGroup(ctx, req.Members)
 	}

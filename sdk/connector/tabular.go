@@ -48,6 +48,9 @@ type Field struct {
 	// and unknown. A file may have a narrower type. Columns of other types cannot be read, but the other columns can.
 	Type     string `json:"type"`
 	Required bool   `json:"required,omitempty"`
+	// Declared is the type of the values in a string field, as Column.Declared names it: an INTERVAL, an ENUM or JSON.
+	// It may be empty.
+	Declared string `json:"declared,omitempty"`
 	// Default is the value of a scalar field in files that lack the field. If it is nil, the value is null.
 	Default *string `json:"default,omitempty"`
 	// Fields holds the members of a struct, the element of a list, or the key and value of a map.

@@ -17,6 +17,9 @@ type Usage struct {
 	// Truncates is true if the source may send a line with the operation truncate and no other values, because all
 	// its rows go to sinks with Facts.Truncates.
 	Truncates bool `json:"truncates,omitempty"`
+	// NetChanges is true if the source feeds a replica, and only the last change of each Identity affects any sink. The
+	// engine then lets a later change replace a rejected one.
+	NetChanges bool `json:"net_changes,omitempty"`
 	// CommitTimes is true if the source should call Changes.SetTime, because its deletes end versions in a temporal join.
 	CommitTimes bool `json:"commit_times,omitempty"`
 	// NotNull lists the source's text columns that must not contain nulls, because the pipeline would read a null as

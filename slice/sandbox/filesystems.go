@@ -19,8 +19,13 @@ const noSuidNoDev = unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV
 func (b *builder) buildRootFS() {
 	b.section = "file systems"
 	b.add("umask", unix.SYS_UMASK, num(0o022))
-	// Keep these mounts from propagating to the host.
-	b.add("make mounts private", unix.SYS_MOUNT, num(0), b.cString("/"), num(0), num(unix.MS_REC|unix.MS_PRIVATE), num(0))
+	// Keep these mounts from propagating to the host. A slave still receives the host's mounts, which is how an
+	// automounter serves a process in another namespace.
+	propagation := unix.MS_PRIVATE
+	if b.spec.Host != nil && b.spec.Host.Compatible {
+		propagation = unix.MS_SLAVE
+	}
+	b.add("make mounts private", unix.SYS_MOUNT, num(0), b.cString("/"), num(0), num(unix.MS_REC|propagation), num(0))
 	if b.spec.Host != nil {
 		b.hostFilesystems()
 		return
@@ -95,7 +100,7 @@ func (b *builder) pipelineSystem() ([]pendingMount, []link) {
 	if b.spec.System == "" {
 		return nil, nil
 	}
-	mounts, links := b.systemMounts(nil, b.spec.System, true)
+	mounts, links := b.systemMounts(sysDirs(nil), b.spec.System, true)
 	shm := b.newTmp()
 	b.setAttr("set mount flags of /dev/shm", shm, noSuidNoDev)
 	return append(mounts, pendingMount{tree: shm, path: "/dev/shm"}), links

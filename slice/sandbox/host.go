@@ -35,6 +35,11 @@ type Host struct {
 	Files     []File   `json:"files,omitempty"`
 	// NodeNetwork runs the slice in the node's network namespace.
 	NodeNetwork bool `json:"node_network,omitempty"`
+	// Compatible lets the host's later mounts below Mounts and the system directories appear in the slice, and shows
+	// the parts of /sys that the libraries of storage and fabric drivers read. A later mount keeps its own flags.
+	Compatible bool `json:"compatible,omitempty"`
+	// Sockets are single Unix sockets of the host, which appear in the slice at their host paths.
+	Sockets []string `json:"sockets,omitempty"`
 	// Hosts, if not empty, replaces the contents of /etc/hosts.
 	Hosts string `json:"hosts,omitempty"`
 }
@@ -65,7 +70,7 @@ func (h *Host) Validate(first, end int) error {
 	if h.UID == 0 || slices.Contains(h.gids(), 0) {
 		return errors.New("a slice cannot run with root's user or group")
 	}
-	paths, fds := slices.Concat(h.Devices, h.Libraries), []int{h.Root}
+	paths, fds := slices.Concat(h.Devices, h.Libraries, h.Sockets), []int{h.Root}
 	for _, m := range h.Mounts {
 		paths, fds = append(paths, m.Path), append(fds, m.FD)
 	}

@@ -36,6 +36,21 @@ func sysDirs(devices []string) []string {
 	return dirs
 }
 
+// compatibleSysDirs returns the parts of /sys for Host.Compatible. It omits the network interfaces and cgroups, of which
+// the slice sees only its own, and the interfaces of the firmware and of the kernel's debugging.
+func compatibleSysDirs() []string {
+	dirs := []string{"/sys/bus", "/sys/dev", "/sys/kernel/mm", "/sys/module"}
+	for _, parent := range []string{"/sys/class", "/sys/devices", "/sys/devices/virtual", "/sys/fs"} {
+		children, _ := filepath.Glob(parent + "/*") // Glob fails only on a malformed pattern
+		for _, dir := range children {
+			if !slices.Contains([]string{"net", "virtual", "cgroup", "bpf", "pstore", "selinux", "resctrl", "fuse"}, path.Base(dir)) {
+				dirs = append(dirs, dir)
+			}
+		}
+	}
+	return dirs
+}
+
 // pendingMount is a detached mount and the path at which to attach it in the new root.
 type pendingMount struct {
 	tree   value
@@ -51,7 +66,14 @@ type pendingMount struct {
 // is executed.
 func (b *builder) hostFilesystems() {
 	h := b.spec.Host
-	systemDirs, links := b.systemMounts(h.Devices, h.System, h.Root == 0)
+	visibleSys := sysDirs(h.Devices)
+	if h.Compatible {
+		visibleSys = compatibleSysDirs()
+	}
+	systemDirs, links := b.systemMounts(visibleSys, h.System, h.Root == 0)
+	if h.Compatible && h.Root == 0 { // Many clients look for their daemon's socket in /var/run.
+		links = append(links, link{"/var/run", "../run"})
+	}
 	sliceMounts := b.sliceMounts()
 	proc := b.newFS("proc")
 	b.setAttr("set mount flags of /proc", proc, noSuidNoDev|unix.MOUNT_ATTR_NOEXEC)
@@ -98,9 +120,9 @@ func (b *builder) createLinks(links []link) {
 	}
 }
 
-// systemMounts returns the parts of /sys for the devices and, if withDirs is set, the directories of the distribution
+// systemMounts returns the given parts of /sys and, if withDirs is set, the directories of the distribution
 // in systemRoot.
-func (b *builder) systemMounts(devices []string, systemRoot string, withDirs bool) (mounts []pendingMount, links []link) {
+func (b *builder) systemMounts(sys []string, systemRoot string, withDirs bool) (mounts []pendingMount, links []link) {
 	collect := func(root string, dirs []string) {
 		for _, dir := range dirs {
 			if target, err := os.Readlink(root + dir); err == nil {
@@ -111,7 +133,7 @@ func (b *builder) systemMounts(devices []string, systemRoot string, withDirs boo
 			}
 		}
 	}
-	collect("", sysDirs(devices))
+	collect("", sys)
 	if withDirs {
 		collect(systemRoot, system.Directories())
 	}
@@ -134,11 +156,11 @@ func (b *builder) sliceMounts() []pendingMount {
 	for _, d := range basicDevices {
 		files = append(files, "/dev/"+d)
 	}
-	mounts = append(mounts, b.hostFiles(append(files, b.spec.Host.Devices...), b.spec.Host.Libraries)...)
+	mounts = append(mounts, b.hostFiles(slices.Concat(files, b.spec.Host.Devices, b.spec.Host.Sockets), b.spec.Host.Libraries)...)
 	return append(mounts, pendingMount{tree: b.bundle, path: BundleDir})
 }
 
-// hostFiles returns bind mounts for device files, which keep their paths, and for libraries, which go into
+// hostFiles returns bind mounts for device files and sockets, which keep their paths, and for libraries, which go into
 // LibraryDir.
 func (b *builder) hostFiles(devices, libraries []string) (mounts []pendingMount) {
 	for _, d := range devices {

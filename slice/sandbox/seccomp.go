@@ -25,7 +25,8 @@ const (
 // Program is the kind of slice that runs a user's programs from the host.
 const Program Kind = "program"
 
-// GPUProgram is a Program that may make any ioctl(2) request, because GPU drivers define hundreds of their own.
+// GPUProgram is a Program that may make any ioctl(2) request, because the drivers of GPUs, fabrics and file systems
+// define hundreds of their own.
 const GPUProgram Kind = "gpu-program"
 
 // NestingProgram is a GPUProgram that may also create namespaces, except network namespaces, and mount file systems

@@ -26,7 +26,8 @@ type Confinement struct {
 	Root    string            // has /bin/sh, and the directories dev, proc, run, sys and tmp
 	Devices map[string]uint64 // numbers of character devices, by name in /dev
 	Env     []string
-	Admin   bool   // keep CAP_SYS_ADMIN; all other capabilities are always dropped
+	Admin   bool   // keep CAP_SYS_ADMIN
+	Network bool   // use the node's network and name servers, and keep CAP_NET_BIND_SERVICE; Root must have /etc/resolv.conf
 	Cgroup  string // directory of the cgroup; if empty, the caller's cgroup is used
 }
 
@@ -51,7 +52,7 @@ func (c Confinement) Start(ctx context.Context, script string, output io.Writer)
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = append([]string{"HOME=/tmp"}, c.Env...), gate, output, output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	err = inNamespace(context.WithoutCancel(ctx), func() error {
-		for _, step := range []func() error{isolate, c.mountAll, c.makeDevices, c.enterRoot, c.dropPrivileges} {
+		for _, step := range []func() error{c.isolate, c.mountAll, c.shareNameServers, c.makeDevices, c.enterRoot, c.dropPrivileges} {
 			if err := step(); err != nil {
 				return err
 			}
@@ -74,7 +75,10 @@ func (c Confinement) Start(ctx context.Context, script string, output io.Writer)
 }
 
 // isolate creates the namespaces, and brings up the loopback interface, on which NVIDIA's fabric manager listens.
-func isolate() error {
+func (c Confinement) isolate() error {
+	if c.Network {
+		return os.NewSyscallError("unshare", unix.Unshare(unix.CLONE_NEWPID|unix.CLONE_NEWIPC))
+	}
 	if err := unix.Unshare(unix.CLONE_NEWPID | unix.CLONE_NEWIPC | unix.CLONE_NEWNET); err != nil {
 		return os.NewSyscallError("unshare", err)
 	}
@@ -119,6 +123,17 @@ func (c Confinement) mountAll() error {
 	return nil
 }
 
+func (c Confinement) shareNameServers() error {
+	const file = "/etc/resolv.conf"
+	if !c.Network {
+		return nil
+	}
+	if err := unix.Mount(file, c.Root+file, "", unix.MS_BIND, ""); err != nil {
+		return &os.PathError{Op: "mount", Path: file, Err: err}
+	}
+	return os.NewSyscallError("mount", unix.Mount("", c.Root+file, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, ""))
+}
+
 // makeDevices creates new device files instead of binding the node's, because NVIDIA's libraries change their modes.
 func (c Confinement) makeDevices() error {
 	all := map[string]uint64{"null": unix.Mkdev(1, 3), "zero": unix.Mkdev(1, 5), "random": unix.Mkdev(1, 8), "urandom": unix.Mkdev(1, 9)}
@@ -155,7 +170,7 @@ func (c Confinement) enterRoot() error {
 // dropPrivileges limits the thread's children. Root gets the capabilities of its bounding set on execve(2).
 func (c Confinement) dropPrivileges() error {
 	for capability := range uintptr(64) {
-		if c.Admin && capability == unix.CAP_SYS_ADMIN {
+		if c.Admin && capability == unix.CAP_SYS_ADMIN || c.Network && capability == unix.CAP_NET_BIND_SERVICE {
 			continue
 		}
 		if err := unix.Prctl(unix.PR_CAPBSET_DROP, capability, 0, 0, 0); err != nil && err != unix.EINVAL { // EINVAL: no such capability

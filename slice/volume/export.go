@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/node/nfsdaemon"
 )
 
 // Mounter mounts each export once and keeps it mounted until the process exits. The zero value is ready to use.
@@ -111,6 +114,11 @@ func (e Export) mountInNamespace(versions []string) (ns *os.File, err error) {
 	flags, options := splitOptions(e.Options)
 	mountAt := func(dir string) error { return e.mountOther(dir, options) }
 	if e.Type == "" {
+		for _, need := range nfsdaemon.Needs(e.Options) {
+			if !slices.Contains(nfsdaemon.Running(os.DirFS("/")), need.Daemon) {
+				return nil, fmt.Errorf("%s needs %s, which is not running on this node", need.Option, need.Name)
+			}
+		}
 		mount, err := e.mountNFS(versions, options)
 		if err != nil {
 			return nil, err

@@ -67,6 +67,7 @@ func groups() []group {
 		{"changes", "a sum over a join of changing PostgreSQL tables, with small and large state", "none: plain processes on loopback", streams.Changes},
 		{"spread", "Q3 and Q18 on three nodes and on one; recovery of a stream after its slice is killed", "none: nodes are processes on this machine", multinode.Spread},
 		{"scale", "TPC-H without @parallel on one, three and six nodes; Spark; skew; a lost node; 1,000 simulated workers", "none: nodes are processes on this machine", multinode.Scale},
+		{"gpus", "a sleeping step on six stand-in GPUs, compared with one", "none: nodes are processes on this machine", multinode.GPUs},
 		{"fleet", "control plane with 1,000 to 10,000 workers: idle, during an election, after a power cut", "none: nodes are processes on this machine", controlplane.Fleet},
 		{"connect", "external systems: S3, PostgreSQL, Kafka; memory usage of all connectors", "none: plain processes on loopback", external.Connect},
 		{"nodes", "reading an S3 object with three nodes, compared with one", "none: nodes are processes on this machine", multinode.Nodes},
@@ -109,6 +110,8 @@ func main() {
 		err = node.LaunchInGuest(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == multinode.NodesCommand:
 		err = multinode.NodesInNamespaces(ctx, os.Args[2], os.Stdout)
+	case len(os.Args) == 3 && os.Args[1] == multinode.GPUsCommand:
+		err = multinode.GPUsInNamespaces(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == multinode.SpreadCommand:
 		err = multinode.SpreadInNamespaces(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == multinode.ScaleCommand:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Write a .deb and a .tar.gz of the last commit to build/package. The argument is the architecture.
+# Write a .deb, an .rpm and a .tar.gz of the last commit to build/package. The argument is the architecture.
 # The build is reproducible: all timestamps are the commit's, and root owns all files.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -50,6 +50,10 @@ cp -r examples/prometheus "$share/doc/runink/examples"
 
 version=$("$runink" version --client | awk '$1 == "version" {print substr($2, 2)}')
 debian_version=$(tools/packages/debian-version.sh "$version")
+summary='data pipelines on a laptop and on a cluster of bare machines'
+description='Runink runs pipelines that are described in a readable text file. It checks rows
+against contracts, keeps rejected rows with their reasons, and records where each
+column came from. Steps are built in, or Go functions, which need a Go toolchain.'
 cat >"$root/DEBIAN/control" <<END
 Package: runink
 Version: $debian_version
@@ -59,13 +63,15 @@ Installed-Size: $(du -sk --apparent-size "$root/usr" | cut -f1)
 Section: utils
 Priority: optional
 Homepage: https://github.com/runink/runink
-Description: data pipelines on a laptop and on a cluster of bare machines
- Runink runs pipelines that are described in a readable text file. It checks rows
- against contracts, keeps rejected rows with their reasons, and records where each
- column came from. Steps are built in, or Go functions, which need a Go toolchain.
+Description: $summary
+ ${description//$'\n'/$'\n' }
 END
 (cd "$root" && find usr -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
 dpkg-deb --root-owner-group -Zgzip --build "$root" "$out/runink_${version}_$arch.deb"
+
+# RPM orders versions with a tilde as Debian does.
+go run ./tools/packages/rpm -version "$debian_version" -arch "$arch" -time "$SOURCE_DATE_EPOCH" -summary "$summary" -description "$description" \
+  "$root" >"$out/runink-$version-$arch.rpm"
 
 # The archive is unpacked into /usr/local or elsewhere, where zsh uses a different completions directory.
 name=runink-$version-linux-$arch

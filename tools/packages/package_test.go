@@ -13,15 +13,27 @@ import (
 	"github.com/runink/runink/tools/e2e/systemd"
 )
 
-// build builds the packages in a clone and returns the paths of the .deb and the .tar.gz.
-func build(t *testing.T, clone string) (deb, archive string) {
+// build builds the packages in a clone and returns the paths of the .deb, the .rpm and the .tar.gz.
+func build(t *testing.T, clone string) (deb, rpm, archive string) {
 	t.Helper()
 	run(t, clone, []string{"GOFLAGS="}, "make", "package")
 	found, err := filepath.Glob(filepath.Join(clone, "build", "package", "*"))
-	if err != nil || len(found) != 2 || !strings.HasSuffix(found[0], ".tar.gz") || !strings.HasSuffix(found[1], ".deb") {
-		t.Fatalf("make package wrote %v (error: %v), want one .tar.gz and one .deb", found, err)
+	if err != nil || len(found) != 3 || !strings.HasSuffix(found[0], ".rpm") || !strings.HasSuffix(found[1], ".tar.gz") || !strings.HasSuffix(found[2], ".deb") {
+		t.Fatalf("make package wrote %v (error: %v), want one .rpm, one .tar.gz and one .deb", found, err)
 	}
-	return found[1], found[0]
+	return found[2], found[0], found[1]
+}
+
+// checkRPM installs, verifies and erases the package with RPM, and compares its files with those of the .deb.
+func checkRPM(t *testing.T, rpm, deb string) {
+	const script = `dpkg-deb -x "$2" deb; mv deb/usr/share/zsh/{vendor-completions,site-functions}
+		in_root() { rpm --root "$PWD/rpm" --dbpath /db "$@"; }
+		in_root --upgrade "$1"; in_root --verify runink; diff -r --no-dereference deb/usr rpm/usr
+		rpm/usr/lib/runink/slurm/scontrol show hostlist n1,n2
+		in_root --erase runink; find rpm/usr -name '*runink*'`
+	if out := run(t, t.TempDir(), nil, "bash", "-euc", script, "bash", rpm, deb); !strings.HasSuffix(out, "n[1-2]\n") {
+		t.Errorf("the commands printed:\n%s", out)
+	}
 }
 
 // Two builds of one commit are byte-for-byte identical. On a minimal Debian system, either package is enough to run
@@ -40,13 +52,14 @@ func TestPackages(t *testing.T) {
 	run(t, clone, nil, "git", "tag", "--delete", version) // TestGoInstall covers a tagged commit
 	const commitTime = "20260102030405"                   // set by publish
 	untagged := buildinfo.Devel + "." + commitTime + "-" + run(t, clone, nil, "git", "rev-parse", "HEAD")[:12]
-	deb, archive := build(t, clone)
+	deb, rpm, archive := build(t, clone)
+	checkRPM(t, rpm, deb)
 	debVersion := strings.TrimSpace(run(t, clone, nil, "dpkg-deb", "--field", deb, "Version"))
 	if want := debianVersion(t, untagged); debVersion != want {
 		t.Errorf("the .deb has version %s, want %s", debVersion, want)
 	}
 	first := map[string][]byte{}
-	for _, file := range []string{deb, archive} {
+	for _, file := range []string{deb, rpm, archive} {
 		b, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

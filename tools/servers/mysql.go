@@ -41,7 +41,8 @@ func StartMySQL(t Owner, options ...string) *MySQL {
 	if err != nil {
 		t.Fatal(err)
 	}
-	baseArgs := []string{"--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--user=" + u.Username}
+	// A starting server deletes all temporary tables in its tmpdir, including those of other servers.
+	baseArgs := []string{"--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--tmpdir=" + dir, "--user=" + u.Username}
 	install := exec.Command(s.program, append(baseArgs, "--initialize-insecure")...)
 	if s.MariaDB {
 		install = exec.Command("mariadb-install-db", append(baseArgs, "--skip-test-db", "--auth-root-authentication-method=normal")...)

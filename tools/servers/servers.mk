@@ -4,7 +4,7 @@ SERVER_PACKAGES := postgresql-15 mariadb-server-core mariadb-client-core kcat sa
   chromium fonts-dejavu-core prometheus
 
 SERVERS := build/bin/versitygw build/bin/kfake build/bin/nats-server build/bin/collector build/bin/pebble \
-  build/bin/slurmclient tools/servers/oidcprovider/node_modules
+  build/bin/slurmclient build/slurm build/sssd tools/servers/oidcprovider/node_modules
 
 # The S3 test server, built from a separate module.
 build/bin/versitygw: tools/servers/versitygw/go.mod
@@ -20,6 +20,14 @@ build/bin/kfake: tools/servers/kfake/go.mod $(wildcard tools/servers/kfake/*.go)
 build/bin/slurmclient: tools/servers/slurmclient/go.mod tools/servers/slurmclient/main.go
 	@mkdir -p build/bin
 	cd tools/servers/slurmclient && go build -o $(CURDIR)/$@ .
+
+# OpenLDAP and SSSD are only unpacked, because installing them would change the host's name service and PAM.
+build/sssd:
+	tools/servers/unpack.sh $@ slapd ldap-utils sssd-ldap sssd-tools sssd-dbus libnss-sss dbus-daemon
+
+# Slurm 24.11, from Debian 13.
+build/slurm:
+	tools/servers/unpack-slurm.sh $@
 
 build/bin/nats-server: tools/servers/natsserver/go.mod
 	@mkdir -p build/bin
@@ -79,6 +87,9 @@ build/mysql:
 build/postgres:
 	@command -v micromamba >/dev/null || { echo "PostgreSQL 18 comes from conda-forge: install micromamba first" >&2; exit 1; }
 	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge postgresql=18
+
+build/autofs:
+	tools/servers/unpack.sh $@ autofs
 
 build/ceph:
 	tools/servers/unpack.sh $@ ceph-base ceph-common ceph-mon ceph-osd radosgw

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/tools/duckdb"
 )
 
@@ -72,7 +73,7 @@ var (
 	booleans   = map[string]string{"true": "1", "false": "0", "True": "1", "False": "0"}
 	brackets   = regexp.MustCompile(`\([^()]*\)`)
 	orderBy    = regexp.MustCompile(`(?i)\border\s+by\b`)
-	nestedText = strings.NewReplacer(`"`, "", "'", "", " ", "", "\n", "", "\t", "", "NULL", "null")
+	nestedText = strings.NewReplacer(`"`, "", "'", "", " ", "", "\n", "", "\t", "", "NULL", "null", "e+", "e")
 	interval   = regexp.MustCompile(`^(?:(-?\d+) days?)? ?(?:(-?\d\d+):(\d\d):([\d.]+))?$`)
 )
 
@@ -97,6 +98,9 @@ func canonical(_ int, value string) string {
 		if t, err := time.Parse(layout, value); err == nil {
 			return t.UTC().Format(time.RFC3339Nano)
 		}
+	}
+	if span, err := types.Interval.Parse(value); err == nil && value[0] == 'P' { // It comes from an Arrow file.
+		value = types.Interval.Format(span)
 	}
 	if m := interval.FindStringSubmatch(value); m != nil {
 		days, err1 := strconv.Atoi(cmp.Or(m[1], "0"))

@@ -18,11 +18,11 @@ func (r *runner) restart(ctx context.Context, file string, crash error) error {
 	}
 	fmt.Fprintf(r.out, "%s: skipped the rest of the file: %.400q\n", file, errors.Join(crash, r.db.Close()))
 	r.db = db
-	if r.pg == nil {
-		return nil
-	}
 	if err := r.pg.reconnect(ctx); err != nil {
 		return errors.Join(crash, err)
+	}
+	if !r.postgres {
+		return nil
 	}
 	return r.setUpRegression(ctx, filepath.Dir(file))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,8 +13,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/stock"
+	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/tools/duckdb"
@@ -103,13 +106,13 @@ func (d *database) export(name string) (string, error) {
 		return file, nil
 	}
 	quoted := `"` + strings.NewReplacer(`"`, `""`, ".", `"."`).Replace(name) + `"`
-	types, err := d.Query("SELECT column_type FROM (DESCRIBE " + quoted + ") UNION ALL SELECT sql FROM duckdb_tables() WHERE lower(table_name) = " + duckdb.Quote(name))
+	columns, err := d.Query("SELECT column_type FROM (DESCRIBE " + quoted + ") UNION ALL SELECT sql FROM duckdb_tables() WHERE lower(table_name) = " + duckdb.Quote(name))
 	if isRefusal(err) {
 		return "", nil
 	} else if err != nil {
 		return "", err
 	}
-	for _, row := range types.Rows {
+	for _, row := range columns.Rows {
 		if lostInParquet.MatchString(strings.ReplaceAll(*row[0], "TIME ZONE", "")) {
 			return "", errNoCopy
 		}
@@ -123,12 +126,40 @@ func (d *database) export(name string) (string, error) {
 	return file, nil
 }
 
-// answer runs a query in Runink.
+// answer runs a query in Runink. DuckDB reads the result, unless it has an interval that Parquet cannot hold.
 func (d *database) answer(ctx context.Context, text string, timeout time.Duration) (table, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var exportErr error
 	out := filepath.Join(d.dir, "out", "result.parquet")
+	err := d.write(ctx, text, out)
+	if err != nil && strings.Contains(err.Error(), "stores only intervals") {
+		return d.answerInArrow(ctx, text)
+	}
+	if err != nil {
+		return nil, err
+	}
+	result, err := d.Query("FROM " + duckdb.Quote(out))
+	if err != nil {
+		return nil, errors.Join(errNoCopy, err)
+	}
+	return result.Rows, nil
+}
+
+func (d *database) answerInArrow(ctx context.Context, text string) (table, error) {
+	out := filepath.Join(d.dir, "out", "result.arrow")
+	if err := d.write(ctx, text, out); err != nil {
+		return nil, err
+	}
+	result, err := infer.Files([]string{out}, "arrow", plan.ReadOptions{}, math.MaxInt32)
+	if err != nil {
+		return nil, err
+	}
+	return result.Rows, nil
+}
+
+// write runs a query, whose result goes to the file out.
+func (d *database) write(ctx context.Context, text, out string) error {
+	var exportErr error
 	q := &compile.Query{File: "query", Text: text, Sink: "file://" + out, IntegerDivision: d.integerDivision, Language: lang.NewestVersion()}
 	q.Table = func(name string) string {
 		file, err := d.export(name)
@@ -137,21 +168,17 @@ func (d *database) answer(ctx context.Context, text string, timeout time.Duratio
 	}
 	r, err := q.Compile(ctx, d.dir)
 	if exportErr != nil {
-		return nil, errors.Join(errNoCopy, exportErr)
+		return errors.Join(errNoCopy, exportErr)
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if r.Diags.HasErrors() {
 		_, first, _ := strings.Cut(r.Diags.Render(), ": error")
-		return nil, errors.New(first)
+		return errors.New(first)
 	}
 	if _, err := local.Run(ctx, r.Plans[0], d.dir, nil, stock.Program(), local.Options{Memory: 1 << 30}); err != nil {
-		return nil, fmt.Errorf("[run]: %w", err)
+		return fmt.Errorf("[run]: %w", err)
 	}
-	result, err := d.Query("FROM " + duckdb.Quote(out))
-	if err != nil {
-		return nil, errors.Join(errNoCopy, err)
-	}
-	return result.Rows, nil
+	return nil
 }

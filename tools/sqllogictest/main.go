@@ -24,6 +24,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/runink/runink/tools/differential/exceptions"
 	"github.com/runink/runink/tools/servers"
 )
 
@@ -36,6 +37,8 @@ const (
 	asDuckDB verdict = "as DuckDB"
 	refused  verdict = "refused" // by the compiler, or by a run that fails
 	wrong    verdict = "wrong"
+	// excepted is an answer that differs from DuckDB's in one of the ways that package exceptions lists.
+	excepted verdict = "excepted"
 	// accepted is an answer to a query for which the file expects an error, often because of a limit of DuckDB.
 	accepted verdict = "accepted"
 	// skipped is a query for a plan or a setting, or a query whose tables or result are not available.
@@ -77,7 +80,7 @@ func parseFlags(args []string, messages io.Writer) (*runner, []string, error) {
 	flags.BoolVar(&r.sqlite, "sqlite", false, "the files are SQLite's, in which / divides integers")
 	flags.BoolVar(&r.postgres, "postgres", false, "the files are PostgreSQL's regression tests; count the queries on which DuckDB agrees")
 	flags.BoolVar(&r.examples, "examples", false, "run the examples of DuckDB's scalar functions")
-	flags.BoolVar(&r.verbose, "v", false, "print the refused and the accepted queries too")
+	flags.BoolVar(&r.verbose, "v", false, "print the refused, accepted and excepted queries too")
 	flags.IntVar(&r.every, "every", 1, "run only every `n`th query")
 	flags.DurationVar(&r.timeout, "timeout", time.Minute, "the time limit for one query")
 	flags.Usage = func() {
@@ -122,10 +125,8 @@ func (r *runner) run(ctx context.Context, paths []string) (err error) {
 		}
 		r.summarize("examples")
 	}
-	if r.postgres {
-		err = servers.Run(os.Stderr, func(owner servers.Owner) error { return r.runWithPostgres(ctx, servers.StartPostgres(owner), paths) })
-	} else {
-		err = r.runPaths(ctx, paths, ".test", r.runFile)
+	if len(paths) > 0 {
+		err = servers.Run(os.Stderr, func(owner servers.Owner) error { return r.runSuite(ctx, servers.StartPostgres(owner), paths) })
 	}
 	if err == nil && r.wrongAnswers > 0 {
 		return fmt.Errorf("wrong answers: %d", r.wrongAnswers)
@@ -133,12 +134,15 @@ func (r *runner) run(ctx context.Context, paths []string) (err error) {
 	return err
 }
 
-func (r *runner) runWithPostgres(ctx context.Context, server *servers.Postgres, paths []string) (err error) {
+func (r *runner) runSuite(ctx context.Context, server *servers.Postgres, paths []string) (err error) {
 	r.pg, err = connectPostgres(ctx, server, r.timeout)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.pg.Close(ctx)) }()
+	if !r.postgres {
+		return r.runPaths(ctx, paths, ".test", r.runFile)
+	}
 	dir := paths[0]
 	if filepath.Ext(dir) == ".sql" {
 		dir = filepath.Dir(dir)
@@ -194,8 +198,9 @@ func (r *runner) runFile(ctx context.Context, file string) error {
 	if err = errors.Join(err, r.db.reset()); err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
-	for _, rec := range parseScript(string(text)) {
-		v, detail, err := r.judge(ctx, &rec)
+	records := parseScript(string(text))
+	for i, rec := range records {
+		v, detail, err := r.judge(ctx, records[:i], &rec)
 		if err != nil {
 			return fmt.Errorf("%s:%d: %w", file, rec.line, err)
 		}
@@ -213,7 +218,7 @@ func (r *runner) count(place, query string, v verdict, detail string) {
 		r.reasons[details.ReplaceAllString(detail, "…")]++
 		detail, _, _ = strings.Cut(detail, "\n")
 	}
-	if v == wrong || r.verbose && (v == refused || v == accepted) {
+	if v == wrong || r.verbose && (v == refused || v == accepted || v == excepted) {
 		fmt.Fprintf(r.out, "%s: %s: %s\n\t%s\n", place, v, detail, strings.Join(strings.Fields(query), " "))
 	}
 }
@@ -234,7 +239,7 @@ func (r *runner) compare(ctx context.Context, rec *record, want table) (_ verdic
 }
 
 // judge runs a record. The verdict is empty if the record does not count.
-func (r *runner) judge(ctx context.Context, rec *record) (_ verdict, detail string, _ error) {
+func (r *runner) judge(ctx context.Context, earlier []record, rec *record) (_ verdict, detail string, _ error) {
 	if external.MatchString(rec.sql) {
 		return skipped, "", nil
 	}
@@ -264,22 +269,28 @@ func (r *runner) judge(ctx context.Context, rec *record) (_ verdict, detail stri
 	case isRefusal(err) && rec.nullsFirst && sameRows(got, rec.expectedRows(), false):
 		return right, "", nil
 	case isRefusal(err):
-		want.Rows = rec.expectedRows()
+		return wrong, describeDifference(got, rec.expectedRows()), nil
 	case err != nil:
 		return "", "", err
 	case sameRows(got, want.Rows, rec.isOrdered()):
 		return asDuckDB, "", nil
+	case r.sqlite:
+		return wrong, describeDifference(got, want.Rows), nil
 	}
-	return wrong, describeDifference(got, want.Rows), nil
+	exception, err := r.excuse(ctx, earlier, rec, got)
+	if exception != exceptions.None {
+		return excepted, exception.String(), err
+	}
+	return wrong, describeDifference(got, want.Rows), err
 }
 
 func (r *runner) summarize(path string) {
 	const maxReasons = 15
 	fmt.Fprintf(r.out, "%s:", path)
-	for _, v := range []verdict{right, asDuckDB, refused, wrong, accepted, skipped} {
+	for _, v := range []verdict{right, asDuckDB, refused, wrong, accepted, skipped, excepted} {
 		fmt.Fprintf(r.out, " %d %s,", r.counts[v], v)
 	}
-	judged := r.counts[right] + r.counts[asDuckDB] + r.counts[refused] + r.counts[wrong]
+	judged := r.counts[right] + r.counts[asDuckDB] + r.counts[refused] + r.counts[wrong] + r.counts[excepted]
 	fmt.Fprintf(r.out, " %.1f %% refused\n", 100*float64(r.counts[refused])/float64(max(judged, 1)))
 	reasons := slices.SortedFunc(maps.Keys(r.reasons), func(a, b string) int { return cmp.Or(r.reasons[b]-r.reasons[a], strings.Compare(a, b)) })
 	for _, reason := range reasons[:min(len(reasons), maxReasons)] {

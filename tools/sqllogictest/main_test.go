@@ -12,10 +12,10 @@ import (
 )
 
 func TestVerdicts(t *testing.T) {
-	testenv.Needs(t, "DuckDB")
+	testenv.Needs(t, "PostgreSQL")
 	for name, want := range map[string]string{
 		"sqlite": "2 right, 0 as DuckDB, 0 refused, 1 wrong, 0 accepted, 0 skipped",
-		"duckdb": "3 right, 1 as DuckDB, 1 refused, 1 wrong, 1 accepted, 1 skipped",
+		"duckdb": "3 right, 1 as DuckDB, 1 refused, 1 wrong, 1 accepted, 1 skipped, 2 excepted",
 	} {
 		var out strings.Builder
 		r := &runner{out: &out, root: "../..", sqlite: name == "sqlite", every: 1, timeout: time.Hour}

@@ -124,9 +124,9 @@ var racePackages = []string{
 	"./pipeline/engine/...", "./pipeline/local", "./pipeline/operator/...", "./pipeline/spill/...",
 }
 
-// raceSkipPattern matches tests that send thousands of sequential requests or measure a request's memory and time.
-// The race detector multiplies those costs.
-const raceSkipPattern = "^(TestEveryRPCEveryRole|TestEvery.*IsBounded|Test(LineageEvents|Plans|ValidPlans)AreBounded)$"
+// raceSkipPattern matches tests that send thousands of sequential requests, read large stored states, or measure a
+// request's memory and time. The race detector multiplies those costs.
+const raceSkipPattern = "^Test(EveryRPCEveryRole|RandomConfigurations|(States|Jobs)OfReleases|REST(Limits|Callers)|Lint|Every.*IsBounded|(LineageEvents|Plans|ValidPlans)AreBounded)$"
 
 // race runs tests under the race detector. The test binaries need cgo, but the binaries that the tests build remain
 // static.

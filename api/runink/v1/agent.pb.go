@@ -306,6 +306,7 @@ type Hello struct {
 	Systems      bool     `protobuf:"varint,15,opt,name=systems,proto3" json:"systems,omitempty"`                               // the node can run batch jobs on systems (root file systems)
 	Hooks        bool     `protobuf:"varint,16,opt,name=hooks,proto3" json:"hooks,omitempty"`                                   // the node runs the hooks of systems
 	Gpus         []string `protobuf:"bytes,14,rep,name=gpus,proto3" json:"gpus,omitempty"`                                      // type of each GPU, such as h100, indexed by GPU number
+	GpuModels    []string `protobuf:"bytes,80,rep,name=gpu_models,json=gpuModels,proto3" json:"gpu_models,omitempty"`           // exact model of each GPU, such as a100_80gb; empty if none is known
 	PipelineGpus bool     `protobuf:"varint,17,opt,name=pipeline_gpus,json=pipelineGpus,proto3" json:"pipeline_gpus,omitempty"` // the node can also assign GPUs to pipeline slices
 	Streams      bool     `protobuf:"varint,18,opt,name=streams,proto3" json:"streams,omitempty"`                               // the node can run streaming pipelines
 	Workers      bool     `protobuf:"varint,19,opt,name=workers,proto3" json:"workers,omitempty"`                               // the node can run the coordinators and workers of batch runs
@@ -455,6 +456,13 @@ func (x *Hello) GetHooks() bool {
 func (x *Hello) GetGpus() []string {
 	if x != nil {
 		return x.Gpus
+	}
+	return nil
+}
+
+func (x *Hello) GetGpuModels() []string {
+	if x != nil {
+		return x.GpuModels
 	}
 	return nil
 }
@@ -1343,6 +1351,7 @@ type Resize struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	InputBytes    int64                  `protobuf:"varint,1,opt,name=input_bytes,json=inputBytes,proto3" json:"input_bytes,omitempty"` // total size of the slice's sources
 	Unsplittable  string                 `protobuf:"bytes,2,opt,name=unsplittable,proto3" json:"unsplittable,omitempty"`                // why the slice cannot be divided into tasks; empty if it can
+	CostlyStep    string                 `protobuf:"bytes,3,opt,name=costly_step,json=costlyStep,proto3" json:"costly_step,omitempty"`  // the block that needs workers although the input is small, if any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1387,6 +1396,13 @@ func (x *Resize) GetInputBytes() int64 {
 func (x *Resize) GetUnsplittable() string {
 	if x != nil {
 		return x.Unsplittable
+	}
+	return ""
+}
+
+func (x *Resize) GetCostlyStep() string {
+	if x != nil {
+		return x.CostlyStep
 	}
 	return ""
 }
@@ -1655,10 +1671,11 @@ func (x *BlockCount) GetSnapshot() string {
 
 type OutputPart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Block         string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`   // name of the sink or dead-letter block
-	Rows          int64                  `protobuf:"varint,2,opt,name=rows,proto3" json:"rows,omitempty"`    // number of rows in the part
-	Bytes         int64                  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`  // size of the part
-	Digest        string                 `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"` // content digest, which also identifies the blob
+	Block         string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`                                 // name of the sink or dead-letter block
+	Rows          int64                  `protobuf:"varint,2,opt,name=rows,proto3" json:"rows,omitempty"`                                  // number of rows in the part
+	Bytes         int64                  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`                                // size of the part
+	Digest        string                 `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"`                               // content digest, which also identifies the blob
+	StagedBytes   int64                  `protobuf:"varint,5,opt,name=staged_bytes,json=stagedBytes,proto3" json:"staged_bytes,omitempty"` // if the part is the manifest of an external output, the size of the files that it lists
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1719,6 +1736,13 @@ func (x *OutputPart) GetDigest() string {
 		return x.Digest
 	}
 	return ""
+}
+
+func (x *OutputPart) GetStagedBytes() int64 {
+	if x != nil {
+		return x.StagedBytes
+	}
+	return 0
 }
 
 type ControllerMessage struct {
@@ -2434,6 +2458,7 @@ type SliceAssignment struct {
 	Egress *Egress `protobuf:"bytes,16,opt,name=egress,proto3" json:"egress,omitempty"`
 	// The sink whose output the slice publishes. If it is empty, the slice runs blocks of the plan.
 	Publish string `protobuf:"bytes,17,opt,name=publish,proto3" json:"publish,omitempty"`
+	Abort   bool   `protobuf:"varint,70,opt,name=abort,proto3" json:"abort,omitempty"` // the publisher discards what the run has staged, because the run will not commit
 	// The source whose splits the slice lists. If it is empty, the slice runs blocks of the plan.
 	List string `protobuf:"bytes,18,opt,name=list,proto3" json:"list,omitempty"`
 	// True if the slice is a batch job. A job has no bundle, and JobService.Launch returns what it runs.
@@ -2601,6 +2626,13 @@ func (x *SliceAssignment) GetPublish() string {
 		return x.Publish
 	}
 	return ""
+}
+
+func (x *SliceAssignment) GetAbort() bool {
+	if x != nil {
+		return x.Abort
+	}
+	return false
 }
 
 func (x *SliceAssignment) GetList() string {
@@ -2830,9 +2862,10 @@ type SliceScaling struct {
 	Coordinator *SlicePeer             `protobuf:"bytes,3,opt,name=coordinator,proto3" json:"coordinator,omitempty"`               // set for a home and a worker
 	// The addresses of the run's coordinator, homes and workers, 16 bytes each. The slice may connect to them, and they to it.
 	Peers         []byte       `protobuf:"bytes,4,opt,name=peers,proto3" json:"peers,omitempty"`
-	Workers       []*SlicePeer `protobuf:"bytes,5,rep,name=workers,proto3" json:"workers,omitempty"` // for a coordinator, the workers that are running
-	Homes         []*SlicePeer `protobuf:"bytes,6,rep,name=homes,proto3" json:"homes,omitempty"`     // the plan's slices other than the coordinator
-	Home          string       `protobuf:"bytes,7,opt,name=home,proto3" json:"home,omitempty"`       // for a worker, the name of its slice in the plan
+	Workers       []*SlicePeer `protobuf:"bytes,5,rep,name=workers,proto3" json:"workers,omitempty"`                 // for a coordinator, the workers that are running
+	Homes         []*SlicePeer `protobuf:"bytes,6,rep,name=homes,proto3" json:"homes,omitempty"`                     // the plan's slices other than the coordinator
+	Home          string       `protobuf:"bytes,7,opt,name=home,proto3" json:"home,omitempty"`                       // for a worker, the name of its slice in the plan
+	CanGrow       bool         `protobuf:"varint,8,opt,name=can_grow,json=canGrow,proto3" json:"can_grow,omitempty"` // for a first attempt: the cluster could run workers for this slice
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2914,6 +2947,13 @@ func (x *SliceScaling) GetHome() string {
 		return x.Home
 	}
 	return ""
+}
+
+func (x *SliceScaling) GetCanGrow() bool {
+	if x != nil {
+		return x.CanGrow
+	}
+	return false
 }
 
 // SlicePeer is one attempt of a coordinator, a home or a worker.
@@ -3922,7 +3962,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\tforgotten\x18\x05 \x01(\v2\x14.runink.v1.ForgottenH\x00R\tforgottenB\t\n" +
 	"\amessage\"4\n" +
 	"\tForgotten\x12'\n" +
-	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\xb4\x05\n" +
+	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\xd3\x05\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x18\n" +
@@ -3939,7 +3979,9 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x04jobs\x18\r \x01(\bR\x04jobs\x12\x18\n" +
 	"\asystems\x18\x0f \x01(\bR\asystems\x12\x14\n" +
 	"\x05hooks\x18\x10 \x01(\bR\x05hooks\x12\x12\n" +
-	"\x04gpus\x18\x0e \x03(\tR\x04gpus\x12#\n" +
+	"\x04gpus\x18\x0e \x03(\tR\x04gpus\x12\x1d\n" +
+	"\n" +
+	"gpu_models\x18P \x03(\tR\tgpuModels\x12#\n" +
 	"\rpipeline_gpus\x18\x11 \x01(\bR\fpipelineGpus\x12\x18\n" +
 	"\astreams\x18\x12 \x01(\bR\astreams\x12\x18\n" +
 	"\aworkers\x18\x13 \x01(\bR\aworkers\x12\x14\n" +
@@ -4031,11 +4073,13 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x05block\x18\x06 \x01(\tR\x05block\x12\x12\n" +
 	"\x04kind\x18\a \x01(\tR\x04kind\x12&\n" +
 	"\x05usage\x18\b \x01(\v2\x10.runink.v1.UsageR\x05usage\x12)\n" +
-	"\x06resize\x18\t \x01(\v2\x11.runink.v1.ResizeR\x06resize\"M\n" +
+	"\x06resize\x18\t \x01(\v2\x11.runink.v1.ResizeR\x06resize\"n\n" +
 	"\x06Resize\x12\x1f\n" +
 	"\vinput_bytes\x18\x01 \x01(\x03R\n" +
 	"inputBytes\x12\"\n" +
-	"\funsplittable\x18\x02 \x01(\tR\funsplittable\"\x97\x01\n" +
+	"\funsplittable\x18\x02 \x01(\tR\funsplittable\x12\x1f\n" +
+	"\vcostly_step\x18\x03 \x01(\tR\n" +
+	"costlyStep\"\x97\x01\n" +
 	"\x05Usage\x12\x1f\n" +
 	"\vuser_micros\x18\x01 \x01(\x03R\n" +
 	"userMicros\x12#\n" +
@@ -4066,13 +4110,14 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\bsnapshot\x18\v \x01(\tR\bsnapshot\x1a;\n" +
 	"\rRejectedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"d\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x87\x01\n" +
 	"\n" +
 	"OutputPart\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x12\n" +
 	"\x04rows\x18\x02 \x01(\x03R\x04rows\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\x12\x16\n" +
-	"\x06digest\x18\x04 \x01(\tR\x06digest\"\xfa\x02\n" +
+	"\x06digest\x18\x04 \x01(\tR\x06digest\x12!\n" +
+	"\fstaged_bytes\x18\x05 \x01(\x03R\vstagedBytes\"\xfa\x02\n" +
 	"\x11ControllerMessage\x12.\n" +
 	"\awelcome\x18\x01 \x01(\v2\x12.runink.v1.WelcomeH\x00R\awelcome\x12>\n" +
 	"\rheartbeat_ack\x18\x02 \x01(\v2\x17.runink.v1.HeartbeatAckH\x00R\fheartbeatAck\x125\n" +
@@ -4128,7 +4173,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubmit_host\x18\x05 \x01(\bR\n" +
-	"submitHost\"\x92\n" +
+	"submitHost\"\xa8\n" +
 	"\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
@@ -4148,7 +4193,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\asecrets\x18\x0e \x03(\v2\x14.runink.v1.SecretUseR\asecrets\x12\x19\n" +
 	"\bseal_key\x18\x0f \x01(\fR\asealKey\x12)\n" +
 	"\x06egress\x18\x10 \x01(\v2\x11.runink.v1.EgressR\x06egress\x12\x18\n" +
-	"\apublish\x18\x11 \x01(\tR\apublish\x12\x12\n" +
+	"\apublish\x18\x11 \x01(\tR\apublish\x12\x14\n" +
+	"\x05abort\x18F \x01(\bR\x05abort\x12\x12\n" +
 	"\x04list\x18\x12 \x01(\tR\x04list\x12\x10\n" +
 	"\x03job\x18\x13 \x01(\bR\x03job\x122\n" +
 	"\asignals\x18\x14 \x03(\v2\x18.runink.v1.ProgramSignalR\asignals\x12\x1c\n" +
@@ -4178,7 +4224,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x06limits\x18\x02 \x01(\v2\x14.runink.v1.ResourcesR\x06limits\x12\x1e\n" +
 	"\n" +
 	"connectors\x18\x03 \x01(\bR\n" +
-	"connectors\"\xff\x01\n" +
+	"connectors\"\x9a\x02\n" +
 	"\fSliceScaling\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x1d\n" +
 	"\n" +
@@ -4187,7 +4233,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x05peers\x18\x04 \x01(\fR\x05peers\x12.\n" +
 	"\aworkers\x18\x05 \x03(\v2\x14.runink.v1.SlicePeerR\aworkers\x12*\n" +
 	"\x05homes\x18\x06 \x03(\v2\x14.runink.v1.SlicePeerR\x05homes\x12\x12\n" +
-	"\x04home\x18\a \x01(\tR\x04home\"Q\n" +
+	"\x04home\x18\a \x01(\tR\x04home\x12\x19\n" +
+	"\bcan_grow\x18\b \x01(\bR\acanGrow\"Q\n" +
 	"\tSlicePeer\x12\x14\n" +
 	"\x05slice\x18\x01 \x01(\tR\x05slice\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +

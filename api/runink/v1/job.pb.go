@@ -85,6 +85,7 @@ type JobSpec struct {
 	Overcommit        bool     `protobuf:"varint,82,opt,name=overcommit,proto3" json:"overcommit,omitempty"`                                           // each node allocates the CPUs of one task, which all tasks on that node share
 	Switches          int32    `protobuf:"varint,100,opt,name=switches,proto3" json:"switches,omitempty"`                                              // maximum number of leaf switches above the job's nodes; 0 means no limit
 	SwitchWaitSeconds int64    `protobuf:"varint,101,opt,name=switch_wait_seconds,json=switchWaitSeconds,proto3" json:"switch_wait_seconds,omitempty"` // how long the job waits for that; 0 means five minutes
+	Requeue           bool     `protobuf:"varint,140,opt,name=requeue,proto3" json:"requeue,omitempty"`                                                // overrides JobPolicy.no_requeue; the cluster folds it into no_requeue
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -460,6 +461,13 @@ func (x *JobSpec) GetSwitchWaitSeconds() int64 {
 		return x.SwitchWaitSeconds
 	}
 	return 0
+}
+
+func (x *JobSpec) GetRequeue() bool {
+	if x != nil {
+		return x.Requeue
+	}
+	return false
 }
 
 type JobSignal struct {
@@ -1668,8 +1676,9 @@ func (x *ListJobsRequest) GetUsageHistory() bool {
 
 type ListJobsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`   // next batch of jobs
-	Brief         *BriefJobs             `protobuf:"bytes,2,opt,name=brief,proto3" json:"brief,omitempty"` // next batch of jobs, for a brief request
+	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`                                                                                                                // next batch of jobs
+	Brief         *BriefJobs             `protobuf:"bytes,2,opt,name=brief,proto3" json:"brief,omitempty"`                                                                                                              // next batch of jobs, for a brief request
+	AccountNames  map[string]string      `protobuf:"bytes,80,rep,name=account_names,json=accountNames,proto3" json:"account_names,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // AccountNames.slurm by herd, where it is set; only in the first response
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1714,6 +1723,13 @@ func (x *ListJobsResponse) GetJobs() []*Job {
 func (x *ListJobsResponse) GetBrief() *BriefJobs {
 	if x != nil {
 		return x.Brief
+	}
+	return nil
+}
+
+func (x *ListJobsResponse) GetAccountNames() map[string]string {
+	if x != nil {
+		return x.AccountNames
 	}
 	return nil
 }
@@ -2912,19 +2928,23 @@ func (x *ListPartitionsRequest) GetBrief() bool {
 }
 
 type ListPartitionsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Partitions    []*PartitionNodes      `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`                                                                                                    // sorted by name
-	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                                                                                                          // cluster name
-	Caller        *User                  `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`                                                                                                            // unset for an operator
-	Reservations  []*Reservation         `protobuf:"bytes,4,rep,name=reservations,proto3" json:"reservations,omitempty"`                                                                                                // reservations that have not ended, sorted by name
-	Licences      []*Licence             `protobuf:"bytes,5,rep,name=licences,proto3" json:"licences,omitempty"`                                                                                                        // sorted by name
-	LicencesUsed  map[string]int64       `protobuf:"bytes,6,rep,name=licences_used,json=licencesUsed,proto3" json:"licences_used,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // by licence name
-	Accounts      []*JobAccount          `protobuf:"bytes,7,rep,name=accounts,proto3" json:"accounts,omitempty"`                                                                                                        // the caller's herds that have account rules
-	Qos           []*QOS                 `protobuf:"bytes,8,rep,name=qos,proto3" json:"qos,omitempty"`                                                                                                                  // the QOS that these accounts may use
-	Users         []*User                `protobuf:"bytes,9,rep,name=users,proto3" json:"users,omitempty"`                                                                                                              // set if requested; contains only names, herds, shares and limits
-	Budgets       []*Budget              `protobuf:"bytes,20,rep,name=budgets,proto3" json:"budgets,omitempty"`                                                                                                         // the budgets of the caller's herds and QOS; set if users are requested
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state                protoimpl.MessageState `protogen:"open.v1"`
+	Partitions           []*PartitionNodes      `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`                                                                                                    // sorted by name
+	Cluster              string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                                                                                                          // cluster name
+	Caller               *User                  `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`                                                                                                            // unset for an operator
+	Reservations         []*Reservation         `protobuf:"bytes,4,rep,name=reservations,proto3" json:"reservations,omitempty"`                                                                                                // reservations that have not ended, sorted by name
+	Licences             []*Licence             `protobuf:"bytes,5,rep,name=licences,proto3" json:"licences,omitempty"`                                                                                                        // sorted by name
+	LicencesUsed         map[string]int64       `protobuf:"bytes,6,rep,name=licences_used,json=licencesUsed,proto3" json:"licences_used,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // by licence name
+	Accounts             []*JobAccount          `protobuf:"bytes,7,rep,name=accounts,proto3" json:"accounts,omitempty"`                                                                                                        // the caller's herds that have account rules
+	Qos                  []*QOS                 `protobuf:"bytes,8,rep,name=qos,proto3" json:"qos,omitempty"`                                                                                                                  // the QOS that these accounts may use
+	Users                []*User                `protobuf:"bytes,9,rep,name=users,proto3" json:"users,omitempty"`                                                                                                              // set if requested; contains only names, herds, shares and limits
+	Budgets              []*Budget              `protobuf:"bytes,20,rep,name=budgets,proto3" json:"budgets,omitempty"`                                                                                                         // the budgets of the caller's herds and QOS; set if users are requested
+	Slurm                *SlurmSettings         `protobuf:"bytes,21,opt,name=slurm,proto3" json:"slurm,omitempty"`                                                                                                             // also set in a brief response
+	OwnPartitions        []string               `protobuf:"bytes,22,rep,name=own_partitions,json=ownPartitions,proto3" json:"own_partitions,omitempty"`                                                                        // with slurm.forward_to, the partitions that are not forwarded; also set in a brief response
+	OwnsDefaultPartition bool                   `protobuf:"varint,23,opt,name=owns_default_partition,json=ownsDefaultPartition,proto3" json:"owns_default_partition,omitempty"`                                                // one of own_partitions is the default
+	AccountNames         map[string]string      `protobuf:"bytes,80,rep,name=account_names,json=accountNames,proto3" json:"account_names,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // AccountNames.slurm by herd, where it is set; not in a brief response
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *ListPartitionsResponse) Reset() {
@@ -3027,10 +3047,39 @@ func (x *ListPartitionsResponse) GetBudgets() []*Budget {
 	return nil
 }
 
+func (x *ListPartitionsResponse) GetSlurm() *SlurmSettings {
+	if x != nil {
+		return x.Slurm
+	}
+	return nil
+}
+
+func (x *ListPartitionsResponse) GetOwnPartitions() []string {
+	if x != nil {
+		return x.OwnPartitions
+	}
+	return nil
+}
+
+func (x *ListPartitionsResponse) GetOwnsDefaultPartition() bool {
+	if x != nil {
+		return x.OwnsDefaultPartition
+	}
+	return false
+}
+
+func (x *ListPartitionsResponse) GetAccountNames() map[string]string {
+	if x != nil {
+		return x.AccountNames
+	}
+	return nil
+}
+
 type PartitionNodes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     *Partition             `protobuf:"bytes,1,opt,name=partition,proto3" json:"partition,omitempty"` // the partition's settings
 	Nodes         []*JobNode             `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`         // sorted by name
+	Hidden        bool                   `protobuf:"varint,80,opt,name=hidden,proto3" json:"hidden,omitempty"`     // the partition is hidden, or closed to the caller's groups; never set for an operator
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3077,6 +3126,13 @@ func (x *PartitionNodes) GetNodes() []*JobNode {
 		return x.Nodes
 	}
 	return nil
+}
+
+func (x *PartitionNodes) GetHidden() bool {
+	if x != nil {
+		return x.Hidden
+	}
+	return false
 }
 
 type JobNode struct {
@@ -3305,10 +3361,11 @@ func (x *JobPrioritiesRequest) GetPageSize() uint32 {
 
 type JobPrioritiesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Weights       *PriorityWeights       `protobuf:"bytes,1,opt,name=weights,proto3" json:"weights,omitempty"`              // weights of the priority factors
-	Jobs          []*JobPriority         `protobuf:"bytes,2,rep,name=jobs,proto3" json:"jobs,omitempty"`                    // a page of the jobs in the caller's herds that wait only for capacity, sorted by ID
-	Shares        []*FairShare           `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty"`                // each of the caller's herds, followed by its users
-	NextId        uint64                 `protobuf:"varint,4,opt,name=next_id,json=nextId,proto3" json:"next_id,omitempty"` // 0 on the last page
+	Weights       *PriorityWeights       `protobuf:"bytes,1,opt,name=weights,proto3" json:"weights,omitempty"`                                                                                                          // weights of the priority factors
+	Jobs          []*JobPriority         `protobuf:"bytes,2,rep,name=jobs,proto3" json:"jobs,omitempty"`                                                                                                                // a page of the jobs in the caller's herds that wait only for capacity, sorted by ID
+	Shares        []*FairShare           `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty"`                                                                                                            // each of the caller's herds, followed by its users
+	NextId        uint64                 `protobuf:"varint,4,opt,name=next_id,json=nextId,proto3" json:"next_id,omitempty"`                                                                                             // 0 on the last page
+	AccountNames  map[string]string      `protobuf:"bytes,80,rep,name=account_names,json=accountNames,proto3" json:"account_names,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // AccountNames.slurm by herd, where it is set
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3369,6 +3426,13 @@ func (x *JobPrioritiesResponse) GetNextId() uint64 {
 		return x.NextId
 	}
 	return 0
+}
+
+func (x *JobPrioritiesResponse) GetAccountNames() map[string]string {
+	if x != nil {
+		return x.AccountNames
+	}
+	return nil
 }
 
 // FairShare is the fair-share standing of an account, or of a user within an account.
@@ -3771,6 +3835,10 @@ type JobLaunch struct {
 	UserNamespaces    bool                   `protobuf:"varint,28,opt,name=user_namespaces,json=userNamespaces,proto3" json:"user_namespaces,omitempty"`         // copied from the Partition
 	Rdma              bool                   `protobuf:"varint,29,opt,name=rdma,proto3" json:"rdma,omitempty"`                                                   // copied from the Partition
 	Subnet            string                 `protobuf:"bytes,45,opt,name=subnet,proto3" json:"subnet,omitempty"`                                                // copied from the Partition
+	HostProfile       *HostProfile           `protobuf:"bytes,51,opt,name=host_profile,json=hostProfile,proto3" json:"host_profile,omitempty"`                   // copied from the Partition
+	SlurmRelease      string                 `protobuf:"bytes,52,opt,name=slurm_release,json=slurmRelease,proto3" json:"slurm_release,omitempty"`                // copied from the SlurmSettings
+	Policy            *JobPolicy             `protobuf:"bytes,80,opt,name=policy,proto3" json:"policy,omitempty"`                                                // copied from the SlurmSettings
+	NodeGpuTypes      []string               `protobuf:"bytes,81,rep,name=node_gpu_types,json=nodeGpuTypes,proto3" json:"node_gpu_types,omitempty"`              // the type of each of the node's GPUs, if operators have named them
 	OutageGraceMs     int64                  `protobuf:"varint,50,opt,name=outage_grace_ms,json=outageGraceMs,proto3" json:"outage_grace_ms,omitempty"`          // how long the job outlives the lease of a silent node; set by the agent
 	Routable          bool                   `protobuf:"varint,30,opt,name=routable,proto3" json:"routable,omitempty"`                                           // the job's nodes get addresses that are reachable from submit hosts
 	RoutableAddresses []string               `protobuf:"bytes,31,rep,name=routable_addresses,json=routableAddresses,proto3" json:"routable_addresses,omitempty"` // those addresses, in the order of job.shares; set by the agent
@@ -3955,6 +4023,34 @@ func (x *JobLaunch) GetSubnet() string {
 	return ""
 }
 
+func (x *JobLaunch) GetHostProfile() *HostProfile {
+	if x != nil {
+		return x.HostProfile
+	}
+	return nil
+}
+
+func (x *JobLaunch) GetSlurmRelease() string {
+	if x != nil {
+		return x.SlurmRelease
+	}
+	return ""
+}
+
+func (x *JobLaunch) GetPolicy() *JobPolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+func (x *JobLaunch) GetNodeGpuTypes() []string {
+	if x != nil {
+		return x.NodeGpuTypes
+	}
+	return nil
+}
+
 func (x *JobLaunch) GetOutageGraceMs() int64 {
 	if x != nil {
 		return x.OutageGraceMs
@@ -4064,6 +4160,134 @@ func (*VouchResponse) Descriptor() ([]byte, []int) {
 	return file_runink_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
+type EnrolRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`         // login name
+	Uid           uint32                 `protobuf:"varint,2,opt,name=uid,proto3" json:"uid,omitempty"`          // of the process that called the agent
+	Gid           uint32                 `protobuf:"varint,3,opt,name=gid,proto3" json:"gid,omitempty"`          // primary group
+	Gids          []uint32               `protobuf:"varint,4,rep,packed,name=gids,proto3" json:"gids,omitempty"` // supplementary groups
+	Home          string                 `protobuf:"bytes,5,opt,name=home,proto3" json:"home,omitempty"`         // home directory
+	Groups        []*Group               `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`     // the names of those groups that have one
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EnrolRequest) Reset() {
+	*x = EnrolRequest{}
+	mi := &file_runink_v1_job_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EnrolRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EnrolRequest) ProtoMessage() {}
+
+func (x *EnrolRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EnrolRequest.ProtoReflect.Descriptor instead.
+func (*EnrolRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *EnrolRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *EnrolRequest) GetUid() uint32 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *EnrolRequest) GetGid() uint32 {
+	if x != nil {
+		return x.Gid
+	}
+	return 0
+}
+
+func (x *EnrolRequest) GetGids() []uint32 {
+	if x != nil {
+		return x.Gids
+	}
+	return nil
+}
+
+func (x *EnrolRequest) GetHome() string {
+	if x != nil {
+		return x.Home
+	}
+	return ""
+}
+
+func (x *EnrolRequest) GetGroups() []*Group {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+type EnrolResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Notice        string                 `protobuf:"bytes,1,opt,name=notice,proto3" json:"notice,omitempty"` // warning for the user about groups that jobs do not get
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EnrolResponse) Reset() {
+	*x = EnrolResponse{}
+	mi := &file_runink_v1_job_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EnrolResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EnrolResponse) ProtoMessage() {}
+
+func (x *EnrolResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EnrolResponse.ProtoReflect.Descriptor instead.
+func (*EnrolResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *EnrolResponse) GetNotice() string {
+	if x != nil {
+		return x.Notice
+	}
+	return ""
+}
+
 type DrainCallerRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"` // human-readable reason
@@ -4073,7 +4297,7 @@ type DrainCallerRequest struct {
 
 func (x *DrainCallerRequest) Reset() {
 	*x = DrainCallerRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[45]
+	mi := &file_runink_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4085,7 +4309,7 @@ func (x *DrainCallerRequest) String() string {
 func (*DrainCallerRequest) ProtoMessage() {}
 
 func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[45]
+	mi := &file_runink_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4098,7 +4322,7 @@ func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerRequest.ProtoReflect.Descriptor instead.
 func (*DrainCallerRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DrainCallerRequest) GetReason() string {
@@ -4116,7 +4340,7 @@ type DrainCallerResponse struct {
 
 func (x *DrainCallerResponse) Reset() {
 	*x = DrainCallerResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[46]
+	mi := &file_runink_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4128,7 +4352,7 @@ func (x *DrainCallerResponse) String() string {
 func (*DrainCallerResponse) ProtoMessage() {}
 
 func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[46]
+	mi := &file_runink_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4141,14 +4365,14 @@ func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerResponse.ProtoReflect.Descriptor instead.
 func (*DrainCallerResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 var File_runink_v1_job_proto protoreflect.FileDescriptor
 
 const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\x1a\x17runink/v1/systems.proto\"\xfb\x11\n" +
+	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\x1a\x17runink/v1/systems.proto\"\x96\x12\n" +
 	"\aJobSpec\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +
@@ -4211,7 +4435,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"overcommit\x12#\n" +
 	"\bswitches\x18d \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\bswitches\x12=\n" +
 	"\x13switch_wait_seconds\x18e \x01(\x03B\r\xbaH\n" +
-	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x11switchWaitSeconds\x1a:\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x11switchWaitSeconds\x12\x19\n" +
+	"\arequeue\x18\x8c\x01 \x01(\bR\arequeue\x1a:\n" +
 	"\fPerNodeEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +
@@ -4347,10 +4572,14 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\tpipelines\x18\n" +
 	" \x01(\bR\tpipelines\x12!\n" +
 	"\fsize_columns\x18\x14 \x01(\bR\vsizeColumns\x12#\n" +
-	"\rusage_history\x18\x1e \x01(\bR\fusageHistory\"b\n" +
+	"\rusage_history\x18\x1e \x01(\bR\fusageHistory\"\xf7\x01\n" +
 	"\x10ListJobsResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.runink.v1.JobR\x04jobs\x12*\n" +
-	"\x05brief\x18\x02 \x01(\v2\x14.runink.v1.BriefJobsR\x05brief\"\xbb\x02\n" +
+	"\x05brief\x18\x02 \x01(\v2\x14.runink.v1.BriefJobsR\x05brief\x12R\n" +
+	"\raccount_names\x18P \x03(\v2-.runink.v1.ListJobsResponse.AccountNamesEntryR\faccountNames\x1a?\n" +
+	"\x11AccountNamesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x02\n" +
 	"\tBriefJobs\x12$\n" +
 	"\x05kinds\x18\x01 \x03(\v2\x0e.runink.v1.JobR\x05kinds\x12\x12\n" +
 	"\x04kind\x18\x02 \x03(\rR\x04kind\x12\x0e\n" +
@@ -4472,7 +4701,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x14\n" +
 	"\x05users\x18\x02 \x01(\bR\x05users\x12\x14\n" +
-	"\x05brief\x18\x03 \x01(\bR\x05brief\"\xc6\x04\n" +
+	"\x05brief\x18\x03 \x01(\bR\x05brief\"\xee\x06\n" +
 	"\x16ListPartitionsResponse\x129\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x19.runink.v1.PartitionNodesR\n" +
@@ -4485,13 +4714,21 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\baccounts\x18\a \x03(\v2\x15.runink.v1.JobAccountR\baccounts\x12 \n" +
 	"\x03qos\x18\b \x03(\v2\x0e.runink.v1.QOSR\x03qos\x12%\n" +
 	"\x05users\x18\t \x03(\v2\x0f.runink.v1.UserR\x05users\x12+\n" +
-	"\abudgets\x18\x14 \x03(\v2\x11.runink.v1.BudgetR\abudgets\x1a?\n" +
+	"\abudgets\x18\x14 \x03(\v2\x11.runink.v1.BudgetR\abudgets\x12.\n" +
+	"\x05slurm\x18\x15 \x01(\v2\x18.runink.v1.SlurmSettingsR\x05slurm\x12%\n" +
+	"\x0eown_partitions\x18\x16 \x03(\tR\rownPartitions\x124\n" +
+	"\x16owns_default_partition\x18\x17 \x01(\bR\x14ownsDefaultPartition\x12X\n" +
+	"\raccount_names\x18P \x03(\v23.runink.v1.ListPartitionsResponse.AccountNamesEntryR\faccountNames\x1a?\n" +
 	"\x11LicencesUsedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"n\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a?\n" +
+	"\x11AccountNamesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\x01\n" +
 	"\x0ePartitionNodes\x122\n" +
 	"\tpartition\x18\x01 \x01(\v2\x14.runink.v1.PartitionR\tpartition\x12(\n" +
-	"\x05nodes\x18\x02 \x03(\v2\x12.runink.v1.JobNodeR\x05nodes\"\xc6\x05\n" +
+	"\x05nodes\x18\x02 \x03(\v2\x12.runink.v1.JobNodeR\x05nodes\x12\x16\n" +
+	"\x06hidden\x18P \x01(\bR\x06hidden\"\xc6\x05\n" +
 	"\aJobNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -4524,12 +4761,16 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x04jobs\x18\x02 \x01(\bR\x04jobs\x12\x10\n" +
 	"\x03ids\x18\x03 \x03(\x04R\x03ids\x12\x19\n" +
 	"\bfirst_id\x18\x04 \x01(\x04R\afirstId\x12\x1b\n" +
-	"\tpage_size\x18\x05 \x01(\rR\bpageSize\"\xc0\x01\n" +
+	"\tpage_size\x18\x05 \x01(\rR\bpageSize\"\xda\x02\n" +
 	"\x15JobPrioritiesResponse\x124\n" +
 	"\aweights\x18\x01 \x01(\v2\x1a.runink.v1.PriorityWeightsR\aweights\x12*\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x16.runink.v1.JobPriorityR\x04jobs\x12,\n" +
 	"\x06shares\x18\x03 \x03(\v2\x14.runink.v1.FairShareR\x06shares\x12\x17\n" +
-	"\anext_id\x18\x04 \x01(\x04R\x06nextId\"\xb0\x01\n" +
+	"\anext_id\x18\x04 \x01(\x04R\x06nextId\x12W\n" +
+	"\raccount_names\x18P \x03(\v22.runink.v1.JobPrioritiesResponse.AccountNamesEntryR\faccountNames\x1a?\n" +
+	"\x11AccountNamesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x01\n" +
 	"\tFairShare\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
@@ -4560,7 +4801,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\bpriority\x18\x04 \x01(\v2\x16.runink.v1.JobPriorityR\bpriority\x124\n" +
 	"\areasons\x18\x05 \x03(\v2\x1a.runink.v1.PlacementReasonR\areasons\"A\n" +
 	"\x10LaunchJobRequest\x12-\n" +
-	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\x8c\x06\n" +
+	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\xc0\a\n" +
 	"\tJobLaunch\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.runink.v1.JobR\x03job\x12,\n" +
 	"\x06script\x18\x02 \x01(\v2\x14.runink.v1.JobScriptR\x06script\x12#\n" +
@@ -4582,17 +4823,32 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\anetwork\x18\x1b \x01(\tR\anetwork\x12'\n" +
 	"\x0fuser_namespaces\x18\x1c \x01(\bR\x0euserNamespaces\x12\x12\n" +
 	"\x04rdma\x18\x1d \x01(\bR\x04rdma\x12\x16\n" +
-	"\x06subnet\x18- \x01(\tR\x06subnet\x12&\n" +
+	"\x06subnet\x18- \x01(\tR\x06subnet\x129\n" +
+	"\fhost_profile\x183 \x01(\v2\x16.runink.v1.HostProfileR\vhostProfile\x12#\n" +
+	"\rslurm_release\x184 \x01(\tR\fslurmRelease\x12,\n" +
+	"\x06policy\x18P \x01(\v2\x14.runink.v1.JobPolicyR\x06policy\x12$\n" +
+	"\x0enode_gpu_types\x18Q \x03(\tR\fnodeGpuTypes\x12&\n" +
 	"\x0foutage_grace_ms\x182 \x01(\x03R\routageGraceMs\x12\x1a\n" +
 	"\broutable\x18\x1e \x01(\bR\broutable\x12-\n" +
 	"\x12routable_addresses\x18\x1f \x03(\tR\x11routableAddresses\"?\n" +
 	"\fVouchRequest\x12\x1d\n" +
 	"\x04node\x18\x01 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18?R\x04node\x12\x10\n" +
 	"\x03uid\x18\x02 \x01(\rR\x03uid\"\x0f\n" +
-	"\rVouchResponse\"6\n" +
+	"\rVouchResponse\"\xb0\x01\n" +
+	"\fEnrolRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
+	"\x03uid\x18\x02 \x01(\rR\x03uid\x12\x10\n" +
+	"\x03gid\x18\x03 \x01(\rR\x03gid\x12\x1e\n" +
+	"\x04gids\x18\x04 \x03(\rB\n" +
+	"\xbaH\a\x92\x01\x04\x10\x80\x80\x04R\x04gids\x12\x12\n" +
+	"\x04home\x18\x05 \x01(\tR\x04home\x124\n" +
+	"\x06groups\x18\x06 \x03(\v2\x10.runink.v1.GroupB\n" +
+	"\xbaH\a\x92\x01\x04\x10\x80\x80\x04R\x06groups\"'\n" +
+	"\rEnrolResponse\x12\x16\n" +
+	"\x06notice\x18\x01 \x01(\tR\x06notice\"6\n" +
 	"\x12DrainCallerRequest\x12 \n" +
 	"\x06reason\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06reason\"\x15\n" +
-	"\x13DrainCallerResponse2\xe5\b\n" +
+	"\x13DrainCallerResponse2\xa1\t\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse\x12Q\n" +
@@ -4614,7 +4870,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"ReadScript\x12\x1f.runink.v1.ReadJobScriptRequest\x1a .runink.v1.ReadJobScriptResponse\x12;\n" +
 	"\x06Launch\x12\x1b.runink.v1.LaunchJobRequest\x1a\x14.runink.v1.JobLaunch\x12L\n" +
 	"\vDrainCaller\x12\x1d.runink.v1.DrainCallerRequest\x1a\x1e.runink.v1.DrainCallerResponse\x12:\n" +
-	"\x05Vouch\x12\x17.runink.v1.VouchRequest\x1a\x18.runink.v1.VouchResponse2[\n" +
+	"\x05Vouch\x12\x17.runink.v1.VouchRequest\x1a\x18.runink.v1.VouchResponse\x12:\n" +
+	"\x05Enrol\x12\x17.runink.v1.EnrolRequest\x1a\x18.runink.v1.EnrolResponse2[\n" +
 	"\x10JobStreamService\x12G\n" +
 	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse(\x010\x01B1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
@@ -4630,7 +4887,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobSignal)(nil),              // 1: runink.v1.JobSignal
@@ -4677,142 +4934,159 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*JobLaunch)(nil),              // 42: runink.v1.JobLaunch
 	(*VouchRequest)(nil),           // 43: runink.v1.VouchRequest
 	(*VouchResponse)(nil),          // 44: runink.v1.VouchResponse
-	(*DrainCallerRequest)(nil),     // 45: runink.v1.DrainCallerRequest
-	(*DrainCallerResponse)(nil),    // 46: runink.v1.DrainCallerResponse
-	nil,                            // 47: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 48: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 49: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 50: runink.v1.JobShare.NamedEntry
-	nil,                            // 51: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 52: runink.v1.JobNode.LabelsEntry
-	nil,                            // 53: runink.v1.JobNode.NamedEntry
-	nil,                            // 54: runink.v1.JobNode.AllocatedNamedEntry
-	(*JobDependency)(nil),          // 55: runink.v1.JobDependency
-	(*timestamppb.Timestamp)(nil),  // 56: google.protobuf.Timestamp
-	(*Usage)(nil),                  // 57: runink.v1.Usage
-	(*Group)(nil),                  // 58: runink.v1.Group
-	(*SliceKey)(nil),               // 59: runink.v1.SliceKey
-	(*User)(nil),                   // 60: runink.v1.User
-	(*Reservation)(nil),            // 61: runink.v1.Reservation
-	(*Licence)(nil),                // 62: runink.v1.Licence
-	(*JobAccount)(nil),             // 63: runink.v1.JobAccount
-	(*QOS)(nil),                    // 64: runink.v1.QOS
-	(*Budget)(nil),                 // 65: runink.v1.Budget
-	(*Partition)(nil),              // 66: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 67: runink.v1.PriorityWeights
-	(*JobPriority)(nil),            // 68: runink.v1.JobPriority
-	(*PlacementReason)(nil),        // 69: runink.v1.PlacementReason
-	(*Mount)(nil),                  // 70: runink.v1.Mount
-	(*SystemVersion)(nil),          // 71: runink.v1.SystemVersion
+	(*EnrolRequest)(nil),           // 45: runink.v1.EnrolRequest
+	(*EnrolResponse)(nil),          // 46: runink.v1.EnrolResponse
+	(*DrainCallerRequest)(nil),     // 47: runink.v1.DrainCallerRequest
+	(*DrainCallerResponse)(nil),    // 48: runink.v1.DrainCallerResponse
+	nil,                            // 49: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 50: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 51: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 52: runink.v1.JobShare.NamedEntry
+	nil,                            // 53: runink.v1.ListJobsResponse.AccountNamesEntry
+	nil,                            // 54: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 55: runink.v1.ListPartitionsResponse.AccountNamesEntry
+	nil,                            // 56: runink.v1.JobNode.LabelsEntry
+	nil,                            // 57: runink.v1.JobNode.NamedEntry
+	nil,                            // 58: runink.v1.JobNode.AllocatedNamedEntry
+	nil,                            // 59: runink.v1.JobPrioritiesResponse.AccountNamesEntry
+	(*JobDependency)(nil),          // 60: runink.v1.JobDependency
+	(*timestamppb.Timestamp)(nil),  // 61: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 62: runink.v1.Usage
+	(*Group)(nil),                  // 63: runink.v1.Group
+	(*SliceKey)(nil),               // 64: runink.v1.SliceKey
+	(*User)(nil),                   // 65: runink.v1.User
+	(*Reservation)(nil),            // 66: runink.v1.Reservation
+	(*Licence)(nil),                // 67: runink.v1.Licence
+	(*JobAccount)(nil),             // 68: runink.v1.JobAccount
+	(*QOS)(nil),                    // 69: runink.v1.QOS
+	(*Budget)(nil),                 // 70: runink.v1.Budget
+	(*SlurmSettings)(nil),          // 71: runink.v1.SlurmSettings
+	(*Partition)(nil),              // 72: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 73: runink.v1.PriorityWeights
+	(*JobPriority)(nil),            // 74: runink.v1.JobPriority
+	(*PlacementReason)(nil),        // 75: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 76: runink.v1.Mount
+	(*SystemVersion)(nil),          // 77: runink.v1.SystemVersion
+	(*HostProfile)(nil),            // 78: runink.v1.HostProfile
+	(*JobPolicy)(nil),              // 79: runink.v1.JobPolicy
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
-	55, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
+	60, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	1,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	47, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	48, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	49, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	49, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	50, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	51, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
 	2,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
 	3,  // 7: runink.v1.SubmitManyJobsRequest.jobs:type_name -> runink.v1.SubmitJobRequest
 	0,  // 8: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	56, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	56, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	56, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	61, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	61, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	61, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
 	11, // 12: runink.v1.Job.shares:type_name -> runink.v1.JobShare
-	57, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
-	56, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
-	56, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
-	56, // 16: runink.v1.Job.suspended:type_name -> google.protobuf.Timestamp
+	62, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	61, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	61, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
+	61, // 16: runink.v1.Job.suspended:type_name -> google.protobuf.Timestamp
 	10, // 17: runink.v1.Job.suspensions:type_name -> runink.v1.JobSuspension
 	9,  // 18: runink.v1.Job.steps:type_name -> runink.v1.JobStep
 	7,  // 19: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
-	58, // 20: runink.v1.Job.group:type_name -> runink.v1.Group
+	63, // 20: runink.v1.Job.group:type_name -> runink.v1.Group
 	8,  // 21: runink.v1.Job.usage_history:type_name -> runink.v1.JobUsageSample
-	56, // 22: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
-	56, // 23: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
-	57, // 24: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	50, // 25: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	56, // 26: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	56, // 27: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	61, // 22: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	61, // 23: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	62, // 24: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	52, // 25: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	61, // 26: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	61, // 27: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
 	7,  // 28: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
 	14, // 29: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
-	7,  // 30: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
-	7,  // 31: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
-	9,  // 32: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
-	21, // 33: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
-	20, // 34: runink.v1.ReportUsageRequest.load:type_name -> runink.v1.NodeLoad
-	59, // 35: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
-	57, // 36: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
-	24, // 37: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
-	26, // 38: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
-	25, // 39: runink.v1.JobUpdate.node_names:type_name -> runink.v1.JobNames
-	25, // 40: runink.v1.JobUpdate.excluded_nodes:type_name -> runink.v1.JobNames
-	55, // 41: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
-	32, // 42: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	60, // 43: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	61, // 44: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	62, // 45: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	51, // 46: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	63, // 47: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
-	64, // 48: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
-	60, // 49: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
-	65, // 50: runink.v1.ListPartitionsResponse.budgets:type_name -> runink.v1.Budget
-	66, // 51: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	33, // 52: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	52, // 53: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	53, // 54: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	54, // 55: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	20, // 56: runink.v1.JobNode.load:type_name -> runink.v1.NodeLoad
-	67, // 57: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	68, // 58: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	36, // 59: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	56, // 60: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	68, // 61: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	69, // 62: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	59, // 63: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	7,  // 64: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	2,  // 65: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	60, // 66: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	70, // 67: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	58, // 68: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
-	71, // 69: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
-	3,  // 70: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	5,  // 71: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
-	12, // 72: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	15, // 73: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
-	17, // 74: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
-	19, // 75: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
-	23, // 76: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	28, // 77: runink.v1.JobService.CancelMany:input_type -> runink.v1.CancelManyJobsRequest
-	30, // 78: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	34, // 79: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	39, // 80: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	37, // 81: runink.v1.JobService.ReadScript:input_type -> runink.v1.ReadJobScriptRequest
-	41, // 82: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	45, // 83: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
-	43, // 84: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
-	3,  // 85: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
-	4,  // 86: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	6,  // 87: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
-	13, // 88: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	16, // 89: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	18, // 90: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	22, // 91: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	27, // 92: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	29, // 93: runink.v1.JobService.CancelMany:output_type -> runink.v1.CancelManyJobsResponse
-	31, // 94: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	35, // 95: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	40, // 96: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	38, // 97: runink.v1.JobService.ReadScript:output_type -> runink.v1.ReadJobScriptResponse
-	42, // 98: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	46, // 99: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
-	44, // 100: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
-	4,  // 101: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
-	86, // [86:102] is the sub-list for method output_type
-	70, // [70:86] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	53, // 30: runink.v1.ListJobsResponse.account_names:type_name -> runink.v1.ListJobsResponse.AccountNamesEntry
+	7,  // 31: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
+	7,  // 32: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
+	9,  // 33: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
+	21, // 34: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
+	20, // 35: runink.v1.ReportUsageRequest.load:type_name -> runink.v1.NodeLoad
+	64, // 36: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	62, // 37: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	24, // 38: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
+	26, // 39: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
+	25, // 40: runink.v1.JobUpdate.node_names:type_name -> runink.v1.JobNames
+	25, // 41: runink.v1.JobUpdate.excluded_nodes:type_name -> runink.v1.JobNames
+	60, // 42: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
+	32, // 43: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	65, // 44: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	66, // 45: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	67, // 46: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	54, // 47: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	68, // 48: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
+	69, // 49: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
+	65, // 50: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
+	70, // 51: runink.v1.ListPartitionsResponse.budgets:type_name -> runink.v1.Budget
+	71, // 52: runink.v1.ListPartitionsResponse.slurm:type_name -> runink.v1.SlurmSettings
+	55, // 53: runink.v1.ListPartitionsResponse.account_names:type_name -> runink.v1.ListPartitionsResponse.AccountNamesEntry
+	72, // 54: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	33, // 55: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	56, // 56: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	57, // 57: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	58, // 58: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	20, // 59: runink.v1.JobNode.load:type_name -> runink.v1.NodeLoad
+	73, // 60: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	74, // 61: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	36, // 62: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	59, // 63: runink.v1.JobPrioritiesResponse.account_names:type_name -> runink.v1.JobPrioritiesResponse.AccountNamesEntry
+	61, // 64: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	74, // 65: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	75, // 66: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	64, // 67: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	7,  // 68: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	2,  // 69: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	65, // 70: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	76, // 71: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	63, // 72: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
+	77, // 73: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
+	78, // 74: runink.v1.JobLaunch.host_profile:type_name -> runink.v1.HostProfile
+	79, // 75: runink.v1.JobLaunch.policy:type_name -> runink.v1.JobPolicy
+	63, // 76: runink.v1.EnrolRequest.groups:type_name -> runink.v1.Group
+	3,  // 77: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	5,  // 78: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
+	12, // 79: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	15, // 80: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
+	17, // 81: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
+	19, // 82: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
+	23, // 83: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	28, // 84: runink.v1.JobService.CancelMany:input_type -> runink.v1.CancelManyJobsRequest
+	30, // 85: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	34, // 86: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	39, // 87: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	37, // 88: runink.v1.JobService.ReadScript:input_type -> runink.v1.ReadJobScriptRequest
+	41, // 89: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	47, // 90: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
+	43, // 91: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
+	45, // 92: runink.v1.JobService.Enrol:input_type -> runink.v1.EnrolRequest
+	3,  // 93: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
+	4,  // 94: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	6,  // 95: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
+	13, // 96: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	16, // 97: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	18, // 98: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	22, // 99: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	27, // 100: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	29, // 101: runink.v1.JobService.CancelMany:output_type -> runink.v1.CancelManyJobsResponse
+	31, // 102: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	35, // 103: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	40, // 104: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	38, // 105: runink.v1.JobService.ReadScript:output_type -> runink.v1.ReadJobScriptResponse
+	42, // 106: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	48, // 107: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
+	44, // 108: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
+	46, // 109: runink.v1.JobService.Enrol:output_type -> runink.v1.EnrolResponse
+	4,  // 110: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
+	94, // [94:111] is the sub-list for method output_type
+	77, // [77:94] is the sub-list for method input_type
+	77, // [77:77] is the sub-list for extension type_name
+	77, // [77:77] is the sub-list for extension extendee
+	0,  // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_job_proto_init() }
@@ -4835,7 +5109,7 @@ func file_runink_v1_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   55,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

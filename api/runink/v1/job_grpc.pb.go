@@ -34,6 +34,7 @@ const (
 	JobService_Launch_FullMethodName         = "/runink.v1.JobService/Launch"
 	JobService_DrainCaller_FullMethodName    = "/runink.v1.JobService/DrainCaller"
 	JobService_Vouch_FullMethodName          = "/runink.v1.JobService/Vouch"
+	JobService_Enrol_FullMethodName          = "/runink.v1.JobService/Enrol"
 )
 
 // JobServiceClient is the client API for JobService service.
@@ -81,6 +82,9 @@ type JobServiceClient interface {
 	// Vouch succeeds if another node may act on behalf of a user, because it is a submit host or runs one of that
 	// user's jobs.
 	Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchResponse, error)
+	// Enrol passes on what a submit host's name service knows about a user who is about to submit a job. It registers the
+	// user if a herd admits one of the user's groups, and updates a user who has User.directory.
+	Enrol(ctx context.Context, in *EnrolRequest, opts ...grpc.CallOption) (*EnrolResponse, error)
 }
 
 type jobServiceClient struct {
@@ -250,6 +254,16 @@ func (c *jobServiceClient) Vouch(ctx context.Context, in *VouchRequest, opts ...
 	return out, nil
 }
 
+func (c *jobServiceClient) Enrol(ctx context.Context, in *EnrolRequest, opts ...grpc.CallOption) (*EnrolResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EnrolResponse)
+	err := c.cc.Invoke(ctx, JobService_Enrol_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // JobServiceServer is the server API for JobService service.
 // All implementations must embed UnimplementedJobServiceServer
 // for forward compatibility.
@@ -295,6 +309,9 @@ type JobServiceServer interface {
 	// Vouch succeeds if another node may act on behalf of a user, because it is a submit host or runs one of that
 	// user's jobs.
 	Vouch(context.Context, *VouchRequest) (*VouchResponse, error)
+	// Enrol passes on what a submit host's name service knows about a user who is about to submit a job. It registers the
+	// user if a herd admits one of the user's groups, and updates a user who has User.directory.
+	Enrol(context.Context, *EnrolRequest) (*EnrolResponse, error)
 	mustEmbedUnimplementedJobServiceServer()
 }
 
@@ -349,6 +366,9 @@ func (UnimplementedJobServiceServer) DrainCaller(context.Context, *DrainCallerRe
 }
 func (UnimplementedJobServiceServer) Vouch(context.Context, *VouchRequest) (*VouchResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Vouch not implemented")
+}
+func (UnimplementedJobServiceServer) Enrol(context.Context, *EnrolRequest) (*EnrolResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Enrol not implemented")
 }
 func (UnimplementedJobServiceServer) mustEmbedUnimplementedJobServiceServer() {}
 func (UnimplementedJobServiceServer) testEmbeddedByValue()                    {}
@@ -634,6 +654,24 @@ func _JobService_Vouch_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _JobService_Enrol_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EnrolRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).Enrol(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_Enrol_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).Enrol(ctx, req.(*EnrolRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // JobService_ServiceDesc is the grpc.ServiceDesc for JobService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -696,6 +734,10 @@ var JobService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Vouch",
 			Handler:    _JobService_Vouch_Handler,
+		},
+		{
+			MethodName: "Enrol",
+			Handler:    _JobService_Enrol_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -306,6 +306,7 @@ type RunScaling struct {
 	WantedWorkers int32                  `protobuf:"varint,5,opt,name=wanted_workers,json=wantedWorkers,proto3" json:"wanted_workers,omitempty"` // number of workers that the coordinator can keep busy
 	Stages        []*Stage               `protobuf:"bytes,6,rep,name=stages,proto3" json:"stages,omitempty"`                                     // the stages that have started, in order; at most the 128 most recent ones
 	Slices        []*SliceWork           `protobuf:"bytes,7,rep,name=slices,proto3" json:"slices,omitempty"`                                     // the work of the coordinator and its workers; at most the 128 busiest ones
+	CostlyStep    string                 `protobuf:"bytes,8,opt,name=costly_step,json=costlyStep,proto3" json:"costly_step,omitempty"`           // the block for which the run was resized, unless the reason was the size of its input
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -387,6 +388,13 @@ func (x *RunScaling) GetSlices() []*SliceWork {
 		return x.Slices
 	}
 	return nil
+}
+
+func (x *RunScaling) GetCostlyStep() string {
+	if x != nil {
+		return x.CostlyStep
+	}
+	return ""
 }
 
 // StreamStatus describes the progress of a streaming run. lag, sources, steps and findings are available only from
@@ -1369,6 +1377,7 @@ type RunRegion struct {
 	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`      // pending, placed, running, done or failed
 	Slices        []*RunSlice            `protobuf:"bytes,4,rep,name=slices,proto3" json:"slices,omitempty"`    // slices that are placed together
 	Retries       int32                  `protobuf:"varint,5,opt,name=retries,proto3" json:"retries,omitempty"` // number of failed attempts
+	Resized       bool                   `protobuf:"varint,6,opt,name=resized,proto3" json:"resized,omitempty"` // one of the earlier epochs ended only to be resized, and does not count as an attempt
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1436,6 +1445,13 @@ func (x *RunRegion) GetRetries() int32 {
 		return x.Retries
 	}
 	return 0
+}
+
+func (x *RunRegion) GetResized() bool {
+	if x != nil {
+		return x.Resized
+	}
+	return false
 }
 
 type RunSlice struct {
@@ -1523,12 +1539,14 @@ func (x *RunSlice) GetMembers() []string {
 }
 
 type RunOutput struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Block         string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`  // name of the sink or dead-letter block
-	Uri           string                 `protobuf:"bytes,2,opt,name=uri,proto3" json:"uri,omitempty"`      // URI from the pipeline
-	Parts         []*OutputPart          `protobuf:"bytes,3,rep,name=parts,proto3" json:"parts,omitempty"`  // the parts that make up the output
-	Rows          int64                  `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`   // total over all parts
-	Bytes         int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"` // total over all parts
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Block string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`  // name of the sink or dead-letter block
+	Uri   string                 `protobuf:"bytes,2,opt,name=uri,proto3" json:"uri,omitempty"`      // URI from the pipeline
+	Parts []*OutputPart          `protobuf:"bytes,3,rep,name=parts,proto3" json:"parts,omitempty"`  // the parts that make up the output
+	Rows  int64                  `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`   // total over all parts
+	Bytes int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"` // total over all parts
+	// The rows are only in the external system. The parts hold a manifest of its files, and bytes is their size.
+	External      bool `protobuf:"varint,6,opt,name=external,proto3" json:"external,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1596,6 +1614,13 @@ func (x *RunOutput) GetBytes() int64 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *RunOutput) GetExternal() bool {
+	if x != nil {
+		return x.External
+	}
+	return false
 }
 
 type SubmitRunRequest struct {
@@ -2987,7 +3012,7 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\x1a<\n" +
 	"\x0eArrayRunsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\x83\x02\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xa4\x02\n" +
 	"\n" +
 	"RunScaling\x12\x1f\n" +
 	"\vinput_bytes\x18\x01 \x01(\x03R\n" +
@@ -2997,7 +3022,9 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\aworkers\x18\x04 \x01(\x05R\aworkers\x12%\n" +
 	"\x0ewanted_workers\x18\x05 \x01(\x05R\rwantedWorkers\x12(\n" +
 	"\x06stages\x18\x06 \x03(\v2\x10.runink.v1.StageR\x06stages\x12,\n" +
-	"\x06slices\x18\a \x03(\v2\x14.runink.v1.SliceWorkR\x06slices\"\xd4\x04\n" +
+	"\x06slices\x18\a \x03(\v2\x14.runink.v1.SliceWorkR\x06slices\x12\x1f\n" +
+	"\vcostly_step\x18\b \x01(\tR\n" +
+	"costlyStep\"\xd4\x04\n" +
 	"\fStreamStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -3094,26 +3121,28 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x12\n" +
 	"\x04file\x18\x04 \x01(\tR\x04file\x12-\n" +
-	"\x03uri\x18\x05 \x01(\tB\x1b\xbaH\x18r\x16\x18\x80@2\x11^(?s:file://.+)?$R\x03uri\"\x8e\x01\n" +
+	"\x03uri\x18\x05 \x01(\tB\x1b\xbaH\x18r\x16\x18\x80@2\x11^(?s:file://.+)?$R\x03uri\"\xa8\x01\n" +
 	"\tRunRegion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x05R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12+\n" +
 	"\x06slices\x18\x04 \x03(\v2\x13.runink.v1.RunSliceR\x06slices\x12\x18\n" +
-	"\aretries\x18\x05 \x01(\x05R\aretries\"\xaa\x01\n" +
+	"\aretries\x18\x05 \x01(\x05R\aretries\x12\x18\n" +
+	"\aresized\x18\x06 \x01(\bR\aresized\"\xaa\x01\n" +
 	"\bRunSlice\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12.\n" +
 	"\x06status\x18\x04 \x01(\v2\x16.runink.v1.SliceStatusR\x06status\x12\x12\n" +
 	"\x04role\x18\x05 \x01(\tR\x04role\x12\x18\n" +
-	"\amembers\x18\x06 \x03(\tR\amembers\"\x8a\x01\n" +
+	"\amembers\x18\x06 \x03(\tR\amembers\"\xa6\x01\n" +
 	"\tRunOutput\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x10\n" +
 	"\x03uri\x18\x02 \x01(\tR\x03uri\x12+\n" +
 	"\x05parts\x18\x03 \x03(\v2\x15.runink.v1.OutputPartR\x05parts\x12\x12\n" +
 	"\x04rows\x18\x04 \x01(\x03R\x04rows\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\x83\x04\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12\x1a\n" +
+	"\bexternal\x18\x06 \x01(\bR\bexternal\"\x83\x04\n" +
 	"\x10SubmitRunRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +

@@ -35,6 +35,7 @@ type Site struct {
 	Reservations  []*Reservation         `protobuf:"bytes,7,rep,name=reservations,proto3" json:"reservations,omitempty"` // sorted by name
 	Priority      *PriorityWeights       `protobuf:"bytes,8,opt,name=priority,proto3" json:"priority,omitempty"`         // if unset in Put, the weights are unchanged
 	Groups        []*Group               `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`             // sorted by gid
+	Slurm         *SlurmSettings         `protobuf:"bytes,10,opt,name=slurm,proto3" json:"slurm,omitempty"`              // if unset in Put, the settings are unchanged; requires state version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -146,6 +147,164 @@ func (x *Site) GetGroups() []*Group {
 	return nil
 }
 
+func (x *Site) GetSlurm() *SlurmSettings {
+	if x != nil {
+		return x.Slurm
+	}
+	return nil
+}
+
+// SlurmSettings configures the Slurm commands for the entire cluster.
+type SlurmSettings struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The release of Slurm whose output the commands imitate. Empty means 22.05.
+	Release    string `protobuf:"bytes,1,opt,name=release,proto3" json:"release,omitempty"`
+	FirstJobId uint32 `protobuf:"varint,2,opt,name=first_job_id,json=firstJobId,proto3" json:"first_job_id,omitempty"` // new jobs get at least this ID
+	// The directory on submit hosts that has the commands of a Slurm cluster. If it is set, requests for that cluster's
+	// partitions and jobs are forwarded to those commands. It requires a first_job_id that Slurm cannot reach.
+	ForwardTo     string     `protobuf:"bytes,3,opt,name=forward_to,json=forwardTo,proto3" json:"forward_to,omitempty"`
+	Jobs          *JobPolicy `protobuf:"bytes,10,opt,name=jobs,proto3" json:"jobs,omitempty"` // defaults and privacy for the jobs of all partitions
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlurmSettings) Reset() {
+	*x = SlurmSettings{}
+	mi := &file_runink_v1_site_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlurmSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlurmSettings) ProtoMessage() {}
+
+func (x *SlurmSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlurmSettings.ProtoReflect.Descriptor instead.
+func (*SlurmSettings) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SlurmSettings) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *SlurmSettings) GetFirstJobId() uint32 {
+	if x != nil {
+		return x.FirstJobId
+	}
+	return 0
+}
+
+func (x *SlurmSettings) GetForwardTo() string {
+	if x != nil {
+		return x.ForwardTo
+	}
+	return ""
+}
+
+func (x *SlurmSettings) GetJobs() *JobPolicy {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+// JobPolicy holds the settings for the jobs of all partitions.
+type JobPolicy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Resource limits that jobs and steps take from their nodes instead of the submitting shell, unless they have
+	// --propagate.
+	NodeLimits    []string `protobuf:"bytes,1,rep,name=node_limits,json=nodeLimits,proto3" json:"node_limits,omitempty"`
+	KillOnBadExit bool     `protobuf:"varint,2,opt,name=kill_on_bad_exit,json=killOnBadExit,proto3" json:"kill_on_bad_exit,omitempty"` // a step ends when one of its tasks fails, unless it has --kill-on-bad-exit=0
+	NoRequeue     bool     `protobuf:"varint,3,opt,name=no_requeue,json=noRequeue,proto3" json:"no_requeue,omitempty"`                 // only jobs with --requeue are requeued
+	PrivateJobs   bool     `protobuf:"varint,4,opt,name=private_jobs,json=privateJobs,proto3" json:"private_jobs,omitempty"`           // users see only their own jobs, instead of those of their herds
+	PrivateUsage  bool     `protobuf:"varint,5,opt,name=private_usage,json=privateUsage,proto3" json:"private_usage,omitempty"`        // users see only their own fair share and budgets, besides the totals of their herds
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobPolicy) Reset() {
+	*x = JobPolicy{}
+	mi := &file_runink_v1_site_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobPolicy) ProtoMessage() {}
+
+func (x *JobPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobPolicy.ProtoReflect.Descriptor instead.
+func (*JobPolicy) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *JobPolicy) GetNodeLimits() []string {
+	if x != nil {
+		return x.NodeLimits
+	}
+	return nil
+}
+
+func (x *JobPolicy) GetKillOnBadExit() bool {
+	if x != nil {
+		return x.KillOnBadExit
+	}
+	return false
+}
+
+func (x *JobPolicy) GetNoRequeue() bool {
+	if x != nil {
+		return x.NoRequeue
+	}
+	return false
+}
+
+func (x *JobPolicy) GetPrivateJobs() bool {
+	if x != nil {
+		return x.PrivateJobs
+	}
+	return false
+}
+
+func (x *JobPolicy) GetPrivateUsage() bool {
+	if x != nil {
+		return x.PrivateUsage
+	}
+	return false
+}
+
 // Group names a Unix group, for jobs whose root file system does not define it.
 type Group struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -157,7 +316,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_runink_v1_site_proto_msgTypes[1]
+	mi := &file_runink_v1_site_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -169,7 +328,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[1]
+	mi := &file_runink_v1_site_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -182,7 +341,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Group) GetName() string {
@@ -210,16 +369,18 @@ type User struct {
 	Home   string   `protobuf:"bytes,5,opt,name=home,proto3" json:"home,omitempty"`   // home directory
 	Herds  []string `protobuf:"bytes,6,rep,name=herds,proto3" json:"herds,omitempty"` // the user's accounts; the first is the default
 	// API principals that may run programs as this user, such as user:ada@example.org or account:lab/ci.
-	Logins        []string    `protobuf:"bytes,20,rep,name=logins,proto3" json:"logins,omitempty"`
-	Shares        int64       `protobuf:"varint,7,opt,name=shares,proto3" json:"shares,omitempty"` // fair-share weight among the users of each account; 0 means 1
-	Limits        *UserLimits `protobuf:"bytes,8,opt,name=limits,proto3" json:"limits,omitempty"`  // limits on the user's jobs, summed over all accounts
+	Logins        []string       `protobuf:"bytes,20,rep,name=logins,proto3" json:"logins,omitempty"`
+	Shares        int64          `protobuf:"varint,7,opt,name=shares,proto3" json:"shares,omitempty"`       // fair-share weight among the users of each account; 0 means 1
+	Limits        *UserLimits    `protobuf:"bytes,8,opt,name=limits,proto3" json:"limits,omitempty"`        // limits on the user's jobs, summed over all accounts
+	Access        *UserAccess    `protobuf:"bytes,30,opt,name=access,proto3" json:"access,omitempty"`       // if unset in Put, it is unchanged; requires state version 5
+	Directory     *UserDirectory `protobuf:"bytes,31,opt,name=directory,proto3" json:"directory,omitempty"` // if set, submit hosts keep gid, groups and home up to date; requires state version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_runink_v1_site_proto_msgTypes[2]
+	mi := &file_runink_v1_site_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -231,7 +392,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[2]
+	mi := &file_runink_v1_site_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -244,7 +405,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *User) GetName() string {
@@ -310,6 +471,180 @@ func (x *User) GetLimits() *UserLimits {
 	return nil
 }
 
+func (x *User) GetAccess() *UserAccess {
+	if x != nil {
+		return x.Access
+	}
+	return nil
+}
+
+func (x *User) GetDirectory() *UserDirectory {
+	if x != nil {
+		return x.Directory
+	}
+	return nil
+}
+
+// UserAccess restricts or extends what a user may do in some herds.
+type UserAccess struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If a herd has entries, a job needs the entry for its partition, or else the entry without a partition.
+	Associations  []*Association `protobuf:"bytes,1,rep,name=associations,proto3" json:"associations,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UserAccess) Reset() {
+	*x = UserAccess{}
+	mi := &file_runink_v1_site_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UserAccess) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UserAccess) ProtoMessage() {}
+
+func (x *UserAccess) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UserAccess.ProtoReflect.Descriptor instead.
+func (*UserAccess) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *UserAccess) GetAssociations() []*Association {
+	if x != nil {
+		return x.Associations
+	}
+	return nil
+}
+
+// Association lets a user submit jobs in a herd.
+type Association struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`           // one of the user's herds
+	Partition     string                 `protobuf:"bytes,2,opt,name=partition,proto3" json:"partition,omitempty"` // empty for all partitions that have no entry of their own
+	Qos           []string               `protobuf:"bytes,3,rep,name=qos,proto3" json:"qos,omitempty"`             // replaces the QOS names of the herd; the first is the default
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Association) Reset() {
+	*x = Association{}
+	mi := &file_runink_v1_site_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Association) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Association) ProtoMessage() {}
+
+func (x *Association) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Association.ProtoReflect.Descriptor instead.
+func (*Association) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Association) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *Association) GetPartition() string {
+	if x != nil {
+		return x.Partition
+	}
+	return ""
+}
+
+func (x *Association) GetQos() []string {
+	if x != nil {
+		return x.Qos
+	}
+	return nil
+}
+
+// UserDirectory records what submit hosts have reported about a user. See JobService.Enrol.
+type UserDirectory struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Herds         []string               `protobuf:"bytes,1,rep,name=herds,proto3" json:"herds,omitempty"`   // those of the user's herds that the user has only through a Unix group
+	Lapsed        []string               `protobuf:"bytes,2,rep,name=lapsed,proto3" json:"lapsed,omitempty"` // those of herds whose groups the user lacked in the latest report; they accept no new jobs
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UserDirectory) Reset() {
+	*x = UserDirectory{}
+	mi := &file_runink_v1_site_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UserDirectory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UserDirectory) ProtoMessage() {}
+
+func (x *UserDirectory) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UserDirectory.ProtoReflect.Descriptor instead.
+func (*UserDirectory) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *UserDirectory) GetHerds() []string {
+	if x != nil {
+		return x.Herds
+	}
+	return nil
+}
+
+func (x *UserDirectory) GetLapsed() []string {
+	if x != nil {
+		return x.Lapsed
+	}
+	return nil
+}
+
 // UserLimits holds the limits for one user. A value of 0 means no limit.
 type UserLimits struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -322,7 +657,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_runink_v1_site_proto_msgTypes[3]
+	mi := &file_runink_v1_site_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -334,7 +669,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[3]
+	mi := &file_runink_v1_site_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -347,7 +682,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UserLimits) GetJobs() int64 {
@@ -392,7 +727,7 @@ type Mount struct {
 
 func (x *Mount) Reset() {
 	*x = Mount{}
-	mi := &file_runink_v1_site_proto_msgTypes[4]
+	mi := &file_runink_v1_site_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -404,7 +739,7 @@ func (x *Mount) String() string {
 func (*Mount) ProtoMessage() {}
 
 func (x *Mount) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[4]
+	mi := &file_runink_v1_site_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -417,7 +752,7 @@ func (x *Mount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mount.ProtoReflect.Descriptor instead.
 func (*Mount) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Mount) GetName() string {
@@ -516,13 +851,20 @@ type Partition struct {
 	OutagePolicy string `protobuf:"bytes,20,opt,name=outage_policy,json=outagePolicy,proto3" json:"outage_policy,omitempty"`
 	// How long a node may be silent before its jobs are requeued. 0 keeps the current value, which is 300 at first.
 	OutageTimeoutSeconds int64 `protobuf:"varint,21,opt,name=outage_timeout_seconds,json=outageTimeoutSeconds,proto3" json:"outage_timeout_seconds,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// New jobs go to Slurm's partition of the same name, and the jobs in the queue finish here. It has no effect without
+	// SlurmSettings.forward_to, and requires state version 5.
+	Forward     bool         `protobuf:"varint,22,opt,name=forward,proto3" json:"forward,omitempty"`
+	HostProfile *HostProfile `protobuf:"bytes,30,opt,name=host_profile,json=hostProfile,proto3" json:"host_profile,omitempty"` // if unset, the jobs' sandbox is strict; requires state version 5
+	// If it is unset in Put, an existing partition keeps its rules. An empty message removes them. It requires state
+	// version 5.
+	Rules         *PartitionRules `protobuf:"bytes,40,opt,name=rules,proto3" json:"rules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_runink_v1_site_proto_msgTypes[5]
+	mi := &file_runink_v1_site_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -534,7 +876,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[5]
+	mi := &file_runink_v1_site_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -547,7 +889,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Partition) GetName() string {
@@ -697,6 +1039,259 @@ func (x *Partition) GetOutageTimeoutSeconds() int64 {
 	return 0
 }
 
+func (x *Partition) GetForward() bool {
+	if x != nil {
+		return x.Forward
+	}
+	return false
+}
+
+func (x *Partition) GetHostProfile() *HostProfile {
+	if x != nil {
+		return x.HostProfile
+	}
+	return nil
+}
+
+func (x *Partition) GetRules() *PartitionRules {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+// PartitionRules decides who may use a partition, and sets further defaults and limits for its jobs. An empty list or
+// a value of 0 means no restriction.
+type PartitionRules struct {
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	AllowGroups         []string               `protobuf:"bytes,1,rep,name=allow_groups,json=allowGroups,proto3" json:"allow_groups,omitempty"`                          // Unix groups, by name or gid, of which the user must belong to one
+	DenyHerds           []string               `protobuf:"bytes,2,rep,name=deny_herds,json=denyHerds,proto3" json:"deny_herds,omitempty"`                                // herds that may not use the partition
+	AllowQos            []string               `protobuf:"bytes,3,rep,name=allow_qos,json=allowQos,proto3" json:"allow_qos,omitempty"`                                   // the job must have one of these QOS
+	DenyQos             []string               `protobuf:"bytes,4,rep,name=deny_qos,json=denyQos,proto3" json:"deny_qos,omitempty"`                                      // the job must have none of these QOS
+	SubmitHosts         []string               `protobuf:"bytes,5,rep,name=submit_hosts,json=submitHosts,proto3" json:"submit_hosts,omitempty"`                          // nodes from which jobs may be submitted
+	RootOnly            bool                   `protobuf:"varint,6,opt,name=root_only,json=rootOnly,proto3" json:"root_only,omitempty"`                                  // users may not submit jobs
+	RequiresReservation bool                   `protobuf:"varint,7,opt,name=requires_reservation,json=requiresReservation,proto3" json:"requires_reservation,omitempty"` // the job must have --reservation
+	Closed              bool                   `protobuf:"varint,8,opt,name=closed,proto3" json:"closed,omitempty"`                                                      // no new jobs are accepted, and those in the queue continue
+	Hidden              bool                   `protobuf:"varint,9,opt,name=hidden,proto3" json:"hidden,omitempty"`                                                      // sinfo lists the partition only with --all
+	Qos                 string                 `protobuf:"bytes,10,opt,name=qos,proto3" json:"qos,omitempty"`                                                            // QOS whose limits apply to all jobs, in place of the same limits of their own QOS
+	Exclusive           bool                   `protobuf:"varint,11,opt,name=exclusive,proto3" json:"exclusive,omitempty"`                                               // all jobs are treated as having --exclusive
+	MinNodes            int32                  `protobuf:"varint,12,opt,name=min_nodes,json=minNodes,proto3" json:"min_nodes,omitempty"`                                 // minimum nodes per job
+	// Bytes per node, for jobs that do not request memory. It replaces Partition.memory_per_cpu.
+	MemoryPerNode int64 `protobuf:"varint,13,opt,name=memory_per_node,json=memoryPerNode,proto3" json:"memory_per_node,omitempty"`
+	// Bytes per GPU, for jobs with GPUs that do not request memory.
+	MemoryPerGpu     int64 `protobuf:"varint,14,opt,name=memory_per_gpu,json=memoryPerGpu,proto3" json:"memory_per_gpu,omitempty"`
+	MaxMemoryPerNode int64 `protobuf:"varint,15,opt,name=max_memory_per_node,json=maxMemoryPerNode,proto3" json:"max_memory_per_node,omitempty"` // bytes
+	MaxMemoryPerCpu  int64 `protobuf:"varint,16,opt,name=max_memory_per_cpu,json=maxMemoryPerCpu,proto3" json:"max_memory_per_cpu,omitempty"`    // bytes; a job that requests more gets more CPUs
+	CpusPerGpu       int32 `protobuf:"varint,17,opt,name=cpus_per_gpu,json=cpusPerGpu,proto3" json:"cpus_per_gpu,omitempty"`                     // for jobs without --cpus-per-gpu or --cpus-per-task
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *PartitionRules) Reset() {
+	*x = PartitionRules{}
+	mi := &file_runink_v1_site_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionRules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionRules) ProtoMessage() {}
+
+func (x *PartitionRules) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionRules.ProtoReflect.Descriptor instead.
+func (*PartitionRules) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *PartitionRules) GetAllowGroups() []string {
+	if x != nil {
+		return x.AllowGroups
+	}
+	return nil
+}
+
+func (x *PartitionRules) GetDenyHerds() []string {
+	if x != nil {
+		return x.DenyHerds
+	}
+	return nil
+}
+
+func (x *PartitionRules) GetAllowQos() []string {
+	if x != nil {
+		return x.AllowQos
+	}
+	return nil
+}
+
+func (x *PartitionRules) GetDenyQos() []string {
+	if x != nil {
+		return x.DenyQos
+	}
+	return nil
+}
+
+func (x *PartitionRules) GetSubmitHosts() []string {
+	if x != nil {
+		return x.SubmitHosts
+	}
+	return nil
+}
+
+func (x *PartitionRules) GetRootOnly() bool {
+	if x != nil {
+		return x.RootOnly
+	}
+	return false
+}
+
+func (x *PartitionRules) GetRequiresReservation() bool {
+	if x != nil {
+		return x.RequiresReservation
+	}
+	return false
+}
+
+func (x *PartitionRules) GetClosed() bool {
+	if x != nil {
+		return x.Closed
+	}
+	return false
+}
+
+func (x *PartitionRules) GetHidden() bool {
+	if x != nil {
+		return x.Hidden
+	}
+	return false
+}
+
+func (x *PartitionRules) GetQos() string {
+	if x != nil {
+		return x.Qos
+	}
+	return ""
+}
+
+func (x *PartitionRules) GetExclusive() bool {
+	if x != nil {
+		return x.Exclusive
+	}
+	return false
+}
+
+func (x *PartitionRules) GetMinNodes() int32 {
+	if x != nil {
+		return x.MinNodes
+	}
+	return 0
+}
+
+func (x *PartitionRules) GetMemoryPerNode() int64 {
+	if x != nil {
+		return x.MemoryPerNode
+	}
+	return 0
+}
+
+func (x *PartitionRules) GetMemoryPerGpu() int64 {
+	if x != nil {
+		return x.MemoryPerGpu
+	}
+	return 0
+}
+
+func (x *PartitionRules) GetMaxMemoryPerNode() int64 {
+	if x != nil {
+		return x.MaxMemoryPerNode
+	}
+	return 0
+}
+
+func (x *PartitionRules) GetMaxMemoryPerCpu() int64 {
+	if x != nil {
+		return x.MaxMemoryPerCpu
+	}
+	return 0
+}
+
+func (x *PartitionRules) GetCpusPerGpu() int32 {
+	if x != nil {
+		return x.CpusPerGpu
+	}
+	return 0
+}
+
+// HostProfile relaxes the sandbox of a partition's jobs for a site's storage and fabric. The jobs may make any ioctl
+// call on a file system, and see the file systems that the host mounts later below their mounts.
+type HostProfile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Device files that jobs get, as patterns below /dev such as /dev/cxi*. A directory stands for the devices in it.
+	Devices []string `protobuf:"bytes,1,rep,name=devices,proto3" json:"devices,omitempty"`
+	// Unix sockets of the host that jobs can connect to, or directories that contain such sockets.
+	Sockets       []string `protobuf:"bytes,2,rep,name=sockets,proto3" json:"sockets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostProfile) Reset() {
+	*x = HostProfile{}
+	mi := &file_runink_v1_site_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostProfile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostProfile) ProtoMessage() {}
+
+func (x *HostProfile) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostProfile.ProtoReflect.Descriptor instead.
+func (*HostProfile) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *HostProfile) GetDevices() []string {
+	if x != nil {
+		return x.Devices
+	}
+	return nil
+}
+
+func (x *HostProfile) GetSockets() []string {
+	if x != nil {
+		return x.Sockets
+	}
+	return nil
+}
+
 // JobClass is the priority class that a partition or a QOS assigns to its jobs.
 type JobClass struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -712,7 +1307,7 @@ type JobClass struct {
 
 func (x *JobClass) Reset() {
 	*x = JobClass{}
-	mi := &file_runink_v1_site_proto_msgTypes[6]
+	mi := &file_runink_v1_site_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -724,7 +1319,7 @@ func (x *JobClass) String() string {
 func (*JobClass) ProtoMessage() {}
 
 func (x *JobClass) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[6]
+	mi := &file_runink_v1_site_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -737,7 +1332,7 @@ func (x *JobClass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobClass.ProtoReflect.Descriptor instead.
 func (*JobClass) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JobClass) GetPriority() int64 {
@@ -776,13 +1371,14 @@ type JobAccount struct {
 	Shares        int64                  `protobuf:"varint,2,opt,name=shares,proto3" json:"shares,omitempty"` // fair-share weight; 0 means 1
 	Qos           []string               `protobuf:"bytes,3,rep,name=qos,proto3" json:"qos,omitempty"`        // QOS names that the jobs may use; the first is the default
 	Borrow        *Resources             `protobuf:"bytes,4,opt,name=borrow,proto3" json:"borrow,omitempty"`  // what the jobs may use beyond the herd's quota, until a herd within its own quota needs the capacity
+	Names         *AccountNames          `protobuf:"bytes,30,opt,name=names,proto3" json:"names,omitempty"`   // if unset in Put, they are unchanged; requires state version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobAccount) Reset() {
 	*x = JobAccount{}
-	mi := &file_runink_v1_site_proto_msgTypes[7]
+	mi := &file_runink_v1_site_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -794,7 +1390,7 @@ func (x *JobAccount) String() string {
 func (*JobAccount) ProtoMessage() {}
 
 func (x *JobAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[7]
+	mi := &file_runink_v1_site_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -807,7 +1403,7 @@ func (x *JobAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAccount.ProtoReflect.Descriptor instead.
 func (*JobAccount) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JobAccount) GetName() string {
@@ -838,6 +1434,68 @@ func (x *JobAccount) GetBorrow() *Resources {
 	return nil
 }
 
+func (x *JobAccount) GetNames() *AccountNames {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+// AccountNames holds the names that stand for a herd outside Runink.
+type AccountNames struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The account name that the Slurm commands show, such as chem_lab. They accept it in any case, and also the herd's name.
+	Slurm string `protobuf:"bytes,1,opt,name=slurm,proto3" json:"slurm,omitempty"`
+	// Unix groups whose members may submit jobs in the herd without being registered first. "*" stands for all users.
+	Groups        []string `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccountNames) Reset() {
+	*x = AccountNames{}
+	mi := &file_runink_v1_site_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccountNames) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccountNames) ProtoMessage() {}
+
+func (x *AccountNames) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccountNames.ProtoReflect.Descriptor instead.
+func (*AccountNames) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *AccountNames) GetSlurm() string {
+	if x != nil {
+		return x.Slurm
+	}
+	return ""
+}
+
+func (x *AccountNames) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
 // QOS is a class of jobs with limits. A value of 0 means no limit. In its resource limits, each job CPU counts as
 // 1000 milli_cpu.
 type QOS struct {
@@ -848,13 +1506,14 @@ type QOS struct {
 	MaxJobsPerUser int64                  `protobuf:"varint,4,opt,name=max_jobs_per_user,json=maxJobsPerUser,proto3" json:"max_jobs_per_user,omitempty"` // maximum number of running jobs per user
 	MaxPerUser     *Resources             `protobuf:"bytes,5,opt,name=max_per_user,json=maxPerUser,proto3" json:"max_per_user,omitempty"`                // maximum resources of one user's running jobs
 	MaxTotal       *Resources             `protobuf:"bytes,6,opt,name=max_total,json=maxTotal,proto3" json:"max_total,omitempty"`                        // maximum resources of all running jobs with this QOS
+	Rules          *QOSRules              `protobuf:"bytes,30,opt,name=rules,proto3" json:"rules,omitempty"`                                             // if unset in Put, they are unchanged; requires state version 5
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *QOS) Reset() {
 	*x = QOS{}
-	mi := &file_runink_v1_site_proto_msgTypes[8]
+	mi := &file_runink_v1_site_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -866,7 +1525,7 @@ func (x *QOS) String() string {
 func (*QOS) ProtoMessage() {}
 
 func (x *QOS) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[8]
+	mi := &file_runink_v1_site_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -879,7 +1538,7 @@ func (x *QOS) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QOS.ProtoReflect.Descriptor instead.
 func (*QOS) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *QOS) GetName() string {
@@ -924,6 +1583,66 @@ func (x *QOS) GetMaxTotal() *Resources {
 	return nil
 }
 
+func (x *QOS) GetRules() *QOSRules {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+// QOSRules holds the settings of a QOS that apply only to jobs.
+type QOSRules struct {
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	MaxPerJob          *Resources             `protobuf:"bytes,1,opt,name=max_per_job,json=maxPerJob,proto3" json:"max_per_job,omitempty"`                           // maximum resources of one job
+	OverridesPartition bool                   `protobuf:"varint,2,opt,name=overrides_partition,json=overridesPartition,proto3" json:"overrides_partition,omitempty"` // the limits of this QOS replace the same limits of a partition's QOS
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *QOSRules) Reset() {
+	*x = QOSRules{}
+	mi := &file_runink_v1_site_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QOSRules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QOSRules) ProtoMessage() {}
+
+func (x *QOSRules) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QOSRules.ProtoReflect.Descriptor instead.
+func (*QOSRules) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *QOSRules) GetMaxPerJob() *Resources {
+	if x != nil {
+		return x.MaxPerJob
+	}
+	return nil
+}
+
+func (x *QOSRules) GetOverridesPartition() bool {
+	if x != nil {
+		return x.OverridesPartition
+	}
+	return false
+}
+
 // Budget limits the CPU and GPU time that is allocated to jobs and pipelines, like GrpTRESMins in Slurm.
 type Budget struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -941,7 +1660,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_runink_v1_site_proto_msgTypes[9]
+	mi := &file_runink_v1_site_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -953,7 +1672,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[9]
+	mi := &file_runink_v1_site_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -966,7 +1685,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Budget) GetName() string {
@@ -1032,7 +1751,7 @@ type SubmitFilter struct {
 
 func (x *SubmitFilter) Reset() {
 	*x = SubmitFilter{}
-	mi := &file_runink_v1_site_proto_msgTypes[10]
+	mi := &file_runink_v1_site_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1044,7 +1763,7 @@ func (x *SubmitFilter) String() string {
 func (*SubmitFilter) ProtoMessage() {}
 
 func (x *SubmitFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[10]
+	mi := &file_runink_v1_site_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1057,7 +1776,7 @@ func (x *SubmitFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitFilter.ProtoReflect.Descriptor instead.
 func (*SubmitFilter) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SubmitFilter) GetName() string {
@@ -1099,7 +1818,7 @@ type Licence struct {
 
 func (x *Licence) Reset() {
 	*x = Licence{}
-	mi := &file_runink_v1_site_proto_msgTypes[11]
+	mi := &file_runink_v1_site_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1830,7 @@ func (x *Licence) String() string {
 func (*Licence) ProtoMessage() {}
 
 func (x *Licence) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[11]
+	mi := &file_runink_v1_site_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1843,7 @@ func (x *Licence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Licence.ProtoReflect.Descriptor instead.
 func (*Licence) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Licence) GetName() string {
@@ -1158,7 +1877,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_runink_v1_site_proto_msgTypes[12]
+	mi := &file_runink_v1_site_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1889,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[12]
+	mi := &file_runink_v1_site_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1902,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Reservation) GetName() string {
@@ -1251,7 +1970,7 @@ type PriorityWeights struct {
 
 func (x *PriorityWeights) Reset() {
 	*x = PriorityWeights{}
-	mi := &file_runink_v1_site_proto_msgTypes[13]
+	mi := &file_runink_v1_site_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1982,7 @@ func (x *PriorityWeights) String() string {
 func (*PriorityWeights) ProtoMessage() {}
 
 func (x *PriorityWeights) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[13]
+	mi := &file_runink_v1_site_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1995,7 @@ func (x *PriorityWeights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriorityWeights.ProtoReflect.Descriptor instead.
 func (*PriorityWeights) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PriorityWeights) GetAge() uint32 {
@@ -1336,7 +2055,7 @@ type GetSiteRequest struct {
 
 func (x *GetSiteRequest) Reset() {
 	*x = GetSiteRequest{}
-	mi := &file_runink_v1_site_proto_msgTypes[14]
+	mi := &file_runink_v1_site_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1348,7 +2067,7 @@ func (x *GetSiteRequest) String() string {
 func (*GetSiteRequest) ProtoMessage() {}
 
 func (x *GetSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[14]
+	mi := &file_runink_v1_site_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1361,7 +2080,7 @@ func (x *GetSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSiteRequest.ProtoReflect.Descriptor instead.
 func (*GetSiteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{23}
 }
 
 type PutSiteRequest struct {
@@ -1375,7 +2094,7 @@ type PutSiteRequest struct {
 
 func (x *PutSiteRequest) Reset() {
 	*x = PutSiteRequest{}
-	mi := &file_runink_v1_site_proto_msgTypes[15]
+	mi := &file_runink_v1_site_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1387,7 +2106,7 @@ func (x *PutSiteRequest) String() string {
 func (*PutSiteRequest) ProtoMessage() {}
 
 func (x *PutSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[15]
+	mi := &file_runink_v1_site_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1400,7 +2119,7 @@ func (x *PutSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSiteRequest.ProtoReflect.Descriptor instead.
 func (*PutSiteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PutSiteRequest) GetRequestId() string {
@@ -1426,7 +2145,7 @@ type PutSiteResponse struct {
 
 func (x *PutSiteResponse) Reset() {
 	*x = PutSiteResponse{}
-	mi := &file_runink_v1_site_proto_msgTypes[16]
+	mi := &file_runink_v1_site_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1438,7 +2157,7 @@ func (x *PutSiteResponse) String() string {
 func (*PutSiteResponse) ProtoMessage() {}
 
 func (x *PutSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[16]
+	mi := &file_runink_v1_site_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1451,7 +2170,7 @@ func (x *PutSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSiteResponse.ProtoReflect.Descriptor instead.
 func (*PutSiteResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PutSiteResponse) GetStateVersion() uint32 {
@@ -1473,7 +2192,7 @@ type DeleteFromSiteRequest struct {
 
 func (x *DeleteFromSiteRequest) Reset() {
 	*x = DeleteFromSiteRequest{}
-	mi := &file_runink_v1_site_proto_msgTypes[17]
+	mi := &file_runink_v1_site_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +2204,7 @@ func (x *DeleteFromSiteRequest) String() string {
 func (*DeleteFromSiteRequest) ProtoMessage() {}
 
 func (x *DeleteFromSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[17]
+	mi := &file_runink_v1_site_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +2217,7 @@ func (x *DeleteFromSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFromSiteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteFromSiteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteFromSiteRequest) GetRequestId() string {
@@ -1530,7 +2249,7 @@ type DeleteFromSiteResponse struct {
 
 func (x *DeleteFromSiteResponse) Reset() {
 	*x = DeleteFromSiteResponse{}
-	mi := &file_runink_v1_site_proto_msgTypes[18]
+	mi := &file_runink_v1_site_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +2261,7 @@ func (x *DeleteFromSiteResponse) String() string {
 func (*DeleteFromSiteResponse) ProtoMessage() {}
 
 func (x *DeleteFromSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[18]
+	mi := &file_runink_v1_site_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,14 +2274,182 @@ func (x *DeleteFromSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFromSiteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteFromSiteResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{27}
+}
+
+type ImportUsageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
+	RequestId     string       `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Time          int64        `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`  // when the usage was measured, in Unix seconds; it decays from then on
+	Usage         []*PastUsage `protobuf:"bytes,3,rep,name=usage,proto3" json:"usage,omitempty"` // one entry for each user or budget
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportUsageRequest) Reset() {
+	*x = ImportUsageRequest{}
+	mi := &file_runink_v1_site_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportUsageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportUsageRequest) ProtoMessage() {}
+
+func (x *ImportUsageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportUsageRequest.ProtoReflect.Descriptor instead.
+func (*ImportUsageRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *ImportUsageRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *ImportUsageRequest) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *ImportUsageRequest) GetUsage() []*PastUsage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+// PastUsage is what a user, a herd or a QOS has used in another scheduler.
+type PastUsage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // as in Budget
+	// Counts towards fair share. Only USER@HERD has it.
+	FairShareSeconds int64 `protobuf:"varint,2,opt,name=fair_share_seconds,json=fairShareSeconds,proto3" json:"fair_share_seconds,omitempty"`
+	// Counts towards the budget of that name, if there is one.
+	CpuSeconds    int64 `protobuf:"varint,3,opt,name=cpu_seconds,json=cpuSeconds,proto3" json:"cpu_seconds,omitempty"`
+	GpuSeconds    int64 `protobuf:"varint,4,opt,name=gpu_seconds,json=gpuSeconds,proto3" json:"gpu_seconds,omitempty"` // like cpu_seconds
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PastUsage) Reset() {
+	*x = PastUsage{}
+	mi := &file_runink_v1_site_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PastUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PastUsage) ProtoMessage() {}
+
+func (x *PastUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PastUsage.ProtoReflect.Descriptor instead.
+func (*PastUsage) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *PastUsage) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PastUsage) GetFairShareSeconds() int64 {
+	if x != nil {
+		return x.FairShareSeconds
+	}
+	return 0
+}
+
+func (x *PastUsage) GetCpuSeconds() int64 {
+	if x != nil {
+		return x.CpuSeconds
+	}
+	return 0
+}
+
+func (x *PastUsage) GetGpuSeconds() int64 {
+	if x != nil {
+		return x.GpuSeconds
+	}
+	return 0
+}
+
+type ImportUsageResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportUsageResponse) Reset() {
+	*x = ImportUsageResponse{}
+	mi := &file_runink_v1_site_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportUsageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportUsageResponse) ProtoMessage() {}
+
+func (x *ImportUsageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportUsageResponse.ProtoReflect.Descriptor instead.
+func (*ImportUsageResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{30}
 }
 
 var File_runink_v1_site_proto protoreflect.FileDescriptor
 
 const file_runink_v1_site_proto_rawDesc = "" +
 	"\n" +
-	"\x14runink/v1/site.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x16runink/v1/common.proto\"\x90\x04\n" +
+	"\x14runink/v1/site.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x16runink/v1/common.proto\"\xc0\x04\n" +
 	"\x04Site\x12+\n" +
 	"\abudgets\x18\x14 \x03(\v2\x11.runink.v1.BudgetR\abudgets\x121\n" +
 	"\afilters\x18\x15 \x03(\v2\x17.runink.v1.SubmitFilterR\afilters\x12%\n" +
@@ -1576,11 +2463,29 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\blicences\x18\x06 \x03(\v2\x12.runink.v1.LicenceR\blicences\x12:\n" +
 	"\freservations\x18\a \x03(\v2\x16.runink.v1.ReservationR\freservations\x126\n" +
 	"\bpriority\x18\b \x01(\v2\x1a.runink.v1.PriorityWeightsR\bpriority\x12(\n" +
-	"\x06groups\x18\t \x03(\v2\x10.runink.v1.GroupR\x06groups\"Z\n" +
+	"\x06groups\x18\t \x03(\v2\x10.runink.v1.GroupR\x06groups\x12.\n" +
+	"\x05slurm\x18\n" +
+	" \x01(\v2\x18.runink.v1.SlurmSettingsR\x05slurm\"\xd7\x01\n" +
+	"\rSlurmSettings\x12/\n" +
+	"\arelease\x18\x01 \x01(\tB\x15\xbaH\x12r\x10R\x00R\x0522.05R\x0524.11R\arelease\x12-\n" +
+	"\ffirst_job_id\x18\x02 \x01(\rB\v\xbaH\b*\x06\x10\x80\x80\x80\x80\bR\n" +
+	"firstJobId\x12<\n" +
+	"\n" +
+	"forward_to\x18\x03 \x01(\tB\x1d\xbaH\x1ar\x18\x18\x80\b2\x13^(/[^\\x00-\\x1f]*)?$R\tforwardTo\x12(\n" +
+	"\x04jobs\x18\n" +
+	" \x01(\v2\x14.runink.v1.JobPolicyR\x04jobs\"\xfe\x01\n" +
+	"\tJobPolicy\x12a\n" +
+	"\vnode_limits\x18\x01 \x03(\tB@\xbaH=\x92\x01:\x18\x01\"6r4R\x02ASR\x04CORER\x03CPUR\x04DATAR\x05FSIZER\aMEMLOCKR\x06NOFILER\x05STACKR\n" +
+	"nodeLimits\x12'\n" +
+	"\x10kill_on_bad_exit\x18\x02 \x01(\bR\rkillOnBadExit\x12\x1d\n" +
+	"\n" +
+	"no_requeue\x18\x03 \x01(\bR\tnoRequeue\x12!\n" +
+	"\fprivate_jobs\x18\x04 \x01(\bR\vprivateJobs\x12#\n" +
+	"\rprivate_usage\x18\x05 \x01(\bR\fprivateUsage\"Z\n" +
 	"\x05Group\x120\n" +
 	"\x04name\x18\x01 \x01(\tB\x1c\xbaH\x19r\x17\x10\x01\x18\xff\x012\x10^[^:\\x00-\\x1f]+$R\x04name\x12\x1f\n" +
 	"\x03gid\x18\x02 \x01(\rB\r\xbaH\n" +
-	"*\b\x10\x80\x80\x80\x80\b \x00R\x03gid\"\x9a\x03\n" +
+	"*\b\x10\x80\x80\x80\x80\b \x00R\x03gid\"\x81\x04\n" +
 	"\x04User\x12>\n" +
 	"\x04name\x18\x01 \x01(\tB*\xbaH'r%2#^[a-zA-Z0-9_][a-zA-Z0-9_.@-]{0,63}$R\x04name\x12\x1f\n" +
 	"\x03uid\x18\x02 \x01(\rB\r\xbaH\n" +
@@ -1593,7 +2498,19 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x05herds\x18\x06 \x03(\tB\b\xbaH\x05\x92\x01\x02\b\x01R\x05herds\x12L\n" +
 	"\x06logins\x18\x14 \x03(\tB4\xbaH1\x92\x01.\x10\x10\"*r(2&^(user|operator|account|key):.{1,256}$R\x06logins\x12#\n" +
 	"\x06shares\x18\a \x01(\x03B\v\xbaH\b\"\x06\x18\xc0\x84=(\x00R\x06shares\x12-\n" +
-	"\x06limits\x18\b \x01(\v2\x15.runink.v1.UserLimitsR\x06limits\"\x84\x01\n" +
+	"\x06limits\x18\b \x01(\v2\x15.runink.v1.UserLimitsR\x06limits\x12-\n" +
+	"\x06access\x18\x1e \x01(\v2\x15.runink.v1.UserAccessR\x06access\x126\n" +
+	"\tdirectory\x18\x1f \x01(\v2\x18.runink.v1.UserDirectoryR\tdirectory\"S\n" +
+	"\n" +
+	"UserAccess\x12E\n" +
+	"\fassociations\x18\x01 \x03(\v2\x16.runink.v1.AssociationB\t\xbaH\x06\x92\x01\x03\x10\x80\bR\fassociations\"Z\n" +
+	"\vAssociation\x12\x1b\n" +
+	"\x04herd\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\tR\tpartition\x12\x10\n" +
+	"\x03qos\x18\x03 \x03(\tR\x03qos\"=\n" +
+	"\rUserDirectory\x12\x14\n" +
+	"\x05herds\x18\x01 \x03(\tR\x05herds\x12\x16\n" +
+	"\x06lapsed\x18\x02 \x03(\tR\x06lapsed\"\x84\x01\n" +
 	"\n" +
 	"UserLimits\x12\x1b\n" +
 	"\x04jobs\x18\x01 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04jobs\x12.\n" +
@@ -1609,7 +2526,7 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"nfsOptions\x12,\n" +
 	"\x04type\x18\a \x01(\tB\x18\xbaH\x15r\x132\x11^[a-z0-9_]{0,32}$R\x04type\x12*\n" +
 	"\x06source\x18\b \x01(\tB\x12\xbaH\x0fr\r\x18\x80\b2\b^[!-~]*$R\x06source\x12,\n" +
-	"\aoptions\x18\t \x01(\tB\x12\xbaH\x0fr\r\x18\x80\b2\b^[!-~]*$R\aoptions\"\xb9\a\n" +
+	"\aoptions\x18\t \x01(\tB\x12\xbaH\x0fr\r\x18\x80\b2\b^[!-~]*$R\aoptions\"\xbf\b\n" +
 	"\tPartition\x12<\n" +
 	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x127\n" +
 	"\bselector\x18\x02 \x01(\tB\x1b\xbaH\x18r\x162\x14^[^=, ]+(=[^=, ]+)?$R\bselector\x12\x1d\n" +
@@ -1640,19 +2557,53 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x06subnet\x18\x13 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06subnet\x12=\n" +
 	"\routage_policy\x18\x14 \x01(\tB\x18\xbaH\x15r\x13R\x00R\bcontinueR\x05fenceR\foutagePolicy\x12C\n" +
 	"\x16outage_timeout_seconds\x18\x15 \x01(\x03B\r\xbaH\n" +
-	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x14outageTimeoutSeconds\"\xbc\x01\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x14outageTimeoutSeconds\x12\x18\n" +
+	"\aforward\x18\x16 \x01(\bR\aforward\x129\n" +
+	"\fhost_profile\x18\x1e \x01(\v2\x16.runink.v1.HostProfileR\vhostProfile\x12/\n" +
+	"\x05rules\x18( \x01(\v2\x19.runink.v1.PartitionRulesR\x05rules\"\xaf\x05\n" +
+	"\x0ePartitionRules\x12!\n" +
+	"\fallow_groups\x18\x01 \x03(\tR\vallowGroups\x12\x1d\n" +
+	"\n" +
+	"deny_herds\x18\x02 \x03(\tR\tdenyHerds\x12\x1b\n" +
+	"\tallow_qos\x18\x03 \x03(\tR\ballowQos\x12\x19\n" +
+	"\bdeny_qos\x18\x04 \x03(\tR\adenyQos\x12-\n" +
+	"\fsubmit_hosts\x18\x05 \x03(\tB\n" +
+	"\xbaH\a\x92\x01\x04\x10\x80\x80\x01R\vsubmitHosts\x12\x1b\n" +
+	"\troot_only\x18\x06 \x01(\bR\brootOnly\x121\n" +
+	"\x14requires_reservation\x18\a \x01(\bR\x13requiresReservation\x12\x16\n" +
+	"\x06closed\x18\b \x01(\bR\x06closed\x12\x16\n" +
+	"\x06hidden\x18\t \x01(\bR\x06hidden\x12\x10\n" +
+	"\x03qos\x18\n" +
+	" \x01(\tR\x03qos\x12\x1c\n" +
+	"\texclusive\x18\v \x01(\bR\texclusive\x12'\n" +
+	"\tmin_nodes\x18\f \x01(\x05B\n" +
+	"\xbaH\a\x1a\x05\x18\x80\b(\x00R\bminNodes\x128\n" +
+	"\x0fmemory_per_node\x18\r \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x80\x80\x80\x80\x80\x02(\x00R\rmemoryPerNode\x124\n" +
+	"\x0ememory_per_gpu\x18\x0e \x01(\x03B\x0e\xbaH\v\"\t\x18\x80\x80\x80\x80\x80 (\x00R\fmemoryPerGpu\x12?\n" +
+	"\x13max_memory_per_node\x18\x0f \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x80\x80\x80\x80\x80\x02(\x00R\x10maxMemoryPerNode\x12;\n" +
+	"\x12max_memory_per_cpu\x18\x10 \x01(\x03B\x0e\xbaH\v\"\t\x18\x80\x80\x80\x80\x80 (\x00R\x0fmaxMemoryPerCpu\x12-\n" +
+	"\fcpus_per_gpu\x18\x11 \x01(\x05B\v\xbaH\b\x1a\x06\x18\x80\x80\x04(\x00R\n" +
+	"cpusPerGpu\"m\n" +
+	"\vHostProfile\x120\n" +
+	"\adevices\x18\x01 \x03(\tB\x16\xbaH\x13\x92\x01\x10\x10@\"\fr\n" +
+	"\x18\xff\x01:\x05/dev/R\adevices\x12,\n" +
+	"\asockets\x18\x02 \x03(\tB\x12\xbaH\x0f\x92\x01\f\x10@\"\br\x06\x18\xff\x01:\x01/R\asockets\"\xbc\x01\n" +
 	"\bJobClass\x12)\n" +
 	"\bpriority\x18\x01 \x01(\x03B\r\xbaH\n" +
 	"\"\b\x18\xff\xff\xff\xff\x0f(\x00R\bpriority\x12\x1f\n" +
 	"\x04tier\x18\x02 \x01(\x03B\v\xbaH\b\"\x06\x18\xff\xff\x03(\x00R\x04tier\x122\n" +
 	"\apreempt\x18\x03 \x01(\tB\x18\xbaH\x15r\x13R\x00R\arequeueR\x06cancelR\apreempt\x120\n" +
-	"\rgrace_seconds\x18\x04 \x01(\x03B\v\xbaH\b\"\x06\x18\x80\xa3\x05(\x00R\fgraceSeconds\"\x8e\x01\n" +
+	"\rgrace_seconds\x18\x04 \x01(\x03B\v\xbaH\b\"\x06\x18\x80\xa3\x05(\x00R\fgraceSeconds\"\xbd\x01\n" +
 	"\n" +
 	"JobAccount\x12\x1b\n" +
 	"\x04name\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12#\n" +
 	"\x06shares\x18\x02 \x01(\x03B\v\xbaH\b\"\x06\x18\xc0\x84=(\x00R\x06shares\x12\x10\n" +
 	"\x03qos\x18\x03 \x03(\tR\x03qos\x12,\n" +
-	"\x06borrow\x18\x04 \x01(\v2\x14.runink.v1.ResourcesR\x06borrow\"\xc6\x02\n" +
+	"\x06borrow\x18\x04 \x01(\v2\x14.runink.v1.ResourcesR\x06borrow\x12-\n" +
+	"\x05names\x18\x1e \x01(\v2\x17.runink.v1.AccountNamesR\x05names\"m\n" +
+	"\fAccountNames\x121\n" +
+	"\x05slurm\x18\x01 \x01(\tB\x1b\xbaH\x18r\x16\x18\xff\x012\x11^[^,|\\x00-\\x1f]*$R\x05slurm\x12*\n" +
+	"\x06groups\x18\x02 \x03(\tB\x12\xbaH\x0f\x92\x01\f\x10\x80\x02\"\ar\x05\x10\x01\x18\xff\x01R\x06groups\"\xf1\x02\n" +
 	"\x03QOS\x12<\n" +
 	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x12)\n" +
 	"\x05class\x18\x02 \x01(\v2\x13.runink.v1.JobClassR\x05class\x127\n" +
@@ -1661,7 +2612,11 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x11max_jobs_per_user\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x0emaxJobsPerUser\x126\n" +
 	"\fmax_per_user\x18\x05 \x01(\v2\x14.runink.v1.ResourcesR\n" +
 	"maxPerUser\x121\n" +
-	"\tmax_total\x18\x06 \x01(\v2\x14.runink.v1.ResourcesR\bmaxTotal\"\x93\x04\n" +
+	"\tmax_total\x18\x06 \x01(\v2\x14.runink.v1.ResourcesR\bmaxTotal\x12)\n" +
+	"\x05rules\x18\x1e \x01(\v2\x13.runink.v1.QOSRulesR\x05rules\"q\n" +
+	"\bQOSRules\x124\n" +
+	"\vmax_per_job\x18\x01 \x01(\v2\x14.runink.v1.ResourcesR\tmaxPerJob\x12/\n" +
+	"\x13overrides_partition\x18\x02 \x01(\bR\x12overridesPartition\"\x93\x04\n" +
 	"\x06Budget\x12F\n" +
 	"\x04name\x18\x01 \x01(\tB2\xbaH/r-2+^(qos=)?[a-zA-Z0-9_][a-zA-Z0-9_.@-]{0,127}$R\x04name\x126\n" +
 	"\vcpu_seconds\x18\x02 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x9a\xa6\xea\xaf\xe3\x01(\x00H\x00R\n" +
@@ -1721,11 +2676,25 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12e\n" +
 	"\x04kind\x18\x02 \x01(\tBQ\xbaHNrLR\x04userR\x05mountR\x06budgetR\x06filterR\tpartitionR\aaccountR\x03qosR\alicenceR\vreservationR\x04kind\x12\x1b\n" +
 	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"\x18\n" +
-	"\x16DeleteFromSiteResponse2\xcd\x01\n" +
+	"\x16DeleteFromSiteResponse\"\x90\x01\n" +
+	"\x12ImportUsageRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
+	"\x04time\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02 \x00R\x04time\x125\n" +
+	"\x05usage\x18\x03 \x03(\v2\x14.runink.v1.PastUsageB\t\xbaH\x06\x92\x01\x03\x10\xe8\aR\x05usage\"\xce\x01\n" +
+	"\tPastUsage\x12\x1b\n" +
+	"\x04name\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12>\n" +
+	"\x12fair_share_seconds\x18\x02 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x9a\xa6\xea\xaf\xe3\x01(\x00R\x10fairShareSeconds\x121\n" +
+	"\vcpu_seconds\x18\x03 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x9a\xa6\xea\xaf\xe3\x01(\x00R\n" +
+	"cpuSeconds\x121\n" +
+	"\vgpu_seconds\x18\x04 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x9a\xa6\xea\xaf\xe3\x01(\x00R\n" +
+	"gpuSeconds\"\x15\n" +
+	"\x13ImportUsageResponse2\x9b\x02\n" +
 	"\vSiteService\x121\n" +
 	"\x03Get\x12\x19.runink.v1.GetSiteRequest\x1a\x0f.runink.v1.Site\x12<\n" +
 	"\x03Put\x12\x19.runink.v1.PutSiteRequest\x1a\x1a.runink.v1.PutSiteResponse\x12M\n" +
-	"\x06Delete\x12 .runink.v1.DeleteFromSiteRequest\x1a!.runink.v1.DeleteFromSiteResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\x06Delete\x12 .runink.v1.DeleteFromSiteRequest\x1a!.runink.v1.DeleteFromSiteResponse\x12L\n" +
+	"\vImportUsage\x12\x1d.runink.v1.ImportUsageRequest\x1a\x1e.runink.v1.ImportUsageResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_site_proto_rawDescOnce sync.Once
@@ -1739,62 +2708,87 @@ func file_runink_v1_site_proto_rawDescGZIP() []byte {
 	return file_runink_v1_site_proto_rawDescData
 }
 
-var file_runink_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_runink_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_runink_v1_site_proto_goTypes = []any{
 	(*Site)(nil),                   // 0: runink.v1.Site
-	(*Group)(nil),                  // 1: runink.v1.Group
-	(*User)(nil),                   // 2: runink.v1.User
-	(*UserLimits)(nil),             // 3: runink.v1.UserLimits
-	(*Mount)(nil),                  // 4: runink.v1.Mount
-	(*Partition)(nil),              // 5: runink.v1.Partition
-	(*JobClass)(nil),               // 6: runink.v1.JobClass
-	(*JobAccount)(nil),             // 7: runink.v1.JobAccount
-	(*QOS)(nil),                    // 8: runink.v1.QOS
-	(*Budget)(nil),                 // 9: runink.v1.Budget
-	(*SubmitFilter)(nil),           // 10: runink.v1.SubmitFilter
-	(*Licence)(nil),                // 11: runink.v1.Licence
-	(*Reservation)(nil),            // 12: runink.v1.Reservation
-	(*PriorityWeights)(nil),        // 13: runink.v1.PriorityWeights
-	(*GetSiteRequest)(nil),         // 14: runink.v1.GetSiteRequest
-	(*PutSiteRequest)(nil),         // 15: runink.v1.PutSiteRequest
-	(*PutSiteResponse)(nil),        // 16: runink.v1.PutSiteResponse
-	(*DeleteFromSiteRequest)(nil),  // 17: runink.v1.DeleteFromSiteRequest
-	(*DeleteFromSiteResponse)(nil), // 18: runink.v1.DeleteFromSiteResponse
-	nil,                            // 19: runink.v1.SubmitFilter.SetEntry
-	(*Resources)(nil),              // 20: runink.v1.Resources
+	(*SlurmSettings)(nil),          // 1: runink.v1.SlurmSettings
+	(*JobPolicy)(nil),              // 2: runink.v1.JobPolicy
+	(*Group)(nil),                  // 3: runink.v1.Group
+	(*User)(nil),                   // 4: runink.v1.User
+	(*UserAccess)(nil),             // 5: runink.v1.UserAccess
+	(*Association)(nil),            // 6: runink.v1.Association
+	(*UserDirectory)(nil),          // 7: runink.v1.UserDirectory
+	(*UserLimits)(nil),             // 8: runink.v1.UserLimits
+	(*Mount)(nil),                  // 9: runink.v1.Mount
+	(*Partition)(nil),              // 10: runink.v1.Partition
+	(*PartitionRules)(nil),         // 11: runink.v1.PartitionRules
+	(*HostProfile)(nil),            // 12: runink.v1.HostProfile
+	(*JobClass)(nil),               // 13: runink.v1.JobClass
+	(*JobAccount)(nil),             // 14: runink.v1.JobAccount
+	(*AccountNames)(nil),           // 15: runink.v1.AccountNames
+	(*QOS)(nil),                    // 16: runink.v1.QOS
+	(*QOSRules)(nil),               // 17: runink.v1.QOSRules
+	(*Budget)(nil),                 // 18: runink.v1.Budget
+	(*SubmitFilter)(nil),           // 19: runink.v1.SubmitFilter
+	(*Licence)(nil),                // 20: runink.v1.Licence
+	(*Reservation)(nil),            // 21: runink.v1.Reservation
+	(*PriorityWeights)(nil),        // 22: runink.v1.PriorityWeights
+	(*GetSiteRequest)(nil),         // 23: runink.v1.GetSiteRequest
+	(*PutSiteRequest)(nil),         // 24: runink.v1.PutSiteRequest
+	(*PutSiteResponse)(nil),        // 25: runink.v1.PutSiteResponse
+	(*DeleteFromSiteRequest)(nil),  // 26: runink.v1.DeleteFromSiteRequest
+	(*DeleteFromSiteResponse)(nil), // 27: runink.v1.DeleteFromSiteResponse
+	(*ImportUsageRequest)(nil),     // 28: runink.v1.ImportUsageRequest
+	(*PastUsage)(nil),              // 29: runink.v1.PastUsage
+	(*ImportUsageResponse)(nil),    // 30: runink.v1.ImportUsageResponse
+	nil,                            // 31: runink.v1.SubmitFilter.SetEntry
+	(*Resources)(nil),              // 32: runink.v1.Resources
 }
 var file_runink_v1_site_proto_depIdxs = []int32{
-	9,  // 0: runink.v1.Site.budgets:type_name -> runink.v1.Budget
-	10, // 1: runink.v1.Site.filters:type_name -> runink.v1.SubmitFilter
-	2,  // 2: runink.v1.Site.users:type_name -> runink.v1.User
-	4,  // 3: runink.v1.Site.mounts:type_name -> runink.v1.Mount
-	5,  // 4: runink.v1.Site.partitions:type_name -> runink.v1.Partition
-	7,  // 5: runink.v1.Site.accounts:type_name -> runink.v1.JobAccount
-	8,  // 6: runink.v1.Site.qos:type_name -> runink.v1.QOS
-	11, // 7: runink.v1.Site.licences:type_name -> runink.v1.Licence
-	12, // 8: runink.v1.Site.reservations:type_name -> runink.v1.Reservation
-	13, // 9: runink.v1.Site.priority:type_name -> runink.v1.PriorityWeights
-	1,  // 10: runink.v1.Site.groups:type_name -> runink.v1.Group
-	3,  // 11: runink.v1.User.limits:type_name -> runink.v1.UserLimits
-	20, // 12: runink.v1.UserLimits.running:type_name -> runink.v1.Resources
-	6,  // 13: runink.v1.Partition.class:type_name -> runink.v1.JobClass
-	20, // 14: runink.v1.JobAccount.borrow:type_name -> runink.v1.Resources
-	6,  // 15: runink.v1.QOS.class:type_name -> runink.v1.JobClass
-	20, // 16: runink.v1.QOS.max_per_user:type_name -> runink.v1.Resources
-	20, // 17: runink.v1.QOS.max_total:type_name -> runink.v1.Resources
-	19, // 18: runink.v1.SubmitFilter.set:type_name -> runink.v1.SubmitFilter.SetEntry
-	0,  // 19: runink.v1.PutSiteRequest.site:type_name -> runink.v1.Site
-	14, // 20: runink.v1.SiteService.Get:input_type -> runink.v1.GetSiteRequest
-	15, // 21: runink.v1.SiteService.Put:input_type -> runink.v1.PutSiteRequest
-	17, // 22: runink.v1.SiteService.Delete:input_type -> runink.v1.DeleteFromSiteRequest
-	0,  // 23: runink.v1.SiteService.Get:output_type -> runink.v1.Site
-	16, // 24: runink.v1.SiteService.Put:output_type -> runink.v1.PutSiteResponse
-	18, // 25: runink.v1.SiteService.Delete:output_type -> runink.v1.DeleteFromSiteResponse
-	23, // [23:26] is the sub-list for method output_type
-	20, // [20:23] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	18, // 0: runink.v1.Site.budgets:type_name -> runink.v1.Budget
+	19, // 1: runink.v1.Site.filters:type_name -> runink.v1.SubmitFilter
+	4,  // 2: runink.v1.Site.users:type_name -> runink.v1.User
+	9,  // 3: runink.v1.Site.mounts:type_name -> runink.v1.Mount
+	10, // 4: runink.v1.Site.partitions:type_name -> runink.v1.Partition
+	14, // 5: runink.v1.Site.accounts:type_name -> runink.v1.JobAccount
+	16, // 6: runink.v1.Site.qos:type_name -> runink.v1.QOS
+	20, // 7: runink.v1.Site.licences:type_name -> runink.v1.Licence
+	21, // 8: runink.v1.Site.reservations:type_name -> runink.v1.Reservation
+	22, // 9: runink.v1.Site.priority:type_name -> runink.v1.PriorityWeights
+	3,  // 10: runink.v1.Site.groups:type_name -> runink.v1.Group
+	1,  // 11: runink.v1.Site.slurm:type_name -> runink.v1.SlurmSettings
+	2,  // 12: runink.v1.SlurmSettings.jobs:type_name -> runink.v1.JobPolicy
+	8,  // 13: runink.v1.User.limits:type_name -> runink.v1.UserLimits
+	5,  // 14: runink.v1.User.access:type_name -> runink.v1.UserAccess
+	7,  // 15: runink.v1.User.directory:type_name -> runink.v1.UserDirectory
+	6,  // 16: runink.v1.UserAccess.associations:type_name -> runink.v1.Association
+	32, // 17: runink.v1.UserLimits.running:type_name -> runink.v1.Resources
+	13, // 18: runink.v1.Partition.class:type_name -> runink.v1.JobClass
+	12, // 19: runink.v1.Partition.host_profile:type_name -> runink.v1.HostProfile
+	11, // 20: runink.v1.Partition.rules:type_name -> runink.v1.PartitionRules
+	32, // 21: runink.v1.JobAccount.borrow:type_name -> runink.v1.Resources
+	15, // 22: runink.v1.JobAccount.names:type_name -> runink.v1.AccountNames
+	13, // 23: runink.v1.QOS.class:type_name -> runink.v1.JobClass
+	32, // 24: runink.v1.QOS.max_per_user:type_name -> runink.v1.Resources
+	32, // 25: runink.v1.QOS.max_total:type_name -> runink.v1.Resources
+	17, // 26: runink.v1.QOS.rules:type_name -> runink.v1.QOSRules
+	32, // 27: runink.v1.QOSRules.max_per_job:type_name -> runink.v1.Resources
+	31, // 28: runink.v1.SubmitFilter.set:type_name -> runink.v1.SubmitFilter.SetEntry
+	0,  // 29: runink.v1.PutSiteRequest.site:type_name -> runink.v1.Site
+	29, // 30: runink.v1.ImportUsageRequest.usage:type_name -> runink.v1.PastUsage
+	23, // 31: runink.v1.SiteService.Get:input_type -> runink.v1.GetSiteRequest
+	24, // 32: runink.v1.SiteService.Put:input_type -> runink.v1.PutSiteRequest
+	26, // 33: runink.v1.SiteService.Delete:input_type -> runink.v1.DeleteFromSiteRequest
+	28, // 34: runink.v1.SiteService.ImportUsage:input_type -> runink.v1.ImportUsageRequest
+	0,  // 35: runink.v1.SiteService.Get:output_type -> runink.v1.Site
+	25, // 36: runink.v1.SiteService.Put:output_type -> runink.v1.PutSiteResponse
+	27, // 37: runink.v1.SiteService.Delete:output_type -> runink.v1.DeleteFromSiteResponse
+	30, // 38: runink.v1.SiteService.ImportUsage:output_type -> runink.v1.ImportUsageResponse
+	35, // [35:39] is the sub-list for method output_type
+	31, // [31:35] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_site_proto_init() }
@@ -1803,14 +2797,14 @@ func file_runink_v1_site_proto_init() {
 		return
 	}
 	file_runink_v1_common_proto_init()
-	file_runink_v1_site_proto_msgTypes[9].OneofWrappers = []any{}
+	file_runink_v1_site_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_site_proto_rawDesc), len(file_runink_v1_site_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,9 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	SiteService_Get_FullMethodName    = "/runink.v1.SiteService/Get"
-	SiteService_Put_FullMethodName    = "/runink.v1.SiteService/Put"
-	SiteService_Delete_FullMethodName = "/runink.v1.SiteService/Delete"
+	SiteService_Get_FullMethodName         = "/runink.v1.SiteService/Get"
+	SiteService_Put_FullMethodName         = "/runink.v1.SiteService/Put"
+	SiteService_Delete_FullMethodName      = "/runink.v1.SiteService/Delete"
+	SiteService_ImportUsage_FullMethodName = "/runink.v1.SiteService/ImportUsage"
 )
 
 // SiteServiceClient is the client API for SiteService service.
@@ -36,6 +37,9 @@ type SiteServiceClient interface {
 	Put(ctx context.Context, in *PutSiteRequest, opts ...grpc.CallOption) (*PutSiteResponse, error)
 	// Delete removes one record. Running jobs are not affected.
 	Delete(ctx context.Context, in *DeleteFromSiteRequest, opts ...grpc.CallOption) (*DeleteFromSiteResponse, error)
+	// ImportUsage adds usage from another scheduler to fair share and budgets. It replaces what an earlier call imported
+	// for the same user or budget. It requires state version 5.
+	ImportUsage(ctx context.Context, in *ImportUsageRequest, opts ...grpc.CallOption) (*ImportUsageResponse, error)
 }
 
 type siteServiceClient struct {
@@ -76,6 +80,16 @@ func (c *siteServiceClient) Delete(ctx context.Context, in *DeleteFromSiteReques
 	return out, nil
 }
 
+func (c *siteServiceClient) ImportUsage(ctx context.Context, in *ImportUsageRequest, opts ...grpc.CallOption) (*ImportUsageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ImportUsageResponse)
+	err := c.cc.Invoke(ctx, SiteService_ImportUsage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SiteServiceServer is the server API for SiteService service.
 // All implementations must embed UnimplementedSiteServiceServer
 // for forward compatibility.
@@ -88,6 +102,9 @@ type SiteServiceServer interface {
 	Put(context.Context, *PutSiteRequest) (*PutSiteResponse, error)
 	// Delete removes one record. Running jobs are not affected.
 	Delete(context.Context, *DeleteFromSiteRequest) (*DeleteFromSiteResponse, error)
+	// ImportUsage adds usage from another scheduler to fair share and budgets. It replaces what an earlier call imported
+	// for the same user or budget. It requires state version 5.
+	ImportUsage(context.Context, *ImportUsageRequest) (*ImportUsageResponse, error)
 	mustEmbedUnimplementedSiteServiceServer()
 }
 
@@ -106,6 +123,9 @@ func (UnimplementedSiteServiceServer) Put(context.Context, *PutSiteRequest) (*Pu
 }
 func (UnimplementedSiteServiceServer) Delete(context.Context, *DeleteFromSiteRequest) (*DeleteFromSiteResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
+}
+func (UnimplementedSiteServiceServer) ImportUsage(context.Context, *ImportUsageRequest) (*ImportUsageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ImportUsage not implemented")
 }
 func (UnimplementedSiteServiceServer) mustEmbedUnimplementedSiteServiceServer() {}
 func (UnimplementedSiteServiceServer) testEmbeddedByValue()                     {}
@@ -182,6 +202,24 @@ func _SiteService_Delete_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SiteService_ImportUsage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ImportUsageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SiteServiceServer).ImportUsage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SiteService_ImportUsage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SiteServiceServer).ImportUsage(ctx, req.(*ImportUsageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SiteService_ServiceDesc is the grpc.ServiceDesc for SiteService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -200,6 +238,10 @@ var SiteService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Delete",
 			Handler:    _SiteService_Delete_Handler,
+		},
+		{
+			MethodName: "ImportUsage",
+			Handler:    _SiteService_ImportUsage_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -788,6 +788,7 @@ type StepGrant struct {
 	Memory        map[int32]int64        `protobuf:"bytes,7,rep,name=memory,proto3" json:"memory,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // the step's memory limit in bytes, by share, where it is lower than the job's
 	TotalMemory   int64                  `protobuf:"varint,8,opt,name=total_memory,json=totalMemory,proto3" json:"total_memory,omitempty"`                                               // see JobStep.memory
 	TotalGpus     int32                  `protobuf:"varint,9,opt,name=total_gpus,json=totalGpus,proto3" json:"total_gpus,omitempty"`                                                     // see JobStep.gpus
+	KillOnBadExit bool                   `protobuf:"varint,80,opt,name=kill_on_bad_exit,json=killOnBadExit,proto3" json:"kill_on_bad_exit,omitempty"`                                    // copied from the JobPolicy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -883,6 +884,13 @@ func (x *StepGrant) GetTotalGpus() int32 {
 		return x.TotalGpus
 	}
 	return 0
+}
+
+func (x *StepGrant) GetKillOnBadExit() bool {
+	if x != nil {
+		return x.KillOnBadExit
+	}
+	return false
 }
 
 type StepTask struct {
@@ -1894,7 +1902,7 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\tgpu_types\x18\x15 \x03(\v2\".runink.v1.StepShape.GpuTypesEntryR\bgpuTypes\x1a;\n" +
 	"\rGpuTypesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xf7\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xa0\x03\n" +
 	"\tStepGrant\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x12)\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x13.runink.v1.StepTaskR\x05tasks\x12\"\n" +
@@ -1905,7 +1913,8 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x06memory\x18\a \x03(\v2 .runink.v1.StepGrant.MemoryEntryR\x06memory\x12!\n" +
 	"\ftotal_memory\x18\b \x01(\x03R\vtotalMemory\x12\x1d\n" +
 	"\n" +
-	"total_gpus\x18\t \x01(\x05R\ttotalGpus\x1a9\n" +
+	"total_gpus\x18\t \x01(\x05R\ttotalGpus\x12'\n" +
+	"\x10kill_on_bad_exit\x18P \x01(\bR\rkillOnBadExit\x1a9\n" +
 	"\vMemoryEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\\\n" +

@@ -26,6 +26,7 @@ const (
 	ExitUnavailable = 5   // no response; a retry may succeed
 	ExitConflict    = 6   // already exists, or a precondition failed
 	ExitExhausted   = 7   // a quota or a disk is full
+	ExitDifferent   = 8   // cluster diff has found changes
 	ExitInterrupted = 130 // Ctrl-C or SIGTERM; 128 + SIGINT, by shell convention
 )
 

@@ -39,7 +39,7 @@ import (
 
 type agentFlags struct {
 	config, nodeDir, dir, keeper, engine, netFile, settings string
-	exclusive, unenforced, host, jobs                       bool
+	exclusive, unenforced, host, jobs, submitOnly           bool
 	ownUser                                                 uint32
 	advertise                                               []string
 }
@@ -63,6 +63,7 @@ func newAgentCmd() *cobra.Command {
 	fl.BoolVar(&f.exclusive, "exclusive-firewall", true, "use the network policy as the node's only firewall")
 	fl.BoolVar(&f.host, "host", false, "run on an ordinary host under systemd: the host manages its own firewall, addresses and clock, and the agent reports any guarantee that it cannot enforce")
 	fl.BoolVar(&f.jobs, "jobs", false, "run batch jobs and serve Slurm commands from local users, as --host does")
+	fl.BoolVar(&f.submitOnly, "submit-only", false, "with --host or --jobs: serve the Slurm commands, and run no slices")
 	fl.Uint32Var(&f.ownUser, "own-user", 0, "recorded `UID` that represents the user who runs this node, as under runink dev")
 	fl.StringVar(&f.settings, "settings", "/etc/runink", "directory with a host's GPU list and hooks")
 	fl.StringSliceVar(&f.advertise, "advertise", nil, "with --host: addresses at which other machines can reach this one (default: those of its interfaces)")
@@ -121,12 +122,6 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	if f.host {
 		notEnforced = func() []string { return host.Messages(host.UnenforcedGuarantees("/", host.ClockSynchronized())) }
 	}
-	network, err := agent.OpenNetwork(agent.NetworkConfig{
-		Node: cfg.Node, Key: wgKey, Prefix: prefix, Cluster: cluster, Exclusive: f.exclusive && !f.host, Netboot: cfg.Netboot, Unenforced: f.unenforced,
-	})
-	if err != nil {
-		return err
-	}
 	renewal := earlyRenewal{dir: dir, log: log, due: make(chan struct{}, 1)}
 	if err := renewal.onStart(); err != nil {
 		return err
@@ -151,22 +146,32 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	mtls, peers := pki.MutualTLS(dir.Roots, func() (*tls.Certificate, error) { return dir.TLSCertificate() }, certificateTime,
 		func(_ pki.Identity, chain []*x509.Certificate) error { return dir.Trusts(chain) })
 	config := agent.Config{
-		Jobs:     agentjob.Config{Host: f.host || f.jobs, OwnUser: f.ownUser, Hooks: !cfg.Role.Control(), Peers: peers, OpenPorts: network.OpenPorts},
+		Jobs:     agentjob.Config{Host: f.host || f.jobs, OwnUser: f.ownUser, Hooks: !cfg.Role.Control(), Peers: peers},
 		Settings: f.settings, Relay: relay, DialServer: dialServer, Certificates: func() (map[string]time.Time, error) { return certificateExpiries(dir) },
 		Node: cfg.Node, Dir: f.dir, Engine: f.engine, Prefix: prefix, TimeScale: cfg.TimeScale,
 		Version: buildinfo.Read().Version, Image: info.Version, Addresses: addresses,
 		NotEnforced: notEnforced, Failing: func() []string { return netbootFailures(cfg, nodecfg.StatusDir) },
-		Keeper: keeper.NewClient(f.keeper), Network: network, API: api,
-		ClockConfirmed: confirmed, OnClusterTime: sessions.onReading, OnAuthorities: renewal.onCAGeneration, OnRefused: renewal.renew, Health: network.Check, Programs: programs, OnState: agentStatus(log), Log: log,
+		API:            api,
+		ClockConfirmed: confirmed, OnClusterTime: sessions.onReading, OnAuthorities: renewal.onCAGeneration, OnRefused: renewal.renew, Programs: programs, OnState: agentStatus(log), Log: log,
 	}
 	if _, err := os.Stat("/dev/loop-control"); err == nil && f.ownUser == 0 && (config.Jobs.Host || keeper.OnAppliance()) {
 		config.Jobs.Systems = filepath.Join(nodecfg.RunDir, "systems")
+	}
+	if f.submitOnly {
+		err = config.MakeSubmitOnly(wgKey)
+	} else {
+		err = f.connectToSlices(&config, agent.NetworkConfig{
+			Node: cfg.Node, Key: wgKey, Prefix: prefix, Cluster: cluster, Exclusive: f.exclusive && !f.host, Netboot: cfg.Netboot, Unenforced: f.unenforced,
+		})
+	}
+	if err != nil {
+		return err
 	}
 	o := apiclient.JoinOptions{
 		Config: cfg, NodeDir: dir, CertificateTime: certificateTime, ClusterTime: onClusterTime, ClockConfirmed: confirmed,
 		Renewed: api.RefreshConnections, Due: renewal.due, Log: log,
 	}
-	worker, err := newRejoiner(o, f.keeper)
+	worker, err := newRejoiner(o, config.Keeper)
 	if err != nil {
 		return err
 	}
@@ -225,6 +230,17 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	g.Go(func() error { return a.Run(ctx) })
 	g.Go(func() error { return a.ServeMetrics(ctx, l, mtls) })
 	return g.Wait()
+}
+
+// connectToSlices gives the agent the keeper and the network policy, which it needs to run slices.
+func (f *agentFlags) connectToSlices(config *agent.Config, networkConfig agent.NetworkConfig) error {
+	network, err := agent.OpenNetwork(networkConfig)
+	if err != nil {
+		return err
+	}
+	config.Keeper, config.Network, config.Health = keeper.NewClient(f.keeper), network, network.Check
+	config.Jobs.OpenPorts, config.Jobs.OpenDaemonPorts = network.OpenPorts, network.OpenDaemonPorts
+	return nil
 }
 
 // certificateExpiries returns the expiry time of the node's certificate, and the earliest expiry time of the CAs in

@@ -27,8 +27,8 @@ import (
 
 // hostFlags holds the flags of `runink join` that apply only to an ordinary host.
 type hostFlags struct {
-	units, printUnits, unenforced bool
-	engine                        string
+	units, printUnits, unenforced, submitOnly bool
+	engine                                    string
 }
 
 func (h *hostFlags) add(c *cobra.Command) {
@@ -36,6 +36,7 @@ func (h *hostFlags) add(c *cobra.Command) {
 	fl.BoolVar(&h.units, "units", true, "on an ordinary host: check the host, then install and start the systemd units; if false, only obtain or renew the certificate")
 	fl.BoolVar(&h.printUnits, "print-units", false, "print the units that would be installed, without changing anything")
 	fl.BoolVar(&h.unenforced, "unenforced", false, "join even if the kernel has no WireGuard; connected slices are then placed here only if they all run on this node")
+	fl.BoolVar(&h.submitOnly, "submit-only", false, "join as a login node that serves the Slurm commands and runs no work; this needs neither cgroup v2 nor a recent kernel")
 	fl.StringVar(&h.engine, "engine", "", "path of the built-in engine, which runs bundles of built-in steps; its network variant must be at "+
 		"the same path plus -net (default: the engine installed with this binary)")
 }
@@ -43,7 +44,7 @@ func (h *hostFlags) add(c *cobra.Command) {
 // options returns the settings for the systemd units. It does not validate the binaries. checkHost must do that
 // before the units are installed, because the units run the binaries as root.
 func (h *hostFlags) options(f *nodeFlags, role nodecfg.Role, timeScale retry.Scale) (host.UnitOptions, error) {
-	o := host.UnitOptions{Advertise: f.advertise, Unenforced: h.unenforced, Control: role.Control(), TimeScale: timeScale}
+	o := host.UnitOptions{Advertise: f.advertise, Unenforced: h.unenforced, SubmitOnly: h.submitOnly, Control: role.Control(), TimeScale: timeScale}
 	self, err := os.Executable()
 	if err == nil {
 		o.Binary, err = filepath.EvalSymlinks(self)
@@ -84,12 +85,15 @@ func (h *hostFlags) restoreSaved(c *cobra.Command, f *nodeFlags, file string) er
 	if !isSet("unenforced") {
 		h.unenforced = saved.Unenforced
 	}
+	if !isSet("submit-only") {
+		h.submitOnly = saved.SubmitOnly
+	}
 	return nil
 }
 
 // toSave returns the settings that restoreSaved restores on the next join. o holds the engine's absolute path.
 func (h *hostFlags) toSave(o host.UnitOptions) nodecfg.HostJoin {
-	j := nodecfg.HostJoin{Advertise: o.Advertise, Unenforced: h.unenforced}
+	j := nodecfg.HostJoin{Advertise: o.Advertise, Unenforced: h.unenforced, SubmitOnly: h.submitOnly}
 	if h.engine != "" {
 		j.Engine = o.Engine
 	}
@@ -145,6 +149,12 @@ func joinHost(c *cobra.Command, f *nodeFlags, h *hostFlags) error {
 	if err != nil {
 		return err
 	}
+	if o.SubmitOnly && o.Control {
+		return errs.E(errs.Invalid, op, "a control node cannot be submit-only").WithField("--submit-only").WithHint("use --role worker")
+	}
+	if systemd := host.LocalSystemd(); o.SubmitOnly && systemd.Installed() && !systemd.IsSubmitOnly() {
+		return errs.E(errs.Conflict, op, "this host already runs work").WithField("--submit-only").WithHint("drain the node, and run `runink leave` first")
+	}
 	if err := checkHost(o, h.unenforced); err != nil {
 		return err
 	}
@@ -170,8 +180,10 @@ func joinHost(c *cobra.Command, f *nodeFlags, h *hostFlags) error {
 	if len(actions) == 0 {
 		fmt.Fprintln(out, "the units are already installed")
 	}
-	for _, problem := range host.UnenforcedGuarantees("/", host.ClockSynchronized()) {
-		fmt.Fprintf(out, "not enforced: %s\n  to fix: %s\n", problem.Message, problem.Hint)
+	if !o.SubmitOnly {
+		for _, problem := range host.UnenforcedGuarantees("/", host.ClockSynchronized()) {
+			fmt.Fprintf(out, "not enforced: %s\n  to fix: %s\n", problem.Message, problem.Hint)
+		}
 	}
 	if bootstrapping {
 		return awaitOperator(c.Context(), out, cfg, f.addresses(cfg, slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil)))())
@@ -180,6 +192,9 @@ func joinHost(c *cobra.Command, f *nodeFlags, h *hostFlags) error {
 		return err
 	}
 	fmt.Fprintf(out, "node %s is ready\n", cfg.Node)
+	if o.SubmitOnly {
+		fmt.Fprintf(out, "to let its users submit jobs, run as an operator: runink node label %s submit-host=true\n", cfg.Node)
+	}
 	return nil
 }
 
@@ -213,8 +228,14 @@ func (f *nodeFlags) loadHost() (nodecfg.Config, error) {
 // checkHost returns an error if the host cannot provide a node's guarantees. It does not modify the host.
 func checkHost(o host.UnitOptions, unenforced bool) error {
 	const op = "join"
-	problems := host.BlockingProblems("/")
-	for _, p := range []string{o.Binary, o.Engine, nodecfg.NetEngine(o.Engine)} {
+	programs := []string{o.Binary, o.Engine, nodecfg.NetEngine(o.Engine)}
+	problems, _ := host.SecurityModules("/", programs)
+	if o.SubmitOnly {
+		problems = append(problems, host.SubmitOnlyProblems("/")...)
+	} else {
+		problems = append(problems, host.BlockingProblems("/")...)
+	}
+	for _, p := range programs {
 		if err := host.CheckProgram(p); err != nil {
 			problem := host.Problem{Name: "programs", Message: err.Error(), Hint: errs.HintOf(err)}
 			if !slices.Contains(problems, problem) { // the binaries usually share a directory, and therefore have the same problem
@@ -222,7 +243,7 @@ func checkHost(o host.UnitOptions, unenforced bool) error {
 			}
 		}
 	}
-	if len(problems) == 0 { // otherwise, the probe may report the same problem in different words
+	if len(problems) == 0 && !o.SubmitOnly { // otherwise, the probe may report the same problem in different words
 		net, err := netpol.Probe()
 		switch {
 		case err != nil:
@@ -239,8 +260,11 @@ func checkHost(o host.UnitOptions, unenforced bool) error {
 	if len(problems) == 0 {
 		return nil
 	}
-	return errs.E(errs.Unavailable, op, "this host cannot be a node: %s", strings.Join(host.Messages(problems), "; ")).
-		WithHint("%s. Nothing was changed", problems[0].Hint)
+	hint := problems[0].Hint
+	if !o.SubmitOnly && !o.Control && slices.Contains(host.BlockingProblems("/"), problems[0]) && len(host.SubmitOnlyProblems("/")) == 0 {
+		hint += "; for a login node, add --submit-only"
+	}
+	return errs.E(errs.Unavailable, op, "this host cannot be a node: %s", strings.Join(host.Messages(problems), "; ")).WithHint("%s. Nothing was changed", hint)
 }
 
 // ensureJoined obtains this host's certificate, or verifies that it already has one. If the cluster rejects the

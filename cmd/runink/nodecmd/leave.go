@@ -57,6 +57,7 @@ node can leave only with --force.`,
 			} else if busy && !force {
 				return errs.E(errs.Conflict, op, "slices are running on this host").WithHint("run `runink node drain NAME --reason …` and wait, or use --force to kill them; the control plane reschedules them on other nodes")
 			}
+			submitOnly := host.LocalSystemd().IsSubmitOnly()
 			actions, err := host.LocalSystemd().Remove(c.Context())
 			for _, line := range actions {
 				fmt.Fprintln(c.OutOrStdout(), line)
@@ -64,7 +65,12 @@ node can leave only with --force.`,
 			if err != nil {
 				return err
 			}
-			if err := removeNetwork(); err != nil {
+			if submitOnly {
+				// Such a host's kernel may lack nftables, and the agent has then installed nothing.
+				if err := ports.Remove(); err != nil {
+					fmt.Fprintln(c.ErrOrStderr(), "warning: cannot remove the firewall table for the ports of jobs:", err)
+				}
+			} else if err := removeNetwork(); err != nil {
 				return err
 			}
 			paths := []string{nodecfg.RunDir, filepath.Dir(job.Socket), nodecfg.HostConfig, nodecfg.HostJoinFile, nodecfg.UpgradeFile}

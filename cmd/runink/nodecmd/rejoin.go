@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/runink/runink/agent"
 	"github.com/runink/runink/agent/rejoin"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/node/netboot"
@@ -16,8 +17,8 @@ import (
 )
 
 // newRejoiner connects package rejoin to this machine. Only an appliance is ever rebooted.
-func newRejoiner(o apiclient.JoinOptions, keeperSocket string) (rejoin.Worker, error) {
-	w := rejoin.Worker{Join: o, Slices: keeper.NewClient(keeperSocket).List, TPM: cachedTPMFingerprint()}
+func newRejoiner(o apiclient.JoinOptions, slices agent.Keeper) (rejoin.Worker, error) {
+	w := rejoin.Worker{Join: o, Slices: slices.List, TPM: cachedTPMFingerprint()}
 	if !isImageNode(o.NodeDir) {
 		return w, nil
 	}
@@ -64,7 +65,7 @@ func afterFailedJoin(ctx context.Context, o apiclient.JoinOptions, cause error) 
 	if o.Config.Role.Control() || !isImageNode(o.NodeDir) || ctx.Err() != nil {
 		return cause
 	}
-	w, err := newRejoiner(o, nodecfg.KeeperSock)
+	w, err := newRejoiner(o, keeper.NewClient(nodecfg.KeeperSock))
 	if err != nil {
 		return errors.Join(cause, err)
 	}

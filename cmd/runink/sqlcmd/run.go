@@ -62,15 +62,16 @@ func (s *sqlSession) execute(c *cobra.Command, name, statement string) error {
 	if s.stdin != nil {
 		ctx = compile.WithStdin(ctx, s.stdin.Open)
 	}
-	switch {
-	case s.flags.dsl:
+	if s.flags.dsl {
 		return r.printPipeline(ctx, c, q)
-	case explain && !analyze:
+	}
+	q.Run = func(ctx context.Context, q *compile.Query, limit int) ([]string, error) {
+		return s.listValues(ctx, c, q, limit)
+	}
+	if explain && !analyze {
 		err = r.compile(ctx, c, q)
-	case s.flags.herd != "":
-		err = r.runOnCluster(ctx, c, q)
-	default:
-		err = r.runLocally(ctx, c, q)
+	} else {
+		err = r.run(ctx, c, q)
 	}
 	if err != nil || !r.preview {
 		return inTermsOfSQL(err)
@@ -82,6 +83,28 @@ func (s *sqlSession) execute(c *cobra.Command, name, statement string) error {
 		fmt.Fprintf(w, "\nThe first %d of %d rows are shown. Use --rows, --format or --out for more.\n", len(r.table.Rows), r.table.Sampled)
 	}
 	return w.Flush()
+}
+
+func (r *queryRun) run(ctx context.Context, c *cobra.Command, q *compile.Query) error {
+	if r.flags.herd != "" {
+		return r.runOnCluster(ctx, c, q)
+	}
+	return r.runLocally(ctx, c, q)
+}
+
+// listValues implements compile.Query.Run.
+func (s *sqlSession) listValues(ctx context.Context, c *cobra.Command, q *compile.Query, limit int) (values []string, _ error) {
+	printing := *s
+	printing.flags.out = ""
+	r := &queryRun{sqlSession: &printing, preview: true, maxRows: limit}
+	r.chooseSink(q)
+	if err := r.run(ctx, c, q); err != nil {
+		return nil, err
+	}
+	for _, row := range r.table.Rows {
+		values = append(values, *row[0])
+	}
+	return values, nil
 }
 
 // inTermsOfSQL removes from an error the references to the generated pipeline, which the user has not written.

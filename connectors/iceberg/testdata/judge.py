@@ -5,6 +5,7 @@ import json
 import sys
 import uuid
 from decimal import Decimal
+from pathlib import Path
 from typing import Any
 
 import pyarrow as pa
@@ -66,11 +67,42 @@ def write_evolved(directory: str) -> list[str]:
     return [table.metadata_location, str(first)]
 
 
+def with_rare_types(rows: pa.Table) -> pa.Table:
+    columns: dict[str, tuple[pa.DataType, list[Any]]] = {
+        "odd": (pa.float64(), [float("nan"), float("-inf"), 1e300, 0.1, None]),
+        "tenth": (pa.float32(), [0.1, float("inf"), 3e38, -0.0, None]),
+        "point": (pa.struct({"x": pa.float64(), "raw": pa.binary()}), [{"x": float("nan"), "raw": b"a"}, {}, None, {"x": 1}, {}]),
+        "days": (pa.map_(pa.int32(), pa.list_(pa.date32())), [[(1, [dt.date(2020, 1, 2), None]), (2, [])], [], None, [(3, None)], []]),
+    }
+    for name, (typ, values) in columns.items():
+        rows = rows.append_column(name, pa.array(values * (len(rows) // 5), typ))
+    return rows
+
+
+def change_rows(directory: str, step: int) -> None:
+    """Creates a table with 40 rows. The second step deletes 5 and changes 5, by rewriting their file."""
+    catalog = SqlCatalog("c", uri=f"sqlite:///{directory}/catalog.db", warehouse=f"file://{directory}")
+    if step == 0:
+        catalog.create_namespace("n")
+        table = catalog.create_table("n.t", with_rare_types(every_type(0, 0)).schema)
+        table.append(with_rare_types(every_type(0, 40)))
+    else:
+        table = catalog.load_table("n.t")
+        table.overwrite(with_rare_types(every_type(105, 5)).set_column(0, "id", pa.array(range(5), pa.int64())), "id < 10")
+    hint = Path(directory, "hint")
+    hint.write_text(Path(table.metadata_location).name)
+    hint.replace(Path(directory, "n/t/metadata/version-hint.text"))
+
+
 def assert_equal(got: pa.Table, want: pa.Table) -> None:
     for a, b in zip(got.sort_by("id").to_pylist(), want.sort_by("id").to_pylist(), strict=True):
         if a["lines"] is None and b["lines"] == []:  # pyiceberg reads a null list of structs as empty
             b["lines"] = None
         assert a == b, f"got {a}, want {b}"
+
+
+def print_rows(parquet: str) -> list[str]:
+    return [repr(row) for row in pq.read_table(parquet).sort_by("id").to_pylist()]
 
 
 def compare_files(got: str, want: str) -> None:
@@ -89,6 +121,11 @@ def check_filters(location: str) -> None:
         for name, value in pq.read_table(task.file.file_path, columns=[c.name for c in table.schema().columns]).to_pylist()[0].items():
             if value is not None and not isinstance(value, list | uuid.UUID):  # pyiceberg never matches a UUID partition
                 assert task.file in [t.file for t in table.scan(row_filter=EqualTo(name, value)).plan_files()], (name, value)
+
+
+def ids_in_s3(location: str, endpoint: str, key: str, secret: str) -> list[str]:
+    s3 = {"s3.endpoint": endpoint, "s3.region": "us-east-1", "s3.access-key-id": key, "s3.secret-access-key": secret}
+    return [str(row["id"]) for row in StaticTable.from_metadata(location, s3).scan().to_arrow().to_pylist()]
 
 
 def append_in_catalog(url: str, endpoint: str, name: str) -> list[str]:

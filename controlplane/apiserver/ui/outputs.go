@@ -84,6 +84,8 @@ func (p *Pages) firstRows(ctx context.Context, run *v1.Run, o *v1.RunOutput, sin
 	switch {
 	case o.GetRows() == 0:
 		return h.P(g.Text("The output has no rows.")), nil
+	case o.GetExternal():
+		return h.P(g.Text("The cluster keeps no copy of the rows. To see the data in the external system, run `runink show ADDRESS`.")), nil
 	case sink == nil:
 		return h.P(g.Text("The output's format is unknown, because the run's bundle is currently unavailable.")), nil
 	}

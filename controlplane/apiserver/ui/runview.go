@@ -98,7 +98,7 @@ func newBlockRow(name string, c *v1.BlockCount) blockRow {
 func newSliceRow(reg *v1.RunRegion, s *v1.RunSlice) sliceRow {
 	st, exit := s.GetStatus(), s.GetStatus().GetExit()
 	out := sliceRow{
-		Name: s.GetName(), Node: s.GetNode(), Region: reg.GetId(), Attempt: reg.GetEpoch(),
+		Name: s.GetName(), Node: s.GetNode(), Region: reg.GetId(), Attempt: overview.Attempt(reg),
 		State: st.GetPhase(), Class: "running", Message: exit.GetMessage(),
 	}
 	switch {

@@ -34,3 +34,21 @@ func AllowScaling(s *model.Spec, p *plan.Plan, taskBytes int64) {
 		}
 	}
 }
+
+// AddPools describes the pools of a run after AllowScaling.
+func AddPools(s *model.Spec, p *plan.Plan) {
+	if s.Scaling == nil {
+		return
+	}
+	all, _ := p.TaskSlices()
+	for _, sl := range all {
+		pool := p.PoolOf(sl)
+		if pool == (plan.Pool{}) && !slices.ContainsFunc(sl.Blocks, func(name string) bool { return p.Find(name).RunsUserCode() }) {
+			continue
+		}
+		if s.Scaling.Pools == nil {
+			s.Scaling.Pools = map[string]model.Pool{}
+		}
+		s.Scaling.Pools[sl.Name] = model.Pool{Size: pool.Size, SharesNodes: pool.SharesNodes}
+	}
+}

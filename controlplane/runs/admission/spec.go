@@ -132,7 +132,7 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 			if b.Connector == nil && !strings.HasPrefix(uri, "file://") {
 				return errs.E(errs.Unimplemented, op, "sink %s writes %s, but a cluster supports only file:// outputs", b.Name, uri).WithField("bundle_digest")
 			}
-			s.Sinks = append(s.Sinks, model.Sink{Block: b.Name, URI: uri, Rejected: b.Kind == plan.KindDLQ})
+			s.Sinks = append(s.Sinks, model.Sink{Block: b.Name, URI: uri, Rejected: b.Kind == plan.KindDLQ, Staged: b.IsStaged()})
 			s.HasDeadLetterFile = s.HasDeadLetterFile || b.Kind == plan.KindDLQ
 		}
 	}
@@ -177,7 +177,8 @@ func addConnectors(s *model.Spec, spec *model.SliceSpec, p *plan.Plan, sl *plan.
 				return err
 			}
 		}
-		if b.Connector == nil || b.Kind == plan.KindSink && !sl.Publish && (!b.IsStreaming() || !b.Flow.AtLeastOnce) || slices.ContainsFunc(s.Inputs, func(in model.Input) bool { return in.Block == name }) {
+		writesDirectly := b.IsStaged() || b.IsStreaming() && b.Flow.AtLeastOnce
+		if b.Connector == nil || b.Kind == plan.KindSink && !sl.Publish && !writesDirectly || slices.ContainsFunc(s.Inputs, func(in model.Input) bool { return in.Block == name }) {
 			continue
 		}
 		if b.ReceivesPushes() && slices.ContainsFunc(p.Blocks, func(other plan.Block) bool { return other.URI == b.URI && other.Name != name }) {
@@ -186,7 +187,7 @@ func addConnectors(s *model.Spec, spec *model.SliceSpec, p *plan.Plan, sl *plan.
 		if !sl.List && hasLister(p, name) {
 			spec.Listed = append(spec.Listed, name)
 		}
-		if len(b.Connector.Hosts) > 0 && len(spec.Egress) == 0 && sl.Requires.Memory == 0 {
+		if len(b.Connector.Hosts) > 0 && (len(spec.Egress) == 0 || b.IsStaged()) && sl.Requires.Memory == 0 {
 			spec.Needs.Memory += plan.ConnectorMemory
 		}
 		if err := addEgress(s, spec, b, b.Connector.Hosts); err != nil {

@@ -26,11 +26,18 @@ type Checkpoint struct {
 	// Epochs holds the epoch of each region whose slices contributed a report or receipt.
 	Epochs   map[int]uint64       `json:"epochs"`
 	Receipts []checkpoint.Receipt `json:"receipts,omitempty"`
+	Refusals []Refusal            `json:"refusals,omitempty"`
 	// Reports has a report from every slice, or is empty.
 	Reports []checkpoint.Report     `json:"reports,omitempty"`
 	Recent  checkpoint.RecentCounts `json:"recent,omitzero"`
 	Quality []quality.Result        `json:"quality,omitempty"`
 	Lineage json.RawMessage         `json:"lineage,omitempty"`
+}
+
+// Refusal holds the arguments of checkpoint.Stream.Reopen.
+type Refusal struct {
+	Checkpoint uint64   `json:"checkpoint"`
+	Sinks      []string `json:"sinks"`
 }
 
 // CheckpointResult gives the reason why each run's checkpoint was rejected, or "" if it was accepted.
@@ -117,6 +124,9 @@ func applyCheckpoint(s *model.Stream, m barn.Meta, spec *model.Spec, c *Checkpoi
 		if r.DeadLetters != nil {
 			s.Progress.AddCount(r.DeadLetters.Block, checkpoint.Count{In: r.DeadLetters.Rows, Out: r.DeadLetters.Rows, Bytes: r.DeadLetters.Size})
 		}
+	}
+	for _, r := range c.Refusals {
+		s.Reopen(r.Checkpoint, r.Sinks...)
 	}
 	if len(c.Reports) == 0 {
 		return nil

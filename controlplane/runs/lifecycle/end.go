@@ -27,18 +27,27 @@ func (h Hooks) cancel(tx *barn.Tx, m barn.Meta, p Cancellation) (none, error) {
 	case a.st.Final(), a.st.Phase == model.RunCommitting:
 		return none{}, errs.E(errs.Conflict, op, "run %s is %s", p.Run, a.st.Phase).WithField("id")
 	}
-	reason := "cancelled by " + m.Principal
+	if a.st.Abort != nil {
+		return none{}, a.cancelAbort()
+	}
+	reason := CancelledBy(m)
 	if a.st.Stranded {
 		reason = a.st.Reason
 	}
 	if a.st.Phase == model.RunPublishing {
 		reason += " while its outputs were being published; some sinks may already have their rows"
+		if err := a.noteUnpublished(); err != nil {
+			return none{}, err
+		}
 	}
 	if err := a.endRun(model.RunCancelled, reason, ""); err != nil {
 		return none{}, err
 	}
 	return none{}, a.save()
 }
+
+// CancelledBy returns the reason that is recorded for a cancellation.
+func CancelledBy(m barn.Meta) string { return "cancelled by " + m.Principal }
 
 // Failure is the payload of CmdFail. The leader proposes it when a run cannot continue, for example because its
 // outputs are lost or it violates a blocking quality rule.
@@ -52,7 +61,7 @@ type Failure struct {
 func (h Hooks) failRun(tx *barn.Tx, m barn.Meta, p Failure) (none, error) {
 	tx.Audit(map[string]string{"run": p.Run, "reason": p.Reason})
 	a, err := h.openRun(tx, m, "fail run", p.Run)
-	if err != nil || a.st.Final() {
+	if err != nil || a.st.Final() || a.st.Abort != nil {
 		return none{}, err
 	}
 	a.st.Quality = p.Quality
@@ -95,7 +104,7 @@ func (h Hooks) evict(tx *barn.Tx, m barn.Meta, p Eviction) (none, error) {
 }
 
 func (h Hooks) openRun(tx *barn.Tx, m barn.Meta, op, run string) (*runAttempts, error) {
-	if _, _, err := model.ReadRun(tx, op, run); err != nil {
+	if _, _, err := h.tables.Run(tx, op, run); err != nil {
 		return nil, err
 	}
 	return h.openAttempts(tx, m.Time, run)

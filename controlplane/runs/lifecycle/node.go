@@ -30,7 +30,8 @@ type NodeHello struct {
 	Version     string              `json:"version,omitempty"`
 	Image       string              `json:"image,omitempty"`
 	Capacity    scheduler.Resources `json:"capacity"`
-	GPUs        []string            `json:"gpus,omitempty"` // from version 2 on
+	GPUs        []string            `json:"gpus,omitempty"`       // from version 2 on
+	GPUModels   []string            `json:"gpu_models,omitempty"` // needs feature.SlurmSites
 	Labels      map[string]string   `json:"labels,omitempty"`
 	NotEnforced []string            `json:"not_enforced,omitempty"`
 	Failing     []string            `json:"failing,omitempty"`
@@ -93,7 +94,7 @@ func (h Hooks) nodeSession(tx *barn.Tx, m barn.Meta, p NodeHello) (none, error) 
 
 // describe copies the node's description to its state.
 func (p NodeHello) describe(ns *model.NodeState) {
-	ns.Key = p.Key
+	ns.Key, ns.GPUModels = p.Key, p.GPUModels
 	ns.Version, ns.Image, ns.Capacity, ns.GPUs, ns.AgentLabels = p.Version, p.Image, p.Capacity, p.GPUs, p.Labels
 	ns.NotEnforced, ns.Failing, ns.Addresses, ns.WireGuard = p.NotEnforced, p.Failing, p.Addresses, p.WireGuard
 }

@@ -108,7 +108,9 @@ func (h Hooks) placeGroup(tx *barn.Tx, open *openRuns, g *PlacedGroup, used map[
 	}
 	r.Phase = model.RegionPlaced
 	if g.Size != nil {
-		a.st.Scaling = &model.Scaling{InputBytes: a.st.Scaling.InputBytes, Unsplittable: a.st.Scaling.Unsplittable, Size: *g.Size}
+		scaling := *a.st.Scaling
+		scaling.Size, scaling.Failures = *g.Size, nil
+		a.st.Scaling = &scaling
 	}
 	var times *model.AttemptTimes
 	if a.st.Traced {
@@ -249,7 +251,7 @@ func (h Hooks) placeSlice(tx *barn.Tx, now time.Time, spec *model.Spec, g *Place
 		if !p.Program {
 			p.Since = model.NanosOf(now)
 		}
-		if p.GPUs, p.Needs, err = allocateGPUs(tx, as.Node, ns.GPUs, p.Needs); err != nil {
+		if p.GPUs, p.Needs, err = allocateGPUs(tx, as.Node, ns.GPUTypes(), p.Needs); err != nil {
 			return reserved, err
 		}
 	}

@@ -197,6 +197,24 @@ func (c Control) Cancel(tx *barn.Tx, m barn.Meta, run string) error {
 	return err
 }
 
+// CancelUnplaced has the effect of Cancel on a program that has never been placed, without reading its spec and slices.
+// It calls no hooks, and returns the status that the caller must pass on. For any other program, it changes nothing and
+// returns nil.
+func CancelUnplaced(tx *barn.Tx, m barn.Meta, run string) (*ProgramStatus, error) {
+	st, _, err := barn.Get[model.State](tx, model.StatePrefix+run)
+	if err != nil || st.Phase != model.RunPending || st.Blocked || st.Traced || st.Stranded {
+		return nil, err
+	}
+	r := &st.Regions[0]
+	if r.Epoch != 1 || r.Phase != model.RegionPending && r.Phase != model.RegionWaiting {
+		return nil, nil
+	}
+	r.Phase, st.Phase, st.Reason, st.Hint, st.Ended = model.RegionCancelled, model.RunCancelled, CancelledBy(m), "", m.Time
+	tx.Delete(model.LivePrefix + run)
+	status := &ProgramStatus{Program: *st.Program, Now: m.Time, Run: &st, Attempt: Attempt{Epoch: r.Epoch}}
+	return status, barn.Put(tx, model.StatePrefix+run, st)
+}
+
 // Requeue stops a program's current attempt and queues the program again.
 func (c Control) Requeue(tx *barn.Tx, m barn.Meta, run string) error {
 	st, err := c.h.tables.State(tx, run)

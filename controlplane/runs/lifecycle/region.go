@@ -159,8 +159,14 @@ func (a *runAttempts) recordExit(name string, s model.SliceState, ended time.Tim
 	if err := cmp.Or(a.stopCharging(name, &p, end), a.reportSliceEnded(name, s, p)); err != nil {
 		return err
 	}
+	if err := a.recordExhaustion(&s); err != nil {
+		return err
+	}
 	if s.Role == slicechan.RoleWorker {
-		return a.workerExited(&s)
+		if err := a.workerExited(&s); err != nil {
+			return err
+		}
+		return a.advanceAfterWorker()
 	}
 	if err := a.stopWorkers(&s); err != nil {
 		return err
@@ -260,15 +266,10 @@ func (a *runAttempts) updateRegion(region int) error {
 		if err := a.unblockRegions(); err != nil {
 			return err
 		}
-		switch {
-		case slices.ContainsFunc(a.st.Regions, func(r model.RegionState) bool { return r.Phase != model.RegionDone }):
-		case a.st.Phase == model.RunPublishing:
-			a.st.Phase, a.st.Reason, a.st.Hint, a.st.Ended = model.RunSucceeded, "", "", a.now
-			return a.traceRun()
-		default:
-			a.st.Phase, a.st.Committing = model.RunCommitting, a.st.Stamp(a.now)
-		}
-		return nil
+		return a.advanceRun()
+	}
+	if a.st.Abort != nil {
+		return a.regionEndedInAbort(region, all)
 	}
 	return a.retryOrFail(region, all)
 }
@@ -365,7 +366,7 @@ func (a *runAttempts) retryOrFail(region int, all []model.NamedSlice) error {
 		return a.endRun(model.RunFailed, r.LastReason, preemptionHint(a.tx, r.LastReason))
 	} else if c := causeOf(all); c != nil && a.awaitsResize(all) && classifyExit(c.Exit) == exitSecondary {
 		// The slice has lost its edge to the slice that asked to be resized.
-	} else if c != nil && a.retriesUndivided(c) {
+	} else if c != nil && a.retriedUndividedInVersion4(c) {
 		r.LastReason = describeCause(c, all)
 	} else if c != nil && !(r.Moving && (classifyExit(c.Exit) == exitSecondary || a.st.Stream != nil)) {
 		// The condition above ignores failures that were caused by moving the region. During a move, a slice may
@@ -414,8 +415,23 @@ func (a *runAttempts) retryOrFail(region int, all []model.NamedSlice) error {
 	return a.restorePartRefs()
 }
 
-// endRun marks the run as failed or cancelled and stops its remaining slices.
+// endRun fails or cancels the run, once its staged output has been discarded.
 func (a *runAttempts) endRun(phase, reason, hint string) error {
+	if a.st.Abort != nil {
+		return nil // The first cause stands.
+	}
+	stages, err := a.mayHaveStaged()
+	if err != nil {
+		return err
+	}
+	if stages {
+		return a.beginAbort(phase, reason, hint)
+	}
+	return a.finishRun(phase, reason, hint)
+}
+
+// finishRun marks the run as failed or cancelled and stops its remaining slices.
+func (a *runAttempts) finishRun(phase, reason, hint string) error {
 	a.st.Phase, a.st.Reason, a.st.Hint, a.st.Ended = phase, reason, hint, a.now
 	if err := a.clearDependencies(); err != nil {
 		return err
@@ -432,6 +448,16 @@ func (a *runAttempts) endRun(phase, reason, hint string) error {
 			return err
 		}
 	}
+	if err := a.stopAllRegions(); err != nil {
+		return err
+	}
+	if len(a.st.Outputs) > 0 {
+		return nil // committed outputs are kept
+	}
+	return a.dropPartRefs()
+}
+
+func (a *runAttempts) stopAllRegions() error {
 	for i := range a.st.Regions {
 		switch a.st.Regions[i].Phase {
 		case model.RegionPending, model.RegionWaiting:
@@ -442,8 +468,5 @@ func (a *runAttempts) endRun(phase, reason, hint string) error {
 			}
 		}
 	}
-	if len(a.st.Outputs) > 0 {
-		return nil // committed outputs are kept
-	}
-	return a.dropPartRefs()
+	return nil
 }

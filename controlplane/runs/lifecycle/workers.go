@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -72,9 +73,8 @@ func (a *runAttempts) addWorkers(spec *model.Spec, home string, nodes, refused [
 	for _, s := range all {
 		if s.Role == slicechan.RoleWorker && spec.HomeOf(s.Region).Name == home {
 			workers[s.Region-spec.Regions+1] = s
-			taken[s.Node] = taken[s.Node] || s.Phase != model.SliceExited
 		}
-		taken[s.Node] = taken[s.Node] || s.Name == home
+		taken[s.Node] = taken[s.Node] || spec.KeepsWorkersAway(&s, home)
 	}
 	var times *model.AttemptTimes
 	if a.st.Traced {
@@ -107,7 +107,7 @@ func (a *runAttempts) addWorkers(spec *model.Spec, home string, nodes, refused [
 		if err := a.countUse(sl.Region, 1); err != nil {
 			return err
 		}
-		taken[node] = true
+		taken[node] = !spec.CanShareNode(home, home)
 		free += step
 	}
 	return nil
@@ -181,7 +181,7 @@ func (a *runAttempts) recordResize(s *model.SliceState, exit model.Exit, resize 
 		return model.Exit{Reason: "failed", Kind: "invalid", Message: "the slice asked to be resized, which only a run's first attempt may do", Usage: exit.Usage}
 	}
 	other := cmp.Or(a.st.Scaling, &model.Scaling{}) // another slice may have asked too
-	a.st.Scaling = &model.Scaling{InputBytes: max(other.InputBytes, resize.InputBytes), Unsplittable: resize.Unsplittable}
+	a.st.Scaling = &model.Scaling{InputBytes: max(other.InputBytes, resize.InputBytes), Unsplittable: resize.Unsplittable, CostlyStep: resize.CostlyStep}
 	if r := &a.st.Regions[s.Region]; !r.Moving && !r.Preempted {
 		r.LastReason = ""
 	}
@@ -193,11 +193,34 @@ func (a *runAttempts) awaitsResize(all []model.NamedSlice) bool {
 	return a.st.Scaling != nil && slices.ContainsFunc(all, func(s model.NamedSlice) bool { return s.Role == slicechan.RoleFirst })
 }
 
-// retriesUndivided reports whether a divided attempt failed for lack of memory or disk space, and if so makes the next
-// attempt undivided. Tasks store rows that an undivided run streams, so that attempt may succeed.
-func (a *runAttempts) retriesUndivided(cause *model.NamedSlice) bool {
+// ranOutOfSpace reports whether a slice failed for lack of memory or disk space.
+func ranOutOfSpace(s *model.SliceState) bool {
+	return s.Exit != nil && (s.Exit.Reason == "oom" || s.Exit.Kind == errs.Exhausted.String())
+}
+
+// recordExhaustion gives the next attempt of a resized run more memory, if a slice or a worker has run out of space.
+// A node without a disk keeps its shuffle files in memory.
+func (a *runAttempts) recordExhaustion(s *model.SliceState) error {
+	if a.st.Scaling == nil || s.Role == slicechan.RoleFirst || !ranOutOfSpace(s) || !a.tx.Has(feature.MemoryRetries) {
+		return nil
+	}
+	spec, err := a.tables.Spec(a.tx, a.run)
+	if err != nil {
+		return err
+	}
+	if s.Role == slicechan.RoleWorker || s.Region == spec.ScalingRegion() {
+		scaling := *a.st.Scaling
+		scaling.Exhausted = scaling.Size.Memory
+		a.st.Scaling = &scaling
+	}
+	return nil
+}
+
+// retriedUndividedInVersion4 replays the logs of release 0.4, which retried a divided attempt without tasks if it ran
+// out of space. It reports whether it has done so.
+func (a *runAttempts) retriedUndividedInVersion4(cause *model.NamedSlice) bool {
 	divided := cause.Role == slicechan.RoleCoordinator || cause.Role == slicechan.RoleHome
-	if !divided || cause.Exit.Reason != "oom" && cause.Exit.Kind != errs.Exhausted.String() {
+	if !divided || !ranOutOfSpace(&cause.SliceState) || a.tx.Has(feature.MemoryRetries) {
 		return false
 	}
 	a.st.Scaling = &model.Scaling{InputBytes: a.st.Scaling.InputBytes, Unsplittable: "its tasks ran out of memory or disk space"}

@@ -24,6 +24,7 @@ func (s *Spec) Undivided() *Spec { return s.withSlices(s.Divided.Submitted, nil)
 func (s *Spec) withSlices(needs []scheduler.Resources, d *Divided) *Spec {
 	out := *s
 	out.Slices, out.Divided = make([]SliceSpec, len(needs)), d
+	out.Terms = s.Division.TermsOn(len(needs), s.Terms)
 	for i := range needs {
 		out.Slices[i] = s.Slices[0]
 		out.Slices[i].Name, out.Slices[i].Needs = scheduler.JobSliceName(i), needs[i]

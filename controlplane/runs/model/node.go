@@ -102,6 +102,8 @@ type NodeState struct {
 	Rollout        RolloutHold `json:"rollout,omitzero"` // see feature.Rollouts
 	// AwaitedBy is a rollout that waits for the node to return. Until it has decided, the node must not start a long job.
 	AwaitedBy uint32 `json:"awaited_by,omitempty"`
+	// GPUModels holds the exact model of each GPU, or "". See feature.SlurmSites.
+	GPUModels []string `json:"gpu_models,omitempty"`
 }
 
 // RolloutHold drains a node for a rollout. It is separate from an operator's drain, so that neither ends the other.
@@ -157,9 +159,10 @@ func (n *NodeState) AllLabels(name string) map[string]string {
 	return all
 }
 
-// SchedulingLabels returns AllLabels and the node's addresses, which a job's selectors may also refer to.
+// SchedulingLabels returns AllLabels, the node's addresses and the names of its GPUs, which a job's selectors may also
+// refer to.
 func (n *NodeState) SchedulingLabels(name string) map[string]string {
-	return scheduler.AddAddresses(n.AllLabels(name), n.Addresses)
+	return scheduler.AddAddresses(n.addGPUNames(n.AllLabels(name)), n.Addresses)
 }
 
 // ExclusionReason returns why the node does not accept new slices, or "" if it does.

@@ -26,7 +26,7 @@ func (n *NodeState) Allocatable() scheduler.Resources {
 		}
 		counts[name] += count
 	}
-	for _, kind := range n.GPUs {
+	for _, kind := range n.GPUTypes() {
 		add(GPU, 1)
 		add(GPU+"/"+kind, 1)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 )
@@ -22,6 +23,14 @@ type ScalingSpec struct {
 	TaskBytes int64    `json:"task_bytes,omitempty"`
 	// FixedMemory lists the slices whose memory must not change.
 	FixedMemory []string `json:"fixed_memory,omitempty"`
+	// Pools has an entry for each slice that may need workers although its input is small. It requires feature.Pools.
+	Pools map[string]Pool `json:"pools,omitempty"`
+}
+
+// Pool holds the fields of plan.Pool that affect placement.
+type Pool struct {
+	Size        int  `json:"size,omitempty"`
+	SharesNodes bool `json:"shares_nodes,omitempty"`
 }
 
 // Coordinator returns the name of the slice that becomes the coordinator.
@@ -31,7 +40,10 @@ func (s *ScalingSpec) Coordinator() string { return s.Slices[0] }
 type Scaling struct {
 	InputBytes   int64  `json:"input_bytes"`
 	Unsplittable string `json:"unsplittable,omitempty"`
-	Size         Size   `json:"size,omitzero"` // of the most recently placed attempt
+	CostlyStep   string `json:"costly_step,omitempty"` // see slicechan.Resize
+	Size         Size   `json:"size,omitzero"`         // of the most recently placed attempt
+	// Exhausted is the Size.Memory of the latest attempt that ran out of memory or disk space, or 0.
+	Exhausted int64 `json:"exhausted,omitempty"`
 	// Failures counts the failed workers of that attempt, by node.
 	Failures map[string]int `json:"failures,omitempty"`
 }
@@ -77,6 +89,39 @@ func (s *Spec) Resized(size Size) *Spec {
 		}
 	}
 	return &resized
+}
+
+// CanShareNode reports whether a process of one slice that scales may run on the same node as a process of another, or
+// of the same slice.
+func (s *Spec) CanShareNode(a, b string) bool {
+	if s.Slice(a).Spread || s.Slice(b).Spread {
+		return false
+	}
+	return a != b || s.Scaling.Pools[a].SharesNodes
+}
+
+// KeepsWorkersAway reports whether a slice of the run prevents new workers of home from running on its node.
+func (s *Spec) KeepsWorkersAway(other *NamedSlice, home string) bool {
+	if other.Role == slicechan.RoleWorker {
+		return other.Phase != SliceExited && !s.CanShareNode(s.HomeOf(other.Region).Name, home)
+	}
+	return s.Scales(other.Name) && !s.CanShareNode(other.Name, home)
+}
+
+// ProcessesOn returns the number of processes of a slice that scales which an idle node could run, up to limit.
+func (s *Spec) ProcessesOn(slice, node string, ns *NodeState, limit int) (n int) {
+	sl, labels := s.Slice(slice), ns.AllLabels(node)
+	lacks := func(label string) bool { return !scheduler.HasLabel(labels, label) }
+	if ns.IsDraining() || ns.State == NodeLost || slices.ContainsFunc(sl.NodeLabels(), lacks) {
+		return 0
+	}
+	if !s.CanShareNode(slice, slice) {
+		limit = 1
+	}
+	for needs := sl.Needs; n < limit && needs.FirstShortfall(ns.Allocatable()) == ""; needs = needs.Plus(sl.Needs) {
+		n++
+	}
+	return n
 }
 
 // WorkerPrefix begins the name of every worker. The worker's number follows it.

@@ -81,6 +81,8 @@ type Sink struct {
 	URI   string `json:"uri"`
 	// Rejected marks a dead-letter file. The content of its rows is sealed (encrypted).
 	Rejected bool `json:"rejected,omitempty"`
+	// Staged marks a sink with plan.Staging, from state version 5 on.
+	Staged bool `json:"staged,omitempty"`
 }
 
 // SliceSpec holds the parts of the plan that are needed to place and assign a slice.

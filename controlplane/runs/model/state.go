@@ -94,6 +94,11 @@ type State struct {
 	// Scaling is set once the run's first attempt has asked to be resized.
 	Scaling *Scaling `json:"scaling,omitempty"`
 
+	// Abort is set while a running run discards its staged output. StagedLeft lists the staged sinks of a finished run
+	// that may still have unpublished files in their external system.
+	Abort      *Abort   `json:"abort,omitempty"`
+	StagedLeft []string `json:"staged_left,omitempty"`
+
 	// These are set only for traced runs.
 	Traced     bool  `json:"traced,omitempty"`
 	Committing Nanos `json:"committing,omitempty"` // when the last region finished
@@ -109,6 +114,9 @@ func (s *State) HasOutput(block, digest string) bool {
 
 // WaitReason says why an unfinished run makes no progress, or returns "".
 func (s *State) WaitReason() string {
+	if s.Abort != nil {
+		return s.Abort.Reason + "; removing its unpublished files"
+	}
 	for _, r := range s.Regions {
 		if r.Paused && s.Stream == nil && !s.Final() {
 			return "will retry: " + r.LastReason
@@ -276,6 +284,8 @@ type Part struct {
 	Rows   int64  `json:"rows"`
 	Bytes  int64  `json:"bytes"`
 	Digest string `json:"digest"`
+	// StagedBytes is the size of the files that the part lists, if it is the manifest of a staged sink.
+	StagedBytes int64 `json:"staged_bytes,omitempty"`
 	// These are set only in streaming runs.
 	Header int64 `json:"header,omitempty"` // length of the header that every part of the output starts with
 	Added  int64 `json:"added,omitempty"`  // when its last row was committed, in Unix seconds

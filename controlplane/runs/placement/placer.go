@@ -49,6 +49,8 @@ type placer struct {
 	stranded        map[string]bool        // runs whose dependencies can never be satisfied
 
 	sizes map[regionKey]model.Size // the resized regions in the Queue
+	// leastMemory holds the memory of the smallest size of those regions, as of the last call of enlarge.
+	leastMemory map[regionKey]int64
 	// resizeDue is set if a resized region has not been evaluated with its current size, so a pass is due at once.
 	// shrunk is set if that pass must not enlarge the regions again.
 	resizeDue, shrunk bool
@@ -367,6 +369,7 @@ func (p *placer) setNode(name string) {
 		ns.State, ns.Sleep = model.NodeReady, model.Sleep{}
 	}
 	n := scheduler.Node{Name: name, Capacity: ns.Allocatable(), Labels: ns.SchedulingLabels(name), Excluded: ns.ExclusionReason(), Unlinked: ns.Unlinked(), Backfill: ns.Rollout.Backfill}
+	n.Weight = ns.Weight()
 	p.updateAndInvalidate(func(st *scheduler.State) { st.SetNode(n) })
 }
 

@@ -122,8 +122,9 @@ func (p *placer) poolOf(v barn.View, slice string, change *lifecycle.WorkerChang
 	spec, st, runErr := p.cfg.Tables.Run(v, "balance workers", change.Run)
 	coordinator, _, sliceErr := p.cfg.Tables.Slice(v, change.Run, slice)
 	home, _, homeErr := p.cfg.Tables.Slice(v, change.Run, change.Home)
+	all, allErr := p.cfg.Tables.AllSlices(v, change.Run)
 	workers, err := p.cfg.Tables.Workers(v, change.Run)
-	if err := errors.Join(runErr, sliceErr, homeErr, err); err != nil || coordinator.Epoch != change.Epoch || st.Regions[coordinator.Region].Phase == model.RegionStopping || !coordinator.Active() {
+	if err := errors.Join(runErr, sliceErr, homeErr, allErr, err); err != nil || coordinator.Epoch != change.Epoch || st.Regions[coordinator.Region].Phase == model.RegionStopping || !coordinator.Active() {
 		return nil, err
 	}
 	demand := p.cfg.Demand(coordinator.Node, lifecycle.AttemptKey{Run: change.Run, Slice: slice, Epoch: change.Epoch})
@@ -131,13 +132,21 @@ func (p *placer) poolOf(v barn.View, slice string, change *lifecycle.WorkerChang
 	if slices.Contains(demand.Idle, change.Home) {
 		want = 0
 	}
+	if size := spec.Scaling.Pools[change.Home].Size; size > 0 {
+		want = min(want, size-1)
+	}
 	pool := &scheduler.Pool{
 		Run: spec.ID, Herd: spec.Herd, Terms: spec.Terms, Slice: toSchedulerSlice(spec.Resized(st.Scaling.Size).Slice(change.Home)),
-		Avoid: map[string]bool{home.Node: true}, Near: home.Node,
+		Avoid: map[string]bool{}, Near: home.Node, SharesNodes: spec.CanShareNode(change.Home, change.Home),
 	}
 	if d := pool.Slice.Domain; d != "" {
 		ns := p.nodes[home.Node]
 		pool.Slice.Labels = append(slices.Clip(pool.Slice.Labels), d+"="+ns.AllLabels(home.Node)[d])
+	}
+	for i := range all {
+		if spec.KeepsWorkersAway(&all[i], change.Home) {
+			pool.Avoid[all[i].Node] = true
+		}
 	}
 	for node, failures := range st.Scaling.Failures {
 		pool.Avoid[node] = pool.Avoid[node] || failures >= model.MaxWorkerFailures
@@ -150,7 +159,6 @@ func (p *placer) poolOf(v barn.View, slice string, change *lifecycle.WorkerChang
 		if pl := p.placed[w.Node][spec.ID+"/"+w.Name]; pl.Epoch != w.Epoch || pl.Stop == w.Active() {
 			return nil, nil
 		}
-		pool.Avoid[w.Node] = true
 		alive++
 		switch {
 		case !w.Active():

@@ -85,7 +85,7 @@ func (c *Coordinator) advanceRun(v barn.View, r *run) (*lifecycle.Checkpoint, er
 			return nil, err
 		}
 	}
-	if err := c.sendOrders(r, s, now); err != nil {
+	if err := c.sendOrders(r, s, now, v.Has(feature.ReopenedOutputs)); err != nil {
 		return nil, err
 	}
 	if len(r.round.Missing(&s.Stream)) == 0 {
@@ -132,6 +132,11 @@ func (r *run) dropEndedAttempts(st *model.State) {
 // been garbage-collected.
 func (l *sliceAttempt) collect(ready *lifecycle.Checkpoint, round *checkpoint.Round, s *model.Stream, cutoff time.Time) error {
 	fresh := l.storedAt.After(cutoff)
+	if l.status != nil && s.CanReopen(l.status.Refused, l.sinks...) {
+		ready.Epochs[l.spec.Region] = l.key.Epoch
+		ready.Refusals = append(ready.Refusals, lifecycle.Refusal{Checkpoint: l.status.Refused, Sinks: l.sinks})
+		return nil
+	}
 	if len(l.sinks) > 0 {
 		next := s.Stream.Next(l.sinks...)
 		if l.receipt == nil || next == nil || !l.receipt.Confirms(next) || !fresh {
@@ -182,7 +187,7 @@ func (l *sliceAttempt) checkBlobs(s *model.Stream, parts []checkpoint.Part, blob
 	return nil
 }
 
-func (c *Coordinator) sendOrders(r *run, s *model.Stream, now time.Time) (err error) {
+func (c *Coordinator) sendOrders(r *run, s *model.Stream, now time.Time, reopens bool) (err error) {
 	cut, storeTime := r.round.Cut(&s.Stream, now), r.round.StoreTime(&s.Stream)
 	if cut == s.N {
 		r.cutAt = time.Time{}
@@ -190,9 +195,10 @@ func (c *Coordinator) sendOrders(r *run, s *model.Stream, now time.Time) (err er
 		r.cutAt = now
 	}
 	for _, attempt := range r.attempts {
-		order := checkpoint.Order{Cut: cut, Committed: s.N, StoreTime: storeTime, Stop: s.Stop, Drain: s.Drain, Finished: s.Finished}
+		order := checkpoint.Order{Cut: cut, Committed: s.N, StoreTime: storeTime, Stop: s.Stop, Drain: s.Drain, CatchUp: s.SeeksCorrection(), Finished: s.Finished}
 		if sinks := attempt.sinks; len(sinks) > 0 {
 			order = checkpoint.Order{Published: s.LastPublished(sinks...), Publish: s.Stream.Next(sinks...), Finished: s.Finished && !s.Unpublished()}
+			order.MayRefuse = reopens && !s.Finished
 		}
 		out := &apiv1.SliceOrder{Key: attempt.key, MaxAge: durationpb.New(c.maxAge())}
 		if out.Order, err = checkpoint.Encode(&order); err != nil {

@@ -67,7 +67,7 @@ func (s *Server) pipelineResults(ctx context.Context, v barn.View, e *entry, lim
 				continue
 			}
 			seen[u.Name] = true
-			list, err := s.runs.List(ctx, v, &v1.ListRunsRequest{Search: u.Name, Limit: int32(runsPerResult * limit)}, e.Herd)
+			list, err := s.runs.List(ctx, v, &v1.ListRunsRequest{Search: u.Name, Limit: int32(runsPerResult * limit)}, e.Herd, runs.NoJobs)
 			if err != nil {
 				return nil, err
 			}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -14,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 )
@@ -26,7 +28,7 @@ func Service() service.Definition {
 		Rules: map[string]service.Rule{
 			v1.EventService_Watch_FullMethodName: {Allow: service.AtLeast(service.Viewer), Herd: service.InRequest},
 		},
-		New: func(h *service.Host, _ *runs.Manager) any { return &server{h: h} },
+		New: func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
 	}
 }
 
@@ -36,6 +38,7 @@ func Service() service.Definition {
 type server struct {
 	v1.UnimplementedEventServiceServer
 	h     *service.Host
+	runs  *runs.Manager
 	cache eventCache
 }
 
@@ -193,6 +196,10 @@ func (s *server) visibleEvents(ctx context.Context, req *v1.WatchEventsRequest, 
 		return nil, err
 	}
 	caller := service.CallerOf(ctx)
+	viewer, err := site.JobViewerOf(v, caller)
+	if err != nil {
+		return nil, err
+	}
 	var out []*v1.Event
 	for i, converted := range all {
 		if converted == nil {
@@ -207,9 +214,26 @@ func (s *server) visibleEvents(ctx context.Context, req *v1.WatchEventsRequest, 
 		if !mayViewEvent(caller, x) || req.GetHerd() != "" && x.Herd != req.GetHerd() || len(req.GetKinds()) > 0 && !slices.Contains(req.GetKinds(), x.Kind) {
 			continue
 		}
-		out = append(out, x)
+		isPrivate, err := s.concernsPrivateJob(v, viewer, x)
+		if err != nil {
+			return nil, err
+		}
+		if !isPrivate {
+			out = append(out, x)
+		}
 	}
 	return out, nil
+}
+
+// concernsPrivateJob reports whether an event may be about a job that the viewer must not see. That includes all
+// deleted runs, whose owners are unknown.
+func (s *server) concernsPrivateJob(v barn.View, viewer site.JobViewer, e *v1.Event) (bool, error) {
+	if e.Kind != "run" && e.Kind != "slice" || viewer.SeesAll(e.Herd) {
+		return false, nil
+	}
+	run, _, _ := strings.Cut(e.Name, "/")
+	isShown, err := s.runs.IsShown(v, run, viewer.SeesRunsOfJobs)
+	return !isShown, err
 }
 
 // mayViewEvent reports whether the caller may see an event. Operators see all events. An API key sees the events of

@@ -248,7 +248,7 @@ func (w *sweep) reportExternalSinks(spec *model.Spec, p *plan.Plan) (err error) 
 		schema, _ := p.SchemaOf(b)
 		if name := spec.Name + " " + b.Name + " " + uri; b.Kind == plan.KindSink && b.Connector != nil && w.searchesSchema(schema) && !w.reportedSinks[name] {
 			w.reportedSinks[name] = true
-			err = w.send(&v1.ForgetResponse{Run: spec.ID, Place: uri, Remains: "the cluster keeps no copy of the rows that sink " + b.Name + " has published; search for the person in the external system"})
+			err = w.send(&v1.ForgetResponse{Run: spec.ID, Place: uri, Remains: noCopyOf(b)})
 		}
 	}
 	return err

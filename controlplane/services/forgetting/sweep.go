@@ -33,7 +33,7 @@ type sweep struct {
 	complete bool // false if any location still contains the subject or cannot be searched
 
 	searched      map[string]bool // IDs of the runs already searched
-	reportedSinks map[string]bool // stream sinks already reported
+	reportedSinks map[string]bool // external sinks already reported
 }
 
 // rowFilter copies a part to out without the subject's rows. It is deterministic: the same part always produces the
@@ -110,7 +110,7 @@ func (w *sweep) searchRun(ctx context.Context, id string, mode barn.ReadMode) er
 		return err
 	case !st.Final() && spec.Stream == nil:
 		return w.reportRemaining(id, "", "the run is "+st.Phase+"; repeat the command after it has finished")
-	case len(st.Outputs) == 0 && spec.Stream == nil:
+	case len(st.Outputs)+len(st.StagedLeft) == 0 && spec.Stream == nil:
 		return nil
 	}
 	p, err := w.runs.MarkedPlan(ctx, v, &spec)
@@ -120,8 +120,14 @@ func (w *sweep) searchRun(ctx context.Context, id string, mode barn.ReadMode) er
 	if err := w.reportExternalSinks(&spec, p); err != nil {
 		return err
 	}
+	if err := w.reportStagedSinks(&spec, &st, p); err != nil {
+		return err
+	}
 	found := false
 	for _, o := range st.Outputs {
+		if spec.IsStaged(o.Block) {
+			continue
+		}
 		rows, err := w.cleanOutput(ctx, &spec, p, o)
 		found = found || rows > 0
 		if err != nil {

@@ -10,7 +10,6 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
-	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/site"
@@ -50,12 +49,12 @@ func (s *server) sizeForPartition(view *siteView, r *record) error {
 	if err != nil {
 		return err
 	}
-	qos, qosErr := site.QOSOfAccount(v, herd.account, spec.Herd, spec.Qos)
+	qos, accessErr := r.checkAccess(view, p, herd.account)
 	reservation, reservationErr := reservationOf(v, r)
-	if err := cmp.Or(errs.Wrap(invalidQOS, qosErr), reservationErr, applyTimeLimit(spec, p, qos), checkResourceNames(spec)); err != nil {
+	if err := cmp.Or(accessErr, reservationErr, applyTimeLimit(spec, p, qos.limitingTime()), checkResourceNames(spec)); err != nil {
 		return err
 	}
-	spec.Qos = qos.GetName()
+	spec.Qos, r.PartitionQOS = qos.own.GetName(), qos.partition.GetName()
 	applySwitchWait(spec, v.StateVersion())
 	if err := r.chooseNodes(v, p, herd.mounts); err != nil {
 		return err
@@ -70,7 +69,7 @@ func (s *server) sizeForPartition(view *siteView, r *record) error {
 			return err
 		}
 		if err = r.divideAmongNodes(p, reservation, hosts, v.StateVersion()); err == nil {
-			return cmp.Or(r.checkLimits(herd, qos), s.checkFilters(v, r))
+			return cmp.Or(r.checkTaskCount(view), r.checkLimits(herd, qos), s.checkFilters(v, r))
 		}
 	}
 	return err
@@ -90,6 +89,9 @@ func (r *record) chooseNodes(v barn.View, p *v1.Partition, mounts []*v1.Mount) e
 	}
 	if site.NodeFeature(&v1.Site{Partitions: []*v1.Partition{p}, Mounts: mounts}) != "" {
 		r.Labels = append(r.Labels, feature.NodeSiteStorage)
+	}
+	if p.HostProfile != nil {
+		r.Labels = append(r.Labels, feature.NodeHostProfiles)
 	}
 	if p.System == "" {
 		return nil
@@ -116,7 +118,10 @@ func subnetOf(labels []string) string {
 }
 
 func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, all []runs.Host, version uint16) (err error) {
-	z := sizer{spec: r.Spec, partition: p, milliPerCPU: milliPerCPU(p, all)}
+	z := sizer{spec: withPartitionDefaults(r.Spec, p), partition: p, milliPerCPU: milliPerCPU(p, all)}
+	if err := cmp.Or(z.checkMemory(), z.checkMinNodes()); err != nil {
+		return err
+	}
 	labels := model.OnOneArch(r.Labels)
 	for _, h := range all {
 		missing := func(label string) bool { return !scheduler.HasLabel(h.Labels, label) }
@@ -130,6 +135,10 @@ func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, 
 			return errs.E(errs.Invalid, "", "no node has an address in %s, the subnet of partition %s", p.Subnet, p.Name).
 				WithHint("ask an operator to compare the subnet with the addresses in `runink node list`")
 		}
+		if slices.ContainsFunc(all, func(h runs.Host) bool { return r.onlyExcludes(h, labels) }) {
+			return errs.E(errs.Invalid, noSuchNodes, "the job needs %d nodes, but excludes all suitable nodes of partition %s", max(1, r.Spec.Nodes), p.Name).
+				WithHint("exclude fewer nodes, or change the constraint")
+		}
 		where := ""
 		if reservation != nil {
 			where = " of reservation " + reservation.Name
@@ -141,8 +150,14 @@ func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, 
 		if p.Arch != arch.ARM64 && slices.ContainsFunc(all, func(h runs.Host) bool { return scheduler.HasLabel(h.Labels, model.LabelARM64) }) {
 			hint += "; arm64 nodes need a partition with --arch arm64"
 		}
-		return errs.E(errs.Invalid, invalidFeature, "no node%s has the labels %s", where, strings.Join(r.Labels, ", ")).WithHint("%s", hint)
+		problem := invalidFeature
+		if len(r.Spec.Labels) == 0 {
+			problem = noSuchNodes
+		}
+		return errs.E(errs.Invalid, problem, "no node%s has the labels %s", where, strings.Join(r.Labels, ", ")).WithHint("%s", hint)
 	}
+	r.Labels = z.selectGPUsByName(r.Labels)
+	z.limitMemory()
 	for i, name := range r.Spec.NodeNames {
 		if !slices.ContainsFunc(z.hosts, func(h runs.Host) bool { return h.Name == name }) || slices.Index(r.Spec.NodeNames, name) < i {
 			return errs.E(errs.Invalid, invalidNodeName, "cannot use node %.80q: it is listed twice, or is not an eligible node of partition %s", name, p.Name).
@@ -153,6 +168,10 @@ func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, 
 	if feature.DividedJobs.In(version) {
 		r.Division = z.division(maxLabels / len(r.Labels))
 	}
+	if r.Division == nil && feature.SlurmSites.In(version) {
+		r.Division = z.gathering(maxLabels / len(r.Labels))
+	}
+	z.limitTasksByMemory(r.Division)
 	if r.Shares, err = z.shares(r.Division); err != nil {
 		return err
 	}
@@ -163,13 +182,20 @@ func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, 
 	r.WholeNodes = p.Network == job.NodeNetwork
 	r.CPUs, r.Memory = 0, r.Shares[0].Needs.Memory
 	r.eachShare(func(_ int, s *share) { r.CPUs += s.CPUs })
-	if d := r.Division; d != nil && int64(d.Tasks)*d.PerTask.MilliCPU != int64(r.CPUs)*z.milliPerCPU {
+	if d := r.Division; d != nil && !d.GathersGPUs() && int64(d.Tasks)*d.PerTask.MilliCPU != int64(r.CPUs)*z.milliPerCPU {
 		r.Division = nil // With --cpus-per-gpu, an even layout that splits a block can have more CPUs.
 	}
 	return nil
 }
 
-func (r *record) checkLimits(herd *herdRules, qos *v1.QOS) error {
+// onlyExcludes reports whether --exclude is the only reason why a host lacks some of the labels.
+func (r *record) onlyExcludes(h runs.Host, labels []string) bool {
+	return slices.Contains(r.Spec.ExcludedNodes, h.Name) && !slices.ContainsFunc(labels, func(label string) bool {
+		return label != "!"+model.LabelNode+"="+h.Name && !scheduler.HasLabel(h.Labels, label)
+	})
+}
+
+func (r *record) checkLimits(herd *herdRules, qos jobQOS) error {
 	needs, licences := r.needs(), herd.licences
 	if name := needs.FirstLicenceShortfall(scheduler.Resources{Named: licences}); name != "" {
 		return errs.E(errs.Invalid, invalidLicence, "the job needs %d of %s, but the cluster has %d", needs.Get(name), name, licences.Get(name)).
@@ -180,7 +206,7 @@ func (r *record) checkLimits(herd *herdRules, qos *v1.QOS) error {
 			WithHint("request less, or ask an operator to raise the quota with `runink herd put %s`", r.Spec.Herd)
 	}
 	needs.MilliCPU = 1000 * int64(r.CPUs)
-	return errs.Wrap(overLimit, admission.CheckQOSLimits(qos, "the job", needs))
+	return errs.Wrap(overLimit, qos.checkLimits(needs))
 }
 
 // partitionOf returns the partition that spec names, or the default partition, and stores its name in spec.
@@ -195,9 +221,6 @@ func partitionOf(v *siteView, spec *v1.JobSpec) (*v1.Partition, error) {
 		return nil, errs.E(errs.Invalid, "", "there is no default partition").WithHint("specify a partition that `sinfo` lists, or ask an operator to add one with `runink partition put`")
 	case index < 0:
 		return nil, errs.E(errs.Invalid, invalidPartition, "partition %q not found", spec.Partition).WithHint("run `sinfo` to list the partitions")
-	case len(all[index].Herds) > 0 && !slices.Contains(all[index].Herds, spec.Herd):
-		return nil, errs.E(errs.Denied, invalidAccount, "account %s may not use partition %s", spec.Herd, all[index].Name).
-			WithHint("choose another partition, or one of the accounts %s", strings.Join(all[index].Herds, ", "))
 	}
 	spec.Partition = all[index].Name
 	return all[index], nil
@@ -224,16 +247,16 @@ func reservationOf(v barn.View, r *record) (*v1.Reservation, error) {
 // applyTimeLimit sets the default time limit on a job that has none, and rejects a limit above the maximum of the
 // partition or QOS.
 func applyTimeLimit(spec *v1.JobSpec, p *v1.Partition, qos *v1.QOS) error {
-	maxSeconds, source := p.MaxTimeSeconds, "partition "+p.Name
+	maxSeconds, source, phrase := p.MaxTimeSeconds, "partition "+p.Name, invalidTimeLimit
 	if limit := qos.GetMaxTimeSeconds(); limit > 0 && (maxSeconds == 0 || limit < maxSeconds) {
-		maxSeconds, source = limit, "QOS "+qos.Name
+		maxSeconds, source, phrase = limit, "QOS "+qos.Name, overLimit
 	}
 	// With a default but no maximum, the value stays: 0 would become the default whenever the job is resized.
 	if spec.TimeLimitSeconds == plain.Unlimited && (maxSeconds > 0 || p.DefaultTimeSeconds == 0) {
 		spec.TimeLimitSeconds = maxSeconds
 	}
 	if maxSeconds > 0 && spec.TimeLimitSeconds > maxSeconds {
-		return errs.E(errs.Invalid, invalidTimeLimit, "%s allows at most %s", source, time.Duration(maxSeconds)*time.Second).WithHint("lower --time, or choose another partition or QOS")
+		return errs.E(errs.Invalid, phrase, "%s allows at most %s", source, time.Duration(maxSeconds)*time.Second).WithHint("lower --time, or choose another partition or QOS")
 	}
 	spec.TimeLimitSeconds = cmp.Or(spec.TimeLimitSeconds, p.DefaultTimeSeconds, maxSeconds)
 	if maxSeconds > 0 {

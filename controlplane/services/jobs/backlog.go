@@ -66,12 +66,13 @@ func (r *record) leaveShapeQueue(tx *barn.Tx, now time.Time) (err error) {
 	if shape == "" {
 		return nil
 	}
-	backlogJobs.Delete(tx, r.backlogKey())
-	windowJobs.Delete(tx, shape+key(r.ID))
-	r.Shape, r.InBacklog = "", false
 	if inBacklog {
+		backlogJobs.Delete(tx, r.backlogKey())
+		r.Shape, r.InBacklog = "", false
 		return nil
 	}
+	windowJobs.Delete(tx, shape+key(r.ID))
+	r.Shape = ""
 	var next *record
 	eachErr := backlogJobs.Each(tx, shape, func(id uint64) bool {
 		next, err = find(tx, id)

@@ -1,13 +1,8 @@
 package jobs
 
 import (
-	"context"
-	"errors"
 	"hash/crc32"
-	"maps"
 	"slices"
-	"sync"
-	"time"
 	"unique"
 
 	"google.golang.org/grpc"
@@ -23,8 +18,7 @@ import (
 
 // briefRow holds the fields of a row that BriefJobs needs.
 type briefRow struct {
-	kind      string                // the encoded result of job.Brief for this row
-	unsized   unique.Handle[string] // that of job.BriefWithoutSize
+	kind      unique.Handle[string] // the encoded result of job.BriefWithoutSize or job.Brief for this row
 	size      job.Size
 	id        uint64
 	name, run string
@@ -34,130 +28,16 @@ type briefRow struct {
 
 func hashOfRun(run string) uint32 { return crc32.ChecksumIEEE([]byte(run)) }
 
-func briefOf(row *v1.Job) (briefRow, error) {
-	kind, err := proto.MarshalOptions{Deterministic: true}.Marshal(job.Brief(row))
-	unsized, unsizedErr := proto.MarshalOptions{Deterministic: true}.Marshal(job.BriefWithoutSize(row))
+func briefOf(row *v1.Job, sizeColumns bool) (briefRow, error) {
+	shared := job.Brief
+	if sizeColumns {
+		shared = job.BriefWithoutSize
+	}
+	kind, err := proto.MarshalOptions{Deterministic: true}.Marshal(shared(row))
 	return briefRow{
-		kind: string(kind), unsized: unique.Make(string(unsized)), size: job.SizeOf(row),
+		kind: unique.Make(string(kind)), size: job.SizeOf(row),
 		id: row.Id, name: row.Spec.Name, run: row.Run, runHash: hashOfRun(row.Run), eligible: row.Eligible.GetSeconds(),
-	}, errors.Join(err, unsizedErr)
-}
-
-// briefJob holds the unfinished rows of a live job.
-type briefJob struct {
-	rows    []briefRow
-	dropped bool // the job also has elements that were cancelled before they got a task
-}
-
-// briefCache caches the rows of live (unfinished) jobs, so that a listing decodes only the jobs that changed since
-// the previous listing. The cache is populated only on the leader, and only while clients are listing jobs.
-type briefCache struct {
-	buffers sync.Pool // of *briefBuffers
-
-	mu       sync.Mutex
-	watcher  *barn.Watcher // nil if the cache is empty
-	jobs     sorted.Map[uint64, briefJob]
-	changed  map[uint64]uint64 // by job ID: the log index of a change that has not been loaded into jobs
-	index    uint64            // the log index of the state that jobs reflects
-	lastUsed time.Time
-}
-
-// briefIdleTimeout is how long the cache is kept after its last use.
-const briefIdleTimeout = 15 * time.Minute
-
-// maintain polls for changes often enough not to miss any, and clears an idle cache. It runs until ctx is done.
-func (c *briefCache) maintain(ctx context.Context) error {
-	for tick := time.Tick(time.Second); ctx.Err() == nil; {
-		select {
-		case <-ctx.Done():
-		case <-tick:
-		}
-		c.mu.Lock()
-		c.pollChanges()
-		if ctx.Err() != nil || time.Since(c.lastUsed) > briefIdleTimeout {
-			c.reset()
-		}
-		c.mu.Unlock()
-	}
-	return nil
-}
-
-func (c *briefCache) reset() { c.watcher, c.jobs, c.changed, c.index = nil, nil, nil, 0 }
-
-// pollChanges records which jobs have changed. It clears the cache if Barn no longer has all the changes.
-func (c *briefCache) pollChanges() {
-	for c.watcher != nil {
-		events, _, err := c.watcher.Poll()
-		if err != nil {
-			c.reset()
-		} else if len(events) == 0 {
-			return
-		}
-		for _, e := range events {
-			for _, table := range []string{string(records), string(activeTasks)} {
-				if id, ok := jobInKey(e.Key, table); ok {
-					c.changed[id] = e.Cursor.Index
-				}
-			}
-		}
-	}
-}
-
-// read returns the live jobs together with the view that they were read from, which is v or a later one.
-func (c *briefCache) read(ctx context.Context, b *barn.Barn, v barn.View) (_ sorted.Map[uint64, briefJob], _ barn.View, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.lastUsed = time.Now()
-	if v.Index() < c.index {
-		if v, err = b.View(ctx, barn.Stale); err != nil {
-			return nil, v, err
-		}
-	}
-	c.pollChanges()
-	if c.watcher == nil {
-		if v, err = b.View(ctx, barn.Stale); err != nil {
-			return nil, v, err
-		}
-		if c.watcher, err = b.Watch(ctx, "/job/", v.Cursor()); err != nil {
-			return nil, v, err
-		}
-		c.jobs, c.changed = sorted.NewMap[uint64, briefJob](), map[uint64]uint64{}
-		v.Range(string(liveJobs), func(k string, _ barn.Value) bool {
-			id, _ := jobInKey(k, string(liveJobs))
-			c.changed[id] = 0
-			return true
-		})
-	}
-	stillChanged := map[uint64]uint64{}
-	for _, id := range slices.Sorted(maps.Keys(c.changed)) { // load in ID order, so that a listing later reads memory sequentially
-		if err := c.load(v, id); err != nil {
-			return nil, v, err
-		}
-		if index := c.changed[id]; index > v.Index() {
-			stillChanged[id] = index
-		}
-	}
-	c.changed, c.index = stillChanged, v.Index()
-	return c.jobs.Copy(), v, nil
-}
-
-func (c *briefCache) load(v barn.View, id uint64) error {
-	r, err := find(v, id)
-	if errors.Is(err, errs.NotFound) || err == nil && r.finished() {
-		c.jobs.Delete(id)
-		return nil
-	} else if err != nil {
-		return err
-	}
-	j := briefJob{dropped: len(r.Dropped) > 0}
-	l := &listing{v: v, emit: func(row *v1.Job) error {
-		brief, err := briefOf(row)
-		j.rows = append(j.rows, brief)
-		return err
-	}}
-	err = l.addRecord(r, id)
-	c.jobs.Set(id, j)
-	return err
+	}, err
 }
 
 // listBriefly sends the finished rows first, and then the live rows from the cache.
@@ -180,7 +60,16 @@ func (s *server) listBriefly(stream grpc.ServerStreamingServer[v1.ListJobsRespon
 	defer s.briefs.buffers.Put(w.briefBuffers)
 	w.startBatch()
 	if l.includeEnded {
-		err = w.addEnded(live)
+		if err := w.addEnded(live); err != nil {
+			return err
+		}
+	}
+	if !l.req.GetSizeColumns() { // Only older clients ask for the kinds that the cache does not have.
+		l.emit, l.includeEnded = w.addJob, false
+		if err := l.run(); err != nil {
+			return err
+		}
+		return w.flush()
 	}
 	live.Ascend(0, func(_ uint64, j briefJob) bool {
 		for i := 0; err == nil && i < len(j.rows); i++ {
@@ -246,16 +135,20 @@ func (w *briefWriter) addEnded(live sorted.Map[uint64, briefJob]) error {
 		if row.Ended == nil {
 			return nil
 		}
-		brief, err := briefOf(row)
-		if err != nil {
-			return err
-		}
-		return w.add(&brief)
+		return w.addJob(row)
 	}
 	if err := w.l.addLedger(); err != nil {
 		return err
 	}
 	return w.l.addQueued(slices.Compact(ids))
+}
+
+func (w *briefWriter) addJob(row *v1.Job) error {
+	brief, err := briefOf(row, w.l.req.GetSizeColumns())
+	if err != nil {
+		return err
+	}
+	return w.add(&brief)
 }
 
 func (w *briefWriter) kindOf(encoded unique.Handle[string]) (*briefKind, error) {
@@ -267,7 +160,7 @@ func (w *briefWriter) kindOf(encoded unique.Handle[string]) (*briefKind, error) 
 		return nil, err
 	}
 	w.kinds[encoded] = k
-	if w.l.who.canSeeHerd(row.Spec.Herd) && w.l.allowsUser(row.User, row.Uid) {
+	if w.l.who.canSeeHerd(row.Spec.Herd) && w.l.allowsUser(row.Spec.Herd, row.User, row.Uid) {
 		k.row, k.reason, k.positions = row, row.Reason, map[string]uint32{}
 		k.basePriority = w.queue.priority(row).Sum()
 	}
@@ -275,11 +168,7 @@ func (w *briefWriter) kindOf(encoded unique.Handle[string]) (*briefKind, error) 
 }
 
 func (w *briefWriter) add(r *briefRow) error {
-	kind := r.unsized
-	if !w.l.req.GetSizeColumns() {
-		kind = unique.Make(r.kind)
-	}
-	k, err := w.kindOf(kind)
+	k, err := w.kindOf(r.kind)
 	if err != nil || k.row == nil {
 		return err
 	}
@@ -315,7 +204,7 @@ func (w *briefWriter) addSchedulerInfo(k *briefKind, r *briefRow) {
 	position, sent := k.positions[row.Reason]
 	if !sent {
 		position, w.batch.Kinds = uint32(len(w.batch.Kinds)), append(w.batch.Kinds, job.Brief(row))
-		k.positions[row.Reason], w.size = position, w.size+len(r.kind)
+		k.positions[row.Reason], w.size = position, w.size+len(r.kind.Value())
 	}
 	k.position = position
 }

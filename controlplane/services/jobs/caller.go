@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -21,19 +22,21 @@ type caller struct {
 	user         *v1.User // nil for an operator or a guest
 	guest        bool     // an unregistered user on a submit host, who has read-only access
 	principal    string
+	node         string            // the node that has forwarded a user's request
+	policy       *v1.JobPolicy     // decides what a user or a guest sees of other users
+	adminOf      []string          // the herds in which an API reader sees private jobs
 	formerJobIDs map[string]uint64 // for each of the user's herds, the highest job ID that the user may not see; see formerJobs
 }
 
-func principalOf(user string) string { return "unix:" + user }
-
 func callerForUser(v barn.View, u *v1.User) (who caller, err error) {
-	who = caller{user: u, principal: principalOf(u.Name), formerJobIDs: map[string]uint64{}}
+	who = caller{user: u, principal: site.PrincipalOf(u.Name), formerJobIDs: map[string]uint64{}}
 	for _, herd := range u.Herds {
 		if who.formerJobIDs[herd], _, err = formerJobs.Get(v, herd); err != nil {
 			return caller{}, err
 		}
 	}
-	return who, nil
+	who.policy, err = jobPolicy(v)
+	return who, err
 }
 
 // viewAndCallerOrGuest is like viewAndCaller, but also accepts guests. It is for read-only calls.
@@ -41,14 +44,15 @@ func (s *server) viewAndCallerOrGuest(ctx context.Context, uid uint32) (barn.Vie
 	v, who, err := s.viewAndCaller(ctx, uid)
 	if errors.Is(err, errs.Denied) && service.CallerOf(ctx).IsNode() {
 		if submitHost, labelErr := isSubmitHost(v, service.CallerOf(ctx).Node()); submitHost || labelErr != nil {
-			return v, caller{guest: true}, labelErr
+			policy, policyErr := jobPolicy(v)
+			return v, caller{guest: true, policy: policy}, cmp.Or(labelErr, policyErr)
 		}
 	}
 	return v, who, err
 }
 
 // viewAndReader lets a caller with a role in some herds read the jobs of those herds. Such a caller needs no User
-// record, and owns no job. The function others identifies nodes and operators.
+// record. If jobs are private, only a herd's admin sees those of others. The function others identifies nodes and operators.
 func (s *server) viewAndReader(ctx context.Context, uid uint32, others func(context.Context, uint32) (barn.View, caller, error)) (barn.View, caller, error) {
 	c := service.CallerOf(ctx)
 	if c.IsNode() || c.IsOperator() {
@@ -59,6 +63,11 @@ func (s *server) viewAndReader(ctx context.Context, uid uint32, others func(cont
 		return v, caller{}, err
 	}
 	who, err := callerForUser(v, &v1.User{Herds: c.Herds()})
+	if err != nil || !who.policy.GetPrivateJobs() {
+		return v, who, err
+	}
+	viewer, err := site.JobViewerOf(v, c)
+	who.user.Name, who.adminOf = viewer.User, viewer.AdminOf
 	return v, who, err
 }
 
@@ -87,13 +96,14 @@ func (s *server) viewAndCaller(ctx context.Context, uid uint32) (barn.View, call
 func (s *server) callerFromNode(v barn.View, node string, uid uint32) (caller, error) {
 	submitHost, err := isSubmitHost(v, node)
 	if err != nil || submitHost && uid == 0 {
-		return caller{principal: principalOf("root@" + node)}, err
+		return caller{principal: site.PrincipalOf("root@" + node)}, err
 	}
 	u, err := site.User(v, uid)
 	if err != nil {
 		return caller{}, err
 	}
 	who, err := callerForUser(v, u)
+	who.node = node
 	if err != nil || submitHost {
 		return who, err
 	}
@@ -122,10 +132,20 @@ func (c caller) canSeeJob(herd string, id uint64) bool {
 	return c.canSeeHerd(herd) && id > c.formerJobIDs[herd]
 }
 
+// canSeeJobsOf reports whether JobPolicy lets the caller see a user's jobs in a herd that the caller can see.
+func (c caller) canSeeJobsOf(herd, user string) bool {
+	return site.JobViewer{Private: c.policy.GetPrivateJobs(), User: c.user.GetName(), AdminOf: c.adminOf}.SeesJobsOf(herd, user)
+}
+
+// canSeeUsageOf is like canSeeJobsOf, for fair share and budgets. user is empty for the usage of a whole herd.
+func (c caller) canSeeUsageOf(user string) bool {
+	return !c.policy.GetPrivateUsage() || user == c.user.GetName() || user == "" && !c.guest
+}
+
 // find is like findAny, but reports jobs that the caller may not see as not found.
 func (c caller) find(v barn.View, id uint64) (*record, error) {
 	r, err := findAny(v, id)
-	if err == nil && !c.canSeeJob(r.Spec.Herd, r.ID) {
+	if err == nil && (!c.canSeeJob(r.Spec.Herd, r.ID) || !c.canSeeJobsOf(r.Spec.Herd, r.User)) {
 		return nil, errJobNotFound(id)
 	}
 	return r, err

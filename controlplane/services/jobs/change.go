@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
@@ -103,6 +102,10 @@ func (c change) apply(tx *barn.Tx, m barn.Meta, control lifecycle.Control) error
 	if err != nil {
 		return err
 	}
+	return c.applyTo(tx, m, control, r)
+}
+
+func (c change) applyTo(tx *barn.Tx, m barn.Meta, control lifecycle.Control, r *record) error {
 	tasks, err := c.activeTasks(tx, r)
 	if err != nil {
 		return err
@@ -111,7 +114,7 @@ func (c change) apply(tx *barn.Tx, m barn.Meta, control lifecycle.Control) error
 	hold := func(t task) error { return lifecycle.HoldProgram(tx, t.Run, r.holdReason(t.Index)) }
 	switch c.Action {
 	case "cancel":
-		r.drop(m.Time, "cancelled by "+m.Principal, func(index int) bool { return c.coversRemaining(r, index) })
+		r.drop(m.Time, lifecycle.CancelledBy(m), func(index int) bool { return c.coversRemaining(r, index) })
 	case "requeue", "requeuehold":
 		if r.Spec.NoRequeue {
 			return errs.E(errs.Conflict, disabled, "job %d was submitted with --no-requeue", c.ID).WithHint("cancel the job and submit it again")
@@ -180,40 +183,4 @@ func (c change) liveIndexes(r *record, tasks []task) (job.Indexes, error) {
 // coversRemaining reports whether the change applies to index, which must be an index without a run.
 func (c change) coversRemaining(r *record, index int) bool {
 	return c.ID == r.ID && c.covers(index) || r.ReturnedTasks[index].ID == c.ID && len(c.Indexes) == 0
-}
-
-// CancelMany implements JobService. One log entry cancels all the jobs, so none of them can start in the place of
-// another. It omits arrays, because each of them could make the entry arbitrarily expensive.
-func (s *server) CancelMany(ctx context.Context, req *v1.CancelManyJobsRequest) (*v1.CancelManyJobsResponse, error) {
-	v, who, err := s.viewAndCaller(ctx, req.GetCallerUid())
-	if err != nil || !v.Has(feature.BulkCancel) {
-		return &v1.CancelManyJobsResponse{Remaining: req.GetIds()}, err
-	}
-	out := &v1.CancelManyJobsResponse{}
-	var ids []uint64
-	for _, id := range req.GetIds() {
-		if r, err := who.find(v, id); err != nil || r.isArray() || who.user != nil && !r.ownedBy(who.user) {
-			out.Remaining = append(out.Remaining, id)
-		} else {
-			ids = append(ids, id)
-		}
-	}
-	if len(ids) == 0 {
-		return out, nil
-	}
-	return out, s.h.ProposeAs(ctx, who.principal, cmdCancel, ids, req.GetRequestId(), nil)
-}
-
-// cancelAll applies cmdCancel. It skips the jobs that have moved to the ledger.
-func cancelAll(tx *barn.Tx, m barn.Meta, control lifecycle.Control, ids []uint64) error {
-	defer tx.Audit(map[string]string{"job": strings.Trim(fmt.Sprint(ids), "[]"), "run": ""}) // replaces the details of the last job
-	for _, id := range ids {
-		if _, queued := tx.Get(string(records) + key(id)); !queued {
-			continue
-		}
-		if err := (change{Action: "cancel", ID: id}).apply(tx, m, control); err != nil {
-			return err
-		}
-	}
-	return nil
 }

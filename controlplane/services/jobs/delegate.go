@@ -47,11 +47,11 @@ func (d *Delegate) Accept(ctx context.Context, spec *v1.JobSpec, script *v1.JobS
 	login := service.CallerOf(ctx).String()
 	v, who, err := d.s.viewAndUser(ctx, 0)
 	if e, ok := errors.AsType[*errs.Error](err); ok && e.Kind == errs.NotFound {
-		return o, needs, e.WithHint("the program runs as your user, so ask an operator to link your login: runink user put USER --logins %s", login)
+		return o, needs, e.WithHint("the program runs as your user, so ask an operator to link your login: runink user set USER --logins %s", login)
 	} else if err != nil {
 		return o, needs, err
 	}
-	payload, err := d.s.prepare(readSite(v), who, login, &v1.SubmitJobRequest{Spec: proto.CloneOf(spec), Script: proto.CloneOf(script)})
+	payload, _, err := d.s.prepare(readSite(v), who, login, &v1.SubmitJobRequest{Spec: proto.CloneOf(spec), Script: proto.CloneOf(script)})
 	if err != nil {
 		return o, needs, err
 	}
@@ -72,7 +72,8 @@ func (d *Delegate) Prepare(v barn.View, o Owner, spec *v1.JobSpec, script *v1.Jo
 	if u.GetName() != o.User || !slices.Contains(u.GetLogins(), o.Login) {
 		return nil, errs.E(errs.Denied, "", "%s is no longer a login of user %s with uid %d", o.Login, o.User, o.UID)
 	}
-	return d.s.prepare(readSite(v), caller{user: u, principal: principalOf(u.Name)}, o.Login, &v1.SubmitJobRequest{Spec: proto.CloneOf(spec), Script: proto.CloneOf(script)})
+	payload, _, err := d.s.prepare(readSite(v), caller{user: u, principal: site.PrincipalOf(u.Name)}, o.Login, &v1.SubmitJobRequest{Spec: proto.CloneOf(spec), Script: proto.CloneOf(script)})
+	return payload, err
 }
 
 // SubmitPrepared queues a job from within another service's Barn command, and returns the job ID.

@@ -170,7 +170,9 @@ func (r *record) stopWaiting(tx *barn.Tx) {
 		g.stopWaiting(tx, r)
 	}
 	r.setGates(nil)
-	timedJobs.Delete(tx, r.timedKey())
+	if r.Spec.Begin != 0 {
+		timedJobs.Delete(tx, r.timedKey())
+	}
 	r.party().Clear(tx, r.Spec.Dependencies)
 }
 

@@ -10,6 +10,9 @@ import (
 const (
 	accessDenied       = "Access/permission denied"
 	disabled           = "Requested operation is presently disabled"
+	groupNotPermitted  = "User's group not permitted to use this partition"
+	partitionClosed    = "Required partition not available (inactive or drain)"
+	tooMuchMemory      = "Memory required by task is not available"
 	invalidAccount     = "Invalid account or account/partition combination specified"
 	invalidFeature     = "Invalid feature specification"
 	invalidGres        = "Invalid generic resource (gres) specification"

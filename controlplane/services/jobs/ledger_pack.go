@@ -132,22 +132,40 @@ func (d *blockBuilder) add(row *v1.Job) {
 
 // gather adds finished jobs, and the finished elements of arrays that are still running.
 func (d *blockBuilder) gather() (err error) {
-	seen := map[uint64]bool{}
+	seen, waiting := map[uint64]bool{}, map[uint64]bool{}
 	visit := func(id uint64) bool {
 		if !seen[id] {
 			seen[id], err = true, d.addJob(id)
 		}
 		return err == nil && !d.full()
 	}
-	d.v.Range(string(endedTasks), func(k string, _ barn.Value) bool {
+	// A failed task stays for minutes, so decode the much larger record only once one of its tasks is due.
+	var readErr error
+	d.v.Range(string(endedTasks), func(k string, value barn.Value) bool {
 		id, _ := jobInKey(k, string(endedTasks))
+		var t task
+		if t, readErr = barn.Decode[task](k, value); readErr != nil {
+			return false
+		}
+		if !d.isDue(t) {
+			waiting[id] = true
+			return true
+		}
 		return visit(id)
 	})
-	if err != nil || d.full() {
+	if err := errors.Join(readErr, err); err != nil || d.full() {
 		return err
 	}
-	readErr := endedJobs.Each(d.v, "", visit) // this finds the jobs that never had a task
+	readErr = endedJobs.Each(d.v, "", func(id uint64) bool { return waiting[id] || visit(id) }) // this finds the jobs that never had a task
 	return errors.Join(readErr, err)
+}
+
+// isDue reports whether a finished task may move to the ledger.
+func (d *blockBuilder) isDue(t task) bool {
+	if t.failed() {
+		return t.Ended.Before(d.endedBefore.Add(-requeueWithin))
+	}
+	return t.Ended.Before(d.endedBefore)
 }
 
 // addJob adds the finished tasks of a job. If the job has finished and all its tasks were added, addJob also marks
@@ -159,7 +177,7 @@ func (d *blockBuilder) addJob(id uint64) error {
 	}
 	allAdded := true
 	readErr := endedTasks.Each(d.v, key(id), func(t task) bool {
-		if d.full() || !t.Ended.Before(d.endedBefore) || t.failed() && !t.Ended.Before(d.endedBefore.Add(-requeueWithin)) {
+		if d.full() || !d.isDue(t) {
 			allAdded = false
 			return !d.full()
 		}

@@ -38,6 +38,11 @@ func (s *server) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer
 	if who.guest {
 		stream = guestStream{stream}
 	}
+	names, err := accountNames(v, who)
+	if err != nil {
+		return err
+	}
+	stream = &namingStream{stream, names}
 	queue, err := s.viewQueue(v, req.GetForecast())
 	if err != nil {
 		return err
@@ -147,7 +152,7 @@ func (l *listing) addQueued(ids []uint64) error {
 		} else if err != nil {
 			return err
 		}
-		if id != r.ID && l.includesID(r.ID) || !l.who.canSeeJob(r.Spec.Herd, r.ID) || !l.allowsUser(r.User, r.UID) {
+		if id != r.ID && l.includesID(r.ID) || !l.who.canSeeJob(r.Spec.Herd, r.ID) || !l.allowsUser(r.Spec.Herd, r.User, r.UID) {
 			continue
 		}
 		if err := l.addRecord(r, id); err != nil {
@@ -171,7 +176,11 @@ func (l *listing) includesID(id uint64) bool {
 	return ok
 }
 
-func (l *listing) allowsUser(name string, uid uint32) bool {
+func (l *listing) allowsUser(herd, name string, uid uint32) bool {
+	return l.who.canSeeJobsOf(herd, name) && l.requestsUser(name, uid)
+}
+
+func (l *listing) requestsUser(name string, uid uint32) bool {
 	return len(l.req.GetUsers())+len(l.req.GetUids()) == 0 || slices.Contains(l.req.GetUsers(), name) || slices.Contains(l.req.GetUids(), uid)
 }
 
@@ -199,7 +208,7 @@ func (l *listing) addBlock(name string) error {
 		return nil
 	}
 	users, err := ledger.Owners(l.v, name)
-	if err != nil || !slices.ContainsFunc(users, func(u ledger.Owner) bool { return l.allowsUser(u.Name, u.UID) }) {
+	if err != nil || !slices.ContainsFunc(users, func(u ledger.Owner) bool { return l.requestsUser(u.Name, u.UID) }) {
 		return err
 	}
 	rows, err := ledger.Read(l.v, name)
@@ -207,7 +216,7 @@ func (l *listing) addBlock(name string) error {
 		requested := len(l.ids) == 0 || l.includesID(row.Id) || l.includesID(ledger.RecordID(row))
 		if err == nil && holdsSlices {
 			err = l.addSlice(row)
-		} else if err == nil && requested && l.who.canSeeJob(row.Spec.Herd, row.Id) && l.allowsUser(row.User, row.Uid) {
+		} else if err == nil && requested && l.who.canSeeJob(row.Spec.Herd, row.Id) && l.allowsUser(row.Spec.Herd, row.User, row.Uid) {
 			err = l.add(row)
 		}
 	}

@@ -73,7 +73,7 @@ func (s *server) sizeJob(v *siteView, r *record) error {
 
 // sizedCopy returns a new record with the spec and size that the job would have in the given partition.
 func (s *server) sizedCopy(v *siteView, r *record, partition string, limit int64) (*record, error) {
-	sized := &record{ID: r.ID, User: r.User, UID: r.UID, Spec: proto.CloneOf(r.Spec), Choices: r.Choices}
+	sized := &record{ID: r.ID, User: r.User, UID: r.UID, SubmitHost: r.SubmitHost, queuedIn: r.queuedIn, Spec: proto.CloneOf(r.Spec), Choices: r.Choices}
 	sized.Spec.Partition, sized.Spec.TimeLimitSeconds = partition, limit
 	return sized, s.sizeForPartition(v, sized)
 }
@@ -90,8 +90,10 @@ func (r *record) updateMovable(tx *barn.Tx) error {
 type relocation struct {
 	From *v1.JobSpec `json:"from"`
 	To   *record     `json:"to"`
-	// Tasks is set for an array that has started, and holds the IDs of the elements to move.
+	// Tasks is set for an array that has started or has variants, and holds the IDs of the elements to move.
 	Tasks []uint64 `json:"tasks,omitempty"`
+	// Elements is the spec that those elements must still have. It requires state version 5.
+	Elements *v1.JobSpec `json:"elements,omitempty"`
 }
 
 // applyMoves applies cmdMove. It skips jobs that have started or changed since the leader examined them.
@@ -116,7 +118,7 @@ func applyMoves(tx *barn.Tx, m barn.Meta, all []relocation) (any, error) {
 	return nil, nil
 }
 
-// isMovable reports whether an element is waiting and has no settings of its own.
+// isMovable reports whether an element is waiting and has several partitions to choose from.
 func (r *record) isMovable(t task) bool {
 	return t.State == job.Pending && t.Limit == nil && !r.Held.Has(t.Index) && r.forIndex(t.Index).Choices != nil
 }
@@ -127,7 +129,8 @@ func (r *record) moveElements(tx *barn.Tx, now time.Time, x relocation, tasks []
 	var moved, stored job.Indexes
 	for _, t := range slices.Concat(ended, tasks) {
 		stored.Add(t.Index)
-		if slices.Contains(x.Tasks, t.ID) && r.isMovable(t) {
+		unchanged := x.Elements == nil || proto.Equal(x.Elements, r.forIndex(t.Index).Spec)
+		if slices.Contains(x.Tasks, t.ID) && r.isMovable(t) && unchanged {
 			moved.Add(t.Index)
 		}
 	}
@@ -216,7 +219,7 @@ func (s *server) planMoves(v *siteView) (moves []relocation, err error) {
 	}
 	free := freeCapacity{nodes, partitions, map[string]scheduler.Resources{}}
 	for _, r := range waiting {
-		if r.Ran {
+		if r.Ran || len(r.Variants) > 0 && v.Has(feature.SlurmSites) {
 			elements, err := s.planElementMoves(v, free, r)
 			if err != nil {
 				return nil, err
@@ -229,7 +232,18 @@ func (s *server) planMoves(v *siteView) (moves []relocation, err error) {
 	return moves, nil
 }
 
-// planElementMoves returns at most one relocation per partition, for the elements that have waiting runs.
+// addRelocation adds the elements of x to an equal relocation, or else appends x.
+func addRelocation(all []relocation, x relocation) []relocation {
+	for i, other := range all {
+		if proto.Equal(other.To.Spec, x.To.Spec) && proto.Equal(other.Elements, x.Elements) {
+			all[i].Tasks = append(other.Tasks, x.Tasks...)
+			return all
+		}
+	}
+	return append(all, x)
+}
+
+// planElementMoves returns at most one relocation per partition and variant, for the elements that have waiting runs.
 func (s *server) planElementMoves(v *siteView, free freeCapacity, r *record) (moves []relocation, err error) {
 	// Each move makes room for a new waiting run. Moved elements may be blocked by a quota, so their number needs a limit.
 	starts := min(r.allowedStarts(), scheduler.Window*len(r.Choices.Partitions))
@@ -237,13 +251,13 @@ func (s *server) planElementMoves(v *siteView, free freeCapacity, r *record) (mo
 		if !r.isMovable(t) {
 			return true
 		}
-		to, fits := s.reserveAnywhere(v, free, r.forIndex(t.Index), r.Choices)
-		if to != nil {
-			if i := slices.IndexFunc(moves, func(x relocation) bool { return proto.Equal(x.To.Spec, to.Spec) }); i >= 0 {
-				moves[i].Tasks = append(moves[i].Tasks, t.ID)
-			} else {
-				moves = append(moves, relocation{r.Spec, to, []uint64{t.ID}})
-			}
+		element, move, choices := r.forIndex(t.Index), relocation{From: r.Spec, Tasks: []uint64{t.ID}}, r.Choices
+		if v.Has(feature.SlurmSites) {
+			move.Elements, choices = element.Spec, element.Choices
+		}
+		var fits bool
+		if move.To, fits = s.reserveAnywhere(v, free, element, choices); move.To != nil {
+			moves = addRelocation(moves, move)
 		}
 		starts--
 		return fits && starts > 0
@@ -321,10 +335,30 @@ func (f freeCapacity) freeFor(slice *model.SliceSpec, n *v1.Node) scheduler.Reso
 		if subnet, ok := strings.CutPrefix(label, scheduler.SubnetSelector); ok {
 			return !scheduler.InSubnet(n.Addresses, subnet)
 		}
-		return !scheduler.HasLabel(n.Labels, label)
+		// The API omits the names of a node's GPUs. Sizing has checked that the partition has them.
+		return !scheduler.HasLabel(n.Labels, label) && !strings.HasPrefix(label, model.GPUSelector)
 	}
 	if n.State != model.NodeReady || slices.ContainsFunc(slice.NodeLabels(), missing) {
 		return scheduler.Resources{}
 	}
 	return scheduler.ResourcesOf(n.Capacity).Minus(scheduler.ResourcesOf(n.Allocated)).Minus(f.taken[n.Name])
+}
+
+// CheckPartitionUnused returns an error if an unfinished job runs or waits in a partition.
+func CheckPartitionUnused(v barn.View, name string) error {
+	ids, err := liveJobs.List(v, "")
+	if err != nil {
+		return err
+	}
+	for _, id := range ids {
+		r, err := find(v, id)
+		if err != nil {
+			return err
+		}
+		if r.Spec.Partition == name || r.Choices != nil && slices.Contains(r.Choices.Partitions, name) {
+			return errs.E(errs.Conflict, "", "job %d still uses partition %s", id, name).
+				WithHint("close the partition with `runink partition set %s --closed`, and wait for its jobs or cancel them", name)
+		}
+	}
+	return nil
 }

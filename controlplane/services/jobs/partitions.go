@@ -23,8 +23,9 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 		return nil, err
 	}
 	cluster, _, clusterErr := identity.ReadCluster(v)
-	if req.GetBrief() {
-		return &v1.ListPartitionsResponse{Cluster: cluster.Name, Caller: who.user}, clusterErr
+	out := &v1.ListPartitionsResponse{Cluster: cluster.Name, Caller: who.user}
+	if err := cmp.Or(clusterErr, addSlurmSettings(v, out)); err != nil || req.GetBrief() {
+		return out, err
 	}
 	slot, err := s.slots.acquire(ctx, req.GetCallerUid())
 	if err != nil {
@@ -37,7 +38,7 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 	licences, licenceErr := site.Licences(v)
 	used, usedErr := model.LicencesInUse(v)
 	nodes, nodeErr := s.runs.Nodes(v)
-	out := &v1.ListPartitionsResponse{Cluster: cluster.Name, Caller: who.user, Reservations: reservations, Licences: licences, LicencesUsed: map[string]int64{}}
+	out.Reservations, out.Licences, out.LicencesUsed = reservations, licences, map[string]int64{}
 	for _, l := range licences {
 		out.LicencesUsed[l.Name] = used.Get(scheduler.Licence + l.Name)
 	}
@@ -50,13 +51,21 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 		}
 	}
 	for _, p := range all {
-		out.Partitions = append(out.Partitions, &v1.PartitionNodes{Partition: p, Nodes: s.nodesOf(p, nodes, reserved)})
+		members := s.nodesOf(p, nodes, reserved)
+		if len(members) > 0 || !site.Forwards(out.Slurm, p) {
+			out.Partitions = append(out.Partitions, &v1.PartitionNodes{Partition: p, Nodes: members})
+		}
+	}
+	var namesErr error
+	out.AccountNames, namesErr = site.AccountNames(v)
+	if err := cmp.Or(namesErr, markHidden(v, who, out.Partitions)); err != nil {
+		return nil, err
 	}
 	add := addAccounts
 	if who.user == nil && req.GetUsers() {
 		add = addAllUsers
 	}
-	return out, cmp.Or(clusterErr, partitionErr, reservationErr, licenceErr, usedErr, nodeErr, add(v, out), addBudgets(v, who, req, out))
+	return out, cmp.Or(partitionErr, reservationErr, licenceErr, usedErr, nodeErr, add(v, out), addBudgets(v, who, req, out))
 }
 
 // addBudgets adds the budgets of the herds that the caller may see, and of the QOS in out.
@@ -66,8 +75,8 @@ func addBudgets(v barn.View, who caller, req *v1.ListPartitionsRequest, out *v1.
 	}
 	all, err := site.Budgets(v, time.Now())
 	out.Budgets = slices.DeleteFunc(all, func(b *v1.Budget) bool {
-		herd, _, qos := job.BudgetScope(b.Name)
-		return !who.canSeeHerd(herd) && !slices.ContainsFunc(out.Qos, func(q *v1.QOS) bool { return q.Name == qos })
+		herd, user, qos := job.BudgetScope(b.Name)
+		return !who.canSeeUsageOf(user) || !who.canSeeHerd(herd) && !slices.ContainsFunc(out.Qos, func(q *v1.QOS) bool { return q.Name == qos })
 	})
 	return err
 }

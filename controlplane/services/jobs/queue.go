@@ -88,7 +88,9 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 			return err
 		}
 		r.stopWaiting(tx)
-		followers.Delete(tx, key(r.FollowedArray, r.ID))
+		if r.FollowedArray != 0 {
+			followers.Delete(tx, key(r.FollowedArray, r.ID))
+		}
 		if err := endedJobs.Put(tx, r.endedKey(), r.ID); err != nil {
 			return err
 		}
@@ -171,7 +173,7 @@ func (r *record) startTask(tx *barn.Tx, now time.Time, index int) (err error) {
 
 func (r *record) runSpec(task uint64, now time.Time) *model.Spec {
 	run := &model.Spec{
-		Name: r.Spec.Name, Herd: r.Spec.Herd, Owner: principalOf(r.User), Submitted: now, Eligible: r.Eligible,
+		Name: r.Spec.Name, Herd: r.Spec.Herd, Owner: site.PrincipalOf(r.User), Submitted: now, Eligible: r.Eligible,
 		Program: &model.Program{Job: r.ID, Task: task, NoRestart: r.Spec.NoRequeue}, Terms: r.schedulerTerms(), Division: r.Division,
 	}
 	r.eachShare(func(position int, s *share) {
@@ -189,7 +191,7 @@ func (r *record) schedulerTerms() *scheduler.Terms {
 	s := r.Spec
 	return &scheduler.Terms{
 		User: r.User, Partition: s.Partition, QOS: s.Qos, Reservation: s.Reservation, CPUs: int64(r.CPUs), Limit: s.TimeLimitSeconds, Nice: int64(s.Nice),
-		Switches: int(s.Switches), SwitchWait: s.SwitchWaitSeconds,
+		Switches: int(s.Switches), SwitchWait: s.SwitchWaitSeconds, PartitionQOS: r.PartitionQOS,
 	}
 }
 
@@ -214,8 +216,7 @@ func (r *record) drop(now time.Time, reason string, selected func(int) bool) {
 
 // runChanged updates a task to match its run, in the same log entry that changes the run.
 func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
-	taskKey := key(p.Job, p.Task)
-	before, ok, err := activeTasks.Get(tx, taskKey)
+	before, ok, err := activeTasks.Get(tx, key(p.Job, p.Task))
 	if err != nil || !ok {
 		return err
 	}
@@ -227,6 +228,12 @@ func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 	if err != nil {
 		return err
 	}
+	return r.taskChanged(tx, p, before, t)
+}
+
+// taskChanged stores t, which is the task before with the run's status p, and advances the job.
+func (r *record) taskChanged(tx *barn.Tx, p *lifecycle.ProgramStatus, before, t task) error {
+	taskKey := key(p.Job, p.Task)
 	if t.State == job.Running && (before.State != job.Running || t.Restarts != before.Restarts) {
 		if err := t.recordPlacement(tx, r.forIndex(t.Index), p.Attempt.Nodes); err != nil {
 			return err
@@ -263,7 +270,7 @@ func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 	}
 	// Report the element's change before calling advance. Arrays with an aftercorr dependency on this array must see
 	// the end of its last element before they see the end of the array.
-	err = table.Put(tx, taskKey, t)
+	err := table.Put(tx, taskKey, t)
 	// A requeued element can exceed the throttle too, if the throttle was lowered while the element ran.
 	if err == nil && (before.State == job.Pending && t.State == job.Running || p.Requeued != nil) {
 		err = r.enforceThrottle(tx)

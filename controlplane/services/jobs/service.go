@@ -64,6 +64,7 @@ func Service() service.Definition {
 			v1.JobService_ReadScript_FullMethodName:     usersRule(),
 			v1.JobService_DrainCaller_FullMethodName:    nodes,
 			v1.JobService_Vouch_FullMethodName:          nodes,
+			v1.JobService_Enrol_FullMethodName:          nodes,
 			v1.JobService_RecordStep_FullMethodName:     nodes,
 			v1.JobService_ReportUsage_FullMethodName:    nodes,
 			v1.JobService_Wait_FullMethodName:           nodesAndOperators,
@@ -128,7 +129,7 @@ func (s *server) Lead(ctx context.Context) error {
 	g.Go(func() error { return s.runBeginTimeLoop(ctx) })
 	g.Go(func() error { return s.runLedgerLoop(ctx) })
 	g.Go(func() error { return s.runMoveLoop(ctx) })
-	g.Go(func() error { return s.briefs.maintain(ctx) })
+	g.Go(func() error { return s.briefs.maintain(ctx, s.h.Barn) })
 	return g.Wait()
 }
 
@@ -163,16 +164,22 @@ func (s *server) Launch(ctx context.Context, req *v1.LaunchJobRequest) (*v1.JobL
 	cluster, _, clusterErr := identity.ReadCluster(v)
 	script, _, scriptErr := s.h.Secrets.ClusterSecret(v, r.Script)
 	out := &v1.JobLaunch{Job: r.taskRow(t), Script: &v1.JobScript{}, User: u, Mounts: mounts, Cluster: cluster.Name, Routable: t.Routable}
+	settings, settingsErr := site.SlurmSettings(v)
+	out.SlurmRelease = settings.GetRelease()
 	partitions, partitionErr := site.Partitions(v)
 	for _, p := range partitions {
 		if p.Name == r.Spec.Partition {
 			out.MemoryPerCpu, out.OwnCpus, out.UserNamespaces, out.Rdma = p.MemoryPerCpu, p.MilliCpu == 1000, p.UserNamespaces, p.Rdma
+			out.HostProfile = p.HostProfile
 			// Only a job that was allocated whole nodes may use the nodes' network.
 			out.Network, out.Subnet = p.Network, subnetOf(r.Labels) // the partition's subnet may have changed
 			if p.Network == job.NodeNetwork && !r.WholeNodes {
 				out.Network = job.OpenNetwork
 			}
 		}
+	}
+	if err := applySitePolicy(v, out, service.CallerOf(ctx).Node(), partitions); err != nil {
+		return nil, err
 	}
 	if err := checkAgentSupports(v, service.CallerOf(ctx).Node(), out); err != nil {
 		return nil, err
@@ -188,17 +195,20 @@ func (s *server) Launch(ctx context.Context, req *v1.LaunchJobRequest) (*v1.JobL
 		}
 	}
 	out.Addresses, out.Share = attempt.Addresses, int32(slices.IndexFunc(run.Slices, func(s model.SliceSpec) bool { return s.Name == slice.Name }))
-	return out, cmp.Or(taskErr, mountErr, clusterErr, scriptErr, proto.Unmarshal(script, out.Script))
+	return out, cmp.Or(taskErr, mountErr, clusterErr, scriptErr, settingsErr, proto.Unmarshal(script, out.Script))
 }
 
 // checkAgentSupports keeps an old agent from ignoring a setting that was added after the job was submitted.
 func checkAgentSupports(v barn.View, node string, l *v1.JobLaunch) error {
-	setting := site.NodeFeature(&v1.Site{Partitions: []*v1.Partition{{Subnet: l.Subnet}}, Mounts: l.Mounts})
+	needs, setting := feature.NodeSiteStorage, site.NodeFeature(&v1.Site{Partitions: []*v1.Partition{{Subnet: l.Subnet}}, Mounts: l.Mounts})
+	if l.HostProfile != nil { // This feature is newer, so it implies the other.
+		needs, setting = feature.NodeHostProfiles, "a partition's host profile"
+	}
 	if setting == "" {
 		return nil
 	}
 	ns, _, err := barn.Get[model.NodeState](v, model.NodePrefix+node)
-	if err == nil && !ns.Has(feature.NodeSiteStorage) {
+	if err == nil && !ns.Has(needs) {
 		return errs.E(errs.Invalid, "", "the release of node %s does not support %s", node, setting).WithHint("upgrade the node, or submit the job again")
 	}
 	return err

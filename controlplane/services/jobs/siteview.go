@@ -20,7 +20,9 @@ import (
 type siteView struct {
 	barn.View
 	partitions func() ([]*v1.Partition, error)
+	policy     func() (*v1.JobPolicy, error)
 	herds      map[string]*herdRules
+	users      map[uint32]*v1.User
 }
 
 // herdRules holds the settings of a herd that admission needs.
@@ -32,7 +34,24 @@ type herdRules struct {
 }
 
 func readSite(v barn.View) *siteView {
-	return &siteView{v, sync.OnceValues(func() ([]*v1.Partition, error) { return site.Partitions(v) }), map[string]*herdRules{}}
+	return &siteView{
+		View: v, herds: map[string]*herdRules{}, users: map[uint32]*v1.User{},
+		partitions: sync.OnceValues(func() ([]*v1.Partition, error) { return site.Partitions(v) }),
+		policy:     sync.OnceValues(func() (*v1.JobPolicy, error) { return jobPolicy(v) }),
+	}
+}
+
+func jobPolicy(r barn.Reader) (*v1.JobPolicy, error) {
+	settings, err := site.SlurmSettings(r)
+	return settings.GetJobs(), err
+}
+
+// user is like site.User.
+func (v *siteView) user(uid uint32) (u *v1.User, err error) {
+	if v.users[uid] == nil {
+		v.users[uid], err = site.User(v, uid)
+	}
+	return v.users[uid], err
 }
 
 func (v *siteView) herd(name string) (*herdRules, error) {
@@ -61,11 +80,18 @@ func (s *server) submitFilters(v barn.View) (filter.Rules, error) {
 // rewriteRequest applies the site's submit filters and mail settings to a request, and returns a notice for the user.
 func (s *server) rewriteRequest(v barn.View, u *v1.User, req *v1.SubmitJobRequest) (string, error) {
 	req.Spec.Allocation = req.GetScript().GetKind() == job.KindAllocation
+	var err error
+	if req.Spec.Herd, err = site.HerdNamed(v, u.Herds, req.Spec.Herd); err != nil {
+		return "", err
+	}
 	rules, rulesErr := s.submitFilters(v)
 	notices, filterErr := rules.Rewrite(u, req.Spec)
 	mailNotice, err := admitMail(v, u, req.Spec)
-	notices = slices.DeleteFunc(append(notices, mailNotice), func(text string) bool { return text == "" })
-	return strings.Join(notices, "; "), cmp.Or(rulesErr, filterErr, err)
+	return joinNotices(append(notices, mailNotice)...), cmp.Or(rulesErr, filterErr, err)
+}
+
+func joinNotices(notices ...string) string {
+	return strings.Join(slices.DeleteFunc(notices, func(text string) bool { return text == "" }), "; ")
 }
 
 // checkFilters returns an error if a submit filter rejects a job that has been sized. It also keeps the scheduler from

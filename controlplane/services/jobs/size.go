@@ -14,9 +14,11 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
+	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
 const (
@@ -45,7 +47,7 @@ type sizer struct {
 	milliPerCPU int64       // millicores per CPU
 }
 
-var resourceName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.@/-]{0,99}$`) })
+var resourceName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.@/+-]{0,99}$`) })
 
 func checkResourceNames(spec *v1.JobSpec) error {
 	for i, counts := range []map[string]int64{spec.PerJob, spec.PerNode, spec.PerTask} {
@@ -78,8 +80,7 @@ func (z *sizer) division(limit int) *scheduler.Division {
 	spec, blocks := z.spec, z.blocks()
 	minNodes, nodeLimit := z.nodeRange()
 	nodeLimit = min(nodeLimit, limit, int(blocks))
-	wholeNodes := spec.Exclusive || spec.Memory < 0 || z.partition.Network == job.NodeNetwork
-	if spec.Tasks == 0 || nodeLimit < max(2, minNodes) || minNodes == int(blocks) || wholeNodes {
+	if spec.Tasks == 0 || nodeLimit < max(2, minNodes) || minNodes == int(blocks) || z.wantsWholeNodes() {
 		return nil
 	}
 	block, licences := int64(spec.Tasks)/blocks, map[string]int64{}
@@ -114,6 +115,37 @@ func (z *sizer) division(limit int) *scheduler.Division {
 	return d
 }
 
+// wantsWholeNodes reports whether expandToWholeNodes will grow the job's shares.
+func (z *sizer) wantsWholeNodes() bool {
+	return z.spec.Exclusive || z.spec.Memory < 0 || z.partition.Network == job.NodeNetwork
+}
+
+// excessTasks says so if the job has more tasks than a step can start. Otherwise it returns "".
+func (r *record) excessTasks() string {
+	var tasks int64
+	for _, s := range r.Shares {
+		tasks += int64(s.Count) * int64(s.Tasks)
+	}
+	if tasks <= job.MaxTasks {
+		return ""
+	}
+	return fmt.Sprintf("the job has %d tasks, but srun can start at most %d", tasks, job.MaxTasks)
+}
+
+// checkTaskCount rejects a job with excessTasks if the cluster imitates Slurm 24.11. Otherwise the job gets a notice,
+// because earlier releases ran it, and its script may use mpirun or smaller steps.
+func (r *record) checkTaskCount(v *siteView) error {
+	excess := r.excessTasks()
+	if excess == "" {
+		return nil
+	}
+	settings, err := site.SlurmSettings(v)
+	if err != nil || settings.GetRelease() != plain.Release2411 {
+		return err
+	}
+	return errs.E(errs.Invalid, tooManyCPUs, "%s", excess).WithHint("lower --ntasks-per-node, and raise --cpus-per-task")
+}
+
 // blocks returns the largest number of equal parts into which the tasks and the GPUs of --gpus can be divided. A node
 // gets whole blocks, so that each task has the same share of a GPU in every layout.
 func (z *sizer) blocks() int64 {
@@ -137,8 +169,13 @@ func (z *sizer) splitOnIdleHosts(d *scheduler.Division) []int {
 
 // dividedShares returns the shares of a job that has the given numbers of tasks on its nodes.
 func dividedShares(d *scheduler.Division, tasks []int, cpusPerTask int32) (all []share) {
+	gatheredTasks := d.Gather.TasksOn(tasks)
 	for i, needs := range d.Needs(tasks) {
-		all = appendShare(all, share{Count: 1, Tasks: int32(tasks[i] * max(1, d.Block)), CPUs: int32(tasks[i]) * cpusPerTask, Needs: needs})
+		s := share{Count: 1, Tasks: int32(tasks[i] * max(1, d.Block)), CPUs: int32(tasks[i]) * cpusPerTask, Needs: needs}
+		if d.GathersGPUs() {
+			s.Tasks, s.CPUs = int32(gatheredTasks[i]), int32(d.Gather.CPUs(1, tasks[i]))
+		}
+		all = appendShare(all, s)
 	}
 	return all
 }
@@ -272,6 +309,8 @@ func (z *sizer) tooLarge(s share, name, subject string, available int64) error {
 	phrase := noSuchNodes
 	if name == "cpu" {
 		phrase = tooManyCPUs
+	} else if name == "memory" && available == z.partition.Rules.GetMaxMemoryPerNode() {
+		phrase = tooMuchMemory
 	} else if available == 0 && name != "disk" && !strings.HasPrefix(name, model.GPU) {
 		phrase = invalidGres
 	}
@@ -409,5 +448,7 @@ func (r *record) forTask(t task) *record {
 	}
 	placed := *r.forIndex(t.Index)
 	placed.Shares, placed.Memory = *t.Divided, (*t.Divided)[0].Needs.Memory
+	placed.CPUs = 0
+	placed.eachShare(func(_ int, s *share) { placed.CPUs += s.CPUs })
 	return &placed
 }

@@ -116,7 +116,7 @@ func (l *listing) addSlices() (err error) {
 
 func (l *listing) addSlice(row *v1.Job) error {
 	// A slice has no uid, and a filter on uid 0 must not match it.
-	if !l.who.canSeeHerd(row.Spec.Herd) || !l.allowsUser(row.User, noUID) {
+	if !l.who.canSeeHerd(row.Spec.Herd) || !l.allowsUser(row.Spec.Herd, row.User, noUID) {
 		return nil
 	}
 	if l.who.user != nil {

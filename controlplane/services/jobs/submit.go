@@ -41,8 +41,9 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.Subm
 		return nil, err
 	}
 	notice, rewriteErr := s.rewriteRequest(v, who.user, req)
-	out := &v1.SubmitJobResponse{Notice: notice, SwitchesApply: req.GetSpec().GetSwitches() > 0 && v.Has(feature.Switches)}
-	payload, err := s.prepare(readSite(v), who, service.CallerOf(ctx).String(), req)
+	out := &v1.SubmitJobResponse{SwitchesApply: req.GetSpec().GetSwitches() > 0 && v.Has(feature.Switches)}
+	payload, sizeNotice, err := s.prepare(readSite(v), who, service.CallerOf(ctx).String(), req)
+	out.Notice = joinNotices(notice, sizeNotice)
 	if err = cmp.Or(rewriteErr, err); err != nil || req.GetDryRun() {
 		out.StateVersion = uint32(v.StateVersion())
 		return out, err
@@ -78,7 +79,8 @@ func (s *server) SubmitMany(ctx context.Context, req *v1.SubmitManyJobsRequest) 
 		if err != nil {
 			continue
 		}
-		if payload, err := s.prepare(u.v, u.who, service.CallerOf(ctx).String(), j); err == nil {
+		if payload, sizeNotice, err := s.prepare(u.v, u.who, service.CallerOf(ctx).String(), j); err == nil {
+			out.Notices[i] = joinNotices(out.Notices[i], sizeNotice)
 			proposals = append(proposals, func() {
 				if s.h.ProposeEncoded(ctx, u.who.principal, cmdSubmit, payload, j.GetRequestId(), &out.Ids[i]) != nil {
 					out.Ids[i] = 0
@@ -96,24 +98,24 @@ func (s *server) SubmitMany(ctx context.Context, req *v1.SubmitManyJobsRequest) 
 	return out, nil
 }
 
-// prepare runs the admission checks on a job and returns the payload for cmdSubmit.
-func (s *server) prepare(v *siteView, who caller, via string, req *v1.SubmitJobRequest) ([]byte, error) {
+// prepare runs the admission checks on a job and returns the payload for cmdSubmit, and a notice for the user.
+func (s *server) prepare(v *siteView, who caller, via string, req *v1.SubmitJobRequest) (payload []byte, notice string, err error) {
 	req.Spec.Allocation = req.GetScript().GetKind() == job.KindAllocation
 	r, err := s.admit(v, who, req.GetSpec())
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	req.Script.Key = []byte(rand.Text())
 	script, err := proto.Marshal(req.GetScript())
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, "", err
 	case req.GetScript().GetKind() == job.KindProgram && len(req.GetScript().GetArgs()) == 0:
-		return nil, errs.E(errs.Invalid, "", "a program is required").WithField("args")
+		return nil, "", errs.E(errs.Invalid, "", "a program is required").WithField("args")
 	case req.GetScript().GetKind() == "" && !bytes.HasPrefix(req.GetScript().GetText(), []byte("#!")):
-		return nil, errs.E(errs.Invalid, "", "the script does not begin with #!").WithHint("make its first line #!/bin/sh")
+		return nil, "", errs.E(errs.Invalid, "", "the script does not begin with #!").WithHint("make its first line #!/bin/sh")
 	case len(script) > maxScript:
-		return nil, errs.E(errs.Invalid, "", "the script and environment are %d bytes, but the limit is %d", len(script), maxScript).
+		return nil, "", errs.E(errs.Invalid, "", "the script and environment are %d bytes, but the limit is %d", len(script), maxScript).
 			WithHint("move data from the script into a file")
 	case req.GetHold():
 		r.HoldReason = reasonHeldUser
@@ -121,23 +123,36 @@ func (s *server) prepare(v *siteView, who caller, via string, req *v1.SubmitJobR
 	r.Script = "jobs/" + plain.NewID()
 	sealed, err := s.h.Secrets.Seal(v.View, r.Script, script)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	return submission{r, sealed, via}.encode()
+	payload, err = submission{r, sealed, via}.encode()
+	return payload, r.excessTasks(), err
 }
 
 // admit fills in the defaults of a job spec, and rejects a job that could never run.
 func (s *server) admit(v *siteView, who caller, spec *v1.JobSpec) (r *record, err error) {
 	u := who.user
-	if spec.Herd = cmp.Or(spec.Herd, u.Herds[0]); !who.canSeeHerd(spec.Herd) {
-		return nil, errs.E(errs.Denied, invalidAccount, "user %s is not a member of account %q", u.Name, spec.Herd).WithHint("use one of: %s", strings.Join(u.Herds, ", "))
+	v.users[u.Uid] = u
+	if err := chooseHerd(v, u, spec); err != nil {
+		return nil, err
 	}
+	policy, err := v.policy()
+	if err != nil {
+		return nil, err
+	}
+	applyRequeuePolicy(spec, policy)
 	// Ignore Overcommit before state version 3, because a control node that runs an earlier release would drop the
 	// field. The job then gets CPUs for all its tasks.
 	spec.Overcommit = spec.Overcommit && v.Has(feature.Overcommit)
 	r = &record{User: u.Name, UID: u.Uid, Spec: spec}
+	if v.Has(feature.SlurmSites) {
+		r.SubmitHost = who.node
+	}
 	if r.Remaining, err = job.ParseIndexes(cmp.Or(spec.Array, "0")); err != nil {
 		return nil, errs.E(errs.Invalid, "", "%w", err).WithField("array")
+	}
+	if err := checkNotForwarded(v, spec); err != nil {
+		return nil, err
 	}
 	if err := checkDependencies(v.View, who, spec); err != nil {
 		return nil, errs.Wrap(dependencyProblem, err)

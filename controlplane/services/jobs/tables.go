@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/jobs/ledger"
+	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
@@ -27,7 +28,7 @@ const (
 	arrayOf     barn.Table[uint64]  = "/job/element/" // the ID of the array, by the task ID of an element
 
 	// In these indexes, each value is a job ID.
-	liveJobs  barn.Table[uint64] = "/job/live/"  // by job
+	liveJobs                     = site.LiveJobs // by job
 	endedJobs barn.Table[uint64] = "/job/ended/" // by end time (newest first) and job
 	timedJobs barn.Table[uint64] = "/job/begin/" // by begin time and job
 )
@@ -65,8 +66,14 @@ type record struct {
 	Labels     []string `json:"labels"`
 	System     string   `json:"system,omitempty"` // the partition's system (root file system) at the time of submission
 	WholeNodes bool     `json:"whole,omitempty"`  // the job is allocated whole nodes, because its partition uses the nodes' network
-	// Division is set if the scheduler may give a task other shares. The total of their CPUs is the same.
+	// Division is set if the scheduler may give a task other shares.
 	Division *scheduler.Division `json:"division,omitempty"`
+	// PartitionQOS is the partition's QOS at the time of sizing, unless it is also the job's own.
+	PartitionQOS string `json:"partition_qos,omitempty"`
+	// SubmitHost is the node from which the job was submitted. It is recorded from state version 5 on.
+	SubmitHost string `json:"submit_host,omitempty"`
+	// queuedIn is the job's current partition while an update is being sized. It is not stored.
+	queuedIn string
 	// Choices is set for a job that lists several partitions.
 	Choices *partitionChoices `json:"choices,omitempty"`
 
@@ -187,11 +194,16 @@ func findAny(r barn.Reader, id uint64) (*record, error) {
 }
 
 func nextID(tx *barn.Tx) (uint64, error) {
-	id, _, err := lastID.Get(tx, "")
+	last, _, err := lastID.Get(tx, "")
 	if err != nil {
 		return 0, err
 	}
-	return id + 1, lastID.Put(tx, "", id+1)
+	settings, err := site.SlurmSettings(tx)
+	if err != nil {
+		return 0, err
+	}
+	id := max(last+1, uint64(settings.GetFirstJobId()))
+	return id, lastID.Put(tx, "", id)
 }
 
 // skipIDs leaves out the IDs that lost control nodes may have assigned. A job with such an ID would overwrite the

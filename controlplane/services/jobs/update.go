@@ -79,9 +79,13 @@ func (s *server) updateSpec(v barn.View, who caller, r *record, u *v1.JobUpdate,
 	if err != nil {
 		return nil, err
 	}
-	if u.Herd != nil && *u.Herd != spec.Herd {
+	herd, err := r.herdAfter(v, u)
+	if err != nil {
+		return nil, err
+	}
+	if herd != spec.Herd {
 		// A run cannot move to another herd, so the job's runs must be withdrawn.
-		spec.Herd, spec.Qos, out.NewConditions, resized = *u.Herd, "", true, true
+		spec.Herd, spec.Qos, out.NewConditions, resized = herd, "", true, true
 		if err := r.checkNewHerd(v, spec); err != nil {
 			return nil, err
 		}
@@ -104,7 +108,7 @@ func (s *server) updateSpec(v barn.View, who caller, r *record, u *v1.JobUpdate,
 		spec.TimeLimitSeconds = cmp.Or(spec.TimeLimitSeconds, plain.Unlimited)
 	}
 	out.ResetLimits = v.Has(feature.ArrayElements) && u.TimeLimitSeconds != nil && out.Limit == nil
-	out.Sized = &record{User: r.User, UID: r.UID, Spec: spec}
+	out.Sized = &record{User: r.User, UID: r.UID, SubmitHost: r.SubmitHost, queuedIn: r.Spec.Partition, Spec: spec}
 	if err := s.sizeJob(readSite(v), out.Sized); err != nil {
 		return nil, err
 	}
@@ -143,7 +147,7 @@ func (r *record) checkNewHerd(v barn.View, spec *v1.JobSpec) error {
 	switch {
 	case err != nil:
 		return err
-	case !owner.canSeeJob(spec.Herd, r.ID):
+	case !owner.canSeeJob(spec.Herd, r.ID) || slices.Contains(u.Directory.GetLapsed(), spec.Herd):
 		return errs.E(errs.Denied, invalidAccount, "user %s is not a member of account %q", r.User, spec.Herd).WithHint("use one of: %s", strings.Join(u.Herds, ", "))
 	case r.Ran:
 		return errs.E(errs.Conflict, "", "job %d has already run, so its account cannot be changed", r.ID).WithHint("cancel the job and submit it again")

@@ -43,6 +43,7 @@ func (r *record) forIndex(index int) *record {
 func (r *record) copySizeFrom(from *record) {
 	r.Spec, r.CPUs, r.Memory, r.Shares, r.Division = from.Spec, from.CPUs, from.Memory, from.Shares, from.Division
 	r.Labels, r.System, r.WholeNodes, r.Choices = from.Labels, from.System, from.WholeNodes, from.Choices
+	r.PartitionQOS = from.PartitionQOS
 }
 
 // byVariant splits indexes into groups: one for each variant, and one for the indexes that belong to no variant.
@@ -98,7 +99,12 @@ func (s *server) prepareVariants(v barn.View, who caller, r *record, indexes job
 		if after.Limit != nil {
 			sized.Spec.TimeLimitSeconds = *after.Limit
 		}
-		if sized.Choices != nil && !(started && before != r) { // a started variant with choices comes from moveElements
+		if after.Limit != nil && sized.Choices != nil {
+			sized.Choices = &partitionChoices{sized.Choices.Partitions, *after.Limit}
+		}
+		// The leader moves only the elements of an array that has choices. A started variant comes from moveElements.
+		canMove := r.Choices != nil && v.Has(feature.SlurmSites) || started && before != r
+		if sized.Choices != nil && !canMove {
 			return nil, errs.E(errs.Unimplemented, "", "individual elements of an array cannot have several partitions").WithHint("restrict job %d to one partition first", r.ID)
 		}
 		all = append(all, variant{part, sized})

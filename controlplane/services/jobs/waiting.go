@@ -193,6 +193,9 @@ func (s *server) Priorities(ctx context.Context, req *v1.JobPrioritiesRequest) (
 	}
 	out := &v1.JobPrioritiesResponse{Weights: records.Priority}
 	if !req.GetJobs() {
+		if out.AccountNames, err = accountNames(v, who); err != nil {
+			return nil, err
+		}
 		out.Shares, err = fairShares(v, who, records)
 		return out, err
 	}
@@ -205,7 +208,7 @@ func (s *server) Priorities(ctx context.Context, req *v1.JobPrioritiesRequest) (
 		_, listed := slices.BinarySearch(ids, id)
 		return id < req.GetFirstId() || len(ids) > 0 && !listed
 	}, func(r *record) error {
-		if r.Waiting == 0 && !r.InBacklog || r.HoldReason != "" || !who.canSeeHerd(r.Spec.Herd) {
+		if r.Waiting == 0 && !r.InBacklog || r.HoldReason != "" || !who.canSeeHerd(r.Spec.Herd) || !who.canSeeJobsOf(r.Spec.Herd, r.User) {
 			return nil
 		}
 		if len(out.Jobs) >= pageSize {
@@ -228,7 +231,7 @@ func (s *server) Priorities(ctx context.Context, req *v1.JobPrioritiesRequest) (
 
 func fairShares(v barn.View, who caller, records *v1.Site) (out []*v1.FairShare, err error) {
 	herds, users, _, err := site.Standings(v, records, time.Now())
-	all := slices.DeleteFunc(append(herds, users...), func(s *scheduler.Standing) bool { return !who.canSeeHerd(s.Herd) })
+	all := slices.DeleteFunc(append(herds, users...), func(s *scheduler.Standing) bool { return !who.canSeeHerd(s.Herd) || !who.canSeeUsageOf(s.User) })
 	slices.SortFunc(all, func(a, b *scheduler.Standing) int {
 		return cmp.Or(cmp.Compare(a.Herd, b.Herd), cmp.Compare(a.User, b.User))
 	})

@@ -145,6 +145,21 @@ func TestArrayUsesAllItsPartitions(t *testing.T) {
 			q.must(q.change(ada, "cancel", id, ""))
 		})
 	}
+	q.subtest(t, "updated elements", func(t *testing.T) {
+		id := q.sbatch(&v1.JobSpec{Array: "1-3", Partition: "large,small", TimeLimitSeconds: 600, Begin: time.Now().Unix() + 9999})
+		q.mustUpdate(ada, id, "2", &v1.JobUpdate{Name: new("own")})
+		q.mustUpdate(ada, id, "2", &v1.JobUpdate{TimeLimitSeconds: new(int64(60))})
+		q.must(q.change(ada, "hold", id, "2-3"))
+		q.mustUpdate(ada, id, "", &v1.JobUpdate{Begin: new(int64(0))})
+		q.waitRunning(id, "1@large")
+		q.must(q.change(ada, "release", id, "2-3"))
+		q.waitRunning(id, "1@large 2@small 3@small")
+		for _, j := range q.listJobs(ada, id) {
+			if updated := j.Indexes == "2"; (j.Spec.Name == "own") != updated || (j.Spec.TimeLimitSeconds == 60) != updated {
+				t.Errorf("element %s has the name %q and the limit %d", j.Indexes, j.Spec.Name, j.Spec.TimeLimitSeconds)
+			}
+		}
+	})
 }
 
 func TestWithdrawnRunsHoldNoNodes(t *testing.T) {

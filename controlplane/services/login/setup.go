@@ -41,7 +41,7 @@ func (l *server) GetProvider(ctx context.Context, _ *v1.GetProviderRequest) (*v1
 		return nil, err
 	}
 	p, err := identity.ReadProvider(v)
-	return &v1.LoginProvider{Issuer: p.Issuer, ClientId: p.ClientID, Scopes: p.Scopes, NameClaim: p.NameClaim, GroupsClaim: p.GroupsClaim, Ca: p.CA}, err
+	return providerToAPI(p), err
 }
 
 // SetProvider implements LoginService.

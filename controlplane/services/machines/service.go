@@ -173,7 +173,7 @@ func (m *server) Admit(ctx context.Context, req *v1.AdmitMachineRequest) (*v1.Ma
 	if err := m.h.Propose(ctx, command, p, req.GetRequestId(), &rec); err != nil {
 		return nil, err
 	}
-	m.pending.forget(id)
+	barn.AfterCommit(ctx, func() { m.pending.forget(id) })
 	return machineMessage(rec), nil
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/runink/runink/controlplane/services/rollouts"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/trust/pki"
 )
 
@@ -103,10 +102,13 @@ func (s *server) Upgrade(ctx context.Context, req *v1.UpgradeNodeRequest) (*v1.U
 // Label implements NodeService.
 func (s *server) Label(ctx context.Context, req *v1.LabelNodeRequest) (*v1.Node, error) {
 	const op = "label node"
+	state, err := s.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
 	for k, v := range req.Set {
-		if !plan.IsNodeLabel(k) || v != "" && !plan.IsNodeLabel(v) {
-			return nil, errs.E(errs.Invalid, op, "invalid label %.80q=%.80q", k, v).WithField("set").
-				WithHint("use up to 63 letters, digits and . _ / -, beginning and ending with a letter or digit")
+		if err := model.CheckLabelSyntax(k, v, state.StateVersion()); err != nil {
+			return nil, errs.Wrap(op, err)
 		}
 		if _, _, ok := model.ResourceLabel(k, v); !ok && strings.HasPrefix(k, model.LabelResource) {
 			return nil, errs.E(errs.Invalid, op, "invalid resource label %s=%s", k, v).WithField("set").

@@ -23,7 +23,7 @@ func (m *Manager) Put(ctx context.Context, principal string, req *apiv1.PutNotic
 	if err := m.propose(ctx, principal, CmdPut, req.RequestId, s); err != nil {
 		return nil, err
 	}
-	m.retry(req.Herd)
+	barn.AfterCommit(ctx, func() { m.retry(req.Herd) })
 	v, err := m.view(ctx)
 	if err != nil {
 		return nil, err

@@ -31,7 +31,7 @@ func (s *server) Lead(ctx context.Context) error {
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	running := map[uint64]context.CancelFunc{} // by endpoint.Revision
+	running := map[senderKey]context.CancelFunc{}
 	for {
 		v, err := s.host.Barn.View(ctx, barn.Stale)
 		if err != nil {
@@ -41,13 +41,13 @@ func (s *server) Lead(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		wanted := map[uint64]context.CancelFunc{}
+		wanted := map[senderKey]context.CancelFunc{}
 		for _, e := range all {
-			wanted[e.Revision] = running[e.Revision]
-			if running[e.Revision] == nil {
-				wanted[e.Revision] = s.start(ctx, &wg, e, v)
+			wanted[e.key()] = running[e.key()]
+			if running[e.key()] == nil {
+				wanted[e.key()] = s.start(ctx, &wg, e, v)
 			}
-			delete(running, e.Revision)
+			delete(running, e.key())
 		}
 		for _, stop := range running {
 			stop()
@@ -59,9 +59,18 @@ func (s *server) Lead(ctx context.Context) error {
 	}
 }
 
+// senderKey identifies one version of an endpoint's settings. An apply gives several endpoints the same revision.
+type senderKey struct {
+	herd     string
+	revision uint64
+}
+
+func (e *endpoint) key() senderKey { return senderKey{e.Herd, e.Revision} }
+
 // sender delivers the events of one herd to one endpoint.
 type sender struct {
 	*server
+	key      senderKey
 	client   *client
 	feed     governance.Feed
 	progress progress       // progress that has not been recorded in Barn yet
@@ -74,7 +83,7 @@ func (s *server) start(ctx context.Context, wg *sync.WaitGroup, e endpoint, v ba
 		e.Index = v.Index()
 	}
 	d := &sender{
-		server: s, client: &client{host: s.host, endpoint: e}, feed: governance.Feed{Barn: s.host.Barn, Prefix: model.StatePrefix},
+		server: s, key: e.key(), client: &client{host: s.host, endpoint: e}, feed: governance.Feed{Barn: s.host.Barn, Prefix: model.StatePrefix},
 		progress: progress{Herd: e.Herd, Revision: e.Revision, Index: e.Index}, recorded: e.Index, sent: map[string]int{},
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -83,15 +92,15 @@ func (s *server) start(ctx context.Context, wg *sync.WaitGroup, e endpoint, v ba
 }
 
 func (d *sender) run(ctx context.Context) {
-	defer d.deliveryErrs.Delete(d.progress.Revision)
+	defer d.deliveryErrs.Delete(d.key)
 	delivery.Loop{Send: d.sendBatch, Report: d.report, MinBackoff: sendInterval, MaxBackoff: maxBackoff, PollInterval: sendInterval}.Run(ctx)
 }
 
 // report records the result of a batch for the endpoint's status. It logs only the first of consecutive failures.
 func (d *sender) report(err error, _ time.Duration) {
 	if err == nil {
-		d.deliveryErrs.Delete(d.progress.Revision)
-	} else if _, alreadyFailing := d.deliveryErrs.Swap(d.progress.Revision, err); !alreadyFailing {
+		d.deliveryErrs.Delete(d.key)
+	} else if _, alreadyFailing := d.deliveryErrs.Swap(d.key, err); !alreadyFailing {
 		d.host.Log.Warn("cannot deliver OpenLineage events; retrying", "herd", d.progress.Herd, "err", err)
 	}
 }

@@ -67,7 +67,7 @@ type server struct {
 
 	parseSlots *bounded.Slots // limits concurrent event parsing, per herd
 
-	deliveryErrs sync.Map // error of the last delivery attempt, keyed by endpoint.Revision
+	deliveryErrs sync.Map // error of the last delivery attempt, by senderKey
 }
 
 // SetEndpoint implements OpenLineageService.
@@ -95,7 +95,7 @@ func (s *server) GetEndpoint(ctx context.Context, req *v1.GetLineageEndpointRequ
 	if !e.LastDelivery.IsZero() {
 		out.LastDelivery = timestamppb.New(e.LastDelivery)
 	}
-	if p, ok := s.deliveryErrs.Load(e.Revision); ok {
+	if p, ok := s.deliveryErrs.Load(e.key()); ok {
 		out.Problem, out.Hint = p.(error).Error(), errs.HintOf(p.(error))
 	}
 	return out, err

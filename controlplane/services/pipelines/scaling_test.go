@@ -13,7 +13,9 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 	"github.com/runink/runink/tools/testenv"
@@ -350,16 +352,64 @@ func TestEachSliceHasItsOwnWorkers(t *testing.T) {
 	}
 }
 
-// Tasks store the rows that an undivided run streams, so a run that used to fit must not fail for lack of space.
-func TestRunWithoutSpaceIsRetriedUndivided(t *testing.T) {
+func TestRunWithoutSpaceIsRetriedWithMoreMemory(t *testing.T) {
 	for _, exit := range []*v1.SliceExit{{Reason: "oom"}, {Reason: "failed", Kind: "exhausted"}} {
 		s := newScalingCluster(inprocess.OneNode(t), 2, nil)
-		run := s.startTwoSlices()
-		s.exits <- inprocess.Exit{Exit: exit}
-		run = s.awaitEpoch(run, 3)
-		a := s.awaitAssignment(run.Regions[0].Slices[0], func(x *v1.SliceScaling) bool { return x == nil })
-		if !strings.Contains(run.Scaling.SingleReason, "ran out of memory or disk space") || len(a.Edges) != 1 || run.Regions[0].Retries != 0 {
-			t.Errorf("after %v: run = %v\nassignment = %v", exit, run, a)
+		s.resize = &v1.Resize{InputBytes: mib}
+		run := s.start(plan.Requires{})
+		for _, memory := range []int64{512 * mib, 1024 * mib, 1024 * mib} {
+			s.exits <- inprocess.Exit{Exit: exit}
+			run = s.awaitEpoch(run, run.Regions[0].Epoch+1)
+			if run.Scaling.Memory != memory || run.Regions[0].Slices[0].Role != "coordinator" {
+				t.Fatalf("after %v: run = %v, want a coordinator with %d MiB", exit, run, memory/mib)
+			}
 		}
+		s.exits <- inprocess.Exit{Exit: exit}
+		s.AwaitRun(run.Id, "fails", func(r *v1.Run) bool { return r.State == "failed" })
+	}
+}
+
+func TestResizingIsNotAnAttempt(t *testing.T) {
+	s := newScalingCluster(inprocess.OneNode(t), 2, nil)
+	run := s.start(plan.Requires{})
+	if attempt := overview.Attempt(run.Regions[0]); attempt != 1 {
+		t.Errorf("the resized run shows attempt %d", attempt)
+	}
+	s.exits <- inprocess.Exit{Exit: &v1.SliceExit{Reason: "exit", Code: 1}}
+	run = s.awaitEpoch(run, 3)
+	why, err := s.Runs().Explain(s.Context(), &v1.ExplainRunRequest{Id: run.Id})
+	if err != nil || overview.Attempt(run.Regions[0]) != 2 || len(why.Earlier) != 1 || !strings.HasPrefix(why.Earlier[0], "attempt 1 ") {
+		t.Errorf("after one failure: region = %v, Explain = %v, %v", run.Regions[0], why, err)
+	}
+}
+
+// @parallel limits the workers, and lets them share nodes unless they are spread.
+func TestPoolSize(t *testing.T) {
+	for name, test := range map[string]struct {
+		nodes   int
+		spread  bool
+		workers int
+	}{
+		"one node":  {nodes: 1, workers: 4},
+		"two nodes": {nodes: 2, workers: 4},
+		"spread":    {nodes: 3, spread: true, workers: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScalingCluster(inprocess.OneNode(t), test.nodes, func(a *inprocess.Agent) { a.Features = []string{feature.NodePlanVersion5} })
+			p := inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{SpreadNode: test.spread})
+			p.Version, p.Blocks[0].Workers = 5, 5
+			req := s.Request(p)
+			req.TaskBytes = 4096
+			run, err := s.Runs().Submit(s.Context(), req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			run = s.awaitEpoch(run, 2)
+			s.report(run, &v1.TaskReport{Want: 9})
+			run = s.awaitWorkers(run, test.workers)
+			if nodes := slices.Compact(slices.Sorted(maps.Values(inprocess.NodesOf(run)))); len(nodes) != test.nodes {
+				t.Errorf("the run uses the nodes %v, want %d", nodes, test.nodes)
+			}
+		})
 	}
 }

@@ -11,7 +11,9 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
 )
@@ -52,9 +54,20 @@ type server struct {
 	warnings func(context.Context, *v1.Run) []string
 }
 
-// authorizeRun checks that the caller has access to the run's herd.
+// authorizeRun checks that the caller has access to the run's herd, and that the run is not another user's private job.
 func (s *server) authorizeRun(ctx context.Context, r barn.Reader, id string) error {
-	return service.RequireRun(ctx, s.runs, r, id)
+	if err := service.RequireRun(ctx, s.runs, r, id); err != nil {
+		return err
+	}
+	viewer, err := site.JobViewerOf(r, service.CallerOf(ctx))
+	if err != nil {
+		return err
+	}
+	isShown, err := s.runs.IsShown(r, id, viewer.SeesRunsOfJobs)
+	if err == nil && !isShown {
+		return model.RunNotFound("read run", id)
+	}
+	return err
 }
 
 func (s *server) Submit(ctx context.Context, req *v1.SubmitRunRequest) (*v1.Run, error) {
@@ -89,10 +102,14 @@ func (s *server) List(ctx context.Context, req *v1.ListRunsRequest) (*v1.ListRun
 	if err != nil {
 		return nil, err
 	}
+	viewer, err := site.JobViewerOf(v, service.CallerOf(ctx))
+	if err != nil {
+		return nil, err
+	}
 	out := &v1.ListRunsResponse{}
 	herds := service.CallerOf(ctx).HerdsToList(req.GetHerd())
 	for _, herd := range herds {
-		page, err := s.runs.List(ctx, v, req, herd)
+		page, err := s.runs.List(ctx, v, req, herd, viewer.SeesRunsOfJobs)
 		if err != nil {
 			return nil, err
 		}

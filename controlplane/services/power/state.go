@@ -55,9 +55,10 @@ type putPayload struct {
 
 func put(tx *barn.Tx, m barn.Meta, p putPayload) (any, error) {
 	tx.Audit(map[string]string{"node": p.Record.Node, "url": p.Record.URL})
-	all, err := records.List(tx, "")
+	byURL := barn.Finder[record]{Prefix: string(records), Terms: func(r record) []string { return []string{r.URL} }}
+	all, err := byURL.Find(tx, p.Record.URL)
 	for _, other := range all {
-		if other.URL == p.Record.URL && other.Node != p.Record.Node {
+		if other.Node != p.Record.Node {
 			return nil, errs.E(errs.Conflict, "", "this BMC is already registered for node %s", other.Node).WithHint("check the address, or run `runink node bmc delete %s`", other.Node)
 		}
 	}

@@ -72,7 +72,7 @@ func putBudget(tx *barn.Tx, now time.Time, b *v1.Budget, rate scheduler.Billed) 
 	}
 	b.UsedCpuSeconds, b.UsedGpuSeconds = nil, nil
 	tx.Audit(map[string]string{"budget " + b.Name: fmt.Sprintf("%.0f of %d CPU seconds, %.0f of %d GPU seconds", m.Seconds[0], b.GetCpuSeconds(), m.Seconds[1], b.GetGpuSeconds())})
-	return cmp.Or(budgets.Put(tx, b.Name, b), model.Meters.Put(tx, b.Name, m))
+	return cmp.Or(budgets.Put(tx, b.Name, b), model.Meters.Put(tx, b.Name, m), alignImportedMeter(tx, now, b.Name, m))
 }
 
 func checkBudget(tx *barn.Tx, b *v1.Budget) error {

@@ -2,6 +2,7 @@ package site
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"net/netip"
 	"path"
@@ -14,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/arch"
 	"github.com/runink/runink/internal/slurm/job"
 )
@@ -26,6 +28,8 @@ const (
 func register(reg *barn.Registry) {
 	reg.Handle(cmdPut, 1, barn.JSONHandler(put), barn.Since(2))
 	reg.Handle(cmdDelete, 1, barn.JSONHandler(remove), barn.Since(2))
+	reg.Handle(CmdEnrol, 1, barn.JSONHandler(enrol), barn.Since(5))
+	reg.Handle(cmdImportUsage, 1, barn.JSONHandler(importUsage), barn.Since(5))
 }
 
 func put(tx *barn.Tx, meta barn.Meta, s *v1.Site) (any, error) {
@@ -49,7 +53,30 @@ func put(tx *barn.Tx, meta barn.Meta, s *v1.Site) (any, error) {
 			return nil, err
 		}
 	}
-	return nil, cmp.Or(putRules(tx, meta.Time, s), putBudgets(tx, meta.Time, s.Budgets))
+	return nil, cmp.Or(putRules(tx, meta.Time, s), auditSettings(tx, s), checkQOSReferences(tx, s), checkAccountNames(tx, s.Accounts), putBudgets(tx, meta.Time, s.Budgets), putSlurmSettings(tx, s.Slurm))
+}
+
+// auditSettings adds all settings of the QOS and partitions to the audit record. Before state version 5, replicas
+// record only a summary.
+func auditSettings(tx *barn.Tx, s *v1.Site) error {
+	if !tx.Has(feature.SlurmSites) {
+		return nil
+	}
+	records := map[string]any{}
+	for _, q := range s.Qos {
+		records["qos "+q.Name] = q
+	}
+	for _, p := range s.Partitions {
+		records["partition "+p.Name] = p
+	}
+	for name, record := range records {
+		settings, err := json.Marshal(record)
+		if err != nil {
+			return err
+		}
+		tx.Audit(map[string]string{name: string(settings)})
+	}
+	return nil
 }
 
 func requireHerds(tx *barn.Tx, op string, herds []string) error {
@@ -67,7 +94,7 @@ func putUser(tx *barn.Tx, u *v1.User) error {
 	if err := requireHerds(tx, op, u.Herds); err != nil {
 		return err
 	}
-	if err := checkLogins(tx, u); err != nil {
+	if err := cmp.Or(checkLogins(tx, u), completeUserAccess(tx, u), completeDirectory(tx, u)); err != nil {
 		return err
 	}
 	if err := releaseUID(tx, u.Name); err != nil {
@@ -106,7 +133,9 @@ func putMount(tx *barn.Tx, m *v1.Mount) error {
 	switch {
 	case !path.IsAbs(m.Path) || strings.ContainsRune(m.Path, 0):
 		return errs.E(errs.Invalid, op, "%q is not an absolute path", m.Path).WithField("path").WithHint("specify a directory on the hosts, such as /home")
-	case m.Path == "/tmp" || slices.Contains([]string{"", "bundle", "dev", "proc", "run", "sys"}, top):
+	case top == "dev" || top == "run":
+		return errs.E(errs.Invalid, op, "each job has its own /%s", top).WithField("path").WithHint("list devices and sockets in the partition's host profile, with --devices and --sockets")
+	case m.Path == "/tmp" || slices.Contains([]string{"", "bundle", "proc", "sys"}, top):
 		return errs.E(errs.Invalid, op, "each job has its own /%s", top).WithField("path").WithHint("specify a directory with user data or software, such as /home")
 	case m.Nfs != "" && !regexp.MustCompile(`^(\[[0-9a-fA-F:.]+\]|\w[\w.-]*):/[^\x00]*$`).MatchString(m.Nfs):
 		return errs.E(errs.Invalid, op, "%q is not HOST:/PATH", m.Nfs).WithField("nfs").WithHint("specify an NFS export, such as filer:/home or [fd00::1]:/home")
@@ -143,7 +172,7 @@ func putPartition(tx *barn.Tx, p *v1.Partition) error {
 	if p.Network != "" || p.UserNamespaces || p.Rdma {
 		tx.Audit(map[string]string{"not enforced in " + p.Name: fmt.Sprintf("network %q, user namespaces %t, RDMA %t", p.Network, p.UserNamespaces, p.Rdma)})
 	}
-	if err := cmp.Or(checkSubnet(p), completeOutagePolicy(tx, p)); err != nil {
+	if err := cmp.Or(checkSubnet(p), checkHostProfile(tx, p), completeOutagePolicy(tx, p), completePartitionRules(tx, p)); err != nil {
 		return err
 	}
 	if p.MaxTimeSeconds > 0 && p.DefaultTimeSeconds > p.MaxTimeSeconds {
@@ -186,12 +215,15 @@ func remove(tx *barn.Tx, _ barn.Meta, req *v1.DeleteFromSiteRequest) (any, error
 		}
 	}
 	if req.Kind == "qos" {
-		if err := checkQOSUnused(tx, req.Name); err != nil {
+		if err := cmp.Or(checkQOSUnused(tx, req.Name), checkQOSUnreferenced(tx, req.Name)); err != nil {
 			return nil, err
 		}
 	}
 	if req.Kind == "budget" {
 		model.Meters.Delete(tx, req.Name)
+		if tx.Has(feature.SlurmSites) {
+			importedMeters.Delete(tx, req.Name)
+		}
 	}
 	tx.Delete(key)
 	return nil, nil

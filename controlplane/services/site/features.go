@@ -25,6 +25,13 @@ func CheckFeatures(s *v1.Site, stateVersion uint16) error {
 		{"a budget or submit filter", feature.Budgets, len(s.GetBudgets())+len(s.GetFilters()) > 0},
 		{NodeFeature(s), feature.SiteStorage, NodeFeature(s) != ""},
 		{"setting a partition's outage policy", feature.OutagePolicies, anyPartition(func(p *v1.Partition) bool { return p.OutagePolicy != "" || p.OutageTimeoutSeconds != 0 })},
+		{"changing the Slurm settings", feature.SlurmSites, s.GetSlurm() != nil},
+		{"setting a partition's rules", feature.SlurmSites, anyPartition(func(p *v1.Partition) bool { return p.Rules != nil })},
+		{"setting a user's associations or directory", feature.SlurmSites, slices.ContainsFunc(s.GetUsers(), func(u *v1.User) bool { return u.Access != nil || u.Directory != nil })},
+		{"giving an account other names", feature.SlurmSites, slices.ContainsFunc(s.GetAccounts(), func(a *v1.JobAccount) bool { return a.Names != nil })},
+		{"setting the rules of a QOS", feature.SlurmSites, slices.ContainsFunc(s.GetQos(), func(q *v1.QOS) bool { return q.Rules != nil })},
+		{"forwarding a partition", feature.SlurmSites, anyPartition((*v1.Partition).GetForward)},
+		{"giving a partition a host profile", feature.SlurmSites, anyPartition(func(p *v1.Partition) bool { return p.HostProfile != nil })},
 	} {
 		if setting.used && !setting.needs.In(stateVersion) {
 			return setting.needs.Missing(setting.name)

@@ -19,7 +19,7 @@ func UserOfLogin(r barn.Reader, login string) (*v1.User, error) {
 		return u, err
 	}
 	return nil, errs.E(errs.NotFound, "", "no batch job user has the login %s", login).
-		WithHint("use a submit host, or ask an operator to add the login: runink user put USER --logins %s", login)
+		WithHint("use a submit host, or ask an operator to add the login: runink user set USER --logins %s", login)
 }
 
 // AccountingName returns the name to which a principal's usage in a herd is charged. If the principal is mapped to
@@ -53,11 +53,11 @@ func findByLogin(r barn.Reader, login string) (found *v1.User, err error) {
 }
 
 // checkLogins rejects a login that already belongs to another user.
-func checkLogins(r barn.Reader, u *v1.User) error {
+func checkLogins(tx *barn.Tx, u *v1.User) error {
 	if len(u.Logins) == 0 {
 		return nil
 	}
-	all, err := users.List(r, "")
+	all, err := barn.Finder[*v1.User]{Prefix: string(users), Terms: (*v1.User).GetLogins}.Find(tx, u.Logins...)
 	for _, other := range all {
 		if i := slices.IndexFunc(other.Logins, func(l string) bool { return slices.Contains(u.Logins, l) }); i >= 0 && other.Name != u.Name {
 			return errs.E(errs.Exists, "put user "+u.Name, "user %s already has the login %s", other.Name, other.Logins[i]).

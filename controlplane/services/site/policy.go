@@ -27,8 +27,8 @@ func Standings(r barn.Reader, s *v1.Site, now time.Time) (herds, users []*schedu
 	err = barn.Each(r, model.UsePrefix, func(key string, used scheduler.Usage) error {
 		used = used.AdvancedTo(now.Unix(), s.Priority.HalfLifeSeconds)
 		herd, name, _ := strings.Cut(strings.TrimPrefix(key, model.UsePrefix), "/")
-		if user := byKey[key]; user != nil {
-			user.Usage = used.Seconds
+		if user := byKey[ownerOfUsage(key)]; user != nil {
+			user.Usage += used.Seconds
 		} else if isPrincipal := strings.Contains(name, ":"); isPrincipal && (used.MilliCPU > 0 || used.Seconds >= negligibleUsage) {
 			users = append(users, &scheduler.Standing{Herd: herd, User: name, Shares: 1, Usage: used.Seconds})
 		}
@@ -64,6 +64,7 @@ func Policy(r barn.Reader, now time.Time) (*scheduler.Policy, error) {
 	for _, x := range s.Qos {
 		p.QOS[x.Name] = scheduler.QOS{
 			Class: qosClass(x), JobsPerUser: x.MaxJobsPerUser, PerUser: scheduler.ResourcesOf(x.MaxPerUser), Total: scheduler.ResourcesOf(x.MaxTotal),
+			OverridesPartition: x.Rules.GetOverridesPartition(),
 		}
 	}
 	for _, u := range s.Users {

@@ -71,6 +71,9 @@ func QOS(r barn.Reader, name string) (*v1.QOS, error) {
 // Errors: Denied if the herd may not use the QOS.
 func QOSOfAccount(r barn.Reader, account *v1.JobAccount, herd, name string) (*v1.QOS, error) {
 	allowed := account.GetQos()
+	if at := slices.IndexFunc(allowed, func(q string) bool { return strings.EqualFold(q, name) }); at >= 0 && !slices.Contains(allowed, name) {
+		name = allowed[at] // Slurm ignores the case.
+	}
 	switch {
 	case len(allowed) == 0 && (name == "" || name == "normal"):
 		return nil, nil
@@ -128,7 +131,8 @@ func readRules(r barn.Reader, s *v1.Site) error {
 func putRules(tx *barn.Tx, now time.Time, s *v1.Site) (err error) {
 	for _, q := range s.Qos {
 		tx.Audit(map[string]string{"qos " + q.Name: fmt.Sprint("tier ", q.Class.GetTier())})
-		err = cmp.Or(err, checkNotNegative("put qos "+q.Name, q.MaxPerUser, q.MaxTotal), qosTable.Put(tx, q.Name, q))
+		err = cmp.Or(err, keepIfOmitted(tx, qosTable, q.Name, &q.Rules, (*v1.QOS).GetRules))
+		err = cmp.Or(err, checkNotNegative("put qos "+q.Name, q.MaxPerUser, q.MaxTotal, q.Rules.GetMaxPerJob()), qosTable.Put(tx, q.Name, q))
 	}
 	for _, a := range s.Accounts {
 		err = cmp.Or(err, putAccount(tx, a))
@@ -170,7 +174,7 @@ func putAccount(tx *barn.Tx, a *v1.JobAccount) error {
 			return cmp.Or[error](err, errs.E(errs.NotFound, op, "QOS %q not found", name).WithField("qos").WithHint("create it with `runink qos put %s`", name))
 		}
 	}
-	return cmp.Or(identity.RequireHerd(tx, op, a.Name), checkNotNegative(op, a.Borrow), accounts.Put(tx, a.Name, a))
+	return cmp.Or(identity.RequireHerd(tx, op, a.Name), checkNotNegative(op, a.Borrow), completeAccountNames(tx, a), accounts.Put(tx, a.Name, a))
 }
 
 // putReservation stores a reservation. Two reservations may not overlap on the same node, unless one of them is for

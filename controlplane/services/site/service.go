@@ -25,9 +25,10 @@ func Service() service.Definition {
 		Desc: &v1.SiteService_ServiceDesc,
 		REST: v1.RegisterSiteServiceHandler,
 		Rules: map[string]service.Rule{
-			v1.SiteService_Get_FullMethodName:    operators,
-			v1.SiteService_Put_FullMethodName:    operators,
-			v1.SiteService_Delete_FullMethodName: operators,
+			v1.SiteService_Get_FullMethodName:         operators,
+			v1.SiteService_Put_FullMethodName:         operators,
+			v1.SiteService_Delete_FullMethodName:      operators,
+			v1.SiteService_ImportUsage_FullMethodName: operators,
 		},
 		New:       func(h *service.Host, _ *runs.Manager) any { return &server{h: h} },
 		Commands:  register,
@@ -70,6 +71,9 @@ func (s *server) Put(ctx context.Context, req *v1.PutSiteRequest) (*v1.PutSiteRe
 	}
 	if slices.ContainsFunc(req.GetSite().GetMounts(), usesUDP) {
 		return nil, errs.E(errs.Invalid, "", "NFS over UDP is not supported").WithField("nfs_options").WithHint("remove the option to use TCP")
+	}
+	if err := checkNFSDaemons(v, req.GetSite().GetMounts()); err != nil {
+		return nil, err
 	}
 	if _, err := filter.Compile(req.GetSite().GetFilters()); err != nil {
 		return nil, err

@@ -44,7 +44,7 @@ func SystemForPipelines(r barn.Reader, herd, name string) (*v1.SystemVersion, []
 		return nil, nil, err
 	}
 	all = slices.DeleteFunc(all, func(p *v1.Partition) bool {
-		return p.System != name || len(p.Herds) > 0 && !slices.Contains(p.Herds, herd)
+		return p.System != name || !AdmitsHerd(p, herd)
 	})
 	if len(all) == 0 {
 		return nil, nil, errs.E(errs.Denied, "", "no partition that herd %s may use has the system %s", herd, name).

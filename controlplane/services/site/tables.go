@@ -73,6 +73,7 @@ func Read(r barn.Reader) (*v1.Site, error) {
 	p, partitionErr := Partitions(r)
 	g, groupErr := groups.List(r, "")
 	slices.SortFunc(g, func(a, b *v1.Group) int { return cmp.Compare(a.Gid, b.Gid) })
-	s := &v1.Site{Users: u, Groups: g, Mounts: m, Partitions: p}
-	return s, cmp.Or(userErr, groupErr, mountErr, partitionErr, readRules(r, s))
+	slurm, slurmErr := SlurmSettings(r)
+	s := &v1.Site{Users: u, Groups: g, Mounts: m, Partitions: p, Slurm: slurm}
+	return s, cmp.Or(userErr, groupErr, mountErr, partitionErr, slurmErr, readRules(r, s))
 }

@@ -110,12 +110,16 @@ func (s *server) SetReceiver(ctx context.Context, req *v1.SetTraceReceiverReques
 	if err := s.host.Propose(ctx, cmdSet, setPayload{URL: r.URL, Link: req.GetLink()}, req.GetRequestId(), nil); err != nil {
 		return nil, err
 	}
+	barn.AfterCommit(ctx, s.restartDelivery)
+	return s.GetReceiver(ctx, nil)
+}
+
+func (s *server) restartDelivery() {
 	s.deliveryErr.Store(nil)
 	select {
 	case s.changed <- struct{}{}:
 	default:
 	}
-	return s.GetReceiver(ctx, nil)
 }
 
 // checkReceiver validates the receiver in a request and sends it a test span. It returns the receiver if the span is

@@ -62,9 +62,10 @@ func TestOpenRoundTrip(t *testing.T) {
 
 func TestSealedLineHidesContent(t *testing.T) {
 	s, o := keys(t)
-	r := Row{Kind: "step", Step: "Check", Source: "people", Offset: 7, Err: errors.New("no such person: Ada"), Original: []byte(`{"name":"Ada"}`)}
+	r := Row{Kind: "step", Step: "Check", Source: "people", Offset: 7, Err: errors.New("no such person: Ada L."), Original: []byte(`{"name":"Ada L."}`)}
 	line := string(r.Append(nil, s))
-	if strings.Contains(line, "Ada") || strings.Contains(line, "original") || strings.Contains(line, "error") {
+	// Each of these has a character that base64 lacks, so the ciphertext cannot contain it by chance.
+	if strings.Contains(line, "Ada L.") || strings.Contains(line, `"original`) || strings.Contains(line, `"error`) {
 		t.Errorf("the sealed line leaks row data: %s", line)
 	}
 	for _, c := range []struct{ name, line string }{

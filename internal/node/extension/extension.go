@@ -31,9 +31,14 @@ type Manifest struct {
 // rejects the extension, and shows this name in the reason.
 const daemonGuard = "upgrade-this-node-to-run-daemons"
 
+// networkGuard does the same for release 0.4, which would run a daemon without the network that it needs.
+const networkGuard = "upgrade-this-node-for-daemons-with-network"
+
 // Write stores the manifest in the extension at root.
 func (m Manifest) Write(root string) error {
-	if len(m.Daemons) > 0 {
+	if slices.ContainsFunc(m.Daemons, func(d Daemon) bool { return d.Network }) {
+		m.Modules = append([]Module{{Name: networkGuard}}, m.Modules...)
+	} else if len(m.Daemons) > 0 {
 		m.Modules = append([]Module{{Name: daemonGuard}}, m.Modules...)
 	}
 	data, err := json.Marshal(m)
@@ -49,7 +54,7 @@ func ReadManifest(root string) (m Manifest, err error) {
 	if err == nil {
 		err = json.Unmarshal(data, &m)
 	}
-	m.Modules = slices.DeleteFunc(m.Modules, func(module Module) bool { return module.Name == daemonGuard })
+	m.Modules = slices.DeleteFunc(m.Modules, func(module Module) bool { return module.Name == daemonGuard || module.Name == networkGuard })
 	return m, err
 }
 
@@ -60,6 +65,8 @@ type Daemon struct {
 	Ready   string   `json:"ready"`             // the daemon is ready once a line of its output contains this text
 	Devices []string `json:"devices,omitempty"` // run only if one of these devices is present; if empty, always run
 	Admin   bool     `json:"admin,omitempty"`   // the daemon has CAP_SYS_ADMIN
+	Network bool     `json:"network,omitempty"` // the daemon uses the node's network
+	Ports   []uint16 `json:"ports,omitempty"`   // with Network: the TCP and UDP ports that the node's firewall opens
 }
 
 // Module is a kernel module to load.

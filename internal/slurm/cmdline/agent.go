@@ -3,6 +3,7 @@ package cmdline
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -36,14 +37,32 @@ func (p *Process) Retry(ctx context.Context, call func() error) error {
 	backoff := NewBackoff()
 	for start, notified := time.Now(), false; ; {
 		err := call()
-		if !Transient(err) || time.Since(start) > RetryTimeout || backoff.Wait(ctx) != nil {
+		if !Transient(err) {
 			return err
+		}
+		if time.Since(start) > RetryTimeout || backoff.Wait(ctx) != nil {
+			return p.Outage(err)
 		}
 		if !notified && time.Since(start) > RetryNoticeDelay {
 			notified = true
-			p.Notice("%v; retrying", err)
+			p.Notice("%v; retrying", p.Outage(err))
 		}
 	}
+}
+
+// Outage words a transient error for the user of a Slurm command, who has neither contexts nor --address.
+func (p *Process) Outage(err error) error {
+	conn, dialErr := net.Dial("unix", p.Socket)
+	if dialErr != nil {
+		return errs.E(errs.Unavailable, "reach Runink's agent on this host", "%w", dialErr).
+			WithHint("try again later, or ask an operator to check runink-agent.service")
+	}
+	conn.Close()
+	const hint = "try again later, or ask an operator to run `runink doctor`"
+	if errors.Is(err, errs.Timeout) {
+		return errs.E(errs.Timeout, "", "Runink's control plane has not answered in time").WithHint(hint)
+	}
+	return errs.E(errs.Unavailable, "", "%w", err).WithHint(hint)
 }
 
 func (p *Process) callAgent(ctx context.Context, req plain.Request) (resp plain.Response, err error) {

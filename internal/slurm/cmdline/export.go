@@ -2,12 +2,15 @@ package cmdline
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
 // Environment holds the variables of a job or task.
@@ -96,11 +99,26 @@ func exportsAll(o *Options) bool {
 
 func isAll(item string) bool { return strings.EqualFold(item, "ALL") }
 
+// stepExport is the variable that gives srun a default for --export.
+const stepExport = "SLURM_EXPORT_ENV"
+
+// passOnExport makes the script's steps inherit --export, if the cluster imitates Slurm 24.11.
+func (p *Process) passOnExport(ctx context.Context, o *Options, env Environment) error {
+	if !o.Has("export") || env[stepExport] != "" {
+		return nil
+	}
+	settings, err := p.Settings(ctx)
+	if settings.Release == plain.Release2411 {
+		env[stepExport] = o.Text("export")
+	}
+	return err
+}
+
 // noteStepExport prints a notice if the script's steps would get a different environment in Slurm. Slurm applies
-// sbatch's --export list to the steps too. Runink does not, because scripts expect their steps to receive the
+// sbatch's --export list to the steps too. By default Runink does not, because scripts expect their steps to receive the
 // variables that the script sets.
-func (p *Process) noteStepExport(o *Options, script []byte) {
-	if exportsAll(o) || bytes.Contains(script, []byte("_EXPORT_ENV")) {
+func (p *Process) noteStepExport(o *Options, script []byte, env Environment) {
+	if exportsAll(o) || env[stepExport] != "" || bytes.Contains(script, []byte("_EXPORT_ENV")) {
 		return
 	}
 	for line := range strings.Lines(string(script)) {

@@ -2,6 +2,7 @@ package cmdline
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -88,6 +89,20 @@ func Distribution(o *Options) string {
 	return order
 }
 
+// checkDistribution rejects an unknown value of --distribution if the cluster imitates Slurm 24.11. Otherwise the value
+// is ignored, because earlier releases ran such scripts.
+func (p *Process) checkDistribution(ctx context.Context, o *Options) error {
+	order := Distribution(o)
+	if slices.Contains([]string{"", "*", "block", "cyclic", "arbitrary"}, order) || strings.HasPrefix(order, "plane") || o.FromVariable("distribution") {
+		return nil
+	}
+	settings, err := p.Settings(ctx)
+	if settings.Release == plain.Release2411 {
+		o.Fail("distribution", errors.New("expected block, cyclic or arbitrary"))
+	}
+	return cmp.Or(err, o.Err)
+}
+
 // TaskNodes returns the node of each task, if SLURM_HOSTFILE or --distribution=arbitrary specifies them. It records
 // any error in o.Err.
 func (p *Process) TaskNodes(o *Options) (nodes []string) {
@@ -140,7 +155,7 @@ func (p *Process) setLayout(s *plain.Spec, o *Options) {
 			// number of tasks on any node.
 			tasks[name]++
 			if !s.Overcommit {
-				s.MinCpus = max(s.MinCpus, int32(min(maxCount, int64(tasks[name])*int64(max(1, s.CpusPerTask)))))
+				s.MinCpus = max(s.MinCpus, countOf(o, "CPUs on one node", int64(tasks[name])*int64(max(1, s.CpusPerTask))))
 			}
 		}
 	}
@@ -189,14 +204,23 @@ func (p *Process) setTasksPerCore(s *plain.Spec, o *Options) {
 		if minText, _, _ := strings.Cut(text, "-"); minText != "" && minText != "*" {
 			count, err := ParseCount(minText)
 			o.Fail(name, err)
-			tasks, levelsSet = min(maxCount, tasks*int64(count)), levelsSet+1
+			tasks, levelsSet = min(maxCount+1, tasks*int64(count)), levelsSet+1 // countOf rejects the excess
 		}
 	}
 	fixedNodeCount := (s.Nodes > 0 || len(s.NodeNames) > 0 || o.Has("extra-node-info")) && s.MaxNodes <= s.Nodes
 	if fixedNodeCount && s.Tasks == 0 && s.TasksPerNode == 0 && levelsSet > 0 && (p.Name != "srun" || levelsSet == 3) {
-		s.Tasks = int32(tasks)
+		s.Tasks = countOf(o, "tasks", tasks)
 		if s.Tasks > max(1, s.Nodes, int32(len(s.NodeNames))) {
 			p.Notice("the socket and core counts give the job %d tasks; set --ntasks-per-node=1 for one on each node", s.Tasks)
 		}
 	}
+}
+
+// countOf returns a number of tasks or CPUs that follows from several options. If it is too large, it records an error.
+func countOf(o *Options, what string, count int64) int32 {
+	if count > maxCount {
+		o.Err = cmp.Or[error](o.Err, Invalid("the options give the job more than %d %s", maxCount, what).WithHint("request less"))
+		return 0
+	}
+	return int32(count)
 }

@@ -23,6 +23,10 @@ func exportLimits(o *Options, env Environment) {
 			o.Fail("propagate", errors.New("expected ALL, NONE, or names of limits such as STACK,NOFILE"))
 		}
 	}
+	delete(env, plain.ChosenLimits)
+	if o.Has("propagate") && !slices.Equal(wanted, []string{"NONE"}) {
+		env[plain.ChosenLimits] = "1"
+	}
 	for name, resource := range plain.Limits() {
 		delete(env, plain.LimitPrefix+name)
 		if len(wanted) > 0 && !slices.Contains(wanted, name) && !slices.Contains(wanted, "ALL") {

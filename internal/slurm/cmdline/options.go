@@ -38,6 +38,7 @@ func (s setting) variableText() string {
 type Options struct {
 	table        []option
 	inOrder      bool
+	lenient      bool // skip the options that are unknown or malformed; see Scan
 	settings     map[string]setting
 	allValues    map[string][]string // the value of every occurrence of each option; only the highest-precedence source that sets the option counts
 	settingCount int

@@ -19,13 +19,6 @@ import (
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
-// Version is the Slurm release that the commands are compatible with. Workflow engines parse the second word of
-// VersionLine to decide which options to use.
-const (
-	Version     = "22.05.8"
-	VersionLine = "slurm " + Version + " (Runink's compatible commands)"
-)
-
 // Process holds the environment in which a command runs.
 type Process struct {
 	Name   string
@@ -41,6 +34,8 @@ type Process struct {
 	silent           bool // suppress notices
 
 	Cluster string // set by CheckCluster if --clusters was given
+
+	settings *plain.Settings // set by Settings
 }
 
 // NewProcess returns a Process for running the named command in the current process.
@@ -136,7 +131,7 @@ func (p *Process) run(ctx context.Context, c Command, args []string) error {
 		fmt.Fprintf(p.Stdout, "Usage: %s %s\n%s", p.Name, c.Usage, o.help())
 		return nil
 	case o.Has("version"):
-		fmt.Fprintln(p.Stdout, VersionLine)
+		fmt.Fprintln(p.Stdout, p.VersionLine(ctx))
 		return nil
 	}
 	if err := p.checkSupport(o); err != nil {

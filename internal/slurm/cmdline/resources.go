@@ -1,6 +1,7 @@
 package cmdline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -152,4 +153,31 @@ func parseGres(text string) (name string, count int64, err error) {
 	}
 	name, err = ParseText(strings.Join(parts, "/"))
 	return name, count, err
+}
+
+// applyTRESPerTask translates --tres-per-task, such as cpu=2,gres/gpu:h100=1, into --cpus-per-task and --gpus-per-task.
+func applyTRESPerTask(o *Options) {
+	const option = "tres-per-task"
+	values := map[string][]string{}
+	for _, item := range o.List(option) {
+		resource, count, _ := strings.Cut(strings.Replace(strings.Replace(item, "gres:", "gres/", 1), "=", ":", 1), ":")
+		switch resource {
+		case "cpu":
+			values["cpus-per-task"] = []string{count}
+		case "gres/gpu":
+			values["gpus-per-task"] = append(values["gpus-per-task"], cmp.Or(count, "1"))
+		default:
+			o.Fail(option, Unsupported(fmt.Sprintf("the resource %.40q for each task", resource)).WithHint("use cpu or gres/gpu, or request it with --gres or --licenses"))
+		}
+	}
+	for name, list := range values {
+		s := o.settings[option]
+		s.text = strings.Join(list, ",")
+		if other := o.settings[name]; other.from == s.from && s.from != variable && other.text != s.text {
+			o.Fail(option, fmt.Errorf("the value conflicts with --%s", name))
+		} else if other.from < s.from {
+			o.settings[name], o.allValues[name] = s, []string{s.text}
+		}
+	}
+	o.Remove(option)
 }

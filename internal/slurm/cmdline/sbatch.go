@@ -18,12 +18,12 @@ import (
 
 // Options that sbatch, srun and salloc share. Runink always behaves as if --use-min-nodes were given.
 const (
-	SupportedOptions = ` cores-per-socket= distribution|m= extra-node-info|B= sockets-per-node= use-min-nodes `
+	SupportedOptions = ` cores-per-socket= distribution|m= extra-node-info|B= sockets-per-node= tres-per-task= use-min-nodes `
 	IgnoredOptions   = ` acctg-freq= contiguous core-spec|S= cpu-freq= delay-boot= gpu-freq=
 		gres-flags= hint= mem-bind= no-kill|k? ntasks-per-core= ntasks-per-socket= oversubscribe|s prefer= priority=
 		profile= spread-job threads-per-core= time-min= verbose|v wckey= `
-	RejectedOptions = ` bb= bbf= cluster-constraint= gid= gpus-per-socket= mcs-label=
-		network= power= reboot thread-spec= tres-per-task= uid= `
+	RejectedOptions = ` bb= bbf= cluster-constraint= container-id= extra= gid= gpus-per-socket= mcs-label=
+		network= oom-kill-step? power= reboot resv-ports? segment= stepmgr thread-spec= tres-bind= uid= `
 )
 
 // WouldBeAccepted is the answer to --test-only.
@@ -51,7 +51,7 @@ func Sbatch() Command {
 }
 
 func (p *Process) sbatch(ctx context.Context, o *Options, args []string) error {
-	req, err := p.submission(o, args)
+	req, err := p.submission(ctx, o, args)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (p *Process) sbatch(ctx context.Context, o *Options, args []string) error {
 		fmt.Fprintf(p.Stdout, "%d;%s\n", resp.ID, p.Cluster)
 	case o.Has("parsable"):
 		fmt.Fprintln(p.Stdout, resp.ID)
-	case o.Has("quiet"):
+	case o.settings["quiet"].from > directive: // Slurm ignores this option in a script.
 	case p.Cluster != "":
 		fmt.Fprintln(p.Stdout, "Submitted batch job", resp.ID, "on cluster", p.Cluster)
 	default:
@@ -85,7 +85,7 @@ func (p *Process) sbatch(ctx context.Context, o *Options, args []string) error {
 }
 
 // submission builds the request from the script, the options and the state of this process.
-func (p *Process) submission(o *Options, args []string) (*plain.Submission, error) {
+func (p *Process) submission(ctx context.Context, o *Options, args []string) (*plain.Submission, error) {
 	name, text, err := p.loadScript(o, args)
 	if err != nil {
 		return nil, err
@@ -93,10 +93,16 @@ func (p *Process) submission(o *Options, args []string) (*plain.Submission, erro
 	dir, dirErr := syscall.Getwd() // unlike os.Getwd, this resolves symlinks, which may not be visible inside the job
 	host, hostErr := os.Hostname()
 	umask, umaskErr := p.Umask()
-	if err := cmp.Or(p.checkSupport(o), umaskErr, errs.Wrap("get the working directory", dirErr), hostErr); err != nil {
+	if err := cmp.Or(p.checkSupport(o), p.checkDistribution(ctx, o), umaskErr, errs.Wrap("get the working directory", dirErr), hostErr); err != nil {
 		return nil, err
 	}
 	spec, env := p.JobSpec(o, dir), p.ExportedEnv(o, false)
+	if o.Err != nil {
+		return nil, o.Err
+	}
+	if err := p.passOnExport(ctx, o, env); err != nil {
+		return nil, err
+	}
 	spec.Name = cmp.Or(spec.Name, filepath.Base(name))
 	env["SLURM_SUBMIT_DIR"], env["SLURM_SUBMIT_HOST"] = dir, host
 	script := &plain.Script{Text: text, Umask: umask}
@@ -108,7 +114,7 @@ func (p *Process) submission(o *Options, args []string) (*plain.Submission, erro
 
 // finishSubmission adds the variables that mirror the options to env, and returns the request.
 func (p *Process) finishSubmission(o *Options, spec *plain.Spec, script *plain.Script, env Environment) (*plain.Submission, error) {
-	p.noteStepExport(o, script.Text)
+	p.noteStepExport(o, script.Text, env)
 	p.ExportOptions(o, env)
 	delete(env, "SLURM_OPEN_MODE")
 	if spec.Append {

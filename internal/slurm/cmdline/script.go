@@ -89,6 +89,10 @@ func (p *Process) readSlurmDirectives(o *Options, name, script string) error {
 
 func (o *Options) parseDirective(text, location string) error {
 	words, err := SplitWords(text)
+	if o.lenient {
+		o.scan(words, directive)
+		return nil
+	}
 	if err != nil {
 		return usageError{Invalid("%s%w", location, err)}
 	}

@@ -15,6 +15,7 @@ import (
 
 // JobSpec builds a job spec from sbatch's options. It records an invalid value in o.Err.
 func (p *Process) JobSpec(o *Options, dir string) *plain.Spec {
+	applyTRESPerTask(o)
 	parseTime := func(text string) (time.Time, error) { return ParseTime(text, p.Now, true) }
 	begin, deadline := Value(o, "begin", parseTime), Value(o, "deadline", parseTime)
 	s := &plain.Spec{
@@ -46,6 +47,7 @@ func (p *Process) JobSpec(o *Options, dir string) *plain.Spec {
 		Begin:            max(0, begin.Unix()),
 		Deadline:         max(0, deadline.Unix()),
 		NoRequeue:        o.Overrides("no-requeue", "requeue"),
+		Requeue:          o.Overrides("requeue", "no-requeue"),
 		Dependencies:     Value(o, "dependency", ParseDependencies),
 		AnyDependency:    strings.Contains(o.Text("dependency"), "?"),
 
@@ -57,6 +59,7 @@ func (p *Process) JobSpec(o *Options, dir string) *plain.Spec {
 	}
 	p.setLayout(s, o)
 	setResources(s, o)
+	p.noteOtherGPUCount(s, o)
 	if s.Tasks > 0 && s.Tasks < s.Nodes {
 		p.Notice("%d tasks cannot run on %d nodes, so the node count is reduced to %[1]d", s.Tasks, s.Nodes)
 	}

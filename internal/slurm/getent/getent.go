@@ -1,9 +1,9 @@
 // Package getent looks up users and groups with the getent command, which queries every source of the host's name
-// service.
+// service. Apart from finding further members of a group, it never depends on the service listing all users, or the
+// members of a group.
 package getent
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -12,190 +12,204 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slurm/job"
 )
 
 const (
 	op = "run getent"
-	// firstID is the lowest uid or gid of a regular user. A job that ran with the ID of a system account could read
-	// that account's secrets.
-	firstID = 1000
-	nobody  = 65534
 	// notFound is getent's exit code if one of the keys is unknown.
 	notFound = 2
+	// keysPerCall keeps the command line short.
+	keysPerCall = 1000
 )
 
-// Membership holds the members of the requested groups, according to the name service. For each user, Herds lists
-// the requested groups that the user belongs to.
-type Membership struct {
-	Users     []*v1.User
-	Groups    []*v1.Group // all groups that the users belong to
-	requested []string
+// entry holds the fields of a line of passwd(5) or group(5). Missing fields are empty.
+type entry [7]string
+
+func (e entry) name() string { return e[0] }
+
+// id returns the uid of a user, or the gid of a group.
+func (e entry) id() uint32         { return parseID(e[2]) }
+func (e entry) primaryGID() uint32 { return parseID(e[3]) }
+func (e entry) home() string       { return e[5] }
+func (e entry) members() []string {
+	return strings.FieldsFunc(e[3], func(r rune) bool { return r == ',' })
 }
 
-// runGetent returns the entries of a database for the given keys. Without keys, it returns all entries that the
-// database enumerates.
-func runGetent(ctx context.Context, database string, keys ...string) (entries []string, err error) {
-	out, err := exec.CommandContext(ctx, "getent", append([]string{"--", database}, keys...)...).Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); err != nil && (!ok || exit.ExitCode() != notFound) {
-		return nil, errs.E(errs.Unavailable, op, "%s: %w", database, err).WithHint("run the command on a submit host that can resolve the users")
-	}
-	return strings.FieldsFunc(string(out), func(r rune) bool { return r == '\n' }), nil
-}
-
-// lookUp is like runGetent, but accepts any number of keys. If keys is empty, it returns no entries.
-func lookUp(ctx context.Context, database string, keys []string) (entries []string, err error) {
-	for batch := range slices.Chunk(keys, 1000) {
-		more, err := runGetent(ctx, database, batch...)
-		if err != nil {
-			return nil, err
-		}
-		entries = append(entries, more...)
-	}
-	return entries, nil
-}
-
-// UserUnknown reports whether the name service confirms that no user has this name. It returns false if the lookup
-// fails.
-func UserUnknown(ctx context.Context, name string) bool {
-	entries, err := runGetent(ctx, "passwd", name)
-	return err == nil && len(entries) == 0
-}
-
-// fields splits an entry into at least n fields.
-func fields(entry string, n int) []string {
-	return append(strings.Split(entry, ":"), make([]string, n)...)
-}
-
-// regularID parses a uid or gid. It returns 0 if text is not the ID of a regular user or group.
-func regularID(text string) uint32 {
-	n, err := strconv.ParseUint(text, 10, 31)
-	if err != nil || n < firstID || n == nobody {
+// parseID returns 0, which no job may have, unless text is a uid or gid.
+func parseID(text string) uint32 {
+	n, err := strconv.ParseUint(text, 10, 32)
+	if err != nil {
 		return 0
 	}
 	return uint32(n)
 }
 
-// Members returns the users who belong to any of the groups, including as their primary group.
-//
-// Errors: NotFound for an unknown group. While the directory service is unavailable, its groups also appear to be
-// unknown.
-func Members(ctx context.Context, groups []string) (*Membership, error) {
-	passwdEntries, err := runGetent(ctx, "passwd")
+func idText(id uint32) string { return strconv.FormatUint(uint64(id), 10) }
+
+// run returns the lines that getent prints.
+func run(ctx context.Context, args ...string) ([]string, error) {
+	out, err := exec.CommandContext(ctx, "getent", args...).Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); err != nil && (!ok || exit.ExitCode() != notFound) {
+		return nil, errs.E(errs.Unavailable, op, "%w", err).WithHint("run the command on a submit host that can resolve the users")
+	}
+	return strings.FieldsFunc(string(out), func(r rune) bool { return r == '\n' }), nil
+}
+
+// lookUpLines returns the lines of a database for any number of keys. Unknown keys have none.
+func lookUpLines(ctx context.Context, database string, keys []string) (lines []string, err error) {
+	for batch := range slices.Chunk(keys, keysPerCall) {
+		more, err := run(ctx, append([]string{"--", database}, batch...)...)
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, more...)
+	}
+	return lines, nil
+}
+
+func lookUp(ctx context.Context, database string, keys ...string) ([]entry, error) {
+	lines, err := lookUpLines(ctx, database, keys)
+	return parseEntries(lines), err
+}
+
+func parseEntries(lines []string) []entry {
+	entries := make([]entry, len(lines))
+	for i, line := range lines {
+		copy(entries[i][:], strings.Split(line, ":"))
+	}
+	return entries
+}
+
+// UserUnknown reports whether the name service confirms that no user has this name. It returns false if the lookup
+// fails.
+func UserUnknown(ctx context.Context, name string) bool {
+	entries, err := lookUp(ctx, "passwd", name)
+	return err == nil && len(entries) == 0
+}
+
+// resolve returns the entry for each known key. A source may answer with another name than the key, in another case or
+// with a domain, and getent does not say which key a line is for. The keys are therefore halved until that is clear.
+func resolve(ctx context.Context, database string, keys []string) (map[string]entry, error) {
+	entries, err := lookUp(ctx, database, keys...)
 	if err != nil {
 		return nil, err
 	}
-	herds := map[string][]string{} // by user
-	for _, name := range groups {
-		entry, err := runGetent(ctx, "group", name)
+	byKey, rest := map[string]entry{}, entries
+	for _, key := range keys {
+		if len(rest) > 0 && (len(entries) >= len(keys) || rest[0].name() == key || idText(rest[0].id()) == key) {
+			byKey[key], rest = rest[0], rest[1:]
+		}
+	}
+	if len(rest) == 0 || len(keys) == 1 {
+		return byKey, nil
+	}
+	clear(byKey)
+	for half := range slices.Chunk(keys, (len(keys)+1)/2) {
+		part, err := resolve(ctx, database, half)
 		if err != nil {
 			return nil, err
-		} else if len(entry) == 0 {
-			return nil, errs.E(errs.NotFound, op, "group %q not found", name).WithHint("check that `getent group %s` prints the group", name)
 		}
-		group := fields(entry[0], 4)
-		members := strings.FieldsFunc(group[3], func(r rune) bool { return r == ',' })
-		for _, user := range passwdEntries {
-			if f := fields(user, 4); f[3] == group[2] && !slices.Contains(members, f[0]) {
-				members = append(members, f[0])
-			}
-		}
-		for _, member := range members {
-			herds[member] = append(herds[member], name)
-		}
+		maps.Copy(byKey, part)
 	}
-	membership := &Membership{requested: groups}
-	return membership, membership.describe(ctx, herds)
+	return byKey, nil
 }
 
-func (m *Membership) describe(ctx context.Context, herds map[string][]string) error {
-	names := slices.Sorted(maps.Keys(herds))
-	users, userErr := lookUp(ctx, "passwd", names)
-	memberships, err := lookUp(ctx, "initgroups", names)
-	if err := cmp.Or(userErr, err); err != nil {
-		return err
+// Users returns the names, IDs, groups and home directories of users, by the names that it was given. It omits unknown
+// users. A user's own name is the one that the name service prefers.
+func Users(ctx context.Context, names []string) (map[string]*v1.User, error) {
+	entries, err := resolve(ctx, "passwd", names)
+	if err != nil {
+		return nil, err
 	}
-	groupsOf, gids := map[string][]string{}, map[string]bool{}
-	for _, line := range memberships {
-		if f := strings.Fields(line); len(f) > 0 {
-			groupsOf[f[0]] = f[1:]
+	// getent takes a number for a uid, which may be that of somebody else.
+	maps.DeleteFunc(entries, func(name string, e entry) bool { return parseID(name) == e.id() && e.id() != 0 && e.name() != name })
+	return describe(ctx, entries)
+}
+
+// describe adds the groups to entries of passwd. Entries of the same name get the same user.
+func describe(ctx context.Context, entries map[string]entry) (map[string]*v1.User, error) {
+	byKey, byName := map[string]*v1.User{}, map[string]*v1.User{}
+	for key, e := range entries {
+		if byName[e.name()] == nil {
+			byName[e.name()] = &v1.User{Name: e.name(), Uid: e.id(), Gid: e.primaryGID(), Home: e.home()}
 		}
+		byKey[key] = byName[e.name()]
 	}
-	for _, entry := range users {
-		f := fields(entry, 6)
-		u := &v1.User{Name: f[0], Uid: regularID(f[2]), Gid: regularID(f[3]), Home: f[5], Herds: herds[f[0]], Shares: 1}
-		for _, gid := range groupsOf[u.Name] {
-			if n := regularID(gid); n != 0 && n != u.Gid {
-				u.Groups = append(u.Groups, n)
-			}
-		}
-		if u.Gid == 0 && len(u.Groups) > 0 {
-			// The primary group is often a system group, such as "users". Use the first supplementary group in its
-			// place.
-			u.Gid, u.Groups = u.Groups[0], u.Groups[1:]
-		}
-		if u.Uid == 0 || u.Gid == 0 || len(u.Herds) == 0 {
+	names := slices.Sorted(maps.Keys(byName))
+	lines, err := lookUpLines(ctx, "initgroups", names)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names { // A name may contain spaces, so a line cannot be split without knowing it.
+		if len(lines) == 0 || !strings.HasPrefix(lines[0]+" ", name+" ") {
 			continue
 		}
-		slices.Sort(u.Groups)
-		m.Users = append(m.Users, u)
-		for _, gid := range append(u.Groups, u.Gid) {
-			gids[strconv.Itoa(int(gid))] = true
-		}
-	}
-	groups, err := lookUp(ctx, "group", slices.Sorted(maps.Keys(gids)))
-	for _, entry := range groups {
-		f := fields(entry, 3)
-		m.Groups = append(m.Groups, &v1.Group{Name: f[0], Gid: regularID(f[2])})
-	}
-	return err
-}
-
-// Changes compares the membership with the cluster's recorded users and groups. It returns the records to add or
-// update, and the names of the users to delete. If herd is not empty, the members of all requested groups are put
-// into that herd. Otherwise each group maps to the herd of the same name.
-func (m *Membership) Changes(recorded *v1.Site, herd string) (put *v1.Site, deleted []string) {
-	put, managed := &v1.Site{}, m.requested
-	if herd != "" {
-		managed = []string{herd}
-	}
-	members := map[string]*v1.User{}
-	for _, u := range m.Users {
-		members[u.Name] = proto.CloneOf(u)
-		if herd != "" {
-			members[u.Name].Herds = managed
-		}
-	}
-	for _, old := range recorded.Users {
-		u := cmp.Or(members[old.Name], &v1.User{})
-		// Preserve the order, because the first herd is the user's default.
-		herds := slices.DeleteFunc(slices.Clone(old.Herds), func(h string) bool { return slices.Contains(managed, h) && !slices.Contains(u.Herds, h) })
-		for _, h := range u.Herds {
-			if !slices.Contains(herds, h) {
-				herds = append(herds, h)
+		u, gids := byName[name], lines[0][len(name):]
+		lines = lines[1:]
+		for text := range strings.FieldsSeq(gids) {
+			if gid := parseID(text); gid != 0 && gid != u.Gid && !slices.Contains(u.Groups, gid) {
+				u.Groups = append(u.Groups, gid)
 			}
 		}
-		if u.Name == "" {
-			u = proto.CloneOf(old)
+		slices.Sort(u.Groups)
+	}
+	return byKey, nil
+}
+
+// Groups returns groups by the names or gids that it was given. It omits unknown groups, and that of root.
+func Groups(ctx context.Context, keys []string) (map[string]*v1.Group, error) {
+	entries, err := resolve(ctx, "group", keys)
+	groups := map[string]*v1.Group{}
+	for key, e := range entries {
+		if e.id() != 0 {
+			groups[key] = &v1.Group{Name: e.name(), Gid: e.id()}
 		}
-		u.Herds, u.Logins, u.Shares, u.Limits = herds, old.Logins, old.Shares, old.Limits
-		delete(members, old.Name)
-		if len(herds) == 0 {
-			deleted = append(deleted, old.Name)
-		} else if !proto.Equal(u, old) {
-			put.Users = append(put.Users, u)
+	}
+	return groups, err
+}
+
+// GroupsOf returns the groups of the users, each user's primary group first.
+func GroupsOf(ctx context.Context, users ...*v1.User) ([]*v1.Group, error) {
+	var keys []string
+	seen := map[uint32]bool{}
+	for _, u := range users {
+		for _, gid := range append([]uint32{u.Gid}, u.Groups...) {
+			if !seen[gid] {
+				keys, seen[gid] = append(keys, idText(gid)), true
+			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		put.Users = append(put.Users, members[name])
+	byKey, err := Groups(ctx, keys)
+	var groups []*v1.Group
+	for _, key := range keys {
+		if byKey[key] != nil {
+			groups = append(groups, byKey[key])
+		}
 	}
-	names := map[uint32]string{}
-	for _, g := range recorded.Groups {
-		names[g.Gid] = g.Name
+	return groups, err
+}
+
+// Identity describes the user with the given uid. It returns nil for a system account and for an unknown user.
+func Identity(ctx context.Context, uid uint32) (*v1.EnrolRequest, error) {
+	if !job.IsRegularID(uid) {
+		return nil, nil
 	}
-	put.Groups = slices.DeleteFunc(slices.Clone(m.Groups), func(g *v1.Group) bool { return names[g.Gid] == g.Name })
-	return put, deleted
+	entries, err := resolve(ctx, "passwd", []string{idText(uid)})
+	if err != nil || len(entries) == 0 {
+		return nil, err
+	}
+	users, err := describe(ctx, entries)
+	if err != nil {
+		return nil, err
+	}
+	u := users[idText(uid)]
+	WithholdLargeGroups(u)
+	groups, err := GroupsOf(ctx, u)
+	if err != nil {
+		return nil, err
+	}
+	return &v1.EnrolRequest{Name: u.Name, Uid: uid, Gid: u.Gid, Gids: u.Groups, Home: u.Home, Groups: groups}, nil
 }

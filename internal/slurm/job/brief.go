@@ -10,7 +10,7 @@ func Brief(j *v1.Job) *v1.Job {
 	return &v1.Job{
 		ArrayId: j.ArrayId, Indexes: j.Indexes, User: j.User, Uid: j.Uid, Cpus: j.Cpus, Memory: j.Memory, State: j.State, Reason: j.Reason,
 		Node: j.Node, Shares: j.Shares, Started: j.Started, Ended: j.Ended, Partitions: j.Partitions,
-		Suspended: j.Suspended, SuspendedSeconds: j.SuspendedSeconds, Restarts: j.Restarts,
+		Suspended: j.Suspended, SuspendedSeconds: j.SuspendedSeconds, Restarts: j.Restarts, ExitSignal: j.ExitSignal,
 		Spec: &v1.JobSpec{
 			Herd: s.Herd, Partition: s.Partition, Qos: s.Qos, Reservation: s.Reservation, TimeLimitSeconds: s.TimeLimitSeconds,
 			Throttle: s.Throttle, Nice: s.Nice, Begin: s.Begin, PerNode: s.PerNode, MemoryPerCpu: s.MemoryPerCpu,

@@ -12,19 +12,26 @@ import (
 // noIndex is what Slurm substitutes for %a in a job that is not an array.
 const noIndex = "4294967294"
 
+// OutputPattern returns the file name pattern of a job's standard output.
+func OutputPattern(j *v1.Job) string {
+	if j.GetArrayId() != 0 {
+		return cmp.Or(j.GetSpec().GetOutput(), "slurm-%A_%a.out")
+	}
+	return cmp.Or(j.GetSpec().GetOutput(), "slurm-%j.out")
+}
+
 // Files returns the absolute paths of a job's standard input, output and error. A pattern whose value is not known
 // yet stays in the path.
-func Files(j *v1.Job) (stdin, stdout, stderr string) {
+func Files(j *v1.Job) (stdin, stdout, stderr string) { return FilesOn(j, cmp.Or(j.GetNode(), "%N")) }
+
+// FilesOn is like Files, but replaces %N with node.
+func FilesOn(j *v1.Job, node string) (stdin, stdout, stderr string) {
 	s := j.GetSpec()
-	output := "slurm-%j.out"
-	if j.GetArrayId() != 0 {
-		output = "slurm-%A_%a.out"
-	}
-	output = cmp.Or(s.GetOutput(), output)
+	output := OutputPattern(j)
 	id := strconv.FormatUint(j.GetId(), 10)
 	values := map[byte]string{
 		'j': id, 'J': id, 'A': strconv.FormatUint(cmp.Or(j.GetArrayId(), j.GetId()), 10), 'a': cmp.Or(j.GetIndexes(), noIndex),
-		'x': s.GetName(), 'u': j.GetUser(), 'N': cmp.Or(j.GetNode(), "%N"), 'n': "0", 't': "0", 's': "batch",
+		'x': s.GetName(), 'u': j.GetUser(), 'N': node, 'n': "0", 't': "0", 's': "batch",
 	}
 	if j.GetArrayId() != 0 && j.GetId() == j.GetArrayId() { // each element gets its own ID before it starts
 		values['j'], values['J'] = "", ""

@@ -1,7 +1,9 @@
 package job
 
 import (
+	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -55,4 +57,16 @@ func GPUsByType(all ...map[string]int64) map[string]int64 {
 		}
 	}
 	return counts
+}
+
+// TRESPerTask formats what each task of a job has requested, such as cpu=2,gres/gpu:h100=1.
+func TRESPerTask(spec *v1.JobSpec) string {
+	var items []string
+	if spec.CpusPerTask > 0 {
+		items = append(items, fmt.Sprint("cpu=", spec.CpusPerTask))
+	}
+	for _, name := range slices.Sorted(maps.Keys(spec.PerTask)) {
+		items = append(items, fmt.Sprint("gres/", strings.Replace(name, "/", ":", 1), "=", spec.PerTask[name]))
+	}
+	return strings.Join(items, ",")
 }

@@ -33,7 +33,7 @@ const (
 	Socket = plain.AgentSocket
 
 	// InitName is the name under which the runink binary runs as the init process of a job.
-	InitName = "job-init"
+	InitName = plain.InitName
 	// SSHServerName is the name under which that binary serves SSH on its standard input and output.
 	SSHServerName = "job-sshd"
 	// OOMSignal is the signal number that Slurm records for a step that ran out of memory.
@@ -52,7 +52,7 @@ const (
 
 // Commands returns the names of the Slurm commands that the runink binary can be invoked as.
 func Commands() []string {
-	return []string{"sacct", "sacctmgr", "salloc", "sbatch", "sbcast", "scancel", "scontrol", "sdiag", "seff", "sinfo", "sprio", "squeue", "sreport", "srun", "sshare", "sstat"}
+	return []string{"sacct", "sacctmgr", "salloc", "sbatch", "sbcast", "scancel", "scontrol", "scrontab", "sdiag", "seff", "sinfo", "sprio", "squeue", "sreport", "srun", "sshare", "sstat"}
 }
 
 // LaunchProbeArg is the argument with which the agent checks that Program is compatible. Program exits successfully
@@ -61,11 +61,14 @@ func Commands() []string {
 const LaunchProbeArg = "--reads-json-launch"
 
 // IsFeature reports whether a node label is a Slurm feature. A label is not a feature if it identifies the node,
-// marks it as trusted, counts its resources, or is set by its agent.
+// marks it as trusted, counts its resources, holds a setting, or is set by its agent.
 func IsFeature(label string) bool {
 	return !slices.Contains([]string{"node", "submit-host", "gpus-for-pipelines"}, label) && !strings.HasPrefix(label, "runs-") && !strings.HasPrefix(label, "resource/") &&
-		!topology.IsLabel(label)
+		!topology.IsLabel(label) && !IsNodeSetting(label)
 }
 
 // AlreadyFinished is Slurm's text for a change to a job that has ended.
 const AlreadyFinished = "Job has already finished"
+
+// AssumedLimit is the time limit, in seconds, from which Slurm calculates the end of a job that has no limit.
+const AssumedLimit = 365 * 24 * 3600

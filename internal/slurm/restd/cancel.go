@@ -43,7 +43,7 @@ func (r *request) cancelSelected(ctx context.Context) (object, error) {
 			errno = errnoInvalidJobID
 		}
 		return object{
-			"job_id": number(c.ID), "step_id": c.Reference, "federation": object{"sibling": ""},
+			"job_id": slurm.Number(c.ID), "step_id": c.Reference, "federation": object{"sibling": ""},
 			"error": object{"code": errno, "string": c.Rejection.Error(), "message": describe(c.Rejection)},
 		}
 	})}, nil

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/slurm"
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
@@ -84,22 +85,11 @@ func boolean(name string) converter {
 	return choices("true", "--"+name, "false", unset+name, "1", "--"+name, "0", unset+name)
 }
 
-// mailFlag returns the API's name for an event of --mail-type.
-func mailFlag(event string) string {
-	switch event {
-	case "TIME_LIMIT":
-		return "TIME=100%"
-	case "INVALID_DEPEND":
-		return "INVALID_DEPENDENCY"
-	}
-	return event
-}
-
 func mailTypes() converter {
 	var pairs []string
 	for _, event := range append(cmdline.MailEvents(), "ALL", "NONE") {
 		pairs = append(pairs, event, "--mail-type="+event)
-		if flag := mailFlag(event); flag != event {
+		if flag := slurm.MailFlag(event); flag != event {
 			pairs = append(pairs, flag, "--mail-type="+event)
 		}
 	}

@@ -16,18 +16,9 @@ import (
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
-// version is the last number of an API version, such as 40 for v0.0.40.
-type version int
+type version = slurm.Schema
 
-// legacy is the version that the commands print with --json. The later versions have a different schema.
-const legacy version = 38
-
-func (v version) String() string { return fmt.Sprintf("v0.0.%d", int(v)) }
-
-// releases returns the supported versions, each with the Slurm release that introduced it.
-func releases() map[version]string {
-	return map[version]string{legacy: cmdline.Version, 40: "23.11.0", 41: "24.05.0", 42: "24.11.0", 43: "25.05.0", 44: "25.11.0"}
-}
+const legacy = slurm.LegacySchema
 
 type route struct {
 	pattern    string // %s is the version
@@ -65,6 +56,8 @@ type request struct {
 	warnings []string
 }
 
+func (r *request) encoder() slurm.Encoder { return r.client.Encoder(r.version) }
+
 type handler struct {
 	jobs  v1.JobServiceClient
 	slots *bounded.Slots
@@ -73,10 +66,10 @@ type handler struct {
 
 func newHandler(jobs v1.JobServiceClient, log *slog.Logger) http.Handler {
 	h, mux := handler{jobs, bounded.NewSlots(maxRequests, maxTokenRequests), log}, http.NewServeMux()
-	for v := range releases() {
+	for v := range slurm.Schemas() {
 		for _, rt := range routes() {
 			serve := func(w http.ResponseWriter, in *http.Request) {
-				r := &request{Request: in, version: v, id: in.PathValue("id"), jobs: h.jobs}
+				r := &request{Request: in, version: v, id: in.PathValue("id"), jobs: h.jobs, client: slurm.NewClient(h.jobs, nil, time.Time{})}
 				if err := h.serve(w, r, rt); err != nil {
 					h.fail(w, r, err)
 				}
@@ -113,7 +106,7 @@ func (h handler) serve(w http.ResponseWriter, r *request, rt route) error {
 	if r.fields, err = parseQuery(r.URL.RawQuery, rt.parameters); err != nil {
 		return err
 	}
-	r.client = slurm.NewClient(h.jobs, r.site.Cluster, r.now)
+	r.client = slurm.NewClient(h.jobs, r.site, r.now)
 	body, err := rt.serve(r, ctx)
 	if err == nil {
 		body["errors"] = []object{}

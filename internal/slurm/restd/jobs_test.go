@@ -68,19 +68,19 @@ func TestMembersOfAJob(t *testing.T) {
 		Shares: []*v1.JobShare{{Node: "a", Cpus: 2, Memory: 20 << 20}, {Node: "b", Cpus: 1, Memory: 10 << 20}},
 		Steps:  []*v1.JobStep{{Started: now, Ended: now, ExitCode: 4, Cpus: 1, Shares: []uint32{1}, Usage: &v1.Usage{UserMicros: 7e6}}},
 	}
-	r := &request{version: 42, site: &v1.ListPartitionsResponse{}, client: slurm.NewClient(nil, "", time.Now())}
-	text, err := json.Marshal([]object{r.queuedJob(j), r.accountedJob(j)})
+	r := &request{version: 42, site: &v1.ListPartitionsResponse{}, client: slurm.NewClient(nil, nil, time.Now())}
+	text, err := json.Marshal([]object{r.encoder().QueuedJob(j), r.accountedJob(j)})
 	must(t, err)
 	for want, count := range map[string]int{
 		`"qos":"normal"`: 2,
-		`"memory_per_node":{"infinite":false,"number":0,"set":false}`:        2,
-		`"tasks_per_node":{"infinite":false,"number":2`:                      1,
-		`"cpus_per_tres":"gres/gpu:1"`:                                       1,
-		`{"cpus":{"count":1},"index":1,"memory":{"allocated":10},"name":"b"`: 1,
-		`"derived_exit_code":{"return_code":{"infinite":false,"number":4`:    1,
-		`"nodes":{"count":1,"range":"b"}`:                                    1,
-		`{"count":3,"id":1,"name":"","type":"cpu"}`:                          2,
-		`"user":{"microseconds":0,"seconds":3}`:                              1, // the script, without its step
+		`"memory_per_node":{"infinite":false,"number":0,"set":false}`:                          2,
+		`"tasks_per_node":{"infinite":false,"number":2`:                                        1,
+		`"cpus_per_tres":"gres/gpu:1"`:                                                         1,
+		`{"cpus":{"count":1,"used":0},"index":1,"memory":{"allocated":10,"used":0},"name":"b"`: 1,
+		`"derived_exit_code":{"return_code":{"infinite":false,"number":4`:                      2,
+		`"nodes":{"count":1,"list":["b"],"range":"b"}`:                                         1,
+		`{"count":3,"id":1,"name":"","type":"cpu"}`:                                            2,
+		`"user":{"microseconds":0,"seconds":3}`:                                                1, // the script, without its step
 	} {
 		if got := strings.Count(string(text), want); got != count {
 			t.Errorf("%s occurs %d times, want %d: %s", want, got, count, text)
@@ -90,7 +90,7 @@ func TestMembersOfAJob(t *testing.T) {
 
 func TestElapsedTimesExcludeSuspensions(t *testing.T) {
 	start, end := &timestamppb.Timestamp{Seconds: 100}, &timestamppb.Timestamp{Seconds: 200}
-	r := &request{version: 42, site: &v1.ListPartitionsResponse{}, client: slurm.NewClient(nil, "", end.AsTime())}
+	r := &request{version: 42, site: &v1.ListPartitionsResponse{}, client: slurm.NewClient(nil, nil, end.AsTime())}
 	for _, j := range []*v1.Job{
 		{State: "CANCELLED", SuspendedSeconds: 60, Suspensions: []*v1.JobSuspension{{Start: 120, Seconds: 60}}, Ended: end},
 		{State: "RUNNING", SuspendedSeconds: 60, Suspensions: []*v1.JobSuspension{{Start: 120, Seconds: 60}}},
@@ -133,10 +133,9 @@ func TestGPUsOnSeveralNodes(t *testing.T) {
 	}
 	n := &v1.JobNode{Cpus: 1, Memory: 1 << 30, AllocatedMemory: 1 << 30, Named: h100, AllocatedNamed: h100}
 	p := &v1.PartitionNodes{Partition: &v1.Partition{}, Nodes: []*v1.JobNode{n, n}}
-	_, describe := slurm.NodesJSON(nil)
 	for _, v := range []version{legacy, 40, 42} {
-		r := &request{version: v, site: &v1.ListPartitionsResponse{}, client: slurm.NewClient(nil, "", time.Now())}
-		text, err := json.Marshal([]object{r.queuedJob(j), r.accountedJob(j), r.node(n, describe(n)), r.partition(p)})
+		r := &request{version: v, site: &v1.ListPartitionsResponse{}, client: slurm.NewClient(nil, nil, time.Now())}
+		text, err := json.Marshal([]object{r.encoder().QueuedJob(j), r.accountedJob(j), r.encoder().Node(slurm.Node{JobNode: n}), r.encoder().Partition(r.site, p)})
 		must(t, err)
 		for want, count := range map[string]int{
 			`"gres_detail":["gpu:h100:1","gpu:a100:1"]`:                 1,
@@ -161,10 +160,10 @@ func TestMembersOfADeferredJob(t *testing.T) {
 	for v, members := range map[version][]string{
 		legacy: {`"eligible_time":900`, `"accrue_time":0`, `"end_time":960`},
 		40:     {`"eligible":900`, `"flags":["KILL_INVALID_DEPENDENCY"]`},
-		44:     {`"eligible_time":{"infinite":false,"number":900`, `"mail_type":["END","INVALID_DEPENDENCY","TIME=100%"]`},
+		44:     {`"eligible_time":{"infinite":false,"number":900`, `"mail_type":["END","TIME=100%","INVALID_DEPENDENCY"]`},
 	} {
-		r := &request{version: v, site: &v1.ListPartitionsResponse{}, client: slurm.NewClient(nil, "", time.Unix(100, 0))}
-		text, err := json.Marshal([]object{r.queuedJob(j), r.accountedJob(j)})
+		r := &request{version: v, site: &v1.ListPartitionsResponse{}, client: slurm.NewClient(nil, nil, time.Unix(100, 0))}
+		text, err := json.Marshal([]object{r.encoder().QueuedJob(j), r.accountedJob(j)})
 		must(t, err)
 		for _, want := range members {
 			if !strings.Contains(string(text), want) {

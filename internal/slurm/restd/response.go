@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slurm"
 )
 
 type object = map[string]any
@@ -73,18 +74,8 @@ func (h handler) fail(w http.ResponseWriter, r *request, err error) {
 }
 
 func (h handler) respond(w http.ResponseWriter, r *request, status int, body object) {
-	if release, ok := releases()[r.version]; ok {
-		parts := strings.Split(release, ".")
-		about := object{"release": release, "version": object{"major": parts[0], "minor": parts[1], "micro": parts[2]}}
-		if r.version == legacy {
-			body["meta"] = object{"Slurm": about, "plugin": object{"name": "Runink", "type": "openapi/" + legacy.String()}}
-		} else {
-			about["cluster"] = r.site.GetCluster()
-			body["meta"] = object{
-				"slurm": about, "client": object{"user": r.site.GetCaller().GetName()},
-				"plugin": object{"name": "Runink", "data_parser": "data_parser/" + r.version.String()},
-			}
-		}
+	if release, ok := slurm.Schemas()[r.version]; ok {
+		body["meta"] = r.encoder().Meta(release, r.site.GetCaller().GetName())
 	}
 	if r.version != legacy {
 		body["warnings"] = rowsOf(r.warnings, func(text string) object { return object{"description": text, "source": "runink"} })
@@ -124,35 +115,6 @@ func encode(w io.Writer, body object) error {
 	}
 	fmt.Fprintln(out, "}")
 	return out.Flush()
-}
-
-// number returns a number in the form of the versions after legacy. nil means that the number is not set.
-func number(n any) object {
-	if n == nil {
-		return object{"set": false, "infinite": false, "number": 0}
-	}
-	return object{"set": true, "infinite": false, "number": n}
-}
-
-// limit is like number, but nil means that there is no limit.
-func limit(n any) object {
-	o := number(n)
-	o["infinite"] = n == nil
-	return o
-}
-
-func nilIfZero[T int32 | int64](n T) any {
-	if n == 0 {
-		return nil
-	}
-	return n
-}
-
-// wrapNumbers applies number to the named members of o.
-func wrapNumbers(o object, names ...string) {
-	for _, name := range names {
-		o[name] = number(o[name])
-	}
 }
 
 // member returns a member of o, or the zero value if there is no such member of type T.

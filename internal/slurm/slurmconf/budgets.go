@@ -32,7 +32,7 @@ func (im *importer) importBudget(s setting, name string) {
 		case slices.Contains([]string{"-1", "unlimited", "infinite"}, value):
 			im.reportSkipped(s, "%s: no limit", item)
 		default:
-			*limit = new(60 * im.count(setting{s.Place, s.key + " " + resource, value}))
+			*limit = new(60 * im.read(setting{s.Place, s.key + " " + resource, value}, parseUsage))
 		}
 	}
 	if b.CpuSeconds == nil && b.GpuSeconds == nil {
@@ -45,7 +45,10 @@ func (im *importer) importBudget(s setting, name string) {
 	if b.HalfLifeSeconds > 0 {
 		decay = fmt.Sprint("halves every ", time.Duration(b.HalfLifeSeconds)*time.Second)
 	}
-	im.reportImported(s, "budget %s, without past usage or sub-accounts; its usage %s", name, decay)
+	im.reportImported(s, "budget %s, without sub-accounts; its usage %s", name, decay)
+	if strings.HasPrefix(name, job.QOSBudgetPrefix) && len(im.qosUsage) == 0 {
+		im.reportSkipped(s, "what the QOS has used is not imported; also pass the output of `%s`", qosUsageCommand)
+	}
 }
 
 // budgetPeriod translates PriorityUsageResetPeriod.

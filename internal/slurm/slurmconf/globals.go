@@ -13,7 +13,7 @@ import (
 const week = 7 * 24 * 60 * 60
 
 // globals returns the settings of slurm.conf that are not specific to a node or partition.
-func (im *importer) globals() (all []setting) {
+func (im *importer) globals() (all entry) {
 	for _, e := range im.conf {
 		if !e[0].is("NodeName", "NodeSet", "PartitionName", "SwitchName") {
 			all = append(all, e...)
@@ -22,18 +22,14 @@ func (im *importer) globals() (all []setting) {
 	return all
 }
 
-// global returns the last setting for key, which is the effective one. If key is not set, the result has an empty
-// key.
-func (im *importer) global(key string) (last setting) {
-	for _, s := range im.globals() {
-		if s.is(key) {
-			last = s
-		}
-	}
-	return last
-}
+// global is like entry.get, for the globals.
+func (im *importer) global(key string) setting { return im.globals().get(key) }
 
-func (im *importer) importGlobals() {
+func (im *importer) importGlobals(file string) {
+	if file == "" {
+		return
+	}
+	policy := &v1.JobPolicy{}
 	// In Slurm, a weight that is not set in the file is 0.
 	w, lastPrioritySetting := &v1.PriorityWeights{MaxAgeSeconds: week, HalfLifeSeconds: week}, setting{}
 	weights := map[string]*uint32{"age": &w.Age, "fairshare": &w.FairShare, "jobsize": &w.Size, "partition": &w.Partition, "qos": &w.Qos}
@@ -48,7 +44,7 @@ func (im *importer) importGlobals() {
 			lastPrioritySetting = s
 			im.reportImported(s, "priority by weights")
 		case basic && strings.HasPrefix(strings.ToLower(s.key), "priority"):
-			im.reportSkipped(s, "has no effect with priority/basic")
+			im.reportIrrelevant(s, "has no effect with priority/basic")
 		case isWeight && weights[part] != nil:
 			*weights[part], lastPrioritySetting = uint32(im.count(s)), s
 			im.reportImported(s, "priority weight")
@@ -65,16 +61,8 @@ func (im *importer) importGlobals() {
 			im.reportSkipped(s, "Runink imports only topology/tree")
 		case s.is("PriorityUsageResetPeriod") && len(im.Site.Budgets) > 0:
 			im.reportImported(s, "period of the budgets; fair share is not reset")
-		case s.is("PlugStackConfig"):
-			im.reportSkipped(s, noSPANK)
 		case s.is("SchedulerParameters") && strings.Contains(strings.ToLower(s.value), "max_switch_wait"):
 			im.reportSkipped(s, "%s; instead of max_switch_wait, each job sets its wait with --switches=COUNT@TIME", noSuchSetting)
-		case s.is("SlurmctldHost", "ControlMachine", "SlurmctldPort"):
-			im.reportSkipped(s, "Runink does not support Slurm's protocol, so programs that use libslurm or DRMAA cannot connect")
-		case s.is("JobSubmitPlugins", "CliFilterPlugins"):
-			im.reportSkipped(s, "rewrite the plugin's rules with `runink submit-filter put`")
-		case s.is("TaskProlog", "TaskEpilog"):
-			im.reportSkipped(s, "install the program as /etc/runink/task-%s", strings.ToLower(s.key[len("Task"):]))
 		case s.is("SlurmdTimeout") && !feature.OutagePolicies.In(im.cluster.StateVersion):
 			im.reportSkipped(s, "upgrade all control nodes, and import it again")
 		case s.is("SlurmdTimeout") && im.hasPartitions() && s.value == "0":
@@ -83,7 +71,9 @@ func (im *importer) importGlobals() {
 			im.reportImported(s, "outage timeout of the partitions")
 		case s.is("Licenses"):
 			im.importLicences(s)
-		case s.is("DefMemPerCPU", "PreemptMode") && im.hasPartitions():
+		case s.is("PreemptMode") && strings.EqualFold(s.value, "off"):
+			im.reportIrrelevant(s, sameAsRunink)
+		case isPartitionDefault(s) && im.hasPartitions():
 			if s.is("PreemptMode") && !im.preemptsByPartition() {
 				im.reportSkipped(s, "PreemptType is not preempt/partition_prio")
 			} else {
@@ -93,9 +83,15 @@ func (im *importer) importGlobals() {
 			im.reportImported(s, "partitions of a higher tier preempt lower ones")
 		case s.is("PreemptType") && strings.EqualFold(s.value, "preempt/qos"):
 			im.reportSkipped(s, "a QOS preempts by its tier; set tiers with `runink qos put`")
+		case im.importJobPolicy(policy, s):
 		default:
-			im.reportSkipped(s, noSuchSetting)
+			im.reportUnimported(s)
 		}
+	}
+	im.reportOpenAccess(file)
+	if existing := im.cluster.Site.GetSlurm(); !proto.Equal(policy, cmp.Or(existing.GetJobs(), &v1.JobPolicy{})) {
+		im.Site.Slurm = proto.CloneOf(cmp.Or(existing, &v1.SlurmSettings{}))
+		im.Site.Slurm.Jobs = policy
 	}
 	if lastPrioritySetting.key != "" && !proto.Equal(w, im.cluster.Site.GetPriority()) {
 		im.Site.Priority = w
@@ -114,5 +110,8 @@ func (im *importer) importLicences(s setting) {
 		l.Count += im.count(setting{s.Place, s.key, cmp.Or(count, "1")})
 		im.check(s, l)
 		im.reportImported(s, "%d of licence %s", l.Count, name)
+		if im.forwards() {
+			im.reportSkipped(s, "Slurm and Runink each hand out all of them; divide them with `runink licence set`, also after each import")
+		}
 	}
 }

@@ -18,11 +18,11 @@ func (im *importer) reportPlugstack(dir string) {
 	}
 	all, err := im.lines(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		im.Report = append(im.Report, Finding{Place{file, 1}, false, err.Error(), noSPANK})
+		im.Report = append(im.Report, Finding{Place{file, 1}, false, Differs, err.Error(), noSPANK})
 	}
 	for _, l := range all {
 		if text := withoutComment(l.text); text != "" {
-			im.Report = append(im.Report, Finding{l.Place, false, text, noSPANK})
+			im.Report = append(im.Report, Finding{l.Place, false, Differs, text, noSPANK})
 		}
 	}
 }

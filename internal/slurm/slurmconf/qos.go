@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
@@ -17,10 +19,15 @@ func (im *importer) importQOS() {
 		q := findOrAdd(&im.Site.Qos, im.cluster.Site.GetQos(), &v1.QOS{Name: strings.ToLower(e[0].value)})
 		q.Class, q.MaxTimeSeconds, q.MaxJobsPerUser, q.MaxPerUser, q.MaxTotal = &v1.JobClass{Tier: q.Class.GetTier()}, 0, 0, nil, nil
 		im.reportImported(e[0], "QOS %s", q.Name)
+		hadRules := q.Rules != nil
+		q.Rules = &v1.QOSRules{}
 		for _, s := range e[1:] {
 			if im.importQOSSetting(q, s) {
 				im.reportImported(s, "QOS %s", q.Name)
 			}
+		}
+		if !hadRules && proto.Size(q.Rules) == 0 {
+			q.Rules = nil
 		}
 		im.check(e[0], q)
 	}
@@ -31,6 +38,9 @@ func (im *importer) importQOS() {
 // `sacctmgr show qos` spell them differently.
 func (im *importer) importQOSSetting(q *v1.QOS, s setting) bool {
 	switch {
+	case s.is("MaxWall", "MaxWallDurationPerJob", "MaxJobsPU", "MaxJobsPerUser") && isZero(s):
+		im.reportZeroLimit(s, "QOS "+q.Name)
+		return false
 	case s.is("Priority"):
 		q.Class.Priority = im.count(s)
 	case s.is("GraceTime"):
@@ -42,6 +52,18 @@ func (im *importer) importQOSSetting(q *v1.QOS, s setting) bool {
 	case s.is("MaxTRESPU", "MaxTRESPerUser"):
 		q.MaxPerUser = im.resources(s)
 		return q.MaxPerUser != nil
+	case s.is("MaxTRES", "MaxTRESPerJob"):
+		q.Rules.MaxPerJob = im.resources(s)
+		return q.Rules.MaxPerJob != nil
+	case s.is("Flags"):
+		im.importQOSFlags(q, s)
+		return false
+	case s.is("Description", "ID"):
+		im.reportIrrelevant(s, "it is only a note")
+		return false
+	case s.is("UsageFactor") && slices.Contains([]string{"1", "1.0", "1.000000"}, s.value):
+		im.reportIrrelevant(s, sameAsRunink)
+		return false
 	case s.is("GrpTRESMins", "GrpCPUMins"):
 		im.importBudget(s, job.QOSBudgetPrefix+q.Name)
 		return false
@@ -62,6 +84,22 @@ func (im *importer) importQOSSetting(q *v1.QOS, s setting) bool {
 	return true
 }
 
+func (im *importer) importQOSFlags(q *v1.QOS, s setting) {
+	for _, flag := range split(s.value) {
+		switch one := (setting{s.Place, s.key, flag}); strings.ToLower(flag) {
+		case "overpartqos":
+			q.Rules.OverridesPartition = true
+			im.reportImported(one, "QOS %s", q.Name)
+		case "nodecay":
+			im.reportImported(one, "the budget of QOS %s, if it has one", q.Name)
+		case "denyonlimit":
+			im.reportIrrelevant(one, sameAsRunink)
+		default:
+			im.reportSkipped(one, noSuchSetting)
+		}
+	}
+}
+
 // resources parses a list such as cpu=64,mem=200G,gres/gpu:a100=2. It returns nil if no item can be imported.
 func (im *importer) resources(s setting) (imported *v1.Resources) {
 	r := &v1.Resources{Named: map[string]int64{}}
@@ -72,7 +110,7 @@ func (im *importer) resources(s setting) (imported *v1.Resources) {
 		licence, isLicence := strings.CutPrefix(name, "license/")
 		switch {
 		case value == "0":
-			im.reportSkipped(s, "%s: in Runink 0 means unlimited, so this QOS gets no such limit", item)
+			im.reportZeroLimit(amount, "this QOS")
 			continue
 		case strings.EqualFold(name, "cpu"):
 			r.MilliCpu = 1000 * im.count(amount)

@@ -34,7 +34,12 @@ type setting struct {
 	key, value string
 }
 
-func (s setting) String() string { return s.key + "=" + s.value }
+func (s setting) String() string {
+	if s.key == "" { // something that the files leave out
+		return s.value
+	}
+	return s.key + "=" + s.value
+}
 
 func (s setting) is(keys ...string) bool {
 	return slices.ContainsFunc(keys, func(k string) bool { return strings.EqualFold(k, s.key) })
@@ -43,6 +48,16 @@ func (s setting) is(keys ...string) bool {
 // entry holds the settings of one line. The first setting identifies the object that the line describes, as in
 // NodeName=n1 or Account - 'lab'.
 type entry []setting
+
+// get returns the last setting for key, which is the effective one. If key is not set, the result has an empty key.
+func (e entry) get(key string) (last setting) {
+	for _, s := range e {
+		if s.is(key) {
+			last = s
+		}
+	}
+	return last
+}
 
 // line is a logical line, including its continuation lines.
 type line struct {
@@ -147,15 +162,24 @@ func parseSettings(l line) (e entry, err error) {
 	return e, nil
 }
 
-// readDump appends the entries of a file written by `sacctmgr dump` or by `sacctmgr --parsable2 show qos`.
+// readDump appends the entries of a file written by `sacctmgr dump`, `sacctmgr --parsable2 show qos`,
+// `sshare --parsable2` or `scontrol show assoc_mgr`.
 func (im *importer) readDump(file string) error {
 	all, err := im.lines(file)
 	all = slices.DeleteFunc(all, func(l line) bool { return l.text == "" || l.text[0] == '#' })
 	if err == nil && len(all) == 0 {
 		return errs.E(errs.Invalid, file, "the file has no entries").WithHint("create the file with: sacctmgr dump CLUSTER file=FILE")
 	}
-	if err == nil && !strings.Contains(all[0].text, "-") && slices.ContainsFunc(cells(all[0]), isName) {
-		return im.readQOSTable(all)
+	if err == nil && hasColumn(all[0], "RawUsage") && hasColumn(all[0], "Account") && hasColumn(all[0], "User") {
+		im.UsageFiles = append(im.UsageFiles, file)
+		return readTable(all, "Account", "Account", &im.usage)
+	}
+	if err == nil && all[0].text == qosUsageTitle {
+		im.UsageFiles = append(im.UsageFiles, file)
+		return im.readQOSUsage(all)
+	}
+	if err == nil && hasColumn(all[0], "Name") {
+		return readTable(all, "Name", "QOS", &im.dump)
 	}
 	for i := 0; err == nil && i < len(all); i++ {
 		var e entry
@@ -174,23 +198,35 @@ func cells(l line) []string {
 	return all
 }
 
-func isName(column string) bool { return strings.EqualFold(column, "Name") }
+func columnIndex(header line, name string) int {
+	return slices.IndexFunc(cells(header), func(column string) bool { return strings.EqualFold(column, name) })
+}
 
-func (im *importer) readQOSTable(all []line) error {
-	header := cells(all[0])
-	name := slices.IndexFunc(header, isName)
+func hasColumn(header line, name string) bool {
+	return !strings.Contains(header.text, "-") && columnIndex(header, name) >= 0
+}
+
+// readTable appends an entry for each row. Its first setting has the given kind, and the value of nameColumn.
+func readTable(all []line, nameColumn, kind string, entries *[]entry) error {
+	header, name := cells(all[0]), columnIndex(all[0], nameColumn)
 	for _, l := range all[1:] {
 		row := cells(l)
 		if len(row) != len(header) {
 			return l.errorf("the line has %d columns, but the header has %d", len(row), len(header))
 		}
-		e := entry{{l.Place, "QOS", row[name]}}
+		if strings.Trim(l.text, "|-= ") == "" { // an empty row, or a rule
+			continue
+		}
+		if row[name] == "" {
+			return l.errorf("the column %s is empty", nameColumn)
+		}
+		e := entry{{l.Place, kind, row[name]}}
 		for i, cell := range row {
 			if cell != "" && i != name {
 				e = append(e, setting{l.Place, header[i], cell})
 			}
 		}
-		im.dump = append(im.dump, e)
+		*entries = append(*entries, e)
 	}
 	return nil
 }
@@ -201,7 +237,7 @@ func parseDumpLine(l line) (entry, error) {
 	e := entry{{Place: l.Place, key: strings.TrimSpace(kind)}}
 	if !e[0].is("Cluster", "Parent", "Account", "Project", "User", "QOS") {
 		return nil, l.errorf("expected Cluster, Parent, Account, User or QOS followed by a hyphen at %.40q", l.text).
-			WithHint("create the file with `sacctmgr dump CLUSTER file=FILE` or `sacctmgr --parsable2 show qos`")
+			WithHint("create the file with `sacctmgr dump CLUSTER file=FILE` or `sacctmgr --parsable2 show qos`, or for usage with `sshare --all --long --parsable2`")
 	}
 	var parts []string
 	var quote rune
@@ -237,4 +273,31 @@ func parseDumpLine(l line) (entry, error) {
 		}
 	}
 	return e, nil
+}
+
+// withDefaults returns the entries of one kind. Each entry inherits the settings of the preceding DEFAULT lines,
+// unless it overrides them.
+func (im *importer) withDefaults(kind string) (all []entry) {
+	var defaults, unused entry
+	for _, e := range im.conf {
+		if !e[0].is(kind) {
+			continue
+		}
+		inherited := slices.DeleteFunc(slices.Clone(defaults), func(d setting) bool {
+			return slices.ContainsFunc(e[1:], func(s setting) bool { return s.is(d.key) })
+		})
+		if e[0].value == "" {
+			im.fail(e[0].errorf("%s has no value", kind))
+		}
+		if strings.EqualFold(e[0].value, "default") {
+			defaults, unused = append(inherited, e[1:]...), append(unused, e[1:]...)
+			continue
+		}
+		unused = slices.DeleteFunc(unused, func(s setting) bool { return slices.Contains(inherited, s) })
+		all = append(all, slices.Concat(e[:1], inherited, e[1:]))
+	}
+	for _, s := range unused {
+		im.reportIrrelevant(s, "no later line uses this default")
+	}
+	return all
 }

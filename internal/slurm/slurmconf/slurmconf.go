@@ -1,7 +1,7 @@
 // Package slurmconf translates the configuration of a Slurm cluster into partitions, node labels, accounts, users
 // and QOS.
 //
-// Every setting in the files appears in the report, as either imported or skipped. A value that cannot be parsed is
+// Every setting in the files appears in the report, with its Effect. A value that cannot be parsed is
 // an error that includes its file and line. The package changes nothing itself: the caller applies the Plan.
 package slurmconf
 
@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
@@ -26,7 +27,8 @@ import (
 type Files struct {
 	Conf          string
 	Dumps         []string
-	Passwd, Group string // provide the uids and gids of the users in Dumps
+	Passwd, Group string // provide users and groups if NameService is nil
+	NameService   NameService
 }
 
 // Cluster describes the state of the cluster before the import.
@@ -37,20 +39,37 @@ type Cluster struct {
 	StateVersion uint16
 }
 
-// Plan lists the changes that an import makes. The herds must be added before the site is updated.
+// Plan lists the changes that an import makes. The herds must be added before the site is updated, and the usage
+// after that.
 type Plan struct {
-	Herds  []string // herds that do not exist yet
-	Labels []*v1.LabelNodeRequest
-	Site   *v1.Site
-	Report []Finding // sorted by file and line
+	Herds []string // herds that do not exist yet
+	Site  *v1.Site
+	// NodeLabels holds the labels of each node in the files, whether or not it has joined.
+	NodeLabels map[string]map[string]string
+	Labels     []*v1.LabelNodeRequest // what gives the cluster's nodes their NodeLabels
+
+	Usage      []*v1.PastUsage
+	UsageFiles []string  // the modification time of the first is when Usage was measured
+	Report     []Finding // sorted by file and line
 }
+
+// Effect says what an import does with a setting.
+type Effect string
+
+// The effects, in the order in which an operator should read about them.
+const (
+	Differs    Effect = "differs" // users or jobs will see other behaviour than with Slurm
+	Imported   Effect = "imported"
+	Irrelevant Effect = "irrelevant" // it concerns Slurm's own daemons, or Runink always behaves like this
+)
 
 // Finding reports how one setting was handled.
 type Finding struct {
 	Place
-	Taken   bool   `json:"taken"`
+	Taken   bool   `json:"taken"` // the effect is Imported
+	Effect  Effect `json:"effect"`
 	Setting string `json:"setting"`
-	Result  string `json:"result"` // what the setting was translated to, or why it was skipped
+	Result  string `json:"result"` // what the setting was translated to, or what will differ
 }
 
 type importer struct {
@@ -59,9 +78,16 @@ type importer struct {
 	Plan
 	err error // the error for the first invalid value
 
-	conf, dump []entry
-	includes   int
-	parents    map[string]string // the parent of each imported account, by lower-case Slurm name
+	conf, gres, dump, usage []entry
+	qosUsage                []entry
+	includes                int
+	names                   NameService
+	parents                 map[string]string   // the parent of each imported account, by lower-case Slurm name
+	herds                   map[string]string   // by lower-case Slurm name; see herdOf
+	qosRules                map[string]qosRule  // by lower-case Slurm name
+	jobLimits               map[string]entry    // the limits that an account's users inherit, by lower-case Slurm name
+	users                   map[string]*v1.User // as the name service has them, by the name in the dumps
+	shareDivisors           map[bool]int64      // by whether the shares are a user's
 }
 
 // Translate reads the files and plans the import.
@@ -70,9 +96,18 @@ type importer struct {
 func Translate(f Files, c Cluster) (*Plan, error) { return translate(os.ReadFile, f, c) }
 
 func translate(readFile func(string) ([]byte, error), f Files, c Cluster) (*Plan, error) {
-	im := &importer{readFile: readFile, cluster: c, Plan: Plan{Site: &v1.Site{}}, parents: map[string]string{}}
+	im := &importer{readFile: readFile, cluster: c, Plan: Plan{Site: &v1.Site{}}, names: f.NameService}
+	im.parents, im.herds, im.qosRules = map[string]string{}, map[string]string{}, map[string]qosRule{}
+	im.jobLimits = map[string]entry{}
+	if im.names == nil {
+		im.names = &unixFiles{importer: im, passwd: f.Passwd, group: f.Group}
+	}
 	if f.Conf != "" {
 		im.fail(im.readConf(filepath.Dir(f.Conf), f.Conf))
+		if len(im.conf) == 0 {
+			im.fail(errs.E(errs.Invalid, f.Conf, "the file has no settings").WithHint("pass the slurm.conf of the Slurm head node"))
+		}
+		im.fail(im.readGres(filepath.Dir(f.Conf)))
 		im.reportPlugstack(filepath.Dir(f.Conf))
 	}
 	if im.hasTreeTopology() {
@@ -84,11 +119,16 @@ func translate(readFile func(string) ([]byte, error), f Files, c Cluster) (*Plan
 	if im.err != nil {
 		return nil, im.err
 	}
+	im.lookUpUsers()
+	im.scaleShares()
 	im.importQOS()
 	im.importAccounts()
-	im.importUsers(f)
-	im.importGlobals()
+	im.importUsers()
+	im.importGlobals(f.Conf)
 	im.importPartitions()
+	im.importUsage()
+	im.importQOSUsage()
+	im.fitStateVersion(f)
 	slices.SortStableFunc(im.Report, func(a, b Finding) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line) })
 	seen := map[Finding]bool{} // remove duplicates: the settings of a DEFAULT line are reported once for each line that inherits them
 	im.Report = slices.DeleteFunc(im.Report, func(f Finding) (duplicate bool) {
@@ -101,20 +141,43 @@ func translate(readFile func(string) ([]byte, error), f Files, c Cluster) (*Plan
 func (im *importer) fail(err error) { im.err = cmp.Or(im.err, err) }
 
 func (im *importer) reportImported(s setting, format string, args ...any) {
-	im.Report = append(im.Report, Finding{s.Place, true, s.String(), fmt.Sprintf(format, args...)})
+	im.Report = append(im.Report, Finding{s.Place, true, Imported, s.String(), fmt.Sprintf(format, args...)})
 }
 
 func (im *importer) reportSkipped(s setting, format string, args ...any) {
-	im.Report = append(im.Report, Finding{s.Place, false, s.String(), fmt.Sprintf(format, args...)})
+	im.Report = append(im.Report, Finding{s.Place, false, Differs, s.String(), fmt.Sprintf(format, args...)})
 }
 
-const noSuchSetting = "Runink has no such setting"
+func (im *importer) reportIrrelevant(s setting, reason string) {
+	im.Report = append(im.Report, Finding{s.Place, false, Irrelevant, s.String(), reason})
+}
 
-// check validates m against the API's rules, so that the server does not reject anything halfway through an import.
-func (im *importer) check(s setting, m proto.Message) {
-	if err := protovalidate.Validate(m); err != nil {
-		im.fail(s.errorf("%s: %s", s, strings.Join(strings.Fields(err.Error()), " ")))
+const (
+	noSuchSetting = "Runink has no such setting"
+	sameAsRunink  = "Runink behaves like this"
+)
+
+// Validate checks a record against the API's rules. Its error has one line.
+func Validate(record proto.Message) error {
+	if err := protovalidate.Validate(record); err != nil {
+		return errors.New(strings.Join(strings.Fields(err.Error()), " "))
 	}
+	return nil
+}
+
+// check validates m, so that the server does not reject anything halfway through an import.
+func (im *importer) check(s setting, m proto.Message) {
+	if err := Validate(m); err != nil {
+		im.fail(s.errorf("%s: %w", s, err).WithHint("change it in Slurm, or in a copy of the file"))
+	}
+}
+
+// isZero reports whether a count or a duration is 0.
+func isZero(s setting) bool { return s.value != "" && strings.Trim(s.value, "0:-") == "" }
+
+// reportZeroLimit reports a limit with which Slurm lets no job run.
+func (im *importer) reportZeroLimit(s setting, owner string) {
+	im.reportSkipped(s, "in Runink 0 means unlimited, so %s gets no such limit", owner)
 }
 
 func (im *importer) read(s setting, parse func(string) (int64, error)) int64 {
@@ -137,6 +200,14 @@ func (im *importer) count(s setting) int64 {
 		}
 		return int64(n), nil
 	})
+}
+
+// memory parses a size in MiB. It returns 0 for unlimited.
+func (im *importer) memory(s setting) int64 {
+	if strings.EqualFold(s.value, "unlimited") || strings.EqualFold(s.value, "infinite") {
+		return 0
+	}
+	return im.read(s, cmdline.ParseMemory)
 }
 
 func (im *importer) limit(s setting) int64 { return im.read(s, cmdline.ParseLimit) }
@@ -200,4 +271,14 @@ func findOrAdd[T interface {
 
 func split(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+}
+
+// splitAtCommas is like split, for names that may contain spaces.
+func splitAtCommas(list string) (items []string) {
+	for item := range strings.SplitSeq(list, ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
+		}
+	}
+	return items
 }

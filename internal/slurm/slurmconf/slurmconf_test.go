@@ -25,9 +25,10 @@ func planOf(edit func(name, text string) string) (string, error) {
 		data, err := fs.ReadFile(os.DirFS("testdata"), name)
 		return []byte(edit(name, string(data))), err
 	}
-	p, err := translate(read, Files{"slurm.conf", []string{"cluster.cfg", "qos.txt"}, "passwd", "group"}, Cluster{
-		Herds: []string{"teaching", "analytics"},
-		Nodes: []*v1.Node{{Name: "n1", Labels: map[string]string{"partition-gpu": "true", "avx2": "true"}}, {Name: "g01"}, {Name: "other"}},
+	p, err := translate(read, Files{Conf: "slurm.conf", Dumps: []string{"cluster.cfg", "qos.txt", "usage.txt"}, Passwd: "passwd", Group: "group"}, Cluster{
+		StateVersion: 5,
+		Herds:        []string{"teaching", "analytics"},
+		Nodes:        []*v1.Node{{Name: "n1", Labels: map[string]string{"partition-gpu": "true", "avx2": "true"}}, {Name: "g01"}, {Name: "big"}, {Name: "other"}},
 		Site: &v1.Site{
 			Users:      []*v1.User{{Name: "bob", Uid: 2002, Herds: []string{"analytics"}}},
 			Partitions: []*v1.Partition{{Name: "batch", MilliCpu: 500, Down: true}},
@@ -38,9 +39,9 @@ func planOf(edit func(name, text string) string) (string, error) {
 	}
 	var out strings.Builder
 	for _, f := range p.Report {
-		fmt.Fprintf(&out, "%s %s %s: %s\n", f.Place, map[bool]string{true: "+", false: "-"}[f.Taken], f.Setting, f.Result)
+		fmt.Fprintf(&out, "%s %s %s: %s\n", f.Place, map[Effect]string{Imported: "+", Differs: "-", Irrelevant: "."}[f.Effect], f.Setting, f.Result)
 	}
-	for _, part := range []any{p.Herds, p.Labels, p.Site.Partitions, p.Site.Accounts, p.Site.Users, p.Site.Qos, p.Site.Licences, p.Site.Priority} {
+	for _, part := range []any{p.Herds, p.Labels, p.Site.Partitions, p.Site.Accounts, p.Site.Users, p.Site.Qos, p.Site.Licences, p.Site.Priority, p.Site.Groups, p.Site.Slurm, p.Usage} {
 		text, err := json.Marshal(part)
 		if err != nil {
 			return "", err
@@ -94,10 +95,8 @@ func TestSlurmdTimeout(t *testing.T) {
 		{"", Cluster{StateVersion: 5}, 0},
 		{"SlurmdTimeout=600", Cluster{StateVersion: 4}, 0},
 	} {
-		read := func(string) ([]byte, error) {
-			return []byte("NodeName=n1\nPartitionName=batch Nodes=n1\n" + tc.line), nil
-		}
-		p, err := translate(read, Files{"slurm.conf", nil, "", ""}, tc.cluster)
+		read := readFrom(map[string]string{"slurm.conf": "NodeName=n1\nPartitionName=batch Nodes=n1\n" + tc.line})
+		p, err := translate(read, Files{Conf: "slurm.conf"}, tc.cluster)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -122,7 +121,10 @@ func TestErrorsIncludeFileAndLine(t *testing.T) {
 		{"matlab:10", "matlab:ten", "slurm.conf:5: Licenses=ten: expected a whole number"},
 		{"ClusterName=prod", "cluster prod", "slurm.conf:2: expected Key=Value"},
 		{"Parent - 'science'", "Parent - 'sceince'", "cluster.cfg:9: account sceince is not defined on an earlier line"},
-		{"Account - 'teaching'", "Account - 'gene-lab'", "cluster.cfg:10: accounts gene-lab and gene_lab would both become"},
+		{"Account - 'teaching'", "Account - 'Gene_Lab'", "cluster.cfg:10: account gene_lab is defined twice"},
+		{"nvidia[1-2]", "nvidia[2-1]", "gres.conf:3: File=/dev/nvidia[2-1]"},
+		{"|86400|", "|1e5|", "usage.txt:4: RawUsage=1e5: expected a whole number"},
+		{"Except=MEMLOCK", "Except=MEMLOK", "slurm.conf:21: PropagateResourceLimitsExcept=MEMLOK: expected ALL"},
 		{"User - 'gone'", "User - 'gone", "cluster.cfg:17: the line has no name, or has an unterminated quote"},
 		{"||4", "|4", "qos.txt:2: the line has 9 columns"},
 		{"2002:2000", "2002", "passwd:3: expected 7 colon-separated fields"},
@@ -135,7 +137,7 @@ func TestErrorsIncludeFileAndLine(t *testing.T) {
 }
 
 func FuzzTranslate(f *testing.F) {
-	for _, name := range []string{"slurm.conf", "prod-nodes.conf", "cluster.cfg", "qos.txt", "passwd"} {
+	for _, name := range []string{"slurm.conf", "prod-nodes.conf", "cluster.cfg", "qos.txt", "passwd", "gres.conf", "usage.txt"} {
 		text, err := os.ReadFile("testdata/" + name)
 		if err != nil {
 			f.Fatal(err)
@@ -172,5 +174,60 @@ func TestBudgets(t *testing.T) {
 	}
 	if report := fmt.Sprintf("%#v", p.Report); !strings.Contains(report, "billing=5: budgets count only") {
 		t.Errorf("the report omits the skipped limit: %s", report)
+	}
+}
+
+func readFrom(files map[string]string) func(string) ([]byte, error) {
+	return func(name string) ([]byte, error) {
+		if text, ok := files[name]; ok {
+			return []byte(text), nil
+		}
+		return nil, fs.ErrNotExist
+	}
+}
+
+func TestSettingsThatSlurmLacks(t *testing.T) {
+	read := readFrom(map[string]string{"slurm.conf": "NodeName=n1\nPartitionName=old Nodes=n1\nPartitionName=new Nodes=n1 RootOnly=YES\n"})
+	site := &v1.Site{
+		Slurm:      &v1.SlurmSettings{ForwardTo: "/opt/slurm/bin"},
+		Partitions: []*v1.Partition{{Name: "old", Forward: true, MemoryPerCpu: 1 << 30, MilliCpu: 1000, HostProfile: &v1.HostProfile{}, Rules: &v1.PartitionRules{Closed: true}}},
+	}
+	p, err := translate(read, Files{Conf: "slurm.conf"}, Cluster{StateVersion: 5, Site: site})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if old, added := p.Site.Partitions[0], p.Site.Partitions[1]; !old.Forward || old.HostProfile == nil || old.Rules == nil || old.Rules.Closed || !added.Forward {
+		t.Errorf("got %v and %v, want both forwarded, and the rules of the first removed", old, added)
+	}
+	if p, err = translate(read, Files{Conf: "slurm.conf"}, Cluster{StateVersion: 4}); err != nil {
+		t.Fatal(err)
+	}
+	if open, restricted := p.Site.Partitions[0], p.Site.Partitions[1]; open.Down || !restricted.Down || restricted.Rules != nil {
+		t.Errorf("at state version 4, got %v and %v, want only the restricted partition down", open, restricted)
+	}
+}
+
+func TestSystemGroupsAreNotRegistered(t *testing.T) {
+	read := readFrom(map[string]string{
+		"conf":   "NodeName=n1\nPartitionName=staff Nodes=n1 AllowGroups=wheel\nPartitionName=mixed Nodes=n1 AllowGroups=slurm,lab\n",
+		"dump":   "Parent - 'root'\nAccount - 'lab'\nParent - 'lab'\nUser - 'ada'\n",
+		"passwd": "ada:x:2001:2000::/home/ada:/bin/sh\n",
+		"group":  "wheel:x:10:ada\nrender:x:105:ada\nlibvirt:x:120:ada\nslurm:x:990:\nlab:x:2000:\n",
+	})
+	p, err := translate(read, Files{Conf: "conf", Dumps: []string{"dump"}, Passwd: "passwd", Group: "group"}, Cluster{StateVersion: 5})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := fmt.Sprint(p.Site.Partitions[0].Rules.AllowGroups, p.Site.Partitions[1].Rules.AllowGroups, p.Site.Users[0].Groups)
+	for _, g := range p.Site.Groups {
+		got += " " + g.Name
+	}
+	if want := "[10] [990 lab] [10 105 120] render lab"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	for _, want := range []string{"system group wheel", "system group slurm", "system groups wheel, libvirt"} {
+		if report := fmt.Sprintf("%#v", p.Report); !strings.Contains(report, want) {
+			t.Errorf("the report lacks %q: %s", want, report)
+		}
 	}
 }

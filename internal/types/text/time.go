@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/runink/runink/internal/types"
 )
 
 // CheckLayout returns an error if a layout, for example YYYY-MM-DD, has no date or time element that package time
@@ -42,6 +44,14 @@ func Time(b []byte, layout string) (time.Time, error) {
 		t = t.Add(-time.Duration(offset) * time.Second) // package time parses GMT+3 but does not apply the offset
 	}
 	return t.UTC(), nil
+}
+
+// TimeOrInfinity is like Time, but also accepts infinity and -infinity, whatever the layout.
+func TimeOrInfinity(b []byte, layout string) (time.Time, error) {
+	if t, ok := types.InfinityNamed(unsafeString(b)); ok {
+		return t, nil
+	}
+	return Time(b, layout)
 }
 
 // Errors for invalid timestamps.
@@ -238,6 +248,9 @@ func Epoch(b []byte, unit string) (time.Time, error) {
 // AppendTime appends a timestamp in the given layout, or in RFC 3339 if layout is "". If t has fractional seconds
 // but the layout does not, the fraction is written directly after the seconds. Time accepts that form.
 func AppendTime(dst []byte, t time.Time, layout string) []byte {
+	if types.IsInfinite(t) {
+		return append(dst, types.InfinityName(t)...)
+	}
 	t = t.UTC()
 	if layout == time.DateOnly {
 		if year, month, day := t.Date(); year >= 0 && year <= 9999 {

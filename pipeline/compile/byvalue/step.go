@@ -80,17 +80,25 @@ func (r *rewriter) key(at lang.Value, text string, ordered bool) string {
 	if ordered && n.Op == expr.OpField && numeric.IsText(r.in.Block, n.Name) {
 		return numericKeyCall + expr.QuoteColumn(n.Name) + ")"
 	}
-	isPersonal := func(column string) bool { return r.in.Schema.Field(column).PII != "" }
-	switch t := r.types.Of(n); {
-	case !r.needsKey(t, ordered) || !r.mayRewrite(at, text):
-	case t.Contains(types.JSONKind):
-		r.refuse(at, "use one of its members", "%s contains JSON, which has no order", text)
-	case r.g.Stream != nil && t != types.Interval && slices.ContainsFunc(n.Fields(), isPersonal):
-		r.refuse(at, "use a member, or convert it with string(…)", "a stream cannot group, order or join by %s, because runink forget would not find the personal data in its key", text)
-	default:
+	if t := r.types.Of(n); r.needsKey(t, ordered) && r.mayKey(at, text, n.Fields(), t) {
 		return fmt.Sprintf("%s(%s, %s)", expr.SortKey, text, quoted(t))
 	}
 	return ""
+}
+
+// mayKey reports whether an expression that reads some columns can have a sort key, and otherwise says why not.
+func (r *rewriter) mayKey(at lang.Value, text string, columns []string, t types.Type) bool {
+	isPersonal := func(column string) bool { return r.in.Schema.Field(column).PII != "" }
+	switch {
+	case !r.mayRewrite(at, text):
+	case t.Contains(types.JSONKind):
+		r.refuse(at, "use one of its members", "%s contains JSON, which has no order", text)
+	case r.g.Stream != nil && t != types.Interval && slices.ContainsFunc(columns, isPersonal):
+		r.refuse(at, "use a member, or convert it with string(…)", "a stream cannot group, order or join by %s, because runink forget would not find the personal data in its key", text)
+	default:
+		return true
+	}
+	return false
 }
 
 func definition(column, text string, at lang.Value) lang.Arg {

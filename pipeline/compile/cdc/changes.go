@@ -33,8 +33,11 @@ type changeFlow struct {
 	identity []string // source columns that determine a replica row's key, or whether the row is stored; see connector.Usage
 	// conditionBlock is a block whose condition added columns to identity.
 	conditionBlock   *graph.Block
-	needsCommitTimes bool           // see connector.Usage
-	splitVisible     bool           // some block can distinguish an update from a delete plus an insert
+	needsCommitTimes bool // see connector.Usage
+	splitVisible     bool // some block can distinguish an update from a delete plus an insert
+	hasReplica       bool
+	needsEveryChange bool           // some reader is neither a replica nor a table
+	hasDeadLetters   bool           // some block can write dead letters
 	conditionalPaths map[string]int // number of conditional paths that reach each replica table
 
 	computed            map[string]bool           // source columns that are used in a computation
@@ -56,6 +59,7 @@ type changePath struct {
 	splitVisible    bool // see changeFlow.splitVisible
 	// heedsOperation is true once a step has turned the changes into a table, or has used the operation for its state.
 	heedsOperation bool
+	isTable        bool // a step has turned the changes into a table
 }
 
 // Check checks every path from each CDC source, and passes the resulting connector.Usage to the connectors. If a
@@ -84,6 +88,7 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings, fir
 		if b.Operation != "" && b.OutSchema != nil {
 			flow := traceChanges(g, loader, b)
 			usage[b].Identity, usage[b].CommitTimes = flow.identity, flow.needsCommitTimes
+			usage[b].NetChanges = flow.needsOnlyNetChanges()
 			flow.proposeWidening(usage, proposed)
 			flow.markCopiedColumns(usage, firstPrecision)
 		} else if !b.IsStreaming() {
@@ -107,6 +112,7 @@ func traceChanges(g *graph.Graph, loader *gotypes.Loader, source *graph.Block) *
 	for _, name := range source.OutSchema.Names() {
 		p.origins[name], p.verbatim[name] = []string{name}, name
 	}
+	f.hasDeadLetters = writesDeadLetters(source)
 	f.visitReaders(source, p)
 	slices.Sort(f.identity)
 	if f.conditionBlock != nil && f.splitVisible {
@@ -114,6 +120,19 @@ func traceChanges(g *graph.Graph, loader *gotypes.Loader, source *graph.Block) *
 			WithHint("if those readers need the updates, give them a second source for the same table")
 	}
 	return f
+}
+
+// needsOnlyNetChanges returns connector.Usage.NetChanges. Unless the source is a changelog, the engine repeats the
+// changes that follow a rejected delete. A replica is unaffected by that, but dead letters would be written twice.
+func (f *changeFlow) needsOnlyNetChanges() bool {
+	repeatsDeadLetters := f.hasDeadLetters && !f.source.Flow.Changelog
+	return f.hasReplica && !f.needsEveryChange && !repeatsDeadLetters
+}
+
+// writesDeadLetters reports whether a block can pass on a row that it rejects. It must be called after guardReplicas.
+func writesDeadLetters(b *graph.Block) bool {
+	rejects := b.SinkMayReject || len(b.Failures) > 0
+	return rejects && b.OnError != "fail" && b.OnError != "skip"
 }
 
 // visitReaders continues a path with each reader of a block.
@@ -135,6 +154,7 @@ func (f *changeFlow) visitReaders(from *graph.Block, p changePath) {
 		if r.IsCounter || r.Right == from.Output { // The right side of a join is either a changelog or events.
 			f.markAllComputed(p)
 			f.splitVisible = f.splitVisible || !r.IsCounter
+			f.needsEveryChange = f.needsEveryChange || !p.isTable
 		}
 		if !r.IsCounter && r.Right == from.Output {
 			f.checkVersions(r, p)
@@ -147,6 +167,7 @@ func (f *changeFlow) visitReaders(from *graph.Block, p changePath) {
 }
 
 func (f *changeFlow) visitBlock(b, from *graph.Block, p changePath) {
+	f.hasDeadLetters = f.hasDeadLetters || writesDeadLetters(b)
 	condition := graph.ConditionColumns(b, from.Output)
 	f.markComputed(&p, condition)
 	f.checkBesideTable(b, p, condition)
@@ -162,7 +183,8 @@ func (f *changeFlow) visitBlock(b, from *graph.Block, p changePath) {
 	latest := st.Timed != nil && st.Timed.Latest
 	f.markComputed(&p, reads)
 	f.checkBesideTable(b, p, reads)
-	p.heedsOperation = p.heedsOperation || b == tableStep(f.Graph, f.source) || st.Timed != nil && slices.Contains(p.originsOf(reads), f.source.Operation)
+	p.isTable = p.isTable || b == tableStep(f.Graph, f.source)
+	p.heedsOperation = p.heedsOperation || p.isTable || st.Timed != nil && slices.Contains(p.originsOf(reads), f.source.Operation)
 	if st.Timed != nil && !props.Aggregates || st.Func != "" || props.FixedTypes {
 		f.markAllComputed(p) // The columns must not be widened, because checkpoints and Go code depend on their types.
 	}
@@ -260,8 +282,11 @@ func (f *changeFlow) checkSink(sink *graph.Block, p changePath) {
 	}
 	maps.Copy(f.sourceColumnsBySink[sink], p.verbatim)
 	f.splitVisible = f.splitVisible || storesOperation
+	isReplica := p.statefulBlock == nil && slices.Contains(p.origins[operation], op)
+	f.hasReplica = f.hasReplica || isReplica
+	f.needsEveryChange = f.needsEveryChange || !p.isTable && (!isReplica || p.treatedAsEvents || storesOperation)
 	switch {
-	case p.statefulBlock == nil && slices.Contains(p.origins[operation], op):
+	case isReplica:
 		f.checkReplica(sink, p)
 	case p.treatedAsEvents || storesOperation:
 		f.checkEvents(sink, p, storesOperation)

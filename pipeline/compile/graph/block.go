@@ -63,6 +63,8 @@ type Block struct {
 	FallbackColumns    []string // source without a contract: see infer.Table.FallbackColumns
 	// SampledShapes is the result of infer.Table.SampledShapes for a source without a contract.
 	SampledShapes map[string]string
+	// DeclaredShapes holds the shapes of a database's intervals and enums, which language 0.4 reads as text.
+	DeclaredShapes map[string]string
 	// OrderedFallbacks lists the FallbackColumns that some block orders.
 	OrderedFallbacks []string
 	// Reopens names the source whose file this source of a query reads again. Both must get the same columns.
@@ -139,7 +141,13 @@ type Parallelism struct {
 	InheritsCopies bool // runs in the copies of its input block, so its input is not redistributed
 
 	PartialStep *Block // the upstream parallel step whose partial results this step merges
+
+	// WorkersAt replaces all other fields if the block's @parallel means plan.Block.Workers.
+	WorkersAt *Span
 }
+
+// ParallelPos returns the position of the block's @parallel, which must be greater than 1.
+func (p *Parallelism) ParallelPos() plan.Pos { return cmp.Or(p.ParallelAt, p.WorkersAt).Pos }
 
 // Window is the parsed @window annotation of a step.
 type Window struct {

@@ -106,7 +106,7 @@ func databaseTextsOf(b *graph.Block, column string) []*databaseText {
 		if sorts {
 			return nil
 		}
-		t.rule, t.isType = "as the type "+native, true
+		t.rule, t.isType = asType+native, true
 		if groups {
 			t.wrongFrom = ordering
 		}
@@ -116,6 +116,7 @@ func databaseTextsOf(b *graph.Block, column string) []*databaseText {
 
 const (
 	asNumber = "as a number"
+	asType   = "as the type "
 	// This does not come from a database.
 	asFallback = "as the type that inference could not give it"
 )
@@ -284,6 +285,8 @@ func (c *collationCheck) use(use textUse, texts []*databaseText) {
 			WithHint("to accept that, give the source collation=binary, or collation => 'binary' in read(); use lower(…) where case must not matter")
 		if t.rule == asNumber {
 			d.WithHint("convert it with decimal(…) or float(…)")
+		} else if t.rule == asType+"interval" || t.rule == asType+"enum" {
+			d.WithHint(`in a batch pipeline, add @language("0.5") to keep the column's type; to accept the order of its text, give the source collation=binary`)
 		}
 		if !refuses {
 			d.Warn()

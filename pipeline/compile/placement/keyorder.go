@@ -13,7 +13,9 @@ import (
 // CheckKeyOrder reports an error if a block needs rows with the same key in order, but an upstream @parallel can
 // reorder them. Column lineage must have been computed.
 func CheckKeyOrder(g *graph.Graph, p *plan.Plan) {
-	if g.Diags.HasErrors() || !slices.ContainsFunc(p.Edges, func(e plan.Edge) bool { return e.Spread != "" }) {
+	spreads := slices.ContainsFunc(p.Edges, func(e plan.Edge) bool { return e.Spread != "" })
+	shuffles := slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.ShuffleKey() != nil })
+	if g.Diags.HasErrors() || !spreads && !shuffles {
 		return
 	}
 	o := keyOrderChecker{g, p, edgesInto(g.Edges), map[string]bool{}}
@@ -38,7 +40,7 @@ func CheckKeyOrder(g *graph.Graph, p *plan.Plan) {
 			hint += "; alternatively, sort the rows after the parallel step"
 		}
 		g.Diags.Add(lang.CodePlacement, b.Pos, b.Width(), "%s depends on the order of rows with the same key, but @parallel changes that order", feature).
-			Note("the @parallel is at %s", reorderer.ParallelAt.Pos).WithHint("%s", hint)
+			Note("the @parallel is at %s", reorderer.ParallelPos()).WithHint("%s", hint)
 	}
 }
 
@@ -84,6 +86,9 @@ func (o *keyOrderChecker) findReorderer(b *graph.Block, input int, key orderKey)
 	}
 	o.visited[visit] = true
 	outsideKey := func(column string) bool { return !key.unknown && !slices.Contains(key.columns, column) }
+	if slices.ContainsFunc(b.ShuffleKey(), outsideKey) {
+		return b
+	}
 	for _, e := range o.incoming[b.Name] {
 		switch from := o.ByName[e.From]; {
 		case e.Input != input:

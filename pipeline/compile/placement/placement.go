@@ -30,7 +30,7 @@ func isShared(b *graph.Block) bool { return b.Kind.Shared() && !b.OwnPlacement }
 // canShareSlice reports whether two blocks may run in the same slice.
 func (pl *placer) canShareSlice(a, b *graph.Block) bool {
 	return withDefaults(a.Requires).equal(withDefaults(b.Requires)) && reflect.DeepEqual(a.Affinity, b.Affinity) && slices.Equal(a.Egress, b.Egress) &&
-		reflect.DeepEqual(a.Metrics, b.Metrics) &&
+		reflect.DeepEqual(a.Metrics, b.Metrics) && canSharePool(a, b) &&
 		!a.Properties().Isolated && !b.Properties().Isolated &&
 		len(a.Audiences)+len(b.Audiences) == 0 && // a token identifies a single step, so a step with @token shares its slice with no other step
 		slices.EqualFunc(pl.isolatedSecrets(a), pl.isolatedSecrets(b), func(x, y plan.Secret) bool { return graph.CompareSecrets(x, y) == 0 })
@@ -66,6 +66,7 @@ func (r effectiveRequires) equal(o effectiveRequires) bool { return reflect.Deep
 // groups are merged if they share an edge and have equal requirements. They are not merged if another path between
 // them goes through a third group, because that would create a cycle of slices.
 func (pl *placer) placeBlocks() {
+	pl.replaceCopiesWithWorkers()
 	pl.planParallelSteps()
 	pl.propagateCopies()
 	g := pl.fuse()

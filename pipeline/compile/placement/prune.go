@@ -6,13 +6,15 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/lang"
 )
 
-// PruneEdgeColumns removes unused columns from the edges between slices. It applies only to batch plans that have a
-// step with @parallel. The plan lists the columns that each edge carries, so both ends agree even if their engines
-// are from different releases.
-func PruneEdgeColumns(p *plan.Plan) error {
-	if p.Stream != nil || !slices.ContainsFunc(p.Edges, func(e plan.Edge) bool { return e.Spread != "" || e.Partial }) {
+// PruneEdgeColumns removes unused columns from the edges between the slices of a batch plan. Unless the language
+// prunes all edges, it applies only to plans with copies of a step. The plan lists the columns that each edge carries,
+// so both ends agree even if their engines are from different releases.
+func PruneEdgeColumns(p *plan.Plan, language lang.Version) error {
+	hasCopies := slices.ContainsFunc(p.Edges, func(e plan.Edge) bool { return e.Spread != "" || e.Partial })
+	if p.Stream != nil || !hasCopies && !language.PrunesEdges {
 		return nil
 	}
 	n := &edgePruner{plan: p, firstSlice: map[string]*plan.Slice{}, done: map[string]bool{}}
@@ -73,6 +75,7 @@ func (n *edgePruner) pruneInputs(sl *plan.Slice) error {
 			}
 		}
 		e.Schema, p.Schemas[pruned.Name] = pruned.Name, pruned.WithDigest().Schema
+		p.Version = max(p.Version, 3) // Older engines expect all columns.
 	}
 	return nil
 }

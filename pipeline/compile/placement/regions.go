@@ -73,6 +73,7 @@ func (pl *placer) addConnectorSlice(prefix string, b *graph.Block, sl plan.Slice
 	for n := 2; slices.ContainsFunc(pl.slices, func(x plan.Slice) bool { return x.Name == sl.Name }); n++ {
 		sl.Name = fmt.Sprintf("%s-%d", base, n)
 	}
+	sl.Affinity.Label = b.Affinity.Label
 	sl.Blocks, sl.Secrets, sl.Region = []string{b.Name}, b.Secrets, len(pl.regions)
 	pl.slices = append(pl.slices, sl)
 	pl.regions = append(pl.regions, plan.Region{ID: sl.Region, Slices: []string{sl.Name}})

@@ -66,6 +66,9 @@ func addPublisher(group, sl *plan.Slice) {
 	group.Blocks = slices.Concat(group.Blocks, sl.Blocks)
 	group.Requires.MilliCPU = max(group.Requires.MilliCPU, sl.Requires.MilliCPU)
 	group.Requires.Memory = max(group.Requires.Memory, sl.Requires.Memory)
+	if group.Affinity.Label != sl.Affinity.Label { // There may be no node that has both.
+		group.Affinity.Label = ""
+	}
 	for _, secret := range sl.Secrets {
 		if !slices.ContainsFunc(group.Secrets, func(x plan.Secret) bool { return graph.CompareSecrets(x, secret) == 0 }) {
 			group.Secrets = append(slices.Clip(group.Secrets), secret)

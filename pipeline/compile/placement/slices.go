@@ -27,11 +27,7 @@ func (pl *placer) makeSlices(group map[*graph.Block]*graph.Block) {
 		}
 		for n := range max(b.Copies, 1) {
 			sl := &pl.slices[i+n]
-			for _, x := range b.Secrets { // Skip the secret of a sink's connector, because that connector runs in the publishing slice.
-				if x.Auth && b.Kind != plan.KindSink && !slices.ContainsFunc(sl.Secrets, func(y plan.Secret) bool { return graph.CompareSecrets(x, y) == 0 }) {
-					sl.Secrets = append(sl.Secrets, x)
-				}
-			}
+			sl.Secrets = withConnectorSecrets(sl.Secrets, b)
 			sl.Blocks = append(sl.Blocks, b.Name)
 			slicesOf[b.Name] = append(slicesOf[b.Name], i+n)
 		}
@@ -60,6 +56,7 @@ func (pl *placer) makeSlices(group map[*graph.Block]*graph.Block) {
 		slicesOf[b.Name] = slices.Compact(in)
 		for _, i := range slicesOf[b.Name] {
 			pl.slices[i].Blocks = append(pl.slices[i].Blocks, b.Name)
+			pl.slices[i].Secrets = withConnectorSecrets(pl.slices[i].Secrets, b)
 		}
 	}
 	pl.nameSlices()
@@ -81,6 +78,20 @@ func (pl *placer) makeSlices(group map[*graph.Block]*graph.Block) {
 			e.Spread, e.Partial = pl.spreadOf(e), pl.isPartialEdge(e)
 		}
 	}
+}
+
+// withConnectorSecrets adds the secret that a block's connector needs in the block's own slice. The connector of a sink
+// runs only in the publishing slice, unless the sink is staged.
+func withConnectorSecrets(secrets []plan.Secret, b *graph.Block) []plan.Secret {
+	if b.Kind == plan.KindSink && !b.IsStaged() {
+		return secrets
+	}
+	for _, x := range b.Secrets {
+		if x.Auth && !slices.ContainsFunc(secrets, func(y plan.Secret) bool { return graph.CompareSecrets(x, y) == 0 }) {
+			secrets = append(secrets, x)
+		}
+	}
+	return secrets
 }
 
 // nameSlices names each slice after its first step or, if it has none, its first block.

@@ -30,11 +30,18 @@ type absences struct {
 
 // visit returns the sides whose absence lets a row pass b. It must be called for all blocks, in order.
 func (a absences) visit(b *graph.Block) (sides []side) {
-	if len(b.Inputs) == 0 || b.InSchema == nil || b.IsPort() {
+	if len(b.Inputs) == 0 || b.InSchema == nil {
+		return nil
+	}
+	if b.IsPort() {
+		a.visitPort(b)
 		return nil
 	}
 	in := a.rowOf(b.InSchema, b.Inputs...)
 	sides = a.passes(b.When, in)
+	if b.IsOtherwise {
+		sides = a.passesNone(b, in)
+	}
 	if b.Step == nil || b.OutSchema == nil || b.BuildsRowsInGo() {
 		return sides
 	}
@@ -48,6 +55,43 @@ func (a absences) visit(b *graph.Block) (sides []side) {
 		return append(sides, a.passes(b.Step.Where, in)...)
 	case b.Step.JoinKind == "inner" || b.Step.JoinKind == "cross":
 		return append(sides, a.passes(b.Step.Where, a.rowOf(b.OutSchema, &graph.Stream{Block: b}))...)
+	}
+	return sides
+}
+
+// visitPort passes on the values of the rows that a step diverts unchanged.
+func (a absences) visitPort(b *graph.Block) {
+	if b.Inputs[0].Port == "rejected" {
+		return
+	}
+	for name, v := range a.rowOf(b.InSchema, b.Inputs[0].Block.Inputs...).values {
+		a.columns[graph.Ref{Block: b.Name, Field: name}] = v
+	}
+}
+
+// passesNone returns the sides whose absence keeps a row from another reader, so that it goes to the reader with
+// when="otherwise".
+func (a absences) passesNone(otherwise *graph.Block, row absentRow) (sides []side) {
+	for _, in := range otherwise.Inputs {
+		for _, r := range in.Readers {
+			if n := a.parse(r.When, row); n != nil {
+				sides = withSides(sides, row.sidesThatFail(n))
+			}
+		}
+	}
+	return sides
+}
+
+// nullKeys returns the sides whose absence makes a left key of a join null, so that it matches nothing. join may be nil.
+func (a absences) nullKeys(join *graph.Block) (sides []side) {
+	if join == nil || join.InSchema == nil || join.Step == nil {
+		return nil
+	}
+	row := a.rowOf(join.InSchema, join.Inputs...)
+	for _, on := range join.Step.On {
+		if v, ok := row.values[on.Left]; ok && v.value.IsNull(0) {
+			sides = withSides(sides, v.sides)
+		}
 	}
 	return sides
 }
@@ -151,6 +195,17 @@ func (row absentRow) sidesThatGive(n *expr.Node, want bool) []side {
 		return v.sides
 	}
 	return nil
+}
+
+// sidesThatFail returns the sides whose absence makes a condition false or null.
+func (row absentRow) sidesThatFail(n *expr.Node) []side {
+	if v := row.evaluate(n); v.value != nil && v.value.IsNull(0) {
+		return v.sides
+	}
+	if n.Op == expr.OpAnd || n.Op == expr.OpOr {
+		return slices.Concat(row.sidesThatFail(n.Args[0]), row.sidesThatFail(n.Args[1]))
+	}
+	return row.sidesThatGive(n, false)
 }
 
 // evaluate returns the zero value unless the row's known values determine n, which may be nil.

@@ -50,17 +50,29 @@ func findExcluding(g *graph.Graph) map[*graph.Block]*graph.Block {
 				walkUpstream(excluding, visited, add)
 			}
 		}
-		if b.Right != nil && b.Step != nil && !b.Step.SQL && b.Step.JoinKind == "anti" {
-			walkUpstream(b.Right.Block, visited, add)
+		join := joinWithoutMatch(b)
+		if join != nil {
+			walkUpstream(join.Right.Block, visited, add)
 		}
 		if result.MeasuresRule || g.Diags.HasErrors() {
 			continue
 		}
-		for _, s := range absent.visit(b) {
+		for _, s := range slices.Concat(absent.visit(b), absent.nullKeys(join)) {
 			walkUpstream(s.from, s.enclosing(), add)
 		}
 	}
 	return found
+}
+
+// joinWithoutMatch returns the join if b emits the rows of a join's left side that have no match, and otherwise nil.
+func joinWithoutMatch(b *graph.Block) *graph.Block {
+	switch {
+	case b.IsPort() && b.Inputs[0].Port == "unmatched" && b.Inputs[0].Block.Right != nil:
+		return b.Inputs[0].Block
+	case b.Right != nil && b.Step != nil && !b.Step.SQL && b.Step.JoinKind == "anti":
+		return b
+	}
+	return nil
 }
 
 // enclosing returns the blocks on the other side of a query's join. A correlated subquery reads them only for its parameters.

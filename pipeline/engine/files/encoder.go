@@ -1,12 +1,14 @@
 package files
 
 import (
+	"cmp"
 	"encoding/binary"
 	"io"
 	"slices"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/format/jsonl"
@@ -54,16 +56,24 @@ func NewEncoder(b *planner.Block, fields []plan.Field, f *format.Def, params map
 				fields[i] = fields[i].WithoutLayout()
 			}
 		}
-		enc = &columnEncoder{fields: fields, codec: vector.NewCodec(fields, nil), format: f.Columns.ForSink(options)}
+		columnar := &columnEncoder{fields: fields, codec: vector.NewCodec(fields, nil), format: f.Columns.ForSink(options)}
+		if f.LacksInfinity != nil {
+			columnar.infinities = stored.NewInfinityFinder(fields, f.LacksInfinity)
+		}
+		enc = columnar
 	case f.Lines.WriteTyped != nil:
 		enc = &lineEncoder{appendRow: w.AppendJSON, newFile: func(out io.Writer) io.WriteCloser { return f.Lines.WriteTyped(out, fields, b.FileOptions()) }}
 	default:
 		enc = &lineEncoder{appendRow: w.AppendJSON, newFile: f.Lines.Write}
 	}
+	var err error
 	if len(b.Files) > 0 {
-		return newMultiFileEncoder(b, enc, params, space)
+		enc, err = newMultiFileEncoder(b, enc, params, space)
 	}
-	return enc, nil
+	if b.FileOptions().FullIntervals {
+		enc = withFullIntervals(enc, b.Fields)
+	}
+	return enc, err
 }
 
 // lineEncoder writes one line per row.
@@ -96,9 +106,10 @@ func (e *lineEncoder) fileWriter(w io.Writer) (io.WriteCloser, error) {
 // columnEncoder is the encoder for columnar formats. Workers encode rows as columns of package frame, and a
 // columnFileWriter consumes them in order.
 type columnEncoder struct {
-	fields []plan.Field
-	codec  vector.Codec
-	format format.Columnar
+	fields     []plan.Field
+	codec      vector.Codec
+	format     format.Columnar
+	infinities stored.InfinityFinder
 }
 
 func (e *columnEncoder) header() []byte { return nil }
@@ -112,6 +123,12 @@ func (e *columnEncoder) Encode(dst []byte, b *vector.Batch, reject func(int, err
 	rowErrs, err := e.format.CheckRows(dst[at+batchHeaderSize:], b.Len, e.fields)
 	if err != nil { // cannot happen: the columns were encoded just above
 		panic(err)
+	}
+	if infinite := e.infinities.Find(b); infinite != nil {
+		for row, err := range rowErrs {
+			infinite[row] = cmp.Or(infinite[row], err)
+		}
+		rowErrs = infinite
 	}
 	if rowErrs != nil {
 		var validRows []int32

@@ -30,9 +30,18 @@ func (p *writerChain) Close() error {
 // newFileWriter returns the writer that turns a sink's encoded records into its file. It returns nil if the records
 // are written as they are.
 func newFileWriter(b *plan.Block, enc Encoder, w io.Writer) (io.WriteCloser, error) {
-	if _, multiFile := enc.(*multiFileEncoder); multiFile { // it compresses each file separately
+	if len(b.Files) > 0 { // The encoder compresses each file separately.
 		return enc.fileWriter(w)
 	}
+	p, err := newContentWriter(b, enc, w)
+	if err != nil || len(p.(*writerChain).closers) == 0 {
+		return nil, err
+	}
+	return p, nil
+}
+
+// newContentWriter returns the writer that turns encoded records into the content of one file.
+func newContentWriter(b *plan.Block, enc Encoder, w io.Writer) (io.WriteCloser, error) {
 	p := &writerChain{Writer: w}
 	add := func(w io.WriteCloser) {
 		p.Writer = w
@@ -51,9 +60,6 @@ func newFileWriter(b *plan.Block, enc Encoder, w io.Writer) (io.WriteCloser, err
 	}
 	if inner != nil {
 		add(inner)
-	}
-	if len(p.closers) == 0 {
-		return nil, nil
 	}
 	return p, nil
 }

@@ -19,6 +19,8 @@ type Part struct {
 	Bytes  int64
 	Header int64  // size of the format's header at the start of the part, in bytes
 	Digest string // "sha256:…"
+	// StagedBytes is the size of the files that the part lists, if it is the manifest of a staged sink.
+	StagedBytes int64
 }
 
 // PartFile is a file that holds one part of a sink's output.
@@ -38,6 +40,8 @@ type PartWriter struct {
 	rows       int64
 	bytes      int64
 	header     int64
+
+	stagedBytes int64 // see Part.StagedBytes
 
 	interrupted func() error // set by EndContext
 }
@@ -110,8 +114,8 @@ func (x *PartWriter) EndContext(ctx context.Context) error {
 
 // Discard releases a part that will not be published. It does nothing after End.
 func (x *PartWriter) Discard() {
-	if archive, ok := x.fileWriter.(*archiveWriter); ok {
-		archive.discard()
+	if w, ok := x.fileWriter.(interface{ discard() }); ok {
+		w.discard()
 		x.fileWriter = nil
 	}
 	_ = x.End() // waits for the encoder to finish
@@ -149,7 +153,7 @@ func (x *PartWriter) write(p []byte) error {
 
 // Part describes the data written so far.
 func (x *PartWriter) Part() Part {
-	p := Part{Block: x.name, Rows: x.rows, Bytes: x.bytes, Header: x.header}
+	p := Part{Block: x.name, Rows: x.rows, Bytes: x.bytes, Header: x.header, StagedBytes: x.stagedBytes}
 	if x.sum != nil {
 		p.Digest = "sha256:" + hex.EncodeToString(x.sum.Sum(nil))
 	}

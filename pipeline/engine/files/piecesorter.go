@@ -129,7 +129,9 @@ func (s *pieceSorter) close() error {
 	if s.runs == nil {
 		return nil
 	}
-	return s.runs.file.Close()
+	file := s.runs.file
+	s.runs = nil
+	return file.Close()
 }
 
 const opSort = "sort rows by output file"

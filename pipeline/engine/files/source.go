@@ -24,6 +24,9 @@ type Split struct {
 	Path string
 	// Seekable means that Open can start at any byte offset.
 	Seekable bool
+	// Estimate and Readers are those of a connector.Split.
+	Estimate int64 `json:",omitempty"`
+	Readers  int   `json:",omitempty"`
 	// From and To restrict the split to the records that start in the byte range [From, To). To is 0 if the whole
 	// split is read.
 	From, To int64

@@ -17,7 +17,7 @@ type TableSource interface {
 
 // SplitOf converts a connector's split. ranges and table come from its listing.
 func SplitOf(s connector.Split, ranges bool, table *connector.TableSchema) Split {
-	out := Split{Name: s.Name, Path: s.Name, Size: s.Size, Version: s.Version, Seekable: ranges}
+	out := Split{Name: s.Name, Path: s.Name, Size: s.Size, Version: s.Version, Seekable: ranges, Estimate: s.Estimate, Readers: s.Readers}
 	if table != nil {
 		out.Table, out.File, out.Path = table, s.File, "" // A table's directory names have no meaning.
 	}

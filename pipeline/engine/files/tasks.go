@@ -20,12 +20,20 @@ type Share struct {
 	MayBeEmpty bool
 }
 
-// Bytes returns the size of the share. Splits of unknown size count as empty.
+// Bytes returns the size of the share, which may be an estimate.
 func (s Share) Bytes() (n int64) {
 	for _, x := range s.Splits {
-		n += max(cmp.Or(x.To, x.Size), 0) - x.From
+		n += cmp.Or(x.To, x.bytes()) - x.From
 	}
 	return n
+}
+
+// bytes returns the size of the whole split, or else its estimate, which may be 0.
+func (s *Split) bytes() int64 {
+	if s.Size < 0 {
+		return max(s.Estimate, 0)
+	}
+	return s.Size
 }
 
 // StartMode is a way to find the first record of a byte range.
@@ -80,7 +88,16 @@ type Suspender interface{ Suspend() error }
 // Repeatable reports whether any process can read the listed splits, any number of times, and get the same bytes or
 // an error.
 func (l Listing) Repeatable() bool {
-	return !slices.ContainsFunc(l.Splits, func(s Split) bool { return !s.Seekable || s.Size < 0 })
+	return !slices.ContainsFunc(l.Splits, func(s Split) bool { return (!s.Seekable || s.Size < 0) && s.Readers <= 0 })
+}
+
+// Readers returns how many splits may be read at the same time, or 0 if there is no limit. With a limit, the splits can
+// be read only while the Source that listed them is neither suspended nor closed.
+func (l Listing) Readers() int {
+	if len(l.Splits) == 0 {
+		return 0
+	}
+	return max(l.Splits[0].Readers, 0)
 }
 
 // Divide divides a repeatable listing into shares of about shareBytes. It combines small files, and cuts large files
@@ -99,7 +116,7 @@ func (in *Input) Divide(ctx context.Context, l Listing, shareBytes int64) ([]Sha
 	canCut := map[string]bool{}
 	for _, split := range l.Splits {
 		ranges := int64(1)
-		if split.Size > shareBytes+shareBytes/2 {
+		if split.Seekable && split.Size > shareBytes+shareBytes/2 {
 			ext := path.Ext(split.Name)
 			if _, known := canCut[ext]; !known {
 				var err error
@@ -111,11 +128,11 @@ func (in *Input) Divide(ctx context.Context, l Listing, shareBytes int64) ([]Sha
 				ranges = (split.Size + shareBytes/2) / shareBytes
 			}
 		}
-		if size > 0 && (ranges > 1 || size+split.Size > shareBytes+shareBytes/4) {
+		if size > 0 && (ranges > 1 || size+split.bytes() > shareBytes+shareBytes/4) {
 			finish()
 		}
 		if ranges == 1 {
-			current.Splits, size = append(current.Splits, split), size+split.Size+shareBytes/FilesPerShare
+			current.Splits, size = append(current.Splits, split), size+split.bytes()+shareBytes/FilesPerShare
 			continue
 		}
 		step := (split.Size + ranges - 1) / ranges

@@ -37,14 +37,12 @@ func AppendBatch(block, label []byte, b *vector.Batch, rows []int32) []byte {
 // EachBatch decodes each batch of a block into b and calls f. b references the block.
 func EachBatch(block []byte, b *vector.Batch, f func(label []byte) error) error {
 	for len(block) > 0 {
-		word := func(i int) int { return int(binary.LittleEndian.Uint64(block[8*i:])) }
-		rows, label, size := word(0), block[batchHeaderSize:][:word(1)], word(2)
-		block = block[batchHeaderSize+(len(label)+7)&^7:]
-		readColumns(b, block[:size], rows)
+		rows, label, columns, rest := cutBatch(block)
+		readColumns(b, columns, rows)
 		if err := f(label); err != nil {
 			return err
 		}
-		block = block[size:]
+		block = rest
 	}
 	return nil
 }

@@ -54,6 +54,9 @@ type Reader struct {
 	streams   map[int]io.ReadCloser
 	blocks    uint32 // blocks read from refs[0]
 	buffers   sync.Pool
+
+	selected RowRange
+	rowsRead int64 // counted only if rows are selected
 }
 
 // Block is a block that Next returned. Data is aligned to 8 bytes.
@@ -67,10 +70,8 @@ func NewReader(ctx context.Context, fetch Fetch, refs []Ref, partition int) *Rea
 	return &Reader{ctx: ctx, fetch: fetch, refs: refs, partition: partition, streams: map[int]io.ReadCloser{}}
 }
 
-// Next returns the next block, or io.EOF after the last one.
-//
-// Errors: *LostError, or the cause of the context's cancellation.
-func (r *Reader) Next() (Block, error) {
+// nextStored is like Next, but ignores Select.
+func (r *Reader) nextStored() (Block, error) {
 	for len(r.refs) > 0 {
 		if r.ctx.Err() != nil { // a local stream does not notice
 			return Block{}, context.Cause(r.ctx)

@@ -59,6 +59,8 @@ type Config struct {
 	Expand func(string) (string, error) // expands the run's parameters
 	Log    *slog.Logger
 	Budget *spill.Budget // for the sources' row stores
+	// RedactErrors keeps the values of rows out of errors.
+	RedactErrors bool
 }
 
 // block is a block of the slice.
@@ -66,6 +68,9 @@ type block struct {
 	*planner.Block
 	keyed  *operator.Keyed // set if the step keeps state by key and time
 	inputs []*planner.Edge // the unbounded edges to the block
+
+	cancelsFailures bool           // the block is a source whose rejected rows are held; see rejected.go
+	copied          *copiedChanges // set if they are held by key
 }
 
 // NewRunner returns the Runner of a slice. Before calling Run, add the slice's unbounded sources and edges, and all its
@@ -74,7 +79,7 @@ func NewRunner(cfg Config) *Runner {
 	s := &Runner{
 		Stream: cfg.Stream, slice: cfg.Slice, engine: cfg.Engine, pause: cfg.Pause, expand: cfg.Expand, log: cfg.Log, budget: cfg.Budget,
 		byName: map[string]*block{}, wake: make(chan struct{}, 1), progress: make([]progress, len(cfg.Slice.Blocks)),
-		incoming: make([]*edgeInput, len(cfg.Slice.Edges)), netChangesOnly: publishesNetChanges(cfg.Slice.Plan),
+		incoming: make([]*edgeInput, len(cfg.Slice.Edges)), redactErrors: cfg.RedactErrors,
 	}
 	s.n, s.pacer, s.pause.s = s.Start.N, newPacer(cfg.Slice.Plan), s
 	for _, planned := range cfg.Slice.Blocks {

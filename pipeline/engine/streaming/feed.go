@@ -95,7 +95,9 @@ func (f *feedFollower) listen(ctx context.Context) error {
 	return f.conn.listen(ctx)
 }
 
-func (f *feedFollower) hasWork() bool { return len(f.queue) > 0 || f.unfinished != nil }
+func (f *feedFollower) hasWork() bool {
+	return len(f.queue) > 0 || f.unfinished != nil || f.b.copied.hasRepeats()
+}
 
 func (f *feedFollower) hasData() bool {
 	return f.hasWork() || len(f.conn.pieces) > 0 && f.conn.drained()
@@ -109,6 +111,8 @@ func (f *feedFollower) next(context.Context) (_ files.Chunk, err error) {
 	for f.inRound() {
 		var lines []byte
 		switch {
+		case f.b.copied.hasRepeats():
+			lines = f.b.copied.nextRepeat()
 		case f.unfinished != nil && f.rows.Busy():
 			lines, err = f.rows.Next()
 		case f.unfinished != nil:
@@ -204,6 +208,9 @@ func (f *feedFollower) chunkOf(data []byte) (files.Chunk, error) {
 			return files.Chunk{}, err
 		}
 	}
+	if c := f.b.copied; c != nil {
+		c.round = append(c.round, data)
+	}
 	return f.feed.Chunk(data), nil
 }
 
@@ -214,6 +221,9 @@ func (f *feedFollower) afterRound() error {
 		if !x.unordered {
 			x.applyPendingWatermark()
 		}
+	}
+	if c := f.b.copied; c != nil {
+		c.afterRound(&f.s.held)
 	}
 	f.feed.Flush()
 	return nil

@@ -75,31 +75,66 @@ type Publisher struct {
 	// be a GroupTarget.
 	Others []*Publisher
 
-	file *os.File
+	file           *os.File
+	lastPublished  uint64
+	held           error // why the sink has refused the publication of heldCheckpoint
+	heldCheckpoint uint64
 }
 
 // Run performs the publications that the coordinator requests, until the run has finished.
 func (p *Publisher) Run(ctx context.Context) error {
-	for lastPublished := uint64(0); ; {
+	for {
 		select {
 		case order := <-p.Link.Orders():
-			if next := order.Publish; next == nil && order.Finished {
+			if order.Publish == nil && order.Finished {
 				return nil
-			} else if next == nil || next.Number == lastPublished {
+			}
+			if order.Publish == nil || order.Publish.Number == p.lastPublished {
 				continue
 			}
-			if err := p.publish(ctx, order.Publish); err != nil {
-				var sinks []string
-				for _, member := range order.Publish.BySink() {
-					sinks = append(sinks, member.Sink())
-				}
-				return &operator.BlockError{Block: sinks[0], Err: errs.Wrap("publish "+strings.Join(sinks, ", ")+" to "+p.URI, err)}
+			if err := p.publishOrHold(ctx, order.Publish, order.MayRefuse); err != nil {
+				return err
 			}
-			lastPublished = order.Publish.Number
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// publishOrHold holds the failure if the sink refuses a row of a changing table; see rejected.go. It returns the failure
+// if the sink refuses the reopened publication too.
+func (p *Publisher) publishOrHold(ctx context.Context, next *checkpoint.Publication, mayRefuse bool) error {
+	if p.held != nil && next.Checkpoint == p.heldCheckpoint {
+		if mayRefuse {
+			return nil
+		}
+		return p.held
+	}
+	err := p.publish(ctx, next)
+	if err == nil {
+		if p.held != nil {
+			p.Log.Info(releaseNotice)
+			p.Link.Problem("")
+		}
+		p.lastPublished, p.held = next.Number, nil
+		return nil
+	}
+	var sinks []string
+	for _, member := range next.BySink() {
+		sinks = append(sinks, member.Sink())
+	}
+	err = &operator.BlockError{Block: sinks[0], Err: errs.Wrap("publish "+strings.Join(sinks, ", ")+" to "+p.URI, err)}
+	if !errors.Is(err, connector.ErrCorrectable) || !slices.ContainsFunc(p.Plan.Blocks, func(b plan.Block) bool { return b.Flow != nil && b.Flow.Changes != nil }) {
+		return err
+	}
+	if p.held != nil || !mayRefuse {
+		return withCorrectionHint(err)
+	}
+	p.held, p.heldCheckpoint = withCorrectionHint(err), next.Checkpoint
+	p.Log.Warn(holdWarning, "error", err)
+	p.Link.Problem(holdWarning + ": " + err.Error())
+	p.Link.Status(&checkpoint.Status{Refused: next.Checkpoint})
+	return nil
 }
 
 // Close closes the Target and the Others.

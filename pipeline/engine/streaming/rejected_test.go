@@ -24,7 +24,7 @@ func TestOnlyADeleteWithItsInsertIsCancelled(t *testing.T) {
 		{"insert delete delete", false, rejected},
 		{"delete", true, nil},
 	} {
-		s := &Runner{netChangesOnly: true, byName: map[string]*block{"t": {Block: &planner.Block{Block: source}}}}
+		s := &Runner{byName: map[string]*block{"t": {Block: &planner.Block{Block: source}, cancelsFailures: true}}}
 		for op := range strings.FieldsSeq(tt.operations) {
 			if !s.HoldFailure("b", "t", []byte(`{"n":1,"op":"`+op+`"}`), tt.inStep && op == "delete", rejected) {
 				t.Fatalf("%v: the %s was not held", tt, op)

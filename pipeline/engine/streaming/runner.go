@@ -57,8 +57,8 @@ type Runner struct {
 	snapshotState
 	pacer pacer
 
-	held           heldFailures
-	netChangesOnly bool // see publishesNetChanges
+	held         heldFailures
+	redactErrors bool
 
 	progress     []progress // by block
 	lastStatus   checkpoint.Status
@@ -101,6 +101,9 @@ func (s *Runner) Run(ctx context.Context) (err error) {
 	if err := s.engine.Begin(ctx); err != nil {
 		return err
 	}
+	if err := s.planHolding(); err != nil {
+		return err
+	}
 	if err := s.restore(ctx); err != nil {
 		return err
 	}
@@ -140,6 +143,9 @@ func (s *Runner) applyOrder(order checkpoint.Order) {
 		for _, f := range s.sources {
 			f.reader.committed()
 		}
+	}
+	if order.CatchUp && !s.order.CatchUp {
+		s.beginCatchUp()
 	}
 	s.order = order
 }
@@ -182,6 +188,9 @@ func (s *Runner) round(ctx context.Context) (busy bool, err error) {
 		if err := s.checkHeld(true); err != nil {
 			return false, err
 		}
+	}
+	if s.held.active && !snapshot {
+		return busy, nil
 	}
 	for _, o := range s.outputs {
 		if err := o.flushDirect(ctx); err != nil {

@@ -78,6 +78,7 @@ type Split struct {
 	// of the last report, or zero if a row has arrived since.
 	idleFor   time.Duration
 	lastAtEnd time.Time
+	caughtUp  bool // there has been such a report since the last beginCatchUp
 
 	// pendingWatermark becomes the watermark after the split's last unordered row. unordered means that more
 	// unordered rows may arrive.
@@ -142,7 +143,7 @@ func (x *Split) markAtEnd(maxGap time.Duration) {
 		x.idleFor += min(now.Sub(x.lastAtEnd), maxGap)
 	}
 	x.lastAtEnd, x.lag = now, 0
-	x.ready, x.loaded = true, true
+	x.ready, x.loaded, x.caughtUp = true, true, true
 }
 
 // failLater delays a failure until the rows that were read before it are committed. Failing immediately could lose

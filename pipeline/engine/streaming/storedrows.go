@@ -39,6 +39,7 @@ func (s *Runner) openRowStores() error {
 		store := rowstore.New(state.New(s.budget.Disk, memory, true).Borrowing(reserve), rowstore.Config{
 			Operation: f.b.Flow.Changes.Operation, Changelog: f.b.Flow.Changelog, Identity: usage.Identity,
 			NewIndex:   func() *state.Table { return state.New(s.budget.Disk, memory/8, false).Borrowing(reserve) },
+			OnUpdate:   f.b.copied.recordUpdate,
 			OnWithhold: func() { f.lastSplit.Consistent = false },
 			OnMissing: sync.OnceFunc(func() {
 				s.log.Warn("skipping partial updates of rows that are not in the state; this is expected only after runink forget", "source", f.b.Name)

@@ -26,16 +26,22 @@ func (c *Compiler) arithmetic(n *expr.Node) Value {
 		return floatArithmetic(n.Op, a, b)
 	case n.Kind == expr.String:
 		return concatenation(a, b)
-	case n.Kind == expr.Time && n.Op == expr.OpSub:
-		return lift2(a, b, vector.Time, func(_ *error, t time.Time, d time.Duration) time.Time { return t.Add(-d) })
-	case n.Kind == expr.Time:
-		return lift2(a, b, vector.Time, func(_ *error, t time.Time, d time.Duration) time.Time { return t.Add(d) })
 	case n.Args[0].Kind == expr.Time:
-		return lift2(a, b, vector.Int, ops.Between)
+		return guardInfinity(n, []Value{a, b}, func(args []Value) Value { return timeArithmetic(n, args[0], args[1]) })
 	case n.Kind == expr.Duration && n.Op == expr.OpMul:
 		return lift2(a, b, vector.Int, ops.Scale)
 	}
 	return integerArithmetic(n.Op, a, b, n.Kind == expr.Decimal)
+}
+
+func timeArithmetic(n *expr.Node, a, b Value) Value {
+	switch {
+	case n.Kind != expr.Time:
+		return lift2(a, b, vector.Int, ops.Between)
+	case n.Op == expr.OpSub:
+		return lift2(a, b, vector.Time, func(_ *error, t time.Time, d time.Duration) time.Time { return t.Add(-d) })
+	}
+	return lift2(a, b, vector.Time, func(_ *error, t time.Time, d time.Duration) time.Time { return t.Add(d) })
 }
 
 // scale multiplies a value by a power of ten. Unlike other arithmetic, it can propagate nulls.

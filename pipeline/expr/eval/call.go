@@ -25,6 +25,10 @@ func (c *Compiler) call(n *expr.Node) Value {
 			args[i] = c.Value(a, n.Nullable && i == 0)
 		}
 	}
+	return guardInfinity(n, args, func(args []Value) Value { return liftForm(n, args) })
+}
+
+func liftForm(n *expr.Node, args []Value) Value {
 	if n.Form.Wide == nil {
 		return liftFunc(n.Form.Call, callSite{n, args, kindOf(n)})
 	}

@@ -26,9 +26,12 @@ func (c *Compiler) sqlCall(n *expr.Node) Value {
 	if n.Name == expr.SQLTry {
 		return nullOnFailure(args[0])
 	}
+	if n.Name == expr.SQLFinite {
+		return nullInfinities(args[0])
+	}
 	f := sqlfn.Find(n.Name)
 	if f.Prepare == nil || n.Args[0].Kind != expr.String || slices.ContainsFunc(n.Args[1:], func(a *expr.Node) bool { return a.Op != expr.OpConst }) {
-		return applyFunc(f, kindOf(n), args)
+		return guardInfinity(n, args, func(args []Value) Value { return applyFunc(f, kindOf(n), args) })
 	}
 	r := &repeats{argument: args[0], known: map[string]int32{}}
 	r.results.Kind, r.function = kindOf(n), applyFunc(f, kindOf(n), append([]Value{Column(0)}, args[1:]...))
@@ -95,7 +98,7 @@ func rememberCall(n *expr.Node, value Value) Value {
 func reuseCall(n *expr.Node, value Value) Value {
 	return func(s *Scope, rows []int32) *vector.Vector {
 		for _, call := range s.tested {
-			if call.node == n && includes(call.rows, rows) {
+			if call.node == n && (len(call.rows) == s.batch.Len || includes(call.rows, rows)) {
 				return call.result
 			}
 		}

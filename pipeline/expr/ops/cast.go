@@ -300,7 +300,9 @@ func DateFromDate(_ *error, v time.Time, _ int) time.Time { return v }
 func TimeFromDate(_ *error, v time.Time, _ int) time.Time { return v }
 
 // TextFromDate formats the date in the form 2024-05-01.
-func TextFromDate(_ *error, v time.Time, _ int) string { return v.Format(time.DateOnly) }
+func TextFromDate(_ *error, v time.Time, _ int) string {
+	return string(text.AppendTime(nil, v, time.DateOnly))
+}
 
 // JSONFromText parses JSON text.
 func JSONFromText(e *error, v string, _ int) sdk.JSON { return JSONOfString(e, v) }

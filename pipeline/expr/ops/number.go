@@ -69,3 +69,31 @@ func Log10(v float64) float64 {
 	}
 	return math.Log10(v)
 }
+
+// nearOverflow is the exponent above which package math can give an infinity for a finite result.
+const nearOverflow = 709
+
+// Exp returns e to the power of x.
+func Exp(x float64) float64 {
+	if x > nearOverflow {
+		return math.Exp(x-1) * math.E
+	}
+	return math.Exp(x)
+}
+
+// Cosh returns the hyperbolic cosine.
+func Cosh(x float64) float64 {
+	if math.Abs(x) > nearOverflow {
+		root := math.Exp(math.Abs(x) / 2)
+		return root / 2 * root
+	}
+	return math.Cosh(x)
+}
+
+// Sinh returns the hyperbolic sine.
+func Sinh(x float64) float64 {
+	if math.Abs(x) > nearOverflow {
+		return math.Copysign(Cosh(x), x)
+	}
+	return math.Sinh(x)
+}

@@ -2,8 +2,10 @@ package ops
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/internal/types/text"
 )
 
@@ -103,6 +105,23 @@ func TimeOfLayout(e *error, s string, layout Layout) time.Time {
 		fail(e, fmt.Errorf("%w %q to a time: %w", ErrConvert, s, err))
 	}
 	return t
+}
+
+// TimeMember parses a date or a timestamp within a nested value. Unlike TryTime, it accepts the infinities, and the years
+// before 0 and after 9999.
+func TimeMember(s string) (time.Time, bool) {
+	if t, err := text.Time([]byte(strings.TrimSpace(s)), ""); err == nil {
+		return t, true
+	}
+	typ := types.Date
+	if strings.Contains(s, ":") {
+		typ = types.TimestampTZ
+	}
+	v, err := typ.Parse(s)
+	if err != nil {
+		return time.Time{}, false
+	}
+	return v.(time.Time), true
 }
 
 // DateOf parses a timestamp and returns the start of its day.

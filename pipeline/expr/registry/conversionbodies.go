@@ -6,7 +6,11 @@ import (
 	"github.com/runink/runink/internal/types"
 )
 
-const timestampText = `format({0}, "2006-01-02 15:04:05.999999999")`
+const (
+	dateText      = `format({0}, "2006-01-02")`
+	timestampText = `format({0}, "2006-01-02 15:04:05.999999999")`
+	zonedText     = "(" + timestampText + ` + "+00")`
+)
 
 // sameTime is an operation without an effect. A conversion needs one, because a column has only one type.
 const sameTime = `({0} + duration("0s"))`
@@ -33,7 +37,7 @@ var conversionBodies = map[[2]types.Kind]Body{
 	{types.DecimalKind, types.TextKind}:   "string({0})",
 	{types.JSONKind, types.TextKind}:      "string({0})",
 	{types.DurationKind, types.TextKind}:  "sql_interval_text({0})",
-	{types.DateKind, types.TextKind}:      `format({0}, "2006-01-02")`,
+	{types.DateKind, types.TextKind}:      dateText,
 	{types.TimestampKind, types.TextKind}: timestampText,
 	{types.TextKind, types.TextKind}:      `({0} + "")`,
 	{types.BinaryKind, types.TextKind}:    `({0} + "")`,
@@ -68,7 +72,7 @@ func conversionBody(from, to types.Type) Body {
 	case to == types.Text && source == types.FloatKind:
 		return Body(fmt.Sprintf("sql_float_text({0}, %d)", from.Bits))
 	case to == types.Text && from.Zoned:
-		return "(" + timestampText + ` + "+00")`
+		return zonedText
 	case to.Zoned && source == types.TextKind:
 		return "sql_to_time({0})"
 	}

@@ -16,7 +16,7 @@ import (
 
 func addEncodings(t table) {
 	t.add("encode", unary(func(s string) []byte { return []byte(s) }), checkedBinary(encodeAs))
-	t.add("decode", checkedUnary(func(b []byte) (string, error) { return validText(string(b)) }), checkedBinary(decodeAs))
+	t.add("decode", checkedUnary(func(b []byte) (string, error) { return validText(string(b)) }), checkedBinary(decodeAs), checkedBinary(decodeLeniently))
 	t.add("base64 to_base64", unary(base64.StdEncoding.EncodeToString))
 	t.add("from_base64", checkedUnary(base64.StdEncoding.DecodeString))
 	t.add("hex to_hex", inBase(16), unary(upperHex[string]), unary(upperHex[[]byte]))
@@ -32,6 +32,27 @@ func validText(s string) (string, error) {
 		return "", errors.New("the bytes are not valid UTF-8")
 	}
 	return s, nil
+}
+
+func decodeLeniently(b []byte, mode string) (string, error) {
+	replacement, ok := map[string]string{"replace": "?", "ignore": ""}[strings.ToLower(mode)]
+	if strings.EqualFold(mode, "strict") || utf8.Valid(b) {
+		return validText(string(b))
+	}
+	if !ok {
+		return "", errors.New("the treatment of invalid bytes is not one of 'strict', 'replace' and 'ignore'")
+	}
+	var out strings.Builder
+	for len(b) > 0 {
+		r, size := utf8.DecodeRune(b)
+		if r == utf8.RuneError && size == 1 {
+			out.WriteString(replacement)
+		} else {
+			out.WriteRune(r)
+		}
+		b = b[size:]
+	}
+	return out.String(), nil
 }
 
 var errEncoding = errors.New("the encoding must be 'hex' or 'base64'")
@@ -66,7 +87,7 @@ func decodeAs(s, encoding string) ([]byte, error) {
 
 func inBase(base int) Overload {
 	return takes(anyInteger).returns(types.Text, func(a *Args) (types.Value, error) {
-		return strings.ToUpper(twosComplement(a, max(a.Params[0].Bits, 64)).Text(base)), nil
+		return strings.ToUpper(twosComplement(a.Values[0], max(a.Params[0].Bits, 64)).Text(base)), nil
 	})
 }
 

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"math/big"
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/runink/runink/internal/types"
 )
@@ -25,6 +27,7 @@ func addFormatting(t table) {
 	}))
 	t.add("to_char", takes(anyNumber, types.Text).returns(types.Text, formatNumber))
 	t.add("format_bytes formatreadablesize", unary(func(n int64) string { return formatBytes(n, 1024, "KiB", "MiB", "GiB", "TiB", "PiB") }))
+	t.add("parse_formatted_bytes", checkedUnary(parseBytes))
 	t.add("formatreadabledecimalsize", unary(func(n int64) string { return formatBytes(n, 1000, "kB", "MB", "GB", "TB", "PB") }))
 }
 
@@ -39,7 +42,13 @@ func newTemplate(pattern string, firstPlace int) template {
 }
 
 // directive says how to print one value.
-type directive struct{ place, flags, width, comma, precision, verb string }
+type directive struct {
+	place, flags, width, comma, precision, verb string
+	isPrintf                                    bool
+}
+
+// isUnsigned reports whether a negative number is printed as its bits, as in C.
+func (d directive) isUnsigned() bool { return d.isPrintf && strings.ContainsAny(d.verb, "boxX") }
 
 func (t template) fill(a *Args) (types.Value, error) {
 	var out strings.Builder
@@ -56,14 +65,14 @@ func (t template) fill(a *Args) (types.Value, error) {
 			out.WriteByte(m[0][0])
 			continue
 		}
-		d := directive{m[1], m[2], m[3], m[4], m[5], m[6]}
+		d := directive{m[1], m[2], m[3], m[4], m[5], m[6], m[0][0] == '%'}
 		if place, err := strconv.Atoi(d.place); err == nil {
 			next = place - t.firstPlace + 1
 		}
 		if next < 1 || next >= len(a.Values) {
 			return nil, fmt.Errorf("the format has no value for %s", m[0])
 		}
-		if m[0][0] == '{' && !a.Params[next].IsNumber() && !strings.Contains(d.flags, ">") {
+		if !d.isPrintf && !a.Params[next].IsNumber() && !strings.Contains(d.flags, ">") {
 			d.flags += "<"
 		}
 		text, err := d.format(a.Params[next], a.Values[next])
@@ -81,6 +90,8 @@ func (d directive) format(t types.Type, v types.Value) (string, error) {
 	switch {
 	case !t.IsNumber() && (d.verb == "" || d.verb == "s") && d.comma == "":
 		return fmt.Sprintf(layout+"s", t.Format(v)), nil
+	case t.Kind == types.IntegerKind && d.isUnsigned():
+		return fmt.Sprintf(layout+d.verb, twosComplement(v, max(t.Bits, 64))), nil
 	case t.Kind == types.IntegerKind && strings.Contains("bdioxX", d.verb):
 		return fmt.Sprintf(layout+cmp.Or(strings.Trim(d.verb, "i"), "d"), v), nil
 	case t.Kind == types.IntegerKind && d.verb == "f":
@@ -129,4 +140,18 @@ func formatBytes(n, base int64, units ...string) string {
 		n /= base
 	}
 	return fmt.Sprintf("%d.%d %s", n/base, max(n, -n)%base*10/base, units[0])
+}
+
+// parseBytes is the inverse of formatBytes, for both bases. It drops a fraction of a byte.
+func parseBytes(text string) (int64, error) {
+	lower := strings.ToLower(strings.TrimSpace(text))
+	digits := strings.TrimRightFunc(lower, unicode.IsLetter)
+	size := map[string]float64{
+		"b": 1, "byte": 1, "bytes": 1, "kb": 1e3, "mb": 1e6, "gb": 1e9, "tb": 1e12, "pb": 1e15, "kib": 1 << 10, "mib": 1 << 20, "gib": 1 << 30, "tib": 1 << 40, "pib": 1 << 50,
+	}[lower[len(digits):]]
+	count, err := strconv.ParseFloat(strings.TrimSpace(digits), 64)
+	if err != nil || size == 0 || !(count >= 0 && count*size < math.MaxInt64) {
+		return 0, fmt.Errorf("%.100q is not a size such as 16 KiB or 1.5 GB", text)
+	}
+	return int64(count * size), nil
 }

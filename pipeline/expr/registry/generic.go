@@ -74,6 +74,10 @@ func addGeneric(t table) {
 	t.add(EqualsAny, takes(types.List(anyT), anyT).orNull().comparing().returns(types.Boolean, equalsAny))
 	t.add(Difference, checkedBinary(difference))
 	t.add("$elapsed", unary(types.Elapsed))
+	t.add("normalized_interval", checkedUnary(func(s types.Span) (types.Span, error) {
+		days := int64(s.Days) + s.Micros/types.Day
+		return types.NewSpan(int64(s.Months)+days/types.DaysPerMonth, days%types.DaysPerMonth, s.Micros%types.Day)
+	}))
 	t.add(Months, unary(func(s types.Span) int64 { return int64(s.Months) }))
 	t.add(Days, unary(func(s types.Span) int64 { return int64(s.Days) }))
 	t.add(Micros, unary(func(s types.Span) int64 { return s.Micros }))

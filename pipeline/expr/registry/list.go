@@ -57,7 +57,7 @@ func addLists(t table) {
 	t.add("list_reverse_sort array_reverse_sort", takes(list).comparing().returns(list, sortList(-1)), takes(list, types.Text).comparing().returns(list, sortList(-1)))
 	t.add("list_distinct array_distinct", takes(list).comparing().returns(list, func(a *Args) (types.Value, error) { return distinct(a), nil }))
 	t.add("list_unique array_unique", takes(list).comparing().returns(types.Int64, func(a *Args) (types.Value, error) { return int64(len(distinct(a))), nil }))
-	t.add("list_intersect array_intersect", takes(list, list).comparing().returns(list, intersect))
+	t.add("list_intersect array_intersect", takes(list, list).orNull().comparing().returns(list, intersect))
 	t.add("array_to_string", takes(list, types.Text).returns(types.Text, joinElements))
 }
 
@@ -259,6 +259,9 @@ func distinct(a *Args) []types.Value {
 }
 
 func intersect(a *Args) (types.Value, error) {
+	if a.Values[0] == nil {
+		return nil, nil
+	}
 	isInSecond := a.membership(1)
 	return slices.DeleteFunc(distinct(a), func(v types.Value) bool { return !isInSecond(v) }), nil
 }

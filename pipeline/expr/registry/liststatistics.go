@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"math/big"
@@ -19,6 +20,8 @@ func addListStatistics(t table) {
 	t.add("list_negative_dot_product list_negative_inner_product array_negative_dot_product array_negative_inner_product", ofVectors(func(x, y []float64) float64 { return -dotProduct(x, y) }))
 	t.add("list_cosine_similarity array_cosine_similarity", ofVectors(cosine))
 	t.add("list_cosine_distance array_cosine_distance <=>", ofVectors(func(x, y []float64) float64 { return 1 - cosine(x, y) }))
+	vector := types.List(types.Float64)
+	t.add("array_cross_product", takes(vector, vector).returns(vector, crossProduct))
 	t.add("list_distance array_distance <->", ofVectors(euclidean))
 }
 
@@ -50,6 +53,19 @@ func dotProduct(x, y []float64) (sum float64) {
 		sum += x[i] * y[i]
 	}
 	return sum
+}
+
+func crossProduct(a *Args) (types.Value, error) {
+	x, y := withoutNulls(a.list(0)), withoutNulls(a.list(1))
+	if len(x) != 3 || len(y) != 3 || len(a.list(0))+len(a.list(1)) != 6 {
+		return nil, errors.New("a cross product needs two lists of three numbers")
+	}
+	product := make([]types.Value, 3)
+	for i := range product {
+		j, k := (i+1)%3, (i+2)%3
+		product[i] = x[j].(float64)*y[k].(float64) - x[k].(float64)*y[j].(float64)
+	}
+	return product, nil
 }
 
 func cosine(x, y []float64) float64 {

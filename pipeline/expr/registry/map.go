@@ -24,7 +24,12 @@ func addMaps(t table) {
 	t.add("map_from_entries", takes(types.List(m.Element())).returns(m, func(a *Args) (types.Value, error) {
 		return a.Values[0], a.Result.CheckKeys(a.list(0))
 	}))
-	t.add("map_extract element_at", takes(m, anyT).returns(values, func(a *Args) (types.Value, error) { return lookUp(a), nil }))
+	t.add("map_extract element_at", takes(m, anyT).orNull().returns(values, func(a *Args) (types.Value, error) {
+		if a.Values[0] == nil {
+			return nil, nil
+		}
+		return lookUp(a), nil
+	}))
 	t.add("map_extract_value", takes(m, anyT).returns(anyU, func(a *Args) (types.Value, error) { return elementAt(lookUp(a), 1), nil }))
 	t.add("map_contains contains", takes(m, anyT).returns(types.Boolean, func(a *Args) (types.Value, error) { return lookUp(a) != nil, nil }))
 	t.add("map_contains_value", takes(m, anyU).comparing().returns(types.Boolean, func(a *Args) (types.Value, error) {

@@ -51,14 +51,14 @@ func factorial(a *Args) (types.Value, error) {
 	return a.exact(new(big.Int).MulRange(1, min(a.int(0), firstOverflow)))
 }
 
-// twosComplement returns the bits of the first argument as a number without a sign.
-func twosComplement(a *Args, width uint8) *big.Int {
+// twosComplement returns the bits of an integer as a number without a sign.
+func twosComplement(v types.Value, width uint8) *big.Int {
 	modulus := new(big.Int).Lsh(big.NewInt(1), uint(width))
-	return new(big.Int).Mod(types.Big(a.Values[0]), modulus)
+	return new(big.Int).Mod(types.Big(v), modulus)
 }
 
 func bitCount(a *Args) (types.Value, error) {
-	return int64(strings.Count(twosComplement(a, a.Params[0].Bits).Text(2), "1")), nil
+	return int64(strings.Count(twosComplement(a.Values[0], a.Params[0].Bits).Text(2), "1")), nil
 }
 
 func toBase(a *Args) (types.Value, error) {

@@ -35,6 +35,8 @@ type Overload struct {
 	// Volatile is true if each call has another result.
 	Volatile bool
 
+	acceptsInfinity bool // the kernel gets infinite times; see guardInfinity
+
 	bodyFor    func(args []types.Type) Body // replaces Body where that depends on the arguments
 	isVariadic bool                         // the last parameter stands for any number of arguments
 	compares   bool                         // it compares values, which JSON does not allow
@@ -92,7 +94,9 @@ type table map[string][]Overload
 // add adds overloads under each of some names, which spaces separate.
 func (t table) add(names string, overloads ...Overload) {
 	for name := range strings.FieldsSeq(names) {
-		t[name] = append(t[name], overloads...)
+		for _, o := range overloads {
+			t[name] = append(t[name], o.guardInfinity())
+		}
 	}
 }
 
@@ -102,7 +106,7 @@ var functions = sync.OnceValue(func() table {
 		addComparisons, addArithmetic, addNumberBodies, addTextBodies, addTimeBodies, addNestedBodies, addSyntax,
 		addGeneric, addRandom, addExact, addNumbers, addTexts, addSimilarities, addFormatting, addEncodings, addTimeOperators, addTimes, addTimeParts,
 		addLists, addListStatistics, addSpanStatistics, addMaps, addJSON,
-		addLambdas, addStrides, addPaths, addUUIDs,
+		addLambdas, addStrides, addPaths, addUUIDs, addInfinityTests, addJSONOperators, addPostgres, addBar,
 	} {
 		add(t)
 	}

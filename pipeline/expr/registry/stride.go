@@ -14,10 +14,10 @@ func addStrides(t table) {
 
 func sliceWithStep(a *Args) (types.Value, error) {
 	step := a.int(3)
-	if step == 0 {
+	within := slice(a.list(0), a.int(1), a.int(2))
+	if step == 0 && len(within) > 0 {
 		return nil, errors.New("the step of a slice must not be 0")
 	}
-	within := slice(a.list(0), a.int(1), a.int(2))
 	if step < 0 {
 		within = slices.Clone(slice(a.list(0), a.int(2), a.int(1)))
 		slices.Reverse(within)

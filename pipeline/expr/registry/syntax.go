@@ -32,6 +32,7 @@ var syntaxBodies = map[string]Body{
 	"$string":        "string({0})",
 	"$is_valid":      "(len(string({0})) >= 0)",
 	"$iso_date":      "date({0})",
+	"$to_date":       "date(sql_to_date({0}))",
 	"$iso_timestamp": "time({0})",
 	"$decimal":       "decimal({0}, {1})",
 	"$widen":         "({0} * 1)",
@@ -56,8 +57,9 @@ var syntaxBodies = map[string]Body{
 	"$check_range_bound": "((not ({0} ?? ({1} != nil)) or " + negativeOffset + ") ? {2} : nil)",
 
 	// Aggregates.
-	"$to_units":   "int({0} * decimal({1}, 0))",
-	"$from_units": "(int({0}) * {1})",
+	"$check_pivot_value": `(({0} ?? true) or fail("the column of the PIVOT has gained a value since the query began; run it again"))`,
+	"$to_units":          "int({0} * decimal({1}, 0))",
+	"$from_units":        "(int({0}) * {1})",
 	"$check_units": `((({0} ?? 0) < 9007199254740992 and ({0} ?? 0) > -9007199254740992 or ` +
 		`fail("a percentile of decimals with 16 digits or more needs a cast to DOUBLE PRECISION")) ? {0} : nil)`,
 	"$from_nanoseconds": `sql_multiply(duration("1us"), int({0} / 1000))`,
@@ -77,7 +79,7 @@ var syntaxBodies = map[string]Body{
 	"$reshape":        direct("as"),
 	"$json_of_number": "sql_to_json(string({0}))",
 	"$json_of_time":   "sql_json_of_text(string({0}))",
-	"$json_of_local":  `sql_json_of_text(format({0}, "2006-01-02T15:04:05.999999999"))`,
+	"$json_of_local":  localTimeJSON,
 	"$json_or_null":   "(sql_json_text({0}) == nil ? nil : {0})",
 	"$map_values":     "values({0})",
 	"$list_avg":       "(sql_list_sum({0}) / sql_list_count({0}))",
@@ -86,7 +88,7 @@ var syntaxBodies = map[string]Body{
 }
 
 // directSyntax is like syntaxBodies, for the functions of package sqlfn that are called as they are.
-const directSyntax = `try narrow to_date as_binary nanoseconds greatest least concat_ws like
+const directSyntax = `try narrow to_infinity as_binary nanoseconds greatest least concat_ws like
 	regexp_matches regexp_replace regexp_extract regexp_extract_all regexp_split_to_array
 	json_of_float json_of_text json_text json_index json_key object list zip equals_any list_extract list_position list_contains
 	list_has_any list_has_all list_sort list_distinct list_sum list_int_sum list_slice list_concat list_join`

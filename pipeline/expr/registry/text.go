@@ -3,9 +3,12 @@ package registry
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/runink/runink/internal/types"
 )
@@ -21,6 +24,8 @@ func addTexts(t table) {
 	t.add("repeat", checkedBinary(repeat[byte]))
 	t.add("overlay", takes(text, text, index).returns(text, overlay), takes(text, text, index, index).returns(text, overlay))
 	t.add(SimilarPattern, binary(similarPattern))
+	t.add("nfc_normalize", unary(norm.NFC.String))
+	t.add("strip_accents", unary(stripAccents))
 	t.add("regexp_escape", unary(escapePattern))
 	t.add("quote_literal", unary(quoteLiteral))
 	t.add("parse_filename", unary(fileName), binary(func(path string, trimExtension bool) string {
@@ -38,6 +43,11 @@ func firstCodePoint(s string) int64 {
 	}
 	r, _ := utf8.DecodeRuneInString(s)
 	return int64(r)
+}
+
+func stripAccents(s string) string {
+	letters := slices.DeleteFunc([]rune(norm.NFD.String(s)), unicode.IsMark)
+	return norm.NFC.String(string(letters))
 }
 
 func overlay(a *Args) (types.Value, error) {

@@ -32,8 +32,6 @@ func addTimes(t table) {
 	t.add("time_bucket", checkedBinary(func(width types.Span, t time.Time) (time.Time, error) { return bucket(width, t, defaultOrigin(width)) }))
 	t.add("time_bucket", takes(types.Interval, anyTime, anyTime).returns(anyTime, func(a *Args) (types.Value, error) { return bucket(a.span(0), a.time(1), a.time(2)) }))
 	t.add("time_bucket", takes(types.Interval, anyTime, types.Interval).returns(anyTime, bucketWithOffset))
-	t.add("isfinite", unary(func(time.Time) bool { return true }), unary(func(types.Span) bool { return true }))
-	t.add("isinf", unary(func(time.Time) bool { return false }))
 	steps := takes(anyTime, anyTime, types.Interval)
 	t.add("generate_series", steps.returns(types.List(anyTime), series(true)))
 	t.add("range", steps.returns(types.List(anyTime), series(false)))

@@ -75,15 +75,22 @@ func addTimeBodies(t table) {
 // AddMonths names the function that shifts a timestamp by a number of months.
 const AddMonths = "$add_months"
 
+const (
+	addDays       = "date(fromUnix(toUnix({0}) + {1} * 86400))"
+	subtractDays  = "date(fromUnix(toUnix({0}) - {1} * 86400))"
+	localTimeJSON = `sql_json_of_text(format({0}, "2006-01-02T15:04:05.999999999"))`
+)
+
 func addDurationBodies(t table) {
 	integer, duration := types.Int64, types.Duration
 	for _, name := range []string{"+", "-"} {
 		body := Body("({0} " + name + " {1})")
 		t.add(name,
 			takes(duration, duration).strict().inlines(duration, body),
-			takes(anyTime, duration).strict().inlines(anyTime, body),
-			takes(types.Date, integer).inlines(types.Date, Body("date(fromUnix(toUnix({0}) "+name+" {1} * 86400))")))
+			takes(anyTime, duration).strict().inlines(anyTime, body))
 	}
+	t.add("+", takes(types.Date, integer).inlines(types.Date, addDays))
+	t.add("-", takes(types.Date, integer).inlines(types.Date, subtractDays))
 	t.add("+", takes(duration, anyTime).strict().inlines(anyTime, "({0} + {1})"))
 	t.add("-",
 		takes(duration).inlines(duration, `(duration("0s") - {0})`),

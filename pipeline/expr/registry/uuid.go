@@ -10,6 +10,9 @@ import (
 
 // The fields are those of RFC 9562, sections 4.2 and 5.7.
 func addUUIDs(t table) {
+	t.add("uuid_extract_version", takes(types.UUID).returns(types.Int64, func(a *Args) (types.Value, error) {
+		return int64(a.Values[0].([16]byte)[6] >> 4), nil
+	}))
 	t.add("uuid_extract_timestamp", takes(types.UUID).returns(types.TimestampTZ, func(a *Args) (types.Value, error) {
 		id := a.Values[0].([16]byte)
 		if version := id[6] >> 4; version != 7 {

@@ -17,21 +17,23 @@ import (
 
 func conversions() map[string]*Func {
 	return map[string]*Func{
-		"to_bool":       {"t>b", CanFail, nil, toBool},
-		"to_int":        {"t>i", CanFail, nil, toInt},
-		"narrow":        {"ii>i", CanFail, nil, narrow},
-		"to_exact_int":  {"t>i", CanFail, nil, toExactInt},
-		"to_float":      {"t>f", CanFail, nil, toFloat},
-		"to_decimal":    {"ti>d", CanFail, nil, func(c *Call) { setRounded(c, int(c.int(1))) }},
-		"to_time":       {"t>w", CanFail, nil, func(c *Call) { c.setParsedTime(c.text(0), types.TimestampTZ) }},
-		"to_local_time": {"t>w", CanFail, nil, func(c *Call) { c.setParsedTime(WithoutOffset(c.text(0)), types.Timestamp) }},
-		"to_date":       {"t>w", CanFail, nil, toDate},
-		"to_exact_date": {"t>w", CanFail, nil, func(c *Call) { c.setTime(ops.TimeOfLayout(&c.err, c.text(0), time.DateOnly)) }},
-		"to_duration":   {"t>s", CanFail, nil, func(c *Call) { c.setInt(int64(ops.DurationOf(&c.err, c.text(0)))) }},
-		"to_json":       {"t>j", CanFail, nil, toJSON},
-		"to_real":       {"f>f", CanFail, nil, toReal},
-		"float_text":    {"fi>t", 0, nil, func(c *Call) { c.setAppended(types.AppendFloat(c.Out.Data, c.float(0), c.int(1) == 32)) }},
-		"interval_text": {"s>t", 0, nil, intervalText},
+		"to_bool":        {"t>b", CanFail, nil, toBool},
+		"to_int":         {"t>i", CanFail, nil, toInt},
+		"narrow":         {"ii>i", CanFail, nil, narrow},
+		"to_exact_int":   {"t>i", CanFail, nil, toExactInt},
+		"to_float":       {"t>f", CanFail, nil, toFloat},
+		"to_decimal":     {"ti>d", CanFail, nil, func(c *Call) { setRounded(c, int(c.int(1))) }},
+		"to_time":        {"t>w", CanFail, nil, func(c *Call) { c.setParsedTime(c.text(0), types.TimestampTZ) }},
+		"to_local_time":  {"t>w", CanFail, nil, func(c *Call) { c.setParsedTime(WithoutOffset(c.text(0)), types.Timestamp) }},
+		"to_date":        {"t>w", CanFail, nil, toDate},
+		"to_infinity":    {"t>w", ReturnsNull, nil, toInfinity},
+		"to_member_time": {"t>w", CanFail, nil, toMemberTime},
+		"to_exact_date":  {"t>w", CanFail, nil, toExactDate},
+		"to_duration":    {"t>s", CanFail, nil, func(c *Call) { c.setInt(int64(ops.DurationOf(&c.err, c.text(0)))) }},
+		"to_json":        {"t>j", CanFail, nil, toJSON},
+		"to_real":        {"f>f", CanFail, nil, toReal},
+		"float_text":     {"fi>t", 0, nil, func(c *Call) { c.setAppended(types.AppendFloat(c.Out.Data, c.float(0), c.int(1) == 32)) }},
+		"interval_text":  {"s>t", 0, nil, intervalText},
 	}
 }
 
@@ -67,10 +69,11 @@ func toInt(c *Call) {
 // parse handles the spellings that the fast parsers do not know.
 func (c *Call) parse(t types.Type, name string) (types.Value, bool) {
 	v, err := t.Parse(c.text(0))
-	if err != nil {
+	isValid := err == nil && !types.HasInfinity(v)
+	if !isValid {
 		c.cannotConvert(name)
 	}
-	return v, err == nil
+	return v, isValid
 }
 
 // narrow checks that an integer fits in the given number of bits.
@@ -138,9 +141,46 @@ func intervalText(c *Call) {
 }
 
 func toDate(c *Call) {
-	if v, ok := c.parse(types.Date, "a date"); ok {
+	if t, ok := WrittenDate(c.bytes(0)); ok {
+		c.setTime(t)
+	} else if v, ok := c.parse(types.Date, "a date"); ok {
 		c.setTime(v.(time.Time))
 	}
+}
+
+// toInfinity is null for any other text. The casts reject an infinity, because plans of version 4 rely on that.
+func toInfinity(c *Call) {
+	if t, ok := types.ParseInfinity(strings.TrimSpace(c.text(0))); ok {
+		c.setTime(t)
+	} else {
+		c.setNull()
+	}
+}
+
+func toMemberTime(c *Call) {
+	if t, ok := types.InfinityNamed(c.text(0)); ok {
+		c.setTime(t)
+	} else {
+		c.setParsedTime(c.text(0), types.TimestampTZ)
+	}
+}
+
+func toExactDate(c *Call) {
+	t, ok := types.InfinityNamed(c.text(0))
+	if !ok {
+		t = ops.TimeOfLayout(&c.err, c.text(0), time.DateOnly)
+	}
+	c.setTime(t)
+}
+
+// WrittenDate returns the date with which a timestamp of ISO 8601 starts. That need not be the date of its instant, as after 24:00.
+func WrittenDate(timestamp []byte) (time.Time, bool) {
+	timestamp = bytes.TrimSpace(timestamp)
+	t, err := text.Time(timestamp, "")
+	if end := bytes.IndexAny(timestamp, "Tt "); err == nil && end >= 0 {
+		t, err = text.Time(timestamp[:end], "")
+	}
+	return t, err == nil
 }
 
 // setParsedTime tries the fast parser of ISO 8601 first.
@@ -149,7 +189,7 @@ func (c *Call) setParsedTime(s string, t types.Type) {
 	if c.err == nil {
 		return
 	}
-	if v, err := t.Parse(s); err == nil {
+	if v, err := t.Parse(s); err == nil && !types.HasInfinity(v) {
 		c.err = nil
 		c.setTime(v.(time.Time))
 	}

@@ -38,10 +38,16 @@ type Traits uint8
 
 // The properties of functions.
 const (
-	CanFail     Traits = 1 << iota
-	ReturnsNull        // even if no argument is null
-	TakesNulls         // otherwise a null argument makes the result null
+	CanFail       Traits = 1 << iota
+	ReturnsNull          // even if no argument is null
+	TakesNulls           // otherwise a null argument makes the result null
+	TakesInfinity        // otherwise the engine keeps infinite times from the function
 )
+
+// AcceptsInfinity reports whether the function may get an infinite time. One for values of any kind only compares them.
+func (f *Func) AcceptsInfinity() bool {
+	return f.Traits&TakesInfinity != 0 || !strings.Contains(f.Signature, "w")
+}
 
 var functions = sync.OnceValue(func() map[string]*Func {
 	all := map[string]*Func{}

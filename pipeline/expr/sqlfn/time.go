@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/pipeline/expr/stored"
 )
 
 const day = 24 * time.Hour
@@ -26,7 +27,10 @@ func timeFunctions() map[string]*Func {
 		"month_bin":    {"iw>w", CanFail, nil, monthBin},
 		"local":        {"wt>w", 0, zone, func(c *Call) { c.setTime(types.ClockIn(c.time(0), c.prepared.(*time.Location))) }},
 		"utc":          {"wt>w", 0, zone, func(c *Call) { c.setTime(types.InstantIn(c.time(0), c.prepared.(*time.Location))) }},
-		"strftime":     {"wt>t", 0, percentFormat, formatTime},
+		"add_days":     {"wi>w", CanFail | TakesInfinity, nil, addDays},
+		"time_text":    {"wi>t", TakesInfinity, nil, timeText},
+		"iso_text":     {"w>t", TakesInfinity, nil, func(c *Call) { c.setText(stored.Format(types.Timestamp, c.time(0))) }},
+		"strftime":     {"wt>t", TakesInfinity, percentFormat, strftime},
 		"to_char":      {"wt>t", 0, templateFormat, formatTime},
 		"strptime":     {"tt>w", CanFail, forParsing(percentFormat), func(c *Call) { parseTime(c, 1900) }},
 		"to_timestamp": {"tt>w", CanFail, forParsing(templateFormat), func(c *Call) { parseTime(c, 0) }},
@@ -56,6 +60,34 @@ func makeTimestamp(c *Call) {
 func fromEpoch(c *Call) {
 	n, units := c.int(0), max(c.int(1), 1)
 	c.setTime(ops.FromUnix(&c.err, n/units).Add(time.Duration(n % units * (1e9 / units))))
+}
+
+func addDays(c *Call) {
+	if types.AreInfinite(c.int(0)) { // No number of days is too large for it.
+		c.setInt(c.int(0))
+		return
+	}
+	const secondsPerDay = int64(day / time.Second)
+	days := ops.AddInt(&c.err, floorDiv(c.int(0), secondsPerDay), c.int(1))
+	if !types.IsDayInRange(days) {
+		c.fail("the date is %w", types.ErrRange)
+	}
+	c.setInt(days * secondsPerDay)
+}
+
+// timeText is the cast to text. Its second argument is 0 for a date, 1 for a timestamp, and 2 for one with a zone.
+func timeText(c *Call) {
+	t := c.time(0)
+	typ := [...]types.Type{types.Date, types.Timestamp, types.TimestampTZ}[min(uint64(c.int(1)), 2)]
+	c.setAppended(typ.AppendTime(c.Out.Data, t))
+}
+
+func strftime(c *Call) {
+	if t := c.time(0); types.IsInfinite(t) {
+		c.setText(types.InfinityName(t))
+	} else {
+		formatTime(c)
+	}
 }
 
 // bin returns the start of the bin that contains x.

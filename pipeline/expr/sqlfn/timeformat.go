@@ -157,7 +157,7 @@ func (f *field) valueAt(t time.Time) int {
 	case year:
 		return t.Year()
 	case shortYear:
-		return t.Year() % 100
+		return max(t.Year(), -t.Year()) % 100
 	case month:
 		return int(t.Month())
 	case dayOfMonth:

@@ -21,10 +21,8 @@ func Get(t types.Type, v *vector.Vector, row int) (types.Value, error) {
 		return v.Float(row), nil
 	case v.Kind == vector.Time:
 		return v.Time(row), nil
-	case t.IsNested():
-		return t.ParseJSON(strings.TrimSpace(v.String(row)), Parse)
 	case v.Kind == vector.Text:
-		return Parse(t, v.String(row))
+		return ParseText(t, v.String(row))
 	case t == types.Boolean:
 		return v.N[row] != 0, nil
 	case t == types.Time, t == types.Interval, t == types.Duration:
@@ -35,6 +33,14 @@ func Get(t types.Type, v *vector.Vector, row int) (types.Value, error) {
 		return nil, fmt.Errorf("the integer is %w", types.ErrRange)
 	}
 	return v.N[row], nil
+}
+
+// ParseText is like Parse, but also accepts a nested value.
+func ParseText(t types.Type, s string) (types.Value, error) {
+	if t.IsNested() {
+		return t.ParseJSON(strings.TrimSpace(s), Parse)
+	}
+	return Parse(t, s)
 }
 
 // Set sets a row of a vector, whose kind must be that of the type's field.
@@ -76,6 +82,9 @@ func Format(t types.Type, v types.Value) string {
 	case float64:
 		return cmp.Or(text.NonFinite(v), t.Format(v))
 	case time.Time:
+		if types.IsInfinite(v) {
+			return types.InfinityName(v)
+		}
 		if t.Zoned {
 			return v.Format(time.RFC3339Nano)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -30,6 +31,11 @@ func (f Format) Inspect(in io.ReaderAt, size int64, rows int) (t *format.Table, 
 		return nil, corruptError(fmt.Sprintf("record batch at row %d", stats.rows), statsErr)
 	}
 	t = &format.Table{Total: stats.rows, Categories: map[string][]string{}, Shapes: map[string]string{}, ReleasedTypes: map[string]plan.Field{}}
+	for key, shape := range batches.Schema().Metadata().ToMap() {
+		if name, ok := strings.CutPrefix(key, columns.ShapeKey); ok {
+			t.Shapes[name] = shape
+		}
+	}
 	first := firstArrays(batches)
 	for i, x := range fields {
 		k, err := kindOf(x)

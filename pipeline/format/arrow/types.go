@@ -99,13 +99,18 @@ func bytesReader(a valueArray[[]byte]) *arrayReader {
 
 func timestampReader(a *array.Timestamp) *arrayReader {
 	t := a.DataType().(*arrow.TimestampType)
-	c := numberReader("time", a, func(i int) uint64 { return uint64(a.Value(i)) })
+	c := numberReader("time", a, func(i int) uint64 {
+		if t.Unit == arrow.Second {
+			return uint64(columns.SecondsOfTimestamp(int64(a.Value(i))))
+		}
+		return uint64(a.Value(i))
+	})
 	c.Kind = columns.TimeKind(t.Unit.Multiplier(), cmp.Or(t.TimeZone, plan.Local))
 	return c
 }
 
 func dateReader(a arrow.Array, value func(i int) uint64) *arrayReader {
-	c := numberReader("time", a, func(i int) uint64 { return value(i) * 86400 })
+	c := numberReader("time", a, func(i int) uint64 { return uint64(columns.SecondsOfDay(int64(value(i)))) })
 	c.UnitsPerSecond, c.Layout = 1, time.DateOnly
 	return c
 }

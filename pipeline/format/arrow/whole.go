@@ -21,6 +21,9 @@ func wholeValues(a arrow.Array, from, to int) *columns.Values {
 	case *array.Float64:
 		return wordsOf(a.Values()[from:to])
 	case *array.Timestamp:
+		if a.DataType().(*arrow.TimestampType).Unit == arrow.Second { // Vectors use such numbers as they are, so infinities need converting.
+			return nil
+		}
 		return wordsOf(a.Values()[from:to])
 	case *array.String:
 		return stringsOf(a, from, to)

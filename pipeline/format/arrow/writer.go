@@ -55,7 +55,7 @@ func (f Format) schemaOf(given []plan.Field) *arrow.Schema {
 			addMetadata(&fields[i], columns.ShapeKey, shape)
 		}
 	}
-	return arrow.NewSchema(fields, nil)
+	return arrow.NewSchema(fields, new(arrow.NewMetadata(columns.OmittedShapes(given, f.sink))))
 }
 
 // Create implements format.Columnar.

@@ -20,7 +20,7 @@ const Magic = "Obj\x01"
 // Def defines the Avro format.
 var Def = format.Def{
 	Name: "avro", Doc: "Records with a schema. See [files.md](../pipelines/parquet-avro-arrow.md#avro)", Suffixes: []string{".avro"}, Magic: Magic, Columns: Format{},
-	CannotStore: columns.CannotStore,
+	CannotStore: columns.CannotStore, LacksInfinity: func(plan.Field) bool { return true },
 	IsValidName: isValidName,
 }
 

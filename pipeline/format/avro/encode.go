@@ -14,7 +14,6 @@ import (
 
 	"github.com/hamba/avro/v2"
 
-	"github.com/runink/runink/internal/plan"
 	values "github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/format/jsonl"
@@ -276,7 +275,7 @@ func fixedEncoder(t *avro.FixedSchema) encodeFunc {
 	}
 	return func(dst, s []byte) ([]byte, error) {
 		if l == avro.Duration && t.Size() == 12 && !bytes.HasPrefix(s, []byte(`\x`)) {
-			return columns.AppendStored(dst, s, &plan.Field{Type: "string", Stored: plan.Interval})
+			return columns.UnsignedIntervals.Pack(dst, s)
 		}
 		b := unhex(s)
 		if l == avro.UUID && len(s) == 36 {

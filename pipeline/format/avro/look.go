@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"strings"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -24,16 +25,17 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 		if x.Note != "" {
 			t.Notes = append(t.Notes, format.Warningf("column %q %s", x.name, x.Note).About(format.ReadAsText, x.name))
 		}
-		if shape := f.meta[columns.ShapeKey+x.name]; shape != nil {
-			t.Shapes[x.name] = string(shape)
-		} else {
-			t.Shapes[x.name] = x.withUUIDs(x.Shape("")).String()
-		}
+		t.Shapes[x.name] = x.withUUIDs(x.Shape("")).String()
 		typ := x.Type
 		if typ == "" { // the field has the null type
 			typ, t.Untyped = "string", append(t.Untyped, x.name)
 		}
 		t.Fields = append(t.Fields, plan.Field{Name: x.name, Type: typ, Layout: x.Layout, Stored: x.Stored, Nullable: x.nullable()})
+	}
+	for key, shape := range f.meta {
+		if name, ok := strings.CutPrefix(key, columns.ShapeKey); ok {
+			t.Shapes[name] = string(shape)
+		}
 	}
 	if len(t.Fields) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the file's records have no fields")

@@ -134,7 +134,7 @@ func logicalType(l avro.LogicalSchema, prop any) avro.LogicalType {
 func primitiveNode(t *avro.PrimitiveSchema) *node {
 	switch l := logicalType(t.Logical(), t.Prop("logicalType")); {
 	case l == avro.Date && t.Type() == avro.Int:
-		n := numberNode("time", func(in *input) uint64 { return uint64(in.long() * 86400) })
+		n := numberNode("time", func(in *input) uint64 { return uint64(columns.SecondsOfDay(in.long())) })
 		n.UnitsPerSecond, n.Layout = 1, time.DateOnly
 		return n
 	case l == avro.TimeMillis && t.Type() == avro.Int:
@@ -203,7 +203,7 @@ func fixedNode(t *avro.FixedSchema) *node {
 	case l == avro.Decimal && t.Logical() != nil:
 		return decimalNode(t.Logical(), read)
 	case l == avro.Duration && t.Size() == 12:
-		write, stored = columns.AppendPackedInterval, plan.Interval
+		write, stored = columns.UnsignedIntervals.AppendText, plan.Interval
 	case l == avro.UUID && t.Size() == 16:
 		write, stored = columns.AppendUUID, plan.UUID
 	}

@@ -51,6 +51,9 @@ func (f Format) written(fields []plan.Field) []plan.Field {
 
 // pack implements columns.Packer.
 func pack(dst, text []byte, f *plan.Field) ([]byte, error) {
+	if f.Stored == plan.Interval {
+		return columns.UnsignedIntervals.Pack(dst, text)
+	}
 	packed, err := columns.AppendStored(dst, text, f)
 	if f.Stored == plan.UUID { // It was packed only to check it.
 		return append(dst, text...), err
@@ -75,6 +78,10 @@ func (f Format) Create(w io.Writer, given []plan.Field) (format.ColumnWriter, er
 		if shape := columns.LostShape(&given[i], &fields[i], f.sink); shape != "" {
 			metadata = append(metadata, columns.ShapeKey+fields[i].Name, shape)
 		}
+	}
+	keys, shapes := columns.OmittedShapes(fields, f.sink)
+	for i, key := range keys {
+		metadata = append(metadata, key, shapes[i])
 	}
 	head := binary.AppendVarint([]byte(Magic), int64(len(metadata)/2))
 	for _, text := range metadata {

@@ -2,6 +2,7 @@ package columns
 
 import (
 	"encoding/binary"
+	"math"
 	"sync"
 
 	"github.com/runink/runink/pipeline/vector"
@@ -28,7 +29,7 @@ func (d *Dictionary) load(c *Column, v *Values) *vector.Vector {
 		d.entries.Reset(c.vectorType.Kind, n+1)
 		copyWords(d.entries.N[:n], v, nil, 0)
 		d.entries.SetNull(n)
-		splitTimes(&d.entries, 0, n, c.Kind.UnitsPerSecond)
+		c.Kind.splitTimes(&d.entries, 0, n)
 	})
 	return &d.entries
 }
@@ -132,7 +133,7 @@ func (w *filler) tryBulkFill(pg *Page, from, to int) bool {
 			nulls[i] = p != 1
 		}
 	}
-	splitTimes(w.out, from-w.base, to-w.base, perSecond)
+	w.column.Kind.splitTimes(w.out, from-w.base, to-w.base)
 	return true
 }
 
@@ -157,32 +158,37 @@ func copyWords(out []int64, v *Values, index []int32, first int) {
 }
 
 // splitTimes converts rows [from, to) from the file's time unit to seconds and nanoseconds.
-func splitTimes(v *vector.Vector, from, to int, perSecond int64) {
-	if perSecond <= 1 {
+func (k *Kind) splitTimes(v *vector.Vector, from, to int) {
+	if k.UnitsPerSecond <= 1 {
 		return
 	}
 	hadFractions := len(v.Hi) > 0
 	v.Hi = vector.Grown(v.Hi, v.Len())
-	var fractions int64
-	switch n, hi := v.N[from:to], v.Hi[from:to]; perSecond { // division by a constant is several times faster
+	var fractions, magnitudes int64
+	switch n, hi := v.N[from:to], v.Hi[from:to]; k.UnitsPerSecond { // division by a constant is several times faster
 	case 1e3:
-		fractions = divideTimes(n, hi, 1e3)
+		fractions, magnitudes = divideTimes(n, hi, 1e3)
 	case 1e6:
-		fractions = divideTimes(n, hi, 1e6)
+		fractions, magnitudes = divideTimes(n, hi, 1e6)
 	default:
-		fractions = divideTimes(n, hi, 1e9)
+		fractions, magnitudes = divideTimes(n, hi, 1e9)
+	}
+	if magnitudes >= math.MaxInt64-1 {
+		k.restoreInfinities(v.N[from:to], v.Hi[from:to])
 	}
 	if fractions == 0 && !hadFractions {
 		v.Hi = v.Hi[:0]
 	}
 }
 
-// divideTimes is small enough to be inlined. It returns 0 if all times are whole seconds.
-func divideTimes(n, hi []int64, perSecond int64) (fractions int64) {
+// divideTimes is small enough to be inlined. fractions is 0 if all times are whole seconds. magnitudes is at least
+// the absolute value of each time, less one.
+func divideTimes(n, hi []int64, perSecond int64) (fractions, magnitudes int64) {
 	for i, t := range n {
+		magnitudes |= t ^ t>>63
 		seconds := t/perSecond + t%perSecond>>63
 		n[i], hi[i] = seconds, (t-seconds*perSecond)*(1e9/perSecond)
 		fractions |= hi[i]
 	}
-	return fractions
+	return fractions, magnitudes
 }

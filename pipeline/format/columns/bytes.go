@@ -2,15 +2,12 @@ package columns
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"math"
 	"math/big"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/internal/types"
 )
 
 // AppendUUID appends the text form of the 16-byte UUID b.
@@ -34,13 +31,6 @@ func Signed(b []byte) *big.Int {
 // AppendHex appends b in PostgreSQL's hex format.
 func AppendHex(dst, b []byte) []byte { return hex.AppendEncode(append(dst, `\x`...), b) }
 
-// AppendPackedInterval appends the text form of a 12-byte interval (months, days and milliseconds), as Avro and
-// Parquet store it.
-func AppendPackedInterval(dst, b []byte) []byte {
-	word := func(i int) uint32 { return binary.LittleEndian.Uint32(b[i:]) }
-	return AppendInterval(dst, int64(word(0)), int64(word(4)), float64(word(8))/1e3)
-}
-
 // AppendStored converts text to the binary form in which field f is stored, such as a UUID or an interval, and
 // appends it.
 func AppendStored(dst, text []byte, f *plan.Field) ([]byte, error) {
@@ -52,7 +42,7 @@ func AppendStored(dst, text []byte, f *plan.Field) ([]byte, error) {
 	case "", plan.Binary:
 		return append(dst, text...), nil
 	case plan.Interval:
-		return appendInterval(dst, text)
+		return SignedIntervals.Pack(dst, text)
 	case plan.UUID:
 		if len(text) != 36 || text[8] != '-' || text[13] != '-' || text[18] != '-' || text[23] != '-' {
 			return dst, errUUID
@@ -76,57 +66,9 @@ func AppendStored(dst, text []byte, f *plan.Field) ([]byte, error) {
 	return dst, nil
 }
 
-// appendInterval first tries the text of AppendPackedInterval, whose months and days can exceed those of a types.Span.
-func appendInterval(dst, text []byte) ([]byte, error) {
-	months, rest, hasMonths := cutNumber(text, "P")
-	days, rest, hasDays := cutNumber(rest, "M")
-	seconds, rest, hasSeconds := cutNumber(rest, "DT")
-	millis := seconds * 1000
-	if fraction, after, ok := cutNumber(rest, "."); ok && len(rest)-len(after) <= len(".999") {
-		digits := len(rest) - len(after) - len(".")
-		millis += fraction * uint64(math.Pow10(3-digits))
-		rest = after
-	}
-	if !hasMonths || !hasDays || !hasSeconds || string(rest) != "S" || max(months, days, millis) > math.MaxUint32 {
-		return appendSpan(dst, string(text))
-	}
-	le := binary.LittleEndian
-	return le.AppendUint32(le.AppendUint32(le.AppendUint32(dst, uint32(months)), uint32(days)), uint32(millis)), nil
-}
-
-// cutNumber removes a prefix and the digits after it. It stops once the number exceeds 32 bits.
-func cutNumber(text []byte, prefix string) (n uint64, rest []byte, ok bool) {
-	end := len(prefix)
-	if len(text) < end || string(text[:end]) != prefix {
-		return 0, text, false
-	}
-	for ; end < len(text) && text[end]-'0' <= 9 && n <= math.MaxUint32; end++ {
-		n = n*10 + uint64(text[end]-'0')
-	}
-	return n, text[end:], end > len(prefix)
-}
-
 const castHint = `; cast the column to "string" to write it as text`
 
 var (
-	errUUID          = errors.New("the output column stores UUIDs, but the value is not a UUID" + castHint)
-	errHex           = errors.New(`the output column stores bytes, but the value is not \x followed by two hexadecimal digits per byte` + castHint)
-	errIntervalRange = errors.New("the format stores only intervals with whole milliseconds, up to 1,193 hours, and no negative part" + castHint)
-	errInterval      = errors.New("the output column stores intervals, but the value is not an interval such as P1M2DT3.5S" + castHint)
+	errUUID = errors.New("the output column stores UUIDs, but the value is not a UUID" + castHint)
+	errHex  = errors.New(`the output column stores bytes, but the value is not \x followed by two hexadecimal digits per byte` + castHint)
 )
-
-func appendSpan(dst []byte, text string) ([]byte, error) {
-	v, err := types.Interval.Parse(text)
-	if err != nil {
-		return dst, errInterval
-	}
-	s := v.(types.Span)
-	out := dst
-	for _, field := range []int64{int64(s.Months), int64(s.Days), s.Micros / 1000} {
-		if field < 0 || field > math.MaxUint32 || s.Micros%1000 != 0 {
-			return dst, errIntervalRange
-		}
-		out = binary.LittleEndian.AppendUint32(out, uint32(field))
-	}
-	return out, nil
-}

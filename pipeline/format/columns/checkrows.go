@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/sdk"
 	"github.com/runink/runink/sdk/frame"
 )
@@ -104,7 +105,7 @@ func (r *rowChecker) checkNested(lens, data []byte, elem string) {
 func (r *rowChecker) checkTimes(sec, nsec []byte) {
 	if IsDate(r.field) {
 		for k := range len(nsec) / 4 {
-			if s := int64(frame.U64(sec, k)); s < math.MinInt32*86400 || s >= (math.MaxInt32+1)*86400 {
+			if s := int64(frame.U64(sec, k)); (s < math.MinInt32*86400 || s >= (math.MaxInt32+1)*86400) && !types.AreInfinite(s) {
 				r.reject(k, errYear)
 			}
 		}
@@ -118,7 +119,7 @@ func (r *rowChecker) checkTimes(sec, nsec []byte) {
 		s, n := int64(frame.U64(sec, k)), frame.U32(nsec, k)
 		if n != 0 && n%uint32(unit) != 0 {
 			r.reject(k, precisionError(unit))
-		} else if (s < minSec || s >= maxSec) && !fitsInt64(s, int64(n)*perSecond/1e9, perSecond) {
+		} else if (s < minSec || s >= maxSec) && !types.AreInfinite(s) && !fitsInt64(s, int64(n)*perSecond/1e9, perSecond) {
 			r.reject(k, errYear)
 		}
 	}

@@ -33,6 +33,7 @@ type Column struct {
 	inferred     bool // the type was inferred, not declared in a contract
 	canDefer     bool
 	nanIsMissing bool // NaN counts as a missing value
+	logicalTypes bool // see plan.TableOptions.LogicalTypes
 }
 
 // datum is a single value, split into the parts that a frame stores.
@@ -44,7 +45,7 @@ type datum struct {
 
 // New returns column i of src. The column counts as absent from the file until Column.Bind is called.
 func New(src *format.Source, i int) (*Column, error) {
-	c := &Column{Column: src.Columns[i], inferred: src.Sampled != nil, canDefer: src.AcceptsDeferred}
+	c := &Column{Column: src.Columns[i], inferred: src.Sampled != nil, canDefer: src.AcceptsDeferred, logicalTypes: src.ReadOptions.LogicalTypes}
 	c.Form, c.key = FormOf(c.Field.Type), append(jsonl.AppendString(nil, c.Name), ':')
 	c.vectorType = vector.TypeOf(c.Field.Type)
 	var err error
@@ -106,6 +107,8 @@ func datumOf(v any) datum {
 // Bind binds c to the file column with the given name and kind. op is the operation to report in an error.
 func (c *Column) Bind(op, name string, k Kind) error {
 	c.Kind, c.inFile = k, true
+	// The extremes in nanoseconds are plausible times, and the limits of pandas. Language 0.4 reads them as such.
+	c.Kind.isAlwaysFinite = k.UnitsPerSecond == 1e9 && !c.logicalTypes
 	c.nanIsMissing = k.Form.Family == "float" && slices.ContainsFunc(c.nullMarkers, func(n []byte) bool { return string(n) == "NaN" })
 	var ok bool
 	if c.convert, ok = conversion(&c.Kind, &c.Field); !ok {

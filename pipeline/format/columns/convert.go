@@ -172,7 +172,7 @@ func timeConversion(k *Kind, f *plan.Field) (convert, bool) {
 		if f.Epoch != "" {
 			t, err = text.Epoch(b, f.Epoch)
 		} else {
-			t, err = text.Time(b, f.Layout)
+			t, err = text.TimeOrInfinity(b, f.Layout)
 		}
 		return datumOf(t), err == nil
 	}, true
@@ -208,6 +208,9 @@ func (k *Kind) time(v *Values, i int32) (sec uint64, nsec uint32) {
 		return v.N[i], v.Nsec[i]
 	}
 	n := int64(v.N[i])
+	if k.isInfinite(n) {
+		return uint64(SecondsOfTimestamp(n)), 0
+	}
 	s, fraction := n/k.UnitsPerSecond, n%k.UnitsPerSecond
 	if fraction < 0 {
 		s, fraction = s-1, fraction+k.UnitsPerSecond

@@ -81,7 +81,7 @@ func widened(col []byte, k int, form Form) uint64 {
 func (v *Values) Time(k int, unit time.Duration) int64 { return ToEpochUnits(v.N[k], v.Nsec[k], unit) }
 
 // Day returns timestamp k as days since 1970.
-func (v *Values) Day(k int) int32 { return int32(DayOf(int64(v.N[k]))) }
+func (v *Values) Day(k int) int32 { return int32(ToEpochDays(int64(v.N[k]))) }
 
 // Duration returns duration k as a count of unit.
 func (v *Values) Duration(k int, unit time.Duration) int64 { return int64(v.N[k]) / int64(unit) }

@@ -2,6 +2,7 @@ package columns
 
 import (
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -29,6 +30,17 @@ func LostShape(f, written *plan.Field, sink plan.TableOptions) string {
 	return ""
 }
 
+// OmittedShapes returns the keys and values of the metadata for the columns that are only in directory names.
+func OmittedShapes(written []plan.Field, sink plan.TableOptions) (keys, shapes []string) {
+	for _, name := range slices.Sorted(maps.Keys(sink.Types)) {
+		if plan.FieldIndex(written, name) < 0 {
+			keys = append(keys, ShapeKey+name)
+			shapes = append(shapes, sink.Types[name])
+		}
+	}
+	return keys, shapes
+}
+
 // SpanShapes stands in for the LostShapes of a file of release 0.4, which wrote durations and intervals as plain text.
 func SpanShapes(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int64, sampleRows int) map[string]string {
 	texts := slices.DeleteFunc(slices.Clone(fields), func(f plan.Field) bool { return f.Type != "string" || f.Stored != "" })
@@ -48,7 +60,10 @@ func SpanShapes(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int
 		case spans.AreDurations():
 			shapes[f.Name] = "duration"
 		case spans.AreIntervals():
-			f.Stored = plan.Interval
+			f.Stored = plan.IntervalText
+			if spans.AreFullIntervals() {
+				f.Stored = plan.Interval
+			}
 			shapes[f.Name] = f.Shape().String()
 		}
 	}

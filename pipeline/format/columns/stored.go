@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 )
 
 // TimeKind returns the kind for timestamps that a file stores as a count of unit since 1970. For zone, see
@@ -47,6 +48,9 @@ func WithoutSeconds(f *plan.Field) plan.Storage {
 // ToEpochUnits converts a timestamp to a count of unit since 1970. The caller must have checked with columns.CheckRows that
 // the result fits.
 func ToEpochUnits(sec uint64, nsec uint32, unit time.Duration) int64 {
+	if types.AreInfinite(int64(sec)) {
+		return int64(sec) / types.InfiniteSeconds * math.MaxInt64
+	}
 	return int64(sec)*int64(time.Second/unit) + int64(nsec/uint32(unit))
 }
 

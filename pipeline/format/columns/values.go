@@ -24,6 +24,8 @@ type Kind struct {
 	// Note explains why the values are read as text although the file has another type for them. It is appended to
 	// the column's name.
 	Note string
+
+	isAlwaysFinite bool // no number stands for an infinite timestamp
 }
 
 // StoredKind returns the kind for plan type typ with the given storage (see plan.Field.Stored).

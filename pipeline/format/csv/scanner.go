@@ -362,7 +362,7 @@ func (s *Scanner) Bool(b []byte, v *bool) bool {
 
 // Time reads a timestamp in the given layout, or in ISO 8601 if layout is "".
 func (s *Scanner) Time(b []byte, v *time.Time, layout string) bool {
-	t, err := text.Time(bytes.TrimSpace(b), layout)
+	t, err := text.TimeOrInfinity(bytes.TrimSpace(b), layout)
 	if err != nil {
 		return s.failValue(b, err)
 	}

@@ -319,7 +319,7 @@ func (s *Scanner) Time(v *time.Time, layout string) bool {
 	if !ok {
 		return false
 	}
-	t, err := text.Time(bytes.TrimSpace(b), layout)
+	t, err := text.TimeOrInfinity(bytes.TrimSpace(b), layout)
 	if err != nil {
 		s.failField(fmt.Errorf("%q: %w", b, err))
 		return false

@@ -16,7 +16,7 @@ func leafKind(c *parquet.Column, hex bool) (kind, error) {
 	t := c.Type()
 	switch converted := t.ConvertedType(); {
 	case converted != nil && *converted == deprecated.Interval:
-		return binaryStringKind(plan.Interval, formatFixed(12, columns.AppendPackedInterval)), nil
+		return binaryStringKind(plan.Interval, formatFixed(12, columns.SignedIntervals.AppendText)), nil
 	case isFixedBytes(c):
 		return binaryStringKind(plan.FixedBytes(t.Length()), formatFixed(max(t.Length(), 1), columns.AppendHex)), nil
 	case isEncoded(c), hex && isUnannotatedBytes(c):

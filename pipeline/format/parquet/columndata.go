@@ -92,7 +92,7 @@ func loadNumbers(dst []uint64, l *leaf, col *columnBytes) {
 	switch signed := l.form.Family == "int"; {
 	case columns.IsDate(&l.field):
 		for k := range dst {
-			dst[k] = uint64(columns.DayOf(int64(frame.U64(col.fixed, k))))
+			dst[k] = uint64(columns.ToEpochDays(int64(frame.U64(col.fixed, k))))
 		}
 	case l.form.Family == "time":
 		for k := range dst {

@@ -27,7 +27,7 @@ const Magic = "PAR1"
 // Def defines the Parquet format.
 var Def = format.Def{
 	Name: "parquet", Doc: "Typed columns. See [files.md](../pipelines/parquet-avro-arrow.md#parquet)", Suffixes: []string{".parquet"}, Magic: Magic, Columns: Format{},
-	CannotStore: columns.CannotStore,
+	CannotStore: columns.CannotStore, LacksInfinity: hasInt96,
 }
 
 // Format implements format.Columnar for Parquet.

@@ -68,10 +68,16 @@ func (f *footer) encode(fields []field) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	var written []plan.Field
 	for _, c := range fields {
+		written = append(written, c.field)
 		if shape := columns.LostShape(&c.field, &c.field, f.sink); shape != "" {
 			metadata = append(metadata, pqformat.KeyValue{Key: columns.ShapeKey + c.field.Name, Value: shape})
 		}
+	}
+	keys, shapes := columns.OmittedShapes(written, f.sink)
+	for i, key := range keys {
+		metadata = append(metadata, pqformat.KeyValue{Key: key, Value: shapes[i]})
 	}
 	after := afterGroups{Metadata: metadata, CreatedBy: creator}
 	for _, f := range fields {

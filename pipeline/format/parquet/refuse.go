@@ -46,6 +46,12 @@ func needsConversion(f *plan.Field) bool {
 	return f.Stored != "" && f.Stored != plan.Binary && !f.IsEnum() && columns.FormOf(f.Type).Width() == 0
 }
 
+func hasInt96(f plan.Field) bool { return isOrContainsInt96(f.Shape()) }
+
+func isOrContainsInt96(s plan.Shape) bool {
+	return s.Type == "time" && s.Storage().Int96 || slices.ContainsFunc(s.Of, isOrContainsInt96)
+}
+
 // withoutInt96 returns a copy of fields in which INT96 timestamps are marked as dates, so that columns.CheckRows
 // applies the date check to them. That check suits INT96: it allows about the same range, and does not reject
 // fractional seconds.

@@ -121,6 +121,7 @@ func (s *shapeBuilder) value(c *parquet.Column) *readNode {
 		s.fail(errEmptyStruct)
 	case hasType[*pqformat.VariantType](logical):
 		s.fail(errors.New("has type variant"))
+		fallthrough // A table may describe the column as a struct.
 	case logical == nil || len(children) != 1 || !children[0].Repeated():
 		b.kind = structNode
 		for _, p := range children {

@@ -165,7 +165,7 @@ func loadUint32(v encoding.Values, _ int) columns.Values {
 }
 
 func loadDates(v encoding.Values, _ int) columns.Values {
-	return widen(v.Int32(), func(x int32) uint64 { return uint64(int64(x) * 86400) })
+	return widen(v.Int32(), func(x int32) uint64 { return uint64(columns.SecondsOfDay(int64(x))) })
 }
 
 func loadFloat32(v encoding.Values, _ int) columns.Values {

@@ -17,6 +17,7 @@ const writeOp = "write Parquet file"
 // concurrently and written in order. The output bytes depend only on the rows and on the calls to Flush.
 type fileWriter struct {
 	w      io.Writer
+	index  io.Writer // set for a segment, which has neither magic bytes nor a footer
 	fields []field
 	footer footer
 	size   int64 // bytes written
@@ -30,7 +31,11 @@ type fileWriter struct {
 
 // Create implements format.Columnar.
 func (f Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, error) {
-	return &fileWriter{w: w, footer: footer{sink: f.sink}, fields: fieldsOf(fields), input: make([]columnBytes, len(fields))}, nil
+	return f.newWriter(w, fields), nil
+}
+
+func (f Format) newWriter(w io.Writer, fields []plan.Field) *fileWriter {
+	return &fileWriter{w: w, footer: footer{sink: f.sink}, fields: fieldsOf(fields), input: make([]columnBytes, len(fields))}
 }
 
 // Write implements format.ColumnWriter.
@@ -85,8 +90,12 @@ func (w *fileWriter) writeOldest() {
 	g := w.encoding[0]
 	w.encoding = append(w.encoding[:0], w.encoding[1:]...)
 	if w.fail(<-g.done) == nil {
-		w.writeMagicOnce()
-		if w.fail(w.footer.add(g.chunks, g.rows, w.size)) == nil {
+		var offset int64
+		if w.index == nil {
+			w.writeMagicOnce()
+			offset = w.size
+		}
+		if w.fail(w.footer.add(g.chunks, g.rows, offset)) == nil {
 			w.write(g.pages)
 		}
 	}
@@ -134,6 +143,10 @@ func (w *fileWriter) Flush() error {
 func (w *fileWriter) Close() error {
 	if err := w.Flush(); err != nil {
 		return err
+	}
+	if w.index != nil {
+		_, err := w.index.Write(w.footer.groups)
+		return w.fail(err)
 	}
 	trailer, err := w.footer.encode(w.fields)
 	if err != nil {

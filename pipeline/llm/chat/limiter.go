@@ -1,16 +1,19 @@
 package chat
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/runink/runink/pipeline/llm"
 )
 
 // A step starts with initialRequests concurrent requests and never exceeds maxRequests.
 const (
 	initialRequests = 4
-	maxRequests     = 128
+	maxRequests     = llm.MaxRequests
 )
 
 // maxRounds caps the number of rounds of requests that must succeed before the limiter tries a higher limit again.
@@ -29,6 +32,7 @@ type limiter struct {
 	mu        sync.Mutex
 	changed   chan struct{}
 	limit     int
+	ceiling   int // the highest limit that this process may use
 	inFlight  int
 	increment int // amount by which the limit will next increase
 	rounds    int // successful rounds required before the next increase
@@ -44,7 +48,15 @@ type limiter struct {
 type permit struct{ requests, tokens rateCharge }
 
 func newLimiter() *limiter {
-	return &limiter{waitLock: make(chan struct{}, 1), changed: make(chan struct{}, 1), limit: initialRequests, increment: initialRequests, rounds: 1}
+	return &limiter{waitLock: make(chan struct{}, 1), changed: make(chan struct{}, 1), limit: initialRequests, ceiling: maxRequests, increment: initialRequests, rounds: 1}
+}
+
+// setCeiling sets the highest limit, as in llm.Task.Requests.
+func (l *limiter) setCeiling(requests int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ceiling = cmp.Or(requests, maxRequests)
+	l.limit = min(l.limit, l.ceiling)
 }
 
 // acquire blocks until a request with about the given number of tokens may be sent. The caller must then call
@@ -132,7 +144,7 @@ func (l *limiter) grow() {
 	if l.raised { // the last increase succeeded
 		l.increment, l.rounds = min(2*l.increment, maxRequests), 1
 	}
-	l.limit, l.successes, l.raised = min(l.limit+l.increment, maxRequests), 0, true
+	l.limit, l.successes, l.raised = min(l.limit+l.increment, l.ceiling), 0, true
 }
 
 func (l *limiter) shrink(newLimit int) {

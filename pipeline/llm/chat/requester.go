@@ -84,7 +84,7 @@ func (a *requester) confirmRowAtFault(ctx context.Context, f *failure) error {
 	a.mu.Lock()
 	rejectedSeq, knownGood := a.lastSeq, a.shortestAnswered
 	a.mu.Unlock()
-	if knownGood == nil && a.client.task.Pause != nil {
+	if knownGood == nil && !startsAtFirstRow(a.client.task) {
 		knownGood = a.probe()
 	}
 	if knownGood == nil {

@@ -60,11 +60,14 @@ func New(setup llm.Setup) llm.Session {
 	return &session{setup: setup, steps: map[string]*step{}}
 }
 
-// Open implements llm.Models. In a local run, all copies of a block share one step.
+// Open implements llm.Models. In a local run, all copies of a block share one step, and so do the tasks of a process.
 func (s *session) Open(ctx context.Context, t llm.Task) (_ llm.Step, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if st := s.steps[t.Block]; st != nil {
+		if st.requester != nil {
+			st.requester.limiter.setCeiling(t.Requests)
+		}
 		return st, nil
 	}
 	if err := llm.CheckPrompt(t.Prompt, t.Inputs); err != nil {
@@ -122,6 +125,7 @@ func (s *session) newRequester(ctx context.Context, t *llm.Task) (*requester, er
 		note: func(text string) { s.setup.Note(t.Block, text) }, hideMessages: t.HasPersonalData && s.setup.Dial != nil,
 		checkLock: make(chan struct{}, 1), probeLock: make(chan struct{}, 1),
 	}
+	a.limiter.setCeiling(t.Requests)
 	if t.Budget == "" {
 		return a, nil
 	}

@@ -116,7 +116,7 @@ func (s *step) Ask(ctx context.Context, rows []llm.Row) ([]llm.Result, error) {
 		})
 	}
 	wg.Wait()
-	if err = context.Cause(askCtx); err == nil && len(rows) > 1 && (s.task.Pause == nil || s.rows.Load() >= giveUpThreshold) {
+	if err = context.Cause(askCtx); err == nil && len(rows) > 1 && (startsAtFirstRow(&s.task) || s.rows.Load() >= giveUpThreshold) {
 		err = s.checkAllRowsFailed()
 	}
 	if s.requester != nil {
@@ -132,6 +132,10 @@ func (s *step) Ask(ctx context.Context, rows []llm.Row) ([]llm.Result, error) {
 	}
 	return results, nil
 }
+
+// startsAtFirstRow reports whether a step's first rows are those of its whole input. A stream or a worker may start at
+// a few bad rows, which say nothing about the step's settings.
+func startsAtFirstRow(t *llm.Task) bool { return t.Pause == nil && t.Requests == 0 }
 
 // giveUpThreshold is the number of overlong answers after which a step fails, if it has not received any usable
 // answer.

@@ -40,8 +40,15 @@ func (o *Optimizer) pushIntoStep(r *logical.Step, conditions []*logical.Expr) lo
 	return logical.Where(&out, above...)
 }
 
+// maxPassed limits the conditions that pass from a step to its input; those of the nearest steps come first. Without a
+// limit, a chain of filters would take quadratic time and memory.
+const maxPassed = 64
+
 func (o *Optimizer) pushIntoInput(r *logical.Input, conditions []*logical.Expr) logical.Relation {
 	below, above := partition(conditions, func(*logical.Expr) bool { return !r.Counted })
+	if len(below) > maxPassed {
+		below, above = below[:maxPassed], append(above, below[maxPassed:]...)
+	}
 	if o.applies(PushFilters) {
 		below = slices.Concat(r.Tests, below)
 	}

@@ -80,7 +80,7 @@ func (g *Grouping) output(call expr.Aggregate, field *plan.Field) output {
 		for _, n := range call.Tuple {
 			args = append(args, g.argument(n))
 		}
-		return bagResult(g.state("tuples", func() aggState { return &tupleSet{bag: newBag(vector.Text, distinctValues)} }, args...), (*bag).counts)
+		return g.setCount(g.state("tuples", func() aggState { return &tupleSet{bag: newBag(vector.Text, distinctValues)} }, args...))
 	case call.PicksRow() && call.Rows != nil:
 		return stateOutput(g.bestRow(call))
 	case call.Func == "percentile_disc" && call.By == nil && isOneWord(call.Arg) && !g.checkpointed: // A checkpoint must outlive a change of the type.
@@ -102,7 +102,7 @@ func (g *Grouping) output(call expr.Aggregate, field *plan.Field) output {
 	case "first", "last":
 		return stateOutput(g.state(call.Func, func() aggState { return &firstLast{kind: kind, last: call.Func == "last"} }, x))
 	case "count_distinct":
-		return bagResult(g.valueBag(x, distinctValues), (*bag).counts)
+		return g.setCount(g.valueBag(x, distinctValues))
 	case "percentile":
 		return bagResult(g.valueBag(x, allValues), func(b *bag, out *vector.Vector) { b.percentiles(out, call.Fraction) })
 	case "stddev", "stddev_pop", "variance", "variance_pop":

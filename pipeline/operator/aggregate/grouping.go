@@ -52,6 +52,9 @@ type Grouping struct {
 	drained     bool
 
 	export, exportMerged operator.Sink // set in a task; see split.go
+	// countedSets and readSets list the sets of distinct values whose size or whose values a call needs.
+	countedSets, readSets []int
+	importedCounts        map[int]int64 // by state; see splitsets.go
 
 	mu     sync.Mutex
 	tables []*groupTable
@@ -124,7 +127,10 @@ func (t *groupTable) merge(saved *vector.Batch, keyCount int) {
 	for i, position := range saved.Cols[keyCount].N {
 		t.firstPositions.N[groups[i]] = min(t.firstPositions.N[groups[i]], position)
 	}
-	stateColumns := saved.Cols[keyCount+1:]
+	t.mergeStates(groups, saved.Cols[keyCount+1:])
+}
+
+func (t *groupTable) mergeStates(groups []int32, stateColumns []*vector.Vector) {
 	for _, s := range t.states {
 		stateColumns = s.merge(groups, stateColumns)
 	}
@@ -233,7 +239,7 @@ func (g *Grouping) flushToPartitions(t *groupTable) error {
 	}
 	defer t.clear()
 	if g.export != nil {
-		return g.export(t.save())
+		return g.export(g.exportedRows(t))
 	}
 	g.partitioned.Store(true)
 	return g.partitions.Add(&t.scatter, t.save(), t.keys.Hashes)
@@ -315,6 +321,9 @@ func (g *Grouping) finish(t *groupTable, w *spill.SortWriter) error {
 		return nil
 	}
 	g.hasGroups.Store(true)
+	if g.exportMerged != nil && len(g.keys) == 0 {
+		return g.exportMerged(g.countedRow(t))
+	}
 	rows, err := g.rowsOf(t)
 	if err != nil {
 		return err

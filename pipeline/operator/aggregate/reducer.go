@@ -31,14 +31,33 @@ func (r *Reducer) Args() (nodes []*expr.Node) {
 
 // Reduce returns the results of n groups. Row i of args belongs to groups[i].
 func (r *Reducer) Reduce(n int, groups []int32, args []*vector.Vector) (*vector.Vector, error) {
-	t := r.g.newTable()
-	t.keys.Keys.Len = n // The groups have no keys.
-	t.resize()
-	if len(groups) > 0 {
-		(&argEvaluator{g: r.g}).add(t, &vector.Batch{Cols: args}, groups, nil, 1)
-	}
-	return r.result(t, &vector.Vector{})
+	x := r.Begin()
+	x.Add(n, groups, args)
+	return x.Results()
 }
+
+// Reduction is like Reduce, for rows that arrive in several batches.
+type Reduction struct {
+	r     *Reducer
+	table *groupTable
+	rows  int64
+}
+
+// Begin returns a Reduction without groups.
+func (r *Reducer) Begin() *Reduction { return &Reduction{r: r, table: r.g.newTable()} }
+
+// Add raises the number of groups to n, and adds rows to them.
+func (x *Reduction) Add(n int, groups []int32, args []*vector.Vector) {
+	x.table.keys.Keys.Len = n // The groups have no keys.
+	x.table.resize()
+	if len(groups) > 0 {
+		(&argEvaluator{g: x.r.g}).add(x.table, &vector.Batch{Cols: args}, groups, nil, x.rows+1)
+	}
+	x.rows += int64(len(groups))
+}
+
+// Results returns the result of each group.
+func (x *Reduction) Results() (*vector.Vector, error) { return x.r.result(x.table, &vector.Vector{}) }
 
 // overDistinct returns the output of a call that has one argument, and that counts each of its values once.
 func (g *Grouping) overDistinct(call expr.Aggregate, field *plan.Field) output {
@@ -47,6 +66,7 @@ func (g *Grouping) overDistinct(call expr.Aggregate, field *plan.Field) output {
 	x := g.argument(r.Args()[0])
 	g.args[x].sumColumn = cmp.Or(g.args[x].sumColumn, r.g.args[0].sumColumn)
 	set := g.valueBag(x, distinctValues)
+	g.readSets = append(g.readSets, set)
 	return func(t *groupTable, _ *vector.Vector) (*vector.Vector, error) {
 		pairs := &bagOf(t.states[set]).set.Keys
 		if pairs.Len == 0 {

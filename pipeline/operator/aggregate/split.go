@@ -43,16 +43,30 @@ func (g *Grouping) Ranges() []vector.SortKey {
 }
 
 // MergeKeys implements operator.Merger.
-func (g *Grouping) MergeKeys() []int { return g.keyColumns() }
+func (g *Grouping) MergeKeys() []int {
+	if len(g.dividedSets()) > 0 {
+		return []int{bucketColumn}
+	}
+	return g.keyColumns()
+}
 
-// ExportMerged implements operator.Merger. The merged rows are those of rowsOf.
+// ExportMerged implements operator.Merger. The merged rows are those of rowsOf or countedRow.
 func (g *Grouping) ExportMerged(sink operator.Sink) []vector.SortKey {
 	g.exportMerged = sink
+	if len(g.keys) == 0 {
+		return nil
+	}
 	return []vector.SortKey{{Column: len(g.outputs)}}
 }
 
 // ImportMerged implements operator.Merger.
-func (g *Grouping) ImportMerged() operator.Sink { return g.withRanks(g.results.Writer().Add) }
+func (g *Grouping) ImportMerged() operator.Sink {
+	if len(g.keys) == 0 {
+		return g.importCounted()
+	}
+	g.hasGroups.Store(true) // They may all be in other ranges.
+	return g.withRanks(g.results.Writer().Add)
+}
 
 // Tally implements operator.Tallier. It counts the rows that are in no column of a pivot.
 func (g *Grouping) Tally() int64 { return g.unpivotedRows.Load() }

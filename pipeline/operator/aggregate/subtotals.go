@@ -146,5 +146,12 @@ func (s *subtotals) Seal(ctx context.Context) error {
 // Combine implements operator.Combiner. The step does not pre-aggregate in other slices.
 func (s *subtotals) Combine() func(*vector.Batch) *vector.Batch { return nil }
 
-// Ranges implements operator.Splitter. One task emits all groups, because only then can it know that there are none.
-func (s *subtotals) Ranges() []vector.SortKey { return nil }
+// Ranges implements operator.Splitter. Groups are emitted level by level.
+func (s *subtotals) Ranges() []vector.SortKey {
+	return append([]vector.SortKey{{Column: len(s.keys) - 1}}, s.Grouping.Ranges()...)
+}
+
+// ExportMerged implements operator.Merger.
+func (s *subtotals) ExportMerged(sink operator.Sink) []vector.SortKey {
+	return append([]vector.SortKey{{Column: len(s.outputs) - 1}}, s.Grouping.ExportMerged(sink)...)
+}

@@ -60,7 +60,7 @@ func (a *llmStep) Connect() error {
 	a.step, err = a.Models.Open(a.Ctx, llm.Task{
 		Block: a.Block.Name, Provider: l.Provider, Model: model, Prompt: l.Prompt, Inputs: l.Input, Output: a.answerFields,
 		Label: l.Label, Budget: budget, MaxTokens: l.MaxTokens, Auth: a.Block.Auth(), HasPersonalData: a.Plan.HasPII(),
-		Pause: a.Pause, BudgetPeriod: l.BudgetPeriod,
+		Requests: a.ModelRequests, Pause: a.Pause, BudgetPeriod: l.BudgetPeriod,
 		Check: func(answer []byte) error { return a.decode(answer, func(*vector.Batch) error { return nil }) },
 	})
 	return err

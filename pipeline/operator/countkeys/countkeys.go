@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/operator/countkeys/keycount"
 	"github.com/runink/runink/pipeline/spill"
@@ -18,6 +20,27 @@ import (
 type keyColumns struct {
 	keys        [][]int
 	usedColumns [][]bool
+	types       map[int]types.Type // see plan.Step.KeyTypes
+}
+
+// read appends the keys of a batch to dst. Equal values have equal keys.
+func (k keyColumns) read(dst []*vector.Vector, in *vector.Batch, input int) []*vector.Vector {
+	dst = in.Columns(dst, k.keys[input])
+	for i, t := range k.types {
+		keys := &vector.Vector{}
+		keys.MapText(dst[i], func(text string) string { return sortKey(t, text) })
+		dst[i] = keys
+	}
+	return dst
+}
+
+// sortKey returns the text itself if it is not a value of the type, because a rule never rejects a row.
+func sortKey(t types.Type, text string) string {
+	v, err := stored.ParseText(t, text)
+	if err != nil {
+		return text
+	}
+	return stored.Format(types.Binary, t.AppendKey(nil, v))
 }
 
 // Use implements operator.Operator.
@@ -34,7 +57,14 @@ type batchCounter struct {
 }
 
 func bind(s *operator.Setup) (operator.Operator, error) {
-	var k keyColumns
+	k := keyColumns{types: map[int]types.Type{}}
+	for i, name := range s.Block.Step.KeyTypes {
+		t, err := types.ParseType(name)
+		if err != nil || i < 0 || i >= len(s.Block.Step.KeyOf(0)) {
+			return nil, errs.E(errs.Invalid, "count keys", "the plan has an invalid type %q for key %d", name, i)
+		}
+		k.types[i] = t
+	}
 	for input := range s.Block.In {
 		keys, err := operator.Columns(s.In(input), s.Block.Step.KeyOf(input)...)
 		if err != nil {
@@ -74,7 +104,7 @@ func (c *batchCounter) Worker(number, input int) operator.Push {
 		cols   []*vector.Vector
 	)
 	return func(in *vector.Batch, _ operator.Output) error {
-		cols = in.Columns(cols[:0], c.keys[input])
+		cols = c.read(cols[:0], in, input)
 		hasNulls := slices.ContainsFunc(cols, func(v *vector.Vector) bool { return len(v.Null) > 0 })
 		for from := 0; from < in.Len; from += hashChunkRows {
 			chunk, n := hashes[:min(hashChunkRows, in.Len-from)], 0

@@ -49,7 +49,7 @@ func (k keyColumns) recordSchemas(s *operator.Setup) []state.RecordSchema {
 func (k keyColumns) countRows(input int, isViolation func(key []byte, group int) bool) operator.Push {
 	var encoder operator.KeyEncoder
 	return func(in *vector.Batch, out operator.Output) error {
-		columns, n := in.Columns(nil, k.keys[input]), 0
+		columns, n := k.read(nil, in, input), 0
 		encoder.SetBatch(columns, in.Len)
 		for row := range in.Len {
 			if !slices.ContainsFunc(columns, func(v *vector.Vector) bool { return v.IsNull(row) }) && isViolation(encoder.Of(row)) {

@@ -3,9 +3,7 @@ package join
 import (
 	"context"
 	"errors"
-	"io"
 	"slices"
-	"sort"
 	"sync"
 
 	"github.com/runink/runink/pipeline/operator"
@@ -213,94 +211,3 @@ func (m *matcher) probe(keys *vector.Batch) error {
 	}
 	return nil
 }
-
-// replayResults replays the buffered batches together with their matches.
-type replayResults struct {
-	*diskJoin
-	batches       []bufferedBatch
-	sortedMatches *spill.Sorter
-	cuts          vector.Batch
-	starts        []int // index of each task's first batch, followed by the number of batches
-	nextTask      int
-	probers       sync.Pool
-}
-
-type replayWorker struct {
-	*prober
-	rightRows    spill.Range
-	buf          spill.Buffer
-	origins      vector.Origins
-	batchMatches matches
-}
-
-// planTasks divides the batches into tasks. It moves the sorter's cut points to batch boundaries, so that each task
-// loads exactly the matches for its own batches.
-func (r *replayResults) planTasks(cuts *vector.Batch) {
-	const maxBatches = 32
-	startsTask := make([]bool, len(r.batches))
-	for i := range cuts.Len {
-		position := uint64(cuts.Cols[r.leftColumn()].N[i])
-		startsTask[sort.Search(len(r.batches), func(k int) bool { return r.batches[k].position > position })-1] = true
-	}
-	r.starts = []int{0}
-	var positions []int64
-	for i := 1; i < len(r.batches); i++ {
-		if startsTask[i] || i-r.starts[len(r.starts)-1] == maxBatches {
-			r.starts, positions = append(r.starts, i), append(positions, int64(r.batches[i].position))
-		}
-	}
-	r.starts = append(r.starts, len(r.batches))
-	r.cuts.Reset(r.leftColumn()+1, len(positions))
-	r.cuts.Cols[r.leftColumn()], r.cuts.Cols[r.positionColumn()] = &vector.Vector{N: positions}, &vector.Vector{N: make([]int64, len(positions))}
-}
-
-// Next implements operator.Results.
-func (r *replayResults) Next() (operator.Task, error) {
-	task := r.nextTask
-	if task == len(r.starts)-1 {
-		return nil, io.EOF
-	}
-	r.nextTask++
-	return func(out operator.Output) error {
-		p := r.probers.Get().(*replayWorker)
-		defer r.probers.Put(p)
-		if err := r.sortedMatches.Load(&p.rightRows, &r.cuts, task); err != nil {
-			return err
-		}
-		order := p.rightRows.Order
-		for i := r.starts[task]; i < r.starts[task+1]; i++ {
-			var err error
-			if order, err = r.replayBatch(p, &r.batches[i], order, out); err != nil {
-				return err
-			}
-		}
-		return nil
-	}, nil
-}
-
-// replayBatch joins one batch with its matches, which are at the front of order, and returns the rest of order.
-func (r *replayResults) replayBatch(p *replayWorker, w *bufferedBatch, order []int32, out operator.Output) ([]int32, error) {
-	stored, err := r.store.Get(&p.buf, w.block)
-	if err != nil {
-		return nil, err
-	}
-	n, list := len(stored.Cols)-2, p.origins.List
-	p.origins = w.origins
-	p.origins.List = list
-	p.origins.Attach(stored.Cols[n].N, stored.Cols[n+1])
-	in := &vector.Batch{Cols: stored.Cols[:n], Len: stored.Len, From: &p.origins}
-
-	m, k := &p.batchMatches, 0
-	m.numbers, m.starts, m.rows = vector.Sized(m.numbers, in.Len), vector.Sized(m.starts, in.Len+1), order
-	for row := range in.Len {
-		m.numbers[row], m.starts[row] = -1, int32(k)
-		for ; k < len(order) && uint64(p.rightRows.Rows.Cols[r.leftColumn()].N[order[k]]) == w.position+uint64(row); k++ {
-			m.numbers[row] = int32(row)
-		}
-	}
-	m.starts[in.Len] = int32(k)
-	return order[k:], p.join(&operator.Progress{Batch: in, Number: w.firstRowNumber}, &p.rightRows.Rows, *m, out)
-}
-
-// Close implements operator.Results.
-func (r *replayResults) Close() error { return errors.Join(r.sortedMatches.Close(), r.store.Close()) }

@@ -130,9 +130,15 @@ func (p *prober) recordUnmatched(n int, out operator.Output) {
 // filterPairs keeps the pairs that satisfy the where= condition. If the evaluation fails for a pair, its stream row
 // is rejected.
 func (p *prober) filterPairs(in, right *vector.Batch, out operator.Output) error {
+	p.testPairs(in, right)
+	return operator.RejectEach(out, in, p.rowErrs)
+}
+
+// testPairs is like filterPairs, but only records the errors in rowErrs.
+func (p *prober) testPairs(in, right *vector.Batch) {
 	p.rowErrs = p.rowErrs[:0]
 	if p.condition == nil || len(p.lefts) == 0 {
-		return nil
+		return
 	}
 	p.gather(in, p.lefts, right, p.rights, p.whereColumns)
 	rows := p.condition(&p.scope, p.scope.Begin(&p.result))
@@ -153,7 +159,6 @@ func (p *prober) filterPairs(in, right *vector.Batch, out operator.Output) error
 		}
 	}
 	p.lefts, p.rights = p.lefts[:k], p.rights[:k]
-	return operator.RejectEach(out, in, p.rowErrs)
 }
 
 // applyKind replaces the pairs for the stream rows [from, to) with the pairs that the join kind emits.

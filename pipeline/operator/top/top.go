@@ -88,7 +88,10 @@ func (t *top) Drain(ctx context.Context, last bool) (operator.Results, error) {
 	if !t.BeginDrain() {
 		return nil, nil
 	}
-	return operator.Groups(ctx, t.Sorter, t.Account, t.Keys[:t.groupKeys], operator.GroupLimit{Rows: t.n}, func(rows *vector.Batch, _ []int32, out operator.Output) error {
-		return out.Emit(&vector.Batch{Cols: rows.Cols[:len(t.Fields)], Len: rows.Len})
+	return operator.Groups(ctx, t.Sorter, t.Account, operator.GroupStep{
+		Keys: t.Keys[:t.groupKeys], Limit: operator.GroupLimit{Rows: t.n}, Columns: len(t.Fields),
+		Compute: func(rows *vector.Batch, _ []int32, out operator.Output) error {
+			return out.Emit(&vector.Batch{Cols: rows.Cols[:len(t.Fields)], Len: rows.Len})
+		},
 	})
 }

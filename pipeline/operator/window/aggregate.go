@@ -7,17 +7,22 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
-	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/vector"
 )
 
 // aggregate computes an aggregate over each row's frame.
-func (t *task) aggregate(f *function, out *vector.Vector) error {
+func (t *task) aggregate(f *function, out *results) error {
 	call, frames := f.aggregate, t.frames(f.frame)
 	switch name := call.Func; {
 	case call.Distinct || call.Tuple != nil:
 	case name == "count":
-		t.count(frames, t.value(call.Arg), out.N)
+		counts := t.count(frames, t.value(call.Arg))
+		for p := range t.pages {
+			words := out.in(p).N
+			for i, n := range counts.in(p) {
+				words[i] = int64(n)
+			}
+		}
 		return nil
 	case name == "sum" || name == "mean":
 		return t.sum(f, frames, out)
@@ -27,59 +32,78 @@ func (t *task) aggregate(f *function, out *vector.Vector) error {
 	case call.IsMoment():
 		t.moments(call, frames, out)
 		return nil
-	case call.By != nil || !overlap(frames):
+	case call.By != nil || !t.overlap(frames):
 	case name == "percentile" || name == "percentile_disc":
-		t.percentiles(call, frames, out)
-		return nil
+		return t.inSegments(f, frames, out, t.percentiles)
 	case name == "count_distinct":
-		countDistinct(frames, t.value(call.Arg), out.N)
-		return nil
+		return t.inSegments(f, frames, out, countDistinct)
 	}
 	return t.reduceEach(f, frames, out)
 }
 
 // count counts the values in each frame, or the rows if values is nil.
-func (t *task) count(f frames, values *vector.Vector, out []int64) {
-	before := vector.Rows(len(out) + 1)
-	if values != nil && len(values.Null) > 0 {
-		before = append(t.indexes()[:0], 0)
-		for i, null := range values.Null {
-			before = append(before, before[i]+int32(vector.Bit(!null)))
+func (t *task) count(f frames, values *column) *numbers {
+	var before *numbers // the number of values before each row; nil if there are no nulls
+	if values != nil && (values.pager != nil || len(values.page.Null) > 0) {
+		before = t.indexes()
+		n := int32(0)
+		for p := range t.pages {
+			v, counts := values.in(p), before.in(p)
+			for i := range counts {
+				counts[i] = n
+				n += int32(vector.Bit(!v.IsNull(i)))
+			}
+		}
+		before.set(t.len, n)
+	}
+	result := t.indexes()
+	for p := range t.pages {
+		counts := result.in(p)
+		clear(counts)
+		for _, s := range f {
+			to := s.to.in(p)
+			for i, from := range s.from.in(p) {
+				if before == nil {
+					counts[i] += to[i] - from
+				} else {
+					counts[i] += before.get(int(to[i])) - before.get(int(from))
+				}
+			}
 		}
 	}
-	clear(out)
-	for _, s := range f {
-		for i := range out {
-			out[i] += int64(before[s.to[i]] - before[s.from[i]])
-		}
-	}
+	return result
 }
 
 // sum computes a sum or a mean.
-func (t *task) sum(f *function, frames frames, out *vector.Vector) error {
+func (t *task) sum(f *function, frames frames, out *results) error {
 	arg, mean := f.reducer.Args()[0], f.name == "mean"
 	in, overflow, unit := t.value(arg), false, math.Pow10(arg.Scale)
-	t.count(frames, in, out.N) // Each result replaces its count.
-	if in.Kind == vector.Float {
+	counts := t.count(frames, in)
+	if first, _ := in.at(0); first.Kind == vector.Float {
 		zero := math.Copysign(0, -1) // Adding it changes no float, not even -0.
-		monoid[float64]{zero, func(row int32) float64 {
-			if in.IsNull(int(row)) {
+		monoid[float64]{zero, func(row int) float64 {
+			v, i := in.at(row)
+			if v.IsNull(i) {
 				return zero
 			}
-			return in.Float(int(row))
+			return v.Float(i)
 		}, func(x, y float64) float64 { return x + y }}.fold(t, frames, func(row int, sum float64) {
-			switch n := out.N[row]; {
+			v, i := out.at(row)
+			switch n := counts.get(row); {
 			case n == 0:
-				out.SetNull(row)
+				v.SetNull(i)
 			case mean:
-				out.N[row] = vector.FloatWord(sum / float64(n))
+				v.N[i] = vector.FloatWord(sum / float64(n))
 			default:
-				out.N[row] = vector.FloatWord(sum)
+				v.N[i] = vector.FloatWord(sum)
 			}
 		})
 		return nil
 	}
-	monoid[plan.Wide]{plan.Wide{}, func(row int32) plan.Wide { return in.Wide(int(row)) }, func(x, y plan.Wide) plan.Wide {
+	monoid[plan.Wide]{plan.Wide{}, func(row int) plan.Wide {
+		v, i := in.at(row)
+		return v.Wide(i)
+	}, func(x, y plan.Wide) plan.Wide {
 		low := x.Low + y.Low
 		if (x.Low^low)&(y.Low^low) < 0 {
 			y.High += y.Low>>63 | 1
@@ -88,49 +112,65 @@ func (t *task) sum(f *function, frames frames, out *vector.Vector) error {
 		overflow = overflow || (x.High^high)&(y.High^high) < 0
 		return plan.Wide{Low: low, High: high}
 	}}.fold(t, frames, func(row int, sum plan.Wide) {
-		switch n := out.N[row]; {
+		v, i := out.at(row)
+		switch n := counts.get(row); {
 		case n == 0:
-			out.SetNull(row)
+			v.SetNull(i)
 		case mean:
-			out.N[row] = vector.FloatWord((float64(sum.High)*(1<<64) + float64(sum.Low)) / (float64(n) * unit))
+			v.N[i] = vector.FloatWord((float64(sum.High)*(1<<64) + float64(sum.Low)) / (float64(n) * unit))
 		default:
-			out.SetWide(row, sum)
+			v.SetWide(i, sum)
 		}
 	})
-	if overflow || !mean && !eval.Fits(out, f.field.Type) {
-		return errs.E(errs.Invalid, "", "%s: the sum does not fit in 64 bits or in the decimal's precision", f.field.Name).WithHint("cast the column to float64 first")
+	if overflow {
+		return f.sumTooLarge()
 	}
 	return nil
 }
 
+func (f *function) sumTooLarge() error {
+	return errs.E(errs.Invalid, "", "%s: the sum does not fit in 64 bits or in the decimal's precision", f.field.Name).WithHint("cast the column to float64 first")
+}
+
 // pick computes the functions that return the value of the first or last row in some order.
-func (t *task) pick(call *expr.Aggregate, frames frames, out *vector.Vector) {
+func (t *task) pick(call *expr.Aggregate, frames frames, out *results) {
 	in, selected, picked := t.value(call.Arg), t.value(call.Rows), t.indexes()
-	by, keys := call.By, &vector.Batch{}
+	by := call.By
 	if !call.PicksRow() {
 		by = []expr.Order{{Value: call.Arg}}
 	}
-	var order []vector.SortKey
-	for i, o := range by {
-		keys.Cols, order = append(keys.Cols, t.value(o.Value)), append(order, vector.SortKey{Column: i, Descending: o.Descending})
+	var keys []*column
+	for _, o := range by {
+		keys = append(keys, t.value(o.Value))
 	}
 	last := call.Func == "last"
 	greatest := last || strings.HasPrefix(call.Func, "max")
-	monoid[int32]{-1, func(row int32) int32 {
-		if selected == nil && in.IsNull(int(row)) || selected != nil && selected.N[row] == 0 {
+	monoid[int32]{-1, func(row int) int32 {
+		var counts bool
+		if selected == nil {
+			counts = !in.isNull(row)
+		} else {
+			v, i := selected.at(row)
+			counts = v.N[i] != 0
+		}
+		if !counts {
 			return -1
 		}
-		return row
+		return int32(row)
 	}, func(x, y int32) int32 {
 		if x < 0 || y < 0 {
 			return max(x, y)
 		}
-		if c := vector.Compare(order, keys, int(y), keys, int(x)); c == 0 && last || c != 0 && c > 0 == greatest {
+		c := 0
+		for k := 0; k < len(keys) && c == 0; k++ {
+			c = keys[k].compare(int(y), int(x), by[k].Descending)
+		}
+		if c == 0 && last || c != 0 && c > 0 == greatest {
 			return y
 		}
 		return x
-	}}.fold(t, frames, func(row int, best int32) { picked[row] = best })
-	out.PickOrNull(in, picked)
+	}}.fold(t, frames, picked.set)
+	t.gather(out, in, picked)
 }
 
 // moments holds the means of n pairs, and the sums of the products of their deviations from those means.
@@ -153,15 +193,17 @@ func (a moments) combine(b moments) moments {
 	}
 }
 
-func (t *task) moments(call *expr.Aggregate, frames frames, out *vector.Vector) {
+func (t *task) moments(call *expr.Aggregate, frames frames, out *results) {
 	xs, ys := t.value(call.Arg), t.value(call.SecondArg)
 	if ys == nil {
 		ys = xs
 	}
 	minValues, root, correlation := float64(call.MinValues()), strings.HasPrefix(call.Func, "stddev"), call.Func == "corr"
-	monoid[moments]{moments{}, func(row int32) moments {
-		x, y := xs.Float(int(row)), ys.Float(int(row))
-		return moments{n: float64(vector.Bit(!xs.IsNull(int(row)))), x: x, y: y, xy: math.Abs(0 * x * y)} // NaN unless both are finite
+	monoid[moments]{moments{}, func(row int) moments {
+		xPage, i := xs.at(row)
+		yPage, _ := ys.at(row)
+		x, y := xPage.Float(i), yPage.Float(i)
+		return moments{n: float64(vector.Bit(!xPage.IsNull(i))), x: x, y: y, xy: math.Abs(0 * x * y)} // NaN unless both are finite
 	}, moments.combine}.fold(t, frames, func(row int, m moments) {
 		result := m.xy / (m.n + 1 - minValues)
 		if root {
@@ -169,53 +211,63 @@ func (t *task) moments(call *expr.Aggregate, frames frames, out *vector.Vector) 
 		} else if correlation {
 			result = min(max(m.xy/(math.Sqrt(m.xx)*math.Sqrt(m.yy)), -1), 1)
 		}
-		if out.N[row] = vector.FloatWord(result); m.n < minValues || correlation && math.IsNaN(result) {
-			out.SetNull(row)
+		v, i := out.at(row)
+		if v.N[i] = vector.FloatWord(result); m.n < minValues || correlation && math.IsNaN(result) {
+			v.SetNull(i)
 		}
 	})
 }
 
 // reduceEach aggregates each distinct frame from its rows, as the aggregate step would.
-func (t *task) reduceEach(f *function, frames frames, out *vector.Vector) error {
+func (t *task) reduceEach(f *function, frames frames, out *results) error {
 	const chunkRows = 1 << 14
 	var (
-		args, picked vector.Batch
-		results      vector.Vector
-		rows, groups []int32
-		pending      int
+		picked        vector.Batch
+		rows, groups  []int32
+		done, pending int // the frames that have a result, and those in reduction
+		added         int // the rows in reduction
 	)
-	for _, n := range f.reducer.Args() {
-		args.Cols = append(args.Cols, t.value(n))
+	args, reduction := f.reducer.Args(), f.reducer.Begin()
+	add := func() {
+		picked.Reset(len(args), len(rows))
+		for k, n := range args {
+			t.value(n).gather(picked.Own(k), rows)
+		}
+		reduction.Add(pending, groups, picked.Cols)
+		rows, groups, added = rows[:0], groups[:0], added+len(rows)
 	}
-	resultOf := t.indexes()
-	for i := range resultOf {
+	reduced, resultOf := newColumn(t.ctx, t.store), t.indexes()
+	for i := range t.len {
 		if !frames.sameAsPrevious(i) {
+			pending++
 			for _, s := range frames {
-				for row := s.from[i]; row < s.to[i]; row++ {
-					rows, groups = append(rows, row), append(groups, int32(pending))
+				for row, to := s.from.get(i), s.to.get(i); row < to; row++ {
+					if rows, groups = append(rows, row), append(groups, int32(pending-1)); len(rows) == chunkRows {
+						add()
+					}
 				}
 			}
-			pending++
 		}
-		resultOf[i] = int32(results.Len() + pending - 1)
-		if pending == 0 || len(rows) < chunkRows && i < len(resultOf)-1 {
+		resultOf.set(i, int32(done+pending-1))
+		if pending == 0 || max(added+len(rows), pending) < chunkRows && i < t.len-1 {
 			continue
 		}
-		picked.Pick(&args, rows, nil)
-		v, err := f.reducer.Reduce(pending, groups, picked.Cols)
+		add()
+		v, err := reduction.Results()
 		if err != nil {
 			return err
 		}
-		results.Append(v, nil)
-		rows, groups, pending = rows[:0], groups[:0], 0
-		if results.Size() > t.maxResultBytes() {
-			return errs.E(errs.Exhausted, "", "%s: the results need more than %d bytes of memory", f.field.Name, results.Size()).WithHint("use a smaller frame; in a batch, you can also raise memory in @requires")
+		reduced.append(v)
+		reduction, done, pending, added = f.reducer.Begin(), done+pending, 0, 0
+		if size := reduced.page.Size(); size > t.maxResultBytes() {
+			return errs.E(errs.Exhausted, "", "%s: the results need more than %d bytes of memory", f.field.Name, size).WithHint("use a smaller frame; in a batch, you can also raise memory in @requires")
 		}
 		if err := t.ctx.Err(); err != nil {
 			return err
 		}
 	}
-	out.Pick(&results, resultOf)
+	reduced.seal()
+	t.gather(out, reduced, resultOf)
 	return nil
 }
 

@@ -19,7 +19,7 @@ var Def = operator.Def{
 		"[window function](../pipelines/aggregates.md#window-functions) such as `rank()` or `lag(x)`, or an aggregate function over a " +
 		"[frame](../pipelines/aggregates.md#frames). By default, aggregates cover the key's rows from the first through the current row, including rows that tie with it in " +
 		"`by=`. With `rows=7`, they cover the current row and the six before it. With `span=7d` and a time column in `by=`, they " +
-		"cover the rows that precede the current row by less than seven days. The rows of each key must fit in memory. " +
+		"cover the rows that precede the current row by less than seven days. " +
 		"With `@window(time=…)`, the step computes [`lag` on a stream](../pipelines/stream-state.md#previous-rows)",
 	ColumnKeys: true,
 	Properties: properties,

@@ -5,31 +5,51 @@ import "slices"
 // monoid is an aggregate whose state for a run of rows can be combined from those of its parts.
 type monoid[T any] struct {
 	empty   T
-	ofRow   func(row int32) T
+	ofRow   func(row int) T
 	combine func(earlier, later T) T
 }
 
 // fold calls set with the state of each row's frame. The order in which it combines a key's rows does not depend on the
 // other keys in the batch, because floats would round differently.
 func (m monoid[T]) fold(t *task, f frames, set func(row int, state T)) {
-	queues, parts := make([]func(from, to int32) T, len(f)), make([]func(from, to int32) T, len(f))
+	queues, parts := make([]func(from, to int) T, len(f)), make([]func(from, to int) T, len(f))
 	for k := range f {
-		queues[k] = m.queue()
+		queues[k] = m.queue(t)
 	}
-	for first, end := range t.partitions {
-		for k, s := range f {
-			if parts[k] = queues[k]; !slices.IsSorted(s.from[first:end]) || !slices.IsSorted(s.to[first:end]) {
-				parts[k] = m.tree(int32(first), int32(end-first))
+	var local localFrames
+	for p := range t.pages {
+		for from, to := range t.partitionsIn(p) {
+			for k := 0; k < len(f) && from >= 0; k++ {
+				first, end := p.first+from, p.first+to
+				if parts[k] = queues[k]; !ascends(f[k].from, first, end) || !ascends(f[k].to, first, end) {
+					parts[k] = m.tree(t, first, end-first)
+				}
+			}
+			if t.store != nil || from == 0 { // ascends may have evicted the page
+				local = f.in(local, p)
+			}
+			for i := max(from, 0); i < min(to, p.end-p.first); i++ {
+				state := parts[0](int(local[0].from[i]), int(local[0].to[i]))
+				for k := 1; k < len(local); k++ {
+					state = m.combine(state, parts[k](int(local[k].from[i]), int(local[k].to[i])))
+				}
+				set(p.first+i, state)
 			}
 		}
-		for row := first; row < end; row++ {
-			state := parts[0](f[0].from[row], f[0].to[row])
-			for k := 1; k < len(f); k++ {
-				state = m.combine(state, parts[k](f[k].from[row], f[k].to[row]))
-			}
-			set(row, state)
+	}
+}
+
+// ascends reports whether the numbers [first, end) are sorted.
+func ascends(a *numbers, first, end int) bool {
+	if a.pager == nil {
+		return slices.IsSorted(a.all[first:end])
+	}
+	for i := first + 1; i < end; i++ {
+		if a.get(i-1) > a.get(i) {
+			return false
 		}
 	}
+	return true
 }
 
 // queue returns the states of spans whose ends never move backwards.
@@ -37,18 +57,16 @@ func (m monoid[T]) fold(t *task, f frames, set func(row int, state T)) {
 // The span is kept in two parts, as in a queue built from two stacks. For each row before middle, there is the state of
 // the rows from there up to middle. A single state covers the remaining rows. Each row is therefore combined only twice,
 // and a float never has to be subtracted when its row leaves the span.
-func (m monoid[T]) queue() func(from, to int32) T {
-	var (
-		middle, end int32
-		suffixes    []T // the last is the longest
-	)
+func (m monoid[T]) queue(t *task) func(from, to int) T {
+	var middle, end int
+	suffixes := newArray[T](t) // the shortest first
 	rest := m.empty
-	return func(from, to int32) T {
+	return func(from, to int) T {
 		if from > middle {
-			end, suffixes = max(end, from), suffixes[:0]
+			end = max(end, from)
 			for row, suffix := end-1, m.empty; row >= from; row-- {
 				suffix = m.combine(m.ofRow(row), suffix)
-				suffixes = append(suffixes, suffix)
+				suffixes.set(end-1-row, suffix)
 			}
 			middle, rest = end, m.empty
 		}
@@ -58,27 +76,27 @@ func (m monoid[T]) queue() func(from, to int32) T {
 		if from == middle {
 			return rest
 		}
-		return m.combine(suffixes[middle-from-1], rest)
+		return m.combine(suffixes.get(middle-from-1), rest)
 	}
 }
 
 // tree returns the states of any spans among n rows, from a segment tree.
-func (m monoid[T]) tree(first, n int32) func(from, to int32) T {
-	nodes := make([]T, 2*n)
-	for i := range n {
-		nodes[n+i] = m.ofRow(first + i)
+func (m monoid[T]) tree(t *task, first, n int) func(from, to int) T {
+	nodes := newArray[T](t)
+	for i := n - 1; i >= 0; i-- {
+		nodes.set(n+i, m.ofRow(first+i))
 	}
 	for i := n - 1; i > 0; i-- {
-		nodes[i] = m.combine(nodes[2*i], nodes[2*i+1])
+		nodes.set(i, m.combine(nodes.get(2*i), nodes.get(2*i+1)))
 	}
-	return func(from, to int32) T {
+	return func(from, to int) T {
 		left, right := m.empty, m.empty
 		for from, to = from-first+n, to-first+n; from < to; from, to = (from+1)/2, to/2 {
 			if from%2 == 1 {
-				left = m.combine(left, nodes[from])
+				left = m.combine(left, nodes.get(from))
 			}
 			if to%2 == 1 {
-				right = m.combine(nodes[to-1], right)
+				right = m.combine(nodes.get(to-1), right)
 			}
 		}
 		return m.combine(left, right)

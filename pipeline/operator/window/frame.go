@@ -90,15 +90,29 @@ func (p parser) bound(unit string, v expr.Fragment, limit int64) (b bound, err e
 }
 
 // spans gives each row the rows [from, to).
-type spans struct{ from, to []int32 }
+type spans struct{ from, to *numbers }
 
 // frames holds each row's frame as disjoint spans in ascending order. There are several only with exclude=.
 type frames []spans
 
+// localFrames holds the frames of some consecutive rows in memory.
+type localFrames []localSpans
+
+type localSpans struct{ from, to []int32 }
+
+// in returns the frames of a page. It reuses the memory of dst.
+func (f frames) in(dst localFrames, p page) localFrames {
+	dst = dst[:0]
+	for _, s := range f {
+		dst = append(dst, localSpans{s.from.in(p), s.to.in(p)})
+	}
+	return dst
+}
+
 // sameAsPrevious reports whether a row has the frame of the row before it.
 func (f frames) sameAsPrevious(row int) bool {
 	for _, s := range f {
-		if row == 0 || s.from[row] != s.from[row-1] || s.to[row] != s.to[row-1] {
+		if row == 0 || s.from.get(row-1) != s.from.get(row) || s.to.get(row-1) != s.to.get(row) {
 			return false
 		}
 	}
@@ -107,18 +121,24 @@ func (f frames) sameAsPrevious(row int) bool {
 
 func (t *task) frames(f frame) frames {
 	all := spans{t.edges(f.unit, f.from, 0), t.edges(f.unit, f.to, 1)}
-	for i, from := range all.from {
-		all.to[i] = max(all.to[i], from)
+	for p := range t.pages {
+		to := all.to.in(p)
+		for i, from := range all.from.in(p) {
+			to[i] = max(to[i], from)
+		}
 	}
 	if f.exclude == "" {
 		return frames{all}
 	}
-	within := func(unit string, after int) []int32 {
-		edges := t.edges(unit, bound{}, after)
-		for i, edge := range edges {
-			edges[i] = min(max(edge, all.from[i]), all.to[i])
+	within := func(unit string, after int) *numbers {
+		result := t.edges(unit, bound{}, after)
+		for p := range t.pages {
+			edges, from, to := result.in(p), all.from.in(p), all.to.in(p)
+			for i, edge := range edges {
+				edges[i] = min(max(edge, from[i]), to[i])
+			}
 		}
-		return edges
+		return result
 	}
 	unit := "groups"
 	if f.exclude == "current" {
@@ -132,65 +152,96 @@ func (t *task) frames(f frame) frames {
 }
 
 // edges returns for each row the first row at a bound, or the first row after the bound if after is 1.
-func (t *task) edges(unit string, b bound, after int) []int32 {
+func (t *task) edges(unit string, b bound, after int) *numbers {
 	if b.key != nil || b.span > 0 {
 		return t.rangeEdges(b, after)
 	}
-	var (
-		offsets []int64
-		peers   *runs
-	)
-	if b.value != nil {
-		offsets = t.value(b.value).N
-	}
+	var peers *runs
 	if unit != "rows" && max(b.offset, -b.offset) != unbounded {
 		peers = t.peers()
 	}
-	edges := t.indexes()
-	for from, to := range t.partitions {
-		for i := from; i < to; i++ {
-			if offsets != nil {
-				b.offset = clampOffset(offsets[i])
+	result := t.indexes()
+	for p := range t.pages {
+		var (
+			offsets []int64
+			runs    []int32
+		)
+		if b.value != nil {
+			offsets = t.value(b.value).in(p).N
+		}
+		if peers != nil {
+			runs = peers.of.in(p)
+		}
+		edges := result.in(p)
+		for from, to := range t.partitionsIn(p) {
+			for i := max(from, 0); i < min(to, len(edges)); i++ {
+				if offsets != nil {
+					b.offset = clampOffset(offsets[i])
+				}
+				edge := int64(p.first+i+after) + b.offset
+				if peers != nil {
+					run := min(max(int64(runs[i])+int64(after)+b.offset, 0), int64(peers.count))
+					edge = int64(peers.starts.get(int(run)))
+				}
+				edges[i] = int32(min(max(edge, int64(p.first+from)), int64(p.first+to)))
 			}
-			edge := int64(i+after) + b.offset
-			if peers != nil {
-				edge = int64(peers.starts[min(max(int64(peers.of[i])+int64(after)+b.offset, 0), int64(len(peers.starts)-1))])
-			}
-			edges[i] = int32(min(max(edge, int64(from)), int64(to)))
 		}
 	}
-	return edges
+	return result
 }
 
 // rangeEdges searches the last sort key, among the rows that are equal in the others.
-func (t *task) rangeEdges(b bound, after int) []int32 {
-	last := t.Keys[len(t.Keys)-1]
-	keys, values := t.rows.Cols[last.Column], &vector.Vector{}
-	if b.span > 0 {
-		values.Append(keys, nil)
-		for i := range keys.N {
-			values.SetTime(i, keys.Time(i).Add(1-b.span))
-		}
-	} else {
-		keys, values = t.value(b.key), t.value(b.value)
+func (t *task) rangeEdges(b bound, after int) *numbers {
+	last := len(t.Keys) - 1
+	keys, descending := &t.sortKeys[last], t.Keys[last].Descending
+	if b.span == 0 {
+		keys = t.value(b.key)
 	}
-	edges, equal := t.indexes(), t.runsOf(runs{t.indexes(), t.indexes()}, t.Keys[:len(t.Keys)-1])
-	edge := 0
-	for i, run := range equal.of {
-		from, to := int(equal.starts[run]), int(equal.starts[run+1])
-		reached := func(row int) bool {
-			return row == to || vector.CompareValues(keys, row, values, i, last.Descending) >= after
+	result, equal := t.indexes(), runs{of: t.indexes(), starts: t.indexes()}
+	t.findRuns(&equal, last)
+	edge, earliest := 0, &vector.Vector{}
+	for p := range t.pages {
+		values := earliest
+		if b.span > 0 {
+			subtractSpan(earliest, keys.in(p), b.span)
+		} else {
+			values = t.value(b.value).in(p)
 		}
-		if edge <= from || reached(edge-1) {
-			edge = from
+		if keys.pager != nil && keys == t.value(b.value) { // The search could evict the page.
+			values = &vector.Vector{}
+			values.Append(keys.in(p), nil)
 		}
-		// The edge is usually close to that of the previous row, so the steps start small.
-		step := 1
-		for ; !reached(min(edge+step-1, to)); step *= 2 {
-			edge += step
+		edges := result.in(p)
+		for i, run := range equal.of.in(p) {
+			from, to := int(equal.starts.get(int(run))), int(equal.starts.get(int(run)+1))
+			reached := func(row int) bool {
+				if row == to {
+					return true
+				}
+				key, k := keys.at(row)
+				return vector.CompareValues(key, k, values, i, descending) >= after
+			}
+			// The edge is usually close to that of the previous row, so the steps start small.
+			edge = max(edge, from)
+			for step := 1; edge > from && reached(edge-1); step *= 2 {
+				edge = max(edge-step, from)
+			}
+			step := 1
+			for ; !reached(min(edge+step-1, to)); step *= 2 {
+				edge += step
+			}
+			edge += sort.Search(min(step-1, to-edge), func(k int) bool { return reached(edge + k) })
+			edges[i] = int32(edge)
 		}
-		edge += sort.Search(min(step-1, to-edge), func(k int) bool { return reached(edge + k) })
-		edges[i] = int32(edge)
 	}
-	return edges
+	return result
+}
+
+// subtractSpan sets dst to the first instants that are less than span before times.
+func subtractSpan(dst, times *vector.Vector, span time.Duration) {
+	dst.Reset(times.Kind, 0)
+	dst.Append(times, nil)
+	for i := range times.N {
+		dst.SetTime(i, times.Time(i).Add(1-span))
+	}
 }

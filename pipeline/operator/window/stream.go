@@ -80,7 +80,7 @@ func (t *timedWindow) Worker(int, int) operator.Push {
 }
 
 func (t *timedWindow) release(r *operator.Released, out operator.Output) error {
-	in, keys := &r.Rows[0], t.task.Ranges()
+	in, keys := &r.Rows[0], t.task.Keys[:t.task.groupKeys]
 	state.ResetBatch(&t.rows, len(in.Cols))
 	t.entries, t.ends, t.positions = t.entries[:0], t.ends[:0], vector.Sized(t.positions, in.Len)
 	for rows := t.sorter.Sort(nil, in, keys); len(rows) > 0; {

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/operator/aggregate"
 	"github.com/runink/runink/pipeline/operator/changelog"
+	"github.com/runink/runink/pipeline/spill"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -22,6 +23,10 @@ type window struct {
 	functions []*function
 	nodes     []*expr.Node // the distinct expressions of all functions
 	tasks     sync.Pool
+
+	// Set in the tasks of a step without key=; see split.go.
+	sorted  operator.Sink
+	scanned *spill.Pages
 }
 
 func bind(s *operator.Setup) (operator.Operator, error) {
@@ -103,16 +108,22 @@ func (w *window) validating(push operator.Push) operator.Push {
 // LimitRank has the effect of max_rank=. The planner calls it before the first row.
 func (w *window) LimitRank(n int64) { w.maxRank = n }
 
-// Ranges implements operator.Splitter. All rows of a key go to the same task.
-func (w *window) Ranges() []vector.SortKey { return w.Keys[:w.groupKeys] }
-
 // Drain implements operator.Holder.
 func (w *window) Drain(ctx context.Context, _ bool) (operator.Results, error) {
 	if !w.BeginDrain() {
 		return nil, nil
 	}
-	limit := operator.GroupLimit{Rows: w.maxRank, Ties: w.Keys}
-	return operator.Groups(ctx, w.Sorter, w.Account, w.Keys[:w.groupKeys], limit, w.computeGroups)
+	if w.scanned != nil {
+		return w.withScannedResults(ctx)
+	}
+	return operator.Groups(ctx, w.Sorter, w.Account, w.groupStep())
+}
+
+func (w *window) groupStep() operator.GroupStep {
+	return operator.GroupStep{
+		Keys: w.Keys[:w.groupKeys], Limit: operator.GroupLimit{Rows: w.maxRank, Ties: w.Keys},
+		Compute: w.computeGroups, Columns: len(w.Fields), ComputePages: w.computePages,
+	}
 }
 
 func (w *window) computeGroups(rows *vector.Batch, ends []int32, out operator.Output) error {

@@ -42,7 +42,7 @@ func (p *parser) pivotClause(from Table) Table {
 func (p *parser) pivotColumn() PivotColumn {
 	x := p.exprAbove(precedenceRange)
 	if !p.accept("in") {
-		refuse(x.Pos(), "list them, as in year IN (2023, 2024), because the columns are fixed before the query runs", "PIVOT without its values")
+		return PivotColumn{X: x}
 	}
 	return PivotColumn{x, bracketedList(p, p.target)}
 }
@@ -51,7 +51,7 @@ func (p *parser) pivotColumn() PivotColumn {
 func (p *parser) unpivotStatement(at At) Table {
 	u := &Unpivot{At: at, From: p.joins(p.table()), NameColumn: "name", ValueColumn: "value"}
 	p.expect("on")
-	u.On = list(p, p.target)
+	u.On = list(p, p.unpivotColumn)
 	if p.accept("into") {
 		p.expect("name")
 		u.NameColumn = p.name()
@@ -71,7 +71,12 @@ func (p *parser) unpivotClause(from Table) Table {
 	p.expect("for")
 	u.NameColumn = p.name()
 	p.expect("in")
-	u.On = bracketedList(p, p.target)
+	u.On = bracketedList(p, p.unpivotColumn)
 	p.expect(")")
 	return u
+}
+
+// unpivotColumn is like target, but keeps the case of an alias, which becomes a value.
+func (p *parser) unpivotColumn() *Target {
+	return p.labelledTarget(func(alias Ident) string { return alias.Spelling })
 }

@@ -177,6 +177,10 @@ func (p *parser) selectItem() *Target {
 }
 
 func (p *parser) target() *Target {
+	return p.labelledTarget(func(alias Ident) string { return alias.Name })
+}
+
+func (p *parser) labelledTarget(name func(alias Ident) string) *Target {
 	t := &Target{At: p.at()}
 	if p.accept("*") {
 		t.Value = p.star(t.At, nil)
@@ -188,7 +192,7 @@ func (p *parser) target() *Target {
 		p.next()
 		t.Alias = p.stringLiteral()
 	case p.accept("as"), p.isName(0) && !p.isQualify():
-		t.Alias = p.label().Name
+		t.Alias = name(p.label())
 	}
 	return t
 }

@@ -51,6 +51,9 @@ func (p *parser) baseType() *Type {
 		if !p.accept("without", "time", "zone") && p.accept("with", "time", "zone") {
 			t.Name += "tz"
 		}
+	case "char":
+		t.Name = "bpchar"
+		t.Modifiers = append(t.Modifiers, 1)[:1]
 	case "float":
 		const singleBits = 24
 		t.Name = "float8"
@@ -84,7 +87,7 @@ func (p *parser) shortTypeName(word string) string {
 		if p.accept("varying") {
 			return "varchar"
 		}
-		return "bpchar"
+		return "char"
 	}
 	return word
 }

@@ -19,7 +19,7 @@ WITH RECURSIVE t AS (SELECT id FROM shops) FROM t
 PIVOT orders ON shop IN (1, 2, NULL) USING sum(amount) GROUP BY pieces
 PIVOT shops ON city IN (Oslo, 'Bergen'), open IN (true, false)
 SELECT "1_total", second_n FROM orders PIVOT (round(sum(amount)) AS total, count(*) AS n FOR shop IN (1, 2 AS second) GROUP BY day)
-UNPIVOT orders ON shop, pieces AS n INTO NAME what VALUE how_many
+UNPIVOT orders ON shop, pieces AS Number INTO NAME what VALUE how_many
 FROM orders UNPIVOT INCLUDE NULLS (v FOR k IN (shop, amount)) u SELECT u.k, v, id
 SELECT column_name, column_type FROM (DESCRIBE orders)
 SELECT column_name, min, max, count, null_percentage FROM (SUMMARIZE orders)

@@ -36,3 +36,4 @@ SELECT id FROM orders WHERE (shop, pieces) IN ((1, 2), (2, 1)) AND (shop, 'Oslo'
 SELECT o.id, s.id FROM orders o LEFT JOIN shops s ON s.id = o.shop AND s.id IN (SELECT pieces FROM orders) ORDER BY ALL;
 SELECT id, pieces > ANY (SELECT shop FROM orders), pieces <= ALL (SELECT id FROM shops WHERE id > shop), note >= ALL (SELECT city FROM shops), 1e9 < ANY (SELECT pieces / pieces FROM orders), 2 > ANY (SELECT pieces / pieces FROM orders) FROM orders;
 SELECT shop, id % 2, count(*) FROM orders GROUP BY ALL ORDER BY ALL DESC;
+SELECT exp(709.7), cosh(-710), sinh(-710.4), isinf(sinh(711)), isinf(exp(709.79));

@@ -50,3 +50,5 @@ SELECT avg(t)::text, sum(DISTINCT u ORDER BY u)::bigint FROM (VALUES (TIME '09:0
 SELECT log(b, x), try(log(b - 1, x)) FROM (VALUES (NULL, 0), (2, 8), (0, NULL)) v (b, x)
 SELECT TRY_CAST(i AS decimal(38,36)) IS NULL, printf('%,.0f', 9007199254740993 + i) FROM (VALUES (127), (-128), (99)) v (i)
 SELECT TRY_CAST('{"a":1,"b":2}'::json AS struct(b int, c int))::text, year('1111-11-11 (bc)'::date), ($$[\"a\", b]$$::text[])[1]
+SELECT '[{"a": "\""}, "b\,"c]'::text[]::text, list_intersect(sizes, nullif([1], [1]))::text, map_extract(MAP {1: 2}, nullif(id, 1))::text, printf('%x %b', -id, id), format('{:x}', -id) FROM carts
+SELECT (to_json(l::real[])->>0)::double FROM (SELECT [16777217, id] AS l FROM shops)

@@ -15,6 +15,7 @@ type lineWriter struct {
 	lines                           []byte
 	insertEnd, updateEnd, deleteEnd []byte // the operation member and the end of the line
 	changelog                       bool
+	onUpdate                        func(before, after []byte)
 
 	identity      []string
 	inIdentity    map[string]bool // caches NameMatches, by raw member name
@@ -28,7 +29,7 @@ func (c *Config) lineEnd(op string) []byte {
 func newLineWriter(cfg Config) lineWriter {
 	return lineWriter{
 		insertEnd: cfg.lineEnd("insert"), updateEnd: cfg.lineEnd("update"), deleteEnd: cfg.lineEnd("delete"),
-		changelog: cfg.Changelog, identity: cfg.Identity, inIdentity: map[string]bool{},
+		changelog: cfg.Changelog, onUpdate: cfg.OnUpdate, identity: cfg.Identity, inIdentity: map[string]bool{},
 	}
 }
 
@@ -48,6 +49,9 @@ func (w *lineWriter) change(before, after version) {
 		w.write(after.row, w.insertEnd)
 	case !w.changelog:
 		w.write(after.row, w.updateEnd)
+		if w.onUpdate != nil {
+			w.onUpdate(before.row, after.row)
+		}
 	}
 }
 

@@ -24,6 +24,8 @@ type Config struct {
 	// OnWithhold is called when a change makes the store withhold its rows. OnMissing is called for a patch of a row
 	// that the store does not have.
 	OnWithhold, OnMissing func()
+	// OnUpdate, if set, is called with both versions of a row that is emitted as an update. It must copy them.
+	OnUpdate func(before, after []byte)
 	// NewIndex returns an empty table that is not checkpointed.
 	NewIndex func() *state.Table
 }

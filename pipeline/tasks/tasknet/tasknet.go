@@ -53,6 +53,7 @@ type locateRequest struct {
 
 type network struct {
 	tasks.Endpoint
+	sockets  Sockets
 	identity *slicetls.Identity
 	server   *http.Server
 	served   chan error
@@ -61,17 +62,39 @@ type network struct {
 	clients map[tasks.Peer]*client
 }
 
+// Sockets opens the connections of a network.
+type Sockets interface {
+	Listen(ctx context.Context, address string) (net.Listener, error)
+	Dial(ctx context.Context, address string) (net.Conn, error)
+}
+
+// tcpSockets implements Sockets for an endpoint.
+type tcpSockets tasks.Endpoint
+
+func (s *tcpSockets) Listen(ctx context.Context, address string) (net.Listener, error) {
+	return s.Pauses.Listen(ctx, address, silentPings*s.PingAfter)
+}
+
+func (s *tcpSockets) Dial(ctx context.Context, address string) (net.Conn, error) {
+	return s.Pauses.Dial(ctx, address, silentPings*s.PingAfter)
+}
+
 // Listen implements tasks.Listen.
 func Listen(ctx context.Context, e tasks.Endpoint, server tasks.Client) (tasks.Network, error) {
+	return ListenOn(ctx, (*tcpSockets)(&e), e, server)
+}
+
+// ListenOn is like Listen, with other sockets than those of TCP.
+func ListenOn(ctx context.Context, sockets Sockets, e tasks.Endpoint, server tasks.Client) (tasks.Network, error) {
 	identity, err := slicetls.Load([]byte(e.TLS.Cert), []byte(e.TLS.Key), []byte(e.TLS.CA))
 	if err != nil {
 		return nil, err
 	}
-	l, err := e.Pauses.Listen(ctx, e.Self.Address, silentPings*e.PingAfter)
+	l, err := sockets.Listen(ctx, e.Self.Address)
 	if err != nil {
 		return nil, errs.E(errs.Unavailable, "listen for tasks", "%w", err)
 	}
-	n := &network{Endpoint: e, identity: identity, served: make(chan error, 1), clients: map[tasks.Peer]*client{}}
+	n := &network{Endpoint: e, sockets: sockets, identity: identity, served: make(chan error, 1), clients: map[tasks.Peer]*client{}}
 	n.server = &http.Server{
 		Handler: n.handler(server), TLSConfig: identity.Server(), Protocols: onlyHTTP2(), HTTP2: n.http2(),
 		ErrorLog: slog.NewLogLogger(slog.Default().Handler(), slog.LevelDebug), // peers come and go
@@ -217,7 +240,7 @@ func (n *network) connect(ctx context.Context, p tasks.Peer) (net.Conn, error) {
 	}
 	ctx, cancel := n.Pauses.WithTimeout(ctx, 2*n.PingAfter)
 	defer cancel()
-	return n.Pauses.Dial(ctx, p.Address, silentPings*n.PingAfter)
+	return n.sockets.Dial(ctx, p.Address)
 }
 
 // Drain implements tasks.Network.

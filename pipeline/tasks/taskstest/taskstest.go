@@ -33,6 +33,8 @@ type Cluster struct {
 	// Configure may change the job of each process. Intercept may replace the client with which from reaches to.
 	Configure func(tasks.Peer, *engine.Job)
 	Intercept func(from, to tasks.Peer, c tasks.Client) tasks.Client
+	// NewSource is tasks.WorkerConfig.NewSource. By default, all tasks share the job's sources.
+	NewSource func(block string) (files.Source, error)
 
 	// The results. Unsplittable is set if the plan ran undivided.
 	Unsplittable string
@@ -146,7 +148,11 @@ func (c *Cluster) run(all []*plan.Slice) (outcomes map[string]*engine.Outcome, e
 	c.homes[main] = Coordinator
 	for _, sl := range all {
 		err = errs.Join(err, c.startProcess(c.homes[sl.Name], sl.Name))
-		for range c.Workers {
+		workers := c.Workers
+		if size := c.jobs[sl.Name].Plan.PoolOf(sl).Size; size > 0 {
+			workers = min(workers, size-1)
+		}
+		for range workers {
 			p := tasks.Peer{Slice: fmt.Sprint("worker-", len(c.list)+1), Epoch: 1}
 			err, c.list = errs.Join(err, c.startProcess(p, sl.Name)), append(c.list, p)
 		}
@@ -175,8 +181,11 @@ func (c *Cluster) startProcess(self tasks.Peer, slice string) (err error) {
 	if c.Configure != nil {
 		c.Configure(self, &job)
 	}
-	sameSource := func(block string) (files.Source, error) { return job.Inputs[block], nil }
-	p.Worker, err = tasks.NewWorker(c.ctx, tasks.WorkerConfig{Job: job, Self: self, Coordinator: Coordinator, Homes: c.homes, NewSource: sameSource, Dial: func(to tasks.Peer) tasks.Client {
+	newSource := c.NewSource
+	if newSource == nil {
+		newSource = func(block string) (files.Source, error) { return job.Inputs[block], nil }
+	}
+	p.Worker, err = tasks.NewWorker(c.ctx, tasks.WorkerConfig{Job: job, Self: self, Coordinator: Coordinator, Homes: c.homes, NewSource: newSource, Dial: func(to tasks.Peer) tasks.Client {
 		var client tasks.Client = &link{c, to}
 		if c.Intercept != nil {
 			client = c.Intercept(self, to, client)

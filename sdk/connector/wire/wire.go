@@ -49,6 +49,11 @@ const (
 	// OpPublishGroup publishes the requests in Request.Members atomically. The response is like that of OpPublish,
 	// with the parts numbered across all members.
 	OpPublishGroup = "publish_group"
+	// OpStage is followed by the data of Request.Chunks, without any framing. Result: []connector.Receipt
+	OpStage = "stage"
+	// OpCommit publishes staged chunks. Each of its parts has one connector.Receipt on each line. Result: null
+	OpCommit = "commit"
+	OpAbort  = "abort" // Result: null
 	// OpEnd follows a publication that has a growing part, and may arrive before or after that publication's
 	// response. Its Parts field holds the publication's parts with their final sizes. It has no response.
 	OpEnd = "end"
@@ -76,6 +81,8 @@ type Request struct {
 	// Publication is the ID of the publication, and Parts lists its files.
 	Publication string `json:"publication,omitempty"`
 	Parts       []Part `json:"parts,omitempty"`
+	// Chunks describes the data of OpStage.
+	Chunks []Chunk `json:"chunks,omitempty"`
 	// Members holds the publications of OpPublishGroup, each with its own endpoint.
 	Members []Request `json:"members,omitempty"`
 	// Refusals is true if rejected rows are to be skipped and reported. Otherwise the first rejected row fails the
@@ -103,12 +110,23 @@ type Part struct {
 	Growing bool `json:"growing,omitempty"`
 }
 
+// Chunk is a connector.Chunk with the size of its data.
+type Chunk struct {
+	URI    string `json:"uri"`
+	Number int    `json:"number"`
+	Upload string `json:"upload,omitempty"`
+	Size   int    `json:"size"`
+}
+
 // Failure is an error returned by a connector.
 type Failure struct {
 	Message   string `json:"message"`
 	Hint      string `json:"hint,omitempty"`
 	Field     string `json:"field,omitempty"`
 	Permanent bool   `json:"permanent,omitempty"`
+	Stale     bool   `json:"stale,omitempty"`
+	// Correctable is true for a result of connector.Correctable.
+	Correctable bool `json:"correctable,omitempty"`
 }
 
 // Writer writes a response. It splits the bytes written to it into data frames of up to MaxFrame bytes.

@@ -76,7 +76,7 @@ type queueSystem struct {
 }
 
 // queueCosts holds CPU times in milliseconds.
-type queueCosts struct{ shortStart, longStart, listing, listingClient, cancel float64 }
+type queueCosts struct{ submit, shortStart, longStart, firstListing, listing, listingClient, cancel float64 }
 
 // QueueInNamespaces implements QueueCommand. It prints each result to out as JSON.
 func QueueInNamespaces(ctx context.Context, arg string, out io.Writer) error {
@@ -100,9 +100,11 @@ func QueueInNamespaces(ctx context.Context, arg string, out io.Writer) error {
 		waiting          int
 		ours, theirs     float64
 	}{
+		{"submit", "the control plane for one submission", "slurm", c.Waiting, ours.submit, theirs.submit},
 		{"start/short", "the control plane for one job that ends and one that starts", "slurm", c.Waiting / 10, ours.shortStart, theirs.shortStart},
 		{"start", "the control plane for one job that ends and one that starts", "slurm", c.Waiting, ours.longStart, theirs.longStart},
 		{"start/growth", "the control plane for one job that ends and one that starts", "a tenth of the jobs", c.Waiting, ours.longStart, ours.shortStart},
+		{"squeue/first", "the control plane for the first `squeue`", "slurm", c.Waiting, ours.firstListing, theirs.firstListing},
 		{"squeue", "the control plane for a repeated `squeue`", "slurm", c.Waiting, ours.listing, theirs.listing},
 		{"squeue/client", "the `squeue` command itself", "slurm", c.Waiting, ours.listingClient, theirs.listingClient},
 		{"scancel", "the control plane for each job that `scancel -u USER -t PD` cancels", "slurm", c.Waiting, ours.cancel, theirs.cancel},
@@ -193,10 +195,13 @@ func (c *queueConfig) measure(s *queueSystem, dir string) (costs queueCosts, err
 	if err := errors.Join(gateErr, endedErr); err != nil {
 		return costs, err
 	}
-	if costs.shortStart, err = s.measureStarts(c.Waiting/10 + s.starts/2); err != nil {
+	if _, costs.shortStart, err = s.measureStarts(c.Waiting/10 + s.starts/2); err != nil {
 		return costs, err
 	}
-	if costs.longStart, err = s.measureStarts(c.Waiting - c.Waiting/10 + s.starts); err != nil {
+	if costs.submit, costs.longStart, err = s.measureStarts(c.Waiting - c.Waiting/10 + s.starts); err != nil {
+		return costs, err
+	}
+	if costs.firstListing, _, err = s.run("first listing", 1, "squeue >/dev/null"); err != nil {
 		return costs, err
 	}
 	if costs.listing, costs.listingClient, err = s.measureListings(c.Listings); err != nil {
@@ -216,8 +221,9 @@ func (s *queueSystem) run(what string, count int, line string) (ms float64, out 
 	return ms, out, errors.Join(beforeErr, err, afterErr)
 }
 
-// measureStarts adds jobs to the queue, and then lets running jobs end one after another.
-func (s *queueSystem) measureStarts(added int) (float64, error) {
+// measureStarts adds jobs to the queue, and then lets running jobs end one after another. It returns the cost of
+// a submission and of a start.
+func (s *queueSystem) measureStarts(added int) (submit, start float64, err error) {
 	before, beforeErr := s.cpu()
 	for _, uid := range queueUsers() {
 		count := added / len(queueUsers())
@@ -226,23 +232,21 @@ func (s *queueSystem) measureStarts(added int) (float64, error) {
 			_, _, err = s.shellOf(uid)(line)
 		}
 		if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 		s.submitted += count
 	}
 	after, afterErr := s.cpu()
 	if err := errors.Join(beforeErr, afterErr); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	fmt.Fprintf(os.Stderr, "   %s, %d submissions: %s ms of CPU time each\n", s.name, added, measure.FormatNumber(1000*(after-before)/float64(added)))
-	ms, _, err := s.run("starts", s.starts, fmt.Sprintf("for i in $(seq %d); do echo >gate; read -t 600 <ended; done", s.starts))
-	return ms, err
+	submit = 1000 * max(after-before, 1.0/measure.TicksPerSecond) / float64(added)
+	fmt.Fprintf(os.Stderr, "   %s, %d submissions: %s ms of CPU time each\n", s.name, added, measure.FormatNumber(submit))
+	start, _, err = s.run("starts", s.starts, fmt.Sprintf("for i in $(seq %d); do echo >gate; read -t 600 <ended; done", s.starts))
+	return submit, start, err
 }
 
 func (s *queueSystem) measureListings(count int) (server, client float64, err error) {
-	if _, _, err := s.run("first listing", 1, "squeue >/dev/null"); err != nil {
-		return 0, 0, err
-	}
 	server, out, err := s.run("listings", count, fmt.Sprintf(`TIMEFORMAT='%%U %%S'; { time for i in $(seq %d); do rows=$(squeue -h | wc -l); done; } 2>&1; echo $rows`, count))
 	if err != nil {
 		return 0, 0, err

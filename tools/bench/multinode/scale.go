@@ -34,17 +34,20 @@ type scaleBench struct {
 	spreadBench
 	Tables   []string // directories with Parquet files
 	TaskSize string
-	SkewRows int
-	Queries  []string
-	Parts    []string // the measurements to take
+	// ETLTaskSize is the default, or less if that is needed to divide the line items.
+	ETLTaskSize string
+	SkewRows    int
+	Queries     []string
+	Parts       []string // the measurements to take
 
+	store    *servers.S3
 	endpoint string
 	bundles  map[string]string // by query and number of nodes
 	rows     map[string]string // the output of each query's first run
 }
 
 // scaleParts names the measurements of the scale group. -queries can select them.
-var scaleParts = []string{"cpu", "spark", "speedup", "skew", "loss", "width"}
+var scaleParts = []string{"cpu", "spark", "etl", "speedup", "skew", "loss", "width"}
 
 // Scale measures pipelines without annotations for placement on one, three and six nodes.
 func Scale(ctx context.Context, b *measure.Bench) error {
@@ -65,6 +68,7 @@ func Scale(ctx context.Context, b *measure.Bench) error {
 	if err != nil {
 		return err
 	}
+	s.ETLTaskSize = strconv.Itoa(int(min(scale/2, 1) * slicechan.DefaultTaskBytes))
 	s.SkewRows = int(scale * skewRowsPerScale)
 	joins, err := engine.SkewData(ctx, b, s.SkewRows)
 	if err != nil {
@@ -106,7 +110,7 @@ func ScaleInNamespaces(ctx context.Context, arg string, out io.Writer) error {
 			name    string
 			cpus    float64
 			measure func(context.Context) error
-		}{{"cpu", 0, s.measureCPU}, {"spark", 0, s.measureSpark}, {"speedup", nodeCPUs, s.measureSpeedup}, {"skew", nodeCPUs, s.measureSkew}, {"loss", nodeCPUs, s.measureLoss}} {
+		}{{"cpu", 0, s.measureCPU}, {"spark", 0, s.measureSpark}, {"etl", 0, s.measureETL}, {"speedup", nodeCPUs, s.measureSpeedup}, {"skew", nodeCPUs, s.measureSkew}, {"loss", nodeCPUs, s.measureLoss}} {
 			if !slices.Contains(s.Parts, part.name) {
 				continue
 			}
@@ -137,7 +141,7 @@ func (s *scaleBench) prepare(ctx context.Context, o servers.Owner) (err error) {
 			err = errors.Join(err, globErr, linkOrCopy(file, store.File("s3://bench/"+filepath.Base(file))))
 		}
 	}
-	s.endpoint = store.Endpoint
+	s.store, s.endpoint = store, store.Endpoint
 	key, secret := filepath.Join(s.Dir, "key"), store.Key+":"+store.Secret
 	s.c.CLI.Env = []string{"AWS_REGION=us-east-1", "AWS_EC2_METADATA_DISABLED=true", "RUNINK_SECRET_STORE=" + secret}
 	err = errors.Join(err, os.WriteFile(key, []byte(secret), 0o600))
@@ -194,12 +198,17 @@ func (s *scaleBench) bundle(ctx context.Context, query string, nodes int) (strin
 	}
 	dsl := fmt.Sprintf("@affinity(label=\"of-%d=true\")\nFeature: Query\n\n", nodes) +
 		localTable.ReplaceAllString(string(text), `@source("s3://bench/$1"$2, endpoint="`+s.endpoint+`") @secret("store", as="auth")`)
+	s.bundles[name], err = s.build(ctx, name, strings.ReplaceAll(dsl, "result.parquet", "result.csv"))
+	return s.bundles[name], err
+}
+
+// build builds a pipeline, and returns its bundle.
+func (s *scaleBench) build(ctx context.Context, name, dsl string) (string, error) {
 	file, bundle := filepath.Join(s.Dir, name+".dsl"), filepath.Join(s.Dir, name+".bundle")
-	if err := os.WriteFile(file, []byte(strings.ReplaceAll(dsl, "result.parquet", "result.csv")), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(dsl), 0o600); err != nil {
 		return "", err
 	}
-	s.bundles[name] = bundle
-	_, err = s.c.CLI.Run(ctx, "build", file, "--out", bundle)
+	_, err := s.c.CLI.Run(ctx, "build", file, "--out", bundle)
 	return bundle, err
 }
 
@@ -216,6 +225,19 @@ func (s *scaleBench) run(ctx context.Context, query string, nodes int, during fu
 	if err != nil {
 		return r, err
 	}
+	if r, err = s.runBundle(ctx, bundle, during); err != nil {
+		return r, err
+	}
+	rows, err := s.c.CLI.Run(ctx, "artifact", "get", r.Id+"/result")
+	if want, ok := s.rows[query]; err == nil && ok && rows != want {
+		err = fmt.Errorf("the output of %s on %d nodes differs from that of its first run", query, nodes)
+	}
+	s.rows[query] = rows
+	return r, err
+}
+
+// runBundle runs a bundle until all its slices have exited. during may be nil.
+func (s *scaleBench) runBundle(ctx context.Context, bundle string, during func(id string) error) (r scaleRun, err error) {
 	before, err := nodesCPU()
 	if err != nil {
 		return r, err
@@ -240,21 +262,16 @@ func (s *scaleBench) run(ctx context.Context, query string, nodes int, during fu
 	after, cpuErr := nodesCPU()
 	if err := errors.Join(err, cpuErr); err != nil {
 		logs, _ := s.c.CLI.Run(ctx, "logs", id) // best effort, for the message
-		return r, fmt.Errorf("%s on %d nodes: %w\n%s", query, nodes, err, logs)
+		return r, fmt.Errorf("%s: %w\n%s", filepath.Base(bundle), err, logs)
 	}
 	r.cpu, r.wall = after.Minus(before), r.Ended.AsTime().Sub(r.Submitted.AsTime()).Seconds()
-	rows, err := s.c.CLI.Run(ctx, "artifact", "get", id+"/result")
-	if want, ok := s.rows[query]; err == nil && ok && rows != want {
-		err = fmt.Errorf("the output of %s on %d nodes differs from that of its first run", query, nodes)
-	}
-	s.rows[query] = rows
 	if os.Getenv("RUNINK_BENCH_STAGES") != "" {
 		for _, command := range []string{"ps", "logs"} {
 			text, _ := s.c.CLI.Run(ctx, command, id) // best effort, because it is only a diagnostic
 			fmt.Fprintln(os.Stderr, text)
 		}
 	}
-	return r, err
+	return r, nil
 }
 
 // work returns the time that all tasks took and the part of it that was repeated, in seconds, and the smallest share

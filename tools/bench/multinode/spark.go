@@ -25,9 +25,7 @@ const q11Fraction = "0.0001"
 
 // measureSpark compares the CPU time of three nodes with that of three Spark executors.
 func (s *scaleBench) measureSpark(ctx context.Context) (err error) {
-	python := filepath.Join(s.Root, "build", "bench", "spark", "bin", "python")
-	if _, err := os.Stat(python); errors.Is(err, os.ErrNotExist) {
-		fmt.Fprintln(os.Stderr, "   skipping Spark: install micromamba and run make bench-spark to include it")
+	if !s.hasSpark() {
 		return nil
 	}
 	// Spark starts after these runs, because their total would include its processes.
@@ -42,7 +40,7 @@ func (s *scaleBench) measureSpark(ctx context.Context) (err error) {
 		}
 		sliceCPU, totalCPU = append(sliceCPU, r.cpu.ByRole["slices"]), append(totalCPU, r.cpu.Total)
 	}
-	spark, err := startSpark(ctx, filepath.Join(s.Dir, "spark"), python, filepath.Join(s.Root, "tools", "bench", "peers", "spark_queries.py"), s.Tables[0])
+	spark, err := s.startSpark(ctx, "spark")
 	if err != nil {
 		return err
 	}
@@ -76,11 +74,30 @@ type sparkSession struct {
 	log     measure.OutputBuffer
 }
 
-func startSpark(ctx context.Context, dir, python string, args ...string) (*sparkSession, error) {
+func (s *scaleBench) sparkPython() string {
+	return filepath.Join(s.Root, "build", "bench", "spark", "bin", "python")
+}
+
+// hasSpark reports whether Spark is installed, and tells the user if it is not.
+func (s *scaleBench) hasSpark() bool {
+	if _, err := os.Stat(s.sparkPython()); errors.Is(err, os.ErrNotExist) {
+		fmt.Fprintln(os.Stderr, "   skipping Spark: install micromamba and run make bench-spark to include it")
+		return false
+	}
+	return true
+}
+
+// startSpark starts Spark with the TPC-H tables, in a new directory with the given name.
+func (s *scaleBench) startSpark(ctx context.Context, name string) (*sparkSession, error) {
+	script := filepath.Join(s.Root, "tools", "bench", "peers", "spark_queries.py")
+	return newSparkSession(exec.CommandContext(ctx, s.sparkPython(), script, s.Tables[0]), filepath.Join(s.Dir, name))
+}
+
+func newSparkSession(cmd *exec.Cmd, dir string) (*sparkSession, error) {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return nil, err
 	}
-	s := &sparkSession{cmd: exec.CommandContext(ctx, python, args...)}
+	s := &sparkSession{cmd: cmd}
 	s.cmd.Dir, s.cmd.Stderr, s.cmd.WaitDelay = dir, &s.log, time.Minute
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // The JVMs exit when they lose their parent.
 	queries, inErr := s.cmd.StdinPipe()
@@ -92,21 +109,29 @@ func startSpark(ctx context.Context, dir, python string, args ...string) (*spark
 	return s, s.cmd.Start()
 }
 
-// run runs a query, compares its result with the CSV text want, and returns the CPU time of all of Spark's processes.
+// run runs a query, compares its result with the CSV text want, and returns its CPU time.
 func (s *sparkSession) run(sql, want string) (seconds float64, err error) {
-	before, err := measure.TreeCPU("/proc", s.cmd.Process.Pid)
+	rows, seconds, err := s.execute(sql)
 	if err != nil {
 		return 0, err
 	}
-	if err := json.NewEncoder(s.queries).Encode(sql); err != nil {
-		return 0, err
+	return seconds, compareRows(rows, want)
+}
+
+// execute runs a statement, and returns its result and the CPU time of all of Spark's processes.
+func (s *sparkSession) execute(sql string) (rows [][]string, seconds float64, err error) {
+	before, err := measure.TreeCPU("/proc", s.cmd.Process.Pid)
+	if err != nil {
+		return nil, 0, err
 	}
-	var rows [][]string
+	if err := json.NewEncoder(s.queries).Encode(sql); err != nil {
+		return nil, 0, err
+	}
 	if err := s.results.Decode(&rows); err != nil {
-		return 0, fmt.Errorf("read the result: %w", err)
+		return nil, 0, fmt.Errorf("read the result: %w", err)
 	}
 	after, err := measure.TreeCPU("/proc", s.cmd.Process.Pid)
-	return after.Minus(before).Total, errors.Join(err, compareRows(rows, want))
+	return rows, after.Minus(before).Total, err
 }
 
 func (s *sparkSession) close() error {

@@ -9,10 +9,11 @@ import (
 type event string
 
 const (
-	proceed   event = "proceed"
-	awaitSlot event = "wait for the replication slot" // so that the next transactions overlap the snapshot
-	awaitSink event = "wait for the sinks"
-	kill      event = "kill the run"
+	proceed      event = "proceed"
+	awaitSlot    event = "wait for the replication slot" // so that the next transactions overlap the snapshot
+	awaitSink    event = "wait for the sinks"
+	kill         event = "kill the run"
+	awaitFailure event = "wait for the run to fail, and start it again"
 )
 
 type transaction struct {
@@ -21,6 +22,8 @@ type transaction struct {
 	then       event
 	// delay precedes the event. Its unit is the time that the pipeline last took to publish a transaction.
 	delay float64
+	// hasBadValues is true if the tables may then have a value that fails the run.
+	hasBadValues bool
 }
 
 // sql returns the script of the transaction with the given number. The first is 1.

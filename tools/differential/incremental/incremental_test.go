@@ -36,8 +36,17 @@ func startRunner(t *testing.T) *runner {
 // TestAgainstPostgres runs at least RUNINK_CASES queries, in trials with consecutive seeds starting at RUNINK_SEED. It
 // stops after RUNINK_DIFFERENCES failed trials.
 func TestAgainstPostgres(t *testing.T) {
+	runTrials(t, newTrial, testenv.Uint(t, "RUNINK_CASES", 2*queriesPerTrial))
+}
+
+// TestBadValues runs one case for each trial of TestAgainstPostgres, because its own trials have only a few cases.
+func TestBadValues(t *testing.T) {
+	runTrials(t, newTrialWithBadValues, testenv.Uint(t, "RUNINK_CASES", 5*queriesPerTrial)/queriesPerTrial)
+}
+
+func runTrials(t *testing.T, newTrial func(seed uint64) trial, wanted uint64) {
 	r := startRunner(t)
-	wanted, maxFailures := testenv.Uint(t, "RUNINK_CASES", 2*queriesPerTrial), testenv.Uint(t, "RUNINK_DIFFERENCES", 3)
+	maxFailures := testenv.Uint(t, "RUNINK_DIFFERENCES", 3)
 	var cases, failures uint64
 	for seed := testenv.Uint(t, "RUNINK_SEED", 2); cases < wanted && failures < maxFailures; seed++ {
 		full := newTrial(seed)
@@ -47,7 +56,7 @@ func TestAgainstPostgres(t *testing.T) {
 			continue
 		}
 		failures++
-		t.Errorf("make soak-changes SEED=%d CASES=%d: %.5000s", seed, len(full.queries), err)
+		t.Errorf("make soak-changes SEED=%d CASES=%d: %.5000s", seed, queriesPerTrial, err)
 		shrinker := *r // Its runs do not count.
 		small, err := shrinker.shrink(t.Context(), full, err)
 		dir := filepath.Join(outputDir, fmt.Sprint(seed))
@@ -56,7 +65,7 @@ func TestAgainstPostgres(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Logf("%d cases, %d kills, %d published states, %d rows compared", cases, r.kills, r.states, r.rows)
+	t.Logf("%d cases, %d kills, %d failures at bad values, %d published states, %d rows compared", cases, r.kills, r.failures, r.states, r.rows)
 }
 
 // The pipeline's step differs from the reference query only while the table has a certain row.

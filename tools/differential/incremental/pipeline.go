@@ -8,12 +8,14 @@ import (
 
 // query is some columns of a relation, and the sink that receives them.
 type query struct {
-	name    string
-	root    *relation
-	columns []string
-	key     []string // nil for a sink that stores the changes themselves
-	unique  string   // the kind of the key's constraint
-	shared  bool     // the changes go to sharedSink
+	name     string
+	root     *relation
+	columns  []string
+	key      []string // nil for a sink that stores the changes themselves
+	unique   string   // the kind of the key's constraint
+	shared   bool     // the changes go to sharedSink
+	isCopy   bool     // the sink applies the source's own changes
+	isNarrow bool     // the sink's integers are smallint
 }
 
 func (g *generator) query(shared bool) query {
@@ -65,10 +67,14 @@ func (t trial) sinks() []query {
 }
 
 func (q query) result() *relation {
-	return &relation{name: q.name + "_result", sql: "SELECT " + list(q.columns) + " FROM $1 x", inputs: []*relation{q.root}, separate: true}
+	r := &relation{name: q.name + "_result", sql: "SELECT " + list(q.columns) + " FROM $1 x", inputs: []*relation{q.root}, separate: true}
+	if q.isCopy {
+		r.step = `"select", fields=[` + list(q.columns) + ", op]"
+	}
+	return r
 }
 
-var sinkTypes = map[string]string{"a": "bigint", "b": "bigint", "d": "numeric(38,2)", "f": "float8", "s": "text", "t": "timestamptz", "q": "text"}
+var sinkTypes = map[string]string{"id": "bigint", "a": "bigint", "b": "bigint", "d": "numeric(38,2)", "f": "float8", "s": "text", "t": "timestamptz", "q": "text"}
 
 func (q query) typedColumns(separator string) string {
 	var items []string
@@ -83,7 +89,11 @@ func (q query) createSink() string {
 	if q.key != nil {
 		last = q.unique + " (" + list(q.key) + ")"
 	}
-	return fmt.Sprintf("CREATE TABLE sinks.%s (%s, %s); ALTER TABLE sinks.%[1]s REPLICA IDENTITY FULL", q.name, q.typedColumns(" "), last)
+	columns := q.typedColumns(" ")
+	if q.isNarrow {
+		columns = strings.ReplaceAll(columns, "bigint", "smallint")
+	}
+	return fmt.Sprintf("CREATE TABLE sinks.%s (%s, %s); ALTER TABLE sinks.%[1]s REPLICA IDENTITY FULL", q.name, columns, last)
 }
 
 // text returns the relation's SQL, with each input replaced by what refer returns for it.
@@ -123,6 +133,9 @@ func (t trial) pipeline() string {
 		mode := ""
 		if q.key != nil {
 			mode = ", mode=upsert, key=[" + list(q.key) + "]"
+		}
+		if q.isCopy {
+			mode += ", operation=op"
 		}
 		fmt.Fprintf(w, "@sink(%q, table=\"sinks.%s\", name=%[2]s, from=%[2]s_result%s)\n\n", databaseURI, q.name, mode)
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -36,7 +37,7 @@ type runner struct {
 	runink string // the binary
 	dir    string // recreated for each trial
 
-	kills, states, rows int // totals of all trials
+	kills, failures, states, rows int // totals of all trials
 }
 
 func (r *runner) connect(ctx context.Context, name string) (*pgx.Conn, error) {
@@ -97,35 +98,56 @@ func (r *runner) follow(ctx context.Context, db *pgx.Conn, t trial) error {
 		return err
 	}
 	defer func() { p.kill() }()
-	published := func(n int) string { return fmt.Sprintf("sinks.%s WHERE b >= %d", clockQuery().name, n) }
+	mayFail := false // p may have read a bad value without its correction
+	restart := func(tx transaction) error {
+		if p.kill(); p.cmd.ProcessState.Exited() && !(mayFail && p.namesRemedy()) {
+			return p.failure(context.Cause(p.running))
+		} else if p.cmd.ProcessState.Exited() {
+			r.failures++
+		} else {
+			r.kills++
+		}
+		next, err := r.start(ctx, t)
+		if err == nil {
+			p, mayFail = next, tx.hasBadValues
+		}
+		return err
+	}
 	latency := 100 * time.Millisecond
 	for i, tx := range t.history {
 		if err := execute(ctx, db, tx.sql(i+1)); err != nil {
 			return err
 		}
+		mayFail = mayFail || tx.hasBadValues
 		time.Sleep(time.Duration(tx.delay * float64(latency)))
 		switch started := time.Now(); tx.then {
 		case awaitSlot:
 			err = p.awaitRow(ctx, db, "pg_replication_slots WHERE slot_name LIKE 'runink%'")
 		case awaitSink:
 			err = p.awaitRow(ctx, db, published(i+1))
-			latency = time.Since(started)
+			if mayFail && errors.Is(err, errExited) {
+				if err = restart(tx); err == nil {
+					err = p.awaitRow(ctx, db, published(i+1))
+				}
+			}
+			latency, mayFail = time.Since(started), false
+		case awaitFailure:
+			if err = p.awaitRow(ctx, db, "clock WHERE false"); errors.Is(err, errExited) {
+				err = restart(tx)
+			}
 		case kill:
-			if p.kill(); p.cmd.ProcessState.Exited() {
-				return p.failure(context.Cause(p.running))
-			}
-			r.kills++
-			next, err := r.start(ctx, t)
-			if err != nil {
-				return err
-			}
-			p = next
+			err = restart(tx)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return p.awaitRow(ctx, db, published(len(t.history)))
+}
+
+// published returns a FROM clause that has a row once the sinks reflect a transaction.
+func published(transaction int) string {
+	return fmt.Sprintf("sinks.%s WHERE b >= %d", clockQuery().name, transaction)
 }
 
 // process is a local run. Its connectors get SIGKILL when it dies.
@@ -156,7 +178,7 @@ func (r *runner) start(ctx context.Context, t trial) (*process, error) {
 	}
 	running, exited := context.WithCancelCause(context.WithoutCancel(ctx))
 	p.running = running
-	go func() { exited(errors.Join(errors.New("the run exited"), p.cmd.Wait())) }()
+	go func() { exited(errors.Join(errExited, p.cmd.Wait())) }()
 	return p, nil
 }
 
@@ -171,7 +193,16 @@ func (p *process) failure(err error) error {
 	return fmt.Errorf("%w\n%s", err, p.output.Bytes()[max(0, p.output.Len()-4000):])
 }
 
-var errStalled = errors.New("the run makes no progress")
+// namesRemedy reports whether a process that has exited has told the user which row to correct.
+func (p *process) namesRemedy() bool {
+	output := p.output.String()
+	return strings.Contains(output, "the row has ") && strings.Contains(output, "correct or delete the row")
+}
+
+var (
+	errExited  = errors.New("the run exited")
+	errStalled = errors.New("the run makes no progress")
+)
 
 // awaitRow waits until a FROM clause has a row. It polls often, because the next transactions should meet a busy run.
 func (p *process) awaitRow(ctx context.Context, db *pgx.Conn, from string) error {

@@ -12,6 +12,9 @@ import (
 
 // shrink returns a smaller trial that also fails, and its error. A failure that depends on timing may not shrink at all.
 func (r *runner) shrink(ctx context.Context, t trial, failure error) (trial, error) {
+	if slices.ContainsFunc(t.history, func(tx transaction) bool { return tx.hasBadValues }) {
+		return t, failure // A smaller trial could lack a correction, or the sink that refuses a value.
+	}
 	try := func(change func(*trial)) bool {
 		if errors.Is(failure, errStalled) { // Each attempt would take stallTimeout.
 			return false

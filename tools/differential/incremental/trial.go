@@ -46,7 +46,7 @@ func newTrial(seed uint64) trial {
 	if t.lowMemory {
 		g.rows = 150
 	}
-	t.setup = []string{"CREATE TABLE clock (id int PRIMARY KEY, n bigint)", "INSERT INTO clock VALUES (1, 0)"}
+	t.setup = createClock()
 	for range 2 + g.IntN(3) {
 		t.setup = append(t.setup, g.createTable()...)
 	}
@@ -55,6 +55,10 @@ func newTrial(seed uint64) trial {
 		t.queries = append(t.queries, g.query(i >= ownSinks))
 	}
 	return t
+}
+
+func createClock() []string {
+	return []string{"CREATE TABLE clock (id int PRIMARY KEY, n bigint)", "INSERT INTO clock VALUES (1, 0)"}
 }
 
 func pick[T any](g *generator, choices ...T) T { return choices[g.IntN(len(choices))] }

@@ -35,7 +35,7 @@ func (r *runner) functionOperations(ctx context.Context, names []string) ([]*ope
 	if err != nil {
 		return nil, fmt.Errorf("read PostgreSQL's catalog: %w", err)
 	}
-	for _, columns := range [][]column{fromDuckDB, fromPostgres} {
+	for database, columns := range [][]column{fromDuckDB, fromPostgres} {
 		for i, name := range columns[0].values {
 			op := byName[*name]
 			parameters := strings.FieldsFunc(*columns[2].values[i], func(c rune) bool { return c == ';' })
@@ -43,6 +43,7 @@ func (r *runner) functionOperations(ctx context.Context, names []string) ([]*ope
 				continue
 			}
 			op.addSignatures(*columns[1].values[i], parameters)
+			op.inPostgres = database == 1
 			op.volatile = op.volatile || *columns[3].values[i] == "true"
 		}
 	}
@@ -51,6 +52,7 @@ func (r *runner) functionOperations(ctx context.Context, names []string) ([]*ope
 		op := byName[name]
 		if op.signatures == nil { // The parsers handle some functions, such as coalesce.
 			op = untyped(name, scalar, name+"({0})", name+"({0}, {1})", name+"({0}, {1}, {2})")
+			op.inPostgres = true
 		}
 		all = append(all, op)
 	}

@@ -5,6 +5,7 @@ import (
 	"math/big"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/runink/runink/internal/types"
@@ -67,4 +68,13 @@ func (f failure) hasTie() bool {
 		texts[length] = m[1]
 	}
 	return false
+}
+
+// sixDigits rounds a number to the digits that a float of single precision is sure to have.
+func sixDigits(text string) string {
+	x, err := strconv.ParseFloat(text, 64)
+	if err != nil {
+		return text
+	}
+	return strconv.FormatFloat(x, 'g', 6, 64)
 }

@@ -49,12 +49,12 @@ func literalDomains() []*domain {
 		texts("number_text", "cast_(u?int|float|decimal)|^op_", "2", "7", " 12 ", "+1", "-0", "1.5", "2.5", ".5", "1e2", "1_000", "0x1F", "128", "9223372036854775808", "inf", "nan"),
 		texts("boolean_text", "cast_boolean", "true", "f", "YES", "off", "1", " t "),
 		texts("date_text", "cast_(date|timestamp)|^op_|^date$|strptime|^to_(date|timestamp)$", "2024-02-29", "2024-2-9", "2024/02/09", "2023-02-29",
-			"2024-02-29 23:11:12", "2024-02-29 23:11:12-05", "2024-02-29T23:11:12.1234567Z", "2024-02-29 24:00", " 2024-02-29 ", "epoch", "January"),
+			"2024-02-29 23:11:12", "2024-02-29 23:11:12-05", "2024-02-29T23:11:12.1234567Z", "2024-02-29 24:00", " 2024-02-29 ", "epoch", "-Infinity", "January"),
 		texts("time_text", "cast_time$|^op_", "09:30", "9:30:00", "23:59:59.9999999", "25:00", "12:00:00+02"),
 		texts("interval_text", "cast_interval|^op_", "3 days", "1 mon", "1.5 hours", "36:00:00", "2 weeks ago", "1y", "-1 day 2 hours"),
 		texts("uuid_text", "cast_uuid|^op_", "F0000000-0000-4000-8000-00000000000B", "123e4567e89b42d3a456426614174000", "{123e4567-e89b-42d3-a456-426614174000}"),
 		texts("enum_text", "cast_enum|^op_", "medium", "high", "LOW"),
-		texts("nested_text", "json|cast_(list|struct|map)", `[1, 2]`, `{"a": [5], "b": null}`, `["1", null]`, `{1,2}`, `[`),
+		texts("nested_text", "json|cast_(list|struct|map)|op_contains|op_concat", `[1, 2]`, `{"a": [5], "b": null}`, `["1", null]`, `{1,2}`, `[`),
 		texts("unit", "date_?(part|trunc|diff|sub)", units...),
 		texts("zone", "zone|date_?trunc|time_bucket", "Europe/Oslo", "Asia/Tokyo", "utc", "Asia/Kathmandu", "America/New_York", "Mars"),
 		texts("c_format", "str[fp]time", "%Y-%m-%d", "%Y-%m-%d %H:%M:%S", "%Y/%m/%d", "%B", "%a %-d %b %y %I%p", "%j %U %W %G-%V-%u", "%f %g %z %%"),
@@ -62,7 +62,9 @@ func literalDomains() []*domain {
 		texts("pattern", "regex|similar|substring", "b", "(a)(.)", "^.", `\d+`, "[[:upper:]]|,", "x*", ".*", "("),
 		texts("regexp_option", "regexp_", "i", "g", "s", `\1`),
 		texts("like_pattern", "like", "a%", "_", "%B%", "%", `%\%_`, "%!%_", "é%"),
-		texts("path", "json|subscript|_extract", "a", "b", "$.a[0]", "$.a.b", "$[1]", "$", "/a/0"),
+		texts("path", "json|subscript|_extract|op_key|op_subtract", "a", "b", "$.a[0]", "$.a.b", "$[1]", "$", "/a/0"),
+		texts("size", "formatted_bytes", "16 KiB", "1.5gb", " 2 bytes", "1e3 B", "-1 MB", "7 PB"),
+		texts("invalid_bytes", "decode", "replace", "ignore", "STRICT", "hex"),
 		texts("sort_order", "sort", "DESC", "ASC", "NULLS FIRST", "NULLS LAST"),
 	}
 }
@@ -84,6 +86,8 @@ func texts(name, users string, list ...string) *domain {
 	}
 	return d
 }
+
+func (d *domain) existsInPostgres() bool { return d.Values[0].Postgres != "" && standIns[d.Name] == "" }
 
 func (d *domain) isNumber() bool {
 	return d.Kind == "integer" || d.Kind == "float" || d.Kind == "decimal"

@@ -1,6 +1,7 @@
 package matrix
 
 import (
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -26,6 +27,7 @@ var excuses = []struct {
 	applies func(failure) bool
 }{
 	{exceptions.OracleFault, failure.isOracleFault},
+	{exceptions.OracleFault, failure.isOracleFaultOnTimes},
 	{exceptions.Unspecified, failure.isUnspecified},
 	{exceptions.ResultWidth, failure.differsInWidth},
 	{exceptions.WideArithmetic, failure.isWideArithmetic},
@@ -83,18 +85,30 @@ func (f failure) isOracleFault() bool {
 		f.is("cast_map.*") && strings.Contains(f.meaning.String(), "invalid") ||
 		f.is("cast_uint.*") && f.other.status == absent && strings.HasSuffix(f.got.String(), ` "0"`) && matches(`\(\(|'-0?\.`, f.query) || // It rejects -0.1 before it rounds.
 		f.is("make_interval") && f.failsWith("out of range") && matches(`\d{10}|e308|e38`, f.query) || // PostgreSQL 15 wraps around.
-		f.is("cast_decimal.*") && matches(`DOUBLE|REAL|\(\(`, f.query) && f.differsOnlyIn(func(text string) string { return text[:min(len(text), 7)] }) || // It invents digits.
+		f.is("cast_decimal.*") && matches(`DOUBLE|REAL|\(\(`, f.query) && f.differsOnlyIn(sixDigits) || // It invents digits.
 		f.is("op_divide") && strings.Contains(f.query, "INTERVAL") && matches(`\d{7}|\(\(`, f.query) && f.verdict == wrongValue || // Both round a month's share to six places.
 		f.is("timezone|at_time_zone") && matches(`'(0001|1[56]\d\d)-`, f.query) && f.other.status != answered || // It lacks the oldest offsets.
 		f.is("array_value") && f.differsOnlyIn(strings.NewReplacer("'", "", `\`, "").Replace) || // It prints arrays without quotes.
 		f.is("date_?sub") && matches(`\.999999\+00`, f.query) && f.differsByAtMost(1) || // With a zone, it counts milliseconds.
-		f.is("(list|array)_(unique|distinct)") && matches(`(?i)nan.*nan|nan.*\(\(|\(\(.*nan`, f.query) && f.verdict == wrongValue || // Its NaNs differ here.
-		f.is("op_any") && strings.Contains(f.query, "< ANY") && strings.Contains(f.query, "[][]") && f.verdict == wrongValue || // It contradicts its own <.
+		f.is("(list|array)_(unique|distinct)|mode") && matches(`(?i)nan.*nan|nan.*\(\(|\(\(.*nan`, f.query) && f.verdict == wrongValue || // Its NaNs differ here.
+		strings.Contains(f.query, "< ANY") && strings.Contains(f.query, "[][]") && f.verdict == wrongValue || // It contradicts its own <.
 		matches(`parse_filename\(.*, x\d\)`, f.query) && f.verdict == wrongValue || // It takes the option of all rows from the first.
-		f.other.status != answered && matches(`ORDER BY.*months? -\d+ day`, f.query) && f.differsOnlyIn(sortTokens) || // It sorts 1 month -11 days after 20 days.
-		f.is("op_multiply|to_(milli)?seconds|make_interval") && f.got.typ == "INTERVAL" && matches(`\d{7}\.\d`, f.query) && f.differsByAtMost(0.1) || // Its factor is a float.
+		f.other.status != answered && matches(`ORDER BY.*months? -\d+ day`, f.query) && f.differsOnlyIn(sortTokens) ||
+		f.is("arg_?(min|max).*|(min|max)_by") && matches(`months? -\d+ day`, f.query) && f.verdict == wrongValue || // It sorts 1 month -11 days after 20 days.
+		f.is("op_multiply|to_(milli)?seconds|make_interval") && f.got.typ == "INTERVAL" && matches(`\d{7}\.\d|\d{16}`, f.query) && f.differsByAtMost(0.1) || // Its factor is a float.
+		f.is("(list|array)_resize") && strings.Contains(f.query, "': NULL") && f.verdict == wrongValue || // It reads uninitialized memory for a null member.
+		f.roundsToWideDecimal() ||
+		f.is("struct_(has|contains|position|indexof)") && matches(`BOOLEAN.*VARCHAR`, f.query) || // It contradicts its own =.
+		f.is("uuid_extract_version") && f.want().String() == `UINTEGER "54"` || // It takes the digit f for its character.
+		f.is("uuid_extract_timestamp") && strings.Contains(strings.ToLower(f.query), "'f") && f.verdict == wrongValue || // It takes the first bit for a sign.
+		f.is(".*_cosine_.*") && strings.Contains(f.got.String(), "nan") && f.verdict == wrongValue || // It clamps NaN to -1.
 		f.is("bit_count") && f.differsOnlyIn(strings.NewReplacer("-128", "128").Replace) ||
 		f.is("round|trunc") && matches(`Infinity|NaN|e308|-\d{3}`, f.query) && f.verdict == wrongValue // DuckDB gives 0 for an overflow.
+}
+
+// roundsToWideDecimal reports whether DuckDB has found a fraction among integers of 38 digits, by rounding it to their type.
+func (f failure) roundsToWideDecimal() bool {
+	return f.is("(list|array|struct)_(has.*|contains|position|indexof)|contains") && f.verdict == wrongValue && matches(`DECIMAL\(38,0\)`, f.query) && matches(`'-?\d+\.\d`, f.query)
 }
 
 func (f failure) isUnspecified() bool {
@@ -103,7 +117,7 @@ func (f failure) isUnspecified() bool {
 		return true
 	}
 	return (f.op.volatile || f.is("approx_count_distinct")) && f.verdict == wrongValue || f.is("(list|array)_(distinct|intersect)|.*grade_up") && f.differsOnlyIn(sortTokens) ||
-		f.differsOnlyIn(strings.NewReplacer("-nan", "nan").Replace) ||
+		f.differsOnlyIn(strings.NewReplacer("-nan", "nan").Replace) || f.is("signbit") && matches(`^SELECT signbit\(\(.* [%/] `, f.query) && f.verdict == wrongValue ||
 		f.verdict == wrongType && sortTokens(withoutWidths(f.got.typ)) == sortTokens(withoutWidths(f.meaning.typ)) && strings.Contains(f.got.typ, "STRUCT") && !f.differsInWidth()
 }
 
@@ -125,7 +139,7 @@ func (f failure) differsInWidth() bool {
 		return f.differsOnlyIn(withoutWidths) || matches(`NULL[^ ]|key`, f.query+f.got.String())
 	}
 	return f.verdict == wrongType && !f.is("cast_.*") &&
-		(withoutWidths(f.got.typ) == withoutWidths(f.meaning.typ) || f.got.isNull() || f.is("floor|ceil|ceiling|round|trunc|date_?part|array_value|lag|lead|(list|array)_resize") ||
+		(withoutWidths(f.got.typ) == withoutWidths(f.meaning.typ) || f.got.isNull() || f.is("floor|ceil|ceiling|round|trunc|date_?part|array_value|array_cross_product|lag|lead|(list|array)_resize") ||
 			strings.HasPrefix(f.got.typ, "DECIMAL") && f.meaning.typ == "DOUBLE" && f.is("op_(add|subtract|multiply|modulo)|mod"))
 }
 
@@ -143,20 +157,23 @@ func (f failure) dividesByZero() bool {
 }
 
 func (f failure) followsPostgres() bool {
-	if f.is("substring|substr") && f.failsWith("must not be negative") {
+	if f.is("substring|substr") && f.failsWith("must not be negative") || f.is("decode") && f.failsWith("encoding/hex") {
 		return true
 	}
 	keepsPlaces := strings.Contains(f.meaning.typ, "DECIMAL(38,") && strings.Contains(f.got.typ, "DECIMAL(38,") // DuckDB drops some to make room.
-	if f.verdict == wrongType && keepsPlaces && !f.is("cast_.*") && (f.other.status != answered || alike(f.got, f.other)) {
+	isRounded := f.verdict == wrongValue && f.got.typ != f.meaning.typ && f.differsByAtMost(0.5)
+	if (f.verdict == wrongType || isRounded) && keepsPlaces && !f.is("cast_.*") && (f.other.status != answered || alike(f.got, f.other)) {
 		return true
 	}
 	if f.verdict != wrongValue || f.is("op_divide|op_order|like|similar_to") { // These must have DuckDB's meaning.
 		return false
 	}
-	printsBinary := matches("BLOB|unhex|from_hex|unbin|from_b|encode", f.query) && matches(`VARCHAR|JSON`, f.got.typ) && strings.Contains(f.got.String(), `\x`)
+	printsBinary := matches("BLOB|unhex|from_hex|unbin|from_b|encode", f.query) && matches(`VARCHAR|JSON|INTERVAL`, f.got.typ) && strings.Contains(f.got.String(), `\x`)
 	// PostgreSQL may lack the name or an inner call. It checks the same code in other cases.
 	isUnchecked := f.other.status != answered && f.is("substring|substr|regex_search|corr|regr_.*|(str|string)_split_regex|regexp_split_to_array")
-	return printsBinary || isUnchecked || alike(f.got, f.other)
+	failsToo := f.is("cast_.*") && strings.HasPrefix(f.query, "SELECT TRY_CAST") && f.other.status == rejected && strings.Contains(f.got.String(), "NULL")
+	keepsDefault := f.is("lag|lead|(list|array)_resize") && f.other.status != answered && withoutWidths(f.got.typ) != withoutWidths(f.meaning.typ) // DuckDB rounds it to the column's type.
+	return printsBinary || isUnchecked || failsToo || keepsDefault || alike(f.got, f.other)
 }
 
 func (f failure) countsCharacters() bool {
@@ -165,22 +182,24 @@ func (f failure) countsCharacters() bool {
 }
 
 func (f failure) passesNull() bool {
-	return f.got.isNull() && strings.Contains(f.query, "NULL") &&
-		f.is("(list|array)_intersect|element_at|map_extract|parse_(filename|dirname|dirpath|path)|regexp_extract|regexp_split_to_array|(str|string)_split_regex|op_any|array_to_string|generate_series") ||
+	return matches(`(?s)\(parse_(filename|dirname|dirpath|path)\(.*NULL`, f.query) && f.verdict == wrongValue ||
+		f.got.isNull() && strings.Contains(f.query, "NULL") &&
+			f.is("date_add|op_add") && strings.HasSuffix(f.want().typ, "[]") ||
+		f.got.isNull() && strings.Contains(f.query, "NULL") && f.is("parse_(filename|dirname|dirpath|path)|regexp_extract|regexp_split_to_array|(str|string)_split_regex|op_any|array_to_string|generate_series") ||
 		f.is("(list|array)_(cat|concat)") && f.meaning.typ == `"NULL"` || f.is("op_any") && f.got.isNull() && f.other.status != answered ||
 		f.want().isNull() && matches(`\(NULL\)|NULL AT|NULL\)? AT`, f.query)
 }
 
 func (f failure) roundsDown() bool {
 	return f.verdict == wrongValue && !f.is("op_(equal|less|distinct|between|in|case|list|struct|identity|order|group)") &&
-		(matches(`:\d\d\.\d{9}|make_timestamp_ns\(.*\)\)`, f.query) || f.is("epoch_ms") && strings.Contains(f.query, ".999999"))
+		matches(`:\d\d\.\d{9}|make_timestamp_ns\(.*\)\)`, f.query)
 }
 
 var fraction = regexp.MustCompile(`-?\d+(\.\d+(e[-+]?\d+)?|e[-+]?\d+)`)
 
 func (f failure) concernsJSON() bool {
 	normalize := func(text string) string {
-		text = isoTime.ReplaceAllString(strings.NewReplacer("+00:00", "+00", "month", "mon", "days", "day").Replace(text), "$1 ")
+		text = isoTime.ReplaceAllString(strings.NewReplacer("+00:00", "+00", " +", " ", "months", "mon", "month", "mon", "mons", "mon", "days", "day").Replace(text), "$1 ")
 		return fraction.ReplaceAllStringFunc(strings.Join(tokens(text), " "), func(number string) string {
 			x, _ := strconv.ParseFloat(number, 32) // The pattern matches only numbers.
 			return strconv.FormatFloat(x+0, 'g', 6, 64)
@@ -190,15 +209,18 @@ func (f failure) concernsJSON() bool {
 		return false
 	}
 	isTextForDuckDB := f.is("(array|list)_(extract|element|slice)|subscript") && f.meaning.typ == "VARCHAR"
+	isLabel := f.is("json_valid") && strings.Contains(f.query, "ENUM") // DuckDB makes it a JSON string.
 	isConversion := f.is("cast_(u?int|struct|list|map|binary).*|jsonb_array_length") && !alike(f.meaning, f.other)
-	return isTextForDuckDB || isConversion || f.failsWith(`nested value|not defined for json|distinct JSON`) || (strings.Contains(f.got.typ, "JSON") || f.is("json.*")) && f.differsOnlyIn(normalize)
+	losesNull := f.verdict == wrongValue && strings.Contains(f.query, "CAST('null' AS JSON)") && matches(`\[(NULL, )?(x\d|CAST\('null')|ROW\(`, f.query)
+	return isTextForDuckDB || isLabel || isConversion || losesNull || f.failsWith(`nested value|(by|comparing) JSON|not defined for json|distinct JSON`) || (strings.Contains(f.got.typ, "JSON") || f.is("json.*")) && f.differsOnlyIn(normalize)
 }
 
 var isoTime = regexp.MustCompile(`(-\d\d)T`)
 
 // isLiteralNumber reports whether a string literal is a number of another type than the other operand's.
 func (f failure) isLiteralNumber() bool {
-	return f.is("op_.*|coalesce|ifnull|nullif|greatest|least|if|deep_nesting") && slices.Contains(f.types, "number_text") && f.got.status == answered && f.other.status != answered
+	return f.is("op_.*|coalesce|ifnull|nullif|greatest|least|if|deep_nesting") && slices.Contains(f.types, "number_text") && f.got.status == answered &&
+		(f.other.status != answered || f.verdict == wrongType && matches(`'(nan|inf)'`, f.query))
 }
 
 func (f failure) changesDepth() bool {
@@ -209,25 +231,43 @@ func (f failure) changesDepth() bool {
 func (f failure) isOutOfRange() bool {
 	return matches(`\d{39}`, f.query+f.want().String()) && (f.got.status == rejected || f.got.isNull()) ||
 		f.failsWith(`outside the years|38 digits|(\d{5}|: -\d+)-\d\d-\d\d .* is not a valid time`) ||
-		strings.Contains(f.query, "TIMESTAMP_NS") && f.failsWith("encode .* out of range") ||
-		matches(`(?i)infinity`, f.query) && matches("DATE|TIMESTAMP", f.want().typ)
+		matches(`\d{38}`, f.query) && f.failsWith(`to DECIMAL\(38,[1-9]`) || // It keeps the places of another operand.
+		strings.Contains(f.query, "TIMESTAMP_NS") && f.failsWith("encode .* out of range")
 }
 
 func (f failure) isStrict() bool {
-	return !alike(f.meaning, f.other) && f.failsWith(`is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
-		f.is("json_(arrow|extract.*|exists|array_length|keys)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`'(epoch|-?infinity| 2024.*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
-		f.failsWith("backslash in the replacement|has no unit|SIMILAR TO with") ||
-		f.verdict == wrongRefusal && f.want().isNull() && f.failsWith(`unknown time zone|not defined for (interval|time)$`)
+	isAmbiguous := f.verdict == wrongRejection && strings.Contains(f.meaning.message, "Could not choose a best candidate") // Only PostgreSQL guesses the literal's type.
+	return isAmbiguous || !alike(f.meaning, f.other) && f.failsWith(`must have no months|is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
+		f.is("json_(arrow|extract.*|exists|array_length|keys)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`(?i)'(epoch|-?infinity| .*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
+		f.failsWith("backslash in the replacement|has no unit|SIMILAR TO with")
 }
 
 func (f failure) isFloatStatistic() bool {
 	isExtreme := matches(`Infinity|NaN|'-?(inf|nan)'|e\+?30?8|e-(324|45)|\d{12}`, f.query)
 	return f.is("(list|array)_.*(distance|product|similarity)") && f.meaning.typ == "FLOAT" && f.verdict == wrongValue ||
-		f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType) ||
+		f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType || f.isAmongTheDatabases()) ||
 		f.is("median|quantile_cont") && strings.HasPrefix(f.meaning.typ, "DECIMAL") && f.differsByAtMost(lastDigit(f.meaning.typ)) ||
+		f.is("regr_intercept") && matches(`\d{10}`, f.query) && f.differsByAtMost(1e-6) ||
 		f.is("median") && f.got.typ == "INTERVAL" && f.verdict == wrongValue || // DuckDB takes the lower one of the two in the middle.
 		f.is("avg|mean") && matches("INTERVAL|TIME", f.got.typ) && f.differsByAtMost(2e-6) ||
 		f.is("op_power|pow|power") && f.differsOnlyIn(func(text string) string { return text[:min(len(text), 8)] })
+}
+
+// isAmongTheDatabases reports whether a number is no further from DuckDB's than PostgreSQL's is, if those two agree in
+// their first digits. Cancellation then makes the other digits depend on the order of the additions.
+func (f failure) isAmongTheDatabases() bool {
+	const agreement = 1e-6
+	var distance float64
+	agree := same(f.meaning, f.other, func(_ string, a, b *string) bool {
+		if a == nil || b == nil {
+			return a == b
+		}
+		x, firstErr := strconv.ParseFloat(*a, 64)
+		y, secondErr := strconv.ParseFloat(*b, 64)
+		distance = max(distance, math.Abs(x-y))
+		return firstErr == nil && secondErr == nil && math.Abs(x-y) <= agreement*math.Abs(x)
+	})
+	return agree && f.differsByAtMost(distance)
 }
 
 func (f failure) isLenient() bool {

@@ -87,6 +87,12 @@ func (c comparison) judgeError() verdict {
 	}
 }
 
+// isUndisputed reports whether Runink's answer is right to the last digit, and has a type.
+func (c comparison) isUndisputed() bool {
+	isExact := c.judge() == right && same(c.got, c.meaning, values.Equal) && !strings.Contains(c.meaning.typ, `"NULL"`)
+	return isExact && (alike(c.meaning, c.other) || c.other.status == refused || c.other.status == absent)
+}
+
 func same(a, b answer, equal func(typ string, x, y *string) bool) bool {
 	return slices.EqualFunc(a.values, b.values, func(x, y *string) bool { return equal(b.typ, x, y) })
 }
@@ -100,6 +106,10 @@ func alike(a, b answer) bool {
 	switch types := a.typ + b.typ; {
 	case a.typ == "VARCHAR" && b.typ == "VARCHAR":
 		return same(a, b, values.Equal)
+	case b.typ == otherType && a.typ == "BOOLEAN[]":
+		return same(a, b, func(_ string, x, y *string) bool {
+			return x == y || x != nil && y != nil && shortBooleans.Replace(*x) == *y
+		})
 	case strings.Contains(types, "FLOAT"):
 		tolerance = 1e-6
 	case strings.Contains(types, "DOUBLE"):
@@ -112,6 +122,8 @@ func alike(a, b answer) bool {
 		return slices.EqualFunc(tokens(*x), tokens(*y), func(p, q string) bool { return p == q || sameNumber(p, q, tolerance) })
 	})
 }
+
+var shortBooleans = strings.NewReplacer("true", "t", "false", "f", " ", "", "[", "{", "]", "}")
 
 // notation matches what differs between the texts of alike values: the punctuation of nested values, the names and
 // nulls that PostgreSQL omits in a struct, and the time and zone that a date lacks.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/sql"
 	"github.com/runink/runink/tools/differential/known"
 	"github.com/runink/runink/tools/differential/values"
@@ -41,7 +42,7 @@ func startPostgres(t *testing.T) postgres {
 	return postgres{conn}
 }
 
-func startRunner(t *testing.T) *runner {
+func startRunner(t *testing.T, dialect string) *runner {
 	pg := startPostgres(t)
 	duck := &duckDB{root: "../../..", dir: t.TempDir()}
 	if err := duck.start(t.Context()); err != nil {
@@ -52,16 +53,24 @@ func startRunner(t *testing.T) *runner {
 			t.Error(err)
 		}
 	})
-	subject := &runink{files: duck, inputs: map[string]string{}}
-	return &runner{
+	subject := &runink{files: duck, dialect: dialect, inputs: map[string]string{}}
+	r := &runner{
 		duckDB: duck, postgres: pg, meaning: duck.evaluate, other: pg.evaluate, subject: subject.engineFor,
-		domains: slices.Concat(typeDomains(), literalDomains()), report: newReport(),
+		domains: slices.Concat(typeDomains(), literalDomains()), report: newReport(), inPostgres: dialect == lang.DialectPostgres,
 	}
+	if r.inPostgres {
+		r.domains = filter(r.domains, (*domain).existsInPostgres)
+	}
+	return r
 }
 
 // TestMatrix makes a brief run with fixed seeds, unless RUNINK_CASES, RUNINK_CALLS, RUNINK_FUNCTION or RUNINK_TYPE is set.
-func TestMatrix(t *testing.T) {
-	r := startRunner(t)
+func TestMatrix(t *testing.T) { runMatrix(t, startRunner(t, lang.DialectDuckDB)) }
+
+// TestPostgresDialect is like TestMatrix, for the functions that PostgreSQL has.
+func TestPostgresDialect(t *testing.T) { runMatrix(t, startRunner(t, lang.DialectPostgres)) }
+
+func runMatrix(t *testing.T, r *runner) {
 	// Each query allocates buffers that are large compared with the live heap.
 	defer debug.SetGCPercent(debug.SetGCPercent(1000))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(2 << 30))
@@ -74,6 +83,10 @@ func TestMatrix(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := slices.Concat(grammar, functions)
+	if r.inPostgres {
+		all = filter(all, func(op *operation) bool { return op.inPostgres || slices.Contains(grammar, op) })
+		all = append(all, quotientOfSum())
+	}
 	if os.Getenv("RUNINK_CASES")+os.Getenv("RUNINK_CALLS")+os.Getenv("RUNINK_FUNCTION")+os.Getenv("RUNINK_TYPE") == "" {
 		r.outer = grammar // so that a new function does not change the nested calls
 		runBriefly(t, r, all)
@@ -100,12 +113,12 @@ func runBriefly(t *testing.T, r *runner, operations []*operation) {
 				t.Fatal(err)
 			}
 		}
-		if !r.report.answered[op] {
+		if !r.report.answered[op] && !r.inPostgres {
 			class := known.Class{Group: "without an oracle", Member: op.name}
 			r.report.failures[class] = "neither database answers a call: add the texts that it needs to domains.go, or its syntax to operations.go"
 		}
 	}
-	if err := r.report.failures.Check("testdata/known.txt", *update); err != nil {
+	if err := r.report.failures.Check("testdata/"+t.Name()+".txt", *update); err != nil {
 		t.Error(err)
 	}
 }

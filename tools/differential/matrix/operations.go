@@ -23,6 +23,7 @@ type operation struct {
 	name       string
 	signatures []signature
 	volatile   bool
+	inPostgres bool // its catalog has the function, or its parser may
 }
 
 // signature is one way to write an operation.
@@ -63,9 +64,11 @@ var operators = map[string][]string{
 	"op_case":     {"CASE WHEN {0} IS NULL THEN {1} ELSE {0} END", "CASE {0} WHEN {1} THEN {2} END"},
 	"op_list":     {"ARRAY[{0}, {1}]"},
 	"op_contains": {"{0} @> {1}", "{0} <@ {1}", "{0} && {1}"},
+	"op_key":      {"{0} ? {1}", "{0} ?| {1}", "{0} ?& {1}"},
 	"op_struct":   {"struct_pack(a := {0}, b := {1})", "{'a': {0}}"},
 	"op_identity": {"{0}"},
 
+	"cast_length":  {"CAST({0} AS varchar(2))", "CAST({0} AS char(3)) || '.'", "CAST({0} AS char) || '.'"},
 	"like":         {"{0} LIKE {1}", "{0} NOT ILIKE {1}", "{0} LIKE {1} ESCAPE '!'", "{0} ^@ {1}"},
 	"similar_to":   {"{0} SIMILAR TO {1}"},
 	"regex_search": {"{0} ~ {1}", "{0} !~ {1}", "{0} ~* {1}"},
@@ -109,7 +112,31 @@ func grammarOperations(types []*domain) []*operation {
 	for _, t := range types {
 		all = append(all, castTo(t))
 	}
-	return append(all, lambdaOperations()...)
+	return slices.Concat(all, lambdaOperations(), preparedOperations())
+}
+
+// preparedOperations returns the functions that accept none of the values as they are.
+func preparedOperations() (all []*operation) {
+	for _, group := range [][2]string{
+		{
+			"array_cosine_distance array_cosine_similarity array_distance array_dot_product array_inner_product array_negative_dot_product array_negative_inner_product",
+			"(CAST([{0}, 2] AS DOUBLE[2]), CAST([3, {1}] AS DOUBLE[2]))",
+		},
+		{"list_select array_select", "([{0}, NULL], [2, 1, 0, 3, 1])"},
+		{"list_where array_where", "([{0}, NULL, {0}], [true, true, false])"},
+		{"array_cross_product", "(CAST([{0}, 2, 5] AS DOUBLE[3]), CAST([3, {1}, 7] AS DOUBLE[3]))"},
+		{"struct_position struct_indexof", "(ROW({0}, {0}), {1})"},
+		{"from_base64", "(base64(encode(left({0}, 9))))"},
+		{"from_binary unbin", "(bin({0}))"},
+		{"json_typeof", "(to_json({0}))"},
+		{"jsonb_extract_path jsonb_extract_path_text", "({0}, 'a', {1})"},
+		{"uuid_extract_timestamp", "(CAST(left(CAST({0} AS VARCHAR), 13) || '-7000-8000-000000000000' AS UUID))"},
+	} {
+		for name := range strings.FieldsSeq(group[0]) {
+			all = append(all, untyped(name, scalar, name+group[1]))
+		}
+	}
+	return all
 }
 
 func castTo(t *domain) *operation {

@@ -35,11 +35,16 @@ type outcome struct {
 
 func newOutcome(c *call, in input, x comparison) outcome {
 	o := outcome{comparison: x, call: c, in: in, verdict: x.judge()}
-	if o.verdict.isFailure() {
-		o.exception = failure{x, o.verdict, c.op, c.types, o.query()}.excuse()
+	if !o.verdict.isFailure() {
+		return o
 	}
-	if o.exception != exceptions.None {
+	return o.exceptedBy(failure{x, o.verdict, c.op, c.types, o.query()}.excuse())
+}
+
+func (o outcome) exceptedBy(e exceptions.Exception) outcome {
+	if e != exceptions.None {
 		o.verdict = excepted
+		o.exception = e
 	}
 	return o
 }

@@ -20,8 +20,9 @@ import (
 
 // runink runs queries in this process. DuckDB writes their input and reads their output, both as Parquet.
 type runink struct {
-	files  *duckDB
-	inputs map[string]string // files, by the query that filled them
+	files   *duckDB
+	dialect string
+	inputs  map[string]string // files, by the query that filled them
 }
 
 // lostInParquet matches the types whose values or order Parquet cannot hold. They pass through the files as text.
@@ -128,7 +129,7 @@ func (r *runink) run(ctx context.Context, query string) (_ []byte, err error) {
 			err = &queryError{crashed, fmt.Sprint("panic: ", v)}
 		}
 	}()
-	q := &compile.Query{File: "query", Text: query, Sink: "-", SinkFormat: "parquet", Language: lang.NewestVersion(), Table: func(string) string { return "" }}
+	q := &compile.Query{File: "query", Text: query, Sink: "-", SinkFormat: "parquet", Language: lang.NewestVersion(), Dialect: r.dialect, Table: func(string) string { return "" }}
 	compiled, err := q.Compile(ctx, r.files.dir)
 	if err != nil {
 		return nil, &queryError{crashed, err.Error()}

@@ -6,17 +6,16 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/runink/runink/tools/differential/values"
 )
 
 // runner generates calls, and records how their cases compare.
 type runner struct {
 	duckDB   *duckDB
 	postgres postgres
-	// meaning is the database that Runink follows where the two differ.
+	// meaning is the database that Runink follows by default where the two differ.
 	meaning, other engine
 	subject        func(expectedType string) engine
+	inPostgres     bool // the queries have PostgreSQL's dialect
 
 	domains      []*domain
 	outer        []*operation // the operations that are put around other calls
@@ -58,7 +57,7 @@ func (r *runner) find(ctx context.Context, attempts int, draw func() *call) (*ca
 	var c *call
 	for attempt := range attempts {
 		c = draw()
-		for _, database := range []engine{r.meaning, r.other} {
+		for _, database := range r.oracles() {
 			answers, err := database.answers(ctx, c, []input{ordinaryCase(c, attempt)})
 			if err != nil {
 				return nil, answer{}, err
@@ -72,6 +71,13 @@ func (r *runner) find(ctx context.Context, attempts int, draw func() *call) (*ca
 		}
 	}
 	return c, answer{status: refused}, nil
+}
+
+func (r *runner) oracles() []engine {
+	if r.inPostgres {
+		return []engine{r.other}
+	}
+	return []engine{r.meaning, r.other}
 }
 
 // nest is like find, for a call around inner, whose result has the given type.
@@ -101,16 +107,27 @@ func (r *runner) check(ctx context.Context, c *call, cases []input) ([]input, er
 	}
 	var exact []input
 	for i, x := range comparisons {
-		o, err := r.shrink(ctx, newOutcome(c, cases[i], x))
+		o, err := r.judge(ctx, c, cases[i], x)
 		if err != nil {
 			return nil, err
 		}
 		r.report.add(o)
-		if x.judge() == right && same(x.got, x.meaning, values.Equal) && (alike(x.meaning, x.other) || x.other.status == refused || x.other.status == absent) {
+		if o.verdict == right && x.isUndisputed() {
 			exact = append(exact, cases[i])
 		}
 	}
 	return exact, nil
+}
+
+func (r *runner) judge(ctx context.Context, c *call, in input, x comparison) (outcome, error) {
+	if !r.inPostgres {
+		return r.examine(ctx, newOutcome(c, in, x))
+	}
+	o := postgresOutcome(c, in, x)
+	if o.verdict == wrongValue {
+		return o, nil
+	}
+	return r.examine(ctx, o)
 }
 
 func (r *runner) compare(ctx context.Context, c *call, cases []input) ([]comparison, error) {

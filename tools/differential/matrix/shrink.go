@@ -5,9 +5,43 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/tools/differential/exceptions"
 	"github.com/runink/runink/tools/differential/values"
 	"github.com/runink/runink/tools/duckdb"
 )
+
+// examine puts further questions to the databases if a case has failed.
+func (r *runner) examine(ctx context.Context, o outcome) (outcome, error) {
+	o, err := r.shrink(ctx, o)
+	if err != nil || o.verdict != wrongRefusal && o.verdict != wrongRejection {
+		return o, err
+	}
+	comparisons, err := r.compare(ctx, o.call, []input{withoutNulls(o.call, o.in)})
+	if err != nil {
+		return o, err
+	}
+	if x := comparisons[0]; x.got.status == o.got.status && !x.judge().isFailure() {
+		return o.exceptedBy(exceptions.UncheckedCall), nil
+	}
+	return o, nil
+}
+
+// withoutNulls returns a case that has ordinary values in place of the nulls.
+func withoutNulls(c *call, in input) (filled input) {
+	for _, row := range in {
+		row = slices.Clone(row)
+		for i, a := range c.args {
+			if strings.HasPrefix(row[i].DuckDB, "CAST(NULL") {
+				row[i] = a.Values[0]
+			}
+			if row[i].DuckDB == "NULL" { // It fits most parameters.
+				row[i] = values.Value{DuckDB: "'1'", Postgres: "'1'"}
+			}
+		}
+		filled = append(filled, row)
+	}
+	return filled
+}
 
 // shrink replaces the inner call of a failure with its values, if Runink and DuckDB then answer as before. The example gets
 // shorter, and PostgreSQL has a say even if it lacks the inner function.
@@ -32,8 +66,14 @@ func (r *runner) shrink(ctx context.Context, o outcome) (outcome, error) {
 	if err != nil {
 		return o, err
 	}
-	if x := comparisons[0]; repeats(x.got, o.got) && repeats(x.meaning, o.meaning) {
-		return newOutcome(&outer, flat, x), nil
+	flatOutcome := newOutcome(&outer, flat, comparisons[0])
+	switch {
+	case !repeats(flatOutcome.got, o.got):
+		return o, nil
+	case repeats(flatOutcome.meaning, o.meaning):
+		return flatOutcome, nil
+	case flatOutcome.verdict == right: // DuckDB contradicts itself, usually because it folds a null and loses its type.
+		return o.exceptedBy(exceptions.OracleFault), nil
 	}
 	return o, nil
 }

@@ -20,10 +20,10 @@ var builtinSteps = map[string][]string{
 	"less":       {`"filter", where="v != nil and v <= $constant"`},
 }
 
-// asBuiltinSteps covers the types that the engine holds as text. Steps have their own rules for NaN and for literals.
+// asBuiltinSteps covers the types that the engine holds as another type. Steps have their own rules for NaN and for literals.
 var asBuiltinSteps = &variation{name: "as built-in steps", apply: func(_, b *job) bool {
 	steps, t := builtinSteps[b.probe.name], b.column.typ
-	if steps == nil || b.source.untyped || !t.nested() && !t.is("interval", "enum", "uuid") {
+	if steps == nil || b.source.untyped || !t.nested() && !hasOwnLiterals(t) {
 		return false
 	}
 	b.steps = each(steps, func(step string) string {

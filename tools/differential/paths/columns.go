@@ -43,11 +43,12 @@ type row struct {
 
 // column is a type with values, of which the first two are ordinary.
 type column struct {
-	name    string
-	typ     *dataType
-	values  []*value
-	spelled bool     // a reader has to guess what the values mean
-	inner   []column // those from which a nested column was generated
+	name       string
+	typ        *dataType
+	values     []*value
+	spelled    bool     // a reader has to guess what the values mean
+	undeclared bool     // a JSON file gives the values, but not their type
+	inner      []column // those from which a nested column was generated
 }
 
 const ordinaryValues = 2
@@ -92,6 +93,13 @@ func spelledColumns() []column {
 func nullMember() column {
 	return column{name: "null_member", typ: parseType("STRUCT(a VARCHAR, b BIGINT)"), values: []*value{
 		compound(nil, &value{Text: "1"}), compound(nil, &value{Text: "2"}),
+	}}
+}
+
+// longMember has a number that a float would round. Only the pipeline's cast gives it a type.
+func longMember() column {
+	return column{name: "long_member", typ: parseType("STRUCT(a DECIMAL(38,2))"), undeclared: true, values: []*value{
+		compound(&value{Text: "0.10"}), compound(&value{Text: "12345678901234567.89"}),
 	}}
 }
 

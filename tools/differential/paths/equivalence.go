@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/runink/runink/pipeline/local"
 )
 
 // equivalence is a case of the second generator.
@@ -69,32 +67,6 @@ func eitherFault(first, second error) error {
 
 func variations() []*variation {
 	return slices.Concat([]*variation{split, reversed, afterNulls, secondReader, tinyFiles, asBuiltinSteps}, copies(), each(batchRoutes, along))
-}
-
-func copies() []*variation {
-	return each(filter(stores, func(s *store) bool { return s.file && !s.readOnly }), copiedTo)
-}
-
-// copiedTo queries Runink's own copy of the input.
-func copiedTo(s *store) *variation {
-	copying := &route{run: func(e *env, j job) error {
-		blocks, err := j.writeInput(e, "t")
-		if err != nil {
-			return err
-		}
-		if err := e.run(pipeline(append(blocks, fileSink("copy."+s.name))...), local.Options{}); err != nil {
-			return err
-		}
-		dsl, err := j.pipelineAfter(e, j.sourceBlocks(s, "t", `"file://copy.`+s.name+`"`))
-		if err != nil {
-			return err
-		}
-		return e.run(dsl, local.Options{})
-	}}
-	return &variation{name: "copied to " + s.name, limits: s, apply: func(_, b *job) bool {
-		b.route = copying
-		return s.provides(b.column) || b.column.spelled
-	}}
 }
 
 // writtenAs reads the same texts from another format.

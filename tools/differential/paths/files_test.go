@@ -13,10 +13,6 @@ import (
 
 // These tests cover what the generators leave out: older language versions, and values that do not fit.
 
-func (e *env) runAs(v lang.Version, blocks ...string) error {
-	return e.run(strings.Replace(pipeline(blocks...), lang.NewestVersion().Name, v.Name, 1), local.Options{})
-}
-
 func fileSource(name string) string { return sourceBlock("t", `"file://`+name+`"`) }
 
 // expect compares the lines of a result, joined by spaces.

@@ -31,6 +31,7 @@ func probesNamed(names ...string) []*probe {
 // sweep combines every listed type with every query, store, route and variation, changing one of them at a time.
 func sweep(listed []column) []testCase {
 	cases := append(documents(), path{nullMember(), jsonLines, nil, direct, probesNamed("count parts")[0]})
+	cases = append(cases, path{longMember(), jsonLines, nil, direct, exactPartProbe})
 	cases = append(cases, nestedPaths(listed)...)
 	for _, c := range slices.Concat(listed, spelledColumns()) {
 		cases = slices.Concat(cases, sweepPaths(c), sweepEquivalences(c))
@@ -45,6 +46,9 @@ func nestedPaths(listed []column) (cases []testCase) {
 			cases = append(cases, path{listColumn(c), nil, nil, direct, p})
 		}
 		cases = append(cases, path{structColumn(c, c), postgres, nil, direct, partProbe})
+		for _, place := range []copyPlace{fileCopy(jsonLines), icebergCopy} {
+			cases = append(cases, equivalence{path{structColumn(c, c), postgres, nil, direct, partProbe}, copiedTo(place)})
+		}
 	}
 	return cases
 }
@@ -64,14 +68,14 @@ func sweepPaths(c column) []testCase {
 		return cases
 	}
 	add(nil, nil, direct, probes)
-	cases = append(cases, replicas(c)...)
+	cases = slices.Concat(cases, replicas(c), measurements(c), upgrades(c))
 	add(csv, iceberg, direct, probesNamed("copy"))
 	add(postgres, iceberg, direct, probesNamed("copy"))
 	add(nil, nil, checkpointed, probesNamed("carry", "group", "max"))
 	for _, r := range batchRoutes {
 		add(nil, nil, r, probesNamed("carry", "sort", "group"))
 	}
-	for _, r := range []*route{captured, throughPython, throughGo} {
+	for _, r := range []*route{captured, throughPython, throughPythonObjects, throughGo} {
 		add(nil, nil, r, probesNamed("copy"))
 	}
 	// A declared type must not depend on whether edge values are present.
@@ -93,17 +97,18 @@ func sweepEquivalences(c column) []testCase {
 	}
 	if c.spelled {
 		add(csv, each(stores, writtenAs), "rank")
-		add(csv, []*variation{reversed, copiedTo(parquet)}, "rank", "span")
+		add(csv, []*variation{reversed, copiedTo(fileCopy(parquet))}, "rank", "span")
 		return cases
 	}
 	add(nil, copies(), "copy")
+	add(postgres, copies(), "copy", "rank")
 	for _, rule := range rules.All() {
 		add(nil, []*variation{without(rule)}, ruleProbes[rule].name)
 	}
 	add(nil, []*variation{asBuiltinSteps}, slices.Collect(maps.Keys(builtinSteps))...)
 	add(nil, []*variation{split, secondReader, tinyFiles}, "less", "part")
 	for _, source := range []*store{csv, jsonLines} {
-		add(source, []*variation{copiedTo(parquet), split, reversed, afterNulls}, "equal", "part", "zone")
+		add(source, []*variation{copiedTo(fileCopy(parquet)), split, reversed, afterNulls}, "equal", "part", "zone")
 	}
 	return cases
 }
@@ -134,7 +139,7 @@ func randomCase(seed uint64, listed []column) testCase {
 	case n < 1:
 		p.route = throughGo
 	case n < 6:
-		p.route = throughPython
+		p.route = pick(r, []*route{throughPython, throughPythonObjects})
 	case n < 200:
 		p.route = pick(r, engineRoutes)
 	}

@@ -29,7 +29,7 @@ var mysql = &store{
 		case t.is("float"):
 			return isFinite(t, v) && v.Text != "-0.0" && v.Text != "3.4028235e+38"
 		}
-		return true
+		return isFiniteTime(t, v)
 	},
 	write: func(e *env, t table) (string, error) {
 		server := e.mysql()

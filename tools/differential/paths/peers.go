@@ -88,7 +88,7 @@ var arrowSubstitutes = map[string]string{"int128": ""}
 
 func arrowStore(name string, tier tier) *store {
 	return &store{
-		name: name, tier: tier, file: true, substitutes: arrowSubstitutes, fits: isWithinDay,
+		name: name, tier: tier, file: true, substitutes: arrowSubstitutes, fits: fitsPython,
 		write: pyarrow.writer("in." + name), read: pyarrow.reader("out." + name),
 	}
 }
@@ -102,7 +102,7 @@ func hasOnlyTextKeys(t *dataType) bool {
 
 var avro = &store{
 	name: "avro", tier: long, file: true, substitutes: signedOnly(), expresses: hasOnlyTextKeys,
-	fits:  func(t *dataType, v *value) bool { return fitsParquet(t, v) && hasOnlyTextKeys(t) },
+	fits:  func(t *dataType, v *value) bool { return fitsParquet(t, v) && isFiniteTime(t, v) && hasOnlyTextKeys(t) },
 	write: fastavro.writer("in.avro"), read: fastavro.reader("out.avro"),
 }
 
@@ -115,7 +115,7 @@ var workbook = &store{
 		case "integer", "float":
 			return isFinite(t, v) && len(v.Text) <= 15 && v.Text != "-0.0"
 		case "date", "timestamp":
-			return v.Text > "1901" && hasWholeMilliseconds(v)
+			return v.Text > "1901" && isFiniteTime(t, v) && hasWholeMilliseconds(v)
 		case "text":
 			return v.Text != ""
 		case "time":
@@ -144,7 +144,7 @@ var workbook = &store{
 }
 
 var iceberg = &store{
-	name: "iceberg", tier: long, substitutes: lacking(signedOnly(), "interval", "timestamp_ns"), fits: isWithinDay,
+	name: "iceberg", tier: long, substitutes: lacking(signedOnly(), "interval", "timestamp_ns"), fits: fitsPython,
 	// pyiceberg 0.11 rebuilds lists and maps of structs without their nulls.
 	losesNull: func(t *dataType) bool {
 		return t.is("list") && t.part(0).is("struct") || t.is("map") && t.part(0).part(1).is("struct")
@@ -161,7 +161,7 @@ var iceberg = &store{
 }
 
 var delta = &store{
-	name: "delta", tier: long, readOnly: true,
+	name: "delta", tier: long, readOnly: true, fits: isFiniteTime,
 	substitutes: lacking(map[string]string{}, "int128", "uint8", "uint16", "uint32", "uint64", "time", "timestamp_ns", "interval", "uuid", "enum", "json"),
 	write: func(e *env, t table) (string, error) {
 		e.build("runink-connect-delta")

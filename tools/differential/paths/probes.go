@@ -32,7 +32,9 @@ var (
 	copyProbe = &probe{name: "copy", sql: "SELECT id, v FROM t", applies: anyType, streams: true}
 	rankProbe = &probe{name: "rank", sql: "SELECT id, dense_rank() OVER (ORDER BY t.v) AS v FROM t", applies: isComparable}
 	partProbe = &probe{name: "part", sql: "SELECT id, $part AS v FROM t", applies: (*dataType).nested}
-	spanProbe = &probe{name: "span", sql: "SELECT 1 AS id, max(v) - min(v) AS v FROM t", applies: only("date")}
+	spanProbe = &probe{name: "span", sql: "SELECT 1 AS id, max(v) - min(v) AS v FROM t WHERE isfinite(v)", applies: only("date")}
+	// exactPartProbe is for longMember.
+	exactPartProbe = &probe{name: "exact part", sql: "SELECT id, $part::DECIMAL(38,2) AS v FROM t", applies: anyType}
 )
 
 // Groups and joins also use the ids beyond the first 32, so that a large table has many groups and few matches.

@@ -47,6 +47,18 @@ var regressions = []string{
 	"copy from postgres-numeric: first_decimal38_0",
 	"copy to arrow: list_struct",
 	"suggested table: date",
+	"copy from postgres, copied to csv: interval",
+	"copy from postgres, copied to directories of csv: interval",
+	"rank from postgres, copied to jsonl by 0.4: interval",
+	"rank from postgres, copied to parquet by 0.4: enum",
+	"rank from postgres, copied to directories of avro: enum",
+	"rule min from postgres: enum",
+	"rule max from parquet: interval",
+	"rule valid from parquet: time",
+	"rule duplicates from parquet: interval",
+	"rule reference from postgres: interval",
+	"less, as built-in steps: time",
+	"exact part from jsonl: long_member",
 }
 
 // wholePath takes a table from PostgreSQL through two SQL steps to Parquet, and checks one column of the result.

@@ -84,7 +84,7 @@ func (r *release) output(args ...string) ([]byte, error) {
 }
 
 func (r *release) compare(c column, s *store) {
-	j, err := path{c, s, nil, direct, &probe{sql: "SELECT id, id AS v FROM t", applies: anyType}}.prepare(r.env)
+	j, err := path{c, s, nil, direct, &probe{sql: "SELECT id, id AS v FROM t", applies: anyType}}.prepare(r.env, finiteTimes) // The release has no infinities.
 	if c.spelled {
 		j, err = path{c, s, nil, direct, rankProbe}.prepare(r.env)
 	}

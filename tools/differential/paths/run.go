@@ -49,6 +49,10 @@ func (e *env) run(dsl string, options local.Options) error {
 	})
 }
 
+func (e *env) runAs(v lang.Version, blocks ...string) error {
+	return e.run(strings.Replace(pipeline(blocks...), lang.NewestVersion().Name, v.Name, 1), local.Options{})
+}
+
 func (e *env) compileAndRun(text string, options local.Options, compileText func(context.Context) (*compile.Result, error)) error {
 	return e.observe(text, func(ctx context.Context) (err error) {
 		prefetcher := &connect.Prefetcher{}

@@ -52,7 +52,7 @@ var byteCarriers = []string{"http", "nats", "push", "s3", "smb"}
 
 // provides reports whether the store can be the source of a column.
 func (s *store) provides(c column) bool {
-	if c.spelled {
+	if c.spelled || c.undeclared {
 		return s.file && s.untyped
 	}
 	stored := c.typ.replace(s.substitutes)
@@ -96,6 +96,16 @@ func isFinite(t *dataType, v *value) bool {
 	return !t.is("float") || !strings.HasSuffix(v.Text, "inf") && !strings.HasSuffix(v.Text, "nan")
 }
 
+func isFiniteTime(t *dataType, v *value) bool {
+	return !t.is("date", "timestamp") || !strings.HasSuffix(v.Text, "infinity")
+}
+
+// finiteTimes limits the values of a case.
+var finiteTimes = &store{fits: isFiniteTime}
+
+// fitsPython is for the stores whose other program holds times as Python's objects.
+func fitsPython(t *dataType, v *value) bool { return isWithinDay(t, v) && isFiniteTime(t, v) }
+
 func isWithinDay(t *dataType, v *value) bool { return !t.is("time") || v.Text != "24:00:00" }
 
 func hasWholeMilliseconds(v *value) bool {
@@ -103,7 +113,7 @@ func hasWholeMilliseconds(v *value) bool {
 	return len(fraction) <= 3
 }
 
-// fitsParquet also applies to Avro. Both store an interval as unsigned months, days and milliseconds.
+// fitsParquet also applies to Avro. DuckDB writes only intervals of whole milliseconds without a negative part.
 func fitsParquet(t *dataType, v *value) bool {
 	if t.is("interval") {
 		return !strings.Contains(v.Text, "-") && hasWholeMilliseconds(v)

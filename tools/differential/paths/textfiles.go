@@ -10,11 +10,11 @@ import (
 )
 
 // needsCast lists the types that a text file can give only as strings, which the pipeline then casts.
-var needsCast = []string{"int128", "interval", "uuid"}
+var needsCast = []string{"int128", "uuid"}
 
 // isEvident reports whether a reader can infer the type from text.
 func isEvident(t *dataType) bool {
-	return !t.has(needsCast...) && !t.has("uint64", "float32", "decimal", "json", "timestamp_ns", "binary", "enum", "map")
+	return !t.has(needsCast...) && !t.has("interval", "uint64", "float32", "decimal", "json", "timestamp_ns", "binary", "enum", "map")
 }
 
 // declaration returns the name for types= of a type that is not evident, or "".
@@ -22,7 +22,7 @@ func declaration(t *dataType) string {
 	switch {
 	case t.is(needsCast...):
 		return "string"
-	case t.is("uint64", "float32", "json"):
+	case t.is("uint64", "float32", "json", "interval"):
 		return t.Name
 	case t.is("decimal"):
 		_, scale, _ := strings.Cut(t.SQL, ",")

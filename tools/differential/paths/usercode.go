@@ -10,7 +10,7 @@ import (
 
 // pythonInput is a Python step that saves the batch that it receives.
 var pythonInput = &store{
-	name: "python", tier: long, substitutes: arrowSubstitutes, fits: isWithinDay,
+	name: "python", tier: long, substitutes: arrowSubstitutes, fits: fitsPython,
 	sink: func(e *env, _ *dataType) (string, error) {
 		step, err := e.pythonStep("save", "{apiVersion: v3.1.0, kind: DataContract, schema: [{name: w, properties: [{name: w, logicalType: integer}]}]}")
 		return step + "\n\n" + sqlBlock("ids", "SELECT w FROM save") + "\n\n" + fileSink("saved.csv"), err
@@ -40,9 +40,13 @@ func (e *env) inferContract(columns string, flags ...string) (string, error) {
 	return contract, nil
 }
 
-var throughPython = &route{
-	name: "Python step", tier: long, reads: isParquet, writes: isFile,
-	run: func(e *env, j job) error {
+var (
+	throughPython        = pythonRoute("Python step", "echo")
+	throughPythonObjects = pythonRoute("Python objects", "objects")
+)
+
+func pythonRoute(name, function string) *route {
+	return &route{name: name, tier: long, reads: isParquet, writes: isFile, limits: finiteTimes, run: func(e *env, j job) error {
 		blocks, err := j.writeInput(e, "input")
 		if err != nil {
 			return err
@@ -51,16 +55,16 @@ var throughPython = &route{
 		if err != nil {
 			return err
 		}
-		step, err := e.pythonStep("echo", contract)
+		step, err := e.pythonStep(function, contract)
 		if err != nil {
 			return err
 		}
-		dsl, err := j.pipelineAfter(e, append(blocks, step, sqlBlock("t", "SELECT id, w AS v FROM echo")))
+		dsl, err := j.pipelineAfter(e, append(blocks, step, sqlBlock("t", "SELECT id, w AS v FROM "+function)))
 		if err != nil {
 			return err
 		}
 		return e.run(dsl, local.Options{})
-	},
+	}}
 }
 
 const goStep = `package steps
@@ -71,7 +75,7 @@ func Echo(r contracts.Row) (contracts.Row, error) { return r, nil }
 `
 
 var throughGo = &route{
-	name: "Go step", tier: long, reads: isParquet, writes: isFile,
+	name: "Go step", tier: long, reads: isParquet, writes: isFile, limits: finiteTimes,
 	run: func(e *env, j job) error {
 		blocks, err := j.writeInput(e, "input")
 		if err != nil {

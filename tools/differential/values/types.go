@@ -35,14 +35,15 @@ func numbers() []Type {
 
 func times() []Type {
 	return []Type{
-		define("date", "date", "DATE", "date").withTexts("2024-02-29", "2023-12-31", "1970-01-01", "1969-12-31", "2021-01-03", "2000-01-31", "1582-10-10", "0001-01-01", "9999-12-31"),
+		define("date", "date", "DATE", "date").withTexts("2024-02-29", "2023-12-31", "1970-01-01", "1969-12-31", "2021-01-03", "2000-01-31", "1582-10-10", "0001-01-01", "9999-12-31",
+			"infinity", "-infinity"),
 		define("time", "time", "TIME", "time").withTexts("09:30:00", "23:00:00", "00:00:00", "12:00:00.5", "23:59:59.999999", "24:00:00"),
 		define("timestamp", "timestamp", "TIMESTAMP", "timestamp").withTexts("2024-02-29 23:11:12", "2023-12-31 00:00:00", "1970-01-01 00:00:00",
-			"1969-12-31 23:59:59.999999", "2024-03-31 02:30:00.25", "2024-10-27 02:30:00", "0001-01-01 00:00:00", "9999-12-31 23:59:59.999999"),
+			"1969-12-31 23:59:59.999999", "2024-03-31 02:30:00.25", "2024-10-27 02:30:00", "0001-01-01 00:00:00", "9999-12-31 23:59:59.999999", "infinity", "-infinity"),
 		define("timestamp_ns", "timestamp", "TIMESTAMP_NS", "").withTexts("2024-02-29 23:11:12", "2023-12-31 00:00:00", "2024-01-01 10:00:00.123456789",
-			"1969-12-31 23:59:59.999999999", "1678-01-01 00:00:00", "2262-04-11 00:00:00"),
+			"1969-12-31 23:59:59.999999999", "1678-01-01 00:00:00", "2262-04-11 00:00:00", "infinity", "-infinity"),
 		define("timestamptz", "timestamp", "TIMESTAMP WITH TIME ZONE", "timestamptz").withTexts("2024-02-29 23:11:12-05", "2023-12-31 00:00:00+00",
-			"1969-12-31 23:59:59.999999+00", "2024-10-27 06:15:00.25+05:45", "1600-01-01 00:00:00+00", "9999-12-31 23:59:59.999999+00"),
+			"1969-12-31 23:59:59.999999+00", "2024-10-27 06:15:00.25+05:45", "1600-01-01 00:00:00+00", "9999-12-31 23:59:59.999999+00", "infinity", "-infinity"),
 		define("interval", "interval", "INTERVAL", "interval").withTexts("2 days", "10 days", "0 seconds", "36 hours", "48 hours", "30 days", "1 month",
 			"1 year 2 months 3 days 04:05:06.789", "300 years", "1 microsecond", "-90 minutes", "1 month -1 day"),
 	}
@@ -71,8 +72,9 @@ func nested() []Type {
 		define("list_float64", "list", "DOUBLE[]", "double precision[]").withLists("[1, 2]", "[0.5, 0.1]", "[]", "['NaN', '-Infinity', NULL]"),
 		define("list_decimal", "list", "DECIMAL(9,2)[]", "numeric(9,2)[]").withLists("[0.5, 7]", "[10.25]", "[]", "[-9999999.99, NULL]"),
 		define("list_text", "list", "VARCHAR[]", "text[]").withLists("['abc', 'b']", "['b']", "[]", "['', NULL, 'NULL']", `['1', 'a,b', '"é"']`),
-		define("list_date", "list", "DATE[]", "date[]").withLists("['2024-02-29', '2023-12-31']", "['1969-12-31']", "[]", "['9999-12-31', NULL]"),
-		define("list_timestamp", "list", "TIMESTAMP[]", "timestamp[]").withLists("['2024-02-29 23:11:12']", "['2023-12-31 00:00:00']", "[]", "['1969-12-31 23:59:59.999999', NULL]"),
+		define("list_date", "list", "DATE[]", "date[]").withLists("['2024-02-29', '2023-12-31']", "['1969-12-31']", "[]", "['9999-12-31', NULL]", "['infinity', '-infinity']"),
+		define("list_timestamp", "list", "TIMESTAMP[]", "timestamp[]").withLists("['2024-02-29 23:11:12']", "['2023-12-31 00:00:00']", "[]", "['1969-12-31 23:59:59.999999', NULL]",
+			"['infinity', '-infinity']"),
 		// PostgreSQL's arrays are rectangular.
 		define("list_list", "list", "INTEGER[][]", "integer[][]").withLists("[[1, 2], [3, 4]]", "[[10, 20]]", "[]", "[[1, NULL]]"),
 		define("list_ragged", "list", "VARCHAR[][]", "").withLists("[['abc', 'b'], ['c']]", "[['b']]", "[[]]", "[NULL, [], [NULL]]"),

@@ -27,7 +27,7 @@ PartitionName=old Nodes=ALL Default=YES MaxTime=%s DefMemPerCPU=64 AllowAccounts
 	if _, err := s.c.Run(t.Context(), args("1 hour")...); err == nil || !strings.Contains(err.Error(), "slurm.conf:4") {
 		t.Errorf("import with an invalid time limit: got %v, want an error at slurm.conf:4", err)
 	}
-	if out := u.mustRun(append(args("60"), "--dry-run")...); !strings.Contains(out, "the cluster has no node n5") {
+	if out := u.mustRun(append(args("60"), "--dry-run")...); !strings.Contains(out, "these nodes have not joined") {
 		t.Errorf("report does not mention the missing node:\n%s", out)
 	}
 	if out := u.mustRun("herd", "list") + u.mustRun("partition", "list"); strings.Contains(out, "gene-lab") || strings.Contains(out, "old") {
@@ -37,5 +37,5 @@ PartitionName=old Nodes=ALL Default=YES MaxTime=%s DefMemPerCPU=64 AllowAccounts
 		u.mustRun(args("60")...)
 	}
 	s.shell(t)(`sacct -nXP -o partition,account,qos,nodelist,timelimit,state -j $(sbatch --parsable -W -C ssd -L matlab -t 20 --wrap true)
-		sbatch -t 21 --wrap true 2>/dev/null || echo refused`, `old\|gene-lab\|short\|n4\|00:20:00\|COMPLETED\nrefused`)
+		sbatch -t 21 --wrap true 2>/dev/null || echo refused`, `old\|gene_lab\|short\|n4\|00:20:00\|COMPLETED\nrefused`)
 }

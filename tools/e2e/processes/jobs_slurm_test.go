@@ -3,12 +3,9 @@
 package processes
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -51,7 +48,7 @@ func TestSameAsSlurm(t *testing.T) {
 	}
 }
 
-// mirrorSlurmConfig creates the same partitions as testdata/slurm/start.sh. The default partition, "same", contains
+// mirrorSlurmConfig creates the same partitions as startSlurm. The default partition, "same", contains
 // n2, n3 and n4, each with two GPUs and at least four CPUs. The partition "cores" contains n1, whose CPUs map to
 // this machine's CPUs, so tasks are bound to them.
 func (s *jobSite) mirrorSlurmConfig(t *testing.T) {
@@ -88,46 +85,43 @@ func (s *jobSite) runinkShell(ctx context.Context, dir, line string) *exec.Cmd {
 	return s.host.Shell(ctx, jobUID, jobGID, dir, "PATH=$S/bin:$PATH; "+line)
 }
 
-// startSlurm starts a Slurm cluster whose nodes have the same CPUs and memory as Runink's nodes. It is stopped when
-// the test finishes.
+// startSlurm starts Slurm 22.05 with the nodes and partitions of mirrorSlurmConfig.
 func (s *jobSite) startSlurm(t *testing.T) shellFunc {
-	for _, program := range []string{"munged", "slurmctld", "slurmd", "slurmdbd", "sbatch"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Fatalf("%v; run `make setup` to install Slurm", err)
-		}
-	}
-	nodes := s.runCase(t, s.runinkShell, `await '[ $(sinfo -hN -t idle -o %G | grep -c gpu) = 3 ] && sinfo -hp cores -t idle | grep n1'; sinfo -hN -o '%N %c %m %d'`)
-	database := servers.StartMySQL(t)
-	_, port, addressErr := net.SplitHostPort(database.Address)
-	dir := filepath.Join(s.root, "slurm")
-	if err := errors.Join(nodes.err, addressErr, os.Mkdir(dir, 0o755)); err != nil {
-		t.Fatal(err, nodes.stderr)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	defer time.AfterFunc(3*time.Minute, cancel).Stop()
-	daemons := exec.CommandContext(ctx, "unshare", append([]string{
-		"--mount", "--uts", "--pid", "--mount-proc", "--kill-child", "bash", "testdata/slurm/start.sh", dir, port, database.User, database.Password, s.root + "/private",
-	}, strings.Fields(nodes.stdout)...)...)
-	var stderr bytes.Buffer
-	daemons.Stderr, daemons.SysProcAttr = &stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	out, err := daemons.StdoutPipe()
-	if err == nil {
-		err = daemons.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if line, _ := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
-		cancel()
-		err := daemons.Wait()
-		logs, logErr := exec.Command("sh", "-c", `tail "$0"/log/*`, dir).CombinedOutput()
-		t.Fatalf("Slurm failed to start: %v\n%s%s%s", errors.Join(err, logErr), line, &stderr, logs)
-	}
-	t.Cleanup(func() { t.Log("Slurm exited:", daemons.Wait()) })
+	nodes := s.slurmNodes(t, `[ $(sinfo -hN -t idle -o %G | grep -c gpu) = 3 ] && sinfo -hp cores -t idle | grep n1`)
+	nodes[0].BindTasks = true // Only the first node really has the CPUs that it reports.
+	slurm := servers.StartSlurm(t, servers.SlurmConfig{
+		Release: servers.Slurm2205, Host: s.host.Name, Nodes: nodes, QOS: []string{"urgent"},
+		Users: []servers.SlurmUser{{Name: "ada", UID: jobUID, GID: jobGID, Accounts: []string{"lab", "other"}}},
+		Settings: []string{
+			"AccountingStorageTRES=gres/gpu,gres/gpu:h100",
+			"PartitionName=cores Nodes=n1 MaxTime=60",
+			"PartitionName=same Nodes=n[2-4] Default=YES MaxTime=60",
+		},
+	})
 	return func(ctx context.Context, dir, line string) *exec.Cmd {
-		return exec.CommandContext(ctx, "nsenter", "--target", fmt.Sprint(daemons.Process.Pid), "--mount", "--uts", fmt.Sprintf("--pid=/proc/%d/ns/pid_for_children", daemons.Process.Pid),
-			"setpriv", "--reuid", fmt.Sprint(jobUID), "--regid", fmt.Sprint(jobGID), "--clear-groups", "env", "--chdir", dir, "bash", "-c", line)
+		return slurm.Shell(ctx, jobUID, jobGID, dir, line)
 	}
+}
+
+// slurmNodes waits until a shell condition succeeds, and then describes Runink's nodes for Slurm.
+func (s *jobSite) slurmNodes(t *testing.T, condition string) (nodes []servers.SlurmNode) {
+	listed := s.runCase(t, s.runinkShell, "await '"+condition+"'; sinfo -hN -o '%N %c %m %d %f %G' | uniq")
+	if listed.err != nil {
+		t.Fatal(listed.err, listed.stderr)
+	}
+	for line := range strings.Lines(strings.ReplaceAll(listed.stdout, "(null)", "-")) {
+		var n servers.SlurmNode
+		var gres string
+		if _, err := fmt.Sscan(line, &n.Name, &n.CPUs, &n.Memory, &n.Disk, &n.Features, &gres); err != nil {
+			t.Fatalf("%q: %v", line, err)
+		}
+		n.Features = strings.TrimPrefix(n.Features, "-")
+		if gres != "-" {
+			n.GPUType, n.GPUs = "h100", []string{s.root + "/private/gpu0", s.root + "/private/gpu1"}
+		}
+		nodes = append(nodes, n)
+	}
+	return nodes
 }
 
 // caseResult is the result of running a case against Slurm or Runink.

@@ -36,6 +36,24 @@ func threeNodes(ctx context.Context, t *testing.T, workers int) *namespaces.Clus
 	return testcluster.Start(t, namespaces.New, namespaces.Config{Dir: t.TempDir(), Program: program, Nodes: 3, Workers: workers})
 }
 
+// checkNewSettingsAreRefused uses the current CLI with a cluster of the previous release.
+func checkNewSettingsAreRefused(ctx context.Context, t *testing.T, cli *operator.CLI) {
+	t.Helper()
+	for _, line := range []string{
+		"partition put secret --nodes-with x --allow-groups 100", "partition put secret --nodes-with x --forward",
+		"user put secret --uid 2001 --gid 2000 --herds shop --associations shop=normal", "partition set secret --down", "cluster export", "rollout list",
+	} {
+		if _, err := cli.Run(ctx, strings.Fields(line)...); err == nil || !strings.Contains(err.Error(), "upgrade all control nodes first") {
+			t.Errorf("%s: got %v, want a request to upgrade", line, err)
+		}
+	}
+	for _, kind := range []string{"partition", "user"} {
+		if out, err := cli.Run(ctx, kind, "list"); err != nil || strings.Contains(out, "secret") {
+			t.Errorf("a refused command has stored a %s: %v\n%s", kind, err, out)
+		}
+	}
+}
+
 // A cluster on the previous release is upgraded node by node under load, once with the leader first and once with
 // the leader last. No run, secret, API key or audit record is lost, and the old release's CLI keeps working.
 //
@@ -65,6 +83,9 @@ func TestUpgradeUnderLoad(t *testing.T) {
 			if err := u.CLI.JSON(ctx, &key, "apikey", "create", "--herd", "shop", "--role", "viewer", "--name", "old"); err != nil {
 				t.Fatal(err)
 			}
+
+			newCLI := &operator.CLI{Bin: string(newBinary), Config: c.CLI.Config}
+			checkNewSettingsAreRefused(ctx, t, newCLI)
 
 			l := u.Load(ctx)
 			defer l.Stop()
@@ -101,7 +122,6 @@ func TestUpgradeUnderLoad(t *testing.T) {
 				t.Error("the load completed no runs or no writes")
 			}
 
-			newCLI := &operator.CLI{Bin: string(newBinary), Config: c.CLI.Config}
 			if err := wait.Until(ctx, "the state version is upgraded", func() error {
 				out, err := newCLI.Run(ctx, "cluster", "status")
 				if err == nil && !strings.Contains(out, fmt.Sprintf("state version  %d\n", barn.StateVersion)) {

@@ -34,6 +34,9 @@ var root = filepath.Join("..", "..", "..")
 // debian is the name of the machine that runs systemd.
 const debian = "n2"
 
+// legacyHost is the name of a Debian machine that boots with cgroup v1.
+const legacyHost = "n3"
+
 // site consists of a cluster with one appliance node, and one or more Debian machines.
 type site struct {
 	*vm.Cluster
@@ -140,6 +143,9 @@ func (s *site) powerOn(ctx context.Context, g *Guest, host string) error {
 	m := s.Machine(host)
 	err := m.Configure(func(cfg *qemu.MachineConfig) {
 		cfg.Kernel, cfg.Initrd, cfg.Cmdline = g.Kernel, g.Initrd, Cmdline
+		if host == legacyHost {
+			cfg.Cmdline += " systemd.unified_cgroup_hierarchy=0 systemd.legacy_systemd_cgroup_controller=1"
+		}
 		// QEMU 7.2 keeps its translated code across a reset, and scans a page's translations on every store to that
 		// page. Once the guest has run many programs, the next boot can therefore stall for minutes. So a reboot ends
 		// the QEMU process, and the test starts a new one.

@@ -43,6 +43,7 @@ type Agent struct {
 	NoLinks     bool     // the agent's release cannot run the slices of a linked run
 	Features    []string // see package feature
 	GPUs        []string
+	GPUModels   []string
 	OldGPUs     bool // the agent gives GPUs only to jobs, as release 0.2 does
 	Addresses   []string
 	NotEnforced []string // the limits that the node does not enforce
@@ -178,7 +179,7 @@ func (a *Agent) session(ctx context.Context) error {
 	a.mu.Lock()
 	hello := &v1.Hello{
 		Node: a.Name, BootId: a.BootID, Version: "sim", Capacity: a.Capacity, Program: a.Program, Addresses: a.Addresses,
-		Jobs: a.Jobs, Systems: a.Systems, Gpus: a.GPUs, PipelineGpus: !a.OldGPUs, Streams: a.streams, NotEnforced: a.NotEnforced,
+		Jobs: a.Jobs, Systems: a.Systems, Gpus: a.GPUs, GpuModels: a.GPUModels, PipelineGpus: !a.OldGPUs, Streams: a.streams, NotEnforced: a.NotEnforced,
 		Workers: a.Workers, Links: !a.NoLinks, Features: a.Features,
 	}
 	for _, sl := range a.slices {

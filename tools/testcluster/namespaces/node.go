@@ -42,6 +42,8 @@ type Node struct {
 	Config  nodecfg.Config // takes effect at the next Start
 	Program Program        // takes effect at the next Start
 	Jobs    bool           // whether the agent runs batch jobs; takes effect at the next Start
+	// SubmitOnly makes a node with Jobs run only an agent that serves the Slurm commands. Set it before the first Boot.
+	SubmitOnly bool
 
 	c          *Cluster
 	dir        string // logs and the sources of the node's mounts
@@ -183,7 +185,7 @@ func (n *Node) Boot(ctx context.Context) error {
 		}
 	}
 	for _, name := range []string{Keeper, Server, Agent} {
-		if name == Server && !n.Config.Role.Control() || name != Server && !n.Config.Role.Worker() {
+		if name == Server && !n.Config.Role.Control() || name != Server && !n.Config.Role.Worker() || name == Keeper && n.SubmitOnly {
 			continue
 		}
 		if err := n.Start(name); err != nil {
@@ -201,7 +203,9 @@ func (n *Node) Start(name string) error {
 		args = append(args, "--unenforced", "--watchdog=false", "--cgroup-root", "/run/cgroup/"+n.cgroup+"/herds")
 	case Agent:
 		args = append(args, "--unenforced", "--engine", filepath.Join(filepath.Dir(string(n.Program)), "runink-engine"))
-		if n.Jobs {
+		if n.SubmitOnly {
+			args = append(args, "--jobs", "--settings", n.Settings(), "--submit-only")
+		} else if n.Jobs {
 			args = append(args, "--jobs", "--settings", n.Settings())
 			if err := n.startTunnel(); err != nil {
 				return err
@@ -330,9 +334,12 @@ func (n *Node) Files(dir string, age time.Duration) (files int64, err error) {
 	return files, err
 }
 
+// PID returns the process ID of a running component.
+func (n *Node) PID(name string) int { return n.components[name].cmd.Process.Pid }
+
 // Memory returns a component's resident memory in bytes, excluding file-backed pages.
 func (n *Node) Memory(name string) (int64, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.components[name].cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID(name)))
 	if err != nil {
 		return 0, err
 	}

@@ -55,6 +55,7 @@ type cluster struct {
 	controls   []*controlNode // the members
 	workers    []*workerNode
 	submitHost *node
+	divided    *dividedRuns // nil unless the test has such runs
 }
 
 func newCluster(t *testing.T, h *history, seed uint64) *cluster {

@@ -8,6 +8,8 @@
 //   - the clock, by testing/synctest
 //   - the keeper, whose slices are goroutines that speak the real protocol on real channels
 //
+// The slices of divided runs also run the real engine and packages tasks and tasknet (tasksprogram_test.go).
+//
 // A seed determines the faults and the workload, but not the order in which Go runs goroutines. A failure may
 // therefore not repeat, so its history and logs are kept in build/simulation.
 //

@@ -33,6 +33,12 @@ func (s *simSlice) loadProgram() (func() error, error) {
 	if first.Spec.Stream {
 		return (&counter{simSlice: s}).run, nil
 	}
+	if first.Spec.Params[dividedParam] != "" {
+		if scaling := first.Spec.Scaling; scaling != nil && scaling.Role == slicechan.RoleWorker {
+			s.execution.work, s.execution.attempt = s.spec.ID, 0 // Its epochs are not those of the run.
+		}
+		return func() error { return s.runDivided(first.Spec) }, nil
+	}
 	return func() error { return s.runBatch(first.Spec) }, nil
 }
 

@@ -30,13 +30,37 @@ import (
 
 // checkNode checks the kernel and the mechanisms that isolate slices.
 func checkNode(_ context.Context) []Finding {
+	if host.LocalSystemd().IsSubmitOnly() {
+		return append([]Finding{{Name: "login node", Result: OK, Reason: "this host only submits jobs, which works with any kernel"}, checkClock()}, checkSecurityModules()...)
+	}
 	release := kernelRelease()
 	out := []Finding{checkKernel(release), checkKernelConfig("/", release)}
 	out = append(out, checkIsolation()...)
 	out = append(out, checkNetwork()...)
 	out = append(out, checkClock())
 	if !keeper.OnAppliance() {
-		out = append(out, hostChecks(host.BlockingProblems("/"), host.UnenforcedGuarantees("/", true))...)
+		blocking := host.BlockingProblems("/")
+		out = append(out, hostChecks(blocking, host.UnenforcedGuarantees("/", true))...)
+		if len(blocking) > 0 && len(host.SubmitOnlyProblems("/")) == 0 {
+			out = append(out, Finding{Name: "login node", Result: OK, Reason: "`runink join --submit-only` can make this host a node that only submits jobs"})
+		}
+		out = append(out, checkSecurityModules()...)
+	}
+	return out
+}
+
+// checkSecurityModules reports on SELinux and AppArmor, if they affect this host.
+func checkSecurityModules() (out []Finding) {
+	self, err := os.Executable()
+	if err != nil {
+		return []Finding{findingFromError("SELinux label", "", err)}
+	}
+	blocking, warnings := host.SecurityModules("/", []string{self})
+	for _, problem := range blocking {
+		out = append(out, Finding{Name: problem.Name, Result: Lacking, Reason: problem.Message, NextStep: problem.Hint})
+	}
+	for _, problem := range warnings {
+		out = append(out, Finding{Name: problem.Name, Result: Unknown, Reason: problem.Message, NextStep: problem.Hint})
 	}
 	return out
 }

@@ -20,11 +20,14 @@ type redfish struct {
 	system computerSystem // from the most recent read
 }
 
+const addPathHint = "add the path of this node's system to the address"
+
 type link struct {
 	Path string `json:"@odata.id"`
 }
 
 type computerSystem struct {
+	SystemType string
 	PowerState string
 	Boot       struct {
 		bootOverride
@@ -53,18 +56,47 @@ func openRedfish(ctx context.Context, u *url.URL, password, fingerprint string) 
 	if strings.Trim(u.Path, "/") != "" {
 		return r, nil
 	}
-	var systems struct{ Members []link }
-	_, err := r.get(ctx, "/redfish/v1/Systems", &systems)
-	if err == nil && len(systems.Members) != 1 {
-		err = errs.E(errs.Invalid, "", "the BMC has %d systems: %.500s", len(systems.Members), fmt.Sprintf("%q", systems.Members)).WithField("url").
-			WithHint("add the path of this node's system to the address")
-	}
+	path, err := r.findHost(ctx)
 	if err != nil {
 		r.close()
 		return nil, err
 	}
-	u.Path = systems.Members[0].Path
+	u.Path = path
 	return r, nil
+}
+
+// findHost returns the path of the only system that can be the node. A BMC may also list systems that boot no operating
+// system of the site, such as a GPU baseboard or a DPU. It never guesses among several hosts, as in a chassis of blades.
+func (r *redfish) findHost(ctx context.Context) (string, error) {
+	var systems struct{ Members []link }
+	if _, err := r.get(ctx, "/redfish/v1/Systems", &systems); err != nil {
+		return "", err
+	}
+	if len(systems.Members) == 1 {
+		return systems.Members[0].Path, nil
+	}
+	var hosts []string
+	for _, member := range systems.Members {
+		var system computerSystem
+		if _, err := r.get(ctx, member.Path, &system); err != nil {
+			return "", errs.E(errs.KindOf(err), "", "read one of the BMC's systems: %w", err).WithHint(addPathHint)
+		}
+		if !system.isAccessory(member.Path) {
+			hosts = append(hosts, member.Path)
+		}
+	}
+	if len(hosts) != 1 {
+		return "", errs.E(errs.Invalid, "", "the BMC has %d systems: %.500s", len(systems.Members), fmt.Sprintf("%q", systems.Members)).WithField("url").WithHint(addPathHint)
+	}
+	return hosts[0], nil
+}
+
+// isAccessory reports whether the system at a path is certainly not a host. A missing boot order alone does not show
+// that, because a blade that is off may have none.
+func (s computerSystem) isAccessory(path string) bool {
+	boots := len(s.Boot.Targets) > 0 || s.Boot.BootOptions.Path != "" || s.Boot.Target != ""
+	isGPUBoard := strings.Contains(strings.ToLower(path), "/hgx_")
+	return isGPUBoard || s.SystemType == "DPU" || !boots && s.Actions.Reset.Target == ""
 }
 
 func (r *redfish) state(ctx context.Context) (State, error) {

@@ -19,26 +19,34 @@ type bootOptionResource struct {
 	BootOptionEnabled                                       *bool
 }
 
-// kind classifies an option. Few BMCs set Alias, and some have only vendor-specific device paths.
+// kind classifies an option. Few BMCs set Alias, and some have only vendor-specific device paths or only a name.
 func (o bootOptionResource) kind() string {
 	if o.BootOptionEnabled != nil && !*o.BootOptionEnabled {
 		return "disabled"
 	}
-	text := strings.ToLower(o.Alias + " " + o.UefiDevicePath + " " + o.DisplayName)
+	text := strings.ToLower(strings.Join([]string{o.Alias, o.UefiDevicePath, o.DisplayName, splitWords(o.DisplayName)}, " "))
 	text = regexp.MustCompile(`\b[0-9a-f]{2}([-:][0-9a-f]{2}){5,}`).ReplaceAllString(text, "") // A drive's EUI may have the byte CD.
-	for _, k := range []struct{ kind, pattern string }{                                        // The first match wins: the path for HTTP boot also has a MAC address.
+	// The first match wins: the path for HTTP boot also has a MAC address.
+	for _, k := range []struct{ kind, pattern string }{
 		{"http", `^uefihttp|\buri\(|\bhttp`},
 		{"network", `\bpxe|\bmac\(`},
-		{"cd", `\b(cd|cdrom\d*|dvd|optical)\b`},
+		{"cd", `\b(cd|cdrom\d*|dvd|dvdrom|optical)\b`},
 		{"other", `\busb`},
-		{"disk", `^hdd|\b(hd|nvme|sata|scsi)\(|\bhard (disk|drive)`},
-		{"network", `\bnic\b`}, // In BIOS mode, a card has only a name.
+		{"disk", `\b(hd|nvme|sata|scsi)\(|\b(hdd|ssd)\d*\b|\bhard ?(disk|drive)`},
+		{"network", `\b(nic|network|ethernet|lan)\d*\b`}, // A card in BIOS mode, or a group of options, has only a name.
 	} {
 		if regexp.MustCompile(k.pattern).MatchString(text) {
 			return k.kind
 		}
 	}
 	return "other"
+}
+
+// splitWords adds spaces to a name such as HardDisk or UEFI_Network.
+func splitWords(name string) string {
+	name = regexp.MustCompile(`([A-Za-z])([A-Z][a-z]{2})`).ReplaceAllString(name, "$1 $2")
+	name = regexp.MustCompile(`([a-z]{2})([A-Z]{2})`).ReplaceAllString(name, "$1 $2")
+	return strings.ReplaceAll(name, "_", " ")
 }
 
 // nextOrder returns the boot order of the next boot. A pending order overrides the current one.
@@ -70,7 +78,11 @@ func (r *redfish) bootOptions(ctx context.Context) (options []BootOption, err er
 		if !ok {
 			o = byID[reference(id)]
 		}
-		options = append(options, BootOption{ID: id, Name: o.DisplayName, Kind: o.kind()})
+		name := o.DisplayName
+		if o.Alias+o.UefiDevicePath+name == "" { // Some BMCs describe no options, and use names as IDs.
+			o.DisplayName = id
+		}
+		options = append(options, BootOption{ID: id, Name: name, Kind: o.kind()})
 	}
 	return options, err
 }

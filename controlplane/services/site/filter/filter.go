@@ -106,6 +106,9 @@ func (rules Rules) Narrow(j *v1.Job, d *scheduler.Division) (_ *scheduler.Divisi
 	accepts := func(nodes int) bool {
 		needs := d.MaxNeeds(nodes)
 		vars["nodes"], vars["gpus"], vars["memory_mib"] = int64(nodes), needs.Get("gpu"), needs.Memory>>20
+		if d.GathersGPUs() {
+			vars["tasks"], vars["cpus"] = int64(max(nodes, d.Gather.Tasks)), d.Gather.CPUs(nodes, d.Tasks)
+		}
 		err := rules.check(vars)
 		if err != nil {
 			refusal = fmt.Sprintf("the job may get %d nodes: %v", nodes, err)

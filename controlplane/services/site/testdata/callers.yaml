@@ -1,3 +1,4 @@
 SiteService/Get: [operator]
 SiteService/Put: [operator]
 SiteService/Delete: [operator]
+SiteService/ImportUsage: [operator]

@@ -6,6 +6,9 @@ import "golang.org/x/sys/unix"
 // task.
 const LimitPrefix = "SLURM_RLIMIT_"
 
+// ChosenLimits is set if --propagate has chosen the limits, which overrides the cluster's JobPolicy.node_limits.
+const ChosenLimits = LimitPrefix + "CHOSEN"
+
 // Limits returns the resource limits that are propagated, by their Slurm names. The process limit is not among them,
 // because the kernel counts the processes of all of a user's jobs together.
 func Limits() map[string]int {

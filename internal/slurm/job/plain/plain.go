@@ -8,6 +8,7 @@ import (
 	"context"
 	"encoding/json"
 	"net"
+	"os"
 
 	"github.com/runink/runink/internal/errs"
 )
@@ -19,6 +20,15 @@ const AgentSocket = "/run/runink-jobs/socket"
 // dev`.
 const SocketVariable = "RUNINK_JOB_SOCKET"
 
+// InitName is the name under which the runink binary runs as the init process of a job.
+const InitName = "job-init"
+
+// InJob reports whether this process runs in the sandbox of a job.
+func InJob() bool {
+	_, err := os.Stat("/bundle/" + InitName)
+	return err == nil
+}
+
 // SocketPath returns the path of this protocol's socket, given the path of the JobService socket.
 func SocketPath(socket string) string { return socket + ".json" }
 
@@ -26,7 +36,7 @@ func SocketPath(socket string) string { return socket + ".json" }
 type Request struct {
 	Submit  *Submission `json:"submit,omitempty"`
 	Wait    *Wait       `json:"wait,omitempty"`
-	Cluster bool        `json:"cluster,omitempty"` // request the cluster's name
+	Cluster bool        `json:"cluster,omitempty"` // request the cluster's name and settings
 }
 
 // Wait is a request to wait up to Seconds for a job or array to end.
@@ -42,6 +52,8 @@ type Response struct {
 	End     *End   `json:"end,omitempty"`    // nil if the job has not ended yet
 	Cluster string `json:"cluster,omitempty"`
 	Error   *Error `json:"error,omitempty"`
+
+	Settings Settings `json:"settings,omitzero"`
 }
 
 // End describes how a job ended. For an array, it describes the element with the highest exit code.

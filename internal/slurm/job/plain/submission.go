@@ -38,6 +38,7 @@ type Spec struct {
 	Begin                   int64            `json:"begin,omitempty"`
 	Deadline                int64            `json:"deadline,omitempty"`
 	NoRequeue               bool             `json:"no_requeue,omitempty"`
+	Requeue                 bool             `json:"requeue,omitempty"`
 	Signal                  *Signal          `json:"signal,omitempty"`
 	Comment                 string           `json:"comment,omitempty"`
 	Command                 string           `json:"command,omitempty"`

@@ -30,6 +30,8 @@ const readTimeout = time.Minute
 type Server struct {
 	Jobs    v1.JobServiceServer
 	MaxSize int // maximum size of a submission, encoded as protobuf
+	// OnSettings, if set, receives each answer to a request for the cluster's settings. Calls may be concurrent.
+	OnSettings func(plain.Settings)
 }
 
 // Serve handles connections until ctx is done, and then closes the listener.
@@ -114,7 +116,14 @@ func (s Server) handle(ctx context.Context, req request) (plain.Response, error)
 		return plain.Response{End: endOf(resp.GetWorst())}, err
 	case req.Cluster:
 		resp, err := s.Jobs.ListPartitions(ctx, &v1.ListPartitionsRequest{Brief: true})
-		return plain.Response{Cluster: resp.GetCluster()}, err
+		if err != nil {
+			return plain.Response{}, err
+		}
+		settings := settingsOf(resp)
+		if s.OnSettings != nil {
+			s.OnSettings(settings)
+		}
+		return plain.Response{Cluster: resp.GetCluster(), Settings: settings}, nil
 	}
 	return plain.Response{}, errs.E(errs.Invalid, "read the request", "expected submit, wait or cluster")
 }
@@ -128,4 +137,11 @@ func endOf(j *v1.Job) *plain.End {
 		end.Notice = fmt.Sprintf("job %d ended as %s: %s", j.Id, j.State, cmp.Or(j.Message, j.Reason))
 	}
 	return end
+}
+
+func settingsOf(site *v1.ListPartitionsResponse) plain.Settings {
+	return plain.Settings{
+		Cluster: site.GetCluster(), Release: site.GetSlurm().GetRelease(), ForwardTo: site.GetSlurm().GetForwardTo(),
+		OwnPartitions: site.GetOwnPartitions(), OwnsDefaultPartition: site.GetOwnsDefaultPartition(),
+	}
 }

@@ -1,0 +1,60 @@
+package main
+
+import (
+	"cmp"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/nodelist"
+)
+
+// changeNodes calls change for each node of a host list, and prints the results. It changes nothing if a node is unknown.
+func changeNodes(c *cobra.Command, api *apiclient.Client, list string, change func(name string) (*v1.Node, error)) error {
+	nodes, err := nodelist.Lookup(c.Context(), api, list)
+	if err != nil {
+		return err
+	}
+	nodes, err = nodelist.Each(nodes, (*v1.Node).GetName, func(n *v1.Node) (*v1.Node, error) { return change(n.Name) })
+	if len(nodes) == 0 {
+		return err
+	}
+	return cmp.Or(emitNodes(c, list, nodes), err)
+}
+
+// emitNodes prints the details of a node that was named alone, and a table for a host list.
+func emitNodes(c *cobra.Command, list string, nodes []*v1.Node) error {
+	if !nodelist.IsList(list) {
+		return emitNode(c, nodes[0])
+	}
+	return emit(c, &v1.ListNodesResponse{Nodes: nodes}, func(w io.Writer) { printNodeTable(w, nodes) })
+}
+
+// eachBMC calls fn for each node of a host list. It calls nothing if a node has no BMC. The nodes need not have joined.
+func eachBMC[R any](c *cobra.Command, api *apiclient.Client, list string, fn func(node string) (R, error)) ([]R, error) {
+	names, err := nodelist.Expand(list)
+	if err != nil {
+		return nil, err
+	}
+	if len(names) > 1 {
+		if _, err := powerOf(c, api, names); err != nil {
+			return nil, err
+		}
+	}
+	return nodelist.Each(names, sameName, fn)
+}
+
+// powerOf asks the BMCs of nodes for their state.
+func powerOf(c *cobra.Command, api *apiclient.Client, names []string) ([]*v1.Power, error) {
+	return nodelist.Each(names, sameName, func(name string) (*v1.Power, error) {
+		resp, err := v1.NewPowerServiceClient(api).List(c.Context(), &v1.ListPowerRequest{Node: name})
+		if err != nil {
+			return nil, err
+		}
+		return resp.Nodes[0], nil
+	})
+}
+
+func sameName(name string) string { return name }

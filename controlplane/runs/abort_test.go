@@ -1,0 +1,128 @@
+package runs
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/runs/runstest"
+	"github.com/runink/runink/controlplane/scheduler"
+)
+
+// stagedRun is a run whose slice "rows" writes the staged sink "out", and whose publisher has checked that sink.
+type stagedRun struct {
+	*runstest.Machine
+	t *testing.T
+}
+
+var (
+	exitSuccess     = model.Exit{Reason: model.ExitSuccess}
+	exitKilled      = model.Exit{Reason: model.ExitKilled}
+	exitInvalid     = model.Exit{Reason: "exit", Code: 1, Kind: "invalid", Message: "bad row", Hint: "correct it"}
+	exitUnavailable = model.Exit{Reason: "exit", Code: 1, Kind: "unavailable", Message: "no route"}
+)
+
+func newStagedRun(t *testing.T) stagedRun {
+	t.Helper()
+	sinks := []model.Sink{{Block: "out", URI: "s3://b/out.csv", Staged: true}}
+	r := stagedRun{runstest.WithSinks(t, sinks, model.SliceSpec{Name: "rows"}, model.SliceSpec{Name: "publish-out", Region: 1, Publish: "out"}), t}
+	if err := r.Barn.RaiseStateVersion(t.Context(), 5); err != nil {
+		t.Fatal(err)
+	}
+	r.place(1)
+	r.exit(1, exitSuccess)
+	r.place(0)
+	return r
+}
+
+var stagedSlices = []string{"rows", "publish-out"}
+
+func (r stagedRun) state() model.State {
+	_, st := r.Run(r.t)
+	return st
+}
+
+func (r stagedRun) place(region int) {
+	r.t.Helper()
+	group := lifecycle.PlacedGroup{Run: "r", Region: region, Epoch: r.state().Regions[region].Epoch, Assign: []scheduler.Assignment{{Slice: stagedSlices[region], Node: "a"}}}
+	r.Must(r.t, lifecycle.CmdPlace, lifecycle.Placement{Groups: []lifecycle.PlacedGroup{group}})
+}
+
+func (r stagedRun) exit(region int, exit model.Exit) {
+	r.t.Helper()
+	report := lifecycle.SliceReport{Run: "r", Slice: stagedSlices[region], Epoch: r.state().Regions[region].Epoch, Phase: model.SliceExited, Exit: &exit}
+	r.Must(r.t, lifecycle.CmdStatus, lifecycle.StatusReport{Node: "a", Boot: "b", Slices: []lifecycle.SliceReport{report}})
+}
+
+// However a run with a staged sink ends before its commit, its publisher runs once more, after the other slices are
+// dead. The run then has the first cause as its reason.
+func TestAbortPrecedesTheEnd(t *testing.T) {
+	for name, tt := range map[string]struct {
+		end           func(stagedRun)
+		phase, reason string
+	}{
+		"a slice fails": {func(r stagedRun) { r.exit(0, exitInvalid) }, model.RunFailed, "bad row"},
+		"a quality rule fails": {func(r stagedRun) {
+			r.exit(0, exitSuccess)
+			r.Must(r.t, lifecycle.CmdFail, lifecycle.Failure{Run: "r", Reason: "too few rows"})
+		}, model.RunFailed, "too few rows"},
+		"it is cancelled": {func(r stagedRun) {
+			r.Must(r.t, lifecycle.CmdCancel, lifecycle.Cancellation{Run: "r"})
+			if st := r.state(); st.Abort == nil || st.Abort.IsDiscarding {
+				r.t.Fatalf("state while the slice is alive = %+v, want an abort that waits", st)
+			}
+			r.exit(0, exitKilled)
+		}, model.RunCancelled, "cancelled by test"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newStagedRun(t)
+			tt.end(r)
+			r.Must(t, lifecycle.CmdCancel, lifecycle.Cancellation{Run: "r"}) // too early to end the abort
+			st := r.state()
+			if st.Phase != model.RunRunning || st.Abort == nil || !st.Abort.IsDiscarding || st.Regions[1].Phase != model.RegionPending {
+				t.Fatalf("state = %+v, want a pending publisher that discards", st)
+			}
+			if err := r.Do(lifecycle.CmdCommit, lifecycle.Manifest{Run: "r", Epochs: []uint64{1, 2}}, nil); err == nil {
+				t.Error("an aborting run was committed")
+			}
+			r.place(1)
+			r.exit(1, exitUnavailable)
+			r.Must(t, lifecycle.CmdPublish, lifecycle.Publication{Run: "r"})
+			r.place(1)
+			r.exit(1, exitSuccess)
+			v, st := r.Run(t)
+			if _, live := v.Get(model.LivePrefix + "r"); live || st.Phase != tt.phase || !strings.Contains(st.Reason, tt.reason) || st.Abort != nil || st.StagedLeft != nil {
+				t.Errorf("final state = %+v (live: %t), want %s because of %q, with nothing left", st, live, tt.phase, tt.reason)
+			}
+		})
+	}
+}
+
+// A run whose publisher cannot discard, or is cancelled while it commits, ends and records what it may have left.
+func TestStagedOutputThatRemains(t *testing.T) {
+	for name, end := range map[string]func(stagedRun){
+		"the abort keeps failing": func(r stagedRun) {
+			r.exit(0, exitInvalid)
+			for range lifecycle.MaxRetries + 1 {
+				r.Must(r.t, lifecycle.CmdPublish, lifecycle.Publication{Run: "r"})
+				r.place(1)
+				r.exit(1, exitUnavailable)
+			}
+		},
+		"the commit is cancelled": func(r stagedRun) {
+			r.exit(0, exitSuccess)
+			r.Must(r.t, lifecycle.CmdCommit, lifecycle.Manifest{Run: "r", Epochs: []uint64{1, 1}})
+			r.Must(r.t, lifecycle.CmdCancel, lifecycle.Cancellation{Run: "r"})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newStagedRun(t)
+			end(r)
+			if st := r.state(); !st.Final() || !slices.Equal(st.StagedLeft, []string{"out"}) {
+				t.Errorf("final state = %+v, want a finished run that has left files of sink out", st)
+			}
+		})
+	}
+}

@@ -1,0 +1,2 @@
+ConfigurationService/Export: [operator]
+ConfigurationService/Apply: [operator]

@@ -1,0 +1,27 @@
+package plan
+
+import "strings"
+
+// Staging marks a batch sink whose connector receives the rows before the commit, from the processes that produce
+// them. The sink's part then holds a manifest of receipts instead of rows. It requires plan version 5.
+//
+// The fields are those of connector.Staging.
+type Staging struct {
+	MaxChunks     int   `json:"max_chunks"`
+	MinChunkBytes int64 `json:"min_chunk_bytes,omitempty"`
+}
+
+// FileNumber is the placeholder for the number of a file in the URI of a staged sink.
+const FileNumber = "{#}"
+
+// IsStaged reports whether the block is a sink with Staging.
+func (b *Block) IsStaged() bool { return b.Connector != nil && b.Connector.Staging != nil }
+
+// IsStagedTable reports whether the block is a staged sink whose connector names the files.
+func (b *Block) IsStagedTable() bool { return b.IsStaged() && b.Connector.Staging.MaxChunks == 1 }
+
+// HasIndependentFiles reports whether a staged sink's rows may be divided among any number of files. Each task then
+// writes files of its own.
+func (b *Block) HasIndependentFiles() bool {
+	return b.IsStagedTable() || b.IsStaged() && strings.Contains(b.URI, FileNumber)
+}

@@ -1,0 +1,158 @@
+package files
+
+import (
+	"context"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/sdk/connector"
+)
+
+// StageFunc passes chunks to the connector of a staged sink, like connector.Stager.Stage. It is safe for concurrent use.
+type StageFunc func(ctx context.Context, sink *plan.Block, chunks []connector.Chunk) ([]connector.Receipt, error)
+
+// Staged describes what has been staged for a sink.
+type Staged struct {
+	Receipts []connector.Receipt `json:",omitempty"`
+	Bytes    int64               `json:",omitempty"`
+}
+
+// maxBatchChunks limits the chunks of one request, which the connector uploads concurrently.
+const maxBatchChunks = 64
+
+// uploader stages chunks in batches. One batch is on its way while the next is being filled. The chunks of a file
+// must be consecutive and in order.
+type uploader struct {
+	sink   *StagedSink
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	batch      []connector.Chunk
+	batchBytes int64
+	sending    chan error // nil if no batch is on its way; its sender owns staged until it has answered
+	staged     Staged
+}
+
+func newUploader(ctx context.Context, sink *StagedSink) *uploader {
+	u := &uploader{sink: sink}
+	u.ctx, u.cancel = context.WithCancel(ctx)
+	return u
+}
+
+// add queues a chunk, and keeps its data.
+func (u *uploader) add(c connector.Chunk) error {
+	u.batch = append(u.batch, c)
+	u.batchBytes += int64(len(c.Data))
+	if u.batchBytes < u.sink.batchBytes() && len(u.batch) < maxBatchChunks {
+		return nil
+	}
+	return u.send()
+}
+
+func (u *uploader) send() error {
+	if err := u.wait(); err != nil || len(u.batch) == 0 {
+		return err
+	}
+	batch, size := u.batch, u.batchBytes
+	u.batch, u.batchBytes = nil, 0
+	if first := batch[0]; first.Number > 1 && first.Upload == "" {
+		upload := u.staged.Receipts[len(u.staged.Receipts)-1].Upload
+		for i := 0; i < len(batch) && batch[i].URI == first.URI; i++ {
+			batch[i].Upload = upload
+		}
+	}
+	done := make(chan error, 1)
+	u.sending = done
+	go func() { done <- u.stage(batch, size) }()
+	return nil
+}
+
+func (u *uploader) stage(batch []connector.Chunk, size int64) error {
+	receipts, err := u.sink.Stage(u.ctx, u.sink.Block, batch)
+	if err != nil {
+		return err
+	}
+	if len(receipts) != len(batch) {
+		return errs.E(errs.Internal, "stage output", "got %d receipts for %d chunks", len(receipts), len(batch))
+	}
+	u.staged.Receipts = append(u.staged.Receipts, receipts...)
+	u.staged.Bytes += size
+	return nil
+}
+
+func (u *uploader) wait() error {
+	if u.sending == nil {
+		return nil
+	}
+	err := <-u.sending
+	u.sending = nil
+	return err
+}
+
+// finish stages the remaining chunks.
+func (u *uploader) finish() (Staged, error) {
+	defer u.cancel()
+	if err := u.send(); err != nil {
+		return Staged{}, err
+	}
+	if err := u.wait(); err != nil {
+		return Staged{}, err
+	}
+	return u.staged, nil
+}
+
+// discard interrupts the batch that is on its way.
+func (u *uploader) discard() {
+	u.cancel()
+	_ = u.wait() // the caller has an error of its own
+}
+
+// chunkCutter is the io.Writer for the content of one file. It cuts the content into chunks.
+type chunkCutter struct {
+	to     *uploader
+	uri    string
+	chunks int   // number of chunks so far
+	size   int64 // of the content so far
+	buf    []byte
+}
+
+// chunkSizeSteps is how many times the size of a file's chunks can double. Small chunks need little memory, but only
+// large ones keep a huge file within the connector's limit.
+const chunkSizeSteps = 9
+
+// Write implements io.Writer.
+func (c *chunkCutter) Write(p []byte) (int, error) {
+	c.size += int64(len(p))
+	if c.to.sink.Block.IsStagedTable() {
+		c.buf = append(c.buf, p...)
+		return len(p), nil
+	}
+	limits := c.to.sink.Block.Connector.Staging
+	for rest := p; len(rest) > 0; {
+		full := int(max(limits.MinChunkBytes, 1) << (c.chunks * chunkSizeSteps / limits.MaxChunks))
+		if len(c.buf) == full {
+			if err := c.cut(); err != nil {
+				return 0, err
+			}
+			continue
+		}
+		if c.buf == nil && c.chunks > 0 {
+			c.buf = make([]byte, 0, full)
+		}
+		n := min(len(rest), full-len(c.buf))
+		c.buf, rest = append(c.buf, rest[:n]...), rest[n:]
+	}
+	return len(p), nil
+}
+
+// cut ends the current chunk.
+func (c *chunkCutter) cut() error {
+	c.chunks++
+	if c.chunks > c.to.sink.Block.Connector.Staging.MaxChunks {
+		return errs.E(errs.Invalid, "stage output", "%s is too large for one file", c.uri).
+			WithHint("add %s to the sink's URI, to write numbered files", plan.FileNumber)
+	}
+	data := c.buf
+	c.buf = nil
+	return c.to.add(connector.Chunk{URI: c.uri, Number: c.chunks, Data: data})
+}

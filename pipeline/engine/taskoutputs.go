@@ -1,0 +1,69 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/runink/runink/pipeline/engine/files"
+	"github.com/runink/runink/pipeline/engine/shuffle"
+)
+
+// Manifest is what the winning tasks have staged for a sink.
+type Manifest struct {
+	files.Staged
+	Rows int64
+}
+
+// WriteOutputs writes the parts of a slice that has run as tasks. open returns the blocks of a ChannelOutput, in the
+// order of the stages and tasks. manifests has an entry for each staged sink, by block.
+func WriteOutputs(ctx context.Context, job Job, open func(Channel) *shuffle.Reader, manifests map[int]Manifest) (parts []files.Part, _ error) {
+	r, _, err := prepare(job, nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range r.g.blocks {
+		var part files.Part
+		switch {
+		case b.IsStaged():
+			part, err = r.writeManifest(b, manifests[b.Number])
+		case b.Kind.Output():
+			part, err = r.writeRecords(ctx, b, open(ChannelOutput.Of(b.Number)))
+		default:
+			continue
+		}
+		if err != nil {
+			return nil, r.blockError(b, err)
+		}
+		parts = append(parts, part)
+	}
+	return parts, nil
+}
+
+func (r *Run) writeManifest(b *block, m Manifest) (files.Part, error) {
+	w := r.job.Outputs[b.Name]
+	if w == nil {
+		return files.Part{}, errMissingIO("output", b.Name)
+	}
+	part, err := files.NewPartWriter(b.Block.Block, w, nil, r.job.NoDigests)
+	if err != nil {
+		return files.Part{}, err
+	}
+	err = part.WriteManifest(m.Staged, m.Rows)
+	return part.Part(), err
+}
+
+func (r *Run) writeRecords(ctx context.Context, b *block, from *shuffle.Reader) (files.Part, error) {
+	x, err := r.makeExit(exitSpec{block: b})
+	if err != nil {
+		return files.Part{}, err
+	}
+	file := x.(*fileExit)
+	err = eachBlock(from, func(data []byte) error { return file.Append(splitOutputBlock(data)) })
+	if err == nil {
+		err = file.EndContext(ctx)
+	}
+	if err != nil {
+		file.Discard()
+		return files.Part{}, err
+	}
+	return file.Part(), nil
+}

@@ -1,0 +1,309 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/engine/files"
+	"github.com/runink/runink/pipeline/engine/shuffle"
+	"github.com/runink/runink/sdk/connector"
+)
+
+// The tasks of a run write a staged sink in one of two ways. If its files are independent, each task that produces
+// rows stages its own files at once. Otherwise a file needs the rows of all tasks, in order. The tasks then store their
+// records in ChannelRecords, in buckets by file name, for a later TaskWrite, or for a TaskEncode and a TaskUpload.
+//
+// Those three kinds of task open their inputs as the channels numbered 0, 1 and so on of one kind.
+
+// SinkResult is what a task has done for a staged sink.
+type SinkResult struct {
+	files.Staged
+	// Buckets holds the bytes in each partition of ChannelRecords that has any.
+	Buckets map[int]int64 `json:",omitempty"`
+	// Segments describes the partitions of ChannelEncoded.
+	Segments []files.Segment `json:",omitempty"`
+	// IsStale is true if a TaskUpload has staged nothing, because its segments have been encoded again with other bytes.
+	IsStale bool `json:",omitempty"`
+}
+
+// ChunkPlan is the chunk that a TaskUpload stages.
+type ChunkPlan struct {
+	URI    string
+	Number int
+	Upload string `json:",omitempty"`
+	IsLast bool   `json:",omitempty"`
+	// Segments describes the task's inputs. The last chunk of a file also has all of the file's indexes.
+	Segments []files.Segment
+}
+
+// StagedSinkInfo describes a staged sink of a slice.
+type StagedSinkInfo struct {
+	StepInfo
+	Plan *plan.Block
+	// HasSegments is true if several tasks can encode one file.
+	HasSegments bool
+}
+
+// StagedSinks returns the staged sinks of the slice.
+func (d *Division) StagedSinks() (sinks []StagedSinkInfo, _ error) {
+	for _, b := range d.run.g.blocks {
+		if !b.IsStaged() {
+			continue
+		}
+		sink, err := d.run.stagedSink(b)
+		if err != nil {
+			return nil, d.run.blockError(b, err)
+		}
+		sinks = append(sinks, StagedSinkInfo{stepInfo(b), sink.Block, sink.HasSegments()})
+	}
+	return sinks, nil
+}
+
+// outputChannel returns the channel to which tasks write the records of an output.
+func outputChannel(b *block) Channel {
+	if b.IsStaged() {
+		return ChannelRecords.Of(b.Number)
+	}
+	return ChannelOutput.Of(b.Number)
+}
+
+func (r *Run) stagedSink(b *block) (*files.StagedSink, error) {
+	if r.job.Stage == nil {
+		return nil, errMissingIO("connector", b.Name)
+	}
+	enc, err := r.encoderOf(b.Block)
+	if err != nil {
+		return nil, err
+	}
+	uri, err := r.job.Env.Expand(b.URI)
+	if err != nil {
+		return nil, err
+	}
+	return &files.StagedSink{Block: b.Block.Block, URI: uri, Encoder: enc, Stage: r.job.Stage, Memory: r.job.Memory, Scratch: r.job.Scratch}, nil
+}
+
+func (t *taskRun) setSinkResult(b *block, result SinkResult) {
+	if t.result.Sinks == nil {
+		t.result.Sinks = map[int]SinkResult{}
+	}
+	t.result.Sinks[b.Number] = result
+}
+
+// stagedExit is the exit for a staged sink in a task.
+type stagedExit struct {
+	sink  *files.StagedSink
+	write func(records []byte) error
+}
+
+// Encoder returns the encoder of the sink.
+func (x *stagedExit) Encoder() files.Encoder { return x.sink.Encoder }
+
+func (x *stagedExit) slot() slot { return &byteSlot{} }
+
+func (x *stagedExit) commit(_ context.Context, filled slot) error {
+	return x.write(filled.(*byteSlot).buf)
+}
+
+// captureStaged directs the records of a staged sink to its connector or to its channel.
+func (t *taskRun) captureStaged(ctx context.Context, b *block) error {
+	if err := t.checkMask(b); err != nil {
+		return err
+	}
+	sink, err := t.stagedSink(b)
+	if err != nil {
+		return err
+	}
+	x := &stagedExit{sink: sink}
+	b.exit = t.addExit(b, x)
+	if b.HasIndependentFiles() {
+		w := t.newStagedWriter(ctx, b, sink, false)
+		x.write = func(records []byte) error {
+			_, err := w.Write(records)
+			return err
+		}
+		return nil
+	}
+	buckets := &bucketWriter{to: t.appender(outputChannel(b)), pending: map[int][]byte{}, sizes: map[int]int64{}}
+	x.write = func(records []byte) error { return sink.RecordsByBucket(records, t.Buckets, buckets.add) }
+	t.flushes = append(t.flushes, func() error {
+		t.setSinkResult(b, SinkResult{Buckets: buckets.sizes})
+		return buckets.flush()
+	})
+	return nil
+}
+
+// newStagedWriter returns a writer that ends with the task.
+func (t *taskRun) newStagedWriter(ctx context.Context, b *block, sink *files.StagedSink, isOnly bool) *files.StagedWriter {
+	w := sink.NewWriter(ctx, t.Ordinal)
+	t.discards = append(t.discards, w.Discard)
+	t.flushes = append(t.flushes, func() error {
+		staged, err := w.Finish(isOnly)
+		t.setSinkResult(b, SinkResult{Staged: staged})
+		return t.blockError(b, err)
+	})
+	return w
+}
+
+// maxBucketedBytes limits the records that a task buffers for all buckets of a sink.
+const maxBucketedBytes = 4 << 20
+
+// bucketWriter combines the records of each bucket into blocks.
+type bucketWriter struct {
+	to       shuffle.Appender
+	pending  map[int][]byte
+	buffered int
+	sizes    map[int]int64
+}
+
+func (w *bucketWriter) add(bucket int, records []byte) error {
+	if len(records) == 0 {
+		return nil
+	}
+	w.pending[bucket] = append(w.pending[bucket], records...)
+	w.buffered += len(records)
+	w.sizes[bucket] += int64(len(records))
+	if w.buffered >= maxBucketedBytes {
+		return w.flush()
+	}
+	if len(w.pending[bucket]) >= shuffle.BlockBytes {
+		return w.flushBucket(bucket)
+	}
+	return nil
+}
+
+func (w *bucketWriter) flushBucket(bucket int) error {
+	block := w.pending[bucket]
+	if len(block) == 0 {
+		return nil
+	}
+	w.pending[bucket] = block[:0]
+	w.buffered -= len(block)
+	return w.to(bucket, block, shuffle.Size{Bytes: int64(len(block))})
+}
+
+// flush writes all buckets, and frees their buffers.
+func (w *bucketWriter) flush() error {
+	for _, bucket := range slices.Sorted(maps.Keys(w.pending)) {
+		if err := w.flushBucket(bucket); err != nil {
+			return err
+		}
+	}
+	clear(w.pending)
+	return nil
+}
+
+// runSinkTask runs a TaskWrite, a TaskEncode or a TaskUpload.
+func (t *taskRun) runSinkTask(ctx context.Context, b *block) error {
+	sink, err := t.stagedSink(b)
+	if err != nil {
+		return err
+	}
+	return t.runBetweenStages(b, func(*countDelta) error {
+		switch t.Kind {
+		case TaskWrite:
+			return t.copyRecords(t.newStagedWriter(ctx, b, sink, true))
+		case TaskEncode:
+			return t.encodeSegments(b, sink)
+		}
+		return t.uploadChunk(ctx, b, sink)
+	})
+}
+
+func (t *taskRun) copyRecords(to io.Writer) error {
+	for i := 0; ; i++ {
+		from := t.io.Open(ChannelRecords.Of(i))
+		if from == nil {
+			return nil
+		}
+		err := eachBlock(from, func(data []byte) error {
+			_, err := to.Write(data)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// eachBlock passes the blocks of a reader to f, which must not retain them, and closes the reader.
+func eachBlock(from *shuffle.Reader, f func(data []byte) error) error {
+	defer from.Close()
+	for {
+		block, err := from.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if err := f(block.Data); err != nil {
+			return err
+		}
+		from.Release(block)
+	}
+}
+
+func (t *taskRun) encodeSegments(b *block, sink *files.StagedSink) error {
+	to := t.appender(ChannelEncoded.Of(b.Number))
+	w := sink.NewSegmentWriter(func(number int, data []byte) error {
+		return to(number, data, shuffle.Size{Bytes: int64(len(data))})
+	})
+	if err := t.copyRecords(w); err != nil {
+		w.Discard()
+		return err
+	}
+	segments, err := w.Finish()
+	t.setSinkResult(b, SinkResult{Segments: segments})
+	return err
+}
+
+func (t *taskRun) uploadChunk(ctx context.Context, b *block, sink *files.StagedSink) (err error) {
+	chunk := connector.Chunk{URI: t.Chunk.URI, Number: t.Chunk.Number, Upload: t.Chunk.Upload}
+	if chunk.Number == 1 {
+		if chunk.Data, err = sink.FileHeader(); err != nil {
+			return err
+		}
+	}
+	var index []byte
+	for i, segment := range t.Chunk.Segments {
+		to := &chunk.Data
+		if segment.IsIndex {
+			to = &index
+		}
+		start := len(*to)
+		if *to, err = t.appendInput(*to, ChannelEncoded.Of(i)); err != nil {
+			return err
+		}
+		if !segment.Holds((*to)[start:]) {
+			t.setSinkResult(b, SinkResult{IsStale: true})
+			return nil
+		}
+	}
+	if t.Chunk.IsLast {
+		footer, err := sink.FileFooter(index)
+		if err != nil {
+			return err
+		}
+		chunk.Data = append(chunk.Data, footer...)
+	}
+	staged, err := sink.StageChunk(ctx, chunk)
+	t.setSinkResult(b, SinkResult{Staged: staged})
+	return err
+}
+
+// appendInput appends the blocks of an input to dst.
+func (t *taskRun) appendInput(dst []byte, c Channel) ([]byte, error) {
+	from, err := t.open(c)
+	if err != nil {
+		return nil, err
+	}
+	err = eachBlock(from, func(data []byte) error {
+		dst = append(dst, data...)
+		return nil
+	})
+	return dst, err
+}

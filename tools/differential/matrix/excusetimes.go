@@ -1,0 +1,31 @@
+package matrix
+
+import "strings"
+
+// isOracleFaultOnTimes holds the faults of the databases that concern dates and times.
+func (f failure) isOracleFaultOnTimes() bool {
+	has := func(text string) bool { return strings.Contains(f.query, text) }
+	switch {
+	case f.is("epoch_ns"): // DuckDB shows the number that stands for infinity.
+		return has("infinity") && strings.Contains(f.meaning.String(), "9223372036854775807")
+	case f.is("age"): // With a zone, it computes with that number.
+		return has("infinity") && has("WITH TIME ZONE") && f.got.isNull()
+	case f.is("time_bucket") && f.got.typ == "DATE" && f.verdict == wrongValue: // It drops the minutes of an offset before it adds that to a date.
+		return has("-90 minutes")
+	case f.is("time_bucket|date_bin"): // Both check the width and the origin only for a finite time.
+		return has("infinity") && f.failsWith("must be above 0|not defined for an infinite")
+	case f.is("timezone|at_time_zone") && has("infinity"): // DuckDB checks the zone only for a finite time.
+		return f.failsWith("unknown time zone")
+	case f.is("date_trunc") && f.meaning.status == refused: // Only PostgreSQL takes a zone, and its centuries and units are not those of the default dialect.
+		return matches("century|millennium|isoyear", f.query)
+	case f.is("timezone|at_time_zone"): // DuckDB gives Oslo the oldest offset of Berlin.
+		return has("Europe/Oslo") && matches(`'(0001|1582)-\d\d-\d\d' AS DATE`, f.query) && f.verdict == wrongValue
+	case f.is("cast_time"): // Its TRY_CAST fails.
+		return has("TRY_CAST") && f.got.isNull() && strings.Contains(f.meaning.message, "TIME of infinite")
+	case f.is("op_multiply"): // It refuses the factor, and PostgreSQL rounds it to a float.
+		return has("'9007199254740993'") && f.got.typ == "INTERVAL" && f.meaning.status == rejected && f.verdict == wrongValue
+	case f.is("op_divide"): // Both round the share of a month to a millionth of a day.
+		return matches("month|year", f.query) && f.got.typ == "INTERVAL" && f.differsByAtMost(0.05)
+	}
+	return false
+}

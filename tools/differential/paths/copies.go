@@ -1,0 +1,120 @@
+package paths
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/local"
+)
+
+// copyPlace is where Runink puts its own copy of a table.
+type copyPlace struct {
+	name  string
+	store *store
+	// keeps lists the types that the store lacks, but that a copy must not lose.
+	keeps []string
+	// only limits the types, unless it is empty.
+	only []string
+	// arguments returns those of @sink and @source.
+	arguments func(*env) (sink, source string)
+}
+
+var orderedTexts = []string{"interval", "enum"}
+
+func fileCopy(s *store) copyPlace {
+	p := copyPlace{name: s.name, store: s, arguments: func(*env) (string, string) {
+		uri := `"file://copy.` + s.name + `"`
+		return uri, uri
+	}}
+	if !s.untyped {
+		p.keeps = []string{"enum"}
+	}
+	return p
+}
+
+// partitionedCopy has the column only in the names of directories.
+func partitionedCopy(s *store) copyPlace {
+	p := fileCopy(s)
+	p.name = "directories of " + s.name
+	p.only = orderedTexts
+	p.arguments = func(*env) (string, string) {
+		const rest = `/part.%s", hive_partitioning=true`
+		return fmt.Sprintf(`"file://copy/v={v}`+rest, s.name), fmt.Sprintf(`"file://copy/*`+rest, s.name)
+	}
+	return p
+}
+
+var icebergCopy = copyPlace{name: "iceberg", store: iceberg, keeps: orderedTexts, arguments: func(e *env) (string, string) {
+	e.build("runink-connect-iceberg")
+	uri := fmt.Sprintf(`"iceberg://%s"`, e.path("copy"))
+	return uri, uri
+}}
+
+func copyPlaces() []copyPlace {
+	files := filter(stores, func(s *store) bool { return s.file && !s.readOnly })
+	partitioned := filter(files, func(s *store) bool { return !s.untyped || s == csv })
+	return slices.Concat(each(files, fileCopy), each(partitioned, partitionedCopy), []copyPlace{icebergCopy})
+}
+
+func copies() []*variation {
+	return slices.Concat(each(copyPlaces(), copiedTo), each(copyPlaces(), copiedByOldestLanguage))
+}
+
+func (p copyPlace) holds(c column) bool {
+	if p.only != nil && !c.typ.is(p.only...) {
+		return false
+	}
+	asText := map[string]string{}
+	for _, name := range p.keeps {
+		asText[name] = "VARCHAR"
+	}
+	return c.spelled || p.store.provides(column{typ: c.typ.replace(asText)})
+}
+
+// route copies the input under a language version, and then queries the copy under the newest.
+func (p copyPlace) route(v lang.Version) *route {
+	return &route{run: func(e *env, j job) error {
+		blocks, err := j.writeInput(e, "t")
+		if err != nil {
+			return err
+		}
+		sink, source := p.arguments(e)
+		if err := e.runAs(v, append(blocks, "@sink("+sink+")")...); err != nil {
+			return err
+		}
+		blocks = j.sourceBlocks(p.store, "t", source)
+		if j.column.typ.is("interval") { // Runink's own text needs no declaration.
+			blocks = []string{sourceBlock("t", source)}
+		}
+		dsl, err := j.pipelineAfter(e, blocks)
+		if err != nil {
+			return err
+		}
+		return e.run(dsl, local.Options{})
+	}}
+}
+
+// copiedTo queries Runink's own copy of the input.
+func copiedTo(p copyPlace) *variation {
+	v := &variation{name: "copied to " + p.name, limits: p.store, apply: func(_, b *job) bool {
+		b.route = p.route(lang.NewestVersion())
+		return p.holds(b.column)
+	}}
+	if !p.store.file {
+		v.tier = p.store.tier
+	}
+	return v
+}
+
+// copiedByOldestLanguage covers the database types that language 0.4 writes as text, whose order is then not theirs.
+func copiedByOldestLanguage(p copyPlace) *variation {
+	v := copiedTo(p)
+	v.name += " by " + lang.Versions()[0].Name
+	v.apply = func(_, b *job) bool {
+		b.route = p.route(lang.Versions()[0])
+		isOrdered := b.probe == rankProbe || b.probe.name == "less"
+		return b.source == postgres && b.column.typ.is(orderedTexts...) && p.holds(b.column) && isOrdered
+	}
+	return v
+}

@@ -1,0 +1,223 @@
+//go:build cluster
+
+package processes
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/tools/duckdb"
+	"github.com/runink/runink/tools/servers"
+	"github.com/runink/runink/tools/testcluster"
+	"github.com/runink/runink/tools/testcluster/namespaces"
+)
+
+// eventFiles files of gzipped CSV hold eventsPerFile rows each.
+const (
+	eventFiles    = 24
+	eventsPerFile = 5000
+)
+
+// eventLake is a cluster of one control node and three workers, with events in S3.
+type eventLake struct {
+	*lake
+	store  *servers.S3
+	reader *duckdb.Session
+}
+
+func newEventLake(ctx context.Context, t *testing.T) *eventLake {
+	program, err := Build(ctx, "", false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	store := servers.StartS3(t)
+	store.Bucket(t, "lake")
+	c := testcluster.Start(t, namespaces.New, namespaces.Config{Dir: t.TempDir(), Program: program, Nodes: 1, Workers: 3, Jobs: true})
+	l := &eventLake{lake: &lake{warehouseUser: &warehouseUser{t: t, dir: t.TempDir(), c: c}, changed: make(chan struct{})}, store: store}
+	l.endpoint = store.Proxy(t, namespaces.Operator, func(w http.ResponseWriter, r *http.Request) bool {
+		if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil && from.Addr() == c.Nodes[0].Address {
+			t.Errorf("the control node has sent %s %s", r.Method, r.URL.Path)
+		}
+		return l.intercept(w, r)
+	})
+	t.Cleanup(func() { l.hold(nil) })
+	secret := store.Key + ":" + store.Secret
+	c.CLI.Env = []string{"AWS_REGION=us-east-1", "AWS_EC2_METADATA_DISABLED=true", "RUNINK_SECRET_STORE=" + secret}
+	l.mustRun("herd", "put", "sales")
+	l.mustRun("secret", "put", "--herd", "sales", "--file", l.write("keys", secret), "store")
+	l.mustRun("herd", "egress", "allow", "sales", strings.TrimPrefix(l.endpoint, "http://"))
+	for _, n := range c.Nodes[1:] {
+		l.mustRun("node", "label", n.Name, "worker=true")
+	}
+	if l.reader, err = duckdb.Start(ctx, "../../..", t.TempDir(), 1); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.reader.Close() }) // the test's context has already stopped it
+	l.writeEvents()
+	return l
+}
+
+func (l *eventLake) writeEvents() {
+	r := rand.New(rand.NewPCG(7, 7))
+	l.must(os.MkdirAll(l.store.File("s3://lake/events"), 0o755))
+	for file := range eventFiles {
+		text := []byte("id,day,note\n")
+		for i := range eventsPerFile {
+			text = fmt.Appendf(text, "%d,2026-03-%02d,event-%016x\n", file*eventsPerFile+i, 1+r.IntN(20), r.Uint64())
+		}
+		var packed bytes.Buffer
+		w := gzip.NewWriter(&packed)
+		_, err := w.Write(text)
+		l.must(errors.Join(err, w.Close()))
+		l.must(os.WriteFile(l.store.File(fmt.Sprintf("s3://lake/events/%02d.csv.gz", file)), packed.Bytes(), 0o644))
+	}
+}
+
+// submit starts a run that copies the events to a key. rule is an annotation of the source.
+func (l *eventLake) submit(key, rule, taskSize string) (id string) {
+	access := `endpoint="` + l.endpoint + `", on_error=fail) @secret("store", as="auth")`
+	file := l.write("copy.dsl", "@language(\"0.5\")\n@affinity(label=\"worker=true\")\nFeature: Copy\n\n"+`@source("s3://lake/events/*.csv.gz", name="events", `+access+" "+rule+"\n\n"+
+		`@sink("s3://lake/`+key+`", name="out", `+access+"\n")
+	l.mustRun("build", file, "--out", file+".bundle")
+	return strings.TrimSpace(l.mustRun("run", file+".bundle", "--herd", "sales", "--task-size", taskSize))
+}
+
+// awaitEnd lets a run finish in the given state, and checks that it has left no upload.
+func (l *eventLake) awaitEnd(ctx context.Context, id, state string) *v1.Run {
+	l.t.Helper()
+	l.hold(nil)
+	run := l.await(ctx, id, "the end of the run", func(r *v1.Run) bool { return r.Ended != nil })
+	if run.State != state || strings.Contains(run.Reason, "could not be removed") {
+		l.t.Fatalf("want a run that has %s:\n%s", state, l.describeRun(id))
+	}
+	if n := l.uploads(); n > 0 {
+		l.t.Errorf("%d uploads are left:\n%s", n, l.describeRun(id))
+	}
+	return run
+}
+
+// uploads counts the unfinished uploads in the directory where versitygw keeps them.
+func (l *eventLake) uploads() int {
+	all, err := filepath.Glob(l.store.File("s3://lake/.sgwtmp/multipart/*/*"))
+	l.must(err)
+	return len(all)
+}
+
+func (l *eventLake) awaitUploads(ctx context.Context, id string) *v1.Run {
+	l.t.Helper()
+	return l.await(ctx, id, "two workers and some uploads", func(r *v1.Run) bool { return r.GetScaling().GetWorkers() == 2 && l.uploads() >= 3 })
+}
+
+// checkRows compares the Parquet files below a key with the events.
+func (l *eventLake) checkRows(dir string) {
+	l.t.Helper()
+	const summary = "SELECT count(*), count(DISTINCT id), sum(hash(id::bigint, day::date, note)) FROM "
+	got, err := l.reader.Query(summary + duckdb.Quote(l.store.File("s3://lake/"+dir+"/**/*.parquet")))
+	l.must(err)
+	want, err := l.reader.Query(summary + duckdb.Quote(l.store.File("s3://lake/events/*.csv.gz")))
+	l.must(err)
+	for i, value := range want.Rows[0] {
+		if *got.Rows[0][i] != *value {
+			l.t.Errorf("column %d of %q is %s, want %s", i+1, summary, *got.Rows[0][i], *value)
+		}
+	}
+}
+
+func (l *eventLake) checkAbsent(dir string) {
+	l.t.Helper()
+	if entries, err := os.ReadDir(l.store.File("s3://lake/" + dir)); !errors.Is(err, fs.ErrNotExist) {
+		l.t.Errorf("%s has %v, %v; want nothing", dir, entries, err)
+	}
+}
+
+// Gzipped CSV in S3 becomes Parquet on three nodes. The tasks write it, and whatever fails leaves nothing behind.
+//
+//test:covers pipeline/tasks pipeline/engine pipeline/connect pipeline/runtime connectors/s3 sdk/connector controlplane/runs/lifecycle
+func TestTasksWriteToS3(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Minute)
+	defer cancel()
+	l := newEventLake(ctx, t)
+	subtest := func(name string, f func(t *testing.T)) {
+		t.Run(name, func(t *testing.T) {
+			l.t = t
+			f(t)
+		})
+	}
+	const small = "64Ki"
+	lastFile := func(object string) bool {
+		return strings.HasSuffix(object, fmt.Sprintf("/events/%02d.csv.gz", eventFiles-1))
+	}
+	subtest("a small run", func(t *testing.T) {
+		id := l.submit("small/events.parquet", "", "32Mi")
+		run := l.awaitEnd(ctx, id, "succeeded")
+		l.checkRows("small")
+		info, err := os.Stat(l.store.File("s3://lake/small/events.parquet"))
+		l.must(err)
+		if out := run.Outputs[0]; run.Scaling != nil || !out.External || out.Bytes != info.Size() || out.Rows != eventFiles*eventsPerFile {
+			t.Errorf("want one slice and an external output of %d bytes:\n%s", info.Size(), l.describeRun(id))
+		}
+		if _, err := l.c.Run(ctx, "artifact", "get", id+"/out"); err == nil || !strings.Contains(err.Error(), "s3://lake/small/events.parquet") {
+			t.Errorf("artifact get: %v; want an error that names the object", err)
+		}
+		report, err := l.c.CLI.Cmd(ctx, "forget", "event-1", "--column", "note", "--herd", "sales", "--dry-run").CombinedOutput()
+		if err != nil || !bytes.Contains(report, []byte("keeps no copy")) {
+			t.Errorf("forget: %v; want a report that names the sink:\n%s", err, report)
+		}
+	})
+	subtest("a worker's node loses power while it writes", func(t *testing.T) {
+		l.hold(func(object string) bool { return strings.Contains(object, "day=2026-03-07") })
+		id := l.submit("by-day/day={day}/events.parquet", "", small)
+		var victim *namespaces.Node
+		for _, n := range l.slicesWithRole(l.awaitUploads(ctx, id), "worker") {
+			victim = n
+		}
+		l.must(victim.PowerOff())
+		run := l.awaitEnd(ctx, id, "succeeded")
+		l.checkRows("by-day")
+		if out := run.Outputs[0]; out.Parts[0].Bytes > out.Bytes/100 {
+			t.Errorf("the control node stores %d bytes for an output of %d", out.Parts[0].Bytes, out.Bytes)
+		}
+		l.must(errors.Join(victim.Boot(ctx), l.c.Ready(ctx)))
+	})
+	subtest("the coordinator is killed halfway", func(t *testing.T) {
+		l.hold(lastFile)
+		id := l.submit("numbered/part-{#}.parquet", "", small)
+		for _, n := range l.slicesWithRole(l.awaitUploads(ctx, id), "coordinator") {
+			if killed, err := n.KillSlice("*"); killed == 0 || err != nil {
+				t.Fatalf("killed %d slices: %v", killed, err)
+			}
+		}
+		l.awaitEnd(ctx, id, "succeeded")
+		l.checkRows("numbered")
+		l.awaitEnd(ctx, l.submit("numbered/part-{#}.parquet", "", "32Mi"), "succeeded") // One file replaces many.
+		l.checkRows("numbered")
+	})
+	subtest("a quality rule fails", func(t *testing.T) {
+		run := l.awaitEnd(ctx, l.submit("refused/day={day}/events.parquet", `@quality("duplicateValues", column=day)`, small), "failed")
+		if stageNamed(run, "start the large files of out").GetDone() == 0 || !strings.Contains(run.Reason, "duplicateValues") {
+			t.Errorf("want a run that has written, and then failed its rule:\n%s", l.describeRun(run.Id))
+		}
+		l.checkAbsent("refused")
+	})
+	subtest("the run is stopped", func(*testing.T) {
+		l.hold(lastFile)
+		id := l.submit("stopped/{#}.parquet", "", small)
+		l.awaitUploads(ctx, id)
+		l.mustRun("stop", id)
+		l.awaitEnd(ctx, id, "cancelled")
+		l.checkAbsent("stopped")
+	})
+}

@@ -1,0 +1,3 @@
+module example.org/sleeper
+
+go 1.26
