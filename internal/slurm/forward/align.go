@@ -36,8 +36,17 @@ func (t *table) gaps() (gaps []gap) {
 	return gaps
 }
 
-// align widens the columns of two tables with the same titles until they match. sinfo makes some columns as wide as
-// their longest value.
+// fitsColumnsToValues reports whether some columns are as wide as their longest value, as in the default formats of
+// sinfo. Any other format gives both systems the same widths, and its rows may only appear to form columns.
+func (v *Invocation) fitsColumnsToValues() bool {
+	if v.Name != "sinfo" || v.line.Has("Format") {
+		return false
+	}
+	format := v.line.Text("format")
+	return format == "" || strings.Contains(format, "%#") || strings.Contains(format, "%.#")
+}
+
+// align widens the columns of two tables with the same titles until they match.
 func align(a, b *table) {
 	first, second := a.gaps(), b.gaps()
 	if len(first) != len(second) {

@@ -58,7 +58,7 @@ func (v *Invocation) merge(theirs, ours string, combine combiner) (string, error
 		}
 		return theirs + ours, nil // The systems have different columns, as for --format=all.
 	}
-	if v.Name == "sinfo" {
+	if v.fitsColumnsToValues() {
 		align(&a, &b)
 	}
 	if len(a.header) == 0 {

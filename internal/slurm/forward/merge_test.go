@@ -59,6 +59,8 @@ func TestMerge(t *testing.T) {
 		{"squeue", "", "ID\n2\n", "ID\n2\n"},
 		{"sacct", "ID \n-- \n1  \n", "ID \n-- \n2  \n", "ID \n-- \n1  \n2  \n"},
 		{"sacct", "A B\n1 1\n", "A\n2\n", "A B\n1 1\nA\n2\n"},
+		{"sinfo -o %N,%7R,", "LIST,PART   ,\nn[1-5],cpu    ,\n", "LIST,PART   ,\nn6,gpu    ,\n", "LIST,PART   ,\nn[1-5],cpu    ,\nn6,gpu    ,\n"},
+		{"sinfo -o %#P|", "P   |\ncpu |\n", "P     |\nlarge |\n", "P     |\ncpu   |\nlarge |\n"},
 		{"sprio", "A B\n", "A\n2\n", "A\n2\n"},
 		{"sprio", "A B\n1 1\n", "A\n", "A B\n1 1\n"},
 		{"scontrol", "No jobs in the system\n", "JobId=2\n", "JobId=2\n"},

@@ -51,7 +51,7 @@ func modelSinfo(format string, hasTitles bool, nodes []modelNode) (text string) 
 // The rows of both systems add up to those that a single system would print for all nodes.
 func TestTotals(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		format := rapid.StringMatching(`(x ?)?(%(7|\.4)?[RtDFN][,|]){1,4}`).Draw(t, "format")
+		format := rapid.StringMatching(`(x ?)?(%(7|\.4)?[RtDFN][,| ]){1,4}`).Draw(t, "format")
 		var nodes []modelNode
 		for _, digit := range rapid.Permutation(strings.Split("123456", "")).Draw(t, "names") {
 			nodes = append(nodes, modelNode{"n" + digit, rapid.StringMatching("cpu|gpu").Draw(t, "partition"), rapid.StringMatching("idle|mix").Draw(t, "state")})
