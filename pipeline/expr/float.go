@@ -22,7 +22,7 @@ func toFloat(n *Node) *Node {
 	case n.Kind != Int && n.Kind != Decimal:
 		return n
 	case n.Op == OpConst && ops.IsExactFloat(n.Int):
-		return &Node{Op: OpConst, Kind: Float, Float: float64(n.Int) / math.Pow10(n.Scale)}
+		return &Node{Op: OpConst, Kind: Float, Float: ops.FloatFromDecimal(nil, n.Int, n.Scale)}
 	}
 	return &Node{Op: OpFloat, Kind: Float, Nullable: n.Nullable, Args: []*Node{n}}
 }

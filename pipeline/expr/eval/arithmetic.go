@@ -199,7 +199,11 @@ func toFloat(value Value, scale int) Value {
 		v.Null = append(v.Null, a.Null...)
 		out := v.Floats()
 		for i, w := range a.N[:len(out)] {
-			out[i] = float64(w) / unit
+			if scale == 0 || ops.DividesAsFloat(w, scale) {
+				out[i] = float64(w) / unit
+			} else {
+				out[i] = ops.FloatFromDecimal(nil, w, scale)
+			}
 		}
 		for i, hi := range a.Hi {
 			if hi != 0 {

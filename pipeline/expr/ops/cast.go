@@ -363,10 +363,5 @@ func IntFromDecimal(e *error, v int64, scale int) int64 {
 	return WholeUnits(v, int64(scale))
 }
 
-// FloatFromDecimal returns the float nearest to v.
-func FloatFromDecimal(_ *error, v int64, scale int) float64 {
-	return float64(v) / float64(pow10(int64(scale)))
-}
-
 // TextFromDecimal formats v with all its decimal places.
 func TextFromDecimal(_ *error, v int64, scale int) string { return FormatDecimal(v, int64(scale)) }
