@@ -96,6 +96,8 @@ func castNumber(v Value, from, to Type) (Value, bool) {
 			return single, math.IsInf(single, 0) == math.IsInf(f, 0)
 		}
 		return f, true
+	case isFloat && to.Kind == DecimalKind && to.Digits > 0 && math.Abs(f) >= math.Pow10(int(to.Digits-to.Scale)):
+		return nil, false // The float 1e38 is slightly less than that number, but stands for it.
 	case isFloat && (to.Kind == IntegerKind || f == math.Trunc(f)):
 		return to.fromRat(new(big.Rat).SetFloat64(math.RoundToEven(f)))
 	case !isFloat && from.Scale == to.Scale:

@@ -21,10 +21,10 @@ func (e *exprBinder) castExpr(n *syntax.Cast) *logical.Expr {
 		}
 		// The elements may have no common type.
 		return makeList(list.Pos(), mapAll(list.Elements, func(x syntax.Expr) *logical.Expr {
-			return e.castElement(e.bind(withMemberCasts(x, n.Type.Of[0])), logical.ElementOf(to))
+			return e.castElement(e.bind(withMemberCasts(x, n.Type.Of[0], n.Try)), logical.ElementOf(to))
 		}), logical.ElementOf(to))
 	}
-	value := e.bind(withMemberCasts(n.X, n.Type))
+	value := e.bind(withMemberCasts(n.X, n.Type, n.Try))
 	keepsDigits := n.Type.Name == "numeric" && len(n.Type.Modifiers) == 0 && value.Type.IsExact()
 	if keepsDigits && e.Postgres {
 		return asNumeric(value)
@@ -213,7 +213,7 @@ func withinDigits(s *logical.Expr, from, to types.Type) *logical.Expr {
 }
 
 // withMemberCasts casts each member of a written struct, because NULL and [] would otherwise become integers first.
-func withMemberCasts(x syntax.Expr, t *syntax.Type) syntax.Expr {
+func withMemberCasts(x syntax.Expr, t *syntax.Type, isTry bool) syntax.Expr {
 	f, ok := x.(*syntax.Call)
 	if !ok || f.Name != "struct_pack" || t.Name != "struct" {
 		return x
@@ -224,7 +224,7 @@ func withMemberCasts(x syntax.Expr, t *syntax.Type) syntax.Expr {
 		if !ok || !slices.Contains(t.Labels, m.Name) {
 			return arg
 		}
-		return &syntax.NamedArg{At: m.At, Name: m.Name, X: &syntax.Cast{At: m.At, X: m.X, Type: t.Of[slices.Index(t.Labels, m.Name)]}}
+		return &syntax.NamedArg{At: m.At, Name: m.Name, X: &syntax.Cast{At: m.At, X: m.X, Type: t.Of[slices.Index(t.Labels, m.Name)], Try: isTry}}
 	})
 	return f
 }

@@ -2,6 +2,8 @@ package sql
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
@@ -37,6 +39,7 @@ func coalesce(at offset, list ...*logical.Expr) *logical.Expr {
 }
 
 func compare(at offset, operator string, l, r *logical.Expr) *logical.Expr {
+	l, r = widenedFor(l, r), widenedFor(r, l)
 	l, r = comparableOperands(at, operator, adapt(l, r), adapt(r, l))
 	if operator != "=" && operator != "<>" {
 		l, r = rankedOperands(l, r)
@@ -55,6 +58,19 @@ func compare(at offset, operator string, l, r *logical.Expr) *logical.Expr {
 		return s.With(logical.OpEqual)
 	}
 	return s
+}
+
+// widenedFor makes a real a double if it is compared with a double literal that no real equals. The engine would round
+// that literal instead, which is right only for an exact number such as 0.1.
+func widenedFor(s, other *logical.Expr) *logical.Expr {
+	if s.Type != types.Float32 || other.Type != types.Float64 {
+		return s
+	}
+	v, err := strconv.ParseFloat(strings.Trim(other.Spelling, "()"), 64)
+	if err != nil || v == float64(float32(v)) {
+		return s
+	}
+	return corrected(cast(s.At, s, types.Float64), s, "this real is compared with a double that is rounded to a real")
 }
 
 // negations maps each comparison to its opposite.

@@ -68,15 +68,15 @@ func in(at offset, value *logical.Expr, list []*logical.Expr) *logical.Expr {
 	hasSet := func(t types.Type) bool {
 		return t != types.Null && !logical.NeedsKernels(t) && (t == types.UUID) == (value.Type == types.UUID)
 	}
-	for _, element := range list {
-		element = adapt(element, value)
+	for _, written := range list {
+		element := adapt(written, value)
 		// A set has neither SQL's rule for NaN, nor can it hold a fraction for an integer.
 		fits := expr.KindFor(element.Type) == kind && kind != expr.JSON && kind != expr.Float || element.Op == logical.OpNumber && (kind == expr.Float || kind == expr.Decimal)
 		needsConversion := value.Op == logical.OpText && element.Type == types.Binary
 		if fits && !needsConversion && hasSet(value.Type) && hasSet(element.Type) && !parsesAsOther(value, element) && element.Constant && !element.Nullable() {
 			constants = append(constants, shortLiteral(nativeOperand(at, "=", element, value), value))
 		} else {
-			tests = append(tests, compare(at, "=", value, element))
+			tests = append(tests, compare(at, "=", value, written))
 		}
 	}
 	if len(constants) > 0 {

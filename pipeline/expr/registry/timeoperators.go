@@ -2,6 +2,7 @@ package registry
 
 import (
 	"errors"
+	"math"
 	"time"
 
 	"github.com/runink/runink/internal/types"
@@ -49,9 +50,12 @@ func multiplySpan(a *Args) (types.Value, error) {
 }
 
 func divideSpan(a *Args) (types.Value, error) {
+	if f, ok := a.Values[1].(float64); ok && math.IsInf(f, 0) {
+		return types.Span{}, nil
+	}
 	divisor := widest(a.Params[1]).Rat(a.Values[1])
 	if divisor == nil || divisor.Sign() == 0 {
-		return nil, errors.New("the divisor of an interval must be finite, and not zero")
+		return nil, errors.New("the divisor of an interval must not be zero or NaN")
 	}
 	return a.span(0).Scale(divisor.Inv(divisor))
 }

@@ -52,3 +52,6 @@ SELECT TRY_CAST(i AS decimal(38,36)) IS NULL, printf('%,.0f', 9007199254740993 +
 SELECT TRY_CAST('{"a":1,"b":2}'::json AS struct(b int, c int))::text, year('1111-11-11 (bc)'::date), ($$[\"a\", b]$$::text[])[1]
 SELECT '[{"a": "\""}, "b\,"c]'::text[]::text, list_intersect(sizes, nullif([1], [1]))::text, map_extract(MAP {1: 2}, nullif(id, 1))::text, printf('%x %b', -id, id), format('{:x}', -id) FROM carts
 SELECT (to_json(l::real[])->>0)::double FROM (SELECT [16777217, id] AS l FROM shops)
+SELECT r = 1e-1, 1e-1 < r, r IN (1e-1, 5e-324), r = 5e-1 FROM (VALUES (0.1::real), (0::real), (0.5::real)) v (r)
+SELECT TRY_CAST({'a': note, 'b': {'c': id * 100}} AS struct(a int, b struct(c tinyint)))::text FROM orders
+SELECT TRY_CAST(x AS decimal(38,0)) IS NULL, TRY_CAST(x AS decimal(23,0)) IS NULL, (INTERVAL '1 month' / (x * 'inf'::double))::text FROM (VALUES (-1e38), (1e23), (1e22)) v (x)
