@@ -111,7 +111,7 @@ func withoutDetails(typ string) string {
 	return name + details[strings.LastIndexByte(details, ')')+1:]
 }
 
-var largeNumber = regexp.MustCompile(`\d{4}|\de\d|Inf`)
+var largeNumber = regexp.MustCompile(`\d{4}|\de\d|[Ii]nf`)
 
 // small returns the domain without the values that would make a function such as repeat or range fill the memory.
 func (d *domain) small() *domain {

@@ -1,7 +1,6 @@
 package matrix
 
 import (
-	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -89,7 +88,6 @@ func (f failure) isOracleFault() bool {
 		f.is("op_divide") && strings.Contains(f.query, "INTERVAL") && matches(`\d{7}|\(\(`, f.query) && f.verdict == wrongValue || // Both round a month's share to six places.
 		f.is("timezone|at_time_zone") && matches(`'(0001|1[56]\d\d)-`, f.query) && f.other.status != answered || // It lacks the oldest offsets.
 		f.is("array_value") && f.differsOnlyIn(strings.NewReplacer("'", "", `\`, "").Replace) || // It prints arrays without quotes.
-		f.is("date_?sub") && matches(`\.999999\+00`, f.query) && f.differsByAtMost(1) || // With a zone, it counts milliseconds.
 		f.is("(list|array)_(unique|distinct)|mode") && matches(`(?i)nan.*nan|nan.*\(\(|\(\(.*nan`, f.query) && f.verdict == wrongValue || // Its NaNs differ here.
 		strings.Contains(f.query, "< ANY") && strings.Contains(f.query, "[][]") && f.verdict == wrongValue || // It contradicts its own <.
 		matches(`parse_filename\(.*, x\d\)`, f.query) && f.verdict == wrongValue || // It takes the option of all rows from the first.
@@ -173,7 +171,9 @@ func (f failure) followsPostgres() bool {
 	isUnchecked := f.other.status != answered && f.is("substring|substr|regex_search|corr|regr_.*|(str|string)_split_regex|regexp_split_to_array")
 	failsToo := f.is("cast_.*") && strings.HasPrefix(f.query, "SELECT TRY_CAST") && f.other.status == rejected && strings.Contains(f.got.String(), "NULL")
 	keepsDefault := f.is("lag|lead|(list|array)_resize") && f.other.status != answered && withoutWidths(f.got.typ) != withoutWidths(f.meaning.typ) // DuckDB rounds it to the column's type.
-	return printsBinary || isUnchecked || failsToo || keepsDefault || alike(f.got, f.other)
+	// DuckDB gives the elements of a written list a common type before it casts them.
+	castsEachElement := f.is("cast_list_text") && f.other.status != answered && strings.HasPrefix(f.query, "SELECT CAST((ARRAY[")
+	return castsEachElement || printsBinary || isUnchecked || failsToo || keepsDefault || alike(f.got, f.other)
 }
 
 func (f failure) countsCharacters() bool {
@@ -220,12 +220,12 @@ var isoTime = regexp.MustCompile(`(-\d\d)T`)
 // isLiteralNumber reports whether a string literal is a number of another type than the other operand's.
 func (f failure) isLiteralNumber() bool {
 	return f.is("op_.*|coalesce|ifnull|nullif|greatest|least|if|deep_nesting") && slices.Contains(f.types, "number_text") && f.got.status == answered &&
-		(f.other.status != answered || f.verdict == wrongType && matches(`'(nan|inf)'`, f.query))
+		(f.other.status != answered || f.verdict == wrongType && matches(`'(nan|inf|1e2)'`, f.query))
 }
 
 func (f failure) changesDepth() bool {
 	return f.is("cardinality") && strings.Contains(f.query, "[][]") ||
-		f.failsWith(`\[\]\[\].*\w\[\]([^[]|$)|\w\[\] .*\[\]\[\]|to \w+\[\]$`) && strings.Contains(f.query, "[][]")
+		f.failsWith(`\[\]\[\].*\w\[\]([^[]|$)|\w\[\] .*\[\]\[\]|to \w+\[\](\n|$)`) && strings.Contains(f.query, "[][]")
 }
 
 func (f failure) isOutOfRange() bool {
@@ -245,7 +245,7 @@ func (f failure) isStrict() bool {
 func (f failure) isFloatStatistic() bool {
 	isExtreme := matches(`Infinity|NaN|'-?(inf|nan)'|e\+?30?8|e-(324|45)|\d{12}`, f.query)
 	return f.is("(list|array)_.*(distance|product|similarity)") && f.meaning.typ == "FLOAT" && f.verdict == wrongValue ||
-		f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType || f.isAmongTheDatabases()) ||
+		f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType || f.isCancellation()) ||
 		f.is("median|quantile_cont") && strings.HasPrefix(f.meaning.typ, "DECIMAL") && f.differsByAtMost(lastDigit(f.meaning.typ)) ||
 		f.is("regr_intercept") && matches(`\d{10}`, f.query) && f.differsByAtMost(1e-6) ||
 		f.is("median") && f.got.typ == "INTERVAL" && f.verdict == wrongValue || // DuckDB takes the lower one of the two in the middle.
@@ -253,25 +253,18 @@ func (f failure) isFloatStatistic() bool {
 		f.is("op_power|pow|power") && f.differsOnlyIn(func(text string) string { return text[:min(len(text), 8)] })
 }
 
-// isAmongTheDatabases reports whether a number is no further from DuckDB's than PostgreSQL's is, if those two agree in
-// their first digits. Cancellation then makes the other digits depend on the order of the additions.
-func (f failure) isAmongTheDatabases() bool {
-	const agreement = 1e-6
-	var distance float64
-	agree := same(f.meaning, f.other, func(_ string, a, b *string) bool {
-		if a == nil || b == nil {
-			return a == b
-		}
-		x, firstErr := strconv.ParseFloat(*a, 64)
-		y, secondErr := strconv.ParseFloat(*b, 64)
-		distance = max(distance, math.Abs(x-y))
-		return firstErr == nil && secondErr == nil && math.Abs(x-y) <= agreement*math.Abs(x)
+// isCancellation reports whether the inputs have large numbers, and only the later digits of the result differ. Those
+// depend on the order of the additions.
+func (f failure) isCancellation() bool {
+	const agreement = 1e-7
+	return f.verdict == wrongValue && matches(`\d{5}`, f.query) && same(f.got, f.want(), func(_ string, x, y *string) bool {
+		return x == y || x != nil && y != nil && sameNumber(*x, *y, agreement)
 	})
-	return agree && f.differsByAtMost(distance)
 }
 
 func (f failure) isLenient() bool {
 	isLimit := f.other.status != rejected || matches(`(smallint|integer|value) out of range|null character`, f.other.message)
 	hasOwnText := f.is("concat|concat_ws|op_concat|quote_literal|format|array_to_string") && f.meaning.status == refused && f.verdict == wrongValue && matches(`\[|STRUCT|BOOLEAN`, f.query)
-	return hasOwnText || f.verdict == wrongAnswer && isLimit && !f.is("cast_.*")
+	keepsFraction := f.is("op_divide") && f.meaning.status == refused && integerType.MatchString(f.other.typ) && f.differsByAtMost(1)
+	return hasOwnText || keepsFraction || f.verdict == wrongAnswer && isLimit && !f.is("cast_.*")
 }

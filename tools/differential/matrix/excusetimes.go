@@ -22,10 +22,12 @@ func (f failure) isOracleFaultOnTimes() bool {
 		return has("Europe/Oslo") && matches(`'(0001|1582)-\d\d-\d\d' AS DATE`, f.query) && f.verdict == wrongValue
 	case f.is("cast_time"): // Its TRY_CAST fails.
 		return has("TRY_CAST") && f.got.isNull() && strings.Contains(f.meaning.message, "TIME of infinite")
+	case f.is("op_multiply|op_divide") && f.got.typ == "INTERVAL" && f.differsByAtMost(0.05) && matches("month|year", f.query):
+		return true // Both round the share of a month to a millionth of a day.
 	case f.is("op_multiply"): // It refuses the factor, and PostgreSQL rounds it to a float.
 		return has("'9007199254740993'") && f.got.typ == "INTERVAL" && f.meaning.status == rejected && f.verdict == wrongValue
-	case f.is("op_divide"): // Both round the share of a month to a millionth of a day.
-		return matches("month|year", f.query) && f.got.typ == "INTERVAL" && f.differsByAtMost(0.05)
+	case f.is("date_?sub"): // With a zone, DuckDB counts milliseconds.
+		return has(".999999") && has("WITH TIME ZONE") && f.differsByAtMost(1)
 	}
 	return false
 }

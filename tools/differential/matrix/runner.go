@@ -82,7 +82,10 @@ func (r *runner) oracles() []engine {
 
 // nest is like find, for a call around inner, whose result has the given type.
 func (r *runner) nest(ctx context.Context, g generator, inner *call, typ string) (*call, answer, error) {
-	i := slices.IndexFunc(r.domains, func(d *domain) bool { return d.fits(typ) })
+	i := slices.IndexFunc(r.domains, func(d *domain) bool { return d.DuckDB == typ })
+	if i < 0 {
+		i = slices.IndexFunc(r.domains, func(d *domain) bool { return d.fits(typ) })
+	}
 	if i < 0 || inner.template.Postgres == "" || inner.op.name == deepNesting {
 		return nil, answer{status: absent}, nil
 	}
