@@ -212,6 +212,9 @@ bench: build ## run the benchmarks against the peers; ARGS="-only rows,launch", 
 BEGAN ?= $(shell date +%s)
 BEGAN := $(BEGAN)
 
+# With a fixed seed, a property test fails only because of the change under test. soak-properties tries other seeds.
+test test-short test-quick: export RAPID_SEED ?= 1
+
 .PHONY: test
 test: may-test setup image metal ## run the quick tests, the race detector, and as many long tests as fit in 40 minutes; needs root
 	@exec bin/testall -began $(BEGAN) $(ARGS)
@@ -246,6 +249,13 @@ soak-simulation: ## simulate SEEDS=400 clusters under faults, with consecutive s
 soak-repairs: ## simulate SEEDS=400 clusters under lasting faults, and carry out the repairs that doctor names
 	RUNINK_ROUNDS=10 RUNINK_SEEDS=$(SEEDS) RUNINK_SEED=$(SEED) go test ./tools/testcluster/simulation \
 		-run '^Test(LastingFaults|SpareReplacesAVoter|WorkersReturn|YearsPass)$$' -count=1 -v -timeout 24h
+
+CHECKS ?= 2000
+
+.PHONY: soak-properties
+soak-properties: may-test setup image ## try CHECKS=2000 cases in each property test; SEED sets the seed
+	RAPID_CHECKS=$(CHECKS) RAPID_SEED=$(SEED) go test -count=1 -timeout 24h \
+		$$(git grep -l pgregory.net/rapid -- '*_test.go' | xargs dirname | sort -u | sed 's,^,./,')
 
 CHECKPOINTS ?= 10000
 
