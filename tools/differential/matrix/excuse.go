@@ -96,6 +96,7 @@ func (f failure) isOracleFault() bool {
 		f.is("op_multiply|to_(milli)?seconds|make_interval") && f.got.typ == "INTERVAL" && matches(`\d{7}\.\d|\d{16}`, f.query) && f.differsByAtMost(0.1) || // Its factor is a float.
 		f.is("(list|array)_resize") && strings.Contains(f.query, "': NULL") && f.verdict == wrongValue || // It reads uninitialized memory for a null member.
 		f.roundsToWideDecimal() ||
+		f.is("json_valid") && f.verdict == wrongValue && matches(`(?i)'-?(nan|inf|infinity)'`, f.query) || // RFC 8259 has no such numbers.
 		f.is("struct_(has|contains|position|indexof)") && matches(`BOOLEAN.*VARCHAR`, f.query) || // It contradicts its own =.
 		f.is("uuid_extract_version") && f.want().String() == `UINTEGER "54"` || // It takes the digit f for its character.
 		f.is("uuid_extract_timestamp") && strings.Contains(strings.ToLower(f.query), "'f") && f.verdict == wrongValue || // It takes the first bit for a sign.
@@ -237,7 +238,8 @@ func (f failure) isOutOfRange() bool {
 
 func (f failure) isStrict() bool {
 	isAmbiguous := f.verdict == wrongRejection && strings.Contains(f.meaning.message, "Could not choose a best candidate") // Only PostgreSQL guesses the literal's type.
-	return isAmbiguous || !alike(f.meaning, f.other) && f.failsWith(`must have no months|is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
+	hasLongSeconds := f.failsWith(`:\d\d:\d{3}`)                                                                           // DuckDB ignores them, and they may be milliseconds.
+	return isAmbiguous || hasLongSeconds || !alike(f.meaning, f.other) && f.failsWith(`must have no months|is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
 		f.is("json_(arrow|extract.*|exists|array_length|keys)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`(?i)'(epoch|-?infinity| .*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
 		f.failsWith("backslash in the replacement|has no unit|SIMILAR TO with")
 }
