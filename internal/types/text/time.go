@@ -54,6 +54,26 @@ func TimeOrInfinity(b []byte, layout string) (time.Time, error) {
 	return Time(b, layout)
 }
 
+// NestedTime is like TimeOrInfinity, for a part of a nested value. That text stands for any value of its type, so it can
+// have a year before 1 or after 9999. In a column of a text file, such a year is more likely a typing error.
+func NestedTime(b []byte, layout string) (time.Time, error) {
+	t, err := TimeOrInfinity(b, layout)
+	if err == nil || layout != "" && layout != time.DateOnly {
+		return t, err
+	}
+	v, parseErr := types.TimestampTZ.Parse(string(b))
+	if parseErr != nil {
+		return t, err
+	}
+	distant := v.(time.Time)
+	isOrdinary := distant.Year() >= 1 && distant.Year() <= 9999
+	losesClock := layout == time.DateOnly && !distant.Equal(distant.Truncate(24*time.Hour))
+	if isOrdinary || losesClock || types.IsInfinite(distant) {
+		return t, err
+	}
+	return distant, nil
+}
+
 // Errors for invalid timestamps.
 var (
 	errISO   = errors.New("not a timestamp such as 2024-05-31T08:15:00Z; for another format, set layout= in the contract")

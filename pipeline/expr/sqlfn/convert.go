@@ -166,9 +166,9 @@ func toMemberTime(c *Call) {
 }
 
 func toExactDate(c *Call) {
-	t, ok := types.InfinityNamed(c.text(0))
-	if !ok {
-		t = ops.TimeOfLayout(&c.err, c.text(0), time.DateOnly)
+	t, err := text.NestedTime([]byte(c.text(0)), time.DateOnly)
+	if err != nil {
+		c.err = fmt.Errorf("%w %q to a time: %w", ops.ErrConvert, c.text(0), err)
 	}
 	c.setTime(t)
 }

@@ -38,7 +38,7 @@ func AppendScalar(fixed, extra []byte, form *Form, layout string, value []byte) 
 		if layout == time.DateOnly && len(value) == len(layout) { // The parser of ISO 8601 is much faster.
 			layout = ""
 		}
-		t, err := text.TimeOrInfinity(value, layout)
+		t, err := text.NestedTime(value, layout)
 		return frame.AppendU64(fixed, frame.SecOf(t)), frame.AppendU32(extra, frame.NsecOf(t)), err
 	case "decimal":
 		w, err := text.WideDecimal(value, form.Scale)

@@ -107,6 +107,18 @@ func TestPythonRejectsInfinities(t *testing.T) {
 	e.expectInfinitiesRejected(e.runAs(lang.NewestVersion(), fileSource("in.parquet"), step, fileSink("out.csv")))
 }
 
+func TestCopiesOfListsBeyondFourDigitYears(t *testing.T) {
+	for typ, clock := range map[string]string{"DATE": "", "TIMESTAMP": " 00:00:00"} {
+		e := newInfinities(t, typ)
+		e.copyTo("in.parquet", "SELECT id, v::"+typ+" AS v FROM (VALUES (1, '12345-01-02'), (2, '0044-03-15 (BC)'), (3, '0001-01-01 (BC)')) t(id, v)")
+		for _, file := range []string{"copy.parquet", "copy.arrow", "copy.avro"} {
+			e.must(e.runAs(lang.NewestVersion(), fileSource("in.parquet"), sqlBlock("q", "SELECT id, [v] AS l FROM t"), fileSink(file)))
+			e.must(e.runAs(lang.NewestVersion(), fileSource(file), sqlBlock("q", "SELECT id, l[1] AS v FROM t"), fileSink("out.parquet")))
+			e.expectInDuckDB("12345-01-02"+clock, "0044-03-15 (BC)"+clock, "0001-01-01 (BC)"+clock)
+		}
+	}
+}
+
 func TestMembersBeyondFourDigitYears(t *testing.T) {
 	e := newInfinities(t, "DATE")
 	e.copyTo("in.parquet", "SELECT 1 AS id, {'d': DATE '12345-01-02', 't': TIMESTAMP '0044-03-15 (BC) 12:00:00'} AS s")
