@@ -251,6 +251,9 @@ func (a *aggregateBinder) checkTypes() {
 		a.values[1] = ranked(a.values[1])
 		sortable(a.values[1])
 	case "string_agg":
+		if a.values[1].Op == logical.OpNull { // As in PostgreSQL. DuckDB gives null.
+			a.values[1] = textLiteral("", a.values[1].At)
+		}
 		if a.values[1].Op != logical.OpText {
 			refuse(a.values[1].At, "write a text in quotes", "this separator")
 		}

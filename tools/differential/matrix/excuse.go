@@ -97,7 +97,7 @@ func (f failure) isOracleFault() bool {
 		f.is("(list|array)_resize") && strings.Contains(f.query, "': NULL") && f.verdict == wrongValue || // It reads uninitialized memory for a null member.
 		f.roundsToWideDecimal() ||
 		f.is("json_valid") && f.verdict == wrongValue && matches(`(?i)'-?(nan|inf|infinity)'`, f.query) || // RFC 8259 has no such numbers.
-		f.is("struct_(has|contains|position|indexof)") && matches(`BOOLEAN.*VARCHAR`, f.query) || // It contradicts its own =.
+		f.is("struct_(has|contains|position|indexof)") && matches(`BOOLEAN.*VARCHAR|VARCHAR.*BOOLEAN`, f.query) || // It contradicts its own =.
 		f.is("uuid_extract_version") && f.want().String() == `UINTEGER "54"` || // It takes the digit f for its character.
 		f.is("uuid_extract_timestamp") && strings.Contains(strings.ToLower(f.query), "'f") && f.verdict == wrongValue || // It takes the first bit for a sign.
 		f.is(".*_cosine_.*") && strings.Contains(f.got.String(), "nan") && f.verdict == wrongValue || // It clamps NaN to -1.
@@ -156,6 +156,9 @@ func (f failure) dividesByZero() bool {
 }
 
 func (f failure) followsPostgres() bool {
+	if f.is("lag|lead") && f.other.status == refused && f.failsWith("cannot convert") { // DuckDB converts a default only if it is used.
+		return true
+	}
 	if f.is("substring|substr") && f.failsWith("must not be negative") || f.is("decode") && f.failsWith("encoding/hex") {
 		return true
 	}
