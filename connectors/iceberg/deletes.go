@@ -83,7 +83,7 @@ func (t *table) readVector(ctx context.Context, d *liveFile, add func(int64) err
 
 // writeDeletes writes the delete file for one data file. It has the partition spec of the data file, not the table's
 // current one, because readers would otherwise ignore it.
-func (t *table) writeDeletes(ctx context.Context, f *liveFile, deleted connector.Positions) (iceberg.DataFile, error) {
+func (t *table) writeDeletes(ctx context.Context, f iceberg.DataFile, deleted connector.Positions) (iceberg.DataFile, error) {
 	file := newFile{content: iceberg.EntryContentPosDeletes, spec: int(f.SpecID()), partition: f.Partition(), rows: countOf(deleted)}
 	if t.FormatVersion >= 3 {
 		return t.writeVector(ctx, file, f.FilePath(), deleted)

@@ -192,8 +192,7 @@ func (s *tables) Plan(e connector.Endpoint) (facts connector.Facts, err error) {
 	if !e.Sink && o.operation != "" {
 		facts.Format, facts.Operation, facts.Keyed = "jsonl", o.operation, true
 	}
-	// An upsert needs all rows of a key, in order. Added columns differ between chunks.
-	if e.Sink && o.mode != modeUpsert && o.addedColumns == "" {
+	if e.Sink && o.addedColumns == "" { // Added columns differ between chunks.
 		facts.Staging = &connector.Staging{MaxChunks: 1}
 	}
 	return facts, err

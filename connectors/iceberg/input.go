@@ -17,11 +17,12 @@ type input []inputFile
 
 type inputFile struct {
 	content     *io.SectionReader // nil if only the columns are known
-	columns     []field           // of a file without content
+	columns     []field           // replace those of the content, unless they are nil
 	first, end  int64             // positions in the publication
 	carrier     string            // see addedcolumns.go
 	carried     []field
-	keepsDigits bool // see projection
+	keepsDigits bool        // see projection
+	staged      *stagedFile // set if the content is a data file, which has no operations
 }
 
 func openInput(parts []connector.Part, carrier string) (in input, err error) {
@@ -52,6 +53,11 @@ func (in input) rows() int64 {
 	return in[len(in)-1].end
 }
 
+// without returns some of the files. Their rows keep their positions.
+func (in input) without(omit func(inputFile) bool) input {
+	return slices.DeleteFunc(slices.Clone(in), omit)
+}
+
 func textField(name string) field { return field{Name: name, Type: dataType{kind: "string"}} }
 
 // lastFile measures the last of several concatenated Parquet files, by adding up the sections that its footer lists.
@@ -80,7 +86,7 @@ func lastFile(r *io.SectionReader) (size, rows int64, err error) {
 // scan reads the selected rows as the given fields of the table. Columns are matched by name.
 func (in input) scan(fields []field, s selection, visit rowFunc) error {
 	for _, f := range in {
-		if f.first < s.to && f.end > s.from {
+		if f.content != nil && f.first < s.to && f.end > s.from {
 			if err := f.scan(fields, s, visit); err != nil {
 				return err
 			}
@@ -113,7 +119,7 @@ func (in input) fields(formatVersion int) (all []field, err error) {
 }
 
 func (f *inputFile) fields(formatVersion int) ([]field, error) {
-	if f.content == nil {
+	if f.columns != nil {
 		return f.columns, nil
 	}
 	file, err := openParquet(f.content)

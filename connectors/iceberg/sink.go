@@ -92,9 +92,10 @@ type pendingRows struct {
 	partial  *partialUpsert
 
 	files     []iceberg.DataFile
-	sources   []string // the versions of the files from which a partial upsert took values
-	obsolete  []string // see update
-	keepsRows bool     // the table had a snapshot, and the commit does not replace its rows
+	adopted   []iceberg.DataFile // staged data files, and their delete files
+	sources   []string           // the versions of the files from which a partial upsert took values
+	obsolete  []string           // see update
+	keepsRows bool               // the table had a snapshot, and the commit does not replace its rows
 }
 
 func (s *pendingRows) releaseKeys(ctx context.Context) {
@@ -145,7 +146,9 @@ func (s *pendingRows) write(ctx context.Context, t *table) (replaced []*liveFile
 		}
 	}
 	var sources []string
-	produce := func(emit rowFunc) error { return s.in.scan(t.fields(), rows, emit) }
+	adoptable := s.in.without(func(f inputFile) bool { return !s.canAdopt(t, f) })
+	others := s.in.without(func(f inputFile) bool { return s.canAdopt(t, f) })
+	produce := func(emit rowFunc) error { return others.scan(t.fields(), rows, emit) }
 	fields := t.fields()
 	if keepsValues || s.partial != nil && len(replaced) > 0 {
 		for _, f := range replaced {
@@ -153,11 +156,15 @@ func (s *pendingRows) write(ctx context.Context, t *table) (replaced []*liveFile
 		}
 		slices.Sort(sources)
 		s.partial.table = t
+		adoptable = nil
 		fields = s.partial.withRowID(fields)
 		produce = func(emit rowFunc) error { return s.partial.scan(ctx, replaced, emit) }
 	}
 	if stale || !slices.Equal(sources, s.sources) {
 		s.obsolete, s.sources = append(s.obsolete, pathsOf(s.files)...), sources
+		if s.adopted, err = s.adopt(ctx, t, adoptable); err != nil {
+			return nil, err
+		}
 		s.files, err = t.writeData(ctx, fields, produce)
 	}
 	return replaced, err
@@ -170,7 +177,7 @@ func (s *pendingRows) update(ctx context.Context, t *table) (*update, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := newDraft(t, s.files)
+	d := newDraft(t, slices.Concat(s.adopted, s.files))
 	d.removesAll = s.mode == modeReplace || s.upsert != nil && (s.upsert.truncates || s.replaces)
 	s.keepsRows = !d.removesAll && t.current() != nil
 	if s.upsert != nil && !d.removesAll {

@@ -23,7 +23,8 @@ import (
 
 var _ connector.Stager = (*tables)(nil)
 
-// stagedSuffix ends the name of a stagedChunk. It is JSON, but some table buckets accept only the extensions of data files.
+// stagedSuffix ends the names of the files that only Commit reads. They are not Avro, but some table buckets accept
+// only the extensions of data files.
 const stagedSuffix = "-staged.avro"
 
 // stagedChunk describes the data files of one chunk. It is stored beside them, because their bounds and partitions are
@@ -38,6 +39,10 @@ type stagedChunk struct {
 	Schema        schema  // of the files
 	Spec          iceberg.PartitionSpec
 	Files         [][]byte
+	// Changes is the location of a Parquet file with the changes of an upsert that precede Files; see stagedupsert.go.
+	Changes     string `json:",omitempty"`
+	ChangeCount int64  `json:",omitempty"`
+	KeepsDigits bool   `json:",omitempty"` // of Changes
 }
 
 // Stage implements connector.Stager.
@@ -95,7 +100,12 @@ func (c *client) stage(ctx context.Context, in input) (string, error) {
 	if chunk.Columns, err = in.fields(t.FormatVersion); err != nil {
 		return "", err
 	}
-	files, err := t.writeAll(ctx, chunk.Schema.Fields, in)
+	var files []iceberg.DataFile
+	if c.mode == modeUpsert {
+		files, err = c.stageUpsert(ctx, t.withSchema(chunk.Schema), in, &chunk)
+	} else {
+		files, err = t.writeAll(ctx, chunk.Schema.Fields, in)
+	}
 	if err != nil {
 		return "", err
 	}
@@ -242,6 +252,9 @@ func (c *client) commitStaged(ctx context.Context, p connector.Publication, rece
 	chunks, err := c.readChunks(ctx, receipts)
 	if err != nil {
 		return false, err
+	}
+	if c.mode == modeUpsert {
+		return c.commitUpsert(ctx, p, chunks)
 	}
 	var in input
 	for _, chunk := range chunks {

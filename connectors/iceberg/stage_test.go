@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -62,7 +63,7 @@ func (f *fixture) parentDir() string {
 }
 
 func TestStagedModes(t *testing.T) {
-	for options, want := range map[string]bool{"": true, "mode=replace": true, "mode=upsert key=id": false, "added_columns=more": false} {
+	for options, want := range map[string]bool{"": true, "mode=replace": true, "mode=upsert key=id": true, "added_columns=more": false} {
 		f := newTable(t, strings.Fields(options)...)
 		if facts := must(f.connector.Plan(f.sink)); (facts.Staging != nil) != want {
 			t.Errorf("%q: Staging = %v", options, facts.Staging)
@@ -235,10 +236,10 @@ func TestStagedRunsIntoTables(t *testing.T) {
 	connectortest.InstallConnector(t, "iceberg")
 	t.Setenv("AWS_ACCESS_KEY_ID", server.Key)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", server.Secret)
-	const rows = 600
-	text := "id,day\n"
+	const rows, slots, upsertBySlot = 600, 250, modeUpsert + ", key=[slot]"
+	text := "id,day,slot\n"
 	for id := range rows {
-		text += fmt.Sprintf("%d,d%d\n", id, id%3)
+		text += fmt.Sprintf("%d,d%d,%d\n", id, id%3, id%slots)
 	}
 	must(0, os.WriteFile(dir+"/rows.csv", []byte(text), 0o600))
 	runs, want := connectortest.NewStagedRuns(t, server.Endpoint), map[uint64][]string{}
@@ -251,7 +252,7 @@ func TestStagedRunsIntoTables(t *testing.T) {
 	for seed := testenv.Uint(t, "RUNINK_SEED", 1); injected() < testenv.Uint(t, "RUNINK_FAULTS", 20); seed++ {
 		random, n := rand.New(rand.NewPCG(seed, 3)), seed/3 // Three runs share a table.
 		location, limit, fails := fmt.Sprint("s3://lake/t", n), rows*random.IntN(4)/3, random.IntN(5) == 0
-		mode, quality := []string{modeAppend, modeReplace}[random.IntN(2)], ""
+		mode, quality := []string{modeAppend, modeReplace, upsertBySlot}[random.IntN(3)], ""
 		if fails {
 			quality = `@quality("duplicateValues", column=day)`
 		}
@@ -278,6 +279,9 @@ Feature: Write
 			want[n] = nil
 		}
 		for id := 0; id < limit && !fails; id++ {
+			if mode == upsertBySlot {
+				want[n] = slices.DeleteFunc(want[n], func(old string) bool { return must(strconv.Atoi(old))%slots == id%slots })
+			}
 			want[n] = append(want[n], fmt.Sprint(id))
 		}
 		f := (&fixture{T: t, sink: connector.Endpoint{URI: "iceberg://" + location}}).writer("endpoint="+server.Endpoint, "region=us-east-1")

@@ -60,7 +60,8 @@ func (u *upsert) load(ctx context.Context, operation string) error {
 }
 
 func (u *upsert) readOperations(column string) error {
-	return u.in.scan([]field{textField(column)}, allExcept(nil), func(position int64, row parquet.Row) error {
+	changes := u.in.without(func(f inputFile) bool { return f.staged != nil })
+	return changes.scan([]field{textField(column)}, allExcept(nil), func(position int64, row parquet.Row) error {
 		switch string(row[0].ByteArray()) {
 		case "insert", "update":
 			return nil

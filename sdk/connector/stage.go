@@ -24,6 +24,7 @@ type Stager interface {
 	Stage(ctx context.Context, e Endpoint, id string, chunks []Chunk) ([]Receipt, error)
 	// Commit publishes the chunks that have these receipts, and discards all others that were staged under id. The
 	// receipts may be empty. Like Publish, it is retried until it returns nil, and a repeated call adds nothing.
+	// The receipts of a table are in the order of their rows.
 	Commit(ctx context.Context, e Endpoint, id string, receipts []Receipt) error
 	// Abort discards everything that was staged under id. It is never called once Commit has been.
 	Abort(ctx context.Context, e Endpoint, id string) error
