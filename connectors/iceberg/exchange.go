@@ -16,6 +16,8 @@ type exchange struct {
 	token  string // replaces the login's token
 	status int    // 0 without a complete response
 	body   []byte
+	// amend may change the request just before it is sent. It may be nil.
+	amend func(*http.Request) error
 }
 
 type exchangeKey struct{}
@@ -25,6 +27,12 @@ func (x *exchange) attach(ctx context.Context) context.Context {
 	return context.WithValue(ctx, exchangeKey{}, x)
 }
 
+// exchangeOf returns the attached exchange, or nil.
+func exchangeOf(ctx context.Context) *exchange {
+	x, _ := ctx.Value(exchangeKey{}).(*exchange)
+	return x
+}
+
 func (x *exchange) succeeded() bool { return x.status/100 == 2 }
 
 // observer is the transport below the library's client.
@@ -32,15 +40,20 @@ type observer struct{ http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
 func (o observer) RoundTrip(request *http.Request) (*http.Response, error) {
-	x, ok := request.Context().Value(exchangeKey{}).(*exchange)
-	if !ok {
+	x := exchangeOf(request.Context())
+	if x == nil {
 		return o.RoundTripper.RoundTrip(request)
 	}
 	if request.URL.Query().Get("snapshots") == "refs" { // Expiry would delete the files of the other snapshots.
 		return nil, connector.Invalid("remove it from the catalog's overrides", "the catalog's setting snapshot-loading-mode=refs is not supported")
 	}
+	request = request.Clone(request.Context())
+	if x.amend != nil {
+		if err := x.amend(request); err != nil {
+			return nil, err
+		}
+	}
 	if x.token != "" {
-		request = request.Clone(request.Context())
 		request.Header.Set("Authorization", "Bearer "+x.token)
 	}
 	response, err := o.RoundTripper.RoundTrip(request)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -37,6 +36,7 @@ type restCatalog struct {
 	mu        sync.Mutex
 	transport struct{ http.RoundTripper }
 	session   *rest.Catalog // nil until the next request
+	signing   aws.Config    // of the session
 	wantsKeys bool          // the catalog is asked to vend credentials
 	loaded    *access       // from the last response
 }
@@ -49,15 +49,6 @@ func parseIdentifier(uri string) (icetable.Identifier, error) {
 		return nil, connector.InvalidField("uri", "use iceberg://NAMESPACE.TABLE, or remove catalog= to use a path", "%q is not the name of a table in a catalog", text)
 	}
 	return levels, nil
-}
-
-// pathIdentifier returns the identifier for a request that names the table in its URL. The library escapes the
-// namespace, but would read a percent sign in the table's name as an escape.
-func (r *restCatalog) pathIdentifier() icetable.Identifier {
-	escaped := slices.Clone(r.identifier)
-	last := len(escaped) - 1
-	escaped[last] = strings.ReplaceAll(escaped[last], "%", "%25")
-	return escaped
 }
 
 // newRESTCatalog also makes store use the access that the catalog grants.
@@ -110,6 +101,7 @@ func (r *restCatalog) connect(ctx context.Context) (err error) {
 	if !r.wantsKeys {
 		options = append(options, rest.WithHeaders(map[string]string{"X-Iceberg-Access-Delegation": ""}))
 	}
+	r.signing = signing
 	r.session, err = rest.NewCatalog(ctx, "runink", r.url, append(options, rest.WithAwsConfig(signing))...)
 	return err
 }
@@ -201,22 +193,28 @@ func (r *restCatalog) loadLocked(ctx context.Context) (*table, error) {
 	} else if err != nil {
 		return nil, err
 	}
+	t, granted, err := r.parseResponse(x)
+	if err != nil {
+		return nil, err
+	}
+	if err := granted.check(); err != nil {
+		return nil, err
+	}
+	granted.table, r.loaded = t.UUID, granted
+	return t, nil
+}
+
+// parseResponse parses the response to a request for a table.
+func (r *restCatalog) parseResponse(x *exchange) (*table, *access, error) {
 	var response struct {
 		Metadata json.RawMessage
 		access
 	}
 	if json.Unmarshal(x.body, &response) != nil { // The error could quote credentials.
-		return nil, r.explain(0, errors.New("the response is not from an Iceberg catalog"))
+		return nil, nil, r.explain(0, errors.New("the response is not from an Iceberg catalog"))
 	}
 	t, err := parseTable(response.Metadata)
-	if err != nil {
-		return nil, err
-	}
-	if err := response.check(); err != nil {
-		return nil, err
-	}
-	response.table, r.loaded = t.UUID, &response.access
-	return t, nil
+	return t, &response.access, err
 }
 
 func (r *restCatalog) create(ctx context.Context, d *definition) error {
@@ -274,6 +272,7 @@ func (r *restCatalog) commit(ctx context.Context, base *table, u *update) error 
 		return err
 	}
 	x, err := r.call(ctx, r.loaded.Config["token"], func(ctx context.Context) error {
+		exchangeOf(ctx).amend = r.restoreName
 		_, _, err := r.session.CommitTable(ctx, r.pathIdentifier(), requirements, actions)
 		return err
 	})

@@ -133,6 +133,7 @@ func (c *client) tableFor(ctx context.Context, in input) (t *table, exists bool,
 	if t, err = c.preview(d); t != nil || err != nil {
 		return t, false, err
 	}
+	d.properties[propertyCreator] = c.store.publication
 	if err := c.catalog.create(ctx, d); err != nil && !errors.Is(err, errConflict) {
 		return nil, false, err
 	}
@@ -342,5 +343,8 @@ func (s *tables) Abort(ctx context.Context, e connector.Endpoint, id string) err
 	if err != nil {
 		return err
 	}
-	return c.cleanUp(ctx, connector.Publication{ID: id})
+	if err := c.cleanUp(ctx, connector.Publication{ID: id}); err != nil {
+		return err
+	}
+	return c.withdrawTable(ctx)
 }
