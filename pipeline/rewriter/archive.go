@@ -67,6 +67,18 @@ func filesOf(archive *io.SectionReader) ([]*chunkedFile, error) {
 	}
 }
 
+// FirstFile returns the content of the first file in an archive.
+func FirstFile(archive *io.SectionReader) (*io.SectionReader, error) {
+	files, err := filesOf(archive)
+	if err != nil {
+		return nil, err
+	}
+	if len(files) == 0 {
+		return nil, errors.New("the archive is empty")
+	}
+	return io.NewSectionReader(files[0], 0, files[0].size), nil
+}
+
 // chunkWriter writes a file to an archive in chunks.
 type chunkWriter struct {
 	archive *tar.Writer

@@ -133,6 +133,7 @@ func (p *Pages) samplePart(ctx context.Context, s *sample, sink *v1.RunBlock, pa
 	if len(s.masked) > 0 { // head is a complete, masked file of the first rows; the stored file is unmasked and must not be read
 		digest, req.Content, req.Size = "", append([]byte{}, head...), int64(len(head))
 	}
+	wholePart := req
 	if sink.GetPartitioned() {
 		r := bytes.NewReader(head)
 		first, err := tar.NewReader(r).Next()
@@ -148,6 +149,10 @@ func (p *Pages) samplePart(ctx context.Context, s *sample, sink *v1.RunBlock, pa
 	ctx, cancel := context.WithTimeout(ctx, p.o.Call)
 	defer cancel()
 	t, err := p.o.FirstRows(ctx, digest, req)
+	if err != nil && sink.GetPartitioned() { // A large file has several entries. Finding them takes a pass over the archive.
+		wholePart.IsArchive = true
+		t, err = p.o.FirstRows(ctx, digest, wholePart)
+	}
 	s.add(t)
 	return err
 }

@@ -34,6 +34,8 @@ type Request struct {
 	Format               string
 	Offset, Size         int64
 	Rows, Columns, Width int // limits; Width is the number of characters per cell
+	// IsArchive means that the section is the archive of a partitioned output, whose first file is read.
+	IsArchive bool
 	// Content holds the file's bytes if the file is not a stored blob.
 	Content []byte `json:"-"`
 }
