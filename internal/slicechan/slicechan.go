@@ -43,6 +43,7 @@ type Down struct {
 	Stop    *Stop    `json:"stop,omitempty"`
 	Signals []Signal `json:"signals,omitempty"`
 	Token   *Token   `json:"token,omitempty"`
+	Upload  *Upload  `json:"upload,omitempty"`
 	// TimeLimit is a batch job's time limit, in seconds from its start. Zero means no limit.
 	TimeLimit    *int64            `json:"time_limit,omitempty"`
 	Suspended    bool              `json:"suspended,omitempty"` // valid together with TimeLimit
@@ -61,6 +62,7 @@ type Up struct {
 	Done        *Done         `json:"done,omitempty"`
 	Fail        *Fail         `json:"fail,omitempty"`
 	Token       *TokenRequest `json:"token,omitempty"`
+	Upload      *UploadOffer  `json:"upload,omitempty"`
 	Update      *StreamUpdate `json:"news,omitempty"`
 	FileRequest *FileRequest  `json:"ask,omitempty"`
 	// Member is the index in Spec.Members of the slice that an Update or a FileRequest comes from.
@@ -70,6 +72,8 @@ type Up struct {
 // Hello is the first message from a new agent. It asks the slice to resend all unacknowledged messages.
 type Hello struct {
 	Agent string `json:"agent"` // random ID of the agent process, for logs
+	// Uploads is true if the agent answers an UploadOffer, which release 0.4 does not.
+	Uploads bool `json:"uploads,omitempty"`
 }
 
 // Stop asks the slice to exit before it is killed.
