@@ -202,7 +202,10 @@ func (a *Agent) start(t *attempt, assignment *apiv1.SliceAssignment, phase strin
 	if err := t.openLogs(assignment.Herd); err != nil {
 		return err
 	}
-	t.gpus = assignment.Gpus
+	t.herd, t.gpus = assignment.Herd, assignment.Gpus
+	if workload.SharesTasks(assignment) {
+		t.streamable = assignment.Outputs
+	}
 	t.fence = fencePolicy(assignment)
 	if assignment.Job {
 		t.reserveRecord()

@@ -49,6 +49,9 @@ type attempt struct {
 
 	work workload.Workload
 
+	herd       string
+	streamable []string // the outputs, if a partStreamer may store them
+
 	fence      fence.Policy
 	superseded atomic.Bool // see killSuperseded
 
@@ -70,6 +73,7 @@ type attempt struct {
 	saved     workload.Record // rec as of the last save
 	savedSize int64           // size of the record file after the last save
 	status    *apiv1.SliceStatus
+	stall     string // why the upload of a part is being retried
 }
 
 // Update modifies the record and saves it before other goroutines can see the change.
@@ -335,13 +339,15 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, onMessage func(*
 		stop()
 		conn.Close()
 	}()
-	if err := conn.Send(slicechan.Down{Hello: &slicechan.Hello{Agent: t.a.processID}}); err != nil && !workload.IsSocketClosed(err) {
+	if err := conn.Send(slicechan.Down{Hello: &slicechan.Hello{Agent: t.a.processID, Uploads: true}}); err != nil && !workload.IsSocketClosed(err) {
 		return err
 	}
 	serveCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	t.work.StartUpdates(serveCtx, conn)
 	tokens := newTokenLimit()
+	uploads := &partStreamer{attempt: t, conn: conn}
+	defer uploads.stop()
 	for {
 		if err := t.a.cfg.Machine.AwaitInput(ctx, t.id, f); err != nil {
 			return err
@@ -367,6 +373,10 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, onMessage func(*
 		if up.Update != nil || up.FileRequest != nil {
 			continue
 		}
+		if up.Upload != nil {
+			uploads.start(serveCtx, up.Upload)
+			continue
+		}
 		if up.Token != nil {
 			if err := conn.Send(slicechan.Down{Token: t.requestToken(ctx, &up, tokens)}); err != nil && !workload.IsSocketClosed(err) {
 				return err
@@ -385,7 +395,7 @@ func (t *attempt) recordMessage(up *slicechan.Up) error {
 	switch {
 	case up.Progress != nil:
 		t.mu.Lock()
-		before := tasksOf(&t.rec)
+		before, stall := tasksOf(&t.rec), t.stall
 		t.rec.Progress = up.Progress // the latest wins; persisted by the next save
 		// The next agent must know a coordinator's demand, because the leader keeps it only for one session.
 		if !sameDemand(before, up.Progress.Tasks) {
@@ -394,7 +404,7 @@ func (t *attempt) recordMessage(up *slicechan.Up) error {
 			}
 		}
 		t.mu.Unlock()
-		t.Report("running", "")
+		t.Report("running", stall)
 		return nil
 	case up.Done == nil && up.Fail == nil:
 		return nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -31,7 +30,7 @@ func (c *blobClient) getObject(ctx context.Context, signedReq *apiv1.SignedReque
 
 // putObject uploads a blob to the S3 store. If done is false, the blob must be uploaded through a control node
 // instead.
-func (c *blobClient) putObject(ctx context.Context, f *os.File, blob *apiv1.DirectBlobRequest) (done bool, err error) {
+func (c *blobClient) putObject(ctx context.Context, f io.ReaderAt, blob *apiv1.DirectBlobRequest) (done bool, err error) {
 	api, requestedAt := apiv1.NewArtifactServiceClient(c.node.API()), time.Now()
 	grant, err := api.Grant(ctx, blob)
 	if err != nil || grant.Put == nil {

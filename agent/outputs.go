@@ -83,6 +83,9 @@ func (t *attempt) removeStaging(assignment *apiv1.SliceAssignment) {
 }
 
 func (t *attempt) upload(ctx context.Context, herd string, output int, p slicechan.Part) error {
+	if streamed, err := t.hasStreamed(output, p); streamed || err != nil {
+		return err
+	}
 	f, err := t.openStaged(output, p.Block)
 	if err != nil {
 		return err
@@ -103,44 +106,65 @@ func (t *attempt) upload(ctx context.Context, herd string, output int, p slicech
 	if epoch == 1 && t.a.knownBlobs.has(herd, p.Digest) {
 		return nil
 	}
+	u := &partUpload{attempt: t, herd: herd, part: p}
+	return u.retry(ctx, func(ctx context.Context) error { return u.send(ctx, f) })
+}
+
+// partUpload is the upload of one part.
+type partUpload struct {
+	*attempt
+	herd string
+	part slicechan.Part
 	// Stat and Upload may reach different replicas. If a replica does not have the start of the blob, it returns
 	// Conflict, and the retry sends the whole blob.
-	fromStart := false
-	if err := t.a.node.Retry(ctx, t.log, "store output "+p.Block, func(ctx context.Context) (err error) {
-		defer func() {
-			if err != nil && ctx.Err() == nil { // Retries may go on for a long time, so show the cause.
-				t.Report("running", "storing output "+p.Block+": "+workload.WithHint(err))
-			}
-		}()
-		api := apiv1.NewArtifactServiceClient(t.a.cfg.API)
-		st, err := api.Stat(ctx, &apiv1.StatBlobRequest{Digest: p.Digest, Herd: herd})
-		if err != nil {
-			return err
-		}
-		if st.Complete {
-			return nil
-		}
-		if st.Direct {
-			if done, err := t.a.blobs.putObject(ctx, f, &apiv1.DirectBlobRequest{Digest: p.Digest, Size: p.Bytes, Herd: herd}); done || err != nil {
-				return err
-			}
-		}
-		offset := min(st.Uploaded, p.Bytes)
-		if fromStart {
-			offset = 0
-		}
-		_, err = uploadBlob(ctx, api, f, &apiv1.UploadBlobRequest{Digest: p.Digest, Size: p.Bytes, Offset: offset, Herd: herd})
-		fromStart = errors.Is(err, errs.Conflict) || errors.Is(err, errs.Corrupt)
-		if errors.Is(err, errs.Corrupt) {
-			// Our copy was verified above, so the replica's partial upload must be corrupt. Retry.
-			err = errs.E(errs.Unavailable, "", "%w", err)
+	fromStart bool
+}
+
+func (u *partUpload) retry(ctx context.Context, try func(context.Context) error) error {
+	defer u.setStall("")
+	err := u.a.node.Retry(ctx, u.log, "store output "+u.part.Block, func(ctx context.Context) error {
+		err := try(ctx)
+		if err != nil && ctx.Err() == nil { // Retries may go on for a long time, so show the cause.
+			stall := "storing output " + u.part.Block + ": " + workload.WithHint(err)
+			u.setStall(stall)
+			u.Report("running", stall)
 		}
 		return err
-	}); err != nil {
+	})
+	if err == nil {
+		u.a.knownBlobs.add(u.herd, u.part.Digest)
+	}
+	return err
+}
+
+func (t *attempt) setStall(text string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stall = text
+}
+
+// send uploads what the store lacks of the part. It reads content only forwards. The caller must verify the content.
+func (u *partUpload) send(ctx context.Context, content io.ReaderAt) error {
+	api, p := apiv1.NewArtifactServiceClient(u.a.cfg.API), u.part
+	st, err := api.Stat(ctx, &apiv1.StatBlobRequest{Digest: p.Digest, Herd: u.herd})
+	if err != nil || st.Complete {
 		return err
 	}
-	t.a.knownBlobs.add(herd, p.Digest)
-	return nil
+	if st.Direct {
+		if done, err := u.a.blobs.putObject(ctx, content, &apiv1.DirectBlobRequest{Digest: p.Digest, Size: p.Bytes, Herd: u.herd}); done || err != nil {
+			return err
+		}
+	}
+	offset := min(st.Uploaded, p.Bytes)
+	if u.fromStart {
+		offset = 0
+	}
+	_, err = uploadBlob(ctx, api, content, &apiv1.UploadBlobRequest{Digest: p.Digest, Size: p.Bytes, Offset: offset, Herd: u.herd})
+	u.fromStart = errors.Is(err, errs.Conflict) || errors.Is(err, errs.Corrupt)
+	if errors.Is(err, errs.Corrupt) { // The replica's partial upload is corrupt. Retry.
+		return errs.E(errs.Unavailable, "", "%w", err)
+	}
+	return err
 }
 
 // knownBlobTTL is how long the agent assumes that the control plane still has a blob. It is much shorter than the

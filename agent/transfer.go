@@ -121,7 +121,7 @@ func (c *blobClient) putTemporaryOnce(ctx context.Context, f *os.File, blob *api
 }
 
 // uploadBlob sends f starting at head.Offset, and waits for the response.
-func uploadBlob(ctx context.Context, api apiv1.ArtifactServiceClient, f *os.File, head *apiv1.UploadBlobRequest) (*apiv1.UploadBlobResponse, error) {
+func uploadBlob(ctx context.Context, api apiv1.ArtifactServiceClient, f io.ReaderAt, head *apiv1.UploadBlobRequest) (*apiv1.UploadBlobResponse, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := api.Upload(ctx)

@@ -1,0 +1,73 @@
+package agent
+
+import (
+	"errors"
+	"syscall"
+	"testing"
+
+	"google.golang.org/grpc"
+
+	"github.com/runink/runink/internal/slicechan"
+)
+
+// offerPart acts as a slice that streams content, and returns the agent's last answer.
+func offerPart(t *testing.T, att *attempt, p slicechan.Part, content string) *slicechan.Upload {
+	t.Helper()
+	agentEnd, sliceEnd, err := slicechan.Pair()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer agentEnd.Close()
+	defer sliceEnd.Close()
+	s := &partStreamer{attempt: att, conn: slicechan.NewConn(agentEnd)}
+	defer s.stop()
+	s.start(t.Context(), &slicechan.UploadOffer{ID: 1, Part: p})
+	for conn := slicechan.NewConn(sliceEnd); ; {
+		var d slicechan.Down
+		pipe, err := conn.RecvFile(&d)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if d.Upload.Done {
+			return d.Upload
+		}
+		_, err = pipe.WriteString(content)
+		if err = errors.Join(err, pipe.Close()); err != nil && !errors.Is(err, syscall.EPIPE) {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestStreamedPartCountsOnlyWithItsContent(t *testing.T) {
+	const rows = "rows and rows"
+	a := testAgent(t, fakeKeeper{}.listen(t), fakeNetwork{})
+	for _, c := range []struct {
+		name, block, content string
+		store                grpc.ClientConnInterface
+		wantStored           bool
+	}{
+		{"new", "out", rows, &corruptStore{}, true},
+		{"resumed and then restarted", "out", rows, &corruptStore{uploaded: 4}, true},
+		{"in the store already", "out", rows, &completeStore{}, true},
+		{"other content for a stored digest", "out", "ROWS and rows", &completeStore{}, false},
+		{"other content before the resumed range", "out", "ROWS and rows", &corruptStore{uploaded: 4}, false},
+		{"cut short", "out", "rows", &corruptStore{}, false},
+		{"not an output", "other", rows, &corruptStore{}, false},
+	} {
+		a.cfg.API = c.store
+		att := a.newAttempt("r/s@1", t.TempDir())
+		att.herd, att.streamable = "h", []string{"out"}
+		part := slicechan.Part{Block: c.block, Bytes: int64(len(rows)), Digest: digestOf([]byte(rows))}
+		if answer := offerPart(t, att, part, c.content); (answer.Fail == nil) != c.wantStored {
+			t.Errorf("%s: the upload ended with %+v", c.name, answer.Fail)
+		}
+		next := a.newAttempt(att.id, att.dir) // as after a restart of the agent
+		if err := next.upload(t.Context(), "h", 0, part); (err == nil) != c.wantStored {
+			t.Errorf("%s: reporting the part ended with %v", c.name, err)
+		}
+		part.Digest = digestOf(nil)
+		if next.upload(t.Context(), "h", 0, part) == nil {
+			t.Errorf("%s: a part that was not streamed is accepted", c.name)
+		}
+	}
+}
