@@ -15,6 +15,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"github.com/runink/runink/pipeline/engine/stock"
+	"github.com/runink/runink/pipeline/local"
+	"github.com/runink/runink/pipeline/tasks/taskstest"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/tools/connectortest"
 	"github.com/runink/runink/tools/duckdb"
@@ -138,6 +141,7 @@ func (s *stagedTrials) check(t *testing.T, tr trial, seed uint64) {
 	if _, err := connectortest.Run(t, s.dir, tr.dsl("file://"+prefix+strings.Replace(tr.key, "{#}", oldNumber, 1), "")); err != nil {
 		t.Fatalf("seed %d: %+v: %v", seed, tr, err)
 	}
+	s.checkStored(t, tr, local, seed)
 	// An earlier run has written the same files, and another run is writing the first of them.
 	old := map[string]string{}
 	for _, name := range filesIn(t, local) {
@@ -172,6 +176,22 @@ func (s *stagedTrials) check(t *testing.T, tr trial, seed uint64) {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// checkStored lets tasks write the files as an output that is not staged, and compares them with those in want.
+func (s *stagedTrials) checkStored(t *testing.T, tr trial, want string, seed uint64) {
+	t.Helper()
+	p := connectortest.Compile(t, s.dir, tr.dsl("file://stored/"+strings.Replace(tr.key, "{#}", oldNumber, 1), ""), "").Plans[0]
+	cluster := &taskstest.Cluster{Workers: 2, Tasks: 10, FailureRate: 0.01, Seed: seed}
+	res, err := local.Run(t.Context(), p, s.dir, nil, stock.Program(), local.Options{TempDir: t.TempDir(), Workers: 2, Memory: 64 << 20, RunSlice: cluster.RunSlice})
+	what, got := fmt.Sprintf("seed %d: %+v, not staged", seed, tr), filepath.Join(s.dir, "stored")
+	if err != nil {
+		t.Fatalf("%s: %v", what, err)
+	}
+	s.compare(t, want, got, res.Outputs[0].Rows, what)
+	if err := os.RemoveAll(got); err != nil {
+		t.Fatal(err)
 	}
 }
 

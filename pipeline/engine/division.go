@@ -198,7 +198,7 @@ func (g *graph) describeStages(sources map[*block]*SourceInfo) (stages []StageIn
 func (d *Division) Writes(t *Task) (channels []Channel) {
 	if t.Kind == TaskWhole {
 		_, outgoing := d.Edges()
-		return append(d.Outputs(), outgoing...)
+		return append(d.outputs(), outgoing...)
 	}
 	if t.RightGroups > 0 {
 		channels = append(channels, ChannelMatched.Of(t.Block))

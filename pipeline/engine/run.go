@@ -86,6 +86,8 @@ type Job struct {
 
 	// Stage is needed if the plan has a staged sink. Outputs then receives the sink's manifest.
 	Stage files.StageFunc
+	// Parts takes the large parts of a run of tasks, in place of Outputs. It may be nil.
+	Parts files.PartStore
 
 	Inputs  map[string]files.Source   // by source block
 	Outputs map[string]io.Writer      // by sink and dlq block

@@ -55,6 +55,14 @@ const (
 	TaskPiece
 	// TaskSpread divides the rows of ChannelLeft by the step's plan.Block.ShuffleKey, and keeps their origins.
 	TaskSpread
+	// TaskBucket divides a range of ChannelOutput by file name, and writes ChannelRecords.
+	TaskBucket
+	// TaskFiles encodes the records in Task.Channel as complete files, and writes ChannelFragments.
+	TaskFiles
+	// TaskSegments is like TaskFiles, for a range of the files' records.
+	TaskSegments
+	// TaskStore joins Task.Channel into the part of an output (taskparts.go).
+	TaskStore
 )
 
 // Channel identifies a kind of data that belongs to a block of a slice. Only a ChannelEdge has the same meaning in
@@ -66,21 +74,23 @@ type ChannelKind int
 
 // The kinds of channel.
 const (
-	ChannelLeft    ChannelKind = iota // rows of a step's first input, in order
-	ChannelRight                      // rows of a step's second input, in order
-	ChannelSpool                      // rows that wait for a later stage, in order; it belongs to an edge
-	ChannelKeys                       // key columns of a join's first input
-	ChannelMatched                    // IDs of the rows of a join's second input that have a match
-	ChannelState                      // batches that an operator.Splitter exported
-	ChannelMerged                     // batches that an operator.Merger exported
-	ChannelSample                     // sampled keys of ChannelState, or the range bounds chosen from them
-	ChannelOutput                     // encoded records of a sink or dlq, in order
-	ChannelEdge                       // rows for another slice, in order; it belongs to an edge of the plan
-	ChannelRecords                    // encoded records of a staged sink, in order, with one partition for each bucket of files
-	ChannelEncoded                    // segments of a staged sink's files, with one partition for each
-	ChannelSorted                     // rows for operator.Scanner.Scan, in order
-	ChannelScanned                    // results of operator.Scanner.Scan
-	ChannelPieces                     // see Channel.Pieces; it belongs to another channel
+	ChannelLeft      ChannelKind = iota // rows of a step's first input, in order
+	ChannelRight                        // rows of a step's second input, in order
+	ChannelSpool                        // rows that wait for a later stage, in order; it belongs to an edge
+	ChannelKeys                         // key columns of a join's first input
+	ChannelMatched                      // IDs of the rows of a join's second input that have a match
+	ChannelState                        // batches that an operator.Splitter exported
+	ChannelMerged                       // batches that an operator.Merger exported
+	ChannelSample                       // sampled keys of ChannelState, or the range bounds chosen from them
+	ChannelOutput                       // encoded records of a sink or dlq, in order
+	ChannelEdge                         // rows for another slice, in order; it belongs to an edge of the plan
+	ChannelRecords                      // encoded records of a sink, in order, with one partition for each bucket of files
+	ChannelEncoded                      // segments of a staged sink's files, with one partition for each
+	ChannelSorted                       // rows for operator.Scanner.Scan, in order
+	ChannelScanned                      // results of operator.Scanner.Scan
+	ChannelPieces                       // see Channel.Pieces; it belongs to another channel
+	ChannelFragments                    // fragments of a part, in order; see files.FragmentWriter
+	ChannelPart                         // the content of a part, if no Job.Parts has taken it
 )
 
 // Processes of different releases exchange channel numbers, so a new kind must not change those of the older ones.
@@ -93,7 +103,7 @@ const (
 // Ordered reports whether the outputs of several tasks must be read in task order.
 func (k ChannelKind) Ordered() bool {
 	switch k {
-	case ChannelLeft, ChannelRight, ChannelSpool, ChannelSorted, ChannelOutput, ChannelEdge, ChannelRecords:
+	case ChannelLeft, ChannelRight, ChannelSpool, ChannelSorted, ChannelOutput, ChannelEdge, ChannelRecords, ChannelFragments:
 		return true
 	}
 	return false
@@ -116,8 +126,8 @@ type Task struct {
 	Index, Count int
 	// Block is the number of the block that the task works on. A TaskRun starts there.
 	Block int
-	// Channel is the input of a TaskHash. For a TaskRun that starts at a step, it is ChannelLeft, ChannelState,
-	// ChannelMerged or ChannelEdge.
+	// Channel is the input of the kinds that name it. For a TaskRun that starts at a step, it is ChannelLeft,
+	// ChannelState, ChannelMerged or ChannelEdge.
 	Channel Channel `json:",omitempty"`
 	// Partitions is the number of partitions to write.
 	Partitions int `json:",omitempty"`
@@ -129,6 +139,9 @@ type Task struct {
 	// partitions of its ChannelRecords.
 	Ordinal, Buckets int        `json:",omitempty"`
 	Chunk            *ChunkPlan `json:",omitempty"`
+	// Epoch makes the TaskStore of each attempt of a slice another task. A node accepts only the parts that the same
+	// attempt has given it, so the result is useless to a later one.
+	Epoch uint64 `json:",omitempty"`
 
 	// The remaining fields apply to a TaskRun. Stage is an index in Division.Stages.
 	Stage int         `json:",omitempty"`
@@ -165,7 +178,7 @@ type TaskResult struct {
 	SawData bool `json:",omitempty"`
 	// FileNotes holds the notes about the files of a source, which are not in Notes.
 	FileNotes []files.FileNotes `json:",omitempty"`
-	// Sinks holds what the task has done for staged sinks, by block.
+	// Sinks holds what the task has done for outputs, by block.
 	Sinks map[int]SinkResult `json:",omitempty"`
 }
 
@@ -293,6 +306,8 @@ func (t *taskRun) run(ctx context.Context, b *block) error {
 		return t.count(ctx, b)
 	case TaskWrite, TaskEncode, TaskUpload:
 		return t.runSinkTask(ctx, b)
+	case TaskBucket, TaskFiles, TaskSegments, TaskStore:
+		return t.runPartTask(ctx, b)
 	case TaskSpread:
 		return t.spread(b)
 	}

@@ -13,16 +13,19 @@ type Manifest struct {
 	Rows int64
 }
 
-// WriteOutputs writes the parts of a slice that has run as tasks. open returns the blocks of a ChannelOutput, in the
-// order of the stages and tasks. manifests has an entry for each staged sink, by block.
-func WriteOutputs(ctx context.Context, job Job, open func(Channel) *shuffle.Reader, manifests map[int]Manifest) (parts []files.Part, _ error) {
+// WriteOutputs writes the parts of a slice that has run as tasks. manifests has an entry for each staged sink, and
+// joined for each output that has had a TaskStore, both by block. open returns the ChannelPart of such an output, and
+// the ChannelOutput of any other, in the order of the stages and tasks.
+func WriteOutputs(ctx context.Context, job Job, open func(Channel) *shuffle.Reader, manifests map[int]Manifest, joined map[int]files.Part) (parts []files.Part, _ error) {
 	r, _, err := prepare(job, nil)
 	if err != nil {
 		return nil, err
 	}
 	for _, b := range r.g.blocks {
-		var part files.Part
+		part, isJoined := joined[b.Number]
 		switch {
+		case isJoined:
+			err = r.copyPart(b, open(ChannelPart.Of(b.Number)))
 		case b.IsStaged():
 			part, err = r.writeManifest(b, manifests[b.Number])
 		case b.Kind.Output():
@@ -36,6 +39,20 @@ func WriteOutputs(ctx context.Context, job Job, open func(Channel) *shuffle.Read
 		parts = append(parts, part)
 	}
 	return parts, nil
+}
+
+// copyPart leaves the output empty if Job.Parts has taken the part.
+func (r *Run) copyPart(b *block, from *shuffle.Reader) error {
+	w := r.job.Outputs[b.Name]
+	if w == nil {
+		return errMissingIO("output", b.Name)
+	}
+	return eachBlock(from, func(data []byte) error {
+		if _, err := w.Write(data); err != nil {
+			return files.WrapError("write "+b.Name, err)
+		}
+		return nil
+	})
 }
 
 func (r *Run) writeManifest(b *block, m Manifest) (files.Part, error) {

@@ -90,8 +90,8 @@ func (d *Division) Edges() (incoming, outgoing []Channel) {
 	return incoming, outgoing
 }
 
-// Outputs returns the channels of the slice's sinks and dlqs.
-func (d *Division) Outputs() (channels []Channel) {
+// outputs returns the channels of the slice's sinks and dlqs.
+func (d *Division) outputs() (channels []Channel) {
 	for _, b := range d.run.g.blocks {
 		if b.Kind.Output() {
 			channels = append(channels, outputChannel(b))

@@ -19,7 +19,7 @@ import (
 //
 // Those three kinds of task open their inputs as the channels numbered 0, 1 and so on of one kind.
 
-// SinkResult is what a task has done for a staged sink.
+// SinkResult is what a task has done for an output.
 type SinkResult struct {
 	files.Staged
 	// Buckets holds the bytes in each partition of ChannelRecords that has any.
@@ -28,6 +28,8 @@ type SinkResult struct {
 	Segments []files.Segment `json:",omitempty"`
 	// IsStale is true if a TaskUpload has staged nothing, because its segments have been encoded again with other bytes.
 	IsStale bool `json:",omitempty"`
+	// Part is the result of a TaskStore. It has no row count.
+	Part *files.Part `json:",omitempty"`
 }
 
 // ChunkPlan is the chunk that a TaskUpload stages.
@@ -75,15 +77,17 @@ func (r *Run) stagedSink(b *block) (*files.StagedSink, error) {
 	if r.job.Stage == nil {
 		return nil, errMissingIO("connector", b.Name)
 	}
+	out, err := r.outputOf(b)
+	return &files.StagedSink{Output: out, Stage: r.job.Stage, Memory: r.job.Memory}, err
+}
+
+func (r *Run) outputOf(b *block) (files.Output, error) {
 	enc, err := r.encoderOf(b.Block)
 	if err != nil {
-		return nil, err
+		return files.Output{}, err
 	}
 	uri, err := r.job.Env.Expand(b.URI)
-	if err != nil {
-		return nil, err
-	}
-	return &files.StagedSink{Block: b.Block.Block, URI: uri, Encoder: enc, Stage: r.job.Stage, Memory: r.job.Memory, Scratch: r.job.Scratch}, nil
+	return files.Output{Block: b.Block.Block, URI: uri, Encoder: enc, Scratch: r.job.Scratch}, err
 }
 
 func (t *taskRun) setSinkResult(b *block, result SinkResult) {
@@ -127,13 +131,18 @@ func (t *taskRun) captureStaged(ctx context.Context, b *block) error {
 		}
 		return nil
 	}
-	buckets := &bucketWriter{to: t.appender(outputChannel(b)), pending: map[int][]byte{}, sizes: map[int]int64{}}
-	x.write = func(records []byte) error { return sink.RecordsByBucket(records, t.Buckets, buckets.add) }
+	x.write = t.bucketRecords(b, &sink.Output, t.Buckets)
+	return nil
+}
+
+// bucketRecords returns a function that divides records among n partitions of ChannelRecords.
+func (t *taskRun) bucketRecords(b *block, out *files.Output, n int) func(records []byte) error {
+	buckets := &bucketWriter{to: t.appender(ChannelRecords.Of(b.Number)), pending: map[int][]byte{}, sizes: map[int]int64{}}
 	t.flushes = append(t.flushes, func() error {
 		t.setSinkResult(b, SinkResult{Buckets: buckets.sizes})
 		return buckets.flush()
 	})
-	return nil
+	return func(records []byte) error { return out.RecordsByBucket(records, n, buckets.add) }
 }
 
 // newStagedWriter returns a writer that ends with the task.

@@ -20,6 +20,7 @@ type outbox struct {
 	token atomic.Pointer[slicechan.Token] // the latest response to requestToken
 	// checkpoints has an entry for each slice of the process. It is empty in a batch run.
 	checkpoints []*checkpointLink
+	uploads     *uploadLink
 
 	mu      sync.Mutex
 	cond    *sync.Cond
@@ -35,7 +36,7 @@ type outbox struct {
 }
 
 func newOutbox(conn *slicechan.Conn) *outbox {
-	o := &outbox{conn: conn}
+	o := &outbox{conn: conn, uploads: newUploadLink(conn)}
 	o.cond = sync.NewCond(&o.mu)
 	return o
 }
@@ -95,6 +96,7 @@ func (o *outbox) listen(stop func(reason error)) {
 		case d.Stop != nil:
 			stop(errs.E(errs.Unavailable, "run slice", "stopped: %s", d.Stop.Reason))
 		case d.Hello != nil:
+			o.uploads.handleMessage(d)
 			o.resend()
 			for _, l := range o.checkpoints {
 				l.resend()
@@ -107,6 +109,8 @@ func (o *outbox) listen(stop func(reason error)) {
 				o.setWorkers(o.workers)
 			}
 			o.workersMu.Unlock()
+		case d.Upload != nil:
+			o.uploads.handleMessage(d)
 		case d.Token != nil:
 			o.token.Store(d.Token)
 		case d.Ack != 0:

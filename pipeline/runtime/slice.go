@@ -269,6 +269,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 			s.log.Info("a source file needed special handling", "source", source, "found", note)
 		},
 		Stage:  s.stageWith(connectors, env),
+		Parts:  s.out.uploads,
 		Memory: s.spec.Memory / 2, Inputs: map[string]files.Source{}, Outputs: map[string]io.Writer{},
 		Send: map[int]exchange.Sender{}, Receive: map[int]exchange.Receiver{},
 	}

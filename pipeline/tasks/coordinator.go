@@ -48,6 +48,7 @@ type Coordinator struct {
 	connecting int              // the number of workers that have not answered yet
 	work       map[string]*slicechan.SliceWork
 
+	stored  []*storedOutput
 	sinks   []*stagedSink
 	writers int // the number of tasks so far that produce their records
 
@@ -79,7 +80,7 @@ func NewCoordinator(ctx context.Context, cfg Config, local *Worker) (*Coordinato
 	if err := c.prepareSlices(ctx); err != nil {
 		return nil, errs.Join(err, c.Close())
 	}
-	if err := c.findStagedSinks(); err != nil {
+	if err := errs.Join(c.findStagedSinks(), c.findStoredOutputs()); err != nil {
 		return nil, errs.Join(err, c.Close())
 	}
 	return c, nil
@@ -119,7 +120,7 @@ func (c *Coordinator) runAll() error {
 		return err
 	}
 	for {
-		if err := c.writeStagedSinks(); err != nil {
+		if err := c.encodeOutputs(); err != nil {
 			return err
 		}
 		// Writing may have repeated lost tasks, and so opened their steps again.

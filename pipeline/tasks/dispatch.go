@@ -235,18 +235,13 @@ const (
 	maxCopiedBytes = 256 << 20
 )
 
-// keeps reports whether the coordinator must hold all outputs in a channel.
-func (c *Coordinator) keeps(channel engine.Channel) bool {
-	return channel.Kind() == engine.ChannelOutput
-}
-
 // copyOutputs copies the outputs that the coordinator keeps from a worker, and the small outputs too if small is true.
 // It runs outside the coordinator's goroutine.
 func (c *Coordinator) copyOutputs(ctx context.Context, m *member, req *Request, o *outcome, small bool) {
 	for channel, size := range o.Bytes {
 		kind := engine.Channel(channel).Kind()
 		unpartitioned := req.Task.Kind == engine.TaskRun && kind != engine.ChannelMatched && kind != engine.ChannelRecords && kind != engine.ChannelPieces
-		if c.keeps(engine.Channel(channel)) || small && size <= min(smallOutput, c.cfg.TaskBytes/64) && unpartitioned {
+		if c.keeps(m.slice, engine.Channel(channel), size) || small && size <= min(smallOutput, c.cfg.TaskBytes/64) && unpartitioned {
 			o.copied = append(o.copied, shuffle.ID{Stage: int32(req.Stage), Task: int32(req.Task.Index), Attempt: int32(req.Attempt), Channel: int32(channel)})
 			o.RemoteBytes += size
 		}
@@ -330,9 +325,7 @@ func (c *Coordinator) complete(a *attempt, o *outcome, took time.Duration) {
 		}
 		if slices.ContainsFunc(o.copied, func(id shuffle.ID) bool { return id.Channel == int32(channel) }) {
 			out.holder = c.self
-			if !c.keeps(out.channel) {
-				c.copiedBytes += size
-			}
+			c.copiedBytes += size
 		}
 		out.holder.holdsUntil = max(out.holder.holdsUntil, c.current, s.slice.lastReader[out.channel])
 		t.outputs, s.report.ShuffledBytes = append(t.outputs, out), s.report.ShuffledBytes+size

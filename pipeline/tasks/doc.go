@@ -19,7 +19,7 @@
 //   - Only one attempt of a task counts. Every task that reads a task's output reads equal rows, even if a Go step
 //     returns other rows each time (recovery.go).
 //   - The slice's parts are written only after the last task. The part of a staged sink lists what the attempts that
-//     count have staged (staging.go). Any other part is written from copies that the coordinator holds.
+//     count have staged (staging.go). Any other part holds the rows, which tasks encode unless they are few (stored.go).
 //
 // # Row order
 //

@@ -3,6 +3,8 @@ package tasks
 import (
 	"context"
 	"io"
+	"iter"
+	"slices"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
@@ -10,6 +12,23 @@ import (
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/shuffle"
 )
+
+// encodeOutputs runs the stages that the outputs need. Those of one output can repeat tasks that have produced the
+// records of another.
+func (c *Coordinator) encodeOutputs() error {
+	for {
+		if err := c.writeStagedSinks(); err != nil {
+			return err
+		}
+		i := slices.IndexFunc(c.stored, func(out *storedOutput) bool { return out.store == nil && !c.isCollected(out) })
+		if i < 0 {
+			return nil
+		}
+		if err := c.storeOutput(c.stored[i]); err != nil {
+			return err
+		}
+	}
+}
 
 // writeOutputs has each home write the outputs of its slice, and returns the parts of the coordinator's own.
 func (c *Coordinator) writeOutputs(ctx context.Context) (own []files.Part, _ error) {
@@ -42,25 +61,45 @@ func (c *Coordinator) writeOutputsOf(ctx context.Context, sl *planSlice) (own []
 }
 
 func (c *Coordinator) outputsOf(sl *planSlice) *Outputs {
-	outputs := &Outputs{Files: map[engine.Channel][]shuffle.ID{}, Manifests: map[int]engine.Manifest{}, SourceBytes: sl.division.SourceBytes}
+	outputs := &Outputs{
+		Files: map[engine.Channel][]shuffle.ID{}, Manifests: map[int]engine.Manifest{}, Joined: map[int]files.Part{},
+		SourceBytes: sl.division.SourceBytes,
+	}
 	for _, sink := range c.sinks {
 		if sink.slice == sl {
 			outputs.Manifests[sink.Block] = c.manifestOf(sink)
 		}
 	}
-	for _, channel := range sl.division.Outputs() {
-		if channel.Kind() != engine.ChannelOutput {
+	for _, out := range c.stored {
+		if out.slice != sl {
 			continue
 		}
-		for _, part := range c.writersOf(sl, channel) {
-			for i := range c.stages[part.Stage].tasks {
-				if out := c.stages[part.Stage].tasks[i].output(channel); out != nil {
-					outputs.Files[channel] = append(outputs.Files[channel], shuffle.ID{Stage: int32(part.Stage), Task: int32(i), Attempt: out.attempt, Channel: int32(channel)})
+		content := c.recordsOf(out)
+		if out.store != nil {
+			part := *out.store.tasks[0].result.Sinks[out.Block].Part
+			part.Rows = c.sizeOf(content).Rows
+			outputs.Joined[out.Block] = part
+			content = out.store.all(engine.ChannelPart.Of(out.Block))
+		}
+		for id, file := range c.filesOf(content) {
+			outputs.Files[file.channel] = append(outputs.Files[file.channel], id)
+		}
+	}
+	return outputs
+}
+
+// filesOf yields the outputs of a dataset that are not empty.
+func (c *Coordinator) filesOf(d dataset) iter.Seq2[shuffle.ID, *output] {
+	return func(yield func(shuffle.ID, *output) bool) {
+		for _, p := range d {
+			for i := p.From; i < p.To; i++ {
+				out := c.stages[p.Stage].tasks[i].output(p.Channel)
+				if out != nil && !yield(shuffle.ID{Stage: int32(p.Stage), Task: int32(i), Attempt: out.attempt, Channel: int32(p.Channel)}, out) {
+					return
 				}
 			}
 		}
 	}
-	return outputs
 }
 
 func (w *Worker) write(ctx context.Context, outputs *Outputs) ([]files.Part, error) {
@@ -71,10 +110,14 @@ func (w *Worker) write(ctx context.Context, outputs *Outputs) ([]files.Part, err
 		for i, id := range outputs.Files[channel] {
 			refs[i].ID = id
 		}
+		holder := w.cfg.Coordinator
+		if channel.Kind() == engine.ChannelPart {
+			holder = w.cfg.Self
+		}
 		return shuffle.NewReader(ctx, func(ctx context.Context, _ int, ids []shuffle.ID, partition int) (io.ReadCloser, error) {
-			return w.client(w.cfg.Coordinator).Fetch(ctx, ids, partition)
+			return w.client(holder).Fetch(ctx, ids, partition)
 		}, refs, 0)
-	}, outputs.Manifests)
+	}, outputs.Manifests, outputs.Joined)
 }
 
 // written is the result of WriteOutputs.

@@ -245,8 +245,7 @@ func TestSameAsOneSlice(t *testing.T) {
 	}
 }
 
-// The tasks encode the rows of a partitioned sink, and the coordinator writes its files. The sink sorts the rows if
-// it has more than 1,000 files.
+// Tasks write the files of a partitioned sink. An undivided run sorts the rows if there are more than 1,000 files.
 func TestPartitionedSink(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	dir := writeData(t)

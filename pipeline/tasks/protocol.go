@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/pause"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/shuffle"
 	"github.com/runink/runink/pipeline/operator"
 )
@@ -55,6 +56,7 @@ const protocol = 1
 type Outputs struct {
 	Files       map[engine.Channel][]shuffle.ID
 	Manifests   map[int]engine.Manifest `json:",omitempty"` // of the staged sinks, by block
+	Joined      map[int]files.Part      `json:",omitempty"` // the results of engine.TaskStore, by block
 	SourceBytes map[string]int64
 }
 

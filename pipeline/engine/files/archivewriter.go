@@ -35,6 +35,8 @@ type archiveWriter struct {
 	order    []*outFile
 	buffered int          // total bytes of buffered records
 	sorter   *pieceSorter // receives all records once there are more than maxUnsortedFiles files
+	// isPartial omits the end marker, because the entries of other writers follow.
+	isPartial bool
 
 	compressor Compressor // reused, because creating one takes longer than compressing a small file
 	compressed bytes.Buffer
@@ -131,12 +133,19 @@ func (f *archiveWriter) flushFile(o *outFile, last bool) error {
 	if err != nil || len(text) == 0 {
 		return err
 	}
-	h := &tar.Header{Typeflag: tar.TypeReg, Name: strings.TrimPrefix(o.name, "/"), Size: int64(len(text)), Mode: 0o644, Format: tar.FormatPAX}
-	if err := f.tar.WriteHeader(h); err != nil {
-		return errs.Wrap("write "+o.name, err)
+	return writeEntry(f.tar, o.name, text)
+}
+
+// writeEntry appends content to a file in an archive.
+func writeEntry(archive *tar.Writer, name string, content []byte) error {
+	h := &tar.Header{Typeflag: tar.TypeReg, Name: strings.TrimPrefix(name, "/"), Size: int64(len(content)), Mode: 0o644, Format: tar.FormatPAX}
+	if err := archive.WriteHeader(h); err != nil {
+		return errs.Wrap("write "+name, err)
 	}
-	_, err = f.tar.Write(text)
-	return err
+	if _, err := archive.Write(content); err != nil {
+		return err
+	}
+	return archive.Flush()
 }
 
 // compress compresses one archive entry of a file. This works because gzip and zstd streams can be concatenated. The
@@ -196,6 +205,9 @@ func (f *archiveWriter) Close() error {
 		if err := f.flushFile(o, true); err != nil {
 			return err
 		}
+	}
+	if f.isPartial {
+		return nil
 	}
 	return f.tar.Close()
 }

@@ -27,7 +27,7 @@ func (s Segment) Holds(data []byte) bool {
 }
 
 // joinableFormat returns the sink's format if that is columnar and can be written in segments.
-func (s *StagedSink) joinableFormat() (*columnEncoder, format.Joinable) {
+func (s *Output) joinableFormat() (*columnEncoder, format.Joinable) {
 	enc, ok := s.contentEncoder().(*columnEncoder)
 	if !ok || s.Block.FileOptions().Compression != "" {
 		return nil, nil
@@ -38,7 +38,7 @@ func (s *StagedSink) joinableFormat() (*columnEncoder, format.Joinable) {
 
 // HasSegments reports whether the sink's files can be written in segments. Compressed lines can, because gzip and
 // zstd streams can be concatenated.
-func (s *StagedSink) HasSegments() bool {
+func (s *Output) HasSegments() bool {
 	if lines, ok := s.contentEncoder().(*lineEncoder); ok {
 		return lines.newFile == nil
 	}
@@ -61,7 +61,7 @@ type SegmentWriter struct {
 
 // NewSegmentWriter returns a writer that passes each segment to store, with its position in the result of Finish.
 // The sink must have HasSegments.
-func (s *StagedSink) NewSegmentWriter(store func(number int, data []byte) error) *SegmentWriter {
+func (s *Output) NewSegmentWriter(store func(number int, data []byte) error) *SegmentWriter {
 	w := &SegmentWriter{store: store}
 	w.fileGrouper = s.newGrouper(w)
 	return w
@@ -83,17 +83,24 @@ func (w *SegmentWriter) startFile(uri string) (err error) {
 	}
 	w.uri = uri
 	content := writerFunc(w.appendContent)
-	if enc, joinable := w.sink.joinableFormat(); joinable != nil {
+	if enc, joinable := w.output.joinableFormat(); joinable != nil {
 		w.file = &columnFileWriter{joinable.CreateSegment(content, &w.index, enc.fields)}
 		return nil
 	}
-	w.file, err = newContentWriter(w.sink.Block, w.sink.contentEncoder(), content)
+	w.file, err = newContentWriter(w.output.Block, w.output.contentEncoder(), content)
 	return err
 }
 
-// appendContent limits the size of a segment, so that a chunk can exceed the size that it needs only by that much.
+// segmentBytes limits the size of a segment. A staged chunk can exceed the size that it needs by that much.
+func (s *Output) segmentBytes() int {
+	if s.Block.IsStaged() {
+		return int(max(s.Block.Connector.Staging.MinChunkBytes/2, 1))
+	}
+	return fragmentBytes
+}
+
 func (w *SegmentWriter) appendContent(p []byte) error {
-	full := int(max(w.sink.Block.Connector.Staging.MinChunkBytes/2, 1))
+	full := w.output.segmentBytes()
 	for len(p) > 0 {
 		n := min(len(p), full-len(w.pending))
 		w.pending, p = append(w.pending, p[:n]...), p[n:]
@@ -155,7 +162,7 @@ func (w *SegmentWriter) Discard() {
 }
 
 // FileHeader returns the bytes that precede the segments of a file.
-func (s *StagedSink) FileHeader() ([]byte, error) {
+func (s *Output) FileHeader() ([]byte, error) {
 	if _, joinable := s.joinableFormat(); joinable != nil {
 		return joinable.FileHeader(), nil
 	}
@@ -176,7 +183,7 @@ func (s *StagedSink) FileHeader() ([]byte, error) {
 }
 
 // FileFooter returns the bytes that follow the segments of a file. index is the concatenation of their indexes.
-func (s *StagedSink) FileFooter(index []byte) ([]byte, error) {
+func (s *Output) FileFooter(index []byte) ([]byte, error) {
 	enc, joinable := s.joinableFormat()
 	if joinable == nil {
 		return nil, nil

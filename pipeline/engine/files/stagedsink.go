@@ -1,24 +1,11 @@
 package files
 
-import (
-	"cmp"
-	"hash/crc32"
-	"io"
-
-	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/scratch"
-)
-
 // StagedSink is a sink with plan.Staging, and the resources for writing it.
 type StagedSink struct {
-	Block   *plan.Block
-	URI     string // with its parameters expanded
-	Encoder Encoder
-	Stage   StageFunc
+	Output
+	Stage StageFunc
 	// Memory is the budget of the slice or task. The sizes of the buffers follow from it.
-	Memory  int64
-	Scratch scratch.Space // nil means memory
+	Memory int64
 }
 
 const (
@@ -40,86 +27,4 @@ func (s *StagedSink) fileBytes() int64 {
 		return min(max(s.Memory/8, minTableFileBytes), maxTableFileBytes)
 	}
 	return numberedFileBytes
-}
-
-// contentEncoder returns the encoder of a single file.
-func (s *StagedSink) contentEncoder() Encoder {
-	enc := s.Encoder
-	if intervals, ok := enc.(*intervalEncoder); ok {
-		enc = intervals.Encoder
-	}
-	if multi, ok := enc.(*multiFileEncoder); ok {
-		enc = multi.Encoder
-	}
-	return enc
-}
-
-// RecordsByBucket divides the output of the sink's encoder among n buckets, so that each file is in one bucket.
-func (s *StagedSink) RecordsByBucket(data []byte, n int, yield func(bucket int, data []byte) error) error {
-	if len(s.Block.Files) == 0 {
-		return yield(0, data)
-	}
-	for len(data) > 0 {
-		name, _, rest := cutPiece(data)
-		if err := yield(int(crc32.ChecksumIEEE(name)%uint32(n)), data[:len(data)-len(rest)]); err != nil {
-			return err
-		}
-		data = rest
-	}
-	return nil
-}
-
-// fileSequence receives the records of one file after another.
-type fileSequence interface {
-	// add appends records to the file with the given URI, which ends the previous file if that is another one.
-	add(uri string, records []byte) error
-}
-
-// fileGrouper passes the output of a sink's encoder to a fileSequence. The records of a sink with many files are
-// sorted first. Writing the files side by side would take a chunk of memory for each, and give them tiny row groups.
-type fileGrouper struct {
-	sink   *StagedSink
-	to     fileSequence
-	sorter *pieceSorter // nil if the URI references no columns
-}
-
-func (s *StagedSink) newGrouper(to fileSequence) fileGrouper {
-	g := fileGrouper{sink: s, to: to}
-	if len(s.Block.Files) > 0 {
-		g.sorter = &pieceSorter{space: cmp.Or(s.Scratch, scratch.Memory()), runBytes: maxBufferedBytes, fanIn: maxMergedRuns}
-	}
-	return g
-}
-
-var _ io.Writer = fileGrouper{}
-
-// Write implements io.Writer.
-func (g fileGrouper) Write(data []byte) (int, error) {
-	if g.sorter == nil && len(data) > 0 {
-		return len(data), g.to.add(g.sink.URI, data)
-	}
-	for rest := data; len(rest) > 0; {
-		var name, records []byte
-		name, records, rest = cutPiece(rest)
-		if err := g.sorter.add(name, records); err != nil {
-			return 0, err
-		}
-	}
-	return len(data), nil
-}
-
-// flush passes on the records that have been held back.
-func (g fileGrouper) flush() error {
-	if g.sorter == nil {
-		return nil
-	}
-	prefix := plan.Scheme(g.sink.URI) + "://"
-	err := g.sorter.drain(func(name, records []byte) error { return g.to.add(prefix+string(name), records) })
-	return errs.Join(err, g.sorter.close())
-}
-
-func (g fileGrouper) discard() {
-	if g.sorter != nil {
-		_ = g.sorter.close() // the file's contents are no longer needed
-	}
 }

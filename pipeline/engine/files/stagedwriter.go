@@ -18,6 +18,7 @@ const filesPerWriter = 10_000
 // The caller must call Finish or Discard.
 type StagedWriter struct {
 	fileGrouper
+	sink     *StagedSink
 	uploader *uploader
 	ordinal  int
 
@@ -29,7 +30,7 @@ type StagedWriter struct {
 
 // NewWriter returns a writer. ordinal distinguishes the writers of a sink with numbered files, and orders their files.
 func (s *StagedSink) NewWriter(ctx context.Context, ordinal int) *StagedWriter {
-	w := &StagedWriter{uploader: newUploader(ctx, s), ordinal: ordinal}
+	w := &StagedWriter{sink: s, uploader: newUploader(ctx, s), ordinal: ordinal}
 	w.fileGrouper = s.newGrouper(w)
 	return w
 }

@@ -1,0 +1,112 @@
+package engine
+
+import (
+	"context"
+	"io"
+
+	"github.com/runink/runink/pipeline/engine/files"
+	"github.com/runink/runink/pipeline/engine/shuffle"
+)
+
+// An output that is not staged has one part in each slice, whose records the tasks write to ChannelOutput. If they are
+// many, further tasks encode them as fragments, and a TaskStore concatenates those.
+
+// StoredOutputInfo describes an output of a slice that is not staged.
+type StoredOutputInfo struct {
+	StepInfo
+	// IsPlain is true if the records need no further encoding, and HasSegments if several tasks can encode one file.
+	IsPlain, HasSegments bool
+	HasManyFiles         bool
+}
+
+// StoredOutputs returns the outputs of the slice that are not staged.
+func (d *Division) StoredOutputs() (outputs []StoredOutputInfo, _ error) {
+	for _, b := range d.run.g.blocks {
+		if !b.Kind.Output() || b.IsStaged() {
+			continue
+		}
+		out, err := d.run.outputOf(b)
+		if err != nil {
+			return nil, d.run.blockError(b, err)
+		}
+		outputs = append(outputs, StoredOutputInfo{stepInfo(b), out.IsPlain(), out.HasSegments(), len(b.Files) > 0})
+	}
+	return outputs, nil
+}
+
+// runPartTask runs a TaskBucket, a TaskFiles, a TaskSegments or a TaskStore.
+func (t *taskRun) runPartTask(ctx context.Context, b *block) error {
+	out, err := t.outputOf(b)
+	if err != nil {
+		return err
+	}
+	fragments := t.byteSink(ChannelFragments.Of(b.Number))
+	return t.runBetweenStages(b, func(*countDelta) error {
+		switch t.Kind {
+		case TaskBucket:
+			return t.readBytes(t.bucketRecords(b, &out, t.Partitions))
+		case TaskSegments:
+			return t.encodeFragments(out.EncodeSegments(fragments))
+		case TaskFiles:
+			w, err := out.EncodeFiles(fragments)
+			if err != nil {
+				return err
+			}
+			return t.encodeFragments(w)
+		}
+		part, err := t.storePart(ctx, b, &out)
+		t.setSinkResult(b, SinkResult{Part: &part})
+		return err
+	})
+}
+
+// byteSink returns a function that writes blocks to a channel that has one partition.
+func (t *taskRun) byteSink(c Channel) func([]byte) error {
+	to := t.appender(c)
+	return func(data []byte) error { return to(0, data, shuffle.Size{Bytes: int64(len(data))}) }
+}
+
+// readBytes passes the records or fragments in Task.Channel to add.
+func (t *taskRun) readBytes(add func([]byte) error) error {
+	from, err := t.open(t.Channel)
+	if err != nil {
+		return err
+	}
+	return eachBlock(from, func(data []byte) error {
+		if t.Channel.Kind() == ChannelOutput {
+			data, _ = splitOutputBlock(data)
+		}
+		return add(data)
+	})
+}
+
+func (t *taskRun) encodeFragments(w files.FragmentWriter) error {
+	err := t.readBytes(func(records []byte) error {
+		_, err := w.Write(records)
+		return err
+	})
+	if err != nil {
+		w.Discard()
+		return err
+	}
+	return w.End()
+}
+
+// storePart passes the part to Job.Parts if it can, and otherwise writes ChannelPart.
+func (t *taskRun) storePart(ctx context.Context, b *block, out *files.Output) (files.Part, error) {
+	store := t.job.Parts
+	if store == nil || !store.Accepts() {
+		w := files.NewBlockWriter(t.byteSink(ChannelPart.Of(b.Number)))
+		t.flushes = append(t.flushes, w.Flush)
+		return out.Join(w, t.job.NoDigests, t.readBytes)
+	}
+	// The input is read twice, because the store needs the digest first.
+	part, err := out.Join(io.Discard, false, t.readBytes)
+	if err != nil {
+		return part, err
+	}
+	return part, store.Store(ctx, part, func(w io.Writer) error {
+		_, err := out.Join(w, true, t.readBytes)
+		return err
+	})
+}

@@ -1,0 +1,158 @@
+package tasks
+
+import (
+	"math"
+	"sync/atomic"
+
+	"github.com/runink/runink/pipeline/engine"
+)
+
+// storedOutput is a sink or dlq whose part holds its rows, and goes to the artifact store.
+//
+// The coordinator collects the records of a small output while the tasks end, so it needs no further stage. Those of a
+// large output stay where they are. Tasks encode them, and the slice's home streams the results to the store.
+//
+// Unlike those of a stagedSink, these stages read all outputs of the earlier tasks, even the empty ones. They therefore
+// stay valid if a repeated task produces other rows.
+//
+// One blob for each task was rejected. Clients, masks and publishers, also those of earlier releases, expect a part to
+// be a complete file, and two Parquet files or archives cannot be concatenated.
+type storedOutput struct {
+	engine.StoredOutputInfo
+	slice *planSlice
+	store *stage // has the engine.TaskStore; nil until that is planned
+	// offered is the size of the records that other processes have produced, including those of lost attempts.
+	offered atomic.Int64
+}
+
+func (out *storedOutput) records() engine.Channel { return engine.ChannelOutput.Of(out.Block) }
+
+func (c *Coordinator) recordsOf(out *storedOutput) dataset {
+	return c.writersOf(out.slice, out.records())
+}
+
+// findStoredOutputs must be called once the positions of all slices are known.
+func (c *Coordinator) findStoredOutputs() error {
+	end := c.slices[len(c.slices)-1].last
+	for _, sl := range c.slices {
+		all, err := sl.division.StoredOutputs()
+		if err != nil {
+			return err
+		}
+		for _, info := range all {
+			out := &storedOutput{StoredOutputInfo: info, slice: sl}
+			c.stored = append(c.stored, out)
+			sl.lastReader[out.records()] = end
+		}
+	}
+	return nil
+}
+
+// maxCostlyBytes is the size up to which the output of a costly slice is collected. Its workers can then be released or
+// preempted without a step being repeated.
+const maxCostlyBytes = 1 << 30
+
+// maxCollected returns the size of the largest output of a slice that the coordinator collects.
+func (c *Coordinator) maxCollected(sl *planSlice) int64 {
+	switch {
+	case sl.home.Description.Protocol != protocol: // It cannot run the other kinds of task.
+		return math.MaxInt64
+	case sl.hasGPUs || sl.closesSteps || sl.pool.HasEffects:
+		return max(maxCostlyBytes, c.cfg.TaskBytes)
+	}
+	return c.cfg.TaskBytes
+}
+
+// keeps reports whether the coordinator collects what a task has written to a channel. It is safe for concurrent use.
+func (c *Coordinator) keeps(sl *planSlice, channel engine.Channel, size int64) bool {
+	for _, out := range c.stored {
+		if out.slice == sl && out.records() == channel {
+			return out.offered.Add(size) <= c.maxCollected(sl)
+		}
+	}
+	return false
+}
+
+// isCollected reports whether an output is small, and the coordinator holds all its records.
+func (c *Coordinator) isCollected(out *storedOutput) bool {
+	for _, file := range c.filesOf(c.recordsOf(out)) {
+		if file.holder != c.self {
+			return false
+		}
+	}
+	return c.isSmall(out)
+}
+
+func (c *Coordinator) isSmall(out *storedOutput) bool {
+	return c.sizeOf(c.recordsOf(out)).Bytes <= c.maxCollected(out.slice)
+}
+
+// storeOutput runs the stages of an output that has not been collected.
+func (c *Coordinator) storeOutput(out *storedOutput) error {
+	c.slice = out.slice
+	content := Input{Channel: out.records(), Parts: c.recordsOf(out)}
+	if !out.IsPlain {
+		tasks, err := c.planEncoding(out, content.Parts)
+		if err != nil {
+			return err
+		}
+		encode := &stage{name: "encode " + out.Name, tasks: tasks}
+		if err := c.await(encode); err != nil {
+			return err
+		}
+		fragments := engine.ChannelFragments.Of(out.Block)
+		content = Input{Channel: fragments, Parts: encode.all(fragments)}
+	}
+	store := out.task(engine.TaskStore, content)
+	store.Epoch = out.slice.home.Epoch
+	out.store = &stage{name: "store " + out.Name, tasks: []task{store}}
+	return c.await(out.store)
+}
+
+func (out *storedOutput) task(kind engine.TaskKind, in Input) task {
+	return task{Task: engine.Task{Kind: kind, Block: out.Block, Channel: in.Channel}, inputs: []Input{in}}
+}
+
+// planEncoding returns the tasks that turn records into fragments. It first shuffles the records of many files.
+func (c *Coordinator) planEncoding(out *storedOutput, records dataset) (tasks []task, _ error) {
+	if c.isSmall(out) || !out.HasManyFiles && !out.HasSegments {
+		return []task{out.task(engine.TaskFiles, Input{Channel: out.records(), Parts: records})}, nil
+	}
+	if !out.HasManyFiles {
+		for _, group := range c.group(records) {
+			tasks = append(tasks, out.task(engine.TaskSegments, Input{Channel: out.records(), Parts: group}))
+		}
+		return tasks, nil
+	}
+	work := engine.Task{Kind: engine.TaskBucket, Block: out.Block, Channel: out.records(), Partitions: c.partitionsFor(records)}
+	bucketed, err := c.rewrite("partition the files of "+out.Name, work, out.records(), engine.ChannelRecords.Of(out.Block), c.group(records))
+	if err != nil {
+		return nil, err
+	}
+	for bucket := range work.Partitions {
+		tasks = append(tasks, c.planBucket(out, bucketed[0], bucket)...)
+	}
+	return tasks, nil
+}
+
+// planBucket returns the tasks that encode the files in one partition of a stage of engine.TaskBucket.
+func (c *Coordinator) planBucket(out *storedOutput, all Part, bucket int) (tasks []task) {
+	rest, size := all, int64(0)
+	add := func(kind engine.TaskKind, p Part) {
+		tasks = append(tasks, out.task(kind, Input{Channel: p.Channel, Partition: bucket, Parts: dataset{p}}))
+	}
+	for i := all.From; i < all.To && out.HasSegments; i++ {
+		more := c.stages[all.Stage].tasks[i].result.Sinks[out.Block].Buckets[bucket]
+		if size > 0 && more > 0 && size+more > c.cfg.TaskBytes {
+			add(engine.TaskSegments, Part{Stage: all.Stage, Channel: all.Channel, From: rest.From, To: i})
+			rest.From, size = i, 0
+		}
+		size += more
+	}
+	if len(tasks) == 0 {
+		add(engine.TaskFiles, all)
+	} else {
+		add(engine.TaskSegments, rest)
+	}
+	return tasks
+}
