@@ -91,6 +91,16 @@ func TestPyIcebergReadsWhatWeWrite(t *testing.T) {
 		copyRows(t, dir, fmt.Sprintf(`"iceberg://t%d"`, i), `"file://out.parquet"`)
 		judge("compare_files", dir+"/out.parquet", dir+"/all.parquet")
 
+		// A later chunk supersedes rows of an earlier one: first by deletes in the same snapshot, then by a copy.
+		copyRows(t, dir, `"file://second.parquet"`, `"file://later.parquet"`)
+		upserting := newTable(t, "mode=upsert", "key=id,wide,uid", "partition_by=shop", fmt.Sprint("format_version=", 2+i))
+		chunks := []connector.Chunk{{Data: must(os.ReadFile(dir + "/out.parquet"))}, {Data: must(os.ReadFile(dir + "/later.parquet"))}}
+		for _, id := range []string{"first", "second"} {
+			upserting.check(upserting.commitStaged(id, must(new(tables).Stage(t.Context(), upserting.sink, id, chunks))...))
+			judge("compare", upserting.parentDir()+"/t", dir+"/all.parquet")
+			upserting.set("write.merge.mode=copy-on-write")
+		}
+
 		// A compaction must fill in a member that was added within a list.
 		f := (&fixture{T: t, sink: connector.Endpoint{URI: "iceberg://" + location}}).writer()
 		f.edit(func(t *table, m object) {

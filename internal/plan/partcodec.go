@@ -355,6 +355,7 @@ func (f *partCodec) connectorInfo(o *ConnectorInfo) {
 func (f *partCodec) staging(s *Staging) {
 	f.int(&s.MaxChunks)
 	f.int64(&s.MinChunkBytes)
+	f.bool(&s.PrefersPublish)
 }
 
 func (f *partCodec) step(s *Step) {

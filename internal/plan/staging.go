@@ -1,14 +1,31 @@
 package plan
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Staging marks a batch sink whose connector receives the rows before the commit, from the processes that produce
 // them. The sink's part then holds a manifest of receipts instead of rows. It requires plan version 5.
 //
 // The fields are those of connector.Staging.
 type Staging struct {
-	MaxChunks     int   `json:"max_chunks"`
-	MinChunkBytes int64 `json:"min_chunk_bytes,omitempty"`
+	MaxChunks      int   `json:"max_chunks"`
+	MinChunkBytes  int64 `json:"min_chunk_bytes,omitempty"`
+	PrefersPublish bool  `json:"prefers_publish,omitempty"`
+}
+
+// WithoutOptionalStaging returns a copy of the plan in which the sinks with PrefersPublish are not staged.
+func (p *Plan) WithoutOptionalStaging() *Plan {
+	out := *p
+	out.Blocks = slices.Clone(p.Blocks)
+	for i := range out.Blocks {
+		if b := &out.Blocks[i]; b.IsStaged() && b.Connector.Staging.PrefersPublish {
+			b.Connector = new(*b.Connector)
+			b.Connector.Staging = nil
+		}
+	}
+	return &out
 }
 
 // FileNumber is the placeholder for the number of a file in the URI of a staged sink.

@@ -16,7 +16,7 @@ func (s *scenario) planStaging(b *graph.Block, facts *connector.Facts) {
 	if facts.Staging == nil || facts.Refuses || !s.Language.StagesOutputs || s.Stream != nil || s.PlanLimit == MinPlanLimit {
 		return
 	}
-	b.Connector.Staging = &plan.Staging{MaxChunks: facts.Staging.MaxChunks, MinChunkBytes: facts.Staging.MinChunkBytes}
+	b.Connector.Staging = new(plan.Staging(*facts.Staging))
 }
 
 // isolateStagedSinks keeps the connectors of staged sinks, and their secrets, out of the slices that run user code

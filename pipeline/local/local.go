@@ -99,6 +99,9 @@ func Run(ctx context.Context, p *plan.Plan, dir string, params map[string]string
 	if opt.Memory == 0 {
 		opt.Memory = machineMemory() / 2 / int64(len(p.Slices))
 	}
+	if opt.RunSlice == nil {
+		p = p.WithoutOptionalStaging()
+	}
 	l := &localRun{plan: p, dir: dir, params: resolved, program: program, opt: opt, sinks: map[string]localSink{}}
 	res, err := l.run(ctx)
 	if err = errs.Join(err, l.closeHosts()); err != nil {

@@ -37,6 +37,8 @@ type Staging struct {
 	MaxChunks int `json:"max_chunks"`
 	// MinChunkBytes is the smallest size of a chunk other than the last of its file.
 	MinChunkBytes int64 `json:"min_chunk_bytes,omitempty"`
+	// PrefersPublish means that staging is slower than Publish unless several nodes share it. A local run then uses Publish.
+	PrefersPublish bool `json:"prefers_publish,omitempty"`
 }
 
 // FileNumber is the placeholder in a sink's URI for the number of a file. A connector that sets Facts.Files and
