@@ -28,7 +28,7 @@ import (
 	"github.com/runink/runink/pipeline/scratch"
 )
 
-// ID identifies one channel of one task attempt. The coordinator never uses an attempt number twice for a task.
+// ID identifies one channel of one task attempt. A run never uses an attempt number twice for a task.
 type ID struct{ Stage, Task, Attempt, Channel int32 }
 
 // On disk and on the wire, a block follows a header with its length and its CRC-32C, both 32 bits and little-endian.
@@ -222,6 +222,7 @@ type stream struct {
 	ids       []ID
 	partition int32
 
+	list    []byte // see allPartitions
 	file    *file
 	blocks  []extent
 	offset  int64 // bytes of blocks[0] that have been read
@@ -232,6 +233,9 @@ type stream struct {
 func (s *stream) Read(p []byte) (n int, err error) {
 	for n < len(p) {
 		switch {
+		case len(s.list) > 0:
+			k := copy(p[n:], s.list)
+			n, s.list = n+k, s.list[k:]
 		case len(s.blocks) > 0:
 			b := s.blocks[0]
 			part := p[n:min(int64(len(p)), int64(n)+int64(b.size)-s.offset)]
@@ -266,6 +270,9 @@ func (s *stream) openNext() {
 	length, count := uint32(lengthEnd), ^uint32(to-from)
 	if !ok {
 		length = lengthMissing
+	} else if s.partition == allPartitions {
+		s.list, s.blocks = partitionList(out.blocks), out.blocks
+		count = ^uint32(1 + len(out.blocks))
 	}
 	s.trailer = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(nil, length), count)
 }
