@@ -39,9 +39,11 @@ type Scaling struct {
 	TaskBytes int64 `json:"task_bytes,omitempty"`
 	// CanGrow tells a slice with RoleFirst that the cluster could run workers for it.
 	CanGrow bool `json:"can_grow,omitempty"`
+	// SavesWork tells a coordinator that workers outlive it. Its first list of Workers has those of its predecessors.
+	SavesWork bool `json:"saves_work,omitempty"`
 	// Self is this slice. Unless its role is RoleFirst, it listens on its address, and has Spec.TLS.
 	Self Peer `json:"self,omitzero"`
-	// Coordinator is the only attempt whose tasks the other slices accept.
+	// Coordinator is the only attempt whose tasks the other slices accept, until a later one takes a worker over.
 	Coordinator Peer `json:"coordinator,omitzero"`
 	// Homes lists the slices with RoleHome.
 	Homes []Peer `json:"homes,omitempty"`
@@ -110,6 +112,10 @@ type Stage struct {
 	// of slow tasks.
 	Retries     int `json:"retries,omitempty"`
 	Speculative int `json:"speculative,omitempty"`
+	// Saved counts the finished tasks that would outlive the coordinator, and Adopted those that have outlived an
+	// earlier one.
+	Saved   int `json:"saved,omitempty"`
+	Adopted int `json:"adopted,omitempty"`
 
 	ShuffledBytes int64 `json:"shuffled,omitempty"` // written to shuffle files
 	RemoteBytes   int64 `json:"remote,omitempty"`   // read from other nodes

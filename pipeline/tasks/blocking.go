@@ -12,7 +12,7 @@ func (p *stagePlan) produceResults() (err error) {
 	work, inputs := engine.Task{Block: info.Block, Channel: info.Input}, []Input{{Channel: info.Input, Parts: p.written(info.Input)}}
 	partitions := 1
 	if info.Ranged || info.Merged {
-		partitions = min(p.partitionsFor(inputs[0].Parts), p.maxWriters(work, inputs[0].Parts))
+		partitions = min(p.partitionsFor(inputs[0].Parts), p.decide(p.maxWriters(work, inputs[0].Parts)))
 	}
 	calls := p.slice.division.Calls(info.Block)
 	partitions = cmp.Or(calls, partitions)

@@ -21,6 +21,11 @@ type Config struct {
 	TimeScale retry.Scale
 	Pauses    *pause.Detector // may be nil
 	Log       *slog.Logger    // may be nil
+
+	// SavesWork makes the coordinator save its finished work on the workers, and adopt what it finds on the Survivors,
+	// which are the workers that ran before it started. SavesAtOnce removes the delays of saving, for tests.
+	SavesWork, SavesAtOnce bool
+	Survivors              []Peer
 }
 
 // Coordinator runs the stages of all slices of a plan.
@@ -51,6 +56,12 @@ type Coordinator struct {
 	sinks   []*stagedSink
 	writers int // the number of tasks so far that produce their records
 
+	saving    saving
+	past      past
+	sources   map[string]sourceRecord // by name
+	decisions []int                   // for the next stage's header
+	closings  int                     // how often all steps have been closed
+
 	stages []*stage
 	first  int // all earlier stages are complete
 	// slice is the slice that is being run, and current the position of its engine stage; see planSlice.first.
@@ -73,6 +84,7 @@ func NewCoordinator(ctx context.Context, cfg Config, local *Worker) (*Coordinato
 		cfg: cfg, local: local, began: time.Now(), events: make(chan func(), 256), newList: make(chan struct{}, 1),
 		members: map[Peer]*member{}, work: map[string]*slicechan.SliceWork{},
 	}
+	c.saving.due = c.began.Add(cfg.TimeScale.Apply(saveAfter))
 	local.mu.Lock()
 	local.locate = c.locate
 	local.mu.Unlock()
@@ -138,8 +150,10 @@ func (c *Coordinator) withEvents(ctx context.Context, run func() error) error {
 	defer c.mu.Unlock()
 	c.ctx = ctx
 	err := run()
-	for _, m := range c.members { // Writing the outputs needs no workers.
-		m.gone = !m.isHome()
+	hasSaved := c.saving.pages > 0 || len(c.cfg.Survivors) > 0
+	for _, m := range c.members { // Writing the outputs needs no workers, but a successor does.
+		isKept := hasSaved && !m.gone && m.slice != nil && (err != nil || !m.slice.hasGPUs)
+		m.gone = !m.isHome() && !isKept
 	}
 	return err
 }
@@ -160,11 +174,13 @@ const tickInterval = 100 * time.Millisecond
 
 // await adds a stage and runs it to completion, repeating the tasks of earlier stages as needed.
 func (c *Coordinator) await(s *stage) error {
-	c.add(s)
+	if err := c.add(s); err != nil {
+		return err
+	}
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	for {
-		if err := cmp.Or(c.homeErr, c.failure()); err != nil {
+		if err := cmp.Or(c.homeErr, c.failure(), c.checkSnapshot()); err != nil {
 			return err
 		}
 		if c.active() == nil && !c.correctStarts(s, len(s.tasks)-1) {
@@ -177,6 +193,7 @@ func (c *Coordinator) await(s *stage) error {
 		if c.wake {
 			c.dispatchAll()
 		}
+		c.save()
 		var event func()
 		c.mu.Unlock()
 		select {

@@ -12,8 +12,8 @@ import (
 )
 
 // add appends a stage whose tasks have been planned.
-func (c *Coordinator) add(s *stage) {
-	s.slice = c.slice
+func (c *Coordinator) add(s *stage) error {
+	s.slice, s.position = c.slice, c.current
 	s.number, s.remaining, s.began, s.locations = len(c.stages), len(s.tasks), time.Now(), map[engine.Channel]*Locations{}
 	s.exclusive = s.exclusive || s.pinned()
 	s.volatile = s.volatile || s.exclusive // see engine.RunTask
@@ -22,8 +22,12 @@ func (c *Coordinator) add(s *stage) {
 		c.numberWriter(s, i)
 	}
 	c.stages = append(c.stages, s)
+	if err := c.adopt(s); err != nil {
+		return err
+	}
 	c.requeue(s)
 	c.recover()
+	return nil
 }
 
 // active returns the stage whose tasks may start, or nil if all stages are complete. It is the earliest incomplete
@@ -112,7 +116,7 @@ func (c *Coordinator) dispatchAll() {
 const maxMemberFailures = 3
 
 func (c *Coordinator) accepts(m *member, s *stage) bool {
-	return !m.gone && m.slice == s.slice && (m.isHome() || !s.pinned() && m.failures < maxMemberFailures)
+	return !m.gone && !s.isExpired && m.slice == s.slice && (m.isHome() || !s.pinned() && m.failures < maxMemberFailures)
 }
 
 // suits reports whether m accepts a task, and no earlier failure has made the task avoid m.
@@ -169,7 +173,7 @@ func (c *Coordinator) start(s *stage, index int, m *member) {
 	c.narrow(s, index)
 	t := &s.tasks[index]
 	ctx, cancel := context.WithCancel(c.ctx)
-	a := &attempt{stage: s, index: index, number: t.attempts + 1, member: m, slots: 1, began: time.Now(), cancel: cancel, repeat: t.attempts > 0 && len(t.running) == 0}
+	a := &attempt{stage: s, index: index, number: max(t.attempts, c.attemptBase()) + 1, member: m, slots: 1, began: time.Now(), cancel: cancel, repeat: t.attempts > 0 && len(t.running) == 0}
 	if s.exclusive {
 		a.slots = m.Description.Slots
 	}
@@ -181,7 +185,7 @@ func (c *Coordinator) start(s *stage, index int, m *member) {
 	s.running++
 	req := &Request{
 		Stage: s.number, Attempt: a.number, Task: t.Task, Inputs: c.located(t.inputs), SourceBytes: s.slice.division.SourceBytes,
-		Source: s.source, Listed: s.listed, Exclusive: s.exclusive, ModelRequests: a.requests,
+		Source: s.source, Listed: s.listed, Exclusive: s.exclusive, ModelRequests: a.requests, Epoch: c.self.Epoch,
 	}
 	delay := c.cfg.TimeScale.Apply(t.outage.delay())
 	copySmall, copyAny := c.copiedBytes < maxCopiedBytes, m != c.self && t.result == nil
@@ -314,22 +318,20 @@ func (c *Coordinator) complete(a *attempt, o *outcome, took time.Duration) {
 	for len(t.running) > 0 {
 		c.abandon(t.running[0])
 	}
-	first := t.result == nil
-	if first {
-		t.result = o.Result
-		s.slice.division.Add(t.result)
-		for _, b := range t.result.Blocks {
-			s.report.SpilledBytes += b.Spilled
-		}
+	if t.result == nil {
+		s.setResult(t, o.Result)
 	}
 	t.outputs = slices.DeleteFunc(t.outputs, func(out output) bool { return out.holder == nil })
 	for channel, size := range o.Bytes {
-		out := output{engine.Channel(channel), int32(a.number), size, m}
+		out := output{channel: engine.Channel(channel), attempt: int32(a.number), bytes: size, holder: m}
 		if t.output(out.channel) != nil {
 			continue
 		}
 		if slices.ContainsFunc(o.copied, func(id shuffle.ID) bool { return id.Channel == int32(channel) }) {
 			out.holder = c.self
+			if !m.isHome() {
+				out.spare = &spare{holder: m, isDone: true}
+			}
 			if !c.keeps(out.channel) {
 				c.copiedBytes += size
 			}
@@ -337,6 +339,7 @@ func (c *Coordinator) complete(a *attempt, o *outcome, took time.Duration) {
 		out.holder.holdsUntil = max(out.holder.holdsUntil, c.current, s.slice.lastReader[out.channel])
 		t.outputs, s.report.ShuffledBytes = append(t.outputs, out), s.report.ShuffledBytes+size
 	}
+	t.record = c.recordOf(s, t)
 	if !s.ended.IsZero() {
 		s.moved()
 	}

@@ -9,6 +9,9 @@
 // the control plane starts for the slice itself (slices.go). A slice that cannot be divided is one task on its home.
 // The steps of a slice stay open between tasks (pool.go), and the tasks of user code are sized by time (paced.go).
 //
+// Workers outlive a coordinator. They keep its journal (journal.go) and spares of the homes' outputs (saving.go). The next
+// coordinator takes them over (succession.go), and adopts the finished tasks (replay.go, relisting.go).
+//
 // # Guarantees
 //
 //   - The outputs have the same rows, in the same order, as those of the undivided slice. The counts are equal too.

@@ -24,6 +24,7 @@ import (
 	"github.com/runink/runink/pipeline/tasks"
 	"github.com/runink/runink/pipeline/tasks/taskstest"
 	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/tools/testenv"
 )
 
 const taskBytes = 16 << 10
@@ -305,8 +306,11 @@ func TestNondeterministicStep(t *testing.T) {
 	var next atomic.Int64
 	program := withGoStep(p, func(int64) int64 { return next.Add(1) })
 	repeated := 0
-	for seed := range uint64(8) {
+	for seed := range testenv.Uint(t, "RUNINK_SEEDS", 12) {
 		c := &taskstest.Cluster{Workers: 3, TaskBytes: 32 << 10, FailureRate: 0.004, Seed: seed}
+		if seed >= 8 {
+			c.Deaths, c.DeathRate = 4, 0.01
+		}
 		r := run(t, p, dir, program, c, 0)
 		if r.err != nil {
 			t.Fatal(r.err)

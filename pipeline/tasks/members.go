@@ -63,18 +63,37 @@ func (c *Coordinator) describe(ctx context.Context, m *member, timeout time.Dura
 	return d, err
 }
 
-// connect makes a worker usable once it answers.
+// describeWorker is like describe, but fails if the run cannot use the worker.
+func (c *Coordinator) describeWorker(ctx context.Context, m *member) (Description, error) {
+	d, err := c.describe(ctx, m, connectTimeout)
+	switch {
+	case err != nil:
+	case c.sliceNamed(d.Slice) == nil:
+		err = fmt.Errorf("it runs the unknown slice %q", d.Slice)
+	case d.Protocol != protocol:
+		err = errors.New("its node runs another release")
+	}
+	return d, err
+}
+
+func (c *Coordinator) sliceNamed(name string) *planSlice {
+	if i := slices.IndexFunc(c.slices, func(sl *planSlice) bool { return sl.name == name }); i >= 0 {
+		return c.slices[i]
+	}
+	return nil
+}
+
+// admit makes a worker usable.
+func (c *Coordinator) admit(m *member, d Description) {
+	m.Description, m.slice, m.idleSince = d, c.sliceNamed(d.Slice), time.Now()
+	c.usable = append(c.usable, m)
+}
+
+// connect admits a worker once it answers.
 func (c *Coordinator) connect(m *member) {
 	c.connecting++
 	c.call(func() func() {
-		d, err := c.describe(c.ctx, m, connectTimeout)
-		i := slices.IndexFunc(c.slices, func(sl *planSlice) bool { return sl.name == d.Slice })
-		if err == nil && i < 0 {
-			err = fmt.Errorf("it runs the unknown slice %q", d.Slice)
-		}
-		if err == nil && d.Protocol != protocol {
-			err = errors.New("its node runs another release")
-		}
+		d, err := c.describeWorker(c.ctx, m)
 		return func() {
 			if c.connecting--; c.connecting == 0 {
 				c.wake = true // Retries may have been waiting for a more suitable worker.
@@ -82,7 +101,7 @@ func (c *Coordinator) connect(m *member) {
 			if err != nil {
 				c.drop(err, m)
 			} else if !m.gone {
-				m.Description, m.slice, m.idleSince, c.usable = d, c.slices[i], time.Now(), append(c.usable, m)
+				c.admit(m, d)
 				c.fill(m, true)
 			}
 		}
@@ -151,7 +170,7 @@ func (c *Coordinator) releaseIdle() {
 	var idle []*member
 	for _, m := range slices.Backward(workers) {
 		unused := slices.Contains(idleSlices, m.slice.name) || count[m.slice] > want && time.Since(m.idleSince) > c.cfg.TimeScale.Apply(idleTimeout)
-		if m.used == 0 && m.holdsUntil < c.current && len(m.unclosed) == 0 && unused {
+		if m.used == 0 && m.holdsUntil < c.current && len(m.unclosed) == 0 && !m.inheritsSteps && !c.holdsSavedWork(m) && unused {
 			idle = append(idle, m)
 			count[m.slice]--
 		}

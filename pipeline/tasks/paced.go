@@ -102,19 +102,32 @@ func (c *Coordinator) narrow(s *stage, index int) {
 	for _, m := range c.poolOf(s.slice) {
 		slots += m.Description.Slots
 	}
+	own, rest, rows := c.takeRows(s.tasks[index].inputs[0], p.taskRows(slots), p.ranges < maxRowRanges)
+	c.applyCut(s, cut{own, rest, rows})
+}
+
+// cut is a result of takeRows.
+type cut struct {
+	Own, Rest Input
+	Rows      int64
+}
+
+// applyCut divides the task that stands for the remaining rows of a paced stage.
+func (c *Coordinator) applyCut(s *stage, k cut) {
+	s.newCuts = append(s.newCuts, k)
+	p, index := s.pace, s.pace.last
 	t := &s.tasks[index]
-	own, rest, rows := c.takeRows(t.inputs[0], p.taskRows(slots), p.ranges < maxRowRanges)
-	t.Index, t.Count, t.inputs[0] = index, p.maxTasks, own
-	p.last, p.unmeasured[index], p.rowsLeft = -1, rows, max(p.rowsLeft-rows, 0)
-	if own.Rows.To > 0 {
+	t.Index, t.Count, t.inputs[0] = index, p.maxTasks, k.Own
+	p.last, p.unmeasured[index], p.rowsLeft = -1, k.Rows, max(p.rowsLeft-k.Rows, 0)
+	if k.Own.Rows.To > 0 {
 		p.ranges++
 	}
-	if len(rest.Parts) == 0 {
+	if len(k.Rest.Parts) == 0 {
 		p.rowsLeft = 0
 		return
 	}
 	next := task{Task: t.Task, inputs: slices.Clone(t.inputs)}
-	next.inputs[0] = rest
+	next.inputs[0] = k.Rest
 	s.tasks = append(s.tasks, next)
 	c.numberWriter(s, index+1)
 	s.remaining++

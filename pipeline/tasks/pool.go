@@ -112,7 +112,7 @@ func (c *Coordinator) closeAllSteps() (repeated bool, _ error) {
 func (c *Coordinator) closeSteps() (reset bool, _ error) {
 	var chores []*chore
 	for _, m := range c.members {
-		if len(m.unclosed) > 0 {
+		if len(m.unclosed) > 0 || m.inheritsSteps && m.slice.last <= c.current {
 			chores = append(chores, &chore{member: m, Chore: Chore{CloseSteps: true}})
 		}
 	}
@@ -134,8 +134,9 @@ func (c *Coordinator) closeSteps() (reset bool, _ error) {
 				reset = true
 			}
 		}
-		m.unclosed = nil
+		m.unclosed, m.inheritsSteps = nil, false
 	}
+	c.closings++
 	if reset {
 		c.anyLost = true
 		c.resetReaders()

@@ -6,7 +6,6 @@ import (
 
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/files"
 )
 
 // choosePooled chooses the pooled steps that start a segment of their own, and cuts the stage before them. That is
@@ -18,10 +17,13 @@ func (p *stagePlan) choosePooled() {
 	}
 	var bytes int64
 	if info.Source != nil {
-		bytes = files.Share{Splits: info.Source.Splits}.Bytes()
+		for _, share := range p.slice.shares[number] {
+			bytes += share.Bytes()
+		}
 	} else {
 		bytes = p.sizeOf(p.written(info.Input)).Bytes
 	}
+	bytes = int64(p.decide(int(bytes))) // The size of a database table is an estimate.
 	for _, step := range p.slice.division.PooledSteps(number) {
 		switch {
 		case !step.Costly && bytes >= slicechan.MinTasks*p.cfg.TaskBytes:

@@ -252,8 +252,11 @@ func (o *poolObserver) watch(c *taskstest.Cluster, program func(*stepProcess) en
 	c.Configure = func(self tasks.Peer, job *engine.Job) {
 		o.mu.Lock()
 		defer o.mu.Unlock()
+		if dead := o.processes[tasks.Peer{Slice: self.Slice, Epoch: self.Epoch - 1}]; dead != nil && self.Slice == taskstest.Coordinator.Slice {
+			dead.closing.Store(false)
+		}
 		o.processes[self] = &stepProcess{sent: &o.sent}
-		o.processes[self].closing.Store(self == taskstest.Coordinator) // It calls itself directly, and is never killed.
+		o.processes[self].closing.Store(self.Slice == taskstest.Coordinator.Slice) // It calls itself directly.
 		job.Program = program(o.processes[self])
 	}
 	c.Intercept = func(_, to tasks.Peer, client tasks.Client) tasks.Client {
@@ -298,6 +301,9 @@ func TestRandomPools(t *testing.T) {
 					t.Fatal(want.err)
 				}
 				c := &taskstest.Cluster{Workers: r.IntN(4), TaskBytes: []int64{2 << 10, 1 << 20}[r.IntN(2)], FailureRate: []float64{0, 0.04}[r.IntN(2)], Seed: seed}
+				if c.FailureRate > 0 {
+					c.Deaths, c.DeathRate = r.IntN(3), 0.1
+				}
 				o := &poolObserver{t: t}
 				o.watch(c, program)
 				run(t, p, dir, program(local), c, 0).checkEquals(t, want)

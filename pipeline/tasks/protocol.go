@@ -28,6 +28,11 @@ type Client interface {
 	Fetch(ctx context.Context, ids []shuffle.ID, partition int) (io.ReadCloser, error)
 	// Locate returns the locations of one channel of all tasks of a stage. Only a coordinator supports it.
 	Locate(ctx context.Context, stage int, channel engine.Channel) (*Locations, error)
+	// Copy makes a worker copy outputs from another process.
+	Copy(ctx context.Context, copies *Copies) (*Failure, error)
+	// TakeOver makes a worker cancel the tasks of earlier coordinators and refuse further ones. It returns the outputs
+	// that the worker holds.
+	TakeOver(ctx context.Context, s *Succession) ([]shuffle.ID, error)
 
 	// The remaining methods are used only on the home of another slice.
 
@@ -39,11 +44,25 @@ type Client interface {
 	WriteOutputs(ctx context.Context, outputs *Outputs) (*Failure, error)
 }
 
+// Copies lists outputs that one process holds.
+type Copies struct {
+	From    Peer
+	Outputs []shuffle.ID
+}
+
+// Succession names the processes of an attempt of the plan's slices, as in WorkerConfig.
+type Succession struct {
+	Coordinator Peer
+	Homes       map[string]Peer
+}
+
 // Description describes a process of a run.
 type Description struct {
 	Slice  string // the slice of the plan whose tasks it runs
 	Slots  int    // the number of tasks that it can run at a time
 	Memory int64  // as in engine.Job
+	// Diskless is true if its shuffle files count against its memory.
+	Diskless bool `json:",omitempty"`
 	// Protocol is 0 in release 0.4, which would ignore the newer fields of a Request.
 	Protocol int `json:",omitempty"`
 }
@@ -95,6 +114,8 @@ type Request struct {
 	Exclusive bool `json:",omitempty"`
 	// ModelRequests is the number of requests that the task's @llm step may send at a time.
 	ModelRequests int `json:",omitempty"`
+	// Epoch is that of the coordinator. It is 0 in release 0.4.
+	Epoch uint64 `json:",omitempty"`
 	// Chore replaces all other fields.
 	Chore *Chore `json:",omitempty"`
 }

@@ -180,6 +180,7 @@ func (c *Coordinator) reset(s *stage, t *task) {
 		s.remaining++
 	}
 	t.done, t.result, t.outputs = false, nil, nil
+	c.endReplay()
 	c.markStaleRounds(s)
 	for len(t.running) > 0 {
 		c.abandon(t.running[0])

@@ -20,6 +20,8 @@ type planSlice struct {
 	// home is the process that the plan's slice itself runs in. The run cannot continue without it.
 	home   *member
 	shares map[int][]files.Share // by index in division.Stages
+	// filesDigest identifies the files that the slice reads, if it runs as a single task.
+	filesDigest string
 	// rightGroups holds the result of rightGroupsOf, by block.
 	rightGroups map[int][]dataset
 	// first is the position of its first engine stage among those of all slices, and last that of its key-counting
@@ -75,8 +77,13 @@ func (c *Coordinator) prepareSlices(ctx context.Context) (err error) {
 			return errHomeLost(sl.home, err)
 		}
 		c.usable = append(c.usable, sl.home)
+		c.cfg.SavesWork = c.cfg.SavesWork && sl.home.Description.Protocol == protocol
 	}
 	c.self = c.members[c.local.cfg.Self]
+	c.takeOverSurvivors(ctx)
+	if c.past.SourceBytes != nil { // They determine the engine's stages.
+		job.SourceBytes = c.past.SourceBytes
+	}
 	position := 0
 	for _, sl := range c.slices {
 		job.Slice = sl.name
@@ -92,8 +99,14 @@ func (c *Coordinator) prepareSlices(ctx context.Context) (err error) {
 		if err := c.divideSources(ctx, sl); err != nil {
 			return err
 		}
+		if sl.whole() && c.cfg.SavesWork {
+			if err := c.digestFiles(ctx, sl); err != nil {
+				return err
+			}
+		}
 		c.findLastReaders(sl)
 	}
+	c.chooseListings()
 	return nil
 }
 

@@ -43,7 +43,7 @@ func TestSeveralSlices(t *testing.T) {
 				t.Fatalf("want several slices and dead letters, got %d slices, %q and %v", len(p.Slices), want.files["rejected.jsonl"], want.err)
 			}
 			for seed := range uint64(len(p.Slices)) { // Each slice is the coordinator once.
-				c := &taskstest.Cluster{Workers: 2, TaskBytes: 32 << 10, FailureRate: 0.01, Seed: seed}
+				c := &taskstest.Cluster{Workers: 2, TaskBytes: 32 << 10, FailureRate: 0.01, Deaths: 2, DeathRate: 0.02, Seed: seed}
 				run(t, p, dir, stock.Program(), c, 0).checkEquals(t, want)
 				if !uses(c.Report, "read orders") {
 					t.Fatalf("the pipeline did not run as tasks: %s", c.Unsplittable)

@@ -97,10 +97,10 @@ func (w *Worker) ReadSource(ctx context.Context, r *SourceRange) (io.ReadCloser,
 func (w *Worker) addForeignSources() {
 	job := &w.cfg.Job
 	for _, sl := range job.Plan.Slices {
-		home, ok := w.cfg.Homes[sl.Name]
+		_, ok := w.cfg.Homes[sl.Name]
 		for _, name := range sl.Blocks {
 			if ok && sl.Name != job.Slice && job.Plan.Find(name).Kind == plan.KindSource {
-				job.Inputs[name] = &foreignSource{name: name, home: func() Client { return w.client(home) }}
+				job.Inputs[name] = &foreignSource{name: name, home: func() Client { return w.client(w.currentTerm().Homes[sl.Name]) }}
 			}
 		}
 	}

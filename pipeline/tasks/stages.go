@@ -220,8 +220,8 @@ func (p *stagePlan) segment(name string, from int, tasks []task) *stage {
 }
 
 func (p *stagePlan) readSource() error {
-	info, shares := p.info, p.slice.shares[p.current-p.slice.first]
-	delete(p.slice.shares, p.current-p.slice.first)
+	info := p.info
+	shares, isExpired := p.takeShares()
 	info.Source.Input.ReportSkipped(info.Source.Listing)
 	tasks, largest := make([]task, len(shares)), int64(0)
 	for i, share := range shares {
@@ -231,6 +231,7 @@ func (p *stagePlan) readSource() error {
 	// A few large files that cannot be cut, such as compressed ones, would leave most threads idle.
 	s.source, s.exclusive = info.Name, largest > 4*p.cfg.TaskBytes && len(shares) <= maxExclusiveTasks
 	s.listed, s.maxRunning = !info.Source.Repeatable(), info.Source.Readers()
+	s.isExpired = isExpired
 	read := p.await
 	if s.listed {
 		read = p.readOnce
@@ -241,6 +242,7 @@ func (p *stagePlan) readSource() error {
 	if last := shares[len(shares)-1]; info.Source.Skipped == 0 && last.MayBeEmpty && !slices.ContainsFunc(s.tasks, func(t task) bool { return t.result.SawData }) {
 		last.MayBeEmpty = false // All files are empty. Reading the last ones again gives the error of an undivided run.
 		s = p.segment(s.name, -1, []task{{Task: engine.Task{Block: info.Block, Share: last}}})
+		s.source, s.isExpired = info.Name, isExpired
 		if err := p.await(s); err != nil {
 			return err
 		}

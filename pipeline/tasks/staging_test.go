@@ -147,7 +147,7 @@ func TestStagedSinks(t *testing.T) {
 			}
 			pattern := written + "/*" + tt.name[strings.Index(tt.name, "."):]
 			want := rowsOf(t, dir, pattern)
-			for _, c := range []*taskstest.Cluster{nil, {Workers: 3, TaskBytes: 32 << 10, FailureRate: 0.02, Seed: uint64(seed)}} {
+			for _, c := range []*taskstest.Cluster{nil, {Workers: 3, TaskBytes: 32 << 10, FailureRate: 0.02, Deaths: 3, DeathRate: 0.03, Seed: uint64(seed)}} {
 				if got := rowsOf(t, runStaged(t, compileIn(t, dir, dsl), dir, stock.Program(), c), pattern); got != want {
 					t.Errorf("the files have %d bytes of rows, which differ from the %d of the plain sink", len(got), len(want))
 				}
@@ -173,7 +173,7 @@ func TestStagedSinksAfterNondeterministicStep(t *testing.T) {
 	for seed := range testenv.Uint(t, "RUNINK_SEEDS", 3) {
 		var next atomic.Int64
 		p := compileIn(t, dir, dsl)
-		c := &taskstest.Cluster{Workers: 3, TaskBytes: 32 << 10, FailureRate: 0.002, Seed: seed}
+		c := &taskstest.Cluster{Workers: 3, TaskBytes: 32 << 10, FailureRate: 0.002, Deaths: 2 * int(seed%3), DeathRate: 0.02, Seed: seed}
 		c.Intercept = killWorkersOnUpload(t, c)
 		written := runStaged(t, p, dir, withGoStep(p, func(int64) int64 { return next.Add(997) }), c)
 		rows := map[string]int{}

@@ -31,6 +31,13 @@ type stage struct {
 	// maxRunning limits running, the number of attempts that have not ended, unless it is 0.
 	maxRunning, running int
 
+	// isExpired means that its tasks cannot run; see takeShares.
+	isExpired bool
+	position  int // see Coordinator.current
+
+	header  stageHeader
+	newCuts []cut // not yet in the journal
+
 	remaining int // tasks that are not done
 	version   int // see Part.Version
 	locations map[engine.Channel]*Locations
@@ -61,7 +68,11 @@ type task struct {
 	result  *engine.TaskResult
 	outputs []output
 
-	attempts int
+	// record is that of the latest attempt that has finished. The journal has had journaled since the given page.
+	record, journaled *taskRecord
+	page              int
+
+	attempts int // the number of the latest one, or 0
 	running  []*attempt
 	failures int
 	outage   outage
@@ -70,12 +81,22 @@ type task struct {
 
 func (t *task) queued() bool { return !t.done && len(t.running) == 0 }
 
+// setResult gives a task its first result, and counts it.
+func (s *stage) setResult(t *task, result *engine.TaskResult) {
+	t.result = result
+	s.slice.division.Add(result)
+	for _, b := range result.Blocks {
+		s.report.SpilledBytes += b.Spilled
+	}
+}
+
 // output is a channel to which a task wrote something.
 type output struct {
 	channel engine.Channel
 	attempt int32
 	bytes   int64
 	holder  *member // nil if the output is lost
+	spare   *spare  // may be nil
 }
 
 func (t *task) output(c engine.Channel) *output {
@@ -151,6 +172,9 @@ type member struct {
 	work       *slicechan.SliceWork
 	// unclosed lists the attempts that it has started since it last closed its steps.
 	unclosed []*attempt
+	// inheritsSteps is true if the tasks of an earlier coordinator may have left its steps open.
+	inheritsSteps bool
+	saved         savedOn
 }
 
 func (m *member) isHome() bool { return m.slice != nil && m.slice.home == m }

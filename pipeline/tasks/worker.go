@@ -24,8 +24,10 @@ import (
 // WorkerConfig describes one process of a run.
 type WorkerConfig struct {
 	// Job is the slice to run. Its Workers are the worker's slots, and its Memory and Scratch are shared by all tasks.
-	Job               engine.Job
-	Self, Coordinator Peer
+	Job  engine.Job
+	Self Peer
+	// Coordinator is the first coordinator. TakeOver replaces it, and the Homes.
+	Coordinator Peer
 	// Homes holds the home of each slice of the plan. It may be nil if the plan has only one.
 	Homes map[string]Peer
 	// NewSource returns a Source that replaces a files.Suspender in Job.Inputs. Each running task needs its own,
@@ -39,10 +41,9 @@ type WorkerConfig struct {
 
 // Worker runs tasks and serves their outputs. It implements Client.
 type Worker struct {
-	cfg     WorkerConfig
-	store   *shuffle.Store
-	footers files.FooterCache
-	steps   *operator.Host // holds the steps that tasks have opened
+	cfg   WorkerConfig
+	store *shuffle.Store
+	steps *operator.Host // holds the steps that tasks have opened
 	// stopped is done once the process has failed. Its steps may then reject rows for that reason alone.
 	stopped context.Context
 	locate  func(stage int, channel engine.Channel) (*Locations, error) // set by the coordinator
@@ -57,6 +58,7 @@ type Worker struct {
 
 	mu     sync.Mutex
 	closed bool
+	term   *term
 	idle   []map[string]files.Source // the sources of the slots that are not in use
 	cache  map[string]*cacheEntry    // built joins and locations that the latest task uses
 }
@@ -76,6 +78,7 @@ func NewWorker(ctx context.Context, cfg WorkerConfig) (*Worker, error) {
 	w := &Worker{cfg: cfg, store: shuffle.NewStore(cmp.Or(cfg.Job.Scratch, scratch.Memory())), listings: map[string]*listedSource{}, written: make(chan written, 1)}
 	host := &cfg.Job.Env.Host
 	w.steps, w.stopped = &operator.Host{Dir: host.Dir, Local: host.Local, Memory: host.Memory, RunsTasks: true}, ctx
+	w.term = newTerm(Succession{cfg.Coordinator, cfg.Homes})
 	w.addForeignSources()
 	for name, source := range own {
 		if _, ok := source.(*files.ArchiveSource); ok { // It learns where its files are by listing them, which must not happen during a read.
@@ -99,7 +102,7 @@ func (w *Worker) Close() error {
 // Describe implements Client.
 func (w *Worker) Describe(context.Context) (Description, error) {
 	job := &w.cfg.Job
-	d := Description{Slice: job.Slice, Slots: job.Workers, Memory: job.Memory, Protocol: protocol}
+	d := Description{Slice: job.Slice, Slots: job.Workers, Memory: job.Memory, Diskless: job.Scratch == nil, Protocol: protocol}
 	if i := slices.IndexFunc(job.Plan.Slices, func(sl plan.Slice) bool { return sl.Name == job.Slice }); i >= 0 {
 		d.Slots = min(d.Slots, cmp.Or(job.Plan.PoolOf(&job.Plan.Slices[i]).Slots, d.Slots))
 	}
@@ -131,7 +134,11 @@ func (w *Worker) client(p Peer) Client {
 
 // Run implements Client.
 func (w *Worker) Run(ctx context.Context, req *Request, started func()) (*Response, error) {
-	t := &taskIO{ctx: ctx, w: w, req: req, holders: []Peer{w.cfg.Coordinator}}
+	term := w.currentTerm()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(term.ctx, func() { cancel(context.Cause(term.ctx)) })()
+	t := &taskIO{ctx: ctx, w: w, term: term, req: req, holders: []Peer{term.Coordinator}}
 	if err := w.enter(); err != nil {
 		return nil, err
 	}
@@ -170,6 +177,9 @@ func (w *Worker) enter() error {
 func (w *Worker) begin(t *taskIO) (map[string]files.Source, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if current := w.term.Coordinator; t.term != w.term || t.req.Epoch != 0 && t.req.Epoch != current.Epoch {
+		return nil, errSuperseded(current)
+	}
 	t.cache = map[string]*cacheEntry{}
 	keep := func(key string) {
 		if t.cache[key] = w.cache[key]; t.cache[key] == nil {
@@ -225,6 +235,7 @@ type taskIO struct {
 	*shuffle.Writer
 	ctx     context.Context
 	w       *Worker
+	term    *term
 	req     *Request
 	cache   map[string]*cacheEntry // never modified
 	holders []Peer                 // the first is the coordinator
@@ -240,7 +251,7 @@ func (t *taskIO) run(sources map[string]files.Source) (*Response, error) {
 	if t.req.Listed {
 		sources = job.Inputs
 	}
-	job.Inputs, job.SourceBytes, job.Footers, job.SharedWorkers = sources, t.req.SourceBytes, &t.w.footers, job.Workers
+	job.Inputs, job.SourceBytes, job.Footers, job.SharedWorkers = sources, t.req.SourceBytes, &t.term.footers, job.Workers
 	job.ModelRequests = t.req.ModelRequests
 	if t.req.Task.Kind == engine.TaskRun {
 		job.Host = t.w.steps
@@ -320,7 +331,7 @@ func (t *taskIO) locations(part *Part) (_ *Locations, first int, _ error) {
 		return part.Locations, part.From, nil
 	}
 	loc, err := t.cached(part.key(), func() (any, error) {
-		return t.w.client(t.w.cfg.Coordinator).Locate(t.ctx, part.Stage, part.Channel)
+		return t.w.client(t.term.Coordinator).Locate(t.ctx, part.Stage, part.Channel)
 	})
 	if err != nil {
 		return nil, 0, &shuffle.LostError{Ref: shuffle.Ref{ID: shuffle.ID{Stage: int32(part.Stage)}}, Unreachable: true, Err: err}
@@ -405,9 +416,7 @@ func (w *Worker) copyFrom(ctx context.Context, holder Peer, ids []shuffle.ID) er
 	for i, id := range ids {
 		refs[i].ID = id
 	}
-	r := shuffle.NewReader(ctx, func(ctx context.Context, _ int, ids []shuffle.ID, partition int) (io.ReadCloser, error) {
-		return w.client(holder).Fetch(ctx, ids, partition)
-	}, refs, 0)
+	r := shuffle.NewReader(ctx, w.fetchFrom(holder), refs, 0)
 	defer r.Close()
 	out := w.store.NewWriter(ids[0])
 	defer out.Close()

@@ -1,11 +1,13 @@
 // Package tasknet connects the coordinator and the workers of a run with HTTP/2 over mutual TLS.
 //
 // Two processes have one connection in each direction, and every request has its own flow control. A process accepts
-// only the slices of its own run, and tasks only from its coordinator.
+// only the slices of its own run, and tasks only from its coordinator, which only a later epoch of the same slice can
+// replace.
 package tasknet
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -60,6 +62,8 @@ type network struct {
 
 	mu      sync.Mutex
 	clients map[tasks.Peer]*client
+	// successor is the coordinator that has replaced Endpoint.Coordinator, if any.
+	successor tasks.Peer
 }
 
 // Sockets opens the connections of a network.
@@ -124,6 +128,8 @@ func (n *network) handler(server tasks.Client) http.Handler {
 	mux.Handle("POST /splits", answer(func(ctx context.Context, source *string) (*tasks.Listing, error) { return server.Splits(ctx, *source) }))
 	mux.Handle("POST /source", stream(server.ReadSource))
 	mux.Handle("POST /outputs", answer(server.WriteOutputs))
+	mux.Handle("POST /copy", answer(server.Copy))
+	mux.HandleFunc("POST /takeover", func(w http.ResponseWriter, r *http.Request) { n.serveTakeOver(w, r, server) })
 	mux.HandleFunc("POST /run", func(w http.ResponseWriter, r *http.Request) { serveRun(w, r, server) })
 	mux.Handle("POST /locate", answer(func(ctx context.Context, r *locateRequest) (*tasks.Locations, error) {
 		return server.Locate(ctx, r.Stage, r.Channel)
@@ -136,12 +142,39 @@ func (n *network) handler(server tasks.Client) http.Handler {
 		switch peer := slicetls.PeerURI(r.TLS); {
 		case !strings.HasPrefix(peer, ofRun):
 			http.Error(w, "the caller is not a slice of this run", http.StatusForbidden)
-		case (r.URL.Path == "/run" || r.URL.Path == "/outputs") && peer != n.uriOf(n.Coordinator):
+		case (r.URL.Path == "/run" || r.URL.Path == "/outputs" || r.URL.Path == "/copy") && peer != n.uriOf(n.currentCoordinator()):
 			http.Error(w, "the caller is not this worker's coordinator", http.StatusForbidden)
 		default:
 			mux.ServeHTTP(w, r)
 		}
 	})
+}
+
+func (n *network) currentCoordinator() tasks.Peer {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return cmp.Or(n.successor, n.Coordinator)
+}
+
+// follow accepts tasks only from next, unless it is another slice than the coordinator or an earlier epoch. The control
+// plane issues the certificate of an epoch only after the previous one has ended.
+func (n *network) follow(next tasks.Peer) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if current := cmp.Or(n.successor, n.Coordinator); next.Slice != current.Slice || next.Epoch < current.Epoch {
+		return false
+	}
+	n.successor = next
+	return true
+}
+
+func (n *network) serveTakeOver(w http.ResponseWriter, r *http.Request, server tasks.Client) {
+	answer(func(ctx context.Context, s *tasks.Succession) ([]shuffle.ID, error) {
+		if slicetls.PeerURI(r.TLS) != n.uriOf(s.Coordinator) || !n.follow(s.Coordinator) {
+			return nil, errors.New("the caller is not the successor of this worker's coordinator")
+		}
+		return server.TakeOver(ctx, s)
+	})(w, r)
 }
 
 func decode(w http.ResponseWriter, r *http.Request, req any) bool {
@@ -233,7 +266,7 @@ const handshakeLead = 50 * time.Millisecond
 // seconds. One of two workers therefore waits, and the timeout allows for a second handshake. The coordinator has
 // connected to every process before it gives it a task.
 func (n *network) connect(ctx context.Context, p tasks.Peer) (net.Conn, error) {
-	if n.Self != n.Coordinator && p != n.Coordinator && n.Self.Address > p.Address {
+	if n.Self != n.Coordinator && p != n.currentCoordinator() && n.Self.Address > p.Address {
 		if err := retry.Sleep(ctx, handshakeLead); err != nil {
 			return nil, err
 		}
@@ -319,6 +352,16 @@ func (c *client) ReadSource(ctx context.Context, r *tasks.SourceRange) (io.ReadC
 // WriteOutputs implements tasks.Client.
 func (c *client) WriteOutputs(ctx context.Context, outputs *tasks.Outputs) (*tasks.Failure, error) {
 	return call[*tasks.Failure](ctx, c, "/outputs", outputs)
+}
+
+// Copy implements tasks.Client.
+func (c *client) Copy(ctx context.Context, copies *tasks.Copies) (*tasks.Failure, error) {
+	return call[*tasks.Failure](ctx, c, "/copy", copies)
+}
+
+// TakeOver implements tasks.Client.
+func (c *client) TakeOver(ctx context.Context, s *tasks.Succession) ([]shuffle.ID, error) {
+	return call[[]shuffle.ID](ctx, c, "/takeover", s)
 }
 
 // Run implements tasks.Client.

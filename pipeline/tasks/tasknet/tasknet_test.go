@@ -37,6 +37,10 @@ func (server) Fetch(_ context.Context, _ []shuffle.ID, partition int) (io.ReadCl
 	return io.NopCloser(strings.NewReader("rows")), nil
 }
 
+func (server) TakeOver(context.Context, *tasks.Succession) ([]shuffle.ID, error) { return nil, nil }
+
+func (server) Copy(context.Context, *tasks.Copies) (*tasks.Failure, error) { return nil, nil }
+
 func listen(t *testing.T, ca *pki.Authority, run, slice string, epoch uint64) (tasks.Network, tasks.Peer) {
 	t.Helper()
 	key, err := pki.NewKey()
@@ -111,6 +115,37 @@ func TestWhoMayCall(t *testing.T) {
 				t.Errorf("Run = %+v, %v, started = %t; want success = %t", res, err, started, tt.mayRun)
 			}
 		})
+	}
+}
+
+func TestOnlyASuccessorTakesOver(t *testing.T) {
+	ca := newAuthority(t)
+	_, worker := listen(t, ca, "r", "main-w1", 1)
+	first, firstPeer := listen(t, ca, "r", "main", 2)
+	next, nextPeer := listen(t, ca, "r", "main", 3)
+	other, otherPeer := listen(t, ca, "r", "main-w2", 4)
+	for _, step := range []struct {
+		name        string
+		caller      tasks.Network
+		named       tasks.Peer
+		succeeds    bool
+		coordinator tasks.Network // afterwards
+	}{
+		{"another worker", other, otherPeer, false, first},
+		{"another worker names the successor", other, nextPeer, false, first},
+		{"the successor", next, nextPeer, true, next},
+		{"the predecessor", first, firstPeer, false, next},
+	} {
+		if _, err := step.caller.Dial(worker).TakeOver(t.Context(), &tasks.Succession{Coordinator: step.named}); (err == nil) != step.succeeds {
+			t.Errorf("%s: TakeOver = %v, want success = %t", step.name, err, step.succeeds)
+		}
+		for i, n := range []tasks.Network{first, next, other} {
+			_, runErr := n.Dial(worker).Run(t.Context(), &tasks.Request{}, func() {})
+			_, copyErr := n.Dial(worker).Copy(t.Context(), &tasks.Copies{})
+			if may := n == step.coordinator; (runErr == nil) != may || (copyErr == nil) != may {
+				t.Errorf("%s: caller %d gets %v and %v, want success = %t", step.name, i, runErr, copyErr, may)
+			}
+		}
 	}
 }
 

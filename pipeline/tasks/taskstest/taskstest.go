@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"slices"
@@ -30,6 +29,11 @@ type Cluster struct {
 	// although the order of the calls depends on timing.
 	FailureRate float64
 	Seed        uint64
+	// Deaths is the number of times that the coordinator may die, together with the other homes. DeathRate is the
+	// probability of that at the end of each call of Run. DiesIf is polled with the report, and may choose the moment.
+	Deaths    int
+	DeathRate float64
+	DiesIf    func(*slicechan.Tasks) bool
 	// Configure may change the job of each process. Intercept may replace the client with which from reaches to.
 	Configure func(tasks.Peer, *engine.Job)
 	Intercept func(from, to tasks.Peer, c tasks.Client) tasks.Client
@@ -40,14 +44,15 @@ type Cluster struct {
 	Unsplittable string
 	Report       *slicechan.Tasks
 	Injected     int
+	// Dead holds the last report of each coordinator that has died.
+	Dead []*slicechan.Tasks
 
-	ctx         context.Context
-	jobs        map[string]engine.Job // by slice
-	homes       map[string]tasks.Peer
-	coordinator *tasks.Coordinator
+	ctx  context.Context
+	jobs map[string]engine.Job // by slice
 
 	mu        sync.Mutex
 	arriving  *arrival
+	attempt   *attempt
 	random    *rand.Rand
 	processes map[tasks.Peer]*process
 	list      []tasks.Peer
@@ -58,12 +63,13 @@ type Cluster struct {
 type process struct {
 	*tasks.Worker
 	slice   string
+	isHome  bool
 	ctx     context.Context // done when the process has been killed
 	kill    context.CancelFunc
 	running map[*tasks.Request]bool
 }
 
-// Coordinator is the peer of the coordinator.
+// Coordinator is the peer of the first coordinator.
 var Coordinator = tasks.Peer{Slice: "coordinator", Epoch: 1}
 
 // arrival collects the slices of a plan.
@@ -127,57 +133,29 @@ func (c *Cluster) taskBytes(all []*plan.Slice) (int64, error) {
 
 func (c *Cluster) run(all []*plan.Slice) (outcomes map[string]*engine.Outcome, err error) {
 	c.random, c.list = rand.New(rand.NewPCG(c.Seed, 0)), nil
-	c.processes, c.struck, c.homes = map[tasks.Peer]*process{}, map[[2]int]bool{}, map[string]tasks.Peer{}
+	c.processes, c.struck, c.Dead = map[tasks.Peer]*process{}, map[[2]int]bool{}, nil
 	defer func() {
 		for _, p := range c.processes {
 			p.kill()
 			err = errs.Join(err, p.Close())
 		}
 	}()
-	cfg := tasks.Config{TimeScale: 0.01} // shortens the backoff after injected failures
+	cfg := tasks.Config{SavesWork: c.Deaths > 0, SavesAtOnce: true, TimeScale: 0.01} // shortens the backoff after injected failures
 	if c.FailureRate == 0 {
 		cfg.TimeScale = 1
 	}
 	if cfg.TaskBytes, err = c.taskBytes(all); err != nil {
 		return nil, err
 	}
-	main := all[c.Seed%uint64(len(all))].Name
-	for _, sl := range all {
-		c.homes[sl.Name] = tasks.Peer{Slice: sl.Name, Epoch: 1}
-	}
-	c.homes[main] = Coordinator
-	for _, sl := range all {
-		err = errs.Join(err, c.startProcess(c.homes[sl.Name], sl.Name))
-		workers := c.Workers
-		if size := c.jobs[sl.Name].Plan.PoolOf(sl).Size; size > 0 {
-			workers = min(workers, size-1)
-		}
-		for range workers {
-			p := tasks.Peer{Slice: fmt.Sprint("worker-", len(c.list)+1), Epoch: 1}
-			err, c.list = errs.Join(err, c.startProcess(p, sl.Name)), append(c.list, p)
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	if c.coordinator, err = tasks.NewCoordinator(c.ctx, cfg, c.processes[Coordinator].Worker); err != nil {
-		return nil, err
-	}
-	defer func() { err = errs.Join(err, c.coordinator.Close()) }()
-	c.coordinator.SetWorkers(slices.Clone(c.list))
-	outcomes = map[string]*engine.Outcome{}
-	outcomes[main], err = c.coordinator.Run(c.ctx)
-	c.Report = c.coordinator.Report()
-	for name, home := range c.homes {
-		if name != main && err == nil {
-			outcomes[name], err = c.processes[home].AwaitOutputs(c.ctx)
-		}
-	}
-	return outcomes, err
+	return c.runAttempts(all, cfg)
 }
 
 func (c *Cluster) startProcess(self tasks.Peer, slice string) (err error) {
 	p, job := &process{slice: slice, running: map[*tasks.Request]bool{}}, c.jobs[slice]
+	a := c.attempt
+	if p.isHome = a.homes[slice] == self; p.isHome && c.Deaths > 0 {
+		a.holdBack(&job)
+	}
 	if c.Configure != nil {
 		c.Configure(self, &job)
 	}
@@ -185,7 +163,7 @@ func (c *Cluster) startProcess(self tasks.Peer, slice string) (err error) {
 	if newSource == nil {
 		newSource = func(block string) (files.Source, error) { return job.Inputs[block], nil }
 	}
-	p.Worker, err = tasks.NewWorker(c.ctx, tasks.WorkerConfig{Job: job, Self: self, Coordinator: Coordinator, Homes: c.homes, NewSource: newSource, Dial: func(to tasks.Peer) tasks.Client {
+	p.Worker, err = tasks.NewWorker(c.ctx, tasks.WorkerConfig{Job: job, Self: self, Coordinator: a.homes[a.main], Homes: a.homes, NewSource: newSource, Dial: func(to tasks.Peer) tasks.Client {
 		var client tasks.Client = &link{c, to}
 		if c.Intercept != nil {
 			client = c.Intercept(self, to, client)
@@ -194,6 +172,9 @@ func (c *Cluster) startProcess(self tasks.Peer, slice string) (err error) {
 	}})
 	if err == nil {
 		p.ctx, p.kill = context.WithCancel(c.ctx)
+		if p.isHome {
+			p.ctx, p.kill = a.ctx, a.kill
+		}
 		c.processes[self] = p
 	}
 	return err
@@ -224,7 +205,9 @@ func (c *Cluster) kill(p tasks.Peer, announce bool) error {
 		return err
 	}
 	c.list = append(c.list, p)
-	c.coordinator.SetWorkers(slices.Clone(c.list))
+	if coordinator := c.attempt.coordinator; coordinator != nil {
+		coordinator.SetWorkers(slices.Clone(c.list))
+	}
 	return nil
 }
 
@@ -237,7 +220,7 @@ func (c *Cluster) chance() bool { return c.random.Float64() < c.FailureRate }
 func (c *Cluster) maybeKill(p tasks.Peer) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p == c.homes[c.processes[p].slice] || !c.chance() || c.processes[p].ctx.Err() != nil {
+	if c.processes[p].isHome || !c.chance() || c.processes[p].ctx.Err() != nil {
 		return nil
 	}
 	for req := range c.processes[p].running {
@@ -334,6 +317,25 @@ func (l *link) WriteOutputs(ctx context.Context, outputs *tasks.Outputs) (*tasks
 	return p.WriteOutputs(ctx, outputs)
 }
 
+// Copy implements tasks.Client.
+func (l *link) Copy(ctx context.Context, copies *tasks.Copies) (*tasks.Failure, error) {
+	p, err := l.process()
+	if err != nil {
+		return nil, err
+	}
+	return p.Copy(ctx, copies)
+}
+
+// TakeOver implements tasks.Client. The worker may be killed after it has answered.
+func (l *link) TakeOver(ctx context.Context, s *tasks.Succession) ([]shuffle.ID, error) {
+	p, err := l.process()
+	if err != nil {
+		return nil, err
+	}
+	outputs, err := p.TakeOver(ctx, s)
+	return outputs, errors.Join(err, l.maybeKill(l.to))
+}
+
 // Run implements tasks.Client. The task may fail after it has written its outputs, or its worker may be killed.
 func (l *link) Run(ctx context.Context, req *tasks.Request, started func()) (*tasks.Response, error) {
 	req, err := viaJSON(req)
@@ -360,6 +362,7 @@ func (l *link) Run(ctx context.Context, req *tasks.Request, started func()) (*ta
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
 	res, err := p.Run(ctx, req, started)
+	l.maybeDie()
 	if err = errors.Join(err, l.maybeKill(l.to)); err != nil || p.ctx.Err() != nil {
 		return nil, errors.Join(errKilled, err)
 	}
@@ -380,7 +383,7 @@ func (l *link) Fetch(ctx context.Context, ids []shuffle.ID, partition int) (io.R
 	}
 	r, err := p.Fetch(ctx, ids, partition)
 	// A home that cannot read the coordinator's copy of a sink's records fails the run.
-	final := l.to == Coordinator && engine.Channel(ids[0].Channel).Kind() == engine.ChannelOutput
+	final := l.to.Slice == Coordinator.Slice && engine.Channel(ids[0].Channel).Kind() == engine.ChannelOutput
 	if err == nil && !final && l.maybeStrike([2]int{int(ids[0].Stage), int(ids[0].Task)}) {
 		r = Damage(r)
 	}

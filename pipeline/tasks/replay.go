@@ -1,0 +1,92 @@
+package tasks
+
+import (
+	"slices"
+
+	"github.com/runink/runink/pipeline/engine/shuffle"
+)
+
+// A successor plans the run from its beginning, with the listings and decisions in the journal. If it arrives at the
+// same tasks for a stage as its predecessor did, it adopts their results, and so plans the next stage alike too.
+//
+// The replay ends at the first stage that differs or is unfinished, before any task has run. No adopted result can
+// therefore depend on one that has been replaced. Outputs that no survivor holds are lost, as if with their worker.
+
+// past is what a coordinator has inherited. It is zero once the replay has ended.
+type past struct {
+	journal
+	holders map[shuffle.ID][]*member
+}
+
+func (c *Coordinator) endReplay() { c.past = past{} }
+
+// decide is for a value that affects the next stages, and depends on more than the results of the earlier ones. It
+// returns the predecessor's value, if there is one.
+func (c *Coordinator) decide(value int) int {
+	if next := c.past.Stages[len(c.stages)]; next != nil && len(c.decisions) < len(next.Decisions) {
+		value = next.Decisions[len(c.decisions)]
+	}
+	c.decisions = append(c.decisions, value)
+	return value
+}
+
+// adopt gives a new stage its header, and the results that the journal has for it.
+func (c *Coordinator) adopt(s *stage) error {
+	if !c.cfg.SavesWork {
+		return nil
+	}
+	digest, err := s.planDigest()
+	if err != nil {
+		return err
+	}
+	s.header = stageHeader{Plan: digest, Decisions: c.decisions}
+	c.decisions = nil
+	old := c.past.Stages[s.number]
+	if old == nil || old.Plan != digest {
+		if old != nil {
+			c.cfg.Log.Info("the stages from here on are repeated, because their tasks have changed", "stage", s.number+1)
+		}
+		c.endReplay()
+		return nil
+	}
+	for _, k := range old.Cuts {
+		c.applyCut(s, k)
+	}
+	for i := range s.tasks {
+		if r := old.Tasks[i]; r != nil {
+			c.adoptTask(s, i, r)
+		}
+	}
+	if s.remaining > 0 {
+		c.endReplay()
+	}
+	return nil
+}
+
+func (c *Coordinator) adoptTask(s *stage, index int, r *taskRecord) {
+	t := &s.tasks[index]
+	t.done, t.record, t.attempts = true, r, 1
+	s.setResult(t, r.Result)
+	s.remaining--
+	s.report.Adopted++
+	if len(t.Share.Splits) > 0 && t.Share.Splits[0].Start != r.Start {
+		t.Share.Splits = slices.Clone(t.Share.Splits)
+		t.Share.Splits[0].Start = r.Start
+	}
+	for _, o := range r.Outputs {
+		out := output{channel: o.Channel, attempt: o.Attempt, bytes: o.Bytes}
+		switch holders := c.past.holders[o.id(s.number, index)]; {
+		case len(holders) == 0:
+			c.anyLost = true
+		case o.IsKept:
+			out.holder, out.spare = c.self, &spare{holder: holders[0], isDone: true}
+		case holders[0].gone: // It has failed a chore during the replay.
+			c.anyLost = true
+		default:
+			out.holder = holders[0]
+			out.holder.holdsUntil = max(out.holder.holdsUntil, c.current, s.slice.lastReader[o.Channel])
+		}
+		t.outputs = append(t.outputs, out)
+		s.report.ShuffledBytes += o.Bytes
+	}
+}
