@@ -77,6 +77,7 @@ func taskReport(t *slicechan.Tasks) *apiv1.TaskReport {
 		out.Stages = append(out.Stages, &apiv1.Stage{
 			Number: int32(s.Number), Name: s.Name, Choice: s.Choice,
 			Tasks: int32(s.Tasks), Done: int32(s.Done), Running: int32(s.Running), Retries: int32(s.Retries), Speculative: int32(s.Speculative),
+			Saved: int32(s.Saved), Adopted: int32(s.Adopted),
 			ShuffledBytes: s.ShuffledBytes, RemoteBytes: s.RemoteBytes, SpilledBytes: s.SpilledBytes,
 			StartMillis: s.StartMillis, EndMillis: s.EndMillis, MeanTaskMicros: s.MeanTaskMicros, MaxTaskMicros: s.MaxTaskMicros,
 		})

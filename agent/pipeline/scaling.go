@@ -15,6 +15,7 @@ func scalingOf(assignment *apiv1.SliceAssignment) *slicechan.Scaling {
 		return nil
 	}
 	s := &slicechan.Scaling{Role: workload.RoleOf(assignment), TaskBytes: assignment.Scaling.TaskBytes, Home: assignment.Scaling.Home, CanGrow: assignment.Scaling.CanGrow}
+	s.SavesWork = assignment.Scaling.SavesWork
 	if workload.SharesTasks(assignment) {
 		s.Self = workload.PeerAt(assignment.Key.Slice, assignment.Key.Epoch, assignment.Address)
 	}

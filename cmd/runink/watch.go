@@ -150,6 +150,9 @@ func stageLine(s *v1.Stage) string {
 	} else {
 		line += fmt.Sprintf("%d%% of %s", 10*int64(s.Done)/int64(max(s.Tasks, 1))*10, tasks)
 	}
+	if s.Adopted > 0 {
+		line += fmt.Sprintf(", %d adopted", s.Adopted)
+	}
 	if s.Retries > 0 {
 		line += fmt.Sprintf(", %d repeated", s.Retries)
 	}

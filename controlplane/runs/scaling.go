@@ -157,6 +157,13 @@ func (s *session) scalingOf(v barn.View, spec *model.Spec, p model.Placed) (*api
 	if role == slicechan.RoleWorker {
 		out.Home = spec.HomeOf(p.Region).Name
 	}
+	if role == slicechan.RoleCoordinator {
+		st, err := s.t.m.tables.State(v, spec.ID)
+		if err != nil {
+			return nil, err
+		}
+		out.SavesWork = spec.SavesWork(st.Scaling, v.StateVersion())
+	}
 	all, err := s.t.m.tables.AllSlices(v, spec.ID)
 	for _, sl := range all {
 		if sl.Role == "" || !sl.Active() {
@@ -192,22 +199,29 @@ type workerChanges struct {
 	runs map[string]bool
 }
 
-// observe notes a change to the placement or the state of a worker, and ignores all other keys.
-func (c *workerChanges) observe(key string) {
+// observe notes a change to the placement or the state of a worker. It also notes the placement of a coordinator,
+// whose address the surviving workers must admit.
+func (c *workerChanges) observe(e barn.Event) error {
 	var run, slice string
-	placed := strings.HasPrefix(key, model.PlacedPrefix)
+	placed := strings.HasPrefix(e.Key, model.PlacedPrefix)
 	if placed {
-		_, run, slice = model.SplitPlaced(key)
-	} else if rest, ok := strings.CutPrefix(key, model.SlicePrefix); ok {
+		_, run, slice = model.SplitPlaced(e.Key)
+	} else if rest, ok := strings.CutPrefix(e.Key, model.SlicePrefix); ok {
 		run, slice, _ = strings.Cut(rest, "/")
 	}
 	if !strings.HasPrefix(slice, model.WorkerPrefix) {
-		return
+		if !placed || e.Deleted {
+			return nil
+		}
+		if p, err := barn.DecodeEvent[model.Placed](e); err != nil || p.Role != slicechan.RoleCoordinator {
+			return err
+		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.runs[run] = c.runs[run] || placed
 	signal(c.ready)
+	return nil
 }
 
 // announceWorkers sends new desired states to the nodes of the runs whose workers have changed, until ctx is done.

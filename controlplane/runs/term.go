@@ -173,7 +173,9 @@ func (t *term) observe(ctx context.Context) error {
 				if run, ok := changedRun(e); ok {
 					t.watchers.notify(run)
 				}
-				t.workers.observe(e.Key)
+				if err := t.workers.observe(e); err != nil {
+					return err
+				}
 				switch {
 				case strings.HasPrefix(e.Key, model.PlacedPrefix):
 					node, _, _ := model.SplitPlaced(e.Key)

@@ -85,6 +85,7 @@ const (
 	Recovery        Feature = 5 // one replica can continue alone, and nodes reject the control nodes that it gave up
 	ReplacedSinks   Feature = 5 // --reread replaces the rows of keyed sinks
 	ReopenedOutputs Feature = 5 // a publication that a sink has refused waits for the correction of its row
+	SavedWork       Feature = 5 // workers outlive their coordinator, and its successor adopts their work
 	SlurmSites      Feature = 5 // the settings for a site that moves from Slurm, and cluster apply
 	SpareVoters     Feature = 5 // the leader chooses which control nodes vote
 	Rollouts        Feature = 5 // the leader upgrades and reboots groups of nodes

@@ -32,10 +32,11 @@ type outbox struct {
 	workersMu  sync.Mutex
 	workers    []slicechan.Peer // the latest list
 	setWorkers func([]slicechan.Peer)
+	hasWorkers chan struct{} // capacity 1; a list has arrived
 }
 
 func newOutbox(conn *slicechan.Conn) *outbox {
-	o := &outbox{conn: conn}
+	o := &outbox{conn: conn, hasWorkers: make(chan struct{}, 1)}
 	o.cond = sync.NewCond(&o.mu)
 	return o
 }
@@ -107,12 +108,28 @@ func (o *outbox) listen(stop func(reason error)) {
 				o.setWorkers(o.workers)
 			}
 			o.workersMu.Unlock()
+			select {
+			case o.hasWorkers <- struct{}{}:
+			default:
+			}
 		case d.Token != nil:
 			o.token.Store(d.Token)
 		case d.Ack != 0:
 			o.ack(d.Ack)
 		}
 	}
+}
+
+// firstWorkers waits for a list of workers, which the node sends to a coordinator as soon as it has started.
+func (o *outbox) firstWorkers(ctx context.Context) ([]slicechan.Peer, error) {
+	select {
+	case <-o.hasWorkers:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	o.workersMu.Lock()
+	defer o.workersMu.Unlock()
+	return o.workers, nil
 }
 
 // onWorkers calls set with the current list of workers, and with each later one.

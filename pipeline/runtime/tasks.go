@@ -112,7 +112,13 @@ func (s *slice) leaveMemory(bytes int64) {
 }
 
 func (s *slice) coordinate(ctx context.Context, job engine.Job, worker *tasks.Worker) (_ *slicechan.Done, err error) {
-	c, err := tasks.NewCoordinator(ctx, tasks.Config{TaskBytes: s.spec.Scaling.TaskBytes, TimeScale: s.spec.TimeScale, Pauses: s.pauses, Log: s.log}, worker)
+	cfg := tasks.Config{TaskBytes: s.spec.Scaling.TaskBytes, SavesWork: s.spec.Scaling.SavesWork, TimeScale: s.spec.TimeScale, Pauses: s.pauses, Log: s.log}
+	if cfg.SavesWork {
+		if cfg.Survivors, err = s.out.firstWorkers(ctx); err != nil {
+			return nil, err
+		}
+	}
+	c, err := tasks.NewCoordinator(ctx, cfg, worker)
 	if err != nil {
 		return nil, err
 	}

@@ -7,12 +7,13 @@
 package runinkv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -891,6 +892,8 @@ type Stage struct {
 	EndMillis      int64                  `protobuf:"varint,13,opt,name=end_millis,json=endMillis,proto3" json:"end_millis,omitempty"`                  // measured from the start of the coordinator; 0 until the stage ends
 	MeanTaskMicros int64                  `protobuf:"varint,14,opt,name=mean_task_micros,json=meanTaskMicros,proto3" json:"mean_task_micros,omitempty"` // mean duration of the finished tasks
 	MaxTaskMicros  int64                  `protobuf:"varint,15,opt,name=max_task_micros,json=maxTaskMicros,proto3" json:"max_task_micros,omitempty"`    // duration of the longest finished task; its ratio to the mean is the stage's skew
+	Saved          int32                  `protobuf:"varint,16,opt,name=saved,proto3" json:"saved,omitempty"`                                           // finished tasks that would outlive the coordinator
+	Adopted        int32                  `protobuf:"varint,17,opt,name=adopted,proto3" json:"adopted,omitempty"`                                       // finished tasks that were taken over from an earlier coordinator
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1026,6 +1029,20 @@ func (x *Stage) GetMeanTaskMicros() int64 {
 func (x *Stage) GetMaxTaskMicros() int64 {
 	if x != nil {
 		return x.MaxTaskMicros
+	}
+	return 0
+}
+
+func (x *Stage) GetSaved() int32 {
+	if x != nil {
+		return x.Saved
+	}
+	return 0
+}
+
+func (x *Stage) GetAdopted() int32 {
+	if x != nil {
+		return x.Adopted
 	}
 	return 0
 }
@@ -2862,10 +2879,11 @@ type SliceScaling struct {
 	Coordinator *SlicePeer             `protobuf:"bytes,3,opt,name=coordinator,proto3" json:"coordinator,omitempty"`               // set for a home and a worker
 	// The addresses of the run's coordinator, homes and workers, 16 bytes each. The slice may connect to them, and they to it.
 	Peers         []byte       `protobuf:"bytes,4,opt,name=peers,proto3" json:"peers,omitempty"`
-	Workers       []*SlicePeer `protobuf:"bytes,5,rep,name=workers,proto3" json:"workers,omitempty"`                 // for a coordinator, the workers that are running
-	Homes         []*SlicePeer `protobuf:"bytes,6,rep,name=homes,proto3" json:"homes,omitempty"`                     // the plan's slices other than the coordinator
-	Home          string       `protobuf:"bytes,7,opt,name=home,proto3" json:"home,omitempty"`                       // for a worker, the name of its slice in the plan
-	CanGrow       bool         `protobuf:"varint,8,opt,name=can_grow,json=canGrow,proto3" json:"can_grow,omitempty"` // for a first attempt: the cluster could run workers for this slice
+	Workers       []*SlicePeer `protobuf:"bytes,5,rep,name=workers,proto3" json:"workers,omitempty"`                       // for a coordinator, the workers that are running
+	Homes         []*SlicePeer `protobuf:"bytes,6,rep,name=homes,proto3" json:"homes,omitempty"`                           // the plan's slices other than the coordinator
+	Home          string       `protobuf:"bytes,7,opt,name=home,proto3" json:"home,omitempty"`                             // for a worker, the name of its slice in the plan
+	CanGrow       bool         `protobuf:"varint,8,opt,name=can_grow,json=canGrow,proto3" json:"can_grow,omitempty"`       // for a first attempt: the cluster could run workers for this slice
+	SavesWork     bool         `protobuf:"varint,9,opt,name=saves_work,json=savesWork,proto3" json:"saves_work,omitempty"` // for a coordinator: workers outlive it, so it saves its finished work on them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2952,6 +2970,13 @@ func (x *SliceScaling) GetHome() string {
 func (x *SliceScaling) GetCanGrow() bool {
 	if x != nil {
 		return x.CanGrow
+	}
+	return false
+}
+
+func (x *SliceScaling) GetSavesWork() bool {
+	if x != nil {
+		return x.SavesWork
 	}
 	return false
 }
@@ -4025,7 +4050,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\arelease\x18\x02 \x03(\v2\x13.runink.v1.SliceKeyR\arelease\x12(\n" +
 	"\x06stages\x18\x03 \x03(\v2\x10.runink.v1.StageR\x06stages\x12,\n" +
 	"\x06slices\x18\x04 \x03(\v2\x14.runink.v1.SliceWorkR\x06slices\x12\x12\n" +
-	"\x04idle\x18\x05 \x03(\tR\x04idle\"\xce\x03\n" +
+	"\x04idle\x18\x05 \x03(\tR\x04idle\"\xfe\x03\n" +
 	"\x05Stage\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -4043,7 +4068,9 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\n" +
 	"end_millis\x18\r \x01(\x03R\tendMillis\x12(\n" +
 	"\x10mean_task_micros\x18\x0e \x01(\x03R\x0emeanTaskMicros\x12&\n" +
-	"\x0fmax_task_micros\x18\x0f \x01(\x03R\rmaxTaskMicros\"\x81\x01\n" +
+	"\x0fmax_task_micros\x18\x0f \x01(\x03R\rmaxTaskMicros\x12\x14\n" +
+	"\x05saved\x18\x10 \x01(\x05R\x05saved\x12\x18\n" +
+	"\aadopted\x18\x11 \x01(\x05R\aadopted\"\x81\x01\n" +
 	"\tSliceWork\x12\x14\n" +
 	"\x05slice\x18\x01 \x01(\tR\x05slice\x12\x14\n" +
 	"\x05tasks\x18\x02 \x01(\x05R\x05tasks\x12\x1f\n" +
@@ -4224,7 +4251,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x06limits\x18\x02 \x01(\v2\x14.runink.v1.ResourcesR\x06limits\x12\x1e\n" +
 	"\n" +
 	"connectors\x18\x03 \x01(\bR\n" +
-	"connectors\"\x9a\x02\n" +
+	"connectors\"\xb9\x02\n" +
 	"\fSliceScaling\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x1d\n" +
 	"\n" +
@@ -4234,7 +4261,9 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\aworkers\x18\x05 \x03(\v2\x14.runink.v1.SlicePeerR\aworkers\x12*\n" +
 	"\x05homes\x18\x06 \x03(\v2\x14.runink.v1.SlicePeerR\x05homes\x12\x12\n" +
 	"\x04home\x18\a \x01(\tR\x04home\x12\x19\n" +
-	"\bcan_grow\x18\b \x01(\bR\acanGrow\"Q\n" +
+	"\bcan_grow\x18\b \x01(\bR\acanGrow\x12\x1d\n" +
+	"\n" +
+	"saves_work\x18\t \x01(\bR\tsavesWork\"Q\n" +
 	"\tSlicePeer\x12\x14\n" +
 	"\x05slice\x18\x01 \x01(\tR\x05slice\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
@@ -4331,65 +4360,68 @@ func file_runink_v1_agent_proto_rawDescGZIP() []byte {
 	return file_runink_v1_agent_proto_rawDescData
 }
 
-var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
-var file_runink_v1_agent_proto_goTypes = []any{
-	(*FindPeerRequest)(nil),       // 0: runink.v1.FindPeerRequest
-	(*FindPeerResponse)(nil),      // 1: runink.v1.FindPeerResponse
-	(*AgentMessage)(nil),          // 2: runink.v1.AgentMessage
-	(*Forgotten)(nil),             // 3: runink.v1.Forgotten
-	(*Hello)(nil),                 // 4: runink.v1.Hello
-	(*Heartbeat)(nil),             // 5: runink.v1.Heartbeat
-	(*StatusReport)(nil),          // 6: runink.v1.StatusReport
-	(*SliceStatus)(nil),           // 7: runink.v1.SliceStatus
-	(*TaskReport)(nil),            // 8: runink.v1.TaskReport
-	(*Stage)(nil),                 // 9: runink.v1.Stage
-	(*SliceWork)(nil),             // 10: runink.v1.SliceWork
-	(*SliceTimes)(nil),            // 11: runink.v1.SliceTimes
-	(*BlockTime)(nil),             // 12: runink.v1.BlockTime
-	(*SliceExit)(nil),             // 13: runink.v1.SliceExit
-	(*Resize)(nil),                // 14: runink.v1.Resize
-	(*Usage)(nil),                 // 15: runink.v1.Usage
-	(*GPUUsage)(nil),              // 16: runink.v1.GPUUsage
-	(*BlockCount)(nil),            // 17: runink.v1.BlockCount
-	(*OutputPart)(nil),            // 18: runink.v1.OutputPart
-	(*ControllerMessage)(nil),     // 19: runink.v1.ControllerMessage
-	(*ReplaceProgram)(nil),        // 20: runink.v1.ReplaceProgram
-	(*Welcome)(nil),               // 21: runink.v1.Welcome
-	(*HeartbeatAck)(nil),          // 22: runink.v1.HeartbeatAck
-	(*StatusAck)(nil),             // 23: runink.v1.StatusAck
-	(*DesiredState)(nil),          // 24: runink.v1.DesiredState
-	(*SliceKey)(nil),              // 25: runink.v1.SliceKey
-	(*Peer)(nil),                  // 26: runink.v1.Peer
-	(*SliceAssignment)(nil),       // 27: runink.v1.SliceAssignment
-	(*OutagePolicy)(nil),          // 28: runink.v1.OutagePolicy
-	(*SliceMember)(nil),           // 29: runink.v1.SliceMember
-	(*SliceScaling)(nil),          // 30: runink.v1.SliceScaling
-	(*SlicePeer)(nil),             // 31: runink.v1.SlicePeer
-	(*ProgramSignal)(nil),         // 32: runink.v1.ProgramSignal
-	(*Egress)(nil),                // 33: runink.v1.Egress
-	(*SecretUse)(nil),             // 34: runink.v1.SecretUse
-	(*InputFile)(nil),             // 35: runink.v1.InputFile
-	(*EdgeEnd)(nil),               // 36: runink.v1.EdgeEnd
-	(*SliceGrantRequest)(nil),     // 37: runink.v1.SliceGrantRequest
-	(*SliceGrantResponse)(nil),    // 38: runink.v1.SliceGrantResponse
-	(*LogRequest)(nil),            // 39: runink.v1.LogRequest
-	(*LogChunk)(nil),              // 40: runink.v1.LogChunk
-	(*PushLogResponse)(nil),       // 41: runink.v1.PushLogResponse
-	(*LogRefusal)(nil),            // 42: runink.v1.LogRefusal
-	(*StoreLogRequest)(nil),       // 43: runink.v1.StoreLogRequest
-	(*StoredStream)(nil),          // 44: runink.v1.StoredStream
-	(*StoreLogResponse)(nil),      // 45: runink.v1.StoreLogResponse
-	nil,                           // 46: runink.v1.SliceStatus.CountsEntry
-	nil,                           // 47: runink.v1.SliceTimes.BlocksEntry
-	nil,                           // 48: runink.v1.BlockCount.RejectedEntry
-	nil,                           // 49: runink.v1.SliceAssignment.ParamsEntry
-	nil,                           // 50: runink.v1.SliceAssignment.CopiesEntry
-	nil,                           // 51: runink.v1.SliceGrantResponse.SecretsEntry
-	(*Resources)(nil),             // 52: runink.v1.Resources
-	(*Program)(nil),               // 53: runink.v1.Program
-	(*timestamppb.Timestamp)(nil), // 54: google.protobuf.Timestamp
-	(*SystemVersion)(nil),         // 55: runink.v1.SystemVersion
-}
+var (
+	file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+	file_runink_v1_agent_proto_goTypes  = []any{
+		(*FindPeerRequest)(nil),       // 0: runink.v1.FindPeerRequest
+		(*FindPeerResponse)(nil),      // 1: runink.v1.FindPeerResponse
+		(*AgentMessage)(nil),          // 2: runink.v1.AgentMessage
+		(*Forgotten)(nil),             // 3: runink.v1.Forgotten
+		(*Hello)(nil),                 // 4: runink.v1.Hello
+		(*Heartbeat)(nil),             // 5: runink.v1.Heartbeat
+		(*StatusReport)(nil),          // 6: runink.v1.StatusReport
+		(*SliceStatus)(nil),           // 7: runink.v1.SliceStatus
+		(*TaskReport)(nil),            // 8: runink.v1.TaskReport
+		(*Stage)(nil),                 // 9: runink.v1.Stage
+		(*SliceWork)(nil),             // 10: runink.v1.SliceWork
+		(*SliceTimes)(nil),            // 11: runink.v1.SliceTimes
+		(*BlockTime)(nil),             // 12: runink.v1.BlockTime
+		(*SliceExit)(nil),             // 13: runink.v1.SliceExit
+		(*Resize)(nil),                // 14: runink.v1.Resize
+		(*Usage)(nil),                 // 15: runink.v1.Usage
+		(*GPUUsage)(nil),              // 16: runink.v1.GPUUsage
+		(*BlockCount)(nil),            // 17: runink.v1.BlockCount
+		(*OutputPart)(nil),            // 18: runink.v1.OutputPart
+		(*ControllerMessage)(nil),     // 19: runink.v1.ControllerMessage
+		(*ReplaceProgram)(nil),        // 20: runink.v1.ReplaceProgram
+		(*Welcome)(nil),               // 21: runink.v1.Welcome
+		(*HeartbeatAck)(nil),          // 22: runink.v1.HeartbeatAck
+		(*StatusAck)(nil),             // 23: runink.v1.StatusAck
+		(*DesiredState)(nil),          // 24: runink.v1.DesiredState
+		(*SliceKey)(nil),              // 25: runink.v1.SliceKey
+		(*Peer)(nil),                  // 26: runink.v1.Peer
+		(*SliceAssignment)(nil),       // 27: runink.v1.SliceAssignment
+		(*OutagePolicy)(nil),          // 28: runink.v1.OutagePolicy
+		(*SliceMember)(nil),           // 29: runink.v1.SliceMember
+		(*SliceScaling)(nil),          // 30: runink.v1.SliceScaling
+		(*SlicePeer)(nil),             // 31: runink.v1.SlicePeer
+		(*ProgramSignal)(nil),         // 32: runink.v1.ProgramSignal
+		(*Egress)(nil),                // 33: runink.v1.Egress
+		(*SecretUse)(nil),             // 34: runink.v1.SecretUse
+		(*InputFile)(nil),             // 35: runink.v1.InputFile
+		(*EdgeEnd)(nil),               // 36: runink.v1.EdgeEnd
+		(*SliceGrantRequest)(nil),     // 37: runink.v1.SliceGrantRequest
+		(*SliceGrantResponse)(nil),    // 38: runink.v1.SliceGrantResponse
+		(*LogRequest)(nil),            // 39: runink.v1.LogRequest
+		(*LogChunk)(nil),              // 40: runink.v1.LogChunk
+		(*PushLogResponse)(nil),       // 41: runink.v1.PushLogResponse
+		(*LogRefusal)(nil),            // 42: runink.v1.LogRefusal
+		(*StoreLogRequest)(nil),       // 43: runink.v1.StoreLogRequest
+		(*StoredStream)(nil),          // 44: runink.v1.StoredStream
+		(*StoreLogResponse)(nil),      // 45: runink.v1.StoreLogResponse
+		nil,                           // 46: runink.v1.SliceStatus.CountsEntry
+		nil,                           // 47: runink.v1.SliceTimes.BlocksEntry
+		nil,                           // 48: runink.v1.BlockCount.RejectedEntry
+		nil,                           // 49: runink.v1.SliceAssignment.ParamsEntry
+		nil,                           // 50: runink.v1.SliceAssignment.CopiesEntry
+		nil,                           // 51: runink.v1.SliceGrantResponse.SecretsEntry
+		(*Resources)(nil),             // 52: runink.v1.Resources
+		(*Program)(nil),               // 53: runink.v1.Program
+		(*timestamppb.Timestamp)(nil), // 54: google.protobuf.Timestamp
+		(*SystemVersion)(nil),         // 55: runink.v1.SystemVersion
+	}
+)
+
 var file_runink_v1_agent_proto_depIdxs = []int32{
 	26, // 0: runink.v1.FindPeerResponse.peer:type_name -> runink.v1.Peer
 	4,  // 1: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello

@@ -44,7 +44,8 @@ func (v *runView) stages() g.Node {
 		return h.Tr(
 			h.Th(h.Scope("row"), h.Class("stage"), g.Textf("%d. %s", s.Number, s.Name), g.If(s.Choice != "", h.Div(h.Class("subtext"), g.Text(s.Choice)))),
 			cell("wide", span(class, started, percent(s.StartMillis), end)), cell("number", orDash(overview.StageTime(s))),
-			cell("number", g.Text(formatCount(int64(s.Done))+" of "+formatCount(int64(s.Tasks))), g.If(s.Running > 0, detail("%d running", s.Running))),
+			cell("number", g.Text(formatCount(int64(s.Done))+" of "+formatCount(int64(s.Tasks))), g.If(s.Running > 0, detail("%d running", s.Running)),
+				g.If(s.Adopted > 0, detail("%d adopted", s.Adopted))),
 			cell("number wide", orDash(overview.Skew(s))),
 			cell("number wide", sizeOrDash(s.ShuffledBytes), g.If(s.RemoteBytes > 0, detail("read %s remotely", units.HumanSize(s.RemoteBytes)))),
 			cell("number wide", sizeOrDash(s.SpilledBytes)),

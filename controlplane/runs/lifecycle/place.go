@@ -111,6 +111,9 @@ func (h Hooks) placeGroup(tx *barn.Tx, open *openRuns, g *PlacedGroup, used map[
 		scaling := *a.st.Scaling
 		scaling.Size, scaling.Failures = *g.Size, nil
 		a.st.Scaling = &scaling
+		if err := a.releaseWorkers(g.Region, g.Size.SingleReason == ""); err != nil {
+			return "", err
+		}
 	}
 	var times *model.AttemptTimes
 	if a.st.Traced {

@@ -168,8 +168,10 @@ func (a *runAttempts) recordExit(name string, s model.SliceState, ended time.Tim
 		}
 		return a.advanceAfterWorker()
 	}
-	if err := a.stopWorkers(&s); err != nil {
-		return err
+	if s.Role == slicechan.RoleCoordinator {
+		if err := a.releaseWorkers(s.Region, exit.Reason != model.ExitSuccess); err != nil {
+			return err
+		}
 	}
 	return a.updateRegion(s.Region)
 }
@@ -251,7 +253,10 @@ func (a *runAttempts) updateRegion(region int) error {
 		return a.updateProgram(all, alive, failed)
 	}
 	if (failed || a.awaitsResize(all)) && r.Phase != model.RegionStopping {
-		if err := a.stopRegion(region); err != nil {
+		if err := a.releaseWorkers(region, true); err != nil {
+			return err
+		}
+		if err := a.stopSlices(region); err != nil {
 			return err
 		}
 	}
@@ -300,16 +305,15 @@ func (a *runAttempts) unblockRegions() error {
 // stopRegion tells every live slice of a region to stop. If the region has no live slices, no exit will be reported
 // to advance its phase. The caller must therefore call updateRegion afterwards if that is possible.
 func (a *runAttempts) stopRegion(region int) error {
-	a.st.Regions[region].Phase = model.RegionStopping
-	if a.st.Scaling != nil {
-		all, err := a.slicesOf(region)
-		for i := 0; i < len(all) && err == nil; i++ {
-			err = a.stopWorkers(&all[i].SliceState)
-		}
-		if err != nil {
-			return err
-		}
+	if err := a.releaseWorkers(region, false); err != nil {
+		return err
 	}
+	return a.stopSlices(region)
+}
+
+// stopSlices is like stopRegion, but leaves the region's workers alone.
+func (a *runAttempts) stopSlices(region int) error {
+	a.st.Regions[region].Phase = model.RegionStopping
 	return a.updatePlacements(region, func(p *model.Placed) {
 		p.Stop = true
 		if p.Program || p.Started > 0 {
@@ -409,6 +413,9 @@ func (a *runAttempts) retryOrFail(region int, all []model.NamedSlice) error {
 			return err
 		}
 	}
+	if err := a.releaseWorkers(region, continuesWork(r, all)); err != nil {
+		return err
+	}
 	if err := a.undivide(); err != nil {
 		return err
 	}
@@ -463,10 +470,10 @@ func (a *runAttempts) stopAllRegions() error {
 		case model.RegionPending, model.RegionWaiting:
 			a.st.Regions[i].Phase = model.RegionCancelled
 		case model.RegionPlaced, model.RegionRunning:
-			if err := a.stopRegion(i); err != nil {
+			if err := a.stopSlices(i); err != nil {
 				return err
 			}
 		}
 	}
-	return nil
+	return a.stopWorkers()
 }

@@ -14,11 +14,8 @@ import (
 	"github.com/runink/runink/internal/slicechan"
 )
 
-// A worker that has not been told to stop always belongs to the current attempt of its run's coordinator, because
-// the entry that stops or ends that attempt also stops its workers. Nothing waits for them to exit: a worker has no
-// outputs, and accepts tasks only from the attempt that it was started for.
-
-// WorkerChange is the payload of CmdWorkers. It stops and adds workers of one attempt of a coordinator.
+// WorkerChange is the payload of CmdWorkers. It stops workers of a run, and adds workers for one attempt of its
+// coordinator.
 type WorkerChange struct {
 	Run   string       `json:"run"`
 	Epoch uint64       `json:"epoch"` // the coordinator's
@@ -43,8 +40,15 @@ func (h Hooks) changeWorkers(tx *barn.Tx, m barn.Meta, p WorkerChange) (Placemen
 		return res, err
 	}
 	coordinator, _, err := h.tables.Slice(tx, p.Run, spec.Scaling.Coordinator())
-	if err != nil || coordinator.Role != slicechan.RoleCoordinator || coordinator.Epoch != p.Epoch || st.Regions[coordinator.Region].Phase != model.RegionRunning {
-		return res, err // the attempt has ended, so its workers are already stopped and it needs no more
+	if err != nil {
+		return res, err
+	}
+	isRunning := coordinator.Role == slicechan.RoleCoordinator && coordinator.Epoch == p.Epoch && st.Regions[coordinator.Region].Phase == model.RegionRunning
+	if !isRunning {
+		if st.Final() || !tx.Has(feature.SavedWork) {
+			return res, nil // its workers are already stopped
+		}
+		p.Add = nil
 	}
 	a := h.attemptsOf(tx, m.Time, p.Run, st)
 	for _, stop := range p.Stop {
@@ -128,18 +132,6 @@ func roleOf(spec *model.Spec, g *PlacedGroup, slice string) slicechan.Role {
 		return slicechan.RoleCoordinator
 	}
 	return slicechan.RoleHome
-}
-
-// stopWorkers tells all workers to stop, if s is their coordinator.
-func (a *runAttempts) stopWorkers(s *model.SliceState) error {
-	if s.Role != slicechan.RoleCoordinator {
-		return nil
-	}
-	workers, err := a.tables.Workers(a.tx, a.run)
-	for i := 0; i < len(workers) && err == nil; i++ {
-		err = a.stopWorker(workers[i], model.StopReleased)
-	}
-	return err
 }
 
 func (a *runAttempts) stopWorker(w model.NamedSlice, reason string) error {

@@ -66,6 +66,14 @@ func (s *Spec) Scales(slice string) bool {
 // ScalingRegion returns the region that can be resized. Scaling must not be nil.
 func (s *Spec) ScalingRegion() int { return s.Slice(s.Scaling.Coordinator()).Region }
 
+// SavesWork reports whether the workers of a resized run may outlive their coordinator. They do not after the run has
+// exhausted its space, because it then needs larger workers, and has no room for copies. Nor do they if the place of a
+// worker depends on that of its home, because the next attempt is placed without regard to them.
+func (s *Spec) SavesWork(scaling *Scaling, stateVersion uint16) bool {
+	constrainsWorkers := func(name string) bool { return s.Slice(name).Spread || s.Slice(name).Domain != "" }
+	return feature.SavedWork.In(stateVersion) && scaling.Exhausted == 0 && !slices.ContainsFunc(s.Scaling.Slices, constrainsWorkers)
+}
+
 // OriginalMemory returns the largest Size.Memory that changes no slice.
 func (s *Spec) OriginalMemory() int64 {
 	memory := int64(math.MaxInt64)

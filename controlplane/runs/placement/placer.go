@@ -57,6 +57,7 @@ type placer struct {
 
 	demand       *demandSignal
 	coordinators map[string]uint64 // epochs of the coordinators that have not been told to stop, by run/slice
+	workers      map[string]bool   // workers that have not been told to stop, by run/slice
 	stopping     map[string]bool   // workers that have been told to stop, by run/slice
 	unbalanced   bool              // something has changed since the last pass that may affect workers
 }
@@ -98,7 +99,7 @@ func (p *placer) run(ctx context.Context) error {
 func (p *placer) watchLoop(ctx context.Context, w *barn.Watcher) error {
 	drain, retry := true, false
 	for {
-		balance := (p.demand.take() || p.unbalanced) && len(p.coordinators) > 0
+		balance := (p.demand.take() || p.unbalanced) && len(p.coordinators)+len(p.workers) > 0
 		if drain || retry || balance || len(p.stranded) > 0 || p.resizeDue || p.waiting.due() || !time.Now().Before(p.nextDeadline()) {
 			var err error
 			if retry, err = p.pass(ctx); err != nil {
@@ -187,6 +188,7 @@ func (p *placer) load(v barn.View) error {
 	p.nodes, p.members, p.draining = map[string]model.NodeState{}, map[string]model.Member{}, map[string]bool{}
 	p.placed, p.stranded = map[string]map[string]model.Placed{}, map[string]bool{}
 	p.queued, p.proposed = map[regionKey]uint64{}, map[regionKey]uint64{}
+	p.workers = map[string]bool{}
 	p.sizes, p.coordinators, p.stopping = map[regionKey]model.Size{}, map[string]uint64{}, map[string]bool{}
 	p.now, p.nextChange, p.policy, p.gracePeriods = 0, 0, nil, map[string]gracePeriod{}
 	members, err := p.cfg.Directory.Nodes(v)

@@ -95,6 +95,7 @@ func (p *placer) sizeChoices(v barn.View, spec *model.Spec, scaling *model.Scali
 	}
 	sizer := sizer{spec: spec, scaling: scaling, quota: quota.Memory}
 	all, helpers, canDivide := p.nodesFor(spec)
+	hasSurvivors := len(helpers) > 0 && p.dividedRuns()[spec.ID] // Only a coordinator can adopt their work.
 	var largest nodeRoom
 	if len(all) > 0 {
 		largest = all[len(all)-1]
@@ -102,11 +103,11 @@ func (p *placer) sizeChoices(v barn.View, spec *model.Spec, scaling *model.Scali
 	switch {
 	case scaling.Unsplittable != "":
 		return sizer.choices(largest, scaling.Unsplittable), nil
-	case !canDivide:
+	case !canDivide && !hasSurvivors:
 		return sizer.choices(largest, "fewer than two nodes meet its requirements and support workers"), nil
 	}
 	choices := sizer.choices(helpers[(len(helpers)-1)/2], "") // Workers have the coordinator's size, so it must suit most nodes.
-	if scaling.Exhausted > 0 {
+	if scaling.Exhausted > 0 || hasSurvivors {
 		return choices, nil
 	}
 	return append(choices, sizer.choices(largest, "no node that supports workers had capacity for it")...), nil

@@ -56,23 +56,36 @@ func (d *demandSignal) take() (changed bool) {
 	return changed
 }
 
-// trackScaling keeps coordinators and stopping up to date with a placement. pl is the zero value if it was deleted.
+// trackScaling keeps coordinators, workers and stopping up to date with a placement. pl is the zero value if it was deleted.
 func (p *placer) trackScaling(run, slice string, pl model.Placed) {
 	key := run + "/" + slice
 	delete(p.coordinators, key)
 	delete(p.stopping, key)
+	delete(p.workers, key)
 	switch {
 	case pl.Role == slicechan.RoleCoordinator && !pl.Stop:
 		p.coordinators[key] = pl.Epoch
 	case pl.Role == slicechan.RoleWorker && pl.Stop:
 		p.stopping[key] = true
+	case pl.Role == slicechan.RoleWorker:
+		p.workers[key] = true
 	}
 }
 
-// balance returns the changes to make to the workers of all coordinators. It returns none if the placer has not yet
+// dividedRuns returns the runs that have a coordinator, or workers that wait for the next one.
+func (p *placer) dividedRuns() map[string]bool {
+	runs := map[string]bool{}
+	for _, key := range slices.AppendSeq(slices.Collect(maps.Keys(p.coordinators)), maps.Keys(p.workers)) {
+		run, _, _ := strings.Cut(key, "/")
+		runs[run] = true
+	}
+	return runs
+}
+
+// balance returns the changes to make to the workers of all runs. It returns none if the placer has not yet
 // seen its own earlier decisions. Their events then cause another pass.
 func (p *placer) balance(v barn.View) ([]lifecycle.WorkerChange, error) {
-	if len(p.coordinators) == 0 || len(p.proposed) > 0 {
+	if len(p.coordinators)+len(p.workers) == 0 || len(p.proposed) > 0 {
 		return nil, nil
 	}
 	var changes []lifecycle.WorkerChange
@@ -82,16 +95,16 @@ func (p *placer) balance(v barn.View) ([]lifecycle.WorkerChange, error) {
 		run, slice, _ := strings.Cut(key, "/")
 		stopping = append(stopping, scheduler.Placed{Run: run, Slice: scheduler.Slice{Name: slice}})
 	}
-	for _, key := range slices.Sorted(maps.Keys(p.coordinators)) {
-		run, slice, _ := strings.Cut(key, "/")
+	for _, run := range slices.Sorted(maps.Keys(p.dividedRuns())) {
 		spec, err := p.cfg.Tables.Spec(v, run)
 		if errors.Is(err, errs.NotFound) {
 			return nil, nil
 		} else if err != nil {
 			return nil, err
 		}
+		slice := spec.Scaling.Coordinator()
 		for _, home := range spec.Scaling.Slices {
-			change := lifecycle.WorkerChange{Run: run, Epoch: p.coordinators[key], Home: home}
+			change := lifecycle.WorkerChange{Run: run, Epoch: p.coordinators[run+"/"+slice], Home: home}
 			pool, err := p.poolOf(v, slice, &change)
 			if pool == nil {
 				return nil, err
@@ -117,17 +130,24 @@ func (p *placer) balance(v barn.View) ([]lifecycle.WorkerChange, error) {
 }
 
 // poolOf describes the workers of change.Home to the scheduler, and adds those that are released or drained to
-// change.Stop. It returns nil if v has changes to the run's slices that the placer has not seen.
+// change.Stop. It returns nil if v has changes to the run's slices that the placer has not seen. change.Epoch is 0
+// if the run has no coordinator. Its workers then only give way to others, including that coordinator.
 func (p *placer) poolOf(v barn.View, slice string, change *lifecycle.WorkerChange) (*scheduler.Pool, error) {
 	spec, st, runErr := p.cfg.Tables.Run(v, "balance workers", change.Run)
 	coordinator, _, sliceErr := p.cfg.Tables.Slice(v, change.Run, slice)
 	home, _, homeErr := p.cfg.Tables.Slice(v, change.Run, change.Home)
 	all, allErr := p.cfg.Tables.AllSlices(v, change.Run)
 	workers, err := p.cfg.Tables.Workers(v, change.Run)
-	if err := errors.Join(runErr, sliceErr, homeErr, allErr, err); err != nil || coordinator.Epoch != change.Epoch || st.Regions[coordinator.Region].Phase == model.RegionStopping || !coordinator.Active() {
+	if err := errors.Join(runErr, sliceErr, homeErr, allErr, err); err != nil {
 		return nil, err
 	}
-	demand := p.cfg.Demand(coordinator.Node, lifecycle.AttemptKey{Run: change.Run, Slice: slice, Epoch: change.Epoch})
+	var demand Demand
+	if change.Epoch != 0 {
+		if coordinator.Epoch != change.Epoch || st.Regions[coordinator.Region].Phase == model.RegionStopping || !coordinator.Active() {
+			return nil, nil
+		}
+		demand = p.cfg.Demand(coordinator.Node, lifecycle.AttemptKey{Run: change.Run, Slice: slice, Epoch: change.Epoch})
+	}
 	want := demand.Want
 	if slices.Contains(demand.Idle, change.Home) {
 		want = 0

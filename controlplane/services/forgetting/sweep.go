@@ -110,7 +110,11 @@ func (w *sweep) searchRun(ctx context.Context, id string, mode barn.ReadMode) er
 		return err
 	case !st.Final() && spec.Stream == nil:
 		return w.reportRemaining(id, "", "the run is "+st.Phase+"; repeat the command after it has finished")
-	case len(st.Outputs)+len(st.StagedLeft) == 0 && spec.Stream == nil:
+	}
+	if err := w.reportLiveWorkers(v, id, &st); err != nil {
+		return err
+	}
+	if len(st.Outputs)+len(st.StagedLeft) == 0 && spec.Stream == nil {
 		return nil
 	}
 	p, err := w.runs.MarkedPlan(ctx, v, &spec)

@@ -251,7 +251,7 @@ func TestCrashingWorkersAreNotReplacedForever(t *testing.T) {
 	if run = s.awaitWorkers(run, 1); run.Regions[1].Epoch != 4 {
 		t.Errorf("worker = %v, want epoch 4", run.Regions[1])
 	}
-	s.exits <- inprocess.Exit{Exit: &v1.SliceExit{Reason: "exit", Code: 1}}
+	s.exits <- inprocess.Exit{Exit: &v1.SliceExit{Reason: "failed", Kind: "internal"}}
 	s.awaitEpoch(run, 4)
 	s.awaitWorkers(run, 0)
 }
