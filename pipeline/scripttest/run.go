@@ -87,6 +87,7 @@ func Run(ctx context.Context, dir, dsl string, m Mode) (*plan.Plan, error) {
 	opt := local.Options{Workers: m.Workers, Memory: m.Memory, TempDir: m.TempDir}
 	if m.Tasks > 0 {
 		c := &taskstest.Cluster{Workers: 3, Tasks: m.Tasks, FailureRate: failureRate, Seed: uint64(crc32.ChecksumIEEE([]byte(dsl)))}
+		c.Deaths, c.DeathRate = int(c.Seed%3), failureRate
 		defer func() { InjectedFailures.Add(int64(c.Injected)) }()
 		opt.RunSlice = func(ctx context.Context, job engine.Job) (*engine.Outcome, error) {
 			if m.SwapJoins {
@@ -126,7 +127,7 @@ func growingSizes(p *plan.Plan) map[string]int64 {
 // failureRate is taskstest.Cluster.FailureRate for the modes with tasks.
 const failureRate = 0.03
 
-// InjectedFailures counts the failures of tasks, workers and shuffle files in all runs of this process.
+// InjectedFailures counts the failures of tasks, workers, coordinators and shuffle files in all runs of this process.
 var InjectedFailures atomic.Int64
 
 // execute is the only place where this package calls the engine.

@@ -180,7 +180,7 @@ func (r *stagedRun) attempt(ctx context.Context, job engine.Job) (*engine.Outcom
 		}
 		return whole.Run(ctx)
 	}
-	cluster := &taskstest.Cluster{Workers: int(r.seed % 4), Tasks: 10, FailureRate: 0.004, Seed: r.seed}
+	cluster := &taskstest.Cluster{Workers: int(r.seed % 4), Tasks: 10, FailureRate: 0.004, Deaths: 2, DeathRate: 0.02, Seed: r.seed}
 	outcome, err := cluster.RunSlice(ctx, job)
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -24,16 +24,16 @@ func (s *scalingCluster) grow(run *v1.Run, workers int) *v1.Run {
 	return s.awaitWorkers(run, workers)
 }
 
-// awaitNoWorkers waits until all workers have exited, which may be after the end of the run.
-func (s *scalingCluster) awaitNoWorkers(run *v1.Run) {
+// awaitWorkerState waits until all workers are in a state, which may be after the end of the run.
+func (s *scalingCluster) awaitWorkerState(run *v1.Run, state string) {
 	s.T.Helper()
-	s.Eventually("the workers exit", func() error {
+	s.Eventually("workers that are "+state, func() error {
 		now, err := s.Runs().Get(s.Context(), &v1.GetRunRequest{Id: run.Id})
 		if err != nil {
 			return err
 		}
 		for _, worker := range now.Regions[1:] {
-			if worker.State != "done" {
+			if worker.State != state {
 				return fmt.Errorf("the run has %v", worker)
 			}
 		}
@@ -72,7 +72,10 @@ func TestWorkersEndWithTheirCoordinator(t *testing.T) {
 			s := newScalingCluster(inprocess.OneNodeAtVersion(t, tt.version), 2, nil)
 			run := s.grow(s.start(plan.Requires{}), 1)
 			s.exits <- inprocess.Exit{Exit: tt.exit}
-			s.awaitNoWorkers(run)
+			s.awaitWorkerState(run, "done")
+			if remains := s.forget(); strings.Contains(remains, "shuffle files") {
+				t.Errorf("forget reports %q after the workers have exited", remains)
+			}
 		})
 	}
 }
@@ -94,12 +97,9 @@ func TestSurvivorsEndWithTheirRun(t *testing.T) {
 	c.PutHerd("analytics", nil)
 	s := newScalingCluster(c, 3, nil)
 	run := s.grow(s.start(plan.Requires{Memory: 900 * mib}), 2)
-	partition := func(isCut bool) {
-		for _, worker := range run.Regions[1:] {
-			s.agents[worker.Slices[0].Node].SetPartitioned(isCut)
-		}
+	for _, worker := range run.Regions[1:] {
+		s.agents[worker.Slices[0].Node].SetPartitioned(true)
 	}
-	partition(true)
 	s.drain(run.Regions[0].Slices[0].Node)
 	s.exits <- crash()
 	s.AwaitRun(run.Id, "waits for its next attempt", func(r *v1.Run) bool { return r.Regions[0].Epoch == 3 })
@@ -109,11 +109,7 @@ func TestSurvivorsEndWithTheirRun(t *testing.T) {
 	if remains := s.forget(); strings.Count(remains, "shuffle files") != 2 {
 		t.Errorf("forget reports %q, want both workers", remains)
 	}
-	partition(false)
-	s.awaitNoWorkers(run)
-	if remains := s.forget(); strings.Contains(remains, "shuffle files") {
-		t.Errorf("forget reports %q after the workers have stopped", remains)
-	}
+	s.awaitWorkerState(run, "stopping")
 }
 
 // forget returns what the command reports as remaining.

@@ -50,9 +50,13 @@ func newLake(ctx context.Context, t *testing.T) *lake {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return newLakeOn(t, namespaces.Config{Dir: t.TempDir(), Program: program, Nodes: 3, Jobs: true})
+}
+
+func newLakeOn(t *testing.T, cfg namespaces.Config) *lake {
 	store := servers.StartS3(t)
 	store.Bucket(t, "lake")
-	c := testcluster.Start(t, namespaces.New, namespaces.Config{Dir: t.TempDir(), Program: program, Nodes: 3, Jobs: true})
+	c := testcluster.Start(t, namespaces.New, cfg)
 	l := &lake{warehouseUser: &warehouseUser{t: t, dir: t.TempDir(), c: c}, changed: make(chan struct{})}
 	endpoint := store.Proxy(t, namespaces.Operator, l.intercept)
 	l.endpoint = endpoint
@@ -299,12 +303,15 @@ func TestQueryOnThreeNodes(t *testing.T) {
 	})
 	subtest("the coordinator dies", func(t *testing.T) {
 		id, coordinator, _ := l.halfway(ctx)
+		before := l.awaitSaved(ctx, id, "read lineitem")
 		if killed, err := coordinator.KillSlice("*"); killed != 1 || err != nil {
 			t.Fatalf("killed %d slices: %v", killed, err)
 		}
-		if _, restarts := l.finish(ctx, id); restarts != 1 {
+		after, restarts := l.finish(ctx, id)
+		if restarts != 1 {
 			t.Errorf("want one restart:\n%s", l.describeRun(id))
 		}
+		l.checkNothingRepeated(before, after)
 	})
 	subtest("Go steps and the source's secret are in different slices", func(*testing.T) { l.checkSeveralSlices(ctx) })
 	subtest("the store throttles", func(t *testing.T) {
@@ -392,4 +399,5 @@ func (l *lake) checkSeveralSlices(ctx context.Context) {
 	if s := stageNamed(run, "receive the rows of lineitem"); s.GetTasks() < 10 || len(l.slicesWithRole(run, "home")) != 2 {
 		t.Errorf("want many tasks for the Go step, and two homes:\n%s", l.describeRun(id))
 	}
+	l.checkHomeDies(ctx, bundle, run)
 }

@@ -72,6 +72,39 @@ func TestTaskCrashesItsWorker(t *testing.T) {
 	})
 }
 
+// The coordinator crashes while the last file is being read. No other file is read again.
+func TestTasksOutliveTheirCoordinator(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	simulate(t, testenv.Uint(t, "RUNINK_SEED", 1), func(c *cluster) {
+		w := c.startForTasks(1, 4)
+		var coordinator atomic.Pointer[simSlice]
+		var crashed atomic.Bool
+		c.divided.readTime = func(s *simSlice, role slicechan.Role, file int) time.Duration {
+			if role == slicechan.RoleCoordinator {
+				coordinator.Store(s)
+			}
+			switch isLast := file == sourceFiles-1; {
+			case isLast && !crashed.Load():
+				return time.Hour
+			case !isLast && crashed.Load():
+				c.violation("file %d is read again", file)
+			}
+			return 3 * time.Second
+		}
+		id := w.submitDivided()
+		w.awaitRun(id, "save its tasks", func(r *v1.Run) bool {
+			stages := r.GetScaling().GetStages()
+			return len(stages) > 0 && stages[0].Saved == sourceFiles-1
+		})
+		coordinator.Load().crash()
+		crashed.Store(true)
+		if !w.checkDivided(id) {
+			c.violation("the run did not succeed after the crash of its coordinator")
+		}
+		w.awaitIdle()
+	})
+}
+
 // TestTasksUnderFaults runs RUNINK_SEEDS simulations, with consecutive seeds from RUNINK_SEED. A run may use up its
 // attempts during the faults, but never commits wrong rows.
 //

@@ -183,12 +183,32 @@ func (s *simSlice) runTasks(spec *slicechan.Spec, job engine.Job) (err error) {
 			return err
 		}
 	}
-	coordinator, err := tasks.NewCoordinator(s.alive, tasks.Config{TaskBytes: int64(len(sourceFile(0)))}, worker)
+	cfg := tasks.Config{TaskBytes: int64(len(sourceFile(0))), SavesWork: scaling.SavesWork}
+	if cfg.Survivors, err = s.firstWorkers(); err != nil {
+		return err
+	}
+	coordinator, err := tasks.NewCoordinator(s.alive, cfg, worker)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errs.Join(err, coordinator.Close()) }()
+	coordinator.SetWorkers(cfg.Survivors)
 	return s.report(coordinator.Run, coordinator)
+}
+
+// firstWorkers waits for the agent's list of workers.
+func (s *simSlice) firstWorkers() ([]tasks.Peer, error) {
+	for {
+		received, err := s.step(pollInterval)
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range slices.Backward(received) {
+			if m.Workers != nil {
+				return m.Workers.List, nil
+			}
+		}
+	}
 }
 
 // report calls run, and sends its result to the agent. Meanwhile it connects coordinator, if not nil, to the agent.
@@ -248,7 +268,11 @@ func (s *simSlice) serveUntil(ended <-chan struct{}, coordinator *tasks.Coordina
 			}
 		}
 		report := coordinator.Report()
-		if request := fmt.Sprint(report.Want, report.Release); request != sent {
+		saved := 0
+		for _, stage := range report.Stages {
+			saved += stage.Saved
+		}
+		if request := fmt.Sprint(report.Want, report.Release, saved); request != sent {
 			sent = request
 			if err := s.send(slicechan.Up{Progress: &slicechan.Progress{Tasks: report}}); err != nil {
 				return err
