@@ -67,7 +67,7 @@ func (s *Spec) Scales(slice string) bool {
 func (s *Spec) ScalingRegion() int { return s.Slice(s.Scaling.Coordinator()).Region }
 
 // SavesWork reports whether the workers of a resized run may outlive their coordinator. They do not after the run has
-// exhausted its space, because it then needs larger workers, and has no room for copies. Nor do they if the place of a
+// exhausted its space, because it then needs larger workers, and cannot afford copies. Nor do they if the place of a
 // worker depends on that of its home, because the next attempt is placed without regard to them.
 func (s *Spec) SavesWork(scaling *Scaling, stateVersion uint16) bool {
 	constrainsWorkers := func(name string) bool { return s.Slice(name).Spread || s.Slice(name).Domain != "" }

@@ -15,8 +15,10 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/tools/released"
 	"github.com/runink/runink/tools/testcluster/namespaces"
+	"github.com/runink/runink/tools/wait"
 )
 
 // awaitSaved waits until a run has reached a stage, and has saved all its tasks but one.
@@ -150,6 +152,13 @@ func TestDividedRunOnTwoReleases(t *testing.T) {
 		n.Program = newBinary
 		l.must(errors.Join(n.Shutdown(), n.Boot(ctx), l.c.Ready(ctx)))
 	}
+	wait.For(ctx, t, "the state version in which workers survive", func() error {
+		status, err := l.c.Run(ctx, "cluster", "status")
+		if err == nil && !strings.Contains(status, fmt.Sprintf("state version  %d\n", barn.StateVersion)) {
+			err = errors.New(status)
+		}
+		return err
+	})
 	current, old := l.c.Nodes[:2], l.c.Nodes[2:]
 	for _, tt := range []struct {
 		name        string
@@ -183,7 +192,6 @@ func TestDividedRunOnTwoReleases(t *testing.T) {
 			if _, restarts := l.finish(ctx, id); restarts != deaths {
 				t.Errorf("the run was restarted %d times:\n%s", restarts, l.describeRun(id))
 			}
-			t.Log(l.mustRun("ps", id))
 		})
 	}
 }
