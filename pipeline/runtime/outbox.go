@@ -20,6 +20,7 @@ type outbox struct {
 	token atomic.Pointer[slicechan.Token] // the latest response to requestToken
 	// checkpoints has an entry for each slice of the process. It is empty in a batch run.
 	checkpoints []*checkpointLink
+	uploads     *uploadLink
 
 	mu      sync.Mutex
 	cond    *sync.Cond
@@ -32,10 +33,11 @@ type outbox struct {
 	workersMu  sync.Mutex
 	workers    []slicechan.Peer // the latest list
 	setWorkers func([]slicechan.Peer)
+	hasWorkers chan struct{} // capacity 1; a list has arrived
 }
 
 func newOutbox(conn *slicechan.Conn) *outbox {
-	o := &outbox{conn: conn}
+	o := &outbox{conn: conn, uploads: newUploadLink(conn), hasWorkers: make(chan struct{}, 1)}
 	o.cond = sync.NewCond(&o.mu)
 	return o
 }
@@ -95,6 +97,7 @@ func (o *outbox) listen(stop func(reason error)) {
 		case d.Stop != nil:
 			stop(errs.E(errs.Unavailable, "run slice", "stopped: %s", d.Stop.Reason))
 		case d.Hello != nil:
+			o.uploads.handleMessage(d)
 			o.resend()
 			for _, l := range o.checkpoints {
 				l.resend()
@@ -107,12 +110,30 @@ func (o *outbox) listen(stop func(reason error)) {
 				o.setWorkers(o.workers)
 			}
 			o.workersMu.Unlock()
+			select {
+			case o.hasWorkers <- struct{}{}:
+			default:
+			}
+		case d.Upload != nil:
+			o.uploads.handleMessage(d)
 		case d.Token != nil:
 			o.token.Store(d.Token)
 		case d.Ack != 0:
 			o.ack(d.Ack)
 		}
 	}
+}
+
+// firstWorkers waits for a list of workers, which the node sends to a coordinator as soon as it has started.
+func (o *outbox) firstWorkers(ctx context.Context) ([]slicechan.Peer, error) {
+	select {
+	case <-o.hasWorkers:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	o.workersMu.Lock()
+	defer o.workersMu.Unlock()
+	return o.workers, nil
 }
 
 // onWorkers calls set with the current list of workers, and with each later one.

@@ -24,6 +24,7 @@ type Stager interface {
 	Stage(ctx context.Context, e Endpoint, id string, chunks []Chunk) ([]Receipt, error)
 	// Commit publishes the chunks that have these receipts, and discards all others that were staged under id. The
 	// receipts may be empty. Like Publish, it is retried until it returns nil, and a repeated call adds nothing.
+	// The receipts of a table are in the order of their rows.
 	Commit(ctx context.Context, e Endpoint, id string, receipts []Receipt) error
 	// Abort discards everything that was staged under id. It is never called once Commit has been.
 	Abort(ctx context.Context, e Endpoint, id string) error
@@ -36,6 +37,8 @@ type Staging struct {
 	MaxChunks int `json:"max_chunks"`
 	// MinChunkBytes is the smallest size of a chunk other than the last of its file.
 	MinChunkBytes int64 `json:"min_chunk_bytes,omitempty"`
+	// PrefersPublish means that staging is slower than Publish unless several nodes share it. A local run then uses Publish.
+	PrefersPublish bool `json:"prefers_publish,omitempty"`
 }
 
 // FileNumber is the placeholder in a sink's URI for the number of a file. A connector that sets Facts.Files and
