@@ -50,6 +50,13 @@ func (p *stagePlan) runPooled(step engine.PooledStep, rows dataset) error {
 	if !step.Keyed {
 		return p.await(p.pacedSegment(step, channel, rows))
 	}
+	// After a union, several engine stages reach the step. One instance must see all rows of a key, so it runs in the last.
+	rows = append(p.slice.keyedRows[step.Block], rows...)
+	p.slice.keyedRows[step.Block] = rows
+	if p.slice.lastReader[channel] > p.current {
+		p.hasDeferred = true
+		return nil
+	}
 	work := engine.Task{Kind: engine.TaskSpread, Block: step.Block, Partitions: p.slice.pool.Size}
 	spread, err := p.rewrite("partition the rows of "+step.Name, work, channel, channel, p.group(rows))
 	if err != nil {

@@ -208,31 +208,35 @@ const (
 	standIn = `@step("derive", name="pooled", amount="100 % amount")`
 )
 
+// poolInputs holds the blocks before a pooled step.
+var poolInputs = [][]string{
+	{items},
+	{items, `@step("filter", name="some", where="id % 500 < 100")`},
+	{items, `@step("filter", name="none", where="id < 0")`},
+	{items, `@step("sort", name="sorted", by=[amount])`},
+	{items, `@source("file://more.csv")`, `@step("union", from=[more, items])`},
+	{keys, items, `@step("join", name="known", from="items", with="keys", on=[key])`, narrow},
+	{keys, items, `@step("join", name="all", from="items", with="keys", on=[key], kind=right)`, narrow},
+}
+
 // randomPoolPipeline returns a pipeline around a pooled step.
-func randomPoolPipeline(r *rand.Rand, kind string) string {
+func randomPoolPipeline(r *rand.Rand, kind string, before []string) string {
 	pick := func(choices ...[]string) []string { return choices[r.IntN(len(choices))] }
-	before := pick(
-		[]string{items},
-		[]string{items, `@step("filter", name="some", where="id % 500 < 100")`},
-		[]string{items, `@step("filter", name="none", where="id < 0")`},
-		[]string{items, `@step("sort", name="sorted", by=[amount])`},
-		[]string{items, `@source("file://more.csv")`, `@step("union", from=[more, items])`},
-		[]string{keys, items, `@step("join", name="known", from="items", with="keys", on=[key])`, narrow},
-		[]string{keys, items, `@step("join", name="all", from="items", with="keys", on=[key], kind=right)`, narrow},
-	)
 	step := standIn + pick([]string{""}, []string{small})[0]
 	if kind == "llm" {
 		step = `@llm("local:small", name="pooled", prompt="prompt.md", input=[amount], output="rating.odcs.yaml", key=[id])`
 	}
+	joinKind := []string{"inner", "full"}[r.IntN(2)] // A full join is never broadcast.
+	joined := []string{`@source("file://keys.csv", name="regions")`, `@step("join", from="pooled", with="regions", on=[key], kind=` + joinKind + ")"}
 	after := pick(
 		nil,
 		[]string{`@step("derive", name="ratio", ratio="100 % amount")` + large},
 		[]string{`@step("aggregate", key=[key], ids="list(id)", total="sum(amount)")`},
 		[]string{`@step("limit", n=170)`},
-		[]string{`@source("file://keys.csv", name="regions")`, `@step("join", from="pooled", with="regions", on=[key])`},
+		joined,
 	)
 	if kind == "keyed" { // It keeps only the order of each key's rows.
-		after = []string{`@step("sort", by=[key])`}
+		after = append(pick(nil, joined), `@step("sort", by=[key])`)
 	}
 	return pipeline(slices.Concat(before, []string{step}, after)...)
 }
@@ -288,10 +292,14 @@ func contents(sent *sync.Map) map[any]any { return maps.Collect(sent.Range) }
 func TestRandomPools(t *testing.T) {
 	dir := writeItems(t, 1200)
 	for number, kind := range stepKinds() {
-		for seed := range *poolSeeds {
+		seeds := *poolSeeds
+		if kind.name == "keyed" { // Its instances see how the rows arrive, so it gets every input.
+			seeds *= uint64(len(poolInputs))
+		}
+		for seed := range seeds {
 			t.Run(fmt.Sprint(kind.name, "/", seed), func(t *testing.T) {
 				r := rand.New(rand.NewPCG(seed, uint64(number)))
-				dsl := randomPoolPipeline(r, kind.name)
+				dsl := randomPoolPipeline(r, kind.name, poolInputs[(int(seed)+3*number)%len(poolInputs)])
 				t.Log(dsl)
 				p := compileIn(t, dir, dsl)
 				program, local := kind.apply(p), &stepProcess{sent: &sync.Map{}}

@@ -24,6 +24,8 @@ type planSlice struct {
 	filesDigest string
 	// rightGroups holds the result of rightGroupsOf, by block.
 	rightGroups map[int][]dataset
+	// keyedRows holds the rows that have reached each keyed step of user code, by block.
+	keyedRows map[int]dataset
 	// first is the position of its first engine stage among those of all slices, and last that of its key-counting
 	// steps, which come last.
 	first, last int
@@ -70,7 +72,10 @@ func (c *Coordinator) prepareSlices(ctx context.Context) (err error) {
 		if p.Name == job.Slice {
 			peer = c.local.cfg.Self
 		}
-		sl := &planSlice{name: p.Name, home: c.addMember(peer, c.local.client(peer)), lastReader: map[engine.Channel]int{}, rightGroups: map[int][]dataset{}}
+		sl := &planSlice{
+			name: p.Name, home: c.addMember(peer, c.local.client(peer)),
+			lastReader: map[engine.Channel]int{}, rightGroups: map[int][]dataset{}, keyedRows: map[int]dataset{},
+		}
 		sl.describePool(job.Plan, p)
 		sl.home.slice, c.slices = sl, append(c.slices, sl)
 		if sl.home.Description, err = c.describe(ctx, sl.home, homeTimeout); err != nil {
@@ -121,6 +126,11 @@ func (c *Coordinator) findLastReaders(sl *planSlice) {
 		position := sl.first + i
 		if info.Source == nil {
 			sl.lastReader[info.Input], sl.lastReader[engine.ChannelSample.Of(info.Block)] = position, position
+		}
+		for _, step := range sl.division.PooledSteps(i) {
+			if step.Keyed {
+				sl.lastReader[engine.ChannelLeft.Of(step.Block)] = position
+			}
 		}
 		for _, join := range info.Joins {
 			sl.lastReader[engine.ChannelRight.Of(join.Block)], sl.lastReader[engine.ChannelMatched.Of(join.Block)] = position, position

@@ -112,6 +112,8 @@ type stagePlan struct {
 
 	pooled     map[int]engine.PooledStep // the cuts that are not joins, by block
 	pacedStart *engine.PooledStep        // set if the stage starts at such a step, and needs no cut there
+	// hasDeferred is true once a step has left its rows for a later engine stage. The cuts after that step get none.
+	hasDeferred bool
 }
 
 func (c *Coordinator) planStage(info *engine.StageInfo) *stagePlan {
@@ -181,6 +183,9 @@ func (p *stagePlan) run() error {
 		left := slices.DeleteFunc(p.written(engine.ChannelLeft.Of(block)), func(part Part) bool { return part.Stage < first })
 		if block == info.Block && info.Input.Kind() != engine.ChannelEdge {
 			left = spooled
+		}
+		if p.hasDeferred && len(left) == 0 {
+			continue
 		}
 		if i := slices.IndexFunc(info.Joins, func(join engine.JoinInfo) bool { return join.Block == block }); i >= 0 {
 			err = p.resumeAt(info.Joins[i], left)
