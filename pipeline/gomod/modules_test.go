@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"go/version"
 	"io"
 	"os"
 	"os/exec"
@@ -37,12 +38,13 @@ func TestModules(t *testing.T) {
 		t.Fatal(err)
 	}
 	versions := map[string]string{}
+	var unpruned []string
 	dec := json.NewDecoder(bytes.NewReader(out))
 	for {
 		var p struct {
 			ImportPath string
 			Standard   bool
-			Module     struct{ Path, Version string }
+			Module     struct{ Path, Version, GoVersion string }
 		}
 		if err := dec.Decode(&p); err == io.EOF {
 			break
@@ -54,6 +56,9 @@ func TestModules(t *testing.T) {
 		}
 		if p.Module.Path != Engine {
 			versions[p.Module.Path] = p.Module.Version
+			if version.Compare("go"+p.Module.GoVersion, "go1.17") < 0 {
+				unpruned = append(unpruned, p.Module.Path+"@"+p.Module.Version)
+			}
 			continue
 		}
 		rel, isSDK := strings.CutPrefix(p.ImportPath, SDK)
@@ -70,7 +75,7 @@ func TestModules(t *testing.T) {
 			t.Errorf("%s is imported by generated programs but is not embedded: add it to %s/source.go", p.ImportPath, strings.SplitN(rel, "/", 3)[1])
 		}
 	}
-	mod, sum := moduleFiles(t, root, versions)
+	mod, sum := moduleFiles(t, root, versions, requirementsOf(t, root, unpruned))
 	for name, want := range map[string]string{"go.mod.txt": mod, "go.sum.txt": sum} {
 		path := filepath.Join(root, "pipeline", name)
 		if *update {
@@ -85,7 +90,32 @@ func TestModules(t *testing.T) {
 	}
 }
 
-func moduleFiles(t *testing.T, root string, versions map[string]string) (mod, sum string) {
+// requirementsOf returns the direct and indirect requirements of modules, all as PATH@VERSION. For a module from before Go
+// 1.17, the go command reads all their go.mod files, and needs the network unless go.sum has their checksums.
+func requirementsOf(t *testing.T, root string, modules []string) map[string]bool {
+	cmd := exec.Command("go", "mod", "graph")
+	cmd.Dir = root
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	requires := map[string][]string{}
+	for line := range strings.Lines(string(out)) {
+		from, to, _ := strings.Cut(strings.TrimSpace(line), " ")
+		requires[from] = append(requires[from], to)
+	}
+	found := map[string]bool{}
+	for i := 0; i < len(modules); i++ {
+		if !found[modules[i]] {
+			found[modules[i]] = true
+			modules = append(modules, requires[modules[i]]...)
+		}
+	}
+	return found
+}
+
+func moduleFiles(t *testing.T, root string, versions map[string]string, required map[string]bool) (mod, sum string) {
 	data, err := os.ReadFile(filepath.Join(root, "go.mod"))
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +142,11 @@ func moduleFiles(t *testing.T, root string, versions map[string]string) (mod, su
 	var s strings.Builder
 	for line := range strings.Lines(string(all)) {
 		w := strings.Fields(line)
-		if len(w) == 3 && versions[w[0]] == strings.TrimSuffix(w[1], "/go.mod") {
+		if len(w) != 3 {
+			continue
+		}
+		v, isModFile := strings.CutSuffix(w[1], "/go.mod")
+		if versions[w[0]] == v || isModFile && required[w[0]+"@"+v] {
 			s.WriteString(line)
 		}
 	}
