@@ -241,8 +241,8 @@ func (f failure) isOutOfRange() bool {
 
 func (f failure) isStrict() bool {
 	isAmbiguous := f.verdict == wrongRejection && strings.Contains(f.meaning.message, "Could not choose a best candidate") // Only PostgreSQL guesses the literal's type.
-	hasLongSeconds := f.failsWith(`:\d\d:\d{3}`)                                                                           // DuckDB ignores them, and they may be milliseconds.
-	return isAmbiguous || hasLongSeconds || !alike(f.meaning, f.other) && f.failsWith(`must have no months|is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
+	hasTextAfterSeconds := f.failsWith(`:\d\d:\d\d[\da-z]`)                                                                // DuckDB ignores it. A third digit may mean milliseconds.
+	return isAmbiguous || hasTextAfterSeconds || !alike(f.meaning, f.other) && f.failsWith(`must have no months|is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
 		f.is("json_(arrow|extract.*|exists|array_length|keys)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`(?i)'(epoch|-?infinity| .*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
 		f.failsWith("backslash in the replacement|has no unit|SIMILAR TO with")
 }

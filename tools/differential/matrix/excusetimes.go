@@ -11,7 +11,7 @@ func (f failure) isOracleFaultOnTimes() bool {
 	case f.is("age"): // With a zone, it computes with that number.
 		return has("infinity") && has("WITH TIME ZONE") && f.got.isNull()
 	case f.is("time_bucket") && f.got.typ == "DATE" && f.verdict == wrongValue: // It drops the minutes of an offset before it adds that to a date.
-		return has("-90 minutes")
+		return matches("minute|second", f.query)
 	case f.is("time_bucket|date_bin"): // Both check the width and the origin only for a finite time.
 		return has("infinity") && f.failsWith("must be above 0|not defined for an infinite")
 	case f.is("timezone|at_time_zone") && has("infinity"): // DuckDB checks the zone only for a finite time.
