@@ -7,13 +7,12 @@
 package runinkv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -4360,68 +4359,65 @@ func file_runink_v1_agent_proto_rawDescGZIP() []byte {
 	return file_runink_v1_agent_proto_rawDescData
 }
 
-var (
-	file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
-	file_runink_v1_agent_proto_goTypes  = []any{
-		(*FindPeerRequest)(nil),       // 0: runink.v1.FindPeerRequest
-		(*FindPeerResponse)(nil),      // 1: runink.v1.FindPeerResponse
-		(*AgentMessage)(nil),          // 2: runink.v1.AgentMessage
-		(*Forgotten)(nil),             // 3: runink.v1.Forgotten
-		(*Hello)(nil),                 // 4: runink.v1.Hello
-		(*Heartbeat)(nil),             // 5: runink.v1.Heartbeat
-		(*StatusReport)(nil),          // 6: runink.v1.StatusReport
-		(*SliceStatus)(nil),           // 7: runink.v1.SliceStatus
-		(*TaskReport)(nil),            // 8: runink.v1.TaskReport
-		(*Stage)(nil),                 // 9: runink.v1.Stage
-		(*SliceWork)(nil),             // 10: runink.v1.SliceWork
-		(*SliceTimes)(nil),            // 11: runink.v1.SliceTimes
-		(*BlockTime)(nil),             // 12: runink.v1.BlockTime
-		(*SliceExit)(nil),             // 13: runink.v1.SliceExit
-		(*Resize)(nil),                // 14: runink.v1.Resize
-		(*Usage)(nil),                 // 15: runink.v1.Usage
-		(*GPUUsage)(nil),              // 16: runink.v1.GPUUsage
-		(*BlockCount)(nil),            // 17: runink.v1.BlockCount
-		(*OutputPart)(nil),            // 18: runink.v1.OutputPart
-		(*ControllerMessage)(nil),     // 19: runink.v1.ControllerMessage
-		(*ReplaceProgram)(nil),        // 20: runink.v1.ReplaceProgram
-		(*Welcome)(nil),               // 21: runink.v1.Welcome
-		(*HeartbeatAck)(nil),          // 22: runink.v1.HeartbeatAck
-		(*StatusAck)(nil),             // 23: runink.v1.StatusAck
-		(*DesiredState)(nil),          // 24: runink.v1.DesiredState
-		(*SliceKey)(nil),              // 25: runink.v1.SliceKey
-		(*Peer)(nil),                  // 26: runink.v1.Peer
-		(*SliceAssignment)(nil),       // 27: runink.v1.SliceAssignment
-		(*OutagePolicy)(nil),          // 28: runink.v1.OutagePolicy
-		(*SliceMember)(nil),           // 29: runink.v1.SliceMember
-		(*SliceScaling)(nil),          // 30: runink.v1.SliceScaling
-		(*SlicePeer)(nil),             // 31: runink.v1.SlicePeer
-		(*ProgramSignal)(nil),         // 32: runink.v1.ProgramSignal
-		(*Egress)(nil),                // 33: runink.v1.Egress
-		(*SecretUse)(nil),             // 34: runink.v1.SecretUse
-		(*InputFile)(nil),             // 35: runink.v1.InputFile
-		(*EdgeEnd)(nil),               // 36: runink.v1.EdgeEnd
-		(*SliceGrantRequest)(nil),     // 37: runink.v1.SliceGrantRequest
-		(*SliceGrantResponse)(nil),    // 38: runink.v1.SliceGrantResponse
-		(*LogRequest)(nil),            // 39: runink.v1.LogRequest
-		(*LogChunk)(nil),              // 40: runink.v1.LogChunk
-		(*PushLogResponse)(nil),       // 41: runink.v1.PushLogResponse
-		(*LogRefusal)(nil),            // 42: runink.v1.LogRefusal
-		(*StoreLogRequest)(nil),       // 43: runink.v1.StoreLogRequest
-		(*StoredStream)(nil),          // 44: runink.v1.StoredStream
-		(*StoreLogResponse)(nil),      // 45: runink.v1.StoreLogResponse
-		nil,                           // 46: runink.v1.SliceStatus.CountsEntry
-		nil,                           // 47: runink.v1.SliceTimes.BlocksEntry
-		nil,                           // 48: runink.v1.BlockCount.RejectedEntry
-		nil,                           // 49: runink.v1.SliceAssignment.ParamsEntry
-		nil,                           // 50: runink.v1.SliceAssignment.CopiesEntry
-		nil,                           // 51: runink.v1.SliceGrantResponse.SecretsEntry
-		(*Resources)(nil),             // 52: runink.v1.Resources
-		(*Program)(nil),               // 53: runink.v1.Program
-		(*timestamppb.Timestamp)(nil), // 54: google.protobuf.Timestamp
-		(*SystemVersion)(nil),         // 55: runink.v1.SystemVersion
-	}
-)
-
+var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_runink_v1_agent_proto_goTypes = []any{
+	(*FindPeerRequest)(nil),       // 0: runink.v1.FindPeerRequest
+	(*FindPeerResponse)(nil),      // 1: runink.v1.FindPeerResponse
+	(*AgentMessage)(nil),          // 2: runink.v1.AgentMessage
+	(*Forgotten)(nil),             // 3: runink.v1.Forgotten
+	(*Hello)(nil),                 // 4: runink.v1.Hello
+	(*Heartbeat)(nil),             // 5: runink.v1.Heartbeat
+	(*StatusReport)(nil),          // 6: runink.v1.StatusReport
+	(*SliceStatus)(nil),           // 7: runink.v1.SliceStatus
+	(*TaskReport)(nil),            // 8: runink.v1.TaskReport
+	(*Stage)(nil),                 // 9: runink.v1.Stage
+	(*SliceWork)(nil),             // 10: runink.v1.SliceWork
+	(*SliceTimes)(nil),            // 11: runink.v1.SliceTimes
+	(*BlockTime)(nil),             // 12: runink.v1.BlockTime
+	(*SliceExit)(nil),             // 13: runink.v1.SliceExit
+	(*Resize)(nil),                // 14: runink.v1.Resize
+	(*Usage)(nil),                 // 15: runink.v1.Usage
+	(*GPUUsage)(nil),              // 16: runink.v1.GPUUsage
+	(*BlockCount)(nil),            // 17: runink.v1.BlockCount
+	(*OutputPart)(nil),            // 18: runink.v1.OutputPart
+	(*ControllerMessage)(nil),     // 19: runink.v1.ControllerMessage
+	(*ReplaceProgram)(nil),        // 20: runink.v1.ReplaceProgram
+	(*Welcome)(nil),               // 21: runink.v1.Welcome
+	(*HeartbeatAck)(nil),          // 22: runink.v1.HeartbeatAck
+	(*StatusAck)(nil),             // 23: runink.v1.StatusAck
+	(*DesiredState)(nil),          // 24: runink.v1.DesiredState
+	(*SliceKey)(nil),              // 25: runink.v1.SliceKey
+	(*Peer)(nil),                  // 26: runink.v1.Peer
+	(*SliceAssignment)(nil),       // 27: runink.v1.SliceAssignment
+	(*OutagePolicy)(nil),          // 28: runink.v1.OutagePolicy
+	(*SliceMember)(nil),           // 29: runink.v1.SliceMember
+	(*SliceScaling)(nil),          // 30: runink.v1.SliceScaling
+	(*SlicePeer)(nil),             // 31: runink.v1.SlicePeer
+	(*ProgramSignal)(nil),         // 32: runink.v1.ProgramSignal
+	(*Egress)(nil),                // 33: runink.v1.Egress
+	(*SecretUse)(nil),             // 34: runink.v1.SecretUse
+	(*InputFile)(nil),             // 35: runink.v1.InputFile
+	(*EdgeEnd)(nil),               // 36: runink.v1.EdgeEnd
+	(*SliceGrantRequest)(nil),     // 37: runink.v1.SliceGrantRequest
+	(*SliceGrantResponse)(nil),    // 38: runink.v1.SliceGrantResponse
+	(*LogRequest)(nil),            // 39: runink.v1.LogRequest
+	(*LogChunk)(nil),              // 40: runink.v1.LogChunk
+	(*PushLogResponse)(nil),       // 41: runink.v1.PushLogResponse
+	(*LogRefusal)(nil),            // 42: runink.v1.LogRefusal
+	(*StoreLogRequest)(nil),       // 43: runink.v1.StoreLogRequest
+	(*StoredStream)(nil),          // 44: runink.v1.StoredStream
+	(*StoreLogResponse)(nil),      // 45: runink.v1.StoreLogResponse
+	nil,                           // 46: runink.v1.SliceStatus.CountsEntry
+	nil,                           // 47: runink.v1.SliceTimes.BlocksEntry
+	nil,                           // 48: runink.v1.BlockCount.RejectedEntry
+	nil,                           // 49: runink.v1.SliceAssignment.ParamsEntry
+	nil,                           // 50: runink.v1.SliceAssignment.CopiesEntry
+	nil,                           // 51: runink.v1.SliceGrantResponse.SecretsEntry
+	(*Resources)(nil),             // 52: runink.v1.Resources
+	(*Program)(nil),               // 53: runink.v1.Program
+	(*timestamppb.Timestamp)(nil), // 54: google.protobuf.Timestamp
+	(*SystemVersion)(nil),         // 55: runink.v1.SystemVersion
+}
 var file_runink_v1_agent_proto_depIdxs = []int32{
 	26, // 0: runink.v1.FindPeerResponse.peer:type_name -> runink.v1.Peer
 	4,  // 1: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello
