@@ -31,6 +31,10 @@ type listing struct {
 	withAssoc bool
 }
 
+// neutralKeywords do not change a listing, because Runink has no sub-accounts, coordinators, inherited limits or deleted
+// records. They are written without a final s.
+var neutralKeywords = []string{"where", "tree", "withsubaccount", "withcoord", "withcoordinator", "woplimit", "withdeleted"}
+
 func parseListing(args []string) (l listing, err error) {
 	argMatches := func(at int, word string) bool {
 		return at < len(args) && len(args[at]) >= 2 && strings.HasPrefix(word+"s", strings.ToLower(args[at]))
@@ -47,7 +51,7 @@ func parseListing(args []string) (l listing, err error) {
 		key, value, hasValue := strings.Cut(arg, "=")
 		key = strings.TrimSuffix(strings.ToLower(key), "s")
 		switch {
-		case !hasValue && (key == "where" || key == "tree"):
+		case !hasValue && slices.Contains(neutralKeywords, key):
 		case !hasValue && key == "withassoc":
 			l.withAssoc = true
 		case !hasValue || key == "name":
@@ -202,7 +206,7 @@ func associationFields(site *v1.ListPartitionsResponse) []field[association] {
 }
 
 func qosFields(site *v1.ListPartitionsResponse) []field[*v1.QOS] {
-	return append([]field[*v1.QOS]{
+	fields := append([]field[*v1.QOS]{
 		{name: "Name", text: (*v1.QOS).GetName},
 		{name: "Priority", text: func(q *v1.QOS) string { return decimal(q.Class.GetPriority()) }},
 		{name: "GraceTime", text: func(q *v1.QOS) string { return longDuration(q.Class.GetGraceSeconds()) }},
@@ -213,7 +217,19 @@ func qosFields(site *v1.ListPartitionsResponse) []field[*v1.QOS] {
 		{name: "MaxTRESPU", text: func(q *v1.QOS) string { return limitsText(q.MaxPerUser) }},
 		{name: "MaxJobsPU", text: func(q *v1.QOS) string { return ifSet(q.MaxJobsPerUser, decimal) }},
 		{name: "UsageFactor", text: constantText[*v1.QOS]("1.000000")},
-	}, fieldsFromList(constantText[*v1.QOS](""), "Flags Preempt PreemptExemptTime UsageThreshold MaxJobsPA MaxSubmitPU MaxSubmitPA MaxTRESPA MinTRES "+absentLimits)...)
+		{name: "Flags", text: qosFlags},
+	}, fieldsFromList(constantText[*v1.QOS](""), "Preempt PreemptExemptTime UsageThreshold MaxJobsPA MaxSubmitPU MaxSubmitPA MaxTRESPA MinTRES "+absentLimits)...)
+	// A QOS does have this limit. It keeps its place, because scripts count the columns of format=all.
+	perJob := slices.IndexFunc(fields, func(f field[*v1.QOS]) bool { return f.name == "MaxTRES" })
+	fields[perJob].text = func(q *v1.QOS) string { return limitsText(q.Rules.GetMaxPerJob()) }
+	return fields
+}
+
+func qosFlags(q *v1.QOS) string {
+	if q.Rules.GetOverridesPartition() {
+		return "OverPartQOS"
+	}
+	return ""
 }
 
 func ifSet(n int64, text func(int64) string) string {

@@ -26,3 +26,16 @@ func TestAssociationsHaveTheirOwnRows(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestQOSShowsItsRules(t *testing.T) {
+	qos := &v1.QOS{Rules: &v1.QOSRules{MaxPerJob: &v1.Resources{MilliCpu: 4000}, OverridesPartition: true}}
+	for name, want := range map[string]string{"MaxTRES": "cpu=4", "Flags": "OverPartQOS", "MaxTRESPU": ""} {
+		f, err := byName(qosFields(&v1.ListPartitionsResponse{}), name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := f.text(qos); got != want {
+			t.Errorf("%s is %q, want %q", name, got, want)
+		}
+	}
+}

@@ -15,6 +15,10 @@ func (p *process) showConfig(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	requeue := "1"
+	if site.Slurm.GetJobs().GetNoRequeue() {
+		requeue = "0"
+	}
 	fmt.Fprintln(p.Stdout, "Configuration data as of", p.Now.Format(cmdline.TimeLayout))
 	for _, line := range [][2]string{
 		{"AccountingStorageType", "accounting_storage/slurmdbd"}, // Clients check this to learn that sacct works.
@@ -23,7 +27,7 @@ func (p *process) showConfig(ctx context.Context) error {
 		{"AcctGatherNodeFreq", "0 sec"},
 		{"ClusterName", site.Cluster},
 		{"JobAcctGatherFrequency", decimal(int(job.UsageInterval.Seconds()))},
-		{"JobRequeue", "1"},
+		{"JobRequeue", requeue},
 		{"KillWait", decimal(int(job.KillWait.Seconds())) + " sec"},
 		{"MaxArraySize", decimal(notation.MaxIndex + 1)},
 		{"MinJobAge", decimal(int(minJobAge.Seconds())) + " sec"},

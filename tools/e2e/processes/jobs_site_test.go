@@ -75,6 +75,7 @@ func (s *jobSite) testImportedPolicy(t *testing.T) {
 Prolog=/etc/slurm/prolog
 PropagateResourceLimitsExcept=NOFILE
 KillOnBadExit=1
+JobRequeue=0
 NodeName=n2 Features=CPU_GEN:RME Weight=7 Gres=gpu:2
 PartitionName=batch Nodes=n2 Default=YES DefMemPerNode=100 AllowGroups=chem
 PartitionName=secret Nodes=n2 Hidden=YES
@@ -84,6 +85,7 @@ PartitionName=secret Nodes=n2 Hidden=YES
 	}
 	shell := s.shell(t)
 	shell(`sinfo -hp batch -o '%w %f %G'; sinfo -ho %R | grep -c secret; sinfo -aho %R | grep -c secret`, `7 CPU_GEN:RME\S* gpu:geforce_rtx_2080_ti:2\n0\n1`)
+	shell(`scontrol show config | grep JobRequeue`, `JobRequeue += 0`)
 	shell(`for type in geforce_rtx_2080_ti h100; do
 			sbatch -QW -C CPU_GEN:RME --gres=gpu:$type:1 -o out --wrap "srun --gres=gpu:$type:1 printenv SLURM_MEM_PER_NODE"; cat out
 		done`, `100\n100`)
