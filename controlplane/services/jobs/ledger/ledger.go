@@ -58,15 +58,15 @@ type Owner struct {
 // job's ID.
 func RecordID(row *v1.Job) uint64 { return cmp.Or(row.ArrayId, row.Id) }
 
-// Encode encodes and compresses rows. If a row belongs to the same job or array as the previous row, its spec is
-// omitted to save space.
+// Encode encodes and compresses rows. If a row belongs to the same job or array as the previous row and has the same
+// spec, the spec is omitted to save space.
 func Encode(rows []*v1.Job) ([]byte, error) {
 	var out bytes.Buffer
 	w, err := flate.NewWriter(&out, flate.DefaultCompression)
 	for i := 0; err == nil && i < len(rows); i++ {
 		row := rows[i]
 		spec := row.Spec
-		if i > 0 && row.Slice == "" && RecordID(row) == RecordID(rows[i-1]) {
+		if i > 0 && row.Slice == "" && RecordID(row) == RecordID(rows[i-1]) && proto.Equal(spec, rows[i-1].Spec) {
 			row.Spec = nil
 		}
 		var data []byte // concatenated protobuf messages decode as one message with all the rows
