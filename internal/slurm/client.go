@@ -131,6 +131,7 @@ func (c Client) Queue(ctx context.Context, id string, fields []cmdline.Field) ([
 	if err != nil {
 		return nil, err
 	}
+	keepLastPartition(jobs)
 	jobs = slices.DeleteFunc(jobs, s.excludes)
 	return jobs, c.p.loadAwaited(ctx, jobs)
 }

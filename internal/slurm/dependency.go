@@ -58,14 +58,18 @@ func (p *process) loadAwaited(ctx context.Context, jobs []*v1.Job) error {
 }
 
 // state returns the state of a dependency. It returns "" if d refers to a pipeline, or to a job that the caller
-// cannot see.
-func (a awaitedJobs) state(d *v1.JobDependency) string {
+// cannot see. With beforeRequeue, a requeued job counts as failed.
+func (a awaitedJobs) state(d *v1.JobDependency, beforeRequeue bool) string {
 	known, started, ended, completed := false, true, true, true
 	for _, row := range a[d.Job] {
 		if d.Index != nil {
 			if indexes, err := job.ParseIndexes(row.Indexes); err != nil || !indexes.Has(int(*d.Index)) {
 				continue
 			}
+		}
+		if beforeRequeue && row.Restarts > 0 {
+			known, completed = true, false
+			continue
 		}
 		known, started = true, started && row.State != job.Pending
 		ended, completed = ended && row.Ended != nil, completed && row.State == job.Completed
@@ -88,10 +92,13 @@ func (a awaitedJobs) text(j *v1.Job) string {
 	if !mayHaveOpenDependencies(j) {
 		return null
 	}
+	// A dependency that has failed stays failed, even if the failed job is requeued.
+	hasFailed := func(d *v1.JobDependency) bool { return a.state(d, false) == failed }
+	beforeRequeue := j.Reason == "DependencyNeverSatisfied" && (j.Spec.AnyDependency || !slices.ContainsFunc(j.Spec.Dependencies, hasFailed))
 	var parts []string
 	listed := map[string]bool{}
 	for _, d := range j.Spec.Dependencies {
-		text, state := job.DependencyText(d), a.state(d)
+		text, state := job.DependencyText(d), a.state(d, beforeRequeue)
 		if listed[text] {
 			continue
 		}

@@ -195,7 +195,7 @@ func groupID(j *v1.Job) string {
 
 func featureText(j *v1.Job) string { return cmp.Or(strings.Join(j.Spec.Labels, "&"), null) }
 
-// partitionText returns the job's partition, or all candidates if the job may still start in several.
+// partitionText returns the job's partition, or all candidates if the job has not started in any of them.
 func partitionText(j *v1.Job) string {
 	return cmp.Or(strings.Join(j.Partitions, ","), j.Spec.Partition)
 }

@@ -30,6 +30,7 @@ type release struct {
 	licenceFormat   string // of scontrol show licenses; if it is empty, a licence is a record
 
 	hideCancelsDetails  bool // scontrol --hide cancels an earlier --details, which --json implies
+	lastUserCounts      bool // --user replaces an earlier --me
 	nodesCheckDir       bool // srun accepts a --chdir that its own host lacks
 	resizesOneRow       bool // scontrol update NumNodes refuses an array that has several rows
 	ctldOnlyReports     bool // scancel --ctld succeeds even if it has reported a rejection
@@ -73,6 +74,7 @@ func release2411() release {
 	r.uncut, r.batchStepLast, r.noReservations = "lL", true, "No reservations in the system\n"
 	r.emptyPartitions, r.signalOnlyInSteps, r.nodesCheckDir, r.onlyWeightedFactors = true, true, true, true
 	r.hideCancelsDetails, r.ctldOnlyReports, r.allocationKeepsDir, r.resizesOneRow = true, true, true, true
+	r.lastUserCounts = true
 	r.licenceFormat = "LicenseName=%s\n    Total=%d Used=%d Free=%d Reserved=0 Remote=no\n"
 	r.sinfoFormats, r.allocationName = sinfoFormats2411(r.sinfoFormats), "interactive"
 	r.jobRecord, r.stepRecord, r.nodeRecord, r.partitionRecord = jobRecord2411, stepRecord2411, nodeRecord2411, partitionRecord2411

@@ -44,6 +44,9 @@ func TestReleaseChoosesTheOutcome(t *testing.T) {
 		{Id: 92, State: job.Pending, Reason: "JobHeldUser", Restarts: 1, Eligible: ago(5), Spec: &v1.JobSpec{Singleton: true}},
 		{Id: 93, State: job.Pending, Spec: &v1.JobSpec{Dependencies: []*v1.JobDependency{{Kind: "afterok", Job: 90}, {Kind: "afterok", Job: 90}}}},
 		{Id: 94, State: job.Timeout, Started: ago(61), Ended: ago(1), Spec: &v1.JobSpec{TimeLimitSeconds: 60}},
+		{Id: 95, User: "eve", Uid: 4711, State: job.Pending, Reason: "DependencyNeverSatisfied", Spec: &v1.JobSpec{
+			Dependencies: []*v1.JobDependency{{Kind: "afterok", Job: 92}, {Kind: "afterany", Job: 92}},
+		}},
 	}
 	for _, j := range jobs {
 		j.Submitted = ago(10)
@@ -67,6 +70,9 @@ func TestReleaseChoosesTheOutcome(t *testing.T) {
 		"scontrol update job=4_3 NumNodes=2":                 {"exit 0", "exit 0"},
 		"squeue -hj93 -o <%E>":                               {"<afterok:90(unfulfilled)>", "<afterok:90(unfulfilled)>"},
 		"squeue -hj94 -tall -o %L":                           {"0:00", "INVALID"},
+		"squeue -hj95 -o <%E>":                               {"<afterok:92(failed)>", "<afterok:92(failed)>"},
+		"squeue -j95 --me -u 4711 -o %u":                     {"USER\nexit 0", "USER\neve"},
+		"squeue -j95 -u 4711 --me -o %u":                     {"USER\nexit 0", "USER\nexit 0"},
 		"scancel 998":                                        {"exit 1", "exit 1"},
 		"sacct -j91 -X --json=v0.0.42":                       {"SIGNALED", `"/w/o(null)"`},
 		"sacct -j91 --json=v0.0.42":                          {`"/w/on1"`, `"/w/on1"`},
@@ -83,6 +89,18 @@ func TestReleaseChoosesTheOutcome(t *testing.T) {
 	}
 	if stdout, _, _ := newer.run(t, "sacct -j91 -X --json", ""); strings.Contains(stdout, "SIGNALED") {
 		t.Errorf("the cancelled job has the signal of its script:\n%s", stdout)
+	}
+}
+
+func TestPartitionsOfAJobThatNeverStarted(t *testing.T) {
+	j := &v1.Job{Id: 90, State: job.Cancelled, Submitted: ago(9), Ended: ago(1), Partitions: []string{"a", "b"}, Spec: &v1.JobSpec{Partition: "a"}}
+	a := startAgent(t, &recordingAgent{extraJobs: []*v1.Job{j}, release: plain.Release2411})
+	for line, want := range map[string]string{
+		"sacct -nPj90 -o partition": "a,b\n", "squeue -hj90 -tall -o %P": "b\n", "squeue -h -tall -pb -o %P": "b\n", "squeue -h -tall -pa -o %P": "",
+	} {
+		if stdout, stderr, _ := a.run(t, line, ""); stdout+stderr != want {
+			t.Errorf("%s printed %q, want %q", line, stdout+stderr, want)
+		}
 	}
 }
 

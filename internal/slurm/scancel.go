@@ -35,6 +35,11 @@ func scancelCommand() command {
 
 func (p *process) scancel(ctx context.Context, o *options, args []string) (result error) {
 	signal := cmdline.Value(o, "signal", cmdline.ParseSignal)
+	if o.Has("me") && o.Has("user") { // Only this selection depends on the release.
+		if err := p.loadRelease(ctx); err != nil {
+			return err
+		}
+	}
 	s, err := p.selection(o, args)
 	if err := cmp.Or(err, p.CheckCluster(ctx, o)); err != nil {
 		return err

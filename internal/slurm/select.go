@@ -88,7 +88,7 @@ func (p *process) selection(o *options, ids []string) (s selection, err error) {
 			o.Fail(name, cmdline.Invalid("the value is empty"))
 		}
 	}
-	if o.Has("me") {
+	if o.Has("me") && (!p.release().lastUserCounts || o.Overrides("me", "user")) {
 		s.users = p.ownUserFilter()
 	}
 	s.states, err = parseStates(o.List("states"))

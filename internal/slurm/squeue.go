@@ -142,7 +142,18 @@ func (p *process) recentJobs(ctx context.Context, s selection) ([]*v1.Job, error
 	if err == nil && len(s.refs) == 1 && len(jobs) == 0 {
 		return nil, cmdline.Invalid("%w", errUnknownJob).WithHint("run `sacct -j %d` if the job has ended", s.refs[0].id)
 	}
+	keepLastPartition(jobs)
 	return slices.DeleteFunc(jobs, s.excludes), err
+}
+
+// keepLastPartition prepares jobs for a listing of the queue. If a job has ended without starting, Slurm's controller
+// shows the last of its partitions, and only the accounting shows all.
+func keepLastPartition(jobs []*v1.Job) {
+	for _, j := range jobs {
+		if j.Ended != nil && len(j.Partitions) > 0 {
+			j.Spec.Partition, j.Partitions = j.Partitions[len(j.Partitions)-1], nil
+		}
+	}
 }
 
 func (p *process) queueFields(memory func(int64) string) []field[*v1.Job] {

@@ -113,6 +113,7 @@ func (p *process) listBriefly(ctx context.Context, s selection) (batches []*v1.L
 	for _, batch := range batches {
 		kinds = append(kinds, batch.GetBrief().GetKinds()...)
 	}
+	keepLastPartition(kinds)
 	return batches, kinds, err
 }
 

@@ -926,7 +926,7 @@ type Job struct {
 	Suspensions      []*JobSuspension       `protobuf:"bytes,32,rep,name=suspensions,proto3" json:"suspensions,omitempty"`                                    // those suspensions, oldest first; if there are over 100, the oldest are merged
 	Steps            []*JobStep             `protobuf:"bytes,40,rep,name=steps,proto3" json:"steps,omitempty"`                                                // steps of all attempts; set only with details
 	EarlierAttempts  []*Job                 `protobuf:"bytes,41,rep,name=earlier_attempts,json=earlierAttempts,proto3" json:"earlier_attempts,omitempty"`     // oldest first, each with only the fields that differ between attempts; set only with details
-	Partitions       []string               `protobuf:"bytes,42,rep,name=partitions,proto3" json:"partitions,omitempty"`                                      // candidate partitions, while a job with several of them is waiting
+	Partitions       []string               `protobuf:"bytes,42,rep,name=partitions,proto3" json:"partitions,omitempty"`                                      // candidate partitions of a waiting job that has several; with Slurm release 24.11, also of one that never started
 	Group            *Group                 `protobuf:"bytes,43,opt,name=group,proto3" json:"group,omitempty"`                                                // the user's current primary group; set only by List, and not in brief responses
 	UsageHistory     []*JobUsageSample      `protobuf:"bytes,50,rep,name=usage_history,json=usageHistory,proto3" json:"usage_history,omitempty"`              // of the last attempt, oldest first; set only if requested
 	unknownFields    protoimpl.UnknownFields

@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
+	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
 // batchBytes is the size at which List sends the current batch of rows.
@@ -281,5 +282,21 @@ func (l *listing) add(row *v1.Job) error {
 	} else if err := addDetails(l.v, row); err != nil {
 		return err
 	}
+	if err := l.hideFormerChoices(row); err != nil {
+		return err
+	}
 	return l.emit(row)
+}
+
+// hideFormerChoices keeps the released form of Slurm 22.05, in which an ended job has only one partition. The server
+// does so, because the commands of earlier releases print whatever they get.
+func (l *listing) hideFormerChoices(row *v1.Job) error {
+	if row.Ended == nil || len(row.Partitions) == 0 {
+		return nil
+	}
+	settings, err := site.SlurmSettings(l.v)
+	if settings.GetRelease() != plain.Release2411 {
+		row.Partitions = nil
+	}
+	return err
 }

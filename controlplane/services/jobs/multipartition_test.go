@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/scheduler"
@@ -71,5 +72,17 @@ func TestElementsAtALimitStopMoving(t *testing.T) {
 	runs := len(slices.DeleteFunc(q.listJobs(ada, id), func(j *v1.Job) bool { return j.Run == "" }))
 	if moved := runs - 1 - scheduler.Window; moved < 1 || moved > 2*scheduler.Window {
 		t.Errorf("%d elements have moved, want 1 to %d", moved, 2*scheduler.Window)
+	}
+}
+
+func TestReleaseDecidesOnThePartitionsOfAJobThatNeverStarted(t *testing.T) {
+	q := newTwoPartitionQueue(t, "w1")
+	id := q.sbatchToBoth(&v1.JobSpec{Begin: time.Now().Add(time.Hour).Unix()})
+	q.must(q.change(ada, "cancel", id, ""))
+	for release, want := range map[string][]string{"22.05": nil, "24.11": {"large", "small"}} {
+		q.putSite(&v1.Site{Slurm: &v1.SlurmSettings{Release: release}})
+		if got := q.listJobs(ada, id)[0].Partitions; !slices.Equal(got, want) {
+			t.Errorf("release %s lists %q, want %q", release, got, want)
+		}
 	}
 }

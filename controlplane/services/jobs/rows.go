@@ -22,7 +22,7 @@ func (r *record) row(indexes, state string) *v1.Job {
 	if !r.Eligible.IsZero() {
 		out.Eligible = timestamppb.New(r.Eligible)
 	}
-	if r.Choices != nil && !r.Ran && state == job.Pending {
+	if r.Choices != nil && !r.Ran && (state == job.Pending || state == job.Cancelled) {
 		out.Partitions = r.Choices.Partitions
 	}
 	if r.isArray() {
