@@ -156,13 +156,14 @@ var behaviours = []Behaviour{
 		all(ended, func(d difference) bool { return d.job != nil && d.job.steps > 0 }, anyOf(in(`DerivedE(C|xitCode) derived_exit_code\..*`), all(isStep, in(`ExitCode steps\.exit_code\..*`)))),
 	)},
 	{"Queue settings do not apply to a started job", anyOf(
-		all(of(updateCommand), refused(`has started, so only|has already run`)),
+		all(of(updateCommand), refused(`ha(s|ve) started, so only|has already run`)),
 		all(heldRunning, of("sacct"), isRow, onlyInRunink),
 		all(heldRunning, anyOf(reasons, in(`%p %Q Priority(Long)? Eligible(Time)? eligible_time time\.(eligible|planned) Planned.*`))),
 	)},
 	{"Commands that have nothing to change", anyOf(
 		all(of("scancel"), runinkSays("0"), refused(`Invalid job id specified|already completing or completed`)),
 		all(of("scontrol"), runinkSays("0"), refused(`Job has already finished`)),
+		all(ended, with("ArrayTaskThrottle"), in(`ArrayTaskThrottle array_max_tasks`)),
 		all(of("scontrol hold", "scontrol uhold"), refused(`is held by an operator`)),
 		all(of("scancel with filters"), runinkSays("0"), refused(`Access/permission denied`)),
 	)},

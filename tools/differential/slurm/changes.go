@@ -132,14 +132,14 @@ func (s *scenario) update() {
 	}
 	keys, changes := updateKeys(), map[string]string{}
 	if len(j.nodes) > 0 { // Other keys could move the job, or make it wait for resources.
-		maps.DeleteFunc(keys, func(key, _ string) bool {
-			return !slices.Contains([]string{"Comment", "JobName", "Name", "TimeLimit", pick(s, "Nice", "QOS", "", "", "")}, key)
-		})
+		allowed := []string{"Comment", "JobName", "Name", "TimeLimit", pick(s, "Nice", "QOS", "", "", "")}
+		maps.DeleteFunc(keys, func(key, _ string) bool { return !slices.Contains(allowed, key) })
 	}
 	s.choose(changes, updateCommand, 1, keys)
 	for key, value := range changes {
 		line := fmt.Sprintf("scontrol update %s=%s %s=%s", pick(s, "JobId", "jobid", "job"), id, pick(s, key, strings.ToLower(key)), quote(value))
 		j.options[key] = value
+		j.elementRenamed = j.elementRenamed || id != j.token && (key == "Name" || key == "JobName")
 		s.change(updateCommand+" "+key, s.actor(j), line, j)
 		s.settle(nil)
 	}

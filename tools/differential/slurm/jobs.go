@@ -23,6 +23,8 @@ type job struct {
 	heldRunning bool     // the job was held after it had started
 	requeued    bool
 	steps       int // started in the background
+
+	elementRenamed bool
 }
 
 func (j *job) key() string {

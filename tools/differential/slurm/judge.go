@@ -19,6 +19,8 @@ type Judge struct {
 	manual        *manual
 	home, cluster string
 
+	seeds, divergedSeeds int
+
 	commands, cases int
 	excusedCommands int
 	excused         map[string]int // cases, by behaviour
@@ -134,6 +136,7 @@ func (j *Judge) Summary() string {
 		ignored += len(j.manual.among(command, Ignored(command)))
 	}
 	fmt.Fprintf(&text, "intended differences: %s cases, in %s commands\n", share(total, j.cases), share(j.excusedCommands, j.commands))
+	fmt.Fprintf(&text, "seeds that ended early, because the clusters had diverged: %s\n", share(j.divergedSeeds, j.seeds))
 	fmt.Fprintf(&text, "options and update keys: %s are refused, and %s are ignored", share(refused, options), share(ignored, options))
 	return text.String()
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // sample returns some of the words in random order, but not those in skip. It often returns all of them.
@@ -125,7 +126,8 @@ func (s *scenario) sacct() {
 	options := map[string]string{}
 	s.choose(options, "sacct", s.IntN(3), sacctOptions())
 	if options["jobs"] == "" {
-		options["starttime"] = s.began.Format("2006-01-02T15:04:05")
+		// No event may fall on the period's first second, because the clusters do not start a job at the same moment.
+		options["starttime"] = s.began.Add(-time.Second).Format("2006-01-02T15:04:05")
 	}
 	if options["state"] != "" {
 		options["endtime"] = "now+1hour"

@@ -44,7 +44,7 @@ type scenario struct {
 	err      error
 }
 
-// errDiverged ends a seed whose clusters are in different states. The cause has been recorded as a failure.
+// errDiverged ends a seed whose clusters are in different states. The cause is a failure, or an intended difference.
 var errDiverged = errors.New("the clusters have diverged")
 
 // agreementTimeout is how long the clusters may take to agree. Slurm applies the changes of its scheduler and accounting later.
@@ -62,7 +62,9 @@ func (j *Judge) Run(seed uint64) (failures []string, err error) {
 		return nil, err
 	}
 	s.generate()
+	j.seeds++
 	if errors.Is(s.err, errDiverged) {
+		j.divergedSeeds++
 		s.err = nil
 	}
 	s.both(Root, `scancel -u ada; scancel -u bob; await '[ -z "$(squeue -h -o %i)" ]'`)
@@ -173,6 +175,9 @@ func (s *scenario) settle(done func() bool) {
 	if len(s.jobs) == 0 {
 		return
 	}
+	if s.singletonsMayDiffer() {
+		s.diverge()
+	}
 	for start := time.Now(); s.err == nil; pause(start) {
 		slurm, runink := s.both(Ada, c.line)
 		s.states, s.ranks = map[string]string{}, map[string]string{}
@@ -191,6 +196,14 @@ func (s *scenario) settle(done func() bool) {
 			return
 		}
 	}
+}
+
+// singletonsMayDiffer reports whether a singleton may meet a renamed element, for which Runink compares the array's name.
+func (s *scenario) singletonsMayDiffer() bool {
+	return slices.ContainsFunc(s.jobs, func(j *job) bool { return j.elementRenamed }) &&
+		slices.ContainsFunc(s.jobs, func(j *job) bool {
+			return j.options["dependency"] == "singleton" || j.options["Dependency"] == "singleton"
+		})
 }
 
 // longestWait returns how long the clusters may take to settle.

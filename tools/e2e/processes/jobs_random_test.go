@@ -107,6 +107,8 @@ func newClusterPair(t *testing.T) *clusterPair {
 		Settings: []string{
 			fmt.Sprint("FirstJobId=", slurm.SlurmFirstID), "AccountingStorageTRES=gres/gpu,gres/gpu:h100,license/matlab", "Licenses=matlab:10",
 			"JobAcctGatherType=jobacct_gather/linux", "PriorityWeightPartition=1000", "DisableRootJobs=YES",
+			// Slurm's backfill pass occasionally starts a job before its main scheduler, and then turns no time limit into 365 days.
+			"SchedulerParameters=batch_sched_delay=0,sched_min_interval=0,sched_interval=1,bf_interval=-1",
 			"PartitionName=gpu Nodes=n[2-3]", "PartitionName=main Nodes=n[2-4] Default=YES",
 		},
 	})
