@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
@@ -62,13 +64,20 @@ func (s *server) sizeForPartition(view *siteView, r *record) error {
 	for _, name := range spec.ExcludedNodes {
 		r.Labels = append(r.Labels, "!"+model.LabelNode+"="+name)
 	}
+	candidates, err := candidateNodes(v, spec)
+	if err != nil {
+		return err
+	}
+	if candidates != nil {
+		r.Labels = append(r.Labels, anyNodeOf(candidates))
+	}
 	// The cached node list may be stale, so retry with a fresh list before rejecting the job.
 	for _, maxAge := range []time.Duration{time.Second, 0} {
 		var hosts []runs.Host
 		if hosts, err = s.hosts.get(v, maxAge); err != nil {
 			return err
 		}
-		if err = r.divideAmongNodes(p, reservation, hosts, v.StateVersion()); err == nil {
+		if err = r.divideAmongNodes(p, reservation, hosts, candidates, v.StateVersion()); err == nil {
 			return cmp.Or(r.checkTaskCount(view), r.checkLimits(herd, qos), s.checkFilters(v, r))
 		}
 	}
@@ -117,8 +126,12 @@ func subnetOf(labels []string) string {
 	return ""
 }
 
-func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, all []runs.Host, version uint16) (err error) {
+func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, all []runs.Host, candidates []string, version uint16) (err error) {
 	z := sizer{spec: withPartitionDefaults(r.Spec, p), partition: p, milliPerCPU: milliPerCPU(p, all)}
+	if candidates != nil { // A label selects them.
+		z.spec = proto.CloneOf(z.spec)
+		z.spec.Nodes, z.spec.NodeNames = job.MinNodes(r.Spec), nil
+	}
 	if err := cmp.Or(z.checkMemory(), z.checkMinNodes()); err != nil {
 		return err
 	}
@@ -165,18 +178,19 @@ func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, 
 		}
 	}
 	r.Division = nil
+	termsPerNode := len(r.Labels) + len(candidates)
 	if feature.DividedJobs.In(version) {
-		r.Division = z.division(maxLabels / len(r.Labels))
+		r.Division = z.division(maxLabels / termsPerNode)
 	}
 	if r.Division == nil && feature.SlurmSites.In(version) {
-		r.Division = z.gathering(maxLabels / len(r.Labels))
+		r.Division = z.gathering(maxLabels / termsPerNode)
 	}
 	z.limitTasksByMemory(r.Division)
 	if r.Shares, err = z.shares(r.Division); err != nil {
 		return err
 	}
-	if nodes := nodesIn(r.Shares); nodes*len(r.Labels) > maxLabels {
-		return errs.E(errs.Invalid, "", "a job on %d nodes may exclude at most %d nodes", nodes, maxLabels/nodes-2-len(r.Spec.Labels)).WithHint("select the nodes with --constraint")
+	if nodes := nodesIn(r.Shares); nodes*termsPerNode > maxLabels {
+		return errs.E(errs.Invalid, "", "a job on %d nodes may exclude at most %d nodes, or choose among as many", nodes, maxLabels/nodes-2-len(r.Spec.Labels)).WithHint("select the nodes with --constraint")
 	}
 	z.expandToWholeNodes(r.Shares)
 	r.WholeNodes = p.Network == job.NodeNetwork

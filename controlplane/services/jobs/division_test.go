@@ -110,6 +110,20 @@ func TestTasksAreDividedAtPlacement(t *testing.T) {
 			q.waitState(id, "CANCELLED+")
 		}
 	})
+	q.subtest(t, "a list with surplus nodes", func(*testing.T) {
+		both := []string{"w2", "w3"}
+		q.expectRejected("lists 2 nodes", &v1.JobSpec{Tasks: 1, NodeNames: both})
+		q.putSite(&v1.Site{Slurm: &v1.SlurmSettings{Release: "24.11"}})
+		defer q.putSite(&v1.Site{Slurm: &v1.SlurmSettings{}})
+		q.expectRejected(`cannot use node "w9"`, &v1.JobSpec{Nodes: 1, NodeNames: []string{"w2", "w9"}})
+		first := q.sbatch(&v1.JobSpec{CpusPerTask: 4, NodeNames: both[:1]})
+		q.waitState(first, "RUNNING")
+		q.expectShares(q.sbatch(&v1.JobSpec{Nodes: 1, CpusPerTask: 4, NodeNames: both}), "RUNNING", "w3:1/4/256/0")
+		last := q.sbatch(&v1.JobSpec{Tasks: 1, NodeNames: both}) // It would fit on w1.
+		q.waitState(last, "PENDING Resources")
+		q.must(q.change(ada, "cancel", first, ""))
+		q.expectShares(last, "RUNNING", "w2:1/1/64/0")
+	})
 	q.subtest(t, "tasks that share a GPU stay together", func(*testing.T) {
 		q.waitState(q.sbatch(&v1.JobSpec{Nodes: 2, PerNode: gpu}), "RUNNING")
 		q.expectShares(q.sbatch(&v1.JobSpec{Tasks: 4, PerJob: map[string]int64{"gpu": 2}}), "RUNNING", "w2:2/2/128/1 w3:2/2/128/1")

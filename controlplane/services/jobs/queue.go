@@ -176,10 +176,11 @@ func (r *record) runSpec(task uint64, now time.Time) *model.Spec {
 		Name: r.Spec.Name, Herd: r.Spec.Herd, Owner: site.PrincipalOf(r.User), Submitted: now, Eligible: r.Eligible,
 		Program: &model.Program{Job: r.ID, Task: task, NoRestart: r.Spec.NoRequeue}, Terms: r.schedulerTerms(), Division: r.Division,
 	}
+	required := r.requiredNodes()
 	r.eachShare(func(position int, s *share) {
 		slice := model.SliceSpec{Name: scheduler.JobSliceName(position), Needs: s.Needs, Labels: r.Labels, TimeSec: r.Spec.TimeLimitSeconds}
-		if position < len(r.Spec.NodeNames) {
-			slice.Labels = append(slices.Clip(r.Labels), model.LabelNode+"="+r.Spec.NodeNames[position])
+		if position < len(required) {
+			slice.Labels = append(slices.Clip(r.Labels), model.LabelNode+"="+required[position])
 		}
 		run.Slices = append(run.Slices, slice)
 	})

@@ -195,7 +195,8 @@ func (p *Process) setTasksPerCore(s *plain.Spec, o *Options) {
 	}
 	p.Notice("Runink does not select nodes by socket or core count")
 	counts := append(strings.Split(o.Text("extra-node-info"), ":"), "", "")
-	tasks, levelsSet := int64(max(1, s.Nodes, int32(len(s.NodeNames)))), 0
+	nodes := max(1, cmp.Or(s.Nodes, int32(len(s.NodeNames))))
+	tasks, levelsSet := int64(nodes), 0
 	for i, name := range []string{"sockets-per-node", "cores-per-socket", "threads-per-core"} {
 		text := o.Text(name)
 		if !o.Has(name) {
@@ -210,7 +211,7 @@ func (p *Process) setTasksPerCore(s *plain.Spec, o *Options) {
 	fixedNodeCount := (s.Nodes > 0 || len(s.NodeNames) > 0 || o.Has("extra-node-info")) && s.MaxNodes <= s.Nodes
 	if fixedNodeCount && s.Tasks == 0 && s.TasksPerNode == 0 && levelsSet > 0 && (p.Name != "srun" || levelsSet == 3) {
 		s.Tasks = countOf(o, "tasks", tasks)
-		if s.Tasks > max(1, s.Nodes, int32(len(s.NodeNames))) {
+		if s.Tasks > nodes {
 			p.Notice("the socket and core counts give the job %d tasks; set --ntasks-per-node=1 for one on each node", s.Tasks)
 		}
 	}

@@ -70,12 +70,15 @@ func inheritGPUType(part, whole map[string]int64) {
 }
 
 // setTasksPerGPU applies --ntasks-per-gpu. It derives the task count from the GPU count, or else the GPU count from
-// the task count.
+// the task count. With only a node count, the job gets as many GPUs as nodes.
 func setTasksPerGPU(s *plain.Spec, o *Options) {
 	const option = "ntasks-per-gpu"
 	tasksPerGPU := int64(Value(o, option, ParseCount))
 	if tasksPerGPU == 0 {
 		return
+	}
+	if s.Nodes > 0 && s.Tasks+s.TasksPerNode == 0 && CountGPUs(s.PerJob)+CountGPUs(s.PerNode) == 0 {
+		s.Tasks = countOf(o, "tasks", int64(s.Nodes)*tasksPerGPU)
 	}
 	gpus, tasks := &s.PerJob, &s.Tasks
 	if CountGPUs(s.PerNode) > 0 || CountGPUs(s.PerJob) == 0 && s.TasksPerNode > 0 {
@@ -91,7 +94,7 @@ func setTasksPerGPU(s *plain.Spec, o *Options) {
 	case CountGPUs(s.PerTask) > 0:
 		o.Fail(option, errors.New("--ntasks-per-gpu and --gpus-per-task are mutually exclusive"))
 	case want == 0:
-		o.Fail(option, errors.New("this option requires --gpus, --gres or a large enough --ntasks"))
+		o.Fail(option, errors.New("this option requires --gpus, --gres, --nodes or a large enough --ntasks"))
 	case want > maxCount:
 		o.Fail(option, fmt.Errorf("a job can have at most %d tasks", maxCount))
 	case *tasks != 0 && int64(*tasks) != want:

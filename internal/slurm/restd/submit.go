@@ -19,6 +19,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/cmdline"
+	"github.com/runink/runink/internal/slurm/job"
 )
 
 func (r *request) submit(ctx context.Context) (object, error) {
@@ -99,7 +100,7 @@ func (r *request) submission(data []byte) (*v1.SubmitJobRequest, error) {
 // requireCPUs gives a job at least total CPUs, for which sbatch has no option. If the tasks need fewer, each node
 // provides an equal part.
 func requireCPUs(s *v1.JobSpec, total int32) {
-	nodes := max(1, s.Nodes, int32(len(s.NodeNames)))
+	nodes := job.MinNodes(s)
 	tasks := cmp.Or(int64(s.Tasks), int64(nodes)*int64(max(1, s.TasksPerNode)))
 	if s.Overcommit || int64(total) > tasks*int64(max(1, s.CpusPerTask)) {
 		s.MinCpus = max(s.MinCpus, (total+nodes-1)/nodes)

@@ -23,7 +23,7 @@ const unbounded = math.MaxInt32
 // variables returns what a condition can read. A job without shares is a request that has not been sized yet.
 func variables(j *v1.Job) map[string]any {
 	s := j.Spec
-	nodes := int64(max(1, int(s.Nodes), len(s.NodeNames)))
+	nodes := int64(job.MinNodes(s))
 	if s.TasksPerNode > 0 {
 		nodes = max(nodes, int64((s.Tasks+s.TasksPerNode-1)/s.TasksPerNode))
 	}
