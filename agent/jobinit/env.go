@@ -203,6 +203,7 @@ func (e environment) stepVars(g *v1.StepGrant, l *v1.StepLaunch) variables {
 	case l.Outside:
 		v = e.entryVars(l.Env)
 	default:
+		v["TMPDIR"] = "/tmp" // As in Slurm, a step has it even if --export leaves it out.
 		v.add(l.Env)
 		e.setNodeVars(v)
 	}
