@@ -88,6 +88,11 @@ func (s *scenario) change(class, user, line string, j *job) bool {
 	if succeeded == 0 && strings.HasPrefix(class, updateCommand) && j.array && s.hasRun(j) {
 		s.diverge() // Slurm reports an error for some elements, and still changes the others.
 	}
+	namesElement := strings.Contains(line, j.token+"_")
+	if succeeded == 2 && class == updateCommand+" QOS" && j.elementChanged && !namesElement {
+		s.diverge() // Slurm reports success, but skips the elements that have records of their own.
+	}
+	j.elementChanged = j.elementChanged || namesElement
 	if succeeded == 1 && (strings.HasPrefix(class, updateCommand) || class == "scontrol release" && !s.hasRun(j)) {
 		s.diverge()
 	}

@@ -24,7 +24,7 @@ type job struct {
 	requeued    bool
 	steps       int // started in the background
 
-	elementRenamed bool
+	elementChanged, elementRenamed bool // by a command that named one element
 }
 
 func (j *job) key() string {
