@@ -186,6 +186,9 @@ func (s *scenario) finish() {
 // stepLayout marks a job with a step that has options for its nodes, but no task count.
 const stepLayout = "step-layout"
 
+// stuckStep marks a job with a step that Slurm never starts.
+const stuckStep = "stuck-step"
+
 // printEnvironment is the program of a step whose output is compared.
 const printEnvironment = "--label /usr/bin/env"
 
@@ -197,7 +200,7 @@ func (s *scenario) stepLine(j *job, program string) string {
 	// turns that into a difference, and the run continues.
 	derivesTasks := options["ntasks"]+options["ntasks-per-node"]+options["overlap"] == "" && !j.has("ntasks", "ntasks-per-node")
 	if options["relative"] != "" && derivesTasks && (options["cpus-per-task"] != "" || j.has("cpus-per-task")) {
-		options["immediate"] = "10"
+		options["immediate"], j.options[stuckStep] = "10", "-"
 	}
 	if options["ntasks"] == "" && options["ntasks-per-node"]+options["nodes"]+options["relative"] != "" {
 		j.options[stepLayout] = "-"
@@ -219,7 +222,8 @@ func (s *scenario) runStep() {
 	}
 	line := s.stepLine(j, pick(s, printEnvironment, printEnvironment, "/bin/sh -c 'exit 4'"))
 	j.history = append(j.history, line)
-	if s.once(command{class: "step", line: inside(key, line), parse: parseEnvironment, job: j}) == 1 {
+	succeeded := s.once(command{class: "step", line: inside(key, line), parse: parseEnvironment, job: j})
+	if succeeded == 1 || succeeded == 0 && j.has(stuckStep) {
 		s.diverge()
 	}
 }
@@ -288,11 +292,12 @@ func (s *scenario) suspend() {
 	s.settle(nil)
 }
 
-// onlySlurm waits for an event in Slurm that Runink must not need.
-func (s *scenario) onlySlurm(line string) {
+// onlySlurm runs a line that Runink must not need.
+func (s *scenario) onlySlurm(line string) (out output) {
 	if s.err == nil {
-		_, s.err = s.slurm.run(Ada, line)
+		out, s.err = s.slurm.run(Ada, line)
 	}
+	return out
 }
 
 // describe runs a command that needs no job.

@@ -277,8 +277,18 @@ func (s *scenario) create(j *job, c command) bool {
 			_, s.err = side.run(Root, fmt.Sprintf(`scancel %s; await '[ -z "$(squeue -hj %[1]s)" ]'`, ids[i]))
 		}
 	}
+	if slurm.code != 0 {
+		s.ignoreRejectedJobs()
+	}
 	s.judge(c, slurm, runink)
 	return token == j.token
+}
+
+// ignoreRejectedJobs ignores the failed jobs that Slurm has recorded for rejected submissions.
+func (s *scenario) ignoreRejectedJobs() {
+	for id := range strings.FieldsSeq(s.onlySlurm("squeue -h -t FAILED -o %F").stdout) {
+		s.slurm.tokens[id] = cmp.Or(s.slurm.tokens[id], foreignToken)
+	}
 }
 
 func (s *scenario) createdID(side *side, j *job, out output) string {
