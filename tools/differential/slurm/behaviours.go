@@ -167,7 +167,10 @@ var behaviours = []Behaviour{
 		all(of("scontrol hold", "scontrol uhold"), refused(`is held by an operator`)),
 		all(of("scancel with filters"), runinkSays("0"), refused(`Access/permission denied`)),
 	)},
-	{"More combinations of options are accepted", all(runinkSays("0"), refused(`--gpus < -N|Failed to ensure --gpus >=|(salloc|srun): error: Invalid --signal|did not request any GPU|used without either --gpus|Conflicting options, -a and -p|mutually exclusive|with and without type identification|please use one or the other|ArrayTaskThrottle is only allowed|Invalid --mem-per-[cg]pu`))},
+	{"More combinations of options are accepted", anyOf(
+		all(runinkSays("0"), refused(`--gpus < -N|Failed to ensure --gpus >=|(salloc|srun): error: Invalid --signal|did not request any GPU|used without either --gpus|Conflicting options, -a and -p|mutually exclusive|with and without type identification|please use one or the other|ArrayTaskThrottle is only allowed|Invalid --mem-per-[cg]pu`)),
+		all(of("sacct"), given("-N", "--nodelist"), given("-L", "--allclusters"), isRow, onlyInRunink), // Only slurmdbd's log has the error.
+	)},
 	{"Mistakes are refused at once", all(slurmSays("0"), anyOf(
 		refused(`Job dependency problem|--nice=x|deadline requires a time limit|not an eligible node`),
 		all(refused(`the job needs \d+`), anyOf(not(refused(`nodes, but at most`)), with("ntasks-per-node ntasks-per-gpu gpus-per-task tres-per-task"))),

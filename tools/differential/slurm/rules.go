@@ -27,6 +27,13 @@ func with(options string) rule {
 	return func(d difference) bool { return d.job.has(strings.Fields(options)...) }
 }
 
+// given matches the commands that have one of the spellings of an option.
+func given(spellings ...string) rule {
+	return func(d difference) bool {
+		return slices.ContainsFunc(spellings, func(option string) bool { return strings.Contains(d.line, " "+option) })
+	}
+}
+
 func inState(state string) rule {
 	return func(d difference) bool { return d.state == state }
 }
