@@ -73,6 +73,7 @@ func TestReleaseChoosesTheOutcome(t *testing.T) {
 		"squeue -hj95 -o <%E>":                               {"<afterok:92(failed)>", "<afterok:92(failed)>"},
 		"squeue -j95 --me -u 4711 -o %u":                     {"USER\nexit 0", "USER\neve"},
 		"squeue -j95 -u 4711 --me -o %u":                     {"USER\nexit 0", "USER\nexit 0"},
+		"scancel -M prod 998":                                {"finished\nexit 1", "finished\nexit 0"},
 		"scancel 998":                                        {"exit 1", "exit 1"},
 		"sacct -j91 -X --json=v0.0.42":                       {"SIGNALED", `"/w/o(null)"`},
 		"sacct -j91 --json=v0.0.42":                          {`"/w/on1"`, `"/w/on1"`},

@@ -77,7 +77,7 @@ func (p *process) scancel(ctx context.Context, o *options, args []string) (resul
 			result = cmdline.ExitCode(1)
 		}
 	}
-	if result == nil || !o.Has("ctld") {
+	if result == nil || !o.Has("ctld") && !o.Has("clusters") { // In Slurm, --clusters implies --ctld.
 		return result
 	}
 	if err := p.loadRelease(ctx); err != nil || p.release().ctldOnlyReports {

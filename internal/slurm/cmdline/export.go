@@ -104,7 +104,7 @@ const stepExport = "SLURM_EXPORT_ENV"
 
 // passOnExport makes the script's steps inherit --export, if the cluster imitates Slurm 24.11.
 func (p *Process) passOnExport(ctx context.Context, o *Options, env Environment) error {
-	if !o.Has("export") || env[stepExport] != "" {
+	if !o.Has("export") || isAll(o.Text("export")) || env[stepExport] != "" {
 		return nil
 	}
 	settings, err := p.Settings(ctx)
