@@ -117,7 +117,7 @@ func (a awaitedJobs) text(j *v1.Job) string {
 	}
 	if j.Spec.Singleton && j.Reason == "Dependency" && len(parts) == 0 {
 		parts = append(parts, "singleton("+unfulfilled+")")
-	} else if j.Spec.Singleton {
+	} else if j.Spec.Singleton && (j.Restarts == 0 || !isHeld(j)) { // A requeued job has already met this dependency.
 		parts = append(parts, "singleton")
 	}
 	separator := ","

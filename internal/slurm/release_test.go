@@ -44,6 +44,7 @@ func TestReleaseChoosesTheOutcome(t *testing.T) {
 		{Id: 92, State: job.Pending, Reason: "JobHeldUser", Restarts: 1, Eligible: ago(5), Spec: &v1.JobSpec{Singleton: true}},
 		{Id: 93, State: job.Pending, Spec: &v1.JobSpec{Dependencies: []*v1.JobDependency{{Kind: "afterok", Job: 90}, {Kind: "afterok", Job: 90}}}},
 		{Id: 94, State: job.Timeout, Started: ago(61), Ended: ago(1), Spec: &v1.JobSpec{TimeLimitSeconds: 60}},
+		{Id: 96, State: job.Pending, Reason: "JobHeldUser", Restarts: 1, Spec: &v1.JobSpec{Singleton: true}},
 		{Id: 95, User: "eve", Uid: 4711, State: job.Pending, Reason: "DependencyNeverSatisfied", Spec: &v1.JobSpec{
 			Dependencies: []*v1.JobDependency{{Kind: "afterok", Job: 92}, {Kind: "afterany", Job: 92}},
 		}},
@@ -74,6 +75,7 @@ func TestReleaseChoosesTheOutcome(t *testing.T) {
 		"squeue -j95 --me -u 4711 -o %u":                     {"USER\nexit 0", "USER\neve"},
 		"squeue -j95 -u 4711 --me -o %u":                     {"USER\nexit 0", "USER\nexit 0"},
 		"scancel -M prod 998":                                {"finished\nexit 1", "finished\nexit 0"},
+		"squeue -hj96 -o %E":                                 {"(null)", "(null)"},
 		"scancel 998":                                        {"exit 1", "exit 1"},
 		"sacct -j91 -X --json=v0.0.42":                       {"SIGNALED", `"/w/o(null)"`},
 		"sacct -j91 --json=v0.0.42":                          {`"/w/on1"`, `"/w/on1"`},

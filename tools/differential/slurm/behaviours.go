@@ -149,7 +149,6 @@ var behaviours = []Behaviour{
 		all(of("sacct"), not(ended), in(`Comment comment\.job`), slurmSays(`(|"")`)),
 		all(of("sacct"), neverRan, in(`DerivedExitCode derived_exit_code\..*`)),
 		all(not(ended), dependencies, with("hold held begin")),
-		all(not(ended), dependencies, requeued, with("Dependency")), // It was requeued with a hold.
 	)},
 	{"Less is recorded about steps", anyOf(
 		all(isStep, in(`Layout steps\.task\.distribution Dist CPUFreqReq (Alloc|Req|N|Num)?CPUS (Alloc)?TRES steps\.tres\.allocated\.(cpu|mem)\.count Tres(Per.*|Bind) (cpus-per-)?tres-.*`),

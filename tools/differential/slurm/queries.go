@@ -151,7 +151,7 @@ func (s *scenario) sacctWith(options map[string]string) {
 		}))
 	default:
 		separator := pick(s, "|", "|", "|", ";;")
-		if slices.ContainsFunc(s.jobs, func(j *job) bool { return strings.Contains(j.options["constraint"], "|") }) {
+		if slices.ContainsFunc(s.jobs, func(j *job) bool { return strings.Contains(strings.Join(j.history, ""), "|") }) { // in Constraints or SubmitLine
 			separator = ";;"
 		}
 		if separator != "|" {
