@@ -156,25 +156,32 @@ var behaviours = []Behaviour{
 		all(ended, func(d difference) bool { return d.job != nil && d.job.steps > 0 }, anyOf(in(`DerivedE(C|xitCode) derived_exit_code\..*`), all(isStep, in(`ExitCode steps\.exit_code\..*`)))),
 	)},
 	{"Queue settings do not apply to a started job", anyOf(
-		all(of(updateCommand), refused(`has started, so only|has already run`)),
+		all(of(updateCommand), refused(`ha(s|ve) started, so only|has already run`)),
 		all(heldRunning, of("sacct"), isRow, onlyInRunink),
 		all(heldRunning, anyOf(reasons, in(`%p %Q Priority(Long)? Eligible(Time)? eligible_time time\.(eligible|planned) Planned.*`))),
 	)},
 	{"Commands that have nothing to change", anyOf(
 		all(of("scancel"), runinkSays("0"), refused(`Invalid job id specified|already completing or completed`)),
 		all(of("scontrol"), runinkSays("0"), refused(`Job has already finished`)),
+		all(ended, with("ArrayTaskThrottle"), in(`ArrayTaskThrottle array_max_tasks`)),
 		all(of("scontrol hold", "scontrol uhold"), refused(`is held by an operator`)),
 		all(of("scancel with filters"), runinkSays("0"), refused(`Access/permission denied`)),
 	)},
-	{"More combinations of options are accepted", all(runinkSays("0"), refused(`--gpus < -N|Failed to ensure --gpus >=|(salloc|srun): error: Invalid --signal|did not request any GPU|used without either --gpus|Conflicting options, -a and -p|mutually exclusive|please use one or the other|ArrayTaskThrottle is only allowed|Invalid --mem-per-[cg]pu`))},
+	{"More combinations of options are accepted", anyOf(
+		all(runinkSays("0"), refused(`--gpus < -N|Failed to ensure --gpus >=|(salloc|srun): error: Invalid --signal|did not request any GPU|used without either --gpus|Conflicting options, -a and -p|mutually exclusive|with and without type identification|please use one or the other|ArrayTaskThrottle is only allowed|Invalid --mem-per-[cg]pu`)),
+		all(of("sacct"), given("-N", "--nodelist"), given("-L", "--allclusters"), isRow, onlyInRunink), // Only slurmdbd's log has the error.
+	)},
 	{"Mistakes are refused at once", all(slurmSays("0"), anyOf(
-		refused(`Job dependency problem|--nice=x|deadline requires a time limit|the job needs \d+|not an eligible node`),
-		all(of(updateCommand), ofArray, inState("CANCELLED"), refused(`Job has already finished|Access/permission denied`)),
+		refused(`Job dependency problem|--nice=x|deadline requires a time limit|not an eligible node`),
+		all(refused(`the job needs \d+`), anyOf(not(refused(`nodes, but at most`)), with("ntasks-per-node ntasks-per-gpu gpus-per-task tres-per-task"))),
+		all(with("ntasks ntasks-per-node"), refused(`tasks do not match|large enough --ntasks`)),
+		all(of(updateCommand, "scontrol hold", "scontrol uhold", "scontrol release"), ofArray, inState("CANCELLED"), refused(`Job has already finished|Access/permission denied`)),
 	))},
 	{"Meaningless values are not copied", anyOf(
 		all(with("begin StartTime EligibleTime"), in(`Planned.* time\.planned end_time`)),
 		all(in(`ReqNodes`), slurmSays(`0\.00[KMG]`)),
 		all(with("dependency Dependency"), with("hold held"), anyOf(all(reasons, slurmSays(`.*JobHeldAdmin.*`)), all(of("scontrol release"), refused(`Access/permission denied`)))),
+		all(of("step"), with(stuckStep), runinkSays("0|4"), refused(`Unable to create step.*Requested nodes are busy`)),
 		all(in(`time\.start`), slurmSays(`4294967294`)),
 		all(ofArray, paths, slurmSays(`.*4294967294.*`)),
 		all(of("squeue --steps"), in(`StartTime %S`), not(isValue)),

@@ -88,6 +88,11 @@ func (s *scenario) change(class, user, line string, j *job) bool {
 	if succeeded == 0 && strings.HasPrefix(class, updateCommand) && j.array && s.hasRun(j) {
 		s.diverge() // Slurm reports an error for some elements, and still changes the others.
 	}
+	namesElement := strings.Contains(line, j.token+"_")
+	if succeeded == 2 && class == updateCommand+" QOS" && j.elementChanged && !namesElement {
+		s.diverge() // Slurm reports success, but skips the elements that have records of their own.
+	}
+	j.elementChanged = j.elementChanged || namesElement
 	if succeeded == 1 && (strings.HasPrefix(class, updateCommand) || class == "scontrol release" && !s.hasRun(j)) {
 		s.diverge()
 	}
@@ -132,14 +137,14 @@ func (s *scenario) update() {
 	}
 	keys, changes := updateKeys(), map[string]string{}
 	if len(j.nodes) > 0 { // Other keys could move the job, or make it wait for resources.
-		maps.DeleteFunc(keys, func(key, _ string) bool {
-			return !slices.Contains([]string{"Comment", "JobName", "Name", "TimeLimit", pick(s, "Nice", "QOS", "", "", "")}, key)
-		})
+		allowed := []string{"Comment", "JobName", "Name", "TimeLimit", pick(s, "Nice", "QOS", "", "", "")}
+		maps.DeleteFunc(keys, func(key, _ string) bool { return !slices.Contains(allowed, key) })
 	}
 	s.choose(changes, updateCommand, 1, keys)
 	for key, value := range changes {
 		line := fmt.Sprintf("scontrol update %s=%s %s=%s", pick(s, "JobId", "jobid", "job"), id, pick(s, key, strings.ToLower(key)), quote(value))
 		j.options[key] = value
+		j.elementRenamed = j.elementRenamed || id != j.token && (key == "Name" || key == "JobName")
 		s.change(updateCommand+" "+key, s.actor(j), line, j)
 		s.settle(nil)
 	}
@@ -181,6 +186,9 @@ func (s *scenario) finish() {
 // stepLayout marks a job with a step that has options for its nodes, but no task count.
 const stepLayout = "step-layout"
 
+// stuckStep marks a job with a step that Slurm never starts.
+const stuckStep = "stuck-step"
+
 // printEnvironment is the program of a step whose output is compared.
 const printEnvironment = "--label /usr/bin/env"
 
@@ -192,7 +200,7 @@ func (s *scenario) stepLine(j *job, program string) string {
 	// turns that into a difference, and the run continues.
 	derivesTasks := options["ntasks"]+options["ntasks-per-node"]+options["overlap"] == "" && !j.has("ntasks", "ntasks-per-node")
 	if options["relative"] != "" && derivesTasks && (options["cpus-per-task"] != "" || j.has("cpus-per-task")) {
-		options["immediate"] = "10"
+		options["immediate"], j.options[stuckStep] = "10", "-"
 	}
 	if options["ntasks"] == "" && options["ntasks-per-node"]+options["nodes"]+options["relative"] != "" {
 		j.options[stepLayout] = "-"
@@ -214,7 +222,8 @@ func (s *scenario) runStep() {
 	}
 	line := s.stepLine(j, pick(s, printEnvironment, printEnvironment, "/bin/sh -c 'exit 4'"))
 	j.history = append(j.history, line)
-	if s.once(command{class: "step", line: inside(key, line), parse: parseEnvironment, job: j}) == 1 {
+	succeeded := s.once(command{class: "step", line: inside(key, line), parse: parseEnvironment, job: j})
+	if succeeded == 1 || succeeded == 0 && j.has(stuckStep) {
 		s.diverge()
 	}
 }
@@ -283,11 +292,12 @@ func (s *scenario) suspend() {
 	s.settle(nil)
 }
 
-// onlySlurm waits for an event in Slurm that Runink must not need.
-func (s *scenario) onlySlurm(line string) {
+// onlySlurm runs a line that Runink must not need.
+func (s *scenario) onlySlurm(line string) (out output) {
 	if s.err == nil {
-		_, s.err = s.slurm.run(Ada, line)
+		out, s.err = s.slurm.run(Ada, line)
 	}
+	return out
 }
 
 // describe runs a command that needs no job.
