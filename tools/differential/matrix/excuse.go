@@ -96,6 +96,7 @@ func (f failure) isOracleFault() bool {
 		f.is("op_multiply|to_(milli)?seconds|make_interval") && f.got.typ == "INTERVAL" && matches(`\d{7}\.\d|\d{16}`, f.query) && f.differsByAtMost(0.1) || // Its factor is a float.
 		f.is("(list|array)_resize") && strings.Contains(f.query, "': NULL") && f.verdict == wrongValue || // It reads uninitialized memory for a null member.
 		f.roundsToWideDecimal() ||
+		f.is("initcap") && matches(`[^[:ascii:]]`, f.query) && f.differsOnlyIn(strings.ToLower) || // PostgreSQL's C locale has no other letters.
 		f.is("json_valid") && f.verdict == wrongValue && matches(`(?i)'-?(nan|inf|infinity)'`, f.query) || // RFC 8259 has no such numbers.
 		f.is("struct_(has|contains|position|indexof)") && matches(`BOOLEAN.*VARCHAR|VARCHAR.*BOOLEAN`, f.query) || // It contradicts its own =.
 		f.is("uuid_extract_version") && f.want().String() == `UINTEGER "54"` || // It takes the digit f for its character.
