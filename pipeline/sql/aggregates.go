@@ -38,6 +38,7 @@ type callBuilder struct {
 	typ        types.Type
 	nullable   bool
 	encoded    types.Type    // if set, the engine collects the texts of elements of this type
+	fraction   *logical.Expr // if set, the result is this percentile of those elements
 	sortable   types.Type    // if set, the engine chooses among the registry.Sortable texts of this type
 	unit       *logical.Expr // if set, the engine's result counts this last digit of a decimal
 	roundsDown bool          // a fraction of that digit; language 0.4 rounds it towards zero
@@ -46,7 +47,10 @@ type callBuilder struct {
 // finish returns the value of the call, given the engine's result.
 func (c *callBuilder) finish(s *logical.Expr) *logical.Expr {
 	if c.encoded != types.Null {
-		return callAs(s.At, registry.Decode, types.List(c.encoded), s)
+		s = callAs(s.At, registry.Decode, types.List(c.encoded), s)
+	}
+	if c.fraction != nil {
+		return call(s.At, registry.Percentile, s, c.fraction)
 	}
 	if c.sortable != types.Null {
 		return callAs(s.At, registry.FromSortable, c.sortable, s)
@@ -227,6 +231,9 @@ func (a *aggregateBinder) checkTypes() {
 	if strings.HasPrefix(a.function, "percentile") {
 		a.setFraction()
 	}
+	if t := a.values[0].Type; a.function == "percentile" && a.ExactTypes && (t.HasDate() || t == types.Time || t == types.Interval || t == types.Duration) {
+		a.interpolateTimes()
+	}
 	const maxScale = 6 // With more places, ordinary values have too many digits, and the result stays a float.
 	if scale := int(a.values[0].Type.Scale); a.values[0].Type.Kind == types.DecimalKind && scale <= maxScale && (a.name == "median" && scale > 0 || a.name == "quantile_cont") {
 		a.interpolateUnits(scale)
@@ -287,6 +294,22 @@ func (a *aggregateBinder) interpolateUnits(scale int) {
 	a.unit = callAs(a.at, "$decimal", types.Decimal(plan.MaxDigits, scale), unit, logical.IntLiteral(int64(scale), a.at))
 	units := callAs(a.at, "$to_units", types.Int64, a.values[0], textLiteral(power.String(), a.at))
 	a.values[0] = callAs(a.at, "$check_units", types.Int64, units)
+}
+
+// interpolateTimes makes a percentile of times or intervals collect them. Language 0.4 refuses it, and may then read the
+// column as text.
+func (a *aggregateBinder) interpolateTimes() {
+	value := a.values[0]
+	switch value.Type {
+	case types.Date:
+		value = cast(a.at, value, types.Timestamp)
+	case types.Duration:
+		value = cast(a.at, value, types.Interval)
+	}
+	a.function = "list"
+	a.fraction = numberLiteral(a.values[1].Spelling, a.at)
+	a.values = []*logical.Expr{value}
+	a.order = nil
 }
 
 // setListType encodes the values that the engine cannot collect.

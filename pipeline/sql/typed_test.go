@@ -46,6 +46,23 @@ func TestComputedIntervalInLaterSteps(t *testing.T) {
 	}
 }
 
+func TestPercentilesOfTimes(t *testing.T) {
+	const query = `SELECT median(d)::text AS a, quantile_cont(t, 1)::text AS b, quantile_cont(t, 0.25)::text AS c,
+		(percentile_cont(0.25) WITHIN GROUP (ORDER BY i DESC))::text AS d, median(d) FILTER (false) IS NULL AS e
+		FROM (SELECT DATE '2024-01-01' + n::int AS d, TIME '09:00' + to_hours(n) AS t, to_days(n) AS i FROM t)`
+	dsl := "@language(\"0.5\")\nFeature: Percentiles\n\n" + pipelineOf(`"file://n.csv"`, sqlStep("q", query))
+	r := compileWithData(t, dsl, "n.csv", "n\n3\n0\n")
+	if text := r.Diags.Render(); text != "" {
+		t.Fatal(text)
+	}
+	if _, err := local.Run(t.Context(), r.Plans[0], r.Dir, nil, stock.Program(), local.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := outputOf(t, r, "result.csv"), "a,b,c,d,e\n2024-01-02 12:00:00,12:00:00,09:45:00,2 days 06:00:00,true\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestStreamsStoreNoEncodedPersonalData(t *testing.T) {
 	for query, isRefused := range map[string]bool{
 		"SELECT count(*) FROM t GROUP BY [s]":                                                 true,

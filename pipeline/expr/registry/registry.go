@@ -106,7 +106,7 @@ var functions = sync.OnceValue(func() table {
 		addComparisons, addArithmetic, addNumberBodies, addTextBodies, addTimeBodies, addNestedBodies, addSyntax,
 		addGeneric, addRandom, addExact, addNumbers, addTexts, addSimilarities, addFormatting, addEncodings, addTimeOperators, addTimes, addTimeParts,
 		addLists, addListStatistics, addSpanStatistics, addMaps, addJSON,
-		addLambdas, addStrides, addPaths, addUUIDs, addInfinityTests, addJSONOperators, addPostgres, addBar,
+		addLambdas, addStrides, addPaths, addUUIDs, addInfinityTests, addJSONOperators, addPostgres, addBar, addTimePercentiles,
 	} {
 		add(t)
 	}
