@@ -16,7 +16,7 @@ func postgresOutcome(c *call, in input, x comparison) outcome {
 	if x.got.status == crashed || failsAlone {
 		return newOutcome(c, in, x)
 	}
-	if x.got.typ == "INTERVAL" { // It has passed through a cast to text.
+	if x.got.typ == "INTERVAL" || x.got.typ == "INTERVAL[]" && x.other.typ == x.got.typ { // It has passed through a cast to text.
 		x.got.column = respellIntervals(x.got.column)
 	}
 	o := outcome{comparison: comparison{got: x.got, meaning: x.other, other: x.meaning}, call: c, in: in}

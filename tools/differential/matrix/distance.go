@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/runink/runink/internal/types"
 )
@@ -31,10 +32,13 @@ func (f failure) differsByAtMost(limit float64) bool {
 	})
 }
 
-// magnitude returns nil for a text that is neither a number nor an interval.
+// magnitude returns nil for a text that is not a number, a timestamp or an interval.
 func magnitude(text string) *big.Rat {
 	if number, ok := new(big.Rat).SetString(text); ok {
 		return number
+	}
+	if v, err := types.TimestampTZ.Parse(strings.Trim(text, "'")); err == nil && !types.HasInfinity(v) {
+		return big.NewRat(v.(time.Time).UnixMicro(), types.Second)
 	}
 	v, err := types.Interval.Parse(strings.Trim(text, "'"))
 	if err != nil {

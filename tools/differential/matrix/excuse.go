@@ -98,7 +98,7 @@ func (f failure) isOracleFault() bool {
 		f.roundsToWideDecimal() ||
 		f.is("initcap") && matches(`[^[:ascii:]]`, f.query) && f.differsOnlyIn(strings.ToLower) || // PostgreSQL's C locale has no other letters.
 		f.is("json_valid") && f.verdict == wrongValue && matches(`(?i)'-?(nan|inf|infinity)'`, f.query) || // RFC 8259 has no such numbers.
-		f.is("struct_(has|contains|position|indexof)") && matches(`BOOLEAN.*VARCHAR|VARCHAR.*BOOLEAN`, f.query) || // It contradicts its own =.
+		f.is("struct_(has|contains|position|indexof)") && matches(`BOOLEAN|BLOB`, f.query) && strings.Contains(f.query, "VARCHAR") || // It contradicts its own =.
 		f.is("uuid_extract_version") && f.want().String() == `UINTEGER "54"` || // It takes the digit f for its character.
 		f.is("uuid_extract_timestamp") && strings.Contains(strings.ToLower(f.query), "'f") && f.verdict == wrongValue || // It takes the first bit for a sign.
 		f.is(".*_cosine_.*") && strings.Contains(f.got.String(), "nan") && f.verdict == wrongValue || // It clamps NaN to -1.
@@ -242,8 +242,9 @@ func (f failure) isOutOfRange() bool {
 
 func (f failure) isStrict() bool {
 	isAmbiguous := f.verdict == wrongRejection && strings.Contains(f.meaning.message, "Could not choose a best candidate") // Only PostgreSQL guesses the literal's type.
-	hasTextAfterSeconds := f.failsWith(`:\d\d:\d\d[\da-z]`)                                                                // DuckDB ignores it. A third digit may mean milliseconds.
-	return isAmbiguous || hasTextAfterSeconds || !alike(f.meaning, f.other) && f.failsWith(`must have no months|is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
+	// DuckDB ignores the text after a date. PostgreSQL reads three digits as seconds, although they may be milliseconds.
+	hasMalformedClock := f.failsWith(`:\d\d:\d{3}`) || f.other.status != answered && f.failsWith(`:\d\d:\d\d.+" to a date`)
+	return isAmbiguous || hasMalformedClock || !alike(f.meaning, f.other) && f.failsWith(`must have no months|is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
 		f.is("json_(arrow|extract.*|exists|array_length|keys)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`(?i)'(epoch|-?infinity| .*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
 		f.failsWith("backslash in the replacement|has no unit|SIMILAR TO with")
 }

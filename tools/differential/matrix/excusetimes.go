@@ -8,6 +8,9 @@ func (f failure) isOracleFaultOnTimes() bool {
 	switch {
 	case f.is("epoch_ns"): // DuckDB shows the number that stands for infinity.
 		return has("infinity") && strings.Contains(f.meaning.String(), "9223372036854775807")
+	case f.is("median|(quantile|percentile)_cont"): // It interpolates floats, also with that number.
+		return f.failsWith("not defined for an infinite") || strings.Contains(f.got.String(), "infinity") && has("infinity") ||
+			strings.HasPrefix(f.got.typ, "TIME") && f.differsByAtMost(1e-4)
 	case f.is("age"): // With a zone, it computes with that number.
 		return has("infinity") && has("WITH TIME ZONE") && f.got.isNull()
 	case f.is("time_bucket") && f.got.typ == "DATE" && f.verdict == wrongValue: // It drops the minutes of an offset before it adds that to a date.
@@ -26,8 +29,8 @@ func (f failure) isOracleFaultOnTimes() bool {
 		return true // Both round the share of a month to a millionth of a day.
 	case f.is("op_multiply"): // It refuses the factor, and PostgreSQL rounds it to a float.
 		return has("'9007199254740993'") && f.got.typ == "INTERVAL" && f.meaning.status == rejected && f.verdict == wrongValue
-	case f.is("date_?sub"): // With a zone, DuckDB counts milliseconds.
-		return has(".999999") && has("WITH TIME ZONE") && f.differsByAtMost(1)
+	case f.is("date_?sub"): // With a zone, DuckDB counts milliseconds, and does not end a month on its last day.
+		return (has(".999999") || has("'month'") && has("-31") && has("-02-29")) && has("WITH TIME ZONE") && f.differsByAtMost(1)
 	}
 	return false
 }

@@ -30,6 +30,7 @@ const otherType = "OTHER"
 var postgresTypes = map[uint32]string{
 	pgtype.BoolOID: "BOOLEAN", pgtype.Int2OID: "SMALLINT", pgtype.Int4OID: "INTEGER", pgtype.Int8OID: "BIGINT", pgtype.NumericOID: "DECIMAL",
 	pgtype.Float4OID: "FLOAT", pgtype.Float8OID: "DOUBLE", pgtype.TextOID: "VARCHAR", pgtype.ByteaOID: "BLOB", pgtype.IntervalOID: "INTERVAL",
+	pgtype.IntervalArrayOID: "INTERVAL[]",
 }
 
 func (p postgres) query(ctx context.Context, query string) ([]column, error) {
@@ -69,7 +70,7 @@ func respell(typ string, value []byte) (*string, error) {
 	switch typ {
 	case "BOOLEAN":
 		text = fmt.Sprint(text == "t")
-	case "INTERVAL":
+	case "INTERVAL", "INTERVAL[]":
 		text = intervalWords.Replace(text)
 	case "BLOB":
 		data, err := hex.DecodeString(strings.TrimPrefix(text, `\x`))
