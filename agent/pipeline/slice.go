@@ -113,7 +113,7 @@ func (t pipelineSlice) Launch(ctx context.Context, assignment *apiv1.SliceAssign
 		files = append(files, f)
 		spec.Egress = slicechan.FirstFD + len(files) - 1
 	}
-	ls := t.launchSpec(assignment, bundle)
+	ls := t.launchSpec(assignment, spec, bundle)
 	if ls.Limits.FileBytes, err = t.fileLimit(assignment.GetLimits().GetDisk()); err != nil {
 		return nil, err
 	}

@@ -23,6 +23,7 @@ type fakeAttempt struct {
 	dir, detail string
 }
 
+func (*fakeAttempt) ID() string                             { return "r-s-1" }
 func (t *fakeAttempt) Dir() string                          { return t.dir }
 func (*fakeAttempt) Key() (run, slice string, epoch uint64) { return "r", "s", 1 }
 func (*fakeAttempt) Log() *slog.Logger                      { return slog.New(slog.DiscardHandler) }

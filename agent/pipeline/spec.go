@@ -98,7 +98,7 @@ func usableCPU(reserved, idle, memory int64) int64 {
 	return max(reserved, min(idle, 1000*(memory/memoryPerIdleCPU)))
 }
 
-func (t pipelineSlice) launchSpec(assignment *apiv1.SliceAssignment, bundle string) *keeper.LaunchSpec {
+func (t pipelineSlice) launchSpec(assignment *apiv1.SliceAssignment, spec *slicechan.Spec, bundle string) *keeper.LaunchSpec {
 	ls := workload.NewLaunchSpec(t.ID(), assignment, bundle)
 	ls.Args = []string{"", "slice"} // Launch chooses the binary
 	ls.Env = []string{"HOME=/tmp", "TMPDIR=/tmp", "PATH=/bundle/bin", "RUNINK_RUN=" + assignment.Key.Run, "RUNINK_SLICE=" + assignment.Key.Slice}
@@ -107,6 +107,10 @@ func (t pipelineSlice) launchSpec(assignment *apiv1.SliceAssignment, bundle stri
 	}
 	if n := int64(len(assignment.Members)); n > 0 {
 		ls.Limits.Pids, ls.Limits.TmpBytes = n*keeper.DefaultPids, n*keeper.DefaultTmpBytes
+	}
+	if spec.Scratch == nil && workload.SharesTasks(assignment) {
+		// The shuffle files are in /tmp, so it must grow when the run gets more memory. The tasks need the other half.
+		ls.Limits.TmpBytes = max(ls.Limits.TmpBytes, keeper.DefaultTmpBytes, engineMemory(assignment)/2)
 	}
 	if pids := engineCPU(assignment) / 1000 * pidsPerCPU; pids > max(ls.Limits.Pids, keeper.DefaultPids) {
 		ls.Limits.Pids = pids
