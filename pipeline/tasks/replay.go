@@ -53,7 +53,7 @@ func (c *Coordinator) adopt(s *stage) error {
 		c.applyCut(s, k)
 	}
 	for i := range s.tasks {
-		if r := old.Tasks[i]; r != nil {
+		if r := old.Tasks[i]; r != nil && c.past.isWorthAdopting(s, i, r) {
 			c.adoptTask(s, i, r)
 		}
 	}
@@ -61,6 +61,13 @@ func (c *Coordinator) adopt(s *stage) error {
 		c.endReplay()
 	}
 	return nil
+}
+
+// isWorthAdopting is false for a volatile task that has lost records which the coordinator had collected. Repeating it at
+// the end of the run would also repeat every task that has read from it by then.
+func (p *past) isWorthAdopting(s *stage, index int, r *taskRecord) bool {
+	isLost := func(o outputRecord) bool { return o.IsKept && p.holders[o.id(s.number, index)] == nil }
+	return !s.volatile || !slices.ContainsFunc(r.Outputs, isLost)
 }
 
 func (c *Coordinator) adoptTask(s *stage, index int, r *taskRecord) {

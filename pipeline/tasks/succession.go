@@ -134,8 +134,8 @@ func (c *Coordinator) readJournal(ctx context.Context) {
 	}
 }
 
-// retrieveKeptOutputs copies the journaled outputs that the coordinator must hold itself. No task reads them, so
-// recover would not replace a lost one. Its task loses its record instead.
+// retrieveKeptOutputs copies the journaled outputs that the coordinator must hold itself. One that it cannot
+// copy is lost. Its sink is then not collected, so a later stage reads the output, and recover replaces it.
 func (c *Coordinator) retrieveKeptOutputs(ctx context.Context) {
 	var kept []shuffle.ID
 	for number, s := range c.past.Stages {
@@ -150,7 +150,7 @@ func (c *Coordinator) retrieveKeptOutputs(ctx context.Context) {
 	c.retrieve(ctx, kept)
 	for _, id := range kept {
 		if !c.local.store.Has(id) {
-			delete(c.past.Stages[int(id.Stage)].Tasks, int(id.Task))
+			delete(c.past.holders, id)
 		}
 	}
 }

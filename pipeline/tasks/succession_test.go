@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/files"
+	"github.com/runink/runink/pipeline/engine/shuffle"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/tasks"
 	"github.com/runink/runink/pipeline/tasks/taskstest"
@@ -110,6 +111,27 @@ func TestSuccessorRepeatsNothing(t *testing.T) {
 			checkAsTasks(t, dir, dsl, c, 0)
 			checkNothingRepeated(t, c)
 		})
+	}
+}
+
+// withoutRecords is a survivor that holds no records of sinks or dead letters.
+type withoutRecords struct{ tasks.Client }
+
+func (w withoutRecords) TakeOver(ctx context.Context, s *tasks.Succession) ([]shuffle.ID, error) {
+	held, err := w.Client.TakeOver(ctx, s)
+	return slices.DeleteFunc(held, func(id shuffle.ID) bool {
+		return id.Stage >= 0 && engine.Channel(id.Channel).Kind() == engine.ChannelOutput
+	}), err
+}
+
+func TestLostRecordsDoNotEndAdoption(t *testing.T) {
+	c := dyingAt("orders", "part-3.csv", func() {}, nil)
+	c.Intercept = func(_, _ tasks.Peer, client tasks.Client) tasks.Client { return withoutRecords{client} }
+	checkAsTasks(t, writeData(t), sortedThenJoined, c, 0)
+	for i, before := range c.Dead[0].Stages {
+		if after := c.Report.Stages[i]; after.Adopted != before.Done {
+			t.Errorf("%s: %d of %d finished tasks were adopted", before.Name, after.Adopted, before.Done)
+		}
 	}
 }
 
