@@ -78,7 +78,7 @@ func (p *publication) completeAll(ctx context.Context, files []*stagedFile) erro
 		return err
 	}
 	if p.target.isNumbered() {
-		_, err := p.client.ListParts(ctx, &s3.ListPartsInput{Bucket: &p.target.bucket, Key: &last.key, UploadId: &last.upload, MaxParts: aws.Int32(1)})
+		err := p.findUpload(ctx, last)
 		if err == nil {
 			err = p.deleteReplaced(ctx, files)
 		}
@@ -89,19 +89,31 @@ func (p *publication) completeAll(ctx context.Context, files []*stagedFile) erro
 	return p.complete(ctx, last)
 }
 
+func (p *publication) findUpload(ctx context.Context, f *stagedFile) error {
+	_, err := p.client.ListParts(ctx, &s3.ListPartsInput{Bucket: &p.target.bucket, Key: &f.key, UploadId: &f.upload, MaxParts: aws.Int32(1)})
+	return err
+}
+
+// complete first looks for the upload, because versitygw reports success for a missing one if its key has any object.
+// It does the same while an earlier call is still assembling the object, so that error is not permanent.
 func (p *publication) complete(ctx context.Context, f *stagedFile) error {
-	_, err := p.client.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
+	err := p.findUpload(ctx, f)
+	wasGone := isGone(err)
+	if err != nil && !wasGone && s3client.HTTPStatus(err) != http.StatusForbidden { // Commit works without permission to list parts.
+		return s3client.Explain(err, "publish %s", f.uri)
+	}
+	_, err = p.client.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
 		Bucket: &p.target.bucket, Key: &f.key, UploadId: &f.upload, MultipartUpload: &types.CompletedMultipartUpload{Parts: f.parts},
 	})
-	if isGone(err) {
-		err = p.checkCompleted(ctx, f)
+	if isRefused := isGone(err); isRefused || err == nil && wasGone {
+		err = p.checkCompleted(ctx, f, isRefused)
 	}
 	return s3client.Explain(err, "publish %s", f.uri)
 }
 
 // checkCompleted is called for an upload that no longer exists. Either an earlier call has completed it, or somebody
 // has aborted it. That makes no difference if another writer has replaced the object since.
-func (p *publication) checkCompleted(ctx context.Context, f *stagedFile) error {
+func (p *publication) checkCompleted(ctx context.Context, f *stagedFile, isPermanent bool) error {
 	object, err := p.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &p.target.bucket, Key: &f.key})
 	if err != nil && s3client.HTTPStatus(err) != http.StatusNotFound {
 		return err
@@ -109,7 +121,7 @@ func (p *publication) checkCompleted(ctx context.Context, f *stagedFile) error {
 	if err == nil && (slices.Contains(strings.Fields(object.Metadata[publishedKey]), p.id) || aws.ToTime(object.LastModified).Unix() >= f.stagedAt) {
 		return nil
 	}
-	return &connector.Error{Err: errUploadGone, Hint: "stop the run and " + lifecycleHint, Permanent: true}
+	return &connector.Error{Err: errUploadGone, Hint: "stop the run and " + lifecycleHint, Permanent: isPermanent}
 }
 
 // deleteReplaced deletes the objects whose keys differ from that of a file only in their number.

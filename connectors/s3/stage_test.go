@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -296,5 +298,28 @@ func TestRepeatedAndLostCommits(t *testing.T) {
 	}
 	if got, err := b.read(t.Context(), "out/"); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("objects = %q, %v; want %q", got, err, want)
+	}
+}
+
+// versitygw reports that it has completed an aborted upload, if an older object has the same key.
+func TestLostUploadOfExistingObject(t *testing.T) {
+	isolateEnv(t)
+	b := newBucket(t, servers.StartS3(t), "lost")
+	e := b.endpoint("out.csv", true)
+	b.put(t, map[string]string{"out.csv": "old"})
+	yesterday := time.Now().AddDate(0, 0, -1)
+	if err := os.Chtimes(b.server.File(e.URI), yesterday, yesterday); err != nil {
+		t.Fatal(err)
+	}
+	receipts, err := b.Stage(t.Context(), e, "lost", []connector.Chunk{{URI: e.URI, Number: 1, Data: []byte("new")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	receipts[0].URI, receipts[0].Number = e.URI, 1
+	if err := b.Abort(t.Context(), e, "lost"); err != nil {
+		t.Fatal(err)
+	}
+	if err := b.Commit(t.Context(), e, "lost", receipts); !errors.Is(err, errUploadGone) {
+		t.Errorf("Commit = %v, want %v", err, errUploadGone)
 	}
 }
