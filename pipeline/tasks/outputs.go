@@ -14,17 +14,24 @@ import (
 )
 
 // encodeOutputs runs the stages that the outputs need. Those of one output can repeat tasks that have produced the
-// records of another.
+// records of another. Storing comes last, because a part belongs to one epoch, so a successor adopts nothing from there on.
 func (c *Coordinator) encodeOutputs() error {
 	for {
 		if err := c.writeStagedSinks(); err != nil {
 			return err
 		}
-		i := slices.IndexFunc(c.stored, func(out *storedOutput) bool { return out.store == nil && !c.isCollected(out) })
-		if i < 0 {
+		unencoded := slices.IndexFunc(c.stored, func(out *storedOutput) bool { return out.encoded == nil && !c.isCollected(out) })
+		unstored := slices.IndexFunc(c.stored, func(out *storedOutput) bool { return out.encoded != nil && out.store == nil })
+		var err error
+		switch {
+		case unencoded >= 0:
+			err = c.encodeOutput(c.stored[unencoded])
+		case unstored >= 0:
+			err = c.storeOutput(c.stored[unstored])
+		default:
 			return nil
 		}
-		if err := c.storeOutput(c.stored[i]); err != nil {
+		if err != nil {
 			return err
 		}
 	}

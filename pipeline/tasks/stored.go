@@ -19,8 +19,9 @@ import (
 // be a complete file, and two Parquet files or archives cannot be concatenated.
 type storedOutput struct {
 	engine.StoredOutputInfo
-	slice *planSlice
-	store *stage // has the engine.TaskStore; nil until that is planned
+	slice   *planSlice
+	encoded *Input // what the engine.TaskStore reads; nil until it exists
+	store   *stage // has the engine.TaskStore; nil until that is planned
 	// offered is the size of the records that other processes have produced, including those of lost attempts.
 	offered atomic.Int64
 }
@@ -87,23 +88,29 @@ func (c *Coordinator) isSmall(out *storedOutput) bool {
 	return c.sizeOf(c.recordsOf(out)).Bytes <= c.maxCollected(out.slice)
 }
 
-// storeOutput runs the stages of an output that has not been collected.
+// encodeOutput sets storedOutput.encoded for an output that has not been collected.
+func (c *Coordinator) encodeOutput(out *storedOutput) error {
+	c.slice = out.slice
+	if out.IsPlain {
+		out.encoded = &Input{Channel: out.records(), Parts: c.recordsOf(out)}
+		return nil
+	}
+	tasks, err := c.planEncoding(out, c.recordsOf(out))
+	if err != nil {
+		return err
+	}
+	encode := &stage{name: "encode " + out.Name, tasks: tasks}
+	if err := c.await(encode); err != nil {
+		return err
+	}
+	fragments := engine.ChannelFragments.Of(out.Block)
+	out.encoded = &Input{Channel: fragments, Parts: encode.all(fragments)}
+	return nil
+}
+
 func (c *Coordinator) storeOutput(out *storedOutput) error {
 	c.slice = out.slice
-	content := Input{Channel: out.records(), Parts: c.recordsOf(out)}
-	if !out.IsPlain {
-		tasks, err := c.planEncoding(out, content.Parts)
-		if err != nil {
-			return err
-		}
-		encode := &stage{name: "encode " + out.Name, tasks: tasks}
-		if err := c.await(encode); err != nil {
-			return err
-		}
-		fragments := engine.ChannelFragments.Of(out.Block)
-		content = Input{Channel: fragments, Parts: encode.all(fragments)}
-	}
-	store := out.task(engine.TaskStore, content)
+	store := out.task(engine.TaskStore, *out.encoded)
 	store.Epoch = out.slice.home.Epoch
 	out.store = &stage{name: "store " + out.Name, tasks: []task{store}}
 	return c.await(out.store)

@@ -147,6 +147,11 @@ func TestStoredOutputsAfterNondeterministicStep(t *testing.T) {
 		if counts := slices.Compact(slices.Sorted(maps.Values(rows))); len(rows) != 1+12_000 || !slices.Equal(counts, []int{len(sinks)}) {
 			t.Fatalf("seed %d: the sinks have %d distinct lines, which occur %v times", seed, len(rows), counts)
 		}
+		for _, s := range c.Report.Stages[len(c.Report.Stages)-len(sinks):] {
+			if !strings.HasPrefix(s.Name, "store ") {
+				t.Errorf("seed %d: a successor could not adopt %q, because it follows a stage that stores", seed, s.Name)
+			}
+		}
 	}
 }
 
