@@ -50,7 +50,7 @@ type attempt struct {
 	work workload.Workload
 
 	herd       string
-	streamable []string // the outputs, if a partStreamer may store them
+	streamable []string // the outputs, if the slice may stream them
 
 	fence      fence.Policy
 	superseded atomic.Bool // see killSuperseded
@@ -339,15 +339,15 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, onMessage func(*
 		stop()
 		conn.Close()
 	}()
-	if err := conn.Send(slicechan.Down{Hello: &slicechan.Hello{Agent: t.a.processID, Uploads: true}}); err != nil && !workload.IsSocketClosed(err) {
+	if err := conn.Send(slicechan.Down{Hello: &slicechan.Hello{Agent: t.a.processID, Transfers: true}}); err != nil && !workload.IsSocketClosed(err) {
 		return err
 	}
 	serveCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	t.work.StartUpdates(serveCtx, conn)
 	tokens := newTokenLimit()
-	uploads := &partStreamer{attempt: t, conn: conn}
-	defer uploads.stop()
+	transfers := newSliceTransfers(t, conn)
+	defer transfers.stop()
 	for {
 		if err := t.a.cfg.Machine.AwaitInput(ctx, t.id, f); err != nil {
 			return err
@@ -373,8 +373,8 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, onMessage func(*
 		if up.Update != nil || up.FileRequest != nil {
 			continue
 		}
-		if up.Upload != nil {
-			uploads.start(serveCtx, up.Upload)
+		if up.Transfer != nil {
+			transfers.handle(serveCtx, up.Transfer)
 			continue
 		}
 		if up.Token != nil {

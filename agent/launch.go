@@ -101,15 +101,16 @@ func (t *attempt) policy(assignment *apiv1.SliceAssignment, n *keeper.Net, peers
 
 // RetryWhilePlaced retries a call that the leader allows only for attempts placed on this node.
 func (t *attempt) RetryWhilePlaced(ctx context.Context, op string, call func(context.Context) error) error {
-	return t.a.node.Retry(ctx, t.log, op, func(ctx context.Context) error {
-		err := call(ctx)
-		if errors.Is(err, errs.Denied) {
-			// The attempt is no longer placed here, or is being stopped. That is not the slice's fault, so do not
-			// report a failure. Keep retrying until the new desired state arrives and cancels ctx.
-			err = errs.E(errs.Unavailable, "", "%w", err)
-		}
-		return err
-	})
+	return t.a.node.Retry(ctx, t.log, op, func(ctx context.Context) error { return denialAsOutage(call(ctx)) })
+}
+
+// denialAsOutage converts the error for an attempt that is no longer placed here, or is being stopped. That is not the
+// slice's fault, so the caller keeps retrying until the new desired state arrives and cancels its context.
+func denialAsOutage(err error) error {
+	if errors.Is(err, errs.Denied) {
+		return errs.E(errs.Unavailable, "", "%w", err)
+	}
+	return err
 }
 
 // jobPeers returns the addresses of the job's other slices. Invalid addresses are skipped, so the policy stays

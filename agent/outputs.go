@@ -121,18 +121,28 @@ type partUpload struct {
 }
 
 func (u *partUpload) retry(ctx context.Context, try func(context.Context) error) error {
-	defer u.setStall("")
-	err := u.a.node.Retry(ctx, u.log, "store output "+u.part.Block, func(ctx context.Context) error {
+	err := u.retryVisibly(ctx, "store output "+u.part.Block, "storing output "+u.part.Block, try)
+	if err == nil {
+		u.a.knownBlobs.add(u.herd, u.part.Digest)
+	}
+	return err
+}
+
+// retryVisibly is like Node.Retry. Retries may go on for a long time, so it shows their cause in the slice's status.
+func (t *attempt) retryVisibly(ctx context.Context, op, activity string, try func(context.Context) error) error {
+	hasStalled := false
+	err := t.a.node.Retry(ctx, t.log, op, func(ctx context.Context) error {
 		err := try(ctx)
-		if err != nil && ctx.Err() == nil { // Retries may go on for a long time, so show the cause.
-			stall := "storing output " + u.part.Block + ": " + workload.WithHint(err)
-			u.setStall(stall)
-			u.Report("running", stall)
+		if err != nil && ctx.Err() == nil {
+			stall := activity + ": " + workload.WithHint(err)
+			hasStalled = true
+			t.setStall(stall)
+			t.Report("running", stall)
 		}
 		return err
 	})
-	if err == nil {
-		u.a.knownBlobs.add(u.herd, u.part.Digest)
+	if hasStalled {
+		t.setStall("")
 	}
 	return err
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // offerPart acts as a slice that streams content, and returns the agent's last answer.
-func offerPart(t *testing.T, att *attempt, p slicechan.Part, content string) *slicechan.Upload {
+func offerPart(t *testing.T, att *attempt, p slicechan.Part, content string) *slicechan.Transfer {
 	t.Helper()
 	agentEnd, sliceEnd, err := slicechan.Pair()
 	if err != nil {
@@ -19,17 +19,17 @@ func offerPart(t *testing.T, att *attempt, p slicechan.Part, content string) *sl
 	}
 	defer agentEnd.Close()
 	defer sliceEnd.Close()
-	s := &partStreamer{attempt: att, conn: slicechan.NewConn(agentEnd)}
+	s := newSliceTransfers(att, slicechan.NewConn(agentEnd))
 	defer s.stop()
-	s.start(t.Context(), &slicechan.UploadOffer{ID: 1, Part: p})
+	s.handle(t.Context(), &slicechan.TransferRequest{ID: 1, Part: &p})
 	for conn := slicechan.NewConn(sliceEnd); ; {
 		var d slicechan.Down
 		pipe, err := conn.RecvFile(&d)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if d.Upload.Done {
-			return d.Upload
+		if d.Transfer.Done {
+			return d.Transfer
 		}
 		_, err = pipe.WriteString(content)
 		if err = errors.Join(err, pipe.Close()); err != nil && !errors.Is(err, syscall.EPIPE) {

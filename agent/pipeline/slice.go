@@ -105,6 +105,7 @@ func (t pipelineSlice) Launch(ctx context.Context, assignment *apiv1.SliceAssign
 	if files, err = t.addOptionalFiles(assignment, spec, bundle, files); err != nil {
 		return nil, err
 	}
+	spec.ScratchInStore = spec.Scratch == nil && assignment.ScratchInStore
 	if assignment.Egress != nil {
 		f, err := t.openEgressSocket(assignment)
 		if err != nil {

@@ -109,7 +109,7 @@ func (t pipelineSlice) launchSpec(assignment *apiv1.SliceAssignment, spec *slice
 		ls.Limits.Pids, ls.Limits.TmpBytes = n*keeper.DefaultPids, n*keeper.DefaultTmpBytes
 	}
 	if spec.Scratch == nil && workload.SharesTasks(assignment) {
-		// The shuffle files are in /tmp, so it must grow when the run gets more memory. The tasks need the other half.
+		// The shuffle files may be in /tmp, so it must grow when the run gets more memory. The tasks need the other half.
 		ls.Limits.TmpBytes = max(ls.Limits.TmpBytes, keeper.DefaultTmpBytes, engineMemory(assignment)/2)
 	}
 	if pids := engineCPU(assignment) / 1000 * pidsPerCPU; pids > max(ls.Limits.Pids, keeper.DefaultPids) {

@@ -169,6 +169,9 @@ func (s *Store) Reserve(ctx context.Context, herd, digest string, size, quota in
 			inFlight[d] = max(inFlight[d], p.size)
 		}
 	}
+	for _, u := range s.scratch {
+		stored[u.herd] += u.bytes
+	}
 	delete(inFlight, digest)
 	used := stored[herd]
 	for _, n := range inFlight {

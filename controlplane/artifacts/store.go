@@ -69,6 +69,7 @@ type Store struct {
 	quotaMu   sync.Mutex
 	reserved  map[*reservation]bool
 	temporary map[string]map[string]temporaryUsage // by digest, then herd
+	scratch   map[string]*scratchUsage             // by owner
 }
 
 // New opens the store's directory.
@@ -93,7 +94,7 @@ func New(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{cfg: cfg, disk: d, log: cfg.Log, reserved: map[*reservation]bool{}, temporary: map[string]map[string]temporaryUsage{}}
+	s := &Store{cfg: cfg, disk: d, log: cfg.Log, reserved: map[*reservation]bool{}, temporary: map[string]map[string]temporaryUsage{}, scratch: map[string]*scratchUsage{}}
 	s.failures.reset(0)
 	d.idleTimeout = s.cfg.TimeScale.Apply(uploadIdleTimeout)
 	return s, nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
@@ -106,6 +107,8 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 	}
 	if a.Stream {
 		a.Copies = spec.Stream.Copies
+	} else if a.ScratchInStore, err = artifacts.KeepsScratch(v); err != nil {
+		return nil, err
 	}
 	if sl.UsesIdle {
 		if a.IdleMilliCpu, err = s.t.idle.limit(v, s.t.m.cfg.Directory, p.Herd); err != nil {

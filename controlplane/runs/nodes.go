@@ -155,18 +155,24 @@ func (m *Manager) reloadNode(ctx context.Context, node string) (*apiv1.Node, err
 // Errors: errs.Denied if the attempt is not placed on the node or has been told to stop. The message does not reveal
 // which of the two applies.
 func PlacedOn(r barn.Reader, node string, key *apiv1.SliceKey) (*model.Spec, *model.SliceSpec, error) {
-	p, ok, err := barn.Get[model.Placed](r, model.PlacedKey(node, key.GetRun(), key.GetSlice()))
+	p, err := Placement(r, node, key)
 	if err != nil {
 		return nil, nil, err
-	}
-	if !ok || p.Epoch != key.GetEpoch() || p.Stop {
-		return nil, nil, errs.E(errs.Denied, "grant slice", "slice %s of run %s at epoch %d is not placed on node %s", key.GetSlice(), key.GetRun(), key.GetEpoch(), node)
 	}
 	spec, _, err := model.ReadRun(r, "grant slice", key.GetRun())
 	if err != nil {
 		return nil, nil, err
 	}
 	return &spec, spec.Process(key.GetSlice(), p.Members), nil
+}
+
+// Placement returns the record of an attempt. It performs the same checks as PlacedOn.
+func Placement(r barn.Reader, node string, key *apiv1.SliceKey) (model.Placed, error) {
+	p, ok, err := barn.Get[model.Placed](r, model.PlacedKey(node, key.GetRun(), key.GetSlice()))
+	if err == nil && (!ok || p.Epoch != key.GetEpoch() || p.Stop) {
+		err = errs.E(errs.Denied, "grant slice", "slice %s of run %s at epoch %d is not placed on node %s", key.GetSlice(), key.GetRun(), key.GetEpoch(), node)
+	}
+	return p, err
 }
 
 // GrantedSecrets returns the run spec and secret paths of an attempt. It performs the same checks as PlacedOn.

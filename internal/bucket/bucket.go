@@ -38,9 +38,12 @@ type Bucket struct {
 type Object struct {
 	Name   string
 	Size   int64  // in bytes
-	SHA256 string // in hex
+	SHA256 string // in hex, or Unsigned
 	Writer string // optional; Head returns it
 }
+
+// Unsigned replaces the hash of content that the store need not verify.
+const Unsigned = "UNSIGNED-PAYLOAD"
 
 const (
 	hashHeader   = "X-Amz-Content-Sha256"
@@ -76,6 +79,11 @@ func (b *Bucket) sign(ctx context.Context, method, address string, size int64, h
 // SignGet returns the request for Client.Get.
 func (b *Bucket) SignGet(ctx context.Context, name string) (Request, error) {
 	return b.sign(ctx, http.MethodGet, b.url(name), 0, nil)
+}
+
+// SignDelete returns the request for Client.Delete.
+func (b *Bucket) SignDelete(ctx context.Context, name string) (Request, error) {
+	return b.sign(ctx, http.MethodDelete, b.url(name), 0, nil)
 }
 
 // FitsSinglePut reports whether an object of the given size can be uploaded in a single request.
@@ -144,14 +152,11 @@ func (b *Bucket) Head(ctx context.Context, name string) (Object, error) {
 
 // Delete removes an object. It succeeds if the object does not exist.
 func (b *Bucket) Delete(ctx context.Context, name string) error {
-	resp, err := b.do(ctx, http.MethodDelete, b.url(name))
-	if errors.Is(err, errs.NotFound) {
-		return nil
-	}
+	req, err := b.SignDelete(ctx, name)
 	if err != nil {
 		return err
 	}
-	return resp.Body.Close()
+	return b.Client.Delete(ctx, req)
 }
 
 // List returns up to 1,000 object names that sort after startAfter, in order, and reports whether there are more.

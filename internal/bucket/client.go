@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"sync"
@@ -91,6 +92,33 @@ func (c *Client) Get(ctx context.Context, r Request, offset int64) (io.ReadClose
 		return nil, 0, errors.Join(err, resp.Body.Close())
 	}
 	return responseBody{resp}, offset + resp.ContentLength, nil
+}
+
+// GetRange reads size bytes of an object, starting at offset.
+func (c *Client) GetRange(ctx context.Context, r Request, offset, size int64) (io.ReadCloser, error) {
+	r.Headers = maps.Clone(r.Headers)
+	r.Headers["Range"] = fmt.Sprintf("bytes=%d-%d", offset, offset+size-1)
+	resp, err := c.do(ctx, http.MethodGet, r, nil, 0, 0)
+	if err != nil {
+		return nil, err
+	}
+	if resp.ContentLength != size {
+		err := errs.E(errs.Corrupt, opOf(resp.Request), "the response has %d bytes instead of %d", resp.ContentLength, size)
+		return nil, errors.Join(err, resp.Body.Close())
+	}
+	return responseBody{resp}, nil
+}
+
+// Delete removes an object. It succeeds if the object does not exist.
+func (c *Client) Delete(ctx context.Context, r Request) error {
+	resp, err := c.do(ctx, http.MethodDelete, r, nil, 0, 0)
+	if errors.Is(err, errs.NotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return resp.Body.Close()
 }
 
 // responseBody adds context to errors from reading a response body.

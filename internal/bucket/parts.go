@@ -51,7 +51,7 @@ func (b *Bucket) putParts(ctx context.Context, o Object, content io.Reader) (err
 	partSize := max(minPart, (o.Size+maxParts-1)/maxParts, min(o.Size/2, 256<<20))
 	for remaining := o.Size; remaining > 0; remaining -= partSize {
 		n, size := len(parts)+1, min(remaining, partSize)
-		resp, err := b.send(ctx, http.MethodPut, upload+"&partNumber="+strconv.Itoa(n), io.LimitReader(content, size), size, "UNSIGNED-PAYLOAD")
+		resp, err := b.send(ctx, http.MethodPut, upload+"&partNumber="+strconv.Itoa(n), io.LimitReader(content, size), size, Unsigned)
 		if err != nil {
 			return err
 		}

@@ -37,13 +37,13 @@ const (
 
 // Down is a message from the agent to the slice. Exactly one field other than Member is set.
 type Down struct {
-	Spec    *Spec    `json:"spec,omitempty"`
-	Hello   *Hello   `json:"hello,omitempty"`
-	Ack     uint64   `json:"ack,omitempty"` // highest sequence number that would survive an agent crash
-	Stop    *Stop    `json:"stop,omitempty"`
-	Signals []Signal `json:"signals,omitempty"`
-	Token   *Token   `json:"token,omitempty"`
-	Upload  *Upload  `json:"upload,omitempty"`
+	Spec     *Spec     `json:"spec,omitempty"`
+	Hello    *Hello    `json:"hello,omitempty"`
+	Ack      uint64    `json:"ack,omitempty"` // highest sequence number that would survive an agent crash
+	Stop     *Stop     `json:"stop,omitempty"`
+	Signals  []Signal  `json:"signals,omitempty"`
+	Token    *Token    `json:"token,omitempty"`
+	Transfer *Transfer `json:"transfer,omitempty"`
 	// TimeLimit is a batch job's time limit, in seconds from its start. Zero means no limit.
 	TimeLimit    *int64            `json:"time_limit,omitempty"`
 	Suspended    bool              `json:"suspended,omitempty"` // valid together with TimeLimit
@@ -56,15 +56,15 @@ type Down struct {
 
 // Up is a message from the slice to the agent. Exactly one field other than Seq and Member is set.
 type Up struct {
-	Seq         uint64        `json:"seq"`
-	Progress    *Progress     `json:"progress,omitempty"`
-	Metrics     Metrics       `json:"metrics,omitempty"`
-	Done        *Done         `json:"done,omitempty"`
-	Fail        *Fail         `json:"fail,omitempty"`
-	Token       *TokenRequest `json:"token,omitempty"`
-	Upload      *UploadOffer  `json:"upload,omitempty"`
-	Update      *StreamUpdate `json:"news,omitempty"`
-	FileRequest *FileRequest  `json:"ask,omitempty"`
+	Seq         uint64           `json:"seq"`
+	Progress    *Progress        `json:"progress,omitempty"`
+	Metrics     Metrics          `json:"metrics,omitempty"`
+	Done        *Done            `json:"done,omitempty"`
+	Fail        *Fail            `json:"fail,omitempty"`
+	Token       *TokenRequest    `json:"token,omitempty"`
+	Transfer    *TransferRequest `json:"transfer,omitempty"`
+	Update      *StreamUpdate    `json:"news,omitempty"`
+	FileRequest *FileRequest     `json:"ask,omitempty"`
 	// Member is the index in Spec.Members of the slice that an Update or a FileRequest comes from.
 	Member int `json:"member,omitempty"`
 }
@@ -72,8 +72,8 @@ type Up struct {
 // Hello is the first message from a new agent. It asks the slice to resend all unacknowledged messages.
 type Hello struct {
 	Agent string `json:"agent"` // random ID of the agent process, for logs
-	// Uploads is true if the agent answers an UploadOffer, which release 0.4 does not.
-	Uploads bool `json:"uploads,omitempty"`
+	// Transfers is true if the agent answers a TransferRequest, which release 0.4 does not.
+	Transfers bool `json:"transfers,omitempty"`
 }
 
 // Stop asks the slice to exit before it is killed.
@@ -103,6 +103,8 @@ type Spec struct {
 	Running int `json:"running,omitempty"`
 	// Scratch is the file for data that does not fit in memory. It is nil if the node has no disk.
 	Scratch *Scratch `json:"scratch,omitempty"`
+	// ScratchInStore lets a slice without Scratch keep that data in the S3 store; see ScratchRequest.
+	ScratchInStore bool `json:"scratch_in_store,omitempty"`
 
 	// TLS authenticates edges between nodes. It is nil if none of the slice's edges leaves the node.
 	TLS *TLS `json:"tls,omitempty"`

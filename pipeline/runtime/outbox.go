@@ -20,7 +20,7 @@ type outbox struct {
 	token atomic.Pointer[slicechan.Token] // the latest response to requestToken
 	// checkpoints has an entry for each slice of the process. It is empty in a batch run.
 	checkpoints []*checkpointLink
-	uploads     *uploadLink
+	transfers   *transferLink
 
 	mu      sync.Mutex
 	cond    *sync.Cond
@@ -37,7 +37,7 @@ type outbox struct {
 }
 
 func newOutbox(conn *slicechan.Conn) *outbox {
-	o := &outbox{conn: conn, uploads: newUploadLink(conn), hasWorkers: make(chan struct{}, 1)}
+	o := &outbox{conn: conn, transfers: newTransferLink(conn), hasWorkers: make(chan struct{}, 1)}
 	o.cond = sync.NewCond(&o.mu)
 	return o
 }
@@ -97,7 +97,7 @@ func (o *outbox) listen(stop func(reason error)) {
 		case d.Stop != nil:
 			stop(errs.E(errs.Unavailable, "run slice", "stopped: %s", d.Stop.Reason))
 		case d.Hello != nil:
-			o.uploads.handleMessage(d)
+			o.transfers.handleMessage(d)
 			o.resend()
 			for _, l := range o.checkpoints {
 				l.resend()
@@ -114,8 +114,8 @@ func (o *outbox) listen(stop func(reason error)) {
 			case o.hasWorkers <- struct{}{}:
 			default:
 			}
-		case d.Upload != nil:
-			o.uploads.handleMessage(d)
+		case d.Transfer != nil:
+			o.transfers.handleMessage(d)
 		case d.Token != nil:
 			o.token.Store(d.Token)
 		case d.Ack != 0:

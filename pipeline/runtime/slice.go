@@ -269,7 +269,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 			s.log.Info("a source file needed special handling", "source", source, "found", note)
 		},
 		Stage:  s.stageWith(connectors, env),
-		Parts:  s.out.uploads,
+		Parts:  s.out.transfers,
 		Memory: s.spec.Memory / 2, Inputs: map[string]files.Source{}, Outputs: map[string]io.Writer{},
 		Send: map[int]exchange.Sender{}, Receive: map[int]exchange.Receiver{},
 	}
@@ -280,6 +280,13 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 		return nil, err
 	}
 	defer s.closeFiles()
+	if s.spec.ScratchInStore {
+		stop, err := s.keepScratchInStore(ctx, &job)
+		if err != nil {
+			return nil, err
+		}
+		defer stop()
+	}
 	if err := s.setListings(connectors); err != nil {
 		return nil, err
 	}
@@ -435,6 +442,27 @@ func (s *slice) openFiles(job *engine.Job) error {
 		job.Scratch = scratch.InFile(file, x.MinFree)
 	}
 	return nil
+}
+
+// keepScratchInStore sets job.Scratch for a node without a disk. The leader deletes the objects that remain after stop.
+func (s *slice) keepScratchInStore(ctx context.Context, job *engine.Job) (stop func(), _ error) {
+	ctx, cancel := context.WithCancel(ctx)
+	space, err := scratch.InObjects(ctx, s.out.transfers, s.spec.Memory/8)
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	job.Scratch = space
+	var deleter sync.WaitGroup
+	deleter.Go(func() {
+		if err := space.DeleteFreed(); err != nil {
+			s.log.Warn("temporary files stay in the S3 store until the slice ends", "error", err)
+		}
+	})
+	return func() {
+		cancel()
+		deleter.Wait()
+	}, nil
 }
 
 func (s *slice) closeFiles() {

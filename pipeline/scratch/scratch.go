@@ -37,7 +37,7 @@ func Dir(dir string) Space {
 // Memory returns the small Space of a slice that has no disk. It uses the slice's /tmp, which counts against the
 // slice's memory.
 func Memory() Space {
-	return dirSpace{"", "run the slice on a node with a state disk"}
+	return dirSpace{"", "run the slice on a node with a state disk, or give the cluster an S3 store"}
 }
 
 // New implements Space.

@@ -2497,9 +2497,10 @@ type SliceAssignment struct {
 	Members []*SliceMember `protobuf:"bytes,31,rep,name=members,proto3" json:"members,omitempty"`
 	System  *SystemVersion `protobuf:"bytes,40,opt,name=system,proto3" json:"system,omitempty"` // the root file system of a pipeline slice with a Python step or an exec step
 	// What happens to a job when the node's lease ends. If it is absent, the job is killed then.
-	Outage        *OutagePolicy `protobuf:"bytes,60,opt,name=outage,proto3" json:"outage,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Outage         *OutagePolicy `protobuf:"bytes,60,opt,name=outage,proto3" json:"outage,omitempty"`
+	ScratchInStore bool          `protobuf:"varint,71,opt,name=scratch_in_store,json=scratchInStore,proto3" json:"scratch_in_store,omitempty"` // without a disk, the slice may keep temporary files in the S3 store
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SliceAssignment) Reset() {
@@ -2754,6 +2755,13 @@ func (x *SliceAssignment) GetOutage() *OutagePolicy {
 		return x.Outage
 	}
 	return nil
+}
+
+func (x *SliceAssignment) GetScratchInStore() bool {
+	if x != nil {
+		return x.ScratchInStore
+	}
+	return false
 }
 
 // OutagePolicy says what a node does with a job while it receives nothing from a leader.
@@ -4199,7 +4207,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubmit_host\x18\x05 \x01(\bR\n" +
-	"submitHost\"\xa8\n" +
+	"submitHost\"\xd2\n" +
 	"\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
@@ -4235,7 +4243,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\ascaling\x18\x1c \x01(\v2\x17.runink.v1.SliceScalingR\ascaling\x120\n" +
 	"\amembers\x18\x1f \x03(\v2\x16.runink.v1.SliceMemberR\amembers\x120\n" +
 	"\x06system\x18( \x01(\v2\x18.runink.v1.SystemVersionR\x06system\x12/\n" +
-	"\x06outage\x18< \x01(\v2\x17.runink.v1.OutagePolicyR\x06outage\x1a9\n" +
+	"\x06outage\x18< \x01(\v2\x17.runink.v1.OutagePolicyR\x06outage\x12(\n" +
+	"\x10scratch_in_store\x18G \x01(\bR\x0escratchInStore\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +

@@ -241,6 +241,75 @@ func (*ConfirmBlobResponse) Descriptor() ([]byte, []int) {
 	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{3}
 }
 
+type SignScratchRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Key    *SliceKey              `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"` // an attempt that is placed on the calling node
+	Method string                 `protobuf:"bytes,2,opt,name=method,proto3" json:"method,omitempty"`
+	Object int64                  `protobuf:"varint,3,opt,name=object,proto3" json:"object,omitempty"` // a number that the slice has chosen
+	// The number of bytes to write or read.
+	Size          int64 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignScratchRequest) Reset() {
+	*x = SignScratchRequest{}
+	mi := &file_runink_v1_artifact_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignScratchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignScratchRequest) ProtoMessage() {}
+
+func (x *SignScratchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_artifact_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignScratchRequest.ProtoReflect.Descriptor instead.
+func (*SignScratchRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SignScratchRequest) GetKey() *SliceKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *SignScratchRequest) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *SignScratchRequest) GetObject() int64 {
+	if x != nil {
+		return x.Object
+	}
+	return 0
+}
+
+func (x *SignScratchRequest) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
 type BlobBacklogRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Upto          uint64                 `protobuf:"varint,1,opt,name=upto,proto3" json:"upto,omitempty"` // blobs registered after this log index do not have to be on the node's disk
@@ -250,7 +319,7 @@ type BlobBacklogRequest struct {
 
 func (x *BlobBacklogRequest) Reset() {
 	*x = BlobBacklogRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[4]
+	mi := &file_runink_v1_artifact_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -262,7 +331,7 @@ func (x *BlobBacklogRequest) String() string {
 func (*BlobBacklogRequest) ProtoMessage() {}
 
 func (x *BlobBacklogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[4]
+	mi := &file_runink_v1_artifact_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -275,7 +344,7 @@ func (x *BlobBacklogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobBacklogRequest.ProtoReflect.Descriptor instead.
 func (*BlobBacklogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *BlobBacklogRequest) GetUpto() uint64 {
@@ -298,7 +367,7 @@ type BlobBacklog struct {
 
 func (x *BlobBacklog) Reset() {
 	*x = BlobBacklog{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[5]
+	mi := &file_runink_v1_artifact_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -310,7 +379,7 @@ func (x *BlobBacklog) String() string {
 func (*BlobBacklog) ProtoMessage() {}
 
 func (x *BlobBacklog) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[5]
+	mi := &file_runink_v1_artifact_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -323,7 +392,7 @@ func (x *BlobBacklog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobBacklog.ProtoReflect.Descriptor instead.
 func (*BlobBacklog) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BlobBacklog) GetNode() string {
@@ -369,7 +438,7 @@ type GetBlobStoreRequest struct {
 
 func (x *GetBlobStoreRequest) Reset() {
 	*x = GetBlobStoreRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[6]
+	mi := &file_runink_v1_artifact_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -381,7 +450,7 @@ func (x *GetBlobStoreRequest) String() string {
 func (*GetBlobStoreRequest) ProtoMessage() {}
 
 func (x *GetBlobStoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[6]
+	mi := &file_runink_v1_artifact_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -394,7 +463,7 @@ func (x *GetBlobStoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobStoreRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobStoreRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{7}
 }
 
 type BlobStore struct {
@@ -415,7 +484,7 @@ type BlobStore struct {
 
 func (x *BlobStore) Reset() {
 	*x = BlobStore{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[7]
+	mi := &file_runink_v1_artifact_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -427,7 +496,7 @@ func (x *BlobStore) String() string {
 func (*BlobStore) ProtoMessage() {}
 
 func (x *BlobStore) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[7]
+	mi := &file_runink_v1_artifact_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -440,7 +509,7 @@ func (x *BlobStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobStore.ProtoReflect.Descriptor instead.
 func (*BlobStore) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *BlobStore) GetUri() string {
@@ -515,7 +584,7 @@ type SetBlobStoreRequest struct {
 
 func (x *SetBlobStoreRequest) Reset() {
 	*x = SetBlobStoreRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[8]
+	mi := &file_runink_v1_artifact_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -527,7 +596,7 @@ func (x *SetBlobStoreRequest) String() string {
 func (*SetBlobStoreRequest) ProtoMessage() {}
 
 func (x *SetBlobStoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[8]
+	mi := &file_runink_v1_artifact_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -540,7 +609,7 @@ func (x *SetBlobStoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBlobStoreRequest.ProtoReflect.Descriptor instead.
 func (*SetBlobStoreRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SetBlobStoreRequest) GetRequestId() string {
@@ -600,7 +669,7 @@ type CommittedIndexRequest struct {
 
 func (x *CommittedIndexRequest) Reset() {
 	*x = CommittedIndexRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[9]
+	mi := &file_runink_v1_artifact_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -612,7 +681,7 @@ func (x *CommittedIndexRequest) String() string {
 func (*CommittedIndexRequest) ProtoMessage() {}
 
 func (x *CommittedIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[9]
+	mi := &file_runink_v1_artifact_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -625,7 +694,7 @@ func (x *CommittedIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedIndexRequest.ProtoReflect.Descriptor instead.
 func (*CommittedIndexRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{10}
 }
 
 type CommittedIndexResponse struct {
@@ -637,7 +706,7 @@ type CommittedIndexResponse struct {
 
 func (x *CommittedIndexResponse) Reset() {
 	*x = CommittedIndexResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[10]
+	mi := &file_runink_v1_artifact_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +718,7 @@ func (x *CommittedIndexResponse) String() string {
 func (*CommittedIndexResponse) ProtoMessage() {}
 
 func (x *CommittedIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[10]
+	mi := &file_runink_v1_artifact_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +731,7 @@ func (x *CommittedIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedIndexResponse.ProtoReflect.Descriptor instead.
 func (*CommittedIndexResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CommittedIndexResponse) GetIndex() uint64 {
@@ -682,7 +751,7 @@ type OpenRejectedRequest struct {
 
 func (x *OpenRejectedRequest) Reset() {
 	*x = OpenRejectedRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[11]
+	mi := &file_runink_v1_artifact_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -694,7 +763,7 @@ func (x *OpenRejectedRequest) String() string {
 func (*OpenRejectedRequest) ProtoMessage() {}
 
 func (x *OpenRejectedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[11]
+	mi := &file_runink_v1_artifact_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -707,7 +776,7 @@ func (x *OpenRejectedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenRejectedRequest.ProtoReflect.Descriptor instead.
 func (*OpenRejectedRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *OpenRejectedRequest) GetRun() string {
@@ -733,7 +802,7 @@ type OpenRejectedResponse struct {
 
 func (x *OpenRejectedResponse) Reset() {
 	*x = OpenRejectedResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[12]
+	mi := &file_runink_v1_artifact_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -745,7 +814,7 @@ func (x *OpenRejectedResponse) String() string {
 func (*OpenRejectedResponse) ProtoMessage() {}
 
 func (x *OpenRejectedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[12]
+	mi := &file_runink_v1_artifact_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -758,7 +827,7 @@ func (x *OpenRejectedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenRejectedResponse.ProtoReflect.Descriptor instead.
 func (*OpenRejectedResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *OpenRejectedResponse) GetData() []byte {
@@ -781,7 +850,7 @@ type StatBlobRequest struct {
 
 func (x *StatBlobRequest) Reset() {
 	*x = StatBlobRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[13]
+	mi := &file_runink_v1_artifact_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -793,7 +862,7 @@ func (x *StatBlobRequest) String() string {
 func (*StatBlobRequest) ProtoMessage() {}
 
 func (x *StatBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[13]
+	mi := &file_runink_v1_artifact_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -806,7 +875,7 @@ func (x *StatBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatBlobRequest.ProtoReflect.Descriptor instead.
 func (*StatBlobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StatBlobRequest) GetDigest() string {
@@ -842,7 +911,7 @@ type StatBlobResponse struct {
 
 func (x *StatBlobResponse) Reset() {
 	*x = StatBlobResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[14]
+	mi := &file_runink_v1_artifact_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +923,7 @@ func (x *StatBlobResponse) String() string {
 func (*StatBlobResponse) ProtoMessage() {}
 
 func (x *StatBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[14]
+	mi := &file_runink_v1_artifact_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +936,7 @@ func (x *StatBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatBlobResponse.ProtoReflect.Descriptor instead.
 func (*StatBlobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StatBlobResponse) GetSize() int64 {
@@ -916,7 +985,7 @@ type UploadBlobRequest struct {
 
 func (x *UploadBlobRequest) Reset() {
 	*x = UploadBlobRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[15]
+	mi := &file_runink_v1_artifact_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -928,7 +997,7 @@ func (x *UploadBlobRequest) String() string {
 func (*UploadBlobRequest) ProtoMessage() {}
 
 func (x *UploadBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[15]
+	mi := &file_runink_v1_artifact_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -941,7 +1010,7 @@ func (x *UploadBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadBlobRequest.ProtoReflect.Descriptor instead.
 func (*UploadBlobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UploadBlobRequest) GetDigest() string {
@@ -998,7 +1067,7 @@ type UploadBlobResponse struct {
 
 func (x *UploadBlobResponse) Reset() {
 	*x = UploadBlobResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[16]
+	mi := &file_runink_v1_artifact_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1010,7 +1079,7 @@ func (x *UploadBlobResponse) String() string {
 func (*UploadBlobResponse) ProtoMessage() {}
 
 func (x *UploadBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[16]
+	mi := &file_runink_v1_artifact_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1023,7 +1092,7 @@ func (x *UploadBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadBlobResponse.ProtoReflect.Descriptor instead.
 func (*UploadBlobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UploadBlobResponse) GetDigest() string {
@@ -1071,7 +1140,7 @@ type DownloadBlobRequest struct {
 
 func (x *DownloadBlobRequest) Reset() {
 	*x = DownloadBlobRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[17]
+	mi := &file_runink_v1_artifact_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1152,7 @@ func (x *DownloadBlobRequest) String() string {
 func (*DownloadBlobRequest) ProtoMessage() {}
 
 func (x *DownloadBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[17]
+	mi := &file_runink_v1_artifact_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1165,7 @@ func (x *DownloadBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadBlobRequest.ProtoReflect.Descriptor instead.
 func (*DownloadBlobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DownloadBlobRequest) GetDigest() string {
@@ -1162,7 +1231,7 @@ type DownloadBlobResponse struct {
 
 func (x *DownloadBlobResponse) Reset() {
 	*x = DownloadBlobResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[18]
+	mi := &file_runink_v1_artifact_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +1243,7 @@ func (x *DownloadBlobResponse) String() string {
 func (*DownloadBlobResponse) ProtoMessage() {}
 
 func (x *DownloadBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[18]
+	mi := &file_runink_v1_artifact_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +1256,7 @@ func (x *DownloadBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadBlobResponse.ProtoReflect.Descriptor instead.
 func (*DownloadBlobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DownloadBlobResponse) GetData() []byte {
@@ -1222,7 +1291,7 @@ var File_runink_v1_artifact_proto protoreflect.FileDescriptor
 
 const file_runink_v1_artifact_proto_rawDesc = "" +
 	"\n" +
-	"\x18runink/v1/artifact.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\"\xae\x01\n" +
+	"\x18runink/v1/artifact.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15runink/v1/agent.proto\"\xae\x01\n" +
 	"\rSignedRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12?\n" +
 	"\aheaders\x18\x02 \x03(\v2%.runink.v1.SignedRequest.HeadersEntryR\aheaders\x12\x0e\n" +
@@ -1238,7 +1307,13 @@ const file_runink_v1_artifact_proto_rawDesc = "" +
 	"\x11GrantBlobResponse\x12*\n" +
 	"\x03put\x18\x01 \x01(\v2\x18.runink.v1.SignedRequestR\x03put\x12(\n" +
 	"\x10confirm_after_ms\x18\x02 \x01(\x03R\x0econfirmAfterMs\"\x15\n" +
-	"\x13ConfirmBlobResponse\"(\n" +
+	"\x13ConfirmBlobResponse\"\xba\x01\n" +
+	"\x12SignScratchRequest\x12-\n" +
+	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\x121\n" +
+	"\x06method\x18\x02 \x01(\tB\x19\xbaH\x16r\x142\x12^(PUT|GET|DELETE)$R\x06method\x12\x1f\n" +
+	"\x06object\x18\x03 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x06object\x12!\n" +
+	"\x04size\x18\x04 \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\x80\x80\x80\x80\x04(\x00R\x04size\"(\n" +
 	"\x12BlobBacklogRequest\x12\x12\n" +
 	"\x04upto\x18\x01 \x01(\x04R\x04upto\"{\n" +
 	"\vBlobBacklog\x12\x12\n" +
@@ -1307,7 +1382,7 @@ const file_runink_v1_artifact_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12%\n" +
 	"\x0emasked_columns\x18\x03 \x03(\tR\rmaskedColumns\x12*\n" +
-	"\x03get\x18\x04 \x01(\v2\x18.runink.v1.SignedRequestR\x03get2\xaf\x06\n" +
+	"\x03get\x18\x04 \x01(\v2\x18.runink.v1.SignedRequestR\x03get2\xf7\x06\n" +
 	"\x0fArtifactService\x12?\n" +
 	"\x04Stat\x12\x1a.runink.v1.StatBlobRequest\x1a\x1b.runink.v1.StatBlobResponse\x12G\n" +
 	"\x06Upload\x12\x1c.runink.v1.UploadBlobRequest\x1a\x1d.runink.v1.UploadBlobResponse(\x01\x12M\n" +
@@ -1316,7 +1391,8 @@ const file_runink_v1_artifact_proto_rawDesc = "" +
 	"\fOpenRejected\x12\x1e.runink.v1.OpenRejectedRequest\x1a\x1f.runink.v1.OpenRejectedResponse0\x01\x12P\n" +
 	"\tCommitted\x12 .runink.v1.CommittedIndexRequest\x1a!.runink.v1.CommittedIndexResponse\x12C\n" +
 	"\x05Grant\x12\x1c.runink.v1.DirectBlobRequest\x1a\x1c.runink.v1.GrantBlobResponse\x12G\n" +
-	"\aConfirm\x12\x1c.runink.v1.DirectBlobRequest\x1a\x1e.runink.v1.ConfirmBlobResponse\x12@\n" +
+	"\aConfirm\x12\x1c.runink.v1.DirectBlobRequest\x1a\x1e.runink.v1.ConfirmBlobResponse\x12F\n" +
+	"\vSignScratch\x12\x1d.runink.v1.SignScratchRequest\x1a\x18.runink.v1.SignedRequest\x12@\n" +
 	"\aBacklog\x12\x1d.runink.v1.BlobBacklogRequest\x1a\x16.runink.v1.BlobBacklog\x12@\n" +
 	"\bGetStore\x12\x1e.runink.v1.GetBlobStoreRequest\x1a\x14.runink.v1.BlobStore\x12@\n" +
 	"\bSetStore\x12\x1e.runink.v1.SetBlobStoreRequest\x1a\x14.runink.v1.BlobStoreB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
@@ -1333,61 +1409,66 @@ func file_runink_v1_artifact_proto_rawDescGZIP() []byte {
 	return file_runink_v1_artifact_proto_rawDescData
 }
 
-var file_runink_v1_artifact_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_runink_v1_artifact_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_runink_v1_artifact_proto_goTypes = []any{
 	(*SignedRequest)(nil),          // 0: runink.v1.SignedRequest
 	(*DirectBlobRequest)(nil),      // 1: runink.v1.DirectBlobRequest
 	(*GrantBlobResponse)(nil),      // 2: runink.v1.GrantBlobResponse
 	(*ConfirmBlobResponse)(nil),    // 3: runink.v1.ConfirmBlobResponse
-	(*BlobBacklogRequest)(nil),     // 4: runink.v1.BlobBacklogRequest
-	(*BlobBacklog)(nil),            // 5: runink.v1.BlobBacklog
-	(*GetBlobStoreRequest)(nil),    // 6: runink.v1.GetBlobStoreRequest
-	(*BlobStore)(nil),              // 7: runink.v1.BlobStore
-	(*SetBlobStoreRequest)(nil),    // 8: runink.v1.SetBlobStoreRequest
-	(*CommittedIndexRequest)(nil),  // 9: runink.v1.CommittedIndexRequest
-	(*CommittedIndexResponse)(nil), // 10: runink.v1.CommittedIndexResponse
-	(*OpenRejectedRequest)(nil),    // 11: runink.v1.OpenRejectedRequest
-	(*OpenRejectedResponse)(nil),   // 12: runink.v1.OpenRejectedResponse
-	(*StatBlobRequest)(nil),        // 13: runink.v1.StatBlobRequest
-	(*StatBlobResponse)(nil),       // 14: runink.v1.StatBlobResponse
-	(*UploadBlobRequest)(nil),      // 15: runink.v1.UploadBlobRequest
-	(*UploadBlobResponse)(nil),     // 16: runink.v1.UploadBlobResponse
-	(*DownloadBlobRequest)(nil),    // 17: runink.v1.DownloadBlobRequest
-	(*DownloadBlobResponse)(nil),   // 18: runink.v1.DownloadBlobResponse
-	nil,                            // 19: runink.v1.SignedRequest.HeadersEntry
+	(*SignScratchRequest)(nil),     // 4: runink.v1.SignScratchRequest
+	(*BlobBacklogRequest)(nil),     // 5: runink.v1.BlobBacklogRequest
+	(*BlobBacklog)(nil),            // 6: runink.v1.BlobBacklog
+	(*GetBlobStoreRequest)(nil),    // 7: runink.v1.GetBlobStoreRequest
+	(*BlobStore)(nil),              // 8: runink.v1.BlobStore
+	(*SetBlobStoreRequest)(nil),    // 9: runink.v1.SetBlobStoreRequest
+	(*CommittedIndexRequest)(nil),  // 10: runink.v1.CommittedIndexRequest
+	(*CommittedIndexResponse)(nil), // 11: runink.v1.CommittedIndexResponse
+	(*OpenRejectedRequest)(nil),    // 12: runink.v1.OpenRejectedRequest
+	(*OpenRejectedResponse)(nil),   // 13: runink.v1.OpenRejectedResponse
+	(*StatBlobRequest)(nil),        // 14: runink.v1.StatBlobRequest
+	(*StatBlobResponse)(nil),       // 15: runink.v1.StatBlobResponse
+	(*UploadBlobRequest)(nil),      // 16: runink.v1.UploadBlobRequest
+	(*UploadBlobResponse)(nil),     // 17: runink.v1.UploadBlobResponse
+	(*DownloadBlobRequest)(nil),    // 18: runink.v1.DownloadBlobRequest
+	(*DownloadBlobResponse)(nil),   // 19: runink.v1.DownloadBlobResponse
+	nil,                            // 20: runink.v1.SignedRequest.HeadersEntry
+	(*SliceKey)(nil),               // 21: runink.v1.SliceKey
 }
 var file_runink_v1_artifact_proto_depIdxs = []int32{
-	19, // 0: runink.v1.SignedRequest.headers:type_name -> runink.v1.SignedRequest.HeadersEntry
+	20, // 0: runink.v1.SignedRequest.headers:type_name -> runink.v1.SignedRequest.HeadersEntry
 	0,  // 1: runink.v1.GrantBlobResponse.put:type_name -> runink.v1.SignedRequest
-	5,  // 2: runink.v1.BlobStore.backlogs:type_name -> runink.v1.BlobBacklog
-	0,  // 3: runink.v1.DownloadBlobResponse.get:type_name -> runink.v1.SignedRequest
-	13, // 4: runink.v1.ArtifactService.Stat:input_type -> runink.v1.StatBlobRequest
-	15, // 5: runink.v1.ArtifactService.Upload:input_type -> runink.v1.UploadBlobRequest
-	17, // 6: runink.v1.ArtifactService.Download:input_type -> runink.v1.DownloadBlobRequest
-	15, // 7: runink.v1.ArtifactService.Replicate:input_type -> runink.v1.UploadBlobRequest
-	11, // 8: runink.v1.ArtifactService.OpenRejected:input_type -> runink.v1.OpenRejectedRequest
-	9,  // 9: runink.v1.ArtifactService.Committed:input_type -> runink.v1.CommittedIndexRequest
-	1,  // 10: runink.v1.ArtifactService.Grant:input_type -> runink.v1.DirectBlobRequest
-	1,  // 11: runink.v1.ArtifactService.Confirm:input_type -> runink.v1.DirectBlobRequest
-	4,  // 12: runink.v1.ArtifactService.Backlog:input_type -> runink.v1.BlobBacklogRequest
-	6,  // 13: runink.v1.ArtifactService.GetStore:input_type -> runink.v1.GetBlobStoreRequest
-	8,  // 14: runink.v1.ArtifactService.SetStore:input_type -> runink.v1.SetBlobStoreRequest
-	14, // 15: runink.v1.ArtifactService.Stat:output_type -> runink.v1.StatBlobResponse
-	16, // 16: runink.v1.ArtifactService.Upload:output_type -> runink.v1.UploadBlobResponse
-	18, // 17: runink.v1.ArtifactService.Download:output_type -> runink.v1.DownloadBlobResponse
-	16, // 18: runink.v1.ArtifactService.Replicate:output_type -> runink.v1.UploadBlobResponse
-	12, // 19: runink.v1.ArtifactService.OpenRejected:output_type -> runink.v1.OpenRejectedResponse
-	10, // 20: runink.v1.ArtifactService.Committed:output_type -> runink.v1.CommittedIndexResponse
-	2,  // 21: runink.v1.ArtifactService.Grant:output_type -> runink.v1.GrantBlobResponse
-	3,  // 22: runink.v1.ArtifactService.Confirm:output_type -> runink.v1.ConfirmBlobResponse
-	5,  // 23: runink.v1.ArtifactService.Backlog:output_type -> runink.v1.BlobBacklog
-	7,  // 24: runink.v1.ArtifactService.GetStore:output_type -> runink.v1.BlobStore
-	7,  // 25: runink.v1.ArtifactService.SetStore:output_type -> runink.v1.BlobStore
-	15, // [15:26] is the sub-list for method output_type
-	4,  // [4:15] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	21, // 2: runink.v1.SignScratchRequest.key:type_name -> runink.v1.SliceKey
+	6,  // 3: runink.v1.BlobStore.backlogs:type_name -> runink.v1.BlobBacklog
+	0,  // 4: runink.v1.DownloadBlobResponse.get:type_name -> runink.v1.SignedRequest
+	14, // 5: runink.v1.ArtifactService.Stat:input_type -> runink.v1.StatBlobRequest
+	16, // 6: runink.v1.ArtifactService.Upload:input_type -> runink.v1.UploadBlobRequest
+	18, // 7: runink.v1.ArtifactService.Download:input_type -> runink.v1.DownloadBlobRequest
+	16, // 8: runink.v1.ArtifactService.Replicate:input_type -> runink.v1.UploadBlobRequest
+	12, // 9: runink.v1.ArtifactService.OpenRejected:input_type -> runink.v1.OpenRejectedRequest
+	10, // 10: runink.v1.ArtifactService.Committed:input_type -> runink.v1.CommittedIndexRequest
+	1,  // 11: runink.v1.ArtifactService.Grant:input_type -> runink.v1.DirectBlobRequest
+	1,  // 12: runink.v1.ArtifactService.Confirm:input_type -> runink.v1.DirectBlobRequest
+	4,  // 13: runink.v1.ArtifactService.SignScratch:input_type -> runink.v1.SignScratchRequest
+	5,  // 14: runink.v1.ArtifactService.Backlog:input_type -> runink.v1.BlobBacklogRequest
+	7,  // 15: runink.v1.ArtifactService.GetStore:input_type -> runink.v1.GetBlobStoreRequest
+	9,  // 16: runink.v1.ArtifactService.SetStore:input_type -> runink.v1.SetBlobStoreRequest
+	15, // 17: runink.v1.ArtifactService.Stat:output_type -> runink.v1.StatBlobResponse
+	17, // 18: runink.v1.ArtifactService.Upload:output_type -> runink.v1.UploadBlobResponse
+	19, // 19: runink.v1.ArtifactService.Download:output_type -> runink.v1.DownloadBlobResponse
+	17, // 20: runink.v1.ArtifactService.Replicate:output_type -> runink.v1.UploadBlobResponse
+	13, // 21: runink.v1.ArtifactService.OpenRejected:output_type -> runink.v1.OpenRejectedResponse
+	11, // 22: runink.v1.ArtifactService.Committed:output_type -> runink.v1.CommittedIndexResponse
+	2,  // 23: runink.v1.ArtifactService.Grant:output_type -> runink.v1.GrantBlobResponse
+	3,  // 24: runink.v1.ArtifactService.Confirm:output_type -> runink.v1.ConfirmBlobResponse
+	0,  // 25: runink.v1.ArtifactService.SignScratch:output_type -> runink.v1.SignedRequest
+	6,  // 26: runink.v1.ArtifactService.Backlog:output_type -> runink.v1.BlobBacklog
+	8,  // 27: runink.v1.ArtifactService.GetStore:output_type -> runink.v1.BlobStore
+	8,  // 28: runink.v1.ArtifactService.SetStore:output_type -> runink.v1.BlobStore
+	17, // [17:29] is the sub-list for method output_type
+	5,  // [5:17] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_artifact_proto_init() }
@@ -1395,13 +1476,14 @@ func file_runink_v1_artifact_proto_init() {
 	if File_runink_v1_artifact_proto != nil {
 		return
 	}
+	file_runink_v1_agent_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_artifact_proto_rawDesc), len(file_runink_v1_artifact_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

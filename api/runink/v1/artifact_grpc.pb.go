@@ -27,6 +27,7 @@ const (
 	ArtifactService_Committed_FullMethodName    = "/runink.v1.ArtifactService/Committed"
 	ArtifactService_Grant_FullMethodName        = "/runink.v1.ArtifactService/Grant"
 	ArtifactService_Confirm_FullMethodName      = "/runink.v1.ArtifactService/Confirm"
+	ArtifactService_SignScratch_FullMethodName  = "/runink.v1.ArtifactService/SignScratch"
 	ArtifactService_Backlog_FullMethodName      = "/runink.v1.ArtifactService/Backlog"
 	ArtifactService_GetStore_FullMethodName     = "/runink.v1.ArtifactService/GetStore"
 	ArtifactService_SetStore_FullMethodName     = "/runink.v1.ArtifactService/SetStore"
@@ -60,6 +61,8 @@ type ArtifactServiceClient interface {
 	// Confirm checks that a blob written by a node exists in the S3 store, and registers the blob unless it is
 	// temporary.
 	Confirm(ctx context.Context, in *DirectBlobRequest, opts ...grpc.CallOption) (*ConfirmBlobResponse, error)
+	// SignScratch lets a node without a disk access one object in the S3 store that holds temporary files of a slice.
+	SignScratch(ctx context.Context, in *SignScratchRequest, opts ...grpc.CallOption) (*SignedRequest, error)
 	// Backlog reports what the called control node has yet to migrate. Only control nodes may call it.
 	Backlog(ctx context.Context, in *BlobBacklogRequest, opts ...grpc.CallOption) (*BlobBacklog, error)
 	// GetStore returns where the cluster stores blobs, and the progress of any migration.
@@ -180,6 +183,16 @@ func (c *artifactServiceClient) Confirm(ctx context.Context, in *DirectBlobReque
 	return out, nil
 }
 
+func (c *artifactServiceClient) SignScratch(ctx context.Context, in *SignScratchRequest, opts ...grpc.CallOption) (*SignedRequest, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SignedRequest)
+	err := c.cc.Invoke(ctx, ArtifactService_SignScratch_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *artifactServiceClient) Backlog(ctx context.Context, in *BlobBacklogRequest, opts ...grpc.CallOption) (*BlobBacklog, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(BlobBacklog)
@@ -238,6 +251,8 @@ type ArtifactServiceServer interface {
 	// Confirm checks that a blob written by a node exists in the S3 store, and registers the blob unless it is
 	// temporary.
 	Confirm(context.Context, *DirectBlobRequest) (*ConfirmBlobResponse, error)
+	// SignScratch lets a node without a disk access one object in the S3 store that holds temporary files of a slice.
+	SignScratch(context.Context, *SignScratchRequest) (*SignedRequest, error)
 	// Backlog reports what the called control node has yet to migrate. Only control nodes may call it.
 	Backlog(context.Context, *BlobBacklogRequest) (*BlobBacklog, error)
 	// GetStore returns where the cluster stores blobs, and the progress of any migration.
@@ -277,6 +292,9 @@ func (UnimplementedArtifactServiceServer) Grant(context.Context, *DirectBlobRequ
 }
 func (UnimplementedArtifactServiceServer) Confirm(context.Context, *DirectBlobRequest) (*ConfirmBlobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Confirm not implemented")
+}
+func (UnimplementedArtifactServiceServer) SignScratch(context.Context, *SignScratchRequest) (*SignedRequest, error) {
+	return nil, status.Error(codes.Unimplemented, "method SignScratch not implemented")
 }
 func (UnimplementedArtifactServiceServer) Backlog(context.Context, *BlobBacklogRequest) (*BlobBacklog, error) {
 	return nil, status.Error(codes.Unimplemented, "method Backlog not implemented")
@@ -416,6 +434,24 @@ func _ArtifactService_Confirm_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ArtifactService_SignScratch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SignScratchRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ArtifactServiceServer).SignScratch(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ArtifactService_SignScratch_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ArtifactServiceServer).SignScratch(ctx, req.(*SignScratchRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ArtifactService_Backlog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(BlobBacklogRequest)
 	if err := dec(in); err != nil {
@@ -492,6 +528,10 @@ var ArtifactService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Confirm",
 			Handler:    _ArtifactService_Confirm_Handler,
+		},
+		{
+			MethodName: "SignScratch",
+			Handler:    _ArtifactService_SignScratch_Handler,
 		},
 		{
 			MethodName: "Backlog",

@@ -39,6 +39,7 @@ func Service() service.Definition {
 			v1.ArtifactService_Committed_FullMethodName:    {Allow: []service.Role{service.Control}},
 			v1.ArtifactService_Grant_FullMethodName:        {Allow: service.NodeRoles(), Herd: service.InHandler},
 			v1.ArtifactService_Confirm_FullMethodName:      {Allow: service.NodeRoles(), Herd: service.InHandler},
+			v1.ArtifactService_SignScratch_FullMethodName:  {Allow: service.NodeRoles()},
 			v1.ArtifactService_Backlog_FullMethodName:      {Allow: []service.Role{service.Control}, Route: service.ToAny},
 			v1.ArtifactService_GetStore_FullMethodName:     {Allow: operators},
 			v1.ArtifactService_SetStore_FullMethodName:     {Allow: operators},

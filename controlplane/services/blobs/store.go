@@ -187,6 +187,7 @@ func (s *server) detachStore(ctx context.Context, principal, requestID string, r
 func (s *server) Lead(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.h.Blobs.SweepObjects(ctx) })
+	g.Go(func() error { return s.h.Blobs.SweepScratch(ctx, isRunning) })
 	g.Go(func() error {
 		for ctx.Err() == nil {
 			if err := s.finishMoveToEmbedded(ctx); err != nil && !errors.Is(err, barn.ErrCompacted) {
