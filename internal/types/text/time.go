@@ -29,6 +29,11 @@ func Time(b []byte, layout string) (time.Time, error) {
 		}
 		return time.Time{}, errISO
 	}
+	if layout == time.DateOnly && len(b) == len(layout) && b[4] == '-' { // Package time takes several times as long.
+		if t, ok := parseISO(b); ok {
+			return t, nil
+		}
+	}
 	// Parse in UTC, so that zone names are not resolved against this machine's local zone.
 	t, err := time.ParseInLocation(layout, unsafeString(b), time.UTC)
 	if err != nil {

@@ -108,47 +108,76 @@ func multiFilePattern(b *plan.Block, dir string, params map[string]string) (stri
 	return path, nil
 }
 
-// fileNamer determines which file each row goes to. It belongs to one worker.
-type fileNamer struct {
-	enc    *multiFileEncoder
-	lines  *jsonl.Scanner
-	values [][]byte // by index in multiFileEncoder.template
-	key    []byte
-	cache  map[string]string // file names by key
+// fileRows holds the rows of a batch that go to one file.
+type fileRows struct {
+	name string
+	rows []int32
 }
 
-func newFileNamer(m *multiFileEncoder) *fileNamer {
-	return &fileNamer{enc: m, lines: jsonl.NewScanner(nil), values: make([][]byte, len(m.template)), cache: map[string]string{}}
+// rowsByFile groups the rows of a batch by their file, in the order of the files' first rows. It formats a name only
+// once for equal values.
+func (m *multiFileEncoder) rowsByFile(b *vector.Batch, reject func(row int, err error)) (all []*fileRows) {
+	var (
+		named vector.Batch // has only the columns in the name
+		keys  []*vector.Vector
+	)
+	named.ResetFrom(b, len(b.Cols))
+	for i, isInName := range m.inFileName {
+		if isInName {
+			named.Cols[i], keys = b.Cols[i], append(keys, b.Cols[i])
+		}
+	}
+	byHash, byName := map[uint64]*fileRows{}, map[string]*fileRows{}
+	for row, hash := range vector.Hash(nil, keys, b.Len) {
+		file := byHash[hash]
+		if file == nil || !haveSameKeys(keys, row, int(file.rows[0])) {
+			name, err := m.nameOf(&named, row)
+			if err != nil {
+				reject(row, err)
+				continue
+			}
+			if file = byName[name]; file == nil {
+				file = &fileRows{name: name}
+				byName[name], all = file, append(all, file)
+			}
+			byHash[hash] = file
+		}
+		file.rows = append(file.rows, int32(row))
+	}
+	return all
 }
 
-// nameOf returns the name of a row's file. row is the row as one line of JSON.
-func (n *fileNamer) nameOf(row []byte) (string, error) {
-	clear(n.values)
-	n.lines.Reset(row, 0, nil)
-	n.lines.NextLine()
-	for n.lines.NextKey() {
-		value := n.lines.Raw()
-		for i := 1; i < len(n.enc.template); i += 2 {
-			if n.enc.template[i] == string(n.lines.Key()) {
-				n.values[i] = value
+func haveSameKeys(keys []*vector.Vector, a, b int) bool {
+	for _, v := range keys {
+		if !vector.Same(v, a, v, b) {
+			return false
+		}
+	}
+	return true
+}
+
+// nameOf returns the name of a row's file.
+func (m *multiFileEncoder) nameOf(b *vector.Batch, row int) (string, error) {
+	text, err := m.json.AppendJSON(nil, b, row)
+	if err != nil {
+		return "", err
+	}
+	values := make([][]byte, len(m.template))
+	line := jsonl.NewScanner(nil)
+	line.Reset(text, 0, nil)
+	line.NextLine()
+	for line.NextKey() {
+		value := line.Raw()
+		for i := 1; i < len(m.template); i += 2 {
+			if m.template[i] == string(line.Key()) {
+				values[i] = value
 			}
 		}
 	}
-	if _, err := n.lines.EndLine(); err != nil {
+	if _, err := line.EndLine(); err != nil {
 		return "", err
 	}
-	n.key = n.key[:0]
-	for i := 1; i < len(n.values); i += 2 {
-		n.key = append(append(n.key, n.values[i]...), '\n')
-	}
-	if name, ok := n.cache[string(n.key)]; ok {
-		return name, nil
-	}
-	name, err := n.enc.fileName(n.values)
-	if err == nil {
-		n.cache[string(n.key)] = name
-	}
-	return name, err
+	return m.fileName(values)
 }
 
 // fileName returns the file name for the given JSON-encoded column values.
@@ -215,20 +244,7 @@ func (m *multiFileEncoder) header() []byte { return nil }
 // Encode appends one piece (see cutPiece) for each file. It keeps no state, because the archive may be written by
 // another process.
 func (m *multiFileEncoder) Encode(dst []byte, b *vector.Batch, reject func(row int, err error)) []byte {
-	var (
-		order []string
-		rows  = map[string][]int32{}
-		names = newFileNamer(m)
-		row   []byte
-		part  vector.Batch
-		keys  vector.Batch
-	)
-	keys.ResetFrom(b, len(b.Cols))
-	for i, names := range m.inFileName {
-		if names {
-			keys.Cols[i] = b.Cols[i]
-		}
-	}
+	files := m.rowsByFile(b, reject)
 	if m.stored != nil {
 		all := b
 		b = new(vector.Batch)
@@ -237,26 +253,12 @@ func (m *multiFileEncoder) Encode(dst []byte, b *vector.Batch, reject func(row i
 			b.Cols[i] = all.Cols[column]
 		}
 	}
-	for i := range b.Len {
-		var name string
-		var err error
-		if row, err = m.json.AppendJSON(row[:0], &keys, i); err == nil {
-			name, err = names.nameOf(row)
-		}
-		if err != nil {
-			reject(i, err)
-			continue
-		}
-		if rows[name] == nil {
-			order = append(order, name)
-		}
-		rows[name] = append(rows[name], int32(i))
-	}
-	for _, name := range order {
-		part.Pick(b, rows[name], nil)
-		dst = append(binary.LittleEndian.AppendUint32(dst, uint32(len(name))), name...)
+	var part vector.Batch
+	for _, file := range files {
+		part.Pick(b, file.rows, nil)
+		dst = appendPrefixed(dst, []byte(file.name))
 		at := len(dst) + 4
-		dst = m.Encoder.Encode(append(dst, 0, 0, 0, 0), &part, func(i int, err error) { reject(int(rows[name][i]), err) })
+		dst = m.Encoder.Encode(append(dst, 0, 0, 0, 0), &part, func(i int, err error) { reject(int(file.rows[i]), err) })
 		binary.LittleEndian.PutUint32(dst[at-4:], uint32(len(dst)-at))
 	}
 	return dst

@@ -58,6 +58,9 @@ type pieceFunc func(name, records []byte) error
 
 func (s *pieceSorter) add(name, records []byte) error {
 	s.offsets = append(s.offsets, len(s.pieces))
+	if size := 2*piecePrefixSize + len(name) + len(records); size > cap(s.pieces)-len(s.pieces) {
+		s.pieces = slices.Grow(s.pieces, size+min(3*len(s.pieces), s.runBytes-len(s.pieces))) // append would copy a run five times
+	}
 	s.pieces = appendPrefixed(appendPrefixed(s.pieces, name), records)
 	if len(s.pieces) < s.runBytes {
 		return nil

@@ -2,9 +2,10 @@ package plaintext
 
 import (
 	"bufio"
-	"compress/gzip"
 	"errors"
 	"io"
+
+	"github.com/klauspost/compress/gzip"
 
 	"github.com/runink/runink/internal/errs"
 )
