@@ -131,8 +131,24 @@ func (t *taskRun) captureStaged(ctx context.Context, b *block) error {
 		}
 		return nil
 	}
-	x.write = t.bucketRecords(b, &sink.Output, t.Buckets)
+	x.write = t.encodeEarly(b, &sink.Output)
 	return nil
+}
+
+// encodeEarly is like bucketRecords, but encodes the records first if it can; see files.EarlyEncoder.
+func (t *taskRun) encodeEarly(b *block, out *files.Output) func(records []byte) error {
+	var toBuckets func(records []byte) error
+	enc := out.NewEarlyEncoder(func(records []byte) error { return toBuckets(records) })
+	if enc == nil {
+		return t.bucketRecords(b, out, t.Buckets)
+	}
+	t.discards = append(t.discards, enc.Discard)
+	t.flushes = append(t.flushes, func() error { return t.blockError(b, enc.Finish()) })
+	toBuckets = t.bucketRecords(b, out, t.Buckets) // Its flush must come later.
+	return func(records []byte) error {
+		_, err := enc.Write(records)
+		return err
+	}
 }
 
 // bucketRecords returns a function that divides records among n partitions of ChannelRecords.

@@ -29,11 +29,18 @@ type Columnar interface {
 // Joinable is a Columnar whose file can be written by several processes. The file consists of FileHeader, segments
 // and FileFooter.
 type Joinable interface {
-	// CreateSegment starts a segment. Closing it writes what FileFooter needs to know about it to index.
+	// CreateSegment starts a segment. After each row group, it writes what FileFooter needs to know about that group
+	// to index, in one call.
 	CreateSegment(w, index io.Writer, fields []plan.Field) ColumnWriter
 	FileHeader() []byte
 	// FileFooter returns the end of a file, given the concatenated indexes of its segments.
 	FileFooter(index []byte, fields []plan.Field) ([]byte, error)
+}
+
+// SegmentAppender is implemented by the writers of a Joinable.
+type SegmentAppender interface {
+	// AppendSegment adds the rows of a segment, without encoding them again.
+	AppendSegment(content, index []byte) error
 }
 
 // SchemaOnly is a number of rows for Columnar.Inspect. It asks for no rows and no Table.ListsWithNulls.

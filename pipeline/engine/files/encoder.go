@@ -166,7 +166,13 @@ func (p *columnFileWriter) Write(data []byte) (int, error) {
 		}
 		rows, size := binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:])
 		b = b[batchHeaderSize:]
-		if err := p.ColumnWriter.Write(b[:size], int(rows)); err != nil {
+		var err error
+		if rows == encodedGroup {
+			err = p.appendGroup(b[:size])
+		} else {
+			err = p.ColumnWriter.Write(b[:size], int(rows))
+		}
+		if err != nil {
 			return 0, err
 		}
 		b = b[size:]

@@ -3,6 +3,7 @@ package parquet
 import (
 	"bytes"
 	"fmt"
+	"sync"
 
 	pqformat "github.com/parquet-go/parquet-go/format"
 
@@ -102,7 +103,13 @@ type rowGroup struct {
 	done   chan error
 }
 
+// idleGroups holds the groups of flushed files. A task that writes many files would otherwise grow new buffers for each.
+var idleGroups sync.Pool
+
 func newRowGroup(columns int) *rowGroup {
+	if g, ok := idleGroups.Get().(*rowGroup); ok && len(g.columns) == columns {
+		return g
+	}
 	return &rowGroup{columns: make([]columnBytes, columns), done: make(chan error, 1)}
 }
 

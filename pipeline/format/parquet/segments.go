@@ -29,18 +29,41 @@ func (Format) FileHeader() []byte { return []byte(Magic) }
 // FileFooter implements format.Joinable.
 func (f Format) FileFooter(index []byte, fields []plan.Field) ([]byte, error) {
 	joined, offset := footer{sink: f.sink}, int64(len(Magic))
+	err := eachGroup(index, func(g *pqformat.RowGroup) error {
+		start := offset
+		offset += g.TotalCompressedSize
+		return joined.add(g.Columns, int(g.NumRows), start)
+	})
+	if err != nil {
+		return nil, writeError(err)
+	}
+	trailer, err := joined.encode(fieldsOf(fields))
+	return trailer, writeError(err)
+}
+
+// AppendSegment implements format.SegmentAppender.
+func (w *fileWriter) AppendSegment(content, index []byte) error {
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	return w.fail(eachGroup(index, func(g *pqformat.RowGroup) error {
+		w.writeGroup(g.Columns, int(g.NumRows), content[:g.TotalCompressedSize])
+		content = content[g.TotalCompressedSize:]
+		return w.err
+	}))
+}
+
+func eachGroup(index []byte, visit func(*pqformat.RowGroup) error) error {
 	in := bytes.NewReader(index)
 	groups := thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(in))
 	for in.Len() > 0 {
 		var g pqformat.RowGroup
 		if err := groups.Decode(&g); err != nil {
-			return nil, writeError(err)
+			return err
 		}
-		if err := joined.add(g.Columns, int(g.NumRows), offset); err != nil {
-			return nil, writeError(err)
+		if err := visit(&g); err != nil {
+			return err
 		}
-		offset += g.TotalCompressedSize
 	}
-	trailer, err := joined.encode(fieldsOf(fields))
-	return trailer, writeError(err)
+	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"runtime/debug"
 
+	pqformat "github.com/parquet-go/parquet-go/format"
+
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
@@ -90,17 +92,26 @@ func (w *fileWriter) writeOldest() {
 	g := w.encoding[0]
 	w.encoding = append(w.encoding[:0], w.encoding[1:]...)
 	if w.fail(<-g.done) == nil {
-		var offset int64
-		if w.index == nil {
-			w.writeMagicOnce()
-			offset = w.size
-		}
-		if w.fail(w.footer.add(g.chunks, g.rows, offset)) == nil {
-			w.write(g.pages)
-		}
+		w.writeGroup(g.chunks, g.rows, g.pages)
 	}
 	g.reset()
 	w.free = append(w.free, g)
+}
+
+// writeGroup writes a row group. The offsets in chunks are relative to the start of pages.
+func (w *fileWriter) writeGroup(chunks []pqformat.ColumnChunk, rows int, pages []byte) {
+	var offset int64
+	if w.index == nil {
+		w.writeMagicOnce()
+		offset = w.size
+	}
+	if w.fail(w.footer.add(chunks, rows, offset)) == nil {
+		w.write(pages)
+	}
+	if w.index != nil && w.err == nil {
+		_, err := w.index.Write(w.footer.groups)
+		w.footer.groups, w.err = w.footer.groups[:0], writeError(err)
+	}
 }
 
 func (w *fileWriter) writeMagicOnce() {
@@ -135,18 +146,17 @@ func (w *fileWriter) Flush() error {
 	for len(w.encoding) > 0 {
 		w.writeOldest()
 	}
+	for _, g := range w.free {
+		idleGroups.Put(g)
+	}
 	w.encoding, w.free = nil, nil
 	return w.err
 }
 
 // Close implements format.ColumnWriter.
 func (w *fileWriter) Close() error {
-	if err := w.Flush(); err != nil {
+	if err := w.Flush(); err != nil || w.index != nil {
 		return err
-	}
-	if w.index != nil {
-		_, err := w.index.Write(w.footer.groups)
-		return w.fail(err)
 	}
 	trailer, err := w.footer.encode(w.fields)
 	if err != nil {
