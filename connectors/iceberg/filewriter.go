@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/iceberg-go"
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
 )
 
 const rowGroupRows = 128 << 10
@@ -154,20 +155,24 @@ func (w *fileWriter) close() error {
 
 // describe adds the statistics of the closed file to its manifest entry.
 func (w *fileWriter) describe(b *iceberg.DataFileBuilder) {
+	w.settings.describe(b, w.columns, w.writer.File().Metadata())
+}
+
+func (s *parquetSettings) describe(b *iceberg.DataFileBuilder, columns []columnWriter, file *format.FileMetaData) {
 	values, nulls, nans, sizes := map[int]int64{}, map[int]int64{}, map[int]int64{}, map[int]int64{}
 	lower, upper := map[int][]byte{}, map[int][]byte{}
-	for i, c := range w.columns {
-		mode := w.settings.metricsOf(c.ID)
+	for i, c := range columns {
+		mode := s.metricsOf(c.ID)
 		if mode == noMetrics {
 			continue
 		}
-		for _, group := range w.writer.File().Metadata().RowGroups {
+		for _, group := range file.RowGroups {
 			sizes[c.ID] += group.Columns[i].MetaData.TotalCompressedSize
 		}
 		if !c.hasStats {
 			continue
 		}
-		values[c.ID], nulls[c.ID] = w.rows, c.nulls
+		values[c.ID], nulls[c.ID] = file.NumRows, c.nulls
 		if c.Type.isFloat() {
 			nans[c.ID] = c.nans
 		}

@@ -73,6 +73,12 @@ func (s parquetSettings) overridden(p *propertyReader, prefix string) parquetSet
 	return s
 }
 
+// isDefault reports whether no property of the table affects the encoding.
+func (s *parquetSettings) isDefault() bool {
+	d := &defaultParquet
+	return s.codec == d.codec && s.rowGroupBytes == d.rowGroupBytes && s.pageBytes == d.pageBytes && s.dictionaryBytes == d.dictionaryBytes && len(s.bloomFilters) == 0
+}
+
 // newCodec uses the codec's default level if level is 0.
 func newCodec(name string, level int) compress.Codec {
 	switch name {

@@ -103,7 +103,7 @@ func (c *client) stage(ctx context.Context, in input) (string, error) {
 	var files []iceberg.DataFile
 	if c.mode == modeUpsert {
 		files, err = c.stageUpsert(ctx, t.withSchema(chunk.Schema), in, &chunk)
-	} else {
+	} else if files, err = t.adopt(ctx, chunk.Schema.Fields, in[0].content); files == nil && err == nil {
 		files, err = t.writeAll(ctx, chunk.Schema.Fields, in)
 	}
 	if err != nil {

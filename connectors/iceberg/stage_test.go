@@ -263,8 +263,8 @@ Feature: Write
 
 @step("filter", where="id < %d", on_error=fail)
 
-@sink("iceberg://%s", endpoint=%q, region="us-east-1", mode=%s, partition_by=[%s], compact=false, on_error=fail)
-`, quality, limit, location, runs.Endpoint, mode, []string{"day", `"truncate(1000, id)"`}[n%2])
+@sink("iceberg://%s", endpoint=%q, region="us-east-1", mode=%s, %scompact=false, on_error=fail)
+`, quality, limit, location, runs.Endpoint, mode, []string{"", "partition_by=[day], ", `partition_by=["truncate(1000, id)"], `}[n%3])
 		compiled := connectortest.Compile(t, dir, dsl, "")
 		if compiled.Diags.HasErrors() {
 			t.Fatal(compiled.Diags.Render())
