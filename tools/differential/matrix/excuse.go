@@ -135,6 +135,11 @@ func (f failure) differsInWidth() bool {
 	if f.is("bit_count") && f.verdict == wrongValue { // A negative number has more ones in a wider type.
 		return matches(`^SELECT bit_count\(\(`, f.query) && matches(`"(3[3-9]|[45]\d|6[0-4])"`, f.got.String())
 	}
+	if f.meaning.status == refused && strings.Contains(f.query, "REAL") && strings.HasPrefix(f.got.typ, "DOUBLE") && f.verdict == wrongValue {
+		asReal := f.got // PostgreSQL takes 1e3 for a decimal, and so keeps the real.
+		asReal.typ = "FLOAT"
+		return alike(asReal, f.other)
+	}
 	if f.is("typeof") {
 		return f.differsOnlyIn(withoutWidths) || matches(`NULL[^ ]|key`, f.query+f.got.String())
 	}
@@ -224,7 +229,8 @@ var isoTime = regexp.MustCompile(`(-\d\d)T`)
 
 // isLiteralNumber reports whether a string literal is a number of another type than the other operand's.
 func (f failure) isLiteralNumber() bool {
-	return f.is("op_.*|coalesce|ifnull|nullif|greatest|least|if|deep_nesting") && slices.Contains(f.types, "number_text") && f.got.status == answered &&
+	hasNumber := slices.Contains(f.types, "number_text") || slices.Contains(f.types, "date_text") && strings.HasPrefix(f.got.typ, "DOUBLE") // such as '-Infinity'
+	return f.is("op_.*|coalesce|ifnull|nullif|greatest|least|if|deep_nesting") && hasNumber && f.got.status == answered &&
 		(f.other.status != answered || f.verdict == wrongType && matches(`'(nan|inf|1e2)'`, f.query))
 }
 
