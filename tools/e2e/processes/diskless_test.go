@@ -22,7 +22,11 @@ import (
 )
 
 // widenedSort makes about 200 MB of the events, and sorts them.
-const widenedSort = `@step("derive", wide="repeat(note, 80)", on_error=fail)
+const widenedSort = `@step("sql", on_error=fail)
+When each note is repeated
+"""
+SELECT *, repeat(note, 80) AS wide FROM events
+"""
 
 @step("sort", by=[note], on_error=fail)
 `
@@ -66,7 +70,7 @@ func TestDisklessNodesSpillToTheStore(t *testing.T) {
 	t.Run("as tasks", func(t *testing.T) {
 		l.t = t
 		access := `endpoint="` + l.endpoint + `", on_error=fail) @secret("store", as="auth")` + "\n\n"
-		blocks := `@source("s3://lake/events/*.csv.gz", ` + access + widenedSort + "\n" + `@sink("s3://lake/sorted/{#}.parquet", ` + access
+		blocks := `@source("s3://lake/events/*.csv.gz", name=events, ` + access + widenedSort + "\n" + `@sink("s3://lake/sorted/{#}.parquet", ` + access
 		run := l.awaitEnd(ctx, submit("tasks", "256Mi", blocks, "--task-size", "128Ki"), "succeeded")
 		l.checkRows("sorted")
 		if proxy.gets.Load() == 0 || len(run.GetScaling().GetStages()) == 0 || run.Regions[0].Epoch != 2 {
@@ -79,7 +83,8 @@ func TestDisklessNodesSpillToTheStore(t *testing.T) {
 		_, err := l.reader.Query("COPY (FROM " + duckdb.Quote(l.store.File("s3://lake/events/*.csv.gz")) + ") TO " + duckdb.Quote(input))
 		l.must(err)
 		proxy.isDown.Store(true)
-		blocks := `@source("file://events.csv", name=events, on_error=fail)` + "\n\n" + widenedSort + "\n" + `@sink("file://sorted.parquet", name=sorted)` + "\n"
+		defer proxy.isDown.Store(false)
+		blocks := `@source("file://events.csv", name=events, on_error=fail)` + "\n\n" + widenedSort + "\n" + `@sink("file://sorted.parquet", name=sorted, on_error=fail)` + "\n"
 		id := submit("single", "128Mi", blocks, "--input", "events="+input)
 		l.await(ctx, id, "a slice that waits for the store", func(r *v1.Run) bool { return strings.Contains(r.String(), "keeping temporary files") })
 		node := l.nodeOf(id)
