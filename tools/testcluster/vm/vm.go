@@ -46,6 +46,9 @@ type Config struct {
 	Log      *slog.Logger
 }
 
+// DiskBytes is the size of each machine's state disk.
+const DiskBytes = 2 << 30
+
 // Cluster is a running cluster.
 type Cluster struct {
 	*qemu.Cluster
@@ -84,7 +87,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	c.Cluster, err = qemu.NewCluster(qemu.ClusterConfig{
 		Names: machines, Dir: cfg.Dir, Accel: qemu.ProbeAccel(ctx),
 		Kernel: filepath.Join(cfg.Image, "vmlinuz"), Initrd: filepath.Join(cfg.Image, "initramfs.cpio.zst"),
-		Cmdline: c.commandLine, CPUs: 2, Memory: cfg.Memory, DiskBytes: 2 << 30, Log: cfg.Log,
+		Cmdline: c.commandLine, CPUs: 2, Memory: cfg.Memory, DiskBytes: DiskBytes, Log: cfg.Log,
 	})
 	if err != nil {
 		return nil, err
