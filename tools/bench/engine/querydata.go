@@ -79,6 +79,19 @@ func TPCHData(ctx context.Context, b *measure.Bench, scale float64) (string, err
 	return dir, errors.Join(err, os.RemoveAll(text))
 }
 
+// ShipmentsQuery adds one of 30 days to each line item.
+const ShipmentsQuery = "SELECT *, DATE '2026-01-01' + (hash(l_orderkey, l_linenumber) % 30)::INT AS day FROM lineitem"
+
+// ShipmentData returns the directory whose subdirectory shipments has the rows of ShipmentsQuery, in 48 files of gzipped
+// CSV. tpch is the result of TPCHData.
+func ShipmentData(ctx context.Context, b *measure.Bench, tpch string) (string, error) {
+	return dataset(ctx, b, "shipments-"+filepath.Base(tpch), func() (string, error) {
+		return fmt.Sprintf(`CREATE VIEW lineitem AS FROM %s;
+COPY (SELECT *, l_orderkey // 32 %% 48 AS file FROM (%s)) TO 'shipments' (FORMAT csv, COMPRESSION gzip, FILE_EXTENSION 'csv.gz', PARTITION_BY file);
+`, duckdb.Quote(filepath.Join(tpch, "lineitem.parquet")), ShipmentsQuery), nil
+	})
+}
+
 // SkewData returns the directory that contains a table of products, and two tables of sales with the given number of
 // rows. In skewed_sales, half of the rows are for one product.
 func SkewData(ctx context.Context, b *measure.Bench, rows int) (string, error) {

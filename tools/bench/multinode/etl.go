@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/tools/bench/engine"
 	"github.com/runink/runink/tools/bench/measure"
 	"github.com/runink/runink/tools/duckdb"
 	"github.com/runink/runink/tools/testcluster/namespaces"
@@ -52,14 +53,19 @@ var etlJobs = []etlJob{
 	},
 }
 
+// etlJobNames returns the names by which -queries selects the jobs and the further measurements.
+func etlJobNames() (names []string) {
+	for _, job := range etlJobs {
+		names = append(names, job.name)
+	}
+	return append(names, "output-path", "succession")
+}
+
 // etlBench holds the state of the etl part.
 type etlBench struct {
 	*scaleBench
 	reader *duckdb.Session
 }
-
-// shipmentFiles is the number of gzipped files into which the line items are divided.
-const shipmentFiles = 48
 
 // measureETL measures how evenly the nodes share jobs with large outputs, and compares their CPU time with Spark's.
 func (s *scaleBench) measureETL(ctx context.Context) (err error) {
@@ -73,22 +79,30 @@ func (s *scaleBench) measureETL(ctx context.Context) (err error) {
 	if err := e.prepareTables(); err != nil {
 		return err
 	}
+	jobs := slices.DeleteFunc(slices.Clone(etlJobs), func(job etlJob) bool { return !slices.Contains(s.ETLJobs, job.name) })
 	var onThree []float64
-	for _, job := range etlJobs {
+	for _, job := range jobs {
 		cpu, err := e.measureJob(ctx, job)
 		if err != nil {
 			return fmt.Errorf("%s: %w", job.name, err)
 		}
 		onThree = append(onThree, cpu)
 	}
-	return e.compareWithSpark(ctx, onThree)
+	if slices.Contains(s.ETLJobs, "output-path") {
+		err = e.measureOutputPath(ctx)
+	}
+	if err == nil && slices.Contains(s.ETLJobs, "succession") {
+		err = e.measureSuccession(ctx)
+	}
+	if err != nil || len(jobs) == 0 {
+		return err
+	}
+	return e.compareWithSpark(ctx, jobs, onThree)
 }
 
 func (e *etlBench) prepareTables() error {
-	_, err := e.reader.Query(fmt.Sprintf(`CREATE VIEW lineitem AS FROM %s; CREATE VIEW orders AS FROM %s;
-CREATE VIEW shipments AS SELECT *, DATE '2026-01-01' + (hash(l_orderkey, l_linenumber) %% 30)::INT AS day FROM lineitem;
-COPY (SELECT *, l_orderkey // 32 %% %d AS file FROM shipments) TO %s (FORMAT csv, COMPRESSION gzip, FILE_EXTENSION 'csv.gz', PARTITION_BY file)`,
-		e.path("lineitem.parquet"), e.path("orders.parquet"), shipmentFiles, e.path("shipments")))
+	_, err := e.reader.Query(fmt.Sprintf("CREATE VIEW lineitem AS FROM %s; CREATE VIEW orders AS FROM %s; CREATE VIEW shipments AS %s",
+		e.path("lineitem.parquet"), e.path("orders.parquet"), engine.ShipmentsQuery))
 	return err
 }
 
@@ -124,12 +138,18 @@ func (e *etlBench) measureJob(ctx context.Context, job etlJob) (onThree float64,
 	return onThree, nil
 }
 
-// runJob runs a job, checks its output, and returns the CPU time of each node's slices.
-func (e *etlBench) runJob(ctx context.Context, job etlJob, nodes int) (byNode []float64, _ error) {
-	dir := fmt.Sprint(job.name, "-", nodes)
+// buildJob returns the directory of a job's output, and its bundle.
+func (e *etlBench) buildJob(ctx context.Context, job etlJob, nodes int) (dir, bundle string, err error) {
+	dir = fmt.Sprint(job.name, "-", nodes)
 	dsl := fmt.Sprintf("@language(\"0.5\")\n@affinity(label=\"of-%d=true\")\nFeature: Job\n\n%s\n\n%s, name=\"result\", ACCESS\n", nodes, job.steps, job.sink)
 	dsl = strings.NewReplacer("DIRECTORY", dir, "ACCESS", `endpoint="`+e.endpoint+`", on_error=fail) @secret("store", as="auth")`).Replace(dsl)
-	bundle, err := e.build(ctx, dir, dsl)
+	bundle, err = e.build(ctx, dir, dsl)
+	return dir, bundle, err
+}
+
+// runJob runs a job, checks its output, and returns the CPU time of each node's slices.
+func (e *etlBench) runJob(ctx context.Context, job etlJob, nodes int) (byNode []float64, _ error) {
+	dir, bundle, err := e.buildJob(ctx, job, nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +204,7 @@ const shipmentColumns = `l_orderkey BIGINT, l_partkey BIGINT, l_suppkey BIGINT, 
 l_discount DECIMAL(15,2), l_tax DECIMAL(15,2), l_returnflag STRING, l_linestatus STRING, l_shipdate DATE, l_commitdate DATE, l_receiptdate DATE,
 l_shipinstruct STRING, l_shipmode STRING, l_comment STRING, day DATE`
 
-func (e *etlBench) compareWithSpark(ctx context.Context, onThree []float64) (err error) {
+func (e *etlBench) compareWithSpark(ctx context.Context, jobs []etlJob, onThree []float64) (err error) {
 	if !e.hasSpark() {
 		return nil
 	}
@@ -198,7 +218,7 @@ func (e *etlBench) compareWithSpark(ctx context.Context, onThree []float64) (err
 		return err
 	}
 	var sparkCPU []float64
-	for i, job := range etlJobs {
+	for i, job := range jobs {
 		var cpu [2]float64 // The first execution warms up the JVMs.
 		for round := range cpu {
 			table := fmt.Sprint(job.name, "_", round)
@@ -211,6 +231,6 @@ func (e *etlBench) compareWithSpark(ctx context.Context, onThree []float64) (err
 		sparkCPU = append(sparkCPU, cpu[1])
 		fmt.Fprintf(os.Stderr, "   %s: CPU of slices %.2f s; of Spark %.2f s, after %.2f s for its warm-up\n", job.name, onThree[i], cpu[1], cpu[0])
 	}
-	note := "geometric mean of four jobs on three nodes that use S3, and on three warm Spark executors that use local Parquet files; " + sliceCPUNote
+	note := fmt.Sprintf("geometric mean of %d jobs on three nodes that use S3, and on three warm Spark executors that use local Parquet files; %s", len(jobs), sliceCPUNote)
 	return e.report(measure.Result{Name: "etl/spark", Value: geometricMean(onThree), Unit: "s", Note: note}.WithPeer("spark", geometricMean(sparkCPU), measure.LowerIsBetter))
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -32,13 +33,14 @@ const nodeCPUs = 0.25
 
 type scaleBench struct {
 	spreadBench
-	Tables   []string // directories with Parquet files
+	Tables   []string // directories whose files are served from S3
 	TaskSize string
 	// ETLTaskSize is the default, or less if that is needed to divide the line items.
 	ETLTaskSize string
 	SkewRows    int
 	Queries     []string
 	Parts       []string // the measurements to take
+	ETLJobs     []string
 
 	store    *servers.S3
 	endpoint string
@@ -58,6 +60,7 @@ func Scale(ctx context.Context, b *measure.Bench) error {
 		queries = append(queries, fmt.Sprintf("q%02d", q+1))
 	}
 	s.Queries, s.Parts = selected(b, measure.Pick(b, queries, []string{"q03"})), selected(b, scaleParts)
+	s.ETLJobs = selected(b, etlJobNames())
 	if slices.Contains(s.Parts, "width") {
 		if err := measureWidth(ctx, b); err != nil || len(s.Parts) == 1 {
 			return err
@@ -75,6 +78,13 @@ func Scale(ctx context.Context, b *measure.Bench) error {
 		return err
 	}
 	s.Tables = []string{tpch, joins}
+	if slices.Contains(s.Parts, "etl") {
+		shipments, err := engine.ShipmentData(ctx, b, tpch)
+		if err != nil {
+			return err
+		}
+		s.Tables = append(s.Tables, shipments)
+	}
 	return b.RunInNamespaces(ctx, ScaleCommand, s, "TMPDIR="+s.Dir)
 }
 
@@ -136,10 +146,7 @@ func (s *scaleBench) prepare(ctx context.Context, o servers.Owner) (err error) {
 	store := servers.StartS3On(o, namespaces.Operator)
 	store.Bucket(o, "bench")
 	for _, dir := range s.Tables {
-		files, globErr := filepath.Glob(filepath.Join(dir, "*.parquet"))
-		for _, file := range files {
-			err = errors.Join(err, globErr, linkOrCopy(file, store.File("s3://bench/"+filepath.Base(file))))
-		}
+		err = errors.Join(err, linkTree(dir, store.File("s3://bench")))
 	}
 	s.store, s.endpoint = store, store.Endpoint
 	key, secret := filepath.Join(s.Dir, "key"), store.Key+":"+store.Secret
@@ -161,6 +168,18 @@ func (s *scaleBench) prepare(ctx context.Context, o servers.Owner) (err error) {
 		}
 	}
 	return err
+}
+
+func linkTree(from, to string) error {
+	return fs.WalkDir(os.DirFS(from), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil || name == "one.parquet": // Every data set has this file.
+			return err
+		case d.IsDir():
+			return os.MkdirAll(filepath.Join(to, name), 0o755)
+		}
+		return linkOrCopy(filepath.Join(from, name), filepath.Join(to, name))
+	})
 }
 
 func linkOrCopy(from, to string) error {
@@ -188,18 +207,37 @@ func (s *scaleBench) bundle(ctx context.Context, query string, nodes int) (strin
 	if s.bundles[name] != "" {
 		return s.bundles[name], nil
 	}
-	family := "tpch"
-	if !strings.HasPrefix(query, "q") {
-		family = "skew"
-	}
-	text, err := os.ReadFile(filepath.Join(s.Root, "tools", "bench", "queries", family, query+".dsl"))
+	text, err := s.pipelineOf(query)
 	if err != nil {
 		return "", err
 	}
 	dsl := fmt.Sprintf("@affinity(label=\"of-%d=true\")\nFeature: Query\n\n", nodes) +
-		localTable.ReplaceAllString(string(text), `@source("s3://bench/$1"$2, endpoint="`+s.endpoint+`") @secret("store", as="auth")`)
+		localTable.ReplaceAllString(text, `@source("s3://bench/$1"$2, endpoint="`+s.endpoint+`") @secret("store", as="auth")`)
 	s.bundles[name], err = s.build(ctx, name, strings.ReplaceAll(dsl, "result.parquet", "result.csv"))
 	return s.bundles[name], err
+}
+
+// pipelineOf returns the pipeline of a query. If the name ends in .sql, the pipeline has that query as its only step.
+func (s *scaleBench) pipelineOf(query string) (string, error) {
+	family := "tpch"
+	if !strings.HasPrefix(query, "q") {
+		family = "skew"
+	}
+	name, isSQL := strings.CutSuffix(query, ".sql")
+	file := filepath.Join(s.Root, "tools", "bench", "queries", family, name)
+	steps, err := os.ReadFile(file + ".dsl")
+	if err != nil || !isSQL {
+		return string(steps), err
+	}
+	sql, err := os.ReadFile(file + ".sql")
+	var text strings.Builder
+	for _, source := range localTable.FindAllSubmatch(steps, -1) {
+		if line := fmt.Sprintf("@source(\"file://data/%s\", on_error=fail)\n\n", source[1]); !strings.Contains(text.String(), line) {
+			text.WriteString(line)
+		}
+	}
+	fmt.Fprintf(&text, "@step(\"sql\", on_error=fail)\nWhen the query runs\n\"\"\"\n%s\"\"\"\n\n", strings.ReplaceAll(string(sql), "${fraction}", q11Fraction))
+	return text.String() + `@sink("file://result.csv", on_error=fail)` + "\n", err
 }
 
 // build builds a pipeline, and returns its bundle.
@@ -355,7 +393,7 @@ func (s *scaleBench) measureSpeedup(ctx context.Context) error {
 	var wall [2][]float64
 	for _, query := range s.Queries {
 		for i, nodes := range []int{1, 6} {
-			r, err := s.run(ctx, query, nodes, nil)
+			r, err := s.run(ctx, query+".sql", nodes, nil)
 			if err != nil {
 				return err
 			}
@@ -364,7 +402,7 @@ func (s *scaleBench) measureSpeedup(ctx context.Context) error {
 		one, six := wall[0][len(wall[0])-1], wall[1][len(wall[1])-1]
 		fmt.Fprintf(os.Stderr, "   %s: %.1f s on one node, %.1f s on six: %.2f times as fast\n", query, one, six, one/six)
 	}
-	note := fmt.Sprintf("geometric mean of %d TPC-H queries on six nodes with %g CPUs each, from submission to commit", len(s.Queries), nodeCPUs)
+	note := fmt.Sprintf("geometric mean of %d TPC-H queries in SQL, on six nodes with %g CPUs each, from submission to commit", len(s.Queries), nodeCPUs)
 	return s.report(measure.Result{Name: "speedup", Value: geometricMean(wall[1]), Unit: "s", Note: note}.WithPeer("one node", geometricMean(wall[0]), measure.LowerIsBetter))
 }
 
