@@ -17,8 +17,8 @@ func (f failure) isOracleFaultOnTimes() bool {
 		return matches("minute|second", f.query)
 	case f.is("time_bucket|date_bin"): // Both check the width and the origin only for a finite time.
 		return has("infinity") && f.failsWith("must be above 0|not defined for an infinite")
-	case f.is("timezone|at_time_zone") && has("infinity"): // DuckDB checks the zone only for a finite time.
-		return f.failsWith("unknown time zone")
+	case has("infinity") && f.failsWith("unknown time zone"): // Both check the zone only for a finite time.
+		return true
 	case f.is("date_trunc") && f.meaning.status == refused: // Only PostgreSQL takes a zone, and its centuries and units are not those of the default dialect.
 		return matches("century|millennium|isoyear", f.query)
 	case f.is("timezone|at_time_zone"): // DuckDB gives Oslo the oldest offset of Berlin.

@@ -94,7 +94,7 @@ func TestDisklessNodesSpillToTheStore(t *testing.T) {
 			t.Errorf("want one attempt:\n%s", l.describeRun(id))
 		}
 		l.must(os.Mkdir(l.store.File("s3://lake/single"), 0o755))
-		l.mustRun("artifact", "get", id+"/sorted", "-o", l.store.File("s3://lake/single"))
+		l.mustRun("artifact", "get", id+"/sorted", "-o", l.store.File("s3://lake/single/rows.parquet"))
 		l.checkRows("single")
 	})
 	wait.For(ctx, t, "the deletion of all temporary files", func() error {
