@@ -14,12 +14,13 @@ import (
 )
 
 // The engine sends a sink's rows as Parquet. If the table would store them in the same way, that file becomes a data
-// file. Only its footer changes, to get the field IDs. Encoding the rows again takes several times as long as the engine did.
+// file. Only its footer changes, to get the field IDs.
+// Encoding the rows again would double the CPU time of the benchmark scale/etl/deduplicate.
 
 // adopt returns nil if the rows of content need to be converted or divided.
 func (t *table) adopt(ctx context.Context, fields []field, content *io.SectionReader) ([]iceberg.DataFile, error) {
 	settings := &t.settings.data
-	if !t.spec(t.DefaultSpecID).IsUnpartitioned() || !settings.isDefault() || content.Size() > int64(t.settings.fileBytes) {
+	if t.spec(t.DefaultSpecID).NumFields() > 0 || !settings.isDefault() || content.Size() > int64(t.settings.fileBytes) {
 		return nil, nil
 	}
 	file, err := openParquet(content)

@@ -29,7 +29,7 @@ func Time(b []byte, layout string) (time.Time, error) {
 		}
 		return time.Time{}, errISO
 	}
-	if layout == time.DateOnly && len(b) == len(layout) && b[4] == '-' { // Package time takes several times as long.
+	if layout == time.DateOnly && len(b) == len(layout) && b[4] == '-' { // the usual layout, which needs no general parser
 		if t, ok := parseISO(b); ok {
 			return t, nil
 		}
