@@ -35,7 +35,14 @@ func (s *sliceTransfers) accessScratch(ctx context.Context, id uint64, req *slic
 	return errs.Join(err, noSpace)
 }
 
+const deleteTimeout = 5 * time.Second
+
 func (s *sliceTransfers) accessScratchOnce(ctx context.Context, id uint64, req *slicechan.ScratchRequest) error {
+	if req.Method == slicechan.ScratchDelete { // The signature releases the quota, so the slice must not cancel what follows.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), s.a.node.Scaled(deleteTimeout))
+		defer cancel()
+	}
 	signed, err := s.signScratch(ctx, req)
 	if err != nil {
 		return err

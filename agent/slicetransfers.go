@@ -16,8 +16,9 @@ import (
 // sliceTransfers serves the slicechan.TransferRequests of a running slice. One goroutine calls handle and stop.
 type sliceTransfers struct {
 	*attempt
-	conn    *slicechan.Conn
-	running sync.WaitGroup
+	conn *slicechan.Conn
+	// running has a slot for each goroutine. It blocks a slice that sends requests, but does not read the answers.
+	running chan struct{}
 	reads   signedReads
 
 	activeMu sync.Mutex
@@ -30,7 +31,7 @@ type transfer struct {
 }
 
 func newSliceTransfers(t *attempt, conn *slicechan.Conn) *sliceTransfers {
-	return &sliceTransfers{attempt: t, conn: conn, active: map[uint64]*transfer{}}
+	return &sliceTransfers{attempt: t, conn: conn, running: make(chan struct{}, 2*slicechan.MaxTransfers), active: map[uint64]*transfer{}}
 }
 
 // handle ends the transfer that has the request's ID, if there is one, and starts the requested transfer.
@@ -52,7 +53,9 @@ func (s *sliceTransfers) handle(ctx context.Context, req *slicechan.TransferRequ
 		cancel()
 		return
 	}
-	s.running.Go(func() {
+	s.running <- struct{}{}
+	go func() {
+		defer func() { <-s.running }()
 		defer close(x.ended)
 		defer cancel()
 		err := s.run(ctx, req)
@@ -60,7 +63,7 @@ func (s *sliceTransfers) handle(ctx context.Context, req *slicechan.TransferRequ
 		delete(s.active, req.ID) // before the answer, which lets the slice start another
 		s.activeMu.Unlock()
 		s.finish(ctx, req.ID, err)
-	})
+	}()
 }
 
 func (s *sliceTransfers) register(id uint64, x *transfer) bool {
@@ -93,14 +96,16 @@ func (s *sliceTransfers) finish(ctx context.Context, id uint64, cause error) {
 	}
 }
 
-// stop ends all transfers.
+// stop ends all transfers, and waits for their goroutines.
 func (s *sliceTransfers) stop() {
 	s.activeMu.Lock()
 	for _, x := range s.active {
 		x.cancel()
 	}
 	s.activeMu.Unlock()
-	s.running.Wait()
+	for range cap(s.running) {
+		s.running <- struct{}{}
+	}
 }
 
 // pipeEnd is an index into the result of pipe(2).

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/bucket"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // A slice on a node without a disk keeps its temporary files in the S3 store, as scratch objects. Barn does not know
@@ -44,30 +45,49 @@ type scratchUsage struct {
 }
 
 // KeepsScratch reports whether new slices can keep temporary files in the S3 store.
-func KeepsScratch(r barn.Reader) (bool, error) {
-	set, _, err := ReadSetting(r)
-	return set.writesObjects() && !set.Inherited, err
+func KeepsScratch(v barn.View) (bool, error) {
+	set, _, err := ReadSetting(v)
+	return feature.ScratchInStore.In(v.StateVersion()) && set.writesObjects() && !set.Inherited, err
+}
+
+// HasScratchOwners reports whether the leader knows of a running slice with scratch objects.
+func (s *Store) HasScratchOwners() bool {
+	s.quotaMu.Lock()
+	defer s.quotaMu.Unlock()
+	return len(s.scratch) > 0
+}
+
+// ScratchSize returns the bytes with which an object counts towards its herd's quota.
+func (s *Store) ScratchSize(owner string, object int64) int64 {
+	s.quotaMu.Lock()
+	defer s.quotaMu.Unlock()
+	if u := s.scratch[owner]; u != nil {
+		return u.sizes[object]
+	}
+	return 0
 }
 
 // SignScratch signs a request for one of an owner's objects, and counts an upload towards the herd's quota. It must be
 // called on the leader.
 //
-// Errors: errs.Exhausted if the cluster no longer has an S3 store.
+// Errors: errs.Exhausted if the cluster no longer has an S3 store, or the owner has too many objects.
 func (s *Store) SignScratch(ctx context.Context, v barn.View, owner, herd string, req *apiv1.SignScratchRequest) (*apiv1.SignedRequest, error) {
-	b, _, err := s.Bucket(v)
+	b, set, err := s.Bucket(v)
 	if err != nil {
 		return nil, err
 	}
-	if b == nil {
-		return nil, errs.E(errs.Exhausted, "keep temporary files", "the node has no disk, and the cluster no longer has an S3 store")
+	if b == nil || set.Inherited {
+		return nil, errs.E(errs.Exhausted, opScratch, "the node has no disk, and the cluster no longer has an S3 store of its own")
 	}
 	var signed bucket.Request
 	switch name := scratchName(owner, strconv.FormatInt(req.Object, 10)); req.Method {
 	case http.MethodPut:
-		s.countScratch(owner, herd, req.Object, req.Size)
+		if err := s.addScratch(owner, herd, req.Object, req.Size); err != nil {
+			return nil, err
+		}
 		signed, err = b.SignPut(ctx, bucket.Object{Name: name, Size: req.Size, SHA256: bucket.Unsigned}) // The slice authenticates the content.
 	case http.MethodDelete:
-		s.countScratch(owner, herd, req.Object, 0)
+		s.removeScratch(owner, req.Object)
 		signed, err = b.SignDelete(ctx, name)
 	default:
 		signed, err = b.SignGet(ctx, name)
@@ -75,15 +95,32 @@ func (s *Store) SignScratch(ctx context.Context, v barn.View, owner, herd string
 	return toSignedRequest(signed), err
 }
 
-func (s *Store) countScratch(owner, herd string, object, size int64) {
+const opScratch = "keep temporary files"
+
+// maxScratchObjects limits the leader's memory for one owner.
+const maxScratchObjects = 1 << 18
+
+// addScratch never lowers the size of an object, because a signed upload need not happen.
+func (s *Store) addScratch(owner, herd string, object, size int64) error {
 	s.quotaMu.Lock()
 	defer s.quotaMu.Unlock()
 	u := s.scratchOf(owner)
+	if len(u.sizes) == maxScratchObjects {
+		return errs.E(errs.Exhausted, opScratch, "the slice has %d objects in the S3 store", maxScratchObjects).WithHint("raise memory in @requires, which makes them larger")
+	}
+	size = max(size, u.sizes[object])
 	u.herd = herd
 	u.bytes += size - u.sizes[object]
-	if u.sizes[object] = size; size == 0 {
-		delete(u.sizes, object)
-	}
+	u.sizes[object] = size
+	return nil
+}
+
+func (s *Store) removeScratch(owner string, object int64) {
+	s.quotaMu.Lock()
+	defer s.quotaMu.Unlock()
+	u := s.scratchOf(owner)
+	u.bytes -= u.sizes[object]
+	delete(u.sizes, object)
 }
 
 // scratchOf needs s.quotaMu.

@@ -86,6 +86,7 @@ const (
 	ReplacedSinks   Feature = 5 // --reread replaces the rows of keyed sinks
 	ReopenedOutputs Feature = 5 // a publication that a sink has refused waits for the correction of its row
 	SavedWork       Feature = 5 // workers outlive their coordinator, and its successor adopts their work
+	ScratchInStore  Feature = 5 // nodes without a disk keep temporary files in the S3 store
 	SlurmSites      Feature = 5 // the settings for a site that moves from Slurm, and cluster apply
 	SpareVoters     Feature = 5 // the leader chooses which control nodes vote
 	Rollouts        Feature = 5 // the leader upgrades and reboots groups of nodes

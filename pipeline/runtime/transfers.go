@@ -93,13 +93,21 @@ func (l *transferLink) Put(ctx context.Context, object int64, content []byte) er
 // Get implements scratch.ObjectStore.
 func (l *transferLink) Get(ctx context.Context, object, offset int64, into []byte) error {
 	req := &slicechan.ScratchRequest{Method: slicechan.ScratchGet, Object: object, Offset: offset, Size: int64(len(into))}
-	return l.transfer(ctx, slicechan.TransferRequest{Scratch: req}, func(pipe *os.File) error {
-		_, err := io.ReadFull(pipe, into)
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) { // The next message says what to do.
-			return nil
+	// A few bytes fit in the pipe, so the last answer can supersede it before it has been read.
+	for isFilled := false; !isFilled; {
+		err := l.transfer(ctx, slicechan.TransferRequest{Scratch: req}, func(pipe *os.File) error {
+			_, err := io.ReadFull(pipe, into)
+			isFilled = err == nil
+			if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) { // The next message says what to do.
+				return nil
+			}
+			return err
+		})
+		if err != nil {
+			return err
 		}
-		return err
-	})
+	}
+	return nil
 }
 
 // Delete implements scratch.ObjectStore.

@@ -9,6 +9,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"io"
+	"io/fs"
 	"slices"
 	"sync"
 
@@ -117,7 +118,7 @@ func (s *ObjectSpace) New() (File, error) {
 	return &objectFile{space: s, number: s.lastFile}, nil
 }
 
-// The remaining methods of ObjectSpace need s.mu. Those that return an error release it during their requests.
+// The remaining methods of ObjectSpace need s.mu. evict, upload and download unlock it while they wait.
 
 // touch makes a page the most recently used one.
 func (s *ObjectSpace) touch(p *page) {
@@ -154,8 +155,8 @@ func (s *ObjectSpace) release(o *object) {
 	}
 }
 
-// makeRoom evicts pages until the cache can take n more.
-func (s *ObjectSpace) makeRoom(n int) error {
+// evict removes pages from memory until the cache can take n more.
+func (s *ObjectSpace) evict(n int) error {
 	for s.cache.Len()+n > s.maxPages {
 		switch oldest := s.cache.Front().Value.(*page); {
 		case oldest.object != nil:
@@ -228,14 +229,21 @@ func (s *ObjectSpace) upload(pages []*page) error {
 // download reads pages that are consecutive in one object, and caches them.
 func (s *ObjectSpace) download(pages []*page) error {
 	const op = "read temporary file"
-	if err := s.makeRoom(len(pages)); err != nil {
+	if err := s.evict(len(pages)); err != nil {
 		return err
 	}
 	first, last := pages[0], pages[len(pages)-1]
 	content := make([]byte, last.offset-first.offset+int64(s.sealedSize(last)))
+	o := first.object
+	if o == nil {
+		return errs.Wrap(op, fs.ErrClosed)
+	}
 	s.mu.Unlock()
-	err := s.store.Get(s.ctx, first.object.number, first.offset, content)
+	err := s.store.Get(s.ctx, o.number, first.offset, content)
 	s.mu.Lock()
+	if first.object != o {
+		err = fs.ErrClosed
+	}
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
@@ -300,7 +308,7 @@ func (f *objectFile) WriteAt(data []byte, off int64) (n int, _ error) {
 	for n < len(data) {
 		index, start := int((off+int64(n))/pageSize), int((off+int64(n))%pageSize)
 		if index == len(f.pages) {
-			if err := s.makeRoom(1); err != nil {
+			if err := s.evict(1); err != nil {
 				return n, err
 			}
 			f.pages = append(f.pages, &page{file: f.number, number: int64(index), data: make([]byte, 0, pageSize)})

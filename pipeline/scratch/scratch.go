@@ -2,7 +2,8 @@
 // both sides of a join, and queued frames.
 //
 // Temporary files are unlinked, so nothing is left behind after a crash, and their space is reused once they are
-// closed. A write that runs out of space fails with errs.Exhausted and a hint.
+// closed. A node without a disk can keep them in an object store instead.
+// A write that runs out of space fails with errs.Exhausted and a hint.
 package scratch
 
 import (

@@ -25,14 +25,14 @@ func (s *server) SignScratch(ctx context.Context, req *v1.SignScratchRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	if req.Method == http.MethodPut {
-		release, err := s.h.ReserveBlob(ctx, placed.Herd, "", req.Size)
+	owner := fmt.Sprintf("%s/%s/%s/%d", node, req.Key.Run, req.Key.Slice, req.Key.Epoch)
+	if growth := req.Size - s.h.Blobs.ScratchSize(owner, req.Object); req.Method == http.MethodPut && growth > 0 {
+		release, err := s.h.ReserveBlob(ctx, placed.Herd, "", growth)
 		if err != nil {
 			return nil, err
 		}
 		defer release()
 	}
-	owner := fmt.Sprintf("%s/%s/%s/%d", node, req.Key.Run, req.Key.Slice, req.Key.Epoch)
 	return s.h.Blobs.SignScratch(ctx, v, owner, placed.Herd, req)
 }
 

@@ -59,6 +59,8 @@ func TestScratchObjectsEndWithTheirSlice(t *testing.T) {
 	large := strings.Repeat("x", 2*quota/3)
 	c.must(put(first, 1, large))
 	c.must(put(second, 1, "0123456789"))
+	c.must(inprocess.ErrOf(sign(first, http.MethodPut, 1, int64(len(large))))) // A retry needs no further quota.
+	c.must(inprocess.ErrOf(sign(first, http.MethodPut, 1, 1)))                 // An upload that does not happen frees none.
 	c.expectError(put(second, 2, large), errs.Exhausted, "quota", "--stored")
 	c.expectError(put(&v1.SliceKey{Run: first.Run, Slice: first.Slice, Epoch: 2}, 1, "x"), errs.Denied, "not placed", "")
 	c.waitScratchObjects(2)

@@ -200,7 +200,7 @@ func (s *server) Lead(ctx context.Context) error {
 }
 
 // finishMoveToEmbedded completes a move from the S3 store to the embedded store: it waits until every control node
-// has every blob, and then detaches the S3 store. If no move is in progress, it only waits for the store setting to
+// has every blob and no slice has temporary files there, and then detaches the S3 store. If no move is in progress, it only waits for the store setting to
 // change.
 func (s *server) finishMoveToEmbedded(ctx context.Context) error {
 	v, err := s.h.Barn.View(ctx, barn.Stale)
@@ -230,7 +230,7 @@ func (s *server) finishMoveToEmbedded(ctx context.Context) error {
 		if upto == 0 {
 			upto = v.Index()
 		}
-		if len(s.backlogs(ctx, upto)) == 0 {
+		if len(s.backlogs(ctx, upto)) == 0 && !s.h.Blobs.HasScratchOwners() {
 			s.storeMu.Lock()
 			defer s.storeMu.Unlock()
 			return s.detachStore(ctx, service.ClusterPrincipal, "", rev)
