@@ -45,10 +45,11 @@ TEST_PACKAGES := curl iproute2 nftables e2fsprogs wireguard-tools wireguard-go o
 # Install Debian's nodejs and npm only if npm is missing. Other Node.js packages include npm and conflict with Debian's.
 NPM := $$(command -v npm >/dev/null || echo nodejs npm)
 
+# Installing packages uses one CPU, so the servers that are written in Go are built meanwhile.
 .PHONY: setup
 setup: ## install everything the tests need (Debian packages, Go modules, servers)
-	tools/setup.sh $(QEMU_PACKAGES) $(MEDIA_PACKAGES) $(TEST_PACKAGES) $(SERVER_PACKAGES) $(NPM)
-	go mod download
+	(go mod download && $(MAKE) --no-print-directory $(filter build/bin/%,$(SERVERS))) & trap wait EXIT; \
+	  tools/setup.sh $(QEMU_PACKAGES) $(MEDIA_PACKAGES) $(TEST_PACKAGES) $(SERVER_PACKAGES) $(NPM) && wait $$!
 	cd examples/flights && go mod download
 	@$(MAKE) --no-print-directory $(SERVERS) tools/duckdb/node_modules
 	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/deltalake build/iceberg build/postgres build/python; fi
