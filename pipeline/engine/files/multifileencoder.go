@@ -199,7 +199,11 @@ func (m *multiFileEncoder) fileName(values [][]byte) (string, error) {
 		case hive && m.stored != nil && (strings.EqualFold(value, "null") || value == plan.NoPartition):
 			fmt.Fprintf(&b, "%%%02X%s", value[0], value[1:]) // Readers interpret these strings as null unless they are escaped.
 		case value != "", hive && !null && m.stored != nil: // the file omits the column, so only the name distinguishes "" from null
-			b.WriteString(escapeName(value, hive, b.Len() == 0 || strings.HasSuffix(b.String(), "/")))
+			escaped := escapeName(value, hive, b.Len() == 0 || strings.HasSuffix(b.String(), "/"))
+			if !m.onDisk {
+				escaped = notInXML.Replace(escaped)
+			}
+			b.WriteString(escaped)
 		case hive:
 			b.WriteString(plan.NoPartition)
 		default:
@@ -213,6 +217,9 @@ func (m *multiFileEncoder) fileName(values [][]byte) (string, error) {
 	}
 	return b.String(), nil
 }
+
+// notInXML escapes the characters that an object store's listing cannot return, other than control characters.
+var notInXML = strings.NewReplacer("\uFFFE", "%EF%BF%BE", "\uFFFF", "%EF%BF%BF")
 
 // escapeName percent-encodes a value so that it forms a single path element that is not hidden. A trailing dot or
 // space is escaped too, because Windows strips it from a directory name and would merge two values into one
