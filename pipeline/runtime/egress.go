@@ -6,6 +6,8 @@ import (
 	"net"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
@@ -40,4 +42,14 @@ func (s *slice) enableEgress(env *engine.Env, fail context.CancelCauseFunc) erro
 		return c, err
 	})
 	return nil
+}
+
+// checkEgress returns an error once the agent that served the slice's connections has exited. Its successor cannot
+// serve them.
+func (s *slice) checkEgress() error {
+	socket := []unix.PollFd{{Fd: int32(s.spec.Egress)}}
+	if _, err := unix.Poll(socket, 0); s.spec.Egress == 0 || err != nil || socket[0].Revents&unix.POLLHUP == 0 {
+		return nil
+	}
+	return errs.E(errs.Unavailable, "run tasks", "the slice lost its connections when the node's agent restarted")
 }

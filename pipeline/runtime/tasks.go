@@ -54,8 +54,8 @@ func (s *slice) runTasks(ctx context.Context, job engine.Job, connectors *connec
 		models, _ = job.Env.Models.(io.Closer)
 	}
 	worker, err := tasks.NewWorker(ctx, tasks.WorkerConfig{
-		Models: models,
-		Job:    job, Self: scaling.Self, Coordinator: coordinator, Homes: homes,
+		Models: models, CheckEgress: s.checkEgress,
+		Job: job, Self: scaling.Self, Coordinator: coordinator, Homes: homes,
 		NewSource: func(block string) (files.Source, error) {
 			once.Do(func() { s.leaveMemory(s.furtherConnectorsMemory()) })
 			return connectorSource(connectors, job.Env, s.plan.Find(block))

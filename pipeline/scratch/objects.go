@@ -17,7 +17,7 @@ import (
 )
 
 // ObjectStore holds numbered objects for one process. Its methods wait while the store is unavailable, and are safe
-// for concurrent use. Whoever provides it deletes the remaining objects after the process has ended.
+// for concurrent use. Its provider deletes the remaining objects after the process has ended.
 type ObjectStore interface {
 	Put(ctx context.Context, object int64, content []byte) error
 	// Get fills into with the bytes at an offset.

@@ -16,6 +16,7 @@ const maxOutage = 6 * time.Minute
 type outage struct {
 	attempts int
 	began    time.Time // when the first of them failed
+	cause    string    // of the latest
 }
 
 // delay returns how long the next attempt waits.
@@ -34,6 +35,7 @@ func (c *Coordinator) awaitOutage(a *attempt, f *Failure) {
 		t.outage.began = time.Now()
 	}
 	t.outage.attempts++
+	t.outage.cause = f.Message
 	if !slices.Contains(t.avoid, a.member) { // The fault may be in its node's network.
 		t.avoid = append(t.avoid, a.member)
 	}

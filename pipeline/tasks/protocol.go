@@ -207,6 +207,11 @@ func (f *Failure) permanent() bool {
 	return false
 }
 
+// isOutage reports whether an external system was unavailable.
+func (f *Failure) isOutage() bool {
+	return f.Lost == nil && (f.kind() == errs.Unavailable || f.kind() == errs.Timeout)
+}
+
 // err returns the failure as an error, with more text after its message.
 func (f *Failure) err(more string) error {
 	err := errs.E(f.kind(), "", "%s%s", f.Message, more).WithHint("%s", f.Hint)

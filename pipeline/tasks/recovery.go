@@ -49,7 +49,7 @@ func (c *Coordinator) attemptFailed(a *attempt, o *outcome) {
 		c.fail(a.stage, a.index, f.err(""))
 	case lost == nil:
 		c.cfg.Log.Warn("a task failed", "stage", a.stage.number+1, "task", a.index+1, "worker", m.Slice, "error", f.Message)
-		if f.kind() == errs.Unavailable || f.kind() == errs.Timeout {
+		if f.isOutage() {
 			c.awaitOutage(a, f)
 			return
 		}

@@ -22,17 +22,21 @@ func (c *Coordinator) Report() *slicechan.Tasks {
 			r.Release = append(r.Release, Peer{Slice: p.Slice, Epoch: p.Epoch})
 		}
 	}
-	running := map[*stage]int{}
+	running, outages := map[*stage]int{}, map[*stage]string{}
 	for _, m := range c.usable {
 		for a := range m.attempts {
 			if !a.abandoned {
 				running[a.stage]++
+				outages[a.stage] = max(outages[a.stage], a.task().outage.cause)
 			}
 		}
 	}
 	for _, s := range c.stages[max(len(c.stages)-slicechan.MaxStages, 0):] {
 		x := s.report
 		x.Number, x.Name, x.Choice = s.number+1, shorten(s.name), shorten(s.choice)
+		if cause := outages[s]; cause != "" {
+			x.Choice = shorten("waits: " + cause)
+		}
 		x.Tasks, x.Done, x.Running = len(s.tasks), len(s.tasks)-s.remaining, running[s]
 		x.StartMillis, x.MeanTaskMicros = s.began.Sub(c.began).Milliseconds(), (s.busy / time.Duration(max(s.timed, 1))).Microseconds()
 		if !s.ended.IsZero() {

@@ -35,6 +35,8 @@ type WorkerConfig struct {
 	NewSource func(block string) (files.Source, error)
 	// Models is closed together with the steps, if it is not nil. A worker is killed, so it cannot wait until it exits.
 	Models io.Closer
+	// CheckEgress returns an error if the process can no longer open outbound connections. It may be nil.
+	CheckEgress func() error
 	// Dial returns the client for another process.
 	Dial func(Peer) Client
 }
@@ -156,10 +158,16 @@ func (w *Worker) Run(ctx context.Context, req *Request, started func()) (*Respon
 	if cause := cmp.Or(context.Cause(w.stopped), context.Cause(ctx)); cause != nil {
 		return nil, cause
 	}
-	if err != nil {
-		return &Response{Failure: failureOf(err, t.holders)}, nil
+	if err == nil {
+		return res, nil
 	}
-	return res, nil
+	f := failureOf(err, t.holders)
+	if f.isOutage() && w.cfg.CheckEgress != nil {
+		if err := w.cfg.CheckEgress(); err != nil { // Waiting would not help, but another process can.
+			return nil, err
+		}
+	}
+	return &Response{Failure: f}, nil
 }
 
 // enter registers work that Close must wait for. The caller must call w.running.Done.

@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -204,6 +205,18 @@ func TestTasksWriteToS3(t *testing.T) {
 		l.checkRows("numbered")
 		l.awaitEnd(ctx, l.submit("numbered/part-{#}.parquet", "", "32Mi"), "succeeded") // One file replaces many.
 		l.checkRows("numbered")
+	})
+	subtest("the agent of the coordinator's node restarts", func(t *testing.T) {
+		l.hold(lastFile)
+		id := l.submit("restarted/events.parquet", "", small) // Only the coordinator starts the upload of a single file.
+		run := l.await(ctx, id, "two workers", func(r *v1.Run) bool { return r.GetScaling().GetWorkers() == 2 })
+		for _, n := range l.slicesWithRole(run, "coordinator") {
+			l.must(errors.Join(n.Signal(namespaces.Agent, syscall.SIGKILL), n.Start(namespaces.Agent)))
+		}
+		if after := l.awaitEnd(ctx, id, "succeeded"); after.Regions[0].Epoch != run.Regions[0].Epoch+1 {
+			t.Errorf("want one successor:\n%s", l.describeRun(id))
+		}
+		l.checkRows("restarted")
 	})
 	subtest("a quality rule fails", func(t *testing.T) {
 		run := l.awaitEnd(ctx, l.submit("refused/day={day}/events.parquet", `@quality("duplicateValues", column=day)`, small), "failed")
