@@ -112,7 +112,7 @@ func TestTasksWriteArtifacts(t *testing.T) {
 	l.store.Bucket(t, "blobs")
 	endpoint := l.store.Proxy(t, namespaces.Operator, func(w http.ResponseWriter, r *http.Request) bool {
 		isPart := r.Method == http.MethodPut && r.ContentLength > 64<<10 && !strings.HasPrefix(r.RemoteAddr, l.c.Nodes[0].Address.String()+":")
-		if !isPart || parts.Add(1) == 1 || isBack.Load() {
+		if !isPart || strings.Contains(r.URL.Path, "/scratch/") || parts.Add(1) == 1 || isBack.Load() {
 			return false
 		}
 		w.WriteHeader(http.StatusServiceUnavailable)
