@@ -35,6 +35,7 @@ func (s *sliceTransfers) accessScratch(ctx context.Context, id uint64, req *slic
 	return errs.Join(err, noSpace)
 }
 
+// deleteTimeout limits a deletion, which the end of the slice must wait for.
 const deleteTimeout = 5 * time.Second
 
 func (s *sliceTransfers) accessScratchOnce(ctx context.Context, id uint64, req *slicechan.ScratchRequest) error {

@@ -77,7 +77,8 @@ func (s *Store) SignScratch(ctx context.Context, v barn.View, owner, herd string
 		return nil, err
 	}
 	if b == nil || set.Inherited {
-		return nil, errs.E(errs.Exhausted, opScratch, "the node has no disk, and the cluster no longer has an S3 store of its own")
+		return nil, errs.E(errs.Exhausted, opScratch, "the node has no disk, and the cluster no longer has an S3 store of its own").
+			WithHint("run the pipeline again with more memory in @requires, or on a node with a disk")
 	}
 	var signed bucket.Request
 	switch name := scratchName(owner, strconv.FormatInt(req.Object, 10)); req.Method {

@@ -47,8 +47,15 @@ func (s *slice) enableEgress(env *engine.Env, fail context.CancelCauseFunc) erro
 // checkEgress returns an error once the agent that served the slice's connections has exited. Its successor cannot
 // serve them.
 func (s *slice) checkEgress() error {
+	if s.spec.Egress == 0 {
+		return nil
+	}
 	socket := []unix.PollFd{{Fd: int32(s.spec.Egress)}}
-	if _, err := unix.Poll(socket, 0); s.spec.Egress == 0 || err != nil || socket[0].Revents&unix.POLLHUP == 0 {
+	if _, err := unix.Poll(socket, 0); err != nil {
+		s.log.Warn("cannot check the socket for outbound connections", "error", err) // The task's next failure checks again.
+		return nil
+	}
+	if socket[0].Revents&unix.POLLHUP == 0 {
 		return nil
 	}
 	return errs.E(errs.Unavailable, "run tasks", "the slice lost its connections when the node's agent restarted")

@@ -4,13 +4,16 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/stock"
@@ -81,4 +84,28 @@ func TestTasksWaitForTheirSource(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWaitingStageShowsTheError(t *testing.T) {
+	dir := t.TempDir()
+	for i := range 12 {
+		writeFile(t, dir, fmt.Sprintf("parts/%02d.csv", i), lines("id", 100, func(k int) string { return fmt.Sprint(1000*(i+1) + k) }))
+	}
+	p := compileIn(t, dir, pipeline(`@source("file://parts/*.csv", name="parts")`))
+	showsError := func(r *slicechan.Tasks) bool {
+		return slices.ContainsFunc(r.Stages, func(s slicechan.Stage) bool { return strings.Contains(s.Choice, "connection refused") })
+	}
+	synctest.Test(t, func(t *testing.T) {
+		var wasShown atomic.Bool
+		store := &failingStore{outage: 5 * time.Second}
+		c := &taskstest.Cluster{Workers: 2, TaskBytes: 4000, Deaths: 1}
+		c.Configure = replaceSource("parts", func(s files.Source) files.Source { return storeSource{s, store} })
+		c.DiesIf = func(r *slicechan.Tasks) bool {
+			wasShown.CompareAndSwap(false, showsError(r))
+			return false
+		}
+		if got := run(t, p, dir, stock.Program(), c, 0); got.err != nil || !wasShown.Load() || showsError(c.Report) {
+			t.Errorf("the error was shown: %v; the run ended with %v and %+v", wasShown.Load(), got.err, c.Report)
+		}
+	})
 }

@@ -27,7 +27,7 @@ func (c *Coordinator) Report() *slicechan.Tasks {
 		for a := range m.attempts {
 			if !a.abandoned {
 				running[a.stage]++
-				outages[a.stage] = max(outages[a.stage], a.task().outage.cause)
+				outages[a.stage] = max(outages[a.stage], a.task().outage.cause) // the same one in each report
 			}
 		}
 	}

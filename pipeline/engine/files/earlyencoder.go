@@ -107,7 +107,7 @@ func (e *EarlyEncoder) Finish() error {
 // Discard releases the encoder. It does nothing after a successful Finish.
 func (e *EarlyEncoder) Discard() {
 	e.to = func([]byte) error { return nil }
-	_ = e.endFile() // waits for the row groups that are being encoded
+	_ = e.endFile() // only waits for the encoder: the task has already failed with another error
 	e.discard()
 }
 
