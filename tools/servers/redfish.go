@@ -117,7 +117,8 @@ func (s *redfishServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path, slash := strings.CutSuffix(r.URL.Path, "/")
 	if _, err := os.Stat(filepath.Join(s.bmc.dir, "hangs")); err == nil {
 		<-r.Context().Done()
-		return
+		// Returning would send an empty response, which a client that is still closing its connection can receive.
+		panic(http.ErrAbortHandler)
 	}
 	if s.RedirectTo != "" || s.FinalSlash && !slash {
 		http.Redirect(w, r, cmp.Or(s.RedirectTo, path+"/"), http.StatusPermanentRedirect)
