@@ -276,6 +276,7 @@ func TestReceiverRecovers(t *testing.T) {
 	r.setHandler(func(_ http.ResponseWriter, req *http.Request) {
 		received <- struct{}{}
 		<-req.Context().Done()
+		panic(http.ErrAbortHandler) // an empty response could still reach the sender, and count as a delivery
 	})
 	<-received
 	end()
