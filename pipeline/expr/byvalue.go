@@ -21,8 +21,8 @@ import (
 
 // The compiler puts these calls around the expressions of built-in steps. They need plan version 5.
 const (
-	// ByValue names sql_by_value(a < b, a, "INTERVAL", b, "INTERVAL"). The comparisons in its first argument use the
-	// types of the listed columns instead of their text.
+	// ByValue names sql_by_value(a < b, a, "INTERVAL", b, "INTERVAL"). The comparisons in its first argument, and its
+	// calls of string, use the types of the listed columns instead of the kinds that hold them.
 	ByValue = sqlfn.Prefix + "by_value"
 	// SortKey names sql_sort_key(a, "INTERVAL"), which is registry.SortKey for a value that is known to have the type.
 	SortKey = sqlfn.Prefix + "sort_key"
@@ -91,6 +91,12 @@ func memberType(t types.Type, key string) types.Type {
 // no other equality than that of its text.
 func NeedsKey(t types.Type, ordered bool) bool {
 	return t == types.Interval || t.IsNested() && (ordered || !t.Contains(types.JSONKind)) || ordered && t.Kind == types.EnumKind
+}
+
+// HasOwnText reports whether a type is held in a kind whose text says something else: a date or a local timestamp
+// in a time with a zone, or a time of day in a duration.
+func HasOwnText(t types.Type) bool {
+	return t == types.Date || t == types.Time || t.Kind == types.TimestampKind && !t.Zoned
 }
 
 // ComparesByValue reports whether ByValue has changed the meaning of a parsed expression.

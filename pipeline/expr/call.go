@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/expr/sqlfn"
 )
 
@@ -79,6 +80,10 @@ func (p *builder) callOf(name string, args []*Node, syntax []ast.Node) (*Node, e
 		}
 	case "coalesce":
 		return coalesce(args)
+	case "string":
+		if len(args) == 1 && HasOwnText(p.types.Of(args[0])) {
+			return p.applyKernel(registry.Cast, args[0], p.types.Of(args[0]), types.Text)
+		}
 	}
 	if len(args) > 0 && args[0].Kind == JSON && slices.Contains(textConversions, name) {
 		value, err := p.callOf("get", []*Node{args[0], {Op: OpConst, Kind: String}}, nil)

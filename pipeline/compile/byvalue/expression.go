@@ -30,10 +30,11 @@ type Scope struct {
 func NewScope(g *graph.Graph, from *graph.Block, fields []plan.Field) *Scope {
 	s := &Scope{g: g, fields: fields, types: expr.ColumnTypes{}}
 	for _, f := range fields {
-		if kind, _ := expr.KindOf(f.Type); kind != expr.String && kind != expr.JSON {
-			continue
-		}
+		kind, _ := expr.KindOf(f.Type)
 		switch t := sql.FieldType(&f, from.SampledShape); {
+		case expr.HasOwnText(t) && s.isStrict():
+			s.types[f.Name] = t.Bare()
+		case kind != expr.String && kind != expr.JSON:
 		case logical.IsSampled(t) && !s.isStrict(): // It is JSON, and later rows may have other parts.
 		case t == types.UUID || t.OpaqueName() == "uuid":
 			s.types[f.Name] = types.UUID

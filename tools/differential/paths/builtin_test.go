@@ -56,6 +56,34 @@ func TestBuiltinStepsKeepTypes(t *testing.T) {
 	}
 }
 
+func TestStringKeepsTheTypeOfATime(t *testing.T) {
+	testenv.Needs(t, "DuckDB")
+	e := newEnv(t)
+	for value, want := range map[string]struct{ released, typed string }{
+		"DATE '2024-02-29'":                  {"2024-02-29T00:00:00Z", "2024-02-29"},
+		"TIMESTAMP '2024-02-29 09:30:00.5'":  {"2024-02-29T09:30:00.5Z", "2024-02-29 09:30:00.5"},
+		"TIME '09:30:00'":                    {"9h30m0s", "09:30:00"},
+		"TIMESTAMPTZ '2024-02-29 09:30:00Z'": {"2024-02-29T09:30:00Z", "2024-02-29T09:30:00Z"},
+	} {
+		_, err := e.db.Query(fmt.Sprintf("COPY (SELECT 1 AS id, %s AS v) TO 'in.parquet'", value))
+		e.must(err)
+		for _, step := range []string{
+			`@step("derive", w="string(v)")`,
+			`@step("derive", w="string(id > 0 ? v : v) + ''")`,
+			`@step("aggregate", key=[], w="string(max(v))")`,
+			`@step("aggregate", key=[], w="max(string(v))")`,
+		} {
+			for _, v := range lang.Versions() {
+				text := want.released
+				if v.KeepsDeclaredTypes {
+					text = want.typed
+				}
+				e.expect(v, fmt.Sprintf(`{"w":%q}`, text), "", fileSource("in.parquet"), step, `@step("select", fields=[w])`)
+			}
+		}
+	}
+}
+
 func TestAListOfIntervalsWarnsIfItIsText(t *testing.T) {
 	e := newIntervals(t)
 	for _, v := range lang.Versions() {
