@@ -412,6 +412,9 @@ func (s *scenario) resolveFormat(b *graph.Block, v lang.Value, file string, uriE
 	case err != nil:
 		uriError("%v", err).WithHint("%s", errs.HintOf(err))
 	case b.Format != "":
+	case strings.HasSuffix(file, "/") && b.Connector != nil:
+		uriError("cannot determine the format of the files in %s", v.Text).
+			WithHint("add a pattern such as *.parquet, or set format= to one of %s", strings.Join(formats.Names(), ", "))
 	case strings.HasSuffix(file, "/"):
 		uriError("cannot determine the format of the files in %s", v.Text).WithHint("check that the directory exists, or set format= to one of %s", strings.Join(formats.Names(), ", "))
 	case slices.Contains(plannedSuffixes, suffix):
