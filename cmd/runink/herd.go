@@ -4,12 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/configedit"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/units"
@@ -21,28 +24,51 @@ func newHerdCmd() *cobra.Command {
 		Example: "  runink herd put analytics --cpu 4 --memory 8Gi",
 	}
 	addClientFlags(c)
-	c.AddCommand(newHerdPutCmd(), newHerdGetCmd(), newHerdListCmd(), newHerdDeleteCmd(), newHerdEgressCmd(), newHerdMaskCmd())
+	c.AddCommand(newHerdPutCmd(), newHerdSetCmd(), newHerdGetCmd(), newHerdListCmd(), newHerdDeleteCmd(), newHerdEgressCmd(), newHerdMaskCmd())
 	return c
 }
 
+// quotaFlags holds the flags of herd put and herd set.
+type quotaFlags struct {
+	cpus                 float64
+	memory, disk, stored string
+	named                map[string]int64
+}
+
+func (q *quotaFlags) add(f *pflag.FlagSet) {
+	f.Float64Var(&q.cpus, "cpu", 0, "CPU quota for all of the herd's slices (0 for no limit)")
+	f.StringVar(&q.memory, "memory", "", "memory quota, such as 512Mi or 8Gi")
+	f.StringVar(&q.disk, "disk", "", "disk quota, such as 10Gi")
+	f.StringVar(&q.stored, "stored", "", "storage quota on the control nodes for bundles, inputs, outputs, logs and annotations, such as 100Gi")
+	f.StringToInt64Var(&q.named, "resource", nil, "maximum `COUNTS` of named resources, such as gpu=8,gpu/h100=2")
+	setsField(f, "cpu", "quota.milli_cpu")
+	setsField(f, "stored", "stored_quota")
+	setsField(f, "resource", "quota.named")
+}
+
+func (q *quotaFlags) herd(name string) (h *v1.Herd, err error) {
+	h = &v1.Herd{Name: name, Quota: &v1.Resources{MilliCpu: int64(q.cpus * 1000), Named: q.named}}
+	if h.Quota.Memory, err = parseSize("--memory", q.memory); err != nil {
+		return nil, err
+	}
+	if h.Quota.Disk, err = parseSize("--disk", q.disk); err != nil {
+		return nil, err
+	}
+	if h.StoredQuota, err = parseSize("--stored", q.stored); err != nil {
+		return nil, err
+	}
+	return h, nil
+}
+
 func newHerdPutCmd() *cobra.Command {
-	var cpus float64
-	var memory, disk, stored string
-	var named map[string]int64
+	var quota quotaFlags
 	c := &cobra.Command{
 		Use: "put NAME", Short: "Create a herd or change its quota", Args: exactArgs(1, "NAME"),
-		Long:    "Create a herd or replace its quota. Resources that you do not specify are unlimited.",
+		Long:    "Create a herd or replace its quota. Resources that you do not specify are unlimited. To keep them, use set.",
 		Example: "  runink herd put analytics --cpu 4 --memory 8Gi",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			h := &v1.Herd{Name: args[0], Quota: &v1.Resources{MilliCpu: int64(cpus * 1000), Named: named}}
-			var err error
-			if h.Quota.Memory, err = parseSize("--memory", memory); err != nil {
-				return err
-			}
-			if h.Quota.Disk, err = parseSize("--disk", disk); err != nil {
-				return err
-			}
-			if h.StoredQuota, err = parseSize("--stored", stored); err != nil {
+			h, err := quota.herd(args[0])
+			if err != nil {
 				return err
 			}
 			out, err := v1.NewHerdServiceClient(api).Put(c.Context(), &v1.PutHerdRequest{Herd: h})
@@ -56,11 +82,40 @@ func newHerdPutCmd() *cobra.Command {
 			return emitHerds(c, out, out)
 		}),
 	}
-	c.Flags().Float64Var(&cpus, "cpu", 0, "CPU quota for all of the herd's slices (0 for no limit)")
-	c.Flags().StringVar(&memory, "memory", "", "memory quota, such as 512Mi or 8Gi")
-	c.Flags().StringVar(&disk, "disk", "", "disk quota, such as 10Gi")
-	c.Flags().StringVar(&stored, "stored", "", "storage quota on the control nodes for bundles, inputs, outputs, logs and annotations, such as 100Gi")
-	c.Flags().StringToInt64Var(&named, "resource", nil, "maximum `COUNTS` of named resources, such as gpu=8,gpu/h100=2")
+	quota.add(c.Flags())
+	addOutputFlag(c)
+	return c
+}
+
+func newHerdSetCmd() *cobra.Command {
+	var quota quotaFlags
+	c := &cobra.Command{
+		Use: "set NAME", Short: "Change some quotas of a herd", Args: exactArgs(1, "NAME"),
+		Long:    "Change the quotas whose flags are given, and keep the others. A quota of 0 means no limit.",
+		Example: "  runink herd set analytics --cpu 8",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			flags, err := givenSettings(c)
+			if err != nil {
+				return err
+			}
+			given, err := quota.herd(args[0])
+			if err != nil {
+				return err
+			}
+			_, err = configedit.Edit(c.Context(), api, []string{"herds"}, func(config *v1.Configuration) error {
+				i := slices.IndexFunc(config.Herds, func(h *v1.Herd) bool { return h.Name == given.Name })
+				if i < 0 {
+					return missingRecord("herd", given.Name)
+				}
+				return copyFlagFields(config.Herds[i], given, flags)
+			})
+			if err != nil {
+				return err
+			}
+			return showHerd(c, api, args)
+		}),
+	}
+	quota.add(c.Flags())
 	addOutputFlag(c)
 	return c
 }
@@ -107,16 +162,18 @@ func formatUsage(used, quota string) string {
 func newHerdGetCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "get NAME", Short: "Show a herd", Args: exactArgs(1, "NAME"), Example: "  runink herd get analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			h, err := v1.NewHerdServiceClient(api).Get(c.Context(), &v1.GetHerdRequest{Name: args[0]})
-			if err != nil {
-				return err
-			}
-			return emitHerds(c, h, h)
-		}),
+		RunE: withAPI(showHerd),
 	}
 	addOutputFlag(c)
 	return c
+}
+
+func showHerd(c *cobra.Command, api *apiclient.Client, args []string) error {
+	h, err := v1.NewHerdServiceClient(api).Get(c.Context(), &v1.GetHerdRequest{Name: args[0]})
+	if err != nil {
+		return err
+	}
+	return emitHerds(c, h, h)
 }
 
 func newHerdListCmd() *cobra.Command {

@@ -39,14 +39,9 @@ func (k siteKind) setCommand() *cobra.Command {
 		Example:     "  runink " + k.name + " set " + k.sample + " " + k.flags,
 		Annotations: map[string]string{putFlagsAnnotation: "true"},
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			var flags []*pflag.Flag
-			c.Flags().Visit(func(f *pflag.Flag) {
-				if isSettingFlag(c, f) {
-					flags = append(flags, f)
-				}
-			})
-			if len(flags) == 0 {
-				return badUsage(c, "no setting was given")
+			flags, err := givenSettings(c)
+			if err != nil {
+				return err
 			}
 			s, err := k.set(c, api, args[0], flags)
 			if err != nil {
@@ -55,6 +50,23 @@ func (k siteKind) setCommand() *cobra.Command {
 			return emit(c, s, func(w io.Writer) { k.table(w, s) })
 		}),
 	}
+}
+
+// givenSettings returns the flags with which a set command is to change its record.
+func givenSettings(c *cobra.Command) (flags []*pflag.Flag, err error) {
+	c.Flags().Visit(func(f *pflag.Flag) {
+		if isSettingFlag(c, f) {
+			flags = append(flags, f)
+		}
+	})
+	if len(flags) == 0 {
+		return nil, badUsage(c, "no setting was given")
+	}
+	return flags, nil
+}
+
+func missingRecord(kind, name string) error {
+	return errs.E(errs.NotFound, "set "+kind, "%s %q not found", kind, name).WithHint("create it with `runink %s put`", kind)
 }
 
 func isSettingFlag(c *cobra.Command, f *pflag.Flag) bool {
@@ -84,13 +96,11 @@ func (k siteKind) set(c *cobra.Command, api *apiclient.Client, name string, flag
 	_, err = configedit.Edit(c.Context(), api, []string{section.Name}, func(config *v1.Configuration) error {
 		record := findRecord(section, config, name)
 		if record == nil {
-			return errs.E(errs.NotFound, "set "+k.name, "%s %q not found", k.name, name).WithHint("create it with `runink %s put`", k.name)
+			return missingRecord(k.name, name)
 		}
 		before := proto.Clone(record)
-		for _, f := range flags {
-			if err := copyFlagField(record.ProtoReflect(), section.Records(given)[0].ProtoReflect(), f); err != nil {
-				return err
-			}
+		if err := copyFlagFields(record, section.Records(given)[0], flags); err != nil {
+			return err
 		}
 		if k.adjust != nil {
 			k.adjust(c.Flags(), before, record, config.Site)
@@ -112,6 +122,15 @@ func findRecord(s configuration.Section, c *v1.Configuration, name string) proto
 	for _, record := range s.Records(c) {
 		if s.NameOf(record) == name {
 			return record
+		}
+	}
+	return nil
+}
+
+func copyFlagFields(to, from proto.Message, flags []*pflag.Flag) error {
+	for _, f := range flags {
+		if err := copyFlagField(to.ProtoReflect(), from.ProtoReflect(), f); err != nil {
+			return err
 		}
 	}
 	return nil
