@@ -73,7 +73,11 @@ func TestSetKeepsOtherSettings(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	startRealCluster(t)
 	runCases(t,
-		commandCase{"herd put lab", 0, ""},
+		commandCase{"herd put lab --cpu 4 --memory 8Gi --resource gpu=8 --stored 1Gi", 0, ""},
+		commandCase{"herd set lab --cpu 8", 0, "0 of 8 0 of 8Gi 0 of unlimited .*gpu.*8.* of 1Gi$"},
+		commandCase{"herd set lab --memory 0 --disk 2Gi --stored 3Gi --resource gpu=2", 0, "0 of 8 0 of unlimited 0 of 2Gi .*gpu.*2.* of 3Gi$"},
+		commandCase{"herd set lab", clibase.ExitUsage, "no setting was given"},
+		commandCase{"herd set absent --cpu 1", clibase.ExitNotFound, `herd "absent" not found`},
 		commandCase{"qos put long --max-time 5d", 0, "120h"},
 		commandCase{"qos set long --max-time 1-12:00:00", 0, "36h"},
 		commandCase{"qos set long --max-time 30", clibase.ExitUsage, "expected a duration"},
@@ -142,6 +146,9 @@ func TestNodeCommandsTakeHostLists(t *testing.T) {
 		commandCase{"node label n1,n2 a=b", clibase.ExitNotFound, "not found: n2"},
 		commandCase{"node remove n[1-2]", clibase.ExitNotFound, "not found: n2"},
 		commandCase{"node power off n[1-2] --force", clibase.ExitNotFound, "no registered BMC"},
+		commandCase{"node hardware n[1-2]", clibase.ExitNotFound, "not found: n2"},
+		commandCase{"node hardware n[1]", 0, "^==> n1 <== machine"},
+		commandCase{"node support n[1] --to all.tar.gz", clibase.ExitUsage, "--to needs a single node"},
 		commandCase{"node drain n[2-1] --reason x", clibase.ExitUsage, "not a list of nodes"},
 		commandCase{"node get n1 -o json", 0, `^{ "name": "n1".*"cordoned": false.*"labels": { "node": "n1" }`},
 		commandCase{"node drain n[1],n1 --reason x -o json", 0, `^{ "nodes": .*"cordoned": true`},

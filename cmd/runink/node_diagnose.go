@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/nodelist"
 	"github.com/runink/runink/internal/units"
 )
 
@@ -33,11 +34,17 @@ func newNodeReportCmd[R proto.Message](name, short string,
 	c := &cobra.Command{
 		Use: name + " NAME", Short: short, Args: exactArgs(1, "NAME"), Example: "  runink node " + name + " n2",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			r, err := get(v1.NewDiagnosisServiceClient(api), c.Context(), &v1.DiagnoseRequest{Node: args[0]})
-			if err != nil {
-				return err
+			ask := func(node string) (R, error) {
+				return get(v1.NewDiagnosisServiceClient(api), c.Context(), &v1.DiagnoseRequest{Node: node})
 			}
-			return emit(c, r, func(w io.Writer) { table(w, r) })
+			return askNodes(c, api, args[0], ask, func(node string, r R) error {
+				return emit(c, r, func(w io.Writer) {
+					if nodelist.IsList(args[0]) {
+						fmt.Fprintf(w, "==> %s <==\n", node)
+					}
+					table(w, r)
+				})
+			})
 		}),
 	}
 	addOutputFlag(c)
@@ -107,18 +114,30 @@ func newNodeSupportCmd() *cobra.Command {
 		Use: "support NAME", Short: "Save a support archive with a node's logs and settings, excluding secrets", Args: exactArgs(1, "NAME"),
 		Example: "  runink node support n2",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			a, err := v1.NewDiagnosisServiceClient(api).GetSupport(c.Context(), &v1.DiagnoseRequest{Node: args[0]})
-			if err != nil {
-				return err
+			if outputFile != "" && nodelist.IsList(args[0]) {
+				return badUsage(c, "--to needs a single node, because each node has its own archive")
 			}
-			file := cmp.Or(outputFile, args[0]+"-support.tar.gz")
-			if err := fsx.WriteFileAtomic(file, a.Data, 0o600); err != nil {
-				return errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithHint("specify a different file with --to")
+			save := func(node string) (string, error) {
+				file := cmp.Or(outputFile, node+"-support.tar.gz")
+				return file, saveSupportArchive(c, api, node, file)
 			}
-			return emitJSON(c, map[string]string{"file": file}, func(w io.Writer) { fmt.Fprintln(w, "wrote", file) })
+			return askNodes(c, api, args[0], save, func(_, file string) error {
+				return emitJSON(c, map[string]string{"file": file}, func(w io.Writer) { fmt.Fprintln(w, "wrote", file) })
+			})
 		}),
 	}
 	c.Flags().StringVar(&outputFile, "to", "", "output `FILE` (default: NAME-support.tar.gz)")
 	addOutputFlag(c)
 	return c
+}
+
+func saveSupportArchive(c *cobra.Command, api *apiclient.Client, node, file string) error {
+	a, err := v1.NewDiagnosisServiceClient(api).GetSupport(c.Context(), &v1.DiagnoseRequest{Node: node})
+	if err != nil {
+		return err
+	}
+	if err := fsx.WriteFileAtomic(file, a.Data, 0o600); err != nil {
+		return errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithHint("specify a different file with --to")
+	}
+	return nil
 }

@@ -24,6 +24,32 @@ func changeNodes(c *cobra.Command, api *apiclient.Client, list string, change fu
 	return cmp.Or(emitNodes(c, list, nodes), err)
 }
 
+// askNodes calls ask for a single node, or for each node of a host list if all of them are known. It then passes the
+// answers to show, in the order of the nodes.
+func askNodes[R any](c *cobra.Command, api *apiclient.Client, list string, ask func(node string) (R, error), show func(node string, answer R) error) error {
+	nodes := []*v1.Node{{Name: list}}
+	if nodelist.IsList(list) {
+		var err error
+		if nodes, err = nodelist.Lookup(c.Context(), api, list); err != nil {
+			return err
+		}
+	}
+	type answer struct {
+		node  string
+		value R
+	}
+	answers, askErr := nodelist.Each(nodes, (*v1.Node).GetName, func(n *v1.Node) (answer, error) {
+		value, err := ask(n.Name)
+		return answer{n.Name, value}, err
+	})
+	for _, a := range answers {
+		if err := show(a.node, a.value); err != nil {
+			return err
+		}
+	}
+	return askErr
+}
+
 // emitNodes prints the details of a node that was named alone, and a table for a host list.
 func emitNodes(c *cobra.Command, list string, nodes []*v1.Node) error {
 	if !nodelist.IsList(list) {

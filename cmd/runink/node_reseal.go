@@ -20,12 +20,13 @@ its key.
 Until then, any program that this machine boots can unlock the disk, so shut the node down immediately.`,
 		Example: "  runink node reseal n1",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			a, err := v1.NewDiagnosisServiceClient(api).Reseal(c.Context(), &v1.ResealRequest{Node: args[0]})
-			if err != nil {
-				return err
+			reseal := func(node string) (*v1.ResealAnnouncement, error) {
+				return v1.NewDiagnosisServiceClient(api).Reseal(c.Context(), &v1.ResealRequest{Node: node})
 			}
-			return emit(c, a, func(w io.Writer) {
-				fmt.Fprintf(w, "%s will reseal its disk on its next boot, if that is within %d powered-on hours; shut it down and make the change\n", args[0], a.GetHours())
+			return askNodes(c, api, args[0], reseal, func(node string, a *v1.ResealAnnouncement) error {
+				return emit(c, a, func(w io.Writer) {
+					fmt.Fprintf(w, "%s will reseal its disk on its next boot, if that is within %d powered-on hours; shut it down and make the change\n", node, a.GetHours())
+				})
 			})
 		}),
 	}
