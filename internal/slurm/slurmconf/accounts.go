@@ -188,5 +188,8 @@ func (im *importer) requireAll(s setting, rule qosRule) []string {
 	for _, name := range rule.allowed {
 		im.requireQOS(s, name)
 	}
+	if len(rule.allowed) > 1 && !slices.Contains(rule.allowed, cmp.Or(rule.defaultQOS, "normal")) {
+		im.reportSkipped(s, "its default QOS is not among those that it may use, so a job without --qos gets %s instead of being refused", rule.allowed[0])
+	}
 	return rule.list()
 }

@@ -37,6 +37,7 @@ func (im *importer) importGlobals(file string) {
 	for _, s := range im.globals() {
 		part, isWeight := strings.CutPrefix(strings.ToLower(s.key), "priorityweight")
 		switch {
+		case s.is("AccountingStorageEnforce"): // see reportEnforcement
 		case s.is("PriorityType") && basic:
 			w.Age, lastPrioritySetting = 1000, s
 			im.reportImported(s, "priority by age only")
@@ -88,7 +89,7 @@ func (im *importer) importGlobals(file string) {
 			im.reportUnimported(s)
 		}
 	}
-	im.reportOpenAccess(file)
+	im.reportEnforcement(file)
 	if existing := im.cluster.Site.GetSlurm(); !proto.Equal(policy, cmp.Or(existing.GetJobs(), &v1.JobPolicy{})) {
 		im.Site.Slurm = proto.CloneOf(cmp.Or(existing, &v1.SlurmSettings{}))
 		im.Site.Slurm.Jobs = policy

@@ -62,17 +62,22 @@ func (im *importer) importPrivateData(p *v1.JobPolicy, s setting) {
 	}
 }
 
-// reportOpenAccess reports a Slurm cluster that accepts jobs from users whom its accounting does not know.
-func (im *importer) reportOpenAccess(file string) {
+// reportEnforcement reports a Slurm cluster that accepts jobs which its accounting does not allow. Runink accepts none.
+func (im *importer) reportEnforcement(file string) {
 	s := im.global("AccountingStorageEnforce")
-	enforced := slices.ContainsFunc(split(strings.ToLower(s.value)), func(word string) bool {
-		return slices.Contains([]string{"1", "2", "all", "associations", "limits", "qos", "safe", "wckeys"}, word)
-	})
-	if enforced || !im.hasPartitions() {
-		return
+	hasAny := func(words ...string) bool {
+		return slices.ContainsFunc(split(strings.ToLower(s.value)), func(word string) bool { return word == "all" || slices.Contains(words, word) })
 	}
-	if s.key == "" {
-		s = setting{Place: Place{file, 1}, value: "no AccountingStorageEnforce"}
+	switch {
+	case hasAny("2", "limits", "safe") && hasAny("qos"):
+		im.reportIrrelevant(s, sameAsRunink)
+	case hasAny("1", "2", "associations", "limits", "qos", "safe", "wckeys"):
+		im.reportSkipped(s, "Runink also enforces the limits and the allowed QOS of each account and user, so it may refuse more jobs")
+	case s.key != "":
+		im.reportSkipped(s, needsAccount)
+	case im.hasPartitions():
+		im.reportSkipped(setting{Place: Place{file, 1}, value: "no AccountingStorageEnforce"}, needsAccount)
 	}
-	im.reportSkipped(s, "every job needs an account; to admit all users as Slurm does, run `runink job-account put HERD --groups '*'`")
 }
+
+const needsAccount = "every job needs an account; to admit all users as Slurm does, run `runink herd put HERD` and `runink job-account put HERD --groups '*'`"

@@ -46,8 +46,8 @@ func (n *nodeImporter) expand(s setting) (names []string) {
 }
 
 func (n *nodeImporter) importNodes() {
-	var missing []string
-	var firstMissing Place
+	var missing, renamed []string
+	var firstMissing, firstRenamed setting
 	for _, e := range n.withDefaults("NodeName") {
 		names := n.expand(e[0])
 		for _, name := range names {
@@ -56,19 +56,22 @@ func (n *nodeImporter) importNodes() {
 			}
 			n.allNodes, n.labels[name] = append(n.allNodes, name), map[string]string{}
 			if n.joined[name] == nil {
-				missing, firstMissing = append(missing, name), cmp.Or(firstMissing, e[0].Place)
+				missing, firstMissing = append(missing, name), cmp.Or(firstMissing, e[0])
 			}
 		}
 		n.reportImported(e[0], "labels for these nodes")
 		if hosts, err := notation.ExpandHosts(e[0].value); err == nil && !slices.Equal(hosts, names) {
-			n.reportSkipped(e[0], "join them as %.80s, because a node's name has only lower-case letters, digits and hyphens; jobs must use those names", notation.CompressHosts(names))
+			renamed, firstRenamed = append(renamed, names...), cmp.Or(firstRenamed, e[0])
 		}
 		for _, s := range e[1:] {
 			n.importNodeSetting(s, names)
 		}
 	}
+	if len(renamed) > 0 {
+		n.reportSkipped(firstRenamed, "a node's name has only lower-case letters, digits and hyphens, so join these nodes as %s; jobs must use those names", notation.CompressHosts(renamed))
+	}
 	if len(missing) > 0 {
-		n.reportSkipped(setting{firstMissing, "NodeName", notation.CompressHosts(missing)}, "these nodes have not joined; repeat the import after they have, to label them")
+		n.reportSkipped(setting{firstMissing.Place, "NodeName", notation.CompressHosts(missing)}, "these nodes have not joined; repeat the import after they have, to label them")
 	}
 }
 

@@ -75,14 +75,24 @@ func TestUnusualSites(t *testing.T) {
 				"QOS=short(3) GrpTRESMins=cpu=N(2)",
 			want: []string{`"Usage":[{"name":"qos=long","cpu_seconds":180,"gpu_seconds":60},{"name":"qos=short","cpu_seconds":120}]`},
 		},
-		"usage without QOS": {usage: qosUsageTitle + "\nUser Records", want: []string{"usage: the file has no QOS"}},
+		"limits and flags that change behaviour": {
+			conf: "MaxJobCount=10\nMaxStepCount=5\nMaxTasksPerNode=4\nSelectTypeParameters=CR_Core_Memory,CR_ONE_TASK_PER_CORE\nPartitionName=a",
+			want: []string{"!Slurm's daemons", "!no such setting", "have no effect: CR_ONE_TASK_PER_CORE"},
+		},
+		"forwarded displays and completion programs": {
+			conf: "PrologFlags=Contain,X11\nJobCompType=jobcomp/script\nPartitionName=a", want: []string{"--x11 is refused", "told of finished jobs"},
+		},
+		"only associations are enforced": {conf: "AccountingStorageEnforce=associations\nPartitionName=a", want: []string{"may refuse more jobs", "!Slurm's daemons"}},
+		"everything is enforced":         {conf: "AccountingStorageEnforce=safe,qos\nPartitionName=a", want: []string{"!may refuse more jobs", "!needs an account"}},
+		"no usable default QOS":          {dump: "Parent - 'root'\nAccount - 'lab':QOS='high,low'", want: []string{"gets high instead of being refused"}},
+		"usage without QOS":              {usage: qosUsageTitle + "\nUser Records", want: []string{"usage: the file has no QOS"}},
 		"the last default counts": {
 			conf: "PartitionName=DEFAULT Default=YES\nPartitionName=a\nPartitionName=b\nPartitionName=c Default=NO",
 			want: []string{`!"partition-a","is_default"`, `"partition-b","is_default"`, `!"partition-c","is_default"`},
 		},
 		"names of nodes": {
 			conf: "NodeName=rack[0-1]_B1,login.lab\nPartitionName=p Nodes=rack1_B1 AllocNodes=login.lab",
-			want: []string{`"rack1-b1":{"partition-p":"true"}`, `"submit_hosts":["login-lab"]`, "join them as rack0-b1,rack1-b1,login-lab"},
+			want: []string{`"rack1-b1":{"partition-p":"true"}`, `"submit_hosts":["login-lab"]`, "join these nodes as rack0-b1,rack1-b1,login-lab"},
 		},
 		"nodes that get one name": {conf: "NodeName=a_1\nNodeName=A-1", want: []string{"slurm.conf:2: node a-1 is defined twice"}},
 		"an empty file":           {conf: "# nothing", want: []string{"slurm.conf: the file has no settings"}},

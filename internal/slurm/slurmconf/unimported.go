@@ -11,19 +11,23 @@ import (
 // daemonSettings configure Slurm's own daemons, plugins and files. An entry that ends with * is a prefix.
 const daemonSettings = `AccountingStorage* AccountingStore* AcctGather* Auth* BackupAddr BackupController BatchStartTimeout BcastParameters CacheGroups
 	CheckpointType ClusterName CommunicationParameters CompleteWait ControlAddr CoreSpecPlugin CredType CryptoType DebugFlags DefaultStorage* DisableRootJobs
-	EioTimeout EpilogMsgTime ExtSensors* FastSchedule GetEnvTimeout GresTypes GroupUpdate* HashPlugin JobAcctGather* JobComp* JobCredential*
-	KeepAliveTime LaunchType LogTimeFormat MaxDBDMsgs MaxJobCount MaxNodeCount MaxStepCount MaxTasksPerNode MessageTimeout MpiParams PluginDir
+	EioTimeout EpilogMsgTime ExtSensors* FastSchedule GetEnvTimeout GresTypes GroupUpdate* HashPlugin JobAcctGather* JobCompHost JobCompLoc JobCompParams JobCompPass JobCompPort JobCompUser JobCredential*
+	KeepAliveTime LaunchType LogTimeFormat MaxDBDMsgs MaxNodeCount MessageTimeout MpiParams PluginDir
 	ProctrackType PrologFlags SchedulerPort SchedulerTimeSlice SlurmctldAddr SlurmctldDebug SlurmctldLogFile SlurmctldParameters SlurmctldPidFile
 	SlurmctldPort SlurmctldSyslogDebug SlurmctldTimeout SlurmdDebug SlurmdLogFile SlurmdParameters SlurmdPidFile SlurmdPort SlurmdSpoolDir
 	SlurmdSyslogDebug SlurmdTimeout SlurmdUser SlurmSchedLog* SlurmUser SrunPortRange StateSaveLocation TaskPlugin TaskPluginParam TCPTimeout
 	TLSType TreeWidth UnkillableStepTimeout`
 
 // ownBehaviour lists the values with which Slurm behaves as Runink always does.
-const ownBehaviour = `EnforcePartLimits=ALL EnforcePartLimits=ANY EnforcePartLimits=YES InactiveLimit=0 KillWait=30 MinJobAge=300 MpiDefault=none
+const ownBehaviour = `EnforcePartLimits=ALL EnforcePartLimits=ANY EnforcePartLimits=YES InactiveLimit=0 JobCompType=jobcomp/none KillWait=30 MinJobAge=300 MpiDefault=none
 	MpiDefault=pmi2 MpiDefault=pmix OverTimeLimit=0 PreemptType=preempt/none PriorityFavorSmall=NO PriorityUsageResetPeriod=NONE ReturnToService=1
 	ReturnToService=2 SchedulerType=sched/backfill SelectType=select/cons_res SelectType=select/cons_tres SwitchType=switch/none TmpFS=/tmp
 	TrackWCKey=no UsePAM=0 VSizeFactor=0 WaitTime=0 PropagatePrioProcess=0 LLN=NO ExclusiveUser=NO OverTimeLimit=NONE MaxCPUsPerNode=UNLIMITED
 	DefaultTime=NONE DisableRootJobs=YES DisableRootJobs=NO PreemptMode=OFF SelectTypeParameters=CR_Core_Memory SelectTypeParameters=CR_CPU_Memory`
+
+func isOwnBehaviour(assignment string) bool {
+	return slices.Contains(strings.Fields(strings.ToLower(ownBehaviour)), strings.ToLower(assignment))
+}
 
 func isDaemonSetting(s setting) bool {
 	key := strings.ToLower(s.key)
@@ -36,8 +40,10 @@ func isDaemonSetting(s setting) bool {
 // reportUnimported reports a global or a partition's setting that has no counterpart.
 func (im *importer) reportUnimported(s setting) {
 	switch {
-	case slices.Contains(strings.Fields(strings.ToLower(ownBehaviour)), strings.ToLower(s.String())):
+	case isOwnBehaviour(s.String()):
 		im.reportIrrelevant(s, sameAsRunink)
+	case s.is("PrologFlags") && slices.Contains(split(strings.ToLower(s.value)), "x11"):
+		im.reportSkipped(s, "--x11 is refused")
 	case isDaemonSetting(s):
 		im.reportIrrelevant(s, "it configures Slurm's daemons")
 	default:
@@ -68,6 +74,14 @@ func consequence(s setting) string {
 		return "a job that exceeds its partition's limits is rejected, instead of waiting"
 	case s.is("SelectTypeParameters") && !strings.Contains(strings.ToLower(s.value), "memory"):
 		return "memory is always allocated, and a job that uses more than it has is killed"
+	case s.is("SelectTypeParameters"):
+		return "CPUs and memory are allocated as with CR_Core_Memory or CR_CPU_Memory, but these flags have no effect: " + otherSelectFlags(s.value)
+	case s.is("JobCompType"):
+		return "no log or program is told of finished jobs; use sacct, or the hook /etc/runink/epilog"
+	case s.is("MaxJobCount"):
+		return "the queue has no such limit for the whole cluster; limit each user with `runink qos set --max-submitted`"
+	case s.is("MaxStepCount", "MaxTasksPerNode"):
+		return "jobs that exceed this limit are accepted"
 	case s.is("PreemptMode"):
 		return "it has no effect, because PreemptType is not preempt/partition_prio; use `runink partition set --preempt`"
 	case s.is("KillWait"):
@@ -86,4 +100,12 @@ func consequence(s setting) string {
 		return "fair share counts only CPU time"
 	}
 	return noSuchSetting
+}
+
+// otherSelectFlags returns the flags of SelectTypeParameters that do not describe Runink's own behaviour.
+func otherSelectFlags(value string) string {
+	flags := slices.DeleteFunc(strings.Split(value, ","), func(flag string) bool {
+		return isOwnBehaviour("SelectTypeParameters=" + flag)
+	})
+	return strings.Join(flags, ", ")
 }
