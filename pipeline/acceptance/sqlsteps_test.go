@@ -54,6 +54,7 @@ func TestRejectedRowsOnTheExcludingSide(t *testing.T) {
 		hits    = "\n\n" + `@sink("file://hits.jsonl")` + "\n\n"
 		inner   = `@step("join", name=i, from=orders, with=blocked, on=cust)` + hits
 		reasons = `@step("sql", name=reasons)` + "\n\"\"\"\nSELECT DISTINCT 'x' AS why, 7 AS n FROM orders\n\"\"\"\n\n"
+		list    = "(SELECT array_agg(cust) FROM blocked)"
 		matches = "(SELECT count(*) FROM blocked b WHERE b.cust = o.cust)"
 	)
 	const notIn = "cust NOT IN (SELECT cust FROM blocked)"
@@ -77,6 +78,11 @@ func TestRejectedRowsOnTheExcludingSide(t *testing.T) {
 		{sqlStep(outer + " GROUP BY 1, 2 HAVING count(b.cust) = 0"), true, true},
 		{sqlStep("FROM blocked FULL JOIN orders USING (cust) WHERE why IS NULL"), true, true},
 		{where(matches + " = 0"), true, true},
+		{where("NOT list_contains(" + list + ", cust)"), true, true},
+		{where("price > 99 OR list_position(" + list + ", cust) IS NULL"), true, true},
+		{where("cust <> ALL (" + list + "::bigint[])"), true, true},
+		{sqlStep("SELECT cust FROM (SELECT list_sort(array_agg(cust)) AS l FROM blocked), orders WHERE NOT list_has_any(l, [cust])"), true, true},
+		{where("list_contains(" + list + ", cust)"), true, false},
 		{where("(SELECT count(*) FROM blocked b WHERE b.cust > o.cust) < 1"), true, true},
 		{where("price > 99 OR (SELECT count(*) FROM blocked WHERE cust = 2) = 0"), true, true},
 		{where("(SELECT max(why) FROM blocked b WHERE b.cust = o.cust) IS NULL"), true, true},

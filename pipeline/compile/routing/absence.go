@@ -26,6 +26,7 @@ type side struct{ of, from *graph.Block }
 type absences struct {
 	params  []plan.Param
 	columns map[graph.Ref]absentValue
+	lists   map[graph.Ref][]side // the columns that collect the rows of those sides
 }
 
 // visit returns the sides whose absence lets a row pass b. It must be called for all blocks, in order.
@@ -48,6 +49,9 @@ func (a absences) visit(b *graph.Block) (sides []side) {
 	for _, f := range b.OutSchema.Fields {
 		if v := a.output(b, f, in); v.value != nil {
 			a.columns[graph.Ref{Block: b.Name, Field: f.Name}] = v
+		}
+		if collected := a.collected(b, f, in); collected != nil {
+			a.lists[graph.Ref{Block: b.Name, Field: f.Name}] = collected
 		}
 	}
 	switch {
@@ -100,14 +104,18 @@ func (a absences) nullKeys(join *graph.Block) (sides []side) {
 type absentRow struct {
 	fields []plan.Field
 	values map[string]absentValue
+	lists  map[string][]side
 }
 
 func (a absences) rowOf(schema *graph.Schema, streams ...*graph.Stream) absentRow {
-	row := absentRow{schema.Fields, map[string]absentValue{}}
+	row := absentRow{schema.Fields, map[string]absentValue{}, map[string][]side{}}
 	for _, st := range streams {
 		for _, f := range schema.Fields {
 			if v, ok := a.columns[graph.Ref{Block: st.Block.Name, Field: f.Name}]; ok {
 				row.values[f.Name] = absentValue{v.value, withSides(row.values[f.Name].sides, v.sides)}
+			}
+			if sides, ok := a.lists[graph.Ref{Block: st.Block.Name, Field: f.Name}]; ok {
+				row.lists[f.Name] = withSides(row.lists[f.Name], sides)
 			}
 		}
 	}
@@ -163,7 +171,7 @@ func (a absences) output(b *graph.Block, f plan.Field, in absentRow) absentValue
 
 // parse returns nil if there is nothing to evaluate. The compiler has reported any error.
 func (a absences) parse(text string, row absentRow) *expr.Node {
-	if text == "" || len(row.values) == 0 {
+	if text == "" || len(row.values)+len(row.lists) == 0 {
 		return nil
 	}
 	n, err := expr.Parse(text, row.fields, a.params)
@@ -178,7 +186,7 @@ func (a absences) passes(condition string, row absentRow) []side {
 	if n == nil {
 		return nil
 	}
-	return row.sidesThatGive(n, true)
+	return slices.Concat(row.sidesThatGive(n, true), row.sidesThatLackValue(n, true))
 }
 
 // sidesThatGive returns the sides whose absence gives a condition, or an operand of its AND or OR, the wanted value.

@@ -38,7 +38,7 @@ func guardExclusions(g *graph.Graph, hasCatchAll bool, hasOwnDLQ func(*graph.Blo
 // findExcluding maps each block on an excluding side to a step from whose result it removes rows.
 func findExcluding(g *graph.Graph) map[*graph.Block]*graph.Block {
 	found := map[*graph.Block]*graph.Block{}
-	absent := absences{g.Params.List, map[graph.Ref]absentValue{}}
+	absent := absences{g.Params.List, map[graph.Ref]absentValue{}, map[graph.Ref][]side{}}
 	for _, b := range g.Blocks {
 		result := cmp.Or(b.Query, b)
 		add := func(excluding *graph.Block) { found[excluding] = cmp.Or(found[excluding], result) }
