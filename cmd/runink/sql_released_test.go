@@ -94,6 +94,28 @@ func TestSubscriptsOfComputedListsWarn(t *testing.T) {
 	}
 }
 
+func TestSubscriptsOfInferredJSON(t *testing.T) {
+	t.Chdir(t.TempDir())
+	saveByRename(t, "t.jsonl", `{"o":{"l":[10,20]},"l":[10,20],"n":[[10,20],3],"fine":[10,20]}`+"\n"+`{"o":{"l":5},"l":{"a":1},"n":[],"fine":[]}`)
+	for query, isAmbiguous := range map[string]bool{
+		"SELECT o.l[1] FROM t":                                  true,
+		"SELECT l[1] FROM t":                                    true,
+		"SELECT n[1][1] FROM t":                                 true,
+		"SELECT x[1] FROM (SELECT o.l AS x FROM t)":             true,
+		"SELECT x[1] FROM (SELECT unnest(n) AS x FROM t)":       true,
+		"SELECT fine[1], n[1], l['a'] FROM t":                   false,
+		"SELECT l->1, (o->'l')[1], (l::json)[1] FROM t":         false,
+		"SELECT l[1] FROM read('t.jsonl', types => ['l=json'])": false,
+	} {
+		for _, v := range lang.Versions() {
+			_, stderr, status := runink(t, "", "sql", query, "--language", v.Name)
+			if strings.Contains(stderr, "count from 0") != isAmbiguous || (status != 0) != (isAmbiguous && v.KeepsDeclaredTypes) {
+				t.Errorf("language %s, %s: got status %d and %q", v.Name, query, status, stderr)
+			}
+		}
+	}
+}
+
 func TestExplainAndLineageShowWrittenExpressions(t *testing.T) {
 	t.Chdir(t.TempDir())
 	saveByRename(t, "t.csv", "s,n\na,1\n")

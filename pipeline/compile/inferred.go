@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/engine/files"
@@ -171,6 +172,7 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 		s.unsampledNulls = true
 	}
 	b.NumericTextColumns, b.SampledShapes = t.NumericTextColumns(), t.SampledShapes()
+	b.InferredJSONColumns = inferredJSONColumns(t, b.SampledShapes)
 	for name, values := range t.Categories {
 		if s.hasQuery {
 			setSampledShape(b, name, sql.CategoricalShape(values))
@@ -210,4 +212,15 @@ func learnXMLShapes(b *graph.Block) {
 	if opts := b.FileOptions(); nested && opts.SourceFormat == "xml" && opts.XML == nil {
 		b.ReadOptions.XML = &plan.XMLShapes{Infer: true}
 	}
+}
+
+// inferredJSONColumns returns the columns that are or contain JSON, although nobody has declared that.
+func inferredJSONColumns(t *infer.Table, sampledShapes map[string]string) (names []string) {
+	sampledShape := func(field string) string { return sampledShapes[field] }
+	for _, f := range t.Fields {
+		if t.IsInferred(f.Name) && sql.FieldType(&f, sampledShape).Contains(types.JSONKind) {
+			names = append(names, f.Name)
+		}
+	}
+	return names
 }

@@ -104,6 +104,7 @@ func (x *expansion) table(name string, st *graph.Stream) (*logical.Table, error)
 			return source == nil
 		}
 		x.tables[name].SubscriptWarning = func(field string, isList bool) string { return x.s.subscriptWarning(st.Block, field, isList) }
+		x.tables[name].MayHaveInferredJSON = st.Block.MayHaveInferredJSON
 		x.tables[name].Changes = st.IsChangelog() || cdc.CanBeTable(st.Block)
 		if st.Block.IsStreaming() {
 			x.tables[name].Operation, x.tables[name].HidesOperation = cdc.OperationOf(st.Block), cdc.HasUnreadOperation(st.Block)

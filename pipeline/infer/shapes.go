@@ -195,3 +195,8 @@ func CommonShape(a, b plan.Shape) plan.Shape {
 	}
 	return a
 }
+
+// IsInferred reports whether the type of a column comes only from its sampled values.
+func (t *Table) IsInferred(column string) bool {
+	return !t.hasSchema && !t.declared[column] && t.ReadOptions.Types[column] == ""
+}

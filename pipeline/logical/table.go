@@ -24,6 +24,8 @@ type Table struct {
 	IsComputed func(field string) bool
 	// SubscriptWarning returns the warning for x[n], where x is a list or JSON within a field, or "". It may be nil.
 	SubscriptWarning func(field string, isList bool) string
+	// MayHaveInferredJSON reports whether a field, or a part of it, may be JSON only because its sampled values had no common type. It may be nil.
+	MayHaveInferredJSON func(field string) bool
 
 	ReadAsEvents bool // the query names the hidden Operation, so each change is a row
 }

@@ -51,20 +51,6 @@ func (b *binder) compareOrdering(by syntax.Ordering, value *logical.Expr) {
 	b.differsIf(!by.NullsFirst && !by.NullsLast && value.Nullable(), d, by.Value.Pos())
 }
 
-// compareSubscript warns where another version counts the elements differently.
-func (b *binder) compareSubscript(at offset, whole, key *logical.Expr) {
-	isList := logical.IsSampled(whole.Type)
-	if !logical.IsInteger(key.Type) || !isList && whole.Type != types.JSON {
-		return
-	}
-	for _, c := range logical.ColumnsOf(whole) {
-		if t := c.Origin.Table; t != nil && t.SubscriptWarning != nil {
-			message := t.SubscriptWarning(t.Fields[c.Origin.Field].Name, isList)
-			b.differsIf(message != "", &Difference{Message: message, Hint: `write x->n to count from 0, or @language("0.5") to count from 1`}, at)
-		}
-	}
-}
-
 func (b *binder) compareCall(at offset, name string, args []*logical.Expr) {
 	switch name {
 	case "concat", "greatest", "least":

@@ -133,7 +133,7 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 			return e.nthMember(n.X, n.Key)
 		}
 		whole, key := e.bind(n.X), e.bind(n.Key)
-		e.compareSubscript(at, whole, key)
+		e.checkSubscript(at, n.X, whole, key)
 		return subscript(at, whole, e.postgresIndex(whole, key))
 	case *syntax.Slice:
 		return e.slice(n)

@@ -42,6 +42,7 @@ func (b *binder) countRelation(at offset) {
 }
 
 func (b *binder) newScan(at offset, t *logical.Table) *logical.Scan {
+	b.tables = append(b.tables, t)
 	s := &logical.Scan{Table: t, At: at}
 	for i := range t.Fields {
 		f := &t.Fields[i]

@@ -21,6 +21,7 @@ type binder struct {
 	catalog   Catalog
 	text      string
 	relations int
+	tables    []*logical.Table // that have been scanned so far
 
 	withUses map[*syntax.CommonTable]*withUse
 	repeated map[*syntax.CommonTable]bool // the WITH queries that are computed once for several uses

@@ -61,6 +61,8 @@ type Block struct {
 	BadOptions         bool     // source: an option is invalid and has been reported, so its files would be misread
 	NumericTextColumns []string // source without a contract: text columns whose sampled values are all numbers
 	FallbackColumns    []string // source without a contract: see infer.Table.FallbackColumns
+	// InferredJSONColumns lists the columns of a source that are or contain JSON because of their sampled values.
+	InferredJSONColumns []string
 	// SampledShapes is the result of infer.Table.SampledShapes for a source without a contract.
 	SampledShapes map[string]string
 	// DeclaredShapes holds the shapes of a database's intervals and enums, which language 0.4 reads as text.

@@ -123,3 +123,19 @@ func (b *Block) inputOfColumn(column string) (*Stream, string) {
 	}
 	return nil, ""
 }
+
+// MayHaveInferredJSON reports whether a column is one of a source's InferredJSONColumns, or may be computed from one.
+func (b *Block) MayHaveInferredJSON(column string) bool {
+	if source, name := b.SourceOfColumn(column); source != nil {
+		return slices.Contains(source.InferredJSONColumns, name)
+	}
+	return b.readsInferredJSON(map[*Block]bool{})
+}
+
+func (b *Block) readsInferredJSON(visited map[*Block]bool) bool {
+	if visited[b] {
+		return false
+	}
+	visited[b] = true
+	return len(b.InferredJSONColumns) > 0 || slices.ContainsFunc(b.Upstream(), func(in *Stream) bool { return in.Block.readsInferredJSON(visited) })
+}
