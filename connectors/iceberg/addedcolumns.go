@@ -10,7 +10,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -28,7 +28,7 @@ type carriedValue struct {
 }
 
 func parseCarrier(v parquet.Value) (values []carriedValue, err error) {
-	isObject := v.IsNull() || jsonl.Members(v.ByteArray(), func(name, value []byte) bool {
+	isObject := v.IsNull() || rawjson.Members(v.ByteArray(), func(name, value []byte) bool {
 		var c carriedValue
 		err = errors.Join(json.Unmarshal(name, &c.name), json.Unmarshal(value, &c))
 		values = append(values, c)

@@ -6,8 +6,8 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
-	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
 // rowEncoder writes rows as JSON objects, in the form that the engine reads into the columns of a table.
@@ -35,7 +35,7 @@ func newJSONNode(f field, first, level, depth int) jsonNode {
 	if !f.Required {
 		level++
 	}
-	n := jsonNode{field: f, key: append(jsonl.AppendString(nil, f.Name), ':'), first: first, end: first, level: level}
+	n := jsonNode{field: f, key: append(rawjson.AppendString(nil, f.Name), ':'), first: first, end: first, level: level}
 	switch f.Type.kind {
 	case "struct":
 	case "list", "map":
@@ -109,27 +109,27 @@ func (e *rowEncoder) appendElement(b []byte, n *jsonNode, isObject bool) []byte 
 	}
 	key := e.appendValue(nil, &n.children[0])
 	if key[0] != '"' {
-		key = jsonl.AppendString(nil, string(key))
+		key = rawjson.AppendString(nil, string(key))
 	}
 	return e.appendValue(append(append(b, key...), ':'), &n.children[1])
 }
 
 func (t *dataType) appendJSON(b []byte, v parquet.Value) []byte {
 	if t.kind == "string" {
-		return jsonl.AppendString(b, string(v.ByteArray()))
+		return rawjson.AppendString(b, string(v.ByteArray()))
 	}
 	switch value := *t.toText(v); {
 	case t.isFloat() && text.NonFinite(floatOf(v)) != "":
-		return jsonl.AppendString(b, text.NonFinite(floatOf(v)))
+		return rawjson.AppendString(b, text.NonFinite(floatOf(v)))
 	case t.kind == "float":
 		return strconv.AppendFloat(b, floatOf(v), 'g', -1, 32)
 	case t.isNumber() || t.kind == "boolean":
 		return append(b, value...)
 	case t.kind == "binary" || t.kind == "fixed":
-		return jsonl.AppendString(b, `\x`+value)
+		return rawjson.AppendString(b, `\x`+value)
 	case strings.HasPrefix(t.kind, "timestamptz"):
-		return jsonl.AppendString(b, value+"Z")
+		return rawjson.AppendString(b, value+"Z")
 	default:
-		return jsonl.AppendString(b, value)
+		return rawjson.AppendString(b, value)
 	}
 }

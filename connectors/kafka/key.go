@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 )
 
 // keyExtractor extracts message keys from a column.
@@ -47,7 +47,7 @@ var errNotObject = errors.New("the row is not a JSON object")
 
 // rawValue returns the column's raw JSON. Package json would parse the whole line, which costs more than sending it.
 func (k *keyExtractor) rawValue(line []byte) (value []byte, err error) {
-	if !jsonl.Members(line, func(name, v []byte) bool {
+	if !rawjson.Members(line, func(name, v []byte) bool {
 		if !k.matchesName(name) {
 			return true
 		}

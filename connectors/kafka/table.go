@@ -12,7 +12,7 @@ import (
 
 	"github.com/runink/runink/connectors/kafka/debezium"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -127,7 +127,7 @@ func (r *rowReader) project(row []byte) []byte {
 		return row
 	}
 	kept := append(make([]byte, 0, len(row)), '{')
-	jsonl.Members(row, func(name, value []byte) bool {
+	rawjson.Members(row, func(name, value []byte) bool {
 		if bytes.IndexByte(name, '\\') >= 0 || !r.omit(string(name[1:len(name)-1])) {
 			kept = appendMember(kept, name, value)
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -65,7 +65,7 @@ func (u *upsert) split(line []byte) (key, row []byte, err error) {
 	}
 	var operation []byte
 	row = append(make([]byte, 0, len(line)), '{')
-	jsonl.Members(line, func(name, value []byte) bool {
+	rawjson.Members(line, func(name, value []byte) bool {
 		if u.operation.matchesName(name) {
 			operation = value
 		} else {

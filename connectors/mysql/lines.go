@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/sdk/connector/wire"
@@ -62,7 +63,7 @@ type encodedRow struct {
 func newRowEncoder(d *definition, notNull []string) *rowEncoder {
 	e := &rowEncoder{table: d}
 	for _, f := range d.Columns {
-		e.names = append(e.names, append(jsonl.AppendString(nil, f.Name), ':'))
+		e.names = append(e.names, append(rawjson.AppendString(nil, f.Name), ':'))
 		e.notNull = append(e.notNull, slices.Contains(notNull, f.Name))
 		e.notations = append(e.notations, columnTypes[f.Type].notation)
 	}
@@ -152,5 +153,5 @@ func (n notation) append(out []byte, value string) []byte {
 			return append(out, jsonl.EscapeDocument(lineBreaks.Replace(value))...)
 		}
 	}
-	return jsonl.AppendString(out, value)
+	return rawjson.AppendString(out, value)
 }

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/sdk/connector/wire"
 )
@@ -67,7 +67,7 @@ func (l *link) id(values []driver.Value) (id []byte, exact bool, err error) {
 		key = connector.AppendKey(key, text)
 	}
 	sum := sha256.Sum256(key)
-	return jsonl.AppendString(nil, base64.RawURLEncoding.EncodeToString(sum[:16])), exact, nil
+	return rawjson.AppendString(nil, base64.RawURLEncoding.EncodeToString(sum[:16])), exact, nil
 }
 
 // appendMember appends the link to an unfinished JSON object.
@@ -97,7 +97,7 @@ func (d *definition) patch(n int, values []driver.Value) (object []byte, exact b
 	object = l.appendMember([]byte("{"), id)
 	for i, f := range c.Fields {
 		if err == nil && c.Child == d.Name && sharesField(d.Columns, []field{f}) {
-			object = append(jsonl.AppendString(appendSeparator(object), f.Name), ':')
+			object = append(rawjson.AppendString(appendSeparator(object), f.Name), ':')
 			object, err = appendJSON(object, values[i], columnTypes[f.Type].notation)
 		}
 	}

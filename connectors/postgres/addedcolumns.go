@@ -13,8 +13,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/connect/cdcrow"
-	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -42,9 +42,9 @@ const widenedMember = `,"widened":true`
 var constantDefault = regexp.MustCompile(`^(?:'((?:[^']|'')*)'::[^':]+|([\d.]+|true|false))$`)
 
 func newAddedColumn(a *attribute, expression, firstPrecision, precision string) addedColumn {
-	start := jsonl.AppendString(append(jsonl.AppendString(nil, a.Name), `:{"type":`...), a.SQL)
+	start := rawjson.AppendString(append(rawjson.AppendString(nil, a.Name), `:{"type":`...), a.SQL)
 	if m := constantDefault.FindStringSubmatch(expression); m != nil && !a.Generated {
-		start = jsonl.AppendString(append(start, `,"default":`...), strings.ReplaceAll(m[1], "''", "'")+m[2])
+		start = rawjson.AppendString(append(start, `,"default":`...), strings.ReplaceAll(m[1], "''", "'")+m[2])
 	}
 	if !holdsPrecision(firstPrecision, precision) {
 		start = append(start, widenedMember...)
@@ -128,7 +128,7 @@ func appendCarriedColumns(columns []carriedColumn, part io.Reader, at int) ([]ca
 		if isHeader || fields[at] == "" {
 			continue
 		}
-		isObject := jsonl.Members([]byte(fields[at]), func(name, value []byte) bool {
+		isObject := rawjson.Members([]byte(fields[at]), func(name, value []byte) bool {
 			if known, seen := widened[string(name)]; known || seen && !bytes.Contains(value, []byte(`"widened"`)) {
 				return true
 			}

@@ -16,7 +16,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 )
 
 // Compare returns a message for each golden file that differs from the run's output. p is the result of Plan, and
@@ -106,7 +106,7 @@ func normalizeDeadLetters(text []byte) (out []byte, err error) {
 			return nil, err
 		}
 		var members [][]byte
-		jsonl.Members(line, func(name, value []byte) bool {
+		rawjson.Members(line, func(name, value []byte) bool {
 			if string(name) != `"error"` {
 				members = append(members, slices.Concat(name, []byte(":"), value))
 			}

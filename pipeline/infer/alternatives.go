@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
 // Alternative is a second interpretation of a column whose values are ambiguous. The values alone do not show which
@@ -153,7 +153,7 @@ func (s *notation) addFraction(b []byte, digits int) {
 func (s *notation) addJSON(raw []byte, numbersWereText bool) {
 	s.lists, s.nonLists = s.lists || raw[0] == '[', s.nonLists || raw[0] != '['
 	if raw[0] == '[' && !s.nullElements && bytes.Contains(raw, []byte("null")) {
-		jsonl.Elements(raw, func(element []byte) bool {
+		rawjson.Elements(raw, func(element []byte) bool {
 			s.nullElements = string(element) == "null"
 			return !s.nullElements
 		})
@@ -193,7 +193,7 @@ func (s *notation) addListPaths(raw []byte, path string) {
 			s.listPaths = map[string]bool{}
 		}
 		hasText := false
-		jsonl.Elements(raw, func(element []byte) bool {
+		rawjson.Elements(raw, func(element []byte) bool {
 			hasText = hasText || element[0] == '"'
 			if element[0] == '[' {
 				s.listPaths[InnerLists(path)] = false
@@ -203,7 +203,7 @@ func (s *notation) addListPaths(raw []byte, path string) {
 		})
 		s.listPaths[path] = s.listPaths[path] || hasText
 	case '{':
-		jsonl.Members(raw, func(key, member []byte) bool {
+		rawjson.Members(raw, func(key, member []byte) bool {
 			s.addListPaths(member, strings.TrimPrefix(path+"/"+strings.Trim(string(key), `"`), "/"))
 			return true
 		})

@@ -7,9 +7,9 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
 // part accumulates the type of a JSON value, or of one of its members.
@@ -85,12 +85,12 @@ func (p *part) add(raw []byte, level int) {
 		p.widen("json")
 		return
 	}
-	jsonl.Elements(raw, func(element []byte) bool {
+	rawjson.Elements(raw, func(element []byte) bool {
 		p.child("", 0).add(element, level+1)
 		return true
 	})
 	index := 0
-	jsonl.Members(raw, func(key, member []byte) bool {
+	rawjson.Members(raw, func(key, member []byte) bool {
 		name := string(bytes.Trim(key, `"`))
 		if bytes.IndexByte(key, '\\') >= 0 {
 			name = textOf(key)

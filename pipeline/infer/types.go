@@ -12,8 +12,8 @@ import (
 	"unicode"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
-	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
 // columns holds the columns of a file, in order of first appearance.
@@ -202,7 +202,7 @@ var nestedTypes = []string{"[]string", "[]int64", "[]float64", "[]bool", "json"}
 // listTypes returns the list types that can hold a JSON list, and "json".
 func listTypes(raw string) []string {
 	fit := slices.Clone(nestedTypes)
-	jsonl.Each(raw, func(e string) bool {
+	rawjson.Each(raw, func(e string) bool {
 		excluded := []string{"[]string", "[]int64", "[]float64", "[]bool"}
 		switch _, err := text.Int([]byte(e), 64); {
 		case e[0] == '"':

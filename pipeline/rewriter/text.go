@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/format/jsonl"
@@ -84,7 +85,7 @@ type jsonRecord [][]byte
 
 func (r jsonRecord) text(i int) (string, bool, error) { return textOf(r[i]) }
 
-func (r jsonRecord) set(i int, text string) { r[i] = jsonl.AppendString(nil, text) }
+func (r jsonRecord) set(i int, text string) { r[i] = rawjson.AppendString(nil, text) }
 
 func textOf(value []byte) (text string, ok bool, err error) {
 	if len(value) > 0 && value[0] == '"' {
@@ -128,7 +129,7 @@ func (c *copier) encode(r jsonRecord) []byte {
 		if value == nil {
 			value = []byte("null")
 		}
-		line = append(append(jsonl.AppendString(line, c.Fields[i].Name), ':'), value...)
+		line = append(append(rawjson.AppendString(line, c.Fields[i].Name), ':'), value...)
 	}
 	return append(line, '}')
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/format/csv"
@@ -105,12 +106,12 @@ func (m *Generator) appendJSON(dst []byte, row Row) []byte {
 			dst = append(dst, ',')
 		}
 		c := m.columns[i]
-		dst = append(jsonl.AppendString(dst, c.Name), ':')
+		dst = append(rawjson.AppendString(dst, c.Name), ':')
 		switch {
 		case cell == nil:
 			dst = append(dst, "null"...)
 		case c.Type == "string" || c.Type == "duration" || c.Type == "time" && c.Epoch == "" || *cell == c.invalidValue():
-			dst = jsonl.AppendString(dst, *cell)
+			dst = rawjson.AppendString(dst, *cell)
 		default:
 			dst = append(dst, *cell...)
 		}

@@ -35,6 +35,7 @@ var matrix = []rule{
 	{"pipeline/engine/shuffle", engineParts},
 	{"pipeline/engine/exchange", append([]string{"pipeline/engine/files"}, engineParts...)},
 	{"pipeline/engine/streaming", append([]string{"pipeline/engine/files", "pipeline/engine/exchange", "pipeline/state"}, engineParts...)},
+	{"pipeline/expr", []string{"sdk", "internal", "pipeline/vector"}},
 	{"pipeline", []string{"sdk", "internal"}},
 	{"connectors", []string{"sdk", "internal", "pipeline"}},
 	{"netpol", []string{"internal"}},

@@ -11,7 +11,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -58,7 +58,7 @@ func NewParser(declared Schema, unavailable string) *Parser {
 
 // member returns a member of a JSON object, or nil.
 func member(object []byte, name string) (found []byte) {
-	jsonl.Members(object, func(quoted, value []byte) bool {
+	rawjson.Members(object, func(quoted, value []byte) bool {
 		if string(bytes.Trim(quoted, `"`)) == name {
 			found = value
 		}
@@ -70,7 +70,7 @@ func member(object []byte, name string) (found []byte) {
 // Unwrap separates a key or value from the schema that the JSON converter adds with schemas.enable=true.
 func Unwrap(b []byte) (payload, schema []byte) {
 	others := false
-	jsonl.Members(b, func(name, value []byte) bool {
+	rawjson.Members(b, func(name, value []byte) bool {
 		switch {
 		case string(name) == `"payload"`:
 			payload = value

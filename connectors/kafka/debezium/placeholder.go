@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 )
 
 // placeholder recognizes what Debezium sends instead of a large value that an update did not change. PostgreSQL does
@@ -44,7 +44,7 @@ func (p placeholder) matches(value []byte) bool {
 	}
 	// An array has one placeholder, or one number for each of the placeholder's bytes.
 	var elements [][]byte
-	jsonl.Elements(value, func(element []byte) bool {
+	rawjson.Elements(value, func(element []byte) bool {
 		elements = append(elements, element)
 		return true
 	})

@@ -13,8 +13,8 @@ import (
 
 	"github.com/runink/runink/connectors/kafka/bigdecimal"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/format/columns"
-	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
 // converter appends the pipeline's form of a JSON value that is not null.
@@ -44,7 +44,7 @@ var encodings = map[string]struct {
 func (s Schema) appendObject(dst, object []byte, omit func(name string, value []byte) bool) (_ []byte, err error) {
 	dst = append(dst, '{')
 	start, i := len(dst), -1
-	jsonl.Members(object, func(quoted, value []byte) bool {
+	rawjson.Members(object, func(quoted, value []byte) bool {
 		name := unquote(quoted)
 		i++
 		if omit != nil && omit(name, value) {
@@ -76,7 +76,7 @@ func (f *Field) appendValue(dst, value []byte) (_ []byte, err error) {
 	}
 	dst = append(dst, '[')
 	start := len(dst)
-	jsonl.Elements(value, func(element []byte) bool {
+	rawjson.Elements(value, func(element []byte) bool {
 		if len(dst) > start {
 			dst = append(dst, ',')
 		}
@@ -102,7 +102,7 @@ func decodeBytes(value []byte) ([]byte, error) {
 
 func appendBytes(dst, value []byte, _ *Field) ([]byte, error) {
 	b, err := decodeBytes(value)
-	return jsonl.AppendString(dst, string(columns.AppendHex(nil, b))), err
+	return rawjson.AppendString(dst, string(columns.AppendHex(nil, b))), err
 }
 
 func decimalText(value []byte, scale int) (string, error) {
@@ -127,7 +127,7 @@ func appendVariableDecimal(dst, value []byte, _ *Field) ([]byte, error) {
 		return dst, errors.New("the decimal has no scale")
 	}
 	text, err := decimalText(member(value, "value"), scale)
-	return jsonl.AppendString(dst, text), err
+	return rawjson.AppendString(dst, text), err
 }
 
 func appendJSON(dst, value []byte, _ *Field) ([]byte, error) {
@@ -142,7 +142,7 @@ func fromInteger(format func(int64) string) converter {
 		if err != nil {
 			return dst, errors.New("the value is not an integer")
 		}
-		return jsonl.AppendString(dst, format(n)), nil
+		return rawjson.AppendString(dst, format(n)), nil
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/runink/runink/connectors/coltype"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/columns"
-	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -82,9 +82,9 @@ func (p *printer) each(brackets string, n int, item func(i int)) {
 	p.out = append(p.out, brackets[1])
 }
 
-func (p *printer) text(s string) { p.out = jsonl.AppendString(p.out, s) }
+func (p *printer) text(s string) { p.out = rawjson.AppendString(p.out, s) }
 
-func (p *printer) name(s string) { p.out = append(jsonl.AppendString(p.out, s), ':') }
+func (p *printer) name(s string) { p.out = append(rawjson.AppendString(p.out, s), ':') }
 
 func (p *printer) null() { p.out = append(p.out, "null"...) }
 

@@ -5,8 +5,8 @@ import (
 	"bytes"
 	"unsafe"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
-	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
 // OpColumn is the column that change data capture adds to a table's rows.
@@ -20,7 +20,7 @@ type Member struct {
 
 // NewMember returns the Member for a column. typ is its connector.Column.Type.
 func NewMember(name, typ string) Member {
-	m := Member{name: append(jsonl.AppendString(nil, name), ':')}
+	m := Member{name: append(rawjson.AppendString(nil, name), ':')}
 	switch typ {
 	case "json", "bool", "":
 		m.isJSON = true
@@ -46,7 +46,7 @@ func (m *Member) Append(object, value []byte) []byte {
 	case m.isJSON, m.isNumber && text.IsNumber(value):
 		return append(object, value...)
 	}
-	return jsonl.AppendString(object, unsafe.String(unsafe.SliceData(value), len(value))) // A conversion would allocate for each value.
+	return rawjson.AppendString(object, unsafe.String(unsafe.SliceData(value), len(value))) // A conversion would allocate for each value.
 }
 
 // AppendLine appends a JSON object to lines, with op in its operation column.

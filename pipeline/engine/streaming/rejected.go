@@ -11,7 +11,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -121,7 +121,7 @@ const opInsert, opUpdate, opDelete, opTruncate = "insert", "update", "delete", "
 // cutOperation returns the object of a line without its last member. op is empty if that is not the operation.
 func cutOperation(line []byte, column string) (row []byte, op string) {
 	line = bytes.TrimSpace(line)
-	name := jsonl.AppendString(nil, column)
+	name := rawjson.AppendString(nil, column)
 	for _, op := range []string{opInsert, opUpdate, opDelete, opTruncate} {
 		if row, ok := bytes.CutSuffix(line, append(name, `:"`+op+`"}`...)); ok {
 			return slices.Concat(bytes.TrimSuffix(row, []byte{','}), []byte{'}'}), op

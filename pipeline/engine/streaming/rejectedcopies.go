@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/state/rowstore"
 )
 
@@ -39,7 +39,7 @@ func digestOf(line []byte) digest { return sha256.Sum256(bytes.TrimSpace(line)) 
 // keyOf returns the identity of a line as a JSON object.
 func (c *copiedChanges) keyOf(line []byte) []byte {
 	var members [][]byte
-	jsonl.Members(line, func(name, value []byte) bool {
+	rawjson.Members(line, func(name, value []byte) bool {
 		in, cached := c.inIdentity[string(name)]
 		if !cached {
 			in = rowstore.NameMatches(name, c.identity)
@@ -85,7 +85,7 @@ func (c *copiedChanges) lineOf(row []byte, op string) []byte {
 	if len(line) > len("{") {
 		line = append(line, ',')
 	}
-	return fmt.Appendf(jsonl.AppendString(line, c.operation), ":%q}\n", op)
+	return fmt.Appendf(rawjson.AppendString(line, c.operation), ":%q}\n", op)
 }
 
 // replacement returns the line to send instead of a rejected delete, or nil. Each earlier version is

@@ -1,22 +1,25 @@
 package ops
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
+	"unicode/utf8"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
-	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/sdk"
 )
 
 // Get returns the text of the member of v at a path such as user.name or items.0.price. It returns false if the
 // member is missing or null.
-func Get(v sdk.JSON, path string) (string, bool) { return jsonl.Find(string(v), path) }
+func Get(v sdk.JSON, path string) (string, bool) { return rawjson.Find(string(v), path) }
 
 // GetKeys returns a variant of Get for keys that may contain dots. The returned function ignores its path argument.
 func GetKeys(keys []string) func(sdk.JSON, string) (string, bool) {
-	return func(v sdk.JSON, _ string) (string, bool) { return jsonl.FindKeys(string(v), keys) }
+	return func(v sdk.JSON, _ string) (string, bool) { return rawjson.FindKeys(string(v), keys) }
 }
 
 // Count returns the number of elements in a list or keys in an object. It returns 1 for a non-null scalar.
@@ -25,7 +28,7 @@ func Count(v sdk.JSON) int64 {
 		return 1
 	}
 	n := int64(0)
-	jsonl.Each(string(v), func(string) bool {
+	rawjson.Each(string(v), func(string) bool {
 		n++
 		return true
 	})
@@ -36,7 +39,7 @@ func Count(v sdk.JSON) int64 {
 func Includes[T string | int64 | float64 | bool](list sdk.JSON, x T) bool {
 	want := Element(x)
 	found := false
-	jsonl.Each(string(list), func(e string) bool {
+	rawjson.Each(string(list), func(e string) bool {
 		found = e == want
 		return !found
 	})
@@ -47,9 +50,9 @@ func Includes[T string | int64 | float64 | bool](list sdk.JSON, x T) bool {
 func Element(x any) string {
 	switch x := x.(type) {
 	case string:
-		return string(jsonl.AppendString(nil, x))
+		return string(rawjson.AppendString(nil, x))
 	case float64:
-		if b, err := jsonl.AppendFloat(nil, x, 64); err == nil {
+		if b, err := text.AppendFloat(nil, x, 64); err == nil {
 			return string(b)
 		}
 		return Element(text.NonFinite(x))
@@ -63,8 +66,8 @@ func JoinList(v sdk.JSON, sep string) string {
 		v = "[" + v + "]"
 	}
 	var parts []string
-	jsonl.Each(string(v), func(e string) bool {
-		part, _ := jsonl.Find(e, "")
+	rawjson.Each(string(v), func(e string) bool {
+		part, _ := rawjson.Find(e, "")
 		parts = append(parts, part)
 		return true
 	})
@@ -81,18 +84,19 @@ func Split(s, sep string) sdk.JSON {
 		if i > 0 {
 			list = append(list, ',')
 		}
-		list = jsonl.AppendString(list, part)
+		list = rawjson.AppendString(list, part)
 	}
 	return sdk.JSON(append(list, ']'))
 }
 
 // JSONOfString parses JSON text.
 func JSONOfString(e *error, s string) sdk.JSON {
-	v, err := jsonl.NewScanner(nil).Parse([]byte(s), &sdk.Slab{}, "")
-	if err != nil {
+	var compact bytes.Buffer
+	if json.Compact(&compact, []byte(s)) != nil || compact.String() == "null" || !utf8.ValidString(s) {
 		fail(e, fmt.Errorf("%w %q to JSON: %w", ErrConvert, s, errors.New("invalid JSON value")))
+		return ""
 	}
-	return sdk.JSON(v)
+	return sdk.JSON(compact.String())
 }
 
 // FormatJSON returns the text of v.
@@ -105,7 +109,7 @@ func Values(v sdk.JSON) sdk.JSON {
 		return "[" + v + "]"
 	}
 	var parts []string
-	jsonl.Each(string(v), func(part string) bool {
+	rawjson.Each(string(v), func(part string) bool {
 		parts = append(parts, part)
 		return true
 	})

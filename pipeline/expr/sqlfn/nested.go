@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/expr/ops"
-	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
 // Lists and structs are compact JSON text. Their parts enter and leave these functions as JSON too, and package sql
@@ -20,7 +20,7 @@ func nestedFunctions() map[string]*Func {
 		"nested":        {"j>j", CanFail | ReturnsNull, nil, nested},
 		"to_nested":     {"t>j", CanFail | ReturnsNull, nil, nested},
 		"json_text":     {"j>t", ReturnsNull, nil, jsonText},
-		"json_of_text":  {"t>j", 0, nil, func(c *Call) { c.setAppended(jsonl.AppendString(c.Out.Data, c.text(0))) }},
+		"json_of_text":  {"t>j", 0, nil, func(c *Call) { c.setAppended(rawjson.AppendString(c.Out.Data, c.text(0))) }},
 		"json_of_float": {"f>j", 0, nil, jsonOfFloat},
 		"json_key":      {"jt>j", ReturnsNull, nil, jsonKey},
 		"json_index":    {"ji>j", ReturnsNull, nil, func(c *Call) { c.setElement(c.int(1)) }},
@@ -46,7 +46,7 @@ type listText []byte
 
 func (c *Call) beginList() listText            { return append(c.Out.Data, '[') }
 func (l listText) add(element string) listText { return append(append(l, element...), ',') }
-func (l listText) addText(s string) listText   { return append(jsonl.AppendString(l, s), ',') }
+func (l listText) addText(s string) listText   { return append(rawjson.AppendString(l, s), ',') }
 func (l listText) addInt(n int64) listText     { return append(strconv.AppendInt(l, n, 10), ',') }
 func (l listText) end(bracket byte) listText {
 	return append(bytes.TrimSuffix(l, []byte(",")), bracket)
@@ -71,7 +71,7 @@ func (c *Call) json(arg int) string {
 // list returns the elements of an argument, or none if it is not a list. They are valid until the next call.
 func (c *Call) list(arg int) []string {
 	c.elements = c.elements[:0]
-	jsonl.Elements(c.bytes(arg), func(element []byte) bool {
+	rawjson.Elements(c.bytes(arg), func(element []byte) bool {
 		c.elements = append(c.elements, view(element))
 		return true
 	})
@@ -83,7 +83,7 @@ func unquoted(value string) string {
 	if len(value) > 1 && value[0] == '"' && strings.IndexByte(value, '\\') < 0 {
 		return value[1 : len(value)-1]
 	}
-	s, _ := jsonl.Find(value, "") // It fails only for null, which has no text.
+	s, _ := rawjson.Find(value, "") // It fails only for null, which has no text.
 	return s
 }
 
@@ -109,7 +109,7 @@ func jsonText(c *Call) {
 
 func jsonOfFloat(c *Call) {
 	if f := c.float(0); math.IsNaN(f) || math.IsInf(f, 0) {
-		c.setAppended(jsonl.AppendString(c.Out.Data, text.NonFinite(f)))
+		c.setAppended(rawjson.AppendString(c.Out.Data, text.NonFinite(f)))
 	} else {
 		c.setAppended(types.AppendFloat(c.Out.Data, f, false))
 	}
@@ -117,7 +117,7 @@ func jsonOfFloat(c *Call) {
 
 func jsonKey(c *Call) {
 	found := false
-	jsonl.Members(c.bytes(0), func(name, value []byte) bool {
+	rawjson.Members(c.bytes(0), func(name, value []byte) bool {
 		if found = unquoted(view(name)) == c.text(1); found {
 			c.setText(view(value))
 		}
@@ -130,7 +130,7 @@ func jsonKey(c *Call) {
 
 func jsonKeys(c *Call) {
 	out := c.beginList()
-	jsonl.Members(c.bytes(0), func(name, _ []byte) bool {
+	rawjson.Members(c.bytes(0), func(name, _ []byte) bool {
 		out = out.add(view(name))
 		return true
 	})

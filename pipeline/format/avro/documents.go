@@ -5,6 +5,7 @@ import (
 
 	"github.com/hamba/avro/v2"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
@@ -24,7 +25,7 @@ func keepingQuotes(schema avro.Schema, write encodeFunc) encodeFunc {
 	}
 	return func(dst, v []byte) ([]byte, error) {
 		if !isNull(v) && v[0] == '"' {
-			v = jsonl.AppendString(nil, string(v))
+			v = rawjson.AppendString(nil, string(v))
 		}
 		return write(dst, v)
 	}

@@ -14,9 +14,9 @@ import (
 
 	"github.com/hamba/avro/v2"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	values "github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/columns"
-	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
 // forSchema returns an encoder for values of schema. Timestamp strings are parsed with layout.
@@ -103,7 +103,7 @@ func arrayEncoder(item encodeFunc) encodeFunc {
 		var items []byte
 		var err error
 		n := int64(0)
-		if !jsonl.Elements(v, func(x []byte) bool {
+		if !rawjson.Elements(v, func(x []byte) bool {
 			items, err = item(items, x)
 			n++
 			return err == nil
@@ -119,7 +119,7 @@ func mapEncoder(value encodeFunc) encodeFunc {
 		var items []byte
 		var err error
 		n := int64(0)
-		if !jsonl.Members(v, func(name, x []byte) bool {
+		if !rawjson.Members(v, func(name, x []byte) bool {
 			var key []byte
 			if key, err = unquote(name); err == nil {
 				items, err = value(appendBytes(items, key), x)

@@ -8,7 +8,7 @@ import (
 	"github.com/hamba/avro/v2"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 )
 
 // Rows converts JSON rows to Avro values of a schema. It is the inverse of Message. It is not safe for concurrent
@@ -126,7 +126,7 @@ func (e encoders) record(t *avro.RecordSchema, columns map[string]plan.Field) (e
 func collectMembers(values [][]byte, members []member, index map[string]int, object []byte) error {
 	var unknownName []byte
 	next := 0 // most objects list their members in schema order
-	isObject := jsonl.Members(object, func(name, value []byte) bool {
+	isObject := rawjson.Members(object, func(name, value []byte) bool {
 		if next >= len(members) || members[next].quoted != string(name) {
 			i, ok := index[string(name)]
 			if !ok {

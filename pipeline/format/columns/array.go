@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/sdk"
 	"github.com/runink/runink/sdk/frame"
 )
@@ -116,7 +116,7 @@ func (a *Array) addEntries(value []byte) (err error) {
 		err = a.Parts[0].add(key)
 		return err == nil && element(value)
 	}
-	if value != nil && (a.Type == plan.List && !jsonl.Elements(value, element) || a.Type == plan.Map && !jsonl.Members(value, entry)) {
+	if value != nil && (a.Type == plan.List && !rawjson.Elements(value, element) || a.Type == plan.Map && !rawjson.Members(value, entry)) {
 		return cmp.Or(err, ErrTypeMismatch)
 	}
 	a.Starts = append(a.Starts, len(a.Parts[0].Nulls))
@@ -139,7 +139,7 @@ func (a *Array) addMembers(value []byte) (err error) {
 		next++
 		return err == nil
 	}
-	if value != nil && !jsonl.Members(value, member) {
+	if value != nil && !rawjson.Members(value, member) {
 		return cmp.Or(err, ErrTypeMismatch)
 	}
 	for _, p := range a.Parts {

@@ -10,8 +10,8 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk/frame"
 )
@@ -46,7 +46,7 @@ type datum struct {
 // New returns column i of src. The column counts as absent from the file until Column.Bind is called.
 func New(src *format.Source, i int) (*Column, error) {
 	c := &Column{Column: src.Columns[i], inferred: src.Sampled != nil, canDefer: src.AcceptsDeferred, logicalTypes: src.ReadOptions.LogicalTypes}
-	c.Form, c.key = FormOf(c.Field.Type), append(jsonl.AppendString(nil, c.Name), ':')
+	c.Form, c.key = FormOf(c.Field.Type), append(rawjson.AppendString(nil, c.Name), ':')
 	c.vectorType = vector.TypeOf(c.Field.Type)
 	var err error
 	if c.PartitionValue != nil {

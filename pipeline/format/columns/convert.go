@@ -11,9 +11,9 @@ import (
 	"unsafe"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/expr/ops"
-	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/sdk/frame"
 )
 
@@ -247,7 +247,7 @@ func (k *Kind) AppendJSON(dst []byte, v *Values, i int32) (out []byte, status by
 	case "bool", "int", "uint", "float", "decimal": // their text form is valid JSON
 		if k.Form.Family == "float" {
 			if word := text.NonFinite(math.Float64frombits(v.N[i])); word != "" {
-				return jsonl.AppendString(dst, word), NestedHasNull
+				return rawjson.AppendString(dst, word), NestedHasNull
 			}
 		}
 		out, err := k.AppendText(dst, v, i)
@@ -257,7 +257,7 @@ func (k *Kind) AppendJSON(dst []byte, v *Values, i int32) (out []byte, status by
 		return out, NestedValid
 	case "string":
 		if b := v.Text(i); v.ValidUTF8 {
-			return jsonl.AppendString(dst, unsafe.String(unsafe.SliceData(b), len(b))), NestedValid
+			return rawjson.AppendString(dst, unsafe.String(unsafe.SliceData(b), len(b))), NestedValid
 		}
 	}
 	b, err := k.AppendText(nil, v, i)
@@ -267,7 +267,7 @@ func (k *Kind) AppendJSON(dst []byte, v *Values, i int32) (out []byte, status by
 	if family := k.Form.Family; family == "json" || family != "string" && text.IsNumber(b) {
 		return append(dst, b...), NestedValid
 	}
-	return jsonl.AppendString(dst, string(b)), NestedValid
+	return rawjson.AppendString(dst, string(b)), NestedValid
 }
 
 // fromNested implements conversion for a column of nested values.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 )
 
 // Nested builds the JSON text of a list or an object from its parts.
@@ -30,7 +30,7 @@ func (n *Nested) Next() {
 // Name appends the name of an object member. The value must be appended next.
 func (n *Nested) Name(name string) {
 	n.Next()
-	n.JSON = append(jsonl.AppendString(n.JSON, name), ':')
+	n.JSON = append(rawjson.AppendString(n.JSON, name), ':')
 }
 
 // Add replaces n.JSON with json, to which the caller has appended a value, and records that value's status.

@@ -12,9 +12,9 @@ import (
 	"unsafe"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
 )
@@ -196,7 +196,7 @@ func (p *Rows) AppendJSON(dst []byte, row int) []byte {
 		case family == "bool", family == "list", family != "string" && text.IsNumber(p.text):
 			dst = append(dst, p.text...)
 		default:
-			dst = jsonl.AppendString(dst, unsafe.String(unsafe.SliceData(p.text), len(p.text)))
+			dst = rawjson.AppendString(dst, unsafe.String(unsafe.SliceData(p.text), len(p.text)))
 		}
 	}
 	return append(dst, '}')

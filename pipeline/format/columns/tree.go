@@ -7,7 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -133,7 +133,7 @@ func (l *Leaf) AppendKey(dst []byte, slot int32) []byte {
 	if l.text, err = l.column.Kind.AppendText(l.text[:0], l.page.Values, l.valueAt(slot)); err != nil || !utf8.Valid(l.text) {
 		l.tree.status = NestedInvalid
 	}
-	return jsonl.AppendString(dst, unsafe.String(unsafe.SliceData(l.text), len(l.text)))
+	return rawjson.AppendString(dst, unsafe.String(unsafe.SliceData(l.text), len(l.text)))
 }
 
 // mayBeInvalid reports whether a value may have no JSON form, which only printing it would show.

@@ -3,6 +3,7 @@ package jsonl
 import (
 	"encoding/binary"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
@@ -126,7 +127,7 @@ func (r *FastReader) readLine(cols []*vector.Vector, row int) (end, nextLine int
 		}
 		switch {
 		case b[0] == '"' && (class == Text || class == Unused):
-			if size := plainPrefixLen(b[1:]); size+2 < len(b) && b[size+1] == '"' {
+			if size := rawjson.PlainPrefixLen(b[1:]); size+2 < len(b) && b[size+1] == '"' {
 				n = size + 2
 				if class == Text {
 					cols[key.column].SetBytes(row, b[1:size+1])
@@ -183,7 +184,7 @@ func (r *FastReader) scanValue(cols []*vector.Vector, key *fastKey, row, offset 
 
 // lookUp returns the key at the start of b, or nil.
 func (r *FastReader) lookUp(b []byte) *fastKey {
-	n := plainPrefixLen(b[1:])
+	n := rawjson.PlainPrefixLen(b[1:])
 	if b[0] != '"' || n+4 > len(b) || b[n+1] != '"' {
 		return nil
 	}

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/types/rawjson"
+	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/sdk"
 )
 
@@ -123,7 +125,7 @@ func (s *Scanner) element(elem string) bool {
 		if !s.String(&v) {
 			return false
 		}
-		s.list = AppendString(s.list, v)
+		s.list = rawjson.AppendString(s.list, v)
 	case "int64":
 		var v int64
 		if !s.Int64(&v, 64) {
@@ -136,7 +138,7 @@ func (s *Scanner) element(elem string) bool {
 			return false
 		}
 		var err error
-		if s.list, err = AppendFloat(s.list, v, 64); err != nil {
+		if s.list, err = text.AppendFloat(s.list, v, 64); err != nil {
 			s.failField(err)
 			return false
 		}

@@ -9,6 +9,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/sdk"
 )
@@ -291,31 +292,12 @@ func (s *Scanner) parseKey() bool {
 	return true
 }
 
-// plainPrefixLen returns the number of leading bytes of b that need no special handling: ASCII other than control
-// characters, '"' and '\\'. The result may be too small, because bytes are processed eight at a time. A special byte
-// is found within a word from the borrow of a subtraction. The borrow can cause a false match, but only in a higher
-// byte than a true match (H. S. Warren, Hacker's Delight, 6-1).
-func plainPrefixLen(b []byte) int {
-	const ones, tops = 0x0101010101010101, 0x8080808080808080
-	n := 0
-	for ; len(b)-n >= 8; n += 8 {
-		w := binary.LittleEndian.Uint64(b[n:])
-		quote, slash := w^'"'*ones, w^'\\'*ones
-		found := (w-' '*ones)&^w | (quote-ones)&^quote | (slash-ones)&^slash | w
-		found &= tops
-		if found != 0 {
-			return n + bits.TrailingZeros64(found)/8
-		}
-	}
-	return n
-}
-
 // readString reads the string that starts at p. If the string has no escapes, plain is true and the result aliases
 // the chunk. Otherwise the result aliases *buf.
 func (s *Scanner) readString(buf *[]byte) (b []byte, plain bool) {
 	start := s.p + 1
 	ascii := true
-	for i := start + plainPrefixLen(s.b[start:]); i < len(s.b); i++ {
+	for i := start + rawjson.PlainPrefixLen(s.b[start:]); i < len(s.b); i++ {
 		switch c := s.b[i]; {
 		case c == '"':
 			s.p = i + 1

@@ -14,6 +14,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/jsonl"
@@ -224,24 +225,24 @@ func TestAppendRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := rapid.String().Draw(t, "s")
 		var got string
-		if err := json.Unmarshal(jsonl.AppendString(nil, s), &got); err != nil || got != s {
+		if err := json.Unmarshal(rawjson.AppendString(nil, s), &got); err != nil || got != s {
 			t.Fatalf("string after round trip = %q, %v; want %q", got, err, s)
 		}
 		f := rapid.Float64().Draw(t, "f")
-		b, err := jsonl.AppendFloat(nil, f, 64)
+		b, err := text.AppendFloat(nil, f, 64)
 		if err != nil {
 			t.Fatal(err)
 		}
 		want, _ := json.Marshal(f)
 		back, _ := strconv.ParseFloat(string(b), 64)
 		if !bytes.Equal(b, want) && math.Float64bits(back) != math.Float64bits(f) {
-			t.Fatalf("AppendFloat(%v) = %s, want %s, as in encoding/json", f, b, want)
+			t.Fatalf("text.AppendFloat(%v) = %s, want %s, as in encoding/json", f, b, want)
 		}
 	})
-	if _, err := jsonl.AppendFloat(nil, math.NaN(), 64); err == nil {
+	if _, err := text.AppendFloat(nil, math.NaN(), 64); err == nil {
 		t.Error("AppendFloat accepted NaN")
 	}
-	if got := jsonl.AppendString(nil, "a\xffb"); string(got) != `"a\ufffdb"` {
+	if got := rawjson.AppendString(nil, "a\xffb"); string(got) != `"a\ufffdb"` {
 		t.Errorf("AppendString of invalid UTF-8 = %s, want %s", got, `"a\ufffdb"`)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"unicode/utf8"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 )
 
@@ -44,7 +45,7 @@ func (t *Table) VerbatimMatcher() func(data []byte) (size, rows int) {
 		default:
 			return nil
 		}
-		prefix = append(AppendString(prefix, c.Name), ':')
+		prefix = append(rawjson.AppendString(prefix, c.Name), ':')
 		fields[i] = verbatimField{newKeyText(prefix, nil), value, c.Null && c.MissingRule == "" && c.Field.Default == nil}
 	}
 	return func(data []byte) (size, rows int) {
@@ -79,7 +80,7 @@ func matchString(b []byte) int {
 		return 0
 	}
 	for i := 1; ; {
-		i += plainPrefixLen(b[i:])
+		i += rawjson.PlainPrefixLen(b[i:])
 		if i >= len(b) {
 			return 0
 		}

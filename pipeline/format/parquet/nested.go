@@ -7,8 +7,8 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/format/columns"
-	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -73,7 +73,7 @@ func (c *chunk) nextNested() error {
 }
 
 func (n *nestedAssembler) newNode(tree *columns.Tree, node *readNode) *vector.Nested {
-	out := &vector.Nested{Type: node.kind.planType(), Name: node.name, Key: append(jsonl.AppendString(nil, node.name), ':')}
+	out := &vector.Nested{Type: node.kind.planType(), Name: node.name, Key: append(rawjson.AppendString(nil, node.name), ':')}
 	if k := n.leaves[node.from].kind; node.kind == valueNode {
 		out.Type, out.Leaf = k.Type, tree.AddLeaf(k.Kind)
 	}

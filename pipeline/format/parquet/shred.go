@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/format/columns"
-	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
 // shredder splits lists and JSON values into their leaf columns. It is the inverse of nestedAssembler. It keeps the
@@ -100,7 +100,7 @@ func (s *shredder) putEntries(t *writeNode, value []byte, repLevel byte) {
 		repLevel, empty = t.repLevel, false
 		return s.err == nil
 	}
-	if t.Type == plan.Map && !jsonl.Members(value, entry) || t.Type == plan.List && !jsonl.Elements(value, func(v []byte) bool { return entry(nil, v) }) {
+	if t.Type == plan.Map && !rawjson.Members(value, entry) || t.Type == plan.List && !rawjson.Elements(value, func(v []byte) bool { return entry(nil, v) }) {
 		s.fail(t, columns.ErrTypeMismatch)
 	}
 	if empty {
@@ -112,7 +112,7 @@ func (s *shredder) putEntries(t *writeNode, value []byte, repLevel byte) {
 func (s *shredder) putStruct(t *writeNode, value []byte, repLevel byte) {
 	base, child := len(s.members), 0
 	s.members = append(s.members, make([][]byte, len(t.children))...)
-	if !jsonl.Members(value, func(quoted, member []byte) bool {
+	if !rawjson.Members(value, func(quoted, member []byte) bool {
 		name, err := columns.Unquote(quoted)
 		if child >= len(t.children) || t.children[child].Name != string(name) {
 			child = slices.IndexFunc(t.children, func(m *writeNode) bool { return m.Name == string(name) })

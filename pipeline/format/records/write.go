@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/format/jsonl"
@@ -28,7 +29,7 @@ func NewWriter(fields []plan.Field) *Writer {
 	w := &Writer{}
 	for i := range fields {
 		w.fields = append(w.fields, newField(&fields[i]))
-		w.keys = append(w.keys, ","+string(jsonl.AppendString(nil, fields[i].Name))+":")
+		w.keys = append(w.keys, ","+string(rawjson.AppendString(nil, fields[i].Name))+":")
 	}
 	return w
 }
@@ -45,7 +46,7 @@ func (w *Writer) AppendJSON(dst []byte, b *vector.Batch, row int) (_ []byte, err
 		case len(v.Null) == 0 && w.fields[i].class == signed:
 			dst = text.AppendInt(dst, v.N[row])
 		case len(v.Null) == 0 && w.fields[i].class == plainString:
-			dst = jsonl.AppendString(dst, v.String(row))
+			dst = rawjson.AppendString(dst, v.String(row))
 		default:
 			if dst, err = w.AppendValue(dst, i, v, row); err != nil {
 				return dst, err
@@ -65,7 +66,7 @@ func (w *Writer) AppendValue(dst []byte, column int, v *vector.Vector, row int) 
 	case v.IsNull(row):
 		return append(dst, "null"...), nil
 	case f.class == plainString:
-		return jsonl.AppendString(dst, v.String(row)), nil
+		return rawjson.AppendString(dst, v.String(row)), nil
 	case w.EscapesDocuments && f.Type == "json" && jsonl.EscapeDocument(v.String(row)) != v.String(row):
 		return append(dst, jsonl.EscapeDocument(v.String(row))...), nil
 	case f.class == timestamp || f.class == duration || f.writesByName(v, row):

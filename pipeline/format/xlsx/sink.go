@@ -11,6 +11,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/jsonl"
 )
@@ -92,7 +93,7 @@ func valueOf(raw string, f *plan.Field) value {
 	if f.Type == "json" || strings.HasPrefix(f.Type, "[]") {
 		return value{text: raw, kind: kindLabel}
 	}
-	s, _ := jsonl.Find(raw, "")
+	s, _ := rawjson.Find(raw, "")
 	if !strings.HasPrefix(raw, `"`) {
 		return value{text: s}
 	}

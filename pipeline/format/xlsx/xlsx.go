@@ -15,8 +15,8 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/plaintext"
 	"github.com/runink/runink/pipeline/format/unpack"
 )
@@ -143,7 +143,7 @@ type column struct {
 // setName gives a column a unique name.
 func (c *converter) setName(index int, name string) {
 	name = c.usedNames.unique(name)
-	col := column{name: name, key: append(jsonl.AppendString(nil, name), ':')}
+	col := column{name: name, key: append(rawjson.AppendString(nil, name), ':')}
 	for _, f := range c.text.SourceColumns {
 		if f.Type != "string" && plan.NormalizeName(f.Name) == plan.NormalizeName(name) {
 			col.wantsNumber, col.wantsJSON = true, f.Type == "json"
@@ -203,7 +203,7 @@ func (c *converter) appendLine(dst []byte) ([]byte, error) {
 		case v.kind == kindNumber:
 			dst = append(dst, v.text...)
 		default:
-			dst = jsonl.AppendString(dst, v.text)
+			dst = rawjson.AppendString(dst, v.text)
 		}
 	}
 	return append(dst, "}\n"...), nil

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
 // encoder encodes elements as JSON, using one consistent shape for each path.
@@ -146,7 +146,7 @@ func (c *encoder) appendMembers(dst []byte, e *element, path string) []byte {
 		if isText, known := c.rowText[g.name]; path == "" && c.rowText != nil && (isText || !known) {
 			c.rowText[g.name] = g.elements[0].isRowText
 		}
-		dst = c.appendGroup(append(jsonl.AppendString(append(dst, ','), g.name), ':'), g, pathOf(path, g.name))
+		dst = c.appendGroup(append(rawjson.AppendString(append(dst, ','), g.name), ':'), g, pathOf(path, g.name))
 	}
 	return dst
 }
@@ -199,6 +199,6 @@ func (c *encoder) appendElement(dst []byte, e *element, path string) []byte {
 	case c.numbers[path] && text.IsNumber([]byte(text.Respell(s))):
 		return append(dst, text.Respell(s)...)
 	default:
-		return jsonl.AppendString(dst, s)
+		return rawjson.AppendString(dst, s)
 	}
 }

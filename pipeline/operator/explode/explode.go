@@ -7,8 +7,8 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/expr/ops"
-	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
@@ -81,10 +81,10 @@ func appendDecoded[T sdk.Element](v *vector.Vector, list string) {
 // appendTypedElements appends the elements of a list that may contain nulls. The list was written by a file reader, so
 // every non-null element is known to have type typ.
 func appendTypedElements(v *vector.Vector, list, typ string) {
-	jsonl.Each(list, func(element string) bool {
+	rawjson.Each(list, func(element string) bool {
 		row := v.Len()
 		v.Resize(row + 1)
-		text, ok := jsonl.Find(element, "")
+		text, ok := rawjson.Find(element, "")
 		switch {
 		case !ok:
 		case typ == "string":
@@ -125,7 +125,7 @@ func appendNullableJSONElements(v *vector.Vector, value string) {
 
 // appendJSONValues appends the elements of a JSON list or the values of a JSON object.
 func appendJSONValues(v *vector.Vector, value string) {
-	jsonl.Each(value, func(element string) bool {
+	rawjson.Each(value, func(element string) bool {
 		v.Resize(v.Len() + 1)
 		v.SetString(v.Len()-1, element)
 		return true

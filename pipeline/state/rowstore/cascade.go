@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/state"
 	"github.com/runink/runink/sdk/connector/wire"
 )
@@ -16,7 +16,7 @@ func hasLinks(row []byte) bool { return bytes.HasPrefix(row, []byte(`{"`+wire.Li
 
 // eachLink visits the values of those links of a row whose names start with kind.
 func eachLink(row []byte, kind string, visit func(value []byte)) {
-	jsonl.Members(row, func(name, value []byte) bool {
+	rawjson.Members(row, func(name, value []byte) bool {
 		if bytes.HasPrefix(name[1:], []byte(kind)) && string(value) != "null" {
 			visit(value)
 		}
@@ -35,7 +35,7 @@ func (v version) visible() version {
 		return v
 	}
 	end := 0 // of the last link
-	jsonl.Members(v.row, func(name, value []byte) bool {
+	rawjson.Members(v.row, func(name, value []byte) bool {
 		if !bytes.HasPrefix(name[1:], []byte(wire.LinkPrefix)) {
 			return false
 		}
@@ -138,7 +138,7 @@ func (s *Store) continueCascade() {
 }
 
 func (s *Store) beginOnDelete(link []byte) {
-	jsonl.Members(link, func(id, patch []byte) bool {
+	rawjson.Members(link, func(id, patch []byte) bool {
 		if string(patch) == "null" {
 			patch = nil
 		}

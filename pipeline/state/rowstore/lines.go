@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -23,7 +23,7 @@ type lineWriter struct {
 }
 
 func (c *Config) lineEnd(op string) []byte {
-	return append(jsonl.AppendString(nil, c.Operation), `:"`+op+"\"}\n"...)
+	return append(rawjson.AppendString(nil, c.Operation), `:"`+op+"\"}\n"...)
 }
 
 func newLineWriter(cfg Config) lineWriter {
@@ -87,7 +87,7 @@ func (w *lineWriter) splitsUpdate(before, after []byte) bool {
 const maxCachedNames = 10_000
 
 func (w *lineWriter) appendIdentity(b, row []byte) []byte {
-	jsonl.Members(row, func(name, value []byte) bool {
+	rawjson.Members(row, func(name, value []byte) bool {
 		in, cached := w.inIdentity[string(name)]
 		if !cached {
 			in = NameMatches(name, w.identity)
@@ -115,7 +115,7 @@ func appendPatched(b, row, patch []byte) []byte {
 	members := make([]member, 0, 32)
 	for _, object := range [][]byte{row, patch} {
 		earlier := len(members)
-		jsonl.Members(object, func(name, value []byte) bool {
+		rawjson.Members(object, func(name, value []byte) bool {
 			if i := slices.IndexFunc(members[:earlier], func(m member) bool { return bytes.Equal(m.name, name) }); i >= 0 {
 				members[i].value = value
 			} else {
@@ -141,7 +141,7 @@ func DropUpdates(lines []byte, operation string) []byte {
 	for line := range bytes.Lines(lines) {
 		isUpdate := false
 		if bytes.Contains(line, update) {
-			jsonl.Members(line, func(name, value []byte) bool {
+			rawjson.Members(line, func(name, value []byte) bool {
 				isUpdate = bytes.Equal(value, update) && NameMatches(name, []string{operation})
 				return !isUpdate
 			})

@@ -1,12 +1,11 @@
-package jsonl
+package rawjson
 
 import (
+	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
 	"unsafe"
-
-	"github.com/runink/runink/sdk"
 )
 
 // Each calls f with the JSON text of each element of a list, or each value of an object, until f returns false. It
@@ -80,10 +79,9 @@ func valueText(v string) (string, bool) {
 	case len(v) > 1 && strings.IndexByte(v, '\\') < 0:
 		return v[1 : len(v)-1], true
 	}
-	s := NewScanner(nil)
-	s.Reset([]byte(v), 0, &sdk.Slab{})
-	b, _ := s.readString(&s.buf)
-	return string(b), s.err == nil
+	var text string
+	err := json.Unmarshal([]byte(v), &text)
+	return text, err == nil
 }
 
 // walk calls f for each element of a list or member of an object, with its key (empty in a list) and its JSON text.

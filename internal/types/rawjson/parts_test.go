@@ -1,10 +1,10 @@
-package jsonl_test
+package rawjson_test
 
 import (
 	"fmt"
 	"testing"
 
-	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/internal/types/rawjson"
 )
 
 func TestParts(t *testing.T) {
@@ -28,10 +28,10 @@ func TestParts(t *testing.T) {
 		{`["a\`, `"a\ `, false},
 	} {
 		var got string
-		ok := jsonl.Members([]byte(tt.json), func(name, value []byte) bool {
+		ok := rawjson.Members([]byte(tt.json), func(name, value []byte) bool {
 			got += fmt.Sprintf("%s=%s ", name, value)
 			return true
-		}) || jsonl.Elements([]byte(tt.json), func(value []byte) bool {
+		}) || rawjson.Elements([]byte(tt.json), func(value []byte) bool {
 			got += fmt.Sprintf("%s ", value)
 			return true
 		})
@@ -39,7 +39,7 @@ func TestParts(t *testing.T) {
 			t.Errorf("%s: got %q, %t; want %q, %t", tt.json, got, ok, tt.want, tt.ok)
 		}
 	}
-	jsonl.Members([]byte(`{"a":1,"b":2}`), func(name, _ []byte) bool {
+	rawjson.Members([]byte(`{"a":1,"b":2}`), func(name, _ []byte) bool {
 		if string(name) != `"a"` {
 			t.Errorf("f was called with %s after it returned false", name)
 		}

@@ -1,4 +1,4 @@
-package jsonl
+package rawjson
 
 // Members calls f with the raw name (including quotes) and raw value of each member of an object, until f returns
 // false. Members returns false if it finds that b is not an object. It checks only enough syntax to find the
