@@ -50,7 +50,7 @@ var reasons = [count]string{
 	StrictFormat:    "a format, a unit or a pattern that is incomplete, or that only one database tolerates, is an error, because its meaning is a guess",
 	JSONText:        "JSON has no equality or order, on which the databases disagree; its numbers keep their digits; and its null within a list is SQL's",
 	Range:           "no value has more than 38 digits, a timestamp that is built from numbers lies in the years 0 to 9999, and one with nanoseconds keeps them and their range",
-	FloatStatistics: "a mean, a variance, a power or a percentile is computed in floats, whose overflow and last digits depend on the algorithm",
+	FloatStatistics: "a sum of floats, a mean, a variance, a power or a percentile is computed in floats, whose overflow and last digits depend on the algorithm",
 	QuotedNumber:    "a number in quotes keeps its value next to an integer, where DuckDB rounds it and PostgreSQL fails",
 	ListDepth:       "lists of different depths are different types, which PostgreSQL does not tell apart",
 	Unspecified:     "the clock, random numbers, estimates, the sign of NaN, and the order of distinct elements or of merged members have no single right result",

@@ -32,6 +32,18 @@ func (f failure) differsByAtMost(limit float64) bool {
 	})
 }
 
+var quotedFloat = regexp.MustCompile(`'(-?\d[^']*)' AS (DOUBLE|REAL)`)
+
+// roundingOfSum returns the error that adding the query's floats one by one can have. Runink's sum has less.
+func (f failure) roundingOfSum() (bound float64) {
+	const epsilon = 0x1p-52
+	for _, m := range quotedFloat.FindAllStringSubmatch(f.query, -1) {
+		x, _ := strconv.ParseFloat(m[1], 64) // The generator has printed it.
+		bound += math.Abs(x) * epsilon
+	}
+	return bound
+}
+
 // magnitude returns nil for a text that is not a number, a timestamp or an interval.
 func magnitude(text string) *big.Rat {
 	if number, ok := new(big.Rat).SetString(text); ok {
