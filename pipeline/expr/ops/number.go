@@ -70,6 +70,33 @@ func Log10(v float64) float64 {
 	return math.Log10(v)
 }
 
+// nearOne is the distance from 1 within which some functions of package math lose digits to cancellation.
+const nearOne = 0.01
+
+// Log2 returns the binary logarithm.
+func Log2(v float64) float64 {
+	if math.Abs(v-1) < nearOne {
+		return math.Log(v) / math.Ln2
+	}
+	return math.Log2(v)
+}
+
+// Asin returns the arcsine.
+func Asin(x float64) float64 {
+	if 1-math.Abs(x) < nearOne {
+		return math.Atan2(x, math.Sqrt((1-x)*(1+x)))
+	}
+	return math.Asin(x)
+}
+
+// Acos returns the arccosine.
+func Acos(x float64) float64 {
+	if 1-math.Abs(x) < nearOne {
+		return math.Atan2(math.Sqrt((1-x)*(1+x)), x)
+	}
+	return math.Acos(x)
+}
+
 // nearOverflow is the exponent above which package math can give an infinity for a finite result.
 const nearOverflow = 709
 

@@ -28,9 +28,9 @@ func numberFunctions() map[string]*Func {
 		"least":       {"a+>a", TakesNulls, nil, func(c *Call) { extreme(c, -1) }},
 	}
 	for name, f := range map[string]func(float64) float64{
-		"sin": math.Sin, "cos": math.Cos, "tan": math.Tan, "asin": math.Asin, "acos": math.Acos, "atan": math.Atan, "sinh": ops.Sinh, "cosh": ops.Cosh,
+		"sin": math.Sin, "cos": math.Cos, "tan": math.Tan, "asin": ops.Asin, "acos": ops.Acos, "atan": math.Atan, "sinh": ops.Sinh, "cosh": ops.Cosh,
 		"tanh": math.Tanh, "asinh": math.Asinh, "acosh": math.Acosh, "atanh": math.Atanh, "sqrt": math.Sqrt, "cbrt": math.Cbrt,
-		"ln": logarithm(ops.Log), "log10": logarithm(log10), "log2": logarithm(math.Log2),
+		"ln": logarithm(ops.Log), "log10": logarithm(log10), "log2": logarithm(ops.Log2),
 	} {
 		all[name] = &Func{"f>f", CanFail, nil, func(c *Call) {
 			y := f(c.float(0))
