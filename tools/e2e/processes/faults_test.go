@@ -133,8 +133,6 @@ func TestProcessClusterUnderFaults(t *testing.T) {
 	for _, n := range s.Nodes {
 		n.Config.StateVersion = barn.StateVersion - 1
 	}
-	// The old release lacks the checksum of one module, and cannot look it up without a network.
-	s.CLI.Env = append(s.CLI.Env, "GOSUMDB=off")
 	u := shop.New(t, s.CLI, "../shop/orders")
 	l := u.Load(ctx)
 	defer l.Stop()
