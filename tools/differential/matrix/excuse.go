@@ -98,7 +98,7 @@ func (f failure) isOracleFault() bool {
 		f.roundsToWideDecimal() ||
 		f.is("initcap") && matches(`[^[:ascii:]]`, f.query) && f.differsOnlyIn(strings.ToLower) || // PostgreSQL's C locale has no other letters.
 		f.is("json_valid") && f.verdict == wrongValue && matches(`(?i)'-?(nan|inf|infinity)'`, f.query) || // RFC 8259 has no such numbers.
-		f.is("struct_(has|contains|position|indexof)") && matches(`BOOLEAN|BLOB`, f.query) && strings.Contains(f.query, "VARCHAR") || // It contradicts its own =.
+		f.is("struct_(has|contains|position|indexof)") && matches(`BOOLEAN|BLOB|INT|DECIMAL|DOUBLE|REAL`, f.query) && strings.Contains(f.query, "VARCHAR") || // It compares texts, unlike its own =.
 		f.is("uuid_extract_version") && f.want().String() == `UINTEGER "54"` || // It takes the digit f for its character.
 		f.is("uuid_extract_timestamp") && strings.Contains(strings.ToLower(f.query), "'f") && f.verdict == wrongValue || // It takes the first bit for a sign.
 		f.is(".*_cosine_.*") && strings.Contains(f.got.String(), "nan") && f.verdict == wrongValue || // It clamps NaN to -1.
@@ -278,7 +278,7 @@ func (f failure) isCancellation() bool {
 }
 
 func (f failure) isLenient() bool {
-	isLimit := f.other.status != rejected || matches(`(smallint|integer|value) out of range|null character`, f.other.message)
+	isLimit := f.other.status != rejected || matches(`(smallint|integer|value) out of range|null character|malformed array literal: "\[`, f.other.message)
 	hasOwnText := f.is("concat|concat_ws|op_concat|quote_literal|format|array_to_string") && f.meaning.status == refused && f.verdict == wrongValue && matches(`\[|STRUCT|BOOLEAN`, f.query)
 	keepsFraction := f.is("op_divide") && f.meaning.status == refused && integerType.MatchString(f.other.typ) && f.differsByAtMost(1)
 	return hasOwnText || keepsFraction || f.verdict == wrongAnswer && isLimit && !f.is("cast_.*")
