@@ -27,7 +27,7 @@ func build(t *testing.T, clone string) (deb, rpm, archive string) {
 // checkRPM installs, verifies and erases the package with RPM, and compares its files with those of the .deb.
 func checkRPM(t *testing.T, rpm, deb string) {
 	const script = `dpkg-deb -x "$2" deb; mv deb/usr/share/zsh/{vendor-completions,site-functions}
-		in_root() { rpm --root "$PWD/rpm" --dbpath /db "$@"; }
+		in_root() { rpm --root "$PWD/rpm" --dbpath /db "$@" 2>log || { cat log; false; }; } # Debian's rpm warns at each change.
 		in_root --upgrade "$1"; in_root --verify runink; diff -r --no-dereference deb/usr rpm/usr
 		rpm/usr/lib/runink/slurm/scontrol show hostlist n1,n2
 		in_root --erase runink; find rpm/usr -name '*runink*'`
