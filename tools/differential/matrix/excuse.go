@@ -180,11 +180,12 @@ func (f failure) followsPostgres() bool {
 	// PostgreSQL may lack the name or an inner call. It checks the same code in other cases.
 	isUnchecked := f.other.status != answered && f.is("substring|substr|regex_search|corr|regr_.*|(str|string)_split_regex|regexp_split_to_array")
 	joinsOnlyNulls := f.is("array_to_string") && f.other.status == refused && f.want().isNull() && f.got.String() == `VARCHAR ""`
+	hasNullSeparator := f.is("string_agg|listagg|group_concat") && f.other.status == refused && f.want().isNull() && matches(`, (CAST\()?NULL`, f.query)
 	failsToo := f.is("cast_.*") && strings.HasPrefix(f.query, "SELECT TRY_CAST") && f.other.status == rejected && strings.Contains(f.got.String(), "NULL")
 	keepsDefault := f.is("lag|lead|(list|array)_resize") && f.other.status != answered && withoutWidths(f.got.typ) != withoutWidths(f.meaning.typ) // DuckDB rounds it to the column's type.
 	// DuckDB gives the elements of a written list a common type before it casts them.
 	castsEachElement := f.is("cast_list_text") && f.other.status != answered && strings.HasPrefix(f.query, "SELECT CAST((ARRAY[")
-	return castsEachElement || printsBinary || isUnchecked || joinsOnlyNulls || failsToo || keepsDefault || alike(f.got, f.other)
+	return castsEachElement || printsBinary || isUnchecked || joinsOnlyNulls || hasNullSeparator || failsToo || keepsDefault || alike(f.got, f.other)
 }
 
 func (f failure) countsCharacters() bool {
