@@ -81,16 +81,13 @@ func (t pipelineSlice) Launch(ctx context.Context, assignment *apiv1.SliceAssign
 	spec := t.spec(assignment)
 	for _, in := range assignment.Inputs {
 		t.Report("preparing", "fetching input "+in.Block)
-		if err = t.roomFor(in.Block, in.Size); err != nil {
-			return nil, err
-		}
-		var f *os.File
-		if f, err = t.runner.Cache.Open(ctx, in.Digest, t.fetch); err != nil {
+		f, size, err := t.openInput(ctx, in)
+		if err != nil {
 			return nil, err
 		}
 		files = append(files, f)
 		spec.Inputs = append(spec.Inputs, slicechan.File{
-			Block: in.Block, FD: slicechan.FirstFD + len(files) - 1, Size: in.Size, Rows: in.Rows, Digest: in.Digest, Listing: in.Listing, URI: in.Uri,
+			Block: in.Block, FD: slicechan.FirstFD + len(files) - 1, Size: size, Rows: in.Rows, Digest: in.Digest, Listing: in.Listing, URI: in.Uri,
 		})
 	}
 	t.MarkFetched()

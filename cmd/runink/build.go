@@ -31,7 +31,7 @@ same digest. The bundle is the only file written to your directory.`,
   runink build flights.dsl --out /tmp/flights.bundle`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			b, err := buildBundle(withPlanLimit(c, nil), c.ErrOrStderr(), args[0], scenario, out, archs)
+			b, err := buildBundle(withAnyTables(withPlanLimit(c, nil), c), c.ErrOrStderr(), args[0], scenario, out, archs)
 			if err != nil {
 				return err
 			}

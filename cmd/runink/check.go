@@ -49,7 +49,7 @@ func check(c *cobra.Command, files []string) error {
 	}
 	all, total := []finding{}, 0
 	hasErrors := false
-	ctx := compile.WithStdin(withPlanLimit(c, nil), (&clibase.BufferedStdin{In: c.InOrStdin()}).Open)
+	ctx := compile.WithStdin(withAnyTables(withPlanLimit(c, nil), c), (&clibase.BufferedStdin{In: c.InOrStdin()}).Open)
 	for _, file := range files {
 		r, err := compile.CompileForCluster(ctx, file)
 		if err != nil {

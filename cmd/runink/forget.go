@@ -77,7 +77,7 @@ func forget(c *cobra.Command, api *apiclient.Client, req *v1.ForgetRequest) erro
 	var record *v1.Forgetting
 	for err == nil {
 		var m *v1.ForgetResponse
-		if m, err = stream.Recv(); m.GetRun() == "" && m.GetRemains() == "" {
+		if m, err = stream.Recv(); m.GetRun()+m.GetPlace()+m.GetRemains() == "" {
 			if m != nil {
 				record = m.Record
 			}

@@ -42,7 +42,7 @@ tasks of the stages shown, and adds stages that partition its data as needed.`,
 			if local := (streamFlags{state: c.Flag("state").Value.String()}); local.state != "" {
 				r, err = local.compile(c.Context(), c.ErrOrStderr(), args[0], false)
 			} else {
-				r, err = compileForCluster(compile.WithInferredSources(withPlanLimit(c, planLimitIfReachable(c)), earlierColumnsForPlan(c)), c.ErrOrStderr(), args[0])
+				r, err = compileForCluster(compile.WithInferredSources(withAnyTables(withPlanLimit(c, planLimitIfReachable(c)), c), earlierColumnsForPlan(c)), c.ErrOrStderr(), args[0])
 			}
 			if err != nil {
 				return err

@@ -177,7 +177,7 @@ func submitRun(c *cobra.Command, api *apiclient.Client, req *v1.SubmitRunRequest
 // before the upload, and may inspect the plan and change the parameters.
 func prepareRun(c *cobra.Command, api *apiclient.Client, file string, f runFlags, adapt func(p *plan.Plan, params, inputs map[string]string) error) (*v1.SubmitRunRequest, error) {
 	open := func() (*bundleFile, error) {
-		ctx := withPlanLimit(c, planLimitOf(api))
+		ctx := withClusterTables(withPlanLimit(c, planLimitOf(api)), c, f.herd)
 		return openBundle(f.stream.keepColumns(ctx, f.reread, earlierColumnsInCluster(ctx, api, f.herd)), c.ErrOrStderr(), file, f.scenario, f.archs)
 	}
 	return prepareBundle(c, api, filepath.Dir(file), open, f, adapt)
@@ -273,8 +273,8 @@ func sourceFiles(p *plan.Plan, dir string, params, inputFiles map[string]string,
 		}
 		path, ok := inputFiles[b.Name]
 		delete(inputFiles, b.Name)
-		if !ok && b.Connector != nil {
-			continue // read by its connector
+		if !ok && (b.Connector != nil || b.ManagedTable() != "") {
+			continue // needs no file
 		}
 		if !ok {
 			uri := expand.Replace(b.URI)

@@ -18,7 +18,7 @@ import (
 
 func newScheduleCmd() *cobra.Command {
 	c := &cobra.Command{
-		Use: "schedule", Short: "Run pipelines on a cron schedule",
+		Use: "schedule", Short: "Run pipelines on a cron schedule, or when tables change",
 		Long: `After you add a pipeline with @schedule to a cluster, the cluster runs it on that schedule. The runs appear
 in "runink ps" and belong to the user who added the schedule.`,
 		Example: "  runink schedule add report.dsl",
@@ -47,7 +47,11 @@ func newScheduleResumeCmd() *cobra.Command {
 			return err
 		}
 		return emit(c, s, func(w io.Writer) {
-			fmt.Fprintf(w, "resumed schedule %s of herd %s; next run at %s\n", s.Name, s.Herd, formatTime(s.Next))
+			fmt.Fprintf(w, "resumed schedule %s of herd %s", s.Name, s.Herd)
+			if s.Next != nil {
+				fmt.Fprintf(w, "; next run at %s", formatTime(s.Next))
+			}
+			fmt.Fprintln(w)
 		})
 	})
 	addOutputFlag(c)
@@ -132,7 +136,12 @@ change, or read from an external system such as S3 or PostgreSQL.`,
 				fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", clibase.AppendEscaped(nil, []byte(w), ""))
 			}
 			return emit(c, s, func(w io.Writer) {
-				fmt.Fprintf(w, "%s runs at %s (%s), next at %s\n", s.Name, s.Times, cmp.Or(s.Zone, "UTC"), formatTime(s.Next))
+				if s.Times != "" {
+					fmt.Fprintf(w, "%s runs at %s (%s), next at %s\n", s.Name, s.Times, cmp.Or(s.Zone, "UTC"), formatTime(s.Next))
+				}
+				if len(s.On) > 0 {
+					fmt.Fprintf(w, "%s runs after each change of %s\n", s.Name, strings.Join(s.On, ", "))
+				}
 			})
 		}),
 	}
@@ -188,7 +197,7 @@ func newScheduleListCmd() *cobra.Command {
 			return emit(c, resp, func(w io.Writer) {
 				row(w, "SCHEDULE", "HERD", "TIMES", "ZONE", "STATE", "NEXT", "LAST", "LAST RUN", "REASON")
 				for _, s := range resp.Schedules {
-					row(w, s.Name, s.Herd, s.Times, cmp.Or(s.Zone, "UTC"), s.State, formatTime(s.Next), formatTime(s.Last), strings.TrimSpace(s.LastRun+" "+s.LastState), scheduleReason(s))
+					row(w, s.Name, s.Herd, scheduleTimes(s), cmp.Or(s.Zone, "UTC"), s.State, formatTime(s.Next), formatTime(s.Last), strings.TrimSpace(s.LastRun+" "+s.LastState), scheduleReason(s))
 				}
 			})
 		}),
@@ -196,6 +205,13 @@ func newScheduleListCmd() *cobra.Command {
 	c.Flags().StringVar(&herd, "herd", "", "filter by herd")
 	addOutputFlag(c)
 	return c
+}
+
+func scheduleTimes(s *v1.Schedule) string {
+	if len(s.On) == 0 {
+		return s.Times
+	}
+	return strings.TrimSpace(s.Times + " on=" + strings.Join(s.On, ","))
 }
 
 func scheduleReason(s *v1.Schedule) string {

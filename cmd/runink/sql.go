@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,7 +26,8 @@ func newSQLCmd() *cobra.Command {
 	addPlanVersionFlag(c)
 	c.PreRun = func(c *cobra.Command, _ []string) {
 		var limit compile.PlanLimit
-		if c.Flag("herd").Value.String() != "" {
+		if herd := c.Flag("herd").Value.String(); herd != "" {
+			c.SetContext(withClusterTables(c.Context(), c, herd))
 			limit = planLimitIfReachable(c) // EXPLAIN and --dsl need no cluster.
 		}
 		c.SetContext(withPlanLimit(c, limit))
@@ -36,7 +38,9 @@ func newSQLCmd() *cobra.Command {
 // runQueryOnCluster implements sqlcmd.Cluster.
 func runQueryOnCluster(c *cobra.Command, q *sqlcmd.ClusterQuery) error {
 	ctx, p := c.Context(), q.Plan
-	paths, err := local.Paths(p, q.Dir, q.Params, nil) // The download must not overwrite an input.
+	filesOnly := *p
+	filesOnly.Blocks = slices.DeleteFunc(slices.Clone(p.Blocks), func(b plan.Block) bool { return b.ManagedTable() != "" })
+	paths, err := local.Paths(&filesOnly, q.Dir, q.Params, nil) // The download must not overwrite an input.
 	if err != nil {
 		return err
 	}
@@ -47,7 +51,7 @@ func runQueryOnCluster(c *cobra.Command, q *sqlcmd.ClusterQuery) error {
 	defer api.Close()
 	run, err := submitQuery(c, api, q)
 	sink := p.Find(compile.QuerySink)
-	if err != nil || sink.Connector != nil {
+	if err != nil || sink.Connector != nil || sink.ManagedTable() != "" {
 		return err
 	}
 	out, err := outputOf(run, sink.Name)

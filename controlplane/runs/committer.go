@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/plan"
 )
 
 // committer commits runs whose regions are all done. Once a run is in the committing phase, this leader or its
@@ -121,6 +123,13 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 	}
 	if m.catalog != nil && len(spec.Dependencies) > 0 { // Their PII marks must apply as soon as the outputs are visible.
 		m.catalog.CatchUp(ctx)
+	}
+	if slices.ContainsFunc(spec.Sinks, func(s model.Sink) bool { return strings.HasPrefix(s.URI, plan.TableScheme) }) {
+		p, err := m.planOf(ctx, v, spec)
+		if err != nil {
+			return errs.Wrap(op, err)
+		}
+		cmd.Tables = tableWrites(spec, p.built, p.marked)
 	}
 	if err := fault.Hit("runs.commit.before", spec.Herd); err != nil {
 		return err

@@ -34,6 +34,9 @@ func (m *Manager) NeedsBlob(r barn.Reader, node, run, digest string) (bool, erro
 		if s == nil {
 			continue
 		}
+		if readsTableFile(r, spec, s, digest) {
+			return true, nil
+		}
 		if s.Publish != "" {
 			st, err := m.tables.State(r, run)
 			if err != nil {

@@ -45,6 +45,9 @@ func (m *Manager) planOf(ctx context.Context, r barn.Reader, s *model.Spec) (run
 		return runPlan{p, p}, err
 	}
 	marks, err := m.catalog.Marks(r, s, p)
+	if err == nil {
+		err = addTableMarks(r, s.Herd, p, marks)
+	}
 	return runPlan{p, p.WithMarks(marks)}, err
 }
 

@@ -116,10 +116,7 @@ func (m *Manager) usesOf(ctx context.Context, r barn.Reader, spec *model.Spec, s
 		if b == nil {
 			continue
 		}
-		u := blobUse{input: b.Kind == plan.KindSource}
-		if schema, _ := p.built.SchemaOf(b); b.Kind == plan.KindSink && (b.Mask || spec.Mask) {
-			u.masked = piiColumns(schema)
-		}
+		u := blobUse{input: b.Kind == plan.KindSource, masked: p.built.MaskedColumns(b, spec.Mask)}
 		u.PersonalData = personalOf(p.marked, spec, b, u.masked)
 		uses = append(uses, u)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/checkpoint"
@@ -34,10 +35,18 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 	return m.submit(ctx, principal, req, submitOptions{})
 }
 
+// CheckScheduled is a dry run of Submit for a schedule. The tables that the pipeline reads need not exist yet.
+func (m *Manager) CheckScheduled(ctx context.Context, principal string, req *apiv1.SubmitRunRequest) (*apiv1.Run, error) {
+	req.DryRun = true
+	return m.submit(ctx, principal, req, submitOptions{mayLackTables: true})
+}
+
 // submitOptions holds the options that only the control plane's own submissions can set.
 type submitOptions struct {
 	copies      map[string]int32 // passed to plan.Plan.Scaled
 	releaseOnly bool             // see checkpoint.Start
+
+	mayLackTables bool // see CheckScheduled
 }
 
 // submit implements Submit and accepts internal options.
@@ -80,10 +89,11 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 	markWarnings, markErr := admission.CheckMarks(spec, p.built, p.marked, effective == p.marked)
 	stateWarnings, stateErr := lifecycle.AdmitIdentity(v, spec, p.built)
 	warnings, changeErr := lifecycle.AdmitChange(v, spec)
-	if err := cmp.Or(admission.Check(m.cfg.Directory, v, spec), markErr, stateErr, changeErr, lifecycle.CheckResume(v, spec)); err != nil {
+	tableWarnings, tableErr := checkTables(v, spec, effective, opts)
+	if err := cmp.Or(admission.Check(m.cfg.Directory, v, spec), markErr, stateErr, changeErr, tableErr, lifecycle.CheckResume(v, spec)); err != nil {
 		return nil, err
 	}
-	warnings = slices.Concat(markWarnings, stateWarnings, warnings, m.abandonedSources(ctx, v, spec))
+	warnings = slices.Concat(markWarnings, stateWarnings, tableWarnings, warnings, m.abandonedSources(ctx, v, spec))
 	if spec.Reread && !opts.releaseOnly && v.Has(feature.ReplacedSinks) {
 		for _, r := range p.built.Replacements() {
 			warnings = append(warnings, r.Warning())
@@ -197,6 +207,9 @@ func (m *Manager) specOf(v barn.View, principal string, req *apiv1.SubmitRunRequ
 	}
 	if err := admission.CheckRegionQOSLimits(qos, s); err != nil {
 		return nil, err
+	}
+	if _, s.TableBytes, err = metastore.Resolve(v, s); err != nil { // checkTables decides whether that is an error.
+		s.TableBytes = -1
 	}
 	return t.placement.FirstFit(v, slices.DeleteFunc(admission.MemoryChoices(s, p), func(larger *model.Spec) bool {
 		return admission.CheckRegionQOSLimits(qos, larger) != nil

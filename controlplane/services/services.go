@@ -40,6 +40,7 @@ import (
 	"github.com/runink/runink/controlplane/services/slicetokens"
 	"github.com/runink/runink/controlplane/services/streams"
 	"github.com/runink/runink/controlplane/services/systems"
+	"github.com/runink/runink/controlplane/services/tables"
 	"github.com/runink/runink/controlplane/services/traces"
 	"github.com/runink/runink/controlplane/services/utilization"
 )
@@ -87,5 +88,6 @@ func All(externalAddress *address.Manager) service.Set {
 		backups.Service(cluster.CheckBackupAllowed),
 		rollouts.Service(),
 		configuration.Service(),
+		tables.Service(),
 	}
 }

@@ -77,6 +77,7 @@ const (
 	ClusterNotices  Feature = 5 // notifications about the problems that health checks find
 	DuplicateNodes  Feature = 5 // Barn remembers machines that have a copy of a node's key
 	KeyRenewal      Feature = 5 // API keys can be renewed, and a netboot key needs no expiry time
+	ManagedTables   Feature = 5 // the cluster stores tables, and their commits start runs
 	MemoryRetries   Feature = 5 // a batch run that has exhausted its memory is retried with more
 	OutagePolicies  Feature = 5 // jobs outlive their node's lease, and accounting uses the node's time of exit
 	PlanVersion5    Feature = 5 // every control node can read such a plan

@@ -30,10 +30,10 @@ type ConnectorInfo struct {
 // ConnectorMemory is the additional memory, in bytes, given to a slice that runs a connector.
 const ConnectorMemory = 96 << 20
 
-// Scheme returns the scheme of a URI that a connector handles. It returns "" for files and standard streams.
+// Scheme returns the scheme of a URI that a connector handles. It returns "" for files, managed tables and standard streams.
 func Scheme(uri string) string {
 	scheme, _, ok := strings.Cut(uri, "://")
-	if !ok || scheme == "file" {
+	if !ok || scheme == "file" || strings.HasPrefix(uri, TableScheme) {
 		return ""
 	}
 	return scheme

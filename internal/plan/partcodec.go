@@ -314,6 +314,8 @@ func (f *partCodec) block(b *Block) {
 	}
 	if f.version >= 5 {
 		f.int(&b.Workers)
+		f.int(&b.TableVersion)
+		f.bool(&b.Appends)
 	}
 }
 

@@ -79,6 +79,17 @@ func (p *Plan) SuspectedPII() map[ColumnRef]bool {
 	return suspected
 }
 
+// MaskedColumns returns the columns that a block masks when it writes them. herdMasks is true if the run's herd masks all sinks.
+func (p *Plan) MaskedColumns(b *Block, herdMasks bool) (names []string) {
+	schema, _ := p.SchemaOf(b)
+	for _, f := range schema.Fields {
+		if isPII(f) && b.Kind == KindSink && (b.Mask || herdMasks) {
+			names = append(names, f.Name)
+		}
+	}
+	return names
+}
+
 // FieldsForViewers returns the fields of a block's rows, with a PII mark on every field that a viewer must not see.
 // masked lists the columns that a sink has already masked.
 func (p *Plan) FieldsForViewers(b *Block, masked []string) []Field {

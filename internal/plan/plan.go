@@ -35,7 +35,7 @@ import (
 //	   pairs of copies; Python and exec steps
 //	5  stated pipeline names; sinks that keep their rows after --reread; workbooks in archives;
 //	   namespace prefixes of XML rows; quality rules in SQL; @parallel as a number of workers;
-//	   staged sinks
+//	   staged sinks; managed tables, and schedules that follow them
 const Version = 5
 
 // Plan is one compiled scenario.
@@ -234,6 +234,10 @@ type Block struct {
 	// Files lists the columns referenced in a sink's URI, in order of appearance. The sink writes one file per
 	// combination of their values.
 	Files []string `json:"files,omitempty"`
+	// TableVersion is the version of its managed table that a source reads, or 0 for the latest. Appends is true if a sink keeps
+	// the rows that its managed table has.
+	TableVersion int  `json:"table_version,omitempty"`
+	Appends      bool `json:"appends,omitempty"`
 	// Connector is set if a connector reads or writes the URI.
 	Connector *ConnectorInfo `json:"outside,omitempty"`
 	// ReadOptions holds a source's file format options, or nil if it has none. A sink uses only Delimiter, Compression,

@@ -1,5 +1,8 @@
 package plan
 
+// Ports lists the outputs that a block can have in addition to its main stream.
+var Ports = []string{"rejected", "late", "unmatched"}
+
 // CarriesDeadLetters reports whether the edge carries dead-letter lines. Any other edge from a port carries rows,
 // and leads to a pass-through step that the compiler inserts for the port's consumers. The column lineage of that
 // step is always known.

@@ -4,10 +4,12 @@ import "slices"
 
 // Schedule specifies when a cluster runs the pipeline automatically. It is compiled from @schedule.
 type Schedule struct {
-	Times   string `json:"times"`          // cron expression; see package calendar
+	Times   string `json:"times"`          // cron expression (see package calendar); may be empty if On is not
 	Zone    string `json:"zone,omitempty"` // IANA time zone name; empty means UTC
 	Missed  string `json:"missed"`         // run or skip
 	Overlap string `json:"overlap"`        // wait, skip or allow
+	// On holds the sorted names of the managed tables whose commits start a run. It requires plan version 5.
+	On []string `json:"on,omitempty"`
 }
 
 // Policies for a scheduled time at which no control node was able to start the run.

@@ -78,6 +78,18 @@ type XMLShapes struct {
 	Names map[string]string `json:"names,omitempty"`
 }
 
+// StoredFields returns the fields of a sink as a columnar format stores them.
+func (o *TableOptions) StoredFields(fields []Field) []Field {
+	if !o.LogicalTypes {
+		return fields
+	}
+	stored := make([]Field, len(fields))
+	for i, f := range fields {
+		stored[i] = f.WithoutLayout()
+	}
+	return stored
+}
+
 func (o *TableOptions) isZero() bool { return reflect.ValueOf(o).Elem().IsZero() }
 
 // HeaderHeight returns the number of header rows that the source specifies. It returns 0 if the header is absent or

@@ -106,6 +106,9 @@ func (p *Plan) validate() error {
 			return fmt.Errorf("block %q: %w", p.Blocks[i].Name, err)
 		}
 	}
+	if err := p.validateManagedTables(); err != nil {
+		return err
+	}
 	sliceOf, err := p.validateSlices(order)
 	if err != nil {
 		return err
@@ -317,9 +320,7 @@ func (p *Plan) validateEdge(i int, e Edge, order map[string]int, sliceOf map[str
 	if e.Input < 0 || e.Input > 1 {
 		return fmt.Errorf("invalid input %d", e.Input)
 	}
-	switch e.Port {
-	case "", "rejected", "late", "unmatched":
-	default:
+	if e.Port != "" && !slices.Contains(Ports, e.Port) {
 		return fmt.Errorf("unknown port %q", e.Port)
 	}
 	producers, consumers := len(sliceOf[e.From]), len(sliceOf[e.To])

@@ -63,7 +63,7 @@ func (p *Plan) SetVersion(minimum int) {
 	if p.HasSinkGroups() || p.exchangesBetweenCopies() || p.Stream != nil && slices.ContainsFunc(p.groupByDemands(), func(group int) bool { return group != 0 }) {
 		p.Version = 4
 	}
-	if p.Named || p.OrdersBranches || slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.needsVersion5() }) {
+	if p.Named || p.OrdersBranches || p.Schedule != nil && len(p.Schedule.On) > 0 || slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.needsVersion5() }) {
 		p.Version = 5
 	}
 	for _, s := range p.Schemas {
@@ -97,7 +97,7 @@ func (b *Block) needsVersion4() bool {
 
 // needsVersion5 reports whether a block has an option that release 0.4 would ignore or misread.
 func (b *Block) needsVersion5() bool {
-	if b.Workers > 0 {
+	if b.Workers > 0 || b.ManagedTable() != "" {
 		return true
 	}
 	opts := b.FileOptions()

@@ -9,8 +9,10 @@ import (
 func HasWildcard(path string) bool { return strings.ContainsAny(path, "*?[") }
 
 // HasMultipleFiles reports whether a source's URI may match several files, because it contains a wildcard or ends with a
-// slash (a directory).
-func (b *Block) HasMultipleFiles() bool { return HasWildcard(b.URI) || strings.HasSuffix(b.URI, "/") }
+// slash (a directory), or is a managed table.
+func (b *Block) HasMultipleFiles() bool {
+	return HasWildcard(b.URI) || strings.HasSuffix(b.URI, "/") || b.ManagedTable() != ""
+}
 
 // readsRecursively reports whether b is a source that reads local files from subdirectories at any depth.
 func (b *Block) readsRecursively() bool {

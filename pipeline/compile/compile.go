@@ -167,6 +167,7 @@ type options struct {
 	decimals      []sourceColumn // the columns that get their numeric.WideType
 	releasedSinks sinkFields
 	listings      listings
+	managedTables *tableCache
 	sourceTypes   sourceTypes
 	connectors    connect.FactCache
 	query         *Query // set if the pipeline was generated for it

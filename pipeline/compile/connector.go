@@ -30,7 +30,7 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		return
 	}
 	_, err := connect.Find(scheme)
-	schemes := append([]string{"file", "https"}, connect.Schemes...)
+	schemes := append([]string{"file", "table", "https"}, connect.Schemes...)
 	switch {
 	case err != nil && slices.Contains(schemes, scheme):
 		uriError("the connector for %s:// is not installed on this machine", scheme).WithHint("%s", errs.HintOf(err))

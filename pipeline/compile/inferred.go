@@ -41,6 +41,9 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 	if b.Format == "" || plan.Scheme(b.URI) != "" && b.Connector == nil {
 		return nil // already reported
 	}
+	if b.ManagedTable() != "" {
+		return s.managedTableSchema(b, fail)
+	}
 	if b.Connector != nil {
 		if strings.Contains(b.URI, "${") {
 			return fail("it cannot be sampled because its URI contains a parameter", "add a contract; `runink contract infer FILE` generates one from a sample file")

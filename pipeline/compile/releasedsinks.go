@@ -47,7 +47,7 @@ func differsInStorage(old, f plan.Field) bool {
 func (s *scenario) keepReleasedStorage(b *graph.Block, found sinkFields) {
 	format := formats.Find(b.Format)
 	isTyped := b.Kind == plan.KindSink && format != nil && format.Columns != nil
-	if !isTyped || s.Language.KeepsDeclaredTypes || !s.hasQuery || s.Stream != nil || s.query != nil && s.query.IsPreview {
+	if !isTyped || s.Language.KeepsDeclaredTypes || b.ManagedTable() != "" || !s.hasQuery || s.Stream != nil || s.query != nil && s.query.IsPreview {
 		return
 	}
 	fields := slices.Clone(b.InSchema.Fields)

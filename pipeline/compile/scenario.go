@@ -112,6 +112,7 @@ func (s *scenario) resolve() {
 	s.linter.CheckAmbiguousColumns(s.ambiguous)
 	s.warnOfChangedDefaults()
 	s.checkFileConflicts()
+	s.checkManagedTables()
 	access.CheckUsable(s.Graph)
 	s.compileQualityRules()
 	s.linter.CheckCollations()
@@ -137,6 +138,9 @@ func (s *scenario) isLocal() bool {
 // parseSectionAnnotations parses the annotations above Feature: and Scenario:.
 func (s *scenario) parseSectionAnnotations() {
 	for _, a := range append(append([]*lang.Annotation{}, s.file.Feature.Defaults...), s.ast.Defaults...) {
+		if a.Name == "schedule" {
+			s.parseSchedule(a)
+		}
 		arg := a.Positional(0)
 		if arg == nil {
 			continue
@@ -155,8 +159,6 @@ func (s *scenario) parseSectionAnnotations() {
 			s.module = arg.Value.Text
 		case "param":
 			s.parseParam(a, arg.Value)
-		case "schedule":
-			s.parseSchedule(a, arg.Value)
 		}
 	}
 	s.checkScheduledParam()
@@ -282,6 +284,9 @@ func (s *scenario) assignName(b *graph.Block) {
 // a valid name, without file extensions. For example, sales/*.xml becomes sales, and "May 2024.csv" becomes
 // May_2024.
 func nameOfURI(uri string, kind plan.BlockKind) string {
+	if table, ok := strings.CutPrefix(uri, plan.TableScheme); ok {
+		uri = table[strings.LastIndexByte(table, '.')+1:]
+	}
 	if name := stem(uri); isBlockName(name) {
 		return name
 	}
@@ -334,6 +339,9 @@ func (s *scenario) parseURI(b *graph.Block, v lang.Value) {
 	switch {
 	case !ok:
 		uriError("%q is not a URI", v.Text).WithHint("write file://%s", v.Text)
+		return
+	case strings.HasPrefix(v.Text, plan.TableScheme):
+		s.resolveManagedTable(b, location, uriError)
 		return
 	case scheme != "file":
 		s.resolveConnector(b, v, scheme, location, uriError)

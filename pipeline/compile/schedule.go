@@ -12,8 +12,15 @@ import (
 )
 
 // parseSchedule parses the @schedule annotation.
-func (s *scenario) parseSchedule(a *lang.Annotation, times lang.Value) {
-	out := &plan.Schedule{Times: times.Text, Missed: plan.MissedRun, Overlap: plan.OverlapWait}
+func (s *scenario) parseSchedule(a *lang.Annotation) {
+	out := &plan.Schedule{Missed: plan.MissedRun, Overlap: plan.OverlapWait, On: s.parseTriggerTables(a)}
+	s.schedule = out
+	if a.Positional(0) == nil {
+		s.rejectKeysOfTimes(a)
+		return
+	}
+	times := a.Positional(0).Value
+	out.Times = times.Text
 	var zone lang.Value
 	if z := a.Arg("zone"); z != nil {
 		zone, out.Zone = z.Value, z.Value.Text
@@ -47,7 +54,36 @@ func (s *scenario) parseSchedule(a *lang.Annotation, times lang.Value) {
 		}
 		s.Diags.Add(lang.CodeValue, v.At(e.Offset), max(e.Length, 1), "%s", e.Message).WithHint("%s", e.Hint)
 	}
-	s.schedule = out
+}
+
+// parseTriggerTables parses the argument on= of @schedule.
+func (s *scenario) parseTriggerTables(a *lang.Annotation) (names []string) {
+	on := a.Arg("on")
+	if on == nil {
+		return nil
+	}
+	s.NeedsV5 = true
+	s.noteVersionCause(on.KeyPos, "on= of @schedule")
+	if len(on.Value.Elems()) == 0 {
+		s.badValue(on.Value, "on= requires at least one table").WithHint("write on=[orders], or remove it")
+	}
+	for _, v := range on.Value.Elems() {
+		name, err := plan.ParseTableName(strings.TrimPrefix(v.Text, plan.TableScheme))
+		if err != nil {
+			s.badValue(v, "%v", err).WithHint(plan.TableNameHint)
+		}
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (s *scenario) rejectKeysOfTimes(a *lang.Annotation) {
+	for _, key := range []string{"zone", "missed", "overlap"} {
+		if arg := a.Arg(key); arg != nil && a.Arg("on") != nil {
+			s.Diags.Add(lang.CodeKey, arg.KeyPos, len(key), "%s= applies only to scheduled times", key).WithHint(`remove it, or add times such as "0 6 * * *"`)
+		}
+	}
 }
 
 // checkScheduledParam checks that the parameter named plan.Scheduled, which the scheduler sets, has type time.

@@ -17,29 +17,50 @@ import (
 
 // TableNames implements sql.Catalog.
 func (x *expansion) TableNames() []string {
+	return slices.Concat(x.ownTableNames(), x.s.managedTables.names(x.s.herd))
+}
+
+// ownTableNames returns the names of the files of a Query, or else of the streams above the step.
+func (x *expansion) ownTableNames() []string {
 	if x.s.query != nil {
 		return x.s.query.TableNames
 	}
 	return x.s.streamsAbove(x.b)
 }
 
-// Table implements sql.Catalog.
+// Table implements sql.Catalog. Files and streams take precedence over managed tables, so a new table changes no query.
 func (x *expansion) Table(name string, at int) (*logical.Table, error) {
+	if t, err := x.ownTable(name, at); t != nil || err != nil {
+		return t, err
+	}
+	uri, err := x.managedTableNamed(name, at)
+	if uri == "" {
+		return nil, err
+	}
+	return x.Read(uri, nil, at)
+}
+
+func (x *expansion) ownTable(name string, at int) (*logical.Table, error) {
 	if q := x.s.query; q != nil {
-		if uri := q.Table(name); uri != "" {
-			return x.Read(uri, nil, at)
+		uri := q.Table(name)
+		if uri == "" {
+			return nil, nil
 		}
-		return nil, nil
+		if !strings.Contains(uri, "://") {
+			x.warnOfHiddenTable(name, at, uri)
+		}
+		return x.Read(uri, nil, at)
 	}
 	block, port, hasPort := strings.Cut(name, ".")
-	known := x.TableNames()
+	known := x.ownTableNames()
 	i := slices.Index(known, block)
 	if i < 0 {
 		i = slices.IndexFunc(known, func(other string) bool { return strings.EqualFold(other, block) })
 	}
-	if i < 0 {
+	if i < 0 || hasPort && x.isTableInSchema(name, port) {
 		return nil, nil
 	}
+	x.warnOfHiddenTable(name, at, "stream "+known[i])
 	if name = known[i]; hasPort {
 		name += "." + port
 	}

@@ -83,7 +83,7 @@ func (s *scenario) setSinkTypes(b *graph.Block) {
 	}
 	options := b.FileOptions()
 	writesFiles := b.Connector == nil || b.WritesFiles
-	keepsTypes := s.Language.KeepsDeclaredTypes
+	keepsTypes := s.Language.KeepsDeclaredTypes || b.ManagedTable() != ""
 	for _, f := range b.InSchema.Fields {
 		if format.Columns == nil {
 			options.FullIntervals = options.FullIntervals || writesFiles && keepsTypes && f.HasIntervals()

@@ -126,7 +126,7 @@ func readCase(dir string, p *plan.Plan) (Case, error) {
 		}
 	}
 	for _, name := range sources {
-		if b := p.Find(name); c.Inputs[name] == "" && (b.Connector != nil || b.URI == "-") {
+		if b := p.Find(name); c.Inputs[name] == "" && (b.Connector != nil || b.ManagedTable() != "" || b.URI == "-") {
 			return c, errs.E(errs.Invalid, op, "%s has no input for source %s, and tests do not read %q", dir, name, b.URI).
 				WithHint("add a file such as %s.jsonl; `runink synth` can generate its rows", name)
 		}

@@ -315,7 +315,12 @@ func readColumnar(def *format.Def, r, in io.Reader, opts plan.ReadOptions, rows 
 	if err != nil {
 		return nil, errs.E(errs.Unavailable, op, "%w", err)
 	}
-	inspected, err := def.Columns.Inspect(file, info.Size(), rows)
+	return Columnar(def, file, info.Size(), opts, rows)
+}
+
+// Columnar is like Read for a file whose format is known and columnar.
+func Columnar(def *format.Def, file io.ReaderAt, size int64, opts plan.ReadOptions, rows int) (*Table, error) {
+	inspected, err := def.Columns.Inspect(file, size, rows)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package lang
 import (
 	"slices"
 	"sort"
+	"strings"
 
 	"github.com/runink/runink/internal/plan"
 )
@@ -28,6 +29,7 @@ type annotationSpec struct {
 	allowedInSection bool     // allowed above Feature: or Scenario:
 	implemented      bool     // implemented in this version
 	positional       []Key    // positional values
+	alternative      string   // a key with which the positional values may be omitted
 	keys             []Key    // implemented keys
 	plannedKeys      []string // keys that the language defines but that are not implemented
 	anyKey           bool     // accepts any other key, such as a step's parameters
@@ -46,7 +48,7 @@ var (
 var vocabulary = map[string]*annotationSpec{
 	"source": {
 		doc:    "Reads rows from files ([files.md](../pipelines/files.md)) or from other systems ([connectors.md](../pipelines/connectors.md)). Connectors accept additional keys",
-		isHead: true, allowedInBlock: true, implemented: true, positional: []Key{{"uri", "`file://` followed by a path relative to the .dsl file: a file, a directory, or a pattern with `*` and `**`. Also `-` for standard input, or a connector URI"}},
+		isHead: true, allowedInBlock: true, implemented: true, positional: []Key{{"uri", "`file://` followed by a path relative to the .dsl file: a file, a directory, or a pattern with `*` and `**`. Also `-` for standard input, `table://NAME` for a [table](../data/tables.md), or a connector URI"}},
 		keys: []Key{
 			nameKey, onErrorKey,
 			{"format", "The [format](#formats), if it cannot be detected from the file's name or first bytes"},
@@ -99,7 +101,7 @@ var vocabulary = map[string]*annotationSpec{
 	"sink": {
 		doc: "Writes rows to a file ([files.md](../pipelines/writing-files.md#output-formats)) or to another system " +
 			"([connectors.md](../pipelines/connectors.md)). Connectors accept additional keys",
-		isHead: true, allowedInBlock: true, implemented: true, positional: []Key{{"uri", "`file://` followed by a path relative to the .dsl file, where `{column}` writes one file per value. Also `-` for standard output, or a connector URI"}},
+		isHead: true, allowedInBlock: true, implemented: true, positional: []Key{{"uri", "`file://` followed by a path relative to the .dsl file, where `{column}` writes one file per value. Also `-` for standard output, `table://NAME` for a [table](../data/tables.md), or a connector URI"}},
 		keys: []Key{
 			nameKey, fromKey, whenKey, onErrorKey,
 			{"format", "The [format](#formats), if it cannot be detected from the file's name"},
@@ -255,8 +257,10 @@ var vocabulary = map[string]*annotationSpec{
 	},
 	"schedule": {
 		doc:              "Runs the pipeline on a schedule, once it has been added to a cluster with `runink schedule add` ([schedules.md](../pipelines/schedules.md))",
-		allowedInSection: true, implemented: true, positional: []Key{{"times", "Minute, hour, day of the month, month and day of the week, as in cron: `0 6 * * 1-5`. Also `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly`"}},
+		allowedInSection: true, implemented: true, positional: []Key{{"times", "Minute, hour, day of the month, month and day of the week, as in cron: `0 6 * * 1-5`. Also `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly`. Optional with `on=`"}},
+		alternative: "on",
 		keys: []Key{
+			{"on", "The [tables](../data/tables.md#running-a-pipeline-when-a-table-changes) whose changes start a run: `on=[orders, shop.customers]`"},
 			{"zone", "The time zone, such as `Europe/Paris`. Defaults to UTC"},
 			{"missed", "What happens to runs that were missed while the cluster was down: `run` (default) runs the pipeline once afterwards, and `skip` does not"},
 			{"overlap", "What happens when a run is due before the previous run has finished: `wait` (default), `skip`, or `allow` to run both concurrently"},
@@ -368,11 +372,11 @@ func CheckAnnotation(a *Annotation, where AnnotationContext, diags *Diagnostics)
 	return true
 }
 
-// usesConnector reports whether the annotation's URI is read or written by a connector. If so, the connector
-// validates the keys that the language does not define.
-func (a *Annotation) usesConnector() bool {
+// hasSchemeKeys reports whether the annotation's URI is that of a connector or a managed table. If so, the connector or
+// the compiler validates the keys that the language does not define.
+func (a *Annotation) hasSchemeKeys() bool {
 	uri := a.Positional(0)
-	return (a.Name == "source" || a.Name == "sink") && uri != nil && plan.Scheme(uri.Value.Text) != ""
+	return (a.Name == "source" || a.Name == "sink") && uri != nil && (plan.Scheme(uri.Value.Text) != "" || strings.HasPrefix(uri.Value.Text, plan.TableScheme))
 }
 
 // ConnectorArgs returns the arguments whose keys the language does not define. They belong to a connector.
@@ -388,7 +392,7 @@ func (a *Annotation) ConnectorArgs() []*Arg {
 }
 
 func checkArgs(a *Annotation, s *annotationSpec, diags *Diagnostics) {
-	n, allowsUnknownKeys := 0, s.anyKey || a.usesConnector()
+	n, allowsUnknownKeys := 0, s.anyKey || a.hasSchemeKeys()
 	for i := range a.Args {
 		arg := &a.Args[i]
 		switch {
@@ -416,7 +420,7 @@ func checkArgs(a *Annotation, s *annotationSpec, diags *Diagnostics) {
 			}
 		}
 	}
-	if n < len(s.positional) && !a.Broken() {
+	if hasAlternative := s.alternative != "" && a.Arg(s.alternative) != nil; n < len(s.positional) && !hasAlternative && !a.Broken() {
 		diags.Add(CodeValue, a.Pos, a.Width(), "@%s is missing its %s argument", a.Name, s.positional[n].Name).WithHint("write @%s(\"…\")", a.Name)
 	}
 }

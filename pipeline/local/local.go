@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/pipeline/llm"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/scratch"
+	"github.com/runink/runink/pipeline/tabledir"
 	"github.com/runink/runink/sdk"
 )
 
@@ -169,9 +170,17 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 		}
 		if b.Connector != nil {
 			if err := l.opt.Connectors.Check(ctx, l.plan.Find(b.Name), paths[b.Name]); err != nil {
-				return nil, &errs.Error{Kind: errs.KindOf(err), Op: "sink " + b.Name, Place: operator.BlockLocation(&b, l.plan), Hint: errs.HintOf(err), Err: err}
+				return nil, blockError(l.plan, &b, err)
 			}
 			l.sinks[b.Name] = newConnectorSink(l.opt.Connectors, l.plan, l.plan.Find(b.Name), paths[b.Name], l.opt.TempDir)
+			continue
+		}
+		if b.ManagedTable() != "" {
+			s, err := newTableSink(l.plan, &b, tabledir.In(l.dir))
+			if err != nil {
+				return nil, blockError(l.plan, &b, err)
+			}
+			l.sinks[b.Name] = s
 			continue
 		}
 		if len(b.Files) > 0 {
@@ -242,7 +251,10 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 		return nil, err
 	}
 	for name, s := range l.sinks {
-		if s, ok := s.(*connectorSink); ok {
+		switch s := s.(type) {
+		case *connectorSink:
+			s.rows = parts[name].Rows
+		case *tableSink:
 			s.rows = parts[name].Rows
 		}
 	}
@@ -262,8 +274,11 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 	for _, b := range l.plan.Blocks {
 		if sink := l.sinks[b.Name]; sink != nil {
 			out := Output{Block: b.Name, Path: paths[b.Name], Rows: parts[b.Name].Rows, Bytes: parts[b.Name].Bytes}
-			if s, ok := sink.(*files.MultiFileSink); ok {
+			switch s := sink.(type) {
+			case *files.MultiFileSink:
 				out.Files = s.Targets()
+			case *tableSink:
+				out.Path = b.URI
 			}
 			res.Outputs = append(res.Outputs, out)
 		}
@@ -404,7 +419,12 @@ func runAll(ctx context.Context, runs []*slice) ([]*engine.Outcome, error) {
 }
 
 // publish prepares all outputs before it commits any of them.
-func (l *localRun) publish(ctx context.Context) error {
+func (l *localRun) publish(ctx context.Context) (err error) {
+	unlock, err := l.lockTables()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errs.Join(err, unlock()) }()
 	tokens := map[string]files.Token{}
 	for name, s := range l.sinks {
 		t, err := s.Prepare(ctx)

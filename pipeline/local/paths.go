@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/tabledir"
 )
 
 // Paths returns the paths of a local run's sources, sinks and dlqs, by block name. A source's path comes from
@@ -37,9 +38,17 @@ func Paths(p *plan.Plan, dir string, params, inputs map[string]string) (map[stri
 			paths[b.Name] = uri
 			continue
 		}
+		if _, overridden := inputs[b.Name]; b.ManagedTable() != "" && !overridden {
+			path, err := tablePath(b, tabledir.In(dir))
+			if err != nil {
+				return nil, blockError(p, b, err)
+			}
+			paths[b.Name] = path
+			continue
+		}
 		path, overridden, err := files.BlockPath(b, dir, params, inputs)
 		if err != nil {
-			return nil, &errs.Error{Kind: errs.KindOf(err), Op: string(b.Kind) + " " + b.Name, Place: operator.BlockLocation(b, p), Hint: errs.HintOf(err), Err: err}
+			return nil, blockError(p, b, err)
 		}
 		paths[b.Name] = path
 		if b.Kind != plan.KindSource {
@@ -54,7 +63,7 @@ func Paths(p *plan.Plan, dir string, params, inputs map[string]string) (map[stri
 		if b.IsStreaming() && errors.Is(err, errs.NotFound) {
 			names = []string{path} // A streaming source's files may not exist yet.
 		} else if err != nil {
-			return nil, &errs.Error{Kind: errs.KindOf(err), Op: "source " + b.Name, Place: operator.BlockLocation(b, p), Hint: errs.HintOf(err), Err: err}
+			return nil, blockError(p, b, err)
 		}
 		read = append(read, runSource{block: b, pattern: path, overridden: overridden, names: names})
 	}
@@ -87,6 +96,11 @@ func Paths(p *plan.Plan, dir string, params, inputs map[string]string) (map[stri
 		}
 	}
 	return paths, nil
+}
+
+// blockError adds the name and the position of a source or output to an error.
+func blockError(p *plan.Plan, b *plan.Block, err error) error {
+	return &errs.Error{Kind: errs.KindOf(err), Op: string(b.Kind) + " " + b.Name, Place: operator.BlockLocation(b, p), Hint: errs.HintOf(err), Err: err}
 }
 
 // runSource is a source that reads local files.

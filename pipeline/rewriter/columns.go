@@ -3,6 +3,7 @@ package rewriter
 import (
 	"errors"
 	"io"
+	"maps"
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
@@ -59,9 +60,11 @@ func (c *copier) copyColumnar(f format.Columnar, in *io.SectionReader, out io.Wr
 		field.Rules, field.Default, field.Epoch = nil, nil, "" // these apply to the run's input files, not to its output
 		source.Columns = append(source.Columns, format.Column{Name: field.Name, Text: field.Type == "string", Null: field.Nullable, Field: *field})
 	}
-	outFields := slices.Clone(inFields)
+	outFields, options := slices.Clone(inFields), c.Sink.FileOptions().TableOptions
+	options.Types = maps.Clone(options.Types)
 	for _, i := range c.masked {
 		outFields[i] = plan.Field{Name: inFields[i].Name, Type: "string", Nullable: inFields[i].Nullable}
+		delete(options.Types, inFields[i].Name)
 	}
 	cc.record.json, cc.codec = records.NewWriter(inFields), vector.NewCodec(outFields, nil)
 	file, err := f.Open(source, in, in.Size())
@@ -69,7 +72,7 @@ func (c *copier) copyColumnar(f format.Columnar, in *io.SectionReader, out io.Wr
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	if cc.out, err = f.Create(out, outFields); err != nil {
+	if cc.out, err = f.ForSink(options).Create(out, options.StoredFields(outFields)); err != nil {
 		return err
 	}
 	for !c.limitReached() {

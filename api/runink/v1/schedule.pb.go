@@ -29,8 +29,8 @@ type Schedule struct {
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                                                                                // pipeline name
 	Owner         string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`                                                                              // principal on whose behalf runs are submitted
 	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`                                                                              // active, paused, or stopped if the owner may no longer run pipelines in the herd
-	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`                                                                            // why the schedule stopped, or why its last scheduled time produced no run
-	Times         string                 `protobuf:"bytes,6,opt,name=times,proto3" json:"times,omitempty"`                                                                              // cron expression from the pipeline's @schedule
+	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`                                                                            // why the schedule stopped, why its last scheduled time produced no run, or why a change of its tables waits
+	Times         string                 `protobuf:"bytes,6,opt,name=times,proto3" json:"times,omitempty"`                                                                              // cron expression from the pipeline's @schedule; empty if only tables start runs
 	Zone          string                 `protobuf:"bytes,7,opt,name=zone,proto3" json:"zone,omitempty"`                                                                                // time zone of the expression; empty means UTC
 	Missed        string                 `protobuf:"bytes,8,opt,name=missed,proto3" json:"missed,omitempty"`                                                                            // policy for times missed while the cluster was down: run or skip
 	Overlap       string                 `protobuf:"bytes,9,opt,name=overlap,proto3" json:"overlap,omitempty"`                                                                          // policy for a time at which the previous run has not finished: wait, skip or allow
@@ -45,6 +45,7 @@ type Schedule struct {
 	LastState     string                 `protobuf:"bytes,18,opt,name=last_state,json=lastState,proto3" json:"last_state,omitempty"`                                                    // state of the last run, as in Run; empty if that run was deleted
 	Warnings      []string               `protobuf:"bytes,19,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                       // what the runs will break, according to the catalog; set only in the response to Put
 	Terms         *RunTerms              `protobuf:"bytes,20,opt,name=terms,proto3" json:"terms,omitempty"`                                                                             // queue settings for the runs
+	On            []string               `protobuf:"bytes,21,rep,name=on,proto3" json:"on,omitempty"`                                                                                   // the tables whose changes start a run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -215,6 +216,13 @@ func (x *Schedule) GetWarnings() []string {
 func (x *Schedule) GetTerms() *RunTerms {
 	if x != nil {
 		return x.Terms
+	}
+	return nil
+}
+
+func (x *Schedule) GetOn() []string {
+	if x != nil {
+		return x.On
 	}
 	return nil
 }
@@ -676,7 +684,7 @@ var File_runink_v1_schedule_proto protoreflect.FileDescriptor
 
 const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\n" +
-	"\x18runink/v1/schedule.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13runink/v1/run.proto\"\xe1\x05\n" +
+	"\x18runink/v1/schedule.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13runink/v1/run.proto\"\xf1\x05\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -699,7 +707,8 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\n" +
 	"last_state\x18\x12 \x01(\tR\tlastState\x12\x1a\n" +
 	"\bwarnings\x18\x13 \x03(\tR\bwarnings\x12)\n" +
-	"\x05terms\x18\x14 \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x1a9\n" +
+	"\x05terms\x18\x14 \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x12\x0e\n" +
+	"\x02on\x18\x15 \x03(\tR\x02on\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x03\n" +

@@ -31,7 +31,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ScheduleService runs pipelines on a calendar schedule.
+// ScheduleService runs pipelines on a calendar schedule, or when their tables change.
 type ScheduleServiceClient interface {
 	// Put adds a pipeline that has @schedule, or replaces the schedule with the same name. The bundle and the inputs
 	// must already be uploaded. The schedule's runs are submitted on behalf of the caller.
@@ -120,7 +120,7 @@ func (c *scheduleServiceClient) Delete(ctx context.Context, in *DeleteScheduleRe
 // All implementations must embed UnimplementedScheduleServiceServer
 // for forward compatibility.
 //
-// ScheduleService runs pipelines on a calendar schedule.
+// ScheduleService runs pipelines on a calendar schedule, or when their tables change.
 type ScheduleServiceServer interface {
 	// Put adds a pipeline that has @schedule, or replaces the schedule with the same name. The bundle and the inputs
 	// must already be uploaded. The schedule's runs are submitted on behalf of the caller.

@@ -24,6 +24,7 @@ import (
 	"github.com/runink/runink/internal/data/firstrows"
 	"github.com/runink/runink/internal/data/spreadsheet"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/units"
 )
 
@@ -251,6 +252,8 @@ func fileName(o *v1.RunOutput, part int) string {
 	name := path.Base(uriPath)
 	if name == "." || name == "/" {
 		name = o.GetBlock()
+	} else if strings.HasPrefix(o.GetUri(), plan.TableScheme) {
+		name += ".parquet"
 	}
 	if len(o.GetParts()) == 1 {
 		return name

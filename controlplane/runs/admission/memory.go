@@ -85,8 +85,8 @@ func ExtraMemory(p *plan.Plan, sl *plan.Slice) int64 {
 // itself.
 func MemoryChoices(s *model.Spec, p *plan.Plan) (choices []*model.Spec) {
 	maxExtra := int64(maxDefaultMemory)
-	if len(s.ConnectorSources) == 0 { // the size of a connector's input is unknown
-		maxExtra = 0
+	if len(s.ConnectorSources) == 0 && s.TableBytes >= 0 { // the size of a connector's input is unknown
+		maxExtra = min(s.TableBytes, maxDefaultMemory) * inputGrowth
 		for _, in := range s.Inputs {
 			maxExtra += min(in.Size, maxDefaultMemory) * inputGrowth
 		}

@@ -108,13 +108,18 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 		if err != nil {
 			return errs.E(errs.Invalid, op, "block %s: %w", b.Name, err).WithField("params")
 		}
+		isSupported := b.Connector != nil || b.ManagedTable() != "" || strings.HasPrefix(uri, "file://")
 		switch b.Kind {
 		case plan.KindSource:
 			if b.Connector != nil && inputByBlock[b.Name] == nil {
 				s.ConnectorSources = append(s.ConnectorSources, model.Sink{Block: b.Name, URI: uri})
 				continue
 			}
-			if b.Connector == nil && !strings.HasPrefix(uri, "file://") {
+			if b.ManagedTable() != "" && inputByBlock[b.Name] == nil {
+				s.TableReads = append(s.TableReads, model.TableRead{Block: b.Name, Table: b.ManagedTable(), Version: b.TableVersion})
+				continue
+			}
+			if !isSupported {
 				return errs.E(errs.Unimplemented, op, "source %s reads %s, but a cluster supports only file:// inputs", b.Name, uri).WithField("bundle_digest")
 			}
 			sources = append(sources, b.Name)
@@ -129,7 +134,7 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 			}
 			s.Inputs = append(s.Inputs, model.Input{Block: b.Name, Digest: in.Digest, Size: in.Size, File: in.File, URI: uri})
 		case plan.KindSink, plan.KindDLQ, plan.KindAnnotations:
-			if b.Connector == nil && !strings.HasPrefix(uri, "file://") {
+			if !isSupported {
 				return errs.E(errs.Unimplemented, op, "sink %s writes %s, but a cluster supports only file:// outputs", b.Name, uri).WithField("bundle_digest")
 			}
 			s.Sinks = append(s.Sinks, model.Sink{Block: b.Name, URI: uri, Rejected: b.Kind == plan.KindDLQ, Staged: b.IsStaged()})

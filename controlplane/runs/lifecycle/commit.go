@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
@@ -19,6 +20,8 @@ type Manifest struct {
 	Parts   []model.Part     `json:"parts"`  // of all sinks and dead-letter files
 	Lineage json.RawMessage  `json:"lineage,omitempty"`
 	Quality []quality.Result `json:"quality,omitempty"`
+	// Tables requires feature.ManagedTables.
+	Tables []metastore.Write `json:"tables,omitempty"`
 }
 
 // commit turns a run's staged parts into its outputs. It fails unless the manifest lists exactly the attempts and
@@ -51,6 +54,11 @@ func (h Hooks) commit(tx *barn.Tx, m barn.Meta, p Manifest) (none, error) {
 	}
 	if err := recordRowCounts(tx, spec, p.Quality); err != nil {
 		return none{}, err
+	}
+	for _, w := range p.Tables {
+		if err := w.Commit(tx, m, spec, p.Parts); err != nil {
+			return none{}, err
+		}
 	}
 	for _, s := range spec.Sinks {
 		out := model.Output{Block: s.Block, URI: s.URI}

@@ -2,13 +2,16 @@ package lifecycle
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/controlplane/runs/depend"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -41,6 +44,14 @@ func applyTally(tx *barn.Tx, now time.Time, run string) error {
 		return err
 	}
 	st.Blocked, st.Stranded = !tally.Satisfied(), !tally.Satisfied() && !tally.Undecided()
+	var missingTable error
+	if !st.Blocked {
+		if missingTable = metastore.Pin(tx, &spec); errors.Is(missingTable, errs.NotFound) || errors.Is(missingTable, errs.Invalid) {
+			st.Blocked, st.Stranded = true, true
+		} else if missingTable != nil {
+			return missingTable
+		}
+	}
 	for i := range st.Regions {
 		st.Regions[i].Phase, st.Regions[i].Queued = model.RegionPending, st.Stamp(now)
 		if st.Blocked || slices.ContainsFunc(spec.Slices, func(sl model.SliceSpec) bool { return sl.Region == i && len(sl.Listed) > 0 }) {
@@ -48,6 +59,8 @@ func applyTally(tx *barn.Tx, now time.Time, run string) error {
 		}
 	}
 	switch list := job.DependenciesText(spec.Dependencies, spec.AnyDependency); {
+	case missingTable != nil:
+		st.Reason = "its dependencies are satisfied, but: " + missingTable.Error()
 	case st.Stranded:
 		st.Reason = "its dependency can never be satisfied: " + list
 	case st.Blocked:

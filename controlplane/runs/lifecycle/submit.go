@@ -5,6 +5,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/admission"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 )
@@ -28,6 +29,11 @@ func (h Hooks) submit(tx *barn.Tx, m barn.Meta, p Submission) (Submitted, error)
 	tx.Audit(map[string]string{"run": s.ID, "herd": s.Herd, "bundle": s.BundleDigest})
 	if err := cmp.Or(admission.Check(h.Directory, tx, s), CheckResume(tx, s)); err != nil {
 		return Submitted{}, err
+	}
+	if len(s.Dependencies) == 0 {
+		if err := metastore.Pin(tx, s); err != nil {
+			return Submitted{}, err
+		}
 	}
 	err := recordRun(tx, s)
 	switch {

@@ -63,7 +63,12 @@ type Spec struct {
 	// together with Identity.
 	PositionSuffixes map[string]string `json:"position_suffixes,omitempty"`
 
+	// TableReads lists the sources that read managed tables.
+	TableReads []TableRead `json:"table_reads,omitempty"`
+
 	HasDeadLetterFile bool `json:"-"` // the plan has a dead-letter file; valid only during admission
+	// TableBytes is the size of the tables in TableReads, or -1 if it is unknown. It is valid only during admission.
+	TableBytes int64 `json:"-"`
 }
 
 // Input is the file that a source block reads.

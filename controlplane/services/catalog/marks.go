@@ -18,6 +18,11 @@ func (*Server) Marks(r barn.Reader, spec *model.Spec, p *plan.Plan) (plan.Marks,
 	return marksOf(r, spec, p, nil)
 }
 
+// PersonalColumns returns the PII columns of a dataset.
+func PersonalColumns(r barn.Reader, herd, uri string) ([]plan.Field, error) {
+	return personalColumns(r, herd, uri, dataset.Port{Block: &plan.Block{}}, nil, func(*entry) bool { return false })
+}
+
 // marksOf returns the marks for the sources of a run. pending holds the uses that are not in the catalog yet.
 func marksOf(r barn.Reader, spec *model.Spec, p *plan.Plan, pending []datasetUse) (plan.Marks, error) {
 	marks := plan.Marks{}

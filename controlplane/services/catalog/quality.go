@@ -114,6 +114,9 @@ func blockOf(a *runs.Snapshot, u *pipelineUse) string {
 	ports := a.Spec.Sinks
 	if !u.written {
 		ports = slices.Clone(a.Spec.ConnectorSources)
+		for _, in := range a.Spec.TableReads {
+			ports = append(ports, model.Sink{Block: in.Block, URI: in.URI()})
+		}
 		for _, in := range a.Spec.Inputs {
 			ports = append(ports, model.Sink{Block: in.Block, URI: in.URI})
 		}

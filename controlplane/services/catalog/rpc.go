@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/data/dataset"
+	"github.com/runink/runink/internal/data/logicaltype"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -246,7 +247,7 @@ func (v *version) columns(docs map[string]plan.Documentation) []*v1.CatalogColum
 	columns := dataset.Columns(v.Fields, docs)
 	if strings.HasPrefix(v.Origin, governance.KindPipeline+" ") || strings.HasPrefix(v.Origin, importReporter) {
 		for i, c := range columns {
-			c.LogicalType = dataset.LogicalType(&v.Fields[i])
+			c.LogicalType = logicaltype.Of(&v.Fields[i])
 		}
 	}
 	return columns

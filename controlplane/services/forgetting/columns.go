@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/services/annotations"
 	"github.com/runink/runink/internal/errs"
@@ -23,6 +24,13 @@ func (w *sweep) checkColumns(ctx context.Context) error {
 		return err
 	}
 	unknown, seen := slices.Clone(w.columns), map[string]bool{}
+	tables, err := metastore.List(v, w.record.Herd)
+	if err != nil {
+		return err
+	}
+	for _, t := range tables { // Tables outlive their runs.
+		unknown = slices.DeleteFunc(unknown, func(column string) bool { return plan.FieldIndex(t.Schema.Fields, column) >= 0 })
+	}
 	for _, id := range runIDs(v) {
 		spec, _, err := model.ReadRun(v, op, id)
 		if err == nil && (spec.Herd != w.record.Herd || spec.Program != nil || seen[spec.BundleDigest]) {
@@ -45,7 +53,7 @@ func (w *sweep) checkColumns(ctx context.Context) error {
 			return nil
 		}
 	}
-	if len(seen) == 0 {
+	if len(seen)+len(tables) == 0 {
 		// The herd has no runs to check the names against, so accept them. Annotations and cached answers may still
 		// exist, because they outlive their runs, but their columns are not recorded anywhere.
 		return nil

@@ -1,5 +1,5 @@
-// Package forgetting erases the data that a cluster stores about a person: rows in outputs and dead-letter files,
-// stream state, annotations, and cached answers from language models. It keeps a record of each request, but never
+// Package forgetting erases the data that a cluster stores about a person: rows in outputs, tables and dead-letter
+// files, stream state, annotations, and cached answers from language models. It keeps a record of each request, but never
 // stores the values that identify the person.
 package forgetting
 
@@ -25,6 +25,7 @@ import (
 	"github.com/runink/runink/controlplane/services/backups"
 	"github.com/runink/runink/controlplane/services/llm"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 const (
@@ -74,6 +75,7 @@ func register(reg *barn.Registry, control lifecycle.Control) {
 		err := control.ReplacePart(tx, p.Run, p.With.Block, p.Old, p.With)
 		return true, cmp.Or(err, artifacts.Erase(tx, p.Old))
 	}), barn.Since(2))
+	reg.Handle(cmdReplaceTableFile, 1, barn.JSONHandler(replaceTableFile), barn.Since(feature.ManagedTables.Version()))
 }
 
 // storeRecord stores a record. A new record is assigned its ID and time.

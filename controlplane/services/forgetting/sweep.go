@@ -57,7 +57,7 @@ func runIDs(v barn.View) (ids []string) {
 
 const repeatOrDeleteHint = "repeat the command, or delete the run"
 
-// searchAll searches all streams and runs of the herd. Streams are searched first, because a stream moves rows from
+// searchAll searches all streams, runs and tables of the herd. Streams are searched first, because a stream moves rows from
 // its state to its outputs. In the opposite order, a row could move between the two searches and be missed.
 func (w *sweep) searchAll(ctx context.Context) error {
 	if err := w.searchStreams(ctx); err != nil {
@@ -72,7 +72,7 @@ func (w *sweep) searchAll(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return w.searchTables(ctx)
 }
 
 // reportFailure reports an error that affects one location and returns nil, so that the subject is still erased

@@ -32,6 +32,11 @@ func Record(o runs.Outcome) (json.RawMessage, error) {
 					n.Kind, n.Name, n.Snapshot = governance.KindDataset, in.URI, c.Snapshot
 				}
 			}
+			for _, in := range o.Spec.TableReads {
+				if in.Block == b.Name {
+					n.Kind, n.Name, n.Snapshot = governance.KindDataset, in.URI(), in.Snapshot()
+				}
+			}
 			for _, in := range o.Spec.Inputs {
 				if in.Block == b.Name {
 					n.Kind, n.Name, n.Digest = governance.KindDataset, in.URI, in.Digest

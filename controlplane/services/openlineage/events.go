@@ -72,9 +72,15 @@ func openLineageRun(cl identity.Cluster, a *runs.Snapshot) ol.Run {
 		}
 		out.Inputs = append(out.Inputs, d)
 	}
+	var named []ol.Dataset
 	for _, in := range a.Spec.ConnectorSources {
-		d := ol.Dataset{Block: in.Block, URI: in.URI, Snapshot: a.Counts[in.Block].Snapshot}
-		if c, ok := a.Counts[in.Block]; ok {
+		named = append(named, ol.Dataset{Block: in.Block, URI: in.URI, Snapshot: a.Counts[in.Block].Snapshot})
+	}
+	for _, in := range a.Spec.TableReads {
+		named = append(named, ol.Dataset{Block: in.Block, URI: in.URI(), Snapshot: in.Snapshot()})
+	}
+	for _, d := range named {
+		if c, ok := a.Counts[d.Block]; ok {
 			d.Stats = &ol.Stats{Rows: c.In, Bytes: c.Bytes, Files: 1}
 		}
 		out.Inputs = append(out.Inputs, d)

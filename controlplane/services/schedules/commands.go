@@ -60,6 +60,9 @@ func (h Hooks) put(tx *barn.Tx, m barn.Meta, p putPayload) (Schedule, error) {
 	if !h.HerdExists(tx, s.Herd) {
 		return s, errs.E(errs.NotFound, op, "herd %q not found", s.Herd).WithField("herd").WithHint("list the herds with `runink herd list`")
 	}
+	if err := checkAcyclic(tx, &s); err != nil {
+		return s, err
+	}
 	for _, d := range s.blobs() {
 		b, ok, err := artifacts.Lookup(tx, d)
 		if err != nil {

@@ -4,12 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -18,6 +20,8 @@ import (
 type Runs interface {
 	// Submit submits a run on behalf of a principal. Repeating a request ID returns the same run.
 	Submit(ctx context.Context, principal string, req *apiv1.SubmitRunRequest) (*apiv1.Run, error)
+	// CheckScheduled is a dry run of Submit, for which the pipeline's tables need not exist yet.
+	CheckScheduled(ctx context.Context, principal string, req *apiv1.SubmitRunRequest) (*apiv1.Run, error)
 	// Get returns a run, or a NotFound error if it was deleted.
 	Get(v barn.View, id string) (*apiv1.Run, error)
 	// Watch calls send whenever the run changes, and returns after the run has finished.
@@ -86,6 +90,7 @@ func (m *Manager) Lead(ctx context.Context) error {
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	wg.Go(func() { m.wakeOnTableChanges(ctx) })
 	watched := map[string]chan struct{}{} // runs that schedules are waiting for; each channel is closed when its watch ends
 	for ctx.Err() == nil {
 		sleep, awaitedRuns, err := m.processAll(ctx)
@@ -126,6 +131,24 @@ func (m *Manager) Lead(ctx context.Context) error {
 	return nil
 }
 
+// wakeOnTableChanges returns when ctx is done or Barn is closed.
+func (m *Manager) wakeOnTableChanges(ctx context.Context) {
+	for ctx.Err() == nil {
+		v, err := m.cfg.Barn.View(ctx, barn.Stale)
+		if err != nil {
+			return
+		}
+		w, err := m.cfg.Barn.Watch(ctx, metastore.Prefix, v.Cursor())
+		for err == nil {
+			m.wakeLead() // The first call covers the changes before the view.
+			_, _, err = w.Next(ctx)
+		}
+		if !errors.Is(err, barn.ErrCompacted) {
+			return
+		}
+	}
+}
+
 // processAll processes every schedule that is due. It returns how long to sleep before the next call, and the runs
 // that must finish before their schedules can continue.
 func (m *Manager) processAll(ctx context.Context) (sleep time.Duration, awaitedRuns []string, err error) {
@@ -140,13 +163,15 @@ func (m *Manager) processAll(ctx context.Context) (sleep time.Duration, awaitedR
 		return maxSleep, nil, err
 	}
 	sleep = maxSleep
+	triggers := newTriggerGraph(v, all)
 	for _, s := range all {
-		nextDue, serr := m.processSchedule(ctx, v, &s)
+		lastRun := s.Run
+		nextDue, serr := m.processSchedule(ctx, v, &s, triggers)
 		if serr != nil {
 			err, sleep = errors.Join(err, serr), min(sleep, retryAfter)
 			continue
 		}
-		if !s.Deferred.IsZero() && s.state() == active {
+		if !s.Deferred.IsZero() && s.state() == active || len(s.On) > 0 && (s.Run != lastRun || triggers.isRunning(&s)) {
 			awaitedRuns = append(awaitedRuns, s.Run)
 		}
 		if !nextDue.IsZero() {
@@ -157,25 +182,21 @@ func (m *Manager) processAll(ctx context.Context) (sleep time.Duration, awaitedR
 }
 
 // processSchedule submits a schedule's due run, if any, and returns its next due time. The caller must hold mu.
-func (m *Manager) processSchedule(ctx context.Context, v barn.View, s *Schedule) (nextDue time.Time, err error) {
+func (m *Manager) processSchedule(ctx context.Context, v barn.View, s *Schedule, triggers *triggerGraph) (nextDue time.Time, err error) {
 	if s.state() != active {
 		return nextDue, nil
 	}
-	cal, err := m.calendars.get(&s.Definition)
-	if err != nil {
-		return nextDue, err
-	}
-	runTime, progress, err := s.due(cal, m.cfg.Clock.Now(), func() (bool, error) { return m.isRunActive(v, s.Run) })
+	run, progress, err := m.dueRun(v, s, triggers)
 	if err != nil {
 		return nextDue, err
 	}
 	kind, stopReason := CmdAdvance, ""
-	if !runTime.IsZero() {
+	if run != (dueRun{}) {
 		err := m.cfg.Authorize(v, s.Owner, s.Herd)
 		if isAuthError(err) {
 			kind, stopReason = CmdStop, cause(err)
 		} else if err == nil {
-			err = m.submit(ctx, s, runTime, &progress)
+			err = m.submit(ctx, s, run, &progress)
 		}
 		if err != nil && kind != CmdStop {
 			return nextDue, err
@@ -186,10 +207,45 @@ func (m *Manager) processSchedule(ctx context.Context, v barn.View, s *Schedule)
 			return nextDue, err
 		}
 	}
-	if s.state() != active {
-		return nextDue, nil
+	return m.nextTime(s)
+}
+
+// nextTime returns the next scheduled time, which is zero if the schedule has no times or is not active.
+func (m *Manager) nextTime(s *Schedule) (time.Time, error) {
+	if s.Times == "" || s.state() != active {
+		return time.Time{}, nil
+	}
+	cal, err := m.calendars.get(&s.Definition)
+	if err != nil {
+		return time.Time{}, err
 	}
 	return cal.Next(s.Done), nil
+}
+
+// dueRun is a run for a scheduled time or, if commit is not 0, for the change of a table at that time.
+type dueRun struct {
+	time   time.Time
+	commit uint64
+}
+
+// dueRun returns the run to submit now, which may be zero, and the progress without that run.
+func (m *Manager) dueRun(v barn.View, s *Schedule, triggers *triggerGraph) (run dueRun, progress Progress, err error) {
+	progress = s.Progress
+	if s.Times != "" {
+		cal, err := m.calendars.get(&s.Definition)
+		if err != nil {
+			return run, progress, err
+		}
+		run.time, progress, err = s.due(cal, m.cfg.Clock.Now(), func() (bool, error) { return m.isRunActive(v, s.Run) })
+		if err != nil || !run.time.IsZero() {
+			return run, progress, err
+		}
+	}
+	if len(s.On) == 0 {
+		return run, progress, nil
+	}
+	change, _, err := triggers.due(s)
+	return dueRun{change.time, change.commit}, progress, err
 }
 
 // cause returns err's message without the operation prefix, because the schedule's record provides its own context.
@@ -217,11 +273,16 @@ func (m *Manager) isRunActive(v barn.View, id string) (bool, error) {
 	return err == nil && r.Ended == nil, err
 }
 
-// submit submits the run for a due time and records it in progress. A rejected submission is also recorded there, so
+// submit submits a due run and records it in progress. A rejected submission is also recorded there, so
 // submit returns only errors that may be temporary.
-func (m *Manager) submit(ctx context.Context, s *Schedule, due time.Time, progress *Progress) error {
+func (m *Manager) submit(ctx context.Context, s *Schedule, run dueRun, progress *Progress) error {
+	due := run.time
 	req := s.request(due)
 	req.RequestId = "schedule " + s.Herd + "/" + s.Name + " " + due.UTC().Format(time.RFC3339)
+	if run.commit != 0 { // A schedule that is removed and added again runs for the same commit again.
+		req.RequestId = fmt.Sprintf("schedule %s/%s %d commit %d", s.Herd, s.Name, s.Added.UnixNano(), run.commit)
+		progress.Commit = run.commit
+	}
 	r, err := m.cfg.Runs.Submit(ctx, s.Owner.Principal, req)
 	progress.Deferred = time.Time{}
 	switch errs.KindOf(err) {

@@ -101,8 +101,12 @@ func (w *testEnv) Plan(context.Context, string) (*plan.Plan, error) {
 	return &plan.Plan{Name: "sales", Schedule: &w.sched, Params: []plan.Param{{Name: plan.Scheduled, Type: "time", Required: true}}}, nil
 }
 
+func (w *testEnv) CheckScheduled(context.Context, string, *apiv1.SubmitRunRequest) (*apiv1.Run, error) {
+	return nil, w.submitErr
+}
+
 func (w *testEnv) Submit(_ context.Context, principal string, req *apiv1.SubmitRunRequest) (*apiv1.Run, error) {
-	if w.submitErr != nil || req.DryRun {
+	if w.submitErr != nil {
 		return nil, w.submitErr
 	}
 	id := principal + " " + req.RequestId

@@ -36,9 +36,7 @@ func (m *Manager) Put(ctx context.Context, o Owner, req *apiv1.PutScheduleReques
 	if err != nil {
 		return nil, err
 	}
-	dryRun := d.request(m.cfg.Clock.Now().Truncate(time.Minute))
-	dryRun.DryRun = true
-	trial, err := m.cfg.Runs.Submit(ctx, o.Principal, dryRun)
+	trial, err := m.cfg.Runs.CheckScheduled(ctx, o.Principal, d.request(m.cfg.Clock.Now().Truncate(time.Minute)))
 	if err != nil {
 		return nil, err
 	}
@@ -54,8 +52,9 @@ func (m *Manager) Put(ctx context.Context, o Owner, req *apiv1.PutScheduleReques
 			return nil, err
 		}
 		warnings = append(warnings, replaced...)
-		// Submit any run that is due under the old definition before replacing it.
-		if _, err := m.processSchedule(ctx, v, &old); err != nil {
+		// Submit any run whose time has come under the old definition. A change of tables waits for the new one.
+		old.On = nil
+		if _, err := m.processSchedule(ctx, v, &old, nil); err != nil {
 			m.cfg.Log.Warn("failed to submit a due run before replacing its schedule", "herd", d.Herd, "schedule", d.Name, "err", err)
 		}
 	} else if !errors.Is(err, errs.NotFound) {
@@ -121,7 +120,12 @@ func (m *Manager) buildDefinition(ctx context.Context, req *apiv1.PutScheduleReq
 	for _, in := range req.Inputs {
 		d.Inputs = append(d.Inputs, Input{Block: in.Block, Digest: in.Digest, Size: in.Size, File: in.File, URI: in.Uri})
 	}
-	_, err = m.calendars.get(d)
+	if d.On = p.Schedule.On; len(d.On) > 0 {
+		d.Writes = p.ManagedTables(plan.KindSink)
+	}
+	if d.Times != "" || len(d.On) == 0 {
+		_, err = m.calendars.get(d)
+	}
 	return d, err
 }
 
@@ -160,6 +164,7 @@ func (m *Manager) Delete(ctx context.Context, principal string, req *apiv1.Delet
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	_, err := m.propose(ctx, principal, CmdDelete, req.RequestId, change{Herd: req.Herd, Name: req.Name})
+	m.wakeLead() // Other schedules may have been waiting for it.
 	return err
 }
 
@@ -187,8 +192,9 @@ func (m *Manager) List(ctx context.Context, herd string) (*apiv1.ListSchedulesRe
 		return nil, err
 	}
 	out := &apiv1.ListSchedulesResponse{}
+	triggers := newTriggerGraph(v, all)
 	for _, s := range all {
-		x, err := m.message(v, &s)
+		x, err := m.messageIn(v, &s, triggers)
 		if err != nil {
 			return nil, err
 		}
@@ -217,21 +223,37 @@ func (m *Manager) change(ctx context.Context, principal, kind, requestID string,
 
 // message converts a schedule to its API message.
 func (m *Manager) message(v barn.View, s *Schedule) (*apiv1.Schedule, error) {
+	all, err := List(v, s.Herd)
+	if err != nil {
+		return nil, err
+	}
+	return m.messageIn(v, s, newTriggerGraph(v, all))
+}
+
+func (m *Manager) messageIn(v barn.View, s *Schedule, triggers *triggerGraph) (*apiv1.Schedule, error) {
 	out := &apiv1.Schedule{
 		Herd: s.Herd, Name: s.Name, Owner: s.Owner.Principal, State: s.state(), Reason: s.SkipReason,
 		Times: s.Times, Zone: s.Zone, Missed: s.Missed, Overlap: s.Overlap,
 		BundleDigest: s.Bundle, Params: s.Params, Inputs: s.request(time.Time{}).Inputs,
-		Added: timestampOrNil(s.Added), Waiting: timestampOrNil(s.Deferred), Last: timestampOrNil(s.RunTime), LastRun: s.Run, Terms: s.Terms,
+		Added: timestampOrNil(s.Added), Waiting: timestampOrNil(s.Deferred), Last: timestampOrNil(s.RunTime), LastRun: s.Run, Terms: s.Terms, On: s.On,
 	}
 	if s.Stopped != "" {
 		out.Reason = s.Stopped
 	}
-	if out.State == active {
-		c, err := m.calendars.get(&s.Definition)
+	next, err := m.nextTime(s)
+	if err != nil {
+		return nil, err
+	}
+	out.Next = timestampOrNil(next)
+	if len(s.On) > 0 && out.State == active {
+		change, waits, err := triggers.due(s)
 		if err != nil {
 			return nil, err
 		}
-		out.Next = timestampOrNil(c.Next(s.Done))
+		if change.commit != 0 {
+			waits = "starting a run"
+		}
+		out.Reason = cmp.Or(waits, out.Reason)
 	}
 	if s.Run != "" {
 		r, err := m.cfg.Runs.Get(v, s.Run)

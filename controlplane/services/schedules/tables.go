@@ -12,7 +12,7 @@ const prefix = "/schedule/"
 
 func key(herd, name string) string { return prefix + herd + "/" + name }
 
-// Schedule is a pipeline that runs on a calendar. It is keyed by herd and name.
+// Schedule is a pipeline that runs on a calendar, or when tables change. It is keyed by herd and name.
 type Schedule struct {
 	Definition
 	Owner Owner     `json:"owner"`
@@ -42,6 +42,9 @@ type Definition struct {
 	HasScheduledParam bool `json:"takes_time,omitempty"`
 	// Terms holds the scheduling options for each of the schedule's runs. The field requires state version 3.
 	Terms *apiv1.RunTerms `json:"terms,omitempty"`
+	// On is as in plan.Schedule, and requires feature.ManagedTables. Writes lists the pipeline's tables if On is not empty.
+	On     []string `json:"on,omitempty"`
+	Writes []string `json:"writes,omitempty"`
 }
 
 // Input is a file that one of the pipeline's sources reads.
@@ -73,6 +76,8 @@ type Progress struct {
 	RunTime time.Time `json:"run_time,omitzero"`
 	// SkipReason is the reason why the last due time produced no run. It is empty if a run was or will be submitted.
 	SkipReason string `json:"why,omitempty"`
+	// Commit is the log index of the last change of the tables in On for which a run was submitted or rejected.
+	Commit uint64 `json:"commit,omitempty"`
 }
 
 // Schedule states.

@@ -13,12 +13,8 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/filearchive"
 )
-
-// archiveMarker is the PAX record at the start of every archive that WriteArchive creates. A slice uses it to
-// distinguish an archive from a plain file. The slice cannot rely on the control plane to say which kind an input
-// is, because the control nodes may run two different releases.
-const archiveMarker = "RUNINK.files"
 
 // InputSource returns the Source for an input that was passed to a slice, which is either a single file or an
 // archive of several files.
@@ -29,13 +25,13 @@ func InputSource(f *os.File, size int64) (Source, error) {
 		return nil, WrapError("open source", err)
 	}
 	h, err := tar.NewReader(bytes.NewReader(head[:n])).Next()
-	if err == nil && h.Typeflag == tar.TypeXGlobalHeader && h.PAXRecords[archiveMarker] != "" {
+	if err == nil && filearchive.IsMarker(h) {
 		return &ArchiveSource{File: f, Size: size}, nil
 	}
 	return &FileSource{File: f, Size: size, keepOpen: true}, nil
 }
 
-// ArchiveSource reads the files of a tar archive created by WriteArchive. When a source has a wildcard, all matching
+// ArchiveSource reads the files of an archive of package filearchive. When a source has a wildcard, all matching
 // files are sent to the cluster in one archive.
 type ArchiveSource struct {
 	File *os.File
@@ -47,9 +43,8 @@ type ArchiveSource struct {
 // WriteArchive writes the files of a source to w as a tar archive, in the given order. entryName returns the name of
 // each entry. The same files always produce the same bytes.
 func WriteArchive(w io.Writer, files []string, entryName func(path string) string) error {
-	t := tar.NewWriter(w)
-	marker := &tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{archiveMarker: "1"}}
-	if err := t.WriteHeader(marker); err != nil {
+	t, err := filearchive.NewWriter(w)
+	if err != nil {
 		return errs.E(errs.Internal, "read source", "%w", err)
 	}
 	for _, file := range files {
@@ -69,7 +64,7 @@ func PartitionName(dir, file string) string {
 	return path.Join(append(dirs, parts[last])...)
 }
 
-func addToArchive(t *tar.Writer, file, name string) (err error) {
+func addToArchive(t filearchive.Writer, file, name string) (err error) {
 	r, err := (&FileSource{Path: file}).Open(context.Background(), Split{Name: file}, 0)
 	if err != nil {
 		return err
@@ -79,12 +74,8 @@ func addToArchive(t *tar.Writer, file, name string) (err error) {
 	if !ok {
 		return errs.E(errs.Invalid, "read source", "%s is not a regular file", file).WithHint("write it to a file first")
 	}
-	h := &tar.Header{Typeflag: tar.TypeReg, Name: name, Size: f.info.Size(), Mode: 0o644, Format: tar.FormatPAX}
-	if err := t.WriteHeader(h); err != nil {
-		return errs.E(errs.Invalid, "read source", "%s: %w", file, err)
-	}
-	if _, err := io.Copy(t, r); err != nil {
-		return err
+	if err := t.Add(name, f.info.Size(), r); err != nil {
+		return errs.Wrap("archive "+file, err)
 	}
 	return r.Verify()
 }

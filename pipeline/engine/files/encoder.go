@@ -51,11 +51,7 @@ func NewEncoder(b *planner.Block, fields []plan.Field, f *format.Def, params map
 		return nil, errs.E(errs.Unimplemented, "write sink", "this binary does not support format %q", b.Format)
 	case f.Columns != nil:
 		options := b.FileOptions().TableOptions
-		if options.LogicalTypes {
-			for i := range fields {
-				fields[i] = fields[i].WithoutLayout()
-			}
-		}
+		fields = options.StoredFields(fields)
 		columnar := &columnEncoder{fields: fields, codec: vector.NewCodec(fields, nil), format: f.Columns.ForSink(options)}
 		if f.LacksInfinity != nil {
 			columnar.infinities = stored.NewInfinityFinder(fields, f.LacksInfinity)

@@ -1,11 +1,21 @@
 package paths
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"io"
+	"os"
+	"path/filepath"
 	"slices"
 
+	"github.com/runink/runink/internal/data/rewrite"
+	managed "github.com/runink/runink/internal/data/table"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
+	"github.com/runink/runink/pipeline/rewriter"
+	"github.com/runink/runink/pipeline/tabledir"
 )
 
 // copyPlace is where Runink puts its own copy of a table.
@@ -18,6 +28,10 @@ type copyPlace struct {
 	only []string
 	// arguments returns those of @sink and @source.
 	arguments func(*env) (sink, source string)
+	// appends means that each half of the rows is written by a run of its own.
+	appends bool
+	// rewritten is the pattern of the files that then pass through the copier of `runink forget`, which drops no row.
+	rewritten string
 }
 
 var orderedTexts = []string{"interval", "enum"}
@@ -51,10 +65,21 @@ var icebergCopy = copyPlace{name: "iceberg", store: iceberg, keeps: orderedTexts
 	return uri, uri
 }}
 
+var managedTableCopy = copyPlace{name: "table", store: parquet, keeps: []string{"enum"}, appends: true, arguments: func(*env) (string, string) {
+	return `"table://copy", mode=append`, `"table://copy"`
+}}
+
+func rewrittenCopy(p copyPlace, pattern string) copyPlace {
+	p.name, p.rewritten = "rewritten "+p.name, pattern
+	return p
+}
+
 func copyPlaces() []copyPlace {
 	files := filter(stores, func(s *store) bool { return s.file && !s.readOnly })
 	partitioned := filter(files, func(s *store) bool { return !s.untyped || s == csv })
-	return slices.Concat(each(files, fileCopy), each(partitioned, partitionedCopy), []copyPlace{icebergCopy})
+	rewritten := each(filter(files, func(s *store) bool { return !s.untyped }), func(s *store) copyPlace { return rewrittenCopy(fileCopy(s), "copy."+s.name) })
+	tables := []copyPlace{icebergCopy, managedTableCopy, rewrittenCopy(managedTableCopy, tabledir.In("").Files("copy"))}
+	return slices.Concat(each(files, fileCopy), each(partitioned, partitionedCopy), rewritten, tables)
 }
 
 func copies() []*variation {
@@ -72,6 +97,49 @@ func (p copyPlace) holds(c column) bool {
 	return c.spelled || p.store.provides(column{typ: c.typ.replace(asText)})
 }
 
+func (p copyPlace) write(e *env, v lang.Version, input []string, sink string) error {
+	filters := [][]string{nil}
+	if p.appends {
+		filters = [][]string{{`@step("filter", where="id <= 2")`}, {`@step("filter", where="id > 2")`}}
+	}
+	for _, step := range filters {
+		if err := e.runAs(v, slices.Concat(input, step, []string{"@sink(" + sink + ", name=copy)"})...); err != nil {
+			return err
+		}
+	}
+	if p.rewritten == "" {
+		return nil
+	}
+	return e.rewrite(p.rewritten, e.plan.Find("copy"))
+}
+
+// rewrite replaces the files that a sink of the last run has written with copies.
+func (e *env) rewrite(pattern string, sink *plan.Block) error {
+	req := rewrite.NewRequest(e.plan, sink, sink.URI)
+	if name := sink.ManagedTable(); name != "" {
+		schema := managed.SchemaOf(e.plan, sink, nil)
+		req = rewrite.Request{Sink: schema.Sink(name), Fields: schema.Fields}
+	}
+	paths, err := filepath.Glob(e.path(pattern))
+	if err != nil || len(paths) == 0 {
+		return errors.Join(err, fmt.Errorf("no file matches %s", pattern))
+	}
+	for _, path := range paths {
+		data, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		var out bytes.Buffer
+		if _, err := rewriter.Rewrite(req, io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data))), &out); err != nil {
+			return faultf(failed, "%w", err)
+		}
+		if err := os.WriteFile(path, out.Bytes(), 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // route copies the input under a language version, and then queries the copy under the newest.
 func (p copyPlace) route(v lang.Version) *route {
 	return &route{run: func(e *env, j job) error {
@@ -80,7 +148,7 @@ func (p copyPlace) route(v lang.Version) *route {
 			return err
 		}
 		sink, source := p.arguments(e)
-		if err := e.runAs(v, append(blocks, "@sink("+sink+")")...); err != nil {
+		if err := p.write(e, v, blocks, sink); err != nil {
 			return err
 		}
 		blocks = j.sourceBlocks(p.store, "t", source)

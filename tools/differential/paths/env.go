@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/duckdb"
 )
 
@@ -30,6 +31,7 @@ type env struct {
 	// For the description of a failure: the pipelines since the last reset, and the compiler's last warnings.
 	pipelines []string
 	warnings  string
+	plan      *plan.Plan // of the last run in this process
 }
 
 func newEnv(t *testing.T) *env {

@@ -64,7 +64,7 @@ func (e *env) compileAndRun(text string, options local.Options, compileText func
 		if compiled.Diags.HasErrors() {
 			return errors.New(compiled.Diags.Render())
 		}
-		e.warnings = compiled.Diags.Render()
+		e.warnings, e.plan = compiled.Diags.Render(), compiled.Plans[0]
 		connectors := &connect.Connectors{Plan: compiled.Plans[0], Log: io.Discard, Prefetcher: prefetcher}
 		options.Connectors = connectors
 		options.Workers = 1

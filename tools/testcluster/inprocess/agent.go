@@ -329,7 +329,7 @@ func (a *Agent) launch(as *v1.SliceAssignment) {
 				st.Exit = &v1.SliceExit{Reason: "launch_failed", Message: err.Error(), Kind: "unavailable"}
 				break
 			}
-			st.Parts = append(st.Parts, &v1.OutputPart{Block: block, Rows: 1, Bytes: int64(len(data)), Digest: digest})
+			st.Parts = append(st.Parts, &v1.OutputPart{Block: block, Rows: min(int64(len(data)), 1), Bytes: int64(len(data)), Digest: digest})
 		}
 		a.mu.Lock()
 		rebooted := a.slices[simKey(as.Key)] != s

@@ -1,4 +1,4 @@
-package dataset
+package logicaltype
 
 import (
 	"testing"
@@ -6,7 +6,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
-func TestLogicalType(t *testing.T) {
+func TestOf(t *testing.T) {
 	for want, f := range map[string]plan.Field{
 		"":                                    {Type: "int64"},
 		"date":                                {Type: "time", Layout: "02.01.2006"},
@@ -16,7 +16,7 @@ func TestLogicalType(t *testing.T) {
 		"decimal(9,2)":                        plan.DecimalField(9, 2),
 		"list(struct(id uuid, at timestamp))": {Type: "json", Stored: "list(struct(id string[uuid]; at time[ns local]))"},
 	} {
-		if got := LogicalType(&f); got != want {
+		if got := Of(&f); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

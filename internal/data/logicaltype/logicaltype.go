@@ -1,4 +1,5 @@
-package dataset
+// Package logicaltype names the types of columns for users.
+package logicaltype
 
 import (
 	"fmt"
@@ -7,9 +8,9 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
-// LogicalType names what a column's values mean, such as date for a time without hours. It returns "" if the field's
+// Of names what a column's values mean, such as date for a time without hours. It returns "" if the field's
 // type says as much. It works on shapes, because a node's binary does not link package types.
-func LogicalType(f *plan.Field) string {
+func Of(f *plan.Field) string {
 	if f.Type != "time" && f.Stored == "" {
 		return ""
 	}

@@ -1,0 +1,172 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/units"
+)
+
+func newTableCmd() *cobra.Command {
+	c := &cobra.Command{
+		Use: "table", Short: "List, restore and drop the tables that pipelines write",
+		Long: `A pipeline writes a table with @sink("table://NAME"). Other pipelines read it with @source("table://NAME"),
+and SQL reads it by name. Each write creates a version.`,
+		Example: "  runink table list",
+	}
+	addClientFlags(c)
+	c.AddCommand(newTableListCmd(), newTableGetCmd(), newTableHistoryCmd(), newTableRestoreCmd(), newTableDropCmd())
+	return c
+}
+
+func newTableListCmd() *cobra.Command {
+	var herd string
+	c := &cobra.Command{
+		Use: "list", Short: "List tables with their sizes", Args: cobra.NoArgs,
+		Example: "  runink table list",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+			resp, err := v1.NewTableServiceClient(api).List(c.Context(), &v1.ListTablesRequest{Herd: herd})
+			if err != nil {
+				return err
+			}
+			return emit(c, resp, func(w io.Writer) { printTables(w, resp.Tables...) })
+		}),
+	}
+	c.Flags().StringVar(&herd, "herd", "", "filter by herd")
+	addOutputFlag(c)
+	return c
+}
+
+func printTables(w io.Writer, tables ...*v1.ManagedTable) {
+	row(w, "TABLE", "HERD", "VERSION", "ROWS", "SIZE", "FILES", "UPDATED")
+	for _, t := range tables {
+		row(w, t.Name, t.Herd, t.Version, t.Rows, units.HumanSize(t.Bytes), t.Files, formatTime(t.Updated))
+	}
+}
+
+func newTableGetCmd() *cobra.Command {
+	var version int32
+	c := newTableActionCmd("get", "Show the columns of a table", func(c *cobra.Command, cl v1.TableServiceClient, herd, name string) error {
+		t, err := cl.Get(c.Context(), &v1.GetTableRequest{Herd: herd, Name: name, Version: version})
+		if err != nil {
+			return err
+		}
+		t.Schema = nil // only for the compiler
+		return emit(c, t, func(w io.Writer) {
+			printTables(w, t)
+			fmt.Fprintln(w)
+			row(w, "COLUMN", "TYPE", "PII")
+			for _, column := range t.Columns {
+				row(w, column.Name, column.Type, column.Pii)
+			}
+		})
+	})
+	c.Flags().Int32Var(&version, "version", 0, "version to show (default: the latest)")
+	addOutputFlag(c)
+	return c
+}
+
+func newTableHistoryCmd() *cobra.Command {
+	c := newTableActionCmd("history", "List the versions of a table", func(c *cobra.Command, cl v1.TableServiceClient, herd, name string) error {
+		resp, err := cl.History(c.Context(), &v1.TableHistoryRequest{Herd: herd, Name: name})
+		if err != nil {
+			return err
+		}
+		return emit(c, resp, func(w io.Writer) {
+			row(w, "VERSION", "TIME", "OPERATION", "ROWS", "SIZE", "PIPELINE", "RUN", "BY")
+			for _, v := range resp.Versions {
+				operation := v.Operation
+				if v.Restored != 0 {
+					operation += " " + strconv.Itoa(int(v.Restored))
+				}
+				row(w, v.Version, formatTime(v.Time), operation, v.Rows, units.HumanSize(v.Bytes), v.Pipeline, v.Run, v.By)
+			}
+		})
+	})
+	addOutputFlag(c)
+	return c
+}
+
+func newTableRestoreCmd() *cobra.Command {
+	var version int32
+	c := newTableActionCmd("restore", "Give a table the rows of an earlier version", func(c *cobra.Command, cl v1.TableServiceClient, herd, name string) error {
+		t, err := cl.Restore(c.Context(), &v1.RestoreTableRequest{Herd: herd, Name: name, Version: version})
+		if err != nil {
+			return err
+		}
+		t.Schema = nil
+		return emit(c, t, func(w io.Writer) {
+			fmt.Fprintf(w, "version %d of table %s has the %s of version %d\n", t.Version, t.Name, plural(int(t.Rows), "row"), version)
+		})
+	})
+	c.Example += " --version 1"
+	c.PreRunE = func(c *cobra.Command, _ []string) error {
+		if version < 1 {
+			return badUsage(c, "--version is required; `runink table history` lists the versions")
+		}
+		return nil
+	}
+	c.Flags().Int32Var(&version, "version", 0, "version whose rows the table gets")
+	addOutputFlag(c)
+	return c
+}
+
+func newTableDropCmd() *cobra.Command {
+	return newTableActionCmd("drop", "Remove a table with all its versions", func(c *cobra.Command, cl v1.TableServiceClient, herd, name string) error {
+		_, err := cl.Drop(c.Context(), &v1.DropTableRequest{Herd: herd, Name: name})
+		return err
+	})
+}
+
+// newTableActionCmd returns a command that applies action to one table.
+func newTableActionCmd(verb, short string, action func(c *cobra.Command, cl v1.TableServiceClient, herd, name string) error) *cobra.Command {
+	var herd string
+	c := &cobra.Command{
+		Use: verb + " TABLE", Short: short, Args: exactArgs(1, "one TABLE"),
+		Example: "  runink table " + verb + " orders",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			name, err := plan.ParseTableName(strings.TrimPrefix(args[0], plan.TableScheme))
+			if err != nil {
+				return errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithField("TABLE").WithHint(plan.TableNameHint)
+			}
+			cl := v1.NewTableServiceClient(api)
+			if herd == "" {
+				if herd, err = herdOfTable(c, cl, name); err != nil {
+					return err
+				}
+			}
+			return action(c, cl, herd, name)
+		}),
+	}
+	c.Flags().StringVar(&herd, "herd", "", "herd of the table, if several herds have one with this name")
+	return c
+}
+
+// herdOfTable returns the only herd that has a table with this name.
+func herdOfTable(c *cobra.Command, cl v1.TableServiceClient, name string) (string, error) {
+	resp, err := cl.List(c.Context(), &v1.ListTablesRequest{})
+	if err != nil {
+		return "", err
+	}
+	var herds []string
+	for _, t := range resp.Tables {
+		if t.Name == name {
+			herds = append(herds, t.Herd)
+		}
+	}
+	switch len(herds) {
+	case 0:
+		return "", errs.E(errs.NotFound, c.CommandPath(), "table %s not found", name).WithField("TABLE").WithHint("run `runink table list` to list tables")
+	case 1:
+		return herds[0], nil
+	}
+	return "", errs.E(errs.Invalid, c.CommandPath(), "herds %s each have a table %s", strings.Join(herds, ", "), name).WithField("--herd").WithHint("add --herd %s", herds[0])
+}

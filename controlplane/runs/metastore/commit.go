@@ -1,0 +1,133 @@
+package metastore
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/data/table"
+	"github.com/runink/runink/internal/errs"
+)
+
+// MaxFiles limits the files of a version, because the assignment of each slice that reads the version lists them all.
+const MaxFiles = 2000
+
+// Write is a sink that writes a table.
+type Write struct {
+	Block   string       `json:"block"`
+	Table   string       `json:"table"`
+	Appends bool         `json:"appends,omitempty"`
+	Schema  table.Schema `json:"schema"`
+	// Rewrites is the result of table.Rewrites.
+	Rewrites bool `json:"rewrites,omitempty"`
+}
+
+func compactionHint(n Name) string {
+	return fmt.Sprintf(`merge its files with: runink sql "FROM read('table://%[1]s')" --out table://%[1]s --herd %[2]s`, n.Table, n.Herd)
+}
+
+// Check returns the error that Commit would return now because of the table's columns or files.
+func (w *Write) Check(r barn.Reader, herd string) (warnings []string, err error) {
+	t, exists, err := Find(r, Name{herd, w.Table})
+	if err != nil || !exists || !w.Appends {
+		return nil, err
+	}
+	if t.Size.Files >= MaxFiles*9/10 {
+		warnings = append(warnings, fmt.Sprintf("table %s has %d of at most %d files; %s", t.Table, t.Size.Files, MaxFiles, compactionHint(t.Name)))
+	}
+	_, err = w.appendedSchema(&t)
+	return warnings, err
+}
+
+func (w *Write) appendedSchema(t *Table) (table.Schema, error) {
+	if t.Size.Files >= MaxFiles {
+		return t.Schema, errs.E(errs.Invalid, "append to table "+t.Table, "it has %d files, which is the limit", t.Size.Files).WithHint("%s", compactionHint(t.Name))
+	}
+	return t.Schema.Append(t.Table, w.Schema)
+}
+
+// Commit creates the next version of a table from the parts of a run. An append without rows changes nothing.
+//
+// Errors: Invalid if the table refuses the write.
+func (w *Write) Commit(tx *barn.Tx, m barn.Meta, run *model.Spec, parts []model.Part) error {
+	name := Name{run.Herd, w.Table}
+	t, exists, err := Find(tx, name)
+	if err != nil {
+		return err
+	}
+	if w.Rewrites {
+		if err := checkNotOvertaken(run, &t); err != nil {
+			return err
+		}
+	}
+	v := Version{Operation: OpReplace, By: run.Owner, Run: run.ID, Pipeline: run.Name, Schema: &w.Schema}
+	for _, p := range parts {
+		if p.Block == w.Block {
+			v.Files = append(v.Files, File{Digest: p.Digest, Rows: p.Rows, Bytes: p.Bytes})
+		}
+	}
+	if w.Appends {
+		v.Operation = OpAppend
+	}
+	if !w.Appends || !exists {
+		t.Name, t.Schema, t.Size = name, w.Schema, Size{}
+		return t.advance(tx, m, v)
+	}
+	schema, err := w.appendedSchema(&t)
+	if err != nil || !slices.ContainsFunc(v.Files, func(f File) bool { return f.Rows > 0 }) {
+		return err
+	}
+	if v.Parent, v.Schema = t.Latest, nil; !reflect.DeepEqual(schema, t.Schema) {
+		v.Schema, t.Schema = &schema, schema
+	}
+	return t.advance(tx, m, v)
+}
+
+// checkNotOvertaken compares with the newest version that the run reads, because its other sources name older ones.
+func checkNotOvertaken(run *model.Spec, t *Table) error {
+	read := 0
+	for _, source := range run.TableReads {
+		if source.Table == t.Table {
+			read = max(read, source.Version)
+		}
+	}
+	if read != 0 && read != t.Latest {
+		return table.Overtaken(t.Table, read, t.Latest)
+	}
+	return nil
+}
+
+// advance stores v as the next version. t must have the schema of v, and the size of its parent.
+func (t *Table) advance(tx *barn.Tx, m barn.Meta, v Version) error {
+	t.Latest++
+	t.Oldest, t.Commit, t.Updated, t.Size = max(t.Oldest, 1), m.Index, m.Time, t.Size.with(v.Files)
+	v.Number, v.Time = t.Latest, m.Time
+	for _, f := range v.Files {
+		artifacts.Ref(tx, f.Digest, t.owner())
+	}
+	return cmp.Or(versions.Put(tx, t.versionKey(v.Number), v), tables.Put(tx, t.key(), *t))
+}
+
+// Restore creates a version with the rows of an earlier one.
+//
+// Errors: NotFound; Invalid if there is no such version.
+func Restore(tx *barn.Tx, m barn.Meta, n Name, number int) (Table, error) {
+	t, err := Read(tx, n)
+	if err != nil {
+		return t, err
+	}
+	if err := t.CheckVersion(number); err != nil {
+		return t, err
+	}
+	content, err := ContentOf(tx, n, number)
+	if err != nil {
+		return t, err
+	}
+	t.Schema, t.Size = content.Schema.WithMarks(t.Schema.Marks()), content.Size
+	err = t.advance(tx, m, Version{Operation: OpRestore, By: m.Principal, Parent: number, Schema: &t.Schema})
+	return t, err
+}

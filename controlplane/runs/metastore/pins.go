@@ -1,0 +1,86 @@
+package metastore
+
+import (
+	"slices"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/errs"
+)
+
+// pin is in force while its run is unfinished. The next reader of the table deletes it afterwards, so the many ways in which a run
+// can end need not know about it.
+type pin struct {
+	Run     string `json:"run"`
+	Version int    `json:"version"`
+}
+
+const pins barn.Table[pin] = "/tablepin/"
+
+func (p pin) isInForce(r barn.Reader) bool {
+	_, isLive := r.Get(model.LivePrefix + p.Run)
+	return isLive
+}
+
+func (n Name) pinsInForce(r barn.Reader) ([]pin, error) {
+	all, err := pins.List(r, n.key()+"/")
+	return slices.DeleteFunc(all, func(p pin) bool { return !p.isInForce(r) }), err
+}
+
+// CheckUnread returns a Conflict error if an unfinished run reads the table.
+func CheckUnread(r barn.Reader, op string, n Name) error {
+	readers, err := n.pinsInForce(r)
+	if err != nil || len(readers) == 0 {
+		return err
+	}
+	return errs.E(errs.Conflict, op, "run %s is reading table %s", readers[0].Run, n.Table).WithHint("wait for the run to finish, or stop it")
+}
+
+// Resolve returns the sources of a run with the versions that they would read now, and the size of those tables.
+//
+// Errors: NotFound; Invalid if a source names a version that does not exist.
+func Resolve(r barn.Reader, run *model.Spec) (reads []model.TableRead, bytes int64, _ error) {
+	for _, read := range run.TableReads {
+		t, err := Read(r, Name{run.Herd, read.Table})
+		if err != nil {
+			return nil, 0, errs.Wrap("source "+read.Block, err)
+		}
+		if read.Version == 0 {
+			read.Version = t.Latest
+		}
+		if err := t.CheckVersion(read.Version); err != nil {
+			return nil, 0, errs.Wrap("source "+read.Block, err)
+		}
+		reads, bytes = append(reads, read), bytes+t.Size.Bytes
+	}
+	return reads, bytes, nil
+}
+
+// Pin sets the versions in run.TableReads, and keeps them until the run has finished. The caller must store run.
+//
+// Errors: as for Resolve. Nothing has been written then.
+func Pin(tx *barn.Tx, run *model.Spec) error {
+	reads, _, err := Resolve(tx, run)
+	if err != nil {
+		return err
+	}
+	run.TableReads = reads
+	for _, read := range reads {
+		prefix, own := Name{run.Herd, read.Table}.key()+"/", pin{run.ID, read.Version}
+		all, err := pins.List(tx, prefix)
+		if err != nil {
+			return err
+		}
+		for _, p := range all {
+			if p.Run == run.ID {
+				own.Version = min(own.Version, p.Version)
+			} else if !p.isInForce(tx) {
+				pins.Delete(tx, prefix+p.Run)
+			}
+		}
+		if err := pins.Put(tx, prefix+run.ID, own); err != nil {
+			return err
+		}
+	}
+	return nil
+}

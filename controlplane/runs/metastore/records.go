@@ -1,0 +1,190 @@
+package metastore
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/data/table"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Prefix starts the key of every Table.
+const Prefix = "/table/"
+
+const (
+	tables   barn.Table[Table]   = Prefix
+	versions barn.Table[Version] = "/tableversion/"
+)
+
+// Name identifies a table.
+type Name struct {
+	Herd  string `json:"herd"`
+	Table string `json:"table"`
+}
+
+func (n Name) key() string                  { return n.Herd + "/" + n.Table }
+func (n Name) versionKey(number int) string { return fmt.Sprintf("%s/%010d", n.key(), number) }
+
+// owner is the name under which the table references its files.
+func (n Name) owner() string { return "table " + n.key() }
+
+// HasFile reports whether a blob belongs to any version of the table.
+func (n Name) HasFile(r barn.Reader, digest string) bool {
+	return artifacts.IsReferencedBy(r, digest, n.owner())
+}
+
+// Table describes a table and its latest version.
+type Table struct {
+	Name
+	Latest int `json:"latest"`
+	// Oldest is the first version that has not expired.
+	Oldest int `json:"oldest"`
+	// Commit and Updated are the log index and the time of the entry that created the latest version.
+	Commit  uint64       `json:"commit"`
+	Updated time.Time    `json:"updated"`
+	Schema  table.Schema `json:"schema"`
+	Size    Size         `json:"size"`
+}
+
+// Size is the size of a version, including its ancestors.
+type Size struct {
+	Rows  int64 `json:"rows"`
+	Bytes int64 `json:"bytes"`
+	Files int   `json:"files"`
+}
+
+func (s Size) with(files []File) Size {
+	for _, f := range files {
+		s.Rows, s.Bytes, s.Files = s.Rows+f.Rows, s.Bytes+f.Bytes, s.Files+1
+	}
+	return s
+}
+
+// File is a Parquet file.
+type File struct {
+	Digest string `json:"digest"`
+	Rows   int64  `json:"rows"`
+	Bytes  int64  `json:"bytes"`
+}
+
+// The values of Version.Operation.
+const (
+	OpReplace = "replace"
+	OpAppend  = "append"
+	OpRestore = "restore"
+)
+
+// Version is one change of a table. Its record outlives its expiry for as long as a later version descends from it.
+type Version struct {
+	Number    int       `json:"number"`
+	Time      time.Time `json:"time"`
+	Operation string    `json:"operation"`
+	By        string    `json:"by"`
+	Run       string    `json:"run,omitempty"`
+	Pipeline  string    `json:"pipeline,omitempty"`
+	// Parent is the version whose rows precede Files, or 0.
+	Parent int    `json:"parent,omitempty"`
+	Files  []File `json:"files,omitempty"`
+	// Schema is nil if it equals that of the parent.
+	Schema *table.Schema `json:"schema,omitempty"`
+}
+
+// Find returns a table, if it exists.
+func Find(r barn.Reader, n Name) (Table, bool, error) { return tables.Get(r, n.key()) }
+
+// Read returns a table.
+//
+// Errors: NotFound.
+func Read(r barn.Reader, n Name) (Table, error) {
+	t, ok, err := Find(r, n)
+	if err == nil && !ok {
+		err = table.NotFound(n.Table, "herd "+n.Herd)
+	}
+	return t, err
+}
+
+// List returns the tables of a herd, or of all herds if herd is empty, sorted by herd and name.
+func List(r barn.Reader, herd string) ([]Table, error) {
+	if herd == "" {
+		return tables.List(r, "")
+	}
+	return tables.List(r, herd+"/")
+}
+
+// CheckVersion returns an Invalid error unless a version can be read.
+func (t *Table) CheckVersion(number int) error {
+	if number >= t.Oldest && number <= t.Latest {
+		return nil
+	}
+	return errs.E(errs.Invalid, "", "table %s has no version %d; it has versions %d to %d", t.Table, number, t.Oldest, t.Latest).
+		WithHint("list them with `runink table history %s --herd %s`", t.Table, t.Herd)
+}
+
+func (n Name) version(r barn.Reader, number int) (Version, error) {
+	v, ok, err := versions.Get(r, n.versionKey(number))
+	if err == nil && !ok {
+		err = errs.E(errs.Corrupt, "read table "+n.Table, "the record of version %d is missing", number)
+	}
+	return v, err
+}
+
+// Content is what a version holds.
+type Content struct {
+	Schema table.Schema
+	Files  []File // in the order of their rows
+	Size   Size
+}
+
+// ContentOf returns the content of a version, which must not have expired.
+func ContentOf(r barn.Reader, n Name, number int) (c Content, _ error) {
+	var chain []Version
+	for number != 0 {
+		v, err := n.version(r, number)
+		if err != nil {
+			return c, err
+		}
+		chain, number = append(chain, v), v.Parent
+	}
+	for _, v := range slices.Backward(chain) {
+		if c.Files = append(c.Files, v.Files...); v.Schema != nil {
+			c.Schema = *v.Schema
+		}
+	}
+	c.Size = Size{}.with(c.Files)
+	return c, nil
+}
+
+// Entry is a Version with what it inherits.
+type Entry struct {
+	Version
+	Schema table.Schema
+	Size   Size
+}
+
+// History returns all records of a table's versions, oldest first. That includes the expired ancestors of later versions.
+func History(r barn.Reader, n Name) ([]Entry, error) {
+	all, err := versions.List(r, n.key()+"/")
+	history, byNumber := make([]Entry, len(all)), map[int]Entry{}
+	for i, v := range all {
+		parent := byNumber[v.Parent]
+		history[i] = Entry{Version: v, Schema: parent.Schema, Size: parent.Size.with(v.Files)}
+		if v.Schema != nil {
+			history[i].Schema = *v.Schema
+		}
+		byNumber[v.Number] = history[i]
+	}
+	return history, err
+}
+
+// HerdInUse returns the reasons why a herd cannot be deleted.
+func HerdInUse(tx *barn.Tx, herd string) (reasons []string) {
+	prefix := Prefix + herd + "/"
+	tx.Range(prefix, func(key string, _ barn.Value) bool {
+		reasons = append(reasons, "it has the table "+key[len(prefix):])
+		return true
+	})
+	return reasons
+}

@@ -1,0 +1,21 @@
+package model
+
+import (
+	"strconv"
+
+	"github.com/runink/runink/internal/plan"
+)
+
+// TableRead is a source that reads a managed table. It requires feature.ManagedTables.
+type TableRead struct {
+	Block string `json:"block"`
+	Table string `json:"table"`
+	// Version is the version that every attempt reads. Unless the pipeline names it, it is 0 until the run's dependencies are satisfied.
+	Version int `json:"version,omitempty"`
+}
+
+// URI returns the table's name as a dataset.
+func (t TableRead) URI() string { return plan.TableScheme + t.Table }
+
+// Snapshot returns the version as lineage records it.
+func (t TableRead) Snapshot() string { return strconv.Itoa(t.Version) }

@@ -1,0 +1,94 @@
+package forgetting
+
+import (
+	"cmp"
+	"context"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/metastore"
+	"github.com/runink/runink/controlplane/services/catalog"
+	"github.com/runink/runink/internal/data/rewrite"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+)
+
+const cmdReplaceTableFile = "forgetting.replace_table_file"
+
+// tableFileReplacement is the payload of cmdReplaceTableFile.
+type tableFileReplacement struct {
+	metastore.Name
+	Old  string         `json:"old"`
+	With metastore.File `json:"with"`
+}
+
+func replaceTableFile(tx *barn.Tx, _ barn.Meta, p tableFileReplacement) (bool, error) {
+	tx.Audit(map[string]string{"herd": p.Herd, "table": p.Table})
+	err := metastore.ReplaceFile(tx, p.Name, p.Old, p.With)
+	return true, cmp.Or(err, artifacts.Erase(tx, p.Old))
+}
+
+// searchTables searches all versions of the herd's tables. It must follow the runs, whose commits add files to the tables.
+func (w *sweep) searchTables(ctx context.Context) error {
+	v, err := w.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return err
+	}
+	all, err := metastore.List(v, w.record.Herd)
+	if err != nil {
+		return err
+	}
+	for i := range all {
+		failure := errs.Wrap("table "+all[i].Table, w.searchTable(ctx, v, &all[i]))
+		if err := w.reportFailure(ctx, "", failure, "repeat the command, or drop the table"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *sweep) searchTable(ctx context.Context, v barn.View, t *metastore.Table) error {
+	uri := plan.TableScheme + t.Table
+	history, err := metastore.History(v, t.Name)
+	if err != nil {
+		return err
+	}
+	marks, err := catalog.PersonalColumns(v, t.Herd, uri)
+	if err != nil {
+		return err
+	}
+	for _, e := range history { // A later version may have marked a column of earlier files.
+		if e.Version.Schema != nil {
+			marks = append(marks, e.Schema.Marks()...)
+		}
+	}
+	finding, isCleaned := &v1.ForgetResponse{Place: uri}, map[string]bool{}
+	for _, e := range history {
+		filter := w.sinkFilter(ctx, rewrite.Request{Sink: e.Schema.Sink(t.Table), Fields: e.Schema.WithMarks(marks).Fields})
+		for _, f := range e.Files {
+			if filter == nil || f.Rows == 0 || isCleaned[f.Digest] {
+				continue
+			}
+			dropped, err := w.cleanTableFile(ctx, t.Name, f.Digest, filter)
+			if err != nil {
+				return err
+			}
+			isCleaned[f.Digest], finding.Rows = true, finding.Rows+dropped
+			w.record.OutputRows += dropped
+		}
+	}
+	if finding.Rows == 0 {
+		return nil
+	}
+	return w.send(finding)
+}
+
+func (w *sweep) cleanTableFile(ctx context.Context, name metastore.Name, digest string, filter rowFilter) (dropped int64, err error) {
+	res, clean, err := w.copyBlob(ctx, digest, filter, false)
+	if err == nil && clean != nil {
+		with := metastore.File{Digest: clean.Digest, Rows: res.Kept, Bytes: clean.Size}
+		err = w.h.Propose(ctx, cmdReplaceTableFile, tableFileReplacement{Name: name, Old: digest, With: with}, "", nil)
+	}
+	return res.Dropped, err
+}

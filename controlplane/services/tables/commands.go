@@ -1,0 +1,86 @@
+package tables
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/retention"
+	"github.com/runink/runink/controlplane/runs/metastore"
+	"github.com/runink/runink/internal/feature"
+)
+
+const (
+	cmdRestore = "tables.restore"
+	cmdDrop    = "tables.drop"
+	cmdExpire  = "tables.expire"
+
+	principal      = "system:tables"
+	expireInterval = 10 * time.Minute
+)
+
+// restoration is the payload of cmdRestore.
+type restoration struct {
+	metastore.Name
+	Version int `json:"version"`
+}
+
+// expiry is the payload of cmdExpire.
+type expiry struct {
+	metastore.Name
+	Cutoff time.Time `json:"cutoff"`
+}
+
+func register(reg *barn.Registry) {
+	since := barn.Since(feature.ManagedTables.Version())
+	reg.Handle(cmdRestore, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, p restoration) (metastore.Table, error) {
+		tx.Audit(map[string]string{"herd": p.Herd, "table": p.Table, "version": strconv.Itoa(p.Version)})
+		return metastore.Restore(tx, m, p.Name, p.Version)
+	}), since)
+	reg.Handle(cmdDrop, 1, barn.JSONHandler(func(tx *barn.Tx, _ barn.Meta, p metastore.Name) (struct{}, error) {
+		tx.Audit(map[string]string{"herd": p.Herd, "table": p.Table})
+		return struct{}{}, metastore.Drop(tx, p)
+	}), since)
+	reg.Handle(cmdExpire, 1, barn.JSONHandler(func(tx *barn.Tx, _ barn.Meta, p expiry) (struct{}, error) {
+		return struct{}{}, metastore.Expire(tx, p.Name, p.Cutoff)
+	}), since, barn.Unaudited())
+}
+
+// Lead implements service.Leader.
+func (s *server) Lead(ctx context.Context) error {
+	var clock retention.Cutoff
+	for {
+		if cutoff, isConfirmed := clock.At(time.Now(), metastore.VersionRetention); isConfirmed {
+			if err := s.expire(ctx, cutoff); err != nil && ctx.Err() == nil {
+				s.h.Log.Warn("cannot remove old versions of tables", "err", err)
+			}
+		}
+		select {
+		case <-time.After(expireInterval):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (s *server) expire(ctx context.Context, cutoff time.Time) error {
+	v, err := s.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return err
+	}
+	all, err := metastore.List(v, "")
+	if err != nil {
+		return err
+	}
+	for _, t := range all {
+		oldest, err := t.OldestToKeep(v, cutoff)
+		if err == nil && oldest > t.Oldest {
+			err = s.h.ProposeAs(ctx, principal, cmdExpire, expiry{t.Name, cutoff}, "", nil)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,131 @@
+package tables_test
+
+import (
+	"fmt"
+	"testing"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/tools/testcluster/inprocess"
+)
+
+func TestVersions(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	first := s.replace("t", "a\n")
+	s.append("t", "b\n")
+	s.append("t", "")
+	s.replace("t", "d\n")
+	if _, err := s.Runs().Delete(s.Context(), &v1.DeleteRunRequest{Id: first.Id}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.tables().Restore(s.Context(), &v1.RestoreTableRequest{Herd: herd, Name: "PUBLIC.T", Version: 2}); err != nil {
+		t.Fatal(err)
+	}
+	s.append("t", "a\n")
+	s.expect("t", 0, "a\nb\na\n")
+	s.expect("t", 3, "d\n")
+	var history []string
+	for _, v := range s.history("t") {
+		history = append(history, fmt.Sprint(v.Version, v.Operation, v.Restored, ":", v.Rows))
+	}
+	if got, want := fmt.Sprint(history), "[5append0:3 4restore2:2 3replace0:1 2append0:2 1replace0:1]"; got != want {
+		t.Errorf("history = %s, want %s", got, want)
+	}
+	old, err := s.tables().Get(s.Context(), &v1.GetTableRequest{Herd: herd, Name: "t", Version: 2})
+	if err != nil || old.Rows != 2 || old.Files != 2 || old.Columns[0].Type != "string" {
+		t.Errorf("Get = %v, %v; want two rows in two files", old, err)
+	}
+	expectError(t, inprocess.ErrOf(s.tables().Restore(s.Context(), &v1.RestoreTableRequest{Herd: herd, Name: "t", Version: 6})), "versions 1 to 5")
+	expectError(t, inprocess.ErrOf(s.tables().Get(s.Context(), &v1.GetTableRequest{Herd: herd, Name: "a/b"})), "invalid table name")
+	expectError(t, inprocess.ErrOf(s.Runs().Submit(s.Context(), s.Request(pipeline{reads: []string{"t"}, version: 9}.plan()))), "no version 9")
+	expectError(t, inprocess.ErrOf(v1.NewHerdServiceClient(s.Operator()).Delete(s.Context(), &v1.DeleteHerdRequest{Name: herd})), "it has the table t")
+}
+
+func TestCommitAdvancesAllTablesOrNone(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	s.run(pipeline{text: "1\n", writes: []string{"t", "u"}})
+	both := pipeline{text: "2\n", writes: []string{"t", "u"}, appends: true}
+	release := s.hold(both.text)
+	late := s.Submit(both.plan())
+	s.run(pipeline{text: "3\n", writes: []string{"u"}, column: plan.Field{Name: "a", Type: "int64"}})
+	release()
+	const mismatch = `column "a" has type int64 in the table, but string in the rows`
+	s.expectEnd(late.Id, "failed", mismatch)
+	s.expect("t", 0, "1\n")
+	expectError(t, inprocess.ErrOf(s.Runs().Submit(s.Context(), s.Request(both.plan()))), mismatch)
+}
+
+func TestConcurrentWritesLoseNoRows(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	s.replace("t", "a\n")
+	releaseAppend, releaseRewrite := s.hold("c\n"), s.hold("x\n")
+	appending := s.Submit(pipeline{text: "c\n", writes: []string{"t"}, appends: true}.plan())
+	rewriting := s.Submit(pipeline{text: "x\n", reads: []string{"t"}, writes: []string{"t"}}.plan())
+	s.append("t", "b\n")
+	releaseAppend()
+	s.WaitSucceeded(appending.Id)
+	releaseRewrite()
+	s.expectEnd(rewriting.Id, "failed", "has read version 1, but the table is now at version 3")
+	s.run(pipeline{text: "y\n", reads: []string{"t"}, writes: []string{"t"}})
+	s.expect("t", 0, "y\na\nb\nc\n")
+}
+
+func TestRunReadsOneVersion(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	drop := func() error {
+		return inprocess.ErrOf(s.tables().Drop(s.Context(), &v1.DropTableRequest{Herd: herd, Name: "t"}))
+	}
+	s.replace("t", "old\n")
+	release := s.hold("-")
+	reader := s.Submit(pipeline{text: "-", reads: []string{"t"}}.plan())
+	s.replace("t", "new\n")
+	expectError(t, drop(), "run "+reader.Id+" is reading")
+	release()
+	if got := s.outputOf(s.WaitSucceeded(reader.Id)); got != "-old\n" {
+		t.Errorf("the run has read %q, want the version of its submission", got)
+	}
+	if err := drop(); err != nil {
+		t.Fatal(err)
+	}
+	expectError(t, inprocess.ErrOf(s.Runs().Submit(s.Context(), s.Request(pipeline{reads: []string{"t"}}.plan()))), "table t not found")
+}
+
+func TestVersionIsChosenAfterTheDependencies(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	release := s.hold("a\n")
+	writer := s.Submit(pipeline{text: "a\n", writes: []string{"t"}}.plan())
+	readAfter := func(table string) string {
+		req := s.Request(pipeline{reads: []string{table}}.plan())
+		req.Terms = &v1.RunTerms{Dependencies: []*v1.JobDependency{{Kind: "afterok", Run: writer.Id}}}
+		run, err := s.Runs().Submit(s.Context(), req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return run.Id
+	}
+	reader, stranded := readAfter("t"), readAfter("other")
+	release()
+	if got := s.outputOf(s.WaitSucceeded(reader)); got != "a\n" {
+		t.Errorf("the run has read %q, want the rows of its dependency", got)
+	}
+	s.expectEnd(stranded, "cancelled", "table other not found")
+}
+
+func TestMarksReachLaterTables(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	s.run(pipeline{name: "load", text: "ann\n", writes: []string{"t"}, column: plan.Field{Name: "a", Type: "string", PII: "email"}})
+	s.append("t", "bob\n")
+	s.run(pipeline{name: "first", reads: []string{"t"}, writes: []string{"u"}})
+	s.run(pipeline{name: "second", reads: []string{"u"}, writes: []string{"v"}})
+	for _, name := range []string{"t", "u", "v"} {
+		got, err := s.tables().Get(s.Context(), &v1.GetTableRequest{Herd: herd, Name: name})
+		if err != nil || got.Columns[0].Pii != "email" {
+			t.Errorf("table %s = %v, %v; want the mark email", name, got, err)
+		}
+	}
+}
+
+func TestOlderClusterRefusesTables(t *testing.T) {
+	c := inprocess.OneNodeAtVersion(t, 4)
+	expectError(t, inprocess.ErrOf(c.Runs().Submit(c.Context(), c.Request(pipeline{writes: []string{"t"}}.plan()))), "state version 5")
+}

@@ -1,0 +1,183 @@
+package tables_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/tools/testcluster/inprocess"
+)
+
+const herd = "analytics"
+
+// site is a cluster whose slices write the parameter "text" to every sink, followed by the content of their tables.
+type site struct {
+	*inprocess.Cluster
+	mu sync.Mutex
+	// gates holds, by text, channels that slices wait for. failing holds the texts for which slices fail.
+	gates   map[string]chan struct{}
+	failing map[string]bool
+}
+
+func newSite(c *inprocess.Cluster) *site {
+	s := &site{Cluster: c, gates: map[string]chan struct{}{}, failing: map[string]bool{}}
+	agent := c.Worker("w1", inprocess.NewLiveSet())
+	agent.Features, agent.Work = []string{feature.NodePlanVersion5}, s.work
+	agent.Start()
+	c.WaitReady("w1")
+	return s
+}
+
+func (s *site) work(ctx context.Context, as *v1.SliceAssignment) inprocess.Exit {
+	text := as.Params["text"]
+	s.mu.Lock()
+	gate, fails := s.gates[text], s.failing[text]
+	s.mu.Unlock()
+	if gate != nil {
+		select {
+		case <-gate:
+		case <-ctx.Done():
+		}
+	}
+	for _, in := range as.Inputs {
+		for _, f := range in.Files {
+			content, err := s.Download(f.Digest)
+			if err != nil {
+				return inprocess.Exit{Exit: &v1.SliceExit{Reason: "exit", Code: 1, Kind: "unavailable", Message: err.Error()}}
+			}
+			text += content
+		}
+	}
+	if fails {
+		return inprocess.Exit{Exit: &v1.SliceExit{Reason: "exit", Code: 1, Kind: "invalid", Message: "injected"}}
+	}
+	parts := map[string]string{}
+	for _, block := range as.Outputs {
+		parts[block] = text
+	}
+	return inprocess.Success(parts)
+}
+
+// hold makes the slices with the given text wait until release is called.
+func (s *site) hold(text string) (release func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	gate := make(chan struct{})
+	s.gates[text] = gate
+	return func() { close(gate) }
+}
+
+func (s *site) setFailing(text string, fails bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failing[text] = fails
+}
+
+// pipeline describes a plan with one slice.
+type pipeline struct {
+	name, text    string
+	reads, writes []string // without writes, the sink is a file
+	version       int
+	appends       bool
+	column        plan.Field // the default is a string named a
+	on            []string
+}
+
+func (p pipeline) plan() *plan.Plan {
+	if p.column.Name == "" {
+		p.column = plan.Field{Name: "a", Type: "string"}
+	}
+	out := inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{})
+	out.Version, out.Params = 5, []plan.Param{{Name: "text", Type: "string", Default: p.text}}
+	out.Schemas["row"] = plan.Schema{Name: "row", Fields: []plan.Field{p.column}}
+	if p.name != "" {
+		out.Name = p.name
+	}
+	if p.on != nil {
+		out.Schedule = &plan.Schedule{On: p.on, Missed: plan.MissedRun, Overlap: plan.OverlapWait}
+	}
+	sources, sinks := []plan.Block{out.Blocks[0]}, []plan.Block{out.Blocks[1]}
+	for _, name := range p.reads {
+		sources = append(sources, plan.Block{Name: "from-" + name, Kind: plan.KindSource, URI: plan.TableScheme + name, Format: "parquet", Out: "row", TableVersion: p.version})
+	}
+	for _, name := range p.writes {
+		sinks = append(sinks, plan.Block{Name: "to-" + name, Kind: plan.KindSink, URI: plan.TableScheme + name, Format: "parquet", In: []string{"row"}, Appends: p.appends})
+	}
+	out.Blocks, out.Edges, out.Slices[0].Blocks = append(sources, sinks...), nil, nil
+	for _, b := range out.Blocks {
+		out.Slices[0].Blocks = append(out.Slices[0].Blocks, b.Name)
+	}
+	for _, source := range sources {
+		for _, sink := range sinks {
+			out.Edges = append(out.Edges, plan.Edge{ID: len(out.Edges), From: source.Name, To: sink.Name, Schema: "row"})
+		}
+	}
+	return out
+}
+
+func (s *site) tables() v1.TableServiceClient { return v1.NewTableServiceClient(s.Operator()) }
+
+func (s *site) schedules() v1.ScheduleServiceClient { return v1.NewScheduleServiceClient(s.Operator()) }
+
+func (s *site) run(p pipeline) *v1.Run {
+	s.T.Helper()
+	return s.WaitSucceeded(s.Submit(p.plan()).Id)
+}
+
+func (s *site) replace(table, text string) *v1.Run {
+	s.T.Helper()
+	return s.run(pipeline{text: text, writes: []string{table}})
+}
+
+func (s *site) append(table, text string) *v1.Run {
+	s.T.Helper()
+	return s.run(pipeline{text: text, writes: []string{table}, appends: true})
+}
+
+// outputOf returns what a run wrote.
+func (s *site) outputOf(run *v1.Run) string {
+	s.T.Helper()
+	content, err := s.Download(run.Outputs[0].Parts[0].Digest)
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	return content
+}
+
+// expect checks the content of a version, as a run reads it.
+func (s *site) expect(table string, version int, want string) {
+	s.T.Helper()
+	if got := s.outputOf(s.run(pipeline{reads: []string{table}, version: version})); got != want {
+		s.T.Errorf("version %d of %s = %q, want %q", version, table, got, want)
+	}
+}
+
+func (s *site) history(table string) []*v1.TableVersion {
+	s.T.Helper()
+	resp, err := s.tables().History(s.Context(), &v1.TableHistoryRequest{Herd: herd, Name: table})
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	return resp.Versions
+}
+
+// expectEnd waits until a run has ended in a state, for a reason that contains want.
+func (s *site) expectEnd(id, state, want string) {
+	s.T.Helper()
+	run := s.AwaitRun(id, "ended", func(r *v1.Run) bool { return r.Ended != nil })
+	if run.State != state || !strings.Contains(run.Reason, want) {
+		s.T.Errorf("the run is %s: %s; want %s: %s", run.State, run.Reason, state, want)
+	}
+}
+
+func expectError(t *testing.T, err error, want string) {
+	t.Helper()
+	if !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("error = %v, want %q", err, want)
+	}
+}

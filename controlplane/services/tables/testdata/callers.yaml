@@ -1,0 +1,5 @@
+TableService/List: [viewer, runner, admin, operator]
+TableService/Get: [viewer, runner, admin, operator]
+TableService/History: [viewer, runner, admin, operator]
+TableService/Restore: [runner, admin, operator]
+TableService/Drop: [admin, operator]

@@ -1,0 +1,74 @@
+//go:build cluster
+
+package devnode
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+//test:covers controlplane/runs/metastore controlplane/services/tables controlplane/services/forgetting agent/pipeline internal/data/table
+func TestTablesBetweenPipelines(t *testing.T) {
+	m := &team{devProcess: start(t, nil), dir: t.TempDir()}
+	m.waitFor(upMessage)
+	m.write("orders.odcs.yaml", ordersContract)
+	const raw = `@source("file://raw.csv") @contract("orders.odcs.yaml")`
+	load := func(rows string, rules ...string) string {
+		m.write("raw.csv", "id,mail\n"+rows)
+		return m.pipeline("load.dsl", "", raw+strings.Join(rules, " "), `@sink("table://shop.orders", mode=append)`)
+	}
+	query := func(want, text string) {
+		t.Helper()
+		m.expect(want+" exit status 0", "sql", "--herd", "dev", "--format", "csv", text)
+	}
+	awaitVersion := func(table, version string) (run string) {
+		t.Helper()
+		m.eventually("version "+version+" of "+table, func() bool {
+			history, _ := m.cli().Run(m.ctx, "table", "history", table) // The table does not exist at first.
+			found := regexp.MustCompile(`(?m)^` + version + ` .* ([0-9a-z]{16}) `).FindStringSubmatch(history)
+			if found != nil {
+				run = found[1]
+			}
+			return found != nil
+		})
+		return run
+	}
+
+	contacts := m.pipeline("contacts.dsl", "@schedule(on=[shop.orders])", "@step(\"sql\")\n\"\"\"\nSELECT id, upper(mail) AS contact FROM shop.orders\n\"\"\"", `@sink("table://contacts")`)
+	m.expect(`unknown table "shop.orders".*status [^0]`, "schedule", "add", contacts)
+	first := m.finish(noWarning, load("1,ann@example.org\n2,bob@example.org\n"))
+	m.expect(`status 0`, "check", contacts)
+	m.expect("^contacts runs after each change of shop.orders", "schedule", "add", contacts)
+	awaitVersion("contacts", "1")
+	m.finish(noWarning, load("3,cy@example.org\n"))
+	derived := awaitVersion("contacts", "2")
+	query("id,contact 1,ANN@EXAMPLE.ORG 2,BOB@EXAMPLE.ORG 3,CY@EXAMPLE.ORG", "SELECT * FROM contacts")
+	query(" n 2", "SELECT count(*) AS n FROM read('table://shop.orders', version => 1)")
+	m.expect(`table://contacts.*table://shop.orders.*raw.csv`, "lineage", "--up", "dev/table://contacts")
+
+	m.expect("status [^0]", "run", "--wait", load("4,dee@example.org\n", ` @quality("rowCount", mustBe=2)`))
+	m.expect(`the rows have no column "mail".*status [^0]`, "sql", "--herd", "dev", "--out", "table://shop.orders", "--out-key", "mode=append", "SELECT id FROM contacts")
+	m.runCLI("delete", first)
+	m.expect(`shop.orders dev 2 3 .* 2 .* mail string \w+ exit`, "table", "get", "shop.orders")
+
+	viewer := m.cli()
+	viewer.Env = []string{"RUNINK_API_KEY=" + regexp.MustCompile(`rk_\S+`).FindString(m.runCLI("apikey", "create", "--herd", "dev", "--role", "viewer"))}
+	if got, err := viewer.Run(m.ctx, "show", derived+"/contacts"); err != nil || strings.Contains(got, "ANN@") || !strings.Contains(got, "***") {
+		t.Errorf("a viewer got %q, %v", got, err)
+	}
+
+	m.expect("table://contacts.*table://shop.orders.*status 0", "forget", "ann@example.org", "--herd", "dev")
+	query("id,mail 2,bob@example.org 3,cy@example.org", "SELECT * FROM shop.orders")
+	query("id,contact 2,BOB@EXAMPLE.ORG", "SELECT * FROM read('table://contacts', version => 1)")
+
+	m.expect("status 0", "sql", "--herd", "dev", "--out", "table://shop.orders", "SELECT * FROM shop.orders")
+	awaitVersion("contacts", "3")
+	m.expect(`shop.orders dev 3 2 \S+ \S+ 1 `, "table", "list")
+	m.expect("version 4 of table shop.orders has the 1 row of version 1", "table", "restore", "shop.orders", "--version", "1")
+	awaitVersion("contacts", "4")
+	query("id,contact 2,BOB@EXAMPLE.ORG", "SELECT * FROM contacts")
+	m.runCLI("table", "drop", "shop.orders")
+	m.expect("on=shop.orders .* waiting for table shop.orders to be written", "schedule", "list")
+	m.interrupt()
+}

@@ -1,0 +1,125 @@
+// Package table holds the rules of managed tables that a cluster and a local run share: what a table's schema is, and which
+// writes it accepts. It does no I/O.
+package table
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/runink/runink/internal/data/logicaltype"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+)
+
+// Schema describes the Parquet files of a version.
+type Schema struct {
+	// Fields are all nullable, because a reader's bundle must also read the versions that follow.
+	Fields []plan.Field `json:"fields"`
+	// Types is the plan.TableOptions.Types of the files.
+	Types map[string]string `json:"types,omitempty"`
+}
+
+// SchemaOf returns the schema that a sink writes. Its marks cover every column that a viewer must not see. masked lists the
+// columns that the sink masks.
+func SchemaOf(p *plan.Plan, sink *plan.Block, masked []string) Schema {
+	s := Schema{Types: sink.FileOptions().Types}
+	for _, f := range p.FieldsForViewers(sink, masked) {
+		f = f.WithoutLayout()
+		column := plan.Field{Name: f.Name, Type: f.Type, Layout: f.Layout, Stored: f.Stored, Nullable: true, NullElements: true}
+		if f.PII != "" {
+			column.PII, column.Mask = f.PII, f.Mask
+		}
+		s.Fields = append(s.Fields, column)
+	}
+	return s
+}
+
+// Sink returns a block that writes files with this schema.
+func (s Schema) Sink(table string) plan.Block {
+	options := &plan.ReadOptions{TableOptions: plan.TableOptions{Types: s.Types, LogicalTypes: true}}
+	return plan.Block{Name: table, Kind: plan.KindSink, URI: plan.TableScheme + table, Format: "parquet", ReadOptions: options}
+}
+
+// TypeOf names the type of a column.
+func (s Schema) TypeOf(f *plan.Field) string { return cmp.Or(logicaltype.Of(s.described(f)), f.Type) }
+
+// described returns a field with the shape that its files record.
+func (s Schema) described(f *plan.Field) *plan.Field {
+	described := *f
+	if shape, ok := plan.ParseShape(s.Types[f.Name]); ok {
+		described.Stored = cmp.Or(shape.Stored, shape.StoredAs(f.Type))
+	}
+	return &described
+}
+
+// Marks returns the PII columns.
+func (s Schema) Marks() []plan.Field {
+	return slices.DeleteFunc(slices.Clone(s.Fields), func(f plan.Field) bool { return f.PII == "" })
+}
+
+// WithMarks returns a copy in which the columns that are named in marks are PII too.
+func (s Schema) WithMarks(marks []plan.Field) Schema {
+	s.Fields = slices.Clone(s.Fields)
+	for _, mark := range marks {
+		for i := range s.Fields {
+			if f := &s.Fields[i]; f.PII == "" && plan.FoldName(f.Name) == plan.FoldName(mark.Name) {
+				f.PII, f.Mask = mark.PII, mark.Mask
+			}
+		}
+	}
+	return s
+}
+
+// Append returns the schema of a table after rows with the schema added have been appended. Columns match by name.
+//
+// Errors: Invalid if the columns or their types differ.
+func (s Schema) Append(table string, added Schema) (Schema, error) {
+	refuse := func(format string, args ...any) *errs.Error {
+		return errs.E(errs.Invalid, "append to table "+table, format, args...)
+	}
+	const orReplace = "; to change the table's columns, write all of its rows with mode=replace"
+	for _, f := range added.Fields {
+		if plan.FieldIndex(s.Fields, f.Name) < 0 {
+			return s, refuse("the table has no column %q", f.Name).WithHint("drop the column before the sink" + orReplace)
+		}
+	}
+	for _, f := range s.Fields {
+		i := plan.FieldIndex(added.Fields, f.Name)
+		if i < 0 {
+			return s, refuse("the rows have no column %q", f.Name).WithHint("add the column before the sink" + orReplace)
+		}
+		has, gets := s.TypeOf(&f), added.TypeOf(&added.Fields[i])
+		if has == gets { // The names omit the units of times, and the labels of enums.
+			has, gets = s.described(&f).Shape().String(), added.described(&added.Fields[i]).Shape().String()
+		}
+		if has != gets {
+			return s, refuse("column %q has type %s in the table, but %s in the rows", f.Name, has, gets).WithHint("cast the column before the sink" + orReplace)
+		}
+	}
+	return s.WithMarks(added.Marks()), nil
+}
+
+// Info is what the compiler knows about a version.
+type Info struct {
+	Schema Schema
+	Rows   int64
+}
+
+// NotFound returns the error for a table that does not exist in a place, such as "herd prod".
+func NotFound(name, place string) *errs.Error {
+	return errs.E(errs.NotFound, "", "table %s not found in %s", name, place).WithHint("first run the pipeline that writes it")
+}
+
+// Rewrites reports whether a sink replaces its table with rows that may derive from the table's latest version. Such a write
+// must fail with Overtaken if another one has come between, because that one's rows would be lost.
+func Rewrites(p *plan.Plan, sink *plan.Block) bool {
+	return !sink.Appends && slices.ContainsFunc(p.Blocks, func(b plan.Block) bool {
+		return b.Kind == plan.KindSource && b.URI == sink.URI && b.TableVersion == 0
+	})
+}
+
+// Overtaken is described at Rewrites.
+func Overtaken(name string, read, current int) error {
+	return errs.E(errs.Invalid, "replace table "+name, "the run has read version %d, but the table is now at version %d", read, current).
+		WithHint("no table was changed; run the pipeline again")
+}

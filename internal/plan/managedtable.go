@@ -1,0 +1,91 @@
+package plan
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// TableScheme starts the URI of a managed table, which Runink stores itself. Such a block requires plan version 5.
+const TableScheme = "table://"
+
+const (
+	defaultSchema    = "public"
+	maxTableNamePart = 63
+)
+
+// ParseTableName returns the canonical form of [SCHEMA.]TABLE, which is in lower case and omits the default schema.
+func ParseTableName(text string) (string, error) {
+	parts := strings.Split(text, ".")
+	if len(parts) > 2 || slices.ContainsFunc(parts, func(part string) bool { return !isTableNamePart(part) }) {
+		return "", fmt.Errorf("invalid table name %.130q", text)
+	}
+	return strings.TrimPrefix(strings.ToLower(text), defaultSchema+"."), nil
+}
+
+// TableNameHint is the hint to show with an error from ParseTableName.
+const TableNameHint = "write TABLE or SCHEMA.TABLE; each part has at most 63 letters, digits and _, and does not start with a digit"
+
+func isTableNamePart(part string) bool {
+	for i, c := range []byte(part) {
+		isLetter := c == '_' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+		if !isLetter && (i == 0 || c < '0' || c > '9') {
+			return false
+		}
+	}
+	return part != "" && len(part) <= maxTableNamePart
+}
+
+// ManagedTable returns the name of the managed table that a source or sink uses, or "".
+func (b *Block) ManagedTable() string {
+	if name, ok := strings.CutPrefix(b.URI, TableScheme); ok {
+		return name
+	}
+	return ""
+}
+
+// ManagedTables returns the sorted names of the managed tables that the blocks of one kind use.
+func (p *Plan) ManagedTables(kind BlockKind) (names []string) {
+	for i := range p.Blocks {
+		if b := &p.Blocks[i]; b.Kind == kind && b.ManagedTable() != "" {
+			names = append(names, b.ManagedTable())
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// validateManagedTables checks the names of tables, which become keys and paths.
+func (p *Plan) validateManagedTables() error {
+	var names, written []string
+	if p.Schedule != nil {
+		names = slices.Clone(p.Schedule.On)
+	}
+	for i := range p.Blocks {
+		b := &p.Blocks[i]
+		name, isTable := strings.CutPrefix(b.URI, TableScheme)
+		switch {
+		case !isTable:
+			continue
+		case p.Stream != nil || b.Kind != KindSource && b.Kind != KindSink:
+			return fmt.Errorf("block %q: only the sources and sinks of a batch plan can use a table", b.Name)
+		case b.Format != "parquet" || b.Connector != nil || len(b.Files) > 0:
+			return fmt.Errorf("block %q: a table consists of plain Parquet files", b.Name)
+		case b.Kind == KindSink && slices.Contains(written, name):
+			return fmt.Errorf("two sinks write table %s", name)
+		case b.Kind == KindSink:
+			written = append(written, name)
+		}
+		names = append(names, name)
+	}
+	for _, name := range names {
+		if canonical, err := ParseTableName(name); err != nil || canonical != name {
+			return fmt.Errorf("%.130q is not the canonical name of a table", name)
+		}
+	}
+	if len(names) > 0 && p.Version < 5 {
+		return errors.New("tables require plan version 5")
+	}
+	return nil
+}

@@ -1,0 +1,159 @@
+package compile
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/runink/runink/internal/data/table"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/format/parquet"
+	"github.com/runink/runink/pipeline/infer"
+	"github.com/runink/runink/pipeline/lang"
+)
+
+// managedTableKeys lists the keys that a block with a table:// URI accepts.
+var managedTableKeys = map[plan.BlockKind][]string{
+	plan.KindSource: {"name", "on_error", "max_rejected", "version"},
+	plan.KindSink:   {"name", "from", "when", "on_error", "mask", "mode"},
+}
+
+// resolveManagedTable parses the URI and the keys of a block that reads or writes a managed table.
+func (s *scenario) resolveManagedTable(b *graph.Block, location string, uriError func(string, ...any) *lang.Diagnostic) {
+	name, err := plan.ParseTableName(location)
+	switch {
+	case b.Kind == plan.KindDLQ:
+		uriError("rejected rows can only be written to files").WithHint(`use a file:// URI that ends in .jsonl, or a @sink with from="BLOCK.rejected"`)
+		return
+	case err != nil:
+		uriError("%v", err).WithHint(plan.TableNameHint)
+		return
+	}
+	b.URI, b.Format, s.NeedsV5 = plan.TableScheme+name, parquet.Def.Name, true
+	for _, a := range b.AST.Head.Args {
+		switch keys := managedTableKeys[b.Kind]; {
+		case a.Key == "":
+		case !slices.Contains(keys, a.Key):
+			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "the %s of a table has no key %q", b.Kind, a.Key).
+				WithHint("%s", cmp.Or(lang.DidYouMean(a.Key, keys), "the valid keys are "+lang.JoinNames(keys)))
+			b.BadOptions = true
+		case a.Key == "version":
+			if b.TableVersion, err = strconv.Atoi(a.Value.Text); err != nil || b.TableVersion < 1 {
+				s.badValue(a.Value, "invalid version %q", a.Value.Text).WithHint("write a number from `runink table history %s`", name)
+				b.BadOptions = true
+			}
+		case a.Key == "mode":
+			if b.Appends = a.Value.Text == "append"; !b.Appends && a.Value.Text != "replace" {
+				s.badValue(a.Value, "mode must be replace or append, not %q", a.Value.Text).WithHint("for upserts, use an Iceberg table or a database")
+			}
+		}
+	}
+}
+
+// checkManagedTables reports a table in a streaming pipeline, two sinks for one table, and a pipeline that would start itself.
+func (s *scenario) checkManagedTables() {
+	writers := map[string]*graph.Block{}
+	for _, b := range s.Blocks {
+		name := b.ManagedTable()
+		if name != "" && s.Stream != nil {
+			s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "a streaming pipeline cannot use table://").WithHint("use an Iceberg table or a database")
+		}
+		if b.Kind != plan.KindSink || name == "" {
+			continue
+		}
+		if first := writers[name]; first != nil {
+			s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "sink %q writes the same table as sink %q", b.Name, first.Name).
+				Note("the first one is at %s", first.Pos).WithHint("give one sink both streams with from=[a, b]")
+		}
+		if s.schedule != nil && slices.Contains(s.schedule.On, name) {
+			s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "each run would start another one, because table %s is also in on=", name).WithHint("remove it from @schedule")
+		}
+		writers[name] = b
+	}
+}
+
+// managedTableSchema returns the columns of a source without a contract.
+func (s *scenario) managedTableSchema(b *graph.Block, fail func(reason, hint string, args ...any) *graph.Schema) *graph.Schema {
+	info, err := s.managedTables.find(s.herd, b.ManagedTable(), b.TableVersion)
+	if err != nil {
+		s.unavailable = true
+		hint := cmp.Or(errs.HintOf(err), "try again")
+		if b.Query != nil {
+			s.Diags.Add(lang.CodeContract, b.Pos, b.Width(), "%v", err).WithHint("%s", hint)
+			return nil
+		}
+		return fail(err.Error(), "%s, or add a contract", hint)
+	}
+	t, err := readEmptyFile(info.Schema)
+	if err == nil {
+		t.Sampled = int(info.Rows)
+	}
+	sc := s.schemaFromSample(b, t, err, "", fail)
+	if sc == nil {
+		return nil
+	}
+	sc.Fields = table.Schema{Fields: sc.Fields}.WithMarks(info.Schema.Marks()).Fields
+	return s.registerSchema(sc)
+}
+
+// readEmptyFile inspects a file that has a table's schema. The columns thereby get the types that the engine will
+// find in the table's files, by the one rule for Parquet, and no data is downloaded.
+func readEmptyFile(schema table.Schema) (*infer.Table, error) {
+	var file bytes.Buffer
+	w, err := parquet.Def.Columns.ForSink(schema.Sink("").ReadOptions.TableOptions).Create(&file, schema.Fields)
+	if err != nil {
+		return nil, err
+	}
+	if err := w.Close(); err != nil {
+		return nil, err
+	}
+	t, err := infer.Columnar(&parquet.Def, bytes.NewReader(file.Bytes()), int64(file.Len()), plan.ReadOptions{}, format.SchemaOnly)
+	if err != nil {
+		return nil, err
+	}
+	t.AllowLaterNulls(true)
+	return t, nil
+}
+
+// managedTableNamed returns the URI of the managed table that a name in a query refers to, or "".
+func (x *expansion) managedTableNamed(text string, at int) (uri string, _ error) {
+	name, err := plan.ParseTableName(text)
+	if err != nil || x.s.Stream != nil {
+		return "", nil
+	}
+	switch _, err := x.s.managedTables.find(x.s.herd, name, 0); {
+	case errors.Is(err, errs.NotFound):
+		return "", nil
+	case err != nil:
+		x.s.unavailable = true
+		x.s.Diags.Add(lang.CodeSQL, x.pos(at), len(text), "cannot look up table %s: %v", name, err).WithHint("%s", cmp.Or(errs.HintOf(err), "try again"))
+		return "", errReported
+	}
+	return plan.TableScheme + name, nil
+}
+
+// isTableInSchema reports whether A.B is a managed table, although a stream is named A.
+func (x *expansion) isTableInSchema(text, port string) bool {
+	name, err := plan.ParseTableName(text)
+	if err != nil || x.s.Stream != nil || slices.Contains(plan.Ports, port) {
+		return false
+	}
+	_, err = x.s.managedTables.find(x.s.herd, name, 0)
+	return err == nil
+}
+
+// warnOfHiddenTable warns if a name in a query refers to a file or a stream although a managed table has that name.
+// It does not if the pipeline uses that table itself, because the stream is then usually the table's own.
+func (x *expansion) warnOfHiddenTable(text string, at int, what string) {
+	name := strings.ToLower(text)
+	isUsed := slices.ContainsFunc(x.s.Blocks, func(b *graph.Block) bool { return b.ManagedTable() == name })
+	if !isUsed && x.s.Stream == nil && slices.Contains(x.s.managedTables.names(x.s.herd), name) {
+		x.s.Diags.Add(lang.CodeSQL, x.pos(at), len(text), "%s hides table %s", what, name).Warn().WithHint("to read the table, write public.%s", name)
+	}
+}

@@ -1,0 +1,95 @@
+package local
+
+import (
+	"context"
+	"errors"
+
+	"github.com/runink/runink/internal/data/table"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/engine/files"
+	"github.com/runink/runink/pipeline/tabledir"
+)
+
+// tableSink writes a managed table. The lock of its directory must be held from Prepare until Commit has returned.
+type tableSink struct {
+	files.FileSink
+	dir     tabledir.Dir
+	name    string
+	appends bool
+	schema  table.Schema
+	// rewrites is the version that the run reads and replaces, or 0. See table.Rewrites.
+	rewrites int
+	rows     int64
+
+	current, next tabledir.Table // set by Prepare; current is zero if the table is new
+}
+
+// newTableSink fails if the table, as it is now, would refuse the rows.
+func newTableSink(p *plan.Plan, b *plan.Block, dir tabledir.Dir) (*tableSink, error) {
+	s := &tableSink{dir: dir, name: b.ManagedTable(), appends: b.Appends, schema: table.SchemaOf(p, b, p.MaskedColumns(b, false))}
+	s.FileSink = files.FileSink{Path: dir.Incoming(s.name), Mode: files.FileModeSink}
+	err := s.planVersion()
+	if table.Rewrites(p, b) {
+		s.rewrites = s.current.Version
+	}
+	return s, err
+}
+
+func (s *tableSink) planVersion() (err error) {
+	if s.current, err = s.dir.Read(s.name); err != nil && !errors.Is(err, errs.NotFound) {
+		return err
+	}
+	if s.rewrites != 0 && s.rewrites != s.current.Version {
+		return table.Overtaken(s.name, s.rewrites, s.current.Version)
+	}
+	s.next = tabledir.Table{Version: s.current.Version + 1, Rows: s.rows, Schema: s.schema}
+	if !s.keepsRows() {
+		return nil
+	}
+	s.next.Rows += s.current.Rows
+	s.next.Schema, err = s.current.Schema.Append(s.name, s.schema)
+	return err
+}
+
+func (s *tableSink) keepsRows() bool { return s.appends && s.current.Version > 0 }
+
+// Prepare implements files.Sink.
+func (s *tableSink) Prepare(ctx context.Context) (files.Token, error) {
+	if err := s.planVersion(); err != nil {
+		return "", err
+	}
+	return s.FileSink.Prepare(ctx)
+}
+
+// Commit implements files.Sink.
+func (s *tableSink) Commit(ctx context.Context, t files.Token) error {
+	if s.keepsRows() && s.rows == 0 {
+		return s.Abort(ctx)
+	}
+	if err := s.FileSink.Commit(ctx, t); err != nil {
+		return err
+	}
+	return s.dir.Commit(s.name, s.next, s.keepsRows())
+}
+
+// tablePath returns the files that a source reads from its managed table, or the file that a sink writes.
+func tablePath(b *plan.Block, dir tabledir.Dir) (string, error) {
+	name := b.ManagedTable()
+	switch {
+	case b.Kind == plan.KindSink:
+		return dir.Incoming(name), nil
+	case b.TableVersion != 0:
+		return "", errs.E(errs.Unimplemented, "", "a local table keeps only its latest version").WithHint("remove version=, or run the pipeline in a cluster")
+	}
+	_, err := dir.Read(name)
+	return dir.Files(name), err
+}
+
+// lockTables takes the lock that the run's tableSinks need, if it has any.
+func (l *localRun) lockTables() (unlock func() error, err error) {
+	if len(l.plan.ManagedTables(plan.KindSink)) == 0 {
+		return func() error { return nil }, nil
+	}
+	return tabledir.In(l.dir).Lock()
+}

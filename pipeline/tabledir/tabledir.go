@@ -1,0 +1,142 @@
+// Package tabledir stores the managed tables of local runs.
+//
+// A table is a symbolic link in .runink/tables to a hidden directory, which holds the description and one Parquet file for each write.
+// An append renames one file into that directory, and a replacement renames one link, so other programs see either
+// atomically. Only the latest version is kept.
+package tabledir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/data/table"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/plan"
+)
+
+// Dir is a directory of tables. It need not exist.
+type Dir string
+
+// In returns the tables of the pipelines and queries in dir.
+func In(dir string) Dir { return Dir(filepath.Join(dir, relativePath)) }
+
+const (
+	relativePath    = ".runink/tables"
+	descriptionFile = ".table.json"
+)
+
+// Table describes the latest version of a table.
+type Table struct {
+	Version int          `json:"version"`
+	Rows    int64        `json:"rows"`
+	Schema  table.Schema `json:"schema"`
+}
+
+func (d Dir) path(elements ...string) string {
+	return filepath.Join(append([]string{string(d)}, elements...)...)
+}
+
+// Files returns the pattern of a table's files, whose names are in the order of the writes.
+func (d Dir) Files(name string) string { return d.path(name, "*.parquet") }
+
+// Incoming returns the path at which a writer that holds the lock puts its file for Commit.
+func (d Dir) Incoming(name string) string { return d.path("." + name + ".parquet") }
+
+// Names returns the sorted names of the tables.
+func (d Dir) Names() (names []string, err error) {
+	entries, err := os.ReadDir(string(d))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if canonical, err := plan.ParseTableName(e.Name()); err == nil && canonical == e.Name() {
+			names = append(names, canonical)
+		}
+	}
+	return names, err
+}
+
+// Read returns a table.
+//
+// Errors: NotFound; Corrupt.
+func (d Dir) Read(name string) (t Table, err error) {
+	data, err := os.ReadFile(d.path(name, descriptionFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return t, table.NotFound(name, "the directory "+relativePath)
+	} else if err != nil {
+		return t, errs.Wrap("read table "+name, err)
+	}
+	if err := json.Unmarshal(data, &t); err != nil || t.Version < 1 || len(t.Schema.Fields) == 0 {
+		return Table{}, errs.E(errs.Corrupt, "read table "+name, "%s is damaged", d.path(name, descriptionFile)).WithHint("remove %s, and write the table again", d.path(name))
+	}
+	return t, nil
+}
+
+// Lock excludes the other writers of all tables in the directory, which must exist.
+func (d Dir) Lock() (unlock func() error, err error) {
+	f, err := os.Open(string(d))
+	if err != nil {
+		return nil, errs.Wrap("lock tables", err)
+	}
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX); err != nil {
+		return nil, errs.Wrap("lock tables", errors.Join(err, f.Close()))
+	}
+	return f.Close, nil
+}
+
+// Commit makes the Incoming file the last or the only file of a table, which next then describes. The caller must hold the lock.
+func (d Dir) Commit(name string, next Table, appends bool) error {
+	if appends {
+		return errs.Wrap("append to table "+name, d.addFile(name, name, next))
+	}
+	return errs.Wrap("replace table "+name, d.replace(name, next))
+}
+
+// addFile writes the description first, so that a crash can neither leave rows without their PII marks nor reuse a file name.
+func (d Dir) addFile(name, directory string, next Table) error {
+	data, err := json.Marshal(next)
+	if err != nil {
+		return err
+	}
+	if err := fsx.WriteFileAtomic(d.path(directory, descriptionFile), data, 0o644); err != nil {
+		return err
+	}
+	if err := os.Rename(d.Incoming(name), d.path(directory, fmt.Sprintf("%010d.parquet", next.Version))); err != nil {
+		return err
+	}
+	return fsx.SyncDir(d.path(directory))
+}
+
+func (d Dir) replace(name string, next Table) error {
+	prefix := "." + name + "-"
+	directory, link := fmt.Sprint(prefix, next.Version), d.path(prefix+"link")
+	if err := errors.Join(os.RemoveAll(d.path(directory)), os.RemoveAll(link)); err != nil { // A crash can leave them.
+		return err
+	}
+	if err := errors.Join(os.Mkdir(d.path(directory), 0o755), os.Symlink(directory, link)); err != nil {
+		return err
+	}
+	if err := d.addFile(name, directory, next); err != nil {
+		return err
+	}
+	if err := os.Rename(link, d.path(name)); err != nil {
+		return err
+	}
+	if err := fsx.SyncDir(string(d)); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(string(d))
+	for _, e := range entries {
+		if isOlder, _ := filepath.Match(prefix+"[0-9]*", e.Name()); isOlder && e.Name() != directory {
+			err = errors.Join(err, os.RemoveAll(d.path(e.Name())))
+		}
+	}
+	return err
+}
